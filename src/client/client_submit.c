@@ -64,6 +64,8 @@ static void on_submitted(struct loop_job *job)
 {
     struct client_call *call = container_of(job, struct client_call, job);
     bool durable = call->request->op == CURVINE_FSYNC && !client_acks_early(call->cv);
+    if (call->request->op == CURVINE_SETATTR && call->request->valid & CURVINE_SET_MTIME)
+        client_gather_expect_close(client_inode_find(call->cv, call->request->inode));
     if (call->result < 0 || durable || client_attr_answer(call))
         client_call_finish(call, call->result);
     else if (!client_truncate_hold(call) && !(call->request->op == CURVINE_OPEN && client_kept_open(call)))

@@ -63,22 +63,50 @@ static int stop_tick(void *arg)
     return 0;
 }
 
-TEST(a_small_file_travels_in_one_piece_and_keeps_the_time_that_was_set)
+TEST(a_small_file_travels_in_one_piece)
 {
     struct curvine_file *f = begin(O_RDWR, UINT32_MAX);
-    struct curvine_request touch = {.op = CURVINE_SETATTR, .file = f, .valid = CURVINE_SET_MTIME, .mtime_ns = 12345};
     loop_call(cv->loop, stop_tick, NULL);
     for (uint32_t at = 0; at < 100000; at += 1000)
         ck_ok(put(f, at, 1000));
-    ck_ok(curvine_run(cv, &touch));
-    ck_assert_uint_eq(touch.attr.size, 100000);
+    ck_assert_uint_eq(rig_size(cv, 0), 100000);
     ck_assert_int_eq(worker->count[WRITES], 0);
     ck_ok(rig_flush(cv, f));
     ck_assert_int_eq(worker->count[WRITES], 1);
     ck_assert_int_eq(worker->wholes, 1);
     expect(f, content, 100000);
     end_file(cv, f);
+}
+
+static void write_touch_and_write(uint32_t more)
+{
+    struct curvine_file *f = begin(O_RDWR, UINT32_MAX);
+    struct curvine_request touch = {.op = CURVINE_SETATTR, .file = f, .valid = CURVINE_SET_MTIME, .mtime_ns = 12345};
+    loop_call(cv->loop, stop_tick, NULL);
+    worker->hold_write = true;
+    ck_ok(put(f, 0, 100000));
+    ck_ok(curvine_run(cv, &touch));
+    ck_assert_uint_eq(touch.attr.size, 100000);
+    wait_held_by(&worker->held_write);
+    ck_ok(put(f, 100000, more));
+    loop_call(rig.loop, rig_write_go, worker);
+    ck_ok(rig_flush(cv, f));
+    ck_assert_int_eq(worker->count[WRITES], more ? 2 : 1);
+    ck_assert_int_eq(worker->wholes, 1);
+    expect(f, content, 100000 + more);
+    end_file(cv, f);
+}
+
+TEST(a_file_sets_out_when_its_mtime_is_set_and_keeps_that_time)
+{
+    write_touch_and_write(0);
     ck_assert_uint_eq(rig.files[0].mtime_ns, 12345);
+}
+
+TEST(a_writer_may_go_on_after_it_has_set_the_mtime)
+{
+    write_touch_and_write(7000);
+    ck_assert_uint_gt(rig.files[0].mtime_ns, 12345);
 }
 
 TEST(the_master_hears_of_no_byte_that_the_worker_lacks)

@@ -403,6 +403,8 @@ bool client_gather_takes(struct client_io *io);   /* true: the WRITE is copied, 
 void client_gather_send(struct client_inode *in); /* the buffers that are full */
 void client_gather_push(struct client_inode *in); /* all of them */
 void client_gather_flush(struct client_io *io);   /* the same, before a FLUSH, FSYNC or RELEASE */
+/* The mtime is being set. tar and cp -p do that after their last write, so the worker can store while they set owner and mode. */
+void client_gather_expect_close(struct client_inode *in); /* NULL is fine */
 /* True: writes that were gathered before io are pushed, and io waits there. */
 bool client_gather_waits(struct client_io *io, struct list *where, void (*resume)(struct client_io *));
 void client_gather_drop(struct client_inode *in, int error); /* error 0: nobody misses them */

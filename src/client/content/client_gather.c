@@ -197,14 +197,27 @@ void client_gather_push(struct client_inode *in)
     client_gather_send(in);
 }
 
+static void note_complete(struct client_gather *g)
+{
+    first(g)->io.whole = g->count == 1 && first(g)->start == 0;
+}
+
 void client_gather_flush(struct client_io *io)
 {
     struct client_gather *g = &io->inode->writer.gather;
     if (g->file == io->request->file) {
         g->last_try |= io->request->op == CURVINE_RELEASE;
-        first(g)->io.whole = g->count == 1 && first(g)->start == 0;
+        note_complete(g);
     }
     client_gather_push(io->inode);
+}
+
+void client_gather_expect_close(struct client_inode *in)
+{
+    if (!in || in->writer.gather.failed || in->writer.gather.end <= INLINE_MAX)
+        return;
+    note_complete(&in->writer.gather);
+    client_gather_push(in);
 }
 
 bool client_gather_waits(struct client_io *io, struct list *where, void (*resume)(struct client_io *))
