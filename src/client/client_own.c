@@ -2,8 +2,8 @@
 /*
  * Puts own directories between the calls and the leader: offers each call, sends the log, and holds back what must follow it.
  *
- * One message is under way at a time. Changes gather for a moment first, unless somebody waits for them: each message costs the cluster
- * a sync and a dozen wake-ups.
+ * One message is under way at a time. Each costs the cluster a sync and a dozen wake-ups. So changes gather for a moment first, and
+ * for longer while they keep coming. They go at once when somebody waits for them, or when they fill a message.
  */
 #include <errno.h>
 #include <pthread.h>
@@ -17,6 +17,7 @@
 #include "client/client_own.h"
 
 #define GATHER_NS (5 * NS_PER_MS)
+#define APART_NS  (50 * NS_PER_MS)
 #define TICK_NS   (100 * NS_PER_MS)
 
 struct client_own {
@@ -27,6 +28,7 @@ struct client_own {
     struct loop_timer timer;
     struct client_master_call call;
     uint64_t telling; /* the session whose message is under way; 0: none */
+    uint64_t told_ns; /* when the last message with changes was sent */
     uint64_t wanted;  /* somebody waits for the changes up to this one */
     bool refused;     /* the last message was: the next one waits for the timer */
     struct buf answer;
@@ -53,6 +55,8 @@ static void tell(struct client_own *c)
     if (c->telling || !c->cv->session || own_tell(c->own, clock_ns(), &m) < 0)
         return;
     c->telling = m.session;
+    if (m.changes.count)
+        c->told_ns = clock_ns();
     c->call = (struct client_master_call){0};
     client_master_call(c->cv, &c->call, MSG_changes, false, true, msg_changes_desc(), &m, UINT64_MAX, on_told);
 }
@@ -68,7 +72,8 @@ static void advance(struct client_own *c)
         return;
     if (!c->refused && (!list_empty(&c->waiting) || c->wanted > s.committed || s.logged - s.committed >= CHANGES_MAX))
         tell(c);
-    uint64_t at_ns = clock_ns() + (cv->has_log && !c->refused ? GATHER_NS : TICK_NS);
+    uint64_t now = clock_ns();
+    uint64_t at_ns = cv->has_log && !c->refused ? max(now + GATHER_NS, c->told_ns + APART_NS) : now + TICK_NS;
     if (cv->owns && !c->telling && (!loop_timer_running(&c->timer) || at_ns < c->timer.at_ns))
         loop_timer_start(cv->loop, &c->timer, at_ns);
 }

@@ -48,6 +48,19 @@ make_tree() {
     [ "$(stat -c %a "$A/d/copy/f")" = 640 ]
 }
 
+log_index() { master_metric curvine_master_committed_index; }
+log_has_passed() { [ "$(log_index)" -gt "$1" ]; }
+
+@test "a steady run of changes costs a log entry every 50 ms, and is told without being asked for" {
+    hosts_up
+    claim d
+    local before began=${EPOCHREALTIME/./}
+    before=$(log_index)
+    seq 500 | xargs -I{} ln -s target "$A/d/{}"
+    until_ok 10 log_has_passed "$before"
+    [ $(($(log_index) - before)) -le $(((${EPOCHREALTIME/./} - began) / 50000 + 8)) ]
+}
+
 worker_lacks() { ! grep -rq "$1" "$CLUSTER/worker/files"; }
 
 @test "a small file that is truncated and then written large keeps its blocks" {

@@ -170,3 +170,18 @@ export TOP_LEVEL
 leading_master() {
     c node list --json | jq -ne '[input[] | select(.role == "master").state] | index("leading") | if . then . + 1 else false end'
 }
+
+# A line of the /metrics of the cluster's worker or master: its number.
+worker_metric() {
+    metric_of worker "$1"
+}
+
+master_metric() {
+    metric_of master "$1"
+}
+
+metric_of() {
+    local port
+    port=$(awk -v section="$1:" '/^[a-z]/ { here = $1 == section } here && $1 == "http_port:" { print $2 }' "$CLUSTER/curvine.yaml")
+    curl -sf "http://127.0.0.1:$port/metrics" | awk -v name="$2" '$1 == name { print $2 }'
+}

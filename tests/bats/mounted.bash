@@ -71,21 +71,6 @@ random_file() {
     head -c "$2" /dev/urandom >"$1"
 }
 
-# A line of the /metrics of the cluster's worker or master: its number.
-worker_metric() {
-    metric_of worker "$1"
-}
-
-master_metric() {
-    metric_of master "$1"
-}
-
-metric_of() {
-    local port
-    port=$(awk -v section="$1:" '/^[a-z]/ { here = $1 == section } here && $1 == "http_port:" { print $2 }' "$CLUSTER/curvine.yaml")
-    curl -sf "http://127.0.0.1:$port/metrics" | awk -v name="$2" '$1 == name { print $2 }'
-}
-
 # A second mount at $OTHER, like that of another host; its kernel keeps no names and attributes. Options of cv-fuse may follow. End it
 # with other_down.
 other_up() {
