@@ -18,6 +18,7 @@
 #include "base/list.h"
 #include "base/random.h"
 #include "cli/interrupt.h"
+#include "client/client_ask.h"
 
 #define QUEUE_MAX 64
 #define HOLE      4096 /* zeros of at least this, aligned, become a hole of a local file */
@@ -26,6 +27,7 @@
 struct side {
     enum copy_place place;
     char *path, *temporary; /* temporary: target only */
+    uint64_t directory;     /* target in the namespace: the inode that both names are in */
     int fd;
     struct curvine_file *file;
 };
@@ -49,7 +51,9 @@ struct copier {
     struct curvine *cv;
     struct progress *progress;
     bool sync;
-    pthread_mutex_t mutex; /* guards everything below */
+    struct buf last_path;    /* the directory of the last target; only copier_file() uses these two */
+    uint64_t last_directory; /* 0: none */
+    pthread_mutex_t mutex;   /* guards everything below */
     pthread_cond_t work, room;
     struct list queue;  /* waiting files */
     struct list shared; /* open files with parts left */
@@ -61,10 +65,42 @@ struct copier {
 
 /* ---- ends ----------------------------------------------------------------------------------------------------------- */
 
+static struct curvine_text last_name(const char *path)
+{
+    const char *slash = strrchr(path, '/'), *name = slash ? slash + 1 : path;
+    return (struct curvine_text){name, (uint32_t)strlen(name)};
+}
+
+/* Neighbours share one look-up of their directory. */
+static int find_directory(struct copier *c, struct side *s)
+{
+    struct curvine_text name = last_name(s->path);
+    size_t n = (size_t)(name.p - s->path);
+    if (!c->last_directory || c->last_path.n != n || memcmp(c->last_path.p, s->path, n) != 0) {
+        uint64_t inode;
+        c->last_directory = c->last_path.n = 0;
+        int r = curvine_resolve_parent(c->cv, s->path, &inode, &name);
+        if (r == 0)
+            r = buf_append(&c->last_path, s->path, n);
+        if (r < 0)
+            return r;
+        c->last_directory = inode;
+    }
+    s->directory = c->last_directory;
+    return 0;
+}
+
+static int run(struct copier *c, struct curvine_request *q)
+{
+    int r = curvine_run(c->cv, q);
+    curvine_request_free(q);
+    return r;
+}
+
 /* ".NAME.cv-1a2b3c4d" in the same directory; long names are cut. */
 static int temporary_name(const char *path, char **ret)
 {
-    const char *slash = strrchr(path, '/'), *name = slash ? slash + 1 : path;
+    const char *name = last_name(path).p;
     return asprintf(ret, "%.*s.%.200s.cv-%08x", (int)(name - path), path, name, (unsigned)random_u64()) < 0 ? -ENOMEM
                                                                                                             : 0;
 }
@@ -77,15 +113,46 @@ static int open_source(struct copier *c, struct side *s)
     return s->fd < 0 ? -errno : 0;
 }
 
-static int open_target(struct copier *c, struct side *s, uint32_t mode)
+static int open_target(struct copier *c, struct file *f)
 {
+    struct side *s = &f->to;
     int r = temporary_name(s->path, &s->temporary);
     if (r < 0)
         return r;
-    if (s->place == COPY_CLUSTER)
-        return curvine_file_open(c->cv, s->temporary, O_WRONLY | O_CREAT | O_EXCL, mode & 0777, &s->file);
-    s->fd = open(s->temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    return s->fd < 0 ? -errno : 0;
+    if (s->place == COPY_HERE) {
+        s->fd = open(s->temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+        return s->fd < 0 ? -errno : 0;
+    }
+    struct curvine_request q = {.op = CURVINE_CREATE,
+                                .inode = s->directory,
+                                .name = last_name(s->temporary),
+                                .mode = f->mode & 0777,
+                                .flags = O_WRONLY | O_CREAT | O_EXCL};
+    r = run(c, &q);
+    if (r < 0)
+        return r;
+    s->file = q.file;
+    client_file_copies(s->file, (struct client_original){f->size, f->mtime_ns});
+    return 0;
+}
+
+static int rename_target(struct copier *c, const struct side *s)
+{
+    if (s->place == COPY_HERE)
+        return rename(s->temporary, s->path) < 0 ? -errno : 0;
+    return run(c, &(struct curvine_request){.op = CURVINE_RENAME,
+                                            .inode = s->directory,
+                                            .name = last_name(s->temporary),
+                                            .inode2 = s->directory,
+                                            .value = last_name(s->path)});
+}
+
+static void remove_target(struct copier *c, const struct side *s)
+{
+    if (s->place == COPY_HERE)
+        unlink(s->temporary);
+    else
+        run(c, &(struct curvine_request){.op = CURVINE_UNLINK, .inode = s->directory, .name = last_name(s->temporary)});
 }
 
 static int close_side(struct side *s)
@@ -112,20 +179,23 @@ static int64_t write_at(const struct side *s, const void *p, size_t n, uint64_t 
     return got < 0 ? -errno : got;
 }
 
-static int set_size(struct copier *c, const struct side *s, uint64_t size)
+/* In the namespace the writes have mostly done that: not so for an empty file, or one that ends in a hole. */
+static int set_size_and_time(struct copier *c, const struct file *f)
 {
+    const struct side *s = &f->to;
+    struct timespec t = ns_to_timespec(f->mtime_ns);
     if (!s->file)
-        return ftruncate(s->fd, (off_t)size) < 0 ? -errno : 0;
-    if (curvine_file_size(s->file) == size)
+        return ftruncate(s->fd, (off_t)f->size) < 0 || futimens(s->fd, (struct timespec[]){t, t}) < 0 ? -errno : 0;
+    bool sized = curvine_file_size(s->file) == f->size;
+    if (sized && f->size && f->mtime_ns)
         return 0;
-    struct curvine_request q = {.op = CURVINE_SETATTR,
-                                .inode = curvine_file_inode(s->file),
-                                .file = s->file,
-                                .valid = CURVINE_SET_SIZE,
-                                .size = size};
-    int r = curvine_run(c->cv, &q);
-    curvine_request_free(&q);
-    return r;
+    return run(
+        c, &(struct curvine_request){.op = CURVINE_SETATTR,
+                                     .file = s->file,
+                                     .valid = CURVINE_SET_ATIME | CURVINE_SET_MTIME | (sized ? 0 : CURVINE_SET_SIZE),
+                                     .size = f->size,
+                                     .atime_ns = f->mtime_ns,
+                                     .mtime_ns = f->mtime_ns});
 }
 
 /* ---- data ------------------------------------------------------------------------------------------------------------- */
@@ -223,12 +293,14 @@ static int copy_part(struct copier *c, struct file *f, uint64_t part, uint8_t *b
 
 static int open_file(struct copier *c, struct file *f)
 {
+    if (f->error)
+        return f->error;
     int r = open_source(c, &f->from);
     if (r < 0)
         return fail(f, r, "open", NULL);
     if (f->from.fd >= 0) /* a pattern of its own is better than the kernel's guess */
         posix_fadvise(f->from.fd, 0, 0, POSIX_FADV_SEQUENTIAL);
-    r = open_target(c, &f->to, f->mode);
+    r = open_target(c, f);
     return r < 0 ? fail(f, r, "make", f->to.path) : 0;
 }
 
@@ -236,24 +308,18 @@ static int open_file(struct copier *c, struct file *f)
 static int complete(struct copier *c, struct file *f)
 {
     struct side *to = &f->to;
-    int r = set_size(c, to, f->size);
+    int r = set_size_and_time(c, f);
     if (r < 0)
         return fail(f, r, "set the size of", to->path);
-    if (to->fd >= 0) {
-        struct timespec t = ns_to_timespec(f->mtime_ns);
-        r = fchmod(to->fd, f->mode & 0777) < 0 || futimens(to->fd, (struct timespec[]){t, t}) < 0 ? -errno : 0;
-    }
+    if (to->fd >= 0 && fchmod(to->fd, f->mode & 0777) < 0)
+        r = -errno;
     if (r == 0 && c->sync)
         r = to->file ? curvine_fsync(to->file) : fsync(to->fd) < 0 ? -errno : 0;
     int closed = close_side(to);
     r = r ? r : closed;
-    if (r == 0 && to->place == COPY_CLUSTER)
-        r = curvine_utimens(c->cv, to->temporary, f->mtime_ns, f->mtime_ns, 0);
     if (r < 0)
         return fail(f, r, "write", to->path);
-    r = to->place == COPY_CLUSTER             ? curvine_rename(c->cv, to->temporary, to->path, 0)
-        : rename(to->temporary, to->path) < 0 ? -errno
-                                              : 0;
+    r = rename_target(c, to);
     return r < 0 ? fail(f, r, "rename to", to->path) : 0;
 }
 
@@ -267,10 +333,8 @@ static void finish(struct copier *c, struct file *f)
     close_side(&f->to);
     if (f->error) {
         char shown[4200];
-        if (f->to.temporary && f->to.place == COPY_CLUSTER)
-            curvine_unlink(c->cv, f->to.temporary);
-        else if (f->to.temporary)
-            unlink(f->to.temporary);
+        if (f->to.temporary)
+            remove_target(c, &f->to);
         progress_forget(c->progress, f->counted);
         snprintf(shown, sizeof(shown), "%s%s", f->from.place == COPY_CLUSTER ? ":" : "", f->from.path);
         progress_fail(c->progress, f->error, shown, f->why);
@@ -393,6 +457,9 @@ int copier_file(struct copier *c, struct copy_end from, struct copy_end to, uint
         free(f);
         return -ENOMEM;
     }
+    int r = to.place == COPY_CLUSTER ? find_directory(c, &f->to) : 0;
+    if (r < 0)
+        fail(f, r, "make", to.path);
     progress_expect(c->progress, 1, size);
     pthread_mutex_lock(&c->mutex);
     while (c->queued >= QUEUE_MAX)
@@ -416,6 +483,7 @@ int copier_end(struct copier *c)
     pthread_cond_destroy(&c->work);
     pthread_cond_destroy(&c->room);
     pthread_mutex_destroy(&c->mutex);
+    buf_fini(&c->last_path);
     free(c);
     return interrupted() ? -ECANCELED : 0;
 }

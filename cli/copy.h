@@ -33,7 +33,8 @@ struct copier;
  * Errors: -ENOMEM, -EAGAIN no threads. */
 int copier_new(struct curvine *cv, struct progress *progress, unsigned threads, bool sync, struct copier **ret);
 
-/* Copy one regular file with its permissions and time; waits while many are under way. Texts are copied.
+/* Copy one regular file with its permissions and time; waits while many are under way. Texts are copied. One thread
+ * calls it.
  * Errors: -ENOMEM; -ECANCELED interrupted: no more, please. */
 int copier_file(struct copier *c, struct copy_end from, struct copy_end to, uint64_t size, uint32_t mode,
                 uint64_t mtime_ns);

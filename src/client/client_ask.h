@@ -28,6 +28,13 @@ bool client_file_unseen(const struct curvine_file *file);
 /* Has anybody here asked for a lock on this inode since it is open? Only then can a close have locks to release. Any thread. */
 bool client_file_had_locks(const struct curvine_file *file);
 
+/* The file is to become a copy. Each write then gives it the original's time (unless that is 0), which saves a request. A write of all
+ * of it may go into a bundle. Before its first write. */
+struct client_original {
+    uint64_t size, mtime_ns;
+};
+void client_file_copies(struct curvine_file *file, struct client_original original);
+
 /* Answer writes at the end of a file before a worker has them (content/client_gather.c). Before the first request. */
 void client_gather_writes(struct curvine *cv);
 

@@ -30,9 +30,15 @@ make_tree() {
     printf x | dd of=tree/holes bs=1 seek=70000000 conv=notrunc status=none
     ln -s ../small tree/deep/link
     for i in $(seq 60); do echo "$i" > "tree/deep/er/$i"; done
+    seq 3000 | tee tree/of-1970 tree/of-1969 >tree/ends-in-a-hole
+    truncate -s 5M tree/ends-in-a-hole
+    touch -d @0 tree/of-1970
+    touch -d @-1000.5 tree/of-1969
     chmod 640 tree/small
     touch -d '2020-02-02 02:02:02.123456789' tree/small
 }
+
+modes_and_times() { find "$1" -type f -printf '%P %m %T@\n' | sort; }
 
 # No names but those that belong there: nothing half done is left.
 no_leftovers() {
@@ -72,16 +78,17 @@ no_leftovers() {
 @test "a tree goes in and comes out the same, holes and times included" {
     make_tree
     run -0 c fs put -r tree :/
-    has "put: 67 files"
+    has "put: 70 files"
     run -0 c fs get -r :/tree back
-    has "get: 67 files"
+    has "get: 70 files"
     diff -r tree back
-    [ "$(stat -c '%a %y' tree/small)" = "$(stat -c '%a %y' back/small)" ]
+    diff <(modes_and_times tree) <(modes_and_times back)
     [ "$(readlink back/deep/link)" = ../small ]
     [ "$(du -k back/holes | cut -f1)" -lt 1024 ]
     run -0 c fs cp -r :/tree :/copy
     run -0 c fs get -r :/copy again
     diff -r tree again
+    diff <(modes_and_times tree) <(modes_and_times again)
     no_leftovers
     run -0 c fs du -o json :/tree
     [ "$(jq '.[0].bytes' <<<"$output")" = "$(find tree -type f -printf '%s\n' | awk '{n += $1} END {print n}')" ]
@@ -92,6 +99,23 @@ no_leftovers() {
     run -0 c fs blocks -o json :/tree/large
     [ "$(jq '[.[] | select(.state | startswith("whole")) | .length] | add' <<<"$output")" = $((100 << 20)) ]
     c fs rm -r :/tree :/copy
+}
+
+requests() { master_metric "curvine_master_op_seconds_count{op=\"$1\"}"; }
+backing_files() { find "$CLUSTER/worker/files" -type f | wc -l; }
+
+@test "small files go into a bundle, without a look-up or a request for the time of each" {
+    mkdir many
+    head -c 2000000 /dev/urandom | split -b 20000 - many/
+    local walks setattrs files
+    walks=$(requests walk) setattrs=$(requests setattr) files=$(backing_files)
+    c fs put -r many :/
+    [ "$(requests walk)" -le $((walks + 10)) ]
+    [ "$(requests setattr)" = "$setattrs" ]
+    [ "$(backing_files)" -le "$files" ]
+    c fs get -r :/many back
+    diff -r many back
+    c fs rm -r :/many
 }
 
 @test "cat, head and tail show what was asked for" {

@@ -155,7 +155,7 @@ struct client_io {
     bool expired, marked;
     bool grows;    /* WRITE: each of its pieces ends where the file ends, or beyond */
     bool gathered; /* WRITE: its writer has the answer already, and request is NULL */
-    bool whole;    /* such a one is probably all of the file */
+    bool whole;    /* WRITE: it is probably all of the file */
     bool exact;    /* READ: nothing with it that was not asked for: some of that is damaged */
     int error;
     int undoing;                     /* ALLOCATE: why what was allocated is given back */
@@ -431,7 +431,7 @@ void client_attr_learn_from(struct client_master_call *m, const struct rec_attr 
 bool client_attr_answer(struct client_call *call); /* true: its results are set, and the master need not be asked */
 
 /* ---- times: all on the loop. attr: of an answer that is no older than what is known ---- */
-void client_times_written(struct client_inode *in);                                   /* content changed here, now */
+void client_times_written(const struct client_io *io);                                /* content changed here, now */
 void client_times_set_here(struct client_inode *in, const struct curvine_request *q); /* a SETATTR for the commit */
 void client_times_told(struct client_inode *in, const struct curvine_attr *attr);     /* the master says */
 void client_times_set(struct client_inode *in, const struct curvine_attr *attr); /* as an operation of ours left them */

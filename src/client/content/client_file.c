@@ -161,6 +161,11 @@ void client_late_answer(const struct rpc_frame *f, void *user)
 
 /* ---- any thread -------------------------------------------------------------------------------------------------------------------------- */
 
+void client_file_copies(struct curvine_file *file, struct client_original original)
+{
+    file->original = original;
+}
+
 uint64_t curvine_file_inode(const struct curvine_file *file)
 {
     return file->inode->inode;

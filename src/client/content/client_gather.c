@@ -332,7 +332,7 @@ bool client_gather_takes(struct client_io *io)
     b->io.crc_bytes = (uint32_t)(io->end - b->start);
     in->writer.gather.end = b->io.end = io->end;
     b->closed = io->end % BUFFER_BYTES == 0;
-    client_times_written(in);
+    client_times_written(io);
     client_dirty(in);
     return true;
 }

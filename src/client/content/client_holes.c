@@ -129,7 +129,7 @@ static void allocate_end(struct client_io *io)
         if (grows(io))
             in->layout.size = max((uint64_t)in->layout.size, io->end);
         pthread_rwlock_unlock(&in->lock);
-        client_times_written(in); /* also where there was nothing to do, as on other file systems */
+        client_times_written(io); /* also where there was nothing to do, as on other file systems */
         client_dirty(in);
     }
     client_write_ended(io);

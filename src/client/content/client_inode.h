@@ -7,6 +7,7 @@
 
 #include <pthread.h>
 
+#include "client/client_ask.h"
 #include "client/client_internal.h"
 #include "client/client_save.h"
 #include "client/content/client_holds.h"
@@ -210,13 +211,14 @@ struct curvine_file {
     /* read-ahead: where a sequential reader began, its next byte; how far; asked for up to */
     _Atomic uint64_t began, next, window, ahead;
     _Atomic bool ahead_posted;
-    uint8_t small_reads;            /* that went by message: client_read.c */
-    bool stale, reopening, refused; /* client_reopen.c */
-    bool locked, lock_lost;         /* a lock was taken through it; and ended with the session */
-    bool append_only;               /* the inode was, when it was opened */
-    bool closing;                   /* its handle is being closed: not opened again, the file may be freed any time */
-    uint32_t errors_told;           /* of inode.error_count */
-    int gather_error;               /* why gathered writes were lost: later ones would leave zeros in their place */
+    uint8_t small_reads;             /* that went by message: client_read.c */
+    bool stale, reopening, refused;  /* client_reopen.c */
+    bool locked, lock_lost;          /* a lock was taken through it; and ended with the session */
+    bool append_only;                /* the inode was, when it was opened */
+    bool closing;                    /* its handle is being closed: not opened again, the file may be freed any time */
+    uint32_t errors_told;            /* of inode.error_count */
+    int gather_error;                /* why gathered writes were lost: later ones would leave zeros in their place */
+    struct client_original original; /* of a copy; zeros: it is none */
     struct client_saves saves;
     struct loop_job ahead_job;
 };

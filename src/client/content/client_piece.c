@@ -234,7 +234,7 @@ static void piece_end(struct client_piece *p, int result)
             in->layout.size = end;
         pthread_rwlock_unlock(&in->lock);
         if (io && !io->gathered)
-            client_times_written(in);
+            client_times_written(io);
         client_dirty(in);
         if (e)
             e->written = in->writer.dirty_generation;

@@ -20,10 +20,12 @@ static uint64_t later(uint64_t a, uint64_t b)
     return (int64_t)a > (int64_t)b ? a : b;
 }
 
-void client_times_written(struct client_inode *in)
+void client_times_written(const struct client_io *io)
 {
-    struct client_times *t = &in->layout.times;
+    struct client_times *t = &io->inode->layout.times;
     t->mtime_ns = t->ctime_ns = later(t->ctime_ns + 1, clock_wall_ns());
+    if (io->request->file->original.mtime_ns)
+        t->mtime_ns = t->atime_ns = io->request->file->original.mtime_ns;
 }
 
 void client_times_set_here(struct client_inode *in, const struct curvine_request *q)

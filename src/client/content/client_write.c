@@ -179,5 +179,6 @@ void client_write(struct client_io *io)
         return;
     }
     io->grows = true;
+    io->whole = q->offset == 0 && q->value.n == q->file->original.size;
     client_write_begin(io, write_go);
 }

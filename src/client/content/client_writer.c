@@ -100,7 +100,7 @@ int client_write_inline(struct client_io *io, uint64_t at, const void *data, uin
     client_bytes_unref(old);
     in->writer.inline_dirty = true;
     if (!io->gathered)
-        client_times_written(in);
+        client_times_written(io);
     client_dirty(in);
     return 0;
 }
