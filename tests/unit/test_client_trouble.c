@@ -152,6 +152,34 @@ TEST_TIMEOUT(a_session_that_may_be_over_reads_by_messages, 60)
     end_file(cv, f);
 }
 
+/* A power cut takes the end of a block. A reader on the worker's host opens the rest, and only then does the writer commit. */
+TEST(what_another_host_commits_later_is_read_only_after_the_worker_has_heard_its_length)
+{
+    static uint8_t bytes[300000], back[sizeof(bytes)];
+    struct rig_worker *w = &rig.workers[0];
+    rig_start(&rig, 1, 1, true);
+    memset(bytes, 0x5a, sizeof(bytes));
+    struct curvine *writer = rig_client(&rig), *reader = rig_client(&rig);
+    struct curvine_file *to = rig_open_file(writer, 0, O_RDWR);
+    ck_assert_int_eq(curvine_pwrite(to, bytes, sizeof(bytes), 0), sizeof(bytes));
+    ck_ok(curvine_fsync(to));
+    struct curvine_file *from = rig_open_file(reader, 0, O_RDONLY);
+    ck_assert_int_eq(curvine_pread(from, back, sizeof(back), 0), sizeof(back));
+
+    ck_assert_int_eq(curvine_pwrite(to, bytes, sizeof(bytes), sizeof(bytes)), sizeof(bytes));
+    ck_ok(rig_flush(writer, to));
+    ck_ok(ftruncate(w->fds[0], sizeof(bytes)));
+    for (unsigned type = MSG_block_read & 0x3f; type <= (MSG_block_fill & 0x3f); type++) {
+        w->error[type] = -CV_DATA_DAMAGED;
+        w->trouble[type] = INT32_MAX;
+    }
+    ck_assert_uint_eq(rig_size(reader, 0), 2 * sizeof(bytes));
+    ck_assert_int_eq(curvine_pread(from, back, sizeof(back), sizeof(bytes)), -CV_DATA_DAMAGED);
+    ck_ok(curvine_file_close(from));
+    curvine_close(reader);
+    end_file(writer, to);
+}
+
 /* One replica is damaged, the other may come back: that is no reason to give up. */
 TEST(a_read_waits_for_a_replica_when_the_other_one_is_damaged)
 {

@@ -254,6 +254,7 @@ int client_block_open(struct client_block *b, struct client_local_call *c, uint6
     client_block_desc(b->inode, b->index, &m.block);
     c->version = m.block.version;
     c->epoch = m.block.epoch;
+    c->valid = m.block.valid_length;
     rpc_client_call(conn, &c->rpc, MSG_block_open, msg_block_open_desc(), &m, deadline_ns);
     return 0;
 }
@@ -281,6 +282,7 @@ static int take_answer(struct client_block *b, const struct client_local_call *c
     b->file_end = end;
     b->version = c->version;
     b->epoch = c->epoch;
+    b->valid = c->valid;
     b->open = true;
     pthread_rwlock_unlock(&in->lock);
     client_map_unref(old);

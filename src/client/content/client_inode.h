@@ -36,6 +36,7 @@ struct client_local_call {
     struct client_worker *worker;
     struct client_opening opening;
     uint64_t version, epoch; /* that were asked for */
+    uint32_t valid;          /* block_open: the length that it named */
 };
 
 /* A block that a worker on this host has. */
@@ -47,7 +48,7 @@ struct client_block {
     uint64_t version, epoch;
     struct client_map *map;
     uint64_t fd_offset, readable;
-    uint32_t length;
+    uint32_t length, valid; /* of the mapping; of the block, as the worker has heard it */
     _Atomic uint64_t file_end;
     uint64_t remote_until_ns; /* read like a block of another host */
     uint64_t verify_until_ns; /* its file did not have what it should: workers look at it before they answer */

@@ -8,13 +8,16 @@ static struct client_seg plan_file(const struct client_inode *in, struct client_
 {
     struct client_seg miss = {.kind = SEG_MISS, .n = n, .block = b->index, .offset = offset};
     uint32_t chunk = offset / CLIENT_FILL_BYTES, end = chunk;
-    if (chunk >= 64 || offset >= b->length)
+    const struct client_extent *written = client_extent_find(in, b->index);
+    /* What others added since the open may have been lost in a power cut before it. Only the worker can tell that from a hole. */
+    uint32_t length = written && !written->ours ? min(b->length, b->valid) : b->length;
+    if (chunk >= 64 || offset >= length)
         return miss;
     while (end < 64 && b->readable & 1ull << end)
         end++;
     if (end == chunk || !(b->readable & 1ull << chunk))
         return miss;
-    n = min(n, min(end * CLIENT_FILL_BYTES, b->length) - offset);
+    n = min(n, min(end * CLIENT_FILL_BYTES, length) - offset);
     uint64_t at = b->fd_offset + offset, file_end = atomic_load(&b->file_end);
     if (at + n > file_end && b->map->p) { /* it has grown, or ends here */
         struct stat st;
@@ -22,7 +25,6 @@ static struct client_seg plan_file(const struct client_inode *in, struct client_
             file_end = (uint64_t)st.st_size;
         atomic_store(&b->file_end, file_end);
     }
-    bool written = client_extent_find(in, b->index) != NULL;
     if (at >= file_end) /* written blocks may end in a hole */
         return (struct client_seg){.kind = written ? SEG_ZEROS : SEG_CUT, .n = n, .block = b->index, .offset = offset};
     return (struct client_seg){.kind = SEG_FILE,
