@@ -6,6 +6,7 @@
  *      fuse0..      each reads requests of the kernel and answers what can be answered at once
  *      curvine      the client library's loop: everything that asks the cluster; answers leave from there too
  *      interrupts   ends requests whose caller was killed
+ *      heir         replaces curvine-heir if that is killed
  *      check-in     gets the cluster's settings from the leader
  *      report       answers cv stats and cv profile
  *      file threads of the loop, one of the HTTP port

@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
@@ -15,8 +18,10 @@
 #include "client/client_ask.h"
 #include "fuse/cvfs_heir.h"
 
-#define TRY_MS 1000
-#define DAY_MS (24ull * 3600 * 1000)
+#define AGAIN_MS     100 /* before another shell is started */
+#define AGAIN_MAX_MS 10000
+#define TRY_MS       1000
+#define DAY_MS       (24ull * 3600 * 1000)
 
 /* The shell's descriptors. It has this program open, since an upgrade may replace the file. */
 enum { LOG_FD = 3, PROGRAM_FD = 4, FREE_FD = 5 };
@@ -41,41 +46,108 @@ static void become_shell(int pipe_fd, int log_fd, const char *masters, const cha
     _exit(1);
 }
 
-int cvfs_heir_start(struct cvfs_heir *h, const char *masters, const char *config)
+static int start_shell(struct cvfs_heir *h)
 {
     int ends[2];
-    if (access("/bin/sh", X_OK) < 0 || access("/proc/self/exe", R_OK) < 0)
-        return -errno;
-    int log_fd cleanup(closep) = memfd_create("cv-fuse-log", MFD_CLOEXEC);
-    if (log_fd < 0 || ftruncate(log_fd, (off_t)own_log_size()) < 0 || pipe2(ends, O_CLOEXEC) < 0)
+    if (access("/bin/sh", X_OK) < 0 || access("/proc/self/exe", R_OK) < 0 || pipe2(ends, O_CLOEXEC) < 0)
         return -errno;
     int reading cleanup(closep) = ends[0], writing cleanup(closep) = ends[1];
-    struct own_log *log = mmap(NULL, own_log_size(), PROT_READ | PROT_WRITE, MAP_SHARED, log_fd, 0);
-    if (log == MAP_FAILED)
-        return -errno;
-    own_log_init(log);
     pid_t pid = fork();
     if (pid == 0)
-        become_shell(reading, log_fd, masters, config ? config : "/");
-    if (pid < 0) {
-        int r = -errno;
-        munmap(log, own_log_size());
-        return r;
-    }
-    *h = (struct cvfs_heir){.log = log, .pid = pid, .pipe_fd = take_fd(writing)};
+        become_shell(reading, h->log_fd, h->masters, h->config);
+    if (pid < 0)
+        return -errno;
+    h->pid = pid;
+    h->pipe_fd = take_fd(writing);
     return 0;
+}
+
+/* Returns false when the heir is being stopped. The pipe reports an error once its reader is gone. */
+static bool wait_for_end(const struct cvfs_heir *h, int timeout_ms)
+{
+    struct pollfd fds[] = {{.fd = h->stop_fd, .events = POLLIN}, {.fd = h->pipe_fd}};
+    while (poll(fds, array_size(fds), timeout_ms) < 0 && errno == EINTR)
+        ;
+    return !fds[0].revents;
+}
+
+static void *replace_the_dead(void *arg)
+{
+    struct cvfs_heir *h = arg;
+    while (wait_for_end(h, -1)) {
+        log_warn(0, "curvine-heir has ended: starting another one");
+        h->pipe_fd = close_fd(h->pipe_fd);
+        waitpid(h->pid, NULL, 0);
+        for (int pause_ms = AGAIN_MS; h->pipe_fd < 0; pause_ms = min(2 * pause_ms, AGAIN_MAX_MS)) {
+            if (!wait_for_end(h, pause_ms))
+                return NULL;
+            int r = start_shell(h);
+            if (r < 0)
+                log_warn(r, "start curvine-heir, retrying");
+        }
+    }
+    return NULL;
+}
+
+static int map_log(struct cvfs_heir *h)
+{
+    h->log_fd = memfd_create("cv-fuse-log", MFD_CLOEXEC);
+    if (h->log_fd < 0 || ftruncate(h->log_fd, (off_t)own_log_size()) < 0)
+        return -errno;
+    struct own_log *log = mmap(NULL, own_log_size(), PROT_READ | PROT_WRITE, MAP_SHARED, h->log_fd, 0);
+    if (log == MAP_FAILED)
+        return -errno;
+    own_log_init(h->log = log);
+    return 0;
+}
+
+static void dismiss(struct cvfs_heir *h)
+{
+    if (h->pipe_fd >= 0 && write(h->pipe_fd, "\n", 1) == 1)
+        waitpid(h->pid, NULL, 0);
+}
+
+static void heir_fini(struct cvfs_heir *h)
+{
+    close_fd(h->pipe_fd);
+    close_fd(h->stop_fd);
+    close_fd(h->log_fd);
+    if (h->log)
+        munmap(take(h->log), own_log_size());
+    free(h->masters);
+}
+
+int cvfs_heir_start(struct cvfs_heir *h, const char *masters, const char *config)
+{
+    *h = (struct cvfs_heir){.masters = strdup(masters), .config = config ? config : "/", .pipe_fd = -1, .log_fd = -1};
+    h->stop_fd = eventfd(0, EFD_CLOEXEC);
+    int r = h->stop_fd < 0 ? -errno : h->masters ? map_log(h) : -ENOMEM;
+    if (r == 0)
+        r = start_shell(h);
+    if (r == 0)
+        r = -pthread_create(&h->thread, NULL, replace_the_dead, h);
+    if (r == 0) {
+        pthread_setname_np(h->thread, "heir");
+        return 0;
+    }
+    dismiss(h);
+    heir_fini(h);
+    return r;
 }
 
 void cvfs_heir_stop(struct cvfs_heir *h)
 {
     if (!h->log)
         return;
-    if (own_log_used(h->log))
+    eventfd_write(h->stop_fd, 1);
+    pthread_join(h->thread, NULL);
+    if (!own_log_used(h->log))
+        dismiss(h);
+    else if (h->pipe_fd >= 0 || start_shell(h) == 0)
         log_warn(0, "no master took the last changes: process %d keeps trying", h->pid);
-    else if (write(h->pipe_fd, "\n", 1) == 1)
-        waitpid(h->pid, NULL, 0);
-    close(h->pipe_fd);
-    munmap(take(h->log), own_log_size());
+    else
+        log_error(-CV_CHANGES_LOST, "no master took the last changes, and no heir can be started");
+    heir_fini(h);
 }
 
 /* ---- the heir ---- */

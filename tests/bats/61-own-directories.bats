@@ -102,9 +102,16 @@ worker_lacks() { ! grep -rq "$1" "$CLUSTER/worker/files"; }
     [ "$status" = 124 ]
 }
 
-@test "a killed cv-fuse loses nothing that it has answered, even when the master dies too" {
+heir_of() { pgrep -P "${started[$1]}" -f '^curvine-heir'; }
+has_other_heir() { heir_of "$1" | grep -vx "$2"; }
+
+@test "a killed cv-fuse loses nothing that it has answered, even when its first heir and the master die too" {
+    local heir
     hosts_up
     claim d
+    heir=$(heir_of a)
+    kill -9 "$heir"
+    until_ok 10 has_other_heir a "$heir"
     freeze master
     for n in $(seq 50); do echo "$n" >"$A/d/$n"; done
     stop a KILL
