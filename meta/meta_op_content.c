@@ -85,6 +85,26 @@ static int grant_see(struct grant *g, struct run *u, const struct msg_write_gran
     return missing;
 }
 
+/* Name other workers in the copy of an empty block's row, if the writer asks for that. Returns whether there are enough. */
+static bool grant_move(struct grant *g, uint32_t k, const struct msg_write_grant *msg)
+{
+    struct meta *m = g->u->m;
+    struct meta_extent *row = &g->blocks[k].row;
+    if (!g->blocks[k].old || g->blocks[k].block != msg->first_block || row->valid_length || g->u->logged || !m->place ||
+        !extent_kept_by(row, msg->avoid))
+        return false;
+    uint64_t order[META_REPLICAS_MAX + 1];
+    uint32_t found = m->place(m->place_arg, g->inode.id, msg->first_block, msg->near, row->replica_count + 1, order),
+             n = 0;
+    for (uint32_t w = 0; w < found; w++)
+        if (order[w] != msg->avoid)
+            order[n++] = order[w];
+    if (n < row->replica_count)
+        return false;
+    memcpy(row->replicas, order, row->replica_count * sizeof(order[0]));
+    return true;
+}
+
 /* Who keeps the blocks that have no row yet; nothing is changed here. */
 static int grant_place(struct grant *g, uint64_t near)
 {
@@ -189,7 +209,7 @@ int op_write_grant(struct run *u)
         return -CV_TOO_MUCH_UNSAVED;
     uint64_t from = handle_granted(&u->m->sessions, msg->inode, u->q->caller.session);
     for (uint32_t k = 0; k < g.count; k++) {
-        g.blocks[k].ours = g.blocks[k].old && from && g.blocks[k].row.epoch >= from;
+        g.blocks[k].ours = !grant_move(&g, k, msg) && g.blocks[k].old && from && g.blocks[k].row.epoch >= from;
         g.fresh += !g.blocks[k].ours;
     }
     if (g.fresh) {

@@ -47,13 +47,21 @@ static int extent_make_room(struct client_inode *in)
     return 0;
 }
 
+static bool has_moved(const struct client_extent *e, const struct rec_extent *r)
+{
+    for (uint32_t k = 0; k < e->replica_count; k++)
+        if (r->replicas.n < 8 * (k + 1) || e->replicas[k] != get_le64(r->replicas.p + (size_t)8 * k))
+            return true;
+    return false;
+}
+
 /* Others were granted a block of ours since, so its worker has cut it to what the master knew. An answer without `before` does not say;
- * nor does one after our session ended, which gives rows new epochs as well. */
+ * nor does one after our session ended, which gives rows new epochs as well. Other workers have no more than the master knew either. */
 bool client_extent_taken(const struct client_inode *in, const struct client_extent *e, const struct rec_extent *r,
                          bool granted)
 {
-    return e && e->ours && r->epoch > e->epoch && e->session == in->cv->session &&
-           (!granted || (r->before && r->before != e->epoch));
+    return e && e->ours && r->epoch > e->epoch &&
+           (has_moved(e, r) || (e->session == in->cv->session && (!granted || (r->before && r->before != e->epoch))));
 }
 
 /* Under the lock. The same grant keeps what was written under it here. */
@@ -83,6 +91,7 @@ int client_extent_put(struct client_inode *in, const struct rec_extent *r, bool 
         client_error(in, -CV_STALE_EPOCH);
     e->granted = granted || (same && e->granted);
     e->ours = granted || (same && e->ours);
+    e->avoid = same && !granted ? e->avoid : 0;
     e->valid = same ? max(e->valid, r->valid_length) : r->valid_length;
     e->committed = same ? max(e->committed, r->valid_length) : r->valid_length;
     if (!same) {

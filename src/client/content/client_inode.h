@@ -26,6 +26,7 @@ struct client_extent {
     uint32_t holes, sent; /* bytes below valid that take no room; what was sent ends there */
     uint64_t version, epoch;
     uint64_t session; /* that it was granted to */
+    uint64_t avoid;   /* a replica that did not take a piece under this grant; 0: none */
     uint64_t written; /* client_inode.dirty_generation of the last write to it */
     uint64_t replicas[CLIENT_REPLICAS_MAX];
 };

@@ -7,7 +7,7 @@
  *       +-------------------------- PAUSED <------------------+ a worker does not answer: again, until the deadline
  *
  * Pieces that overlap are sent one after the other, so that replicas agree. Room that is allocated or given back is a
- * piece without data (client_holes.c).
+ * piece without data (client_holes.c). If a worker is gone or full and the block is still empty, the next grant moves it.
  *
  * Inline content moves to block 0 as one piece, the conversion. The next commit deletes the master's copy. So if there is one, the piece
  * goes out a second time, as a block_sync.
@@ -22,6 +22,7 @@
 #include "client/content/client_content.h"
 
 #define GRANT_AHEAD  4 /* blocks */
+#define FULL_TRIES   2 /* other workers that a piece tries when one is full */
 #define PAUSE_MIN_MS 10
 #define PAUSE_MAX_MS 500
 
@@ -47,10 +48,11 @@ struct client_piece {
     enum piece_state state;
     bool summed;  /* crc is that of the data */
     bool syncing; /* the conversion's second round */
-    unsigned outstanding, rounds;
+    unsigned outstanding, rounds, full_tries;
     int result;
     uint64_t deadline_ns, version, epoch;
     uint64_t refused; /* epoch that the worker took for an old one */
+    uint64_t avoid;   /* a worker that was gone or full in this round; 0: none */
     struct loop_timer timer;
     struct piece_send sends[CLIENT_REPLICAS_MAX];
 };
@@ -170,10 +172,24 @@ static uint64_t near_worker(struct curvine *cv)
     return 0;
 }
 
-/* A writer that continues where the last grant ended gets more at a time. */
+static bool is_on_its_way(const struct client_inode *in, uint32_t block)
+{
+    list_for_each (e, &in->writer.pieces) {
+        const struct client_piece *p = list_entry(e, struct client_piece, link);
+        if (p->block == block && p->state == PIECE_SENT)
+            return true;
+    }
+    return false;
+}
+
+/* A writer that continues where the last grant ended gets more at a time. A block moves only when its old worker can no longer
+ * acknowledge anything. */
 static void want_grant(struct client_inode *in, uint32_t block, uint64_t deadline_ns)
 {
-    if (in->writer.grant_call || in->writer.reopening || in->cv->state == CLIENT_CLOSING)
+    const struct client_extent *e = client_extent_find(in, block);
+    uint64_t avoid = e && !e->valid ? e->avoid : 0;
+    if (in->writer.grant_call || in->writer.reopening || in->cv->state == CLIENT_CLOSING ||
+        (avoid && is_on_its_way(in, block)))
         return;
     struct client_master_call *m = calloc(1, sizeof(*m));
     if (!m)
@@ -190,6 +206,7 @@ static void want_grant(struct client_inode *in, uint32_t block, uint64_t deadlin
         .first_block = block,
         .count = in->writer.grant_count,
         .near = near_worker(in->cv),
+        .avoid = avoid,
     };
     m->q.offset = q.handle;
     client_head(in, &q.head);
@@ -305,10 +322,12 @@ static void piece_answered(struct client_piece *p)
             p->state = PIECE_NEW;
             client_pieces_send(in);
         }
-    } else if (client_worker_error(p->result) && clock_ns() < p->deadline_ns && in->cv->state != CLIENT_CLOSING &&
-               !(p->io && p->io->error)) {
-        if (same) /* perhaps others take its place */
+    } else if ((client_worker_error(p->result) || (p->result == -CV_NO_SPACE && p->avoid)) &&
+               clock_ns() < p->deadline_ns && in->cv->state != CLIENT_CLOSING && !(p->io && p->io->error)) {
+        if (same) { /* perhaps others take its place */
             e->granted = false;
+            e->avoid = p->avoid ?: e->avoid;
+        }
         client_map_refresh(in->cv);
         pause_piece(p);
     } else {
@@ -321,6 +340,12 @@ static void piece_answered(struct client_piece *p)
     list_append_all(&room, &c->write_room);
     for (struct list *r; (r = list_pop_front(&room));)
         client_pieces_send(list_entry(r, struct client_inode, writer.room));
+}
+
+static bool may_find_room_elsewhere(struct client_piece *p)
+{
+    const struct client_extent *e = client_extent_find(p->in, p->block);
+    return e && !e->valid && p->in->cv->content->worker_count > e->replica_count && p->full_tries++ < FULL_TRIES;
 }
 
 static void on_sent(struct rpc_call *call, int result, const struct rpc_frame *f)
@@ -340,7 +365,9 @@ static void on_sent(struct rpc_call *call, int result, const struct rpc_frame *f
     }
     if (result == -CV_NO_SPACE || (result == 0 && !p->how))
         client_room_seen(p->in->cv, m.room);
-    if (result == -CV_NO_SPACE && client_room_comes(p->in->cv))
+    if (result == -CV_NO_SPACE ? may_find_room_elsewhere(p) : client_worker_error(result) && result != -CV_BUSY)
+        p->avoid = s->worker->id;
+    else if (result == -CV_NO_SPACE && client_room_comes(p->in->cv))
         result = -CV_BUSY;
     if (result < 0 && (!p->result || result == -CV_STALE_EPOCH))
         p->result = result;
@@ -415,6 +442,7 @@ static void send_piece(struct client_piece *p, struct client_extent *e)
     p->version = e->version;
     p->epoch = e->epoch;
     p->result = 0;
+    p->avoid = 0;
     p->outstanding = 1;
     cv->content->write_bytes += data_bytes(p);
     client_holes_note(in, e, p->offset, p->n, p->how == BLOCK_PUNCH);
@@ -424,6 +452,8 @@ static void send_piece(struct client_piece *p, struct client_extent *e)
         int r = send_to(p, &p->sends[i], client_worker_find(cv, e->replicas[i]), until);
         if (r < 0)
             p->result = r;
+        if (r == -CV_NO_WORKER)
+            p->avoid = e->replicas[i];
     }
     client_chunks_drop(in, p->block, p->offset, p->n);
     bool sequential =
@@ -436,6 +466,7 @@ static void send_piece(struct client_piece *p, struct client_extent *e)
         p->state = PIECE_PAUSED;
         client_map_refresh(cv);
         e->granted = false;
+        e->avoid = p->avoid;
         loop_timer_start(cv->loop, &p->timer, min(now + PAUSE_MAX_MS * NS_PER_MS / 4, p->deadline_ns));
     }
 }
