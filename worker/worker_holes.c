@@ -24,6 +24,7 @@ static int space_work(struct worker_request *q)
 static void space_changed(struct worker_request *q, int r)
 {
     struct msg_block_space_answer a = {.boot = block_store_boot(q->net->core->store)};
+    q->net->core->taken_bytes += r == 0 && q->flags != BLOCK_PUNCH ? q->length : 0;
     worker_request_end(q, r, msg_block_space_answer_desc(), &a);
 }
 

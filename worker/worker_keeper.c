@@ -14,8 +14,8 @@
 struct worker_keeper {
     struct worker_core *core;
     struct block_cursor dirty_at; /* how far this pass has got */
-    uint64_t dirty_bytes;
-    uint64_t changes; /* of the store, when the last pass began */
+    struct block_kept kept;
+    uint64_t changes, taken_bytes; /* of the store and the core, when the last pass began */
     pthread_t thread, flow;
     pthread_mutex_t lock; /* guards stopping */
     pthread_cond_t stop;
@@ -36,7 +36,7 @@ static bool rest(struct worker_keeper *k)
     return go_on;
 }
 
-/* A part of a pass; at its end the sum is published. */
+/* A part of a pass; at its end the sums are published. */
 static int count_dirty(struct worker_keeper *k)
 {
     if (!k->dirty_at.started) {
@@ -44,15 +44,18 @@ static int count_dirty(struct worker_keeper *k)
         if (changes == k->changes)
             return 0;
         k->changes = changes;
+        k->taken_bytes = k->core->taken_bytes;
     }
     for (int i = 0; i < DIRTY_PAGES; i++) {
-        int n = block_store_dirty(k->core->store, &k->dirty_at, 256, &k->dirty_bytes);
+        int n = block_store_kept(k->core->store, &k->dirty_at, 256, &k->kept);
         if (n < 0)
             return n;
         if (n == 0) {
-            k->core->dirty_bytes = k->dirty_bytes;
+            k->core->dirty_bytes = k->kept.dirty;
+            k->core->kept_less_taken = k->kept.dirty + k->kept.pinned - k->taken_bytes;
+            k->core->kept_known = true;
             k->dirty_at = (struct block_cursor){0};
-            k->dirty_bytes = 0;
+            k->kept = (struct block_kept){0};
             break;
         }
     }
@@ -97,6 +100,14 @@ static int start(struct worker_keeper *k)
     }
     pthread_setname_np(k->thread, "keeper");
     return 0;
+}
+
+uint64_t worker_keeper_room(const struct worker_core *core)
+{
+    if (!core->kept_known)
+        return block_store_room(core->store, UINT64_MAX);
+    uint64_t before = core->kept_less_taken; /* first, so that the sum cannot fall below zero */
+    return block_store_room(core->store, before + core->taken_bytes);
 }
 
 int worker_keeper_start(struct worker_core *core, struct worker_keeper **ret)

@@ -13,3 +13,7 @@ int worker_keeper_start(struct worker_core *core, struct worker_keeper **ret);
 
 /* NULL is fine. */
 struct worker_keeper *worker_keeper_stop(struct worker_keeper *k);
+
+/* Bytes that can be written when clean data makes room. An estimate: it counts what was written since the last pass as new, and
+ * misses what was pinned since. Any thread. */
+uint64_t worker_keeper_room(const struct worker_core *core);

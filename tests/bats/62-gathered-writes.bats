@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A mount gathers writes at the end of a file, and the worker keeps small files in bundles.
-# run-bats: 15 s
+# run-bats: 20 s
 load lib
 load own-cluster
 
@@ -58,6 +58,32 @@ print("closed", flush=True)' "$@"
     c fsck
     rm -rf "$A/tree"
     until_ok 30 bundles_are_empty
+}
+
+dirty_over() { [ "$(worker_metric curvine_worker_dirty_bytes)" -gt "$1" ]; }
+
+# Fill most of a cache with a bucket's file. When the worker has counted what it holds, write small files.
+fill_cache() { # load|pin
+    up --capacity 256MiB
+    mkdir bucket
+    head -c 20000 /dev/urandom >small
+    yes | head -c 200M >bucket/large
+    c mount "file://$PWD/bucket" :/bucket
+    c "$1" :/bucket/large
+    c fs put - :/counted <small
+    until_ok 20 dirty_over 0
+    host a
+    for n in {1..20}; do cp small "$CLUSTER/a/$n"; done
+}
+
+@test "a cache that is full of clean data still gathers small files into a bundle" {
+    fill_cache load
+    [ "$(in_folder bundles)" = 1 ]
+}
+
+@test "one that is full of pinned data does not" {
+    fill_cache pin
+    [ "$(in_folder bundles)" = 0 ]
 }
 
 @test "a write needs no worker, and close does" {

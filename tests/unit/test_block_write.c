@@ -148,12 +148,12 @@ TEST(block_write_cuts_to_the_valid_length_and_what_follows_is_zeros)
 static uint64_t dirty_of(struct block_store *s)
 {
     struct block_cursor cursor = {0};
-    uint64_t bytes = 0;
+    struct block_kept kept = {0};
     int n;
-    while ((n = block_store_dirty(s, &cursor, 1, &bytes)) > 0)
+    while ((n = block_store_kept(s, &cursor, 1, &kept)) > 0)
         ;
     ck_assert_int_eq(n, 0);
-    return bytes;
+    return kept.dirty;
 }
 
 TEST(block_write_seals_and_becomes_clean_only_at_its_own_version_and_epoch)

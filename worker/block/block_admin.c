@@ -213,13 +213,15 @@ static int dirty_bytes(struct block_store *s, const struct block_info *b, uint64
     return r;
 }
 
-int block_store_dirty(struct block_store *s, struct block_cursor *cursor, int max, uint64_t *bytes)
+int block_store_kept(struct block_store *s, struct block_cursor *cursor, int max, struct block_kept *sum)
 {
     struct block_info page[256];
     int n = block_store_list(s, cursor, page, min(max, (int)array_size(page))), r = 0;
-    for (int k = 0; k < n && r >= 0; k++)
+    for (int k = 0; k < n && r >= 0; k++) {
+        sum->pinned += page[k].pinned ? page[k].length : 0;
         if (page[k].dirty)
-            r = dirty_bytes(s, &page[k], bytes);
+            r = dirty_bytes(s, &page[k], &sum->dirty);
+    }
     return r < 0 ? block_store_index_error(s, r) : n;
 }
 

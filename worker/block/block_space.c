@@ -124,10 +124,10 @@ void block_space_left(struct block_store *s, int64_t delta)
     s->left_ns = clock_ns();
 }
 
-uint64_t block_store_room(struct block_store *s)
+uint64_t block_store_room(struct block_store *s, uint64_t kept)
 {
     pthread_mutex_lock(&s->lock);
-    uint64_t room = s->capacity - min(s->capacity, s->used + s->reserved + s->options.segment_bytes);
+    uint64_t room = s->capacity - min(s->capacity, min(s->used, kept) + s->reserved + s->options.segment_bytes);
     pthread_mutex_unlock(&s->lock);
     return room;
 }

@@ -112,8 +112,8 @@ int block_store_evict(struct block_store *s, uint64_t bytes, uint64_t *ret_freed
  * Errors: -CV_NO_SPACE what is there cannot be evicted; -CV_BUSY it is in use, or being given back: ask again. */
 int block_store_make_room(struct block_store *s, uint64_t bytes);
 
-/* Bytes that can be written without evicting. */
-uint64_t block_store_room(struct block_store *s);
+/* Bytes that can be written if all but `kept` bytes are evicted. UINT64_MAX: without evicting. */
+uint64_t block_store_room(struct block_store *s, uint64_t kept);
 
 /* Did written data wait for room a moment ago? */
 bool block_store_full(struct block_store *s);
@@ -153,10 +153,14 @@ struct block_info {
 };
 int block_store_list(struct block_store *s, struct block_cursor *cursor, struct block_info *out, int max);
 
-/* Look at up to max blocks after *cursor and add what is charged for their written chunks to *bytes: the space of data that
- * is nowhere else. Start with a cursor of zeros; a pass over everything gives the sum, as of about now. Returns the number of
- * blocks looked at, 0 at the end. BLOCKING. */
-int block_store_dirty(struct block_store *s, struct block_cursor *cursor, int max, uint64_t *bytes);
+/* Space that cannot be evicted. */
+struct block_kept {
+    uint64_t dirty;  /* what is charged for written chunks: data that is nowhere else */
+    uint64_t pinned; /* the length of pinned blocks */
+};
+/* Look at up to max blocks after *cursor and add them to *sum. Start with a cursor of zeros; a pass over everything gives the sums,
+ * as of about now. Returns the number of blocks looked at, 0 at the end. BLOCKING. */
+int block_store_kept(struct block_store *s, struct block_cursor *cursor, int max, struct block_kept *sum);
 
 /* Forget an inode: all of it (its removal is committed), or only what is clean and not pinned (free). Descriptors
  * that are out keep their bytes charged. BLOCKING. Errors: -CV_BUSY something of it is being filled or written.
