@@ -39,6 +39,36 @@ attach_store() { # OPTION...
     write_under "leading-master worker leading-journal" mnt/files 12 20000
 }
 
+# Each of two workers is away for long enough that empty blocks move to the other one.
+kill_either_worker() {
+    local second=(cv-worker -c "$CLUSTER/curvine.yaml" -s "worker.dirs=[SSD:1GiB]$CLUSTER/second" -s worker.http_port=0
+        -s "worker.socket=$CLUSTER/second.sock") pid
+    "${second[@]}" format --cluster "$(cv --dir "$CLUSTER" cluster status --json | jq -r .cluster)"
+    while :; do
+        "${second[@]}" 2>>"$CLUSTER/log/second.log" &
+        pid=$!
+        sleep "2.$((RANDOM % 10))"
+        [ ! -e enough ] || break
+        kill_daemon worker
+        sleep "0.$((RANDOM % 10))"
+        cluster_up
+        sleep "2.$((RANDOM % 10))"
+        kill -9 $pid
+        wait $pid || true
+    done
+    kill $pid
+    wait $pid
+}
+
+@test "files of several blocks, while either of two workers is killed" {
+    load_begin 1GiB
+    start killer kill_either_worker
+    write_files mnt/files 40 3000000
+    touch enough
+    ended_well killer
+    load_clean
+}
+
 @test "a mount that writes back in the background, while all daemons are killed" {
     load_begin 1GiB
     attach_store --mode fs
