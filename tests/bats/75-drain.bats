@@ -144,14 +144,14 @@ before_new_registers() { # ARGUMENT... of cv
 
 @test "a block that cannot be read is not moved as zeros, and its worker stays in the cluster" {
     c local down
-    find "$CLUSTER/worker" -type f -size +60k -exec cmp -s -n 70001 in/70001 {} \; -delete
+    find "$CLUSTER/worker" -type f -size +60k -exec cmp -s -n 2097152 in/2097152 {} \; -delete
     c local up
     add_worker
     run -1 c node remove "$OLD"
     has "still keeps written data"
     has CV_DATA_DAMAGED
-    [ "$(c node drain --dry-run "$OLD" --json | jq .left)" = 70001 ]
-    c fs rm :/in/70001
+    [ "$(c node drain --dry-run "$OLD" --json | jq .left)" = 2097152 ]
+    c fs rm :/in/2097152
     until_ok 20 c node remove "$OLD" # the master purges the rows a moment later
 }
 
