@@ -82,7 +82,7 @@ void flight_fail(struct flight *f, uint64_t chunks, int error)
 
 /* ---- runs ------------------------------------------------------------------------------------------------------- */
 
-static void add_run(struct flight *f, uint32_t first, uint32_t count, bool ahead, bool pin, uint64_t deadline_ns)
+static void add_run(struct flight *f, uint32_t first, uint32_t count, struct run_kind kind, uint64_t deadline_ns)
 {
     struct run *r = calloc(1, sizeof(*r));
     uint64_t chunks = bits_run(first, count);
@@ -94,17 +94,16 @@ static void add_run(struct flight *f, uint32_t first, uint32_t count, bool ahead
     r->flight = f;
     r->first = first;
     r->count = count;
-    r->ahead = ahead;
-    r->pin = pin;
+    r->kind = kind;
     r->deadline_ns = deadline_ns;
     f->taken |= chunks;
     f->runs++;
     list_push_back(&f->queued, &r->of_flight);
-    list_push_back(ahead ? &f->fill->ahead : &f->fill->needed, &r->link);
+    list_push_back(kind.ahead ? &f->fill->ahead : &f->fill->needed, &r->link);
 }
 
 /* Runs of chunks that are not taken: neighbours together, up to the size of a range. */
-static bool make_runs(struct flight *f, uint64_t wanted, bool ahead, bool pin, uint64_t deadline_ns)
+static bool make_runs(struct flight *f, uint64_t wanted, struct run_kind kind, uint64_t deadline_ns)
 {
     uint64_t now = clock_ns();
     uint64_t deadline = min(max(deadline_ns, now + GET_MS_MIN * NS_PER_MS), now + GET_MS_MAX * NS_PER_MS);
@@ -114,22 +113,25 @@ static bool make_runs(struct flight *f, uint64_t wanted, bool ahead, bool pin, u
         uint32_t first = (uint32_t)__builtin_ctzll(wanted), n = 0, runs = f->runs;
         while (n < most && first + n < 64 && wanted >> (first + n) & 1)
             n++;
-        add_run(f, first, n, ahead, pin, deadline);
+        add_run(f, first, n, kind, deadline);
         if (f->runs == runs) /* no memory: who waited was told, and is gone */
             return false;
     }
     return true;
 }
 
-/* Somebody needs now what was only ahead. */
-static void promote(struct flight *f, uint64_t chunks)
+/* Somebody needs now what was only ahead, or a reader what was only loaded. */
+static void promote(struct flight *f, const struct fill_wait *w)
 {
     list_for_each_safe (e, &f->queued) {
         struct run *r = list_entry(e, struct run, of_flight);
         uint64_t its = bits_run(r->first, r->count);
-        if (!r->ahead || !(its & chunks))
+        if (!(its & w->left))
             continue;
-        r->ahead = false;
+        r->kind.load &= w->load;
+        if (!r->kind.ahead)
+            continue;
+        r->kind.ahead = false;
         list_remove(&r->link);
         list_push_back(&f->fill->needed, &r->link);
     }
@@ -139,20 +141,21 @@ static void promote(struct flight *f, uint64_t chunks)
 static void flight_go(struct flight *f)
 {
     uint64_t needed = 0, deadline_ns = 0;
-    bool pin = false;
+    struct run_kind kind = {.load = true};
     if (!f->known)
         return;
     list_for_each (e, &f->waits) {
         const struct fill_wait *w = list_entry(e, struct fill_wait, link);
         needed |= w->ahead ? 0 : w->left;
-        pin |= !w->ahead && w->pin;
+        kind.pin |= !w->ahead && w->pin;
+        kind.load &= w->ahead || w->load;
         deadline_ns = max(deadline_ns, w->ahead ? 0 : w->deadline_ns);
     }
-    bool more = make_runs(f, needed, false, pin, deadline_ns);
+    bool more = make_runs(f, needed, kind, deadline_ns);
     for (struct list *e = f->waits.next; more && e != &f->waits; e = e->next) {
         const struct fill_wait *w = list_entry(e, struct fill_wait, link);
         if (w->ahead)
-            more = make_runs(f, w->left, true, w->pin, w->deadline_ns);
+            more = make_runs(f, w->left, (struct run_kind){.ahead = true, .pin = w->pin}, w->deadline_ns);
     }
     fill_start_some(f->fill);
 }
@@ -188,11 +191,26 @@ void flight_run_ended(struct flight *f, uint64_t chunks)
     flight_free_when_idle(f);
 }
 
+uint32_t run_bytes(const struct run *r)
+{
+    uint32_t end = min((r->first + r->count) * BLOCK_CHUNK_BYTES, r->flight->block.base_length);
+    return end - min(r->first * BLOCK_CHUNK_BYTES, end);
+}
+
+/* The store would refuse more (block_space.c). A reader is then served without the cache, but a load has to wait. */
+static uint64_t room_for_loads(const struct worker_fill *f)
+{
+    struct block_store_status status;
+    block_store_status(f->o.core->store, &status);
+    return f->active ? status.capacity_bytes / 2 - min(f->active_bytes, status.capacity_bytes / 2) : UINT64_MAX;
+}
+
 static struct run *next_run(struct worker_fill *f, struct list *queue)
 {
+    uint64_t room = list_empty(queue) ? 0 : room_for_loads(f);
     list_for_each (e, queue) {
         struct run *r = list_entry(e, struct run, link);
-        if (r->flight->active < f->o.core->options->fill_parallel)
+        if (r->flight->active < f->o.core->options->fill_parallel && (!r->kind.load || run_bytes(r) <= room))
             return r;
     }
     return NULL;
@@ -217,12 +235,6 @@ static bool rate_allows(struct worker_fill *f)
     return false;
 }
 
-static uint32_t run_bytes(const struct run *r)
-{
-    uint32_t end = min((r->first + r->count) * BLOCK_CHUNK_BYTES, r->flight->block.base_length);
-    return end - min(r->first * BLOCK_CHUNK_BYTES, end);
-}
-
 void fill_start_some(struct worker_fill *f)
 {
     uint32_t most = f->o.core->options->fill_parallel_total;
@@ -239,6 +251,7 @@ void fill_start_some(struct worker_fill *f)
         list_remove(&r->of_flight);
         r->flight->active++;
         f->active++;
+        f->active_bytes += run_bytes(r);
         run_start(r);
     }
 }
@@ -312,7 +325,7 @@ static void want(struct loop_job *job)
         WORKER_COUNT(f->o.metrics, fill_joins, 1);
     list_push_back(&n->waits, &w->link);
     if (!w->ahead)
-        promote(n, w->left);
+        promote(n, w);
     if (n->known) {
         flight_go_soon(n);
     } else if (!n->asking) {

@@ -38,12 +38,17 @@ struct flight {
     struct origin origin; /* key is ours */
 };
 
+struct run_kind {
+    bool ahead, pin, load; /* load: only jobs wait for it */
+};
+
 struct run {
     struct list link;      /* of the queue */
     struct list of_flight; /* of flight->queued */
     struct flight *flight;
     uint32_t first, count;
-    bool ahead, pin, ended;
+    struct run_kind kind;
+    bool ended;
     uint64_t deadline_ns;
 
     struct block_fill *fill; /* NULL: not begun, or ended */
@@ -69,7 +74,8 @@ struct worker_fill {
     struct list needed, ahead; /* runs queued */
     struct list directs;       /* queued */
     uint32_t active, directs_active;
-    double owed_bytes; /* fill_rate: started, and not yet paid for by time as of owed_ns */
+    uint64_t active_bytes; /* of the runs */
+    double owed_bytes;     /* fill_rate: started, and not yet paid for by time as of owed_ns */
     uint64_t owed_ns;
     struct loop_timer pace;
     bool stopping;
@@ -84,6 +90,7 @@ void flight_settle(struct flight *f, uint64_t chunks, uint64_t bytes);
 void flight_fail(struct flight *f, uint64_t chunks, int error);
 /* A run is over and freed: its chunks may be taken again. */
 void flight_run_ended(struct flight *f, uint64_t chunks);
+uint32_t run_bytes(const struct run *r);
 /* A slot is free, or something is queued. */
 void fill_start_some(struct worker_fill *f);
 void fill_wait_end(struct fill_wait *w, int result);

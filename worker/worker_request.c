@@ -159,6 +159,7 @@ void worker_request_fetch(struct worker_request *q, bool ahead, void (*back)(str
         .chunks = q->missing,
         .ahead = ahead,
         .pin = q->flags & BLOCK_PIN && q->op == WORKER_OP_block_fill,
+        .load = q->flags & BLOCK_LOAD && q->op == WORKER_OP_block_fill,
         .deadline_ns = q->rpc->deadline_ns,
         .hops = &q->hops,
         .home = q->net->loop,

@@ -41,7 +41,7 @@ static int begin_work(void *arg)
     struct block_place place = {
         .block_bytes = b->block_bytes, .length = b->base_length, .file_bytes = b->file_bytes, .mount = b->mount};
     int e = block_fill_begin(r->flight->fill->o.core->store, &key, &place, r->first, r->count,
-                             r->pin ? BLOCK_FILL_PINNED : 0, &r->fill, &r->mine);
+                             r->kind.pin ? BLOCK_FILL_PINNED : 0, &r->fill, &r->mine);
     if (e == 0)
         r->bytes = block_fill_bytes(r->fill);
     return e;
@@ -82,6 +82,7 @@ static void run_over(struct run *r)
     }
     f->active--;
     fill->active--;
+    fill->active_bytes -= run_bytes(r);
     free(r);
     flight_run_ended(f, chunks);
     fill_start_some(fill);

@@ -70,6 +70,7 @@ fill_cache() { # load|pin
     yes | head -c 200M >bucket/large
     c mount "file://$PWD/bucket" :/bucket
     c "$1" :/bucket/large
+    [ "$(worker_metric curvine_worker_fill_failures_total)" = 0 ] # its fetches have waited for each other
     c fs put - :/counted <small
     until_ok 20 dirty_over 0
     host a
