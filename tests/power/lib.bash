@@ -65,6 +65,9 @@ teardown() {
     for pid in $(pgrep -f -- "^cv-.*$BATS_TEST_TMPDIR/disk/"); do # of cv local: nobody here started them by name
         kill -9 "$pid" || true
     done
+    for pid in $(pgrep '^cv-'); do # started under `run`, whose subshell has taken their names with it
+        [[ $(readlink "/proc/$pid/cwd")/ != "$BATS_TEST_TMPDIR"/* ]] || kill -9 "$pid" || true
+    done
     for m in $(awk -v d="$BATS_TEST_TMPDIR/" 'index($2, d) == 1 {print $2}' /proc/mounts); do
         umount -l "$m" || true
     done
