@@ -110,8 +110,9 @@ struct rig {
     _Atomic uint64_t log_index;
     _Atomic int asked[0x100]; /* of the master, by the low byte */
     _Atomic int refuse_commit;
-    _Atomic int refuse_grants; /* so many of the next ones find no worker */
-    _Atomic bool hold_commit;  /* the next one waits for rig_commit_go() */
+    _Atomic int refuse_grants;  /* so many of the next ones find no worker */
+    _Atomic bool moves_unasked; /* a grant moves an empty block, as after a request that its client had given up */
+    _Atomic bool hold_commit;   /* the next one waits for rig_commit_go() */
     struct rpc_request *_Atomic held_commit;
     _Atomic bool hold_grant; /* the next one is given at once, and answered by rig_grant_go() */
     struct rpc_request *_Atomic held_grant;
@@ -493,7 +494,11 @@ static inline void rig_grant(struct rig *g, struct rpc_request *q)
     bool raised = false;
     for (uint32_t b = m.first_block; b < m.first_block + m.count && b < RIG_BLOCKS; b++) {
         f->rows[b].before = 0;
-        if (f->rows[b].there && f->rows[b].granted_to == m.head.session)
+        bool moves = f->rows[b].there && !f->rows[b].valid && g->worker_count == 2 && g->replicas == 1 &&
+                     (g->moves_unasked || (b == m.first_block && f->rows[b].replicas[0] == m.avoid));
+        if (moves)
+            f->rows[b].replicas[0] = g->workers[f->rows[b].replicas[0] == g->workers[0].id].id;
+        else if (f->rows[b].there && f->rows[b].granted_to == m.head.session)
             continue;
         f->rows[b].before = f->rows[b].there ? f->rows[b].epoch : 0;
         if (!raised)
