@@ -71,14 +71,18 @@ static bool wait_for_end(const struct cvfs_heir *h, int timeout_ms)
     return !fds[0].revents;
 }
 
+/* Shells that fail, or end at once, are started less and less often. */
 static void *replace_the_dead(void *arg)
 {
     struct cvfs_heir *h = arg;
-    while (wait_for_end(h, -1)) {
+    int pause_ms = AGAIN_MS;
+    for (uint64_t since_ms = clock_ms(); wait_for_end(h, -1); since_ms = clock_ms()) {
         log_warn(0, "curvine-heir has ended: starting another one");
         h->pipe_fd = close_fd(h->pipe_fd);
         waitpid(h->pid, NULL, 0);
-        for (int pause_ms = AGAIN_MS; h->pipe_fd < 0; pause_ms = min(2 * pause_ms, AGAIN_MAX_MS)) {
+        if (clock_ms() > since_ms + AGAIN_MAX_MS)
+            pause_ms = AGAIN_MS;
+        for (; h->pipe_fd < 0; pause_ms = min(2 * pause_ms, AGAIN_MAX_MS)) {
             if (!wait_for_end(h, pause_ms))
                 return NULL;
             int r = start_shell(h);
