@@ -179,7 +179,7 @@ static int64_t write_at(const struct side *s, const void *p, size_t n, uint64_t 
     return got < 0 ? -errno : got;
 }
 
-/* In the namespace the writes have mostly done that: not so for an empty file, or one that ends in a hole. */
+/* In the namespace the writes have set both, unless the file is empty, ends in a hole, or has the time 0. */
 static int set_size_and_time(struct copier *c, const struct file *f)
 {
     const struct side *s = &f->to;
@@ -189,13 +189,13 @@ static int set_size_and_time(struct copier *c, const struct file *f)
     bool sized = curvine_file_size(s->file) == f->size;
     if (sized && f->size && f->mtime_ns)
         return 0;
-    return run(
-        c, &(struct curvine_request){.op = CURVINE_SETATTR,
-                                     .file = s->file,
-                                     .valid = CURVINE_SET_ATIME | CURVINE_SET_MTIME | (sized ? 0 : CURVINE_SET_SIZE),
-                                     .size = f->size,
-                                     .atime_ns = f->mtime_ns,
-                                     .mtime_ns = f->mtime_ns});
+    struct curvine_request q = {.op = CURVINE_SETATTR,
+                                .file = s->file,
+                                .valid = CURVINE_SET_ATIME | CURVINE_SET_MTIME | (sized ? 0 : CURVINE_SET_SIZE),
+                                .size = f->size,
+                                .atime_ns = f->mtime_ns,
+                                .mtime_ns = f->mtime_ns};
+    return run(c, &q);
 }
 
 /* ---- data ------------------------------------------------------------------------------------------------------------- */

@@ -94,8 +94,8 @@ static bool grant_move(struct grant *g, uint32_t k, const struct msg_write_grant
         !extent_kept_by(row, msg->avoid))
         return false;
     uint64_t order[META_REPLICAS_MAX + 1];
-    uint32_t found = m->place(m->place_arg, g->inode.id, msg->first_block, msg->near, row->replica_count + 1, order),
-             n = 0;
+    uint32_t found = m->place(m->place_arg, g->inode.id, msg->first_block, msg->near, row->replica_count + 1, order);
+    uint32_t n = 0;
     for (uint32_t w = 0; w < found; w++)
         if (order[w] != msg->avoid)
             order[n++] = order[w];

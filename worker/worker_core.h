@@ -27,15 +27,14 @@ struct worker_core {
     _Atomic uint64_t filled_bytes;  /* any thread */
     _Atomic uint64_t dirty_bytes;   /* written and nowhere else, by the keeper's last pass; any thread */
     _Atomic uint64_t taken_bytes;   /* written or allocated since the start; any thread */
-    _Atomic uint64_t
-        kept_less_taken;          /* what that pass found dirty or pinned, less taken_bytes at its start; any thread */
-    _Atomic bool kept_known;      /* there was a pass; any thread */
-    _Atomic uint32_t works;       /* requests on file threads now; any thread */
-    _Atomic uint32_t registered;  /* 1: known to the master that leads; any thread */
-    _Atomic uint32_t incarnation; /* of the master last registered with; 0: none yet; any thread */
-    _Atomic bool bundles;         /* the master allows them; any thread */
-    bool drops_missed;            /* the master has forgotten some since the last sweep began; back loop */
-    uint32_t checked;             /* incarnation in which all that is here was asked about; back loop */
+    _Atomic uint64_t kept_offset;   /* plus taken_bytes: what cannot be evicted, at most; any thread */
+    _Atomic bool kept_known;        /* the keeper has set that; any thread */
+    _Atomic uint32_t works;         /* requests on file threads now; any thread */
+    _Atomic uint32_t registered;    /* 1: known to the master that leads; any thread */
+    _Atomic uint32_t incarnation;   /* of the master last registered with; 0: none yet; any thread */
+    _Atomic bool bundles;           /* the master allows them; any thread */
+    bool drops_missed;              /* the master has forgotten some since the last sweep began; back loop */
+    uint32_t checked;               /* incarnation in which all that is here was asked about; back loop */
 };
 
 /* Count in a block of metrics that may be missing. */

@@ -52,7 +52,7 @@ static int count_dirty(struct worker_keeper *k)
             return n;
         if (n == 0) {
             k->core->dirty_bytes = k->kept.dirty;
-            k->core->kept_less_taken = k->kept.dirty + k->kept.pinned - k->taken_bytes;
+            k->core->kept_offset = k->kept.dirty + k->kept.pinned - k->taken_bytes;
             k->core->kept_known = true;
             k->dirty_at = (struct block_cursor){0};
             k->kept = (struct block_kept){0};
@@ -106,8 +106,8 @@ uint64_t worker_keeper_room(const struct worker_core *core)
 {
     if (!core->kept_known)
         return block_store_room(core->store, UINT64_MAX);
-    uint64_t before = core->kept_less_taken; /* first, so that the sum cannot fall below zero */
-    return block_store_room(core->store, before + core->taken_bytes);
+    uint64_t offset = core->kept_offset; /* first, so that the sum cannot fall below zero */
+    return block_store_room(core->store, offset + core->taken_bytes);
 }
 
 int worker_keeper_start(struct worker_core *core, struct worker_keeper **ret)
