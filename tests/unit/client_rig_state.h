@@ -1,0 +1,149 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What the master and the workers of client_rig.h keep, and what tests set to make them misbehave. */
+#pragma once
+
+#include "tests/unit/unit.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/boot_id.h"
+#include "base/bytes.h"
+#include "base/cleanup.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/hash.h"
+#include "base/log.h"
+#include "client/client_ask.h"
+#include "client/curvine.h"
+#include "place/place.h"
+#include "rpc/rpc_server.h"
+#include "wire/data_flags.h"
+#include "wire/meta_flags.h"
+
+#define RIG_SHIFT       21
+#define RIG_BLOCK       (1u << RIG_SHIFT)
+#define RIG_FILL        (1u << 20)
+#define RIG_BLOCKS      1200 /* more than one commit can name */
+#define RIG_FILES       16
+#define RIG_FIRST_INODE 100
+#define RIG_WORKERS     24
+
+struct rig_file {
+    bool there;
+    uint64_t base_version, base_bytes, version, epoch, mtime_ns, ctime_ns;
+    uint8_t inline_data[INLINE_MAX];
+    _Atomic uint64_t size; /* these the tests look at, too */
+    _Atomic uint32_t inline_n, opens;
+    struct {
+        bool there;
+        uint64_t version, epoch, granted_to, before;
+        uint32_t valid;
+        uint64_t replicas[2];
+    } rows[RIG_BLOCKS];
+};
+
+struct rig_block {
+    uint64_t version, epoch;
+    _Atomic uint64_t readable; /* tests take it away from their own thread */
+    uint32_t valid;
+};
+
+#define RIG_MEMORIES 8
+
+struct rig;
+struct rig_worker {
+    struct rig *rig;
+    struct rpc_server *server;
+    uint64_t id;
+    char socket[128], tcp[64];
+    bool local;
+    int fds[RIG_FILES];
+    struct rig_block blocks[RIG_FILES][RIG_BLOCKS];
+    uint8_t *lent;
+    _Atomic int trouble[0x40], error[0x40]; /* by the low byte of the message type */
+    _Atomic int count[0x40];
+    _Atomic int spaces[BLOCK_ZERO + 1]; /* block_space that were done, by how */
+    _Atomic uint32_t full_from;         /* it allocates nothing from this block on; 0: it has room */
+    _Atomic uint32_t holes;             /* what it says of each block: so much of it, at its start */
+    _Atomic bool dead, out;
+    _Atomic bool hold_sync; /* the next block_sync waits for rig_sync_go() */
+    struct rpc_request *_Atomic held_sync;
+    _Atomic bool hold_holes; /* the next block_holes waits for rig_holes_go() */
+    struct rpc_request *_Atomic held_holes;
+    _Atomic uint64_t opened_by; /* session of the last block_open */
+    _Atomic uint64_t boot;      /* of its host; 0: it does not say */
+    _Atomic bool lends;         /* memory, for what is written */
+    _Atomic uint64_t room;      /* that it says it has */
+    _Atomic int memories, shared_writes, wholes;
+    uint8_t *memory[RIG_MEMORIES]; /* the last one is that of new writes */
+    _Atomic bool hold_write;       /* the next one waits for rig_write_go() */
+    struct rpc_request *_Atomic held_write;
+    uint8_t *held_memory;
+};
+
+struct rig {
+    struct loop *loop;
+    struct rpc_server *master;
+    char address[128];
+    char boot[UUID_STRING], host[65];
+    struct rig_file files[RIG_FILES];
+    struct rig_worker workers[RIG_WORKERS];
+    unsigned worker_count, replicas;
+    _Atomic uint64_t sessions;
+    uint64_t handles, map_version;
+    _Atomic bool acks_early;
+    _Atomic int durable_asked; /* sync: waits for a majority */
+    _Atomic uint64_t generation;
+    _Atomic bool told[64];      /* handles of another leader that we were told of */
+    _Atomic bool takes_handles; /* of the leader before, when they are told */
+    _Atomic uint64_t log_index;
+    _Atomic int asked[0x100]; /* of the master, by the low byte */
+    _Atomic int refuse_commit;
+    _Atomic int refuse_grants;  /* so many of the next ones find no worker */
+    _Atomic bool moves_unasked; /* a grant moves an empty block, as after a request that its client had given up */
+    _Atomic bool hold_commit;   /* the next one waits for rig_commit_go() */
+    struct rpc_request *_Atomic held_commit;
+    _Atomic bool hold_grant; /* the next one is given at once, and answered by rig_grant_go() */
+    struct rpc_request *_Atomic held_grant;
+    _Atomic bool end_session, deaf_renew; /* the next renewal says so; gets no answer */
+    _Atomic uint32_t session_timeout_ms;
+    _Atomic bool deaf_layout; /* MSG layout gets no answer */
+    struct rpc_request *deaf[64];
+    unsigned deaf_count;
+    int held_error;                /* of its answer: it is not executed then */
+    _Atomic uint64_t handles_from; /* older handles are those of another leader */
+    bool shared;
+    _Atomic uint32_t open_blocks; /* that the answer of an open describes; 0: all */
+    bool counts;                  /* holes: feature level 3 */
+    _Atomic uint32_t told_holes;  /* sum of what commits said */
+};
+
+static inline bool rig_knows(const struct rig *g, uint64_t handle)
+{
+    return handle >= g->handles_from || g->told[handle % 64];
+}
+
+/* The content of the under file system. */
+static inline uint8_t rig_base(uint64_t inode, uint64_t offset)
+{
+    return (uint8_t)hash_u64(inode * 1000003 + offset / 8 + 1) ^ (uint8_t)offset;
+}
+
+/* Many bytes of it. Byte by byte under a sanitizer, this was most of the tests' time. */
+static inline __attribute__((no_sanitize("address", "thread", "undefined"))) void
+rig_base_fill(uint8_t *p, uint64_t inode, uint64_t offset, size_t n)
+{
+    for (uint64_t end = offset + n; offset < end;) {
+        uint8_t first = rig_base(inode, offset & ~7ull);
+        do
+            *p++ = first ^ (offset & 7);
+        while (++offset < end && offset & 7);
+    }
+}
