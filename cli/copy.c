@@ -90,7 +90,7 @@ static int find_directory(struct copier *c, struct side *s)
     return 0;
 }
 
-static int run(struct copier *c, struct curvine_request *q)
+static int run_request(struct copier *c, struct curvine_request *q)
 {
     int r = curvine_run(c->cv, q);
     curvine_request_free(q);
@@ -128,7 +128,7 @@ static int open_target(struct copier *c, struct file *f)
                                 .name = last_name(s->temporary),
                                 .mode = f->mode & 0777,
                                 .flags = O_WRONLY | O_CREAT | O_EXCL};
-    r = run(c, &q);
+    r = run_request(c, &q);
     if (r < 0)
         return r;
     s->file = q.file;
@@ -140,11 +140,11 @@ static int rename_target(struct copier *c, const struct side *s)
 {
     if (s->place == COPY_HERE)
         return rename(s->temporary, s->path) < 0 ? -errno : 0;
-    return run(c, &(struct curvine_request){.op = CURVINE_RENAME,
-                                            .inode = s->directory,
-                                            .name = last_name(s->temporary),
-                                            .inode2 = s->directory,
-                                            .value = last_name(s->path)});
+    return run_request(c, &(struct curvine_request){.op = CURVINE_RENAME,
+                                                    .inode = s->directory,
+                                                    .name = last_name(s->temporary),
+                                                    .inode2 = s->directory,
+                                                    .value = last_name(s->path)});
 }
 
 static void remove_target(struct copier *c, const struct side *s)
@@ -152,7 +152,8 @@ static void remove_target(struct copier *c, const struct side *s)
     if (s->place == COPY_HERE)
         unlink(s->temporary);
     else
-        run(c, &(struct curvine_request){.op = CURVINE_UNLINK, .inode = s->directory, .name = last_name(s->temporary)});
+        run_request(
+            c, &(struct curvine_request){.op = CURVINE_UNLINK, .inode = s->directory, .name = last_name(s->temporary)});
 }
 
 static int close_side(struct side *s)
@@ -195,7 +196,7 @@ static int set_size_and_time(struct copier *c, const struct file *f)
                                 .size = f->size,
                                 .atime_ns = f->mtime_ns,
                                 .mtime_ns = f->mtime_ns};
-    return run(c, &q);
+    return run_request(c, &q);
 }
 
 /* ---- data ------------------------------------------------------------------------------------------------------------- */

@@ -27,7 +27,7 @@ struct worker_core {
     _Atomic uint64_t filled_bytes;  /* any thread */
     _Atomic uint64_t dirty_bytes;   /* written and nowhere else, by the keeper's last pass; any thread */
     _Atomic uint64_t taken_bytes;   /* written or allocated since the start; any thread */
-    _Atomic uint64_t kept_offset;   /* plus taken_bytes: what cannot be evicted, at most; any thread */
+    _Atomic uint64_t kept_offset;   /* plus taken_bytes: about what cannot be evicted; any thread */
     _Atomic bool kept_known;        /* the keeper has set that; any thread */
     _Atomic uint32_t works;         /* requests on file threads now; any thread */
     _Atomic uint32_t registered;    /* 1: known to the master that leads; any thread */

@@ -19,7 +19,7 @@ struct fill_wait {
     uint64_t chunks;      /* wanted: bit c stands for chunk c */
     bool ahead;           /* nobody needs them yet: fetched after those that are needed */
     bool pin;             /* keep them */
-    bool load;            /* a job asks: it waits while other fetches take all the room */
+    bool load;            /* a job asks: it waits while other fetches take half of the cache */
     uint64_t deadline_ns; /* of the asker */
     /* Not to be kept: only n bytes of the block from offset, into this memory. */
     uint8_t *into;

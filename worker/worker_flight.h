@@ -90,7 +90,7 @@ void flight_settle(struct flight *f, uint64_t chunks, uint64_t bytes);
 void flight_fail(struct flight *f, uint64_t chunks, int error);
 /* A run is over and freed: its chunks may be taken again. */
 void flight_run_ended(struct flight *f, uint64_t chunks);
-uint32_t run_bytes(const struct run *r);
+uint32_t run_bytes(const struct run *r); /* that it fetches at most */
 /* A slot is free, or something is queued. */
 void fill_start_some(struct worker_fill *f);
 void fill_wait_end(struct fill_wait *w, int result);

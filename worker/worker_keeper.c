@@ -9,11 +9,11 @@
 #include "base/error.h"
 #include "base/log.h"
 
-#define DIRTY_PAGES 16 /* of 256 blocks, a second */
+#define COUNT_PAGES 16 /* of 256 blocks, a second */
 
 struct worker_keeper {
     struct worker_core *core;
-    struct block_cursor dirty_at; /* how far this pass has got */
+    struct block_cursor kept_at; /* how far this pass has got */
     struct block_kept kept;
     uint64_t changes, taken_bytes; /* of the store and the core, when the last pass began */
     pthread_t thread, flow;
@@ -37,24 +37,24 @@ static bool rest(struct worker_keeper *k)
 }
 
 /* A part of a pass; at its end the sums are published. */
-static int count_dirty(struct worker_keeper *k)
+static int count_kept(struct worker_keeper *k)
 {
-    if (!k->dirty_at.started) {
+    if (!k->kept_at.started) {
         uint64_t changes = block_store_changes(k->core->store);
         if (changes == k->changes)
             return 0;
         k->changes = changes;
         k->taken_bytes = k->core->taken_bytes;
     }
-    for (int i = 0; i < DIRTY_PAGES; i++) {
-        int n = block_store_kept(k->core->store, &k->dirty_at, 256, &k->kept);
+    for (int i = 0; i < COUNT_PAGES; i++) {
+        int n = block_store_kept(k->core->store, &k->kept_at, 256, &k->kept);
         if (n < 0)
             return n;
         if (n == 0) {
             k->core->dirty_bytes = k->kept.dirty;
             k->core->kept_offset = k->kept.dirty + k->kept.pinned - k->taken_bytes;
             k->core->kept_known = true;
-            k->dirty_at = (struct block_cursor){0};
+            k->kept_at = (struct block_cursor){0};
             k->kept = (struct block_kept){0};
             break;
         }
@@ -68,7 +68,7 @@ static void *run(void *arg)
     int before = 0;
     while (rest(k)) {
         int r = block_store_maintain(k->core->store);
-        r = r < 0 ? r : count_dirty(k);
+        r = r < 0 ? r : count_kept(k);
         if (r < 0 && r != before)
             log_error(r, "housekeeping of the block store");
         before = r;

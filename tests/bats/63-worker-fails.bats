@@ -7,7 +7,7 @@ load own-cluster
 two_are_up() { [ "$(c node list --json | jq '[.[] | select(.role == "worker" and .state == "up")] | length')" = 2 ]; }
 has_data() { [ -n "$(find "$1"/{files,bundles} -type f -size +0 2>/dev/null)" ]; }
 
-# The mount a writes to the worker with the directory $USED and the process $USED_PID. It owns $A/own.
+# The mount a writes to the worker whose process is $USED_PID. It owns $A/own.
 cluster_up() {
     local second=(cv-worker -c "$CLUSTER/curvine.yaml" -s "worker.dirs=[SSD:256MiB]$CLUSTER/second" -s worker.http_port=0
         -s "worker.socket=$CLUSTER/second.sock")

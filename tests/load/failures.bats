@@ -39,7 +39,7 @@ attach_store() { # OPTION...
     write_under "leading-master worker leading-journal" mnt/files 12 20000
 }
 
-# Each of two workers is away for long enough that empty blocks move to the other one.
+# Adds a second worker, and kills the two in turn.
 kill_either_worker() {
     local second=(cv-worker -c "$CLUSTER/curvine.yaml" -s "worker.dirs=[SSD:1GiB]$CLUSTER/second" -s worker.http_port=0
         -s "worker.socket=$CLUSTER/second.sock") pid

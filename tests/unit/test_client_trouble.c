@@ -252,28 +252,33 @@ TEST_TIMEOUT(short_times_without_a_worker_do_not_add_up, 60)
 #define WRITES (MSG_block_write & 0x3f)
 #define PART   100000
 
+static uint8_t part[PART];
+
+static struct curvine *with_two_workers(void)
+{
+    memset(part, 0x5a, PART);
+    rig_start(&rig, 2, 1, false);
+    return rig_client(&rig);
+}
+
 static void refuse_one_write(struct rig_worker *w, int error)
 {
     w->error[WRITES] = error;
     w->trouble[WRITES] = 1;
 }
 
-static void expect_part(struct curvine_file *f, const uint8_t *bytes)
+static void expect_part(struct curvine_file *f)
 {
     static uint8_t back[PART];
     ck_assert_int_eq(curvine_pread(f, back, PART, 0), PART);
-    ck_assert_uint_eq(first_difference(back, bytes, PART), PART);
+    ck_assert_uint_eq(first_difference(back, part, PART), PART);
 }
 
 TEST(a_block_stays_with_a_worker_that_may_still_acknowledge_a_piece_of_it)
 {
-    static uint8_t bytes[PART];
-    memset(bytes, 0x5a, PART);
-    rig_start(&rig, 2, 1, false);
-    struct curvine *cv = rig_client(&rig);
+    struct curvine *cv = with_two_workers();
     struct curvine_file *f = rig_open_file(cv, 0, O_RDWR);
-    struct curvine_request slow = {.op = CURVINE_WRITE, .file = f, .value = {(const char *)bytes, PART}},
-                           refused = slow;
+    struct curvine_request slow = {.op = CURVINE_WRITE, .file = f, .value = {(const char *)part, PART}}, refused = slow;
     struct client_waiter waiter;
     rig.workers[0].hold_write = rig.workers[1].hold_write = true;
     client_run_start(cv, &slow, &waiter);
@@ -289,24 +294,21 @@ TEST(a_block_stays_with_a_worker_that_may_still_acknowledge_a_piece_of_it)
     loop_call(rig.loop, rig_write_go, w);
     ck_assert_int_eq(client_run_wait(&slow, &waiter), PART);
     ck_ok(curvine_fsync(f));
-    expect_part(f, bytes);
+    expect_part(f);
     end_file(cv, f);
 }
 
 TEST(acknowledged_bytes_that_a_move_leaves_behind_are_reported)
 {
-    static uint8_t bytes[PART];
-    memset(bytes, 0x5a, PART);
-    rig_start(&rig, 2, 1, false);
-    struct curvine *cv = rig_client(&rig);
+    struct curvine *cv = with_two_workers();
     struct curvine_file *f = rig_open_file(cv, 0, O_RDWR);
-    ck_assert_int_eq(curvine_pwrite(f, bytes, PART, 0), PART);
+    ck_assert_int_eq(curvine_pwrite(f, part, PART, 0), PART);
     rig.moves_unasked = true;
     refuse_one_write(&rig.workers[!rig.workers[0].count[WRITES]], -CV_BUSY);
-    ck_assert_int_eq(curvine_pwrite(f, bytes, PART, PART), PART);
+    ck_assert_int_eq(curvine_pwrite(f, part, PART, PART), PART);
     int synced = curvine_fsync(f);
     if (synced == 0) /* a slow machine: the tick's commit came before the grant */
-        expect_part(f, bytes);
+        expect_part(f);
     else
         ck_assert_int_eq(synced, -CV_STALE_EPOCH);
     end_file(cv, f);
