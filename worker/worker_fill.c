@@ -201,15 +201,22 @@ uint32_t run_bytes(const struct run *r)
 static uint64_t room_for_loads(const struct worker_fill *f)
 {
     struct block_store_status status;
+    if (!f->active)
+        return UINT64_MAX;
     block_store_status(f->o.core->store, &status);
-    return f->active ? status.capacity_bytes / 2 - min(f->active_bytes, status.capacity_bytes / 2) : UINT64_MAX;
+    return status.capacity_bytes / 2 - min(f->active_bytes, status.capacity_bytes / 2);
 }
 
 static struct run *next_run(struct worker_fill *f, struct list *queue)
 {
-    uint64_t room = list_empty(queue) ? 0 : room_for_loads(f);
+    uint64_t room = 0;
+    bool room_known = false; /* asking takes the store's lock */
     list_for_each (e, queue) {
         struct run *r = list_entry(e, struct run, link);
+        if (r->kind.load && !room_known) {
+            room = room_for_loads(f);
+            room_known = true;
+        }
         if (r->flight->active < f->o.core->options->fill_parallel && (!r->kind.load || run_bytes(r) <= room))
             return r;
     }
