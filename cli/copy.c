@@ -136,15 +136,24 @@ static int open_target(struct copier *c, struct file *f)
     return 0;
 }
 
-static int rename_target(struct copier *c, const struct side *s)
+static int rename_target(struct copier *c, const struct file *f)
 {
+    const struct side *s = &f->to;
     if (s->place == COPY_HERE)
         return rename(s->temporary, s->path) < 0 ? -errno : 0;
-    return run_request(c, &(struct curvine_request){.op = CURVINE_RENAME,
-                                                    .inode = s->directory,
-                                                    .name = last_name(s->temporary),
-                                                    .inode2 = s->directory,
-                                                    .value = last_name(s->path)});
+    struct curvine_request q = {.op = CURVINE_RENAME,
+                                .inode = s->directory,
+                                .name = last_name(s->temporary),
+                                .inode2 = s->directory,
+                                .value = last_name(s->path)};
+    int r = run_request(c, &q);
+    if (r < 0 || q.attr.atime_ns == f->mtime_ns)
+        return r;
+    /* A master of the first release takes no atime with a commit. The copy is complete also if this fails. */
+    q = (struct curvine_request){
+        .op = CURVINE_SETATTR, .inode = q.attr.inode, .valid = CURVINE_SET_ATIME, .atime_ns = f->mtime_ns};
+    (void)run_request(c, &q);
+    return 0;
 }
 
 static void remove_target(struct copier *c, const struct side *s)
@@ -320,7 +329,7 @@ static int complete(struct copier *c, struct file *f)
     r = r ? r : closed;
     if (r < 0)
         return fail(f, r, "write", to->path);
-    r = rename_target(c, to);
+    r = rename_target(c, f);
     return r < 0 ? fail(f, r, "rename to", to->path) : 0;
 }
 
