@@ -183,17 +183,17 @@ $(O)/bench/%: $(O)/obj/tests/bench/%.o $(libs)
 ##@ Tests
 # Debian's RocksDB is not built for the thread sanitizer: tests with it say so.
 # PURE=1 leaves them out as well.
-unit_sources := $(if $(filter thread,$(SAN))$(PURE),$(shell grep -L 'not for the thread sanitizer' tests/unit/test_*.c),\
-    $(wildcard tests/unit/test_*.c))
+unit_sources := $(if $(filter thread,$(SAN))$(PURE),$(shell grep -L 'not for the thread sanitizer' tests/unit/*/test_*.c),\
+    $(wildcard tests/unit/*/test_*.c))
 # The thread sanitizer finds nothing in a program that cannot start a thread. The ordinary build, where there is one, tells which those are.
 threadless := $(if $(filter thread,$(SAN)),$(shell for c in $(unit_sources); do t=build/test/$$(basename $$c .c); \
     [ $$t -nt $$c ] && ! grep -qa pthread_create $$t && echo $$c; done))
-unit_tests := $(patsubst tests/unit/%.c,$(O)/test/%,$(filter-out $(threadless),$(unit_sources)))
+unit_tests := $(patsubst %.c,$(O)/test/%,$(notdir $(filter-out $(threadless),$(unit_sources))))
 .PHONY: check unit san bats accept accept-short fuzz layers circles
 unit: $(if $(T),$(O)/test/test_$(T),$(unit_tests)) ## unit tests (SAN=address,undefined or SAN=thread: under sanitizers; T=name: one file)
 	@tests/run-unit $(if $(T),$(O)/test/test_$(T),$(unit_tests))
 
-$(O)/test/%: $(O)/obj/tests/unit/%.o $(O)/obj/tests/unit/unit.o $(libs)
+$(O)/test/test_%: $$(call objs,$$(wildcard tests/unit/*/test_$$*.c)) $(O)/obj/tests/unit/unit.o $(libs)
 	@mkdir -p $(@D)
 	$(call say,LD,$@)
 	$(Q)$(CC) $(ldflags) $(LDFLAGS) $(filter %.o,$^) -Wl,--start-group $(libs) -Wl,--end-group \

@@ -12,7 +12,7 @@
 #include "cli/connect.h"
 #include "cli/local.h"
 #include "cli/process.h"
-#include "cli/unmount.h"
+#include "cli/mount/unmount.h"
 
 #define UP_MS       60000
 #define DOWN_MS     60000

@@ -11,7 +11,7 @@
 #include "meta/meta_core.h"
 
 #ifndef OWN_MUTANT
-#define OWN_MUTANT(name) false /* tests/unit/test_own_sim.c breaks one rule at a time */
+#define OWN_MUTANT(name) false /* tests/unit/client/test_own_sim.c breaks one rule at a time */
 #endif
 
 /* The state of the session's log, as executed. */

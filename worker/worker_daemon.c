@@ -17,7 +17,7 @@
 #include "worker/worker_chores.h"
 #include "worker/worker_core.h"
 #include "worker/worker_exports.h"
-#include "worker/worker_fill.h"
+#include "worker/fill/worker_fill.h"
 #include "worker/worker_history.h"
 #include "worker/worker_keeper.h"
 #include "worker/worker_master.h"

@@ -19,7 +19,7 @@
 #include "rpc/rpc_server.h"
 #include "wire/data_flags.h"
 #include "worker/worker_core.h"
-#include "worker/worker_fill.h"
+#include "worker/fill/worker_fill.h"
 #include "worker/worker_history.h"
 #include "worker/worker_memory.h"
 

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "cli/bench/bench.h"
-#include "cli/mount_params.h"
+#include "cli/mount/mount_params.h"
 #include "ufs/ufs.h"
 
 /* --- bench_store.c: the bucket itself, from this host. stat is a HEAD, read a GET of a range. */

@@ -15,8 +15,8 @@
 
 #include "base/error.h"
 #include "cli/bench/bench_layers.h"
-#include "cli/mount.h"
-#include "cli/mount_keys.h"
+#include "cli/mount/mount.h"
+#include "cli/mount/mount_keys.h"
 #include "cli/mounts.h"
 #include "client/client_ask.h"
 #include "wire/meta_flags.h"

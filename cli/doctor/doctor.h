@@ -24,7 +24,7 @@
  */
 #pragma once
 
-#include "cli/cluster_look.h"
+#include "cli/cluster/cluster_look.h"
 
 enum doctor_check {
 #define DOCTOR(name, hangs) CHECK_##name,

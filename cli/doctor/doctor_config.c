@@ -2,7 +2,7 @@
 /* cv doctor: is the configuration valid? */
 #include <string.h>
 
-#include "cli/config_clash.h"
+#include "cli/config/config_clash.h"
 #include "cli/doctor/doctor.h"
 
 void doctor_check_config(struct doctor *d)

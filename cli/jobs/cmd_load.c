@@ -6,7 +6,7 @@
 #include "cli/connect.h"
 #include "cli/interrupt.h"
 #include "cli/jobs/job_follow.h"
-#include "cli/left_out.h"
+#include "cli/mount/left_out.h"
 
 /* Names that a bucket has and the namespace cannot show should be no surprise later. */
 static void say_left_out(struct job_order *o, struct curvine *cv)

@@ -9,7 +9,7 @@
 #pragma once
 
 #include "cli/cli.h"
-#include "cli/mount_params.h"
+#include "cli/mount/mount_params.h"
 #include "client/cluster_map.h"
 #include "job/job_paths.h"
 

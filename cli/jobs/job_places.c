@@ -7,7 +7,7 @@
 #include "base/utf8.h"
 #include "cli/connect.h"
 #include "cli/jobs/job_order.h"
-#include "cli/mount_keys.h"
+#include "cli/mount/mount_keys.h"
 
 #define LIST_BYTES_MAX (256u << 20)
 #define READ_BYTES     65536

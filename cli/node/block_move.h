@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Moves one written block from a worker to the one that the master chooses (meta/meta_op_drain.c). Any thread; it blocks. */
+/* Moves one written block from a worker to the one that the master chooses (meta/op/meta_op_drain.c). Any thread; it blocks. */
 #pragma once
 
 #include "client/curvine.h"

@@ -39,7 +39,7 @@ struct master_admin {
     uint64_t received_ns;
     uint64_t context; /* of link_admin; 0: waits for a flush */
     uint64_t flushed_to;
-    bool backup; /* and then a checkpoint, see meta/master/master_scribe_backup.c */
+    bool backup; /* and then a checkpoint, see meta/master/scribe/master_scribe_backup.c */
 
     int result;      /* nobody could be asked */
     uint32_t error;  /* the journal's */
@@ -53,5 +53,5 @@ static inline void master_admin_done(struct master_admin *a)
     loop_post(a->home, &a->job);
 }
 
-/* Any thread: hand it to the scribe (meta/master/master_scribe_admin.c). */
+/* Any thread: hand it to the scribe (meta/master/scribe/master_scribe_admin.c). */
 void master_scribe_admin(struct master_scribe *s, struct master_admin *a);

@@ -20,7 +20,7 @@
 #include "base/log.h"
 #include "meta/master/live/master_live.h"
 #include "meta/master/live/master_roster.h"
-#include "meta/master/master_import_names.h"
+#include "meta/master/import/master_import_names.h"
 #include "meta/master/master_lock_waits.h"
 #include "meta/master/master_own.h"
 #include "meta/master/master_sessions.h"

@@ -14,7 +14,7 @@
 
 #include "base/list.h"
 #include "base/slow.h"
-#include "meta/master/master_import.h"
+#include "meta/master/import/master_import.h"
 #include "meta/master/master_metrics.h"
 #include "meta/master/master_request.h"
 #include "meta/master/master_server.h"

@@ -13,10 +13,10 @@
 #include "base/error.h"
 #include "meta/master/live/master_live.h"
 #include "meta/master/master_ack.h"
-#include "meta/master/master_import_names.h"
+#include "meta/master/import/master_import_names.h"
 #include "meta/master/master_mounts.h"
 #include "meta/master/master_net.h"
-#include "meta/master/master_scribe.h"
+#include "meta/master/scribe/master_scribe.h"
 #include "meta/master/master_workers.h"
 #include "meta/master/mirror/master_mirror.h"
 

@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include "meta/master/master_scribe.h"
+#include "meta/master/scribe/master_scribe.h"
 #include "meta/meta_record.h"
 
 struct master_records {

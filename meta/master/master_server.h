@@ -19,7 +19,7 @@
 #include "conf/metrics.h"
 #include "meta/master/master_core.h"
 #include "meta/master/master_options.h"
-#include "meta/master/master_scribe.h"
+#include "meta/master/scribe/master_scribe.h"
 
 struct master_server; /* opaque */
 struct master_sessions;

@@ -4,9 +4,9 @@
 
 #include "base/uuid.h"
 #include "meta/master/master_core.h"
-#include "meta/master/master_import.h"
+#include "meta/master/import/master_import.h"
 #include "meta/master/master_options.h"
-#include "meta/master/master_scribe.h"
+#include "meta/master/scribe/master_scribe.h"
 #include "meta/master/master_server.h"
 #include "meta/master/master_ufs.h"
 #include "meta/master/master_workers.h"

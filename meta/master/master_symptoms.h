@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the leader finds wrong with one worker, from its heartbeats. Each symptom has a health code (cli/health.def) and a
+ * What the leader finds wrong with one worker, from its heartbeats. Each symptom has a health code (cli/cluster/health.def) and a
  * gauge. Owner: the table of workers, under its lock. now_ns is clock_ns().
  */
 #pragma once

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What users ask of the mirror: its counts, the inodes that differ, one inode now, and cv sync pause, resume and retry. */
-#include "meta/meta_op.h"
+#include "meta/op/meta_op.h"
 #include "meta/mirror/mirror_item.h"
 
 #include "base/bound.h"

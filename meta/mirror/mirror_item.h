@@ -22,7 +22,7 @@
 #define MIRROR_MS       1000000ull
 #define MIRROR_DELAY_NS (1000 * MIRROR_MS) /* a change waits so long for the next one, such as a rename */
 
-/* Deliberate bugs, which only tests/unit/test_mirror_sim.c switches on. */
+/* Deliberate bugs, which only tests/unit/meta/test_mirror_sim.c switches on. */
 #ifndef MIRROR_MUTANT
 #define MIRROR_MUTANT(name) false
 #endif

@@ -15,9 +15,9 @@
 #include "conf/dir_lock.h"
 #include "conf/json.h"
 #include "raft/journal/journal_driver.h"
-#include "raft/journal/journal_link.h"
-#include "raft/journal/journal_peer.h"
-#include "raft/journal/journal_snapshot.h"
+#include "raft/journal/link/journal_link.h"
+#include "raft/journal/peer/journal_peer.h"
+#include "raft/journal/snapshot/journal_snapshot.h"
 #include "raft/journal/journal_status.h"
 #include "rpc/rpc_heard.h"
 

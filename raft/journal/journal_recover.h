@@ -2,7 +2,7 @@
 /*
  * Repairs of a stopped journal's directory for when no other voter can provide the log. Each is one atomic write, or a
  * course of renames that can be repeated, and holds the directory's lock. These functions ask nobody: the caller has
- * had a person confirm what is lost (raft/journal/journal_tool.h).
+ * had a person confirm what is lost (raft/journal/tool/journal_tool.h).
  */
 #pragma once
 

@@ -17,7 +17,7 @@
 #include "base/bytes.h"
 #include "base/hash.h"
 #include "base/log.h"
-#include "tests/unit/bulk_seam.h"
+#include "tests/unit/journal/bulk_seam.h"
 #include "wire/frame.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

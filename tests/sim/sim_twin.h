@@ -18,7 +18,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "raft/journal/journal_link_internal.h"
+#include "raft/journal/link/journal_link_internal.h"
 #include "sim_link.h"
 #include "sim_world.h"
 

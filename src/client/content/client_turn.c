@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Sessions that write one file take turns (meta/meta_op_turn.c). Writes are numbered, and our turn covers those below turn_end.
+ * Sessions that write one file take turns (meta/op/meta_op_turn.c). Writes are numbered, and our turn covers those below turn_end.
  *
  *      ours --another session wants it--> ending: earlier writes finish and are committed --write_turn--> not ours
  *        ^                                                                                                   |

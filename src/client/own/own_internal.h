@@ -8,7 +8,7 @@
  *      own_names.c     a directory's names                  own_log.c       the ring
  *
  * An operation checks, allocates, logs, and then changes memory exactly as meta/meta_op_*.c will change rows. The leader must never
- * refuse what was logged. tests/unit/test_own_sim.c compares the two.
+ * refuse what was logged. tests/unit/client/test_own_sim.c compares the two.
  */
 #pragma once
 
@@ -19,7 +19,7 @@
 #include "wire/meta_flags.h"
 
 #ifndef OWN_MUTANT
-#define OWN_MUTANT(name) false /* tests/unit/test_own_sim.c breaks one rule at a time */
+#define OWN_MUTANT(name) false /* tests/unit/client/test_own_sim.c breaks one rule at a time */
 #endif
 
 #define OWN_BODY_MAX       (12u << 10) /* of a request that may be logged, and of its answer */

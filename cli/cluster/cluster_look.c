@@ -1,0 +1,299 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/cluster/cluster_look.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/bound.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "cli/cluster/cluster_problems.h"
+#include "cli/connect.h"
+#include "cli/host.h"
+
+#define PATIENCE_MS 2000 /* for somebody to lead: a failover takes about a second */
+#define JOURNALS_MS 2000
+#define SILENT_MS   3000
+
+void cluster_look_end(struct cluster_look *l)
+{
+    raft_view_closep(&l->journals);
+    cluster_view_fini(&l->masters);
+    out_free(take(l->unhealthy));
+    free(take(l->problems));
+}
+
+#define found(l, code, subject, ...) cluster_problem_add(l, code, subject, "", __VA_ARGS__)
+
+/* How a daemon is started again here. */
+static void found_down(struct cluster_look *l, enum health_code code, const char *program, const char *address)
+{
+    char dir[4096];
+    if (cli_is_local(l->cli, dir, sizeof(dir)))
+        found(l, code, text_of(address), "start it: cv local up");
+    else if (strncmp(address, "unix:", 5) == 0)
+        found(l, code, text_of(address), "start it: systemctl start %s, and look at its log", program);
+    else
+        found(l, code, text_of(address), "start it on %s: systemctl start %s, and look at its log", address, program);
+}
+
+/* ---- rows ------------------------------------------------------------------------------------------------------------------- */
+
+/* One row. term, behind: UINT64_MAX: does not apply, or not known. */
+static void add_row(struct out *o, const struct rec_node_info *n, uint64_t term, uint64_t behind, bool well)
+{
+    uint64_t now = clock_wall_ns();
+    out_text_of(o, n->role);
+    out_id(o, n->node);
+    out_text_of(o, well && n->draining ? TEXT("draining") : n->state);
+    out_colour(o, well ? OUT_GOOD : OUT_BAD);
+    out_text_of(o, n->address);
+    out_number_if(o, term != UINT64_MAX, term);
+    out_number_if(o, behind != UINT64_MAX, behind);
+    out_text_of(o, n->version);
+    out_number_if(o, n->started_ns && now > n->started_ns, (now - n->started_ns) / NS_PER_MS);
+    out_number_if(o, n->capacity, n->capacity);
+    out_number_if(o, n->capacity, n->used);
+    out_number_if(o, n->capacity, n->dirty);
+    out_text_of(o, n->detail);
+}
+
+/* After its problems were added. subject: what they call it. */
+static void add_node(struct cluster_look *l, const struct rec_node_info *n, struct text subject, uint64_t term,
+                     uint64_t behind, bool well)
+{
+    struct cluster_count *count = text_equal(n->role, TEXT("master"))    ? &l->master_count
+                                  : text_equal(n->role, TEXT("journal")) ? &l->journal_count
+                                                                         : &l->worker_count;
+    count->all++;
+    count->up += well;
+    add_row(l->table, n, term, behind, well);
+    if (well && !cluster_problem_names(l, subject))
+        return;
+    add_row(l->unhealthy, n, term, behind, well);
+    l->unhealthy_count++;
+}
+
+struct text cluster_look_address(const struct cluster_look *l, const struct master_says *m, struct text said)
+{
+    static const struct text all[] = {{"0.0.0.0:", 8}, {"[::]:", 5}};
+    bool everywhere = false;
+    for (size_t i = 0; i < array_size(all); i++)
+        everywhere |= said.n > all[i].n && memcmp(said.p, all[i].p, all[i].n) == 0;
+    if (!everywhere)
+        return said;
+    rec_for_each (node_info, n, &m->answer.nodes) {
+        const struct raft_view_member *journal =
+            l->journals && text_equal(n.role, TEXT("journal")) ? raft_view_find(l->journals, n.node) : NULL;
+        if (journal && *journal->client_address)
+            return text_of(journal->client_address);
+    }
+    return strncmp(m->address, "unix:", 5) == 0 ? said : text_of(m->address);
+}
+
+/* The journal beside it is no member: it was removed, or is of a life of the cluster that was given up. It follows nobody. */
+static bool is_outside(const struct cluster_look *l, const struct master_says *m)
+{
+    const struct raft_view *v = l->journals;
+    for (uint32_t i = 0; v && v->leader && i < v->master_count; i++) {
+        const struct raft_view_master *its = &v->masters[i];
+        if (strcmp(its->address, m->address) == 0)
+            return its->error == 0 && its->node && !raft_view_find(v, its->node);
+    }
+    return false;
+}
+
+/* cv-journal force-new-cluster was here, and the hosts that were given up for lost serve again. */
+static void found_two(struct cluster_look *l)
+{
+    const struct master_says *leader = l->masters.leader, *other = l->masters.given_up;
+    char detail[600];
+    snprintf(detail, sizeof(detail), ": incarnation %" PRIu32 " at %s counts, %" PRIu32 " at %s was given up",
+             leader->answer.incarnation, leader->address, other->answer.incarnation, other->address);
+    cluster_problem_add(
+        l, HEALTH_TWO_CLUSTERS, text_of(other->address), detail,
+        "on each host of the one given up: systemctl stop cv-master cv-journal; cv-journal rejoin --incarnation "
+        "%" PRIu32 "; cv-master rejoin; systemctl start cv-journal cv-master; then here: cv raft add HOST:8996",
+        leader->answer.incarnation);
+}
+
+static void found_left(struct cluster_look *l, const struct master_says *m)
+{
+    found(
+        l, HEALTH_MASTER_LEFT_BEHIND, text_of(m->address),
+        "on the host of %s: systemctl stop cv-master cv-journal; cv-journal rejoin; cv-master rejoin; systemctl start "
+        "cv-journal cv-master; then here: cv raft add HOST:8996",
+        m->address);
+}
+
+static void found_outside(struct cluster_look *l, const struct master_says *m)
+{
+    char incarnation[40] = "";
+    if (l->journals->incarnation > 1)
+        snprintf(incarnation, sizeof(incarnation), " --incarnation %" PRIu32, l->journals->incarnation);
+    found(l, HEALTH_MASTER_NOT_MEMBER, text_of(m->address),
+          "cv node list shows it outside; cv raft add HOST:PORT if it waits for that; if it was removed: first "
+          "cv-journal "
+          "rejoin%s and cv-master rejoin there, or take it out of cluster.masters",
+          incarnation);
+}
+
+static void add_master(struct cluster_look *l, const struct master_says *m)
+{
+    const struct master_says *leader = l->masters.leader;
+    struct rec_node_info n;
+    if (!master_self(m, &n)) {
+        n = (struct rec_node_info){.role = TEXT("master"), .state = TEXT("down"), .address = text_of(m->address)};
+        n.detail = text_of(*m->reason ? m->reason : cv_error_text(m->error));
+        add_node(l, &n, n.address, UINT64_MAX, UINT64_MAX, false);
+        found_down(l, HEALTH_MASTER_DOWN, "cv-master", m->address);
+        return;
+    }
+    n.address = cluster_look_address(l, m, n.address);
+    uint64_t committed = leader ? leader->answer.committed : m->answer.committed;
+    uint64_t behind = committed > m->answer.applied ? committed - m->answer.applied : 0;
+    bool outside = is_outside(l, m),
+         well = !outside && (text_equal(n.state, TEXT("leading")) || text_equal(n.state, TEXT("following")));
+    bool left = text_equal(n.state, TEXT("left behind"));
+    if (outside && !left)
+        n.state = TEXT("outside");
+    if (text_equal(n.state, TEXT("detached")))
+        found_down(l, HEALTH_MASTER_NO_JOURNAL, "cv-journal", m->address);
+    else if (left)
+        found_left(l, m);
+    else if (outside)
+        found_outside(l, m);
+    else if (text_equal(n.state, TEXT("disk full")))
+        found(l, HEALTH_DISK_NEARLY_FULL, text_of(m->address), "make room on the host of " TEXT_FMT ": " TEXT_FMT,
+              TEXT_ARG(n.address), TEXT_ARG(n.detail));
+    else if (text_equal(n.state, TEXT("damaged")))
+        found(l, HEALTH_MASTER_DAMAGED, text_of(m->address),
+              "look at the disk on the host of " TEXT_FMT " (dmesg), then as for a node that lost it: cv raft replace",
+              TEXT_ARG(n.address));
+    else if (behind > bound(health_lag))
+        found(l, HEALTH_MASTER_BEHIND, text_of(m->address), "it catches up by itself; watch: cv node list");
+    add_node(l, &n, text_of(m->address), m->answer.term, behind, well);
+}
+
+/* A voter as the journals tell it. */
+static void add_journal(struct cluster_look *l, const struct raft_view_member *m)
+{
+    const struct raft_view *v = l->journals;
+    bool leads = m->id == v->leader, silent = m->followed && (m->heard_ago_ms < 0 || m->heard_ago_ms > SILENT_MS);
+    bool known = m->answered || m->followed;
+    char detail[200];
+    struct rec_node_info n = {.node = m->id,
+                              .role = TEXT("journal"),
+                              .address = text_of(m->address),
+                              .state = text_of(leads                     ? "leader"
+                                               : silent                  ? "down"
+                                               : m->answered && *m->role ? m->role
+                                               : known                   ? "follower"
+                                                                         : "unknown")};
+    snprintf(detail, sizeof(detail), "%s%s%.150s", m->voter ? "" : "learner", m->journal_only ? "journal only" : "",
+             m->reason);
+    n.detail = text_of(detail);
+    if (silent && *m->error && strcmp(m->error, "ECONNREFUSED") != 0)
+        found(l, HEALTH_JOURNAL_NOT_VOTING, text_of(m->address), "see why, and what to type: cv raft status");
+    else if (silent || !known)
+        found_down(l, HEALTH_JOURNAL_DOWN, "cv-journal", m->address);
+    else if (m->voter && m->followed && m->lag > bound(health_lag))
+        found(l, HEALTH_JOURNAL_BEHIND, n.address,
+              "%s lacks %" PRIu64 " entries and catches up by itself; watch: cv raft status", m->address, m->lag);
+    uint64_t term = m->answered ? m->term : leads || (m->followed && !silent) ? v->term : UINT64_MAX;
+    add_node(l, &n, n.address, term, m->followed ? m->lag : UINT64_MAX, known && !silent);
+}
+
+static void found_worker_down(struct cluster_look *l, const struct rec_node_info *n)
+{
+    char address[256];
+    snprintf(address, sizeof(address), TEXT_FMT, TEXT_ARG(n->address));
+    found_down(l, text_equal(n->state, TEXT("out")) ? HEALTH_WORKER_OUT : HEALTH_WORKER_DOWN, "cv-worker", address);
+}
+
+static void add_others(struct cluster_look *l, const struct master_says *m, struct text role)
+{
+    rec_for_each (node_info, n, &m->answer.nodes) {
+        bool well = text_equal(n.state, TEXT("up")) || text_equal(n.state, TEXT("leader")) ||
+                    text_equal(n.state, TEXT("follower"));
+        if (!text_equal(n.role, role))
+            continue;
+        if (text_equal(n.state, TEXT("detached")))
+            found_down(l, HEALTH_JOURNAL_DOWN, "cv-journal", m->address);
+        else if (!well)
+            found_worker_down(l, &n);
+        else if (n.detail.n)
+            found(l, HEALTH_WORKER_TROUBLE, n.address, "on " TEXT_FMT ": " TEXT_FMT, TEXT_ARG(n.address),
+                  TEXT_ARG(n.detail));
+        add_node(l, &n, n.address, text_equal(role, TEXT("journal")) ? m->answer.term : UINT64_MAX, UINT64_MAX, well);
+    }
+}
+
+static void make_table(struct cluster_look *l)
+{
+    static const struct out_column columns[] = {
+        {"role", OUT_TEXT},
+        {"node", OUT_TEXT},
+        {"state", OUT_TEXT},
+        {"address", OUT_TEXT},
+        {"term", OUT_NUMBER},
+        {"behind", OUT_NUMBER},
+        {"version", OUT_TEXT},
+        {"up", OUT_DURATION},
+        {"capacity", OUT_SIZE, .wide = true},
+        {"used", OUT_SIZE, .wide = true},
+        {"dirty", OUT_SIZE, .wide = true},
+        {"detail", OUT_TEXT, .wide = true},
+    };
+    const struct cluster_view *m = &l->masters;
+    l->table = out_table(columns, array_size(columns));
+    l->unhealthy = out_table(columns, array_size(columns));
+    if (m->leader)
+        cluster_problems_of_leader(l);
+    if (!m->leader && !cluster_view_any_left(m))
+        found(l, HEALTH_NO_LEADER, TEXT(""), "a majority of the journals must run, and a master beside one of them: %s",
+              cli_leaderless_hint(l->cli));
+    if (m->given_up)
+        found_two(l);
+    for (uint32_t i = 0; i < m->count; i++)
+        add_master(l, &m->list[i]);
+    for (uint32_t i = 0; l->journals && i < l->journals->count; i++)
+        add_journal(l, &l->journals->members[i]);
+    for (uint32_t i = 0; (!l->journals || !l->journals->count) && i < m->count; i++)
+        if (m->list[i].error == 0)
+            add_others(l, &m->list[i], TEXT("journal"));
+    if (m->leader)
+        add_others(l, m->leader, TEXT("worker"));
+    if (m->leader && l->journals && raft_view_voters(l->journals, false) == 2)
+        found(l, HEALTH_TWO_VOTERS, TEXT(""), "cv raft add HOST:PORT (a third vote may be --journal-only)");
+}
+
+/* ---- asking ----------------------------------------------------------------------------------------------------------------- */
+
+int cluster_look(struct cli *cli, struct cluster_look *ret)
+{
+    *ret = (struct cluster_look){.cli = cli};
+    int status = cluster_view_look(cli, PATIENCE_MS, &ret->masters);
+    if (status != CLI_OK)
+        return status;
+    if (!ret->masters.answers) {
+        /* Here, what is missing and the command for it; elsewhere, what may be the matter. */
+        const struct master_says *m = &ret->masters.list[0];
+        struct host_daemon here[HOST_DAEMONS];
+        bool advise = host_look(cli, here) == CLI_OK && host_is_one(cli, here);
+        status = cli_fail(cli, -CV_UNREACHABLE, advise ? NULL : cli_start_hint(cli), "no master answers (%s: %s)",
+                          m->address, *m->reason ? m->reason : cv_error_text(m->error));
+        if (advise)
+            host_advise(cli, here);
+        return status;
+    }
+    if (raft_view_open_beside(cli, ret->masters.asker, &ret->journals) == CLI_OK)
+        raft_view_look(ret->journals, clock_ns() + cli_timeout_ms(cli, JOURNALS_MS) * NS_PER_MS);
+    make_table(ret);
+    cluster_problems_sort(ret);
+    if (ret->error == 0)
+        return CLI_OK;
+    ret->table = out_free(ret->table);
+    return cli_fail(cli, ret->error, NULL, "list the problems");
+}

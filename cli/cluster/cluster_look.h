@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A look at the whole cluster: all masters and journals, the workers and buckets as the leader sees them, and what is wrong, each
+ * with the command that helps. `cv cluster status`, `cv health` and `cv node list` show it.
+ */
+#pragma once
+
+#include "cli/cluster_view.h"
+#include "cli/cluster/health.h"
+#include "cli/raft/raft_view.h"
+
+struct cluster_problem {
+    enum health_code code;
+    char subject[256]; /* the address of a node, or ":/mount"; "": the cluster */
+    char text[700];    /* "DEGRADED: a worker is down" */
+    char action[700];
+    uint64_t muted_until_ns; /* wall clock; 0: not muted */
+};
+
+struct cluster_look {
+    struct cli *cli;
+    struct cluster_view masters;
+    struct raft_view *journals; /* NULL, or without answers: they could not be asked */
+    struct out *table;          /* of all nodes; whoever looked prints or frees it */
+    struct out *unhealthy;      /* the same of those that have a problem; may be taken */
+    uint32_t unhealthy_count;
+    struct cluster_count {
+        uint32_t all, up;
+    } master_count, journal_count, worker_count;
+    uint64_t muted_until_ns[HEALTH_CODES]; /* also of codes that are not raised now */
+    uint32_t problem_count;
+    struct cluster_problem *problems; /* the one that matters most comes first */
+    int error;                        /* -ENOMEM: some are missing */
+};
+
+/* Whether it makes the cluster degraded: it is neither muted nor a notice. */
+bool cluster_problem_counts(const struct cluster_problem *p);
+
+/* The first that counts; NULL: the cluster is healthy. */
+const struct cluster_problem *cluster_look_worst(const struct cluster_look *l);
+
+/* Ask everybody. Returns CLI_OK when at least one master answered, or reports and returns a status. End it in every case. */
+int cluster_look(struct cli *cli, struct cluster_look *ret);
+void cluster_look_end(struct cluster_look *l);
+
+/* Where a master is found that says it listens on `said`. If that is all addresses: as the configuration of the voters has it, else
+ * where it was asked. */
+struct text cluster_look_address(const struct cluster_look *l, const struct master_says *m, struct text said);

@@ -1,0 +1,173 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/cluster/cluster_screen.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+
+#include "base/clock.h"
+#include "base/uuid.h"
+#include "cli/cluster/open_ports.h"
+
+#define SCREEN_LINES 23 /* the prompt takes the 24th */
+#define NODES_LEAST  4  /* unhealthy nodes that are shown even when the screen is full */
+
+#define BOLD   "\033[1m"
+#define GREEN  "\033[32m"
+#define YELLOW "\033[33m"
+#define RED    "\033[31m"
+#define DIM    "\033[2m"
+#define PLAIN  ""
+
+struct screen {
+    struct cluster_look *look;
+    unsigned lines;
+};
+
+static void put(struct screen *s, const char *colour, const char *text)
+{
+    bool on = s->look->cli->colour && *colour;
+    printf("%s%s%s\n", on ? colour : "", text, on ? "\033[0m" : "");
+    s->lines++;
+}
+
+static __attribute__((format(printf, 4, 5))) void line(struct screen *s, const char *label, const char *colour,
+                                                       const char *format, ...)
+{
+    char text[OPEN_PORTS_TEXT];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(text, sizeof(text), format, args);
+    va_end(args);
+    char *safe cleanup(freep) = out_printable(text);
+    printf("  %-9s ", label);
+    put(s, colour, safe ? safe : "");
+}
+
+/* One problem stands for all of its code. */
+static void print_problem(struct screen *s, const struct cluster_problem *p, uint32_t count)
+{
+    char more[40] = "", left[32];
+    const char *code = health_rows[p->code].code;
+    if (count > 1)
+        snprintf(more, sizeof(more), ", and %" PRIu32 " more", count - 1);
+    if (p->muted_until_ns) {
+        uint64_t ns = p->muted_until_ns - min(p->muted_until_ns, s->look->masters.leader->answer.wall_ns);
+        line(s, "muted:", DIM, "%s%s (%s), for %s", health_rows[p->code].summary, more, code,
+             out_format_duration(ns / NS_PER_MS, left, sizeof(left)));
+        return;
+    }
+    line(s, "status:",
+         p->code == HEALTH_NO_LEADER ? RED
+         : cluster_problem_counts(p) ? YELLOW
+                                     : PLAIN,
+         "%s%s (%s)", p->text, more, code);
+    line(s, "action:", PLAIN, "%s", cli_typed(s->look->cli, p->action));
+}
+
+static void print_health(struct screen *s)
+{
+    const struct cluster_look *l = s->look;
+    const struct cluster_problem *worst = cluster_look_worst(l);
+    if (!worst)
+        line(s, "status:", GREEN, "OK");
+    for (uint32_t i = 0, next = 0; i < l->problem_count; i = next) {
+        while (next < l->problem_count && l->problems[next].code == l->problems[i].code)
+            next++;
+        print_problem(s, &l->problems[i], next - i);
+    }
+    if (worst)
+        line(s, "see:", PLAIN, "cv health explain %s", health_rows[worst->code].code);
+}
+
+static void print_service(struct screen *s, const char *label, struct cluster_count count, const char *rest)
+{
+    line(s, label, count.up < count.all ? YELLOW : PLAIN, "%" PRIu32 " of %" PRIu32 " healthy%s", count.up, count.all,
+         rest);
+}
+
+static void print_services(struct screen *s, const struct msg_cluster_status_answer *a)
+{
+    const struct cluster_look *l = s->look;
+    char text[OPEN_PORTS_TEXT];
+    put(s, BOLD, "services:");
+    snprintf(text, sizeof(text), ", leader: %s", l->masters.leader ? l->masters.leader->address : "none");
+    print_service(s, "masters:", l->master_count, text);
+    snprintf(text, sizeof(text), ", term %" PRIu64 ", %" PRIu64 " committed, ack mode " TEXT_FMT, a->term, a->committed,
+             TEXT_ARG(a->ack_mode));
+    print_service(s, "journals:", l->journal_count, text);
+    if (l->worker_count.all)
+        print_service(s, "workers:", l->worker_count, "");
+    else
+        line(s, "workers:", YELLOW, "%s",
+             l->masters.leader ? "none: files above 4 KiB need one" : "only a leader knows them");
+    line(s, "sessions:", PLAIN, "%" PRIu64, a->sessions);
+    json_decref(open_ports_find(l->cli, &l->masters, l->journals, text));
+    line(s, "ports:", PLAIN, "open to everybody: %s", text);
+}
+
+struct cluster_space cluster_space_of(const struct cluster_look *l)
+{
+    struct cluster_space sum = {0};
+    if (!l->masters.leader)
+        return sum;
+    rec_for_each (node_info, n, &l->masters.leader->answer.nodes) {
+        if (!text_equal(n.role, TEXT("worker")))
+            continue;
+        sum.unsaved += n.dirty;
+        if (text_equal(n.state, TEXT("down")) || text_equal(n.state, TEXT("out")))
+            continue;
+        sum.capacity += n.capacity;
+        sum.used += n.used;
+    }
+    return sum;
+}
+
+static void print_data(struct screen *s, const struct msg_cluster_status_answer *a)
+{
+    struct cluster_space space = cluster_space_of(s->look);
+    char memory[24], used[24], capacity[24], unsaved[24];
+    put(s, BOLD, "data:");
+    line(s, "inodes:", PLAIN, "%" PRIu64 " (directories: %" PRIu64 "), %s in memory", a->inodes, a->directories,
+         format_size(a->memory_bytes, memory, sizeof(memory)));
+    if (s->look->worker_count.all)
+        line(s, "space:", PLAIN, "%s of %s used, %s unsaved (in no bucket)",
+             format_size(space.used, used, sizeof(used)), format_size(space.capacity, capacity, sizeof(capacity)),
+             format_size(space.unsaved, unsaved, sizeof(unsaved)));
+}
+
+/* All nodes if they fit; otherwise those that have a problem, if they do. */
+static int print_nodes(struct screen *s, bool unhealthy)
+{
+    struct cluster_look *l = s->look;
+    struct out *all cleanup(out_free_p) = take(l->table);
+    uint32_t count = l->master_count.all + l->journal_count.all + l->worker_count.all;
+    uint32_t room = SCREEN_LINES - min(s->lines + 2, (unsigned)SCREEN_LINES);
+    if (!unhealthy && count <= room) {
+        put(s, BOLD, "nodes:");
+        return cli_print(l->cli, take(all));
+    }
+    if (l->unhealthy_count && (unhealthy || l->unhealthy_count <= max(room, (uint32_t)NODES_LEAST))) {
+        put(s, BOLD, "unhealthy nodes:");
+        return cli_print(l->cli, take(l->unhealthy));
+    }
+    if (!unhealthy)
+        put(s, PLAIN,
+            cli_typed(l->cli, l->unhealthy_count ? "nodes: cv cluster status --unhealthy" : "nodes: cv node list"));
+    return cli_printed(l->cli, 0);
+}
+
+int cluster_screen_print(struct cluster_look *l, const struct msg_cluster_status_answer *a, bool unhealthy)
+{
+    struct screen s = {.look = l};
+    char id[UUID_STRING];
+    put(&s, BOLD, "cluster:");
+    if (!unhealthy)
+        line(&s, "id:", PLAIN, "%s, incarnation %" PRIu32 ", feature level %" PRIu32,
+             uuid_format(uuid_from_bytes(a->cluster), id), a->incarnation, max(a->feature_level, 1u));
+    print_health(&s);
+    if (!unhealthy) {
+        print_services(&s, a);
+        print_data(&s, a);
+    }
+    return print_nodes(&s, unhealthy);
+}

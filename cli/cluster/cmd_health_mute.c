@@ -1,0 +1,110 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * cv health mute, unmute. A mute is a record: its key is the code, its value the duration in ms (u64, little-endian). It counts from
+ * the record's revision, which is the leader's time, so the clock of this host does not matter.
+ */
+#include <errno.h>
+
+#include "base/bytes.h"
+#include "base/error.h"
+#include "cli/cluster/cluster_look.h"
+#include "cli/records.h"
+
+#define DEFAULT_MS (3600 * 1000ull)
+#define LONGEST_MS (365 * 24 * DEFAULT_MS)
+
+static int choose(struct cli *cli, char **words, bool wanted[HEALTH_CODES])
+{
+    for (; *words; words++) {
+        enum health_code code = health_find(text_of(*words));
+        if (code == HEALTH_CODES)
+            return cli_usage(cli, "there is no code '%s'; all of them: cv health explain", *words);
+        wanted[code] = true;
+    }
+    return CLI_OK;
+}
+
+static int print_mutes(struct cli *cli)
+{
+    static const struct out_column columns[] = {{"code", OUT_TEXT}, {"muted_until", OUT_TIME}};
+    struct cluster_look l cleanup(cluster_look_end) = {.cli = cli};
+    bool any = false;
+    int status = cluster_look(cli, &l);
+    if (status != CLI_OK)
+        return status;
+    out_free(l.table);
+    if (!l.masters.leader)
+        return cli_fail(cli, -CV_UNREACHABLE, cli_leaderless_hint(cli), "ask the leader what is muted");
+    struct out *o cleanup(out_free_p) = out_table(columns, array_size(columns));
+    for (unsigned i = 0; i < HEALTH_CODES; i++) {
+        if (!l.muted_until_ns[i])
+            continue;
+        out_text(o, health_rows[i].code);
+        out_number(o, l.muted_until_ns[i]);
+        any = true;
+    }
+    if (any || cli->form != OUT_TABLE)
+        return cli_print(cli, take(o));
+    printf("nothing is muted\n");
+    return cli_printed(cli, 0);
+}
+
+/* ms 0: unmute. */
+static int change_one(struct curvine *cv, const char *code, uint64_t ms)
+{
+    char value[sizeof(ms)], note[100], duration[32];
+    if (!ms) {
+        snprintf(note, sizeof(note), "unmute %s", code);
+        int r = cli_record_delete(
+            cv, (struct msg_record_delete){.kind = RECORD_MUTE, .key = text_of(code), .note = text_of(note)});
+        return r == -ENOENT ? 0 : r;
+    }
+    put_le64(value, ms);
+    snprintf(note, sizeof(note), "mute %s for %s", code, out_format_duration(ms, duration, sizeof(duration)));
+    const struct msg_record_put put = {
+        .kind = RECORD_MUTE, .key = text_of(code), .value = {value, sizeof(value)}, .note = text_of(note)};
+    return cli_record_put(cv, put, NULL);
+}
+
+static int change(struct cli *cli, const bool wanted[HEALTH_CODES], uint64_t ms)
+{
+    struct curvine *cv cleanup(curvine_closep) = NULL;
+    int status = cli_connect(cli, &cv);
+    for (unsigned i = 0; status == CLI_OK && i < HEALTH_CODES; i++) {
+        int r = wanted[i] ? change_one(cv, health_rows[i].code, ms) : 0;
+        if (r < 0)
+            status = cli_fail(cli, r, r == -EPERM ? "run it as root, or as the user of the masters" : NULL, "%s %s",
+                              ms ? "mute" : "unmute", health_rows[i].code);
+    }
+    return status == CLI_OK ? print_mutes(cli) : status;
+}
+
+int cmd_health_mute(struct cli *cli, int argc, char **argv)
+{
+    static const struct option options[] = {{"for", required_argument, NULL, 'F'}, {0}};
+    bool wanted[HEALTH_CODES] = {0};
+    uint64_t ms = 0;
+    for (int c; (c = cli_option(cli, argc, argv, "", options)) != -1;) {
+        if (c != 'F')
+            return cli_option_status();
+        bool has_unit = optarg[strspn(optarg, "0123456789")];
+        if (!has_unit || parse_duration_ms(optarg, &ms) < 0 || !ms || ms > LONGEST_MS)
+            return cli_usage(cli, "--for: expected a duration with its unit, such as 30m or 2d, up to 365d");
+    }
+    if (optind == argc)
+        return ms ? cli_usage(cli, "expected a code; those that are raised: cv health") : print_mutes(cli);
+    int status = choose(cli, argv + optind, wanted);
+    if (status == CLI_OK && wanted[HEALTH_NO_LEADER])
+        return cli_usage(cli, "NO_LEADER cannot be muted: only a leader says what is muted");
+    return status == CLI_OK ? change(cli, wanted, ms ? ms : DEFAULT_MS) : status;
+}
+
+int cmd_health_unmute(struct cli *cli, int argc, char **argv)
+{
+    bool wanted[HEALTH_CODES];
+    if (cli_option(cli, argc, argv, "", NULL) != -1)
+        return cli_option_status();
+    memset(wanted, optind == argc, sizeof(wanted));
+    int status = choose(cli, argv + optind, wanted);
+    return status == CLI_OK ? change(cli, wanted, 0) : status;
+}

@@ -1,0 +1,373 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * cv upgrade status and finish: the feature level. New packages are installed one member at a time, and write only what
+ * the old ones can read. When all members run them, the level is raised, for good. The masters beside all members of
+ * the log are asked: those of the configuration, and others at the address that the log has of them. A journal-only
+ * member reads no records, so it is not asked. The leader knows what workers, journals and mounts run (cli/roster.h).
+ * Masters and workers must know a level before it is raised. The others are named, but hold nothing up.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "cli/connect.h"
+#include "cli/cluster_view.h"
+#include "cli/raft/raft_view.h"
+#include "cli/roster.h"
+#include "client/client_ask.h"
+
+#define PATIENCE_MS  2000
+#define LOOK_MS      10000
+#define FINISH_MS    10000
+#define AGAIN_US     100000
+#define NAMED_MAX    8
+#define VERSION_SIZE 64
+
+struct upgrade {
+    struct cli *cli;
+    struct cluster_view masters;
+    struct raft_view *view;
+    uint32_t level, newest; /* that is committed; the latest any member knows */
+    struct curvine *cv;
+    struct roster roster;
+    char version[VERSION_SIZE]; /* the latest that a daemon runs */
+    uint32_t behind;            /* masters and workers that do not know the newest level, or do not answer */
+    uint32_t left;              /* those, and all others that are not up to date */
+    char who[NAMED_MAX * 200];  /* the first of them, in words */
+    json_t *hosts;              /* their hosts, as the keys of an object */
+};
+
+static void upgrade_end(struct upgrade *u)
+{
+    json_decref(u->hosts);
+    roster_fini(&u->roster);
+    curvine_close(u->cv);
+    raft_view_closep(&u->view);
+    cluster_view_fini(&u->masters);
+}
+
+/* The master beside a journal, if it answers. */
+static const struct master_says *beside(const struct upgrade *u, uint64_t journal)
+{
+    for (uint32_t i = 0; i < u->masters.count; i++) {
+        const struct master_says *m = &u->masters.list[i];
+        if (m->error < 0)
+            continue;
+        rec_for_each (node_info, n, &m->answer.nodes)
+            if (n.node == journal && text_equal(n.role, TEXT("journal")))
+                return m;
+    }
+    return NULL;
+}
+
+/* Of programs before there were levels nothing is told: they know the first. */
+static uint32_t knows(const struct master_says *m)
+{
+    return max(m->answer.feature_level_max, 1u);
+}
+
+static void note_left(struct upgrade *u, struct text host, const char *words)
+{
+    char *printable cleanup(freep) = out_printable(words), name[256];
+    size_t at = strlen(u->who);
+    if (u->left++ <= NAMED_MAX)
+        snprintf(u->who + at, sizeof(u->who) - at, "%s%s", at ? "; " : "",
+                 u->left <= NAMED_MAX && printable ? printable : "and more");
+    snprintf(name, sizeof(name), TEXT_FMT, TEXT_ARG(host));
+    json_object_set_new(u->hosts, name, json_null());
+}
+
+static struct text host_of(const char *address)
+{
+    const char *port = strrchr(address, ':');
+    return port ? (struct text){address, (uint32_t)(port - address)} : text_of(address);
+}
+
+static void note_behind(struct upgrade *u, const struct raft_view_member *m, const struct master_says *says)
+{
+    const char *name = *m->client_address ? m->client_address : m->address;
+    char words[400];
+    if (says)
+        snprintf(words, sizeof(words), "%s knows up to level %u", name, knows(says));
+    else
+        snprintf(words, sizeof(words), "%s does not answer", name);
+    note_left(u, host_of(name), words);
+    u->behind++;
+}
+
+static int compare_version(struct text version, const char *other)
+{
+    char text[VERSION_SIZE];
+    snprintf(text, sizeof(text), TEXT_FMT, TEXT_ARG(version));
+    return strverscmp(text, other);
+}
+
+/* NULL: it is up to date, or is not waited for. */
+static const char *lack_of(const struct upgrade *u, const struct rec_process *p)
+{
+    if (p->state == PROCESS_OUT)
+        return NULL;
+    if (!p->feature_level)
+        return p->state == PROCESS_SILENT ? "does not answer" : "does not check in (older version, or just died)";
+    return p->feature_level < u->newest || compare_version(p->version, u->version) < 0 ? "has an older version" : NULL;
+}
+
+static bool journal_is_heard(const struct upgrade *u, const struct raft_view_member *m)
+{
+    for (uint32_t i = 0; i < u->roster.count; i++)
+        if (u->roster.processes[i].role == RPC_JOURNAL && u->roster.processes[i].id == m->id)
+            return true;
+    return false;
+}
+
+/* Journals of earlier releases do not check in. The others may need a moment to find a new leader. */
+static int look_at_journals(struct upgrade *u, uint64_t deadline_ns)
+{
+    char words[400];
+    for (const struct raft_view_member *m = u->view->members; m < u->view->members + u->view->count; m++) {
+        while (!journal_is_heard(u, m) && !u->roster.complete && clock_ns() < deadline_ns) {
+            usleep(AGAIN_US);
+            int r = roster_look(&u->roster, u->cv);
+            if (r < 0)
+                return r;
+        }
+        snprintf(words, sizeof(words),
+                 "the journal at %s does not check in (older version, down, or no cluster.masters)", m->address);
+        if (!journal_is_heard(u, m))
+            note_left(u, host_of(m->address), words);
+    }
+    return 0;
+}
+
+static int look_at_processes(struct upgrade *u)
+{
+    char words[400];
+    int status = cli_connect(u->cli, &u->cv);
+    if (status != CLI_OK)
+        return status;
+    uint64_t deadline_ns = clock_ns() + cli_timeout_ms(u->cli, LOOK_MS) * NS_PER_MS / 2;
+    int r = roster_wait(&u->roster, u->cv, deadline_ns, NULL, NULL);
+    if (r == 0)
+        r = look_at_journals(u, deadline_ns);
+    if (r == -CV_UNKNOWN_MESSAGE) {
+        cli_say(u->cli,
+                "Workers and mounts are not shown: the leader has an older version. Upgrade the masters first.\n");
+        return CLI_OK;
+    }
+    if (r < 0)
+        return cli_fail(u->cli, r, NULL, "ask for workers and mounts");
+    const struct rec_process *first = u->roster.processes, *end = first + u->roster.count;
+    for (const struct rec_process *p = first; p < end; p++)
+        if (p->role != RPC_FUSE && compare_version(p->version, u->version) > 0)
+            snprintf(u->version, sizeof(u->version), TEXT_FMT, TEXT_ARG(p->version));
+    for (const struct rec_process *p = first; p < end; p++) {
+        const char *lack = lack_of(u, p);
+        if (!lack)
+            continue;
+        snprintf(words, sizeof(words), "the %s on " TEXT_FMT " %s", roster_role_name(p->role), TEXT_ARG(p->host), lack);
+        note_left(u, p->host, words);
+        u->behind += p->role == RPC_WORKER && p->feature_level < u->newest;
+    }
+    return CLI_OK;
+}
+
+/* Ask everybody. Returns CLI_OK when there is a leader, or reports. */
+static int look(struct cli *cli, struct upgrade *u)
+{
+    *u = (struct upgrade){.cli = cli, .hosts = json_object()};
+    int status = cluster_view_look(cli, PATIENCE_MS, &u->masters);
+    if (status == CLI_OK)
+        status = raft_view_open_beside(cli, u->masters.asker, &u->view);
+    if (status != CLI_OK)
+        return status;
+    int r = raft_view_look(u->view, clock_ns() + cli_timeout_ms(cli, LOOK_MS) * NS_PER_MS);
+    if (r < 0 || !u->masters.leader || !u->view->leader)
+        return cli_fail(cli, r < 0 ? r : -CV_UNREACHABLE, "cv cluster status", "find the leader");
+    for (uint32_t i = 0; i < u->view->count; i++) {
+        const struct raft_view_member *m = &u->view->members[i];
+        if (!m->journal_only && *m->client_address && !beside(u, m->id))
+            cluster_view_add(cli, &u->masters, m->client_address);
+    }
+    if (!u->masters.leader)
+        return cli_fail(cli, -CV_UNREACHABLE, "cv cluster status", "find the leader");
+    u->level = max(u->masters.leader->answer.feature_level, 1u);
+    for (uint32_t i = 0; i < u->masters.count; i++)
+        if (u->masters.list[i].error == 0)
+            u->newest = max(u->newest, knows(&u->masters.list[i]));
+    for (uint32_t i = 0; i < u->view->count; i++) {
+        const struct raft_view_member *m = &u->view->members[i];
+        const struct master_says *says = beside(u, m->id);
+        if (!m->journal_only && (!says || knows(says) < u->newest))
+            note_behind(u, m, says);
+    }
+    return look_at_processes(u);
+}
+
+/* ---- status -------------------------------------------------------------------------------------------------------------- */
+
+static struct out *members(const struct upgrade *u)
+{
+    static const struct out_column columns[] = {
+        {"address", OUT_TEXT}, {"node", OUT_TEXT}, {"version", OUT_TEXT}, {"knows", OUT_NUMBER}, {"state", OUT_TEXT}};
+    struct out *o = out_table(columns, array_size(columns));
+    for (uint32_t i = 0; i < u->view->count; i++) {
+        const struct raft_view_member *m = &u->view->members[i];
+        const struct master_says *says = beside(u, m->id);
+        struct rec_node_info self;
+        bool known = says && master_self(says, &self);
+        out_text(o, *m->client_address ? m->client_address : m->address);
+        out_id(o, m->id);
+        if (known)
+            out_text_of(o, self.version);
+        else
+            out_text(o, NULL);
+        if (says)
+            out_number(o, knows(says));
+        else
+            out_text(o, NULL);
+        const char *state = m->journal_only           ? "journal only: reads no records"
+                            : !says                   ? "does not answer"
+                            : knows(says) < u->newest ? "behind"
+                                                      : "ok";
+        out_text(o, state);
+        out_colour(o, m->journal_only || (says && knows(says) == u->newest) ? OUT_GOOD : OUT_BAD);
+    }
+    return o;
+}
+
+static struct out *processes(const struct upgrade *u)
+{
+    static const struct out_column columns[] = {{"role", OUT_TEXT},    {"host", OUT_TEXT},    {"name", OUT_TEXT},
+                                                {"version", OUT_TEXT}, {"knows", OUT_NUMBER}, {"state", OUT_TEXT}};
+    struct out *o = out_table(columns, array_size(columns));
+    for (uint32_t i = 0; i < u->roster.count; i++) {
+        const struct rec_process *p = &u->roster.processes[i];
+        const char *lack = lack_of(u, p);
+        if (p->role == RPC_MASTER && !lack) /* it is among the members */
+            continue;
+        out_text(o, roster_role_name(p->role));
+        out_text_of(o, p->host);
+        out_text_of(o, p->name);
+        out_text_of(o, p->version);
+        if (p->feature_level)
+            out_number(o, p->feature_level);
+        else
+            out_text(o, NULL);
+        out_text(o, lack ? lack : p->state == PROCESS_OUT ? "out: not waited for" : "ok");
+        out_colour(o, lack ? OUT_BAD : OUT_GOOD);
+    }
+    return o;
+}
+
+static void add_hosts(struct out *o, json_t *hosts)
+{
+    struct buf shown cleanup(buf_fini) = {0};
+    json_t *list = json_array();
+    for (void *i = json_object_iter(hosts); i; i = json_object_iter_next(hosts, i)) {
+        (void)buf_printf(&shown, "%s%s", shown.n ? ", " : "", json_object_iter_key(i));
+        json_array_append_new(list, json_string(json_object_iter_key(i)));
+    }
+    out_json(o, shown.n && buf_append(&shown, "", 1) == 0 ? (const char *)shown.p : "none", list);
+}
+
+static int print(const struct upgrade *u, const char *status, const char *action)
+{
+    static const struct out_column columns[] = {{"status", OUT_TEXT},
+                                                {"action", OUT_TEXT},
+                                                {"feature_level", OUT_NUMBER},
+                                                {"newest", OUT_NUMBER},
+                                                {"hosts_left", OUT_JSON}};
+    struct out *o = out_record(columns, array_size(columns));
+    out_text(o, status);
+    out_colour(o, action ? OUT_WARN : OUT_GOOD);
+    out_text(o, action ? cli_typed(u->cli, action) : NULL);
+    out_number(o, u->level);
+    out_number(o, u->newest);
+    add_hosts(o, u->hosts);
+    out_nest(o, "members", members(u));
+    out_nest(o, "processes", processes(u));
+    return cli_print(u->cli, o);
+}
+
+static int begin(struct cli *cli, int argc, char **argv, struct upgrade *u, bool *dry_run, bool *ret_stop)
+{
+    static const struct option options[] = {{"dry-run", no_argument, NULL, 'n'}, {0}};
+    *ret_stop = true;
+    for (int c; (c = cli_option(cli, argc, argv, dry_run ? "n" : "", dry_run ? options : NULL)) != -1;)
+        switch (c) {
+        case 'n': *dry_run = true; break;
+        default: return cli_option_status();
+        }
+    if (argc != optind)
+        return cli_usage(cli, "takes no arguments");
+    *ret_stop = false;
+    return look(cli, u);
+}
+
+int cmd_upgrade_status(struct cli *cli, int argc, char **argv)
+{
+    struct upgrade u cleanup(upgrade_end) = {.cli = cli};
+    char action[sizeof(u.who) + 100];
+    bool stop;
+    int status = begin(cli, argc, argv, &u, NULL, &stop);
+    if (status != CLI_OK || stop)
+        return status;
+    if (u.level >= u.newest && !u.left)
+        return print(&u, "OK: nothing to finish", NULL);
+    if (!u.behind && u.level < u.newest)
+        return print(&u, "all members know what is new", "enable it for good: cv upgrade finish");
+    snprintf(action, sizeof(action), "install the new version there and restart: %s", u.who);
+    return print(&u, "under way", action);
+}
+
+/* ---- finish -------------------------------------------------------------------------------------------------------------- */
+
+static int raise_level(struct upgrade *u)
+{
+    struct buf body cleanup(buf_fini) = {0};
+    struct msg_upgrade m = {.head = cli_head(), .level = u->newest};
+    struct msg_upgrade_answer answer;
+    int r = client_ask(u->cv, MSG_upgrade, msg_upgrade_desc(), &m, cli_timeout_ms(u->cli, FINISH_MS), &body);
+    if (r == 0)
+        r = msg_upgrade_answer_decode(body.p, body.n, &answer);
+    if (r < 0)
+        return cli_fail(u->cli, r, r == -EPERM ? "as root, or as the user the masters run as" : NULL,
+                        "raise the feature level to %u", u->newest);
+    u->level = answer.level;
+    return CLI_OK;
+}
+
+int cmd_upgrade_finish(struct cli *cli, int argc, char **argv)
+{
+    struct upgrade u cleanup(upgrade_end) = {.cli = cli};
+    bool stop, dry_run = false;
+    char done[100];
+    int status = begin(cli, argc, argv, &u, &dry_run, &stop);
+    if (status != CLI_OK || stop)
+        return status;
+    if (u.behind && u.level < u.newest) {
+        cli_say(cli,
+                "cv upgrade: the feature level stays at %u: not all members know level %u: %s\n"
+                "  try: install the new version there and restart; a master that is gone: cv raft remove NODE; "
+                "a worker that is gone: cv node remove\n",
+                u.level, u.newest, u.who);
+        return CLI_FAILED;
+    }
+    if (u.level >= u.newest) {
+        snprintf(done, sizeof(done), "feature level %u already, nothing was changed", u.level);
+        return print(&u, done, NULL);
+    }
+    if (dry_run) {
+        snprintf(done, sizeof(done), "would raise the feature level from %u to %u; nothing was changed", u.level,
+                 u.newest);
+        return print(&u, done, NULL);
+    }
+    uint32_t before = u.level;
+    status = raise_level(&u);
+    if (status != CLI_OK)
+        return status;
+    snprintf(done, sizeof(done), "raised the feature level from %u to %u", before, u.level);
+    return print(&u, done, NULL);
+}

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What can be wrong with a cluster: the rows of health.def. */
+#pragma once
+
+#include "base/text.h"
+
+enum health_code {
+#define HEALTH(code, state, summary, explanation) HEALTH_##code,
+#include "cli/cluster/health.def"
+#undef HEALTH
+    HEALTH_CODES
+};
+
+struct health_row {
+    const char *code;  /* "WORKER_DOWN" */
+    const char *state; /* "DOWN", "DEGRADED", "NOTICE" */
+    const char *summary;
+    const char *explanation; /* paragraphs, each ended by a newline but the last */
+};
+
+extern const struct health_row health_rows[HEALTH_CODES];
+
+/* A code by its name, in capitals or not; HEALTH_CODES: there is none. */
+enum health_code health_find(struct text name);

@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/cluster/open_ports.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "cli/host.h"
+#include "conf/program.h"
+
+#define SHOWN_MAX 6 /* in the line for people; json has all */
+
+struct open_ports {
+    json_t *list;
+    struct buf shown;
+    uint32_t count;
+    int r;
+};
+
+static void add(struct open_ports *p, const char *program, const char *address)
+{
+    char text[400];
+    if (!*address || host_is_loopback(address))
+        return;
+    snprintf(text, sizeof(text), "%s %s", program, address);
+    p->r |= json_array_append_new(p->list, json_string(text));
+    if (p->count++ < SHOWN_MAX)
+        p->r |= buf_printf(&p->shown, "%s%s", p->count > 1 ? ", " : "", text);
+}
+
+/* A master says "0.0.0.0:8995" of itself; where it was asked says more, unless that was this host's loopback. */
+static void add_masters(struct open_ports *p, const struct cluster_view *masters)
+{
+    for (uint32_t i = 0; i < masters->count; i++) {
+        const struct master_says *m = &masters->list[i];
+        struct rec_node_info self;
+        char said[300] = "";
+        if (m->error == 0 && master_self(m, &self))
+            snprintf(said, sizeof(said), TEXT_FMT, TEXT_ARG(self.address));
+        if (!host_is_loopback(said))
+            add(p, "cv-master", host_is_loopback(m->address) ? said : m->address);
+    }
+}
+
+static void add_workers(struct open_ports *p, const struct cluster_view *masters)
+{
+    if (!masters->leader)
+        return;
+    rec_for_each (node_info, n, &masters->leader->answer.nodes) {
+        char address[300];
+        snprintf(address, sizeof(address), TEXT_FMT, TEXT_ARG(n.address));
+        if (text_equal(n.role, TEXT("worker")))
+            add(p, "cv-worker", address);
+    }
+}
+
+/* Metrics and health of the daemons that this host's configuration is for. */
+static void add_http(struct open_ports *p, struct cli *cli)
+{
+    static const char *const sections[][2] = {
+        {"journal", "cv-journal"}, {"master", "cv-master"}, {"worker", "cv-worker"}};
+    const struct config *config;
+    if (cli->masters || cli_config(cli, &config) < 0)
+        return;
+    for (size_t i = 0; i < array_size(sections); i++) {
+        char listen[OPTION_WRITTEN_MAX], port[OPTION_WRITTEN_MAX], address[2 * OPTION_WRITTEN_MAX + 2];
+        char program[4096];
+        program_path(sections[i][1], program, sizeof(program));
+        if (program[0] != '/' || /* not installed here */
+            config_text(config, sections[i][0], "http_listen", listen, sizeof(listen)) < 0 ||
+            config_text(config, sections[i][0], "http_port", port, sizeof(port)) < 0 || strcmp(port, "0") == 0)
+            continue;
+        snprintf(address, sizeof(address), strchr(listen, ':') ? "[%s]:%s" : "%s:%s", listen, port);
+        add(p, sections[i][1], address);
+    }
+}
+
+json_t *open_ports_find(struct cli *cli, const struct cluster_view *masters, const struct raft_view *journals,
+                        char shown[OPEN_PORTS_TEXT])
+{
+    struct open_ports p = {.list = json_array()};
+    add_masters(&p, masters);
+    for (uint32_t i = 0; journals && journals->count > 1 && i < journals->count; i++)
+        add(&p, "cv-journal", journals->members[i].address); /* one that votes alone opens no port */
+    add_workers(&p, masters);
+    add_http(&p, cli);
+    if (p.count > SHOWN_MAX)
+        p.r |= buf_printf(&p.shown, " and %u more", p.count - SHOWN_MAX);
+    p.r |= p.count ? buf_printf(&p.shown, " (who may reach them: docs/security.md)") : buf_printf(&p.shown, "nothing");
+    p.r |= buf_append(&p.shown, "", 1);
+    if (p.r != 0) {
+        json_decref(p.list);
+        p.list = NULL;
+    }
+    snprintf(shown, OPEN_PORTS_TEXT, "%s", p.r == 0 ? (const char *)p.shown.p : "");
+    buf_fini(&p.shown);
+    return p.list;
+}

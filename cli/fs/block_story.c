@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/fs/block_story.h"
+
+#include "cli/out.h"
+#include "client/client_ask.h"
+#include "wire/check.h"
+#include "wire/data_flags.h"
+
+static const char *const causes[FETCH_CAUSES] = {
+    [FETCH_READ] = "for a read", [FETCH_AHEAD] = "ahead of a reader",   [FETCH_LOAD] = "by cv load",
+    [FETCH_PIN] = "by cv pin",   [FETCH_WRITE] = "for a write into it",
+};
+
+void block_story(struct curvine *cv, uint64_t worker, const struct rec_block *b, const struct rec_block_state *s,
+                 char out[BLOCK_STORY_MAX])
+{
+    struct buf body cleanup(buf_fini) = {0};
+    const struct msg_block_history ask = {.inode = b->inode, .index = b->index, .version = b->version};
+    struct msg_block_history_answer a;
+    const char *since = !s ? "; evicted or freed since" : s->flags & BLOCK_PINNED ? "; pinned" : "";
+    char ago[32];
+    if (client_ask_worker(cv, worker, MSG_block_history, msg_block_history_desc(), &ask, NULL, 0, 0, &body) == 0 &&
+        msg_block_history_answer_decode(body.p, body.n, &a) == 0 && a.cause && a.cause < FETCH_CAUSES)
+        snprintf(out, BLOCK_STORY_MAX, "fetched %s ago %s%s" TEXT_FMT "%s",
+                 out_format_duration(a.ago_ms, ago, sizeof(ago)), causes[a.cause], a.client.n ? ", " : "",
+                 TEXT_ARG(a.client), since);
+    else if (s)
+        snprintf(out, BLOCK_STORY_MAX, "%s%s",
+                 s->epoch ? "written here, then saved to the store" : "cached earlier than the worker remembers",
+                 since);
+    else
+        snprintf(out, BLOCK_STORY_MAX, "the worker remembers no fetch");
+}

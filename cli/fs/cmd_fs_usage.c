@@ -1,0 +1,354 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* cv fs df, du, blocks: how much space is used, and where. */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/error.h"
+#include "cli/fs/block_states.h"
+#include "cli/connect.h"
+#include "cli/tree.h"
+#include "wire/data_flags.h"
+
+#define PATH_SIZE 4400
+
+/* ---- df ------------------------------------------------------------------------------------------------------------------- */
+
+struct space {
+    uint64_t capacity, used, only_here, free;
+};
+
+/* Free is what df says of a mount: what can still be written. What is cached of an under file system makes room. */
+static struct space space_of(const struct rec_worker *w)
+{
+    bool old = !w->dirty && !w->room; /* a master of the first release does not tell */
+    return (struct space){w->capacity, w->used, w->dirty, old ? w->capacity - min(w->capacity, w->used) : w->room};
+}
+
+static void add_space(struct out *o, const char *name, const char *state, const struct space *s)
+{
+    char percent[16];
+    uint64_t writable = s->only_here + s->free;
+    out_text(o, name);
+    out_text(o, state);
+    out_number(o, s->capacity);
+    out_number(o, s->used);
+    out_number(o, s->only_here);
+    out_number(o, s->free);
+    snprintf(percent, sizeof(percent), "%.0f%%", writable ? (double)s->only_here * 100 / (double)writable : 0);
+    out_text(o, percent);
+}
+
+int cmd_fs_df(struct cli *cli, int argc, char **argv)
+{
+    static const struct out_column columns[] = {
+        {"worker", OUT_TEXT},    {"state", OUT_TEXT}, {"capacity", OUT_SIZE}, {"used", OUT_SIZE},
+        {"only_here", OUT_SIZE}, {"free", OUT_SIZE},  {"full", OUT_TEXT},     {"address", OUT_TEXT},
+    };
+    for (int c; (c = cli_option(cli, argc, argv, "h", NULL)) != -1;)
+        if (c != 'h') /* it is always so */
+            return cli_option_status();
+    if (argc != optind)
+        return cli_usage(cli, "takes no arguments");
+    struct curvine *cv cleanup(curvine_closep) = NULL;
+    struct cluster_map map cleanup(cluster_map_fini) = {0};
+    int status = cli_connect(cli, &cv);
+    if (status != CLI_OK)
+        return status;
+    int r = cli_worker_space(cli, cv, &map);
+    if (r < 0)
+        return cli_fail(cli, r, NULL, "get the list of workers");
+    struct out *o = out_table(columns, array_size(columns));
+    struct space all = {0};
+    for (unsigned i = 0; i < map.count; i++) {
+        const struct rec_worker *w = &map.workers[i];
+        char id[32];
+        snprintf(id, sizeof(id), "%016llx", (unsigned long long)w->worker);
+        const struct space s = space_of(w);
+        add_space(o, id, w->up ? w->in ? "up" : "up, out" : "down", &s);
+        out_text_of(o, w->address);
+        if (!w->up)
+            continue;
+        all.capacity += s.capacity;
+        all.used += s.used;
+        all.only_here += s.only_here;
+        all.free += s.free;
+    }
+    add_space(o, "all", NULL, &all);
+    out_text(o, NULL);
+    return cli_print(cli, o);
+}
+
+/* ---- du ------------------------------------------------------------------------------------------------------------------- */
+
+#define DEPTH_MAX 64
+
+struct sums {
+    uint64_t files, directories, bytes, space, cached, dirty; /* space: without holes */
+};
+
+/*
+ * A directory comes after all that is in it, so one sum for each level of the tree is enough: below[n] is what was met so far below
+ * the directory at depth n. Deeper ones than are shown belong to the last that is.
+ */
+struct usage {
+    struct curvine *cv;
+    struct cluster_map *map; /* NULL: do not ask the workers */
+    struct out *out;
+    unsigned depth; /* of the directories that are shown */
+    struct sums below[DEPTH_MAX + 1];
+    uint64_t inodes[PRESENCE_MAX]; /* files whose blocks were not asked for yet; all below one directory */
+    unsigned n, level;
+};
+
+/* What the workers hold of the files that wait for that. */
+static int ask_held(struct usage *u)
+{
+    struct held sums[PRESENCE_MAX];
+    int r = u->n ? cluster_held(u->cv, u->map, u->inodes, u->n, sums) : 0;
+    for (unsigned i = 0; r == 0 && i < u->n; i++) {
+        u->below[u->level].cached += sums[i].cached;
+        u->below[u->level].dirty += sums[i].dirty;
+    }
+    u->n = 0;
+    return r;
+}
+
+static void show_sums(struct usage *u, const char *path, const struct sums *s)
+{
+    char shown[PATH_SIZE + 1];
+    snprintf(shown, sizeof(shown), ":%s", path);
+    out_text(u->out, shown);
+    out_number(u->out, s->files);
+    out_number(u->out, s->directories);
+    out_number(u->out, s->bytes);
+    if (u->map) {
+        out_number(u->out, s->cached);
+        out_number(u->out, s->dirty);
+    }
+    out_number(u->out, s->space);
+}
+
+static void add_sums(struct sums *to, const struct sums *s)
+{
+    to->files += s->files;
+    to->directories += s->directories;
+    to->bytes += s->bytes;
+    to->space += s->space;
+    to->cached += s->cached;
+    to->dirty += s->dirty;
+}
+
+static int add_file(struct usage *u, unsigned level, const struct curvine_attr *attr)
+{
+    struct sums *s = &u->below[level];
+    s->files++;
+    if (!S_ISREG(attr->mode))
+        return 0;
+    s->bytes += attr->size;
+    s->space += attr->blocks * 512;
+    if (!u->map)
+        return 0;
+    int r = level != u->level || u->n == PRESENCE_MAX ? ask_held(u) : 0;
+    u->level = level;
+    u->inodes[u->n++] = attr->inode;
+    return r;
+}
+
+static int add_usage(const struct tree_entry *e, void *arg)
+{
+    struct usage *u = arg;
+    bool directory = S_ISDIR(e->attr.mode), shown = directory ? e->depth <= u->depth : e->depth == 0;
+    unsigned level = min(directory || !e->depth ? e->depth : e->depth - 1, u->depth);
+    struct sums *s = &u->below[level];
+    int r = directory ? (s->directories++, 0) : add_file(u, level, &e->attr);
+    if (r == 0 && shown && u->map)
+        r = ask_held(u);
+    if (r < 0 || !shown)
+        return r;
+    show_sums(u, e->path, s);
+    if (level)
+        add_sums(s - 1, s);
+    *s = (struct sums){0};
+    return out_error(u->out);
+}
+
+int cmd_fs_du(struct cli *cli, int argc, char **argv)
+{
+    static const struct option options[] = {{"cached", no_argument, NULL, 1},
+                                            {"depth", required_argument, NULL, 'd'},
+                                            {"max-depth", required_argument, NULL, 'd'},
+                                            {0}};
+    static const struct out_column sizes[] = {
+        {"path", OUT_TEXT},  {"files", OUT_NUMBER}, {"directories", OUT_NUMBER},
+        {"bytes", OUT_SIZE}, {"space", OUT_SIZE},
+    };
+    static const struct out_column held[] = {
+        {"path", OUT_TEXT},   {"files", OUT_NUMBER},   {"directories", OUT_NUMBER}, {"bytes", OUT_SIZE},
+        {"cached", OUT_SIZE}, {"only_here", OUT_SIZE}, {"space", OUT_SIZE},
+    };
+    static struct usage u;
+    struct curvine *cv cleanup(curvine_closep) = NULL;
+    struct cluster_map map cleanup(cluster_map_fini) = {0};
+    uint64_t depth = 0;
+    for (int c; (c = cli_option(cli, argc, argv, "shd:", options)) != -1;)
+        switch (c) {
+        case 1: u.map = &map; break;
+        case 'd':
+            if (parse_size(optarg, &depth) < 0 || depth > DEPTH_MAX)
+                return cli_usage(cli, "--depth %s: expected a number of at most %d", optarg, DEPTH_MAX);
+            u.depth = (unsigned)depth;
+            break;
+        case 's':
+        case 'h': break; /* it is always so */
+        default: return cli_option_status();
+        }
+    char **paths;
+    int status = cli_connect_paths(cli, argv, &paths, &cv);
+    if (status != CLI_OK)
+        return status;
+    int r = u.map ? cluster_map_get(cv, &map) : 0;
+    if (r < 0)
+        return cli_fail(cli, r, NULL, "get the list of workers");
+    u.cv = cv;
+    u.out = u.map ? cli_flow(cli, held, array_size(held)) : cli_flow(cli, sizes, array_size(sizes));
+    for (; status == CLI_OK && out_error(u.out) == 0 && *paths; paths++) {
+        char where[PATH_SIZE];
+        memset(u.below, 0, sizeof(u.below));
+        snprintf(where, sizeof(where), "%s", *paths + 1);
+        r = tree_walk(cv, *paths + 1, TREE_AFTER, UINT32_MAX, add_usage, &u, where, sizeof(where));
+        if (r < 0 && out_error(u.out) == 0)
+            status = cli_fail_path(cli, r, "add up", where);
+    }
+    if (status == CLI_OK)
+        return cli_print(cli, u.out);
+    cli_abandon(u.out);
+    return status;
+}
+
+/* ---- blocks ---------------------------------------------------------------------------------------------------------------- */
+
+struct block_table {
+    struct out *out;
+    struct cluster_map map;
+    struct block_states states;
+    uint64_t shown;
+};
+
+static void add_row(struct block_table *t, const struct block_place *b, uint64_t worker, const char *state,
+                    uint64_t cached)
+{
+    out_number(t->out, b->block.index);
+    out_number(t->out, (uint64_t)b->block.index * b->block.block_bytes);
+    out_text(t->out, b->written ? "written" : "from bucket");
+    out_number(t->out, b->written ? max(b->block.valid_length, b->block.base_length) : b->block.base_length);
+    out_number(t->out, cached);
+    out_id(t->out, worker);
+    out_text(t->out, state);
+    out_colour(t->out, strcmp(state, "whole") == 0                                           ? OUT_GOOD
+                       : strncmp(state, "LOST", 4) == 0 || strncmp(state, "DAMAGED", 7) == 0 ? OUT_BAD
+                                                                                             : OUT_DIM);
+    out_number(t->out, b->block.version);
+    out_number(t->out, b->block.epoch);
+}
+
+static void describe(const struct block_place *b, const struct rec_block_state *s, char *out, size_t size)
+{
+    uint32_t length = b->written ? b->block.valid_length : b->block.base_length;
+    const char *state = s->flags & BLOCK_LOST            ? "LOST"
+                        : s->flags & BLOCK_DAMAGED       ? "DAMAGED"
+                        : s->version != b->block.version ? "old version"
+                        : s->cached_bytes >= length      ? "whole"
+                        : s->cached_bytes                ? "in part"
+                                                         : "empty";
+    snprintf(out, size, "%s%s%s%s%s", state, s->flags & BLOCK_DIRTY ? ", only here" : "",
+             s->flags & BLOCK_OPEN ? ", no checksums yet" : "", s->flags & BLOCK_PINNED ? ", pinned" : "",
+             s->flags & BLOCK_PACKED ? ", packed" : "");
+}
+
+/* A row for each worker that has something of the block; at least one, for the worker it belongs to. */
+static int show_block(const struct block_place *b, void *arg)
+{
+    struct block_table *t = arg;
+    bool any = false;
+    t->shown++;
+    for (unsigned w = 0; w < t->map.count; w++) {
+        struct rec_block_state s;
+        char state[64];
+        bool owner = t->map.workers[w].worker == b->worker;
+        int r = block_states_find(&t->states, w, b->block.index, &s);
+        if (r == -ENOENT && !owner)
+            continue;
+        if (r < 0 && !owner)
+            continue;
+        if (r == 0)
+            describe(b, &s, state, sizeof(state));
+        else if (r == -ENOENT && b->written && b->block.valid_length == 0)
+            snprintf(state, sizeof(state), "reserved"); /* granted ahead of a writer, not written */
+        else
+            snprintf(state, sizeof(state), "%s", r == -ENOENT ? "not cached" : cv_error_text(r));
+        add_row(t, b, t->map.workers[w].worker, state, r == 0 ? s.cached_bytes : 0);
+        any = true;
+    }
+    if (!any)
+        add_row(t, b, b->worker, "no worker", 0);
+    return out_error(t->out);
+}
+
+static int show_blocks(struct block_table *t, struct curvine *cv, uint64_t inode)
+{
+    int r = cluster_map_get(cv, &t->map);
+    if (r < 0)
+        return r;
+    r = block_states_init(&t->states, cv, &t->map, inode);
+    if (r == 0)
+        r = cluster_each_block(cv, &t->map, inode, show_block, t);
+    block_states_fini(&t->states);
+    cluster_map_fini(&t->map);
+    return r;
+}
+
+int cmd_fs_blocks(struct cli *cli, int argc, char **argv)
+{
+    static const struct out_column columns[] = {
+        {"block", OUT_NUMBER},
+        {"offset", OUT_SIZE},
+        {"kind", OUT_TEXT},
+        {"length", OUT_SIZE},
+        {"cached", OUT_SIZE},
+        {"worker", OUT_TEXT},
+        {"state", OUT_TEXT},
+        {"version", OUT_NUMBER, .wide = true},
+        {"epoch", OUT_NUMBER, .wide = true},
+    };
+    if (cli_option(cli, argc, argv, "", NULL) != -1)
+        return cli_option_status();
+    if (argc - optind != 1)
+        return cli_usage(cli, "expected one file");
+    const char *path;
+    struct curvine *cv cleanup(curvine_closep) = NULL;
+    struct curvine_attr attr;
+    int status = cli_path(cli, argv[optind], &path);
+    if (status == CLI_OK)
+        status = cli_connect(cli, &cv);
+    if (status != CLI_OK)
+        return status;
+    int r = curvine_stat(cv, path, CURVINE_FOLLOW, &attr);
+    if (r == 0 && !S_ISREG(attr.mode))
+        r = S_ISDIR(attr.mode) ? -EISDIR : -EINVAL;
+    if (r < 0)
+        return cli_fail_path(cli, r, "blocks of", path);
+    struct block_table t = {.out = cli_flow(cli, columns, array_size(columns))};
+    r = show_blocks(&t, cv, attr.inode);
+    if (r < 0 && out_error(t.out) == 0) {
+        cli_abandon(t.out);
+        return cli_fail_path(cli, r, "blocks of", path);
+    }
+    status = cli_print(cli, t.out);
+    if (t.shown == 0)
+        fprintf(stderr, attr.size ? "no blocks: the master keeps the content, or it is all zeros\n"
+                                  : "no blocks: the file is empty\n");
+    return status;
+}

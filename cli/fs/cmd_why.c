@@ -1,0 +1,489 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * cv why: which way a read from this host takes, and why not a faster one. Each block of a file takes one of the ways below; they
+ * are added up by worker. Of a directory the first files are looked at.
+ */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/boot_id.h"
+#include "base/error.h"
+#include "cli/fs/block_states.h"
+#include "cli/fs/block_story.h"
+#include "cli/connect.h"
+#include "cli/cluster/health.h"
+#include "cli/tree.h"
+#include "client/client_ask.h"
+#include "wire/data_flags.h"
+#include "wire/meta_flags.h"
+
+#define PATH_SIZE    4400
+#define ENTRIES_MAX  1000u /* of a directory: files and directories that are looked at */
+#define BLOCKS_SHOWN 8u    /* of a file, without --blocks */
+
+/* The slowest comes last. */
+enum way {
+    WAY_ZEROS,
+    WAY_MASTER,
+    WAY_LOCAL,
+    WAY_SOCKET,
+    WAY_NETWORK,
+    WAY_STORE,
+    WAY_INSTEAD,
+    WAY_SILENT,
+    WAY_DOWN,
+    WAY_LOST,
+    WAY_DAMAGED,
+    WAY_NOBODY,
+    WAYS
+};
+
+static const struct {
+    const char *from; /* stays: scripts compare it */
+    const char *text;
+} ways[WAYS] = {
+    [WAY_ZEROS] = {"zeros", "never written, so nothing is read"},
+    [WAY_MASTER] = {"master", "small, so the master sends it when the file is opened"},
+    [WAY_LOCAL] = {"local", "cached on this host; programs read the worker's file directly"},
+    [WAY_SOCKET] = {"network", "cached on this host, but its worker's socket cannot be opened from here"},
+    [WAY_NETWORK] = {"network", "cached on another host"},
+    [WAY_STORE] = {"store", "not cached: this worker fetches it when it is read"},
+    [WAY_INSTEAD] = {"store", "not cached: this worker fetches it in place of one that does not answer"},
+    [WAY_SILENT] = {"nowhere", "only this worker has it, and it does not answer"},
+    [WAY_DOWN] = {"nowhere", "only this worker has it, and it is down"},
+    [WAY_LOST] = {"nowhere", "only this worker had it, and it is lost"},
+    [WAY_DAMAGED] = {"nowhere", "only this worker has it, and it is damaged"},
+    [WAY_NOBODY] = {"nowhere", "no worker answers that could fetch it"},
+};
+
+struct sum {
+    uint64_t bytes, blocks;
+};
+
+struct why {
+    struct cli *cli;
+    struct curvine *cv;
+    struct cluster_map map;
+    struct block_states states; /* of the file that is looked at */
+    char boot[UUID_STRING];     /* of this host */
+    struct sum (*sums)[WAYS];   /* by worker, in the map's order; the last is of no worker */
+    uint64_t seen;              /* bytes of the file's blocks */
+    uint64_t files, bytes, cached, entries;
+    uint32_t mount;     /* id; 0: not known */
+    struct out *blocks; /* of one file, each by itself; NULL: it is a directory */
+    uint64_t block_count;
+    bool all_blocks;
+};
+
+/* ---- blocks ---------------------------------------------------------------------------------------------------------------- */
+
+static void count(struct why *y, unsigned worker, enum way way, uint64_t bytes)
+{
+    y->sums[worker][way].bytes += bytes;
+    y->sums[worker][way].blocks++;
+}
+
+static bool is_here(const struct why *y, const struct rec_worker *w)
+{
+    return w->boot.n && text_equal(w->boot, text_of(y->boot));
+}
+
+/* How content comes that worker w holds. */
+static enum way way_from(const struct why *y, unsigned w)
+{
+    char socket[256];
+    const struct rec_worker *worker = &y->map.workers[w];
+    if (!is_here(y, worker))
+        return WAY_NETWORK;
+    snprintf(socket, sizeof(socket), TEXT_FMT, TEXT_ARG(worker->socket));
+    return access(strncmp(socket, "unix:", 5) ? socket : socket + 5, R_OK | W_OK) == 0 ? WAY_LOCAL : WAY_SOCKET;
+}
+
+/* The worker that is asked for a block: the one it was written to, or the first of its own order that is up. y->map.count: none. */
+static unsigned worker_of(const struct why *y, const struct block_place *b)
+{
+    uint64_t order[8], wanted = b->worker;
+    unsigned n = b->written ? 0
+                            : place_order(y->map.members, y->map.count, b->block.inode, b->block.index,
+                                          array_size(order), order);
+    for (unsigned i = 0; i < n; i++)
+        for (unsigned w = 0; w < y->map.count; w++)
+            if (y->map.workers[w].worker == order[i] && y->map.workers[w].up)
+                return w;
+    for (unsigned w = 0; b->written && w < y->map.count; w++)
+        if (y->map.workers[w].worker == wanted)
+            return w;
+    return y->map.count;
+}
+
+/* What the worker says that is asked for a block. One that does not answer is not asked again, and of what a store has the next one
+ * is asked, as a reader does. members[].up stays what the master says. */
+static int ask(struct why *y, const struct block_place *b, unsigned *ret_worker, struct rec_block_state *ret)
+{
+    for (;;) {
+        unsigned w = *ret_worker = worker_of(y, b);
+        if (w == y->map.count)
+            return -CV_NO_WORKER;
+        int r = block_states_find(&y->states, w, b->block.index, ret);
+        if (r == 0 || r == -ENOENT || !y->map.workers[w].up)
+            return r;
+        y->map.workers[w].up = false;
+    }
+}
+
+/* Written, so no store has it. */
+static enum way way_of_written(const struct why *y, unsigned w, int r, const struct rec_block_state *s)
+{
+    if (w == y->map.count || r == -ENOENT)
+        return WAY_LOST;
+    if (r < 0)
+        return y->map.members[w].up ? WAY_SILENT : WAY_DOWN;
+    return s->flags & BLOCK_LOST ? WAY_LOST : s->flags & BLOCK_DAMAGED ? WAY_DAMAGED : way_from(y, w);
+}
+
+static struct out *blocks_table(void)
+{
+    static const struct out_column columns[] = {
+        {"block", OUT_NUMBER}, {"cached", OUT_SIZE},  {"from", OUT_TEXT}, {"worker", OUT_TEXT, .wide = true},
+        {"address", OUT_TEXT}, {"history", OUT_TEXT},
+    };
+    return out_table(columns, array_size(columns));
+}
+
+static void list_block(struct why *y, const struct block_place *b, unsigned w, enum way way,
+                       const struct rec_block_state *s, uint64_t held)
+{
+    const struct rec_worker *worker = &y->map.workers[w]; /* all zero after the last */
+    char story[BLOCK_STORY_MAX] = "";
+    if (!y->blocks || (y->block_count++ >= BLOCKS_SHOWN && !y->all_blocks))
+        return;
+    if (!b->written && worker->worker)
+        block_story(y->cv, worker->worker, &b->block, held ? s : NULL, story);
+    out_number(y->blocks, b->block.index);
+    out_number(y->blocks, held);
+    out_text(y->blocks, ways[way].from);
+    out_id(y->blocks, worker->worker);
+    out_text_of(y->blocks, worker->address);
+    out_text_of(y->blocks, b->written ? TEXT("written by a client") : text_of(story));
+}
+
+static int add_block(const struct block_place *b, void *arg)
+{
+    struct why *y = arg;
+    struct rec_block_state s = {0};
+    uint64_t start = (uint64_t)b->block.index * b->block.block_bytes;
+    uint64_t length = b->written ? max(b->block.valid_length, b->block.base_length) : b->block.base_length;
+    length = min(length, b->block.file_bytes - min(start, b->block.file_bytes));
+    y->mount = b->block.mount;
+    if (!length) /* granted ahead of a writer */
+        return 0;
+    unsigned w;
+    int r = ask(y, b, &w, &s);
+    y->seen += length;
+    if (b->written) {
+        enum way way = way_of_written(y, w, r, &s);
+        count(y, w, way, length);
+        list_block(y, b, w, way, &s, way < WAY_STORE ? length : 0);
+        y->cached += way < WAY_STORE ? length : 0;
+        return 0;
+    }
+    uint64_t held = r == 0 && s.version == b->block.version ? min(s.cached_bytes, length) : 0;
+    if (held)
+        count(y, w, way_from(y, w), held);
+    enum way rest = w == y->map.count ? WAY_NOBODY : y->map.workers[w].worker == b->worker ? WAY_STORE : WAY_INSTEAD;
+    if (held < length)
+        count(y, w, rest, length - held);
+    list_block(y, b, w, held < length ? rest : way_from(y, w), &s, held);
+    y->cached += held;
+    return 0;
+}
+
+static int add_file(struct why *y, const struct curvine_attr *attr)
+{
+    y->seen = 0;
+    y->files++;
+    y->bytes += attr->size;
+    int r = block_states_init(&y->states, y->cv, &y->map, attr->inode);
+    if (r == 0)
+        r = cluster_each_block(y->cv, &y->map, attr->inode, add_block, y);
+    block_states_fini(&y->states);
+    if (r == 0 && y->seen < attr->size)
+        count(y, y->map.count, !y->seen && attr->blocks && attr->size <= INLINE_MAX ? WAY_MASTER : WAY_ZEROS,
+              attr->size - y->seen);
+    return r;
+}
+
+static int add_entry(const struct tree_entry *e, void *arg)
+{
+    struct why *y = arg;
+    if (++y->entries > ENTRIES_MAX)
+        return -ECANCELED;
+    return S_ISREG(e->attr.mode) ? add_file(y, &e->attr) : 0;
+}
+
+/* ---- what it means --------------------------------------------------------------------------------------------------------- */
+
+static uint64_t bytes_of(const struct why *y, enum way first, enum way last)
+{
+    uint64_t sum = 0;
+    for (unsigned w = 0; w <= y->map.count; w++)
+        for (enum way i = first; i <= last; i++)
+            sum += y->sums[w][i].bytes;
+    return sum;
+}
+
+static enum way slowest_of(const struct why *y)
+{
+    enum way slowest = WAYS - 1;
+    while (slowest > WAY_ZEROS && !bytes_of(y, slowest, slowest))
+        slowest--;
+    return slowest;
+}
+
+static bool is_store(enum way w)
+{
+    return w == WAY_STORE || w == WAY_INSTEAD;
+}
+
+/* In one sentence; to out. */
+static void explain(const struct why *y, enum way slowest, const struct rec_mount *m, char *out, size_t size)
+{
+    char part[24], all[24];
+    uint64_t bytes = slowest >= WAY_SILENT   ? bytes_of(y, WAY_SILENT, WAYS - 1)
+                     : is_store(slowest)     ? bytes_of(y, WAY_STORE, WAY_INSTEAD)
+                     : slowest >= WAY_SOCKET ? bytes_of(y, slowest, slowest)
+                                             : 0;
+    format_size(bytes, part, sizeof(part));
+    format_size(y->bytes, all, sizeof(all));
+    if (!y->bytes)
+        snprintf(out, size, "there is nothing to read%s", y->entries > ENTRIES_MAX ? " in the first 1000 names" : "");
+    else if (slowest >= WAY_SILENT)
+        snprintf(out, size, "%s of %s cannot be read now", part, all);
+    else if (is_store(slowest) && m && m->failed.n)
+        snprintf(out, size, "%s of %s are not cached, and the store does not answer: " TEXT_FMT, part, all,
+                 TEXT_ARG(m->failed));
+    else if (is_store(slowest))
+        snprintf(out, size, "slow the first time: %s of %s are not cached and come from the store", part, all);
+    else if (slowest == WAY_NETWORK)
+        snprintf(out, size, "as fast as the network: %s of %s are cached on other hosts", part, all);
+    else if (slowest == WAY_SOCKET)
+        snprintf(out, size, "slower than it could be: the socket of this host's worker cannot be opened from here");
+    else
+        snprintf(out, size, "fast: %s", ways[slowest].text);
+}
+
+/* What helps; "": nothing does, or nothing need. */
+static void advise(const struct why *y, enum way slowest, const struct rec_mount *m, const char *path, bool directory,
+                   char *out, size_t size)
+{
+    const struct rec_worker *here = NULL;
+    for (unsigned w = 0; w < y->map.count; w++)
+        here = is_here(y, &y->map.workers[w]) ? &y->map.workers[w] : here;
+    out[0] = '\0';
+    if (slowest == WAY_DAMAGED || slowest == WAY_LOST)
+        snprintf(out, size, "write it again from a copy; which blocks: cv fs blocks :%s", path);
+    else if (slowest >= WAY_SILENT)
+        snprintf(out, size, "%s", cli_hint(y->cli, -CV_NO_WORKER));
+    else if (is_store(slowest) && m && m->failed.n)
+        snprintf(out, size, "cv health explain %s", health_rows[HEALTH_BUCKET_SILENT].code);
+    else if (is_store(slowest))
+        snprintf(out, size, "cv load %s:%s", directory ? "-r " : "", path);
+    else if (slowest == WAY_NETWORK && !here)
+        snprintf(out, size,
+                 "run a worker on this host, too (docs/install.md): it gets a share of the blocks, and all that is "
+                 "written here");
+    else if (slowest == WAY_NETWORK && !here->up)
+        snprintf(out, size, "%s", cli_hint(y->cli, -CV_NO_WORKER));
+    else if (slowest == WAY_SOCKET)
+        snprintf(out, size, "let this user open " TEXT_FMT, TEXT_ARG(here->socket));
+}
+
+static struct out *reads_table(const struct why *y)
+{
+    static const struct out_column columns[] = {
+        {"from", OUT_TEXT},   {"bytes", OUT_SIZE}, {"blocks", OUT_NUMBER},
+        {"worker", OUT_TEXT}, {"host", OUT_TEXT},  {"why", OUT_TEXT},
+    };
+    struct out *o = out_table(columns, array_size(columns));
+    for (enum way i = WAYS; i-- > 0;)
+        for (unsigned w = 0; w <= y->map.count; w++) {
+            const struct sum *s = &y->sums[w][i];
+            if (!s->bytes)
+                continue;
+            out_text(o, ways[i].from);
+            out_colour(o, i >= WAY_SILENT ? OUT_BAD : i >= WAY_STORE ? OUT_WARN : OUT_GOOD);
+            out_number(o, s->bytes);
+            out_number(o, s->blocks);
+            out_id(o, w < y->map.count ? y->map.workers[w].worker : 0);
+            out_text_of(o, w < y->map.count ? y->map.workers[w].host : TEXT(""));
+            out_text(o, ways[i].text);
+        }
+    return o;
+}
+
+/* ---- where it comes from ------------------------------------------------------------------------------------------------------ */
+
+/* The mount of this id; 0: the innermost that path is below. */
+static bool find_mount(const struct msg_mount_list_answer *list, uint32_t id, const char *path, struct rec_mount *ret)
+{
+    uint32_t longest = 0;
+    bool found = false;
+    rec_for_each (mount, m, &list->mounts) {
+        uint32_t n = m.path.n > 1 ? m.path.n : 0; /* "/" */
+        bool below = strncmp(path, m.path.p, n) == 0 && (path[n] == '/' || !path[n]);
+        if (id ? m.mount != id : !below || n < longest)
+            continue;
+        *ret = m;
+        longest = n;
+        found = true;
+    }
+    return found;
+}
+
+/* mount, store, object, etag, compared_ago. r: how asking for the object went. */
+static void add_object(struct out *o, const struct rec_mount *m, int r, const struct msg_object_answer *a)
+{
+    char uri[2 * PATH_SIZE];
+    struct text path = m ? m->path : TEXT("");
+    snprintf(uri, sizeof(uri), ":" TEXT_FMT, TEXT_ARG(path));
+    out_text(o, m ? uri : NULL);
+    out_text_of(o, m ? m->uri : TEXT(""));
+    if (r < 0 || !m) {
+        out_json(o,
+                 r == -ENOENT || r == -ENODATA ? "none: it is in no store"
+                 : r == -EACCES                ? "you may not read it"
+                                               : "not known",
+                 json_null());
+        out_text(o, NULL);
+        out_text(o, NULL);
+        return;
+    }
+    uint32_t n = m->uri.n - (m->uri.n && m->uri.p[m->uri.n - 1] == '/');
+    snprintf(uri, sizeof(uri), "%.*s/" TEXT_FMT, (int)n, m->uri.p, TEXT_ARG(a->key));
+    out_json(o, uri, json_string(uri));
+    out_text_of(o, a->etag);
+    out_number_if(o, a->compared_ms != UINT64_MAX, a->compared_ms);
+}
+
+static int show(struct why *y, const char *path, const struct curvine_attr *attr)
+{
+    bool directory = S_ISDIR(attr->mode);
+    const struct out_column columns[] = {
+        {"path", OUT_TEXT},
+        {"why", OUT_TEXT},
+        {"action", OUT_TEXT},
+        {"slowest", OUT_TEXT, .wide = true},
+        {"files", OUT_NUMBER, .wide = !directory},
+        {"more", OUT_BOOL, .wide = !directory},
+        {"size", OUT_SIZE},
+        {"cached", OUT_SIZE},
+        {"mount", OUT_TEXT},
+        {"store", OUT_TEXT},
+        {"object", OUT_JSON},
+        {"etag", OUT_TEXT},
+        {"compared_ago", OUT_DURATION},
+        {"object_size", OUT_SIZE, .wide = directory},
+        {"object_modified", OUT_TIME, .wide = directory},
+    };
+    struct buf mounts cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
+    struct msg_mount_list_answer list;
+    struct msg_object ask = {.head = cli_head(), .inode = attr->inode};
+    struct msg_object_answer object = {0};
+    struct rec_mount mount, *m = NULL;
+    char text[PATH_SIZE + 100];
+    int r = client_ask(y->cv, MSG_object, msg_object_desc(), &ask, 0, &body);
+    if (r == 0)
+        r = msg_object_answer_decode(body.p, body.n, &object);
+    uint32_t id = r == 0 ? object.mount : directory ? 0 : y->mount;
+    if (cli_mount_list(y->cv, &mounts, &list) == 0 && find_mount(&list, id, path, &mount))
+        m = &mount;
+    enum way slowest = slowest_of(y);
+    struct out *o = out_record(columns, array_size(columns));
+    snprintf(text, sizeof(text), ":%s", path);
+    out_text(o, text);
+    explain(y, slowest, m, text, sizeof(text));
+    out_text(o, text);
+    out_colour(o, slowest >= WAY_SILENT ? OUT_BAD : slowest >= WAY_STORE ? OUT_WARN : OUT_GOOD);
+    advise(y, slowest, m, path, directory, text, sizeof(text));
+    out_text(o, text[0] ? cli_typed(y->cli, text) : NULL);
+    out_text(o, y->bytes ? ways[slowest].from : NULL);
+    out_number(o, y->files);
+    out_number(o, y->entries > ENTRIES_MAX);
+    out_number(o, y->bytes);
+    out_number(o, y->cached);
+    add_object(o, m, r, &object);
+    out_number_if(o, r == 0 && !directory, object.size);
+    out_number_if(o, r == 0 && !directory, object.mtime_ns);
+    out_nest(o, "reads", reads_table(y));
+    if (y->block_count || y->cli->form == OUT_AS_JSON)
+        out_nest(o, "blocks", y->blocks ? take(y->blocks) : blocks_table());
+    int status = cli_print(y->cli, o);
+    if (y->block_count > BLOCKS_SHOWN && !y->all_blocks)
+        cli_say(y->cli, "the other %llu blocks: add --blocks\n", (unsigned long long)y->block_count - BLOCKS_SHOWN);
+    return status == CLI_OK && slowest >= WAY_SILENT ? CLI_DEGRADED : status;
+}
+
+/* What is new in a store may not be seen yet. */
+static int fail_find(struct why *y, int r, const char *path)
+{
+    struct buf body cleanup(buf_fini) = {0};
+    struct msg_mount_list_answer list;
+    struct rec_mount m;
+    char hint[PATH_SIZE + 100];
+    bool stored = r == -ENOENT && cli_mount_list(y->cv, &body, &list) == 0 && find_mount(&list, 0, path, &m) && m.uri.n;
+    if (stored)
+        snprintf(hint, sizeof(hint), "cv sync :" TEXT_FMT " if it is new in " TEXT_FMT, TEXT_ARG(m.path),
+                 TEXT_ARG(m.uri));
+    return cli_fail(y->cli, r, stored ? hint : NULL, "find :%s", path);
+}
+
+static int look(struct why *y, const char *path)
+{
+    struct curvine_attr attr;
+    char where[PATH_SIZE];
+    int r = curvine_stat(y->cv, path, CURVINE_FOLLOW, &attr);
+    if (r == 0 && !S_ISREG(attr.mode) && !S_ISDIR(attr.mode))
+        return cli_fail(y->cli, -EINVAL, "it is a device, a pipe or a socket: this host's kernel has its content",
+                        "read :%s", path);
+    if (r < 0)
+        return fail_find(y, r, path);
+    r = cluster_map_get(y->cv, &y->map);
+    if (r < 0)
+        return cli_fail(y->cli, r, NULL, "get the list of workers");
+    y->blocks = S_ISDIR(attr.mode) ? NULL : blocks_table();
+    y->sums = calloc(y->map.count + 1, sizeof(*y->sums));
+    r = !y->sums             ? -ENOMEM
+        : S_ISDIR(attr.mode) ? tree_walk(y->cv, path, TREE_BEFORE, UINT32_MAX, add_entry, y, where, sizeof(where))
+                             : add_file(y, &attr);
+    if (r < 0 && r != -ECANCELED)
+        return cli_fail_path(y->cli, r, "look at", S_ISDIR(attr.mode) && y->sums ? where : path);
+    return show(y, path, &attr);
+}
+
+int cmd_why(struct cli *cli, int argc, char **argv)
+{
+    static const struct option options[] = {{"blocks", no_argument, NULL, 'B'}, {0}};
+    struct why y = {.cli = cli};
+    char path[PATH_SIZE];
+    for (int c; (c = cli_option(cli, argc, argv, "", options)) != -1; y.all_blocks = true)
+        if (c != 'B')
+            return cli_option_status();
+    if (argc - optind != 1)
+        return cli_usage(cli, "expected one path");
+    int status = cli_any_path(cli, argv[optind], path, sizeof(path));
+    if (status == CLI_OK)
+        status = cli_connect(cli, &y.cv);
+    if (status != CLI_OK)
+        return status;
+    boot_id_text(y.boot);
+    status = look(&y, path);
+    out_free(y.blocks);
+    free(y.sums);
+    cluster_map_fini(&y.map);
+    curvine_close(y.cv);
+    return status;
+}

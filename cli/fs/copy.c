@@ -1,0 +1,541 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The life of a copied file: it waits in a queue, a thread opens it, idle threads share its parts, and the last thread
+ * that leaves it finishes it. One mutex guards queue, list and counts; data moves without it.
+ */
+#include "cli/fs/copy.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/list.h"
+#include "base/random.h"
+#include "cli/interrupt.h"
+#include "client/client_ask.h"
+
+#define QUEUE_MAX 64
+#define HOLE      4096 /* zeros of at least this, aligned, become a hole of a local file */
+
+/* An open end. */
+struct side {
+    enum copy_place place;
+    char *path, *temporary; /* temporary: target only */
+    uint64_t directory;     /* target in the namespace: the inode that both names are in */
+    int fd;
+    struct curvine_file *file;
+};
+
+struct file {
+    struct list link;
+    struct side from, to;
+    uint64_t size, mtime_ns;
+    uint32_t mode;
+    /* Guarded by the copier's mutex. */
+    uint64_t next, parts; /* next part to take */
+    unsigned users;       /* threads inside */
+    bool listed;
+    /* Any thread. */
+    _Atomic uint64_t counted; /* bytes told to progress */
+    _Atomic int error;
+    char why[200]; /* of the first error: written by who set it */
+};
+
+struct copier {
+    struct curvine *cv;
+    struct progress *progress;
+    bool sync;
+    struct buf last_path;    /* the directory of the last target; only copier_file() uses these two */
+    uint64_t last_directory; /* 0: none */
+    pthread_mutex_t mutex;   /* guards everything below */
+    pthread_cond_t work, room;
+    struct list queue;  /* waiting files */
+    struct list shared; /* open files with parts left */
+    unsigned queued;
+    bool ending;
+    pthread_t threads[COPY_THREADS_MAX];
+    unsigned n_threads;
+};
+
+/* ---- ends ----------------------------------------------------------------------------------------------------------- */
+
+static struct curvine_text last_name(const char *path)
+{
+    const char *slash = strrchr(path, '/'), *name = slash ? slash + 1 : path;
+    return (struct curvine_text){name, (uint32_t)strlen(name)};
+}
+
+/* Neighbours share one look-up of their directory. */
+static int find_directory(struct copier *c, struct side *s)
+{
+    struct curvine_text name = last_name(s->path);
+    size_t n = (size_t)(name.p - s->path);
+    if (!c->last_directory || c->last_path.n != n || memcmp(c->last_path.p, s->path, n) != 0) {
+        uint64_t inode;
+        c->last_directory = c->last_path.n = 0;
+        int r = curvine_resolve_parent(c->cv, s->path, &inode, &name);
+        if (r == 0)
+            r = buf_append(&c->last_path, s->path, n);
+        if (r < 0)
+            return r;
+        c->last_directory = inode;
+    }
+    s->directory = c->last_directory;
+    return 0;
+}
+
+static int run_request(struct copier *c, struct curvine_request *q)
+{
+    int r = curvine_run(c->cv, q);
+    curvine_request_free(q);
+    return r;
+}
+
+/* ".NAME.cv-1a2b3c4d" in the same directory; long names are cut. */
+static int temporary_name(const char *path, char **ret)
+{
+    const char *name = last_name(path).p;
+    return asprintf(ret, "%.*s.%.200s.cv-%08x", (int)(name - path), path, name, (unsigned)random_u64()) < 0 ? -ENOMEM
+                                                                                                            : 0;
+}
+
+static int open_source(struct copier *c, struct side *s)
+{
+    if (s->place == COPY_CLUSTER)
+        return curvine_file_open(c->cv, s->path, O_RDONLY, 0, &s->file);
+    s->fd = open(s->path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
+    return s->fd < 0 ? -errno : 0;
+}
+
+static int open_target(struct copier *c, struct file *f)
+{
+    struct side *s = &f->to;
+    int r = temporary_name(s->path, &s->temporary);
+    if (r < 0)
+        return r;
+    if (s->place == COPY_HERE) {
+        s->fd = open(s->temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+        return s->fd < 0 ? -errno : 0;
+    }
+    struct curvine_request q = {.op = CURVINE_CREATE,
+                                .inode = s->directory,
+                                .name = last_name(s->temporary),
+                                .mode = f->mode & 0777,
+                                .flags = O_WRONLY | O_CREAT | O_EXCL};
+    r = run_request(c, &q);
+    if (r < 0)
+        return r;
+    s->file = q.file;
+    client_file_copies(s->file, (struct client_original){f->size, f->mtime_ns});
+    return 0;
+}
+
+static int rename_target(struct copier *c, const struct file *f)
+{
+    const struct side *s = &f->to;
+    if (s->place == COPY_HERE)
+        return rename(s->temporary, s->path) < 0 ? -errno : 0;
+    struct curvine_request q = {.op = CURVINE_RENAME,
+                                .inode = s->directory,
+                                .name = last_name(s->temporary),
+                                .inode2 = s->directory,
+                                .value = last_name(s->path)};
+    int r = run_request(c, &q);
+    if (r < 0 || q.attr.atime_ns == f->mtime_ns)
+        return r;
+    /* A master of the first release takes no atime with a commit. The copy is complete also if this fails. */
+    q = (struct curvine_request){
+        .op = CURVINE_SETATTR, .inode = q.attr.inode, .valid = CURVINE_SET_ATIME, .atime_ns = f->mtime_ns};
+    (void)run_request(c, &q);
+    return 0;
+}
+
+static void remove_target(struct copier *c, const struct side *s)
+{
+    if (s->place == COPY_HERE)
+        unlink(s->temporary);
+    else
+        run_request(
+            c, &(struct curvine_request){.op = CURVINE_UNLINK, .inode = s->directory, .name = last_name(s->temporary)});
+}
+
+static int close_side(struct side *s)
+{
+    int r = s->file ? curvine_file_close(s->file) : s->fd >= 0 && close(s->fd) < 0 ? -errno : 0;
+    s->file = NULL;
+    s->fd = -1;
+    return r;
+}
+
+static int64_t read_at(const struct side *s, void *p, size_t n, uint64_t offset)
+{
+    if (s->file)
+        return curvine_pread(s->file, p, n, offset);
+    ssize_t got = pread(s->fd, p, n, (off_t)offset);
+    return got < 0 ? -errno : got;
+}
+
+static int64_t write_at(const struct side *s, const void *p, size_t n, uint64_t offset)
+{
+    if (s->file)
+        return curvine_pwrite(s->file, p, n, offset);
+    ssize_t got = pwrite(s->fd, p, n, (off_t)offset);
+    return got < 0 ? -errno : got;
+}
+
+/* In the namespace the writes have set both, unless the file is empty, ends in a hole, or has the time 0. */
+static int set_size_and_time(struct copier *c, const struct file *f)
+{
+    const struct side *s = &f->to;
+    struct timespec t = ns_to_timespec(f->mtime_ns);
+    if (!s->file)
+        return ftruncate(s->fd, (off_t)f->size) < 0 || futimens(s->fd, (struct timespec[]){t, t}) < 0 ? -errno : 0;
+    bool sized = curvine_file_size(s->file) == f->size;
+    if (sized && f->size && f->mtime_ns)
+        return 0;
+    struct curvine_request q = {.op = CURVINE_SETATTR,
+                                .file = s->file,
+                                .valid = CURVINE_SET_ATIME | CURVINE_SET_MTIME | (sized ? 0 : CURVINE_SET_SIZE),
+                                .size = f->size,
+                                .atime_ns = f->mtime_ns,
+                                .mtime_ns = f->mtime_ns};
+    return run_request(c, &q);
+}
+
+/* ---- data ------------------------------------------------------------------------------------------------------------- */
+
+static int fail(struct file *f, int r, const char *step, const char *path)
+{
+    int none = 0;
+    if (atomic_compare_exchange_strong(&f->error, &none, r))
+        snprintf(f->why, sizeof(f->why), "%s%s%.120s: %.60s", step, path ? " " : "", path ? path : "",
+                 cv_error_text(r));
+    return r;
+}
+
+static void count(struct copier *c, struct file *f, uint64_t bytes)
+{
+    f->counted += bytes;
+    progress_add(c->progress, 0, bytes);
+}
+
+/* The end of the hole of a local source that begins at offset, at most limit; offset itself when there is data. */
+static uint64_t skip_hole(const struct side *s, uint64_t offset, uint64_t limit)
+{
+    if (s->file)
+        return offset;
+    off_t data = lseek(s->fd, (off_t)offset, SEEK_DATA);
+    if (data < 0)
+        return errno == ENXIO ? limit : offset;
+    return min((uint64_t)data, limit);
+}
+
+static bool is_zero(const uint8_t *p, size_t n)
+{
+    return n == 0 || (p[0] == 0 && memcmp(p, p + 1, n - 1) == 0);
+}
+
+/* To a new local file: stretches of zeros are left out. */
+static int write_sparse(struct file *f, const uint8_t *p, size_t n, uint64_t offset)
+{
+    for (size_t at = 0; at < n;) {
+        size_t from = at;
+        while (at < n && !is_zero(p + at, min((size_t)HOLE, n - at)))
+            at += min((size_t)HOLE, n - at);
+        for (; from < at;) {
+            int64_t put = write_at(&f->to, p + from, at - from, offset + from);
+            if (put <= 0)
+                return put < 0 ? (int)put : -EIO;
+            from += (size_t)put;
+        }
+        while (at < n && is_zero(p + at, min((size_t)HOLE, n - at)))
+            at += min((size_t)HOLE, n - at);
+    }
+    return 0;
+}
+
+static int write_all(struct file *f, const uint8_t *p, size_t n, uint64_t offset)
+{
+    if (!f->to.file)
+        return write_sparse(f, p, n, offset);
+    for (size_t at = 0; at < n;) {
+        int64_t put = write_at(&f->to, p + at, n - at, offset + at);
+        if (put <= 0)
+            return put < 0 ? (int)put : -EIO;
+        at += (size_t)put;
+    }
+    return 0;
+}
+
+static int copy_part(struct copier *c, struct file *f, uint64_t part, uint8_t *buffer)
+{
+    uint64_t at = part * COPY_PART, end = min(at + COPY_PART, f->size);
+    while (at < end) {
+        if (interrupted())
+            return fail(f, -ECANCELED, "interrupted", NULL);
+        if (f->error)
+            return f->error;
+        uint64_t data = skip_hole(&f->from, at, end);
+        if (data > at) {
+            count(c, f, data - at);
+            at = data;
+            continue;
+        }
+        int64_t n = read_at(&f->from, buffer, min((uint64_t)COPY_BUFFER, end - at), at);
+        if (n <= 0)
+            return fail(f, n < 0 ? (int)n : -ESTALE, n < 0 ? "read" : "it was cut while it was read", NULL);
+        int r = write_all(f, buffer, (size_t)n, at);
+        if (r < 0)
+            return fail(f, r, "write", NULL);
+        count(c, f, (uint64_t)n);
+        at += (uint64_t)n;
+    }
+    return 0;
+}
+
+/* ---- one file ------------------------------------------------------------------------------------------------------------- */
+
+static int open_file(struct copier *c, struct file *f)
+{
+    if (f->error)
+        return f->error;
+    int r = open_source(c, &f->from);
+    if (r < 0)
+        return fail(f, r, "open", NULL);
+    if (f->from.fd >= 0) /* a pattern of its own is better than the kernel's guess */
+        posix_fadvise(f->from.fd, 0, 0, POSIX_FADV_SEQUENTIAL);
+    r = open_target(c, f);
+    return r < 0 ? fail(f, r, "make", f->to.path) : 0;
+}
+
+/* Everything is written: size, times, name. */
+static int complete(struct copier *c, struct file *f)
+{
+    struct side *to = &f->to;
+    int r = set_size_and_time(c, f);
+    if (r < 0)
+        return fail(f, r, "set the size of", to->path);
+    if (to->fd >= 0 && fchmod(to->fd, f->mode & 0777) < 0)
+        r = -errno;
+    if (r == 0 && c->sync)
+        r = to->file ? curvine_fsync(to->file) : fsync(to->fd) < 0 ? -errno : 0;
+    int closed = close_side(to);
+    r = r ? r : closed;
+    if (r < 0)
+        return fail(f, r, "write", to->path);
+    r = rename_target(c, f);
+    return r < 0 ? fail(f, r, "rename to", to->path) : 0;
+}
+
+static void finish(struct copier *c, struct file *f)
+{
+    if (f->error == 0 && interrupted())
+        fail(f, -ECANCELED, "interrupted", NULL);
+    if (f->error == 0)
+        complete(c, f);
+    close_side(&f->from);
+    close_side(&f->to);
+    if (f->error) {
+        char shown[4200];
+        if (f->to.temporary)
+            remove_target(c, &f->to);
+        progress_forget(c->progress, f->counted);
+        snprintf(shown, sizeof(shown), "%s%s", f->from.place == COPY_CLUSTER ? ":" : "", f->from.path);
+        progress_fail(c->progress, f->error, shown, f->why);
+    } else {
+        progress_add(c->progress, 1, 0);
+    }
+    free(f->from.path);
+    free(f->to.path);
+    free(f->to.temporary);
+    free(f);
+}
+
+/* ---- threads -------------------------------------------------------------------------------------------------------------- */
+/* (No crew (crew.h), whose tasks are one thread's each: here all threads help with a large file before they begin another.) */
+
+/* Copy parts of f until none is left; the mutex is held on entry and exit. The last one out finishes the file. */
+static void work_on(struct copier *c, struct file *f, uint8_t *buffer)
+{
+    f->users++;
+    while (f->next < f->parts && !f->error) {
+        uint64_t part = f->next++;
+        pthread_mutex_unlock(&c->mutex);
+        copy_part(c, f, part, buffer);
+        pthread_mutex_lock(&c->mutex);
+    }
+    if (f->listed) {
+        list_remove(&f->link);
+        f->listed = false;
+    }
+    if (--f->users > 0)
+        return;
+    pthread_mutex_unlock(&c->mutex);
+    finish(c, f);
+    pthread_mutex_lock(&c->mutex);
+}
+
+static void begin(struct copier *c, struct file *f, uint8_t *buffer)
+{
+    f->users = 1; /* nobody else knows it yet */
+    pthread_mutex_unlock(&c->mutex);
+    int r = open_file(c, f);
+    pthread_mutex_lock(&c->mutex);
+    f->parts = r < 0 ? 0 : (f->size + COPY_PART - 1) / COPY_PART;
+    if (f->parts > 1) {
+        list_push_back(&c->shared, &f->link);
+        f->listed = true;
+        pthread_cond_broadcast(&c->work);
+    }
+    f->users--;
+    work_on(c, f, buffer);
+}
+
+static void *copier_thread(void *arg)
+{
+    struct copier *c = arg;
+    uint8_t *buffer = aligned_alloc(4096, COPY_BUFFER);
+    pthread_mutex_lock(&c->mutex);
+    for (;;) {
+        struct list *l;
+        if (buffer && !list_empty(&c->shared)) {
+            work_on(c, list_entry(c->shared.next, struct file, link), buffer);
+        } else if ((l = list_pop_front(&c->queue))) {
+            struct file *f = list_entry(l, struct file, link);
+            c->queued--;
+            pthread_cond_signal(&c->room);
+            if (!buffer)
+                fail(f, -ENOMEM, "copy", NULL);
+            begin(c, f, buffer);
+        } else if (c->ending) {
+            break;
+        } else {
+            pthread_cond_wait(&c->work, &c->mutex);
+        }
+    }
+    pthread_mutex_unlock(&c->mutex);
+    free(buffer);
+    return NULL;
+}
+
+int copier_new(struct curvine *cv, struct progress *progress, unsigned threads, bool sync, struct copier **ret)
+{
+    struct copier *c = calloc(1, sizeof(*c));
+    if (!c)
+        return -ENOMEM;
+    c->cv = cv;
+    c->progress = progress;
+    c->sync = sync;
+    list_init(&c->queue);
+    list_init(&c->shared);
+    pthread_mutex_init(&c->mutex, NULL);
+    pthread_cond_init(&c->work, NULL);
+    pthread_cond_init(&c->room, NULL);
+    threads = min(threads, (unsigned)COPY_THREADS_MAX);
+    while (c->n_threads < threads && pthread_create(&c->threads[c->n_threads], NULL, copier_thread, c) == 0)
+        c->n_threads++;
+    if (c->n_threads == 0) {
+        copier_end(c);
+        return -EAGAIN;
+    }
+    *ret = c;
+    return 0;
+}
+
+int copier_file(struct copier *c, struct copy_end from, struct copy_end to, uint64_t size, uint32_t mode,
+                uint64_t mtime_ns)
+{
+    struct file *f = interrupted() ? NULL : calloc(1, sizeof(*f));
+    if (!f)
+        return interrupted() ? -ECANCELED : -ENOMEM;
+    *f = (struct file){
+        .from = {.place = from.place, .path = strdup(from.path), .fd = -1},
+        .to = {.place = to.place, .path = strdup(to.path), .fd = -1},
+        .size = size,
+        .mode = mode,
+        .mtime_ns = mtime_ns,
+    };
+    if (!f->from.path || !f->to.path) {
+        free(f->from.path);
+        free(f->to.path);
+        free(f);
+        return -ENOMEM;
+    }
+    int r = to.place == COPY_CLUSTER ? find_directory(c, &f->to) : 0;
+    if (r < 0)
+        fail(f, r, "make", to.path);
+    progress_expect(c->progress, 1, size);
+    pthread_mutex_lock(&c->mutex);
+    while (c->queued >= QUEUE_MAX)
+        pthread_cond_wait(&c->room, &c->mutex);
+    list_push_back(&c->queue, &f->link);
+    c->queued++;
+    pthread_cond_signal(&c->work);
+    pthread_mutex_unlock(&c->mutex);
+    return 0;
+}
+
+int copier_end(struct copier *c)
+{
+    pthread_mutex_lock(&c->mutex);
+    c->ending = true;
+    pthread_cond_broadcast(&c->work);
+    pthread_mutex_unlock(&c->mutex);
+    for (unsigned i = 0; i < c->n_threads; i++)
+        pthread_join(c->threads[i], NULL);
+    assert(list_empty(&c->queue) && list_empty(&c->shared));
+    pthread_cond_destroy(&c->work);
+    pthread_cond_destroy(&c->room);
+    pthread_mutex_destroy(&c->mutex);
+    buf_fini(&c->last_path);
+    free(c);
+    return interrupted() ? -ECANCELED : 0;
+}
+
+/* ---- streams -------------------------------------------------------------------------------------------------------------- */
+
+int copy_stream(struct curvine *cv, int fd, const char *to, uint32_t mode, bool sync, struct progress *progress)
+{
+    char *temporary cleanup(freep) = NULL;
+    uint8_t *buffer cleanup(freep) = malloc(COPY_BUFFER);
+    struct curvine_file *file = NULL;
+    int r = buffer ? temporary_name(to, &temporary) : -ENOMEM;
+    if (r == 0)
+        r = curvine_file_open(cv, temporary, O_WRONLY | O_CREAT | O_EXCL, mode, &file);
+    if (r < 0)
+        return r;
+    for (uint64_t at = 0; r == 0;) {
+        ssize_t n = read(fd, buffer, COPY_BUFFER);
+        if (interrupted())
+            r = -ECANCELED;
+        else if (n < 0 && errno != EINTR)
+            r = -errno;
+        if (r < 0 || n == 0)
+            break;
+        for (ssize_t done = 0; r == 0 && done < n;) {
+            int64_t put = curvine_pwrite(file, buffer + done, (size_t)(n - done), at);
+            if (put <= 0) {
+                r = put < 0 ? (int)put : -EIO;
+                break;
+            }
+            done += put;
+            at += (uint64_t)put;
+            progress_add(progress, 0, (uint64_t)put);
+        }
+    }
+    if (r == 0 && sync)
+        r = curvine_fsync(file);
+    int closed = curvine_file_close(file);
+    r = r ? r : closed;
+    if (r == 0)
+        r = curvine_rename(cv, temporary, to, 0);
+    if (r < 0)
+        curvine_unlink(cv, temporary);
+    return r;
+}

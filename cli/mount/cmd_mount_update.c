@@ -1,0 +1,128 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* cv mount update :/PATH: other keys and parameters for what is attached there, while it is used. */
+#include <stdio.h>
+#include <string.h>
+
+#include "base/error.h"
+#include "cli/connect.h"
+#include "cli/mount/mount.h"
+#include "cli/mount/mount_keys.h"
+#include "wire/meta_flags.h"
+
+#define SETTINGS_MAX 64
+enum { OPTION_PARAM_FILE = 1, OPTION_CHECK };
+
+struct wish {
+    const char *path, *settings[SETTINGS_MAX], *file;
+    unsigned n_settings;
+    bool check, ack_given;
+    uint8_t ack;
+};
+
+static int parse_options(struct cli *cli, int argc, char **argv, struct wish *w)
+{
+    static const struct option options[] = {
+        {"ack-mode", required_argument, NULL, 'a'},
+        {"param", required_argument, NULL, 'p'},
+        {"param-file", required_argument, NULL, OPTION_PARAM_FILE},
+        {"check", no_argument, NULL, OPTION_CHECK},
+        {0},
+    };
+    for (int c; (c = cli_option(cli, argc, argv, "a:p:", options)) != -1;)
+        switch (c) {
+        case 'a':
+            w->ack_given = true;
+            if (mount_ack_parse(optarg, &w->ack) < 0)
+                return cli_usage(cli, "--ack-mode %s: expected quorum, local, applied or cluster", optarg);
+            break;
+        case 'p':
+            if (w->n_settings == SETTINGS_MAX)
+                return cli_usage(cli, "too many --param");
+            w->settings[w->n_settings++] = optarg;
+            break;
+        case OPTION_PARAM_FILE: w->file = optarg; break;
+        case OPTION_CHECK: w->check = true; break;
+        default: return cli_option_status() == CLI_OK ? -1 : cli_option_status();
+        }
+    if (argc - optind != 1 || argv[optind][0] != ':' || argv[optind][1] != '/')
+        return cli_usage(cli, "takes what is attached, as cv mount lists it: cv mount update :/data");
+    if (w->check && w->ack_given)
+        return cli_usage(cli, "--check is for parameters");
+    w->path = argv[optind] + 1;
+    return CLI_OK;
+}
+
+/* Without any the keys of who types are meant, found as when attaching. */
+static int fill_params(struct cli *cli, const struct wish *w, struct text uri, struct mount_params *p)
+{
+    char scheme[16] = "", why[512], whole[4097];
+    snprintf(whole, sizeof(whole), TEXT_FMT, TEXT_ARG(uri));
+    bool given = w->n_settings || w->file;
+    if (!uri.n)
+        return given ? cli_usage(cli, "':%s' is scratch space: it has no parameters", w->path) : CLI_OK;
+    int r = mount_uri_check(whole, scheme, sizeof(scheme), why, sizeof(why));
+    for (unsigned i = 0; r == 0 && i < w->n_settings; i++)
+        r = mount_params_add(p, scheme, w->settings[i], "--param", why, sizeof(why));
+    if (r == 0 && w->file)
+        r = mount_params_read(p, scheme, w->file, why, sizeof(why));
+    bool finds = given ? mount_params_value(p, "profile") && !mount_params_value(p, "credentials") : !w->ack_given;
+    if (r == 0 && finds && strcmp(scheme, "s3") == 0)
+        r = mount_keys_find(p, why, sizeof(why));
+    if (r < 0)
+        return cli_usage(cli, "%s", why);
+    if (p->n == 0 && !w->ack_given)
+        return cli_usage(cli, "nothing to change: give --param NAME=VALUE, or new keys in the environment");
+    return CLI_OK;
+}
+
+/* For scripts: whether anything differs from what the mount had. */
+static int print_result(struct cli *cli, const struct wish *w, bool changed)
+{
+    static const struct out_column columns[] = {{"path", OUT_TEXT}, {"changed", OUT_BOOL}};
+    struct out *o = out_record(columns, array_size(columns));
+    out_text(o, w->path - 1); /* as typed, with its colon */
+    out_number(o, changed);
+    return cli_print(cli, o);
+}
+
+static int update(struct cli *cli, const struct wish *w, struct mount_params *p)
+{
+    struct curvine *cv cleanup(curvine_closep) = NULL;
+    struct buf body cleanup(buf_fini) = {0};
+    struct msg_mount_list_answer list;
+    struct text path = text_of(w->path);
+    int status = cli_connect(cli, &cv);
+    if (status != CLI_OK)
+        return status;
+    while (path.n > 1 && path.p[path.n - 1] == '/')
+        path.n--;
+    int r = cli_mount_list(cv, &body, &list);
+    if (r < 0)
+        return cli_fail(cli, r, NULL, "list what is attached");
+    rec_for_each (mount, m, &list.mounts) {
+        if (!text_equal(m.path, path))
+            continue;
+        bool changed = false;
+        status = fill_params(cli, w, m.uri, p);
+        if (status == CLI_OK && p->n)
+            status = mount_update(cli, cv, &m, p, w->check ? MOUNT_CHECK : 0, &changed);
+        if (status == CLI_OK && w->ack_given)
+            status = mount_set_ack(cli, cv, w->path, w->ack);
+        changed |= w->ack_given && w->ack != m.ack_mode;
+        return status == CLI_OK && cli->form != OUT_TABLE ? print_result(cli, w, changed) : status;
+    }
+    cli_say(cli, "cv mount update: nothing is attached at ':%s'\n  try: cv mount, which lists what is\n", w->path);
+    return CLI_FAILED;
+}
+
+int cmd_mount_update(struct cli *cli, int argc, char **argv)
+{
+    struct wish w = {0};
+    struct mount_params params = {0};
+    int status = parse_options(cli, argc, argv, &w);
+    if (status != CLI_OK)
+        return max(status, CLI_OK);
+    status = update(cli, &w, &params);
+    mount_params_fini(&params);
+    return status;
+}

@@ -1,0 +1,143 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Inside of the import. A directory that requests wait for is a struct import_directory, found by its inode. It has its
+ * running look-ups of single names, and at most one listing. When nobody waits any more it is kept a while for its
+ * counters, so that a walk over many names becomes a listing. Everything on the thread ufs but for what is atomic. Each
+ * line calls those below it:
+ *
+ *      master_import.c            where requests arrive, and what is done for each
+ *      master_import_listing.c    all names of a directory        master_import_look.c  single names
+ *      master_import_directory.c  directories, waiting requests, batches
+ *      master_import_seen.c       the names that a listing had
+ */
+#pragma once
+
+#include <stdatomic.h>
+
+#include "meta/master/import/master_import.h"
+#include "meta/master/import/master_import_names.h"
+#include "meta/master/import/master_import_seen.h"
+#include "meta/meta_changes.h"
+
+#define IMPORT_BUCKETS 4096u
+
+struct listing {
+    struct import_directory *of;
+    struct list link; /* queued, until it may begin */
+    struct ufs_op op;
+    uint64_t asked_ns, page_ns;          /* when the first and the last page were asked for; 0: not yet */
+    bool begun, asking, more, importing; /* importing: a batch is with the sink, or the sweep */
+    bool progress;                       /* this page has brought something */
+    bool failed;
+    int error;
+    struct buf after; /* last key seen */
+    struct import_names names;
+    struct import_seen seen;
+    struct master_import_sweep sweep;
+    struct meta_changes changes;  /* if somebody wants to know; the sink's while a batch or the sweep is with it */
+    struct meta_changes left_out; /* names that cannot be shown */
+    bool tells;                   /* somebody wants to know */
+    struct master_import_batch *filling;
+    struct list ready;    /* master_import_batch.link */
+    uint32_t ready_names; /* in ready and filling */
+    struct loop_timer pause;
+    /* Bookmarks. */
+    uint64_t names_before; /* that an earlier listing had imported when this one took over; `seen` lacks them */
+    uint64_t mark_names;   /* of seen, up to mark_key */
+    struct buf mark_key;   /* the next bookmark, until its names are imported */
+};
+
+struct import_look {
+    struct import_directory *of;
+    struct list link, waits;
+    struct ufs_op op;
+    struct buf name, key; /* key: below the mount's URI */
+    uint64_t asked_ns;
+    bool known;          /* somebody has an old answer: if it is gone there, it goes here */
+    bool asking, beside; /* beside: there is a directory of that name too */
+    bool other;          /* what was found has another name */
+    struct ufs_entry found;
+};
+
+struct import_directory {
+    struct master_import *import;
+    struct list link, idle; /* bucket; idle */
+    uint64_t inode;
+    bool look_only; /* its listings change nothing: it stands beside the one of the same inode whose listings do */
+    bool placing, placed; /* placed: mount and prefix are known */
+    struct master_import_place place;
+    uint32_t mount;
+    struct buf prefix;
+    struct list parked; /* those who wait for that */
+    struct list looks;
+    struct list waits; /* for the listing */
+    struct listing *listing;
+    uint64_t names;     /* of the last listing */
+    uint64_t window_ns; /* when counting began */
+    uint32_t window_looks;
+};
+
+struct master_import {
+    struct master_ufs *ufs;
+    struct loop *loop;
+    struct master_import_sink sink;
+    struct list buckets[IMPORT_BUCKETS];
+    struct list idle;             /* the longest idle first */
+    struct list queued;           /* listings */
+    struct list waits;            /* all */
+    uint32_t idle_count, running; /* listings begun */
+    struct loop_timer tick;
+    _Atomic bool stopping;
+    _Atomic uint32_t active; /* looks and listings */
+    _Atomic uint64_t looks, listings, listings_failed, names, names_skipped, waiting;
+};
+
+/* --- master_import_bookmark.c */
+/* Before the first page: go on where an earlier listing stopped, if that one is recent enough for all who wait. */
+void import_bookmark_resume(struct listing *l);
+/* All keys up to l->after have become names, and no later one has. */
+void import_bookmark_offer(struct listing *l);
+/* A batch has been imported. */
+void import_bookmark_save(struct listing *l, bool complete);
+
+/* --- master_import_directory.c */
+struct import_directory *import_find(struct master_import *m, uint64_t inode, bool look_only); /* NULL: not here */
+struct import_directory *import_find_or_add(struct master_import *m, uint64_t inode,
+                                            bool look_only); /* NULL: no memory */
+/* It may have nothing to do now. */
+void import_idle(struct import_directory *d);
+void import_directory_free(struct import_directory *d);
+/* What keys of its names begin with, below the mount's URI. */
+struct text import_prefix_of(const struct import_directory *d);
+
+void import_wait_end(struct master_import_wait *w, int result);
+void import_waits_end(struct list *waits, int result);
+/* What an under file system says, as those who wait see it: that it cannot be reached, or lets us in no more, is not said
+ * of the master. */
+int import_said(int result);
+/* Cancelled: we stop, or the mount is gone: then the namespace knows best. */
+int import_result_of(const struct master_import *m, int result);
+
+/* Names to be imported: filled (errors: -ENOMEM), sealed, given to the sink, which answers by master_import_done(). */
+struct master_import_batch *import_batch_new(struct import_directory *d, uint32_t room, uint64_t asked_ns);
+void import_batch_free(struct master_import_batch *b);
+int import_batch_add(struct master_import_batch *b, struct text name, struct text key, const struct ufs_entry *e);
+int import_batch_add_gone(struct master_import_batch *b, struct text name);
+void import_batch_seal(struct master_import_batch *b);
+void import_batch_give(struct master_import_batch *b);
+
+/* --- master_import_listing.c */
+/* Queue one. Errors: -ENOMEM. */
+int import_listing_start(struct import_directory *d);
+/* Begin those that may run by now. */
+void import_listing_next(struct master_import *m);
+void import_listing_fail(struct listing *l, int error);
+void import_listing_imported(struct listing *l, const struct master_import_batch *b, int error);
+void import_listing_swept(struct listing *l, int error);
+
+/* --- master_import_look.c */
+/* Let w wait for its name alone. */
+void import_look_for(struct import_directory *d, struct master_import_wait *w);
+void import_look_imported(struct import_look *k, int error);
+/* Does somebody wait for this name since then, or longer? */
+bool import_looking_since(const struct import_directory *d, struct text name, uint64_t since_ns);

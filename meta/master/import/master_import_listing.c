@@ -1,0 +1,322 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Listings: a directory's names, page by page.
+ *
+ *      page asked for --entries--> batch being filled --full--> ready --one at a time--> sink --done--> next
+ *            ^                                                    |                                      |
+ *            '--------- few are ready, and there is more ---------'     the last: names here it did not have are swept
+ */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/bound.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/log.h"
+#include "meta/master/import/master_import_internal.h"
+#include "ufs/ufs_escape.h"
+
+#define PAGE_KEYS    20000u          /* asked for at a time */
+#define READY_LOW    (PAGE_KEYS / 2) /* names not imported yet, below which the next page is asked for */
+#define PAUSE_MAX_NS (50 * NS_PER_MS)
+#define LIST_NS      (15 * NS_PER_S) /* without a new name; a page that brought some is asked for again */
+
+static void listing_pump(struct listing *l);
+
+static void listing_free(struct listing *l)
+{
+    import_names_fini(&l->names);
+    import_seen_fini(&l->seen);
+    import_batch_free(l->filling);
+    for (struct list *e; (e = list_pop_front(&l->ready));)
+        import_batch_free(list_entry(e, struct master_import_batch, link));
+    buf_fini(&l->after);
+    buf_fini(&l->mark_key);
+    meta_changes_fini(&l->changes);
+    meta_changes_fini(&l->left_out);
+    free(l);
+}
+
+void import_listing_next(struct master_import *m)
+{
+    while (m->running < bound(master_listings) && !list_empty(&m->queued)) {
+        struct listing *l = list_entry(list_pop_front(&m->queued), struct listing, link);
+        l->begun = true;
+        l->asked_ns = clock_ns();
+        list_for_each (e, &l->of->waits)
+            l->tells |= list_entry(e, struct master_import_wait, link)->changes != NULL;
+        import_bookmark_resume(l);
+        m->running++;
+        listing_pump(l);
+    }
+}
+
+/* Those it was for are answered. Some may want a later one, or to know what it changed after it had begun. */
+static void answer_waits(const struct listing *l, int error)
+{
+    list_for_each_safe (e, &l->of->waits) {
+        struct master_import_wait *w = list_entry(e, struct master_import_wait, link);
+        if (error == 0 && (w->oldest_ns > l->asked_ns || (w->changes && !l->tells)))
+            continue;
+        if (w->changes) {
+            meta_changes_append(w->changes, &l->changes);
+            meta_changes_append(w->changes, &l->left_out);
+        }
+        import_wait_end(w, import_result_of(l->of->import, error));
+    }
+}
+
+/* `cv mount` and `cv load` shall tell what cannot be shown. */
+static void note_left_out(struct listing *l)
+{
+    const struct import_directory *d = l->of;
+    const struct wire_list names = wire_list_of(&l->left_out.list, l->left_out.named);
+    struct text key = import_prefix_of(d), name = {0};
+    struct buf path cleanup(buf_fini) = {0};
+    key.n -= key.n > 0; /* the final '/' */
+    if (key.n && ufs_key_to_path(key, false, &path) < 0)
+        return;
+    rec_for_each (store_change, one, &names)
+        if (!name.n)
+            name = one.name;
+    master_ufs_note_left_out(d->import->ufs, d->mount, d->inode, (struct text){(const char *)path.p, (uint32_t)path.n},
+                             l->left_out.counts[STORE_LEFT_OUT], name);
+}
+
+/* It is over, with the first error it met. */
+static void listing_end(struct listing *l)
+{
+    struct import_directory *d = l->of;
+    struct master_import *m = d->import;
+    int error = l->error;
+    d->names = l->names_before + l->seen.count;
+    if (error == 0)
+        note_left_out(l);
+    answer_waits(l, error);
+    loop_timer_stop(m->loop, &l->pause);
+    list_remove(&l->link);
+    m->running -= l->begun;
+    listing_free(l);
+    d->listing = NULL;
+    if (error < 0)
+        atomic_fetch_add(&m->listings_failed, 1);
+    if (!list_empty(&d->waits) && (error = import_listing_start(d)) < 0)
+        import_waits_end(&d->waits, error);
+    import_idle(d);
+    import_listing_next(m);
+    atomic_fetch_sub(&m->active, 1);
+}
+
+void import_listing_fail(struct listing *l, int error)
+{
+    if (!l->failed)
+        l->error = error;
+    l->failed = true;
+    if (l->asking)
+        ufs_cancel(&l->op);
+    else if (!l->importing)
+        listing_end(l);
+}
+
+static void listing_seal(struct listing *l)
+{
+    import_batch_seal(l->filling);
+    list_push_back(&l->ready, &l->filling->link);
+    l->filling = NULL;
+}
+
+static int listing_batch(struct listing *l)
+{
+    if (l->filling && l->filling->count == l->filling->room)
+        listing_seal(l);
+    if (!l->filling)
+        l->filling = import_batch_new(l->of, IMPORT_NAMES, l->page_ns);
+    return l->filling ? 0 : -ENOMEM;
+}
+
+static int listing_name(void *arg, struct text name, struct text component, const struct ufs_entry *e)
+{
+    struct listing *l = arg;
+    int r = listing_batch(l);
+    if (r == 0)
+        r = import_seen_add(&l->seen, name);
+    if (r == 0)
+        r = import_batch_add(l->filling, name, component, e);
+    l->ready_names += r == 0;
+    return r;
+}
+
+static void listing_skipped(void *arg, struct text component)
+{
+    struct listing *l = arg;
+    uint64_t before = atomic_fetch_add(&l->of->import->names_skipped, 1);
+    meta_changes_add(&l->left_out, STORE_LEFT_OUT, false, component);
+    if (before < 10)
+        log_warn(0, "mount %u: '" TEXT_FMT TEXT_FMT "' cannot be a name here, left out", l->of->mount,
+                 TEXT_ARG(import_prefix_of(l->of)), TEXT_ARG(component));
+}
+
+static int listing_each(struct ufs_op *op, const struct ufs_entry *e)
+{
+    struct listing *l = container_of(op, struct listing, op);
+    const struct import_names_out out = {l, listing_name, listing_skipped};
+    uint32_t prefix = (uint32_t)l->of->prefix.n;
+    if (e->key.n < prefix)
+        return 0;
+    l->progress = true;
+    int r = import_names_add(&l->names, (struct text){e->key.p + prefix, e->key.n - prefix}, e, &out);
+    bool settled = r == 0 && !import_names_holds_earlier(&l->names, e);
+    if (settled && e->type != UFS_DIRECTORY) /* an object is no name yet, a directory is */
+        import_bookmark_offer(l);
+    l->after.n = 0;
+    r = r < 0 ? r : buf_append(&l->after, e->key.p, e->key.n);
+    if (r == 0 && settled && e->type == UFS_DIRECTORY)
+        import_bookmark_offer(l);
+    return r;
+}
+
+/* The last batch, empty or not, says that there are no more names. */
+static int listing_last(struct listing *l)
+{
+    const struct import_names_out out = {l, listing_name, listing_skipped};
+    int r = import_names_end(&l->names, &out);
+    if (r == 0)
+        r = listing_batch(l);
+    if (r < 0)
+        return r;
+    l->filling->complete = true;
+    l->filling->asked_ns = l->asked_ns;
+    l->filling->total = l->names_before + l->seen.count;
+    listing_seal(l);
+    return 0;
+}
+
+static void listing_page_done(struct ufs_op *op)
+{
+    struct listing *l = container_of(op, struct listing, op);
+    struct import_directory *d = l->of;
+    bool again = op->result < 0 && op->result != -ECANCELED && op->result != -ENOMEM && l->progress;
+    int r = again ? 0 : import_said(op->result);
+    l->asking = false;
+    l->more = again || (r == 0 && op->more);
+    master_ufs_note(d->import->ufs, d->mount, r, op->message);
+    if (r == 0 && !l->more)
+        r = listing_last(l);
+    if (r < 0 || l->failed)
+        return import_listing_fail(l, r);
+    listing_pump(l);
+}
+
+static int listing_ask(struct listing *l)
+{
+    struct import_directory *d = l->of;
+    struct ufs *u;
+    int r = master_ufs_of(d->import->ufs, d->mount, &u);
+    if (r < 0)
+        return r;
+    l->asking = true;
+    l->more = l->progress = false;
+    l->page_ns = clock_ns();
+    l->op.deadline_ns = l->page_ns + LIST_NS;
+    l->op.attributes = master_ufs_restores(d->import->ufs, d->mount);
+    ufs_list(u, &l->op, import_prefix_of(d), (struct text){(const char *)l->after.p, (uint32_t)l->after.n}, PAGE_KEYS,
+             false, listing_each, listing_page_done);
+    return 0;
+}
+
+/* Whatever may begin now. */
+static void listing_pump(struct listing *l)
+{
+    struct list *e;
+    if (l->more && !l->asking && l->ready_names <= READY_LOW) {
+        int r = listing_ask(l);
+        if (r < 0)
+            return import_listing_fail(l, r);
+    }
+    if (l->importing || loop_timer_running(&l->pause) || !(e = list_pop_front(&l->ready)))
+        return;
+    struct master_import_batch *b = list_entry(e, struct master_import_batch, link);
+    b->changes = l->tells ? &l->changes : NULL;
+    l->importing = true;
+    import_batch_give(b);
+}
+
+static void pause_fired(struct loop_timer *timer)
+{
+    listing_pump(container_of(timer, struct listing, pause));
+}
+
+static bool was_listed(void *arg, struct text name)
+{
+    return import_seen_has(arg, name);
+}
+
+static void listing_sweep(struct listing *l)
+{
+    struct import_directory *d = l->of;
+    l->importing = true;
+    l->sweep = (struct master_import_sweep){.directory = d->inode,
+                                            .asked_ns = l->asked_ns,
+                                            .listed = was_listed,
+                                            .arg = &l->seen,
+                                            .changes = l->tells ? &l->changes : NULL,
+                                            .look_only = d->look_only,
+                                            .of = d};
+    d->import->sink.sweep(d->import->sink.arg, &l->sweep);
+}
+
+void import_listing_swept(struct listing *l, int error)
+{
+    l->importing = false;
+    if (error < 0 || l->failed)
+        return import_listing_fail(l, error);
+    listing_end(l);
+}
+
+/* Some names here are gone there. Only a listing that has seen all keys knows which. */
+static void listing_start_over(struct listing *l)
+{
+    import_seen_fini(&l->seen);
+    meta_changes_fini(&l->left_out);
+    l->seen = (struct import_seen){0};
+    l->left_out = (struct meta_changes){0};
+    l->after.n = l->mark_key.n = l->names_before = l->mark_names = 0;
+    l->asked_ns = clock_ns();
+    l->more = true;
+    listing_pump(l);
+}
+
+void import_listing_imported(struct listing *l, const struct master_import_batch *b, int error)
+{
+    uint64_t now = clock_ns();
+    l->importing = false;
+    l->ready_names -= b->count;
+    if (error < 0 || l->failed)
+        return import_listing_fail(l, error);
+    import_bookmark_save(l, b->complete);
+    if (b->complete && b->more_here && l->names_before)
+        return listing_start_over(l);
+    if (b->complete)
+        return b->more_here ? listing_sweep(l) : listing_end(l);
+    loop_timer_start(l->of->import->loop, &l->pause, now + min(now - b->began_ns, PAUSE_MAX_NS));
+    if (l->more)
+        listing_pump(l); /* the next page need not wait */
+}
+
+int import_listing_start(struct import_directory *d)
+{
+    struct master_import *m = d->import;
+    struct listing *l = calloc(1, sizeof(*l));
+    if (!l)
+        return -ENOMEM;
+    l->of = d;
+    l->more = true;
+    list_init(&l->ready);
+    import_names_init(&l->names);
+    loop_timer_init(&l->pause, pause_fired);
+    d->listing = l;
+    list_push_back(&m->queued, &l->link);
+    atomic_fetch_add(&m->active, 1);
+    atomic_fetch_add(&m->listings, 1);
+    return 0;
+}

@@ -1,0 +1,296 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * MSG changes: executes a session's log, takes its claim, and gives it new terms (meta_own.h).
+ *
+ * Each change runs as the ordinary operation that it is. The message stops at one that lacks a row or room, and the client sends the
+ * rest again. A change that fails, or a gap in the numbers, ends the session: what stays is always a prefix of the log.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include "base/bound.h"
+#include "base/bytes.h"
+#include "base/error.h"
+#include "meta/op/meta_op.h"
+#include "meta/meta_own.h"
+#include "meta/mirror/mirror.h"
+#include "wire/meta_flags.h"
+
+#define SHIFT_MIN 12
+#define SHIFT_MAX 30
+
+struct telling {
+    struct run *u;
+    struct msg_changes msg; /* the request's own copy is replaced by each change */
+    struct session *session;
+    struct meta_slot_row log;
+    struct msg_changes_answer answer;
+};
+
+static bool is_passing(int r)
+{
+    return r == -CV_NOT_PREPARED || r == -CV_BUSY || r == -ENOMEM;
+}
+
+/* --- one change --- */
+
+static int give_back(struct telling *t, struct run *u)
+{
+    struct meta_inode root;
+    struct msg_give_back msg;
+    int r = msg_give_back_decode(u->logged->body.p, u->logged->body.n, &msg);
+    if (r == 0)
+        r = see_inode(u, msg.inode, &root);
+    if (r < 0 || u->dry || root.own_root != root.id || root.own_session != t->msg.session)
+        return r == -ENOENT ? 0 : r;
+    r = put_reserve(u, 1, PUT_INODE_BYTES);
+    if (r < 0)
+        return r;
+    root.own_root = 0;
+    put_inode(t->u, &root); /* with a notice: the mount may have older attributes under a lease */
+    t->log.own_count--;
+    t->session->gave_back_ns = u->now_ns;
+    return 0;
+}
+
+static const struct change_kind {
+    uint16_t type;
+    enum { PLAIN, MAKES_INODE, BY_INODE } how;
+    int (*run)(struct run *u);
+} change_kinds[] = {
+#define KIND(name, how)                                                                                                \
+    {                                                                                                                  \
+        MSG_##name, how, op_##name                                                                                     \
+    }
+    KIND(setattr, BY_INODE),     KIND(create, MAKES_INODE),  KIND(write_commit, BY_INODE), KIND(close, PLAIN),
+    KIND(write_grant, BY_INODE), KIND(unlink, PLAIN),        KIND(rename, PLAIN),          KIND(mkdir, MAKES_INODE),
+    KIND(rmdir, PLAIN),          KIND(symlink, MAKES_INODE), KIND(mknod, MAKES_INODE),     KIND(link, PLAIN),
+    KIND(reassert, PLAIN),
+#undef KIND
+};
+
+/* NULL: no log may have this change. */
+static const struct change_kind *kind_of(const struct telling *t, const struct rec_change *c)
+{
+    bool next_inode = c->inode == t->log.ids_from && c->inode < t->log.ids_to && c->block_shift >= SHIFT_MIN &&
+                      c->block_shift <= SHIFT_MAX;
+    for (const struct change_kind *k = change_kinds; k < change_kinds + array_size(change_kinds); k++)
+        if (k->type == c->type && (k->how == MAKES_INODE ? next_inode : !c->inode))
+            return k;
+    return NULL;
+}
+
+/* Supplementary groups do not count: the client answers nothing that depends on them. */
+static int run_as_request(struct telling *t, struct run *u)
+{
+    struct meta_request *q = u->q;
+    const struct rec_change *c = u->logged;
+    const struct change_kind *kind = kind_of(t, c);
+    int r = kind ? wire_decode(message_desc(c->type), c->body.p, c->body.n, &q->message) : -CV_BAD_MESSAGE;
+    if (r < 0)
+        return r;
+    const struct rec_op_head *h = &q->message.head;
+    if (q->one_user && (h->uid != t->msg.head.uid || h->gid != t->msg.head.gid))
+        return -EPERM;
+    q->caller = (struct meta_caller){.session = t->msg.session, .uid = h->uid, .gid = h->gid, .pid = h->pid};
+    q->data.n = 0;
+    r = kind->run(u);
+    t->log.ids_from += r == 0 && kind->how == MAKES_INODE;
+    /* A new leader may purge a file without a name before the last changes to it arrive. */
+    return r == -ESTALE && kind->how == BY_INODE ? 0 : r;
+}
+
+static int run_change(struct telling *t, const struct rec_change *c)
+{
+    struct run u = {.m = t->u->m, .q = t->u->q, .dry = t->u->dry, .now_ns = t->u->now_ns + 1, .logged = c};
+    see_release(&u, 0);
+    if (c->number != t->log.sequence + 1 && !OWN_MUTANT(gap_accepted))
+        return -CV_SLOT_BAD;
+    int r = c->type == MSG_give_back ? give_back(t, &u) : run_as_request(t, &u);
+    if (r < 0)
+        return r;
+    t->u->now_ns = u.now_ns;
+    t->log.sequence = c->number;
+    return 0;
+}
+
+/* A dry run can look only at the first: the others depend on it. */
+static int run_changes(struct telling *t)
+{
+    rec_for_each (change, c, &t->msg.changes) {
+        if (c.number <= t->log.sequence)
+            continue;
+        int r = run_change(t, &c);
+        if (r < 0 || t->u->dry)
+            return r;
+    }
+    return 0;
+}
+
+/* --- claims and terms --- */
+
+static bool is_plain_and_empty(const struct meta_inode *d)
+{
+    return S_ISDIR(d->mode) && d->nlink && !d->entries && !d->own_session && !d->xattr_count && !d->acl.n &&
+           !d->default_acl.n && !(d->flags & ~(uint32_t)ATTR_OF_CONTENT);
+}
+
+/* Where the store is the truth, or is waited for, the leader has to answer. So it has to where a mount asks for `quorum`. */
+static bool mount_allows(const struct run *u, uint32_t mount)
+{
+    const struct kept_row *k = kept_find(&u->m->mounts, mount);
+    return !read_only(u, mount) && !(k && meta_mount_ack(&k->mount) == MOUNT_ACK_QUORUM) &&
+           max_staleness_ns(u, mount) == UINT64_MAX && !is_cached(u, mount) && !mirror_attr_flags(u, mount) &&
+           !mirror_delays_open(u, mount, O_WRONLY);
+}
+
+static bool may_claim(const struct telling *t, const struct meta_inode *d)
+{
+    const struct run *u = t->u;
+    const struct meta *m = u->m;
+    return !m->full && u->now_ns >= m->no_claims_until_ns && t->log.ids_to && is_plain_and_empty(d) &&
+           mount_allows(u, d->mount) && (!u->q->one_user || d->uid == t->msg.head.uid) &&
+           !handle_any(&m->sessions, d->id) && !notice_others_know(u, d->id);
+}
+
+/* A claim that comes again gets the same answer, unless the directory was given back. */
+static void claim(struct telling *t)
+{
+    struct run *u = t->u;
+    struct meta_inode d;
+    if (!t->msg.claim || see_inode(u, t->msg.claim, &d) < 0)
+        return;
+    if (d.own_root != d.id || d.own_session != t->msg.session) {
+        if (!may_claim(t, &d) || put_reserve(u, 1, PUT_INODE_BYTES) < 0)
+            return;
+        d.own_session = t->msg.session;
+        d.own_root = d.id;
+        mirror_attributes(u, &d); /* so write-back is not finished before the directory is given back */
+        if (!OWN_MUTANT(owner_not_in_row))
+            put_inode_unseen(u, &d);
+        t->log.own_count++;
+    }
+    attr_fill(u, &t->answer.claimed, &d);
+    t->answer.mount = d.mount;
+    t->answer.has_store = has_ufs(u, d.mount);
+}
+
+static void give_ids(struct telling *t)
+{
+    struct meta *m = t->u->m;
+    if (t->log.ids_from < t->log.ids_to || m->next_id >= m->id_limit)
+        return;
+    t->log.ids_from = m->next_id;
+    t->log.ids_to = m->next_id += min(bound(meta_own_ids), m->id_limit - m->next_id);
+}
+
+/* The ids make each answer choose other workers. */
+static struct text choose_workers(const struct telling *t)
+{
+    const struct meta *m = t->u->m;
+    struct buf *data = &t->u->q->data;
+    uint64_t workers[META_REPLICAS_MAX];
+    uint32_t n = m->place ? m->place(m->place_arg, t->log.ids_from, (uint32_t)t->log.sequence, t->msg.near,
+                                     m->options.replicas, workers)
+                          : 0;
+    data->n = 0;
+    if (buf_reserve(data, sizeof(workers)) < 0)
+        return TEXT("");
+    for (uint32_t k = 0; k < n; k++) {
+        if (meta_worker_duty(m, workers[k]) != WORKER_SERVING)
+            return TEXT("");
+        put_le64(data->p + 8ul * k, workers[k]);
+    }
+    return key_of(data->p, 8 * n);
+}
+
+static struct rec_own_terms terms(const struct telling *t)
+{
+    const struct run *u = t->u;
+    return (struct rec_own_terms){
+        .lease_ms = u->m->options.lease_ms,
+        .time_ns = u->now_ns,
+        .ids_from = t->log.ids_from,
+        .ids_to = t->log.ids_to,
+        .epoch = next_epoch(u, &(struct meta_inode){0}),
+        .block_shift = (uint8_t)u->m->options.block_shift,
+        .replicas = choose_workers(t),
+        .any_user = !u->q->one_user,
+        .full = u->m->full,
+    };
+}
+
+/* --- the message --- */
+
+/* Every put_reserve() leaves room for a slot. */
+static void put_log(struct telling *t, const struct meta_slot_row *before)
+{
+    uint8_t key[META_KEY_MAX], value[META_SLOT_MAX];
+    if (!t->u->q->changed && t->log.sequence == before->sequence && t->log.ids_to == before->ids_to)
+        return;
+    t->log.type = MSG_changes;
+    t->log.uid = t->msg.head.uid;
+    put_row(t->u, META_TABLE_slot, key_of(key, meta_key_slot(t->msg.session, t->session->slot_count, key)),
+            key_of(value, meta_slot_encode(&t->log, value)));
+    put_op(t->u, REDO_changes, t->answer.claimed.inode, t->msg.session, t->log.sequence);
+}
+
+static int tell(struct telling *t)
+{
+    struct run *u = t->u;
+    struct meta_inode claimed;
+    struct slot *slot;
+    const struct meta_slot_row before = t->log = own_log_of(u, t->session);
+    if (u->q->one_user && (before.ids_to ? before.uid != t->msg.head.uid : u->q->opened_session != t->msg.session))
+        return -EPERM;
+    int r = t->msg.claim ? see_inode(u, t->msg.claim, &claimed) : 0;
+    if (is_passing(r))
+        return r;
+    if (!u->dry &&
+        ((r = put_reserve(u, 0, 0)) < 0 || (r = session_slot(t->session, t->session->slot_count, &slot)) < 0))
+        return r;
+    if (!u->dry && !before.ids_to && ids_left(u, 1) < 0) /* the row of a log has ids */
+        return -CV_BUSY;
+    r = run_changes(t);
+    if (u->dry || (is_passing(r) && t->log.sequence == before.sequence))
+        return r;
+    if (OWN_MUTANT(half_repeated) && is_passing(r))
+        t->log = before;
+    t->session->awaited = false;
+    give_ids(t);
+    claim(t);
+    put_log(t, &before);
+    t->answer.done = t->log.sequence;
+    t->answer.terms = terms(t);
+    if (!is_passing(r) && (r < 0 || t->msg.last) && end_session(u, t->msg.session) == 0)
+        t->answer.ended = r < 0 ? (uint32_t)-r : CV_SESSION_ENDED;
+    return 0;
+}
+
+int op_changes(struct run *u)
+{
+    struct meta_request *q = u->q;
+    struct telling t = {.u = u, .msg = q->message.changes};
+    const struct meta_caller sender = q->caller;
+    if (u->m->level < META_LEVEL_OWN)
+        return -CV_LEVEL_TOO_LOW;
+    if (t.msg.changes.count > CHANGES_MAX || sender.session)
+        return -EINVAL;
+    t.session = session_find(&u->m->sessions, t.msg.session);
+    if (t.session)
+        see_depend(u, t.session->batch);
+    if (!t.session || !t.session->now_open) {
+        q->answer.changes.ended = CV_SESSION_ENDED;
+        return 0;
+    }
+    q->ticket.refused = true;
+    q->as_of_ns = 0; /* no store is asked */
+    q->caller.session = t.msg.session;
+    int r = tell(&t);
+    q->caller = sender;
+    q->message.changes = t.msg;
+    q->answer.changes = t.answer;
+    q->ticket.deadline_ns = 0; /* nobody else has a lease on what it changed */
+    return r;
+}

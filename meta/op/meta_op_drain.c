@@ -1,0 +1,220 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Operations that take a worker out of the cluster. The caller (cv node drain) copies the data; the master keeps no state of a move.
+ *
+ *      worker_duty(DRAINING)    the worker gets no new blocks
+ *      worker_blocks            which rows still name it
+ *      move_begin               the row gets a new epoch; the caller copies the block under it and syncs the copy
+ *      move_end                 if the row still has that epoch, it names the new worker
+ *      worker_duty(REMOVED)     the worker leaves the map and cannot register again
+ *
+ * Every grant, every cut of the block and every other move_begin changes the epoch, so move_end never accepts an outdated copy. A
+ * file that is open for writing does not move: its worker may have acknowledged bytes that the row does not count yet, and the
+ * first contact under a new epoch would cut them off.
+ */
+#include <stdio.h>
+
+#include "base/bound.h"
+#include "meta/op/meta_op.h"
+#include "wire/meta_flags.h"
+
+#define EXTENT_KEY_BYTES 12
+
+static int may_drain(const struct run *u)
+{
+    return !is_root(&u->q->caller) ? -EPERM : u->m->level < META_LEVEL_DRAIN ? -CV_LEVEL_TOO_LOW : 0;
+}
+
+static int worker_see(struct run *u, uint64_t worker, struct meta_worker_row *ret)
+{
+    const struct kept_row *k = kept_find(&u->m->workers, worker);
+    if (!k || !k->now)
+        return -ENOENT;
+    see_depend(u, k->batch);
+    return meta_worker_decode(worker, key_of(k->now, k->now_n), ret);
+}
+
+int op_worker_duty(struct run *u)
+{
+    const struct msg_worker_duty *msg = &u->q->message.worker_duty;
+    uint8_t key[META_KEY_MAX], value[META_WORKER_MAX];
+    struct meta_worker_row row;
+    int r = may_drain(u);
+    if (r == 0)
+        r = worker_see(u, msg->worker, &row);
+    if (r < 0)
+        return r;
+    if (msg->duty > WORKER_REMOVED || (msg->duty == WORKER_REMOVED && row.duty == WORKER_SERVING))
+        return -EINVAL;
+    u->q->answer.worker_duty.lease_ms = u->m->options.lease_ms;
+    if (u->dry || row.duty == msg->duty)
+        return 0;
+    r = put_reserve(u, 1, META_WORKER_MAX + 16);
+    if (r < 0)
+        return r;
+    row.duty = msg->duty;
+    put_row(u, META_TABLE_worker, key_of(key, meta_key_id(META_TABLE_worker, row.worker, key)),
+            key_of(value, meta_worker_encode(&row, value)));
+    put_op(u, REDO_worker, row.worker, row.duty, row.in);
+    return 0;
+}
+
+/* --- what a worker keeps ------------------------------------------------------------------------------------------------ */
+
+static int list_if_kept(struct run *u, struct text key, struct text value, uint32_t *count)
+{
+    struct meta_extent row;
+    int r = meta_extent_decode(value, &row);
+    if (r < 0 || !extent_kept_by(&row, u->q->message.worker_blocks.worker))
+        return r;
+    const struct rec_kept_block b = {get_be64(key.p), get_be32(key.p + 8), row.valid_length,
+                                     (uint8_t)row.replica_count};
+    ++*count;
+    return rec_kept_block_append(&u->q->data, &b);
+}
+
+int op_worker_blocks(struct run *u)
+{
+    static const uint8_t first[EXTENT_KEY_BYTES];
+    struct text from = u->q->message.worker_blocks.from, key = {0}, value;
+    struct buf *data = &u->q->data;
+    uint32_t page = (uint32_t)bound(master_drain_rows), count = 0;
+    struct scan s;
+    int r = from.n && from.n != EXTENT_KEY_BYTES ? -EINVAL : may_drain(u);
+    if (r < 0)
+        return r;
+    r = scan_init(&s, u, META_TABLE_extent, from.n ? from : key_of(first, sizeof(first)), 0, page + 1, false);
+    for (uint32_t seen = 0; r == 0 && (r = scan_next(&s, &key, &value)) == 0 && seen < page; seen++)
+        r = list_if_kept(u, key, value, &count);
+    uint32_t list_bytes = (uint32_t)data->n;
+    if (r == 0) /* the first row of the next page */
+        r = buf_append(data, key.p, key.n);
+    scan_fini(&s);
+    u->q->answer.worker_blocks.blocks = (struct wire_list){data->p, list_bytes, count};
+    if (r == 0)
+        u->q->answer.worker_blocks.next = key_of(data->p + list_bytes, key.n);
+    return r == -ENODATA ? 0 : r;
+}
+
+/* --- moving a block ----------------------------------------------------------------------------------------------------- */
+
+struct move {
+    struct meta_inode inode;
+    uint32_t index;
+    struct meta_extent row;
+};
+
+static int move_see(struct run *u, uint64_t inode, uint32_t index, uint64_t from, struct move *ret)
+{
+    ret->index = index;
+    int r = may_drain(u);
+    if (r == 0)
+        r = see_inode(u, inode, &ret->inode);
+    if (r == 0)
+        r = extent_see(u, inode, index, &ret->row);
+    return r < 0 ? r : extent_kept_by(&ret->row, from) ? 0 : -ENOENT;
+}
+
+/* Put the row under the file's next epoch. Content and times stay as they are. */
+static int move_put(struct run *u, struct move *m)
+{
+    int r = put_reserve(u, 2, PUT_INODE_BYTES + EXTENT_BYTES);
+    if (r < 0)
+        return r;
+    m->row.epoch = m->inode.epoch = next_epoch(u, &m->inode);
+    extent_put(u, m->inode.id, m->index, &m->row);
+    put_inode(u, &m->inode);
+    put_op(u, REDO_fence, m->inode.id, 1, m->inode.epoch);
+    return 0;
+}
+
+/* A new leader knows the open files only when all sessions have told it. */
+static bool may_be_written(const struct meta *m, uint64_t inode)
+{
+    return m->sessions.untold || handle_writer(&m->sessions, inode, 0);
+}
+
+static int name_writer(struct run *u, uint64_t inode)
+{
+    const struct handle *h = handle_writer(&u->m->sessions, inode, 0);
+    struct buf *data = &u->q->data;
+    struct meta_session_row who;
+    int r =
+        h && meta_session_decode(key_of(h->session->row, h->session->row_n), &who) == 0
+            ? buf_printf(data, TEXT_FMT " (pid %u) on " TEXT_FMT, TEXT_ARG(who.program), who.pid, TEXT_ARG(who.host))
+            : buf_printf(data, "a client that has not reached the new leader yet");
+    u->q->answer.move_begin.writer = key_of(data->p, (uint32_t)data->n);
+    return r;
+}
+
+/* The best worker that takes data and has no copy yet; 0: none. */
+static uint64_t choose_target(const struct meta *meta, const struct move *m)
+{
+    uint64_t order[META_REPLICAS_MAX + 1];
+    uint32_t n =
+        meta->place ? meta->place(meta->place_arg, m->inode.id, m->index, 0, m->row.replica_count + 1, order) : 0;
+    for (uint32_t k = 0; k < n; k++)
+        if (!extent_kept_by(&m->row, order[k]))
+            return order[k];
+    return 0;
+}
+
+static struct rec_block block_of(const struct move *m)
+{
+    return (struct rec_block){.inode = m->inode.id,
+                              .index = m->index,
+                              .version = m->row.version,
+                              .epoch = m->row.epoch,
+                              .valid_length = m->row.valid_length,
+                              .base_version = m->inode.base_version,
+                              .base_length = base_length_of(&m->inode, m->index),
+                              .block_bytes = 1u << block_shift_of(&m->inode),
+                              .file_bytes = m->inode.size,
+                              .mount = m->inode.mount};
+}
+
+int op_move_begin(struct run *u)
+{
+    const struct msg_move_begin *msg = &u->q->message.move_begin;
+    struct msg_move_begin_answer *a = &u->q->answer.move_begin;
+    uint8_t replicas[META_REPLICAS_MAX * 8];
+    struct move m;
+    int r = move_see(u, msg->inode, msg->index, msg->from, &m);
+    if (r < 0 || u->dry)
+        return r;
+    if (may_be_written(u->m, msg->inode))
+        return name_writer(u, msg->inode);
+    a->to = choose_target(u->m, &m);
+    if (!a->to)
+        return -ENOSPC;
+    for (uint32_t k = 0; k < m.row.replica_count; k++)
+        put_le64(replicas + 8ul * k, m.row.replicas[k]);
+    r = buf_append(&u->q->data, replicas, 8ul * m.row.replica_count);
+    if (r == 0)
+        r = move_put(u, &m);
+    a->block = block_of(&m);
+    a->replicas = key_of(u->q->data.p, (uint32_t)u->q->data.n);
+    a->holes = m.row.holes;
+    return r;
+}
+
+int op_move_end(struct run *u)
+{
+    const struct msg_move_end *msg = &u->q->message.move_end;
+    const struct rec_block *copy = &msg->block;
+    struct meta_worker_row target;
+    struct move m;
+    int r = move_see(u, copy->inode, copy->index, msg->from, &m);
+    if (r < 0 || u->dry)
+        return r;
+    bool same =
+        m.row.version == copy->version && m.row.epoch == copy->epoch && m.row.valid_length == copy->valid_length;
+    bool takes_it =
+        worker_see(u, msg->to, &target) == 0 && target.duty == WORKER_SERVING && !extent_kept_by(&m.row, msg->to);
+    if (!same || !takes_it || may_be_written(u->m, copy->inode))
+        return -CV_STALE_EPOCH;
+    for (uint32_t k = 0; k < m.row.replica_count; k++)
+        if (m.row.replicas[k] == msg->from)
+            m.row.replicas[k] = msg->to;
+    return move_put(u, &m); /* the higher epoch makes the old copy an orphan (blocks_check) */
+}

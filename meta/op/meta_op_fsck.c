@@ -1,0 +1,199 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* MSG fsck_scan: a page of rows, each with the damage that it shows by itself (meta_fsck.h). */
+#include <dirent.h>
+
+#include "base/bound.h"
+#include "meta/meta_fsck.h"
+#include "meta/op/meta_op.h"
+
+#define TREE_NAMES_MAX 4096u /* the tree has them in no order, so each page looks at all */
+
+struct page {
+    struct run *u;
+    enum meta_table table;
+    uint8_t key[META_KEY_MAX]; /* of the row in hand; a copy, since fetched rows move when a need is noted */
+    uint32_t key_n;
+    uint32_t count;            /* rows in the answer */
+    struct rec_fsck_row owner; /* the inode in the key of the row before */
+    uint32_t in_tree;          /* names of the page that the tree has, too */
+    bool tree_differs;
+};
+
+static int add(struct page *p, const struct rec_fsck_row *row)
+{
+    p->count++;
+    return rec_fsck_row_append(&p->u->q->data, row);
+}
+
+static struct text name_in(struct text key)
+{
+    return key.n > 8 ? (struct text){key.p + 8, key.n - 8} : TEXT("");
+}
+
+/* --- one directory ---------------------------------------------------------------------------------------------------- */
+
+static void compare_name(struct page *p, const struct rec_fsck_row *row, struct text value)
+{
+    const struct tree *t = &p->u->m->tree;
+    const struct name *n = tree_name(t, row->parent, row->name, row_hash(p->table, key_of(p->key, p->key_n)));
+    const struct node *directory = tree_node(t, row->parent);
+    struct meta_dentry d;
+    p->in_tree += n && name_child(n);
+    if (meta_dentry_decode(value, &d) == 0)
+        p->tree_differs |=
+            n ? name_child(n) != d.child || n->object.type != d.type : directory && directory->flags & NODE_COMPLETE;
+}
+
+/* Whether the tree has more names after `after`, up to `last` (empty: to the end), than the page. */
+static bool tree_has_more(const struct page *p, uint64_t id, struct text after, struct text last)
+{
+    const struct tree *t = &p->u->m->tree;
+    const struct node *directory = tree_node(t, id);
+    uint32_t count = 0;
+    if (!directory || directory->object.kind != TREE_DIRECTORY || tree_names_of(t, id) > TREE_NAMES_MAX)
+        return false;
+    for (const struct name *n = tree_first(t, directory); n; n = tree_next(t, n))
+        count += name_child(n) && text_compare(name_text(n), after) > 0 &&
+                 (!last.n || text_compare(name_text(n), last) <= 0);
+    return count > p->in_tree;
+}
+
+static int take_entry(struct page *p, struct text value)
+{
+    struct rec_fsck_row row = {.parent = get_be64(p->key), .name = name_in(key_of(p->key, p->key_n))};
+    compare_name(p, &row, value);
+    int r = fsck_judge_name(p->u, value, &row);
+    return r < 0 ? r : add(p, &row);
+}
+
+/* --- whole tables ----------------------------------------------------------------------------------------------------- */
+
+static int take_name(struct page *p, struct text value)
+{
+    struct rec_fsck_row row = {.parent = get_be64(p->key), .name = name_in(key_of(p->key, p->key_n))};
+    struct meta_dentry d;
+    if (meta_dentry_decode(value, &d) == 0)
+        row.inode = (struct rec_fsck_inode){.inode = d.child, .mode = DTTOIF(d.type)};
+    int r = p->owner.inode.inode == row.parent ? 0 : fsck_see_inode(p->u, row.parent, &p->owner);
+    if (!p->owner.damage && !S_ISDIR(p->owner.inode.mode))
+        row.damage =
+            p->owner.inode.mode || row.parent >= p->u->m->next_id ? DAMAGE_NAME_DANGLING : DAMAGE_DIRECTORY_MISSING;
+    return r < 0 ? r : add(p, &row);
+}
+
+static int take_inode(struct page *p, struct text value)
+{
+    struct rec_fsck_row row = {0};
+    int r = fsck_judge_inode(p->u, get_be64(p->key), value, &row);
+    return r < 0 ? r : add(p, &row);
+}
+
+static int take_owned(struct page *p, struct text value)
+{
+    uint64_t id = get_be64(p->key + (p->table != META_TABLE_extent));
+    if (p->owner.inode.inode == id)
+        return 0;
+    int r = fsck_see_inode(p->u, id, &p->owner);
+    if (r < 0 || !fsck_is_stray(p->table, &p->owner))
+        return r;
+    return add(p, &(struct rec_fsck_row){.damage = DAMAGE_ROWS_STRAY, .inode = p->owner.inode});
+}
+
+static int take_keyed(struct page *p, struct text value)
+{
+    const struct fsck_keyed *keyed = fsck_keyed_by_table(p->table);
+    struct rec_fsck_row row = {.damage = (uint8_t)keyed->damage, .name = key_of(p->key, p->key_n)};
+    int r = keyed->is_damaged(p->u, row.name, value, &row.inode.inode);
+    return r <= 0 ? r : add(p, &row);
+}
+
+static const struct range {
+    enum meta_table table;
+    uint32_t prefix_n; /* bytes that all its keys begin with */
+    int (*take_row)(struct page *p, struct text value);
+} ranges[] = {
+    [FSCK_DIRECTORY] = {META_TABLE_dentry, 8, take_entry}, [FSCK_NAMES] = {META_TABLE_dentry, 0, take_name},
+    [FSCK_INODES] = {META_TABLE_inode, 0, take_inode},     [FSCK_EXTENTS] = {META_TABLE_extent, 0, take_owned},
+    [FSCK_XATTRS] = {META_TABLE_xattr, 1, take_owned},     [FSCK_INLINE] = {META_TABLE_inline, 1, take_owned},
+    [FSCK_ORPHANS] = {META_TABLE_orphan, 1, take_owned},   [FSCK_TRASH] = {META_TABLE_trash, 1, take_keyed},
+    [FSCK_MIRROR] = {META_TABLE_mirror, 1, take_keyed},    [FSCK_TALLIES] = {META_TABLE_tally, 1, take_keyed},
+    [FSCK_JOBS] = {META_TABLE_record, 1, take_keyed},
+};
+
+/* A scan does not see the deltas of a table that they keep in no order. */
+static int take_newest(struct page *p, const struct range *range, struct text value)
+{
+    struct text key = key_of(p->key, p->key_n);
+    if (!meta_key_fits(p->table, key))
+        return 0;
+    const struct row *newer =
+        order_wants(p->table) ? NULL : layers_find(p->u->m, p->table, key, row_hash(p->table, key));
+    return newer && newer->deleted ? 0 : range->take_row(p, newer ? row_value(newer) : value);
+}
+
+/* Leaves the last key in p, or none at the end of the range. It notes the needs of all rows before it gives up. */
+static int take_page(struct page *p, const struct range *range, struct text from)
+{
+    struct scan s;
+    struct text key, value;
+    uint32_t left = (uint32_t)bound(meta_fsck_rows);
+    bool missing = false;
+    const bool keys_only = range->take_row == take_owned || p->table == META_TABLE_record;
+    int r = scan_init_any(&s, p->u, p->table, from, range->prefix_n, left + 1, keys_only);
+    while (r == 0 && left && (r = scan_next(&s, &key, &value)) == 0) {
+        if (text_equal(key, from))
+            continue;
+        left--;
+        memcpy(p->key, key.p, key.n);
+        p->key_n = key.n;
+        r = take_newest(p, range, value);
+        missing |= r == -CV_NOT_PREPARED;
+        r = r == -CV_NOT_PREPARED ? 0 : r;
+    }
+    scan_fini(&s);
+    if (r < 0 && r != -ENODATA)
+        return r;
+    if (r == -ENODATA)
+        p->key_n = 0;
+    return missing ? -CV_NOT_PREPARED : 0;
+}
+
+static int scan_range(struct run *u, const struct msg_fsck_scan *msg, struct msg_fsck_scan_answer *a)
+{
+    const struct range *range = &ranges[msg->range];
+    struct page p = {.u = u, .table = range->table};
+    struct buf *data = &u->q->data;
+    uint8_t prefix[META_KEY_MAX];
+    if (range->prefix_n == 1)
+        meta_key_id(range->table, 0, prefix);
+    else
+        meta_key_inode(msg->inode, prefix);
+    /* A scan needs a key to begin at, and every id begins with a zero byte. */
+    struct text from = msg->after.n ? msg->after : key_of(prefix, max(range->prefix_n, 1u));
+    if (from.n < range->prefix_n || from.n > META_KEY_MAX || memcmp(from.p, prefix, range->prefix_n) != 0)
+        return -EINVAL;
+    int r = take_page(&p, range, from);
+    uint32_t bytes = (uint32_t)data->n;
+    if (r == 0)
+        r = buf_append(data, p.key, p.key_n);
+    if (r < 0)
+        return r;
+    a->rows = (struct wire_list){data->p, bytes, p.count};
+    a->next = p.key_n ? key_of(data->p + bytes, p.key_n) : TEXT("");
+    if (msg->range == FSCK_DIRECTORY &&
+        (p.tree_differs || tree_has_more(&p, msg->inode, name_in(from), name_in(a->next))))
+        a->self.damage = DAMAGE_MEMORY_DIFFERS;
+    return 0;
+}
+
+int op_fsck_scan(struct run *u)
+{
+    const struct msg_fsck_scan *msg = &u->q->message.fsck_scan;
+    struct msg_fsck_scan_answer *a = &u->q->answer.fsck_scan;
+    if (!is_root(&u->q->caller))
+        return -EPERM;
+    if (!msg->range || msg->range >= array_size(ranges) || msg->inode >= META_ID_LIMIT)
+        return -EINVAL;
+    int r = msg->range <= FSCK_DIRECTORY ? fsck_see_inode(u, msg->inode, &a->self) : 0;
+    return r < 0 || msg->range == FSCK_ONE ? r : scan_range(u, msg, a);
+}

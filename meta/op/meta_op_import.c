@@ -1,0 +1,488 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Imports names that an under file system has, as the daemon lists them, up to META_IMPORT_NAMES at a time.
+ *
+ *      not here                             made: base_version 1, base_bytes all of it, ufs_at its key in the directory's
+ *      here, the same object                left alone
+ *      here, another object                 a new inode takes over the name, the old one is treated as unlinked
+ *      here, changed or made here           left alone, counted: whose content wins is not decided here
+ *      here, and seen there later           left alone: this answer is older than what we know
+ *      here, gone there (meta_sweep)        removed, if it came from there and was not changed here
+ *
+ * In a mount of mode fs names are only added, and only until the directory is known wholly. What was removed here stays
+ * there for a while, and what was lost there must not be lost here.
+ *
+ * A directory that is replaced or removed goes with everything below it, unless something in its mount was ever written
+ * here. Then it stays, since looking through everything below it has no bound.
+ */
+#include <dirent.h>
+
+#include "base/xattr_list.h"
+#include "meta/meta_changes.h"
+#include "meta/op/meta_op.h"
+#include "meta/mirror/mirror.h"
+
+/* KEEP: it is otherwise there, and here it was changed. OWN: the same, but for owner, permissions or time. */
+enum action { LEAVE, KEEP, CREATE, REPLACE, REMOVE, OWN };
+
+struct import {
+    struct run *u;
+    struct meta_import *what;
+    struct meta_inode dir;
+    bool written; /* the mount was ever written to */
+    const struct mount_owner *owner;
+    bool truth; /* its mode is fs: once a directory is known, what is here counts */
+    uint64_t bytes;
+    uint32_t made; /* names to be made */
+    uint32_t kept, skipped, xattrs;
+    uint64_t children[META_IMPORT_NAMES];
+    uint8_t actions[META_IMPORT_NAMES];
+};
+
+static struct text etag_of(const struct meta_import_name *n)
+{
+    return n->etag.n <= META_ETAG_MAX ? n->etag : (struct text){NULL, 0}; /* then times and lengths must do */
+}
+
+static bool same_object(const struct meta_inode *i, const struct meta_import_name *n)
+{
+    struct text etag = etag_of(n);
+    if (i->ufs_length != n->size) /* also with the same ETag: it may have been taken in the middle of a change */
+        return false;
+    if (i->ufs_etag.n && etag.n)
+        return text_equal(i->ufs_etag, etag);
+    return i->ufs_mtime_ns == n->mtime_ns;
+}
+
+/* A directory, a file or a symlink, as there. */
+static bool same_kind(const struct meta_inode *i, const struct meta_import_name *n)
+{
+    if (S_ISDIR(i->mode) || n->directory)
+        return S_ISDIR(i->mode) && n->directory;
+    if (S_ISLNK(i->mode) && i->flags & INODE_LOCAL_ATTRS && !n->target.n) /* a bucket lists our symlink as a file */
+        return true;
+    return S_ISLNK(i->mode) ? text_equal(i->target, n->target) : n->target.n == 0;
+}
+
+/* May what is here go because of what is there? */
+static bool may_go(const struct import *m, const struct meta_inode *i)
+{
+    if (!i->ufs_at.n || i->flags & INODE_DIRTY || m->truth || !mirror_is_settled(m->u, i, m->what->asked_ns))
+        return false;
+    return !S_ISDIR(i->mode) || !i->entries || !m->written;
+}
+
+static int import_see_dir(struct import *m, uint64_t id)
+{
+    int r = see_directory(m->u, id, &m->dir);
+    if (r < 0)
+        return r;
+    const struct kept_row *k = kept_find(&m->u->m->mounts, m->dir.mount);
+    m->truth = is_mirrored(m->u, m->dir.mount);
+    if (m->dir.nlink == 0 || !has_ufs(m->u, m->dir.mount))
+        return -ESTALE;
+    m->written = k->mount.written;
+    m->owner = &k->owner;
+    return 0;
+}
+
+/* Which names are here: first all of them, then their inodes, each in one order. */
+static int import_see_names(struct import *m)
+{
+    const struct meta_import *w = m->what;
+    struct meta_dentry d;
+    int missing = 0;
+    for (uint32_t k = 0; k < w->count; k++) {
+        const struct meta_import_name *n = &w->names[k];
+        m->children[k] = 0;
+        m->actions[k] = LEAVE;
+        if (check_name(n->name) < 0 || n->key.n > META_NAME_MAX || (n->key.n > 1 && memchr(n->key.p, '/', n->key.n)) ||
+            n->size > FILE_BYTES_MAX || n->target.n > META_TARGET_MAX) {
+            m->skipped++;
+            continue;
+        }
+        int r = m->dir.entries ? see_name(m->u, m->dir.id, n->name, &d) : -ENOENT;
+        if (r == -CV_NOT_PREPARED)
+            missing = r;
+        else if (r == 0)
+            m->children[k] = d.child;
+        else if (r == -ENOENT)
+            m->actions[k] = n->gone ? LEAVE : CREATE;
+        else
+            return r;
+    }
+    return missing;
+}
+
+/* Was this name seen there after what is being taken in was asked for? */
+static bool seen_later(const struct import *m, uint64_t child)
+{
+    return fresh_at(&m->u->m->looked, child) > m->what->asked_ns;
+}
+
+/* Owner, permissions and time, if the mount or the store says them; else *i keeps its own. Returns whether *i was changed. */
+static bool take_owner(const struct import *m, const struct meta_import_name *n, struct meta_inode *i)
+{
+    const struct mount_owner *o = m->owner;
+    uint32_t uid = i->uid, gid = i->gid, mode = i->mode;
+    int64_t time = i->mtime_ns;
+    if (n->time_ns && !n->directory) /* that of a directory follows its names */
+        i->mtime_ns = (int64_t)n->time_ns;
+    if (n->mode || o->has_uid)
+        i->uid = o->has_uid ? o->uid : n->uid;
+    if (n->mode || o->has_gid)
+        i->gid = o->has_gid ? o->gid : n->gid;
+    if ((n->mode || o->has_umask) && !S_ISLNK(i->mode))
+        i->mode = (i->mode & S_IFMT) | mount_owner_mode(o, n->mode, S_ISDIR(i->mode));
+    return i->uid != uid || i->gid != gid || i->mode != mode || i->mtime_ns != time;
+}
+
+static int import_judge(struct import *m, uint32_t k)
+{
+    const struct meta_import_name *n = &m->what->names[k];
+    struct meta_inode i;
+    if (seen_later(m, m->children[k]))
+        return 0;
+    uint32_t mark = see_mark(m->u);
+    int r = see_inode(m->u, m->children[k], &i);
+    if (r < 0)
+        return r == -ENOENT ? -CV_BAD_FORMAT : r;
+    bool same = !n->gone && same_kind(&i, n) && (n->directory || (i.ufs_at.n && same_object(&i, n)));
+    if (!same)
+        m->actions[k] = KEEP;
+    else if (!(i.flags & INODE_LOCAL_ATTRS) && !m->truth && mirror_is_settled(m->u, &i, m->what->asked_ns) &&
+             take_owner(m, n, &i))
+        m->actions[k] = OWN;
+    if (!same && may_go(m, &i)) {
+        m->actions[k] = n->gone ? REMOVE : REPLACE;
+        m->bytes += 512 + inode_text_bytes(&i);
+    }
+    m->kept += m->actions[k] == KEEP;
+    see_release(m->u, mark);
+    return 0;
+}
+
+static int import_see(struct import *m)
+{
+    int missing = 0, r = import_see_names(m);
+    if (r < 0)
+        return r;
+    for (uint32_t k = 0; k < m->what->count; k++) {
+        r = m->children[k] ? import_judge(m, k) : 0;
+        if (m->actions[k] == CREATE && (r = mirror_hides(m->u, &m->dir, &m->what->names[k], m->what->asked_ns)) > 0)
+            m->actions[k] = LEAVE;
+        if (r == -CV_NOT_PREPARED)
+            missing = r;
+        else if (r < 0)
+            return r;
+        if (m->actions[k] <= KEEP)
+            continue;
+        const struct meta_import_name *n = &m->what->names[k];
+        m->made++;
+        m->bytes += 512ull + 3 * n->name.n + n->key.n + n->etag.n + n->target.n;
+        for (struct text rest = n->xattrs, name, value; xattr_list_next(&rest, &name, &value); m->xattrs++)
+            m->bytes += PUT_NAME_BYTES + value.n;
+    }
+    return missing;
+}
+
+static void import_xattrs(struct run *u, struct meta_inode *i, struct text list)
+{
+    uint8_t key[META_KEY_MAX], row[1 + UINT16_MAX];
+    row[0] = META_ROW_VERSION;
+    for (struct text name, value; xattr_list_next(&list, &name, &value); i->xattr_count++) {
+        memcpy(row + 1, value.p, value.n);
+        put_row(u, META_TABLE_xattr, key_of(key, meta_key_xattr(i->id, name, key)), key_of(row, 1 + value.n));
+        i->xattr_name_bytes += name.n + 1;
+    }
+}
+
+static void import_make(struct import *m, const struct meta_import_name *n)
+{
+    struct run *u = m->u;
+    bool directory = n->directory, link = n->target.n, file = !directory && !link;
+    uint64_t known_ns = n->time_ns ? n->time_ns : n->mtime_ns;
+    int64_t time = known_ns ? (int64_t)known_ns : (int64_t)u->now_ns;
+    uint32_t shift = u->m->options.block_shift;
+    struct meta_inode i = {
+        .id = id_take(u),
+        .mode =
+            link ? S_IFLNK | 0777 : (directory ? S_IFDIR : S_IFREG) | mount_owner_mode(m->owner, n->mode, directory),
+        .uid = m->dir.uid,
+        .gid = m->dir.gid,
+        .nlink = directory ? 2 : 1,
+        .parent = m->dir.id,
+        .mount = m->dir.mount,
+        .change = 1,
+        .flags = directory ? INODE_LISTING_UNKNOWN : 0,
+        .size = link        ? n->target.n
+                : directory ? 0
+                            : n->size,
+        .target = n->target,
+        .base_version = file,
+        .base_bytes = file ? n->size : 0,
+        .block_shift = file && shift != META_BLOCK_SHIFT ? (uint8_t)shift : 0,
+        .mtime_ns = time,
+        .atime_ns = time,
+        .ctime_ns = time,
+        .btime_ns = time,
+        .ufs_at = n->key.n ? n->key : n->name,
+    };
+    import_xattrs(u, &i, n->xattrs);
+    take_owner(m, n, &i);
+    if (!directory) {
+        i.ufs_mtime_ns = n->mtime_ns;
+        i.ufs_length = n->size;
+        i.ufs_etag = etag_of(n);
+    }
+    put_inode(u, &i);
+    fresh_note(&u->m->looked, i.id, m->what->asked_ns);
+    if (directory)
+        tree_set_complete(&u->m->tree, i.id, true);
+    put_name(u, m->dir.id, n->name, i.id, directory ? DT_DIR : link ? DT_LNK : DT_REG);
+    m->dir.entries++;
+    m->dir.nlink += directory;
+    u->m->now.inodes++;
+    u->m->now.directories += directory;
+    u->m->now.bytes += i.size;
+}
+
+/* The name goes; what it led to as well, if that was its last. */
+static void import_drop(struct import *m, struct text name, uint64_t child)
+{
+    struct run *u = m->u;
+    struct meta_inode i;
+    uint32_t mark = see_mark(u);
+    int r = see_inode(u, child, &i);
+    assert(r == 0);
+    bool directory = S_ISDIR(i.mode);
+    put_name(u, m->dir.id, name, 0, 0);
+    int left = drop_link(u, &i);
+    put_op(u, directory ? REDO_rmdir : REDO_unlink, i.id, m->dir.id, (uint64_t)left);
+    m->dir.entries--;
+    m->dir.nlink -= directory;
+    see_release(u, mark);
+}
+
+/* Its content, and what is cached of it, stays. */
+static void import_own(struct import *m, const struct meta_import_name *n, uint64_t child)
+{
+    struct meta_inode i;
+    uint32_t mark = see_mark(m->u);
+    int r = see_inode(m->u, child, &i);
+    assert(r == 0);
+    take_owner(m, n, &i);
+    i.ctime_ns = (int64_t)m->u->now_ns;
+    put_inode(m->u, &i);
+    see_release(m->u, mark);
+}
+
+static bool is_here(struct import *m, struct text name)
+{
+    struct meta_dentry d;
+    return see_name(m->u, m->dir.id, name, &d) == 0;
+}
+
+static void import_put(struct import *m)
+{
+    struct meta_import *w = m->what;
+    for (uint32_t k = 0; k < w->count; k++) {
+        const struct meta_import_name *n = &w->names[k];
+        if (m->actions[k] <= KEEP || (m->actions[k] == CREATE && k && is_here(m, n->name)))
+            continue; /* named twice */
+        if (m->actions[k] == OWN) {
+            import_own(m, n, m->children[k]);
+            continue;
+        }
+        if (m->actions[k] == REPLACE || m->actions[k] == REMOVE) {
+            struct meta_dentry d;
+            int r = see_name(m->u, m->dir.id, n->name, &d);
+            assert(r == 0);
+            if (d.child != m->children[k])
+                continue;
+            import_drop(m, n->name, d.child);
+        }
+        w->created += m->actions[k] == CREATE;
+        w->replaced += m->actions[k] == REPLACE;
+        w->removed += m->actions[k] == REMOVE;
+        if (m->actions[k] != REMOVE)
+            import_make(m, n);
+    }
+}
+
+/* What was found there as it is here needs no row, but is known to be so. */
+static void import_note(const struct import *m)
+{
+    const struct meta_import *w = m->what;
+    for (uint32_t k = 0; k < w->count; k++)
+        if (m->children[k] && (m->actions[k] <= KEEP || m->actions[k] == OWN) && !w->names[k].gone)
+            fresh_note(&m->u->m->looked, m->children[k], w->asked_ns);
+    if (w->complete && !w->more_here)
+        fresh_note(&m->u->m->listed, w->directory, w->asked_ns);
+}
+
+/* For who wants to know what is otherwise there. */
+static void import_tell(const struct import *m)
+{
+    static const enum store_change says[] = {
+        [KEEP] = STORE_KEPT, [CREATE] = STORE_ADDED, [REPLACE] = STORE_CHANGED, [REMOVE] = STORE_GONE};
+    const struct meta_import *w = m->what;
+    for (uint32_t k = 0; w->changes && k < w->count; k++)
+        if (m->actions[k] != LEAVE && m->actions[k] != OWN)
+            meta_changes_add(w->changes, says[m->actions[k]], w->names[k].directory, w->names[k].name);
+}
+
+int inner_import(struct run *u)
+{
+    struct meta_import *w = u->q->import;
+    struct import m = {.u = u, .what = w};
+    if (!w || w->count > META_IMPORT_NAMES)
+        return -EINVAL;
+    const uint32_t unlisted = INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN;
+    w->created = w->replaced = w->removed = 0;
+    int r = import_see_dir(&m, w->directory);
+    bool late =
+        fresh_at(&u->m->listed, w->directory) > w->asked_ns; /* a listing that was asked for later was quicker */
+    w->more_here = false;
+    if (r == 0 && (late || ((m.truth || !mirror_is_settled(u, &m.dir, w->asked_ns)) && !(m.dir.flags & unlisted)))) {
+        w->kept = w->count;
+        return 0;
+    }
+    if (r == 0)
+        r = import_see(&m);
+    if (r < 0 || u->dry)
+        return r;
+    uint32_t flags = m.dir.flags;
+    if (w->complete)
+        flags &= ~unlisted;
+    else if (flags & INODE_LISTING_UNKNOWN && w->count)
+        flags = (flags & ~unlisted) | INODE_LISTING_PARTIAL;
+    w->kept = m.kept;
+    w->skipped = m.skipped;
+    if (w->look_only) {
+        import_tell(&m);
+        w->more_here = w->complete && m.dir.entries;
+        return 0;
+    }
+    if (!m.made && flags == m.dir.flags) {
+        w->more_here = w->complete && m.dir.entries != w->total;
+        import_note(&m);
+        import_tell(&m);
+        return 0;
+    }
+    r = ids_left(u, m.made);
+    if (r == 0)
+        r = put_reserve(u, (3 + DROP_LINK_ROWS) * m.made + 1 + m.xattrs, m.bytes + PUT_INODE_BYTES);
+    if (r == 0)
+        r = put_reserve_ops(u, m.made + 1);
+    if (r < 0)
+        return r;
+    import_tell(&m);
+    import_put(&m);
+    m.dir.flags = flags;
+    m.dir.change += m.made > 0;
+    put_inode(u, &m.dir);
+    put_op(u, REDO_import, m.dir.id, w->created, w->replaced);
+    w->more_here = w->complete && m.dir.entries != w->total;
+    import_note(&m);
+    return 0;
+}
+
+/* --- what is gone there ----------------------------------------------------------------------------------------------------- */
+
+/* One page of names: those the listing did not have and that may go. */
+static int sweep_see(struct import *m, uint8_t (*names)[META_NAME_MAX], uint8_t *lengths)
+{
+    struct run *u = m->u;
+    struct meta_import *w = m->what;
+    struct scan s;
+    uint8_t key[META_KEY_MAX];
+    struct text k, value;
+    struct meta_dentry d;
+    struct meta_inode i;
+    uint32_t n = meta_key_dentry(m->dir.id, key_of(w->after, w->after_n), key), seen = 0;
+    int missing = 0;
+    if (w->after_n)
+        key[n++] = 0;
+    int r = scan_init(&s, u, META_TABLE_dentry, key_of(key, n), 8, META_IMPORT_NAMES, false);
+    while (r == 0 && seen < META_IMPORT_NAMES && (r = scan_next(&s, &k, &value)) == 0) {
+        uint32_t mark = see_mark(u);
+        r = meta_dentry_decode(value, &d);
+        seen++;
+        w->next_n = (uint8_t)(k.n - 8);
+        memcpy(w->next, k.p + 8, w->next_n);
+        if (r < 0 || w->listed(w->arg, key_of(w->next, w->next_n)))
+            continue;
+        r = see_inode(u, d.child, &i);
+        if (r == 0 && may_go(m, &i) && !seen_later(m, d.child)) {
+            lengths[m->made] = w->next_n;
+            memcpy(names[m->made], w->next, w->next_n);
+            m->actions[m->made] = d.type == DT_DIR;
+            m->children[m->made++] = d.child;
+            m->bytes += 512ull + 2 * META_NAME_MAX + inode_text_bytes(&i);
+        }
+        see_release(u, mark);
+        missing = r == -CV_NOT_PREPARED ? r : missing;
+        r = r == -CV_NOT_PREPARED ? 0 : r;
+    }
+    scan_fini(&s);
+    w->end = r == -ENODATA;
+    return r < 0 && r != -ENODATA ? r : missing;
+}
+
+/* After its last page the directory is as the listing had it. */
+static void sweep_note(const struct run *u)
+{
+    const struct meta_import *w = u->q->import;
+    if (w->end)
+        fresh_note(&u->m->listed, w->directory, w->asked_ns);
+}
+
+static void sweep_tell(const struct import *m, uint8_t (*names)[META_NAME_MAX], const uint8_t *lengths)
+{
+    for (uint32_t k = 0; m->what->changes && k < m->made; k++)
+        meta_changes_add(m->what->changes, STORE_GONE, m->actions[k], key_of(names[k], lengths[k]));
+}
+
+int inner_sweep(struct run *u)
+{
+    struct meta_import *w = u->q->import;
+    struct import m = {.u = u, .what = w};
+    uint8_t(*names)[META_NAME_MAX] cleanup(freep) = malloc(META_IMPORT_NAMES * sizeof(*names));
+    uint8_t lengths[META_IMPORT_NAMES];
+    if (!names)
+        return -ENOMEM;
+    if (!w || !w->listed)
+        return -EINVAL;
+    w->removed = 0;
+    int r = import_see_dir(&m, w->directory);
+    if (r == 0 && fresh_at(&u->m->listed, w->directory) > w->asked_ns) {
+        w->end = true; /* another listing was quicker */
+        return 0;
+    }
+    if (r == 0)
+        r = sweep_see(&m, names, lengths);
+    if (r < 0 || u->dry)
+        return r;
+    if (w->look_only)
+        sweep_tell(&m, names, lengths);
+    if (!m.made || w->look_only) {
+        if (!w->look_only)
+            sweep_note(u);
+        return 0;
+    }
+    r = put_reserve(u, (1 + DROP_LINK_ROWS) * m.made + 1, m.bytes + PUT_INODE_BYTES);
+    if (r == 0)
+        r = put_reserve_ops(u, m.made + 1);
+    if (r < 0)
+        return r;
+    sweep_tell(&m, names, lengths);
+    for (uint32_t k = 0; k < m.made; k++)
+        import_drop(&m, key_of(names[k], lengths[k]), m.children[k]);
+    w->removed = m.made;
+    m.dir.change++;
+    put_inode(u, &m.dir);
+    put_op(u, REDO_sweep, m.dir.id, m.made, 0);
+    sweep_note(u);
+    return 0;
+}

@@ -1,0 +1,190 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Operations on jobs. The master runs no job: it numbers them, lets only their owners change them, and forgets old ones.
+ * Keys of the records: 'j' and the id for a job; 'p', the id and the number for a page. Numbers are big-endian.
+ */
+#include "base/bound.h"
+#include "base/bytes.h"
+#include "meta/meta_job.h"
+#include "meta/op/meta_op.h"
+
+#define PAGE_KEY_BYTES 13
+#define LIST_BYTES     (128u << 10)
+#define FORGET_MAX     2 /* for each new job: more than one, so that a history that is too large shrinks */
+
+static struct text page_key(uint8_t key[PAGE_KEY_BYTES], uint64_t id, uint32_t page)
+{
+    key[0] = 'p';
+    put_be64(key + 1, id);
+    put_be32(key + JOB_KEY_BYTES, page);
+    return key_of(key, PAGE_KEY_BYTES);
+}
+
+bool meta_job_next(const struct meta *m, uint64_t after, struct rec_job *ret)
+{
+    uint8_t key[PAGE_KEY_BYTES];
+    for (struct rec_record r = {.key = job_key(key, after)};
+         meta_record_next(m, RECORD_JOB, r.key, &r) && r.key.p[0] == 'j';)
+        if (rec_job_decode(r.value.p, r.value.n, ret) == 0 && ret->id > after)
+            return true;
+    return false;
+}
+
+/* The newest version, committed or not. */
+static int see_job(struct run *u, uint64_t id, struct rec_job *ret)
+{
+    uint8_t key[PAGE_KEY_BYTES];
+    const struct rec_record now = record_see(u, RECORD_JOB, job_key(key, id));
+    return now.revision == RECORD_ABSENT ? -ENOENT : rec_job_decode(now.value.p, now.value.n, ret);
+}
+
+static bool is_owner(const struct run *u, const struct rec_job *job)
+{
+    return is_root(&u->q->caller) || job->uid == u->q->caller.uid;
+}
+
+/* Remove the pages of a job that are below `end`, or only count them. */
+static uint32_t drop_pages(struct run *u, uint64_t id, uint32_t end, bool only_count)
+{
+    uint8_t key[PAGE_KEY_BYTES];
+    const struct text last = page_key(key, id, end);
+    uint32_t count = 0;
+    for (struct rec_record r = {.key = {last.p, JOB_KEY_BYTES}};
+         meta_record_next(u->m, RECORD_JOB, r.key, &r) && text_compare(r.key, last) < 0; count++)
+        if (!only_count)
+            record_erase(u, RECORD_JOB, r.key);
+    return count;
+}
+
+/* What a put changes beside its job and page. */
+struct change {
+    struct rec_job job;
+    uint64_t forget[FORGET_MAX];
+    unsigned forget_count;
+};
+
+/* Give it the next id, and choose ended jobs that make room for it. The newest job always stays, so no id comes back. */
+static int check_new(struct run *u, struct change *c)
+{
+    const struct record_set *set = &u->m->records[RECORD_JOB];
+    const bool crowded = set->value_bytes > bound(meta_record_bytes) / 4 || set->count > bound(meta_records) / 2;
+    uint64_t ended = 0, open = 0, last = 0;
+    struct rec_job newest;
+    for (struct rec_job j; meta_job_next(u->m, last, &j); last = j.id) {
+        ended += job_has_ended(&j);
+        open += !job_has_ended(&j);
+    }
+    for (c->job.id = last + 1; see_job(u, c->job.id, &newest) != -ENOENT; c->job.id++)
+        open++;
+    for (struct rec_job j = {0};
+         c->forget_count < FORGET_MAX && (crowded || ended >= bound(meta_jobs_ended)) && meta_job_next(u->m, j.id, &j);)
+        if (job_has_ended(&j) && see_job(u, j.id, &newest) == 0 && job_has_ended(&newest)) {
+            c->forget[c->forget_count++] = j.id;
+            ended--;
+        }
+    if (c->job.gid != u->q->caller.gid && !is_root(&u->q->caller))
+        return -EPERM;
+    return open < bound(meta_jobs_open) ? 0 : -CV_TABLE_FULL;
+}
+
+static int check_next(struct run *u, const struct rec_job *job)
+{
+    struct rec_job before;
+    int r = see_job(u, job->id, &before);
+    if (r < 0)
+        return r;
+    if (job->uid != before.uid || job->gid != before.gid)
+        return -EPERM;
+    return job->version == before.version + 1 ? 0 : -CV_CONFLICT;
+}
+
+/* Only pages are refused for lack of room: the number of jobs has its own bounds, and a job must always be able to end. */
+static int check(struct run *u, const struct msg_job_put *msg, struct change *c)
+{
+    const struct record_set *set = &u->m->records[RECORD_JOB];
+    if (u->m->level < META_LEVEL_RECORDS)
+        return -CV_LEVEL_TOO_LOW;
+    if (!is_owner(u, &c->job) || (c->job.flags & JOB_STORES && !is_root(&u->q->caller)))
+        return -EPERM;
+    if (wire_size(rec_job_desc(), &c->job) > RECORD_VALUE_MAX || msg->content.n > JOB_PAGE_BYTES ||
+        msg->page == UINT32_MAX)
+        return -E2BIG;
+    int r = c->job.id ? check_next(u, &c->job) : check_new(u, c);
+    const bool full = set->value_bytes + msg->content.n > bound(meta_record_bytes) || set->count >= bound(meta_records);
+    return r == 0 && msg->content.n && full && !c->forget_count ? -CV_TABLE_FULL : r;
+}
+
+/* Remove what is no longer needed, or only count its rows. The spec of a job that is done goes, with the keys of its buckets. */
+static uint32_t drop_old(struct run *u, const struct change *c, bool only_count)
+{
+    uint8_t key[PAGE_KEY_BYTES];
+    uint32_t rows = c->job.state == JOB_DONE ? drop_pages(u, c->job.id, JOB_PAGE_NOTES, only_count) : 0;
+    for (unsigned i = 0; i < c->forget_count; i++) {
+        rows += 1 + drop_pages(u, c->forget[i], UINT32_MAX, only_count);
+        if (!only_count)
+            record_erase(u, RECORD_JOB, job_key(key, c->forget[i]));
+    }
+    return rows;
+}
+
+int op_job_put(struct run *u)
+{
+    const struct msg_job_put *msg = &u->q->message.job_put;
+    struct buf value cleanup(buf_fini) = {0};
+    struct change c = {.job = msg->job};
+    uint8_t key[PAGE_KEY_BYTES];
+    if (u->dry)
+        return 0;
+    int r = check(u, msg, &c);
+    r = r ? r : rec_job_encode(&c.job, &value);
+    r = r ? r : record_reserve(u, 2 + drop_old(u, &c, true), value.n + msg->content.n);
+    if (r < 0)
+        return r;
+    drop_old(u, &c, false);
+    record_write(u, RECORD_JOB, job_key(key, c.job.id), key_of(value.p, value.n));
+    if (msg->content.n)
+        record_write(u, RECORD_JOB, page_key(key, c.job.id, msg->page), msg->content);
+    put_op(u, REDO_record_put, 0, RECORD_JOB, value.n + msg->content.n);
+    u->q->answer.job_put.id = u->result.other = c.job.id;
+    return 0;
+}
+
+int op_job_list(struct run *u)
+{
+    const struct msg_job_list *msg = &u->q->message.job_list;
+    struct msg_job_list_answer *a = &u->q->answer.job_list;
+    uint32_t count = 0;
+    int r = 0;
+    for (struct rec_job j = {.id = msg->after}; r == 0 && meta_job_next(u->m, j.id, &j);) {
+        a->more = u->q->data.n >= LIST_BYTES || (msg->max && count == msg->max);
+        if (a->more)
+            break;
+        if (msg->active && !job_needs_driver(&j))
+            continue;
+        if (msg->active || !is_owner(u, &j)) { /* they hold names of files */
+            j.cursor_name = j.reason = (struct text){0};
+            j.uploads = (struct wire_list){0};
+        }
+        r = rec_job_append(&u->q->data, &j);
+        count++;
+    }
+    a->jobs = wire_list_of(&u->q->data, count);
+    return r;
+}
+
+int op_job_page(struct run *u)
+{
+    const struct msg_job_page *msg = &u->q->message.job_page;
+    uint8_t key[PAGE_KEY_BYTES];
+    struct rec_record page;
+    struct rec_job job;
+    if (!meta_job_next(u->m, msg->id - 1, &job) || job.id != msg->id)
+        return -ENOENT;
+    if (!is_owner(u, &job))
+        return -EPERM;
+    if (!meta_record_find(u->m, RECORD_JOB, page_key(key, msg->id, msg->page), &page))
+        return -ENOENT;
+    int r = buf_append(&u->q->data, page.value.p, page.value.n); /* the answer is encoded without the lock */
+    u->q->answer.job_page.content = key_of(u->q->data.p, u->q->data.n);
+    return r;
+}

@@ -1,0 +1,149 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The messages about file locks. Only locks_tell writes to the log; the rules are in src/lock. */
+#include "meta/op/meta_op.h"
+
+#define SESSION_BYTES 1024
+#define LISTED_MAX    1000u /* entries in an answer */
+
+int op_lock(struct run *u)
+{
+    const struct msg_lock *msg = &u->q->message.lock;
+    struct msg_lock_answer *a = &u->q->answer.lock;
+    if (!lock_is_valid(&msg->lock) || msg->action > LOCK_LEAVE)
+        return -EINVAL;
+    if (msg->lock.type != LOCK_NONE && msg->action != LOCK_LEAVE) {
+        struct meta_inode i;
+        int r = see_inode(u, msg->lock.inode, &i);
+        if (r == 0)
+            attr_fill(u, &a->attr, &i);
+        else if (r != -ENOENT) /* a file that is open somewhere can be locked, whatever became of it */
+            return r;
+    }
+    if (u->dry)
+        return 0;
+    struct locker *k = locker_find(&u->m->locks, u->q->caller.session);
+    if (k && k->round && k->round == msg->round)
+        return locks_request(&u->m->locks, k, msg, a);
+    a->outcome = LOCK_UNTOLD;
+    return 0;
+}
+
+static struct meta_session_row session_row(const struct run *u, uint64_t session)
+{
+    const struct session *s = session_find(&u->m->sessions, session);
+    struct meta_session_row row;
+    int r = meta_session_decode(key_of(s->row, s->row_n), &row);
+    assert(r == 0);
+    return row;
+}
+
+/* The session's row tells the next leader whether to wait for it. */
+static void put_uses_locks(struct run *u, bool uses)
+{
+    uint8_t key[META_KEY_MAX], value[SESSION_BYTES];
+    uint64_t session = u->q->caller.session;
+    struct meta_session_row row = session_row(u, session);
+    row.uses_locks = uses;
+    put_row(u, META_TABLE_session, key_of(key, meta_key_id(META_TABLE_session, session, key)),
+            key_of(value, meta_session_encode(&row, value)));
+    put_op(u, REDO_locks_tell, session, 0, uses);
+}
+
+static int check_told(const struct run *u, const struct msg_locks_tell *msg)
+{
+    const struct locker *k = locker_find(&u->m->locks, u->q->caller.session);
+    if (u->m->level < META_LEVEL_POSIX)
+        return -CV_LEVEL_TOO_LOW;
+    if (!msg->round || (msg->idle && msg->locks.count))
+        return -EINVAL;
+    rec_for_each (lock, l, &msg->locks)
+        if (!lock_is_valid(&l))
+            return -EINVAL;
+    return k && k->round > msg->round ? -ESTALE : 0;
+}
+
+int op_locks_tell(struct run *u)
+{
+    const struct msg_locks_tell *msg = &u->q->message.locks_tell;
+    struct locks *t = &u->m->locks;
+    int r = check_told(u, msg);
+    if (r < 0 || u->dry)
+        return r;
+    r = put_reserve(u, 1, SESSION_BYTES + META_KEY_MAX);
+    if (r == 0)
+        r = buf_reserve(&u->q->data, msg->locks.bytes);
+    if (r < 0)
+        return r;
+    struct locker *k = locker_get(t, u->q->caller.session);
+    if (!k)
+        return -ENOMEM;
+    /* A repetition may come after requests of its round. It must not undo them. */
+    bool repeated = k->round == msg->round;
+    if (!repeated)
+        locker_reset(t, k, msg->round);
+    uint32_t refused = 0;
+    rec_for_each (lock, l, &msg->locks) {
+        struct rec_lock other;
+        if (!repeated && !lock_table_blocker(&t->table, &k->account, &l, &other))
+            (void)lock_table_set(&t->table, &k->account, &l);
+        if (!lock_holder_covers(lock_table_find(&t->table, &k->account, &l), &l))
+            refused += rec_lock_append(&u->q->data, &l) == 0;
+    }
+    u->q->answer.locks_tell.refused = wire_list_of(&u->q->data, refused);
+    put_uses_locks(u, !msg->idle);
+    return 0;
+}
+
+/* ---- who holds, who waits ---- */
+
+static void list_one(struct run *u, const struct locker *k, struct rec_lock l, bool waits)
+{
+    struct msg_locks_list_answer *a = &u->q->answer.locks_list;
+    const struct meta_session_row row = session_row(u, k->link.key);
+    const struct rec_lock_entry e = {l, waits, k->link.key, row.host, row.mount_point};
+    if (a->entries.count < LISTED_MAX && rec_lock_entry_append(&u->q->data, &e) == 0)
+        a->entries = wire_list_of(&u->q->data, a->entries.count + 1);
+    else
+        a->more++;
+}
+
+int op_locks_list(struct run *u)
+{
+    const struct locks *t = &u->m->locks;
+    uint64_t inode = u->q->message.locks_list.inode;
+    for (const struct lock_holder *h = lock_table_first(&t->table, inode); h; h = lock_table_next(h))
+        for (uint32_t i = 0; i < h->count; i++)
+            list_one(u, locker_of(h), lock_holder_get(h, i), false);
+    const struct lock_queue *queue = lock_queue_find(t, inode);
+    if (queue)
+        list_for_each (e, &queue->waiters) {
+            const struct lock_waiter *w = list_entry(e, struct lock_waiter, of_queue);
+            list_one(u, w->locker, w->lock, true);
+        }
+    u->q->answer.locks_list.untold = t->untold;
+    return 0;
+}
+
+/* ---- for the daemon ---- */
+
+void meta_on_lock_wake(struct meta *m, void (*wake)(void *arg, uint64_t session, uint64_t ticket), void *arg)
+{
+    m->locks.wake = wake;
+    m->locks.wake_arg = arg;
+}
+
+int meta_locks_woken(const struct meta *m, uint64_t session, uint64_t *seen, struct buf *tickets)
+{
+    const struct locker *k = locker_find(&m->locks, session);
+    if (!k || k->wakes == *seen)
+        return 0;
+    list_for_each (e, &k->waiters) {
+        const struct lock_waiter *w = list_entry(e, struct lock_waiter, of_locker);
+        uint8_t ticket[sizeof(uint64_t)];
+        put_le64(ticket, w->ticket);
+        if (w->woken > *seen && buf_append(tickets, ticket, sizeof(ticket)) < 0)
+            return -ENOMEM;
+    }
+    *seen = k->wakes;
+    return 0;
+}

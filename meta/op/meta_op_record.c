@@ -1,0 +1,162 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Operations on records (wire/record.h). A change is compared with the newest version, committed or not. Reads show
+ * committed records only, which is enough because no change is answered before its commit.
+ */
+#include "base/bound.h"
+#include "meta/op/meta_op.h"
+
+#define PAGE_BYTES (128u << 10) /* a page of a list ends with the record that passes it */
+
+static int check_kind(const struct run *u, uint8_t kind)
+{
+    if (!is_root(&u->q->caller))
+        return -EPERM;
+    return kind && kind < RECORD_KINDS_MAX ? 0 : -EINVAL;
+}
+
+static struct text key_of_record(uint8_t bytes[META_KEY_MAX], uint8_t kind, struct text key)
+{
+    return key_of(bytes, meta_key_record(kind, key, bytes));
+}
+
+struct rec_record record_see(struct run *u, uint8_t kind, struct text key)
+{
+    struct rec_record now = {.revision = RECORD_ABSENT};
+    struct meta_record_row row;
+    uint8_t bytes[META_KEY_MAX];
+    const struct text at = key_of_record(bytes, kind, key);
+    const struct row *newest = row_table_find(&u->m->overlay, META_TABLE_record, at, row_hash(META_TABLE_record, at));
+    if (newest)
+        see_depend(u, newest->batch);
+    else
+        meta_record_find(u->m, kind, key, &now);
+    if (newest && !newest->deleted && meta_record_decode(row_value(newest), &row) == 0)
+        now = (struct rec_record){.value = row.content, .revision = row.revision};
+    return now;
+}
+
+int record_reserve(struct run *u, uint32_t count, uint64_t value_bytes)
+{
+    int r = buf_reserve(&u->q->data, META_RECORD_HEAD + value_bytes);
+    return r ? r : put_reserve(u, count, (uint64_t)count * (META_KEY_MAX + META_RECORD_HEAD) + value_bytes);
+}
+
+void record_write(struct run *u, uint8_t kind, struct text key, struct text value)
+{
+    const struct meta_record_row row = {.revision = u->now_ns, .uid = u->q->message.head.uid, .content = value};
+    uint8_t bytes[META_KEY_MAX];
+    put_row(u, META_TABLE_record, key_of_record(bytes, kind, key),
+            key_of(u->q->data.p, meta_record_encode(&row, u->q->data.p)));
+}
+
+void record_erase(struct run *u, uint8_t kind, struct text key)
+{
+    uint8_t bytes[META_KEY_MAX];
+    put_no_row(u, META_TABLE_record, key_of_record(bytes, kind, key));
+}
+
+/* The record that a change is about. */
+struct target {
+    uint64_t revision; /* RECORD_ABSENT: there is none */
+    uint32_t value_bytes;
+};
+
+static int see_record(struct run *u, uint8_t kind, struct text key, uint64_t if_revision, struct target *t)
+{
+    int r = check_kind(u, kind);
+    if (r < 0)
+        return r;
+    if (!key.n || key.n > RECORD_KEY_MAX)
+        return -EINVAL;
+    const struct rec_record now = record_see(u, kind, key);
+    t->revision = now.revision;
+    t->value_bytes = now.value.n;
+    return if_revision == RECORD_ANY || if_revision == t->revision ? 0 : -CV_CONFLICT;
+}
+
+/* Only committed records are counted. Near the bound a put therefore waits for the changes that are in flight. */
+static int check_room(const struct run *u, const struct msg_record_put *msg, const struct target *t)
+{
+    const struct record_set *s = &u->m->records[msg->kind];
+    uint64_t in_flight = u->m->overlay_rows_of[META_TABLE_record];
+    bool too_many = t->revision == RECORD_ABSENT && s->count + in_flight >= bound(meta_records);
+    bool too_large =
+        msg->value.n > t->value_bytes &&
+        s->value_bytes + in_flight * RECORD_VALUE_MAX + (msg->value.n - t->value_bytes) > bound(meta_record_bytes);
+    if (!too_many && !too_large)
+        return 0;
+    return in_flight ? -CV_BUSY : -CV_TABLE_FULL;
+}
+
+int op_record_put(struct run *u)
+{
+    const struct msg_record_put *msg = &u->q->message.record_put;
+    struct target t;
+    int r = see_record(u, msg->kind, msg->key, msg->if_revision, &t);
+    if (r < 0 || u->dry)
+        return r;
+    if (u->m->level < META_LEVEL_RECORDS)
+        return -CV_LEVEL_TOO_LOW;
+    if (msg->value.n > RECORD_VALUE_MAX)
+        return -E2BIG;
+    r = check_room(u, msg, &t);
+    if (r == 0)
+        r = record_reserve(u, 1, msg->value.n);
+    if (r < 0)
+        return r;
+    record_write(u, msg->kind, msg->key, msg->value);
+    put_op(u, REDO_record_put, 0, msg->kind, msg->value.n);
+    u->q->answer.record_put.revision = u->result.other = u->now_ns;
+    return 0;
+}
+
+int op_record_delete(struct run *u)
+{
+    const struct msg_record_delete *msg = &u->q->message.record_delete;
+    struct target t;
+    int r = see_record(u, msg->kind, msg->key, msg->if_revision, &t);
+    if (r < 0 || u->dry)
+        return r;
+    if (t.revision == RECORD_ABSENT)
+        return -ENOENT;
+    r = record_reserve(u, 1, 0);
+    if (r < 0)
+        return r;
+    record_erase(u, msg->kind, msg->key);
+    put_op(u, REDO_record_delete, 0, msg->kind, 0);
+    return 0;
+}
+
+int op_record_get(struct run *u)
+{
+    const struct msg_record_get *msg = &u->q->message.record_get;
+    struct rec_record *record = &u->q->answer.record_get.record;
+    int r = check_kind(u, msg->kind);
+    if (r < 0)
+        return r;
+    if (!meta_record_find(u->m, msg->kind, msg->key, record))
+        return -ENOENT;
+    r = buf_append(&u->q->data, record->value.p, record->value.n); /* the answer is encoded without the lock */
+    record->key = msg->key;
+    record->value.p = (const char *)u->q->data.p;
+    return r;
+}
+
+int op_record_list(struct run *u)
+{
+    const struct msg_record_list *msg = &u->q->message.record_list;
+    struct msg_record_list_answer *a = &u->q->answer.record_list;
+    struct rec_record record = {.key = msg->after};
+    uint32_t count = 0;
+    int r = check_kind(u, msg->kind);
+    while (r == 0 && meta_record_next(u->m, msg->kind, record.key, &record)) {
+        a->more = u->q->data.n >= PAGE_BYTES;
+        if (a->more)
+            break;
+        r = rec_record_append(&u->q->data, &record);
+        count++;
+    }
+    a->records = wire_list_of(&u->q->data, count);
+    return r;
+}

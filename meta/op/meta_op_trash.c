@@ -1,0 +1,301 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Operations on the trash: listing, restoring, and the three ways out of it: a user's purge, age, and a full cache. */
+#include <dirent.h>
+
+#include "meta/op/meta_op.h"
+#include "meta/meta_trash.h"
+#include "meta/mirror/mirror.h"
+#include "wire/meta_flags.h"
+
+#define ROOM_NS 3000000000ull /* until workers have deleted what was purged, and said so */
+
+struct entry {
+    uint64_t removed_ns;
+    struct meta_trash_row row; /* its name is in `name` */
+    char name[META_NAME_MAX];
+};
+
+/* Entries of one mount, oldest first. */
+struct page {
+    uint32_t mount, count;
+    struct entry entries[TRASH_PAGE];
+};
+
+static int entry_decode(uint64_t removed_ns, struct text value, struct entry *ret)
+{
+    int r = meta_trash_decode(value, &ret->row);
+    if (r < 0)
+        return r;
+    ret->removed_ns = removed_ns;
+    ret->row.name.p = memcpy(ret->name, ret->row.name.p, ret->row.name.n);
+    return 0;
+}
+
+static int entry_see(struct run *u, uint32_t mount, uint64_t removed_ns, struct entry *ret)
+{
+    uint8_t key[TRASH_KEY_BYTES];
+    struct text value;
+    int r = mount ? see_row(u, META_TABLE_trash, trash_key(mount, removed_ns, key), &value) : -ENOENT;
+    return r < 0 ? r : entry_decode(removed_ns, value, ret);
+}
+
+/* -ENOENT: the entry is left over from damage. Nobody sees it, and it expires like the others. */
+static int entry_inode(struct run *u, const struct entry *e, struct meta_inode *ret)
+{
+    see_release(u, 0);
+    int r = see_inode(u, e->row.inode, ret);
+    return r == -ENOENT || (r == 0 && ret->trashed_ns != e->removed_ns) ? -ENOENT : r;
+}
+
+static bool is_callers(const struct run *u, const struct entry *e, const struct meta_inode *i)
+{
+    const struct meta_caller *c = &u->q->caller;
+    return is_root(c) || c->uid == i->uid || c->uid == e->row.removed_by;
+}
+
+/* or_later: if this mount has no more, the next that has some. */
+static int page_see(struct run *u, uint32_t mount, uint64_t from_ns, bool or_later, struct page *p)
+{
+    uint8_t from[TRASH_KEY_BYTES];
+    struct scan s;
+    struct text key, value;
+    p->mount = mount;
+    p->count = 0;
+    int r = scan_init(&s, u, META_TABLE_trash, trash_key(mount, from_ns, from), or_later ? 1 : TRASH_MOUNT_BYTES,
+                      TRASH_SCAN_ROWS, false);
+    while (r == 0 && p->count < TRASH_PAGE && (r = scan_next(&s, &key, &value)) == 0) {
+        if (p->count && get_be32(key.p + 1) != p->mount)
+            break;
+        p->mount = get_be32(key.p + 1);
+        r = entry_decode(get_be64(key.p + TRASH_MOUNT_BYTES), value, &p->entries[p->count++]);
+    }
+    scan_fini(&s);
+    return r == -ENODATA ? 0 : r;
+}
+
+/* Ask for all its inodes at once. */
+static int page_see_inodes(struct run *u, const struct page *p)
+{
+    struct meta_inode i;
+    int missing = 0;
+    for (uint32_t k = 0; k < p->count; k++) {
+        int r = entry_inode(u, &p->entries[k], &i);
+        if (r == -CV_NOT_PREPARED)
+            missing = r;
+        else if (r < 0 && r != -ENOENT)
+            return r;
+    }
+    return missing;
+}
+
+/* ---- listing and restoring ---- */
+
+int op_trash_list(struct run *u)
+{
+    const struct msg_trash_list *msg = &u->q->message.trash_list;
+    struct msg_trash_list_answer *a = &u->q->answer.trash_list;
+    const struct kept_row *mount = kept_find(&u->m->mounts, msg->mount);
+    struct page p;
+    struct meta_inode i;
+    if (!mount || !mount->now)
+        return -ENOENT;
+    int r = page_see(u, msg->mount, msg->from_ns, false, &p);
+    if (r == 0)
+        r = page_see_inodes(u, &p);
+    for (uint32_t k = 0; r == 0 && k < p.count; k++) {
+        const struct entry *e = &p.entries[k];
+        struct rec_trash_entry shown = {{0}, e->removed_ns, e->row.removed_by, e->row.parent, e->row.name};
+        a->next_ns = p.count == TRASH_PAGE ? e->removed_ns + 1 : 0;
+        if (entry_inode(u, e, &i) < 0 || !is_callers(u, e, &i))
+            continue;
+        attr_fill(u, &shown.attr, &i);
+        r = rec_trash_entry_append(&u->q->data, &shown);
+        a->entries = wire_list_of(&u->q->data, a->entries.count + 1);
+    }
+    a->keep_ms = mount->mount.trash_ms;
+    return r;
+}
+
+static void put_restored(struct run *u, struct meta_inode *i, struct meta_inode *dir, struct text name)
+{
+    notice_inode(u, i);
+    i->flags &= ~(uint32_t)INODE_ORPHAN;
+    i->nlink = S_ISDIR(i->mode) ? 2 : 1;
+    i->parent = dir->id;
+    i->ctime_ns = (int64_t)u->now_ns;
+    mirror_left(u, i, name);
+    if (i->flags & INODE_DIRTY)
+        mirror_written(u, i);
+    directory_changed(u, dir, 1, S_ISDIR(i->mode));
+    put_inode(u, i);
+    put_inode(u, dir);
+    put_name(u, dir->id, name, i->id, (uint8_t)IFTODT(i->mode));
+    put_op(u, REDO_link, i->id, dir->id, 0);
+}
+
+int op_trash_restore(struct run *u)
+{
+    const struct msg_trash_restore *msg = &u->q->message.trash_restore;
+    struct entry e;
+    struct meta_inode i, dir;
+    char key[META_ORIGIN_KEY_MAX];
+    int r = entry_see(u, msg->mount, msg->removed_ns, &e);
+    if (r == 0)
+        r = entry_inode(u, &e, &i);
+    if (r == 0)
+        r = is_callers(u, &e, &i) ? see_new_name(u, msg->parent, msg->name, &dir) : -EPERM;
+    if (r == 0)
+        r = dir.mount != i.mount ? -EXDEV : S_ISDIR(i.mode) && dir.nlink >= META_NLINK_MAX ? -EMLINK : 0;
+    if (r == 0)
+        r = origin_pin(u, &i, key);
+    if (r != 0 || u->dry)
+        return r;
+    r = put_reserve(u, NEW_NODE_ROWS + TRASH_ROWS, 2 * PUT_INODE_BYTES + PUT_NAME_BYTES + TRASH_BYTES);
+    if (r < 0)
+        return r;
+    trash_take_out(u, &i, e.row.has_blocks);
+    put_restored(u, &i, &dir, msg->name);
+    return 0;
+}
+
+int op_trash_keep(struct run *u)
+{
+    const struct msg_trash_keep *msg = &u->q->message.trash_keep;
+    const struct kept_row *k = kept_find(&u->m->mounts, msg->mount);
+    if (!is_root(&u->q->caller))
+        return -EPERM;
+    if (!k || !k->now)
+        return -ENOENT;
+    if (k->mount.mode == MOUNT_CACHE || msg->keep_ms > TRASH_KEEP_MAX_MS)
+        return -EINVAL;
+    if (u->m->level < META_LEVEL_POSIX)
+        return -CV_LEVEL_TOO_LOW;
+    int r = u->dry ? 0 : put_reserve(u, 1, META_MOUNT_MAX + META_KEY_MAX);
+    if (r < 0 || u->dry)
+        return r;
+    struct meta_mount_row row = k->mount;
+    row.trash_ms = msg->keep_ms;
+    put_op(u, REDO_mount_set, row.inode, row.mount, meta_mount_ack(&row));
+    put_mount(u, &row);
+    return 0;
+}
+
+/* ---- the ways out ---- */
+
+/* The entry becomes an ordinary orphan. */
+static int release(struct run *u, const struct entry *e, struct meta_inode *i)
+{
+    int r = put_reserve(u, TRASH_ROWS + DROP_LINK_ROWS, PUT_INODE_BYTES + PUT_NAME_BYTES + TRASH_BYTES);
+    if (r < 0)
+        return r;
+    if (i->flags & INODE_HAS_EXTENTS)
+        u->m->trash.room_until_ns = u->now_ns + ROOM_NS;
+    trash_take_out(u, i, e->row.has_blocks);
+    if (i->base_bytes) /* its object has waited for this */
+        mirror_left(u, i, TEXT(""));
+    if (i->id)
+        put_orphan(u, i, handle_any(&u->m->sessions, i->id));
+    put_op(u, REDO_trash_purge, e->row.inode, 0, 0);
+    return 0;
+}
+
+/* Release entries from the first on, and move *from_ns past them. With `bytes`: only those that have blocks, until so many
+ * are freed. Putting may evict inodes or fill the batch: what is done by then is the result. */
+static int page_release(struct run *u, const struct page *p, uint64_t *bytes, uint64_t *from_ns)
+{
+    struct meta_inode i;
+    int r = page_see_inodes(u, p);
+    for (uint32_t k = 0; r == 0 && !u->dry && k < p->count && (!bytes || *bytes); k++) {
+        const struct entry *e = &p->entries[k];
+        r = entry_inode(u, e, &i);
+        if (r == -ENOENT) {
+            i = (struct meta_inode){.mount = p->mount, .trashed_ns = e->removed_ns};
+            r = 0;
+        }
+        if (r == 0 && (!bytes || i.flags & INODE_HAS_EXTENTS || handle_any(&u->m->sessions, i.id)))
+            r = release(u, e, &i);
+        if (r == 0 && bytes && i.flags & INODE_HAS_EXTENTS)
+            *bytes -= min(*bytes, content_allocated(&i));
+        if (r == 0)
+            *from_ns = e->removed_ns + 1;
+    }
+    return u->q->changed ? 0 : r;
+}
+
+int op_trash_purge(struct run *u)
+{
+    const struct msg_trash_purge *msg = &u->q->message.trash_purge;
+    struct page p = {.mount = msg->mount};
+    struct meta_inode i;
+    uint64_t before_ns = 0, *next_ns = &u->q->answer.trash_purge.next_ns;
+    int missing = 0;
+    if (msg->removed.n % sizeof(uint64_t) || msg->removed.n > TRASH_PAGE * sizeof(uint64_t))
+        return -EINVAL;
+    for (uint32_t at = 0; at < msg->removed.n; at += sizeof(uint64_t)) {
+        struct entry *e = &p.entries[p.count];
+        uint64_t removed_ns = get_le64(msg->removed.p + at);
+        int r = removed_ns > before_ns ? entry_see(u, msg->mount, removed_ns, e) : -EINVAL;
+        if (r == 0)
+            r = entry_inode(u, e, &i);
+        if (r == 0 && !is_callers(u, e, &i))
+            r = -EPERM;
+        if (r == -CV_NOT_PREPARED)
+            missing = r;
+        else if (r < 0 && r != -ENOENT)
+            return r;
+        p.count += r == 0;
+        before_ns = removed_ns;
+    }
+    *next_ns = before_ns + 1;
+    return missing ? missing : page_release(u, &p, NULL, next_ns);
+}
+
+static int make_room(struct run *u)
+{
+    struct trash_state *t = &u->m->trash;
+    struct page p;
+    int r = page_see(u, TRASH_WITH_BLOCKS, t->blocks_from_ns, false, &p);
+    if (r == 0 && !p.count && !u->dry)
+        t->wanted_bytes = 0;
+    return r < 0 ? r : page_release(u, &p, &t->wanted_bytes, &t->blocks_from_ns);
+}
+
+int op_trash_room(struct run *u)
+{
+    struct trash_state *t = &u->m->trash;
+    struct page p;
+    int r = page_see(u, TRASH_WITH_BLOCKS, t->blocks_from_ns, false, &p);
+    if (r < 0 || u->dry)
+        return r;
+    if (p.count) {
+        t->wanted_bytes = max(t->wanted_bytes, u->q->message.trash_room.bytes);
+        t->room_until_ns = u->now_ns + ROOM_NS;
+    }
+    u->q->answer.trash_room.comes = u->now_ns < t->room_until_ns;
+    return 0;
+}
+
+/* One step of a pass over all mounts that have entries. */
+static int expire(struct run *u)
+{
+    struct trash_state *t = &u->m->trash;
+    struct page p;
+    int r = page_see(u, t->mount, t->from_ns, true, &p);
+    if (r < 0)
+        return r;
+    uint32_t found = p.count;
+    while (p.count && p.entries[p.count - 1].removed_ns + trash_keep_ns(u, p.mount) > t->now_ns)
+        p.count--;
+    if (!u->dry) {
+        if (found && !p.count)
+            trash_expect(u, p.mount, p.entries[0].removed_ns);
+        t->mount = !found ? 0 : p.count ? p.mount : p.mount + 1;
+        t->from_ns = p.count ? p.entries[0].removed_ns : 0;
+    }
+    return page_release(u, &p, NULL, &t->from_ns);
+}
+
+int inner_trash(struct run *u)
+{
+    return u->m->trash.wanted_bytes ? make_room(u) : u->m->trash.mount ? expire(u) : 0;
+}

@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Sessions that write one file take turns, in the order in which they asked. So each writer knows the true end of the file, and no
+ * grant cuts off what another writer has not committed.
+ *
+ * A handle for writing may have the turn from its opening until its session yields. So a sole writer never asks, and a new leader
+ * needs no record. A session that stopped renewing loses its turn, and the master refuses what it commits later. Clients of the
+ * first release hear no notices and take no turns.
+ */
+#include <errno.h>
+
+#include "meta/op/meta_op.h"
+
+static void yield(struct handle *h, uint64_t ticket)
+{
+    h->yielded = true;
+    h->turn_ticket = ticket;
+}
+
+/* Who stands between the caller and the turn. */
+struct queue {
+    bool held;                  /* another session may be writing */
+    const struct handle *first; /* of the other sessions that wait */
+    uint64_t ticket;            /* the caller's place; UINT64_MAX: none */
+};
+
+static void see_other(const struct run *u, struct handle *h, struct queue *queue)
+{
+    enum hearing hearing = notice_hearing(u, h->session->link.key);
+    if (hearing == HEARS_NO_MORE)
+        yield(h, 0);
+    if (hearing != HEARS_NOW)
+        return;
+    if (!h->yielded && u->q->message.write_turn.want)
+        notice_turn(u, h->by_inode.key, h->session->link.key);
+    queue->held |= !h->yielded;
+    if (h->turn_ticket && (!queue->first || h->turn_ticket < queue->first->turn_ticket))
+        queue->first = h;
+}
+
+int op_write_turn(struct run *u)
+{
+    const struct msg_write_turn *msg = &u->q->message.write_turn;
+    struct msg_write_turn_answer *a = &u->q->answer.write_turn;
+    if (u->dry)
+        return 0;
+    uint64_t session = u->q->caller.session;
+    struct link *handles = link_table_find(&u->m->sessions.inodes, msg->inode);
+    struct queue queue = {.ticket = UINT64_MAX};
+    for (struct link *l = handles; l; l = link_table_next(l)) {
+        struct handle *h = container_of(l, struct handle, by_inode);
+        if (handle_writes(h) && h->session->link.key != session) {
+            see_other(u, h, &queue);
+        } else if (handle_writes(h)) {
+            yield(h, !msg->want ? 0 : h->turn_ticket ? h->turn_ticket : ++u->m->turn_tickets);
+            queue.ticket = min(queue.ticket, h->turn_ticket);
+        }
+    }
+    if (msg->want && queue.ticket == UINT64_MAX)
+        return -EBADF;
+    if (queue.held || notice_inheriting(u))
+        return 0;
+    if (queue.first && (!msg->want || queue.first->turn_ticket < queue.ticket)) {
+        notice_turn(u, msg->inode, queue.first->session->link.key);
+        return 0;
+    }
+    a->granted = msg->want && notice_hearing(u, session) == HEARS_NOW;
+    a->wanted = queue.first != NULL;
+    for (struct link *l = handles; l && a->granted; l = link_table_next(l)) {
+        struct handle *h = container_of(l, struct handle, by_inode);
+        if (h->session->link.key != session)
+            continue;
+        h->yielded = false;
+        h->turn_ticket = 0;
+    }
+    return 0;
+}

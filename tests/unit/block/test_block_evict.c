@@ -1,0 +1,112 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Eviction beside others: a reader or writer comes at each call that an eviction makes. */
+#include "tests/unit/block/block_test.h"
+
+#define CAPACITY (64 * MIB)
+
+static struct {
+    struct block_store *s;
+    struct block_key key;
+    uint32_t length;
+    int calls, at;              /* calls of the eviction so far; the one at which the reader comes */
+    bool came;                  /* the reader was there */
+    struct block_read reads[4]; /* of one chunk each */
+    int count;
+} visit;
+
+/* The reader begins what it can read, and asks for the checksums of all of it: it never finds the index damaged. */
+static void come(void)
+{
+    uint32_t crc[BLOCK_CHUNK_UNITS], length;
+    visit.came = true;
+    for (uint32_t c = 0; c < block_chunk_count(visit.length); c++) {
+        struct block_read *rd = &visit.reads[visit.count];
+        int r = block_read_begin(visit.s, &visit.key, c * MIB, MIB, BLOCK_READ_UNCHECKED, rd);
+        ck_assert_msg(r == 0 || r == -ENODATA || r == -CV_NOT_PREPARED, "read: %s", cv_error_name(r));
+        visit.count += r == 0;
+        r = block_read_crcs(visit.s, &visit.key, c, false, crc, &length);
+        ck_assert_msg(r == 0 || r == -ENODATA || r == -CV_NOT_PREPARED, "checksums: %s", cv_error_name(r));
+    }
+}
+
+static int at_call(enum block_io_op op)
+{
+    if (pthread_mutex_trylock(&visit.s->lock) != 0)
+        return 0; /* memory for a table, with the lock held */
+    pthread_mutex_unlock(&visit.s->lock);
+    if (visit.calls++ == visit.at) {
+        block_io_hook = NULL;
+        come();
+        block_io_hook = at_call;
+    }
+    return 0;
+}
+
+/* What the reader began to read is still there, whatever the eviction did since. */
+static void finish_reading(void)
+{
+    char *got cleanup(freep) = malloc(MIB), *want cleanup(freep) = malloc(MIB);
+    for (int i = 0; i < visit.count; i++) {
+        struct block_read *rd = &visit.reads[i];
+        uint32_t at = (uint32_t)(rd->fd_offset % TEST_BLOCK) / MIB * MIB;
+        size_t n = 0;
+        ck_ok(block_io_read(rd->fd, got, rd->length, rd->fd_offset, &n));
+        pattern(&visit.key, at, want, rd->length);
+        ck_assert_uint_eq(n, rd->length);
+        ck_assert_msg(memcmp(got, want, n) == 0, "chunk at %u is wrong for who came at call %d", at, visit.at);
+        block_read_end(visit.s, rd);
+    }
+}
+
+/* One reader of block 0 at each call of the eviction of a file of so many blocks. */
+static void readers_come_to(uint32_t blocks, uint32_t length)
+{
+    struct block_store *s = test_new(CAPACITY);
+    uint64_t freed, file_bytes = (blocks - 1ull) * TEST_BLOCK + length;
+    for (int at = 0;; at++) {
+        visit = (typeof(visit)){.s = s, .key = key_of(1, 0, 1), .length = blocks > 1 ? TEST_BLOCK : length, .at = at};
+        for (uint32_t i = 0; i < blocks; i++) {
+            ck_ok(fill(s, key_of(1, i, 1), place_of(i + 1 < blocks ? TEST_BLOCK : length, file_bytes)));
+        }
+        block_io_hook = at_call;
+        s->mark_ns = 0; /* a synced batch writes the mark: a call between the index and memory */
+        int r = block_store_evict(s, file_bytes, &freed);
+        block_io_hook = NULL;
+        ck_assert_msg(r == 0 || r == -CV_NO_SPACE, "evict: %s", cv_error_name(r));
+        finish_reading();
+        (void)block_store_evict(s, CAPACITY, &freed); /* so that each eviction makes the same calls */
+        ck_ok(status_of(s).failed);
+        ck_assert_uint_eq(status_of(s).used_bytes, 0);
+        if (!visit.came)
+            break;
+    }
+    ck_assert_int_gt(visit.at, 5);
+    block_store_free(s);
+}
+
+TEST(a_reader_who_comes_while_a_file_is_evicted_reads_all_of_it_or_nothing)
+{
+    readers_come_to(1, 2 * MIB);
+}
+
+TEST(a_reader_who_comes_while_a_block_is_evicted_reads_all_of_it_or_nothing)
+{
+    readers_come_to(3, 2 * MIB);
+}
+
+TEST(a_block_that_is_read_is_not_forgotten_before_the_end_of_the_read)
+{
+    struct block_store *s = test_new(CAPACITY);
+    struct block_key k = key_of(1, 0, 1);
+    struct block_read rd;
+    visit = (typeof(visit)){.s = s, .key = k, .length = MIB, .count = 1};
+    ck_ok(fill(s, k, place_of(MIB, MIB)));
+    ck_ok(block_read_begin(s, &k, 0, MIB, 0, &rd));
+    visit.reads[0] = rd;
+    ck_error(block_store_forget(s, &k, 0), -CV_BUSY);
+    ck_error(block_store_truncate(s, 1, 0, 1), -CV_BUSY);
+    finish_reading();
+    ck_ok(block_store_forget(s, &k, 0));
+    ck_assert_uint_eq(status_of(s).used_bytes, 0);
+    block_store_free(s);
+}

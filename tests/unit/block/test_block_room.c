@@ -1,0 +1,173 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Clean data makes room for written data: always, and at once when it can. */
+#include "tests/unit/block/block_test.h"
+
+#define CAPACITY (17 * MIB) /* one of it is a segment's, which is held back */
+
+/* Clean files of one block and 1 MiB each. */
+static void fill_up(struct block_store *s, uint64_t first, uint64_t count)
+{
+    for (uint64_t i = first; i < first + count; i++)
+        ck_ok(fill(s, key_of(i, 0, 1), place_of(MIB, MIB)));
+}
+
+static int write_some(struct block_store *s, uint64_t inode, uint32_t bytes)
+{
+    struct block_grant g = grant_of(inode, 0, 1, 1, 0);
+    char *p cleanup(freep) = malloc(bytes);
+    int r = block_write_begin(s, &g);
+    pattern(&g.key, 0, p, bytes);
+    return r < 0 ? r : block_write(s, &g.key, 1, 0, p, bytes);
+}
+
+/* Give a descriptor of the file out. */
+static uint64_t send_out(struct block_store *s, uint64_t inode)
+{
+    struct block_key k = key_of(inode, 0, 1);
+    struct block_read rd;
+    struct block_export e;
+    int r;
+    while ((r = block_read_begin(s, &k, 0, 1, 0, &rd)) == -CV_NOT_PREPARED)
+        ck_ok(block_read_prepare(s, &k, 0, 1, 0));
+    ck_ok(r);
+    ck_ok(block_export(s, &rd, &e));
+    close(e.fd);
+    block_read_end(s, &rd);
+    return e.file_id;
+}
+
+static struct block_fill *begin_fill(struct block_store *s, uint64_t inode, uint32_t chunks, int expected)
+{
+    struct block_place place = place_of(chunks * MIB, chunks * MIB);
+    struct block_key k = key_of(inode, 0, 1);
+    struct block_fill *f = NULL;
+    uint64_t mine;
+    ck_error(block_fill_begin(s, &k, &place, 0, chunks, 0, &f, &mine), expected);
+    return f;
+}
+
+TEST(written_data_waits_for_fills_and_never_hears_that_there_is_no_space)
+{
+    struct block_store *s = test_new(CAPACITY);
+    struct block_fill *a = begin_fill(s, 1, 4, 0), *b = begin_fill(s, 2, 4, 0);
+    begin_fill(s, 3, 4, -CV_NO_SPACE); /* half of it is on its way */
+    for (uint64_t i = 10; i < 12; i++)
+        ck_ok(write_some(s, i, 4 * MIB));
+    ck_error(write_some(s, 12, 3 * MIB), -CV_BUSY);
+    a = block_fill_end(a);
+    begin_fill(s, 3, 3, -CV_NO_SPACE); /* it is the writer's */
+    ck_ok(write_some(s, 12, 3 * MIB));
+    b = block_fill_end(b);
+    for (uint64_t i = 10; i < 13; i++)
+        ck_ok(check(s, key_of(i, 0, 1), 3 * MIB));
+    block_store_free(s);
+}
+
+TEST(written_data_waits_for_descriptors_that_are_being_given_back)
+{
+    struct block_store *s = test_new(CAPACITY);
+    uint64_t files[16];
+    fill_up(s, 1, 16);
+    for (uint64_t i = 0; i < 16; i++)
+        files[i] = send_out(s, i + 1);
+    ck_error(write_some(s, 100, 2 * MIB), -CV_BUSY);
+    uint64_t left = status_of(s).left_bytes;
+    ck_assert_uint_ge(left, 2 * MIB);
+    ck_assert_uint_le(left, 4 * MIB); /* not all of them: the others may be read again */
+    ck_error(write_some(s, 100, 2 * MIB), -CV_BUSY);
+    ck_assert_uint_eq(status_of(s).left_bytes, left);
+    for (uint64_t i = 0; i < 16; i++)
+        ck_ok(block_export_release(s, files[i]));
+    ck_ok(write_some(s, 100, 2 * MIB));
+    ck_ok(check(s, key_of(100, 0, 1), 2 * MIB));
+    block_store_free(s);
+}
+
+static int index_reads;
+static int count_reads(enum block_io_op op)
+{
+    index_reads += op == BLOCK_IO_INDEX_READ;
+    return 0;
+}
+
+TEST(written_data_that_fills_the_store_is_refused_at_once)
+{
+    struct block_store *s = test_new(CAPACITY);
+    for (uint64_t i = 0; i < 4; i++)
+        ck_ok(write_some(s, i + 1, 4 * MIB));
+    ck_error(write_some(s, 10, MIB), -CV_NO_SPACE);
+    block_io_hook = count_reads;
+    ck_error(block_store_make_room(s, MIB), -CV_NO_SPACE);
+    begin_fill(s, 11, 1, -CV_NO_SPACE);
+    block_io_hook = NULL;
+    ck_assert_int_le(index_reads, 2); /* of the fill: it does not go round again in vain */
+    struct block_key k = key_of(1, 0, 1);
+    ck_ok(block_write_clean(s, &k, 1));
+    ck_ok(write_some(s, 10, MIB));
+    block_store_free(s);
+}
+
+TEST(clean_small_files_make_room_too)
+{
+    struct block_store *s = test_new(CAPACITY);
+    for (uint64_t i = 1; i <= 5; i++) /* in the segment that is being appended to */
+        ck_ok(fill(s, key_of(i, 0, 1), place_of(100 * KIB, 100 * KIB)));
+    for (uint64_t i = 10; i < 13; i++)
+        ck_ok(write_some(s, i, 4 * MIB));
+    ck_ok(write_some(s, 13, 4 * MIB));
+    ck_error(write_some(s, 14, MIB), -CV_NO_SPACE);
+    block_store_free(s);
+}
+
+TEST(what_is_clean_of_a_written_block_makes_room_too)
+{
+    struct block_store *s = test_new(CAPACITY);
+    struct block_key base = key_of(1, 0, 1), k = key_of(1, 0, 2);
+    struct block_grant g = {.key = k, .epoch = 1, .place = place_of(4 * MIB, 4 * MIB), .base_version = 1};
+    g.base_length = 4 * MIB;
+    char p[100];
+    ck_ok(fill(s, base, g.place));
+    ck_ok(block_write_begin(s, &g));
+    pattern(&k, MIB, p, sizeof(p));
+    ck_ok(block_write(s, &k, 1, MIB, p, sizeof(p)));
+    for (uint64_t i = 10; i < 13; i++)
+        ck_ok(write_some(s, i, 4 * MIB));
+    ck_ok(write_some(s, 13, 3 * MIB));
+    ck_ok(check_as(s, k, k, MIB, sizeof(p)));
+    ck_ok(check_as(s, k, base, MIB + sizeof(p), MIB - sizeof(p)));
+    ck_error(check_as(s, k, base, 0, MIB), -ENODATA);
+    block_store_free(s);
+}
+
+static int full;
+static int disk_is_full(enum block_io_op op)
+{
+    return op == BLOCK_IO_WRITE && full > 0 && full-- ? -ENOSPC : 0;
+}
+
+TEST(clean_data_makes_room_when_others_have_filled_the_disk)
+{
+    struct block_store *s = test_new(4 * CAPACITY);
+    fill_up(s, 1, 16);
+    uint64_t before = status_of(s).used_bytes;
+    block_io_hook = disk_is_full;
+    full = 2;
+    ck_ok(write_some(s, 100, 2 * MIB));
+    block_io_hook = NULL;
+    ck_assert_int_eq(full, 0);
+    ck_assert_uint_lt(status_of(s).used_bytes, before + MIB);
+    ck_ok(check(s, key_of(100, 0, 1), 2 * MIB));
+    block_store_free(s);
+}
+
+TEST(a_full_disk_does_not_end_the_service_when_the_mark_is_due)
+{
+    struct block_store *s = test_new(4 * CAPACITY);
+    block_io_hook = disk_is_full;
+    full = 1;
+    ck_ok(block_store_mark(s, true));
+    block_io_hook = NULL;
+    ck_assert_int_eq(full, 0);
+    ck_ok(write_some(s, 100, MIB));
+    block_store_free(s);
+}

@@ -1,0 +1,120 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Moving a block between workers: the master never accepts a copy that may be outdated. */
+#include "tests/unit/meta/meta_rig.h"
+
+#include <fcntl.h>
+
+enum { OLD = 901, NEW = 902 };
+
+static struct rig g;
+static uint64_t inode;
+
+static uint32_t place(void *arg, uint64_t id, uint32_t block, uint64_t near, uint32_t max, uint64_t *ret)
+{
+    uint32_t n = 0;
+    for (uint64_t w = OLD; w <= NEW && n < max; w++)
+        if (meta_worker_duty(g.m, w) == WORKER_SERVING)
+            ret[n++] = w;
+    return n;
+}
+
+static void put_worker(uint64_t id, uint32_t weight)
+{
+    const struct meta_worker_row row = {.worker = id, .weight = weight, .in = true};
+    meta_request_reset(&g.q);
+    meta_request_worker(&g.q, &row);
+    ck_assert_int_eq(rig_run(&g, &g.q), 0);
+}
+
+static uint64_t open_to_write(void)
+{
+    ck_assert_int_eq(SEND(&g, open, .inode = inode, .flags = O_RDWR), 0);
+    return g.q.answer.open.handle;
+}
+
+static void write_and_close(void)
+{
+    uint64_t handle = open_to_write();
+    ck_assert_int_eq(SEND(&g, write_grant, .inode = inode, .handle = handle, .count = 1), 0);
+    ck_assert_int_eq(SEND(&g, close, .inode = inode, .handle = handle), 0);
+}
+
+/* One file with one block on OLD. */
+static void start(uint32_t level)
+{
+    rig_init(&g, &(struct meta_options){.level_max = level});
+    meta_on_place(g.m, place, NULL);
+    put_worker(OLD, 1);
+    put_worker(NEW, 1);
+    inode = make_file(&g, META_ROOT, "f");
+    write_and_close();
+}
+
+static struct rec_block begin(void)
+{
+    ck_assert_int_eq(SEND(&g, move_begin, .inode = inode, .from = OLD), 0);
+    ck_assert_uint_eq(g.q.answer.move_begin.to, NEW);
+    return g.q.answer.move_begin.block;
+}
+
+static int end(struct rec_block copy)
+{
+    return SEND(&g, move_end, .block = copy, .from = OLD, .to = NEW);
+}
+
+static uint32_t blocks_of(uint64_t worker)
+{
+    ck_assert_int_eq(SEND(&g, worker_blocks, .worker = worker), 0);
+    return g.q.answer.worker_blocks.blocks.count;
+}
+
+TEST(whatever_may_have_changed_the_block_makes_the_copy_void)
+{
+    start(0);
+    struct rec_block copy = begin();
+    write_and_close();
+    ck_assert_int_eq(end(copy), -CV_STALE_EPOCH);
+
+    copy = begin();
+    ck_assert_int_eq(SEND(&g, setattr, .inode = inode, .valid = SETATTR_SIZE, .size = 10), 0);
+    ck_assert_int_eq(end(copy), -CV_STALE_EPOCH);
+
+    copy = begin();
+    struct rec_block second = begin(); /* its first write empties the target */
+    ck_assert_int_eq(end(copy), -CV_STALE_EPOCH);
+
+    uint64_t handle = open_to_write();
+    ck_assert_int_eq(end(second), -CV_STALE_EPOCH);
+    ck_assert_int_eq(SEND(&g, close, .inode = inode, .handle = handle), 0);
+    ck_assert_uint_eq(blocks_of(OLD), 1);
+
+    ck_assert_int_eq(end(second), 0);
+    ck_assert_int_eq(end(second), -ENOENT);
+    ck_assert_uint_eq(blocks_of(OLD), 0);
+    ck_assert_uint_eq(blocks_of(NEW), 1);
+    rig_fini(&g);
+}
+
+TEST(no_block_moves_to_a_worker_that_began_to_drain_meanwhile)
+{
+    start(0);
+    struct rec_block copy = begin();
+    ck_assert_int_eq(SEND(&g, worker_duty, .worker = NEW, .duty = WORKER_DRAINING), 0);
+    put_worker(NEW, 2); /* it registers again, and still drains */
+    ck_assert_int_eq(end(copy), -CV_STALE_EPOCH);
+    ck_assert_int_eq(SEND(&g, move_begin, .inode = inode, .from = OLD), -ENOSPC);
+    rig_fini(&g);
+}
+
+TEST(a_removal_needs_a_drain_an_administrator_and_the_feature_level)
+{
+    start(0);
+    ck_assert_int_eq(SEND(&g, worker_duty, .worker = OLD, .duty = WORKER_REMOVED), -EINVAL);
+    g.head.uid = 1000;
+    ck_assert_int_eq(SEND(&g, worker_duty, .worker = OLD, .duty = WORKER_DRAINING), -EPERM);
+    ck_assert_int_eq(SEND(&g, move_begin, .inode = inode, .from = OLD), -EPERM);
+    rig_fini(&g);
+    start(META_LEVEL_DRAIN - 1);
+    ck_assert_int_eq(SEND(&g, worker_duty, .worker = OLD, .duty = WORKER_DRAINING), -CV_LEVEL_TOO_LOW);
+    rig_fini(&g);
+}

@@ -1,0 +1,113 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What the leader refuses of own directories. test_own_sim.c has the clients that keep the rules. */
+#include "tests/unit/meta/meta_rig.h"
+
+#define USER 7
+
+static struct rig rig, *g = &rig;
+static const struct msg_changes_answer *answer = &rig.q.answer.changes;
+
+/* As a process without privileges on the unix socket, whose connection has opened that session. */
+static int tell_as(uint32_t uid, uint64_t opened, struct msg_changes m)
+{
+    m.head.uid = uid;
+    m.session = g->head.session;
+    g->body.n = 0;
+    ck_ok(msg_changes_encode(&m, &g->body));
+    meta_request_reset(&g->q);
+    ck_ok(meta_request_decode(&g->q, MSG_changes, g->body.p, g->body.n));
+    g->q.one_user = true;
+    g->q.opened_session = opened;
+    return rig_run(g, &g->q);
+}
+
+static bool claims(uint64_t directory)
+{
+    ck_ok(tell_as(USER, g->head.session, (struct msg_changes){.claim = directory}));
+    return answer->claimed.inode == directory;
+}
+
+static uint64_t users_dir(const char *name)
+{
+    uint64_t d = make_dir(g, META_ROOT, name);
+    ck_ok(SEND(g, setattr, .inode = d, .valid = SETATTR_UID, .uid = USER));
+    return d;
+}
+
+/* Returns why the session has ended, or 0. */
+static uint32_t log_mkdir(uint32_t uid, uint64_t parent, uint64_t id)
+{
+    struct buf body cleanup(buf_fini) = {0}, list cleanup(buf_fini) = {0};
+    ck_ok(msg_mkdir_encode(&(struct msg_mkdir){{.uid = uid}, parent, TEXT("x")}, &body));
+    ck_ok(rec_change_append(
+        &list, &(struct rec_change){1, MSG_mkdir, key_of(body.p, (uint32_t)body.n), 1, id, META_BLOCK_SHIFT}));
+    ck_ok(tell_as(USER, 0, (struct msg_changes){.changes = wire_list_of(&list, 1)}));
+    return answer->ended;
+}
+
+TEST(only_an_empty_and_plain_directory_of_the_user_can_be_claimed)
+{
+    rig_init(g, NULL);
+    uint64_t filled = users_dir("filled"), marked = users_dir("marked"), plain = users_dir("plain");
+    ck_ok(SEND(g, setxattr, .inode = marked, .name = TEXT("user.a")));
+    ck_assert(!claims(make_file(g, filled, "f")) && !claims(filled) && !claims(marked));
+    ck_assert(!claims(make_dir(g, META_ROOT, "roots")) && !claims(1u << 30));
+    ck_assert_int_eq(meta_session_owns(g->m, g->head.session), META_OWNS_NOTHING);
+    ck_assert(claims(plain));
+    uint64_t owner = g->head.session;
+    ck_assert_int_eq(meta_session_owns(g->m, owner), META_OWNS);
+    rig_open_session(g, 0);
+    ck_assert(!claims(plain));
+    ck_ok(SEND(g, readdir, .inode = META_ROOT, .flags = 1));
+    ck_error(look(g, META_ROOT, "plain"), -CV_OWNED);
+    ck_assert_int_eq(meta_session_owns(g->m, owner), META_OWNS_AWAITED);
+    ck_ok(rig_inner(g, META_OP_end_session, owner));
+    ck_ok(look(g, META_ROOT, "plain"));
+    rig_fini(g);
+}
+
+TEST(a_change_outside_its_directories_ids_or_user_ends_the_session)
+{
+    for (int fault = 0; fault < 3; fault++) {
+        rig_init(g, NULL);
+        uint64_t other = users_dir("other"), own = users_dir("own"), parent = fault == 0 ? other : own;
+        ck_assert(claims(own));
+        uint32_t why = log_mkdir(fault == 1 ? 0 : USER, parent, fault == 2 ? other : answer->terms.ids_from);
+        ck_assert_uint_eq(why, fault == 2 ? CV_BAD_MESSAGE : EPERM);
+        rig_open_session(g, 0);
+        ck_error(look(g, parent, "x"), -ENOENT);
+        rig_fini(g);
+    }
+}
+
+TEST(no_user_sends_the_log_of_another)
+{
+    const struct msg_changes end = {.last = 1};
+    rig_init(g, NULL);
+    ck_error(tell_as(USER + 1, 0, end), -EPERM);
+    ck_assert(claims(users_dir("d")));
+    ck_error(tell_as(USER + 1, 0, end), -EPERM);
+    ck_ok(tell_as(USER, 0, end));
+    ck_error(look(g, META_ROOT, "d"), -CV_SESSION_ENDED);
+    rig_fini(g);
+}
+
+TEST(a_full_disk_takes_what_was_answered_and_no_claim)
+{
+    rig_init(g, NULL);
+    uint64_t own = users_dir("own"), later = users_dir("later");
+    ck_assert(claims(own));
+    meta_set_full(g->m, true);
+    ck_assert_uint_eq(log_mkdir(USER, own, answer->terms.ids_from), 0);
+    ck_assert(answer->done == 1 && answer->terms.full && !claims(later));
+    ck_ok(look(g, own, "x"));
+    rig_fini(g);
+}
+
+TEST(nothing_is_written_below_the_feature_level)
+{
+    rig_init(g, &(struct meta_options){.level_max = META_LEVEL_OWN - 1});
+    ck_error(tell_as(USER, g->head.session, (struct msg_changes){.claim = users_dir("d")}), -CV_LEVEL_TOO_LOW);
+    ck_assert(!g->q.changed);
+    rig_fini(g);
+}
