@@ -28,19 +28,19 @@
 #include "conf/data_dirs.h"
 #include "conf/dir_lock.h"
 #include "meta/master/master_dir.h"
-#include "meta/master/master_keeper.h"
+#include "meta/master/master_supervisor.h"
 #include "rocks/rocks_abort.h"
 
 #define READY_WAIT_MS 3000 /* say READY when serving, if that is soon */
 
 static int is_ready(void *arg, char *why, size_t why_size)
 {
-    return master_keeper_ready(arg, why, why_size);
+    return master_supervisor_ready(arg, why, why_size);
 }
 
 static int status_page(void *arg, struct buf *out)
 {
-    return master_keeper_status_page(arg, out);
+    return master_supervisor_status_page(arg, out);
 }
 
 static void has_failed(void *arg, int error)
@@ -231,18 +231,18 @@ int main(int argc, char **argv)
     };
     rocks_abort_explain("the metadata database", o->dir,
                         "the journal has what is missing, start again after the repair");
-    struct master_keeper *m cleanup(master_keeper_free_p) = NULL;
-    int r = master_keeper_new(&config, &m);
+    struct master_supervisor *m cleanup(master_supervisor_free_p) = NULL;
+    int r = master_supervisor_new(&config, &m);
     if (r < 0)
         return daemon_status_of(r);
     daemon_set_arg(d, m);
-    if (master_keeper_start(m) < 0 || daemon_http(d, o->http_listen, o->http_port) < 0)
+    if (master_supervisor_start(m) < 0 || daemon_http(d, o->http_listen, o->http_port) < 0)
         return DAEMON_FAILED;
-    master_keeper_wait_ready(m, READY_WAIT_MS);
+    master_supervisor_wait_ready(m, READY_WAIT_MS);
     struct check_in_options self = {
         .role = RPC_MASTER, .feature_level = META_FEATURE_LEVEL, .run_dir = config.cluster->run_dir};
     (void)master_dir_cluster(o->dir, &self.cluster);
     status = check_in_run(d, &self);
-    master_keeper_stop(m);
+    master_supervisor_stop(m);
     return status;
 }

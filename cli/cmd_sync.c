@@ -13,7 +13,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "cli/connect.h"
-#include "cli/crew.h"
+#include "cli/thread_pool.h"
 #include "cli/interrupt.h"
 #include "cli/tree.h"
 #include "client/client_ask.h"
@@ -27,7 +27,7 @@ struct sync {
     struct cli *cli;
     struct curvine *cv;
     bool take; /* over; else only say */
-    struct crew crew;
+    struct thread_pool pool;
     pthread_mutex_t lock; /* guards what follows */
     struct out *out;
     uint64_t directories, added, changed, gone, kept, left_out, unnamed;
@@ -45,7 +45,7 @@ struct task {
 
 static const char *const says[STORE_CHANGES] = {
     [STORE_ADDED] = "new",         [STORE_CHANGED] = "changed",
-    [STORE_GONE] = "deleted",      [STORE_KEPT] = "changed here, too: kept",
+    [STORE_GONE] = "deleted",      [STORE_UNSAVED] = "changed here, too: kept",
     [STORE_LEFT_OUT] = "left out",
 };
 
@@ -118,7 +118,7 @@ static int each(const struct tree_entry *e, void *arg)
         return -ENOMEM;
     *t = (struct task){s, e->attr.inode, e->depth == 0};
     memcpy(t->path, e->path, n);
-    crew_push(&s->crew, t);
+    thread_pool_push(&s->pool, t);
     return 0;
 }
 
@@ -164,7 +164,7 @@ static int sync_all(struct sync *s, char **arguments)
             return status;
     }
     client_ask_nobody(s->cv);
-    int r = crew_init(&s->crew, COMPARE_THREADS, run_task);
+    int r = thread_pool_init(&s->pool, COMPARE_THREADS, run_task);
     if (r < 0)
         return cli_fail(s->cli, r, NULL, "start threads");
     s->out = cli_flow(s->cli, columns, array_size(columns));
@@ -172,7 +172,7 @@ static int sync_all(struct sync *s, char **arguments)
         cli_any_path(s->cli, *a, path, sizeof(path));
         r = tree_walk(s->cv, path, TREE_BEFORE, UINT32_MAX, each, s, where, sizeof(where));
     }
-    crew_fini(&s->crew);
+    thread_pool_fini(&s->pool);
     if (r < 0 && r != -ECANCELED)
         s->status = cli_fail_path(s->cli, r, "look through", where);
     int status = cli_print(s->cli, s->out);

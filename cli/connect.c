@@ -213,11 +213,11 @@ struct rec_op_head cli_head(void)
     return (struct rec_op_head){.uid = geteuid(), .gid = getegid(), .pid = (uint32_t)getpid()};
 }
 
-int cli_mount_list(struct curvine *cv, struct buf *body, struct msg_mount_list_answer *ret)
+int cli_attachment_list(struct curvine *cv, struct buf *body, struct msg_attachment_list_answer *ret)
 {
-    struct msg_mount_list m = {.head = cli_head()};
-    int r = client_ask(cv, MSG_mount_list, msg_mount_list_desc(), &m, 0, body);
-    return r < 0 ? r : msg_mount_list_answer_decode(body->p, body->n, ret);
+    struct msg_attachment_list m = {.head = cli_head()};
+    int r = client_ask(cv, MSG_attachment_list, msg_attachment_list_desc(), &m, 0, body);
+    return r < 0 ? r : msg_attachment_list_answer_decode(body->p, body->n, ret);
 }
 
 int cli_worker_space(struct cli *cli, struct curvine *cv, struct cluster_map *ret)

@@ -39,7 +39,7 @@ int cli_fail_path(struct cli *cli, int r, const char *what, const char *path);
 struct rec_op_head cli_head(void);
 
 /* What is attached; the list borrows from *body. Errors: of client_ask(). */
-int cli_mount_list(struct curvine *cv, struct buf *body, struct msg_mount_list_answer *ret);
+int cli_attachment_list(struct curvine *cv, struct buf *body, struct msg_attachment_list_answer *ret);
 
 /* The workers, for commands that go by their space: after a change of leader it waits for them, and says so. Errors: of client_ask(). */
 struct cluster_map;

@@ -22,7 +22,7 @@ static void fill_gauges(void *arg, void *gauges)
     struct cvfs *fs = arg;
     struct cvfs_gauges *g = gauges;
     pthread_mutex_lock(&fs->channel.lock);
-    uint32_t busy = fs->channel.request_count - fs->channel.idle_count, reading = fs->channel.crew.reading;
+    uint32_t busy = fs->channel.request_count - fs->channel.idle_count, reading = fs->channel.readers.reading;
     pthread_mutex_unlock(&fs->channel.lock);
     g->requests = busy > reading ? busy - reading : 0;
     const struct own_state own = client_own_state(fs->client);

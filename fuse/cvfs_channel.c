@@ -37,14 +37,14 @@ static void over(struct cvfs *fs, int error)
 static bool serve(struct cvfs_thread *t)
 {
     struct cvfs *fs = t->fs;
-    struct cvfs_crew *crew = &fs->channel.crew;
-    cvfs_crew_rest(crew);
+    struct cvfs_readers *readers = &fs->channel.readers;
+    cvfs_readers_rest(readers);
     struct cvfs_request *r = cvfs_request_take(fs);
     if (!r)
         return false;
-    crew->reading++;
+    readers->reading++;
     ssize_t n = read(t->fd, r->slot + CVFS_WRITE_AT, fs->channel.slot_bytes - CVFS_WRITE_AT);
-    crew->reading--;
+    readers->reading--;
     if (n <= 0) {
         int error = n < 0 ? -errno : -ENODEV;
         cvfs_request_unref(r);
@@ -56,9 +56,9 @@ static bool serve(struct cvfs_thread *t)
     r->fd = t->fd;
     if (n > WARM_BYTES) {
         r->warm = true;
-        cvfs_crew_call(crew, clock_ns());
+        cvfs_readers_call(readers, clock_ns());
     } else if (fs->channel.thread_count > 2) { /* of two cores, the callers need one */
-        cvfs_crew_see_caller(crew, ((const struct fuse_in_header *)(void *)(r->slot + CVFS_WRITE_AT))->pid);
+        cvfs_readers_see_caller(readers, ((const struct fuse_in_header *)(void *)(r->slot + CVFS_WRITE_AT))->pid);
     }
     atomic_fetch_add_explicit(&r->refs, 1, memory_order_relaxed); /* the operation's */
     loop_help_begin();
@@ -152,7 +152,7 @@ void cvfs_channel_stop(struct cvfs *fs)
     atomic_store(&c->stopping, true);
     pthread_cond_broadcast(&c->freed);
     pthread_mutex_unlock(&c->lock);
-    cvfs_crew_stop(&c->crew);
+    cvfs_readers_stop(&c->readers);
     for (uint32_t i = 0; i < c->thread_count; i++)
         if (c->threads[i].started)
             end_thread(&c->threads[i]);
@@ -193,7 +193,7 @@ int cvfs_channel_init(struct cvfs *fs)
     size_t page = (size_t)sysconf(_SC_PAGESIZE);
     c->fd = fs->config.fd;
     c->memory_fd = -1;
-    cvfs_crew_init(&c->crew);
+    cvfs_readers_init(&c->readers);
     pthread_mutex_init(&c->lock, NULL);
     pthread_cond_init(&c->freed, NULL);
     c->slot_bytes = (CVFS_DATA_AT + fs->options->write_bytes_max + page - 1) / page * page;

@@ -13,7 +13,7 @@
  *      cvfs_notify.c     what other hosts have changed: the kernel forgets it
  *      cvfs_reply.c      answers; attributes as the kernel has them
  *      cvfs_request.c    requests: taken, handed to the library, given back
- *      cvfs_crew.c       how many threads read
+ *      cvfs_readers.c       how many threads read
  *      cvfs_handle.c     open files and directories by number
  *      cvfs_node.c       what is known of inodes that are or were open: may the kernel keep its pages?
  *      cvfs_plain.c      inodes without extended attributes
@@ -39,7 +39,7 @@
 #include "fuse/cvfs.h"
 #include "fuse/cvfs_ahead.h"
 #include "fuse/cvfs_atime.h"
-#include "fuse/cvfs_crew.h"
+#include "fuse/cvfs_readers.h"
 #include "fuse/cvfs_groups.h"
 #include "fuse/cvfs_handle.h"
 #include "fuse/cvfs_metrics.h"
@@ -124,7 +124,7 @@ struct cvfs_channel {
         _Atomic bool ended;
     } threads[CVFS_THREADS_MAX];
     uint32_t thread_count;
-    struct cvfs_crew crew;
+    struct cvfs_readers readers;
     _Atomic bool stopping, over;
 };
 

@@ -38,7 +38,7 @@ static int64_t read_at_once(struct cvfs_request *r, struct curvine_file *file, u
     if (got < 0)
         return -EAGAIN;
     if (n > 1 || (n && (pieces->fd >= 0 || pieces->n > CVFS_DATA_AT)))
-        cvfs_crew_call(&r->fs->channel.crew, r->start_ns);
+        cvfs_readers_call(&r->fs->channel.readers, r->start_ns);
     /* Shorter than asked means the end of the file to the kernel. */
     bool good = got == length || offset + (uint64_t)got >= curvine_file_size(file);
     *ret_sent = good && n == 1 && cvfs_splice_answer(r->fd, r->in->unique, pieces);

@@ -86,7 +86,7 @@ struct meta *meta_free(struct meta *m); /* nothing in flight, no sealed delta ou
 
 uint32_t meta_incarnation(const struct meta *m); /* as executed. [R] */
 uint32_t meta_level(const struct meta *m);       /* the feature level, as executed. [R] */
-uint32_t meta_acks(const struct meta *m);        /* bit 1 << enum mount_ack of each mount, as executed. [R] */
+uint32_t meta_acks(const struct meta *m);        /* bit 1 << enum attachment_ack of each mount, as executed. [R] */
 bool meta_is_formatted(const struct meta *m);    /* there is a root. [R] */
 uint64_t meta_applied(const struct meta *m);     /* highest log index applied, in memory. [R] */
 
@@ -168,11 +168,11 @@ union meta_answer {
     struct msg_write_commit_answer write_commit;
     struct msg_write_turn_answer write_turn;
     struct msg_changes_answer changes;
-    struct msg_mirror_take_answer mirror_take;
-    struct msg_mirror_report_answer mirror_report;
-    struct msg_mirror_wait_answer mirror_wait;
-    struct msg_mirror_status_answer mirror_status;
-    struct msg_mirror_list_answer mirror_list;
+    struct msg_writeback_take_answer writeback_take;
+    struct msg_writeback_report_answer writeback_report;
+    struct msg_writeback_wait_answer writeback_wait;
+    struct msg_writeback_status_answer writeback_status;
+    struct msg_writeback_list_answer writeback_list;
     struct msg_origin_answer origin;
     struct msg_job_put_answer job_put;
     struct msg_job_list_answer job_list;
@@ -184,14 +184,14 @@ union meta_answer {
     struct msg_worker_duty_answer worker_duty;
     struct msg_worker_blocks_answer worker_blocks;
     struct msg_move_begin_answer move_begin;
-    struct msg_mount_add_answer mount_add;       /* reason, error: the daemon's (preflight) */
-    struct msg_mount_remove_answer mount_remove; /* likewise */
-    struct msg_mount_update_answer mount_update; /* likewise */
-    struct msg_sync_answer sync;                 /* generation and early are the daemon's to fill in */
+    struct msg_attachment_add_answer attachment_add;       /* reason, error: the daemon's (preflight) */
+    struct msg_attachment_remove_answer attachment_remove; /* likewise */
+    struct msg_attachment_update_answer attachment_update; /* likewise */
+    struct msg_sync_answer sync;                           /* generation and early are the daemon's to fill in */
     struct msg_reassert_answer reassert;
     struct msg_upgrade_answer upgrade;
-    struct msg_mount_list_answer mount_list;     /* with secrets: the daemon masks them, and says what failed */
-    struct msg_session_open_answer session_open; /* timeout_ms and incarnation are the daemon's to fill in */
+    struct msg_attachment_list_answer attachment_list; /* with secrets: the daemon masks them, and says what failed */
+    struct msg_session_open_answer session_open;       /* timeout_ms and incarnation are the daemon's to fill in */
 };
 
 #define META_NEEDS_MAX 8192
@@ -204,7 +204,7 @@ struct meta_changes; /* meta_changes.h */
  * name: as here, so perhaps escaped; it borrows from the message. */
 struct meta_unlisted {
     uint64_t directory;
-    uint32_t mount;
+    uint32_t attachment;
     struct text key, name;
     uint64_t oldest_ns; /* an answer will do that was asked for at this time, or later */
     bool known;         /* what is here is only old: it can be shown when the under file system does not answer */
@@ -239,14 +239,14 @@ struct meta_request {
     bool one_user;           /* yours to set: its sender may speak for the caller only */
     uint64_t opened_session; /* and the session that its connection has opened */
     union meta_message message;
-    int error;         /* the outcome: 0 or a negative code */
-    uint64_t depends;  /* batch the answer rests on; 0: committed */
-    bool changed;      /* it put rows into batch `depends` (not: an error, a repetition, an open) */
-    bool replayed;     /* the same (session, slot, sequence) was executed before: the answer was built again */
-    uint32_t mount;    /* that it was about, 0: none */
-    uint8_t acks;      /* bit 1 << enum mount_ack of each inode it was about */
-    uint32_t hold_ms;  /* the answer says "nothing yet": hold it back so long, or until META_EFFECT_MIRROR */
-    uint32_t prepares; /* how often it went back to be prepared; for metrics */
+    int error;           /* the outcome: 0 or a negative code */
+    uint64_t depends;    /* batch the answer rests on; 0: committed */
+    bool changed;        /* it put rows into batch `depends` (not: an error, a repetition, an open) */
+    bool replayed;       /* the same (session, slot, sequence) was executed before: the answer was built again */
+    uint32_t attachment; /* that it was about, 0: none */
+    uint8_t acks;        /* bit 1 << enum attachment_ack of each inode it was about */
+    uint32_t hold_ms;    /* the answer says "nothing yet": hold it back so long, or until META_EFFECT_WRITEBACK */
+    uint32_t prepares;   /* how often it went back to be prepared; for metrics */
     struct meta_unlisted unlisted; /* after -CV_NOT_LISTED */
     const struct meta_changes
         *changes; /* yours to set, of MSG compare: what the listing that was asked for has found */
@@ -468,10 +468,10 @@ enum meta_effect_kind {
     META_EFFECT_TRUNCATED,  /* a: new size; epoch: what follows it, of older epochs, may be deleted; 0: never written */
     META_EFFECT_ORPHANED,   /* inode lost its last name */
     META_EFFECT_SAVED,      /* the store has its written blocks; a: its new base_version */
-    META_EFFECT_MIRROR,     /* the mirror has work, or has finished some */
+    META_EFFECT_WRITEBACK,  /* the mirror has work, or has finished some */
     META_EFFECT_SESSION_OPENED,
     META_EFFECT_SESSION_CLOSED, /* session */
-    META_EFFECT_MOUNTS,         /* one came or went: inode; its id in a */
+    META_EFFECT_ATTACHMENTS,    /* one came or went: inode; its id in a */
     META_EFFECT_WORKERS,        /* a worker's row changed: inode is its id, a its enum worker_duty */
 };
 struct meta_effect {
@@ -543,12 +543,12 @@ struct meta_delta *meta_delta_free(struct meta_delta *d);
 
 /* Always in memory; as committed, on any node. A row's texts are valid as long as the lock is held. [R] Versions count
  * committed changes since this node started. */
-bool meta_mount_find(const struct meta *m, uint32_t mount, struct meta_mount_row *ret);
-/* A mount's parameters with these changes (see mount_update in messages_meta.def); no state. Texts go into texts. Errors: -ENOMEM. */
-int meta_params_merge(const struct meta_mount_row *row, const struct wire_list *changes, struct buf *texts,
+bool meta_attachment_find(const struct meta *m, uint32_t attachment, struct meta_attachment_row *ret);
+/* A mount's parameters with these changes (see attachment_update in messages_meta.def); no state. Texts go into texts. Errors: -ENOMEM. */
+int meta_params_merge(const struct meta_attachment_row *row, const struct wire_list *changes, struct buf *texts,
                       struct wire_list *ret);
-void meta_mounts(const struct meta *m, bool (*each)(void *arg, const struct meta_mount_row *row), void *arg);
-uint64_t meta_mounts_version(const struct meta *m);
+void meta_attachments(const struct meta *m, bool (*each)(void *arg, const struct meta_attachment_row *row), void *arg);
+uint64_t meta_attachments_version(const struct meta *m);
 void meta_workers(const struct meta *m, bool (*each)(void *arg, const struct meta_worker_row *row), void *arg);
 uint64_t meta_workers_version(const struct meta *m);
 /* Its enum worker_duty, as executed. An unknown worker serves. [R] */

@@ -163,10 +163,10 @@ static void effects_tell(struct meta *m, const struct batch *b)
             break;
         case REDO_truncate: f.kind = META_EFFECT_TRUNCATED, f.a = op.other, f.epoch = op.extra; break;
         case REDO_clean: f.kind = op.other ? META_EFFECT_SAVED : 0, f.a = op.extra; break;
-        case REDO_mirror: f.kind = op.extra ? META_EFFECT_MIRROR : 0; break;
-        case REDO_mount_add:
-        case REDO_mount_set:
-        case REDO_mount_remove: f.kind = META_EFFECT_MOUNTS, f.a = op.other; break;
+        case REDO_writeback: f.kind = op.extra ? META_EFFECT_WRITEBACK : 0; break;
+        case REDO_attachment_add:
+        case REDO_attachment_set:
+        case REDO_attachment_remove: f.kind = META_EFFECT_ATTACHMENTS, f.a = op.other; break;
         case REDO_worker: f.kind = META_EFFECT_WORKERS, f.a = op.other; break;
         case REDO_session_open: f.kind = META_EFFECT_SESSION_OPENED, f.session = op.inode; break;
         case REDO_session_close: f.kind = META_EFFECT_SESSION_CLOSED, f.session = op.inode; break;
@@ -296,7 +296,7 @@ void meta_batch_undo(struct meta *m, uint64_t from)
     assert(from > m->batch_committed);
     fresh_clear(&m->listed);
     fresh_clear(&m->looked);
-    kept_forget_hints(&m->tallies);
+    registry_forget_hints(&m->tallies);
     if (from <= m->open.number && m->open.row_count)
         undo(m, row_of_open, &m->open, m->open.row_count);
     if (from <= m->open.number) /* its number is not used again: somebody may still wait for it */

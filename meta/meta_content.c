@@ -14,7 +14,7 @@
  * one of them changes the sum. A file that was first written before level 3 has no sum: it says its size.
  */
 #include "meta/meta_core.h"
-#include "meta/mirror/mirror.h"
+#include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 
 uint32_t base_length_of(const struct meta_inode *i, uint32_t block)
@@ -30,9 +30,9 @@ void layout_head(const struct run *u, const struct meta_inode *i, bool writer, s
         .base_bytes = i->base_bytes,
         .block_shift = (uint8_t)block_shift_of(i),
         .replicas = i->replicas ? i->replicas : (uint8_t)u->m->options.replicas,
-        .mount = i->mount,
+        .attachment = i->attachment,
     };
-    if (read_only(u, i->mount))
+    if (read_only(u, i->attachment))
         ret->flags |= LAYOUT_READ_ONLY;
     if (writer && (handle_shared(&u->m->sessions, i->id, u->q->caller.session) || notice_inheriting(u)))
         ret->flags |= LAYOUT_SHARED;
@@ -265,7 +265,7 @@ void cut_put(struct run *u, struct meta_inode *i, struct cut *c)
     i->size = c->size;
     i->base_bytes = min(i->base_bytes, c->size);
     content_changed(u, i);
-    mirror_written(u, i);
+    writeback_written(u, i);
     if (c->capability)
         put_no_capability(u, i);
     put_op(u, REDO_truncate, i->id, c->size, epoch_unused ? 0 : i->epoch);
@@ -278,9 +278,9 @@ void content_changed(struct run *u, struct meta_inode *i)
     i->change++;
     i->mtime_ns = i->ctime_ns = inode_time(u);
     i->mode = mode_after_write(&u->q->caller, i);
-    if (i->mount) {
+    if (i->attachment) {
         i->flags |= INODE_DIRTY;
-        mount_written(u, i->mount);
+        attachment_written(u, i->attachment);
     }
 }
 

@@ -9,9 +9,9 @@
  *      meta_op.c         the table of operations           meta_op_*.c     what they do
  *      meta_trash.c      removed inodes that are kept for a while
  *      meta_step.c       steps that operations share      meta_fsck.c     what is wrong with a row
- *      mirror/           writing changes back to a mount's store (mirror/mirror.h)
+ *      writeback/           writing changes back to a mount's store (writeback/writeback.h)
  *      meta_content.c    layouts, sizes                    meta_origin.c   keys of under file systems
- *      meta_mount.c      what mounts allow                 meta_access.c   permissions
+ *      meta_attachment.c      what mounts allow                 meta_access.c   permissions
  *      meta_acl.c        access control lists
  *      meta_own.c        whose own an inode is
  *      meta_batch.c      closing, committing, undoing, applying batches
@@ -19,7 +19,7 @@
  *      meta_notice.c     who holds a lease, and hears      meta_leases.c   the table of leases
  *      meta_resident.c   what rows mean for what is always in memory
  *      meta_scan.c       ranges through the layers         meta_see.c      single rows through the layers
- *      meta_session.c    sessions, slots, open handles     meta_kept.c     mounts and workers, in memory
+ *      meta_session.c    sessions, slots, open handles     meta_registry.c     mounts and workers, in memory
  *      meta_record.c     committed records, in memory
  *      meta_fresh.c      when names of stores were last compared
  *      meta_tree.c       resident nodes and names          meta_rows.c     rows, delta
@@ -47,7 +47,7 @@
 #include "meta/meta_rows.h"
 #include "meta/meta_tree.h"
 #include "meta/meta_session.h"
-#include "meta/meta_kept.h"
+#include "meta/meta_registry.h"
 #include "wire/data_flags.h"
 #include "wire/own.h"
 
@@ -99,16 +99,16 @@ static inline struct row *open_batch_row(const struct open_batch *o, uint32_t i)
 
 /* What the leader is doing about the trash: meta_trash.h. */
 struct trash_state {
-    uint64_t now_ns;                  /* of the last tick */
-    uint64_t next_ns, mounts_version; /* the next pass begins then, or when mounts have changed */
-    uint32_t mount;                   /* where the pass is; 0: none is under way */
+    uint64_t now_ns;                       /* of the last tick */
+    uint64_t next_ns, attachments_version; /* the next pass begins then, or when mounts have changed */
+    uint32_t attachment;                   /* where the pass is; 0: none is under way */
     uint64_t from_ns;
     uint64_t wanted_bytes, blocks_from_ns; /* for a full cache; no older entry has blocks */
     uint64_t room_until_ns;                /* until then, workers may still be deleting what was released */
 };
 
-#define PURGE_RING           1024
-#define MIRROR_CHANGED_SLOTS 4096
+#define PURGE_RING              1024
+#define WRITEBACK_CHANGED_SLOTS 4096
 
 struct meta {
     struct meta_options options;
@@ -130,12 +130,13 @@ struct meta {
     uint64_t next_id, id_limit, id_asked; /* ids from next_id to id_limit are ours to give; asked for up to id_asked */
     struct session_table sessions;
     struct locks locks;
-    struct kept mounts, workers, tallies;
-    _Atomic uint64_t cache_bytes;                                      /* meta_set_cache_bytes() */
-    uint64_t mirror_heard_ns, mirror_changed_ns[MIRROR_CHANGED_SLOTS]; /* the last report; see mirror_changed_at() */
+    struct registry attachments, workers, tallies;
+    _Atomic uint64_t cache_bytes; /* meta_set_cache_bytes() */
+    uint64_t writeback_heard_ns,
+        writeback_changed_ns[WRITEBACK_CHANGED_SLOTS]; /* the last report; see writeback_changed_at() */
     struct record_set records[RECORD_KINDS_MAX];
-    struct fresh listed, looked;      /* directories that were listed whole; names that were seen there */
-    uint32_t mount_next, mount_limit; /* the next mount's id; as it is committed */
+    struct fresh listed, looked;                /* directories that were listed whole; names that were seen there */
+    uint32_t attachment_next, attachment_limit; /* the next mount's id; as it is committed */
 
     bool leading, purge_allowed;
     bool full; /* meta_set_full() */
@@ -250,7 +251,7 @@ int put_reserve_ops(struct run *u, uint32_t ops); /* for more than four */
 /* Of one that is at hand, the bytes beyond the fields of fixed size. */
 static inline uint32_t inode_text_bytes(const struct meta_inode *i)
 {
-    return i->target.n + i->ufs_etag.n + i->ufs_at.n + i->mirror_name.n + i->acl.n + i->default_acl.n;
+    return i->target.n + i->ufs_etag.n + i->ufs_at.n + i->writeback_name.n + i->acl.n + i->default_acl.n;
 }
 void put_inode(struct run *u, const struct meta_inode *i);
 void put_inode_unseen(struct run *u, const struct meta_inode *i); /* nothing that clients cache has changed */
@@ -401,21 +402,22 @@ void directory_changed(struct run *u, struct meta_inode *d, int entries, int lin
 /* Is `ancestor` on the way from `below` (included) up to the root? 1 or 0. */
 int is_above(struct run *u, uint64_t ancestor, const struct meta_inode *below);
 
-/* --- mounts (meta_mount.c) ------------------------------------------------------------------------------------------ */
+/* --- mounts (meta_attachment.c) ------------------------------------------------------------------------------------------ */
 
 /* Takes no change of content or names. Also of a mount that is gone: what was below it is on its way out. */
-bool read_only(const struct run *u, uint32_t mount);
-bool has_ufs(const struct run *u, uint32_t mount);
-bool is_cached(const struct run *u, uint32_t mount);            /* mode cache: what its store has counts */
-uint64_t max_staleness_ns(const struct run *u, uint32_t mount); /* UINT64_MAX: its store is never asked again */
-bool is_mirrored(const struct run *u, uint32_t mount);          /* mode fs: what is here counts */
-bool listed_whole(const struct run *u, uint32_t mount); /* names are made and removed here: never look up one alone */
-/* Its row. Room: META_MOUNT_MAX. */
-void put_mount(struct run *u, const struct meta_mount_row *row);
+bool read_only(const struct run *u, uint32_t attachment);
+bool has_ufs(const struct run *u, uint32_t attachment);
+bool is_cached(const struct run *u, uint32_t attachment);            /* mode cache: what its store has counts */
+uint64_t max_staleness_ns(const struct run *u, uint32_t attachment); /* UINT64_MAX: its store is never asked again */
+bool writes_back(const struct run *u, uint32_t attachment);          /* mode fs: what is here counts */
+bool listed_whole(const struct run *u,
+                  uint32_t attachment); /* names are made and removed here: never look up one alone */
+/* Its row. Room: META_ATTACHMENT_MAX. */
+void put_attachment(struct run *u, const struct meta_attachment_row *row);
 /* Something below it is written. put_reserve() counts with it. */
-void mount_written(struct run *u, uint32_t mount);
+void attachment_written(struct run *u, uint32_t attachment);
 /* Is it, or a directory below it, where a mount begins? 1 or 0. */
-int is_above_mount(struct run *u, uint64_t directory);
+int is_above_attachment(struct run *u, uint64_t directory);
 
 /* One name of the inode is gone; puts its row, or what remains of it. Returns the `extra` of REDO_unlink. Room:
  * DROP_LINK_ROWS. */

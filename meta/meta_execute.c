@@ -14,7 +14,7 @@
  */
 #include "meta/meta_own.h"
 
-#include "meta/mirror/mirror.h"
+#include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 
 static int see_attr_or_gone(struct run *u, uint64_t id, struct rec_attr *ret)
@@ -59,9 +59,9 @@ static int answer_again(struct run *u)
     case MSG_unlink: attr = &a->unlink.attr, parent = &a->unlink.parent; break;
     case MSG_rmdir: attr = &a->rmdir.attr, parent = &a->rmdir.parent; break;
     case MSG_setattr: attr = &a->setattr.attr, layout = &a->setattr.layout; break;
-    case MSG_mount_add:
-        attr = &a->mount_add.attr;
-        a->mount_add.mount = (uint32_t)s->other;
+    case MSG_attachment_add:
+        attr = &a->attachment_add.attr;
+        a->attachment_add.attachment = (uint32_t)s->other;
         break;
     case MSG_rename:
         attr = &a->rename.attr, replaced = &a->rename.replaced;
@@ -179,7 +179,7 @@ static bool makes_more(const struct meta_request *q)
     case MSG_create:
     case MSG_setxattr:
     case MSG_write_grant:
-    case MSG_mount_add: return true;
+    case MSG_attachment_add: return true;
     default: return false;
     }
 }
@@ -233,7 +233,7 @@ static void run_begin(struct run *u)
     q->changed = q->replayed = false;
     q->need_hint = q->texts_used = 0;
     q->acks = 0;
-    q->mount = 0;
+    q->attachment = 0;
     q->data.n = 0;
     q->ticket = (struct lease_ticket){.called = {q->ticket.called.p, 0, q->ticket.called.room}};
     memset(&q->answer, 0, sizeof(q->answer));
@@ -276,13 +276,13 @@ int meta_execute(struct meta *m, struct meta_request *q, uint64_t wall_ns)
     }
     if (lacks_something(r) || r == -CV_BUSY)
         return r;
-    assert(r == 0 || !q->changed || q->op->type == 0 || mirror_goes_first(&u, q->mount));
+    assert(r == 0 || !q->changed || q->op->type == 0 || writeback_goes_first(&u, q->attachment));
     q->error = waits_for_store(r) && !(q->message.head.flags & OP_PATIENT) ? -CV_BUSY : r;
     if (q->replayed)
         notice_repeated(&u);
     if (q->changed) {
         m->time_ns = u.now_ns;
-        if (q->type == MSG_mount_update || q->type == MSG_mount_remove ||
+        if (q->type == MSG_attachment_update || q->type == MSG_attachment_remove ||
             q->type == MSG_fsck_repair) /* they change more than their rows */
             notice_all(&u);
         if (m->leading && m->id_asked - m->next_id < m->options.id_grant / 2)

@@ -100,10 +100,10 @@ uint32_t meta_key_grant(uint8_t kind, uint8_t *out)
     return 2;
 }
 
-uint32_t meta_key_mount(uint32_t mount, uint8_t *out)
+uint32_t meta_key_attachment(uint32_t attachment, uint8_t *out)
 {
-    out[0] = tables[META_TABLE_mount].letter;
-    put_be32(out + 1, mount);
+    out[0] = tables[META_TABLE_attachment].letter;
+    put_be32(out + 1, attachment);
     return 5;
 }
 
@@ -127,14 +127,14 @@ uint32_t meta_key_record(uint8_t kind, struct text key, uint8_t *out)
 bool meta_key_fits(enum meta_table table, struct text key)
 {
     static const uint16_t least[META_TABLE_COUNT] = {
-        [META_TABLE_inode] = 8,   [META_TABLE_dentry] = 9, [META_TABLE_extent] = 12, [META_TABLE_ttl] = 17,
-        [META_TABLE_mirror] = 22, [META_TABLE_inline] = 9, [META_TABLE_xattr] = 10,  [META_TABLE_orphan] = 9,
-        [META_TABLE_mount] = 5,   [META_TABLE_quota] = 9,  [META_TABLE_job] = 9,     [META_TABLE_worker] = 9,
-        [META_TABLE_session] = 9, [META_TABLE_slot] = 11,  [META_TABLE_grant] = 2,   [META_TABLE_state] = 1,
-        [META_TABLE_record] = 3,  [META_TABLE_tally] = 9,  [META_TABLE_trash] = 13,
+        [META_TABLE_inode] = 8,      [META_TABLE_dentry] = 9, [META_TABLE_extent] = 12, [META_TABLE_ttl] = 17,
+        [META_TABLE_writeback] = 22, [META_TABLE_inline] = 9, [META_TABLE_xattr] = 10,  [META_TABLE_orphan] = 9,
+        [META_TABLE_attachment] = 5, [META_TABLE_quota] = 9,  [META_TABLE_job] = 9,     [META_TABLE_worker] = 9,
+        [META_TABLE_session] = 9,    [META_TABLE_slot] = 11,  [META_TABLE_grant] = 2,   [META_TABLE_state] = 1,
+        [META_TABLE_record] = 3,     [META_TABLE_tally] = 9,  [META_TABLE_trash] = 13,
     };
     bool named = table == META_TABLE_dentry || table == META_TABLE_xattr || table == META_TABLE_record ||
-                 table == META_TABLE_mirror;
+                 table == META_TABLE_writeback;
     if (key.n < least[table] || key.n > META_KEY_MAX || key.n > least[table] + (named ? META_NAME_MAX - 1u : 0u))
         return false;
     if (table == META_TABLE_record && (uint8_t)key.p[1] >= RECORD_KINDS_MAX)
@@ -165,7 +165,7 @@ bool meta_param_next(struct text *params, struct text *name, struct text *value)
     return !c.error;
 }
 
-uint32_t meta_mount_bytes(const struct meta_mount_row *m)
+uint32_t meta_attachment_bytes(const struct meta_attachment_row *m)
 {
     return 64 + m->name.n + m->path.n + m->uri.n + m->params.n; /* 64: version, numbers and lengths */
 }

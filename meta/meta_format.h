@@ -14,7 +14,7 @@
  *      dentry   parent be64, name                  quota    'Q' id be64
  *      extent   inode be64, block be32             job      'J' id be64
  *      ttl      't' due be64, inode be64           worker   'W' id be64
- *      mirror   'm' see mirror/mirror_item.h       session  'S' id be64
+ *      mirror   'm' see writeback/writeback_item.h       session  'S' id be64
  *      inline   'i' inode be64                     slot     's' session be64, slot be16
  *      xattr    'x' inode be64, name               grant    'g' kind u8
  *      orphan   'o' inode be64                     state    'a'
@@ -39,7 +39,7 @@
 
 /* Records of a level are written only when it is committed (META_OP level, cv upgrade finish).
  *      1  the beginning
- *      2  ack modes of mounts: redo kinds level and mount_set, an ack mode among the flags of a mount row
+ *      2  ack modes of mounts: redo kinds level and attachment_set, an ack mode among the flags of a mount row
  *      3  holes: INODE_COUNTED and META_HAS_ALLOCATED of an inode row, version 2 of an extent row
  *   4, 5  what the META_LEVEL_* names below say
  * A row that needs nothing of a later level looks as it always did, so a program of the first release reads whatever a
@@ -51,35 +51,36 @@
 #define META_LEVEL_HOLES   3
 #define META_LEVEL_DRAIN   4 /* version 2 of a worker row */
 #define META_LEVEL_PARAMS  3 /* parameters of mounts that the first release has not */
-#define META_LEVEL_MIRROR  4 /* MOUNT_MIRROR, and with it the tables mirror and tally, and META_HAS_MIRROR */
+#define META_LEVEL_WRITEBACK                                                                                           \
+    4                        /* ATTACHMENT_WRITEBACK, and with it the tables mirror and tally, and META_HAS_WRITEBACK */
 #define META_LEVEL_RECORDS 4 /* the table record */
 #define META_LEVEL_POSIX   4 /* sessions that use locks, ACLs, immutable and append-only inodes, the trash */
 #define META_LEVEL_BUNDLES 5 /* workers may use block store format 2 */
 #define META_LEVEL_OWN     5 /* META_HAS_OWN of an inode row, version 2 of a slot row, the redo kind changes */
 
-#define META_NAME_MAX    255
-#define META_TARGET_MAX  4095
-#define META_XATTR_MAX   65536 /* value; also the sum of an inode's names */
-#define META_ETAG_MAX    255
-#define META_ACL_MAX     2044 /* 255 entries. Two fit where a symlink has its target */
-#define META_TRASH_MAX   288  /* bytes of an encoded trash row */
-#define META_UFS_AT_MAX  2048
-#define META_KEY_MAX     272
-#define META_VALUE_MAX   (META_XATTR_MAX + 16)
-#define META_INODE_MAX   8192 /* bytes of an encoded inode row */
-#define META_SLOT_MAX    80   /* bytes of an encoded slot row */
-#define META_SLOTS_MAX   1024 /* per session */
-#define META_MOUNTS_MAX  1024
-#define META_MOUNT_MAX   16384 /* bytes of an encoded mount row */
-#define META_PATH_MAX    4096  /* of a mount, also its uri and the value of a param */
-#define META_PARAMS_MAX  64
-#define META_WORKERS_MAX 4096
-#define META_WORKER_MAX  1100 /* bytes of an encoded worker row */
-#define META_RECORD_HEAD 16   /* bytes of a record row before its content, at most */
-#define META_ROOT        1ull
-#define META_FIRST_ID    1024ull      /* ids below are for what exists from the start */
-#define META_ID_LIMIT    (1ull << 48) /* top 16 bits: the shard, 0 */
-#define META_BLOCK_SHIFT 26           /* of files whose row names no other */
+#define META_NAME_MAX        255
+#define META_TARGET_MAX      4095
+#define META_XATTR_MAX       65536 /* value; also the sum of an inode's names */
+#define META_ETAG_MAX        255
+#define META_ACL_MAX         2044 /* 255 entries. Two fit where a symlink has its target */
+#define META_TRASH_MAX       288  /* bytes of an encoded trash row */
+#define META_UFS_AT_MAX      2048
+#define META_KEY_MAX         272
+#define META_VALUE_MAX       (META_XATTR_MAX + 16)
+#define META_INODE_MAX       8192 /* bytes of an encoded inode row */
+#define META_SLOT_MAX        80   /* bytes of an encoded slot row */
+#define META_SLOTS_MAX       1024 /* per session */
+#define META_ATTACHMENTS_MAX 1024
+#define META_ATTACHMENT_MAX  16384 /* bytes of an encoded mount row */
+#define META_PATH_MAX        4096  /* of a mount, also its uri and the value of a param */
+#define META_PARAMS_MAX      64
+#define META_WORKERS_MAX     4096
+#define META_WORKER_MAX      1100 /* bytes of an encoded worker row */
+#define META_RECORD_HEAD     16   /* bytes of a record row before its content, at most */
+#define META_ROOT            1ull
+#define META_FIRST_ID        1024ull      /* ids below are for what exists from the start */
+#define META_ID_LIMIT        (1ull << 48) /* top 16 bits: the shard, 0 */
+#define META_BLOCK_SHIFT     26           /* of files whose row names no other */
 
 /* The column families of the metadata database. */
 #define META_FAMILIES_(F) F(inode) F(dentry) F(extent) F(queue) F(small)
@@ -95,8 +96,8 @@ const char *meta_family_name(enum meta_family family); /* "inode" */
 // clang-format off
 #define META_TABLES_(TABLE)                                                                                            \
     TABLE(inode,   1,  inode,  0)   TABLE(dentry,  2,  dentry, 0)   TABLE(extent,  3,  extent, 0)                        \
-    TABLE(ttl,     4,  queue,  't') TABLE(mirror,  5,  queue,  'm') TABLE(inline,  6,  small,  'i')                      \
-    TABLE(xattr,   7,  small,  'x') TABLE(orphan,  8,  small,  'o') TABLE(mount,   9,  small,  'M')                      \
+    TABLE(ttl,     4,  queue,  't') TABLE(writeback,  5,  queue,  'm') TABLE(inline,  6,  small,  'i')                      \
+    TABLE(xattr,   7,  small,  'x') TABLE(orphan,  8,  small,  'o') TABLE(attachment,   9,  small,  'M')                      \
     TABLE(quota,   10, small,  'Q') TABLE(job,     11, small,  'J') TABLE(worker,  12, small,  'W')                      \
     TABLE(session, 13, small,  'S') TABLE(slot,    14, small,  's') TABLE(grant,   15, small,  'g')                      \
     TABLE(state,   16, small,  'a') TABLE(record,  17, small,  'R') TABLE(tally,   18, small,  'Y')                      \
@@ -121,7 +122,7 @@ uint32_t meta_key_xattr(uint64_t inode, struct text name, uint8_t *out); /* empt
 uint32_t meta_key_id(enum meta_table table, uint64_t id, uint8_t *out);
 uint32_t meta_key_slot(uint64_t session, uint32_t slot, uint8_t *out);
 uint32_t meta_key_grant(uint8_t kind, uint8_t *out);
-uint32_t meta_key_mount(uint32_t mount, uint8_t *out);
+uint32_t meta_key_attachment(uint32_t attachment, uint8_t *out);
 uint32_t meta_key_state(uint8_t *out);
 uint32_t meta_key_record(uint8_t kind, struct text key, uint8_t *out);
 
@@ -158,7 +159,7 @@ enum inode_flag {
     INODE_FLAGS_ALL = 511 | INODE_IMMUTABLE | INODE_APPEND,
 };
 
-#define META_MIRROR_MAX    8576 /* bytes of an encoded mirror row */
+#define META_WRITEBACK_MAX 8576 /* bytes of an encoded mirror row */
 #define META_TALLY_MAX     192
 #define META_UPLOAD_ID_MAX 1023
 #define META_MESSAGE_MAX   400
@@ -201,17 +202,17 @@ int meta_u64_decode(struct text value, uint64_t *ret);
 uint32_t meta_limit_encode(uint64_t limit, uint8_t *out); /* grant. Room: 16 */
 int meta_limit_decode(struct text value, uint64_t *ret);
 
-#define MOUNT_ROW_ACK 8 /* bit in flags */
-static inline uint8_t meta_mount_ack(const struct meta_mount_row *m)
+#define ATTACHMENT_ROW_ACK 8 /* bit in flags */
+static inline uint8_t meta_attachment_ack(const struct meta_attachment_row *m)
 {
-    return m->flags >> MOUNT_ROW_ACK & 3;
+    return m->flags >> ATTACHMENT_ROW_ACK & 3;
 }
-static inline void meta_mount_set_ack(struct meta_mount_row *m, uint8_t ack)
+static inline void meta_attachment_set_ack(struct meta_attachment_row *m, uint8_t ack)
 {
-    m->flags = (m->flags & ~(3u << MOUNT_ROW_ACK)) | (uint32_t)ack << MOUNT_ROW_ACK;
+    m->flags = (m->flags & ~(3u << ATTACHMENT_ROW_ACK)) | (uint32_t)ack << ATTACHMENT_ROW_ACK;
 }
-/* At most META_MOUNT_MAX in a row that decodes. */
-uint32_t meta_mount_bytes(const struct meta_mount_row *m);
+/* At most META_ATTACHMENT_MAX in a row that decodes. */
+uint32_t meta_attachment_bytes(const struct meta_attachment_row *m);
 /* Params one by one. put: room 16 + both lengths; returns the end. next: false after the last. */
 uint8_t *meta_param_put(uint8_t *p, struct text name, struct text value);
 bool meta_param_next(struct text *params, struct text *name, struct text *value);

@@ -5,7 +5,7 @@
 
 #include "meta/meta_job.h"
 #include "meta/meta_trash.h"
-#include "meta/mirror/mirror_fsck.h"
+#include "meta/writeback/writeback_fsck.h"
 
 #define RECORD_PREFIX 2 /* bytes before the key of a record: its table and its kind */
 
@@ -28,14 +28,14 @@ static int judge_own_rows(struct run *u, const struct meta_inode *i, uint8_t *re
 {
     uint8_t key[META_KEY_MAX];
     struct text value;
-    int forgotten = mirror_fsck_is_forgotten(u, i);
+    int forgotten = writeback_fsck_is_forgotten(u, i);
     if (forgotten) {
         *ret = DAMAGE_SYNC_FORGOTTEN;
         return min(forgotten, 0);
     }
     if (i->flags & INODE_ORPHAN) {
         int r = i->trashed_ns
-                    ? see_row(u, META_TABLE_trash, trash_key(i->mount, i->trashed_ns, key), &value)
+                    ? see_row(u, META_TABLE_trash, trash_key(i->attachment, i->trashed_ns, key), &value)
                     : see_row(u, META_TABLE_orphan, key_of(key, meta_key_id(META_TABLE_orphan, i->id, key)), &value);
         *ret = r == -ENOENT ? DAMAGE_ORPHAN_FORGOTTEN : DAMAGE_NONE;
         return r == -ENOENT ? 0 : r;
@@ -61,7 +61,7 @@ int fsck_judge_inode(struct run *u, uint64_t id, struct text value, struct rec_f
         .parent = i.parent,
         .entries = i.entries,
         .flags = (i.flags & INODE_HAS_EXTENTS ? FSCK_WRITTEN : 0) | (i.base_bytes ? FSCK_FETCHED : 0) |
-                 (i.flags & INODE_ORPHAN ? FSCK_DELETED : 0) | (has_ufs(u, i.mount) ? FSCK_IN_STORE : 0),
+                 (i.flags & INODE_ORPHAN ? FSCK_DELETED : 0) | (has_ufs(u, i.attachment) ? FSCK_IN_STORE : 0),
     };
     ret->damage = tree_differs(u, id, value) ? DAMAGE_MEMORY_DIFFERS : DAMAGE_NONE;
     return ret->damage ? 0 : judge_own_rows(u, &i, &ret->damage);
@@ -116,7 +116,7 @@ static int trash_is_stray(struct run *u, struct text key, struct text value, uin
     int r = see_row(u, META_TABLE_inode, key_of(inode_key, meta_key_inode(row.inode, inode_key)), &value);
     if (r < 0)
         return r == -ENOENT ? 1 : r;
-    return meta_inode_decode(row.inode, value, &i) == 0 && i.trashed_ns != get_be64(key.p + TRASH_MOUNT_BYTES);
+    return meta_inode_decode(row.inode, value, &i) == 0 && i.trashed_ns != get_be64(key.p + TRASH_ATTACHMENT_BYTES);
 }
 
 /* A job's record and its pages are stray unless that record can be read. */
@@ -139,8 +139,8 @@ static int job_is_stray(struct run *u, struct text key, struct text value, uint6
 static const struct fsck_keyed keyed[] = {
     {META_TABLE_trash, DAMAGE_TRASH_STRAY, trash_is_stray},
     {META_TABLE_record, DAMAGE_JOB_STRAY, job_is_stray},
-    {META_TABLE_mirror, DAMAGE_SYNC_STRAY, mirror_fsck_is_stray},
-    {META_TABLE_tally, DAMAGE_SYNC_COUNT, mirror_fsck_is_miscounted},
+    {META_TABLE_writeback, DAMAGE_SYNC_STRAY, writeback_fsck_is_stray},
+    {META_TABLE_tally, DAMAGE_SYNC_COUNT, writeback_fsck_is_miscounted},
 };
 
 const struct fsck_keyed *fsck_keyed_by_table(enum meta_table table)

@@ -96,7 +96,7 @@ static int load(struct meta *m, const struct meta_base *base)
     if (r == 0)
         r = load_table(m, base, META_TABLE_grant);
     if (r == 0)
-        r = load_table(m, base, META_TABLE_mount);
+        r = load_table(m, base, META_TABLE_attachment);
     if (r == 0)
         r = load_table(m, base, META_TABLE_tally);
     if (r == 0)
@@ -118,7 +118,7 @@ int meta_new(const struct meta_options *o, const struct meta_base *base, struct 
         return -ENOMEM;
     m->options = options_of(o);
     m->generation = 1;
-    m->mount_next = m->mount_limit = m->level = 1;
+    m->attachment_next = m->attachment_limit = m->level = 1;
     batch_init(m);
     int r = tree_init(&m->tree, m->options.memory_bytes);
     if (r == 0)
@@ -155,9 +155,9 @@ struct meta *meta_free(struct meta *m)
     session_table_fini(&m->sessions);
     locks_fini(&m->locks);
     buf_fini(&m->fences);
-    kept_fini(&m->mounts);
-    kept_fini(&m->tallies);
-    kept_fini(&m->workers);
+    registry_fini(&m->attachments);
+    registry_fini(&m->tallies);
+    registry_fini(&m->workers);
     records_fini(m);
     fresh_fini(&m->listed);
     fresh_fini(&m->looked);
@@ -182,7 +182,7 @@ void meta_follow(struct meta *m)
     m->purge_count = 0;
     m->trash = (struct trash_state){0};
     m->fences.n = 0;
-    kept_forget_hints(&m->tallies);
+    registry_forget_hints(&m->tallies);
     slots_forget_all(m);
     locks_clear(&m->locks);
     session_each(&m->sessions, handles_forget, m);
@@ -245,7 +245,7 @@ bool meta_next_inner(struct meta *m, struct meta_request *q)
         m->purge_count--;
         return true;
     }
-    if (!m->purge_scan && !m->trash.wanted_bytes && !m->trash.mount)
+    if (!m->purge_scan && !m->trash.wanted_bytes && !m->trash.attachment)
         return false;
     meta_request_inner(q, m->purge_scan ? META_OP_purge : META_OP_trash, 0);
     return true;

@@ -29,12 +29,12 @@ static bool is_whole(struct text at)
 
 int origin_key(struct run *u, const struct meta_inode *i, char key[META_ORIGIN_KEY_MAX], struct text *ret)
 {
-    const struct kept_row *mount = kept_find(&u->m->mounts, i->mount);
+    const struct registry_row *attachment = registry_find(&u->m->attachments, i->attachment);
     uint32_t at = KEY_BYTES_MAX, mark = see_mark(u);
     struct meta_inode n = *i;
-    if (!has_ufs(u, i->mount))
+    if (!has_ufs(u, i->attachment))
         return -ENOENT;
-    for (uint32_t depth = 0; n.id != mount->mount.inode; depth++) {
+    for (uint32_t depth = 0; n.id != attachment->attachment.inode; depth++) {
         struct text part = n.ufs_at;
         bool whole = is_whole(part);
         if (!part.n)
@@ -57,7 +57,7 @@ int origin_key(struct run *u, const struct meta_inode *i, char key[META_ORIGIN_K
 int origin_pin(struct run *u, struct meta_inode *i, char key[META_ORIGIN_KEY_MAX])
 {
     struct text at;
-    if (!i->ufs_at.n || is_whole(i->ufs_at) || !has_ufs(u, i->mount))
+    if (!i->ufs_at.n || is_whole(i->ufs_at) || !has_ufs(u, i->attachment))
         return 0;
     int r = origin_key(u, i, key, &at);
     if (r < 0)

@@ -156,8 +156,8 @@ bool own_must_wait_for_all(struct run *u)
 {
     struct owners_walk w = {.u = u};
     switch (u->q->type) {
-    case MSG_mount_remove:
-    case MSG_mount_set:
+    case MSG_attachment_remove:
+    case MSG_attachment_set:
     case MSG_worker_duty:
     case MSG_fsck_repair:
     case MSG_trash_keep:

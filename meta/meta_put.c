@@ -8,7 +8,7 @@
 
 #include "base/bound.h"
 #include "meta/meta_core.h"
-#include "meta/mirror/mirror.h"
+#include "meta/writeback/writeback.h"
 
 /* --- memory of the open batch ----------------------------------------------------------------------------------------- */
 
@@ -94,9 +94,9 @@ int put_reserve(struct run *u, uint32_t rows, uint64_t bytes)
     struct meta *m = u->m;
     assert(!u->dry);
     rows += 3; /* a slot, a grant, a mount may come with it */
-    bytes += 256 + m->mounts.largest;
-    rows += MIRROR_HOOK_ROWS;
-    bytes += MIRROR_HOOK_BYTES;
+    bytes += 256 + m->attachments.largest;
+    rows += WRITEBACK_HOOK_ROWS;
+    bytes += WRITEBACK_HOOK_BYTES;
     if (m->overlay.count + rows > bound(meta_overlay_rows))
         return -CV_BUSY;
     int r = reserve_rows(&m->open, rows);
@@ -159,7 +159,7 @@ static void put(struct run *u, enum meta_table table, struct text key, uint32_t 
     }
     u->q->changed = true;
     u->q->depends = o->number;
-    if (table >= META_TABLE_session || table == META_TABLE_mount || table == META_TABLE_worker)
+    if (table >= META_TABLE_session || table == META_TABLE_attachment || table == META_TABLE_worker)
         row_now(u->m, r, r);
 }
 

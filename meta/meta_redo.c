@@ -140,8 +140,8 @@ int redo_row_check(const struct redo_row *row)
         struct meta_session_row session;
         struct meta_slot_row slot;
         struct meta_trash_row trash;
-        struct meta_mount_row mount;
-        struct meta_mirror_tally tally;
+        struct meta_attachment_row attachment;
+        struct meta_writeback_tally tally;
         struct meta_worker_row worker;
         struct meta_record_row record;
         uint64_t number;
@@ -157,10 +157,10 @@ int redo_row_check(const struct redo_row *row)
     case META_TABLE_session: return meta_session_decode(row->value, &u.session);
     case META_TABLE_slot: return meta_slot_decode(row->value, &u.slot);
     case META_TABLE_trash: return meta_trash_decode(row->value, &u.trash);
-    case META_TABLE_mount: return meta_mount_decode(0, row->value, &u.mount);
+    case META_TABLE_attachment: return meta_attachment_decode(0, row->value, &u.attachment);
     case META_TABLE_worker: return meta_worker_decode(0, row->value, &u.worker);
     case META_TABLE_record: return meta_record_decode(row->value, &u.record);
-    case META_TABLE_tally: return meta_mirror_tally_decode(row->value, &u.tally);
+    case META_TABLE_tally: return meta_writeback_tally_decode(row->value, &u.tally);
     case META_TABLE_grant: return meta_limit_decode(row->value, &u.number);
     case META_TABLE_orphan: return meta_u64_decode(row->value, &u.number);
     default: return check_version(row->value);

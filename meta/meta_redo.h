@@ -34,9 +34,9 @@ struct redo_header {
     KIND(format, 1) KIND(grant, 2) KIND(session_open, 3) KIND(session_close, 4) KIND(create, 5) KIND(mkdir, 6)          \
     KIND(mknod, 7) KIND(symlink, 8) KIND(link, 9) KIND(unlink, 10) KIND(rmdir, 11) KIND(rename, 12)                     \
     KIND(setattr, 13) KIND(truncate, 14) KIND(setxattr, 15) KIND(removexattr, 16) KIND(purge, 17) KIND(write_grant, 18)  \
-    KIND(write_commit, 19) KIND(mount_add, 20) KIND(mount_remove, 21) KIND(worker, 22)  \
-    KIND(import, 23) KIND(sweep, 24) KIND(fence, 25) KIND(level, 26) KIND(mount_set, 27) \
-    KIND(record_put, 31) KIND(record_delete, 32) KIND(mirror, 33) KIND(clean, 34) \
+    KIND(write_commit, 19) KIND(attachment_add, 20) KIND(attachment_remove, 21) KIND(worker, 22)  \
+    KIND(import, 23) KIND(sweep, 24) KIND(fence, 25) KIND(level, 26) KIND(attachment_set, 27) \
+    KIND(record_put, 31) KIND(record_delete, 32) KIND(writeback, 33) KIND(clean, 34) \
     KIND(locks_tell, 40) KIND(trash_purge, 41) KIND(changes, 44)
 // clang-format on
 enum redo_kind {
@@ -65,12 +65,12 @@ const char *redo_kind_name(uint8_t kind);
  *                                                         blocks of it
  *      changes                           a claimed one    the session           number of its last change
  *      fence                             the file         rows                  their epoch
- *      mount_add, mount_remove           its directory    the mount
- *      mount_set                         its directory    the mount             its enum mount_ack
+ *      attachment_add, attachment_remove           its directory    the mount
+ *      attachment_set                         its directory    the mount             its enum attachment_ack
  *      import                            the directory    names that are new    names other objects took over (each with an
  *                                                                               unlink or rmdir)
  *      sweep                             the directory    names removed (likewise)
- *      mirror                            the inode        its enum mirror_step  1 somebody may wait for this
+ *      mirror                            the inode        its enum writeback_step  1 somebody may wait for this
  *      clean                             the file         extent rows removed   its new base_version
  *      worker                            the worker       its enum worker_duty  1 it is in
  *      session_open, session_close       the session

@@ -103,10 +103,12 @@ int meta_reassert(struct meta *m, uint64_t session, uint64_t inode, uint64_t han
 
 /* --- mounts and workers ------------------------------------------------------------------------------------------------------ */
 
-static struct kept *kept_of(struct meta *m, const struct row *r, uint64_t *id)
+static struct registry *kept_of(struct meta *m, const struct row *r, uint64_t *id)
 {
-    *id = r->table == META_TABLE_mount ? get_be32(r->key + 1) : get_be64(r->key + 1);
-    return r->table == META_TABLE_mount ? &m->mounts : r->table == META_TABLE_tally ? &m->tallies : &m->workers;
+    *id = r->table == META_TABLE_attachment ? get_be32(r->key + 1) : get_be64(r->key + 1);
+    return r->table == META_TABLE_attachment ? &m->attachments
+           : r->table == META_TABLE_tally    ? &m->tallies
+                                             : &m->workers;
 }
 
 static struct text value_or_none(const struct row *r)
@@ -114,18 +116,18 @@ static struct text value_or_none(const struct row *r)
     return r->deleted ? (struct text){NULL, 0} : row_value(r);
 }
 
-static int kept_row_now(struct meta *m, const struct row *r, const struct row *top)
+static int registry_row_now(struct meta *m, const struct row *r, const struct row *top)
 {
     uint64_t id;
-    struct kept *k = kept_of(m, r, &id);
-    return top ? kept_now(k, id, value_or_none(top), top->batch) : kept_undone(k, id);
+    struct registry *k = kept_of(m, r, &id);
+    return top ? registry_now(k, id, value_or_none(top), top->batch) : registry_undone(k, id);
 }
 
-static void kept_row_committed(struct meta *m, const struct row *r)
+static void registry_row_committed(struct meta *m, const struct row *r)
 {
     uint64_t id;
-    struct kept *k = kept_of(m, r, &id);
-    if (kept_committed(k, id, value_or_none(r)) < 0)
+    struct registry *k = kept_of(m, r, &id);
+    if (registry_committed(k, id, value_or_none(r)) < 0)
         log_fatal(-ENOMEM, "keep a mount or worker");
 }
 
@@ -155,16 +157,16 @@ void row_now(struct meta *m, const struct row *r, const struct row *top)
         break;
     case META_TABLE_grant:
         if (!top || meta_limit_decode(row_value(top), &limit) < 0)
-            limit = r->key[1] ? m->mount_limit : m->id_limit;
+            limit = r->key[1] ? m->attachment_limit : m->id_limit;
         if (r->key[1])
-            m->mount_next = (uint32_t)limit;
+            m->attachment_next = (uint32_t)limit;
         else
             m->id_asked = limit;
         break;
-    case META_TABLE_mount:
+    case META_TABLE_attachment:
     case META_TABLE_tally:
     case META_TABLE_worker:
-        if (kept_row_now(m, r, top) < 0)
+        if (registry_row_now(m, r, top) < 0)
             log_fatal(-ENOMEM, "keep a mount or worker");
         break;
     default: break;
@@ -197,13 +199,13 @@ void row_committed(struct meta *m, const struct row *r)
         if (meta_limit_decode(row_value(r), &limit) < 0)
             log_fatal(-CV_BAD_FORMAT, "read a committed grant of ids");
         if (r->key[1])
-            m->mount_limit = (uint32_t)limit;
+            m->attachment_limit = (uint32_t)limit;
         else
             m->id_limit = limit;
         break;
-    case META_TABLE_mount:
+    case META_TABLE_attachment:
     case META_TABLE_tally:
-    case META_TABLE_worker: kept_row_committed(m, r); break;
+    case META_TABLE_worker: registry_row_committed(m, r); break;
     case META_TABLE_record:
         if (records_commit(m, r) < 0)
             log_fatal(-ENOMEM, "keep a record");

@@ -159,7 +159,7 @@ static int inode_from(struct run *u, uint64_t id, struct text row, struct meta_i
     if (r == 0)
         r = keep_text(u->q, &ret->default_acl);
     if (r == 0)
-        r = keep_text(u->q, &ret->mirror_name);
+        r = keep_text(u->q, &ret->writeback_name);
     return r < 0 ? r : keep_text(u->q, &ret->ufs_at);
 }
 

@@ -7,7 +7,7 @@
 
 #include "meta/meta_acl.h"
 #include "meta/meta_own.h"
-#include "meta/mirror/mirror.h"
+#include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 
 /* --- seeing ------------------------------------------------------------------------------------------------------------- */
@@ -26,9 +26,9 @@ int check_name(struct text name)
 /* How soon the answer may leave goes by the mounts of what it is about: the strictest of them (master_ack.h). */
 static void about(struct run *u, const struct meta_inode *i)
 {
-    const struct kept_row *k = i->mount ? kept_find(&u->m->mounts, i->mount) : NULL;
-    u->q->mount = i->mount ? i->mount : u->q->mount;
-    u->q->acks |= (uint8_t)(1u << (k && k->now ? meta_mount_ack(&k->mount) : MOUNT_ACK_CLUSTER));
+    const struct registry_row *k = i->attachment ? registry_find(&u->m->attachments, i->attachment) : NULL;
+    u->q->attachment = i->attachment ? i->attachment : u->q->attachment;
+    u->q->acks |= (uint8_t)(1u << (k && k->now ? meta_attachment_ack(&k->attachment) : ATTACHMENT_ACK_CLUSTER));
 }
 
 /* Nobody holds it that is known, and who asks has told all he holds: it only waits to be purged, or for others to tell. (A
@@ -82,9 +82,9 @@ static bool shows_known(const struct run *u)
  * too. oldest: when it must have been asked for. */
 static bool is_old(struct run *u, const struct meta_inode *dir, uint64_t child, uint64_t *oldest)
 {
-    uint64_t allowed = max_staleness_ns(u, dir->mount), as_of = u->q->as_of_ns;
+    uint64_t allowed = max_staleness_ns(u, dir->attachment), as_of = u->q->as_of_ns;
     *oldest = 0;
-    if (as_of && u->q->op->has_head && u->q->message.head.flags & OP_FRESH && is_cached(u, dir->mount))
+    if (as_of && u->q->op->has_head && u->q->message.head.flags & OP_FRESH && is_cached(u, dir->attachment))
         allowed = 0;
     if (!as_of || allowed == UINT64_MAX || shows_known(u))
         return false;
@@ -102,7 +102,7 @@ static bool is_old(struct run *u, const struct meta_inode *dir, uint64_t child, 
 static int ask(struct run *u, const struct meta_inode *dir, struct text name, uint64_t oldest, bool known)
 {
     struct meta_request *q = u->q;
-    if (listed_whole(u, dir->mount)) /* what is removed here may still be there: never ask for one name */
+    if (listed_whole(u, dir->attachment)) /* what is removed here may still be there: never ask for one name */
         name.n = 0;
     char key[META_ORIGIN_KEY_MAX];
     struct text at;
@@ -115,7 +115,7 @@ static int ask(struct run *u, const struct meta_inode *dir, struct text name, ui
     if (r < 0)
         return r == -CV_NOT_PREPARED || r == -ENOMEM ? r : -ENOENT; /* it is not there */
     q->unlisted =
-        (struct meta_unlisted){dir->id, dir->mount, key_of(q->data.p, (uint32_t)q->data.n), name, oldest, known};
+        (struct meta_unlisted){dir->id, dir->attachment, key_of(q->data.p, (uint32_t)q->data.n), name, oldest, known};
     return -CV_NOT_LISTED;
 }
 
@@ -128,7 +128,7 @@ static bool is_listed(const struct run *u, const struct meta_inode *dir)
 static int not_here(struct run *u, const struct meta_inode *dir, struct text name)
 {
     uint64_t oldest = 0;
-    if (!dir->nlink || !has_ufs(u, dir->mount) || (!is_old(u, dir, 0, &oldest) && is_listed(u, dir)))
+    if (!dir->nlink || !has_ufs(u, dir->attachment) || (!is_old(u, dir, 0, &oldest) && is_listed(u, dir)))
         return -ENOENT;
     return was_asked(u->q, dir->id, name) ? -ENOENT : ask(u, dir, name, oldest, is_listed(u, dir));
 }
@@ -137,7 +137,7 @@ static int not_here(struct run *u, const struct meta_inode *dir, struct text nam
 static int still_here(struct run *u, const struct meta_inode *dir, struct text name, uint64_t child)
 {
     uint64_t oldest;
-    if (!dir->mount || !is_old(u, dir, child, &oldest) || was_asked(u->q, dir->id, name))
+    if (!dir->attachment || !is_old(u, dir, child, &oldest) || was_asked(u->q, dir->id, name))
         return 0;
     int r = ask(u, dir, name, oldest, true);
     return r == -ENOENT ? 0 : r;
@@ -146,7 +146,7 @@ static int still_here(struct run *u, const struct meta_inode *dir, struct text n
 int see_listed(struct run *u, const struct meta_inode *dir, bool first)
 {
     uint64_t oldest = 0;
-    if (!dir->nlink || !has_ufs(u, dir->mount) || ((!is_old(u, dir, 0, &oldest) || !first) && is_listed(u, dir)) ||
+    if (!dir->nlink || !has_ufs(u, dir->attachment) || ((!is_old(u, dir, 0, &oldest) || !first) && is_listed(u, dir)) ||
         was_asked(u->q, dir->id, (struct text){NULL, 0}))
         return 0;
     int r = ask(u, dir, (struct text){NULL, 0}, oldest, is_listed(u, dir));
@@ -155,7 +155,7 @@ int see_listed(struct run *u, const struct meta_inode *dir, bool first)
 
 int see_compared(struct run *u, const struct meta_inode *dir, bool known_only)
 {
-    if (!dir->nlink || !has_ufs(u, dir->mount))
+    if (!dir->nlink || !has_ufs(u, dir->attachment))
         return -ENODATA;
     if (known_only && dir->flags & INODE_LISTING_UNKNOWN)
         return -ENOENT;
@@ -205,10 +205,10 @@ int see_new_name(struct run *u, uint64_t parent, struct text name, struct meta_i
         return r == 0 ? -EEXIST : r;
     if (ret->nlink == 0)
         return -ENOENT; /* it was removed while somebody had it open */
-    if (read_only(u, ret->mount))
+    if (read_only(u, ret->attachment))
         return -CV_READ_ONLY_MOUNT;
     r = may(&u->q->caller, ret, MAY_WRITE | MAY_EXEC);
-    return r < 0 ? r : mirror_see_doomed(u, ret);
+    return r < 0 ? r : writeback_see_doomed(u, ret);
 }
 
 /* --- putting ------------------------------------------------------------------------------------------------------------ */
@@ -219,8 +219,8 @@ void directory_changed(struct run *u, struct meta_inode *d, int entries, int lin
     d->nlink += (uint32_t)links;
     d->change++;
     d->mtime_ns = d->ctime_ns = inode_time(u);
-    if (d->mount) /* what a name was made, moved or removed for is nowhere else either */
-        mount_written(u, d->mount);
+    if (d->attachment) /* what a name was made, moved or removed for is nowhere else either */
+        attachment_written(u, d->attachment);
 }
 
 int put_new_node(struct run *u, struct meta_inode *parent, const struct new_node *n, struct meta_inode *ret)
@@ -235,7 +235,7 @@ int put_new_node(struct run *u, struct meta_inode *parent, const struct new_node
         .gid = parent->mode & S_ISGID ? parent->gid : c->gid,
         .nlink = directory ? 2 : 1,
         .parent = parent->id,
-        .mount = parent->mount,
+        .attachment = parent->attachment,
         .change = 1,
         .size = n->target.n,
         .rdev = n->rdev,
@@ -250,7 +250,7 @@ int put_new_node(struct run *u, struct meta_inode *parent, const struct new_node
     if (u->logged)
         own_inherit(u, parent, ret);
     acl_inherit(parent, n->masked, ret);
-    mirror_made(u, ret, n->name);
+    writeback_made(u, ret, n->name);
     put_inode(u, ret);
     if (directory)
         tree_set_complete(&u->m->tree, ret->id, true);
@@ -294,7 +294,7 @@ int drop_link(struct run *u, struct meta_inode *i)
         put_inode(u, i);
         return LINK_LEFT;
     }
-    if (!held && !i->mirror_due_ns && !i->xattr_count && !i->entries && !(i->flags & INODE_HAS_EXTENTS)) {
+    if (!held && !i->writeback_due_ns && !i->xattr_count && !i->entries && !(i->flags & INODE_HAS_EXTENTS)) {
         if (i->flags & INODE_HAS_INLINE)
             inline_drop(u, i);
         put_no_inode(u, i);
@@ -326,7 +326,7 @@ void lease_cover(const struct run *u, const struct meta_inode *i)
     if (ticket->refused)
         return;
     ticket->refused = u->q->replayed || (S_ISDIR(i->mode) && may(&u->q->caller, i, MAY_READ) < 0);
-    ticket->mark.of_store |= max_staleness_ns(u, i->mount) != UINT64_MAX;
+    ticket->mark.of_store |= max_staleness_ns(u, i->attachment) != UINT64_MAX;
     notice_shown(u, i);
 }
 
@@ -348,7 +348,7 @@ void attr_fill(const struct run *u, struct rec_attr *a, const struct meta_inode 
         .btime_ns = (uint64_t)i->btime_ns,
         .version = i->change,
         .flags = i->flags | (i->xattr_count ? INODE_HAS_XATTR : 0) | (i->acl.n ? INODE_ACL : 0) |
-                 (i->default_acl.n ? INODE_DEFAULT_ACL : 0) | (read_only(u, i->mount) ? ATTR_READ_ONLY : 0) |
-                 mirror_attr_flags(u, i->mount),
+                 (i->default_acl.n ? INODE_DEFAULT_ACL : 0) | (read_only(u, i->attachment) ? ATTR_READ_ONLY : 0) |
+                 writeback_attr_flags(u, i->attachment),
     };
 }

@@ -5,29 +5,29 @@
 #define SLACK_SHARE  16              /* entries expire in groups: late by this part of their time, */
 #define SLACK_MAX_NS (60000 * MS_NS) /* or by this */
 
-struct text trash_key(uint32_t mount, uint64_t removed_ns, uint8_t key[TRASH_KEY_BYTES])
+struct text trash_key(uint32_t attachment, uint64_t removed_ns, uint8_t key[TRASH_KEY_BYTES])
 {
-    meta_key_id(META_TABLE_trash, (uint64_t)mount << 32, key);
+    meta_key_id(META_TABLE_trash, (uint64_t)attachment << 32, key);
     put_be64(key + TRASH_KEY_BYTES - sizeof(removed_ns), removed_ns);
     return key_of(key, TRASH_KEY_BYTES);
 }
 
-uint64_t trash_keep_ns(const struct run *u, uint32_t mount)
+uint64_t trash_keep_ns(const struct run *u, uint32_t attachment)
 {
-    const struct kept_row *k = mount ? kept_find(&u->m->mounts, mount) : NULL;
-    return k && k->now && !u->m->full ? k->mount.trash_ms * MS_NS : 0;
+    const struct registry_row *k = attachment ? registry_find(&u->m->attachments, attachment) : NULL;
+    return k && k->now && !u->m->full ? k->attachment.trash_ms * MS_NS : 0;
 }
 
-void trash_expect(struct run *u, uint32_t mount, uint64_t removed_ns)
+void trash_expect(struct run *u, uint32_t attachment, uint64_t removed_ns)
 {
-    uint64_t keep_ns = trash_keep_ns(u, mount), slack_ns = min(keep_ns / SLACK_SHARE, SLACK_MAX_NS);
+    uint64_t keep_ns = trash_keep_ns(u, attachment), slack_ns = min(keep_ns / SLACK_SHARE, SLACK_MAX_NS);
     u->m->trash.next_ns = min(u->m->trash.next_ns, removed_ns + keep_ns + slack_ns);
 }
 
 int trash_drop_link(struct run *u, struct meta_inode *i, uint64_t parent, struct text name)
 {
     uint8_t key[TRASH_KEY_BYTES], value[META_TRASH_MAX];
-    if (!trash_keep_ns(u, i->mount) || (i->nlink > 1 && !S_ISDIR(i->mode)))
+    if (!trash_keep_ns(u, i->attachment) || (i->nlink > 1 && !S_ISDIR(i->mode)))
         return drop_link(u, i);
     bool may_be_open = handle_any(&u->m->sessions, i->id) || u->m->sessions.untold;
     const struct meta_trash_row row = {
@@ -43,28 +43,29 @@ int trash_drop_link(struct run *u, struct meta_inode *i, uint64_t parent, struct
     i->ctime_ns = inode_time(u);
     i->trashed_ns = u->now_ns++; /* it is a key, and one request may remove several */
     put_inode(u, i);
-    put_row(u, META_TABLE_trash, trash_key(i->mount, i->trashed_ns, key), encoded);
+    put_row(u, META_TABLE_trash, trash_key(i->attachment, i->trashed_ns, key), encoded);
     if (row.has_blocks)
         put_row(u, META_TABLE_trash, trash_key(TRASH_WITH_BLOCKS, i->trashed_ns, key), encoded);
-    trash_expect(u, i->mount, i->trashed_ns);
+    trash_expect(u, i->attachment, i->trashed_ns);
     return LINK_ORPHAN;
 }
 
 void trash_take_out(struct run *u, struct meta_inode *i, bool has_blocks)
 {
     uint8_t key[TRASH_KEY_BYTES];
-    put_no_row(u, META_TABLE_trash, trash_key(i->mount, i->trashed_ns, key));
+    put_no_row(u, META_TABLE_trash, trash_key(i->attachment, i->trashed_ns, key));
     if (has_blocks)
         put_no_row(u, META_TABLE_trash, trash_key(TRASH_WITH_BLOCKS, i->trashed_ns, key));
     i->trashed_ns = 0;
 }
 
-int trash_see_any(struct run *u, uint32_t mount)
+int trash_see_any(struct run *u, uint32_t attachment)
 {
     uint8_t from[TRASH_KEY_BYTES];
     struct scan s;
     struct text key, value;
-    int r = scan_init(&s, u, META_TABLE_trash, trash_key(mount, 0, from), TRASH_MOUNT_BYTES, TRASH_SCAN_ROWS, true);
+    int r = scan_init(&s, u, META_TABLE_trash, trash_key(attachment, 0, from), TRASH_ATTACHMENT_BYTES, TRASH_SCAN_ROWS,
+                      true);
     if (r == 0)
         r = scan_next(&s, &key, &value);
     scan_fini(&s);
@@ -79,10 +80,10 @@ void meta_trash_tick(struct meta *m, uint64_t wall_ns, uint64_t wanted_bytes)
     t->now_ns = max(wall_ns, m->time_ns);
     if (t->now_ns > t->room_until_ns) /* before that, the workers' figures do not show what was freed */
         t->wanted_bytes = wanted_bytes;
-    if (t->mount || (t->now_ns < t->next_ns && t->mounts_version == m->mounts.version && !m->full))
+    if (t->attachment || (t->now_ns < t->next_ns && t->attachments_version == m->attachments.version && !m->full))
         return;
-    t->mount = 1;
+    t->attachment = 1;
     t->from_ns = 0;
     t->next_ns = UINT64_MAX;
-    t->mounts_version = m->mounts.version;
+    t->attachments_version = m->attachments.version;
 }

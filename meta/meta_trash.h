@@ -13,19 +13,19 @@
 
 #include "meta/meta_core.h"
 
-#define TRASH_WITH_BLOCKS 0 /* instead of a mount */
-#define TRASH_KEY_BYTES   13
-#define TRASH_MOUNT_BYTES 5     /* of a key, before the time */
-#define TRASH_SCAN_ROWS   1024u /* asked of the base at a time: it may still have many that were purged */
-#define TRASH_ROWS        2
-#define TRASH_BYTES       (TRASH_ROWS * (TRASH_KEY_BYTES + META_TRASH_MAX))
+#define TRASH_WITH_BLOCKS      0 /* instead of a mount */
+#define TRASH_KEY_BYTES        13
+#define TRASH_ATTACHMENT_BYTES 5     /* of a key, before the time */
+#define TRASH_SCAN_ROWS        1024u /* asked of the base at a time: it may still have many that were purged */
+#define TRASH_ROWS             2
+#define TRASH_BYTES            (TRASH_ROWS * (TRASH_KEY_BYTES + META_TRASH_MAX))
 
-struct text trash_key(uint32_t mount, uint64_t removed_ns, uint8_t key[TRASH_KEY_BYTES]);
+struct text trash_key(uint32_t attachment, uint64_t removed_ns, uint8_t key[TRASH_KEY_BYTES]);
 
 /* How long the mount keeps what is removed. 0 also of a mount that is gone, and while the master's disk is full. */
-uint64_t trash_keep_ns(const struct run *u, uint32_t mount);
+uint64_t trash_keep_ns(const struct run *u, uint32_t attachment);
 /* See to it that an entry of this mount and time will expire. */
-void trash_expect(struct run *u, uint32_t mount, uint64_t removed_ns);
+void trash_expect(struct run *u, uint32_t attachment, uint64_t removed_ns);
 
 /* drop_link() for a name that a user removes. Room: that of drop_link(), TRASH_ROWS and TRASH_BYTES. */
 int trash_drop_link(struct run *u, struct meta_inode *i, uint64_t parent, struct text name);
@@ -34,4 +34,4 @@ int trash_drop_link(struct run *u, struct meta_inode *i, uint64_t parent, struct
 void trash_take_out(struct run *u, struct meta_inode *i, bool has_blocks);
 
 /* Has the mount any entry? 1 or 0. */
-int trash_see_any(struct run *u, uint32_t mount);
+int trash_see_any(struct run *u, uint32_t attachment);

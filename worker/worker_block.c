@@ -29,7 +29,7 @@ struct block_grant worker_block_grant(const struct rec_block *b)
         .place = {.block_bytes = b->block_bytes,
                   .length = b->valid_length,
                   .file_bytes = b->file_bytes,
-                  .mount = b->mount},
+                  .attachment = b->attachment},
         .base_version = b->base_version,
         .base_length = b->base_length,
     };

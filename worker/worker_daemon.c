@@ -12,14 +12,14 @@
 #include "base/random.h"
 #include "io/loop.h"
 #include "rpc/rpc_buffer.h"
-#include "worker/mirror/worker_mirror.h"
+#include "worker/writeback/worker_writeback.h"
 #include "worker/job/worker_jobs.h"
 #include "worker/worker_chores.h"
 #include "worker/worker_core.h"
 #include "worker/worker_exports.h"
 #include "worker/fill/worker_fill.h"
 #include "worker/worker_history.h"
-#include "worker/worker_keeper.h"
+#include "worker/worker_maintenance.h"
 #include "worker/worker_master.h"
 #include "worker/worker_server.h"
 
@@ -30,13 +30,13 @@ struct worker {
     struct worker_config config;
     struct worker_core core;
     struct worker_server *server;
-    struct worker_keeper *keeper;
+    struct worker_maintenance *maintenance;
     struct loop *back;
     struct worker_metrics *back_metrics;
     struct worker_master *master;
     struct worker_chores *chores;
-    struct worker_mounts *mounts;
-    struct worker_mirror *mirror;
+    struct worker_attachments *attachments;
+    struct worker_writeback *writeback;
     bool running, back_running;
     unsigned stopping; /* filling, and the mounts it reads from: on the back loop */
     _Atomic bool back_stopped;
@@ -109,10 +109,10 @@ static int open_store(struct worker *w)
     return r < 0 ? r : worker_exports_open(w->core.dir.path, w->core.store, &w->core.exports);
 }
 
-static void mounts_changed(void *arg, uint64_t mounts_version)
+static void attachments_changed(void *arg, uint64_t attachments_version)
 {
     struct worker *w = arg;
-    worker_mounts_refresh(w->mounts);
+    worker_attachments_refresh(w->attachments);
 }
 
 static void beaten(void *arg)
@@ -143,7 +143,7 @@ static int make_back(struct worker *w)
         .metrics = w->back_metrics,
         .advertise = w->advertise,
         .socket = w->socket,
-        .mounts_changed = mounts_changed,
+        .attachments_changed = attachments_changed,
         .registered = registered,
         .beaten = beaten,
         .arg = w,
@@ -154,14 +154,14 @@ static int make_back(struct worker *w)
     if (r == 0)
         r = worker_chores_new(w->back, &w->core, w->master, w->back_metrics, &w->chores);
     if (r == 0)
-        r = worker_mounts_new(w->back, w->master, w->back_metrics, &w->mounts);
-    const struct worker_mirror_options so = {w->back, &w->core, w->master, w->mounts, w->config.cluster};
+        r = worker_attachments_new(w->back, w->master, w->back_metrics, &w->attachments);
+    const struct worker_writeback_options so = {w->back, &w->core, w->master, w->attachments, w->config.cluster};
     if (r == 0)
-        r = worker_mirror_new(&so, &w->mirror);
+        r = worker_writeback_new(&so, &w->writeback);
     if (r < 0)
         return r;
     struct worker_fill_options fo = {
-        .core = &w->core, .master = w->master, .mounts = w->mounts, .metrics = w->back_metrics};
+        .core = &w->core, .master = w->master, .attachments = w->attachments, .metrics = w->back_metrics};
     return worker_fill_new(w->back, &fo, &w->core.fill);
 }
 
@@ -226,7 +226,7 @@ int worker_start(struct worker *w)
     if (r < 0)
         return log_error(r, "start the back loop");
     w->back_running = true;
-    r = worker_keeper_start(&w->core, &w->keeper);
+    r = worker_maintenance_start(&w->core, &w->maintenance);
     if (r < 0)
         return log_error(r, "start the keeper thread");
     r = worker_server_start(w->server, w->socket);
@@ -250,7 +250,7 @@ static void chores_stopped(void *arg)
     struct worker *w = arg;
     w->stopping = 2;
     worker_fill_stop(w->core.fill, last_stopped, w);
-    worker_mounts_stop(w->mounts, last_stopped, w);
+    worker_attachments_stop(w->attachments, last_stopped, w);
 }
 
 static void master_stopped(void *arg)
@@ -272,7 +272,7 @@ static int stop_back(void *arg)
 void worker_stop(struct worker *w)
 {
     if (w->back_running)
-        worker_mirror_stop(w->mirror);
+        worker_writeback_stop(w->writeback);
     if (w->running)
         worker_jobs_stop(w->core.jobs);
     if (w->running)
@@ -283,12 +283,12 @@ void worker_stop(struct worker *w)
         loop_call(w->back, stop_back, w);
         while (!w->back_stopped)
             usleep(1000);
-        worker_mirror_end(w->mirror);
+        worker_writeback_end(w->writeback);
     }
     if (w->running)
         worker_server_end(w->server);
     w->running = false;
-    w->keeper = worker_keeper_stop(w->keeper);
+    w->maintenance = worker_maintenance_stop(w->maintenance);
     if (w->back_running) {
         loop_stop(w->back);
         loop_join(w->back);
@@ -310,8 +310,8 @@ struct worker *worker_free(struct worker *w)
     worker_stop(w);
     worker_server_free(w->server);
     worker_fill_free(w->core.fill);
-    worker_mirror_free(w->mirror);
-    worker_mounts_free(w->mounts);
+    worker_writeback_free(w->writeback);
+    worker_attachments_free(w->attachments);
     worker_jobs_free(w->core.jobs);
     worker_chores_free(w->chores);
     worker_master_free(w->master);

@@ -208,7 +208,7 @@ void worker_store_check_begin(struct worker_request *q)
     if (r < 0 || (r = buf_reserve(&q->out, REASON_BYTES)) < 0)
         return worker_request_end(q, r, NULL, NULL);
     q->out.p[0] = '\0';
-    q->wait = (struct fill_wait){.block.mount = m.mount,
+    q->wait = (struct fill_wait){.block.attachment = m.attachment,
                                  .deadline_ns = end - (end - now) / 4, /* the reason has to arrive in time */
                                  .into = q->out.p,
                                  .n = REASON_BYTES,

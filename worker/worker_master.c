@@ -29,7 +29,7 @@ struct worker_master {
     struct loop_timer timer; /* the next attempt, or the next heartbeat */
     struct rpc_call own;     /* registering or beating */
     uint32_t heartbeat_ms;
-    uint64_t mounts_version, started_ns;
+    uint64_t attachments_version, started_ns;
     struct rpc_leader_calls calls;
     char host[65], boot[UUID_STRING];
     struct reporter reporter;
@@ -139,13 +139,13 @@ static void on_timer(struct loop_timer *timer)
         beat(m);
 }
 
-static void see_mounts(struct worker_master *m, uint64_t version, bool always)
+static void see_attachments(struct worker_master *m, uint64_t version, bool always)
 {
-    if (version == m->mounts_version && !always)
+    if (version == m->attachments_version && !always)
         return;
-    m->mounts_version = version;
-    if (m->o.mounts_changed)
-        m->o.mounts_changed(m->o.arg, version);
+    m->attachments_version = version;
+    if (m->o.attachments_changed)
+        m->o.attachments_changed(m->o.arg, version);
 }
 
 /* It leads no more: look for another. It leads, and does not want us: ask again later. */
@@ -189,7 +189,7 @@ static void on_registered(struct rpc_call *call, int result, const struct rpc_fr
     WORKER_COUNT(m->o.metrics, registrations, 1);
     log_info("registered with the master at %s", rpc_client_address(leader(m)));
     loop_timer_start(m->loop, &m->timer, loop_now(m->loop) + m->heartbeat_ms * NS_PER_MS);
-    see_mounts(m, a.mounts_version, true);
+    see_attachments(m, a.attachments_version, true);
     rpc_leader_calls_go(&m->calls);
     if (m->o.registered)
         m->o.registered(m->o.arg);
@@ -303,7 +303,7 @@ static void on_beat(struct rpc_call *call, int result, const struct rpc_frame *f
         seek(m);
         return;
     }
-    see_mounts(m, a.mounts_version, false);
+    see_attachments(m, a.attachments_version, false);
     take_drops(m, &a.drops);
     m->o.core->drops_missed |= a.forgot;
     if (m->o.beaten)

@@ -10,7 +10,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/cleanup.h"
-#include "worker/worker_keeper.h"
+#include "worker/worker_maintenance.h"
 #include "worker/worker_net.h"
 
 #define ROOM_MS 5000 /* a write waits so long for clean data to go */
@@ -83,7 +83,7 @@ static void written(struct worker_request *q, int r)
     q->net->core->taken_bytes += q->length;
     WORKER_COUNT(q->net->metrics, write_bytes, q->length);
     struct msg_block_write_answer a = {.boot = block_store_boot(q->net->core->store),
-                                       .room = worker_keeper_room(q->net->core)};
+                                       .room = worker_maintenance_room(q->net->core)};
     worker_request_end(q, 0, msg_block_write_answer_desc(), &a);
 }
 

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "cli/bench/bench.h"
-#include "cli/mount/mount_params.h"
+#include "cli/mount/attachment_params.h"
 #include "ufs/ufs.h"
 
 /* --- bench_store.c: the bucket itself, from this host. stat is a HEAD, read a GET of a range. */
@@ -18,7 +18,7 @@ struct bench_store {
 };
 
 /* Set key and timeout_ms before. End it with bench_store_close() in every case. */
-int bench_store_open(struct bench_store *s, const char *uri, const struct mount_params *params);
+int bench_store_open(struct bench_store *s, const char *uri, const struct attachment_params *params);
 void bench_store_close(struct bench_store *s);
 int bench_store_upload(struct bench_store *s, uint64_t bytes, uint32_t parallel);
 int bench_store_delete(struct bench_store *s);

@@ -140,7 +140,7 @@ int bench_store_delete(struct bench_store *s)
 struct opening {
     struct bench_store *store;
     const char *uri;
-    struct ufs_param params[MOUNT_PARAMS_MAX];
+    struct ufs_param params[ATTACHMENT_PARAMS_MAX];
     unsigned count;
 };
 
@@ -151,7 +151,7 @@ static int open_on_loop(void *arg)
                     sizeof(o->store->message));
 }
 
-int bench_store_open(struct bench_store *s, const char *uri, const struct mount_params *params)
+int bench_store_open(struct bench_store *s, const char *uri, const struct attachment_params *params)
 {
     struct opening o = {s, uri};
     struct loop *loop cleanup(loop_free_p) = NULL;

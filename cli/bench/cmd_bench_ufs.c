@@ -16,7 +16,7 @@
 #include "base/error.h"
 #include "cli/bench/bench_layers.h"
 #include "cli/mount/mount.h"
-#include "cli/mount/mount_keys.h"
+#include "cli/mount/attachment_keys.h"
 #include "cli/mounts.h"
 #include "client/client_ask.h"
 #include "wire/meta_flags.h"
@@ -42,7 +42,7 @@ struct layers {
 static void layers_fini(struct layers *l)
 {
     bench_store_close(&l->store);
-    mount_params_fini(&l->attachment.params);
+    attachment_params_fini(&l->attachment.params);
     curvine_close(l->cv);
 }
 
@@ -158,14 +158,14 @@ static int measure_mount(struct layers *l)
 static int detach(struct layers *l)
 {
     struct buf body cleanup(buf_fini) = {0}, none cleanup(buf_fini) = {0};
-    struct msg_mount_list_answer list;
-    int r = cli_mount_list(l->cv, &body, &list);
+    struct msg_attachment_list_answer list;
+    int r = cli_attachment_list(l->cv, &body, &list);
     if (r < 0)
         return r;
-    rec_for_each (mount, m, &list.mounts)
+    rec_for_each (attachment, m, &list.attachments)
         if (text_equal(m.path, text_of(l->path)))
-            r = client_ask(l->cv, MSG_mount_remove, msg_mount_remove_desc(),
-                           &(struct msg_mount_remove){cli_head(), m.mount}, 0, &none);
+            r = client_ask(l->cv, MSG_attachment_remove, msg_attachment_remove_desc(),
+                           &(struct msg_attachment_remove){cli_head(), m.attachment}, 0, &none);
     return r;
 }
 
@@ -173,7 +173,7 @@ static int measure_cluster(struct layers *l)
 {
     char path[PATH_MAX];
     snprintf(path, sizeof(path), "%s/%s", l->path, l->store.key);
-    if (mount_attach(l->b.cli, l->cv, &l->attachment) != CLI_OK) {
+    if (attachment_add(l->b.cli, l->cv, &l->attachment) != CLI_OK) {
         cli_say(l->b.cli, "Only the store is measured.\n");
         l->b.o.groups &= STORE;
         l->failed = true;
@@ -225,15 +225,15 @@ static int measure(struct layers *l)
 static int read_params(struct layers *l, const char *const *given, const char *file)
 {
     static char scheme[16];
-    struct mount_params *p = &l->attachment.params;
+    struct attachment_params *p = &l->attachment.params;
     char why[512];
-    int r = mount_uri_check(l->b.target, scheme, sizeof(scheme), why, sizeof(why));
+    int r = attachment_uri_check(l->b.target, scheme, sizeof(scheme), why, sizeof(why));
     for (; r == 0 && *given; given++)
-        r = mount_params_add(p, scheme, *given, "--param", why, sizeof(why));
+        r = attachment_params_add(p, scheme, *given, "--param", why, sizeof(why));
     if (r == 0 && file)
-        r = mount_params_read(p, scheme, file, why, sizeof(why));
+        r = attachment_params_read(p, scheme, file, why, sizeof(why));
     if (r == 0 && strcmp(scheme, "s3") == 0)
-        r = mount_keys_find(p, why, sizeof(why));
+        r = attachment_keys_find(p, why, sizeof(why));
     l->b.through = scheme;
     return r < 0 ? cli_usage(l->b.cli, "%s", why) : CLI_OK;
 }
@@ -260,8 +260,8 @@ int cmd_bench_ufs(struct cli *cli, int argc, char **argv)
                                             {"param-file", required_argument, NULL, 'P'},
                                             {"object", required_argument, NULL, 'K'},
                                             {0}};
-    struct layers l cleanup(layers_fini) = {.attachment.mode = MOUNT_CACHE};
-    const char *given[MOUNT_PARAMS_MAX + 1] = {0}, *file = NULL;
+    struct layers l cleanup(layers_fini) = {.attachment.mode = ATTACHMENT_CACHE};
+    const char *given[ATTACHMENT_PARAMS_MAX + 1] = {0}, *file = NULL;
     int status = CLI_OK;
     bench_init(&l.b, cli);
     l.b.o.files = l.b.o.small_bytes = 0;
@@ -271,8 +271,8 @@ int cmd_bench_ufs(struct cli *cli, int argc, char **argv)
         case 'P': file = optarg; break;
         case 'K': l.store.key = optarg + strspn(optarg, "/"); break;
         case 'p':
-            if (n == MOUNT_PARAMS_MAX)
-                return cli_usage(cli, "takes %d parameters at most", MOUNT_PARAMS_MAX);
+            if (n == ATTACHMENT_PARAMS_MAX)
+                return cli_usage(cli, "takes %d parameters at most", ATTACHMENT_PARAMS_MAX);
             given[n++] = optarg;
             break;
         default: status = bench_option(&l.b, c, layer_names);

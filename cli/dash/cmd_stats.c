@@ -62,7 +62,7 @@ static void watch_fini(struct watch *w)
 /* ---- samples ---------------------------------------------------------------------------------------------------- */
 
 /* The mount that a path is in. */
-static int find_mount(struct watch *w, const char *path)
+static int find_attachment(struct watch *w, const char *path)
 {
     static const char hint[] = "cv mount lists the mounts of this host; cv top shows those of all hosts";
     struct host_mount m = {.ours = false};
@@ -286,7 +286,7 @@ static int run(struct cli *cli, int argc, char **argv, const struct dash_view *v
     if (w.total && w.count > 1)
         return cli_usage(cli, "--total prints once: leave out --count");
     dash_table_init(&w.table, view);
-    status = find_mount(&w, argv[optind]);
+    status = find_attachment(&w, argv[optind]);
     return status != CLI_OK ? status : repeat(&w, print);
 }
 

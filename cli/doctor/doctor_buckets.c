@@ -16,7 +16,7 @@
 struct trial {
     char name[280]; /* "worker HOST:PORT" */
     union {
-        struct msg_mount_update leader; /* that changes nothing */
+        struct msg_attachment_update leader; /* that changes nothing */
         struct msg_store_check worker;
     } message;
     struct question question;
@@ -35,17 +35,18 @@ static void start(struct asker *asker, struct trial *t, uint16_t type, struct te
 }
 
 /* Returns how many: the same for each mount. */
-static uint32_t start_all(const struct cluster_view *v, const struct rec_mount *m, struct trial *trials,
+static uint32_t start_all(const struct cluster_view *v, const struct rec_attachment *m, struct trial *trials,
                           uint64_t deadline_ns)
 {
     uint32_t n = 1;
-    trials->message.leader = (struct msg_mount_update){.head = cli_head(), .mount = m->mount, .flags = MOUNT_CHECK};
-    start(v->asker, trials, MSG_mount_update, text_of(v->leader->address), deadline_ns);
+    trials->message.leader =
+        (struct msg_attachment_update){.head = cli_head(), .attachment = m->attachment, .flags = ATTACHMENT_CHECK};
+    start(v->asker, trials, MSG_attachment_update, text_of(v->leader->address), deadline_ns);
     rec_for_each (node_info, w, &v->leader->answer.nodes)
         if (text_equal(w.role, TEXT("worker")) && !text_equal(w.state, TEXT("down")) &&
             !text_equal(w.state, TEXT("out"))) {
             trials[n].message.worker =
-                (struct msg_store_check){.mount = m->mount, .writes = !!(m->flags & MOUNT_MIRROR)};
+                (struct msg_store_check){.attachment = m->attachment, .writes = !!(m->flags & ATTACHMENT_WRITEBACK)};
             start(v->asker, &trials[n++], MSG_store_check, w.address, deadline_ns);
         }
     return n;
@@ -54,7 +55,7 @@ static uint32_t start_all(const struct cluster_view *v, const struct rec_mount *
 /* What the store said to it. Errors: why the node could not be asked. */
 static int outcome_of(struct question *q, struct msg_store_check_answer *ret)
 {
-    struct msg_mount_update_answer leaders;
+    struct msg_attachment_update_answer leaders;
     question_wait(q);
     if (q->result == -CV_DEADLINE && !*q->reason) { /* it is connected, and still waits for the store */
         *ret = (struct msg_store_check_answer){.error = ETIMEDOUT, .reason = TEXT("the store does not answer in time")};
@@ -62,12 +63,12 @@ static int outcome_of(struct question *q, struct msg_store_check_answer *ret)
     }
     if (q->result < 0 || q->type == MSG_store_check)
         return q->result < 0 ? q->result : msg_store_check_answer_decode(q->body.p, q->body.n, ret);
-    int r = msg_mount_update_answer_decode(q->body.p, q->body.n, &leaders);
+    int r = msg_attachment_update_answer_decode(q->body.p, q->body.n, &leaders);
     *ret = (struct msg_store_check_answer){.error = leaders.error, .reason = leaders.reason};
     return r;
 }
 
-static void report(struct doctor *d, const struct rec_mount *m, struct trial *trials, uint32_t n)
+static void report(struct doctor *d, const struct rec_attachment *m, struct trial *trials, uint32_t n)
 {
     char reason[800] = "", action[600];
     uint32_t good = 0, bad = 0;
@@ -98,20 +99,21 @@ static void report(struct doctor *d, const struct rec_mount *m, struct trial *tr
                    TEXT_ARG(m->path), TEXT_ARG(m->uri), good, n);
 }
 
-static void try_all(struct doctor *d, const struct cluster_look *l, const struct wire_list *mounts)
+static void try_all(struct doctor *d, const struct cluster_look *l, const struct wire_list *attachments)
 {
-    struct trial *trials cleanup(freep) = calloc(mounts->count + 1ul, (l->worker_count.all + 1ul) * sizeof(*trials));
+    struct trial *trials cleanup(freep) =
+        calloc(attachments->count + 1ul, (l->worker_count.all + 1ul) * sizeof(*trials));
     uint64_t deadline_ns = clock_ns() + doctor_left_ms(d) * NS_PER_MS;
     size_t started = 0;
     uint32_t each = 0;
     if (!trials)
         return;
-    rec_for_each (mount, m, mounts)
+    rec_for_each (attachment, m, attachments)
         if (m.uri.n) {
             each = start_all(&l->masters, &m, trials + started, deadline_ns);
             started += each;
         }
-    rec_for_each (mount, m, mounts)
+    rec_for_each (attachment, m, attachments)
         if (m.uri.n)
             report(d, &m, trials + (size_t)d->seen * each, each);
     if (!started)
@@ -121,23 +123,23 @@ static void try_all(struct doctor *d, const struct cluster_look *l, const struct
 void doctor_check_buckets(struct doctor *d)
 {
     struct cluster_look l cleanup(cluster_look_end) = {0};
-    const struct msg_mount_list ask = {.head = cli_head()};
-    struct msg_mount_list_answer list;
+    const struct msg_attachment_list ask = {.head = cli_head()};
+    struct msg_attachment_list_answer list;
     if (!doctor_config(d))
         return;
     if (!doctor_look(d, &l) || !l.masters.leader)
         return doctor_say(d, DOCTOR_WARNING, "cv cluster status", "not checked: only a leader knows them");
     struct question q = {.address = l.masters.leader->address,
-                         .type = MSG_mount_list,
-                         .desc = msg_mount_list_desc(),
+                         .type = MSG_attachment_list,
+                         .desc = msg_attachment_list_desc(),
                          .message = &ask,
                          .deadline_ns = clock_ns() + doctor_left_ms(d) * NS_PER_MS};
     question_start(l.masters.asker, &q);
     question_wait(&q);
-    int r = q.result < 0 ? q.result : msg_mount_list_answer_decode(q.body.p, q.body.n, &list);
+    int r = q.result < 0 ? q.result : msg_attachment_list_answer_decode(q.body.p, q.body.n, &list);
     if (r < 0)
         doctor_not_asked(d, "the leader", r);
     else
-        try_all(d, &l, &list.mounts);
+        try_all(d, &l, &list.attachments);
     buf_fini(&q.body);
 }

@@ -73,8 +73,8 @@ struct why {
     struct sum (*sums)[WAYS];   /* by worker, in the map's order; the last is of no worker */
     uint64_t seen;              /* bytes of the file's blocks */
     uint64_t files, bytes, cached, entries;
-    uint32_t mount;     /* id; 0: not known */
-    struct out *blocks; /* of one file, each by itself; NULL: it is a directory */
+    uint32_t attachment; /* id; 0: not known */
+    struct out *blocks;  /* of one file, each by itself; NULL: it is a directory */
     uint64_t block_count;
     bool all_blocks;
 };
@@ -178,7 +178,7 @@ static int add_block(const struct block_place *b, void *arg)
     uint64_t start = (uint64_t)b->block.index * b->block.block_bytes;
     uint64_t length = b->written ? max(b->block.valid_length, b->block.base_length) : b->block.base_length;
     length = min(length, b->block.file_bytes - min(start, b->block.file_bytes));
-    y->mount = b->block.mount;
+    y->attachment = b->block.attachment;
     if (!length) /* granted ahead of a writer */
         return 0;
     unsigned w;
@@ -250,7 +250,7 @@ static bool is_store(enum way w)
 }
 
 /* In one sentence; to out. */
-static void explain(const struct why *y, enum way slowest, const struct rec_mount *m, char *out, size_t size)
+static void explain(const struct why *y, enum way slowest, const struct rec_attachment *m, char *out, size_t size)
 {
     char part[24], all[24];
     uint64_t bytes = slowest >= WAY_SILENT   ? bytes_of(y, WAY_SILENT, WAYS - 1)
@@ -277,8 +277,8 @@ static void explain(const struct why *y, enum way slowest, const struct rec_moun
 }
 
 /* What helps; "": nothing does, or nothing need. */
-static void advise(const struct why *y, enum way slowest, const struct rec_mount *m, const char *path, bool directory,
-                   char *out, size_t size)
+static void advise(const struct why *y, enum way slowest, const struct rec_attachment *m, const char *path,
+                   bool directory, char *out, size_t size)
 {
     const struct rec_worker *here = NULL;
     for (unsigned w = 0; w < y->map.count; w++)
@@ -328,14 +328,15 @@ static struct out *reads_table(const struct why *y)
 /* ---- where it comes from ------------------------------------------------------------------------------------------------------ */
 
 /* The mount of this id; 0: the innermost that path is below. */
-static bool find_mount(const struct msg_mount_list_answer *list, uint32_t id, const char *path, struct rec_mount *ret)
+static bool find_attachment(const struct msg_attachment_list_answer *list, uint32_t id, const char *path,
+                            struct rec_attachment *ret)
 {
     uint32_t longest = 0;
     bool found = false;
-    rec_for_each (mount, m, &list->mounts) {
+    rec_for_each (attachment, m, &list->attachments) {
         uint32_t n = m.path.n > 1 ? m.path.n : 0; /* "/" */
         bool below = strncmp(path, m.path.p, n) == 0 && (path[n] == '/' || !path[n]);
-        if (id ? m.mount != id : !below || n < longest)
+        if (id ? m.attachment != id : !below || n < longest)
             continue;
         *ret = m;
         longest = n;
@@ -345,7 +346,7 @@ static bool find_mount(const struct msg_mount_list_answer *list, uint32_t id, co
 }
 
 /* mount, store, object, etag, compared_ago. r: how asking for the object went. */
-static void add_object(struct out *o, const struct rec_mount *m, int r, const struct msg_object_answer *a)
+static void add_object(struct out *o, const struct rec_attachment *m, int r, const struct msg_object_answer *a)
 {
     char uri[2 * PATH_SIZE];
     struct text path = m ? m->path : TEXT("");
@@ -389,18 +390,18 @@ static int show(struct why *y, const char *path, const struct curvine_attr *attr
         {"object_size", OUT_SIZE, .wide = directory},
         {"object_modified", OUT_TIME, .wide = directory},
     };
-    struct buf mounts cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
-    struct msg_mount_list_answer list;
+    struct buf attachments cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
+    struct msg_attachment_list_answer list;
     struct msg_object ask = {.head = cli_head(), .inode = attr->inode};
     struct msg_object_answer object = {0};
-    struct rec_mount mount, *m = NULL;
+    struct rec_attachment attachment, *m = NULL;
     char text[PATH_SIZE + 100];
     int r = client_ask(y->cv, MSG_object, msg_object_desc(), &ask, 0, &body);
     if (r == 0)
         r = msg_object_answer_decode(body.p, body.n, &object);
-    uint32_t id = r == 0 ? object.mount : directory ? 0 : y->mount;
-    if (cli_mount_list(y->cv, &mounts, &list) == 0 && find_mount(&list, id, path, &mount))
-        m = &mount;
+    uint32_t id = r == 0 ? object.attachment : directory ? 0 : y->attachment;
+    if (cli_attachment_list(y->cv, &attachments, &list) == 0 && find_attachment(&list, id, path, &attachment))
+        m = &attachment;
     enum way slowest = slowest_of(y);
     struct out *o = out_record(columns, array_size(columns));
     snprintf(text, sizeof(text), ":%s", path);
@@ -431,10 +432,11 @@ static int show(struct why *y, const char *path, const struct curvine_attr *attr
 static int fail_find(struct why *y, int r, const char *path)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_mount_list_answer list;
-    struct rec_mount m;
+    struct msg_attachment_list_answer list;
+    struct rec_attachment m;
     char hint[PATH_SIZE + 100];
-    bool stored = r == -ENOENT && cli_mount_list(y->cv, &body, &list) == 0 && find_mount(&list, 0, path, &m) && m.uri.n;
+    bool stored =
+        r == -ENOENT && cli_attachment_list(y->cv, &body, &list) == 0 && find_attachment(&list, 0, path, &m) && m.uri.n;
     if (stored)
         snprintf(hint, sizeof(hint), "cv sync :" TEXT_FMT " if it is new in " TEXT_FMT, TEXT_ARG(m.path),
                  TEXT_ARG(m.uri));

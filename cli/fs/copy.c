@@ -358,7 +358,7 @@ static void finish(struct copier *c, struct file *f)
 }
 
 /* ---- threads -------------------------------------------------------------------------------------------------------------- */
-/* (No crew (crew.h), whose tasks are one thread's each: here all threads help with a large file before they begin another.) */
+/* (No crew (thread_pool.h), whose tasks are one thread's each: here all threads help with a large file before they begin another.) */
 
 /* Copy parts of f until none is left; the mutex is held on entry and exit. The last one out finishes the file. */
 static void work_on(struct copier *c, struct file *f, uint8_t *buffer)

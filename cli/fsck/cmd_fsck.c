@@ -28,7 +28,7 @@ static int check(struct fsck *k)
     int r = cluster_map_get(k->cv, &p->map);
     if (r == 0 && !(p->worker_errors = calloc(p->map.count + 1, sizeof(*p->worker_errors))))
         r = -ENOMEM;
-    if (r < 0 || (r = crew_init(&p->crew, k->jobs, fsck_data_run)) < 0)
+    if (r < 0 || (r = thread_pool_init(&p->pool, k->jobs, fsck_data_run)) < 0)
         return r;
     progress_start(&p->progress, k->cli, "fsck", stderr);
     r = fsck_walk(k);
@@ -36,7 +36,7 @@ static int check(struct fsck *k)
     r = r < 0 ? r : fsck_stray_blocks(k);
     if (r < 0)
         p->error = r;
-    crew_fini(&p->crew);
+    thread_pool_fini(&p->pool);
     fsck_findings_sort(&p->found);
     r = r < 0 ? r : fsck_name_findings(k);
     progress_stop(&p->progress);
@@ -103,8 +103,8 @@ static int take_options(struct fsck *k, int argc, char **argv)
         case 'j': jobs = strtoul(optarg, &end, 10); break;
         default: return cli_option_status();
         }
-    if (!jobs || jobs > CREW_MAX || (end && *end))
-        return cli_usage(k->cli, "--jobs: expected a number from 1 to %d", CREW_MAX);
+    if (!jobs || jobs > THREAD_POOL_MAX || (end && *end))
+        return cli_usage(k->cli, "--jobs: expected a number from 1 to %d", THREAD_POOL_MAX);
     k->jobs = (unsigned)jobs;
     if (k->inspect == INSPECT_STORE)
         return cli_usage(k->cli, "--quick reads no data, and --bucket compares data: choose one");

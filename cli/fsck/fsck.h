@@ -12,7 +12,7 @@
  */
 #pragma once
 
-#include "cli/crew.h"
+#include "cli/thread_pool.h"
 #include "cli/progress.h"
 #include "client/cluster_map.h"
 #include "wire/check.h"
@@ -59,7 +59,7 @@ struct fsck {
         struct cluster_map map;
         _Atomic int *worker_errors; /* in the map's order: why it is not asked any more */
         struct progress progress;
-        struct crew crew;
+        struct thread_pool pool;
         struct buf seen;     /* uint64_t: the inode of each name */
         struct buf suspects; /* uint64_t: inodes whose names have to be counted exactly */
         uint64_t directories, files;

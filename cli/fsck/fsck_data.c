@@ -130,7 +130,7 @@ static int push(const struct file *f, const struct rec_block *block, unsigned w,
     *t = (struct task){.k = f->k, .at = {.row = *f->row, .worker = worker, .block = *block}, .worker = w};
     t->at.path = memcpy(t->path, f->path, n + 1);
     t->at.row.name = text_of(strrchr(t->path, '/') + 1);
-    crew_push(&f->k->pass.crew, t);
+    thread_pool_push(&f->k->pass.pool, t);
     return fsck_stopped(f->k);
 }
 

@@ -12,12 +12,12 @@
 static void say_left_out(struct job_order *o, struct curvine *cv)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_mount_list_answer list;
+    struct msg_attachment_list_answer list;
     char path[JOB_PATH_SIZE] = "";
-    if (interrupted() || cli_mount_list(cv, &body, &list) < 0)
+    if (interrupted() || cli_attachment_list(cv, &body, &list) < 0)
         return;
     for (struct text paths = o->spec.paths; job_paths_next(&paths, path) > 0;)
-        left_out_say(o->cli, &list.mounts, path);
+        left_out_say(o->cli, &list.attachments, path);
 }
 
 /* Nobody waits for a detached job, so a mistyped argument must be refused before. */

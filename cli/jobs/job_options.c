@@ -141,8 +141,8 @@ static int take_threads(struct job_order *o)
 
 static int take_setting(struct job_order *o, struct job_order_end *end)
 {
-    if (end->setting_count == MOUNT_PARAMS_MAX)
-        return cli_usage(o->cli, "at most %d parameters", MOUNT_PARAMS_MAX);
+    if (end->setting_count == ATTACHMENT_PARAMS_MAX)
+        return cli_usage(o->cli, "at most %d parameters", ATTACHMENT_PARAMS_MAX);
     end->settings[end->setting_count++] = optarg;
     return CLI_OK;
 }

@@ -9,7 +9,7 @@
 #pragma once
 
 #include "cli/cli.h"
-#include "cli/mount/mount_params.h"
+#include "cli/mount/attachment_params.h"
 #include "client/cluster_map.h"
 #include "job/job_paths.h"
 
@@ -28,7 +28,7 @@ struct job_order {
     struct buf patterns;
     char title[JOB_TITLE_SIZE];
     struct job_order_end {
-        const char *settings[MOUNT_PARAMS_MAX], *file;
+        const char *settings[ATTACHMENT_PARAMS_MAX], *file;
         unsigned setting_count;
         char place[JOB_PATH_SIZE];
         struct buf params;

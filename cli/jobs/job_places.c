@@ -7,7 +7,7 @@
 #include "base/utf8.h"
 #include "cli/connect.h"
 #include "cli/jobs/job_order.h"
-#include "cli/mount/mount_keys.h"
+#include "cli/mount/attachment_keys.h"
 
 #define LIST_BYTES_MAX (256u << 20)
 #define READ_BYTES     65536
@@ -168,32 +168,33 @@ static bool has_params(const struct job_order_end *e)
     return e->setting_count || e->file;
 }
 
-static int add_params(struct mount_params *p, const char *scheme, const struct job_order_end *e, const char *from,
+static int add_params(struct attachment_params *p, const char *scheme, const struct job_order_end *e, const char *from,
                       char *why, size_t size)
 {
     int r = 0;
     for (unsigned i = 0; r == 0 && i < e->setting_count; i++)
-        r = mount_params_add(p, scheme, e->settings[i], from, why, size);
-    return r == 0 && e->file ? mount_params_read(p, scheme, e->file, why, size) : r;
+        r = attachment_params_add(p, scheme, e->settings[i], from, why, size);
+    return r == 0 && e->file ? attachment_params_read(p, scheme, e->file, why, size) : r;
 }
 
 /* An end's own parameters count before those for both. */
 static int read_store(struct job_order *o, struct job_order_end *e, const char *uri, struct wire_list *ret_params)
 {
-    struct mount_params p cleanup(mount_params_fini) = {0};
+    struct attachment_params p cleanup(attachment_params_fini) = {0};
     char scheme[16], why[600] = "the URI is too long";
     int r = snprintf(e->place, sizeof(e->place), "%s", uri) < (int)sizeof(e->place) ? 0 : -EINVAL;
-    r = r ? r : mount_uri_check(uri, scheme, sizeof(scheme), why, sizeof(why));
+    r = r ? r : attachment_uri_check(uri, scheme, sizeof(scheme), why, sizeof(why));
     r = r ? r : add_params(&p, scheme, e, "the parameter of one end", why, sizeof(why));
     if (r == 0 && strcmp(scheme, "file") != 0)
         r = add_params(&p, scheme, &o->ends[JOB_BOTH], "--param", why, sizeof(why));
     if (r == 0 && strcmp(scheme, "s3") == 0)
-        r = mount_keys_find(&p, why, sizeof(why));
+        r = attachment_keys_find(&p, why, sizeof(why));
     if (r < 0)
         return cli_usage(o->cli, "%s", why);
-    mount_params_tell_twice(&p);
+    attachment_params_tell_twice(&p);
     for (uint32_t i = 0; r == 0 && i < p.n; i++)
-        r = rec_mount_param_append(&e->params, &(struct rec_mount_param){text_of(p.name[i]), text_of(p.value[i])});
+        r = rec_attachment_param_append(&e->params,
+                                        &(struct rec_attachment_param){text_of(p.name[i]), text_of(p.value[i])});
     *ret_params = wire_list_of(&e->params, p.n);
     o->job.flags |= JOB_STORES;
     return r < 0 ? cli_fail(o->cli, r, NULL, "read the parameters") : CLI_OK;
@@ -237,7 +238,7 @@ static bool is_inside(struct text inner, struct text outer)
 
 static struct text endpoint_of(const struct rec_job_end *e)
 {
-    rec_for_each (mount_param, p, &e->params)
+    rec_for_each (attachment_param, p, &e->params)
         if (text_equal(p.name, TEXT("endpoint")))
             return p.value;
     return TEXT("");
@@ -251,9 +252,9 @@ static bool overlap(const struct job_order *o, const struct rec_job_end *from, c
 }
 
 /* Where a path below a mount is in its store. */
-static struct rec_job_end stored_at(const struct wire_list *mounts, struct rec_job_end e, char uri[JOB_PATH_SIZE])
+static struct rec_job_end stored_at(const struct wire_list *attachments, struct rec_job_end e, char uri[JOB_PATH_SIZE])
 {
-    rec_for_each (mount, m, mounts)
+    rec_for_each (attachment, m, attachments)
         if (m.uri.n && is_inside(e.place, m.path)) {
             m.uri.n -= m.uri.p[m.uri.n - 1] == '/';
             snprintf(uri, JOB_PATH_SIZE, TEXT_FMT "%s", TEXT_ARG(m.uri), e.place.p + m.path.n);
@@ -265,15 +266,15 @@ static struct rec_job_end stored_at(const struct wire_list *mounts, struct rec_j
 int job_places_check(struct job_order *o, struct curvine *cv)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_mount_list_answer list;
+    struct msg_attachment_list_answer list;
     char from_uri[JOB_PATH_SIZE], to_uri[JOB_PATH_SIZE];
     if (!(o->job.flags & JOB_TWO_ENDS) || o->job.kind == JOB_VERIFY)
         return CLI_OK;
-    int r = cli_mount_list(cv, &body, &list);
+    int r = cli_attachment_list(cv, &body, &list);
     if (r < 0)
         return cli_fail(o->cli, r, NULL, "list what is attached");
-    const struct rec_job_end from = stored_at(&list.mounts, o->spec.from, from_uri),
-                             to = stored_at(&list.mounts, o->spec.to, to_uri);
+    const struct rec_job_end from = stored_at(&list.attachments, o->spec.from, from_uri),
+                             to = stored_at(&list.attachments, o->spec.to, to_uri);
     if (overlap(o, &o->spec.from, &o->spec.to) || overlap(o, &from, &to))
         return cli_usage(o->cli, "%s: one lies inside the other; choose a destination beside the source", o->title);
     return CLI_OK;

@@ -22,7 +22,7 @@ static void add_money(struct out *o, bool known, uint64_t amount)
         out_text(o, NULL);
 }
 
-static void add_mount(struct out *o, uint32_t month, const struct rec_mount_cost *m)
+static void add_attachment(struct out *o, uint32_t month, const struct rec_attachment_cost *m)
 {
     const union store_usage u = store_usage_unpack(m->usage);
     char text[PATH_MAX + 2];
@@ -39,7 +39,7 @@ static void add_mount(struct out *o, uint32_t month, const struct rec_mount_cost
     add_money(o, m->budget, m->budget);
 }
 
-static struct out *verbs_of(const struct rec_mount_cost *m)
+static struct out *verbs_of(const struct rec_attachment_cost *m)
 {
     static const struct out_column outcomes[1 + OUTCOMES] = {
         {"verb", OUT_TEXT},      {"ok", OUT_NUMBER},        {"missing", OUT_NUMBER}, {"conflict", OUT_NUMBER},
@@ -59,11 +59,11 @@ static int print_one(struct cli *cli, const struct msg_costs_answer *a, struct t
 {
     while (path.n > 1 && path.p[path.n - 1] == '/')
         path.n--;
-    rec_for_each (mount_cost, m, &a->mounts) {
+    rec_for_each (attachment_cost, m, &a->attachments) {
         if (!text_equal(m.path, path))
             continue;
         struct out *o = out_record(columns, array_size(columns));
-        add_mount(o, a->month, &m);
+        add_attachment(o, a->month, &m);
         out_nest(o, "verbs", verbs_of(&m));
         return cli_print(cli, o);
     }
@@ -74,8 +74,8 @@ static int print_all(struct cli *cli, const struct msg_costs_answer *a)
 {
     struct out *o = out_table(columns, array_size(columns));
     bool unpriced = false;
-    rec_for_each (mount_cost, m, &a->mounts) {
-        add_mount(o, a->month, &m);
+    rec_for_each (attachment_cost, m, &a->attachments) {
+        add_attachment(o, a->month, &m);
         unpriced |= m.budget && !m.priced;
     }
     int status = cli_print(cli, o);

@@ -16,7 +16,7 @@
 #include "cli/connect.h"
 #include "cli/mount/left_out.h"
 #include "cli/mount/mount.h"
-#include "cli/mount/mount_keys.h"
+#include "cli/mount/attachment_keys.h"
 #include "cli/mounts.h"
 #include "wire/meta_flags.h"
 
@@ -26,33 +26,34 @@ static int list_attached(struct cli *cli, struct out *o)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_mount_list_answer list;
+    struct msg_attachment_list_answer list;
     int status = cli_connect(cli, &cv);
     if (status != CLI_OK)
         return status;
-    int r = cli_mount_list(cv, &body, &list);
+    int r = cli_attachment_list(cv, &body, &list);
     if (r < 0)
         return cli_fail(cli, r, NULL, "list what is attached");
-    rec_for_each (mount, m, &list.mounts) {
+    rec_for_each (attachment, m, &list.attachments) {
         char path[4096], mode[32];
         snprintf(path, sizeof(path), ":" TEXT_FMT, TEXT_ARG(m.path));
-        snprintf(mode, sizeof(mode), "%s%s", mount_mode_name(m.mode),
-                 m.mode == MOUNT_CACHE && !(m.flags & MOUNT_WRITABLE) ? ", read-only" : "");
+        snprintf(mode, sizeof(mode), "%s%s", attachment_mode_name(m.mode),
+                 m.mode == ATTACHMENT_CACHE && !(m.flags & ATTACHMENT_WRITABLE) ? ", read-only" : "");
         out_text(o, "attached");
         out_text(o, path);
         out_text_of(o, m.uri.n ? m.uri : TEXT("-"));
         out_text(o, mode);
-        out_text(o, mount_ack_name(m.ack_mode));
+        out_text(o, attachment_ack_name(m.ack_mode));
         if (m.failed.n)
             out_text_of(o, m.failed);
         else
-            out_text(o, m.mode == MOUNT_FS && !(m.flags & MOUNT_MIRROR) && cli->form < OUT_AS_JSON ? "ok, no write-back"
-                                                                                                   : "ok");
+            out_text(o, m.mode == ATTACHMENT_FS && !(m.flags & ATTACHMENT_WRITEBACK) && cli->form < OUT_AS_JSON
+                            ? "ok, no write-back"
+                            : "ok");
         out_colour(o, m.failed.n ? OUT_BAD : OUT_GOOD);
         out_text(o, NULL);
         out_number(o, left_out_count(&m, "/"));
     }
-    left_out_say(cli, &list.mounts, "/");
+    left_out_say(cli, &list.attachments, "/");
     return CLI_OK;
 }
 
@@ -79,7 +80,7 @@ static int add_mounted(const struct host_mount *m, void *arg)
     return 0;
 }
 
-static int list_mounts(struct cli *cli)
+static int list_attachments(struct cli *cli)
 {
     static const struct out_column columns[] = {
         {"kind", OUT_TEXT},
@@ -128,8 +129,8 @@ struct wish {
 
 static int parse_mode(const char *name, uint8_t *ret)
 {
-    for (int mode = MOUNT_CACHE; mode <= MOUNT_SCRATCH; mode++)
-        if (strcmp(mount_mode_name((uint8_t)mode), name) == 0) {
+    for (int mode = ATTACHMENT_CACHE; mode <= ATTACHMENT_SCRATCH; mode++)
+        if (strcmp(attachment_mode_name((uint8_t)mode), name) == 0) {
             *ret = (uint8_t)mode;
             return 0;
         }
@@ -156,7 +157,7 @@ static int parse_arguments(struct cli *cli, int n, char **arguments, struct wish
     if (n == 2 && w->point == arguments[0])
         return cli_usage(cli, "'%s' is a local directory; to attach it: cv mount file://%s %s", w->point,
                          w->point[0] == '/' ? w->point : "/…", w->path ? w->path : ":/NAME");
-    if (n == 1 && w->path && w->mode != MOUNT_SCRATCH && !w->ack_given)
+    if (n == 1 && w->path && w->mode != ATTACHMENT_SCRATCH && !w->ack_given)
         return cli_usage(
             cli,
             "where should :%s be mounted? cv mount %s DIR; or make scratch space there: cv mount --mode scratch %s",
@@ -196,7 +197,7 @@ static int parse_options(struct cli *cli, int argc, char **argv, struct wish *w)
     bool over = false, allow_other = false;
     struct buf list cleanup(buf_fini) = {0};
     char why[256];
-    w->mode = MOUNT_CACHE;
+    w->mode = ATTACHMENT_CACHE;
     for (int c; (c = cli_option(cli, argc, argv, "a:m:p:O:o:", options)) != -1;)
         switch (c) {
         case 'm':
@@ -206,7 +207,7 @@ static int parse_options(struct cli *cli, int argc, char **argv, struct wish *w)
             break;
         case 'a':
             w->ack_given = true;
-            if (mount_ack_parse(optarg, &w->ack) < 0)
+            if (attachment_ack_parse(optarg, &w->ack) < 0)
                 return cli_usage(cli, "--ack-mode %s: expected quorum, local, applied or cluster", optarg);
             break;
         case OPTION_RW: w->rw = w->mode_given = true; break;
@@ -249,21 +250,23 @@ static int fill_attachment(struct cli *cli, struct wish *w, struct attachment *a
     a->ack_mode = w->ack;
     a->mode_given = w->mode_given;
     a->ack_given = w->ack_given;
-    a->flags = w->check ? MOUNT_CHECK : 0;
-    if (w->mode == MOUNT_SCRATCH) {
+    a->flags = w->check ? ATTACHMENT_CHECK : 0;
+    if (w->mode == ATTACHMENT_SCRATCH) {
         if (w->uri)
             return cli_usage(cli, "--mode scratch has no bucket: leave out %s", w->uri);
         return w->n_settings || w->file ? cli_usage(cli, "--mode scratch takes no parameters") : CLI_OK;
     }
-    a->flags |= w->mode == MOUNT_FS ? MOUNT_MIRROR : w->rw ? MOUNT_MIRROR | MOUNT_WRITABLE : 0;
-    if (mount_uri_check(w->uri, scheme, sizeof(scheme), why, sizeof(why)) < 0)
+    a->flags |= w->mode == ATTACHMENT_FS ? ATTACHMENT_WRITEBACK
+                : w->rw                  ? ATTACHMENT_WRITEBACK | ATTACHMENT_WRITABLE
+                                         : 0;
+    if (attachment_uri_check(w->uri, scheme, sizeof(scheme), why, sizeof(why)) < 0)
         return cli_usage(cli, "%s", why);
     for (unsigned i = 0; i < w->n_settings; i++)
-        if (mount_params_add(&a->params, scheme, w->settings[i], "--param", why, sizeof(why)) < 0)
+        if (attachment_params_add(&a->params, scheme, w->settings[i], "--param", why, sizeof(why)) < 0)
             return cli_usage(cli, "%s", why);
-    if (w->file && mount_params_read(&a->params, scheme, w->file, why, sizeof(why)) < 0)
+    if (w->file && attachment_params_read(&a->params, scheme, w->file, why, sizeof(why)) < 0)
         return cli_usage(cli, "%s", why);
-    if (strcmp(scheme, "s3") == 0 && mount_keys_find(&a->params, why, sizeof(why)) < 0)
+    if (strcmp(scheme, "s3") == 0 && attachment_keys_find(&a->params, why, sizeof(why)) < 0)
         return cli_usage(cli, "%s", why);
     return CLI_OK;
 }
@@ -302,7 +305,7 @@ static int print_result(struct cli *cli, const struct wish *w, const char *path,
     struct out *o = out_record(columns, array_size(columns));
     out_text(o, shown);
     out_text(o, w->uri);
-    out_text(o, w->uri || w->mode == MOUNT_SCRATCH ? mount_mode_name(w->mode) : NULL);
+    out_text(o, w->uri || w->mode == ATTACHMENT_SCRATCH ? attachment_mode_name(w->mode) : NULL);
     out_text(o, *point ? point : NULL);
     return cli_print(cli, o);
 }
@@ -314,13 +317,13 @@ static int change_ack(struct cli *cli, const struct wish *w)
     snprintf(path, sizeof(path), "%s", w->path + 1);
     tidy_path(path);
     int status = cli_connect(cli, &cv);
-    return status == CLI_OK ? mount_set_ack(cli, cv, path, w->ack) : status;
+    return status == CLI_OK ? attachment_set_ack(cli, cv, path, w->ack) : status;
 }
 
 static int carry_out(struct cli *cli, struct wish *w, struct attachment *a)
 {
     char path[4096], point[4096] = "";
-    bool attach = w->uri || (w->mode == MOUNT_SCRATCH && w->mode_given);
+    bool attach = w->uri || (w->mode == ATTACHMENT_SCRATCH && w->mode_given);
     if (attach) {
         int status = fill_attachment(cli, w, a);
         if (status != CLI_OK)
@@ -334,7 +337,7 @@ static int carry_out(struct cli *cli, struct wish *w, struct attachment *a)
         snprintf(path, sizeof(path), "%s", w->path + 1);
     } else {
         path[0] = '/';
-        if (mount_uri_name(w->uri, path + 1, sizeof(path) - 1) < 0)
+        if (attachment_uri_name(w->uri, path + 1, sizeof(path) - 1) < 0)
             return cli_usage(cli, "'%s' has no name to mount under: give one: cv mount %s :/NAME", w->uri, w->uri);
         a->may_be_there = true;
     }
@@ -342,13 +345,13 @@ static int carry_out(struct cli *cli, struct wish *w, struct attachment *a)
     a->path = path;
     struct host_mounting here = {.path = path, .point = w->point, .options = &w->options};
     if (w->options.remount)
-        return w->point ? mount_change(cli, &here) : cli_usage(cli, "remount which directory?");
+        return w->point ? attachment_change(cli, &here) : cli_usage(cli, "remount which directory?");
     struct curvine *cv cleanup(curvine_closep) = NULL;
     int status = w->point ? mount_point_check(cli, &here, point, sizeof(point)) : CLI_OK;
     if (status == CLI_OK)
         status = cli_connect(cli, &cv);
     if (status == CLI_OK)
-        status = attach ? mount_attach(cli, cv, a) : check_directory(cli, cv, path);
+        status = attach ? attachment_add(cli, cv, a) : check_directory(cli, cv, path);
     if (status == CLI_OK && w->point && !w->check)
         status = mount_here(cli, &here, point);
     return status != CLI_OK ? status : print_result(cli, w, path, w->check ? "" : point);
@@ -360,11 +363,11 @@ int cmd_mount(struct cli *cli, int argc, char **argv)
     struct attachment a = {0};
     int status = parse_options(cli, argc, argv, &w);
     if (status == CLI_OK && optind == argc)
-        status =
-            w.mode_given || w.ack_given || w.n_settings || w.check ? cli_usage(cli, "mount what?") : list_mounts(cli);
+        status = w.mode_given || w.ack_given || w.n_settings || w.check ? cli_usage(cli, "mount what?")
+                                                                        : list_attachments(cli);
     else if (status == CLI_OK && (status = parse_arguments(cli, argc - optind, argv + optind, &w)) == CLI_OK)
         status = carry_out(cli, &w, &a);
-    mount_params_fini(&a.params);
+    attachment_params_fini(&a.params);
     mount_options_fini(&w.options);
     return max(status, CLI_OK);
 }

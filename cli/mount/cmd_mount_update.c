@@ -6,7 +6,7 @@
 #include "base/error.h"
 #include "cli/connect.h"
 #include "cli/mount/mount.h"
-#include "cli/mount/mount_keys.h"
+#include "cli/mount/attachment_keys.h"
 #include "wire/meta_flags.h"
 
 #define SETTINGS_MAX 64
@@ -32,7 +32,7 @@ static int parse_options(struct cli *cli, int argc, char **argv, struct wish *w)
         switch (c) {
         case 'a':
             w->ack_given = true;
-            if (mount_ack_parse(optarg, &w->ack) < 0)
+            if (attachment_ack_parse(optarg, &w->ack) < 0)
                 return cli_usage(cli, "--ack-mode %s: expected quorum, local, applied or cluster", optarg);
             break;
         case 'p':
@@ -53,21 +53,22 @@ static int parse_options(struct cli *cli, int argc, char **argv, struct wish *w)
 }
 
 /* Without any the keys of who types are meant, found as when attaching. */
-static int fill_params(struct cli *cli, const struct wish *w, struct text uri, struct mount_params *p)
+static int fill_params(struct cli *cli, const struct wish *w, struct text uri, struct attachment_params *p)
 {
     char scheme[16] = "", why[512], whole[4097];
     snprintf(whole, sizeof(whole), TEXT_FMT, TEXT_ARG(uri));
     bool given = w->n_settings || w->file;
     if (!uri.n)
         return given ? cli_usage(cli, "':%s' is scratch space: it has no parameters", w->path) : CLI_OK;
-    int r = mount_uri_check(whole, scheme, sizeof(scheme), why, sizeof(why));
+    int r = attachment_uri_check(whole, scheme, sizeof(scheme), why, sizeof(why));
     for (unsigned i = 0; r == 0 && i < w->n_settings; i++)
-        r = mount_params_add(p, scheme, w->settings[i], "--param", why, sizeof(why));
+        r = attachment_params_add(p, scheme, w->settings[i], "--param", why, sizeof(why));
     if (r == 0 && w->file)
-        r = mount_params_read(p, scheme, w->file, why, sizeof(why));
-    bool finds = given ? mount_params_value(p, "profile") && !mount_params_value(p, "credentials") : !w->ack_given;
+        r = attachment_params_read(p, scheme, w->file, why, sizeof(why));
+    bool finds =
+        given ? attachment_params_value(p, "profile") && !attachment_params_value(p, "credentials") : !w->ack_given;
     if (r == 0 && finds && strcmp(scheme, "s3") == 0)
-        r = mount_keys_find(p, why, sizeof(why));
+        r = attachment_keys_find(p, why, sizeof(why));
     if (r < 0)
         return cli_usage(cli, "%s", why);
     if (p->n == 0 && !w->ack_given)
@@ -85,29 +86,29 @@ static int print_result(struct cli *cli, const struct wish *w, bool changed)
     return cli_print(cli, o);
 }
 
-static int update(struct cli *cli, const struct wish *w, struct mount_params *p)
+static int update(struct cli *cli, const struct wish *w, struct attachment_params *p)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_mount_list_answer list;
+    struct msg_attachment_list_answer list;
     struct text path = text_of(w->path);
     int status = cli_connect(cli, &cv);
     if (status != CLI_OK)
         return status;
     while (path.n > 1 && path.p[path.n - 1] == '/')
         path.n--;
-    int r = cli_mount_list(cv, &body, &list);
+    int r = cli_attachment_list(cv, &body, &list);
     if (r < 0)
         return cli_fail(cli, r, NULL, "list what is attached");
-    rec_for_each (mount, m, &list.mounts) {
+    rec_for_each (attachment, m, &list.attachments) {
         if (!text_equal(m.path, path))
             continue;
         bool changed = false;
         status = fill_params(cli, w, m.uri, p);
         if (status == CLI_OK && p->n)
-            status = mount_update(cli, cv, &m, p, w->check ? MOUNT_CHECK : 0, &changed);
+            status = attachment_update(cli, cv, &m, p, w->check ? ATTACHMENT_CHECK : 0, &changed);
         if (status == CLI_OK && w->ack_given)
-            status = mount_set_ack(cli, cv, w->path, w->ack);
+            status = attachment_set_ack(cli, cv, w->path, w->ack);
         changed |= w->ack_given && w->ack != m.ack_mode;
         return status == CLI_OK && cli->form != OUT_TABLE ? print_result(cli, w, changed) : status;
     }
@@ -118,11 +119,11 @@ static int update(struct cli *cli, const struct wish *w, struct mount_params *p)
 int cmd_mount_update(struct cli *cli, int argc, char **argv)
 {
     struct wish w = {0};
-    struct mount_params params = {0};
+    struct attachment_params params = {0};
     int status = parse_options(cli, argc, argv, &w);
     if (status != CLI_OK)
         return max(status, CLI_OK);
     status = update(cli, &w, &params);
-    mount_params_fini(&params);
+    attachment_params_fini(&params);
     return status;
 }

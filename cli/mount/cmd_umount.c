@@ -186,21 +186,23 @@ static int ask_user(const char *path, struct text uri)
     return answer[0] == 'y' || answer[0] == 'Y';
 }
 
-static int remove_mount(struct cli *cli, struct curvine *cv, const struct rec_mount *mount, const char *path,
-                        bool force)
+static int remove_attachment(struct cli *cli, struct curvine *cv, const struct rec_attachment *attachment,
+                             const char *path, bool force)
 {
-    struct msg_mount_remove m = {.head = cli_head(), .mount = mount->mount, .flags = force ? MOUNT_FORCE : 0};
-    struct msg_mount_remove_answer answer = {0};
+    struct msg_attachment_remove m = {
+        .head = cli_head(), .attachment = attachment->attachment, .flags = force ? ATTACHMENT_FORCE : 0};
+    struct msg_attachment_remove_answer answer = {0};
     struct buf body cleanup(buf_fini) = {0};
-    int r = client_ask(cv, MSG_mount_remove, msg_mount_remove_desc(), &m, cli_timeout_ms(cli, DETACH_MS), &body);
+    int r =
+        client_ask(cv, MSG_attachment_remove, msg_attachment_remove_desc(), &m, cli_timeout_ms(cli, DETACH_MS), &body);
     if (r == 0)
-        r = msg_mount_remove_answer_decode(body.p, body.n, &answer);
+        r = msg_attachment_remove_answer_decode(body.p, body.n, &answer);
     if (r == 0 && answer.error)
         r = -(int)answer.error;
     if (r == -ENOTEMPTY)
         return cli_fail(cli, r, "--wait, which purges it; cv trash list shows what it holds",
                         "detach :%s with files in its trash", path);
-    if (r == -CV_DIRTY && mount->flags & MOUNT_MIRROR)
+    if (r == -CV_DIRTY && attachment->flags & ATTACHMENT_WRITEBACK)
         return cli_fail(cli, r, "--wait, until the bucket has it; or --force, if that data may be lost", "detach :%s",
                         path);
     if (r == -CV_DIRTY)
@@ -218,28 +220,29 @@ static int detach(struct cli *cli, const char *argument, bool force, bool yes, b
     const char *path = argument + 1;
     struct curvine *cv cleanup(curvine_closep) = NULL;
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_mount_list_answer list;
+    struct msg_attachment_list_answer list;
     size_t n = strlen(path);
     int status = cli_connect(cli, &cv);
     if (status != CLI_OK)
         return status;
     while (n > 1 && path[n - 1] == '/')
         n--;
-    int r = cli_mount_list(cv, &body, &list);
+    int r = cli_attachment_list(cv, &body, &list);
     if (r < 0)
         return cli_fail(cli, r, NULL, "list what is attached");
-    rec_for_each (mount, m, &list.mounts) {
+    rec_for_each (attachment, m, &list.attachments) {
         if (!text_equal(m.path, (struct text){path, (uint32_t)n}))
             continue;
         if (!yes && isatty(STDIN_FILENO) && !ask_user(path, m.uri)) {
             fprintf(stderr, "nothing was changed\n");
             return CLI_FAILED;
         }
-        if (wait && m.flags & MOUNT_MIRROR && m.mode == MOUNT_FS && (status = trash_empty(cli, argument)) != CLI_OK)
+        if (wait && m.flags & ATTACHMENT_WRITEBACK && m.mode == ATTACHMENT_FS &&
+            (status = trash_empty(cli, argument)) != CLI_OK)
             return status;
-        if (wait && m.flags & MOUNT_MIRROR && (status = sync_flush(cli, argument, true)) != CLI_OK)
+        if (wait && m.flags & ATTACHMENT_WRITEBACK && (status = sync_flush(cli, argument, true)) != CLI_OK)
             return status;
-        status = remove_mount(cli, cv, &m, path, force);
+        status = remove_attachment(cli, cv, &m, path, force);
         if (status == CLI_OK && cli->form < OUT_AS_JSON)
             printf("detached :%.*s (" TEXT_FMT ")\n", (int)n, path, TEXT_ARG(m.uri));
         return status;

@@ -9,7 +9,7 @@
 #define PATH_SIZE 8700 /* a mount's path, a directory's below it, and '/' */
 
 /* The directory of a record, as the namespace has it. */
-static void path_of(const struct rec_mount *m, const struct rec_left_out *l, char *out)
+static void path_of(const struct rec_attachment *m, const struct rec_left_out *l, char *out)
 {
     const char *slash = l->directory.n && m->path.n > 1 ? "/" : "";
     snprintf(out, PATH_SIZE, TEXT_FMT "%s" TEXT_FMT, TEXT_ARG(m->path), slash, TEXT_ARG(l->directory));
@@ -22,7 +22,7 @@ static bool is_below(const char *path, const char *top)
     return strncmp(path, top, n) == 0 && (path[n] == '/' || path[n] == '\0');
 }
 
-uint64_t left_out_count(const struct rec_mount *m, const char *path)
+uint64_t left_out_count(const struct rec_attachment *m, const char *path)
 {
     char directory[PATH_SIZE];
     uint64_t count = 0;
@@ -33,10 +33,10 @@ uint64_t left_out_count(const struct rec_mount *m, const char *path)
     return count;
 }
 
-void left_out_say(struct cli *cli, const struct wire_list *mounts, const char *path)
+void left_out_say(struct cli *cli, const struct wire_list *attachments, const char *path)
 {
     char directory[PATH_SIZE];
-    rec_for_each (mount, m, mounts) {
+    rec_for_each (attachment, m, attachments) {
         uint64_t count = left_out_count(&m, path);
         rec_for_each (left_out, l, &m.left_out) {
             path_of(&m, &l, directory);

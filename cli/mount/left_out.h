@@ -6,7 +6,7 @@
 #include "wire/message.h"
 
 /* How many names one mount leaves out at or below a path of the namespace ("/": everywhere). */
-uint64_t left_out_count(const struct rec_mount *m, const char *path);
+uint64_t left_out_count(const struct rec_attachment *m, const char *path);
 
 /* For each mount that leaves out something there, say how much and name an example. */
-void left_out_say(struct cli *cli, const struct wire_list *mounts, const char *path);
+void left_out_say(struct cli *cli, const struct wire_list *attachments, const char *path);

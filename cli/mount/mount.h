@@ -7,41 +7,42 @@
 
 #include "cli/cli.h"
 #include "cli/mount/mount_options.h"
-#include "cli/mount/mount_params.h"
+#include "cli/mount/attachment_params.h"
 #include "client/curvine.h"
 #include "wire/message.h"
 
 struct attachment {
     const char *uri;   /* "": none, a scratch mount */
     const char *path;  /* in the namespace: "/data" */
-    uint8_t mode;      /* enum mount_mode */
-    uint32_t flags;    /* enum mount_flag */
-    uint8_t ack_mode;  /* enum mount_ack */
+    uint8_t mode;      /* enum attachment_mode */
+    uint32_t flags;    /* enum attachment_flag */
+    uint8_t ack_mode;  /* enum attachment_ack */
     bool may_be_there; /* the path was not said: the same URI attached there already is what was meant */
     bool mode_given, ack_given;
-    struct mount_params params;
+    struct attachment_params params;
 };
 
-/* Attach; with MOUNT_CHECK in flags only try. Tells what was done (not in json), reports why not. Returns a status. */
-int mount_attach(struct cli *cli, struct curvine *cv, const struct attachment *a);
+/* Attach; with ATTACHMENT_CHECK in flags only try. Tells what was done (not in json), reports why not. Returns a status. */
+int attachment_add(struct cli *cli, struct curvine *cv, const struct attachment *a);
 
-const char *mount_mode_name(uint8_t mode);
-const char *mount_ack_name(uint8_t ack); /* enum mount_ack: "cluster", "quorum", ... */
+const char *attachment_mode_name(uint8_t mode);
+const char *attachment_ack_name(uint8_t ack); /* enum attachment_ack: "cluster", "quorum", ... */
 
-int mount_ack_parse(const char *name, uint8_t *ret); /* -EINVAL: there is none of that name */
+int attachment_ack_parse(const char *name, uint8_t *ret); /* -EINVAL: there is none of that name */
 
 /* What to do about a refusal; NULL: nothing is known. */
-const char *mount_hint_for(int r);
+const char *attachment_hint_for(int r);
 
-/* Parameters of write-back need a mount with MOUNT_MIRROR. Returns a status. */
-int mount_check_mirror_params(struct cli *cli, const struct mount_params *p, uint32_t flags);
+/* Parameters of write-back need a mount with ATTACHMENT_WRITEBACK. Returns a status. */
+int attachment_check_writeback_params(struct cli *cli, const struct attachment_params *p, uint32_t flags);
 
-/* Give what is attached other parameters; with MOUNT_CHECK in flags only try. Tells and reports as mount_attach(). */
-int mount_update(struct cli *cli, struct curvine *cv, const struct rec_mount *m, const struct mount_params *p,
-                 uint32_t flags, bool *ret_changed); /* ret_changed may be NULL */
+/* Give what is attached other parameters; with ATTACHMENT_CHECK in flags only try. Tells and reports as attachment_add(). */
+int attachment_update(struct cli *cli, struct curvine *cv, const struct rec_attachment *m,
+                      const struct attachment_params *p, uint32_t flags,
+                      bool *ret_changed); /* ret_changed may be NULL */
 
 /* Change the ack mode of what is attached at a path ("/data"). Returns a status. */
-int mount_set_ack(struct cli *cli, struct curvine *cv, const char *path, uint8_t ack);
+int attachment_set_ack(struct cli *cli, struct curvine *cv, const char *path, uint8_t ack);
 
 struct host_mounting {
     const char *path;  /* "/data" */
@@ -56,4 +57,4 @@ int mount_point_check(struct cli *cli, const struct host_mounting *m, char *out,
 int mount_here(struct cli *cli, const struct host_mounting *m, const char *point);
 
 /* Change the kernel's options of what is mounted there (mount -o remount). Returns a status. */
-int mount_change(struct cli *cli, const struct host_mounting *m);
+int attachment_change(struct cli *cli, const struct host_mounting *m);

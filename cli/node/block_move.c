@@ -128,7 +128,7 @@ static int copy_block(struct copy *c, uint64_t from)
     return copy_from(c, from);
 }
 
-static int move(struct copy *c, uint64_t from, const struct rec_kept_block *block, struct buf *plan)
+static int move(struct copy *c, uint64_t from, const struct rec_drain_block *block, struct buf *plan)
 {
     const struct msg_move_begin begin = {
         .head = cli_head(), .inode = block->inode, .index = block->index, .from = from};
@@ -144,7 +144,7 @@ static int move(struct copy *c, uint64_t from, const struct rec_kept_block *bloc
     return client_ask(c->cv, MSG_move_end, msg_move_end_desc(), &end, 0, &c->answer);
 }
 
-int block_move(struct curvine *cv, uint64_t from, const struct rec_kept_block *block, char why[BLOCK_MOVE_WHY_SIZE])
+int block_move(struct curvine *cv, uint64_t from, const struct rec_drain_block *block, char why[BLOCK_MOVE_WHY_SIZE])
 {
     struct buf plan cleanup(buf_fini) = {0};
     struct copy c = {.cv = cv};

@@ -10,4 +10,4 @@
 /* Returns 0 when worker `from` does not keep the block any more. After an error the block is where it was, and why says what happened.
  * Errors: -ETXTBSY the file is being written: try later; -ENOSPC no other worker has room; -CV_CANCELLED Ctrl-C; those of the master and
  * the workers. */
-int block_move(struct curvine *cv, uint64_t from, const struct rec_kept_block *block, char why[BLOCK_MOVE_WHY_SIZE]);
+int block_move(struct curvine *cv, uint64_t from, const struct rec_drain_block *block, char why[BLOCK_MOVE_WHY_SIZE]);

@@ -9,7 +9,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "cli/connect.h"
-#include "cli/crew.h"
+#include "cli/thread_pool.h"
 #include "cli/interrupt.h"
 #include "cli/node/block_move.h"
 #include "cli/progress.h"
@@ -20,7 +20,7 @@
 #define PAUSE_MS      500 /* between two passes */
 #define WAITS_SHOWN   10  /* files */
 
-typedef int block_fn(void *arg, const struct rec_kept_block *b, bool first_of_file);
+typedef int block_fn(void *arg, const struct rec_drain_block *b, bool first_of_file);
 
 static int each_block(struct curvine *cv, uint64_t worker, block_fn *each, void *arg)
 {
@@ -37,7 +37,7 @@ static int each_block(struct curvine *cv, uint64_t worker, block_fn *each, void 
             r = msg_worker_blocks_answer_decode(body.p, body.n, &a);
         if (r < 0)
             return r;
-        rec_for_each (kept_block, b, &a.blocks) {
+        rec_for_each (drain_block, b, &a.blocks) {
             r = r < 0 ? r : each(arg, &b, b.inode != inode);
             inode = b.inode;
         }
@@ -48,7 +48,7 @@ static int each_block(struct curvine *cv, uint64_t worker, block_fn *each, void 
     return r;
 }
 
-static int count_block(void *arg, const struct rec_kept_block *b, bool first_of_file)
+static int count_block(void *arg, const struct rec_drain_block *b, bool first_of_file)
 {
     struct drain_count *c = arg;
     c->files += first_of_file;
@@ -69,7 +69,7 @@ struct drain {
     struct curvine *cv;
     const struct drain_options *o;
     struct progress progress;
-    struct crew crew;
+    struct thread_pool pool;
     bool first_pass, last_pass;             /* the first names the files it waits for, the last reports what stays */
     _Atomic uint64_t moved, waiting, stuck; /* blocks, in this pass */
     _Atomic unsigned waits_shown;
@@ -77,7 +77,7 @@ struct drain {
 
 struct task {
     struct drain *drain;
-    struct rec_kept_block block;
+    struct rec_drain_block block;
     bool first_of_file;
 };
 
@@ -111,25 +111,25 @@ static void run_task(void *arg)
     }
 }
 
-static int push_task(void *arg, const struct rec_kept_block *b, bool first_of_file)
+static int push_task(void *arg, const struct rec_drain_block *b, bool first_of_file)
 {
     struct drain *d = arg;
     struct task *t = malloc(sizeof(*t));
     if (!t)
         return -ENOMEM;
     *t = (struct task){d, *b, first_of_file};
-    crew_push(&d->crew, t);
+    thread_pool_push(&d->pool, t);
     return 0;
 }
 
 static int pass(struct drain *d)
 {
     d->moved = d->waiting = d->stuck = 0;
-    int r = crew_init(&d->crew, MOVES_AT_ONCE, run_task);
+    int r = thread_pool_init(&d->pool, MOVES_AT_ONCE, run_task);
     if (r < 0)
         return r;
     r = each_block(d->cv, d->o->worker, push_task, d);
-    crew_fini(&d->crew);
+    thread_pool_fini(&d->pool);
     return r;
 }
 

@@ -101,14 +101,14 @@ static int from_buckets(struct cli *cli, char *unused)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_mount_list_answer list;
-    int status = cli_connect(cli, &cv), r = status == CLI_OK ? cli_mount_list(cv, &body, &list) : 0;
+    struct msg_attachment_list_answer list;
+    int status = cli_connect(cli, &cv), r = status == CLI_OK ? cli_attachment_list(cv, &body, &list) : 0;
     if (status != CLI_OK || r < 0)
         return r < 0 ? complain("list the mounts", r) : status;
-    rec_for_each (mount, m, &list.mounts) {
+    rec_for_each (attachment, m, &list.attachments) {
         printf(":" TEXT_FMT " " TEXT_FMT " mode %u flags %u " TEXT_FMT "\n", TEXT_ARG(m.path), TEXT_ARG(m.uri), m.mode,
                m.flags, TEXT_ARG(m.failed));
-        rec_for_each (mount_param, p, &m.params)
+        rec_for_each (attachment_param, p, &m.params)
             printf("    " TEXT_FMT "=" TEXT_FMT "\n", TEXT_ARG(p.name), TEXT_ARG(p.value));
     }
     return CLI_OK;

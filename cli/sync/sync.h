@@ -5,15 +5,15 @@
 #include <limits.h>
 
 #include "cli/connect.h"
-#include "wire/mirror_flags.h"
+#include "wire/writeback_flags.h"
 
 struct sync_view {
     struct cli *cli;
     struct curvine *cv;
     char path[PATH_MAX]; /* only what is at or below it, without a final '/' */
     struct buf list;
-    struct wire_list mounts; /* rec_mirror_mount: those that path touches */
-    uint64_t now_ns;         /* the leader's */
+    struct wire_list attachments; /* rec_writeback_attachment: those that path touches */
+    uint64_t now_ns;              /* the leader's */
 };
 void sync_view_fini(struct sync_view *v);
 
@@ -22,15 +22,15 @@ int sync_view_open(struct sync_view *v, struct cli *cli, const char *argument);
 int sync_view_renew(struct sync_view *v);
 
 struct sync_object {
-    const struct rec_mirror_mount *mount;
-    struct rec_mirror_entry entry;
+    const struct rec_writeback_attachment *attachment;
+    struct rec_writeback_entry entry;
     const char *path;   /* ":/data/x" */
     const char *reason; /* of its error */
 };
 /* Call each() for the unsaved objects, until it returns something other than 0. Returns that, or an error. */
 int sync_view_each(struct sync_view *v, int (*each)(void *arg, const struct sync_object *o), void *arg);
 
-int sync_control(struct sync_view *v, uint32_t mount, enum mirror_command command, uint64_t inode);
+int sync_control(struct sync_view *v, uint32_t attachment, enum writeback_command command, uint64_t inode);
 /* What helps against this error of an object. */
 const char *sync_hint(uint32_t error);
 

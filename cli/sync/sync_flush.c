@@ -33,23 +33,23 @@ struct flush {
 
 static bool is_skipped(const struct flush *f, const struct sync_object *o)
 {
-    return o->entry.since_ns > f->before_ns || (o->entry.state == MIRROR_OPEN && !f->open_files);
+    return o->entry.since_ns > f->before_ns || (o->entry.state == WRITEBACK_OPEN && !f->open_files);
 }
 
 static int count_one(void *arg, const struct sync_object *o)
 {
     struct flush *f = arg;
-    bool blocked = o->entry.state == MIRROR_BLOCKED;
+    bool blocked = o->entry.state == WRITEBACK_BLOCKED;
     if (is_skipped(f, o)) {
         f->left.open += o->entry.since_ns <= f->before_ns;
         return 0;
     }
     f->left.files++;
     f->left.bytes += o->entry.bytes - o->entry.done_bytes;
-    f->left.running += o->entry.state == MIRROR_ACTIVE;
-    f->left.blocked +=
-        blocked && !(f->first && sync_control(f->view, o->mount->mount, MIRROR_RETRY, o->entry.inode) == 0);
-    if (o->mount->paused)
+    f->left.running += o->entry.state == WRITEBACK_ACTIVE;
+    f->left.blocked += blocked && !(f->first && sync_control(f->view, o->attachment->attachment, WRITEBACK_RETRY,
+                                                             o->entry.inode) == 0);
+    if (o->attachment->paused)
         return -CV_SYNC_PAUSED;
     return interrupted() ? -ECANCELED : 0;
 }
@@ -108,9 +108,9 @@ int sync_flush(struct cli *cli, const char *argument, bool open_files)
     if (status != CLI_OK)
         return status;
     struct flush f = {.view = &v, .before_ns = v.now_ns, .open_files = open_files, .first = true};
-    rec_for_each (mirror_mount, m, &v.mounts)
+    rec_for_each (writeback_attachment, m, &v.attachments)
         if (r == 0 && open_files)
-            r = sync_control(&v, m.mount, MIRROR_SAVE_OPEN, 0);
+            r = sync_control(&v, m.attachment, WRITEBACK_SAVE_OPEN, 0);
     if (r < 0)
         return cli_fail(cli, r, NULL, "save the open files");
     progress_start(&f.progress, cli, "save", NULL);

@@ -21,19 +21,19 @@ void sync_view_fini(struct sync_view *v)
 int sync_view_renew(struct sync_view *v)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_mirror_status_answer a = {0};
+    struct msg_writeback_status_answer a = {0};
     uint32_t count = 0;
-    int r = client_ask(v->cv, MSG_mirror_status, msg_mirror_status_desc(), &(struct msg_mirror_status){cli_head()}, 0,
-                       &body);
+    int r = client_ask(v->cv, MSG_writeback_status, msg_writeback_status_desc(),
+                       &(struct msg_writeback_status){cli_head()}, 0, &body);
     if (r == 0)
-        r = msg_mirror_status_answer_decode(body.p, body.n, &a);
+        r = msg_writeback_status_answer_decode(body.p, body.n, &a);
     v->list.n = 0;
-    rec_for_each (mirror_mount, m, &a.mounts)
+    rec_for_each (writeback_attachment, m, &a.attachments)
         if (r == 0 && (is_within(m.path, text_of(v->path)) || is_within(text_of(v->path), m.path))) {
-            r = rec_mirror_mount_append(&v->list, &m);
+            r = rec_writeback_attachment_append(&v->list, &m);
             count++;
         }
-    v->mounts = wire_list_of(&v->list, count);
+    v->attachments = wire_list_of(&v->list, count);
     v->now_ns = a.now_ns;
     return r;
 }
@@ -64,7 +64,7 @@ int sync_view_open(struct sync_view *v, struct cli *cli, const char *argument)
     int r = sync_view_renew(v);
     if (r < 0)
         return cli_fail(cli, r, r == -CV_UNKNOWN_MESSAGE ? "upgrade the masters" : NULL, "ask what is unsaved");
-    if (v->mounts.count || !v->path[0])
+    if (v->attachments.count || !v->path[0])
         return CLI_OK;
     cli_say(cli,
             "cv %s: '%s' is in no mount that writes back\n  try: cv mount, which lists the mounts and their modes\n",
@@ -72,11 +72,11 @@ int sync_view_open(struct sync_view *v, struct cli *cli, const char *argument)
     return CLI_FAILED;
 }
 
-static int each_of_page(const struct sync_view *v, const struct rec_mirror_mount *m, const struct wire_list *entries,
-                        int (*each)(void *, const struct sync_object *), void *arg)
+static int each_of_page(const struct sync_view *v, const struct rec_writeback_attachment *m,
+                        const struct wire_list *entries, int (*each)(void *, const struct sync_object *), void *arg)
 {
     char path[2 * PATH_MAX], reason[512];
-    rec_for_each (mirror_entry, e, entries) {
+    rec_for_each (writeback_entry, e, entries) {
         if (e.key.n)
             snprintf(path, sizeof(path), ":" TEXT_FMT "/" TEXT_FMT, TEXT_ARG(m->path), TEXT_ARG(e.key));
         else
@@ -96,14 +96,14 @@ int sync_view_each(struct sync_view *v, int (*each)(void *arg, const struct sync
 {
     struct buf body cleanup(buf_fini) = {0};
     int r = 0;
-    rec_for_each (mirror_mount, m, &v->mounts) {
-        struct msg_mirror_list_answer page = {.next = m.pending != 0};
+    rec_for_each (writeback_attachment, m, &v->attachments) {
+        struct msg_writeback_list_answer page = {.next = m.pending != 0};
         while (r == 0 && page.next) {
-            const struct msg_mirror_list ask = {cli_head(), m.mount, page.next};
+            const struct msg_writeback_list ask = {cli_head(), m.attachment, page.next};
             body.n = 0;
-            r = client_ask(v->cv, MSG_mirror_list, msg_mirror_list_desc(), &ask, 0, &body);
+            r = client_ask(v->cv, MSG_writeback_list, msg_writeback_list_desc(), &ask, 0, &body);
             if (r == 0)
-                r = msg_mirror_list_answer_decode(body.p, body.n, &page);
+                r = msg_writeback_list_answer_decode(body.p, body.n, &page);
             if (r == 0)
                 r = each_of_page(v, &m, &page.entries, each, arg);
         }
@@ -111,11 +111,11 @@ int sync_view_each(struct sync_view *v, int (*each)(void *arg, const struct sync
     return r;
 }
 
-int sync_control(struct sync_view *v, uint32_t mount, enum mirror_command command, uint64_t inode)
+int sync_control(struct sync_view *v, uint32_t attachment, enum writeback_command command, uint64_t inode)
 {
     struct buf none cleanup(buf_fini) = {0};
-    const struct msg_mirror_control m = {cli_head(), mount, (uint8_t)command, inode};
-    return client_ask(v->cv, MSG_mirror_control, msg_mirror_control_desc(), &m, 0, &none);
+    const struct msg_writeback_control m = {cli_head(), attachment, (uint8_t)command, inode};
+    return client_ask(v->cv, MSG_writeback_control, msg_writeback_control_desc(), &m, 0, &none);
 }
 
 const char *sync_hint(uint32_t error)

@@ -12,7 +12,7 @@
 static int list(struct trash *t)
 {
     struct out *o = trash_table(t);
-    rec_for_each (mount, m, &t->mounts.mounts) {
+    rec_for_each (attachment, m, &t->attachments.attachments) {
         struct trash_entries l cleanup(trash_entries_fini) = {0};
         int r = trash_concerns(t, &m) ? trash_entries_load(t, &m, &l) : 0;
         if (r < 0) {
@@ -41,11 +41,12 @@ int cmd_trash_list(struct cli *cli, int argc, char **argv)
 /* ---- purge ---- */
 
 /* Some of those from *at on; *at moves past them. */
-static int purge_page(struct trash *t, uint32_t mount, const struct trash_entries *l, size_t *at, struct progress *p)
+static int purge_page(struct trash *t, uint32_t attachment, const struct trash_entries *l, size_t *at,
+                      struct progress *p)
 {
     char packed[TRASH_PAGE * sizeof(uint64_t)];
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_trash_purge m = {t->head, mount, {packed, 0}};
+    struct msg_trash_purge m = {t->head, attachment, {packed, 0}};
     struct msg_trash_purge_answer a = {UINT64_MAX};
     for (size_t i = *at; i < l->count && m.removed.n < sizeof(packed); i++)
         if (trash_is_meant(t, &l->all[i])) {
@@ -61,7 +62,7 @@ static int purge_page(struct trash *t, uint32_t mount, const struct trash_entrie
     return r;
 }
 
-static int purge_mount(struct trash *t, const struct rec_mount *m, struct progress *p)
+static int purge_attachment(struct trash *t, const struct rec_attachment *m, struct progress *p)
 {
     struct trash_entries l cleanup(trash_entries_fini) = {0};
     int r = trash_entries_load(t, m, &l);
@@ -69,18 +70,18 @@ static int purge_mount(struct trash *t, const struct rec_mount *m, struct progre
         if (p && trash_is_meant(t, &l.all[i]))
             progress_expect(p, 1, l.all[i].size);
     for (size_t at = 0; r == 0 && at < l.count && !interrupted();)
-        r = purge_page(t, m->mount, &l, &at, p);
+        r = purge_page(t, m->attachment, &l, &at, p);
     return r;
 }
 
 int trash_empty(struct cli *cli, const char *argument)
 {
     struct trash t cleanup(trash_fini) = {.cli = cli, .last_ns = UINT64_MAX};
-    struct rec_mount mount;
+    struct rec_attachment attachment;
     int status = trash_open(&t, argument);
     if (status == CLI_OK)
-        status = trash_mount(&t, &mount);
-    int r = status == CLI_OK ? purge_mount(&t, &mount, NULL) : 0;
+        status = trash_attachment(&t, &attachment);
+    int r = status == CLI_OK ? purge_attachment(&t, &attachment, NULL) : 0;
     return r < 0 ? cli_fail_path(cli, r, "purge the trash of", t.path) : status;
 }
 
@@ -97,8 +98,8 @@ int cmd_trash_purge(struct cli *cli, int argc, char **argv)
     if (status != CLI_OK || t.dry_run)
         return status == CLI_OK ? list(&t) : status;
     progress_start(&p, cli, "purge", NULL);
-    rec_for_each (mount, m, &t.mounts.mounts) {
-        int r = trash_concerns(&t, &m) && !interrupted() ? purge_mount(&t, &m, &p) : 0;
+    rec_for_each (attachment, m, &t.attachments.attachments) {
+        int r = trash_concerns(&t, &m) && !interrupted() ? purge_attachment(&t, &m, &p) : 0;
         if (r < 0)
             progress_fail(&p, r, argv[optind], NULL);
     }
@@ -111,13 +112,13 @@ int cmd_trash_purge(struct cli *cli, int argc, char **argv)
 static int set_keep(struct trash *t, uint64_t keep_ms)
 {
     struct buf body cleanup(buf_fini) = {0};
-    struct rec_mount mount;
-    int status = trash_mount(t, &mount);
+    struct rec_attachment attachment;
+    int status = trash_attachment(t, &attachment);
     if (status != CLI_OK)
         return status;
-    if (!text_equal(mount.path, text_of(t->path)))
-        return cli_usage(t->cli, "this counts for a whole mount: name :" TEXT_FMT, TEXT_ARG(mount.path));
-    const struct msg_trash_keep m = {t->head, mount.mount, keep_ms};
+    if (!text_equal(attachment.path, text_of(t->path)))
+        return cli_usage(t->cli, "this counts for a whole mount: name :" TEXT_FMT, TEXT_ARG(attachment.path));
+    const struct msg_trash_keep m = {t->head, attachment.attachment, keep_ms};
     int r = client_ask(t->cv, MSG_trash_keep, msg_trash_keep_desc(), &m, 0, &body);
     return r < 0 ? cli_fail(t->cli, r, r == -EPERM ? "run it as root" : NULL, "change the trash of :%s", t->path)
                  : CLI_OK;
@@ -127,18 +128,18 @@ static int show_keep(struct trash *t)
 {
     static const struct out_column columns[] = {{"mount", OUT_TEXT}, {"keep", OUT_DURATION}};
     struct out *o cleanup(out_free_p) = out_table(columns, array_size(columns));
-    rec_for_each (mount, mount, &t->mounts.mounts) {
+    rec_for_each (attachment, attachment, &t->attachments.attachments) {
         struct buf body cleanup(buf_fini) = {0};
-        const struct msg_trash_list m = {t->head, mount.mount, UINT64_MAX};
+        const struct msg_trash_list m = {t->head, attachment.attachment, UINT64_MAX};
         struct msg_trash_list_answer a;
-        if (!trash_concerns(t, &mount))
+        if (!trash_concerns(t, &attachment))
             continue;
         int r = client_ask(t->cv, MSG_trash_list, msg_trash_list_desc(), &m, 0, &body);
         if (r == 0)
             r = msg_trash_list_answer_decode(body.p, body.n, &a);
         if (r != 0)
-            return cli_fail(t->cli, r, NULL, "ask for the trash of :" TEXT_FMT, TEXT_ARG(mount.path));
-        out_text_of(o, mount.path);
+            return cli_fail(t->cli, r, NULL, "ask for the trash of :" TEXT_FMT, TEXT_ARG(attachment.path));
+        out_text_of(o, attachment.path);
         out_number(o, a.keep_ms);
     }
     return cli_print(t->cli, take(o));

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "cli/crew.h"
+#include "cli/thread_pool.h"
 #include "cli/interrupt.h"
 #include "cli/progress.h"
 #include "cli/trash/trash.h"
@@ -18,10 +18,10 @@
 
 struct restore {
     struct trash *t;
-    struct rec_mount mount;
+    struct rec_attachment attachment;
     char to[PATH_MAX];
     struct progress progress;
-    struct crew crew;
+    struct thread_pool pool;
     struct buf directory; /* the last that was looked up, and its inode */
     uint64_t directory_inode;
     _Atomic uint64_t taken; /* entries whose name something else has */
@@ -68,8 +68,8 @@ static int find_directory(struct restore *x, struct text path, uint64_t *ret)
 {
     const struct text last = {(const char *)x->directory.p, (uint32_t)x->directory.n};
     bool below_last = last.n && trash_is_within(path, last);
-    uint64_t inode = below_last ? x->directory_inode : x->mount.inode;
-    for (uint32_t at = below_last ? last.n : x->mount.path.n; at < path.n;) {
+    uint64_t inode = below_last ? x->directory_inode : x->attachment.inode;
+    for (uint32_t at = below_last ? last.n : x->attachment.path.n; at < path.n;) {
         const struct curvine_text name = {path.p + at + 1, (uint32_t)strcspn(path.p + at + 1, "/")};
         struct curvine_request q = {.op = CURVINE_LOOKUP, .caller = &x->t->caller, .inode = inode, .name = name};
         int r = curvine_run(x->t->cv, &q);
@@ -110,7 +110,7 @@ static void restore_one(struct restore *x, const struct trash_entry *e)
     struct task *k = malloc(sizeof(*k) + size);
     if (!k)
         return progress_fail(&x->progress, -ENOMEM, e->path, NULL);
-    *k = (struct task){x, e, {x->t->head, x->mount.mount, e->removed_ns}};
+    *k = (struct task){x, e, {x->t->head, x->attachment.attachment, e->removed_ns}};
     snprintf(k->path, size, "%s%s", start, rest);
     const char *slash = strrchr(k->path, '/');
     k->message.name = text_of(slash + 1);
@@ -121,13 +121,13 @@ static void restore_one(struct restore *x, const struct trash_entry *e)
     } else if (S_ISDIR(e->mode)) {
         task_run(k);
     } else {
-        crew_push(&x->crew, k);
+        thread_pool_push(&x->pool, k);
     }
 }
 
 static int restore_all(struct restore *x, const struct trash_entries *l)
 {
-    int r = crew_init(&x->crew, (unsigned)min(l->count, (size_t)THREADS), task_run);
+    int r = thread_pool_init(&x->pool, (unsigned)min(l->count, (size_t)THREADS), task_run);
     if (r < 0)
         return cli_fail(x->t->cli, r, NULL, "start threads");
     progress_start(&x->progress, x->t->cli, "restore", NULL);
@@ -136,7 +136,7 @@ static int restore_all(struct restore *x, const struct trash_entries *l)
     progress_counted(&x->progress);
     for (size_t i = 0; i < l->count && !interrupted(); i++)
         restore_one(x, &l->all[i]);
-    crew_fini(&x->crew);
+    thread_pool_fini(&x->pool);
     buf_fini(&x->directory);
     int status = progress_end(&x->progress);
     if (x->taken)
@@ -149,9 +149,9 @@ static int restore(struct restore *x)
 {
     struct trash *t = x->t;
     struct trash_entries l cleanup(trash_entries_fini) = {0};
-    if (t->to && (!trash_is_within(text_of(x->to), x->mount.path) || strlen(x->to) == x->mount.path.n))
-        return cli_usage(t->cli, "--to: expected a path below :" TEXT_FMT, TEXT_ARG(x->mount.path));
-    int r = trash_entries_load(t, &x->mount, &l);
+    if (t->to && (!trash_is_within(text_of(x->to), x->attachment.path) || strlen(x->to) == x->attachment.path.n))
+        return cli_usage(t->cli, "--to: expected a path below :" TEXT_FMT, TEXT_ARG(x->attachment.path));
+    int r = trash_entries_load(t, &x->attachment, &l);
     if (r < 0)
         return cli_fail_path(t->cli, r, "list the trash of", t->path);
     if (!choose(t, &l))
@@ -177,6 +177,6 @@ int cmd_trash_restore(struct cli *cli, int argc, char **argv)
     if (status == CLI_OK)
         status = trash_open(&t, argv[optind]);
     if (status == CLI_OK)
-        status = trash_mount(&t, &x.mount);
+        status = trash_attachment(&t, &x.attachment);
     return status == CLI_OK ? restore(&x) : status;
 }

@@ -97,15 +97,15 @@ bool trash_is_within(struct text path, struct text directory)
            (path.n == directory.n || path.p[directory.n] == '/');
 }
 
-bool trash_concerns(const struct trash *t, const struct rec_mount *m)
+bool trash_concerns(const struct trash *t, const struct rec_attachment *m)
 {
-    return m->mode != MOUNT_CACHE &&
+    return m->mode != ATTACHMENT_CACHE &&
            (trash_is_within(text_of(t->path), m->path) || trash_is_within(m->path, text_of(t->path)));
 }
 
-int trash_mount(struct trash *t, struct rec_mount *ret)
+int trash_attachment(struct trash *t, struct rec_attachment *ret)
 {
-    rec_for_each (mount, m, &t->mounts.mounts)
+    rec_for_each (attachment, m, &t->attachments.attachments)
         if (trash_is_within(text_of(t->path), m.path)) {
             *ret = m;
             return CLI_OK;
@@ -132,10 +132,10 @@ int trash_open(struct trash *t, const char *argument)
     if (status != CLI_OK)
         return status;
     take_identity(t);
-    int r = cli_mount_list(t->cv, &t->mounts_body, &t->mounts);
+    int r = cli_attachment_list(t->cv, &t->attachments_body, &t->attachments);
     if (r < 0)
         return cli_fail(t->cli, r, NULL, "list the mounts");
-    rec_for_each (mount, m, &t->mounts.mounts)
+    rec_for_each (attachment, m, &t->attachments.attachments)
         if (trash_concerns(t, &m))
             return CLI_OK;
     return t->path[0] ? cli_fail(t->cli, -EOPNOTSUPP, NO_TRASH, "find the trash of :%s", t->path) : CLI_OK;
@@ -144,5 +144,5 @@ int trash_open(struct trash *t, const char *argument)
 void trash_fini(struct trash *t)
 {
     curvine_close(t->cv);
-    buf_fini(&t->mounts_body);
+    buf_fini(&t->attachments_body);
 }

@@ -21,8 +21,8 @@ struct trash {
     struct curvine_caller caller;
     uint32_t groups[TRASH_GROUPS_MAX];
     uint8_t packed_groups[TRASH_GROUPS_MAX * sizeof(uint32_t)];
-    struct buf mounts_body;
-    struct msg_mount_list_answer mounts;
+    struct buf attachments_body;
+    struct msg_attachment_list_answer attachments;
 
     /* Which entries are meant: those at this path or below it, removed within these times. */
     char path[PATH_MAX]; /* the root is "" */
@@ -48,7 +48,7 @@ int trash_empty(struct cli *cli, const char *argument);
 
 /* ---- trash_entries.c ---- */
 
-int trash_entries_load(struct trash *t, const struct rec_mount *m, struct trash_entries *ret);
+int trash_entries_load(struct trash *t, const struct rec_attachment *m, struct trash_entries *ret);
 void trash_entries_fini(struct trash_entries *l);
 bool trash_is_meant(const struct trash *t, const struct trash_entry *e);
 
@@ -67,6 +67,6 @@ void trash_fini(struct trash *t);
 
 bool trash_is_within(struct text path, struct text directory);
 /* Can this mount have entries at the path or below it? */
-bool trash_concerns(const struct trash *t, const struct rec_mount *m);
+bool trash_concerns(const struct trash *t, const struct rec_attachment *m);
 /* The mount that the path lies in. */
-int trash_mount(struct trash *t, struct rec_mount *ret);
+int trash_attachment(struct trash *t, struct rec_attachment *ret);

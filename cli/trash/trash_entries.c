@@ -21,7 +21,7 @@ struct directory {
 
 struct finder {
     struct trash *t;
-    const struct rec_mount *mount;
+    const struct rec_attachment *attachment;
     struct link_table directories;
     struct directory *newest;
 };
@@ -84,7 +84,7 @@ static int find_directory(struct finder *f, uint64_t inode)
     if (r < 0 && r != -ESTALE && r != -ENOENT && r != -EACCES)
         return r;
     snprintf(lost, sizeof(lost), "(lost %llu)", (unsigned long long)inode);
-    return remember(f, inode, f->mount->inode, text_of(lost));
+    return remember(f, inode, f->attachment->inode, text_of(lost));
 }
 
 /* e->path is its name so far. */
@@ -94,7 +94,7 @@ static int complete_path(struct finder *f, struct trash_entry *e)
     const char *names[DEPTH_MAX];
     size_t depth = 0;
     names[depth++] = e->path;
-    for (uint64_t at = e->parent; at != f->mount->inode && depth < DEPTH_MAX;) {
+    for (uint64_t at = e->parent; at != f->attachment->inode && depth < DEPTH_MAX;) {
         int r = link_table_find(&f->directories, at) ? 0 : find_directory(f, at);
         if (r < 0)
             return r;
@@ -102,7 +102,7 @@ static int complete_path(struct finder *f, struct trash_entry *e)
         names[depth++] = d->name;
         at = d->parent;
     }
-    int r = buf_append(&path, f->mount->path.p, f->mount->path.n);
+    int r = buf_append(&path, f->attachment->path.p, f->attachment->path.n);
     while (r == 0 && depth)
         r = buf_printf(&path, "/%s", names[--depth]);
     if (r < 0)
@@ -130,11 +130,11 @@ static int add_entry(struct finder *f, struct trash_entries *l, const struct rec
 }
 
 /* A directory is removed after all that was in it, so no path needs an entry before first_ns. */
-int trash_entries_load(struct trash *t, const struct rec_mount *mount, struct trash_entries *ret)
+int trash_entries_load(struct trash *t, const struct rec_attachment *attachment, struct trash_entries *ret)
 {
-    struct finder f cleanup(finder_fini) = {.t = t, .mount = mount};
+    struct finder f cleanup(finder_fini) = {.t = t, .attachment = attachment};
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_trash_list m = {t->head, mount->mount, max(t->first_ns, (uint64_t)1)};
+    struct msg_trash_list m = {t->head, attachment->attachment, max(t->first_ns, (uint64_t)1)};
     int r = link_table_init(&f.directories);
     for (; r == 0 && m.from_ns; body.n = 0) {
         struct msg_trash_list_answer a = {0};

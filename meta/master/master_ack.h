@@ -24,7 +24,7 @@ bool master_ack_is_strict(const struct meta_request *q);
 
 /* After it ran: what its answer waits for. Of what it was about below mounts with modes of their own the strictest counts;
  * mounts false: modes of mounts that are weaker than the cluster's do not count yet. */
-enum ack_mode master_ack_mode(const struct meta_request *q, enum ack_mode cluster, bool mounts);
+enum ack_mode master_ack_mode(const struct meta_request *q, enum ack_mode cluster, bool attachments);
 
 /* Note that q, which changed something, is answered although it may still be lost. Without memory it is not listed. */
 void master_ack_note(struct buf *notes, const struct meta_request *q);

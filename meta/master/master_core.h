@@ -44,10 +44,10 @@ struct master_core {
     _Atomic uint64_t generation;
     _Atomic bool acks_early; /* something may be answered so, somewhere */
     /* clock_ns(): from then on also below mounts whose mode is weaker than the cluster's. */
-    _Atomic uint64_t mount_acks_ns;
+    _Atomic uint64_t attachment_acks_ns;
     _Atomic uint64_t released_index; /* log index of that batch, or the last applied: what such answers rest on */
     _Atomic uint64_t view;           /* counts up, under the write lock, when batches not released were taken back */
-    _Atomic uint64_t mirror_news;    /* counts META_EFFECT_MIRROR */
+    _Atomic uint64_t writeback_news; /* counts META_EFFECT_WRITEBACK */
     _Atomic uint64_t led_since_ns;   /* when `leading` began */
     _Atomic uint64_t node;           /* our journal's id */
     _Atomic uint64_t leader;         /* node that leads as far as the journal knows; 0: nobody */

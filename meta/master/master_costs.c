@@ -14,7 +14,7 @@
 
 struct account {
     struct list link;
-    uint32_t mount;
+    uint32_t attachment;
     uint64_t created_ns;
     struct store_months months;
 };
@@ -45,24 +45,24 @@ static void drop_accounts(struct master_costs *c)
         account_free(list_entry(e, struct account, link));
 }
 
-static struct text record_key(uint32_t mount, uint8_t key[sizeof(uint32_t)])
+static struct text record_key(uint32_t attachment, uint8_t key[sizeof(uint32_t)])
 {
-    put_le32(key, mount);
+    put_le32(key, attachment);
     return (struct text){(const char *)key, sizeof(uint32_t)};
 }
 
-static struct account *account_load(struct master_costs *c, const struct meta_mount_row *row)
+static struct account *account_load(struct master_costs *c, const struct meta_attachment_row *row)
 {
     uint8_t key[sizeof(uint32_t)];
     struct rec_record record;
-    struct rec_mount_usage saved;
+    struct rec_attachment_usage saved;
     struct account *a = malloc(sizeof(*a));
     if (!a)
         return NULL;
-    *a = (struct account){.mount = row->mount, .created_ns = row->created_ns};
+    *a = (struct account){.attachment = row->attachment, .created_ns = row->created_ns};
     list_push_back(&c->accounts, &a->link);
-    if (meta_record_find(c->core->meta, RECORD_USAGE, record_key(row->mount, key), &record) &&
-        wire_decode(rec_mount_usage_desc(), record.value.p, record.value.n, &saved) >= 0 &&
+    if (meta_record_find(c->core->meta, RECORD_USAGE, record_key(row->attachment, key), &record) &&
+        wire_decode(rec_attachment_usage_desc(), record.value.p, record.value.n, &saved) >= 0 &&
         saved.created_ns == a->created_ns) {
         a->months =
             (struct store_months){saved.month, store_usage_unpack(saved.usage), store_usage_unpack(saved.previous)};
@@ -71,12 +71,12 @@ static struct account *account_load(struct master_costs *c, const struct meta_mo
 }
 
 /* NULL: no memory. */
-static struct account *account_of(struct master_costs *c, const struct meta_mount_row *row)
+static struct account *account_of(struct master_costs *c, const struct meta_attachment_row *row)
 {
     struct account *a = NULL;
     list_for_each (e, &c->accounts) {
         struct account *one = list_entry(e, struct account, link);
-        if (one->mount == row->mount && one->created_ns == (uint64_t)row->created_ns)
+        if (one->attachment == row->attachment && one->created_ns == (uint64_t)row->created_ns)
             a = one;
     }
     a = a ? a : account_load(c, row);
@@ -88,10 +88,10 @@ static struct account *account_of(struct master_costs *c, const struct meta_moun
 /* The mount with the longest URI that this one is in. */
 struct search {
     struct text uri;
-    struct meta_mount_row row;
+    struct meta_attachment_row row;
 };
 
-static bool consider(void *arg, const struct meta_mount_row *row)
+static bool consider(void *arg, const struct meta_attachment_row *row)
 {
     struct search *s = arg;
     uint32_t n = row->uri.n;
@@ -106,7 +106,7 @@ static void book(void *arg, struct text uri, const union store_usage *usage)
     struct master_costs *c = arg;
     struct search s = {.uri = uri};
     if (c->term)
-        meta_mounts(c->core->meta, consider, &s);
+        meta_attachments(c->core->meta, consider, &s);
     struct account *a = s.row.uri.n ? account_of(c, &s.row) : NULL;
     if (a)
         store_usage_add(&a->months.usage, usage);
@@ -150,32 +150,34 @@ static void account_save(struct master_costs *c, const struct account *a)
     uint8_t key[sizeof(uint32_t)], usage[USAGE_BYTES], previous[USAGE_BYTES];
     struct buf value cleanup(buf_fini) = {0};
     struct rec_record old;
-    const struct rec_mount_usage saved = {.created_ns = a->created_ns,
-                                          .month = a->months.month,
-                                          .usage = store_usage_pack(&a->months.usage, usage),
-                                          .previous = store_usage_pack(&a->months.previous, previous)};
+    const struct rec_attachment_usage saved = {.created_ns = a->created_ns,
+                                               .month = a->months.month,
+                                               .usage = store_usage_pack(&a->months.usage, usage),
+                                               .previous = store_usage_pack(&a->months.previous, previous)};
     if (!store_usage_requests(&a->months.usage, UFS_VERBS, OUTCOMES) ||
-        wire_encode(rec_mount_usage_desc(), &saved, &value) < 0)
+        wire_encode(rec_attachment_usage_desc(), &saved, &value) < 0)
         return;
-    const struct msg_record_put put = {
-        .kind = RECORD_USAGE, .key = record_key(a->mount, key), .value = {(const char *)value.p, (uint32_t)value.n}};
+    const struct msg_record_put put = {.kind = RECORD_USAGE,
+                                       .key = record_key(a->attachment, key),
+                                       .value = {(const char *)value.p, (uint32_t)value.n}};
     if (!meta_record_find(c->core->meta, RECORD_USAGE, put.key, &old) || !text_equal(old.value, put.value))
         master_records_put(&c->records, &put, NULL, NULL);
 }
 
 static void save(struct master_costs *c)
 {
-    struct meta_mount_row row;
+    struct meta_attachment_row row;
     enter(c);
     list_for_each_safe (e, &c->accounts) {
         struct account *a = list_entry(e, struct account, link);
-        if (meta_mount_find(c->core->meta, a->mount, &row) && (uint64_t)row.created_ns == a->created_ns)
+        if (meta_attachment_find(c->core->meta, a->attachment, &row) && (uint64_t)row.created_ns == a->created_ns)
             account_save(c, a);
         else
             account_free(a);
     }
     for (struct rec_record r = {0}; c->term && meta_record_next(c->core->meta, RECORD_USAGE, r.key, &r);)
-        if (r.key.n != sizeof(uint32_t) || !meta_mount_find(c->core->meta, get_le32((const uint8_t *)r.key.p), &row))
+        if (r.key.n != sizeof(uint32_t) ||
+            !meta_attachment_find(c->core->meta, get_le32((const uint8_t *)r.key.p), &row))
             master_records_delete(&c->records, &(struct msg_record_delete){.kind = RECORD_USAGE, .key = r.key}, NULL,
                                   NULL);
     leave(c);
@@ -196,13 +198,13 @@ struct visit {
     void *arg;
 };
 
-static bool visit_mount(void *arg, const struct meta_mount_row *row)
+static bool visit_attachment(void *arg, const struct meta_attachment_row *row)
 {
     const struct visit *v = arg;
     const struct account *a = row->uri.n ? account_of(v->costs, row) : NULL;
     if (!a)
         return true;
-    struct master_cost cost = {row->mount, row->path, a->months.usage, a->months.previous};
+    struct master_cost cost = {row->attachment, row->path, a->months.usage, a->months.previous};
     for (struct text left = row->params, name, value; meta_param_next(&left, &name, &value);)
         store_prices_set(&cost.prices, name, value);
     v->each(v->arg, &cost);
@@ -215,7 +217,7 @@ void master_costs_each(struct master_costs *c, void (*each)(void *arg, const str
         return;
     enter(c);
     if (c->term)
-        meta_mounts(c->core->meta, visit_mount, &(struct visit){c, each, arg});
+        meta_attachments(c->core->meta, visit_attachment, &(struct visit){c, each, arg});
     leave(c);
 }
 
@@ -231,12 +233,12 @@ static void add_cost(void *arg, const struct master_cost *cost)
     struct collected *to = arg;
     uint8_t packed[USAGE_BYTES];
     const union store_usage *usage = to->previous ? &cost->previous : &cost->usage;
-    const struct rec_mount_cost one = {.path = cost->path,
-                                       .usage = store_usage_pack(usage, packed),
-                                       .priced = cost->prices.given,
-                                       .cost = store_cost(&cost->prices, usage),
-                                       .budget = cost->prices.budget};
-    to->error = to->error ? to->error : rec_mount_cost_append(to->list, &one);
+    const struct rec_attachment_cost one = {.path = cost->path,
+                                            .usage = store_usage_pack(usage, packed),
+                                            .priced = cost->prices.given,
+                                            .cost = store_cost(&cost->prices, usage),
+                                            .budget = cost->prices.budget};
+    to->error = to->error ? to->error : rec_attachment_cost_append(to->list, &one);
     to->count++;
 }
 
@@ -247,7 +249,7 @@ int master_costs_answer(struct master_costs *c, bool previous, struct msg_costs_
     master_costs_each(c, add_cost, &all);
     save(c);
     *ret = (struct msg_costs_answer){.month = previous ? store_month_before(month) : month,
-                                     .mounts = wire_list_of(texts, all.count)};
+                                     .attachments = wire_list_of(texts, all.count)};
     return all.error;
 }
 
@@ -265,7 +267,7 @@ static void add_problem(void *arg, const struct master_cost *cost)
     snprintf(path, sizeof(path), ":" TEXT_FMT, TEXT_ARG(cost->path));
     snprintf(detail, sizeof(detail), "%.2f of %.2f this month; see: cv cost",
              (double)store_cost(&cost->prices, &cost->usage) / MONEY_UNIT, (double)cost->prices.budget / MONEY_UNIT);
-    const struct rec_node_info node = {.node = cost->mount,
+    const struct rec_node_info node = {.node = cost->attachment,
                                        .role = TEXT("problem"),
                                        .state = TEXT("OVER_BUDGET"),
                                        .address = text_of(path),
@@ -285,7 +287,7 @@ static void add_gauges(void *arg, const struct master_cost *cost)
     struct master_gauges *g = arg;
     char path[sizeof(g->month_requests.items->label)];
     if (snprintf(path, sizeof(path), ":" TEXT_FMT, TEXT_ARG(cost->path)) >= (int)sizeof(path))
-        snprintf(path, sizeof(path), "%u", cost->mount);
+        snprintf(path, sizeof(path), "%u", cost->attachment);
     gauge_family_add(&g->month_requests, path, (int64_t)store_usage_requests(&cost->usage, UFS_VERBS, OUTCOMES));
     gauge_family_add(&g->month_downloaded_bytes, path, (int64_t)cost->usage.downloaded);
     gauge_family_add(&g->month_uploaded_bytes, path, (int64_t)cost->usage.uploaded);

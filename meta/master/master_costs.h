@@ -22,7 +22,7 @@ struct master_costs *master_costs_free(struct master_costs *c);
 void master_costs_report(struct master_costs *c, const struct msg_usage_report *report);
 
 struct master_cost {
-    uint32_t mount;
+    uint32_t attachment;
     struct text path;
     union store_usage usage, previous; /* this month, and the one before */
     struct store_prices prices;

@@ -17,13 +17,13 @@
 #include "meta/master/master_costs.h"
 #include "meta/master/import/master_import_core.h"
 #include "meta/master/master_metrics.h"
-#include "meta/master/master_mounts.h"
+#include "meta/master/master_attachments.h"
 #include "meta/master/scribe/master_scribe.h"
 #include "meta/master/master_server.h"
 #include "meta/master/master_sessions.h"
 #include "meta/master/master_status.h"
 #include "meta/master/master_workers.h"
-#include "meta/master/mirror/master_mirror.h"
+#include "meta/master/writeback/master_writeback.h"
 #include "meta/master/top/top.h"
 
 #define STOP_GRACE_MS 3000
@@ -40,7 +40,7 @@ struct master {
     struct master_ufs *ufs;
     struct master_import_core *import_core;
     struct master_import *import;
-    struct master_mirror *mirror;
+    struct master_writeback *writeback;
     struct master_costs *costs;
     struct master_scribe *scribe;
     struct master_server *server;
@@ -113,7 +113,7 @@ static int make_threads(struct master *m)
         r = master_ufs_new(m->config.cluster->io, &m->ufs);
     if (r < 0)
         return r;
-    master_ufs_set_describe(m->ufs, master_mounts_describe, &m->core);
+    master_ufs_set_describe(m->ufs, master_attachments_describe, &m->core);
     struct master_scribe_options so = {
         .options = o,
         .journal_socket = m->journal_socket,
@@ -139,7 +139,7 @@ static int make_threads(struct master *m)
     const struct master_import_sink sink = master_import_core_sink(m->import_core);
     r = master_import_new(m->ufs, &sink, &m->import);
     if (r == 0)
-        r = master_mirror_start(&m->core, m->dir.path, &m->mirror);
+        r = master_writeback_start(&m->core, m->dir.path, &m->writeback);
     if (r == 0)
         r = master_costs_new(&m->core, m->scribe, master_ufs_loop(m->ufs), &m->costs);
     if (r < 0)
@@ -158,7 +158,7 @@ static int make_threads(struct master *m)
         .workers = m->workers,
         .ufs = m->ufs,
         .import = m->import,
-        .mirror = m->mirror,
+        .writeback = m->writeback,
         .costs = m->costs,
         .status = master_status_answer,
         .arg = &m->status,
@@ -191,7 +191,7 @@ int master_new(const struct master_config *config, struct master **ret)
         .workers = m->workers,
         .ufs = m->ufs,
         .import = m->import,
-        .mirror = m->mirror,
+        .writeback = m->writeback,
         .costs = m->costs,
         .server = m->server,
         .options = o,
@@ -216,7 +216,7 @@ struct master *master_free(struct master *m)
         metrics_set_gauges(m->config.metrics, &master_metric_set, NULL, NULL);
     top_free(m->top);
     master_server_free(m->server);
-    master_mirror_stop(m->mirror);
+    master_writeback_stop(m->writeback);
     master_scribe_free(m->scribe);
     master_import_free(m->import);
     master_import_core_free(m->import_core);

@@ -21,7 +21,7 @@ struct master_config {
     /* Any thread: the master cannot continue, which was logged. */
     void (*failed)(void *arg, int error);
     void *arg;
-    /* Any thread: another state was put in the place of ours: free this master and make it anew (meta/master/master_keeper.h). */
+    /* Any thread: another state was put in the place of ours: free this master and make it anew (meta/master/master_supervisor.h). */
     void (*install)(void *arg);
     /* Any thread: its disk is full: the same, when there is room. NULL: failed(). */
     void (*no_room)(void *arg);

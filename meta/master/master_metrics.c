@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "meta/master/master_metrics.h"
 
-const char *const master_op_names[MASTER_OP_COUNT] = {
-#define OP(name, class, once) [MASTER_OP_##name] = #name,
+const char *master_op_names[MASTER_OP_COUNT] = {[MASTER_OP_other] = "other"};
+
+static void __attribute__((constructor)) name_ops(void)
+{
+#define OWN(name)             master_op_names[MASTER_OP_##name] = message_name(MSG_##name);
+#define OP(name, class, once) OWN(name)
     META_OPS_(OP)
+    MASTER_OWN_OPS_(OWN)
 #undef OP
-#define OWN(name) [MASTER_OP_##name] = #name,
-        MASTER_OWN_OPS_(OWN)
 #undef OWN
-            [MASTER_OP_other] = "other",
-};
+}
 
 enum master_op master_op_of(uint16_t type)
 {

@@ -10,7 +10,8 @@
 #define MASTER_OWN_OPS_(OWN)                                                                                           \
     OWN(leader) OWN(session_renew) OWN(cluster_status) OWN(workers)                                                    \
     OWN(usage_report) OWN(costs)                                                                                       \
-    OWN(worker_register) OWN(worker_heartbeat) OWN(worker_mounts) OWN(sessions_check) OWN(origin_changed) OWN(raft_admin)
+    OWN(worker_register) OWN(worker_heartbeat) OWN(worker_attachments)                                                 \
+    OWN(sessions_check) OWN(origin_changed) OWN(raft_admin)
 // clang-format on
 
 /* Requests served, for counting by operation: those of the core, then the daemon's own. */
@@ -24,7 +25,8 @@ enum master_op {
             MASTER_OP_other,
     MASTER_OP_COUNT
 };
-extern const char *const master_op_names[MASTER_OP_COUNT];
+/* The label of each: that of its message. Set before main(). */
+extern const char *master_op_names[MASTER_OP_COUNT];
 
 /* The operation of a message type. */
 enum master_op master_op_of(uint16_t type);

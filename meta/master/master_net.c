@@ -277,14 +277,14 @@ static void turn_run(struct loop_hook *hook)
 
 /* ---- mounts: their under file system is asked first ----------------------------------------------------------------- */
 
-static void refuse_mount(struct net_request *q, const struct master_ufs_check *c)
+static void refuse_attachment(struct net_request *q, const struct master_ufs_check *c)
 {
-    const struct msg_mount_add_answer add = {.reason = text_of(c->message), .error = (uint32_t)-c->result};
-    const struct msg_mount_update_answer update = {.reason = add.reason, .error = add.error};
-    bool adds = q->op == MASTER_OP_mount_add;
+    const struct msg_attachment_add_answer add = {.reason = text_of(c->message), .error = (uint32_t)-c->result};
+    const struct msg_attachment_update_answer update = {.reason = add.reason, .error = add.error};
+    bool adds = q->op == MASTER_OP_attachment_add;
     net_count_answer(q, c->result, clock_ns());
     rpc_answer(q->rpc, 0, q->net->core->released_index,
-               adds ? msg_mount_add_answer_desc() : msg_mount_update_answer_desc(),
+               adds ? msg_attachment_add_answer_desc() : msg_attachment_update_answer_desc(),
                adds ? (const void *)&add : (const void *)&update);
     net_request_drop(q);
 }
@@ -292,18 +292,20 @@ static void refuse_mount(struct net_request *q, const struct master_ufs_check *c
 static void checked_run(struct loop_job *job)
 {
     struct net_request *q = container_of(job, struct net_request, back);
-    const struct master_ufs_check *c = q->check;                            /* its remark goes into the answer */
-    bool emptied = q->op == MASTER_OP_mount_update && c->result == -ENOENT; /* it is mounted, so the prefix was right */
+    const struct master_ufs_check *c = q->check; /* its remark goes into the answer */
+    bool emptied =
+        q->op == MASTER_OP_attachment_update && c->result == -ENOENT; /* it is mounted, so the prefix was right */
     union meta_message *m = &q->base.meta.message;
-    master_ufs_check_amend(q->check, q->op == MASTER_OP_mount_add ? &m->mount_add.params : &m->mount_update.params);
+    master_ufs_check_amend(q->check, q->op == MASTER_OP_attachment_add ? &m->attachment_add.params
+                                                                       : &m->attachment_update.params);
     hops_note(&q->hops, HOP_bucket, loop_now(q->net->loop));
     /* cv doctor changes no parameter, and wants to hear of a directory that is gone. */
-    if (c->result == 0 || (emptied && m->mount_update.params.count))
+    if (c->result == 0 || (emptied && m->attachment_update.params.count))
         net_look_at(q);
     else if (c->result == -CV_STOPPING || c->result == -ECANCELED)
         net_answer(q, -CV_STOPPING, clock_ns());
     else
-        refuse_mount(q, c);
+        refuse_attachment(q, c);
 }
 
 /* On the thread ufs. */
@@ -316,16 +318,16 @@ static void check_done(struct master_ufs_check *c)
 /* What would be opened afterwards: the mount as it is, with the changes. Nothing when there is none: the core says so. */
 static int check_of_update(struct net_request *q)
 {
-    const struct msg_mount_update *m = &q->base.meta.message.mount_update;
+    const struct msg_attachment_update *m = &q->base.meta.message.attachment_update;
     struct master_core *core = q->net->core;
-    struct meta_mount_row row;
+    struct meta_attachment_row row;
     struct buf texts = {0};
     struct wire_list params;
     int r = 0;
     master_core_read_lock(core);
-    if (meta_mount_find(core->meta, m->mount, &row) && row.uri.n) {
+    if (meta_attachment_find(core->meta, m->attachment, &row) && row.uri.n) {
         r = meta_params_merge(&row, &m->params, &texts, &params);
-        r = r < 0 ? r : master_ufs_check_new(row.uri, &params, row.flags & MOUNT_MIRROR, &q->check);
+        r = r < 0 ? r : master_ufs_check_new(row.uri, &params, row.flags & ATTACHMENT_WRITEBACK, &q->check);
     }
     master_core_unlock(core);
     if (texts.p)
@@ -336,16 +338,16 @@ static int check_of_update(struct net_request *q)
 
 static int preflight(struct net_request *q)
 {
-    const struct msg_mount_add *m = &q->base.meta.message.mount_add;
+    const struct msg_attachment_add *m = &q->base.meta.message.attachment_add;
     int r = refuse(q, clock_ns());
     if (r < 0)
         return r;
     if (q->base.meta.caller.uid != 0)
         return -EPERM;
-    if (q->op == MASTER_OP_mount_update)
+    if (q->op == MASTER_OP_attachment_update)
         r = check_of_update(q);
     else if (m->uri.n)
-        r = master_ufs_check_new(m->uri, &m->params, m->flags & MOUNT_MIRROR, &q->check);
+        r = master_ufs_check_new(m->uri, &m->params, m->flags & ATTACHMENT_WRITEBACK, &q->check);
     if (r < 0)
         return r;
     if (!q->check) { /* scratch, or no such mount */
@@ -368,17 +370,17 @@ static int begin(struct net_request *q)
     switch (q->op) {
     case MASTER_OP_fsck_scan:
     case MASTER_OP_fsck_repair:
-    case MASTER_OP_mount_add:
-    case MASTER_OP_mount_remove:
-    case MASTER_OP_mirror_list:
-    case MASTER_OP_mirror_control:
-    case MASTER_OP_mount_set:
+    case MASTER_OP_attachment_add:
+    case MASTER_OP_attachment_remove:
+    case MASTER_OP_writeback_list:
+    case MASTER_OP_writeback_control:
+    case MASTER_OP_attachment_set:
     case MASTER_OP_trash_keep:
     case MASTER_OP_worker_duty:
     case MASTER_OP_worker_blocks:
     case MASTER_OP_move_begin:
     case MASTER_OP_move_end:
-    case MASTER_OP_mount_update:
+    case MASTER_OP_attachment_update:
     case MASTER_OP_job_put:
     case MASTER_OP_job_list:
     case MASTER_OP_job_page:
@@ -390,7 +392,7 @@ static int begin(struct net_request *q)
         if (master_peer_may_administer(rpc_peer_user(q->rpc->peer), caller))
             caller->uid = 0;
         master_trail_note(q);
-        if (q->op == MASTER_OP_mount_add || q->op == MASTER_OP_mount_update)
+        if (q->op == MASTER_OP_attachment_add || q->op == MASTER_OP_attachment_update)
             return preflight(q);
         break;
     case MASTER_OP_session_close:
@@ -399,8 +401,8 @@ static int begin(struct net_request *q)
         break;
     case MASTER_OP_origin:
     case MASTER_OP_origin_changed:
-    case MASTER_OP_mirror_take:
-    case MASTER_OP_mirror_report:
+    case MASTER_OP_writeback_take:
+    case MASTER_OP_writeback_report:
     case MASTER_OP_blocks_check:
         if (!master_peer_is_worker(q->rpc->peer))
             return -EPERM;
@@ -433,7 +435,7 @@ static void on_request(struct rpc_request *rpc, void *user)
     q->hops = (struct hops){.last_ns = q->received_ns};
     q->rounds = 0;
     q->asked = 0;
-    q->news = atomic_load_explicit(&n->core->mirror_news, memory_order_relaxed);
+    q->news = atomic_load_explicit(&n->core->writeback_news, memory_order_relaxed);
     q->called = q->fetched = q->base.install = false;
     int r = 0;
     if (q->op != MASTER_OP_session_renew) {

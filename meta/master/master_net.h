@@ -37,7 +37,7 @@ struct master_net {
     struct loop_timer askers_timer; /* of the oldest */
     struct list uncertain;          /* done, but do we lead? in order of executed_ns */
     struct list idle;               /* answers that say "nothing yet" (hold_ms) */
-    uint64_t idle_news;             /* core.mirror_news when they were last released */
+    uint64_t idle_news;             /* core.writeback_news when they were last released */
     struct lease_post post;
     struct list calling;           /* changes whose answers wait for the holders of leases */
     struct loop_timer calls_timer; /* they look whether those leases have run out */
@@ -65,7 +65,7 @@ struct net_request {
     struct loop_job back; /* from the thread ufs */
     struct master_ufs_check *check;
     struct loop_timer idle_timer;
-    uint64_t news; /* core.mirror_news when it came */
+    uint64_t news; /* core.writeback_news when it came */
     struct master_import_wait wait;
     struct meta_changes changes; /* of MSG compare */
     uint32_t asked;              /* how often names were asked for */

@@ -14,11 +14,11 @@
 #include "meta/master/live/master_live.h"
 #include "meta/master/master_ack.h"
 #include "meta/master/import/master_import_names.h"
-#include "meta/master/master_mounts.h"
+#include "meta/master/master_attachments.h"
 #include "meta/master/master_net.h"
 #include "meta/master/scribe/master_scribe.h"
 #include "meta/master/master_workers.h"
-#include "meta/master/mirror/master_mirror.h"
+#include "meta/master/writeback/master_writeback.h"
 
 #define ASKERS_MS   100 /* who asks for a leader waits for us to be it */
 #define CALLS_MS    10  /* between looks at answers that wait for holders */
@@ -105,11 +105,11 @@ void net_count_answer(struct net_request *q, int error, uint64_t now)
     master_net_count(q->net, (enum master_op)q->op, q->received_ns, error, now);
 }
 
-static int mask_mounts(const struct net_request *q, struct msg_mount_list_answer *a, struct buf *texts)
+static int mask_attachments(const struct net_request *q, struct msg_attachment_list_answer *a, struct buf *texts)
 {
     struct wire_list masked;
-    int r = master_mounts_mask(q->net->o->ufs, &a->mounts, texts, &masked);
-    a->mounts = masked;
+    int r = master_attachments_mask(q->net->o->ufs, &a->attachments, texts, &masked);
+    a->attachments = masked;
     return r;
 }
 
@@ -138,10 +138,14 @@ static int complete_answer(struct net_request *q, struct buf *texts)
         a->statfs.total_bytes = w.room + w.awaited_bytes + w.dirty;
         a->statfs.free_bytes = w.room + w.awaited_bytes; /* a change of leader must not look like a full disk */
         return 0;
-    case MASTER_OP_mirror_report: master_mirror_note(o->mirror, &q->base.meta.message.mirror_report); return 0;
-    case MASTER_OP_mount_list: return mask_mounts(q, &a->mount_list, texts);
-    case MASTER_OP_mount_add: a->mount_add.reason = text_of(q->check ? q->check->message : ""); return 0;
-    case MASTER_OP_mount_update: a->mount_update.reason = text_of(q->check ? q->check->message : ""); return 0;
+    case MASTER_OP_writeback_report:
+        master_writeback_note(o->writeback, &q->base.meta.message.writeback_report);
+        return 0;
+    case MASTER_OP_attachment_list: return mask_attachments(q, &a->attachment_list, texts);
+    case MASTER_OP_attachment_add: a->attachment_add.reason = text_of(q->check ? q->check->message : ""); return 0;
+    case MASTER_OP_attachment_update:
+        a->attachment_update.reason = text_of(q->check ? q->check->message : "");
+        return 0;
     default: return 0;
     }
 }
@@ -206,7 +210,7 @@ static void stay_idle(struct net_request *q, uint64_t now)
 
 static void release_idle(struct master_net *n)
 {
-    uint64_t news = n->core->mirror_news;
+    uint64_t news = n->core->writeback_news;
     while (news != n->idle_news && !list_empty(&n->idle))
         idle_ended(&list_entry(n->idle.next, struct net_request, link)->idle_timer);
     n->idle_news = news;
@@ -215,7 +219,7 @@ static void release_idle(struct master_net *n)
 void net_answer(struct net_request *q, int error, uint64_t now)
 {
     struct master_net *n = q->net;
-    if (!error && q->base.meta.hold_ms && q->news == n->core->mirror_news)
+    if (!error && q->base.meta.hold_ms && q->news == n->core->writeback_news)
         return stay_idle(q, now);
     if (q->op == MASTER_OP_origin_changed && !error && is_moved_by_us(q))
         error = -EAGAIN;
@@ -377,7 +381,7 @@ static void settle_certain(struct net_request *q, uint64_t now)
         return answer_change(q, now);
     if (q->op == MASTER_OP_sync)
         m->depends = max(m->depends, atomic_load(&c->early));
-    enum ack_mode mode = master_ack_mode(m, q->net->o->options->ack_mode, now >= c->mount_acks_ns);
+    enum ack_mode mode = master_ack_mode(m, q->net->o->options->ack_mode, now >= c->attachment_acks_ns);
     if (m->depends > atomic_load(&c->safe[ACK_QUORUM]) && m->depends > atomic_load(&c->safe[mode]))
         wait_in(&q->net->waiting[mode], q);
     else

@@ -8,7 +8,7 @@
 #include "base/error.h"
 #include "meta/master/master_admin.h"
 #include "meta/master/master_costs.h"
-#include "meta/master/master_mounts.h"
+#include "meta/master/master_attachments.h"
 #include "meta/master/master_net.h"
 #include "meta/master/master_workers.h"
 #include "meta/master/top/top.h"
@@ -28,7 +28,7 @@ struct own {
         struct msg_workers_answer workers;
         struct msg_worker_register_answer registered;
         struct msg_worker_heartbeat_answer heartbeat;
-        struct msg_worker_mounts_answer mounts;
+        struct msg_worker_attachments_answer attachments;
         struct msg_sessions_check_answer sessions;
     } answer;
 };
@@ -68,23 +68,23 @@ static bool allows_bundles(const struct own *o)
     return level >= META_LEVEL_BUNDLES;
 }
 
-static uint64_t mounts_version(const struct own *o)
+static uint64_t attachments_version(const struct own *o)
 {
     master_core_read_lock(o->n->core);
-    uint64_t version = master_mounts_version(o->n->core);
+    uint64_t version = master_attachments_version(o->n->core);
     master_core_unlock(o->n->core);
     return version;
 }
 
-static int own_worker_mounts(struct own *o)
+static int own_worker_attachments(struct own *o)
 {
-    struct msg_worker_mounts m;
-    int r = msg_worker_mounts_decode(o->rpc->body, o->rpc->header.body_len, &m);
+    struct msg_worker_attachments m;
+    int r = msg_worker_attachments_decode(o->rpc->body, o->rpc->header.body_len, &m);
     if (r < 0)
         return r;
     master_core_read_lock(o->n->core);
-    o->answer.mounts.mounts_version = master_mounts_version(o->n->core);
-    r = master_mounts_all(o->n->core, &o->texts, &o->answer.mounts.mounts);
+    o->answer.attachments.attachments_version = master_attachments_version(o->n->core);
+    r = master_attachments_all(o->n->core, &o->texts, &o->answer.attachments.attachments);
     master_core_unlock(o->n->core);
     return r;
 }
@@ -122,7 +122,7 @@ static int own_worker_register(struct own *o)
     int r = msg_worker_register_decode(o->rpc->body, o->rpc->header.body_len, &m);
     if (r == 0)
         r = register_unless_removed(o, &m);
-    o->answer.registered.mounts_version = mounts_version(o);
+    o->answer.registered.attachments_version = attachments_version(o);
     o->answer.registered.incarnation = incarnation(o);
     o->answer.registered.bundles = allows_bundles(o);
     if (r == 0)
@@ -139,7 +139,7 @@ static int own_worker_heartbeat(struct own *o)
     o->answer.heartbeat.bundles = allows_bundles(o);
     if (r == 0)
         top_post(o->n->o->top, ROW_WORKER, m.worker, m.report, false);
-    o->answer.heartbeat.mounts_version = mounts_version(o);
+    o->answer.heartbeat.attachments_version = attachments_version(o);
     return r;
 }
 
@@ -181,7 +181,7 @@ static const struct own_op ops[] = {
     {MSG_worker_heartbeat, true,  true,  own_worker_heartbeat},
     {MSG_usage_report,     true,  true,  own_usage_report},
     {MSG_costs,            false, true,  own_costs},
-    {MSG_worker_mounts,    true,  true,  own_worker_mounts},
+    {MSG_worker_attachments,    true,  true,  own_worker_attachments},
     {MSG_sessions_check,   true,  true,  own_sessions_check},
     {MSG_raft_admin,       false, false, NULL}, /* answered later: meta/master/master_admin.h */
 };

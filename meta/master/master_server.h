@@ -42,7 +42,7 @@ struct master_server_options {
     struct top *top;
     struct master_workers *workers;
     struct master_ufs *ufs;
-    struct master_mirror *mirror;
+    struct master_writeback *writeback;
     struct master_import *import;
     struct master_costs *costs;
     /* Any loop: the answer to cluster_status. Texts it points to go into texts. */

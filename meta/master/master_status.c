@@ -11,8 +11,8 @@
 #include "conf/json.h"
 #include "meta/master/master_costs.h"
 #include "meta/master/master_metrics.h"
-#include "meta/master/master_mounts.h"
-#include "meta/master/mirror/master_mirror.h"
+#include "meta/master/master_attachments.h"
+#include "meta/master/writeback/master_writeback.h"
 #include "meta/meta_record.h"
 
 static const char *ack_name(enum ack_mode mode)
@@ -104,8 +104,8 @@ static uint32_t add_mutes(const struct master_status *s, struct buf *list)
 static uint32_t add_nodes(const struct master_status *s, const struct master_scribe_status *scribe, struct buf *list)
 {
     return add_self(s, scribe, list) + add_journal(s, scribe, list) +
-           master_workers_nodes(s->workers, clock_ns(), list) + master_mounts_silent(s->core, s->ufs, list) +
-           master_mirror_problems(s->mirror, list) + master_costs_problems(s->costs, list);
+           master_workers_nodes(s->workers, clock_ns(), list) + master_attachments_silent(s->core, s->ufs, list) +
+           master_writeback_problems(s->writeback, list) + master_costs_problems(s->costs, list);
 }
 
 void master_status_answer(void *arg, struct msg_cluster_status_answer *ret, struct buf *texts)
@@ -192,7 +192,7 @@ void master_status_gauges(void *arg, void *gauges)
     read_stats(s, &meta);
     worker_gauges(s, g);
     ufs_gauges(s, g);
-    master_mirror_gauges(s->mirror, g);
+    master_writeback_gauges(s->writeback, g);
     g->leading = s->core->leading != 0;
     g->incarnation = s->core->incarnation;
     g->feature_level = meta.level;

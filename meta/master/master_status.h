@@ -18,7 +18,7 @@ struct master_status {
     struct master_scribe *scribe;
     struct master_workers *workers;
     struct master_ufs *ufs;
-    struct master_mirror *mirror;
+    struct master_writeback *writeback;
     struct master_import *import;
     struct master_costs *costs;
     struct master_server *server; /* NULL before it is made */

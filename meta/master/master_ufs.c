@@ -13,12 +13,12 @@
 #include "meta/master/master_left_out.h"
 #include "ufs/ufs_write.h"
 #include "wire/meta_flags.h"
-#include "wire/mount_mirror.h"
+#include "wire/attachment_writeback.h"
 
 #define CHECK_NS   (15 * NS_PER_S) /* a preflight takes at most */
 #define PARAMS_MAX 32
 
-struct mount {
+struct attachment {
     struct list link;
     uint32_t id;
     struct ufs *ufs;
@@ -36,11 +36,11 @@ struct mount {
 struct master_ufs {
     struct loop *loop;
     bool started;
-    _Atomic bool mounts_changed;
-    int (*describe)(void *arg, uint32_t mount, struct rec_mount *ret, struct buf *texts);
+    _Atomic bool attachments_changed;
+    int (*describe)(void *arg, uint32_t attachment, struct rec_attachment *ret, struct buf *texts);
     void *arg;
     pthread_mutex_t lock; /* guards the list of mounts against readers on other threads */
-    struct list mounts;
+    struct list attachments;
     struct list checks; /* that run */
     uint32_t closing;   /* under file systems on their way out, and jobs */
     bool refusing, stopping;
@@ -52,7 +52,7 @@ int master_ufs_new(uint32_t io_backend, struct master_ufs **ret)
     struct master_ufs *u cleanup(master_ufs_free_p) = calloc(1, sizeof(*u));
     if (!u)
         return -ENOMEM;
-    list_init(&u->mounts);
+    list_init(&u->attachments);
     list_init(&u->checks);
     pthread_mutex_init(&u->lock, NULL);
     struct loop_options lo = {.name = "ufs", .backend = (enum loop_backend)io_backend, .file_threads = 4};
@@ -67,7 +67,7 @@ struct master_ufs *master_ufs_free(struct master_ufs *u)
 {
     if (!u)
         return NULL;
-    assert(!u->started && list_empty(&u->mounts));
+    assert(!u->started && list_empty(&u->attachments));
     loop_free(u->loop);
     pthread_mutex_destroy(&u->lock);
     free(u);
@@ -87,7 +87,8 @@ struct loop *master_ufs_loop(struct master_ufs *u)
 }
 
 void master_ufs_set_describe(struct master_ufs *u,
-                             int (*describe)(void *arg, uint32_t mount, struct rec_mount *ret, struct buf *texts),
+                             int (*describe)(void *arg, uint32_t attachment, struct rec_attachment *ret,
+                                             struct buf *texts),
                              void *arg)
 {
     u->describe = describe;
@@ -123,7 +124,7 @@ static void add_counters(struct ufs_counters *to, const struct ufs_counters *c)
     to->failures += c->failures;
 }
 
-static void close_mount(struct master_ufs *u, struct mount *m)
+static void close_attachment(struct master_ufs *u, struct attachment *m)
 {
     pthread_mutex_lock(&u->lock);
     if (m->ufs)
@@ -162,8 +163,8 @@ static int stop_on_loop(void *arg)
     struct master_ufs *u = arg;
     refuse_on_loop(u);
     u->stopping = true;
-    list_for_each_safe (e, &u->mounts)
-        close_mount(u, list_entry(e, struct mount, link));
+    list_for_each_safe (e, &u->attachments)
+        close_attachment(u, list_entry(e, struct attachment, link));
     stop_if_done(u);
     return 0;
 }
@@ -195,7 +196,7 @@ static int copy_params(const struct wire_list *list, struct ufs_param **ret, uns
     int r = p ? 0 : -ENOMEM;
     *ret = p;
     *count = 0;
-    rec_for_each (mount_param, e, list) {
+    rec_for_each (attachment_param, e, list) {
         if (r < 0)
             continue;
         p[*count].name = copy_text(e.name);
@@ -272,12 +273,12 @@ static void probe_done(struct ufs_op *op)
 
 void master_ufs_check_amend(struct master_ufs_check *c, struct wire_list *params)
 {
-    const struct rec_mount_param found = {TEXT("conditions"), text_of(c->conditions)};
-    rec_for_each (mount_param, given, params)
+    const struct rec_attachment_param found = {TEXT("conditions"), text_of(c->conditions)};
+    rec_for_each (attachment_param, given, params)
         if (text_equal(given.name, found.name))
             return;
     if (found.value.n && buf_append(&c->amended, params->p, params->bytes) == 0 &&
-        rec_mount_param_append(&c->amended, &found) == 0)
+        rec_attachment_param_append(&c->amended, &found) == 0)
         *params = wire_list_of(&c->amended, params->count + 1);
 }
 
@@ -317,34 +318,34 @@ void master_ufs_check(struct master_ufs *u, struct master_ufs_check *c)
 
 /* ---- mounts --------------------------------------------------------------------------------------------------------------- */
 
-static struct mount *find(struct master_ufs *u, uint32_t id)
+static struct attachment *find(struct master_ufs *u, uint32_t id)
 {
-    list_for_each (e, &u->mounts) {
-        struct mount *m = list_entry(e, struct mount, link);
+    list_for_each (e, &u->attachments) {
+        struct attachment *m = list_entry(e, struct attachment, link);
         if (m->id == id)
             return m;
     }
     return NULL;
 }
 
-void master_ufs_mounts_changed(struct master_ufs *u)
+void master_ufs_attachments_changed(struct master_ufs *u)
 {
-    atomic_store(&u->mounts_changed, true);
+    atomic_store(&u->attachments_changed, true);
 }
 
-static int find_or_add(struct master_ufs *u, uint32_t id, struct mount **ret)
+static int find_or_add(struct master_ufs *u, uint32_t id, struct attachment **ret)
 {
     *ret = find(u, id);
     if (*ret)
         return 0;
-    struct mount *m = calloc(1, sizeof(*m));
+    struct attachment *m = calloc(1, sizeof(*m));
     if (!m)
         return -ENOMEM;
     m->id = id;
     left_out_init(&m->left_out);
     m->of = u;
     pthread_mutex_lock(&u->lock);
-    list_push_back(&u->mounts, &m->link);
+    list_push_back(&u->attachments, &m->link);
     pthread_mutex_unlock(&u->lock);
     *ret = m;
     return 0;
@@ -352,8 +353,8 @@ static int find_or_add(struct master_ufs *u, uint32_t id, struct mount **ret)
 
 static void doubted(void *arg);
 
-static int open_ufs(struct master_ufs *u, struct mount *m, const struct rec_mount *row, struct ufs **ret, char *message,
-                    size_t size)
+static int open_ufs(struct master_ufs *u, struct attachment *m, const struct rec_attachment *row, struct ufs **ret,
+                    char *message, size_t size)
 {
     struct ufs_param *params = NULL;
     unsigned count = 0;
@@ -373,15 +374,15 @@ static int open_ufs(struct master_ufs *u, struct mount *m, const struct rec_moun
     return r;
 }
 
-static bool restores(const struct rec_mount *row)
+static bool restores(const struct rec_attachment *row)
 {
-    struct mount_mirror mirror = {0};
-    rec_for_each (mount_param, p, &row->params)
-        (void)mount_mirror_set(&mirror, p.name, p.value, NULL);
-    return row->flags & MOUNT_MIRROR && !mirror.no_attributes;
+    struct attachment_writeback writeback = {0};
+    rec_for_each (attachment_param, p, &row->params)
+        (void)attachment_writeback_set(&writeback, p.name, p.value, NULL);
+    return row->flags & ATTACHMENT_WRITEBACK && !writeback.no_attributes;
 }
 
-static int open_mount(struct master_ufs *u, struct mount *m, const struct rec_mount *row)
+static int open_attachment(struct master_ufs *u, struct attachment *m, const struct rec_attachment *row)
 {
     m->restores = restores(row);
     char message[sizeof(m->failing)] = "the mount's parameters are damaged";
@@ -399,13 +400,13 @@ static int open_mount(struct master_ufs *u, struct mount *m, const struct rec_mo
 /* ---- what changed -------------------------------------------------------------------------------------------------------- */
 
 /* With other parameters now? What runs goes on with them. */
-static void renew(struct master_ufs *u, struct mount *m, const struct rec_mount *row)
+static void renew(struct master_ufs *u, struct attachment *m, const struct rec_attachment *row)
 {
     struct ufs *old = m->ufs;
     if (!old ||
         (row->params.bytes == m->params.n && (!m->params.n || memcmp(row->params.p, m->params.p, m->params.n) == 0)))
         return;
-    if (open_mount(u, m, row) < 0) {
+    if (open_attachment(u, m, row) < 0) {
         close_ufs(u, old);
         return;
     }
@@ -413,15 +414,15 @@ static void renew(struct master_ufs *u, struct mount *m, const struct rec_mount 
     ufs_replace(old, m->ufs, ufs_closed, u);
 }
 
-static void renew_or_close(struct master_ufs *u, struct mount *m)
+static void renew_or_close(struct master_ufs *u, struct attachment *m)
 {
-    struct rec_mount row;
+    struct rec_attachment row;
     struct buf texts = {0};
     int r = u->describe(u->arg, m->id, &row, &texts);
     if (r == 0)
         renew(u, m, &row);
     else if (r == -ENOENT)
-        close_mount(u, m);
+        close_attachment(u, m);
     if (texts.p)
         explicit_bzero(texts.p, texts.n);
     buf_fini(&texts);
@@ -429,15 +430,15 @@ static void renew_or_close(struct master_ufs *u, struct mount *m)
 
 static void look_for_changes(struct master_ufs *u)
 {
-    if (atomic_exchange(&u->mounts_changed, false))
-        list_for_each_safe (e, &u->mounts)
-            renew_or_close(u, list_entry(e, struct mount, link));
+    if (atomic_exchange(&u->attachments_changed, false))
+        list_for_each_safe (e, &u->attachments)
+            renew_or_close(u, list_entry(e, struct attachment, link));
 }
 
 /* The answer to doubted(). */
 static void renew_run(struct loop_job *job)
 {
-    struct mount *m = container_of(job, struct mount, renew);
+    struct attachment *m = container_of(job, struct attachment, renew);
     struct master_ufs *u = m->of;
     m->doubted = false;
     u->closing--;
@@ -455,7 +456,7 @@ static void renew_run(struct loop_job *job)
 
 static void doubted(void *arg)
 {
-    struct mount *m = arg;
+    struct attachment *m = arg;
     if (m->doubted)
         return;
     m->doubted = true;
@@ -466,8 +467,8 @@ static void doubted(void *arg)
 
 int master_ufs_of(struct master_ufs *u, uint32_t id, struct ufs **ret)
 {
-    struct mount *m;
-    struct rec_mount row;
+    struct attachment *m;
+    struct rec_attachment row;
     struct buf texts = {0};
     assert_on_loop(u->loop);
     if (u->refusing)
@@ -478,7 +479,7 @@ int master_ufs_of(struct master_ufs *u, uint32_t id, struct ufs **ret)
     if (r == 0)
         r = find_or_add(u, id, &m);
     if (r == 0 && !m->ufs)
-        r = open_mount(u, m, &row);
+        r = open_attachment(u, m, &row);
     if (texts.p)
         explicit_bzero(texts.p, texts.n);
     buf_fini(&texts);
@@ -489,13 +490,13 @@ int master_ufs_of(struct master_ufs *u, uint32_t id, struct ufs **ret)
 
 bool master_ufs_restores(struct master_ufs *u, uint32_t id)
 {
-    const struct mount *m = find(u, id);
+    const struct attachment *m = find(u, id);
     return m && m->restores;
 }
 
 void master_ufs_note(struct master_ufs *u, uint32_t id, int result, const char *message)
 {
-    struct mount *m = find(u, id);
+    struct attachment *m = find(u, id);
     if (!m || result == -ENOENT || result == -ENOTDIR || result == -ECANCELED)
         return;
     bool was = m->failing[0];
@@ -511,7 +512,7 @@ void master_ufs_note(struct master_ufs *u, uint32_t id, int result, const char *
 
 void master_ufs_note_slow(struct master_ufs *u, uint32_t id)
 {
-    struct mount *m = find(u, id);
+    struct attachment *m = find(u, id);
     if (m)
         m->failed_ns = clock_ns();
 }
@@ -519,14 +520,14 @@ void master_ufs_note_slow(struct master_ufs *u, uint32_t id)
 uint64_t master_ufs_failed_ns(struct master_ufs *u, uint32_t id)
 {
     assert_on_loop(u->loop);
-    const struct mount *m = find(u, id);
+    const struct attachment *m = find(u, id);
     return m ? m->failed_ns : 0;
 }
 
 int master_ufs_failing(struct master_ufs *u, uint32_t id, struct buf *text)
 {
     pthread_mutex_lock(&u->lock);
-    const struct mount *m = find(u, id);
+    const struct attachment *m = find(u, id);
     int r = m ? buf_append(text, m->failing, strlen(m->failing)) : 0;
     pthread_mutex_unlock(&u->lock);
     return r;
@@ -535,7 +536,7 @@ int master_ufs_failing(struct master_ufs *u, uint32_t id, struct buf *text)
 void master_ufs_note_left_out(struct master_ufs *u, uint32_t id, uint64_t inode, struct text directory, uint64_t count,
                               struct text name)
 {
-    struct mount *m = find(u, id);
+    struct attachment *m = find(u, id);
     if (!m || (count == 0 && m->left_out.count == 0))
         return;
     pthread_mutex_lock(&u->lock);
@@ -543,11 +544,11 @@ void master_ufs_note_left_out(struct master_ufs *u, uint32_t id, uint64_t inode,
     pthread_mutex_unlock(&u->lock);
 }
 
-int master_ufs_left_out(struct master_ufs *u, struct rec_mount *ret, struct buf *list)
+int master_ufs_left_out(struct master_ufs *u, struct rec_attachment *ret, struct buf *list)
 {
     uint32_t count = 0;
     pthread_mutex_lock(&u->lock);
-    const struct mount *m = find(u, ret->mount);
+    const struct attachment *m = find(u, ret->attachment);
     int r = m ? left_out_list(&m->left_out, list, &count) : 0;
     ret->left_out_more = m && m->left_out.more;
     pthread_mutex_unlock(&u->lock);
@@ -560,8 +561,8 @@ void master_ufs_get_stats(struct master_ufs *u, struct master_ufs_stats *ret)
     pthread_mutex_lock(&u->lock);
     struct ufs_counters sum = u->closed;
     *ret = (struct master_ufs_stats){0};
-    list_for_each (e, &u->mounts) {
-        const struct mount *m = list_entry(e, struct mount, link);
+    list_for_each (e, &u->attachments) {
+        const struct attachment *m = list_entry(e, struct attachment, link);
         if (m->ufs)
             add_counters(&sum, ufs_counters(m->ufs)); /* a figure or two may be old */
         ret->open += m->ufs != NULL;

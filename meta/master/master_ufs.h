@@ -70,37 +70,38 @@ void master_ufs_check_amend(struct master_ufs_check *c, struct wire_list *params
 
 /* Set before start: what to open for this mount; texts go into texts. Errors: -ENOENT no such mount (any more). */
 void master_ufs_set_describe(struct master_ufs *u,
-                             int (*describe)(void *arg, uint32_t mount, struct rec_mount *ret, struct buf *texts),
+                             int (*describe)(void *arg, uint32_t attachment, struct rec_attachment *ret,
+                                             struct buf *texts),
                              void *arg);
 
 /* Its under file system, opened if it is not; to be used in this turn. Errors: of describe; -CV_UFS_FAILED it
  * cannot be opened (noted as failing). */
-int master_ufs_of(struct master_ufs *u, uint32_t mount, struct ufs **ret);
+int master_ufs_of(struct master_ufs *u, uint32_t attachment, struct ufs **ret);
 /* After that: do its listings take attributes from the metadata of objects? */
-bool master_ufs_restores(struct master_ufs *u, uint32_t mount);
+bool master_ufs_restores(struct master_ufs *u, uint32_t attachment);
 
 /* Any thread: a mount may be gone, or have other parameters: that is looked at at the next use. What runs on one that is gone is
  * cancelled. */
-void master_ufs_mounts_changed(struct master_ufs *u);
+void master_ufs_attachments_changed(struct master_ufs *u);
 
 /* How it went: result < 0 with the message of the operation, or 0: it works. -ENOENT, -ENOTDIR and cancellation are no failure. */
-void master_ufs_note(struct master_ufs *u, uint32_t mount, int result, const char *message);
+void master_ufs_note(struct master_ufs *u, uint32_t attachment, int result, const char *message);
 
 /* It has not answered for a while; that is no failure yet. */
-void master_ufs_note_slow(struct master_ufs *u, uint32_t mount);
+void master_ufs_note_slow(struct master_ufs *u, uint32_t attachment);
 
 /* When its store last failed, or was slow, while it has not answered since; 0: it answers. */
-uint64_t master_ufs_failed_ns(struct master_ufs *u, uint32_t mount);
+uint64_t master_ufs_failed_ns(struct master_ufs *u, uint32_t attachment);
 
 /* Any thread: why it does not answer now, appended; nothing when it does. Errors: -ENOMEM. */
-int master_ufs_failing(struct master_ufs *u, uint32_t mount, struct buf *text);
+int master_ufs_failing(struct master_ufs *u, uint32_t attachment, struct buf *text);
 
 /* A listing of this directory (its path below the mount) has left out so many names; one of them. */
-void master_ufs_note_left_out(struct master_ufs *u, uint32_t mount, uint64_t inode, struct text directory,
+void master_ufs_note_left_out(struct master_ufs *u, uint32_t attachment, uint64_t inode, struct text directory,
                               uint64_t count, struct text name);
 
 /* Any thread: what the mount leaves out, into the record; the list itself is appended to list. Errors: -ENOMEM. */
-int master_ufs_left_out(struct master_ufs *u, struct rec_mount *m, struct buf *list);
+int master_ufs_left_out(struct master_ufs *u, struct rec_attachment *m, struct buf *list);
 
 struct master_ufs_stats {
     uint64_t requests, failures, retries; /* sent to stores by this thread */

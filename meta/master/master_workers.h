@@ -45,7 +45,7 @@ void master_workers_lead(struct master_workers *w, uint64_t term);
  * -CV_BUSY; -ENOMEM. */
 int master_workers_known(struct master_workers *w, const struct meta_worker_row *row, uint64_t now_ns);
 
-/* It says who it is. mounts_version is left to the caller.
+/* It says who it is. attachments_version is left to the caller.
  * Errors: -EINVAL no id or address, texts too long; -CV_BUSY too many workers; -ENOMEM. */
 int master_workers_register(struct master_workers *w, const struct msg_worker_register *m, uint64_t now_ns,
                             struct msg_worker_register_answer *ret);
@@ -64,7 +64,7 @@ bool master_workers_next_row(struct master_workers *w, struct master_worker_row 
 /* What was taken out may not have been committed: all of it again. */
 void master_workers_store_again(struct master_workers *w);
 
-/* It lives. Drops told go into texts. mounts_version is left to the caller. Errors: -ENOMEM. */
+/* It lives. Drops told go into texts. attachments_version is left to the caller. Errors: -ENOMEM. */
 int master_workers_heartbeat(struct master_workers *w, const struct msg_worker_heartbeat *m, uint64_t now_ns,
                              struct msg_worker_heartbeat_answer *ret, struct buf *texts);
 

@@ -14,7 +14,7 @@
 #include "base/error.h"
 #include "meta/op/meta_op.h"
 #include "meta/meta_own.h"
-#include "meta/mirror/mirror.h"
+#include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 
 #define SHIFT_MIN 12
@@ -137,12 +137,12 @@ static bool is_plain_and_empty(const struct meta_inode *d)
 }
 
 /* Where the store is the truth, or is waited for, the leader has to answer. So it has to where a mount asks for `quorum`. */
-static bool mount_allows(const struct run *u, uint32_t mount)
+static bool attachment_allows(const struct run *u, uint32_t attachment)
 {
-    const struct kept_row *k = kept_find(&u->m->mounts, mount);
-    return !read_only(u, mount) && !(k && meta_mount_ack(&k->mount) == MOUNT_ACK_QUORUM) &&
-           max_staleness_ns(u, mount) == UINT64_MAX && !is_cached(u, mount) && !mirror_attr_flags(u, mount) &&
-           !mirror_delays_open(u, mount, O_WRONLY);
+    const struct registry_row *k = registry_find(&u->m->attachments, attachment);
+    return !read_only(u, attachment) && !(k && meta_attachment_ack(&k->attachment) == ATTACHMENT_ACK_QUORUM) &&
+           max_staleness_ns(u, attachment) == UINT64_MAX && !is_cached(u, attachment) &&
+           !writeback_attr_flags(u, attachment) && !writeback_delays_open(u, attachment, O_WRONLY);
 }
 
 static bool may_claim(const struct telling *t, const struct meta_inode *d)
@@ -150,7 +150,7 @@ static bool may_claim(const struct telling *t, const struct meta_inode *d)
     const struct run *u = t->u;
     const struct meta *m = u->m;
     return !m->full && u->now_ns >= m->no_claims_until_ns && t->log.ids_to && is_plain_and_empty(d) &&
-           mount_allows(u, d->mount) && (!u->q->one_user || d->uid == t->msg.head.uid) &&
+           attachment_allows(u, d->attachment) && (!u->q->one_user || d->uid == t->msg.head.uid) &&
            !handle_any(&m->sessions, d->id) && !notice_others_know(u, d->id);
 }
 
@@ -166,14 +166,14 @@ static void claim(struct telling *t)
             return;
         d.own_session = t->msg.session;
         d.own_root = d.id;
-        mirror_attributes(u, &d); /* so write-back is not finished before the directory is given back */
+        writeback_attributes(u, &d); /* so write-back is not finished before the directory is given back */
         if (!OWN_MUTANT(owner_not_in_row))
             put_inode_unseen(u, &d);
         t->log.own_count++;
     }
     attr_fill(u, &t->answer.claimed, &d);
-    t->answer.mount = d.mount;
-    t->answer.has_store = has_ufs(u, d.mount);
+    t->answer.attachment = d.attachment;
+    t->answer.has_store = has_ufs(u, d.attachment);
 }
 
 static void give_ids(struct telling *t)

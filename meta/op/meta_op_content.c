@@ -10,7 +10,7 @@
  */
 #include "meta/op/meta_op.h"
 #include "meta/meta_own.h"
-#include "meta/mirror/mirror.h"
+#include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 
 #define GRANT_BLOCKS_MAX 64u
@@ -69,7 +69,7 @@ static int grant_see(struct grant *g, struct run *u, const struct msg_write_gran
         return S_ISDIR(g->inode.mode) ? -EISDIR : -EINVAL;
     if (!msg->count || msg->count > GRANT_BLOCKS_MAX || (uint64_t)msg->first_block + msg->count > 1ull << 32)
         return -EINVAL;
-    if (read_only(u, g->inode.mount))
+    if (read_only(u, g->inode.attachment))
         return -CV_READ_ONLY_MOUNT;
     r = inline_see(u, &g->inode, &g->inlined);
     if (r < 0)
@@ -157,10 +157,10 @@ static void grant_put(struct grant *g, struct handle *h, uint64_t from)
         extent_put(u, i->id, g->blocks[k].block, &g->blocks[k].row);
     }
     content_count(u, i);
-    i->flags |= INODE_HAS_EXTENTS | (i->mount ? INODE_DIRTY : 0);
-    if (i->mount)
-        mount_written(u, i->mount);
-    mirror_written(u, i);
+    i->flags |= INODE_HAS_EXTENTS | (i->attachment ? INODE_DIRTY : 0);
+    if (i->attachment)
+        attachment_written(u, i->attachment);
+    writeback_written(u, i);
     put_inode(u, i);
     put_op(u, REDO_write_grant, i->id, u->q->message.write_grant.first_block, i->epoch);
     handle_end_grants(&u->m->sessions, i->id, u->q->caller.session);
@@ -205,7 +205,7 @@ int op_write_grant(struct run *u)
         return -CV_STALE_EPOCH;
     if (u->dry)
         return 0;
-    if (mirror_pushes_back(u, &g.inode) && own_may_refuse(u, &g.inode))
+    if (writeback_pushes_back(u, &g.inode) && own_may_refuse(u, &g.inode))
         return -CV_TOO_MUCH_UNSAVED;
     uint64_t from = handle_granted(&u->m->sessions, msg->inode, u->q->caller.session);
     for (uint32_t k = 0; k < g.count; k++) {
@@ -402,7 +402,7 @@ static void commit_put(struct run *u, struct meta_inode *i, const struct msg_wri
         put_no_capability(u, i);
     u->m->now.bytes += size - i->size;
     i->size = size;
-    mirror_written(u, i);
+    writeback_written(u, i);
     put_inode(u, i);
     put_op(u, REDO_write_commit, i->id, size, v);
 }
@@ -423,7 +423,7 @@ int op_write_commit(struct run *u)
         return -EBADF;
     if (msg->valid & all && h && h->yielded)
         return -CV_STALE_EPOCH;
-    if (msg->valid & all && read_only(u, i.mount))
+    if (msg->valid & all && read_only(u, i.attachment))
         return -CV_READ_ONLY_MOUNT;
     r = commit_see(u, &i, msg);
     if (r < 0)

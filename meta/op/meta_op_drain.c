@@ -27,7 +27,7 @@ static int may_drain(const struct run *u)
 
 static int worker_see(struct run *u, uint64_t worker, struct meta_worker_row *ret)
 {
-    const struct kept_row *k = kept_find(&u->m->workers, worker);
+    const struct registry_row *k = registry_find(&u->m->workers, worker);
     if (!k || !k->now)
         return -ENOENT;
     see_depend(u, k->batch);
@@ -67,10 +67,10 @@ static int list_if_kept(struct run *u, struct text key, struct text value, uint3
     int r = meta_extent_decode(value, &row);
     if (r < 0 || !extent_kept_by(&row, u->q->message.worker_blocks.worker))
         return r;
-    const struct rec_kept_block b = {get_be64(key.p), get_be32(key.p + 8), row.valid_length,
-                                     (uint8_t)row.replica_count};
+    const struct rec_drain_block b = {get_be64(key.p), get_be32(key.p + 8), row.valid_length,
+                                      (uint8_t)row.replica_count};
     ++*count;
-    return rec_kept_block_append(&u->q->data, &b);
+    return rec_drain_block_append(&u->q->data, &b);
 }
 
 int op_worker_blocks(struct run *u)
@@ -170,7 +170,7 @@ static struct rec_block block_of(const struct move *m)
                               .base_length = base_length_of(&m->inode, m->index),
                               .block_bytes = 1u << block_shift_of(&m->inode),
                               .file_bytes = m->inode.size,
-                              .mount = m->inode.mount};
+                              .attachment = m->inode.attachment};
 }
 
 int op_move_begin(struct run *u)

@@ -20,7 +20,7 @@
 #include "base/xattr_list.h"
 #include "meta/meta_changes.h"
 #include "meta/op/meta_op.h"
-#include "meta/mirror/mirror.h"
+#include "meta/writeback/writeback.h"
 
 /* KEEP: it is otherwise there, and here it was changed. OWN: the same, but for owner, permissions or time. */
 enum action { LEAVE, KEEP, CREATE, REPLACE, REMOVE, OWN };
@@ -30,7 +30,7 @@ struct import {
     struct meta_import *what;
     struct meta_inode dir;
     bool written; /* the mount was ever written to */
-    const struct mount_owner *owner;
+    const struct attachment_owner *owner;
     bool truth; /* its mode is fs: once a directory is known, what is here counts */
     uint64_t bytes;
     uint32_t made; /* names to be made */
@@ -67,7 +67,7 @@ static bool same_kind(const struct meta_inode *i, const struct meta_import_name 
 /* May what is here go because of what is there? */
 static bool may_go(const struct import *m, const struct meta_inode *i)
 {
-    if (!i->ufs_at.n || i->flags & INODE_DIRTY || m->truth || !mirror_is_settled(m->u, i, m->what->asked_ns))
+    if (!i->ufs_at.n || i->flags & INODE_DIRTY || m->truth || !writeback_is_settled(m->u, i, m->what->asked_ns))
         return false;
     return !S_ISDIR(i->mode) || !i->entries || !m->written;
 }
@@ -77,11 +77,11 @@ static int import_see_dir(struct import *m, uint64_t id)
     int r = see_directory(m->u, id, &m->dir);
     if (r < 0)
         return r;
-    const struct kept_row *k = kept_find(&m->u->m->mounts, m->dir.mount);
-    m->truth = is_mirrored(m->u, m->dir.mount);
-    if (m->dir.nlink == 0 || !has_ufs(m->u, m->dir.mount))
+    const struct registry_row *k = registry_find(&m->u->m->attachments, m->dir.attachment);
+    m->truth = writes_back(m->u, m->dir.attachment);
+    if (m->dir.nlink == 0 || !has_ufs(m->u, m->dir.attachment))
         return -ESTALE;
-    m->written = k->mount.written;
+    m->written = k->attachment.written;
     m->owner = &k->owner;
     return 0;
 }
@@ -123,7 +123,7 @@ static bool seen_later(const struct import *m, uint64_t child)
 /* Owner, permissions and time, if the mount or the store says them; else *i keeps its own. Returns whether *i was changed. */
 static bool take_owner(const struct import *m, const struct meta_import_name *n, struct meta_inode *i)
 {
-    const struct mount_owner *o = m->owner;
+    const struct attachment_owner *o = m->owner;
     uint32_t uid = i->uid, gid = i->gid, mode = i->mode;
     int64_t time = i->mtime_ns;
     if (n->time_ns && !n->directory) /* that of a directory follows its names */
@@ -133,7 +133,7 @@ static bool take_owner(const struct import *m, const struct meta_import_name *n,
     if (n->mode || o->has_gid)
         i->gid = o->has_gid ? o->gid : n->gid;
     if ((n->mode || o->has_umask) && !S_ISLNK(i->mode))
-        i->mode = (i->mode & S_IFMT) | mount_owner_mode(o, n->mode, S_ISDIR(i->mode));
+        i->mode = (i->mode & S_IFMT) | attachment_owner_mode(o, n->mode, S_ISDIR(i->mode));
     return i->uid != uid || i->gid != gid || i->mode != mode || i->mtime_ns != time;
 }
 
@@ -150,7 +150,7 @@ static int import_judge(struct import *m, uint32_t k)
     bool same = !n->gone && same_kind(&i, n) && (n->directory || (i.ufs_at.n && same_object(&i, n)));
     if (!same)
         m->actions[k] = KEEP;
-    else if (!(i.flags & INODE_LOCAL_ATTRS) && !m->truth && mirror_is_settled(m->u, &i, m->what->asked_ns) &&
+    else if (!(i.flags & INODE_LOCAL_ATTRS) && !m->truth && writeback_is_settled(m->u, &i, m->what->asked_ns) &&
              take_owner(m, n, &i))
         m->actions[k] = OWN;
     if (!same && may_go(m, &i)) {
@@ -169,7 +169,7 @@ static int import_see(struct import *m)
         return r;
     for (uint32_t k = 0; k < m->what->count; k++) {
         r = m->children[k] ? import_judge(m, k) : 0;
-        if (m->actions[k] == CREATE && (r = mirror_hides(m->u, &m->dir, &m->what->names[k], m->what->asked_ns)) > 0)
+        if (m->actions[k] == CREATE && (r = writeback_hides(m->u, &m->dir, &m->what->names[k], m->what->asked_ns)) > 0)
             m->actions[k] = LEAVE;
         if (r == -CV_NOT_PREPARED)
             missing = r;
@@ -206,13 +206,13 @@ static void import_make(struct import *m, const struct meta_import_name *n)
     uint32_t shift = u->m->options.block_shift;
     struct meta_inode i = {
         .id = id_take(u),
-        .mode =
-            link ? S_IFLNK | 0777 : (directory ? S_IFDIR : S_IFREG) | mount_owner_mode(m->owner, n->mode, directory),
+        .mode = link ? S_IFLNK | 0777
+                     : (directory ? S_IFDIR : S_IFREG) | attachment_owner_mode(m->owner, n->mode, directory),
         .uid = m->dir.uid,
         .gid = m->dir.gid,
         .nlink = directory ? 2 : 1,
         .parent = m->dir.id,
-        .mount = m->dir.mount,
+        .attachment = m->dir.attachment,
         .change = 1,
         .flags = directory ? INODE_LISTING_UNKNOWN : 0,
         .size = link        ? n->target.n
@@ -325,7 +325,7 @@ static void import_note(const struct import *m)
 static void import_tell(const struct import *m)
 {
     static const enum store_change says[] = {
-        [KEEP] = STORE_KEPT, [CREATE] = STORE_ADDED, [REPLACE] = STORE_CHANGED, [REMOVE] = STORE_GONE};
+        [KEEP] = STORE_UNSAVED, [CREATE] = STORE_ADDED, [REPLACE] = STORE_CHANGED, [REMOVE] = STORE_GONE};
     const struct meta_import *w = m->what;
     for (uint32_t k = 0; w->changes && k < w->count; k++)
         if (m->actions[k] != LEAVE && m->actions[k] != OWN)
@@ -344,7 +344,7 @@ int inner_import(struct run *u)
     bool late =
         fresh_at(&u->m->listed, w->directory) > w->asked_ns; /* a listing that was asked for later was quicker */
     w->more_here = false;
-    if (r == 0 && (late || ((m.truth || !mirror_is_settled(u, &m.dir, w->asked_ns)) && !(m.dir.flags & unlisted)))) {
+    if (r == 0 && (late || ((m.truth || !writeback_is_settled(u, &m.dir, w->asked_ns)) && !(m.dir.flags & unlisted)))) {
         w->kept = w->count;
         return 0;
     }

@@ -3,7 +3,7 @@
  * Operations on sessions, and those that the master asks of itself: creating the root, granting ids, purging orphans.
  */
 #include "meta/op/meta_op.h"
-#include "meta/mirror/mirror.h"
+#include "meta/writeback/writeback.h"
 
 #define PURGE_ROWS  1000u
 #define PURGE_PAGE  64u
@@ -120,7 +120,7 @@ int inner_incarnation(struct run *u)
     m->next_id = max(m->id_asked, m->next_id) + steps * INCARNATION_STEP;
     put_grant(u);
     put_row(u, META_TABLE_grant, key_of(key, meta_key_grant(1, key)),
-            key_of(value, meta_limit_encode(m->mount_next + (steps << 16), value)));
+            key_of(value, meta_limit_encode(m->attachment_next + (steps << 16), value)));
     return 0;
 }
 
@@ -213,9 +213,9 @@ static int purge_content(struct run *u, const struct meta_inode *i, bool remove,
         r = purge_rows(u, META_TABLE_extent, key_of(key, meta_key_inode(i->id, key)), remove, left);
     if (r == 0 && i->xattr_count)
         r = purge_rows(u, META_TABLE_xattr, key_of(key, meta_key_xattr(i->id, (struct text){0}, key)), remove, left);
-    uint32_t prefix_n = mirror_leftovers(u, i, key);
+    uint32_t prefix_n = writeback_leftovers(u, i, key);
     if (r == 0 && prefix_n)
-        r = purge_rows(u, META_TABLE_mirror, key_of(key, prefix_n), remove, left);
+        r = purge_rows(u, META_TABLE_writeback, key_of(key, prefix_n), remove, left);
     return r;
 }
 
@@ -318,7 +318,7 @@ int inner_purge(struct run *u)
         return 0;
     if (r == 0 && S_ISDIR(i.mode) && i.entries)
         return purge_directory(u, &i);
-    if (r == 0 && (r = mirror_keeps_orphan(u, &i)) > 0)
+    if (r == 0 && (r = writeback_keeps_orphan(u, &i)) > 0)
         return 0;
     if (r == 0)
         r = purge_content(u, &i, false, &left);

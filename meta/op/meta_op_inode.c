@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Inodes: attributes, access, the target of a symlink, the file system's figures. */
 #include "meta/op/meta_op.h"
-#include "meta/mirror/mirror.h"
+#include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 
 #define PROTECTIONS ((uint32_t)(INODE_IMMUTABLE | INODE_APPEND))
@@ -28,7 +28,7 @@ int op_access(struct run *u)
     if (r < 0)
         return r;
     bool special = !S_ISREG(i.mode) && !S_ISDIR(i.mode) && !S_ISLNK(i.mode);
-    if (msg->mask & MAY_WRITE && !special && read_only(u, i.mount))
+    if (msg->mask & MAY_WRITE && !special && read_only(u, i.attachment))
         return -CV_READ_ONLY_MOUNT;
     return may(&u->q->caller, &i, (int)msg->mask);
 }
@@ -61,7 +61,7 @@ static int check_size(struct run *u, const struct msg_setattr *msg, const struct
         return -EISDIR;
     if (!S_ISREG(i->mode))
         return -EINVAL;
-    if (read_only(u, i->mount))
+    if (read_only(u, i->attachment))
         return -CV_READ_ONLY_MOUNT;
     if (msg->size >> block_shift_of(i) >= UINT32_MAX) /* blocks have numbers of 32 bits */
         return -EFBIG;
@@ -161,7 +161,7 @@ static int size_answer(struct run *u, const struct meta_inode *i, const struct c
 
 static bool atime_moves(const struct run *u, const struct meta_inode *i, int64_t atime_ns, bool strict)
 {
-    return !read_only(u, i->mount) && read_moves_atime(times_of(i), atime_ns, strict);
+    return !read_only(u, i->attachment) && read_moves_atime(times_of(i), atime_ns, strict);
 }
 
 int op_accessed(struct run *u)
@@ -241,10 +241,10 @@ int op_setattr(struct run *u)
         if (v & SETATTR_FLAGS)
             i.flags = (i.flags & ~PROTECTIONS) | msg->flags;
         set_times(u, msg, &i);
-        if (v & (SETATTR_UID | SETATTR_GID | SETATTR_MODE | SETATTR_FLAGS) && i.mount)
+        if (v & (SETATTR_UID | SETATTR_GID | SETATTR_MODE | SETATTR_FLAGS) && i.attachment)
             i.flags |= INODE_LOCAL_ATTRS;
         if (v & (SETATTR_UID | SETATTR_GID | SETATTR_MODE | SETATTR_MTIME))
-            mirror_attributes(u, &i);
+            writeback_attributes(u, &i);
         if (capability == 0 && !cut.capability)
             put_no_capability(u, &i);
         i.ctime_ns = inode_time(u);

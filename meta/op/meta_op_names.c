@@ -3,7 +3,7 @@
 #include <dirent.h>
 
 #include "meta/op/meta_op.h"
-#include "meta/mirror/mirror.h"
+#include "meta/writeback/writeback.h"
 #include "meta/meta_trash.h"
 
 int op_lookup(struct run *u)
@@ -93,8 +93,8 @@ static int make(struct run *u, uint64_t parent, const struct new_node *n, enum r
     if (r == 0 && S_ISDIR(n->mode) && dir.nlink >= META_NLINK_MAX)
         r = -EMLINK;
     if (r == 0)
-        r = kind != REDO_mknod && mirror_goes_first(u, dir.mount) ? mirror_first_make(u, &dir, n, &i)
-                                                                  : make_here(u, &dir, n, &i);
+        r = kind != REDO_mknod && writeback_goes_first(u, dir.attachment) ? writeback_first_make(u, &dir, n, &i)
+                                                                          : make_here(u, &dir, n, &i);
     if (r < 0 || u->dry)
         return r;
     put_op(u, kind, i.id, dir.id, 0);
@@ -161,11 +161,11 @@ int op_link(struct run *u)
         return r < 0 ? r : e;
     if (S_ISDIR(i.mode) || is_protected(&i))
         return -EPERM;
-    if (i.mount != dir.mount)
+    if (i.attachment != dir.attachment)
         return -EXDEV;
     if (i.nlink == 0 && (i.trashed_ns || !handle_may_link(&u->m->sessions, i.id, u->q->caller.session)))
         return -ENOENT;
-    if (i.nlink && mirror_is_on(u, i.mount)) /* an object has one key */
+    if (i.nlink && writeback_is_on(u, i.attachment)) /* an object has one key */
         return -EPERM;
     if (i.nlink >= META_NLINK_MAX)
         return -EMLINK;
@@ -178,7 +178,7 @@ int op_link(struct run *u)
     if (i.nlink == 0)
         orphan_adopt(u, &i, &dir);
     i.nlink++;
-    mirror_made(u, &i, msg->name);
+    writeback_made(u, &i, msg->name);
     i.ctime_ns = inode_time(u);
     directory_changed(u, &dir, 1, 0);
     put_inode(u, &i);
@@ -201,11 +201,11 @@ static int removing(struct run *u, uint64_t parent, struct text name, bool is_di
     struct meta_inode dir, i;
     char key[META_ORIGIN_KEY_MAX];
     int r = see_directory(u, parent, &dir);
-    if (r == 0 && read_only(u, dir.mount))
+    if (r == 0 && read_only(u, dir.attachment))
         r = -CV_READ_ONLY_MOUNT;
     if (r == 0)
         r = see_old_name(u, &dir, name, &i);
-    if (r == 0 && i.mount != dir.mount)
+    if (r == 0 && i.attachment != dir.attachment)
         r = -EBUSY; /* a mount begins there */
     if (r == 0)
         r = may_delete(&u->q->caller, &dir, &i, is_dir);
@@ -214,9 +214,9 @@ static int removing(struct run *u, uint64_t parent, struct text name, bool is_di
     if (r == 0 && is_dir) /* it may have names there */
         r = see_listed(u, &i, true);
     if (r == 0)
-        r = mirror_see_leaving(u, &i, key);
-    if (r == 0 && mirror_goes_first(u, dir.mount))
-        r = mirror_first_remove(u, &i);
+        r = writeback_see_leaving(u, &i, key);
+    if (r == 0 && writeback_goes_first(u, dir.attachment))
+        r = writeback_first_remove(u, &i);
     if (r < 0 || u->dry)
         return r;
     r = put_reserve(u, 2 + DROP_LINK_ROWS + TRASH_ROWS, TRASH_BYTES + 2 * PUT_INODE_BYTES + 2 * PUT_NAME_BYTES);
@@ -225,7 +225,7 @@ static int removing(struct run *u, uint64_t parent, struct text name, bool is_di
     directory_changed(u, &dir, -1, -is_dir);
     put_name(u, dir.id, name, 0, 0);
     put_inode(u, &dir);
-    mirror_left(u, &i, TEXT(""));
+    writeback_left(u, &i, TEXT(""));
     int left = trash_drop_link(u, &i, dir.id, name);
     put_op(u, is_dir ? REDO_rmdir : REDO_unlink, i.id, dir.id, (uint64_t)left);
     u->result.inode = i.id;

@@ -8,7 +8,7 @@
 
 #include "meta/op/meta_op.h"
 #include "meta/meta_own.h"
-#include "meta/mirror/mirror.h"
+#include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 
 /* What opening it so asks for. */
@@ -33,7 +33,7 @@ static int check_open(const struct run *u, const struct meta_inode *i, uint32_t 
         return -EISDIR;
     if (flags & O_DIRECTORY && !S_ISDIR(i->mode))
         return -ENOTDIR;
-    if (mask & MAY_WRITE && S_ISREG(i->mode) && read_only(u, i->mount))
+    if (mask & MAY_WRITE && S_ISREG(i->mode) && read_only(u, i->attachment))
         return -CV_READ_ONLY_MOUNT;
     int r = may(c, i, mask);
     bool overwrites = mask & MAY_WRITE && (flags & (O_APPEND | O_TRUNC)) != O_APPEND;
@@ -44,7 +44,7 @@ static int check_open(const struct run *u, const struct meta_inode *i, uint32_t 
 static int see_opening(struct run *u, const struct meta_inode *i, uint32_t flags, struct cut *cut,
                        struct rec_layout *layout)
 {
-    int r = S_ISREG(i->mode) ? mirror_see_doomed(u, i) : 0;
+    int r = S_ISREG(i->mode) ? writeback_see_doomed(u, i) : 0;
     if (r < 0)
         return r;
     if (flags & O_TRUNC && S_ISREG(i->mode))
@@ -100,7 +100,7 @@ int op_open(struct run *u)
         r = see_opening(u, &i, msg->flags, &cut, &a->layout);
     if (r < 0 || u->dry)
         return r;
-    if (mirror_delays_open(u, i.mount, msg->flags))
+    if (writeback_delays_open(u, i.attachment, msg->flags))
         return -CV_TOO_MUCH_UNSAVED;
     r = open_existing(u, &i, msg->flags, &cut, &a->handle, &a->layout);
     if (r < 0)
@@ -141,7 +141,7 @@ static int see_unnamed(struct run *u, const struct msg_create *msg, struct meta_
     int r = msg->name.n || (msg->flags & O_ACCMODE) == O_RDONLY ? -EINVAL : see_directory(u, msg->parent, dir);
     if (r < 0)
         return r;
-    return read_only(u, dir->mount) ? -CV_READ_ONLY_MOUNT : may(&u->q->caller, dir, MAY_WRITE | MAY_EXEC);
+    return read_only(u, dir->attachment) ? -CV_READ_ONLY_MOUNT : may(&u->q->caller, dir, MAY_WRITE | MAY_EXEC);
 }
 
 int op_create(struct run *u)
@@ -160,7 +160,7 @@ int op_create(struct run *u)
         r = see_opening(u, &i, msg->flags, &cut, &a->layout);
     if (r < 0 || u->dry)
         return r;
-    if (mirror_delays_open(u, dir.mount, msg->flags) && own_may_refuse(u, &dir))
+    if (writeback_delays_open(u, dir.attachment, msg->flags) && own_may_refuse(u, &dir))
         return -CV_TOO_MUCH_UNSAVED;
     if (exists) {
         r = open_existing(u, &i, msg->flags, &cut, &a->handle, &a->layout);

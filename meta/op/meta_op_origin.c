@@ -5,7 +5,7 @@
  */
 #include "meta/op/meta_op.h"
 #include "meta/meta_own.h"
-#include "meta/mirror/mirror.h"
+#include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 
 #define CHECK_BLOCKS_MAX 2048u
@@ -19,20 +19,20 @@ static int find_origin(struct run *u, const struct meta_inode *inode, struct msg
     char key[META_ORIGIN_KEY_MAX];
     if (!S_ISDIR(i.mode) && (!S_ISREG(i.mode) || !i.base_version)) /* of a directory: what its names' keys begin with */
         return -ENODATA;
-    *a = (struct msg_origin_answer){.mount = i.mount,
+    *a = (struct msg_origin_answer){.attachment = i.attachment,
                                     .version = i.base_version,
                                     .base_bytes = i.base_bytes,
                                     .mtime_ns = i.ufs_mtime_ns,
                                     .size = i.ufs_length,
                                     .parent = i.parent,
-                                    .moving = mirror_is_busy(&i)};
+                                    .moving = writeback_is_busy(&i)};
     uint32_t etag = i.ufs_etag.n;
     int r = origin_key(u, &i, key, &at);
     if (r == 0)
         r = buf_append(&u->q->data, i.ufs_etag.p, etag);
     if (r == 0)
         r = buf_append(&u->q->data, at.p, at.n);
-    bool below = r == 0 && S_ISDIR(i.mode) && i.id != kept_find(&u->m->mounts, i.mount)->mount.inode;
+    bool below = r == 0 && S_ISDIR(i.mode) && i.id != registry_find(&u->m->attachments, i.attachment)->attachment.inode;
     if (below) {
         r = buf_append(&u->q->data, "/", 1);
         at.n++;
@@ -66,7 +66,7 @@ int op_object(struct run *u)
     if (!S_ISDIR(i.mode))
         at = max(at, fresh_at(&u->m->looked, i.id));
     u->q->answer.object = (struct msg_object_answer){
-        .mount = o.mount,
+        .attachment = o.attachment,
         .key = o.key,
         .etag = o.etag,
         .size = o.size,

@@ -7,7 +7,7 @@
 #include <dirent.h>
 
 #include "meta/op/meta_op.h"
-#include "meta/mirror/mirror.h"
+#include "meta/writeback/writeback.h"
 #include "meta/meta_trash.h"
 
 enum { NOREPLACE = 1, EXCHANGE = 2, WHITEOUT = 4 };
@@ -32,9 +32,9 @@ static int see_names(struct rename *n)
         e = see_directory(u, msg->new_parent, &n->new_parent_store);
     if (r < 0 || e < 0)
         return r < 0 ? r : e;
-    if (n->parent.mount != n->new_parent->mount)
+    if (n->parent.attachment != n->new_parent->attachment)
         return -EXDEV;
-    if (read_only(u, n->parent.mount))
+    if (read_only(u, n->parent.attachment))
         return -CV_READ_ONLY_MOUNT;
     r = see_old_name(u, &n->parent, msg->name, &n->moved);
     e = see_old_name(u, n->new_parent, msg->new_name, &n->other);
@@ -65,18 +65,18 @@ static int check_loops(struct rename *n)
 }
 
 /* Where a mount begins nothing moves, nor above it: its row says its path. */
-static int check_mounts(struct rename *n)
+static int check_attachments(struct rename *n)
 {
     struct run *u = n->u;
     int r = 0;
-    if (n->moved.mount != n->parent.mount || (n->has_other && n->other.mount != n->parent.mount))
+    if (n->moved.attachment != n->parent.attachment || (n->has_other && n->other.attachment != n->parent.attachment))
         return -EBUSY;
-    if (n->parent.mount || !u->m->mounts.count)
+    if (n->parent.attachment || !u->m->attachments.count)
         return 0;
     if (S_ISDIR(n->moved.mode))
-        r = is_above_mount(u, n->moved.id);
+        r = is_above_attachment(u, n->moved.id);
     if (r == 0 && n->exchange && S_ISDIR(n->other.mode))
-        r = is_above_mount(u, n->other.id);
+        r = is_above_attachment(u, n->other.id);
     return r > 0 ? -EBUSY : r;
 }
 
@@ -118,9 +118,9 @@ static int check_room(struct rename *n)
 /* Under another parent, ufs_at must say all of the key. */
 static int pin_origins(struct rename *n)
 {
-    int r = mirror_see_leaving(n->u, &n->moved, n->moved_at);
+    int r = writeback_see_leaving(n->u, &n->moved, n->moved_at);
     if (r == 0 && n->has_other)
-        r = mirror_see_leaving(n->u, &n->other, n->other_at);
+        r = writeback_see_leaving(n->u, &n->other, n->other_at);
     if (r < 0 || n->new_parent == &n->parent)
         return r;
     r = origin_pin(n->u, &n->moved, n->moved_at);
@@ -139,7 +139,7 @@ static void move_to(struct run *u, struct meta_inode *i, const struct meta_inode
 /* Readers of a bucket must never miss the key. So an object is overwritten in place, and the trash cannot keep it. */
 static int drop_replaced(struct rename *n)
 {
-    if (n->other.base_bytes && mirror_is_on(n->u, n->other.mount))
+    if (n->other.base_bytes && writeback_is_on(n->u, n->other.attachment))
         return drop_link(n->u, &n->other);
     return trash_drop_link(n->u, &n->other, n->new_parent->id, n->msg->new_name);
 }
@@ -160,9 +160,9 @@ static int rename_put(struct rename *n)
     bool is_dir = S_ISDIR(n->moved.mode), other_dir = n->has_other && S_ISDIR(n->other.mode);
     uint64_t replaced = n->has_other && !n->exchange ? n->other.id : 0;
     int left = LINK_LEFT;
-    mirror_left(u, &n->moved, msg->new_name);
+    writeback_left(u, &n->moved, msg->new_name);
     if (n->has_other)
-        mirror_left(u, &n->other, n->exchange ? msg->name : TEXT(""));
+        writeback_left(u, &n->other, n->exchange ? msg->name : TEXT(""));
     move_to(u, &n->moved, &n->parent, n->new_parent);
     if (n->exchange) {
         move_to(u, &n->other, n->new_parent, &n->parent);
@@ -208,13 +208,13 @@ int op_rename(struct run *u)
     if (!same && (r = check_rights(&n)) == 0)
         r = check_room(&n);
     if (!same && r == 0)
-        r = check_mounts(&n);
+        r = check_attachments(&n);
     if (!same && r == 0)
         r = pin_origins(&n);
-    if (!same && r == 0 && mirror_goes_first(u, n.parent.mount)) /* a bucket cannot exchange keys */
+    if (!same && r == 0 && writeback_goes_first(u, n.parent.attachment)) /* a bucket cannot exchange keys */
         r = n.msg->flags & (EXCHANGE | WHITEOUT)
                 ? -EINVAL
-                : mirror_first_rename(u, &n.moved, n.new_parent, n.msg->new_name, n.has_other ? &n.other : NULL);
+                : writeback_first_rename(u, &n.moved, n.new_parent, n.msg->new_name, n.has_other ? &n.other : NULL);
     if (r < 0 || u->dry)
         return r;
     if (!same) {

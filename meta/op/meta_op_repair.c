@@ -10,7 +10,7 @@
 
 #include "meta/meta_fsck.h"
 #include "meta/op/meta_op.h"
-#include "meta/mirror/mirror_fsck.h"
+#include "meta/writeback/writeback_fsck.h"
 
 #define STRAY_ROWS_MAX 4000u /* of one table in one request */
 #define DEPTH_MAX      2048u
@@ -48,7 +48,7 @@ static struct text orphan_key(uint64_t id, uint8_t key[META_KEY_MAX])
 /* Everything below it is a copy of what its store has. */
 static bool is_copy(const struct run *u, const struct meta_inode *i)
 {
-    return has_ufs(u, i->mount) && read_only(u, i->mount) && !(i->flags & INODE_DIRTY);
+    return has_ufs(u, i->attachment) && read_only(u, i->attachment) && !(i->flags & INODE_DIRTY);
 }
 
 /* --- single rows ------------------------------------------------------------------------------------------------------ */
@@ -82,9 +82,9 @@ static void make_directory(struct repair *p)
                              .uid = p->parent.uid,
                              .gid = p->parent.gid,
                              .parent = p->parent.mode ? p->parent.id : META_ROOT,
-                             .mount = p->parent.mount};
+                             .attachment = p->parent.attachment};
     i->mtime_ns = i->atime_ns = i->btime_ns = (int64_t)p->u->now_ns;
-    if (has_ufs(p->u, i->mount))
+    if (has_ufs(p->u, i->attachment))
         i->ufs_at = p->asked->name;
     if (is_copy(p->u, i))
         i->flags = INODE_LISTING_PARTIAL;
@@ -210,7 +210,7 @@ static int repair_keyed(struct run *u, const struct fsck_keyed *keyed, struct te
         return r;
     if (keyed->damage != DAMAGE_SYNC_COUNT)
         put_no_row(u, keyed->table, key);
-    else if ((r = mirror_fsck_recount(u, key)) < 0)
+    else if ((r = writeback_fsck_recount(u, key)) < 0)
         return r;
     put_op(u, REDO_setattr, inode, 0, 0);
     return 0;
@@ -239,14 +239,14 @@ static int adopt(struct repair *p)
     struct meta_dentry taken;
     char text[40];
     struct text name = {text, (uint32_t)snprintf(text, sizeof(text), "lost+found.%" PRIu64, i->id)};
-    const struct kept_row *mount = i->mount ? kept_find(&u->m->mounts, i->mount) : NULL;
-    bool is_top = mount && mount->now && mount->mount.inode == i->id;
-    uint64_t top = mount && mount->now && !is_top ? mount->mount.inode : META_ROOT;
+    const struct registry_row *attachment = i->attachment ? registry_find(&u->m->attachments, i->attachment) : NULL;
+    bool is_top = attachment && attachment->now && attachment->attachment.inode == i->id;
+    uint64_t top = attachment && attachment->now && !is_top ? attachment->attachment.inode : META_ROOT;
     int home = has_home(p), r = home < 0 ? home : see_directory(u, home ? i->parent : top, &p->parent);
     if (r < 0)
         return r;
     if (is_top && home)
-        name = mount->mount.name;
+        name = attachment->attachment.name;
     if ((r = see_name(u, p->parent.id, name, &taken)) != -ENOENT)
         return r < 0 ? r : -EEXIST;
     if ((r = begin(u)) <= 0)
@@ -324,12 +324,13 @@ static int repair(struct repair *p)
     case DAMAGE_PARENT_WRONG: return put_if(p, same && p->asked->inode.nlink, set_counts);
     case DAMAGE_ORPHAN_FORGOTTEN: return put_if(p, there && !named, list_orphan);
     case DAMAGE_ROWS_STRAY: return remove_rows(p);
-    case DAMAGE_SYNC_FORGOTTEN: return there ? mirror_fsck_requeue(p->u, &p->inode) : -ESTALE;
+    case DAMAGE_SYNC_FORGOTTEN: return there ? writeback_fsck_requeue(p->u, &p->inode) : -ESTALE;
     case DAMAGE_INODE_NAMELESS:
         return same && p->inode.id != META_ROOT && !(p->inode.flags & INODE_ORPHAN) ? adopt(p) : -ESTALE;
     case DAMAGE_DATA_CORRUPT:
     case DAMAGE_DATA_MISSING:
-        return put_if(p, same && named && S_ISREG(p->inode.mode) && p->inode.nlink && !has_ufs(p->u, p->inode.mount),
+        return put_if(p,
+                      same && named && S_ISREG(p->inode.mode) && p->inode.nlink && !has_ufs(p->u, p->inode.attachment),
                       delete_file);
     default: return -EINVAL;
     }

@@ -4,7 +4,7 @@
 
 #include "meta/op/meta_op.h"
 #include "meta/meta_trash.h"
-#include "meta/mirror/mirror.h"
+#include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 
 #define ROOM_NS 3000000000ull /* until workers have deleted what was purged, and said so */
@@ -17,7 +17,7 @@ struct entry {
 
 /* Entries of one mount, oldest first. */
 struct page {
-    uint32_t mount, count;
+    uint32_t attachment, count;
     struct entry entries[TRASH_PAGE];
 };
 
@@ -31,11 +31,11 @@ static int entry_decode(uint64_t removed_ns, struct text value, struct entry *re
     return 0;
 }
 
-static int entry_see(struct run *u, uint32_t mount, uint64_t removed_ns, struct entry *ret)
+static int entry_see(struct run *u, uint32_t attachment, uint64_t removed_ns, struct entry *ret)
 {
     uint8_t key[TRASH_KEY_BYTES];
     struct text value;
-    int r = mount ? see_row(u, META_TABLE_trash, trash_key(mount, removed_ns, key), &value) : -ENOENT;
+    int r = attachment ? see_row(u, META_TABLE_trash, trash_key(attachment, removed_ns, key), &value) : -ENOENT;
     return r < 0 ? r : entry_decode(removed_ns, value, ret);
 }
 
@@ -54,20 +54,20 @@ static bool is_callers(const struct run *u, const struct entry *e, const struct 
 }
 
 /* or_later: if this mount has no more, the next that has some. */
-static int page_see(struct run *u, uint32_t mount, uint64_t from_ns, bool or_later, struct page *p)
+static int page_see(struct run *u, uint32_t attachment, uint64_t from_ns, bool or_later, struct page *p)
 {
     uint8_t from[TRASH_KEY_BYTES];
     struct scan s;
     struct text key, value;
-    p->mount = mount;
+    p->attachment = attachment;
     p->count = 0;
-    int r = scan_init(&s, u, META_TABLE_trash, trash_key(mount, from_ns, from), or_later ? 1 : TRASH_MOUNT_BYTES,
-                      TRASH_SCAN_ROWS, false);
+    int r = scan_init(&s, u, META_TABLE_trash, trash_key(attachment, from_ns, from),
+                      or_later ? 1 : TRASH_ATTACHMENT_BYTES, TRASH_SCAN_ROWS, false);
     while (r == 0 && p->count < TRASH_PAGE && (r = scan_next(&s, &key, &value)) == 0) {
-        if (p->count && get_be32(key.p + 1) != p->mount)
+        if (p->count && get_be32(key.p + 1) != p->attachment)
             break;
-        p->mount = get_be32(key.p + 1);
-        r = entry_decode(get_be64(key.p + TRASH_MOUNT_BYTES), value, &p->entries[p->count++]);
+        p->attachment = get_be32(key.p + 1);
+        r = entry_decode(get_be64(key.p + TRASH_ATTACHMENT_BYTES), value, &p->entries[p->count++]);
     }
     scan_fini(&s);
     return r == -ENODATA ? 0 : r;
@@ -94,12 +94,12 @@ int op_trash_list(struct run *u)
 {
     const struct msg_trash_list *msg = &u->q->message.trash_list;
     struct msg_trash_list_answer *a = &u->q->answer.trash_list;
-    const struct kept_row *mount = kept_find(&u->m->mounts, msg->mount);
+    const struct registry_row *attachment = registry_find(&u->m->attachments, msg->attachment);
     struct page p;
     struct meta_inode i;
-    if (!mount || !mount->now)
+    if (!attachment || !attachment->now)
         return -ENOENT;
-    int r = page_see(u, msg->mount, msg->from_ns, false, &p);
+    int r = page_see(u, msg->attachment, msg->from_ns, false, &p);
     if (r == 0)
         r = page_see_inodes(u, &p);
     for (uint32_t k = 0; r == 0 && k < p.count; k++) {
@@ -112,7 +112,7 @@ int op_trash_list(struct run *u)
         r = rec_trash_entry_append(&u->q->data, &shown);
         a->entries = wire_list_of(&u->q->data, a->entries.count + 1);
     }
-    a->keep_ms = mount->mount.trash_ms;
+    a->keep_ms = attachment->attachment.trash_ms;
     return r;
 }
 
@@ -123,9 +123,9 @@ static void put_restored(struct run *u, struct meta_inode *i, struct meta_inode 
     i->nlink = S_ISDIR(i->mode) ? 2 : 1;
     i->parent = dir->id;
     i->ctime_ns = (int64_t)u->now_ns;
-    mirror_left(u, i, name);
+    writeback_left(u, i, name);
     if (i->flags & INODE_DIRTY)
-        mirror_written(u, i);
+        writeback_written(u, i);
     directory_changed(u, dir, 1, S_ISDIR(i->mode));
     put_inode(u, i);
     put_inode(u, dir);
@@ -139,13 +139,13 @@ int op_trash_restore(struct run *u)
     struct entry e;
     struct meta_inode i, dir;
     char key[META_ORIGIN_KEY_MAX];
-    int r = entry_see(u, msg->mount, msg->removed_ns, &e);
+    int r = entry_see(u, msg->attachment, msg->removed_ns, &e);
     if (r == 0)
         r = entry_inode(u, &e, &i);
     if (r == 0)
         r = is_callers(u, &e, &i) ? see_new_name(u, msg->parent, msg->name, &dir) : -EPERM;
     if (r == 0)
-        r = dir.mount != i.mount ? -EXDEV : S_ISDIR(i.mode) && dir.nlink >= META_NLINK_MAX ? -EMLINK : 0;
+        r = dir.attachment != i.attachment ? -EXDEV : S_ISDIR(i.mode) && dir.nlink >= META_NLINK_MAX ? -EMLINK : 0;
     if (r == 0)
         r = origin_pin(u, &i, key);
     if (r != 0 || u->dry)
@@ -161,22 +161,22 @@ int op_trash_restore(struct run *u)
 int op_trash_keep(struct run *u)
 {
     const struct msg_trash_keep *msg = &u->q->message.trash_keep;
-    const struct kept_row *k = kept_find(&u->m->mounts, msg->mount);
+    const struct registry_row *k = registry_find(&u->m->attachments, msg->attachment);
     if (!is_root(&u->q->caller))
         return -EPERM;
     if (!k || !k->now)
         return -ENOENT;
-    if (k->mount.mode == MOUNT_CACHE || msg->keep_ms > TRASH_KEEP_MAX_MS)
+    if (k->attachment.mode == ATTACHMENT_CACHE || msg->keep_ms > TRASH_KEEP_MAX_MS)
         return -EINVAL;
     if (u->m->level < META_LEVEL_POSIX)
         return -CV_LEVEL_TOO_LOW;
-    int r = u->dry ? 0 : put_reserve(u, 1, META_MOUNT_MAX + META_KEY_MAX);
+    int r = u->dry ? 0 : put_reserve(u, 1, META_ATTACHMENT_MAX + META_KEY_MAX);
     if (r < 0 || u->dry)
         return r;
-    struct meta_mount_row row = k->mount;
+    struct meta_attachment_row row = k->attachment;
     row.trash_ms = msg->keep_ms;
-    put_op(u, REDO_mount_set, row.inode, row.mount, meta_mount_ack(&row));
-    put_mount(u, &row);
+    put_op(u, REDO_attachment_set, row.inode, row.attachment, meta_attachment_ack(&row));
+    put_attachment(u, &row);
     return 0;
 }
 
@@ -192,7 +192,7 @@ static int release(struct run *u, const struct entry *e, struct meta_inode *i)
         u->m->trash.room_until_ns = u->now_ns + ROOM_NS;
     trash_take_out(u, i, e->row.has_blocks);
     if (i->base_bytes) /* its object has waited for this */
-        mirror_left(u, i, TEXT(""));
+        writeback_left(u, i, TEXT(""));
     if (i->id)
         put_orphan(u, i, handle_any(&u->m->sessions, i->id));
     put_op(u, REDO_trash_purge, e->row.inode, 0, 0);
@@ -209,7 +209,7 @@ static int page_release(struct run *u, const struct page *p, uint64_t *bytes, ui
         const struct entry *e = &p->entries[k];
         r = entry_inode(u, e, &i);
         if (r == -ENOENT) {
-            i = (struct meta_inode){.mount = p->mount, .trashed_ns = e->removed_ns};
+            i = (struct meta_inode){.attachment = p->attachment, .trashed_ns = e->removed_ns};
             r = 0;
         }
         if (r == 0 && (!bytes || i.flags & INODE_HAS_EXTENTS || handle_any(&u->m->sessions, i.id)))
@@ -225,7 +225,7 @@ static int page_release(struct run *u, const struct page *p, uint64_t *bytes, ui
 int op_trash_purge(struct run *u)
 {
     const struct msg_trash_purge *msg = &u->q->message.trash_purge;
-    struct page p = {.mount = msg->mount};
+    struct page p = {.attachment = msg->attachment};
     struct meta_inode i;
     uint64_t before_ns = 0, *next_ns = &u->q->answer.trash_purge.next_ns;
     int missing = 0;
@@ -234,7 +234,7 @@ int op_trash_purge(struct run *u)
     for (uint32_t at = 0; at < msg->removed.n; at += sizeof(uint64_t)) {
         struct entry *e = &p.entries[p.count];
         uint64_t removed_ns = get_le64(msg->removed.p + at);
-        int r = removed_ns > before_ns ? entry_see(u, msg->mount, removed_ns, e) : -EINVAL;
+        int r = removed_ns > before_ns ? entry_see(u, msg->attachment, removed_ns, e) : -EINVAL;
         if (r == 0)
             r = entry_inode(u, e, &i);
         if (r == 0 && !is_callers(u, e, &i))
@@ -280,16 +280,16 @@ static int expire(struct run *u)
 {
     struct trash_state *t = &u->m->trash;
     struct page p;
-    int r = page_see(u, t->mount, t->from_ns, true, &p);
+    int r = page_see(u, t->attachment, t->from_ns, true, &p);
     if (r < 0)
         return r;
     uint32_t found = p.count;
-    while (p.count && p.entries[p.count - 1].removed_ns + trash_keep_ns(u, p.mount) > t->now_ns)
+    while (p.count && p.entries[p.count - 1].removed_ns + trash_keep_ns(u, p.attachment) > t->now_ns)
         p.count--;
     if (!u->dry) {
         if (found && !p.count)
-            trash_expect(u, p.mount, p.entries[0].removed_ns);
-        t->mount = !found ? 0 : p.count ? p.mount : p.mount + 1;
+            trash_expect(u, p.attachment, p.entries[0].removed_ns);
+        t->attachment = !found ? 0 : p.count ? p.attachment : p.attachment + 1;
         t->from_ns = p.count ? p.entries[0].removed_ns : 0;
     }
     return page_release(u, &p, NULL, &t->from_ns);
@@ -297,5 +297,5 @@ static int expire(struct run *u)
 
 int inner_trash(struct run *u)
 {
-    return u->m->trash.wanted_bytes ? make_room(u) : u->m->trash.mount ? expire(u) : 0;
+    return u->m->trash.wanted_bytes ? make_room(u) : u->m->trash.attachment ? expire(u) : 0;
 }

@@ -19,7 +19,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
-#include "client/client_kept.h"
+#include "client/client_open_cache.h"
 #include "client/content/client_content.h"
 #include "client/lock/client_locks.h"
 
@@ -362,7 +362,7 @@ void curvine_close(struct curvine *cv)
     loop_join(cv->loop);
     client_locks_fini(cv);
     client_content_fini(cv);
-    client_kept_fini(cv);
+    client_open_cache_fini(cv);
     client_own_free(cv->own);
     client_report_free(cv->report);
     loop_free(cv->loop);

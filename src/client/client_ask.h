@@ -15,7 +15,7 @@
 void client_timeout_set(struct curvine *cv, uint32_t timeout_ms);
 
 /* Ask and wait. The answer's body is appended to *answer (decoded texts borrow from it). Retries until the deadline,
- * and is executed once: mount_add, mount_remove, mount_set, mount_update and upgrade get a slot of the session. timeout_ms 0: the handle's.
+ * and is executed once: attachment_add, attachment_remove, attachment_set, attachment_update and upgrade get a slot of the session. timeout_ms 0: the handle's.
  * Errors: the answer's, -CV_DEADLINE, -ENOMEM. */
 int client_ask(struct curvine *cv, uint16_t type, const struct wire_desc *desc, const void *record, uint32_t timeout_ms,
                struct buf *answer);

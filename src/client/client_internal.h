@@ -13,7 +13,7 @@
  *      lock/               file locks: client_locks.h
  *      client_notices.c    what other sessions change          client_learn.c   answers under leases
  *      content/            open files: client_content.h
- *      client_kept.c       opens from leases
+ *      client_open_cache.c       opens from leases
  *      client_sync.c       fsync where the master answers before a majority has the change
  *      client_call.c       calls on their way: slots, sending, retrying
  *      client_codec.c      requests as messages                client_view.c    names and attributes under leases
@@ -169,7 +169,7 @@ struct curvine {
 
     struct client_content *content; /* content/client_content.h */
     struct client_locks *locks;     /* lock/client_locks.h */
-    struct client_kept *kept;       /* client_kept.h; may be NULL */
+    struct client_open_cache *kept; /* client_open_cache.h; may be NULL */
     struct client_report *report;
 };
 

@@ -7,7 +7,7 @@
  * waits for ours. So we wait only briefly while changes of ours are under way.
  */
 #include "base/clock.h"
-#include "client/client_kept.h"
+#include "client/client_open_cache.h"
 #include "client/content/client_content.h"
 
 #define LOOK_MIN_NS          50000ull
@@ -58,7 +58,7 @@ static void take_notice(struct curvine *cv, const struct rec_notice *n, uint64_t
     if (client_view_of(cv))
         client_view_notice(client_view_of(cv), n, now);
     if (n->kind == NOTICE_INODE || n->kind == NOTICE_ALL)
-        client_kept_drop(cv, n->inode);
+        client_open_cache_drop(cv, n->inode);
     if (n->own && n->kind != NOTICE_ALL)
         return;
     client_content_notice(cv, n);
@@ -74,7 +74,7 @@ void client_notices_lost(struct curvine *cv)
     struct client_notices *s = &cv->notices;
     if (client_view_of(cv))
         client_view_reset(client_view_of(cv), clock_ns());
-    client_kept_drop(cv, 0);
+    client_open_cache_drop(cv, 0);
     s->missed |= s->holder != 0;
     s->holder = s->until_ns = 0;
     s->older = s->newer = (struct client_unseen){0};

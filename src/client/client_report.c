@@ -114,7 +114,7 @@ static bool is_failure(int result)
 /* These wait for others on purpose: their time is no latency, and their deadline is no failure. */
 static bool waits_for_news(uint16_t type)
 {
-    return type == MSG_locks_wait || type == MSG_mirror_wait;
+    return type == MSG_locks_wait || type == MSG_writeback_wait;
 }
 
 void client_report_request(struct curvine *cv, const struct curvine_request *q, uint16_t type, uint64_t inode,

@@ -7,7 +7,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "wire/meta_flags.h"
-#include "wire/mirror_flags.h"
+#include "wire/writeback_flags.h"
 
 /* It stands in the request's done and user until the end. */
 struct saving {
@@ -56,19 +56,19 @@ static void answered(struct client_master_call *call, int result);
 
 static void ask(struct saving *s, uint32_t flags)
 {
-    const struct msg_mirror_wait m = {{.uid = geteuid(), .gid = getegid()}, s->inode, flags};
+    const struct msg_writeback_wait m = {{.uid = geteuid(), .gid = getegid()}, s->inode, flags};
     s->asking = true;
     s->call = (struct client_master_call){0};
-    client_master_call(s->cv, &s->call, MSG_mirror_wait, false, true, msg_mirror_wait_desc(), &m, s->deadline_ns,
+    client_master_call(s->cv, &s->call, MSG_writeback_wait, false, true, msg_writeback_wait_desc(), &m, s->deadline_ns,
                        answered);
 }
 
 static void answered(struct client_master_call *call, int result)
 {
     struct saving *s = container_of(call, struct saving, call);
-    struct msg_mirror_wait_answer a = {0};
+    struct msg_writeback_wait_answer a = {0};
     if (result == 0)
-        result = msg_mirror_wait_answer_decode(call->answer.p, call->answer.n, &a);
+        result = msg_writeback_wait_answer_decode(call->answer.p, call->answer.n, &a);
     client_master_call_fini(call);
     if (result < 0 || a.done || a.error)
         return finish(s, a.error ? error_for(s, a.error) : result);
@@ -88,7 +88,7 @@ static void changed(struct curvine_request *q)
     if (q->result < 0)
         return finish(s, q->result);
     renew_deadline(s);
-    ask(s, MIRROR_HURRY);
+    ask(s, WRITEBACK_HURRY);
 }
 
 bool client_saves_note(struct client_saves *s, enum curvine_op op)

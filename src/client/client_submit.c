@@ -8,7 +8,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/client_ask.h"
-#include "client/client_kept.h"
+#include "client/client_open_cache.h"
 #include "client/content/client_content.h"
 #include "client/lock/client_locks.h"
 
@@ -47,7 +47,7 @@ static int take_answer(struct client_call *call, int result, const struct rpc_fr
         call->cv->deleted_ns = clock_ns();
     uint32_t lease_ms = client_learn(call, result);
     if (result == 0 && q->op == CURVINE_OPEN && lease_ms)
-        client_kept_opened(call, f);
+        client_open_cache_add(call, f);
     if (result == 0 && call->cv->own_ops)
         call->cv->own_ops->answered(call);
     if (result == 0)
@@ -68,7 +68,7 @@ static void on_submitted(struct loop_job *job)
         client_gather_expect_close(client_inode_find(call->cv, call->request->inode));
     if (call->result < 0 || durable || client_attr_answer(call))
         client_call_finish(call, call->result);
-    else if (!client_truncate_hold(call) && !(call->request->op == CURVINE_OPEN && client_kept_open(call)))
+    else if (!client_truncate_hold(call) && !(call->request->op == CURVINE_OPEN && client_open_cache_take(call)))
         client_call_go(&call->lead);
 }
 

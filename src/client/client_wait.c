@@ -113,10 +113,10 @@ int client_ask(struct curvine *cv, uint16_t type, const struct wire_desc *desc, 
         return r;
     /* Some begin with an op_head: ours is the session in it, and for what changes something the slot. */
     op.mutation = type == MSG_trash_restore || type == MSG_trash_purge || type == MSG_trash_keep ||
-                  type == MSG_mount_add || type == MSG_mount_remove || type == MSG_mount_set ||
-                  type == MSG_mount_update || type == MSG_upgrade || type == MSG_record_put ||
+                  type == MSG_attachment_add || type == MSG_attachment_remove || type == MSG_attachment_set ||
+                  type == MSG_attachment_update || type == MSG_upgrade || type == MSG_record_put ||
                   type == MSG_record_delete || type == MSG_job_put;
-    bool plain = !op.mutation && type != MSG_mount_list && type != MSG_layout && type != MSG_accessed &&
+    bool plain = !op.mutation && type != MSG_attachment_list && type != MSG_layout && type != MSG_accessed &&
                  type != MSG_compare && type != MSG_object;
     assert(!loop_is_here(cv->loop));
     sem_init(&w.ended, 0, 0);

@@ -108,7 +108,7 @@ static struct block_place place_of(const struct blocks *b, uint32_t index, const
                 .base_length = share(b->layout.base_bytes, index, b->block_bytes),
                 .block_bytes = b->block_bytes,
                 .file_bytes = b->attr.size,
-                .mount = b->layout.mount,
+                .attachment = b->layout.attachment,
             },
         .written = e != NULL,
     };

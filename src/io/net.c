@@ -241,7 +241,7 @@ void net_put_fds(struct msghdr *message, union net_control *control, const int *
     message->msg_controllen = CMSG_SPACE(n * sizeof(int));
 }
 
-void net_fd_room(struct msghdr *message, union net_control *control)
+void net_fd_prepare(struct msghdr *message, union net_control *control)
 {
     message->msg_control = control;
     message->msg_controllen = sizeof(*control);

@@ -73,7 +73,7 @@ int net_keepalive(int fd, int idle_s);
 int net_give_up(int fd, uint32_t unacknowledged_ms);
 
 /* Descriptors over a unix socket (SCM_RIGHTS). net_put_fds makes message carry n descriptors, for io_sendmsg; control
- * stays until the op is done, and so do the descriptors, which remain the caller's. net_fd_room makes message ready to
+ * stays until the op is done, and so do the descriptors, which remain the caller's. net_fd_prepare makes message ready to
  * receive some; net_take_fds moves what arrived to fds (the caller's from then on), closing what is above limit.
  * Returns how many. Errors: -EMFILE some were lost on the way (those that came are closed). */
 #define NET_FDS_MAX 16
@@ -82,5 +82,5 @@ union net_control {
     char space[CMSG_SPACE(NET_FDS_MAX * sizeof(int))];
 };
 void net_put_fds(struct msghdr *message, union net_control *control, const int *fds, unsigned n);
-void net_fd_room(struct msghdr *message, union net_control *control);
+void net_fd_prepare(struct msghdr *message, union net_control *control);
 int net_take_fds(struct msghdr *message, int *fds, unsigned limit);

@@ -165,7 +165,7 @@ static int open_here(void *arg)
     unsigned n = 0;
     if (!params || !texts)
         return -ENOMEM;
-    rec_for_each (mount_param, p, o->params) {
+    rec_for_each (attachment_param, p, o->params) {
         params[n].name = at;
         at += sprintf(at, TEXT_FMT, TEXT_ARG(p.name)) + 1;
         params[n++].value = at;

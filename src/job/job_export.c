@@ -3,17 +3,17 @@
 #include "base/error.h"
 #include "client/client_ask.h"
 #include "job/job_pass.h"
-#include "wire/mirror_flags.h"
+#include "wire/writeback_flags.h"
 
 static int export_begin(void *pass, struct job_item *item)
 {
     struct job_pass *p = pass;
-    struct msg_mirror_wait m = {.head = client_thread_head(), .inode = item->inode, .flags = MIRROR_HURRY};
+    struct msg_writeback_wait m = {.head = client_thread_head(), .inode = item->inode, .flags = WRITEBACK_HURRY};
     for (; !*client_thread.give_up; m.flags = 0) {
         struct buf body cleanup(buf_fini) = {0};
-        struct msg_mirror_wait_answer a;
-        int r = client_ask(p->cv, MSG_mirror_wait, msg_mirror_wait_desc(), &m, 0, &body);
-        r = r ? r : msg_mirror_wait_answer_decode(body.p, body.n, &a);
+        struct msg_writeback_wait_answer a;
+        int r = client_ask(p->cv, MSG_writeback_wait, msg_writeback_wait_desc(), &m, 0, &body);
+        r = r ? r : msg_writeback_wait_answer_decode(body.p, body.n, &a);
         if (r == -ENODATA)
             return job_run_note(p->run, item, r, "its mount does not write to a bucket: name one with --to URI");
         if (r < 0 || a.done)

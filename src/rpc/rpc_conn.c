@@ -480,7 +480,7 @@ static void start_receive(struct rpc_conn *c)
     }
     c->in_vector = (struct iovec){to, n};
     c->message = (struct msghdr){.msg_iov = &c->in_vector, .msg_iovlen = 1};
-    net_fd_room(&c->message, &c->in_control);
+    net_fd_prepare(&c->message, &c->in_control);
     io_recvmsg(c->loop, &c->receive, c->fd, &c->message, 0, on_receive);
 }
 

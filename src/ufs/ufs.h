@@ -48,7 +48,7 @@ struct ufs_entry {
     struct text xattrs;      /* with op->attributes: base/xattr_list.h. Borrowed like target */
     /* Only from ufs_stat(). */
     uint64_t tag; /* of the write that made it (ufs_write.h); 0: another program did */
-    struct ufs_kept {
+    struct ufs_metadata {
         uint32_t mode, uid, gid; /* st_mode with its type; 0: none of the three */
         uint64_t mtime_ns;
     } kept; /* what we, rclone or s3fs wrote into an object's metadata */

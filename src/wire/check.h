@@ -18,7 +18,7 @@ enum fsck_range {
     FSCK_ORPHANS,
     /* The same, and the name of each row is its key. An older master answers -EINVAL. */
     FSCK_TRASH,
-    FSCK_MIRROR,
+    FSCK_WRITEBACK,
     FSCK_TALLIES,
     FSCK_JOBS,
     FSCK_RANGES

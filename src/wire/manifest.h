@@ -46,7 +46,7 @@ struct manifest {
     uint32_t incarnation;   /* of the cluster */
     struct buf conf;        /* raft_conf_encode(); empty: not completed */
     struct manifest_file *files;
-    uint32_t file_count, file_room;
+    uint32_t file_count, file_capacity;
 };
 
 /* Also when all zero. */

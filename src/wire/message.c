@@ -58,6 +58,14 @@ const struct wire_desc *message_desc(uint16_t type)
 
 const char *message_name(uint16_t type)
 {
+    switch (type) {
+#define LABEL(name, label)                                                                                             \
+    case MSG_##name:                                                                                                   \
+        return label;
+#include "wire/message_labels.def"
+#undef LABEL
+    default: break;
+    }
     const struct wire_desc *d = message_desc(type);
     return d ? d->name : "unknown";
 }

@@ -83,7 +83,7 @@ int wire_print(const struct wire_desc *d, const void *record, struct buf *b);
 /* The description of a message type, or NULL. */
 const struct wire_desc *message_desc(uint16_t type);
 
-/* "lookup", or "unknown" for a type nobody knows. */
+/* What metrics and logs call a message: "lookup", or "unknown" for a type nobody knows. See message_labels.def. */
 const char *message_name(uint16_t type);
 
 /* --- the rows become types ---------------------------------------------------------------------------------- */

@@ -35,7 +35,7 @@ enum setattr_valid {
 
 /* attr.flags, beside enum inode_flag: it belongs to a mount that takes no writes. */
 #define ATTR_READ_ONLY 0x80000000u
-/* Changes of names, and closing a written file, wait for the store (mirror_wait). So does fsync. */
+/* Changes of names, and closing a written file, wait for the store (writeback_wait). So does fsync. */
 #define ATTR_CLOSE_SAVES 0x40000000u
 #define ATTR_FSYNC_SAVES 0x20000000u
 /* A change of names is answered only after the store has it. */
@@ -61,7 +61,7 @@ enum compare_flag {
 };
 
 /* store_change.what */
-enum store_change { STORE_ADDED = 1, STORE_CHANGED, STORE_GONE, STORE_KEPT, STORE_LEFT_OUT, STORE_CHANGES };
+enum store_change { STORE_ADDED = 1, STORE_CHANGED, STORE_GONE, STORE_UNSAVED, STORE_LEFT_OUT, STORE_CHANGES };
 #define COMPARE_NAMED 2000u
 
 #define INLINE_MAX 4096 /* bytes of a written file that the inode's inline row holds */
@@ -78,26 +78,26 @@ enum commit_valid { COMMIT_SIZE = 1, COMMIT_MTIME = 2, COMMIT_LENGTHS = 4, COMMI
 #define COMMIT_LENGTHS_MAX 1024u /* blocks one write_commit may name */
 
 /* mount.mode */
-enum mount_mode {
-    MOUNT_CACHE = 1,   /* the under file system is the truth */
-    MOUNT_FS = 2,      /* we are; it is a mirror */
-    MOUNT_SCRATCH = 3, /* there is none */
+enum attachment_mode {
+    ATTACHMENT_CACHE = 1,   /* the under file system is the truth */
+    ATTACHMENT_FS = 2,      /* we are; it is a mirror */
+    ATTACHMENT_SCRATCH = 3, /* there is none */
 };
 
 /* mount.ack_mode: when what changes below it is answered. */
-enum mount_ack {
-    MOUNT_ACK_CLUSTER = 0, /* as master.ack_mode says */
-    MOUNT_ACK_QUORUM = 1,
-    MOUNT_ACK_LOCAL = 2,
-    MOUNT_ACK_APPLIED = 3,
+enum attachment_ack {
+    ATTACHMENT_ACK_CLUSTER = 0, /* as master.ack_mode says */
+    ATTACHMENT_ACK_QUORUM = 1,
+    ATTACHMENT_ACK_LOCAL = 2,
+    ATTACHMENT_ACK_APPLIED = 3,
 };
 
-/* mount.flags, mount_remove.flags */
-enum mount_flag {
-    MOUNT_WRITABLE = 1, /* cache: writes go through */
-    MOUNT_CHECK = 2,    /* mount_add: preflight only, change nothing */
-    MOUNT_FORCE = 4,    /* mount_remove: also with data only we have */
-    MOUNT_MIRROR = 8,   /* changes are written back to the store. Mounts of the first release never are */
+/* mount.flags, attachment_remove.flags */
+enum attachment_flag {
+    ATTACHMENT_WRITABLE = 1,  /* cache: writes go through */
+    ATTACHMENT_CHECK = 2,     /* attachment_add: preflight only, change nothing */
+    ATTACHMENT_FORCE = 4,     /* attachment_remove: also with data only we have */
+    ATTACHMENT_WRITEBACK = 8, /* changes are written back to the store. Mounts of the first release never are */
 };
 
 /* worker_duty, and the row of a worker. One that drains serves what it has and gets no new written blocks. */

@@ -39,7 +39,7 @@ asked() {
 }
 
 @test "a file that is opened again and again costs few requests, and each open finds the true content" {
-    CV_TEST_BOUNDS=client_kept_opens=2 second_up
+    CV_TEST_BOUNDS=client_cached_opens=2 second_up
     echo 0 | tee "$W"/{f,g,h}
     before=$(asked open) began=$SECONDS
     python3 -c 'import sys; [open(sys.argv[1]).close() for _ in range(1000)]' "$B/f"

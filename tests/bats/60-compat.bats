@@ -153,7 +153,7 @@ rows_same() {
     open_stored level5 'lease_ms: 500ms\n  own_dir_ms: 1s'
     rows_same rows 15
     grep -q '^slot .*own_count 1' rows.txt
-    grep -q '^mirror .*unfinished-flushed' rows.txt
+    grep -q '^writeback .*unfinished-flushed' rows.txt
     local name
     for name in {given,held}-{flushed,logged}; do
         [ "$(c fs cat ":/$name/small")" = "$name" ]

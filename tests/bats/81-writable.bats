@@ -3,7 +3,7 @@
 # run-bats: 10 s, mounts
 load lib
 load s3
-load mirror
+load writeback
 
 @test "close, rename and unlink return after the bucket has them; a conflict is the error of close" {
     s3_start data

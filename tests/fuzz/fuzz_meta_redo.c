@@ -55,7 +55,7 @@ static void look_around(struct meta *m)
         read_all_the_way(m, MSG_origin, &(struct msg_origin){.inode = inode});
         read_all_the_way(m, MSG_readlink, &(struct msg_readlink){.inode = inode});
     }
-    read_all_the_way(m, MSG_mount_list, &(struct msg_mount_list){0});
+    read_all_the_way(m, MSG_attachment_list, &(struct msg_attachment_list){0});
     read_all_the_way(m, MSG_walk, &(struct msg_walk){.start = 1, .path = TEXT("x/y")});
 }
 

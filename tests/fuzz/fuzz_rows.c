@@ -30,18 +30,18 @@ static uint8_t first[ROOM], second[ROOM];
         assert(n_ <= ROOM && m_ == n_ && memcmp(first, second, n_) == 0);                                              \
     } while (0)
 
-static void try_mount(struct text row)
+static void try_attachment(struct text row)
 {
-    struct meta_mount_row m;
-    if (meta_mount_decode(3, row, &m) < 0)
+    struct meta_attachment_row m;
+    if (meta_attachment_decode(3, row, &m) < 0)
         return;
     struct text params = m.params, name, value;
     uint32_t count = 0;
     while (meta_param_next(&params, &name, &value))
         count++;
     assert(count == m.param_count);
-    assert(meta_mount_bytes(&m) <= ROOM);
-    TRY(struct meta_mount_row, meta_mount_decode(3, row, &x_), meta_mount_encode);
+    assert(meta_attachment_bytes(&m) <= ROOM);
+    TRY(struct meta_attachment_row, meta_attachment_decode(3, row, &x_), meta_attachment_encode);
 }
 
 static void try_meta(unsigned kind, struct text row)
@@ -54,7 +54,7 @@ static void try_meta(unsigned kind, struct text row)
     case 4: TRY(struct meta_slot_row, meta_slot_decode(row, &x_), meta_slot_encode); break;
     case 5: TRY(struct meta_worker_row, meta_worker_decode(9, row, &x_), meta_worker_encode); break;
     case 6: TRY(struct meta_state, meta_state_decode(row, &x_), meta_state_encode); break;
-    case 7: try_mount(row); break;
+    case 7: try_attachment(row); break;
     default: break;
     }
 }

@@ -23,8 +23,8 @@
 #   lab_pause HOST, lab_resume     all its processes stand still
 #   lab_cut HOST, lab_heal HOST    its link
 #
-# How it works: tests/lab/keeper is process 1 of a process namespace, beside which it has its own mounts and network; all hosts
-# (systemd-nspawn on overlays over tests/lab/tree) run in there. Ending the keeper ends them, their mounts and links in one step,
+# How it works: tests/lab/init is process 1 of a process namespace, beside which it has its own mounts and network; all hosts
+# (systemd-nspawn on overlays over tests/lab/tree) run in there. Ending that process ends them, their mounts and links in one step,
 # and tests/lab/watcher ends it when the process of the test run is gone. Host files lie in $LAB/HOST; logs of their consoles too.
 #
 # A power cut kills all processes of a host at one instant. What it had written stays, since its files are on this machine:
@@ -111,11 +111,11 @@ lab_up() {
     local spec n=0
     mkdir -p "$LAB"
     unshare --fork --pid --kill-child=KILL --mount --propagation private --mount-proc --net --ipc \
-        "$LAB_SOURCE/tests/lab/keeper" "$LAB" < /dev/null > "$LAB/keeper.log" 2>&1 3>&- &
+        "$LAB_SOURCE/tests/lab/init" "$LAB" < /dev/null > "$LAB/init.log" 2>&1 3>&- &
     echo $! > "$LAB/unshare.pid"
     setsid "$LAB_SOURCE/tests/lab/watcher" $$ < /dev/null > /dev/null 2>&1 3>&- &
-    lab_until 10 test -e "$LAB/up" || { cat "$LAB/keeper.log" >&2; return 1; }
-    awk '{ print $1 }' "/proc/$(cat "$LAB/unshare.pid")/task/$(cat "$LAB/unshare.pid")/children" > "$LAB/keeper.pid"
+    lab_until 10 test -e "$LAB/up" || { cat "$LAB/init.log" >&2; return 1; }
+    awk '{ print $1 }' "/proc/$(cat "$LAB/unshare.pid")/task/$(cat "$LAB/unshare.pid")/children" > "$LAB/init.pid"
     echo "/sys/fs/cgroup/curvine-lab-$(cat "$LAB/unshare.pid")" > "$LAB/cgroup"
     lab_in mkdir "$(cat "$LAB/cgroup")"
     echo "127.0.0.1 localhost" > "$LAB/hosts"
@@ -152,7 +152,7 @@ lab_down() {
 
 # In the lab, but on none of its hosts: the machine's files, the lab's network.
 lab_in() {
-    nsenter -t "$(cat "$LAB/keeper.pid")" -m -n -p -i -- "$@" 3>&-
+    nsenter -t "$(cat "$LAB/init.pid")" -m -n -p -i -- "$@" 3>&-
 }
 
 lab_until() {

@@ -84,7 +84,7 @@ static struct block_store *open_store(const char *dir, const char *boot)
 static struct block_place place_of_filled(uint64_t inode)
 {
     uint32_t length = inode % 3 == 0 ? 20000 + (uint32_t)inode * 100 : (1u << 20) + (uint32_t)inode * 60000;
-    return (struct block_place){.block_bytes = 4 << 20, .length = length, .file_bytes = length, .mount = 1};
+    return (struct block_place){.block_bytes = 4 << 20, .length = length, .file_bytes = length, .attachment = 1};
 }
 
 /* ---- what ORACLE says ---- */
@@ -220,7 +220,7 @@ static int run(const char *dir, const char *oracle_path, const char *boot, uint6
         struct block_grant g = {
             .key = {.inode = i, .version = o.epoch[i] + 1},
             .epoch = o.epoch[i] + 1,
-            .place = {.block_bytes = 4 << 20, .length = i % 2 ? 0 : pages * PAGE, .mount = 2},
+            .place = {.block_bytes = 4 << 20, .length = i % 2 ? 0 : pages * PAGE, .attachment = 2},
         };
         must(block_write_begin(s, &g), "begin");
         say(fd, 'E', i, g.epoch);

@@ -15,7 +15,7 @@
 #include "base/error.h"
 #include "meta/master/master_store.h"
 #include "meta/meta_job.h"
-#include "meta/mirror/mirror_item.h"
+#include "meta/writeback/writeback_item.h"
 
 static struct master_store *store;
 static uint8_t key[META_KEY_MAX], value[META_INODE_MAX];
@@ -45,12 +45,12 @@ static int unqueue(uint64_t id, const char *name)
 {
     struct master_value row cleanup(master_value_release) = {0};
     struct meta_inode i;
-    enum mirror_lane lane = strcmp(name, "due") == 0 ? LANE_DUE : strcmp(name, "move") == 0 ? LANE_MOVE : LANE_ITEM;
+    enum writeback_lane lane = strcmp(name, "due") == 0 ? LANE_DUE : strcmp(name, "move") == 0 ? LANE_MOVE : LANE_ITEM;
     int r = get(id, &row, &i);
     if (r < 0)
         return r;
-    const struct mirror_place place = {lane == LANE_DUE ? i.mirror_due_ns : 0, id};
-    return put(META_TABLE_mirror, mirror_key(i.mount, lane, place, key).n, 0);
+    const struct writeback_place place = {lane == LANE_DUE ? i.writeback_due_ns : 0, id};
+    return put(META_TABLE_writeback, writeback_key(i.attachment, lane, place, key).n, 0);
 }
 
 static int set(uint64_t id, const char *field, uint64_t to)

@@ -13,9 +13,9 @@
 
 #include "base/error.h"
 #include "meta/master/master_store.h"
-#include "meta/mirror/mirror_item.h"
+#include "meta/writeback/writeback_item.h"
 
-static uint8_t again[META_INODE_MAX + META_MOUNT_MAX + META_XATTR_MAX];
+static uint8_t again[META_INODE_MAX + META_ATTACHMENT_MAX + META_XATTR_MAX];
 
 static void show(struct text t)
 {
@@ -95,11 +95,11 @@ static int show_row(enum meta_table table, struct text key, struct text value)
     case META_TABLE_session: return show_session(value);
     case META_TABLE_slot: return show_slot(value);
     case META_TABLE_trash: return show_trash(value);
-    case META_TABLE_mount: return show_mount(value);
+    case META_TABLE_attachment: return show_attachment(value);
     case META_TABLE_worker: return show_worker(value);
     case META_TABLE_record: return show_record(value);
-    case META_TABLE_tally: return show_mirror_tally(value);
-    case META_TABLE_mirror: return key.p[MIRROR_MOUNT_PREFIX] == LANE_ITEM ? show_mirror(value) : 0;
+    case META_TABLE_tally: return show_writeback_tally(value);
+    case META_TABLE_writeback: return key.p[WRITEBACK_ATTACHMENT_PREFIX] == LANE_ITEM ? show_writeback(value) : 0;
     case META_TABLE_state: return show_state(value);
     case META_TABLE_orphan: return show_number(value, meta_u64_decode, meta_u64_encode);
     case META_TABLE_grant: return show_number(value, meta_limit_decode, meta_limit_encode);

@@ -42,9 +42,9 @@ void block_store_status(struct block_store *s, struct block_store_status *ret)
     pthread_mutex_unlock(&s->lock);
 }
 
-int block_store_mount_bytes(struct block_store *s, uint32_t mount, uint64_t *ret)
+int block_store_attachment_bytes(struct block_store *s, uint32_t attachment, uint64_t *ret)
 {
-    struct block_row_key key = block_key_u32(BLOCK_ROW_MOUNT, mount);
+    struct block_row_key key = block_key_u32(BLOCK_ROW_ATTACHMENT, attachment);
     return block_store_index_error(s, block_index_get_sum(s->index, &key, ret));
 }
 
@@ -176,7 +176,7 @@ int block_store_list(struct block_store *s, struct block_cursor *cursor, struct 
             .version = row.block_version,
             .base_version = row.base_version,
             .epoch = row.epoch,
-            .mount = row.mount,
+            .attachment = row.attachment,
             .length = row.length,
             .dirty = row.block_version != row.base_version,
             .packed = row.flags & BLOCK_FLAG_PACKED,

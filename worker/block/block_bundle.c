@@ -104,7 +104,7 @@ static int write_entry(struct block_store *s, const struct entry *e, const void 
         .inode = b->inode,
         .block_version = b->version,
         .length = b->length,
-        .mount = b->mount,
+        .attachment = b->attachment,
         .crc = {e->units.crc[0], e->units.crc[1]},
         .offset = b->entry_offset,
         .epoch = b->epoch,
@@ -125,7 +125,7 @@ static void install(struct block_store *s, struct block *b, const struct block *
     b->epoch = next->epoch;
     b->length = b->durable = next->length;
     b->base_length = b->room = 0;
-    b->mount = next->mount;
+    b->attachment = next->attachment;
     b->shift = next->shift;
     b->entry_offset = next->entry_offset;
     b->present = b->checked = b->written = 1;
@@ -180,7 +180,7 @@ static int begin_entry(struct block_store *s, struct entry *e)
         .base_version = w->grant.base_version,
         .epoch = w->grant.epoch,
         .length = w->length,
-        .mount = w->grant.place.mount,
+        .attachment = w->grant.place.attachment,
         .pinned = e->old->pinned,
         .shift = (uint8_t)__builtin_ctz(w->grant.place.block_bytes),
     };
@@ -207,11 +207,11 @@ static int commit_entries(struct block_store *s, const struct entry *entries, un
             block_unpack_put_left(s, batch, e->old);
         block_put_packed_row(batch, b, b->file->key, b->entry_offset, e->units.crc, e->seal);
         bytes += e->reserved;
-        if (e + 1 < entries + count && e[1].block.file == b->file && e[1].block.mount == b->mount)
+        if (e + 1 < entries + count && e[1].block.file == b->file && e[1].block.attachment == b->attachment)
             continue;
         struct block_row_key sum = block_key_u64(BLOCK_ROW_BUNDLED, b->file->key);
         block_batch_add(batch, &sum, bytes);
-        block_add_charge(s, batch, b->mount, bytes);
+        block_add_charge(s, batch, b->attachment, bytes);
         bytes = 0;
     }
     pthread_mutex_unlock(&s->lock);
@@ -294,7 +294,7 @@ int block_bundle_clean(struct block_store *s, struct block *b)
 {
     const struct block_key key = {.inode = b->inode, .version = b->version};
     const struct block_place place = {
-        .block_bytes = 1u << b->shift, .length = b->length, .file_bytes = b->length, .mount = b->mount};
+        .block_bytes = 1u << b->shift, .length = b->length, .file_bytes = b->length, .attachment = b->attachment};
     struct block_fill *f cleanup(block_fill_end_p) = NULL;
     void *data cleanup(freep) = block_io_alloc(b->length);
     bool whole = data && block_unpack_read(s, b, data) == 0;

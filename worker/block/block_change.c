@@ -14,7 +14,7 @@ struct block_change block_change_none(const struct block *b)
         .version = b->version,
         .base_version = b->base_version,
         .epoch = b->epoch,
-        .mount = b->mount,
+        .attachment = b->attachment,
     };
 }
 
@@ -62,7 +62,7 @@ static void put_rows(struct block_store *s, struct block_batch *batch, const str
     after.durable = x->durable;
     after.mended = x->mended;
     after.filled = x->filled;
-    after.mount = x->mount;
+    after.attachment = x->attachment;
     if (x->file)
         after.file = x->file;
     for (uint64_t left = b->present & x->gone; left; left &= left - 1) {
@@ -84,7 +84,7 @@ static void put_rows(struct block_store *s, struct block_batch *batch, const str
         block_drop_put_pending(batch, b, x->length);
     if (x->watch)
         block_durable_put(s, batch, &after);
-    block_add_charge(s, batch, x->mount, delta);
+    block_add_charge(s, batch, x->attachment, delta);
 }
 
 /* Lock held. What readers and fills move meanwhile is left alone. */
@@ -105,7 +105,7 @@ static void install(struct block_store *s, struct block *b, const struct block_c
     b->length = x->length;
     b->base_length = x->base_length;
     b->room = x->room;
-    b->mount = x->mount;
+    b->attachment = x->attachment;
     b->present = (b->present | x->opened) & ~x->gone;
     b->open = (b->open | x->opened) & ~x->gone;
     if (x->all_clean) {

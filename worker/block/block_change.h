@@ -17,7 +17,7 @@ struct block_change {
     uint32_t length, base_length, room, durable;
     struct block_stretches torn, mended, filled;
     uint64_t version, base_version, epoch;
-    uint32_t mount;
+    uint32_t attachment;
     bool cutting;   /* the bytes from `length` on become zeros: nobody else writes to the file */
     bool row;       /* the block's own row changes */
     bool all_clean; /* what is here counts as base from now on */

@@ -95,7 +95,7 @@ static void put_drop(struct block_store *s, struct block_batch *batch, struct bl
             struct block_row_key key = block_key_chunk(b->inode, b->index, (uint8_t)__builtin_ctzll(left));
             block_batch_delete(batch, &key);
         }
-        block_add_charge(s, batch, b->mount, -(int64_t)block_charge(b, chunks));
+        block_add_charge(s, batch, b->attachment, -(int64_t)block_charge(b, chunks));
         if (!b->file || !b->file->retired)
             block_drop_put_pending(batch, b, BLOCK_CUT_NONE);
     }

@@ -70,10 +70,10 @@ static bool set_version(struct block *b, const struct block_key *key, const stru
     if (block_dirty(b) || (b->exists && b->version == key->version && (b->present || b->filling)))
         return changed;
     changed |= b->version != key->version || b->base_version != key->version || b->length != place->length ||
-               b->base_length != place->length || b->mount != place->mount;
+               b->base_length != place->length || b->attachment != place->attachment;
     b->version = b->base_version = key->version;
     b->length = b->base_length = place->length;
-    b->mount = place->mount;
+    b->attachment = place->attachment;
     return changed;
 }
 
@@ -352,7 +352,7 @@ static int seal_packed(struct block_fill *f)
         .inode = f->key.inode,
         .block_version = f->key.version,
         .length = f->place.length,
-        .mount = f->place.mount,
+        .attachment = f->place.attachment,
         .crc = {f->units[0].crc[0], f->units[0].crc[1]},
     };
     int r = block_segment_append(s, &s->fills, &head, f->packed, &segment, &offset);
@@ -365,8 +365,8 @@ static int seal_packed(struct block_fill *f)
         (void)set_version(b, &f->key, &f->place, f->pinned); /* the row is written anyway */
         block_put_packed_row(batch, b, segment->key, offset, f->units[0].crc, seal);
         pthread_mutex_unlock(&s->lock);
-        struct block_row_key mount = block_key_u32(BLOCK_ROW_MOUNT, f->place.mount);
-        block_batch_add(batch, &mount, block_packed_bytes(f->place.length));
+        struct block_row_key attachment = block_key_u32(BLOCK_ROW_ATTACHMENT, f->place.attachment);
+        block_batch_add(batch, &attachment, block_packed_bytes(f->place.length));
         r = block_store_commit(s, batch, false);
         pthread_mutex_lock(&s->lock);
         if (r == 0) {
@@ -409,13 +409,13 @@ static int seal_in_file(struct block_fill *f, uint32_t chunk)
     row.pages = (uint16_t)block_pages(b->length, chunk);
     if (block_dirty(b))
         row.block_version = b->base_version;
-    uint32_t mount = b->mount;
+    uint32_t attachment = b->attachment;
     pthread_mutex_unlock(&s->lock);
     block_units_zeros(u, chunk_fetched(f, chunk), row.length);
     memcpy(row.unit_crc, u->crc, sizeof(row.unit_crc));
     int64_t bytes = row.pages * BLOCK_PAGE;
     block_put_chunk(batch, b, chunk, &row);
-    block_add_charge(s, batch, mount, bytes);
+    block_add_charge(s, batch, attachment, bytes);
     r = block_store_commit(s, batch, false);
     if (r < 0)
         return r;

@@ -78,7 +78,7 @@ struct block_entry_head {
     uint64_t inode;
     uint64_t block_version;
     uint32_t length; /* bytes of data, up to 128 KiB */
-    uint32_t mount;
+    uint32_t attachment;
     uint32_t crc[2]; /* CRC32C of each 64 KiB unit of data; 0 for one that is not there */
     uint32_t offset; /* in a bundle: of its bytes */
     uint64_t epoch;  /* in a bundle */
@@ -109,10 +109,10 @@ enum block_row_kind {
     BLOCK_ROW_TORN = 't',     /* inode be64, block be32                 struct block_row_torn */
     BLOCK_ROW_GARBAGE = 'g',  /* bundle id be64, offset be32            struct block_row_garbage */
     /* Sums: a bare u64 changed by RocksDB's uint64add merge, in the batch whose rows change it. */
-    BLOCK_ROW_USED = 'u',    /* directory id be32: bytes charged */
-    BLOCK_ROW_MOUNT = 'm',   /* mount be32: bytes cached or written of this mount */
-    BLOCK_ROW_BUNDLED = 'B', /* bundle id be64: bytes charged for its entries, garbage included */
-    BLOCK_ROW_DEAD = 'D',    /* segment id be64: bytes of entries nobody wants any more */
+    BLOCK_ROW_USED = 'u',       /* directory id be32: bytes charged */
+    BLOCK_ROW_ATTACHMENT = 'm', /* mount be32: bytes cached or written of this mount */
+    BLOCK_ROW_BUNDLED = 'B',    /* bundle id be64: bytes charged for its entries, garbage included */
+    BLOCK_ROW_DEAD = 'D',       /* segment id be64: bytes of entries nobody wants any more */
 };
 #define BLOCK_ROW_KEY_MAX 16
 
@@ -211,7 +211,7 @@ struct block_row_block {
     uint8_t flags;
     uint8_t block_shift; /* in a bundle: that its backing file would have */
     uint8_t zero;
-    uint32_t mount;
+    uint32_t attachment;
     uint64_t block_version;
     uint64_t base_version; /* what the under file system has; 0: nothing */
     uint64_t epoch;        /* highest write epoch seen; 0: never written here */

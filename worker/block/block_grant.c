@@ -60,7 +60,7 @@ static struct block_change plan_begin(const struct block *b, const struct block_
         x.base_version = g->base_version;
         x.base_length = min(g->base_length, length);
         x.length = x.durable = length;
-        x.mount = g->place.mount;
+        x.attachment = g->place.attachment;
         if (!b->exists && !length && g->first_bytes) { /* saves the write a batch of its own */
             x.opened = 1;
             x.room = block_change_room(b, min(g->first_bytes, BLOCK_CHUNK_BYTES));
@@ -280,7 +280,7 @@ static int seal_chunks(struct block_store *s, struct block *b)
     block_put_row(s, batch, &sealed);
     pthread_mutex_unlock(&s->lock);
     block_durable_end(batch, b);
-    block_add_charge(s, batch, b->mount, delta);
+    block_add_charge(s, batch, b->attachment, delta);
     r = block_store_commit(s, batch, false);
     if (r < 0)
         return r;

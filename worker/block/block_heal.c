@@ -60,19 +60,19 @@ int block_heal_first_rows(struct block_index *x, const struct block_identity *d,
     return block_index_write(x, b, true);
 }
 
-static void add_used(struct healing *h, uint32_t mount, uint64_t bytes)
+static void add_used(struct healing *h, uint32_t attachment, uint64_t bytes)
 {
     struct block_row_key used = block_key_u32(BLOCK_ROW_USED, h->dir->identity.directory_id);
     block_batch_add(h->batch, &used, (int64_t)bytes);
-    if (mount) {
-        struct block_row_key of_mount = block_key_u32(BLOCK_ROW_MOUNT, mount);
-        block_batch_add(h->batch, &of_mount, (int64_t)bytes);
+    if (attachment) {
+        struct block_row_key of_attachment = block_key_u32(BLOCK_ROW_ATTACHMENT, attachment);
+        block_batch_add(h->batch, &of_attachment, (int64_t)bytes);
     }
 }
 
 /* ---- one written file ---- */
 
-static int carry_chunks(struct healing *h, const struct block_row_key *block, uint32_t mount)
+static int carry_chunks(struct healing *h, const struct block_row_key *block, uint32_t attachment)
 {
     struct block_row_key prefix = *block, key;
     prefix.p[0] = BLOCK_ROW_CHUNK;
@@ -84,7 +84,7 @@ static int carry_chunks(struct healing *h, const struct block_row_key *block, ui
         if (r < 0)
             break;
         h->seal = h->seal > row.seal ? h->seal : row.seal + 1;
-        add_used(h, mount, row.pages * 4096u);
+        add_used(h, attachment, row.pages * 4096u);
         block_batch_put(h->batch, &key, &row, sizeof(row));
     }
     return r;
@@ -127,7 +127,7 @@ static int carry_file(struct healing *h, uint64_t inode, uint64_t id)
         if (r == 0)
             r = carry_row(h, &key, BLOCK_ROW_TORN, &torn, sizeof(torn));
         if (r == 0)
-            r = carry_chunks(h, &key, row.mount);
+            r = carry_chunks(h, &key, row.attachment);
     }
     if (r == 0 && !dirty && !file.lost)
         r = -ENOENT;
@@ -176,7 +176,7 @@ static int keep_entry(struct healing *h, const struct block_row_key *key, struct
     block_batch_clear(h->batch);
     block_batch_put(h->batch, key, row, sizeof(*row));
     block_batch_add(h->batch, &sum, block_bundled_bytes(row->length));
-    add_used(h, row->mount, block_bundled_bytes(row->length));
+    add_used(h, row->attachment, block_bundled_bytes(row->length));
     h->seal = max(h->seal, row->seal + 1);
     h->kept++;
     h->lost += (row->flags & BLOCK_FLAG_LOST) != 0;
@@ -225,7 +225,7 @@ static int heal_entry(struct healing *h, int fd, uint64_t id, const struct block
              head->inode, id, head->length, head->offset);
     row = (struct block_row_block){
         .flags = BLOCK_FLAG_PACKED | BLOCK_FLAG_LOST,
-        .mount = head->mount,
+        .attachment = head->attachment,
         .block_version = head->block_version,
         .epoch = head->epoch,
         .length = head->length,

@@ -65,8 +65,8 @@ static void put_block(struct block_store *s, struct block_retire *x, struct bloc
         struct block_row_key key = block_key_chunk(b->inode, b->index, (uint8_t)__builtin_ctzll(left));
         block_batch_delete(batch, &key);
     }
-    struct block_row_key mount = block_key_u32(BLOCK_ROW_MOUNT, b->mount);
-    block_batch_add(batch, &mount, -(int64_t)bytes);
+    struct block_row_key attachment = block_key_u32(BLOCK_ROW_ATTACHMENT, b->attachment);
+    block_batch_add(batch, &attachment, -(int64_t)bytes);
     if (b->epoch) {
         struct block after = *b;
         after.file = NULL;

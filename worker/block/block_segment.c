@@ -321,8 +321,8 @@ static void put_move(struct clearing *c, const struct move *m, const struct bloc
         block_put_packed_row(c->batch, b, m->to->key, m->offset, crc, m->seal);
         return;
     }
-    struct block_row_key mount = block_key_u32(BLOCK_ROW_MOUNT, b->mount);
-    block_batch_add(c->batch, &mount, -block_packed_bytes(b->length));
+    struct block_row_key attachment = block_key_u32(BLOCK_ROW_ATTACHMENT, b->attachment);
+    block_batch_add(c->batch, &attachment, -block_packed_bytes(b->length));
     if (b->epoch) {
         pthread_mutex_lock(&c->s->lock);
         struct block copy = *b;

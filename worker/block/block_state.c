@@ -156,8 +156,8 @@ static int drop_dangling(struct block_store *s, struct block *b)
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
     if (!batch)
         return -ENOMEM;
-    struct block_row_key mount = block_key_u32(BLOCK_ROW_MOUNT, b->mount);
-    block_batch_add(batch, &mount, -block_packed_bytes(b->length));
+    struct block_row_key attachment = block_key_u32(BLOCK_ROW_ATTACHMENT, b->attachment);
+    block_batch_add(batch, &attachment, -block_packed_bytes(b->length));
     b->packed = false;
     b->present = 0;
     if (b->epoch) {
@@ -238,7 +238,7 @@ static int load(struct block_store *s, struct block *b)
     b->epoch = row.epoch;
     b->length = b->durable = row.length;
     b->base_length = row.base_length;
-    b->mount = row.mount;
+    b->attachment = row.attachment;
     b->packed = row.flags & BLOCK_FLAG_PACKED;
     b->pinned = row.flags & BLOCK_FLAG_PINNED;
     r = row.flags & BLOCK_FLAG_TORN ? load_torn(s, b) : 0;
@@ -368,7 +368,7 @@ void block_put_row(struct block_store *s, struct block_batch *batch, const struc
     struct block_row_block row = {
         .flags = (uint8_t)((b->pinned ? BLOCK_FLAG_PINNED : 0) | (b->lost ? BLOCK_FLAG_LOST : 0) |
                            (block_stretches_any(&b->mended) ? BLOCK_FLAG_TORN : 0)),
-        .mount = b->mount,
+        .attachment = b->attachment,
         .block_version = b->version,
         .base_version = b->base_version,
         .epoch = b->epoch,
@@ -391,7 +391,7 @@ void block_put_packed_row(struct block_batch *batch, const struct block *b, uint
     struct block_row_block row = {
         .flags = (uint8_t)(BLOCK_FLAG_PACKED | (b->pinned ? BLOCK_FLAG_PINNED : 0)),
         .block_shift = block_dirty(b) ? b->shift : 0,
-        .mount = b->mount,
+        .attachment = b->attachment,
         .block_version = b->version,
         .base_version = b->base_version,
         .epoch = b->epoch,
@@ -421,12 +421,12 @@ int block_edit_row(struct block_store *s, const struct block *b, bool sync)
     return block_store_commit(s, batch, sync);
 }
 
-void block_add_charge(struct block_store *s, struct block_batch *batch, uint32_t mount, int64_t delta)
+void block_add_charge(struct block_store *s, struct block_batch *batch, uint32_t attachment, int64_t delta)
 {
     struct block_row_key used = block_key_u32(BLOCK_ROW_USED, s->dir.identity.directory_id);
-    struct block_row_key of_mount = block_key_u32(BLOCK_ROW_MOUNT, mount);
+    struct block_row_key of_attachment = block_key_u32(BLOCK_ROW_ATTACHMENT, attachment);
     block_batch_add(batch, &used, delta);
-    block_batch_add(batch, &of_mount, delta);
+    block_batch_add(batch, &of_attachment, delta);
 }
 
 struct block_row_chunk block_open_row(const struct block *b, uint32_t room, uint32_t chunk)

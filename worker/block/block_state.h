@@ -89,7 +89,7 @@ struct block {
     uint64_t doubt;         /* sealed in a doubtful range */
     uint64_t damaged;       /* CRC mismatch: of present */
     struct block_heat heat;
-    uint32_t index, length, base_length, mount;
+    uint32_t index, length, base_length, attachment;
     uint32_t room;                 /* open chunks are charged up to here */
     uint32_t durable;              /* dirty: as the row says: bytes of it that are on disk */
     uint32_t cuts;                 /* how often it became shorter */
@@ -349,7 +349,7 @@ static inline uint32_t block_chunk_length(const struct block *b, uint32_t chunk)
 
 /* Rows from state. */
 void block_put_row(struct block_store *s, struct block_batch *batch, const struct block *b);
-void block_add_charge(struct block_store *s, struct block_batch *batch, uint32_t mount, int64_t delta);
+void block_add_charge(struct block_store *s, struct block_batch *batch, uint32_t attachment, int64_t delta);
 struct block_row_chunk block_open_row(const struct block *b, uint32_t room, uint32_t chunk);
 void block_put_packed_row(struct block_batch *batch, const struct block *b, uint64_t segment, uint32_t offset,
                           const uint32_t unit_crc[2], uint64_t seal);

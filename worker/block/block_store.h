@@ -137,7 +137,7 @@ uint64_t block_store_boot(const struct block_store *s);
 uint64_t block_store_changes(struct block_store *s);
 
 /* Bytes kept for one mount. BLOCKING. */
-int block_store_mount_bytes(struct block_store *s, uint32_t mount, uint64_t *ret);
+int block_store_attachment_bytes(struct block_store *s, uint32_t attachment, uint64_t *ret);
 
 /* What is kept, in order of (inode, index): up to max blocks after *cursor, which is moved. For reports and orphan
  * proposals. Returns the number, 0 at the end. Start with a cursor of zeros. BLOCKING. */
@@ -148,7 +148,7 @@ struct block_cursor {
 };
 struct block_info {
     uint64_t inode, version, base_version, epoch;
-    uint32_t index, mount, length;
+    uint32_t index, attachment, length;
     bool dirty, packed, pinned, lost;
 };
 int block_store_list(struct block_store *s, struct block_cursor *cursor, struct block_info *out, int max);
@@ -285,7 +285,7 @@ struct block_place {
     uint32_t block_bytes; /* power of two, BLOCK_BYTES_MIN to BLOCK_BYTES_MAX, the same for all blocks of an inode */
     uint32_t length;      /* bytes of this block that are part of the file, 1..block_bytes */
     uint64_t file_bytes;  /* size of the whole file; up to BLOCK_PACKED_MAX it is packed */
-    uint32_t mount;
+    uint32_t attachment;
 };
 
 enum block_fill_flags { BLOCK_FILL_PINNED = 1 };

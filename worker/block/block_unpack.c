@@ -5,10 +5,10 @@
 
 void block_unpack_put_left(struct block_store *s, struct block_batch *batch, const struct block *b)
 {
-    struct block_row_key mount = block_key_u32(BLOCK_ROW_MOUNT, b->mount);
+    struct block_row_key attachment = block_key_u32(BLOCK_ROW_ATTACHMENT, b->attachment);
     struct block_row_key dead = block_key_u64(BLOCK_ROW_DEAD, b->file->key);
     int64_t bytes = block_bundled(b) ? block_bundled_bytes(b->length) : block_packed_bytes(b->length);
-    block_batch_add(batch, &mount, -bytes);
+    block_batch_add(batch, &attachment, -bytes);
     if (block_bundled(b))
         block_sweep_put(s, batch, b->file->key, b->entry_offset, (uint32_t)bytes, b->inode);
     else
@@ -80,7 +80,7 @@ static int move_into(struct block_store *s, struct block *b, const void *data, b
         return r;
     pthread_mutex_lock(&s->lock);
     block_put_row(s, batch, &after);
-    block_add_charge(s, batch, b->mount, (int64_t)block_charge(&after, 1));
+    block_add_charge(s, batch, b->attachment, (int64_t)block_charge(&after, 1));
     block_unpack_put_left(s, batch, b);
     pthread_mutex_unlock(&s->lock);
     r = block_store_commit(s, batch, false);

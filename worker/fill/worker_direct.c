@@ -13,7 +13,7 @@ struct direct {
     struct worker_fill *fill;
     struct fill_wait *wait;
     struct origin_wait origin_wait;
-    struct mount_wait mount_wait;
+    struct attachment_wait attachment_wait;
     struct origin origin; /* key is ours */
     struct ufs_op op;
     struct origin_tell tell;
@@ -69,15 +69,15 @@ static void checked(struct ufs_op *op)
     struct direct *d = container_of(op, struct direct, op);
     if (d->wait->check_writing && !d->may_read && (op->result == 0 || op->result == -ENOENT)) {
         d->may_read = true;
-        return worker_mounts_get(d->fill->o.mounts, d->wait->block.mount, &d->mount_wait);
+        return worker_attachments_get(d->fill->o.attachments, d->wait->block.attachment, &d->attachment_wait);
     }
     snprintf((char *)d->wait->into, d->wait->n, "%s", op->message);
     direct_end(d, op->result);
 }
 
-static void with_ufs(struct mount_wait *w, int result, struct ufs *u, bool early)
+static void with_ufs(struct attachment_wait *w, int result, struct ufs *u, bool early)
 {
-    struct direct *d = container_of(w, struct direct, mount_wait);
+    struct direct *d = container_of(w, struct direct, attachment_wait);
     const struct rec_block *b = &d->wait->block;
     if (result < 0) {
         direct_end(d, result);
@@ -104,7 +104,7 @@ static void with_origin(struct origin_wait *w, int result, const struct origin *
         direct_end(d, result);
         return;
     }
-    worker_mounts_get(d->fill->o.mounts, d->origin.mount, &d->mount_wait);
+    worker_attachments_get(d->fill->o.attachments, d->origin.attachment, &d->attachment_wait);
 }
 
 int direct_new(struct worker_fill *f, struct fill_wait *w)
@@ -115,7 +115,7 @@ int direct_new(struct worker_fill *f, struct fill_wait *w)
     d->fill = f;
     d->wait = w;
     d->origin_wait.done = with_origin;
-    d->mount_wait.done = with_ufs;
+    d->attachment_wait.done = with_ufs;
     list_push_back(&f->directs, &d->link);
     return 0;
 }
@@ -128,7 +128,7 @@ void direct_start(struct worker_fill *f)
     if (f->stopping)
         direct_end(d, -CV_STOPPING);
     else if (d->wait->check)
-        worker_mounts_get(f->o.mounts, d->wait->block.mount, &d->mount_wait);
+        worker_attachments_get(f->o.attachments, d->wait->block.attachment, &d->attachment_wait);
     else if (d->wait->n == 0)
         direct_end(d, 0);
     else

@@ -9,7 +9,7 @@
 
 #include "wire/message.h"
 #include "worker/worker_core.h"
-#include "worker/worker_mounts.h"
+#include "worker/worker_attachments.h"
 
 struct worker_fill;
 
@@ -49,7 +49,7 @@ struct fill_wait {
 struct worker_fill_options {
     struct worker_core *core;
     struct worker_master *master;
-    struct worker_mounts *mounts;
+    struct worker_attachments *attachments;
     struct worker_metrics *metrics;
 };
 
@@ -57,7 +57,7 @@ struct worker_fill_options {
 int worker_fill_new(struct loop *loop, const struct worker_fill_options *o, struct worker_fill **ret);
 
 /* What waits ends with -CV_STOPPING; stopped() runs when nothing is under way: what is being got ends when the under file
- * systems are closed (worker_mounts_stop). Nobody calls worker_fill_want() any more. */
+ * systems are closed (worker_attachments_stop). Nobody calls worker_fill_want() any more. */
 void worker_fill_stop(struct worker_fill *f, void (*stopped)(void *arg), void *arg);
 struct worker_fill *worker_fill_free(struct worker_fill *f);
 

@@ -34,7 +34,7 @@ struct flight {
     struct loop_job go;
     bool early; /* a get of another object fails before its first byte: chunks may be sealed as they come */
     struct origin_wait origin_wait;
-    struct mount_wait mount_wait;
+    struct attachment_wait attachment_wait;
     struct origin origin; /* key is ours */
 };
 
@@ -57,7 +57,7 @@ struct run {
     uint64_t ready;          /* being sealed now: a file thread's */
     uint32_t bytes;          /* of the block that the source has to give */
     uint32_t at, until;      /* of the get under way */
-    struct mount_wait mount_wait;
+    struct attachment_wait attachment_wait;
     struct ufs_op op;
     struct origin_tell tell;
     bool getting, working; /* getting: from the store, or the master is told that its object changed */

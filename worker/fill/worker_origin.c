@@ -76,7 +76,7 @@ static int take_answer(struct entry *e, const struct rpc_frame *f)
         .inode = o->inode,
         .version = a.version,
         .base_bytes = a.base_bytes,
-        .mount = a.mount,
+        .attachment = a.attachment,
         .identity = {.mtime_ns = a.mtime_ns, .size = a.size},
         .key = key,
     };

@@ -13,7 +13,7 @@ struct worker_origins;
 struct origin {
     uint64_t inode, version;
     uint64_t base_bytes;
-    uint32_t mount;
+    uint32_t attachment;
     struct ufs_identity identity;
     char *key; /* zero-terminated; borrowed by whoever is given it, for the time of the call */
 };

@@ -38,8 +38,10 @@ static int begin_work(void *arg)
     struct run *r = arg;
     const struct rec_block *b = &r->flight->block;
     struct block_key key = {.inode = b->inode, .index = b->index, .version = b->version};
-    struct block_place place = {
-        .block_bytes = b->block_bytes, .length = b->base_length, .file_bytes = b->file_bytes, .mount = b->mount};
+    struct block_place place = {.block_bytes = b->block_bytes,
+                                .length = b->base_length,
+                                .file_bytes = b->file_bytes,
+                                .attachment = b->attachment};
     int e = block_fill_begin(r->flight->fill->o.core->store, &key, &place, r->first, r->count,
                              r->kind.pin ? BLOCK_FILL_PINNED : 0, &r->fill, &r->mine);
     if (e == 0)
@@ -195,9 +197,9 @@ static void got(struct ufs_op *op)
     go_on(r);
 }
 
-static void with_ufs(struct mount_wait *w, int result, struct ufs *u, bool early)
+static void with_ufs(struct attachment_wait *w, int result, struct ufs *u, bool early)
 {
-    struct run *r = container_of(w, struct run, mount_wait);
+    struct run *r = container_of(w, struct run, attachment_wait);
     struct flight *f = r->flight;
     if (result < 0) {
         r->getting = false;
@@ -221,7 +223,7 @@ static void get_next(struct run *r, uint64_t left)
     r->at = first * BLOCK_CHUNK_BYTES;
     r->until = min((first + n) * BLOCK_CHUNK_BYTES, r->bytes);
     r->getting = true;
-    worker_mounts_get(r->flight->fill->o.mounts, r->flight->origin.mount, &r->mount_wait);
+    worker_attachments_get(r->flight->fill->o.attachments, r->flight->origin.attachment, &r->attachment_wait);
 }
 
 /* ---- one step after the other ----------------------------------------------------------------------------------- */
@@ -266,7 +268,7 @@ static void begun(struct io_op *op, int result)
 
 void run_start(struct run *r)
 {
-    r->mount_wait.done = with_ufs;
+    r->attachment_wait.done = with_ufs;
     r->working = true;
     io_work(r->flight->fill->loop, &r->io, begin_work, r, begun);
 }

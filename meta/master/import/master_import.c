@@ -89,9 +89,9 @@ static bool many_looks(struct import_directory *d, uint64_t now)
  * tried meanwhile, and nobody waits for it: when it answers again, it is asked as before. */
 static bool is_slow(struct import_directory *d, const struct master_import_wait *w, uint64_t now)
 {
-    uint64_t failed_ns = master_ufs_failed_ns(d->import->ufs, d->mount), since = now - KNOWN_NS;
+    uint64_t failed_ns = master_ufs_failed_ns(d->import->ufs, d->attachment), since = now - KNOWN_NS;
     if (failed_ns && failed_ns < since && !d->listing && import_listing_start(d) == 0) {
-        master_ufs_note_slow(d->import->ufs, d->mount);
+        master_ufs_note_slow(d->import->ufs, d->attachment);
         import_listing_next(d->import);
     }
     return failed_ns || import_looking_since(d, w->name, since) ||
@@ -128,7 +128,7 @@ void master_import_placed(struct master_import_place *p, int error)
     list_append_all(&parked, &d->parked);
     if (error == 0)
         error = buf_append(&d->prefix, p->prefix.p, p->prefix.n);
-    d->mount = p->mount;
+    d->attachment = p->attachment;
     d->placed = error == 0;
     /* What is not below a mount has no names elsewhere; what is gone the namespace tells by itself. */
     if (error < 0)
@@ -195,7 +195,7 @@ static void tick_fired(struct loop_timer *timer)
         if (is_over(w, now, &r)) {
             import_wait_end(w, r);
         } else if (w->known && w->began_ns && now - w->began_ns > KNOWN_NS) {
-            master_ufs_note_slow(m->ufs, d->mount);
+            master_ufs_note_slow(m->ufs, d->attachment);
             import_wait_end(w, -CV_UFS_FAILED);
         } else if (w->name.n && w->of_listing && now - w->began_ns > NS_PER_S) {
             w->of_listing = false;

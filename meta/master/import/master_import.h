@@ -88,7 +88,7 @@ struct master_import_sweep {
 struct master_import_place {
     uint64_t directory;
     /* Results. */
-    uint32_t mount;
+    uint32_t attachment;
     struct text prefix;  /* key below the mount's URI: "" or with a final '/'; copied by master_import_placed() */
     struct loop_job job; /* the sink's, as the next */
     void *sink;

@@ -66,7 +66,7 @@ struct import_directory {
     bool look_only; /* its listings change nothing: it stands beside the one of the same inode whose listings do */
     bool placing, placed; /* placed: mount and prefix are known */
     struct master_import_place place;
-    uint32_t mount;
+    uint32_t attachment;
     struct buf prefix;
     struct list parked; /* those who wait for that */
     struct list looks;

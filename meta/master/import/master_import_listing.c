@@ -79,8 +79,9 @@ static void note_left_out(struct listing *l)
     rec_for_each (store_change, one, &names)
         if (!name.n)
             name = one.name;
-    master_ufs_note_left_out(d->import->ufs, d->mount, d->inode, (struct text){(const char *)path.p, (uint32_t)path.n},
-                             l->left_out.counts[STORE_LEFT_OUT], name);
+    master_ufs_note_left_out(d->import->ufs, d->attachment, d->inode,
+                             (struct text){(const char *)path.p, (uint32_t)path.n}, l->left_out.counts[STORE_LEFT_OUT],
+                             name);
 }
 
 /* It is over, with the first error it met. */
@@ -152,7 +153,7 @@ static void listing_skipped(void *arg, struct text component)
     uint64_t before = atomic_fetch_add(&l->of->import->names_skipped, 1);
     meta_changes_add(&l->left_out, STORE_LEFT_OUT, false, component);
     if (before < 10)
-        log_warn(0, "mount %u: '" TEXT_FMT TEXT_FMT "' cannot be a name here, left out", l->of->mount,
+        log_warn(0, "mount %u: '" TEXT_FMT TEXT_FMT "' cannot be a name here, left out", l->of->attachment,
                  TEXT_ARG(import_prefix_of(l->of)), TEXT_ARG(component));
 }
 
@@ -199,7 +200,7 @@ static void listing_page_done(struct ufs_op *op)
     int r = again ? 0 : import_said(op->result);
     l->asking = false;
     l->more = again || (r == 0 && op->more);
-    master_ufs_note(d->import->ufs, d->mount, r, op->message);
+    master_ufs_note(d->import->ufs, d->attachment, r, op->message);
     if (r == 0 && !l->more)
         r = listing_last(l);
     if (r < 0 || l->failed)
@@ -211,14 +212,14 @@ static int listing_ask(struct listing *l)
 {
     struct import_directory *d = l->of;
     struct ufs *u;
-    int r = master_ufs_of(d->import->ufs, d->mount, &u);
+    int r = master_ufs_of(d->import->ufs, d->attachment, &u);
     if (r < 0)
         return r;
     l->asking = true;
     l->more = l->progress = false;
     l->page_ns = clock_ns();
     l->op.deadline_ns = l->page_ns + LIST_NS;
-    l->op.attributes = master_ufs_restores(d->import->ufs, d->mount);
+    l->op.attributes = master_ufs_restores(d->import->ufs, d->attachment);
     ufs_list(u, &l->op, import_prefix_of(d), (struct text){(const char *)l->after.p, (uint32_t)l->after.n}, PAGE_KEYS,
              false, listing_each, listing_page_done);
     return 0;

@@ -125,7 +125,7 @@ static int look_for_directory(struct import_look *k)
     struct ufs *u;
     int r = buf_append(&k->key, "/", 1);
     if (r == 0)
-        r = master_ufs_of(k->of->import->ufs, k->of->mount, &u);
+        r = master_ufs_of(k->of->import->ufs, k->of->attachment, &u);
     if (r < 0)
         return r;
     k->asking = true;
@@ -140,7 +140,7 @@ static void look_statted(struct ufs_op *op)
     struct import_look *k = container_of(op, struct import_look, op);
     struct import_directory *d = k->of;
     k->asking = false;
-    master_ufs_note(d->import->ufs, d->mount, op->result, op->message);
+    master_ufs_note(d->import->ufs, d->attachment, op->result, op->message);
     k->found = op->entry;
     int r = import_said(op->result);
     if (r == 0 && op->entry.type == UFS_FILE && !(ufs_abilities(op->ufs) & UFS_HAS_TREE))
@@ -168,7 +168,7 @@ static int look_ask(struct import_look *k)
     if (r == 0 && k->key.n == 0)
         return look_for_directory(k); /* nothing has no name at all, but "/x" may be there */
     if (r == 0)
-        r = master_ufs_of(d->import->ufs, d->mount, &u);
+        r = master_ufs_of(d->import->ufs, d->attachment, &u);
     if (r < 0)
         return r;
     k->asking = true;

@@ -13,14 +13,13 @@
 #include "meta/master/live/master_live.h"
 #include "meta/meta_job.h"
 #include "wire/meta_flags.h"
-#include "wire/mirror_flags.h"
+#include "wire/writeback_flags.h"
 
 #define TEXT_SHOWN_MAX 1024u
 
 static const char *const shown_texts[] = {"name",    "new_name", "path",           "uri",
                                           "command", "address",  "client_address", NULL};
-static const char *const shown_numbers[] = {"inode", "parent",  "new_parent", "level",
-                                            "mount", "keep_ms", "ack_mode",   NULL};
+static const char *const shown_numbers[] = {"inode", "parent", "new_parent", "level", "keep_ms", "ack_mode", NULL};
 static const char *const shown_ids[] = {"node", "worker", NULL};
 
 /* ---- a request in words --------------------------------------------------------------------------------------------- */
@@ -84,12 +83,14 @@ static void describe_field(const struct wire_field *f, const void *message, stru
     if (f->kind == WIRE_REC && f->nest == rec_op_head_desc) {
         d->head = *(const struct rec_op_head *)at;
         d->has_head = true;
-    } else if (f->kind == WIRE_LIST && f->nest == rec_mount_param_desc) {
-        rec_for_each (mount_param, p, (const struct wire_list *)at)
+    } else if (f->kind == WIRE_LIST && f->nest == rec_attachment_param_desc) {
+        rec_for_each (attachment_param, p, (const struct wire_list *)at)
             if (d->about.n < 4ul * TEXT_SHOWN_MAX)
                 (void)buf_printf(&d->about, " param=%.*s", (int)min(p.name.n, TEXT_SHOWN_MAX), p.name.p);
     } else if (f->kind == WIRE_TEXT) {
         describe_text(text_of(f->name), *(const struct text *)at, &d->about);
+    } else if (number && strcmp(f->name, "attachment") == 0) {
+        (void)buf_printf(&d->about, " mount=%" PRIu64, number); /* as released */
     } else if (number && is_one_of(text_of(f->name), shown_numbers)) {
         (void)buf_printf(&d->about, " %s=%" PRIu64, f->name, number);
     } else if (number && is_one_of(text_of(f->name), shown_ids)) {
@@ -111,11 +112,11 @@ static void describe_record(uint8_t kind, struct text key, struct text note, str
 
 static void describe_control(uint8_t command, struct buf *out)
 {
-    static const char *const words[] = {[MIRROR_PAUSE] = "pause",
-                                        [MIRROR_RESUME] = "resume",
-                                        [MIRROR_SAVE_OPEN] = "flush --open",
-                                        [MIRROR_RETRY] = "retry",
-                                        [MIRROR_RETRY_OVERWRITE] = "retry --overwrite"};
+    static const char *const words[] = {[WRITEBACK_PAUSE] = "pause",
+                                        [WRITEBACK_RESUME] = "resume",
+                                        [WRITEBACK_SAVE_OPEN] = "flush --open",
+                                        [WRITEBACK_RETRY] = "retry",
+                                        [WRITEBACK_RETRY_OVERWRITE] = "retry --overwrite"};
     (void)buf_printf(out, " %s", command && command < array_size(words) ? words[command] : "?");
 }
 
@@ -143,8 +144,8 @@ static void describe_meaning(uint16_t type, const void *message, struct buf *out
     const struct msg_record_put *put = message;
     const struct msg_record_delete *delete = message;
     const struct msg_fsck_repair *repair = message;
-    if (type == MSG_mirror_control)
-        describe_control(((const struct msg_mirror_control *)message)->command, out);
+    if (type == MSG_writeback_control)
+        describe_control(((const struct msg_writeback_control *)message)->command, out);
     if (type == MSG_job_put)
         describe_job(&((const struct msg_job_put *)message)->job, out);
     if (type == MSG_fsck_repair) {
@@ -155,10 +156,10 @@ static void describe_meaning(uint16_t type, const void *message, struct buf *out
         describe_record(put->kind, put->key, put->note, out);
     if (type == MSG_record_delete)
         describe_record(delete->kind, delete->key, delete->note, out);
-    if (type == MSG_mount_remove && ((const struct msg_mount_remove *)message)->flags & MOUNT_FORCE)
+    if (type == MSG_attachment_remove && ((const struct msg_attachment_remove *)message)->flags & ATTACHMENT_FORCE)
         (void)buf_printf(out, " forced");
-    if ((type == MSG_mount_add && ((const struct msg_mount_add *)message)->flags & MOUNT_CHECK) ||
-        (type == MSG_mount_update && ((const struct msg_mount_update *)message)->flags & MOUNT_CHECK))
+    if ((type == MSG_attachment_add && ((const struct msg_attachment_add *)message)->flags & ATTACHMENT_CHECK) ||
+        (type == MSG_attachment_update && ((const struct msg_attachment_update *)message)->flags & ATTACHMENT_CHECK))
         (void)buf_printf(out, " only checked");
 }
 
@@ -183,9 +184,10 @@ void master_trail_slow(const struct net_request *q, int error)
 
 /* ---- the audit log -------------------------------------------------------------------------------------------------- */
 
-static bool names_mount(uint16_t type)
+static bool names_attachment(uint16_t type)
 {
-    return type == MSG_mount_remove || type == MSG_mount_set || type == MSG_mount_update || type == MSG_trash_keep;
+    return type == MSG_attachment_remove || type == MSG_attachment_set || type == MSG_attachment_update ||
+           type == MSG_trash_keep;
 }
 
 static const char job_start[] = "start";
@@ -223,14 +225,14 @@ static void note_job(struct net_request *q)
 
 void master_trail_note(struct net_request *q)
 {
-    const struct msg_mount_remove *m = &q->base.meta.message.mount_remove; /* all begin alike */
-    struct meta_mount_row row;
+    const struct msg_attachment_remove *m = &q->base.meta.message.attachment_remove; /* all begin alike */
+    struct meta_attachment_row row;
     if (q->rpc->header.type == MSG_job_put)
         note_job(q);
-    if (!names_mount(q->rpc->header.type))
+    if (!names_attachment(q->rpc->header.type))
         return;
     master_core_read_lock(q->net->core);
-    if (meta_mount_find(q->net->core->meta, m->mount, &row) && row.path.n)
+    if (meta_attachment_find(q->net->core->meta, m->attachment, &row) && row.path.n)
         q->rpc->user = strndup(row.path.p, row.path.n);
     master_core_unlock(q->net->core);
 }
@@ -247,12 +249,12 @@ static bool is_change(const struct rpc_request *rpc)
     switch (rpc->header.type) {
     case MSG_fsck_repair:
     case MSG_worker_duty:
-    case MSG_mount_add:
-    case MSG_mount_remove:
-    case MSG_mount_set:
+    case MSG_attachment_add:
+    case MSG_attachment_remove:
+    case MSG_attachment_set:
     case MSG_trash_keep:
-    case MSG_mount_update:
-    case MSG_mirror_control:
+    case MSG_attachment_update:
+    case MSG_writeback_control:
     case MSG_trash_purge:
     case MSG_upgrade: return true;
     case MSG_record_put:
@@ -302,7 +304,7 @@ void master_trail_audit(struct rpc_request *rpc, int error, const struct wire_de
     bool refused = is_refusal(rpc, error);
     if (!refused && !is_change(rpc))
         return;
-    char *mount_path cleanup(freep) = names_mount(rpc->header.type) ? rpc->user : NULL;
+    char *attachment_path cleanup(freep) = names_attachment(rpc->header.type) ? rpc->user : NULL;
     struct described d cleanup(described_fini) = {0};
     struct buf line cleanup(buf_fini) = {0};
     error = error ? error : error_in(desc, answer);
@@ -311,7 +313,7 @@ void master_trail_audit(struct rpc_request *rpc, int error, const struct wire_de
         return;
     if (event)
         describe_event(net, event, error, &d.about);
-    describe_text(TEXT("path"), text_of(mount_path), &d.about);
+    describe_text(TEXT("path"), text_of(attachment_path), &d.about);
     describe(rpc, &d);
     if (write_members(rpc, error, &d, &line) < 0)
         return;

@@ -107,7 +107,7 @@ static void turn_run(struct loop_hook *hook)
 {
     struct master_scribe *s = container_of(hook, struct master_scribe, turn);
     /* They have waited longest. Only who attached is told when what goes by committed rows (the thread ufs) finds the mount. */
-    bool released = scribe_release(s), held = released && s->mounts_change;
+    bool released = scribe_release(s), held = released && s->attachments_change;
     if (released && !held)
         scribe_post(s, true);
     master_core_write_lock(s->core);
@@ -126,7 +126,7 @@ static void turn_run(struct loop_hook *hook)
     scribe_propose_some(s);
     scribe_inner_fetch(s);
     watch_window(s, filling);
-    s->mounts_change &= filling || s->batches.count > 0;
+    s->attachments_change &= filling || s->batches.count > 0;
     scribe_post(s, held || s->serves_anew); /* who asked for a leader waits, too */
     s->serves_anew = false;
     s->in_flight = s->batches.count;
@@ -172,12 +172,12 @@ static void on_effect(void *arg, const struct meta_effect *e)
         master_workers_drop(s->o.workers, e->inode, e->a, e->epoch);
     else if (e->kind == META_EFFECT_SAVED && s->o.workers)
         master_workers_saved(s->o.workers, e->inode, e->a);
-    else if (e->kind == META_EFFECT_MIRROR)
-        s->core->mirror_news++;
+    else if (e->kind == META_EFFECT_WRITEBACK)
+        s->core->writeback_news++;
     else if (e->kind == META_EFFECT_WORKERS && s->o.workers)
         master_workers_set_duty(s->o.workers, e->inode, (enum worker_duty)e->a);
-    else if (e->kind == META_EFFECT_MOUNTS && s->o.ufs)
-        master_ufs_mounts_changed(s->o.ufs);
+    else if (e->kind == META_EFFECT_ATTACHMENTS && s->o.ufs)
+        master_ufs_attachments_changed(s->o.ufs);
 }
 
 /* Who keeps a new block. */

@@ -114,14 +114,14 @@ void scribe_release_early(struct master_scribe *s)
 
 void scribe_look_at_modes(struct master_scribe *s, bool changed)
 {
-    uint32_t mounts = meta_acks(s->core->meta);
+    uint32_t attachments = meta_acks(s->core->meta);
     s->modes = 1u << s->options->ack_mode;
-    for (unsigned i = MOUNT_ACK_QUORUM; i <= MOUNT_ACK_APPLIED; i++)
-        if (mounts & 1u << i)
-            s->modes |= 1u << (ACK_QUORUM + i - MOUNT_ACK_QUORUM);
+    for (unsigned i = ATTACHMENT_ACK_QUORUM; i <= ATTACHMENT_ACK_APPLIED; i++)
+        if (attachments & 1u << i)
+            s->modes |= 1u << (ACK_QUORUM + i - ATTACHMENT_ACK_QUORUM);
     atomic_store(&s->core->acks_early, (s->modes & ~(1u << ACK_QUORUM)) != 0);
     if (changed)
-        atomic_store(&s->core->mount_acks_ns,
+        atomic_store(&s->core->attachment_acks_ns,
                      clock_ns() + s->options->lease_ms * NS_PER_MS / MODE_DRIFT * (MODE_DRIFT + 1));
 }
 
@@ -131,7 +131,7 @@ void scribe_answer_or_wait(struct master_scribe *s, struct master_request *q)
 {
     struct master_core *c = s->core;
     uint64_t now = loop_now(s->loop), depends = q->meta.depends;
-    enum ack_mode mode = master_ack_mode(&q->meta, s->options->ack_mode, now >= c->mount_acks_ns);
+    enum ack_mode mode = master_ack_mode(&q->meta, s->options->ack_mode, now >= c->attachment_acks_ns);
     bool changed = q->meta.changed;
     if (changed && !s->opened_ns)
         s->opened_ns = now;

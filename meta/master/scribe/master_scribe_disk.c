@@ -9,7 +9,7 @@
  *       ^                   |
  *       '-- an eighth more -'--< a quarter of it, 64 MiB at most--> held: writes nothing
  *
- * A write that fails with ENOSPC all the same ends in master_keeper.h: the database is opened again when there is room.
+ * A write that fails with ENOSPC all the same ends in master_supervisor.h: the database is opened again when there is room.
  */
 #include <sys/statvfs.h>
 

@@ -154,9 +154,10 @@ static bool execute_one(struct master_scribe *s, struct master_request *q, uint6
         q->executed_ns = clock_ns();
         q->certain = master_core_certain(s->core, q->term, q->executed_ns, q->executed_ns) == 0;
     }
-    s->mounts_change |= q->meta.changed && (q->meta.type == MSG_mount_add || q->meta.type == MSG_mount_remove ||
-                                            q->meta.type == MSG_mount_update);
-    if (q->meta.changed && (q->meta.type == MSG_mount_add || q->meta.type == MSG_mount_set))
+    s->attachments_change |=
+        q->meta.changed && (q->meta.type == MSG_attachment_add || q->meta.type == MSG_attachment_remove ||
+                            q->meta.type == MSG_attachment_update);
+    if (q->meta.changed && (q->meta.type == MSG_attachment_add || q->meta.type == MSG_attachment_set))
         scribe_look_at_modes(s, true);
     if (q->meta.type == MSG_session_open && !q->meta.error && s->o.sessions)
         master_sessions_heard(s->o.sessions, q->meta.answer.session_open.session, clock_ns());

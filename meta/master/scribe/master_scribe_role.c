@@ -177,7 +177,7 @@ void scribe_lead(struct master_scribe *s)
     scribe_look_at_modes(s, false); /* sessions of before ask until they are told by us */
     know_workers(s);
     if (s->o.ufs)
-        master_ufs_mounts_changed(s->o.ufs);
+        master_ufs_attachments_changed(s->o.ufs);
     if (!s->o.sessions || !has_sessions(m)) { /* nobody can hold an orphan open */
         meta_allow_purge(m);
         s->purge_allowed = true;

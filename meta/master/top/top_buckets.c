@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The rows of the buckets. The master has their totals (master_costs.h, master_mirror.h); this makes rates of them. */
+/* The rows of the buckets. The master has their totals (master_costs.h, master_writeback.h); this makes rates of them. */
 #include "base/clock.h"
 #include "meta/master/master_costs.h"
-#include "meta/master/mirror/master_mirror.h"
+#include "meta/master/writeback/master_writeback.h"
 #include "meta/master/top/top_internal.h"
 #include "wire/meta_flags.h"
 
@@ -15,22 +15,22 @@ struct bucket {
         union store_usage usage;
     } samples[TOP_WINDOW];
     uint32_t oldest;
-    bool mirrored, paused;
+    bool written_back, paused;
     uint64_t pending, pending_bytes, blocked, waited_ms;
 };
 
-static void see_mirror(void *arg, const struct rec_mirror_mount *mount, uint64_t age_ms)
+static void see_writeback(void *arg, const struct rec_writeback_attachment *attachment, uint64_t age_ms)
 {
     const struct top_look *l = arg;
-    const struct top_node *n = top_nodes_find(&l->top->nodes, ROW_BUCKET, mount->mount);
+    const struct top_node *n = top_nodes_find(&l->top->nodes, ROW_BUCKET, attachment->attachment);
     struct bucket *b = n ? n->past : NULL;
     if (!b)
         return;
-    b->mirrored = true;
-    b->paused = mount->paused;
-    b->pending = mount->pending;
-    b->pending_bytes = mount->pending_bytes;
-    b->blocked = mount->blocked;
+    b->written_back = true;
+    b->paused = attachment->paused;
+    b->pending = attachment->pending;
+    b->pending_bytes = attachment->pending_bytes;
+    b->blocked = attachment->blocked;
     b->waited_ms = age_ms;
 }
 
@@ -47,22 +47,22 @@ static void set_state(const struct top_look *l, struct top_node *n, const struct
         top_nodes_set_state(nodes, n, "ok", LEVEL_OK, TEXT(""), l->now_ns);
 }
 
-static bool see_mount(void *arg, const struct meta_mount_row *row)
+static bool see_attachment(void *arg, const struct meta_attachment_row *row)
 {
     const struct top_look *l = arg;
-    struct top_node *n = row->uri.n ? top_nodes_see(&l->top->nodes, ROW_BUCKET, row->mount, l->now_ns) : NULL;
+    struct top_node *n = row->uri.n ? top_nodes_see(&l->top->nodes, ROW_BUCKET, row->attachment, l->now_ns) : NULL;
     struct buf why cleanup(buf_fini) = {0};
     if (!n || (!n->past && !(n->past = calloc(1, sizeof(struct bucket)))))
         return true;
-    (void)master_ufs_failing(l->top->status->ufs, row->mount, &why);
+    (void)master_ufs_failing(l->top->status->ufs, row->attachment, &why);
     const struct text failure = {(const char *)why.p, (uint32_t)why.n};
     const struct bucket *b = n->past;
     struct rows *w = top_node_describe(n, row->path);
     rows_text(w, F_path, row->path);
     rows_text(w, F_uri, row->uri);
-    rows_text(w, F_kind, text_of(row->mode == MOUNT_FS ? "fs" : "cache"));
+    rows_text(w, F_kind, text_of(row->mode == ATTACHMENT_FS ? "fs" : "cache"));
     rows_text(w, F_text, failure);
-    if (b->mirrored) {
+    if (b->written_back) {
         rows_number(w, F_pending, b->pending);
         rows_number(w, F_dirty, b->pending_bytes);
         rows_number(w, F_oldest, b->waited_ms);
@@ -76,9 +76,9 @@ static bool see_mount(void *arg, const struct meta_mount_row *row)
 void top_buckets_look(struct top *t, uint64_t now_ns)
 {
     struct top_look l = {t, now_ns};
-    master_mirror_each(t->status->mirror, see_mirror, &l);
+    master_writeback_each(t->status->writeback, see_writeback, &l);
     master_core_read_lock(t->status->core);
-    meta_mounts(t->status->core->meta, see_mount, &l);
+    meta_attachments(t->status->core->meta, see_attachment, &l);
     master_core_unlock(t->status->core);
 }
 
@@ -120,7 +120,7 @@ static void write_rates(const union store_usage *u, const struct store_prices *p
 static void see_cost(void *arg, const struct master_cost *cost)
 {
     const struct top_look *l = arg;
-    struct top_node *n = top_nodes_find(&l->top->nodes, ROW_BUCKET, cost->mount);
+    struct top_node *n = top_nodes_find(&l->top->nodes, ROW_BUCKET, cost->attachment);
     struct bucket *b = n ? n->past : NULL;
     const struct sample now = {l->now_ns, cost->usage};
     union store_usage news = cost->usage;

@@ -72,8 +72,8 @@ static bool is_load(enum master_op op)
 {
     switch (op) {
     case MASTER_OP_job_list:
-    case MASTER_OP_mirror_take:
-    case MASTER_OP_mirror_wait:
+    case MASTER_OP_writeback_take:
+    case MASTER_OP_writeback_wait:
     case MASTER_OP_record_list: return false;
     default: return op < MASTER_OP_leader;
     }

@@ -147,7 +147,7 @@ void client_block_desc(const struct client_inode *in, uint32_t block, struct rec
         .base_length = base,
         .block_bytes = client_block_bytes(in),
         .file_bytes = max(in->layout.size, in->layout.base_bytes),
-        .mount = in->layout.mount,
+        .attachment = in->layout.attachment,
     };
 }
 

@@ -13,7 +13,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "client/client_kept.h"
+#include "client/client_open_cache.h"
 #include "client/content/client_content.h"
 
 #define SYNC_AGAIN_MS 50
@@ -258,7 +258,7 @@ static bool close_handle(struct client_io *io)
 {
     struct client_inode *in = io->inode;
     uint64_t handle = io->request->file->handle;
-    if ((in->writer.closed_handle == handle && handle) || client_kept_close(io->cv, in->inode, handle))
+    if ((in->writer.closed_handle == handle && handle) || client_open_cache_close(io->cv, in->inode, handle))
         return false;
     struct client_master_call *m = calloc(1, sizeof(*m));
     if (!m)

@@ -89,7 +89,7 @@ struct client_layout {
     uint64_t version, base_version, base_bytes;
     /* What it takes of the cache: as the master said; written since; of that, in the commit on its way. */
     uint64_t room_bytes, fresh_bytes, told_bytes;
-    uint32_t mount, flags, lease_ms;
+    uint32_t attachment, flags, lease_ms;
     uint8_t shift;
     bool next_known; /* extents after known_end are not known */
     uint32_t known_end;

@@ -59,7 +59,7 @@ int client_layout_apply(struct client_inode *in, const struct rec_layout *l, boo
         in->layout.shift = l->block_shift;
     in->layout.base_version = l->base_version;
     in->layout.base_bytes = l->base_bytes;
-    in->layout.mount = l->mount;
+    in->layout.attachment = l->attachment;
     in->layout.flags = l->flags;
     /* The content goes or went to block 0 here. Until our commit, the master names the inline content alone. */
     bool converted = l->inline_data.n && in->layout.extent_count &&

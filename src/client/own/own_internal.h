@@ -55,7 +55,7 @@ struct own_tree {
     struct list by_use, nodes;
     struct own_node *root;
     uint64_t used_ns;
-    uint32_t mount;
+    uint32_t attachment;
     bool has_store;
 };
 

@@ -29,7 +29,7 @@ static struct rec_layout layout_from(const struct own_run *u, uint32_t first)
     }
     return (struct rec_layout){
         .block_shift = n->block_shift,
-        .mount = n->tree->mount,
+        .attachment = n->tree->attachment,
         .first_block = first,
         .extents = wire_list_of(list, count),
         .inline_data = {n->data, n->data_bytes},

@@ -149,7 +149,7 @@ int own_op_create(struct own_run *u, const struct msg_create *m)
     n->writing = (m->flags & O_ACCMODE) != O_RDONLY;
     return OWN_ANSWER(u, create, .attr = n->attr, .parent = u->node->attr, .created = 1,
                       .handle = own_handle(n->attr.inode, 0), .lease_ms = u->lease_ms,
-                      .layout = {.block_shift = n->block_shift, .mount = n->tree->mount});
+                      .layout = {.block_shift = n->block_shift, .attachment = n->tree->attachment});
 }
 
 int own_op_mkdir(struct own_run *u, const struct msg_mkdir *m)

@@ -92,7 +92,7 @@ bool own_tree_new(struct own *o, const struct msg_changes_answer *a, uint64_t no
     struct own_tree *t = malloc(sizeof(*t));
     if (!t)
         return false;
-    *t = (struct own_tree){.used_ns = now_ns, .mount = a->mount, .has_store = a->has_store};
+    *t = (struct own_tree){.used_ns = now_ns, .attachment = a->attachment, .has_store = a->has_store};
     list_init(&t->nodes);
     t->root = own_node_new(o, t, &a->claimed);
     if (!t->root) {

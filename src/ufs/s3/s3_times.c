@@ -18,7 +18,7 @@
 /* What is known of one version of an object. A set of WAYS follows one another; the last goes when another comes. */
 struct s3_time {
     uint64_t hash; /* 0: free */
-    struct ufs_kept kept;
+    struct ufs_metadata kept;
 };
 
 struct s3_times_head {
@@ -69,7 +69,7 @@ static const struct s3_time *find(const struct s3_times *t, uint64_t hash)
 }
 
 /* Without memory it is asked for again next time. */
-static void note(struct s3_times *t, uint64_t hash, struct ufs_kept kept)
+static void note(struct s3_times *t, uint64_t hash, struct ufs_metadata kept)
 {
     if (!t->known && !(t->known = calloc(bound(ufs_times) / WAYS * WAYS, sizeof(*t->known))))
         return;
@@ -95,7 +95,7 @@ static struct s3_page_entry *entry_of(struct ufs_op *op)
 }
 
 /* Whoever may write to the bucket must not get a set-user-ID program out of that. */
-static void show(struct s3_times_run *run, size_t entry, struct ufs_kept kept)
+static void show(struct s3_times_run *run, size_t entry, struct ufs_metadata kept)
 {
     struct ufs_entry *e = &s3_page_entry(run->job->page, entry)->entry;
     e->mtime_ns = kept.mtime_ns;

@@ -76,7 +76,7 @@ static inline struct block_key key_of(uint64_t inode, uint32_t index, uint64_t v
 
 static inline struct block_place place_of(uint32_t length, uint64_t file_bytes)
 {
-    return (struct block_place){.block_bytes = TEST_BLOCK, .length = length, .file_bytes = file_bytes, .mount = 3};
+    return (struct block_place){.block_bytes = TEST_BLOCK, .length = length, .file_bytes = file_bytes, .attachment = 3};
 }
 
 /* The byte at an offset of a block; cheap, and different everywhere. */

@@ -44,7 +44,7 @@ static void end_empty(struct block_store *s, uint64_t files)
     s = test_reopen(s, CAPACITY);
     ck_ok(block_store_maintain(s));
     (void)block_store_evict(s, CAPACITY, &bytes); /* segments */
-    ck_ok(block_store_mount_bytes(s, place_of(0, 0).mount, &bytes));
+    ck_ok(block_store_attachment_bytes(s, place_of(0, 0).attachment, &bytes));
     ck_assert_uint_eq(bytes, 0);
     ck_assert_uint_eq(status_of(s).used_bytes, 0);
     ck_assert_uint_eq(s->garbage_rows, 0);

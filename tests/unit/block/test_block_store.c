@@ -358,7 +358,7 @@ TEST(block_exports_end_with_the_boot)
     block_store_free(s);
 }
 
-TEST(block_store_counts_mounts_lists_blocks_and_removes_inodes)
+TEST(block_store_counts_attachments_lists_blocks_and_removes_inodes)
 {
     struct block_store *s = test_new(64 * MIB);
     uint64_t bytes;
@@ -368,7 +368,7 @@ TEST(block_store_counts_mounts_lists_blocks_and_removes_inodes)
     struct block_grant g = grant_of(3, 0, 1, 1, 0);
     ck_ok(block_write_begin(s, &g));
     ck_ok(block_write(s, &g.key, 1, 0, "x", 1));
-    ck_ok(block_store_mount_bytes(s, 3, &bytes));
+    ck_ok(block_store_attachment_bytes(s, 3, &bytes));
     ck_assert_uint_eq(bytes, 2 * TEST_BLOCK + 1088 + 64 * KIB);
     struct block_cursor cursor = {0};
     struct block_info info[3];
@@ -385,7 +385,7 @@ TEST(block_store_counts_mounts_lists_blocks_and_removes_inodes)
     ck_error(check(s, key_of(1, 1, 1), 10), -ENODATA);
     ck_ok(block_store_remove(s, 3, BLOCK_REMOVE_ALL));
     ck_error(block_prepare(s, 3, 0), -ENODATA);
-    ck_ok(block_store_mount_bytes(s, 3, &bytes));
+    ck_ok(block_store_attachment_bytes(s, 3, &bytes));
     ck_assert_uint_eq(bytes, 0);
     cursor = (struct block_cursor){0};
     ck_assert_int_eq(block_store_list(s, &cursor, info, 3), 0);

@@ -211,7 +211,7 @@ TEST(a_small_file_takes_one_batch_to_come_and_one_to_go)
     block_io_hook = count_batches;
     ck_ok(write_one(s, 2));
     ck_assert_int_eq(batches, 1);
-    ck_ok(block_store_mount_bytes(s, place_of(0, 0).mount, &bytes));
+    ck_ok(block_store_attachment_bytes(s, place_of(0, 0).attachment, &bytes));
     ck_assert_uint_eq(bytes, status_of(s).used_bytes);
     ck_ok(block_store_remove(s, 2, BLOCK_REMOVE_DELETED));
     ck_assert_int_eq(batches, 2);

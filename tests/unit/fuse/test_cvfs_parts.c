@@ -8,7 +8,7 @@
 
 #include "base/bound.h"
 #include "base/cleanup.h"
-#include "fuse/cvfs_crew.h"
+#include "fuse/cvfs_readers.h"
 #include "fuse/cvfs_dir.h"
 #include "fuse/cvfs_groups.h"
 #include "fuse/cvfs_handle.h"
@@ -245,28 +245,28 @@ TEST(a_full_log_of_cookies_goes_by_pages)
     cvfs_dir_free(d);
 }
 
-static void *rest(void *crew)
+static void *rest(void *readers)
 {
-    cvfs_crew_rest(crew);
+    cvfs_readers_rest(readers);
     return NULL;
 }
 
 TEST(a_thread_rests_only_while_another_reads_and_until_it_is_called)
 {
-    struct cvfs_crew crew;
+    struct cvfs_readers readers;
     pthread_t thread;
-    cvfs_crew_init(&crew);
-    cvfs_crew_rest(&crew); /* returns: nobody else reads */
+    cvfs_readers_init(&readers);
+    cvfs_readers_rest(&readers); /* returns: nobody else reads */
     for (int stops = 0; stops < 2; stops++) {
-        cvfs_crew_init(&crew);
-        crew.reading = 1;
-        ck_ok(pthread_create(&thread, NULL, rest, &crew));
-        until(crew.resting == 1);
+        cvfs_readers_init(&readers);
+        readers.reading = 1;
+        ck_ok(pthread_create(&thread, NULL, rest, &readers));
+        until(readers.resting == 1);
         if (stops) {
-            cvfs_crew_stop(&crew);
+            cvfs_readers_stop(&readers);
         } else {
-            crew.reading = 0;
-            cvfs_crew_see_caller(&crew, 7);
+            readers.reading = 0;
+            cvfs_readers_see_caller(&readers, 7);
         }
         ck_ok(pthread_join(thread, NULL));
     }

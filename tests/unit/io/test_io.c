@@ -316,7 +316,7 @@ LOOP_TEST(io_passes_descriptors)
     struct msghdr send = {.msg_iov = &out, .msg_iovlen = 1}, recv = {.msg_iov = &in, .msg_iovlen = 1};
     union net_control send_control, recv_control;
     net_put_fds(&send, &send_control, file, 2);
-    net_fd_room(&recv, &recv_control);
+    net_fd_prepare(&recv, &recv_control);
     struct probe s = probe(loop, &left), r = probe(loop, &left);
     io_recvmsg(loop, &r.op, fd[1], &recv, 0, probe_done);
     io_sendmsg(loop, &s.op, fd[0], &send, 0, probe_done);

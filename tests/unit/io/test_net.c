@@ -134,7 +134,7 @@ TEST(net_takes_no_more_descriptors_than_asked_for)
     union net_control out_control, in_control;
     net_put_fds(&out, &out_control, pair, 2);
     ck_assert_int_eq(sendmsg(fd[0], &out, 0), 1);
-    net_fd_room(&in, &in_control);
+    net_fd_prepare(&in, &in_control);
     ck_assert_int_eq(recvmsg(fd[1], &in, 0), 1);
     ck_assert_int_eq(net_take_fds(&in, got, 1), -EMFILE);
     ck_assert_int_eq(recvmsg(fd[1], &in, MSG_DONTWAIT), -1);

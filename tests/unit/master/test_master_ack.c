@@ -227,22 +227,22 @@ TEST(ack_early_answers_are_forgotten_when_they_are_committed)
 
 struct space {
     uint64_t inode;
-    uint32_t mount;
+    uint32_t attachment;
 };
 
-static struct space attach(struct cluster *k, const char *name, enum mount_ack ack)
+static struct space attach(struct cluster *k, const char *name, enum attachment_ack ack)
 {
-    struct msg_mount_add m = {.head = head_of(k->c, 2),
-                              .parent = META_ROOT,
-                              .name = text_of(name),
-                              .path = text_of(name),
-                              .mode = MOUNT_SCRATCH,
-                              .ack_mode = (uint8_t)ack};
-    struct msg_mount_add_answer answer;
-    struct asked *a = ask(k->c, MSG_mount_add, &m);
+    struct msg_attachment_add m = {.head = head_of(k->c, 2),
+                                   .parent = META_ROOT,
+                                   .name = text_of(name),
+                                   .path = text_of(name),
+                                   .mode = ATTACHMENT_SCRATCH,
+                                   .ack_mode = (uint8_t)ack};
+    struct msg_attachment_add_answer answer;
+    struct asked *a = ask(k->c, MSG_attachment_add, &m);
     ck_assert_int_eq(asked_wait(a), 0);
-    ck_assert_int_eq(msg_mount_add_answer_decode(a->body, a->n, &answer), 0);
-    struct space s = {answer.attr.inode, answer.mount};
+    ck_assert_int_eq(msg_attachment_add_answer_decode(a->body, a->n, &answer), 0);
+    struct space s = {answer.attr.inode, answer.attachment};
     asked_free(a);
     return s;
 }
@@ -260,10 +260,10 @@ static int lookup_in(struct cluster *k, uint64_t parent, const char *name)
     return finish(ask(k->c, MSG_lookup, &m));
 }
 
-static int set_ack(struct cluster *k, uint32_t mount, uint8_t ack)
+static int set_ack(struct cluster *k, uint32_t attachment, uint8_t ack)
 {
-    struct msg_mount_set m = {.head = head_of(k->c, 2), .mount = mount, .ack_mode = ack};
-    return finish(ask(k->c, MSG_mount_set, &m));
+    struct msg_attachment_set m = {.head = head_of(k->c, 2), .attachment = attachment, .ack_mode = ack};
+    return finish(ask(k->c, MSG_attachment_set, &m));
 }
 
 /* Until it counts below this one: sessions are told first. */
@@ -305,7 +305,7 @@ static struct synced finish_sync(struct asked *a)
     return s;
 }
 
-static void begin_mounts(struct cluster *k, enum ack_mode mode)
+static void begin_attachments(struct cluster *k, enum ack_mode mode)
 {
     cluster_init(k);
     k->options.ack_mode = mode;
@@ -314,11 +314,11 @@ static void begin_mounts(struct cluster *k, enum ack_mode mode)
     cluster_start(k);
 }
 
-TEST(ack_mode_of_a_mount_counts_below_it_only)
+TEST(ack_mode_of_an_attachment_counts_below_it_only)
 {
     struct cluster k;
-    begin_mounts(&k, ACK_QUORUM);
-    struct space fast = attach(&k, "fast", MOUNT_ACK_APPLIED), plain = attach(&k, "plain", MOUNT_ACK_CLUSTER);
+    begin_attachments(&k, ACK_QUORUM);
+    struct space fast = attach(&k, "fast", ATTACHMENT_ACK_APPLIED), plain = attach(&k, "plain", ATTACHMENT_ACK_CLUSTER);
     until_early(&k, fast.inode);
     ck_assert(finish_sync(ask_sync(&k, 0)).early);
     fake_journal_hold(k.journal, true);
@@ -338,11 +338,11 @@ TEST(ack_mode_of_a_mount_counts_below_it_only)
     cluster_fini(&k);
 }
 
-TEST(ack_mode_of_a_mount_may_be_stricter_and_be_changed)
+TEST(ack_mode_of_an_attachment_may_be_stricter_and_be_changed)
 {
     struct cluster k;
-    begin_mounts(&k, ACK_APPLIED);
-    struct space safe = attach(&k, "safe", MOUNT_ACK_QUORUM);
+    begin_attachments(&k, ACK_APPLIED);
+    struct space safe = attach(&k, "safe", ATTACHMENT_ACK_QUORUM);
     fake_journal_hold(k.journal, true);
     ck_assert_int_eq(create(k.c, "top"), 0);
     struct asked *a = ask_create_in(&k, safe.inode, "a", 3);
@@ -350,12 +350,12 @@ TEST(ack_mode_of_a_mount_may_be_stricter_and_be_changed)
     ck_assert(!is_answered(a));
     fake_journal_hold(k.journal, false);
     ck_assert_int_eq(finish(a), 0);
-    ck_assert_int_eq(set_ack(&k, safe.mount, 9), -EINVAL);
-    ck_assert_int_eq(set_ack(&k, 99, MOUNT_ACK_LOCAL), -ENOENT);
-    ck_assert_int_eq(set_ack(&k, safe.mount, MOUNT_ACK_CLUSTER), 0);
-    ck_assert_int_eq(set_ack(&k, safe.mount, MOUNT_ACK_CLUSTER), 0);
+    ck_assert_int_eq(set_ack(&k, safe.attachment, 9), -EINVAL);
+    ck_assert_int_eq(set_ack(&k, 99, ATTACHMENT_ACK_LOCAL), -ENOENT);
+    ck_assert_int_eq(set_ack(&k, safe.attachment, ATTACHMENT_ACK_CLUSTER), 0);
+    ck_assert_int_eq(set_ack(&k, safe.attachment, ATTACHMENT_ACK_CLUSTER), 0);
     until_early(&k, safe.inode);
-    ck_assert_int_eq(set_ack(&k, safe.mount, MOUNT_ACK_LOCAL), 0);
+    ck_assert_int_eq(set_ack(&k, safe.attachment, ATTACHMENT_ACK_LOCAL), 0);
     fake_journal_hold(k.journal, true);
     a = ask_create_in(&k, safe.inode, "b", 3);
     ck_assert_int_eq(create(k.c, "top3"), 0);
@@ -372,11 +372,11 @@ TEST(ack_mode_of_a_mount_may_be_stricter_and_be_changed)
 }
 
 /* The window of max_unreplicated_ms, and the count of what was lost, are the same below a mount. */
-TEST(ack_mode_of_a_mount_keeps_the_window_and_counts_losses)
+TEST(ack_mode_of_an_attachment_keeps_the_window_and_counts_losses)
 {
     struct cluster k;
-    begin_mounts(&k, ACK_QUORUM);
-    struct space fast = attach(&k, "fast", MOUNT_ACK_APPLIED);
+    begin_attachments(&k, ACK_QUORUM);
+    struct space fast = attach(&k, "fast", ATTACHMENT_ACK_APPLIED);
     until_early(&k, fast.inode);
     uint64_t generation = finish_sync(ask_sync(&k, fast.inode)).generation;
     ck_assert_uint_ne(generation, 0);
@@ -410,7 +410,7 @@ TEST(ack_mode_of_a_mount_keeps_the_window_and_counts_losses)
 TEST(a_restarted_master_has_another_generation)
 {
     struct cluster k;
-    begin_mounts(&k, ACK_APPLIED);
+    begin_attachments(&k, ACK_APPLIED);
     uint64_t generation = finish_sync(ask_sync(&k, META_ROOT)).generation;
     k.master = master_free(k.master);
     cluster_start_master(&k);

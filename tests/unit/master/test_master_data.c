@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 
 #include "base/bytes.h"
-#include "meta/master/master_mounts.h"
+#include "meta/master/master_attachments.h"
 #include "tests/unit/master/master_test.h"
 #include "wire/meta_flags.h"
 
@@ -328,37 +328,37 @@ TEST(master_says_which_sessions_have_ended)
 
 struct mounted {
     int result; /* of the call */
-    uint32_t mount, error;
+    uint32_t attachment, error;
     uint64_t inode;
     char reason[400];
 };
 
-static struct mounted mount_on(struct caller *c, const char *name, const char *uri, uint32_t flags)
+static struct mounted attachment_on(struct caller *c, const char *name, const char *uri, uint32_t flags)
 {
     struct buf params = {0};
     struct mounted ret = {0};
-    struct msg_mount_add_answer answer;
+    struct msg_attachment_add_answer answer;
     if (!strncmp(uri, "s3:", 3)) {
-        const struct rec_mount_param secret = {.name = TEXT("secret_key"), .value = TEXT("xyzzy")};
-        const struct rec_mount_param open = {.name = TEXT("endpoint"), .value = TEXT("http://127.0.0.1:1")};
-        ck_assert_int_eq(rec_mount_param_append(&params, &secret), 0);
-        ck_assert_int_eq(rec_mount_param_append(&params, &open), 0);
+        const struct rec_attachment_param secret = {.name = TEXT("secret_key"), .value = TEXT("xyzzy")};
+        const struct rec_attachment_param open = {.name = TEXT("endpoint"), .value = TEXT("http://127.0.0.1:1")};
+        ck_assert_int_eq(rec_attachment_param_append(&params, &secret), 0);
+        ck_assert_int_eq(rec_attachment_param_append(&params, &open), 0);
     }
-    struct msg_mount_add m = {
+    struct msg_attachment_add m = {
         .head = head_of(c, 2),
         .parent = META_ROOT,
         .name = text_of(name),
         .path = text_of(name),
         .uri = text_of(uri),
-        .mode = uri[0] ? MOUNT_CACHE : MOUNT_SCRATCH,
+        .mode = uri[0] ? ATTACHMENT_CACHE : ATTACHMENT_SCRATCH,
         .flags = flags,
         .params = wire_list_of(&params, params.n ? 2 : 0),
     };
-    struct asked *a = ask(c, MSG_mount_add, &m);
+    struct asked *a = ask(c, MSG_attachment_add, &m);
     ret.result = asked_wait(a);
     if (ret.result == 0) {
-        ck_assert_int_eq(msg_mount_add_answer_decode(a->body, a->n, &answer), 0);
-        ret.mount = answer.mount;
+        ck_assert_int_eq(msg_attachment_add_answer_decode(a->body, a->n, &answer), 0);
+        ret.attachment = answer.attachment;
         ret.error = answer.error;
         ret.inode = answer.attr.inode;
         snprintf(ret.reason, sizeof(ret.reason), TEXT_FMT, TEXT_ARG(answer.reason));
@@ -374,55 +374,55 @@ static char *file_uri(char *uri, size_t size)
     return uri;
 }
 
-static uint32_t mount_count(struct caller *c)
+static uint32_t attachment_count(struct caller *c)
 {
-    struct msg_mount_list m = {.head = {.session = c->session}};
-    struct msg_mount_list_answer answer;
-    struct asked *a = ask(c, MSG_mount_list, &m);
+    struct msg_attachment_list m = {.head = {.session = c->session}};
+    struct msg_attachment_list_answer answer;
+    struct asked *a = ask(c, MSG_attachment_list, &m);
     ck_assert_int_eq(asked_wait(a), 0);
-    ck_assert_int_eq(msg_mount_list_answer_decode(a->body, a->n, &answer), 0);
+    ck_assert_int_eq(msg_attachment_list_answer_decode(a->body, a->n, &answer), 0);
     asked_free(a);
-    return answer.mounts.count;
+    return answer.attachments.count;
 }
 
-static int mount_remove(struct caller *c, uint32_t mount)
+static int attachment_remove(struct caller *c, uint32_t attachment)
 {
-    struct msg_mount_remove m = {.head = head_of(c, 2), .mount = mount};
-    return finish(ask(c, MSG_mount_remove, &m));
+    struct msg_attachment_remove m = {.head = head_of(c, 2), .attachment = attachment};
+    return finish(ask(c, MSG_attachment_remove, &m));
 }
 
-TEST(master_mounts_what_answers_and_says_why_not)
+TEST(master_attachments_what_answers_and_says_why_not)
 {
     struct cluster k;
     char uri[200];
     cluster_init(&k);
     cluster_start(&k);
     snprintf(uri, sizeof(uri), "file://%s/nowhere/at/all", unit_tempdir());
-    struct mounted m = mount_on(k.c, "m", uri, 0);
-    ck_assert(m.result == 0 && m.error == ENOENT && m.mount == 0);
+    struct mounted m = attachment_on(k.c, "m", uri, 0);
+    ck_assert(m.result == 0 && m.error == ENOENT && m.attachment == 0);
     ck_assert_ptr_nonnull(strstr(m.reason, "/nowhere/at/all"));
-    m = mount_on(k.c, "m", "gopher://x", 0);
+    m = attachment_on(k.c, "m", "gopher://x", 0);
     ck_assert(m.error == EPROTONOSUPPORT && strstr(m.reason, "gopher"));
-    m = mount_on(k.c, "m", file_uri(uri, sizeof(uri)), MOUNT_CHECK);
-    ck_assert(m.result == 0 && m.error == 0 && m.mount == 0);
+    m = attachment_on(k.c, "m", file_uri(uri, sizeof(uri)), ATTACHMENT_CHECK);
+    ck_assert(m.result == 0 && m.error == 0 && m.attachment == 0);
     ck_assert_int_eq(lookup(k.c, "m"), -ENOENT); /* only asked */
-    m = mount_on(k.c, "m", uri, 0);
-    ck_assert(m.result == 0 && m.error == 0 && m.mount != 0 && m.inode != 0);
+    m = attachment_on(k.c, "m", uri, 0);
+    ck_assert(m.result == 0 && m.error == 0 && m.attachment != 0 && m.inode != 0);
     ck_assert_int_eq(lookup(k.c, "m"), 0);
-    ck_assert_int_eq(mount_on(k.c, "m", uri, 0).result, -EBUSY);
-    ck_assert_uint_ne(mount_on(k.c, "scratch", "", 0).mount, 0);
+    ck_assert_int_eq(attachment_on(k.c, "m", uri, 0).result, -EBUSY);
+    ck_assert_uint_ne(attachment_on(k.c, "scratch", "", 0).attachment, 0);
     uint64_t session = k.c->session; /* a command of an administrator has none */
     k.c->session = k.c->sequence[2] = 0;
-    struct mounted again = mount_on(k.c, "again", "", 0);
-    ck_assert_uint_ne(again.mount, 0);
-    ck_assert_int_eq(mount_on(k.c, "again", "", 0).result, -EBUSY);
-    ck_assert_int_eq(mount_remove(k.c, again.mount), 0);
+    struct mounted again = attachment_on(k.c, "again", "", 0);
+    ck_assert_uint_ne(again.attachment, 0);
+    ck_assert_int_eq(attachment_on(k.c, "again", "", 0).result, -EBUSY);
+    ck_assert_int_eq(attachment_remove(k.c, again.attachment), 0);
     k.c->session = session;
     k.c->sequence[2] = 1000;
-    ck_assert_uint_eq(mount_count(k.c), 2);
-    ck_assert_int_eq(mount_remove(k.c, m.mount), 0);
-    ck_assert_int_eq(mount_remove(k.c, m.mount), -ENOENT);
-    ck_assert_uint_eq(mount_count(k.c), 1);
+    ck_assert_uint_eq(attachment_count(k.c), 2);
+    ck_assert_int_eq(attachment_remove(k.c, m.attachment), 0);
+    ck_assert_int_eq(attachment_remove(k.c, m.attachment), -ENOENT);
+    ck_assert_uint_eq(attachment_count(k.c), 1);
     cluster_fini(&k);
 }
 
@@ -436,46 +436,49 @@ TEST(master_tells_workers_where_data_comes_from_and_clients_no_secrets)
     struct msg_worker_heartbeat_answer b;
     ck_assert_int_eq(register_worker(worker, 77), 0);
     asked_free(heartbeat(worker, 77, 0, &b));
-    uint64_t version = b.mounts_version;
-    struct mounted mounted = mount_on(k.c, "m", file_uri(uri, sizeof(uri)), 0);
-    ck_assert_uint_ne(mounted.mount, 0);
+    uint64_t version = b.attachments_version;
+    struct mounted mounted = attachment_on(k.c, "m", file_uri(uri, sizeof(uri)), 0);
+    ck_assert_uint_ne(mounted.attachment, 0);
     /* Parameters for names alone: a worker of an older release would refuse the mount for them. */
     struct buf own = {0};
-    ck_assert_int_eq(rec_mount_param_append(&own, &(struct rec_mount_param){TEXT("max_staleness"), TEXT("5m")}), 0);
-    ck_assert_int_eq(rec_mount_param_append(&own, &(struct rec_mount_param){TEXT("uid"), TEXT("7")}), 0);
-    struct msg_mount_update change = {.head = head_of(k.c, 2), .mount = mounted.mount, .params = wire_list_of(&own, 2)};
-    ck_assert_int_eq(finish(ask(k.c, MSG_mount_update, &change)), 0);
+    ck_assert_int_eq(
+        rec_attachment_param_append(&own, &(struct rec_attachment_param){TEXT("max_staleness"), TEXT("5m")}), 0);
+    ck_assert_int_eq(rec_attachment_param_append(&own, &(struct rec_attachment_param){TEXT("uid"), TEXT("7")}), 0);
+    struct msg_attachment_update change = {
+        .head = head_of(k.c, 2), .attachment = mounted.attachment, .params = wire_list_of(&own, 2)};
+    ck_assert_int_eq(finish(ask(k.c, MSG_attachment_update, &change)), 0);
     buf_fini(&own);
     uint64_t told = version;
-    until((asked_free(heartbeat(worker, 77, 0, &b)), told = b.mounts_version, told > version));
+    until((asked_free(heartbeat(worker, 77, 0, &b)), told = b.attachments_version, told > version));
 
-    struct msg_worker_mounts m = {0};
-    struct msg_worker_mounts_answer answer;
-    ck_assert_int_eq(finish(ask(k.c, MSG_worker_mounts, &m)), -EPERM);
-    struct asked *a = ask(worker, MSG_worker_mounts, &m);
+    struct msg_worker_attachments m = {0};
+    struct msg_worker_attachments_answer answer;
+    ck_assert_int_eq(finish(ask(k.c, MSG_worker_attachments, &m)), -EPERM);
+    struct asked *a = ask(worker, MSG_worker_attachments, &m);
     ck_assert_int_eq(asked_wait(a), 0);
-    ck_assert_int_eq(msg_worker_mounts_answer_decode(a->body, a->n, &answer), 0);
-    ck_assert_uint_eq(answer.mounts_version, b.mounts_version);
-    ck_assert_uint_eq(answer.mounts.count, 1);
-    rec_for_each (mount, told_of, &answer.mounts)
+    ck_assert_int_eq(msg_worker_attachments_answer_decode(a->body, a->n, &answer), 0);
+    ck_assert_uint_eq(answer.attachments_version, b.attachments_version);
+    ck_assert_uint_eq(answer.attachments.count, 1);
+    rec_for_each (attachment, told_of, &answer.attachments)
         ck_assert_uint_eq(told_of.params.count, 0);
-    rec_for_each (mount, e, &answer.mounts)
+    rec_for_each (attachment, e, &answer.attachments)
         ck_assert(text_equal(e.uri, text_of(uri)));
     asked_free(a);
 
-    ck_assert(master_mounts_is_secret(TEXT("secret_key")) && master_mounts_is_secret(TEXT("whatever")));
-    ck_assert(!master_mounts_is_secret(TEXT("endpoint")));
+    ck_assert(master_attachments_is_secret(TEXT("secret_key")) && master_attachments_is_secret(TEXT("whatever")));
+    ck_assert(!master_attachments_is_secret(TEXT("endpoint")));
     struct master_ufs *ufs;
     struct buf params = {0}, list = {0}, masked = {0};
-    const struct rec_mount_param p[2] = {{TEXT("secret_key"), TEXT("xyzzy")}, {TEXT("endpoint"), TEXT("http://e")}};
-    rec_mount_param_append(&params, &p[0]);
-    rec_mount_param_append(&params, &p[1]);
-    const struct rec_mount row = {.mount = 1, .uri = TEXT("s3://b"), .params = wire_list_of(&params, 2)};
-    ck_assert_int_eq(rec_mount_append(&list, &row), 0);
+    const struct rec_attachment_param p[2] = {{TEXT("secret_key"), TEXT("xyzzy")},
+                                              {TEXT("endpoint"), TEXT("http://e")}};
+    rec_attachment_param_append(&params, &p[0]);
+    rec_attachment_param_append(&params, &p[1]);
+    const struct rec_attachment row = {.attachment = 1, .uri = TEXT("s3://b"), .params = wire_list_of(&params, 2)};
+    ck_assert_int_eq(rec_attachment_append(&list, &row), 0);
     const struct wire_list all = wire_list_of(&list, 1);
     struct wire_list out;
     ck_assert_int_eq(master_ufs_new(LOOP_AUTO, &ufs), 0);
-    ck_assert_int_eq(master_mounts_mask(ufs, &all, &masked, &out), 0);
+    ck_assert_int_eq(master_attachments_mask(ufs, &all, &masked, &out), 0);
     ck_assert_ptr_null(memmem(masked.p, masked.n, "xyzzy", 5));
     ck_assert_ptr_nonnull(memmem(masked.p, masked.n, "***", 3));
     ck_assert_ptr_nonnull(memmem(masked.p, masked.n, "http://e", 8));
@@ -505,15 +508,16 @@ TEST(master_stops_while_an_under_file_system_does_not_answer)
     struct cluster k;
     cluster_init(&k);
     cluster_start(&k);
-    struct msg_mount_add m = {.head = head_of(k.c, 2), .parent = META_ROOT, .name = TEXT("m"), .mode = MOUNT_CACHE};
+    struct msg_attachment_add m = {
+        .head = head_of(k.c, 2), .parent = META_ROOT, .name = TEXT("m"), .mode = ATTACHMENT_CACHE};
     m.uri = TEXT("s3://bucket");
     struct buf params = {0};
     char endpoint[64];
     int silent = silent_service(endpoint, sizeof(endpoint));
-    const struct rec_mount_param p = {TEXT("endpoint"), text_of(endpoint)};
-    ck_assert_int_eq(rec_mount_param_append(&params, &p), 0);
+    const struct rec_attachment_param p = {TEXT("endpoint"), text_of(endpoint)};
+    ck_assert_int_eq(rec_attachment_param_append(&params, &p), 0);
     m.params = wire_list_of(&params, 1);
-    struct asked *a = ask(k.c, MSG_mount_add, &m);
+    struct asked *a = ask(k.c, MSG_attachment_add, &m);
     usleep(50000);
     uint64_t began = clock_ns();
     master_stop(k.master);
@@ -549,8 +553,8 @@ static struct mounted mount_dir(struct caller *c, struct ufs_dir *u, uint32_t fl
     snprintf(u->dir, sizeof(u->dir), "%s/ufs", unit_tempdir());
     ck_assert_int_eq(mkdir(u->dir, 0755), 0);
     snprintf(u->uri, sizeof(u->uri), "file://%s", u->dir);
-    struct mounted m = mount_on(c, "m", u->uri, flags);
-    ck_assert(m.result == 0 && m.mount != 0);
+    struct mounted m = attachment_on(c, "m", u->uri, flags);
+    ck_assert(m.result == 0 && m.attachment != 0);
     return m;
 }
 
@@ -608,15 +612,15 @@ static int walk_to(struct caller *c, const char *path, struct rec_attr *ret)
     return r;
 }
 
-static struct rec_mount only_mount(struct caller *c, char *failed, size_t size)
+static struct rec_attachment only_attachment(struct caller *c, char *failed, size_t size)
 {
-    struct msg_mount_list m = {.head = {.session = c->session}};
-    struct msg_mount_list_answer answer;
-    struct rec_mount ret = {0};
-    struct asked *a = ask(c, MSG_mount_list, &m);
+    struct msg_attachment_list m = {.head = {.session = c->session}};
+    struct msg_attachment_list_answer answer;
+    struct rec_attachment ret = {0};
+    struct asked *a = ask(c, MSG_attachment_list, &m);
     ck_assert_int_eq(asked_wait(a), 0);
-    ck_assert_int_eq(msg_mount_list_answer_decode(a->body, a->n, &answer), 0);
-    rec_for_each (mount, e, &answer.mounts)
+    ck_assert_int_eq(msg_attachment_list_answer_decode(a->body, a->n, &answer), 0);
+    rec_for_each (attachment, e, &answer.attachments)
         ret = e;
     snprintf(failed, size, TEXT_FMT, TEXT_ARG(ret.failed));
     asked_free(a);
@@ -663,7 +667,7 @@ TEST(master_finds_names_of_an_under_file_system)
     struct asked *a = ask(worker, MSG_origin, &om);
     ck_assert_int_eq(asked_wait(a), 0);
     ck_assert_int_eq(msg_origin_answer_decode(a->body, a->n, &origin), 0);
-    ck_assert(origin.mount == m.mount && text_equal(origin.key, TEXT("d/e/f")) && origin.size == 7);
+    ck_assert(origin.attachment == m.attachment && text_equal(origin.key, TEXT("d/e/f")) && origin.size == 7);
     ck_assert(origin.base_bytes == 7 && origin.version != 0 && origin.etag.n > 0);
     asked_free(a);
     ck_assert_int_eq(walk_to(k.c, "m/%~%%~x", &attr), 0);
@@ -711,7 +715,7 @@ TEST(master_looks_anew_when_an_object_is_another_one)
     ck_assert_int_eq(walk_to(k.c, "m/d/%~%%~f", &now), 0);
     ck_assert(now.inode != attr.inode && now.size == 5);
     ck_assert_int_lt(finish(ask(worker, MSG_origin_changed, &cm)), 0); /* the old one is gone */
-    ck_assert_int_eq(mount_remove(k.c, m.mount), 0);
+    ck_assert_int_eq(attachment_remove(k.c, m.attachment), 0);
     caller_free(worker);
     cluster_fini(&k);
 }
@@ -723,7 +727,7 @@ TEST(master_makes_new_names_beside_those_it_does_not_know)
     struct rec_attr attr;
     cluster_init(&k);
     cluster_start(&k);
-    struct mounted m = mount_dir(k.c, &u, MOUNT_WRITABLE);
+    struct mounted m = mount_dir(k.c, &u, ATTACHMENT_WRITABLE);
     make_path(&u, "there", "x");
     struct msg_create c = {
         .head = head_of(k.c, 0), .parent = m.inode, .name = TEXT("new"), .mode = 0644, .flags = O_RDWR | O_EXCL};
@@ -766,13 +770,13 @@ TEST(master_keeps_what_it_has_listed_over_a_restart)
     ck_assert_int_eq(walk_to(k.c, "m/part/y", &attr), -CV_UFS_FAILED); /* which only the under file system knows */
     ck_assert_int_eq(walk_to(k.c, "m/part", &attr), 0);
     ck_assert_int_eq(readdir_count(k.c, attr.inode), -CV_UFS_FAILED);
-    only_mount(k.c, failed, sizeof(failed));
+    only_attachment(k.c, failed, sizeof(failed));
     ck_assert_ptr_nonnull(strstr(failed, u.dir));
     ck_assert_int_eq(rename(away, u.dir), 0);
     ck_assert_int_eq(readdir_count(k.c, attr.inode), 2);
-    only_mount(k.c, failed, sizeof(failed));
+    only_attachment(k.c, failed, sizeof(failed));
     ck_assert_str_eq(failed, "");
-    ck_assert_int_eq(mount_remove(k.c, m.mount), 0);
+    ck_assert_int_eq(attachment_remove(k.c, m.attachment), 0);
     ck_assert_int_eq(walk_to(k.c, "m/part/x", &attr), -ENOENT);
     cluster_fini(&k);
 }

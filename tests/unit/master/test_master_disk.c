@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
-#include "meta/master/master_keeper.h"
+#include "meta/master/master_supervisor.h"
 #include "base/cleanup.h"
 
 TEST(disk_low_is_told_to_the_journal_and_nothing_is_refused_before_that_says_so)
@@ -130,13 +130,13 @@ TEST_TIMEOUT(disk_full_in_the_middle_of_a_write_hands_over_and_comes_back_with_a
     k.options.disk_reserve_bytes = 0; /* so that nothing holds it back */
     k.options.flush_interval_ms = 100;
     struct master_config mc = {&k.options, &k.cluster, k.metrics, cluster_failed, &k, NULL, NULL};
-    struct master_keeper *keeper;
+    struct master_supervisor *supervisor;
     char why[100];
-    ck_ok(master_keeper_new(&mc, &keeper));
-    ck_ok(master_keeper_start(keeper));
+    ck_ok(master_supervisor_new(&mc, &supervisor));
+    ck_ok(master_supervisor_start(supervisor));
     for (int round = 0; round < 2; round++) {
         char name[40];
-        ck_ok(master_keeper_wait_ready(keeper, 20000));
+        ck_ok(master_supervisor_wait_ready(supervisor, 20000));
         k.c = caller_new(k.socket);
         open_session(k.c);
         snprintf(name, sizeof(name), "before%d", round);
@@ -148,11 +148,11 @@ TEST_TIMEOUT(disk_full_in_the_middle_of_a_write_hands_over_and_comes_back_with_a
             r = create(k.c, name);
             made += r == 0;
         }
-        until(master_keeper_ready(keeper, why, sizeof(why)) < 0 && strstr(why, "waiting for room"));
+        until(master_supervisor_ready(supervisor, why, sizeof(why)) < 0 && strstr(why, "waiting for room"));
         until(k.journal->unfit == LINK_UNFIT_STOPS && k.journal->lease_back);
         caller_free(take(k.c));
         ballast(&k, UINT64_MAX);
-        ck_ok(master_keeper_wait_ready(keeper, 20000));
+        ck_ok(master_supervisor_wait_ready(supervisor, 20000));
         k.c = caller_new(k.socket);
         open_session(k.c);
         for (int i = 0; i < made; i++) {
@@ -162,7 +162,7 @@ TEST_TIMEOUT(disk_full_in_the_middle_of_a_write_hands_over_and_comes_back_with_a
         caller_free(take(k.c));
     }
     ck_assert_int_eq(k.failed, 0);
-    master_keeper_free(keeper);
+    master_supervisor_free(supervisor);
     cluster_fini(&k);
 }
 
@@ -175,15 +175,15 @@ TEST(disk_full_at_the_start_is_waited_for)
     k.options.disk_reserve_bytes = 0;
     ballast(&k, 0);
     struct master_config mc = {&k.options, &k.cluster, k.metrics, cluster_failed, &k, NULL, NULL};
-    struct master_keeper *keeper;
-    ck_ok(master_keeper_new(&mc, &keeper));
-    ck_ok(master_keeper_start(keeper));
+    struct master_supervisor *supervisor;
+    ck_ok(master_supervisor_new(&mc, &supervisor));
+    ck_ok(master_supervisor_start(supervisor));
     char why[100];
-    until(master_keeper_ready(keeper, why, sizeof(why)) < 0 && strstr(why, "waiting for room"));
+    until(master_supervisor_ready(supervisor, why, sizeof(why)) < 0 && strstr(why, "waiting for room"));
     ballast(&k, UINT64_MAX);
-    ck_ok(master_keeper_wait_ready(keeper, 20000));
+    ck_ok(master_supervisor_wait_ready(supervisor, 20000));
     ck_assert_int_eq(k.failed, 0);
-    master_keeper_free(keeper);
+    master_supervisor_free(supervisor);
     cluster_fini(&k);
 }
 

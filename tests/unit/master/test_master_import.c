@@ -112,7 +112,7 @@ struct place_job {
 static void rig_place_run(struct loop_job *job)
 {
     struct place_job *j = container_of(job, struct place_job, job);
-    j->p->mount = 1;
+    j->p->attachment = 1;
     j->p->prefix = text_of(j->k->prefixes[j->p->directory - 5]);
     master_import_placed(j->p, j->p->prefix.p ? 0 : -ENODATA);
     free(j);
@@ -169,12 +169,12 @@ static void rig_sweep(void *arg, struct master_import_sweep *s)
     loop_post(master_ufs_loop(k->ufs), &j->job);
 }
 
-static int rig_describe(void *arg, uint32_t mount, struct rec_mount *ret, struct buf *texts)
+static int rig_describe(void *arg, uint32_t attachment, struct rec_attachment *ret, struct buf *texts)
 {
     struct rig *k = arg;
-    if (mount != 1 || k->gone)
+    if (attachment != 1 || k->gone)
         return -ENOENT;
-    *ret = (struct rec_mount){.mount = 1, .uri = text_of(k->uri)};
+    *ret = (struct rec_attachment){.attachment = 1, .uri = text_of(k->uri)};
     return 0;
 }
 
@@ -287,7 +287,7 @@ TEST(import_asks_for_one_name)
     rig_fini(&k);
 }
 
-TEST(import_knows_no_names_of_what_is_not_below_a_mount)
+TEST(import_knows_no_names_of_what_is_not_below_an_attachment)
 {
     struct rig k;
     rig_init(&k);
@@ -475,7 +475,7 @@ TEST(import_tells_what_the_under_file_system_said)
     ck_assert_int_eq(finish(want(&k, "", "", 5000)), -CV_NOT_LEADER);
     k.fail = 0;
     k.gone = true;
-    master_ufs_mounts_changed(k.ufs);
+    master_ufs_attachments_changed(k.ufs);
     ck_assert_int_eq(finish(want(&k, "", "a", 5000)), -ENOENT);
     struct master_ufs_stats s;
     master_ufs_get_stats(k.ufs, &s);

@@ -7,8 +7,8 @@
 
 #include "base/bound.h"
 #include "base/cleanup.h"
-#include "meta/master/mirror/sync_db.h"
-#include "wire/mirror_flags.h"
+#include "meta/master/writeback/sync_db.h"
+#include "wire/writeback_flags.h"
 
 static const char *query(const char *sql)
 {
@@ -26,7 +26,7 @@ static const char *query(const char *sql)
 
 static void add_steps(const char *const *migrations, int count)
 {
-    const struct msg_mirror_report r = {.outcome = MIRROR_DONE, .object.key = TEXT("it's; --"), .sent_bytes = 10};
+    const struct msg_writeback_report r = {.outcome = WRITEBACK_DONE, .object.key = TEXT("it's; --"), .sent_bytes = 10};
     struct sync_db *db;
     ck_ok(sync_db_open("sync.db", migrations, &db));
     sync_db_begin(db, true, 125 * NS_PER_S);
@@ -75,14 +75,14 @@ static void add_parts(const char *upload_id, uint32_t count)
     struct buf list cleanup(buf_fini) = {0};
     struct sync_db *db;
     for (uint32_t n = 1; n <= count; n++)
-        ck_ok(rec_mirror_part_append(&list, &(struct rec_mirror_part){n, 5, TEXT("e")}));
+        ck_ok(rec_writeback_part_append(&list, &(struct rec_writeback_part){n, 5, TEXT("e")}));
     ck_ok(sync_db_open("sync.db", sync_db_migrations, &db));
     sync_db_begin(db, true, 0);
-    sync_db_mount(db, &(struct rec_mirror_mount){0}, 0);
-    sync_db_object(db, 0, 1, &(struct rec_mirror_entry){.upload_id = text_of(upload_id)});
-    sync_db_step(db, &(struct msg_mirror_report){.outcome = MIRROR_RUNNING,
-                                                 .upload_id = text_of(upload_id),
-                                                 .part_list = wire_list_of(&list, count)});
+    sync_db_attachment(db, &(struct rec_writeback_attachment){0}, 0);
+    sync_db_object(db, 0, 1, &(struct rec_writeback_entry){.upload_id = text_of(upload_id)});
+    sync_db_step(db, &(struct msg_writeback_report){.outcome = WRITEBACK_RUNNING,
+                                                    .upload_id = text_of(upload_id),
+                                                    .part_list = wire_list_of(&list, count)});
     ck_ok(sync_db_commit(db));
     sync_db_free(db);
 }

@@ -75,7 +75,7 @@ static struct meta_inode full_inode(void)
         .ufs_at = TEXT("old/key"),
         .ttl_due_ns = 99,
         .ufs_flags = 2,
-        .mount = 8,
+        .attachment = 8,
         .xattr_count = 2,
         .xattr_name_bytes = 20,
         .ttl_action = 1,
@@ -103,7 +103,7 @@ TEST(meta_format_inode_with_everything_in_it_comes_back)
     ck_assert_uint_eq(back.base_bytes, i.base_bytes);
     ck_assert_uint_eq(back.allocated, i.allocated);
     ck_assert(back.ufs_mtime_ns == i.ufs_mtime_ns && back.ufs_length == i.ufs_length && back.ufs_flags == i.ufs_flags);
-    ck_assert(back.ttl_due_ns == i.ttl_due_ns && back.ttl_action == i.ttl_action && back.mount == i.mount);
+    ck_assert(back.ttl_due_ns == i.ttl_due_ns && back.ttl_action == i.ttl_action && back.attachment == i.attachment);
     ck_assert(back.replicas == 3 && back.tier == 2 && back.policy_flags == 1 && back.block_shift == 26);
     ck_assert(back.xattr_count == 2 && back.xattr_name_bytes == 20);
     exact(row, n, decode_inode, false);
@@ -134,10 +134,10 @@ TEST(meta_format_inode_of_an_ordinary_file_is_small_and_has_these_bytes)
     exact(row, n, decode_inode, false);
 }
 
-static int decode_mount(struct text v)
+static int decode_attachment(struct text v)
 {
-    struct meta_mount_row m;
-    return meta_mount_decode(3, v, &m);
+    struct meta_attachment_row m;
+    return meta_attachment_decode(3, v, &m);
 }
 
 static int decode_worker(struct text v)
@@ -146,28 +146,28 @@ static int decode_worker(struct text v)
     return meta_worker_decode(3, v, &w);
 }
 
-TEST(meta_format_mount_and_worker_rows_come_back)
+TEST(meta_format_attachment_and_worker_rows_come_back)
 {
-    uint8_t row[META_MOUNT_MAX], params[256], *end = params;
+    uint8_t row[META_ATTACHMENT_MAX], params[256], *end = params;
     end = meta_param_put(end, TEXT("endpoint"), TEXT("http://x"));
     end = meta_param_put(end, TEXT("region"), TEXT(""));
-    const struct meta_mount_row m = {.mount = 3,
-                                     .mode = 2,
-                                     .written = true,
-                                     .flags = 1,
-                                     .inode = 1ull << 40,
-                                     .created_ns = 123456789,
-                                     .name = TEXT("data"),
-                                     .path = TEXT("/a/data"),
-                                     .uri = TEXT("s3://b/p"),
-                                     .param_count = 2,
-                                     .params = bytes(params, (size_t)(end - params))};
-    struct meta_mount_row back;
+    const struct meta_attachment_row m = {.attachment = 3,
+                                          .mode = 2,
+                                          .written = true,
+                                          .flags = 1,
+                                          .inode = 1ull << 40,
+                                          .created_ns = 123456789,
+                                          .name = TEXT("data"),
+                                          .path = TEXT("/a/data"),
+                                          .uri = TEXT("s3://b/p"),
+                                          .param_count = 2,
+                                          .params = bytes(params, (size_t)(end - params))};
+    struct meta_attachment_row back;
     struct text left, name, value;
-    uint32_t n = meta_mount_encode(&m, row);
-    ck_assert_uint_le(n, meta_mount_bytes(&m));
-    ck_assert_int_eq(meta_mount_decode(3, bytes(row, n), &back), 0);
-    ck_assert(back.mount == 3 && back.mode == 2 && back.written && back.flags == 1 && back.inode == m.inode &&
+    uint32_t n = meta_attachment_encode(&m, row);
+    ck_assert_uint_le(n, meta_attachment_bytes(&m));
+    ck_assert_int_eq(meta_attachment_decode(3, bytes(row, n), &back), 0);
+    ck_assert(back.attachment == 3 && back.mode == 2 && back.written && back.flags == 1 && back.inode == m.inode &&
               back.created_ns == m.created_ns && back.param_count == 2);
     ck_assert(text_equal(back.name, m.name) && text_equal(back.path, m.path) && text_equal(back.uri, m.uri));
     left = back.params;
@@ -175,7 +175,7 @@ TEST(meta_format_mount_and_worker_rows_come_back)
               text_equal(value, TEXT("http://x")));
     ck_assert(meta_param_next(&left, &name, &value) && text_equal(name, TEXT("region")) && value.n == 0);
     ck_assert(!meta_param_next(&left, &name, &value));
-    exact(row, n, decode_mount, false);
+    exact(row, n, decode_attachment, false);
 
     const struct meta_worker_row w = {.worker = 3,
                                       .weight = 300,

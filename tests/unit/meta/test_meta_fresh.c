@@ -24,7 +24,7 @@ struct world {
     struct rig g;
     struct prng prng;
     uint64_t now_ns, staleness_ns, top, seed;
-    uint32_t mount;
+    uint32_t attachment;
     int version;
     struct moment *past[PATHS];
     uint32_t moments[PATHS];
@@ -236,13 +236,13 @@ static void play(uint64_t seed, const char *staleness, uint64_t ms, uint32_t slo
 {
     struct world w = {.seed = seed, .prng = {seed}, .now_ns = 1000 * MS, .staleness_ns = ms * MS};
     struct buf params = {0};
-    rec_mount_param_append(&params, &(struct rec_mount_param){TEXT("max_staleness"), text_of(staleness)});
+    rec_attachment_param_append(&params, &(struct rec_attachment_param){TEXT("max_staleness"), text_of(staleness)});
     rig_init(&w.g, &(struct meta_options){.lease_ms = 30, .fresh_slots = slots});
     w.g.evict_chance = seed % 3 ? 0 : 20;
-    ck_assert_int_eq(SEND(&w.g, mount_add, .parent = META_ROOT, .name = TEXT("m"), .path = TEXT("/m"),
-                          .uri = TEXT("s3://b"), .mode = MOUNT_CACHE, .params = wire_list_of(&params, 1)),
+    ck_assert_int_eq(SEND(&w.g, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .path = TEXT("/m"),
+                          .uri = TEXT("s3://b"), .mode = ATTACHMENT_CACHE, .params = wire_list_of(&params, 1)),
                      0);
-    w.top = w.g.q.answer.mount_add.attr.inode;
+    w.top = w.g.q.answer.attachment_add.attr.inode;
     rig_commit(&w.g);
     for (uint32_t i = 0; i < PATHS; i++)
         set_state(&w, i, NOTHING);
@@ -266,7 +266,7 @@ static void play(uint64_t seed, const char *staleness, uint64_t ms, uint32_t slo
     rig_fini(&w.g);
 }
 
-TEST(meta_fresh_shows_nothing_that_is_older_than_the_mount_allows)
+TEST(meta_fresh_shows_nothing_that_is_older_than_the_attachment_allows)
 {
     for (uint64_t seed = 1; seed <= 60; seed++) {
         play(seed, "100ms", 100, 0);
@@ -289,12 +289,12 @@ static struct rig g;
 static uint64_t mounted(const char *staleness)
 {
     struct buf params = {0};
-    rec_mount_param_append(&params, &(struct rec_mount_param){TEXT("max_staleness"), text_of(staleness)});
+    rec_attachment_param_append(&params, &(struct rec_attachment_param){TEXT("max_staleness"), text_of(staleness)});
     rig_init(&g, &(struct meta_options){.lease_ms = 1000});
-    int r = SEND(&g, mount_add, .parent = META_ROOT, .name = TEXT("m"), .path = TEXT("/m"), .uri = TEXT("s3://b"),
-                 .mode = MOUNT_CACHE, .params = wire_list_of(&params, 1));
+    int r = SEND(&g, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .path = TEXT("/m"), .uri = TEXT("s3://b"),
+                 .mode = ATTACHMENT_CACHE, .params = wire_list_of(&params, 1));
     buf_fini(&params);
-    return r < 0 ? 0 : g.q.answer.mount_add.attr.inode;
+    return r < 0 ? 0 : g.q.answer.attachment_add.attr.inode;
 }
 
 static struct meta_import import(uint64_t directory, uint64_t asked_ns, struct meta_import_name name, bool complete)

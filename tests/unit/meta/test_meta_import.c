@@ -9,16 +9,16 @@
 #define HOUR 3600000000000ull
 
 static struct rig g;
-static uint32_t mount;
+static uint32_t attachment;
 
 static uint64_t start(uint32_t flags)
 {
     rig_init(&g, NULL);
-    ck_assert_int_eq(SEND(&g, mount_add, .parent = META_ROOT, .name = TEXT("m"), .path = TEXT("/m"),
-                          .uri = TEXT("s3://b"), .mode = MOUNT_CACHE, .flags = flags),
+    ck_assert_int_eq(SEND(&g, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .path = TEXT("/m"),
+                          .uri = TEXT("s3://b"), .mode = ATTACHMENT_CACHE, .flags = flags),
                      0);
-    mount = g.q.answer.mount_add.mount;
-    uint64_t inode = g.q.answer.mount_add.attr.inode;
+    attachment = g.q.answer.attachment_add.attachment;
+    uint64_t inode = g.q.answer.attachment_add.attr.inode;
     rig_commit(&g);
     return inode;
 }
@@ -92,7 +92,7 @@ static void asked(void)
 static void expect_unlisted(uint64_t directory, const char *key, const char *name)
 {
     ck_assert_uint_eq(g.q.unlisted.directory, directory);
-    ck_assert_uint_eq(g.q.unlisted.mount, mount);
+    ck_assert_uint_eq(g.q.unlisted.attachment, attachment);
     ck_assert(text_equal(g.q.unlisted.key, text_of(key)));
     ck_assert(text_equal(g.q.unlisted.name, text_of(name)));
 }
@@ -151,16 +151,17 @@ TEST(meta_import_takes_over_sizes_times_and_identities)
     uint64_t own = a->inode;
     ck_assert_int_eq(SEND(&g, open, .inode = f, .flags = O_RDONLY), 0);
     const struct rec_layout *l = &g.q.answer.open.layout;
-    ck_assert(l->base_version == 1 && l->base_bytes == 1ull << 33 && l->mount == mount && l->block_shift == 26);
+    ck_assert(l->base_version == 1 && l->base_bytes == 1ull << 33 && l->attachment == attachment &&
+              l->block_shift == 26);
     ck_assert_uint_eq(l->flags & LAYOUT_READ_ONLY, LAYOUT_READ_ONLY);
     ck_assert_int_eq(SEND(&g, origin, .inode = f), 0);
     const struct msg_origin_answer *o = &g.q.answer.origin;
-    ck_assert(o->mount == mount && text_equal(o->key, TEXT("f")) && text_equal(o->etag, TEXT("\"tag\"")));
+    ck_assert(o->attachment == attachment && text_equal(o->key, TEXT("f")) && text_equal(o->etag, TEXT("\"tag\"")));
     ck_assert(o->version == 1 && o->base_bytes == 1ull << 33 && o->size == 1ull << 33);
     ck_assert_int_eq(SEND(&g, origin, .inode = own), 0);
     ck_assert(text_equal(o->key, TEXT("%6fwn")) && o->etag.n == 0 && o->mtime_ns == 5);
     ck_assert_int_eq(SEND(&g, origin, .inode = top), 0); /* a directory: what its names' keys begin with */
-    ck_assert(o->mount == mount && o->key.n == 0);
+    ck_assert(o->attachment == attachment && o->key.n == 0);
     ck_assert_int_eq(SEND(&g, origin, .inode = META_ROOT), -ENOENT);
     ck_assert_int_eq(SEND(&g, origin, .inode = 99999), -ENOENT);
     struct meta_stats s;
@@ -230,7 +231,7 @@ TEST(meta_import_of_another_object_gives_the_name_a_new_inode)
 
 TEST(meta_import_leaves_what_was_changed_here)
 {
-    uint64_t top = start(MOUNT_WRITABLE);
+    uint64_t top = start(ATTACHMENT_WRITABLE);
     const struct meta_import_name names[] = {file("f", 10, "a"), file("g", 10, "a"), dir("d")};
     ck_assert_int_eq(import(top, names, 3, true), 0);
     uint64_t f = inode_of(top, "f"), d = inode_of(top, "d");
@@ -335,7 +336,7 @@ static void list_all(uint64_t d, const struct meta_import_name *names, uint32_t 
 
 TEST(meta_import_tells_what_is_otherwise_there_and_may_leave_it_so)
 {
-    uint64_t top = start(MOUNT_WRITABLE);
+    uint64_t top = start(ATTACHMENT_WRITABLE);
     struct meta_changes c = {0};
     struct meta_import_name before[] = {file("same", 1, "e"), file("other", 2, "e"), file("gone", 3, "e"),
                                         file("mine", 4, "e"), dir("d")};
@@ -365,7 +366,7 @@ TEST(meta_import_tells_what_is_otherwise_there_and_may_leave_it_so)
 
 TEST(meta_import_changes_of_unseen_names_are_asked_for_first)
 {
-    uint64_t top = start(MOUNT_WRITABLE);
+    uint64_t top = start(ATTACHMENT_WRITABLE);
     ck_assert_int_eq(SEND(&g, mkdir, .parent = top, .name = TEXT("n")), -CV_NOT_LISTED);
     expect_unlisted(top, "", ""); /* all names: what is removed here might come back with one */
     asked();
@@ -417,7 +418,7 @@ TEST(meta_import_tells_whoever_may_read_a_file_which_object_it_is)
     uint64_t f = inode_of(top, "f"), own = inode_of(top, "own");
     g.as_of_ns = HOUR + 5000000;
     ck_assert_int_eq(SEND(&g, object, .inode = f), 0);
-    ck_assert(o->mount == mount && text_equal(o->key, TEXT("f")) && text_equal(o->etag, TEXT("tag")));
+    ck_assert(o->attachment == attachment && text_equal(o->key, TEXT("f")) && text_equal(o->etag, TEXT("tag")));
     ck_assert(o->size == 7 && o->mtime_ns == 1007);
     ck_assert_uint_eq(o->compared_ms, 5);
     ck_assert_int_eq(SEND(&g, object, .inode = top), 0);
@@ -432,7 +433,7 @@ TEST(meta_import_tells_whoever_may_read_a_file_which_object_it_is)
 
 TEST(meta_import_origin_of_what_was_moved_here_stays_where_it_was)
 {
-    uint64_t top = start(MOUNT_WRITABLE);
+    uint64_t top = start(ATTACHMENT_WRITABLE);
     const struct meta_import_name names[] = {dir("a"), dir("b")};
     ck_assert_int_eq(import(top, names, 2, true), 0);
     uint64_t a = inode_of(top, "a"), b = inode_of(top, "b");
@@ -465,14 +466,14 @@ TEST(meta_import_origin_of_what_was_moved_here_stays_where_it_was)
     rig_fini(&g);
 }
 
-TEST(meta_import_adds_to_a_mirrored_mount_until_a_directory_is_known_and_never_takes)
+TEST(meta_import_adds_to_a_writeback_attachment_until_a_directory_is_known_and_never_takes)
 {
     rig_init(&g, NULL);
-    ck_assert_int_eq(SEND(&g, mount_add, .parent = META_ROOT, .name = TEXT("m"), .path = TEXT("/m"),
-                          .uri = TEXT("s3://b"), .mode = MOUNT_FS),
+    ck_assert_int_eq(SEND(&g, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .path = TEXT("/m"),
+                          .uri = TEXT("s3://b"), .mode = ATTACHMENT_FS),
                      0);
-    mount = g.q.answer.mount_add.mount;
-    uint64_t top = g.q.answer.mount_add.attr.inode;
+    attachment = g.q.answer.attachment_add.attachment;
+    uint64_t top = g.q.answer.attachment_add.attr.inode;
     const struct meta_import_name names[] = {file("f", 10, "a"), file("g", 10, "a"), dir("d")};
     ck_assert_int_eq(look(&g, top, "f"), -CV_NOT_LISTED);
     expect_unlisted(top, "", ""); /* all of it, not one name */
@@ -662,7 +663,7 @@ static uint8_t verdict(uint64_t worker, uint64_t inode, uint32_t block, uint64_t
 
 TEST(meta_import_blocks_are_dropped_only_when_they_are_nobodys)
 {
-    uint64_t top = start(MOUNT_WRITABLE);
+    uint64_t top = start(ATTACHMENT_WRITABLE);
     meta_on_place(g.m, place, NULL);
     ck_assert_int_eq(import_one(top, file("f", 100u << 20, "e")), 0);
     ck_assert_int_eq(import_one(top, file("gone", 1, "e")), 0);
@@ -692,7 +693,7 @@ TEST(meta_import_blocks_are_dropped_only_when_they_are_nobodys)
 
 TEST(meta_import_blocks_of_grants_that_were_given_up_are_told_at_once)
 {
-    uint64_t top = start(MOUNT_WRITABLE);
+    uint64_t top = start(ATTACHMENT_WRITABLE);
     meta_on_place(g.m, place, NULL);
     ck_assert_int_eq(import_one(top, file("f", 100u << 20, "e")), 0);
     uint64_t f = inode_of(top, "f");
@@ -724,7 +725,7 @@ static bool is_checked(void *arg, uint64_t worker)
 
 TEST(meta_import_what_was_given_up_is_known_until_workers_have_asked)
 {
-    uint64_t top = start(MOUNT_WRITABLE);
+    uint64_t top = start(ATTACHMENT_WRITABLE);
     meta_on_place(g.m, place, NULL);
     meta_on_checked(g.m, is_checked);
     ck_assert_int_eq(import_one(top, file("f", 100u << 20, "e")), 0);

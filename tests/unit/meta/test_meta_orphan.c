@@ -234,12 +234,12 @@ TEST(meta_orphan_handles_are_taken_from_who_may_have_had_them)
     rig_fini(&g);
 }
 
-static int mount_with(const char *param)
+static int attachment_with(const char *param)
 {
     struct buf list cleanup(buf_fini) = {0};
-    ck_assert_int_eq(rec_mount_param_append(&list, &(struct rec_mount_param){text_of(param), TEXT("0")}), 0);
-    return SEND(&g, mount_add, .parent = META_ROOT, .name = text_of(param), .path = TEXT("/p"),
-                .uri = TEXT("s3://bucket"), .mode = MOUNT_CACHE, .params = wire_list_of(&list, 1));
+    ck_assert_int_eq(rec_attachment_param_append(&list, &(struct rec_attachment_param){text_of(param), TEXT("0")}), 0);
+    return SEND(&g, attachment_add, .parent = META_ROOT, .name = text_of(param), .path = TEXT("/p"),
+                .uri = TEXT("s3://bucket"), .mode = ATTACHMENT_CACHE, .params = wire_list_of(&list, 1));
 }
 
 /* Raised once, by a batch that is of the new level itself; and what is not committed can be taken back. */
@@ -249,13 +249,13 @@ TEST(meta_orphan_the_feature_level_is_raised_by_a_committed_batch)
     rig_init(&g, &o);
     ck_assert_uint_eq(meta_level(g.m), 1);
     ck_assert_int_eq(SEND(&g, upgrade, .level = 2), -CV_FORMAT_TOO_NEW); /* not this program */
-    ck_assert_int_eq(SEND(&g, mount_add, .parent = META_ROOT, .name = TEXT("m"), .path = TEXT("/m"),
-                          .mode = MOUNT_SCRATCH, .ack_mode = MOUNT_ACK_LOCAL),
+    ck_assert_int_eq(SEND(&g, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .path = TEXT("/m"),
+                          .mode = ATTACHMENT_SCRATCH, .ack_mode = ATTACHMENT_ACK_LOCAL),
                      -CV_LEVEL_TOO_LOW);
     /* Programs of the first release refuse a mount whose parameters they do not know. */
-    ck_assert_int_eq(mount_with("credentials"), -CV_LEVEL_TOO_LOW);
-    ck_assert_int_eq(mount_with("max_staleness"), -CV_LEVEL_TOO_LOW);
-    ck_assert_int_eq(mount_with("region"), 0);
+    ck_assert_int_eq(attachment_with("credentials"), -CV_LEVEL_TOO_LOW);
+    ck_assert_int_eq(attachment_with("max_staleness"), -CV_LEVEL_TOO_LOW);
+    ck_assert_int_eq(attachment_with("region"), 0);
     rig_commit(&g);
     rig_flush(&g);
     g.options.level_max = 0;

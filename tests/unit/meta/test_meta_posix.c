@@ -65,14 +65,14 @@ TEST(meta_posix_a_tree_with_long_acls_is_purged)
 {
     rig_init(&g, NULL);
     ck_ok(SEND(&g, setxattr, .inode = META_ROOT, .name = DEFAULT, .value = acl_of(250)));
-    ck_ok(SEND(&g, mount_add, .parent = META_ROOT, .name = TEXT("m"), .mode = MOUNT_SCRATCH));
-    const struct msg_mount_add_answer m = g.q.answer.mount_add;
+    ck_ok(SEND(&g, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .mode = ATTACHMENT_SCRATCH));
+    const struct msg_attachment_add_answer m = g.q.answer.attachment_add;
     for (int i = 0; i < 300; i++) {
         char name[16];
         snprintf(name, sizeof(name), "%d", i);
         make_file(&g, make_dir(&g, m.attr.inode, name), "f");
     }
-    ck_ok(SEND(&g, mount_remove, .mount = m.mount, .flags = MOUNT_FORCE));
+    ck_ok(SEND(&g, attachment_remove, .attachment = m.attachment, .flags = ATTACHMENT_FORCE));
     rig_commit(&g);
     rig_purge_all(&g);
     ck_assert_uint_eq(g.m->now.inodes, 1);

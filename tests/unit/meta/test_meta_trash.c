@@ -11,15 +11,15 @@
 #define MANY    (2 * TRASH_PAGE + 7)
 
 static struct rig g;
-static uint32_t mount;
+static uint32_t attachment;
 static uint64_t top;
 static struct rec_trash_entry oldest;
 
 static void attach(const char *name)
 {
-    ck_ok(SEND(&g, mount_add, .parent = META_ROOT, .name = text_of(name), .mode = MOUNT_SCRATCH));
-    mount = g.q.answer.mount_add.mount;
-    top = g.q.answer.mount_add.attr.inode;
+    ck_ok(SEND(&g, attachment_add, .parent = META_ROOT, .name = text_of(name), .mode = ATTACHMENT_SCRATCH));
+    attachment = g.q.answer.attachment_add.attachment;
+    top = g.q.answer.attachment_add.attr.inode;
 }
 
 static void begin(uint32_t level)
@@ -33,7 +33,7 @@ static uint32_t listed(void)
 {
     uint32_t count = 0;
     for (uint64_t from = 1; from; from = g.q.answer.trash_list.next_ns) {
-        ck_ok(SEND(&g, trash_list, .mount = mount, .from_ns = from));
+        ck_ok(SEND(&g, trash_list, .attachment = attachment, .from_ns = from));
         rec_for_each (trash_entry, e, &g.q.answer.trash_list.entries)
             oldest = count++ ? oldest : e;
     }
@@ -77,7 +77,7 @@ static void nothing_is_left(uint64_t inodes)
     rig_fini(&g);
 }
 
-TEST(meta_trash_entries_of_all_mounts_expire_by_age_under_a_new_leader)
+TEST(meta_trash_entries_of_all_attachments_expire_by_age_under_a_new_leader)
 {
     begin(0);
     discard(5000);
@@ -126,9 +126,9 @@ TEST(meta_trash_is_emptied_by_turning_it_off_by_detaching_and_by_a_full_disk)
         discard(5000);
         pass(0, 0);
         if (how == 0)
-            ck_ok(SEND(&g, trash_keep, .mount = mount));
+            ck_ok(SEND(&g, trash_keep, .attachment = attachment));
         else if (how == 1)
-            ck_ok(SEND(&g, mount_remove, .mount = mount, .flags = MOUNT_FORCE));
+            ck_ok(SEND(&g, attachment_remove, .attachment = attachment, .flags = ATTACHMENT_FORCE));
         else
             meta_set_full(g.m, true);
         pass(0, 0);
@@ -144,17 +144,18 @@ TEST(meta_trash_is_closed_to_strangers_and_restores_once)
     listed();
     put_le64(packed, oldest.removed_ns);
 #define RESTORE(to)                                                                                                    \
-    SEND(&g, trash_restore, .mount = mount, .removed_ns = oldest.removed_ns, .parent = (to), .name = TEXT("g"))
+    SEND(&g, trash_restore, .attachment = attachment, .removed_ns = oldest.removed_ns, .parent = (to),                 \
+         .name = TEXT("g"))
     g.head.uid = 7;
     ck_assert_uint_eq(listed(), 0);
     ck_error(RESTORE(top), -EPERM);
-    ck_error(SEND(&g, trash_purge, .mount = mount, .removed = key_of(packed, 8)), -EPERM);
-    ck_error(SEND(&g, trash_keep, .mount = mount), -EPERM);
+    ck_error(SEND(&g, trash_purge, .attachment = attachment, .removed = key_of(packed, 8)), -EPERM);
+    ck_error(SEND(&g, trash_keep, .attachment = attachment), -EPERM);
     g.head.uid = 0;
     ck_error(RESTORE(META_ROOT), -EXDEV);
     ck_ok(RESTORE(top));
     ck_error(RESTORE(top), -ENOENT);
-    ck_ok(SEND(&g, trash_purge, .mount = mount, .removed = key_of(packed, 8)));
+    ck_ok(SEND(&g, trash_purge, .attachment = attachment, .removed = key_of(packed, 8)));
     pass(2 * KEEP_NS, UINT64_MAX);
     ck_ok(SEND(&g, layout, .inode = f));
     ck_assert(g.q.answer.layout.attr.nlink == 1 && g.q.answer.layout.layout.extents.count == 1);
@@ -174,7 +175,7 @@ TEST(meta_trash_an_open_file_outlives_it_and_an_old_level_has_none)
     nothing_is_left(2);
 
     begin(META_LEVEL_POSIX - 1);
-    ck_error(SEND(&g, trash_keep, .mount = mount, .keep_ms = 1), -CV_LEVEL_TOO_LOW);
+    ck_error(SEND(&g, trash_keep, .attachment = attachment, .keep_ms = 1), -CV_LEVEL_TOO_LOW);
     discard(5000);
     pass(0, 0);
     nothing_is_left(2);
@@ -185,7 +186,7 @@ TEST(meta_trash_an_entry_without_its_inode_stops_nothing)
     uint8_t key[TRASH_KEY_BYTES], value[META_TRASH_MAX];
     const struct meta_trash_row row = {.inode = 999, .name = TEXT("x")};
     begin(0);
-    store_put(&g.store, META_TABLE_trash, trash_key(mount, 1, key), key_of(value, meta_trash_encode(&row, value)));
+    store_put(&g.store, META_TABLE_trash, trash_key(attachment, 1, key), key_of(value, meta_trash_encode(&row, value)));
     discard(0);
     ck_assert_uint_eq(listed(), 1);
     pass(2 * KEEP_NS, 0);

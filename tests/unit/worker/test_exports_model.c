@@ -95,7 +95,7 @@ static uint32_t length_of(uint32_t inode, uint32_t index)
 static struct block_place place_in(uint32_t inode, uint32_t index)
 {
     return (struct block_place){
-        .block_bytes = MIB, .length = length_of(inode, index), .file_bytes = size_of_file(inode), .mount = 3};
+        .block_bytes = MIB, .length = length_of(inode, index), .file_bytes = size_of_file(inode), .attachment = 3};
 }
 
 static struct block_key current(uint32_t inode, uint32_t index)
@@ -200,7 +200,7 @@ static void open_block(struct client *c, uint32_t inode, uint32_t index)
                                          .base_length = length_of(inode, index),
                                          .block_bytes = MIB,
                                          .file_bytes = size_of_file(inode),
-                                         .mount = 3},
+                                         .attachment = 3},
                                .have = have ? have->file : 0,
                                .order = call->opening.order};
     ck_ok(msg_block_open_encode(&q, &call->body));

@@ -39,8 +39,8 @@ struct fake_master {
     struct loop *loop;
     struct rpc_server *rpc;
     char address[64], uri[512];
-    _Atomic uint32_t registered, beats, origins, mounts_asked, changed, sessions_asked, sweeps;
-    _Atomic uint64_t dropped, mounts_version;
+    _Atomic uint32_t registered, beats, origins, attachments_asked, changed, sessions_asked, sweeps;
+    _Atomic uint64_t dropped, attachments_version;
     _Atomic int refuse;             /* everything is answered with this error */
     _Atomic uint64_t session_ended; /* of sessions_check */
     _Atomic bool register_again;
@@ -70,7 +70,7 @@ static inline void master_origin(struct fake_master *m, struct rpc_request *q)
     snprintf(etag, sizeof(etag), "%llx-%llx", (unsigned long long)st.st_ino,
              (unsigned long long)st.st_mtim.tv_sec * 1000000000ull + (unsigned long long)st.st_mtim.tv_nsec);
     struct msg_origin_answer a = {
-        .mount = 1,
+        .attachment = 1,
         .key = text_of(key),
         .version = BASE + m->truncated_base,
         .base_bytes = (uint64_t)st.st_size,
@@ -84,7 +84,8 @@ static inline void master_origin(struct fake_master *m, struct rpc_request *q)
 static inline void master_beat(struct fake_master *m, struct rpc_request *q)
 {
     struct msg_worker_heartbeat h;
-    struct msg_worker_heartbeat_answer a = {.mounts_version = m->mounts_version, .register_again = m->register_again};
+    struct msg_worker_heartbeat_answer a = {.attachments_version = m->attachments_version,
+                                            .register_again = m->register_again};
     struct buf drops = {0};
     ck_ok(msg_worker_heartbeat_decode(q->body, q->header.body_len, &h));
     m->beats++;
@@ -99,15 +100,15 @@ static inline void master_beat(struct fake_master *m, struct rpc_request *q)
     buf_fini(&drops);
 }
 
-static inline void master_mounts(struct fake_master *m, struct rpc_request *q)
+static inline void master_attachments(struct fake_master *m, struct rpc_request *q)
 {
-    struct rec_mount one = {.mount = 1, .inode = 1, .path = text_of("/"), .uri = text_of(m->uri)};
-    struct msg_worker_mounts_answer a = {.mounts_version = m->mounts_version};
+    struct rec_attachment one = {.attachment = 1, .inode = 1, .path = text_of("/"), .uri = text_of(m->uri)};
+    struct msg_worker_attachments_answer a = {.attachments_version = m->attachments_version};
     struct buf list = {0};
-    m->mounts_asked++;
-    rec_mount_append(&list, &one);
-    a.mounts = wire_list_of(&list, 1);
-    rpc_answer(q, 0, 0, msg_worker_mounts_answer_desc(), &a);
+    m->attachments_asked++;
+    rec_attachment_append(&list, &one);
+    a.attachments = wire_list_of(&list, 1);
+    rpc_answer(q, 0, 0, msg_worker_attachments_answer_desc(), &a);
     buf_fini(&list);
 }
 
@@ -141,13 +142,13 @@ static inline void master_request(struct rpc_request *q, void *user)
     switch (q->header.type) {
     case MSG_worker_register: {
         struct msg_worker_register_answer a = {
-            .heartbeat_ms = 20, .mounts_version = m->mounts_version, .incarnation = m->incarnation};
+            .heartbeat_ms = 20, .attachments_version = m->attachments_version, .incarnation = m->incarnation};
         m->registered++;
         rpc_answer(q, 0, 0, msg_worker_register_answer_desc(), &a);
         break;
     }
     case MSG_worker_heartbeat: master_beat(m, q); break;
-    case MSG_worker_mounts: master_mounts(m, q); break;
+    case MSG_worker_attachments: master_attachments(m, q); break;
     case MSG_origin: master_origin(m, q); break;
     case MSG_origin_changed:
         m->changed++;
@@ -185,7 +186,7 @@ static inline void master_begin(struct fake_master *m)
     ck_ok(loop_start(m->loop));
     ck_ok(loop_call(m->loop, master_listen, m));
     snprintf(m->address, sizeof(m->address), "127.0.0.1:%u", rpc_server_port(m->rpc));
-    m->mounts_version = 1;
+    m->attachments_version = 1;
 }
 
 static inline void posted(void *arg)
@@ -348,7 +349,7 @@ static inline struct rec_block clean_block(uint64_t inode, uint32_t index, uint6
         .base_length = (uint32_t)(file_bytes > start ? min(file_bytes - start, (uint64_t)TEST_BLOCK) : 0),
         .block_bytes = TEST_BLOCK,
         .file_bytes = file_bytes,
-        .mount = 1,
+        .attachment = 1,
     };
 }
 
@@ -361,7 +362,7 @@ static inline struct rec_block written_block(uint64_t inode, uint64_t epoch, uin
         .valid_length = valid_length,
         .block_bytes = TEST_BLOCK,
         .file_bytes = valid_length,
-        .mount = 0,
+        .attachment = 0,
     };
 }
 

@@ -1,0 +1,224 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/error.h"
+#include "cli/connect.h"
+#include "cli/mount/mount.h"
+#include "client/client_ask.h"
+#include "wire/meta_flags.h"
+
+#define SET_MS    10000
+#define ATTACH_MS 60000 /* the store is asked, perhaps more than once */
+
+const char *attachment_mode_name(uint8_t mode)
+{
+    static const char *const names[] = {
+        [ATTACHMENT_CACHE] = "cache", [ATTACHMENT_FS] = "fs", [ATTACHMENT_SCRATCH] = "scratch"};
+    return mode < array_size(names) && names[mode] ? names[mode] : "?";
+}
+
+const char *attachment_ack_name(uint8_t ack)
+{
+    static const char *const names[] = {[ATTACHMENT_ACK_CLUSTER] = "cluster",
+                                        [ATTACHMENT_ACK_QUORUM] = "quorum",
+                                        [ATTACHMENT_ACK_LOCAL] = "local",
+                                        [ATTACHMENT_ACK_APPLIED] = "applied"};
+    return ack < array_size(names) ? names[ack] : "?";
+}
+
+int attachment_ack_parse(const char *name, uint8_t *ret)
+{
+    for (int ack = ATTACHMENT_ACK_CLUSTER; ack <= ATTACHMENT_ACK_APPLIED; ack++)
+        if (strcmp(attachment_ack_name((uint8_t)ack), name) == 0) {
+            *ret = (uint8_t)ack;
+            return 0;
+        }
+    return -EINVAL;
+}
+
+int attachment_set_ack(struct cli *cli, struct curvine *cv, const char *path, uint8_t ack)
+{
+    struct buf body cleanup(buf_fini) = {0}, none cleanup(buf_fini) = {0};
+    struct msg_attachment_list_answer list;
+    int r = cli_attachment_list(cv, &body, &list);
+    if (r < 0)
+        return cli_fail(cli, r, NULL, "list what is attached");
+    rec_for_each (attachment, m, &list.attachments) {
+        if (!text_equal(m.path, text_of(path)))
+            continue;
+        struct msg_attachment_set set = {.head = cli_head(), .attachment = m.attachment, .ack_mode = ack};
+        r = client_ask(cv, MSG_attachment_set, msg_attachment_set_desc(), &set, cli_timeout_ms(cli, SET_MS), &none);
+        if (r < 0)
+            return cli_fail(cli, r, attachment_hint_for(r), "set the ack mode of :%s", path);
+        if (cli->form == OUT_TABLE)
+            printf("changes below :%s are answered by mode %s%s\n", path, attachment_ack_name(ack),
+                   ack == m.ack_mode ? " already" : "");
+        return CLI_OK;
+    }
+    cli_say(cli, "cv mount: nothing is attached at ':%s'\n  try: cv mount, which lists what is\n", path);
+    return CLI_FAILED;
+}
+
+/* With or without a final slash. */
+static bool same_uri(struct text a, struct text b)
+{
+    while (a.n && a.p[a.n - 1] == '/')
+        a.n--;
+    while (b.n && b.p[b.n - 1] == '/')
+        b.n--;
+    return text_equal(a, b);
+}
+
+/* Typed again: what was given counts. What was only found does when the path was said, too: a host that mounts what others have attached
+ * does not change their keys. */
+static int attach_again(struct cli *cli, struct curvine *cv, const struct attachment *a, const struct rec_attachment *m)
+{
+    struct attachment_params p = {0};
+    const char *ignored = NULL;
+    memcpy(p.twice, a->params.twice, sizeof(p.twice));
+    if (a->mode_given && a->mode != m->mode)
+        return cli_usage(cli, "':%s' is attached in mode %s: to change that, detach it first", a->path,
+                         attachment_mode_name(m->mode));
+    if (a->flags & ~m->flags & ATTACHMENT_WRITABLE)
+        return cli_usage(cli, "':%s' is attached read-only: to change that, detach it first", a->path);
+    if (a->flags & ~m->flags & ATTACHMENT_WRITEBACK)
+        cli_say(cli,
+                "':%s' was attached by the first release, and still never writes to its bucket\n  try: attach the "
+                "bucket at another path, and copy your changes there\n",
+                a->path);
+    for (uint32_t i = 0; i < a->params.n; i++) {
+        if (a->params.found[i] && a->may_be_there) {
+            ignored = a->params.from[i];
+            continue;
+        }
+        p.name[p.n] = a->params.name[i]; /* borrowed */
+        p.value[p.n] = a->params.value[i];
+        p.from[p.n] = a->params.from[i];
+        p.found[p.n++] = a->params.found[i];
+    }
+    int status = attachment_update(cli, cv, m, &p, a->flags & ATTACHMENT_CHECK, NULL);
+    if (status == CLI_OK && ignored && cli->form == OUT_TABLE)
+        fprintf(stderr, "it keeps its keys; to give it those of %s: cv mount update :%s\n", ignored, a->path);
+    return status == CLI_OK && a->ack_given && !(a->flags & ATTACHMENT_CHECK)
+               ? attachment_set_ack(cli, cv, a->path, a->ack_mode)
+               : status;
+}
+
+/* Is something there already? Then *ret is the status, and nothing is left to do. */
+static bool is_attached(struct cli *cli, struct curvine *cv, const struct attachment *a, int *ret)
+{
+    struct buf body cleanup(buf_fini) = {0};
+    struct msg_attachment_list_answer list;
+    int r = cli_attachment_list(cv, &body, &list);
+    if (r < 0) {
+        *ret = cli_fail(cli, r, NULL, "list what is attached");
+        return true;
+    }
+    rec_for_each (attachment, m, &list.attachments) {
+        if (!text_equal(m.path, text_of(a->path)))
+            continue;
+        if (*a->uri && same_uri(m.uri, text_of(a->uri))) {
+            *ret = attach_again(cli, cv, a, &m);
+            return true;
+        }
+        if (!a->may_be_there)
+            return false; /* the master refuses it */
+        cli_say(cli, "cv mount: ':%s' is " TEXT_FMT " already, not %s\n  try: cv mount %s :/OTHER\n", a->path,
+                TEXT_ARG(m.uri), a->uri, a->uri);
+        *ret = CLI_FAILED;
+        return true;
+    }
+    return false;
+}
+
+static bool is_below(struct text path, struct text top)
+{
+    return path.n >= top.n && memcmp(path.p, top.p, top.n) == 0 && (path.n == top.n || path.p[top.n] == '/');
+}
+
+/* Which mount is in the way; false: none that is known. */
+static bool tell_overlap(struct cli *cli, struct curvine *cv, const struct attachment *a)
+{
+    struct buf body cleanup(buf_fini) = {0};
+    struct msg_attachment_list_answer list;
+    struct text path = text_of(a->path);
+    if (cli_attachment_list(cv, &body, &list) < 0)
+        return false;
+    rec_for_each (attachment, m, &list.attachments) {
+        if (!is_below(path, m.path) && !is_below(m.path, path))
+            continue;
+        cli_say(cli,
+                "cv mount: cannot attach %s at :%s: " TEXT_FMT " is attached at :" TEXT_FMT
+                ", and a mounted path cannot contain another one\n  try: another path, or cv umount :" TEXT_FMT
+                " first\n",
+                *a->uri ? a->uri : "scratch space", a->path, TEXT_ARG(m.uri), TEXT_ARG(m.path), TEXT_ARG(m.path));
+        return true;
+    }
+    return false;
+}
+
+int attachment_add(struct cli *cli, struct curvine *cv, const struct attachment *a)
+{
+    int status;
+    if (is_attached(cli, cv, a, &status))
+        return status;
+    if ((status = attachment_check_writeback_params(cli, &a->params, a->flags)) != CLI_OK)
+        return status;
+    struct buf params cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
+    struct msg_attachment_add m = {
+        .head = cli_head(),
+        .path = text_of(a->path),
+        .uri = text_of(a->uri),
+        .mode = a->mode,
+        .flags = a->flags,
+        .ack_mode = a->ack_mode,
+    };
+    struct curvine_text name = {0};
+    int r = curvine_resolve_parent(cv, a->path, &m.parent, &name);
+    if (r == -EBUSY)
+        return cli_usage(cli, "':/' itself cannot be a mount: choose a directory of it, such as :/data");
+    m.name = (struct text){name.p, name.n};
+    uint32_t n = 0;
+    for (uint32_t i = 0; r == 0 && i < a->params.n; i++) {
+        const struct rec_attachment_param p = {text_of(a->params.name[i]), text_of(a->params.value[i])};
+        if (!p.value.n)
+            continue; /* the default */
+        r = rec_attachment_param_append(&params, &p);
+        n++;
+    }
+    m.params = wire_list_of(&params, n);
+    if (cli->form == OUT_TABLE)
+        attachment_params_tell(&a->params);
+    if (r == 0)
+        r = client_ask(cv, MSG_attachment_add, msg_attachment_add_desc(), &m, cli_timeout_ms(cli, ATTACH_MS), &body);
+    if (params.n)
+        explicit_bzero(params.p, params.n);
+    struct msg_attachment_add_answer answer = {0};
+    if (r == 0)
+        r = msg_attachment_add_answer_decode(body.p, body.n, &answer);
+    if (r == 0 && answer.error)
+        r = -(int)answer.error;
+    if (r < 0 && answer.reason.n) { /* the store's words, or the master's: they name the call and the fix */
+        fprintf(stderr, "cv mount: cannot attach %s: " TEXT_FMT " (%s)\n  nothing was changed\n", a->uri,
+                TEXT_ARG(answer.reason), cv_error_name(r));
+        return CLI_FAILED;
+    }
+    if (r == -EBUSY && tell_overlap(cli, cv, a))
+        return CLI_FAILED;
+    if (r < 0)
+        return cli_fail(cli, r, attachment_hint_for(r), "attach %s at :%s", a->uri, a->path);
+    if (answer.reason.n) /* a remark */
+        cli_say(cli, TEXT_FMT "\n", TEXT_ARG(answer.reason));
+    if (cli->form == OUT_TABLE && (a->flags & ATTACHMENT_CHECK))
+        printf("%s can be attached at :%s; nothing was changed\n", a->uri, a->path);
+    else if (cli->form == OUT_TABLE)
+        printf("attached %s at :%s (%s%s)\n", *a->uri ? a->uri : "scratch space", a->path,
+               attachment_mode_name(a->mode),
+               a->mode == ATTACHMENT_CACHE && !(a->flags & ATTACHMENT_WRITABLE) ? ", read-only"
+               : a->mode == ATTACHMENT_FS    ? ": changes, removals too, reach it in the background"
+               : a->mode == ATTACHMENT_CACHE ? ", writable"
+                                             : "");
+    return CLI_OK;
+}

@@ -1,0 +1,267 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/mount/attachment_params.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/cleanup.h"
+#include "cli/mount/param_file.h"
+#include "conf/nearest.h"
+#include "wire/attachment_writeback.h"
+#include "wire/attachment_owner.h"
+#include "wire/attachment_staleness.h"
+#include "wire/store_usage.h"
+
+static const struct {
+    const char *scheme, *name;
+} rows[] = {
+#define UFS_PARAM(scheme, name, value, secret, help) {#scheme, #name},
+#include "ufs/ufs_params.def"
+#undef UFS_PARAM
+};
+
+static const struct {
+    const char *name, *store;
+} schemes[] = {
+#define UFS_SCHEME(name, store) {#name, #store},
+#include "ufs/ufs_schemes.def"
+#undef UFS_SCHEME
+};
+
+static void free_one(struct attachment_params *p, uint32_t i)
+{
+    explicit_bzero(p->value[i], strlen(p->value[i]));
+    free(p->value[i]);
+    free(p->name[i]);
+}
+
+void attachment_params_fini(struct attachment_params *p)
+{
+    for (uint32_t i = 0; i < p->n; i++)
+        free_one(p, i);
+    p->n = 0;
+}
+
+static bool has(const struct attachment_params *p, struct text name)
+{
+    for (uint32_t i = 0; i < p->n; i++)
+        if (text_equal(text_of(p->name[i]), name))
+            return true;
+    return false;
+}
+
+/* Those of "any" are every mount's. */
+static bool is_for(size_t row, const char *scheme)
+{
+    for (size_t i = 0; i < array_size(schemes); i++)
+        if (strcmp(schemes[i].name, scheme) == 0 && strcmp(schemes[i].store, rows[row].scheme) == 0)
+            return true;
+    return strcmp(rows[row].scheme, "any") == 0;
+}
+
+static int refuse_name(const char *scheme, struct text name, char *why, size_t size)
+{
+    struct nearest near = {.wanted = name};
+    bool any = false;
+    for (size_t i = 0; i < array_size(rows); i++)
+        if (is_for(i, scheme)) {
+            nearest_offer(&near, rows[i].name);
+            any = true;
+        }
+    int n = snprintf(why, size, "%s:// has no parameter '" TEXT_FMT "'", scheme, TEXT_ARG(name));
+    if (near.word) {
+        snprintf(why + n, size - (size_t)n, ", did you mean '%s'?", near.word);
+    } else if (any) {
+        n += snprintf(why + n, size - (size_t)n, "; it has");
+        for (size_t i = 0; i < array_size(rows) && n < (int)size; i++)
+            if (is_for(i, scheme))
+                n += snprintf(why + n, size - (size_t)n, " %s", rows[i].name);
+    }
+    return -EINVAL;
+}
+
+static int add(struct attachment_params *p, struct text name, const char *value, const char *from)
+{
+    if (p->n == ATTACHMENT_PARAMS_MAX)
+        return -E2BIG;
+    char *n = strndup(name.p, name.n), *v = strdup(value);
+    if (!n || !v) {
+        free(n);
+        free(v);
+        return -ENOMEM;
+    }
+    p->name[p->n] = n;
+    p->value[p->n] = v;
+    p->found[p->n] = false;
+    p->from[p->n++] = from;
+    return 0;
+}
+
+/* --param counts before a file: that is no mistake. */
+static void note_twice(struct attachment_params *p, struct text name, const char *value, const char *from)
+{
+    for (uint32_t i = 0; i < p->n; i++)
+        if (text_equal(text_of(p->name[i]), name) && strcmp(p->from[i], from) == 0 && strcmp(p->value[i], value) != 0)
+            snprintf(p->twice, sizeof(p->twice), TEXT_FMT, TEXT_ARG(name));
+}
+
+int attachment_params_add(struct attachment_params *p, const char *scheme, const char *setting, const char *from,
+                          char *why, size_t size)
+{
+    const char *equals = strchr(setting, '=');
+    if (!equals || equals == setting) {
+        /* It may be a bare secret: not repeated. */
+        snprintf(why, size, "%s: expected NAME=VALUE, such as endpoint=http://127.0.0.1:9000", from);
+        return -EINVAL;
+    }
+    struct text name = {setting, (uint32_t)(equals - setting)};
+    bool known = false;
+    for (size_t i = 0; i < array_size(rows); i++)
+        known |= is_for(i, scheme) && text_equal(text_of(rows[i].name), name);
+    if (!known)
+        return refuse_name(scheme, name, why, size);
+    uint64_t ms;
+    if (text_equal(name, TEXT(ATTACHMENT_STALENESS)) && equals[1] && parse_staleness_ms(text_of(equals + 1), &ms) < 0) {
+        snprintf(why, size, ATTACHMENT_STALENESS "=%s: expected a duration such as 60s or 5m, 0 (always ask) or never",
+                 equals + 1);
+        return -EINVAL;
+    }
+    const char *expected;
+    if (equals[1] &&
+        attachment_writeback_set(&(struct attachment_writeback){0}, name, text_of(equals + 1), &expected) < 0) {
+        snprintf(why, size, "%s: expected %s", setting, expected);
+        return -EINVAL;
+    }
+    if (store_prices_set(&(struct store_prices){0}, name, text_of(equals + 1)) < 0) {
+        snprintf(
+            why, size,
+            "%s: expected the like of prices=read:0.0004,write:0.005,download:0.09 or budget=49.50; see cv help cost",
+            setting);
+        return -EINVAL;
+    }
+    struct attachment_owner owner = {0};
+    if (equals[1] && attachment_owner_set(&owner, name, text_of(equals + 1)) < 0) {
+        snprintf(why, size, "%s: expected %s", setting,
+                 text_equal(name, TEXT("umask")) ? "permissions in octal, such as 027" : "a number, as id prints it");
+        return -EINVAL;
+    }
+    if (has(p, name)) {
+        note_twice(p, name, equals + 1, from);
+        return 0;
+    }
+    int r = add(p, name, equals + 1, from);
+    if (r < 0)
+        snprintf(why, size, "too many parameters");
+    return r;
+}
+
+int attachment_params_read(struct attachment_params *p, const char *scheme, const char *file, char *why, size_t size)
+{
+    struct buf text = {0};
+    char reason[256];
+    const char *setting, *mistake = "";
+    int r = param_file_read(file, &text, why, size);
+    char *left = (char *)text.p;
+    for (unsigned number = 1; r == 0 && param_file_line(&left, &setting, &mistake); number++) {
+        if (setting && !*setting)
+            continue;
+        snprintf(reason, sizeof(reason), "%s", mistake);
+        r = setting ? attachment_params_add(p, scheme, setting, file, reason, sizeof(reason)) : -EINVAL;
+        if (r < 0)
+            snprintf(why, size, "%s:%u: %s", file, number, reason);
+    }
+    if (text.p)
+        explicit_bzero(text.p, text.n);
+    buf_fini(&text);
+    return r;
+}
+
+const char *attachment_params_value(const struct attachment_params *p, const char *name)
+{
+    for (uint32_t i = 0; i < p->n; i++)
+        if (strcmp(p->name[i], name) == 0)
+            return p->value[i];
+    return NULL;
+}
+
+int attachment_params_find(struct attachment_params *p, const char *name, const char *value, const char *from)
+{
+    int r = add(p, text_of(name), value, from);
+    if (r == 0)
+        p->found[p->n - 1] = true;
+    return r;
+}
+
+void attachment_params_tell_twice(const struct attachment_params *p)
+{
+    if (*p->twice)
+        fprintf(stderr, "%s is given twice: the first value counts\n", p->twice);
+}
+
+void attachment_params_tell(const struct attachment_params *p)
+{
+    attachment_params_tell_twice(p);
+    for (uint32_t i = 0; i < p->n; i++)
+        if (p->found[i])
+            fprintf(stderr, "%s taken from %s\n", p->name[i], p->from[i]);
+}
+
+void attachment_params_drop(struct attachment_params *p, const char *name)
+{
+    for (uint32_t i = 0; i < p->n; i++) {
+        if (strcmp(p->name[i], name) != 0)
+            continue;
+        free_one(p, i);
+        p->n--;
+        p->name[i] = p->name[p->n];
+        p->value[i] = p->value[p->n];
+        p->from[i] = p->from[p->n];
+        p->found[i] = p->found[p->n];
+        return;
+    }
+}
+
+int attachment_uri_check(const char *uri, char *scheme, size_t scheme_size, char *why, size_t size)
+{
+    size_t n = strcspn(uri, ":");
+    char lower[16] = "";
+    for (size_t i = 0; i < n && i < sizeof(lower) - 1; i++)
+        lower[i] = (char)tolower((unsigned char)uri[i]);
+    for (size_t i = 0; i < array_size(schemes); i++)
+        if (strcmp(schemes[i].name, lower) == 0 && n == strlen(lower)) {
+            const char *rest = uri + n + 3;
+            if (strcmp(lower, "file") == 0 && *rest != '/') {
+                snprintf(why, size, "'%s': a local directory is written with its whole path: file:///srv/data", uri);
+                return -EINVAL;
+            }
+            if (*rest == '\0' || (*rest == '/' && strcmp(lower, "file") != 0)) {
+                const char *what = strcmp(schemes[i].store, "s3") == 0 ? "bucket" : "host";
+                snprintf(why, size, "'%s' names no %s: expected e.g. %s://%s/prefix", uri, what, lower, what);
+                return -EINVAL;
+            }
+            snprintf(scheme, scheme_size, "%s", lower);
+            return 0;
+        }
+    int at = snprintf(why, size, "unknown scheme '%.*s://'; this version knows", (int)n, uri);
+    for (size_t i = 0; i < array_size(schemes) && at < (int)size; i++)
+        at += snprintf(why + at, size - (size_t)at, "%s %s://", i ? "," : "", schemes[i].name);
+    return -EPROTONOSUPPORT;
+}
+
+int attachment_uri_name(const char *uri, char *out, size_t size)
+{
+    const char *p = strstr(uri, "://");
+    p = p ? p + 3 : uri;
+    size_t n = strlen(p);
+    while (n && p[n - 1] == '/')
+        n--;
+    const char *slash = n ? memrchr(p, '/', n) : NULL;
+    const char *name = slash ? slash + 1 : p;
+    int length = snprintf(out, size, "%.*s", (int)(p + n - name), name);
+    return length == 0 || length >= (int)min(size, (size_t)256) || strcmp(out, ".") == 0 || strcmp(out, "..") == 0
+               ? -EINVAL
+               : 0;
+}

@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Parameters of an under file system as a person gives them: --param NAME=VALUE, a file of such lines, and for s3:// what the usual
+ * tools find (attachment_keys.h). Names are those of ufs/ufs_params.def. Values of secrets are never printed, and wiped when freed.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/text.h"
+
+#define ATTACHMENT_PARAMS_MAX 32
+
+struct attachment_params {
+    char *name[ATTACHMENT_PARAMS_MAX], *value[ATTACHMENT_PARAMS_MAX];
+    const char *from[ATTACHMENT_PARAMS_MAX]; /* "--param", a file's name, "AWS_REGION": borrowed */
+    bool found[ATTACHMENT_PARAMS_MAX];       /* not given for this mount: said when it is used */
+    uint32_t n;
+    char twice[64];     /* a name that was given again with another value, which does not count; "": none */
+    char profile[4300]; /* what from points to for settings of a profile */
+};
+
+void attachment_params_fini(struct attachment_params *p);
+
+/* Each returns 0 or -EINVAL with the reason in why; of two for one name the first given counts. scheme: "s3". */
+int attachment_params_add(struct attachment_params *p, const char *scheme, const char *setting, const char *from,
+                          char *why, size_t size);
+int attachment_params_read(struct attachment_params *p, const char *scheme, const char *file, char *why, size_t size);
+
+/* The value of a name; NULL: not given. */
+const char *attachment_params_value(const struct attachment_params *p, const char *name);
+
+/* Say of those that were found where they are from. */
+void attachment_params_tell(const struct attachment_params *p);
+void attachment_params_tell_twice(const struct attachment_params *p); /* only that a name was given twice */
+
+/* Add what was found for a name of ufs/ufs_params.def, or take one back. Errors: -E2BIG, -ENOMEM. */
+int attachment_params_find(struct attachment_params *p, const char *name, const char *value, const char *from);
+void attachment_params_drop(struct attachment_params *p, const char *name);
+
+/* Check a URI: this version knows the scheme, and something follows it. "s3" goes to scheme. */
+int attachment_uri_check(const char *uri, char *scheme, size_t scheme_size, char *why, size_t size);
+
+/* A name for the mount from the URI: its last path component, or the bucket: "s3://bucket/a/b/" is "b". -EINVAL: none. */
+int attachment_uri_name(const char *uri, char *out, size_t size);

@@ -1,0 +1,119 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What is attached gets other parameters. The master asks the store with them first; what is cached stays. */
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/error.h"
+#include "cli/connect.h"
+#include "cli/mount/mount.h"
+#include "client/client_ask.h"
+#include "wire/meta_flags.h"
+#include "wire/attachment_writeback.h"
+
+#define UPDATE_MS 60000 /* the store is asked, perhaps more than once */
+
+const char *attachment_hint_for(int r)
+{
+    switch (-r) {
+    case EBUSY: return "a mounted path cannot contain another one: cv mount lists them, cv umount :/PATH detaches one";
+    case EEXIST: return "the path exists: choose another, or see what is there: cv fs stat :/PATH";
+    case ENOTEMPTY: return "attach at an empty or new directory: its names would be hidden behind the bucket's";
+    case ENOENT: return "make the directory above it first: cv fs mkdir -p :/PATH";
+    case EACCES:
+    case EPERM: return "only root and the owner of the directory above may attach here and change settings";
+    case CV_LEVEL_TOO_LOW: return "cv upgrade status says which masters are behind";
+    default: return NULL;
+    }
+}
+
+int attachment_check_writeback_params(struct cli *cli, const struct attachment_params *p, uint32_t flags)
+{
+    for (uint32_t i = 0; i < p->n && !(flags & ATTACHMENT_WRITEBACK); i++)
+        if (attachment_writeback_set(&(struct attachment_writeback){0}, text_of(p->name[i]), text_of(p->value[i]),
+                                     NULL) > 0)
+            return cli_usage(cli, "%s needs a mount that writes back: --rw or --mode fs", p->name[i]);
+    return CLI_OK;
+}
+
+/* These say together who asks: new ones leave nothing of the old. */
+static const char *const of_keys[] = {"access_key",  "secret_key", "session_token",
+                                      "credentials", "profile",    "metadata_endpoint"};
+
+static bool is_of_keys(struct text name)
+{
+    for (size_t i = 0; i < array_size(of_keys); i++)
+        if (text_equal(name, text_of(of_keys[i])))
+            return true;
+    return false;
+}
+
+/* The given ones, and empty values for those that they take the place of. */
+static int changes_of(const struct rec_attachment *m, const struct attachment_params *p, struct buf *texts,
+                      struct wire_list *ret)
+{
+    uint32_t n = 0;
+    int r = 0;
+    for (; r == 0 && n < p->n; n++)
+        r = rec_attachment_param_append(texts,
+                                        &(struct rec_attachment_param){text_of(p->name[n]), text_of(p->value[n])});
+    bool anew = attachment_params_value(p, "access_key") || attachment_params_value(p, "credentials");
+    rec_for_each (attachment_param, old, &m->params) {
+        char name[64];
+        snprintf(name, sizeof(name), TEXT_FMT, TEXT_ARG(old.name));
+        if (r < 0 || !anew || !is_of_keys(old.name) || attachment_params_value(p, name))
+            continue;
+        r = rec_attachment_param_append(texts, &(struct rec_attachment_param){old.name, TEXT("")});
+        n++;
+    }
+    *ret = wire_list_of(texts, n);
+    return r;
+}
+
+static void tell(const struct rec_attachment *m, const struct attachment_params *p, uint32_t flags)
+{
+    if (p->n == 0) {
+        printf(":" TEXT_FMT " is attached already\n", TEXT_ARG(m->path));
+        return;
+    }
+    printf(":" TEXT_FMT " %s", TEXT_ARG(m->path), flags & ATTACHMENT_CHECK ? "could have" : "has");
+    for (uint32_t i = 0; i < p->n; i++)
+        printf("%s %s", i ? "," : " a new", p->name[i]);
+    printf("%s\n", flags & ATTACHMENT_CHECK ? "; nothing was changed" : "; what is cached stays");
+}
+
+int attachment_update(struct cli *cli, struct curvine *cv, const struct rec_attachment *m,
+                      const struct attachment_params *p, uint32_t flags, bool *ret_changed)
+{
+    if (attachment_check_writeback_params(cli, p, m->flags) != CLI_OK)
+        return CLI_USAGE;
+    struct buf texts cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
+    struct msg_attachment_update q = {.head = cli_head(), .attachment = m->attachment, .flags = flags};
+    struct msg_attachment_update_answer answer = {0};
+    int r = changes_of(m, p, &texts, &q.params);
+    if (cli->form == OUT_TABLE)
+        attachment_params_tell(p);
+    if (r == 0 && q.params.count)
+        r = client_ask(cv, MSG_attachment_update, msg_attachment_update_desc(), &q, cli_timeout_ms(cli, UPDATE_MS),
+                       &body);
+    if (texts.p)
+        explicit_bzero(texts.p, texts.n); /* secrets */
+    if (r == 0 && q.params.count)
+        r = msg_attachment_update_answer_decode(body.p, body.n, &answer);
+    if (r == 0 && answer.error)
+        r = -(int)answer.error;
+    if (r < 0 && answer.reason.n) {
+        fprintf(stderr, "cv %s: " TEXT_FMT ": " TEXT_FMT " (%s)\n  nothing was changed\n", cli->command->name,
+                TEXT_ARG(m->uri), TEXT_ARG(answer.reason), cv_error_name(r));
+        return CLI_FAILED;
+    }
+    if (r < 0)
+        return cli_fail(cli, r, attachment_hint_for(r), "change the parameters of :" TEXT_FMT, TEXT_ARG(m->path));
+    if (answer.reason.n) /* a remark */
+        cli_say(cli, TEXT_FMT "\n", TEXT_ARG(answer.reason));
+    if (cli->form == OUT_TABLE)
+        tell(m, p, flags);
+    if (ret_changed)
+        *ret_changed = !answer.same;
+    return CLI_OK;
+}

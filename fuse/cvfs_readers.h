@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * How many threads read the kernel's requests. The kernel hands requests to its readers in turn, so each one finds a cold thread on a
+ * sleeping core. For short requests one thread is up to twice as fast as two. So the others rest until there is work for them.
+ */
+#pragma once
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+struct cvfs_readers {
+    pthread_mutex_t lock;
+    pthread_cond_t called;
+    _Atomic uint32_t reading, resting; /* threads. The channel counts those in read(2) */
+    _Atomic uint64_t needed_until_ns;
+    _Atomic uint32_t last_pid;
+    _Atomic bool stopping;
+};
+
+void cvfs_readers_init(struct cvfs_readers *c);
+
+/* Between two requests: rests if another thread reads, and nobody has called lately. */
+void cvfs_readers_rest(struct cvfs_readers *c);
+/* This thread is about to copy much, or may wait for a disk: all threads read for a while. */
+void cvfs_readers_call(struct cvfs_readers *c, uint64_t now_ns);
+/* The same if requests come from several threads. pid 0: the kernel itself. */
+void cvfs_readers_see_caller(struct cvfs_readers *c, uint32_t pid);
+void cvfs_readers_stop(struct cvfs_readers *c);

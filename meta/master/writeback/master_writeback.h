@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The thread "sync" watches the mirror (meta/mirror). Once a second it reads the mirror's rows, writes them to sync.db, and keeps a
+ * summary for health and metrics. The mirror does not depend on it. All functions: any thread.
+ */
+#pragma once
+
+#include "meta/master/master_core.h"
+
+struct master_writeback;
+
+/* dir: where sync.db goes once a mount writes back. Errors: -ENOMEM; those of pthread_create(). */
+int master_writeback_start(struct master_core *core, const char *dir, struct master_writeback **ret);
+struct master_writeback *master_writeback_stop(struct master_writeback *m); /* and free. NULL is fine */
+
+/* A report was committed. */
+void master_writeback_note(struct master_writeback *m, const struct msg_writeback_report *report);
+
+/* The mounts that write back, as of the last second. age_ms: of the oldest change that the store lacks. */
+void master_writeback_each(struct master_writeback *m,
+                           void (*each)(void *arg, const struct rec_writeback_attachment *attachment, uint64_t age_ms),
+                           void *arg);
+
+/* Append nodes of the role "problem". Returns how many. */
+uint32_t master_writeback_problems(struct master_writeback *m, struct buf *list);
+
+struct master_gauges;
+void master_writeback_gauges(struct master_writeback *m, struct master_gauges *g);

@@ -1,0 +1,390 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Attaching under file systems to directories, detaching them (the directory becomes an orphan with all that is below it,
+ * purged in steps), listing them; and the rows of workers. What a mount means to other operations: meta_attachment.c.
+ */
+#include "meta/op/meta_op.h"
+#include "meta/meta_trash.h"
+#include "meta/writeback/writeback.h"
+#include "wire/meta_flags.h"
+#include "wire/attachment_staleness.h"
+#include "wire/store_usage.h"
+
+/* --- attaching ------------------------------------------------------------------------------------------------------------ */
+
+/* The directory: *exists, or the name is free. */
+static int see_attachment_root(struct run *u, const struct msg_attachment_add *msg, struct meta_inode *parent,
+                               struct meta_inode *dir, bool *exists)
+{
+    int r = see_directory(u, msg->parent, parent);
+    if (r == 0 && !is_root(&u->q->caller))
+        r = -EPERM;
+    if (r == 0 && parent->attachment)
+        r = -EBUSY;
+    if (r < 0)
+        return r;
+    r = see_old_name(u, parent, msg->name, dir);
+    *exists = r == 0;
+    if (r == -ENOENT)
+        return msg->name.n && parent->nlink ? 0 : r;
+    if (r < 0)
+        return r;
+    if (dir->attachment)
+        return -EBUSY;
+    if (!S_ISDIR(dir->mode))
+        return -EEXIST;
+    return dir->entries ? -ENOTEMPTY : 0;
+}
+
+static int check_ack(const struct run *u, uint8_t ack)
+{
+    if (ack > ATTACHMENT_ACK_APPLIED)
+        return -EINVAL;
+    return ack && u->m->level < META_LEVEL_ACKS ? -CV_LEVEL_TOO_LOW : 0;
+}
+
+static bool has_scheme(struct text uri, struct text scheme)
+{
+    return uri.n >= scheme.n && strncasecmp(uri.p, scheme.p, scheme.n) == 0;
+}
+
+static int check_attachment(const struct run *u, const struct msg_attachment_add *msg)
+{
+    if (msg->mode < ATTACHMENT_CACHE || msg->mode > ATTACHMENT_SCRATCH ||
+        msg->flags & ~(uint32_t)(ATTACHMENT_WRITABLE | ATTACHMENT_CHECK | ATTACHMENT_WRITEBACK))
+        return -EINVAL;
+    if (msg->flags & ATTACHMENT_WRITEBACK && msg->mode != ATTACHMENT_FS &&
+        !(msg->mode == ATTACHMENT_CACHE && msg->flags & ATTACHMENT_WRITABLE))
+        return -EINVAL;
+    if (msg->flags & ATTACHMENT_WRITEBACK && u->m->level < META_LEVEL_WRITEBACK)
+        return -CV_LEVEL_TOO_LOW;
+    if (msg->path.n > META_PATH_MAX || msg->uri.n > META_PATH_MAX || msg->params.count > META_PARAMS_MAX)
+        return -E2BIG;
+    if ((msg->mode == ATTACHMENT_SCRATCH) != (msg->uri.n == 0))
+        return -EINVAL;
+    if (u->m->level < META_LEVEL_STORES && msg->uri.n && !has_scheme(msg->uri, TEXT("s3:")) &&
+        !has_scheme(msg->uri, TEXT("file:")))
+        return -CV_LEVEL_TOO_LOW;
+    int r = check_ack(u, msg->ack_mode);
+    if (r < 0)
+        return r;
+    return u->m->attachments.count >= META_ATTACHMENTS_MAX ? -ENOSPC : 0;
+}
+
+/* Programs of the first release refuse a mount with a parameter that they do not know: it would be lost to them. */
+static int check_param(const struct run *u, struct text name)
+{
+    static const char *const first[] = {"endpoint",      "region",     "access_key", "secret_key",
+                                        "session_token", "addressing", "connections"};
+    static const char *const second[] = {"max_staleness",     "uid",     "gid",      "umask", "credentials", "profile",
+                                         "metadata_endpoint", "ca_file", "insecure", "times"};
+    for (size_t i = 0; i < array_size(first); i++)
+        if (text_equal(name, text_of(first[i])))
+            return 0;
+    uint32_t needed = text_equal(name, TEXT("attributes")) ? META_LEVEL_INTENTS : META_LEVEL_STORES;
+    for (size_t i = 0; i < array_size(second); i++)
+        if (text_equal(name, text_of(second[i])))
+            needed = META_LEVEL_PARAMS;
+    return u->m->level < needed ? -CV_LEVEL_TOO_LOW : 0;
+}
+
+/* Params as the row has them, in room bytes. */
+static int pack_params(const struct run *u, const struct wire_list *params, uint8_t *p, uint32_t room,
+                       struct meta_attachment_row *row)
+{
+    uint8_t *at = p;
+    struct attachment_owner row_owner = {0};
+    row->param_count = 0;
+    rec_for_each (attachment_param, e, params) {
+        int r = check_param(u, e.name);
+        if (r < 0)
+            return r;
+        if (!e.name.n || e.name.n > META_NAME_MAX)
+            return -EINVAL;
+        if (e.value.n > META_PATH_MAX || (size_t)(at - p) + e.name.n + e.value.n + 16 > room)
+            return -E2BIG;
+        uint64_t ms;
+        if (text_equal(e.name, TEXT(ATTACHMENT_STALENESS)) && parse_staleness_ms(e.value, &ms) < 0)
+            return -EINVAL;
+        if (attachment_owner_set(&row_owner, e.name, e.value) < 0 ||
+            store_prices_set(&(struct store_prices){0}, e.name, e.value) < 0)
+            return -EINVAL;
+        r = attachment_writeback_set(&(struct attachment_writeback){0}, e.name, e.value, NULL);
+        if (r < 0 || (r > 0 && !(row->flags & ATTACHMENT_WRITEBACK)))
+            return -EINVAL;
+        at = meta_param_put(at, e.name, e.value);
+        row->param_count++;
+    }
+    row->params = key_of(p, (uint32_t)(at - p));
+    return meta_attachment_bytes(row) > META_ATTACHMENT_MAX ? -E2BIG : 0;
+}
+
+/* The directory itself is part of what its uid, gid and umask are for. Returns whether it looks otherwise now. */
+static bool take_owner(const struct meta_attachment_row *row, struct meta_inode *dir)
+{
+    struct text left = row->params, name, value;
+    struct attachment_owner o = {0};
+    const struct meta_inode old = *dir;
+    while (meta_param_next(&left, &name, &value))
+        attachment_owner_set(&o, name, value);
+    dir->uid = o.has_uid ? o.uid : dir->uid;
+    dir->gid = o.has_gid ? o.gid : dir->gid;
+    if (o.has_umask)
+        dir->mode = S_IFDIR | attachment_owner_mode(&o, 0, true);
+    return dir->uid != old.uid || dir->gid != old.gid || dir->mode != old.mode;
+}
+
+static void attachment_add_put(struct run *u, struct meta_inode *parent, struct meta_inode *dir, bool exists,
+                               struct meta_attachment_row *row)
+{
+    uint8_t key[8], value[16];
+    if (!exists) {
+        const struct new_node n = {.name = row->name, .mode = S_IFDIR | 0755};
+        put_new_node(u, parent, &n, dir);
+        /* An administrator may be anybody who runs the masters, and speaks for root here: it belongs where it is. */
+        dir->uid = parent->uid;
+        dir->gid = parent->gid;
+    }
+    take_owner(row, dir);
+    row->attachment = u->m->attachment_next;
+    row->inode = dir->id;
+    row->created_ns = u->now_ns;
+    if (row->mode != ATTACHMENT_CACHE && u->m->level >= META_LEVEL_POSIX)
+        row->trash_ms = u->m->options.trash_ms;
+    dir->attachment = row->attachment;
+    dir->ctime_ns = (int64_t)u->now_ns;
+    if (row->mode != ATTACHMENT_SCRATCH)
+        dir->flags |= INODE_LISTING_UNKNOWN;
+    put_inode(u, dir);
+    put_attachment(u, row);
+    writeback_attached(u, row->attachment);
+    put_row(u, META_TABLE_grant, key_of(key, meta_key_grant(1, key)),
+            key_of(value, meta_limit_encode(row->attachment + 1ull, value)));
+    put_op(u, REDO_attachment_add, dir->id, row->attachment, 0);
+}
+
+int op_attachment_add(struct run *u)
+{
+    const struct msg_attachment_add *msg = &u->q->message.attachment_add;
+    struct msg_attachment_add_answer *a = &u->q->answer.attachment_add;
+    struct meta_inode parent, dir;
+    bool exists;
+    uint8_t params[META_ATTACHMENT_MAX];
+    struct meta_attachment_row row = {
+        .mode = msg->mode, .flags = msg->flags, .name = msg->name, .path = msg->path, .uri = msg->uri};
+    meta_attachment_set_ack(&row, msg->ack_mode & 3);
+    int r = see_attachment_root(u, msg, &parent, &dir, &exists);
+    if (r == 0)
+        r = check_attachment(u, msg);
+    if (r == 0)
+        r = pack_params(u, &msg->params, params, sizeof(params), &row);
+    if (r < 0 || u->dry || msg->flags & ATTACHMENT_CHECK)
+        return r;
+    r = exists ? 0 : ids_left(u, 1);
+    if (r == 0)
+        r = put_reserve(u, NEW_NODE_ROWS + 2, 3 * PUT_INODE_BYTES + PUT_NAME_BYTES + META_ATTACHMENT_MAX + 64);
+    if (r < 0)
+        return r;
+    attachment_add_put(u, &parent, &dir, exists, &row);
+    u->result.inode = dir.id;
+    u->result.other = row.attachment;
+    a->attachment = row.attachment;
+    attr_fill(u, &a->attr, &dir);
+    return 0;
+}
+
+/* --- detaching ------------------------------------------------------------------------------------------------------------ */
+
+int op_attachment_remove(struct run *u)
+{
+    const struct msg_attachment_remove *msg = &u->q->message.attachment_remove;
+    struct meta_inode parent, dir;
+    uint8_t key[META_KEY_MAX];
+    const struct registry_row *k = registry_find(&u->m->attachments, msg->attachment);
+    if (!is_root(&u->q->caller))
+        return -EPERM;
+    if (msg->flags & ~(uint32_t)ATTACHMENT_FORCE)
+        return -EINVAL;
+    if (k)
+        see_depend(u, k->batch);
+    if (!k || !k->now)
+        return -ENOENT;
+    bool unsaved =
+        writeback_is_on(u, msg->attachment) ? writeback_has_pending(u, msg->attachment) : k->attachment.written;
+    if (unsaved && !(msg->flags & ATTACHMENT_FORCE))
+        return -CV_DIRTY;
+    int r =
+        writeback_is_on(u, msg->attachment) && !(msg->flags & ATTACHMENT_FORCE) ? trash_see_any(u, msg->attachment) : 0;
+    if (r != 0) /* the bucket would keep the objects of removed files for ever */
+        return r < 0 ? r : -ENOTEMPTY;
+    r = see_inode(u, k->attachment.inode, &dir);
+    if (r == 0)
+        r = see_inode(u, dir.parent, &parent);
+    if (r < 0)
+        return r == -ENOENT ? -CV_BAD_FORMAT : r;
+    if (u->dry)
+        return 0;
+    r = put_reserve(u, 3 + DROP_LINK_ROWS, 2 * PUT_INODE_BYTES + 3 * PUT_NAME_BYTES);
+    if (r < 0)
+        return r;
+    put_op(u, REDO_attachment_remove, dir.id, msg->attachment, 0);
+    directory_changed(u, &parent, -1, -1);
+    put_name(u, parent.id, k->attachment.name, 0, 0);
+    put_inode(u, &parent);
+    int left = drop_link(u, &dir);
+    put_op(u, REDO_rmdir, dir.id, parent.id, (uint64_t)left);
+    writeback_detached(u, msg->attachment);
+    put_no_row(u, META_TABLE_attachment, key_of(key, meta_key_attachment(msg->attachment, key))); /* k is gone */
+    u->result.inode = dir.id;
+    return 0;
+}
+
+/* --- changing ------------------------------------------------------------------------------------------------------------- */
+
+int op_attachment_set(struct run *u)
+{
+    const struct msg_attachment_set *msg = &u->q->message.attachment_set;
+    const struct registry_row *k = registry_find(&u->m->attachments, msg->attachment);
+    if (!is_root(&u->q->caller))
+        return -EPERM;
+    if (k)
+        see_depend(u, k->batch);
+    if (!k || !k->now)
+        return -ENOENT;
+    int r = check_ack(u, msg->ack_mode);
+    if (r < 0 || u->dry || meta_attachment_ack(&k->attachment) == msg->ack_mode)
+        return r;
+    r = put_reserve(u, 1, META_ATTACHMENT_MAX + 16);
+    if (r < 0)
+        return r;
+    struct meta_attachment_row row = k->attachment; /* its texts are read before the row is replaced */
+    meta_attachment_set_ack(&row, msg->ack_mode);
+    put_op(u, REDO_attachment_set, row.inode, row.attachment, msg->ack_mode);
+    put_attachment(u, &row);
+    return 0;
+}
+
+static int update_params(struct run *u, const struct msg_attachment_update *msg, uint8_t *p, uint32_t room,
+                         struct meta_attachment_row *row)
+{
+    struct buf texts cleanup(buf_fini) = {0};
+    struct wire_list all;
+    if (msg->flags & ~(uint32_t)ATTACHMENT_CHECK || row->mode == ATTACHMENT_SCRATCH)
+        return -EINVAL;
+    if (u->m->level < META_LEVEL_ACKS)
+        return -CV_LEVEL_TOO_LOW; /* its redo kind */
+    int r = meta_params_merge(row, &msg->params, &texts, &all);
+    if (r == 0 && all.count > META_PARAMS_MAX)
+        r = -E2BIG;
+    return r < 0 ? r : pack_params(u, &all, p, room, row);
+}
+
+/* In any order. */
+static bool same_params(const struct meta_attachment_row *a, const struct meta_attachment_row *b)
+{
+    struct rec_attachment_param p, q;
+    uint32_t common = 0;
+    for (struct text of_a = a->params; meta_param_next(&of_a, &p.name, &p.value);)
+        for (struct text of_b = b->params; meta_param_next(&of_b, &q.name, &q.value);)
+            common += text_equal(p.name, q.name) && text_equal(p.value, q.value);
+    return common == a->param_count && common == b->param_count;
+}
+
+int op_attachment_update(struct run *u)
+{
+    const struct msg_attachment_update *msg = &u->q->message.attachment_update;
+    const struct registry_row *k = registry_find(&u->m->attachments, msg->attachment);
+    uint8_t params[META_ATTACHMENT_MAX];
+    if (!is_root(&u->q->caller))
+        return -EPERM;
+    if (k)
+        see_depend(u, k->batch);
+    if (!k || !k->now)
+        return -ENOENT;
+    struct meta_attachment_row row = k->attachment; /* its texts are read before the row is replaced */
+    struct meta_inode dir;
+    int r = update_params(u, msg, params, sizeof(params), &row);
+    if (r == 0)
+        r = see_inode(u, row.inode, &dir);
+    u->q->answer.attachment_update.same = r == 0 && same_params(&row, &k->attachment);
+    if (r < 0 || u->dry || msg->flags & ATTACHMENT_CHECK || u->q->answer.attachment_update.same)
+        return r;
+    r = put_reserve(u, 2, META_ATTACHMENT_MAX + PUT_INODE_BYTES + 16);
+    if (r < 0)
+        return r;
+    if (take_owner(&row, &dir)) {
+        dir.ctime_ns = (int64_t)u->now_ns;
+        put_inode(u, &dir);
+    }
+    put_op(u, REDO_attachment_set, row.inode, row.attachment, meta_attachment_ack(&row));
+    put_attachment(u, &row);
+    return 0;
+}
+
+/* --- listing -------------------------------------------------------------------------------------------------------------- */
+
+static int list_attachment(struct buf *to, struct buf *params, const struct meta_attachment_row *row)
+{
+    struct text left = row->params;
+    struct rec_attachment_param p;
+    struct rec_attachment rec = {
+        .attachment = row->attachment,
+        .inode = row->inode,
+        .path = row->path,
+        .uri = row->uri,
+        .mode = row->mode,
+        .flags = row->flags & (ATTACHMENT_WRITABLE | ATTACHMENT_CHECK | ATTACHMENT_FORCE | ATTACHMENT_WRITEBACK),
+        .created_ns = row->created_ns,
+        .ack_mode = meta_attachment_ack(row)};
+    int r = 0;
+    params->n = 0;
+    while (r == 0 && meta_param_next(&left, &p.name, &p.value))
+        r = rec_attachment_param_append(params, &p);
+    rec.params = wire_list_of(params, row->param_count);
+    return r < 0 ? r : rec_attachment_append(to, &rec);
+}
+
+int op_attachment_list(struct run *u)
+{
+    struct msg_attachment_list_answer *a = &u->q->answer.attachment_list;
+    struct buf params cleanup(buf_fini) = {0};
+    const struct registry *k = &u->m->attachments;
+    uint32_t n = 0;
+    int r = 0;
+    for (uint32_t i = 0; i < k->count && r == 0; i++) {
+        see_depend(u, k->rows[i]->batch);
+        if (!k->rows[i]->now)
+            continue;
+        r = list_attachment(&u->q->data, &params, &k->rows[i]->attachment);
+        n++;
+    }
+    a->attachments = wire_list_of(&u->q->data, n);
+    return r;
+}
+
+/* --- workers -------------------------------------------------------------------------------------------------------------- */
+
+int inner_worker(struct run *u)
+{
+    const struct meta_worker_row *w = u->q->worker;
+    uint8_t key[META_KEY_MAX], value[META_WORKER_MAX];
+    if (!w || !w->worker || w->address.n > META_NAME_MAX || w->socket.n > META_NAME_MAX || w->host.n > META_NAME_MAX ||
+        w->boot.n > META_NAME_MAX)
+        return -EINVAL;
+    const struct registry_row *k = registry_find(&u->m->workers, w->worker);
+    if (!k && u->m->workers.count >= META_WORKERS_MAX)
+        return -ENOSPC;
+    struct meta_worker_row row = *w;
+    row.duty = meta_worker_duty(u->m, w->worker); /* only an administrator changes it */
+    uint32_t n = meta_worker_encode(&row, value);
+    if (k)
+        see_depend(u, k->batch);
+    if (u->dry || (k && k->now && k->now_n == n && memcmp(k->now, value, n) == 0))
+        return 0;
+    int r = put_reserve(u, 1, META_WORKER_MAX + 16);
+    if (r < 0)
+        return r;
+    put_row(u, META_TABLE_worker, key_of(key, meta_key_id(META_TABLE_worker, w->worker, key)), key_of(value, n));
+    put_op(u, REDO_worker, w->worker, row.duty, w->in);
+    return 0;
+}

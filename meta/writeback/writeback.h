@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The mirror makes a mount's store equal to its names and contents here (docs/write-back.md). It works by state: operations only
+ * mark the inode and queue it. Later the rules compare the inode with its object and choose one step.
+ *
+ * All of it is rows, so a new leader has nothing to rebuild. A worker gets a step only after the step is committed, so a deposed
+ * leader starts nothing.
+ *
+ * This header has what other operations call. Inside: writeback_item.h.
+ */
+#pragma once
+
+#include "meta/meta_core.h"
+
+/* What put_reserve() adds for the calls below: two inodes with five rows each, and the tally. */
+#define WRITEBACK_HOOK_ROWS  11u
+#define WRITEBACK_HOOK_BYTES 2688u
+
+/* Does the mount write back? */
+bool writeback_is_on(const struct run *u, uint32_t attachment);
+uint32_t writeback_attr_flags(const struct run *u, uint32_t attachment); /* ATTR_CLOSE_SAVES, ATTR_FSYNC_SAVES */
+
+/* Call these before put_inode(i). They do nothing outside of such a mount. */
+void writeback_made(struct run *u, struct meta_inode *i, struct text name);
+void writeback_written(struct run *u, struct meta_inode *i); /* with its new size */
+void writeback_attributes(struct run *u, struct meta_inode *i);
+/* It loses its name, and gets new_name unless that is empty. See first; key must stay until the inode is put. */
+int writeback_see_leaving(struct run *u, struct meta_inode *i, char key[META_ORIGIN_KEY_MAX]);
+void writeback_left(struct run *u, struct meta_inode *i, struct text new_name);
+
+/* Do changes of names go to the mount's store first (writeback_first.c)? Then an operation calls one of the next three after its checks.
+ * With 0, the store has the change, the inodes are up to date, and the operation's own put_reserve() will succeed.
+ * Errors: -CV_STORE_FIRST and -CV_STORE_WORKS ask again; the store's refusal; -CV_SYNC_PAUSED; -EXDEV too many objects to rename. */
+bool writeback_goes_first(const struct run *u, uint32_t attachment);
+int writeback_first_make(struct run *u, struct meta_inode *dir, const struct new_node *n,
+                         struct meta_inode *ret); /* as put_new_node() */
+int writeback_first_remove(struct run *u, struct meta_inode *i);
+int writeback_first_rename(struct run *u, struct meta_inode *i, const struct meta_inode *dir, struct text name,
+                           struct meta_inode *replaced);
+/* Errors: -CV_STORE_FIRST such a change is about to remove it, so nobody may open it or make a name in it. */
+int writeback_see_doomed(struct run *u, const struct meta_inode *i);
+
+/* An orphan is due to be purged. Returns 1 if its object has to be deleted first: then the mirror asks for the purge again. */
+int writeback_keeps_orphan(struct run *u, struct meta_inode *i);
+/* The prefix of the rows that a detached mount has left, to be purged with this orphan. 0: there are none. */
+uint32_t writeback_leftovers(const struct run *u, const struct meta_inode *i, uint8_t key[META_KEY_MAX]);
+
+/* Is too much unsaved? While uploads make progress, opening for writing waits as long as it takes. Otherwise the first write waits,
+ * until its deadline. */
+bool writeback_delays_open(const struct run *u, uint32_t attachment, uint32_t flags);
+bool writeback_pushes_back(const struct run *u, const struct meta_inode *i);
+/* May a step be changing its object now? */
+bool writeback_is_busy(const struct meta_inode *i);
+
+void writeback_attached(struct run *u, uint32_t attachment);
+void writeback_detached(struct run *u, uint32_t attachment);
+bool writeback_has_pending(const struct run *u, uint32_t attachment);
+
+/* Listings of the store, asked for at asked_ns, may be behind us. May such a listing replace or remove this inode, or change the names
+ * of this directory? */
+bool writeback_is_settled(const struct run *u, const struct meta_inode *i, uint64_t asked_ns);
+/* Does it show a name that is the mirror's own work, such as one that was removed here? 1 or 0. */
+int writeback_hides(struct run *u, const struct meta_inode *dir, const struct meta_import_name *n, uint64_t asked_ns);

@@ -1,0 +1,194 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What users ask of the mirror: its counts, the inodes that differ, one inode now, and cv sync pause, resume and retry. */
+#include "meta/op/meta_op.h"
+#include "meta/writeback/writeback_item.h"
+
+#include "base/bound.h"
+
+#define PAGE_MAX 128u
+
+static bool is_callers(const struct writeback_item *t)
+{
+    return is_root(&t->u->q->caller) || t->u->q->caller.uid == t->inode.uid;
+}
+
+static void depend_on_tally(struct run *u, uint32_t attachment)
+{
+    const struct registry_row *k = registry_find(&u->m->tallies, attachment);
+    if (k)
+        see_depend(u, k->batch);
+}
+
+static int hurry(struct writeback_item *t, uint32_t marks)
+{
+    int r = t->u->dry ? 0 : writeback_item_reserve(t->u, 0);
+    if (r < 0 || t->u->dry)
+        return r;
+    t->inode.writeback_flags |= marks;
+    writeback_item_hurry(t);
+    return 0;
+}
+
+int op_writeback_wait(struct run *u)
+{
+    const struct msg_writeback_wait *msg = &u->q->message.writeback_wait;
+    struct msg_writeback_wait_answer *a = &u->q->answer.writeback_wait;
+    struct writeback_item t;
+    int r = see_inode(u, msg->inode, &t.inode);
+    a->done = r == -ENOENT;
+    if (r < 0)
+        return a->done ? 0 : r;
+    if (!writeback_is_on(u, t.inode.attachment))
+        return -ENODATA;
+    const struct meta_writeback_tally tally = writeback_tally(u, t.inode.attachment);
+    u->q->hold_ms = 0;
+    a->progress = tally.uploaded + tally.copied + tally.deleted + tally.sent_bytes;
+    a->done = !t.inode.writeback_due_ns || t.inode.writeback_flags & MARK_SAVED;
+    if (a->done)
+        return 0;
+    r = writeback_item_see(&t, u, msg->inode);
+    if (r < 0)
+        return r;
+    a->progress += t.row.done_bytes;
+    if (msg->flags & WRITEBACK_HURRY)
+        return hurry(&t, MARK_URGENT);
+    a->error = writeback_paused(u, &tally) ? CV_SYNC_PAUSED : t.row.error;
+    u->q->hold_ms = a->error ? 0 : META_HOLD_MS;
+    r = t.row.error && t.row.message.n && is_callers(&t) ? buf_append(&u->q->data, t.row.message.p, t.row.message.n)
+                                                         : 0;
+    a->message = key_of(u->q->data.p, (uint32_t)u->q->data.n);
+    return r;
+}
+
+int op_writeback_status(struct run *u)
+{
+    struct msg_writeback_status_answer *a = &u->q->answer.writeback_status;
+    uint32_t count = 0;
+    int r = 0;
+    for (uint32_t n = 0; n < u->m->attachments.count && r == 0; n++) {
+        const struct registry_row *k = u->m->attachments.rows[n];
+        if (!writeback_is_on(u, (uint32_t)k->id))
+            continue;
+        const struct meta_writeback_tally t = writeback_tally(u, k->attachment.attachment);
+        const struct rec_writeback_attachment m = {
+            .attachment = k->attachment.attachment,
+            .path = k->attachment.path,
+            .uri = k->attachment.uri,
+            .paused = writeback_paused(u, &t),
+            .pending = t.pending,
+            .pending_bytes = t.pending_bytes,
+            .blocked = t.blocked,
+            .uploaded = t.uploaded,
+            .uploaded_bytes = t.uploaded_bytes,
+            .sent_bytes = t.sent_bytes,
+            .copied = t.copied,
+            .deleted = t.deleted,
+            .spared = t.spared,
+            .max_dirty_bytes = k->writeback.max_dirty_bytes,
+            .max_dirty_age_ms = k->writeback.max_dirty_age_ms,
+        };
+        depend_on_tally(u, m.attachment);
+        r = rec_writeback_attachment_append(&u->q->data, &m);
+        count++;
+    }
+    a->attachments = wire_list_of(&u->q->data, count);
+    a->now_ns = u->m->time_ns;
+    return r;
+}
+
+static enum writeback_state state_of(const struct writeback_item *t)
+{
+    if (t->row.error)
+        return WRITEBACK_BLOCKED;
+    if (t->row.running)
+        return WRITEBACK_ACTIVE;
+    return t->inode.nlink && writeback_has_writers(t->u, &t->inode) ? WRITEBACK_OPEN : WRITEBACK_WAITING;
+}
+
+/* Returns how many entries it appended: 1 or 0. */
+static int list_one(struct run *u, uint64_t inode)
+{
+    struct writeback_item t;
+    see_release(u, 0);
+    int r = writeback_item_see(&t, u, inode);
+    if (r < 0 || t.inode.writeback_flags & MARK_SAVED)
+        return r;
+    struct rec_writeback_entry e = {
+        .inode = inode,
+        .state = state_of(&t),
+        .removed = !t.inode.nlink && !t.row.intent,
+        .bytes = t.inode.writeback_bytes,
+        .done_bytes = min(t.row.done_bytes, t.inode.writeback_bytes),
+        .since_ns = t.inode.writeback_since_ns,
+        .due_ns = t.inode.writeback_due_ns,
+        .attempts = t.row.attempts,
+        .error = t.row.error,
+        .worker = t.row.worker,
+        .parts = t.row.parts,
+        .parts_done = t.row.parts_done,
+    };
+    if (is_callers(&t)) {
+        const struct text names[] = {t.path, t.wanted, t.at.key, t.row.spare_key, t.row.key, t.inode.writeback_name};
+        for (size_t n = 0; n < array_size(names) && !e.key.n; n++)
+            e.key = names[n];
+        e.message = t.row.message;
+        e.upload_id = t.row.upload_id;
+    }
+    r = rec_writeback_entry_append(&u->q->data, &e);
+    return r < 0 ? r : 1;
+}
+
+int op_writeback_list(struct run *u)
+{
+    const struct msg_writeback_list *msg = &u->q->message.writeback_list;
+    struct msg_writeback_list_answer *a = &u->q->answer.writeback_list;
+    struct writeback_place page[PAGE_MAX];
+    uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)PAGE_MAX), listed = 0;
+    if (!writeback_is_on(u, msg->attachment))
+        return -ENOENT;
+    int count = writeback_lane_see(u, msg->attachment, LANE_ITEM, (struct writeback_place){0, msg->from}, most, page);
+    int missing = min(count, 0);
+    for (int n = 0; n < count; n++) {
+        int r = list_one(u, page[n].b);
+        if (r < 0 && r != -CV_NOT_PREPARED)
+            return r;
+        missing = r < 0 ? r : missing;
+        listed += r > 0;
+    }
+    a->entries = wire_list_of(&u->q->data, listed);
+    a->next = count == (int)most ? page[count - 1].b + 1 : 0;
+    return missing;
+}
+
+static int retry(struct run *u, const struct msg_writeback_control *msg)
+{
+    struct writeback_item t;
+    int r = writeback_item_see(&t, u, msg->inode);
+    if (r < 0)
+        return r == -ENOENT ? 0 : r;
+    if (!is_callers(&t))
+        return -EPERM;
+    return hurry(&t, msg->command == WRITEBACK_RETRY_OVERWRITE && t.row.conflict ? MARK_OVERWRITE : 0);
+}
+
+int op_writeback_control(struct run *u)
+{
+    const struct msg_writeback_control *msg = &u->q->message.writeback_control;
+    struct meta_writeback_tally tally = writeback_tally(u, msg->attachment);
+    if (!writeback_is_on(u, msg->attachment))
+        return -ENOENT;
+    switch (msg->command) {
+    case WRITEBACK_RETRY:
+    case WRITEBACK_RETRY_OVERWRITE: return retry(u, msg);
+    case WRITEBACK_PAUSE: tally.paused = true; break;
+    case WRITEBACK_RESUME: tally.paused = false, tally.incarnation = u->m->incarnation; break;
+    case WRITEBACK_SAVE_OPEN: tally.save_open_ns = u->now_ns; break;
+    default: return -EINVAL;
+    }
+    int r = !is_root(&u->q->caller) ? -EPERM : u->dry ? 0 : put_reserve(u, 1, META_TALLY_MAX);
+    if (r < 0 || u->dry)
+        return r;
+    writeback_tally_put(u, msg->attachment, &tally);
+    put_op(u, REDO_writeback, 0, 0, true);
+    return 0;
+}

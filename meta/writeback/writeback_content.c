@@ -1,0 +1,161 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The content of a queued file: what a worker must know to upload it, and how it becomes clean afterwards.
+ *
+ * A clean file looks like an imported one. It has no extent rows, and its base_version is above all versions of written blocks.
+ * So a worker that meets this base_version knows that its written block is no longer needed, even if nobody told it.
+ */
+#include "meta/writeback/writeback_item.h"
+
+#define XATTRS_BYTES       8192u /* more than any bucket takes */
+#define XATTRS_PAGE        64u
+#define WRITTEN_BLOCKS_MAX (1u << 17) /* 8 TiB; the base after them counts as changed */
+
+/* Call each() for the extent rows. Returns how many there are. */
+static int each_extent(struct writeback_item *t, struct buf *out,
+                       int (*each)(const struct writeback_item *, uint32_t, const struct meta_extent *, struct buf *))
+{
+    struct scan s;
+    uint8_t key[META_KEY_MAX];
+    struct text k, value;
+    struct meta_extent e;
+    int n = 0;
+    if (!(t->inode.flags & INODE_HAS_EXTENTS))
+        return 0;
+    int r =
+        scan_init(&s, t->u, META_TABLE_extent, key_of(key, meta_key_inode(t->inode.id, key)), 8, CUT_ROWS_MAX, false);
+    for (; r == 0 && (r = scan_next(&s, &k, &value)) == 0; n++) {
+        r = meta_extent_decode(value, &e);
+        if (r == 0)
+            r = each(t, get_be32(k.p + 8), &e, out);
+    }
+    scan_fini(&s);
+    return r == -ENODATA ? n : r;
+}
+
+/* --- tasks ---------------------------------------------------------------------------------------------------------- */
+
+static int set_written(const struct writeback_item *t, uint32_t block, const struct meta_extent *e, struct buf *bits)
+{
+    if (block >= WRITTEN_BLOCKS_MAX)
+        return 0;
+    while (bits->n <= block / 8)
+        if (buf_append(bits, "", 1) < 0)
+            return -ENOMEM;
+    bits->p[block / 8] |= (uint8_t)(1u << block % 8);
+    return 0;
+}
+
+/* Only those of users: the others mean something to this cluster alone. */
+static int see_xattrs(struct writeback_item *t, struct buf *list, struct wire_list *ret)
+{
+    struct scan s;
+    uint8_t key[META_KEY_MAX];
+    struct text k, value;
+    uint32_t count = 0, name_at = meta_key_xattr(t->inode.id, (struct text){0}, key);
+    struct text prefix = key_of(key, meta_key_xattr(t->inode.id, TEXT("user."), key));
+    int r = scan_init(&s, t->u, META_TABLE_xattr, prefix, prefix.n, XATTRS_PAGE, false);
+    for (uint32_t seen = 0; r == 0 && seen < XATTRS_PAGE && (r = scan_next(&s, &k, &value)) == 0; seen++) {
+        if (!value.n || list->n + value.n > XATTRS_BYTES)
+            continue;
+        const struct rec_writeback_xattr x = {{k.p + name_at, k.n - name_at}, {value.p + 1, value.n - 1}};
+        r = rec_writeback_xattr_append(list, &x);
+        count++;
+    }
+    scan_fini(&s);
+    *ret = wire_list_of(list, count);
+    return r == -ENODATA ? 0 : r;
+}
+
+static int see_upload(struct writeback_item *t, struct rec_writeback_task *task, struct buf *written)
+{
+    const struct meta_inode *i = &t->inode;
+    task->size = i->size;
+    if (i->base_bytes && !(task->flags & WRITEBACK_OVERWRITE)) {
+        int r = each_extent(t, written, set_written);
+        task->base = t->at;
+        task->block_shift = (uint8_t)block_shift_of(i);
+        task->base_bytes = min(i->base_bytes, (uint64_t)WRITTEN_BLOCKS_MAX << task->block_shift);
+        task->written = key_of(written->p, (uint32_t)written->n);
+        return min(r, 0);
+    }
+    int r = inline_see(t->u, i, &task->data);
+    if (r == 0 && task->data.n == i->size)
+        task->flags |= WRITEBACK_INLINE;
+    return r;
+}
+
+int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *task, struct buf *list)
+{
+    const struct meta_inode *i = &t->inode;
+    struct buf xattrs cleanup(buf_fini) = {0}, written cleanup(buf_fini) = {0};
+    bool writes = task->step != WRITEBACK_DELETE && !(task->flags & WRITEBACK_CHECK);
+    task->mode = i->mode;
+    task->uid = i->uid;
+    task->gid = i->gid;
+    task->mtime_ns = (uint64_t)i->mtime_ns;
+    task->data = i->target;
+    task->size = task->flags & WRITEBACK_CHECK && S_ISREG(i->mode) ? max(i->size, t->at.size) : 0;
+    int r = writes && i->xattr_count ? see_xattrs(t, &xattrs, &task->xattrs) : 0;
+    if (r == 0 && writes && task->step == WRITEBACK_COPY) {
+        task->base = t->at;
+        task->size = t->at.size;
+    } else if (r == 0 && writes && S_ISREG(i->mode)) {
+        r = see_upload(t, task, &written);
+    }
+    return r < 0 ? r : rec_writeback_task_append(list, task);
+}
+
+int writeback_content_home(struct writeback_item *t, uint64_t *ret)
+{
+    struct meta_extent e;
+    bool matters = t->inode.size >= WRITEBACK_LARGE_BYTES && t->inode.flags & INODE_HAS_EXTENTS;
+    int r = matters ? extent_see(t->u, t->inode.id, 0, &e) : -ENOENT;
+    *ret = r == 0 && e.replica_count ? e.replicas[0] : 0;
+    return r == -ENOENT ? 0 : r;
+}
+
+/* --- from written to clean ------------------------------------------------------------------------------------------ */
+
+/* Inline content stays where it is: reading it costs no request. */
+static bool gets_base(const struct meta_inode *i)
+{
+    return i->nlink && i->flags & INODE_DIRTY && !(i->flags & INODE_HAS_INLINE);
+}
+
+static int add_saved(const struct writeback_item *t, uint32_t block, const struct meta_extent *e, struct buf *list)
+{
+    const struct meta_inode clean = {.base_bytes = t->inode.size, .block_shift = t->inode.block_shift};
+    const struct rec_saved_block b = {
+        .inode = t->inode.id,
+        .index = block,
+        .version = e->version,
+        .epoch = e->epoch,
+        .length = e->valid_length == base_length_of(&clean, block) ? e->valid_length : 0,
+        .base_version = next_epoch(t->u, &t->inode),
+    };
+    return rec_saved_block_append(list, &b);
+}
+
+int writeback_clean_see(struct writeback_item *t, struct buf *list)
+{
+    return gets_base(&t->inode) ? each_extent(t, list, add_saved) : 0;
+}
+
+void writeback_clean_put(struct writeback_item *t, struct wire_list blocks)
+{
+    struct meta_inode *i = &t->inode;
+    uint8_t key[META_KEY_MAX];
+    if (gets_base(i)) {
+        rec_for_each (saved_block, b, &blocks)
+            put_no_row(t->u, META_TABLE_extent, key_of(key, meta_key_extent(i->id, b.index, key)));
+        i->base_version = next_epoch(t->u, i);
+        i->base_bytes = i->size;
+        i->allocated = 0;
+        i->flags &= ~(uint32_t)(INODE_HAS_EXTENTS | INODE_COUNTED);
+        notice_inode(t->u, i);
+        put_op(t->u, REDO_clean, i->id, blocks.count, i->base_version);
+    }
+    if (i->nlink)
+        i->flags &= ~(uint32_t)INODE_DIRTY;
+}

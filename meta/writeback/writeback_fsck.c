@@ -1,0 +1,149 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "meta/writeback/writeback_fsck.h"
+
+#include "meta/writeback/writeback_item.h"
+
+#define COUNTED_MAX 128
+
+/* For its numbers only: its texts are released. An inode that is gone or unreadable has mode 0. */
+static int see_owner(struct run *u, uint64_t id, struct meta_inode *ret)
+{
+    const uint32_t mark = see_mark(u);
+    int r = id && id < META_ID_LIMIT ? see_inode(u, id, ret) : -ENOENT;
+    see_release(u, mark);
+    if (r != -ENOENT && r != -CV_BAD_FORMAT && r != -CV_FORMAT_TOO_NEW)
+        return r;
+    *ret = (struct meta_inode){0};
+    return 0;
+}
+
+/* --- from an inode to its rows -------------------------------------------------------------------------------------- */
+
+static struct text key_in(enum writeback_lane lane, const struct meta_inode *i, uint8_t key[META_KEY_MAX])
+{
+    return writeback_key(i->attachment, lane,
+                         (struct writeback_place){lane == LANE_DUE ? i->writeback_due_ns : 0, i->id}, key);
+}
+
+/* Returns a bit for each lane in which its row is missing or unreadable. */
+static int see_missing(struct run *u, const struct meta_inode *i)
+{
+    const enum writeback_lane last = i->writeback_flags & MARK_SPREADING ? LANE_MOVE : LANE_DUE;
+    int missing = 0;
+    for (enum writeback_lane lane = LANE_ITEM; lane <= last; lane++) {
+        uint8_t key[META_KEY_MAX];
+        struct meta_writeback_row row;
+        struct text value;
+        int r = see_row(u, META_TABLE_writeback, key_in(lane, i, key), &value);
+        if (r < 0 && r != -ENOENT)
+            return r;
+        if (r < 0 || (lane == LANE_ITEM && meta_writeback_decode(value, &row) < 0))
+            missing |= 1 << lane;
+    }
+    return missing;
+}
+
+int writeback_fsck_is_forgotten(struct run *u, const struct meta_inode *i)
+{
+    int missing = i->writeback_due_ns && writeback_is_on(u, i->attachment) ? see_missing(u, i) : 0;
+    return min(missing, 1);
+}
+
+int writeback_fsck_requeue(struct run *u, struct meta_inode *i)
+{
+    const struct meta_inode before = *i;
+    const uint8_t from_start[] = {META_ROW_VERSION};
+    uint8_t key[META_KEY_MAX], value[META_WRITEBACK_MAX];
+    int missing = see_missing(u, i), r = min(missing, 0);
+    if (r < 0 || u->dry || (r = writeback_item_reserve(u, 0)) < 0)
+        return r;
+    if (missing & 1 << LANE_ITEM) {
+        i->writeback_flags &= ~(uint32_t)(MARK_BUSY | MARK_BLOCKED | MARK_INTENT);
+        put_row(u, META_TABLE_writeback, key_in(LANE_ITEM, i, key),
+                key_of(value, meta_writeback_encode(&(struct meta_writeback_row){0}, value)));
+    }
+    if (missing & 1 << LANE_MOVE)
+        put_row(u, META_TABLE_writeback, key_in(LANE_MOVE, i, key), key_of(from_start, sizeof(from_start)));
+    i->writeback_due_ns++; /* a new place in the queue gets a new row */
+    writeback_account(u, &before, i);
+    put_inode_unseen(u, i);
+    put_op(u, REDO_writeback, i->id, 0, 0);
+    return 0;
+}
+
+/* --- from a row to its inode ---------------------------------------------------------------------------------------- */
+
+int writeback_fsck_is_stray(struct run *u, struct text key, struct text value, uint64_t *ret_inode)
+{
+    const uint32_t attachment = get_be32(key.p + 1);
+    const uint8_t lane = (uint8_t)key.p[WRITEBACK_ATTACHMENT_PREFIX];
+    struct meta_inode i;
+    if (!writeback_is_on(u, attachment) || lane > LANE_TARGET)
+        return 0;
+    *ret_inode = get_be64(key.p + WRITEBACK_LANE_PREFIX + 8);
+    if ((lane == LANE_CLAIM || lane >= LANE_BELOW) && meta_limit_decode(value, ret_inode) < 0)
+        *ret_inode = 0;
+    int r = see_owner(u, *ret_inode, &i);
+    if (r < 0 || i.attachment != attachment)
+        return r < 0 ? r : 1;
+    switch (lane) {
+    case LANE_ITEM: return !i.writeback_due_ns;
+    case LANE_DUE: return i.writeback_due_ns != get_be64(key.p + WRITEBACK_LANE_PREFIX);
+    case LANE_MOVE: return !(i.writeback_flags & MARK_SPREADING);
+    case LANE_GATE: return !(i.writeback_flags & MARK_BUSY);
+    case LANE_TARGET: return !(i.writeback_flags & MARK_INTENT);
+    default: return 0;
+    }
+}
+
+/* --- the tally ------------------------------------------------------------------------------------------------------ */
+
+static uint32_t attachment_of_tally(struct text key)
+{
+    return (uint32_t)get_be64(key.p + 1);
+}
+
+/* The tally as it should be; as it is, if the queue is too long. It notes the needs of all inodes before it gives up. */
+static int see_counts(struct run *u, uint32_t attachment, struct meta_writeback_tally *ret)
+{
+    struct writeback_place items[COUNTED_MAX + 1];
+    int count = writeback_lane_see(u, attachment, LANE_ITEM, (struct writeback_place){0}, COUNTED_MAX + 1, items),
+        failure = 0;
+    *ret = writeback_tally(u, attachment);
+    if (count < 0 || count > COUNTED_MAX)
+        return min(count, 0);
+    ret->queued = ret->pending = ret->pending_bytes = ret->blocked = ret->moving = ret->spreading = 0;
+    for (int k = 0; k < count; k++) {
+        struct meta_inode i;
+        int r = see_owner(u, items[k].b, &i);
+        if (r == 0 && i.attachment == attachment)
+            writeback_tally_count(ret, &i, 1);
+        failure = failure ? failure : r;
+    }
+    return failure;
+}
+
+int writeback_fsck_is_miscounted(struct run *u, struct text key, struct text value, uint64_t *ret_inode)
+{
+    const uint32_t attachment = attachment_of_tally(key);
+    const struct meta_writeback_tally stored = writeback_tally(u, attachment);
+    struct meta_writeback_tally counted;
+    uint8_t a[META_TALLY_MAX], b[META_TALLY_MAX];
+    if (!writeback_is_on(u, attachment))
+        return 0;
+    *ret_inode = registry_find(&u->m->attachments, attachment)->attachment.inode;
+    int r = see_counts(u, attachment, &counted);
+    if (r < 0)
+        return r;
+    return !text_equal(key_of(a, meta_writeback_tally_encode(&stored, a)),
+                       key_of(b, meta_writeback_tally_encode(&counted, b)));
+}
+
+int writeback_fsck_recount(struct run *u, struct text key)
+{
+    struct meta_writeback_tally counted;
+    int r = see_counts(u, attachment_of_tally(key), &counted);
+    if (r == 0)
+        writeback_tally_put(u, attachment_of_tally(key), &counted);
+    return r;
+}

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * cv fsck compares the mirror's rows with the inodes that they belong to (meta/meta_fsck.h). Each question returns 1 for damage, 0,
+ * or an error of see_row(). Rows of a detached mount are no damage: they are purged with its orphans.
+ */
+#pragma once
+
+#include "meta/meta_core.h"
+
+/* Does a queued inode lack one of its rows? The repair writes them again. */
+int writeback_fsck_is_forgotten(struct run *u, const struct meta_inode *i);
+int writeback_fsck_requeue(struct run *u, struct meta_inode *i);
+
+/* Is this row of the table mirror left over? */
+int writeback_fsck_is_stray(struct run *u, struct text key, struct text value, uint64_t *ret_inode);
+
+/* Does this row of the table tally differ from its queue? Only a queue that one request can read is counted. */
+int writeback_fsck_is_miscounted(struct run *u, struct text key, struct text value, uint64_t *ret_inode);
+int writeback_fsck_recount(struct run *u, struct text key);

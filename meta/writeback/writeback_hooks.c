@@ -1,0 +1,261 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What other operations tell the mirror and ask of it (writeback.h). */
+#include <fcntl.h>
+
+#include "meta/writeback/writeback_item.h"
+#include "wire/meta_flags.h"
+
+#define UPLOADING_NS (10000 * WRITEBACK_MS) /* since a worker last reported progress */
+
+uint32_t writeback_attr_flags(const struct run *u, uint32_t attachment)
+{
+    if (!writeback_is_on(u, attachment))
+        return 0;
+    return (is_cached(u, attachment) ? ATTR_CLOSE_SAVES : 0) |
+           (writeback_goes_first(u, attachment) ? ATTR_STORE_FIRST : 0) |
+           (registry_find(&u->m->attachments, attachment)->writeback.fsync_bucket ? ATTR_FSYNC_SAVES : 0);
+}
+
+/* Pipes, sockets and devices stay here, and the mount's own directory has no object. */
+bool writeback_has_place(const struct run *u, const struct meta_inode *i)
+{
+    return writeback_is_on(u, i->attachment) && (S_ISREG(i->mode) || S_ISDIR(i->mode) || S_ISLNK(i->mode)) &&
+           i->id != registry_find(&u->m->attachments, i->attachment)->attachment.inode;
+}
+
+/* --- changes -------------------------------------------------------------------------------------------------------- */
+
+/* An inode that is queued keeps its place: the oldest goes first. */
+static void queue(struct run *u, struct meta_inode *i, uint32_t marks)
+{
+    if (!i->writeback_due_ns || i->writeback_flags & MARK_SAVED)
+        i->writeback_since_ns = u->now_ns;
+    if (!i->writeback_due_ns)
+        i->writeback_due_ns =
+            u->now_ns + (marks & MARK_CARRIED && is_cached(u, i->attachment) ? 0 : WRITEBACK_DELAY_NS);
+    i->writeback_name = writeback_name_of(i);
+    i->writeback_flags = (i->writeback_flags & ~(uint32_t)MARK_SAVED) | marks;
+}
+
+void writeback_mark(struct run *u, struct meta_inode *i, uint32_t marks)
+{
+    const struct meta_inode before = *i;
+    queue(u, i, marks);
+    writeback_account(u, &before, i);
+}
+
+void writeback_made(struct run *u, struct meta_inode *i, struct text name)
+{
+    if (!name.n || !writeback_has_place(u, i))
+        return;
+    const struct meta_inode before = *i;
+    i->writeback_name = name;
+    i->writeback_bytes = S_ISREG(i->mode) ? i->size : 0;
+    i->flags |= INODE_LOCAL_ATTRS;
+    queue(u, i, 0);
+    writeback_account(u, &before, i);
+}
+
+void writeback_written(struct run *u, struct meta_inode *i)
+{
+    if (!i->nlink || !writeback_has_place(u, i))
+        return;
+    const struct meta_inode before = *i;
+    queue(u, i, 0);
+    i->writeback_bytes = i->size;
+    writeback_account(u, &before, i);
+}
+
+void writeback_attributes(struct run *u, struct meta_inode *i)
+{
+    if (i->nlink && writeback_has_place(u, i))
+        writeback_mark(u, i, MARK_ATTRIBUTES);
+}
+
+void writeback_displace(struct run *u, struct meta_inode *i, uint64_t moved_ns)
+{
+    const struct meta_inode before = *i;
+    const uint8_t from_start[] = {META_ROW_VERSION};
+    uint8_t key[META_KEY_MAX];
+    bool spreads = S_ISDIR(i->mode) && (i->entries || i->flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN));
+    queue(u, i, spreads ? MARK_SPREADING : 0);
+    i->writeback_flags &= ~(uint32_t)MARK_OVERWRITE; /* that was allowed for the old key */
+    i->writeback_moved_ns = max(i->writeback_moved_ns, moved_ns);
+    writeback_account(u, &before, i);
+    if (i->ufs_at.n)
+        writeback_claim(u, i, writeback_object_of(i).key);
+    if (spreads)
+        put_row(u, META_TABLE_writeback,
+                writeback_key(i->attachment, LANE_MOVE, (struct writeback_place){0, i->id}, key),
+                key_of(from_start, sizeof(from_start)));
+}
+
+int writeback_see_leaving(struct run *u, struct meta_inode *i, char key[META_ORIGIN_KEY_MAX])
+{
+    return writeback_has_place(u, i) ? origin_pin(u, i, key) : 0;
+}
+
+void writeback_left(struct run *u, struct meta_inode *i, struct text new_name)
+{
+    if (!writeback_has_place(u, i))
+        return;
+    const struct meta_inode before = *i;
+    if (new_name.n) {
+        i->writeback_name = new_name;
+    } else {
+        i->writeback_bytes = 0;
+        writeback_account(u, &before, i);
+    }
+    writeback_displace(u, i, u->now_ns);
+}
+
+int writeback_see_doomed(struct run *u, const struct meta_inode *i)
+{
+    struct meta_writeback_row row;
+    if (!(i->writeback_flags & MARK_INTENT) || !writeback_is_on(u, i->attachment))
+        return 0;
+    int r = writeback_row_see(u, i, &row);
+    if (r < 0 || !row.doomed || u->dry) /* only the scribe knows the time */
+        return r;
+    bool is_filled = S_ISDIR(i->mode) && row.intent == INTENT_YIELD; /* with the keys of another directory's files */
+    return is_filled || !writeback_intent_is_over(u, &row) ? -CV_STORE_FIRST : 0;
+}
+
+/* --- orphans and mounts --------------------------------------------------------------------------------------------- */
+
+int writeback_keeps_orphan(struct run *u, struct meta_inode *i)
+{
+    uint64_t holder;
+    if (!writeback_has_place(u, i) || (!i->writeback_due_ns && (!i->ufs_at.n || i->ufs_at.p[0] != '/')))
+        return 0;
+    if (i->writeback_due_ns)
+        return 1;
+    /* Only what a user removed has a claim. A listing drops inodes, too, and must not delete anything by that. */
+    struct writeback_place claim = writeback_claim_place(writeback_object_of(i).key, S_ISDIR(i->mode));
+    int r = writeback_number_see(u, i->attachment, LANE_CLAIM, claim, &holder);
+    if (r < 0 || holder != i->id)
+        return r;
+    if (u->dry || handle_any(&u->m->sessions, i->id))
+        return 1;
+    r = put_reserve(u, 1, PUT_INODE_BYTES);
+    if (r < 0)
+        return r;
+    writeback_displace(u, i, u->now_ns);
+    put_inode_unseen(u, i);
+    put_op(u, REDO_writeback, i->id, 0, 0);
+    return 1;
+}
+
+uint32_t writeback_leftovers(const struct run *u, const struct meta_inode *i, uint8_t key[META_KEY_MAX])
+{
+    bool may_have_rows = i->writeback_due_ns || (i->ufs_at.n && i->ufs_at.p[0] == '/');
+    if (!may_have_rows || has_ufs(u, i->attachment))
+        return 0;
+    writeback_key(i->attachment, LANE_ITEM, (struct writeback_place){0}, key);
+    return WRITEBACK_ATTACHMENT_PREFIX;
+}
+
+void writeback_attached(struct run *u, uint32_t attachment)
+{
+    if (writeback_is_on(u, attachment))
+        writeback_tally_put(u, attachment, &(struct meta_writeback_tally){.incarnation = u->m->incarnation});
+}
+
+void writeback_detached(struct run *u, uint32_t attachment)
+{
+    uint8_t key[META_KEY_MAX];
+    if (!writeback_is_on(u, attachment))
+        return;
+    put_no_row(u, META_TABLE_tally, key_of(key, meta_key_id(META_TABLE_tally, attachment, key)));
+    u->m->purge_scan = true; /* for the orphans that waited for the mirror */
+    u->m->purge_cursor = 0;
+}
+
+bool writeback_has_pending(const struct run *u, uint32_t attachment)
+{
+    return writeback_tally(u, attachment).pending > 0;
+}
+
+static bool is_uploading(const struct run *u, const struct registry_row *attachment)
+{
+    return attachment->hint_ns && u->now_ns < attachment->hint_ns + UPLOADING_NS;
+}
+
+/* Clients of the first release do not know how to wait. */
+bool writeback_delays_open(const struct run *u, uint32_t attachment, uint32_t flags)
+{
+    if ((flags & O_ACCMODE) == O_RDONLY || !writeback_is_on(u, attachment))
+        return false;
+    const struct registry_row *k = registry_find(&u->m->attachments, attachment);
+    uint64_t most = min(k->writeback.max_dirty_bytes, u->m->cache_bytes ? u->m->cache_bytes / 2 : UINT64_MAX);
+    return is_uploading(u, k) && writeback_tally(u, attachment).pending_bytes >= most &&
+           notice_hearing(u, u->q->caller.session) != HEARS_NEVER;
+}
+
+/* Only a file that has no written blocks yet waits. The others must be able to finish, or nothing would be uploaded. */
+bool writeback_pushes_back(const struct run *u, const struct meta_inode *i)
+{
+    if (i->flags & INODE_HAS_EXTENTS || !writeback_has_place(u, i))
+        return false;
+    const struct registry_row *k = registry_find(&u->m->attachments, i->attachment);
+    uint64_t all = writeback_tally(u, i->attachment).pending_bytes;
+    return !is_uploading(u, k) && all - min(all, i->writeback_bytes) >= k->writeback.max_dirty_bytes;
+}
+
+void meta_set_cache_bytes(struct meta *m, uint64_t bytes)
+{
+    m->cache_bytes = bytes;
+}
+
+bool writeback_is_busy(const struct meta_inode *i)
+{
+    return i->writeback_flags & MARK_BUSY;
+}
+
+/* --- listings ------------------------------------------------------------------------------------------------------- */
+
+bool writeback_is_settled(const struct run *u, const struct meta_inode *i, uint64_t asked_ns)
+{
+    if (!writeback_has_place(u, i))
+        return true;
+    return !i->writeback_due_ns && *writeback_changed_at(u, writeback_object_of(i).key) <= asked_ns;
+}
+
+/* A bucket shows a directory as long as any key lies below it. Is one of ours there, or was it when the listing began? 1 or 0. */
+static int has_ours_below(struct run *u, uint32_t attachment, struct text key, uint64_t asked_ns)
+{
+    uint64_t coming;
+    if (*writeback_changed_below(u, key) > asked_ns)
+        return 1;
+    int r = writeback_target_see(u, attachment, key, &coming);
+    return r < 0 ? r : coming ? 1 : writeback_any_below(u, attachment, LANE_BELOW, key, NULL);
+}
+
+int writeback_hides(struct run *u, const struct meta_inode *dir, const struct meta_import_name *n, uint64_t asked_ns)
+{
+    char prefix_bytes[META_ORIGIN_KEY_MAX], bytes[META_ORIGIN_KEY_MAX + META_NAME_MAX + 1];
+    const struct text staging = TEXT(WRITEBACK_STAGING), name = n->key.n ? n->key : n->name;
+    struct text prefix;
+    uint64_t holder;
+    if (!writeback_is_on(u, dir->attachment) || !is_cached(u, dir->attachment) ||
+        !registry_find(&u->m->attachments, dir->attachment)->attachment.written)
+        return 0; /* mode fs lists a directory once, before it changes anything there */
+    int r = origin_key(u, dir, prefix_bytes, &prefix);
+    if (r < 0)
+        return r == -ENODATA || r == -ENAMETOOLONG ? 1 : r;
+    if (!prefix.n && name.n > staging.n && memcmp(name.p, staging.p, staging.n) == 0)
+        return 1;
+    char *end = mempcpy(bytes, prefix.p, prefix.n);
+    if (prefix.n)
+        *end++ = '/';
+    end = mempcpy(end, name.p, name.n);
+    const struct text key = {bytes, (uint32_t)(end - bytes)};
+    bool listed_before = !(dir->flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN));
+    bool claims_missing = writeback_tally(u, dir->attachment).spreading;
+    if (listed_before && (claims_missing || *writeback_changed_at(u, key) > asked_ns))
+        return 1;
+    if (listed_before && n->directory && (r = has_ours_below(u, dir->attachment, key, asked_ns)) != 0)
+        return r;
+    r = writeback_number_see(u, dir->attachment, LANE_CLAIM, writeback_claim_place(key, n->directory), &holder);
+    return r < 0 ? r : holder != 0;
+}

@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Begins and ends intents (writeback_first.c). The mirror works by state, so a withdrawal has little to undo: the inode wants its old key
+ * again, and the rules bring its object back. Only a deleted or overwritten object cannot return. Then the bucket is the truth, as after
+ * a change by another program, and the next listing corrects the names.
+ */
+#include "meta/writeback/writeback_item.h"
+
+static void put_displaced(struct writeback_item *t)
+{
+    writeback_displace(t->u, &t->inode, t->u->now_ns);
+    t->before = t->inode;
+    writeback_item_forget_errors(t);
+    writeback_item_hurry(t);
+}
+
+void writeback_intent_begin(struct writeback_item *t)
+{
+    if (t->row.intent == INTENT_MOVE)
+        writeback_target_put(t->u, t->inode.attachment, t->row.new_key, t->inode.id);
+    attachment_written(t->u, t->inode.attachment);
+    put_displaced(t);
+}
+
+static void intent_end(struct writeback_item *t)
+{
+    if (t->row.intent == INTENT_MOVE)
+        writeback_target_put(t->u, t->inode.attachment, t->row.new_key, 0);
+    t->row.intent = 0;
+}
+
+void writeback_intent_fulfil(struct writeback_item *t)
+{
+    bool overwritten = t->row.intent == INTENT_YIELD && t->row.partner;
+    if (t->row.gone)
+        writeback_unclaim(t->u, &t->inode, t->at.key);
+    if (t->row.gone || (overwritten && text_equal(t->at.key, t->row.new_key)))
+        writeback_forget_object(&t->inode);
+    else if (overwritten)
+        writeback_item_set_spare(t, (struct rec_writeback_object){0});
+    intent_end(t);
+    writeback_item_hurry(t);
+}
+
+/* Its object has replaced the partner's, and must stay there. The inode returns to what is left of its old one. */
+static void leave_new_key(struct writeback_item *t, struct meta_inode *partner)
+{
+    struct meta_inode *i = &t->inode;
+    struct rec_writeback_object old = t->row.spare_key.n ? writeback_item_spare(t) : t->at;
+    old.key = t->row.spare_key.n ? old.key : t->path;
+    writeback_claim(t->u, partner, t->row.new_key);
+    i->writeback_flags |= i->writeback_flags & MARK_SAME ? 0 : MARK_ATTRIBUTES;
+    if (t->row.spare_key.n || i->base_bytes)
+        writeback_item_set_object(t, old);
+    else
+        writeback_forget_object(i);
+    writeback_item_set_spare(t, (struct rec_writeback_object){0});
+    t->row.saved_stamp = 0;
+    writeback_mark(t->u, partner, S_ISDIR(i->mode) ? MARK_ATTRIBUTES : 0);
+    put_inode_unseen(t->u, partner);
+}
+
+/* The copy for its readers becomes the spare. */
+static void leave_staging(struct writeback_item *t)
+{
+    const struct rec_writeback_object copy = t->at;
+    writeback_item_set_object(t, writeback_item_spare(t));
+    writeback_item_set_spare(t, copy);
+}
+
+void writeback_intent_withdraw(struct writeback_item *t, struct writeback_item *partner)
+{
+    struct meta_inode *i = &t->inode;
+    if (partner && text_equal(t->at.key, t->row.new_key))
+        leave_new_key(t, &partner->inode);
+    else if (t->row.intent == INTENT_YIELD && i->writeback_flags & MARK_TWIN && t->row.partner &&
+             text_equal(t->at.key, writeback_item_staging(t)))
+        leave_staging(t);
+    else if (t->row.gone && !i->base_bytes) /* all of it is here, so it can be written again */
+        i->writeback_flags |= MARK_ATTRIBUTES, t->row.saved_stamp = 0;
+    i->writeback_flags |= MARK_DOUBTED;
+    intent_end(t);
+    put_displaced(t);
+}

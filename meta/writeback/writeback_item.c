@@ -1,0 +1,220 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A queued inode with its row, and the keys that it has and wants. */
+#include "meta/writeback/writeback_item.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#define ITEM_ROWS 16u
+
+/* --- keys ----------------------------------------------------------------------------------------------------------- */
+
+struct rec_writeback_object writeback_object_of(const struct meta_inode *i)
+{
+    if (!i->ufs_at.n)
+        return (struct rec_writeback_object){0};
+    return (struct rec_writeback_object){
+        {i->ufs_at.p + 1, i->ufs_at.n - 1}, i->ufs_etag, i->ufs_length, i->ufs_mtime_ns};
+}
+
+void writeback_forget_object(struct meta_inode *i)
+{
+    i->ufs_at = i->ufs_etag = (struct text){0};
+    i->ufs_length = i->ufs_mtime_ns = 0;
+}
+
+struct text writeback_name_of(const struct meta_inode *i)
+{
+    if (i->writeback_name.n || !i->ufs_at.n)
+        return i->writeback_name;
+    const char *slash = memrchr(i->ufs_at.p, '/', i->ufs_at.n), *end = i->ufs_at.p + i->ufs_at.n;
+    if (!slash)
+        return i->ufs_at;
+    return slash + 1 == end ? TEXT("/") : (struct text){slash + 1, (uint32_t)(end - slash - 1)};
+}
+
+static int see_row_bytes(struct run *u, const struct meta_inode *i, struct text *ret)
+{
+    uint8_t key[META_KEY_MAX];
+    int r = see_row(u, META_TABLE_writeback,
+                    writeback_key(i->attachment, LANE_ITEM, (struct writeback_place){0, i->id}, key), ret);
+    return r == -ENOENT || (r == 0 && ret->n > META_WRITEBACK_MAX) ? -CV_BAD_FORMAT : r;
+}
+
+int writeback_row_see(struct run *u, const struct meta_inode *i, struct meta_writeback_row *ret)
+{
+    struct text value;
+    int r = see_row_bytes(u, i, &value);
+    return r < 0 ? r : meta_writeback_decode(value, ret);
+}
+
+/* The key of its path, put together on the way up. A directory above it that intends to move counts as moved. */
+static int see_path(struct writeback_item *t)
+{
+    struct meta_inode n = t->inode;
+    struct meta_writeback_row above = {0};
+    uint32_t end = sizeof(t->path_bytes) - 1, at = end, mark = see_mark(t->u);
+    for (bool slash = false; n.id != t->attachment->attachment.inode; slash = true) {
+        struct text name = above.intent == INTENT_MOVE ? above.new_key : writeback_name_of(&n);
+        name.n = text_equal(name, TEXT("/")) ? 0 : name.n;
+        if (at < name.n + slash)
+            return 0;
+        if (slash)
+            t->path_bytes[--at] = '/';
+        at -= name.n;
+        if (name.n)
+            memcpy(t->path_bytes + at, name.p, name.n);
+        see_release(t->u, mark);
+        if (above.intent == INTENT_MOVE)
+            break;
+        int r = see_inode(t->u, n.parent, &n);
+        if (r == 0 && n.writeback_flags & MARK_INTENT)
+            r = writeback_row_see(t->u, &n, &above);
+        if (r < 0)
+            return r == -ENOENT ? -CV_BAD_FORMAT : r;
+        t->below_intent = above.intent;
+    }
+    t->path = (struct text){t->path_bytes + at, end - at};
+    return 0;
+}
+
+struct text writeback_item_staging(struct writeback_item *t)
+{
+    snprintf(t->staging, sizeof(t->staging), WRITEBACK_STAGING "%" PRIx64 "-%" PRIu64,
+             t->attachment->attachment.created_ns, t->inode.id);
+    return text_of(t->staging);
+}
+
+/* --- an item -------------------------------------------------------------------------------------------------------- */
+
+static int see_item_row(struct writeback_item *t)
+{
+    struct text value;
+    int r = see_row_bytes(t->u, &t->inode, &value);
+    if (r < 0)
+        return r;
+    memcpy(t->row_bytes, value.p, value.n);
+    return meta_writeback_decode(key_of(t->row_bytes, value.n), &t->row);
+}
+
+static int see_item(struct writeback_item *t, struct run *u, uint64_t inode, bool queued_only)
+{
+    t->u = u;
+    t->wanted = t->path = (struct text){0};
+    t->row = (struct meta_writeback_row){0};
+    t->below_intent = false;
+    t->at = (struct rec_writeback_object){0};
+    int r = see_inode(u, inode, &t->inode);
+    if (r < 0)
+        return r;
+    t->attachment = registry_find(&u->m->attachments, t->inode.attachment);
+    if ((queued_only && !t->inode.writeback_due_ns) || !t->attachment || !t->attachment->now)
+        return -ENOENT;
+    t->before = t->inode;
+    r = t->inode.writeback_due_ns ? see_item_row(t) : 0;
+    if (r == 0)
+        r = origin_pin(u, &t->inode, t->at_bytes);
+    if (r < 0)
+        return r == -ENAMETOOLONG ? 0 : r;
+    t->at = writeback_object_of(&t->inode);
+    r = t->inode.nlink ? see_path(t) : 0;
+    t->wanted = t->row.intent ? t->row.new_key : t->path;
+    return r;
+}
+
+int writeback_item_see(struct writeback_item *t, struct run *u, uint64_t inode)
+{
+    return see_item(t, u, inode, true);
+}
+
+int writeback_item_see_any(struct writeback_item *t, struct run *u, uint64_t inode)
+{
+    return see_item(t, u, inode, false);
+}
+
+int writeback_item_reserve(struct run *u, uint32_t rows)
+{
+    return put_reserve(u, ITEM_ROWS + rows,
+                       2 * PUT_INODE_BYTES + META_WRITEBACK_MAX + ITEM_ROWS * (META_KEY_MAX + META_TALLY_MAX) +
+                           16ull * rows);
+}
+
+void writeback_item_put(struct writeback_item *t, uint64_t due_ns, bool news)
+{
+    struct meta_inode *i = &t->inode;
+    i->writeback_due_ns = due_ns;
+    i->writeback_flags &= ~(uint32_t)(MARK_BUSY | MARK_BLOCKED | MARK_INTENT);
+    if (due_ns) {
+        i->writeback_flags |=
+            (t->row.step ? MARK_BUSY : 0) | (t->row.error ? MARK_BLOCKED : 0) | (t->row.intent ? MARK_INTENT : 0);
+        writeback_row_put(t->u, i, &t->row);
+    } else {
+        i->writeback_since_ns = i->writeback_moved_ns = i->writeback_bytes = i->writeback_flags = 0;
+        i->writeback_name = (struct text){0};
+    }
+    writeback_account(t->u, &t->before, i);
+    t->before = *i;
+    put_inode_unseen(t->u, i);
+    put_op(t->u, REDO_writeback, i->id, t->row.step, news);
+}
+
+uint64_t writeback_item_front(const struct writeback_item *t)
+{
+    return max(registry_find(&t->u->m->tallies, t->inode.attachment)->hint_ns, (uint64_t)1);
+}
+
+void writeback_item_hurry(struct writeback_item *t)
+{
+    t->row.error = 0;
+    writeback_item_put(
+        t, t->row.running ? t->inode.writeback_due_ns : max(writeback_item_front(t), t->row.fence_until_ns), true);
+}
+
+void writeback_item_forget_errors(struct writeback_item *t)
+{
+    t->row.attempts = t->row.error = 0;
+    t->row.message = (struct text){0};
+    t->row.conflict = false;
+}
+
+struct rec_writeback_object writeback_item_spare(const struct writeback_item *t)
+{
+    return (struct rec_writeback_object){t->row.spare_key, t->row.spare_etag, t->row.spare_size, t->row.spare_mtime_ns};
+}
+
+struct rec_writeback_object writeback_item_object_at(const struct writeback_item *t, struct text key)
+{
+    if (text_equal(key, t->row.spare_key))
+        return writeback_item_spare(t);
+    return text_equal(key, t->at.key) ? t->at : (struct rec_writeback_object){0};
+}
+
+void writeback_item_set_spare(struct writeback_item *t, struct rec_writeback_object o)
+{
+    t->inode.writeback_flags &= ~(uint32_t)MARK_TWIN;
+    t->row.spare_key = o.key;
+    t->row.spare_etag = o.etag;
+    t->row.spare_size = o.size;
+    t->row.spare_mtime_ns = o.mtime_ns;
+}
+
+void writeback_item_set_object(struct writeback_item *t, struct rec_writeback_object o)
+{
+    t->new_at[0] = '/';
+    memcpy(t->new_at + 1, o.key.p, o.key.n);
+    t->inode.ufs_at = (struct text){t->new_at, o.key.n + 1};
+    t->inode.ufs_etag = o.etag;
+    t->inode.ufs_length = o.size;
+    t->inode.ufs_mtime_ns = o.mtime_ns;
+    t->at = o;
+}
+
+/* The gate of a large upload lasts as long as its step. */
+void writeback_item_put_gate(struct writeback_item *t)
+{
+    const struct writeback_place p = {t->row.gate_ns, t->inode.id};
+    if (t->row.gate_ns && t->row.step)
+        writeback_number_put(t->u, t->inode.attachment, LANE_GATE, p, t->row.attempts);
+    else if (t->row.gate_ns)
+        writeback_lane_remove(t->u, t->inode.attachment, LANE_GATE, p);
+}

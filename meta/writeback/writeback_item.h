@@ -1,0 +1,226 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Inside the mirror. Each line calls those below it:
+ *
+ *      writeback_first.c    changes of names that go to the store first
+ *      writeback_take.c     gives steps to workers      writeback_report.c  records their outcomes      writeback_ask.c  users' questions
+ *      writeback_spread.c   renamed directories         writeback_content.c what a task reads; written blocks become clean
+ *      writeback_intent.c   begins and ends intents     writeback_tree.c    looks below a directory with an intent
+ *      writeback_rules.c    which step is next
+ *      writeback_hooks.c    writeback.h                    writeback_fsck.c    what cv fsck asks
+ *      writeback_item.c     a queued inode with its keys
+ *      writeback_lanes.c    rows
+ *
+ * An inode owns up to three keys of the store: that of its object (ufs_at), a *spare* whose content nobody needs, and the key of its
+ * running step. It *claims* each of them unless the key simply is its path. Nobody else writes or deletes a claimed key.
+ */
+#pragma once
+
+#include "meta/writeback/writeback.h"
+#include "wire/writeback_flags.h"
+
+#define WRITEBACK_MS       1000000ull
+#define WRITEBACK_DELAY_NS (1000 * WRITEBACK_MS) /* a change waits so long for the next one, such as a rename */
+
+/* Deliberate bugs, which only tests/unit/meta/test_writeback_sim.c switches on. */
+#ifndef WRITEBACK_MUTANT
+#define WRITEBACK_MUTANT(name) false
+#endif
+
+/* Keys of the table mirror: 'm', mount be32, lane u8, a be64, b be64. */
+enum writeback_lane {
+    LANE_ITEM,  /* 0, inode: the row mirror of an inode that differs */
+    LANE_DUE,   /* writeback_due_ns, inode: the queue */
+    LANE_MOVE,  /* 0, inode: a renamed directory; the last of its names that is queued */
+    LANE_CLAIM, /* two hashes of a key: the inode that claims it */
+    LANE_GATE,  /* since, inode: a large upload has begun; its failed attempts */
+    /* With writeback_goes_first() only. Before a and b, a *path key* has a be32 hash for each directory above the store's key. */
+    LANE_BELOW,  /* the same as LANE_CLAIM */
+    LANE_TARGET, /* two hashes of a key: the inode whose INTENT_MOVE leads there */
+};
+#define WRITEBACK_ATTACHMENT_PREFIX 5u
+#define WRITEBACK_LANE_PREFIX       6u
+
+/* writeback_flags of an inode row */
+enum writeback_mark {
+    MARK_ATTRIBUTES = 1,  /* the object has other ones */
+    MARK_BUSY = 2,        /* its row has a step */
+    MARK_BLOCKED = 4,     /* its row has an error */
+    MARK_IN_THE_WAY = 8,  /* another inode waits for one of its keys */
+    MARK_SPREADING = 16,  /* a directory with a row in LANE_MOVE */
+    MARK_CARRIED = 32,    /* a directory above it was renamed */
+    MARK_SAVED = 64,      /* nothing differs, but it is still open for writing */
+    MARK_URGENT = 128,    /* somebody waits for it */
+    MARK_OVERWRITE = 256, /* cv sync retry --overwrite */
+    MARK_TOO_DEEP = 512,  /* a directory that keeps its key, since a key below it is too long to record */
+    /* With writeback_goes_first() only. */
+    MARK_INTENT = 1024,  /* its row has one */
+    MARK_SAME = 2048,    /* its step writes nothing that its object lacks */
+    MARK_TWIN = 4096,    /* its spare equals its object, unless a failed delete has taken effect */
+    MARK_DOUBTED = 8192, /* an intent was withdrawn: the store is to be listed again */
+};
+
+/* What the store has to do before the inode's name changes here. */
+enum writeback_intent {
+    INTENT_MOVE = 1, /* have its object at new_key, and nowhere else */
+    INTENT_REMOVE,   /* lose its key */
+    INTENT_YIELD,    /* nothing: its partner will overwrite new_key */
+};
+
+/* A queued inode with its row. Texts borrow from the item and from the request (see_mark). */
+struct writeback_item {
+    struct run *u;
+    const struct registry_row *attachment;
+    struct meta_inode inode, before;
+    struct meta_writeback_row row;
+    struct rec_writeback_object at; /* its object */
+    struct text path;   /* the key that its path stands for; empty: it has no name, or the path is too long */
+    struct text wanted; /* path, or the new_key of its intent */
+    bool below_intent;  /* a directory above it has one */
+    uint8_t row_bytes[META_WRITEBACK_MAX];
+    char at_bytes[META_ORIGIN_KEY_MAX], path_bytes[META_UFS_AT_MAX], new_at[META_UFS_AT_MAX], staging[64];
+};
+
+/* Errors: -ENOENT it is not queued; those of see_*. */
+int writeback_item_see(struct writeback_item *t, struct run *u, uint64_t inode);
+/* The same for one that need not be queued. */
+int writeback_item_see_any(struct writeback_item *t, struct run *u, uint64_t inode);
+int writeback_row_see(struct run *u, const struct meta_inode *i,
+                      struct meta_writeback_row *ret); /* texts last until the next see_* */
+/* Room for one item, its claims, one other inode, and `rows` more removals. */
+int writeback_item_reserve(struct run *u, uint32_t rows);
+/* Put inode and row, to be looked at again at due_ns; 0: it leaves the queue. news: somebody may wait for this. */
+void writeback_item_put(struct writeback_item *t, uint64_t due_ns, bool news);
+/* Put it at the head of the queue without its error, but never past a lease or a fence. */
+void writeback_item_hurry(struct writeback_item *t);
+void writeback_item_forget_errors(struct writeback_item *t);
+/* The due time of the head of the queue. */
+uint64_t writeback_item_front(const struct writeback_item *t);
+struct text writeback_item_staging(struct writeback_item *t);
+/* Its object or its spare, whichever has this key. */
+struct rec_writeback_object writeback_item_object_at(const struct writeback_item *t, struct text key);
+struct rec_writeback_object writeback_item_spare(const struct writeback_item *t);
+void writeback_item_set_spare(struct writeback_item *t, struct rec_writeback_object o);
+void writeback_item_set_object(struct writeback_item *t, struct rec_writeback_object o);
+void writeback_item_put_gate(struct writeback_item *t);
+
+/* Grows with every change of content. */
+static inline uint64_t writeback_stamp(const struct meta_inode *i)
+{
+    return S_ISREG(i->mode) ? i->change + i->epoch : 1;
+}
+static inline bool writeback_has_writers(const struct run *u, const struct meta_inode *i)
+{
+    return handle_shared(&u->m->sessions, i->id, 0);
+}
+static inline bool writeback_intent_is_over(const struct run *u, const struct meta_writeback_row *row)
+{
+    return row->intent && (row->refused || u->now_ns > row->until_ns);
+}
+static inline bool writeback_is_leaving(const struct writeback_item *t)
+{
+    return t->row.intent == INTENT_REMOVE || t->row.intent == INTENT_YIELD;
+}
+/* The object of an inode whose ufs_at is a whole key. */
+struct rec_writeback_object writeback_object_of(const struct meta_inode *i);
+void writeback_forget_object(struct meta_inode *i);
+/* The last component of its key, as writeback_name keeps it. */
+struct text writeback_name_of(const struct meta_inode *i);
+
+/* --- writeback_lanes.c --- */
+struct writeback_place {
+    uint64_t a, b;
+};
+struct text writeback_key(uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
+                          uint8_t out[META_KEY_MAX]);
+/* The first rows of a lane from a place on. Returns how many. */
+int writeback_lane_see(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place from,
+                       uint32_t most, struct writeback_place *ret);
+/* The number in a row of LANE_CLAIM or LANE_GATE; 0 if there is no row. */
+int writeback_number_see(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
+                         uint64_t *ret);
+/* A directory's key has no final '/' here, and differs from a file's of the same name. */
+struct writeback_place writeback_claim_place(struct text key, bool directory);
+void writeback_claim(struct run *u, const struct meta_inode *i, struct text key);
+void writeback_unclaim(struct run *u, const struct meta_inode *i, struct text key);
+void writeback_number_put(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
+                          uint64_t number);
+void writeback_lane_remove(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p);
+void writeback_row_put(struct run *u, const struct meta_inode *i, const struct meta_writeback_row *row);
+/* LANE_TARGET. Inode 0: no row. */
+int writeback_target_see(struct run *u, uint32_t attachment, struct text key, uint64_t *ret);
+void writeback_target_put(struct run *u, uint32_t attachment, struct text key, uint64_t inode);
+/* Does a lane with path keys have a row below this directory's key, at any depth? 1 or 0. *ret (may be NULL): the first one's inode. */
+int writeback_any_below(struct run *u, uint32_t attachment, enum writeback_lane lane, struct text key, uint64_t *ret);
+/* When a step last changed this key, or one with a similar hash: by the daemon's clock_ns(). */
+uint64_t *writeback_changed_at(const struct run *u, struct text key);
+uint64_t *writeback_changed_below(const struct run *u, struct text key);
+
+struct meta_writeback_tally writeback_tally(const struct run *u, uint32_t attachment);
+void writeback_tally_put(struct run *u, uint32_t attachment, const struct meta_writeback_tally *tally);
+void writeback_tally_count(struct meta_writeback_tally *tally, const struct meta_inode *i, int sign);
+uint8_t writeback_paused(const struct run *u,
+                         const struct meta_writeback_tally *tally); /* enum writeback_pause, or 0 */
+/* The mirror's fields of an inode have changed: adjust queue and tally. */
+void writeback_account(struct run *u, const struct meta_inode *before, const struct meta_inode *after);
+
+/* --- writeback_hooks.c --- */
+bool writeback_has_place(const struct run *u, const struct meta_inode *i);
+void writeback_mark(struct run *u, struct meta_inode *i, uint32_t marks);
+/* Its path has changed at this time. Its ufs_at is a whole key, or empty. */
+void writeback_displace(struct run *u, struct meta_inode *i, uint64_t moved_ns);
+
+/* --- writeback_rules.c --- */
+enum writeback_action {
+    ACTION_WAIT,     /* until due_ns */
+    ACTION_FENCE,    /* the worker's lease is over: wait until its requests have died out */
+    ACTION_BEGIN,    /* step, key */
+    ACTION_REPEAT,   /* the step in the row */
+    ACTION_CHECK,    /* find out whether that step happened */
+    ACTION_SAVED,    /* wait for the last close */
+    ACTION_BLOCK,    /* the path is too long */
+    ACTION_KEEP,     /* it has no name, but somebody reads its object: it leaves the queue and keeps its claim */
+    ACTION_DROP,     /* forget the unfinished delete in the row */
+    ACTION_WITHDRAW, /* its intent is over */
+    ACTION_FINISH,
+};
+struct writeback_plan {
+    enum writeback_action action;
+    uint8_t step; /* enum writeback_step */
+    struct text key;
+    bool unsaved; /* the step uploads new content */
+    uint64_t due_ns;
+    struct meta_inode holder; /* claims the wanted key; id 0: nobody */
+    bool inherit;             /* the holder's object becomes our spare. Otherwise the holder is asked to make way */
+};
+/* Changes nothing. */
+int writeback_decide(struct writeback_item *t, struct writeback_plan *ret);
+/* Has the store done all that its intent asks for? This does not look below a directory. */
+bool writeback_intent_is_met(struct writeback_item *t);
+
+/* --- writeback_intent.c: each puts the item --- */
+void writeback_intent_begin(struct writeback_item *t);  /* the row has it */
+void writeback_intent_fulfil(struct writeback_item *t); /* the name changes in the same request */
+void writeback_intent_withdraw(struct writeback_item *t, struct writeback_item *partner);
+
+/* --- writeback_tree.c --- */
+struct writeback_tree {
+    uint32_t names, intents;
+    uint32_t queued, error; /* error: of a name that lags */
+    bool lags;              /* some object is not at its wanted key alone */
+    uint64_t done_bytes;
+};
+/* moving: the directory has its intent already. Errors: -EXDEV more than bound(writeback_rename) names. */
+int writeback_tree_see(struct run *u, uint64_t directory, bool moving, struct writeback_tree *ret);
+
+/* --- writeback_content.c --- */
+/* Complete a task with content and attributes, and append it to the list. Changes nothing. */
+int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *task, struct buf *list);
+/* The worker that has the start of a large file; 0: anybody will do. */
+int writeback_content_home(struct writeback_item *t, uint64_t *ret);
+/* The store has all of the file. See appends a saved_block for each extent row and returns how many; put removes these rows. */
+int writeback_clean_see(struct writeback_item *t, struct buf *list);
+void writeback_clean_put(struct writeback_item *t, struct wire_list blocks);
+
+/* --- writeback_spread.c --- */
+int writeback_spread(struct run *u, uint32_t attachment);

@@ -1,0 +1,242 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The mirror's rows: the lanes, the claims, and the tally of a mount. */
+#include "meta/writeback/writeback_item.h"
+#include "wire/meta_flags.h"
+
+#define SCAN_PAGE   1024u /* the base still has the rows that were removed lately */
+#define PATH_HASHES 60u   /* deeper directories count as one */
+
+bool writeback_is_on(const struct run *u, uint32_t attachment)
+{
+    const struct registry_row *k = attachment ? registry_find(&u->m->attachments, attachment) : NULL;
+    return k && k->now && k->attachment.flags & ATTACHMENT_WRITEBACK;
+}
+
+bool writeback_goes_first(const struct run *u, uint32_t attachment)
+{
+    return writeback_is_on(u, attachment) && is_cached(u, attachment) && u->m->level >= META_LEVEL_INTENTS;
+}
+
+/* --- lanes ---------------------------------------------------------------------------------------------------------- */
+
+struct text writeback_key(uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
+                          uint8_t out[META_KEY_MAX])
+{
+    out[0] = 'm';
+    put_be32(out + 1, attachment);
+    out[WRITEBACK_ATTACHMENT_PREFIX] = (uint8_t)lane;
+    put_be64(out + WRITEBACK_LANE_PREFIX, p.a);
+    put_be64(out + WRITEBACK_LANE_PREFIX + 8, p.b);
+    return key_of(out, WRITEBACK_LANE_PREFIX + 16);
+}
+
+int writeback_lane_see(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place from,
+                       uint32_t most, struct writeback_place *ret)
+{
+    struct scan s;
+    uint8_t key[META_KEY_MAX];
+    struct text k, value;
+    uint32_t n = 0;
+    int r = scan_init(&s, u, META_TABLE_writeback, writeback_key(attachment, lane, from, key), WRITEBACK_LANE_PREFIX,
+                      SCAN_PAGE, true);
+    while (r == 0 && n < most && (r = scan_next(&s, &k, &value)) == 0)
+        ret[n++] =
+            (struct writeback_place){get_be64(k.p + WRITEBACK_LANE_PREFIX), get_be64(k.p + WRITEBACK_LANE_PREFIX + 8)};
+    scan_fini(&s);
+    return r < 0 && r != -ENODATA ? r : (int)n;
+}
+
+static int number_see(struct run *u, struct text key, uint64_t *ret)
+{
+    struct text value;
+    *ret = 0;
+    int r = see_row(u, META_TABLE_writeback, key, &value);
+    return r == 0 ? meta_limit_decode(value, ret) : r == -ENOENT ? 0 : r;
+}
+
+int writeback_number_see(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
+                         uint64_t *ret)
+{
+    uint8_t key[META_KEY_MAX];
+    return number_see(u, writeback_key(attachment, lane, p, key), ret);
+}
+
+void writeback_number_put(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
+                          uint64_t number)
+{
+    uint8_t key[META_KEY_MAX], value[16];
+    put_row(u, META_TABLE_writeback, writeback_key(attachment, lane, p, key),
+            key_of(value, meta_limit_encode(number, value)));
+}
+
+void writeback_lane_remove(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p)
+{
+    uint8_t key[META_KEY_MAX];
+    put_no_row(u, META_TABLE_writeback, writeback_key(attachment, lane, p, key));
+}
+
+void writeback_row_put(struct run *u, const struct meta_inode *i, const struct meta_writeback_row *row)
+{
+    uint8_t key[META_KEY_MAX], value[META_WRITEBACK_MAX];
+    put_row(u, META_TABLE_writeback, writeback_key(i->attachment, LANE_ITEM, (struct writeback_place){0, i->id}, key),
+            key_of(value, meta_writeback_encode(row, value)));
+}
+
+/* --- claims and targets --------------------------------------------------------------------------------------------- */
+
+struct writeback_place writeback_claim_place(struct text key, bool directory)
+{
+    uint64_t first = hash_bytes(directory, key.p, key.n);
+    return (struct writeback_place){first, hash_bytes(first, key.p, key.n)};
+}
+
+/* The start of a path key: the directories that end within the first `end` bytes. The key's own end counts as a '/'. */
+static uint32_t path_prefix(uint32_t attachment, enum writeback_lane lane, struct text key, uint32_t end,
+                            uint8_t out[META_KEY_MAX])
+{
+    uint32_t hashes = 0;
+    writeback_key(attachment, lane, (struct writeback_place){0}, out);
+    for (uint32_t at = 0; at < end && hashes < PATH_HASHES; at++)
+        if (at == key.n || key.p[at] == '/')
+            put_be32(out + WRITEBACK_LANE_PREFIX + 4 * hashes++, (uint32_t)hash_bytes(0, key.p, at));
+    return WRITEBACK_LANE_PREFIX + 4 * hashes;
+}
+
+static struct text path_key(uint32_t attachment, enum writeback_lane lane, struct text key, bool directory,
+                            uint8_t out[META_KEY_MAX])
+{
+    const struct writeback_place p = writeback_claim_place(key, directory);
+    uint32_t n = path_prefix(attachment, lane, key, key.n, out);
+    put_be64(out + n, p.a);
+    put_be64(out + n + 8, p.b);
+    return key_of(out, n + 16);
+}
+
+static void path_put(struct run *u, uint32_t attachment, enum writeback_lane lane, struct text key, bool directory,
+                     uint64_t inode)
+{
+    uint8_t bytes[META_KEY_MAX], value[16];
+    if (!writeback_goes_first(u, attachment))
+        return;
+    const struct text row = path_key(attachment, lane, key, directory, bytes);
+    if (inode)
+        put_row(u, META_TABLE_writeback, row, key_of(value, meta_limit_encode(inode, value)));
+    else
+        put_no_row(u, META_TABLE_writeback, row);
+}
+
+int writeback_any_below(struct run *u, uint32_t attachment, enum writeback_lane lane, struct text key, uint64_t *ret)
+{
+    struct scan s;
+    uint8_t prefix[META_KEY_MAX];
+    struct text k, value;
+    uint32_t n = path_prefix(attachment, lane, key, key.n + 1, prefix);
+    int r = scan_init(&s, u, META_TABLE_writeback, key_of(prefix, n), n, SCAN_PAGE, false);
+    if (r == 0)
+        r = scan_next(&s, &k, &value);
+    if (r == 0 && ret)
+        r = meta_limit_decode(value, ret);
+    scan_fini(&s);
+    return r == 0 ? 1 : r == -ENODATA ? 0 : r;
+}
+
+int writeback_target_see(struct run *u, uint32_t attachment, struct text key, uint64_t *ret)
+{
+    uint8_t bytes[META_KEY_MAX];
+    *ret = 0;
+    return writeback_goes_first(u, attachment)
+               ? number_see(u, path_key(attachment, LANE_TARGET, key, false, bytes), ret)
+               : 0;
+}
+
+void writeback_target_put(struct run *u, uint32_t attachment, struct text key, uint64_t inode)
+{
+    path_put(u, attachment, LANE_TARGET, key, false, inode);
+}
+
+void writeback_claim(struct run *u, const struct meta_inode *i, struct text key)
+{
+    writeback_number_put(u, i->attachment, LANE_CLAIM, writeback_claim_place(key, S_ISDIR(i->mode)), i->id);
+    path_put(u, i->attachment, LANE_BELOW, key, S_ISDIR(i->mode), i->id);
+}
+
+uint64_t *writeback_changed_at(const struct run *u, struct text key)
+{
+    return &u->m->writeback_changed_ns[hash_bytes(0, key.p, key.n) % array_size(u->m->writeback_changed_ns)];
+}
+
+uint64_t *writeback_changed_below(const struct run *u, struct text key)
+{
+    return &u->m->writeback_changed_ns[hash_bytes('/', key.p, key.n) % array_size(u->m->writeback_changed_ns)];
+}
+
+void writeback_unclaim(struct run *u, const struct meta_inode *i, struct text key)
+{
+    *writeback_changed_at(u, key) = u->m->writeback_heard_ns;
+    for (uint32_t at = 0; at < key.n; at++)
+        if (key.p[at] == '/')
+            *writeback_changed_below(u, (struct text){key.p, at}) = u->m->writeback_heard_ns;
+    path_put(u, i->attachment, LANE_BELOW, key, S_ISDIR(i->mode), 0);
+    writeback_lane_remove(u, i->attachment, LANE_CLAIM, writeback_claim_place(key, S_ISDIR(i->mode)));
+}
+
+/* --- the tally ------------------------------------------------------------------------------------------------------ */
+
+struct meta_writeback_tally writeback_tally(const struct run *u, uint32_t attachment)
+{
+    const struct registry_row *k = registry_find(&u->m->tallies, attachment);
+    struct meta_writeback_tally tally;
+    bool known = k && k->now && meta_writeback_tally_decode(key_of(k->now, k->now_n), &tally) == 0;
+    return known ? tally : (struct meta_writeback_tally){0};
+}
+
+void writeback_tally_put(struct run *u, uint32_t attachment, const struct meta_writeback_tally *tally)
+{
+    uint8_t key[META_KEY_MAX], value[META_TALLY_MAX];
+    put_row(u, META_TABLE_tally, key_of(key, meta_key_id(META_TABLE_tally, attachment, key)),
+            key_of(value, meta_writeback_tally_encode(tally, value)));
+}
+
+/* A restored namespace is older than its store. It must not act on the store unasked. */
+uint8_t writeback_paused(const struct run *u, const struct meta_writeback_tally *tally)
+{
+    return tally->incarnation != u->m->incarnation ? WRITEBACK_RESTORED : tally->paused ? WRITEBACK_PAUSED : 0;
+}
+
+void writeback_tally_count(struct meta_writeback_tally *tally, const struct meta_inode *i, int sign)
+{
+    uint64_t one = (uint64_t)sign;
+    if (!i->writeback_due_ns)
+        return;
+    tally->queued += one;
+    tally->spreading += i->writeback_flags & MARK_SPREADING ? one : 0;
+    if (i->writeback_flags & MARK_SAVED)
+        return;
+    tally->pending += one;
+    tally->pending_bytes += one * i->writeback_bytes;
+    if (i->writeback_flags & MARK_BLOCKED)
+        tally->blocked += one;
+    else if (i->writeback_moved_ns && !S_ISDIR(i->mode))
+        tally->moving += one;
+}
+
+void writeback_account(struct run *u, const struct meta_inode *before, const struct meta_inode *after)
+{
+    struct meta_writeback_tally tally = writeback_tally(u, after->attachment);
+    writeback_tally_count(&tally, before, -1);
+    writeback_tally_count(&tally, after, 1);
+    writeback_tally_put(u, after->attachment, &tally);
+    if (before->writeback_due_ns == after->writeback_due_ns)
+        return;
+    if (before->writeback_due_ns)
+        writeback_lane_remove(u, after->attachment, LANE_DUE,
+                              (struct writeback_place){before->writeback_due_ns, after->id});
+    else
+        writeback_row_put(u, after, &(struct meta_writeback_row){0});
+    if (!after->writeback_due_ns)
+        return writeback_lane_remove(u, after->attachment, LANE_ITEM, (struct writeback_place){0, after->id});
+    writeback_number_put(u, after->attachment, LANE_DUE, (struct writeback_place){after->writeback_due_ns, after->id},
+                         0);
+    struct registry_row *k = registry_find(&u->m->tallies, after->attachment);
+    k->hint_ns = min(k->hint_ns, after->writeback_due_ns);
+}

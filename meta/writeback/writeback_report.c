@@ -1,0 +1,179 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Records what a worker says about its step. The inode then returns to the head of the queue, or waits to be tried again. */
+#include "meta/op/meta_op.h"
+#include "meta/writeback/writeback_item.h"
+
+#define RETRY_FIRST_NS     (1000 * WRITEBACK_MS)
+#define RETRY_DOUBLINGS    6u
+#define NOT_EMPTY_NS       (200 * WRITEBACK_MS)
+#define NOT_EMPTY_ATTEMPTS 25u /* then the directory holds files of another program, and stays */
+
+static bool content_moved(const struct writeback_item *t)
+{
+    return t->row.step == WRITEBACK_UPLOAD && S_ISREG(t->inode.mode) &&
+           (!t->inode.nlink || writeback_is_leaving(t) ||
+            (t->row.stamp != writeback_stamp(&t->inode) && !t->row.while_open));
+}
+
+static void step_end(struct writeback_item *t)
+{
+    t->row.step = 0;
+    writeback_item_put_gate(t);
+}
+
+static bool deletes_for_intent(const struct writeback_item *t)
+{
+    return t->row.step == WRITEBACK_DELETE && t->row.intent == INTENT_REMOVE && !t->row.spare_key.n;
+}
+
+static void spare_gone(struct writeback_item *t)
+{
+    writeback_unclaim(t->u, &t->inode, t->row.spare_key);
+    writeback_item_set_spare(t, (struct rec_writeback_object){0});
+    t->inode.writeback_flags &= ~(uint32_t)MARK_IN_THE_WAY;
+}
+
+/*
+ * The inode takes the new object even if it was written meanwhile. Blocks without an extent row were not written, so they are the
+ * same in both objects.
+ */
+static void object_written(struct writeback_item *t, struct rec_writeback_object object)
+{
+    struct meta_inode *i = &t->inode;
+    object.key = t->row.key;
+    if (!text_equal(t->at.key, object.key)) {
+        writeback_item_set_spare(t, t->at); /* a former spare was at this key */
+        i->writeback_flags |= i->writeback_flags & MARK_SAME && t->at.key.n ? MARK_TWIN : 0;
+    }
+    writeback_item_set_object(t, object);
+    i->writeback_flags &= ~(uint32_t)MARK_OVERWRITE;
+    if (t->row.step != WRITEBACK_UPLOAD)
+        return;
+    t->row.saved_stamp = WRITEBACK_MUTANT(clean_too_soon) ? writeback_stamp(i) : t->row.stamp;
+    if (t->row.stamp == writeback_stamp(i)) {
+        i->writeback_bytes = 0;
+    } else if (!t->row.spare_key.n && text_equal(object.key, t->wanted)) {
+        i->writeback_since_ns = t->row.begun_ns; /* all older changes have arrived */
+        i->writeback_moved_ns = 0;
+    }
+}
+
+static uint64_t done(struct writeback_item *t, const struct msg_writeback_report *msg,
+                     struct meta_writeback_tally *tally)
+{
+    if (deletes_for_intent(t))
+        t->row.gone = true;
+    else if (t->row.step == WRITEBACK_DELETE)
+        spare_gone(t);
+    else
+        object_written(t, msg->object);
+    tally->deleted += t->row.step == WRITEBACK_DELETE && !msg->error;
+    tally->spared += t->row.step == WRITEBACK_DELETE && msg->error;
+    tally->copied += t->row.step == WRITEBACK_COPY;
+    tally->uploaded += t->row.step == WRITEBACK_UPLOAD;
+    tally->uploaded_bytes += t->row.step == WRITEBACK_UPLOAD && S_ISREG(t->inode.mode) ? msg->object.size : 0;
+    writeback_item_forget_errors(t);
+    step_end(t);
+    return writeback_item_front(t);
+}
+
+/* Returns when to try again. */
+static uint64_t note_error(struct writeback_item *t, const struct msg_writeback_report *msg)
+{
+    if (!msg->error)
+        return writeback_item_front(t);
+    t->row.error = msg->error;
+    t->row.message = (struct text){msg->message.p, min(msg->message.n, (uint32_t)META_MESSAGE_MAX)};
+    uint32_t failed_before = t->row.attempts++;
+    return t->u->now_ns + (RETRY_FIRST_NS << min(failed_before, RETRY_DOUBLINGS));
+}
+
+static uint64_t not_deleted(struct writeback_item *t, const struct msg_writeback_report *msg,
+                            struct meta_writeback_tally *tally)
+{
+    bool may_empty = t->row.attempts < NOT_EMPTY_ATTEMPTS && !(t->inode.writeback_flags & MARK_IN_THE_WAY);
+    if (msg->error == ENOTEMPTY && deletes_for_intent(t)) {
+        step_end(t);
+        return note_error(t, msg);
+    }
+    if (msg->error != ENOTEMPTY || !may_empty)
+        return done(t, msg, tally); /* ours is gone, and what is there belongs to another program */
+    t->row.attempts += !tally->moving;
+    step_end(t);
+    return t->u->now_ns + NOT_EMPTY_NS;
+}
+
+static uint64_t not_written(struct writeback_item *t, const struct msg_writeback_report *msg)
+{
+    if (!text_equal(t->row.key, t->at.key) && !text_equal(t->row.key, t->row.spare_key))
+        writeback_unclaim(t->u, &t->inode, t->row.key);
+    bool conflict = msg->error == CV_SYNC_CONFLICT;
+    bool may_overwrite = t->attachment->writeback.last_wins || t->inode.writeback_flags & MARK_OVERWRITE;
+    bool renamed = t->inode.writeback_moved_ns > t->row.begun_ns;
+    bool moot = writeback_intent_is_over(t->u, &t->row) || (conflict && writeback_is_leaving(t));
+    bool at_once = !msg->error || renamed || moot || (conflict && may_overwrite && !t->row.overwrites);
+    t->row.conflict |= conflict;
+    t->inode.writeback_flags |=
+        (t->inode.writeback_flags & MARK_SAME ? 0 : MARK_ATTRIBUTES) | (at_once && t->row.while_open ? MARK_URGENT : 0);
+    step_end(t);
+    return at_once ? writeback_item_front(t) : note_error(t, msg);
+}
+
+/* The step stays in the row: the next attempt finds out what happened. */
+static uint64_t failed(struct writeback_item *t, const struct msg_writeback_report *msg)
+{
+    uint64_t due_ns = note_error(t, msg);
+    t->row.running = false;
+    t->row.ticket = 0;
+    if (msg->outcome == WRITEBACK_IN_DOUBT)
+        t->row.fence_until_ns = t->u->now_ns + t->attachment->writeback.fence_ms * WRITEBACK_MS;
+    writeback_item_put_gate(t);
+    return max(due_ns, t->row.fence_until_ns);
+}
+
+static void record(struct writeback_item *t, const struct msg_writeback_report *msg)
+{
+    struct meta_writeback_tally tally = writeback_tally(t->u, t->inode.attachment);
+    uint64_t due_ns;
+    t->u->m->writeback_heard_ns = max(t->u->m->writeback_heard_ns, t->u->q->as_of_ns);
+    if (msg->sent_bytes > t->row.sent_bytes)
+        registry_find(&t->u->m->attachments, t->inode.attachment)->hint_ns = t->u->now_ns;
+    tally.sent_bytes += msg->sent_bytes - min(msg->sent_bytes, t->row.sent_bytes);
+    t->row.sent_bytes = max(msg->sent_bytes, t->row.sent_bytes);
+    t->row.done_bytes = msg->done_bytes;
+    t->row.parts = msg->parts;
+    t->row.parts_done = msg->parts_done;
+    t->row.upload_id = msg->upload_id;
+    t->row.running = true;
+    switch (msg->outcome) {
+    case WRITEBACK_RUNNING: due_ns = t->u->now_ns + t->attachment->writeback.fence_ms * WRITEBACK_MS; break;
+    case WRITEBACK_DONE: due_ns = done(t, msg, &tally); break;
+    case WRITEBACK_NOT_DONE:
+        due_ns = t->row.step == WRITEBACK_DELETE ? not_deleted(t, msg, &tally) : not_written(t, msg);
+        break;
+    default: due_ns = failed(t, msg);
+    }
+    writeback_tally_put(t->u, t->inode.attachment, &tally);
+    writeback_item_put(t, due_ns, msg->outcome != WRITEBACK_RUNNING);
+}
+
+int op_writeback_report(struct run *u)
+{
+    const struct msg_writeback_report *msg = &u->q->message.writeback_report;
+    struct writeback_item t;
+    if (!msg->ticket || msg->outcome < WRITEBACK_RUNNING || msg->outcome > WRITEBACK_IN_DOUBT ||
+        msg->object.etag.n > META_ETAG_MAX || msg->upload_id.n > META_UPLOAD_ID_MAX)
+        return -EINVAL;
+    int r = writeback_item_see(&t, u, msg->inode);
+    if (r < 0)
+        return r == -ENOENT ? -ESTALE : r;
+    if (!t.row.step || (t.row.ticket != msg->ticket && !WRITEBACK_MUTANT(old_step)))
+        return -ESTALE;
+    u->q->answer.writeback_report.changed = content_moved(&t);
+    if (u->dry || msg->outcome == WRITEBACK_READ)
+        return 0;
+    r = writeback_item_reserve(u, 0);
+    if (r == 0)
+        record(&t, msg);
+    return r;
+}

@@ -1,0 +1,296 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Chooses the next step of one inode.
+ *
+ *      1. A step ends, and its outcome is committed, before the inode's next one begins. An unknown outcome is looked up.
+ *      2. Only a spare is deleted. An object becomes a spare when its content is elsewhere, or when nobody can read it any more.
+ *      3. A step writes only a key that the inode owns or that nobody claims. Inodes that wait for each other use a staging key.
+ *      4. After a worker has gone silent, nothing happens to the inode's keys until the mount's `fence` is over.
+ *      5. A rename or removal waits for large uploads of older content. So a checkpoint arrives before its name does, and before
+ *         the previous checkpoint is deleted.
+ *      6. With an intent, the inode wants the keys that it would want after that change of its name. Unlike rule 2, this may cost
+ *         its object. So an open file first gets a copy under a staging key, and nobody opens a doomed one.
+ */
+#include "meta/writeback/writeback_item.h"
+
+#define WAIT_MIN_NS   (50 * WRITEBACK_MS)
+#define WAIT_MAX_NS   (10000 * WRITEBACK_MS)
+#define WAIT_SHARE    8 /* it waits this part of its age, so that long waits cost few rows */
+#define GATES_MAX     64
+#define GATE_ATTEMPTS 5 /* an upload that failed so often holds back only what was renamed with it */
+#define EMPTYING_NS   (60000 * WRITEBACK_MS)
+
+static int act(struct writeback_plan *p, enum writeback_action action)
+{
+    p->action = action;
+    return 0;
+}
+
+static int begin(struct writeback_plan *p, enum writeback_step step, struct text key)
+{
+    p->step = (uint8_t)step;
+    p->key = key;
+    return act(p, ACTION_BEGIN);
+}
+
+/* A new leader does not know the open files yet. After a client has died, that lasts until its session ends. */
+static bool handles_unknown(const struct writeback_item *t)
+{
+    return !S_ISDIR(t->inode.mode) && !t->u->m->purge_allowed && t->u->m->sessions.untold;
+}
+
+static bool may_be_written(const struct writeback_item *t)
+{
+    return handles_unknown(t) || writeback_has_writers(t->u, &t->inode);
+}
+
+/* Can somebody still read the object of this inode without a name? */
+static bool is_read(const struct run *u, const struct meta_inode *i)
+{
+    return i->base_bytes && (i->trashed_ns || handle_any(&u->m->sessions, i->id));
+}
+
+static bool is_unsaved(const struct writeback_item *t)
+{
+    return !t->at.key.n || (t->inode.flags & INODE_DIRTY && t->row.saved_stamp != writeback_stamp(&t->inode));
+}
+
+static bool is_staged(struct writeback_item *t)
+{
+    return text_equal(t->at.key, writeback_item_staging(t));
+}
+
+/* Rule 5. Returns 1 or 0. */
+static int is_gated(const struct writeback_item *t, struct writeback_plan *p)
+{
+    const struct meta_inode *i = &t->inode;
+    struct writeback_place gates[GATES_MAX];
+    if (!i->writeback_moved_ns || is_cached(t->u, i->attachment) || WRITEBACK_MUTANT(name_first))
+        return 0;
+    if (i->writeback_due_ns <
+        i->writeback_moved_ns + WRITEBACK_DELAY_NS) { /* older content may be behind it in the queue */
+        p->due_ns = max(i->writeback_moved_ns + WRITEBACK_DELAY_NS, t->u->now_ns);
+        return 1;
+    }
+    int n = writeback_lane_see(t->u, i->attachment, LANE_GATE, (struct writeback_place){0}, GATES_MAX, gates);
+    for (int k = 0; k < n && gates[k].a < i->writeback_moved_ns; k++) {
+        struct meta_inode other;
+        uint64_t attempts;
+        uint32_t mark = see_mark(t->u);
+        int r = writeback_number_see(t->u, i->attachment, LANE_GATE, gates[k], &attempts);
+        if (r == 0)
+            r = see_inode(t->u, gates[k].b, &other);
+        see_release(t->u, mark);
+        if (r < 0)
+            return r;
+        if (attempts < GATE_ATTEMPTS || other.writeback_moved_ns == i->writeback_moved_ns)
+            return 1;
+    }
+    return min(n, 0);
+}
+
+/* Rule 3: does another inode need the wanted key? Returns 1 or 0. */
+static int is_taken(const struct writeback_item *t, struct writeback_plan *p)
+{
+    const struct meta_inode *h = &p->holder;
+    bool directory = S_ISDIR(t->inode.mode);
+    uint64_t holder;
+    int r = writeback_target_see(t->u, t->inode.attachment, t->wanted, &holder);
+    if (r < 0 || (holder && holder != t->inode.id))
+        return r < 0 ? r : 1;
+    r = writeback_number_see(t->u, t->inode.attachment, LANE_CLAIM, writeback_claim_place(t->wanted, directory),
+                             &holder);
+    if (r < 0 || !holder || holder == t->inode.id)
+        return r;
+    r = see_inode(t->u, holder, &p->holder);
+    if (r < 0)
+        return r == -ENOENT ? 0 : r;
+    bool needed = directory ? h->writeback_flags & MARK_TOO_DEEP
+                            : h->nlink || is_read(t->u, h) || (h->base_bytes && handles_unknown(t));
+    needed |= (h->writeback_flags & MARK_INTENT) != 0;
+    p->inherit = (!needed || WRITEBACK_MUTANT(key_in_use)) && !writeback_is_busy(h) &&
+                 text_equal(writeback_object_of(h).key, t->wanted);
+    return !p->inherit;
+}
+
+/* It cannot go where it belongs yet. If it is in another inode's way, it steps aside. */
+static int wait_or_make_way(struct writeback_item *t, struct writeback_plan *p, enum writeback_action waiting)
+{
+    bool asked = t->inode.writeback_flags & MARK_IN_THE_WAY && !S_ISDIR(t->inode.mode);
+    if (!asked || !t->at.key.n || text_equal(t->at.key, t->wanted) || is_staged(t) || t->row.spare_key.n)
+        return act(p, waiting);
+    return begin(p, S_ISLNK(t->inode.mode) ? WRITEBACK_UPLOAD : WRITEBACK_COPY, writeback_item_staging(t));
+}
+
+/* Will keys below this one go soon? 1 or 0. */
+static int is_emptying(const struct writeback_item *t, struct text key)
+{
+    struct meta_inode first;
+    if (!writeback_goes_first(t->u, t->inode.attachment))
+        return writeback_tally(t->u, t->inode.attachment).moving > 0;
+    int r = writeback_any_below(t->u, t->inode.attachment, LANE_BELOW, key, &first.id);
+    if (r <= 0 || (r = see_inode(t->u, first.id, &first)) < 0)
+        return r == -ENOENT ? 0 : r;
+    return !(first.writeback_flags & MARK_BLOCKED);
+}
+
+/* A directory's old key goes after the files below it. */
+static int delete_spare(const struct writeback_item *t, struct writeback_plan *p, struct text key)
+{
+    const struct meta_inode *i = &t->inode;
+    int r = S_ISDIR(i->mode) && !(i->writeback_flags & MARK_IN_THE_WAY) &&
+            t->u->now_ns < i->writeback_moved_ns + EMPTYING_NS;
+    if (r)
+        r = is_emptying(t, key);
+    return r < 0 ? r : r ? act(p, ACTION_WAIT) : begin(p, WRITEBACK_DELETE, key);
+}
+
+/* A file that took over the name will overwrite the object, so that the key is never missing. Returns 1 or 0. */
+static int has_heir(const struct writeback_item *t)
+{
+    struct meta_inode parent, heir;
+    struct meta_dentry d;
+    int r = S_ISDIR(t->inode.mode) ? -ENOENT : see_inode(t->u, t->inode.parent, &parent);
+    if (r == 0)
+        r = see_name(t->u, parent.id, t->inode.writeback_name, &d);
+    if (r == 0)
+        r = see_inode(t->u, d.child, &heir);
+    if (r < 0)
+        return r == -ENOENT ? 0 : r;
+    return !S_ISDIR(heir.mode) && heir.writeback_due_ns && !(heir.writeback_flags & MARK_SAVED);
+}
+
+/* The trash needs the object, and readers of the bucket must not find the name: it moves to a staging key. If that fails again and
+ * again, it stays where it is. */
+static int decide_trashed(struct writeback_item *t, struct writeback_plan *p)
+{
+    if (is_staged(t) || t->row.conflict || t->row.attempts >= GATE_ATTEMPTS)
+        return wait_or_make_way(t, p, ACTION_KEEP);
+    int r = is_gated(t, p);
+    return r < 0 ? r : r ? wait_or_make_way(t, p, ACTION_WAIT) : begin(p, WRITEBACK_COPY, writeback_item_staging(t));
+}
+
+static int decide_removed(struct writeback_item *t, struct writeback_plan *p)
+{
+    if (!t->at.key.n)
+        return act(p, ACTION_FINISH);
+    if (is_read(t->u, &t->inode))
+        return t->inode.trashed_ns ? decide_trashed(t, p) : wait_or_make_way(t, p, ACTION_KEEP);
+    if (t->inode.base_bytes && handles_unknown(t))
+        return wait_or_make_way(t, p, ACTION_WAIT);
+    int r = has_heir(t);
+    if (r == 0)
+        r = is_gated(t, p);
+    return r < 0 ? r : r ? act(p, ACTION_WAIT) : delete_spare(t, p, t->at.key);
+}
+
+static bool waits_for_close(const struct writeback_item *t)
+{
+    const struct meta_inode *i = &t->inode;
+    /* An early upload loses nothing, so it waits only for the clients that live. */
+    bool open = writeback_has_writers(t->u, i) || (handles_unknown(t) && notice_inheriting(t->u));
+    return open && !(i->writeback_flags & MARK_URGENT) &&
+           i->writeback_since_ns > writeback_tally(t->u, i->attachment).save_open_ns &&
+           t->u->now_ns < i->writeback_since_ns + t->attachment->writeback.max_dirty_age_ms * WRITEBACK_MS;
+}
+
+static int decide_named(struct writeback_item *t, struct writeback_plan *p)
+{
+    const struct meta_inode *i = &t->inode;
+    bool placed = text_equal(t->at.key, t->wanted), unsaved = is_unsaved(t);
+    if (placed && !unsaved && !(i->writeback_flags & MARK_ATTRIBUTES))
+        return act(p, i->flags & INODE_DIRTY && may_be_written(t) ? ACTION_SAVED : ACTION_FINISH);
+    bool awaited = t->row.intent || (writeback_goes_first(t->u, i->attachment) && t->at.key.n && !placed);
+    if (unsaved && !awaited && waits_for_close(t)) {
+        p->due_ns = t->u->now_ns + WRITEBACK_DELAY_NS;
+        return wait_or_make_way(t, p, ACTION_WAIT);
+    }
+    bool large = unsaved && i->size >= WRITEBACK_LARGE_BYTES, owns = placed || t->row.spare_key.n || t->row.partner;
+    if (large && !owns && i->writeback_flags & MARK_CARRIED && !is_staged(t) && !is_cached(t->u, i->attachment))
+        return begin(p, WRITEBACK_UPLOAD, writeback_item_staging(t)); /* the directory's files appear together */
+    int r = large || placed ? 0 : is_gated(t, p);
+    if (r == 0 && !owns)
+        r = is_taken(t, p);
+    if (r != 0)
+        return r < 0 ? r : wait_or_make_way(t, p, ACTION_WAIT);
+    p->unsaved = unsaved;
+    bool at_hand = !i->base_bytes && !(i->flags & INODE_HAS_EXTENTS);
+    return begin(p, unsaved || at_hand || i->writeback_flags & MARK_OVERWRITE ? WRITEBACK_UPLOAD : WRITEBACK_COPY,
+                 t->wanted);
+}
+
+/* After a conflict there is nothing to copy. */
+static bool needs_staging(struct writeback_item *t)
+{
+    bool read = is_read(t->u, &t->inode) || (t->inode.base_bytes && handles_unknown(t));
+    return read && !t->row.doomed && !t->row.conflict && !is_staged(t) && !t->row.spare_key.n &&
+           !WRITEBACK_MUTANT(no_staging);
+}
+
+bool writeback_intent_is_met(struct writeback_item *t)
+{
+    const struct meta_writeback_row *row = &t->row;
+    if (row->step || (row->spare_key.n && !text_equal(row->spare_key, t->wanted)))
+        return false;
+    if (row->intent == INTENT_MOVE)
+        return text_equal(t->at.key, t->wanted);
+    return !t->at.key.n || row->gone || is_staged(t) || (row->intent == INTENT_YIELD && !needs_staging(t));
+}
+
+/* Rule 6. */
+static int decide_leaving(struct writeback_item *t, struct writeback_plan *p)
+{
+    return needs_staging(t) ? begin(p, WRITEBACK_COPY, writeback_item_staging(t)) : delete_spare(t, p, t->at.key);
+}
+
+/* An inode yields its key until its partner knows what has become of it. */
+static int decide_intent_over(struct writeback_item *t, struct writeback_plan *p)
+{
+    struct meta_inode partner;
+    struct meta_writeback_row row = {0};
+    int r = t->row.intent == INTENT_YIELD && t->row.partner ? see_inode(t->u, t->row.partner, &partner) : -ENOENT;
+    if (r == 0 && partner.writeback_flags & MARK_INTENT)
+        r = writeback_row_see(t->u, &partner, &row);
+    return r < 0 && r != -ENOENT ? r : act(p, row.partner == t->inode.id ? ACTION_WAIT : ACTION_WITHDRAW);
+}
+
+/* Rules 1 and 4. */
+static int decide_unfinished(struct writeback_item *t, struct writeback_plan *p)
+{
+    const struct meta_writeback_row *row = &t->row;
+    if (row->running && !WRITEBACK_MUTANT(no_fence))
+        return act(p, ACTION_FENCE);
+    bool over = writeback_intent_is_over(t->u, row);
+    if (row->step == WRITEBACK_DELETE && writeback_goes_first(t->u, t->inode.attachment) &&
+        (over || text_equal(row->key, t->wanted)))
+        return act(p, ACTION_DROP);
+    p->step = row->step;
+    p->key = row->key;
+    bool same_place = text_equal(row->key, t->wanted) || text_equal(row->key, writeback_item_staging(t));
+    bool same_content = row->stamp == writeback_stamp(&t->inode) && !row->while_open;
+    bool overruled = row->step == WRITEBACK_COPY && t->inode.writeback_flags & MARK_OVERWRITE;
+    bool stays = row->intent ? !over && !writeback_is_leaving(t) : t->inode.nlink > 0;
+    bool wanted = row->step == WRITEBACK_DELETE || (stays && same_place && same_content && !overruled);
+    return act(p, wanted ? ACTION_REPEAT : ACTION_CHECK);
+}
+
+int writeback_decide(struct writeback_item *t, struct writeback_plan *ret)
+{
+    uint64_t now = t->u->now_ns, pause = (now - min(now, t->inode.writeback_since_ns)) / WAIT_SHARE;
+    pause = min(pause, (uint64_t)WAIT_MAX_NS);
+    *ret = (struct writeback_plan){.due_ns = now + max(pause, (uint64_t)WAIT_MIN_NS)};
+    if (t->row.step)
+        return decide_unfinished(t, ret);
+    if (writeback_intent_is_over(t->u, &t->row))
+        return decide_intent_over(t, ret);
+    if (t->row.intent && writeback_intent_is_met(t))
+        return act(ret, ACTION_WAIT);
+    if (t->row.spare_key.n && !text_equal(t->row.spare_key, t->wanted))
+        return delete_spare(t, ret, t->row.spare_key);
+    if (writeback_is_leaving(t))
+        return decide_leaving(t, ret);
+    if (!t->inode.nlink && !t->row.intent)
+        return decide_removed(t, ret);
+    bool stuck = t->inode.writeback_flags & MARK_TOO_DEEP && !text_equal(t->at.key, t->wanted);
+    return !t->wanted.n || stuck ? act(ret, ACTION_BLOCK) : decide_named(t, ret);
+}

@@ -1,0 +1,138 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The rename of a directory is one row. Here it spreads to everything below, a page at a time: each inode records its whole old key,
+ * claims it and is queued. No step of the mount begins meanwhile, since the claims are not complete.
+ */
+#include "meta/writeback/writeback_item.h"
+
+#include "base/bound.h"
+
+#define PAGE_MAX        256u
+#define DIRECTORIES_MAX 16
+
+struct page {
+    struct meta_inode dir;
+    uint64_t children[PAGE_MAX];
+    uint32_t count;
+    bool last;
+    uint8_t cursor[1 + META_NAME_MAX]; /* the row's value: version, name */
+    uint32_t cursor_n;
+};
+
+static int see_page(struct run *u, struct page *p, struct text row_key)
+{
+    struct scan s;
+    uint8_t key[META_KEY_MAX];
+    struct text k, value;
+    struct meta_dentry d = {0};
+    uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)PAGE_MAX);
+    int r = see_row(u, META_TABLE_writeback, row_key, &value);
+    if (r < 0 || !value.n || value.n > sizeof(p->cursor))
+        return r < 0 ? r : -CV_BAD_FORMAT;
+    uint32_t n = meta_key_dentry(p->dir.id, (struct text){value.p + 1, value.n - 1}, key);
+    key[n++] = 0;
+    r = scan_init(&s, u, META_TABLE_dentry, key_of(key, n), 8, PAGE_MAX, false);
+    while (r == 0 && p->count < most && (r = scan_next(&s, &k, &value)) == 0) {
+        r = meta_dentry_decode(value, &d);
+        p->children[p->count++] = d.child;
+        p->cursor_n = 1 + k.n - 8;
+        memcpy(p->cursor + 1, k.p + 8, k.n - 8);
+    }
+    scan_fini(&s);
+    p->last = r == -ENODATA;
+    return p->last ? 0 : r;
+}
+
+/* Its error was about another key. A rename that waits for it must not take that for its own. */
+static int unblock(struct run *u, uint64_t inode, bool put)
+{
+    struct writeback_item t;
+    int r = writeback_item_see(&t, u, inode);
+    if (r == 0 && put && (r = writeback_item_reserve(u, 0)) == 0)
+        writeback_item_hurry(&t);
+    return r;
+}
+
+static int carry(struct run *u, struct meta_inode *dir, uint64_t child, bool put)
+{
+    char key[META_ORIGIN_KEY_MAX];
+    struct meta_inode i;
+    int r = see_inode(u, child, &i);
+    if (r == 0 && i.writeback_flags & MARK_BLOCKED && (r = unblock(u, child, put)) == 0)
+        r = see_inode(u, child, &i);
+    if (r < 0 || (!S_ISREG(i.mode) && !S_ISDIR(i.mode) && !S_ISLNK(i.mode)))
+        return r == -ENOENT ? 0 : r;
+    r = origin_pin(u, &i, key);
+    if (r == -ENAMETOOLONG) {
+        dir->writeback_flags |= MARK_TOO_DEEP;
+        return 0;
+    }
+    if (r == 0 && put)
+        r = put_reserve(u, 1, PUT_INODE_BYTES);
+    if (r < 0 || !put)
+        return r;
+    writeback_mark(u, &i, MARK_CARRIED);
+    writeback_displace(u, &i, dir->writeback_moved_ns);
+    i.writeback_since_ns = min(i.writeback_since_ns, dir->writeback_since_ns);
+    put_inode_unseen(u, &i);
+    put_op(u, REDO_writeback, i.id, 0, 0);
+    return 0;
+}
+
+/* A page that stops halfway is done again: carrying an inode twice does no harm. */
+static int carry_all(struct run *u, struct page *p, bool put)
+{
+    int missing = 0;
+    for (uint32_t k = 0, mark = see_mark(u); k < p->count; k++) {
+        int r = carry(u, &p->dir, p->children[k], put);
+        see_release(u, mark);
+        if (r < 0 && r != -CV_NOT_PREPARED)
+            return r;
+        missing = r < 0 ? r : missing;
+    }
+    return missing;
+}
+
+static int spread_page(struct run *u, uint32_t attachment, struct writeback_place place)
+{
+    struct page p = {.cursor = {META_ROW_VERSION}};
+    uint8_t key[META_KEY_MAX];
+    struct text row_key = writeback_key(attachment, LANE_MOVE, place, key);
+    int r = see_inode(u, place.b, &p.dir);
+    if (r == 0)
+        r = see_listed(u, &p.dir, false);
+    if (r == 0)
+        r = see_page(u, &p, row_key);
+    if (r == 0)
+        r = carry_all(u, &p, false);
+    if (r < 0 || u->dry)
+        return r;
+    r = carry_all(u, &p, true);
+    if (r == 0)
+        r = put_reserve(u, 2, PUT_INODE_BYTES + PUT_NAME_BYTES);
+    if (r < 0)
+        return r;
+    const struct meta_inode before = p.dir;
+    if (p.last) {
+        p.dir.writeback_flags &= ~(uint32_t)MARK_SPREADING;
+        put_no_row(u, META_TABLE_writeback, row_key);
+    } else {
+        put_row(u, META_TABLE_writeback, row_key, key_of(p.cursor, p.cursor_n));
+    }
+    writeback_account(u, &before, &p.dir);
+    put_inode_unseen(u, &p.dir);
+    put_op(u, REDO_writeback, p.dir.id, 0, 0);
+    return 0;
+}
+
+int writeback_spread(struct run *u, uint32_t attachment)
+{
+    struct writeback_place places[DIRECTORIES_MAX];
+    int n = writeback_lane_see(u, attachment, LANE_MOVE, (struct writeback_place){0}, DIRECTORIES_MAX, places),
+        r = min(n, 0);
+    for (int k = 0; k < n && r == 0; k++) {
+        r = spread_page(u, attachment, places[k]);
+        see_release(u, 0);
+    }
+    return r;
+}

@@ -1,0 +1,371 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A worker asks for work. This carries out the plans of the inodes that are due, oldest first, until the worker has no more room.
+ *
+ * Plans depend on the time, which only the scribe has. So the scribe goes through the inodes twice: first to find all rows that are
+ * not in memory, then to change them. Each inode is changed whole or not at all.
+ */
+#include "meta/op/meta_op.h"
+#include "meta/meta_own.h"
+#include "meta/writeback/writeback_item.h"
+
+#include "base/bound.h"
+
+#define WINDOW_MAX     128u
+#define GIVE_BACK_MS   50u /* between looks at an inode that a mount still has as its own */
+#define ANSWER_BYTES   (256u << 10)
+#define ASKING_NS      (3000 * WRITEBACK_MS)  /* a worker that asked since then will take its own files */
+#define TOO_LONG_NS    (60000 * WRITEBACK_MS) /* between looks at a path that is too long */
+#define HINT_STEP_BITS 24 /* requests that overtake each other still begin their scans at the same key */
+
+struct take {
+    struct run *u;
+    const struct msg_writeback_take *msg;
+    bool put;
+    uint32_t tasks, large, saved_count; /* tasks lie in the request's data */
+    struct buf saved;
+    uint64_t left_ns;   /* no inode that stays in the queue is due before this */
+    bool upload_passed; /* a large one stays, and has no gate yet */
+    struct writeback_item item, partner;
+    struct writeback_plan plan;
+};
+
+enum { HANDLED, PASSED, FULL };
+
+static uint64_t fence_ns(const struct writeback_item *t)
+{
+    return t->attachment->writeback.fence_ms * WRITEBACK_MS;
+}
+
+static bool overwrites_partner(const struct writeback_item *t)
+{
+    return t->row.intent == INTENT_MOVE && t->row.partner;
+}
+
+static bool uploads_large(const struct take *k)
+{
+    return k->plan.step == WRITEBACK_UPLOAD && k->plan.action != ACTION_CHECK &&
+           k->item.inode.size >= WRITEBACK_LARGE_BYTES;
+}
+
+/* Is it better left to the worker that has the data? 1 or 0. */
+static int is_anothers(struct take *k)
+{
+    uint64_t home;
+    int r = writeback_content_home(&k->item, &home);
+    const struct registry_row *w = r == 0 && home != k->msg->worker ? registry_find(&k->u->m->workers, home) : NULL;
+    return r < 0 ? r : w && w->hint_ns + ASKING_NS > k->u->now_ns;
+}
+
+static void put_holder(struct take *k)
+{
+    struct meta_inode *h = &k->plan.holder;
+    if (!h->id)
+        return;
+    writeback_mark(k->u, h, k->plan.inherit ? 0 : MARK_IN_THE_WAY);
+    if (k->plan.inherit)
+        writeback_forget_object(h);
+    put_inode_unseen(k->u, h);
+}
+
+/* --- steps ---------------------------------------------------------------------------------------------------------- */
+
+/* In the item only. */
+static void step_begin(struct take *k)
+{
+    struct writeback_item *t = &k->item;
+    struct meta_inode *i = &t->inode;
+    if (k->plan.inherit)
+        writeback_item_set_spare(t, writeback_object_of(&k->plan.holder));
+    if (k->plan.step == WRITEBACK_DELETE && !t->row.spare_key.n && t->row.intent) {
+        t->row.doomed = true;
+    } else if (k->plan.step == WRITEBACK_DELETE && !t->row.spare_key.n) {
+        writeback_item_set_spare(t, t->at);
+        writeback_forget_object(i);
+    }
+    t->row.step = k->plan.step;
+    t->row.key = k->plan.key;
+    t->row.begun_ns = k->u->now_ns;
+    t->row.stamp = writeback_stamp(i);
+    t->row.while_open = k->plan.step == WRITEBACK_UPLOAD && writeback_has_writers(k->u, i);
+    t->row.gate_ns = uploads_large(k) ? i->writeback_since_ns : 0;
+    bool same =
+        writeback_goes_first(k->u, i->attachment) && !k->plan.unsaved && !(i->writeback_flags & MARK_ATTRIBUTES);
+    if (k->plan.step != WRITEBACK_DELETE)
+        i->writeback_flags = (i->writeback_flags & ~(uint32_t)(MARK_ATTRIBUTES | MARK_SAME)) | (same ? MARK_SAME : 0);
+    if (k->plan.step == WRITEBACK_UPLOAD)
+        i->writeback_flags &= ~(uint32_t)MARK_URGENT;
+}
+
+static int step_describe(struct take *k)
+{
+    struct writeback_item *t = &k->item;
+    t->row.overwrites =
+        t->inode.writeback_flags & MARK_OVERWRITE || (t->attachment->writeback.last_wins && t->row.conflict);
+    struct rec_writeback_task task = {
+        .inode = t->inode.id,
+        .ticket = t->row.ticket,
+        .tag = hash_u64(t->row.begun_ns ^ hash_u64(t->inode.id)) | 1,
+        .step = t->row.step,
+        .flags = (k->plan.action != ACTION_BEGIN ? WRITEBACK_AGAIN : 0) |
+                 (k->plan.action == ACTION_CHECK ? WRITEBACK_CHECK : 0) |
+                 (t->row.overwrites && t->row.step != WRITEBACK_DELETE ? WRITEBACK_OVERWRITE : 0),
+        .lease_ms = (uint32_t)t->attachment->writeback.fence_ms,
+        .key = t->row.key,
+        .upload_id = t->row.upload_id,
+        .begun_ns = t->row.begun_ns,
+    };
+    task.expect = writeback_item_object_at(t, task.key);
+    if (!task.expect.key.n && overwrites_partner(t))
+        task.expect = writeback_item_object_at(&k->partner, task.key);
+    if (task.step != WRITEBACK_DELETE && t->inode.writeback_flags & MARK_TWIN && t->inode.writeback_flags & MARK_SAME)
+        task.flags |= WRITEBACK_IF_MISSING;
+    return writeback_task_append(t, &task, &k->u->q->data);
+}
+
+static int give_step(struct take *k)
+{
+    struct writeback_item *t = &k->item;
+    bool large = uploads_large(k);
+    if (k->tasks >= k->msg->room)
+        return FULL;
+    int r = !large                            ? k->upload_passed && t->inode.writeback_moved_ns
+            : k->large >= k->msg->slots_large ? 1
+                                              : is_anothers(k);
+    k->upload_passed |= large && r > 0;
+    if (r != 0)
+        return r < 0 ? r : PASSED;
+    if (k->plan.action == ACTION_BEGIN)
+        step_begin(k);
+    t->row.ticket = k->u->now_ns;
+    t->row.worker = k->msg->worker;
+    t->row.running = true;
+    t->row.sent_bytes = 0;
+    r = step_describe(k);
+    if (r < 0)
+        return r;
+    k->tasks++;
+    k->large += large;
+    if (!k->put)
+        return HANDLED;
+    put_holder(k);
+    writeback_claim(k->u, &t->inode, t->row.key);
+    writeback_item_put_gate(t);
+    writeback_item_put(t, k->u->now_ns + fence_ns(t), false);
+    return HANDLED;
+}
+
+/* --- what needs no worker ------------------------------------------------------------------------------------------- */
+
+static int finish(struct take *k)
+{
+    struct writeback_item *t = &k->item;
+    struct buf blocks cleanup(buf_fini) = {0};
+    int r = t->inode.nlink ? is_anothers(k) : 0; /* the worker that hears of it keeps its blocks as cache */
+    if (r != 0)
+        return r < 0 ? r : PASSED;
+    int n = writeback_clean_see(t, &blocks);
+    if (n < 0 || !k->put)
+        return min(n, 0);
+    r = writeback_item_reserve(k->u, (uint32_t)n);
+    if (r < 0)
+        return r;
+    if (n && blocks.n < ANSWER_BYTES && buf_append(&k->saved, blocks.p, blocks.n) == 0)
+        k->saved_count += (uint32_t)n;
+    writeback_clean_put(t, wire_list_of(&blocks, (uint32_t)n));
+    if (t->at.key.n)
+        writeback_unclaim(k->u, &t->inode, t->at.key);
+    if (t->inode.writeback_flags & MARK_DOUBTED) {
+        fresh_forget(&k->u->m->listed, t->inode.parent);
+        fresh_forget(&k->u->m->listed, t->inode.id);
+        fresh_forget(&k->u->m->looked, t->inode.id);
+    }
+    if (!t->inode.nlink)
+        purge_wanted(k->u->m, t->inode.id);
+    writeback_item_put(t, 0, true);
+    return HANDLED;
+}
+
+static void postpone(struct take *k)
+{
+    struct writeback_item *t = &k->item;
+    uint64_t now = k->u->now_ns;
+    switch (k->plan.action) {
+    case ACTION_FENCE:
+        t->row.running = false;
+        t->row.fence_until_ns = now + fence_ns(t);
+        return writeback_item_put(t, t->row.fence_until_ns, false);
+    case ACTION_SAVED:
+        t->inode.writeback_flags = MARK_SAVED;
+        t->inode.writeback_moved_ns = 0;
+        t->row.error = 0;
+        return writeback_item_put(t, now + WRITEBACK_DELAY_NS, !(t->before.writeback_flags & MARK_SAVED));
+    case ACTION_BLOCK:
+        t->row.error = ENAMETOOLONG;
+        t->row.message = TEXT("the path is too long for a key: rename it, or a directory above it");
+        return writeback_item_put(t, now + TOO_LONG_NS, true);
+    case ACTION_DROP: t->row.step = 0; return writeback_item_hurry(t);
+    case ACTION_WITHDRAW: return writeback_intent_withdraw(t, overwrites_partner(t) ? &k->partner : NULL);
+    case ACTION_KEEP: return writeback_item_put(t, 0, true);
+    default: put_holder(k); return writeback_item_put(t, k->plan.due_ns, false);
+    }
+}
+
+/* --- the queue ------------------------------------------------------------------------------------------------------ */
+
+static int take_one(struct take *k, uint64_t inode)
+{
+    if (k->u->q->data.n + k->saved.n > ANSWER_BYTES)
+        return FULL;
+    see_release(k->u, 0);
+    int r = writeback_item_see(&k->item, k->u, inode);
+    if (r == 0 && (r = own_see(k->u, &k->item.inode)) == -CV_OWNED) {
+        k->upload_passed = true;
+        k->u->q->hold_ms = GIVE_BACK_MS;
+        return PASSED;
+    }
+    if (r == 0)
+        r = writeback_decide(&k->item, &k->plan);
+    if (r == 0 && overwrites_partner(&k->item))
+        r = writeback_item_see(&k->partner, k->u, k->item.row.partner);
+    if (r == 0 && k->put)
+        r = writeback_item_reserve(k->u, 0);
+    if (r < 0)
+        return r == -ENOENT || r == -CV_BAD_FORMAT ? PASSED : r; /* one damaged inode does not stop the others */
+    if (k->plan.step)
+        return give_step(k);
+    if (k->plan.action == ACTION_FINISH)
+        return finish(k);
+    if (!k->put)
+        return HANDLED;
+    postpone(k);
+    if (k->item.inode.writeback_due_ns) /* it may be at the head of the queue again */
+        k->left_ns = min(k->left_ns, k->item.inode.writeback_due_ns);
+    return HANDLED;
+}
+
+static int take_all(struct take *k, const struct writeback_place *due, int count, bool put)
+{
+    int missing = 0;
+    k->put = put;
+    k->tasks = k->large = 0;
+    k->upload_passed = false;
+    k->u->q->data.n = 0;
+    for (int n = 0; n < count && due[n].a <= k->u->now_ns; n++) {
+        int r = take_one(k, due[n].b);
+        if (put && r != HANDLED)
+            k->left_ns = min(k->left_ns, due[n].a);
+        if (r == -CV_NOT_PREPARED && !put)
+            missing = r;
+        else if (r < 0 || r == FULL)
+            return r < 0 ? r : missing;
+    }
+    return missing;
+}
+
+static void answer(struct take *k)
+{
+    struct msg_writeback_take_answer *a = &k->u->q->answer.writeback_take;
+    struct buf *data = &k->u->q->data;
+    size_t at = data->n;
+    if (k->saved.n && buf_append(data, k->saved.p, k->saved.n) == 0)
+        a->saved = (struct wire_list){data->p + at, (uint32_t)k->saved.n, k->saved_count};
+    a->tasks = (struct wire_list){data->p, (uint32_t)at, k->tasks};
+    buf_fini(&k->saved);
+}
+
+static bool has_open_needs(const struct meta_request *q)
+{
+    for (uint32_t n = 0; n < q->need_count; n++)
+        if (!q->needs[n].done)
+            return true;
+    return false;
+}
+
+/* The scan begins at the hint, and not among the many removed rows before it. */
+static int take_due(struct run *u, const struct msg_writeback_take *msg)
+{
+    struct registry_row *tally = registry_find(&u->m->tallies, msg->attachment);
+    struct writeback_place due[WINDOW_MAX], from = {tally->hint_ns >> HINT_STEP_BITS << HINT_STEP_BITS, 0};
+    int most = (int)min(bound(writeback_page), (uint64_t)WINDOW_MAX);
+    int count = writeback_lane_see(u, msg->attachment, LANE_DUE, from, (uint32_t)most, due);
+    if (count < 0 || u->dry)
+        return count < 0 ? count : has_open_needs(u->q) ? -CV_NOT_PREPARED : 0;
+    struct take k = {.u = u, .msg = msg, .left_ns = count == most ? min(due[count - 1].a, u->now_ns) : u->now_ns};
+    int r = take_all(&k, due, count, false);
+    if (r < 0)
+        return r;
+    r = take_all(&k, due, count, true);
+    tally->hint_ns = k.left_ns;
+    answer(&k);
+    for (int n = 0; n < count && !u->q->changed; n++)
+        if (due[n].a > u->now_ns)
+            u->q->hold_ms = (uint32_t)min((uint64_t)u->q->hold_ms, (due[n].a - u->now_ns) / WRITEBACK_MS + 1);
+    return r;
+}
+
+/* --- steps that never reached the worker ---------------------------------------------------------------------------- */
+
+static int release_if_lost(struct writeback_item *t, struct run *u, uint64_t inode, bool put)
+{
+    const struct msg_writeback_take *msg = &u->q->message.writeback_take;
+    see_release(u, 0);
+    int r = writeback_item_see(t, u, inode);
+    if (r < 0 || !put)
+        return r == -ENOENT || r == -CV_BAD_FORMAT ? 0 : r;
+    bool unanswered = t->row.ticket > msg->answered_ns || WRITEBACK_MUTANT(taken_for_lost);
+    if (!t->row.step || !t->row.running || t->row.worker != msg->worker || !unanswered ||
+        t->row.ticket > u->m->inherited_ns)
+        return 0;
+    r = writeback_item_reserve(u, 0);
+    if (r < 0)
+        return r;
+    t->row.running = false;
+    t->row.ticket = 0;
+    writeback_item_hurry(t);
+    return 0;
+}
+
+/*
+ * An earlier leader may have committed steps and died before it answered. The worker says which answer it got last, so it has never begun
+ * a step with a later ticket. Such steps need no fence. Our own tickets are left alone: a delayed question could name an old answer.
+ */
+static int release_lost(struct run *u, const struct msg_writeback_take *msg)
+{
+    const struct meta *m = u->m;
+    uint64_t fence = registry_find(&m->attachments, msg->attachment)->writeback.fence_ms * WRITEBACK_MS;
+    if (!msg->answered_ns || msg->answered_ns >= m->inherited_ns)
+        return 0;
+    struct writeback_item t;
+    struct writeback_place due[WINDOW_MAX], from = {msg->answered_ns + fence, 0};
+    int count = writeback_lane_see(u, msg->attachment, LANE_DUE, from, WINDOW_MAX, due), missing = min(count, 0);
+    for (int put = 0; put <= !u->dry && !missing; put++)
+        for (int n = 0; n < count && due[n].a <= m->inherited_ns + fence; n++) {
+            int r = release_if_lost(&t, u, due[n].b, put);
+            if (r < 0 && (put || r != -CV_NOT_PREPARED))
+                return r;
+            missing = r < 0 ? r : missing;
+        }
+    return missing;
+}
+
+int op_writeback_take(struct run *u)
+{
+    const struct msg_writeback_take *msg = &u->q->message.writeback_take;
+    const struct meta_writeback_tally tally = writeback_tally(u, msg->attachment);
+    struct registry_row *worker = registry_find(&u->m->workers, msg->worker);
+    if (!writeback_is_on(u, msg->attachment))
+        return -ENOENT;
+    if (worker && !u->dry)
+        worker->hint_ns = u->now_ns;
+    u->q->hold_ms = META_HOLD_MS;
+    u->q->answer.writeback_take.time_ns = u->now_ns;
+    if (!tally.queued || writeback_paused(u, &tally))
+        return 0;
+    int r = release_lost(u, msg);
+    if (r == 0 && !u->q->changed)
+        r = tally.spreading ? writeback_spread(u, msg->attachment) : take_due(u, msg);
+    if (u->q->changed)
+        u->q->hold_ms = 0;
+    return u->q->changed ? 0 : r;
+}

@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "wire/attachment_writeback.h"
+
+#include <errno.h>
+
+#define SECOND_MS 1000ull
+#define HOUR_MS   (3600 * SECOND_MS)
+
+static bool take_duration(const char *value, uint64_t most_ms, uint64_t *ret)
+{
+    return parse_duration_ms(value, ret) == 0 && *ret >= SECOND_MS && *ret <= most_ms;
+}
+
+static bool take_choice(const char *value, const char *off, const char *on, bool *ret)
+{
+    *ret = strcmp(value, on) == 0;
+    return *ret || strcmp(value, off) == 0;
+}
+
+int attachment_writeback_set(struct attachment_writeback *m, struct text name, struct text value,
+                             const char **ret_expected)
+{
+    char s[32] = "";
+    const char *expected;
+    if (value.n && value.n < sizeof(s))
+        memcpy(s, value.p, value.n);
+    if (text_equal(name, TEXT("max_dirty")))
+        expected = parse_size(s, &m->max_dirty_bytes) == 0 && m->max_dirty_bytes ? NULL : "a size such as 100GiB";
+    else if (text_equal(name, TEXT("max_dirty_age")))
+        expected = take_duration(s, 365 * 24 * HOUR_MS, &m->max_dirty_age_ms) ? NULL : "a duration from 1s to 365d";
+    else if (text_equal(name, TEXT("fence")))
+        expected = take_duration(s, HOUR_MS, &m->fence_ms) ? NULL : "a duration from 1s to 1h";
+    else if (text_equal(name, TEXT("conflict")))
+        expected = take_choice(s, "fail", "last-wins", &m->last_wins) ? NULL : "fail or last-wins";
+    else if (text_equal(name, TEXT("fsync")))
+        expected = take_choice(s, "cache", "bucket", &m->fsync_bucket) ? NULL : "cache or bucket";
+    else if (text_equal(name, TEXT("attributes")))
+        expected = take_choice(s, "metadata", "none", &m->no_attributes) ? NULL : "metadata or none";
+    else
+        return 0;
+    if (ret_expected)
+        *ret_expected = expected;
+    return expected ? -EINVAL : 1;
+}

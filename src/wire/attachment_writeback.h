@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The parameters of a mount that say how it writes back (ufs_params.def). cv checks them, and masters follow them. */
+#pragma once
+
+#include "base/text.h"
+
+struct attachment_writeback {
+    uint64_t max_dirty_bytes, max_dirty_age_ms, fence_ms;
+    bool last_wins, fsync_bucket, no_attributes;
+};
+#define ATTACHMENT_WRITEBACK_DEFAULTS ((struct attachment_writeback){1ull << 40, 10 * 60 * 1000, 30 * 1000})
+
+/* Returns 1, or 0 for another parameter. Errors: -EINVAL, and *ret_expected (may be NULL) says what the parameter takes. */
+int attachment_writeback_set(struct attachment_writeback *m, struct text name, struct text value,
+                             const char **ret_expected);

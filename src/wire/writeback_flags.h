@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Values in the fields of messages_writeback.def and in the mirror's rows. They are retired, never reused. */
+#pragma once
+
+#include <stdint.h>
+
+#define WRITEBACK_LARGE_BYTES (4u << 20)          /* later renames and removals wait for the upload of such a file */
+#define WRITEBACK_STAGING     ".curvine-staging-" /* keys of objects that wait for their place begin so */
+
+enum writeback_step { WRITEBACK_UPLOAD = 1, WRITEBACK_COPY, WRITEBACK_DELETE };
+
+enum writeback_task_flag {
+    WRITEBACK_AGAIN = 1,     /* an earlier attempt may have succeeded: look for the tag first */
+    WRITEBACK_CHECK = 2,     /* only look, and abort the upload: the step is no longer wanted */
+    WRITEBACK_OVERWRITE = 4, /* replace whatever the key holds */
+    WRITEBACK_INLINE = 8,
+    WRITEBACK_IF_MISSING = 16, /* the expected object is as good as a new one */
+};
+
+enum writeback_outcome {
+    WRITEBACK_RUNNING = 1, /* renews the lease */
+    WRITEBACK_READ,        /* asks whether the bytes that were read are still the file's; renews nothing */
+    WRITEBACK_DONE,
+    WRITEBACK_NOT_DONE, /* no attempt has changed the key, and no upload is open */
+    WRITEBACK_FAILED,   /* it may have happened */
+    WRITEBACK_IN_DOUBT, /* it may have happened, or may still happen */
+};
+
+enum writeback_wait_flag {
+    WRITEBACK_HURRY = 1, /* with the first question: save it now, even if it is open or blocked */
+};
+
+enum writeback_pause { WRITEBACK_PAUSED = 1, WRITEBACK_RESTORED };
+
+enum writeback_command {
+    WRITEBACK_PAUSE = 1,
+    WRITEBACK_RESUME,
+    WRITEBACK_SAVE_OPEN,       /* upload the files that are open for writing, as they are now */
+    WRITEBACK_RETRY,           /* inode */
+    WRITEBACK_RETRY_OVERWRITE, /* inode: ours replaces the object of another program */
+};
+
+enum writeback_state { WRITEBACK_WAITING = 1, WRITEBACK_OPEN, WRITEBACK_ACTIVE, WRITEBACK_BLOCKED };
+
+static inline const char *writeback_state_name(uint8_t state)
+{
+    static const char *const names[] = {"?", "waiting", "open", "running", "blocked"};
+    return names[state <= WRITEBACK_BLOCKED ? state : 0];
+}

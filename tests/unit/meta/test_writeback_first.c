@@ -1,0 +1,190 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* With --rw, changes of names go to the bucket first: stories in the world of writeback_world.h. */
+#include "base/bound.h"
+#include "tests/unit/meta/writeback_world.h"
+
+#define STORY(name)                                                                                                    \
+    static void name##_story(struct world *w);                                                                         \
+    TEST(name)                                                                                                         \
+    {                                                                                                                  \
+        ck_assert_str_eq(play(name##_story, 1, ATTACHMENT_CACHE), "");                                                 \
+    }                                                                                                                  \
+    static void name##_story(struct world *w)
+
+static const char *const old_keys[] = {"a", "b", "e/", "x/", "x/a", "x/y/", "x/y/a"};
+static const struct call all_kinds[] = {{MKDIR, "z/"}, {REMOVE, "z/"},       {RENAME, "a", "c"},  {RENAME, "c", "b"},
+                                        {REMOVE, "b"}, {RENAME, "x/", "z/"}, {RENAME, "z/", "e/"}};
+
+static void preload_all(struct world *w)
+{
+    each_of (key, old_keys)
+        preload(w, *key);
+}
+
+static void check_all(struct world *w)
+{
+    settle(w);
+    each_of (key, old_keys)
+        check_name_is_as_expected(w, *key);
+    check_equal(w);
+    check_no_rows(w);
+}
+
+static void work_for(struct world *w, uint32_t ms)
+{
+    for (; ms; ms -= 100) {
+        work(w);
+        pass_time(w, 100);
+    }
+}
+
+static bool refuses_all(struct world *w, const struct task *t)
+{
+    return true;
+}
+
+static bool refuses_deletes(struct world *w, const struct task *t)
+{
+    return t->report.step == WRITEBACK_DELETE;
+}
+
+static bool refuses_that_copy(struct world *w, const struct task *t)
+{
+    return strcmp(t->object.key, "x/y/b") == 0;
+}
+
+static bool refuses_below_y(struct world *w, const struct task *t)
+{
+    return begins(t->object.key, "x/y/");
+}
+
+STORY(a_step_whose_answer_died_with_its_leader_waits_for_no_fence)
+{
+    const struct call c = {REMOVE, "a"};
+    preload_all(w);
+    work(w);
+    EXPECT(w, is_again(user_calls(w, &c)), "it did not wait");
+    DO(w, writeback_take, .worker = 1, .attachment = w->attachment, .room = 8);
+    EXPECT(w, ANSWER(w, writeback_take).tasks.count == 1, "there was no step");
+    rig_commit(&w->rig);
+    rig_crash(&w->rig, w->rig.committed);
+    meta_allow_purge(w->rig.m);
+    work_for(w, 500);
+    EXPECT(w, user_calls(w, &c) == 0, "it still waits");
+    check_all(w);
+}
+
+STORY(the_names_change_after_the_bucket_and_a_new_leader_continues)
+{
+    preload_all(w);
+    each_of (c, all_kinds) {
+        EXPECT(w, is_again(user_calls(w, c)), "it did not wait");
+        work_for(w, 2000);
+        EXPECT(w, (c->kind == MKDIR) == !!find(w->bucket, c->key), "the bucket lags at '%.96s'", c->key);
+        rig_crash(&w->rig, w->rig.committed);
+        meta_allow_purge(w->rig.m);
+        check_name_is_as_expected(w, c->key);
+        check_name_is_as_expected(w, *c->to ? c->to : c->key);
+        EXPECT(w, user_calls(w, c) == 0, "it does not end");
+        w->refuses = refuses_all; /* nothing is left to do */
+        check_all(w);
+        w->refuses = NULL;
+    }
+}
+
+STORY(a_refused_change_leaves_nothing_behind_and_can_be_repeated)
+{
+    preload_all(w);
+    each_of (c, all_kinds) {
+        w->refuses = refuses_all;
+        for (int twice = 0; twice < 2; twice++)
+            EXPECT(w, user_waits(w, *c) == -EACCES, "'%.96s' was not refused", c->key);
+        check_all(w);
+        w->refuses = NULL;
+        EXPECT(w, user_waits(w, *c) == 0, "'%.96s' failed", c->key);
+    }
+}
+
+STORY(a_directory_that_moved_halfway_returns)
+{
+    preload_all(w);
+    w->refuses = refuses_below_y;
+    EXPECT(w, user_waits(w, (struct call){RENAME, "x/", "z/"}) == -EACCES && find(w->bucket, "z/a"), "not halfway");
+    check_all(w);
+}
+
+STORY(a_key_that_we_cannot_delete_brings_no_directory_into_the_namespace)
+{
+    preload_all(w);
+    w->refuses = refuses_deletes;
+    EXPECT(w, user_waits(w, (struct call){RENAME, "a", "x/y/b"}) == -EACCES, "not refused");
+    work_for(w, 4000);
+    w->refuses = refuses_that_copy;
+    EXPECT(w, user_waits(w, (struct call){RENAME, "x/", "z/"}) == 0, "not renamed");
+    work_for(w, 3000);
+    EXPECT(w, find(w->bucket, "x/y/b"), "it is gone");
+    check_name_is_as_expected(w, "x/");
+    EXPECT(w, user_waits(w, (struct call){MKDIR, "x/"}) == 0, "not made");
+    work_for(w, 3000);
+    check_name_is_as_expected(w, "x/y/");
+    w->refuses = NULL;
+    check_all(w);
+}
+
+STORY(a_rename_that_has_overwritten_its_target_but_cannot_delete_ends_as_a_copy)
+{
+    preload_all(w);
+    uint64_t replaced = inode_at(w, TEXT("b"));
+    w->refuses = refuses_deletes;
+    EXPECT(w, user_waits(w, (struct call){RENAME, "a", "b"}) == -EACCES, "not refused");
+    memcpy(find(w->names, "b")->blocks, find(w->names, "a")->blocks, sizeof(w->names->blocks));
+    check_all(w);
+    EXPECT(w, inode_at(w, TEXT("b")) != replaced, "it shows the lost object");
+}
+
+STORY(the_change_of_a_caller_that_died_is_undone_unless_an_object_is_gone)
+{
+    const struct call calls[] = {{MKDIR, "q/"}, {REMOVE, "e/"}, {RENAME, "x/", "z/"}, {RENAME, "a", "b"}};
+    preload_all(w);
+    preload(w, "c");
+    each_of (c, calls)
+        user_calls(w, c);
+    user_calls(w, &(struct call){REMOVE, "c"});
+    find(w->names, "b")->key[0] = find(w->names, "c")->key[0] = '\0';
+    find(w->names, "a")->key[0] = 'b';
+    check_all(w);
+    check_name_is_as_expected(w, "c");
+}
+
+STORY(open_files_keep_their_bytes_and_a_replaced_key_is_never_missing)
+{
+    preload_all(w);
+    struct thing *open[] = {user_open(w, "b"), user_open(w, "x/a")};
+    while (is_again(user_calls(w, &(struct call){RENAME, "a", "b"}))) {
+        work_for(w, 100);
+        EXPECT(w, find(w->bucket, "b"), "the key is missing");
+    }
+    EXPECT(w, user_waits(w, (struct call){REMOVE, "x/a"}) == 0 && !find(w->bucket, "x/a"), "the key is still there");
+    settle(w);
+    each_of (t, open) {
+        check_readable(w, *t);
+        user_close(w, *t);
+    }
+    check_all(w);
+}
+
+STORY(a_large_directory_is_not_renamed_and_an_old_client_is_told_to_retry)
+{
+    char key[KEY];
+    bounds_lower("writeback_rename=64");
+    preload_all(w);
+    for (int n = 3; n <= 64; n++) {
+        snprintf(key, sizeof(key), "x/y/%02d", n);
+        preload(w, key);
+    }
+    EXPECT(w, user_waits(w, (struct call){RENAME, "x/", "z/"}) == -EXDEV, "65 names moved");
+    user_waits(w, (struct call){REMOVE, "x/a"});
+    EXPECT(w, user_waits(w, (struct call){RENAME, "x/", "z/"}) == 0, "64 names did not move");
+    w->rig.head.flags = 0;
+    EXPECT(w, user_rename(w, "a", "c", false) == -CV_BUSY, "it would not understand");
+}

@@ -1,0 +1,462 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The mirror's rules in a seeded simulation (writeback_world.h). This file compiles the real rules with their mutants, and each mutant
+ * must be caught. WRITEBACK_SEEDS=n runs more seeds, from WRITEBACK_SEED on.
+ */
+static enum { NONE, old_step, key_in_use, no_fence, clean_too_soon, name_first, no_staging, taken_for_lost } mutant;
+#define WRITEBACK_MUTANT(name) (mutant == (name))
+#include "meta/writeback/writeback_report.c" // NOLINT(bugprone-suspicious-include)
+#include "meta/writeback/writeback_rules.c"  // NOLINT(bugprone-suspicious-include)
+#include "meta/writeback/writeback_take.c"   // NOLINT(bugprone-suspicious-include)
+
+#include "base/bound.h"
+#include "tests/unit/meta/writeback_world.h"
+#include "wire/check.h"
+
+#define STEPS     600
+#define NAMES_MAX 40
+
+static uint32_t roll(struct world *w, uint32_t n)
+{
+    return prng_below(&w->prng, n);
+}
+
+/* Few names, so that they meet often. */
+static const char *some_key(struct world *w, bool directory, char key[KEY])
+{
+    const struct thing *in = &w->names[roll(w, 16)];
+    char *end = stpcpy(key, S_ISDIR(in->mode) && strlen(in->key) < 6 ? in->key : "");
+    *end++ = (char)((directory ? 'x' : 'a') + roll(w, 3));
+    strcpy(end, directory ? "/" : "");
+    return key;
+}
+
+static void user_begins(struct world *w, enum call_kind kind, const char *key, const char *to)
+{
+    struct call *c = &w->calls[roll(w, array_size(w->calls))];
+    if (c->kind)
+        return;
+    c->kind = kind;
+    strcpy(c->key, key);
+    strcpy(c->to, to);
+    if (!is_again(user_calls(w, c)))
+        c->kind = NO_CALL;
+}
+
+static void user_acts(struct world *w, bool keeps_open)
+{
+    char key[KEY], to[KEY];
+    bool directory = roll(w, 4) == 0;
+    struct thing *t = find(w->names, some_key(w, directory, key));
+    uint32_t what = roll(w, 10);
+    check_name_is_as_expected(w, key);
+    if (t && what < 4) {
+        user_begins(w, what ? RENAME : EXCHANGE, key, some_key(w, directory, to));
+    } else if (t && what < 6) {
+        user_begins(w, REMOVE, key, "");
+    } else if (t && what == 6) {
+        t->mode ^= 1u << roll(w, 6);
+        DO(w, setattr, .inode = inode_at(w, text_of(key)), .valid = SETATTR_MODE, .mode = t->mode);
+    } else if (!t && w->names[NAMES_MAX].key[0]) {
+        return;
+    } else if (!t && directory) {
+        user_begins(w, MKDIR, key, "");
+    } else if (!directory && (t = user_open(w, key))) {
+        if (roll(w, 4) == 0) {
+            t->blocks[1] = t->blocks[roll(w, 2)] = 0;
+            DO(w, setattr, .inode = t->inode, .valid = SETATTR_SIZE, .size = size_of(t));
+        }
+        for (uint32_t n = roll(w, 3); n > 0; n--)
+            user_write(w, t, t->blocks[0] ? roll(w, 2) : 0);
+        if (!keeps_open || roll(w, 4))
+            user_close(w, t);
+    }
+}
+
+/* The old leader has just planned steps, which nobody will commit. The new one hears of open files a little later. */
+static void fail_over(struct world *w)
+{
+    SEND(&w->rig, writeback_take, .worker = 1, .attachment = w->attachment, .room = 8, .slots_large = 8);
+    if (roll(w, 2)) /* the steps are committed, and their answer is lost */
+        rig_commit(&w->rig);
+    rig_crash(&w->rig, w->rig.committed);
+    work(w);
+    each_of (t, w->names)
+        if (t->handle)
+            meta_reassert(w->rig.m, w->rig.head.session, t->inode, t->handle, O_RDWR);
+    meta_allow_purge(w->rig.m);
+}
+
+static void worker_acts(struct world *w, struct task *t)
+{
+    uint32_t what = roll(w, 6);
+    if (t->phase == FREE || t->orphaned)
+        return;
+    if (what > 1)
+        return task_advance(w, t);
+    if (t->phase == GIVEN)
+        task_send(w, t);
+    if (what == 0) { /* it gives up waiting for the answer; otherwise it dies */
+        t->report.outcome = WRITEBACK_IN_DOUBT;
+        t->lease_ns = min(t->lease_ns, w->rig.wall_ns);
+        task_report(w, t);
+    }
+    t->orphaned = true;
+    t->phase = t->phase == SENT ? SENT : FREE;
+}
+
+/* cv fsck raises no false alarm at any moment. */
+static void check_fsck(struct world *w)
+{
+    for (int range = FSCK_INODES; range < FSCK_RANGES; range++) {
+        DO(w, fsck_scan, .range = (uint8_t)range);
+        rec_for_each (fsck_row, row, &ANSWER(w, fsck_scan).rows)
+            EXPECT(w, !row.damage, "fsck finds damage %u", row.damage);
+    }
+}
+
+static void world_acts(struct world *w, bool keeps_open)
+{
+    struct thing *t = &w->names[roll(w, 16)];
+    const struct task *old = &w->old_reports[roll(w, TASKS)];
+    uint32_t what = roll(w, 100);
+    if (what < 20)
+        user_acts(w, keeps_open);
+    else if (what < 25 && t->handle)
+        user_close(w, t);
+    else if (what < 35)
+        worker_take(w, 1 + roll(w, 4));
+    else if (what < 50)
+        worker_acts(w, &w->tasks[roll(w, 4)]);
+    else if (what < 75)
+        work(w);
+    else if (what < 80 && old->phase)
+        task_report(w, old);
+    else if (what < 96)
+        pass_time(w, roll(w, 900));
+    else if (what < 99)
+        rig_flush(&w->rig);
+    else
+        fail_over(w);
+    if (t->inode && (t->key[0] || t->handle))
+        check_readable(w, t);
+    if (what % 25 == 0 && !mutant)
+        check_fsck(w);
+}
+
+static void random_life(struct world *w)
+{
+    static const char *const old[] = {"a", "b", "x/", "x/a", "x/b", "x/y/", "x/y/a", "y/", "y/c"};
+    each_of (key, old)
+        preload(w, *key);
+    w->rig.evict_chance = 8;
+    for (int step = 0; step < STEPS; step++)
+        world_acts(w, true);
+    each_of (t, w->names)
+        if (t->handle)
+            user_close(w, t);
+    w->refuses = NULL;
+    settle(w);
+    check_equal(w);
+    check_no_rows(w);
+}
+
+/* A bucket cannot undo a delete or an overwrite that may have happened: test_writeback_first.c has these cases. */
+static bool refuses_some(struct world *w, const struct task *t)
+{
+    const struct meta_writeback_row row = row_of(w, t->report.inode);
+    bool final = t->report.step == WRITEBACK_DELETE && row.partner && !S_ISDIR(t->object.mode);
+    return !final && !(t->flags & WRITEBACK_AGAIN) && roll(w, 5) == 0;
+}
+
+static void life_with_refusals(struct world *w)
+{
+    w->refuses = refuses_some;
+    random_life(w);
+}
+
+static void play_seeds(void (*story)(struct world *), uint8_t mode)
+{
+    uint64_t first = strtoull(getenv("WRITEBACK_SEED") ?: "1", NULL, 10),
+             count = strtoull(getenv("WRITEBACK_SEEDS") ?: "2", NULL, 10);
+    for (uint64_t seed = first; seed < first + count; seed++) {
+        const char *why = play(story, seed, mode);
+        ck_assert_msg(!*why, "WRITEBACK_SEED=%" PRIu64 ": %s", seed, why);
+    }
+}
+
+TEST_TIMEOUT(the_bucket_ends_equal_to_the_namespace_and_no_file_loses_a_byte, 120)
+{
+    play_seeds(random_life, ATTACHMENT_FS);
+}
+
+TEST_TIMEOUT(the_same_with_tiny_pages, 120)
+{
+    bounds_lower("writeback_page=2");
+    play_seeds(random_life, ATTACHMENT_FS);
+}
+
+TEST_TIMEOUT(the_same_while_listings_of_the_bucket_come_in, 120)
+{
+    play_seeds(random_life, ATTACHMENT_CACHE);
+}
+
+TEST_TIMEOUT(the_same_while_the_bucket_refuses_some_changes, 120)
+{
+    play_seeds(life_with_refusals, ATTACHMENT_CACHE);
+}
+
+TEST_TIMEOUT(random_lives_catch_a_key_taken_while_in_use_and_data_dropped_too_soon, 120)
+{
+    const typeof(mutant) all[] = {key_in_use, clean_too_soon, no_staging};
+    each_of (m, all) {
+        uint64_t seed = 1;
+        for (mutant = *m; !*play(random_life, seed, mutant == no_staging ? ATTACHMENT_CACHE : ATTACHMENT_FS); seed++)
+            ck_assert_msg(seed < 200, "mutant %d lives", mutant);
+    }
+}
+
+static void user_restores(struct world *w, struct thing *removed)
+{
+    char key[KEY];
+    uint64_t removed_ns = 0, parent = parent_of(w, some_key(w, S_ISDIR(removed->mode), key));
+    DO(w, trash_list, .attachment = w->attachment);
+    rec_for_each (trash_entry, e, &ANSWER(w, trash_list).entries)
+        removed_ns = e.attr.inode == removed->inode ? e.removed_ns : removed_ns;
+    if (ASK(w, trash_restore, .attachment = w->attachment, .removed_ns = removed_ns, .parent = parent,
+            .name = last_name(key)) < 0)
+        return;
+    each_of (t, w->names)
+        t->inode = t->inode == removed->inode ? 0 : t->inode; /* workers must not find its old self */
+    strcpy(removed->key, key);
+    removed->inode = S_ISDIR(removed->mode) ? 0 : removed->inode;
+    add(w->names, removed);
+    removed->inode = 0;
+}
+
+/* Entries come back at any stage of their way to a staging key, or expire. */
+static void life_with_trash(struct world *w)
+{
+    struct thing removed[4] = {0};
+    DO(w, trash_keep, .attachment = w->attachment, .keep_ms = 10000);
+    for (int step = 0; step < 2 * STEPS; step++) {
+        struct thing *t = &w->names[roll(w, 16)], *slot = &removed[roll(w, array_size(removed))];
+        uint32_t what = roll(w, 20);
+        world_acts(w, false);
+        if (what == 0 && t->key[0]) {
+            *slot = *t;
+            slot->inode = inode_at(w, text_of(t->key));
+            user_remove(w, t);
+            slot->inode = t->key[0] ? 0 : slot->inode;
+        } else if (what < 3 && slot->inode) {
+            user_restores(w, slot);
+        }
+        meta_trash_tick(w->rig.m, w->rig.wall_ns, 0);
+    }
+    DO(w, trash_keep, .attachment = w->attachment, .keep_ms = 0);
+    pass_time(w, 0);
+    meta_trash_tick(w->rig.m, w->rig.wall_ns, 0);
+    pass_time(w, 0);
+    settle(w);
+    check_equal(w);
+    check_no_rows(w);
+}
+
+TEST_TIMEOUT(files_from_the_trash_have_all_their_bytes_and_the_bucket_keeps_none_of_the_others, 120)
+{
+    play_seeds(life_with_trash, ATTACHMENT_FS);
+}
+
+/* The report of an upload comes again while the next upload of that file has not begun. */
+static void replayed_report(struct world *w)
+{
+    struct task *t = w->tasks, first;
+    user_save(w, "a", 1);
+    settle(w);
+    first = *t;
+    user_save(w, "a", 1);
+    pass_time(w, 1500);
+    worker_take(w, 1);
+    t->phase = FREE;
+    task_report(w, &first);
+    settle(w);
+    check_equal(w);
+}
+
+TEST(a_replayed_step_counts_for_nothing)
+{
+    ck_assert_str_eq(play(replayed_report, 1, ATTACHMENT_FS), "");
+    mutant = old_step;
+    ck_assert_str_eq(play(replayed_report, 1, ATTACHMENT_FS), "'a' differs");
+}
+
+/* The old leader's DELETE of "a" is still on the way when the same content returns to "a". */
+static void late_delete(struct world *w)
+{
+    struct task *t = w->tasks;
+    preload(w, "a");
+    user_rename(w, "a", "b", false);
+    pass_time(w, 1500);
+    work(w);
+    worker_take(w, 1);
+    EXPECT(w, t->phase == GIVEN && t->report.step == WRITEBACK_DELETE, "no delete");
+    task_send(w, t);
+    t->orphaned = true;
+    user_mkdir(w, "later/");
+    fail_over(w);
+    user_rename(w, "b", "a", false);
+    settle(w);
+    check_equal(w);
+}
+
+TEST(a_late_delete_of_an_old_leader_destroys_nothing)
+{
+    ck_assert_str_eq(play(late_delete, 1, ATTACHMENT_FS), "");
+    mutant = taken_for_lost;
+    ck_assert_str_eq(play(late_delete, 1, ATTACHMENT_FS), "the bucket lacks 'a'");
+    mutant = no_fence;
+    ck_assert_str_eq(play(late_delete, 1, ATTACHMENT_FS), "the bucket lacks 'a'");
+}
+
+/* One rank's upload is slow. */
+static void checkpoint(struct world *w)
+{
+    struct task slow = {0};
+    preload(w, "previous");
+    user_mkdir(w, "tmp/");
+    user_save(w, "tmp/rank0", 2);
+    user_save(w, "tmp/rank1", 2);
+    user_save(w, "tmp/index", 1);
+    user_rename(w, "tmp/", "step/", false);
+    user_remove(w, find(w->names, "previous"));
+    for (int round = 0; round < 40; round++) {
+        pass_time(w, 300);
+        worker_take(w, TASKS);
+        each_of (t, w->tasks) {
+            if (t->phase == GIVEN && t->object.blocks[1] && !slow.phase)
+                slow = *t, t->phase = FREE;
+            while (t->phase != FREE)
+                task_advance(w, t);
+        }
+        slow.report.outcome = WRITEBACK_RUNNING;
+        if (slow.phase)
+            task_report(w, &slow);
+        each_of (o, w->bucket)
+            EXPECT(w, !begins(o->key, "step/") && find(w->bucket, "previous"), "a name came before the content");
+    }
+    EXPECT(w, slow.report.inode == find(w->names, "step/rank0")->inode, "the oldest was not first");
+    while (slow.phase != FREE)
+        task_advance(w, &slow);
+    settle(w);
+    check_equal(w);
+}
+
+TEST(a_checkpoint_gets_its_name_and_the_previous_one_goes_only_after_all_content)
+{
+    ck_assert_str_eq(play(checkpoint, 1, ATTACHMENT_FS), "");
+    mutant = name_first;
+    ck_assert_str_eq(play(checkpoint, 1, ATTACHMENT_FS), "a name came before the content");
+}
+
+static void replacement(struct world *w)
+{
+    preload(w, "latest");
+    user_save(w, "new", 1);
+    user_rename(w, "new", "latest", false);
+    settle(w);
+    check_equal(w);
+    EXPECT(w, tally(w).uploaded == 1 && !tally(w).deleted && !tally(w).copied, "more than one request");
+}
+
+TEST(a_rename_over_a_file_overwrites_its_object_in_one_step)
+{
+    ck_assert_str_eq(play(replacement, 1, ATTACHMENT_FS), "");
+}
+
+static void silent_client(struct world *w)
+{
+    preload(w, "a");
+    user_save(w, "new", 2);
+    user_rename(w, "new", "a", false);
+    rig_crash(&w->rig, w->rig.committed);
+    for (int round = 0; round < 30; round++) {
+        pass_time(w, 300);
+        work(w);
+    }
+    EXPECT(w, tally(w).uploaded == 1, "nothing was uploaded");
+    DO(w, layout, .inode = find(w->names, "a")->inode);
+    EXPECT(w, ANSWER(w, layout).layout.extents.count == 2, "it may still be written");
+    meta_allow_purge(w->rig.m);
+    settle(w);
+    check_equal(w);
+}
+
+TEST(a_client_that_does_not_return_after_a_failover_holds_up_no_upload)
+{
+    ck_assert_str_eq(play(silent_client, 1, ATTACHMENT_FS), "");
+}
+
+static void old_listing(struct world *w)
+{
+    static struct thing then[THINGS];
+    preload(w, "removed");
+    preload(w, "changed");
+    inode_at(w, TEXT("changed"));
+    uint64_t asked_ns = w->rig.wall_ns;
+    memcpy(then, w->bucket, sizeof(then));
+    user_waits(w, (struct call){REMOVE, "removed"});
+    user_save(w, "changed", 1);
+    user_save(w, "new", 1);
+    settle(w);
+    list(w, then, w->root, "", asked_ns);
+    w->rig.head.flags = OP_KNOWN;
+    EXPECT(w, ASK(w, lookup, .parent = w->root, .name = TEXT("removed")) == -ENOENT, "it is back");
+    each_of (t, w->names)
+        EXPECT(w, !t->key[0] || inode_at(w, text_of(t->key)) == t->inode, "'%.96s' was replaced", t->key);
+}
+
+TEST(a_listing_from_before_our_changes_does_not_undo_them)
+{
+    ck_assert_str_eq(play(old_listing, 1, ATTACHMENT_CACHE), "");
+}
+
+static void restore_and_detach(struct world *w)
+{
+    preload(w, "a");
+    preload(w, "x/");
+    user_remove(w, find(w->names, "a"));
+    rig_inner(&w->rig, META_OP_incarnation, 2);
+    pass_time(w, 5000);
+    work(w);
+    EXPECT(w, find(w->bucket, "a"), "deleted unasked");
+    DO(w, writeback_control, .attachment = w->attachment, .command = WRITEBACK_RESUME);
+    settle(w);
+    check_equal(w);
+    user_save(w, "b", 2);
+    user_rename(w, "x/", "y/", false);
+    user_remove(w, find(w->names, "b"));
+    pass_time(w, 0);
+    EXPECT(w, ASK(w, attachment_remove, .attachment = w->attachment) == -CV_DIRTY, "detached with unsaved changes");
+    DO(w, attachment_remove, .attachment = w->attachment, .flags = ATTACHMENT_FORCE);
+    check_no_rows(w);
+}
+
+TEST(a_restored_namespace_waits_to_be_resumed_and_a_detached_attachment_leaves_no_rows)
+{
+    ck_assert_str_eq(play(restore_and_detach, 1, ATTACHMENT_FS), "");
+}
+
+TEST(an_attachment_of_the_first_release_queues_nothing)
+{
+    struct world *volatile w = world_new(1, ATTACHMENT_FS, 0);
+    if (setjmp(w->broken) == 0) {
+        preload(w, "a");
+        user_remove(w, find(w->names, "a"));
+        user_save(w, "b", 2);
+        check_no_rows(w);
+    }
+    ck_assert_str_eq(w->why, "");
+    ck_assert_int_eq(ASK(w, writeback_take, .worker = 1, .attachment = w->attachment, .room = 1), -ENOENT);
+    ck_assert_int_eq(ASK(w, writeback_control, .attachment = w->attachment, .command = WRITEBACK_RESUME), -ENOENT);
+    world_free(w);
+}

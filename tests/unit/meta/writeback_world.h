@@ -1,0 +1,560 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A simulated world around the real namespace core and its mirror: a bucket, workers that die, requests that arrive late, reports
+ * that come twice, and a plain list of paths that says what users expect. A file has one or two blocks, and each block is a number.
+ */
+#pragma once
+
+#include <fcntl.h>
+#include <inttypes.h>
+#include <setjmp.h>
+
+#include "meta/writeback/writeback_item.h"
+#include "tests/unit/meta/meta_rig.h"
+
+#define SHIFT    21 /* two blocks make a large file */
+#define BLOCK    (1u << SHIFT)
+#define THINGS   256
+#define TASKS    32
+#define KEY      96
+#define FENCE_NS (2000 * WRITEBACK_MS)
+
+/* An object, or a name as users expect it. An empty key: a free slot, or a removed file that is still open. */
+struct thing {
+    char key[KEY]; /* of a directory: with a final '/' */
+    uint32_t blocks[2], mode;
+    uint64_t tag, inode, handle;
+};
+
+enum phase { FREE, GIVEN, SENT, ANSWERED };
+struct task {
+    enum phase phase;
+    struct msg_writeback_report report;
+    struct thing object;
+    char expect[24], base_key[KEY], base_etag[24];
+    uint32_t flags;
+    uint64_t lease_ns;
+    bool orphaned; /* its worker is dead, and its request is still on the way */
+};
+
+/* A change of names whose caller waits for the bucket. */
+struct call {
+    enum call_kind { NO_CALL, MKDIR, REMOVE, RENAME, EXCHANGE } kind;
+    char key[KEY], to[KEY];
+};
+
+struct world {
+    struct rig rig;
+    struct prng prng;
+    uint32_t attachment, next_block;
+    uint64_t root, answered_ns;
+    struct thing bucket[THINGS], names[THINGS];
+    struct task tasks[TASKS], old_reports[TASKS];
+    struct call calls[3];
+    bool (*refuses)(struct world *w, const struct task *t); /* the bucket; NULL: it takes everything */
+    jmp_buf broken;
+    char why[256];
+};
+
+#define EXPECT(w, condition, ...)                                                                                      \
+    do {                                                                                                               \
+        if (!(condition)) {                                                                                            \
+            snprintf((w)->why, sizeof((w)->why), __VA_ARGS__);                                                         \
+            longjmp((w)->broken, 1);                                                                                   \
+        }                                                                                                              \
+    } while (0)
+#define each_of(x, array) for (typeof(&(array)[0]) x = (array); x < (array) + array_size(array); x++)
+
+static struct thing *find(struct thing *all, const char *key)
+{
+    for (struct thing *t = all; t < all + THINGS; t++)
+        if (t->key[0] == key[0] && strcmp(t->key, key) == 0 && (key[0] || !t->handle))
+            return t;
+    return NULL;
+}
+
+static struct thing *add(struct thing *all, const struct thing *what)
+{
+    struct thing *t = find(all, what->key) ?: find(all, "");
+    assert(t);
+    *t = *what;
+    return t;
+}
+
+static uint64_t size_of(const struct thing *t)
+{
+    return t->blocks[1] ? 2 * BLOCK : t->blocks[0] ? BLOCK : 0;
+}
+
+/* As in S3, equal contents have equal etags. "": no object. */
+static const char *etag_of(const struct thing *t, char out[24])
+{
+    out[0] = '\0';
+    if (t)
+        snprintf(out, 24, "%x-%x", t->blocks[0], t->blocks[1]);
+    return out;
+}
+
+static bool begins(const char *key, const char *prefix)
+{
+    return strncmp(key, prefix, strlen(prefix)) == 0;
+}
+
+static char *string(char *out, struct text t)
+{
+    *(char *)mempcpy(out, t.n ? t.p : "", t.n) = '\0';
+    return out;
+}
+
+/* --- the master ----------------------------------------------------------------------------------------------------- */
+
+static bool was_listed(void *arg, struct text name)
+{
+    const struct meta_import *page = arg;
+    for (uint32_t n = 0; n < page->count; n++)
+        if (text_equal(page->names[n].name, name))
+            return true;
+    return false;
+}
+
+/* Import a listing of `bucket`, which may be an old copy. */
+static void list(struct world *w, struct thing *bucket, uint64_t directory, const char *prefix, uint64_t asked_ns)
+{
+    struct meta_import_name names[THINGS];
+    char etags[THINGS][24];
+    struct meta_import page = {directory, asked_ns, names, .complete = true, .listed = was_listed, .arg = &page};
+    struct meta_request q;
+    for (struct thing *o = bucket; o < bucket + THINGS; o++) {
+        const char *rest = begins(o->key, prefix) ? o->key + strlen(prefix) : "";
+        struct text name = {rest, (uint32_t)strcspn(rest, "/")};
+        if (!name.n || was_listed(&page, name))
+            continue;
+        names[page.count] = (struct meta_import_name){name, .etag = text_of(etag_of(o, etags[page.count])),
+                                                      .directory = rest[name.n] == '/', .size = size_of(o)};
+        page.total = ++page.count;
+    }
+    meta_request_init(&q);
+    meta_request_import(&q, &page);
+    if (rig_run(&w->rig, &q) == 0 && page.more_here) {
+        meta_request_reset(&q);
+        meta_request_sweep(&q, &page);
+        rig_run(&w->rig, &q);
+    }
+    meta_request_fini(&q);
+}
+
+static int ask(struct world *w, uint16_t type, void *message)
+{
+    struct rig *g = &w->rig;
+    char prefix[KEY];
+    g->as_of_ns = g->wall_ns;
+    int r = rig_send(g, type, message);
+    while (r == -CV_NOT_LISTED) {
+        list(w, w->bucket, g->q.unlisted.directory, string(prefix, g->q.unlisted.key), g->wall_ns);
+        meta_unlisted_asked(&g->q);
+        r = rig_run(g, &g->q);
+    }
+    rig_commit(g);
+    return r;
+}
+#define ASK(w, name, ...) ask(w, MSG_##name, &(struct msg_##name){__VA_ARGS__})
+#define DO(w, name, ...)  EXPECT(w, ASK(w, name, __VA_ARGS__) == 0, #name ": %s", cv_error_name((w)->rig.q.error))
+#define ANSWER(w, name)   ((w)->rig.q.answer.name)
+
+static struct meta_writeback_tally tally(const struct world *w)
+{
+    return writeback_tally(&(struct run){.m = w->rig.m}, w->attachment);
+}
+
+static bool goes_first(const struct world *w)
+{
+    return writeback_goes_first(&(struct run){.m = w->rig.m}, w->attachment);
+}
+
+static bool is_again(int r)
+{
+    return r == -CV_STORE_FIRST || r == -CV_STORE_WORKS;
+}
+
+static struct world *world_new(uint64_t seed, uint8_t mode, uint32_t flags)
+{
+    struct world *w = calloc(1, sizeof(*w));
+    struct buf params cleanup(buf_fini) = {0};
+    w->prng = (struct prng){hash_u64(seed)};
+    rig_init(&w->rig, &(struct meta_options){.block_shift = SHIFT, .fresh_slots = 256});
+    w->rig.head.flags = OP_PATIENT;
+    rec_attachment_param_append(&params, &(struct rec_attachment_param){TEXT("fence"), TEXT("2s")});
+    rec_attachment_param_append(&params, &(struct rec_attachment_param){TEXT("max_dirty_age"), TEXT("8s")});
+    rec_attachment_param_append(&params, &(struct rec_attachment_param){TEXT("max_staleness"), TEXT("1s")});
+    ck_assert_int_eq(ASK(w, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .path = TEXT("/m"),
+                         .uri = TEXT("s3://b"), .mode = mode, .flags = flags,
+                         .params = flags ? wire_list_of(&params, 3) : (struct wire_list){0}),
+                     0);
+    w->attachment = ANSWER(w, attachment_add).attachment;
+    w->root = ANSWER(w, attachment_add).attr.inode;
+    return w;
+}
+
+static void world_free(struct world *w)
+{
+    rig_fini(&w->rig);
+    free(w);
+}
+
+/* --- users ---------------------------------------------------------------------------------------------------------- */
+
+static uint64_t inode_at(struct world *w, struct text path)
+{
+    DO(w, walk, .start = w->root, .path = path);
+    return ANSWER(w, walk).attr.inode;
+}
+
+static struct text last_name(const char *key)
+{
+    uint32_t end = (uint32_t)strlen(key) - (key[strlen(key) - 1] == '/'), at = end;
+    while (at && key[at - 1] != '/')
+        at--;
+    return (struct text){key + at, end - at};
+}
+
+static uint64_t parent_of(struct world *w, const char *key)
+{
+    return inode_at(w, (struct text){key, (uint32_t)(last_name(key).p - key)});
+}
+
+/* What was in the bucket before it was attached. */
+static void preload(struct world *w, const char *key)
+{
+    struct thing t = {.mode = key[strlen(key) - 1] == '/' ? S_IFDIR | 0755 : S_IFREG | 0644};
+    strcpy(t.key, key);
+    for (int b = 0; b < 2 && S_ISREG(t.mode); b++)
+        t.blocks[b] = ++w->next_block;
+    add(w->bucket, &t);
+    add(w->names, &t);
+}
+
+static int user_mkdir(struct world *w, const char *key)
+{
+    struct thing t = {.mode = S_IFDIR | 0755};
+    int r = ASK(w, mkdir, .parent = parent_of(w, key), .name = last_name(key), .mode = 0755);
+    EXPECT(w, r == 0 || is_again(r) || r == -EACCES, "mkdir %.96s: %s", key, cv_error_name(r));
+    strcpy(t.key, key);
+    if (r == 0)
+        add(w->names, &t);
+    return r;
+}
+
+/* NULL: it has to wait for a change of names. */
+static struct thing *user_open(struct world *w, const char *key)
+{
+    struct thing fresh = {.mode = S_IFREG | 0644};
+    strcpy(fresh.key, key);
+    struct thing *t = find(w->names, key);
+    if (t && t->handle)
+        return t;
+    int r = ASK(w, create, .parent = parent_of(w, key), .name = last_name(key), .mode = 0644, .flags = O_RDWR);
+    if (is_again(r))
+        return NULL;
+    EXPECT(w, r == 0 && ANSWER(w, create).created == !t, "open %.96s: %s", key, cv_error_name(r));
+    t = t ?: add(w->names, &fresh);
+    t->inode = ANSWER(w, create).attr.inode;
+    t->handle = ANSWER(w, create).handle;
+    return t;
+}
+
+static void user_write(struct world *w, struct thing *t, uint32_t block)
+{
+    uint8_t room[64];
+    struct buf lengths = {room, 0, sizeof(room)};
+    DO(w, write_grant, .inode = t->inode, .handle = t->handle, .first_block = block, .count = 1);
+    rec_for_each (extent, e, &ANSWER(w, write_grant).layout.extents)
+        rec_written_length_append(&lengths, &(struct rec_written_length){block, e.version, e.epoch, BLOCK});
+    t->blocks[block] = ++w->next_block;
+    DO(w, write_commit, .inode = t->inode, .handle = t->handle, .valid = COMMIT_SIZE | COMMIT_LENGTHS,
+       .size = size_of(t), .lengths = wire_list_of(&lengths, 1));
+}
+
+static void user_close(struct world *w, struct thing *t)
+{
+    DO(w, close, .inode = t->inode, .handle = t->handle);
+    t->handle = 0;
+}
+
+static inline void user_save(struct world *w, const char *key, uint32_t blocks)
+{
+    struct thing *t = user_open(w, key);
+    for (uint32_t b = 0; b < blocks; b++)
+        user_write(w, t, b);
+    user_close(w, t);
+}
+
+static int user_remove(struct world *w, struct thing *t)
+{
+    uint64_t parent = parent_of(w, t->key);
+    int r = S_ISDIR(t->mode) ? ASK(w, rmdir, .parent = parent, .name = last_name(t->key))
+                             : ASK(w, unlink, .parent = parent, .name = last_name(t->key));
+    EXPECT(w, r == 0 || r == -ENOTEMPTY || is_again(r) || r == -EACCES, "remove %.96s: %s", t->key, cv_error_name(r));
+    if (r == 0)
+        t->key[0] = '\0';
+    return r;
+}
+
+/* No name of a file begins with another name. */
+static int user_rename(struct world *w, const char *from, const char *to, bool exchange)
+{
+    uint64_t parent = parent_of(w, from), new_parent = parent_of(w, to);
+    int r = ASK(w, rename, .parent = parent, .name = last_name(from), .new_parent = new_parent,
+                .new_name = last_name(to), .flags = exchange ? RENAME_EXCHANGE : 0);
+    if (r < 0)
+        return r;
+    each_of (t, w->names) {
+        const struct thing was = *t;
+        if (begins(was.key, from))
+            strcpy(stpcpy(t->key, to), was.key + strlen(from));
+        else if (begins(was.key, to) && exchange)
+            strcpy(stpcpy(t->key, from), was.key + strlen(to));
+        else if (begins(was.key, to))
+            t->key[0] = '\0';
+    }
+    return 0;
+}
+
+static bool has_parent(struct world *w, const char *key)
+{
+    char parent[KEY];
+    return !*string(parent, (struct text){key, (uint32_t)(last_name(key).p - key)}) || find(w->names, parent);
+}
+
+/* Asks once. A change that goes to the bucket first must be there when it succeeds. */
+static int user_calls(struct world *w, const struct call *c)
+{
+    struct thing *t = find(w->names, c->key);
+    const char *made = c->kind == MKDIR ? c->key : c->to;
+    if ((c->kind == MKDIR) != !t || (c->kind != REMOVE && !has_parent(w, made)) || strcmp(c->key, c->to) == 0)
+        return -ECANCELED;
+    int r = c->kind == MKDIR    ? user_mkdir(w, c->key)
+            : c->kind == REMOVE ? user_remove(w, t)
+                                : user_rename(w, c->key, c->to, c->kind == EXCHANGE);
+    EXPECT(w, r != -CV_UFS_FAILED && r != -CV_BAD_FORMAT, "'%.96s': %s", c->key, cv_error_name(r));
+    EXPECT(w, r < 0 || !goes_first(w) || c->kind == REMOVE || find(w->bucket, made), "'%.96s' came here first", made);
+    return r;
+}
+
+/* --- workers -------------------------------------------------------------------------------------------------------- */
+
+static void worker_take(struct world *w, uint32_t room)
+{
+    uint32_t unused = 0;
+    each_of (t, w->tasks)
+        unused += t->phase == FREE;
+    DO(w, writeback_take, .worker = 1, .attachment = w->attachment, .room = min(room, unused), .slots_large = 2,
+       .answered_ns = w->answered_ns);
+    w->answered_ns = max(w->answered_ns, ANSWER(w, writeback_take).time_ns);
+    struct task *t = w->tasks;
+    rec_for_each (writeback_task, given, &ANSWER(w, writeback_take).tasks) {
+        while (t->phase != FREE)
+            t++;
+        *t = (struct task){GIVEN,
+                           {.worker = 1, .inode = given.inode, .ticket = given.ticket, .step = given.step},
+                           {.mode = given.mode, .tag = given.tag},
+                           .flags = given.flags,
+                           .lease_ns = w->rig.wall_ns + FENCE_NS};
+        strcat(string(t->object.key, given.key), S_ISDIR(given.mode) ? "/" : "");
+        string(t->expect, given.expect.etag);
+        string(t->base_key, given.base.key);
+        string(t->base_etag, given.base.etag);
+        each_of (n, w->names)
+            if (n->inode == given.inode)
+                memcpy(t->object.blocks, n->blocks, sizeof(n->blocks));
+    }
+}
+
+static void task_answered(struct task *t, uint8_t outcome, uint32_t error)
+{
+    t->phase = t->orphaned ? FREE : ANSWERED;
+    t->report.outcome = outcome;
+    t->report.error = error;
+}
+
+static void task_send(struct world *w, struct task *t)
+{
+    const struct thing *there = find(w->bucket, t->object.key);
+    t->phase = SENT;
+    if (t->flags & WRITEBACK_AGAIN && there && there->tag == t->object.tag) {
+        t->object = *there;
+        task_answered(t, WRITEBACK_DONE, 0);
+    } else if (t->flags & WRITEBACK_CHECK) {
+        task_answered(t, WRITEBACK_NOT_DONE, 0);
+    } else if (t->flags & WRITEBACK_IF_MISSING && there) {
+        t->object = *there;
+        task_answered(t, WRITEBACK_DONE, 0);
+    } else if (w->refuses && w->refuses(w, t)) {
+        task_answered(t, WRITEBACK_FAILED, EACCES);
+    } else if (t->flags & WRITEBACK_OVERWRITE || (!there && goes_first(w) && t->report.step != WRITEBACK_DELETE)) {
+        etag_of(there, t->expect);
+    }
+}
+
+static void task_arrive(struct world *w, struct task *t)
+{
+    struct thing *there = find(w->bucket, t->object.key), *base = find(w->bucket, t->base_key);
+    bool deletes = t->report.step == WRITEBACK_DELETE, copies = t->report.step == WRITEBACK_COPY;
+    char etag[24];
+    bool expected = S_ISDIR(t->object.mode) || (deletes && !there) || strcmp(etag_of(there, etag), t->expect) == 0;
+    if (!expected || (copies && strcmp(etag_of(base, etag), t->base_etag) != 0))
+        return task_answered(t, WRITEBACK_NOT_DONE, CV_SYNC_CONFLICT);
+    if (copies && base)
+        memcpy(t->object.blocks, base->blocks, sizeof(base->blocks));
+    if (!deletes)
+        add(w->bucket, &t->object);
+    else if (there)
+        there->key[0] = '\0';
+    task_answered(t, WRITEBACK_DONE, 0);
+}
+
+static void task_report(struct world *w, const struct task *t)
+{
+    char etag[24];
+    struct msg_writeback_report m = t->report;
+    m.object = (struct rec_writeback_object){.etag = text_of(etag_of(&t->object, etag)), .size = size_of(&t->object)};
+    int r = ask(w, MSG_writeback_report, &m);
+    EXPECT(w, r == 0 || r == -ESTALE, "report: %s", cv_error_name(r));
+}
+
+static void task_advance(struct world *w, struct task *t)
+{
+    if (t->phase == GIVEN) {
+        task_send(w, t);
+    } else if (t->phase == SENT) {
+        task_arrive(w, t);
+    } else if (t->phase == ANSWERED) {
+        task_report(w, t);
+        w->old_reports[prng_below(&w->prng, TASKS)] = *t;
+        t->phase = FREE;
+    }
+}
+
+/* A worker sends nothing after its lease, and a request does not outlive the fence after that. */
+static void pass_time(struct world *w, uint32_t ms)
+{
+    uint64_t then = w->rig.wall_ns + ms * WRITEBACK_MS;
+    each_of (t, w->tasks) {
+        if (t->phase == GIVEN && then >= t->lease_ns)
+            t->phase = FREE;
+        if (t->phase == SENT && then + WRITEBACK_MS >= t->lease_ns + FENCE_NS)
+            task_arrive(w, t);
+    }
+    w->rig.wall_ns = then;
+    each_of (c, w->calls)
+        if (c->kind && !is_again(user_calls(w, c)))
+            c->kind = NO_CALL;
+    rig_purge_all(&w->rig);
+    rig_commit(&w->rig);
+}
+
+/* All tasks that are due run to their end. */
+static void work(struct world *w)
+{
+    worker_take(w, TASKS);
+    each_of (t, w->tasks)
+        while (t->phase != FREE && !t->orphaned)
+            task_advance(w, t);
+}
+
+static void settle(struct world *w)
+{
+    for (int round = 0; pass_time(w, 300), tally(w).pending || round < 15; round++) {
+        EXPECT(w, round < 3000, "the queue does not drain");
+        work(w);
+    }
+}
+
+/* Asks until the call has ended. */
+static int user_waits(struct world *w, struct call c)
+{
+    int r;
+    for (int round = 0; is_again(r = user_calls(w, &c)); round++) {
+        EXPECT(w, round < 1000, "a call does not end");
+        work(w);
+        pass_time(w, 60);
+    }
+    return r;
+}
+
+/* --- what must hold ------------------------------------------------------------------------------------------------- */
+
+static struct meta_writeback_row row_of(struct world *w, uint64_t inode)
+{
+    struct meta_writeback_row row = {0};
+    struct run u = {.m = w->rig.m, .q = &w->rig.q, .dry = true};
+    meta_request_reset(u.q);
+    need_check(u.m, u.q);
+    while (writeback_row_see(&u, &(struct meta_inode){.id = inode, .attachment = w->attachment}, &row) ==
+           -CV_NOT_PREPARED)
+        ck_ok(meta_fetch(&w->rig.base, u.q, false));
+    return row;
+}
+
+/* A listing neither brings a name back nor takes one away. */
+static void check_name_is_as_expected(struct world *w, const char *key)
+{
+    int r = ASK(w, walk, .start = w->root, .path = text_of(key));
+    EXPECT(w, r == (find(w->names, key) ? 0 : -ENOENT), "'%.96s' is %s", key, r ? "lost" : "back");
+}
+
+/* Each block is written here, or is in the object that the master names. */
+static void check_readable(struct world *w, const struct thing *t)
+{
+    char key[KEY], etag[24];
+    bool here[2] = {!t->blocks[0], !t->blocks[1]};
+    DO(w, layout, .inode = t->inode);
+    rec_for_each (extent, e, &ANSWER(w, layout).layout.extents)
+        here[e.block] = true;
+    if ((here[0] && here[1]) || (!t->handle && row_of(w, t->inode).doomed))
+        return;
+    DO(w, origin, t->inode);
+    const struct msg_origin_answer *a = &ANSWER(w, origin);
+    const struct thing *o = find(w->bucket, string(key, a->key));
+    EXPECT(w, o && (a->moving || text_equal(a->etag, text_of(etag_of(o, etag)))), "'%.96s' has lost its object",
+           t->key);
+    for (int b = 0; b < 2; b++)
+        EXPECT(w, here[b] || o->blocks[b] == t->blocks[b], "'%.96s' reads other bytes", t->key);
+}
+
+static void check_equal(struct world *w)
+{
+    const struct meta_writeback_tally n = tally(w);
+    EXPECT(w, !n.queued && !n.pending && !n.pending_bytes && !n.blocked && !n.moving && !n.spreading,
+           "something is left");
+    each_of (t, w->names) {
+        const struct thing *o = t->key[0] ? find(w->bucket, t->key) : t;
+        EXPECT(w, o, "the bucket lacks '%.96s'", t->key);
+        EXPECT(w, o->mode == t->mode && memcmp(o->blocks, t->blocks, sizeof(o->blocks)) == 0, "'%.96s' differs",
+               t->key);
+    }
+    each_of (o, w->bucket)
+        EXPECT(w, find(w->names, o->key), "the bucket still has '%.96s'", o->key);
+}
+
+static void check_no_rows(struct world *w)
+{
+    pass_time(w, 0);
+    rig_flush(&w->rig);
+    for (size_t n = 0; n < w->rig.store.count; n++)
+        EXPECT(w, w->rig.store.cells[n].key[0] != META_FAMILY_queue, "a row of lane %d is left",
+               w->rig.store.cells[n].key[1 + WRITEBACK_ATTACHMENT_PREFIX]);
+    EXPECT(w, !w->rig.m->now.orphans, "an orphan is left");
+}
+
+/* Returns what went wrong, or "". */
+static const char *play(void (*story)(struct world *), uint64_t seed, uint8_t mode)
+{
+    static char why[256];
+    struct world *volatile w =
+        world_new(seed, mode, ATTACHMENT_WRITEBACK | (mode == ATTACHMENT_CACHE ? ATTACHMENT_WRITABLE : 0));
+    if (setjmp(w->broken) == 0)
+        story(w);
+    strcpy(why, w->why);
+    world_free(w);
+    return why;
+}

@@ -1,0 +1,224 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "worker/writeback/worker_writeback.h"
+
+#include <errno.h>
+#include <unistd.h>
+
+#include "base/bound.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/log.h"
+#include "worker/writeback/writeback_task.h"
+
+#define ASK_NS    (20 * NS_PER_S) /* the leader may have to list a directory first */
+#define PAUSE_NS  (500 * NS_PER_MS)
+#define GATHER_NS (100 * NS_PER_MS)
+#define STOP_NS   (1500 * NS_PER_MS)
+
+struct worker_writeback {
+    struct worker_writeback_options o;
+    struct writeback_reader reader;
+    struct writeback_pace pace;
+    struct list takers;
+    bool stopping;
+};
+
+/* Asks for the tasks of one mount. Each mount has its own, so that a store that hangs holds up no other. */
+struct taker {
+    struct list link;
+    struct worker_writeback *writeback;
+    struct writeback_tasks tasks;
+    struct worker_call call;
+    struct loop_timer pause;
+    uint64_t asked_ns, retry_ns;
+    uint64_t answered_ns; /* by the leader's clock */
+    struct io_op clean_op;
+    struct buf saved, cleaning; /* struct rec_saved_block: waiting, and with a file thread */
+    bool asking, detached;
+};
+
+static void go_on(struct taker *k);
+
+/* ---- blocks that the store has now --------------------------------------------------------------------------------- */
+
+/* A block that fails here only loses its place in the cache: the leader tells all workers of it, too. */
+static int clean_work(void *arg)
+{
+    struct taker *k = arg;
+    const struct rec_saved_block *b = (const void *)k->cleaning.p;
+    for (size_t n = k->cleaning.n / sizeof(*b); n > 0; n--, b++) {
+        const struct block_key key = {.inode = b->inode, .index = b->index, .version = b->version};
+        (void)block_write_rebase(k->writeback->o.core->store, &key, b->epoch, b->length, b->base_version);
+    }
+    return 0;
+}
+
+static void cleaned(struct io_op *op, int result)
+{
+    struct taker *k = container_of(op, struct taker, clean_op);
+    k->cleaning.n = 0;
+    go_on(k);
+}
+
+static void clean_some(struct taker *k)
+{
+    const struct buf empty = k->cleaning;
+    k->cleaning = k->saved;
+    k->saved = empty;
+    io_work(k->writeback->o.loop, &k->clean_op, clean_work, k, cleaned);
+}
+
+/* ---- asking -------------------------------------------------------------------------------------------------------- */
+
+static void answered(struct worker_call *call, int result, const struct rpc_frame *f)
+{
+    struct taker *k = container_of(call, struct taker, call);
+    struct msg_writeback_take_answer a = {0};
+    if (result == 0)
+        result = msg_writeback_take_answer_decode(f->body, f->header.body_len, &a);
+    k->answered_ns = max(k->answered_ns, a.time_ns);
+    k->detached = result == -ENOENT;
+    if (result < 0)
+        k->retry_ns = clock_ns() + PAUSE_NS;
+    rec_for_each (saved_block, b, &a.saved)
+        if (k->saved.n / sizeof(b) < bound(worker_saved_blocks))
+            (void)buf_append(&k->saved, &b, sizeof(b));
+    rec_for_each (writeback_task, task, &a.tasks)
+        if (writeback_task_start(&k->tasks, &task, k->writeback->stopping ? 0 : k->asked_ns) < 0)
+            log_warn(-ENOMEM, "begin to save inode %llu, retrying later", (unsigned long long)task.inode);
+    k->asking = false;
+    go_on(k);
+}
+
+static void ask(struct taker *k)
+{
+    const struct worker_writeback_options *o = &k->writeback->o;
+    const struct msg_writeback_take m = {
+        .worker = o->core->worker,
+        .attachment = k->tasks.attachment,
+        .room = (uint32_t)bound(worker_sync_tasks) - k->tasks.count,
+        .slots_large = (uint32_t)bound(worker_sync_large) - k->tasks.large,
+        .answered_ns = k->answered_ns,
+    };
+    k->asking = true;
+    k->asked_ns = clock_ns();
+    k->call = (struct worker_call){.done = answered};
+    worker_master_call(o->master, &k->call, MSG_writeback_take, msg_writeback_take_desc(), &m, k->asked_ns + ASK_NS);
+}
+
+/* Each question costs the leader a scan of the queue and a log entry. So a busy worker waits until it has room for several tasks. */
+static void ask_when_due(struct taker *k)
+{
+    const uint64_t most = bound(worker_sync_tasks);
+    const uint64_t due_ns = max(k->retry_ns, k->tasks.count > most - most / 4 ? k->asked_ns + GATHER_NS : 0);
+    if (clock_ns() < due_ns)
+        return loop_timer_start(k->writeback->o.loop, &k->pause, due_ns);
+    loop_timer_stop(k->writeback->o.loop, &k->pause);
+    ask(k);
+}
+
+static void go_on(struct taker *k)
+{
+    if (!k->detached && !k->writeback->stopping) {
+        if (k->saved.n && !k->cleaning.n)
+            clean_some(k);
+        if (!k->asking)
+            ask_when_due(k);
+    } else if (!k->asking && !k->cleaning.n && list_empty(&k->tasks.all)) {
+        loop_timer_stop(k->writeback->o.loop, &k->pause);
+        list_remove(&k->link);
+        buf_fini(&k->saved);
+        buf_fini(&k->cleaning);
+        free(k);
+    }
+}
+
+static void pause_ended(struct loop_timer *timer)
+{
+    go_on(container_of(timer, struct taker, pause));
+}
+
+static void task_ended(struct writeback_tasks *tasks)
+{
+    go_on(container_of(tasks, struct taker, tasks));
+}
+
+static void mount_seen(void *arg, uint32_t attachment)
+{
+    struct worker_writeback *m = arg;
+    list_for_each (e, &m->takers)
+        if (list_entry(e, struct taker, link)->tasks.attachment == attachment)
+            return;
+    struct taker *k = calloc(1, sizeof(*k));
+    if (!k) {
+        log_warn(-ENOMEM, "write back for mount %u", attachment);
+        return;
+    }
+    k->writeback = m;
+    k->tasks = (struct writeback_tasks){
+        .o = &m->o, .reader = &m->reader, .pace = &m->pace, .attachment = attachment, .ended = task_ended};
+    list_init(&k->tasks.all);
+    list_init(&k->link);
+    loop_timer_init(&k->pause, pause_ended);
+    list_push_back(&m->takers, &k->link);
+    go_on(k);
+}
+
+/* ---- life ---------------------------------------------------------------------------------------------------------- */
+
+int worker_writeback_new(const struct worker_writeback_options *o, struct worker_writeback **ret)
+{
+    struct worker_writeback *m = calloc(1, sizeof(*m));
+    if (!m)
+        return -ENOMEM;
+    m->o = *o;
+    list_init(&m->takers);
+    writeback_pace_init(&m->pace, o->loop, o->core->options);
+    writeback_reader_init(&m->reader, o->loop, o->cluster);
+    worker_attachments_on_writeback(o->attachments, mount_seen, m);
+    *ret = m;
+    return 0;
+}
+
+static int stop_on_loop(void *arg)
+{
+    struct worker_writeback *m = arg;
+    m->stopping = true;
+    writeback_reader_cancel_reads(&m->reader);
+    list_for_each_safe (e, &m->takers) {
+        struct taker *k = list_entry(e, struct taker, link);
+        writeback_tasks_cancel(&k->tasks);
+        go_on(k);
+    }
+    return 0;
+}
+
+static int is_quiet(void *arg)
+{
+    const struct worker_writeback *m = arg;
+    return list_empty(&m->takers);
+}
+
+static void wait_quiet(struct worker_writeback *m, uint64_t until_ns)
+{
+    while (!loop_call(m->o.loop, is_quiet, m) && clock_ns() < until_ns)
+        usleep(1000);
+}
+
+void worker_writeback_stop(struct worker_writeback *m)
+{
+    loop_call(m->o.loop, stop_on_loop, m);
+    wait_quiet(m, clock_ns() + STOP_NS);
+}
+
+void worker_writeback_end(struct worker_writeback *m)
+{
+    wait_quiet(m, UINT64_MAX);
+    writeback_reader_fini(&m->reader);
+}
+
+struct worker_writeback *worker_writeback_free(struct worker_writeback *m)
+{
+    free(m);
+    return NULL;
+}

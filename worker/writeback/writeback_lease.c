@@ -1,0 +1,270 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "worker/writeback/writeback_lease.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <sys/stat.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/log.h"
+
+#define REPORT_NS      (60 * NS_PER_S)
+#define RENEW_MAX_MS   2000u
+#define REQUEST_NS     (30 * NS_PER_S)
+#define PARTS_A_REPORT 256u
+
+/* ---- the store ----------------------------------------------------------------------------------------------------- */
+
+static void got_store(struct attachment_wait *w, int result, struct ufs *u, bool early)
+{
+    struct task *t = container_of(w, struct task, attachment_wait);
+    t->cancelled |= clock_ns() >= t->lease_until_ns;
+    if (result < 0 || t->cancelled)
+        return task_fail(t, result, "the worker cannot open the store: see its log");
+    t->op = (struct ufs_op){.deadline_ns = clock_ns() + REQUEST_NS};
+    t->in_op = true;
+    t->next(t, u);
+}
+
+void task_with_store(struct task *t, void (*next)(struct task *, struct ufs *))
+{
+    t->next = next;
+    t->attachment_wait.done = got_store;
+    worker_attachments_get(t->tasks->o->attachments, t->tasks->attachment, &t->attachment_wait);
+}
+
+struct task *task_op_ended(struct ufs_op *op)
+{
+    struct task *t = container_of(op, struct task, op);
+    t->in_op = false;
+    return t;
+}
+
+/* ---- the leader ---------------------------------------------------------------------------------------------------- */
+
+static struct wire_list next_parts(struct task *t, struct buf *list)
+{
+    const struct ufs_part *parts = (const void *)t->parts.p;
+    size_t all = t->parts.n / sizeof(*parts);
+    uint32_t count = 0;
+    for (size_t n = 0; n < all && n < PARTS_A_REPORT; n++) {
+        t->parts_told %= all;
+        const struct ufs_part *p = &parts[t->parts_told++];
+        count +=
+            rec_writeback_part_append(list, &(struct rec_writeback_part){p->number, p->size, text_of(p->etag)}) == 0;
+    }
+    return wire_list_of(list, count);
+}
+
+static void tell(struct task *t, struct worker_call *call, uint8_t outcome)
+{
+    const struct ufs_upload *up = &t->upload;
+    struct buf parts cleanup(buf_fini) = {0};
+    const struct msg_writeback_report m = {
+        .worker = t->tasks->o->core->worker,
+        .attachment = t->tasks->attachment,
+        .inode = t->what.inode,
+        .ticket = t->what.ticket,
+        .step = t->what.step,
+        .outcome = outcome,
+        .error = (uint32_t)-t->error,
+        .message = text_of(t->message),
+        .object = {text_of(t->key), text_of(up->identity.etag), up->identity.size, up->identity.mtime_ns},
+        .upload_id = text_of(up->upload_id),
+        .sent_bytes = S_ISREG(t->what.mode) ? up->sent_bytes : 0,
+        .done_bytes = up->sent_bytes + up->copied_bytes + up->resumed_bytes,
+        .parts = up->parts,
+        .parts_done = up->parts_done,
+        .part_list = outcome != WRITEBACK_READ && up->upload_id[0] ? next_parts(t, &parts) : (struct wire_list){0},
+        .took_ms = (clock_ns() - t->began_ns) / NS_PER_MS,
+    };
+    call->patient = true; /* a lost report would fail a close, or hold the object for a fence */
+    worker_master_call(t->tasks->o->master, call, MSG_writeback_report, msg_writeback_report_desc(), &m,
+                       clock_ns() + REPORT_NS);
+}
+
+static void free_when_quiet(struct task *t)
+{
+    struct writeback_tasks *tasks = t->tasks;
+    if (!t->reported || t->renewing)
+        return;
+    list_remove(&t->link);
+    buf_fini(&t->bytes);
+    buf_fini(&t->parts);
+    free(t);
+    tasks->ended(tasks);
+}
+
+void task_cancel(struct task *t)
+{
+    t->cancelled = true;
+    if (t->in_upload)
+        ufs_upload_cancel(&t->upload);
+    else if (t->in_op)
+        ufs_cancel(&t->op);
+}
+
+static void lease_ended(struct loop_timer *timer)
+{
+    task_cancel(container_of(timer, struct task, lease_timer));
+}
+
+static void lease_from(struct task *t, uint64_t asked_ns)
+{
+    struct loop *loop = t->tasks->o->loop;
+    t->lease_until_ns = asked_ns + t->what.lease_ms * NS_PER_MS;
+    loop_timer_start(loop, &t->lease_timer, t->lease_until_ns);
+    loop_timer_start(loop, &t->renew_timer, asked_ns + min(t->what.lease_ms / 4, RENEW_MAX_MS) * NS_PER_MS);
+}
+
+static void renewed(struct worker_call *call, int result, const struct rpc_frame *f)
+{
+    struct task *t = container_of(call, struct task, renewal);
+    t->renewing = false;
+    if (t->reporting)
+        free_when_quiet(t);
+    else if (result == 0)
+        lease_from(t, t->renewal_ns);
+    else
+        task_cancel(t);
+}
+
+void task_renew(struct task *t)
+{
+    if (t->renewing)
+        return;
+    t->renewing = true;
+    t->renewal_ns = clock_ns();
+    t->renewal = (struct worker_call){.done = renewed};
+    tell(t, &t->renewal, WRITEBACK_RUNNING);
+}
+
+static void renew_fired(struct loop_timer *timer)
+{
+    task_renew(container_of(timer, struct task, renew_timer));
+}
+
+/* ---- the end ------------------------------------------------------------------------------------------------------- */
+
+static void reported(struct worker_call *call, int result, const struct rpc_frame *f)
+{
+    struct task *t = container_of(call, struct task, report);
+    t->reported = true;
+    free_when_quiet(t);
+}
+
+static void report(struct writeback_request *q)
+{
+    struct task *t = container_of(q, struct task, file_request);
+    loop_timer_stop(t->tasks->o->loop, &t->renew_timer);
+    loop_timer_stop(t->tasks->o->loop, &t->lease_timer);
+    t->tasks->count--;
+    t->tasks->large -= t->large;
+    t->reporting = true;
+    if (t->error && !(t->what.flags & WRITEBACK_AGAIN) && t->message[0])
+        log_warn(t->error, "write back inode %llu: %s", (unsigned long long)t->what.inode, t->message);
+    t->report.done = reported;
+    tell(t, &t->report, t->outcome);
+}
+
+void task_note(struct task *t, int error, const char *message)
+{
+    t->error = t->cancelled || t->changed || error == -ECANCELED || error == -CV_STOPPING ? 0 : error;
+    snprintf(t->message, sizeof(t->message), "%s", t->error ? message : "");
+}
+
+void task_end(struct task *t, enum writeback_outcome outcome)
+{
+    t->outcome = (uint8_t)outcome;
+    t->file_request = (struct writeback_request){{.op = CURVINE_RELEASE, .file = t->file}, report};
+    if (t->file)
+        writeback_reader_submit(t->tasks->reader, &t->file_request);
+    else
+        report(&t->file_request);
+}
+
+void task_fail(struct task *t, int error, const char *message)
+{
+    task_note(t, error, message);
+    task_end(t, WRITEBACK_FAILED);
+}
+
+/* ---- the content --------------------------------------------------------------------------------------------------- */
+
+struct reading {
+    struct writeback_request request;
+    struct writeback_turn turn;
+    struct worker_call call;
+    struct task *task;
+    struct ufs_read *rd;
+};
+
+static void read_checked(struct worker_call *call, int result, const struct rpc_frame *f)
+{
+    struct reading *x = container_of(call, struct reading, call);
+    struct task *t = x->task;
+    struct ufs_read *rd = x->rd;
+    struct msg_writeback_report_answer a = {0};
+    int got = x->request.request.result;
+    free(x);
+    if (result == 0)
+        result = msg_writeback_report_answer_decode(f->body, f->header.body_len, &a);
+    t->changed |= a.changed || (got >= 0 && (size_t)got != rd->n);
+    if (result == 0)
+        result = t->changed ? -ECANCELED : min(got, 0);
+    if (result < 0)
+        snprintf(rd->message, sizeof(rd->message), "cannot read the file: %s; see cv why PATH", cv_error_text(result));
+    t->read_failed |= result < 0;
+    t->read_some |= result == 0;
+    rd->done(rd, result);
+}
+
+static void read_done(struct writeback_request *q)
+{
+    struct reading *x = container_of(q, struct reading, request);
+    x->call.done = read_checked;
+    tell(x->task, &x->call, WRITEBACK_READ);
+}
+
+static void read_now(struct writeback_turn *turn)
+{
+    struct reading *x = container_of(turn, struct reading, turn);
+    struct ufs_read *rd = x->rd;
+    rd->cancel = NULL;
+    if (turn->bytes)
+        return writeback_reader_submit(x->task->tasks->reader, &x->request);
+    free(x);
+    rd->done(rd, -ECANCELED);
+}
+
+static void read_cancel(struct ufs_read *rd)
+{
+    struct reading *x = rd->state;
+    x->turn.at_once = true;
+    x->turn.bytes = 0;
+}
+
+/* Only the start of a request waits for its turn: a store closes a connection that pauses. */
+static void source_read(struct ufs_source *source, struct ufs_read *rd)
+{
+    struct task *t = container_of(source, struct task, source);
+    struct reading *x = malloc(sizeof(*x));
+    if (!x)
+        return rd->done(rd, -ENOMEM);
+    *x = (struct reading){.task = t, .rd = rd, .request.done = read_done};
+    x->request.request = (struct curvine_request){
+        .op = CURVINE_READ, .file = t->file, .offset = rd->offset, .length = (uint32_t)rd->n, .buffer = rd->p};
+    x->turn = (struct writeback_turn){.bytes = rd->n, .at_once = rd->offset % t->part_bytes != 0, .go = read_now};
+    rd->state = x;
+    rd->cancel = read_cancel;
+    writeback_pace_wait(t->tasks->pace, &x->turn);
+}
+
+void task_lease_start(struct task *t, uint64_t asked_ns)
+{
+    t->source.read = source_read;
+    loop_timer_init(&t->renew_timer, renew_fired);
+    loop_timer_init(&t->lease_timer, lease_ended);
+    lease_from(t, asked_ns);
+}

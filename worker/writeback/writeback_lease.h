@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A task and the leader. The task renews its lease while it runs, and cancels its requests when the lease ends. After each read it
+ * asks whether the file is still the same, so that no mix of two contents is uploaded. Owner: the back loop.
+ */
+#pragma once
+
+#include "ufs/ufs_upload.h"
+#include "wire/writeback_flags.h"
+#include "worker/writeback/writeback_task.h"
+
+#define XATTRS_MAX 64
+
+struct task {
+    struct list link;
+    struct writeback_tasks *tasks;
+    struct buf bytes;
+    struct rec_writeback_task what; /* borrows from bytes */
+    struct ufs_identity expect, base;
+    struct ufs_xattr xattrs[XATTRS_MAX];
+    struct attachment_wait attachment_wait;
+    void (*next)(struct task *t, struct ufs *u);
+    struct ufs_op op;
+    struct ufs_upload upload;
+    struct ufs_source source;
+    struct ufs_memory_source memory;
+    struct writeback_request file_request;
+    struct curvine_file *file;
+    struct worker_call renewal, report;
+    struct loop_timer renew_timer, lease_timer;
+    uint64_t began_ns, renewal_ns, lease_until_ns;
+    bool in_op, in_upload, renewing, cancelled, reporting, reported, large;
+    bool looked;      /* at the key, just now */
+    bool read_failed; /* then the last request was not sent, unless it was the only one and has read before */
+    bool read_some, changed;
+    struct buf parts;  /* struct ufs_part: those that are done */
+    size_t parts_told; /* reports go round and round them, so that a new leader learns all */
+    uint64_t part_bytes;
+    bool may_have_strays; /* uploads of this step that no row names */
+    unsigned strays;
+    uint64_t strays_until_ns; /* none of ours began later; since 1970 */
+    char stray_id[UFS_UPLOAD_ID_MAX];
+    uint8_t outcome;
+    int error;
+    char key[4096 + 2], message[400];
+};
+
+/* next() starts one operation, whose done function calls task_op_ended(). */
+void task_with_store(struct task *t, void (*next)(struct task *, struct ufs *));
+struct task *task_op_ended(struct ufs_op *op);
+
+/* Also sets up t->source. */
+void task_lease_start(struct task *t, uint64_t asked_ns);
+void task_renew(struct task *t);
+void task_cancel(struct task *t);
+/* For the report. A cancellation, or a file that has changed, is no error. */
+void task_note(struct task *t, int error, const char *message);
+/* Close the file, report, and free the task. */
+void task_end(struct task *t, enum writeback_outcome outcome);
+void task_fail(struct task *t, int error, const char *message);
+
+/* writeback_sweep.c: abort what is open of this step, then task_end(). */
+void task_sweep_and_end(struct task *t, enum writeback_outcome outcome);

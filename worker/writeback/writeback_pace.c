@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "worker/writeback/writeback_pace.h"
+
+#include "base/clock.h"
+
+#define LOOK_NS (20 * NS_PER_MS)
+#define BURST_S 0.1
+
+static void let_go(struct loop_timer *timer)
+{
+    struct writeback_pace *p = container_of(timer, struct writeback_pace, timer);
+    uint64_t now = loop_now(p->loop);
+    double rate = (double)p->options->upload_rate;
+    p->owed_bytes = rate > 0 ? max(p->owed_bytes - rate * (double)(now - p->owed_ns) / NS_PER_S, 0.0) : 0;
+    p->owed_ns = now;
+    list_for_each_safe (e, &p->waiting) {
+        struct writeback_turn *turn = list_entry(e, struct writeback_turn, link);
+        if (!turn->at_once && p->owed_bytes > rate * BURST_S)
+            continue;
+        p->owed_bytes += rate > 0 ? (double)turn->bytes : 0;
+        list_remove(&turn->link);
+        turn->go(turn);
+    }
+    if (list_empty(&p->waiting))
+        loop_timer_stop(p->loop, timer);
+    else
+        loop_timer_start(p->loop, timer, now + LOOK_NS);
+}
+
+void writeback_pace_init(struct writeback_pace *p, struct loop *loop, const struct worker_options *options)
+{
+    *p = (struct writeback_pace){.loop = loop, .options = options};
+    loop_timer_init(&p->timer, let_go);
+    list_init(&p->waiting);
+}
+
+void writeback_pace_wait(struct writeback_pace *p, struct writeback_turn *turn)
+{
+    list_init(&turn->link);
+    list_push_back(&p->waiting, &turn->link);
+    let_go(&p->timer);
+}

@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps the uploads of one worker within worker.upload_rate: a leaky bucket, first come, first served. Owner: the back loop. */
+#pragma once
+
+#include "io/loop.h"
+#include "worker/worker_options.h"
+
+struct writeback_pace {
+    struct loop *loop;
+    const struct worker_options *options;
+    struct loop_timer timer;
+    struct list waiting;
+    double owed_bytes;
+    uint64_t owed_ns;
+};
+
+struct writeback_turn {
+    struct list link;
+    uint64_t bytes;
+    bool at_once; /* its bytes only delay the others */
+    void (*go)(struct writeback_turn *turn);
+};
+
+void writeback_pace_init(struct writeback_pace *p, struct loop *loop, const struct worker_options *options);
+/* turn->go runs exactly once, inside this call or later. The caller may set at_once while it waits. */
+void writeback_pace_wait(struct writeback_pace *p, struct writeback_turn *turn);

@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "worker/writeback/writeback_reader.h"
+
+#include <errno.h>
+
+#define CALL_MS 10000
+#define READ_MS 60000
+
+static void done_run(struct loop_job *job)
+{
+    struct writeback_request *q = container_of(job, struct writeback_request, job);
+    list_remove(&q->link);
+    q->done(q);
+}
+
+/* On a thread of the library. */
+static void request_done(struct curvine_request *request)
+{
+    struct writeback_request *q = container_of(request, struct writeback_request, request);
+    loop_post(q->reader->loop, &q->job);
+}
+
+static void start(struct writeback_reader *r, struct writeback_request *q)
+{
+    static const struct curvine_caller root = {0};
+    q->request.caller = &root;
+    q->request.done = request_done;
+    q->request.timeout_ms = q->request.op == CURVINE_READ ? READ_MS : CALL_MS;
+    list_push_back(&r->running, &q->link);
+    curvine_submit(r->cv, &q->request);
+}
+
+static int open_work(void *arg)
+{
+    struct writeback_reader *r = arg;
+    struct buf masters cleanup(buf_fini) = {0};
+    int e = 0;
+    for (uint32_t i = 0; i < r->cluster->masters.n && e == 0; i++)
+        e = buf_printf(&masters, "%s%s", i ? "," : "", r->cluster->masters.items[i]);
+    const struct curvine_options o = {.masters = (char *)masters.p, .timeout_ms = CALL_MS, .program = "cv-worker sync"};
+    return e < 0 ? e : curvine_open(&o, &r->cv);
+}
+
+static void opened(struct io_op *op, int result)
+{
+    struct writeback_reader *r = container_of(op, struct writeback_reader, opening);
+    for (struct list *e; (e = list_pop_front(&r->waiting));) {
+        struct writeback_request *q = list_entry(e, struct writeback_request, link);
+        q->request.result = result;
+        if (result < 0)
+            loop_post(r->loop, &q->job);
+        else
+            start(r, q);
+    }
+}
+
+void writeback_reader_submit(struct writeback_reader *r, struct writeback_request *q)
+{
+    bool opening = !list_empty(&r->waiting);
+    q->reader = r;
+    q->job = (struct loop_job){.run = done_run};
+    list_init(&q->link);
+    if (!opening && r->cv)
+        return start(r, q);
+    list_push_back(&r->waiting, &q->link);
+    if (!opening)
+        io_work(r->loop, &r->opening, open_work, r, opened);
+}
+
+void writeback_reader_cancel_reads(struct writeback_reader *r)
+{
+    list_for_each (e, &r->running) {
+        struct writeback_request *q = list_entry(e, struct writeback_request, link);
+        if (q->request.op == CURVINE_READ)
+            curvine_cancel(r->cv, &q->request);
+    }
+}
+
+void writeback_reader_init(struct writeback_reader *r, struct loop *loop, const struct cluster_options *cluster)
+{
+    *r = (struct writeback_reader){.loop = loop, .cluster = cluster};
+    list_init(&r->waiting);
+    list_init(&r->running);
+}
+
+void writeback_reader_fini(struct writeback_reader *r)
+{
+    curvine_close(take(r->cv));
+}

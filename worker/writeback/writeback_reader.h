@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Reads a file for an upload, as any client does: through libcurvine. So blocks may be here, on other workers or in the store. The
+ * session opens with the first file. Owner: the back loop.
+ */
+#pragma once
+
+#include "client/curvine.h"
+#include "conf/common_options.h"
+#include "io/loop.h"
+
+struct writeback_reader {
+    struct loop *loop;
+    const struct cluster_options *cluster;
+    struct curvine *cv;
+    struct io_op opening;
+    struct list waiting; /* for the session */
+    struct list running;
+};
+
+/* Fill request and done, which runs once, later, on the loop. */
+struct writeback_request {
+    struct curvine_request request;
+    void (*done)(struct writeback_request *q);
+    /* Private. */
+    struct writeback_reader *reader;
+    struct list link;
+    struct loop_job job;
+};
+
+void writeback_reader_init(struct writeback_reader *r, struct loop *loop, const struct cluster_options *cluster);
+void writeback_reader_fini(struct writeback_reader *r); /* blocks; no request may run */
+void writeback_reader_submit(struct writeback_reader *r, struct writeback_request *q);
+void writeback_reader_cancel_reads(struct writeback_reader *r);

@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Aborts the multipart uploads that a step leaves open, since their parts cost money. Besides the recorded one there may be *strays*:
+ * a worker died before it told the id, or the answer with the id was lost.
+ *
+ * A bucket does not say who began an upload, and other programs have some, too. So a stray is only an upload to the step's own key
+ * that began between the step and its last attempt. The step ends after the sweep, so a new leader or worker repeats it.
+ */
+#include <errno.h>
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/log.h"
+#include "worker/writeback/writeback_lease.h"
+
+#define STRAYS_MAX 64u
+#define SKEW_NS    (2 * NS_PER_S) /* the store has its own clock, and tells whole seconds */
+
+static void go_on(struct task *t);
+
+/* A store that refuses will refuse again, so only other failures keep the step open. */
+static void answered(struct ufs_op *op)
+{
+    struct task *t = task_op_ended(op);
+    int r = op->result;
+    if (r == 0)
+        return go_on(t);
+    if (r == -CV_UNREACHABLE || r == -CV_DEADLINE || r == -ECANCELED)
+        return task_fail(t, r, op->message);
+    if (t->upload.upload_id[0] || t->what.flags & WRITEBACK_AGAIN) /* else there probably is none */
+        log_warn(r, "abort the uploads of inode %llu, leaving them", (unsigned long long)t->what.inode);
+    task_end(t, t->outcome);
+}
+
+static int upload_listed(struct ufs_op *op, const struct ufs_open_upload *upload)
+{
+    struct task *t = container_of(op, struct task, op);
+    if (!text_equal(upload->key, text_of(t->key)) || upload->begun_ns + SKEW_NS < t->what.begun_ns ||
+        upload->begun_ns > t->strays_until_ns + SKEW_NS)
+        return 0;
+    t->may_have_strays = t->stray_id[0]; /* there is more than one */
+    snprintf(t->stray_id, sizeof(t->stray_id), TEXT_FMT, TEXT_ARG(upload->id));
+    return 0;
+}
+
+static void list_uploads(struct task *t, struct ufs *u)
+{
+    const struct ufs_write w = {UFS_WRITE_LIST_UPLOADS, text_of(t->key), .each_upload = upload_listed};
+    t->may_have_strays = false;
+    ufs_write(u, &t->op, &w, answered);
+}
+
+static void abort_stray(struct task *t, struct ufs *u)
+{
+    const struct ufs_write w = {UFS_WRITE_ABORT, text_of(t->key), .upload_id = text_of(t->stray_id)};
+    ufs_write(u, &t->op, &w, answered);
+    t->stray_id[0] = '\0';
+}
+
+static void go_on(struct task *t)
+{
+    if (t->stray_id[0])
+        task_with_store(t, abort_stray);
+    else if (t->may_have_strays && t->what.begun_ns && t->strays++ < STRAYS_MAX)
+        task_with_store(t, list_uploads);
+    else
+        task_end(t, t->outcome);
+}
+
+void task_sweep_and_end(struct task *t, enum writeback_outcome outcome)
+{
+    t->outcome = (uint8_t)outcome;
+    memcpy(t->stray_id, t->upload.upload_id, sizeof(t->stray_id));
+    go_on(t);
+}

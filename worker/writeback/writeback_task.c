@@ -1,0 +1,311 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * One step of the mirror:
+ *
+ *      look at the key --> look at the base --> open the file --> write --> abort the upload --> close --> report
+ *      (if need be)        (if there is one)    (if need be)                (if not done)
+ */
+#include <errno.h>
+#include <stdio.h>
+#include <sys/stat.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/utf8.h"
+#include "worker/writeback/writeback_lease.h"
+
+#define BUCKET_KEY_MAX 1024
+
+static struct ufs_identity identity_of(const struct rec_writeback_object *o)
+{
+    struct ufs_identity id = {.size = o->size, .mtime_ns = o->mtime_ns};
+    if (o->etag.n)
+        snprintf(id.etag, sizeof(id.etag), TEXT_FMT, TEXT_ARG(o->etag));
+    return id;
+}
+
+static void give_up(struct task *t, int error, const char *message)
+{
+    task_note(t, error, message);
+    task_sweep_and_end(t, WRITEBACK_NOT_DONE);
+}
+
+static bool is_unchanged(struct ufs_upload *up, uint64_t offset, uint64_t n)
+{
+    const struct rec_writeback_task *w = &container_of(up, struct task, upload)->what;
+    if (!n || offset + n > w->base_bytes)
+        return false;
+    for (uint64_t b = offset >> w->block_shift; b <= (offset + n - 1) >> w->block_shift; b++)
+        if (b / 8 < w->written.n && (uint8_t)w->written.p[b / 8] >> b % 8 & 1)
+            return false;
+    return true;
+}
+
+/* ---- writing ------------------------------------------------------------------------------------------------------- */
+
+static void look(struct task *t, struct ufs *u);
+
+/* No object can have such a key. */
+static bool is_impossible(int error)
+{
+    return error == -ENAMETOOLONG || error == -EILSEQ || error == -EINVAL || error == -ENOTDIR || error == -EISDIR;
+}
+
+static void conflict(struct task *t)
+{
+    give_up(t, -CV_SYNC_CONFLICT, "another program has written or deleted this object");
+}
+
+static void written(struct task *t, int r, const char *message)
+{
+    bool unsent = t->read_failed && (!t->read_some || t->upload.parts > 1);
+    bool refused = is_impossible(r) || r == -EACCES || r == -EPERM || r == -EROFS || r == -ENOSPC || r == -EFBIG ||
+                   r == -EEXIST || r == -ENOENT;
+    if (r == 0 ||
+        (refused && S_ISDIR(t->what.mode) && t->what.flags & WRITEBACK_IF_MISSING)) /* it refused the delete, too */
+        return task_sweep_and_end(t, WRITEBACK_DONE);
+    if (t->what.step == WRITEBACK_DELETE && (r == -CV_STALE_IDENTITY || r == -ENOTEMPTY || is_impossible(r))) {
+        t->error = r == -ENOTEMPTY ? r : -CV_SYNC_CONFLICT;
+        return task_end(t, WRITEBACK_NOT_DONE);
+    }
+    if ((unsent && (t->changed || t->what.flags & WRITEBACK_OVERWRITE)) || (refused && t->what.flags & WRITEBACK_CHECK))
+        return give_up(t, r, message);
+    if (!t->read_failed && (r == -CV_STALE_IDENTITY || r == -CV_SOURCE_CHANGED))
+        return t->looked ? conflict(t) : task_with_store(t, look);
+    task_note(t, r, message);
+    task_end(t, unsent || refused ? WRITEBACK_FAILED : WRITEBACK_IN_DOUBT);
+}
+
+static void op_written(struct ufs_op *op)
+{
+    struct task *t = task_op_ended(op);
+    if (S_ISLNK(t->what.mode))
+        t->upload.identity = op->entry.identity;
+    written(t, op->result, op->message);
+}
+
+static void uploaded(struct ufs_upload *up)
+{
+    struct task *t = container_of(up, struct task, upload);
+    t->in_upload = t->in_op = false;
+    written(t, up->result, up->message);
+}
+
+static void upload_begun(struct ufs_upload *up)
+{
+    struct task *t = container_of(up, struct task, upload);
+    t->parts.n = t->parts_told = 0;
+    t->may_have_strays = true; /* libcurl repeats a request by itself if a used connection breaks */
+    t->strays_until_ns = clock_wall_ns();
+    task_renew(t);
+}
+
+static void part_arrived(struct ufs_upload *up, const struct ufs_part *part)
+{
+    (void)buf_append(&container_of(up, struct task, upload)->parts, part, sizeof(*part)); /* only sync.db needs it */
+}
+
+static struct ufs_attributes attributes_of(struct task *t)
+{
+    const struct rec_writeback_task *w = &t->what;
+    struct ufs_attributes a = {
+        .mode = w->mode, .uid = w->uid, .gid = w->gid, .mtime_ns = w->mtime_ns, .xattrs = t->xattrs};
+    if (S_ISLNK(w->mode))
+        a.target = w->data;
+    rec_for_each (writeback_xattr, x, &w->xattrs)
+        if (a.xattr_count < XATTRS_MAX)
+            t->xattrs[a.xattr_count++] = (struct ufs_xattr){x.name, x.value};
+    return a;
+}
+
+static void write_file(struct task *t, struct ufs *u)
+{
+    struct ufs_upload *up = &t->upload;
+    up->key = text_of(t->key);
+    up->size = t->what.size;
+    up->expect = &t->expect;
+    up->tag = t->what.tag;
+    up->attributes = attributes_of(t);
+    up->begun = upload_begun;
+    up->has_part = part_arrived;
+    if (t->what.base.key.n)
+        up->base = (struct ufs_from){.key = t->what.base.key, .identity = &t->base};
+    if (t->what.step == WRITEBACK_UPLOAD) {
+        up->source = t->file ? &t->source : ufs_memory_source_init(&t->memory, t->what.data.p);
+        up->unchanged = is_unchanged;
+    }
+    t->in_upload = true;
+    ufs_upload_start(u, up, uploaded);
+}
+
+static void write_other(struct task *t, struct ufs *u)
+{
+    bool directory = S_ISDIR(t->what.mode);
+    const struct ufs_write w = {
+        .kind = t->what.step == WRITEBACK_DELETE ? UFS_WRITE_DELETE
+                : directory                      ? UFS_WRITE_MKDIR
+                                                 : UFS_WRITE_PUT,
+        .key = text_of(t->key),
+        .expect = directory ? NULL : &t->expect,
+        .tag = t->what.tag,
+        .attributes = attributes_of(t),
+    };
+    ufs_write(u, &t->op, &w, op_written);
+}
+
+static void opened(struct writeback_request *q)
+{
+    struct task *t = container_of(q, struct task, file_request);
+    t->changed = q->request.result == -ESTALE; /* removed meanwhile */
+    if (q->request.result < 0)
+        return task_fail(t, q->request.result, "the worker cannot open the file");
+    t->file = q->request.file;
+    task_with_store(t, write_file);
+}
+
+static void open_and_write(struct task *t)
+{
+    if (t->what.step == WRITEBACK_DELETE || !S_ISREG(t->what.mode))
+        return task_with_store(t, write_other);
+    if (t->file || t->what.step == WRITEBACK_COPY || t->what.flags & WRITEBACK_INLINE)
+        return task_with_store(t, write_file);
+    t->file_request = (struct writeback_request){{.op = CURVINE_OPEN, .inode = t->what.inode}, opened};
+    writeback_reader_submit(t->tasks->reader, &t->file_request);
+}
+
+/* ---- looking first ------------------------------------------------------------------------------------------------- */
+
+static void base_seen(struct ufs_op *op)
+{
+    struct task *t = task_op_ended(op);
+    if (op->result < 0 && op->result != -ENOENT)
+        task_fail(t, op->result, op->message);
+    else if (op->result < 0 || !ufs_identity_equal(&op->entry.identity, &t->base))
+        conflict(t);
+    else
+        open_and_write(t);
+}
+
+static void look_at_base(struct task *t, struct ufs *u)
+{
+    ufs_stat(u, &t->op, t->what.base.key, base_seen);
+}
+
+/* While a step runs, readers wait for an object that has changed. So our own read would not report a changed base. */
+static void proceed(struct task *t)
+{
+    if (t->what.step == WRITEBACK_UPLOAD && t->what.base.key.n)
+        task_with_store(t, look_at_base);
+    else
+        open_and_write(t);
+}
+
+static bool is_our_work(const struct task *t, const struct ufs_entry *e)
+{
+    if (t->what.flags & WRITEBACK_IF_MISSING && ufs_identity_equal(&e->identity, &t->expect))
+        return true;
+    return e->tag == t->what.tag ||
+           (S_ISLNK(t->what.mode) && e->type == UFS_SYMLINK && text_equal(e->target, t->what.data));
+}
+
+static void key_seen(struct ufs_op *op)
+{
+    struct task *t = task_op_ended(op);
+    bool there = op->result == 0 && op->entry.type != UFS_DIRECTORY;
+    t->looked = true;
+    if (op->result < 0 && op->result != -ENOENT && !is_impossible(op->result))
+        return task_fail(t, op->result, op->message);
+    if (there && is_our_work(t, &op->entry)) {
+        t->upload.identity = op->entry.identity;
+        return task_sweep_and_end(t, WRITEBACK_DONE);
+    }
+    if (t->what.flags & WRITEBACK_CHECK)
+        return give_up(t, 0, "");
+    if (!there || t->what.flags & WRITEBACK_OVERWRITE)
+        t->expect = there ? op->entry.identity : ufs_absent;
+    else if (!t->what.expect.key.n || !ufs_identity_equal(&op->entry.identity, &t->expect))
+        return conflict(t);
+    proceed(t);
+}
+
+static void look(struct task *t, struct ufs *u)
+{
+    ufs_stat(u, &t->op, text_of(t->key), key_seen);
+}
+
+static int marker_listed(struct ufs_op *op, const struct ufs_entry *e)
+{
+    return e->type == UFS_FILE && text_equal(e->key, text_of(container_of(op, struct task, op)->key)) ? -EEXIST : 0;
+}
+
+/* An object "dir/" that has content is a file, and stays as it is. */
+static void marker_seen(struct ufs_op *op)
+{
+    struct task *t = task_op_ended(op);
+    if (op->result == -EEXIST)
+        task_end(t, WRITEBACK_DONE);
+    else if (op->result < 0 && op->result != -ENOENT)
+        task_fail(t, op->result, op->message);
+    else
+        proceed(t);
+}
+
+static bool is_utf8(const char *s)
+{
+    for (size_t n; *s && (n = utf8_length((const unsigned char *)s));)
+        s += n;
+    return !*s;
+}
+
+/* A bucket refuses even to look at an impossible key, so such a step would never end. */
+static void begin(struct task *t, struct ufs *u)
+{
+    bool bucket = !(ufs_abilities(u) & UFS_CAN_RENAME), deletes = t->what.step == WRITEBACK_DELETE;
+    bool is_new = bucket && !t->what.expect.key.n, directory = S_ISDIR(t->what.mode);
+    int bad = !is_new ? 0 : strlen(t->key) > BUCKET_KEY_MAX ? -ENAMETOOLONG : is_utf8(t->key) ? 0 : -EILSEQ;
+    t->part_bytes = ufs_upload_part_bytes(u, t->what.size);
+    t->may_have_strays = !bad && t->what.flags & WRITEBACK_AGAIN && t->what.size > t->part_bytes;
+    if (!bad && directory && bucket)
+        return ufs_list(u, &t->op, text_of(t->key), TEXT(""), 1, false, marker_listed, marker_seen);
+    if (!bad && !directory && !deletes &&
+        t->what.flags & (WRITEBACK_AGAIN | WRITEBACK_OVERWRITE | WRITEBACK_IF_MISSING))
+        return look(t, u); /* the other steps leave no tag, and are simply repeated */
+    t->in_op = false;
+    if (bad)
+        give_up(t, bad, "a key of a bucket must be UTF-8, and 1024 bytes at most");
+    else
+        proceed(t);
+}
+
+int writeback_task_start(struct writeback_tasks *tasks, const struct rec_writeback_task *what, uint64_t asked_ns)
+{
+    struct task *t = calloc(1, sizeof(*t));
+    int r = t ? rec_writeback_task_encode(what, &t->bytes) : -ENOMEM;
+    if (r < 0) {
+        free(t);
+        return r;
+    }
+    (void)rec_writeback_task_decode(t->bytes.p, t->bytes.n, &t->what);
+    t->tasks = tasks;
+    t->began_ns = clock_ns();
+    t->strays_until_ns = clock_wall_ns();
+    t->expect = identity_of(&what->expect);
+    t->base = identity_of(&what->base);
+    t->large = what->step == WRITEBACK_UPLOAD && what->size >= WRITEBACK_LARGE_BYTES;
+    snprintf(t->key, sizeof(t->key), TEXT_FMT "%s", TEXT_ARG(what->key), S_ISDIR(what->mode) ? "/" : "");
+    if (what->upload_id.n)
+        snprintf(t->upload.upload_id, sizeof(t->upload.upload_id), TEXT_FMT, TEXT_ARG(what->upload_id));
+    list_init(&t->link);
+    list_push_back(&tasks->all, &t->link);
+    tasks->count++;
+    tasks->large += t->large;
+    task_lease_start(t, asked_ns);
+    task_with_store(t, begin);
+    return 0;
+}
+
+void writeback_tasks_cancel(struct writeback_tasks *tasks)
+{
+    list_for_each (e, &tasks->all)
+        task_cancel(list_entry(e, struct task, link));
+}

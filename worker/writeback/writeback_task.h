@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The tasks that run for one mount. Owner: the back loop. */
+#pragma once
+
+#include "worker/writeback/writeback_pace.h"
+#include "worker/writeback/writeback_reader.h"
+#include "worker/writeback/worker_writeback.h"
+
+struct writeback_tasks {
+    const struct worker_writeback_options *o;
+    struct writeback_reader *reader;
+    struct writeback_pace *pace;
+    uint32_t attachment;
+    struct list all;
+    uint32_t count, large;                        /* that have not begun their last report */
+    void (*ended)(struct writeback_tasks *tasks); /* after each one has left `all` */
+};
+
+/* Copies the task. asked_ns: its lease counts from then. Errors: -ENOMEM; the leader then waits for the lease to end. */
+int writeback_task_start(struct writeback_tasks *tasks, const struct rec_writeback_task *what, uint64_t asked_ns);
+void writeback_tasks_cancel(struct writeback_tasks *tasks);
