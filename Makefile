@@ -13,6 +13,8 @@ CC := gcc
 endif
 # RocksDB has calls that its C interface lacks: meta/master/master_flush.cc. Nothing else is C++.
 CXX     := $(if $(findstring clang,$(CC)),clang++,g++)
+# The compiler cache, if it is installed. CCACHE= builds without it.
+CCACHE  ?= $(shell command -v ccache)
 comma   := ,
 O       := build$(if $(SAN),/san-$(firstword $(subst $(comma), ,$(SAN))))$(if $(filter-out cc gcc,$(CC)),/$(notdir $(CC)))
 # V=1 shows the commands.
@@ -27,9 +29,8 @@ DESTDIR    ?=
 # CFLAGS and LDFLAGS stay the packager's; ours are in flags. Under sanitizers the compiler takes most of the time.
 CFLAGS ?= $(if $(filter address% thread,$(SAN)),-O1 -g1,-O2 -g)
 ifeq ($(origin CFLAGS),file)
-# Optimising the commands for a sanitizer takes longer than it saves, and nobody debugs the test programs of CI.
+# Optimising the commands for a sanitizer takes longer than it saves.
 $(O)/obj/cli/%.o: CFLAGS += $(if $(filter address% thread,$(SAN)),-O0)
-$(O)/obj/tests/%.o $(O)/mutants/%.o: CFLAGS += $(if $(CI),-g1)
 endif
 flags  := -std=gnu17 -D_GNU_SOURCE -DCV_VERSION='"$(VERSION)"' -I. -Isrc -pthread -MMD -MP \
           -Wall -Wextra -Wshadow -Wpointer-arith -Wstrict-prototypes -Wmissing-prototypes -Wwrite-strings \
@@ -38,6 +39,8 @@ flags  := -std=gnu17 -D_GNU_SOURCE -DCV_VERSION='"$(VERSION)"' -I. -Isrc -pthrea
 CXXFLAGS ?= $(CFLAGS)
 cxxflags := -std=c++17 -I. -Isrc -pthread -MMD -MP -Wall -Wextra -Wno-unused-parameter -fno-omit-frame-pointer \
           $(if $(WERROR),-Werror) $(if $(SAN),-fsanitize=$(SAN) -fno-sanitize-recover=all)
+# Objects do not name the checkout, so all checkouts share the cache.
+anywhere := $(if $(CCACHE),"-fdebug-prefix-map=$(CURDIR)=.")
 ldflags := -pthread $(if $(SAN),-fsanitize=$(SAN)) -Wl,--as-needed
 
 # Each module is one static archive; its folder's module.mk lists sources and pkg-config packages.
@@ -95,12 +98,12 @@ quickstart: ## from a fresh clone to a mounted sample, read cold and warm (QUICK
 $(O)/obj/%.o: %.c
 	@mkdir -p $(@D)
 	$(call say,CC,$<)
-	$(Q)$(CC) $(flags) $(all_cflags) $(CFLAGS) -fPIC -c $< -o $@
+	$(Q)$(CCACHE) $(CC) $(flags) $(all_cflags) $(CFLAGS) $(anywhere) -fPIC -c $< -o $@
 
 $(O)/obj/%.o: %.cc
 	@mkdir -p $(@D)
 	$(call say,CXX,$<)
-	$(Q)$(CXX) $(cxxflags) $(all_cflags) $(CXXFLAGS) -fPIC -c $< -o $@
+	$(Q)$(CCACHE) $(CXX) $(cxxflags) $(all_cflags) $(CXXFLAGS) $(anywhere) -fPIC -c $< -o $@
 
 $(O)/lib/%.a:
 	@mkdir -p $(@D)
