@@ -64,7 +64,7 @@ struct meta_base {
 
 struct meta_options {
     uint64_t memory_bytes;    /* of the tree; 0: 1 GiB; at most 32 GiB */
-    uint64_t trash_ms;        /* of new mounts in the modes fs and scratch; 0: they have no trash */
+    uint64_t trash_ms;        /* of new attachments in the modes fs and scratch; 0: they have no trash */
     uint32_t whole_dir_names; /* directories up to this are loaded whole; 0: 1000 */
     uint32_t id_grant;        /* ids asked for at a time; 0: 2^20 */
     uint32_t slots;           /* of a session that asks for none or more; 0: 64; at most META_SLOTS_MAX */
@@ -86,7 +86,7 @@ struct meta *meta_free(struct meta *m); /* nothing in flight, no sealed delta ou
 
 uint32_t meta_incarnation(const struct meta *m); /* as executed. [R] */
 uint32_t meta_level(const struct meta *m);       /* the feature level, as executed. [R] */
-uint32_t meta_acks(const struct meta *m);        /* bit 1 << enum attachment_ack of each mount, as executed. [R] */
+uint32_t meta_acks(const struct meta *m);        /* bit 1 << enum attachment_ack of each attachment, as executed. [R] */
 bool meta_is_formatted(const struct meta *m);    /* there is a root. [R] */
 uint64_t meta_applied(const struct meta *m);     /* highest log index applied, in memory. [R] */
 
@@ -200,7 +200,7 @@ union meta_answer {
 struct meta_changes; /* meta_changes.h */
 
 /* What a request must know of an under file system before it can continue: whether the directory has this name; name empty:
- * all it has. key: the directory's, within the mount's URI: empty or with a final '/'; valid until the request runs again.
+ * all it has. key: the directory's, within the attachment's URI: empty or with a final '/'; valid until the request runs again.
  * name: as here, so perhaps escaped; it borrows from the message. */
 struct meta_unlisted {
     uint64_t directory;
@@ -233,7 +233,7 @@ struct meta_request {
     uint16_t type;    /* MSG_* ; 0: an inner operation */
     uint8_t op_class; /* enum meta_class */
     /* Yours to set, to clock_ns(): what is shown of under file systems is what they had then, or not much earlier (the
-     * mount's max_staleness). 0: what is here, however old. */
+     * attachment's max_staleness). 0: what is here, however old. */
     uint64_t as_of_ns;
     struct meta_caller caller;
     bool one_user;           /* yours to set: its sender may speak for the caller only */
@@ -285,13 +285,13 @@ void meta_request_worker(struct meta_request *q, const struct meta_worker_row *r
 
 /* --- names of under file systems
  *
- * A directory below a mount with an under file system is listed completely, or partly, or not at all. What is not found in
+ * A directory below an attachment with an under file system is listed completely, or partly, or not at all. What is not found in
  * one of the last two kinds makes meta_read(), meta_prepare() and meta_execute() return -CV_NOT_LISTED, with q->unlisted
- * saying what to ask. So does what was last compared with the under file system longer ago than the mount allows
+ * saying what to ask. So does what was last compared with the under file system longer ago than the attachment allows
  * (q->as_of_ns). The daemon asks, takes the answer in (META_OP_import), calls meta_unlisted_asked(), and runs the request
  * again from meta_read() or meta_prepare() on. When the under file system cannot be asked, it shows what is here if that is
  * only old (unlisted.known; as_of_ns = 0), and otherwise answers the request with the reason.
- * Mounts that take changes are listed whole, never asked for one name: what was removed here may still be there. */
+ * Attachments that take changes are listed whole, never asked for one name: what was removed here may still be there. */
 
 /* q->unlisted was asked for: what is here now is the answer, until meta_request_reset(). [-] */
 void meta_unlisted_asked(struct meta_request *q);
@@ -318,7 +318,7 @@ struct meta_import {
         asked_ns; /* when the under file system was asked for these names, or, with complete, for the first of all */
 
     const struct meta_import_name *names; /* import */
-    uint32_t count;                       /* at most META_IMPORT_NAMES; names that cannot be kept are skipped */
+    uint32_t count;                       /* at most META_IMPORT_NAMES; names that cannot be stored are skipped */
     bool complete;                        /* with these, all its names are here: `total`, which the listing had */
     uint64_t total;
 
@@ -341,7 +341,7 @@ struct meta_import {
 
 /* Make the inner requests: take names over; remove names the listing did not have, up to META_IMPORT_NAMES looked at. A
  * whole listing is: imports of its pages, the last with complete (it may have no names), then sweeps if more_here says so. A
- * single look-up is an import of one name. q->error: -ESTALE the directory or its mount is gone; -ENOTDIR; -EINVAL. [-] */
+ * single look-up is an import of one name. q->error: -ESTALE the directory or its attachment is gone; -ENOTDIR; -EINVAL. [-] */
 void meta_request_import(struct meta_request *q, struct meta_import *what);
 void meta_request_sweep(struct meta_request *q, struct meta_import *what);
 
@@ -468,7 +468,7 @@ enum meta_effect_kind {
     META_EFFECT_TRUNCATED,  /* a: new size; epoch: what follows it, of older epochs, may be deleted; 0: never written */
     META_EFFECT_ORPHANED,   /* inode lost its last name */
     META_EFFECT_SAVED,      /* the store has its written blocks; a: its new base_version */
-    META_EFFECT_WRITEBACK,  /* the mirror has work, or has finished some */
+    META_EFFECT_WRITEBACK,  /* write-back has work, or has finished some */
     META_EFFECT_SESSION_OPENED,
     META_EFFECT_SESSION_CLOSED, /* session */
     META_EFFECT_ATTACHMENTS,    /* one came or went: inode; its id in a */
@@ -539,12 +539,13 @@ uint64_t meta_delta_applied(const struct meta_delta *d); /* log index the rows l
 void meta_delta_written(struct meta *m, struct meta_delta *d);
 struct meta_delta *meta_delta_free(struct meta_delta *d);
 
-/* --- mounts and workers ---------------------------------------------------------------------------------------------- */
+/* --- attachments and workers -------------------------------------------------------------------------------------- */
 
 /* Always in memory; as committed, on any node. A row's texts are valid as long as the lock is held. [R] Versions count
  * committed changes since this node started. */
 bool meta_attachment_find(const struct meta *m, uint32_t attachment, struct meta_attachment_row *ret);
-/* A mount's parameters with these changes (see attachment_update in messages_meta.def); no state. Texts go into texts. Errors: -ENOMEM. */
+/* An attachment's parameters with these changes (see attachment_update in messages_meta.def); no state. Texts go into texts.
+ * Errors: -ENOMEM. */
 int meta_params_merge(const struct meta_attachment_row *row, const struct wire_list *changes, struct buf *texts,
                       struct wire_list *ret);
 void meta_attachments(const struct meta *m, bool (*each)(void *arg, const struct meta_attachment_row *row), void *arg);

@@ -24,7 +24,7 @@ static uint32_t units_of(uint32_t n)
     return (n + ARENA_UNIT - 1) / ARENA_UNIT;
 }
 
-uint32_t arena_room(uint32_t n)
+uint32_t arena_capacity(uint32_t n)
 {
     uint32_t rounded;
     class_of(units_of(n), &rounded);
@@ -53,7 +53,7 @@ static void list_take(struct arena *a, uint32_t *head, uint32_t slab)
     s->next = s->previous = 0;
 }
 
-static bool slab_has_room(const struct arena_slab *s)
+static bool slab_has_free(const struct arena_slab *s)
 {
     return s->free || s->fresh + s->object_units <= (int)ARENA_SLAB_UNITS;
 }
@@ -68,13 +68,13 @@ static uint32_t slab_find(struct arena *a, uint32_t slab_limit)
     }
     if (a->slab_count >= slab_limit || a->slab_count >= ARENA_SLABS_MAX)
         return 0;
-    if (a->slab_count == a->slab_room) {
-        uint32_t room = a->slab_room ? a->slab_room * 2 : 16;
-        struct arena_slab *slabs = realloc(a->slabs, room * sizeof(*slabs));
+    if (a->slab_count == a->slab_capacity) {
+        uint32_t capacity = a->slab_capacity ? a->slab_capacity * 2 : 16;
+        struct arena_slab *slabs = realloc(a->slabs, capacity * sizeof(*slabs));
         if (!slabs)
             return 0;
         a->slabs = slabs;
-        a->slab_room = room;
+        a->slab_capacity = capacity;
     }
     uint8_t *memory = malloc(ARENA_SLAB_BYTES);
     if (!memory)
@@ -88,7 +88,7 @@ uint32_t arena_alloc(struct arena *a, uint32_t n, uint32_t slab_limit)
     uint32_t units;
     unsigned class = class_of(units_of(n), &units);
     assert(class < ARENA_CLASSES);
-    if (!a->with_room[class]) {
+    if (!a->with_free[class]) {
         uint32_t found = slab_find(a, slab_limit);
         if (!found)
             return 0;
@@ -96,9 +96,9 @@ uint32_t arena_alloc(struct arena *a, uint32_t n, uint32_t slab_limit)
         fresh->object_units = (uint16_t)units;
         fresh->free = 0;
         fresh->fresh = 1; /* unit 0 stays unused, so that no handle is 0 */
-        list_put(a, &a->with_room[class], found - 1);
+        list_put(a, &a->with_free[class], found - 1);
     }
-    uint32_t slab = a->with_room[class] - 1;
+    uint32_t slab = a->with_free[class] - 1;
     struct arena_slab *s = &a->slabs[slab];
     uint32_t handle = s->free;
     if (handle) {
@@ -109,8 +109,8 @@ uint32_t arena_alloc(struct arena *a, uint32_t n, uint32_t slab_limit)
     }
     s->live++;
     a->live_bytes += units * ARENA_UNIT;
-    if (!slab_has_room(s))
-        list_take(a, &a->with_room[class], slab);
+    if (!slab_has_free(s))
+        list_take(a, &a->with_free[class], slab);
     return handle;
 }
 
@@ -121,16 +121,16 @@ void arena_free(struct arena *a, uint32_t handle)
     struct arena_object *o = arena_at(a, handle);
     assert(o->kind && s->live);
     unsigned class = class_of(s->object_units, &units);
-    bool had_room = slab_has_room(s);
+    bool had_free = slab_has_free(s);
     o->kind = 0;
     o->next = s->free;
     s->free = handle;
     s->live--;
     a->live_bytes -= units * ARENA_UNIT;
-    if (!had_room)
-        list_put(a, &a->with_room[class], slab);
+    if (!had_free)
+        list_put(a, &a->with_free[class], slab);
     if (s->live == 0) {
-        list_take(a, &a->with_room[class], slab);
+        list_take(a, &a->with_free[class], slab);
         s->object_units = 0;
         list_put(a, &a->empty, slab);
     }
@@ -153,7 +153,7 @@ void arena_walk(struct arena *a, uint32_t slab, bool (*each)(void *arg, uint32_t
 
 uint64_t arena_bytes(const struct arena *a)
 {
-    return (uint64_t)a->slab_count * ARENA_SLAB_BYTES + (uint64_t)a->slab_room * sizeof(struct arena_slab);
+    return (uint64_t)a->slab_count * ARENA_SLAB_BYTES + (uint64_t)a->slab_capacity * sizeof(struct arena_slab);
 }
 
 void arena_fini(struct arena *a)

@@ -36,7 +36,7 @@ struct arena_object {
 struct arena_slab {
     uint8_t *memory;
     uint32_t free;           /* handle of a free object, 0: none */
-    uint32_t next, previous; /* slab + 1 in the list of its class with room, or of empty slabs */
+    uint32_t next, previous; /* slab + 1 in the list of its class with free objects, or of empty slabs */
     uint16_t object_units;   /* size of its objects; 0: empty */
     uint16_t live;           /* objects */
     uint16_t fresh;          /* units from here on have never been used */
@@ -44,8 +44,8 @@ struct arena_slab {
 
 struct arena {
     struct arena_slab *slabs;
-    uint32_t slab_count, slab_room;
-    uint32_t with_room[ARENA_CLASSES]; /* slab + 1 of each class that has a free object; 0: none */
+    uint32_t slab_count, slab_capacity;
+    uint32_t with_free[ARENA_CLASSES]; /* slab + 1 of each class that has a free object; 0: none */
     uint32_t empty;                    /* slab + 1 */
     uint64_t live_bytes;
 };
@@ -58,7 +58,7 @@ static inline void *arena_at(const struct arena *a, uint32_t handle)
 }
 
 /* Bytes an object of n bytes really takes: n may grow to that in place. */
-uint32_t arena_room(uint32_t n);
+uint32_t arena_capacity(uint32_t n);
 
 /* An object of at least n bytes, undefined but for kind, which the caller sets at once. slab_limit: slabs there may be.
  * Returns 0: no room within the limit, or no memory. */

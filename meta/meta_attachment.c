@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Mounts: under file systems attached to directories. The directory's inode and everything made or imported below it
- * name the mount. Mounts do not nest. Neither a mount's directory nor one above it can be renamed or removed, so its
+ * Attachments: under file systems attached to directories. The directory's inode and everything made or imported below it
+ * name the attachment. Attachments do not nest. Neither an attachment's directory nor one above it can be renamed or removed, so its
  * path stays true.
  *
  * Dirty: the row says that something below was changed since attaching, content or names. It may say so without need,
@@ -97,7 +97,7 @@ int is_above_attachment(struct run *u, uint64_t directory)
     return 0;
 }
 
-/* --- for the daemon: mounts and workers as they are committed --------------------------------------------------------------- */
+/* --- for the daemon: attachments and workers as they are committed ------------------------------------------------ */
 
 bool meta_attachment_find(const struct meta *m, uint32_t attachment, struct meta_attachment_row *ret)
 {

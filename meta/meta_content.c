@@ -75,7 +75,7 @@ int extent_see(struct run *u, uint64_t inode, uint32_t block, struct meta_extent
     return r < 0 ? r : meta_extent_decode(value, ret);
 }
 
-bool extent_kept_by(const struct meta_extent *row, uint64_t worker)
+bool extent_held_by(const struct meta_extent *row, uint64_t worker)
 {
     for (uint32_t k = 0; k < row->replica_count; k++)
         if (row->replicas[k] == worker)

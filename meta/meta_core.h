@@ -6,12 +6,12 @@
  *
  *      meta_life.c       built from the base, leading and following, figures
  *      meta_execute.c    running a request, slots          meta_request.c  requests: made, decoded, fetched
- *      meta_op.c         the table of operations           meta_op_*.c     what they do
+ *      op/meta_op.c      the table of operations           op/meta_op_*.c  what they do
  *      meta_trash.c      removed inodes that are kept for a while
- *      meta_step.c       steps that operations share      meta_fsck.c     what is wrong with a row
- *      writeback/           writing changes back to a mount's store (writeback/writeback.h)
+ *      meta_step.c       steps that operations share       meta_fsck.c     what is wrong with a row
+ *      writeback/        writing changes back to an attachment's store (writeback/writeback.h)
  *      meta_content.c    layouts, sizes                    meta_origin.c   keys of under file systems
- *      meta_attachment.c      what mounts allow                 meta_access.c   permissions
+ *      meta_attachment.c what attachments allow            meta_access.c   permissions
  *      meta_acl.c        access control lists
  *      meta_own.c        whose own an inode is
  *      meta_batch.c      closing, committing, undoing, applying batches
@@ -19,13 +19,13 @@
  *      meta_notice.c     who holds a lease, and hears      meta_leases.c   the table of leases
  *      meta_resident.c   what rows mean for what is always in memory
  *      meta_scan.c       ranges through the layers         meta_see.c      single rows through the layers
- *      meta_session.c    sessions, slots, open handles     meta_registry.c     mounts and workers, in memory
+ *      meta_session.c    sessions, slots, open handles     meta_registry.c attachments and workers, in memory
  *      meta_record.c     committed records, in memory
  *      meta_fresh.c      when names of stores were last compared
  *      meta_tree.c       resident nodes and names          meta_rows.c     rows, delta
  *      meta_redo.c       log entries                       meta_format.c   rows as bytes
  *
- * An operation is one function (meta_op_*.c) that runs twice: dry, under the shared lock, on whatever thread has the
+ * An operation is one function (op/meta_op_*.c) that runs twice: dry, under the shared lock, on whatever thread has the
  * request, to find what is not in memory; then on the scribe, for good. It first sees all it needs (see_*), checks, and
  * returns what is wrong; after `if (u->dry) return 0` it only puts (put_*), which cannot fail.
  */
@@ -84,10 +84,10 @@ struct open_batch {
     uint64_t row_bytes; /* that the rows will take in the payload, about */
     struct buf ops;     /* encoded */
     struct row **chunks;
-    uint32_t chunk_count, chunk_room;
+    uint32_t chunk_count, chunk_capacity;
     struct value_chunk {
         struct value_chunk *next;
-        uint32_t used, room;
+        uint32_t used, capacity;
         uint8_t bytes[];
     } * values, *spare;
 };
@@ -100,7 +100,7 @@ static inline struct row *open_batch_row(const struct open_batch *o, uint32_t i)
 /* What the leader is doing about the trash: meta_trash.h. */
 struct trash_state {
     uint64_t now_ns;                       /* of the last tick */
-    uint64_t next_ns, attachments_version; /* the next pass begins then, or when mounts have changed */
+    uint64_t next_ns, attachments_version; /* the next pass begins then, or when attachments have changed */
     uint32_t attachment;                   /* where the pass is; 0: none is under way */
     uint64_t from_ns;
     uint64_t wanted_bytes, blocks_from_ns; /* for a full cache; no older entry has blocks */
@@ -136,7 +136,7 @@ struct meta {
         writeback_changed_ns[WRITEBACK_CHANGED_SLOTS]; /* the last report; see writeback_changed_at() */
     struct record_set records[RECORD_KINDS_MAX];
     struct fresh listed, looked;                /* directories that were listed whole; names that were seen there */
-    uint32_t attachment_next, attachment_limit; /* the next mount's id; as it is committed */
+    uint32_t attachment_next, attachment_limit; /* the next attachment's id; as it is committed */
 
     bool leading, purge_allowed;
     bool full; /* meta_set_full() */
@@ -196,7 +196,7 @@ int see_name(struct run *u, uint64_t parent, struct text name, struct meta_dentr
 int see_row(struct run *u, enum meta_table table, struct text key, struct text *ret);
 void see_depend(struct run *u, uint32_t batch);
 
-/* Loops over many inodes give back the room of their texts. */
+/* Loops over many inodes release the memory of their texts. */
 static inline uint32_t see_mark(const struct run *u)
 {
     return u->q->texts_used;
@@ -271,7 +271,7 @@ void put_grant(struct run *u);
 void open_reset(struct meta *m, uint64_t number);
 void open_fini(struct open_batch *o);
 
-/* --- what a row means for what is always in memory: sessions, slots, grants, mounts, workers (meta_resident.c) ------ */
+/* --- what a row means for what is always in memory: sessions, slots, grants, attachments, workers (meta_resident.c) --- */
 
 /* What stands in the layers for the key of r, or nothing (top NULL): adjust what is always in memory. */
 void row_now(struct meta *m, const struct row *r, const struct row *top);
@@ -381,7 +381,7 @@ static inline uint32_t lease_ms(const struct run *u)
 
 /* --- origins (meta_origin.c) --------------------------------------------------------------------------------------- */
 #define META_ORIGIN_KEY_MAX 4097
-/* The key within its mount. -ENOENT the mount is gone; -ENODATA it is not from there; -ENAMETOOLONG. */
+/* The key within its attachment. -ENOENT the attachment is gone; -ENODATA it is not from there; -ENAMETOOLONG. */
 int origin_key(struct run *u, const struct meta_inode *i, char key[META_ORIGIN_KEY_MAX], struct text *ret);
 /* It will have another place here: ufs_at becomes its whole key (in `key`, which must stay). */
 int origin_pin(struct run *u, struct meta_inode *i, char key[META_ORIGIN_KEY_MAX]);
@@ -402,9 +402,9 @@ void directory_changed(struct run *u, struct meta_inode *d, int entries, int lin
 /* Is `ancestor` on the way from `below` (included) up to the root? 1 or 0. */
 int is_above(struct run *u, uint64_t ancestor, const struct meta_inode *below);
 
-/* --- mounts (meta_attachment.c) ------------------------------------------------------------------------------------------ */
+/* --- attachments (meta_attachment.c) ------------------------------------------------------------------------------ */
 
-/* Takes no change of content or names. Also of a mount that is gone: what was below it is on its way out. */
+/* Takes no change of content or names. Also of an attachment that is gone: what was below it is on its way out. */
 bool read_only(const struct run *u, uint32_t attachment);
 bool has_ufs(const struct run *u, uint32_t attachment);
 bool is_cached(const struct run *u, uint32_t attachment);            /* mode cache: what its store has counts */
@@ -412,14 +412,14 @@ uint64_t max_staleness_ns(const struct run *u, uint32_t attachment); /* UINT64_M
 bool writes_back(const struct run *u, uint32_t attachment);          /* mode fs: what is here counts */
 bool listed_whole(const struct run *u,
                   uint32_t attachment); /* names are made and removed here: never look up one alone */
-/* Its row. Room: META_ATTACHMENT_MAX. */
+/* Its row. Reserve: META_ATTACHMENT_MAX. */
 void put_attachment(struct run *u, const struct meta_attachment_row *row);
 /* Something below it is written. put_reserve() counts with it. */
 void attachment_written(struct run *u, uint32_t attachment);
-/* Is it, or a directory below it, where a mount begins? 1 or 0. */
+/* Is it, or a directory below it, where an attachment begins? 1 or 0. */
 int is_above_attachment(struct run *u, uint64_t directory);
 
-/* One name of the inode is gone; puts its row, or what remains of it. Returns the `extra` of REDO_unlink. Room:
+/* One name of the inode is gone; puts its row, or what remains of it. Returns the `extra` of REDO_unlink. Reserve:
  * DROP_LINK_ROWS. */
 #define DROP_LINK_ROWS 2
 enum {
@@ -429,7 +429,7 @@ enum {
     LINK_NEVER = 3
 }; /* NEVER: gone, and no worker has a block of it */
 int drop_link(struct run *u, struct meta_inode *i);
-/* An inode without a name waits to be purged. held: somebody may have it open. Room: DROP_LINK_ROWS. */
+/* An inode without a name waits to be purged. held: somebody may have it open. Reserve: DROP_LINK_ROWS. */
 void put_orphan(struct run *u, struct meta_inode *i, bool held);
 /* An orphan gets a name in parent. Takes one row; the inode's row and the name are the caller's. */
 void orphan_adopt(struct run *u, struct meta_inode *i, const struct meta_inode *parent);
@@ -472,7 +472,7 @@ uint64_t content_allocated(const struct meta_inode *i);
 void content_count(const struct run *u, struct meta_inode *i);
 void content_recount(struct meta_inode *i, const struct meta_extent *before, const struct meta_extent *after);
 int extent_see(struct run *u, uint64_t inode, uint32_t block, struct meta_extent *ret); /* -ENOENT */
-bool extent_kept_by(const struct meta_extent *row, uint64_t worker);
+bool extent_held_by(const struct meta_extent *row, uint64_t worker);
 void extent_put(struct run *u, uint64_t inode, uint32_t block, const struct meta_extent *e);
 #define EXTENT_BYTES 160 /* to reserve for an extent row */
 /* Into the answer's data. */

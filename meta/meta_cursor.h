@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Bytes of rows and redo records. Encoders append to a bare pointer, room is the caller's promise; decoders walk a cursor
+ * Bytes of rows and redo records. Encoders append to a bare pointer, and the caller provides the space; decoders walk a cursor
  * that remembers its first error, so that they look at it once, at the end. Notation: meta_format.h.
  *
  * In a header because a row is decoded for every name that is looked up.
@@ -18,7 +18,7 @@
 
 /* --- varints ------------------------------------------------------------------------------------------------------- */
 
-/* Room: 10 bytes. */
+/* Max: 10 bytes. */
 static inline uint8_t *varint_put(uint8_t *p, uint64_t v)
 {
     while (v >= 0x80) {

@@ -227,7 +227,7 @@ static uint8_t *u32_put(uint8_t *p, uint32_t v)
     p = varint_put(p, row->count);                                                                                     \
     if (row->name.n)                                                                                                   \
         p = (uint8_t *)memcpy(p, row->name.p, row->name.n) + row->name.n;
-#define ROOM(most) assert(p - out <= (most));
+#define MAX_BYTES(most) assert(p - out <= (most));
 #define WHEN(name, bit, rule, fields)                                                                                  \
     if (which & (bit)) {                                                                                               \
         fields                                                                                                         \

@@ -10,22 +10,22 @@
  *
  * Keys (a key in the family "small" or "queue" begins with the table's letter):
  *
- *      inode    id be64                            mount    'M' id be32
- *      dentry   parent be64, name                  quota    'Q' id be64
- *      extent   inode be64, block be32             job      'J' id be64
- *      ttl      't' due be64, inode be64           worker   'W' id be64
- *      mirror   'm' see writeback/writeback_item.h       session  'S' id be64
- *      inline   'i' inode be64                     slot     's' session be64, slot be16
- *      xattr    'x' inode be64, name               grant    'g' kind u8
- *      orphan   'o' inode be64                     state    'a'
- *      record   'R' kind u8, key                   tally    'Y' mount be64
- *      trash    'T' mount be32, removed ns be64
+ *      inode      id be64                                attachment  'M' id be32
+ *      dentry     parent be64, name                      quota       'Q' id be64
+ *      extent     inode be64, block be32                 job         'J' id be64
+ *      ttl        't' due be64, inode be64               worker      'W' id be64
+ *      writeback  'm' see writeback/writeback_item.h     session     'S' id be64
+ *      inline     'i' inode be64                         slot        's' session be64, slot be16
+ *      xattr      'x' inode be64, name                   grant       'g' kind u8
+ *      orphan     'o' inode be64                         state       'a'
+ *      record     'R' kind u8, key                       tally       'Y' attachment be64
+ *      trash      'T' attachment be32, removed ns be64
  *
  * Values: meta_rows.def has a line for each field. Those that are one thing only begin with a version byte, too:
  *
  *      xattr, inline                the bytes after the version
  *      orphan   since u64 (ns)
- *      grant    limit v: ids below it were granted at some time. Kind 0: of inodes and sessions; 1: of mounts
+ *      grant    limit v: ids below it were granted at some time. Kind 0: of inodes and sessions; 1: of attachments
  */
 #pragma once
 
@@ -39,7 +39,7 @@
 
 /* Records of a level are written only when it is committed (META_OP level, cv upgrade finish).
  *      1  the beginning
- *      2  ack modes of mounts: redo kinds level and attachment_set, an ack mode among the flags of a mount row
+ *      2  ack modes of attachments: redo kinds level and attachment_set, an ack mode among the flags of an attachment row
  *      3  holes: INODE_COUNTED and META_HAS_ALLOCATED of an inode row, version 2 of an extent row
  *   4, 5  what the META_LEVEL_* names below say
  * A row that needs nothing of a later level looks as it always did, so a program of the first release reads whatever a
@@ -47,12 +47,13 @@
 #define META_FEATURE_LEVEL 5 /* the highest this program knows */
 #define META_LEVEL_ACKS    2
 #define META_LEVEL_STORES  4 /* schemes besides file and s3, and parameters for writing and costs */
-#define META_LEVEL_INTENTS 5 /* META_HAS_INTENT of a mirror row, the lanes with path keys, the parameter "attributes" */
-#define META_LEVEL_HOLES   3
-#define META_LEVEL_DRAIN   4 /* version 2 of a worker row */
-#define META_LEVEL_PARAMS  3 /* parameters of mounts that the first release has not */
+#define META_LEVEL_INTENTS                                                                                             \
+    5 /* META_HAS_INTENT of a writeback row, the lanes with path keys, the parameter "attributes" */
+#define META_LEVEL_HOLES  3
+#define META_LEVEL_DRAIN  4 /* version 2 of a worker row */
+#define META_LEVEL_PARAMS 3 /* parameters of attachments that the first release has not */
 #define META_LEVEL_WRITEBACK                                                                                           \
-    4                        /* ATTACHMENT_WRITEBACK, and with it the tables mirror and tally, and META_HAS_WRITEBACK */
+    4 /* ATTACHMENT_WRITEBACK, and with it the tables writeback and tally, and META_HAS_WRITEBACK */
 #define META_LEVEL_RECORDS 4 /* the table record */
 #define META_LEVEL_POSIX   4 /* sessions that use locks, ACLs, immutable and append-only inodes, the trash */
 #define META_LEVEL_BUNDLES 5 /* workers may use block store format 2 */
@@ -71,8 +72,8 @@
 #define META_SLOT_MAX        80   /* bytes of an encoded slot row */
 #define META_SLOTS_MAX       1024 /* per session */
 #define META_ATTACHMENTS_MAX 1024
-#define META_ATTACHMENT_MAX  16384 /* bytes of an encoded mount row */
-#define META_PATH_MAX        4096  /* of a mount, also its uri and the value of a param */
+#define META_ATTACHMENT_MAX  16384 /* bytes of an encoded attachment row */
+#define META_PATH_MAX        4096  /* of an attachment, also its uri and the value of a param */
 #define META_PARAMS_MAX      64
 #define META_WORKERS_MAX     4096
 #define META_WORKER_MAX      1100 /* bytes of an encoded worker row */
@@ -129,7 +130,7 @@ uint32_t meta_key_record(uint8_t kind, struct text key, uint8_t *out);
 /* Has the key the shape its table gives it? */
 bool meta_key_fits(enum meta_table table, struct text key);
 
-/* --- values. Encoders return the length written to out (room: stated there). Decoders: -CV_BAD_FORMAT,
+/* --- values. Encoders return the length written to out (its max is stated there). Decoders: -CV_BAD_FORMAT,
  * -CV_FORMAT_TOO_NEW; decoded text borrows from the value. ------------------------------------------------------- */
 
 /* Which optional fields an inode row has: META_HAS_RDEV ... */
@@ -159,7 +160,7 @@ enum inode_flag {
     INODE_FLAGS_ALL = 511 | INODE_IMMUTABLE | INODE_APPEND,
 };
 
-#define META_WRITEBACK_MAX 8576 /* bytes of an encoded mirror row */
+#define META_WRITEBACK_MAX 8576 /* bytes of an encoded writeback row */
 #define META_TALLY_MAX     192
 #define META_UPLOAD_ID_MAX 1023
 #define META_MESSAGE_MAX   400
@@ -197,9 +198,9 @@ enum inode_flag {
 #include "meta/meta_rows.def"
 // clang-format on
 
-uint32_t meta_u64_encode(uint64_t fixed, uint8_t *out); /* orphan: version, u64. Room: 16 */
+uint32_t meta_u64_encode(uint64_t fixed, uint8_t *out); /* orphan: version, u64. Max: 16 */
 int meta_u64_decode(struct text value, uint64_t *ret);
-uint32_t meta_limit_encode(uint64_t limit, uint8_t *out); /* grant. Room: 16 */
+uint32_t meta_limit_encode(uint64_t limit, uint8_t *out); /* grant. Max: 16 */
 int meta_limit_decode(struct text value, uint64_t *ret);
 
 #define ATTACHMENT_ROW_ACK 8 /* bit in flags */
@@ -213,6 +214,6 @@ static inline void meta_attachment_set_ack(struct meta_attachment_row *m, uint8_
 }
 /* At most META_ATTACHMENT_MAX in a row that decodes. */
 uint32_t meta_attachment_bytes(const struct meta_attachment_row *m);
-/* Params one by one. put: room 16 + both lengths; returns the end. next: false after the last. */
+/* Params one by one. put: writes at most 16 + both lengths; returns the end. next: false after the last. */
 uint8_t *meta_param_put(uint8_t *p, struct text name, struct text value);
 bool meta_param_next(struct text *params, struct text *name, struct text *value);

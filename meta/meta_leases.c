@@ -19,7 +19,7 @@ struct lease {
     uint64_t until_ns;    /* of its last grant, or of being hot */
     uint64_t hot_stamp;   /* shared-hot: nobody gets it, and a NOTICE_ALL with this stamp has ended its grants */
     struct grant *grants; /* sorted by session */
-    uint32_t count, room;
+    uint32_t count, capacity;
 };
 
 struct lease_call {
@@ -112,7 +112,7 @@ bool leases_inheriting(const struct leases *t, uint64_t now_ns)
 
 static void lease_free(struct leases *t, struct lease *l)
 {
-    t->bytes -= sizeof(*l) + l->room * sizeof(*l->grants);
+    t->bytes -= sizeof(*l) + l->capacity * sizeof(*l->grants);
     link_table_remove(&t->keys, &l->link);
     list_remove(&l->of_age);
     free(l->grants);
@@ -163,25 +163,25 @@ static struct lease *lease_get(struct leases *t, uint64_t key, uint64_t now_ns)
 /* Keep only the grants whose holders may still use them. */
 static void lease_prune(const struct leases *t, struct lease *l, uint64_t now_ns)
 {
-    uint32_t kept = 0;
+    uint32_t remaining = 0;
     for (uint32_t i = 0; i < l->count; i++) {
         const struct lease_holder *h = living_holder(t, l->grants[i].session, now_ns);
         if (h && now_ns < l->grants[i].until_ns && !(l->hot_stamp && h->seen >= l->hot_stamp))
-            l->grants[kept++] = l->grants[i];
+            l->grants[remaining++] = l->grants[i];
     }
-    l->count = kept;
+    l->count = remaining;
 }
 
 static bool lease_grow(struct leases *t, struct lease *l, uint64_t now_ns)
 {
-    uint32_t more = max(l->room, 1u);
+    uint32_t more = max(l->capacity, 1u);
     if (!make_room(t, more * sizeof(*l->grants), now_ns))
         return false;
-    struct grant *grants = reallocarray(l->grants, l->room + more, sizeof(*grants));
+    struct grant *grants = reallocarray(l->grants, l->capacity + more, sizeof(*grants));
     if (!grants)
         return false;
     l->grants = grants;
-    l->room += more;
+    l->capacity += more;
     t->bytes += more * sizeof(*grants);
     return true;
 }
@@ -206,9 +206,9 @@ static bool grant(struct leases *t, uint64_t session, uint64_t key, uint64_t now
         return false;
     uint32_t at = grant_place(l, session);
     if (at == l->count || l->grants[at].session != session) {
-        if (l->count == l->room)
+        if (l->count == l->capacity)
             lease_prune(t, l, now_ns);
-        if (l->count == l->room && !lease_grow(t, l, now_ns))
+        if (l->count == l->capacity && !lease_grow(t, l, now_ns))
             return false;
         at = grant_place(l, session);
         memmove(&l->grants[at + 1], &l->grants[at], (l->count++ - at) * sizeof(*l->grants));

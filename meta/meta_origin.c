@@ -2,7 +2,7 @@
 /*
  * Puts together the key of a file or directory in its under file system, on the way up the tree. ufs_at is its name
  * within its parent's key, "/" when that is empty ("a//b", "a/"). After a move to another directory it is '/' and the
- * whole key within the mount, since the object was moved here and not there.
+ * whole key within the attachment, since the object was moved here and not there.
  */
 #include "meta/meta_core.h"
 

@@ -34,11 +34,11 @@ static const struct name *name_of(const struct tree *t, const struct meta_inode 
     return n && name_child(n) == i->id ? n : NULL;
 }
 
-struct text meta_path(const struct meta *m, uint64_t inode, char *room, uint32_t size, uint32_t *budget,
+struct text meta_path(const struct meta *m, uint64_t inode, char *buffer, uint32_t size, uint32_t *budget,
                       bool *ret_whole)
 {
     struct meta_inode i;
-    char *p = room + size, unknown[32];
+    char *p = buffer + size, unknown[32];
     bool named = true;
     *ret_whole = false;
     if (!resident(&m->tree, inode, &i) || !i.nlink)
@@ -51,7 +51,7 @@ struct text meta_path(const struct meta *m, uint64_t inode, char *room, uint32_t
             snprintf(unknown, sizeof(unknown), "<inode %" PRIu64 ">", i.id);
         struct text name = n ? name_text(n) : text_of(unknown);
         named &= n != NULL;
-        if (name.n >= (uint32_t)(p - room))
+        if (name.n >= (uint32_t)(p - buffer))
             break;
         p = memcpy(p - name.n, name.p, name.n);
         if (!resident(&m->tree, i.parent, &i))
@@ -59,5 +59,5 @@ struct text meta_path(const struct meta *m, uint64_t inode, char *room, uint32_t
         *--p = '/';
     }
     *ret_whole = named && i.id == META_ROOT;
-    return (struct text){p, (uint32_t)(room + size - p)};
+    return (struct text){p, (uint32_t)(buffer + size - p)};
 }

@@ -7,7 +7,7 @@
 
 #include "meta/meta.h"
 
-/* Write the path into the end of room and return it; a directory's ends with '/'. Each name that is compared takes one from *budget.
+/* Write the path into the end of buffer and return it; a directory's ends with '/'. Each name that is compared takes one from *budget.
  * A name that is not found stands as "<inode 123>", and then *ret_whole is false. Empty: the inode is not in memory, or deleted. [R] */
-struct text meta_path(const struct meta *m, uint64_t inode, char *room, uint32_t size, uint32_t *budget,
+struct text meta_path(const struct meta *m, uint64_t inode, char *buffer, uint32_t size, uint32_t *budget,
                       bool *ret_whole);

@@ -37,7 +37,7 @@ void open_reset(struct meta *m, uint64_t number)
     while (o->values) {
         struct value_chunk *c = o->values;
         o->values = c->next;
-        if (o->spare || c->room > VALUE_CHUNK) {
+        if (o->spare || c->capacity > VALUE_CHUNK) {
             free(c);
         } else {
             c->next = NULL;
@@ -53,13 +53,13 @@ void open_reset(struct meta *m, uint64_t number)
 static int reserve_rows(struct open_batch *o, uint32_t rows)
 {
     while (o->row_count + rows > o->chunk_count * ROW_CHUNK) {
-        if (o->chunk_count == o->chunk_room) {
-            uint32_t room = o->chunk_room ? o->chunk_room * 2 : 8;
-            struct row **chunks = realloc(o->chunks, room * sizeof(*chunks));
+        if (o->chunk_count == o->chunk_capacity) {
+            uint32_t capacity = o->chunk_capacity ? o->chunk_capacity * 2 : 8;
+            struct row **chunks = realloc(o->chunks, capacity * sizeof(*chunks));
             if (!chunks)
                 return -ENOMEM;
             o->chunks = chunks;
-            o->chunk_room = room;
+            o->chunk_capacity = capacity;
         }
         o->chunks[o->chunk_count] = malloc(ROW_CHUNK * sizeof(struct row));
         if (!o->chunks[o->chunk_count])
@@ -71,17 +71,17 @@ static int reserve_rows(struct open_batch *o, uint32_t rows)
 
 static int reserve_values(struct open_batch *o, uint64_t bytes)
 {
-    if (o->values && o->values->room - o->values->used >= bytes)
+    if (o->values && o->values->capacity - o->values->used >= bytes)
         return 0;
     struct value_chunk *c = o->spare;
-    if (c && c->room >= bytes) {
+    if (c && c->capacity >= bytes) {
         o->spare = c->next;
     } else {
-        uint64_t room = max(bytes, (uint64_t)VALUE_CHUNK);
-        c = malloc(sizeof(*c) + room);
+        uint64_t capacity = max(bytes, (uint64_t)VALUE_CHUNK);
+        c = malloc(sizeof(*c) + capacity);
         if (!c)
             return -ENOMEM;
-        c->room = (uint32_t)room;
+        c->capacity = (uint32_t)capacity;
     }
     c->used = 0;
     c->next = o->values;
@@ -93,7 +93,7 @@ int put_reserve(struct run *u, uint32_t rows, uint64_t bytes)
 {
     struct meta *m = u->m;
     assert(!u->dry);
-    rows += 3; /* a slot, a grant, a mount may come with it */
+    rows += 3; /* a slot, a grant, an attachment may come with it */
     bytes += 256 + m->attachments.largest;
     rows += WRITEBACK_HOOK_ROWS;
     bytes += WRITEBACK_HOOK_BYTES;
@@ -113,7 +113,7 @@ int put_reserve_ops(struct run *u, uint32_t ops)
 /* Bytes from what put_reserve() made sure of. */
 static uint8_t *value_take(struct open_batch *o, uint32_t n)
 {
-    assert(o->values && o->values->room - o->values->used >= n);
+    assert(o->values && o->values->capacity - o->values->used >= n);
     uint8_t *p = o->values->bytes + o->values->used;
     o->values->used += n;
     return p;
@@ -218,7 +218,7 @@ void put_op(struct run *u, enum redo_kind kind, uint64_t inode, uint64_t other, 
     uint8_t bytes[64];
     uint32_t n = redo_op_encode(&op, bytes);
     int r = buf_append(&o->ops, bytes, n);
-    assert(r == 0); /* put_reserve() made room */
+    assert(r == 0); /* put_reserve() allocated it */
     o->op_count++;
 }
 

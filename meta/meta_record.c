@@ -3,7 +3,7 @@
 
 #include "meta/meta_core.h"
 
-#define FIRST_ROOM 16u
+#define FIRST_CAPACITY 16u
 
 /* Where the key is, or belongs. Returns whether it is there. */
 static bool seek(const struct record_set *s, struct text key, uint32_t *ret)
@@ -51,13 +51,13 @@ static void remove_at(struct record_set *s, uint32_t at)
 
 static int insert_at(struct record_set *s, uint32_t at, struct text key, const struct meta_record_row *row)
 {
-    if (s->count == s->room) {
-        uint32_t room = max(2 * s->room, FIRST_ROOM);
-        struct rec_record **records = realloc(s->records, room * sizeof(*records));
+    if (s->count == s->capacity) {
+        uint32_t capacity = max(2 * s->capacity, FIRST_CAPACITY);
+        struct rec_record **records = realloc(s->records, capacity * sizeof(*records));
         if (!records)
             return -ENOMEM;
         s->records = records;
-        s->room = room;
+        s->capacity = capacity;
     }
     struct rec_record *r = malloc(sizeof(*r) + key.n + row->content.n);
     if (!r)

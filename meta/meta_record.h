@@ -24,7 +24,7 @@ bool meta_record_next(const struct meta *m, enum record_kind kind, struct text a
 /* The records of one kind, sorted by key. All zero is an empty set. */
 struct record_set {
     struct rec_record **records; /* each in one block with its texts */
-    uint32_t count, room;
+    uint32_t count, capacity;
     uint64_t value_bytes;
 };
 
@@ -32,7 +32,7 @@ struct record_set {
 int records_commit(struct meta *m, const struct row *r);
 void records_fini(struct meta *m);
 
-/* meta_op_record.c, for operations that check rights and room themselves. record_see() gives the newest version, committed or not,
+/* meta_op_record.c, for operations that check rights and limits themselves. record_see() gives the newest version, committed or not,
  * or the revision RECORD_ABSENT. Reserve for all records of a change first; that uses the request's data. */
 struct run;
 struct rec_record record_see(struct run *u, uint8_t kind, struct text key);

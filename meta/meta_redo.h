@@ -65,12 +65,12 @@ const char *redo_kind_name(uint8_t kind);
  *                                                         blocks of it
  *      changes                           a claimed one    the session           number of its last change
  *      fence                             the file         rows                  their epoch
- *      attachment_add, attachment_remove           its directory    the mount
- *      attachment_set                         its directory    the mount             its enum attachment_ack
+ *      attachment_add, attachment_remove its directory    the attachment
+ *      attachment_set                    its directory    the attachment        its enum attachment_ack
  *      import                            the directory    names that are new    names other objects took over (each with an
  *                                                                               unlink or rmdir)
  *      sweep                             the directory    names removed (likewise)
- *      mirror                            the inode        its enum writeback_step  1 somebody may wait for this
+ *      writeback                         the inode        enum writeback_step   1 somebody may wait for this
  *      clean                             the file         extent rows removed   its new base_version
  *      worker                            the worker       its enum worker_duty  1 it is in
  *      session_open, session_close       the session
@@ -85,7 +85,7 @@ struct redo_op {
     uint32_t uid;
     uint64_t session, inode, other, extra;
 };
-uint32_t redo_op_encode(const struct redo_op *op, uint8_t *out); /* room: 64 */
+uint32_t redo_op_encode(const struct redo_op *op, uint8_t *out); /* max: 64 */
 
 struct redo_row {
     enum meta_table table;

@@ -49,13 +49,13 @@ static struct registry_row *add(struct registry *k, uint64_t id)
     uint32_t at = seek(k, id);
     if (at < k->count && k->rows[at]->id == id)
         return k->rows[at];
-    if (k->count == k->room) {
-        uint32_t room = k->room ? k->room * 2 : 16;
-        struct registry_row **rows = realloc(k->rows, room * sizeof(*rows));
+    if (k->count == k->capacity) {
+        uint32_t capacity = k->capacity ? k->capacity * 2 : 16;
+        struct registry_row **rows = realloc(k->rows, capacity * sizeof(*rows));
         if (!rows)
             return NULL;
         k->rows = rows;
-        k->room = room;
+        k->capacity = capacity;
     }
     struct registry_row *r = calloc(1, sizeof(*r));
     if (!r)
@@ -111,7 +111,7 @@ static struct attachment_owner owner_of(const struct meta_attachment_row *row)
     return o;
 }
 
-/* A row of the other table does not decode as a mount, or as nonsense nobody looks at. */
+/* A row of the other table does not decode as an attachment, or as nonsense nobody looks at. */
 static void decode(struct registry_row *r)
 {
     if (!r->now ||

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Rows of small tables that are always in memory: mounts, their tallies, workers. Each row is kept twice, as executed (now) and as
+ * Rows of small tables that are always in memory: attachments, their tallies, workers. Each row is kept twice, as executed (now) and as
  * committed, so that undoing a batch need not ask the base. Owner: the scribe; readers look under the shared lock.
  */
 #pragma once
@@ -17,18 +17,18 @@ struct registry_row {
     uint8_t *now, *committed; /* values; NULL: there is no such row */
     uint32_t now_n, committed_n;
     uint32_t batch;                        /* low bits; of now */
-    struct meta_attachment_row attachment; /* now, decoded, of a mount */
+    struct meta_attachment_row attachment; /* now, decoded, of an attachment */
     struct attachment_owner owner;         /* its uid, gid and umask */
     uint64_t staleness_ns;                 /* its max_staleness; UINT64_MAX: never asked again */
     struct attachment_writeback writeback;
-    /* The leader's note. Of a tally: no queued inode is due before it. Of a worker: when it last asked the mirror for work.
-     * Of a mount: when an upload last made progress. */
+    /* The leader's note. Of a tally: no queued inode is due before it. Of a worker: when it last asked for write-back work.
+     * Of an attachment: when an upload last made progress. */
     uint64_t hint_ns;
 };
 
 struct registry {
     struct registry_row **rows; /* by id */
-    uint32_t count, room;
+    uint32_t count, capacity;
     uint32_t largest; /* bytes of the largest row ever */
     uint64_t version; /* counts committed changes */
 };

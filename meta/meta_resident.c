@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Keeps what is always in memory (sessions, slots, mounts, workers, grants, orphans) in step with its rows: row_now()
+ * Keeps what is always in memory (sessions, slots, attachments, workers, grants, orphans) in step with its rows: row_now()
  * when a row is executed, undone or applied, row_committed() when it is committed or applied.
  */
 #include "base/log.h"
@@ -101,9 +101,9 @@ int meta_reassert(struct meta *m, uint64_t session, uint64_t inode, uint64_t han
     return r;
 }
 
-/* --- mounts and workers ------------------------------------------------------------------------------------------------------ */
+/* --- attachments and workers -------------------------------------------------------------------------------------- */
 
-static struct registry *kept_of(struct meta *m, const struct row *r, uint64_t *id)
+static struct registry *registry_of(struct meta *m, const struct row *r, uint64_t *id)
 {
     *id = r->table == META_TABLE_attachment ? get_be32(r->key + 1) : get_be64(r->key + 1);
     return r->table == META_TABLE_attachment ? &m->attachments
@@ -119,16 +119,16 @@ static struct text value_or_none(const struct row *r)
 static int registry_row_now(struct meta *m, const struct row *r, const struct row *top)
 {
     uint64_t id;
-    struct registry *k = kept_of(m, r, &id);
+    struct registry *k = registry_of(m, r, &id);
     return top ? registry_now(k, id, value_or_none(top), top->batch) : registry_undone(k, id);
 }
 
 static void registry_row_committed(struct meta *m, const struct row *r)
 {
     uint64_t id;
-    struct registry *k = kept_of(m, r, &id);
+    struct registry *k = registry_of(m, r, &id);
     if (registry_committed(k, id, value_or_none(r)) < 0)
-        log_fatal(-ENOMEM, "keep a mount or worker");
+        log_fatal(-ENOMEM, "keep an attachment or worker");
 }
 
 /* --- any row ------------------------------------------------------------------------------------------------------------------- */
@@ -167,7 +167,7 @@ void row_now(struct meta *m, const struct row *r, const struct row *top)
     case META_TABLE_tally:
     case META_TABLE_worker:
         if (registry_row_now(m, r, top) < 0)
-            log_fatal(-ENOMEM, "keep a mount or worker");
+            log_fatal(-ENOMEM, "keep an attachment or worker");
         break;
     default: break;
     }

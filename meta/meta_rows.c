@@ -153,7 +153,7 @@ static uint32_t below(const struct order_node *node, enum meta_family family, st
     return low;
 }
 
-/* Make room in a full node: its upper half goes to a new right neighbour; all of nothing when insertion is at its end, so
+/* Split a full node: its upper half goes to a new right neighbour; all of nothing when insertion is at its end, so
  * that names created in order leave full nodes behind. */
 static struct order_node *split(struct order *o, struct order_node *node, uint32_t at)
 {
@@ -313,14 +313,14 @@ struct meta_delta *delta_new(uint64_t from_applied)
 
 int delta_reserve(struct meta_delta *d)
 {
-    if (d->payload_count < d->payload_room)
+    if (d->payload_count < d->payload_capacity)
         return 0;
-    size_t room = d->payload_room ? d->payload_room * 2 : 1024;
-    struct meta_payload **payloads = realloc(d->payloads, room * sizeof(struct meta_payload *));
+    size_t capacity = d->payload_capacity ? d->payload_capacity * 2 : 1024;
+    struct meta_payload **payloads = realloc(d->payloads, capacity * sizeof(struct meta_payload *));
     if (!payloads)
         return -ENOMEM;
     d->payloads = payloads;
-    d->payload_room = room;
+    d->payload_capacity = capacity;
     return 0;
 }
 
@@ -345,7 +345,7 @@ void delta_put(struct meta_delta *d, struct row *r)
 
 void delta_hold(struct meta_delta *d, struct meta_payload *p, uint64_t bytes, uint32_t operations)
 {
-    assert(d->payload_count < d->payload_room);
+    assert(d->payload_count < d->payload_capacity);
     d->payloads[d->payload_count++] = p;
     d->bytes += bytes;
     d->operations += operations;

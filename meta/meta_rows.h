@@ -95,7 +95,7 @@ struct meta_delta {
     struct row_table table;
     struct order order;
     struct meta_payload **payloads; /* held until the delta is freed */
-    size_t payload_count, payload_room;
+    size_t payload_count, payload_capacity;
     uint64_t operations, bytes;
     struct meta_state state; /* at sealing */
     uint64_t from_applied;
@@ -109,7 +109,7 @@ struct meta_delta {
 
 struct meta_delta *delta_new(uint64_t from_applied);
 
-/* Room to hold on to one more payload. Errors: -ENOMEM. */
+/* Reserve capacity for one more payload. Errors: -ENOMEM. */
 int delta_reserve(struct meta_delta *d);
 /* Keep a committed row, in place of an older one of the same key. Out of memory stops the node: a committed row cannot
  * be refused. */

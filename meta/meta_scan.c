@@ -28,7 +28,7 @@ static void pick(struct scan *s, const struct row *r)
 static int overlay_collect(struct scan *s)
 {
     const struct meta *m = s->u->m;
-    uint32_t most = m->overlay_rows_of[s->table], kept = 0;
+    uint32_t most = m->overlay_rows_of[s->table], unique = 0;
     if (!most)
         return 0;
     s->overlay = malloc(most * sizeof(*s->overlay));
@@ -45,9 +45,9 @@ static int overlay_collect(struct scan *s)
     if (s->overlay_count)
         qsort(s->overlay, s->overlay_count, sizeof(*s->overlay), compare_flight);
     for (uint32_t i = 0; i < s->overlay_count; i++)
-        if (!kept || !text_equal(row_key(s->overlay[kept - 1]), row_key(s->overlay[i])))
-            s->overlay[kept++] = s->overlay[i];
-    s->overlay_count = kept;
+        if (!unique || !text_equal(row_key(s->overlay[unique - 1]), row_key(s->overlay[i])))
+            s->overlay[unique++] = s->overlay[i];
+    s->overlay_count = unique;
     return 0;
 }
 

@@ -6,7 +6,7 @@
  */
 #include "meta/meta_core.h"
 
-#define TEXTS_ROOM (64u << 10)
+#define TEXTS_CAPACITY (64u << 10)
 
 /* --- needs ----------------------------------------------------------------------------------------------------------- */
 
@@ -46,12 +46,12 @@ static int need_add(struct run *u, const struct meta_need *need, struct text key
     if (q->need_count >= META_NEEDS_MAX)
         return -E2BIG;
     if (q->need_count == q->need_room) {
-        uint32_t room = q->need_room ? q->need_room * 2 : 16;
-        struct meta_need *needs = realloc(q->needs, room * sizeof(*needs));
+        uint32_t capacity = q->need_room ? q->need_room * 2 : 16;
+        struct meta_need *needs = realloc(q->needs, capacity * sizeof(*needs));
         if (!needs)
             return -ENOMEM;
         q->needs = needs;
-        q->need_room = room;
+        q->need_room = capacity;
     }
     struct meta_need *n = &q->needs[q->need_count];
     *n = *need;
@@ -136,9 +136,9 @@ static int keep_text(struct meta_request *q, struct text *t)
 {
     if (!t->n)
         return 0;
-    if (!q->texts && !(q->texts = malloc(TEXTS_ROOM)))
+    if (!q->texts && !(q->texts = malloc(TEXTS_CAPACITY)))
         return -ENOMEM;
-    assert(q->texts_used + t->n <= TEXTS_ROOM);
+    assert(q->texts_used + t->n <= TEXTS_CAPACITY);
     char *to = (char *)q->texts + q->texts_used;
     memcpy(to, t->p, t->n);
     q->texts_used += t->n;

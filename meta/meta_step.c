@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Steps that operations share: finding and checking what a message names, in Linux's order, and creating and removing
- * inodes with their names. They call what is below them (see_*, put_*, mounts, origins, content), never an operation.
+ * inodes with their names. They call what is below them (see_*, put_*, attachments, origins, content), never an operation.
  */
 #include <dirent.h>
 
@@ -23,7 +23,7 @@ int check_name(struct text name)
     return memchr(name.p, '/', name.n) || memchr(name.p, 0, name.n) ? -EINVAL : 0;
 }
 
-/* How soon the answer may leave goes by the mounts of what it is about: the strictest of them (master_ack.h). */
+/* How soon the answer may leave goes by the attachments of what it is about: the strictest of them (master_ack.h). */
 static void about(struct run *u, const struct meta_inode *i)
 {
     const struct registry_row *k = i->attachment ? registry_find(&u->m->attachments, i->attachment) : NULL;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The trash of a mount (docs/trash.md). An inode that loses its last name there becomes an orphan that is not purged: it has
+ * The trash of an attachment (docs/trash.md). An inode that loses its last name there becomes an orphan that is not purged: it has
  * trashed_ns, and a row in the table trash instead of one in the table orphan. For clients it is gone, like any orphan.
  *
- * The table is sorted by mount and time. An entry that may have blocks stands there a second time, under mount 0, so that a
- * full cache finds the oldest of all mounts without reading past small files.
+ * The table is sorted by attachment and time. An entry that may have blocks stands there a second time, under attachment 0, so that a
+ * full cache finds the oldest of all attachments without reading past small files.
  *
  *      meta_op_trash.c  listing, restoring, purging, expiry
  *      meta_trash.c     the rows
@@ -13,7 +13,7 @@
 
 #include "meta/meta_core.h"
 
-#define TRASH_WITH_BLOCKS      0 /* instead of a mount */
+#define TRASH_WITH_BLOCKS      0 /* instead of an attachment */
 #define TRASH_KEY_BYTES        13
 #define TRASH_ATTACHMENT_BYTES 5     /* of a key, before the time */
 #define TRASH_SCAN_ROWS        1024u /* asked of the base at a time: it may still have many that were purged */
@@ -22,16 +22,16 @@
 
 struct text trash_key(uint32_t attachment, uint64_t removed_ns, uint8_t key[TRASH_KEY_BYTES]);
 
-/* How long the mount keeps what is removed. 0 also of a mount that is gone, and while the master's disk is full. */
+/* How long the attachment keeps what is removed. 0 also of an attachment that is gone, and while the master's disk is full. */
 uint64_t trash_keep_ns(const struct run *u, uint32_t attachment);
-/* See to it that an entry of this mount and time will expire. */
+/* See to it that an entry of this attachment and time will expire. */
 void trash_expect(struct run *u, uint32_t attachment, uint64_t removed_ns);
 
-/* drop_link() for a name that a user removes. Room: that of drop_link(), TRASH_ROWS and TRASH_BYTES. */
+/* drop_link() for a name that a user removes. Reserve: that of drop_link(), TRASH_ROWS and TRASH_BYTES. */
 int trash_drop_link(struct run *u, struct meta_inode *i, uint64_t parent, struct text name);
 
 /* Take an inode out of the trash. Its row is the caller's to put. */
 void trash_take_out(struct run *u, struct meta_inode *i, bool has_blocks);
 
-/* Has the mount any entry? 1 or 0. */
+/* Has the attachment any entry? 1 or 0. */
 int trash_see_any(struct run *u, uint32_t attachment);

@@ -51,13 +51,13 @@ static uint32_t hash_of(const struct tree *t, uint32_t handle)
 static int index_add_segment(struct tree_index *x)
 {
     uint32_t segment = x->buckets / SEGMENT;
-    if (segment == x->segment_room) {
-        uint32_t room = x->segment_room ? x->segment_room * 2 : 8;
-        uint32_t **segments = realloc(x->segments, room * sizeof(*segments));
+    if (segment == x->segment_capacity) {
+        uint32_t capacity = x->segment_capacity ? x->segment_capacity * 2 : 8;
+        uint32_t **segments = realloc(x->segments, capacity * sizeof(*segments));
         if (!segments)
             return -ENOMEM;
         x->segments = segments;
-        x->segment_room = room;
+        x->segment_capacity = capacity;
     }
     x->segments[segment] = calloc(SEGMENT, sizeof(uint32_t));
     if (!x->segments[segment])
@@ -403,7 +403,7 @@ void tree_put_node(struct tree *t, uint64_t id, bool directory, struct text row,
         if (row.n == 0) { /* absent: of which kind it was does not matter */
             directory = !directory;
         } else {
-            tree_forget_node(t, id); /* it was kept as absent */
+            tree_forget_node(t, id); /* it was cached as absent */
             handle = node_find(t, id);
             assert(!handle);
             n = NULL;
@@ -411,7 +411,7 @@ void tree_put_node(struct tree *t, uint64_t id, bool directory, struct text row,
     }
     if (n) {
         touch(&n->object);
-        if (arena_room(node_size(directory, n->object.size)) == arena_room(node_size(directory, row.n)))
+        if (arena_capacity(node_size(directory, n->object.size)) == arena_capacity(node_size(directory, row.n)))
             node_fill(n, row, batch);
         else
             node_move(t, handle, row, batch);

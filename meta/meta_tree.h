@@ -11,7 +11,7 @@
  *        | complete               | child 12   | child 13   | absent     order; child ids, not pointers
  *
  * A directory is complete when every name in it is here: then a name that is not here does not exist. A name of a
- * directory that is not complete may be kept as absent. Ancestors stay: a directory with names here is not evicted, nor
+ * directory that is not complete may be cached as absent. Ancestors stay: a directory with names here is not evicted, nor
  * is the name of a directory that is here.
  *
  * Eviction is a clock over the slabs of the arena. Readers (shared lock) set the bit "used" and change nothing else.
@@ -49,7 +49,7 @@ struct directory {
     uint8_t row[];
 };
 
-/* 28 bytes, then the name. child 0: absent. Which batch changed it last is not kept: every change of a name changes the row
+/* 28 bytes, then the name. child 0: absent. Which batch changed it last is not stored: every change of a name changes the row
  * of its directory too, and whoever asks for a name has seen that. */
 struct name {
     struct arena_object object; /* next: in its bucket; length of the name; type: DT_* */
@@ -62,7 +62,7 @@ struct name {
 /* Linear hashing: buckets of handles, chained through arena_object.next. */
 struct tree_index {
     uint32_t **segments;
-    uint32_t segment_room, buckets, count;
+    uint32_t segment_capacity, buckets, count;
     uint64_t bytes;
 };
 

@@ -64,14 +64,14 @@ uint64_t raft_log_last_of_term(const struct raft_log *log, uint64_t term, uint64
 
 int raft_log_reserve(struct raft_log *log, uint32_t runs)
 {
-    if (log->run_room - log->run_count >= runs)
+    if (log->run_capacity - log->run_count >= runs)
         return 0;
-    uint32_t room = max(2 * log->run_room, log->run_count + runs);
-    struct raft_run *p = realloc(log->runs, room * sizeof(*p));
+    uint32_t capacity = max(2 * log->run_capacity, log->run_count + runs);
+    struct raft_run *p = realloc(log->runs, capacity * sizeof(*p));
     if (!p)
         return -ENOMEM;
     log->runs = p;
-    log->run_room = room;
+    log->run_capacity = capacity;
     return 0;
 }
 

@@ -192,7 +192,7 @@ static struct raft_waiting *read_at(struct raft *r, uint64_t number)
     return &r->reads[number % RAFT_READS_MAX];
 }
 
-/* Answer a waiting read: to our application, or to the follower that asked. False: no room, later. */
+/* Answer a waiting read: to our application, or to the follower that asked. False: the queue is full, retry later. */
 static bool answer(struct raft *r, struct raft_waiting *w, int result)
 {
     if (w->answered)

@@ -110,9 +110,9 @@ void raft_peer_send(struct raft *r, struct raft_peer *p)
         return;
     }
     while (p->next <= last && p->next - 1 - p->match < p->window) {
-        uint64_t room = p->window - (p->next - 1 - p->match);
+        uint64_t window_left = p->window - (p->next - 1 - p->match);
         uint64_t count = min(most, last + 1 - p->next);
-        count = min(count, room);
+        count = min(count, window_left);
         if (!send_entries(r, p, count))
             return;
         if (p->accepted + 1 >= p->next)

@@ -43,7 +43,7 @@ struct raft_log {
     uint64_t durable;     /* the disk has the log up to here */
     uint64_t loaded;      /* what was on disk at the start and is still in the log */
     struct raft_run *runs;
-    uint32_t run_count, run_room;
+    uint32_t run_count, run_capacity;
 
     /* Write units are numbered; claims[seq % max] is how far the log is durable once that unit is. */
     uint64_t queued_seq, written_seq;
@@ -199,7 +199,7 @@ uint64_t raft_log_run_first(const struct raft_log *log, uint64_t index);
 /* Highest index <= upto with this term, or 0. */
 uint64_t raft_log_last_of_term(const struct raft_log *log, uint64_t term, uint64_t upto);
 
-/* Room for that many more runs. Errors: -ENOMEM. */
+/* Reserve capacity for that many more runs. Errors: -ENOMEM. */
 int raft_log_reserve(struct raft_log *log, uint32_t runs);
 
 void raft_log_append(struct raft_log *log, uint64_t term);

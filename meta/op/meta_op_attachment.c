@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Attaching under file systems to directories, detaching them (the directory becomes an orphan with all that is below it,
- * purged in steps), listing them; and the rows of workers. What a mount means to other operations: meta_attachment.c.
+ * purged in steps), listing them; and the rows of workers. What an attachment means to other operations: meta_attachment.c.
  */
 #include "meta/op/meta_op.h"
 #include "meta/meta_trash.h"
@@ -71,7 +71,7 @@ static int check_attachment(const struct run *u, const struct msg_attachment_add
     return u->m->attachments.count >= META_ATTACHMENTS_MAX ? -ENOSPC : 0;
 }
 
-/* Programs of the first release refuse a mount with a parameter that they do not know: it would be lost to them. */
+/* Programs of the first release refuse an attachment with a parameter that they do not know: it would be lost to them. */
 static int check_param(const struct run *u, struct text name)
 {
     static const char *const first[] = {"endpoint",      "region",     "access_key", "secret_key",
@@ -88,8 +88,8 @@ static int check_param(const struct run *u, struct text name)
     return u->m->level < needed ? -CV_LEVEL_TOO_LOW : 0;
 }
 
-/* Params as the row has them, in room bytes. */
-static int pack_params(const struct run *u, const struct wire_list *params, uint8_t *p, uint32_t room,
+/* Params as the row has them, in at most `capacity` bytes. */
+static int pack_params(const struct run *u, const struct wire_list *params, uint8_t *p, uint32_t capacity,
                        struct meta_attachment_row *row)
 {
     uint8_t *at = p;
@@ -101,7 +101,7 @@ static int pack_params(const struct run *u, const struct wire_list *params, uint
             return r;
         if (!e.name.n || e.name.n > META_NAME_MAX)
             return -EINVAL;
-        if (e.value.n > META_PATH_MAX || (size_t)(at - p) + e.name.n + e.value.n + 16 > room)
+        if (e.value.n > META_PATH_MAX || (size_t)(at - p) + e.name.n + e.value.n + 16 > capacity)
             return -E2BIG;
         uint64_t ms;
         if (text_equal(e.name, TEXT(ATTACHMENT_STALENESS)) && parse_staleness_ms(e.value, &ms) < 0)
@@ -264,7 +264,7 @@ int op_attachment_set(struct run *u)
     return 0;
 }
 
-static int update_params(struct run *u, const struct msg_attachment_update *msg, uint8_t *p, uint32_t room,
+static int update_params(struct run *u, const struct msg_attachment_update *msg, uint8_t *p, uint32_t capacity,
                          struct meta_attachment_row *row)
 {
     struct buf texts cleanup(buf_fini) = {0};
@@ -276,7 +276,7 @@ static int update_params(struct run *u, const struct msg_attachment_update *msg,
     int r = meta_params_merge(row, &msg->params, &texts, &all);
     if (r == 0 && all.count > META_PARAMS_MAX)
         r = -E2BIG;
-    return r < 0 ? r : pack_params(u, &all, p, room, row);
+    return r < 0 ? r : pack_params(u, &all, p, capacity, row);
 }
 
 /* In any order. */

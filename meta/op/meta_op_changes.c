@@ -2,7 +2,7 @@
 /*
  * MSG changes: executes a session's log, takes its claim, and gives it new terms (meta_own.h).
  *
- * Each change runs as the ordinary operation that it is. The message stops at one that lacks a row or room, and the client sends the
+ * Each change runs as the ordinary operation that it is. The message stops at one that lacks a row or memory, and the client sends the
  * rest again. A change that fails, or a gap in the numbers, ends the session: what stays is always a prefix of the log.
  */
 #include <errno.h>
@@ -136,7 +136,7 @@ static bool is_plain_and_empty(const struct meta_inode *d)
            !d->default_acl.n && !(d->flags & ~(uint32_t)ATTR_OF_CONTENT);
 }
 
-/* Where the store is the truth, or is waited for, the leader has to answer. So it has to where a mount asks for `quorum`. */
+/* Where the store is the truth, or is waited for, the leader has to answer. So it has to where an attachment asks for `quorum`. */
 static bool attachment_allows(const struct run *u, uint32_t attachment)
 {
     const struct registry_row *k = registry_find(&u->m->attachments, attachment);
@@ -223,7 +223,7 @@ static struct rec_own_terms terms(const struct telling *t)
 
 /* --- the message --- */
 
-/* Every put_reserve() leaves room for a slot. */
+/* Every put_reserve() also reserves a slot. */
 static void put_log(struct telling *t, const struct meta_slot_row *before)
 {
     uint8_t key[META_KEY_MAX], value[META_SLOT_MAX];

@@ -91,7 +91,7 @@ static bool grant_move(struct grant *g, uint32_t k, const struct msg_write_grant
     struct meta *m = g->u->m;
     struct meta_extent *row = &g->blocks[k].row;
     if (!g->blocks[k].old || g->blocks[k].block != msg->first_block || row->valid_length || g->u->logged || !m->place ||
-        !extent_kept_by(row, msg->avoid))
+        !extent_held_by(row, msg->avoid))
         return false;
     uint64_t order[META_REPLICAS_MAX + 1];
     uint32_t found = m->place(m->place_arg, g->inode.id, msg->first_block, msg->near, row->replica_count + 1, order);

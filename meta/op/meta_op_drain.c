@@ -61,11 +61,11 @@ int op_worker_duty(struct run *u)
 
 /* --- what a worker keeps ------------------------------------------------------------------------------------------------ */
 
-static int list_if_kept(struct run *u, struct text key, struct text value, uint32_t *count)
+static int list_if_held(struct run *u, struct text key, struct text value, uint32_t *count)
 {
     struct meta_extent row;
     int r = meta_extent_decode(value, &row);
-    if (r < 0 || !extent_kept_by(&row, u->q->message.worker_blocks.worker))
+    if (r < 0 || !extent_held_by(&row, u->q->message.worker_blocks.worker))
         return r;
     const struct rec_drain_block b = {get_be64(key.p), get_be32(key.p + 8), row.valid_length,
                                       (uint8_t)row.replica_count};
@@ -85,7 +85,7 @@ int op_worker_blocks(struct run *u)
         return r;
     r = scan_init(&s, u, META_TABLE_extent, from.n ? from : key_of(first, sizeof(first)), 0, page + 1, false);
     for (uint32_t seen = 0; r == 0 && (r = scan_next(&s, &key, &value)) == 0 && seen < page; seen++)
-        r = list_if_kept(u, key, value, &count);
+        r = list_if_held(u, key, value, &count);
     uint32_t list_bytes = (uint32_t)data->n;
     if (r == 0) /* the first row of the next page */
         r = buf_append(data, key.p, key.n);
@@ -112,7 +112,7 @@ static int move_see(struct run *u, uint64_t inode, uint32_t index, uint64_t from
         r = see_inode(u, inode, &ret->inode);
     if (r == 0)
         r = extent_see(u, inode, index, &ret->row);
-    return r < 0 ? r : extent_kept_by(&ret->row, from) ? 0 : -ENOENT;
+    return r < 0 ? r : extent_held_by(&ret->row, from) ? 0 : -ENOENT;
 }
 
 /* Put the row under the file's next epoch. Content and times stay as they are. */
@@ -154,7 +154,7 @@ static uint64_t choose_target(const struct meta *meta, const struct move *m)
     uint32_t n =
         meta->place ? meta->place(meta->place_arg, m->inode.id, m->index, 0, m->row.replica_count + 1, order) : 0;
     for (uint32_t k = 0; k < n; k++)
-        if (!extent_kept_by(&m->row, order[k]))
+        if (!extent_held_by(&m->row, order[k]))
             return order[k];
     return 0;
 }
@@ -210,7 +210,7 @@ int op_move_end(struct run *u)
     bool same =
         m.row.version == copy->version && m.row.epoch == copy->epoch && m.row.valid_length == copy->valid_length;
     bool takes_it =
-        worker_see(u, msg->to, &target) == 0 && target.duty == WORKER_SERVING && !extent_kept_by(&m.row, msg->to);
+        worker_see(u, msg->to, &target) == 0 && target.duty == WORKER_SERVING && !extent_held_by(&m.row, msg->to);
     if (!same || !takes_it || may_be_written(u->m, copy->inode))
         return -CV_STALE_EPOCH;
     for (uint32_t k = 0; k < m.row.replica_count; k++)

@@ -9,10 +9,10 @@
  *      here, and seen there later           left alone: this answer is older than what we know
  *      here, gone there (meta_sweep)        removed, if it came from there and was not changed here
  *
- * In a mount of mode fs names are only added, and only until the directory is known wholly. What was removed here stays
+ * In an attachment of mode fs names are only added, and only until the directory is known wholly. What was removed here stays
  * there for a while, and what was lost there must not be lost here.
  *
- * A directory that is replaced or removed goes with everything below it, unless something in its mount was ever written
+ * A directory that is replaced or removed goes with everything below it, unless something in its attachment was ever written
  * here. Then it stays, since looking through everything below it has no bound.
  */
 #include <dirent.h>
@@ -29,12 +29,12 @@ struct import {
     struct run *u;
     struct meta_import *what;
     struct meta_inode dir;
-    bool written; /* the mount was ever written to */
+    bool written; /* the attachment was ever written to */
     const struct attachment_owner *owner;
     bool truth; /* its mode is fs: once a directory is known, what is here counts */
     uint64_t bytes;
     uint32_t made; /* names to be made */
-    uint32_t kept, skipped, xattrs;
+    uint32_t unsaved, skipped, xattrs;
     uint64_t children[META_IMPORT_NAMES];
     uint8_t actions[META_IMPORT_NAMES];
 };
@@ -120,7 +120,7 @@ static bool seen_later(const struct import *m, uint64_t child)
     return fresh_at(&m->u->m->looked, child) > m->what->asked_ns;
 }
 
-/* Owner, permissions and time, if the mount or the store says them; else *i keeps its own. Returns whether *i was changed. */
+/* Owner, permissions and time, if the attachment or the store says them; else *i keeps its own. Returns whether *i was changed. */
 static bool take_owner(const struct import *m, const struct meta_import_name *n, struct meta_inode *i)
 {
     const struct attachment_owner *o = m->owner;
@@ -157,7 +157,7 @@ static int import_judge(struct import *m, uint32_t k)
         m->actions[k] = n->gone ? REMOVE : REPLACE;
         m->bytes += 512 + inode_text_bytes(&i);
     }
-    m->kept += m->actions[k] == KEEP;
+    m->unsaved += m->actions[k] == KEEP;
     see_release(m->u, mark);
     return 0;
 }
@@ -357,7 +357,7 @@ int inner_import(struct run *u)
         flags &= ~unlisted;
     else if (flags & INODE_LISTING_UNKNOWN && w->count)
         flags = (flags & ~unlisted) | INODE_LISTING_PARTIAL;
-    w->kept = m.kept;
+    w->kept = m.unsaved;
     w->skipped = m.skipped;
     if (w->look_only) {
         import_tell(&m);

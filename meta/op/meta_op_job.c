@@ -98,7 +98,7 @@ static int check_next(struct run *u, const struct rec_job *job)
     return job->version == before.version + 1 ? 0 : -CV_CONFLICT;
 }
 
-/* Only pages are refused for lack of room: the number of jobs has its own bounds, and a job must always be able to end. */
+/* Only pages are refused at the limit of records: the number of jobs has its own bounds, and a job must always be able to end. */
 static int check(struct run *u, const struct msg_job_put *msg, struct change *c)
 {
     const struct record_set *set = &u->m->records[RECORD_JOB];

@@ -18,7 +18,7 @@
 struct listing {
     struct run *u;
     bool attrs, missing, full;
-    uint32_t count, entries_max, bytes_max, room; /* room: bytes the entries so far take */
+    uint32_t count, entries_max, bytes_max, used; /* used: bytes the entries so far take */
 };
 
 /* Add an entry; with its attributes, which may have to be fetched: then the rest of the page is gone through for what it
@@ -28,11 +28,11 @@ static int list_entry_add(struct listing *l, struct text name, uint64_t child, u
     struct rec_dir_entry e = {.inode = child, .type = type, .name = name};
     struct meta_inode i;
     uint32_t bytes = 4 + (uint32_t)wire_size(rec_dir_entry_desc(), &e);
-    if (l->count == l->entries_max || l->room + bytes > l->bytes_max) {
+    if (l->count == l->entries_max || l->used + bytes > l->bytes_max) {
         l->full = true;
         return 0;
     }
-    l->room += bytes;
+    l->used += bytes;
     l->count++;
     if (l->attrs) {
         char copy[META_NAME_MAX];

@@ -206,7 +206,7 @@ static int removing(struct run *u, uint64_t parent, struct text name, bool is_di
     if (r == 0)
         r = see_old_name(u, &dir, name, &i);
     if (r == 0 && i.attachment != dir.attachment)
-        r = -EBUSY; /* a mount begins there */
+        r = -EBUSY; /* an attachment begins there */
     if (r == 0)
         r = may_delete(&u->q->caller, &dir, &i, is_dir);
     if (r == 0 && is_dir && i.entries)

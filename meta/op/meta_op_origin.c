@@ -130,7 +130,7 @@ static int judge(struct run *u, uint64_t worker, const struct buf *untold, const
     else if (r == 0 && is_given_up(m, h, &row))
         *ret = BLOCK_GIVEN_UP;
     else if (r == 0)
-        *ret = young || h->epoch >= row.epoch || extent_kept_by(&row, worker) || drains ? BLOCK_KEEP : BLOCK_DROP;
+        *ret = young || h->epoch >= row.epoch || extent_held_by(&row, worker) || drains ? BLOCK_KEEP : BLOCK_DROP;
     return r == -ENOENT ? 0 : r;
 }
 

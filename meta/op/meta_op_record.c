@@ -76,7 +76,7 @@ static int see_record(struct run *u, uint8_t kind, struct text key, uint64_t if_
 }
 
 /* Only committed records are counted. Near the bound a put therefore waits for the changes that are in flight. */
-static int check_room(const struct run *u, const struct msg_record_put *msg, const struct target *t)
+static int check_limits(const struct run *u, const struct msg_record_put *msg, const struct target *t)
 {
     const struct record_set *s = &u->m->records[msg->kind];
     uint64_t in_flight = u->m->overlay_rows_of[META_TABLE_record];
@@ -100,7 +100,7 @@ int op_record_put(struct run *u)
         return -CV_LEVEL_TOO_LOW;
     if (msg->value.n > RECORD_VALUE_MAX)
         return -E2BIG;
-    r = check_room(u, msg, &t);
+    r = check_limits(u, msg, &t);
     if (r == 0)
         r = record_reserve(u, 1, msg->value.n);
     if (r < 0)

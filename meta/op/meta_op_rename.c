@@ -17,7 +17,7 @@ struct rename {
     const struct msg_rename *msg;
     struct meta_inode parent, new_parent_store, moved, other;
     struct meta_inode *new_parent; /* &parent when the same */
-    char *moved_at, *other_at;     /* room for their ufs_at */
+    char *moved_at, *other_at;     /* buffers for their ufs_at */
     bool has_other, exchange;
 };
 
@@ -64,7 +64,7 @@ static int check_loops(struct rename *n)
     return 0;
 }
 
-/* Where a mount begins nothing moves, nor above it: its row says its path. */
+/* Where an attachment begins nothing moves, nor above it: its row says its path. */
 static int check_attachments(struct rename *n)
 {
     struct run *u = n->u;
@@ -100,7 +100,7 @@ static int check_rights(struct rename *n)
     return r;
 }
 
-static int check_room(struct rename *n)
+static int check_target(struct rename *n)
 {
     bool is_dir = S_ISDIR(n->moved.mode), other_dir = n->has_other && S_ISDIR(n->other.mode);
     if (!n->exchange && other_dir && n->other.entries)
@@ -206,7 +206,7 @@ int op_rename(struct run *u)
         return r;
     bool same = n.has_other && n.moved.id == n.other.id; /* two names of one inode: nothing happens */
     if (!same && (r = check_rights(&n)) == 0)
-        r = check_room(&n);
+        r = check_target(&n);
     if (!same && r == 0)
         r = check_attachments(&n);
     if (!same && r == 0)

@@ -195,7 +195,7 @@ static int remove_rows(struct repair *p)
     return 0;
 }
 
-/* A row of the trash, the mirror or a job. The name in the request is its key. */
+/* A row of the trash, of write-back or of a job. The name in the request is its key. */
 static int repair_keyed(struct run *u, const struct fsck_keyed *keyed, struct text key)
 {
     struct text value;

@@ -15,7 +15,7 @@ struct entry {
     char name[META_NAME_MAX];
 };
 
-/* Entries of one mount, oldest first. */
+/* Entries of one attachment, oldest first. */
 struct page {
     uint32_t attachment, count;
     struct entry entries[TRASH_PAGE];
@@ -53,7 +53,7 @@ static bool is_callers(const struct run *u, const struct entry *e, const struct 
     return is_root(c) || c->uid == i->uid || c->uid == e->row.removed_by;
 }
 
-/* or_later: if this mount has no more, the next that has some. */
+/* or_later: if this attachment has no more, the next that has some. */
 static int page_see(struct run *u, uint32_t attachment, uint64_t from_ns, bool or_later, struct page *p)
 {
     uint8_t from[TRASH_KEY_BYTES];
@@ -275,7 +275,7 @@ int op_trash_room(struct run *u)
     return 0;
 }
 
-/* One step of a pass over all mounts that have entries. */
+/* One step of a pass over all attachments that have entries. */
 static int expire(struct run *u)
 {
     struct trash_state *t = &u->m->trash;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The mirror makes a mount's store equal to its names and contents here (docs/write-back.md). It works by state: operations only
+ * Write-back makes an attachment's store equal to its names and contents here (docs/write-back.md). It works by state: operations only
  * mark the inode and queue it. Later the rules compare the inode with its object and choose one step.
  *
  * All of it is rows, so a new leader has nothing to rebuild. A worker gets a step only after the step is committed, so a deposed
@@ -16,11 +16,11 @@
 #define WRITEBACK_HOOK_ROWS  11u
 #define WRITEBACK_HOOK_BYTES 2688u
 
-/* Does the mount write back? */
+/* Does the attachment write back? */
 bool writeback_is_on(const struct run *u, uint32_t attachment);
 uint32_t writeback_attr_flags(const struct run *u, uint32_t attachment); /* ATTR_CLOSE_SAVES, ATTR_FSYNC_SAVES */
 
-/* Call these before put_inode(i). They do nothing outside of such a mount. */
+/* Call these before put_inode(i). They do nothing outside of such an attachment. */
 void writeback_made(struct run *u, struct meta_inode *i, struct text name);
 void writeback_written(struct run *u, struct meta_inode *i); /* with its new size */
 void writeback_attributes(struct run *u, struct meta_inode *i);
@@ -28,7 +28,7 @@ void writeback_attributes(struct run *u, struct meta_inode *i);
 int writeback_see_leaving(struct run *u, struct meta_inode *i, char key[META_ORIGIN_KEY_MAX]);
 void writeback_left(struct run *u, struct meta_inode *i, struct text new_name);
 
-/* Do changes of names go to the mount's store first (writeback_first.c)? Then an operation calls one of the next three after its checks.
+/* Do changes of names go to the attachment's store first (writeback_first.c)? Then an operation calls one of the next three after its checks.
  * With 0, the store has the change, the inodes are up to date, and the operation's own put_reserve() will succeed.
  * Errors: -CV_STORE_FIRST and -CV_STORE_WORKS ask again; the store's refusal; -CV_SYNC_PAUSED; -EXDEV too many objects to rename. */
 bool writeback_goes_first(const struct run *u, uint32_t attachment);
@@ -40,9 +40,9 @@ int writeback_first_rename(struct run *u, struct meta_inode *i, const struct met
 /* Errors: -CV_STORE_FIRST such a change is about to remove it, so nobody may open it or make a name in it. */
 int writeback_see_doomed(struct run *u, const struct meta_inode *i);
 
-/* An orphan is due to be purged. Returns 1 if its object has to be deleted first: then the mirror asks for the purge again. */
+/* An orphan is due to be purged. Returns 1 if its object has to be deleted first: then write-back asks for the purge again. */
 int writeback_keeps_orphan(struct run *u, struct meta_inode *i);
-/* The prefix of the rows that a detached mount has left, to be purged with this orphan. 0: there are none. */
+/* The prefix of the rows that a detached attachment has left, to be purged with this orphan. 0: there are none. */
 uint32_t writeback_leftovers(const struct run *u, const struct meta_inode *i, uint8_t key[META_KEY_MAX]);
 
 /* Is too much unsaved? While uploads make progress, opening for writing waits as long as it takes. Otherwise the first write waits,
@@ -59,5 +59,5 @@ bool writeback_has_pending(const struct run *u, uint32_t attachment);
 /* Listings of the store, asked for at asked_ns, may be behind us. May such a listing replace or remove this inode, or change the names
  * of this directory? */
 bool writeback_is_settled(const struct run *u, const struct meta_inode *i, uint64_t asked_ns);
-/* Does it show a name that is the mirror's own work, such as one that was removed here? 1 or 0. */
+/* Does it show a name that is write-back's own work, such as one that was removed here? 1 or 0. */
 int writeback_hides(struct run *u, const struct meta_inode *dir, const struct meta_import_name *n, uint64_t asked_ns);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What users ask of the mirror: its counts, the inodes that differ, one inode now, and cv sync pause, resume and retry. */
+/* What users ask of write-back: its counts, the inodes that differ, one inode now, and cv sync pause, resume and retry. */
 #include "meta/op/meta_op.h"
 #include "meta/writeback/writeback_item.h"
 

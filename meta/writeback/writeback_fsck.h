@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv fsck compares the mirror's rows with the inodes that they belong to (meta/meta_fsck.h). Each question returns 1 for damage, 0,
- * or an error of see_row(). Rows of a detached mount are no damage: they are purged with its orphans.
+ * cv fsck compares the write-back rows with the inodes that they belong to (meta/meta_fsck.h). Each question returns 1 for damage, 0,
+ * or an error of see_row(). Rows of a detached attachment are no damage: they are purged with its orphans.
  */
 #pragma once
 
@@ -11,7 +11,7 @@
 int writeback_fsck_is_forgotten(struct run *u, const struct meta_inode *i);
 int writeback_fsck_requeue(struct run *u, struct meta_inode *i);
 
-/* Is this row of the table mirror left over? */
+/* Is this row of the table writeback left over? */
 int writeback_fsck_is_stray(struct run *u, struct text key, struct text value, uint64_t *ret_inode);
 
 /* Does this row of the table tally differ from its queue? Only a queue that one request can read is counted. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What other operations tell the mirror and ask of it (writeback.h). */
+/* What other operations tell write-back and ask of it (writeback.h). */
 #include <fcntl.h>
 
 #include "meta/writeback/writeback_item.h"
@@ -16,7 +16,7 @@ uint32_t writeback_attr_flags(const struct run *u, uint32_t attachment)
            (registry_find(&u->m->attachments, attachment)->writeback.fsync_bucket ? ATTR_FSYNC_SAVES : 0);
 }
 
-/* Pipes, sockets and devices stay here, and the mount's own directory has no object. */
+/* Pipes, sockets and devices stay here, and the attachment's own directory has no object. */
 bool writeback_has_place(const struct run *u, const struct meta_inode *i)
 {
     return writeback_is_on(u, i->attachment) && (S_ISREG(i->mode) || S_ISDIR(i->mode) || S_ISLNK(i->mode)) &&
@@ -121,7 +121,7 @@ int writeback_see_doomed(struct run *u, const struct meta_inode *i)
     return is_filled || !writeback_intent_is_over(u, &row) ? -CV_STORE_FIRST : 0;
 }
 
-/* --- orphans and mounts --------------------------------------------------------------------------------------------- */
+/* --- orphans and attachments -------------------------------------------------------------------------------------- */
 
 int writeback_keeps_orphan(struct run *u, struct meta_inode *i)
 {
@@ -167,7 +167,7 @@ void writeback_detached(struct run *u, uint32_t attachment)
     if (!writeback_is_on(u, attachment))
         return;
     put_no_row(u, META_TABLE_tally, key_of(key, meta_key_id(META_TABLE_tally, attachment, key)));
-    u->m->purge_scan = true; /* for the orphans that waited for the mirror */
+    u->m->purge_scan = true; /* for the orphans that waited for write-back */
     u->m->purge_cursor = 0;
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Begins and ends intents (writeback_first.c). The mirror works by state, so a withdrawal has little to undo: the inode wants its old key
+ * Begins and ends intents (writeback_first.c). Write-back works by state, so a withdrawal has little to undo: the inode wants its old key
  * again, and the rules bring its object back. Only a deleted or overwritten object cannot return. Then the bucket is the truth, as after
  * a change by another program, and the next listing corrects the names.
  */

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Inside the mirror. Each line calls those below it:
+ * Inside write-back. Each line calls those below it:
  *
  *      writeback_first.c    changes of names that go to the store first
  *      writeback_take.c     gives steps to workers      writeback_report.c  records their outcomes      writeback_ask.c  users' questions
  *      writeback_spread.c   renamed directories         writeback_content.c what a task reads; written blocks become clean
  *      writeback_intent.c   begins and ends intents     writeback_tree.c    looks below a directory with an intent
  *      writeback_rules.c    which step is next
- *      writeback_hooks.c    writeback.h                    writeback_fsck.c    what cv fsck asks
+ *      writeback_hooks.c    writeback.h                 writeback_fsck.c    what cv fsck asks
  *      writeback_item.c     a queued inode with its keys
  *      writeback_lanes.c    rows
  *
@@ -27,9 +27,9 @@
 #define WRITEBACK_MUTANT(name) false
 #endif
 
-/* Keys of the table mirror: 'm', mount be32, lane u8, a be64, b be64. */
+/* Keys of the table writeback: 'm', attachment be32, lane u8, a be64, b be64. */
 enum writeback_lane {
-    LANE_ITEM,  /* 0, inode: the row mirror of an inode that differs */
+    LANE_ITEM,  /* 0, inode: the writeback row of an inode that differs */
     LANE_DUE,   /* writeback_due_ns, inode: the queue */
     LANE_MOVE,  /* 0, inode: a renamed directory; the last of its names that is queued */
     LANE_CLAIM, /* two hashes of a key: the inode that claims it */
@@ -87,7 +87,7 @@ int writeback_item_see(struct writeback_item *t, struct run *u, uint64_t inode);
 int writeback_item_see_any(struct writeback_item *t, struct run *u, uint64_t inode);
 int writeback_row_see(struct run *u, const struct meta_inode *i,
                       struct meta_writeback_row *ret); /* texts last until the next see_* */
-/* Room for one item, its claims, one other inode, and `rows` more removals. */
+/* Reserve memory for one item, its claims, one other inode, and `rows` more removals. */
 int writeback_item_reserve(struct run *u, uint32_t rows);
 /* Put inode and row, to be looked at again at due_ns; 0: it leaves the queue. news: somebody may wait for this. */
 void writeback_item_put(struct writeback_item *t, uint64_t due_ns, bool news);
@@ -161,7 +161,7 @@ void writeback_tally_put(struct run *u, uint32_t attachment, const struct meta_w
 void writeback_tally_count(struct meta_writeback_tally *tally, const struct meta_inode *i, int sign);
 uint8_t writeback_paused(const struct run *u,
                          const struct meta_writeback_tally *tally); /* enum writeback_pause, or 0 */
-/* The mirror's fields of an inode have changed: adjust queue and tally. */
+/* The write-back fields of an inode have changed: adjust queue and tally. */
 void writeback_account(struct run *u, const struct meta_inode *before, const struct meta_inode *after);
 
 /* --- writeback_hooks.c --- */

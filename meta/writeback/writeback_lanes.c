@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The mirror's rows: the lanes, the claims, and the tally of a mount. */
+/* The write-back rows: the lanes, the claims, and the tally of an attachment. */
 #include "meta/writeback/writeback_item.h"
 #include "wire/meta_flags.h"
 

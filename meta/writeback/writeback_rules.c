@@ -5,7 +5,7 @@
  *      1. A step ends, and its outcome is committed, before the inode's next one begins. An unknown outcome is looked up.
  *      2. Only a spare is deleted. An object becomes a spare when its content is elsewhere, or when nobody can read it any more.
  *      3. A step writes only a key that the inode owns or that nobody claims. Inodes that wait for each other use a staging key.
- *      4. After a worker has gone silent, nothing happens to the inode's keys until the mount's `fence` is over.
+ *      4. After a worker has gone silent, nothing happens to the inode's keys until the attachment's `fence` is over.
  *      5. A rename or removal waits for large uploads of older content. So a checkpoint arrives before its name does, and before
  *         the previous checkpoint is deleted.
  *      6. With an intent, the inode wants the keys that it would want after that change of its name. Unlike rule 2, this may cost

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The rename of a directory is one row. Here it spreads to everything below, a page at a time: each inode records its whole old key,
- * claims it and is queued. No step of the mount begins meanwhile, since the claims are not complete.
+ * claims it and is queued. No step of the attachment begins meanwhile, since the claims are not complete.
  */
 #include "meta/writeback/writeback_item.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A worker asks for work. This carries out the plans of the inodes that are due, oldest first, until the worker has no more room.
+ * A worker asks for work. This carries out the plans of the inodes that are due, oldest first, until the worker has no free slots.
  *
  * Plans depend on the time, which only the scribe has. So the scribe goes through the inodes twice: first to find all rows that are
  * not in memory, then to change them. Each inode is changed whole or not at all.

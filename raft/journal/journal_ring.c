@@ -49,7 +49,7 @@ struct journal_ring *journal_ring_free(struct journal_ring *r)
     if (!r)
         return NULL;
     for (uint64_t i = r->first; i <= r->last; i++) {
-        if ((*slot(r, i))->room == 0)
+        if ((*slot(r, i))->allocated == 0)
             free(*slot(r, i));
     }
     munmap(r->region, r->bytes_max);
@@ -79,8 +79,8 @@ static bool evict(struct journal_ring *r)
     if (index && journal_ring_find(r, index) == oldest)
         forget_up_to(r, index);
     bool wrapped = r->head < r->tail;
-    r->used -= oldest->room;
-    r->tail += oldest->room;
+    r->used -= oldest->allocated;
+    r->tail += oldest->allocated;
     r->count--;
     if (wrapped && r->tail == r->end)
         r->tail = 0;
@@ -111,18 +111,18 @@ static bool make_room(struct journal_ring *r, uint64_t n)
     }
 }
 
-static uint64_t record_room(uint32_t size)
+static uint64_t record_allocated(uint32_t size)
 {
     return (sizeof(struct journal_record) + size + ALIGN - 1) / ALIGN * ALIGN;
 }
 
 int journal_ring_alloc(struct journal_ring *r, uint32_t size, struct journal_record **ret)
 {
-    uint64_t n = record_room(size);
+    uint64_t n = record_allocated(size);
     if (!make_room(r, n))
         return -CV_BUSY;
     struct journal_record *record = (struct journal_record *)(r->region + r->head);
-    *record = (struct journal_record){.pins = 1, .room = (uint32_t)n};
+    *record = (struct journal_record){.pins = 1, .allocated = (uint32_t)n};
     record->entry.data = record->data;
     record->entry.size = size;
     r->head += n;
@@ -177,7 +177,7 @@ struct journal_record *journal_ring_find(const struct journal_ring *r, uint64_t 
 void journal_ring_pin(struct journal_ring *r, struct journal_record *record)
 {
     if (record->pins++ == 0)
-        r->pinned += record->room;
+        r->pinned += record->allocated;
 }
 
 void journal_ring_unpin(struct journal_ring *r, struct journal_record *record)
@@ -185,8 +185,8 @@ void journal_ring_unpin(struct journal_ring *r, struct journal_record *record)
     assert(record->pins);
     if (--record->pins)
         return;
-    r->pinned -= record->room;
-    if (record->room)
+    r->pinned -= record->allocated;
+    if (record->allocated)
         return;
     if (journal_ring_find(r, record->entry.index) == record)
         forget_up_to(r, record->entry.index); /* the table has no holes */

@@ -21,8 +21,8 @@ struct journal_ring;
 struct journal_record {
     struct journal_entry entry; /* data follows this struct; index 0: none given yet */
     uint32_t pins;
-    uint32_t room; /* bytes of the region it takes; 0: memory of its own */
-    uint64_t tag;  /* the user's */
+    uint32_t allocated; /* bytes of the region it takes; 0: memory of its own */
+    uint64_t tag;       /* the user's */
     uint8_t data[];
 };
 

@@ -13,22 +13,22 @@ DEFINE_CLEANUP(rocksdb_iterator_t *, rocksdb_iter_destroy)
 DEFINE_CLEANUP(rocksdb_pinnableslice_t *, rocksdb_pinnableslice_destroy)
 
 /* Append to a growing array of 8- or 16-byte elements. */
-static int grow(void **array, uint32_t *room, uint32_t count, size_t element)
+static int grow(void **array, uint32_t *capacity, uint32_t count, size_t element)
 {
-    if (count < *room)
+    if (count < *capacity)
         return 0;
-    uint32_t more = *room ? *room * 2 : 16;
+    uint32_t more = *capacity ? *capacity * 2 : 16;
     void *p = realloc(*array, more * element);
     if (!p)
         return -ENOMEM;
     *array = p;
-    *room = more;
+    *capacity = more;
     return 0;
 }
 
 int journal_state_add_run(struct journal_state *s, uint64_t first, uint64_t term)
 {
-    int r = grow((void **)&s->runs, &s->run_room, s->run_count, sizeof(s->runs[0]));
+    int r = grow((void **)&s->runs, &s->run_capacity, s->run_count, sizeof(s->runs[0]));
     if (r == 0)
         s->runs[s->run_count++] = (struct raft_run){first, term};
     return r;
@@ -36,7 +36,7 @@ int journal_state_add_run(struct journal_state *s, uint64_t first, uint64_t term
 
 int journal_state_add_conf(struct journal_state *s, uint64_t index)
 {
-    int r = grow((void **)&s->confs, &s->conf_room, s->conf_count, sizeof(s->confs[0]));
+    int r = grow((void **)&s->confs, &s->conf_capacity, s->conf_count, sizeof(s->confs[0]));
     if (r == 0)
         s->confs[s->conf_count++] = index;
     return r;

@@ -22,9 +22,9 @@ struct journal_state {
     uint64_t last, last_term, last_chain;  /* last == first - 1: no entries; then last_* are base_* */
 
     struct raft_run *runs; /* of entries first..last, ascending; the first begins at or before first */
-    uint32_t run_count, run_room;
+    uint32_t run_count, run_capacity;
     uint64_t *confs; /* indexes of the configurations kept, ascending */
-    uint32_t conf_count, conf_room;
+    uint32_t conf_count, conf_capacity;
 
     uint64_t snap_index; /* 0: the state was never installed from a snapshot */
     char snap_directory[256];

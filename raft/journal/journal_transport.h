@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The interface between the driver and the network to the other voters. The driver hands out messages whose promises
- * are durable. The transport attaches entries when it has room on the wire, and returns what it receives. With one
+ * are durable. The transport attaches entries when the wire can take them, and returns what it receives. With one
  * voter the driver's transport is NULL and nothing is sent.
  *
  *      driver                            transport
  *        send(message) -------------------> one queue a peer; heartbeats do not wait behind entries
- *        journal_driver_attach() <--------- room on the wire: an APPEND's entries from memory
+ *        journal_driver_attach() <--------- the wire is free: an APPEND's entries from memory
  *        journal_driver_message() <-------- decoded, from the node it names, of our cluster and incarnation
  *        members(conf) -------------------> connect and disconnect
  *

@@ -170,7 +170,7 @@ CASE_WITH(serve_before_attach_caught_up, 3, clients,
     run_ms(w, 100);
 }
 
-CASE_WITH(lease_kept_at_master, 3, leases, "a master goes on with its lease after the journal handed over")
+CASE_WITH(lease_held_at_master, 3, leases, "a master goes on with its lease after the journal handed over")
 {
     elect(w, 0);
     all_ticks(w, true);

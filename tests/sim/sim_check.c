@@ -38,16 +38,16 @@ struct check *check_free(struct check *c)
     return NULL;
 }
 
-static void *grow(void *p, uint64_t *room, uint64_t need, size_t size)
+static void *grow(void *p, uint64_t *capacity, uint64_t need, size_t size)
 {
-    if (need < *room)
+    if (need < *capacity)
         return p;
-    uint64_t more = max(2 * *room, need + 1024);
+    uint64_t more = max(2 * *capacity, need + 1024);
     p = realloc(p, more * size);
     if (!p)
         abort();
-    memset((char *)p + *room * size, 0, (more - *room) * size);
-    *room = more;
+    memset((char *)p + *capacity * size, 0, (more - *capacity) * size);
+    *capacity = more;
     return p;
 }
 
@@ -76,7 +76,7 @@ void check_reset(struct world *w)
         memset(c->space_ids, 0, c->space_id_end);
     c->space_id_end = 0;
     c->small_units.free = c->big_units.free = NULL;
-    c->at = grow(c->at, &c->room, 1, sizeof(c->at[0]));
+    c->at = grow(c->at, &c->capacity, 1, sizeof(c->at[0]));
     c->at[0].digest = state_digest(&c->state);
 }
 
@@ -91,7 +91,7 @@ uint64_t check_chain(uint64_t before, uint64_t term, uint8_t type, const uint8_t
 struct sim_entry *check_find(struct world *w, uint64_t index, uint64_t term)
 {
     struct check *c = w->check;
-    struct sim_entry *e = index < c->room ? c->at[index].entries : NULL;
+    struct sim_entry *e = index < c->capacity ? c->at[index].entries : NULL;
     while (e && e->term != term)
         e = e->next;
     return e;
@@ -133,7 +133,7 @@ struct sim_entry *check_entry(struct node *n, struct sim_entry *before, uint64_t
     struct check *c = w->check;
     if (!before && index > 1)
         fail_harm(w, "log_hole", "n%u appends entry %llu behind nothing", n->slot, (ull)index);
-    c->at = grow(c->at, &c->room, index, sizeof(c->at[0]));
+    c->at = grow(c->at, &c->capacity, index, sizeof(c->at[0]));
     c->highest = max(c->highest, index);
     uint64_t chain = check_chain(before ? before->chain : 0, e->term, e->type, e->data, e->size);
     struct sim_entry *known = check_find(w, index, e->term);
@@ -220,7 +220,7 @@ static void check_leader(struct node *n, const struct raft_output *out)
 {
     struct world *w = n->world;
     struct check *c = w->check;
-    c->leaders = grow(c->leaders, &c->leaders_room, out->term, sizeof(c->leaders[0]));
+    c->leaders = grow(c->leaders, &c->leaders_capacity, out->term, sizeof(c->leaders[0]));
     c->highest_term = max(c->highest_term, out->term);
     uint64_t *leader = &c->leaders[out->term];
     if (*leader == n->id)

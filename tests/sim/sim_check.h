@@ -42,32 +42,32 @@ struct check_index {
 };
 
 struct check {
-    struct check_index *at; /* by index; what there was and is */
-    uint64_t room, highest; /* highest index any log ever had */
-    uint64_t commit;        /* entries 1..commit are committed */
+    struct check_index *at;     /* by index; what there was and is */
+    uint64_t capacity, highest; /* highest index any log ever had */
+    uint64_t commit;            /* entries 1..commit are committed */
     uint64_t newest_committer;
     struct state state;     /* fold of all committed entries */
     struct sim_entry *conf; /* newest committed configuration */
     uint64_t forced;        /* a configuration an offline tool made: it may differ by more than one voter */
 
     uint64_t *leaders; /* by term: the node's id */
-    uint64_t leaders_room, highest_term;
+    uint64_t leaders_capacity, highest_term;
 
     struct check_node nodes[SIM_NODES_MAX];
 
     /* Clients. */
     uint64_t version_index[SIM_KEYS]; /* index of the newest version that some finished request of mode quorum saw */
     struct version *versions;         /* all versions ever written, by number */
-    uint64_t version_count, version_room;
+    uint64_t version_count, version_capacity;
     uint64_t *ids; /* of each id: index of the entry that holds it; 1: handed out, not committed */
-    uint64_t id_count, id_room;
+    uint64_t id_count, id_capacity;
 
     /* The namespace (sim_space_check.c). */
     struct space *space; /* fold of all committed entries; NULL: none was */
     uint64_t space_sessions[SIM_CLIENTS_MAX], space_since[SIM_CLIENTS_MAX]; /* and the entry that opened it */
     uint64_t space_count;                                                   /* sequences of requests that must fail */
     uint8_t *space_ids;                                                     /* a bit each: given to something */
-    uint64_t space_id_room, space_id_end;
+    uint64_t space_id_capacity, space_id_end;
 
     /* Recycled memory of the run, here because everybody sees the checker. */
     struct recycler small_units, big_units;

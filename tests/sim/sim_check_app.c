@@ -79,13 +79,13 @@ void check_id(struct node *n, uint64_t id)
 {
     struct world *w = n->world;
     struct check *c = w->check;
-    if (id >= c->id_room) {
-        uint64_t room = max(2 * c->id_room, id + 1024);
-        c->ids = realloc(c->ids, room * sizeof(c->ids[0]));
+    if (id >= c->id_capacity) {
+        uint64_t capacity = max(2 * c->id_capacity, id + 1024);
+        c->ids = realloc(c->ids, capacity * sizeof(c->ids[0]));
         if (!c->ids)
             abort();
-        memset(c->ids + c->id_room, 0, (room - c->id_room) * sizeof(c->ids[0]));
-        c->id_room = room;
+        memset(c->ids + c->id_capacity, 0, (capacity - c->id_capacity) * sizeof(c->ids[0]));
+        c->id_capacity = capacity;
     }
     c->id_count = max(c->id_count, id + 1);
     if (c->ids[id])
@@ -98,9 +98,9 @@ void check_id(struct node *n, uint64_t id)
 uint64_t check_version_new(struct world *w, bool gone)
 {
     struct check *c = w->check;
-    if (c->version_count >= c->version_room) {
-        c->version_room = max(2 * c->version_room, (uint64_t)1024);
-        c->versions = realloc(c->versions, c->version_room * sizeof(c->versions[0]));
+    if (c->version_count >= c->version_capacity) {
+        c->version_capacity = max(2 * c->version_capacity, (uint64_t)1024);
+        c->versions = realloc(c->versions, c->version_capacity * sizeof(c->versions[0]));
         if (!c->versions)
             abort();
     }

@@ -16,18 +16,18 @@
 static void image_init(struct disk_image *image)
 {
     struct sim_entry **entries = image->entries;
-    uint64_t room = image->room;
-    *image = (struct disk_image){.entries = entries, .room = room, .first = 1};
+    uint64_t capacity = image->capacity;
+    *image = (struct disk_image){.entries = entries, .capacity = capacity, .first = 1};
 }
 
-static void image_room(struct disk_image *image, uint64_t index)
+static void image_reserve(struct disk_image *image, uint64_t index)
 {
-    if (index < image->room)
+    if (index < image->capacity)
         return;
-    uint64_t room = max(2 * image->room, index + 1024);
-    image->entries = realloc(image->entries, room * sizeof(struct sim_entry *));
+    uint64_t capacity = max(2 * image->capacity, index + 1024);
+    image->entries = realloc(image->entries, capacity * sizeof(struct sim_entry *));
     assert(image->entries);
-    image->room = room;
+    image->capacity = capacity;
 }
 
 struct sim_entry *image_conf(const struct disk_image *image, uint64_t index)
@@ -88,7 +88,7 @@ static void image_apply(struct disk_image *image, const struct disk_unit *u)
         image_truncate(image, u->truncate_from);
     for (uint32_t i = 0; i < u->count; i++) {
         struct sim_entry *e = u->entries[i];
-        image_room(image, e->index);
+        image_reserve(image, e->index);
         image->entries[e->index] = e;
         if (e->type == RAFT_CONF)
             image_put_conf(image, e);
@@ -106,13 +106,13 @@ static void image_apply(struct disk_image *image, const struct disk_unit *u)
 static void image_copy(struct disk_image *to, const struct disk_image *from)
 {
     struct sim_entry **entries = to->entries;
-    uint64_t room = to->room;
+    uint64_t capacity = to->capacity;
     *to = *from;
     to->entries = entries;
-    to->room = room;
+    to->capacity = capacity;
     if (from->last < from->first)
         return;
-    image_room(to, from->last);
+    image_reserve(to, from->last);
     memcpy(to->entries + from->first, from->entries + from->first,
            (from->last - from->first + 1) * sizeof(struct sim_entry *));
 }
@@ -134,8 +134,8 @@ bool image_is_sound(const struct disk_image *image)
 void disk_init(struct disk *d)
 {
     struct disk_image live = d->live, durable = d->durable;
-    *d = (struct disk){.live = {.entries = live.entries, .room = live.room},
-                       .durable = {.entries = durable.entries, .room = durable.room}};
+    *d = (struct disk){.live = {.entries = live.entries, .capacity = live.capacity},
+                       .durable = {.entries = durable.entries, .capacity = durable.capacity}};
     image_init(&d->live);
     image_init(&d->durable);
 }
@@ -144,8 +144,8 @@ enum { UNIT_SMALL = 4 };
 
 static size_t unit_size(uint32_t count)
 {
-    uint32_t room = count <= UNIT_SMALL ? UNIT_SMALL : RAFT_APPEND_ENTRIES_MAX + 1;
-    return sizeof(struct disk_unit) + room * sizeof(struct sim_entry *);
+    uint32_t capacity = count <= UNIT_SMALL ? UNIT_SMALL : RAFT_APPEND_ENTRIES_MAX + 1;
+    return sizeof(struct disk_unit) + capacity * sizeof(struct sim_entry *);
 }
 
 struct disk_unit *disk_unit_new(struct world *w, uint32_t count)
@@ -314,17 +314,17 @@ void disk_crash(struct node *n, int keep)
 {
     struct disk *d = &n->disk;
     struct world *w = n->world;
-    uint32_t kept = 0;
+    uint32_t surviving = 0;
     if (keep >= 0)
-        kept = min((uint32_t)keep, d->queued);
+        surviving = min((uint32_t)keep, d->queued);
     else if (d->queued)
         /* Often all (the process died, the machine lives) or nothing (the power failed). */
-        kept = chance(&w->disk_random, 300)   ? d->queued
-               : chance(&w->disk_random, 300) ? 0
-                                              : between(&w->disk_random, 0, d->queued);
+        surviving = chance(&w->disk_random, 300)   ? d->queued
+                    : chance(&w->disk_random, 300) ? 0
+                                                   : between(&w->disk_random, 0, d->queued);
     for (uint32_t i = 0; d->head; i++) {
         struct disk_unit *u = pop_unit(d);
-        if (i < kept) {
+        if (i < surviving) {
             image_apply(&d->durable, u);
             store_take(n, u);
         }

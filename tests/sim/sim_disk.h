@@ -35,8 +35,8 @@ struct disk_image {
     uint64_t term, vote, commit;
     uint64_t first, last;
     struct sim_entry *base;     /* entry first - 1; NULL when first is 1 */
-    struct sim_entry **entries; /* by index; room of them */
-    uint64_t room;
+    struct sim_entry **entries; /* by index; `capacity` of them */
+    uint64_t capacity;
     struct sim_entry *confs[DISK_CONFS]; /* configurations, ascending; at least the newest two */
     uint32_t conf_count;
     const struct state *flushed; /* the application's; NULL: the empty state */
@@ -75,7 +75,7 @@ struct disk {
 
 void disk_init(struct disk *d);
 
-/* A unit with room for count entries; the caller fills it in and queues it. */
+/* A unit with capacity for count entries; the caller fills it in and queues it. */
 struct disk_unit *disk_unit_new(struct world *w, uint32_t count);
 void disk_queue(struct node *n, struct disk_unit *u);
 

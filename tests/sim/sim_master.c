@@ -187,7 +187,7 @@ static void space_take(struct node *n, const struct sim_entry *e, const struct b
 static bool lease_holds(const struct node *n)
 {
     const struct master *m = &n->master;
-    bool given_up = m->no_lease || (m->cannot_lead && !SIM_MUTANT(lease_kept_at_master));
+    bool given_up = m->no_lease || (m->cannot_lead && !SIM_MUTANT(lease_held_at_master));
     return !given_up && node_now_ms(n) < m->lease_ms;
 }
 
@@ -592,7 +592,7 @@ void master_on_link(struct node *n, const struct link_message *l)
     case TO_MASTER_INSTALL: on_install(n); break;
     case TO_MASTER_READ: on_read_index(n, l); break;
     case TO_MASTER_NO_LEASE:
-        if (l->term == m->term && !SIM_MUTANT(lease_kept_at_master))
+        if (l->term == m->term && !SIM_MUTANT(lease_held_at_master))
             m->no_lease = true;
         struct link_message yes = *l;
         yes.type = TO_JOURNAL_NO_LEASE;

@@ -55,18 +55,18 @@ struct node *node_new(struct world *w, bool journal_only)
 {
     assert(w->node_count < SIM_NODES_MAX);
     uint32_t slot = w->node_count++;
-    if (!w->nodes_kept[slot]) {
-        w->nodes_kept[slot] = calloc(1, sizeof(struct node));
-        assert(w->nodes_kept[slot]);
+    if (!w->node_memory[slot]) {
+        w->node_memory[slot] = calloc(1, sizeof(struct node));
+        assert(w->node_memory[slot]);
     }
-    struct node *n = w->nodes[slot] = w->nodes_kept[slot];
+    struct node *n = w->nodes[slot] = w->node_memory[slot];
     struct disk disk = n->disk; /* vectors are used again */
     struct event *deferred = n->deferred;
-    uint32_t deferred_room = n->deferred_room;
+    uint32_t deferred_capacity = n->deferred_capacity;
     memset(n, 0, sizeof(*n));
     n->disk = disk;
     n->deferred = deferred;
-    n->deferred_room = deferred_room;
+    n->deferred_capacity = deferred_capacity;
     n->world = w;
     n->slot = slot;
     n->journal_only = journal_only;

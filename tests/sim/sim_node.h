@@ -58,7 +58,7 @@ struct node {
     uint64_t heard_us[SIM_NODES_MAX]; /* when a message of that node last came */
     uint64_t paused_until_us;         /* the whole machine stands still */
     struct event *deferred;           /* what happens to it meanwhile, in order */
-    uint32_t deferred_count, deferred_room;
+    uint32_t deferred_count, deferred_capacity;
     uint32_t restarts_pending;
 
     struct disk disk;

@@ -41,7 +41,7 @@ struct params {
     uint32_t append_entries_max, inflight_entries_max, uncommitted_max;
     uint32_t group_max;      /* write units that share a sync */
     uint32_t compact_every;  /* entries; 0: never */
-    uint32_t compact_behind; /* entries kept behind what may go */
+    uint32_t compact_behind; /* entries that stay though they could be compacted */
     uint32_t flush_ms;       /* how often a master's state reaches its disk */
     bool no_lease;
     bool codec;         /* messages travel as bytes */

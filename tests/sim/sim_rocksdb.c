@@ -22,7 +22,7 @@ struct row {
 
 struct family {
     struct row *rows;
-    uint32_t count, room;
+    uint32_t count, capacity;
 };
 
 struct rocksdb_t {
@@ -103,7 +103,7 @@ struct change {
 
 struct rocksdb_writebatch_t {
     struct change *changes;
-    int count, room;
+    int count, capacity;
 };
 
 rocksdb_writebatch_t *rocksdb_writebatch_create(void)
@@ -136,9 +136,9 @@ int rocksdb_writebatch_count(rocksdb_writebatch_t *b)
 static void add(rocksdb_writebatch_t *b, int what, rocksdb_column_family_handle_t *f, const char *key, size_t key_n,
                 size_t value_n, char **ret_value)
 {
-    if (b->count == b->room) {
-        b->room = max(2 * b->room, 16);
-        b->changes = realloc(b->changes, (size_t)b->room * sizeof(b->changes[0]));
+    if (b->count == b->capacity) {
+        b->capacity = max(2 * b->capacity, 16);
+        b->changes = realloc(b->changes, (size_t)b->capacity * sizeof(b->changes[0]));
     }
     struct row row = {malloc(key_n + value_n + 1), (uint32_t)key_n, (uint32_t)value_n};
     if (!b->changes || !row.bytes)
@@ -190,9 +190,9 @@ static void put(struct family *f, struct row *row)
     if (is_at(f, at, row->bytes, row->key_n)) {
         free(f->rows[at].bytes);
     } else {
-        if (f->count == f->room) {
-            f->room = max(2 * f->room, 64u);
-            f->rows = realloc(f->rows, f->room * sizeof(f->rows[0]));
+        if (f->count == f->capacity) {
+            f->capacity = max(2 * f->capacity, 64u);
+            f->rows = realloc(f->rows, f->capacity * sizeof(f->rows[0]));
             if (!f->rows)
                 abort();
         }

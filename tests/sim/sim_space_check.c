@@ -60,13 +60,13 @@ void space_check_base(struct node *n, const struct space_base *base, uint64_t in
 void space_check_id(struct world *w, uint32_t slot, uint64_t id)
 {
     struct check *c = w->check;
-    if (id / 8 >= c->space_id_room) {
-        uint64_t room = max(2 * c->space_id_room, id / 8 + 1024);
-        c->space_ids = realloc(c->space_ids, room);
+    if (id / 8 >= c->space_id_capacity) {
+        uint64_t capacity = max(2 * c->space_id_capacity, id / 8 + 1024);
+        c->space_ids = realloc(c->space_ids, capacity);
         if (!c->space_ids)
             abort();
-        memset(c->space_ids + c->space_id_room, 0, room - c->space_id_room);
-        c->space_id_room = room;
+        memset(c->space_ids + c->space_id_capacity, 0, capacity - c->space_id_capacity);
+        c->space_id_capacity = capacity;
     }
     c->space_id_end = max(c->space_id_end, id / 8 + 1);
     if (c->space_ids[id / 8] >> id % 8 & 1)

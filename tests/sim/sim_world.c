@@ -87,9 +87,9 @@ void recycler_give(struct recycler *r, void *p)
 
 struct event *world_schedule(struct world *w, uint64_t at_us, enum event_type type)
 {
-    if (w->heap_count == w->heap_room) {
-        w->heap_room = max(2 * w->heap_room, 1024u);
-        w->heap = realloc(w->heap, w->heap_room * sizeof(struct event));
+    if (w->heap_count == w->heap_capacity) {
+        w->heap_capacity = max(2 * w->heap_capacity, 1024u);
+        w->heap = realloc(w->heap, w->heap_capacity * sizeof(struct event));
         if (!w->heap)
             abort();
     }
@@ -179,9 +179,9 @@ static bool defer(struct world *w, struct node *n, const struct event *e)
     case EVENT_CHECKPOINT: break;
     default: return false;
     }
-    if (n->deferred_count == n->deferred_room) {
-        n->deferred_room = max(2 * n->deferred_room, 64u);
-        n->deferred = realloc(n->deferred, n->deferred_room * sizeof(struct event));
+    if (n->deferred_count == n->deferred_capacity) {
+        n->deferred_capacity = max(2 * n->deferred_capacity, 64u);
+        n->deferred = realloc(n->deferred, n->deferred_capacity * sizeof(struct event));
         if (!n->deferred)
             abort();
     }
@@ -391,12 +391,12 @@ struct world *world_free(struct world *w)
     free_cores(w);
     store_clear(w, true);
     for (uint32_t i = 0; i < SIM_NODES_MAX; i++) {
-        if (!w->nodes_kept[i])
+        if (!w->node_memory[i])
             continue;
-        free(w->nodes_kept[i]->disk.live.entries);
-        free(w->nodes_kept[i]->disk.durable.entries);
-        free(w->nodes_kept[i]->deferred);
-        free(w->nodes_kept[i]);
+        free(w->node_memory[i]->disk.live.entries);
+        free(w->node_memory[i]->disk.durable.entries);
+        free(w->node_memory[i]->deferred);
+        free(w->node_memory[i]);
     }
     check_free(w->check);
     arena_fini(&w->arena);

@@ -115,14 +115,14 @@ struct world {
     uint64_t now_us;
     uint32_t order;
     struct event *heap;
-    uint32_t heap_count, heap_room;
+    uint32_t heap_count, heap_capacity;
     struct sim_arena arena;
 
     /* Streams of randomness: kept apart so that leaving out one kind of fault disturbs the others less. */
     struct prng net_random, disk_random, node_random, client_random, nemesis_random;
 
-    struct node *nodes[SIM_NODES_MAX];      /* all that ever were; the slot is the index */
-    struct node *nodes_kept[SIM_NODES_MAX]; /* their memory, from run to run */
+    struct node *nodes[SIM_NODES_MAX];       /* all that ever were; the slot is the index */
+    struct node *node_memory[SIM_NODES_MAX]; /* their memory, from run to run */
     uint32_t node_count;
     struct network *net;
     struct check *check;

@@ -5,7 +5,7 @@
  *
  *      core --send--> CONTROL connection: heartbeats, votes, answers          each node makes both connections to every
  *                     ENTRIES connection: APPEND, entries attached when       other node, so a heartbeat never waits
- *                     there is room on the wire, from memory or, for a        behind entries
+ *                     the wire can take them, from memory or, for a           behind entries
  *                     peer that is far behind, from disk by a file thread
  *      wire --------> decoded, from the node that said hello, of our cluster and incarnation --> journal_driver_message
  *

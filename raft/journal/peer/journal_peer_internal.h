@@ -137,7 +137,7 @@ int peer_fill_dial(struct peer *peer, enum peer_channel channel, struct journal_
 
 /* ---- journal_peer_send.c ---- */
 void peer_send(struct peer *peer, const struct raft_message *m);
-/* Entries that wait, as far as there is room. */
+/* Entries that wait, as many as the wire can take. */
 void peer_pump(struct peer *peer);
 
 /* ---- journal_peer_frame.c ---- */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Sending to a peer. Nothing waits for a connection: without one a message is lost, as any message may be, and the core
- * repeats it. An APPEND waits for room on the wire and gets its entries when it leaves: from memory, or from disk for a
+ * repeats it. An APPEND waits until the wire can take it and gets its entries when it leaves: from memory, or from disk for a
  * peer that is far behind. A file thread makes one such read a peer at a time, and what waits for it keeps its order.
  */
 #include "base/error.h"

@@ -128,7 +128,7 @@ static int on_status(void *arg, struct buf *out)
         r = buf_printf(out,
                        ",\"fetch_bytes\":%" PRIu64 ",\"kept_bytes\":%" PRIu64 ",\"received_bytes\":%" PRIu64
                        ",\"fetched_bytes\":%" PRIu64 ",\"installed\":%" PRIu64 ",\"offers\":%" PRIu64 "}",
-                       f->total, f->kept, f->received, s->fetched, s->fetches, s->offers);
+                       f->total, f->reused, f->received, s->fetched, s->fetches, s->offers);
     return r;
 }
 

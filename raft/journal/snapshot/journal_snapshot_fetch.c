@@ -163,7 +163,7 @@ void fetch_bulk_closed(struct bulk *b)
     f->none_ns = 0;
     if (f->state == FETCH_OPEN || f->state == FETCH_RUN || f->state == FETCH_RESUME) {
         log_info("the connection for the snapshot broke after %" PRIu64 " bytes of %" PRIu64 ": retrying",
-                 f->kept + f->received, f->total);
+                 f->reused + f->received, f->total);
         wait_and_retry(s);
     }
 }
@@ -383,11 +383,11 @@ static void resumed(struct io_op *op, int result)
         wait_and_retry(s);
         return;
     }
-    f->kept = 0;
+    f->reused = 0;
     for (uint32_t i = 0; i < f->manifest.file_count; i++)
-        f->kept += f->have[i];
-    if (f->kept)
-        log_info("%" PRIu64 " of %" PRIu64 " bytes of the snapshot are here already", f->kept, f->total);
+        f->reused += f->have[i];
+    if (f->reused)
+        log_info("%" PRIu64 " of %" PRIu64 " bytes of the snapshot are here already", f->reused, f->total);
     f->state = FETCH_RUN;
     f->progress_ns = clock_ns();
     run(s);
@@ -484,7 +484,7 @@ static void start(struct journal_snapshots *s)
         f->damaged = 0;
         f->none_ns = 0;
         f->log_only = self_is_log_only(s);
-        f->total = f->kept = f->received = 0;
+        f->total = f->reused = f->received = 0;
         log_info("fetching the state at entry %" PRIu64 " from node %s", f->offer.index,
                  journal_node_text(f->offer.source, node));
     }

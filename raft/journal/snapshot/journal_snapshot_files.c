@@ -138,11 +138,11 @@ void files_sweep(const char *directory, char *const *keep, uint32_t count, uint6
         return;
     for (struct dirent *e; (e = readdir(d));) {
         struct stat st;
-        bool kept = fstatat(dirfd(d), e->d_name, &st, AT_SYMLINK_NOFOLLOW) < 0 || !S_ISDIR(st.st_mode) ||
-                    !is_ours(e->d_name, &st, lease_s);
+        bool retained = fstatat(dirfd(d), e->d_name, &st, AT_SYMLINK_NOFOLLOW) < 0 || !S_ISDIR(st.st_mode) ||
+                        !is_ours(e->d_name, &st, lease_s);
         for (uint32_t i = 0; i < count; i++)
-            kept |= keep[i] && strcmp(keep[i], e->d_name) == 0;
-        if (kept)
+            retained |= keep[i] && strcmp(keep[i], e->d_name) == 0;
+        if (retained)
             continue;
         char *path cleanup(freep) = join(directory, e->d_name);
         int r = path ? manifest_remove_dir(path) : -ENOMEM;

@@ -124,8 +124,8 @@ struct fetch {
     uint64_t progress_ns; /* something arrived */
     uint64_t none_ns;     /* the source is there and says that it has nothing, since; 0: it does not */
     uint64_t began_ns;
-    uint32_t damaged;               /* times the files turned out wrong */
-    uint64_t total, kept, received; /* bytes: of all files; that were there; that came over the wire */
+    uint32_t damaged;                 /* times the files turned out wrong */
+    uint64_t total, reused, received; /* bytes: of all files; that were there; that came over the wire */
 };
 
 struct journal_snapshots {
@@ -213,5 +213,5 @@ int files_write(const char *staging, const struct manifest_file *f, uint64_t off
 int files_finish(const char *directory, const char *staging, const char *target, const struct manifest *m);
 /* Read a piece. Errors: -ENOENT, -EIO shorter than that. */
 int files_read(const char *path, uint64_t offset, uint8_t *p, uint32_t n, uint32_t *ret_crc);
-/* Remove what a receiver or source left in a master's directory, but for what is kept (names, NULLs are none). */
+/* Remove what a receiver or source left in a master's directory, except the names in keep (NULLs are skipped). */
 void files_sweep(const char *directory, char *const *keep, uint32_t count, uint64_t lease_s);

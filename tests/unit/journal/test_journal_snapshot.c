@@ -84,7 +84,7 @@ TEST(an_interrupted_transfer_keeps_whole_chunks_and_goes_on_behind_them)
     manifest_fini(&m);
 }
 
-TEST(a_file_that_arrived_wrong_is_fetched_again_and_the_others_are_kept)
+TEST(a_file_that_arrived_wrong_is_fetched_again_and_the_others_are_reused)
 {
     uint64_t have[3];
     prepare();
@@ -116,7 +116,7 @@ TEST(sweeping_removes_states_not_in_use_and_checkpoints_whose_lease_is_over)
         if (i == 3)
             ck_assert_int_eq(utime(path, &old), 0);
     }
-    char kept[] = "meta-2-2", *keep[] = {kept, NULL};
+    char retained[] = "meta-2-2", *keep[] = {retained, NULL};
     files_sweep(parent, keep, array_size(keep), 600);
     static const bool there[] = {false, false, true, false, true, true, true};
     for (size_t i = 0; i < array_size(names); i++)

@@ -251,7 +251,7 @@ TEST(entries_that_were_added_and_not_yet_synced_can_be_truncated)
     s = journal_store_free(s);
 }
 
-TEST(a_vote_is_kept_also_without_a_new_term)
+TEST(a_vote_is_stored_also_without_a_new_term)
 {
     const char *dir = test_dir("j");
     format_log(dir);

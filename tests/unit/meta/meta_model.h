@@ -245,12 +245,12 @@ static int m_link(struct model *m, const struct m_caller *c, uint64_t id, uint64
     return 0;
 }
 
-/* A node lost a name. kept: somebody has it open, or it has rows of its own to be cleared away first. */
-static void m_unref(struct model *m, uint64_t id, bool kept)
+/* A node lost a name. held: somebody has it open, or it has rows of its own to be cleared away first. */
+static void m_unref(struct model *m, uint64_t id, bool held)
 {
     struct m_node *n = m_find(m, id);
     n->nlink = m_is_dir(n) ? 0 : n->nlink - 1;
-    if (n->nlink == 0 && !kept && n->xattr_count == 0)
+    if (n->nlink == 0 && !held && n->xattr_count == 0)
         m_remove_node(m, id);
 }
 

@@ -31,7 +31,7 @@ struct cell {
 
 struct store {
     struct cell *cells;
-    size_t count, room;
+    size_t count, capacity;
     uint64_t gets, scans;
     int fail;  /* error to answer with, or 0 */
     bool cold; /* nothing is in memory */
@@ -111,13 +111,13 @@ static struct cell cell_new(const struct redo_row *r)
 static void store_write(struct store *s, struct meta_delta *d)
 {
     struct redo_row row;
-    size_t room = s->count + 64, n = 0, at = 0, added = 0;
+    size_t capacity = s->count + 64, n = 0, at = 0, added = 0;
     ck_assert_int_eq(meta_delta_sort(d), 0);
     while (meta_delta_next(d, &row))
         added++;
     meta_delta_rewind(d);
-    room += added;
-    struct cell *cells = malloc(room * sizeof(*cells)), last = {0};
+    capacity += added;
+    struct cell *cells = malloc(capacity * sizeof(*cells)), last = {0};
     while (meta_delta_next(d, &row)) {
         uint8_t family = (uint8_t)meta_table_family(row.table);
         ck_assert(!last.key || cell_compare(family, row.key, &last) > 0);
@@ -136,7 +136,7 @@ static void store_write(struct store *s, struct meta_delta *d)
     free(s->cells);
     s->cells = cells;
     s->count = n;
-    s->room = room;
+    s->capacity = capacity;
 }
 
 static void UNUSED store_put(struct store *s, enum meta_table table, struct text key, struct text value)

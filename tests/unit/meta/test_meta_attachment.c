@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Mounts and workers: rows, what a mount refuses, and how one goes away with everything below it. */
+/* Attachments and workers: rows, what an attachment refuses, and how one goes away with everything below it. */
 #include "tests/unit/meta/meta_rig.h"
 
 #include <fcntl.h>
@@ -17,7 +17,7 @@ static int attachment_at(uint64_t parent, const char *name, uint8_t mode, uint32
                 .params = wire_list_of(&params, 2));
 }
 
-static uint64_t mounted(const char *name, uint8_t mode, uint32_t flags, uint32_t *attachment)
+static uint64_t attached(const char *name, uint8_t mode, uint32_t flags, uint32_t *attachment)
 {
     ck_assert_int_eq(attachment_at(META_ROOT, name, mode, flags), 0);
     *attachment = g.q.answer.attachment_add.attachment;
@@ -44,7 +44,7 @@ struct found {
     struct meta_attachment_row attachment;
 };
 
-static bool note_mount(void *arg, const struct meta_attachment_row *row)
+static bool note_attachment(void *arg, const struct meta_attachment_row *row)
 {
     struct found *f = arg;
     f->attachments++;
@@ -61,7 +61,7 @@ static bool note_worker(void *arg, const struct meta_worker_row *row)
 static struct found find(void)
 {
     struct found f = {0};
-    meta_attachments(g.m, note_mount, &f);
+    meta_attachments(g.m, note_attachment, &f);
     meta_workers(g.m, note_worker, &f);
     return f;
 }
@@ -84,7 +84,7 @@ TEST(meta_attachment_row_stands_in_every_list_once_it_is_committed)
     uint32_t id;
     rig_init(&g, NULL);
     uint64_t before = meta_attachments_version(g.m);
-    uint64_t dir = mounted("m", ATTACHMENT_CACHE, ATTACHMENT_WRITABLE, &id);
+    uint64_t dir = attached("m", ATTACHMENT_CACHE, ATTACHMENT_WRITABLE, &id);
     ck_assert_uint_eq(g.q.answer.attachment_add.attr.flags & INODE_LISTING_UNKNOWN, INODE_LISTING_UNKNOWN);
     ck_assert_int_eq(SEND(&g, attachment_list, .head = {0}), 0);
     ck_assert(g.q.answer.attachment_list.attachments.count == 1 && g.q.depends > 0);
@@ -108,7 +108,7 @@ TEST(meta_attachment_row_stands_in_every_list_once_it_is_committed)
         ck_assert(text_equal(f.attachment.uri, TEXT("s3://bucket/prefix")) && text_equal(f.attachment.name, TEXT("m")));
     }
     uint32_t second;
-    mounted("n", ATTACHMENT_SCRATCH, 0, &second);
+    attached("n", ATTACHMENT_SCRATCH, 0, &second);
     ck_assert_uint_gt(second, id);
     uint64_t number = meta_batch_now(g.m).number;
     ck_assert_int_eq(SEND(&g, attachment_list, .head = {0}), 0);
@@ -153,7 +153,7 @@ TEST(meta_attachment_refuses_what_cannot_be_an_attachment_point)
     ck_assert_int_eq(attachment_at(META_ROOT, "e", ATTACHMENT_FS, 0), -EPERM);
     ck_assert_int_eq(SEND(&g, attachment_remove, .attachment = 1), -EPERM);
     g.head.uid = 0;
-    ck_assert_uint_eq(mounted("e", ATTACHMENT_SCRATCH, 0, &id), e); /* taken over */
+    ck_assert_uint_eq(attached("e", ATTACHMENT_SCRATCH, 0, &id), e); /* taken over */
     ck_assert_int_eq(attachment_at(META_ROOT, "e", ATTACHMENT_FS, 0), -EBUSY);
     ck_assert_int_eq(attachment_at(e, "below", ATTACHMENT_FS, 0), -EBUSY);
     uint64_t inside = make_dir(&g, e, "inside");
@@ -169,7 +169,7 @@ TEST(meta_attachment_bounds_renames_and_links)
     uint64_t up = make_dir(&g, META_ROOT, "up");
     ck_assert_int_eq(attachment_at(up, "a", ATTACHMENT_SCRATCH, 0), 0);
     a = g.q.answer.attachment_add.attachment;
-    uint64_t at_a = g.q.answer.attachment_add.attr.inode, at_b = mounted("b", ATTACHMENT_SCRATCH, 0, &b);
+    uint64_t at_a = g.q.answer.attachment_add.attr.inode, at_b = attached("b", ATTACHMENT_SCRATCH, 0, &b);
     ck_assert_uint_ne(a, b);
     uint64_t f = make_file(&g, at_a, "f"), d = make_dir(&g, at_a, "d");
 #define MOVE(p, n, np, nn)                                                                                             \
@@ -179,7 +179,7 @@ TEST(meta_attachment_bounds_renames_and_links)
     ck_assert_int_eq(SEND(&g, link, .inode = f, .parent = at_b, .name = TEXT("l")), -EXDEV);
     ck_assert_int_eq(MOVE(at_a, "f", d, "g"), 0);
     ck_assert_int_eq(SEND(&g, link, .inode = f, .parent = at_a, .name = TEXT("l")), 0);
-    /* where a mount begins, and above */
+    /* where an attachment begins, and above */
     ck_assert_int_eq(MOVE(META_ROOT, "b", META_ROOT, "c"), -EBUSY);
     ck_assert_int_eq(MOVE(META_ROOT, "up", META_ROOT, "down"), -EBUSY);
     make_dir(&g, META_ROOT, "e");
@@ -196,7 +196,7 @@ TEST(meta_attachment_read_only_refuses_content_and_names)
 {
     uint32_t id;
     rig_init(&g, NULL);
-    uint64_t dir = mounted("m", ATTACHMENT_CACHE, ATTACHMENT_WRITABLE, &id);
+    uint64_t dir = attached("m", ATTACHMENT_CACHE, ATTACHMENT_WRITABLE, &id);
     set_flags(dir, INODE_LISTING_UNKNOWN);
     uint64_t f = make_file(&g, dir, "f"), d = make_dir(&g, dir, "d");
     /* the same, attached for reading only */
@@ -253,7 +253,7 @@ TEST(meta_attachment_update_replaces_what_it_names_and_keeps_the_rest)
                                                 {TEXT("region"), TEXT("")},
                                                 {TEXT("connections"), TEXT("4")}};
     rig_init(&g, NULL);
-    mounted("m", ATTACHMENT_CACHE, 0, &id);
+    attached("m", ATTACHMENT_CACHE, 0, &id);
     for (int i = 0; i < 2; i++)
         ck_assert_int_eq(rec_attachment_param_append(&b, &first[i]), 0);
     ck_assert_int_eq(SEND(&g, attachment_update, .attachment = id, .params = wire_list_of(&b, 2)), 0);
@@ -285,7 +285,7 @@ TEST(meta_attachment_written_to_needs_force_to_go)
 {
     uint32_t id;
     rig_init(&g, NULL);
-    uint64_t dir = mounted("m", ATTACHMENT_SCRATCH, 0, &id);
+    uint64_t dir = attached("m", ATTACHMENT_SCRATCH, 0, &id);
     rig_commit(&g);
     uint64_t number = meta_batch_now(g.m).number;
     ck_assert_int_eq(SEND(&g, create, .parent = dir, .name = TEXT("f"), .mode = 0644, .flags = O_RDWR), 0);
@@ -298,7 +298,7 @@ TEST(meta_attachment_written_to_needs_force_to_go)
     meta_batch_undo(g.m, number);
     ck_assert_int_eq(SEND(&g, attachment_remove, .attachment = id, ), 0); /* never written */
     rig_commit(&g);
-    dir = mounted("m", ATTACHMENT_SCRATCH, 0, &id);
+    dir = attached("m", ATTACHMENT_SCRATCH, 0, &id);
     f = make_file(&g, dir, "f");
     ck_assert_int_eq(SEND(&g, setattr, .inode = f, .valid = SETATTR_SIZE, .size = 1), 0);
     rig_commit(&g);
@@ -310,7 +310,7 @@ TEST(meta_attachment_written_to_needs_force_to_go)
     ck_assert_int_eq(look(&g, META_ROOT, "m"), -ENOENT);
     /* names are nowhere else either */
     for (int what = 0; what < 5; what++) {
-        dir = mounted("n", ATTACHMENT_SCRATCH, 0, &id);
+        dir = attached("n", ATTACHMENT_SCRATCH, 0, &id);
         rig_commit(&g);
         ck_assert_int_eq(SEND(&g, lookup, .parent = dir, .name = TEXT("x")), -ENOENT);
         ck_assert(!find().attachment.written);
@@ -329,7 +329,7 @@ TEST(meta_attachment_written_to_needs_force_to_go)
         ck_assert_int_eq(SEND(&g, attachment_remove, .attachment = id, .flags = ATTACHMENT_FORCE), 0);
         rig_commit(&g);
     }
-    dir = mounted("m", ATTACHMENT_SCRATCH, 0, &id);
+    dir = attached("m", ATTACHMENT_SCRATCH, 0, &id);
     f = make_file(&g, dir, "f");
     rig_commit(&g);
     ck_assert_int_eq(SEND(&g, attachment_remove, .attachment = id, .flags = ATTACHMENT_FORCE), 0);
@@ -352,7 +352,7 @@ TEST(meta_attachment_detached_goes_with_all_that_is_below_in_steps)
     uint32_t id;
     rig_init(&g, NULL);
     meta_on_effect(g.m, count_purged, NULL);
-    uint64_t dir = mounted("m", ATTACHMENT_SCRATCH, 0, &id), deep = dir;
+    uint64_t dir = attached("m", ATTACHMENT_SCRATCH, 0, &id), deep = dir;
     char name[16];
     for (int i = 0; i < 700; i++) {
         snprintf(name, sizeof(name), "f%d", i);

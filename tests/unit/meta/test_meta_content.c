@@ -166,7 +166,7 @@ static struct rec_extent granted_avoiding(struct file f, uint32_t block, uint64_
     return nth(&g.q.answer.write_grant.layout.extents, 0);
 }
 
-static bool is_kept_by(struct rec_extent e, uint64_t first, uint64_t second)
+static bool is_held_by(struct rec_extent e, uint64_t first, uint64_t second)
 {
     return e.replicas.n == 16 && get_le64(e.replicas.p) == first && get_le64(e.replicas.p + 8) == second;
 }
@@ -176,19 +176,19 @@ TEST(meta_content_grant_moves_a_block_only_while_it_is_empty_and_others_take_it)
     start();
     struct file f = create("f");
     struct rec_extent old = granted(f, 0);
-    ck_assert(is_kept_by(old, 901, 902));
+    ck_assert(is_held_by(old, 901, 902));
     ck_assert_uint_eq(granted_avoiding(f, 0, 77).epoch, old.epoch); /* that one does not keep it */
     places = 1;
     ck_assert_uint_eq(granted_avoiding(f, 0, 902).epoch, old.epoch);
     places = 3;
     ck_assert_int_eq(SEND(&g, write_grant, .inode = f.inode, .handle = f.handle, .count = 1, .avoid = 901), 0);
     struct rec_extent moved = nth(&g.q.answer.write_grant.layout.extents, 0);
-    ck_assert(is_kept_by(moved, 902, 903) && moved.epoch > old.epoch && moved.before == old.epoch);
+    ck_assert(is_held_by(moved, 902, 903) && moved.epoch > old.epoch && moved.before == old.epoch);
     ck_assert_int_eq(commit(f, &old, 100, 100), -CV_STALE_EPOCH);
     ck_assert_int_eq(commit(f, &moved, 100, 100), 0);
-    ck_assert(is_kept_by(granted_avoiding(f, 0, 903), 902, 903));
+    ck_assert(is_held_by(granted_avoiding(f, 0, 903), 902, 903));
     settle();
-    ck_assert(is_kept_by(nth(&layout(f.inode, 0, 0)->extents, 0), 902, 903));
+    ck_assert(is_held_by(nth(&layout(f.inode, 0, 0)->extents, 0), 902, 903));
     rig_fini(&g);
 }
 
@@ -397,7 +397,7 @@ TEST(meta_content_commit_takes_only_what_was_granted)
     ck_assert_int_eq(SEND(&g, write_commit, .inode = f.inode, .handle = f.handle, .valid = COMMIT_MTIME, .mtime_ns = 7),
                      0);
     ck_assert_uint_eq(g.q.answer.write_commit.attr.mtime_ns, 7);
-    /* written over what was there: nothing grew, and yet the content is another, for who has kept it */
+    /* written over what was there: nothing grew, and yet the content is another, for a client that has cached it */
     uint64_t version = g.q.answer.write_commit.attr.version;
     ck_assert_int_eq(SEND(&g, write_commit, .inode = f.inode, .handle = f.handle, .valid = COMMIT_SIZE | COMMIT_MTIME,
                           .size = 100, .mtime_ns = 8),

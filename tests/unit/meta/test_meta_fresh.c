@@ -286,7 +286,7 @@ TEST(meta_fresh_keeps_its_promise_when_it_forgets_what_was_compared)
 
 static struct rig g;
 
-static uint64_t mounted(const char *staleness)
+static uint64_t attached(const char *staleness)
 {
     struct buf params = {0};
     rec_attachment_param_append(&params, &(struct rec_attachment_param){TEXT("max_staleness"), text_of(staleness)});
@@ -313,7 +313,7 @@ static struct meta_import import(uint64_t directory, uint64_t asked_ns, struct m
 
 TEST(meta_fresh_keeps_what_did_not_change_and_removes_what_is_gone)
 {
-    uint64_t top = mounted("1m");
+    uint64_t top = attached("1m");
     const struct meta_import_name f = {.name = TEXT("f"), .size = 5, .etag = TEXT("e")};
     import(top, 1000 * MS, f, true);
     g.as_of_ns = 2000 * MS;
@@ -346,7 +346,7 @@ TEST(meta_fresh_keeps_what_did_not_change_and_removes_what_is_gone)
 
 TEST(meta_fresh_never_asks_again_for_a_store_that_does_not_change)
 {
-    uint64_t top = mounted("never");
+    uint64_t top = attached("never");
     import(top, 1 * MS, (struct meta_import_name){.name = TEXT("f"), .size = 5}, true);
     g.as_of_ns = 1000000000 * MS;
     ck_assert_int_eq(look(&g, top, "f"), 0);
@@ -358,7 +358,7 @@ TEST(meta_fresh_never_asks_again_for_a_store_that_does_not_change)
 TEST(meta_fresh_refuses_a_staleness_that_is_none)
 {
     for (const char *const *s = (const char *const[]){"soon", "", "-1", "1m ", "1e3s", NULL}; *s; s++) {
-        ck_assert_msg(mounted(*s) == 0, "'%s'", *s);
+        ck_assert_msg(attached(*s) == 0, "'%s'", *s);
         ck_assert_int_eq(g.q.error, -EINVAL);
         rig_fini(&g);
     }

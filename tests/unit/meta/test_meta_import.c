@@ -242,7 +242,7 @@ TEST(meta_import_leaves_what_was_changed_here)
     ck_assert(last.kept == 1 && !g.q.changed);
     ck_assert_int_eq(import_one(top, file("own", 20, "b")), 0);
     ck_assert(last.kept == 1 && inode_of(top, "own") == own);
-    ck_assert_int_eq(import_one(top, file("d", 20, "b")), 0); /* it has names, and this mount was written to */
+    ck_assert_int_eq(import_one(top, file("d", 20, "b")), 0); /* it has names, and this attachment was written to */
     ck_assert(last.kept == 1 && inode_of(top, "d") == d);
     const char *nothing[] = {NULL};
     ck_assert_uint_eq(sweep(top, nothing), 1); /* g */

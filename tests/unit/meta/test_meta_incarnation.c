@@ -44,15 +44,15 @@ TEST(an_incarnation_whose_batch_is_lost_was_never_begun)
     rig_init(&g, NULL);
     uint64_t first = make("a");
     rig_close(&g); /* in flight, of incarnation 1 */
-    uint64_t kept = g.log_count;
+    uint64_t surviving = g.log_count;
     ck_assert_int_eq(rig_inner(&g, META_OP_incarnation, 2), 0);
     rig_close(&g);
-    rig_commit_to(&g, kept); /* only the one before is committed */
+    rig_commit_to(&g, surviving); /* only the one before is committed */
     rig_flush(&g);
     struct meta_stats s;
     meta_stats(g.m, &s);
     ck_assert_uint_eq(s.state.incarnation, 1);
-    rig_crash(&g, kept);
+    rig_crash(&g, surviving);
     ck_assert_uint_eq(meta_incarnation(g.m), 1);
     uint64_t second = make("b");
     ck_assert(second > first && second < INCARNATION_STEP);

@@ -348,7 +348,7 @@ TEST(meta_life_a_demoted_leader_undoes_what_was_cut_off_and_follows)
     other.sequence = 100;
     ck_assert_int_eq(rig_inner(&other, META_OP_grant, 0), 0);
     rig_commit(&other);
-    make_file(&other, d, "kept");
+    make_file(&other, d, "stay");
     rig_commit(&other);
     for (uint64_t i = 0; i < other.log_count; i++)
         ck_assert_int_eq(
@@ -356,7 +356,7 @@ TEST(meta_life_a_demoted_leader_undoes_what_was_cut_off_and_follows)
     ck_assert_int_eq(look(&g, META_ROOT, "d"), 0);
     ck_assert_int_eq(look(&g, d, "lost"), -ENOENT);
     ck_assert_int_eq(look(&g, META_ROOT, "lost too"), -ENOENT);
-    ck_assert_int_eq(look(&g, d, "kept"), 0);
+    ck_assert_int_eq(look(&g, d, "stay"), 0);
     ck_assert_int_eq(SEND(&g, readdir, .inode = d), 0);
     ck_assert_uint_eq(g.q.answer.readdir.entries.count, 1);
     ck_assert_uint_eq(meta_digest(g.m), meta_digest(other.m));

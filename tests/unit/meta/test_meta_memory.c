@@ -27,8 +27,8 @@ TEST(meta_arena_gives_objects_that_do_not_overlap)
         sizes[k] = 8 + prng_below(&prng, prng_below(&prng, 20) ? 200 : ARENA_OBJECT_MAX - 8);
         handles[k] = arena_alloc(&a, sizes[k], UINT32_MAX);
         ck_assert_uint_ne(handles[k], 0);
-        ck_assert_uint_le(sizes[k], arena_room(sizes[k]));
-        ck_assert_uint_le(arena_room(sizes[k]), sizes[k] + 8 + sizes[k] / 8);
+        ck_assert_uint_le(sizes[k], arena_capacity(sizes[k]));
+        ck_assert_uint_le(arena_capacity(sizes[k]), sizes[k] + 8 + sizes[k] / 8);
         struct arena_object *o = arena_at(&a, handles[k]);
         memset(o, (uint8_t)k, sizes[k]);
         o->kind = 1;
@@ -37,7 +37,7 @@ TEST(meta_arena_gives_objects_that_do_not_overlap)
     for (int k = 0; k < N; k++)
         if (handles[k]) {
             live++;
-            bytes += arena_room(sizes[k]);
+            bytes += arena_capacity(sizes[k]);
             arena_free(&a, handles[k]);
         }
     ck_assert_uint_gt(live, 0);
@@ -158,7 +158,7 @@ TEST(meta_tree_is_complete_no_longer_when_a_name_leaves_or_finds_no_room)
     put_name_of(&t, META_ROOT, "b", 6, DT_REG);
     put_name_of(&t, META_ROOT, "b", 0, 0);
     ck_assert(tree_node(&t, META_ROOT)->flags & NODE_COMPLETE);
-    ck_assert(!name_of(&t, META_ROOT, "b")); /* complete: it need not be kept as absent */
+    ck_assert(!name_of(&t, META_ROOT, "b")); /* complete: it need not be cached as absent */
     tree_forget_name(&t, META_ROOT, TEXT("a"), name_hash(META_ROOT, TEXT("a")));
     ck_assert(!(tree_node(&t, META_ROOT)->flags & NODE_COMPLETE));
     tree_set_complete(&t, META_ROOT, true);
@@ -184,13 +184,13 @@ TEST(meta_tree_that_is_full_of_ways_up_keeps_no_more_names_and_says_so)
     }
     ck_assert_uint_gt(deepest, 1000);
     ck_assert(tree_node(&t, META_ROOT)->flags & NODE_COMPLETE);
-    int kept = 0;
+    int resident = 0;
     for (int i = 0; i < 3000; i++) {
         char name[16];
         snprintf(name, sizeof(name), "n%d", i);
         put_name_of(&t, META_ROOT, name, 500000 + (uint64_t)i, DT_REG);
-        kept += name_of(&t, META_ROOT, name) != NULL;
-        if (kept <= i) /* one that is not kept, or one that left for it */
+        resident += name_of(&t, META_ROOT, name) != NULL;
+        if (resident <= i) /* one that is not cached, or one that left for it */
             ck_assert(!(tree_node(&t, META_ROOT)->flags & NODE_COMPLETE));
     }
     ck_assert_uint_le(tree_bytes(&t), (1 << 18) + (128 << 10));

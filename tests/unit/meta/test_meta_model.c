@@ -36,12 +36,12 @@ static void back_to(struct play *p, uint64_t keep)
 /* Clients tell the leader what they have open; what it no longer knows they lose. */
 static void reassert(struct play *p)
 {
-    int kept = 0;
+    int remaining = 0;
     for (int i = 0; i < p->held_count; i++)
         if (m_find(&p->now, p->held[i].inode))
-            p->held[kept++] = p->held[i];
-    p->held_count = kept;
-    for (int i = 0; i < kept; i++) {
+            p->held[remaining++] = p->held[i];
+    p->held_count = remaining;
+    for (int i = 0; i < remaining; i++) {
         const struct held *h = &p->held[i];
         ck_assert_int_eq(meta_reassert(p->g.m, p->g.head.session, h->inode, h->handle, h->flags), 0);
     }

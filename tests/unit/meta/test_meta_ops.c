@@ -633,7 +633,7 @@ TEST(meta_ops_xattrs_as_in_the_manual)
     rig_fini(&g);
 }
 
-TEST(meta_ops_xattr_names_have_room_for_one_list)
+TEST(meta_ops_xattr_names_must_fit_one_list)
 {
     struct place at = place_init();
     char name[256];

@@ -107,7 +107,7 @@ static int reassert_one(uint64_t inode, uint64_t handle, uint32_t flags)
     return -(int)get_le32((const uint8_t *)g.q.answer.reassert.results.p);
 }
 
-TEST(meta_orphan_what_loses_its_name_before_its_holder_had_a_say_is_kept_for_him)
+TEST(meta_orphan_what_loses_its_name_before_its_holder_had_a_say_is_retained_for_him)
 {
     rig_init(&g, NULL);
     ck_assert_int_eq(SEND(&g, create, .parent = META_ROOT, .name = TEXT("f"), .flags = O_RDWR), 0);
@@ -174,7 +174,7 @@ TEST(meta_orphan_a_repeated_opening_holds_its_file_under_a_new_leader)
 }
 
 /* For who told that he holds nothing, what has no name is gone at once; others may still come. */
-TEST(meta_orphan_what_is_kept_for_others_is_gone_for_who_told_all)
+TEST(meta_orphan_what_is_retained_for_others_is_gone_for_who_told_all)
 {
     rig_init(&g, NULL);
     uint64_t first = g.head.session, f = make_file(&g, META_ROOT, "f"), e = make_file(&g, META_ROOT, "e");
@@ -252,7 +252,7 @@ TEST(meta_orphan_the_feature_level_is_raised_by_a_committed_batch)
     ck_assert_int_eq(SEND(&g, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .path = TEXT("/m"),
                           .mode = ATTACHMENT_SCRATCH, .ack_mode = ATTACHMENT_ACK_LOCAL),
                      -CV_LEVEL_TOO_LOW);
-    /* Programs of the first release refuse a mount whose parameters they do not know. */
+    /* Programs of the first release refuse an attachment whose parameters they do not know. */
     ck_assert_int_eq(attachment_with("credentials"), -CV_LEVEL_TOO_LOW);
     ck_assert_int_eq(attachment_with("max_staleness"), -CV_LEVEL_TOO_LOW);
     ck_assert_int_eq(attachment_with("region"), 0);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The mirror's rules in a seeded simulation (writeback_world.h). This file compiles the real rules with their mutants, and each mutant
+ * The write-back rules in a seeded simulation (writeback_world.h). This file compiles the real rules with their mutants, and each mutant
  * must be caught. WRITEBACK_SEEDS=n runs more seeds, from WRITEBACK_SEED on.
  */
 static enum { NONE, old_step, key_in_use, no_fence, clean_too_soon, name_first, no_staging, taken_for_lost } mutant;

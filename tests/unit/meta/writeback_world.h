@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A simulated world around the real namespace core and its mirror: a bucket, workers that die, requests that arrive late, reports
+ * A simulated world around the real namespace core and its write-back: a bucket, workers that die, requests that arrive late, reports
  * that come twice, and a plain list of paths that says what users expect. A file has one or two blocks, and each block is a number.
  */
 #pragma once
@@ -264,8 +264,8 @@ static struct thing *user_open(struct world *w, const char *key)
 
 static void user_write(struct world *w, struct thing *t, uint32_t block)
 {
-    uint8_t room[64];
-    struct buf lengths = {room, 0, sizeof(room)};
+    uint8_t bytes[64];
+    struct buf lengths = {bytes, 0, sizeof(bytes)};
     DO(w, write_grant, .inode = t->inode, .handle = t->handle, .first_block = block, .count = 1);
     rec_for_each (extent, e, &ANSWER(w, write_grant).layout.extents)
         rec_written_length_append(&lengths, &(struct rec_written_length){block, e.version, e.epoch, BLOCK});
@@ -342,12 +342,12 @@ static int user_calls(struct world *w, const struct call *c)
 
 /* --- workers -------------------------------------------------------------------------------------------------------- */
 
-static void worker_take(struct world *w, uint32_t room)
+static void worker_take(struct world *w, uint32_t slots)
 {
     uint32_t unused = 0;
     each_of (t, w->tasks)
         unused += t->phase == FREE;
-    DO(w, writeback_take, .worker = 1, .attachment = w->attachment, .room = min(room, unused), .slots_large = 2,
+    DO(w, writeback_take, .worker = 1, .attachment = w->attachment, .room = min(slots, unused), .slots_large = 2,
        .answered_ns = w->answered_ns);
     w->answered_ns = max(w->answered_ns, ANSWER(w, writeback_take).time_ns);
     struct task *t = w->tasks;

@@ -285,14 +285,14 @@ static inline void sync_disk(struct cluster *c, uint64_t id, uint32_t count)
     }
     n->queued -= count;
     memmove(n->queue, n->queue + count, n->queued * sizeof(n->queue[0]));
-    uint32_t kept = 0;
+    uint32_t remaining = 0;
     for (uint32_t i = 0; i < n->held_count; i++) {
         if (n->held[i].after_seq <= seq)
             fly(c, n, &n->held[i].message);
         else
-            n->held[kept++] = n->held[i];
+            n->held[remaining++] = n->held[i];
     }
-    n->held_count = kept;
+    n->held_count = remaining;
     step(c, id, (struct raft_input){.type = RAFT_IN_WRITTEN, .written.seq = seq});
 }
 
