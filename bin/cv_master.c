@@ -8,7 +8,7 @@
  *      writer       brings committed rows to the metadata database
  *      ufs          asks under file systems: preflights, listings
  *      top          keeps the live view of the cluster for cv top
- *      keeper       makes the master anew on a state that came from another one, or when its disk has room again
+ *      supervisor   restarts the master on a state that came from another one, or when its disk has room again
  *      health       tells the journal every 100 ms that this process runs
  *      audit        writes the audit log
  *      check-in     gets the cluster's settings from the leader

@@ -5,7 +5,7 @@
  *      cv-worker    main: signals, watchdog, starting and stopping
  *      net0..       network loops: requests in, answers out, what is in memory and page cache
  *      back         the master's and the under file systems' connections; fills
- *      keeper       housekeeping of the block store, each second
+ *      maintenance  housekeeping of the block store, each second
  *      check-in     gets the cluster's settings from the leader
  *      while there are jobs: their drivers and copies (worker/job)
  *      file threads of the loops (what may block in the store), RocksDB's (flush, compaction), one of the HTTP port

@@ -50,7 +50,7 @@ static void stopped_when_quiet(struct worker_attachments *m)
     }
 }
 
-/* ---- one mount -------------------------------------------------------------------------------------------------- */
+/* ---- one attachment ---------------------------------------------------------------------------------------------- */
 
 static void count(struct worker_attachments *m, struct worker_attachment *x)
 {
@@ -139,7 +139,7 @@ static int open_attachment(struct worker_attachments *m, struct worker_attachmen
     int r = ufs_open(m->loop, x->uri, x->params, x->param_count, &x->ufs, why, sizeof(why));
     x->counted = (struct ufs_counters){0};
     if (r < 0)
-        log_warn(r, "mount %u: %s", x->id, why);
+        log_warn(r, "attachment %u: %s", x->id, why);
     else
         ufs_set_doubted(x->ufs, doubted, m);
     return r;
@@ -219,7 +219,7 @@ static void answered(struct worker_call *call, int result, const struct rpc_fram
     if (result == 0 && !m->stopping)
         install(m, &a);
     else if (!m->stopping)
-        log_warn(result, "fetch the mounts from the master");
+        log_warn(result, "fetch the attachments from the master");
     struct list waiting = LIST_INIT(waiting);
     list_append_all(&waiting, &m->waiting);
     for (struct list *e; (e = list_pop_front(&waiting));)

@@ -39,7 +39,7 @@ struct worker_chores {
     uint32_t dropped, given_up;
     bool sweeping, asking_blocks;
     uint32_t sweeping_in; /* incarnation the sweep began in */
-    bool hurries;         /* it looks for deleted files, whose room writers may need */
+    bool hurries;         /* it looks for deleted files, whose space writers may need */
     bool unfinished;      /* something of it could not be done as told */
 
     void (*stopped)(void *arg);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Questions that a worker asks the master now and then: which sessions with descriptors of ours have ended, and which
- * blocks nothing refers to (a sweep over everything kept, a page with each heartbeat). Owner: the back loop.
+ * blocks nothing refers to (a sweep over all stored blocks, a page with each heartbeat). Owner: the back loop.
  */
 #pragma once
 
@@ -13,7 +13,7 @@ struct worker_chores;
 int worker_chores_new(struct loop *loop, struct worker_core *core, struct worker_master *master,
                       struct worker_metrics *metrics, struct worker_chores **ret);
 
-/* Registered, perhaps with a master of a later incarnation: then everything kept is asked about at once, page after page. */
+/* Registered, perhaps with a master of a later incarnation: then ask about all stored blocks at once, page after page. */
 void worker_chores_registered(struct worker_chores *c);
 /* A heartbeat was answered. */
 void worker_chores_beat(struct worker_chores *c);

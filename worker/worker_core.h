@@ -18,23 +18,23 @@ struct worker_core {
     uint64_t life; /* random: another one after each start */
     struct worker_jobs *jobs;
     struct worker_dir dir;
-    struct block_store *store;      /* any thread */
-    struct worker_exports *exports; /* any thread */
-    struct worker_history *history; /* any thread */
-    struct worker_fill *fill;       /* worker_fill_want(): any thread */
-    _Atomic uint64_t served_bytes;  /* any thread */
-    _Atomic uint64_t written_bytes; /* any thread */
-    _Atomic uint64_t filled_bytes;  /* any thread */
-    _Atomic uint64_t dirty_bytes;   /* written and nowhere else, by the keeper's last pass; any thread */
-    _Atomic uint64_t taken_bytes;   /* written or allocated since the start; any thread */
-    _Atomic uint64_t kept_offset;   /* plus taken_bytes: about what cannot be evicted; any thread */
-    _Atomic bool kept_known;        /* the keeper has set that; any thread */
-    _Atomic uint32_t works;         /* requests on file threads now; any thread */
-    _Atomic uint32_t registered;    /* 1: known to the master that leads; any thread */
-    _Atomic uint32_t incarnation;   /* of the master last registered with; 0: none yet; any thread */
-    _Atomic bool bundles;           /* the master allows them; any thread */
-    bool drops_missed;              /* the master has forgotten some since the last sweep began; back loop */
-    uint32_t checked;               /* incarnation in which all that is here was asked about; back loop */
+    struct block_store *store;           /* any thread */
+    struct worker_exports *exports;      /* any thread */
+    struct worker_history *history;      /* any thread */
+    struct worker_fill *fill;            /* worker_fill_want(): any thread */
+    _Atomic uint64_t served_bytes;       /* any thread */
+    _Atomic uint64_t written_bytes;      /* any thread */
+    _Atomic uint64_t filled_bytes;       /* any thread */
+    _Atomic uint64_t dirty_bytes;        /* written and nowhere else, by the last maintenance pass; any thread */
+    _Atomic uint64_t taken_bytes;        /* written or allocated since the start; any thread */
+    _Atomic uint64_t unevictable_offset; /* plus taken_bytes: about what cannot be evicted; any thread */
+    _Atomic bool unevictable_known;      /* the maintenance thread has set that; any thread */
+    _Atomic uint32_t works;              /* requests on file threads now; any thread */
+    _Atomic uint32_t registered;         /* 1: known to the master that leads; any thread */
+    _Atomic uint32_t incarnation;        /* of the master last registered with; 0: none yet; any thread */
+    _Atomic bool bundles;                /* the master allows them; any thread */
+    bool drops_missed;                   /* the master has forgotten some since the last sweep began; back loop */
+    uint32_t checked;                    /* incarnation in which all that is here was asked about; back loop */
 };
 
 /* Count in a block of metrics that may be missing. */

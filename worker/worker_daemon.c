@@ -38,7 +38,7 @@ struct worker {
     struct worker_attachments *attachments;
     struct worker_writeback *writeback;
     bool running, back_running;
-    unsigned stopping; /* filling, and the mounts it reads from: on the back loop */
+    unsigned stopping; /* filling, and the attachments it reads from: on the back loop */
     _Atomic bool back_stopped;
     char socket[128], advertise[320];
 };
@@ -228,7 +228,7 @@ int worker_start(struct worker *w)
     w->back_running = true;
     r = worker_maintenance_start(&w->core, &w->maintenance);
     if (r < 0)
-        return log_error(r, "start the keeper thread");
+        return log_error(r, "start the maintenance thread");
     r = worker_server_start(w->server, w->socket);
     if (r < 0)
         return r;

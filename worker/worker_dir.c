@@ -12,7 +12,8 @@
 
 int worker_dir_choose(const struct worker_options *o, const char *override, struct worker_dir *ret)
 {
-    const char *text = override ? override : o->dirs.items[0]; /* of several the check of the section has told */
+    /* The check in worker_options.c refuses more than one directory. */
+    const char *text = override ? override : o->dirs.items[0];
     int r = worker_dir_parse(text, ret);
     return r < 0 ? log_error(r, "directory '%s' (" WORKER_DIR_FORM ")", text) : 0;
 }

@@ -39,9 +39,9 @@ struct worker_exports {
     pthread_mutex_t lock; /* guards all below; held across writes of the file, which are small */
     pthread_cond_t quiet;
     struct held *held; /* by file and session */
-    uint32_t count, room;
+    uint32_t count, capacity;
     struct holder *holders; /* by session */
-    uint32_t holder_count, holder_room;
+    uint32_t holder_count, holder_capacity;
     uint32_t exporting;
     uint32_t releasing; /* these wait for exporting to be 0: no new exports begin */
     uint64_t records;   /* in the file */
@@ -89,17 +89,17 @@ static uint32_t holder_place(const struct worker_exports *x, uint64_t session)
     return low;
 }
 
-/* Make room for one more in an array of items of this size. */
-static int grow(void *array, uint32_t count, uint32_t *room, size_t size)
+/* Grow an array of items of this size, if need be, so that one more fits. */
+static int grow(void *array, uint32_t count, uint32_t *capacity, size_t size)
 {
-    if (count < *room)
+    if (count < *capacity)
         return 0;
-    uint32_t more = *room ? *room * 2 : 64;
+    uint32_t more = *capacity ? *capacity * 2 : 64;
     void **at = array, *p = reallocarray(*at, more, size);
     if (!p)
         return -ENOMEM;
     *at = p;
-    *room = more;
+    *capacity = more;
     return 0;
 }
 
@@ -108,7 +108,7 @@ static int holder_of(struct worker_exports *x, uint64_t session, struct holder *
 {
     uint32_t i = holder_place(x, session);
     if (i == x->holder_count || x->holders[i].session != session) {
-        int r = grow(&x->holders, x->holder_count, &x->holder_room, sizeof(*x->holders));
+        int r = grow(&x->holders, x->holder_count, &x->holder_capacity, sizeof(*x->holders));
         if (r < 0)
             return r;
         memmove(&x->holders[i + 1], &x->holders[i], (x->holder_count - i) * sizeof(*x->holders));
@@ -135,7 +135,7 @@ static int insert(struct worker_exports *x, struct held h)
     }
     if (x->count >= bound(worker_exports))
         return -CV_NO_SPACE;
-    r = grow(&x->held, x->count, &x->room, sizeof(*x->held));
+    r = grow(&x->held, x->count, &x->capacity, sizeof(*x->held));
     if (r < 0)
         return r;
     memmove(&x->held[i + 1], &x->held[i], (x->count - i) * sizeof(h));
@@ -358,15 +358,15 @@ static int compare_ids(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-/* Everything of a session that calls up to order gave, but what is in kept (sorted). */
-static int take_back_others(struct worker_exports *x, uint64_t session, uint64_t order, const uint64_t *kept, size_t n,
-                            struct batch *b)
+/* Take back all that a session got from calls up to `order`, except the files in still_held (sorted). */
+static int take_back_others(struct worker_exports *x, uint64_t session, uint64_t order, const uint64_t *still_held,
+                            size_t n, struct batch *b)
 {
     int r = 0;
     for (struct held from = {0}; r == 0;) {
         uint32_t i = place(x, from);
         while (i < x->count && (x->held[i].session != session || x->held[i].order > order ||
-                                (n && bsearch(&x->held[i].file, kept, n, sizeof(*kept), compare_ids))))
+                                (n && bsearch(&x->held[i].file, still_held, n, sizeof(*still_held), compare_ids))))
             i++;
         if (i == x->count)
             break;
@@ -392,12 +392,12 @@ static int take_back_files(struct worker_exports *x, uint64_t session, const str
 int worker_exports_release(struct worker_exports *x, uint64_t session, const struct worker_release *what)
 {
     size_t n = what->others ? what->held.n / 8 : 0;
-    uint64_t *kept cleanup(freep) = malloc(n * sizeof(*kept) + 1);
-    if (!kept)
+    uint64_t *still_held cleanup(freep) = malloc(n * sizeof(*still_held) + 1);
+    if (!still_held)
         return -ENOMEM;
     for (size_t i = 0; i < n; i++)
-        kept[i] = get_le64(what->held.p + 8 * i);
-    qsort(kept, n, sizeof(*kept), compare_ids);
+        still_held[i] = get_le64(what->held.p + 8 * i);
+    qsort(still_held, n, sizeof(*still_held), compare_ids);
     struct batch b = {.n = 0};
     struct holder *who;
     pthread_mutex_lock(&x->lock);
@@ -407,7 +407,7 @@ int worker_exports_release(struct worker_exports *x, uint64_t session, const str
         r = take_back_files(x, session, what, &b);
     }
     if (r == 0 && what->others)
-        r = take_back_others(x, session, what->order, kept, n, &b);
+        r = take_back_others(x, session, what->order, still_held, n, &b);
     int last = b.n ? free_files(x, b.files, b.n) : 0;
     pthread_mutex_unlock(&x->lock);
     return r < 0 ? r : last;

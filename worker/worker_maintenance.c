@@ -13,8 +13,8 @@
 
 struct worker_maintenance {
     struct worker_core *core;
-    struct block_cursor kept_at; /* how far this pass has got */
-    struct block_kept kept;
+    struct block_cursor cursor; /* how far this pass has got */
+    struct block_unevictable unevictable;
     uint64_t changes, taken_bytes; /* of the store and the core, when the last pass began */
     pthread_t thread, flow;
     pthread_mutex_t lock; /* guards stopping */
@@ -37,9 +37,9 @@ static bool rest(struct worker_maintenance *k)
 }
 
 /* A part of a pass; at its end the sums are published. */
-static int count_kept(struct worker_maintenance *k)
+static int count_unevictable(struct worker_maintenance *k)
 {
-    if (!k->kept_at.started) {
+    if (!k->cursor.started) {
         uint64_t changes = block_store_changes(k->core->store);
         if (changes == k->changes)
             return 0;
@@ -47,15 +47,15 @@ static int count_kept(struct worker_maintenance *k)
         k->taken_bytes = k->core->taken_bytes;
     }
     for (int i = 0; i < COUNT_PAGES; i++) {
-        int n = block_store_kept(k->core->store, &k->kept_at, 256, &k->kept);
+        int n = block_store_unevictable(k->core->store, &k->cursor, 256, &k->unevictable);
         if (n < 0)
             return n;
         if (n == 0) {
-            k->core->dirty_bytes = k->kept.dirty;
-            k->core->kept_offset = k->kept.dirty + k->kept.pinned - k->taken_bytes;
-            k->core->kept_known = true;
-            k->kept_at = (struct block_cursor){0};
-            k->kept = (struct block_kept){0};
+            k->core->dirty_bytes = k->unevictable.dirty;
+            k->core->unevictable_offset = k->unevictable.dirty + k->unevictable.pinned - k->taken_bytes;
+            k->core->unevictable_known = true;
+            k->cursor = (struct block_cursor){0};
+            k->unevictable = (struct block_unevictable){0};
             break;
         }
     }
@@ -68,7 +68,7 @@ static void *run(void *arg)
     int before = 0;
     while (rest(k)) {
         int r = block_store_maintain(k->core->store);
-        r = r < 0 ? r : count_kept(k);
+        r = r < 0 ? r : count_unevictable(k);
         if (r < 0 && r != before)
             log_error(r, "housekeeping of the block store");
         before = r;
@@ -98,15 +98,15 @@ static int start(struct worker_maintenance *k)
         pthread_join(k->flow, NULL);
         return r;
     }
-    pthread_setname_np(k->thread, "keeper");
+    pthread_setname_np(k->thread, "maintenance");
     return 0;
 }
 
 uint64_t worker_maintenance_room(const struct worker_core *core)
 {
-    if (!core->kept_known)
+    if (!core->unevictable_known)
         return block_store_room(core->store, UINT64_MAX);
-    uint64_t offset = core->kept_offset; /* first, so that the sum cannot fall below zero */
+    uint64_t offset = core->unevictable_offset; /* first, so that the sum cannot fall below zero */
     return block_store_room(core->store, offset + core->taken_bytes);
 }
 

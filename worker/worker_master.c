@@ -263,13 +263,13 @@ static void take_drops(struct worker_master *m, const struct wire_list *list)
 {
     if (m->drops || !list->count)
         return;
-    uint32_t room = min(list->count, (uint32_t)DROPS_MAX);
-    m->drops = calloc(room, sizeof(*m->drops));
+    uint32_t capacity = min(list->count, (uint32_t)DROPS_MAX);
+    m->drops = calloc(capacity, sizeof(*m->drops));
     if (!m->drops)
         return;
     m->drop_count = 0;
     rec_for_each (worker_drop, d, list) {
-        if (d.sequence > m->dropped && m->drop_count < room)
+        if (d.sequence > m->dropped && m->drop_count < capacity)
             m->drops[m->drop_count++] = d;
     }
     m->drop_done = 0;

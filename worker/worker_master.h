@@ -7,7 +7,7 @@
  *               .------.
  *               v      |                  leader lost, heartbeat or call refused, "register again"
  *      SEEKING ─┴──────┴──► KNOWN ──────────────────────────────────────────────────────────────────► SEEKING
- *                           heartbeat every heartbeat_ms; answers bring removals and versions of map and mounts
+ *                           heartbeat every heartbeat_ms; answers bring removals and versions of map and attachments
  */
 #pragma once
 
@@ -22,7 +22,7 @@ struct worker_master_options {
     const struct cluster_options *cluster;
     struct worker_metrics *metrics;
     const char *advertise, *socket; /* what others are told */
-    /* The mounts changed, or a leader was found: both versions as it says. */
+    /* The attachments changed, or a leader was found: both versions as it says. */
     void (*attachments_changed)(void *arg, uint64_t attachments_version);
     void (*registered)(void *arg); /* with a master that leads */
     void (*beaten)(void *arg);     /* a heartbeat was answered */

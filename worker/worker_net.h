@@ -52,7 +52,7 @@ struct worker_net {
     uint8_t scratch[WORKER_SMALL_MAX];
 };
 
-/* What is kept of a connection: rpc_peer_user(). */
+/* The state of a connection: rpc_peer_user(). */
 struct worker_peer {
     uint64_t session;                /* it speaks for */
     struct worker_memory *memory;    /* NULL: it has none */

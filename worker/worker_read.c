@@ -3,7 +3,7 @@
  * block_read. On the loop: find the stretch; whole units go out by sendfile with the checksums the index has of them (the
  * reader checks), anything else is copied, with a checksum of the piece, from chunks verified once a residency. A copy of
  * what is not in the page cache, and everything that needs the disk to be found, is left to a file thread. What is not here
- * is fetched; what cannot be kept for want of space is fetched for this one answer.
+ * is fetched; what cannot be cached for want of space is fetched for this one answer.
  */
 #include <errno.h>
 #include <sys/stat.h>
@@ -200,7 +200,7 @@ static void send_units(struct worker_request *q)
         crcs_known(q, r);
 }
 
-/* ---- not to be kept --------------------------------------------------------------------------------------------- */
+/* ---- not to be cached ------------------------------------------------------------------------------------------- */
 
 /* On a file thread: what was fetched is the base; what is here of a written block lies above it. */
 static int overlay_work(struct worker_request *q)

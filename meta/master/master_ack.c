@@ -13,7 +13,7 @@
 bool master_ack_is_strict(const struct meta_request *q)
 {
     const union meta_message *m = &q->message;
-    if (q->error && q->changed) /* only an intent of the mirror has changed */
+    if (q->error && q->changed) /* only a write-back intent has changed */
         return true;
     switch (q->type) {
     case MSG_lookup:
@@ -130,11 +130,12 @@ void master_ack_lost(struct master_ack_book *b, struct buf *notes)
         memcpy(&n, notes->p + at, offsetof(struct note, name));
         memcpy(n.name, notes->p + at + offsetof(struct note, name), n.name_n);
         printable(n.name, n.name_n);
-        log_warn(0,
-                 "audit: lost an acknowledged operation: %s '%.*s' of inode %llu (mount %u) by uid %u (session %llx, "
-                 "slot %u, number %llu)",
-                 message_name(n.type), n.name_n, n.name, (unsigned long long)n.inode, n.attachment, n.uid,
-                 (unsigned long long)n.session, n.slot, (unsigned long long)n.sequence);
+        log_warn(
+            0,
+            "audit: lost an acknowledged operation: %s '%.*s' of inode %llu (attachment %u) by uid %u (session %llx, "
+            "slot %u, number %llu)",
+            message_name(n.type), n.name_n, n.name, (unsigned long long)n.inode, n.attachment, n.uid,
+            (unsigned long long)n.session, n.slot, (unsigned long long)n.sequence);
         b->lost++;
         at += NOTE_SIZE(n.name_n);
     }
@@ -155,15 +156,15 @@ void master_ack_unknown(struct master_ack_book *b, struct buf *notes, uint64_t t
 {
     if (!notes->n)
         return;
-    if (b->count == b->room && b->room < bound(master_ack_batches)) {
-        uint32_t room = (uint32_t)min(b->room ? b->room * 2ull : 16, bound(master_ack_batches));
-        struct master_ack_batch *more = realloc(b->pending, room * sizeof(*more));
+    if (b->count == b->capacity && b->capacity < bound(master_ack_batches)) {
+        uint32_t capacity = (uint32_t)min(b->capacity ? b->capacity * 2ull : 16, bound(master_ack_batches));
+        struct master_ack_batch *more = realloc(b->pending, capacity * sizeof(*more));
         if (more) {
             b->pending = more;
-            b->room = room;
+            b->capacity = capacity;
         }
     }
-    if (b->count == b->room) {
+    if (b->count == b->capacity) {
         master_ack_lost(b, notes);
         return;
     }

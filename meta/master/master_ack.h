@@ -19,11 +19,11 @@
 
 /* After it ran: must its answer wait for a majority in every mode? What was asked for so (OP_DURABLE); what changes or tells
  * who may write where (a grant or a cut that is lost would be given again under the same epoch, while workers
- * have acted on it); sessions and mounts. */
+ * have acted on it); sessions and attachments. */
 bool master_ack_is_strict(const struct meta_request *q);
 
-/* After it ran: what its answer waits for. Of what it was about below mounts with modes of their own the strictest counts;
- * mounts false: modes of mounts that are weaker than the cluster's do not count yet. */
+/* After it ran: what its answer waits for. If it touched attachments with modes of their own, the strictest mode counts.
+ * If `attachments` is false, modes that are weaker than the cluster's do not count yet. */
 enum ack_mode master_ack_mode(const struct meta_request *q, enum ack_mode cluster, bool attachments);
 
 /* Note that q, which changed something, is answered although it may still be lost. Without memory it is not listed. */
@@ -37,7 +37,7 @@ struct master_ack_batch {
 
 struct master_ack_book {
     struct master_ack_batch *pending; /* fate unknown */
-    uint32_t count, room;
+    uint32_t count, capacity;
     uint64_t lost; /* operations, since start */
 };
 void master_ack_fini(struct master_ack_book *b);

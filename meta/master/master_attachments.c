@@ -40,7 +40,8 @@ static int copy(struct buf *texts, struct text *t)
     return r;
 }
 
-/* Some parameters are for the namespace alone, and workers need none for names: one of an older release would refuse the mount for them. */
+/* Some parameters concern only the namespace, and workers do not need them. A worker of an older release would refuse an
+ * attachment that has them. */
 static bool is_needed(struct text param, bool for_worker)
 {
     if (text_equal(param, TEXT("attributes"))) /* only the master's listings follow it */
@@ -115,9 +116,9 @@ int master_attachments_describe(void *arg, uint32_t attachment, struct rec_attac
     master_core_read_lock(c);
     if (meta_attachment_find(c->meta, attachment, &row)) {
         r = record_of(&row, false, &list, ret);
-        size_t room = row.uri.n + row.path.n + list.n;
+        size_t size = row.uri.n + row.path.n + list.n;
         if (r == 0)
-            r = buf_reserve(texts, room); /* so that what is copied does not move */
+            r = buf_reserve(texts, size); /* so that what is copied does not move */
         if (r == 0) {
             copy(texts, &ret->uri);
             copy(texts, &ret->path);

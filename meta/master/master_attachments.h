@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Answers about mounts: to clients without secrets, to workers with them, and to the thread ufs. The rows themselves
+ * Answers about attachments: to clients without secrets, to workers with them, and to the thread ufs. The rows themselves
  * are the core's.
  */
 #pragma once
@@ -9,19 +9,19 @@
 #include "meta/master/master_ufs.h"
 #include "wire/message.h"
 
-/* Counts changes of the mounts, over leaders too. [R], while leading. */
+/* Counts changes of the attachments, over leaders too. [R], while leading. */
 uint64_t master_attachments_version(const struct master_core *c);
 
 /* All of them, with secrets, for workers: without parameters of the namespace alone. Texts go into texts. [R] Errors: -ENOMEM. */
 int master_attachments_all(const struct master_core *c, struct buf *texts, struct wire_list *ret);
 
 /* What to open, for master_ufs_set_describe(); arg: the core. Takes the lock. Errors: -ENOENT; -ENOMEM. */
-/* Append the mounts whose store does not answer, as nodes of the role "bucket": path and reason. Returns how many. */
+/* Append the attachments whose store does not answer, as nodes of the role "bucket": path and reason. Returns how many. */
 uint32_t master_attachments_silent(struct master_core *c, struct master_ufs *ufs, struct buf *list);
 
 int master_attachments_describe(void *arg, uint32_t attachment, struct rec_attachment *ret, struct buf *texts);
 
-/* The same list with "***" for secrets, and with why a mount fails now. Errors: -ENOMEM. */
+/* The same list with "***" for secrets, and with why an attachment fails now. Errors: -ENOMEM. */
 int master_attachments_mask(struct master_ufs *ufs, const struct wire_list *attachments, struct buf *texts,
                             struct wire_list *ret);
 

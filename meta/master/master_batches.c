@@ -43,7 +43,7 @@ bool master_batches_may_close(const struct master_batches *b, uint32_t bytes)
     return b->count == 0 ? b->credit_bytes > 0 : b->bytes + bytes <= b->credit_bytes;
 }
 
-/* A place at the end of the ring; of what stood there only the room for notes is left. */
+/* A place at the end of the ring; it reuses the old entry's buffer for notes. */
 static struct master_batch_entry *push(struct master_batches *b, struct master_batch_entry what)
 {
     assert(b->count < b->size);
@@ -65,9 +65,9 @@ struct master_batch_entry *master_batches_close(struct master_batches *b, struct
                                                .op_count = payload->op_count,
                                                .payload = payload,
                                            });
-    struct buf room = e->waits.acked;
+    struct buf spare = e->waits.acked;
     e->waits = b->filling;
-    b->filling = (struct master_batch_waits){.acked = room};
+    b->filling = (struct master_batch_waits){.acked = spare};
     return e;
 }
 

@@ -63,7 +63,7 @@ bool master_batches_may_close(const struct master_batches *b, uint32_t bytes);
 /* The batch being filled is closed: payload (the reference moves here) is to be proposed. Its requests move along. */
 struct master_batch_entry *master_batches_close(struct master_batches *b, struct meta_payload *payload);
 
-/* Something small to propose after the last batch; there must be room: master_batches_may_close(). */
+/* Something small to propose after the last batch; the ring must have a free slot: master_batches_may_close(). */
 struct master_batch_entry *master_batches_add(struct master_batches *b, enum link_entry_type type, const void *bytes,
                                               uint32_t n);
 

@@ -43,7 +43,7 @@ struct master_core {
      * not do: a restarted master may lead in the same one. */
     _Atomic uint64_t generation;
     _Atomic bool acks_early; /* something may be answered so, somewhere */
-    /* clock_ns(): from then on also below mounts whose mode is weaker than the cluster's. */
+    /* clock_ns(): from then on also below attachments whose mode is weaker than the cluster's. */
     _Atomic uint64_t attachment_acks_ns;
     _Atomic uint64_t released_index; /* log index of that batch, or the last applied: what such answers rest on */
     _Atomic uint64_t view;           /* counts up, under the write lock, when batches not released were taken back */
@@ -88,7 +88,7 @@ static inline void master_core_unlock(struct master_core *c)
 /* Scribe: somebody else leads now, or nobody is known to (leader 0). */
 void master_core_set_leader(struct master_core *c, uint64_t leader, uint64_t term, struct text address);
 
-/* Any thread: who leads, as it is told to who asked the wrong master. address: room for the text ret points to. */
+/* Any thread: who leads, as it is told to who asked the wrong master. address: a buffer for the text ret points to. */
 void master_core_leader(struct master_core *c, char address[MASTER_ADDRESS_SIZE], struct msg_leader_answer *ret);
 
 /* Any thread: somebody has heard of this incarnation of our cluster. True: it is a later one than ours, and was not known. */

@@ -9,8 +9,8 @@
 #include "meta/master/master_metrics.h"
 #include "ufs/ufs_meter.h"
 
-#define SAVE_NS      (30 * NS_PER_S)
-#define REPORTS_KEPT 4096 /* ids, to know a repeated report */
+#define SAVE_NS     (30 * NS_PER_S)
+#define REPORTS_MAX 4096 /* ids, to know a repeated report */
 
 struct account {
     struct list link;
@@ -27,8 +27,8 @@ struct master_costs {
     pthread_mutex_t lock; /* of all below; taken before the namespace's */
     uint64_t term;        /* the accounts are of this one; 0: we do not lead */
     uint32_t month;
-    struct list accounts; /* one for each mount at most */
-    uint64_t reports[REPORTS_KEPT];
+    struct list accounts; /* one for each attachment at most */
+    uint64_t reports[REPORTS_MAX];
 };
 
 /* ---- accounts ---- */
@@ -85,7 +85,7 @@ static struct account *account_of(struct master_costs *c, const struct meta_atta
     return a;
 }
 
-/* The mount with the longest URI that this one is in. */
+/* The attachment with the longest URI that this one is in. */
 struct search {
     struct text uri;
     struct meta_attachment_row row;
@@ -132,7 +132,7 @@ static void leave(struct master_costs *c)
 
 void master_costs_report(struct master_costs *c, const struct msg_usage_report *report)
 {
-    uint64_t *seen = &c->reports[report->id % REPORTS_KEPT];
+    uint64_t *seen = &c->reports[report->id % REPORTS_MAX];
     enter(c);
     rec_for_each (uri_usage, store, &report->stores) {
         const union store_usage usage = store_usage_unpack(store.usage);

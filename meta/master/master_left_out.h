@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Names of one mount that cannot be shown: its under file system has them, the namespace does not. `cv mount` and `cv load` count
+ * Names of one attachment that cannot be shown: its under file system has them, the namespace does not. `cv mount` and `cv load` count
  * them and name one of each directory. A listing replaces what the last listing of its directory left out. Only so many
  * directories are remembered (bound(master_left_out)); `more`: there are
- * others, which their next listing counts when there is room.
+ * others, which their next listing counts when a slot is free.
  */
 #pragma once
 
@@ -19,7 +19,7 @@ struct left_out {
 void left_out_init(struct left_out *l);
 void left_out_fini(struct left_out *l);
 
-/* A listing of this directory (its path below the mount) left out so many names; 0: none. name: one of them. */
+/* A listing of this directory (its path below the attachment) left out so many names; 0: none. name: one of them. */
 void left_out_set(struct left_out *l, uint64_t inode, struct text directory, uint64_t count, struct text name);
 
 /* All of them as records, appended to list. Errors: -ENOMEM. */

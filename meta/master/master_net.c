@@ -133,7 +133,7 @@ static int run_one(struct net_request *q, uint64_t now)
         return FETCH;
     if (!c->refuses_new)
         return LIST;
-    if (!q->base.meta.unlisted.known) /* names that come in take room, too */
+    if (!q->base.meta.unlisted.known) /* names that come in take space, too */
         return -ENOSPC;
     q->base.meta.as_of_ns = 0;
     return run_one(q, now);
@@ -275,7 +275,7 @@ static void turn_run(struct loop_hook *hook)
         net_release_waiting(n, clock_ns());
 }
 
-/* ---- mounts: their under file system is asked first ----------------------------------------------------------------- */
+/* ---- attachments: their under file system is asked first --------------------------------------------------------- */
 
 static void refuse_attachment(struct net_request *q, const struct master_ufs_check *c)
 {
@@ -294,7 +294,7 @@ static void checked_run(struct loop_job *job)
     struct net_request *q = container_of(job, struct net_request, back);
     const struct master_ufs_check *c = q->check; /* its remark goes into the answer */
     bool emptied =
-        q->op == MASTER_OP_attachment_update && c->result == -ENOENT; /* it is mounted, so the prefix was right */
+        q->op == MASTER_OP_attachment_update && c->result == -ENOENT; /* it is attached, so the prefix was right */
     union meta_message *m = &q->base.meta.message;
     master_ufs_check_amend(q->check, q->op == MASTER_OP_attachment_add ? &m->attachment_add.params
                                                                        : &m->attachment_update.params);
@@ -315,7 +315,7 @@ static void check_done(struct master_ufs_check *c)
     loop_post(q->net->loop, &q->back);
 }
 
-/* What would be opened afterwards: the mount as it is, with the changes. Nothing when there is none: the core says so. */
+/* What would be opened afterwards: the attachment as it is, with the changes. Nothing when there is none: the core says so. */
 static int check_of_update(struct net_request *q)
 {
     const struct msg_attachment_update *m = &q->base.meta.message.attachment_update;
@@ -350,7 +350,7 @@ static int preflight(struct net_request *q)
         r = master_ufs_check_new(m->uri, &m->params, m->flags & ATTACHMENT_WRITEBACK, &q->check);
     if (r < 0)
         return r;
-    if (!q->check) { /* scratch, or no such mount */
+    if (!q->check) { /* scratch, or no such attachment */
         net_look_at(q);
         return 0;
     }

@@ -123,7 +123,7 @@ void master_net_count(struct master_net *n, enum master_op op, uint64_t received
 /* Answer without a result; who asked the wrong master is told who leads. */
 void master_net_refuse(struct master_net *n, struct rpc_request *rpc, int error);
 
-/* --- master_peer.c: what is kept of a connection --- */
+/* --- master_peer.c: the state of a connection --- */
 struct master_peer;
 
 /* Called when a peer said HELLO. Errors: -ENOMEM. */

@@ -181,7 +181,7 @@ static void send_answer(struct net_request *q, int error, uint64_t index)
 
 static bool look_anew(struct net_request *q);
 
-/* Was it the mirror that replaced the object which a worker misses? */
+/* Did write-back replace the object that a worker misses? */
 static bool is_moved_by_us(const struct net_request *q)
 {
     const struct msg_origin_answer *a = &q->base.meta.answer.origin;

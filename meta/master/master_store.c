@@ -35,7 +35,7 @@ enum { INFO_LOG_WARN = 2 };                                /* rocksdb::InfoLogLe
 #define MEMTABLE_BYTES    (1ull << 30) /* never reached: a batch is far smaller and flushed at once */
 #define FILTER_BITS       10           /* per key: 1 % of the look-ups of absent keys touch a data block in vain */
 #define SMALL_LEVEL_BYTES (16u << 20)
-#define GRANT_KINDS       2 /* meta_format.h: of inodes and sessions, of mounts */
+#define GRANT_KINDS       2 /* meta_format.h: of inodes and sessions, of attachments */
 
 struct master_store {
     char *path;

@@ -27,7 +27,7 @@ struct master_supervisor {
     bool again, stop;
     bool no_room; /* not before there is some */
 
-    pthread_rwlock_t master_lock; /* guards master against the keeper's thread replacing it */
+    pthread_rwlock_t master_lock; /* guards master against the supervisor's thread replacing it */
     struct master *master;        /* NULL: none now */
 };
 
@@ -97,7 +97,7 @@ static int begin_anew(struct master_supervisor *k)
 static void *thread_main(void *arg)
 {
     struct master_supervisor *k = arg;
-    pthread_setname_np(pthread_self(), "keeper");
+    pthread_setname_np(pthread_self(), "supervisor");
     pthread_mutex_lock(&k->lock);
     while (!k->stop) {
         if (!k->again) {
@@ -177,7 +177,7 @@ int master_supervisor_start(struct master_supervisor *k)
     int r = -pthread_create(&k->thread, NULL, thread_main, k);
     k->started = r == 0;
     if (r < 0)
-        return log_error(r, "start the keeper thread");
+        return log_error(r, "start the supervisor thread");
     pthread_rwlock_rdlock(&k->master_lock);
     r = k->master ? master_start(k->master) : 0; /* it waits for room */
     pthread_rwlock_unlock(&k->master_lock);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The keeper restarts a master inside its process, on a thread of its own. When a state from another master was
- * installed (the log had gone on without this one), nothing in memory is of use: the keeper stops and frees the master,
+ * The supervisor restarts a master inside its process, on a thread of its own. When a state from another master was
+ * installed (the log had gone on without this one), nothing in memory is of use: the supervisor stops and frees the master,
  * and makes a new one on the new state. The process and its HTTP port live on. Only followers are restarted, so no
  * client loses its leader.
  *

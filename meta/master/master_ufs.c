@@ -39,7 +39,7 @@ struct master_ufs {
     _Atomic bool attachments_changed;
     int (*describe)(void *arg, uint32_t attachment, struct rec_attachment *ret, struct buf *texts);
     void *arg;
-    pthread_mutex_t lock; /* guards the list of mounts against readers on other threads */
+    pthread_mutex_t lock; /* guards the list of attachments against readers on other threads */
     struct list attachments;
     struct list checks; /* that run */
     uint32_t closing;   /* under file systems on their way out, and jobs */
@@ -95,7 +95,7 @@ void master_ufs_set_describe(struct master_ufs *u,
     u->arg = arg;
 }
 
-/* ---- stopping: checks are cancelled and end, mounts close, then the loop may -------------------------------------------- */
+/* ---- stopping: checks are cancelled and end, attachments close, then the loop may -------------------------------- */
 
 static void stop_if_done(struct master_ufs *u)
 {
@@ -316,7 +316,7 @@ void master_ufs_check(struct master_ufs *u, struct master_ufs_check *c)
     loop_post(u->loop, &c->job);
 }
 
-/* ---- mounts --------------------------------------------------------------------------------------------------------------- */
+/* ---- attachments ------------------------------------------------------------------------------------------------- */
 
 static struct attachment *find(struct master_ufs *u, uint32_t id)
 {
@@ -385,7 +385,7 @@ static bool restores(const struct rec_attachment *row)
 static int open_attachment(struct master_ufs *u, struct attachment *m, const struct rec_attachment *row)
 {
     m->restores = restores(row);
-    char message[sizeof(m->failing)] = "the mount's parameters are damaged";
+    char message[sizeof(m->failing)] = "the attachment's parameters are damaged";
     struct ufs *ufs = NULL;
     int r = open_ufs(u, m, row, &ufs, message, sizeof(message));
     pthread_mutex_lock(&u->lock);
@@ -505,9 +505,9 @@ void master_ufs_note(struct master_ufs *u, uint32_t id, int result, const char *
     snprintf(m->failing, sizeof(m->failing), "%s", result < 0 ? message : "");
     pthread_mutex_unlock(&u->lock);
     if (result < 0 && !was)
-        log_warn(result, "mount %u: %s", id, message);
+        log_warn(result, "attachment %u: %s", id, message);
     else if (result == 0 && was)
-        log_info("mount %u answers again", id);
+        log_info("attachment %u answers again", id);
 }
 
 void master_ufs_note_slow(struct master_ufs *u, uint32_t id)

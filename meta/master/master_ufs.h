@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The thread "ufs" asks the under file systems: before a mount is made (preflight), and for names (master_import.h).
+ * The thread "ufs" asks the under file systems: before an attachment is made (preflight), and for names (master_import.h).
  * Data of files never passes through it.
  *
- *      check      ufs_open + ufs_check before a mount is made or changed: a refusal comes back in words
- *      mounts     opened at the first use, as the namespace describes them then. One that was removed is closed; one with new
- *                 parameters is opened again, and running requests continue there
- *      failing    the last refusal of a mount's under file system, until something works again
+ *      check       ufs_open + ufs_check before an attachment is made or changed: a refusal comes back in words
+ *      attachment  opened at the first use, as the namespace describes it then. One that was removed is closed; one with new
+ *                  parameters is opened again, and running requests continue there
+ *      failing     the last refusal of an attachment's under file system, until something works again
  */
 #pragma once
 
@@ -66,9 +66,9 @@ void master_ufs_check(struct master_ufs *u, struct master_ufs_check *c);
 /* Afterwards: add what the check found out to the parameters, which then borrow from c. */
 void master_ufs_check_amend(struct master_ufs_check *c, struct wire_list *params);
 
-/* --- mounts, on the thread ufs --- */
+/* --- attachments, on the thread ufs --- */
 
-/* Set before start: what to open for this mount; texts go into texts. Errors: -ENOENT no such mount (any more). */
+/* Set before start: what to open for this attachment; texts go into texts. Errors: -ENOENT no such attachment (any more). */
 void master_ufs_set_describe(struct master_ufs *u,
                              int (*describe)(void *arg, uint32_t attachment, struct rec_attachment *ret,
                                              struct buf *texts),
@@ -80,7 +80,7 @@ int master_ufs_of(struct master_ufs *u, uint32_t attachment, struct ufs **ret);
 /* After that: do its listings take attributes from the metadata of objects? */
 bool master_ufs_restores(struct master_ufs *u, uint32_t attachment);
 
-/* Any thread: a mount may be gone, or have other parameters: that is looked at at the next use. What runs on one that is gone is
+/* Any thread: an attachment may be gone, or have other parameters: that is looked at at the next use. What runs on one that is gone is
  * cancelled. */
 void master_ufs_attachments_changed(struct master_ufs *u);
 
@@ -96,15 +96,15 @@ uint64_t master_ufs_failed_ns(struct master_ufs *u, uint32_t attachment);
 /* Any thread: why it does not answer now, appended; nothing when it does. Errors: -ENOMEM. */
 int master_ufs_failing(struct master_ufs *u, uint32_t attachment, struct buf *text);
 
-/* A listing of this directory (its path below the mount) has left out so many names; one of them. */
+/* A listing of this directory (its path below the attachment) has left out so many names; one of them. */
 void master_ufs_note_left_out(struct master_ufs *u, uint32_t attachment, uint64_t inode, struct text directory,
                               uint64_t count, struct text name);
 
-/* Any thread: what the mount leaves out, into the record; the list itself is appended to list. Errors: -ENOMEM. */
+/* Any thread: what the attachment leaves out, into the record; the list itself is appended to list. Errors: -ENOMEM. */
 int master_ufs_left_out(struct master_ufs *u, struct rec_attachment *m, struct buf *list);
 
 struct master_ufs_stats {
     uint64_t requests, failures, retries; /* sent to stores by this thread */
-    uint32_t open, failing;               /* mounts */
+    uint32_t open, failing;               /* attachments */
 };
 void master_ufs_get_stats(struct master_ufs *u, struct master_ufs_stats *ret); /* any thread */

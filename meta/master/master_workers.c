@@ -40,7 +40,7 @@ struct worker {
 
     bool forgot;       /* a drop, since the last heartbeat */
     struct drop *ring; /* the oldest at head, count of them; sequences end at last */
-    uint32_t room, head, count;
+    uint32_t ring_capacity, head, count;
     uint64_t last; /* sequence of the newest */
 };
 
@@ -181,9 +181,9 @@ static int find_or_add(struct master_workers *w, uint64_t id, struct worker **re
 }
 
 /* Copy a text that may be shown and sent on. Returns whether it differs from what was there. */
-static bool set_text(char *to, size_t room, struct text t)
+static bool set_text(char *to, size_t size, struct text t)
 {
-    assert(t.n < room);
+    assert(t.n < size);
     if (strlen(to) == t.n && (t.n == 0 || !memcmp(to, t.p, t.n)))
         return false;
     if (t.n)
@@ -192,9 +192,9 @@ static bool set_text(char *to, size_t room, struct text t)
     return true;
 }
 
-static bool fits(struct text t, size_t room)
+static bool fits(struct text t, size_t size)
 {
-    return t.n < room && !(t.n && memchr(t.p, 0, t.n));
+    return t.n < size && !(t.n && memchr(t.p, 0, t.n));
 }
 
 #define FITS(k, m, field) fits((m)->field, sizeof((k)->field))
@@ -369,28 +369,28 @@ void master_workers_store_again(struct master_workers *w)
 /* The ring grows up to its bound; then the oldest is lost. Without memory: this one. */
 static void push_drop(struct master_workers *w, struct worker *k, const struct drop *d)
 {
-    if (k->count == k->room && k->room < bound(master_drops)) {
-        uint32_t room = (uint32_t)min(k->room ? k->room * 2ull : RING_FIRST, bound(master_drops));
-        struct drop *ring = malloc(room * sizeof(*ring));
+    if (k->count == k->ring_capacity && k->ring_capacity < bound(master_drops)) {
+        uint32_t capacity = (uint32_t)min(k->ring_capacity ? k->ring_capacity * 2ull : RING_FIRST, bound(master_drops));
+        struct drop *ring = malloc(capacity * sizeof(*ring));
         for (uint32_t i = 0; ring && i < k->count; i++)
-            ring[i] = k->ring[(k->head + i) % k->room];
+            ring[i] = k->ring[(k->head + i) % k->ring_capacity];
         if (ring) {
             free(k->ring);
             k->ring = ring;
-            k->room = room;
+            k->ring_capacity = capacity;
             k->head = 0;
         }
     }
     w->drops_queued++;
-    if (k->count == k->room) {
+    if (k->count == k->ring_capacity) {
         w->drops_lost++;
         k->forgot = true;
-        if (k->room == 0)
+        if (k->ring_capacity == 0)
             return;
-        k->head = (k->head + 1) % k->room;
+        k->head = (k->head + 1) % k->ring_capacity;
         k->count--;
     }
-    k->ring[(k->head + k->count++) % k->room] = *d;
+    k->ring[(k->head + k->count++) % k->ring_capacity] = *d;
     k->last++;
 }
 
@@ -418,7 +418,7 @@ static void acknowledge(struct worker *k, uint64_t dropped)
 {
     uint64_t left = k->last - dropped;
     if (dropped <= k->last && left < k->count) {
-        k->head = (k->head + (uint32_t)(k->count - left)) % k->room;
+        k->head = (k->head + (uint32_t)(k->count - left)) % k->ring_capacity;
         k->count = (uint32_t)left;
     }
 }
@@ -427,7 +427,7 @@ static int tell_drops(const struct worker *k, struct buf *texts, struct wire_lis
 {
     uint32_t n = min(k->count, (uint32_t)MASTER_DROPS_TOLD);
     for (uint32_t i = 0; i < n; i++) {
-        const struct drop *d = &k->ring[(k->head + i) % k->room];
+        const struct drop *d = &k->ring[(k->head + i) % k->ring_capacity];
         struct rec_worker_drop told = {k->last - k->count + 1 + i, d->inode, d->size, d->epoch, d->saved};
         int r = rec_worker_drop_append(texts, &told);
         if (r < 0)

@@ -71,7 +71,7 @@ static struct block_store *open_store(void)
 static void fill_block(struct block_store *s, uint64_t inode, uint32_t index)
 {
     struct block_key k = {.inode = inode, .index = index, .version = 1};
-    struct block_place place = {.block_bytes = BLOCK_BYTES_MAX,
+    struct block_shape place = {.block_bytes = BLOCK_BYTES_MAX,
                                 .length = BLOCK_BYTES_MAX,
                                 .file_bytes = FILE_MIB * (uint64_t)MIB,
                                 .attachment = 1};
@@ -150,7 +150,7 @@ static void bench_large(struct block_store *s)
 
 static void bench_small(struct block_store *s)
 {
-    struct block_place place = {
+    struct block_shape place = {
         .block_bytes = BLOCK_BYTES_MAX, .length = SMALL_BYTES, .file_bytes = SMALL_BYTES, .attachment = 1};
     double rate[5];
     for (int round = 0; round < 5; round++) {

@@ -213,7 +213,7 @@ static int dirty_bytes(struct block_store *s, const struct block_info *b, uint64
     return r;
 }
 
-int block_store_kept(struct block_store *s, struct block_cursor *cursor, int max, struct block_kept *sum)
+int block_store_unevictable(struct block_store *s, struct block_cursor *cursor, int max, struct block_unevictable *sum)
 {
     struct block_info page[256];
     int n = block_store_list(s, cursor, page, min(max, (int)array_size(page))), r = 0;

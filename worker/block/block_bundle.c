@@ -3,7 +3,7 @@
  * Bundles: small files that were written in one piece, up to a thousand in one file of the disk. Such a file costs one row and no
  * inode, has its CRCs at once, and shares its sync with its neighbours.
  *
- * Each entry has whole pages, so a torn write cannot hurt another one, and its room comes back by punching (block_sweep.c): the only
+ * Each entry has whole pages, so a torn write cannot hurt another one, and its space comes back by punching (block_sweep.c): the only
  * copy is never compacted. An entry never changes: the next write moves it to a backing file (block_unpack.c). The table at the start
  * of a bundle is read only to heal the index.
  */
@@ -48,7 +48,7 @@ static void leave_bundle(struct block_store *s, struct block_file *f)
     block_file_unhold_locked(s, f);
 }
 
-/* Until s->bundle has room for an entry. Lock held, but not while it waits. */
+/* Until s->bundle can take an entry. Lock held, but not while it waits. */
 static int want_bundle(struct block_store *s)
 {
     struct block_seg_writer *w = &s->bundle;
@@ -124,7 +124,7 @@ static void install(struct block_store *s, struct block *b, const struct block *
     b->base_version = next->base_version;
     b->epoch = next->epoch;
     b->length = b->durable = next->length;
-    b->base_length = b->room = 0;
+    b->base_length = b->allocated = 0;
     b->attachment = next->attachment;
     b->shift = next->shift;
     b->entry_offset = next->entry_offset;
@@ -293,7 +293,7 @@ static int drop_as_clean(struct block_store *s, struct block *b)
 int block_bundle_clean(struct block_store *s, struct block *b)
 {
     const struct block_key key = {.inode = b->inode, .version = b->version};
-    const struct block_place place = {
+    const struct block_shape place = {
         .block_bytes = 1u << b->shift, .length = b->length, .file_bytes = b->length, .attachment = b->attachment};
     struct block_fill *f cleanup(block_fill_end_p) = NULL;
     void *data cleanup(freep) = block_io_alloc(b->length);

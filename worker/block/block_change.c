@@ -6,7 +6,7 @@ struct block_change block_change_none(const struct block *b)
     return (struct block_change){
         .length = b->length,
         .base_length = b->base_length,
-        .room = b->room,
+        .allocated = b->allocated,
         .durable = b->durable,
         .torn = b->torn,
         .mended = b->mended,
@@ -18,14 +18,14 @@ struct block_change block_change_none(const struct block *b)
     };
 }
 
-uint32_t block_change_room(const struct block *b, uint32_t end)
+uint32_t block_change_allocated(const struct block *b, uint32_t end)
 {
     if (b->index > 0 || end > BLOCK_CHUNK_BYTES)
         return (end + BLOCK_CHUNK_BYTES - 1) / BLOCK_CHUNK_BYTES * BLOCK_CHUNK_BYTES;
-    uint32_t room = BLOCK_UNIT_BYTES;
-    while (room < end)
-        room *= 2;
-    return room;
+    uint32_t allocated = BLOCK_UNIT_BYTES;
+    while (allocated < end)
+        allocated *= 2;
+    return allocated;
 }
 
 uint64_t block_change_short_tail(const struct block *b, uint32_t length)
@@ -33,11 +33,11 @@ uint64_t block_change_short_tail(const struct block *b, uint32_t length)
     return length % BLOCK_CHUNK_BYTES ? b->present & ~b->open & 1ull << (length / BLOCK_CHUNK_BYTES) : 0;
 }
 
-static uint64_t open_pages(uint64_t chunks, uint32_t room)
+static uint64_t open_pages(uint64_t chunks, uint32_t allocated)
 {
     uint64_t pages = 0;
     for (; chunks; chunks &= chunks - 1)
-        pages += block_pages(room, (uint32_t)__builtin_ctzll(chunks));
+        pages += block_pages(allocated, (uint32_t)__builtin_ctzll(chunks));
     return pages;
 }
 
@@ -46,7 +46,7 @@ static int64_t charge_delta(const struct block *b, const struct block_change *x)
 {
     uint64_t after = (b->open | x->opened) & ~x->gone;
     uint64_t leaves = b->open | (b->present & (x->opened | x->gone));
-    return (int64_t)(open_pages(after, x->room) * BLOCK_PAGE) - (int64_t)block_charge(b, leaves);
+    return (int64_t)(open_pages(after, x->allocated) * BLOCK_PAGE) - (int64_t)block_charge(b, leaves);
 }
 
 /* Lock held. */
@@ -71,9 +71,9 @@ static void put_rows(struct block_store *s, struct block_batch *batch, const str
     }
     for (uint64_t left = (b->open | x->opened) & ~x->gone; left; left &= left - 1) {
         uint32_t c = (uint32_t)__builtin_ctzll(left);
-        if (!(x->opened >> c & 1) && block_pages(x->room, c) == block_pages(b->room, c))
+        if (!(x->opened >> c & 1) && block_pages(x->allocated, c) == block_pages(b->allocated, c))
             continue;
-        struct block_row_chunk row = block_open_row(&after, x->room, c);
+        struct block_row_chunk row = block_open_row(&after, x->allocated, c);
         block_put_chunk(batch, b, c, &row);
     }
     if (x->row)
@@ -104,7 +104,7 @@ static void install(struct block_store *s, struct block *b, const struct block_c
     b->epoch = x->epoch;
     b->length = x->length;
     b->base_length = x->base_length;
-    b->room = x->room;
+    b->allocated = x->allocated;
     b->attachment = x->attachment;
     b->present = (b->present | x->opened) & ~x->gone;
     b->open = (b->open | x->opened) & ~x->gone;

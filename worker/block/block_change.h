@@ -3,7 +3,7 @@
  * Changes a claimed block that is being written: opens and removes chunks, moves lengths and versions. First space is
  * reserved, then the rows are written in one batch, then memory and the disk follow.
  *
- * Open chunks are charged up to `room`, so a growing file costs one row each time it doubles, and after a crash its
+ * Open chunks are charged up to `allocated`, so a growing file costs one row each time it doubles, and after a crash its
  * length is found from its size. A chunk that is shorter than 1 MiB because the block ends in it is opened before the
  * block grows past it: sealed chunks always cover what the block has.
  */
@@ -14,7 +14,7 @@
 struct block_change {
     uint64_t opened; /* become open */
     uint64_t gone;   /* become absent */
-    uint32_t length, base_length, room, durable;
+    uint32_t length, base_length, allocated, durable;
     struct block_stretches torn, mended, filled;
     uint64_t version, base_version, epoch;
     uint32_t attachment;
@@ -35,7 +35,7 @@ struct block_change block_change_none(const struct block *b);
 
 /* How far open chunks are charged when the block reaches end: whole chunks, but for the only one of a small file,
  * which doubles. */
-uint32_t block_change_room(const struct block *b, uint32_t end);
+uint32_t block_change_allocated(const struct block *b, uint32_t end);
 
 /* The chunk the block ends in, if it is sealed and shorter than a chunk. */
 uint64_t block_change_short_tail(const struct block *b, uint32_t length);

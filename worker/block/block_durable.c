@@ -24,7 +24,7 @@ struct saving {
 
 struct savings {
     struct saving *items;
-    size_t count, room;
+    size_t count, capacity;
 };
 
 /* Hold the blocks of f that are to be saved. Lock held. */
@@ -34,13 +34,13 @@ static int find_unsaved(struct block_file *f, struct savings *list)
         struct block *b = list_entry(e, struct block, of_file);
         if (!b->unsaved)
             continue;
-        if (list->count == list->room) {
-            size_t room = list->room ? list->room * 2 : 16;
-            struct saving *more = reallocarray(list->items, room, sizeof(*more));
+        if (list->count == list->capacity) {
+            size_t capacity = list->capacity ? list->capacity * 2 : 16;
+            struct saving *more = reallocarray(list->items, capacity, sizeof(*more));
             if (!more)
                 return -ENOMEM;
             list->items = more;
-            list->room = room;
+            list->capacity = capacity;
         }
         list->items[list->count++].block = b;
         b->refs++;
@@ -313,22 +313,22 @@ bool block_durable_note(struct block *b, uint32_t from, uint32_t to)
 /* To the end of the gap or chunk: not a row for each write of a stream. */
 bool block_durable_fill(const struct block *b, uint32_t from, uint32_t to, struct block_stretches *filled)
 {
-    bool room = true, none = !block_stretches_any(&b->filled);
+    bool fits = true, none = !block_stretches_any(&b->filled);
     struct block_stretches gaps = unfilled(b);
     struct block_stretch gap;
     for (uint32_t c = from / BLOCK_CHUNK_BYTES; c * BLOCK_CHUNK_BYTES < min(to, b->durable); c++)
         if (!(b->present >> c & 1))
             (void)block_stretches_add(&gaps, c * BLOCK_CHUNK_BYTES, (c + 1) * BLOCK_CHUNK_BYTES);
-    while (room && block_stretches_find(&gaps, from, min(to, b->durable), &gap)) {
+    while (fits && block_stretches_find(&gaps, from, min(to, b->durable), &gap)) {
         uint32_t end = min((gap.to + BLOCK_CHUNK_BYTES - 1) / BLOCK_CHUNK_BYTES * BLOCK_CHUNK_BYTES, b->durable);
         (void)block_stretches_find(&gaps, gap.from, end, &gap);
         if (none)
             block_stretches_force(filled, gap.from, gap.to); /* what lies between is written as well */
         else
-            room = block_stretches_add(filled, gap.from, gap.to);
+            fits = block_stretches_add(filled, gap.from, gap.to);
         (void)block_stretches_sub(&gaps, gap.from, gap.to);
     }
-    return room;
+    return fits;
 }
 
 void block_durable_opened(struct block *b, uint64_t chunks)

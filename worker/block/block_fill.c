@@ -14,7 +14,7 @@ struct block_fill {
     struct block *block;     /* held */
     struct block_file *file; /* held and in use; NULL: packed */
     struct block_key key;
-    struct block_place place;
+    struct block_shape place;
     uint64_t mine;    /* chunks this fill still owns */
     uint64_t touched; /* of them: something was written */
     uint32_t fetched; /* bytes of the block that come from the source; zeros follow */
@@ -26,13 +26,13 @@ struct block_fill {
     struct block_units units[]; /* of chunk first + i */
 };
 
-static bool place_ok(const struct block_place *p)
+static bool place_ok(const struct block_shape *p)
 {
     return p->block_bytes >= BLOCK_BYTES_MIN && p->block_bytes <= BLOCK_BYTES_MAX &&
            (p->block_bytes & (p->block_bytes - 1)) == 0 && p->length > 0 && p->length <= p->block_bytes;
 }
 
-static bool to_be_packed(const struct block_key *key, const struct block_place *place)
+static bool to_be_packed(const struct block_key *key, const struct block_shape *place)
 {
     return key->index == 0 && place->file_bytes <= BLOCK_PACKED_MAX && place->file_bytes == place->length;
 }
@@ -41,7 +41,7 @@ static bool to_be_packed(const struct block_key *key, const struct block_place *
 
 /* Whatever is here of another version goes, if it may. */
 static int make_way(struct block_store *s, struct block *b, const struct block_key *key,
-                    const struct block_place *place, uint64_t range)
+                    const struct block_shape *place, uint64_t range)
 {
     pthread_mutex_lock(&s->lock);
     bool other = b->exists && (b->version != key->version ||
@@ -63,7 +63,7 @@ static int make_way(struct block_store *s, struct block *b, const struct block_k
 
 /* The block's state for this version. A block may exist without a chunk (a fill that was killed leaves that): its row
  * still names what it was to be. Returns whether the row says something else now. Lock held. */
-static bool set_version(struct block *b, const struct block_key *key, const struct block_place *place, bool pinned)
+static bool set_version(struct block *b, const struct block_key *key, const struct block_shape *place, bool pinned)
 {
     bool changed = pinned && !b->pinned;
     b->pinned |= pinned;
@@ -223,7 +223,7 @@ static void release_file(struct block_fill *f)
     block_file_unhold(f->s, take(f->file));
 }
 
-int block_fill_begin(struct block_store *s, const struct block_key *key, const struct block_place *place,
+int block_fill_begin(struct block_store *s, const struct block_key *key, const struct block_shape *place,
                      uint32_t first, uint32_t count, unsigned flags, struct block_fill **ret, uint64_t *ret_mine)
 {
     if (!place_ok(place) || key->version == 0 || first >= block_chunk_count(place->length) || count == 0)

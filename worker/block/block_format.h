@@ -110,7 +110,7 @@ enum block_row_kind {
     BLOCK_ROW_GARBAGE = 'g',  /* bundle id be64, offset be32            struct block_row_garbage */
     /* Sums: a bare u64 changed by RocksDB's uint64add merge, in the batch whose rows change it. */
     BLOCK_ROW_USED = 'u',       /* directory id be32: bytes charged */
-    BLOCK_ROW_ATTACHMENT = 'm', /* mount be32: bytes cached or written of this mount */
+    BLOCK_ROW_ATTACHMENT = 'm', /* attachment be32: bytes cached or written of this attachment */
     BLOCK_ROW_BUNDLED = 'B',    /* bundle id be64: bytes charged for its entries, garbage included */
     BLOCK_ROW_DEAD = 'D',       /* segment id be64: bytes of entries nobody wants any more */
 };
@@ -180,7 +180,7 @@ struct block_row_segment {
     uint8_t closed; /* nothing is appended any more; bytes is its length */
     uint16_t zero;
     uint32_t directory_id;
-    uint64_t bytes;    /* charged: room taken at creation, length once closed */
+    uint64_t bytes;    /* charged: the full size at creation, length once closed */
     uint64_t exported; /* as in struct block_row_file */
     uint32_t crc;
 } __attribute__((packed));
@@ -294,7 +294,7 @@ struct block_row_key {
 };
 
 struct block_row_key block_key_plain(enum block_row_kind kind);            /* 'A' */
-struct block_row_key block_key_u32(enum block_row_kind kind, uint32_t id); /* directory or mount */
+struct block_row_key block_key_u32(enum block_row_kind kind, uint32_t id); /* directory or attachment */
 struct block_row_key block_key_u64(enum block_row_kind kind, uint64_t id); /* file id, segment id, or a prefix */
 struct block_row_key block_key_file(uint64_t inode, uint32_t directory_id);
 struct block_row_key block_key_block(enum block_row_kind kind, uint64_t inode,

@@ -41,11 +41,11 @@ static int drop_other(struct block_store *s, struct block *b, const struct block
     return used ? -CV_BUSY : block_drop(s, b, ~0ull);
 }
 
-/* The block gives up the open chunks and the room that lie after length. */
-static void end_room_at(const struct block *b, uint32_t length, struct block_change *x)
+/* The block gives up the open chunks and the allocated space that lie after length. */
+static void end_allocation_at(const struct block *b, uint32_t length, struct block_change *x)
 {
     x->gone = b->present & ~bits_run(0, block_chunk_count(length));
-    x->room = (length + BLOCK_PAGE - 1) / BLOCK_PAGE * BLOCK_PAGE;
+    x->allocated = (length + BLOCK_PAGE - 1) / BLOCK_PAGE * BLOCK_PAGE;
 }
 
 /* Lock held. */
@@ -63,7 +63,7 @@ static struct block_change plan_begin(const struct block *b, const struct block_
         x.attachment = g->place.attachment;
         if (!b->exists && !length && g->first_bytes) { /* saves the write a batch of its own */
             x.opened = 1;
-            x.room = block_change_room(b, min(g->first_bytes, BLOCK_CHUNK_BYTES));
+            x.allocated = block_change_allocated(b, min(g->first_bytes, BLOCK_CHUNK_BYTES));
         }
         return x;
     }
@@ -83,8 +83,8 @@ static struct block_change plan_begin(const struct block *b, const struct block_
         x.gone = whole < 64 ? ~0ull << whole & b->present : 0;
         x.base_length = min(x.base_length, length);
         x.opened = block_change_short_tail(b, length); /* what is left of this chunk no longer matches its CRC */
-        if ((b->open | x.opened) & ~x.gone)            /* no room to grow: a reader may bring the cut to a full store */
-            x.room = (length + BLOCK_PAGE - 1) / BLOCK_PAGE * BLOCK_PAGE;
+        if ((b->open | x.opened) & ~x.gone) /* allocate nothing ahead: a reader may bring the cut to a full store */
+            x.allocated = (length + BLOCK_PAGE - 1) / BLOCK_PAGE * BLOCK_PAGE;
     } else if (length > b->length) {
         if (!x.all_clean) { /* acknowledged by us, committed, and gone with the power */
             block_stretches_force(&x.torn, b->length, length);
@@ -93,10 +93,12 @@ static struct block_change plan_begin(const struct block *b, const struct block_
         }
         x.opened = block_change_short_tail(b, b->length);
         if (x.opened)
-            x.room = max(b->room,
-                         block_change_room(b, min(length, (b->length / BLOCK_CHUNK_BYTES + 1) * BLOCK_CHUNK_BYTES)));
-        if (!x.all_clean && b->room > length) /* more may be lost, and a restart would take all the room for written */
-            end_room_at(b, length, &x);
+            x.allocated =
+                max(b->allocated,
+                    block_change_allocated(b, min(length, (b->length / BLOCK_CHUNK_BYTES + 1) * BLOCK_CHUNK_BYTES)));
+        if (!x.all_clean &&
+            b->allocated > length) /* more may be lost, and a restart would count all allocated bytes as written */
+            end_allocation_at(b, length, &x);
     }
     x.length = length;
     return x;
@@ -191,7 +193,7 @@ static int begin(struct block_store *s, struct block *b, const struct block_gran
 
 bool block_grant_ok(const struct block_grant *g)
 {
-    const struct block_place *p = &g->place;
+    const struct block_shape *p = &g->place;
     return p->block_bytes >= BLOCK_BYTES_MIN && p->block_bytes <= BLOCK_BYTES_MAX &&
            (p->block_bytes & (p->block_bytes - 1)) == 0 && p->length <= p->block_bytes &&
            g->key.version > g->base_version && g->epoch > 0;
@@ -289,7 +291,7 @@ static int seal_chunks(struct block_store *s, struct block *b)
     b->present &= ~beyond;
     b->written &= ~beyond;
     b->checked |= open;
-    b->room = 0;
+    b->allocated = 0;
     b->durable = b->length;
     b->mended = b->torn;
     b->filled = (struct block_stretches){0};

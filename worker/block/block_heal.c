@@ -22,7 +22,7 @@ struct healing {
     struct block_index *fresh;
     struct block_batch *batch;
     uint64_t file_id, seal; /* above all seen */
-    uint64_t kept, lost;
+    uint64_t retained, lost;
 };
 
 void block_heal_remember(struct block_dir *d)
@@ -163,7 +163,7 @@ static int keep_file(void *arg, uint64_t inode, uint64_t id, const char *name)
         block_batch_clear(h->batch);
         mark_lost(h, inode, id, name);
     }
-    h->kept++;
+    h->retained++;
     h->file_id = h->file_id > id ? h->file_id : id + 1;
     return block_index_write(h->fresh, h->batch, false);
 }
@@ -178,7 +178,7 @@ static int keep_entry(struct healing *h, const struct block_row_key *key, struct
     block_batch_add(h->batch, &sum, block_bundled_bytes(row->length));
     add_used(h, row->attachment, block_bundled_bytes(row->length));
     h->seal = max(h->seal, row->seal + 1);
-    h->kept++;
+    h->retained++;
     h->lost += (row->flags & BLOCK_FLAG_LOST) != 0;
     return block_index_write(h->fresh, h->batch, false);
 }
@@ -271,10 +271,10 @@ static int keep_headless(struct healing *h)
     if (!h->old || h->dir->identity.version != BLOCK_FORMAT_BUNDLES || block_iter_new(h->old, &prefix, NULL, &i) < 0)
         return 0;
     while (r == 0 && block_iter_next(i, &key) == 1) {
-        struct block_row_block row, kept;
+        struct block_row_block row, carried;
         bool bundled = block_iter_row(i, &row, sizeof(row)) == 0 && row.flags & BLOCK_FLAG_PACKED &&
                        row.block_version != row.base_version;
-        if (bundled && block_index_get(h->fresh, &key, false, &kept, sizeof(kept)) == -ENOENT &&
+        if (bundled && block_index_get(h->fresh, &key, false, &carried, sizeof(carried)) == -ENOENT &&
             !has_lost_file(h, get_be64(key.p + 1)))
             r = keep_entry(h, &key, &row);
     }
@@ -342,7 +342,7 @@ static int remake_folders(struct healing *h)
         r = block_dir_make_folders(h->dir);
     if (r == 0)
         r = block_dir_each_written(h->dir, link_back, h);
-    for (unsigned i = 0; r == 0 && h->kept && i < 256; i++) {
+    for (unsigned i = 0; r == 0 && h->retained && i < 256; i++) {
         char folder[BLOCK_NAME_MAX];
         block_dir_folder(BLOCK_FILE_BACKING, i, folder);
         r = block_io_sync_dir(h->dir->fd, folder);
@@ -382,7 +382,7 @@ int block_heal(const char *path, struct block_dir *d, int why, uint64_t *ret_los
         r = swap(&h);
     if (r < 0)
         return log_error(r, "%s: healing", path);
-    log_info("%s: healed: %" PRIu64 " written files kept, %" PRIu64 " of them lost", path, h.kept, h.lost);
+    log_info("%s: healed: %" PRIu64 " written files kept, %" PRIu64 " of them lost", path, h.retained, h.lost);
     *ret_lost = h.lost;
     return 0;
 }

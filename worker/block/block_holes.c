@@ -3,7 +3,7 @@
  * Allocates space within a written block, gives it back, and finds holes.
  *
  * The store charges whole chunks. So an allocated chunk is an open one in which nothing was written yet, and its row
- * keeps the room over a restart. The file system below gets the same request, so the disk has the room, too. A chunk
+ * keeps the allocation over a restart. The file system below gets the same request, so the disk allocates it, too. A chunk
  * that is punched as a whole becomes absent and is no longer charged. When part of a chunk is punched, the file system
  * gets the pages back, and the charge stays.
  *
@@ -39,7 +39,7 @@ static struct block_change plan(const struct block *b, enum block_space how, uin
     }
     if (x.opened) {
         uint32_t last = 63 - (uint32_t)__builtin_clzll(b->open | x.opened);
-        x.room = max(b->room, block_change_room(b, min((last + 1) * BLOCK_CHUNK_BYTES, x.length)));
+        x.allocated = max(b->allocated, block_change_allocated(b, min((last + 1) * BLOCK_CHUNK_BYTES, x.length)));
     }
     x.sync = (x.opened & b->present) != 0;
     x.watch = true;
@@ -171,16 +171,16 @@ static int find(const struct block *b, uint32_t length, uint32_t offset, uint32_
                 uint32_t *ret_holes)
 {
     const struct block_file *f = b->file;
-    uint64_t start = (uint64_t)b->index << f->shift, data, hole, room = 0;
+    uint64_t start = (uint64_t)b->index << f->shift, data, hole, used = 0;
     int r = block_io_data(f->fd, start + min(offset, length), start + length, &data, &hole);
     if (r == 0 && ret_holes)
-        r = block_io_allocated(f->fd, start, length, &room);
+        r = block_io_allocated(f->fd, start, length, &used);
     if (r < 0)
         return r;
     *ret_data = (uint32_t)(data - start);
     *ret_hole = (uint32_t)(hole - start);
     if (ret_holes)
-        *ret_holes = length - (uint32_t)room;
+        *ret_holes = length - (uint32_t)used;
     return 0;
 }
 

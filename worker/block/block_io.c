@@ -213,7 +213,7 @@ int block_io_allocated(int fd, uint64_t offset, uint64_t n, uint64_t *ret)
     enum { EXTENTS = 64 };
     union {
         struct fiemap map;
-        uint8_t room[sizeof(struct fiemap) + EXTENTS * sizeof(struct fiemap_extent)];
+        uint8_t bytes[sizeof(struct fiemap) + EXTENTS * sizeof(struct fiemap_extent)];
     } u;
     uint64_t end = offset + n, sum = 0;
     CHECK(BLOCK_IO_READ);

@@ -68,7 +68,7 @@ int block_io_flow(int fd, uint64_t offset, uint64_t n);          /* begin to wri
 int block_io_flow_wait(int fd, uint64_t offset, uint64_t n);     /* the same, and wait for it */
 int block_io_sync_dir(int dir_fd, const char *name);             /* fsync of a folder */
 int block_io_punch(int fd, uint64_t offset, uint64_t n);         /* to zeros, the file keeps its size */
-int block_io_allocate(int fd, uint64_t offset, uint64_t n);      /* room on the disk; the file may grow */
+int block_io_allocate(int fd, uint64_t offset, uint64_t n);      /* space on the disk; the file may grow */
 int block_io_zero(int fd, uint64_t offset, uint64_t n);          /* the same, and zeros whatever is there */
 int block_io_cut(int fd, uint64_t size);                         /* ftruncate */
 int block_io_unlink(int dir_fd, const char *name);               /* no such name is fine */
@@ -82,7 +82,7 @@ bool block_io_sync_all_works(int dir_fd);
  * allocated and was never written is a hole. */
 int block_io_data(int fd, uint64_t offset, uint64_t end, uint64_t *ret_data, uint64_t *ret_hole);
 
-/* How much of [offset, offset + n) takes room on the disk. */
+/* How much of [offset, offset + n) is allocated on the disk. */
 int block_io_allocated(int fd, uint64_t offset, uint64_t n, uint64_t *ret);
 
 /* A whole small file of n bytes: written beside, synced, renamed. */

@@ -17,13 +17,13 @@ static bool may_go(struct block_store *s, const struct block_file *f, const stru
 static int add_block(struct block_store *s, struct block_retire *x, uint32_t index, bool only_cold)
 {
     struct block *b = x->held && x->held->index == index ? x->held : NULL;
-    if (x->count == x->room) {
-        uint32_t room = x->room ? x->room * 2 : 4;
-        struct block **more = block_io_check(BLOCK_IO_ALLOC) ? NULL : realloc(x->blocks, room * sizeof(*more));
+    if (x->count == x->capacity) {
+        uint32_t capacity = x->capacity ? x->capacity * 2 : 4;
+        struct block **more = block_io_check(BLOCK_IO_ALLOC) ? NULL : realloc(x->blocks, capacity * sizeof(*more));
         if (!more)
             return -ENOMEM;
         x->blocks = more;
-        x->room = room;
+        x->capacity = capacity;
     }
     int r = b ? 0 : block_hold(s, x->file->key, index, &b);
     if (r < 0)
@@ -82,7 +82,7 @@ static void put_block(struct block_store *s, struct block_retire *x, struct bloc
 static void leave_memory(struct block_store *s, struct block *b)
 {
     b->present = b->open = b->checked = b->written = b->doubt = b->damaged = 0;
-    b->room = 0;
+    b->allocated = 0;
     b->heat = (struct block_heat){0};
     b->exists = b->epoch != 0;
     b->unsaved = false;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Segments: small clean files one after the other. The room of a segment is charged whole when it is begun, its length
+ * Segments: small clean files one after the other. The full size of a segment is charged when it is begun, its length
  * when it is closed. Two are appended to: one by fills, one by the survivors of eviction, which may use what is held back.
  */
 #include "worker/block/block_state.h"
@@ -118,21 +118,21 @@ static int leave_segment(struct block_store *s, struct block_seg_writer *w)
 /* The writer's segment is full or there is none: the next one. Rolling. */
 static int roll(struct block_store *s, struct block_seg_writer *w)
 {
-    uint64_t room = s->options.segment_bytes;
+    uint64_t size = s->options.segment_bytes;
     struct block_file *next = NULL;
     int r = w->file ? leave_segment(s, w) : 0;
     if (r < 0)
         return r;
-    r = w == &s->survivors ? block_space_reserve_survivor(s, room) : block_space_reserve(s, room, BLOCK_SPACE_CLEAN);
+    r = w == &s->survivors ? block_space_reserve_survivor(s, size) : block_space_reserve(s, size, BLOCK_SPACE_CLEAN);
     if (r < 0)
         return r;
     r = begin_segment(s, &next);
     pthread_mutex_lock(&s->lock);
     enum block_space_for what = w == &s->survivors ? BLOCK_SPACE_WRITTEN : BLOCK_SPACE_CLEAN;
     if (r < 0) {
-        block_space_unreserve(s, room, what);
+        block_space_unreserve(s, size, what);
     } else {
-        block_space_take(s, room, what);
+        block_space_take(s, size, what);
         w->file = next;
         w->at = sizeof(struct block_segment_head);
     }

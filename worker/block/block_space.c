@@ -5,7 +5,7 @@
  *
  * Clean data gives way to written data. Fills, which may hang on a slow store, reserve at most half of the capacity.
  * When an eviction was not enough for a writer, because others were faster, nothing clean takes the space that the
- * writer waits for; a fill that is refused is served without being kept.
+ * writer waits for; a fill that is refused is served without being cached.
  */
 #include "worker/block/block_state.h"
 
@@ -124,10 +124,10 @@ void block_space_left(struct block_store *s, int64_t delta)
     s->left_ns = clock_ns();
 }
 
-uint64_t block_store_room(struct block_store *s, uint64_t kept)
+uint64_t block_store_room(struct block_store *s, uint64_t unevictable)
 {
     pthread_mutex_lock(&s->lock);
-    uint64_t room = s->capacity - min(s->capacity, min(s->used, kept) + s->reserved + s->options.segment_bytes);
+    uint64_t room = s->capacity - min(s->capacity, min(s->used, unevictable) + s->reserved + s->options.segment_bytes);
     pthread_mutex_unlock(&s->lock);
     return room;
 }

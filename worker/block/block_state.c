@@ -117,7 +117,7 @@ static int load_length(struct block_store *s, struct block *b, struct block_file
         return errno == ENOENT ? 0 : -errno; /* found missing when it is opened */
     uint64_t start = (uint64_t)b->index << f->shift, size = (uint64_t)st.st_size;
     if (size > start)
-        b->length = max(b->length, (uint32_t)min(size - start, (uint64_t)b->room));
+        b->length = max(b->length, (uint32_t)min(size - start, (uint64_t)b->allocated));
     return 0;
 }
 
@@ -140,7 +140,7 @@ static int load_chunks(struct block_store *s, struct block *b, struct block_file
             b->written |= bit;
         if (row.state == BLOCK_CHUNK_OPEN) {
             b->open |= bit;
-            b->room = max(b->room, c * BLOCK_CHUNK_BYTES + row.pages * BLOCK_PAGE);
+            b->allocated = max(b->allocated, c * BLOCK_CHUNK_BYTES + row.pages * BLOCK_PAGE);
         } else if (in_doubt(s, row.seal)) {
             b->doubt |= bit;
         }
@@ -429,11 +429,11 @@ void block_add_charge(struct block_store *s, struct block_batch *batch, uint32_t
     block_batch_add(batch, &of_attachment, delta);
 }
 
-struct block_row_chunk block_open_row(const struct block *b, uint32_t room, uint32_t chunk)
+struct block_row_chunk block_open_row(const struct block *b, uint32_t allocated, uint32_t chunk)
 {
     return (struct block_row_chunk){
         .state = BLOCK_CHUNK_OPEN,
-        .pages = (uint16_t)block_pages(room, chunk),
+        .pages = (uint16_t)block_pages(allocated, chunk),
         .block_version = b->version,
     };
 }

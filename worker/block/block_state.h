@@ -90,7 +90,7 @@ struct block {
     uint64_t damaged;       /* CRC mismatch: of present */
     struct block_heat heat;
     uint32_t index, length, base_length, attachment;
-    uint32_t room;                 /* open chunks are charged up to here */
+    uint32_t allocated;            /* open chunks are charged up to here */
     uint32_t durable;              /* dirty: as the row says: bytes of it that are on disk */
     uint32_t cuts;                 /* how often it became shorter */
     struct block_stretches torn;   /* answers -CV_DATA_DAMAGED */
@@ -277,7 +277,7 @@ static inline uint32_t block_pages(uint32_t end, uint32_t chunk)
 }
 static inline uint32_t block_chunk_charge(const struct block *b, uint32_t chunk)
 {
-    return BLOCK_PAGE * block_pages(b->open >> chunk & 1 ? b->room : b->length, chunk);
+    return BLOCK_PAGE * block_pages(b->open >> chunk & 1 ? b->allocated : b->length, chunk);
 }
 uint64_t block_charge(const struct block *b, uint64_t chunks);
 
@@ -350,7 +350,7 @@ static inline uint32_t block_chunk_length(const struct block *b, uint32_t chunk)
 /* Rows from state. */
 void block_put_row(struct block_store *s, struct block_batch *batch, const struct block *b);
 void block_add_charge(struct block_store *s, struct block_batch *batch, uint32_t attachment, int64_t delta);
-struct block_row_chunk block_open_row(const struct block *b, uint32_t room, uint32_t chunk);
+struct block_row_chunk block_open_row(const struct block *b, uint32_t allocated, uint32_t chunk);
 void block_put_packed_row(struct block_batch *batch, const struct block *b, uint64_t segment, uint32_t offset,
                           const uint32_t unit_crc[2], uint64_t seal);
 void block_put_chunk(struct block_batch *batch, const struct block *b, uint32_t chunk, struct block_row_chunk *row);
@@ -475,7 +475,7 @@ struct block_retire {
     struct block_file *file;
     struct block *held;
     struct block **blocks; /* claimed and held by us, but for `held` */
-    uint32_t count, room;
+    uint32_t count, capacity;
     uint64_t bytes;
 };
 int block_retire_prepare(struct block_store *s, struct block_file *f, struct block *held, bool only_cold,

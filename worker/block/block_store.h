@@ -112,8 +112,8 @@ int block_store_evict(struct block_store *s, uint64_t bytes, uint64_t *ret_freed
  * Errors: -CV_NO_SPACE what is there cannot be evicted; -CV_BUSY it is in use, or being given back: ask again. */
 int block_store_make_room(struct block_store *s, uint64_t bytes);
 
-/* Bytes that can be written if all but `kept` bytes are evicted. UINT64_MAX: without evicting. */
-uint64_t block_store_room(struct block_store *s, uint64_t kept);
+/* Bytes that can be written if all but `unevictable` bytes are evicted. UINT64_MAX: without evicting. */
+uint64_t block_store_room(struct block_store *s, uint64_t unevictable);
 
 /* Did written data wait for room a moment ago? */
 bool block_store_full(struct block_store *s);
@@ -136,10 +136,10 @@ uint64_t block_store_boot(const struct block_store *s);
 /* A number that rises with every change of the index. */
 uint64_t block_store_changes(struct block_store *s);
 
-/* Bytes kept for one mount. BLOCKING. */
+/* Bytes stored for one attachment. BLOCKING. */
 int block_store_attachment_bytes(struct block_store *s, uint32_t attachment, uint64_t *ret);
 
-/* What is kept, in order of (inode, index): up to max blocks after *cursor, which is moved. For reports and orphan
+/* The stored blocks, in order of (inode, index): up to max blocks after *cursor, which is moved. For reports and orphan
  * proposals. Returns the number, 0 at the end. Start with a cursor of zeros. BLOCKING. */
 struct block_cursor {
     uint64_t inode;
@@ -154,13 +154,13 @@ struct block_info {
 int block_store_list(struct block_store *s, struct block_cursor *cursor, struct block_info *out, int max);
 
 /* Space that cannot be evicted. */
-struct block_kept {
+struct block_unevictable {
     uint64_t dirty;  /* what is charged for written chunks: data that is nowhere else */
     uint64_t pinned; /* the length of pinned blocks */
 };
 /* Look at up to max blocks after *cursor and add them to *sum. Start with a cursor of zeros; a pass over everything gives the sums,
  * as of about now. Returns the number of blocks looked at, 0 at the end. BLOCKING. */
-int block_store_kept(struct block_store *s, struct block_cursor *cursor, int max, struct block_kept *sum);
+int block_store_unevictable(struct block_store *s, struct block_cursor *cursor, int max, struct block_unevictable *sum);
 
 /* Forget an inode: all of it (its removal is committed), or only what is clean and not pinned (free). Descriptors
  * that are out keep their bytes charged. BLOCKING. Errors: -CV_BUSY something of it is being filled or written.
@@ -281,7 +281,7 @@ int block_export_left(struct block_store *s, uint64_t after, uint64_t *out, int 
 
 /* ---- filling: clean content fetched from elsewhere ---- */
 
-struct block_place {
+struct block_shape {
     uint32_t block_bytes; /* power of two, BLOCK_BYTES_MIN to BLOCK_BYTES_MAX, the same for all blocks of an inode */
     uint32_t length;      /* bytes of this block that are part of the file, 1..block_bytes */
     uint64_t file_bytes;  /* size of the whole file; up to BLOCK_PACKED_MAX it is packed */
@@ -295,7 +295,7 @@ enum block_fill_flags { BLOCK_FILL_PINNED = 1 };
  * flight is the caller's). An older version of the block is dropped first. BLOCKING.
  * Errors: -CV_NO_SPACE; -EALREADY nothing is left to fill; -ESTALE a newer version is here; -CV_BUSY the older
  * version is being read or written and cannot be replaced now: serve without caching. */
-int block_fill_begin(struct block_store *s, const struct block_key *key, const struct block_place *place,
+int block_fill_begin(struct block_store *s, const struct block_key *key, const struct block_shape *place,
                      uint32_t first, uint32_t count, unsigned flags, struct block_fill **ret, uint64_t *ret_mine);
 
 /* Bytes of the block that the source has to give: the last chunk's end there, zeros follow. */
@@ -324,7 +324,7 @@ DEFINE_CLEANUP(struct block_fill *, block_fill_end)
 struct block_grant {
     struct block_key key;
     uint64_t epoch;
-    struct block_place place; /* length: the committed valid length; the store zeroes beyond it on first contact */
+    struct block_shape place; /* length: the committed valid length; the store zeroes beyond it on first contact */
     uint64_t base_version;    /* what the under file system has of this block; 0: nothing */
     uint32_t base_length;     /* bytes of it */
     uint32_t first_bytes;     /* a hint: a write of so many bytes at offset 0 follows */
@@ -378,15 +378,15 @@ int block_write(struct block_store *s, const struct block_key *key, uint64_t epo
 
 /* What fallocate(2) does to a stretch of a written block. ALLOCATE: there is room for it: no later write there fails for want of
  * space, also after a restart. What was there stays, the block grows with zeros. ZERO: the same, and zeros whatever was there.
- * PUNCH: zeros up to the block's length, and the room is given back. BLOCKING.
+ * PUNCH: zeros up to the block's length, and the space is given back. BLOCKING.
  * Errors: as block_write_start(); -CV_NO_SPACE nothing of it is allocated; -EOPNOTSUPP the under file system has content of this
  * block. */
 int block_space_change(struct block_store *s, const struct block_key *key, uint64_t epoch, enum block_space how,
                        uint32_t offset, uint32_t n);
 
 /* Of the first length bytes of a written block: the first data at or after offset, the first hole after that (both length when
- * there is none), and, unless ret_holes is NULL, how many of all take no room. What was allocated and never written is a
- * hole that takes room. BLOCKING. Errors: -ENODATA nothing of this version is here; -CV_DATA_DAMAGED. */
+ * there is none), and, unless ret_holes is NULL, how many of all use no space. What was allocated and never written is a
+ * hole that uses space. BLOCKING. Errors: -ENODATA nothing of this version is here; -CV_DATA_DAMAGED. */
 int block_space_find(struct block_store *s, const struct block_key *key, uint32_t length, uint32_t offset,
                      uint32_t *ret_data, uint32_t *ret_hole, uint32_t *ret_holes);
 

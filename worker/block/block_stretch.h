@@ -20,10 +20,10 @@ static inline bool block_stretches_any(const struct block_stretches *s)
     return s->at[0].to > 0;
 }
 
-/* [from, to) belongs to them. false: there is no room; then nothing changed. */
+/* [from, to) belongs to them. false: all slots are in use; then nothing changed. */
 bool block_stretches_add(struct block_stretches *s, uint32_t from, uint32_t to);
 
-/* The same, and the two next to each other with the least between them become one when there is no room. */
+/* The same, and the two next to each other with the least between them become one when all slots are in use. */
 void block_stretches_force(struct block_stretches *s, uint32_t from, uint32_t to);
 
 /* [from, to) does not. When that makes one too many, the lowest goes. Returns whether anything changed. */

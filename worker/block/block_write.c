@@ -40,7 +40,7 @@ static bool ready(const struct block *b, uint32_t offset, uint32_t end)
     if (b->busy || b->file->busy || b->file->fd < 0 || !b->watched || (b->open & chunks) != chunks ||
         b->damaged & chunks)
         return false;
-    return end <= b->length || (end <= b->room && !(tail & b->filling) && !(tail & b->present & ~b->open));
+    return end <= b->length || (end <= b->allocated && !(tail & b->filling) && !(tail & b->present & ~b->open));
 }
 
 int block_write_start(struct block_store *s, const struct block_key *key, uint64_t epoch, uint32_t offset, uint32_t n,
@@ -121,10 +121,10 @@ static int plan(const struct block *b, uint32_t offset, uint32_t end, struct blo
     uint32_t length = max(end, b->length);
     if (end > b->length)
         x->opened |= block_change_short_tail(b, b->length);
-    if (x->opened || end > b->room) {
+    if (x->opened || end > b->allocated) {
         /* Chunks before the last of the block may be written anywhere in. */
         uint32_t last = 63 - (uint32_t)__builtin_clzll(b->open | x->opened);
-        x->room = max(b->room, block_change_room(b, min((last + 1) * BLOCK_CHUNK_BYTES, length)));
+        x->allocated = max(b->allocated, block_change_allocated(b, min((last + 1) * BLOCK_CHUNK_BYTES, length)));
     }
     x->sync = (x->opened & b->present) != 0;
     x->watch = true;

@@ -21,15 +21,16 @@ struct fill_wait {
     bool pin;             /* keep them */
     bool load;            /* a job asks: it waits while other fetches take half of the cache */
     uint64_t deadline_ns; /* of the asker */
-    /* Not to be kept: only n bytes of the block from offset, into this memory. */
+    /* Not to be cached: only n bytes of the block from offset, into this memory. */
     uint8_t *into;
     uint32_t offset, n;
     bool look_only; /* with into: the master is not told when the object has changed */
-    bool check; /* nothing is fetched: may we list and read the store of block.mount? If not, into gets the reason */
+    bool
+        check; /* nothing is fetched: may we list and read the store of block.attachment? If not, into gets the reason */
     bool check_writing; /* and write there? */
 
     struct loop *home;
-    /* Once, on home. result: 0 they were readable; -CV_NO_SPACE they cannot be kept: ask again with into;
+    /* Once, on home. result: 0 they were readable; -CV_NO_SPACE they cannot be cached: ask again with into;
      * -CV_STALE_IDENTITY the object is another one; -CV_STALE_EPOCH the layout is out of date; what the under file system
      * or the master answered. */
     void (*done)(struct fill_wait *w);

@@ -4,7 +4,7 @@
  *
  *      flight   one version of one block of which something is wanted: waiting requests, chunks being fetched
  *      run      a stretch of up to fill_range_bytes of it: one fill of the store, mostly one range request
- *      direct   a range fetched into memory for one asker, not kept
+ *      direct   a range fetched into memory for one asker, not cached
  *
  *      want ──► flight ──origin──► runs queued ──slot──► begin ──► get ──► seal ... seal ──► end
  *               waits     master   needed before         thread   pieces   thread     │     thread

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Where the clean content of an inode comes from. The master knows; its answers are kept (the most recently used), and
+ * Where the clean content of an inode comes from. The master knows; its answers are cached (the most recently used), and
  * each question is asked once, however many requests wait for it. Owner: the back loop.
  */
 #pragma once
@@ -38,7 +38,7 @@ void worker_origins_get(struct worker_origins *o, uint64_t inode, uint64_t versi
  * 10 s): only then whoever reads may hear of the change, since who looks the name up next shall find what is there now. */
 struct origin_tell {
     void (*told)(struct origin_tell *t);
-    int result; /* for the reader: -CV_STALE_IDENTITY, or -CV_BUSY if the mirror has only moved the content */
+    int result; /* for the reader: -CV_STALE_IDENTITY, or -CV_BUSY if write-back has only moved the content */
     /* Private. */
     struct worker_call call;
     struct worker_origins *all;

@@ -38,7 +38,7 @@ static int begin_work(void *arg)
     struct run *r = arg;
     const struct rec_block *b = &r->flight->block;
     struct block_key key = {.inode = b->inode, .index = b->index, .version = b->version};
-    struct block_place place = {.block_bytes = b->block_bytes,
+    struct block_shape place = {.block_bytes = b->block_bytes,
                                 .length = b->base_length,
                                 .file_bytes = b->file_bytes,
                                 .attachment = b->attachment};
@@ -259,7 +259,7 @@ static void begun(struct io_op *op, int result)
     case -CV_BUSY:
     case -CV_STOPPING:
     case -ENOMEM:
-    case -EIO: run_fail(r, -CV_NO_SPACE); break; /* served without being kept */
+    case -EIO: run_fail(r, -CV_NO_SPACE); break; /* served without being cached */
     case -ESTALE: run_fail(r, -CV_STALE_EPOCH); break;
     default: run_fail(r, result);
     }

@@ -23,7 +23,7 @@ struct worker_writeback {
     bool stopping;
 };
 
-/* Asks for the tasks of one mount. Each mount has its own, so that a store that hangs holds up no other. */
+/* Asks for the tasks of one attachment. Each attachment has its own, so that a store that hangs holds up no other. */
 struct taker {
     struct list link;
     struct worker_writeback *writeback;
@@ -106,7 +106,7 @@ static void ask(struct taker *k)
     worker_master_call(o->master, &k->call, MSG_writeback_take, msg_writeback_take_desc(), &m, k->asked_ns + ASK_NS);
 }
 
-/* Each question costs the leader a scan of the queue and a log entry. So a busy worker waits until it has room for several tasks. */
+/* Each question costs the leader a scan of the queue and a log entry. So a busy worker waits until it has several free slots. */
 static void ask_when_due(struct taker *k)
 {
     const uint64_t most = bound(worker_sync_tasks);
@@ -143,7 +143,7 @@ static void task_ended(struct writeback_tasks *tasks)
     go_on(container_of(tasks, struct taker, tasks));
 }
 
-static void mount_seen(void *arg, uint32_t attachment)
+static void attachment_seen(void *arg, uint32_t attachment)
 {
     struct worker_writeback *m = arg;
     list_for_each (e, &m->takers)
@@ -151,7 +151,7 @@ static void mount_seen(void *arg, uint32_t attachment)
             return;
     struct taker *k = calloc(1, sizeof(*k));
     if (!k) {
-        log_warn(-ENOMEM, "write back for mount %u", attachment);
+        log_warn(-ENOMEM, "write back for attachment %u", attachment);
         return;
     }
     k->writeback = m;
@@ -175,7 +175,7 @@ int worker_writeback_new(const struct worker_writeback_options *o, struct worker
     list_init(&m->takers);
     writeback_pace_init(&m->pace, o->loop, o->core->options);
     writeback_reader_init(&m->reader, o->loop, o->cluster);
-    worker_attachments_on_writeback(o->attachments, mount_seen, m);
+    worker_attachments_on_writeback(o->attachments, attachment_seen, m);
     *ret = m;
     return 0;
 }

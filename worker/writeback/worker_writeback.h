@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The worker's part of the mirror. For each mount that writes back it asks the leader for steps and carries them out. It decides
+ * The worker's part of write-back. For each attachment that writes back it asks the leader for steps and carries them out. It decides
  * nothing and stores nothing. Owner: the back loop. Each line calls those below it:
  *
  *      worker_writeback.c   asks for tasks

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One step of the mirror:
+ * One step of write-back:
  *
  *      look at the key --> look at the base --> open the file --> write --> abort the upload --> close --> report
  *      (if need be)        (if there is one)    (if need be)                (if not done)

@@ -130,7 +130,7 @@ void master_import_placed(struct master_import_place *p, int error)
         error = buf_append(&d->prefix, p->prefix.p, p->prefix.n);
     d->attachment = p->attachment;
     d->placed = error == 0;
-    /* What is not below a mount has no names elsewhere; what is gone the namespace tells by itself. */
+    /* What is not below an attachment has no names elsewhere; what is gone the namespace tells by itself. */
     if (error < 0)
         import_waits_end(&parked, error == -ENODATA ? -ENOENT : error == -ENOENT ? 0 : error);
     for (struct list *e; (e = list_pop_front(&parked));)
@@ -157,7 +157,7 @@ static void ask_run(struct loop_job *job)
     struct import_directory *d = import_find_or_add(m, w->directory, w->look_only);
     if (!d)
         return import_wait_end(w, -ENOMEM);
-    if (d->placed && w->prefix.n && !text_equal(w->prefix, import_prefix_of(d))) { /* the mirror has moved it */
+    if (d->placed && w->prefix.n && !text_equal(w->prefix, import_prefix_of(d))) { /* write-back has moved it */
         if (d->listing || !list_empty(&d->looks))
             return import_wait_end(w, -CV_BUSY);
         d->placed = false;

@@ -59,7 +59,7 @@ struct master_import_batch {
     uint32_t count;
 
     /* Private. */
-    uint32_t room;
+    uint32_t capacity;
     struct list link;
     struct import_directory *of;
     struct import_look *look; /* a batch of this look; NULL: of a listing */
@@ -89,7 +89,7 @@ struct master_import_place {
     uint64_t directory;
     /* Results. */
     uint32_t attachment;
-    struct text prefix;  /* key below the mount's URI: "" or with a final '/'; copied by master_import_placed() */
+    struct text prefix;  /* key below the attachment's URI: "" or with a final '/'; copied by master_import_placed() */
     struct loop_job job; /* the sink's, as the next */
     void *sink;
 

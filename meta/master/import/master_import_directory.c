@@ -109,12 +109,12 @@ struct text import_prefix_of(const struct import_directory *d)
 
 /* ---- batches -------------------------------------------------------------------------------------------------- */
 
-struct master_import_batch *import_batch_new(struct import_directory *d, uint32_t room, uint64_t asked_ns)
+struct master_import_batch *import_batch_new(struct import_directory *d, uint32_t capacity, uint64_t asked_ns)
 {
-    struct master_import_batch *b = malloc(sizeof(*b) + room * sizeof(b->names[0]));
+    struct master_import_batch *b = malloc(sizeof(*b) + capacity * sizeof(b->names[0]));
     if (b)
         *b = (struct master_import_batch){
-            .directory = d->inode, .asked_ns = asked_ns, .look_only = d->look_only, .of = d, .room = room};
+            .directory = d->inode, .asked_ns = asked_ns, .look_only = d->look_only, .of = d, .capacity = capacity};
     return b;
 }
 

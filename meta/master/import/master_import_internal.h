@@ -51,7 +51,7 @@ struct import_look {
     struct import_directory *of;
     struct list link, waits;
     struct ufs_op op;
-    struct buf name, key; /* key: below the mount's URI */
+    struct buf name, key; /* key: below the attachment's URI */
     uint64_t asked_ns;
     bool known;          /* somebody has an old answer: if it is gone there, it goes here */
     bool asking, beside; /* beside: there is a directory of that name too */
@@ -64,7 +64,7 @@ struct import_directory {
     struct list link, idle; /* bucket; idle */
     uint64_t inode;
     bool look_only; /* its listings change nothing: it stands beside the one of the same inode whose listings do */
-    bool placing, placed; /* placed: mount and prefix are known */
+    bool placing, placed; /* placed: attachment and prefix are known */
     struct master_import_place place;
     uint32_t attachment;
     struct buf prefix;
@@ -107,7 +107,7 @@ struct import_directory *import_find_or_add(struct master_import *m, uint64_t in
 /* It may have nothing to do now. */
 void import_idle(struct import_directory *d);
 void import_directory_free(struct import_directory *d);
-/* What keys of its names begin with, below the mount's URI. */
+/* What keys of its names begin with, below the attachment's URI. */
 struct text import_prefix_of(const struct import_directory *d);
 
 void import_wait_end(struct master_import_wait *w, int result);
@@ -115,11 +115,11 @@ void import_waits_end(struct list *waits, int result);
 /* What an under file system says, as those who wait see it: that it cannot be reached, or lets us in no more, is not said
  * of the master. */
 int import_said(int result);
-/* Cancelled: we stop, or the mount is gone: then the namespace knows best. */
+/* Cancelled: we stop, or the attachment is gone: then the namespace knows best. */
 int import_result_of(const struct master_import *m, int result);
 
 /* Names to be imported: filled (errors: -ENOMEM), sealed, given to the sink, which answers by master_import_done(). */
-struct master_import_batch *import_batch_new(struct import_directory *d, uint32_t room, uint64_t asked_ns);
+struct master_import_batch *import_batch_new(struct import_directory *d, uint32_t capacity, uint64_t asked_ns);
 void import_batch_free(struct master_import_batch *b);
 int import_batch_add(struct master_import_batch *b, struct text name, struct text key, const struct ufs_entry *e);
 int import_batch_add_gone(struct master_import_batch *b, struct text name);

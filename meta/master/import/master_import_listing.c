@@ -128,7 +128,7 @@ static void listing_seal(struct listing *l)
 
 static int listing_batch(struct listing *l)
 {
-    if (l->filling && l->filling->count == l->filling->room)
+    if (l->filling && l->filling->count == l->filling->capacity)
         listing_seal(l);
     if (!l->filling)
         l->filling = import_batch_new(l->of, IMPORT_NAMES, l->page_ns);
@@ -153,7 +153,7 @@ static void listing_skipped(void *arg, struct text component)
     uint64_t before = atomic_fetch_add(&l->of->import->names_skipped, 1);
     meta_changes_add(&l->left_out, STORE_LEFT_OUT, false, component);
     if (before < 10)
-        log_warn(0, "mount %u: '" TEXT_FMT TEXT_FMT "' cannot be a name here, left out", l->of->attachment,
+        log_warn(0, "attachment %u: '" TEXT_FMT TEXT_FMT "' cannot be a name here, left out", l->of->attachment,
                  TEXT_ARG(import_prefix_of(l->of)), TEXT_ARG(component));
 }
 

@@ -151,8 +151,8 @@ static int prepend(const char *path, char *start, struct text *tail)
     off_t size = fd < 0 ? -1 : lseek(fd, 0, SEEK_END);
     if (size < 0)
         return errno == ENOENT ? 0 : -errno;
-    off_t room = tail->p - start, n = min(size, room);
-    if (pread(fd, start + room - n, (size_t)n, size - n) != n)
+    off_t left = tail->p - start, n = min(size, left);
+    if (pread(fd, start + left - n, (size_t)n, size - n) != n)
         return -EIO;
     *tail = (struct text){tail->p - n, tail->n + (uint32_t)n};
     return 0;

@@ -47,7 +47,7 @@ static void add_if_missing(struct census *c, const struct rec_process *p)
         add(c, p);
 }
 
-static bool add_attachment(void *arg, uint64_t session, const struct meta_session_row *row, uint32_t handles)
+static bool add_mount(void *arg, uint64_t session, const struct meta_session_row *row, uint32_t handles)
 {
     struct census *c = arg;
     const struct rec_process p = {
@@ -89,7 +89,7 @@ int master_census(struct master_net *n, uint32_t skip, struct buf *texts, struct
     qsort(present, c.present_count, sizeof(*present), compare);
     r = add_workers(&c, n->o->workers);
     master_core_read_lock(n->core);
-    meta_sessions(n->core->meta, add_attachment, &c);
+    meta_sessions(n->core->meta, add_mount, &c);
     master_core_unlock(n->core);
     ret->processes = wire_list_of(texts, c.count);
     ret->more = c.more;

@@ -18,7 +18,7 @@ bool master_live_request(struct master_net *n, struct rpc_request *rpc);
 int master_census(struct master_net *n, uint32_t skip, struct buf *texts, struct msg_roster_answer *ret);
 
 /* --- master_trail.c */
-/* Remember what is gone when the answer leaves: the path of the mount that the request names, or how it changes a job. */
+/* Remember what is gone when the answer leaves: the path of the attachment that the request names, or how it changes a job. */
 void master_trail_note(struct net_request *q);
 /* rpc_server_options.answering */
 void master_trail_audit(struct rpc_request *rpc, int error, const struct wire_desc *desc, const void *answer,

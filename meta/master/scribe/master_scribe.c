@@ -106,7 +106,8 @@ static void grace_fired(struct loop_timer *timer);
 static void turn_run(struct loop_hook *hook)
 {
     struct master_scribe *s = container_of(hook, struct master_scribe, turn);
-    /* They have waited longest. Only who attached is told when what goes by committed rows (the thread ufs) finds the mount. */
+    /* They have waited longest. But a client that attached is answered only when the thread ufs, which reads committed rows,
+     * can find the attachment. */
     bool released = scribe_release(s), held = released && s->attachments_change;
     if (released && !held)
         scribe_post(s, true);

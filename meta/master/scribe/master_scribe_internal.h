@@ -164,7 +164,7 @@ void scribe_answer_or_wait(struct master_scribe *s, struct master_request *q);
 /* Let answers go that depend on what is safe now. Returns whether any may: scribe_post(s, true). */
 bool scribe_release(struct master_scribe *s);
 void scribe_release_early(struct master_scribe *s); /* [W] Mode "applied": reads see at once what was executed */
-/* [W] Find out which ack modes are in use. changed: modes of mounts may be others than before; a weaker one counts when all
+/* [W] Find out which ack modes are in use. changed: modes of attachments may be others than before; a weaker one counts when all
  * sessions were told, or have nothing they were told before to go by any more. */
 void scribe_look_at_modes(struct master_scribe *s, bool changed);
 

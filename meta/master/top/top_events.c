@@ -11,7 +11,7 @@
 #define CODE_BYTES 32u
 #define TEXT_BYTES 300u
 
-struct kept_event {
+struct stored_event {
     uint64_t likeness, serial, at_ns, repeats;
     bool from_log;
     struct rows row;
@@ -20,8 +20,8 @@ struct kept_event {
 void top_events_fini(struct top_events *e)
 {
     for (uint32_t i = 0; i < e->count; i++)
-        rows_fini(&e->kept[i].row);
-    free(e->kept);
+        rows_fini(&e->stored[i].row);
+    free(e->stored);
     *e = (struct top_events){0};
 }
 
@@ -40,12 +40,12 @@ static uint64_t likeness(const struct top_event *event)
     return hash_bytes(hash_bytes(event->from_log, event->name.p, event->name.n), words, n);
 }
 
-/* The oldest of the larger group: a flood of log lines leaves room for the leader's own events, and the other way round. */
-static struct kept_event *victim(const struct top_events *e)
+/* The oldest of the larger group: a flood of log lines does not push out the leader's own events, and the other way round. */
+static struct stored_event *victim(const struct top_events *e)
 {
-    struct kept_event *oldest[2] = {NULL, NULL};
+    struct stored_event *oldest[2] = {NULL, NULL};
     uint32_t from_log = 0;
-    for (struct kept_event *k = e->kept; k < e->kept + e->count; k++) {
+    for (struct stored_event *k = e->stored; k < e->stored + e->count; k++) {
         from_log += k->from_log;
         if (!oldest[k->from_log] || k->at_ns < oldest[k->from_log]->at_ns)
             oldest[k->from_log] = k;
@@ -53,22 +53,22 @@ static struct kept_event *victim(const struct top_events *e)
     return oldest[from_log * 2 >= e->count];
 }
 
-static struct kept_event *place_for(struct top_events *e, uint64_t like)
+static struct stored_event *place_for(struct top_events *e, uint64_t like)
 {
     for (uint32_t i = 0; i < e->count; i++)
-        if (e->kept[i].likeness == like)
-            return &e->kept[i];
-    if (!e->kept && !(e->kept = calloc(bound(top_events), sizeof(*e->kept))))
+        if (e->stored[i].likeness == like)
+            return &e->stored[i];
+    if (!e->stored && !(e->stored = calloc(bound(top_events), sizeof(*e->stored))))
         return NULL;
-    struct kept_event *k = e->count < bound(top_events) ? &e->kept[e->count++] : victim(e);
+    struct stored_event *k = e->count < bound(top_events) ? &e->stored[e->count++] : victim(e);
     if (k)
-        *k = (struct kept_event){.likeness = like, .serial = ++e->serial, .row = k->row};
+        *k = (struct stored_event){.likeness = like, .serial = ++e->serial, .row = k->row};
     return k;
 }
 
 void top_events_add(struct top_events *e, const struct top_event *event)
 {
-    struct kept_event *k = place_for(e, likeness(event));
+    struct stored_event *k = place_for(e, likeness(event));
     if (!k)
         return;
     k->at_ns = event->at_ns;
@@ -87,7 +87,7 @@ void top_events_add(struct top_events *e, const struct top_event *event)
 void top_events_write(const struct top_events *e, bool administrator, uint64_t now_ns, uint64_t wall_ns, struct rows *w)
 {
     for (uint32_t i = 0; i < e->count; i++) {
-        const struct kept_event *k = &e->kept[i];
+        const struct stored_event *k = &e->stored[i];
         uint64_t age_ns = now_ns - min(k->at_ns, now_ns);
         if (k->from_log && !administrator)
             continue;

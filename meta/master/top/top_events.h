@@ -16,7 +16,7 @@ struct top_event {
 
 /* All zero is empty. */
 struct top_events {
-    struct kept_event *kept;
+    struct stored_event *stored;
     uint32_t count;
     uint64_t serial;
 };

@@ -7,9 +7,9 @@
 #include "meta/master/top/top_internal.h"
 #include "meta/meta_path.h"
 
-#define HOT_SHOWN    100
-#define PATH_KEPT_MS 10000 /* a rename shows after this */
-#define NAMES_BUDGET 32768 /* compared for one answer: the scribe waits about a millisecond at most */
+#define HOT_SHOWN     100
+#define PATH_CACHE_MS 10000 /* a rename shows after this */
+#define NAMES_BUDGET  32768 /* compared for one answer: the scribe waits about a millisecond at most */
 
 static struct row own_figures(struct top *t, uint64_t now_ns)
 {
@@ -87,15 +87,15 @@ static void write_cluster(struct top *t, uint64_t now_ns, struct rows *w)
 static const struct top_path *path_of(struct top *t, uint64_t inode, uint32_t *budget, uint64_t now_ns)
 {
     struct top_path *p = &t->paths[hash_u64(inode) % TOP_PATHS];
-    char room[CELL_TEXT_MAX];
+    char buffer[CELL_TEXT_MAX];
     bool whole, first_try = *budget == NAMES_BUDGET;
     if (p->inode == inode && now_ns < p->until_ns)
         return p;
     master_core_read_lock(t->status->core);
-    struct text path = meta_path(t->status->core->meta, inode, room, sizeof(room), budget, &whole);
+    struct text path = meta_path(t->status->core->meta, inode, buffer, sizeof(buffer), budget, &whole);
     master_core_unlock(t->status->core);
     /* If others used up the budget, the next answer tries again. */
-    p->until_ns = whole || *budget || first_try ? now_ns + PATH_KEPT_MS * NS_PER_MS : 0;
+    p->until_ns = whole || *budget || first_try ? now_ns + PATH_CACHE_MS * NS_PER_MS : 0;
     if (p->inode == inode && p->whole && !whole) /* the last known name says more than a number */
         return p;
     p->inode = inode;

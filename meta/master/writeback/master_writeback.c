@@ -13,11 +13,11 @@
 #include "meta/master/writeback/sync_db.h"
 #include "wire/writeback_flags.h"
 
-#define PAGES_A_TICK  32          /* of one mount: a long queue takes several seconds */
+#define PAGES_A_TICK  32          /* of one attachment: a long queue takes several seconds */
 #define REPORTS_BYTES (64u << 20) /* that wait for a slow disk */
 #define OVERDUE       2           /* times max_dirty_age: an upload that begins at that age needs time, too */
 
-/* A pass over the queue of a mount. */
+/* A pass over the queue of an attachment. */
 struct pass {
     uint32_t attachment;
     uint64_t number, from, rows, oldest_so_far_ns;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The thread "sync" watches the mirror (meta/mirror). Once a second it reads the mirror's rows, writes them to sync.db, and keeps a
- * summary for health and metrics. The mirror does not depend on it. All functions: any thread.
+ * The thread "sync" watches write-back (meta/writeback). Once a second it reads the write-back rows, writes them to sync.db, and keeps a
+ * summary for health and metrics. Write-back does not depend on it. All functions: any thread.
  */
 #pragma once
 
@@ -9,14 +9,14 @@
 
 struct master_writeback;
 
-/* dir: where sync.db goes once a mount writes back. Errors: -ENOMEM; those of pthread_create(). */
+/* dir: where sync.db goes once an attachment writes back. Errors: -ENOMEM; those of pthread_create(). */
 int master_writeback_start(struct master_core *core, const char *dir, struct master_writeback **ret);
 struct master_writeback *master_writeback_stop(struct master_writeback *m); /* and free. NULL is fine */
 
 /* A report was committed. */
 void master_writeback_note(struct master_writeback *m, const struct msg_writeback_report *report);
 
-/* The mounts that write back, as of the last second. age_ms: of the oldest change that the store lacks. */
+/* The attachments that write back, as of the last second. age_ms: of the oldest change that the store lacks. */
 void master_writeback_each(struct master_writeback *m,
                            void (*each)(void *arg, const struct rec_writeback_attachment *attachment, uint64_t age_ms),
                            void *arg);

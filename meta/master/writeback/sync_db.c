@@ -15,7 +15,7 @@
 #include "base/log.h"
 #include "wire/writeback_flags.h"
 
-#define RATES_KEPT_S (7 * 24 * 3600ull)
+#define RATES_RETENTION_S (7 * 24 * 3600ull)
 
 const char *const sync_db_migrations[] = {
     "CREATE TABLE info (leading INTEGER, updated INTEGER, history_since INTEGER);"
@@ -38,7 +38,7 @@ const char *const sync_db_migrations[] = {
 
 enum statement {
     INFO,
-    MOUNT,
+    ATTACHMENT,
     OBJECT,
     PASS_END,
     STEP,
@@ -52,7 +52,7 @@ enum statement {
 };
 static const char *const statements[STATEMENTS] = {
     [INFO] = "UPDATE info SET leading = ?1, updated = ?2, history_since = CASE WHEN ?3 THEN ?2 ELSE history_since END",
-    [MOUNT] = "INSERT INTO mounts VALUES (?, ?, ?, ?, ?, ?, ?, nullif(?, 0), ?, ?, ?, ?, ?, ?)",
+    [ATTACHMENT] = "INSERT INTO mounts VALUES (?, ?, ?, ?, ?, ?, ?, nullif(?, 0), ?, ?, ?, ?, ?, ?)",
     [OBJECT] = "REPLACE INTO objects VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?,"
                " nullif(printf('%016x', ?), printf('%016x', 0)), ?, ?, ?, ?)",
     [PASS_END] = "DELETE FROM objects WHERE mount = ? AND pass != ?",
@@ -216,7 +216,7 @@ void sync_db_begin(struct sync_db *db, bool leading, uint64_t now_ns)
 int sync_db_commit(struct sync_db *db)
 {
     RUN(db, TRIM_HISTORY, {bound(sync_rows)});
-    RUN(db, TRIM_RATES, {db->now_s - min(db->now_s, (uint64_t)RATES_KEPT_S)});
+    RUN(db, TRIM_RATES, {db->now_s - min(db->now_s, (uint64_t)RATES_RETENTION_S)});
     script(db, "DELETE FROM objects WHERE mount NOT IN (SELECT mount FROM mounts)");
     RUN(db, END_PARTS, {0});
     RUN(db, TRIM_PARTS, {bound(sync_rows)});
@@ -232,7 +232,7 @@ static struct text error_name(uint32_t error)
 
 void sync_db_attachment(struct sync_db *db, const struct rec_writeback_attachment *m, uint64_t oldest_ns)
 {
-    RUN(db, MOUNT, {m->attachment}, T(m->path), T(m->uri), {m->paused != 0}, {m->pending}, {m->pending_bytes},
+    RUN(db, ATTACHMENT, {m->attachment}, T(m->path), T(m->uri), {m->paused != 0}, {m->pending}, {m->pending_bytes},
         {m->blocked}, {oldest_ns / NS_PER_S}, {m->uploaded}, {m->uploaded_bytes}, {m->sent_bytes}, {m->copied},
         {m->deleted}, {m->spared});
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sync.db: the leader's view of the mirror in SQLite, for administrators (schema: docs/write-back.md). Nothing reads it back, so a
+ * sync.db: the leader's view of write-back in SQLite, for administrators (schema: docs/write-back.md). Nothing reads it back, so a
  * damaged file is simply replaced. One thread; every call blocks.
  */
 #pragma once
@@ -23,9 +23,9 @@ bool sync_db_is_lost(struct sync_db *db);
 void sync_db_begin(struct sync_db *db, bool leading, uint64_t now_ns);
 int sync_db_commit(struct sync_db *db);
 
-/* Each mount once in each transaction: commit removes the others. */
+/* Each attachment once in each transaction: commit removes the others. */
 void sync_db_attachment(struct sync_db *db, const struct rec_writeback_attachment *m, uint64_t oldest_ns);
-/* A pass over the objects of a mount may take several transactions. Its end removes those of other passes. */
+/* A pass over the objects of an attachment may take several transactions. Its end removes those of other passes. */
 void sync_db_object(struct sync_db *db, uint32_t attachment, uint64_t pass, const struct rec_writeback_entry *e);
 void sync_db_pass_end(struct sync_db *db, uint32_t attachment, uint64_t pass);
 /* Its parts stay as long as an object has their upload. */

@@ -74,9 +74,9 @@ static inline struct block_key key_of(uint64_t inode, uint32_t index, uint64_t v
     return (struct block_key){.inode = inode, .index = index, .version = version};
 }
 
-static inline struct block_place place_of(uint32_t length, uint64_t file_bytes)
+static inline struct block_shape place_of(uint32_t length, uint64_t file_bytes)
 {
-    return (struct block_place){.block_bytes = TEST_BLOCK, .length = length, .file_bytes = file_bytes, .attachment = 3};
+    return (struct block_shape){.block_bytes = TEST_BLOCK, .length = length, .file_bytes = file_bytes, .attachment = 3};
 }
 
 /* The byte at an offset of a block; cheap, and different everywhere. */
@@ -95,7 +95,7 @@ __attribute__((no_sanitize("thread"))) static inline void pattern(const struct b
 
 /* Fill the missing chunks of [first, first + count) with the pattern of pattern_key. */
 static inline int fill_as(struct block_store *s, const struct block_key *k, const struct block_key *pattern_key,
-                          const struct block_place *place, uint32_t first, uint32_t count, uint32_t fetched,
+                          const struct block_shape *place, uint32_t first, uint32_t count, uint32_t fetched,
                           unsigned flags)
 {
     struct block_fill *f cleanup(block_fill_end_p) = NULL;
@@ -119,7 +119,7 @@ static inline int fill_as(struct block_store *s, const struct block_key *k, cons
     return 0;
 }
 
-static inline int fill(struct block_store *s, struct block_key k, struct block_place place)
+static inline int fill(struct block_store *s, struct block_key k, struct block_shape place)
 {
     return fill_as(s, &k, &k, &place, 0, block_chunk_count(place.length), place.length, 0);
 }

@@ -24,13 +24,13 @@ struct fake_row {
 
 struct block_batch {
     struct fake_row *rows;
-    int count, room;
+    int count, capacity;
 };
 
 struct block_index {
     pthread_mutex_t lock;
     struct fake_row **rows; /* sorted by key */
-    size_t count, room;
+    size_t count, capacity;
     uint64_t sequence;
 };
 
@@ -136,9 +136,9 @@ struct block_batch *block_batch_free(struct block_batch *b)
 
 static struct fake_row *fake_add(struct block_batch *b, const struct block_row_key *key)
 {
-    if (b->count == b->room) {
-        b->room = b->room ? b->room * 2 : 8;
-        b->rows = realloc(b->rows, (size_t)b->room * sizeof(*b->rows));
+    if (b->count == b->capacity) {
+        b->capacity = b->capacity ? b->capacity * 2 : 8;
+        b->rows = realloc(b->rows, (size_t)b->capacity * sizeof(*b->rows));
     }
     struct fake_row *f = &b->rows[b->count++];
     *f = (struct fake_row){.key = *key};
@@ -189,9 +189,9 @@ static void fake_apply(struct block_index *x, const struct fake_row *f)
         return;
     }
     if (!there) {
-        if (x->count == x->room) {
-            x->room = x->room ? x->room * 2 : 1024;
-            x->rows = realloc(x->rows, x->room * sizeof(*x->rows));
+        if (x->count == x->capacity) {
+            x->capacity = x->capacity ? x->capacity * 2 : 1024;
+            x->rows = realloc(x->rows, x->capacity * sizeof(*x->rows));
         }
         memmove(x->rows + i + 1, x->rows + i, (x->count++ - i) * sizeof(*x->rows));
         x->rows[i] = calloc(1, sizeof(*f));

@@ -120,7 +120,7 @@ static int fill_base(struct world *w, struct block_store *s, int i, uint32_t chu
     struct block_key k = world_key(w, i);
     struct block_fill *f cleanup(block_fill_end_p) = NULL;
     uint64_t mine;
-    struct block_place place = place_of(n->begun ? max(n->length, 1u) : n->base_length, n->base_length);
+    struct block_shape place = place_of(n->begun ? max(n->length, 1u) : n->base_length, n->base_length);
     place.length = max(place.length, (chunk + 1) * MIB < TEST_BLOCK ? (chunk + 1) * MIB : TEST_BLOCK);
     if (!n->begun)
         place.length = n->base_length;
@@ -528,7 +528,7 @@ static void begin_fill_and_die(uint64_t version, uint32_t length)
     if (child == 0) {
         struct block_store *s = test_open(WORLD_CAPACITY);
         struct block_key k = key_of(104, 0, version);
-        struct block_place place = place_of(length, length);
+        struct block_shape place = place_of(length, length);
         struct block_fill *f;
         uint64_t mine;
         int r = block_fill_begin(s, &k, &place, 0, 2, 0, &f, &mine);

@@ -37,7 +37,7 @@ TEST(block_damage_of_clean_chunks_is_found_and_they_are_filled_again)
 {
     struct block_store *s = test_new(64 * MIB);
     struct block_key k = key_of(1, 0, 1), small = key_of(2, 0, 1);
-    struct block_place place = place_of(3 * MIB, 3 * MIB), little = place_of(100000, 100000);
+    struct block_shape place = place_of(3 * MIB, 3 * MIB), little = place_of(100000, 100000);
     ck_ok(fill(s, k, place));
     ck_ok(fill(s, small, little));
     flip(file_path(s, 1, 0, false), MIB + 70000);
@@ -87,7 +87,7 @@ static void write_blocks(struct block_store *s, uint64_t inode, uint32_t blocks)
     free(p);
 }
 
-TEST(block_damage_of_written_data_is_reported_and_the_rest_of_it_kept)
+TEST(block_damage_of_written_data_is_reported_and_the_rest_of_it_stays)
 {
     struct block_store *s = test_new(64 * MIB);
     write_blocks(s, 1, 2);
@@ -475,7 +475,7 @@ TEST(a_file_that_was_cut_is_fetched_again_and_never_read_as_zeros)
 {
     struct block_store *s = test_new(64 * MIB);
     struct block_key k = key_of(1, 0, 1);
-    struct block_place place = place_of(3 * MIB, 3 * MIB);
+    struct block_shape place = place_of(3 * MIB, 3 * MIB);
     ck_ok(fill(s, k, place));
     ck_ok(check(s, k, 3 * MIB));
     ck_assert_int_eq(nftw(test_dir(), cut_file, 16, FTW_PHYS), 0);

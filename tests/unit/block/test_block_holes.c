@@ -93,7 +93,7 @@ TEST(block_holes_a_full_disk_is_told_and_leaves_nothing_behind)
     block_store_free(s);
 }
 
-TEST(block_holes_punched_chunks_are_zeros_and_give_their_room_back)
+TEST(block_holes_punched_chunks_are_zeros_and_give_their_space_back)
 {
     struct block_store *s = test_new(64 * MIB);
     struct block_key k = begin(s, 5);
@@ -128,7 +128,7 @@ TEST(block_holes_punched_chunks_are_zeros_and_give_their_room_back)
     block_store_free(s);
 }
 
-TEST(block_holes_a_zeroed_range_keeps_its_room)
+TEST(block_holes_a_zeroed_range_stays_allocated)
 {
     struct block_store *s = test_new(64 * MIB);
     struct block_key k = begin(s, 5);

@@ -31,7 +31,7 @@ static struct block_row_key row_key(int i)
 }
 
 /* Rows in small files of one level. Returns how many; the one that begins next behind the first to *ret_second. */
-static int make_files(char *ret_second, size_t room, int *ret_row)
+static int make_files(char *ret_second, size_t size, int *ret_row)
 {
     char *error = NULL, value[300];
     memset(value, 'v', sizeof(value));
@@ -62,7 +62,7 @@ static int make_files(char *ret_second, size_t room, int *ret_row)
         int first = atoi(rocksdb_livefiles_smallestkey(files, i, &n) + 1);
         if (first > 0 && first < second) {
             second = first;
-            snprintf(ret_second, room, "%s%s", index_path(), rocksdb_livefiles_name(files, i));
+            snprintf(ret_second, size, "%s%s", index_path(), rocksdb_livefiles_name(files, i));
         }
     }
     *ret_row = second;

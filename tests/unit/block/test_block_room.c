@@ -38,7 +38,7 @@ static uint64_t send_out(struct block_store *s, uint64_t inode)
 
 static struct block_fill *begin_fill(struct block_store *s, uint64_t inode, uint32_t chunks, int expected)
 {
-    struct block_place place = place_of(chunks * MIB, chunks * MIB);
+    struct block_shape place = place_of(chunks * MIB, chunks * MIB);
     struct block_key k = key_of(inode, 0, 1);
     struct block_fill *f = NULL;
     uint64_t mine;

@@ -6,7 +6,7 @@ TEST(block_store_reads_back_what_was_filled)
 {
     struct block_store *s = test_new(64 * MIB);
     struct block_key k = key_of(10, 0, 1);
-    struct block_place place = place_of(3 * MIB + 12345, 3 * MIB + 12345);
+    struct block_shape place = place_of(3 * MIB + 12345, 3 * MIB + 12345);
     ck_error(check(s, k, 100), -ENODATA);
     ck_ok(fill(s, k, place));
     ck_ok(check(s, k, place.length));
@@ -81,7 +81,7 @@ TEST(block_fill_takes_ranges_in_any_order_and_leaves_nothing_when_it_ends_early)
 {
     struct block_store *s = test_new(64 * MIB);
     struct block_key k = key_of(10, 0, 1);
-    struct block_place place = place_of(3 * MIB, 3 * MIB);
+    struct block_shape place = place_of(3 * MIB, 3 * MIB);
     struct block_fill *f = NULL, *other = NULL;
     uint64_t mine;
     char *p = malloc(3 * MIB);
@@ -130,7 +130,7 @@ TEST(block_fill_takes_ranges_in_any_order_and_leaves_nothing_when_it_ends_early)
 TEST(block_fill_of_a_newer_version_replaces_the_older)
 {
     struct block_store *s = test_new(64 * MIB);
-    struct block_place place = place_of(2 * MIB, 2 * MIB), small = place_of(1000, 1000);
+    struct block_shape place = place_of(2 * MIB, 2 * MIB), small = place_of(1000, 1000);
     struct block_key v1 = key_of(10, 0, 1), v2 = key_of(10, 0, 2), v3 = key_of(10, 0, 3);
     ck_ok(fill(s, v1, place));
     struct block_read rd;
@@ -153,7 +153,7 @@ TEST(block_fill_of_a_newer_version_replaces_the_older)
 TEST(block_store_never_exceeds_its_capacity)
 {
     struct block_store *s = test_new(16 * MIB);
-    struct block_place place = place_of(TEST_BLOCK, TEST_BLOCK);
+    struct block_shape place = place_of(TEST_BLOCK, TEST_BLOCK);
     for (uint64_t i = 1; i <= 12; i++) {
         ck_ok(fill(s, key_of(i, 0, 1), place));
         ck_ok(check(s, key_of(i, 0, 1), TEST_BLOCK));
@@ -200,7 +200,7 @@ TEST(block_store_never_exceeds_its_capacity)
 TEST(block_eviction_leaves_what_is_pinned_or_read_and_takes_the_cold_first)
 {
     struct block_store *s = test_new(64 * MIB);
-    struct block_place place = place_of(MIB, MIB), small = place_of(50 * KIB, 50 * KIB);
+    struct block_shape place = place_of(MIB, MIB), small = place_of(50 * KIB, 50 * KIB);
     for (uint64_t i = 1; i <= 20; i++)
         ck_ok(fill(s, key_of(i, 0, 1), i % 2 ? place : small));
     ck_ok(block_store_pin(s, 3, true));
@@ -237,7 +237,7 @@ TEST(block_eviction_leaves_what_is_pinned_or_read_and_takes_the_cold_first)
 TEST(block_eviction_resists_a_scan)
 {
     struct block_store *s = test_new(32 * MIB);
-    struct block_place place = place_of(512 * KIB, 512 * KIB);
+    struct block_shape place = place_of(512 * KIB, 512 * KIB);
     int hits = 0, reads = 0;
     for (uint64_t i = 1; i <= 20; i++)
         ck_ok(fill(s, key_of(i, 0, 1), place));
@@ -275,7 +275,7 @@ TEST(block_exported_files_are_only_unlinked_and_stay_charged_until_released)
 {
     struct block_store *s = test_new(64 * MIB);
     struct block_key k = key_of(10, 0, 1), v2 = key_of(10, 0, 2), small = key_of(11, 0, 1);
-    struct block_place place = place_of(2 * MIB, 2 * MIB);
+    struct block_shape place = place_of(2 * MIB, 2 * MIB);
     ck_ok(fill(s, k, place));
     ck_ok(fill(s, small, place_of(1000, 1000)));
     struct block_read rd;
@@ -333,7 +333,7 @@ TEST(block_exports_end_with_the_boot)
     block_io_boot_id = boots[0];
     struct block_store *s = test_new(64 * MIB);
     struct block_key k = key_of(10, 0, 1), k2 = key_of(12, 0, 1);
-    struct block_place place = place_of(2 * MIB, 2 * MIB);
+    struct block_shape place = place_of(2 * MIB, 2 * MIB);
     struct block_read rd;
     struct block_export e;
     for (uint64_t i = 10; i <= 12; i += 2) {

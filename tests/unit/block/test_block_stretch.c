@@ -48,9 +48,9 @@ TEST(stretches_are_what_a_map_of_bytes_says)
         struct block_stretch t;
         switch (prng_below(&random, 4)) {
         case 0: {
-            bool room = runs(map | changed) <= BLOCK_STRETCHES;
-            ck_assert_int_eq(block_stretches_add(&s, from, to), room);
-            map |= room ? changed : 0;
+            bool fits = runs(map | changed) <= BLOCK_STRETCHES;
+            ck_assert_int_eq(block_stretches_add(&s, from, to), fits);
+            map |= fits ? changed : 0;
             break;
         }
         case 1: /* more than that, perhaps: but nothing is missing */

@@ -117,10 +117,10 @@ TEST(new_files_wait_for_no_sync_but_a_second_epoch_does)
 TEST(a_file_whose_first_rows_were_lost_leaves_no_name_behind)
 {
     struct block_store *s = test_new(64 * MIB);
-    char name[BLOCK_NAME_MAX], lost[BLOCK_NAME_MAX], kept[BLOCK_NAME_MAX];
+    char name[BLOCK_NAME_MAX], lost[BLOCK_NAME_MAX], intact[BLOCK_NAME_MAX];
     uint64_t id;
     ck_ok(write_one(s, 1));
-    block_dir_written_name(1, block_find(s, 1, 0)->file->id, kept);
+    block_dir_written_name(1, block_find(s, 1, 0)->file->id, intact);
     ck_ok(block_store_file_id(s, &id));
     block_dir_name(BLOCK_FILE_BACKING, id, name);
     block_dir_written_name(2, id, lost);
@@ -128,7 +128,7 @@ TEST(a_file_whose_first_rows_were_lost_leaves_no_name_behind)
     ck_ok(block_io_link(s->dir.fd, name, lost));
     s = test_reopen(s, 64 * MIB);
     ck_assert_int_eq(faccessat(s->dir.fd, lost, F_OK, 0), -1);
-    ck_ok(faccessat(s->dir.fd, kept, F_OK, 0));
+    ck_ok(faccessat(s->dir.fd, intact, F_OK, 0));
     block_store_free(s);
 }
 

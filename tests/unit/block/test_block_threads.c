@@ -72,7 +72,7 @@ static void write_some(struct worker *w, struct prng *random, uint32_t index)
 /* Each thread allocates, writes and punches in a block of its own, and all of them in one file. */
 static void space_some(struct worker *w, struct prng *random, uint32_t index)
 {
-    enum { ROOM = MIB + 300 * KIB, AT = MIB - 50 * KIB, N = 100 * KIB };
+    enum { ALLOCATED = MIB + 300 * KIB, AT = MIB - 50 * KIB, N = 100 * KIB };
     struct block_grant g = {.key = key_of(2000, index, 1), .epoch = 1, .place = place_of(0, 0)};
     static const char zeros[N];
     char got[N], p[N];
@@ -80,14 +80,14 @@ static void space_some(struct worker *w, struct prng *random, uint32_t index)
     pattern(&g.key, AT, p, N);
     int r = block_write_begin(w->s, &g);
     if (r == 0)
-        r = block_space_change(w->s, &g.key, 1, prng_below(random, 2) ? BLOCK_ALLOCATE : BLOCK_ZERO, 0, ROOM);
+        r = block_space_change(w->s, &g.key, 1, prng_below(random, 2) ? BLOCK_ALLOCATE : BLOCK_ZERO, 0, ALLOCATED);
     ck_assert_msg(expected(r), "allocate: %s", cv_error_name(r));
     if (r < 0)
         return;
-    ck_ok(block_write(w->s, &g.key, 1, AT, p, N)); /* the room is there, whatever the others do */
+    ck_ok(block_write(w->s, &g.key, 1, AT, p, N)); /* the space is allocated, whatever the others do */
     ck_assert_int_eq(block_read(w->s, &g.key, AT, got, N), N);
     ck_assert_mem_eq(got, p, N);
-    ck_ok(block_space_find(w->s, &g.key, ROOM, 0, &data, &hole, &holes));
+    ck_ok(block_space_find(w->s, &g.key, ALLOCATED, 0, &data, &hole, &holes));
     ck_assert(data <= AT && hole >= AT + N && holes == 0);
     if (prng_below(random, 2))
         ck_ok(block_write_seal(w->s, &g.key, 1));

@@ -20,7 +20,7 @@ TEST(block_write_makes_a_new_file_that_reads_back)
     ck_ok(block_write_begin(s, &g));
     ck_ok(block_write_begin(s, &g));
     ck_ok(write_pattern(s, k, 1, 0, 100));
-    ck_assert_uint_eq(status_of(s).used_bytes, 64 * KIB); /* a small file is charged a small room */
+    ck_assert_uint_eq(status_of(s).used_bytes, 64 * KIB); /* a small file is charged little */
     ck_ok(write_pattern(s, k, 1, 100, 300 * KIB));
     ck_ok(check(s, k, 100 + 300 * KIB));
     ck_ok(write_pattern(s, k, 1, 2 * MIB + 7, 1000));
@@ -69,7 +69,7 @@ TEST(block_write_carries_the_base_over_and_asks_for_what_is_missing)
 {
     struct block_store *s = test_new(64 * MIB);
     struct block_key base = key_of(5, 0, 1), k = key_of(5, 0, 2);
-    struct block_place place = place_of(3 * MIB, 3 * MIB);
+    struct block_shape place = place_of(3 * MIB, 3 * MIB);
     ck_ok(fill_as(s, &base, &base, &place, 0, 1, place.length, 0));
     struct block_grant g = grant_of(5, 0, 2, 1, 3 * MIB);
     g.base_version = 1;
@@ -116,7 +116,7 @@ TEST(block_write_cuts_to_the_valid_length_and_what_follows_is_zeros)
 {
     struct block_store *s = test_new(64 * MIB);
     struct block_key base = key_of(5, 0, 1), k = key_of(5, 0, 2), k3 = key_of(5, 0, 3);
-    struct block_place place = place_of(4 * MIB, 4 * MIB);
+    struct block_shape place = place_of(4 * MIB, 4 * MIB);
     ck_ok(fill_as(s, &base, &base, &place, 0, 3, place.length, 0)); /* chunk 3 is not here */
     struct block_grant g = grant_of(5, 0, 2, 1, MIB + 1000);
     g.base_version = 1;
@@ -148,12 +148,12 @@ TEST(block_write_cuts_to_the_valid_length_and_what_follows_is_zeros)
 static uint64_t dirty_of(struct block_store *s)
 {
     struct block_cursor cursor = {0};
-    struct block_kept kept = {0};
+    struct block_unevictable unevictable = {0};
     int n;
-    while ((n = block_store_kept(s, &cursor, 1, &kept)) > 0)
+    while ((n = block_store_unevictable(s, &cursor, 1, &unevictable)) > 0)
         ;
     ck_assert_int_eq(n, 0);
-    return kept.dirty;
+    return unevictable.dirty;
 }
 
 TEST(block_write_seals_and_becomes_clean_only_at_its_own_version_and_epoch)

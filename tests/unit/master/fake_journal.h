@@ -36,7 +36,7 @@ struct fake_journal {
     struct rpc_conn *master; /* attached, or NULL */
     struct fake_entry *log;  /* log[i - 1] is index i */
     _Atomic uint64_t last, commit;
-    uint64_t room;
+    uint64_t capacity;
     uint64_t told; /* entries up to here were told to the master that is attached */
     uint64_t term;
     uint8_t role;
@@ -67,9 +67,9 @@ static void fj_send(struct fake_journal *j, uint16_t type, const void *m)
 
 static void fj_append(struct fake_journal *j, uint8_t type, const void *p, uint32_t n, uint32_t op_count)
 {
-    if (j->last == j->room) {
-        j->room = j->room ? j->room * 2 : 64;
-        j->log = realloc(j->log, j->room * sizeof(*j->log));
+    if (j->last == j->capacity) {
+        j->capacity = j->capacity ? j->capacity * 2 : 64;
+        j->log = realloc(j->log, j->capacity * sizeof(*j->log));
     }
     struct fake_entry e = {.term = j->term, .type = type, .op_count = op_count, .n = n, .payload = malloc(n + 1)};
     if (n)

@@ -111,7 +111,7 @@ static uint64_t inodes(struct caller *c)
     return s.inodes;
 }
 
-TEST(master_executes_once_what_a_lost_link_kept)
+TEST(master_executes_once_what_a_lost_link_held_back)
 {
     struct cluster k;
     cluster_init(&k);

@@ -223,7 +223,7 @@ TEST(ack_early_answers_are_forgotten_when_they_are_committed)
     cluster_fini(&k);
 }
 
-/* ---- modes of mounts ------------------------------------------------------------------------------------------------- */
+/* ---- modes of attachments ---------------------------------------------------------------------------------------- */
 
 struct space {
     uint64_t inode;
@@ -371,7 +371,7 @@ TEST(ack_mode_of_an_attachment_may_be_stricter_and_be_changed)
     cluster_fini(&k);
 }
 
-/* The window of max_unreplicated_ms, and the count of what was lost, are the same below a mount. */
+/* The window of max_unreplicated_ms, and the count of what was lost, are the same below an attachment. */
 TEST(ack_mode_of_an_attachment_keeps_the_window_and_counts_losses)
 {
     struct cluster k;

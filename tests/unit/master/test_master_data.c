@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Workers, mounts and what comes from under file systems, at a whole master (not for the thread sanitizer). */
+/* Workers, attachments and what comes from under file systems, at a whole master (not for the thread sanitizer). */
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
@@ -324,19 +324,19 @@ TEST(master_says_which_sessions_have_ended)
     cluster_fini(&k);
 }
 
-/* ---- mounts ------------------------------------------------------------------------------------------------------------- */
+/* ---- attachments ------------------------------------------------------------------------------------------------- */
 
-struct mounted {
+struct attached {
     int result; /* of the call */
     uint32_t attachment, error;
     uint64_t inode;
     char reason[400];
 };
 
-static struct mounted attachment_on(struct caller *c, const char *name, const char *uri, uint32_t flags)
+static struct attached attach_on(struct caller *c, const char *name, const char *uri, uint32_t flags)
 {
     struct buf params = {0};
-    struct mounted ret = {0};
+    struct attached ret = {0};
     struct msg_attachment_add_answer answer;
     if (!strncmp(uri, "s3:", 3)) {
         const struct rec_attachment_param secret = {.name = TEXT("secret_key"), .value = TEXT("xyzzy")};
@@ -391,31 +391,31 @@ static int attachment_remove(struct caller *c, uint32_t attachment)
     return finish(ask(c, MSG_attachment_remove, &m));
 }
 
-TEST(master_attachments_what_answers_and_says_why_not)
+TEST(master_attaches_what_answers_and_says_why_not)
 {
     struct cluster k;
     char uri[200];
     cluster_init(&k);
     cluster_start(&k);
     snprintf(uri, sizeof(uri), "file://%s/nowhere/at/all", unit_tempdir());
-    struct mounted m = attachment_on(k.c, "m", uri, 0);
+    struct attached m = attach_on(k.c, "m", uri, 0);
     ck_assert(m.result == 0 && m.error == ENOENT && m.attachment == 0);
     ck_assert_ptr_nonnull(strstr(m.reason, "/nowhere/at/all"));
-    m = attachment_on(k.c, "m", "gopher://x", 0);
+    m = attach_on(k.c, "m", "gopher://x", 0);
     ck_assert(m.error == EPROTONOSUPPORT && strstr(m.reason, "gopher"));
-    m = attachment_on(k.c, "m", file_uri(uri, sizeof(uri)), ATTACHMENT_CHECK);
+    m = attach_on(k.c, "m", file_uri(uri, sizeof(uri)), ATTACHMENT_CHECK);
     ck_assert(m.result == 0 && m.error == 0 && m.attachment == 0);
     ck_assert_int_eq(lookup(k.c, "m"), -ENOENT); /* only asked */
-    m = attachment_on(k.c, "m", uri, 0);
+    m = attach_on(k.c, "m", uri, 0);
     ck_assert(m.result == 0 && m.error == 0 && m.attachment != 0 && m.inode != 0);
     ck_assert_int_eq(lookup(k.c, "m"), 0);
-    ck_assert_int_eq(attachment_on(k.c, "m", uri, 0).result, -EBUSY);
-    ck_assert_uint_ne(attachment_on(k.c, "scratch", "", 0).attachment, 0);
+    ck_assert_int_eq(attach_on(k.c, "m", uri, 0).result, -EBUSY);
+    ck_assert_uint_ne(attach_on(k.c, "scratch", "", 0).attachment, 0);
     uint64_t session = k.c->session; /* a command of an administrator has none */
     k.c->session = k.c->sequence[2] = 0;
-    struct mounted again = attachment_on(k.c, "again", "", 0);
+    struct attached again = attach_on(k.c, "again", "", 0);
     ck_assert_uint_ne(again.attachment, 0);
-    ck_assert_int_eq(attachment_on(k.c, "again", "", 0).result, -EBUSY);
+    ck_assert_int_eq(attach_on(k.c, "again", "", 0).result, -EBUSY);
     ck_assert_int_eq(attachment_remove(k.c, again.attachment), 0);
     k.c->session = session;
     k.c->sequence[2] = 1000;
@@ -437,15 +437,15 @@ TEST(master_tells_workers_where_data_comes_from_and_clients_no_secrets)
     ck_assert_int_eq(register_worker(worker, 77), 0);
     asked_free(heartbeat(worker, 77, 0, &b));
     uint64_t version = b.attachments_version;
-    struct mounted mounted = attachment_on(k.c, "m", file_uri(uri, sizeof(uri)), 0);
-    ck_assert_uint_ne(mounted.attachment, 0);
-    /* Parameters for names alone: a worker of an older release would refuse the mount for them. */
+    struct attached attached = attach_on(k.c, "m", file_uri(uri, sizeof(uri)), 0);
+    ck_assert_uint_ne(attached.attachment, 0);
+    /* Parameters for names alone: a worker of an older release would refuse the attachment for them. */
     struct buf own = {0};
     ck_assert_int_eq(
         rec_attachment_param_append(&own, &(struct rec_attachment_param){TEXT("max_staleness"), TEXT("5m")}), 0);
     ck_assert_int_eq(rec_attachment_param_append(&own, &(struct rec_attachment_param){TEXT("uid"), TEXT("7")}), 0);
     struct msg_attachment_update change = {
-        .head = head_of(k.c, 2), .attachment = mounted.attachment, .params = wire_list_of(&own, 2)};
+        .head = head_of(k.c, 2), .attachment = attached.attachment, .params = wire_list_of(&own, 2)};
     ck_assert_int_eq(finish(ask(k.c, MSG_attachment_update, &change)), 0);
     buf_fini(&own);
     uint64_t told = version;
@@ -548,12 +548,12 @@ static void make_path(const struct ufs_dir *u, const char *path, const char *con
     close(fd);
 }
 
-static struct mounted mount_dir(struct caller *c, struct ufs_dir *u, uint32_t flags)
+static struct attached attach_dir(struct caller *c, struct ufs_dir *u, uint32_t flags)
 {
     snprintf(u->dir, sizeof(u->dir), "%s/ufs", unit_tempdir());
     ck_assert_int_eq(mkdir(u->dir, 0755), 0);
     snprintf(u->uri, sizeof(u->uri), "file://%s", u->dir);
-    struct mounted m = attachment_on(c, "m", u->uri, flags);
+    struct attached m = attach_on(c, "m", u->uri, flags);
     ck_assert(m.result == 0 && m.attachment != 0);
     return m;
 }
@@ -634,7 +634,7 @@ TEST(master_finds_names_of_an_under_file_system)
     struct rec_attr attr;
     cluster_init(&k);
     cluster_start(&k);
-    struct mounted m = mount_dir(k.c, &u, 0);
+    struct attached m = attach_dir(k.c, &u, 0);
     make_path(&u, "a", "hello");
     make_path(&u, "d", NULL);
     make_path(&u, "d/e", NULL);
@@ -688,7 +688,7 @@ TEST(master_looks_anew_when_an_object_is_another_one)
     struct rec_attr attr, now;
     cluster_init(&k);
     cluster_start(&k);
-    struct mounted m = mount_dir(k.c, &u, 0);
+    struct attached m = attach_dir(k.c, &u, 0);
     struct caller *worker = caller_new_as(k.socket, RPC_WORKER);
     make_path(&u, "d", NULL);
     make_path(&u, "d/%~f", "old");
@@ -727,7 +727,7 @@ TEST(master_makes_new_names_beside_those_it_does_not_know)
     struct rec_attr attr;
     cluster_init(&k);
     cluster_start(&k);
-    struct mounted m = mount_dir(k.c, &u, ATTACHMENT_WRITABLE);
+    struct attached m = attach_dir(k.c, &u, ATTACHMENT_WRITABLE);
     make_path(&u, "there", "x");
     struct msg_create c = {
         .head = head_of(k.c, 0), .parent = m.inode, .name = TEXT("new"), .mode = 0644, .flags = O_RDWR | O_EXCL};
@@ -749,7 +749,7 @@ TEST(master_keeps_what_it_has_listed_over_a_restart)
     char failed[400], name[20], away[200];
     cluster_init(&k);
     cluster_start(&k);
-    struct mounted m = mount_dir(k.c, &u, 0);
+    struct attached m = attach_dir(k.c, &u, 0);
     for (int i = 0; i < 700; i++) {
         snprintf(name, sizeof(name), "f%d", i);
         make_path(&u, name, "");
@@ -788,7 +788,7 @@ TEST(master_stops_with_a_listing_under_way)
     char name[20];
     cluster_init(&k);
     cluster_start(&k);
-    struct mounted m = mount_dir(k.c, &u, 0);
+    struct attached m = attach_dir(k.c, &u, 0);
     for (int i = 0; i < 5000; i++) {
         snprintf(name, sizeof(name), "f%d", i);
         make_path(&u, name, "");
@@ -818,7 +818,7 @@ TEST_TIMEOUT(master_lists_a_large_directory_beside_other_work, 120)
     cluster_init(&k);
     k.options.session_timeout_ms = 600000; /* nobody renews the session while the files are made */
     cluster_start(&k);
-    struct mounted m = mount_dir(k.c, &u, 0);
+    struct attached m = attach_dir(k.c, &u, 0);
     int dir = open(u.dir, O_RDONLY | O_DIRECTORY);
     for (int i = 0; i < NAMES; i++) {
         snprintf(name, sizeof(name), "file-%06d", i);

@@ -50,8 +50,8 @@ TEST(audit_files_are_rotated_and_refusals_leave_changes_alone)
         add(AUDIT_REFUSED, i);
         tail(AUDIT_REFUSED, 1); /* writes it */
     }
-    size_t kept = strlen(tail(AUDIT_REFUSED, 1000));
-    ck_assert(kept > 4096 && kept < 2 * (4096 + 64));
+    size_t retained = strlen(tail(AUDIT_REFUSED, 1000));
+    ck_assert(retained > 4096 && retained < 2 * (4096 + 64));
     const char *two = tail(AUDIT_REFUSED, 2);
     ck_assert(!strstr(two, ":297}") && strstr(two, ":298}\n") && strstr(two, ":299}\n"));
     ck_assert(strstr(tail(AUDIT_CHANGES, 1), "\"n\":7}"));

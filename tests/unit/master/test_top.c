@@ -139,7 +139,7 @@ TEST(heavy_inodes_stand_out_of_a_long_scan)
     ck_assert_uint_eq(slots[3].read, 1);
 }
 
-TEST(log_lines_are_counted_and_leave_room_for_other_events)
+TEST(log_lines_are_counted_and_do_not_push_out_other_events)
 {
     struct reporter r cleanup(reporter_fini);
     ck_ok(bounds_lower("top_events=2"));

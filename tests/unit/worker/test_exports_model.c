@@ -92,9 +92,9 @@ static uint32_t length_of(uint32_t inode, uint32_t index)
     return size > start ? (uint32_t)min(size - start, (uint64_t)MIB) : 0;
 }
 
-static struct block_place place_in(uint32_t inode, uint32_t index)
+static struct block_shape place_in(uint32_t inode, uint32_t index)
 {
-    return (struct block_place){
+    return (struct block_shape){
         .block_bytes = MIB, .length = length_of(inode, index), .file_bytes = size_of_file(inode), .attachment = 3};
 }
 

@@ -122,8 +122,8 @@ TEST(worker_asks_about_all_it_holds_when_another_incarnation_begins_and_takes_no
     struct peer p;
     rig_begin(&g, "256MiB", "");
     peer_begin(&p, g.socket, 0);
-    struct rec_block kept = written_block(7, 20, 0), lost = written_block(8, 30, 0);
-    ck_ok(put_one(&p, &kept));
+    struct rec_block stored = written_block(7, 20, 0), lost = written_block(8, 30, 0);
+    ck_ok(put_one(&p, &stored));
     ck_ok(put_one(&p, &lost));
     ck_assert_uint_lt(g.master.checked, 2);
     g.master.given_up = 8;
@@ -131,10 +131,10 @@ TEST(worker_asks_about_all_it_holds_when_another_incarnation_begins_and_takes_no
     g.master.register_again = true;
     until(g.master.checked == 2);
     until(rig_metric(&g, "given_up_total") == 1);
-    ck_assert_int_eq(put_one(&p, &kept), -CV_STALE_EPOCH); /* its session has ended */
-    kept.version = kept.epoch = INCARNATION_STEP + 5;
-    kept.valid_length = 1;
-    ck_ok(put_one(&p, &kept));
+    ck_assert_int_eq(put_one(&p, &stored), -CV_STALE_EPOCH); /* its session has ended */
+    stored.version = stored.epoch = INCARNATION_STEP + 5;
+    stored.valid_length = 1;
+    ck_ok(put_one(&p, &stored));
     lost.version = lost.epoch = INCARNATION_STEP + 5;
     ck_assert_int_eq(put_one(&p, &lost), -CV_DATA_DAMAGED);
     peer_end(&p);
