@@ -46,13 +46,13 @@ static void log_clear(struct cvfs_dir *d)
 
 static int mark(struct cvfs_dir *d, uint64_t cookie)
 {
-    if (d->mark_count == d->mark_room) {
-        uint32_t room = max(d->mark_room * 2, 64u);
-        struct cvfs_dir_mark *marks = realloc(d->marks, room * sizeof(*marks));
+    if (d->mark_count == d->mark_capacity) {
+        uint32_t capacity = max(d->mark_capacity * 2, 64u);
+        struct cvfs_dir_mark *marks = realloc(d->marks, capacity * sizeof(*marks));
         if (!marks)
             return -ENOMEM;
         d->marks = marks;
-        d->mark_room = room;
+        d->mark_capacity = capacity;
     }
     d->marks[d->mark_count++] = (struct cvfs_dir_mark){cookie, d->log.n};
     d->since_mark = 0;
@@ -87,7 +87,7 @@ static const struct cvfs_dir_mark *mark_before(const struct cvfs_dir *d, uint64_
     return low ? &d->marks[low - 1] : NULL;
 }
 
-/* The kept name whose cookie is nearest before or at cookie. NULL: none. */
+/* The logged name whose cookie is nearest before or at cookie. NULL: none. */
 static bool log_find(const struct cvfs_dir *d, uint64_t cookie, uint64_t *ret_cookie, struct curvine_text *ret)
 {
     const struct cvfs_dir_mark *m = mark_before(d, cookie);
@@ -121,7 +121,7 @@ int64_t cvfs_dir_find(const struct cvfs_dir *d, uint64_t cookie)
 
 int cvfs_dir_after(struct cvfs_dir *d, uint64_t cookie, struct curvine_text *after)
 {
-    uint64_t kept;
+    uint64_t found_cookie;
     *after = (struct curvine_text){"", 0};
     if (cookie == 0) {
         log_clear(d);
@@ -131,7 +131,7 @@ int cvfs_dir_after(struct cvfs_dir *d, uint64_t cookie, struct curvine_text *aft
         return 0;
     if (cookie > d->last)
         return -EINVAL;
-    log_find(d, cookie, &kept, after); /* none: from the start */
+    log_find(d, cookie, &found_cookie, after); /* none: from the start */
     return 0;
 }
 
@@ -151,16 +151,16 @@ static int log_page(struct cvfs_dir *d, bool follows)
 /* The page is the one that was fetched for cookie. */
 static int number_page(struct cvfs_dir *d, uint64_t cookie)
 {
-    uint64_t kept = CVFS_DOT_COOKIE;
+    uint64_t found_cookie = CVFS_DOT_COOKIE;
     struct curvine_text after;
     cookie = max(cookie, (uint64_t)CVFS_DOT_COOKIE);
-    if (cookie > CVFS_DOT_COOKIE && !log_find(d, cookie, &kept, &after))
-        kept = CVFS_DOT_COOKIE;
+    if (cookie > CVFS_DOT_COOKIE && !log_find(d, cookie, &found_cookie, &after))
+        found_cookie = CVFS_DOT_COOKIE;
     d->valid = false;
     bool follows = cookie == d->last;
     d->cookie = d->last;
     d->from = cookie;
-    d->skip = (uint32_t)min(cookie - kept, (uint64_t)d->page.count);
+    d->skip = (uint32_t)min(cookie - found_cookie, (uint64_t)d->page.count);
     int r = log_page(d, follows);
     if (r < 0)
         return r;

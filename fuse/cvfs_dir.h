@@ -48,7 +48,7 @@ struct cvfs_dir {
         uint64_t cookie;
         size_t at;
     } * marks;
-    uint32_t mark_count, mark_room, since_mark;
+    uint32_t mark_count, mark_capacity, since_mark;
     uint64_t last;        /* cookie given out last */
     size_t log_bytes_max; /* CVFS_DIR_LOG_BYTES */
 };

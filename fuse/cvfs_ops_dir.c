@@ -71,7 +71,7 @@ void cvfs_op_fsyncdir(struct cvfs_request *r)
 struct listing {
     struct cvfs_request *r;
     uint8_t *p;
-    size_t n, room;
+    size_t n, capacity;
     bool plus;
     uint64_t now;
 };
@@ -82,7 +82,7 @@ static bool add(struct listing *l, const char *name, uint32_t name_bytes, uint64
 {
     size_t head = l->plus ? sizeof(struct fuse_entry_out) : 0;
     size_t bytes = FUSE_DIRENT_ALIGN(head + FUSE_NAME_OFFSET + name_bytes);
-    if (bytes > l->room - l->n)
+    if (bytes > l->capacity - l->n)
         return false;
     uint8_t *p = l->p + l->n;
     memset(p, 0, bytes);
@@ -122,17 +122,17 @@ static size_t fill(struct cvfs_request *r, const struct cvfs_dir *d, uint64_t of
     struct listing l = {
         .r = r,
         .p = r->slot + CVFS_DATA_AT,
-        .room = r->q.length,
+        .capacity = r->q.length,
         .plus = r->in->opcode == FUSE_READDIRPLUS,
         .now = clock_ns(),
     };
-    bool room = true;
+    bool fits = true;
     if (offset < 1)
-        room = add(&l, ".", 1, r->handle->inode, DT_DIR, 1, NULL);
-    if (room && offset < CVFS_DOT_COOKIE)
-        room = add(&l, "..", 2, CVFS_ROOT_NODE, DT_DIR, CVFS_DOT_COOKIE, NULL);
-    for (; room && index < d->page.count; index++)
-        room = add_entry(&l, d, index);
+        fits = add(&l, ".", 1, r->handle->inode, DT_DIR, 1, NULL);
+    if (fits && offset < CVFS_DOT_COOKIE)
+        fits = add(&l, "..", 2, CVFS_ROOT_NODE, DT_DIR, CVFS_DOT_COOKIE, NULL);
+    for (; fits && index < d->page.count; index++)
+        fits = add_entry(&l, d, index);
     return l.n;
 }
 

@@ -134,15 +134,15 @@ static bool is_foreign(const struct cvfs_request *r)
 
 static void got_value(struct cvfs_request *r)
 {
-    uint32_t room = ((const struct fuse_getxattr_in *)r->arg)->size;
+    uint32_t size = ((const struct fuse_getxattr_in *)r->arg)->size;
     if (r->q.result == -EOPNOTSUPP && r->q.op == CURVINE_GETXATTR && is_acl(r))
         r->q.result = -ENODATA; /* an older master: the kernel would deny all access */
     if (r->q.result < 0) {
         cvfs_reply_error(r, r->q.result);
-    } else if (room == 0) { /* how long is it? */
+    } else if (size == 0) { /* how long is it? */
         struct fuse_getxattr_out out = {.size = r->q.data.n};
         cvfs_reply_data(r, &out, sizeof(out));
-    } else if (r->q.data.n > room) {
+    } else if (r->q.data.n > size) {
         cvfs_reply_error(r, -ERANGE);
     } else {
         cvfs_reply_data(r, r->q.data.p, r->q.data.n);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Room in files: fallocate(2), and lseek(2) to data and holes. The kernel writes mapped pages back before it asks for either
+/* Space in files: fallocate(2), and lseek(2) to data and holes. The kernel writes mapped pages back before it asks for either
  * PUNCH_HOLE or ZERO_RANGE, and drops its pages afterwards. */
 #include <errno.h>
 

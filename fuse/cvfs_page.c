@@ -18,12 +18,12 @@ static int take_entry(struct cvfs_page *p, const struct curvine_dirent *e)
 
 int cvfs_page_take(struct cvfs_page *p, const struct curvine_request *q, uint64_t asked_ns)
 {
-    if (q->entry_count > p->room) {
+    if (q->entry_count > p->capacity) {
         struct cvfs_page_entry *entries = realloc(p->entries, q->entry_count * sizeof(*entries));
         if (!entries)
             return -ENOMEM;
         p->entries = entries;
-        p->room = q->entry_count;
+        p->capacity = q->entry_count;
     }
     p->count = 0;
     p->names.n = 0;

@@ -14,7 +14,7 @@ struct cvfs_page {
         struct curvine_attr attr; /* attr.inode 0: none */
     } * entries;
     struct buf names;
-    uint32_t count, room;
+    uint32_t count, capacity;
     uint64_t asked_ns; /* clock_ns() before it was asked for */
     uint32_t lease_ms;
 };

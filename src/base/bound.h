@@ -9,7 +9,7 @@
  *      CV_TEST_BOUNDS=least,client_blocks=7 ...                        the same, but one
  *      bounds_lower("client_backings=2");                              in a unit test, before threads are started
  *
- * A bound can only be lowered: arrays may have room for the normal value and no more. Sizes that users set are options, not
+ * A bound can only be lowered: arrays may have a capacity of just the normal value. Sizes that users set are options, not
  * bounds. Under the address and thread sanitizers spare lists keep nothing and each object of a pool is an allocation of
  * its own, so that a use after free is seen.
  */

@@ -140,15 +140,15 @@ static int line_prefix(char *line, size_t size, enum log_level level, enum style
 static void emit(enum log_level level, int r, const char *format, va_list args)
 {
     char line[2048];
-    size_t room = sizeof(line) - 1; /* the newline always fits */
+    size_t size = sizeof(line) - 1; /* the newline always fits */
     int saved_errno = errno;
     enum style s = line_style();
-    size_t prefix = (size_t)line_prefix(line, room, level, s), n = prefix;
-    int m = vsnprintf(line + n, room - n, format, args);
-    n = min(n + (size_t)max(m, 0), room - 1);
+    size_t prefix = (size_t)line_prefix(line, size, level, s), n = prefix;
+    int m = vsnprintf(line + n, size - n, format, args);
+    n = min(n + (size_t)max(m, 0), size - 1);
     if (r) {
-        m = snprintf(line + n, room - n, ": %s (%s)", cv_error_text(r), cv_error_name(r));
-        n = min(n + (size_t)max(m, 0), room - 1);
+        m = snprintf(line + n, size - n, ": %s (%s)", cv_error_text(r), cv_error_name(r));
+        n = min(n + (size_t)max(m, 0), size - 1);
     }
     for (size_t i = 0; i < n; i++) /* one event is one line, whatever a file name holds */
         if (line[i] == '\n')

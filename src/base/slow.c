@@ -46,17 +46,17 @@ static bool keep(struct slow_op *s)
         second_began_ns = s->hops.last_ns;
         in_this_second = 0;
     }
-    bool kept = ++in_this_second <= SLOW_PER_SECOND;
+    bool admitted = ++in_this_second <= SLOW_PER_SECOND;
     s->skipped = skipped;
-    skipped = kept ? 0 : skipped + 1;
-    if (kept && count >= min(bound(slow_waiting), RING_SIZE)) {
+    skipped = admitted ? 0 : skipped + 1;
+    if (admitted && count >= min(bound(slow_waiting), RING_SIZE)) {
         first++;
         count--;
     }
-    if (kept)
+    if (admitted)
         ring[(first + count++) % RING_SIZE] = *s;
     pthread_mutex_unlock(&lock);
-    return kept;
+    return admitted;
 }
 
 static void write_line(const struct slow_op *s)

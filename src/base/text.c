@@ -21,13 +21,13 @@ int buf_reserve(struct buf *b, size_t extra)
         return -ENOMEM;
     if (need <= b->room)
         return 0;
-    size_t room = max(b->room * 2, (size_t)256);
-    room = max(room, need);
-    uint8_t *p = realloc(b->p, room);
+    size_t capacity = max(b->room * 2, (size_t)256);
+    capacity = max(capacity, need);
+    uint8_t *p = realloc(b->p, capacity);
     if (!p)
         return -ENOMEM;
     b->p = p;
-    b->room = room;
+    b->room = capacity;
     return 0;
 }
 

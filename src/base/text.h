@@ -45,7 +45,7 @@ struct buf {
 
 void buf_fini(struct buf *b);
 
-/* Make room for `extra` more bytes. Errors: -ENOMEM. */
+/* Reserve capacity for `extra` more bytes. Errors: -ENOMEM. */
 int buf_reserve(struct buf *b, size_t extra);
 
 /* Append n bytes. Errors: -ENOMEM, and then nothing is appended. */

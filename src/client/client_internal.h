@@ -167,9 +167,9 @@ struct curvine {
     uint64_t deleted_ns;                   /* when a file was last deleted or cut through us; 0: never */
     uint64_t refused_since_ns, refused_ns; /* the first and the latest of grants in a row that no worker could take */
 
-    struct client_content *content; /* content/client_content.h */
-    struct client_locks *locks;     /* lock/client_locks.h */
-    struct client_open_cache *kept; /* client_open_cache.h; may be NULL */
+    struct client_content *content;       /* content/client_content.h */
+    struct client_locks *locks;           /* lock/client_locks.h */
+    struct client_open_cache *open_cache; /* client_open_cache.h; may be NULL */
     struct client_report *report;
 };
 

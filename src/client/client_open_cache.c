@@ -56,22 +56,22 @@ static void on_timer(struct loop_timer *timer)
 }
 
 /* NULL: no memory. */
-static struct client_open_cache *kept_of(struct curvine *cv)
+static struct client_open_cache *open_cache_of(struct curvine *cv)
 {
-    if (cv->kept)
-        return cv->kept;
+    if (cv->open_cache)
+        return cv->open_cache;
     struct client_open_cache *k cleanup(freep) = calloc(1, sizeof(*k));
     if (!k || link_table_init(&k->opens) < 0)
         return NULL;
     k->cv = cv;
     list_init(&k->by_age);
     loop_timer_init(&k->timer, on_timer);
-    return cv->kept = take(k);
+    return cv->open_cache = take(k);
 }
 
 static struct link *first_of(const struct curvine *cv, uint64_t inode)
 {
-    return cv->kept ? link_table_find(&cv->kept->opens, inode) : NULL;
+    return cv->open_cache ? link_table_find(&cv->open_cache->opens, inode) : NULL;
 }
 
 static bool is_current(const struct curvine *cv, uint64_t inode, uint64_t version)
@@ -102,7 +102,8 @@ bool client_open_cache_take(struct client_call *call)
 void client_open_cache_add(const struct client_call *call, const struct rpc_frame *f)
 {
     const struct curvine_request *q = call->request;
-    struct client_open_cache *k = call->lease.stamp && !(q->flags & (O_ACCMODE | O_TRUNC)) ? kept_of(call->cv) : NULL;
+    struct client_open_cache *k =
+        call->lease.stamp && !(q->flags & (O_ACCMODE | O_TRUNC)) ? open_cache_of(call->cv) : NULL;
     if (!k)
         return;
     struct recent_open *last = &k->recent[q->inode % RECENT];
@@ -140,17 +141,17 @@ bool client_open_cache_close(struct curvine *cv, uint64_t inode, uint64_t handle
 
 void client_open_cache_drop(struct curvine *cv, uint64_t inode)
 {
-    if (cv->kept && !inode)
-        drop_older(cv->kept, UINT64_MAX);
+    if (cv->open_cache && !inode)
+        drop_older(cv->open_cache, UINT64_MAX);
     for (struct link *l; (l = first_of(cv, inode));)
-        drop(cv->kept, container_of(l, struct cached_open, link));
+        drop(cv->open_cache, container_of(l, struct cached_open, link));
 }
 
 void client_open_cache_fini(struct curvine *cv)
 {
-    if (!cv->kept)
+    if (!cv->open_cache)
         return;
     client_open_cache_drop(cv, 0);
-    link_table_fini(&cv->kept->opens);
-    free(take(cv->kept));
+    link_table_fini(&cv->open_cache->opens);
+    free(take(cv->open_cache));
 }

@@ -13,7 +13,7 @@
 #define SHARD_SLOTS 64
 #define HOT_TOLD    16  /* inodes in one report */
 #define SPAN_MIN_MS 500 /* rates over less would be spikes */
-#define CALL_TYPES  127 /* a hash table, with room for every message that a client sends */
+#define CALL_TYPES  127 /* a hash table, with a slot for every message that a client sends */
 
 struct shard {
     pthread_mutex_t lock; /* guards all */

@@ -31,7 +31,7 @@ static void finish(struct saving *s, int result)
     struct curvine_request *q = s->request;
     q->done = s->done;
     q->user = s->user;
-    /* Such a change has happened in both places. The wait only let the mirror tidy up. */
+    /* Such a change has happened in both places. The wait only let write-back tidy up. */
     q->result = s->asking && changes_name(q) && q->parent.flags & ATTR_STORE_FIRST ? 0 : result;
     free(s);
     q->done(q);
@@ -45,7 +45,7 @@ static int error_for(const struct saving *s, uint32_t error)
     return plain ? -(int)error : -CV_UFS_FAILED;
 }
 
-/* An upload may take any time: the deadline counts from the mount's last progress. */
+/* An upload may take any time: the deadline counts from the attachment's last progress. */
 static void renew_deadline(struct saving *s)
 {
     uint32_t timeout_ms = s->request->timeout_ms ? s->request->timeout_ms : s->cv->options.timeout_ms;

@@ -20,7 +20,7 @@ bool client_saves_note(struct client_saves *s, enum curvine_op op);
 
 /* Put the wait before the request's done function. Errors: -ENOMEM. */
 int client_save_after(struct curvine *cv, struct curvine_request *q, uint64_t inode);
-/* The same for an answered request, if it changed a name and its mount asks for that. */
+/* The same for an answered request, if it changed a name and its attachment asks for that. */
 int client_save_name(struct curvine *cv, struct curvine_request *q);
 
 /* Returns whether the request was waiting here. It ends soon. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * fsync in clusters or mounts where a master answers changes before a majority of masters has them (ack modes local and
+ * fsync in clusters or attachments where a master answers changes before a majority of masters has them (ack modes local and
  * applied). fsync then sends MSG sync, which is answered when a majority has everything that was answered before.
  * Sessions and their renewals say for the length of a lease whether any master answers early; if none does, fsync need
  * not ask.

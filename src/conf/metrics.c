@@ -148,13 +148,13 @@ void gauge_family_add(struct gauge_family *f, const char *label, int64_t value)
 {
     if (f->n == GAUGE_FAMILY_MAX)
         return;
-    if (f->n == f->room) {
-        uint32_t room = max(f->room * 2, 16u);
-        struct gauge_item *items = realloc(f->items, room * sizeof(*items));
+    if (f->n == f->capacity) {
+        uint32_t capacity = max(f->capacity * 2, 16u);
+        struct gauge_item *items = realloc(f->items, capacity * sizeof(*items));
         if (!items)
             return;
         f->items = items;
-        f->room = room;
+        f->capacity = capacity;
     }
     struct gauge_item *item = &f->items[f->n++];
     snprintf(item->label, sizeof(item->label), "%s", label);

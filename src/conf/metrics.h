@@ -100,7 +100,7 @@ struct gauge_family {
         char label[96]; /* cut when longer */
         int64_t value;
     } * items;
-    uint32_t n, room;
+    uint32_t n, capacity;
 };
 
 /* Items beyond this many are left out: a scrape stays bounded whatever the cluster holds. */

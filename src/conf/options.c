@@ -269,8 +269,8 @@ int option_set_list(const struct option_def *o, void *options, char *const *item
 static int set_list_from_text(const struct option_def *o, void *options, const char *value)
 {
     char *copy cleanup(freep) = strdup(value);
-    size_t room = strlen(value) / 2 + 1;
-    char **items cleanup(freep) = calloc(room, sizeof(*items));
+    size_t capacity = strlen(value) / 2 + 1;
+    char **items cleanup(freep) = calloc(capacity, sizeof(*items));
     if (!copy || !items)
         return -ENOMEM;
     uint32_t n = 0;

@@ -85,7 +85,7 @@ struct option_section {
     .name = (name_), .summary = (summary_), .options = (rows_), .n = sizeof(rows_) / sizeof((rows_)[0]),               \
     .size = sizeof(type_)
 
-/* Room for one option written out (lists and texts are cut to it in messages only). */
+/* The largest size of one option as text (lists and texts are cut to it in messages only). */
 #define OPTION_WRITTEN_MAX 64
 
 /* Parse value (zero-terminated, as written in a file) into the struct at options, after freeing what was there.

@@ -3,7 +3,7 @@
  * The loop on epoll, for where io_uring is forbidden. A socket op is tried at once; if the socket is not ready the op
  * parks on the descriptor until epoll says so. A socket is registered once, edge-triggered for both directions, when
  * something first parks on it: after that waiting costs no system call. What is known about readiness saves tries that
- * would only answer EAGAIN: also a receive that brought less than it had room for left nothing behind (with recvmsg that
+ * would only answer EAGAIN: also a receive that brought less than its buffer holds left nothing behind (with recvmsg that
  * is not so, descriptors cut what it brings). File ops go to the file threads, but for reads the page cache can answer.
  *
  * A descriptor that is only polled (a library's) is registered while the poll waits and not a moment longer, since its
@@ -264,7 +264,7 @@ static void epoll_await_writable(struct loop *loop, struct io_op *op)
 {
     struct loop_epoll *e = epoll_of(loop);
     struct fd_state *f = fd_find(e, op->fd);
-    /* If a file thread found the socket full, the loop may have consumed the one event of new room since. */
+    /* If a file thread found the socket full, the loop may have consumed the one event that says it is writable again. */
     int r = f->registered ? fd_arm(e, op->fd, f, EPOLL_CTL_MOD) : 0;
     if (r < 0) {
         io_ready(loop, op, r);

@@ -159,7 +159,7 @@ static void uring_leave(struct loop *loop)
     io_uring_unregister_ring_fd(&uring_of(loop)->ring); /* it belongs to the thread, not to the ring */
 }
 
-/* A helper cannot use the ring, but a socket mostly has room. */
+/* A helper cannot use the ring, but a socket is mostly writable. */
 static bool send_directly(struct loop *loop, struct io_op *op)
 {
     if (op->kind != IO_SEND && op->kind != IO_SENDMSG)

@@ -143,17 +143,17 @@ static int copy_walk(void *pass)
 /* An empty id forgets the upload of that name. */
 static void upload_note(struct job_pass *p, const struct rec_job_upload *upload)
 {
-    struct buf kept = {0};
+    struct buf retained = {0};
     pthread_mutex_lock(&p->mutex);
     const struct wire_list all = wire_list_of(&p->uploads, p->upload_count);
     p->upload_count = 0;
     rec_for_each (job_upload, u, &all)
         if (!text_equal(u.name, upload->name))
-            p->upload_count += rec_job_upload_append(&kept, &u) == 0;
-    if (upload->id.n && kept.n < UPLOADS_BYTES)
-        p->upload_count += rec_job_upload_append(&kept, upload) == 0;
+            p->upload_count += rec_job_upload_append(&retained, &u) == 0;
+    if (upload->id.n && retained.n < UPLOADS_BYTES)
+        p->upload_count += rec_job_upload_append(&retained, upload) == 0;
     buf_fini(&p->uploads);
-    p->uploads = kept;
+    p->uploads = retained;
     pthread_mutex_unlock(&p->mutex);
 }
 

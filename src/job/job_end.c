@@ -160,7 +160,8 @@ static int open_here(void *arg)
 {
     struct opening *o = arg;
     struct ufs_param *params cleanup(freep) = calloc(o->params->count + 1, sizeof(*params));
-    char *texts cleanup(freep) = malloc(o->params->bytes + 1); /* the lengths on the wire leave room for the zeros */
+    char *texts cleanup(freep) =
+        malloc(o->params->bytes + 1); /* the lengths on the wire take at least as many bytes as the zeros */
     char *at = texts;
     unsigned n = 0;
     if (!params || !texts)

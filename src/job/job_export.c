@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Export to a mount's own bucket. The mirror uploads: this job moves each file to the front of its queue, and waits for it. */
+/* Export to an attachment's own bucket. Write-back uploads: this job moves each file to the front of its queue, and waits for it. */
 #include "base/error.h"
 #include "client/client_ask.h"
 #include "job/job_pass.h"
@@ -15,7 +15,7 @@ static int export_begin(void *pass, struct job_item *item)
         int r = client_ask(p->cv, MSG_writeback_wait, msg_writeback_wait_desc(), &m, 0, &body);
         r = r ? r : msg_writeback_wait_answer_decode(body.p, body.n, &a);
         if (r == -ENODATA)
-            return job_run_note(p->run, item, r, "its mount does not write to a bucket: name one with --to URI");
+            return job_run_note(p->run, item, r, "its attachment does not write to a bucket: name one with --to URI");
         if (r < 0 || a.done)
             return r;
         if (a.error)

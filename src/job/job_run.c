@@ -16,7 +16,7 @@ struct job_run {
     pthread_t walker;
 
     pthread_mutex_t mutex; /* guards what follows, and the items once they are added */
-    pthread_cond_t work, room, over, pace;
+    pthread_cond_t work, window_shrank, over, pace;
     pthread_t threads[JOB_THREADS_MAX];
     unsigned thread_count, idle;
     struct list window, fresh, parted; /* all items; those that have not begun; those with parts left to take */
@@ -126,9 +126,9 @@ static void settle(struct job_run *run, struct job_item *item)
     if ((item->error || item->note) && run->all_notes < bound(job_notes)) {
         struct rec_job_note note = note_of(item);
         note.path.n = min(note.path.n, JOB_NOTE_PATH_MAX);
-        const bool kept = rec_job_note_append(&run->notes, &note) == 0;
-        run->new_notes += kept;
-        run->all_notes += kept;
+        const bool stored = rec_job_note_append(&run->notes, &note) == 0;
+        run->new_notes += stored;
+        run->all_notes += stored;
     }
     run->window_count--;
     item_free(item);
@@ -153,7 +153,7 @@ static void item_end(struct job_run *run, struct job_item *item)
     while (run->window_count && list_entry(run->window.next, struct job_item, link)->ended)
         settle(run, list_entry(list_pop_front(&run->window), struct job_item, link));
     if (run->window_count <= (run->view.counted ? 0 : bound(job_window) / 2))
-        pthread_cond_signal(&run->room);
+        pthread_cond_signal(&run->window_shrank);
 }
 
 /* ---- threads: each function holds the mutex, except while a step runs ----------------------------------------------------------- */
@@ -235,7 +235,7 @@ int job_run_add(struct job_run *run, struct job_item *item)
         return -ENOMEM;
     pthread_mutex_lock(&run->mutex);
     while (run->window_count >= bound(job_window) && !run->stopped)
-        pthread_cond_wait(&run->room, &run->mutex);
+        pthread_cond_wait(&run->window_shrank, &run->mutex);
     list_push_back(&run->window, &item->link);
     run->window_count++;
     run->view.files_total += item->is_file;
@@ -257,7 +257,7 @@ int job_run_drain(struct job_run *run)
     pthread_mutex_lock(&run->mutex);
     run->view.counted = true;
     while (run->window_count && !run->stopped)
-        pthread_cond_wait(&run->room, &run->mutex);
+        pthread_cond_wait(&run->window_shrank, &run->mutex);
     pthread_mutex_unlock(&run->mutex);
     return run->stopped ? -ECANCELED : 0;
 }
@@ -330,7 +330,7 @@ int job_run_start(const struct job_run_options *o, struct job_run **ret)
         .limit = from->limit,
         .mutex = PTHREAD_MUTEX_INITIALIZER,
         .work = PTHREAD_COND_INITIALIZER,
-        .room = PTHREAD_COND_INITIALIZER,
+        .window_shrank = PTHREAD_COND_INITIALIZER,
         .over = PTHREAD_COND_INITIALIZER,
         .pace = PTHREAD_COND_INITIALIZER,
         .view = {.cursor_path = from->cursor_path,
@@ -362,7 +362,7 @@ void job_run_stop(struct job_run *run, int error, const char *why)
         snprintf(run->view.why, sizeof(run->view.why), "%s", why && *why ? why : cv_error_text(error));
     }
     pthread_cond_broadcast(&run->work);
-    pthread_cond_broadcast(&run->room);
+    pthread_cond_broadcast(&run->window_shrank);
     pthread_cond_broadcast(&run->over);
     pthread_cond_broadcast(&run->pace);
     pthread_mutex_unlock(&run->mutex);

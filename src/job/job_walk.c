@@ -71,8 +71,8 @@ static int level_read(struct job_walk *w, struct job_walk_level *l)
 
 static int set_name(struct job_walk *w, const char *p, uint32_t n, const char *end)
 {
-    const size_t at = w->level->path_n, room = sizeof(w->name) - at;
-    return n < NAME_SIZE && (size_t)snprintf(w->name + at, room, "%.*s%s", (int)n, p, end) < room ? 0 : -ENAMETOOLONG;
+    const size_t at = w->level->path_n, size = sizeof(w->name) - at;
+    return n < NAME_SIZE && (size_t)snprintf(w->name + at, size, "%.*s%s", (int)n, p, end) < size ? 0 : -ENAMETOOLONG;
 }
 
 static bool precedes_held(const struct job_walk_level *l, struct curvine_text name)

@@ -101,12 +101,12 @@ static int holder_set(struct lock_table *t, struct lock_holder *h, const struct 
     uint32_t count = h->count - (s.to - s.from) + s.count;
     if (h->account->ranges - h->count + count > bound(lock_ranges))
         return -ENOLCK;
-    if (count >= h->room) {
+    if (count >= h->capacity) {
         struct lock_range *wider = reallocarray(h->ranges, 2 * (size_t)count + 1, sizeof(*wider));
         if (!wider)
             return -ENOMEM;
         h->ranges = wider;
-        h->room = 2 * count + 1;
+        h->capacity = 2 * count + 1;
     }
     memmove(h->ranges + s.from + s.count, h->ranges + s.to, (h->count - s.to) * sizeof(*h->ranges));
     memcpy(h->ranges + s.from, s.with, s.count * sizeof(*h->ranges));

@@ -54,7 +54,7 @@ struct lock_holder {
     bool flock;
     void *user;
     struct lock_range *ranges;
-    uint32_t count, room; /* count is never 0 */
+    uint32_t count, capacity; /* count is never 0 */
 };
 
 struct lock_table {

@@ -80,21 +80,21 @@ void reporter_op(struct reporter *r, const char *layer, const char *name, const 
 static struct {
     pthread_mutex_t lock; /* guards all */
     uint64_t count;
-    struct kept_line {
+    struct recent_line {
         enum log_level level;
         int error;
         uint64_t at_ms;
         char text[LOG_LINE_BYTES];
     } lines[LOG_LINES];
-} kept = {.lock = PTHREAD_MUTEX_INITIALIZER};
+} recent = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 static void keep_line(enum log_level level, int error, const char *text, size_t n)
 {
-    pthread_mutex_lock(&kept.lock);
-    struct kept_line *line = &kept.lines[kept.count++ % LOG_LINES];
-    *line = (struct kept_line){.level = level, .error = error, .at_ms = clock_ms()};
+    pthread_mutex_lock(&recent.lock);
+    struct recent_line *line = &recent.lines[recent.count++ % LOG_LINES];
+    *line = (struct recent_line){.level = level, .error = error, .at_ms = clock_ms()};
     memcpy(line->text, text, min(n, sizeof(line->text) - 1));
-    pthread_mutex_unlock(&kept.lock);
+    pthread_mutex_unlock(&recent.lock);
 }
 
 void reporter_keep_log(void)
@@ -104,18 +104,18 @@ void reporter_keep_log(void)
 
 void reporter_log(struct reporter *r)
 {
-    pthread_mutex_lock(&kept.lock);
-    if (kept.count - r->log_lines > LOG_LINES)
-        r->log_lines = kept.count - LOG_LINES;
-    for (; r->log_lines < kept.count; r->log_lines++) {
-        const struct kept_line *line = &kept.lines[r->log_lines % LOG_LINES];
+    pthread_mutex_lock(&recent.lock);
+    if (recent.count - r->log_lines > LOG_LINES)
+        r->log_lines = recent.count - LOG_LINES;
+    for (; r->log_lines < recent.count; r->log_lines++) {
+        const struct recent_line *line = &recent.lines[r->log_lines % LOG_LINES];
         rows_add(&r->rows, ROW_EVENT);
         rows_number(&r->rows, F_age, clock_ms() - line->at_ms);
         rows_number(&r->rows, F_level, line->level == LOG_LEVEL_ERROR ? LEVEL_BAD : LEVEL_WARN);
         rows_text(&r->rows, F_code, text_of(line->error ? cv_error_name(line->error) : "LOG"));
         rows_text(&r->rows, F_text, text_of(line->text));
     }
-    pthread_mutex_unlock(&kept.lock);
+    pthread_mutex_unlock(&recent.lock);
 }
 
 /* ---- the program ------------------------------------------------------------------------------------------------ */

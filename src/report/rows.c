@@ -51,7 +51,7 @@ void rows_add(struct rows *w, enum row_kind kind)
 }
 
 /* Where up to n more bytes of the last row go; NULL: nowhere. */
-static uint8_t *room(struct rows *w, size_t n)
+static uint8_t *reserve(struct rows *w, size_t n)
 {
     if (!w->cells_at || w->bytes.n - w->cells_at + n > UINT16_MAX)
         return NULL;
@@ -66,7 +66,7 @@ static void end_at(struct rows *w, const uint8_t *end)
 
 void rows_number(struct rows *w, enum field field, uint64_t number)
 {
-    uint8_t *p = room(w, 1 + VARINT_BYTES_MAX);
+    uint8_t *p = reserve(w, 1 + VARINT_BYTES_MAX);
     if (!p)
         return;
     *p = (uint8_t)(field * 2);
@@ -76,7 +76,7 @@ void rows_number(struct rows *w, enum field field, uint64_t number)
 void rows_text(struct rows *w, enum field field, struct text text)
 {
     uint32_t n = min(text.n, (uint32_t)CELL_TEXT_MAX);
-    uint8_t *p = n ? room(w, 1 + VARINT_BYTES_MAX + n) : NULL;
+    uint8_t *p = n ? reserve(w, 1 + VARINT_BYTES_MAX + n) : NULL;
     if (!p)
         return;
     *p = (uint8_t)(field * 2 + 1);
@@ -93,7 +93,7 @@ void rows_cell(struct rows *w, const struct cell *cell)
 
 void rows_cells(struct rows *w, struct text cells)
 {
-    uint8_t *p = cells.n ? room(w, cells.n) : NULL;
+    uint8_t *p = cells.n ? reserve(w, cells.n) : NULL;
     if (p)
         end_at(w, mempcpy(p, cells.p, cells.n));
 }

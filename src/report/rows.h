@@ -81,7 +81,7 @@ struct cell {
     struct text text; /* p is NULL of a number */
 };
 
-/* ---- writing: what finds no memory, or no room in its row, is left out ---- */
+/* ---- writing: what finds no memory, or does not fit in its row, is left out ---- */
 
 #define CELL_TEXT_MAX 4096
 

@@ -25,12 +25,12 @@
 #include "rpc/rpc_buffer.h"
 
 #define RECEIVE_BYTES (64u << 10)     /* the connection's receive buffer; larger frames get one of their own */
-#define RECEIVE_MIN   4096            /* receive no fewer bytes when moving what is there makes room for more */
+#define RECEIVE_MIN   4096            /* receive no fewer bytes when moving what is there lets more fit */
 #define MEMORY_PAUSE  (5 * NS_PER_MS) /* before asking again for a buffer that the limit refused */
 #define FD_SETS_MAX   8               /* sets of descriptors received whose frames have not come yet */
 #define KEEPALIVE_S   20
 #define SEGMENT_BYTES (64u << 10) /* of small frames that are sent together */
-#define SPARE_MAX     2           /* empty segments kept */
+#define SPARE_MAX     2           /* empty segments held for reuse */
 #define VECTOR_MAX    64
 
 enum segment_kind { SEGMENT_OWN, SEGMENT_LENT, SEGMENT_FILE };
@@ -50,7 +50,7 @@ struct segment {
             uint64_t offset;
         };
     };
-    uint32_t room;
+    uint32_t capacity;
     uint8_t bytes[]; /* SEGMENT_OWN */
 };
 
@@ -70,7 +70,7 @@ struct rpc_conn {
     uint8_t *own; /* RECEIVE_BYTES */
     uint8_t
         *in; /* own, or the buffer of one large frame that begins at 0; received and not yet taken: [taken, filled) */
-    uint32_t in_room, in_filled, in_taken;
+    uint32_t in_capacity, in_filled, in_taken;
     struct io_op receive;
     bool receiving, parsing;
     bool congested_in;       /* the send queue is too long: no frames are taken */
@@ -109,7 +109,7 @@ static void segment_drop(struct rpc_conn *c, struct segment *s)
     list_remove(&s->link);
     if (s->release)
         s->release->run(s->release);
-    if (s->kind == SEGMENT_OWN && s->room == SEGMENT_BYTES && c->spare_count < bound(rpc_segments) && !c->closing)
+    if (s->kind == SEGMENT_OWN && s->capacity == SEGMENT_BYTES && c->spare_count < bound(rpc_segments) && !c->closing)
         c->spare[c->spare_count++] = s;
     else
         free(s);
@@ -237,7 +237,7 @@ int rpc_conn_new(struct loop *loop, int fd, const struct rpc_conn_ops *ops, void
     c->limits.send_max = c->limits.send_max ? c->limits.send_max : 64u << 20;
     rpc_conn_set_max(c, c->limits.body_max, c->limits.data_max);
     c->in = c->own = own;
-    c->in_room = RECEIVE_BYTES;
+    c->in_capacity = RECEIVE_BYTES;
     c->fd_sets = fd_sets;
     list_init(&c->queue);
     loop_hook_init(&c->flush, on_flush);
@@ -320,13 +320,13 @@ static void move_to_front(struct rpc_conn *c)
     c->in_taken = 0;
 }
 
-/* Room for the frame that begins at in_taken and needs total bytes; what is held is part of it.
+/* Reserve the buffer for the frame that begins at in_taken and needs total bytes; what is held is part of it.
  * Errors: -EAGAIN no buffer of that size now. */
-static int make_room(struct rpc_conn *c, uint32_t total)
+static int reserve_frame(struct rpc_conn *c, uint32_t total)
 {
-    if (c->in_taken + total <= c->in_room)
+    if (c->in_taken + total <= c->in_capacity)
         return 0;
-    if (total <= c->in_room) {
+    if (total <= c->in_capacity) {
         move_to_front(c);
         return 0;
     }
@@ -336,7 +336,7 @@ static int make_room(struct rpc_conn *c, uint32_t total)
     c->in_filled -= c->in_taken;
     memcpy(large, c->in + c->in_taken, c->in_filled);
     c->in = large;
-    c->in_room = total;
+    c->in_capacity = total;
     c->in_taken = 0;
     return 0;
 }
@@ -346,7 +346,7 @@ static void leave_large(struct rpc_conn *c)
 {
     rpc_buffer_free(c->in);
     c->in = c->own;
-    c->in_room = RECEIVE_BYTES;
+    c->in_capacity = RECEIVE_BYTES;
     c->in_filled = c->in_taken = 0;
 }
 
@@ -387,7 +387,7 @@ static int take_frame(struct rpc_conn *c)
 {
     uint32_t held = c->in_filled - c->in_taken;
     if (held < FRAME_HEADER_SIZE)
-        return make_room(c, FRAME_HEADER_SIZE);
+        return reserve_frame(c, FRAME_HEADER_SIZE);
     struct rpc_frame f = {0};
     int r = frame_decode(c->in + c->in_taken, &f.header);
     if (r < 0)
@@ -395,7 +395,7 @@ static int take_frame(struct rpc_conn *c)
     if (f.header.body_len > c->limits.body_max || f.header.data_len > c->limits.data_max)
         return -CV_FRAME_TOO_BIG;
     uint32_t total = FRAME_HEADER_SIZE + f.header.body_len + f.header.data_len;
-    return held < total ? make_room(c, total) : deliver(c, &f, total);
+    return held < total ? reserve_frame(c, total) : deliver(c, &f, total);
 }
 
 static void parse(struct rpc_conn *c)
@@ -469,11 +469,11 @@ static void on_receive(struct io_op *op, int result)
 
 static void start_receive(struct rpc_conn *c)
 {
-    if (c->in_taken && c->in_room - c->in_filled < RECEIVE_MIN)
+    if (c->in_taken && c->in_capacity - c->in_filled < RECEIVE_MIN)
         move_to_front(c);
     c->receiving = true;
     void *to = c->in + c->in_filled;
-    size_t n = c->in_room - c->in_filled;
+    size_t n = c->in_capacity - c->in_filled;
     if (!c->fd_sets) {
         io_recv(c->loop, &c->receive, c->fd, to, n, on_receive);
         return;
@@ -584,23 +584,24 @@ static void start_send(struct rpc_conn *c)
         io_sendmsg(c->loop, &c->send, c->fd, &message, flags, on_sent);
 }
 
-static struct segment *segment_new(struct rpc_conn *c, enum segment_kind kind, uint32_t room)
+static struct segment *segment_new(struct rpc_conn *c, enum segment_kind kind, uint32_t capacity)
 {
-    struct segment *s = kind == SEGMENT_OWN && room == SEGMENT_BYTES && c->spare_count ? c->spare[--c->spare_count]
-                                                                                       : malloc(sizeof(*s) + room);
+    struct segment *s = kind == SEGMENT_OWN && capacity == SEGMENT_BYTES && c->spare_count
+                            ? c->spare[--c->spare_count]
+                            : malloc(sizeof(*s) + capacity);
     if (s) {
         memset(s, 0, offsetof(struct segment, fds));
         s->kind = kind;
-        s->room = room;
+        s->capacity = capacity;
     }
     return s;
 }
 
-/* Room for n contiguous bytes at the end of the queue, counted as queued. */
+/* Reserve n contiguous bytes at the end of the queue, counted as queued. */
 static uint8_t *reserve(struct rpc_conn *c, uint32_t n)
 {
     struct segment *s = list_empty(&c->queue) ? NULL : list_entry(c->queue.prev, struct segment, link);
-    if (!s || s->kind != SEGMENT_OWN || s->full || s->room - s->n < n) {
+    if (!s || s->kind != SEGMENT_OWN || s->full || s->capacity - s->n < n) {
         s = segment_new(c, SEGMENT_OWN, max(n, SEGMENT_BYTES));
         if (!s)
             return NULL;
@@ -612,7 +613,7 @@ static uint8_t *reserve(struct rpc_conn *c, uint32_t n)
     return p;
 }
 
-/* Queue header and body; room for extra bytes after them when extra is given. */
+/* Queue header and body; reserve extra bytes after them when extra is given. */
 static int put_frame(struct rpc_conn *c, const struct frame_header *header, const struct wire_desc *desc,
                      const void *record, const void *body, size_t body_n, uint32_t data_n, uint32_t copied,
                      uint8_t **ret_data)

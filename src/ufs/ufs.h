@@ -99,7 +99,7 @@ void ufs_replace(struct ufs *u, struct ufs *next, void (*closed)(void *arg), voi
 void ufs_set_doubted(struct ufs *u, void (*doubted)(void *arg), void *arg);
 void ufs_no_news(struct ufs *u);
 
-/* Is the store there, may we list and read? The first request of a mount; errors name the failing call and the fix. */
+/* Is the store there, may we list and read? The first request of an attachment; errors name the failing call and the fix. */
 void ufs_check(struct ufs *u, struct ufs_op *op, void (*done)(struct ufs_op *));
 
 /* What a key stands for. A key that only is a prefix of others is a directory. Errors: -ENOENT. */

@@ -69,17 +69,17 @@ static void ask_source(struct loop_job *job)
 void ufs_body_load(struct ufs_body *b, uint64_t at, void (*loaded)(void *arg, int result), void *arg)
 {
     assert(!b->loading && (at == 0 || at == b->at + b->n));
-    uint64_t room = min(b->size, (uint64_t)bound(ufs_window));
+    uint64_t window_bytes = min(b->size, (uint64_t)bound(ufs_window));
     if (!b->window)
-        b->window = malloc(max(room, (uint64_t)1));
+        b->window = malloc(max(window_bytes, (uint64_t)1));
     b->loading = true;
     b->cancelled = false;
     b->loaded = loaded;
     b->arg = arg;
     b->at = at;
     b->n = 0;
-    b->read =
-        (struct ufs_read){.offset = b->offset + at, .n = min(room, b->size - at), .p = b->window, .done = on_read};
+    b->read = (struct ufs_read){
+        .offset = b->offset + at, .n = min(window_bytes, b->size - at), .p = b->window, .done = on_read};
     b->job.run = ask_source;
     loop_post(b->loop, &b->job);
 }

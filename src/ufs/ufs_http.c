@@ -2,7 +2,7 @@
 /*
  * libcurl on an event loop. libcurl says which sockets it wants watched (socket_function) and when it wants to be
  * called again (timer_function). We tell it which sockets are ready (curl_multi_socket_action) and then collect
- * requests that have ended, which makes room for requests that wait for a connection. Bodies to send are read from
+ * requests that have ended, which frees connections for the requests that wait. Bodies to send are read from
  * their source; libcurl is paused while a piece is read.
  */
 #include "ufs/ufs_http.h"
@@ -270,8 +270,8 @@ static size_t on_body(char *p, size_t size, size_t count, void *user)
     long status = 0;
     curl_easy_getinfo(q->easy, CURLINFO_RESPONSE_CODE, &status);
     if (status / 100 != 2) { /* an error's explanation */
-        size_t room = HTTP_ERROR_TEXT_MAX - min(q->text.n, (size_t)HTTP_ERROR_TEXT_MAX);
-        buf_append(&q->text, p, min(n, room));
+        size_t left = HTTP_ERROR_TEXT_MAX - min(q->text.n, (size_t)HTTP_ERROR_TEXT_MAX);
+        buf_append(&q->text, p, min(n, left));
         return n;
     }
     q->status = (int)status;
@@ -324,7 +324,7 @@ static size_t on_send(char *p, size_t size, size_t count, void *user)
     return CURL_READFUNC_PAUSE;
 }
 
-/* libcurl sends a request again when a kept connection turns out to be dead. */
+/* libcurl sends a request again when a reused connection turns out to be dead. */
 static int on_rewind(void *user, curl_off_t offset, int origin)
 {
     struct ufs_http_request *q = user;

@@ -25,7 +25,7 @@ struct ufs_http_options {
 int ufs_http_new(struct loop *loop, const struct ufs_http_options *o, struct ufs_http **ret);
 
 /* Hosts that are reached without a proxy, as libcurl takes them: those of the environment (no_proxy, else NO_PROXY), and this one.
- * out: room for all of it; what does not fit is left out. */
+ * out: large enough for all of it; what does not fit is left out. */
 void ufs_http_no_proxy(char *out, size_t size);
 
 /* No request may be running; closed runs on the loop when the last socket is gone. */
@@ -45,7 +45,7 @@ struct ufs_http_request {
         deadline_ns;    /* by clock_ns(), waiting for a connection included; 0: only connecting and stalling are bounded
                            * (10 s, 30 s) */
     uint32_t answer_ms; /* once it has a connection it may take so long, also after the deadline */
-    bool once;          /* libcurl must not repeat it, as it does when a kept connection is dead */
+    bool once;          /* libcurl must not repeat it, as it does when a reused connection is dead */
     bool slow;          /* the server may work for minutes before it answers */
     struct ufs_body *body; /* of PUT and POST; NULL: an empty one */
     /* Each header of the answer; may be NULL. */

@@ -30,13 +30,13 @@ int ufs_level_add(struct ufs_level *l, struct text name, const struct ufs_entry 
 {
     if (ufs_is_hidden(name))
         return 0;
-    if (l->count == l->room) {
-        size_t room = l->room ? l->room * 2 : 64;
-        struct ufs_entry *entries = reallocarray(l->entries, room, sizeof(*entries));
+    if (l->count == l->capacity) {
+        size_t capacity = l->capacity ? l->capacity * 2 : 64;
+        struct ufs_entry *entries = reallocarray(l->entries, capacity, sizeof(*entries));
         if (!entries)
             return -ENOMEM;
         l->entries = entries;
-        l->room = room;
+        l->capacity = capacity;
     }
     char *key = calloc(1, strlen(l->directory) + name.n + sizeof("/") + entry->target.n + 1);
     if (!key)
@@ -56,7 +56,7 @@ int ufs_level_add(struct ufs_level *l, struct text name, const struct ufs_entry 
 void ufs_entry_make_directory(struct ufs_entry *e)
 {
     e->type = UFS_DIRECTORY;
-    ((char *)(uintptr_t)e->key.p)[e->key.n++] = '/'; /* every key has room for it */
+    ((char *)(uintptr_t)e->key.p)[e->key.n++] = '/'; /* every key has a spare byte for it */
 }
 
 static int by_key(const void *a, const void *b)
@@ -66,16 +66,16 @@ static int by_key(const void *a, const void *b)
 
 void ufs_level_sort(struct ufs_level *l)
 {
-    size_t kept = 0;
+    size_t unique = 0;
     if (l->count)
         qsort(l->entries, l->count, sizeof(*l->entries), by_key);
     for (size_t i = 0; i < l->count; i++) {
-        if (kept && text_equal(l->entries[kept - 1].key, l->entries[i].key))
+        if (unique && text_equal(l->entries[unique - 1].key, l->entries[i].key))
             free((void *)(uintptr_t)l->entries[i].key.p);
         else
-            l->entries[kept++] = l->entries[i];
+            l->entries[unique++] = l->entries[i];
     }
-    l->count = kept;
+    l->count = unique;
 }
 
 static struct ufs_level *level_free(struct ufs_level *l)

@@ -13,7 +13,7 @@ struct ufs_level {
     struct ufs_level *up;
     char *directory;           /* key: "" or with a final '/' */
     struct ufs_entry *entries; /* they own their texts. Type 0: left out */
-    size_t count, room, at;
+    size_t count, capacity, at;
 };
 
 /* Copies name and entry->target. Errors: -ENOMEM. */

@@ -115,5 +115,5 @@ unsigned ufs_abilities(const struct ufs *u);
 /* Can `to` copy objects of `from` by itself? */
 bool ufs_same_store(const struct ufs *to, const struct ufs *from);
 
-/* After UFS_WRITE_PROBE: a value for the parameter "conditions", or NULL. A mount that keeps it saves a request for each write. */
+/* After UFS_WRITE_PROBE: a value for the parameter "conditions", or NULL. An attachment that keeps it saves a request for each write. */
 const char *ufs_conditions(const struct ufs *u);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The mount parameters uid, gid and umask: to whom everything in a mounted store belongs here, and who may use it. */
+/* The attachment parameters uid, gid and umask: to whom everything in an attached store belongs here, and who may use it. */
 #pragma once
 
 #include <stdbool.h>

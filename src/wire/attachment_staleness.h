@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The mount parameter max_staleness: how old the names and contents of a mounted store may be that people see. */
+/* The attachment parameter max_staleness: how old the names and contents of an attached store may be that people see. */
 #pragma once
 
 #include <stdint.h>

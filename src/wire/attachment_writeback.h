@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The parameters of a mount that say how it writes back (ufs_params.def). cv checks them, and masters follow them. */
+/* The parameters of an attachment that say how it writes back (ufs_params.def). cv checks them, and masters follow them. */
 #pragma once
 
 #include "base/text.h"

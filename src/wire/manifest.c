@@ -47,12 +47,12 @@ int manifest_add(struct manifest *m, struct text name, uint64_t size, struct man
     if (m->file_count && text_compare(text_of(m->files[m->file_count - 1].name), name) >= 0)
         return -EINVAL;
     if (m->file_count == m->file_capacity) {
-        uint32_t room = m->file_capacity ? 2 * m->file_capacity : 64;
-        struct manifest_file *files = realloc(m->files, room * sizeof(*files));
+        uint32_t capacity = m->file_capacity ? 2 * m->file_capacity : 64;
+        struct manifest_file *files = realloc(m->files, capacity * sizeof(*files));
         if (!files)
             return -ENOMEM;
         m->files = files;
-        m->file_capacity = room;
+        m->file_capacity = capacity;
     }
     struct manifest_file *f = &m->files[m->file_count];
     *f = (struct manifest_file){.size = size};

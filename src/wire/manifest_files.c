@@ -68,7 +68,7 @@ static int compare_names(const void *a, const void *b)
 
 struct names {
     char **list;
-    uint32_t count, room;
+    uint32_t count, capacity;
 };
 
 static void names_fini(struct names *n)
@@ -88,15 +88,15 @@ static int list_names(const char *dir, struct names *n)
     for (struct dirent *e; r == 0 && (e = readdir(d)); errno = 0) {
         if (e->d_name[0] == '.' && (!e->d_name[1] || !strcmp(e->d_name, "..")))
             continue;
-        if (n->count == n->room) {
-            uint32_t room = n->room ? 2 * n->room : 64;
-            char **list = realloc(n->list, room * sizeof(*list));
+        if (n->count == n->capacity) {
+            uint32_t capacity = n->capacity ? 2 * n->capacity : 64;
+            char **list = realloc(n->list, capacity * sizeof(*list));
             if (!list) {
                 r = -ENOMEM;
                 break;
             }
             n->list = list;
-            n->room = room;
+            n->capacity = capacity;
         }
         n->list[n->count] = strdup(e->d_name);
         if (!n->list[n->count])

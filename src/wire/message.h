@@ -51,7 +51,7 @@ struct wire_desc {
 /* Bytes wire_encode() will append. */
 size_t wire_size(const struct wire_desc *d, const void *record);
 
-/* Write the record to p, which has wire_size() bytes of room; returns the end. */
+/* Write the record to p, which holds at least wire_size() bytes; returns the end. */
 uint8_t *wire_put(const struct wire_desc *d, const void *record, uint8_t *p);
 
 /* Append the record to b. Errors: -ENOMEM; -CV_FRAME_TOO_BIG. */

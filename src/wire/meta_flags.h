@@ -33,7 +33,7 @@ enum setattr_valid {
     SETATTR_ALL = 16 + 32 + 8 + 4 + 2 + 1 + 128 + 256 + SETATTR_FLAGS,
 };
 
-/* attr.flags, beside enum inode_flag: it belongs to a mount that takes no writes. */
+/* attr.flags, beside enum inode_flag: it belongs to an attachment that takes no writes. */
 #define ATTR_READ_ONLY 0x80000000u
 /* Changes of names, and closing a written file, wait for the store (writeback_wait). So does fsync. */
 #define ATTR_CLOSE_SAVES 0x40000000u
@@ -68,7 +68,7 @@ enum store_change { STORE_ADDED = 1, STORE_CHANGED, STORE_GONE, STORE_UNSAVED, S
 
 /* layout.flags */
 enum layout_flag {
-    LAYOUT_READ_ONLY = 1, /* the mount takes no writes */
+    LAYOUT_READ_ONLY = 1, /* the attachment takes no writes */
     LAYOUT_SHARED = 2,  /* another session may be writing too: sizes go to the master before a write is acknowledged */
     LAYOUT_COUNTED = 4, /* the holes of its extents are known */
 };
@@ -77,14 +77,14 @@ enum layout_flag {
 enum commit_valid { COMMIT_SIZE = 1, COMMIT_MTIME = 2, COMMIT_LENGTHS = 4, COMMIT_INLINE = 8, COMMIT_CLOSE = 16 };
 #define COMMIT_LENGTHS_MAX 1024u /* blocks one write_commit may name */
 
-/* mount.mode */
+/* attachment.mode */
 enum attachment_mode {
     ATTACHMENT_CACHE = 1,   /* the under file system is the truth */
-    ATTACHMENT_FS = 2,      /* we are; it is a mirror */
+    ATTACHMENT_FS = 2,      /* we are the truth; the under file system holds a copy */
     ATTACHMENT_SCRATCH = 3, /* there is none */
 };
 
-/* mount.ack_mode: when what changes below it is answered. */
+/* attachment.ack_mode: when what changes below it is answered. */
 enum attachment_ack {
     ATTACHMENT_ACK_CLUSTER = 0, /* as master.ack_mode says */
     ATTACHMENT_ACK_QUORUM = 1,
@@ -92,12 +92,12 @@ enum attachment_ack {
     ATTACHMENT_ACK_APPLIED = 3,
 };
 
-/* mount.flags, attachment_remove.flags */
+/* attachment.flags, attachment_remove.flags */
 enum attachment_flag {
     ATTACHMENT_WRITABLE = 1,  /* cache: writes go through */
     ATTACHMENT_CHECK = 2,     /* attachment_add: preflight only, change nothing */
     ATTACHMENT_FORCE = 4,     /* attachment_remove: also with data only we have */
-    ATTACHMENT_WRITEBACK = 8, /* changes are written back to the store. Mounts of the first release never are */
+    ATTACHMENT_WRITEBACK = 8, /* changes are written back to the store. Never set by the first release */
 };
 
 /* worker_duty, and the row of a worker. One that drains serves what it has and gets no new written blocks. */

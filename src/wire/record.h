@@ -9,7 +9,7 @@
  *      meta/master/master_records.h   changing them inside a master
  *
  * Every change gives the record a new revision: the leader's time in ns since 1970, which never repeats. Each kind has
- * its own room (bounds meta_records and meta_record_bytes), so that no kind crowds out another.
+ * its own limits (bounds meta_records and meta_record_bytes), so that no kind crowds out another.
  */
 #pragma once
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What was asked of a store, and what that costs by a mount's parameters "prices" and "budget". Enums are stored: never reorder. */
+/* What was asked of a store, and what that costs by an attachment's parameters "prices" and "budget". Enums are stored: never reorder. */
 #pragma once
 
 #include "base/text.h"
@@ -57,7 +57,7 @@ struct store_prices {
     bool given;
 };
 
-/* Take a parameter of a mount; others than the two are ignored. Errors: -EINVAL. */
+/* Take a parameter of an attachment; others than the two are ignored. Errors: -EINVAL. */
 int store_prices_set(struct store_prices *p, struct text name, struct text value);
 /* Stores charge nothing for their own failures. */
 uint64_t store_cost(const struct store_prices *p, const union store_usage *u);

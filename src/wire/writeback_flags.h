@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Values in the fields of messages_writeback.def and in the mirror's rows. They are retired, never reused. */
+/* Values in the fields of messages_writeback.def and in the rows of write-back. They are retired, never reused. */
 #pragma once
 
 #include <stdint.h>

@@ -153,13 +153,13 @@ struct client_block *client_block_get(struct client_inode *in, uint32_t index)
     b = calloc(1, sizeof(*b));
     if (!b)
         return NULL;
-    if (in->block_count == in->block_room) {
-        uint32_t room = in->block_room ? in->block_room * 2 : 4;
+    if (in->block_count == in->block_capacity) {
+        uint32_t capacity = in->block_capacity ? in->block_capacity * 2 : 4;
         pthread_rwlock_wrlock(&in->lock);
-        struct client_block **blocks = reallocarray(in->blocks, room, sizeof(*blocks));
+        struct client_block **blocks = reallocarray(in->blocks, capacity, sizeof(*blocks));
         if (blocks) {
             in->blocks = blocks;
-            in->block_room = room;
+            in->block_capacity = capacity;
         }
         pthread_rwlock_unlock(&in->lock);
         if (!blocks) {

@@ -72,7 +72,7 @@ static void take_commit(struct commit *c, const struct msg_write_commit_answer *
                 e->written = 0;
         }
     }
-    in->layout.room_bytes = a->attr.blocks * 512;
+    in->layout.allocated_bytes = a->attr.blocks * 512;
     in->layout.fresh_bytes -= in->layout.told_bytes;
     pthread_rwlock_unlock(&in->lock);
     in->coherent_version += in->coherent_version + 1 == a->attr.version; /* nobody wrote in between */

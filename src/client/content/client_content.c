@@ -234,7 +234,7 @@ int client_content_init(struct curvine *cv)
         cv->options.memory_bytes = DEFAULT_MEMORY;
     for (size_t i = 0; i < array_size(c->inodes); i++)
         list_init(&c->inodes[i]);
-    struct list *lists[] = {&c->blocks, &c->chunks, &c->write_room};
+    struct list *lists[] = {&c->blocks, &c->chunks, &c->write_waiters};
     for (size_t i = 0; i < array_size(lists); i++)
         list_init(lists[i]);
     client_workers_init(cv);

@@ -111,14 +111,14 @@ struct client_content {
 
     struct list chunks;                /* client_chunk.lru, least recently used first */
     uint64_t chunk_bytes, write_bytes; /* cached; written and not acknowledged */
-    struct list write_room;            /* client_inode.room: pieces wait for write_bytes to fall */
+    struct list write_waiters;         /* client_inode.writer.waiter: their pieces wait for write_bytes to fall */
 
     bool gathers;
     uint64_t gather_bytes; /* memory of all buffers */
 
     unsigned stale_files, reopens, reassertions; /* handles a new leader does not know; being opened again; messages */
     bool as_self;                                /* the master lets us speak for ourselves only */
-    bool tell_done;                              /* that these are all is to be told when they are */
+    bool tell_done; /* once all handles are reasserted, tell the new leader that no more follow */
 
     unsigned writes;           /* under way, of all inodes */
     uint64_t noticed_ns[1024]; /* by inode: when its last notice came, which may have overtaken the answer to an open */
@@ -152,7 +152,8 @@ struct client_io {
     uint32_t crc, crc_bytes; /* gathered: of all its data */
     uint16_t turns;
     uint8_t state;
-    bool expired, marked;
+    bool expired;
+    bool started;  /* READ: its end is fixed; WRITE, ALLOCATE: it has its place, and truncations wait for it */
     bool grows;    /* WRITE: each of its pieces ends where the file ends, or beyond */
     bool gathered; /* WRITE: its writer has the answer already, and request is NULL */
     bool whole;    /* WRITE: it is probably all of the file */
@@ -283,7 +284,7 @@ struct client_fetch {
     uint8_t *buffer;
     uint64_t deadline_ns;
     bool asked_again, cancelled;
-    bool hope; /* somebody of this round may have it and could not be asked */
+    bool owner_unreachable; /* an owner in this round could not be asked: it may have the block, so try another round */
     int error;
     void (*done)(struct client_fetch *f, int result); /* 0: buffer is filled; may free f */
     void *user;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * stat(2) says how much room a file takes, so a commit tells the master the holes of each block. A writer that
+ * stat(2) says how much space a file uses, so a commit tells the master the holes of each block. A writer that
  * continues where it stopped makes none and asks nobody. For other blocks the worker counts them, once a commit.
  */
 #include <stdlib.h>

@@ -34,16 +34,16 @@ struct client_extent *client_extent_from(const struct client_inode *in, uint32_t
     return i < in->layout.extent_count ? &in->layout.extents[i] : NULL;
 }
 
-static int extent_make_room(struct client_inode *in)
+static int extent_reserve(struct client_inode *in)
 {
-    if (in->layout.extent_count < in->layout.extent_room)
+    if (in->layout.extent_count < in->layout.extent_capacity)
         return 0;
-    uint32_t room = in->layout.extent_room ? in->layout.extent_room * 2 : 4;
-    struct client_extent *e = reallocarray(in->layout.extents, room, sizeof(*e));
+    uint32_t capacity = in->layout.extent_capacity ? in->layout.extent_capacity * 2 : 4;
+    struct client_extent *e = reallocarray(in->layout.extents, capacity, sizeof(*e));
     if (!e)
         return -ENOMEM;
     in->layout.extents = e;
-    in->layout.extent_room = room;
+    in->layout.extent_capacity = capacity;
     return 0;
 }
 
@@ -74,7 +74,7 @@ int client_extent_put(struct client_inode *in, const struct rec_extent *r, bool 
     if (there && in->layout.extents[i].epoch > r->epoch) /* older than what we have */
         return 0;
     if (!there) {
-        int err = extent_make_room(in);
+        int err = extent_reserve(in);
         if (err < 0)
             return err;
         memmove(&in->layout.extents[i + 1], &in->layout.extents[i],

@@ -59,20 +59,20 @@ static void next_owner(struct client_fetch *f, int error)
 {
     f->error = error;
     f->asked_again = false;
-    f->hope |= client_worker_error(error);
+    f->owner_unreachable |= client_worker_error(error);
     if (++f->at < f->owner_count) {
         attempt(f);
         return;
     }
     f->at = 0;
-    bool down = f->hope && are_down(f);
+    bool down = f->owner_unreachable && are_down(f);
     client_map_refresh(f->cv);
-    if (!f->hope || down) { /* all that have it say so */
+    if (!f->owner_unreachable || down) { /* all that have it say so */
         fetch_end(f, down ? -CV_NO_WORKER : error);
         return;
     }
     f->owner_count = client_block_owners(f->inode, f->block.index, f->owners); /* workers come and go */
-    f->hope = false;
+    f->owner_unreachable = false;
     uint64_t pause_ms = min((uint64_t)PAUSE_MIN_MS << min(f->rounds++, 6u), (uint64_t)PAUSE_MAX_MS);
     loop_timer_start(f->cv->loop, &f->timer, min(clock_ns() + pause_ms * NS_PER_MS, f->deadline_ns));
 }

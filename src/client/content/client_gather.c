@@ -32,7 +32,7 @@ struct buffer {
     uint8_t *data;
     struct client_shared_slot slot;
     uint64_t start, timeout_ns;
-    uint32_t room;
+    uint32_t capacity;
     bool closed, dropped;
 };
 
@@ -59,7 +59,7 @@ static void buffer_free(struct buffer *b)
     struct client_gather *g = &in->writer.gather;
     list_remove(&b->link);
     list_remove(&b->io.order);
-    in->cv->content->gather_bytes -= b->room;
+    in->cv->content->gather_bytes -= b->capacity;
     if (--g->count == 0) {
         g->end = 0;
         g->file = NULL;
@@ -254,19 +254,20 @@ static bool may_take(const struct client_io *io)
 }
 
 /* A file that has begun as a stream gets whole buffers. */
-static bool make_room(struct client_content *c, struct buffer *b, uint64_t end)
+static bool buffer_reserve(struct client_content *c, struct buffer *b, uint64_t end)
 {
-    uint32_t room = b->start ? BUFFER_BYTES : max(b->room, FIRST_BYTES);
-    while (room < end - b->start)
-        room *= 2;
-    if (room == b->room)
+    uint32_t capacity = b->start ? BUFFER_BYTES : max(b->capacity, FIRST_BYTES);
+    while (capacity < end - b->start)
+        capacity *= 2;
+    if (capacity == b->capacity)
         return true;
-    uint8_t *data = c->gather_bytes + room - b->room <= bound(client_gather_bytes) ? realloc(b->data, room) : NULL;
+    uint8_t *data =
+        c->gather_bytes + capacity - b->capacity <= bound(client_gather_bytes) ? realloc(b->data, capacity) : NULL;
     if (!data)
         return false;
-    c->gather_bytes += room - b->room;
+    c->gather_bytes += capacity - b->capacity;
     b->data = data;
-    b->room = room;
+    b->capacity = capacity;
     return true;
 }
 
@@ -280,7 +281,7 @@ static void take_slot(struct client_inode *in, struct buffer *b)
         !client_shared_take(w, w->unix_socket, BUFFER_BYTES, &b->slot))
         return;
     b->data = client_shared_bytes(&b->slot);
-    b->room = BUFFER_BYTES;
+    b->capacity = BUFFER_BYTES;
     in->cv->content->gather_bytes += BUFFER_BYTES;
 }
 
@@ -294,7 +295,7 @@ static struct buffer *buffer_new(struct client_io *io)
         return NULL;
     b->start = io->position;
     take_slot(in, b);
-    if (!make_room(in->cv->content, b, io->end)) {
+    if (!buffer_reserve(in->cv->content, b, io->end)) {
         free(b);
         return NULL;
     }
@@ -302,7 +303,7 @@ static struct buffer *buffer_new(struct client_io *io)
                                .inode = in,
                                .go = send_next_piece,
                                .sequence = io->sequence,
-                               .marked = true,
+                               .started = true,
                                .grows = true,
                                .gathered = true,
                                .slot = b->slot.memory ? &b->slot : NULL};
@@ -325,7 +326,7 @@ bool client_gather_takes(struct client_io *io)
     if (!may_take(io))
         return false;
     if (b && !b->closed)
-        b->closed = io->end - b->start > BUFFER_BYTES || !make_room(in->cv->content, b, io->end);
+        b->closed = io->end - b->start > BUFFER_BYTES || !buffer_reserve(in->cv->content, b, io->end);
     if ((!b || b->closed) && !(b = buffer_new(io)))
         return false;
     b->io.crc = crc32c_copy(b->io.crc, b->data + (io->position - b->start), io->request->value.p, io->request->value.n);

@@ -74,7 +74,7 @@ static bool allocate_begin(struct client_io *io)
         allocate_inline(io, how);
     else if (client_write_converts(io))
         return false;
-    io->marked = true;
+    io->started = true;
     return true;
 }
 
@@ -140,7 +140,7 @@ static void allocate_go(struct client_io *io)
     struct client_inode *in = io->inode;
     if (client_write_waits(io))
         return;
-    if (!io->error && !io->marked && !allocate_begin(io))
+    if (!io->error && !io->started && !allocate_begin(io))
         return;
     do {
         while (!io->error && io->position < io->end && io->outstanding < bound(client_allocations))
@@ -154,14 +154,14 @@ static void allocate_go(struct client_io *io)
 }
 
 /* More than all workers have room for together is refused before anything is evicted for it. */
-struct room {
+struct space_check {
     struct client_master_call call;
     struct client_io *io;
 };
 
 static void on_statfs(struct client_master_call *m, int result)
 {
-    struct room *x = container_of(m, struct room, call);
+    struct space_check *x = container_of(m, struct space_check, call);
     struct client_io *io = x->io;
     struct msg_statfs_answer a = {0};
     if (result == 0)
@@ -189,7 +189,7 @@ void client_allocate(struct client_io *io)
         client_io_finish(io, r);
         return;
     }
-    struct room *x =
+    struct space_check *x =
         q->size > client_block_bytes(io->inode) && how != CURVINE_PUNCH_HOLE ? calloc(1, sizeof(*x)) : NULL;
     if (!x) {
         client_write_begin(io, allocate_go);

@@ -45,7 +45,7 @@ struct client_inode *client_inode_get(struct curvine *cv, uint64_t inode)
     pthread_rwlock_init(&in->lock, NULL);
     struct list *lists[] = {
         &in->open_files,           &in->writer.writes,         &in->layout.waiting,      &in->chunks,
-        &in->writer.pieces,        &in->writer.gather.buffers, &in->writer.room,         &in->writer.write_waiting,
+        &in->writer.pieces,        &in->writer.gather.buffers, &in->writer.waiter,       &in->writer.write_waiting,
         &in->writer.drain_waiting, &in->writer.commit_waiting, &in->writer.sync_waiting, &in->writer.truncates};
     for (size_t i = 0; i < array_size(lists); i++)
         list_init(lists[i]);
@@ -83,7 +83,7 @@ void client_inode_unref(struct client_inode *in)
     if (--in->refs)
         return;
     list_remove(&in->link);
-    list_remove(&in->writer.room);
+    list_remove(&in->writer.waiter);
     in->cv->content->inode_count--;
     in->ops->release(in);
     client_bytes_unref(in->layout.inline_data);

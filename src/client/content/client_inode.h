@@ -23,7 +23,7 @@ struct client_extent {
     bool carried;         /* the grant before was ours, too: what was written under it is content under this one */
     bool recount;         /* it may have more holes than `holes`, or fewer: its worker is to be asked */
     bool counted;         /* `holes` is to be told with the next commit */
-    uint32_t holes, sent; /* bytes below valid that take no room; what was sent ends there */
+    uint32_t holes, sent; /* bytes below valid that are not allocated; what was sent ends there */
     uint64_t version, epoch;
     uint64_t session; /* that it was granted to */
     uint64_t avoid;   /* a replica that did not take a piece under this grant; 0: none */
@@ -88,13 +88,13 @@ struct client_layout {
     } times;
     uint64_t version, base_version, base_bytes;
     /* What it takes of the cache: as the master said; written since; of that, in the commit on its way. */
-    uint64_t room_bytes, fresh_bytes, told_bytes;
+    uint64_t allocated_bytes, fresh_bytes, told_bytes;
     uint32_t attachment, flags, lease_ms;
     uint8_t shift;
     bool next_known; /* extents after known_end are not known */
     uint32_t known_end;
     struct client_extent *extents; /* by block */
-    uint32_t extent_count, extent_room;
+    uint32_t extent_count, extent_capacity;
     struct client_bytes *inline_data; /* the content is this, followed by zeros. NULL: it is in blocks */
     uint64_t generation;              /* of the layout: answers to what was asked earlier are not applied */
     uint64_t index;                   /* log index of what we know */
@@ -137,7 +137,7 @@ struct client_writer {
     struct list writes;        /* client_io: WRITE, in order */
     struct list pieces;        /* client_piece, in order */
     struct list write_waiting; /* client_io: WRITEs that wait for a truncation or conversion */
-    struct list room;
+    struct list waiter;        /* in client_content.write_waiters, or nowhere */
     uint64_t sequence, size_next;
     uint32_t grant_first, grant_count, grant_next; /* the grant asked for; where the last one ended */
     bool commit_after_grant;                       /* a commit was refused for what that grant may explain */
@@ -200,7 +200,7 @@ struct client_inode {
     struct client_writer writer;
 
     struct client_block **blocks; /* by index */
-    uint32_t block_count, block_room;
+    uint32_t block_count, block_capacity;
     struct list chunks;
 };
 

@@ -92,7 +92,7 @@ void client_attr_apply(struct client_inode *in, const struct curvine_attr *attr,
     if (!client_inode_dirty(in)) {
         in->layout.size = attr->size;
         in->writer.size_next = list_empty(&in->writer.writes) ? attr->size : max(in->writer.size_next, attr->size);
-        in->layout.room_bytes = attr->blocks * 512;
+        in->layout.allocated_bytes = attr->blocks * 512;
         in->layout.fresh_bytes = 0;
     }
     in->layout.until_ns = min(sent_ns + in->layout.lease_ms * NS_PER_MS, client_session_until_ns(in->cv));
@@ -169,7 +169,7 @@ void client_layout_want(struct client_inode *in, uint32_t block, uint64_t deadli
 /* While it is written a gap may still count as data: its worker is asked before the commit. */
 static uint64_t client_blocks(const struct client_inode *in)
 {
-    uint64_t bytes = in->layout.room_bytes + in->layout.fresh_bytes;
+    uint64_t bytes = in->layout.allocated_bytes + in->layout.fresh_bytes;
     if (in->layout.inline_data)
         bytes = in->layout.inline_data->n;
     else if (!(in->layout.flags & LAYOUT_COUNTED) && in->layout.extent_count)

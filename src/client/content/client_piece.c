@@ -2,11 +2,11 @@
 /*
  * Writes are cut into pieces, which go to all replicas of their block under a grant:
  *
- *      NEW --granted, room, nothing overlapping before it--> SENT --all replicas have it--> gone
+ *      NEW --granted, fits, nothing overlapping before it--> SENT --all replicas have it--> gone
  *       ^                                                     | stale epoch: a new grant, once
  *       +-------------------------- PAUSED <------------------+ a worker does not answer: again, until the deadline
  *
- * Pieces that overlap are sent one after the other, so that replicas agree. Room that is allocated or given back is a
+ * Pieces that overlap are sent one after the other, so that replicas agree. Space that is allocated or given back is a
  * piece without data (client_holes.c). If a worker is gone or full and the block is still empty, the next grant moves it.
  *
  * Inline content moves to block 0 as one piece, the conversion. The next commit deletes the master's copy. So if there is one, the piece
@@ -336,10 +336,10 @@ static void piece_answered(struct client_piece *p)
         client_pieces_send(in);
         client_inode_unref(in);
     }
-    struct list room = LIST_INIT(room);
-    list_append_all(&room, &c->write_room);
-    for (struct list *r; (r = list_pop_front(&room));)
-        client_pieces_send(list_entry(r, struct client_inode, writer.room));
+    struct list waiters = LIST_INIT(waiters);
+    list_append_all(&waiters, &c->write_waiters);
+    for (struct list *r; (r = list_pop_front(&waiters));)
+        client_pieces_send(list_entry(r, struct client_inode, writer.waiter));
 }
 
 static bool may_find_room_elsewhere(struct client_piece *p)
@@ -496,8 +496,8 @@ void client_pieces_send(struct client_inode *in)
             continue;
         }
         if (c->write_bytes && c->write_bytes + data_bytes(p) > bound(client_write_bytes)) {
-            if (list_empty(&in->writer.room))
-                list_push_back(&c->write_room, &in->writer.room);
+            if (list_empty(&in->writer.waiter))
+                list_push_back(&c->write_waiters, &in->writer.waiter);
             return;
         }
         send_piece(p, x);

@@ -164,7 +164,7 @@ static void read_end(struct client_io *io)
     if (moved && (busy || io->turns++ < LAYOUTS_MAX) && !io->expired) {
         io->error = 0;
         io->position = q->offset;
-        io->marked = false;
+        io->started = false;
         client_layout_expire(io->inode);
         read_go(io);
         return;
@@ -178,8 +178,8 @@ static void read_go(struct client_io *io)
     struct curvine_request *q = io->request;
     if (io->expired && !io->error)
         io->error = -CV_DEADLINE;
-    while (!io->error && (!io->marked || io->position < io->end)) {
-        uint32_t block = (uint32_t)((io->marked ? io->position : q->offset) >> in->layout.shift);
+    while (!io->error && (!io->started || io->position < io->end)) {
+        uint32_t block = (uint32_t)((io->started ? io->position : q->offset) >> in->layout.shift);
         if (!client_map_ready(io->cv)) {
             client_io_wait(io, &io->cv->content->map_waiting, read_go);
             return;
@@ -189,8 +189,8 @@ static void read_go(struct client_io *io)
             client_io_wait(io, &in->layout.waiting, read_go);
             return;
         }
-        if (!io->marked) {
-            io->marked = true;
+        if (!io->started) {
+            io->started = true;
             uint64_t size = in->layout.size;
             io->end = q->offset < size ? min(q->offset + q->length, size) : q->offset;
             if (io->end > io->position)

@@ -30,7 +30,7 @@ void client_truncates_next(struct client_inode *in)
         in->writer.converting || in->writer.commit_call)
         return;
     list_for_each (e, &in->writer.writes) /* those that wait for us are not in the way */
-        if (list_entry(e, struct client_io, order)->marked)
+        if (list_entry(e, struct client_io, order)->started)
             return;
     if (client_inode_dirty(in)) {
         if (in->writer.dirty_since_ns) /* not again at once when no master answers */
@@ -68,7 +68,7 @@ void client_truncated(struct client_inode *in, const struct curvine_attr *attr, 
         in->layout.extents[i].granted = in->layout.extents[i].ours = in->layout.extents[i].counted = false;
         in->layout.extents[i].committed = in->layout.extents[i].valid;
     }
-    in->layout.room_bytes = attr->blocks * 512;
+    in->layout.allocated_bytes = attr->blocks * 512;
     in->layout.fresh_bytes = in->layout.told_bytes = 0;
     in->writer.grant_next = 0;
     in->layout.size = attr->size;
@@ -77,7 +77,7 @@ void client_truncated(struct client_inode *in, const struct curvine_attr *attr, 
     client_times_set(in, attr);
     list_for_each (e, &in->writer.writes) { /* those that wait for us: what is appended goes after the new end */
         struct client_io *io = list_entry(e, struct client_io, order);
-        if (!io->marked)
+        if (!io->started)
             io->end = 0;
     }
     in->layout.version = attr->version;

@@ -72,7 +72,7 @@ bool client_write_waits(struct client_io *io)
         client_io_wait(io, &io->cv->content->map_waiting, io->go);
         return true;
     }
-    if (io->marked)
+    if (io->started)
         return false;
     if (client_turn_waits(io))
         return true;
@@ -134,7 +134,7 @@ static void write_go(struct client_io *io)
     struct client_inode *in = io->inode;
     if (client_write_waits(io))
         return;
-    if (!io->error && !io->marked) {
+    if (!io->error && !io->started) {
         in->writer.grant_handle = io->request->file->handle;
         io->error = io->end ? 0 : place_write(io);
         if (io->error) {
@@ -151,7 +151,7 @@ static void write_go(struct client_io *io)
         } else if (client_write_converts(io)) {
             return;
         }
-        io->marked = true;
+        io->started = true;
     }
     if (!io->error && io->position < io->end)
         io->error = make_pieces(io);

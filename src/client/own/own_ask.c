@@ -46,7 +46,7 @@ static void note_use(struct own *o, struct own_tree *t, uint64_t now_ns)
 
 static bool log_is_long(const struct own *o)
 {
-    return o->logged - o->committed >= bound(own_changes) || own_log_used(o->log) > o->log->room / WINDOW_SHARE;
+    return o->logged - o->committed >= bound(own_changes) || own_log_used(o->log) > o->log->capacity / WINDOW_SHARE;
 }
 
 static int run(struct own *o, struct own_request *q, const union message *m, struct own_node *node)

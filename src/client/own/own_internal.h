@@ -129,10 +129,10 @@ void own_tree_free(struct own *o, struct own_tree *t);
 /* Is the caller allowed this (R_OK, W_OK, X_OK), whatever groups it has? */
 bool own_may(const struct own_run *u, const struct own_node *n, uint32_t mask);
 
-/* Log the request, with what we chose for it; or another message in its place. own_ask() has checked the room. */
+/* Log the request, with what we chose for it; or another message in its place. own_ask() has checked that it fits. */
 void own_log_request(struct own_run *u, struct rec_change chosen);
 void own_log_message(struct own *o, uint16_t type, const void *message, uint64_t time_ns);
 
-/* These return false when the log has no room: try again later. */
+/* These return false when the log is full: try again later. */
 bool own_tell_handles(struct own *o, struct own_node *n);
 bool own_give_back(struct own *o, uint64_t root);

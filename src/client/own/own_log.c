@@ -15,13 +15,13 @@ size_t own_log_size(void)
 
 void own_log_init(struct own_log *l)
 {
-    *l = (struct own_log){.room = bound(own_log_bytes)};
+    *l = (struct own_log){.capacity = bound(own_log_bytes)};
 }
 
 void own_log_add(struct own_log *l, const struct buf *record)
 {
-    assert(own_log_used(l) + record->n <= l->room);
-    size_t at = l->tail % l->room, first = min(record->n, l->room - at);
+    assert(own_log_used(l) + record->n <= l->capacity);
+    size_t at = l->tail % l->capacity, first = min(record->n, l->capacity - at);
     memcpy(l->bytes + at, record->p, first);
     memcpy(l->bytes, record->p + first, record->n - first);
     l->tail += record->n;
@@ -29,7 +29,7 @@ void own_log_add(struct own_log *l, const struct buf *record)
 
 static void copy_out(const struct own_log *l, uint64_t from, uint8_t *to, size_t n)
 {
-    size_t at = from % l->room, first = min(n, l->room - at);
+    size_t at = from % l->capacity, first = min(n, l->capacity - at);
     memcpy(to, l->bytes + at, first);
     memcpy(to + first, l->bytes, n - first);
 }

@@ -12,7 +12,7 @@
 struct own_log {
     _Atomic uint64_t session;    /* 0: none */
     _Atomic uint64_t head, tail; /* count bytes, without wrapping */
-    uint64_t room;
+    uint64_t capacity;
     uint8_t bytes[];
 };
 
@@ -24,7 +24,7 @@ static inline uint64_t own_log_used(const struct own_log *l)
     return l->tail - l->head;
 }
 
-/* record: as an element of a list. The caller has checked the room. */
+/* record: as an element of a list. The caller has checked that it fits. */
 void own_log_add(struct own_log *l, const struct buf *record);
 /* The oldest changes, as many as one message takes. The list lies in *to. Errors: -ENOMEM. */
 int own_log_oldest(const struct own_log *l, struct buf *to, struct wire_list *ret);

@@ -14,7 +14,7 @@
 #define BLOCKS_MAX   64u /* of an own file: they fit into one answer */
 #define SIZE_MAX_OWN (1ull << 40)
 
-/* The list lies in the buffer that own_new() has made room in. */
+/* The list lies in the buffer that own_new() has reserved. */
 static struct rec_layout layout_from(const struct own_run *u, uint32_t first)
 {
     const struct own_node *n = u->node;

@@ -56,12 +56,12 @@ int own_op_readdir(struct own_run *u, const struct msg_readdir *m)
     const struct own_node *dir = u->node;
     struct buf *list = &u->o->list;
     uint32_t count = 0, most = m->max_entries ? m->max_entries : PAGE_ENTRIES;
-    uint32_t room = m->max_bytes ? min(m->max_bytes, PAGE_BYTES) : PAGE_BYTES;
-    if (!S_ISDIR(dir->attr.mode) || !own_may(u, dir, R_OK) || room < PAGE_BYTES_MIN)
+    uint32_t max_bytes = m->max_bytes ? min(m->max_bytes, PAGE_BYTES) : PAGE_BYTES;
+    if (!S_ISDIR(dir->attr.mode) || !own_may(u, dir, R_OK) || max_bytes < PAGE_BYTES_MIN)
         return OWN_CANNOT;
     list->n = 0;
     const struct own_name *e = own_names_after(dir->names, m->after);
-    for (; e && count < most && list->n + PAGE_BYTES_MIN <= room;
+    for (; e && count < most && list->n + PAGE_BYTES_MIN <= max_bytes;
          e = own_names_after(dir->names, own_name_text(e)), count++) {
         struct rec_dir_entry entry = {e->node->attr.inode, (uint8_t)IFTODT(e->node->attr.mode), own_name_text(e)};
         if (m->flags & READDIR_ATTR)

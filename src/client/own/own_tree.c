@@ -124,7 +124,7 @@ bool own_may(const struct own_run *u, const struct own_node *n, uint32_t mask)
     return !(mask & ~sure);
 }
 
-/* ---- logging. own_new() has made room in the buffers ---- */
+/* ---- logging. own_new() has reserved the buffers ---- */
 
 static void log_change(struct own *o, struct rec_change *c)
 {
@@ -152,9 +152,9 @@ void own_log_message(struct own *o, uint16_t type, const void *message, uint64_t
                       .type = type, .body = {(const char *)o->body.p, (uint32_t)o->body.n}, .time_ns = time_ns});
 }
 
-static bool log_has_room(const struct own *o)
+static bool log_has_space(const struct own *o)
 {
-    return own_log_used(o->log) + OWN_BODY_MAX <= o->log->room;
+    return own_log_used(o->log) + OWN_BODY_MAX <= o->log->capacity;
 }
 
 bool own_tell_handles(struct own *o, struct own_node *n)
@@ -162,7 +162,7 @@ bool own_tell_handles(struct own *o, struct own_node *n)
     uint32_t count = 0;
     if (n->told == n->open || OWN_MUTANT(handles_not_told))
         return true;
-    if (!log_has_room(o))
+    if (!log_has_space(o))
         return false;
     o->list.n = 0;
     for (unsigned k = 0; k < OWN_HANDLES; k++) {
@@ -187,7 +187,7 @@ bool own_give_back(struct own *o, uint64_t root)
         list_for_each (e, &n->tree->nodes)
             if (!own_tell_handles(o, list_entry(e, struct own_node, of_tree)))
                 return false;
-    if (!log_has_room(o))
+    if (!log_has_space(o))
         return false;
     own_log_message(o, MSG_give_back, &(struct msg_give_back){.inode = root}, 0);
     o->last_give_back = o->logged;

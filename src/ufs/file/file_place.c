@@ -15,10 +15,10 @@
 
 static int open_directory(int root, char *path, size_t n)
 {
-    char kept = path[n];
+    char saved = path[n];
     path[n] = '\0';
     int fd = file_beneath(root, path, O_RDONLY | O_DIRECTORY, 0);
-    path[n] = kept;
+    path[n] = saved;
     return fd;
 }
 

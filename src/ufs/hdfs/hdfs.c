@@ -131,7 +131,7 @@ struct hdfs_listing {
     char after[NAME_MAX + 1];
 };
 
-/* Without a level it is the check of a mount, and one batch is enough. */
+/* Without a level it is the check of an attachment, and one batch is enough. */
 static void on_listed(struct hdfs_job *j, int r)
 {
     struct hdfs_listing *l = container_of(j, struct hdfs_listing, job);

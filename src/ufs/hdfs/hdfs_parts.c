@@ -99,7 +99,7 @@ static void on_first_part(struct hdfs_job *j, int r)
     if (!size || size != j->entry.identity.size)
         return hdfs_next(j, -EINVAL);
     if (i <= x->at)
-        return hdfs_next(j, hdfs_kept(x));
+        return hdfs_next(j, hdfs_restore(x));
     for (x->at = i; i < w->part_count && paths.n < JOIN_BYTES; i++)
         if (buf_printf(&paths, "%s/%s" PART_PATH, paths.n ? "," : "", x->op->ufs->prefix, x->upload,
                        w->parts[i].number) < 0)

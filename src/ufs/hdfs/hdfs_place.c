@@ -30,7 +30,7 @@ void hdfs_keep(struct hdfs_write *x, int result)
     memcpy(x->message, x->op->message, sizeof(x->message));
 }
 
-int hdfs_kept(struct hdfs_write *x)
+int hdfs_restore(struct hdfs_write *x)
 {
     memcpy(x->op->message, x->message, sizeof(x->message));
     return x->result;
@@ -38,7 +38,7 @@ int hdfs_kept(struct hdfs_write *x)
 
 static void on_tidied(struct hdfs_job *j, int r)
 {
-    web_job_end(&j->web, hdfs_kept(hdfs_write_of(j)));
+    web_job_end(&j->web, hdfs_restore(hdfs_write_of(j)));
 }
 
 void hdfs_next(struct hdfs_job *j, int result)
@@ -239,7 +239,7 @@ void hdfs_make_parent(struct hdfs_write *x)
         hdfs_next(&x->job, 0);
 }
 
-static void on_room(struct hdfs_job *j, int r)
+static void on_key_deleted(struct hdfs_job *j, int r)
 {
     struct hdfs_write *x = hdfs_write_of(j);
     if (r < 0)
@@ -248,12 +248,12 @@ static void on_room(struct hdfs_job *j, int r)
     hdfs_move_in(x);
 }
 
-static void make_room(struct hdfs_job *j, int r)
+static void delete_key(struct hdfs_job *j, int r)
 {
     if (r < 0)
         hdfs_next(j, r);
     else
-        hdfs_call(j, "DELETE", j->key, on_room);
+        hdfs_call(j, "DELETE", j->key, on_key_deleted);
 }
 
 /* The rename has failed, or its answer was lost. HttpFS replaces nothing: there the old file goes first. */
@@ -269,9 +269,9 @@ static void on_key_after(struct hdfs_job *j, int r)
     else if (r < 0 && r != -ENOENT)
         hdfs_next(j, r);
     else if (r == 0 && x->result == 0 && x->key_exists)
-        hdfs_call(j, "GETFILESTATUS", x->file, make_room);
+        hdfs_call(j, "GETFILESTATUS", x->file, delete_key);
     else
-        hdfs_next(j, hdfs_kept(x) < 0 ? x->result : -CV_UFS_FAILED);
+        hdfs_next(j, hdfs_restore(x) < 0 ? x->result : -CV_UFS_FAILED);
 }
 
 static void on_moved(struct hdfs_job *j, int r)
@@ -288,7 +288,7 @@ static void on_moved(struct hdfs_job *j, int r)
 void hdfs_move_in(struct hdfs_write *x)
 {
     if (x->key_exists && x->made.type == UFS_DIRECTORY)
-        return make_room(&x->job, x->job.entry.type == UFS_DIRECTORY ? 0 : -ENOTDIR);
+        return delete_key(&x->job, x->job.entry.type == UFS_DIRECTORY ? 0 : -ENOTDIR);
     hdfs_argument(&x->job, "destination", "/%s%s", x->op->ufs->prefix, x->job.key);
     if (x->key_exists)
         hdfs_argument(&x->job, "renameoptions", "OVERWRITE");

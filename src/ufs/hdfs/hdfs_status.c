@@ -31,12 +31,12 @@ uint64_t hdfs_number(const json_t *object, const char *name)
 
 static uint32_t look_up(const char *name, bool is_group)
 {
-    char room[LOOKUP_BYTES], *end;
+    char buffer[LOOKUP_BYTES], *end;
     struct passwd user, *found_user = NULL;
     struct group group, *found_group = NULL;
-    if (is_group && getgrnam_r(name, &group, room, sizeof(room), &found_group) == 0 && found_group)
+    if (is_group && getgrnam_r(name, &group, buffer, sizeof(buffer), &found_group) == 0 && found_group)
         return group.gr_gid;
-    if (!is_group && getpwnam_r(name, &user, room, sizeof(room), &found_user) == 0 && found_user)
+    if (!is_group && getpwnam_r(name, &user, buffer, sizeof(buffer), &found_user) == 0 && found_user)
         return user.pw_uid;
     unsigned long number = strtoul(name, &end, 10);
     return *name && !*end && number < UINT32_MAX ? (uint32_t)number : NOBODY;
@@ -51,14 +51,14 @@ static uint32_t id_of(struct owner *last, const char *name, bool is_group)
 
 void hdfs_owner_names(const struct ufs_attributes *a, char user[HDFS_NAME_BYTES], char group[HDFS_NAME_BYTES])
 {
-    char room[LOOKUP_BYTES];
+    char buffer[LOOKUP_BYTES];
     struct passwd u, *found_user = NULL;
     struct group g, *found_group = NULL;
     snprintf(user, HDFS_NAME_BYTES, "%u", a->uid);
     snprintf(group, HDFS_NAME_BYTES, "%u", a->gid);
-    if (getpwuid_r(a->uid, &u, room, sizeof(room), &found_user) == 0 && found_user)
+    if (getpwuid_r(a->uid, &u, buffer, sizeof(buffer), &found_user) == 0 && found_user)
         snprintf(user, HDFS_NAME_BYTES, "%s", u.pw_name);
-    if (getgrgid_r(a->gid, &g, room, sizeof(room), &found_group) == 0 && found_group)
+    if (getgrgid_r(a->gid, &g, buffer, sizeof(buffer), &found_group) == 0 && found_group)
         snprintf(group, HDFS_NAME_BYTES, "%s", g.gr_name);
 }
 

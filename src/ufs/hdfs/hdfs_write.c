@@ -100,7 +100,7 @@ static void on_destination(struct hdfs_job *j, int r)
     if (r == 0 && ufs_identity_equal(&j->entry.identity, x->w->from.identity))
         hdfs_next(j, HDFS_DONE);
     else
-        hdfs_next(j, r == 0 || r == -ENOENT ? hdfs_kept(x) : r);
+        hdfs_next(j, r == 0 || r == -ENOENT ? hdfs_restore(x) : r);
 }
 
 static void on_source(struct hdfs_job *j, int r)

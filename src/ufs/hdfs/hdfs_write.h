@@ -62,7 +62,7 @@ void hdfs_move_in(struct hdfs_write *x);
 void hdfs_next(struct hdfs_job *j, int result);
 /* Keep a call's result and message; and bring them back. */
 void hdfs_keep(struct hdfs_write *x, int result);
-int hdfs_kept(struct hdfs_write *x);
+int hdfs_restore(struct hdfs_write *x);
 /* Replace *path. Returns it. */
 const char *hdfs_path(char **path, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void hdfs_put_xattr(struct hdfs_job *j, const char *path, const struct ufs_xattr *xattr,

@@ -41,7 +41,7 @@ struct http_job {
     struct http_head *heads;
     unsigned running;
     int result;
-    char key[]; /* with room for a '/' */
+    char key[]; /* with a spare byte for a '/' */
 };
 
 static struct http_job *job_of(struct web_job *web)
@@ -56,7 +56,7 @@ static const char *manifest_of(const struct http_job *j)
 
 /* ---- requests ---- */
 
-/* Only the mount's own server gets the authorization. */
+/* Only the attachment's own server gets the authorization. */
 static void set_headers(struct web_job *web)
 {
     const struct http_store *s = web->op->ufs->impl;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Where a host gets keys that are not stored with a mount: a profile of its own, its identity in Kubernetes or another provider of
- * web identities, the role of its instance or container. All of it is read where it is used, by the user who runs the program: a
- * mount only says which of these is meant, never a command or a file.
+ * Where a host gets keys that are not stored with an attachment: a profile of its own, its identity in Kubernetes or another provider of
+ * web identities, the role of its instance or container. All of it is read where it is used, by the user who runs the program: an
+ * attachment only says which of these is meant, never a command or a file.
  *
  * Asking blocks (a process, other services): for file threads. s3_keys.h keeps what comes and asks again in time.
  */

@@ -17,7 +17,7 @@
 struct s3_page {
     XML_Parser parser;
     struct s3_page_entry *entries;
-    size_t count, room;
+    size_t count, capacity;
     struct s3_page_entry now; /* between <Contents> and </Contents> */
     bool in_contents, in_prefixes, url_encoded;
     bool is_listing;            /* the outermost element says so */
@@ -57,8 +57,8 @@ static void XMLCALL on_start(void *user, const char *name, const char **attribut
 static void XMLCALL on_text(void *user, const char *s, int n)
 {
     struct s3_page *p = user;
-    size_t room = VALUE_MAX - 1 - p->value_n;
-    if ((size_t)n > room) {
+    size_t left = VALUE_MAX - 1 - p->value_n;
+    if ((size_t)n > left) {
         p->error = -CV_BAD_MESSAGE;
         return;
     }
@@ -90,10 +90,10 @@ static void take_key(struct s3_page *p)
 
 static void add_entry(struct s3_page *p)
 {
-    if (p->count == p->room) {
-        p->room = p->room ? p->room * 2 : 1024;
+    if (p->count == p->capacity) {
+        p->capacity = p->capacity ? p->capacity * 2 : 1024;
         struct s3_page_entry *entries =
-            p->room > 2 * ENTRIES_MAX ? NULL : reallocarray(p->entries, p->room, sizeof(*entries));
+            p->capacity > 2 * ENTRIES_MAX ? NULL : reallocarray(p->entries, p->capacity, sizeof(*entries));
         if (!entries) {
             p->error = -CV_BAD_MESSAGE;
             return;

@@ -18,7 +18,7 @@
 /* What is known of one version of an object. A set of WAYS follows one another; the last goes when another comes. */
 struct s3_time {
     uint64_t hash; /* 0: free */
-    struct ufs_metadata kept;
+    struct ufs_metadata metadata;
 };
 
 struct s3_times_head {
@@ -69,13 +69,13 @@ static const struct s3_time *find(const struct s3_times *t, uint64_t hash)
 }
 
 /* Without memory it is asked for again next time. */
-static void note(struct s3_times *t, uint64_t hash, struct ufs_metadata kept)
+static void note(struct s3_times *t, uint64_t hash, struct ufs_metadata metadata)
 {
     if (!t->known && !(t->known = calloc(bound(ufs_times) / WAYS * WAYS, sizeof(*t->known))))
         return;
     struct s3_time *set = set_of(t, hash);
     memmove(set + 1, set, (WAYS - 1) * sizeof(*set));
-    set[0] = (struct s3_time){hash, kept};
+    set[0] = (struct s3_time){hash, metadata};
 }
 
 /* ---- questions ---------------------------------------------------------------------------------------------------------------- */
@@ -95,15 +95,15 @@ static struct s3_page_entry *entry_of(struct ufs_op *op)
 }
 
 /* Whoever may write to the bucket must not get a set-user-ID program out of that. */
-static void show(struct s3_times_run *run, size_t entry, struct ufs_metadata kept)
+static void show(struct s3_times_run *run, size_t entry, struct ufs_metadata metadata)
 {
     struct ufs_entry *e = &s3_page_entry(run->job->page, entry)->entry;
-    e->mtime_ns = kept.mtime_ns;
+    e->mtime_ns = metadata.mtime_ns;
     if (!run->job->op->attributes)
         return;
-    e->mode = kept.mode & ~(uint32_t)(e->type == UFS_DIRECTORY ? 0 : S_ISUID | S_ISGID);
-    e->uid = kept.uid;
-    e->gid = kept.gid;
+    e->mode = metadata.mode & ~(uint32_t)(e->type == UFS_DIRECTORY ? 0 : S_ISUID | S_ISGID);
+    e->uid = metadata.uid;
+    e->gid = metadata.gid;
 }
 
 /* A time may be missing. Missing permissions would open a private file to everybody, so the listing fails. */
@@ -178,7 +178,7 @@ static bool ask_some(struct s3_times_run *run)
         const struct s3_page_entry *e = &run->entries[run->next];
         const struct s3_time *t = find(&s3_of(run->job)->times, hash_of(e));
         if (t)
-            show(run, run->next, t->kept);
+            show(run, run->next, t->metadata);
         else if ((e->entry.type == UFS_FILE || run->job->op->attributes) && e->key_n > strlen(u->prefix))
             ask(run, u, run->next);
     }

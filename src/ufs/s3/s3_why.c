@@ -43,16 +43,16 @@ static const char *permission(const struct s3_job *j)
     }
 }
 
-static const char *advice_of(const struct s3_job *j, const char *code, char *room, size_t size)
+static const char *advice_of(const struct s3_job *j, const char *code, char *buffer, size_t size)
 {
     const struct ufs_http_request *q = &j->http;
     int64_t ahead_s = q->date_s ? (int64_t)(clock_wall_ns() / NS_PER_S) - q->date_s : 0;
     if (q->untrusted)
         return "if your own CA signed its certificate, give ca_file";
     if (q->result == 0 && q->status >= 400 && q->status <= 403 && llabs(ahead_s) > SKEW_S) {
-        snprintf(room, size, "this host's clock is %lld minutes %s: set it", llabs(ahead_s) / 60,
+        snprintf(buffer, size, "this host's clock is %lld minutes %s: set it", llabs(ahead_s) / 60,
                  ahead_s > 0 ? "fast" : "slow");
-        return room;
+        return buffer;
     }
     if (strcmp(code, "AccessDenied") == 0)
         return permission(j);
@@ -68,8 +68,8 @@ static const char *advice_of(const struct s3_job *j, const char *code, char *roo
 
 void s3_keep_refusal(struct s3_job *j, const char *code)
 {
-    char room[80];
-    const char *advice = advice_of(j, code, room, sizeof(room));
+    char buffer[80];
+    const char *advice = advice_of(j, code, buffer, sizeof(buffer));
     j->refusal[0] = '\0';
     if (j->http.result == 0)
         snprintf(j->refusal, sizeof(j->refusal), "%d %.60s%s%.90s", j->http.status, code, *advice ? ": " : "", advice);
@@ -79,8 +79,8 @@ void s3_explain(struct s3_job *j, const char *code, const char *text)
 {
     struct ufs_op *op = j->op;
     const struct ufs_http_request *q = &j->http;
-    char what[S3_HEADER_MAX], room[80];
-    const char *advice = advice_of(j, code, room, sizeof(room));
+    char what[S3_HEADER_MAX], buffer[80];
+    const char *advice = advice_of(j, code, buffer, sizeof(buffer));
     if (q->result == -CV_DEADLINE && *j->refusal) {
         snprintf(op->message, sizeof(op->message), "%s %.130s: timed out after %s", s3_kind_of(j)->method, q->url,
                  j->refusal);

@@ -12,7 +12,7 @@
 
 enum side { REAL, WITNESS, SIDES };
 
-struct attachment {
+struct mount {
     struct own *own;
     struct own_log *log;
     uint64_t session[SIDES];
@@ -22,7 +22,7 @@ struct attachment {
 struct world {
     struct rig rigs[SIDES];
     struct leases leases;
-    struct attachment attachments[MOUNTS];
+    struct mount mounts[MOUNTS];
     struct prng prng;
     uint64_t top[SIDES]; /* the directory that everything happens in */
     uint64_t now_ns;
@@ -54,15 +54,15 @@ static void leases_due(struct lease_holder *h, bool urgent)
 {
 }
 
-static void connect_attachments(struct world *w)
+static void connect_mounts(struct world *w)
 {
     leases_reset(&w->leases, 1);
     meta_on_leases(w->rigs[REAL].m, &(struct meta_lease_lock){leases_lock, leases_unlock, &w->leases});
-    for (struct attachment *m = w->attachments; m < w->attachments + MOUNTS; m++)
+    for (struct mount *m = w->mounts; m < w->mounts + MOUNTS; m++)
         leases_renew(&w->leases, m->session[REAL], LISTENS_FILES, m, 1);
 }
 
-/* The root, scratch space, or a mount that writes back. */
+/* The root, scratch space, or an attachment that writes back. */
 static uint64_t make_top(struct rig *g, uint64_t kind)
 {
     struct msg_attachment_add m = {
@@ -91,13 +91,13 @@ static void world_init(struct world *w, uint64_t seed)
         rig_init(&w->rigs[s], &(struct meta_options){.trash_ms = 1000});
         w->top[s] = make_top(&w->rigs[s], seed % 3);
         ck_ok(SEND(&w->rigs[s], setattr, .inode = w->top[s], .valid = SETATTR_MODE, .mode = 0777));
-        for (struct attachment *m = w->attachments; m < w->attachments + MOUNTS; m++) {
+        for (struct mount *m = w->mounts; m < w->mounts + MOUNTS; m++) {
             rig_open_session(&w->rigs[s], 0);
             m->session[s] = w->rigs[s].head.session;
         }
         w->rigs[s].head.session = 0;
     }
-    for (struct attachment *m = w->attachments; m < w->attachments + MOUNTS; m++) {
+    for (struct mount *m = w->mounts; m < w->mounts + MOUNTS; m++) {
         m->log = malloc(own_log_size());
         own_log_init(m->log);
         m->own = own_new(m->log, NULL, 0, 0);
@@ -105,12 +105,12 @@ static void world_init(struct world *w, uint64_t seed)
     }
     w->rigs[REAL].evict_chance = seed % 2 ? 3 : 0;
     ck_ok(leases_init(&w->leases, 1000, leases_due));
-    connect_attachments(w);
+    connect_mounts(w);
 }
 
 static void world_fini(struct world *w)
 {
-    for (struct attachment *m = w->attachments; m < w->attachments + MOUNTS; m++) {
+    for (struct mount *m = w->mounts; m < w->mounts + MOUNTS; m++) {
         own_free(m->own);
         free(m->log);
         buf_fini(&m->message);
@@ -132,7 +132,7 @@ static void execute_changes(struct world *w, const struct buf *message)
 }
 
 /* The mount's message goes one step: it is made, executed, or answered. */
-static void move_message(struct world *w, struct attachment *m)
+static void move_message(struct world *w, struct mount *m)
 {
     struct msg_changes changes;
     struct msg_changes_answer a;
@@ -153,7 +153,7 @@ static void move_message(struct world *w, struct attachment *m)
     }
 }
 
-static void deliver_calls(struct world *w, struct attachment *m)
+static void deliver_calls(struct world *w, struct mount *m)
 {
     struct lease_holder *h = leases_holder(&w->leases, m->session[REAL]);
     const struct wire_list notices = wire_list_of(&h->queue, h->queued);
@@ -169,14 +169,14 @@ static void fail_over(struct world *w)
     struct rig *g = &w->rigs[REAL];
     rig_close(g);
     rig_crash(g, roll(w, 2) ? g->committed : g->log_count);
-    for (struct attachment *m = w->attachments; m < w->attachments + MOUNTS; m++)
+    for (struct mount *m = w->mounts; m < w->mounts + MOUNTS; m++)
         m->answer.n = 0;
-    connect_attachments(w);
+    connect_mounts(w);
 }
 
 /* The mount's answer, if it gives one, is decoded into *ret and lies in q->answer. */
-static enum own_verdict ask_attachment(struct world *w, struct attachment *m, struct own_request *q,
-                                       const void *message, union meta_answer *ret)
+static enum own_verdict ask_mount(struct world *w, struct mount *m, struct own_request *q, const void *message,
+                                  union meta_answer *ret)
 {
     struct buf body cleanup(buf_fini) = {0};
     ck_ok(wire_encode(message_desc(q->type), message, &body));

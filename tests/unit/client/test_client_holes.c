@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Room and holes in libcurvine, against a small cluster in the process (client_rig.h). */
+/* Allocation and holes in libcurvine, against a small cluster in the process (client_rig.h). */
 #include "tests/unit/client/client_data.h"
 
 #define SPACE (MSG_block_space & 0x3f)
@@ -111,7 +111,7 @@ TEST(holes_are_counted_for_who_makes_them_only)
     end_file(cv, f);
 }
 
-TEST(allocating_room_has_no_holes_counted)
+TEST(allocating_space_has_no_holes_counted)
 {
     struct curvine *cv;
     struct curvine_file *f = begin(&cv, 1);

@@ -23,7 +23,7 @@ enum mutant {
     ANSWER_WITHOUT_STAMP,
     RENEWAL_BEFORE_NOTICES,
     NEW_LEADER_AT_ONCE,
-    VIEW_KEPT_BY_NEW_HOLDER,
+    VIEW_RETAINED_BY_NEW_HOLDER,
     MUTANTS
 };
 
@@ -123,7 +123,7 @@ static void receive(struct host *h)
     if (h->head == h->tail)
         return;
     const struct frame *f = &h->queue[h->head++ % QUEUE];
-    if (f->kind != ANSWER && f->holder != h->holder && w.mutant != VIEW_KEPT_BY_NEW_HOLDER)
+    if (f->kind != ANSWER && f->holder != h->holder && w.mutant != VIEW_RETAINED_BY_NEW_HOLDER)
         client_view_reset(h->view, w.now_ns);
     if (f->kind != ANSWER)
         h->holder = f->holder;

@@ -249,7 +249,7 @@ static void learn(struct sim *s, struct user *u, const union meta_answer *const 
     }
 }
 
-static int send_to(struct sim *s, enum side side, const struct attachment *m, uint16_t type, union meta_message message)
+static int send_to(struct sim *s, enum side side, const struct mount *m, uint16_t type, union meta_message message)
 {
     struct rig *g = &s->w.rigs[side];
     message.head.session = m->session[side];
@@ -269,7 +269,7 @@ static bool is_usable(struct sim *s, const struct user *u, const struct thing *t
     return t == u->file->thing || (SEND(g, getattr, .inode = t->inode[WITNESS]) == 0 && g->q.answer.getattr.attr.nlink);
 }
 
-static void move_request(struct sim *s, struct attachment *m, struct user *u)
+static void move_request(struct sim *s, struct mount *m, struct user *u)
 {
     struct world *w = &s->w;
     struct buf real cleanup(buf_fini) = {0}, witness cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
@@ -281,7 +281,7 @@ static void move_request(struct sim *s, struct attachment *m, struct user *u)
     union meta_answer early = {0};
     if (!u->passed)
         u->logged_before = own_state(m->own).logged;
-    enum own_verdict verdict = u->passed ? OWN_PASS : ask_attachment(w, m, &q, &messages[REAL], &early);
+    enum own_verdict verdict = u->passed ? OWN_PASS : ask_mount(w, m, &q, &messages[REAL], &early);
     u->passed = verdict == OWN_PASS;
     u->after = q.after;
     if (verdict == OWN_WAIT || (u->passed && own_state(m->own).committed < u->after))
@@ -297,7 +297,7 @@ static void move_request(struct sim *s, struct attachment *m, struct user *u)
             "the leader has a prefix");
     int expected = send_to(s, WITNESS, m, u->type, messages[WITNESS]);
     if (getenv("OWN_TRACE"))
-        printf("mount %td, user %u, %s: %s of %llu: %d, the witness %d\n", m - w->attachments, u->uid,
+        printf("mount %td, user %u, %s: %s of %llu: %d, the witness %d\n", m - w->mounts, u->uid,
                u->passed ? "leader" : "early", message_name(u->type), (unsigned long long)u->a->inode[REAL], q.result,
                expected);
     require(w, q.result == expected && (expected || same_answer(u->type, answer, &w->rigs[WITNESS].q.answer)),
@@ -311,7 +311,7 @@ static void move_request(struct sim *s, struct attachment *m, struct user *u)
 
 /* ---- trouble ---- */
 
-static void drain(struct world *w, struct attachment *m)
+static void drain(struct world *w, struct mount *m)
 {
     for (int n = 0; !w->broken && own_state(m->own).committed < own_state(m->own).logged; n++) {
         require(w, n < 3 * STEPS, "the log gets told");
@@ -320,7 +320,7 @@ static void drain(struct world *w, struct attachment *m)
 }
 
 /* rig_crash() leaves the sessions untold, so nothing is purged before this. */
-static void reassert_files(struct sim *s, struct attachment *m, const struct user *u)
+static void reassert_files(struct sim *s, struct mount *m, const struct user *u)
 {
     struct buf list cleanup(buf_fini) = {0};
     uint32_t count = 0;
@@ -329,13 +329,13 @@ static void reassert_files(struct sim *s, struct attachment *m, const struct use
             count += rec_held_handle_append(
                          &list, &(struct rec_held_handle){f->handle[REAL], f->thing->inode[REAL], f->flags}) == 0;
     const union meta_message message = {.reassert.handles = wire_list_of(&list, count)};
-    ck_assert_int_eq(ask_attachment(&s->w, m, &(struct own_request){.type = MSG_reassert}, &message, NULL), OWN_PASS);
+    ck_assert_int_eq(ask_mount(&s->w, m, &(struct own_request){.type = MSG_reassert}, &message, NULL), OWN_PASS);
     drain(&s->w, m);
     require(&s->w, send_to(s, REAL, m, MSG_reassert, message) == 0, "handles are told again");
 }
 
 /* Times included, which the witness cannot know. */
-static void compare_with_leader(struct sim *s, struct attachment *m)
+static void compare_with_leader(struct sim *s, struct mount *m)
 {
     drain(&s->w, m);
     for (const struct thing *t = s->things; t < s->things + s->count; t++) {
@@ -350,14 +350,14 @@ static void compare_with_leader(struct sim *s, struct attachment *m)
     }
 }
 
-static void make_trouble(struct sim *s, struct attachment *m)
+static void make_trouble(struct sim *s, struct mount *m)
 {
     struct world *w = &s->w;
     switch (roll(w, 12)) {
     case 0:
         fail_over(w);
         for (int k = 0; k < MOUNTS; k++)
-            reassert_files(s, &w->attachments[k], &s->users[k]);
+            reassert_files(s, &w->mounts[k], &s->users[k]);
         break;
     case 1: m->answer.n = 0; break;
     case 2:
@@ -373,7 +373,7 @@ static void make_trouble(struct sim *s, struct attachment *m)
 }
 
 /* The host sleeps, and then sends a log that lacks a change. */
-static void end_badly(struct sim *s, struct attachment *m)
+static void end_badly(struct sim *s, struct mount *m)
 {
     struct world *w = &s->w;
     struct msg_changes changes;
@@ -400,15 +400,15 @@ static const char *simulate(uint64_t seed)
     for (int step = 0; step < STEPS && !w->broken; step++, w->now_ns += NS_PER_MS) {
         uint32_t k = roll(w, second_rare) == 0, what = roll(w, 100);
         if (what < 55)
-            move_request(s, &w->attachments[k], &s->users[k]);
+            move_request(s, &w->mounts[k], &s->users[k]);
         else if (what < 88)
-            move_message(w, &w->attachments[roll(w, 4) == 0]);
+            move_message(w, &w->mounts[roll(w, 4) == 0]);
         else if (what < 96)
-            deliver_calls(w, &w->attachments[roll(w, MOUNTS)]);
+            deliver_calls(w, &w->mounts[roll(w, MOUNTS)]);
         else
-            make_trouble(s, &w->attachments[k]);
+            make_trouble(s, &w->mounts[k]);
     }
-    for (struct attachment *m = w->attachments; m < w->attachments + MOUNTS; m++) {
+    for (struct mount *m = w->mounts; m < w->mounts + MOUNTS; m++) {
         compare_with_leader(s, m);
         end_badly(s, m);
     }

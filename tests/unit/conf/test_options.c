@@ -68,7 +68,7 @@ TEST(options_have_the_defaults_of_their_rows)
     ck_assert(o->on);
     ck_assert_uint_eq(o->count, 5);
     ck_assert_uint_eq(o->total, 200000);
-    ck_assert_uint_eq(o->room_bytes, 64ull << 20);
+    ck_assert_uint_eq(o->size_bytes, 64ull << 20);
     ck_assert_uint_eq(o->wait_ms, 3000);
     ck_assert_str_eq(o->name, "nobody");
     ck_assert_uint_eq(o->hosts.n, 2);
@@ -81,13 +81,13 @@ TEST(options_have_the_defaults_of_their_rows)
 TEST(a_file_fills_typed_fields_and_later_layers_win)
 {
     struct config *c cleanup(config_free_p) = fresh();
-    ck_assert_int_eq(load(c, "fake:\n  on: no\n  count: 7\n  room_bytes: 1GiB\n  wait_ms: 5m\n  name: 'x y'\n"
+    ck_assert_int_eq(load(c, "fake:\n  on: no\n  count: 7\n  size_bytes: 1GiB\n  wait_ms: 5m\n  name: 'x y'\n"
                              "  hosts: [one, two, three]\n  fruit: apple\nlog:\n  level: debug\n"),
                      0);
     const struct fake_options *o = config_options(c, fake);
     ck_assert(!o->on);
     ck_assert_uint_eq(o->count, 7);
-    ck_assert_uint_eq(o->room_bytes, 1ull << 30);
+    ck_assert_uint_eq(o->size_bytes, 1ull << 30);
     ck_assert_uint_eq(o->wait_ms, 300000);
     ck_assert_str_eq(o->name, "x y");
     ck_assert_uint_eq(o->hosts.n, 3);
@@ -137,7 +137,7 @@ TEST(bad_values_are_refused_with_what_is_allowed)
                      "f.yaml:2: fake.fruit: 'plum' is not allowed: one of apple, red-pear (default red-pear)\n");
     static const char *const bad[] = {
         "count: -1",      "count: +1",     "count: 1.5", "count: ' 1'",     "count: 99999999999999999999",
-        "room_bytes: 1X", "on: maybe",     "name: ''",   "name: \"a\\nb\"", "hosts: []",
+        "size_bytes: 1X", "on: maybe",     "name: ''",   "name: \"a\\nb\"", "hosts: []",
         "hosts: [a, '']", "hosts: 'a,,b'", "total: ''",  "wait_ms: s",      "total: 0x10",
     };
     for (size_t i = 0; i < array_size(bad); i++) {

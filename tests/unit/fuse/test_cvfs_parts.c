@@ -112,16 +112,16 @@ TEST(nodes_remember_versions_until_forgotten)
 TEST(nodes_that_are_not_open_are_bounded)
 {
     static struct cvfs_nodes n;
-    uint64_t kept = 0;
+    uint64_t cached = 0;
     ck_assert_int_eq(cvfs_nodes_init(&n), 0);
     for (uint64_t i = 1; i <= 400000; i++) {
         opens_with(&n, i, 1);
         cvfs_node_close(&n, i, O_RDONLY);
     }
     for (uint32_t i = 0; i < CVFS_NODE_SHARDS; i++)
-        kept += n.shards[i].count;
-    ck_assert_uint_le(kept, bound(cvfs_nodes));
-    ck_assert_uint_ge(kept, bound(cvfs_nodes) / 2);
+        cached += n.shards[i].count;
+    ck_assert_uint_le(cached, bound(cvfs_nodes));
+    ck_assert_uint_ge(cached, bound(cvfs_nodes) / 2);
     cvfs_nodes_fini(&n);
 }
 

@@ -497,7 +497,7 @@ LOOP_TEST(io_sends_a_file_that_is_not_cached)
 }
 
 /* A file thread finds the socket full, and the peer empties it before the loop hears from that thread. */
-LOOP_TEST(io_sends_a_file_when_room_came_meanwhile)
+LOOP_TEST(io_sends_a_file_when_the_socket_drained_meanwhile)
 {
     int fd[2], left = 1;
     char byte, filler[4096] = {0};
@@ -727,7 +727,7 @@ LOOP_TEST(loop_stop_waits_for_work_that_has_begun)
     ck_assert_int_gt(cancelled, 0);
 }
 
-/* More ops in a turn than the queue has room for, then cancelled the same way. */
+/* More ops in a turn than the queue holds, then cancelled the same way. */
 LOOP_TEST(io_takes_more_ops_than_the_queue_holds)
 {
     enum { N = 3000 };

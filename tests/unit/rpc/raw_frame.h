@@ -32,17 +32,17 @@ static inline void raw_send(int fd, uint16_t type, const void *body, size_t n, c
 }
 
 /* More of what the other end says: at least a byte, 0: it ended, -1: nothing within timeout_ms. */
-static inline ssize_t raw_receive(int fd, uint8_t *out, size_t room, int timeout_ms)
+static inline ssize_t raw_receive(int fd, uint8_t *out, size_t size, int timeout_ms)
 {
     struct pollfd p = {.fd = fd, .events = POLLIN};
     if (poll(&p, 1, timeout_ms) == 0)
         return -1;
-    ssize_t n = recv(fd, out, room, 0);
+    ssize_t n = recv(fd, out, size, 0);
     return n < 0 ? 0 : n;
 }
 
 /* The next frame whole, body and data in out. Returns false when there is none: the connection ended, or timeout_ms. */
-static inline bool raw_frame(int fd, struct frame_header *h, uint8_t *out, size_t room, int timeout_ms)
+static inline bool raw_frame(int fd, struct frame_header *h, uint8_t *out, size_t size, int timeout_ms)
 {
     uint8_t head[FRAME_HEADER_SIZE];
     size_t got = 0, all = FRAME_HEADER_SIZE;
@@ -56,7 +56,7 @@ static inline bool raw_frame(int fd, struct frame_header *h, uint8_t *out, size_
         if (got == FRAME_HEADER_SIZE) {
             ck_assert_int_eq(frame_decode(head, h), 0);
             all += h->body_len + h->data_len;
-            ck_assert_uint_le(all - FRAME_HEADER_SIZE, room);
+            ck_assert_uint_le(all - FRAME_HEADER_SIZE, size);
         }
     }
     return true;

@@ -182,7 +182,7 @@ struct caller {
     const char *address;
     _Atomic uint32_t crc, data_n;
     _Atomic int fd; /* that came with the answer */
-    uint8_t *kept;  /* the answer's buffer */
+    uint8_t *held;  /* the answer's buffer */
     const uint8_t *data;
 };
 
@@ -354,7 +354,7 @@ static void on_single(struct rpc_call *call, int result, const struct rpc_frame 
         c->crc = crc32c(0, f->data, f->header.data_len);
         c->fd = f->fd_count ? take_fd(f->fds[0]) : -1;
         c->data = f->data;
-        c->kept = rpc_client_take_buffer(c->client);
+        c->held = rpc_client_take_buffer(c->client);
     }
     atomic_store(&c->finished, true);
 }
@@ -546,17 +546,17 @@ TEST_TIMEOUT(data_goes_out_of_files_and_memory, 60)
             ck_assert_int_eq(call_once(&c, MSG_getattr, 0, 5 * NS_PER_S), 0);
             ck_assert_uint_eq(c.data_n, 300000);
             ck_assert_uint_eq(c.crc, crc32c(0, bytes + 100, 300000));
-            ck_assert_uint_eq(c.crc, crc32c(0, c.data, 300000)); /* kept */
-            rpc_buffer_free(c.kept);
+            ck_assert_uint_eq(c.crc, crc32c(0, c.data, 300000)); /* the buffer is still held */
+            rpc_buffer_free(c.held);
             ask.data = bytes;
             ask.data_n = 399999;
             ck_assert_int_eq(call_once(&c, MSG_setxattr, 0, 5 * NS_PER_S), 0);
             ck_assert_uint_eq(c.crc, crc32c(0, bytes, 399999));
-            rpc_buffer_free(c.kept);
+            rpc_buffer_free(c.held);
             ask.data_n = 0;
         }
         ck_assert_int_eq(call_once(&c, MSG_listxattr, 0, 5 * NS_PER_S), 0);
-        ck_assert_ptr_null(c.kept);
+        ck_assert_ptr_null(c.held);
         uint8_t some[1000];
         ck_assert_int_eq(pread(c.fd, some, sizeof(some), 5000), sizeof(some));
         ck_assert_mem_eq(some, bytes + 5000, sizeof(some));
@@ -571,7 +571,7 @@ TEST_TIMEOUT(data_goes_out_of_files_and_memory, 60)
         memset(bytes + 1000, 0, 300000);
         ck_assert_int_eq(call_once(&c, MSG_getattr, 0, 5 * NS_PER_S), 0);
         ck_assert_uint_eq(c.crc, crc32c(0, bytes + 100, 300000));
-        rpc_buffer_free(c.kept);
+        rpc_buffer_free(c.held);
         ck_assert_int_eq(c.connects, 2);
         caller_stop(&c);
         server_stop(&s);

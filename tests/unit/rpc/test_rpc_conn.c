@@ -21,9 +21,9 @@ struct end {
     uint64_t next_id;       /* of the frame expected next */
     uint64_t stop_at;       /* close both ends after so many frames; 0: never */
     struct end *other;
-    uint8_t *kept[8]; /* buffers taken */
-    const uint8_t *kept_data[8];
-    unsigned kept_count;
+    uint8_t *held[8]; /* buffers taken */
+    const uint8_t *held_data[8];
+    unsigned held_count;
     bool keeps;
     int fds[8];
     unsigned fd_count;
@@ -55,8 +55,8 @@ static void on_frame(struct rpc_conn *c, const struct rpc_frame *f, void *user)
     e->frames++;
     e->bytes += f->header.data_len;
     check_data(f, f->data);
-    if (e->keeps && e->kept_count < 8 && (e->kept[e->kept_count] = rpc_conn_take_buffer(c)))
-        e->kept_data[e->kept_count++] = f->data;
+    if (e->keeps && e->held_count < 8 && (e->held[e->held_count] = rpc_conn_take_buffer(c)))
+        e->held_data[e->held_count++] = f->data;
     if (f->header.flags & FRAME_FDS && e->takes_fds)
         e->fds[e->fd_count++] = take_fd(f->fds[0]);
     if (e->pause_after && e->frames == e->pause_after)
@@ -143,11 +143,11 @@ LOOP_TEST(rpc_conn_lets_frames_keep_their_buffer)
     for (uint64_t i = 0; i < 6; i++)
         ck_assert_int_eq(send_data(&ends[0], i, i % 2 ? 200000 : 1000), 0);
     run_loop(loop);
-    ck_assert_uint_eq(ends[1].kept_count, 3); /* small ones have none of their own */
+    ck_assert_uint_eq(ends[1].held_count, 3); /* small ones have none of their own */
     for (unsigned k = 0; k < 3; k++) {
         struct rpc_frame f = {.header = {.request_id = 2 * k + 1, .data_len = 200000}};
-        check_data(&f, ends[1].kept_data[k]);
-        rpc_buffer_free(ends[1].kept[k]);
+        check_data(&f, ends[1].held_data[k]);
+        rpc_buffer_free(ends[1].held[k]);
     }
     check_ended();
 }

@@ -11,13 +11,13 @@
 #define MESSAGES_MAX 0x10000
 
 /* What a test allocates stays reachable to its end, so that it is no leak. */
-static void *kept[1 << 20];
-static int kept_count;
+static void *allocations[1 << 20];
+static int allocation_count;
 
 static void *keep(void *p)
 {
-    ck_assert_int_lt(kept_count, 1 << 20);
-    return kept[kept_count++] = p;
+    ck_assert_int_lt(allocation_count, 1 << 20);
+    return allocations[allocation_count++] = p;
 }
 
 /* Fill a record with values that depend on their place, lists with two records. */
