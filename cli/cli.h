@@ -21,11 +21,14 @@
  *         return cli_print(cli, out);
  *     }
  *
- * One thread, but for what works in a crew (cli/thread_pool.h). Results go to stdout, in the form asked for (cli/out.h); everything else to stderr. Each line calls those below it:
+ * A command runs on one thread, unless it uses a thread pool (cli/thread_pool.h). Results go to stdout, in the form asked for
+ * (cli/out.h); everything else to stderr. Each line calls those below it:
  *
  *      cv.c            main: which command, and its function
  *      cmd_*.c         the commands, one file each, or one for those that share much
- *      (all others)    what several commands share: connect, mounts, copy, raft_view ...
+ *      FOLDER/         a family of commands, and their helpers: bench, cluster, config, dash, doctor, fs, fsck, jobs,
+ *                      mount, node, raft, support, sync, trash
+ *      (all others)    what several families share: connect, mounts, out, progress, thread_pool ...
  *      cli_config.c    the configuration                 local.c  a cluster of this machine
  *      cli_option.c    options, deadlines, wrong usage
  *      cli_help.c      help                              cli_say.c  results, what failed

@@ -181,12 +181,12 @@ const char *cli_typed(struct cli *cli, const char *text)
         buf_fini(&b);
         return text;
     }
-    struct cli_text *kept = malloc(sizeof(*kept) + b.n);
-    if (kept) {
-        memcpy(kept->text, b.p, b.n);
-        kept->next = cli->texts;
-        cli->texts = kept;
+    struct cli_text *stored = malloc(sizeof(*stored) + b.n);
+    if (stored) {
+        memcpy(stored->text, b.p, b.n);
+        stored->next = cli->texts;
+        cli->texts = stored;
     }
     buf_fini(&b);
-    return kept ? kept->text : text;
+    return stored ? stored->text : text;
 }

@@ -40,7 +40,7 @@ struct cluster_view {
 int cluster_view_look(struct cli *cli, uint32_t patience_ms, struct cluster_view *v);
 /* The same once, leader or not: for half a second at most. */
 int cluster_view_glance(struct cli *cli, struct cluster_view *v);
-/* Ask all again, and another one. Without room nothing is asked. */
+/* Ask all again, and another one. Without a free slot nothing is asked. */
 void cluster_view_add(struct cli *cli, struct cluster_view *v, const char *address);
 void cluster_view_fini(struct cluster_view *v);
 

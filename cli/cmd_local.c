@@ -261,7 +261,7 @@ static void add_process(struct out *o, const char *name, pid_t pid)
         out_text(o, NULL);
 }
 
-static int add_attachment(const struct host_mount *m, pid_t pid, void *arg)
+static int add_mount(const struct host_mount *m, pid_t pid, void *arg)
 {
     char name[4200];
     snprintf(name, sizeof(name), "cv-fuse %s", m->point);
@@ -296,7 +296,7 @@ int cmd_local_status(struct cli *cli, int argc, char **argv)
         snprintf(log, sizeof(log), "%s/log/%.23s.log", dir, d->name);
         out_text(o, log);
     }
-    local_each_mount(dir, add_attachment, o);
+    local_each_mount(dir, add_mount, o);
     status = cli_print(cli, o);
     if (status == CLI_OK && running < all) {
         cli_say(cli, "\n  try: cv local up\n");

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv sync, cv diff: the differences between a mounted store and the namespace. The master lists each directory that was
+ * cv sync, cv diff: the differences between an attached store and the namespace. The master lists each directory that was
  * listed before, many at the same time, and says what differs; with sync it takes the differences over.
  */
 #include <errno.h>
@@ -30,7 +30,7 @@ struct sync {
     struct thread_pool pool;
     pthread_mutex_t lock; /* guards what follows */
     struct out *out;
-    uint64_t directories, added, changed, gone, kept, left_out, unnamed;
+    uint64_t directories, added, changed, gone, unsaved, left_out, unnamed;
     int status;
     _Atomic bool unanswered; /* by the store */
 };
@@ -75,7 +75,7 @@ static void add_changes(struct sync *s, const struct task *t, const struct msg_c
     s->added += a->added;
     s->changed += a->changed;
     s->gone += a->gone;
-    s->kept += a->kept;
+    s->unsaved += a->kept;
     s->left_out += a->left_out;
     s->unnamed += all - a->changes.count;
 }
@@ -128,8 +128,8 @@ static void summary(const struct sync *s, uint64_t began_ns)
     out_format_duration((clock_ns() - began_ns) / NS_PER_MS, took, sizeof(took));
     if (s->unnamed)
         cli_say(s->cli, "%llu more changes are not listed\n", (unsigned long long)s->unnamed);
-    if (s->kept)
-        cli_say(s->cli, "%llu were changed here, too, and are kept as they are here\n", (unsigned long long)s->kept);
+    if (s->unsaved)
+        cli_say(s->cli, "%llu were changed here, too, and are kept as they are here\n", (unsigned long long)s->unsaved);
     if (s->left_out)
         cli_say(s->cli, "%llu left out: links, devices or names that are too long cannot be shown here\n",
                 (unsigned long long)s->left_out);
@@ -200,7 +200,7 @@ static int run(struct cli *cli, int argc, char **argv, bool diff, bool *differs)
     s.cv = cv;
     interrupt_catch(tell, &s);
     status = sync_all(&s, argv + optind);
-    *differs = s.added || s.changed || s.gone || s.kept;
+    *differs = s.added || s.changed || s.gone || s.unsaved;
     return status;
 }
 

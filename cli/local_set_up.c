@@ -29,7 +29,7 @@
 #define PORT_FIRST   15000u /* below those that the kernel gives to outgoing connections */
 #define PORT_END     32000u
 #define PORT_TRIES   200
-#define PATH_ROOM    (LOCAL_DIR_MAX + 32)
+#define PATH_SIZE    (LOCAL_DIR_MAX + 32)
 
 static bool is_free(unsigned port)
 {
@@ -43,7 +43,7 @@ static bool is_free(unsigned port)
 static int open_turn(void)
 {
     const char *dir = getenv("XDG_RUNTIME_DIR");
-    char path[PATH_ROOM];
+    char path[PATH_SIZE];
     struct stat st;
     snprintf(path, sizeof(path), "%s/cv-local-port.%u", dir && *dir ? dir : "/tmp", (unsigned)geteuid());
     int fd cleanup(closep) = open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
@@ -119,7 +119,7 @@ static const char *of_node(const char *folder, unsigned node, char out[24])
 /* A text as YAML has it between quotes: paths may contain anything. */
 static __attribute__((format(printf, 2, 3))) void put_quoted(FILE *f, const char *format, ...)
 {
-    char text[PATH_ROOM + 32];
+    char text[PATH_SIZE + 32];
     va_list args;
     va_start(args, format);
     vsnprintf(text, sizeof(text), format, args);
@@ -160,7 +160,7 @@ static void write_node(FILE *f, const char *dir, unsigned node, unsigned masters
 
 static int write_config(const char *dir, unsigned node, unsigned masters, uint64_t capacity)
 {
-    char path[PATH_ROOM];
+    char path[PATH_SIZE];
     local_config(dir, node, path, sizeof(path));
     FILE *f = begin_file(path);
     if (!f)
@@ -196,7 +196,7 @@ static int write_config(const char *dir, unsigned node, unsigned masters, uint64
 /* curvine.yaml last: when it is there, all are, and are the user's from then on. */
 static int write_configs(const char *dir, unsigned masters, uint64_t capacity)
 {
-    char path[PATH_ROOM];
+    char path[PATH_SIZE];
     local_config(dir, 1, path, sizeof(path));
     if (access(path, F_OK) == 0)
         return 0;
@@ -254,7 +254,7 @@ struct set_up {
 static int write_peer(struct set_up *s, unsigned node)
 {
     struct config *c cleanup(config_free_p) = NULL;
-    char path[PATH_ROOM];
+    char path[PATH_SIZE];
     local_config(s->dir, node, path, sizeof(path));
     int r = config_new(s->cli->sections, &c);
     if (r == 0)
@@ -289,7 +289,7 @@ static void peer(const struct set_up *s, unsigned node, char *out, size_t size)
 
 static int format_node(const struct set_up *s, unsigned node)
 {
-    char config[PATH_ROOM], self[64];
+    char config[PATH_SIZE], self[64];
     local_config(s->dir, node, config, sizeof(config));
     peer(s, node, self, sizeof(self));
     const char *const single[] = {"cv-journal", "format", "--cluster", s->id, "--single", "--config", config, NULL};
@@ -302,7 +302,7 @@ static int format_node(const struct set_up *s, unsigned node)
 
 static int format_all(const struct set_up *s)
 {
-    char config[PATH_ROOM], data[PATH_ROOM];
+    char config[PATH_SIZE], data[PATH_SIZE];
     local_config(s->dir, 1, config, sizeof(config));
     snprintf(data, sizeof(data), "%s/worker", s->dir);
     const char *const worker[] = {"cv-worker", "--config", config, "format", "--cluster", s->id, "--dir", data, NULL};
@@ -316,7 +316,7 @@ static int format_all(const struct set_up *s)
 
 static int make_dirs(const char *dir, unsigned masters)
 {
-    char path[PATH_ROOM], name[24];
+    char path[PATH_SIZE], name[24];
     int r = make_dir(dir);
     for (unsigned node = 1; r == 0 && node <= masters; node++) {
         snprintf(path, sizeof(path), "%s/%s", dir, of_node("run", node, name));
@@ -348,7 +348,7 @@ static int check_nobodys(struct cli *cli, const char *dir, unsigned masters)
 
 int local_set_up(struct cli *cli, const char *dir, unsigned masters, uint64_t capacity)
 {
-    char path[PATH_ROOM], done[PATH_ROOM], id[UUID_STRING];
+    char path[PATH_SIZE], done[PATH_SIZE], id[UUID_STRING];
     struct local_daemon daemons[LOCAL_DAEMONS_MAX];
     bool again = false;
     snprintf(path, sizeof(path), "%s/cluster-id.new", dir);

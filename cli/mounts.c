@@ -63,12 +63,12 @@ int mounts_each(int (*each)(const struct host_mount *m, void *arg), void *arg)
 {
     FILE *f = fopen("/proc/self/mountinfo", "re");
     char *line = NULL;
-    size_t room = 0;
+    size_t capacity = 0;
     struct host_mount m;
     int r = 0;
     if (!f)
         return -errno;
-    while (r == 0 && getline(&line, &room, f) > 0)
+    while (r == 0 && getline(&line, &capacity, f) > 0)
         if (parse(line, &m))
             r = each(&m, arg);
     free(line);
@@ -241,7 +241,7 @@ static bool link_is_below(int dir_fd, const char *name, const char *point)
 static bool has_mapping(int proc_fd, const char *point)
 {
     char needle[4100], *line = NULL;
-    size_t room = 0;
+    size_t capacity = 0;
     bool found = false;
     int fd = openat(proc_fd, "maps", O_RDONLY | O_CLOEXEC);
     FILE *f = fd < 0 ? NULL : fdopen(fd, "re");
@@ -250,7 +250,7 @@ static bool has_mapping(int proc_fd, const char *point)
         return false;
     }
     snprintf(needle, sizeof(needle), " %s/", point);
-    while (!found && getline(&line, &room, f) > 0)
+    while (!found && getline(&line, &capacity, f) > 0)
         found = strstr(line, needle) != NULL;
     free(line);
     fclose(f);
@@ -314,10 +314,10 @@ pid_t mounts_elsewhere(const struct host_mount *m)
         snprintf(device, sizeof(device), " %s ", m->point);
     for (struct dirent *e; d && !found && (e = readdir(d));) {
         char path[64], *line = NULL;
-        size_t room = 0;
+        size_t capacity = 0;
         snprintf(path, sizeof(path), "/proc/%.20s/mountinfo", e->d_name);
         FILE *f = isdigit((unsigned char)e->d_name[0]) ? fopen(path, "re") : NULL;
-        while (f && !found && getline(&line, &room, f) > 0)
+        while (f && !found && getline(&line, &capacity, f) > 0)
             if (strstr(line, device) && strstr(line, " " TYPE " "))
                 found = (pid_t)strtol(e->d_name, NULL, 10);
         free(line);

@@ -145,16 +145,16 @@ static struct cell *add_cell(struct out *o, enum cell_kind kind, const char *tex
         return NULL;
     if (o->flows && o->n == FLOW_ROWS * o->n_columns) /* not with the last cell of a row: it may still get a colour */
         print_rows(o);
-    if (o->n == o->room) {
-        uint32_t room = max(o->room * 2, 64u);
-        struct cell *cells = realloc(o->cells, room * sizeof(*cells));
+    if (o->n == o->capacity) {
+        uint32_t capacity = max(o->capacity * 2, 64u);
+        struct cell *cells = realloc(o->cells, capacity * sizeof(*cells));
         if (cells) {
             o->cells = cells;
-            o->room = room;
+            o->capacity = capacity;
         }
     }
     size_t at = o->texts.n;
-    if (o->n == o->room || at > UINT32_MAX || (text && buf_append(&o->texts, text, strlen(text) + 1) < 0)) {
+    if (o->n == o->capacity || at > UINT32_MAX || (text && buf_append(&o->texts, text, strlen(text) + 1) < 0)) {
         o->broken = true;
         return NULL;
     }

@@ -36,7 +36,7 @@ struct out {
     uint32_t n_columns;
     bool record, broken; /* broken: memory ran out; cells are no longer taken, columns would be off */
     struct cell *cells;  /* row by row */
-    uint32_t n, room;
+    uint32_t n, capacity;
     struct buf texts;
     struct out_child *children;
     uint32_t n_children;

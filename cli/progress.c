@@ -27,7 +27,7 @@ static unsigned terminal_width(FILE *to)
     return n ? n : 80;
 }
 
-/* Bytes a second over the samples kept; p->mutex is held. */
+/* Bytes a second over the stored samples; p->mutex is held. */
 static uint64_t rate_now(struct progress *p, uint64_t now, uint64_t bytes)
 {
     unsigned at = p->samples % PROGRESS_SAMPLES;

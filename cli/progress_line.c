@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * One line of progress as text. A live line is made of segments, each with a rank: while the line is too wide, the one of
- * lowest rank goes; the bar takes what room is left.
+ * lowest rank goes; the bar takes the remaining width.
  *
  *      load  ███████▌░░░░░░░  52%  1.2/2.3 GiB  1204/3000 files  512 MiB/s  ETA 2m5s  2 failed
  */

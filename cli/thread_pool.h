@@ -9,11 +9,11 @@
 #define THREAD_POOL_QUEUE 256
 
 struct thread_pool {
-    void (*run)(void *task); /* on a thread of the crew; the task is its to free */
+    void (*run)(void *task); /* runs on a thread of the pool, and frees the task */
     pthread_t threads[THREAD_POOL_MAX];
     unsigned n_threads;
     pthread_mutex_t mutex; /* guards everything below */
-    pthread_cond_t work, room;
+    pthread_cond_t work, not_full;
     void *queue[THREAD_POOL_QUEUE];
     unsigned first, count;
     bool ending;

@@ -79,7 +79,7 @@ static int in_namespace(struct bench *b, const char *dir)
 }
 
 /* The mount that holds a directory. */
-static bool find_attachment(const char *dir, struct host_mount *ret)
+static bool find_mount(const char *dir, struct host_mount *ret)
 {
     char path[PATH_MAX];
     if (!realpath(dir, path))
@@ -99,7 +99,7 @@ static int in_directory(struct bench *b, const char *dir)
     bench_watch_start(b->cli, dir);
     if (mkdir(dir, 0700) < 0)
         return bench_report(b, -errno, NULL);
-    b->through = find_attachment(dir, &mount) ? mount.type : NULL;
+    b->through = find_mount(dir, &mount) ? mount.type : NULL;
     bench_local_init(&local, open(dir, O_DIRECTORY | O_CLOEXEC));
     local.target.open_flags = b->o.direct ? O_DIRECT : 0;
     int r = local.dir_fd < 0 ? -errno : run_tests(b, &local.target);

@@ -249,7 +249,8 @@ static void name_things(struct layers *l)
     snprintf(l->point, sizeof(l->point), "%s/%s", tmp && *tmp ? tmp : "/tmp", l->b.scratch);
     l->attachment.uri = l->b.target;
     l->attachment.path = l->path;
-    snprintf(leftovers, sizeof(leftovers), "the object %s, and the mounts of that name (cv mount)", l->b.scratch);
+    snprintf(leftovers, sizeof(leftovers), "the object %s, and the attachment and mount of that name (cv mount)",
+             l->b.scratch);
     bench_watch_start(l->b.cli, leftovers);
 }
 

@@ -141,12 +141,12 @@ static int print_nodes(struct screen *s, bool unhealthy)
     struct cluster_look *l = s->look;
     struct out *all cleanup(out_free_p) = take(l->table);
     uint32_t count = l->master_count.all + l->journal_count.all + l->worker_count.all;
-    uint32_t room = SCREEN_LINES - min(s->lines + 2, (unsigned)SCREEN_LINES);
-    if (!unhealthy && count <= room) {
+    uint32_t lines_left = SCREEN_LINES - min(s->lines + 2, (unsigned)SCREEN_LINES);
+    if (!unhealthy && count <= lines_left) {
         put(s, BOLD, "nodes:");
         return cli_print(l->cli, take(all));
     }
-    if (l->unhealthy_count && (unhealthy || l->unhealthy_count <= max(room, (uint32_t)NODES_LEAST))) {
+    if (l->unhealthy_count && (unhealthy || l->unhealthy_count <= max(lines_left, (uint32_t)NODES_LEAST))) {
         put(s, BOLD, "unhealthy nodes:");
         return cli_print(l->cli, take(l->unhealthy));
     }

@@ -62,7 +62,7 @@ static void watch_fini(struct watch *w)
 /* ---- samples ---------------------------------------------------------------------------------------------------- */
 
 /* The mount that a path is in. */
-static int find_attachment(struct watch *w, const char *path)
+static int find_mount(struct watch *w, const char *path)
 {
     static const char hint[] = "cv mount lists the mounts of this host; cv top shows those of all hosts";
     struct host_mount m = {.ours = false};
@@ -79,7 +79,7 @@ static int find_attachment(struct watch *w, const char *path)
     return w->pid ? CLI_OK : cli_fail(w->cli, -CV_UNREACHABLE, hint, "no cv-fuse serves '%s'", w->point);
 }
 
-static int receive(const struct watch *w, char *room)
+static int receive(const struct watch *w, char *buffer)
 {
     uint32_t ms = cli_timeout_ms(w->cli, ANSWER_MS);
     const struct timeval limit = {ms / 1000, (suseconds_t)(ms % 1000) * 1000};
@@ -93,14 +93,14 @@ static int receive(const struct watch *w, char *room)
         return -errno;
     if (net_credentials(fd, &peer) < 0 || peer.pid != w->pid) /* anybody can take such a name */
         return -ECONNREFUSED;
-    ssize_t got = TEMP_FAILURE_RETRY(recv(fd, room, REPORT_BYTES_MAX, 0));
+    ssize_t got = TEMP_FAILURE_RETRY(recv(fd, buffer, REPORT_BYTES_MAX, 0));
     return got < 0 ? -errno : got == 0 ? -CV_CLOSED : (int)got;
 }
 
 static int sample(struct watch *w)
 {
-    char *room = w->samples[w->now.p == w->samples[0]];
-    int r = receive(w, room);
+    char *buffer = w->samples[w->now.p == w->samples[0]];
+    int r = receive(w, buffer);
     if (r == -EAGAIN)
         return cli_fail(w->cli, -CV_UNREACHABLE, "is the process stopped?", "cv-fuse of '%s' (pid %d) does not answer",
                         w->point, w->pid);
@@ -110,7 +110,7 @@ static int sample(struct watch *w)
         return cli_fail(w->cli, r, "if it was mounted before an upgrade, mount it again", "ask cv-fuse of '%s'",
                         w->point);
     w->before = w->now;
-    w->now = (struct text){room, (uint32_t)r};
+    w->now = (struct text){buffer, (uint32_t)r};
     return CLI_OK;
 }
 
@@ -286,7 +286,7 @@ static int run(struct cli *cli, int argc, char **argv, const struct dash_view *v
     if (w.total && w.count > 1)
         return cli_usage(cli, "--total prints once: leave out --count");
     dash_table_init(&w.table, view);
-    status = find_attachment(&w, argv[optind]);
+    status = find_mount(&w, argv[optind]);
     return status != CLI_OK ? status : repeat(&w, print);
 }
 

@@ -86,7 +86,7 @@ int canvas_measure(const struct canvas *c, struct text text)
     return width;
 }
 
-static int room_of(const struct pen *p)
+static int columns_left(const struct pen *p)
 {
     return min(p->end, p->canvas->width) - p->x;
 }
@@ -94,7 +94,7 @@ static int room_of(const struct pen *p)
 static struct spot *spot_of(const struct pen *p)
 {
     const struct canvas *c = p->canvas;
-    bool inside = p->y >= 0 && p->y < c->height && p->x >= 0 && room_of(p) > 0;
+    bool inside = p->y >= 0 && p->y < c->height && p->x >= 0 && columns_left(p) > 0;
     return inside ? &c->spots[(size_t)p->y * (size_t)c->width + (size_t)p->x] : NULL;
 }
 
@@ -109,7 +109,7 @@ static void put(struct pen *p, unsigned style, wchar_t character)
 uint32_t pen_text(struct pen *p, unsigned style, struct text text)
 {
     uint32_t at = 0;
-    for (struct glyph g; at < text.n && (g = glyph_at(p->canvas, text, at)).width <= room_of(p); at += g.bytes) {
+    for (struct glyph g; at < text.n && (g = glyph_at(p->canvas, text, at)).width <= columns_left(p); at += g.bytes) {
         static const wchar_t digits[] = L"0123456789abcdef";
         unsigned char byte = (unsigned char)text.p[at];
         const wchar_t escape[ESCAPE_WIDTH] = {'\\', 'x', digits[byte >> 4], digits[byte & 15]};
@@ -136,7 +136,7 @@ bool pen_try(struct pen *p, unsigned style, const char *format, ...)
     va_start(args, format);
     vsnprintf(piece, sizeof(piece), format, args);
     va_end(args);
-    return canvas_measure(p->canvas, text_of(piece)) <= room_of(p) && pen_text(p, style, text_of(piece));
+    return canvas_measure(p->canvas, text_of(piece)) <= columns_left(p) && pen_text(p, style, text_of(piece));
 }
 
 void pen_sign(struct pen *p, unsigned style, wchar_t sign, char in_ascii, int count)
@@ -147,8 +147,8 @@ void pen_sign(struct pen *p, unsigned style, wchar_t sign, char in_ascii, int co
 
 void pen_fit(struct pen *p, unsigned style, struct text text, int width, bool keep_end)
 {
-    int room = min(width, room_of(p)), excess = canvas_measure(p->canvas, text) - room;
-    struct pen inner = {p->canvas, p->y, p->x, p->x + room};
+    int columns = min(width, columns_left(p)), excess = canvas_measure(p->canvas, text) - columns;
+    struct pen inner = {p->canvas, p->y, p->x, p->x + columns};
     p->x += width;
     if (excess > 0 && keep_end) {
         pen_sign(&inner, style, L'\u2026', '~', 1);

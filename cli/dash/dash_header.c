@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The lines about the whole cluster. Each line has its most important part first, and ends where the room ends. */
+/* The lines about the whole cluster. Each line has its most important part first, and ends at the edge of the screen. */
 #include "cli/dash/dash.h"
 
 #define TREND_MAX   60
@@ -8,7 +8,7 @@
 #define HALF_WORDS  40 /* columns of a half that are not its graph */
 #define GRAPH_MIN   8
 
-/* " label value unit", if the row has the value and the line has room. */
+/* " label value unit", if the row has the value and it fits the line. */
 static void add_figure(struct pen *p, const char *label, struct row row, enum field field, const char *unit)
 {
     struct words value = dash_format_of(row, field);

@@ -28,12 +28,12 @@ void dash_history_fini(struct dash_history *h)
 
 static int append(struct dash_history *h, struct dash_entry e)
 {
-    if (h->count == h->room) {
-        struct dash_entry *more = reallocarray(h->entries, (size_t)h->room * 2 + 64, sizeof(e));
+    if (h->count == h->capacity) {
+        struct dash_entry *more = reallocarray(h->entries, (size_t)h->capacity * 2 + 64, sizeof(e));
         if (!more)
             return -ENOMEM;
         h->entries = more;
-        h->room = h->room * 2 + 64;
+        h->capacity = h->capacity * 2 + 64;
     }
     h->entries[h->count++] = e;
     return 0;
@@ -59,13 +59,13 @@ static uint32_t least_missed(const struct dash_history *h)
 
 int dash_history_add(struct dash_history *h, uint64_t at_ms, struct text frame)
 {
-    size_t room = ZSTD_compressBound(frame.n);
-    uint8_t *packed cleanup(freep) = malloc(room);
+    size_t capacity = ZSTD_compressBound(frame.n);
+    uint8_t *packed cleanup(freep) = malloc(capacity);
     if (!packed || (!h->packer && !(h->packer = ZSTD_createCCtx())))
         return -ENOMEM;
     ZSTD_CCtx_setParameter(h->packer, ZSTD_c_compressionLevel, 1);
     ZSTD_CCtx_setParameter(h->packer, ZSTD_c_checksumFlag, 1);
-    size_t n = ZSTD_compress2(h->packer, packed, room, frame.p, frame.n);
+    size_t n = ZSTD_compress2(h->packer, packed, capacity, frame.p, frame.n);
     uint8_t *p = ZSTD_isError(n) ? NULL : malloc(n);
     if (!p || append(h, (struct dash_entry){.at_ms = at_ms, .bytes = (uint32_t)n, .p = memcpy(p, packed, n)}) < 0) {
         free(p);

@@ -19,7 +19,7 @@ struct dash_history {
         uint32_t bytes;
         uint8_t *p; /* NULL: at offset in the file */
     } * entries;
-    uint32_t count, room;
+    uint32_t count, capacity;
     uint64_t bytes; /* in memory */
     int fd;
     struct ZSTD_CCtx_s *packer;

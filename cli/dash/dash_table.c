@@ -92,12 +92,12 @@ static int compare_lines(const void *left, const void *right, void *table)
 
 static void add_line(struct dash_table *t, struct row row)
 {
-    if (t->count == t->room) {
-        struct dash_line *more = reallocarray(t->lines, (size_t)t->room * 2 + 64, sizeof(*more));
+    if (t->count == t->capacity) {
+        struct dash_line *more = reallocarray(t->lines, (size_t)t->capacity * 2 + 64, sizeof(*more));
         if (!more)
             return;
         t->lines = more;
-        t->room = t->room * 2 + 64;
+        t->capacity = t->capacity * 2 + 64;
     }
     struct dash_line *line = &t->lines[t->count++];
     *line =
@@ -147,7 +147,7 @@ static void measure(struct dash_table *t, const struct canvas *c)
         enum field f = t->columns[i].field;
         enum unit unit = field_descs[f].unit;
         int width = max(widest[f], max(unit_width(unit), (int)strlen(dash_format(unit, highest[f]).s)));
-        if (unit == UNIT_MS && highest[f] >= 60 * 1000ull) /* shorter times may need more room */
+        if (unit == UNIT_MS && highest[f] >= 60 * 1000ull) /* shorter times may be wider */
             width = max(width, (int)strlen("59m59s"));
         int heading = (int)strlen(dash_column_heading(&t->columns[i])) + (f == t->sort && !t->unmarked);
         t->widest[i] = max(t->widest[i], max(width, heading));

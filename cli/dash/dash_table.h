@@ -23,12 +23,12 @@ struct dash_table {
         struct text name;
         uint64_t key, ops;
     } * lines;
-    uint32_t count, unfiltered, room;
+    uint32_t count, unfiltered, capacity;
 
     uint32_t cursor, first;       /* lines: selected, and at the top of the screen */
     uint64_t selected;            /* the key that the cursor follows; 0: it stays at the top */
     int widest[DASH_COLUMNS_MAX]; /* so far: columns do not jump back and forth */
-    int widths[DASH_COLUMNS_MAX]; /* 0: there is no room for it */
+    int widths[DASH_COLUMNS_MAX]; /* 0: it does not fit */
     int gap;
 };
 

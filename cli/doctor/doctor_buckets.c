@@ -12,7 +12,7 @@
 #include "cli/doctor/doctor.h"
 #include "wire/meta_flags.h"
 
-/* One node at one mount. */
+/* One node at one attachment. */
 struct trial {
     char name[280]; /* "worker HOST:PORT" */
     union {
@@ -34,7 +34,7 @@ static void start(struct asker *asker, struct trial *t, uint16_t type, struct te
     question_start(asker, &t->question);
 }
 
-/* Returns how many: the same for each mount. */
+/* Returns how many: the same for each attachment. */
 static uint32_t start_all(const struct cluster_view *v, const struct rec_attachment *m, struct trial *trials,
                           uint64_t deadline_ns)
 {

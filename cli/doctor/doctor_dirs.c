@@ -91,7 +91,7 @@ static void check_disk(struct doctor *d, const struct doctor_dir *dir)
 {
     static const char *const remote[] = {"nfs", "nfs4", "cifs", "smb3", "9p", "ceph", "lustre", NULL};
     static const char *const memory[] = {"tmpfs", "ramfs", NULL};
-    const char *type = dir->attachment.type;
+    const char *type = dir->mount.type;
     bool worker = strcmp(dir->section, "worker") == 0;
     char action[4400];
     if (is_one_of(type, remote) || strncmp(type, "fuse.", 5) == 0) {
@@ -113,14 +113,14 @@ static void check_room(struct doctor *d, const struct doctor_dir *dir, const str
     uint64_t room = (uint64_t)fs->f_bavail * fs->f_frsize;
     char action[4400];
     if (fs->f_flag & ST_RDONLY) {
-        snprintf(action, sizeof(action), "see dmesg, then mount -o remount,rw %s", dir->attachment.point);
+        snprintf(action, sizeof(action), "see dmesg, then mount -o remount,rw %s", dir->mount.point);
         doctor_say(d, DOCTOR_WRONG, action, "%s is on a read-only file system", dir->path);
     } else if (reserve && room < *reserve) {
-        snprintf(action, sizeof(action), "make room on %s, or lower %s.%s", dir->attachment.point, dir->section, key);
+        snprintf(action, sizeof(action), "make room on %s, or lower %s.%s", dir->mount.point, dir->section, key);
         doctor_say(d, DOCTOR_WRONG, action, "%s: %" PRIu64 " MiB are free, %s keeps %" PRIu64 " in reserve", dir->path,
                    room >> 20, dir->program, *reserve >> 20);
     } else if (fs->f_files && !fs->f_favail) {
-        snprintf(action, sizeof(action), "delete files on %s", dir->attachment.point);
+        snprintf(action, sizeof(action), "delete files on %s", dir->mount.point);
         doctor_say(d, DOCTOR_WRONG, action, "%s: its file system takes no more files (df -i)", dir->path);
     }
 }
@@ -130,7 +130,7 @@ static void check(struct doctor *d, const struct doctor_dir *dir)
     unsigned before = d->wrong;
     struct statvfs fs;
     d->seen++;
-    if (dir->attachment.ours) {
+    if (dir->mount.ours) {
         doctor_say(d, DOCTOR_WRONG, "name a directory on a disk", "%s is in a mount of Curvine, which needs it",
                    dir->path);
         return;
@@ -145,7 +145,7 @@ static void check(struct doctor *d, const struct doctor_dir *dir)
         return;
     check_room(d, dir, &fs);
     if (d->wrong == before)
-        doctor_say(d, DOCTOR_OK, NULL, "%s (%s): %.1f GiB free", dir->path, dir->attachment.type,
+        doctor_say(d, DOCTOR_OK, NULL, "%s (%s): %.1f GiB free", dir->path, dir->mount.type,
                    (double)fs.f_bavail * (double)fs.f_frsize / (double)GIB);
 }
 

@@ -27,7 +27,7 @@ static int time_sync(int fd, uint64_t *ret_ns)
 static void check(struct doctor *d, const struct doctor_dir *dir)
 {
     uint64_t ns = 0;
-    if (dir->attachment.ours || dir->error < 0) /* the check "directories" says so */
+    if (dir->mount.ours || dir->error < 0) /* the check "directories" says so */
         return;
     int fd cleanup(closep) = open(dir->path, O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
     int r = fd < 0 ? -errno : time_sync(fd, &ns);
@@ -36,14 +36,13 @@ static void check(struct doctor *d, const struct doctor_dir *dir)
     if (r == -EACCES)
         doctor_say(d, DOCTOR_WARNING, "sudo cv doctor", "%s: not checked: you may not write there", dir->path);
     else if (r == -EOPNOTSUPP)
-        doctor_say(d, DOCTOR_OK, NULL, "%s: not measured: %s has no files without a name", dir->path,
-                   dir->attachment.type);
+        doctor_say(d, DOCTOR_OK, NULL, "%s: not measured: %s has no files without a name", dir->path, dir->mount.type);
     else if (r < 0)
         doctor_say(d, DOCTOR_WRONG, "see df and dmesg", "%s takes no write: %s", dir->path, strerror(-r));
     else if (strcmp(dir->section, "worker") == 0 &&
              fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, 0, sizeof(page)) < 0)
         doctor_say(d, DOCTOR_WRONG, "use ext4, XFS or tmpfs", "%s: %s cannot punch holes, so a worker cannot evict",
-                   dir->path, dir->attachment.type);
+                   dir->path, dir->mount.type);
     else
         doctor_say(d, slow ? DOCTOR_WARNING : DOCTOR_OK,
                    slow ? "see iostat -x and smartctl; or move it to an SSD" : NULL, "%s: a sync takes %.1f ms",

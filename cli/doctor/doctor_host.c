@@ -17,7 +17,7 @@ struct below {
     size_t length;
 };
 
-static int look_at_attachment(const struct host_mount *m, void *arg)
+static int look_at_mount(const struct host_mount *m, void *arg)
 {
     struct below *b = arg;
     size_t n = strcmp(m->point, "/") ? strlen(m->point) : 0;
@@ -28,24 +28,24 @@ static int look_at_attachment(const struct host_mount *m, void *arg)
     return 0;
 }
 
-static void find_attachment(const char *path, struct host_mount *ret)
+static void find_mount(const char *path, struct host_mount *ret)
 {
     struct below b = {.path = path, .best = ret};
-    (void)mounts_each(look_at_attachment, &b);
+    (void)mounts_each(look_at_mount, &b);
 }
 
 static void look_into(struct doctor_dir *dir)
 {
     char real[4096];
-    find_attachment(dir->path, &dir->attachment);
-    if (dir->attachment.ours)
+    find_mount(dir->path, &dir->mount);
+    if (dir->mount.ours)
         return;
     int fd cleanup(closep) = open(dir->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     dir->error = fd < 0 ? -errno : 0;
     if (fd < 0)
         return;
     if (mounts_absolute(dir->path, real, sizeof(real)) == 0)
-        find_attachment(real, &dir->attachment);
+        find_mount(real, &dir->mount);
     (void)dir_lock_holder(dir->path, &dir->pid);
 }
 

@@ -17,9 +17,9 @@ struct doctor_dir {
     bool first;          /* of this daemon's directories */
     bool chosen;         /* the configuration names it; else it is the default */
     char path[4096];
-    struct host_mount attachment; /* that it is on; ours: nobody looked at the directory */
-    int error;                    /* 0, or why it cannot be looked into: -ENOENT, -EACCES, -ENOTDIR ... */
-    pid_t pid;                    /* of the daemon; 0: none runs on it */
+    struct host_mount mount; /* that it is on; ours: nobody looked at the directory */
+    int error;               /* 0, or why it cannot be looked into: -ENOENT, -EACCES, -ENOTDIR ... */
+    pid_t pid;               /* of the daemon; 0: none runs on it */
 };
 
 /* Call each() for every directory of every installed daemon. */

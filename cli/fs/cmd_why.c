@@ -327,7 +327,7 @@ static struct out *reads_table(const struct why *y)
 
 /* ---- where it comes from ------------------------------------------------------------------------------------------------------ */
 
-/* The mount of this id; 0: the innermost that path is below. */
+/* The attachment of this id; 0: the innermost that path is below. */
 static bool find_attachment(const struct msg_attachment_list_answer *list, uint32_t id, const char *path,
                             struct rec_attachment *ret)
 {
@@ -345,7 +345,7 @@ static bool find_attachment(const struct msg_attachment_list_answer *list, uint3
     return found;
 }
 
-/* mount, store, object, etag, compared_ago. r: how asking for the object went. */
+/* The columns mount, store, object, etag, compared_ago. r: how asking for the object went. */
 static void add_object(struct out *o, const struct rec_attachment *m, int r, const struct msg_object_answer *a)
 {
     char uri[2 * PATH_SIZE];

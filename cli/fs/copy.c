@@ -54,7 +54,7 @@ struct copier {
     struct buf last_path;    /* the directory of the last target; only copier_file() uses these two */
     uint64_t last_directory; /* 0: none */
     pthread_mutex_t mutex;   /* guards everything below */
-    pthread_cond_t work, room;
+    pthread_cond_t work, not_full;
     struct list queue;  /* waiting files */
     struct list shared; /* open files with parts left */
     unsigned queued;
@@ -358,7 +358,7 @@ static void finish(struct copier *c, struct file *f)
 }
 
 /* ---- threads -------------------------------------------------------------------------------------------------------------- */
-/* (No crew (thread_pool.h), whose tasks are one thread's each: here all threads help with a large file before they begin another.) */
+/* cli/thread_pool.h gives each task to one thread. Here all threads help with a large file before they begin another. */
 
 /* Copy parts of f until none is left; the mutex is held on entry and exit. The last one out finishes the file. */
 static void work_on(struct copier *c, struct file *f, uint8_t *buffer)
@@ -409,7 +409,7 @@ static void *copier_thread(void *arg)
         } else if ((l = list_pop_front(&c->queue))) {
             struct file *f = list_entry(l, struct file, link);
             c->queued--;
-            pthread_cond_signal(&c->room);
+            pthread_cond_signal(&c->not_full);
             if (!buffer)
                 fail(f, -ENOMEM, "copy", NULL);
             begin(c, f, buffer);
@@ -436,7 +436,7 @@ int copier_new(struct curvine *cv, struct progress *progress, unsigned threads, 
     list_init(&c->shared);
     pthread_mutex_init(&c->mutex, NULL);
     pthread_cond_init(&c->work, NULL);
-    pthread_cond_init(&c->room, NULL);
+    pthread_cond_init(&c->not_full, NULL);
     threads = min(threads, (unsigned)COPY_THREADS_MAX);
     while (c->n_threads < threads && pthread_create(&c->threads[c->n_threads], NULL, copier_thread, c) == 0)
         c->n_threads++;
@@ -473,7 +473,7 @@ int copier_file(struct copier *c, struct copy_end from, struct copy_end to, uint
     progress_expect(c->progress, 1, size);
     pthread_mutex_lock(&c->mutex);
     while (c->queued >= QUEUE_MAX)
-        pthread_cond_wait(&c->room, &c->mutex);
+        pthread_cond_wait(&c->not_full, &c->mutex);
     list_push_back(&c->queue, &f->link);
     c->queued++;
     pthread_cond_signal(&c->work);
@@ -491,7 +491,7 @@ int copier_end(struct copier *c)
         pthread_join(c->threads[i], NULL);
     assert(list_empty(&c->queue) && list_empty(&c->shared));
     pthread_cond_destroy(&c->work);
-    pthread_cond_destroy(&c->room);
+    pthread_cond_destroy(&c->not_full);
     pthread_mutex_destroy(&c->mutex);
     buf_fini(&c->last_path);
     free(c);

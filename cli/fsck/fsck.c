@@ -29,12 +29,12 @@ static void finding_fini(struct fsck_finding *f)
 
 int fsck_findings_add(struct fsck_findings *to, struct fsck_finding f)
 {
-    if (to->count == to->room) {
-        struct fsck_finding *list = reallocarray(to->list, 2 * to->room + 16, sizeof(*list));
+    if (to->count == to->capacity) {
+        struct fsck_finding *list = reallocarray(to->list, 2 * to->capacity + 16, sizeof(*list));
         if (!list)
             return -ENOMEM;
         to->list = list;
-        to->room = 2 * to->room + 16;
+        to->capacity = 2 * to->capacity + 16;
     }
     char *name cleanup(freep) = malloc(f.row.name.n + 1ul), *path cleanup(freep) = f.path ? strdup(f.path) : NULL;
     if (!name || (f.path && !path))
@@ -82,15 +82,15 @@ static bool repeats(const struct fsck_finding *f, const struct fsck_finding *bef
 
 void fsck_findings_sort(struct fsck_findings *f)
 {
-    size_t kept = 0;
+    size_t distinct = 0;
     if (f->count)
         qsort(f->list, f->count, sizeof(*f->list), compare_findings);
     for (size_t i = 0; i < f->count; i++)
-        if (kept && repeats(&f->list[i], &f->list[kept - 1]))
+        if (distinct && repeats(&f->list[i], &f->list[distinct - 1]))
             finding_fini(&f->list[i]);
         else
-            f->list[kept++] = f->list[i];
-    f->count = kept;
+            f->list[distinct++] = f->list[i];
+    f->count = distinct;
 }
 
 void fsck_found(struct fsck *k, struct fsck_finding f, const char *format, ...)

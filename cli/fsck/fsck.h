@@ -7,7 +7,7 @@
  *      cmd_fsck.c      options, and passes until nothing is left to repair
  *      fsck_report.c   the plan and the result          fsck_repair.c   carrying out the plan
  *      fsck_walk.c     the tree, directory by directory
- *      fsck_links.c    whole tables: links, orphans     fsck_data.c     blocks at workers, on a crew
+ *      fsck_links.c    whole tables: links, orphans     fsck_data.c     blocks at workers, on a thread pool
  *      fsck.c          findings, and questions to the leader
  */
 #pragma once
@@ -40,7 +40,7 @@ struct fsck_finding {
 /* Owns the texts of its findings. */
 struct fsck_findings {
     struct fsck_finding *list;
-    size_t count, room;
+    size_t count, capacity;
 };
 
 struct fsck {
@@ -65,7 +65,7 @@ struct fsck {
         uint64_t directories, files;
         _Atomic uint64_t checked_bytes, compared_bytes;
         _Atomic int error;    /* ends the pass */
-        pthread_mutex_t lock; /* guards the rest while the crew runs */
+        pthread_mutex_t lock; /* guards the rest while the thread pool runs */
         struct fsck_findings found;
         uint64_t left_out;            /* findings above the bound */
         bool has[FSCK_UNCHECKED + 1]; /* by severity, those too */
@@ -108,7 +108,7 @@ int fsck_name_findings(struct fsck *k);
 
 /* ---- fsck_data.c ---- */
 
-/* Hand the blocks of the files among these names to the crew, which runs fsck_data_run(). */
+/* Hand the blocks of the files among these names to the thread pool, which runs fsck_data_run(). */
 int fsck_data_check(struct fsck *k, const char *directory, const struct wire_list *rows);
 void fsck_data_run(void *task);
 int fsck_inspect(struct fsck *k, const struct fsck_finding *f, uint32_t flags, struct msg_block_inspect_answer *ret);

@@ -49,7 +49,7 @@ static bool can_ask(struct fsck *k, unsigned w)
     return worker->up && !k->pass.worker_errors[w];
 }
 
-/* ---- on the crew -------------------------------------------------------------------------------------------------- */
+/* ---- on the thread pool ------------------------------------------------------------------------------------------- */
 
 int fsck_inspect(struct fsck *k, const struct fsck_finding *f, uint32_t flags, struct msg_block_inspect_answer *ret)
 {

@@ -12,7 +12,7 @@
 #define DROPS_MS 10000 /* workers hear of deleted files with their next heartbeat */
 #define POLL_MS  100
 
-/* Below a mount the bucket may have an older version that is whole: a person decides about that. */
+/* Below an attachment the bucket may have an older version that is whole: a person decides about that. */
 static bool stays(const struct fsck *k, const struct fsck_finding *f)
 {
     return fsck_kinds[f->row.damage].severity == FSCK_LOST && (!k->delete_lost || f->row.inode.flags & FSCK_IN_STORE);

@@ -235,7 +235,7 @@ static int follow(struct follower *f)
             version = job->version;
             silent_at_ms = clock_ms() + SILENT_MS;
         } else if (job_needs_driver(job) && clock_ms() > silent_at_ms) {
-            say(f, "waits for a worker that is up and has room for another job", "show");
+            say(f, "waits for a worker that is up and has a free slot for another job", "show");
             silent_at_ms = UINT64_MAX;
         }
         usleep(ms * 1000);
@@ -318,8 +318,8 @@ int job_start(struct job_order *o, struct curvine *cv, const struct cluster_map 
     interrupt_hold(true);
     interrupt_catch(NULL, NULL);
     int r = job_record_create(cv, &o->job, &o->spec);
-    const bool not_kept = r == -CV_UNKNOWN_MESSAGE || r == -CV_LEVEL_TOO_LOW || r == -CV_TABLE_FULL || r == -E2BIG;
-    if (r == 0 || (here && not_kept && !o->job.id && (o->job.kind == JOB_LOAD || o->job.kind == JOB_FREE)))
+    const bool not_stored = r == -CV_UNKNOWN_MESSAGE || r == -CV_LEVEL_TOO_LOW || r == -CV_TABLE_FULL || r == -E2BIG;
+    if (r == 0 || (here && not_stored && !o->job.id && (o->job.kind == JOB_LOAD || o->job.kind == JOB_FREE)))
         r = job_record_set(&record, &o->job);
     if (r < 0)
         return refuse(o, cv, r);

@@ -46,7 +46,7 @@ int job_limit_parse(struct cli *cli, const char *text, uint64_t *ret);
 /* From the arguments and the list: the paths, the ends and the title. */
 int job_places_read(struct job_order *o);
 
-/* Refuse a copy into itself, also through a mount. */
+/* Refuse a copy into itself, also through an attachment. */
 int job_places_check(struct job_order *o, struct curvine *cv);
 
 void job_order_fini(struct job_order *o);

@@ -251,7 +251,7 @@ static bool overlap(const struct job_order *o, const struct rec_job_end *from, c
            (is_inside(to->place, from->place) || (o->job.flags & JOB_DELETE && is_inside(from->place, to->place)));
 }
 
-/* Where a path below a mount is in its store. */
+/* Where a path below an attachment is in its store. */
 static struct rec_job_end stored_at(const struct wire_list *attachments, struct rec_job_end e, char uri[JOB_PATH_SIZE])
 {
     rec_for_each (attachment, m, attachments)

@@ -138,7 +138,7 @@ static bool is_below(struct text path, struct text top)
     return path.n >= top.n && memcmp(path.p, top.p, top.n) == 0 && (path.n == top.n || path.p[top.n] == '/');
 }
 
-/* Which mount is in the way; false: none that is known. */
+/* Which attachment is in the way; false: none that is known. */
 static bool tell_overlap(struct cli *cli, struct curvine *cv, const struct attachment *a)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -151,7 +151,7 @@ static bool tell_overlap(struct cli *cli, struct curvine *cv, const struct attac
             continue;
         cli_say(cli,
                 "cv mount: cannot attach %s at :%s: " TEXT_FMT " is attached at :" TEXT_FMT
-                ", and a mounted path cannot contain another one\n  try: another path, or cv umount :" TEXT_FMT
+                ", and an attached path cannot contain another one\n  try: another path, or cv umount :" TEXT_FMT
                 " first\n",
                 *a->uri ? a->uri : "scratch space", a->path, TEXT_ARG(m.uri), TEXT_ARG(m.path), TEXT_ARG(m.path));
         return true;
@@ -178,7 +178,7 @@ int attachment_add(struct cli *cli, struct curvine *cv, const struct attachment 
     struct curvine_text name = {0};
     int r = curvine_resolve_parent(cv, a->path, &m.parent, &name);
     if (r == -EBUSY)
-        return cli_usage(cli, "':/' itself cannot be a mount: choose a directory of it, such as :/data");
+        return cli_usage(cli, "':/' itself cannot be an attachment: choose a directory of it, such as :/data");
     m.name = (struct text){name.p, name.n};
     uint32_t n = 0;
     for (uint32_t i = 0; r == 0 && i < a->params.n; i++) {

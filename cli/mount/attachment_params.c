@@ -53,7 +53,7 @@ static bool has(const struct attachment_params *p, struct text name)
     return false;
 }
 
-/* Those of "any" are every mount's. */
+/* Those of "any" apply to every attachment. */
 static bool is_for(size_t row, const char *scheme)
 {
     for (size_t i = 0; i < array_size(schemes); i++)

@@ -15,7 +15,7 @@
 struct attachment_params {
     char *name[ATTACHMENT_PARAMS_MAX], *value[ATTACHMENT_PARAMS_MAX];
     const char *from[ATTACHMENT_PARAMS_MAX]; /* "--param", a file's name, "AWS_REGION": borrowed */
-    bool found[ATTACHMENT_PARAMS_MAX];       /* not given for this mount: said when it is used */
+    bool found[ATTACHMENT_PARAMS_MAX];       /* not given for this attachment: said when it is used */
     uint32_t n;
     char twice[64];     /* a name that was given again with another value, which does not count; "": none */
     char profile[4300]; /* what from points to for settings of a profile */
@@ -42,5 +42,5 @@ void attachment_params_drop(struct attachment_params *p, const char *name);
 /* Check a URI: this version knows the scheme, and something follows it. "s3" goes to scheme. */
 int attachment_uri_check(const char *uri, char *scheme, size_t scheme_size, char *why, size_t size);
 
-/* A name for the mount from the URI: its last path component, or the bucket: "s3://bucket/a/b/" is "b". -EINVAL: none. */
+/* A name for the attachment from the URI: its last path component, or the bucket: "s3://bucket/a/b/" is "b". -EINVAL: none. */
 int attachment_uri_name(const char *uri, char *out, size_t size);

@@ -16,7 +16,8 @@
 const char *attachment_hint_for(int r)
 {
     switch (-r) {
-    case EBUSY: return "a mounted path cannot contain another one: cv mount lists them, cv umount :/PATH detaches one";
+    case EBUSY:
+        return "an attached path cannot contain another one: cv mount lists them, cv umount :/PATH detaches one";
     case EEXIST: return "the path exists: choose another, or see what is there: cv fs stat :/PATH";
     case ENOTEMPTY: return "attach at an empty or new directory: its names would be hidden behind the bucket's";
     case ENOENT: return "make the directory above it first: cv fs mkdir -p :/PATH";
@@ -32,7 +33,7 @@ int attachment_check_writeback_params(struct cli *cli, const struct attachment_p
     for (uint32_t i = 0; i < p->n && !(flags & ATTACHMENT_WRITEBACK); i++)
         if (attachment_writeback_set(&(struct attachment_writeback){0}, text_of(p->name[i]), text_of(p->value[i]),
                                      NULL) > 0)
-            return cli_usage(cli, "%s needs a mount that writes back: --rw or --mode fs", p->name[i]);
+            return cli_usage(cli, "%s needs an attachment that writes back: --rw or --mode fs", p->name[i]);
     return CLI_OK;
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv cost: what the cluster has asked of each mount's store in a month, as the leader has added it up. */
+/* cv cost: what the cluster has asked of each attachment's store in a month, as the leader has added it up. */
 #include <limits.h>
 
 #include "base/error.h"
@@ -67,7 +67,8 @@ static int print_one(struct cli *cli, const struct msg_costs_answer *a, struct t
         out_nest(o, "verbs", verbs_of(&m));
         return cli_print(cli, o);
     }
-    return cli_fail(cli, -ENOENT, "cv cost lists the mounts", "find a bucket attached at :" TEXT_FMT, TEXT_ARG(path));
+    return cli_fail(cli, -ENOENT, "cv cost lists the attachments", "find a bucket attached at :" TEXT_FMT,
+                    TEXT_ARG(path));
 }
 
 static int print_all(struct cli *cli, const struct msg_costs_answer *a)

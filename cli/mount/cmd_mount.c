@@ -338,14 +338,14 @@ static int carry_out(struct cli *cli, struct wish *w, struct attachment *a)
     } else {
         path[0] = '/';
         if (attachment_uri_name(w->uri, path + 1, sizeof(path) - 1) < 0)
-            return cli_usage(cli, "'%s' has no name to mount under: give one: cv mount %s :/NAME", w->uri, w->uri);
+            return cli_usage(cli, "'%s' has no name to attach under: give one: cv mount %s :/NAME", w->uri, w->uri);
         a->may_be_there = true;
     }
     tidy_path(path);
     a->path = path;
     struct host_mounting here = {.path = path, .point = w->point, .options = &w->options};
     if (w->options.remount)
-        return w->point ? attachment_change(cli, &here) : cli_usage(cli, "remount which directory?");
+        return w->point ? mount_change(cli, &here) : cli_usage(cli, "remount which directory?");
     struct curvine *cv cleanup(curvine_closep) = NULL;
     int status = w->point ? mount_point_check(cli, &here, point, sizeof(point)) : CLI_OK;
     if (status == CLI_OK)

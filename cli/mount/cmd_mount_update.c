@@ -76,7 +76,7 @@ static int fill_params(struct cli *cli, const struct wish *w, struct text uri, s
     return CLI_OK;
 }
 
-/* For scripts: whether anything differs from what the mount had. */
+/* For scripts: whether anything differs from what the attachment had. */
 static int print_result(struct cli *cli, const struct wish *w, bool changed)
 {
     static const struct out_column columns[] = {{"path", OUT_TEXT}, {"changed", OUT_BOOL}};

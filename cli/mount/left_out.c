@@ -6,7 +6,7 @@
 
 #include "cli/connect.h"
 
-#define PATH_SIZE 8700 /* a mount's path, a directory's below it, and '/' */
+#define PATH_SIZE 8700 /* an attachment's path, a directory's below it, and '/' */
 
 /* The directory of a record, as the namespace has it. */
 static void path_of(const struct rec_attachment *m, const struct rec_left_out *l, char *out)

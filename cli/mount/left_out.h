@@ -5,8 +5,8 @@
 #include "cli/cli.h"
 #include "wire/message.h"
 
-/* How many names one mount leaves out at or below a path of the namespace ("/": everywhere). */
+/* How many names one attachment leaves out at or below a path of the namespace ("/": everywhere). */
 uint64_t left_out_count(const struct rec_attachment *m, const char *path);
 
-/* For each mount that leaves out something there, say how much and name an example. */
+/* For each attachment that leaves out something there, say how much and name an example. */
 void left_out_say(struct cli *cli, const struct wire_list *attachments, const char *path);

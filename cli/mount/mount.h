@@ -12,7 +12,7 @@
 #include "wire/message.h"
 
 struct attachment {
-    const char *uri;   /* "": none, a scratch mount */
+    const char *uri;   /* "": none, a scratch attachment */
     const char *path;  /* in the namespace: "/data" */
     uint8_t mode;      /* enum attachment_mode */
     uint32_t flags;    /* enum attachment_flag */
@@ -33,7 +33,7 @@ int attachment_ack_parse(const char *name, uint8_t *ret); /* -EINVAL: there is n
 /* What to do about a refusal; NULL: nothing is known. */
 const char *attachment_hint_for(int r);
 
-/* Parameters of write-back need a mount with ATTACHMENT_WRITEBACK. Returns a status. */
+/* Parameters of write-back need an attachment with ATTACHMENT_WRITEBACK. Returns a status. */
 int attachment_check_writeback_params(struct cli *cli, const struct attachment_params *p, uint32_t flags);
 
 /* Give what is attached other parameters; with ATTACHMENT_CHECK in flags only try. Tells and reports as attachment_add(). */
@@ -57,4 +57,4 @@ int mount_point_check(struct cli *cli, const struct host_mounting *m, char *out,
 int mount_here(struct cli *cli, const struct host_mounting *m, const char *point);
 
 /* Change the kernel's options of what is mounted there (mount -o remount). Returns a status. */
-int attachment_change(struct cli *cli, const struct host_mounting *m);
+int mount_change(struct cli *cli, const struct host_mounting *m);

@@ -205,7 +205,7 @@ int mount_here(struct cli *cli, const struct host_mounting *m, const char *point
     return CLI_OK;
 }
 
-int attachment_change(struct cli *cli, const struct host_mounting *m)
+int mount_change(struct cli *cli, const struct host_mounting *m)
 {
     char point[4096], options[600];
     struct host_mount there;

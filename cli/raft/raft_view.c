@@ -105,11 +105,11 @@ static int answer_of(struct raft_view *v, uint32_t master, struct question *q, s
     m->there = r == 0;
     m->node = m->there ? a.node : 0;
     snprintf(m->reason, sizeof(m->reason), "%s", q->reason);
-    int kept = m->there ? buf_append(&text, a.text.p, a.text.n) : 0;
-    if (kept == 0)
-        kept = buf_append(&text, "", 1);
+    int appended = m->there ? buf_append(&text, a.text.p, a.text.n) : 0;
+    if (appended == 0)
+        appended = buf_append(&text, "", 1);
     if (r == 0)
-        r = a.error ? -(int)(a.error & INT32_MAX) : kept;
+        r = a.error ? -(int)(a.error & INT32_MAX) : appended;
     m->error = r;
     if (r < 0 && text.n > 1) /* it answers, with why it cannot say more */
         snprintf(m->reason, sizeof(m->reason), "%s", (const char *)text.p);

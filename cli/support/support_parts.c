@@ -104,7 +104,7 @@ static int from_buckets(struct cli *cli, char *unused)
     struct msg_attachment_list_answer list;
     int status = cli_connect(cli, &cv), r = status == CLI_OK ? cli_attachment_list(cv, &body, &list) : 0;
     if (status != CLI_OK || r < 0)
-        return r < 0 ? complain("list the mounts", r) : status;
+        return r < 0 ? complain("list the attachments", r) : status;
     rec_for_each (attachment, m, &list.attachments) {
         printf(":" TEXT_FMT " " TEXT_FMT " mode %u flags %u " TEXT_FMT "\n", TEXT_ARG(m.path), TEXT_ARG(m.uri), m.mode,
                m.flags, TEXT_ARG(m.failed));
@@ -165,8 +165,8 @@ unsigned support_parts(struct cli *cli, struct support_part ret[SUPPORT_PARTS_MA
     glob(logs, 0, NULL, &files);
     for (size_t i = 0; i < files.gl_pathc && n < SUPPORT_PARTS_MAX; i++) {
         const char *name = strrchr(files.gl_pathv[i], '/') + 1;
-        size_t length = strlen(name), room = sizeof(ret->name) - sizeof("logs/");
-        snprintf(ret[n].name, sizeof(ret->name), "logs/%s", name + length - min(length, room));
+        size_t length = strlen(name), length_max = sizeof(ret->name) - sizeof("logs/");
+        snprintf(ret[n].name, sizeof(ret->name), "logs/%s", name + length - min(length, length_max));
         snprintf(ret[n].source, sizeof(ret->source), "%s", files.gl_pathv[i]);
         ret[n++].gather = from_file;
     }

@@ -23,8 +23,8 @@ static int compress(struct buf *archive, const uint8_t *p, size_t n)
 {
     struct isal_zstream *z cleanup(freep) = malloc(sizeof(*z));
     uint8_t *work cleanup(freep) = malloc(ISAL_DEF_LVL2_DEFAULT);
-    size_t room = 2 * n + RECORD;
-    if (!z || !work || buf_reserve(archive, room) < 0)
+    size_t capacity = 2 * n + RECORD;
+    if (!z || !work || buf_reserve(archive, capacity) < 0)
         return -ENOMEM;
     isal_deflate_stateless_init(z);
     z->gzip_flag = IGZIP_GZIP;
@@ -35,7 +35,7 @@ static int compress(struct buf *archive, const uint8_t *p, size_t n)
     z->next_in = (uint8_t *)(uintptr_t)p;
     z->avail_in = (uint32_t)n;
     z->next_out = archive->p + archive->n;
-    z->avail_out = (uint32_t)room;
+    z->avail_out = (uint32_t)capacity;
     if (isal_deflate_stateless(z) != COMP_OK)
         return -ENOMEM;
     archive->n += z->total_out;

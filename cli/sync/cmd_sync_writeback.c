@@ -116,7 +116,7 @@ int cmd_sync_status(struct cli *cli, int argc, char **argv)
         restored |= m.paused == WRITEBACK_RESTORED;
     }
     if (people && !v.attachments.count)
-        cli_say(cli, "no mount writes back\n  try: cv mount --mode fs s3://BUCKET :/PATH\n");
+        cli_say(cli, "no attachment writes back\n  try: cv mount --mode fs s3://BUCKET :/PATH\n");
     if (people && restored)
         cli_say(cli, "the namespace was restored, so the bucket may be newer; to write to it again: cv sync resume\n");
     if (people && blocked)
@@ -222,7 +222,7 @@ static int control_attachments(struct cli *cli, int argc, char **argv, enum writ
         return status;
     rec_for_each (writeback_attachment, m, &v.attachments) {
         if (strlen(v.path) > m.path.n)
-            return cli_usage(cli, "works on a whole mount: name :" TEXT_FMT, TEXT_ARG(m.path));
+            return cli_usage(cli, "works on a whole attachment: name :" TEXT_FMT, TEXT_ARG(m.path));
         r = r < 0 ? r : sync_control(&v, m.attachment, command, 0);
     }
     if (r == 0)

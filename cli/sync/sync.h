@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the commands for write-back share: the mounts that are meant, their unsaved objects, and waiting for these. */
+/* What the commands for write-back share: the attachments that are meant, their unsaved objects, and waiting for these. */
 #pragma once
 
 #include <limits.h>
@@ -17,7 +17,7 @@ struct sync_view {
 };
 void sync_view_fini(struct sync_view *v);
 
-/* argument: ":/PATH", a path in a mount of this host, or NULL for all mounts. Returns CLI_OK, or reports. */
+/* argument: ":/PATH", a path in a mount of this host, or NULL for all attachments. Returns CLI_OK, or reports. */
 int sync_view_open(struct sync_view *v, struct cli *cli, const char *argument);
 int sync_view_renew(struct sync_view *v);
 

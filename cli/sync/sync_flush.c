@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Waits for the mirror: cv sync flush and cv umount --wait. Only changes from before the start count, so it ends while others
+ * Waits for write-back: cv sync flush and cv umount --wait. Only changes from before the start count, so it ends while others
  * keep writing. It retries blocked objects once, and fails when only such objects are left.
  */
 #include <errno.h>
@@ -17,7 +17,7 @@
 #define LOOK_SHARE 10              /* it pauses so many times as long as a look took */
 #define CLOSING_NS (2 * NS_PER_S)  /* a mount tells of a close after close(2) has returned */
 #define STALL_NS   (90 * NS_PER_S) /* longer than a lease and a fence of the default length */
-#define BEHIND_NS  (15 * NS_PER_S) /* longer than the mirror waits between two looks at an inode */
+#define BEHIND_NS  (15 * NS_PER_S) /* longer than write-back waits between two looks at an inode */
 
 struct left {
     uint64_t files, bytes, blocked, open, running;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Asks the leader what the mirror has to do (sync.h). */
+/* Asks the leader what is still to be written back (sync.h). */
 #include <errno.h>
 #include <inttypes.h>
 
@@ -66,9 +66,10 @@ int sync_view_open(struct sync_view *v, struct cli *cli, const char *argument)
         return cli_fail(cli, r, r == -CV_UNKNOWN_MESSAGE ? "upgrade the masters" : NULL, "ask what is unsaved");
     if (v->attachments.count || !v->path[0])
         return CLI_OK;
-    cli_say(cli,
-            "cv %s: '%s' is in no mount that writes back\n  try: cv mount, which lists the mounts and their modes\n",
-            cli->command->name, argument);
+    cli_say(
+        cli,
+        "cv %s: '%s' is in no attachment that writes back\n  try: cv mount, which lists attachments and their modes\n",
+        cli->command->name, argument);
     return CLI_FAILED;
 }
 

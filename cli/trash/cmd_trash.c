@@ -117,7 +117,7 @@ static int set_keep(struct trash *t, uint64_t keep_ms)
     if (status != CLI_OK)
         return status;
     if (!text_equal(attachment.path, text_of(t->path)))
-        return cli_usage(t->cli, "this counts for a whole mount: name :" TEXT_FMT, TEXT_ARG(attachment.path));
+        return cli_usage(t->cli, "this counts for a whole attachment: name :" TEXT_FMT, TEXT_ARG(attachment.path));
     const struct msg_trash_keep m = {t->head, attachment.attachment, keep_ms};
     int r = client_ask(t->cv, MSG_trash_keep, msg_trash_keep_desc(), &m, 0, &body);
     return r < 0 ? cli_fail(t->cli, r, r == -EPERM ? "run it as root" : NULL, "change the trash of :%s", t->path)
@@ -154,7 +154,7 @@ int cmd_trash_keep(struct cli *cli, int argc, char **argv)
         return status;
     int given = argc - optind;
     if (given > 2 || (given == 2 && (parse_duration_ms(argv[optind + 1], &keep_ms) < 0 || keep_ms > TRASH_KEEP_MAX_MS)))
-        return cli_usage(cli, "expected a mount and a duration from 0 to 3650d, such as 24h");
+        return cli_usage(cli, "expected an attachment and a duration from 0 to 3650d, such as 24h");
     status = trash_open(&t, given ? argv[optind] : ":/");
     if (status == CLI_OK && given == 2)
         status = set_keep(&t, keep_ms);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv trash restore: gives the newest entry of each path its name again. Directories go first, one by one; a crew does the
- * files. It replaces nothing, so after an interruption the same command does the rest.
+ * cv trash restore: gives the newest entry of each path its name again. Directories go first, one by one; a thread pool does
+ * the files. It replaces nothing, so after an interruption the same command does the rest.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -44,7 +44,7 @@ static int by_path_newest_first(const void *pa, const void *pb)
 /* Keep the newest of each path that is meant, and the removed directories above them. False: none is meant. */
 static bool choose(const struct trash *t, struct trash_entries *l)
 {
-    size_t kept = 0;
+    size_t chosen = 0;
     bool any = false;
     if (l->count)
         qsort(l->all, l->count, sizeof(*l->all), by_path_newest_first);
@@ -54,12 +54,12 @@ static bool choose(const struct trash *t, struct trash_entries *l)
         bool above = !t->to && S_ISDIR(e.mode) && strcmp(t->path, e.path) != 0 &&
                      trash_is_within(text_of(t->path), text_of(e.path));
         any |= meant;
-        if ((meant || above) && (!kept || strcmp(l->all[kept - 1].path, e.path) != 0))
-            l->all[kept++] = e;
+        if ((meant || above) && (!chosen || strcmp(l->all[chosen - 1].path, e.path) != 0))
+            l->all[chosen++] = e;
         else
             free(e.path);
     }
-    l->count = kept;
+    l->count = chosen;
     return any;
 }
 

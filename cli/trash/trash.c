@@ -12,7 +12,7 @@
 #include "base/clock.h"
 #include "wire/meta_flags.h"
 
-#define NO_TRASH "only mounts in the modes fs and scratch have a trash; cv mount lists them"
+#define NO_TRASH "only attachments in the modes fs and scratch have a trash; cv mount lists them"
 
 static int take_time(struct trash *t, int option)
 {
@@ -110,7 +110,7 @@ int trash_attachment(struct trash *t, struct rec_attachment *ret)
             *ret = m;
             return CLI_OK;
         }
-    return cli_usage(t->cli, "expected a path within one mount; cv trash keep lists them");
+    return cli_usage(t->cli, "expected a path within one attachment; cv trash keep lists them");
 }
 
 static void take_identity(struct trash *t)
@@ -134,7 +134,7 @@ int trash_open(struct trash *t, const char *argument)
     take_identity(t);
     int r = cli_attachment_list(t->cv, &t->attachments_body, &t->attachments);
     if (r < 0)
-        return cli_fail(t->cli, r, NULL, "list the mounts");
+        return cli_fail(t->cli, r, NULL, "list the attachments");
     rec_for_each (attachment, m, &t->attachments.attachments)
         if (trash_concerns(t, &m))
             return CLI_OK;

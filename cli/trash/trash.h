@@ -3,7 +3,7 @@
  * cv trash. The master knows an entry by its directory's inode and its name; paths are made here.
  *
  *      cmd_trash.c          list, purge, keep        cmd_trash_restore.c  restore
- *      trash_entries.c      the entries of a mount, with their paths
+ *      trash_entries.c      the entries of an attachment, with their paths
  *      trash.c              options, paths that are gone, the session
  */
 #pragma once
@@ -32,18 +32,18 @@ struct trash {
 };
 
 struct trash_entry {
-    char *path; /* below a directory that is unknown: MOUNT/(lost INODE)/NAME */
+    char *path; /* below a directory that is unknown: ATTACHMENT/(lost INODE)/NAME */
     uint64_t removed_ns, inode, parent, size;
     uint32_t mode, removed_by;
 };
 
-/* Of one mount, oldest first. */
+/* Of one attachment, oldest first. */
 struct trash_entries {
     struct trash_entry *all;
-    size_t count, room;
+    size_t count, capacity;
 };
 
-/* cmd_trash.c: purge all of a path without a word, before its mount is detached. Returns the status. */
+/* cmd_trash.c: purge all of a path without a word, before its attachment is detached. Returns the status. */
 int trash_empty(struct cli *cli, const char *argument);
 
 /* ---- trash_entries.c ---- */
@@ -66,7 +66,7 @@ int trash_open(struct trash *t, const char *argument);
 void trash_fini(struct trash *t);
 
 bool trash_is_within(struct text path, struct text directory);
-/* Can this mount have entries at the path or below it? */
+/* Can this attachment have entries at the path or below it? */
 bool trash_concerns(const struct trash *t, const struct rec_attachment *m);
-/* The mount that the path lies in. */
+/* The attachment that the path lies in. */
 int trash_attachment(struct trash *t, struct rec_attachment *ret);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Loads the trash of a mount and finds the path of each entry: through removed directories, then through those that exist. */
+/* Loads the trash of an attachment and finds the path of each entry: through removed directories, then through those that exist. */
 #include <dirent.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -114,12 +114,12 @@ static int complete_path(struct finder *f, struct trash_entry *e)
 
 static int add_entry(struct finder *f, struct trash_entries *l, const struct rec_trash_entry *e)
 {
-    if (l->count == l->room) {
-        struct trash_entry *more = reallocarray(l->all, 2 * l->room + 1, sizeof(*more));
+    if (l->count == l->capacity) {
+        struct trash_entry *more = reallocarray(l->all, 2 * l->capacity + 1, sizeof(*more));
         if (!more)
             return -ENOMEM;
         l->all = more;
-        l->room = 2 * l->room + 1;
+        l->capacity = 2 * l->capacity + 1;
     }
     char *name = strndup(e->name.p, e->name.n);
     if (!name)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# The mirror while the bucket's server, the worker and the masters are stopped and killed. OPERATIONS and SEED vary it.
+# Write-back while the bucket's server, the worker and the masters are stopped and killed. OPERATIONS and SEED vary it.
 load ../bats/lib
 load ../bats/s3
 load ../bats/writeback

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# Buckets and directories that change behind a mount: what is new, other or gone there is seen here, no older than max_staleness.
+# Buckets and directories that change behind an attachment: what is new, other or gone there is seen here, no older than max_staleness.
 # run-bats: 60 s, mounts
 load lib
 load s3
@@ -207,7 +207,7 @@ END
     has "0 new, 0 changed, 5000 deleted"
 }
 
-@test "what a store has and a mount cannot show is counted and named" {
+@test "what a store has and an attachment cannot show is counted and named" {
     mkdir -p src/d
     echo one > src/d/f
     attach "file://$PWD/src"

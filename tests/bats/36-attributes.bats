@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# What names of a mounted store look like: owners, permissions, symlinks, times.
+# What names of an attached store look like: owners, permissions, symlinks, times.
 # run-bats: 30 s, mounts
 load lib
 load s3
@@ -28,7 +28,7 @@ owners() { # PATH...
     stat -c '%a %u %g' "$@"
 }
 
-@test "uid, gid and umask are those of everything in a mount, also of what is listed already" {
+@test "uid, gid and umask are those of everything in an attachment, also of what is listed already" {
     s3_start data
     echo x | s3_put data d/f -
     attach s3://data "${s3_params[@]}" --param uid=1234 --param umask=027 --param max_staleness=0

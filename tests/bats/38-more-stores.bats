@@ -49,7 +49,7 @@ teardown() {
     grep -q 'POST if-none-match' proxy.log
 }
 
-@test "a web server with index pages and without ranges is mounted, read and followed" {
+@test "a web server with index pages and without ranges is attached, read and followed" {
     mkdir -p 'www/pub/a dir' www/pub/empty
     head -c 3000000 /dev/urandom >www/pub/large
     echo odd >'www/pub/a dir/ü & 100%+#?'
@@ -124,7 +124,7 @@ teardown() {
     holds small small
 }
 
-@test "a directory that is renamed while it is mounted does not answer until it is back" {
+@test "a directory that is renamed while it is attached does not answer until it is back" {
     mkdir src
     echo one >src/f
     cv local up --dir c --capacity 1GiB 3>&-

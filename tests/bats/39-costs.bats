@@ -37,7 +37,7 @@ cost_is() { c cost :/s --json | jq -ne "input | $1"; }
     cost_is '.cost == 2.5 and .budget == 2'
     run -3 c health
     has OVER_BUDGET
-    has "a mount has cost more than its budget"
+    has "an attachment has cost more than its budget"
     has "2.50 of 2.00"
     c mount update :/s --param budget=3
     run c health

@@ -270,7 +270,7 @@ gone() { # or a zombie that its parent has yet to hear of
     fi
 }
 
-@test "a directory is attached, listed, and refused where another mount is" {
+@test "a directory is attached, listed, and refused where another attachment is" {
     cluster
     mkdir -p src/sub
     echo text > src/a
@@ -282,7 +282,7 @@ gone() { # or a zombie that its parent has yet to hear of
     has "is attached already"
     for path in :/data/sub :/data/x; do
         run -1 c mount "file://$PWD/src" $path
-        has "is attached at :/data, and a mounted path cannot contain another one"
+        has "is attached at :/data, and an attached path cannot contain another one"
     done
     c fs mkdir -p :/full/x
     run -1 c mount "file://$PWD/src" :/full

@@ -123,7 +123,7 @@ make_source() {
     c umount -y :/bucket
 }
 
-# A mount that is refused: the reason has all of the words, no secret, and nothing is there afterwards.
+# An attachment that is refused: the reason has all of the words, no secret, and nothing is there afterwards.
 refused() {
     local uri=$1 word
     shift
@@ -227,22 +227,22 @@ refused() {
     has "the mount is read-only"
     [ "$(c fs cat :/cache/old)" = theirs ]
     c umount -y :/cache
-    c mount --mode scratch :/kept-scratch
-    c mount --mode fs "file://$PWD/src" :/kept-fs
-    c sync pause :/kept-fs
+    c mount --mode scratch :/unsaved-scratch
+    c mount --mode fs "file://$PWD/src" :/unsaved-fs
+    c sync pause :/unsaved-fs
     before=$(find src -printf '%p %s %T@\n' | sort) # attaching has tried a write
-    [ "$(c fs cat :/kept-fs/old)" = theirs ]
+    [ "$(c fs cat :/unsaved-fs/old)" = theirs ]
     for mode in scratch fs; do
-        c fs put new ":/kept-$mode/new"
-        run -0 c free -r ":/kept-$mode"
+        c fs put new ":/unsaved-$mode/new"
+        run -0 c free -r ":/unsaved-$mode"
         has "4.77 MiB kept: it exists only in the cache"
-        c fs get ":/kept-$mode/new" back.$mode
+        c fs get ":/unsaved-$mode/new" back.$mode
         cmp new back.$mode
-        run -1 c umount -y ":/kept-$mode"
+        run -1 c umount -y ":/unsaved-$mode"
         has "some data exists only in the cache"
     done
-    # Nothing goes to the under file system while the mirror is paused.
+    # Nothing goes to the under file system while write-back is paused.
     [ "$(find src -printf '%p %s %T@\n' | sort)" = "$before" ]
-    c umount -y --force :/kept-scratch
-    c umount -y --force :/kept-fs
+    c umount -y --force :/unsaved-scratch
+    c umount -y --force :/unsaved-fs
 }

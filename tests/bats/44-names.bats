@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# Names of a bucket in the namespace: asked for one by one, listed, kept; what the master does when the store is gone.
+# Names of a bucket in the namespace: asked for one by one, listed, cached; what the master does when the store is gone.
 # run-bats: 25 s
 load lib
 load s3
@@ -8,7 +8,7 @@ setup_file() {
     s3_install
 }
 
-# Short: unix sockets have room for 107 bytes.
+# Short: the path of a unix socket is limited to 107 bytes.
 cluster() {
     CLUSTER=$(mktemp -d /tmp/cv-bats-XXXXXX)
     cv local up --dir "$CLUSTER" --capacity 64MiB 3>&-

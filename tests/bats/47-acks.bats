@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# When changes are answered, mount by mount; fsync, which waits for a majority in every mode; handles that outlive a leader;
+# When changes are answered, for each attachment; fsync, which waits for a majority in every mode; handles that outlive a leader;
 # the feature level.
 # run-bats: 20 s
 load lib
@@ -95,7 +95,7 @@ early_below() {
     [ "$(metric "$(leads)" acked_early_total)" -gt "$before" ]
 }
 
-@test "a mount has an ack mode: given, shown, changed" {
+@test "an attachment has an ack mode: given, shown, changed" {
     make_nodes 1
     format_single 1
     start_node 1

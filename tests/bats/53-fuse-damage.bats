@@ -13,7 +13,7 @@ teardown() {
     [ -z "${LOOP:-}" ] || losetup -d "$LOOP"
 }
 
-# A bucket with two files, mounted at /bucket; the worker packs the small one with others.
+# A bucket with two files, attached at /bucket; the worker packs the small one with others.
 attach_bucket() { # DIR of the cluster
     BUCKET=$BATS_TEST_TMPDIR/bucket
     mkdir "$BUCKET"

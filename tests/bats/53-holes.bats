@@ -5,7 +5,7 @@ load lib
 load mounted
 
 # Bytes a file takes, as stat(2) and du have it.
-room_of() {
+allocated_of() {
     echo $(($(stat -c %b "$1") * 512))
 }
 
@@ -43,20 +43,20 @@ PY
     [ -z "$(data_of f)" ]
     [ "$(cv --dir "$CLUSTER" fs du ":/test-$BATS_TEST_NUMBER" -o json | jq -r '.[0] | [.bytes, .space] | join(" ")')" = "1099511627776 0" ]
     printf x | dd of=f bs=1 seek=500000000000 conv=notrunc status=none
-    [ "$(room_of f)" -le 8192 ]
+    [ "$(allocated_of f)" -le 8192 ]
     [ "$(data_of f)" = "$((500000000000 / 4096 * 4))-$((500000000001 / 1024))" ]
     truncate -s 5000 f
-    [ "$(room_of f)" = 0 ]
+    [ "$(allocated_of f)" = 0 ]
 }
 
 @test "cp, tar and rsync keep holes" {
     make_sparse f
-    [ "$(room_of f)" = 16384 ]
+    [ "$(allocated_of f)" = 16384 ]
     [ "$(data_of f)" = "0-4 3072-3076 102400-102404 204796-204800" ]
     cp f plain
     cp --sparse=always f always
     cat f >dense
-    [ "$(room_of dense)" = 209715200 ]
+    [ "$(allocated_of dense)" = 209715200 ]
     cp --sparse=always dense dug
     tar cSf "$BATS_TEST_TMPDIR/t.tar" f
     [ "$(stat -c %s "$BATS_TEST_TMPDIR/t.tar")" -lt 100000 ]
@@ -66,7 +66,7 @@ PY
     forget
     for g in plain always dug out/f synced; do
         cmp f $g
-        [ "$(room_of $g)" -le 300000 ] || { echo "$g: $(room_of $g)"; false; }
+        [ "$(allocated_of $g)" -le 300000 ] || { echo "$g: $(allocated_of $g)"; false; }
     done
 }
 
@@ -87,7 +87,7 @@ assert os.pread(os.open("copy", os.O_RDONLY), 1, 30 << 20) == b"\7"
 PY
 }
 
-@test "fallocate: room, holes and zeros; what is not offered is refused" {
+@test "fallocate: allocated space, holes and zeros; what is not offered is refused" {
     random_file "$BATS_TEST_TMPDIR/r" 8388608
     cp "$BATS_TEST_TMPDIR/r" f
     cp "$BATS_TEST_TMPDIR/r" g
@@ -96,14 +96,14 @@ PY
         fallocate $x "$BATS_TEST_TMPDIR/r"
         cmp f "$BATS_TEST_TMPDIR/r"
         [ "$(stat -c %s f)" = "$(stat -c %s "$BATS_TEST_TMPDIR/r")" ]
-        echo "$x: $(room_of f), beside: $(room_of "$BATS_TEST_TMPDIR/r")"
+        echo "$x: $(allocated_of f), beside: $(allocated_of "$BATS_TEST_TMPDIR/r")"
     done
     forget
     cmp f "$BATS_TEST_TMPDIR/r"
-    local ours=$(room_of f) theirs=$(room_of "$BATS_TEST_TMPDIR/r")
+    local ours=$(allocated_of f) theirs=$(allocated_of "$BATS_TEST_TMPDIR/r")
     [ $((ours - theirs)) -lt 100000 ] && [ $((theirs - ours)) -lt 100000 ]
     fallocate -p -l 8M g
-    [ "$(room_of g)" = 0 ]
+    [ "$(allocated_of g)" = 0 ]
     run -1 fallocate -c -l 1M f
     [[ $output = *"not supported"* ]]
     run -1 fallocate -i -l 1M f
@@ -121,7 +121,7 @@ requests() {
     local writes=$(requests block_write) space=$(requests block_space)
     python3 -c 'import os; os.posix_fallocate(os.open("f", os.O_RDWR | os.O_CREAT), 0, 32 << 20)'
     [ "$(stat -c %s f)" = 33554432 ]
-    [ "$(room_of f)" = 33554432 ]
+    [ "$(allocated_of f)" = 33554432 ]
     [ "$(requests block_write)" = "$writes" ]
     [ "$(requests block_space)" = $((space + 1)) ]
 }
@@ -141,7 +141,7 @@ requests() {
 }
 
 takes() {
-    [ "$(room_of "$1")" = "$2" ]
+    [ "$(allocated_of "$1")" = "$2" ]
 }
 
 @test "a file has a time of birth" {
@@ -183,7 +183,7 @@ cached_at_least() {
     cv --dir "$CLUSTER" load -r :/df-ufs
     until_ok 20 cached_at_least 200000000
     until_ok 20 used_between 100000000 110000000
-    [ "$(room_of "$MNT/df-ufs/g")" -ge 100000000 ]
+    [ "$(allocated_of "$MNT/df-ufs/g")" -ge 100000000 ]
     [ "$(data_of "$MNT/df-ufs/g")" = 0-97656 ]
     cv --dir "$CLUSTER" umount --yes :/df-ufs
 }

@@ -92,7 +92,7 @@ worker_lacks() { ! grep -rq "$1" "$CLUSTER/worker/files"; }
     [ "$status" = 124 ]
 }
 
-@test "so it does in a mount with the ack mode quorum" {
+@test "so it does in an attachment with the ack mode quorum" {
     hosts_up
     c mount --mode scratch --ack-mode quorum :/strict
     claim strict/d

@@ -90,7 +90,7 @@ finds_all_between_workers() {
     finds warning clock "s ahead of the leader"
 }
 
-@test "a worker that may read a writable mount's directory, but not write it" {
+@test "a worker that may read a writable attachment's directory, but not write it" {
     unshare -Urm true || skip "no user namespaces here"
     mkdir src
     c local up --capacity 1GiB >/dev/null 3>&-

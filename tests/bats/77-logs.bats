@@ -29,8 +29,8 @@ setup_file() {
 }
 
 @test "pausing uploads and changing the trash are in the audit log" {
-    mkdir mirrored
-    c mount --mode fs "file://$PWD/mirrored" :/m
+    mkdir writeback
+    c mount --mode fs "file://$PWD/writeback" :/m
     c sync pause :/m
     c trash keep :/m 1h
     shows 'map(.op + (.about | sub(".*mount=[0-9]+"; ""))) == ["mirror_control pause", "trash_keep keep_ms=3600000"]' log audit -n 2

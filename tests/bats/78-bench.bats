@@ -55,9 +55,9 @@ setup_file() {
 }
 
 @test "bench ufs has a row for each layer, and leaves bucket, namespace and mounts as they were" {
-    local layers='["cache", "mount", "network", "store"]' mounts
+    local layers='["cache", "mount", "network", "store"]' names
     [ -z "$(no_fuse)" ] || layers='["cache", "network", "store"]'
-    mounts=$(c fs ls -1 :/)
+    names=$(c fs ls -1 :/)
     mkdir -p bucket/sub tmp
     TMPDIR=$PWD/tmp shows "[.tests[].test | split(\" \")[0]] | unique == $layers" bench ufs "file://$PWD/bucket" --size 2MiB
     [ "$(find bucket tmp -name '*cv-bench*')" = "" ]
@@ -67,7 +67,7 @@ setup_file() {
     [ "$(stat -c %s bucket/sub/theirs)" = 3500000 ]
     run -1 c bench ufs "file://$PWD/bucket" --object sub
     has "Is a directory"
-    [ "$(c fs ls -1 :/)" = "$mounts" ]
+    [ "$(c fs ls -1 :/)" = "$names" ]
 }
 
 @test "bench ufs uploads to a real bucket and deletes its object; wrong keys are named" {

@@ -56,7 +56,7 @@ assert open("s3.data/data/synced").read() == "x"'
     run -2 c mount --rw s3://data :/s "${s3_params[@]}"
     has "read-only"
     run -1 c sync flush :/s
-    has "no mount that writes back"
+    has "no attachment that writes back"
     keys_are x
 }
 

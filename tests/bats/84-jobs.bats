@@ -95,8 +95,8 @@ attach() {
     has "failed: :/d/a.txt"
     has "1 FAILED"
     c load -r :/d
-    kept=$(find "$CLUSTER/worker" -type f -size 3072k | head -1)
-    echo damage | dd of="$kept" bs=1 seek=2000000 conv=notrunc
+    cached=$(find "$CLUSTER/worker" -type f -size 3072k | head -1)
+    echo damage | dd of="$cached" bs=1 seek=2000000 conv=notrunc
     c verify -r --quick :/d
     run -1 c verify -r :/d
     has "was damaged and is dropped"
@@ -142,7 +142,7 @@ attach() {
     has "another user"
 }
 
-@test "export waits until the mount's store has the files, or says why it cannot" {
+@test "export waits until the attachment's store has the files, or says why it cannot" {
     attach
     mkdir store
     c mount --mode fs "file://$PWD/store" :/w

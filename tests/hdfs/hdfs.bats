@@ -140,7 +140,7 @@ check_all() {
     check_renames
 }
 
-@test "what an fs mount writes arrives in HDFS" {
+@test "what an fs attachment writes arrives in HDFS" {
     at "127.0.0.1:$ONE"
     cv local up --dir c --capacity 1GiB 3>&-
     cv --dir c mount --mode fs "$uri" :/h "${params[@]}" --param part_size=5MiB --param fence=1s

@@ -27,7 +27,7 @@ TEST(what_fstab_lines_have_everywhere_is_taken)
     }
 }
 
-TEST(what_the_kernel_is_to_know_stays_in_order_and_user_means_what_attachment_8_says)
+TEST(what_the_kernel_is_to_know_stays_in_order_and_user_means_what_mount_8_says)
 {
     struct cli cli = {0};
     struct mount_options o cleanup(mount_options_fini) = {0};
