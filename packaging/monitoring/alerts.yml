@@ -151,7 +151,7 @@ groups:
         expr: max by (cluster) (curvine_master_mounts_over_budget and curvine_master_leading == 1) > 0
         labels: {severity: warning, code: OVER_BUDGET}
         annotations:
-          summary: a mount has cost more than its budget
+          summary: an attachment has cost more than its budget
           description: Run "cv health" for the action, and "cv health explain OVER_BUDGET" for the cause.
       - alert: CurvineClockSkew
         expr: max by (cluster) (curvine_master_workers_clock_skewed and curvine_master_leading == 1) > 0

@@ -13,9 +13,9 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-#define ROOM (256 << 10)
+#define ROW_MAX (256 << 10)
 
-static uint8_t first[ROOM], second[ROOM];
+static uint8_t first[ROW_MAX], second[ROW_MAX];
 
 #define TRY(type, decode, encode)                                                                                      \
     do {                                                                                                               \
@@ -27,7 +27,7 @@ static uint8_t first[ROOM], second[ROOM];
         int r_ = (decode);                                                                                             \
         assert(r_ == 0);                                                                                               \
         uint32_t m_ = encode(&x_, second);                                                                             \
-        assert(n_ <= ROOM && m_ == n_ && memcmp(first, second, n_) == 0);                                              \
+        assert(n_ <= ROW_MAX && m_ == n_ && memcmp(first, second, n_) == 0);                                           \
     } while (0)
 
 static void try_attachment(struct text row)
@@ -40,7 +40,7 @@ static void try_attachment(struct text row)
     while (meta_param_next(&params, &name, &value))
         count++;
     assert(count == m.param_count);
-    assert(meta_attachment_bytes(&m) <= ROOM);
+    assert(meta_attachment_bytes(&m) <= ROW_MAX);
     TRY(struct meta_attachment_row, meta_attachment_decode(3, row, &x_), meta_attachment_encode);
 }
 

@@ -29,7 +29,7 @@ fio_stop() {
 }
 
 # Without the mount's caches.
-kept_is_whole() { lab_sh client 'rm -rf copy; cv fs get -r :/scratch/kept copy; diff -r kept copy'; }
+stored_is_whole() { lab_sh client 'rm -rf copy; cv fs get -r :/scratch/stored copy; diff -r stored copy'; }
 
 @test "one run gives three masters, three workers and a client with a bucket mounted" {
     inventory masters=a,b,c workers=a,b,w clients=client
@@ -38,7 +38,7 @@ kept_is_whole() { lab_sh client 'rm -rf copy; cv fs get -r :/scratch/kept copy; 
     [ "$(nodes worker)" = "a:8997 b:8997 w:8997" ]
     bucket_is_mounted
     run -1 lab_sh a 'journalctl | grep "$1"' "$S3_SECRET"
-    lab_sh client 'mkdir kept; for i in $(seq 40); do head -c 300000 /dev/urandom > kept/$i; done; cv fs put --sync -r kept :/scratch'
+    lab_sh client 'mkdir stored; for i in $(seq 40); do head -c 300000 /dev/urandom > stored/$i; done; cv fs put --sync -r stored :/scratch'
 }
 
 @test "the next run changes nothing" {
@@ -68,7 +68,7 @@ kept_is_whole() { lab_sh client 'rm -rf copy; cv fs get -r :/scratch/kept copy; 
     [ "$(nodes master)" = "a:8995 b:8995 c:8995" ]
     [ "$(cluster_id)" = "$id" ]
     lab_run client cv raft transfer c
-    kept_is_whole
+    stored_is_whole
 }
 
 @test "a worker is removed under fio --verify, and what only it had stays readable" {
@@ -78,7 +78,7 @@ kept_is_whole() { lab_sh client 'rm -rf copy; cv fs get -r :/scratch/kept copy; 
     fio_stop
     [ "$(nodes worker)" = "a:8997 b:8997" ]
     [ -z "$(lab_run w ls -A /srv/disk1/curvine)" ]
-    kept_is_whole
+    stored_is_whole
     inventory masters=a,b,c workers=a,b clients=client
 }
 
@@ -86,7 +86,7 @@ kept_is_whole() { lab_sh client 'rm -rf copy; cv fs get -r :/scratch/kept copy; 
     lab_blackout
     lab_until 90 lab_run client cv health
     lab_until 90 bucket_is_mounted
-    lab_until 90 lab_sh client 'diff -r kept /mnt/my-scratch/kept'
+    lab_until 90 lab_sh client 'diff -r stored /mnt/my-scratch/stored'
     play site --check
     [ "$(changed)" = 0 ]
 }

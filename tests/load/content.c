@@ -77,18 +77,18 @@ static uint32_t split(struct content *c, uint64_t at)
     return i + 1;
 }
 
-static void make_room(struct content *c)
+static void grow(struct content *c)
 {
-    if (c->n + 4 <= c->room)
+    if (c->n + 4 <= c->capacity)
         return;
-    c->room = c->room * 2 + 8;
-    c->stretches = realloc(c->stretches, c->room * sizeof(c->stretches[0]));
+    c->capacity = c->capacity * 2 + 8;
+    c->stretches = realloc(c->stretches, c->capacity * sizeof(c->stretches[0]));
     assert(c->stretches);
 }
 
 void content_cut(struct content *c, uint64_t size)
 {
-    make_room(c);
+    grow(c);
     if (size > content_size(c))
         c->stretches[c->n++] = (struct stretch){.end = size};
     else
@@ -101,7 +101,7 @@ void content_wrote(struct content *c, uint32_t version, uint64_t at, uint64_t n)
         return;
     if (at + n > content_size(c))
         content_cut(c, at + n);
-    make_room(c);
+    grow(c);
     uint32_t from = split(c, at), to = split(c, at + n);
     c->stretches[from] = (struct stretch){.end = at + n, .version = version};
     memmove(&c->stretches[from + 1], &c->stretches[to], (c->n - to) * sizeof(c->stretches[0]));
@@ -131,13 +131,13 @@ static void expect(const struct content *c, uint64_t at, uint8_t *buf, size_t n)
 }
 
 /* Where the bytes at `i` came from: two words in a row that are of one file and version. */
-static void whose(uint64_t at, const uint8_t *got, size_t n, size_t i, char *ret, size_t room)
+static void whose(uint64_t at, const uint8_t *got, size_t n, size_t i, char *ret, size_t size)
 {
     size_t zeros = 0;
     while (i + zeros < n && got[i + zeros] == 0)
         zeros++;
     if (zeros >= 8 || i + zeros == n) {
-        snprintf(ret, room, "%zu zeros", zeros);
+        snprintf(ret, size, "%zu zeros", zeros);
         return;
     }
     for (size_t skip = 0; skip < 64 && i + skip + 16 <= n; skip++) {
@@ -147,14 +147,14 @@ static void whose(uint64_t at, const uint8_t *got, size_t n, size_t i, char *ret
         if (one >> 56 != MARK || two != one + 1)
             continue;
         unsigned long long from = (one & 0xffffff) * 8;
-        snprintf(ret, room, "from file %u, version %u, offset %llu%s", (unsigned)(one >> 24 & 0xffff),
+        snprintf(ret, size, "from file %u, version %u, offset %llu%s", (unsigned)(one >> 24 & 0xffff),
                  (unsigned)(one >> 40 & 0xffff), from, from == at + i + skip ? ", the same" : "");
         return;
     }
-    snprintf(ret, room, "no content of these loads");
+    snprintf(ret, size, "no content of these loads");
 }
 
-bool content_check(const struct content *c, uint64_t at, const void *buf, size_t n, char *why, size_t room)
+bool content_check(const struct content *c, uint64_t at, const void *buf, size_t n, char *why, size_t size)
 {
     const uint8_t *got = buf;
     uint8_t want[CHECK_STEP];
@@ -180,7 +180,7 @@ bool content_check(const struct content *c, uint64_t at, const void *buf, size_t
     char owner[96];
     unsigned long long from = at + first, to = at + last;
     whose(at, got, n, first, owner, sizeof(owner));
-    snprintf(why, room,
+    snprintf(why, size,
              "%zu of %zu bytes read at %llu differ, from %llu to %llu; the first is %02x, not %02x of file %u, version "
              "%u: %s",
              bad, n, (unsigned long long)at, from, to, got[first], wanted, c->file, version_at(c, at + first), owner);
@@ -199,7 +199,7 @@ static bool any_version(const struct content *c, uint64_t at, uint8_t byte)
     return false;
 }
 
-bool content_check_any(const struct content *c, uint64_t at, const void *buf, size_t n, char *why, size_t room)
+bool content_check_any(const struct content *c, uint64_t at, const void *buf, size_t n, char *why, size_t size)
 {
     const uint8_t *got = buf;
     for (size_t i = 0; i < n; i++) {
@@ -217,7 +217,7 @@ bool content_check_any(const struct content *c, uint64_t at, const void *buf, si
         char owner[96];
         unsigned long long place = at + i;
         whose(at, got, n, i, owner, sizeof(owner));
-        snprintf(why, room, "the byte at %llu is %02x, which no version of file %u up to %u had there: %s", place,
+        snprintf(why, size, "the byte at %llu is %02x, which no version of file %u up to %u had there: %s", place,
                  got[i], c->file, c->highest, owner);
         return false;
     }

@@ -23,7 +23,7 @@ struct content {
     uint32_t file;    /* its number, 1 to CONTENT_FILES_MAX */
     uint32_t version; /* of the latest write */
     uint32_t highest; /* ever: they begin again after 65,535 */
-    uint32_t n, room;
+    uint32_t n, capacity;
     struct stretch *stretches; /* the last one ends where the file does */
 };
 
@@ -40,7 +40,7 @@ void content_wrote(struct content *c, uint32_t version, uint64_t at, uint64_t n)
 void content_cut(struct content *c, uint64_t size);
 
 /* Whether buf is what the file has from offset at on; if not, why says what is wrong, in one line. */
-bool content_check(const struct content *c, uint64_t at, const void *buf, size_t n, char *why, size_t room);
+bool content_check(const struct content *c, uint64_t at, const void *buf, size_t n, char *why, size_t size);
 
 /* For a file whose last writes may have been lost: whether each byte is what some version had there, or zero. */
-bool content_check_any(const struct content *c, uint64_t at, const void *buf, size_t n, char *why, size_t room);
+bool content_check_any(const struct content *c, uint64_t at, const void *buf, size_t n, char *why, size_t size);

@@ -2,7 +2,7 @@
 /*
  * cv-bytes [OPTION...] make|read|write DIR FILES BYTES: loads whose every byte is compared, with FILES files of up to BYTES.
  *
- *      make        the tree that `read` expects, with the same seed, FILES and BYTES: on the disk or bucket behind a mount
+ *      make        the tree that `read` expects, with the same seed, FILES and BYTES: on the disk or bucket behind an attachment
  *      read        read it: in order and anywhere, by calls and mappings, with files closed and opened again
  *      write       write, read, truncate, rename, link and delete files that all threads share
  *
@@ -39,9 +39,9 @@ static bool writes;
 static void actor_init(struct actor *a, uint32_t i)
 {
     a->rng.state = load.seed * 7919 + i;
-    a->room = load.bytes > LOAD_PIECE ? load.bytes : LOAD_PIECE;
+    a->capacity = load.bytes > LOAD_PIECE ? load.bytes : LOAD_PIECE;
     a->copy = memfd_create("copy", MFD_CLOEXEC);
-    if (a->copy < 0 || posix_memalign((void **)&a->buf, 4096, a->room) != 0) {
+    if (a->copy < 0 || posix_memalign((void **)&a->buf, 4096, a->capacity) != 0) {
         perror("cv-bytes");
         exit(1);
     }

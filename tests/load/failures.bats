@@ -69,14 +69,14 @@ kill_either_worker() {
     load_clean
 }
 
-@test "a mount that writes back in the background, while all daemons are killed" {
+@test "an attachment that writes back in the background, while all daemons are killed" {
     load_begin 1GiB
     attach_store --mode fs
     write_under "master worker journal" -n mnt/store/files 50 200000
 }
 
 # A killed worker would hold its objects for longer than calls wait.
-@test "a mount with --rw, while master and journal are killed" {
+@test "an attachment with --rw, while master and journal are killed" {
     load_begin 1GiB
     attach_store --rw
     write_under "journal master paused-worker" -n mnt/store/files 50 20000

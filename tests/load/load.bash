@@ -77,11 +77,11 @@ load_begin() {
 }
 
 load_end() {
-    local kept=$CV_ROOT/build/load/$SEED-${BATS_TEST_DESCRIPTION//[^a-zA-Z0-9]/-}
+    local logs=$CV_ROOT/build/load/$SEED-${BATS_TEST_DESCRIPTION//[^a-zA-Z0-9]/-}
     if [ -z "$BATS_TEST_COMPLETED" ] && [ -n "${CLUSTER:-}" ]; then
-        mkdir -p "$kept"
-        cp -r "$CLUSTER/log" "$CLUSTER"/*.yaml ./*.log "$kept" || true
-        echo "again: SEED=$SEED LOAD_SECONDS=$LOAD_SECONDS make load LOADS=$(basename "$BATS_TEST_FILENAME" .bats) T='$BATS_TEST_DESCRIPTION'; logs are in $kept"
+        mkdir -p "$logs"
+        cp -r "$CLUSTER/log" "$CLUSTER"/*.yaml ./*.log "$logs" || true
+        echo "again: SEED=$SEED LOAD_SECONDS=$LOAD_SECONDS make load LOADS=$(basename "$BATS_TEST_FILENAME" .bats) T='$BATS_TEST_DESCRIPTION'; logs are in $logs"
     fi
     cluster_end
 }

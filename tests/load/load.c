@@ -107,8 +107,8 @@ static bool compare(struct actor *a, const struct content *c, uint64_t at, size_
 bool load_read(struct actor *a, int fd, const struct content *c, uint64_t at, size_t n)
 {
     uint64_t size = content_size(c);
-    if (n > a->room)
-        n = a->room;
+    if (n > a->capacity)
+        n = a->capacity;
     load_note(a, "read", at, at + n);
     ssize_t got = pread(fd, a->buf, n, (off_t)at);
     if (got < 0)
@@ -146,8 +146,8 @@ bool load_read_map(struct actor *a, int fd, const struct content *c, uint64_t at
     at &= ~4095ull;
     if (at >= size)
         return true;
-    if (n > a->room)
-        n = a->room;
+    if (n > a->capacity)
+        n = a->capacity;
     if (n > size - at)
         n = size - at;
     load_note(a, "read by a mapping", at, at + n);

@@ -31,7 +31,7 @@ struct load {
     uint32_t keep;                  /* descriptors each reader keeps open */
     uint64_t bytes;                 /* of a file, at most */
     bool forgive;                   /* the mount may end and come back: errors are no fault, what was synced is there */
-    bool no_links;                  /* the mount refuses hard links */
+    bool no_links;                  /* the attachment refuses hard links */
 
     _Atomic uint64_t operations, errors, faults;
     _Atomic bool over;
@@ -49,12 +49,12 @@ struct history {
     } steps[HISTORY_MAX];
 };
 
-/* One thread. Its buffer has room for a whole file, or for LOAD_PIECE. */
+/* One thread. Its buffer holds a whole file, or LOAD_PIECE. */
 #define LOAD_PIECE (1u << 20)
 struct actor {
     struct prng rng;
     uint8_t *buf;
-    size_t room;
+    size_t capacity;
     int copy; /* a memfd: content goes between buf and mappings by system calls, which fail where a touch would kill */
     _Atomic uint64_t since_ms; /* when it began what it does now; 0: nothing */
     _Atomic(const char *) doing;

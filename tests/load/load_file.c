@@ -18,7 +18,7 @@ bool file_there(const struct file *f)
 void file_new_name(struct actor *a, char *ret)
 {
     static _Atomic uint32_t count;
-    snprintf(ret, NAME_ROOM, "d%u/f%u", load_below(a, 8), ++count);
+    snprintf(ret, NAME_SIZE, "d%u/f%u", load_below(a, 8), ++count);
 }
 
 const char *file_path(struct actor *a, const char *name)
@@ -100,7 +100,7 @@ static bool look_and_remove(struct actor *a, struct file *f, const char *name)
     if (fd < 0)
         return errno == ENOENT && mounted();
     ssize_t n = 0;
-    for (uint64_t at = 0; (n = pread(fd, a->buf, a->room, (off_t)at)) > 0; at += (uint64_t)n) {
+    for (uint64_t at = 0; (n = pread(fd, a->buf, a->capacity, (off_t)at)) > 0; at += (uint64_t)n) {
         char why[300];
         if (content_check_any(&f->content, at, a->buf, (size_t)n, why, sizeof(why)))
             continue;

@@ -12,13 +12,13 @@
 #include "tests/load/content.h"
 #include "tests/load/load.h"
 
-#define NAME_ROOM 48
+#define NAME_SIZE 48
 
 struct file {
     pthread_rwlock_t lock;
     struct content content;
-    char names[2][NAME_ROOM]; /* below load.dir; empty: none. A file without names is not there */
-    char maybe[NAME_ROOM];    /* a name it has if a call that failed happened nevertheless */
+    char names[2][NAME_SIZE]; /* below load.dir; empty: none. A file without names is not there */
+    char maybe[NAME_SIZE];    /* a name it has if a call that failed happened nevertheless */
     int fd;                   /* kept open for reading and writing; -1: none */
     bool unsure;
     _Atomic bool troubled;
@@ -35,10 +35,10 @@ const char *file_path(struct actor *a, const char *name);
 
 /* By one of its names. -1: an error, which was said. */
 int file_open(struct actor *a, struct file *f, int flags);
-/* The one kept open, opened if need be. */
+/* The descriptor that stays open, opened if need be. */
 int file_keep(struct actor *a, struct file *f);
 bool file_close(struct actor *a, struct file *f);
-/* What was written by the kept descriptor may be lost with the mount: make it safe before others look at the file by its name. */
+/* What was written by that descriptor may be lost with the mount: make it safe before others look at the file by its name. */
 bool file_settle(struct actor *a, struct file *f);
 
 /* Write one more version there. */

@@ -32,9 +32,9 @@ static struct content content_of(uint32_t i, struct stretch *stretch)
     return (struct content){.file = load.first + i, .version = 1, .n = stretch->end > 0, .stretches = stretch};
 }
 
-static void path_of(char *ret, size_t room, const char *dir, uint32_t i)
+static void path_of(char *ret, size_t size, const char *dir, uint32_t i)
 {
-    snprintf(ret, room, "%s/d%u/f%u", dir, i / FILES_A_DIR, i);
+    snprintf(ret, size, "%s/d%u/f%u", dir, i / FILES_A_DIR, i);
 }
 
 int tree_make(struct actor *a)
@@ -51,8 +51,8 @@ int tree_make(struct actor *a)
         if (fd < 0)
             return -errno;
         uint64_t size = size_of(i);
-        for (uint64_t at = 0; at < size; at += a->room) {
-            size_t n = size - at < a->room ? size - at : a->room;
+        for (uint64_t at = 0; at < size; at += a->capacity) {
+            size_t n = size - at < a->capacity ? size - at : a->capacity;
             content_make(load.first + i, 1, at, a->buf, n);
             if (pwrite(fd, a->buf, n, (off_t)at) != (ssize_t)n) {
                 close(fd);

@@ -178,7 +178,7 @@ static bool rename_it(struct actor *a, struct file *f)
     snprintf(from, sizeof(from), "%s", file_path(a, f->names[which]));
     if (rename(from, file_path(a, f->maybe)) < 0)
         return load_error(a, "rename");
-    memcpy(f->names[which], f->maybe, NAME_ROOM);
+    memcpy(f->names[which], f->maybe, NAME_SIZE);
     f->maybe[0] = 0;
     return true;
 }
@@ -195,7 +195,7 @@ static bool rename_over(struct actor *a, struct file *f)
         snprintf(from, sizeof(from), "%s", file_path(a, f->names[0]));
         good = rename(from, file_path(a, g->names[0])) == 0 || load_error(a, "rename");
         if (good) {
-            memcpy(f->names[0], g->names[0], NAME_ROOM);
+            memcpy(f->names[0], g->names[0], NAME_SIZE);
             g->names[0][0] = 0;
             g->changed_ms = clock_ms();
             if (!file_there(g))
@@ -222,14 +222,14 @@ static bool link_it(struct actor *a, struct file *f)
     snprintf(from, sizeof(from), "%s", file_path(a, f->names[!free_name]));
     if (link(from, file_path(a, f->maybe)) < 0)
         return load_error(a, "link");
-    memcpy(f->names[free_name], f->maybe, NAME_ROOM);
+    memcpy(f->names[free_name], f->maybe, NAME_SIZE);
     f->maybe[0] = 0;
     return true;
 }
 
 static bool read_by_symlink(struct actor *a, struct file *f)
 {
-    char target[NAME_ROOM + 8], name[NAME_ROOM];
+    char target[NAME_SIZE + 8], name[NAME_SIZE];
     file_new_name(a, name);
     snprintf(target, sizeof(target), "../%s", f->names[!f->names[0][0]]);
     if (symlink(target, file_path(a, name)) < 0)

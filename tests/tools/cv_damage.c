@@ -5,7 +5,7 @@
  *      set INODE nlink|entries|parent|flags VALUE        garble INODE
  *      name PARENT NAME CHILD TYPE                       unname PARENT NAME
  *      delete INODE inode|inline                         orphan INODE            (only the row that lists it)
- *      unqueue INODE item|due|move                       (delete that row of the mirror)
+ *      unqueue INODE item|due|move                       (delete that write-back row)
  *      unjob ID                                          (only its record, not its pages)
  */
 #include <errno.h>

@@ -58,7 +58,7 @@ static struct {
 
 struct history {
     struct linear_op *ops;
-    size_t count, room;
+    size_t count, capacity;
 };
 
 struct client {
@@ -80,9 +80,9 @@ static _Atomic uint64_t value; /* unique */
 
 static struct linear_op *history_add(struct history *h)
 {
-    if (h->count == h->room) {
-        h->room = h->room ? 2 * h->room : 1024;
-        h->ops = reallocarray(h->ops, h->room, sizeof(*h->ops));
+    if (h->count == h->capacity) {
+        h->capacity = h->capacity ? 2 * h->capacity : 1024;
+        h->ops = reallocarray(h->ops, h->capacity, sizeof(*h->ops));
         if (!h->ops)
             abort();
     }
@@ -191,9 +191,9 @@ static void step(struct client *c)
         if (!o.inode)
             return;
     }
-    struct linear_op *kept = history_add(&c->h);
+    struct linear_op *recorded = history_add(&c->h);
     execute(c, &o);
-    *kept = o;
+    *recorded = o;
     if (c->reader && o.result == LINEAR_UNKNOWN)
         c->h.count--;
     usleep((useconds_t)prng_below(&c->prng, PAUSE_US));

@@ -81,7 +81,7 @@ static struct {
     int spaces[NODES_MAX + 1], tuns[NODES_MAX + 1], control; /* by node, from 1 */
     struct link links[NODES_MAX + 1][NODES_MAX + 1];
     struct packet **heap; /* the first is due first */
-    size_t count, room;
+    size_t count, capacity;
     uint64_t number;
     struct prng prng;
 } w;
@@ -103,9 +103,9 @@ static bool before(const struct packet *a, const struct packet *b)
 
 static void heap_push(struct packet *p)
 {
-    if (w.count == w.room) {
-        w.room = w.room ? 2 * w.room : 1024;
-        w.heap = reallocarray(w.heap, w.room, sizeof(struct packet *));
+    if (w.count == w.capacity) {
+        w.capacity = w.capacity ? 2 * w.capacity : 1024;
+        w.heap = reallocarray(w.heap, w.capacity, sizeof(struct packet *));
         if (!w.heap)
             abort();
     }

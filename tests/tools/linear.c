@@ -93,7 +93,7 @@ static bool happen(struct config *c, const struct linear_op *o)
 struct set {
     struct config *list;
     uint32_t *table; /* place in list + 1; open addressing, at most half full */
-    uint32_t count, room;
+    uint32_t count, capacity;
 };
 
 static void set_fini(struct set *s)
@@ -105,13 +105,13 @@ static void set_fini(struct set *s)
 static void set_clear(struct set *s)
 {
     if (s->count)
-        memset(s->table, 0, 2ul * s->room * sizeof(*s->table));
+        memset(s->table, 0, 2ul * s->capacity * sizeof(*s->table));
     s->count = 0;
 }
 
 static uint32_t slot_of(const struct set *s, const struct config *c)
 {
-    uint32_t mask = 2 * s->room - 1, at = (uint32_t)hash_bytes(0, c, sizeof(*c)) & mask;
+    uint32_t mask = 2 * s->capacity - 1, at = (uint32_t)hash_bytes(0, c, sizeof(*c)) & mask;
     while (s->table[at] && memcmp(&s->list[s->table[at] - 1], c, sizeof(*c)) != 0)
         at = (at + 1) & mask;
     return at;
@@ -119,19 +119,19 @@ static uint32_t slot_of(const struct set *s, const struct config *c)
 
 static int set_grow(struct set *s)
 {
-    uint32_t room = s->room ? 2 * s->room : 64;
-    if (room > CONFIGS_MAX)
+    uint32_t capacity = s->capacity ? 2 * s->capacity : 64;
+    if (capacity > CONFIGS_MAX)
         return -E2BIG;
-    struct config *list = reallocarray(s->list, room, sizeof(*list));
+    struct config *list = reallocarray(s->list, capacity, sizeof(*list));
     if (!list)
         return -ENOMEM;
     s->list = list;
-    uint32_t *table = calloc(2ul * room, sizeof(*table));
+    uint32_t *table = calloc(2ul * capacity, sizeof(*table));
     if (!table)
         return -ENOMEM;
     free(s->table);
     s->table = table;
-    s->room = room;
+    s->capacity = capacity;
     for (uint32_t i = 0; i < s->count; i++)
         s->table[slot_of(s, &s->list[i])] = i + 1;
     return 0;
@@ -139,7 +139,7 @@ static int set_grow(struct set *s)
 
 static int set_add(struct set *s, const struct config *c)
 {
-    int r = s->count == s->room ? set_grow(s) : 0;
+    int r = s->count == s->capacity ? set_grow(s) : 0;
     if (r < 0)
         return r;
     uint32_t at = slot_of(s, c);
