@@ -63,7 +63,7 @@ static void say_failed(struct sync *s, const struct task *t, int r)
 
 static void add_changes(struct sync *s, const struct task *t, const struct msg_compare_answer *a)
 {
-    uint64_t all = a->added + a->changed + a->gone + a->kept + a->left_out;
+    uint64_t all = a->added + a->changed + a->gone + a->unsaved + a->left_out;
     char path[2 * PATH_SIZE];
     rec_for_each (store_change, c, &a->changes) {
         snprintf(path, sizeof(path), ":%s%s" TEXT_FMT "%s", t->path, t->path[1] ? "/" : "", TEXT_ARG(c.name),
@@ -75,7 +75,7 @@ static void add_changes(struct sync *s, const struct task *t, const struct msg_c
     s->added += a->added;
     s->changed += a->changed;
     s->gone += a->gone;
-    s->unsaved += a->kept;
+    s->unsaved += a->unsaved;
     s->left_out += a->left_out;
     s->unnamed += all - a->changes.count;
 }

@@ -262,7 +262,7 @@ struct meta_request {
     struct buf asked;                     /* u64 each: hashes of the names that were asked for (meta_unlisted_asked) */
     uint64_t generation;                  /* of the base, that the fetched rows belong to */
     struct meta_need *needs;
-    uint32_t need_count, need_room, need_hint;
+    uint32_t need_count, need_capacity, need_hint;
     struct buf store; /* keys and values of needs */
     struct buf data;  /* bytes the answer points to */
     uint8_t *texts;   /* texts of inode rows while they are worked on */
@@ -334,7 +334,7 @@ struct meta_import {
 
     uint32_t created, replaced, removed; /* results */
     bool more_here;                      /* with complete: names are here that the listing did not have: sweep */
-    uint32_t kept, skipped;              /* names left alone because they were changed here; names that are no good */
+    uint32_t unsaved, skipped;           /* names left alone because they were changed here; names that are no good */
     bool end; /* sweep: there are no names after `next`; otherwise copy that to `after` and continue */
     uint8_t next_n, next[META_NAME_MAX];
 };

@@ -235,7 +235,7 @@ static void run_begin(struct run *u)
     q->acks = 0;
     q->attachment = 0;
     q->data.n = 0;
-    q->ticket = (struct lease_ticket){.called = {q->ticket.called.p, 0, q->ticket.called.room}};
+    q->ticket = (struct lease_ticket){.called = {q->ticket.called.p, 0, q->ticket.called.capacity}};
     memset(&q->answer, 0, sizeof(q->answer));
 }
 

@@ -14,11 +14,11 @@ void meta_request_reset(struct meta_request *q)
     const struct meta_request old = *q;
     memset(q, 0, sizeof(*q));
     q->needs = old.needs;
-    q->need_room = old.need_room;
-    q->store = (struct buf){old.store.p, 0, old.store.room};
-    q->data = (struct buf){old.data.p, 0, old.data.room};
-    q->asked = (struct buf){old.asked.p, 0, old.asked.room};
-    q->ticket.called = (struct buf){old.ticket.called.p, 0, old.ticket.called.room};
+    q->need_capacity = old.need_capacity;
+    q->store = (struct buf){old.store.p, 0, old.store.capacity};
+    q->data = (struct buf){old.data.p, 0, old.data.capacity};
+    q->asked = (struct buf){old.asked.p, 0, old.asked.capacity};
+    q->ticket.called = (struct buf){old.ticket.called.p, 0, old.ticket.called.capacity};
     q->texts = old.texts;
 }
 

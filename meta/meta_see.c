@@ -45,13 +45,13 @@ static int need_add(struct run *u, const struct meta_need *need, struct text key
     struct meta_request *q = u->q;
     if (q->need_count >= META_NEEDS_MAX)
         return -E2BIG;
-    if (q->need_count == q->need_room) {
-        uint32_t capacity = q->need_room ? q->need_room * 2 : 16;
+    if (q->need_count == q->need_capacity) {
+        uint32_t capacity = q->need_capacity ? q->need_capacity * 2 : 16;
         struct meta_need *needs = realloc(q->needs, capacity * sizeof(*needs));
         if (!needs)
             return -ENOMEM;
         q->needs = needs;
-        q->need_room = capacity;
+        q->need_capacity = capacity;
     }
     struct meta_need *n = &q->needs[q->need_count];
     *n = *need;

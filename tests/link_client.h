@@ -27,7 +27,7 @@
 struct link_client {
     int fd;
     uint8_t *in; /* received: in[taken..filled) */
-    size_t room, filled, taken;
+    size_t capacity, filled, taken;
     struct buf body;
 
     /* What the journal said, kept by link_client_take(). */
@@ -61,8 +61,8 @@ static inline int link_client_connect(struct link_client *c, const char *socket_
         c->fd = -1;
         return r;
     }
-    c->room = 1 << 20;
-    c->in = malloc(c->room);
+    c->capacity = 1 << 20;
+    c->in = malloc(c->capacity);
     return 0;
 }
 
@@ -116,9 +116,9 @@ static inline int link_client_parse(struct link_client *c, struct link_frame *re
         return r;
     size_t total = FRAME_HEADER_SIZE + (size_t)ret->header.body_len + ret->header.data_len;
     if (held < total) {
-        if (total > c->room) {
+        if (total > c->capacity) {
             c->in = realloc(c->in, total);
-            c->room = total;
+            c->capacity = total;
         }
         return 0;
     }
@@ -143,7 +143,7 @@ static inline int link_client_receive(struct link_client *c, int timeout_ms, str
         struct pollfd p = {.fd = c->fd, .events = POLLIN};
         if (poll(&p, 1, now < until ? (int)(until - now) : 0) <= 0)
             return -ETIMEDOUT;
-        ssize_t n = recv(c->fd, c->in + c->filled, c->room - c->filled, 0);
+        ssize_t n = recv(c->fd, c->in + c->filled, c->capacity - c->filled, 0);
         if (n == 0 || (n < 0 && errno == ECONNRESET))
             return -CV_CLOSED;
         if (n < 0)

@@ -185,7 +185,7 @@ bool dash_feed_take(struct dash_feed *f, struct dash_news *news)
     pthread_mutex_lock(&f->lock);
     bool any = eventfd_read(f->fd, &count) == 0;
     if (f->rows.n) {
-        struct buf spare = {news->rows.p, 0, news->rows.room};
+        struct buf spare = {news->rows.p, 0, news->rows.capacity};
         news->rows = f->rows;
         f->rows = spare;
     }

@@ -189,8 +189,8 @@ static void remark(struct progress *p, const struct rec_job *job, uint64_t room)
         remark_on_copy(p, job);
     if (t->left_out)
         progress_note(p, "%llu left out: symbolic links and special files", (unsigned long long)t->left_out);
-    if (t->kept_bytes)
-        progress_note(p, "%s kept: it exists only in the cache", format_size(t->kept_bytes, size, sizeof(size)));
+    if (t->unsaved_bytes)
+        progress_note(p, "%s kept: it exists only in the cache", format_size(t->unsaved_bytes, size, sizeof(size)));
     if (t->pinned_bytes)
         progress_note(p, "%s kept: it is pinned, until cv unpin", format_size(t->pinned_bytes, size, sizeof(size)));
     if (t->busy)

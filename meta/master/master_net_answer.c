@@ -52,7 +52,7 @@ void net_request_drop(struct net_request *q)
     const struct meta_request *m = &q->base.meta;
     meta_changes_fini(&q->changes);
     q->check = master_ufs_check_free(q->check);
-    bool large = m->store.room + m->data.room + m->need_room * sizeof(*m->needs) > SPARE_BYTES;
+    bool large = m->store.capacity + m->data.capacity + m->need_capacity * sizeof(*m->needs) > SPARE_BYTES;
     if (n->spare_count >= bound(master_net_requests) || large) {
         meta_request_fini(&q->base.meta);
         free(q);

@@ -345,7 +345,7 @@ int inner_import(struct run *u)
         fresh_at(&u->m->listed, w->directory) > w->asked_ns; /* a listing that was asked for later was quicker */
     w->more_here = false;
     if (r == 0 && (late || ((m.truth || !writeback_is_settled(u, &m.dir, w->asked_ns)) && !(m.dir.flags & unlisted)))) {
-        w->kept = w->count;
+        w->unsaved = w->count;
         return 0;
     }
     if (r == 0)
@@ -357,7 +357,7 @@ int inner_import(struct run *u)
         flags &= ~unlisted;
     else if (flags & INODE_LISTING_UNKNOWN && w->count)
         flags = (flags & ~unlisted) | INODE_LISTING_PARTIAL;
-    w->kept = m.unsaved;
+    w->unsaved = m.unsaved;
     w->skipped = m.skipped;
     if (w->look_only) {
         import_tell(&m);

@@ -163,7 +163,7 @@ int op_compare(struct run *u)
     a->added = c->counts[STORE_ADDED];
     a->changed = c->counts[STORE_CHANGED];
     a->gone = c->counts[STORE_GONE];
-    a->kept = c->counts[STORE_UNSAVED];
+    a->unsaved = c->counts[STORE_UNSAVED];
     a->left_out = c->counts[STORE_LEFT_OUT];
     a->changes = wire_list_of(&c->list, c->named);
     return 0;

@@ -127,7 +127,7 @@ static int give_step(struct take *k)
 {
     struct writeback_item *t = &k->item;
     bool large = uploads_large(k);
-    if (k->tasks >= k->msg->room)
+    if (k->tasks >= k->msg->slots)
         return FULL;
     int r = !large                            ? k->upload_passed && t->inode.writeback_moved_ns
             : k->large >= k->msg->slots_large ? 1

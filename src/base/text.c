@@ -19,15 +19,15 @@ int buf_reserve(struct buf *b, size_t extra)
     size_t need;
     if (__builtin_add_overflow(b->n, extra, &need))
         return -ENOMEM;
-    if (need <= b->room)
+    if (need <= b->capacity)
         return 0;
-    size_t capacity = max(b->room * 2, (size_t)256);
+    size_t capacity = max(b->capacity * 2, (size_t)256);
     capacity = max(capacity, need);
     uint8_t *p = realloc(b->p, capacity);
     if (!p)
         return -ENOMEM;
     b->p = p;
-    b->room = capacity;
+    b->capacity = capacity;
     return 0;
 }
 

@@ -40,7 +40,7 @@ static inline int text_compare(struct text a, struct text b)
 /* A growable buffer. All zero is an empty buffer; free with buf_fini(). */
 struct buf {
     uint8_t *p;
-    size_t n, room;
+    size_t n, capacity;
 };
 
 void buf_fini(struct buf *b);

@@ -36,7 +36,7 @@ struct job_entry job_entry_of_object(const struct ufs_entry *e)
         .uid = e->uid,
         .gid = e->gid,
         .tag = e->tag,
-        .kept = e->kept,
+        .metadata = e->metadata,
     };
 }
 

@@ -24,7 +24,7 @@ struct job_entry {
     uint64_t inode;               /* 0 in a store */
     uint64_t mtime_ns;
     uint32_t mode, uid, gid; /* mode 0: not known */
-    struct ufs_metadata kept;
+    struct ufs_metadata metadata;
     uint64_t tag; /* these two only from job_end_stat() of a store: see struct ufs_entry */
 };
 struct job_entry job_entry_of_attr(const struct curvine_attr *a);

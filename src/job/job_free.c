@@ -10,7 +10,7 @@ static void add_freed(uint64_t worker, const void *answer, void *arg)
     const struct msg_free_answer *a = answer;
     struct rec_job_tally *sum = arg;
     sum->bytes += a->freed_bytes;
-    sum->kept_bytes += a->dirty_bytes;
+    sum->unsaved_bytes += a->dirty_bytes;
     sum->pinned_bytes += a->pinned_bytes;
     sum->busy += a->busy;
 }

@@ -55,7 +55,7 @@ static uint8_t *reserve(struct rows *w, size_t n)
 {
     if (!w->cells_at || w->bytes.n - w->cells_at + n > UINT16_MAX)
         return NULL;
-    return w->bytes.room - w->bytes.n < n && buf_reserve(&w->bytes, n) < 0 ? NULL : w->bytes.p + w->bytes.n;
+    return w->bytes.capacity - w->bytes.n < n && buf_reserve(&w->bytes, n) < 0 ? NULL : w->bytes.p + w->bytes.n;
 }
 
 static void end_at(struct rows *w, const uint8_t *end)

@@ -220,11 +220,11 @@ refused() {
     before=$(find src -printf '%p %s %T@\n' | sort)
     c mount "file://$PWD/src" :/cache
     run -1 c fs put new :/cache/new
-    has "the mount is read-only"
+    has "the attachment is read-only"
     run -1 c fs rm :/cache/old
-    has "the mount is read-only"
+    has "the attachment is read-only"
     run -1 c fs mkdir :/cache/d
-    has "the mount is read-only"
+    has "the attachment is read-only"
     [ "$(c fs cat :/cache/old)" = theirs ]
     c umount -y :/cache
     c mount --mode scratch :/unsaved-scratch

@@ -122,7 +122,7 @@ cut_behind_closes() { # COMMAND of the oracle that checks [OPTION of the mount..
 @test "power cut under a writer of small files, which the worker bundles" {
     need_power
     power_disk disk 2G
-    cut_and_look "$CV_BIN" "$CUTS" small kept
+    cut_and_look "$CV_BIN" "$CUTS" small survived
     [ -n "$(ls disk/c/worker/bundles)" ]
 }
 

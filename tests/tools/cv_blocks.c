@@ -81,10 +81,10 @@ static struct block_store *open_store(const char *dir, const char *boot)
     return s;
 }
 
-static struct block_place place_of_filled(uint64_t inode)
+static struct block_shape place_of_filled(uint64_t inode)
 {
     uint32_t length = inode % 3 == 0 ? 20000 + (uint32_t)inode * 100 : (1u << 20) + (uint32_t)inode * 60000;
-    return (struct block_place){.block_bytes = 4 << 20, .length = length, .file_bytes = length, .attachment = 1};
+    return (struct block_shape){.block_bytes = 4 << 20, .length = length, .file_bytes = length, .attachment = 1};
 }
 
 /* ---- what ORACLE says ---- */
@@ -179,7 +179,7 @@ static void write_stamp(struct block_store *s, const struct block_key *k, uint64
 static void fill_one(struct block_store *s, uint64_t inode, uint64_t version)
 {
     struct block_key k = {.inode = 1000 + inode, .version = version};
-    struct block_place place = place_of_filled(inode);
+    struct block_shape place = place_of_filled(inode);
     struct block_fill *f = NULL;
     uint64_t mine;
     int r = block_fill_begin(s, &k, &place, 0, 64, 0, &f, &mine);
@@ -321,7 +321,7 @@ static void check_written(struct block_store *s, const struct oracle *o, uint64_
 static int check_filled(struct block_store *s, uint64_t inode, uint64_t version)
 {
     struct block_key k = {.inode = 1000 + inode, .version = version};
-    struct block_place place = place_of_filled(inode);
+    struct block_shape place = place_of_filled(inode);
     int seen = 0;
     for (uint32_t at = 0; at < place.length; at += PAGE) {
         struct block_read rd;

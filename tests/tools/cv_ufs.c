@@ -126,7 +126,8 @@ static int on_entry(struct ufs_op *op, const struct ufs_entry *e)
 
 static void print_attributes(const struct ufs_entry *e)
 {
-    struct ufs_metadata k = e->mode ? (struct ufs_metadata){e->mode, e->uid, e->gid, e->identity.mtime_ns} : e->kept;
+    struct ufs_metadata k =
+        e->mode ? (struct ufs_metadata){e->mode, e->uid, e->gid, e->identity.mtime_ns} : e->metadata;
     printf("%o %u %u %" PRIu64 " %" PRIu64 "\n", k.mode & ALLPERMS, k.uid, k.gid, k.mtime_ns, e->tag);
 }
 

@@ -299,10 +299,10 @@ static int fetch_attributes(struct copy_task *t)
     int r = job_end_stat(&t->ends->from, t->name, &now, t->why);
     if (r < 0)
         return r;
-    t->from.mtime_ns = now.kept.mtime_ns ? now.kept.mtime_ns : t->from.mtime_ns;
-    t->from.mode = now.kept.mode & ALLPERMS;
-    t->from.uid = now.kept.uid;
-    t->from.gid = now.kept.gid;
+    t->from.mtime_ns = now.metadata.mtime_ns ? now.metadata.mtime_ns : t->from.mtime_ns;
+    t->from.mode = now.metadata.mode & ALLPERMS;
+    t->from.uid = now.metadata.uid;
+    t->from.gid = now.metadata.gid;
     return 0;
 }
 

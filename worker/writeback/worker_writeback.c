@@ -96,7 +96,7 @@ static void ask(struct taker *k)
     const struct msg_writeback_take m = {
         .worker = o->core->worker,
         .attachment = k->tasks.attachment,
-        .room = (uint32_t)bound(worker_sync_tasks) - k->tasks.count,
+        .slots = (uint32_t)bound(worker_sync_tasks) - k->tasks.count,
         .slots_large = (uint32_t)bound(worker_sync_large) - k->tasks.large,
         .answered_ns = k->answered_ns,
     };

@@ -61,8 +61,8 @@ static void import_end(struct importing *x, int error)
         return next_page(x);
     if (b)
         b->more_here = x->what.more_here;
-    if (error == 0 && x->what.kept)
-        log_debug("%u names of an under file system were changed here and stay", x->what.kept);
+    if (error == 0 && x->what.unsaved)
+        log_debug("%u names of an under file system were changed here and stay", x->what.unsaved);
     meta_request_fini(&x->base.meta);
     free(x);
     if (s)

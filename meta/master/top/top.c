@@ -49,7 +49,7 @@ void top_post(struct top *t, enum row_kind kind, uint64_t id, struct text report
 
 static void empty_inbox(struct top *t)
 {
-    struct buf empty = {t->taken.p, 0, t->taken.room};
+    struct buf empty = {t->taken.p, 0, t->taken.capacity};
     struct letter l;
     pthread_mutex_lock(&t->lock);
     t->taken = t->inbox;

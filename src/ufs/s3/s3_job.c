@@ -202,7 +202,7 @@ struct ufs_entry s3_job_entry(const struct s3_job *j, int64_t size)
     snprintf(e.identity.etag, sizeof(e.identity.etag), "%s", q->etag);
     s3_meta_read(&j->seen, &e);
     if (s3_of(j)->times.wanted)
-        e.mtime_ns = e.kept.mtime_ns;
+        e.mtime_ns = e.metadata.mtime_ns;
     return e;
 }
 

@@ -116,7 +116,7 @@ static uint32_t mode_parse(const char *s)
 void s3_meta_read(const struct s3_headers *seen, struct ufs_entry *entry)
 {
     entry->tag = strtoull(s3_headers_value(seen, META "cv-write"), NULL, 16);
-    entry->kept = (struct ufs_metadata){
+    entry->metadata = (struct ufs_metadata){
         .mode = mode_parse(s3_headers_value(seen, META "mode")),
         .uid = (uint32_t)strtoul(s3_headers_value(seen, META "uid"), NULL, 10),
         .gid = (uint32_t)strtoul(s3_headers_value(seen, META "gid"), NULL, 10),

@@ -28,7 +28,7 @@ const char *s3_headers_value(const struct s3_headers *h, const char *name);
 /* Keep a header of an answer if it describes the object. */
 void s3_meta_note(struct s3_headers *seen, struct text name, struct text value);
 
-/* Set entry->tag and entry->kept. */
+/* Set entry->tag and entry->metadata. */
 void s3_meta_read(const struct s3_headers *seen, struct ufs_entry *entry);
 
 /* Append the attributes "user.*" to a list of base/xattr_list.h. Malformed ones are left out. */

@@ -146,13 +146,13 @@ static void answered(struct ufs_op *op)
     int r = u->closing || h->run->job->cancelled ? -ECANCELED : op->result;
     if (r < 0)
         return head_end(h, r);
-    show(h->run, h->entry, op->entry.kept);
-    if (op->attributes && S_ISLNK(op->entry.kept.mode) && size && size < PATH_MAX)
+    show(h->run, h->entry, op->entry.metadata);
+    if (op->attributes && S_ISLNK(op->entry.metadata.mode) && size && size < PATH_MAX)
         return ufs_get(u, op, key_of(u, e), &e->entry.identity, 0, size, take_target, target_read);
     if (xattrs.n && (r = buf_append(&e->extra, xattrs.p, xattrs.n)) == 0)
         e->entry.xattrs = (struct text){(const char *)e->extra.p, xattrs.n};
     if (!xattrs.n && e->entry.type == UFS_FILE) /* a listing does not tell whether a directory's marker has changed */
-        note(&s3_of(h->run->job)->times, hash_of(e), op->entry.kept);
+        note(&s3_of(h->run->job)->times, hash_of(e), op->entry.metadata);
     head_end(h, r);
 }
 

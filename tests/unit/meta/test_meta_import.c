@@ -177,7 +177,7 @@ TEST(meta_import_again_changes_nothing_and_skips_what_is_no_name)
     ck_assert_int_eq(import(top, names, 3, true), 0);
     uint64_t f = inode_of(top, "f");
     ck_assert_int_eq(import(top, names, 3, true), 0);
-    ck_assert(!g.q.changed && last.created == 0 && last.replaced == 0 && last.kept == 0);
+    ck_assert(!g.q.changed && last.created == 0 && last.replaced == 0 && last.unsaved == 0);
     ck_assert_uint_eq(inode_of(top, "f"), f);
     const struct meta_import_name bad[] = {file("a/b", 1, ""), file("", 1, ""), file("..", 1, ""), file("n", 1, ""),
                                            file("n", 1, "")};
@@ -239,11 +239,11 @@ TEST(meta_import_leaves_what_was_changed_here)
     uint64_t own = make_file(&g, top, "own");
     ck_assert_int_eq(SEND(&g, setattr, .inode = f, .valid = SETATTR_SIZE, .size = 3), 0);
     ck_assert_int_eq(import_one(top, file("f", 20, "b")), 0);
-    ck_assert(last.kept == 1 && !g.q.changed);
+    ck_assert(last.unsaved == 1 && !g.q.changed);
     ck_assert_int_eq(import_one(top, file("own", 20, "b")), 0);
-    ck_assert(last.kept == 1 && inode_of(top, "own") == own);
+    ck_assert(last.unsaved == 1 && inode_of(top, "own") == own);
     ck_assert_int_eq(import_one(top, file("d", 20, "b")), 0); /* it has names, and this attachment was written to */
-    ck_assert(last.kept == 1 && inode_of(top, "d") == d);
+    ck_assert(last.unsaved == 1 && inode_of(top, "d") == d);
     const char *nothing[] = {NULL};
     ck_assert_uint_eq(sweep(top, nothing), 1); /* g */
     ck_assert_int_eq(look(&g, top, "g"), -ENOENT);
@@ -483,7 +483,7 @@ TEST(meta_import_adds_to_a_writeback_attachment_until_a_directory_is_known_and_n
     ck_assert_uint_eq(last.created, 1);
     ck_assert_int_eq(SEND(&g, unlink, .parent = top, .name = TEXT("f")), 0);
     ck_assert_int_eq(import(top, names, 3, true), 0);
-    ck_assert(!g.q.changed && last.kept == 3);
+    ck_assert(!g.q.changed && last.unsaved == 3);
     ck_assert_int_eq(look(&g, top, "f"), -ENOENT);
     const char *nothing[] = {NULL};
     ck_assert_uint_eq(sweep(top, nothing), 0);

@@ -64,7 +64,7 @@ STORY(a_step_whose_answer_died_with_its_leader_waits_for_no_fence)
     preload_all(w);
     work(w);
     EXPECT(w, is_again(user_calls(w, &c)), "it did not wait");
-    DO(w, writeback_take, .worker = 1, .attachment = w->attachment, .room = 8);
+    DO(w, writeback_take, .worker = 1, .attachment = w->attachment, .slots = 8);
     EXPECT(w, ANSWER(w, writeback_take).tasks.count == 1, "there was no step");
     rig_commit(&w->rig);
     rig_crash(&w->rig, w->rig.committed);

@@ -76,7 +76,7 @@ static void user_acts(struct world *w, bool keeps_open)
 /* The old leader has just planned steps, which nobody will commit. The new one hears of open files a little later. */
 static void fail_over(struct world *w)
 {
-    SEND(&w->rig, writeback_take, .worker = 1, .attachment = w->attachment, .room = 8, .slots_large = 8);
+    SEND(&w->rig, writeback_take, .worker = 1, .attachment = w->attachment, .slots = 8, .slots_large = 8);
     if (roll(w, 2)) /* the steps are committed, and their answer is lost */
         rig_commit(&w->rig);
     rig_crash(&w->rig, w->rig.committed);
@@ -456,7 +456,7 @@ TEST(an_attachment_of_the_first_release_queues_nothing)
         check_no_rows(w);
     }
     ck_assert_str_eq(w->why, "");
-    ck_assert_int_eq(ASK(w, writeback_take, .worker = 1, .attachment = w->attachment, .room = 1), -ENOENT);
+    ck_assert_int_eq(ASK(w, writeback_take, .worker = 1, .attachment = w->attachment, .slots = 1), -ENOENT);
     ck_assert_int_eq(ASK(w, writeback_control, .attachment = w->attachment, .command = WRITEBACK_RESUME), -ENOENT);
     world_free(w);
 }

@@ -347,7 +347,7 @@ static void worker_take(struct world *w, uint32_t slots)
     uint32_t unused = 0;
     each_of (t, w->tasks)
         unused += t->phase == FREE;
-    DO(w, writeback_take, .worker = 1, .attachment = w->attachment, .room = min(slots, unused), .slots_large = 2,
+    DO(w, writeback_take, .worker = 1, .attachment = w->attachment, .slots = min(slots, unused), .slots_large = 2,
        .answered_ns = w->answered_ns);
     w->answered_ns = max(w->answered_ns, ANSWER(w, writeback_take).time_ns);
     struct task *t = w->tasks;

@@ -101,7 +101,7 @@ TEST(modes_of_rclone_and_of_s3fs_are_told_apart)
         struct ufs_entry e;
         s3_meta_note(&seen, i ? TEXT("X-Amz-Meta-Mode") : TEXT("x-goog-meta-mode"), text_of(modes[i]));
         s3_meta_read(&seen, &e);
-        ck_assert_uint_eq(e.kept.mode, 0100640);
+        ck_assert_uint_eq(e.metadata.mode, 0100640);
         buf_fini(&seen.lines);
     }
 }
