@@ -18,7 +18,7 @@ teardown() {
     run -0 nm -D --undefined-only program
     has "curvine_open@CURVINE_0"
     lacks "CURVINE_1"
-    CLUSTER=$(mktemp -d /tmp/cv-bats-XXXXXX)
+    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
     cv local up --dir "$CLUSTER" --capacity 256MiB 3>&-
     CURVINE_MASTERS=unix:$CLUSTER/run/master.sock run -0 ./program
     has "all of the first release works"

@@ -3,9 +3,9 @@
 # run-bats: 20 s
 load lib
 
-# Unix sockets want short names: the cluster lives in a directory of its own below /tmp.
+# Unix sockets want short names: the cluster lives in a directory of its own below $CV_TMP.
 setup_file() {
-    CLUSTER=$(mktemp -d /tmp/cv-bats-XXXXXX)
+    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
     export CLUSTER
     PATH=${CV_BIN:-$(cd "$BATS_TEST_DIRNAME/../.." && pwd)/build/bin}:$PATH cv local up --dir "$CLUSTER" 3>&-
 }
@@ -47,7 +47,7 @@ c() {
 
 @test "a cluster of somebody who is not root is theirs" {
     needs_root "to be somebody else"
-    theirs=$(mktemp -d /tmp/cv-bats-XXXXXX)
+    theirs=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
     cp -r "$CV_BIN" "$theirs/bin" # the clone may lie where only root may look
     cp "$CV_ROOT/LICENSE" "$theirs/"
     chown -R nobody "$theirs"

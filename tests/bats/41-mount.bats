@@ -79,7 +79,7 @@ load lib
 
 # A cluster of its own; unix sockets want short names.
 cluster() {
-    CLUSTER=$(mktemp -d /tmp/cv-bats-XXXXXX)
+    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
     echo "$CLUSTER" > cluster
     cv local up --dir "$CLUSTER" 3>&-
     mkdir mnt
@@ -208,7 +208,7 @@ gone() { # or a zombie that its parent has yet to hear of
     [ -w /dev/fuse ] || skip "no /dev/fuse"
     cluster
     c mount :/ mnt 3>&-
-    other=$(mktemp -d /tmp/cv-bats-XXXXXX)
+    other=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
     cv local up --dir "$other" 3>&-
     cv local down --dir "$other"
     rm -rf "$other"
@@ -308,7 +308,7 @@ gone() { # or a zombie that its parent has yet to hear of
     needs_root "to be somebody else"
     [ -c /dev/fuse ] && [ -u "$(command -v fusermount3)" ] || skip "no /dev/fuse, or no fusermount3 that is set-uid root"
     [ -e /etc/mtab ] || skip "fusermount3 needs /etc/mtab, which a bare tree has not"
-    theirs=$(mktemp -d /tmp/cv-bats-XXXXXX)
+    theirs=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
     cp -r "$CV_BIN" "$theirs/bin"
     mkdir "$theirs/mnt"
     mknod -m 666 "$theirs/fuse" c 10 229 # the usual mode, whatever this machine's has

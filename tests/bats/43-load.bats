@@ -7,7 +7,7 @@ load s3
 
 setup_file() {
     s3_install
-    CLUSTER=$(mktemp -d /tmp/cv-bats-XXXXXX)
+    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
     export CLUSTER
     PATH=${CV_BIN:-$(cd "$BATS_TEST_DIRNAME/../.." && pwd)/build/bin}:$PATH cv local up --dir "$CLUSTER" --capacity 2GiB 3>&-
 }
@@ -60,7 +60,7 @@ make_source() {
 }
 
 @test "more than the cache holds is loaded all the same, and that it does not fit is said" {
-    small=$(mktemp -d /tmp/cv-bats-XXXXXX)
+    small=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
     cv local up --dir "$small" --capacity 128MiB 3>&-
     mkdir many
     for i in $(seq 10); do head -c 20M /dev/urandom > "many/$i"; done

@@ -10,7 +10,7 @@ setup_file() {
 
 # Short: the path of a unix socket is limited to 107 bytes.
 cluster() {
-    CLUSTER=$(mktemp -d /tmp/cv-bats-XXXXXX)
+    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
     cv local up --dir "$CLUSTER" --capacity 64MiB 3>&-
 }
 

@@ -6,7 +6,7 @@ load lib
 setup() {
     cd "$BATS_TEST_TMPDIR"
     declare -gA started=()
-    CLUSTER=$(mktemp -d /tmp/cv-three-XXXXXX)
+    CLUSTER=$(mktemp -d "$CV_TMP"/cv-three-XXXXXX)
 }
 
 teardown() {

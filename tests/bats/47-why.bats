@@ -4,7 +4,7 @@
 load lib
 
 setup_file() {
-    WORK=$(mktemp -d /tmp/cv-bats-XXXXXX)
+    WORK=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
     export WORK
     cd "$WORK"
     mkdir src

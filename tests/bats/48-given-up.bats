@@ -7,7 +7,7 @@ load lib
 setup() {
     cd "$BATS_TEST_TMPDIR"
     declare -gA started=()
-    CLUSTER=$(mktemp -d /tmp/cv-given-up-XXXXXX)
+    CLUSTER=$(mktemp -d "$CV_TMP"/cv-given-up-XXXXXX)
     mkdir mnt
 }
 

@@ -5,7 +5,7 @@ load lib
 
 setup_file() {
     PATH=${CV_BIN:-$(cd "$BATS_TEST_DIRNAME/../.." && pwd)/build/bin}:$PATH
-    CLUSTER=$(mktemp -d /tmp/cv-bats-XXXXXX)
+    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
     export CLUSTER
     cv local up --dir "$CLUSTER" --capacity 256MiB 3>&-
     cv local down --dir "$CLUSTER"

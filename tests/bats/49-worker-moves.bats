@@ -31,7 +31,7 @@ read_across_a_restart() {
 @test "reads that wait for a worker go on when it comes back at another address" {
     [ -w /dev/fuse ] && unshare --mount true || skip "no /dev/fuse, or no mount namespace"
     cd "$BATS_TEST_TMPDIR"
-    CLUSTER=$(mktemp -d /tmp/cv-bats-XXXXXX)
+    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
     cv local up --dir "$CLUSTER" --capacity 256MiB 3>&-
     mkdir files mnt
     head -c 100000 /dev/urandom >original

@@ -7,11 +7,11 @@ cluster_path() {
     PATH=${CV_BIN:-$(cd "$BATS_TEST_DIRNAME/../.." && pwd)/build/bin}:$PATH
 }
 
-# Unix sockets want short names: the cluster lives in a directory of its own below /tmp.
+# Unix sockets want short names: the cluster lives in a directory of its own below $CV_TMP.
 setup_file() {
     cluster_path
     [ -z "$(no_fuse)" ] || return 0
-    CLUSTER=$(mktemp -d /tmp/cv-bats-XXXXXX)
+    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
     export CLUSTER MNT=$CLUSTER/mnt
     chmod 755 "$CLUSTER" # other users come in
     mkdir "$MNT"

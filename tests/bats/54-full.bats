@@ -7,7 +7,7 @@ load lib
 setup() {
     why=$(no_fuse)
     [ -z "$why" ] || skip "$why"
-    CLUSTER=$(mktemp -d /tmp/cv-bats-XXXXXX)
+    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
     mkdir "$CLUSTER/mnt"
     cv local up --dir "$CLUSTER" --capacity 128MiB 3>&-
     cv --dir "$CLUSTER" mount :/ "$CLUSTER/mnt" 3>&-

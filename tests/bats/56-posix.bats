@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # The conformance suite of tests/posix, on the local disk and on a mount; ACLs and flags as other hosts meet them.
-# run-bats: 10 s
+# run-bats: 10 s, disk
 load lib
 load own-cluster
 

@@ -12,7 +12,7 @@ setup() {
     [ -z "$why" ] || skip "$why"
     cd "$BATS_TEST_TMPDIR"
     declare -gA started=()
-    CLUSTER=$(mktemp -d /tmp/cv-many-XXXXXX) mounts=()
+    CLUSTER=$(mktemp -d "$CV_TMP"/cv-many-XXXXXX) mounts=()
     [[ $BATS_TEST_DESCRIPTION != *shared-hot* ]] || export CV_TEST_BOUNDS=meta_lease_holders=2
     c local up --masters 3 --capacity 256MiB
     for ((i = 0; i < ${MOUNTS:-4}; i++)); do

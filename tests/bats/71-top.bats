@@ -7,7 +7,7 @@ load screen
 setup() {
     cd "$BATS_TEST_TMPDIR"
     declare -gA started=()
-    CLUSTER=$(mktemp -d /tmp/cv-top-XXXXXX)
+    CLUSTER=$(mktemp -d "$CV_TMP"/cv-top-XXXXXX)
     MNT=$CLUSTER/mnt
 }
 

@@ -19,7 +19,7 @@ teardown() {
 @test "names follow the conventions, old names stay, each health code has an alert, and every rule and panel works" {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     promtool=$("$CV_ROOT/tests/tools/install-promtool")/promtool || skip "no promtool"
-    CLUSTER=$(mktemp -d /tmp/cv-bats-XXXXXX)
+    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
     c local up --capacity 256MiB
     mkdir "$CLUSTER/mnt"
     port=$(free_port)

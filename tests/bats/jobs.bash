@@ -19,7 +19,7 @@ c() {
 }
 
 cluster_up() {
-    CLUSTER=$(mktemp -d /tmp/cv-jobs-XXXXXX)
+    CLUSTER=$(mktemp -d "$CV_TMP"/cv-jobs-XXXXXX)
     cv local up --dir "$CLUSTER" --capacity "${CAPACITY:-1GiB}" "$@" >up.log 2>&1 3>&-
 }
 

@@ -14,11 +14,13 @@
 #   no_fuse                  says why who runs the tests cannot mount; nothing: they can
 #
 # CV_BIN names the directory of the programs (build/bin), CV_TOOLS that of the tests' own (build/tools).
+# CV_TMP is a directory for clusters. Its name is short enough for unix sockets, and tests/run-bats puts it in memory.
 
 bats_require_minimum_version 1.5.0
 CV_ROOT=$(cd "$BATS_TEST_DIRNAME/../.." && pwd)
 : "${CV_BIN:=$CV_ROOT/build/bin}"
 : "${CV_TOOLS:=${CV_BIN%/bin}/tools}"
+CV_TMP=${CV_BATS_RUN:-/tmp}
 # The distribution's Python, if there is one: the shim of a version manager takes five times as long to start.
 [ -d "${BATS_RUN_TMPDIR:?}/bin" ] || { mkdir "$BATS_RUN_TMPDIR/bin" && ln -s /usr/bin/python3 "$BATS_RUN_TMPDIR/bin"; }
 PATH=$CV_BIN:$BATS_RUN_TMPDIR/bin:$PATH

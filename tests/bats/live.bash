@@ -7,7 +7,7 @@
 #   as_nobody ARG...       cv as a plain user (needs root)
 
 cluster_up() {
-    CLUSTER=$(mktemp -d /tmp/cv-live-XXXXXX)
+    CLUSTER=$(mktemp -d "$CV_TMP"/cv-live-XXXXXX)
     export CLUSTER MNT=$CLUSTER/mnt
     mkdir "$MNT"
     c local up "$@"

@@ -8,7 +8,7 @@
 setup_file() {
     PATH=${CV_BIN:-$(cd "$BATS_TEST_DIRNAME/../.." && pwd)/build/bin}:$PATH
     [ -z "$(no_fuse)" ] || return 0
-    CLUSTER=$(mktemp -d /tmp/cv-bats-XXXXXX)
+    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
     export CLUSTER MNT=$CLUSTER/mnt
     mkdir "$MNT"
     cv local up --dir "$CLUSTER" 3>&-

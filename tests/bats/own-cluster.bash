@@ -10,7 +10,7 @@ setup() {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     cd "$BATS_TEST_TMPDIR" || return 1
     declare -gA started=()
-    CLUSTER=$(mktemp -d /tmp/cv-own-XXXXXX)
+    CLUSTER=$(mktemp -d "$CV_TMP"/cv-own-XXXXXX)
     hosts=()
 }
 

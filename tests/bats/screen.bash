@@ -11,7 +11,7 @@ term() {
 screen_up() {
     command -v tmux >/dev/null || skip "needs tmux"
     screen_down
-    SCREEN=$(mktemp -d /tmp/cv-screen-XXXXXX)
+    SCREEN=$(mktemp -d "$CV_TMP"/cv-screen-XXXXXX)
     term set -g status off \; new-session -d -x "$1" -y "$2" env TERM=screen "${@:3}"
 }
 
