@@ -15,6 +15,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/crash.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "bin/healthy.h"
@@ -124,6 +125,7 @@ static void close_client(struct curvine **cv)
 
 int main(int argc, char **argv)
 {
+    crash_report_init("cv-fuse");
     if (argc == 4 && strcmp(argv[1], CVFS_HEIR_OPTION) == 0)
         return cvfs_heir_main(argv[2], argv[3]);
     struct daemon *d cleanup(daemon_free_p) = NULL;

@@ -12,6 +12,7 @@
  *
  * cv-journal format, join, check, dump, compare, rejoin, force-new-cluster are tools for its directory: raft/journal/tool/journal_tool.h.
  */
+#include "base/crash.h"
 #include "bin/healthy.h"
 #include <libgen.h>
 #include <stdio.h>
@@ -68,6 +69,7 @@ static int run(struct daemon *d, struct journal *j)
 
 int main(int argc, char **argv)
 {
+    crash_report_init("cv-journal");
     if (journal_tool_is(argc, argv))
         return journal_tool_main(argc, argv, curvine_sections);
     struct daemon *d cleanup(daemon_free_p) = NULL;

@@ -18,6 +18,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/crash.h"
 #include "base/error.h"
 #include "base/uuid.h"
 #include "bin/healthy.h"
@@ -210,6 +211,7 @@ static int rejoin(const struct config *config, int count, char **arguments)
 
 int main(int argc, char **argv)
 {
+    crash_report_init("cv-master");
     struct daemon *d cleanup(daemon_free_p) = NULL;
     int status = daemon_new(&program, argc, argv, &d);
     if (!d)

@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/crash.h"
 #include "base/error.h"
 #include "base/uuid.h"
 #include "bin/healthy.h"
@@ -139,6 +140,7 @@ static int run(struct daemon *d, struct worker *w)
 
 int main(int argc, char **argv)
 {
+    crash_report_init("cv-worker");
     struct daemon *d cleanup(daemon_free_p) = NULL;
     int status = daemon_new(&program, argc, argv, &d);
     if (!d)

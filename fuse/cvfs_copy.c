@@ -9,22 +9,24 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/crash.h"
 #include "base/hole.h"
 
 /* Where this thread continues after a SIGBUS; NULL: it is not copying. */
 static _Thread_local sigjmp_buf *volatile way_out;
 
-static void on_bus(int number)
+static void on_bus(int number, siginfo_t *info, void *context)
 {
     if (way_out)
         siglongjmp(*way_out, 1);
+    crash_report(info);
     signal(number, SIG_DFL); /* the same instruction runs again, and ends the process */
 }
 
 int cvfs_copy_start(void)
 {
-    struct sigaction action = {.sa_handler = on_bus,
-                               .sa_flags = SA_NODEFER}; /* so that the jump need not restore a mask */
+    /* SA_NODEFER: the jump need not restore a mask. */
+    struct sigaction action = {.sa_sigaction = on_bus, .sa_flags = SA_SIGINFO | SA_NODEFER};
     return sigaction(SIGBUS, &action, NULL) < 0 ? -errno : 0;
 }
 

@@ -10,6 +10,8 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
+#include "base/crash.h"
+
 #define FRAMES_MAX 16
 
 static char explanation[1024]; /* written before the handler is set */
@@ -29,10 +31,14 @@ static bool is_inside_rocksdb(void)
     return false;
 }
 
-static void on_abort(int number)
+static void on_abort(int number, siginfo_t *info, void *context)
 {
-    ssize_t written = is_inside_rocksdb() ? write(STDERR_FILENO, explanation, strlen(explanation)) : 0;
-    (void)written;
+    if (is_inside_rocksdb()) {
+        ssize_t written = write(STDERR_FILENO, explanation, strlen(explanation));
+        (void)written;
+    } else {
+        crash_report(info);
+    }
     raise(number); /* systemd's watchdog sends the signal only once */
 }
 
@@ -44,6 +50,6 @@ void rocks_abort_explain(const char *database, const char *dir, const char *advi
              database, dir, advice);
     void *frame;
     (void)backtrace(&frame, 1); /* the first call loads a library: not in the handler */
-    struct sigaction a = {.sa_handler = on_abort, .sa_flags = SA_RESETHAND};
+    struct sigaction a = {.sa_sigaction = on_abort, .sa_flags = SA_SIGINFO | SA_RESETHAND};
     (void)sigaction(SIGABRT, &a, NULL);
 }
