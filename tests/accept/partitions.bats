@@ -200,7 +200,7 @@ some_rules() {
         echo "round $round: $(cat rules)"
         # shellcheck disable=SC2046
         mark "random cuts" $(cat rules)
-        sleep "$((RANDOM % 3)).$((RANDOM % 10))"
+        sleep "$((RANDOM % 3)).$((RANDOM % 10))" # how long this cut lasts
         [ $((round % 3)) != 2 ] || healed
         alive load0
     done

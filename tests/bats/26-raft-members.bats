@@ -35,7 +35,7 @@ more() {
 
 stop_writer() {
     stop writer KILL || true
-    ! grep failed made
+    run ! grep failed made
     cvc fs ls :/w --json | jq -r '.[].name' | sort -n >there
     sort -n made >told
     comm -23 <(sort told) <(sort there) >lost
@@ -215,7 +215,7 @@ all_compared() {
     start_node 4
     for round in $(seq "$MEMBER_ROUNDS"); do
         start change cv --config "$PWD/n1/node.yaml" raft add 127.0.0.1:"${jport[4]}" --clients 127.0.0.1:"${mport[4]}" --timeout 60s
-        sleep 0.$((RANDOM % 4))
+        sleep 0.$((RANDOM % 4)) # the kill comes anywhere in the change
         l=$(leads) || l=1
         kill_node "$l"
         start_node "$l"
@@ -224,7 +224,7 @@ all_compared() {
         [ "$(raft_json | jq .voters)" = 4 ]
         more
         start change cv --config "$PWD/n1/node.yaml" raft demote 127.0.0.1:"${jport[4]}" --timeout 60s
-        sleep 0.$((RANDOM % 4))
+        sleep 0.$((RANDOM % 4)) # the kill comes anywhere in the change
         l=$(leads) || l=1
         kill_node "$l"
         start_node "$l"

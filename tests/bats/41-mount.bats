@@ -330,7 +330,7 @@ gone() { # or a zombie that its parent has yet to hear of
 	[ "$(cat mnt/x)" = hello ]
 	kill -9 "$(pgrep -u nobody -f "cv-fuse.*$PWD/mnt")"
 	cv --dir c umount "$PWD/mnt"
-	! grep -q "$PWD/mnt" /proc/mounts
+	! grep "$PWD/mnt" /proc/mounts || exit 1
 	echo all is well
 	END
     run unshare -m sh -c 'mount --bind "$1/fuse" /dev/fuse && cd / && exec setpriv --reuid=nobody --clear-groups bash "$1/try" "$1"' - "$theirs" 3>&-

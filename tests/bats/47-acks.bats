@@ -91,7 +91,7 @@ early_below() {
     local before
     before=$(metric "$(leads)" acked_early_total)
     tell a mkdir "$1/try$(<a.told)"
-    until_ok 10 answered a
+    until_ok 10 answered a || return 1
     [ "$(metric "$(leads)" acked_early_total)" -gt "$before" ]
 }
 

@@ -23,7 +23,7 @@ read_across_a_restart() {
     umount /proc/sys/kernel/random/boot_id
     for i in {1..60}; do
         echo "$i"
-        sleep 0.05
+        sleep 0.05 # spreads the reads over the restart
         [ "$i" != 40 ] || cv local up --dir "$CLUSTER" >&2
     done | xargs -P 0 -I {} dd if=mnt/{} of=read-{} iflag=direct bs=64k status=none
 }

@@ -121,7 +121,8 @@ pid_of() {
     mkdir d full
     touch full/x
     mv a b
-    [ ! -e a ] && [ -e b ]
+    [ ! -e a ]
+    [ -e b ]
     run -1 python3 - <<'PY'
 import ctypes, os
 libc = ctypes.CDLL(None, use_errno=True)
@@ -331,8 +332,8 @@ PY
     local pid role
     cat >"$CLUSTER/mutate.py" <<'PY'
 import os, sys, time
-n, end, worst = 0, time.time() + float(sys.argv[1]), 0
-while time.time() < end:
+n, worst = 0, 0
+while not os.path.exists(sys.argv[1]):
     t = time.time()
     os.mkdir("m%d" % n)
     os.rename("m%d" % n, "r%d" % n)
@@ -341,24 +342,30 @@ while time.time() < end:
     os.stat(".")
     worst = max(worst, time.time() - t)
     n += 1
+    if n % 100 == 0:
+        print("goes on", flush=True)
 left = sorted(os.listdir("."))
 want = sorted("r%d" % i for i in range(n) if i % 3)
 assert left == want, (len(left), len(want))
 print("%d rounds, the longest %.1f s" % (n, worst))
 PY
     mkdir kills
-    (cd kills && exec python3 "$CLUSTER/mutate.py" 8) >"$CLUSTER/mutate.out" 2>&1 3>&- &
+    (cd kills && exec python3 "$CLUSTER/mutate.py" "$CLUSTER/enough") >"$CLUSTER/mutate.out" 2>&1 3>&- &
     local mutator=$!
+    rounds() { wc -l <"$CLUSTER/mutate.out"; }
+    has_passed() { [ "$(rounds)" -gt "$1" ] || gone $mutator; }
     for role in master journal; do
-        sleep 1
+        until_ok 60 has_passed $(($(rounds) + 1))
         pid=$(pid_of $role)
         [ -n "$pid" ]
         kill -9 "$pid"
         until_ok 10 gone "$pid"
         (cd / && cv local up --dir "$CLUSTER" 3>&-) # not in the mount, which waits for it
     done
-    wait $mutator || { cat "$CLUSTER/mutate.out"; return 1; }
-    cat "$CLUSTER/mutate.out"
+    until_ok 60 has_passed $(($(rounds) + 1))
+    touch "$CLUSTER/enough"
+    wait $mutator || { tail "$CLUSTER/mutate.out"; return 1; }
+    tail -n 1 "$CLUSTER/mutate.out"
 }
 
 @test "a killed daemon's mount is cleaned by the next; SIGTERM leaves none" {

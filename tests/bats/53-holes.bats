@@ -101,7 +101,8 @@ PY
     forget
     cmp f "$BATS_TEST_TMPDIR/r"
     local ours=$(allocated_of f) theirs=$(allocated_of "$BATS_TEST_TMPDIR/r")
-    [ $((ours - theirs)) -lt 100000 ] && [ $((theirs - ours)) -lt 100000 ]
+    [ $((ours - theirs)) -lt 100000 ]
+    [ $((theirs - ours)) -lt 100000 ]
     fallocate -p -l 8M g
     [ "$(allocated_of g)" = 0 ]
     run -1 fallocate -c -l 1M f

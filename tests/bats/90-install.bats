@@ -113,8 +113,8 @@ daemons() {
     run -0 on_a_host 'declare -A pids
         cv --config curvine.yaml cluster init --single
         daemons new
-        ! cv --config curvine.yaml raft add elsewhere:8996
-        ! cv --config curvine.yaml cluster init --listen 192.0.2.1
+        ! cv --config curvine.yaml raft add elsewhere:8996 || exit 1
+        ! cv --config curvine.yaml cluster init --listen 192.0.2.1 || exit 1
         cv --config curvine.yaml cluster init --listen 0.0.0.0
         daemons opened
         rm host.yaml
