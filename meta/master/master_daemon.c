@@ -83,6 +83,8 @@ static int open_state(struct master *m)
     r = master_store_open(&so, m->dir.cluster, &m->store);
     if (r < 0)
         return log_error(r, "metadata database '%s'", m->dir.rows);
+    if (o->replicas > 1)
+        log_warn(0, "master.replicas is %u and counts as 1: this version keeps one copy of written data", o->replicas);
     struct meta_options mo = {
         .memory_bytes = min(memory_budget(o), 32ull << 30),
         .slots = o->session_slots,
@@ -90,7 +92,7 @@ static int open_state(struct master *m)
         .lease_ms = (uint32_t)o->lease_ms,
         .block_shift = block_shift(o->block_bytes),
         .level_max = o->feature_level_max,
-        .replicas = min(o->replicas, (uint32_t)META_REPLICAS_MAX),
+        .replicas = 1,
         .first_handle = (uint32_t)(clock_wall_ns() / 1000), /* one a microsecond is more than we give */
     };
     r = master_core_init(&m->core, &mo, m->store);
