@@ -1,4 +1,4 @@
-# What the scripts make-levelN share: a formatted cluster in a temporary directory, and storing it.
+# What the scripts make-NAME share: a formatted cluster in a temporary directory, and storing it.
 set -euo pipefail
 [ $# = 1 ] || { echo "usage: $0 DIRECTORY-OF-PROGRAMS" >&2; exit 2; }
 # In a boot of its own. Otherwise tests would pass on this machine with data that only its page cache keeps.
@@ -19,6 +19,10 @@ trap 'end_started; umount -l "$BATS_RUN_TMPDIR/mnt" 2>/dev/null || true; rm -rf 
 kill_and_store() { # NAME
     stop master KILL
     stop journal KILL
+    store "$1"
+}
+
+store() { # NAME
     tar --format=posix --pax-option=delete=atime,delete=ctime --sort=name --sparse --exclude='LOG*' --exclude=lock --exclude=LOCK \
         --exclude=audit -cf - journal master worker mirrored | xz -9e >"$here/$1.tar.xz"
     ls -l "$here"
