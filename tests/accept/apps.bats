@@ -23,6 +23,8 @@ teardown() {
 # KILLS times; then whatever is under way may come to its end in peace.
 kill_loop() {
     local round=0
+    echo "SEED=${SEED:=1}"
+    RANDOM=$SEED
     while [ ! -e killed.enough ] && [ $round -lt "$KILLS" ]; do
         sleep "0.$((RANDOM % 9 + 1))" # anywhere in the work
         case $((round++ % 4)) in
@@ -96,13 +98,15 @@ a_database() { # four writers, each insert a transaction; a writer is told "busy
 }
 
 a_fio() {
+    echo "SEED=${SEED:=1}"
     fio --name=v --directory=mnt --filename="fio$1" --size=24m --rw=randwrite --bs=12k --ioengine=psync --verify=crc32c \
-        --do_verify=1 --verify_fatal=1 --fsync=64 --randrepeat=0 --output=fio.txt || { cat fio.txt; false; }
+        --do_verify=1 --verify_fatal=1 --fsync=64 --randseed="$SEED" --output=fio.txt || { cat fio.txt; false; }
     rm "mnt/fio$1"
 }
 
 a_map() {
-    cv-fsx -n 1500 -s "$((RANDOM + $1))" -l 3000000 "mnt/fsx$1"
+    echo "SEED=${SEED:=1}"
+    cv-fsx -n 1500 -s "$((${SEED:-1} * 1000 + $1))" -l 3000000 "mnt/fsx$1"
     rm -f "mnt/fsx$1"
 }
 

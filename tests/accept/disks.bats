@@ -109,7 +109,7 @@ works() {
 }
 
 gauge() {
-    at_node "$1" curl -s -m 1 http://127.0.0.1:9001/metrics | awk -v name="curvine_master_$2" '$1 == name { print $2 }'
+    at_node "$1" curl -s -m $((10 * ${CV_PATIENCE:-1})) http://127.0.0.1:9001/metrics | awk -v name="curvine_master_$2" '$1 == name { print $2 }'
 }
 
 gauge_is() {

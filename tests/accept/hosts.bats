@@ -13,13 +13,14 @@ teardown() {
 suffer() { # MOUNTS
     local why=$(no_fuse) faults=(none) i
     [ -z "$why" ] || skip "$why"
+    echo "SEED=${SEED:=1}"
     CLUSTER=$(mktemp -d /tmp/cv-hosts-XXXXXX)
     cv local up --dir "$CLUSTER" --masters 3 --capacity 2GiB 3>&-
     cv local down --dir "$CLUSTER" 3>&-
     sed -i 's/^master:$/&\n  session_timeout_ms: 20s/' "$CLUSTER"/*.yaml # a crashed mount keeps its lock that long
     cv local up --dir "$CLUSTER" 3>&-
     for ((i = 0; i < ${ROUNDS:-2}; i++)); do faults+=(leader suspend kill crash); done
-    "$CV_ROOT/tests/tools/many-faults" "$CLUSTER" "$1" "${SEED:-1}" "${faults[@]}" 3>&-
+    "$CV_ROOT/tests/tools/many-faults" "$CLUSTER" "$1" "$SEED" "${faults[@]}" 3>&-
 }
 
 @test "two mounts keep every acknowledged order through failovers, suspensions and kills" {

@@ -21,6 +21,8 @@ acknowledged() {
 }
 
 @test "kill loops lose and double nothing" {
+    echo "SEED=${SEED:=1}"
+    RANDOM=$SEED
     start oracle cv-oracle run --masters "unix:$CLUSTER/run/master.sock" --log oracle.ack --threads 40 --seconds 3600
     until_ok 20 test -s oracle.ack
     for ((round = 0; round < KILLS; round++)); do

@@ -18,6 +18,7 @@ kill_and_start() { # DAEMON
 
 random_operations() { # COUNT KINDS_OF_FAILURES OPTION...
     local failures=0 until port
+    echo "SEED=${SEED:=1}"
     s3_start data
     port=$(free_port)
     start relay "$CV_ROOT/tests/s3/count-twice" "$port" "$s3_port"
@@ -30,7 +31,7 @@ random_operations() { # COUNT KINDS_OF_FAILURES OPTION...
     attach --param fence=3s "${@:3}"
     mkdir reference
     ls m
-    start twin "$CV_ROOT/tests/tools/writeback-twin" change reference m "${SEED:-1}" "${OPERATIONS:-$1}"
+    start twin "$CV_ROOT/tests/tools/writeback-twin" change reference m "$SEED" "${OPERATIONS:-$1}"
     while alive twin; do
         until=$((SECONDS + 12))
         while alive twin && [ $SECONDS -lt $until ]; do sleep 0.2; done
@@ -111,7 +112,8 @@ has_parts() {
     cp large m/0
     start reader python3 -c 'import os, random, time
 ours, right = os.open("m/0", os.O_RDONLY | os.O_DIRECT), os.open("large", os.O_RDONLY)
-print("open", flush=True)
+random.seed(seed := int(os.environ.get("SEED", 1)))
+print(f"open, SEED={seed}", flush=True)
 while not os.path.exists("enough"):
     at = random.randrange(70) << 20
     assert os.pread(ours, 4096, at) == os.pread(right, 4096, at)

@@ -4,7 +4,7 @@
 load lib
 load wire
 
-# probe FROM COUNT [EVERY_MS]: to node 2, which sends everything back; sent, back, doubled, disordered, median.
+# probe FROM COUNT [EVERY_MS [LEAST]]: to node 2, which sends everything back; sent, back, doubled, disordered, median.
 probe() {
     local line
     line=$(at_node "$1" "$CV_ROOT/tests/tools/udp-probe" send 10.77.0.2 "${@:2}")
@@ -25,7 +25,7 @@ passed() {
     start echo "$CV_TOOLS/cv-wire" "$WIRE" exec 2 "$CV_ROOT/tests/tools/udp-probe" echo 10.77.0.2
     until_ok 5 grep -q ready echo.log
 
-    probe 1 200
+    probe 1 200 1 200
     [ "$back" = 200 ]
     [ "$doubled" = 0 ]
     [ "$disordered" = 0 ]
@@ -35,7 +35,7 @@ passed() {
     wire drop 2 1
     probe 1 50
     [ "$back" = 0 ]
-    [ "$(passed "1>2")" = $((before + 50)) ]
+    until_ok 20 eval '[ "$(passed "1>2")" = $((before + 50)) ]'
     before=$(passed "1>2")
     wire heal, drop 1 2
     probe 1 50
@@ -46,37 +46,37 @@ passed() {
     wire heal, cut 1 2
     probe 1 50
     [ "$back" = 0 ]
-    probe 3 50
+    probe 3 50 1 50
     [ "$back" = 50 ]
     wire heal 1 2
-    probe 1 50
+    probe 1 50 1 50
     [ "$back" = 50 ]
 
     # A fifth in each direction: 640 of 1000 come back, 15 more or less (one deviation).
     wire lose 1 2 20, lose 2 1 20
-    probe 1 1000 0.2
+    probe 1 1000 0.2 560
     between 560 "$back" 720
     wire heal, double 1 2 50
-    probe 1 400
+    probe 1 400 1 400
     [ "$back" = 400 ]
     between 150 "$doubled" 250
 
     # 20 ms there, 20 ms back, each 5 more or less: in order.
     wire heal, delay all all 20 5
-    probe 1 100
+    probe 1 100 1 100
     [ "$back" = 100 ]
     [ "$disordered" = 0 ]
-    between 34 "${median%.*}" 300 # a busy machine adds its own
+    [ "${median%.*}" -ge 34 ] # how much more: tests/bench/figures-waits
     wire heal, delay 1 2 20, reorder 1 2 10
-    probe 1 200
+    probe 1 200 1 200
     [ "$back" = 200 ]
     between 8 "$disordered" 200
 
     # 44 bytes a packet with its heads, in 10 ms each at 4.4 kB/s.
     wire heal, rate 1 2 4.4
-    probe 1 40 1
+    probe 1 40 1 40
     [ "$back" = 40 ]
-    between 100 "${median%.*}" 1000
+    [ "${median%.*}" -ge 100 ]
 }
 
 @test "the wire refuses what is no rule, and changes nothing then" {
@@ -89,7 +89,7 @@ passed() {
     done
     start echo "$CV_TOOLS/cv-wire" "$WIRE" exec 2 "$CV_ROOT/tests/tools/udp-probe" echo 10.77.0.2
     until_ok 5 grep -q ready echo.log
-    probe 1 20
+    probe 1 20 1 20
     [ "$back" = 20 ]
     run -1 at_node 3 true
     has "no such node"

@@ -23,10 +23,10 @@ journal() {
     cv-journal format --cluster new --single --dir "$PWD/journal" 3>&-
 }
 
-page() { curl -sS --max-time 5 "http://127.0.0.1:$http$1"; }
+page() { curl -sS --max-time $((10 * ${CV_PATIENCE:-1})) "http://127.0.0.1:$http$1"; }
 shows() { page "$1" | jq -ne "input | $2"; }
 answers() { [ "$(code "$2")" = "$1" ]; }
-code() { curl -sS --max-time 5 -o /dev/null -w '%{http_code}' "${@:2}" "http://127.0.0.1:$http$1"; }
+code() { curl -sS --max-time $((10 * ${CV_PATIENCE:-1})) -o /dev/null -w '%{http_code}' "${@:2}" "http://127.0.0.1:$http$1"; }
 
 @test "daemons explain themselves and refuse wrong command lines with exit status 2" {
     for d in "${daemons[@]}"; do
@@ -80,7 +80,7 @@ code() { curl -sS --max-time 5 -o /dev/null -w '%{http_code}' "${@:2}" "http://1
     journal
     start other python3 -c "import socket, time; s = socket.socket(); s.bind(('127.0.0.1', $http)); s.listen(); time.sleep(600)"
     until_ok 10 bash -c "exec 4<>/dev/tcp/127.0.0.1/$http"
-    run -1 timeout 20 cv-journal -c c.yaml
+    run -1 timeout $((20 * ${CV_PATIENCE:-1})) cv-journal -c c.yaml
     has "http: listen on 127.0.0.1:$http: Address already in use"
 }
 

@@ -165,7 +165,7 @@ attached_times() {
     cv-journal format --cluster new --single --dir another
     mv another j
     start journal cv-journal
-    run -1 timeout 20 cv-master
+    run -1 timeout $((20 * ${CV_PATIENCE:-1})) cv-master
     has "do not belong together"
     has "CV_WRONG_CLUSTER"
 }
@@ -207,6 +207,8 @@ acknowledged() {
 # kill_loop ROUNDS NAME...: a mutation load; each round kills these daemons and starts them again.
 kill_loop() {
     local rounds=$1 i name before=0
+    echo "SEED=${SEED:=1}"
+    RANDOM=$SEED
     shift
     : > oracle.txt
     start oracle "$oracle" run --masters "127.0.0.1:$port" --log oracle.txt --threads 8 --seconds 300
@@ -293,36 +295,20 @@ kill_loop() {
     kill_loop 8 master journal
 }
 
-# Kill both, start both; took_ms: until the master answers.
-first_answer() {
-    local began
-    kill -9 "${started[master]}" "${started[journal]}"
-    wait "${started[master]}" "${started[journal]}" || true
-    unset "started[master]" "started[journal]"
-    began=$(date +%s%N)
-    start journal cv-journal
-    start master cv-master
-    while ! ready > /dev/null 2>&1; do
-        [ $(($(date +%s%N) - began)) -lt 60000000000 ] # a minute: it will not come
-        sleep 0.01
-    done
-    took_ms=$((($(date +%s%N) - began) / 1000000))
-    echo "first answer with $files inodes after $took_ms ms" | tee -a "${CV_FIGURES:-/dev/null}"
-}
-
-@test "after kill -9 with many files the first answer comes within a second" {
+# How long that takes: tests/bench/figures-names.
+@test "after kill -9 with many files the master answers, and has them all" {
     tools
     configure
     format
     run_both
-    "$bench" -s master.sock -c 40 -r 1 -t "${CV_FILL_SECONDS:-15}" -n "${CV_FILES:-200000}" mknod
+    "$bench" -s master.sock -c 40 -r 1 -t 3600 -n "${CV_FILES:=200000}" mknod
     files=$(metric inodes)
-    [ "$files" -gt 10000 ]
-    # A machine that is busy with something else: once of three times is enough.
-    for _ in 1 2 3; do
-        first_answer
-        [ "$(metric inodes)" = "$files" ]
-        [ "$took_ms" -ge "${CV_FIRST_ANSWER_MS:-$((1000 * ${CV_PATIENCE:-1}))}" ] || return 0
-    done
-    false
+    [ "$files" -ge "$CV_FILES" ]
+    kill -9 "${started[master]}" "${started[journal]}"
+    wait "${started[master]}" "${started[journal]}" || true
+    unset "started[master]" "started[journal]"
+    start journal cv-journal
+    start master cv-master
+    until_ok 60 ready
+    [ "$(metric inodes)" = "$files" ]
 }

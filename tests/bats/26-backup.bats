@@ -90,7 +90,7 @@ restore_node() {
     cv-journal join -c n2/curvine.yaml --cluster "$cluster"
     run_masters 2
     until_ok 10 curl -sf "http://127.0.0.1:${jhttp[2]}/healthz"
-    cv raft add 127.0.0.1:"${jport[2]}" --timeout 60s
+    cv raft add 127.0.0.1:"${jport[2]}" --timeout $((60 * ${CV_PATIENCE:-1}))s
     [ "$(snapshot_of 2 installed)" -ge 1 ]
     nodes=2
     until_ok 20 caught_up 2
@@ -100,9 +100,9 @@ restore_node() {
     # Now the log ends with entries that change no names: nothing is left to write, and nobody waits for it.
     cv raft snapshot
     cv raft demote --force 127.0.0.1:"${jport[2]}"
-    run -0 cv raft snapshot --timeout 20s
+    run -0 cv raft snapshot --timeout $((20 * ${CV_PATIENCE:-1}))s
     cv raft promote 127.0.0.1:"${jport[2]}"
-    cv backup "$PWD/late" --timeout 20s
+    cv backup "$PWD/late" --timeout $((20 * ${CV_PATIENCE:-1}))s
 }
 
 level() {
@@ -127,7 +127,7 @@ restored_as() {
 }
 
 refused() {
-    run -1 timeout 20 cv-master
+    run -1 timeout $((20 * ${CV_PATIENCE:-1})) cv-master
     has "is of feature level $TOP_LEVEL, this program"
 }
 
@@ -159,14 +159,14 @@ refused() {
     cv-journal join -c n3/curvine.yaml --cluster "$cluster"
     hold_back n3
     run_masters 3
-    run timeout 40 cv raft replace "$old" 127.0.0.1:"${jport[3]}" --clients 127.0.0.1:"${mport[3]}" --timeout 30s
+    run timeout $((40 * ${CV_PATIENCE:-1})) cv raft replace "$old" 127.0.0.1:"${jport[3]}" --clients 127.0.0.1:"${mport[3]}" --timeout $((30 * ${CV_PATIENCE:-1}))s
     until_ok 30 grep "is of feature level $TOP_LEVEL, this program" m3.log
     until_ok 10 bash -c "! kill -0 ${started[m3]} 2>/dev/null"
     [ "$(snapshot_of 3 installed)" -ge 1 ]
     let_go_of n3
     stop m3 KILL
     start m3 cv-master -c n3/curvine.yaml
-    until_ok 30 cv raft replace "$old" 127.0.0.1:"${jport[3]}" --clients 127.0.0.1:"${mport[3]}" --timeout 20s
+    until_ok 30 cv raft replace "$old" 127.0.0.1:"${jport[3]}" --clients 127.0.0.1:"${mport[3]}" --timeout $((20 * ${CV_PATIENCE:-1}))s
     until_ok 30 caught_up 3
     until_ok 20 lead_with 3 "$(journal_of 3 .id)"
     level "$TOP_LEVEL"

@@ -14,7 +14,7 @@ writer() {
     local i=0
     while :; do
         i=$((i + 1))
-        cv --config "$PWD/n1/node.yaml" --timeout 20s fs mkdir ":/w/$i" 2>>writer.err || { echo "failed $i" >>made; return; }
+        cv --config "$PWD/n1/node.yaml" --timeout $((20 * ${CV_PATIENCE:-1}))s fs mkdir ":/w/$i" 2>>writer.err || { echo "failed $i" >>made; return; }
         echo "$i" >>made
     done
 }
@@ -71,7 +71,7 @@ grow_to_three() {
     for n in 2 3; do
         join $n
         start_node $n
-        raft add 127.0.0.1:"${jport[$n]}" --clients 127.0.0.1:"${mport[$n]}" --timeout 60s
+        raft add 127.0.0.1:"${jport[$n]}" --clients 127.0.0.1:"${mport[$n]}" --timeout $((60 * ${CV_PATIENCE:-1}))s
     done
     until_ok 20 raft status
 }
@@ -122,7 +122,7 @@ grow_to_three() {
     stop "m$l"
     run -0 cv-master --config "n$l/node.yaml" rejoin --yes $CLUSTER
     start_master_of "$l"
-    run -0 raft add 127.0.0.1:"${jport[$l]}" --clients 127.0.0.1:"${mport[$l]}" --timeout 60s
+    run -0 raft add 127.0.0.1:"${jport[$l]}" --clients 127.0.0.1:"${mport[$l]}" --timeout $((60 * ${CV_PATIENCE:-1}))s
     until_ok 20 raft status
     more
     stop_writer
@@ -181,12 +181,12 @@ all_compared() {
     own
     join 2
     start_node 2
-    raft add 127.0.0.1:"${jport[2]}" --clients 127.0.0.1:"${mport[2]}" --timeout 60s
+    raft add 127.0.0.1:"${jport[2]}" --clients 127.0.0.1:"${mport[2]}" --timeout $((60 * ${CV_PATIENCE:-1}))s
     run -3 raft status
     has "may be --journal-only"
     cv-journal join -c n3/node.yaml --cluster $CLUSTER
     start_journal_of 3
-    run -0 raft add --journal-only 127.0.0.1:"${jport[3]}" --timeout 60s
+    run -0 raft add --journal-only 127.0.0.1:"${jport[3]}" --timeout $((60 * ${CV_PATIENCE:-1}))s
     until_ok 20 raft status
     [ "$(raft_json | jq -r '.members[] | select(.kind == "journal-only").address')" = 127.0.0.1:"${jport[3]}" ]
     until_ok 10 raft compare # the one without a master too, asked by another journal
@@ -209,27 +209,29 @@ all_compared() {
 
 @test "membership changes under kill -9: whatever dies, typing it again ends as wanted" {
     [ "${MEMBER_ROUNDS:-0}" -gt 0 ] || skip "in tests/accept/members.bats"
+    echo "SEED=${SEED:=1}"
+    RANDOM=$SEED
     grow_to_three 4
     start_writer
     join 4
     start_node 4
     for round in $(seq "$MEMBER_ROUNDS"); do
-        start change cv --config "$PWD/n1/node.yaml" raft add 127.0.0.1:"${jport[4]}" --clients 127.0.0.1:"${mport[4]}" --timeout 60s
+        start change cv --config "$PWD/n1/node.yaml" raft add 127.0.0.1:"${jport[4]}" --clients 127.0.0.1:"${mport[4]}" --timeout $((60 * ${CV_PATIENCE:-1}))s
         sleep 0.$((RANDOM % 4)) # the kill comes anywhere in the change
         l=$(leads) || l=1
         kill_node "$l"
         start_node "$l"
         stop change KILL || true
-        run -0 raft add 127.0.0.1:"${jport[4]}" --clients 127.0.0.1:"${mport[4]}" --timeout 60s
+        run -0 raft add 127.0.0.1:"${jport[4]}" --clients 127.0.0.1:"${mport[4]}" --timeout $((60 * ${CV_PATIENCE:-1}))s
         [ "$(raft_json | jq .voters)" = 4 ]
         more
-        start change cv --config "$PWD/n1/node.yaml" raft demote 127.0.0.1:"${jport[4]}" --timeout 60s
+        start change cv --config "$PWD/n1/node.yaml" raft demote 127.0.0.1:"${jport[4]}" --timeout $((60 * ${CV_PATIENCE:-1}))s
         sleep 0.$((RANDOM % 4)) # the kill comes anywhere in the change
         l=$(leads) || l=1
         kill_node "$l"
         start_node "$l"
         stop change KILL || true
-        run -0 raft demote 127.0.0.1:"${jport[4]}" --timeout 60s
+        run -0 raft demote 127.0.0.1:"${jport[4]}" --timeout $((60 * ${CV_PATIENCE:-1}))s
         [ "$(raft_json | jq .voters)" = 3 ]
         more
     done

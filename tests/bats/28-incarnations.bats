@@ -44,14 +44,14 @@ at() {
     force_one
     start_node 2
     start_node 3
-    for i in 1 2 3 4 5 6 7 8 9; do
-        cvc fs mkdir ":/after$i"
-        sleep 0.2
-    done
+    # Names are made until both know that they were left behind, and after that.
+    make_name() { cvc fs mkdir ":/after$1" && echo "after$1" >>made || echo "after$1" >>refused; }
+    make_name_and_look() { make_name "$EPOCHREALTIME"; both_left; }
+    until_ok 30 make_name_and_look
+    for i in 1 2 3 4 5 6 7 8 9; do make_name "$i"; done
+    [ ! -e refused ]
     at 1 fs ls :/ >names
-    for i in 1 2 3 4 5 6 7 8 9; do
-        grep "after$i" names
-    done
+    while read -r name; do grep -F "$name" names; done <made
 }
 
 two_serve() {
@@ -105,7 +105,7 @@ left_behind() {
     cv-journal rejoin -c n2/node.yaml --yes $CLUSTER
     cv-master --config n2/node.yaml rejoin --yes $CLUSTER
     start_node 2
-    raft add "127.0.0.1:${jport[2]}" --clients "127.0.0.1:${mport[2]}" --timeout 30s
+    raft add "127.0.0.1:${jport[2]}" --clients "127.0.0.1:${mport[2]}" --timeout $((30 * ${CV_PATIENCE:-1}))s
     [ "$(raft_json | jq .incarnation)" = 2 ]
 }
 

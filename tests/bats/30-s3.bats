@@ -228,7 +228,7 @@ identity_of() { # URI KEY
 @test "bad input: each message names the request, the reason and the fix" {
     s3_start data
     echo x | s3_put data o -
-    bad() { "$CV_TOOLS/cv-ufs" "${s3_params[@]}" --deadline 5 "$@"; }
+    bad() { "$CV_TOOLS/cv-ufs" "${s3_params[@]}" --deadline $((5 * ${CV_PATIENCE:-1})) "$@"; }
     run -1 bad s3://nobody check
     has "UFS_FAILED: GET $s3_endpoint/nobody"
     has "404 NoSuchBucket"
@@ -292,11 +292,15 @@ identity_of() { # URI KEY
     stop proxy
     rm proxy.log
     s3_proxy --status 503 --count 1000000
-    SECONDS=0
     run -1 ufs --deadline 2 --param endpoint="$s3_proxy_endpoint" s3://data list
-    [ $SECONDS -le 15 ] # not the minutes that it would try for
     has "503 SlowDown"
     has "the service limits the rate of requests"
+    # The deadline ends it, however long it would go on otherwise.
+    stop proxy
+    rm proxy.log
+    s3_proxy --status 503 --retry-after 3600 --count 1000000
+    run -1 ufs --counters --deadline 2 --param endpoint="$s3_proxy_endpoint" s3://data list
+    [ "$(counted retries)" = 0 ]
     # What will not get better is not tried again.
     stop proxy
     rm proxy.log
@@ -326,10 +330,9 @@ identity_of() { # URI KEY
     stop proxy
     rm proxy.log
     s3_proxy --method GET --stall 1000 --count 1000000
-    SECONDS=0
-    run -1 sent ufs --param endpoint="$s3_proxy_endpoint" --deadline 2 --length 5000000 s3://data get o
+    run -1 sent ufs --param endpoint="$s3_proxy_endpoint" --counters --deadline 2 --length 5000000 s3://data get o
     has "DEADLINE"
-    [ $SECONDS -le 15 ]
+    [ "$(counted retries)" = 0 ] # the deadline ended the first request, before it counted as stalled
     stop proxy
     rm proxy.log
     s3_proxy --method GET --no-list --count 1000000
@@ -429,7 +432,7 @@ checker_start() { # OPTION...
     s3_put data o in
     s3_proxy --method GET --wait 0.5 --count 1000000
     s3_params[1]=endpoint=$s3_proxy_endpoint
-    ufs --param connections=1 --pieces 4 --length 4000000 --deadline 20 s3://data get o 1<>out
+    ufs --param connections=1 --pieces 4 --length 4000000 --deadline $((20 * ${CV_PATIENCE:-1})) s3://data get o 1<>out
     cmp in out
     run -1 sent ufs --param connections=1 --pieces 4 --length 4000000 --deadline 1 s3://data get o
     has "no connection was free until the deadline (connections=1)"
@@ -471,7 +474,7 @@ checker_start() { # OPTION...
     run -1 ufs "file://$PWD/top" stat pipe
     has "ENOENT"
     # Somebody put it there in place of a file.
-    run -1 timeout 20 "$CV_TOOLS/cv-ufs" --length 1 "file://$PWD/top" get pipe
+    run -1 timeout $((20 * ${CV_PATIENCE:-1})) "$CV_TOOLS/cv-ufs" --length 1 "file://$PWD/top" get pipe
     has "EINVAL"
 }
 

@@ -107,9 +107,11 @@ picture() {
     attach s3://data "${s3_params[@]}" --param max_staleness=0
     cat m/d/* > all
     s3_stop
-    SECONDS=0
+    local CLUSTER=c
+    asked() { echo $(($(master_metric curvine_master_ufs_listings_total) + $(master_metric curvine_master_ufs_looks_total))); }
+    before=$(asked)
     for i in $(seq 20); do cat m/d/* | cmp - all; done
-    [ "$SECONDS" -lt $((10 * ${CV_PATIENCE:-1})) ]
+    [ $(($(asked) - before)) -lt 20 ] # the store was not asked in each round
     s3_restart
     echo again | s3_put data d/new -
     until_ok 20 test -e m/d/new

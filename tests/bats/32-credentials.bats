@@ -33,7 +33,7 @@ asked() { # how often the giver was asked for TEXT
 }
 
 ufs() {
-    "$CV_TOOLS/cv-ufs" "${s3_params[@]}" --deadline 10 "$@"
+    "$CV_TOOLS/cv-ufs" "${s3_params[@]}" --deadline $((10 * ${CV_PATIENCE:-1})) "$@"
 }
 
 teardown() {
@@ -141,10 +141,8 @@ END
     has "aws configure export-credentials --profile NAME --format process"
     AWS_PROFILE=process run -0 ufs s3://data get "dir/object 3+"
     # Who waits for one that hangs ends in time, and so does it.
-    SECONDS=0
     run -1 ufs --deadline 1 --param profile=slow s3://data get "dir/object 3+"
     has "its keys did not come in time"
-    [ $SECONDS -le 15 ]
     run ! pgrep -f "^sleep 1000$" -s 0
 }
 
@@ -159,7 +157,7 @@ END
     s3_params=(--param endpoint="$s3_proxy_endpoint" --param region=eu-test-1 --param credentials=instance
         --param metadata_endpoint="$giver")
     : >out
-    ufs --deadline 60 --pieces 16 --length 4000000 s3://data get o 1<>out
+    ufs --deadline $((60 * ${CV_PATIENCE:-1})) --pieces 16 --length 4000000 s3://data get o 1<>out
     cmp in out
     [ "$(asked instance)" -ge 2 ]
     [ "$(asked instance)" -le 6 ]

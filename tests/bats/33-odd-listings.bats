@@ -47,7 +47,7 @@ names() {
 @test "a listing that does not get on ends with an error that says where" {
     for form in repeats stuck; do
         lister $form
-        run -1 timeout 20 "$CV_TOOLS/cv-ufs" "${params[@]}" s3://data list d/
+        run -1 timeout $((20 * ${CV_PATIENCE:-1})) "$CV_TOOLS/cv-ufs" "${params[@]}" s3://data list d/
         has "the service says that there are more keys behind 'd/003', and does not list them"
         [ "$(grep -c GET lister.log)" -le 4 ]
     done

@@ -17,8 +17,9 @@ teardown() {
 # changes START FORM STALENESS: START is s3_start or s3_start_any.
 changes() {
     local port=$(free_port)
+    echo "SEED=${SEED:=1}"
     "$1" data
-    start moody "$CV_ROOT/tests/s3/moody" --listen "$port" --listing "$2" --seed "${CV_SEED:-1}"
+    start moody "$CV_ROOT/tests/s3/moody" --listen "$port" --listing "$2" --seed "$SEED"
     until_ok 20 grep -q ready moody.log
     s3_params[1]=endpoint=http://127.0.0.1:$port
     cv local up --dir c --capacity 1GiB 3>&-
@@ -26,7 +27,7 @@ changes() {
     mkdir m n
     cv --dir c mount :/s m 3>&-
     cv --dir c mount :/s n 3>&-
-    run -0 "$CV_ROOT/tests/s3/changer" data m n --staleness "${3%s}" --slack 3 --seconds "${CV_SECONDS:-5}" --seed "${CV_SEED:-1}"
+    run -0 "$CV_ROOT/tests/s3/changer" data m n --staleness "${3%s}" --slack $((3 * ${CV_PATIENCE:-1})) --seconds "${CV_SECONDS:-5}" --seed "$SEED"
 }
 
 @test "versitygw, listings without tokens" {

@@ -26,7 +26,7 @@ checker_start() { # [OPTION...]
 }
 
 ufs() {
-    "$CV_TOOLS/cv-ufs" "${s3_params[@]}" --deadline 10 "$@"
+    "$CV_TOOLS/cv-ufs" "${s3_params[@]}" --deadline $((10 * ${CV_PATIENCE:-1})) "$@"
 }
 
 OBJECT="dir/object 3+"
@@ -62,10 +62,9 @@ OBJECT="dir/object 3+"
     cat ca.pem key.pem >both.pem
     checker_start --tls both.pem
     s3_params+=(--param endpoint="https://localhost:$s3_port")
-    SECONDS=0
-    run -1 ufs s3://data get "$OBJECT"
+    run -1 ufs --counters s3://data get "$OBJECT"
     has "if your own CA signed its certificate, give ca_file"
-    [ $SECONDS -lt 5 ] # no use in trying again
+    has " retries 0" # no use in trying again
     run -0 ufs --param ca_file="$PWD/ca.pem" s3://data get "$OBJECT"
     run -0 ufs --param insecure=yes s3://data get "$OBJECT"
     run -1 ufs --param ca_file="$PWD/nowhere.pem" s3://data get "$OBJECT"

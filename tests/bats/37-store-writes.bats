@@ -149,8 +149,9 @@ hurt() { # OPTION...: of the proxy
 }
 
 @test "writes come through a storm of resets, 503s, cut, lost and doubled answers" {
+    echo "SEED=${SEED:=1}"
     bucket
-    hurt --storm "${SEED:-1}"
+    hurt --storm "$SEED"
     params+=(--param conditions=put+delete)
     CV_PATIENCE=10 check_conditions
     CV_PATIENCE=10 check_copies

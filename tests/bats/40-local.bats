@@ -248,9 +248,7 @@ c() {
 @test "a stopped cluster answers at once, with the command that starts it" {
     cv local down --dir "$CLUSTER"
     for command in "fs ls" "cluster status" "load :/" "raft status" "umount -y :/x"; do
-        began=${EPOCHREALTIME/./}
-        run -4 cv --dir "$CLUSTER" --timeout 30s $command
-        [ $((${EPOCHREALTIME/./} - began)) -lt 5000000 ]
+        run -4 timeout $((20 * ${CV_PATIENCE:-1})) cv --dir "$CLUSTER" --timeout 1h $command
         has "cv local up --dir $CLUSTER"
     done
     run -4 cv --config "$CLUSTER/curvine.yaml" fs ls

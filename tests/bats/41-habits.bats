@@ -145,7 +145,7 @@ PAIRS
     c fs put longer :/log
     until_ok 10 grep -qx 22 seen
     [ "$(cat seen)" = $'20\n21\n22' ]
-    timeout 20 bash -c "cv --dir '$CLUSTER' fs tail -f :/log | head -n 1"
+    timeout $((20 * ${CV_PATIENCE:-1})) bash -c "cv --dir '$CLUSTER' fs tail -f :/log | head -n 1"
 }
 
 @test "mount -o ro mounts read-only; -o json is a form of output, as everywhere" {

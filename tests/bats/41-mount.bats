@@ -147,7 +147,7 @@ seen_elsewhere() {
     # It is not mounted here: that is still known, and it still serves the other one.
     run -1 cv umount mnt
     has "process ${started[other]}"
-    timeout 10 nsenter -t "${started[other]}" -m ls "$PWD/mnt"
+    timeout $((10 * ${CV_PATIENCE:-1})) nsenter -t "${started[other]}" -m ls "$PWD/mnt"
     stop other KILL
     until_ok 5 gone "$pid"
     run -1 cv umount mnt
@@ -160,9 +160,9 @@ gone() { # or a zombie that its parent has yet to hear of
 
 @test "by force it ends all the same, also after a refusal, and the other namespace gets errors instead of waiting" {
     seen_elsewhere
-    run -0 cv --timeout 20s umount --force mnt
+    run -0 cv --timeout $((20 * ${CV_PATIENCE:-1}))s umount --force mnt
     gone "$pid"
-    run -2 timeout 10 nsenter -t "${started[other]}" -m ls "$PWD/mnt/"
+    run -2 timeout $((10 * ${CV_PATIENCE:-1})) nsenter -t "${started[other]}" -m ls "$PWD/mnt/"
     stop other KILL
 
     c mount :/ mnt 3>&-
@@ -177,10 +177,10 @@ gone() { # or a zombie that its parent has yet to hear of
     run -0 cv umount mnt
     gone "$newer"
     kill -0 "$pid"
-    run -0 cv --timeout 20s umount --force mnt
+    run -0 cv --timeout $((20 * ${CV_PATIENCE:-1}))s umount --force mnt
     has "was not mounted here any more"
     gone "$pid"
-    run -2 timeout 10 nsenter -t "${started[other]}" -m ls "$PWD/mnt/"
+    run -2 timeout $((10 * ${CV_PATIENCE:-1})) nsenter -t "${started[other]}" -m ls "$PWD/mnt/"
 }
 
 @test "down does not pull a mount away from another mount namespace, unless forced" {
@@ -191,9 +191,9 @@ gone() { # or a zombie that its parent has yet to hear of
         has "nothing was stopped"
     done
     kill -0 "$pid"
-    run -0 cv --timeout 30s local down --force --dir "$CLUSTER"
+    run -0 cv --timeout $((30 * ${CV_PATIENCE:-1}))s local down --force --dir "$CLUSTER"
     gone "$pid"
-    run -2 timeout 10 nsenter -t "${started[other]}" -m ls "$PWD/mnt/"
+    run -2 timeout $((10 * ${CV_PATIENCE:-1})) nsenter -t "${started[other]}" -m ls "$PWD/mnt/"
 }
 
 @test "cv-fuse that is told to stop ends although another mount namespace has its mount" {
@@ -201,7 +201,7 @@ gone() { # or a zombie that its parent has yet to hear of
     kill "$pid"
     until_ok 10 gone "$pid"
     run ! mountpoint -q mnt
-    run -2 timeout 10 nsenter -t "${started[other]}" -m ls "$PWD/mnt/"
+    run -2 timeout $((10 * ${CV_PATIENCE:-1})) nsenter -t "${started[other]}" -m ls "$PWD/mnt/"
 }
 
 @test "down unmounts what was mounted of its cluster, and nothing else" {

@@ -21,7 +21,7 @@ teardown() {
 }
 
 c() {
-    cv --dir "$CLUSTER" --timeout 20s "$@"
+    cv --dir "$CLUSTER" --timeout $((20 * ${CV_PATIENCE:-1}))s "$@"
 }
 
 put() { # KEY: an object that holds its key

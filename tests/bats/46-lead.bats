@@ -47,7 +47,7 @@ found() {
 }
 
 c() {
-    cv --config "$PWD/n1/node.yaml" --timeout 20s "$@"
+    cv --config "$PWD/n1/node.yaml" --timeout $((20 * ${CV_PATIENCE:-1}))s "$@"
 }
 
 status_of() {
@@ -55,7 +55,7 @@ status_of() {
 }
 
 metric() {
-    curl -sSf -m 2 "http://127.0.0.1:${hport[$1]}/metrics" | awk -v n="curvine_master_$2" '$1 == n { print $2 }'
+    curl -sSf -m $((10 * ${CV_PATIENCE:-1})) "http://127.0.0.1:${hport[$1]}/metrics" | awk -v n="curvine_master_$2" '$1 == n { print $2 }'
 }
 
 leader() {
@@ -93,7 +93,7 @@ writer() {
     while :; do
         i=$((i + 1))
         began=$(date +%s%N)
-        cv --config "$PWD/n1/node.yaml" --timeout 20s fs mkdir ":/w/$i" || { echo "failed $i" >> made; return; }
+        cv --config "$PWD/n1/node.yaml" --timeout $((20 * ${CV_PATIENCE:-1}))s fs mkdir ":/w/$i" || { echo "failed $i" >> made; return; }
         echo "$i $((($(date +%s%N) - began) / 1000000))" >> made
     done
 }

@@ -32,7 +32,7 @@ set_option() {
 }
 
 metric() {
-    curl -sSf -m 2 "http://127.0.0.1:${hport[$1]}/metrics" | awk -v n="curvine_master_$2" '$1 == n { print $2 }'
+    curl -sSf -m $((10 * ${CV_PATIENCE:-1})) "http://127.0.0.1:${hport[$1]}/metrics" | awk -v n="curvine_master_$2" '$1 == n { print $2 }'
 }
 
 others_than() {
@@ -125,6 +125,11 @@ early_below() {
     [ "$(mode_of :/s)" = cluster ]
 }
 
+# Master N has held back more than COUNT requests for a commit. One that has lost the lead answers none.
+holds_back() {
+    [ "$(metric "$1" waits_total)" -gt "$2" ] || [ "$(metric "$1" leading)" = 0 ]
+}
+
 # Longer leases than a test takes to stop two journals and let them go on.
 @test "fsync of files and directories waits for a majority, and says so when what was answered is gone" {
     found "journal.election_ms 3s" "master.max_unreplicated_ms 10s" "master.lease_ms 500ms"
@@ -142,8 +147,9 @@ early_below() {
     expect a CV_DEADLINE fsync
     expect a CV_DEADLINE sync /fast
     expect a ok timeout 20000
+    waits=$(metric "$first" waits_total)
     tell a fsync
-    sleep 0.3 # long enough to be answered, if it did not wait
+    until_ok 20 holds_back "$first" "$waits"
     run ! answered a
     signal CONT "${followers[@]}"
     until_ok 20 answered a
@@ -152,6 +158,10 @@ early_below() {
     until_ok 20 early_below /fast
     first=$(answer_of 20 leads)
     mapfile -t followers < <(others_than "$first")
+    if grep -q "a change of leader" a.log; then # one sync says that early answers may be lost
+        tell a sync /fast
+        until_ok 20 answered a
+    fi
     expect a ok sync /fast
 
     for n in "${followers[@]}"; do stop "j$n" KILL; done
@@ -248,7 +258,7 @@ levels() {
     until_ok 10 warm_enough
     stop m3
     set_option 3 "master.feature_level_max 1"
-    run -1 timeout 20 cv-master --config n3/node.yaml
+    run -1 timeout $((20 * ${CV_PATIENCE:-1})) cv-master --config n3/node.yaml
     has "is of feature level $TOP_LEVEL, this program"
     sed -i /feature_level_max/d n3/node.yaml
     start_master_of 3

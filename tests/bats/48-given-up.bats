@@ -74,6 +74,11 @@ is_damaged() {
     [ "$status" = 1 ] && has "CV_DATA_DAMAGED"
 }
 
+has_answered_a_grant() {
+    curl -sf "http://127.0.0.1:$(c config show master.http_port --json | jq '.[0].value')/metrics" |
+        grep '^curvine_master_op_seconds_count{op="write_grant"} [1-9]'
+}
+
 reads_equal() {
     c fs cat ":/$1" | cmp - data
 }
@@ -101,7 +106,7 @@ reads_equal() {
     c mount :/ "$PWD/mnt" 3>&-
     # Asked for before the worker says anything: it waits, and does not go on from NEWER.
     start writer dd if=/dev/zero of=mnt/f bs=5 count=1 seek=400 conv=notrunc,fsync
-    sleep 1 # a grant that is given is given by then
+    until_ok 30 has_answered_a_grant
     kill -CONT "$worker"
     until_ok 30 grep -E "Input/output error|copied" writer.log
     grep "Input/output error" writer.log

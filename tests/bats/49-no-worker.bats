@@ -9,8 +9,9 @@ setup_file() {
     export CLUSTER
     cv local up --dir "$CLUSTER" --capacity 256MiB 3>&-
     cv local down --dir "$CLUSTER"
-    # A worker is down after 4 seconds, not ten.
-    sed -i 's/^master:/&\n  worker_heartbeat_ms: 200ms\n  worker_down_ms: 4s/' "$CLUSTER/curvine.yaml"
+    # Whatever waited for its deadline would wait for an hour.
+    sed -i 's/^master:/&\n  worker_heartbeat_ms: 200ms\n  worker_down_ms: 5m/' "$CLUSTER/curvine.yaml"
+    printf '%s\n' fuse: '  deadline_ms: 1h' >>"$CLUSTER/curvine.yaml"
     cv local up --dir "$CLUSTER" 3>&-
     mkdir "$CLUSTER/src" "$CLUSTER/mnt" "$CLUSTER/own"
     for i in {1..20}; do head -c 100000 /dev/urandom > "$CLUSTER/src/$i"; done
@@ -33,6 +34,12 @@ worker() {
     cv local status --dir "$CLUSTER" -o json | jq '.[] | select(.daemon == "cv-worker").pid'
 }
 
+worker_down_after() { # TIME
+    cv local down --force --dir "$CLUSTER"
+    sed -i "s/worker_down_ms: .*/worker_down_ms: $1/" "$CLUSTER/curvine.yaml"
+    cv local up --dir "$CLUSTER" 3>&-
+}
+
 is_down() {
     [ "$(c node list -o json | jq -r '.[] | select(.role == "worker").state')" = down ]
 }
@@ -46,26 +53,25 @@ is_down() {
     cmp "$CLUSTER/mnt/1" "$CLUSTER/src/1"
     wait "${started[up]}"
     unset "started[up]"
+    c umount "$CLUSTER/mnt"
 
+    worker_down_after 4s
+    c mount :/data "$CLUSTER/mnt" 3>&-
+    cmp "$CLUSTER/mnt/1" "$CLUSTER/src/1"
     kill -9 "$(worker)"
     until_ok 10 is_down
-    began=$SECONDS
-    run -1 c load -r :/data
+    local hangs=$((40 * ${CV_PATIENCE:-1}))
+    run -1 timeout $hangs cv --dir "$CLUSTER" --timeout 1h load -r :/data
     has "no worker is up"
     has "cv local up --dir $CLUSTER"
-    [ $((SECONDS - began)) -lt 5 ]
-    began=$SECONDS
-    run -1 c fs put "$CLUSTER/src/3" :/own/3
+    run -1 timeout $hangs cv --dir "$CLUSTER" --timeout 1h fs put "$CLUSTER/src/3" :/own/3
     has "no worker is up"
-    run -1 timeout 40 cat "$CLUSTER/mnt/2"
+    run -1 timeout $hangs cat "$CLUSTER/mnt/2"
     has "No route to host"
-    [ $((SECONDS - began)) -lt 5 ]
     # A write waits a little longer: the master may have just begun to lead.
     c mount :/own "$CLUSTER/own" 3>&-
-    began=$SECONDS
-    run ! timeout 40 cp "$CLUSTER/src/3" "$CLUSTER/own/4"
+    run -1 timeout $hangs cp "$CLUSTER/src/3" "$CLUSTER/own/4"
     has "No route to host"
-    [ $((SECONDS - began)) -lt 15 ]
     rm "$CLUSTER/own/4"
     c umount "$CLUSTER/own"
     grep -q CV_NO_WORKER "$CLUSTER"/log/fuse*.log
@@ -74,20 +80,14 @@ is_down() {
     c umount "$CLUSTER/mnt"
 }
 
-# Starts a command, waits until it has begun to wait, interrupts it. Its output is in $output; it must have ended soon.
+# Starts a command, waits until it has begun to wait, interrupts it. Its output is in $output.
 interrupt() {
-    local began
     : > command.log
-    start command cv --dir "$CLUSTER" "$@"
+    start command cv --dir "$CLUSTER" --timeout 1h "$@"
     until_ok 20 is_waiting
     [ "$2" != put ] || until_ok 20 has_unfinished_copies # before that it would end by itself, and leave nothing to tell of
-    began=${EPOCHREALTIME/./}
-    kill -INT "${started[command]}"
-    status=0
-    wait "${started[command]}" || status=$?
-    unset "started[command]"
-    [ "$status" = 1 ]
-    [ $((${EPOCHREALTIME/./} - began)) -lt $((1000000 * ${CV_PATIENCE:-1})) ]
+    stop command INT
+    [ "$stopped" = 1 ]
     output=$(<command.log)
 }
 
@@ -106,9 +106,7 @@ has_unfinished_copies() {
 
 @test "Ctrl-C ends what waits for a worker that does not answer, and it says how far it got" {
     # Nothing waits for a worker that counts as down.
-    cv local down --force --dir "$CLUSTER"
-    sed -i 's/worker_down_ms: 4s/worker_down_ms: 5m/' "$CLUSTER/curvine.yaml"
-    cv local up --dir "$CLUSTER" 3>&-
+    worker_down_after 5m
     c fs put "$CLUSTER/src/1" :/own/1
     kill -STOP "$(worker)"
     interrupt load -r :/data

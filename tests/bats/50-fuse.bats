@@ -104,7 +104,7 @@ pid_of() {
     c fs mkdir ":/test-$BATS_TEST_NUMBER/there"
     [ -d there ]
     c fs rm ":/test-$BATS_TEST_NUMBER/here"
-    until_ok 3 test ! -e here
+    until_ok 10 test ! -e here
 }
 
 @test "inode numbers are the cluster's and stay" {
@@ -269,18 +269,19 @@ PY
     echo root >>f
     [ "$(stat -c %a f)" = 6777 ]
     as_other sh -c 'echo other >>f'
-    until_ok 3 mode_is f 777 # the kernel may believe the mode it has for a second
+    until_ok 10 mode_is f 777 # the kernel may believe the mode it has for a second
     chmod 6767 f # no group execute: set-gid means nothing there and stays
     as_other sh -c 'echo other >>f'
-    until_ok 3 mode_is f 2767
+    until_ok 10 mode_is f 2767
 }
 
 @test "random operations of four users end as on another file system" {
+    echo "SEED=${SEED:=1}"
     needs_root "to be somebody else"
     local reference
     reference=$(mktemp -d -p /dev/shm 2>/dev/null) || skip "needs /dev/shm"
     chmod 755 "$reference"
-    run -0 "$CV_ROOT/tests/tools/posix-twin" names "$reference/twin" "$W/twin" $RANDOM 1500
+    run -0 "$CV_ROOT/tests/tools/posix-twin" names "$reference/twin" "$W/twin" "$SEED" 1500
     rm -rf "$reference"
 }
 

@@ -186,33 +186,25 @@ second" ]
     local worker
     worker=$(cv local status --dir "$CLUSTER" -o json | jq -r '.[] | select(.daemon == "cv-worker") | .pid')
     python3 - "$worker" <<'PY'
-import os, signal, sys, time
-class Enough(Exception):
-    pass
-def enough(*_):
-    raise Enough
-signal.signal(signal.SIGALRM, enough)
+import ctypes, errno, os, signal, sys
+signal.signal(signal.SIGALRM, lambda *_: None)
 fd = os.open("f", os.O_RDWR | os.O_CREAT, 0o600)
 os.write(fd, b"x" * 1000000)
 os.kill(int(sys.argv[1]), signal.SIGSTOP)
 try:
-    start = time.monotonic()
-    signal.setitimer(signal.ITIMER_REAL, 0.3)
-    try:
-        os.fsync(fd)
-        sys.exit("fsync returned though the worker is stopped")
-    except Enough:
-        pass
-    took = time.monotonic() - start
+    signal.setitimer(signal.ITIMER_REAL, 0.3, 0.3)
+    result = ctypes.CDLL(None, use_errno=True).fsync(fd)  # os.fsync would try again
+    signal.setitimer(signal.ITIMER_REAL, 0)
 finally:
     os.kill(int(sys.argv[1]), signal.SIGCONT)
+assert (result, ctypes.get_errno()) == (-1, errno.EINTR), (result, ctypes.get_errno())  # the signal ended it, not a deadline
 os.fsync(fd)
-assert took < 4, took
 PY
 }
 
 @test "what another mount wrote over a file of the same size is seen by the next open" {
     local other=$CLUSTER/other reference
+    echo "SEED=${SEED:=1}"
     mkdir "$other"
     cd "$BATS_TEST_TMPDIR"
     start other cv-fuse -c "$CLUSTER/curvine.yaml" -s fuse.attr_timeout_ms=0s -s fuse.entry_timeout_ms=0s \
@@ -259,7 +251,7 @@ fd = os.open(fifo, os.O_CREAT | os.O_RDWR | os.O_NONBLOCK, 0o600)
 assert stat.S_ISFIFO(os.fstat(fd).st_mode)
 PY
     reference=$(mktemp -d -p /dev/shm 2>/dev/null) || reference=$BATS_TEST_TMPDIR
-    run -0 "$CV_ROOT/tests/tools/posix-twin" files "$reference/twin" "$W/twin,$other/${W##*/}/twin" $RANDOM 300
+    run -0 "$CV_ROOT/tests/tools/posix-twin" files "$reference/twin" "$W/twin,$other/${W##*/}/twin" "$SEED" 300
     [ "$reference" = "$BATS_TEST_TMPDIR" ] || rm -rf "$reference"
     umount "$other"
     until_ok 20 gone "${started[other]}"

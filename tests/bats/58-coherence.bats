@@ -29,8 +29,9 @@ asked() {
 }
 
 @test "a change shows on the other mount as soon as its call has returned" {
+    echo "SEED=${SEED:=1}"
     second_up
-    hosts steps 300 "${SEED:-1}"
+    hosts steps 300 "$SEED"
 }
 
 @test "the same with the least bounds in the second mount" {
@@ -133,16 +134,25 @@ has_events() {
 }
 
 @test "cv fs watch shows what a mount changes, and ends when its directory is gone" {
-    mkdir -p top/old
-    timeout 120 cv --dir "$CLUSTER" fs watch -r --json top >"$BATS_TEST_TMPDIR/events" 2>"$BATS_TEST_TMPDIR/said" 3>&- &
-    local watcher=$! step events=0
-    until_ok 20 grep -q 'watching 2 names' "$BATS_TEST_TMPDIR/said"
-    for step in 'mkdir top/d' ': >top/d/f' 'echo x >>top/d/f' 'chmod 600 top/d/f' 'mv top/d/f away' 'rmdir top/d' 'rmdir top/old' 'rmdir top'; do
+    mkdir -p top/old/{1..50}
+    timeout $((120 * ${CV_PATIENCE:-1})) cv --dir "$CLUSTER" fs watch -r --json top >"$BATS_TEST_TMPDIR/events" 2>"$BATS_TEST_TMPDIR/said" 3>&- &
+    local watcher=$! step events=0 listed
+    until_ok 20 grep -q 'watching 52 names' "$BATS_TEST_TMPDIR/said"
+    listed=$(asked readdir)
+    for step in 'mkdir top/d' ': >top/d/f' 'echo x >>top/d/f' 'chmod 600 top/d/f' 'mv top/d/f away' 'rmdir top/d'; do
         eval "$step"
-        CV_PATIENCE=1 until_ok 12 has_events $((++events)) # before it lists everything again
+        until_ok 20 has_events $((++events))
+    done
+    # Notices brought these. It also lists everything now and then, but that would have taken 50 requests for each step.
+    [ $(($(asked readdir) - listed)) -lt $((5 * 50)) ]
+    rmdir top/old/*
+    until_ok 20 has_events $((events += 50))
+    for step in top/old top; do
+        rmdir $step
+        until_ok 20 has_events $((++events))
     done
     wait "$watcher"
-    run -0 jq -r '.event + .path' "$BATS_TEST_TMPDIR/events"
+    run -0 jq -r 'select(.path | contains("/old/") | not) | .event + .path' "$BATS_TEST_TMPDIR/events"
     [ "$(xargs <<<"${output//:\/${W##*/}\/top/}")" = "created/d created/d/f modified/d/f attributes/d/f deleted/d/f deleted/d deleted/old deleted" ]
     run -1 cv --dir "$CLUSTER" fs watch :/nowhere
     has "No such file"

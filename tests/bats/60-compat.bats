@@ -1,5 +1,5 @@
 # run-bats: 40 s
-# What the first release stored opens whole with the programs of today, is written on, and stays so: tests/compat/make made it.
+# What a release stored opens whole with the programs of today, is written on, and stays so: tests/compat/make made it.
 load lib
 load ../compat/cluster
 
@@ -81,7 +81,7 @@ rows_same() {
     for name in 1 2 3; do cp small "a/$name"; done
     cmp identity worker/identity
     c upgrade finish
-    until_ok 20 eval 'cp small "a/$RANDOM" && ! cmp identity worker/identity'
+    until_ok 20 eval 'cp small "a/$EPOCHREALTIME" && ! cmp identity worker/identity'
     stop a
 }
 

@@ -38,7 +38,7 @@ make_tree() {
     (cd "$A/d" && mkdir -p x/y && echo one >x/f && echo two >>x/f && cp -a x copy && ln x/f linked && ln -s x/f symlink &&
         mv x/y copy/z && echo three >copy/f && chmod 600 linked && rm x/f && rmdir x)
     run -124 timeout 0.5 sync "$A/d"
-    timeout 10 cp "$A"/d/{first,late} # a block needs none either, after that pause
+    timeout $((10 * ${CV_PATIENCE:-1})) cp "$A"/d/{first,late} # a block needs none either, after that pause
     describe "$A/d" >early
     thaw
     describe "$B/d" | diff early -

@@ -77,7 +77,7 @@ finds_all_between_workers() {
     AWS_ACCESS_KEY_ID=first AWS_SECRET_ACCESS_KEY=of-first c mount s3://data :/b --param "endpoint=$s3_endpoint" --param "region=$s3_region"
     c mount "file://$PWD/src" :/s
     until_ok 20 c fs cat :/b/f
-    run -0 c --timeout 60s doctor buckets --json
+    run -0 c --timeout $((60 * ${CV_PATIENCE:-1}))s doctor buckets --json
     finds ok buckets ":/b (s3://data) works for 2 of 2 nodes"
     s3_user second first
     rmdir src
@@ -123,7 +123,7 @@ GET https://me:HIDDEN3@host/f?X-Amz-Signature=HIDDEN4&kept=1 by AKIAHIDDEN555555
 Authorization: Bearer HIDDEN6
 {"SecretAccessKey": "HIDDEN 7"} <SessionToken>HIDDEN8</SessionToken> aws_secret_access_key = HIDDEN9 and HIDDEN10
 END
-    AWS_SESSION_TOKEN=HIDDEN10 run -0 c --timeout 90s support all.tar.gz
+    AWS_SESSION_TOKEN=HIDDEN10 run -0 c --timeout $((90 * ${CV_PATIENCE:-1}))s support all.tar.gz
     [ "$(stat -c %a all.tar.gz)" = 600 ]
     tar -xzf all.tar.gz
     run -1 grep -r -e HIDDEN -e "$s3_secret" -e "=$s3_access" curvine-support

@@ -101,6 +101,7 @@ begin_upload() {
 }
 
 @test "copies and loads come through a storm of faults; wrong ETags and an expired token fail with their cause" {
+    echo "SEED=${SEED:=1}"
     s3_start one
     cluster_up
     mkdir src
@@ -110,7 +111,7 @@ begin_upload() {
         s3_proxy "$@"
         far=("${s3_params[@]/$s3_endpoint/$s3_proxy_endpoint}" --param part_size=5MiB)
     }
-    through --storm "${SEED:-1}" # a long row of faults may fail a file: then the command runs again
+    through --storm "$SEED" # a long row of faults may fail a file: then the command runs again
     until_ok 40 c copy "file://$PWD/src" s3://one/x "${far[@]}"
     diff -r src s3.data/one/x
     until_ok 40 c mount s3://one/x :/x "${far[@]}" --param max_staleness=never

@@ -128,7 +128,7 @@ type_it() {
     "cv-journal "*) "${words[@]}" -c "n$n/node.yaml" <<<$CLUSTER ;;
     "cv-master "*) cv-master --config "n$n/node.yaml" "${words[@]:1}" <<<$CLUSTER ;;
     "cv raft status") until_ok 20 cv --config "$PWD/n$n/node.yaml" raft status ;;
-    "cv raft "*) cv --config "$PWD/n$n/node.yaml" "${words[@]:1}" --timeout 60s ;;
+    "cv raft "*) cv --config "$PWD/n$n/node.yaml" "${words[@]:1}" --timeout $((60 * ${CV_PATIENCE:-1}))s ;;
     *) echo "the document says what this test cannot type: $line"; return 1 ;;
     esac
 }

@@ -144,7 +144,7 @@ load_between() {
 compacted_past() {
     local last first
     last=$(cv-journal check -c "n$1/curvine.yaml" --json | jq .last) # its mark may be a second older
-    cv fs mkdir -p ":/tick/$RANDOM$RANDOM"
+    cv fs mkdir -p ":/tick/$BASHPID-$EPOCHREALTIME"
     first=$(journal_of "$(leading)" .first)
     [ "$first" -gt $((last + 1)) ]
 }

@@ -6,10 +6,12 @@ load lib
 # Cut the power n times. Status 0: nothing was lost and nothing wrong is served.
 cut_and_look() { # N
     local i lines
+    echo "SEED=${SEED:=1}"
+    RANDOM=$SEED
     for i in $(seq 1 "$1"); do
         lines=$(wc -l <oracle)
         start blocks "$CV_TOOLS/cv-blocks" run disk/store oracle "$i" "$RANDOM"
-        until_ok 60 bash -c "[ \$(wc -l <oracle) -gt $((lines + 150 + RANDOM % 400)) ]"
+        until_ok 60 bash -c "[ \$(wc -l <oracle) -gt $((lines + 150 + RANDOM % 400)) ]" || return 2
         power_cut disk blocks
         stop blocks KILL
         power_back disk

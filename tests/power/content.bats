@@ -45,6 +45,8 @@ use_small_blocks() {
 # Status 0: all that was synced is there. 1: not. Others: the test itself failed.
 cut_and_look() { # BIN N [COMMAND of the oracle, and the one that checks]
     local i pid daemons
+    echo "SEED=${SEED:=1}"
+    RANDOM=$SEED
     cluster=$BATS_TEST_TMPDIR/disk/c
     for ((i = 1; i <= $2; i++)); do
         begin "$1" || return 1
@@ -63,13 +65,15 @@ cut_and_look() { # BIN N [COMMAND of the oracle, and the one that checks]
         umount -l mnt
         power_back disk || return 5
         begin "$1" || return 1
-        timeout 120 "$CV_ROOT/tests/tools/content-oracle" "${4:-verify}" "mnt/round$i" "oracle.$i" || return 1
+        timeout $((120 * ${CV_PATIENCE:-1})) "$CV_ROOT/tests/tools/content-oracle" "${4:-verify}" "mnt/round$i" "oracle.$i" || return 1
         "$1/cv" umount "$PWD/mnt"
     done
     "$1/cv" local down --dir "$cluster"
 }
 
 cut_behind_closes() { # COMMAND of the oracle that checks [OPTION of the mount...]
+    echo "SEED=${SEED:=1}"
+    RANDOM=$SEED
     cluster=$BATS_TEST_TMPDIR/disk/c
     local i pid daemons
     for ((i = 1; i <= CUTS; i++)); do
@@ -87,7 +91,7 @@ cut_behind_closes() { # COMMAND of the oracle that checks [OPTION of the mount..
         umount -l mnt
         power_back disk
         begin "$CV_BIN"
-        timeout 300 "$CV_ROOT/tests/tools/content-oracle" "$1" "mnt/closed$i" "closed.$i"
+        timeout $((300 * ${CV_PATIENCE:-1})) "$CV_ROOT/tests/tools/content-oracle" "$1" "mnt/closed$i" "closed.$i"
         "$CV_BIN/cv" umount "$PWD/mnt"
     done
     "$CV_BIN/cv" local down --dir "$cluster"

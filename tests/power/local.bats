@@ -34,6 +34,8 @@ after_the_cut() { # PID...
 # Status 0: all that was answered is there. 1: not. Others: the test itself failed.
 cut_and_look() { # BIN N
     local i daemons
+    echo "SEED=${SEED:=1}"
+    RANDOM=$SEED
     cluster=$BATS_TEST_TMPDIR/disk/c
     sockets=unix:$cluster/run/master.sock
     for ((i = 2; i <= masters; i++)); do
@@ -50,7 +52,7 @@ cut_and_look() { # BIN N
         stop oracle KILL
         after_the_cut "${daemons[@]}" || return 3
         "$1/cv" local up --dir "$cluster" 3>&- || return 1
-        timeout 60 "$CV_TOOLS/cv-oracle" verify --masters "$sockets" --log "oracle.$i" \
+        timeout $((60 * ${CV_PATIENCE:-1})) "$CV_TOOLS/cv-oracle" verify --masters "$sockets" --log "oracle.$i" \
             --root "/round$i" || return 1
     done
     "$1/cv" local down --dir "$cluster"

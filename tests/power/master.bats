@@ -58,7 +58,7 @@ cut_and_look() { # BIN N
         power_back disk
         start journal "$1/cv-journal"
         start master "$1/cv-master"
-        timeout 60 "$CV_TOOLS/cv-oracle" verify --masters "127.0.0.1:$port" --log "oracle.$i" --root "/round$i" || return 1
+        timeout $((60 * ${CV_PATIENCE:-1})) "$CV_TOOLS/cv-oracle" verify --masters "127.0.0.1:$port" --log "oracle.$i" --root "/round$i" || return 1
         # What was called flushed was in the database: the log need not have it any more.
         has_applied=$(sed -n 's/.*attached to the journal: .*applied \([0-9]*\) of.*/\1/p' master.log | tail -n 1)
         echo "flushed before the cut: $before, in the database after it: $has_applied"

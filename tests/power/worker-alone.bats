@@ -43,6 +43,8 @@ teardown() {
 }
 
 @test "writers that outlive power cuts of the worker read their bytes or get an error, never zeros" {
+    echo "SEED=${SEED:=1}"
+    RANDOM=$SEED
     need_power
     [ -c /dev/fuse ] || skip "needs /dev/fuse"
     cd "$BATS_TEST_TMPDIR"

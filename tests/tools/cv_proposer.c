@@ -213,7 +213,13 @@ int main(int argc, char **argv)
     log_fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
     if (log_fd < 0)
         log_fatal(-errno, "open %s", path);
-    prng.state = random_u64();
+    const char *seed = getenv("SEED") ?: "1";
+    fprintf(stderr, "SEED=%s\n", seed);
+    /* Another log, or one that is continued, gets other payloads. */
+    prng.state = strtoull(seed, NULL, 10);
+    for (const char *p = path; *p; p++)
+        prng.state = prng_next(&prng) + (uint8_t)*p;
+    prng.state = prng_next(&prng) + (uint64_t)lseek(log_fd, 0, SEEK_END);
     signal(SIGTERM, on_term);
     pthread_t health;
     pthread_create(&health, NULL, run_health, NULL); /* ends with the process */

@@ -26,7 +26,7 @@
 #define PAGE        4096u
 #define PAGES       (BLOCK_BYTES / PAGE)
 #define WRITE_MAX   64 /* pages */
-#define PATIENCE_NS (20 * NS_PER_S)
+#define PATIENCE_NS (20 * NS_PER_S * strtoull(getenv("CV_PATIENCE") ?: "1", NULL, 10))
 
 struct page {
     uint32_t value, maybe; /* sequence numbers of what was written; 0: nothing. maybe: outcome unknown */

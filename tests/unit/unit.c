@@ -136,13 +136,23 @@ int unit_wait(pid_t child)
     return status;
 }
 
+static uint64_t patience(void)
+{
+    return strtoull(getenv("CV_PATIENCE") ?: "", NULL, 10) ?: 1;
+}
+
+uint64_t unit_deadline_ns(uint64_t seconds)
+{
+    return clock_ns() + seconds * patience() * NS_PER_S;
+}
+
 int main(int argc, char **argv)
 {
     const char *program = strrchr(argv[0], '/') ? strrchr(argv[0], '/') + 1 : argv[0];
     Suite *suite = suite_create(program);
     for (int i = 0; i < test_count; i++) {
         TCase *c = tcase_create(tests[i].name);
-        tcase_set_timeout(c, tests[i].timeout_seconds * 5); /* sanitizers and a busy machine */
+        tcase_set_timeout(c, tests[i].timeout_seconds * 5 * (double)patience()); /* sanitizers and a busy machine */
         tcase_add_test(c, tests[i].test);
         suite_add_tcase(suite, c);
     }

@@ -55,11 +55,14 @@ int unit_messages(void);
         ck_assert_msg(got_ == (code), "%s: %s, not %s", #expression, cv_error_name(got_), cv_error_name(code));        \
     } while (0)
 
+/* A deadline that only catches a hang: so many seconds from now, times CV_PATIENCE. */
+uint64_t unit_deadline_ns(uint64_t seconds);
+
 /* Wait for a condition, not for a time. */
 #define until(condition) until_within(20, condition)
 #define until_within(seconds, condition)                                                                               \
     do {                                                                                                               \
-        uint64_t until_ns = clock_ns() + (seconds)*NS_PER_S;                                                           \
+        uint64_t until_ns = unit_deadline_ns(seconds);                                                                 \
         while (!(condition)) {                                                                                         \
             ck_assert_msg(clock_ns() < until_ns, "waited %d s for: %s", (int)(seconds), #condition);                   \
             usleep(500);                                                                                               \

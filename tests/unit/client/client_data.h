@@ -45,7 +45,7 @@ static inline void end_file(struct curvine *cv, struct curvine_file *f)
 
 static inline void wait_held_by(struct rpc_request *_Atomic *held)
 {
-    uint64_t until = clock_ns() + 5 * NS_PER_S;
+    uint64_t until = unit_deadline_ns(20);
     while (!atomic_load(held)) {
         ck_assert_uint_lt(clock_ns(), until);
         usleep(1000);

@@ -481,8 +481,8 @@ TEST(more_mutations_than_slots_wait_their_turn)
         many[i] = (struct curvine_request){.op = CURVINE_MKDIR, .inode = 1, .name = {"x", 1}, .done = on_many};
         curvine_submit(cv, &many[i]);
     }
-    for (uint64_t start = clock_ns(); atomic_load(&many_done) < MANY;)
-        ck_assert_uint_lt(clock_ns() - start, 20 * NS_PER_S);
+    for (uint64_t deadline = unit_deadline_ns(20); atomic_load(&many_done) < MANY;)
+        ck_assert_uint_lt(clock_ns(), deadline);
     ck_assert_int_eq(many_ok, MANY);
     ck_assert_int_eq(master.executed, MANY);
     close_both();

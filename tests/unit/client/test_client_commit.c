@@ -259,7 +259,7 @@ TEST(a_layout_between_a_grant_and_its_answer_takes_nothing_away)
     sem_init(&w.done, 0, 0);
     curvine_submit(cv, &w.q);
     int asked = rig.asked[MSG_layout & 0xff];
-    uint64_t until = clock_ns() + 5 * NS_PER_S;
+    uint64_t until = unit_deadline_ns(20);
     while (!atomic_load(&rig.held_grant) || rig.asked[MSG_layout & 0xff] < asked + 2) { /* the first was answered */
         ck_assert_uint_lt(clock_ns(), until);
         ck_assert_int_eq(curvine_pread(f, got, sizeof(got), 0), sizeof(got)); /* who reads renews the lease */
@@ -384,12 +384,10 @@ TEST(an_fsync_that_is_cancelled_ends_at_once_and_the_sync_goes_on)
     char bytes[10000] = {1};
     ck_assert_int_eq(curvine_pwrite(f, bytes, sizeof(bytes), 0), sizeof(bytes));
     w->hold_sync = true;
-    uint64_t start = clock_ns();
-    fsync_begin(&y, cv, f, 60000);
+    fsync_begin(&y, cv, f, 3600000);
     until(w->held_sync);
     curvine_cancel(cv, &y.q);
     ck_error(flush_end(&y), -CV_CANCELLED);
-    ck_assert_uint_lt(clock_ns() - start, 20 * NS_PER_S);
     fsync_begin(&again, cv, f, 60000); /* joins the one under way */
     loop_call(rig.loop, rig_sync_go, w);
     ck_ok(flush_end(&again));
@@ -641,7 +639,7 @@ TEST(what_another_client_writes_is_seen_within_its_lease)
         memset(bytes, round, sizeof(bytes));
         ck_assert_int_eq(curvine_pwrite(f, bytes, sizeof(bytes), 0), sizeof(bytes));
         ck_assert_int_eq(rig_flush(a, f), 0);
-        uint64_t until = clock_ns() + 3 * NS_PER_S;
+        uint64_t until = unit_deadline_ns(20);
         do
             ck_assert_uint_lt(clock_ns(), until);
         while (curvine_pread(g, back, sizeof(back), 0) != sizeof(back) || memcmp(bytes, back, sizeof(back)) != 0);
@@ -660,7 +658,7 @@ TEST(the_size_reaches_the_master_while_a_file_is_written)
     struct curvine_file *f = rig_open_file(cv, 0, O_RDWR);
     char bytes[8192] = {1};
     ck_assert_int_eq(curvine_pwrite(f, bytes, sizeof(bytes), 0), sizeof(bytes));
-    uint64_t until = clock_ns() + 5 * NS_PER_S;
+    uint64_t until = unit_deadline_ns(20);
     while (atomic_load(&rig.asked[MSG_write_commit & 0xff]) == 0) {
         ck_assert_uint_lt(clock_ns(), until);
         usleep(10000);

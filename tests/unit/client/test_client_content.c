@@ -340,7 +340,7 @@ static void write_pattern(struct curvine_file *f, uint8_t seed)
 /* The first write asks for it and does not wait; of later ones some may. */
 static void until_shared(struct curvine_file *f)
 {
-    uint64_t until = clock_ns() + 10 * NS_PER_S;
+    uint64_t until = unit_deadline_ns(20);
     for (int before = rig.workers[0].shared_writes; rig.workers[0].shared_writes == before;) {
         ck_assert_uint_lt(clock_ns(), until);
         write_pattern(f, 1);

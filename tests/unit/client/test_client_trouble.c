@@ -65,16 +65,15 @@ TEST(a_dead_worker_ends_calls_at_their_deadline)
 {
     rig_start(&rig, 1, 1, false);
     with_base(RIG_BLOCK);
-    struct curvine *cv = rig_client(&rig);
+    struct curvine *cv; /* a call that took this deadline instead of its own would hang */
+    ck_ok(curvine_open(&(struct curvine_options){.masters = rig.address, .timeout_ms = 3600000}, &cv));
     struct curvine_file *f = rig_open_file(cv, 0, O_RDWR);
     rig.workers[0].dead = true;
     char bytes[5000] = {1};
-    uint64_t start = clock_ns();
     struct curvine_request r = {.op = CURVINE_READ, .file = f, .length = 10, .buffer = bytes, .timeout_ms = 300};
     ck_assert_int_lt(curvine_run(cv, &r), 0);
     struct curvine_request w = {.op = CURVINE_WRITE, .file = f, .value = {bytes, sizeof(bytes)}, .timeout_ms = 300};
     ck_assert_int_lt(curvine_run(cv, &w), 0);
-    ck_assert_uint_lt(clock_ns() - start, 5 * NS_PER_S);
     end_file(cv, f);
 }
 
@@ -118,7 +117,7 @@ TEST(descriptors_are_given_back_with_the_session)
             expect_base(f, 0, at, 65536, 65536);
         ck_assert_uint_eq(rig.workers[0].opened_by, session);
         rig.end_session = true;
-        uint64_t until = clock_ns() + 10 * NS_PER_S;
+        uint64_t until = unit_deadline_ns(20);
         while (rig.sessions == session) {
             ck_assert_uint_lt(clock_ns(), until);
             usleep(1000);
@@ -141,7 +140,7 @@ TEST_TIMEOUT(a_session_that_may_be_over_reads_by_messages, 60)
     expect_base(f, 0, 0, 2 * RIG_BLOCK, 2 * RIG_BLOCK);
     ck_assert_int_eq(rig.workers[0].count[MSG_block_read & 0x3f], 0);
     rig.deaf_renew = rig.deaf_layout = true;
-    uint64_t until = clock_ns() + 20 * NS_PER_S;
+    uint64_t until = unit_deadline_ns(20);
     while (rig.workers[0].count[MSG_block_read & 0x3f] == 0) {
         ck_assert_uint_lt(clock_ns(), until);
         expect_base(f, 0, 4096, 4096, 4096);
@@ -220,7 +219,7 @@ TEST_TIMEOUT(a_write_outlives_a_layout_that_nobody_answers, 30)
     struct flush w = {.q = {.op = CURVINE_WRITE, .file = f, .value = {bytes, 100}, .done = on_flushed}};
     sem_init(&w.done, 0, 0);
     curvine_submit(cv, &w.q);
-    uint64_t until = clock_ns() + 20 * NS_PER_S;
+    uint64_t until = unit_deadline_ns(20);
     while (atomic_load(&rig.asked[MSG_layout & 0xff]) < asked + 2 && sem_trywait(&w.done) < 0) {
         ck_assert_uint_lt(clock_ns(), until);
         usleep(1000);

@@ -824,6 +824,28 @@ TEST(an_interrupted_request_is_cancelled_when_it_does_not_end_soon)
     stop_rig();
 }
 
+/* Interrupts a request of a process that lives, and later one of this process. Is the later one ended first? */
+static bool overtakes(pid_t pid)
+{
+    static uint64_t unique = 424242;
+    struct fuse_interrupt_in living = {.unique = ask(FUSE_STATFS, 1, NULL, 0, NULL, 0)}, gone = {.unique = unique += 2};
+    fake_next();
+    struct fuse_in_header head = {
+        .len = sizeof(head), .opcode = FUSE_STATFS, .unique = gone.unique, .nodeid = 1, .pid = (uint32_t)pid};
+    send_raw(&head, sizeof(head));
+    fake_next();
+    ask(FUSE_INTERRUPT, 0, &living, sizeof(living), NULL, 0);
+    usleep(200000); /* a head start of several looks of the thread that cancels */
+    ask(FUSE_INTERRUPT, 0, &gone, sizeof(gone), NULL, 0);
+    next_reply();
+    bool first = reply.head.unique == gone.unique;
+    ck_assert_int_eq(reply.head.error, -EINTR);
+    next_reply();
+    ck_assert_uint_eq(reply.head.unique, first ? living.unique : gone.unique);
+    ck_assert_int_eq(reply.head.error, -EINTR);
+    return first;
+}
+
 /* A process that has SIGKILL pending cannot be seen from here; one that is gone counts like it. */
 TEST(a_request_of_a_process_that_is_gone_ends_at_once)
 {
@@ -832,17 +854,7 @@ TEST(a_request_of_a_process_that_is_gone_ends_at_once)
     if (pid == 0)
         _exit(0);
     waitpid(pid, NULL, 0);
-    struct fuse_in_header head = {
-        .len = sizeof(head), .opcode = FUSE_STATFS, .unique = 4242, .nodeid = 1, .pid = (uint32_t)pid};
-    send_raw(&head, sizeof(head));
-    fake_next();
-    struct fuse_interrupt_in in = {.unique = 4242};
-    uint64_t since = clock_ms();
-    ask(FUSE_INTERRUPT, 0, &in, sizeof(in), NULL, 0);
-    next_reply();
-    ck_assert_uint_eq(reply.head.unique, 4242);
-    ck_assert_int_eq(reply.head.error, -EINTR);
-    ck_assert_uint_lt(clock_ms() - since, 900);
+    until(overtakes(pid));
     stop_rig();
 }
 

@@ -37,7 +37,7 @@ static void __attribute__((unused)) run_loop(struct loop *loop)
 {
     struct loop_timer watchdog;
     loop_timer_init(&watchdog, watchdog_fires);
-    loop_timer_start(loop, &watchdog, clock_ns() + 60 * NS_PER_S);
+    loop_timer_start(loop, &watchdog, unit_deadline_ns(60));
     ck_assert_int_eq(loop_run(loop), 0);
     loop_timer_stop(loop, &watchdog);
 }

@@ -25,7 +25,7 @@ static void hang(struct loop_job *job)
 static void expect_health(int r, const char *name)
 {
     char which[32] = "";
-    uint64_t until = clock_ns() + 20 * NS_PER_S;
+    uint64_t until = unit_deadline_ns(20);
     while (loops_healthy(20, which, sizeof(which)) != r || strcmp(which, name) != 0) {
         ck_assert_msg(clock_ns() < until, "never said %d of '%s'", r, name);
         usleep(1000);

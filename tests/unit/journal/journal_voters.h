@@ -53,7 +53,7 @@ static int is_stopped(void *arg)
 
 static void wait_until(int (*condition)(void *arg), void *arg, const char *what)
 {
-    uint64_t until = clock_ms() + WAIT_MS;
+    uint64_t until = unit_deadline_ns(WAIT_MS / 1000) / NS_PER_MS;
     while (!loop_call(loop, condition, arg)) {
         ck_assert_msg(clock_ms() < until, "not in time: %s", what);
         usleep(2000);
@@ -95,7 +95,7 @@ static int do_propose(void *arg)
 /* Returns the last index proposed. */
 static uint64_t propose(struct node *n, uint32_t count, uint32_t size)
 {
-    uint64_t until = clock_ms() + WAIT_MS;
+    uint64_t until = unit_deadline_ns(WAIT_MS / 1000) / NS_PER_MS;
     do {
         proposal.node = n;
         proposal.count = count;

@@ -391,7 +391,7 @@ TEST(leadership_is_handed_over_and_reads_are_answered)
     struct node *l = wait_leader(NULL);
     uint64_t last = propose(l, 10, 100);
     wait_all(last);
-    uint64_t until = clock_ms() + WAIT_MS;
+    uint64_t until = unit_deadline_ns(WAIT_MS / 1000) / NS_PER_MS;
     int r;
     while ((r = loop_call(loop, do_transfer, l)) == -CV_UNREACHABLE && clock_ms() < until)
         usleep(1000);

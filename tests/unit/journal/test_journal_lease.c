@@ -135,7 +135,7 @@ static void hear_all(void)
 /* One leads by a lease that lasts for most of what it may, the other has all there is. */
 static struct node *wait_lease(void)
 {
-    uint64_t until = clock_ms() + WAIT_MS;
+    uint64_t until = unit_deadline_ns(WAIT_MS / 1000) / NS_PER_MS;
     for (;;) {
         ck_assert_msg(clock_ms() < until, "nobody leads by a lease");
         hear_all();
@@ -152,7 +152,7 @@ static struct node *wait_lease(void)
 /* When it hears that it leads no more. */
 static uint64_t wait_over(struct node *n)
 {
-    uint64_t until = clock_ms() + WAIT_MS;
+    uint64_t until = unit_deadline_ns(WAIT_MS / 1000) / NS_PER_MS;
     while (n->seen.role == LINK_LEADER) {
         ck_assert_msg(clock_ms() < until, "it leads on");
         hear_all();
@@ -165,7 +165,7 @@ TEST_TIMEOUT(a_lease_given_back_ends_the_lead_at_once_and_one_that_is_not_is_wai
     start_all();
     /* Once out of some times will do: a machine that does other things as well may need longer than a lease for it. */
     bool early = false;
-    for (int tries = 0; !early && tries < 5; tries++) {
+    for (uint64_t deadline = unit_deadline_ns(60); !early && clock_ns() < deadline;) {
         struct node *n = wait_lease();
         uint64_t lease_ns = n->lease_ns;
         say(n, false, true);

@@ -447,13 +447,11 @@ TEST(a_master_without_room_refuses_at_once_when_it_is_the_only_one_and_leads_on)
     struct journal *j = format_and_start();
     struct link_client c = attach(0);
     ck_assert_uint_eq(c.disk, 0);
-    uint64_t began_ms = clock_ms();
     say_unfit(&c, LINK_UNFIT_DISK);
-    wait_disk(&c, LINK_DISK_REFUSE);
-    ck_assert_uint_lt(clock_ms() - began_ms, 2500);       /* it does not look for another one, for 3 s */
-    ck_assert_uint_eq(c.role.lease_until_ns, UINT64_MAX); /* for ever, as before */
     propose(&c, 1, 10);
     wait_committed(&c, 3);
+    ck_assert_uint_eq(c.disk, LINK_DISK_REFUSE);          /* before the commit: it has not looked for another one */
+    ck_assert_uint_eq(c.role.lease_until_ns, UINT64_MAX); /* for ever, as before */
     say_unfit(&c, LINK_FIT);
     wait_disk(&c, 0);
     say_unfit(&c, LINK_UNFIT_DAMAGE); /* that is no reason to refuse */

@@ -188,7 +188,7 @@ static int status_says(void *arg)
 static void wait_status(struct node *n, const char *text)
 {
     wanted_text = text;
-    uint64_t until = clock_ms() + WAIT_MS;
+    uint64_t until = unit_deadline_ns(WAIT_MS / 1000) / NS_PER_MS;
     while (!loop_call(loop, status_says, n)) {
         ck_assert_msg(clock_ms() < until, "'%s' not in time in %s", text, (const char *)status_buf.p);
         usleep(2000);
@@ -292,7 +292,7 @@ TEST(a_reset_of_every_connection_changes_neither_term_nor_leader)
         last = propose(l, 3, 1000);
         wait_all(last);
         int before = loop_call(loop, messages_in, l);
-        uint64_t until = clock_ms() + WAIT_MS;
+        uint64_t until = unit_deadline_ns(WAIT_MS / 1000) / NS_PER_MS;
         while (loop_call(loop, messages_in, l) < before + 2) { /* heartbeats flow again */
             ck_assert(clock_ms() < until);
             usleep(1000);
@@ -372,7 +372,7 @@ TEST_TIMEOUT(a_single_voter_opens_no_port_until_it_grows, 60)
     ck_assert_int_eq(change_members(l, RAFT_ADD_LEARNER, &member), 0);
     wait_all(last + 1);
     ck_assert_uint_eq(journal_peers_port(l->peers), l->port);
-    uint64_t until = clock_ms() + WAIT_MS;
+    uint64_t until = unit_deadline_ns(WAIT_MS / 1000) / NS_PER_MS;
     int r = -EAGAIN;
     while ((r == -EAGAIN || r == -EBUSY || r == -CV_UNREACHABLE) && clock_ms() < until) {
         r = change_members(l, RAFT_PROMOTE, &member);

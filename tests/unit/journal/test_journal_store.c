@@ -284,7 +284,7 @@ TEST(compaction_forgets_the_beginning_and_gives_its_space_back)
     ck_assert_uint_gt(full, 18 << 20);
     ck_assert_int_eq(journal_store_compact(s, last + 2), -EINVAL);
     ck_assert_int_eq(journal_store_compact(s, last - 100), 0);
-    uint64_t until = clock_ns() + 20 * NS_PER_S; /* files go in the background */
+    uint64_t until = unit_deadline_ns(20); /* files go in the background */
     while (journal_store_bytes(s) >= full / 3 && clock_ns() < until)
         usleep(10000);
     ck_assert_uint_lt(journal_store_bytes(s), full / 3);

@@ -228,15 +228,13 @@ TEST(master_sends_a_lone_request_at_once)
 {
     struct cluster k;
     cluster_init(&k);
-    k.options.batch_window_ms = 1000; /* would show */
+    k.options.batch_window_ms = 3600000; /* a request that waited for it would hang */
     cluster_start(&k);
-    uint64_t began = clock_ns();
     for (int i = 0; i < 20; i++) {
         char name[16];
         snprintf(name, sizeof(name), "f%d", i);
         ck_assert_int_eq(create(k.c, name), 0);
     }
-    ck_assert_uint_lt(clock_ns() - began, 5 * NS_PER_S);
     cluster_fini(&k);
 }
 
@@ -248,10 +246,10 @@ TEST(master_ends_sessions_that_do_not_renew)
     cluster_start(&k);
     struct caller *silent = caller_new(k.socket);
     open_session(silent);
-    uint64_t began = clock_ns();
+    uint64_t began = clock_ns(), deadline = unit_deadline_ns(20);
     int r = 0;
     while (r != -CV_SESSION_ENDED) {
-        ck_assert_uint_lt(clock_ns() - began, 20 * NS_PER_S);
+        ck_assert_uint_lt(clock_ns(), deadline);
         struct msg_session_renew m = {.session = k.c->session, .lease_epoch = 5};
         struct asked *a = ask(k.c, MSG_session_renew, &m);
         ck_assert_int_eq(asked_wait(a), 0);
@@ -326,9 +324,7 @@ TEST(master_stops_although_nothing_is_committed_any_more)
     fake_journal_hold(k.journal, true);
     struct asked *a = ask_create(k.c, "x", 0);
     until(k.journal->last > k.journal->commit);
-    uint64_t began = clock_ns();
-    k.master = master_free(k.master);
-    ck_assert_uint_lt(clock_ns() - began, 10 * NS_PER_S);
+    k.master = master_free(k.master); /* waiting for the commit would hang */
     int r = finish(a);
     ck_assert_msg(r == -CV_UNKNOWN_OUTCOME || r == -CV_CLOSED, "%d", r);
     fake_journal_hold(k.journal, false);

@@ -176,7 +176,7 @@ static int stop_masters(void *arg)
 
 static bool comes_true(bool (*is)(int), int arg)
 {
-    uint64_t end = clock_ns() + 15 * NS_PER_S;
+    uint64_t end = unit_deadline_ns(20);
     while (!is(arg) && clock_ns() < end)
         usleep(1000);
     return is(arg);

@@ -254,7 +254,7 @@ static void caller_stop(struct caller *c)
 /* Wait until *flag is set or at least value; fail after 10 s. */
 #define UNTIL(condition)                                                                                               \
     do {                                                                                                               \
-        uint64_t until_ = clock_ns() + 20 * NS_PER_S;                                                                  \
+        uint64_t until_ = unit_deadline_ns(20);                                                                        \
         while (!(condition)) {                                                                                         \
             ck_assert_msg(clock_ns() < until_, "waited for: " #condition);                                             \
             sched_yield();                                                                                             \
@@ -288,7 +288,7 @@ static void renew(struct caller *c, struct one *o)
     o->number = c->started++;
     o->call.done = on_renewed;
     struct msg_session_renew m = {.lease_epoch = o->number};
-    rpc_client_call(c->client, &o->call, MSG_session_renew, msg_session_renew_desc(), &m, clock_ns() + 20 * NS_PER_S);
+    rpc_client_call(c->client, &o->call, MSG_session_renew, msg_session_renew_desc(), &m, unit_deadline_ns(20));
 }
 
 #define WINDOW 64

@@ -308,7 +308,7 @@ TEST(worker_lends_no_more_memory_than_it_may)
         ck_assert_int_eq(m[i].result, i < 16 ? 0 : -CV_BUSY);
     }
     peer_end(&p[0]);
-    uint64_t until = clock_ns() + 10 * NS_PER_S;
+    uint64_t until = unit_deadline_ns(20);
     while ((m[16] = lend(&p[16], 64 * MIB)).result == -CV_BUSY) /* until it has seen that the first is gone */
         ck_assert_uint_lt(clock_ns(), until);
     ck_ok(m[16].result);

@@ -450,7 +450,7 @@ static inline void pending_send(struct loop_job *job)
     struct pending *p = container_of(job, struct pending, job);
     p->call.done = pending_done;
     rpc_client_call_body(p->peer->client, &p->call, p->type, 0, p->body.p, (uint32_t)p->body.n, p->data, p->data_n,
-                         clock_ns() + 15 * NS_PER_S);
+                         unit_deadline_ns(20));
 }
 
 static inline void ask_begin(struct peer *peer, struct pending *p, uint16_t type, const struct wire_desc *desc,
