@@ -58,7 +58,7 @@ pkgs       := $(sort $(filter-out $(if $(rocks),rocksdb),$(foreach m,$(modules),
 pkg_cflags = $(if $(1),$(shell pkg-config --cflags $(1) | sed 's/-I/-isystem /g'))
 pkg_libs   = $(if $(1),$(shell pkg-config --libs $(1)))
 # Asked for once, when something is built: "make help" and "make deps" work on a machine that has nothing yet.
-needs_pkgs := $(if $(filter-out help deps quickstart check format clean deb rpm lab lab-deps lab-smoke fresh,$(or $(MAKECMDGOALS),all)),yes)
+needs_pkgs := $(if $(filter-out help deps quickstart check check-long servers format clean deb rpm lab lab-deps lab-smoke fresh,$(or $(MAKECMDGOALS),all)),yes)
 # (the Check library: for unit tests only)
 all_cflags := $(if $(needs_pkgs),$(if $(ROCKSDB),-isystem $(ROCKSDB)/include) $(call pkg_cflags,$(pkgs) $(shell pkg-config --exists check && echo check)))
 all_libs   := $(if $(needs_pkgs),$(if $(ROCKSDB),-L$(ROCKSDB)/lib -Wl$(comma)-rpath$(comma)$(ROCKSDB)/lib) $(if $(rocks),-lrocksdb) $(call pkg_libs,$(pkgs)) -lstdc++)
@@ -85,7 +85,7 @@ programs := $(subst cv_,cv-,$(programs))
 ##@ Building
 .PHONY: help all deps quickstart
 help: ## this list
-	@awk 'BEGIN {FS = ":.*## "} /^##@/ {printf "\n%s\n", substr($$0, 5)} /^[a-z-]+:.*## / {printf "  %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk 'BEGIN {FS = ":.*## "} /^##@/ {printf "\n%s\n", substr($$0, 5)} /^[a-z-]+:.*## / {printf "  %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 all: $(programs) libcurvine ## the programs, into build/bin, and libcurvine, into build/lib
 
@@ -183,146 +183,8 @@ $(O)/bench/%: $(O)/obj/tests/bench/%.o $(libs)
 	$(call say,LD,$@)
 	$(Q)$(CC) $(ldflags) $(LDFLAGS) $< -Wl,--start-group $(libs) -Wl,--end-group $(all_libs) -o $@
 
-##@ Tests
-# Debian's RocksDB is not built for the thread sanitizer: tests with it say so.
-# PURE=1 leaves them out as well.
-unit_sources := $(if $(filter thread,$(SAN))$(PURE),$(shell grep -L 'not for the thread sanitizer' tests/unit/*/test_*.c),\
-    $(wildcard tests/unit/*/test_*.c))
-# The thread sanitizer finds nothing in a program that cannot start a thread. The ordinary build, where there is one, tells which those are.
-threadless := $(if $(filter thread,$(SAN)),$(shell for c in $(unit_sources); do t=build/test/$$(basename $$c .c); \
-    [ $$t -nt $$c ] && ! grep -qa pthread_create $$t && echo $$c; done))
-unit_tests := $(patsubst %.c,$(O)/test/%,$(notdir $(filter-out $(threadless),$(unit_sources))))
-.PHONY: check unit san bats accept accept-short fuzz layers circles
-unit: $(if $(T),$(O)/test/test_$(T),$(unit_tests)) ## unit tests (SAN=address,undefined or SAN=thread: under sanitizers; T=name: one file)
-	@tests/run-unit $(if $(T),$(O)/test/test_$(T),$(unit_tests))
-
-$(O)/test/test_%: $$(call objs,$$(wildcard tests/unit/*/test_$$*.c)) $(O)/obj/tests/unit/unit.o $(libs)
-	@mkdir -p $(@D)
-	$(call say,LD,$@)
-	$(Q)$(CC) $(ldflags) $(LDFLAGS) $(filter %.o,$^) -Wl,--start-group $(libs) -Wl,--end-group \
-	    $(all_libs) $(call pkg_libs,check) -Wl,--wrap=_mark_point -o $@
-
-include tests/sim/sim.mk
-
-# The programs first, then side by side: bats, which mostly waits, and with what it leaves of the cores the rest.
-check: deps ## everything a change must pass: layers, circles, unit tests, sanitizers, bats, loads (about 20 minutes on two cores)
-	@$(MAKE) --no-print-directory layers
-	@$(on_all_cores) WERROR=1 all tools bench-build
-	@$(MAKE) --no-print-directory WERROR=1 circles
-	@tests/side-by-side '$(on_all_cores) WERROR=1 bats' 'nice -n 4 $(on_all_cores) WERROR=1 unit sim-check && nice -n 4 $(on_all_cores) PURE=1 san && nice -n 4 $(on_all_cores) WERROR=1 load'
-
-# Whatever -j was said: these run beside one another, and what only waits must not hold a job.
-on_all_cores = env MAKEFLAGS="$(filter-out -j% --jobserver%,$(MAKEFLAGS))" $(MAKE) --no-print-directory -j$(shell nproc)
-
-san: ## unit tests under address+undefined and thread sanitizers (PURE=1: without those that keep a database)
-	@$(MAKE) --no-print-directory SAN=address,undefined unit sim-check
-	@$(MAKE) --no-print-directory SAN=thread unit sim-check
-
-# S3 servers are compiled the first time: minutes, which no file's time limit should pay.
-bats: all tools bench-build ## the programs from outside, a few files at a time (T=10-config: one file; T="10-config 20-*": several)
-	@$(if $(T),,tests/s3/install > $(O)/s3-install.log 2>&1 || tail -n 3 $(O)/s3-install.log)
-	@CV_BIN=$(abspath $(O))/bin tests/run-bats $(if $(T),$(patsubst %,tests/bats/%.bats,$(T)))
-
-# The programs as sanitizers see them (the libraries are those of "make san"), and the loads by the ordinary build.
-.PHONY: load soak-bytes load-build
-load-build: tools
-	@$(MAKE) --no-print-directory SAN=address,undefined all
-	@$(MAKE) --no-print-directory SAN=thread build/san-thread/bin/cv-fuse
-load: load-build ## whole programs under sanitizers, with tiny bounds, and loads that compare every byte (SEED=n; T="tar and git": one; LOADS=failures: another file)
-	@CV_BIN=$(abspath build/san-address/bin) CV_TOOLS=$(abspath $(O)/tools) SEED=$(or $(SEED),1) FILTER="$(T)" tests/run-bats tests/load/$(or $(LOADS),bytes).bats
-soak-bytes: load-build ## the same and more failures for an hour, with other bounds each time (SECONDS=3600 SEED=n)
-	@CV_BIN=$(abspath build/san-address/bin) CV_TOOLS=$(abspath $(O)/tools) FILTER="$(T)" tests/load/soak $(or $(SECONDS),3600) $(SEED)
-
-accept: all tools ## acceptance tests: kill loops with an oracle, failovers, a bucket (KILLS=30 FAILOVERS=100 OBJECTS=10000 LARGEST=1073741824 CUTS=10)
-	@CV_BIN=$(abspath $(O))/bin KILLS=$(or $(KILLS),30) OBJECTS=$(or $(OBJECTS),10000) LARGEST=$(or $(LARGEST),1073741824) bats --print-output-on-failure tests/accept
-
-# Without the kill loops under whole programs, which take as long as the programs do. In CI the linters run beside it.
-accept-short: export CV_PATIENCE ?= 3
-accept-short: all tools
-	@CV_BIN=$(abspath $(O))/bin KILLS=$(or $(KILLS),6) OBJECTS=$(or $(OBJECTS),300) LARGEST=$(or $(LARGEST),70000000) \
-	    bats --timing --print-output-on-failure $(patsubst %,tests/accept/%.bats,kill bucket damage)
-	@CV_BIN=$(abspath $(O))/bin FAILOVERS=$(or $(FAILOVERS),6) bats --timing --print-output-on-failure tests/accept/failover.bats
-	@CV_BIN=$(abspath $(O))/bin ROUNDS=2 SNAPSHOT_MB=200 bats --timing --print-output-on-failure tests/accept/members.bats tests/accept/snapshot.bats
-	@CV_BIN=$(abspath $(O))/bin CUTS=2 bats --timing --print-output-on-failure -f '^(the leader.*both|clients|one way: a leader|fsync.*leader|the disk of the leader.s master|the disks of all)' \
-	    tests/accept/partitions.bats tests/accept/disks.bats
-	@CV_BIN=$(abspath $(O))/bin bats --timing --print-output-on-failure -f '^(git|tar|SQLite|fio)' tests/accept/apps.bats
-
-.PHONY: soak
-soak: all ## tests that need a machine for themselves: a snapshot of 5 GB under load
-	@CV_BIN=$(abspath $(O))/bin SNAPSHOT_MB=$(or $(SNAPSHOT_MB),5000) bats --print-output-on-failure tests/accept/snapshot.bats
-
-# The same programs built without fsync must fail there, or the tests show nothing: build/nosync.
-.PHONY: power
-.PHONY: hdfs
-hdfs: all tools ## HDFS against Hadoop's own NameNodes, DataNode and HttpFS; needs java and mvn
-	@CV_BIN=$(abspath $(O))/bin tests/run-bats tests/hdfs/hdfs.bats
-
-power: all tools ## cut the power under the daemons, on loop-mounted file systems; as root (T=journal: one file)
-	@$(MAKE) --no-print-directory O=build/nosync CFLAGS="$(CFLAGS) -DCV_TEST_NO_FSYNC" all
-	@CV_BIN=$(abspath $(O))/bin CV_BIN_NOSYNC=$(abspath build/nosync)/bin \
-	    bats $(if $(T),$(patsubst %,tests/power/%.bats,$(T)),tests/power)
-
-# Packages are built in trees of their releases; the first time makes those (minutes, and needs the mirror of apt).
-.PHONY: lab lab-smoke lab-deps
-lab-deps: ## install what the lab needs (debootstrap, systemd-nspawn, rpm)
-	packaging/deps.sh lab-all
-lab: lab-deps ## boot real hosts, install the packages just built, and show what administrators see; as root, about half an hour (T=one-host: one file)
-	tests/lab/run $(T)
-lab-smoke: ## the same with one host; says why where it cannot
-	tests/lab/run smoke
-.PHONY: fresh
-fresh: ## type the README on a fresh machine that has git, make and a clone; as root (RELEASE=trixie, T="commands clang user")
-	packaging/deps.sh lab
-	tests/lab/fresh $(or $(RELEASE),bookworm) $(T)
-
-layers: ## compare the includes with tests/layers.txt
-	@tests/check-layers
-
-circles: $(libs) ## compare the calls between object files with tests/circles.txt
-	@tests/check-circles $(O)
-
-# Fuzzing builds everything once more, by clang with coverage and sanitizers, in build/fuzz.
-FUZZ_SECONDS ?= 10
-fuzz_names := $(patsubst tests/fuzz/fuzz_%.c,%,$(wildcard tests/fuzz/fuzz_*.c))
-fuzz: ## feed noise to the parsers, each for FUZZ_SECONDS=10 (T=config: one)
-	@$(MAKE) --no-print-directory CC=clang SAN=fuzzer-no-link,address,undefined O=build/fuzz \
-	    $(patsubst %,build/fuzz/fuzz_%,$(or $(T),$(fuzz_names)))
-	@FUZZ_SECONDS=$(FUZZ_SECONDS) tests/run-fuzz build/fuzz $(or $(T),$(fuzz_names))
-
-$(O)/fuzz_%: $(O)/obj/tests/fuzz/fuzz_%.o $(libs)
-	$(call say,LD,$@)
-	$(Q)$(CC) -fsanitize=fuzzer $(ldflags) $(LDFLAGS) $< -Wl,--start-group $(libs) -Wl,--end-group $(all_libs) -o $@
-
-##@ Style
-# Headers are checked through the sources that include them. A source is looked at again when its object is built again.
-# T="src/conf": these folders only.
-lint_dirs    := $(or $(T),src raft meta worker fuse cli bin tests)
-lint_sources := $(if $(filter lint,$(MAKECMDGOALS)),$(shell find $(lint_dirs) -name '*.c' -not -path 'tests/fuzz/*'))
-format_files  = $(shell find $(lint_dirs) -name '*.[ch]')
-.PHONY: lint lint-scripts lint-ansible format
-lint: $(patsubst %.c,$(O)/lint/%.tidy,$(lint_sources)) lint-scripts lint-ansible ## clang-format, clang-tidy, cppcheck, shellcheck, flake8 and ansible-lint find nothing (T=src/conf: one folder)
-	@clang-format --dry-run -Werror $(format_files)
-	@mkdir -p $(O)/lint/cppcheck
-	@cppcheck --quiet --std=c11 --enable=warning,performance,portability --inline-suppr --error-exitcode=1 -j 2 \
-	    --cppcheck-build-dir=$(O)/lint/cppcheck --suppressions-list=tests/cppcheck.suppress --library=posix --library=tests/cppcheck.cfg \
-	    -DCV_VERSION='""' -I. -Isrc $(lint_sources)
-
-# Scripts have no ending: the first line says what they are. .shellcheckrc and .flake8 say what is asked of them.
-scripts = $(shell git grep -lIE '^\#!.*($(1))' -- . ':!*.md' ':!Makefile')
-lint-scripts:
-	@shellcheck --external-sources --severity=warning $(call scripts,bash|bats|/bin/sh) $(shell git ls-files '*.bash')
-	@flake8 $(call scripts,python3) tests/posix/*.py
-
-lint-ansible:
-	@tests/check-ansible $(O)/lint
-
-$(O)/lint/%.tidy: $(O)/obj/%.o .clang-tidy
-	@mkdir -p $(@D)
-	$(call say,TIDY,$*.c)
-	$(Q)clang-tidy --quiet $*.c -- $(filter-out -MMD -MP,$(flags)) $(all_cflags) 2>/dev/null && touch $@
-
-format: ## format all sources with clang-format
-	clang-format -i $(format_files)
+# A source package has no tests.
+-include tests/tests.mk
 
 ##@ Installing
 # Made by the programs from their own tables. SHARE_FROM: taken from there, where the programs built cannot run.

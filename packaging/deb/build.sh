@@ -12,7 +12,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 # Everything that packages are made of; what else is committed changes nothing in them.
-parts=(Makefile CHANGELOG.md LICENSE bin cli docs fuse meta packaging raft src systemd tests/sim/sim.mk worker)
+parts=(Makefile CHANGELOG.md LICENSE bin cli docs fuse meta packaging raft src systemd worker)
 if [ "${1:-}" = --key ]; then
     git ls-tree HEAD "${parts[@]}" | sha256sum | cut -c1-16
     exit

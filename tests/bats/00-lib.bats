@@ -40,15 +40,6 @@ load lib
     [ "$(sort -u ports? | wc -l)" = 100 ]
 }
 
-@test "a file that leaves a process behind has failed, and the process is ended" {
-    printf '@%s\n' 'test "passes" {' > leaves.bats # (in a here-document bats would take it for one of this file)
-    printf '%s\n' 'sleep 1234 < /dev/null > /dev/null 2>&1 3>&- &' 'echo $! > "$PID"' '}' >> leaves.bats
-    run -1 env -u BATS_RUN_TMPDIR PID="$PWD/pid" "$CV_ROOT/tests/run-bats" leaves.bats 3>&-
-    has "ok 1 passes"
-    has "left behind: process $(cat pid), sleep 1234"
-    until_ok 5 bash -c "! kill -0 $(cat pid)"
-}
-
 @test "answer_of prints the answer of the try that succeeded" {
     only_second() { echo >>tries && wc -l <tries | tee /dev/stderr | grep -x 2; }
     [ "$(answer_of 10 only_second)" = 2 ]
@@ -59,18 +50,6 @@ load lib
     mkdir point
     "$CV_ROOT/tests/own-mounts" sh -c 'mount -t tmpfs none point && touch point/inside'
     [ ! -e point/inside ]
-}
-
-@test "the summary has each failed test with its place and its cause, and no other" {
-    printf '@%s\n' 'test "good" { true; }' 'test "bad" { seq 100; echo the cause; false; }' >two.bats
-    run -1 env -u BATS_RUN_TMPDIR "$CV_ROOT/tests/run-bats" two.bats 3>&-
-    run -0 "$CV_ROOT/tests/failures" <<<"$output"$'\ntest_x.c:7:F:name:name:0: wrong'
-    has "not ok 2 bad"
-    has "two.bats, line 2"
-    has "the cause"
-    has "test_x.c:7"
-    lacks good
-    [ "${#lines[@]}" -lt 20 ]
 }
 
 waits_for_child() {

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Programs that were compiled against a release of libcurvine go on working: tests/compat/abi.
-# run-bats: 10 s
+# run-bats: 5 s
 load lib
 
 ABI=$CV_ROOT/tests/compat/abi

@@ -1,4 +1,4 @@
-# run-bats: 60 s
+# run-bats: 45 s, long
 # After force-new-cluster the hosts that were given up for lost come back, all at once, as a majority of the old cluster: nobody
 # may work with it who can know better.
 load lib

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # What a cluster asks of its stores: cv cost, budgets, and listings that go on after a restart.
-# run-bats: 10 s
+# run-bats: 15 s
 
 load lib
 load s3

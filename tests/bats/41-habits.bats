@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # What people type because ls, df, find, mount and systemctl have it: it works, or the answer names the command that does it.
-# run-bats: 10 s
+# run-bats: 15 s
 
 load lib
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # When changes are answered, for each attachment; fsync, which waits for a majority in every mode; handles that outlive a leader;
 # the feature level.
-# run-bats: 20 s
+# run-bats: 45 s, long
 load lib
 load masters
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # Written data whose last grants are given up with a part of the log (cv-journal force-new-cluster): what a worker holds of them
 # is newer than what the masters know. It is told as damaged, never mixed into what is written from then on.
-# run-bats: 20 s
+# run-bats: 15 s
 load lib
 
 setup() {

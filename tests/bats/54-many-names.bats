@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Programs that list a directory and then look at each of its names need few requests to the master.
-# run-bats: 40 s
+# run-bats: 15 s, long
 load lib
 load mounted
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Many mounts of a cluster with three masters, while leaders die. MOUNTS=10 for more of them.
-# run-bats: 20 s
+# run-bats: 10 s
 load lib
 
 c() {

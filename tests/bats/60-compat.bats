@@ -1,4 +1,4 @@
-# run-bats: 40 s
+# run-bats: 95 s, once
 # What a release stored opens whole with the programs of today, is written on, and stays so: tests/compat/make made it.
 load lib
 load ../compat/cluster

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # What the second release stored and offered is still there: tests/compat/make-second made the files.
-# run-bats: 12 s, mounts
+# run-bats: 12 s, mounts, once, defaults
 load lib
 load ../compat/cluster
 

@@ -115,7 +115,7 @@ for round; do
 done
 END
     ways=(q:0 C-c:0 TERM:0 HUP:129 ABRT:134 SEGV:139 USR1:138)
-    screen_up 80 24 env --default-signal ASAN_OPTIONS=handle_segv=0 sh wrapper "${ways[@]}"
+    screen_up 80 24 env -u CV_TEST_CRASH_LOG --default-signal ASAN_OPTIONS=handle_segv=0 sh wrapper "${ways[@]}"
     for way in "${ways[@]}"; do
         shows PAUSED
         modes_are 101

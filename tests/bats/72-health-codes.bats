@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Every health code is provoked with real daemons; cv cluster status shows it, and a mute hides it.
-# run-bats: 30 s
+# run-bats: 35 s, long
 load lib
 load masters
 load health

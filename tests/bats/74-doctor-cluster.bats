@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv doctor beyond this host: the network between nodes, rights at buckets, clocks. And cv support.
-# run-bats: 15 s
+# run-bats: 25 s, long
 load lib
 load health
 load s3

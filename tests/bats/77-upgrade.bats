@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv upgrade with workers and mounts that are left behind. Masters that are: 47-acks.bats.
-# run-bats: 12 s, mounts
+# run-bats: 10 s, mounts
 load lib
 load masters
 

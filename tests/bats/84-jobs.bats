@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Jobs on the cache: cv jobs, filters, ranges, lists, verify, pins.
-# run-bats: 12 s
+# run-bats: 25 s
 load lib
 load jobs
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Jobs outlast their terminal, their worker and the leader. tests/bench/figures-jobs does the same with 100,000 objects.
-# run-bats: 15 s
+# run-bats: 15 s, long
 load lib
 load jobs
 

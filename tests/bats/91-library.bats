@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # libcurvine as other people's programs meet it: headers and libraries of an installed tree, and nothing of this one.
-# run-bats: 20 s
+# run-bats: 10 s
 
 load lib
 

@@ -32,7 +32,7 @@ $(NOISE): $(call objs,tests/fuzz/fuzz_raft_message.c tests/fuzz/noise.c) $(sim_l
 	$(call say,LD,$@)
 	$(Q)$(CC) $(ldflags) $(LDFLAGS) $^ $(all_libs) -o $@
 
-.PHONY: sim sim-check sim-cases sim-nightly sim-coverage sim-mutants
+.PHONY: sim sim-build sim-check sim-cases sim-nightly sim-coverage sim-mutants
 sim: $(SIM) $(if $(SEED),,$(SIM_MUTANTS)) ## simulate the cluster: 10,000 seeds and all mutants (SEED=42: replay one; SIM_ARGS="-v crash=0")
 ifneq ($(SEED),)
 	@$(SIM) seed $(SEED) $(SIM_ARGS)
@@ -46,7 +46,8 @@ endif
 
 # Part of "make check", also under sanitizers: scripted cases, seeds that failed once, some seeds, mutants by cases,
 # noise for the message decoder.
-sim-check: $(SIM) $(NOISE) $(if $(SAN),,$(SIM_MUTANTS))
+sim-build: $(SIM) $(NOISE) $(if $(SAN),,$(SIM_MUTANTS))
+sim-check: sim-build
 	@$(NOISE) tests/fuzz/corpus/raft_message $(NOISE_RUNS)
 	@$(SIM) cases
 	@$(SIM) file tests/sim/seeds.txt

@@ -1,0 +1,160 @@
+##@ Checking
+# CONTRIBUTING.md says what to run after which kind of change.
+long_parts := bats-long accept power lab hdfs fuzz sim soak soak-bytes
+.PHONY: check check-build check-long servers
+check: deps servers ## what a change must pass: layers, unit tests, simulator, most bats files (about 10 minutes on two cores)
+	@tests/run-steps check check-build layers circles unit sim-check bats-quick
+
+check-build: all tools bench-build unit-build sim-build
+
+check-long: deps servers ## all other tests, for hours and as root (T="bats-long accept": these parts; also power lab hdfs fuzz sim soak soak-bytes)
+	$(if $(filter-out $(long_parts),$(T)),$(error no part $(filter-out $(long_parts),$(T)); there are $(long_parts)))
+	@tests/run-steps check-long check-build $(or $(T),$(long_parts))
+
+# Servers of others that tests run. They are compiled or fetched once, which no file's time limit should pay.
+servers:
+	@tests/s3/install > /dev/null || echo "the tests that need an S3 server are skipped"
+	@tests/tools/install-promtool > /dev/null || echo "the tests that need promtool are skipped"
+
+##@ Tests
+# Debian's RocksDB is not built for the thread sanitizer: tests with it say so.
+unit_sources := $(if $(filter thread,$(SAN)),$(shell grep -L 'not for the thread sanitizer' tests/unit/*/test_*.c),\
+    $(wildcard tests/unit/*/test_*.c))
+# The thread sanitizer finds nothing in a program that cannot start a thread. The ordinary build, where there is one, tells which those are.
+threadless := $(if $(filter thread,$(SAN)),$(shell for c in $(unit_sources); do t=build/test/$$(basename $$c .c); \
+    [ $$t -nt $$c ] && ! grep -qa pthread_create $$t && echo $$c; done))
+unit_tests := $(if $(T),$(T:%=$(O)/test/test_%),$(patsubst %.c,$(O)/test/%,$(notdir $(filter-out $(threadless),$(unit_sources)))))
+.PHONY: unit unit-build san san-build
+unit-build: $(unit_tests)
+unit: unit-build ## unit tests (SAN=address,undefined or SAN=thread: under sanitizers; T="wire rpc": these files)
+	@tests/run-unit $(unit_tests)
+
+$(O)/test/test_%: $$(call objs,$$(or $$(wildcard tests/unit/*/test_$$*.c),tests/unit/test_$$*.c)) $(O)/obj/tests/unit/unit.o $(libs)
+	@mkdir -p $(@D)
+	$(call say,LD,$@)
+	$(Q)$(CC) $(ldflags) $(LDFLAGS) $(filter %.o,$^) -Wl,--start-group $(libs) -Wl,--end-group \
+	    $(all_libs) $(call pkg_libs,check) -Wl,--wrap=_mark_point -o $@
+
+include tests/sim/sim.mk
+
+san-build: load-build
+	@$(MAKE) --no-print-directory SAN=address,undefined unit-build sim-build
+	@$(MAKE) --no-print-directory SAN=thread unit-build sim-build
+san: san-build ## unit tests and simulator under the address and undefined sanitizers, then under the thread sanitizer
+	@$(MAKE) --no-print-directory -j1 SAN=address,undefined unit sim-check
+	@$(MAKE) --no-print-directory -j1 SAN=thread unit sim-check
+
+run_bats = CV_BIN=$(abspath $(O))/bin tests/run-bats
+.PHONY: bats bats-quick bats-long
+bats: all tools bench-build servers ## the programs from outside, a few files at a time (T=10-config: one file; T="10-config 20-*": several)
+	@$(run_bats) $(T:%=tests/bats/%.bats)
+bats-quick bats-long: all tools bench-build
+	@$(run_bats) --again --$(@:bats-%=%)
+
+# The programs as sanitizers see them (the libraries are those of "make san"), and the loads by the ordinary build.
+run_load = CV_BIN=$(abspath build/san-address/bin) CV_TOOLS=$(abspath $(O)/tools) FILTER="$(T)"
+.PHONY: load soak-bytes load-build
+load-build: tools
+	@$(MAKE) --no-print-directory SAN=address,undefined all
+	@$(MAKE) --no-print-directory SAN=thread build/san-thread/bin/cv-fuse
+load: load-build ## whole programs under sanitizers, with tiny bounds, and loads that compare every byte (SEED=n; T="tar and git": one; LOADS=failures: another file)
+	@$(run_load) SEED=$(or $(SEED),1) tests/run-bats --again tests/load/$(or $(LOADS),bytes).bats
+soak-bytes: load-build ## the same and more failures for an hour, with other bounds each time (SECONDS=3600 SEED=n)
+	@$(run_load) tests/load/soak $(or $(SECONDS),3600) $(SEED)
+
+# These take the whole machine, and some take long.
+run_alone = JOBS=1 FILE_SECONDS=7200 $(run_bats) --again
+.PHONY: accept accept-short soak hdfs power
+accept: all tools ## acceptance tests: kill loops with an oracle, failovers, a bucket (T=kill: one file; KILLS=30 FAILOVERS=100 OBJECTS=10000 LARGEST=1073741824 CUTS=10)
+	@$(run_alone) $(or $(T:%=tests/accept/%.bats),tests/accept/*.bats)
+
+accept-short: all tools ## a few minutes of them
+	@KILLS=6 OBJECTS=300 LARGEST=70000000 FAILOVERS=6 ROUNDS=2 SNAPSHOT_MB=200 \
+	    $(run_alone) $(patsubst %,tests/accept/%.bats,kill bucket damage failover members snapshot)
+	@CUTS=2 FILTER='^(the leader.*both|clients|one way: a leader|fsync.*leader|the disk of the leader.s master|the disks of all)' \
+	    $(run_alone) tests/accept/partitions.bats tests/accept/disks.bats
+	@FILTER='^(git|tar|SQLite|fio)' $(run_alone) tests/accept/apps.bats
+
+soak: all ## a snapshot of 5 GB under load
+	@SNAPSHOT_MB=$(or $(SNAPSHOT_MB),5000) $(run_alone) tests/accept/snapshot.bats
+
+hdfs: all tools ## HDFS against Hadoop's own NameNodes, DataNode and HttpFS; needs java and mvn
+	@$(run_alone) tests/hdfs/*.bats
+
+# The same programs built without fsync must fail there, or the tests show nothing: build/nosync.
+power: all tools ## cut the power under the daemons, on loop-mounted file systems; as root (T=journal: one file)
+	@$(MAKE) --no-print-directory O=build/nosync CFLAGS="$(CFLAGS) -DCV_TEST_NO_FSYNC" all
+	@CV_BIN_NOSYNC=$(abspath build/nosync)/bin $(run_alone) $(or $(T:%=tests/power/%.bats),tests/power/*.bats)
+
+# Packages are built in trees of their releases; the first time makes those (minutes, and needs the mirror of apt).
+.PHONY: lab lab-smoke lab-deps
+lab-deps: ## install what the lab needs (debootstrap, systemd-nspawn, rpm)
+	packaging/deps.sh lab-all
+lab: lab-deps ## boot real hosts, install the packages just built, and show what administrators see; as root, about half an hour (T=one-host: one file)
+	tests/lab/run $(T)
+lab-smoke: ## the same with one host; says why where it cannot
+	tests/lab/run smoke
+.PHONY: fresh
+fresh: ## type the README on a fresh machine that has git, make and a clone; as root (RELEASE=trixie, T="commands clang user")
+	packaging/deps.sh lab
+	tests/lab/fresh $(or $(RELEASE),bookworm) $(T)
+
+.PHONY: layers circles fuzz
+layers: ## compare the includes with tests/layers.txt
+	@tests/check-layers
+
+circles: $(libs) ## compare the calls between object files with tests/circles.txt
+	@tests/check-circles $(O)
+
+# Fuzzing builds everything once more, by clang with coverage and sanitizers, in build/fuzz.
+FUZZ_SECONDS ?= 10
+fuzz_names := $(patsubst tests/fuzz/fuzz_%.c,%,$(wildcard tests/fuzz/fuzz_*.c))
+fuzz: ## feed noise to the parsers, each for FUZZ_SECONDS=10 (T=config: one)
+	@$(MAKE) --no-print-directory CC=clang SAN=fuzzer-no-link,address,undefined O=build/fuzz \
+	    $(patsubst %,build/fuzz/fuzz_%,$(or $(T),$(fuzz_names)))
+	@FUZZ_SECONDS=$(FUZZ_SECONDS) tests/run-fuzz build/fuzz $(or $(T),$(fuzz_names))
+
+$(O)/fuzz_%: $(O)/obj/tests/fuzz/fuzz_%.o $(libs)
+	$(call say,LD,$@)
+	$(Q)$(CC) -fsanitize=fuzzer $(ldflags) $(LDFLAGS) $< -Wl,--start-group $(libs) -Wl,--end-group $(all_libs) -o $@
+
+##@ Style
+# Headers are checked through the sources that include them. A source is looked at again when its object is built again.
+# T="src/conf": these folders only.
+lint_dirs    := $(or $(T),src raft meta worker fuse cli bin tests)
+lint_sources := $(if $(filter lint lint-%,$(MAKECMDGOALS)),$(shell find $(lint_dirs) -name '*.c' -not -path 'tests/fuzz/*'))
+format_files  = $(shell find $(lint_dirs) -name '*.[ch]')
+.PHONY: lint lint-all lint-tidy lint-format lint-cppcheck lint-scripts lint-ansible clang-all format
+lint: lint-cppcheck lint-scripts lint-ansible lint-format lint-tidy ## the linters and type checkers find nothing (T=src/conf: the C of one folder)
+lint-all:
+	@$(MAKE) --no-print-directory --keep-going lint
+lint-tidy: $(patsubst %.c,$(O)/lint/%.tidy,$(lint_sources))
+lint-format:
+	@clang-format --dry-run -Werror $(format_files)
+lint-cppcheck:
+	@mkdir -p $(O)/lint/cppcheck
+	@cppcheck --quiet --std=c11 --enable=warning,performance,portability --inline-suppr --error-exitcode=1 -j 2 \
+	    --cppcheck-build-dir=$(O)/lint/cppcheck --suppressions-list=tests/cppcheck.suppress --library=posix --library=tests/cppcheck.cfg \
+	    -DCV_VERSION='""' -I. -Isrc $(lint_sources)
+
+clang-all: ## clang builds the programs without a warning
+	@$(MAKE) --no-print-directory CC=clang CFLAGS=-O0 WERROR=1 all
+
+# Scripts have no ending: the first line says what they are. .shellcheckrc and .flake8 say what is asked of them.
+scripts = $(shell git grep -lIE '^\#!.*($(1))' -- . ':!*.md' ':!Makefile')
+lint-scripts:
+	@shellcheck --external-sources --severity=warning $(call scripts,bash|bats|/bin/sh) $(shell git ls-files '*.bash')
+	@flake8 $(call scripts,python3) tests/posix/*.py
+	@mypy --strict --scripts-are-modules --no-error-summary --cache-dir $(O)/lint/mypy tests/run-bats tests/check-assertions
+	@tests/check-assertions
+
+lint-ansible:
+	@tests/check-ansible $(O)/lint
+
+$(O)/lint/%.tidy: $(O)/obj/%.o .clang-tidy
+	@mkdir -p $(@D)
+	$(call say,TIDY,$*.c)
+	$(Q)tests/tidy $(<:.o=.d) $*.c $(filter-out -MMD -MP,$(flags)) $(all_cflags) && touch $@
+
+format: ## format all sources with clang-format
+	clang-format -i $(format_files)
