@@ -36,7 +36,8 @@ int config_load(struct config *c, const char *path);
 #define CONFIG_HOST_FILE "host.yaml"
 
 /* Read everything that a program of this host goes by: the host file, if there is one, then the file at path, which has the
- * last word. path NULL: there is no curvine.yaml; the host file is looked for where it would be. Errors: as config_load(). */
+ * last word. path NULL: there is no curvine.yaml; the host file is looked for where it would be. Before both comes the file
+ * that CV_TEST_DEFAULTS names: tests shorten timers with it. Errors: as config_load(). */
 int config_load_all(struct config *c, const char *path);
 
 /* Where the host file of the configuration at path (as above) is. Errors: -ENAMETOOLONG. */

@@ -343,7 +343,10 @@ int config_load_text(struct config *c, const char *name, const char *p, size_t n
 int config_load_all(struct config *c, const char *path)
 {
     char host[4096];
+    const char *test_defaults = secure_getenv("CV_TEST_DEFAULTS");
     int r = config_host_path(path, host, sizeof(host));
+    if (r == 0 && test_defaults)
+        r = config_load(c, test_defaults);
     if (r == 0 && access(host, F_OK) == 0)
         r = config_load(c, host);
     return r == 0 && path ? config_load(c, path) : r;
