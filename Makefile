@@ -32,13 +32,15 @@ ifeq ($(origin CFLAGS),file)
 # Optimising the commands for a sanitizer takes longer than it saves.
 $(O)/obj/cli/%.o: CFLAGS += $(if $(filter address% thread,$(SAN)),-O0)
 endif
+# Sanitizers make gcc warn of things that are right, so their builds do not fail on warnings.
+strict := $(if $(SAN),-fsanitize=$(SAN) -fno-sanitize-recover=all,$(if $(WERROR),-Werror))
 flags  := -std=gnu17 -D_GNU_SOURCE -DCV_VERSION='"$(VERSION)"' -I. -Isrc -pthread -MMD -MP \
           -Wall -Wextra -Wshadow -Wpointer-arith -Wstrict-prototypes -Wmissing-prototypes -Wwrite-strings \
           -Wno-unused-parameter -Wno-missing-field-initializers -fno-strict-aliasing -fno-omit-frame-pointer \
-          $(if $(WERROR),-Werror) $(if $(SAN),-fsanitize=$(SAN) -fno-sanitize-recover=all)
+          $(strict)
 CXXFLAGS ?= $(CFLAGS)
 cxxflags := -std=c++17 -I. -Isrc -pthread -MMD -MP -Wall -Wextra -Wno-unused-parameter -fno-omit-frame-pointer \
-          $(if $(WERROR),-Werror) $(if $(SAN),-fsanitize=$(SAN) -fno-sanitize-recover=all)
+          $(strict)
 # Objects do not name the checkout, so all checkouts share the cache.
 anywhere := $(if $(CCACHE),"-fdebug-prefix-map=$(CURDIR)=.")
 ldflags := -pthread $(if $(SAN),-fsanitize=$(SAN)) -Wl,--as-needed

@@ -42,16 +42,16 @@ c() {
 }
 
 describe() {
-    local path files=()
-    while IFS= read -r -d '' path; do
-        c fs stat ":$path" -o json >stat.json
-        echo '[]' >xattr.json
-        case $(jq -r .type stat.json) in
+    local path type files=()
+    while IFS= read -r -d '' path && IFS= read -r -d '' type; do
+        c fs stat ":$path" -o json
+        case $type in
         file) files+=(":$path") ;&
-        directory) c fs xattr ":$path" -o json >xattr.json ;; # of a symlink: those of its target
+        directory) c fs xattr ":$path" -o json ;;
+        *) echo '[]' ;; # a symlink would show those of its target
         esac
-        jq -c --slurpfile xattr xattr.json '. + {xattr: $xattr[0]}' stat.json
-    done < <(c fs find :/ -o json | jq -j 'sort_by(.path)[] | .path + "\u0000"')
+    done < <(c fs find :/ -o json | jq -j 'sort_by(.path)[] | .path + "\u0000" + .type + "\u0000"') >described.json
+    jq -c '. + {xattr: input}' described.json
     jq -cn --arg sum "$(c fs cat "${files[@]}" | sha256sum | cut -d' ' -f1)" '{path: "all files, one behind another", bytes: $sum}'
 }
 
