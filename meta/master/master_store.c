@@ -20,8 +20,8 @@
 #include "meta/master/master_flush.h"
 #include "meta/master/master_format.h"
 #include "meta/master/master_tidy.h"
-#include "rocks/rocks_c.h"
 #include "rocks/rocks_error.h"
+#include "rocks/rocks_table.h"
 
 /* RocksDB's own: families by our enum. The small rows live in the family that every database has. */
 static const char *const family_names[META_FAMILY_COUNT] = {
@@ -29,11 +29,9 @@ static const char *const family_names[META_FAMILY_COUNT] = {
     [META_FAMILY_queue] = "queue", [META_FAMILY_small] = "default",
 };
 
-enum { TIER_ALL = 0, TIER_CACHE = 1, TIER_PERSISTED = 2 }; /* rocksdb::ReadTier */
-enum { INFO_LOG_WARN = 2 };                                /* rocksdb::InfoLogLevel */
+enum { INFO_LOG_WARN = 2 }; /* rocksdb::InfoLogLevel */
 
 #define MEMTABLE_BYTES    (1ull << 30) /* never reached: a batch is far smaller and flushed at once */
-#define FILTER_BITS       10           /* per key: 1 % of the look-ups of absent keys touch a data block in vain */
 #define SMALL_LEVEL_BYTES (16u << 20)
 #define GRANT_KINDS       2 /* meta_format.h: of inodes and sessions, of attachments */
 
@@ -89,18 +87,7 @@ static rocksdb_options_t *options_new(rocksdb_cache_t *cache)
     rocksdb_options_set_info_log_level(o, INFO_LOG_WARN);
     rocksdb_options_set_stats_dump_period_sec(o, 0);
     rocksdb_options_set_stats_persist_period_sec(o, 0);
-
-    rocksdb_block_based_table_options_t *t = rocksdb_block_based_options_create();
-    rocksdb_block_based_options_set_filter_policy(t, rocksdb_filterpolicy_create_bloom_full(FILTER_BITS));
-    rocksdb_block_based_options_set_format_version(t, 5);
-    if (cache) {
-        rocksdb_block_based_options_set_block_cache(t, cache);
-        rocksdb_block_based_options_set_cache_index_and_filter_blocks(t, 1); /* the budget counts them too */
-        rocksdb_block_based_options_set_cache_index_and_filter_blocks_with_high_priority(t, 1);
-        rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(t, 1);
-    }
-    rocksdb_options_set_block_based_table_factory(o, t);
-    rocksdb_block_based_options_destroy(t);
+    rocks_table_set(o, cache);
     return o;
 }
 
@@ -161,16 +148,6 @@ struct master_store *master_store_free(struct master_store *s)
     return NULL;
 }
 
-static rocksdb_readoptions_t *read_options(int tier)
-{
-    rocksdb_readoptions_t *o = rocksdb_readoptions_create();
-    rocksdb_readoptions_set_read_tier(o, tier);
-    /* There are none here; and iterators that look for them (RocksDB 7.7 to 8.5.0, #11782) take a file of a level whose
-     * first block cannot be read, or is not in memory, for the end of that level, and report no error. */
-    rocksdb_readoptions_set_ignore_range_deletions(o, 1);
-    return o;
-}
-
 enum open_mode { OPEN_WRITE, OPEN_CREATE, OPEN_READ };
 
 static int open_database(const char *path, uint64_t cache_bytes, enum open_mode mode, struct master_store **ret)
@@ -179,16 +156,16 @@ static int open_database(const char *path, uint64_t cache_bytes, enum open_mode 
     if (!s || !(s->path = strdup(path)))
         return -ENOMEM;
     if (cache_bytes)
-        s->cache = rocksdb_cache_create_lru(cache_bytes);
+        s->cache = rocks_cache_new(cache_bytes);
     s->options = options_new(s->cache);
     if (mode == OPEN_CREATE) {
         rocksdb_options_set_create_if_missing(s->options, 1);
         rocksdb_options_set_create_missing_column_families(s->options, 1);
         rocksdb_options_set_error_if_exists(s->options, 1);
     }
-    s->read_cached = read_options(TIER_CACHE);
-    s->read_blocking = read_options(TIER_ALL);
-    s->read_persisted = read_options(TIER_PERSISTED);
+    s->read_cached = rocks_read_options_new(ROCKS_MEMORY);
+    s->read_blocking = rocks_read_options_new(ROCKS_ALL);
+    s->read_persisted = rocks_read_options_new(ROCKS_PERSISTED);
     s->write_options = rocksdb_writeoptions_create();
     rocksdb_writeoptions_disable_WAL(s->write_options, 1);
 

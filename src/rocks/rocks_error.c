@@ -33,6 +33,7 @@ int rocks_error(const char *text)
         {"IO error: lock hold by current process", -CV_LOCKED},    /* this one, opened twice */
         {"NotFound: ", -ENOENT},
         {"Result incomplete: ", -EAGAIN},
+        {"Operation timed out: Deadline exceeded", -EAGAIN}, /* only ROCKS_MEMORY has a deadline */
         {"Invalid argument: ", -EINVAL},
         {"Not implemented: ", -ENOTSUP},
     };

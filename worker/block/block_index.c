@@ -9,6 +9,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "rocks/rocks_error.h"
+#include "rocks/rocks_table.h"
 #include "worker/block/block_io.h"
 
 struct block_index {
@@ -83,23 +84,8 @@ static rocksdb_options_t *make_options(uint64_t cache_bytes, rocksdb_cache_t **r
     rocksdb_options_set_max_log_file_size(o, 4 << 20);
     rocksdb_options_set_info_log_level(o, 2); /* warnings */
 
-    rocksdb_block_based_table_options_t *t = rocksdb_block_based_options_create();
-    *ret_cache = rocksdb_cache_create_lru(cache_bytes);
-    rocksdb_block_based_options_set_block_cache(t, *ret_cache);
-    rocksdb_block_based_options_set_cache_index_and_filter_blocks(t, 1); /* within the budget too */
-    rocksdb_block_based_options_set_cache_index_and_filter_blocks_with_high_priority(t, 1);
-    rocksdb_block_based_options_set_filter_policy(t, rocksdb_filterpolicy_create_bloom_full(10));
-    rocksdb_options_set_block_based_table_factory(o, t);
-    rocksdb_block_based_options_destroy(t);
-    return o;
-}
-
-static rocksdb_readoptions_t *make_read(void)
-{
-    rocksdb_readoptions_t *o = rocksdb_readoptions_create();
-    /* There are none here; iterators that look for them (RocksDB 7.7 to 8.5.0, #11782) take a file whose first block cannot
-     * be read for the end, without an error. */
-    rocksdb_readoptions_set_ignore_range_deletions(o, 1);
+    *ret_cache = rocks_cache_new(cache_bytes);
+    rocks_table_set(o, *ret_cache);
     return o;
 }
 
@@ -109,9 +95,8 @@ int block_index_open(const char *path, enum block_index_mode mode, uint64_t cach
     if (!x)
         return -ENOMEM;
     x->options = make_options(cache_bytes, &x->cache);
-    x->read = make_read();
-    x->read_memory = make_read();
-    rocksdb_readoptions_set_read_tier(x->read_memory, 1);
+    x->read = rocks_read_options_new(ROCKS_ALL);
+    x->read_memory = rocks_read_options_new(ROCKS_MEMORY);
     x->write = rocksdb_writeoptions_create();
     pthread_mutex_init(&x->sync_lock, NULL);
 
@@ -320,7 +305,7 @@ int block_iter_new(struct block_index *x, const struct block_row_key *prefix, co
         return -ENOMEM;
     i->prefix = *prefix;
     i->end = behind(prefix);
-    i->read = make_read();
+    i->read = rocks_read_options_new(ROCKS_ALL);
     if (i->end.n)
         rocksdb_readoptions_set_iterate_upper_bound(i->read, (const char *)i->end.p, i->end.n);
     i->it = rocksdb_create_iterator(x->db, i->read);

@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "rocks/rocks_table.h"
+
+#define FILTER_BITS     10 /* for each key: 1 % of the look-ups of absent keys read a data block in vain */
+#define SHARD_BYTES_MIN (32u << 20)
+#define SHARD_BITS_MAX  6 /* RocksDB's own limit for its default */
+
+/* Files that older releases wrote have one filter of up to some MiB. A shard must hold several, or each look-up reads one again. */
+rocksdb_cache_t *rocks_cache_new(uint64_t bytes)
+{
+#ifdef CV_ROCKS_OLD /* its C interface cannot choose the shards */
+    return rocksdb_cache_create_lru(bytes);
+#else
+    int bits = 0;
+    while (bits < SHARD_BITS_MAX && bytes >> (bits + 1) >= SHARD_BYTES_MIN)
+        bits++;
+    rocksdb_lru_cache_options_t *o = rocksdb_lru_cache_options_create();
+    rocksdb_lru_cache_options_set_capacity(o, bytes);
+    rocksdb_lru_cache_options_set_num_shard_bits(o, bits);
+    rocksdb_cache_t *cache = rocksdb_cache_create_lru_opts(o);
+    rocksdb_lru_cache_options_destroy(o);
+    return cache;
+#endif
+}
+
+void rocks_table_set(rocksdb_options_t *o, rocksdb_cache_t *cache)
+{
+    rocksdb_block_based_table_options_t *t = rocksdb_block_based_options_create();
+    rocksdb_block_based_options_set_format_version(t, 5);
+    rocksdb_block_based_options_set_filter_policy(t, rocksdb_filterpolicy_create_bloom_full(FILTER_BITS));
+    rocksdb_block_based_options_set_index_type(t, rocksdb_block_based_table_index_type_two_level_index_search);
+    rocksdb_block_based_options_set_partition_filters(t, 1);
+    if (cache) {
+        rocksdb_block_based_options_set_block_cache(t, cache);
+        rocksdb_block_based_options_set_cache_index_and_filter_blocks(t, 1);
+        rocksdb_block_based_options_set_cache_index_and_filter_blocks_with_high_priority(t, 1);
+        rocksdb_block_based_options_set_pin_top_level_index_and_filter(t, 1);
+        rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(t, 1);
+    }
+    rocksdb_options_set_block_based_table_factory(o, t);
+    rocksdb_block_based_options_destroy(t);
+}
+
+rocksdb_readoptions_t *rocks_read_options_new(enum rocks_tier tier)
+{
+    rocksdb_readoptions_t *o = rocksdb_readoptions_create();
+    rocksdb_readoptions_set_read_tier(o, (int)tier);
+    /* RocksDB reads a part of an index whatever the tier says (PartitionIndexReader::NewIterator). It does pass the deadline on, and
+     * checks it before each read of a file. This one, a microsecond after 1970, has passed. */
+    if (tier == ROCKS_MEMORY)
+        rocksdb_readoptions_set_deadline(o, 1);
+    /* There are none here. Iterators that look for them (RocksDB 7.7 to 8.5.0, #11782) take a file whose first block cannot be read,
+     * or is not in memory, for the end of its level, and report no error. */
+    rocksdb_readoptions_set_ignore_range_deletions(o, 1);
+    return o;
+}

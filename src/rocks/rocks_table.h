@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * How the master and the worker's index cache and read RocksDB's files. A look-up reads a few small blocks, however large the database
+ * is, and the cache bounds all memory for them.
+ */
+#pragma once
+
+#include <stdint.h>
+
+#include "rocks/rocks_c.h"
+
+rocksdb_cache_t *rocks_cache_new(uint64_t bytes);
+
+/* Give the files a filter and an index in parts of 4 KiB, which lie in this cache. NULL: in RocksDB's small default cache. */
+void rocks_table_set(rocksdb_options_t *o, rocksdb_cache_t *cache);
+
+enum rocks_tier {
+    ROCKS_ALL = 0,
+    ROCKS_MEMORY = 1,    /* never waits for the disk: fails with an error that rocks_error() calls -EAGAIN */
+    ROCKS_PERSISTED = 2, /* files only, no memtable */
+};
+
+rocksdb_readoptions_t *rocks_read_options_new(enum rocks_tier tier);
