@@ -46,7 +46,7 @@ static int make_way(struct block_store *s, struct block *b, const struct block_k
     pthread_mutex_lock(&s->lock);
     bool other = b->exists && (b->version != key->version ||
                                /* the same content, of which we knew another part of the zeros at its end */
-                               (b->present && !block_dirty(b) && b->length != place->length));
+                               ((b->present || b->filling) && !block_dirty(b) && b->length != place->length));
     uint64_t drop = other ? b->present : b->damaged & ~b->written & range;
     bool exported = b->file && !b->packed && block_file_exported(s, b->file);
     int r = 0;
@@ -56,7 +56,8 @@ static int make_way(struct block_store *s, struct block *b, const struct block_k
         r = -ESTALE;
     else if (other && (block_dirty(b) || b->filling || b->writers || (b->readers && !exported && !b->packed)))
         r = -CV_BUSY;
-
+    else if (b->filling && !b->file && !to_be_packed(key, place)) /* a small version is on its way to a segment */
+        r = -CV_BUSY;
     pthread_mutex_unlock(&s->lock);
     return r < 0 || !drop ? r : block_drop(s, b, drop);
 }

@@ -463,3 +463,22 @@ TEST(block_store_keeps_its_memory_within_the_budget)
     ck_ok(check(s, key_of(1000, 0, 1), 150 * KIB));
     block_store_free(s);
 }
+
+/* A file is cut, or replaced in its bucket, while a reader with the older layout still fetches it. */
+TEST(block_store_fills_that_disagree_about_a_block_do_not_run_together)
+{
+    struct block_store *s = test_new(64 * MIB);
+    const struct block_shape first[] = {place_of(3 * MIB, 3 * MIB), place_of(1000, 1000)};
+    const struct block_shape second = place_of(MIB + 1, MIB + 1);
+    for (uint64_t i = 0; i < array_size(first); i++) {
+        struct block_fill *f, *other;
+        struct block_key k = key_of(5 + i, 0, 1), later = key_of(5 + i, 0, 1 + i);
+        uint64_t mine;
+        ck_ok(block_fill_begin(s, &k, &first[i], 0, 1, 0, &f, &mine));
+        ck_error(block_fill_begin(s, &later, &second, 1, 1, 0, &other, &mine), -CV_BUSY);
+        block_fill_end(f);
+        ck_ok(fill(s, later, second));
+    }
+    ck_assert_uint_eq(status_of(s).reserved_bytes, 0);
+    block_store_free(s);
+}
