@@ -117,3 +117,16 @@ int worker_block_missing_prepared(struct worker_core *c, const struct rec_block 
     }
     return r;
 }
+
+uint64_t worker_block_partly_replaced(const struct rec_block *b, uint32_t offset, uint32_t n)
+{
+    uint32_t to = offset + n, based = min(b->base_length, b->valid_length);
+    const uint32_t ends[] = {offset / BLOCK_CHUNK_BYTES, (to - 1) / BLOCK_CHUNK_BYTES};
+    uint64_t chunks = 0;
+    for (size_t i = 0; i < array_size(ends); i++) {
+        uint32_t start = ends[i] * BLOCK_CHUNK_BYTES, base_end = min(based, start + BLOCK_CHUNK_BYTES);
+        if (based > start && !(offset <= start && to >= base_end))
+            chunks |= 1ull << ends[i];
+    }
+    return chunks;
+}

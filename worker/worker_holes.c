@@ -17,8 +17,13 @@ static int space_work(struct worker_request *q)
     struct worker_core *c = q->net->core;
     struct block_key key = worker_block_key(&q->block);
     int r = worker_block_contact(c, &q->block);
-    return r < 0 ? r
-                 : block_space_change(c->store, &key, q->block.epoch, (enum block_space)q->flags, q->offset, q->length);
+    if (r == 0)
+        r = block_space_change(c->store, &key, q->block.epoch, (enum block_space)q->flags, q->offset, q->length);
+    uint64_t based = worker_chunks(0, min(q->block.base_length, q->block.valid_length));
+    if (r == -ENODATA)
+        q->missing = q->flags == BLOCK_ALLOCATE ? worker_chunks(q->offset, q->length) & based
+                                                : worker_block_partly_replaced(&q->block, q->offset, q->length);
+    return r;
 }
 
 static void space_changed(struct worker_request *q, int r)
@@ -48,7 +53,7 @@ void worker_space_begin(struct worker_request *q)
         r = -CV_STALE_EPOCH;
     if (r < 0)
         return end(q, r);
-    worker_request_work(q, space_work, space_changed);
+    worker_change(q, space_work, space_changed);
 }
 
 /* ---- finding ---------------------------------------------------------------------------------------------------- */

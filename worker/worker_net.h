@@ -71,6 +71,8 @@ struct worker_request {
     struct io_op io;
     int (*work)(struct worker_request *q);
     void (*back)(struct worker_request *q, int result);
+    int (*change)(struct worker_request *q); /* of worker_change() */
+    void (*changed)(struct worker_request *q, int result);
     struct loop_timer again; /* something was busy */
     uint32_t tries, pauses;
 
@@ -149,6 +151,9 @@ int worker_block_missing(struct worker_core *c, const struct rec_block *b, uint6
 /* The same where a disk may be waited for: reads the block's row when it has to. */
 int worker_block_missing_prepared(struct worker_core *c, const struct rec_block *b, uint64_t chunks, uint64_t *ret);
 
+/* Chunks that have content in the under file system, and keep some of it when [offset, offset + n) is replaced. */
+uint64_t worker_block_partly_replaced(const struct rec_block *b, uint32_t offset, uint32_t n);
+
 /* Chunks touched by [offset, offset + n) of a block. */
 static inline uint64_t worker_chunks(uint32_t offset, uint32_t n)
 {
@@ -173,6 +178,11 @@ void worker_presence_begin(struct worker_request *q);
 void worker_unpin_begin(struct worker_request *q);
 void worker_list_begin(struct worker_request *q);
 void worker_free_begin(struct worker_request *q);
+
+/* worker_write.c: run work, which changes a written block, on a file thread. While it ends with -ENODATA and has set q->missing,
+ * these chunks are fetched and it runs again. Then changed() gets its result. */
+void worker_change(struct worker_request *q, int (*work)(struct worker_request *),
+                   void (*changed)(struct worker_request *, int));
 
 /* Write a whole small file together with others. back() gets the result of struct block_whole. */
 void worker_wholes_add(struct worker_request *q, void (*back)(struct worker_request *, int));

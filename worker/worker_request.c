@@ -129,11 +129,11 @@ static void note_fetch(const struct worker_request *q)
 {
     const struct worker_peer *peer = rpc_peer_user(q->rpc->peer);
     const struct block_key key = worker_block_key(&q->block);
-    enum fetch_cause cause = q->op == WORKER_OP_block_write ? FETCH_WRITE
-                             : q->wait.pin                  ? FETCH_PIN
-                             : q->flags & BLOCK_LOAD        ? FETCH_LOAD
-                             : q->wait.ahead                ? FETCH_AHEAD
-                                                            : FETCH_READ;
+    enum fetch_cause cause = q->change               ? FETCH_WRITE
+                             : q->wait.pin           ? FETCH_PIN
+                             : q->flags & BLOCK_LOAD ? FETCH_LOAD
+                             : q->wait.ahead         ? FETCH_AHEAD
+                                                     : FETCH_READ;
     worker_history_note(q->net->core->history, &key, cause, peer ? peer->client : "");
 }
 

@@ -20,25 +20,62 @@ static void end(struct worker_request *q, int r)
     worker_request_end(q, r, NULL, NULL);
 }
 
-/* ---- writing ---------------------------------------------------------------------------------------------------- */
+/* ---- changing a block ------------------------------------------------------------------------------------------- */
 
-static void write_again(struct worker_request *q, int r);
-static void room_made(struct worker_request *q, int r);
+static void change_again(struct worker_request *q, int r);
 
-/* Chunks that are overwritten in part and have content in the under file system: the first and the last there may be. */
-static uint64_t partly_overwritten(const struct worker_request *q)
+/* Clean data makes room for written data, but not always at once: it is read, or clients on this host are closing it. */
+static int room_soon(const struct worker_request *q, int r)
 {
-    uint32_t to = q->offset + q->length, based = min(q->block.base_length, q->block.valid_length), ends[2];
-    uint64_t chunks = 0;
-    ends[0] = q->offset / BLOCK_CHUNK_BYTES;
-    ends[1] = (to - 1) / BLOCK_CHUNK_BYTES;
-    for (int i = 0; i < 2; i++) {
-        uint32_t start = ends[i] * BLOCK_CHUNK_BYTES, base_end = min(based, start + BLOCK_CHUNK_BYTES);
-        if (based > start && !(q->offset <= start && to >= base_end))
-            chunks |= 1ull << ends[i];
-    }
-    return chunks;
+    bool waited = clock_ns() >= q->started_ns + ROOM_MS * NS_PER_MS;
+    return r == -CV_BUSY && waited && block_store_full(q->net->core->store) ? -CV_NO_SPACE : r;
 }
+
+static int change_work(struct worker_request *q)
+{
+    return room_soon(q, q->change(q));
+}
+
+static void change_ended(struct worker_request *q, int r)
+{
+    if (r == -ENODATA && q->missing)
+        worker_request_fetch(q, false, change_again);
+    else
+        q->changed(q, r == -ENODATA ? -CV_DATA_DAMAGED : r);
+}
+
+/* On a file thread: what could not be fetched for want of room. */
+static int room_work(struct worker_request *q)
+{
+    uint64_t bytes = (uint64_t)__builtin_popcountll(q->missing) * BLOCK_CHUNK_BYTES;
+    return room_soon(q, block_store_make_room(q->net->core->store, bytes));
+}
+
+static void room_made(struct worker_request *q, int r)
+{
+    q->missing = 0;
+    change_again(q, r);
+}
+
+static void change_again(struct worker_request *q, int r)
+{
+    if (r == -CV_NO_SPACE && q->missing)
+        worker_request_work(q, room_work, room_made);
+    else if (r < 0)
+        q->changed(q, r);
+    else
+        worker_request_work(q, change_work, change_ended);
+}
+
+void worker_change(struct worker_request *q, int (*work)(struct worker_request *),
+                   void (*changed)(struct worker_request *, int))
+{
+    q->change = work;
+    q->changed = changed;
+    change_again(q, 0);
+}
+
+/* ---- writing ---------------------------------------------------------------------------------------------------- */
 
 /* Less than was acknowledged is here: a power cut took it. To be noted before bytes after it hide that. */
 static bool shorter_here(const struct worker_request *q)
@@ -46,13 +83,6 @@ static bool shorter_here(const struct worker_request *q)
     struct block_presence p;
     int r = block_presence(q->net->core->store, q->block.inode, q->block.index, &p);
     return r < 0 || p.length < q->block.valid_length;
-}
-
-/* Clean data makes room for written data, but not always at once: it is read, or clients on this host are closing it. */
-static int room_soon(const struct worker_request *q, int r)
-{
-    bool waited = clock_ns() >= q->started_ns + ROOM_MS * NS_PER_MS;
-    return r == -CV_BUSY && waited && block_store_full(q->net->core->store) ? -CV_NO_SPACE : r;
 }
 
 static int write_work(struct worker_request *q)
@@ -69,16 +99,14 @@ static int write_work(struct worker_request *q)
             r = block_write(c->store, &key, q->block.epoch, q->offset, p, q->length);
     }
     if (r == -ENODATA)
-        q->missing = partly_overwritten(q);
-    return room_soon(q, r);
+        q->missing = worker_block_partly_replaced(&q->block, q->offset, q->length);
+    return r;
 }
 
 static void written(struct worker_request *q, int r)
 {
-    if (r == -ENODATA && q->missing)
-        return worker_request_fetch(q, false, write_again);
     if (r < 0)
-        return end(q, r == -ENODATA ? -CV_DATA_DAMAGED : r);
+        return end(q, r);
     q->net->core->written_bytes += q->length;
     q->net->core->taken_bytes += q->length;
     WORKER_COUNT(q->net->metrics, write_bytes, q->length);
@@ -87,33 +115,10 @@ static void written(struct worker_request *q, int r)
     worker_request_end(q, 0, msg_block_write_answer_desc(), &a);
 }
 
-/* On a file thread: what could not be fetched for want of room. */
-static int room_work(struct worker_request *q)
-{
-    uint64_t bytes = (uint64_t)__builtin_popcountll(q->missing) * BLOCK_CHUNK_BYTES;
-    return room_soon(q, block_store_make_room(q->net->core->store, bytes));
-}
-
-static void write_again(struct worker_request *q, int r)
-{
-    if (r == -CV_NO_SPACE && q->missing)
-        worker_request_work(q, room_work, room_made);
-    else if (r < 0)
-        end(q, r);
-    else
-        worker_request_work(q, write_work, written);
-}
-
-static void room_made(struct worker_request *q, int r)
-{
-    q->missing = 0;
-    write_again(q, r);
-}
-
 static void bundled(struct worker_request *q, int r)
 {
     if (r == -EAGAIN)
-        write_again(q, 0);
+        worker_change(q, write_work, written);
     else
         written(q, r);
 }
@@ -163,7 +168,7 @@ void worker_write_begin(struct worker_request *q)
     if (m.whole && q->offset == 0 && q->length <= BLOCK_PACKED_MAX && q->net->core->bundles)
         worker_wholes_add(q, bundled);
     else
-        worker_request_work(q, write_work, written);
+        worker_change(q, write_work, written);
 }
 
 /* ---- memory shared with the client ------------------------------------------------------------------------------ */

@@ -28,6 +28,45 @@ uint32_t block_change_allocated(const struct block *b, uint32_t end)
     return allocated;
 }
 
+void block_change_cover(const struct block *b, uint32_t length, struct block_change *x)
+{
+    uint64_t open = b->open | x->opened;
+    if (!open)
+        return;
+    uint32_t last = 63 - (uint32_t)__builtin_clzll(open); /* chunks before it may be written anywhere in */
+    if (x->opened || length > b->allocated)
+        x->allocated = max(b->allocated, block_change_allocated(b, min((last + 1) * BLOCK_CHUNK_BYTES, length)));
+}
+
+int block_change_keeps_rest(const struct block *b, uint32_t offset, uint32_t end)
+{
+    for (uint32_t c = offset / BLOCK_CHUNK_BYTES; c * BLOCK_CHUNK_BYTES < end; c++) {
+        uint64_t bit = 1ull << c;
+        uint32_t start = c * BLOCK_CHUNK_BYTES;
+        uint32_t based = min(max(b->base_length, start), start + BLOCK_CHUNK_BYTES);
+        uint32_t reach = min(b->length, start + BLOCK_CHUNK_BYTES);
+        if (b->damaged & bit && !(offset <= start && end >= reach)) /* all of it anew is welcome */
+            return b->written & bit ? -CV_DATA_DAMAGED : -ENODATA;
+        if (!(b->present & bit) && based > start && !(offset <= start && end >= based))
+            return -ENODATA;
+    }
+    return 0;
+}
+
+void block_change_claim(struct block_store *s, struct block *b, uint32_t offset, uint32_t end)
+{
+    pthread_mutex_lock(&s->lock);
+    for (;;) {
+        block_claim(s, b);
+        if (end <= offset || end > BLOCK_BYTES_MAX ||
+            !(b->filling & (block_chunks_of(offset, end) | block_change_growing_past(b, end))))
+            break;
+        block_unclaim(s, b); /* its end needs the claim */
+        pthread_cond_wait(&s->changed, &s->lock);
+    }
+    pthread_mutex_unlock(&s->lock);
+}
+
 uint64_t block_change_short_tail(const struct block *b, uint32_t length)
 {
     return length % BLOCK_CHUNK_BYTES ? b->present & ~b->open & 1ull << (length / BLOCK_CHUNK_BYTES) : 0;

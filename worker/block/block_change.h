@@ -37,6 +37,27 @@ struct block_change block_change_none(const struct block *b);
  * which doubles. */
 uint32_t block_change_allocated(const struct block *b, uint32_t end);
 
+/* Raise x->allocated, so that all open chunks are charged when the block has this length. Lock held. */
+void block_change_cover(const struct block *b, uint32_t length, struct block_change *x);
+
+/* [offset, end) is going to be replaced. Is the rest of its chunks here, and good? Lock held.
+ * Errors: -ENODATA content of the base has to be fetched; -CV_DATA_DAMAGED. */
+int block_change_keeps_rest(const struct block *b, uint32_t offset, uint32_t end);
+
+/* Claim the block when no fill is in the way of a change of [offset, end). Lock not held, BLOCKING. */
+void block_change_claim(struct block_store *s, struct block *b, uint32_t offset, uint32_t end);
+
+/* The chunk the block ends in must not be in the making while the block grows past it. */
+static inline uint64_t block_change_growing_past(const struct block *b, uint32_t end)
+{
+    return end > b->length && b->length % BLOCK_CHUNK_BYTES ? 1ull << (b->length / BLOCK_CHUNK_BYTES) : 0;
+}
+
+static inline uint64_t block_chunks_of(uint32_t offset, uint32_t end)
+{
+    return bits_touched(offset, end - offset, BLOCK_CHUNK_BYTES);
+}
+
 /* The chunk the block ends in, if it is sealed and shorter than a chunk. */
 uint64_t block_change_short_tail(const struct block *b, uint32_t length);
 

@@ -92,10 +92,7 @@ static struct block_change plan_begin(const struct block *b, const struct block_
             x.durable = b->durable == b->length ? length : b->durable;
         }
         x.opened = block_change_short_tail(b, b->length);
-        if (x.opened)
-            x.allocated =
-                max(b->allocated,
-                    block_change_allocated(b, min(length, (b->length / BLOCK_CHUNK_BYTES + 1) * BLOCK_CHUNK_BYTES)));
+        block_change_cover(b, length, &x);
         if (!x.all_clean &&
             b->allocated > length) /* more may be lost, and a restart would count all allocated bytes as written */
             end_allocation_at(b, length, &x);
@@ -296,8 +293,10 @@ static int seal_chunks(struct block_store *s, struct block *b)
     b->mended = b->torn;
     b->filled = (struct block_stretches){0};
     b->unsaved = b->watched = false;
-    assert(delta <= 0); /* open chunks are charged for more than they have */
-    block_space_free(s, (uint64_t)-delta);
+    if (delta > 0) /* earlier versions charged too little for a chunk that grew by fallocate(2) */
+        block_space_owe(s, (uint64_t)delta);
+    else
+        block_space_free(s, (uint64_t)-delta);
     pthread_mutex_unlock(&s->lock);
     return 0;
 }

@@ -5,16 +5,17 @@
  * The store charges whole chunks. So an allocated chunk is an open one in which nothing was written yet, and its row
  * keeps the allocation over a restart. The file system below gets the same request, so the disk allocates it, too. A chunk
  * that is punched as a whole becomes absent and is no longer charged. When part of a chunk is punched, the file system
- * gets the pages back, and the charge stays.
+ * gets the pages back, and the charge stays. So it does for a chunk that has content in the under file system: absent, it
+ * would be fetched again.
  *
  * All of this happens in place, also in files whose descriptors clients have: they read zeros there.
  */
 #include "worker/block/block_change.h"
 
-static uint64_t chunks_of(uint32_t offset, uint32_t end)
+/* Chunks with content in the under file system. */
+static uint64_t based_chunks(const struct block *b)
 {
-    uint32_t first = offset / BLOCK_CHUNK_BYTES, last = (end - 1) / BLOCK_CHUNK_BYTES;
-    return bits_run(first, last - first + 1);
+    return bits_run(0, block_chunk_count(b->base_length));
 }
 
 /* Those that lie in [offset, end) with all they have. */
@@ -25,25 +26,25 @@ static uint64_t whole_chunks(const struct block *b, uint32_t offset, uint32_t en
     return last > first ? bits_run(first, last - first) : 0;
 }
 
-/* Chunks that change lose their CRCs, on disk, before the first byte does; what is allocated gets its chunks. Lock held. */
-static struct block_change plan(const struct block *b, enum block_space how, uint32_t offset, uint32_t end)
+/* Chunks that change lose their CRCs, on disk, before the first byte does; what is allocated gets its chunks. Lock held.
+ * Errors: as block_change_keeps_rest(). */
+static int plan(const struct block *b, enum block_space how, uint32_t offset, uint32_t end, struct block_change *x)
 {
-    struct block_change x = block_change_none(b);
-    uint64_t chunks = chunks_of(offset, end);
-    x.opened = how == BLOCK_ALLOCATE ? chunks & ~b->present
-               : how == BLOCK_PUNCH  ? chunks & ~b->open & b->present
-                                     : chunks & ~b->open;
+    uint64_t chunks = block_chunks_of(offset, end);
+    *x = block_change_none(b);
+    x->opened = how == BLOCK_ALLOCATE ? chunks & ~b->written : chunks & (~b->open | b->damaged);
+    if (how == BLOCK_PUNCH)
+        x->opened &= b->present | based_chunks(b);
+    if (how == BLOCK_ALLOCATE && x->opened & based_chunks(b) & (~b->present | b->damaged))
+        return -ENODATA;
     if (end > b->length) {
-        x.opened |= block_change_short_tail(b, b->length);
-        x.length = end;
+        x->opened |= block_change_short_tail(b, b->length);
+        x->length = end;
     }
-    if (x.opened) {
-        uint32_t last = 63 - (uint32_t)__builtin_clzll(b->open | x.opened);
-        x.allocated = max(b->allocated, block_change_allocated(b, min((last + 1) * BLOCK_CHUNK_BYTES, x.length)));
-    }
-    x.sync = (x.opened & b->present) != 0;
-    x.watch = true;
-    return x;
+    block_change_cover(b, x->length, x);
+    x->sync = (x->opened & b->present) != 0;
+    x->watch = true;
+    return how == BLOCK_ALLOCATE ? 0 : block_change_keeps_rest(b, offset, end);
 }
 
 /* Count as a writer of the file: it is neither cut nor exported meanwhile. */
@@ -108,7 +109,7 @@ static int change(struct block_store *s, struct block *b, enum block_space how, 
     b->calm = 0;
     block_store_unsynced(s, b->file);
     pthread_mutex_unlock(&s->lock);
-    return give_chunks_back(s, b, whole);
+    return give_chunks_back(s, b, whole & ~based_chunks(b));
 }
 
 static int change_claimed(struct block_store *s, struct block *b, const struct block_key *key, uint64_t epoch,
@@ -122,13 +123,8 @@ static int change_claimed(struct block_store *s, struct block *b, const struct b
         end = min(end, b->length);
     bool nothing = how == BLOCK_PUNCH && end <= offset;
     int r = block_write_allowed(b, key, epoch, offset, nothing ? offset + 1 : end);
-    if (r == 0 && (b->base_length || b->filling))
-        r = -EOPNOTSUPP;
-    if (r == 0 && how != BLOCK_ALLOCATE &&
-        b->damaged & chunks_of(offset, max(end, offset + 1)) & ~whole_chunks(b, offset, end))
-        r = -CV_DATA_DAMAGED; /* the rest of the chunk would pass for good */
     if (r == 0 && !nothing)
-        x = plan(b, how, offset, end);
+        r = plan(b, how, offset, end, &x);
     pthread_mutex_unlock(&s->lock);
     if (r < 0 || nothing)
         return r;
@@ -154,9 +150,10 @@ int block_space_change(struct block_store *s, const struct block_key *key, uint6
     struct block *b;
     int r = block_store_check(s);
     if (r == 0)
-        r = n && offset <= UINT32_MAX - n ? block_take(s, key->inode, key->index, &b) : -EINVAL;
+        r = n && offset <= UINT32_MAX - n ? block_hold(s, key->inode, key->index, &b) : -EINVAL;
     if (r < 0)
         return r;
+    block_change_claim(s, b, offset, offset + n);
     r = block_unpack_to_write(s, b, epoch);
     if (r == 0)
         r = change_claimed(s, b, key, epoch, how, offset, offset + n);

@@ -103,6 +103,12 @@ void block_space_take(struct block_store *s, uint64_t bytes, enum block_space_fo
     s->used += bytes;
 }
 
+void block_space_owe(struct block_store *s, uint64_t bytes)
+{
+    s->used += bytes;
+    s->capacity = max(s->capacity, s->used + s->reserved); /* shrink() brings it back */
+}
+
 /* used is a sum from the index, and may have been made by an earlier version: a wrong one is not worth an abort, but in tests. */
 void block_space_free(struct block_store *s, uint64_t bytes)
 {

@@ -242,6 +242,9 @@ void block_space_unreserve(struct block_store *s, uint64_t bytes, enum block_spa
 void block_space_take(struct block_store *s, uint64_t bytes, enum block_space_for what);
 void block_space_free(struct block_store *s, uint64_t bytes);
 
+/* Charge bytes that are on the disk already, also above the capacity. Lock held. */
+void block_space_owe(struct block_store *s, uint64_t bytes);
+
 /* What has to be freed before bytes fit. */
 uint64_t block_space_missing(struct block_store *s, uint64_t bytes);
 

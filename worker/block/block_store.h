@@ -379,8 +379,8 @@ int block_write(struct block_store *s, const struct block_key *key, uint64_t epo
 /* What fallocate(2) does to a stretch of a written block. ALLOCATE: there is room for it: no later write there fails for want of
  * space, also after a restart. What was there stays, the block grows with zeros. ZERO: the same, and zeros whatever was there.
  * PUNCH: zeros up to the block's length, and the space is given back. BLOCKING.
- * Errors: as block_write_start(); -CV_NO_SPACE nothing of it is allocated; -EOPNOTSUPP the under file system has content of this
- * block. */
+ * Errors: as block_write_start(); -CV_NO_SPACE nothing of it is allocated; -ENODATA as block_write_prepare(), and for
+ * ALLOCATE of any chunk whose content is only in the under file system. */
 int block_space_change(struct block_store *s, const struct block_key *key, uint64_t epoch, enum block_space how,
                        uint32_t offset, uint32_t n);
 

@@ -22,21 +22,9 @@ int block_write_allowed(const struct block *b, const struct block_key *key, uint
     return block_stretches_surround(&b->torn, offset, end) ? -CV_DATA_DAMAGED : 0;
 }
 
-/* The chunk the block ends in must not be in the making while the block grows past it. */
-static uint64_t growing_past(const struct block *b, uint32_t end)
-{
-    return end > b->length && b->length % BLOCK_CHUNK_BYTES ? 1ull << (b->length / BLOCK_CHUNK_BYTES) : 0;
-}
-
-static uint64_t chunks_of(uint32_t offset, uint32_t end)
-{
-    uint32_t first = offset / BLOCK_CHUNK_BYTES, last = (end - 1) / BLOCK_CHUNK_BYTES;
-    return bits_run(first, last - first + 1);
-}
-
 static bool ready(const struct block *b, uint32_t offset, uint32_t end)
 {
-    uint64_t chunks = chunks_of(offset, end), tail = growing_past(b, end);
+    uint64_t chunks = block_chunks_of(offset, end), tail = block_change_growing_past(b, end);
     if (b->busy || b->file->busy || b->file->fd < 0 || !b->watched || (b->open & chunks) != chunks ||
         b->damaged & chunks)
         return false;
@@ -106,43 +94,17 @@ void block_write_end(struct block_store *s, struct block_write *w, int result)
 /* What a write of [offset, end) needs. Lock held. Errors: -ENODATA content of the base is missing; -EAGAIN a sync first. */
 static int plan(const struct block *b, uint32_t offset, uint32_t end, struct block_change *x)
 {
+    int r = block_change_keeps_rest(b, offset, end);
+    if (r < 0)
+        return r;
     *x = block_change_none(b);
-    for (uint32_t c = offset / BLOCK_CHUNK_BYTES; c * BLOCK_CHUNK_BYTES < end; c++) {
-        uint64_t bit = 1ull << c;
-        uint32_t start = c * BLOCK_CHUNK_BYTES;
-        uint32_t based = min(max(b->base_length, start), start + BLOCK_CHUNK_BYTES);
-        uint32_t reach = min(b->length, start + BLOCK_CHUNK_BYTES);
-        if (b->damaged & bit && !(offset <= start && end >= reach)) /* all of it anew is welcome */
-            return b->written & bit ? -CV_DATA_DAMAGED : -ENODATA;
-        if (!(b->present & bit) && based > start && !(offset <= start && end >= based))
-            return -ENODATA;
-        x->opened |= bit & (~b->open | b->damaged);
-    }
-    uint32_t length = max(end, b->length);
+    x->opened = block_chunks_of(offset, end) & (~b->open | b->damaged);
     if (end > b->length)
         x->opened |= block_change_short_tail(b, b->length);
-    if (x->opened || end > b->allocated) {
-        /* Chunks before the last of the block may be written anywhere in. */
-        uint32_t last = 63 - (uint32_t)__builtin_clzll(b->open | x->opened);
-        x->allocated = max(b->allocated, block_change_allocated(b, min((last + 1) * BLOCK_CHUNK_BYTES, length)));
-    }
+    block_change_cover(b, max(end, b->length), x);
     x->sync = (x->opened & b->present) != 0;
     x->watch = true;
     return block_durable_fill(b, offset, end, &x->filled) ? 0 : -EAGAIN;
-}
-
-/* Claim the block when no fill is in the way of a write of [offset, end). */
-static void claim_for_write(struct block_store *s, struct block *b, uint32_t offset, uint32_t end)
-{
-    pthread_mutex_lock(&s->lock);
-    for (;;) {
-        block_claim(s, b);
-        if (end <= offset || !(b->filling & (chunks_of(offset, end) | growing_past(b, end))))
-            break;
-        block_unclaim(s, b); /* its end needs the claim */
-        pthread_cond_wait(&s->changed, &s->lock);
-    }
-    pthread_mutex_unlock(&s->lock);
 }
 
 int block_write_prepare(struct block_store *s, const struct block_key *key, uint64_t epoch, uint32_t offset, uint32_t n)
@@ -155,7 +117,7 @@ int block_write_prepare(struct block_store *s, const struct block_key *key, uint
         r = block_hold(s, key->inode, key->index, &b);
     if (r < 0)
         return r;
-    claim_for_write(s, b, offset, end);
+    block_change_claim(s, b, offset, end);
     r = block_unpack_to_write(s, b, epoch);
     pthread_mutex_lock(&s->lock);
     if (r == 0)

@@ -60,14 +60,14 @@ static bool allocate_begin(struct client_io *io)
         io->error = -EROFS;
     else if (io->end > INT64_MAX || io->end >> in->layout.shift >= UINT32_MAX)
         io->error = -EFBIG;
-    else if (in->layout.base_bytes)
-        io->error = -EOPNOTSUPP; /* it has content in an under file system, too */
     if (io->error)
         return true;
     if (grows(io))
         in->writer.size_next = max(in->writer.size_next, io->end);
     if (how == BLOCK_PUNCH && !in->layout.extent_count && !in->layout.next_known)
         io->end = min(io->end, (uint64_t)in->layout.size); /* nothing is allocated after it */
+    if (how == BLOCK_ALLOCATE)                             /* what the under file system has needs no room here */
+        io->position = max(io->position, in->layout.base_bytes);
     if (io->end <= io->position)
         io->position = io->end;
     else if (client_fits_inline(in, io->end))
@@ -84,7 +84,7 @@ static bool allocate_next(struct client_io *io)
     struct client_inode *in = io->inode;
     enum block_space how = space_of(io);
     uint32_t n = 0, block = (uint32_t)(io->position >> in->layout.shift);
-    if (how == BLOCK_PUNCH) { /* only where something is */
+    if (how == BLOCK_PUNCH && io->position >= in->layout.base_bytes) { /* only where something is */
         if (in->layout.next_known && block >= in->layout.known_end) {
             client_layout_want(in, block, io->deadline_ns);
             client_io_wait(io, &in->layout.waiting, io->go);

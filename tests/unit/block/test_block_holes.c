@@ -74,6 +74,31 @@ TEST(block_holes_allocating_changes_no_content_and_outlasts_a_power_cut)
     block_store_free(s);
 }
 
+/* Earlier versions left the charge of an open chunk as it was when it grew. */
+TEST(block_holes_a_chunk_that_is_charged_too_little_is_sealed)
+{
+    struct block_store *s = test_new(64 * MIB);
+    struct block_key k = begin(s, 5);
+    ck_ok(block_space_change(s, &k, 1, BLOCK_ALLOCATE, 0, 10000));
+    block_find(s, 5, 0)->length = 128 * BLOCK_PAGE;
+    ck_ok(block_write_seal(s, &k, 1));
+    s = test_reopen(s, 64 * MIB);
+    ck_assert_uint_eq(status_of(s).used_bytes, 128 * BLOCK_PAGE);
+    block_store_free(s);
+}
+
+TEST(block_holes_a_small_file_that_grows_is_charged_for_it)
+{
+    struct block_store *s = test_new(64 * MIB);
+    struct block_key k = begin(s, 5);
+    ck_ok(block_space_change(s, &k, 1, BLOCK_ALLOCATE, 0, 10000));
+    ck_ok(block_space_change(s, &k, 1, BLOCK_ALLOCATE, 0, 500000));
+    ck_assert_uint_ge(status_of(s).used_bytes, 500000);
+    ck_ok(block_write_seal(s, &k, 1));
+    ck_assert(zeros(s, k, 0, 500000));
+    block_store_free(s);
+}
+
 static int disk_is_full(enum block_io_op op)
 {
     return op == BLOCK_IO_ALLOCATE ? -ENOSPC : 0;
