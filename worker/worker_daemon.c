@@ -356,6 +356,7 @@ void worker_reload(struct worker *w)
 {
     uint64_t cache_bytes = w->core.options->cache_bytes;
     rpc_buffer_set_limit(w->core.options->buffer_bytes);
+    block_store_set_verify(w->core.store, w->core.options->verify);
     block_store_resize(w->core.store, cache_bytes ? max(cache_bytes, block_store_size_min(w->core.store))
                                                   : w->core.dir.capacity_bytes);
 }

@@ -82,7 +82,7 @@ struct worker_request {
     uint32_t offset, length, flags;
     uint32_t first, count; /* fill */
     uint64_t session;      /* of the connection */
-    uint64_t have;         /* open */
+    uint64_t have, gone;   /* open */
     uint64_t order;        /* open, release: worker_exports.h */
     uint32_t crc;          /* write */
     const uint8_t *data;   /* write: after the message, or in shared memory */
@@ -100,6 +100,7 @@ struct worker_request {
     uint32_t buffer_n, buffer_crc;
     bool plain;    /* read: no checksums of units */
     bool doubtful; /* read: the disk failed, or the file ended early; the chunks were verified since */
+    bool verified; /* read: for this request */
     bool whole;
     struct rpc_release release;
     struct buf out; /* an answer encoded on a file thread */

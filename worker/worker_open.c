@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * block_open, block_release: descriptors for clients on this host. Export first, then look at the presence: what is
- * readable then stays readable in that file. Only chunks that were verified (or made) since the block became resident are
+ * readable then stays in that file. Of sealed chunks only those that the store trusts (block_trust.c) are
  * said to be readable: block_fill verifies the others. Blocks of a few MiB are verified right away.
  */
 #include <errno.h>
@@ -24,6 +24,9 @@ static void describe(const struct worker_request *q, uint64_t file, uint64_t fd_
                                           .length = length,
                                           .readable = readable,
                                           .order = q->order,
+                                          .watch = p->watch,
+                                          .slot = p->slot,
+                                          .generation = p->generation,
                                           .flags = segment ? BLOCK_SEGMENT : 0};
     uint64_t all = worker_chunks(0, q->content);
     if (p->length >= q->content && (readable & all) == all)
@@ -50,11 +53,6 @@ static int hold_file(struct worker_request *q)
     struct worker_core *c = q->net->core;
     struct block_key key = worker_block_key(&q->block);
     int r;
-    if (q->content <= VERIFY_NOW_MAX) {
-        r = block_read_prepare(c->store, &key, 0, max(q->content, 1u), 0);
-        if (r < 0 && r != -ENODATA)
-            return r;
-    }
     for (int tries = 0; tries < 8; tries++) {
         while ((r = look(q)) == -CV_NOT_PREPARED && (r = block_prepare(c->store, q->block.inode, q->block.index)) == 0)
             ;
@@ -89,16 +87,36 @@ static int export_file(struct worker_request *q)
     return r < 0 ? r : e;
 }
 
+/* Chunks that may have left the page cache without the asker noticing. */
+static uint64_t unwatched(const struct worker_request *q)
+{
+    return q->flags & BLOCK_WATCHES ? 0 : q->presence.watch;
+}
+
+static int hold_verified_file(struct worker_request *q)
+{
+    struct block_store *store = q->net->core->store;
+    struct block_key key = worker_block_key(&q->block);
+    int r = hold_file(q);
+    if (r < 0)
+        return r;
+    block_read_doubt(store, &q->read, q->gone, unwatched(q));
+    if (q->content > VERIFY_NOW_MAX || (look(q) == 0 && q->presence.checked == q->presence.sealed))
+        return 0;
+    block_read_end(store, &q->read); /* a damaged chunk is not dropped while it is read */
+    r = block_read_prepare(store, &key, 0, max(q->content, 1u), 0);
+    return r < 0 && r != -ENODATA ? r : hold_file(q);
+}
+
 static int open_work(struct worker_request *q)
 {
     q->export.fd = close_fd(q->export.fd);
     int r = worker_block_contact(q->net->core, &q->block);
     if (r == 0)
-        r = hold_file(q);
+        r = hold_verified_file(q);
     if (r < 0)
         return r;
-    uint32_t at = (uint32_t)__builtin_ctzll(q->presence.readable) * BLOCK_CHUNK_BYTES;
-    uint64_t fd_offset = q->read.fd_offset - at;
+    uint64_t fd_offset = q->read.fd_offset; /* in a segment the block is one chunk, and the read begins with it */
     r = export_file(q);
     block_read_end(q->net->core->store, &q->read);
     if (r < 0)
@@ -124,20 +142,23 @@ static void opened(struct worker_request *q, int r)
     }
     struct msg_block_open_answer a;
     memcpy(&a, q->out.p, sizeof(a));
-    if (q->have && q->have == a.file) { /* it has one already */
+    const int fds[] = {q->export.fd, block_store_generations(q->net->core->store)};
+    bool both = q->flags & BLOCK_GENERATIONS_WANTED;
+    if (q->have && q->have == a.file && !both) { /* it has one already */
         q->export.fd = close_fd(q->export.fd);
         return worker_request_end(q, 0, msg_block_open_answer_desc(), &a);
     }
     WORKER_COUNT(q->net->metrics, opens, 1);
     q->release.run = fd_sent;
-    rpc_answer_fds(q->rpc, 0, msg_block_open_answer_desc(), &a, &q->export.fd, 1, &q->release);
+    rpc_answer_fds(q->rpc, 0, msg_block_open_answer_desc(), &a, fds, both ? 2 : 1, &q->release);
 }
 
 /* A written block that is shorter than its asker says has lost its end in a power cut. The contact has to note that first. */
 static bool is_open_already(struct worker_request *q)
 {
     const struct block_presence *p = &q->presence;
-    return q->have && look(q) == 0 && p->file_id == q->have && !p->packed && p->length >= q->block.valid_length &&
+    return q->have && !q->gone && !(q->flags & BLOCK_GENERATIONS_WANTED) && look(q) == 0 && !unwatched(q) &&
+           p->file_id == q->have && !p->packed && p->length >= q->block.valid_length &&
            worker_exports_has(q->net->core->exports, q->session, q->have);
 }
 
@@ -149,6 +170,8 @@ void worker_open_begin(struct worker_request *q)
     if (r == 0) {
         q->block = m.block;
         q->have = m.have;
+        q->gone = m.gone;
+        q->flags = m.flags;
         q->order = m.order ? m.order : worker_exports_number(q->net->core->exports);
         r = worker_block_check(q);
     }
@@ -156,6 +179,8 @@ void worker_open_begin(struct worker_request *q)
         r = rpc_peer_credentials(q->rpc->peer, &who); /* -ENOTSUP: not a unix socket */
     if (r == 0 && !q->session)
         r = -CV_SESSION_UNKNOWN; /* nobody could say when it is over */
+    if (r == 0 && q->net->core->options->verify == VERIFY_ALWAYS)
+        r = -EOPNOTSUPP;
     if (r < 0)
         return worker_request_end(q, r, NULL, NULL);
     if (is_open_already(q)) { /* nothing to send and nothing to record: on the loop */

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "conf/options.h"
+#include "worker/block/block_store.h"
 
 #define OPTIONS_DEF "worker/worker_options.def"
 struct worker_options {

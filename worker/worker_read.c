@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * block_read. On the loop: find the stretch; whole units go out by sendfile with the checksums the index has of them (the
- * reader checks), anything else is copied, with a checksum of the piece, from chunks verified once a residency. A copy of
+ * reader checks), anything else is copied, with a checksum of the piece, from verified chunks (block_trust.c). A copy of
  * what is not in the page cache, and everything that needs the disk to be found, is left to a file thread. What is not here
  * is fetched; what cannot be cached for want of space is fetched for this one answer.
  */
@@ -310,6 +310,9 @@ static void read_on(struct worker_request *q)
     struct worker_core *c = q->net->core;
     struct block_key key = worker_block_key(&q->block);
     bool units = by_units(q);
+    if (!units && !q->verified && c->options->verify == VERIFY_ALWAYS)
+        q->flags |= BLOCK_VERIFY;
+    q->verified |= q->flags & BLOCK_VERIFY;
     int r = q->flags & BLOCK_VERIFY
                 ? -CV_NOT_PREPARED
                 : block_read_begin(c->store, &key, q->offset, q->length, units ? BLOCK_READ_UNCHECKED : 0, &q->read);

@@ -100,7 +100,8 @@ static int64_t read_pieces(struct curvine_file *f, uint64_t offset, uint32_t len
     struct client_inode *in = f->inode;
     if ((f->flags & O_ACCMODE) == O_WRONLY)
         return -EBADF;
-    if (clock_ns() >= atomic_load(&in->layout.until_ns))
+    uint64_t now_ns = clock_ns();
+    if (now_ns >= atomic_load(&in->layout.until_ns))
         return -EAGAIN;
     if (!atomic_load_explicit(&in->layout.used, memory_order_relaxed))
         atomic_store_explicit(&in->layout.used, true, memory_order_relaxed);
@@ -115,7 +116,8 @@ static int64_t read_pieces(struct curvine_file *f, uint64_t offset, uint32_t len
         r = -EAGAIN;
     for (uint64_t at = offset; r == 0 && at < end;) {
         struct client_seg s = client_plan(in, at, end - at);
-        if (s.kind == SEG_MISS || s.kind == SEG_CUT || count == limit)
+        if (s.kind == SEG_MISS || s.kind == SEG_CUT || count == limit ||
+            (s.kind == SEG_FILE && !client_trust_stayed(in, &s, now_ns)))
             r = -EAGAIN;
         else if (s.kind != SEG_ZEROS)
             r = add_pin(&pin, &s);

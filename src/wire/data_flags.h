@@ -8,12 +8,18 @@
 
 /* block_read, block_open, block_fill: flags */
 enum block_request_flag {
-    BLOCK_PIN = 1,     /* fill: keep it until it is unpinned or removed */
-    BLOCK_AHEAD = 2,   /* nobody waits for it yet: fetched after those that somebody waits for */
-    BLOCK_NO_FILL = 4, /* read: -ENODATA instead of fetching */
-    BLOCK_VERIFY = 8,  /* read: an earlier answer did not match its checksums: the worker looks at the chunks first */
-    BLOCK_LOAD = 64,   /* fill: cv load asks, not a reader */
+    BLOCK_PIN = 1,       /* fill: keep it until it is unpinned or removed */
+    BLOCK_AHEAD = 2,     /* nobody waits for it yet: fetched after those that somebody waits for */
+    BLOCK_NO_FILL = 4,   /* read: -ENODATA instead of fetching */
+    BLOCK_VERIFY = 8,    /* read: an earlier answer did not match its checksums: the worker looks at the chunks first */
+    BLOCK_LOAD = 64,     /* fill: cv load asks, not a reader */
+    BLOCK_WATCHES = 128, /* open */
+    BLOCK_GENERATIONS_WANTED = 256, /* open */
 };
+
+/* The table of generations that block_open gives: words of 32 bits in the host's order, none of them 0. */
+#define BLOCK_GENERATIONS       16384u
+#define BLOCK_GENERATIONS_BYTES (BLOCK_GENERATIONS * sizeof(uint32_t))
 
 /* block_space: how */
 enum block_space { BLOCK_ALLOCATE = 1, BLOCK_PUNCH = 2, BLOCK_ZERO = 3 };
@@ -27,7 +33,7 @@ enum block_release_flag {
 enum block_answer_flag {
     BLOCK_CRC_UNITS = 1, /* read: crcs of units instead of one of the data */
     BLOCK_SEGMENT = 2,   /* open: of a file many blocks share */
-    BLOCK_WHOLE = 4,     /* open: every byte of the block is readable, and stays so */
+    BLOCK_WHOLE = 4,     /* open: every byte of the block is readable */
 };
 
 /* blocks_check: verdicts. GIVEN_UP: written under a grant of an earlier incarnation that the master's state knows nothing of

@@ -53,6 +53,14 @@ int block_change_keeps_rest(const struct block *b, uint32_t offset, uint32_t end
     return 0;
 }
 
+uint64_t block_change_partly(const struct block *b, uint32_t offset, uint32_t end)
+{
+    uint64_t chunks = offset % BLOCK_CHUNK_BYTES ? 1ull << (offset / BLOCK_CHUNK_BYTES) : 0;
+    if (end % BLOCK_CHUNK_BYTES && end < b->length)
+        chunks |= 1ull << (end / BLOCK_CHUNK_BYTES);
+    return offset >= b->length ? chunks | block_change_short_tail(b, b->length) : chunks;
+}
+
 void block_change_claim(struct block_store *s, struct block *b, uint32_t offset, uint32_t end)
 {
     pthread_mutex_lock(&s->lock);

@@ -44,6 +44,9 @@ void block_change_cover(const struct block *b, uint32_t length, struct block_cha
  * Errors: -ENODATA content of the base has to be fetched; -CV_DATA_DAMAGED. */
 int block_change_keeps_rest(const struct block *b, uint32_t offset, uint32_t end);
 
+/* Chunks that keep some of their bytes and lose their CRCs when [offset, end) is replaced. Claimed, lock held. */
+uint64_t block_change_partly(const struct block *b, uint32_t offset, uint32_t end);
+
 /* Claim the block when no fill is in the way of a change of [offset, end). Lock not held, BLOCKING. */
 void block_change_claim(struct block_store *s, struct block *b, uint32_t offset, uint32_t end);
 

@@ -78,6 +78,10 @@ static int read_chunk(struct block_store *s, struct block *b, uint32_t chunk, bo
     r = block_file_use(s, f);
     if (r == 0) {
         uint64_t at = block_place_of(b, chunk * BLOCK_CHUNK_BYTES);
+        pthread_mutex_lock(&s->lock);
+        if (length)
+            block_trust_before_read(s, b, chunk * BLOCK_CHUNK_BYTES, length);
+        pthread_mutex_unlock(&s->lock);
         if (from_disk && length)
             (void)posix_fadvise(f->fd, (off_t)at, length, POSIX_FADV_DONTNEED);
         r = compare(f->fd, at, length, open ? NULL : crc, ret_short);
@@ -104,9 +108,9 @@ int block_check_chunk(struct block_store *s, struct block *b, uint32_t chunk)
         s->stats.damaged_chunks += !(b->damaged & bit);
         b->damaged |= bit;
         b->checked &= ~bit;
+        block_trust_announce(s, b);
         if (cut) /* what is written again makes the rest of it a hole */
-            list_for_each (e, &b->file->blocks)
-                list_entry(e, struct block, of_file)->checked = 0;
+            block_trust_withdraw_file(s, b->file);
     }
     pthread_mutex_unlock(&s->lock);
     if (r == -CV_DATA_DAMAGED)
@@ -126,6 +130,32 @@ int block_check_settle(struct block_store *s, struct block *b)
     return written ? -CV_DATA_DAMAGED : clean ? -ENODATA : 0;
 }
 
+int block_check_before_change(struct block_store *s, struct block *b, uint64_t chunks)
+{
+    pthread_mutex_lock(&s->lock);
+    chunks &= b->present & ~b->open;
+    pthread_mutex_unlock(&s->lock);
+    if (!chunks)
+        return 0;
+    struct block_file *f = b->file;
+    int r = block_file_use(s, f);
+    if (r < 0)
+        return r == -ENOENT ? -CV_DATA_DAMAGED : r;
+    pthread_mutex_lock(&s->lock);
+    block_trust_look_at_chunks(s, b, chunks);
+    uint64_t doubtful = chunks & ~b->checked & ~b->damaged;
+    block_file_unuse_locked(s, f);
+    pthread_mutex_unlock(&s->lock);
+    for (; doubtful && (r == 0 || r == -CV_DATA_DAMAGED); doubtful &= doubtful - 1)
+        r = block_check_chunk(s, b, (uint32_t)__builtin_ctzll(doubtful));
+    if (r < 0 && r != -CV_DATA_DAMAGED)
+        return r;
+    r = b->damaged & chunks ? block_check_settle(s, b) : 0;
+    if (r < 0 && r != -CV_DATA_DAMAGED && r != -ENODATA)
+        return r;
+    return b->damaged & chunks & b->written ? -CV_DATA_DAMAGED : b->damaged & chunks ? -ENODATA : 0;
+}
+
 int block_inspect(struct block_store *s, const struct block_key *key, uint32_t chunk)
 {
     struct block *b;
@@ -137,8 +167,12 @@ int block_inspect(struct block_store *s, const struct block_key *key, uint32_t c
         return r;
     if (b->exists && b->version == key->version && b->present & bit)
         r = read_chunk(s, b, chunk, true, &length, &cut);
-    if (r == -CV_DATA_DAMAGED && !(b->written & bit))
-        r = -ENODATA;
+    if (r == -CV_DATA_DAMAGED) {
+        pthread_mutex_lock(&s->lock);
+        block_trust_withdraw(s, b, bit);
+        r = b->written & bit ? r : -ENODATA;
+        pthread_mutex_unlock(&s->lock);
+    }
     block_give_back(s, b);
     return r < 0 ? r : (int)length;
 }
@@ -152,7 +186,7 @@ int block_discard(struct block_store *s, const struct block_key *key, uint64_t c
     if (b->exists && b->version == key->version) {
         pthread_mutex_lock(&s->lock);
         b->damaged |= chunks & b->present & ~b->written & ~b->open;
-        b->checked &= ~b->damaged;
+        block_trust_withdraw(s, b, b->damaged);
         pthread_mutex_unlock(&s->lock);
         r = block_check_settle(s, b);
     }

@@ -97,6 +97,11 @@ static struct block_change plan_begin(const struct block *b, const struct block_
             b->allocated > length) /* more may be lost, and a restart would count all allocated bytes as written */
             end_allocation_at(b, length, &x);
     }
+    if (x.opened & b->damaged) { /* the tail: without its CRC it would pass for good */
+        uint32_t end = min(length, b->length), start = end / BLOCK_CHUNK_BYTES * BLOCK_CHUNK_BYTES;
+        block_stretches_force(&x.torn, start, end);
+        block_stretches_force(&x.mended, start, end);
+    }
     x.length = length;
     return x;
 }
@@ -154,6 +159,16 @@ static int renew_bundled(struct block_store *s, struct block *b, const struct bl
     return 0;
 }
 
+/* The chunk in which the block is cut, or from which it grows. If it is damaged, plan_begin() tears it. */
+static int check_tail(struct block_store *s, struct block *b, uint32_t length)
+{
+    pthread_mutex_lock(&s->lock);
+    uint64_t tail = length != b->length ? block_change_short_tail(b, min(length, b->length)) : 0;
+    pthread_mutex_unlock(&s->lock);
+    int r = block_check_before_change(s, b, tail);
+    return r == -CV_DATA_DAMAGED || r == -ENODATA ? 0 : r;
+}
+
 static int begin(struct block_store *s, struct block *b, const struct block_grant *g)
 {
     pthread_mutex_lock(&s->lock);
@@ -169,6 +184,8 @@ static int begin(struct block_store *s, struct block *b, const struct block_gran
     r = drop_other(s, b, g);
     if (r == 0 && packed && b->packed)
         r = block_unpack(s, b, g->place.block_bytes);
+    if (r == 0)
+        r = check_tail(s, b, g->place.length);
     if (r < 0)
         return r;
     pthread_mutex_lock(&s->lock);
@@ -288,6 +305,7 @@ static int seal_chunks(struct block_store *s, struct block *b)
     b->present &= ~beyond;
     b->written &= ~beyond;
     b->checked |= open;
+    block_trust_announce(s, b); /* these are to be watched */
     b->allocated = 0;
     b->durable = b->length;
     b->mended = b->torn;

@@ -26,6 +26,14 @@ static uint64_t whole_chunks(const struct block *b, uint32_t offset, uint32_t en
     return last > first ? bits_run(first, last - first) : 0;
 }
 
+/* Those that are opened and keep some of their bytes. Lock held. */
+static uint64_t staying_chunks(const struct block *b, enum block_space how, uint32_t offset, uint32_t end)
+{
+    if (how != BLOCK_ALLOCATE)
+        return block_change_partly(b, offset, end);
+    return (block_chunks_of(offset, end) & ~b->written) | (end > b->length ? block_change_short_tail(b, b->length) : 0);
+}
+
 /* Chunks that change lose their CRCs, on disk, before the first byte does; what is allocated gets its chunks. Lock held.
  * Errors: as block_change_keeps_rest(). */
 static int plan(const struct block *b, enum block_space how, uint32_t offset, uint32_t end, struct block_change *x)
@@ -123,12 +131,17 @@ static int change_claimed(struct block_store *s, struct block *b, const struct b
         end = min(end, b->length);
     bool nothing = how == BLOCK_PUNCH && end <= offset;
     int r = block_write_allowed(b, key, epoch, offset, nothing ? offset + 1 : end);
-    if (r == 0 && !nothing)
-        r = plan(b, how, offset, end, &x);
+    uint64_t staying = r == 0 && !nothing ? staying_chunks(b, how, offset, end) : 0;
     pthread_mutex_unlock(&s->lock);
+    if (r == 0)
+        r = block_check_before_change(s, b, staying);
     if (r < 0 || nothing)
         return r;
-    r = block_change_reserve(s, b, &x); /* evicts, so before the file is in use */
+    pthread_mutex_lock(&s->lock);
+    r = plan(b, how, offset, end, &x);
+    pthread_mutex_unlock(&s->lock);
+    if (r == 0)
+        r = block_change_reserve(s, b, &x); /* evicts, so before the file is in use */
     if (r < 0)
         return r;
     struct block_file *f = b->file;

@@ -26,6 +26,9 @@ int block_presence(struct block_store *s, uint64_t inode, uint32_t index, struct
             .sealed = b->present & ~b->open & ~b->damaged,
             .open = b->open,
             .checked = b->checked & b->present & ~b->open & ~b->damaged,
+            .watch = block_trust_watches(s) ? b->checked : 0,
+            .slot = block_trust_slot(b),
+            .generation = s->generations[block_trust_slot(b)],
             .filling = b->filling,
             .damaged = b->damaged & b->written,
             .dirty = block_dirty(b),
@@ -148,6 +151,17 @@ static int find(struct block_store *s, const struct block_key *key, uint32_t off
     return 0;
 }
 
+/* A reader with checksums of its own needs no answer. It still brings in pages that others would trust, and one look for each chunk
+ * that it enters is enough for that. Lock held, but not all the time. */
+static bool is_still_good(struct block_store *s, struct block *b, uint32_t offset, uint32_t n, unsigned flags)
+{
+    bool checks = flags & BLOCK_READ_UNCHECKED, enters = (offset + n - 1) % BLOCK_CHUNK_BYTES < n;
+    uint64_t trusted = b->checked & bits_touched(offset, n, BLOCK_CHUNK_BYTES);
+    if (checks ? enters : trusted != 0)
+        block_trust_before_read(s, b, offset, n);
+    return checks || !(trusted & ~b->checked);
+}
+
 int block_read_begin(struct block_store *s, const struct block_key *key, uint32_t offset, uint32_t length,
                      unsigned flags, struct block_read *ret)
 {
@@ -155,10 +169,14 @@ int block_read_begin(struct block_store *s, const struct block_key *key, uint32_
         return -EINVAL;
     pthread_mutex_lock(&s->lock);
     int r = find(s, key, offset, length, flags, ret);
+    bool doubted = r == 0 && ret->length && !is_still_good(s, ret->block, offset, ret->length, flags);
+    r = doubted ? -CV_NOT_PREPARED : r;
     s->stats.hits += r == 0;
     s->stats.misses += r == -ENODATA;
     s->stats.prepares += r == -CV_NOT_PREPARED;
     pthread_mutex_unlock(&s->lock);
+    if (doubted)
+        block_read_end(s, ret);
     return r;
 }
 
@@ -209,8 +227,10 @@ int block_read_prepare(struct block_store *s, const struct block_key *key, uint3
     pthread_mutex_lock(&s->lock);
     bool here = b->exists && b->version == key->version;
     bool missing = here && b->file && b->file->missing;
-    if (missing)
+    if (missing) {
         b->damaged |= b->present;
+        block_trust_withdraw(s, b, b->damaged);
+    }
     pthread_mutex_unlock(&s->lock);
     if (b->lost)
         r = -CV_DATA_DAMAGED;

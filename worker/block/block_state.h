@@ -20,6 +20,7 @@
 
 #include <assert.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <string.h>
 
 #include "base/bits.h"
@@ -84,7 +85,7 @@ struct block {
     uint64_t inode, version, base_version, epoch;
     uint64_t present, open; /* chunks; open is part of present */
     uint64_t filling;       /* a fill owns them */
-    uint64_t checked;       /* sealed chunks verified (or made) since the block became resident */
+    uint64_t checked;       /* sealed chunks verified (or made), and still trusted: block_trust.c */
     uint64_t written;       /* content newer than base_version */
     uint64_t doubt;         /* sealed in a doubtful range */
     uint64_t damaged;       /* CRC mismatch: of present */
@@ -175,6 +176,11 @@ struct block_store {
     struct block_seg_writer bundle; /* that is being added to */
     uint32_t bundle_entries;
     uint64_t garbage_rows; /* in the index, or in a batch on its way there */
+
+    _Atomic uint32_t *generations; /* block_trust.c */
+    int generations_fd;
+    _Atomic enum block_verify verify;
+    bool sees_page_cache;
 
     int mark_fd;
     uint64_t mark_ns;                      /* when index.mark was written last */
@@ -600,6 +606,10 @@ int block_check_chunk(struct block_store *s, struct block *b, uint32_t chunk);
  * (-CV_DATA_DAMAGED). 0: there are none. BLOCKING. */
 int block_check_settle(struct block_store *s, struct block *b);
 
+/* These chunks of a claimed block are going to lose their CRCs and keep some of their bytes. Verify those that are not trusted,
+ * or the next CRC would make damage look good. Lock not held, BLOCKING. Errors: -CV_DATA_DAMAGED; -ENODATA one has to be fetched. */
+int block_check_before_change(struct block_store *s, struct block *b, uint64_t chunks);
+
 /* The CRCs of a sealed chunk from its row; packed: as it was when the lock was held last. BLOCKING, unless must_not_block.
  * Errors: -ENOENT there is no such row: the index is damaged if the block is claimed; else the chunk may be on its way out. */
 int block_check_row(struct block_store *s, const struct block *b, bool packed, uint32_t chunk, bool must_not_block,
@@ -607,3 +617,20 @@ int block_check_row(struct block_store *s, const struct block *b, bool packed, u
 
 /* Where in its file byte offset of the block lies. */
 uint64_t block_place_of(const struct block *b, uint32_t offset);
+
+/* ---- how long verified chunks are trusted (block_trust.c) ---- */
+
+int block_trust_init(struct block_store *s);
+void block_trust_fini(struct block_store *s);
+bool block_trust_watches(const struct block_store *s); /* does trust end when a page leaves the page cache? */
+uint32_t block_trust_slot(const struct block *b);
+
+/* Lock held. announce: clients have to ask about b again. withdraw: these chunks are to be verified again. */
+void block_trust_announce(struct block_store *s, const struct block *b);
+void block_trust_withdraw(struct block_store *s, struct block *b, uint64_t chunks);
+void block_trust_withdraw_file(struct block_store *s, struct block_file *f);
+
+/* Withdraw what has left the page cache: of these chunks; of these bytes and of what the kernel may read with them.
+ * b is held and its file in use. Lock held, but not while the kernel is asked. */
+void block_trust_look_at_chunks(struct block_store *s, struct block *b, uint64_t chunks);
+void block_trust_before_read(struct block_store *s, struct block *b, uint32_t offset, uint32_t n);

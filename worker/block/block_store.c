@@ -572,7 +572,7 @@ static struct block_store *make_store(const struct block_store_options *o)
     if (!s)
         return NULL;
     s->dir = BLOCK_DIR_NONE;
-    s->mark_fd = -1;
+    s->mark_fd = s->generations_fd = -1;
     s->options = *o;
     set_defaults(&s->options);
     s->size = s->capacity = o->dirs[0].capacity_bytes;
@@ -601,6 +601,8 @@ static int try_open(const struct block_store_options *o, struct block_dir *dir, 
     s->dir = *dir;
     s->group_works = block_io_sync_all_works(dir->fd);
     int r = make_tables(s);
+    if (r == 0)
+        r = block_trust_init(s);
     if (r == 0)
         r = open_index(s);
     if (r == 0 && s->failed)
@@ -670,6 +672,7 @@ struct block_store *block_store_free(struct block_store *s)
     }
     free_tables(s);
     block_index_free(s->index);
+    block_trust_fini(s);
     close_fd(s->mark_fd);
     block_dir_close(&s->dir);
     pthread_mutex_destroy(&s->evict_lock);

@@ -14,7 +14,7 @@
  * one offset, one length.
  *
  * Threads: every function may be called from any thread. Those marked BLOCKING do disk I/O (or wait for a thread
- * that does) and belong on an I/O thread. The others take one short lock, no system call, and answer
+ * that does) and belong on an I/O thread. The others take one short lock, never wait for the disk, and answer
  * -CV_NOT_PREPARED when the answer is not in memory: call the blocking function named beside them, then try again.
  * The store has no threads of its own: block_store_maintain() is to be called about once a second, block_store_flow() may be.
  *
@@ -188,16 +188,17 @@ int block_store_pin(struct block_store *s, uint64_t inode, bool pinned);
 
 /* ---- presence ---- */
 
-/* Bit c of each word stands for chunk c of the block. The same words in shared memory will tell local clients what
- * they may read from a descriptor: in an exported file bits of readable are only ever added. */
+/* Bit c of each word stands for chunk c of the block. In an exported file only damage takes bits from readable. */
 struct block_presence {
     uint64_t version;
     uint64_t file_id;  /* of its file; a different one later means the file was replaced. 0: none */
     uint32_t length;   /* bytes of the block known here */
     uint64_t readable; /* sealed or open, or known to be zeros: bytes are at their place */
     uint64_t sealed, open, filling;
-    uint64_t checked; /* of sealed: verified, or made, since the block became resident */
-    uint64_t damaged; /* written data whose CRC does not match: reads answer -CV_DATA_DAMAGED */
+    uint64_t checked;          /* of sealed: verified, or made, and not known to have left the page cache since */
+    uint64_t watch;            /* of checked: readers by descriptor have to see that they are still in the page cache */
+    uint32_t slot, generation; /* checked and watch hold while this word of block_store_generations() has this value */
+    uint64_t damaged;          /* written data whose CRC does not match: reads answer -CV_DATA_DAMAGED */
     uint64_t torn; /* with bytes that were lost in a power cut: these bytes answer -CV_DATA_DAMAGED; not in readable */
     bool dirty, packed, pinned;
 };
@@ -209,6 +210,10 @@ int block_presence(struct block_store *s, uint64_t inode, uint32_t index, struct
 int block_prepare(struct block_store *s, uint64_t inode, uint32_t index);
 
 /* ---- reading ---- */
+
+/* When sealed chunks are verified: docs/block-store.md. ALWAYS is DISK here; the worker does the rest. Any thread. */
+enum block_verify { VERIFY_DISK, VERIFY_ALWAYS, VERIFY_ONCE };
+void block_store_set_verify(struct block_store *s, enum block_verify verify);
 
 enum block_read_flags {
     BLOCK_READ_UNCHECKED = 1, /* the reader checks whole chunks itself against block_read_crcs(), or the file was
@@ -225,13 +230,16 @@ struct block_read {
     struct block_file *file;
 };
 
-/* Find length bytes from offset within the block. Sub-chunk readers get chunks verified once a residency.
+/* Find length bytes from offset within the block. What has left the page cache since it was verified is verified again.
  * A read at or beyond the block's length gets length 0; one that reaches into what a power cut tore ends before it. Fast.
  * Errors: -ENODATA the first chunk is absent in this version: fill it; -CV_NOT_PREPARED: block_read_prepare();
  * -CV_DATA_DAMAGED written data whose CRC does not match, or that was lost in a power cut. */
 int block_read_begin(struct block_store *s, const struct block_key *key, uint32_t offset, uint32_t length,
                      unsigned flags, struct block_read *ret);
 void block_read_end(struct block_store *s, struct block_read *r);
+
+/* Chunks of the block that r reads have left the page cache (gone), or may have: the kernel is asked about those. */
+void block_read_doubt(struct block_store *s, const struct block_read *r, uint64_t gone, uint64_t perhaps);
 
 /* Load, open and verify what block_read_begin() missed. A clean chunk that does not match its CRC is dropped, and
  * then -ENODATA says so. BLOCKING. Errors as block_read_begin(). */
@@ -250,7 +258,7 @@ int block_read_crcs(struct block_store *s, const struct block_key *key, uint32_t
  * Returns 0 it is fine; -ENODATA dropped; -CV_DATA_DAMAGED. */
 int block_read_verify(struct block_store *s, const struct block_key *key, uint32_t chunk);
 
-/* Read a chunk (below 64) from the disk and check it, without any consequence. Returns its bytes; 0: it is not here. BLOCKING.
+/* Read a chunk (below 64) from the disk and check it. Nothing is dropped, but the next reader verifies what is damaged. Returns its bytes; 0: it is not here. BLOCKING.
  * Errors: -ENODATA it is damaged and can be fetched again; -CV_DATA_DAMAGED it is damaged and was written. */
 int block_inspect(struct block_store *s, const struct block_key *key, uint32_t chunk);
 
@@ -258,6 +266,9 @@ int block_inspect(struct block_store *s, const struct block_key *key, uint32_t c
 int block_discard(struct block_store *s, const struct block_key *key, uint64_t chunks);
 
 /* ---- descriptors for local clients ---- */
+
+/* A descriptor of the table of generations (block_presence), which clients map. It is the store's. */
+int block_store_generations(const struct block_store *s);
 
 struct block_export {
     int fd;           /* read-only, the caller's to pass on and close */

@@ -122,6 +122,11 @@ int block_write_prepare(struct block_store *s, const struct block_key *key, uint
     pthread_mutex_lock(&s->lock);
     if (r == 0)
         r = block_write_allowed(b, key, epoch, offset, end);
+    uint64_t partly = r == 0 ? block_change_partly(b, offset, end) : 0;
+    pthread_mutex_unlock(&s->lock);
+    if (r == 0)
+        r = block_check_before_change(s, b, partly);
+    pthread_mutex_lock(&s->lock);
     if (r == 0)
         r = plan(b, offset, end, &x);
     pthread_mutex_unlock(&s->lock);

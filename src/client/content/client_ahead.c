@@ -132,7 +132,8 @@ static bool ask(struct client_inode *in, struct client_worker *w, uint32_t index
     struct rpc_client *conn = b ? client_worker_conn(w, true) : NULL;
     if (!conn)
         return false;
-    uint64_t there = b->ahead_chunks | (is_current(b) ? b->readable : 0), chunks = bits_run(first, count);
+    uint64_t there = b->ahead_chunks | (is_current(b) && client_trust_holds(b) ? b->readable : 0),
+             chunks = bits_run(first, count);
     if (!(chunks & ~there))
         return true;
     struct ahead_call *a = b->ahead_calls < bound(client_ahead_calls) ? calloc(1, sizeof(*a)) : NULL;

@@ -252,6 +252,7 @@ int client_block_open(struct client_block *b, struct client_local_call *c, uint6
         return r;
     struct msg_block_open m = {.have = have ? have->file : 0, .order = c->opening.order};
     client_block_desc(b->inode, b->index, &m.block);
+    client_trust_ask(b, c->worker, &m);
     c->version = m.block.version;
     c->epoch = m.block.epoch;
     c->valid = m.block.valid_length;
@@ -261,7 +262,7 @@ int client_block_open(struct client_block *b, struct client_local_call *c, uint6
 
 /* b is what the answer says from now on. */
 static int take_answer(struct client_block *b, const struct client_local_call *c, const struct msg_block_open_answer *a,
-                       struct client_backing *backing)
+                       struct client_backing *backing, int generations_fd)
 {
     struct client_inode *in = b->inode;
     bool same = b->map && b->map->backing == backing && b->fd_offset == a->fd_offset && b->length >= a->length;
@@ -269,8 +270,13 @@ static int take_answer(struct client_block *b, const struct client_local_call *c
     struct client_map *map = same ? b->map : map_new(backing, a->fd_offset, max(n, 1u));
     if (!map)
         return -ENOMEM;
-    struct stat st;
+    struct stat st = {0};
     uint64_t end = fstat(backing->fd, &st) == 0 ? (uint64_t)st.st_size : 0;
+    int r = client_trust_meet(c->worker, generations_fd, map, &st);
+    if (r < 0) {
+        client_map_unref(same ? NULL : map);
+        return r;
+    }
     if (a->flags & BLOCK_SEGMENT)
         end = min(end, a->fd_offset + a->length);
     struct client_map *old = same ? NULL : b->map;
@@ -284,6 +290,7 @@ static int take_answer(struct client_block *b, const struct client_local_call *c
     b->epoch = c->epoch;
     b->valid = c->valid;
     b->open = true;
+    client_trust_take(b, c->worker, a);
     pthread_rwlock_unlock(&in->lock);
     client_map_unref(old);
     return 0;
@@ -306,7 +313,7 @@ int client_block_opened(struct client_block *b, struct client_local_call *c, int
         client_opening_given(h, &c->opening, a.file, f->fd_count ? &f->fds[0] : &none, a.order == c->opening.order);
     if (!backing)
         return f->header.flags & FRAME_FDS ? -EMFILE : -CV_BAD_MESSAGE;
-    r = wanted ? take_answer(b, c, &a, backing) : 0;
+    r = wanted ? take_answer(b, c, &a, backing, f->fd_count > 1 ? f->fds[1] : -1) : 0;
     client_backing_unref(backing);
     return r;
 }

@@ -17,6 +17,7 @@
  *   where bytes come from:
  *      client_fetch.c     other hosts                          client_block.c     this host, by descriptor
  *      client_extent.c    written blocks and their owners      client_holds.c     descriptors that we hold
+ *      client_trust.c     are their bytes still verified?
  *      client_worker.c    the map of workers, connections      client_shared.c    memory shared with them
  *   state:
  *      client_writer.c    what we wrote                        client_times.c     when we wrote it
@@ -79,7 +80,10 @@ struct client_worker {
     uint64_t lost_since_ns;          /* since when connections to it fail; 0: the latest did not */
     struct client_holds holds;       /* its files that are open here */
     struct rpc_call release;
-    struct client_shared *shared; /* of the connection to its unix socket; NULL: none (yet) */
+    struct client_shared *shared;  /* of the connection to its unix socket; NULL: none (yet) */
+    _Atomic uint32_t *generations; /* its table, always at this address; NULL: it gave none yet */
+    bool has_generations;          /* of the process that runs now; otherwise the table is zeros */
+    bool shows_pages;              /* the kernel tells us which pages of its files are in memory */
     struct rpc_call memory_call;
     uint64_t memory_again_ns; /* not asked for before */
 };
@@ -324,6 +328,26 @@ void client_ahead_post(struct curvine_file *f);
 void client_ahead_job(struct loop_job *job);
 /* On the loop: begin to fetch what is not there of the window from here on. */
 void client_ahead_run(struct curvine_file *f, uint64_t from);
+
+/* ---- whether what a worker of this host has verified is still good ---- */
+
+/* Under the lock, or on the loop. holds: the worker has not taken back what it said of b. stayed: the bytes of this SEG_FILE have not
+ * left the page cache since. */
+static inline bool client_trust_holds(const struct client_block *b)
+{
+    return !b->trust.word || *b->trust.word == b->trust.generation;
+}
+bool client_trust_stayed(const struct client_inode *in, const struct client_seg *s, uint64_t now_ns);
+
+void client_trust_lose(struct client_inode *in,
+                       const struct client_seg *s); /* they have: the worker has to verify them */
+void client_trust_ask(struct client_block *b, const struct client_worker *w, struct msg_block_open *m);
+/* A block_open gave these descriptors. fd: the table's, or -1. Errors: -ENOMEM. */
+int client_trust_meet(struct client_worker *w, int fd, const struct client_map *map, const struct stat *file);
+void client_trust_take(struct client_block *b, const struct client_worker *w,
+                       const struct msg_block_open_answer *a); /* under the lock */
+void client_trust_reconnected(struct client_worker *w);        /* it may be another process */
+void client_trust_fini(struct client_worker *w);
 
 /* ---- memory shared with workers of this host ---- */
 

@@ -51,6 +51,14 @@ struct client_block {
     uint64_t fd_offset, readable;
     uint32_t length, valid; /* of the mapping; of the block, as the worker has heard it */
     _Atomic uint64_t file_end;
+    struct client_trust {
+        const _Atomic uint32_t *word; /* in the worker's table of generations; NULL: it has none */
+        uint32_t generation;          /* readable holds while the word has this value */
+        uint32_t end;                 /* of the bytes that the worker has */
+        uint64_t watch;               /* chunks that are verified only while they stay in the page cache */
+        uint64_t gone;                /* of them, found to have left: the worker is to be told */
+        _Atomic uint32_t seen[64];    /* of each chunk: client_trust.c */
+    } trust;
     uint64_t remote_until_ns; /* read like a block of another host */
     uint64_t verify_until_ns; /* its file did not have what it should: workers look at it before they answer */
 

@@ -11,7 +11,7 @@ static struct client_seg plan_file(const struct client_inode *in, struct client_
     const struct client_extent *written = client_extent_find(in, b->index);
     /* What others added since the open may have been lost in a power cut before it. Only the worker can tell that from a hole. */
     uint32_t length = written && !written->ours ? min(b->length, b->valid) : b->length;
-    if (chunk >= 64 || offset >= length)
+    if (chunk >= 64 || offset >= length || !client_trust_holds(b))
         return miss;
     while (end < 64 && b->readable & 1ull << end)
         end++;

@@ -206,6 +206,10 @@ static void read_go(struct client_io *io)
             client_block_distrust(in, s.block);
             continue;
         }
+        if (s.kind == SEG_FILE && !client_trust_stayed(in, &s, clock_ns())) {
+            client_trust_lose(in, &s);
+            continue;
+        }
         uint8_t *p = (uint8_t *)q->buffer + (io->position - q->offset);
         if (s.kind == SEG_ZEROS)
             memset(p, 0, s.n);

@@ -39,6 +39,7 @@ struct client_worker *client_worker_find(struct curvine *cv, uint64_t id)
 static void worker_free(struct client_worker *w)
 {
     client_shared_leave(w);
+    client_trust_fini(w);
     free(w->address);
     free(w->socket);
     client_holds_fini(&w->holds);
@@ -185,6 +186,8 @@ static void on_socket_state(struct rpc_client *c, int error, const struct msg_he
     if (error < 0) {
         w->socket_failed_until_ns = clock_ns() + SOCKET_AGAIN_MS * NS_PER_MS;
         client_shared_leave(w);
+    } else {
+        client_trust_reconnected(w);
     }
 }
 

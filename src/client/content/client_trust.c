@@ -1,0 +1,122 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * We read the files of a worker on this host without checksums, so only what that worker has verified. This ends in two ways:
+ *
+ *   - The worker finds damage, or sees pages leave the page cache. It changes the block's word in a table that we have mapped.
+ *   - A page leaves the page cache, and would come from the disk again. We ask the kernel before each read, and tell the worker.
+ *
+ * Either way the block is opened again, and the worker verifies what it has to (worker/block/block_trust.c).
+ */
+#include <errno.h>
+#include <sys/mman.h>
+
+#include "base/bits.h"
+#include "base/clock.h"
+#include "base/page_cache.h"
+#include "client/content/client_content.h"
+
+#define SMALL_BYTES (64u << 10) /* beside a smaller read, asking the kernel takes a notable time */
+#define SEEN_MS     10u
+
+/* ---- reading: any thread ---- */
+
+/* Is the part of [from, to) of the block that the file has in memory? */
+static bool has(const struct client_block *b, uint32_t from, uint32_t to)
+{
+    uint64_t at = b->fd_offset + from, end = min(b->fd_offset + min(to, b->trust.end), (uint64_t)b->file_end);
+    return at >= end || (b->map->p ? page_cache_has(b->map->p + from, end - at)
+                                   : page_cache_has_file(b->map->backing->fd, at, end - at));
+}
+
+/* Small reads that come thick and fast share one look at their whole chunk, for SEEN_MS. `seen` has the time of the last look, and in
+ * its lowest bit whether that was a look at the whole chunk. */
+static bool small_read_stayed(struct client_block *b, uint32_t offset, uint32_t n, uint64_t now_ns)
+{
+    uint32_t chunk = offset / CLIENT_FILL_BYTES, now = (uint32_t)(now_ns / NS_PER_MS) << 1;
+    uint32_t seen = atomic_load_explicit(&b->trust.seen[chunk], memory_order_relaxed);
+    bool recent = now - (seen & ~1u) < SEEN_MS << 1;
+    if (recent && seen & 1)
+        return true;
+    bool stayed =
+        recent ? has(b, chunk * CLIENT_FILL_BYTES, (chunk + 1) * CLIENT_FILL_BYTES) : has(b, offset, offset + n);
+    if (stayed)
+        atomic_store_explicit(&b->trust.seen[chunk], now | recent, memory_order_relaxed);
+    return stayed;
+}
+
+bool client_trust_stayed(const struct client_inode *in, const struct client_seg *s, uint64_t now_ns)
+{
+    struct client_block *b = client_block_find(in, s->block);
+    uint64_t chunks = bits_touched(s->offset, s->n, CLIENT_FILL_BYTES), watched = chunks & b->trust.watch;
+    if (watched == chunks && s->n < SMALL_BYTES && !(chunks & (chunks - 1)))
+        return small_read_stayed(b, s->offset, s->n, now_ns);
+    for (; watched; watched &= watched - 1) {
+        uint32_t start = (uint32_t)__builtin_ctzll(watched) * CLIENT_FILL_BYTES;
+        if (!has(b, max(start, s->offset), min(start + CLIENT_FILL_BYTES, s->offset + s->n)))
+            return false;
+    }
+    return true;
+}
+
+/* ---- on the loop ---- */
+
+void client_trust_lose(struct client_inode *in, const struct client_seg *s)
+{
+    struct client_block *b = client_block_find(in, s->block);
+    uint64_t chunks = bits_touched(s->offset, s->n, CLIENT_FILL_BYTES) & b->trust.watch;
+    pthread_rwlock_wrlock(&in->lock);
+    b->readable &= ~chunks;
+    b->trust.gone |= chunks;
+    pthread_rwlock_unlock(&in->lock);
+}
+
+/* If the call is lost, the next read finds the same again. */
+void client_trust_ask(struct client_block *b, const struct client_worker *w, struct msg_block_open *m)
+{
+    m->flags |= (w->shows_pages ? BLOCK_WATCHES : 0) | (w->has_generations ? 0 : BLOCK_GENERATIONS_WANTED);
+    m->gone = b->trust.gone;
+    b->trust.gone = 0;
+}
+
+/* Readers on other threads look at the table at any time, so a new one takes the place of the old. fd -1: zeros. */
+static int map_generations(struct client_worker *w, int fd)
+{
+    int how = (fd < 0 ? MAP_PRIVATE | MAP_ANONYMOUS : MAP_SHARED) | (w->generations ? MAP_FIXED : 0);
+    void *p = mmap((void *)w->generations, BLOCK_GENERATIONS_BYTES, PROT_READ, how, fd, 0);
+    if (p == MAP_FAILED)
+        return -ENOMEM;
+    w->generations = p;
+    w->has_generations = fd >= 0;
+    return 0;
+}
+
+int client_trust_meet(struct client_worker *w, int fd, const struct client_map *map, const struct stat *file)
+{
+    unsigned char there;
+    if (fd < 0 || w->has_generations)
+        return 0;
+    w->shows_pages = (geteuid() == 0 || geteuid() == file->st_uid) && map->start && mincore(map->start, 1, &there) == 0;
+    return map_generations(w, fd);
+}
+
+void client_trust_take(struct client_block *b, const struct client_worker *w, const struct msg_block_open_answer *a)
+{
+    bool known = w->has_generations && a->generation && a->slot < BLOCK_GENERATIONS;
+    b->trust.word = known ? &w->generations[a->slot] : NULL;
+    b->trust.generation = a->generation;
+    b->trust.end = a->length;
+    b->trust.watch = w->shows_pages ? a->watch : 0;
+    b->readable &= ~b->trust.gone; /* found while this call was under way */
+}
+
+void client_trust_reconnected(struct client_worker *w)
+{
+    if (w->has_generations)
+        (void)map_generations(w, -1);
+}
+
+void client_trust_fini(struct client_worker *w)
+{
+    if (w->generations)
+        munmap((void *)w->generations, BLOCK_GENERATIONS_BYTES);
+}

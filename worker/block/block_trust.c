@@ -1,0 +1,175 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * How long a verified chunk is trusted (`checked`): while all of it stays in the page cache, and nobody finds it damaged.
+ *
+ * The kernel does not tell when it evicts a page, so readers ask before they read. A read from the disk makes the kernel read ahead,
+ * and those pages would look as if they had stayed. So the chunks that follow are looked at first.
+ *
+ * Clients of this host read by descriptor. They map a table of generations: a block's word changes whenever what they were told
+ * about it is no longer true. Blocks share words, which costs only a question.
+ */
+#include "worker/block/block_state.h"
+
+#include <fcntl.h>
+#include <linux/magic.h>
+#include <sys/mman.h>
+#include <sys/vfs.h>
+
+#include "base/hash.h"
+#include "base/log.h"
+#include "base/page_cache.h"
+#include "base/random.h"
+
+#define AHEAD_CHUNKS 16 /* more than kernels read ahead */
+
+/* ---- the table ---- */
+
+static bool sees_page_cache(const struct block_store *s)
+{
+    struct statfs fs;
+    char byte;
+    if (fstatfs(s->dir.fd, &fs) == 0 && fs.f_type == TMPFS_MAGIC) /* no disk, and holes have no pages */
+        return false;
+    int fd cleanup(closep) = openat(s->dir.fd, "identity", O_RDONLY | O_CLOEXEC);
+    if (fd >= 0 && pread(fd, &byte, 1, 0) == 1 && page_cache_has_file(fd, 0, 1))
+        return true;
+    log_warn(0,
+             "mincore(2) does not show the page cache of '%s', so data is verified only once. "
+             "To verify every read, set worker.verify=always",
+             s->options.dirs[0].path);
+    return false;
+}
+
+int block_trust_init(struct block_store *s)
+{
+    s->generations_fd = memfd_create("cv-worker-generations", MFD_CLOEXEC | MFD_ALLOW_SEALING);
+    if (s->generations_fd < 0 || ftruncate(s->generations_fd, BLOCK_GENERATIONS_BYTES) < 0)
+        return -errno;
+    void *p = mmap(NULL, BLOCK_GENERATIONS_BYTES, PROT_READ | PROT_WRITE, MAP_SHARED, s->generations_fd, 0);
+    if (p == MAP_FAILED)
+        return -errno;
+    s->generations = p;
+    if (fcntl(s->generations_fd, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_FUTURE_WRITE | F_SEAL_SEAL) < 0)
+        return -errno;
+    uint32_t first = (uint32_t)random_u64() | 1; /* never 0, and not what an earlier process had */
+    for (uint32_t i = 0; i < BLOCK_GENERATIONS; i++)
+        s->generations[i] = first;
+    s->sees_page_cache = sees_page_cache(s);
+    return 0;
+}
+
+void block_trust_fini(struct block_store *s)
+{
+    if (s->generations)
+        munmap((void *)s->generations, BLOCK_GENERATIONS_BYTES);
+    close_fd(s->generations_fd);
+}
+
+int block_store_generations(const struct block_store *s)
+{
+    return s->generations_fd;
+}
+
+uint32_t block_trust_slot(const struct block *b)
+{
+    return (uint32_t)((hash_u64(b->inode) + b->index) % BLOCK_GENERATIONS);
+}
+
+void block_trust_announce(struct block_store *s, const struct block *b)
+{
+    s->generations[block_trust_slot(b)] += 2;
+}
+
+void block_store_set_verify(struct block_store *s, enum block_verify verify)
+{
+    if (atomic_exchange(&s->verify, verify) != verify)
+        for (uint32_t i = 0; i < BLOCK_GENERATIONS; i++)
+            s->generations[i] += 2;
+}
+
+/* ---- withdrawing ---- */
+
+bool block_trust_watches(const struct block_store *s)
+{
+    return s->sees_page_cache && s->verify != VERIFY_ONCE;
+}
+
+void block_trust_withdraw(struct block_store *s, struct block *b, uint64_t chunks)
+{
+    if (b->checked & chunks)
+        block_trust_announce(s, b);
+    b->checked &= ~chunks;
+}
+
+void block_trust_withdraw_file(struct block_store *s, struct block_file *f)
+{
+    list_for_each (e, &f->blocks)
+        block_trust_withdraw(s, list_entry(e, struct block, of_file), ~0ull);
+}
+
+/* Lock held, but not while the kernel is asked. */
+static bool is_in_memory(struct block_store *s, int fd, uint64_t at, uint32_t n)
+{
+    pthread_mutex_unlock(&s->lock);
+    bool has = page_cache_has_file(fd, at, n);
+    pthread_mutex_lock(&s->lock);
+    return has;
+}
+
+static void look(struct block_store *s, struct block *b, uint32_t offset, uint32_t n)
+{
+    const struct block_file *f = b->file;
+    for (uint32_t at = offset, to; block_trust_watches(s) && b->file == f && at < min(offset + n, b->length); at = to) {
+        uint32_t c = at / BLOCK_CHUNK_BYTES;
+        to = min(min((c + 1) * BLOCK_CHUNK_BYTES, offset + n), b->length);
+        if (b->checked >> c & 1 && !is_in_memory(s, f->fd, block_place_of(b, at), to - at))
+            block_trust_withdraw(s, b, 1ull << c);
+    }
+}
+
+void block_trust_look_at_chunks(struct block_store *s, struct block *b, uint64_t chunks)
+{
+    for (const struct block_file *f = b->file; chunks && b->file == f; chunks &= chunks - 1)
+        look(s, b, (uint32_t)__builtin_ctzll(chunks) * BLOCK_CHUNK_BYTES, BLOCK_CHUNK_BYTES);
+}
+
+/* In a backing file, from this chunk of this block on. */
+static void look_ahead(struct block_store *s, const struct block_file *f, uint32_t index, uint32_t chunk)
+{
+    const uint32_t per_block = (1u << f->shift) / BLOCK_CHUNK_BYTES;
+    for (uint32_t i = chunk; i < chunk + AHEAD_CHUNKS; i++) {
+        struct block *b = block_find(s, f->key, index + i / per_block);
+        if (!b || b->loading || b->file != f)
+            continue;
+        b->refs++;
+        block_trust_look_at_chunks(s, b, 1ull << i % per_block);
+        block_unhold_locked(s, b);
+    }
+}
+
+void block_trust_before_read(struct block_store *s, struct block *b, uint32_t offset, uint32_t n)
+{
+    struct block_file *f = b->file;
+    if (!block_trust_watches(s))
+        return;
+    bool in_memory = is_in_memory(s, f->fd, block_place_of(b, offset), n);
+    if (f->type != BLOCK_FILE_BACKING) {
+        if (!in_memory) /* its neighbours are too many to look at, and quickly verified */
+            block_trust_withdraw_file(s, f);
+        return;
+    }
+    if (!in_memory && b->file == f)
+        look(s, b, offset, n);
+    /* What is in memory and not verified may have been read ahead, and then the kernel goes on with that. */
+    if (!in_memory || bits_touched(offset, n, BLOCK_CHUNK_BYTES) & ~b->checked & ~b->open)
+        look_ahead(s, f, b->index, (offset + n - 1) / BLOCK_CHUNK_BYTES + 1);
+}
+
+void block_read_doubt(struct block_store *s, const struct block_read *r, uint64_t gone, uint64_t perhaps)
+{
+    pthread_mutex_lock(&s->lock);
+    block_trust_withdraw(s, r->block, gone);
+    if (r->block->file == r->file)
+        block_trust_look_at_chunks(s, r->block, perhaps);
+    pthread_mutex_unlock(&s->lock);
+}
