@@ -171,6 +171,7 @@ union meta_answer {
     struct msg_writeback_take_answer writeback_take;
     struct msg_writeback_report_answer writeback_report;
     struct msg_writeback_wait_answer writeback_wait;
+    struct msg_writeback_room_answer writeback_room;
     struct msg_writeback_status_answer writeback_status;
     struct msg_writeback_list_answer writeback_list;
     struct msg_origin_answer origin;

@@ -266,6 +266,7 @@ void cut_put(struct run *u, struct meta_inode *i, struct cut *c)
     i->base_bytes = min(i->base_bytes, c->size);
     content_changed(u, i);
     writeback_written(u, i);
+    writeback_failed(u, i, false); /* whoever sets the size knows what the file has */
     if (c->capability)
         put_no_capability(u, i);
     put_op(u, REDO_truncate, i->id, c->size, epoch_unused ? 0 : i->epoch);

@@ -71,6 +71,7 @@ enum meta_once { META_FREE, META_ONCE, META_ONCE_MAYBE, META_ONCE_ADMIN, META_HE
     OP(writeback_take,    SCRIBE, HEADLESS)       \
     OP(writeback_report,  SCRIBE, HEADLESS)       \
     OP(writeback_wait,    SCRIBE, ONCE_ADMIN)     \
+    OP(writeback_room,    SCRIBE, FREE)           \
     OP(writeback_status,  READ,   FREE)           \
     OP(writeback_list,    READ,   FREE)           \
     OP(writeback_control, SCRIBE, ONCE_ADMIN)     \

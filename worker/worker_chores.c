@@ -10,10 +10,14 @@
 #include "base/log.h"
 #include "wire/data_flags.h"
 #include "worker/worker_exports.h"
+#include "worker/worker_maintenance.h"
 
 #define SESSIONS_EVERY 4   /* heartbeats */
 #define SWEEP_EVERY    200 /* heartbeats between the ends and beginnings of sweeps */
 #define SESSIONS_MAX   1024
+#define SHORT_BYTES    (128ull << 20) /* with less room, or less than SHORT_SHARE of the cache, writers may be waiting */
+#define SHORT_SHARE    16
+#define ROOM_REST      4 /* times as long as a sweep for room took */
 #define PAGE           512
 #define ASK_MS         10000
 
@@ -38,9 +42,11 @@ struct worker_chores {
     int found;
     uint32_t dropped, given_up;
     bool sweeping, asking_blocks;
-    uint32_t sweeping_in; /* incarnation the sweep began in */
-    bool hurries;         /* it looks for deleted files, whose space writers may need */
-    bool unfinished;      /* something of it could not be done as told */
+    uint32_t sweeping_in;           /* incarnation the sweep began in */
+    bool hurries;                   /* it looks for deleted files, whose space writers may need */
+    bool for_room;                  /* it only looks for written blocks that another worker has uploaded */
+    uint32_t began_beat, room_beat; /* when it began; no sweep for room begins before */
+    bool unfinished;                /* something of it could not be done as told */
 
     void (*stopped)(void *arg);
     void *stopped_arg;
@@ -126,10 +132,25 @@ static bool is_urgent(const struct worker_chores *c)
 static void begin_sweep(struct worker_chores *c)
 {
     c->sweeping = true;
-    c->unfinished = false;
+    c->unfinished = c->for_room = false;
     c->hurries = c->core->drops_missed;
     c->core->drops_missed = false;
     c->sweeping_in = c->core->incarnation;
+    c->cursor = (struct block_cursor){0};
+}
+
+/* Only the worker that uploads a file hears at once that it is saved. */
+static bool is_short_of_room(const struct worker_chores *c)
+{
+    uint64_t little = max(c->core->dir.capacity_bytes / SHORT_SHARE, (uint64_t)SHORT_BYTES);
+    return c->core->dirty_bytes && worker_maintenance_room(c->core) < little;
+}
+
+static void begin_sweep_for_room(struct worker_chores *c)
+{
+    c->sweeping = c->for_room = c->hurries = true;
+    c->unfinished = true; /* it does not count as a check of all blocks */
+    c->began_beat = c->beats;
     c->cursor = (struct block_cursor){0};
 }
 
@@ -138,7 +159,10 @@ static void page_over(struct worker_chores *c, bool go_on)
     c->asking_blocks = false;
     if (!go_on) {
         c->sweeping = false;
-        c->rest = SWEEP_EVERY;
+        if (c->for_room)
+            c->room_beat = c->beats + ROOM_REST * (c->beats - c->began_beat);
+        else
+            c->rest = SWEEP_EVERY;
     }
     if (c->stopped)
         stopped_when_quiet(c);
@@ -182,7 +206,7 @@ static int drop_work(void *arg)
     c->dropped = c->given_up = 0;
     for (int i = 0; i < c->found; i++) {
         enum block_verdict verdict = c->verdicts[i];
-        if (verdict == BLOCK_KEEP)
+        if (verdict == BLOCK_KEEP || (c->for_room && verdict != BLOCK_SAVED))
             continue;
         int r = carry_out(c, &c->page[i], verdict);
         if (r < 0 && r != -ESTALE && r != -CV_BUSY)
@@ -221,7 +245,16 @@ static void blocks_answered(struct worker_call *call, int result, const struct r
 static int page_work(void *arg)
 {
     struct worker_chores *c = arg;
-    return block_store_list(c->core->store, &c->cursor, c->page, PAGE);
+    for (;;) {
+        int n = block_store_list(c->core->store, &c->cursor, c->page, PAGE), written = 0;
+        if (n <= 0 || !c->for_room)
+            return n;
+        for (int i = 0; i < n; i++)
+            if (c->page[i].dirty)
+                c->page[written++] = c->page[i];
+        if (written)
+            return written;
+    }
 }
 
 static void page_done(struct io_op *op, int result)
@@ -267,6 +300,11 @@ void worker_chores_beat(struct worker_chores *c)
         ask_sessions(c);
     if (!c->sweeping && (c->rest == 0 || --c->rest == 0 || is_urgent(c) || c->core->drops_missed))
         begin_sweep(c);
+    if (c->beats >= c->room_beat && is_short_of_room(c)) {
+        if (!c->sweeping)
+            begin_sweep_for_room(c);
+        c->hurries = true;
+    }
     if (c->sweeping && !c->asking_blocks)
         next_page(c);
 }

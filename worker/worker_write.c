@@ -33,7 +33,12 @@ static int room_soon(const struct worker_request *q, int r)
 
 static int change_work(struct worker_request *q)
 {
-    return room_soon(q, q->change(q));
+    int r = q->change(q);
+    /* The file may have been uploaded to make room for this. Only an upload gives a base a version above 1. */
+    if (r == -CV_NO_SPACE && q->block.base_version > 1 &&
+        block_store_outdate(q->net->core->store, q->block.inode, q->block.base_version) == 0)
+        r = q->change(q);
+    return room_soon(q, r);
 }
 
 static void change_ended(struct worker_request *q, int r)

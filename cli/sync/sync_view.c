@@ -126,6 +126,8 @@ const char *sync_hint(uint32_t error)
     case EACCES:
     case EPERM:
     case CV_AUTH_FAILED: return "give keys that may write: cv mount update PATH --param-file FILE, then cv sync retry";
+    case CV_WRITE_FAILED:
+        return "write the file again or remove it; upload it as it is: cv sync retry --overwrite PATH";
     case ENOSPC: return "make room in the store, then cv sync retry";
     case EILSEQ:
     case EINVAL:

@@ -142,7 +142,7 @@ static bool attachment_allows(const struct run *u, uint32_t attachment)
     const struct registry_row *k = registry_find(&u->m->attachments, attachment);
     return !read_only(u, attachment) && !(k && meta_attachment_ack(&k->attachment) == ATTACHMENT_ACK_QUORUM) &&
            max_staleness_ns(u, attachment) == UINT64_MAX && !is_cached(u, attachment) &&
-           !writeback_attr_flags(u, attachment) && !writeback_delays_open(u, attachment, O_WRONLY);
+           !writeback_attr_flags(u, attachment) && !writeback_may_delay(u, attachment);
 }
 
 static bool may_claim(const struct telling *t, const struct meta_inode *d)

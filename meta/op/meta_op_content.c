@@ -203,9 +203,10 @@ int op_write_grant(struct run *u)
         return -EBADF;
     if (h && h->yielded)
         return -CV_STALE_EPOCH;
-    if (u->dry)
-        return 0;
-    if (writeback_pushes_back(u, &g.inode) && own_may_refuse(u, &g.inode))
+    r = writeback_pushes_back(u, &g.inode);
+    if (r < 0 || u->dry)
+        return r;
+    if (r && own_may_refuse(u, &g.inode))
         return -CV_TOO_MUCH_UNSAVED;
     uint64_t from = handle_granted(&u->m->sessions, msg->inode, u->q->caller.session);
     for (uint32_t k = 0; k < g.count; k++) {
@@ -403,6 +404,8 @@ static void commit_put(struct run *u, struct meta_inode *i, const struct msg_wri
     u->m->now.bytes += size - i->size;
     i->size = size;
     writeback_written(u, i);
+    if (msg->failure)
+        writeback_failed(u, i, msg->failure == COMMIT_FAILED);
     put_inode(u, i);
     put_op(u, REDO_write_commit, i->id, size, v);
 }

@@ -98,10 +98,10 @@ int op_open(struct run *u)
         r = check_open(u, &i, msg->flags & ~(uint32_t)O_CREAT);
     if (r == 0)
         r = see_opening(u, &i, msg->flags, &cut, &a->layout);
-    if (r < 0 || u->dry)
-        return r;
-    if (writeback_delays_open(u, i.attachment, msg->flags))
-        return -CV_TOO_MUCH_UNSAVED;
+    if (r == 0)
+        r = writeback_delays_open(u, i.attachment, msg->flags);
+    if (r != 0 || u->dry)
+        return r > 0 ? -CV_TOO_MUCH_UNSAVED : r;
     r = open_existing(u, &i, msg->flags, &cut, &a->handle, &a->layout);
     if (r < 0)
         return r;
@@ -158,9 +158,11 @@ int op_create(struct run *u)
         r = check_open(u, &i, msg->flags | O_CREAT);
     if (r == 0 && exists)
         r = see_opening(u, &i, msg->flags, &cut, &a->layout);
+    if (r == 0)
+        r = writeback_delays_open(u, dir.attachment, msg->flags);
     if (r < 0 || u->dry)
         return r;
-    if (writeback_delays_open(u, dir.attachment, msg->flags) && own_may_refuse(u, &dir))
+    if (r && own_may_refuse(u, &dir))
         return -CV_TOO_MUCH_UNSAVED;
     if (exists) {
         r = open_existing(u, &i, msg->flags, &cut, &a->handle, &a->layout);

@@ -22,7 +22,8 @@ uint32_t writeback_attr_flags(const struct run *u, uint32_t attachment); /* ATTR
 
 /* Call these before put_inode(i). They do nothing outside of such an attachment. */
 void writeback_made(struct run *u, struct meta_inode *i, struct text name);
-void writeback_written(struct run *u, struct meta_inode *i); /* with its new size */
+void writeback_written(struct run *u, struct meta_inode *i);             /* with its new size */
+void writeback_failed(struct run *u, struct meta_inode *i, bool failed); /* after that: is a failed write not mended? */
 void writeback_attributes(struct run *u, struct meta_inode *i);
 /* It loses its name, and gets new_name unless that is empty. See first; key must stay until the inode is put. */
 int writeback_see_leaving(struct run *u, struct meta_inode *i, char key[META_ORIGIN_KEY_MAX]);
@@ -46,9 +47,11 @@ int writeback_keeps_orphan(struct run *u, struct meta_inode *i);
 uint32_t writeback_leftovers(const struct run *u, const struct meta_inode *i, uint8_t key[META_KEY_MAX]);
 
 /* Is too much unsaved? While uploads make progress, opening for writing waits as long as it takes. Otherwise the first write waits,
- * until its deadline. */
-bool writeback_delays_open(const struct run *u, uint32_t attachment, uint32_t flags);
-bool writeback_pushes_back(const struct run *u, const struct meta_inode *i);
+ * until its deadline. Files that are open for writing do not count: no waiting saves them. 1 or 0; errors of see_*, so call them
+ * in the dry run, too. */
+int writeback_delays_open(struct run *u, uint32_t attachment, uint32_t flags);
+int writeback_pushes_back(struct run *u, const struct meta_inode *i);
+bool writeback_may_delay(const struct run *u, uint32_t attachment); /* by the tally alone */
 /* May a step be changing its object now? */
 bool writeback_is_busy(const struct meta_inode *i);
 

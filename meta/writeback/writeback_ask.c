@@ -168,6 +168,8 @@ static int retry(struct run *u, const struct msg_writeback_control *msg)
         return r == -ENOENT ? 0 : r;
     if (!is_callers(&t))
         return -EPERM;
+    if (msg->command == WRITEBACK_RETRY_OVERWRITE && t.row.error == CV_WRITE_FAILED)
+        t.inode.writeback_flags &= ~(uint32_t)MARK_FAILED;
     return hurry(&t, msg->command == WRITEBACK_RETRY_OVERWRITE && t.row.conflict ? MARK_OVERWRITE : 0);
 }
 

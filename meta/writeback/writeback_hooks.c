@@ -6,6 +6,7 @@
 #include "wire/meta_flags.h"
 
 #define UPLOADING_NS (10000 * WRITEBACK_MS) /* since a worker last reported progress */
+#define BACKLOG_MAX  128u                   /* inodes that are looked at */
 
 uint32_t writeback_attr_flags(const struct run *u, uint32_t attachment)
 {
@@ -63,6 +64,17 @@ void writeback_written(struct run *u, struct meta_inode *i)
     const struct meta_inode before = *i;
     queue(u, i, 0);
     i->writeback_bytes = i->size;
+    writeback_account(u, &before, i);
+}
+
+void writeback_failed(struct run *u, struct meta_inode *i, bool failed)
+{
+    const struct meta_inode before = *i;
+    if (!i->writeback_due_ns || !writeback_has_place(u, i) || failed == !!(i->writeback_flags & MARK_FAILED))
+        return;
+    i->writeback_flags ^= MARK_FAILED;
+    if (!failed && !writeback_is_busy(i))
+        i->writeback_due_ns = min(i->writeback_due_ns, u->now_ns);
     writeback_account(u, &before, i);
 }
 
@@ -181,25 +193,90 @@ static bool is_uploading(const struct run *u, const struct registry_row *attachm
     return attachment->hint_ns && u->now_ns < attachment->hint_ns + UPLOADING_NS;
 }
 
-/* Clients of the first release do not know how to wait. */
-bool writeback_delays_open(const struct run *u, uint32_t attachment, uint32_t flags)
+static int backlog_count(struct run *u, uint64_t inode, bool counts, struct writeback_backlog *b)
 {
-    if ((flags & O_ACCMODE) == O_RDONLY || !writeback_is_on(u, attachment))
+    struct meta_inode i;
+    struct meta_writeback_row row = {0};
+    int r = see_inode(u, inode, &i);
+    if (r == 0 && writeback_is_busy(&i))
+        r = writeback_row_see(u, &i, &row);
+    if (r < 0)
+        return r;
+    b->done_bytes += row.done_bytes;
+    bool open = writeback_has_writers(u, &i), blocked = i.writeback_flags & MARK_BLOCKED;
+    if (!counts || i.writeback_flags & MARK_SAVED || !(open || blocked))
+        return 0;
+    b->coming -= min(b->coming, i.writeback_bytes);
+    b->open += open ? i.writeback_bytes : 0;
+    if (!blocked && i.writeback_flags & MARK_SPILLS && i.writeback_flags & (MARK_FULL | MARK_BUSY))
+        b->spilling += i.writeback_bytes;
+    return 0;
+}
+
+int writeback_backlog_see(struct run *u, uint32_t attachment, uint64_t but, struct writeback_backlog *ret)
+{
+    struct writeback_backlog b = {.coming = writeback_tally(u, attachment).pending_bytes};
+    struct writeback_place due[BACKLOG_MAX];
+    struct meta_inode i = {0};
+    uint32_t mark = see_mark(u);
+    int r = but ? see_inode(u, but, &i) : 0;
+    if (r == 0 && i.attachment == attachment && !(i.writeback_flags & MARK_SAVED))
+        b.coming -= min(b.coming, i.writeback_bytes);
+    const struct writeback_place from = {registry_find(&u->m->tallies, attachment)->hint_ns >> 24 << 24, 0};
+    int count = writeback_lane_see(u, attachment, LANE_DUE, from, BACKLOG_MAX, due);
+    int missing = count < 0 ? count : r == -CV_NOT_PREPARED ? r : 0;
+    for (int n = 0; n < count; n++) { /* a damaged inode counts as coming */
+        see_release(u, mark);
+        if (backlog_count(u, due[n].b, due[n].b != but, &b) == -CV_NOT_PREPARED)
+            missing = -CV_NOT_PREPARED;
+    }
+    see_release(u, mark);
+    *ret = b;
+    return missing;
+}
+
+static uint64_t unsaved_max(const struct run *u, const struct registry_row *attachment)
+{
+    return min(attachment->writeback.max_dirty_bytes, u->m->cache_bytes ? u->m->cache_bytes / 2 : UINT64_MAX);
+}
+
+/* A dry run does not know the time. */
+bool writeback_may_delay(const struct run *u, uint32_t attachment)
+{
+    if (!writeback_is_on(u, attachment))
         return false;
     const struct registry_row *k = registry_find(&u->m->attachments, attachment);
-    uint64_t most = min(k->writeback.max_dirty_bytes, u->m->cache_bytes ? u->m->cache_bytes / 2 : UINT64_MAX);
-    return is_uploading(u, k) && writeback_tally(u, attachment).pending_bytes >= most &&
-           notice_hearing(u, u->q->caller.session) != HEARS_NEVER;
+    const struct meta_writeback_tally tally = writeback_tally(u, attachment);
+    return tally.pending_bytes >= unsaved_max(u, k) && !writeback_paused(u, &tally) && (u->dry || is_uploading(u, k));
+}
+
+/* Clients of the first release do not know how to wait. A logged change only makes its mount give the directory back. */
+int writeback_delays_open(struct run *u, uint32_t attachment, uint32_t flags)
+{
+    struct writeback_backlog b;
+    if ((flags & O_ACCMODE) == O_RDONLY || !writeback_may_delay(u, attachment))
+        return 0;
+    int r = u->logged ? 0 : writeback_backlog_see(u, attachment, 0, &b);
+    if (r < 0 || u->dry || notice_hearing(u, u->q->caller.session) == HEARS_NEVER)
+        return r;
+    const struct registry_row *k = registry_find(&u->m->attachments, attachment);
+    uint64_t all = writeback_tally(u, attachment).pending_bytes;
+    return u->logged || b.coming >= unsaved_max(u, k) || all - min(all, b.open) >= k->writeback.max_dirty_bytes;
 }
 
 /* Only a file that has no written blocks yet waits. The others must be able to finish, or nothing would be uploaded. */
-bool writeback_pushes_back(const struct run *u, const struct meta_inode *i)
+int writeback_pushes_back(struct run *u, const struct meta_inode *i)
 {
+    struct writeback_backlog b = {0};
     if (i->flags & INODE_HAS_EXTENTS || !writeback_has_place(u, i))
-        return false;
+        return 0;
     const struct registry_row *k = registry_find(&u->m->attachments, i->attachment);
     uint64_t all = writeback_tally(u, i->attachment).pending_bytes;
-    return !is_uploading(u, k) && all - min(all, i->writeback_bytes) >= k->writeback.max_dirty_bytes;
+    all -= min(all, i->writeback_bytes);
+    if (all < k->writeback.max_dirty_bytes || (!u->dry && is_uploading(u, k)))
+        return 0;
+    int r = u->logged ? 0 : writeback_backlog_see(u, i->attachment, i->id, &b);
+    return r < 0 || u->dry ? r : all - min(all, b.open) >= k->writeback.max_dirty_bytes;
 }
 
 void meta_set_cache_bytes(struct meta *m, uint64_t bytes)

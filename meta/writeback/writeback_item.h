@@ -2,7 +2,7 @@
 /*
  * Inside write-back. Each line calls those below it:
  *
- *      writeback_first.c    changes of names that go to the store first
+ *      writeback_first.c    changes of names that go to the store first                 writeback_room.c    writers in a full cache
  *      writeback_take.c     gives steps to workers      writeback_report.c  records their outcomes      writeback_ask.c  users' questions
  *      writeback_spread.c   renamed directories         writeback_content.c what a task reads; written blocks become clean
  *      writeback_intent.c   begins and ends intents     writeback_tree.c    looks below a directory with an intent
@@ -43,16 +43,19 @@ enum writeback_lane {
 
 /* writeback_flags of an inode row */
 enum writeback_mark {
-    MARK_ATTRIBUTES = 1,  /* the object has other ones */
-    MARK_BUSY = 2,        /* its row has a step */
-    MARK_BLOCKED = 4,     /* its row has an error */
-    MARK_IN_THE_WAY = 8,  /* another inode waits for one of its keys */
-    MARK_SPREADING = 16,  /* a directory with a row in LANE_MOVE */
-    MARK_CARRIED = 32,    /* a directory above it was renamed */
-    MARK_SAVED = 64,      /* nothing differs, but it is still open for writing */
-    MARK_URGENT = 128,    /* somebody waits for it */
-    MARK_OVERWRITE = 256, /* cv sync retry --overwrite */
-    MARK_TOO_DEEP = 512,  /* a directory that keeps its key, since a key below it is too long to record */
+    MARK_ATTRIBUTES = 1,   /* the object has other ones */
+    MARK_BUSY = 2,         /* its row has a step */
+    MARK_BLOCKED = 4,      /* its row has an error */
+    MARK_IN_THE_WAY = 8,   /* another inode waits for one of its keys */
+    MARK_SPREADING = 16,   /* a directory with a row in LANE_MOVE */
+    MARK_CARRIED = 32,     /* a directory above it was renamed */
+    MARK_SAVED = 64,       /* nothing differs, but it is still open for writing */
+    MARK_URGENT = 128,     /* somebody waits for it */
+    MARK_OVERWRITE = 256,  /* cv sync retry --overwrite */
+    MARK_TOO_DEEP = 512,   /* a directory that keeps its key, since a key below it is too long to record */
+    MARK_FULL = 1 << 24,   /* its writer holds still until it is uploaded: writeback_room.c */
+    MARK_SPILLS = 1 << 25, /* that has happened since it was opened */
+    MARK_FAILED = 1 << 26, /* a write to it failed */
     /* With writeback_goes_first() only. */
     MARK_INTENT = 1024,  /* its row has one */
     MARK_SAME = 2048,    /* its step writes nothing that its object lacks */
@@ -165,6 +168,14 @@ uint8_t writeback_paused(const struct run *u,
 void writeback_account(struct run *u, const struct meta_inode *before, const struct meta_inode *after);
 
 /* --- writeback_hooks.c --- */
+/* Unsaved bytes of an attachment, but for one inode. Only the head of the queue is looked at: the rest counts as coming. */
+struct writeback_backlog {
+    uint64_t coming;     /* will be cache soon */
+    uint64_t open;       /* wait for their writers */
+    uint64_t spilling;   /* of those: will be cache soon all the same */
+    uint64_t done_bytes; /* by the steps that run, that of the one inode too */
+};
+int writeback_backlog_see(struct run *u, uint32_t attachment, uint64_t but, struct writeback_backlog *ret);
 bool writeback_has_place(const struct run *u, const struct meta_inode *i);
 void writeback_mark(struct run *u, struct meta_inode *i, uint32_t marks);
 /* Its path has changed at this time. Its ufs_at is a whole key, or empty. */
@@ -179,6 +190,7 @@ enum writeback_action {
     ACTION_CHECK,    /* find out whether that step happened */
     ACTION_SAVED,    /* wait for the last close */
     ACTION_BLOCK,    /* the path is too long */
+    ACTION_REFUSE,   /* a write to it failed */
     ACTION_KEEP,     /* it has no name, but somebody reads its object: it leaves the queue and keeps its claim */
     ACTION_DROP,     /* forget the unfinished delete in the row */
     ACTION_WITHDRAW, /* its intent is over */
@@ -195,6 +207,8 @@ struct writeback_plan {
 };
 /* Changes nothing. */
 int writeback_decide(struct writeback_item *t, struct writeback_plan *ret);
+/* Can it be uploaded to its staging key now? Its object would become its spare. */
+bool writeback_may_stage(struct writeback_item *t);
 /* Has the store done all that its intent asks for? This does not look below a directory. */
 bool writeback_intent_is_met(struct writeback_item *t);
 

@@ -194,6 +194,11 @@ static bool waits_for_close(const struct writeback_item *t)
            t->u->now_ns < i->writeback_since_ns + t->attachment->writeback.max_dirty_age_ms * WRITEBACK_MS;
 }
 
+bool writeback_may_stage(struct writeback_item *t)
+{
+    return !t->row.intent && (!t->row.spare_key.n || is_staged(t));
+}
+
 static int decide_named(struct writeback_item *t, struct writeback_plan *p)
 {
     const struct meta_inode *i = &t->inode;
@@ -201,10 +206,17 @@ static int decide_named(struct writeback_item *t, struct writeback_plan *p)
     if (placed && !unsaved && !(i->writeback_flags & MARK_ATTRIBUTES))
         return act(p, i->flags & INODE_DIRTY && may_be_written(t) ? ACTION_SAVED : ACTION_FINISH);
     bool awaited = t->row.intent || (writeback_goes_first(t->u, i->attachment) && t->at.key.n && !placed);
-    if (unsaved && !awaited && waits_for_close(t)) {
+    bool full = unsaved && i->writeback_flags & MARK_FULL && writeback_has_writers(t->u, i);
+    if (full && writeback_may_stage(t))
+        return begin(p, WRITEBACK_UPLOAD, writeback_item_staging(t));
+    bool spilled = i->writeback_flags & MARK_SPILLS && is_staged(t); /* that object is only its beginning */
+    awaited &= !spilled || t->row.intent || t->below_intent;
+    if ((unsaved || spilled) && !awaited && !full && waits_for_close(t)) {
         p->due_ns = t->u->now_ns + WRITEBACK_DELAY_NS;
         return wait_or_make_way(t, p, ACTION_WAIT);
     }
+    if ((unsaved || spilled) && i->writeback_flags & MARK_FAILED)
+        return wait_or_make_way(t, p, ACTION_REFUSE);
     bool large = unsaved && i->size >= WRITEBACK_LARGE_BYTES, owns = placed || t->row.spare_key.n || t->row.partner;
     if (large && !owns && i->writeback_flags & MARK_CARRIED && !is_staged(t) && !is_cached(t->u, i->attachment))
         return begin(p, WRITEBACK_UPLOAD, writeback_item_staging(t)); /* the directory's files appear together */

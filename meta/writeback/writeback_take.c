@@ -94,7 +94,7 @@ static void step_begin(struct take *k)
     if (k->plan.step != WRITEBACK_DELETE)
         i->writeback_flags = (i->writeback_flags & ~(uint32_t)(MARK_ATTRIBUTES | MARK_SAME)) | (same ? MARK_SAME : 0);
     if (k->plan.step == WRITEBACK_UPLOAD)
-        i->writeback_flags &= ~(uint32_t)MARK_URGENT;
+        i->writeback_flags &= ~(uint32_t)(MARK_URGENT | MARK_FULL);
 }
 
 static int step_describe(struct take *k)
@@ -204,6 +204,11 @@ static void postpone(struct take *k)
         t->row.error = ENAMETOOLONG;
         t->row.message = TEXT("the path is too long for a key: rename it, or a directory above it");
         return writeback_item_put(t, now + TOO_LONG_NS, true);
+    case ACTION_REFUSE:
+        t->row.error = CV_WRITE_FAILED;
+        t->row.message = TEXT("a write to this file failed, so it may be incomplete");
+        return writeback_item_put(t, max(k->plan.due_ns, now + WRITEBACK_DELAY_NS),
+                                  !(t->before.writeback_flags & MARK_BLOCKED));
     case ACTION_DROP: t->row.step = 0; return writeback_item_hurry(t);
     case ACTION_WITHDRAW: return writeback_intent_withdraw(t, overwrites_partner(t) ? &k->partner : NULL);
     case ACTION_KEEP: return writeback_item_put(t, 0, true);
@@ -232,6 +237,8 @@ static int take_one(struct take *k, uint64_t inode)
         r = writeback_item_reserve(k->u, 0);
     if (r < 0)
         return r == -ENOENT || r == -CV_BAD_FORMAT ? PASSED : r; /* one damaged inode does not stop the others */
+    if (k->item.row.error == CV_WRITE_FAILED)                    /* the plan says whether that still holds */
+        writeback_item_forget_errors(&k->item);
     if (k->plan.step)
         return give_step(k);
     if (k->plan.action == ACTION_FINISH)

@@ -75,6 +75,8 @@ enum layout_flag {
 
 /* write_commit.valid */
 enum commit_valid { COMMIT_SIZE = 1, COMMIT_MTIME = 2, COMMIT_LENGTHS = 4, COMMIT_INLINE = 8, COMMIT_CLOSE = 16 };
+/* write_commit.failure. FAILED: a write failed, and the writer has not made it again. MENDED: since the last FAILED, it has. */
+enum commit_failure { COMMIT_FAILED = 1, COMMIT_MENDED };
 #define COMMIT_LENGTHS_MAX 1024u /* blocks one write_commit may name */
 
 /* attachment.mode */

@@ -30,6 +30,20 @@ enum writeback_wait_flag {
     WRITEBACK_HURRY = 1, /* with the first question: save it now, even if it is open or blocked */
 };
 
+enum writeback_asker {
+    ASKER_WAITS,   /* for other files only */
+    ASKER_WILLING, /* the upload of its own file would help it */
+    ASKER_IDLE,    /* and may begin: all that it wrote is committed, and it writes no more without a new grant */
+};
+
+enum writeback_outlook {
+    OUTLOOK_NONE,    /* no attachment writes back */
+    OUTLOOK_PAST,    /* no upload will make room, but workers may not have heard of the last ones yet */
+    OUTLOOK_OTHERS,  /* uploads of other files will */
+    OUTLOOK_OWN,     /* the upload of this file will */
+    OUTLOOK_SPILLED, /* it has */
+};
+
 enum writeback_pause { WRITEBACK_PAUSED = 1, WRITEBACK_RESTORED };
 
 enum writeback_command {
@@ -37,7 +51,7 @@ enum writeback_command {
     WRITEBACK_RESUME,
     WRITEBACK_SAVE_OPEN,       /* upload the files that are open for writing, as they are now */
     WRITEBACK_RETRY,           /* inode */
-    WRITEBACK_RETRY_OVERWRITE, /* inode: ours replaces the object of another program */
+    WRITEBACK_RETRY_OVERWRITE, /* inode: ours replaces the object of another program, or goes although a write failed */
 };
 
 enum writeback_state { WRITEBACK_WAITING = 1, WRITEBACK_OPEN, WRITEBACK_ACTIVE, WRITEBACK_BLOCKED };

@@ -74,6 +74,7 @@ static bool is_load(enum master_op op)
     case MASTER_OP_job_list:
     case MASTER_OP_writeback_take:
     case MASTER_OP_writeback_wait:
+    case MASTER_OP_writeback_room:
     case MASTER_OP_record_list: return false;
     default: return op < MASTER_OP_leader;
     }

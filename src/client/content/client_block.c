@@ -361,6 +361,13 @@ void client_blocks_let_go(struct curvine *cv)
     client_backings_sweep(cv);
 }
 
+void client_blocks_let_go_of(struct client_inode *in)
+{
+    for (uint32_t i = 0; i < in->block_count; i++)
+        if (in->blocks[i]->map)
+            let_go(in->blocks[i]);
+}
+
 static void on_filled(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct client_block *b = container_of(call, struct client_block, call.rpc);

@@ -234,6 +234,7 @@ void client_commit_start(struct client_inode *in, uint64_t closing)
         .atime_ns = in->layout.times.atime_ns,
         .known_mtime_ns = in->layout.times.told_mtime_ns,
         .ctime_ns = in->layout.times.ctime_ns,
+        .failure = in->writer.failure,
         .lengths = wire_list_of(&list, c->count),
     };
     c->handle = q.handle;

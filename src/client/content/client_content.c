@@ -177,7 +177,9 @@ static void tick_inode(struct client_inode *in, uint64_t now)
     client_turn_tick(in);
     if (in->layout.missed)
         client_layout_want(in, 0, UINT64_MAX);
-    if (client_inode_dirty(in) && now >= in->writer.dirty_since_ns + COMMIT_AFTER_MS * NS_PER_MS) {
+    client_uploads_tick(in, now);
+    if (client_inode_dirty(in) && !in->writer.full.spilling &&
+        now >= in->writer.dirty_since_ns + COMMIT_AFTER_MS * NS_PER_MS) {
         client_commit_start(in, 0);
         if (!in->writer.dirty_since_ns)
             in->writer.dirty_since_ns = now;

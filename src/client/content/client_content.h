@@ -9,6 +9,7 @@
  *      client_truncate.c  setting the size                     client_read.c      READ
  *      client_attr.c      attributes of files being written
  *   what they share:
+ *      client_uploads.c   waiting for uploads to make room
  *      client_turn.c      turns of several writers             client_gather.c    writes that are answered early
  *      client_commit.c    telling the master what we wrote     client_ahead.c     read-ahead
  *      client_piece.c     grants; writes on their way          client_plan.c      where the next bytes are
@@ -95,6 +96,8 @@ struct client_content {
         bool asking;
         uint64_t answered_ns, bytes;
         uint64_t ample_until_ns, tight_until_ns; /* by what workers said lately */
+        uint64_t no_uploads_until_ns;            /* by what the master said lately */
+        uint64_t progress, progress_ns;          /* of the uploads, and when it was new to us */
     } room;                                      /* client_room.c */
     struct curvine *cv;
     const struct client_inode_ops *ops;
@@ -188,6 +191,8 @@ void client_io_cancel(struct client_io *io);
 /* What was written is lost. As with a local file, each open file is told once, by the next fsync, or flush of a writer;
  * who opens it later only if nobody was told yet. */
 void client_error(struct client_inode *in, int error);
+/* A write of [from, to) has ended with this result. A file is not uploaded while one has failed and was not made again. */
+void client_note_written(struct client_inode *in, uint64_t from, uint64_t to, int result);
 void client_error_told(struct curvine_file *f); /* it learns, or learned, of the newest */
 
 /* The answer of an OPEN or CREATE has come. Errors: -ENOMEM, -CV_BAD_MESSAGE. */
@@ -213,6 +218,7 @@ bool client_extent_taken(const struct client_inode *in, const struct client_exte
                          bool granted);
 int client_extent_put(struct client_inode *in, const struct rec_extent *e, bool granted);
 void client_extents_drop(struct client_inode *in, const struct rec_layout *l, uint32_t first, uint32_t end);
+void client_extents_drop_saved(struct client_inode *in);           /* those that are older than the base */
 bool client_layout_ready(struct client_inode *in, uint32_t block); /* known, and not too old */
 void client_layout_want(struct client_inode *in, uint32_t block, uint64_t deadline_ns);
 static inline void client_layout_expire(struct client_inode *in)
@@ -272,6 +278,7 @@ void client_blocks_free(struct client_inode *in);
 /* Close descriptors that nobody uses and tell their workers. Returns whether some are open, or a worker is still to be told. */
 bool client_backings_sweep(struct curvine *cv);
 void client_blocks_let_go(struct curvine *cv); /* nothing is read through a descriptor until it is opened again */
+void client_blocks_let_go_of(struct client_inode *in);
 
 /* ---- blocks of other hosts ---- */
 struct client_fetch {
@@ -399,6 +406,12 @@ int client_piece_of_data(struct client_io *io, uint64_t at, const uint8_t *data,
 int client_piece_of_space(struct client_io *io, uint64_t at, uint64_t n, enum block_space how, uint32_t *ret);
 void client_pieces_send(struct client_inode *in);
 void client_pieces_cancel(struct client_io *io);
+bool client_pieces_under_way(const struct client_inode *in);
+void client_pieces_extend(struct client_inode *in,
+                          uint64_t conversion_deadline_ns); /* the deadlines of their writes have moved */
+void client_uploads_tick(struct client_inode *in, uint64_t now_ns);
+/* A piece has found no room, first at refused_ns. Is it to try again, since uploads may make some? may_spill: struct client_full. */
+bool client_room_awaits_uploads(struct client_inode *in, uint64_t refused_ns, bool may_spill);
 
 void client_room_seen(struct curvine *cv, uint64_t bytes); /* a worker has so much */
 bool client_room_is_ample(const struct curvine *cv);

@@ -125,6 +125,15 @@ void client_extents_drop(struct client_inode *in, const struct rec_layout *l, ui
     in->layout.extent_count = to;
 }
 
+void client_extents_drop_saved(struct client_inode *in)
+{
+    uint32_t to = 0;
+    for (uint32_t i = 0; i < in->layout.extent_count; i++)
+        if (in->layout.extents[i].version > in->layout.base_version)
+            in->layout.extents[to++] = in->layout.extents[i];
+    in->layout.extent_count = to;
+}
+
 uint32_t client_base_length(const struct client_inode *in, uint32_t block)
 {
     uint64_t start = (uint64_t)block << in->layout.shift;

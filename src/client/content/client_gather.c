@@ -83,6 +83,7 @@ void client_gather_drop(struct client_inode *in, int error)
         log_warn(error, "the last %llu bytes written to inode %llu are lost",
                  (unsigned long long)(client_size(in) - in->layout.size), (unsigned long long)in->inode);
         client_error(in, error);
+        client_note_written(in, in->layout.size, client_size(in), error);
         g->file->gather_error = error;
     }
     g->end = 0;

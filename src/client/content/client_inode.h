@@ -131,6 +131,21 @@ struct client_gather {
     bool last_try;             /* the file is being released */
 };
 
+/* Pieces have found no room: client_uploads.c. */
+struct client_full {
+    uint64_t since_ns;              /* 0: they have not, or one has found some since, or none is left */
+    uint64_t hope_ns;               /* they keep trying until then */
+    uint64_t settled_ns;            /* by then the uploads of other files have made their room */
+    uint64_t asked_ns, answered_ns; /* when the last question was asked; and the last one that has its answer */
+    uint64_t progress;
+    bool asking;
+    bool may_spill;      /* the upload of this file would help them */
+    bool spilling;       /* nothing is sent, and the tick commits nothing */
+    bool committing;     /* spilling, and no piece is on its way any more */
+    uint64_t generation; /* the dirty_generation then */
+    bool spilled;        /* and nothing was written since */
+};
+
 /* Why fsync has to reach a worker. The stronger reason counts. */
 enum client_unsynced {
     UNSYNCED_NOTHING,
@@ -160,6 +175,9 @@ struct client_writer {
     bool converting;
     struct client_turn turn;
     struct client_gather gather;
+    struct client_full full;
+    uint64_t failed_from, failed_to; /* writes of these bytes failed, and were not made again */
+    uint8_t failure;                 /* enum commit_failure: what commits say of that */
 
     /* commits: client_commit.c */
     struct list drain_waiting;  /* client_io: until earlier writes are acknowledged */

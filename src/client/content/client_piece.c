@@ -52,6 +52,7 @@ struct client_piece {
     int result;
     uint64_t deadline_ns, version, epoch;
     uint64_t refused; /* epoch that the worker took for an old one */
+    uint64_t full_ns; /* when it first found no room; 0: never */
     uint64_t avoid;   /* a worker that was gone or full in this round; 0: none */
     struct loop_timer timer;
     struct piece_send sends[CLIENT_REPLICAS_MAX];
@@ -92,12 +93,36 @@ static void pause_ungranted(struct client_inode *in, uint32_t first, uint32_t co
     }
 }
 
+/* The last try comes before the deadline, so that the write ends with its cause. */
+static bool awaits_uploads(struct client_piece *p)
+{
+    p->full_ns = p->full_ns ?: clock_ns();
+    bool may_spill = p->io && (!p->how || p->how == BLOCK_PUNCH); /* an upload would take back what is allocated */
+    return client_room_awaits_uploads(p->in, p->full_ns, may_spill) &&
+           clock_ns() + 2 * PAUSE_MAX_MS * NS_PER_MS < p->deadline_ns;
+}
+
+/* No worker has room for a new block. Does a piece wait for that, or was it only asked for ahead? */
+static bool grant_awaits_uploads(const struct client_inode *in)
+{
+    list_for_each (e, &in->writer.pieces) {
+        struct client_piece *p = list_entry(e, struct client_piece, link);
+        if (p->block - in->writer.grant_first < in->writer.grant_count)
+            return awaits_uploads(p);
+    }
+    return false;
+}
+
 static int take_grant(struct client_inode *in, const struct msg_write_grant_answer *a)
 {
     int r = 0;
     pthread_rwlock_wrlock(&in->lock);
     if (a->layout.block_shift && in->layout.extent_count == 0)
         in->layout.shift = a->layout.block_shift;
+    if (in->layout.base_version != a->layout.base_version) {
+        in->layout.base_version = a->layout.base_version;
+        client_extents_drop_saved(in);
+    }
     rec_for_each (extent, e, &a->layout.extents) {
         const struct client_extent *old = client_extent_find(in, e.block);
         bool ours = old && old->ours && !client_extent_taken(in, old, &e, true);
@@ -111,7 +136,6 @@ static int take_grant(struct client_inode *in, const struct msg_write_grant_answ
             x->carried = carried;
         }
     }
-    in->layout.base_version = a->layout.base_version;
     in->layout.base_bytes = a->layout.base_bytes;
     in->layout.flags = a->layout.flags;
     pthread_rwlock_unlock(&in->lock);
@@ -148,7 +172,7 @@ static void on_grant(struct client_master_call *m, int result)
         fail_ungranted(in, in->writer.grant_first, 1, -CV_BAD_MESSAGE);
     } else if (in->cv->state != CLIENT_CLOSING &&
                ((result == -CV_NO_WORKER && !client_nobody_takes(in->cv)) || result == -CV_TOO_MUCH_UNSAVED ||
-                (result == -CV_NO_SPACE && client_room_comes(in->cv)))) {
+                (result == -CV_NO_SPACE && (grant_awaits_uploads(in) || client_room_comes(in->cv))))) {
         in->writer.grant_next = 0;
         pause_ungranted(in, in->writer.grant_first, in->writer.grant_count, result);
     } else {
@@ -253,6 +277,8 @@ static void piece_end(struct client_piece *p, int result)
         if (io && !io->gathered)
             client_times_written(io);
         client_dirty(in);
+        in->writer.full.spilled = false;
+        in->writer.full.since_ns = in->writer.full.spilling ? in->writer.full.since_ns : 0;
         if (e)
             e->written = in->writer.dirty_generation;
     }
@@ -367,7 +393,7 @@ static void on_sent(struct rpc_call *call, int result, const struct rpc_frame *f
         client_room_seen(p->in->cv, m.room);
     if (result == -CV_NO_SPACE ? may_find_room_elsewhere(p) : client_worker_error(result) && result != -CV_BUSY)
         p->avoid = s->worker->id;
-    else if (result == -CV_NO_SPACE && client_room_comes(p->in->cv))
+    else if (result == -CV_NO_SPACE && (awaits_uploads(p) || client_room_comes(p->in->cv)))
         result = -CV_BUSY;
     if (result < 0 && (!p->result || result == -CV_STALE_EPOCH))
         p->result = result;
@@ -486,6 +512,8 @@ static bool overlaps_earlier(const struct client_inode *in, const struct client_
 void client_pieces_send(struct client_inode *in)
 {
     struct client_content *c = in->cv->content;
+    if (in->writer.full.spilling)
+        return;
     list_for_each_safe (e, &in->writer.pieces) {
         struct client_piece *p = list_entry(e, struct client_piece, link);
         if (p->state != PIECE_NEW || overlaps_earlier(in, p))
@@ -501,6 +529,22 @@ void client_pieces_send(struct client_inode *in)
             return;
         }
         send_piece(p, x);
+    }
+}
+
+bool client_pieces_under_way(const struct client_inode *in)
+{
+    list_for_each (e, &in->writer.pieces)
+        if (list_entry(e, struct client_piece, link)->state == PIECE_SENT)
+            return true;
+    return false;
+}
+
+void client_pieces_extend(struct client_inode *in, uint64_t conversion_deadline_ns)
+{
+    list_for_each (e, &in->writer.pieces) {
+        struct client_piece *p = list_entry(e, struct client_piece, link);
+        p->deadline_ns = max(p->deadline_ns, p->io ? p->io->deadline_ns : conversion_deadline_ns);
     }
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Room in the cache. After a refused write, files that we deleted may still give room back. We also ask the master to
- * take room from the trash.
+ * take room from the trash. Uploads may make some, too: client_uploads.c.
  */
 #include <stdlib.h>
 #include <unistd.h>
@@ -52,6 +52,17 @@ bool client_room_comes(struct curvine *cv)
     if (!room->asking && since_ms >= ASK_AGAIN_MS)
         ask(cv, since_ms < DELETED_MS);
     return room->asking || (cv->deleted_ns && now - cv->deleted_ns < DELETED_MS * NS_PER_MS);
+}
+
+bool client_room_awaits_uploads(struct client_inode *in, uint64_t refused_ns, bool may_spill)
+{
+    struct client_full *f = &in->writer.full;
+    uint64_t now = clock_ns();
+    if (now < in->cv->content->room.no_uploads_until_ns)
+        return false;
+    f->since_ns = f->since_ns ?: now;
+    f->may_spill = may_spill;
+    return f->answered_ns < refused_ns || f->asking || f->spilling || now < f->hope_ns;
 }
 
 void client_room_seen(struct curvine *cv, uint64_t bytes)

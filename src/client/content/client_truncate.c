@@ -62,6 +62,7 @@ void client_truncated(struct client_inode *in, const struct curvine_attr *attr, 
             list_entry(e, struct curvine_file, link)->gather_error = 0;
     in->layout.generation++;
     in->writer.inline_dirty = false;
+    in->writer.failure = 0;
     in->writer.committed_generation = in->writer.dirty_generation;
     pthread_rwlock_wrlock(&in->lock);
     for (uint32_t i = 0; i < in->layout.extent_count; i++) {

@@ -13,9 +13,19 @@
 #include "base/error.h"
 #include "client/content/client_content.h"
 
+static bool appends(const struct curvine_request *q)
+{
+    return q->flags == CURVINE_WRITE_AS_OPENED ? q->file->flags & O_APPEND : q->flags == CURVINE_WRITE_AT_END;
+}
+
 static void write_end(struct client_io *io)
 {
     struct client_inode *in = io->inode;
+    if (io->request->op == CURVINE_WRITE && io->end) { /* it had its place */
+        uint64_t from = io->end - io->request->value.n;
+        bool goes_on_later = io->error && appends(io->request); /* after what has arrived of it */
+        client_note_written(in, goes_on_later ? max(from, (uint64_t)in->layout.size) : from, io->end, io->error);
+    }
     list_remove(&io->order);
     io->cv->content->writes--;
     if (list_empty(&in->writer.writes))
@@ -49,8 +59,7 @@ static int place_write(struct client_io *io)
     struct curvine_request *q = io->request;
     if (in->layout.flags & LAYOUT_READ_ONLY)
         return -EROFS;
-    bool append = q->flags == CURVINE_WRITE_AS_OPENED ? q->file->flags & O_APPEND : q->flags == CURVINE_WRITE_AT_END;
-    uint64_t at = append ? max(in->writer.size_next, (uint64_t)in->layout.size) : q->offset;
+    uint64_t at = appends(q) ? max(in->writer.size_next, (uint64_t)in->layout.size) : q->offset;
     if (at > (uint64_t)INT64_MAX - q->value.n || (at + q->value.n) >> in->layout.shift >= UINT32_MAX)
         return -EFBIG;
     io->position = at;

@@ -9,6 +9,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/error.h"
 #include "client/content/client_content.h"
 
 void client_dirty(struct client_inode *in)
@@ -33,6 +34,26 @@ void client_error(struct client_inode *in, int error)
     in->writer.error = error;
     in->writer.error_count++;
     in->writer.error_told = false;
+}
+
+void client_note_written(struct client_inode *in, uint64_t from, uint64_t to, int result)
+{
+    struct client_writer *w = &in->writer;
+    bool has_failed = w->failure == COMMIT_FAILED;
+    if (result == 0 && has_failed && from <= w->failed_from && w->failed_from < to) {
+        w->failed_from = to;
+        if (to < w->failed_to)
+            return;
+        w->failure = COMMIT_MENDED;
+        client_dirty(in);
+    }
+    /* The writer has given it up itself, or another one has taken the file. */
+    if (result == 0 || result == -CV_CANCELLED || cv_error_errno(result) == ESTALE || !in->layout.attachment)
+        return;
+    w->failed_from = has_failed ? min(w->failed_from, from) : from;
+    w->failed_to = has_failed ? max(w->failed_to, to) : to;
+    w->failure = COMMIT_FAILED;
+    client_dirty(in);
 }
 
 void client_error_told(struct curvine_file *f)

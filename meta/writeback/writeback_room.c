@@ -1,0 +1,109 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A writer has found the cache full, and asks whether uploads will make room.
+ *
+ * If no other file will, its own *spills*: while the writer holds still, what it has written is uploaded to a staging key and becomes
+ * cache. The file goes on from there like one that was opened in the bucket. So it can grow beyond the cache, and still appears
+ * whole under its name.
+ *
+ *      WILLING --> OWN     IDLE --> MARK_FULL --> upload --> IDLE --> extent rows go --> SPILLED
+ *
+ * The rows go only within a request of the idle writer. At any other time workers may have bytes that it has not committed.
+ */
+#include "meta/op/meta_op.h"
+#include "meta/writeback/writeback_item.h"
+
+#define LITTLE_SHARE 16 /* the writer does not wait for uploads that are so much smaller than its own file */
+
+static int see_others(struct run *u, uint64_t inode, struct writeback_backlog *sum)
+{
+    struct msg_writeback_room_answer *a = &u->q->answer.writeback_room;
+    a->outlook = OUTLOOK_NONE;
+    a->progress = 0;
+    for (uint32_t n = 0; n < u->m->attachments.count; n++) {
+        uint32_t attachment = (uint32_t)u->m->attachments.rows[n]->id;
+        if (!writeback_is_on(u, attachment))
+            continue;
+        const struct meta_writeback_tally tally = writeback_tally(u, attachment);
+        struct writeback_backlog b = {0};
+        int r = writeback_paused(u, &tally) ? 0 : writeback_backlog_see(u, attachment, inode, &b);
+        if (r < 0)
+            return r;
+        sum->coming += b.coming;
+        sum->spilling += b.spilling;
+        a->progress += tally.uploaded + tally.sent_bytes + b.done_bytes;
+        a->outlook = OUTLOOK_PAST;
+    }
+    a->outlook = sum->coming || sum->spilling ? OUTLOOK_OTHERS : a->outlook;
+    return 0;
+}
+
+static bool may_spill(const struct run *u, const struct meta_inode *i)
+{
+    const struct meta_writeback_tally tally = writeback_tally(u, i->attachment);
+    bool alone = write_handle(u, u->q->message.writeback_room.handle, i->id) &&
+                 !handle_shared(&u->m->sessions, i->id, u->q->caller.session) && !u->m->sessions.untold;
+    return alone && i->nlink && i->writeback_due_ns && writeback_is_on(u, i->attachment) &&
+           !writeback_paused(u, &tally) && i->size >= WRITEBACK_LARGE_BYTES &&
+           (i->flags & (INODE_HAS_EXTENTS | INODE_HAS_INLINE)) == INODE_HAS_EXTENTS;
+}
+
+static int ask_for_upload(struct writeback_item *t)
+{
+    if (t->row.step || t->inode.writeback_flags & MARK_FULL)
+        return 0;
+    int r = writeback_item_reserve(t->u, 0);
+    if (r < 0)
+        return r;
+    t->inode.writeback_flags |= MARK_FULL | MARK_SPILLS;
+    if (t->at.key.n && text_equal(t->at.key, t->path)) /* it is going to be a spare */
+        writeback_claim(t->u, &t->inode, t->at.key);
+    writeback_item_hurry(t);
+    return 0;
+}
+
+/* Workers hear of it as of any upload that another worker made. */
+static int make_clean(struct writeback_item *t, struct wire_list blocks)
+{
+    int r = writeback_item_reserve(t->u, blocks.count);
+    if (r < 0)
+        return r;
+    writeback_clean_put(t, blocks);
+    writeback_item_put(t, t->inode.writeback_due_ns, false);
+    t->u->q->answer.writeback_room.outlook = OUTLOOK_SPILLED;
+    return 0;
+}
+
+static int spill(struct run *u, uint64_t inode, bool idle)
+{
+    struct writeback_item t;
+    struct buf blocks cleanup(buf_fini) = {0};
+    int r = writeback_item_see(&t, u, inode);
+    if (r < 0 || (t.row.error && t.row.error != CV_WRITE_FAILED) || t.row.intent)
+        return r;
+    bool saved = !t.row.step && t.at.key.n && t.row.saved_stamp == writeback_stamp(&t.inode);
+    if (!saved && t.inode.writeback_flags & MARK_FAILED && !writeback_may_stage(&t))
+        return 0;
+    u->q->answer.writeback_room.outlook = OUTLOOK_OWN;
+    int n = idle && saved ? writeback_clean_see(&t, &blocks) : 0;
+    if (n < 0 || !idle || u->dry)
+        return min(n, 0);
+    /* Its next write changes the stamp from now on. So a question that arrives late finds the file unsaved, or a grant. */
+    bool granted = handle_granted(&u->m->sessions, inode, u->q->caller.session);
+    handle_end_grants(&u->m->sessions, inode, 0);
+    return !saved ? ask_for_upload(&t) : granted ? 0 : make_clean(&t, wire_list_of(&blocks, (uint32_t)n));
+}
+
+int op_writeback_room(struct run *u)
+{
+    const struct msg_writeback_room *msg = &u->q->message.writeback_room;
+    struct writeback_backlog others = {0};
+    struct meta_inode i;
+    int r = see_target(u, msg->inode, &i);
+    if (r == 0)
+        r = see_others(u, i.id, &others);
+    if (r < 0 || msg->asker == ASKER_WAITS || !may_spill(u, &i))
+        return r;
+    bool idle = msg->asker == ASKER_IDLE;
+    return idle || others.coming < i.size / LITTLE_SHARE ? spill(u, i.id, idle) : 0;
+}
