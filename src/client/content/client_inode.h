@@ -51,6 +51,14 @@ struct client_block {
     uint64_t fd_offset, readable;
     uint32_t length, valid; /* of the mapping; of the block, as the worker has heard it */
     _Atomic uint64_t file_end;
+    struct client_trust {
+        const _Atomic uint32_t *word; /* in the worker's table of generations; NULL: it has none */
+        uint32_t generation;          /* readable holds while the word has this value */
+        uint32_t end;                 /* of the bytes that the worker has */
+        uint64_t watch;               /* chunks that are verified only while they stay in the page cache */
+        uint64_t gone;                /* of them, found to have left: the worker is to be told */
+        _Atomic uint32_t seen[64];    /* of each chunk: client_trust.c */
+    } trust;
     uint64_t remote_until_ns; /* read like a block of another host */
     uint64_t verify_until_ns; /* its file did not have what it should: workers look at it before they answer */
 
@@ -123,6 +131,21 @@ struct client_gather {
     bool last_try;             /* the file is being released */
 };
 
+/* Pieces have found no room: client_uploads.c. */
+struct client_full {
+    uint64_t since_ns;              /* 0: they have not, or one has found some since, or none is left */
+    uint64_t hope_ns;               /* they keep trying until then */
+    uint64_t settled_ns;            /* by then the uploads of other files have made their room */
+    uint64_t asked_ns, answered_ns; /* when the last question was asked; and the last one that has its answer */
+    uint64_t progress;
+    bool asking;
+    bool may_spill;      /* the upload of this file would help them */
+    bool spilling;       /* nothing is sent, and the tick commits nothing */
+    bool committing;     /* spilling, and no piece is on its way any more */
+    uint64_t generation; /* the dirty_generation then */
+    bool spilled;        /* and nothing was written since */
+};
+
 /* Why fsync has to reach a worker. The stronger reason counts. */
 enum client_unsynced {
     UNSYNCED_NOTHING,
@@ -152,6 +175,9 @@ struct client_writer {
     bool converting;
     struct client_turn turn;
     struct client_gather gather;
+    struct client_full full;
+    uint64_t failed_from, failed_to; /* writes of these bytes failed, and were not made again */
+    uint8_t failure;                 /* enum commit_failure: what commits say of that */
 
     /* commits: client_commit.c */
     struct list drain_waiting;  /* client_io: until earlier writes are acknowledged */
