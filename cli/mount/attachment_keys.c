@@ -10,10 +10,7 @@
 /* In the order of preference. */
 static const struct {
     const char *variable, *name;
-} places[] = {{"AWS_ENDPOINT_URL_S3", "endpoint"},
-              {"AWS_ENDPOINT_URL", "endpoint"},
-              {"AWS_REGION", "region"},
-              {"AWS_DEFAULT_REGION", "region"}},
+} places[] = {{"AWS_REGION", "region"}, {"AWS_DEFAULT_REGION", "region"}},
   keys[] = {{"AWS_ACCESS_KEY_ID", "access_key"},
             {"AWS_SECRET_ACCESS_KEY", "secret_key"},
             {"AWS_SESSION_TOKEN", "session_token"}};
@@ -50,58 +47,78 @@ static int take_keys_of_environment(struct attachment_params *p)
     return r;
 }
 
-static int take_keys_of_profile(struct attachment_params *p, const struct aws_profile *a)
+static int take_keys_of_profile(struct attachment_params *p, const struct aws_profile *a, int way)
 {
     static const char *const names[] = {"access_key", "secret_key", "session_token"};
     int r = 0;
-    if (a->value[AWS_SETTING_ACCESS_KEY]) {
+    if (way == AWS_WAY_KEYS) {
         attachment_params_drop(p, "profile"); /* it has done its work */
         for (int i = 0; r == 0 && i < 3; i++)
             r = take_setting(p, names[i], a->value[AWS_SETTING_ACCESS_KEY + i], p->profile);
-    } else if (a->value[AWS_SETTING_PROCESS] || a->value[AWS_SETTING_TOKEN_FILE]) {
+    } else if (way != AWS_WAY_NONE) {
         r = attachment_params_find(p, "credentials", "profile", p->profile);
         r = r < 0 ? r : take_setting(p, "profile", a->name, p->profile);
     }
     return r;
 }
 
-/* Its place counts when its keys do, and where AWS is meant. */
-static int take_profile(struct attachment_params *p, const struct aws_profile *a)
+/* A web identity of the environment comes after the role of the usual profile, and before its keys. */
+static int take_keys(struct attachment_params *p, const struct aws_profile *a, bool named, char *why, size_t size)
 {
-    bool wants_keys = !has_keys(p);
-    int r = 0;
-    snprintf(p->profile, sizeof(p->profile), "the profile '%s'%s%s", a->name, *a->keys_file ? " of " : "",
-             a->keys_file);
-    if (wants_keys)
-        r = take_keys_of_profile(p, a);
-    if (r == 0 && wants_keys && has_keys(p))
-        r = take_setting(p, "endpoint", a->value[AWS_SETTING_ENDPOINT], p->profile);
-    if (r == 0 && ((wants_keys && has_keys(p)) || !has(p, "endpoint")))
+    const char *reason = NULL;
+    bool has_role = a->value[AWS_SETTING_ROLE] && !a->value[AWS_SETTING_TOKEN_FILE];
+    if (!named && !has_role && environment("AWS_ROLE_ARN") && environment("AWS_WEB_IDENTITY_TOKEN_FILE"))
+        return attachment_params_find(p, "credentials", "web-identity", "AWS_WEB_IDENTITY_TOKEN_FILE");
+    int way = aws_profile_way(a, false, &reason);
+    if (way >= 0)
+        return take_keys_of_profile(p, a, way);
+    snprintf(why, size, "profile '%s': %s; or give keys by --param, or credentials=none", a->name, reason);
+    return way;
+}
+
+/* a NULL: only the environment counts. */
+static int take_endpoint(struct attachment_params *p, const struct aws_profile *a)
+{
+    const char *variable, *endpoint = aws_profile_endpoint(a, AWS_SETTING_S3_ENDPOINT, &variable);
+    return take_setting(p, "endpoint", endpoint, variable ? variable : p->profile);
+}
+
+/* Keys that were given by --param are for another service than the profile's, unless AWS is meant. */
+static int take_place(struct attachment_params *p, const struct aws_profile *a, bool keys_given, char *why, size_t size)
+{
+    const char *style = a->value[AWS_SETTING_ADDRESSING], *fips = environment("AWS_USE_FIPS_ENDPOINT");
+    int r = take_endpoint(p, keys_given ? NULL : a);
+    if (r == 0 && !has(p, "endpoint") && aws_is_true(fips ? fips : a->value[AWS_SETTING_FIPS])) {
+        snprintf(why, size, "use_fips_endpoint is set: give that address with --param endpoint=URL");
+        return -EINVAL;
+    }
+    if (r == 0 && (!keys_given || !has(p, "endpoint")))
         r = take_setting(p, "region", a->value[AWS_SETTING_REGION], p->profile);
+    if (r == 0 && !keys_given && style && strcmp(style, "virtual") == 0)
+        r = take_setting(p, "addressing", style, p->profile);
     return r;
 }
 
-static int look_into_profile(struct attachment_params *p, const char *named, char *why, size_t size)
+static int look_into_profile(struct attachment_params *p, const char *named, bool keys_given, char *why, size_t size)
 {
     struct aws_profile a cleanup(aws_profile_fini) = {0};
     int r = aws_profile_read(named ? named : aws_profile_usual(), &a, why, size);
     if (r < 0)
         return r;
-    const char *beyond = has_keys(p) ? NULL : aws_profile_beyond(&a);
-    if (beyond) {
-        snprintf(why, size, "profile '%s': %s; or give keys by --param, or credentials=none", a.name, beyond);
-        return -EINVAL;
-    }
-    if (!a.found && (named || (!has_keys(p) && environment("AWS_PROFILE")))) {
+    if (!a.found && (named || (!has_keys(p) && (environment("AWS_PROFILE") || environment("AWS_DEFAULT_PROFILE"))))) {
         snprintf(why, size, "there is no profile '%s' in ~/.aws/credentials and ~/.aws/config", a.name);
         return -EINVAL;
     }
-    return take_profile(p, &a);
+    snprintf(p->profile, sizeof(p->profile), "the profile '%s'%s%s", a.name, *a.keys_file ? " of " : "", a.keys_file);
+    if (!has_keys(p))
+        r = take_keys(p, &a, named, why, size);
+    return r < 0 ? r : take_place(p, &a, keys_given, why, size);
 }
 
 int attachment_keys_find(struct attachment_params *p, char *why, size_t size)
 {
     const char *named = has(p, "credentials") ? NULL : attachment_params_value(p, "profile");
+    const bool keys_given = has_keys(p);
     char name[128];
     int r = 0;
     snprintf(why, size, "too many parameters");
@@ -113,11 +130,9 @@ int attachment_keys_find(struct attachment_params *p, char *why, size_t size)
         named = snprintf(name, sizeof(name), "%s", named) < (int)sizeof(name) ? name : "";
     for (size_t i = 0; r == 0 && i < array_size(places); i++)
         r = take_setting(p, places[i].name, environment(places[i].variable), places[i].variable);
-    if (r == 0 && !named && !has_keys(p))
+    if (r == 0 && !named && !keys_given)
         r = take_keys_of_environment(p);
-    if (r == 0 && !has(p, "credentials"))
-        r = look_into_profile(p, named, why, size);
-    if (r == 0 && !has_keys(p) && environment("AWS_ROLE_ARN") && environment("AWS_WEB_IDENTITY_TOKEN_FILE"))
-        r = attachment_params_find(p, "credentials", "web-identity", "AWS_WEB_IDENTITY_TOKEN_FILE");
-    return r;
+    if (r < 0)
+        return r;
+    return has(p, "credentials") ? take_endpoint(p, NULL) : look_into_profile(p, named, keys_given, why, size);
 }

@@ -7,7 +7,7 @@
 
 #include "base/text.h"
 
-#define AWS_ASK_HEADERS 2
+#define AWS_ASK_HEADERS 6
 
 struct aws_ask {
     const char *method, *url;             /* "GET", "PUT", "POST" */

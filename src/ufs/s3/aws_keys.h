@@ -22,7 +22,7 @@ bool aws_keys_equal(const struct aws_keys *a, const struct aws_keys *b);
 /* The JSON of a credential_process, of an instance and of a container. Errors: -EINVAL, with the reason in why. */
 int aws_keys_of_json(struct text document, struct aws_keys *ret, char *why, size_t size);
 
-/* The XML of AssumeRoleWithWebIdentity. Errors: the same. */
+/* The XML of AssumeRole and AssumeRoleWithWebIdentity. Errors: the same. */
 int aws_keys_of_xml(struct text document, struct aws_keys *ret, char *why, size_t size);
 
 /* "2026-12-21T05:00:00Z", also with a fraction or "+01:00". Seconds since 1970. Errors: -EINVAL. */

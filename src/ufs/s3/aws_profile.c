@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <strings.h>
 #include <sys/stat.h>
 
 #include "base/cleanup.h"
@@ -12,13 +13,33 @@
 #define FILE_MAX (1u << 20)
 
 static const char *const names[AWS_SETTINGS] = {
-    [AWS_SETTING_ACCESS_KEY] = "aws_access_key_id",    [AWS_SETTING_SECRET_KEY] = "aws_secret_access_key",
-    [AWS_SETTING_SESSION_TOKEN] = "aws_session_token", [AWS_SETTING_REGION] = "region",
-    [AWS_SETTING_ENDPOINT] = "endpoint_url",           [AWS_SETTING_CA_FILE] = "ca_bundle",
-    [AWS_SETTING_PROCESS] = "credential_process",      [AWS_SETTING_ROLE] = "role_arn",
-    [AWS_SETTING_ROLE_SESSION] = "role_session_name",  [AWS_SETTING_TOKEN_FILE] = "web_identity_token_file",
-    [AWS_SETTING_SOURCE_PROFILE] = "source_profile",   [AWS_SETTING_SSO_SESSION] = "sso_session",
+    [AWS_SETTING_ACCESS_KEY] = "aws_access_key_id",
+    [AWS_SETTING_SECRET_KEY] = "aws_secret_access_key",
+    [AWS_SETTING_SESSION_TOKEN] = "aws_session_token",
+    [AWS_SETTING_REGION] = "region",
+    [AWS_SETTING_ENDPOINT] = "endpoint_url",
+    [AWS_SETTING_CA_FILE] = "ca_bundle",
+    [AWS_SETTING_PROCESS] = "credential_process",
+    [AWS_SETTING_ROLE] = "role_arn",
+    [AWS_SETTING_ROLE_SESSION] = "role_session_name",
+    [AWS_SETTING_TOKEN_FILE] = "web_identity_token_file",
+    [AWS_SETTING_SOURCE_PROFILE] = "source_profile",
+    [AWS_SETTING_SSO_SESSION] = "sso_session",
     [AWS_SETTING_SSO_URL] = "sso_start_url",
+    [AWS_SETTING_SSO_ROLE] = "sso_role_name",
+    [AWS_SETTING_SSO_ACCOUNT] = "sso_account_id",
+    [AWS_SETTING_LOGIN] = "login_session",
+    [AWS_SETTING_CREDENTIAL_SOURCE] = "credential_source",
+    [AWS_SETTING_EXTERNAL_ID] = "external_id",
+    [AWS_SETTING_DURATION] = "duration_seconds",
+    [AWS_SETTING_MFA] = "mfa_serial",
+    [AWS_SETTING_OLD_TOKEN] = "aws_security_token",
+    [AWS_SETTING_SERVICES] = "services",
+    [AWS_SETTING_NO_ENDPOINTS] = "ignore_configured_endpoint_urls",
+    [AWS_SETTING_FIPS] = "use_fips_endpoint",
+    [AWS_SETTING_ADDRESSING] = "s3.addressing_style", /* indented below "s3 =" */
+    [AWS_SETTING_S3_ENDPOINT] = "s3.endpoint_url",
+    [AWS_SETTING_STS_ENDPOINT] = "sts.endpoint_url",
 };
 
 static char *wipe(char *s)
@@ -38,7 +59,14 @@ void aws_profile_fini(struct aws_profile *p)
 const char *aws_profile_usual(void)
 {
     const char *name = getenv("AWS_PROFILE");
+    if (!name || !*name)
+        name = getenv("AWS_DEFAULT_PROFILE");
     return name && *name ? name : "default";
+}
+
+bool aws_is_true(const char *value)
+{
+    return value && strcasecmp(value, "true") == 0;
 }
 
 /* ---- one file -------------------------------------------------------------------------------------------------------------- */
@@ -57,15 +85,19 @@ static struct text trim(const char *from, const char *to)
     return (struct text){from, (uint32_t)(to - from)};
 }
 
-/* "[profile 'a b']" of config, "[a b]" of credentials; "default" is written without "profile", too. */
-static bool is_section(struct text line, bool config, const char *name)
+static struct text section_of(struct text line)
 {
     const char *close = memchr(line.p, ']', line.n);
-    struct text t = trim(line.p + 1, close ? close : line.p + line.n);
-    bool prefixed = config && t.n > 8 && memcmp(t.p, "profile", 7) == 0 && is_blank(t.p[7]);
-    if (prefixed)
-        t = trim(t.p + 8, t.p + t.n);
-    else if (config && strcmp(name, "default") != 0)
+    return trim(line.p + 1, close ? close : line.p + line.n);
+}
+
+/* "[KIND 'a b']" of config, "[a b]" of credentials (kind NULL); "default" is written without "profile", too. */
+static bool is_section(struct text t, const char *kind, const char *name)
+{
+    size_t n = kind ? strlen(kind) : 0;
+    if (kind && t.n > n + 1 && memcmp(t.p, kind, n) == 0 && is_blank(t.p[n]))
+        t = trim(t.p + n, t.p + t.n);
+    else if (kind && (strcmp(kind, "profile") != 0 || strcmp(name, "default") != 0))
         return false;
     if (t.n >= 2 && (*t.p == '"' || *t.p == '\'') && t.p[t.n - 1] == *t.p)
         t = (struct text){t.p + 1, t.n - 2};
@@ -81,29 +113,51 @@ static struct text without_comment(struct text value, int setting)
     return value;
 }
 
-static int take_setting(struct aws_profile *p, struct text line)
+struct parser {
+    struct aws_profile *p;
+    bool services;       /* the wanted section is one of services */
+    bool inside, common; /* that section; [DEFAULT], whose settings all sections have */
+    struct text parent;  /* the last setting, if it had no value: indented lines are its own settings */
+    uint32_t seen;       /* a bit for each setting of this section */
+};
+
+/* Names count in any case, and ':' is as good as '='. */
+static int take_setting(struct parser *s, struct text line, bool indented)
 {
-    const char *equals = memchr(line.p, '=', line.n);
-    if (!equals)
+    char name[64];
+    size_t at = strcspn(line.p, indented ? "=\n" : "=:\n");
+    if (at >= line.n || (indented && !s->parent.n))
         return 0;
-    struct text name = trim(line.p, equals), value = trim(equals + 1, line.p + line.n);
-    for (int i = 0; i < AWS_SETTINGS; i++) {
-        if (!text_equal(name, text_of(names[i])))
-            continue;
-        value = without_comment(value, i);
-        char *copy = value.n ? strndup(value.p, value.n) : NULL;
-        if (value.n && !copy)
-            return -ENOMEM;
-        wipe(p->value[i]);
-        p->value[i] = copy;
+    struct text word = trim(line.p, line.p + at), value = trim(line.p + at + 1, line.p + line.n);
+    if (!indented)
+        s->parent = value.n ? TEXT("") : word;
+    snprintf(name, sizeof(name), "%.*s%s" TEXT_FMT, indented ? (int)s->parent.n : 0, s->parent.p, indented ? "." : "",
+             TEXT_ARG(word));
+    int i = 0;
+    while (i < AWS_SETTINGS && strcasecmp(name, names[i]) != 0)
+        i++;
+    if (i == AWS_SETTINGS || s->services != (i >= AWS_SETTING_S3_ENDPOINT) || (!s->inside && s->p->value[i]))
+        return 0;
+    if (s->seen & 1u << i) {
+        snprintf(s->p->mistake, sizeof(s->p->mistake), "%s is given twice in one section", names[i]);
+        return -EINVAL;
     }
+    s->seen |= 1u << i;
+    value = without_comment(value, i);
+    char *copy = value.n ? strndup(value.p, value.n) : NULL;
+    if (value.n && !copy)
+        return -ENOMEM;
+    wipe(s->p->value[i]);
+    s->p->value[i] = copy;
     return 0;
 }
 
-int aws_profile_parse(const char *text, bool config, struct aws_profile *p)
+/* One pass takes the wanted section, or with `common` [DEFAULT]. Of two such sections the later one counts alone. */
+static int parse_section(const char *text, const char *kind, bool common, struct aws_profile *p)
 {
-    bool inside = false;
-    size_t indent = SIZE_MAX; /* of the section's first setting: what is further in belongs to a setting */
+    struct parser s = {.p = p, .services = kind && strcmp(kind, "services") == 0, .parent = TEXT("")};
+    size_t indent = SIZE_MAX; /* of the last setting: what is further in belongs to it */
+    bool met = false;
     int r = 0;
     for (const char *end; r == 0 && *text; text = end + (*end != '\0')) {
         end = text + strcspn(text, "\n");
@@ -112,15 +166,31 @@ int aws_profile_parse(const char *text, bool config, struct aws_profile *p)
         if (line.n == 0 || *line.p == '#' || *line.p == ';')
             continue;
         if (*line.p == '[') {
-            inside = is_section(line, config, p->name);
-            p->found |= inside;
+            s.common = common && text_equal(section_of(line), TEXT("DEFAULT"));
+            s.inside = !common && is_section(section_of(line), kind, p->name);
+            if (s.inside && met)
+                aws_profile_fini(p);
+            met |= s.inside;
+            s.seen = s.parent.n = 0;
             indent = SIZE_MAX;
-        } else if (inside && blanks <= indent) {
-            indent = blanks;
-            r = take_setting(p, line);
+        } else if (s.inside || s.common) {
+            r = take_setting(&s, line, blanks > indent);
+            indent = min(indent, blanks);
         }
     }
-    return r;
+    p->found |= met;
+    return r < 0 ? r : met;
+}
+
+static int parse(const char *text, const char *kind, struct aws_profile *p)
+{
+    int r = parse_section(text, kind, false, p);
+    return r > 0 ? parse_section(text, kind, true, p) : r;
+}
+
+int aws_profile_parse(const char *text, bool config, struct aws_profile *p)
+{
+    return parse(text, config ? "profile" : NULL, p);
 }
 
 /* ---- both files ------------------------------------------------------------------------------------------------------------- */
@@ -159,7 +229,7 @@ static int read_all(const char *file, struct buf *ret)
     return r;
 }
 
-static int read_file(const char *file, bool config, struct aws_profile *p, char *why, size_t size)
+static int read_file(const char *file, const char *kind, struct aws_profile *p, char *why, size_t size)
 {
     struct buf raw = {0}, text = {0};
     uint32_t line = 0;
@@ -173,7 +243,9 @@ static int read_file(const char *file, bool config, struct aws_profile *p, char 
         snprintf(why, size, "%s:%u: %s", file, line, reason);
         r = r == -ENOMEM ? r : -EINVAL;
     } else {
-        r = aws_profile_parse((const char *)text.p, config, p);
+        r = parse((const char *)text.p, kind, p);
+        if (r == -EINVAL)
+            snprintf(why, size, "%s: %s", file, p->mistake);
     }
     if (raw.p)
         explicit_bzero(raw.p, raw.n);
@@ -189,13 +261,27 @@ static void fill(struct aws_profile *p, struct aws_profile *other)
 {
     bool keys = p->value[AWS_SETTING_ACCESS_KEY] || p->value[AWS_SETTING_SECRET_KEY];
     for (int i = 0; i < AWS_SETTINGS; i++) {
-        bool is_key = i <= AWS_SETTING_SESSION_TOKEN;
+        bool is_key = i <= AWS_SETTING_SESSION_TOKEN || i == AWS_SETTING_OLD_TOKEN;
         if (is_key ? !keys : !p->value[i]) {
             wipe(p->value[i]);
             p->value[i] = take(other->value[i]);
         }
     }
     p->found |= other->found;
+}
+
+static int read_services(const char *file, struct aws_profile *p, char *why, size_t size)
+{
+    struct aws_profile services cleanup(aws_profile_fini) = {0};
+    snprintf(services.name, sizeof(services.name), "%s", p->value[AWS_SETTING_SERVICES]);
+    int r = read_file(file, "services", &services, why, size);
+    if (r == 0 && !services.found) {
+        snprintf(why, size, "%s: there is no section [services %s]", file, services.name);
+        return -EINVAL;
+    }
+    for (int i = AWS_SETTING_S3_ENDPOINT; i < AWS_SETTINGS; i++)
+        p->value[i] = take(services.value[i]);
+    return r;
 }
 
 int aws_profile_read(const char *name, struct aws_profile *ret, char *why, size_t size)
@@ -211,12 +297,19 @@ int aws_profile_read(const char *name, struct aws_profile *ret, char *why, size_
     strcpy(config.name, name);
     file_name("AWS_SHARED_CREDENTIALS_FILE", "credentials", credentials_file, sizeof(credentials_file));
     file_name("AWS_CONFIG_FILE", "config", config_file, sizeof(config_file));
-    int r = read_file(credentials_file, false, ret, why, size);
+    int r = read_file(credentials_file, NULL, ret, why, size);
     if (r == 0)
-        r = read_file(config_file, true, &config, why, size);
+        r = read_file(config_file, "profile", &config, why, size);
     bool first = ret->value[AWS_SETTING_ACCESS_KEY] || ret->value[AWS_SETTING_SECRET_KEY];
     if (r == 0)
         fill(ret, &config);
+    if (r == 0 && ret->value[AWS_SETTING_SERVICES])
+        r = read_services(config_file, ret, why, size);
+    if (ret->value[AWS_SETTING_OLD_TOKEN]) {
+        wipe(ret->value[AWS_SETTING_SESSION_TOKEN]);
+        ret->value[AWS_SETTING_SESSION_TOKEN] = take(ret->value[AWS_SETTING_OLD_TOKEN]);
+    }
+    ret->keys_in_config = !first;
     if (r == 0 && ret->value[AWS_SETTING_ACCESS_KEY])
         strcpy(ret->keys_file, first ? credentials_file : config_file);
     if (r == 0 && !ret->value[AWS_SETTING_ACCESS_KEY] != !ret->value[AWS_SETTING_SECRET_KEY]) {
@@ -230,16 +323,58 @@ int aws_profile_read(const char *name, struct aws_profile *ret, char *why, size_
     return r;
 }
 
-const char *aws_profile_beyond(const struct aws_profile *p)
+/* ---- what it means ---------------------------------------------------------------------------------------------------------- */
+
+#define BY_THE_TOOL                                                                                                    \
+    "make another profile with credential_process = aws configure export-credentials --profile NAME --format process"
+
+static int refuse(const char *why, const char **ret_why)
 {
-    if (p->value[AWS_SETTING_ACCESS_KEY] || p->value[AWS_SETTING_PROCESS] ||
-        (p->value[AWS_SETTING_TOKEN_FILE] && p->value[AWS_SETTING_ROLE]))
+    *ret_why = why;
+    return -EINVAL;
+}
+
+static int way_of_role(char *const *v, const char **ret_why)
+{
+    if (v[AWS_SETTING_MFA])
+        return refuse("its role needs a code of an MFA device: " BY_THE_TOOL, ret_why);
+    if (!v[AWS_SETTING_SOURCE_PROFILE] == !v[AWS_SETTING_CREDENTIAL_SOURCE])
+        return refuse("role_arn needs one of source_profile, credential_source and web_identity_token_file", ret_why);
+    return AWS_WAY_ROLE;
+}
+
+int aws_profile_way(const struct aws_profile *p, bool as_source, const char **ret_why)
+{
+    char *const *v = p->value;
+    bool keys = v[AWS_SETTING_ACCESS_KEY], signs_on = v[AWS_SETTING_SSO_ROLE] || v[AWS_SETTING_SSO_ACCOUNT];
+    if (v[AWS_SETTING_TOKEN_FILE])
+        return v[AWS_SETTING_ROLE] ? AWS_WAY_WEB_IDENTITY : refuse("web_identity_token_file needs role_arn", ret_why);
+    if (v[AWS_SETTING_ROLE] && !(as_source && keys))
+        return way_of_role(v, ret_why);
+    if (!signs_on && keys && !p->keys_in_config)
+        return AWS_WAY_KEYS;
+    signs_on |= v[AWS_SETTING_LOGIN] != NULL;
+    if (!signs_on && (v[AWS_SETTING_PROCESS] || keys))
+        return v[AWS_SETTING_PROCESS] ? AWS_WAY_PROCESS : AWS_WAY_KEYS;
+    if (signs_on || v[AWS_SETTING_SSO_SESSION] || v[AWS_SETTING_SSO_URL])
+        return refuse("it signs on by a browser: " BY_THE_TOOL, ret_why);
+    return AWS_WAY_NONE;
+}
+
+const char *aws_profile_endpoint(const struct aws_profile *p, enum aws_setting service, const char **ret_variable)
+{
+    const char *const variables[] = {
+        service == AWS_SETTING_S3_ENDPOINT ? "AWS_ENDPOINT_URL_S3" : "AWS_ENDPOINT_URL_STS", "AWS_ENDPOINT_URL"};
+    const char *ignore = getenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS");
+    *ret_variable = NULL;
+    if (aws_is_true(ignore || !p ? ignore : p->value[AWS_SETTING_NO_ENDPOINTS]))
         return NULL;
-    if (p->value[AWS_SETTING_SSO_SESSION] || p->value[AWS_SETTING_SSO_URL])
-        return "it signs on by a browser: make another profile with credential_process = aws configure "
-               "export-credentials --profile NAME --format process";
-    if (p->value[AWS_SETTING_ROLE])
-        return "it takes on a role of another profile: make another profile with credential_process = aws configure "
-               "export-credentials --profile NAME --format process";
-    return NULL;
+    for (size_t i = 0; i < array_size(variables); i++) {
+        const char *value = getenv(variables[i]);
+        if (value && *value) {
+            *ret_variable = variables[i];
+            return value;
+        }
+    }
+    return !p ? NULL : p->value[service] ? p->value[service] : p->value[AWS_SETTING_ENDPOINT];
 }

@@ -6,12 +6,14 @@
 #include <stdio.h>
 
 #include "base/cleanup.h"
+#include "base/clock.h"
 #include "base/error.h"
 #include "ufs/s3/aws_ask.h"
 #include "ufs/s3/aws_process.h"
 #include "ufs/s3/aws_profile.h"
 #include "ufs/s3/s3_sign.h"
 
+#define CHAIN_MAX       8
 #define PROCESS_MS      60000
 #define ROLE_PATH       "/latest/meta-data/iam/security-credentials/"
 #define SECRET_FILE_MAX 20000u /* a web identity's token is that long at most */
@@ -69,10 +71,10 @@ static int read_token(const char *file, struct buf *ret, char *why, size_t size)
 }
 
 /* Services beside AWS answer for roles where they answer for objects. */
-static void token_service(const struct aws_source *s, char *out, size_t size)
+static void token_service(const struct aws_source *s, const struct aws_profile *p, char *out, size_t size)
 {
-    const char *given = environment("AWS_ENDPOINT_URL_STS");
-    if (*given)
+    const char *variable, *given = aws_profile_endpoint(p, AWS_SETTING_STS_ENDPOINT, &variable);
+    if (given && !(strstr(given, ".amazonaws.com") && !strstr(given, "sts")))
         snprintf(out, size, "%s", given);
     else if (*s->endpoint && !strstr(s->endpoint, ".amazonaws.com"))
         snprintf(out, size, "%s", s->endpoint);
@@ -81,33 +83,71 @@ static void token_service(const struct aws_source *s, char *out, size_t size)
                  strncmp(s->region, "cn-", 3) == 0 ? ".cn" : "");
 }
 
+/* A value that is NULL or empty is left out. */
 static int add_field(struct buf *form, const char *name, const char *value)
 {
+    if (!value || !*value)
+        return 0;
     int r = buf_printf(form, "&%s=", name);
     return r < 0 ? r : url_encode(text_of(value), false, form);
 }
 
-static int ask_for_role(const struct aws_source *s, const char *role, const char *session, const char *token_file,
-                        struct aws_keys *ret, char *why, size_t size)
+/* The headers of q point into `lines`. */
+static int sign(const struct aws_source *s, const struct aws_keys *keys, struct aws_ask *q, struct buf *lines)
 {
-    struct buf token = {0}, form = {0}, answer = {0};
+    char host[300], hash[65], date[17], authorization[S3_AUTHORIZATION_MAX];
+    const char *scheme_end = strstr(q->url, "://"), *authority = scheme_end ? scheme_end + strlen("://") : q->url;
+    const char *path = strchrnul(authority, '/');
+    snprintf(host, sizeof(host), "%.*s", (int)(path - authority), authority);
+    s3_sha256_hex(q->form, strlen(q->form), hash);
+    const struct s3_to_sign request = {q->method, host, *path ? path : "/",
+                                       "",        hash, .now_s = (int64_t)(clock_wall_ns() / NS_PER_S)};
+    s3_sign(&(struct s3_credentials){keys->access_key, keys->secret_key, keys->session_token, s->region, "sts"},
+            &request, authorization, date);
+    int r = buf_printf(lines, "host: %s%cx-amz-content-sha256: %s%cx-amz-date: %s%cauthorization: %s%c", host, 0, hash,
+                       0, date, 0, authorization, 0);
+    if (r == 0 && *keys->session_token)
+        r = buf_printf(lines, "x-amz-security-token: %s%c", keys->session_token, 0);
+    for (size_t at = 0, i = 1; r == 0 && at < lines->n; at += strlen((char *)lines->p + at) + 1)
+        q->headers[i++] = (char *)lines->p + at;
+    return r;
+}
+
+struct role {
+    const char *arn, *session, *external_id, *seconds;
+    const char *token_file;          /* proves who asks; or */
+    const struct aws_keys *keys;     /* these do */
+    const struct aws_profile *first; /* the profile that was asked for, which may name the service; may be NULL */
+};
+
+static int build_form(const struct role *role, const char *token, struct buf *form)
+{
+    int r = buf_printf(form, "Action=AssumeRole%s&Version=2011-06-15", token ? "WithWebIdentity" : "");
+    r = r < 0 ? r : add_field(form, "RoleArn", role->arn);
+    r = r < 0 ? r : add_field(form, "RoleSessionName", role->session && *role->session ? role->session : "curvine");
+    r = r < 0 ? r : add_field(form, "ExternalId", role->external_id);
+    r = r < 0 ? r : add_field(form, "DurationSeconds", role->seconds);
+    r = r < 0 ? r : add_field(form, "WebIdentityToken", token);
+    return r < 0 ? r : buf_append(form, "", 1);
+}
+
+static int ask_for_role(const struct aws_source *s, const struct role *role, struct aws_keys *ret, char *why,
+                        size_t size)
+{
+    struct buf token = {0}, form = {0}, headers = {0}, answer = {0};
     char url[512];
     int status = 0;
-    token_service(s, url, sizeof(url));
-    int r = read_token(token_file, &token, why, size);
-    if (r == 0)
-        r = buf_printf(&form, "Action=AssumeRoleWithWebIdentity&Version=2011-06-15");
-    r = r < 0 ? r : add_field(&form, "RoleArn", role);
-    r = r < 0 ? r : add_field(&form, "RoleSessionName", *session ? session : "curvine");
-    r = r < 0 ? r : add_field(&form, "WebIdentityToken", (const char *)token.p);
+    token_service(s, role->first, url, sizeof(url));
+    int r = role->keys ? 0 : read_token(role->token_file, &token, why, size);
+    r = r < 0 ? r : build_form(role, (const char *)token.p, &form);
     struct aws_ask q = {.method = "POST",
                         .url = url,
                         .headers = {"content-type: application/x-www-form-urlencoded"},
                         .form = (const char *)form.p,
                         .ca_file = s->ca_file,
                         .stop = s->stop};
-    r = r < 0 ? r : buf_append(&form, "", 1);
-    q.form = (const char *)form.p;
+    if (r == 0 && role->keys)
+        r = sign(s, role->keys, &q, &headers);
     r = r < 0 ? r : aws_ask(&q, &status, &answer, why, size);
     if (r == 0)
         r = of_whom(aws_keys_of_xml(text_in(&answer), ret, why, size), url, why, size);
@@ -117,68 +157,20 @@ static int ask_for_role(const struct aws_source *s, const char *role, const char
     }
     forget(&token);
     forget(&form);
+    forget(&headers);
     forget(&answer);
     return r;
 }
 
 static int ask_web_identity(const struct aws_source *s, struct aws_keys *ret, char *why, size_t size)
 {
-    const char *role = environment("AWS_ROLE_ARN"), *file = environment("AWS_WEB_IDENTITY_TOKEN_FILE");
-    if (*role && *file)
-        return ask_for_role(s, role, environment("AWS_ROLE_SESSION_NAME"), file, ret, why, size);
+    const struct role role = {environment("AWS_ROLE_ARN"), environment("AWS_ROLE_SESSION_NAME"),
+                              .token_file = environment("AWS_WEB_IDENTITY_TOKEN_FILE")};
+    if (*role.arn && *role.token_file)
+        return ask_for_role(s, &role, ret, why, size);
     snprintf(why, size, "credentials=web-identity: %s is not set where this program runs",
-             *role ? "AWS_WEB_IDENTITY_TOKEN_FILE" : "AWS_ROLE_ARN");
+             *role.arn ? "AWS_WEB_IDENTITY_TOKEN_FILE" : "AWS_ROLE_ARN");
     return -EINVAL;
-}
-
-/* ---- a profile ---------------------------------------------------------------------------------------------------------------- */
-
-static int run_process(const struct aws_source *s, const char *command, struct aws_keys *ret, char *why, size_t size)
-{
-    struct buf answer = {0};
-    int r = aws_process_run(command, PROCESS_MS, s->stop, &answer, why, size);
-    if (r == 0)
-        r = aws_keys_of_json(text_in(&answer), ret, why, size);
-    forget(&answer);
-    return of_whom(r, "credential_process", why, size);
-}
-
-static int keys_of_profile(const struct aws_source *s, const struct aws_profile *p, struct aws_keys *ret, char *why,
-                           size_t size)
-{
-    char *const *v = p->value;
-    const char *beyond = aws_profile_beyond(p);
-    if (v[AWS_SETTING_ACCESS_KEY]) {
-        const char *token = v[AWS_SETTING_SESSION_TOKEN] ? v[AWS_SETTING_SESSION_TOKEN] : "";
-        *ret = (struct aws_keys){0};
-        snprintf(ret->access_key, sizeof(ret->access_key), "%s", v[AWS_SETTING_ACCESS_KEY]);
-        snprintf(ret->secret_key, sizeof(ret->secret_key), "%s", v[AWS_SETTING_SECRET_KEY]);
-        snprintf(ret->session_token, sizeof(ret->session_token), "%s", token);
-        return 0;
-    }
-    if (v[AWS_SETTING_PROCESS])
-        return run_process(s, v[AWS_SETTING_PROCESS], ret, why, size);
-    if (v[AWS_SETTING_TOKEN_FILE] && v[AWS_SETTING_ROLE])
-        return ask_for_role(s, v[AWS_SETTING_ROLE], v[AWS_SETTING_ROLE_SESSION] ? v[AWS_SETTING_ROLE_SESSION] : "",
-                            v[AWS_SETTING_TOKEN_FILE], ret, why, size);
-    snprintf(why, size, "%s",
-             !p->found ? "there is none in ~/.aws where this program runs"
-             : beyond  ? beyond
-                       : "it has no keys");
-    return -EINVAL;
-}
-
-static int ask_profile(const struct aws_source *s, struct aws_keys *ret, char *why, size_t size)
-{
-    struct aws_profile p = {0};
-    char who[160];
-    const char *name = *s->profile ? s->profile : aws_profile_usual();
-    int r = aws_profile_read(name, &p, why, size);
-    if (r == 0)
-        r = keys_of_profile(s, &p, ret, why, size);
-    aws_profile_fini(&p);
-    snprintf(who, sizeof(who), "profile '%s'", name);
-    return of_whom(r, who, why, size);
 }
 
 /* ---- an instance, a container ----------------------------------------------------------------------------------------------------- */
@@ -305,6 +297,115 @@ static int ask_here(const struct aws_source *s, struct aws_keys *ret, char *why,
         base[n - 1] = '\0';
     snprintf(url, sizeof(url), "%s%s", base, path);
     return *path ? ask_container(s, url, ret, why, size) : ask_instance(s, base, ret, why, size);
+}
+
+/* ---- a profile ---------------------------------------------------------------------------------------------------------------- */
+
+static int run_process(const struct aws_source *s, const char *command, struct aws_keys *ret, char *why, size_t size)
+{
+    struct buf answer = {0};
+    int r = aws_process_run(command, PROCESS_MS, s->stop, &answer, why, size);
+    if (r == 0)
+        r = aws_keys_of_json(text_in(&answer), ret, why, size);
+    forget(&answer);
+    return of_whom(r, "credential_process", why, size);
+}
+
+static int take_keys(const char *access, const char *secret, const char *token, struct aws_keys *ret)
+{
+    *ret = (struct aws_keys){0};
+    snprintf(ret->access_key, sizeof(ret->access_key), "%s", access);
+    snprintf(ret->secret_key, sizeof(ret->secret_key), "%s", secret);
+    snprintf(ret->session_token, sizeof(ret->session_token), "%s", token ? token : "");
+    return 0;
+}
+
+static int ask_credential_source(const struct aws_source *s, const char *name, struct aws_keys *ret, char *why,
+                                 size_t size)
+{
+    const char *access = environment("AWS_ACCESS_KEY_ID"), *secret = environment("AWS_SECRET_ACCESS_KEY");
+    bool in_container =
+        *environment("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") || *environment("AWS_CONTAINER_CREDENTIALS_FULL_URI");
+    if (strcasecmp(name, "Environment") == 0 && *access && *secret)
+        return take_keys(access, secret, environment("AWS_SESSION_TOKEN"), ret);
+    if (strcasecmp(name, in_container ? "EcsContainer" : "Ec2InstanceMetadata") == 0)
+        return of_whom(ask_here(s, ret, why, size), name, why, size);
+    snprintf(why, size, "credential_source '%.60s' gives no keys where this program runs", name);
+    return -EINVAL;
+}
+
+/* The profiles from the one that was asked for to the one that has keys without a role. */
+struct chain {
+    struct aws_profile profiles[CHAIN_MAX];
+    int ways[CHAIN_MAX];
+    unsigned count;
+};
+
+static int chain_read(struct chain *c, const char *name, char *why, size_t size)
+{
+    while (name) {
+        const char *reason = "it has no keys";
+        if (c->count == CHAIN_MAX) {
+            snprintf(why, size, "source_profile leads in a circle, or through more than %d profiles", CHAIN_MAX);
+            return -EINVAL;
+        }
+        struct aws_profile *p = &c->profiles[c->count];
+        int r = aws_profile_read(name, p, why, size);
+        if (r < 0)
+            return r;
+        int way = c->ways[c->count] = aws_profile_way(p, c->count > 0, &reason);
+        c->count++;
+        if (way <= AWS_WAY_NONE) {
+            snprintf(why, size, "%s", p->found ? reason : "there is none in ~/.aws where this program runs");
+            char who[160];
+            snprintf(who, sizeof(who), "source_profile '%s'", name);
+            return c->count > 1 ? of_whom(-EINVAL, who, why, size) : -EINVAL;
+        }
+        name = way == AWS_WAY_ROLE ? p->value[AWS_SETTING_SOURCE_PROFILE] : NULL;
+    }
+    return 0;
+}
+
+/* *keys: those of the next profile in the chain before, those of this one after. */
+static int chain_step(const struct aws_source *s, const struct chain *c, unsigned at, struct aws_keys *keys, char *why,
+                      size_t size)
+{
+    char *const *v = c->profiles[at].value;
+    struct role role = {v[AWS_SETTING_ROLE], v[AWS_SETTING_ROLE_SESSION], .first = c->profiles};
+    switch (c->ways[at]) {
+    case AWS_WAY_KEYS:
+        return take_keys(v[AWS_SETTING_ACCESS_KEY], v[AWS_SETTING_SECRET_KEY], v[AWS_SETTING_SESSION_TOKEN], keys);
+    case AWS_WAY_PROCESS: return run_process(s, v[AWS_SETTING_PROCESS], keys, why, size);
+    case AWS_WAY_WEB_IDENTITY:
+        role.token_file = v[AWS_SETTING_TOKEN_FILE];
+        return ask_for_role(s, &role, keys, why, size);
+    default: break;
+    }
+    int r = v[AWS_SETTING_CREDENTIAL_SOURCE]
+                ? ask_credential_source(s, v[AWS_SETTING_CREDENTIAL_SOURCE], keys, why, size)
+                : 0;
+    struct aws_keys asking cleanup(aws_keys_fini) = *keys;
+    role.keys = &asking;
+    role.external_id = v[AWS_SETTING_EXTERNAL_ID];
+    role.seconds = v[AWS_SETTING_DURATION];
+    return r < 0 ? r : ask_for_role(s, &role, keys, why, size);
+}
+
+static int ask_profile(const struct aws_source *s, struct aws_keys *ret, char *why, size_t size)
+{
+    struct chain c = {0};
+    struct aws_keys keys cleanup(aws_keys_fini) = {0};
+    char who[160];
+    const char *name = *s->profile ? s->profile : aws_profile_usual();
+    int r = chain_read(&c, name, why, size);
+    for (unsigned at = c.count; r == 0 && at > 0; at--)
+        r = chain_step(s, &c, at - 1, &keys, why, size);
+    if (r == 0)
+        *ret = keys;
+    for (unsigned i = 0; i < c.count; i++)
+        aws_profile_fini(&c.profiles[i]);
+    snprintf(who, sizeof(who), "profile '%s'", name);
+    return of_whom(r, who, why, size);
 }
 
 int aws_source_ask(const struct aws_source *s, struct aws_keys *ret, char *why, size_t size)

@@ -13,7 +13,7 @@
 #include "ufs/s3/aws_keys.h"
 
 enum aws_source_kind {
-    AWS_SOURCE_PROFILE = 1,  /* its keys, its credential_process, or its role with its token file */
+    AWS_SOURCE_PROFILE = 1,  /* its keys, its credential_process, or its role */
     AWS_SOURCE_WEB_IDENTITY, /* AWS_ROLE_ARN with AWS_WEB_IDENTITY_TOKEN_FILE */
     AWS_SOURCE_INSTANCE,     /* of the container, else of the instance */
 };

@@ -35,6 +35,11 @@ static void hmac(const void *key, size_t key_n, const char *text, uint8_t out[32
         log_fatal(-ENOMEM, "hmac");
 }
 
+static const char *service_of(const struct s3_credentials *c)
+{
+    return c->service ? c->service : "s3";
+}
+
 /* kDate -> kRegion -> kService -> kSigning, as the description derives it. */
 static void signing_key(const struct s3_credentials *c, const char *day, uint8_t out[32])
 {
@@ -43,7 +48,7 @@ static void signing_key(const struct s3_credentials *c, const char *day, uint8_t
     hmac(first, strlen(first), day, out);
     explicit_bzero(first, sizeof(first));
     hmac(out, 32, c->region, out);
-    hmac(out, 32, "s3", out);
+    hmac(out, 32, service_of(c), out);
     hmac(out, 32, "aws4_request", out);
 }
 
@@ -108,14 +113,14 @@ void s3_sign(const struct s3_credentials *c, const struct s3_to_sign *q, char au
 
     char request_hash[65], to_sign[256], signature[65];
     s3_sha256_hex(request.p, request.n, request_hash);
-    snprintf(to_sign, sizeof(to_sign), "AWS4-HMAC-SHA256\n%s\n%s/%s/s3/aws4_request\n%s", date, day, c->region,
-             request_hash);
+    snprintf(to_sign, sizeof(to_sign), "AWS4-HMAC-SHA256\n%s\n%s/%s/%s/aws4_request\n%s", date, day, c->region,
+             service_of(c), request_hash);
     uint8_t key[32], digest[32];
     signing_key(c, day, key);
     hmac(key, sizeof(key), to_sign, digest);
     explicit_bzero(key, sizeof(key));
     s3_hex(digest, sizeof(digest), signature);
     snprintf(authorization, S3_AUTHORIZATION_MAX,
-             "AWS4-HMAC-SHA256 Credential=%s/%s/%s/s3/aws4_request, SignedHeaders=" TEXT_FMT ", Signature=%s",
-             c->access_key, day, c->region, (int)names.n, (char *)names.p, signature);
+             "AWS4-HMAC-SHA256 Credential=%s/%s/%s/%s/aws4_request, SignedHeaders=" TEXT_FMT ", Signature=%s",
+             c->access_key, day, c->region, service_of(c), (int)names.n, (char *)names.p, signature);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Signing of S3 requests: AWS Signature Version 4 (the published description "Signing AWS API requests"), service s3.
+ * Signing of S3 requests: AWS Signature Version 4 (the published description "Signing AWS API requests"), for S3 and STS.
  */
 #pragma once
 
@@ -11,6 +11,7 @@
 
 struct s3_credentials {
     const char *access_key, *secret_key, *session_token, *region; /* session_token "" when there is none */
+    const char *service;                                          /* NULL: "s3" */
 };
 
 struct s3_to_sign {
@@ -23,8 +24,8 @@ struct s3_to_sign {
     int64_t now_s; /* seconds since 1970 */
 };
 
-#define S3_AUTHORIZATION_MAX 4096
-#define S3_SIGNED_MAX        90 /* further headers */
+#define S3_AUTHORIZATION_MAX 8192
+#define S3_SIGNED_MAX        150 /* further headers */
 
 /* The values of the headers Authorization and x-amz-date. Signed are host, x-amz-content-sha256, x-amz-date, with a token
  * x-amz-security-token, and the given headers. */

@@ -93,7 +93,7 @@ TEST(keys_of_a_profile_come_behind_those_of_the_environment_unless_it_is_named)
     ck_assert_int_eq(attachment_keys_find(&e, why, sizeof(why)), 0);
     expect(&e, "access_key", "E");
     expect(&e, "session_token", NULL);
-    expect(&e, "endpoint", NULL);
+    expect(&e, "endpoint", "http://o");
     struct attachment_params n cleanup(attachment_params_fini) = {0};
     give(&n, "profile=other");
     ck_assert_int_eq(attachment_keys_find(&n, why, sizeof(why)), 0);
@@ -138,4 +138,52 @@ TEST(a_profile_that_is_named_has_to_be_there_and_to_be_of_use)
     use_config("[profile nobody]\nsso_session=x\n");
     ck_assert_int_eq(attachment_keys_find(&p, why, sizeof(why)), -EINVAL);
     ck_assert_ptr_nonnull(strstr(why, "export-credentials"));
+}
+
+static int find_with(const char *config, struct attachment_params *p)
+{
+    attachment_params_fini(p);
+    use_config(config);
+    return attachment_keys_find(p, why, sizeof(why));
+}
+
+#define KEYS "aws_access_key_id=K\naws_secret_access_key=S\n"
+
+TEST(keys_beside_a_role_a_process_or_a_sign_on_are_not_taken_in_their_place)
+{
+    struct attachment_params p cleanup(attachment_params_fini) = {0};
+    clear();
+    ck_assert_int_eq(find_with("[default]\n" KEYS "role_arn=r\nsource_profile=default\n", &p), 0);
+    expect(&p, "credentials", "profile");
+    expect(&p, "access_key", NULL);
+    ck_assert_int_eq(find_with("[default]\n" KEYS "credential_process=give\n", &p), 0);
+    expect(&p, "credentials", "profile");
+    ck_assert_int_eq(find_with("[default]\n" KEYS "role_arn=r\n", &p), -EINVAL);
+    ck_assert_int_eq(find_with("[default]\n" KEYS "sso_session=s\nsso_role_name=r\n", &p), -EINVAL);
+    setenv("AWS_ROLE_ARN", "r", 1);
+    setenv("AWS_WEB_IDENTITY_TOKEN_FILE", "/t", 1);
+    ck_assert_int_eq(find_with("[default]\n" KEYS, &p), 0);
+    expect(&p, "credentials", "web-identity");
+}
+
+TEST(the_files_are_read_as_the_aws_command_reads_them)
+{
+    struct attachment_params p cleanup(attachment_params_fini) = {0};
+    clear();
+    ck_assert_int_eq(find_with("[DEFAULT]\nregion=all\nendpoint_url=http://no\n[default]\nAWS_ACCESS_KEY_ID: K\n"
+                               "aws_secret_access_key=S\nservices=own\ns3 =\n  addressing_style = virtual\n"
+                               "[services own]\nsts =\n  endpoint_url = http://sts\ns3 =\n  endpoint_url = http://s3\n",
+                               &p),
+                     0);
+    expect(&p, "access_key", "K");
+    expect(&p, "region", "all");
+    expect(&p, "endpoint", "http://s3");
+    expect(&p, "addressing", "virtual");
+    ck_assert_int_eq(find_with("[default]\nendpoint_url=http://no\nignore_configured_endpoint_urls=True\n", &p), 0);
+    expect(&p, "endpoint", NULL);
+    ck_assert_int_eq(find_with("[default]\nservices=missing\n", &p), -EINVAL);
+    ck_assert_ptr_nonnull(strstr(why, "no section [services missing]"));
+    ck_assert_int_eq(find_with("[default]\nregion=a\nREGION=b\n", &p), -EINVAL);
+    ck_assert_ptr_nonnull(strstr(why, "region is given twice"));
+    ck_assert_int_eq(find_with("[default]\nuse_fips_endpoint=true\n", &p), -EINVAL);
 }

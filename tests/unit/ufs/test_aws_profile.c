@@ -105,10 +105,12 @@ TEST(files_that_are_not_there_are_empty_and_bad_ones_are_named)
 TEST(what_only_other_tools_can_sign_on_with_is_told)
 {
     struct aws_profile p cleanup(aws_profile_fini) = {.name = "default"};
+    const char *reason;
     ck_assert_int_eq(aws_profile_parse("[default]\nsso_session = x\n", true, &p), 0);
-    ck_assert_ptr_nonnull(strstr(aws_profile_beyond(&p), "export-credentials"));
+    ck_assert_int_eq(aws_profile_way(&p, false, &reason), -EINVAL);
+    ck_assert_ptr_nonnull(strstr(reason, "export-credentials"));
     ck_assert_int_eq(aws_profile_parse("[default]\ncredential_process = x\n", true, &p), 0);
-    ck_assert_ptr_null(aws_profile_beyond(&p));
+    ck_assert_int_eq(aws_profile_way(&p, false, &reason), AWS_WAY_PROCESS);
 }
 
 TEST(noise_is_no_profile_and_does_no_harm)
@@ -123,7 +125,7 @@ TEST(noise_is_no_profile_and_does_no_harm)
         size_t n = 0;
         for (uint32_t count = prng_below(&random, 20); count; count--)
             n += (size_t)sprintf(text + n, "%s", pieces[prng_below(&random, array_size(pieces))]);
-        if (aws_profile_parse(text, prng_below(&random, 2), &p) != 0)
+        if (aws_profile_parse(text, prng_below(&random, 2), &p) != 0 && !*p.mistake)
             ck_abort_msg("round %d", round);
         if (!p.found && (p.value[AWS_SETTING_REGION] || p.value[AWS_SETTING_ACCESS_KEY]))
             ck_abort_msg("round %d: settings of no section: %s", round, text);
