@@ -201,8 +201,8 @@ int attachment_add(struct cli *cli, struct curvine *cv, const struct attachment 
     if (r == 0 && answer.error)
         r = -(int)answer.error;
     if (r < 0 && answer.reason.n) { /* the store's words, or the master's: they name the call and the fix */
-        fprintf(stderr, "cv mount: cannot attach %s: " TEXT_FMT " (%s)\n  nothing was changed\n", a->uri,
-                TEXT_ARG(answer.reason), cv_error_name(r));
+        fprintf(stderr, "cv mount: cannot attach %s: " TEXT_FMT " (%s)\n  %s\n", a->uri, TEXT_ARG(answer.reason),
+                cv_error_name(r), attachment_refusal_outcome(answer.reason));
         return CLI_FAILED;
     }
     if (r == -EBUSY && tell_overlap(cli, cv, a))

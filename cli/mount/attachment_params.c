@@ -10,6 +10,7 @@
 #include "base/cleanup.h"
 #include "cli/mount/param_file.h"
 #include "conf/nearest.h"
+#include "ufs/ufs_write.h"
 #include "wire/attachment_writeback.h"
 #include "wire/attachment_owner.h"
 #include "wire/attachment_staleness.h"
@@ -222,6 +223,13 @@ void attachment_params_drop(struct attachment_params *p, const char *name)
         p->found[i] = p->found[p->n];
         return;
     }
+}
+
+const char *attachment_refusal_outcome(struct text reason)
+{
+    return memmem(reason.p, reason.n, UFS_PROBE_LEFT, strlen(UFS_PROBE_LEFT))
+               ? "delete that object; nothing else has changed"
+               : "nothing was changed";
 }
 
 int attachment_uri_check(const char *uri, char *scheme, size_t scheme_size, char *why, size_t size)

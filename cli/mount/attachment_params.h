@@ -44,3 +44,6 @@ int attachment_uri_check(const char *uri, char *scheme, size_t scheme_size, char
 
 /* A name for the attachment from the URI: its last path component, or the bucket: "s3://bucket/a/b/" is "b". -EINVAL: none. */
 int attachment_uri_name(const char *uri, char *out, size_t size);
+
+/* The last line of a refusal, which has the store's reason. */
+const char *attachment_refusal_outcome(struct text reason);

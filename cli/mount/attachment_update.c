@@ -31,7 +31,8 @@ const char *attachment_hint_for(int r)
 int attachment_check_writeback_params(struct cli *cli, const struct attachment_params *p, uint32_t flags)
 {
     for (uint32_t i = 0; i < p->n && !(flags & ATTACHMENT_WRITEBACK); i++)
-        if (attachment_writeback_set(&(struct attachment_writeback){0}, text_of(p->name[i]), text_of(p->value[i]),
+        if (strcmp(p->name[i], "attributes") != 0 && /* every attachment can read them */
+            attachment_writeback_set(&(struct attachment_writeback){0}, text_of(p->name[i]), text_of(p->value[i]),
                                      NULL) > 0)
             return cli_usage(cli, "%s needs an attachment that writes back: --rw or --mode fs", p->name[i]);
     return CLI_OK;
@@ -104,8 +105,8 @@ int attachment_update(struct cli *cli, struct curvine *cv, const struct rec_atta
     if (r == 0 && answer.error)
         r = -(int)answer.error;
     if (r < 0 && answer.reason.n) {
-        fprintf(stderr, "cv %s: " TEXT_FMT ": " TEXT_FMT " (%s)\n  nothing was changed\n", cli->command->name,
-                TEXT_ARG(m->uri), TEXT_ARG(answer.reason), cv_error_name(r));
+        fprintf(stderr, "cv %s: " TEXT_FMT ": " TEXT_FMT " (%s)\n  %s\n", cli->command->name, TEXT_ARG(m->uri),
+                TEXT_ARG(answer.reason), cv_error_name(r), attachment_refusal_outcome(answer.reason));
         return CLI_FAILED;
     }
     if (r < 0)

@@ -376,10 +376,10 @@ static int open_ufs(struct master_ufs *u, struct attachment *m, const struct rec
 
 static bool restores(const struct rec_attachment *row)
 {
-    struct attachment_writeback writeback = {0};
+    struct attachment_writeback writeback = {.no_attributes = !(row->flags & ATTACHMENT_WRITEBACK)};
     rec_for_each (attachment_param, p, &row->params)
         (void)attachment_writeback_set(&writeback, p.name, p.value, NULL);
-    return row->flags & ATTACHMENT_WRITEBACK && !writeback.no_attributes;
+    return !writeback.no_attributes;
 }
 
 static int open_attachment(struct master_ufs *u, struct attachment *m, const struct rec_attachment *row)

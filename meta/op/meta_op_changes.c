@@ -166,7 +166,7 @@ static void claim(struct telling *t)
             return;
         d.own_session = t->msg.session;
         d.own_root = d.id;
-        writeback_attributes(u, &d); /* so write-back is not finished before the directory is given back */
+        writeback_attributes(u, &d, 0); /* so write-back is not finished before the directory is given back */
         if (!OWN_MUTANT(owner_not_in_row))
             put_inode_unseen(u, &d);
         t->log.own_count++;

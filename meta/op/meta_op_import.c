@@ -21,6 +21,7 @@
 #include "meta/meta_changes.h"
 #include "meta/op/meta_op.h"
 #include "meta/writeback/writeback.h"
+#include "wire/store_time.h"
 
 /* KEEP: it is otherwise there, and here it was changed. OWN: the same, but for owner, permissions or time. */
 enum action { LEAVE, KEEP, CREATE, REPLACE, REMOVE, OWN };
@@ -127,7 +128,7 @@ static bool take_owner(const struct import *m, const struct meta_import_name *n,
     uint32_t uid = i->uid, gid = i->gid, mode = i->mode;
     int64_t time = i->mtime_ns;
     if (n->time_ns && !n->directory) /* that of a directory follows its names */
-        i->mtime_ns = (int64_t)n->time_ns;
+        i->mtime_ns = store_time_ns(n->time_ns);
     if (n->mode || o->has_uid)
         i->uid = o->has_uid ? o->uid : n->uid;
     if (n->mode || o->has_gid)
@@ -202,7 +203,7 @@ static void import_make(struct import *m, const struct meta_import_name *n)
     struct run *u = m->u;
     bool directory = n->directory, link = n->target.n, file = !directory && !link;
     uint64_t known_ns = n->time_ns ? n->time_ns : n->mtime_ns;
-    int64_t time = known_ns ? (int64_t)known_ns : (int64_t)u->now_ns;
+    int64_t time = known_ns ? store_time_ns(known_ns) : (int64_t)u->now_ns;
     uint32_t shift = u->m->options.block_shift;
     struct meta_inode i = {
         .id = id_take(u),

@@ -136,6 +136,14 @@ static void set_times(struct run *u, const struct msg_setattr *msg, struct meta_
         i->mtime_ns = msg->valid & SETATTR_MTIME_NOW ? inode_time(u) : (int64_t)msg->mtime_ns;
 }
 
+/* enum writeback_change. A new owner may cost the set-id bits. */
+static uint32_t changes_of(uint32_t valid, const struct meta_inode *i, uint32_t old_mode)
+{
+    return (valid & SETATTR_MODE || i->mode != old_mode ? WRITEBACK_SET_MODE : 0) |
+           (valid & SETATTR_UID ? WRITEBACK_SET_UID : 0) | (valid & SETATTR_GID ? WRITEBACK_SET_GID : 0) |
+           (valid & SETATTR_MTIME ? WRITEBACK_SET_TIME : 0);
+}
+
 /* What stays of the inline content, for the answer; before the row is changed. */
 static int keep_inline(struct run *u, const struct cut *c)
 {
@@ -232,6 +240,7 @@ int op_setattr(struct run *u)
         r = r ? r : keep_inline(u, &cut);
         if (r < 0)
             return r;
+        const uint32_t old_mode = i.mode;
         if (v & SETATTR_SIZE)
             cut_put(u, &i, &cut);
         if (v & (SETATTR_UID | SETATTR_GID))
@@ -244,7 +253,7 @@ int op_setattr(struct run *u)
         if (v & (SETATTR_UID | SETATTR_GID | SETATTR_MODE | SETATTR_FLAGS) && i.attachment)
             i.flags |= INODE_LOCAL_ATTRS;
         if (v & (SETATTR_UID | SETATTR_GID | SETATTR_MODE | SETATTR_MTIME))
-            writeback_attributes(u, &i);
+            writeback_attributes(u, &i, changes_of(v, &i, old_mode));
         if (capability == 0 && !cut.capability)
             put_no_capability(u, &i);
         i.ctime_ns = inode_time(u);

@@ -102,7 +102,7 @@ static int set_acl(struct run *u, uint64_t id, enum acl_kind kind, struct text v
         return r;
     i.ctime_ns = (int64_t)u->now_ns;
     i.flags |= i.attachment ? INODE_LOCAL_ATTRS : 0;
-    writeback_attributes(u, &i);
+    writeback_attributes(u, &i, i.mode != old.mode ? WRITEBACK_SET_MODE : 0);
     put_inode(u, &i);
     put_op(u, REDO_setattr, id, SETATTR_MODE, 0);
     return 0;
@@ -189,7 +189,7 @@ int op_setxattr(struct run *u)
     i.xattr_count += !has;
     i.xattr_name_bytes += has ? 0 : msg->name.n + 1;
     i.ctime_ns = (int64_t)u->now_ns;
-    writeback_attributes(u, &i);
+    writeback_attributes(u, &i, WRITEBACK_SET_XATTR);
     put_inode(u, &i);
     put_op(u, REDO_setxattr, i.id, 0, msg->value.n);
     u->result.inode = i.id;
@@ -214,7 +214,7 @@ int op_removexattr(struct run *u)
     i.xattr_count--;
     i.xattr_name_bytes -= msg->name.n + 1;
     i.ctime_ns = (int64_t)u->now_ns;
-    writeback_attributes(u, &i);
+    writeback_attributes(u, &i, WRITEBACK_SET_XATTR | WRITEBACK_REMOVED_XATTR);
     put_inode(u, &i);
     put_op(u, REDO_removexattr, i.id, 0, 0);
     u->result.inode = i.id;

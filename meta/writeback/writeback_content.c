@@ -85,6 +85,16 @@ static int see_upload(struct writeback_item *t, struct rec_writeback_task *task,
     return r;
 }
 
+/* An inode that yields its key must be able to keep it, so its readers get a real copy. */
+static void see_previous(const struct writeback_item *t, struct rec_writeback_task *task)
+{
+    bool new_content = task->step == WRITEBACK_UPLOAD && writeback_is_unsaved(t);
+    task->previous = t->at;
+    task->changed = writeback_changes(&t->inode) | (new_content ? WRITEBACK_SET_TIME : 0);
+    if (!new_content && t->row.intent != INTENT_YIELD)
+        task->flags |= WRITEBACK_MAY_MOVE;
+}
+
 int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *task, struct buf *list)
 {
     const struct meta_inode *i = &t->inode;
@@ -96,7 +106,9 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
     task->mtime_ns = (uint64_t)i->mtime_ns;
     task->data = i->target;
     task->size = task->flags & WRITEBACK_CHECK && S_ISREG(i->mode) ? max(i->size, t->at.size) : 0;
-    int r = writes && i->xattr_count ? see_xattrs(t, &xattrs, &task->xattrs) : 0;
+    if (task->step != WRITEBACK_DELETE)
+        see_previous(t, task);
+    int r = task->step != WRITEBACK_DELETE && i->xattr_count ? see_xattrs(t, &xattrs, &task->xattrs) : 0;
     if (r == 0 && writes && task->step == WRITEBACK_COPY) {
         task->base = t->at;
         task->size = t->at.size;

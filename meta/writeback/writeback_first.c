@@ -94,7 +94,7 @@ static int see_below(struct change *c, const struct writeback_item *t)
 /* The store's ENOENT or EEXIST would mislead the caller. After ESTALE the kernel would repeat the change, and overwrite. */
 static int refusal(uint32_t error)
 {
-    static const uint32_t plain[] = {EACCES, EPERM, EROFS, ENOSPC, EFBIG, ENAMETOOLONG, EILSEQ, ENOTEMPTY};
+    static const uint32_t plain[] = {EACCES, EPERM, EROFS, ENOSPC, EFBIG, ENAMETOOLONG, EILSEQ, ENOTEMPTY, CV_ARCHIVED};
     for (size_t n = 0; n < array_size(plain); n++)
         if (error == plain[n])
             return -(int)error;

@@ -78,10 +78,10 @@ void writeback_failed(struct run *u, struct meta_inode *i, bool failed)
     writeback_account(u, &before, i);
 }
 
-void writeback_attributes(struct run *u, struct meta_inode *i)
+void writeback_attributes(struct run *u, struct meta_inode *i, uint32_t changed)
 {
     if (i->nlink && writeback_has_place(u, i))
-        writeback_mark(u, i, MARK_ATTRIBUTES);
+        writeback_mark(u, i, MARK_ATTRIBUTES | MARK_CHANGES | changed << MARK_CHANGES_SHIFT);
 }
 
 void writeback_displace(struct run *u, struct meta_inode *i, uint64_t moved_ns)

@@ -61,7 +61,11 @@ enum writeback_mark {
     MARK_SAME = 2048,    /* its step writes nothing that its object lacks */
     MARK_TWIN = 4096,    /* its spare equals its object, unless a failed delete has taken effect */
     MARK_DOUBTED = 8192, /* an intent was withdrawn: the store is to be listed again */
+    /* In all modes. */
+    MARK_CHANGES = 1 << 17,      /* the next bits are valid */
+    MARK_CHANGE_BITS = 63 << 18, /* enum writeback_change: all that was set since the inode was queued */
 };
+#define MARK_CHANGES_SHIFT 18
 
 /* What the store has to do before the inode's name changes here. */
 enum writeback_intent {
@@ -111,6 +115,16 @@ void writeback_item_put_gate(struct writeback_item *t);
 static inline uint64_t writeback_stamp(const struct meta_inode *i)
 {
     return S_ISREG(i->mode) ? i->change + i->epoch : 1;
+}
+static inline bool writeback_is_unsaved(const struct writeback_item *t)
+{
+    return !t->at.key.n || (t->inode.flags & INODE_DIRTY && t->row.saved_stamp != writeback_stamp(&t->inode));
+}
+/* enum writeback_change. An earlier release did not record what was set. */
+static inline uint8_t writeback_changes(const struct meta_inode *i)
+{
+    return i->writeback_flags & MARK_CHANGES ? (uint8_t)((i->writeback_flags & MARK_CHANGE_BITS) >> MARK_CHANGES_SHIFT)
+                                             : WRITEBACK_SET_ALL;
 }
 static inline bool writeback_has_writers(const struct run *u, const struct meta_inode *i)
 {
@@ -194,6 +208,7 @@ enum writeback_action {
     ACTION_KEEP,     /* it has no name, but somebody reads its object: it leaves the queue and keeps its claim */
     ACTION_DROP,     /* forget the unfinished delete in the row */
     ACTION_WITHDRAW, /* its intent is over */
+    ACTION_UNTRASH,  /* the trash cannot hold its object */
     ACTION_FINISH,
 };
 struct writeback_plan {

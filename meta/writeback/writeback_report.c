@@ -113,8 +113,9 @@ static uint64_t not_written(struct writeback_item *t, const struct msg_writeback
     bool moot = writeback_intent_is_over(t->u, &t->row) || (conflict && writeback_is_leaving(t));
     bool at_once = !msg->error || renamed || moot || (conflict && may_overwrite && !t->row.overwrites);
     t->row.conflict |= conflict;
-    t->inode.writeback_flags |=
-        (t->inode.writeback_flags & MARK_SAME ? 0 : MARK_ATTRIBUTES) | (at_once && t->row.while_open ? MARK_URGENT : 0);
+    bool only_moved = t->row.step == WRITEBACK_COPY && !writeback_changes(&t->inode);
+    t->inode.writeback_flags |= (only_moved || t->inode.writeback_flags & MARK_SAME ? 0 : MARK_ATTRIBUTES) |
+                                (at_once && t->row.while_open ? MARK_URGENT : 0);
     step_end(t);
     return at_once ? writeback_item_front(t) : note_error(t, msg);
 }

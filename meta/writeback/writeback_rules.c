@@ -50,11 +50,6 @@ static bool is_read(const struct run *u, const struct meta_inode *i)
     return i->base_bytes && (i->trashed_ns || handle_any(&u->m->sessions, i->id));
 }
 
-static bool is_unsaved(const struct writeback_item *t)
-{
-    return !t->at.key.n || (t->inode.flags & INODE_DIRTY && t->row.saved_stamp != writeback_stamp(&t->inode));
-}
-
 static bool is_staged(struct writeback_item *t)
 {
     return text_equal(t->at.key, writeback_item_staging(t));
@@ -161,9 +156,11 @@ static int has_heir(const struct writeback_item *t)
 }
 
 /* The trash needs the object, and readers of the bucket must not find the name: it moves to a staging key. If that fails again and
- * again, it stays where it is. */
+ * again, it stays where it is. An archived object can never move, so it is deleted as without a trash. */
 static int decide_trashed(struct writeback_item *t, struct writeback_plan *p)
 {
+    if (t->row.error == CV_ARCHIVED && !is_staged(t) && !(t->inode.flags & INODE_DIRTY))
+        return act(p, ACTION_UNTRASH);
     if (is_staged(t) || t->row.conflict || t->row.attempts >= GATE_ATTEMPTS)
         return wait_or_make_way(t, p, ACTION_KEEP);
     int r = is_gated(t, p);
@@ -202,7 +199,7 @@ bool writeback_may_stage(struct writeback_item *t)
 static int decide_named(struct writeback_item *t, struct writeback_plan *p)
 {
     const struct meta_inode *i = &t->inode;
-    bool placed = text_equal(t->at.key, t->wanted), unsaved = is_unsaved(t);
+    bool placed = text_equal(t->at.key, t->wanted), unsaved = writeback_is_unsaved(t);
     if (placed && !unsaved && !(i->writeback_flags & MARK_ATTRIBUTES))
         return act(p, i->flags & INODE_DIRTY && may_be_written(t) ? ACTION_SAVED : ACTION_FINISH);
     bool awaited = t->row.intent || (writeback_goes_first(t->u, i->attachment) && t->at.key.n && !placed);

@@ -7,6 +7,7 @@
  */
 #include "meta/op/meta_op.h"
 #include "meta/meta_own.h"
+#include "meta/meta_trash.h"
 #include "meta/writeback/writeback_item.h"
 
 #include "base/bound.h"
@@ -89,6 +90,8 @@ static void step_begin(struct take *k)
     t->row.stamp = writeback_stamp(i);
     t->row.while_open = k->plan.step == WRITEBACK_UPLOAD && writeback_has_writers(k->u, i);
     t->row.gate_ns = uploads_large(k) ? i->writeback_since_ns : 0;
+    if (!(i->writeback_flags & MARK_ATTRIBUTES))
+        i->writeback_flags |= MARK_CHANGES;
     bool same =
         writeback_goes_first(k->u, i->attachment) && !k->plan.unsaved && !(i->writeback_flags & MARK_ATTRIBUTES);
     if (k->plan.step != WRITEBACK_DELETE)
@@ -211,6 +214,11 @@ static void postpone(struct take *k)
                                   !(t->before.writeback_flags & MARK_BLOCKED));
     case ACTION_DROP: t->row.step = 0; return writeback_item_hurry(t);
     case ACTION_WITHDRAW: return writeback_intent_withdraw(t, overwrites_partner(t) ? &k->partner : NULL);
+    case ACTION_UNTRASH:
+        trash_take_out(k->u, &t->inode, true);
+        put_orphan(k->u, &t->inode, handle_any(&k->u->m->sessions, t->inode.id));
+        writeback_item_forget_errors(t);
+        return writeback_item_hurry(t);
     case ACTION_KEEP: return writeback_item_put(t, 0, true);
     default: put_holder(k); return writeback_item_put(t, k->plan.due_ns, false);
     }

@@ -31,7 +31,7 @@ struct job_entry job_entry_of_object(const struct ufs_entry *e)
     return (struct job_entry){
         .type = e->type,
         .identity = e->identity,
-        .mtime_ns = e->mtime_ns ? e->mtime_ns : e->identity.mtime_ns,
+        .mtime_ns = e->mtime_ns ? (uint64_t)store_time_ns(e->mtime_ns) : e->identity.mtime_ns,
         .mode = e->mode & ALLPERMS,
         .uid = e->uid,
         .gid = e->gid,

@@ -22,6 +22,7 @@
 
 #include "base/text.h"
 #include "io/loop.h"
+#include "wire/store_time.h"
 #include "wire/store_usage.h"
 
 struct ufs;
@@ -34,6 +35,8 @@ struct ufs_identity {
 };
 
 bool ufs_identity_equal(const struct ufs_identity *a, const struct ufs_identity *b);
+/* In a store that renames: is it the same file, even if somebody has written to it? */
+bool ufs_same_file(const struct ufs_identity *a, const struct ufs_identity *b);
 
 /* UFS_OTHER: a pipe, socket or device. Only listings have it, so that what is left out can be counted. */
 enum ufs_type { UFS_FILE = 1, UFS_DIRECTORY = 2, UFS_SYMLINK = 3, UFS_OTHER = 4 };
@@ -42,7 +45,7 @@ struct ufs_entry {
     struct text key; /* of a listing: whole key below the prefix, a directory's with a final '/'; borrowed */
     enum ufs_type type;
     struct ufs_identity identity;
-    uint64_t mtime_ns;       /* of the content, where the store keeps one; 0: that of the identity */
+    uint64_t mtime_ns;       /* of the content, where the store keeps one (store_time.h); 0: that of the identity */
     uint32_t mode, uid, gid; /* permission bits and owners; mode 0: the store has none */
     struct text target;      /* of a symlink; "": it leads out of the store. Borrowed, as long as the callback runs */
     struct text xattrs;      /* with op->attributes: base/xattr_list.h. Borrowed like target */
@@ -54,6 +57,9 @@ struct ufs_entry {
     } metadata; /* what we, rclone or s3fs wrote into an object's metadata */
 };
 
+/* Show what an object's metadata records as its time, mode and owners. */
+void ufs_entry_restore(struct ufs_entry *e, const struct ufs_metadata *metadata);
+
 struct ufs_param {
     const char *name, *value; /* e.g. "endpoint", "http://127.0.0.1:9000": see ufs_params.def */
 };
@@ -64,7 +70,7 @@ struct ufs_op {
     uint64_t deadline_ns; /* by clock_ns(), set by the caller before starting; 0: none */
     uint32_t answer_ms;   /* a request that was sent may take so long, also after the deadline: for what is kept, and
                            * wanted by whoever asks next. 0: it ends with the deadline */
-    bool attributes; /* a bucket's listing gives modes, owners, times, symlinks and xattrs from metadata: a HEAD each */
+    bool attributes; /* a listing also gives xattrs, and in a bucket modes, owners, times and symlinks: a HEAD each */
     /* Results. */
     int result;
     char message[400];      /* why, when result < 0; ufs_check: a remark for who attaches it, or "" */
@@ -113,7 +119,7 @@ void ufs_list(struct ufs *u, struct ufs_op *op, struct text prefix, struct text 
               int (*each)(struct ufs_op *, const struct ufs_entry *), void (*done)(struct ufs_op *));
 
 /* Bytes of an object, only if it is still the one identified (NULL: whatever is there).
- * Errors: -ENOENT; -CV_STALE_IDENTITY it is another object by now; -CV_UFS_FAILED. */
+ * Errors: -ENOENT; -CV_STALE_IDENTITY it is another object by now; -CV_ARCHIVED; -CV_UFS_FAILED. */
 void ufs_get(struct ufs *u, struct ufs_op *op, struct text key, const struct ufs_identity *identity, uint64_t offset,
              uint64_t length, int (*piece)(struct ufs_op *, const void *, size_t), void (*done)(struct ufs_op *));
 

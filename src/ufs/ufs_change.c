@@ -8,7 +8,7 @@
 #include "base/log.h"
 #include "base/random.h"
 
-#define TEXTS 5 /* that a change keeps */
+#define TEXTS 6 /* that a change keeps */
 
 static const struct {
     const char *name;
@@ -20,6 +20,8 @@ static const struct {
     [UFS_WRITE_DELETE] = {"delete"},
     [UFS_WRITE_MKDIR] = {"make the directory"},
     [UFS_WRITE_RENAME] = {"rename to", UFS_CAN_RENAME},
+    [UFS_WRITE_ATTRIBUTES] = {"set the attributes of", UFS_CAN_RENAME},
+    [UFS_WRITE_DESCRIBE] = {"describe", UFS_CAN_DESCRIBE},
     [UFS_WRITE_APPEND] = {"append to", UFS_CAN_APPEND},
     [UFS_WRITE_BEGIN] = {"begin to upload"},
     [UFS_WRITE_PART] = {"upload a part of", 0, true},
@@ -44,7 +46,8 @@ static struct text keep(char **at, struct text t, bool with_slash)
 static struct ufs_change *change_new(const struct ufs *u, const struct ufs_write *w)
 {
     struct text root = text_of(w->from.ufs ? w->from.ufs->root : u->root);
-    size_t n = (size_t)w->key.n + 1 + w->from.key.n + w->upload_id.n + w->attributes.target.n + root.n + TEXTS;
+    size_t n = (size_t)w->key.n + 1 + w->previous.n + 1 + w->from.key.n + w->upload_id.n + w->attributes.target.n +
+               root.n + TEXTS;
     struct ufs_change *c = calloc(1, sizeof(*c) + n);
     if (!c)
         log_fatal(-ENOMEM, "write to %s", u->uri);
@@ -54,6 +57,7 @@ static struct ufs_change *change_new(const struct ufs *u, const struct ufs_write
     c->name = kinds[w->kind].name;
     c->w.key = keep(&at, w->key, w->kind == UFS_WRITE_MKDIR);
     c->w.from.key = keep(&at, w->from.key, false);
+    c->w.previous = keep(&at, w->previous, w->kind == UFS_WRITE_MKDIR);
     c->w.upload_id = keep(&at, w->upload_id, false);
     c->from_root = keep(&at, root, false).p;
     a->target = keep(&at, a->target, false);
@@ -97,6 +101,8 @@ static int check(const struct ufs *u, const struct ufs_write *w)
     if ((!w->key.n && w->kind != UFS_WRITE_MKDIR) || strlen(w->key.p) != w->key.n || (has_from && !w->from.key.n))
         return -EINVAL;
     if ((u->abilities & UFS_CAN_RENAME) && !(is_path(w->key.p) && is_path(w->from.key.p)))
+        return -EINVAL;
+    if (w->kind == UFS_WRITE_ATTRIBUTES && !w->expect)
         return -EINVAL;
     if (w->kind == UFS_WRITE_APPEND && (!w->expect || w->expect->size > w->size))
         return -EINVAL;

@@ -233,7 +233,8 @@ static size_t on_header(char *line, size_t size, size_t count, void *user)
         q->length = q->range_start = q->range_total = -1;
         q->connected = true;
     } else if (header_value(line, n, "etag", &v)) {
-        if (v.n > 2 && v.p[0] == 'W' && v.p[1] == '/')
+        q->weak_etag = v.n > 2 && v.p[0] == 'W' && v.p[1] == '/';
+        if (q->weak_etag)
             v = (struct text){v.p + 2 + (v.p[2] == '"'), v.n - 2 - (v.p[2] == '"')};
         copy_text(q->etag, sizeof(q->etag), v);
     } else if (header_value(line, n, "last-modified", &v)) {
@@ -428,6 +429,10 @@ static long time_left(const struct ufs_http_request *q)
 
 static bool add_header(struct ufs_http_request *q, const char *line)
 {
+    char empty[256];
+    size_t n = strcspn(line, ":");
+    if (strcmp(line + n, ": ") == 0 && snprintf(empty, sizeof(empty), "%.*s;", (int)n, line) < (int)sizeof(empty))
+        line = empty; /* as libcurl wants it */
     struct curl_slist *longer = curl_slist_append(q->header_list, line);
     if (longer)
         q->header_list = longer;
@@ -528,7 +533,7 @@ void ufs_http_start(struct ufs_http *h, struct ufs_http_request *q)
     assert_on_loop(h->loop);
     q->http = h;
     q->result = q->status = 0;
-    q->untrusted = false;
+    q->untrusted = q->weak_etag = false;
     q->date_s = 0;
     q->connected = q->reading = q->paused = q->finished = q->cancelled = q->travels = false;
     q->error[0] = q->etag[0] = q->region[0] = '\0';

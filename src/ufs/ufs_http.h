@@ -32,14 +32,14 @@ void ufs_http_no_proxy(char *out, size_t size);
 void ufs_http_close(struct ufs_http *h, void (*closed)(void *arg), void *arg);
 
 #define HTTP_ERROR_TEXT_MAX 16384
-#define HTTP_HEADERS_MAX    96
+#define HTTP_HEADERS_MAX    160
 
 /* Embedded in what it serves. Zero it, fill the input, start it. */
 struct ufs_http_request {
     /* Input: must stay until done. */
     const char *method; /* "GET", "HEAD", "PUT", "DELETE", "POST" */
     const char *url;
-    const char *headers[HTTP_HEADERS_MAX]; /* "Name: value" */
+    const char *headers[HTTP_HEADERS_MAX]; /* "Name: value"; "Name: " has an empty one, "Name:" suppresses libcurl's */
     unsigned header_count;
     uint64_t
         deadline_ns;    /* by clock_ns(), waiting for a connection included; 0: only connecting and stalling are bounded
@@ -60,6 +60,7 @@ struct ufs_http_request {
     bool connected;    /* the server was reached */
     char error[160];   /* result != 0: what went wrong */
     char etag[72];     /* without quotes */
+    bool weak_etag;    /* the body may be another form of the content, such as an unpacked one */
     uint64_t mtime_ns; /* Last-Modified, 0: none */
     uint64_t sent, received; /* bytes of the bodies */
     uint64_t began_ns;       /* when it got a connection; 0: never */

@@ -6,6 +6,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 
 #include "base/cleanup.h"
 #include "base/error.h"
@@ -65,6 +66,48 @@ bool ufs_identity_equal(const struct ufs_identity *a, const struct ufs_identity 
     return a->mtime_ns == b->mtime_ns && a->size == b->size;
 }
 
+/* Such ETags begin with the file's number. */
+bool ufs_same_file(const struct ufs_identity *a, const struct ufs_identity *b)
+{
+    size_t n = strcspn(a->etag, "-");
+    return a->etag[n] && strncmp(a->etag, b->etag, n + 1) == 0;
+}
+
+/* Whoever may write to the bucket must not get a set-user-ID program out of that. */
+void ufs_entry_restore(struct ufs_entry *e, const struct ufs_metadata *metadata)
+{
+    e->mtime_ns = metadata->mtime_ns;
+    e->mode = metadata->mode & ~(uint32_t)(e->type == UFS_DIRECTORY ? 0 : S_ISUID | S_ISGID);
+    e->uid = metadata->uid;
+    e->gid = metadata->gid;
+}
+
+bool ufs_keeps_xattr(const struct ufs_attributes *a, struct text name)
+{
+    for (unsigned i = 0; i < a->xattr_count; i++)
+        if (text_equal(a->xattrs[i].name, name))
+            return true;
+    return !a->removes_xattrs || !ufs_is_user_xattr(name);
+}
+
+bool ufs_is_user_xattr(struct text name)
+{
+    size_t n = strlen("user.");
+    return name.n > n && memcmp(name.p, "user.", n) == 0 && !text_equal(name, TEXT(UFS_TAG_XATTR));
+}
+
+void ufs_inherit(struct ufs_attributes *a, const struct ufs_entry *previous)
+{
+    if (a->unchanged & UFS_MODE)
+        a->mode = (a->mode & S_IFMT) | (previous->mode & ALLPERMS);
+    if (a->unchanged & UFS_UID)
+        a->uid = previous->uid;
+    if (a->unchanged & UFS_GID)
+        a->gid = previous->gid;
+    if (a->unchanged & UFS_XATTRS)
+        a->xattr_count = 0;
+}
+
 const struct ufs_identity ufs_absent;
 const char *const ufs_enforced_names[4] = {"none", "put", "delete", "put+delete"};
 
@@ -78,6 +121,11 @@ bool ufs_expected(const struct ufs_identity *expect, const struct ufs_identity *
     if (!expect)
         return true;
     return ufs_is_absent(expect) ? !found : found && ufs_identity_equal(expect, found);
+}
+
+bool ufs_is_source(const struct ufs_from *from, const struct ufs_identity *found)
+{
+    return ufs_expected(from->identity, found) || (from->may_be_written && ufs_same_file(from->identity, found));
 }
 
 bool ufs_is_hidden(struct text key)

@@ -5,7 +5,8 @@
 #include "ufs/ufs_write.h"
 
 /* Our unfinished files and probes have names that begin like this. Listings leave them out. */
-#define UFS_HIDDEN ".curvine-upload-"
+#define UFS_HIDDEN    ".curvine-upload-"
+#define UFS_TAG_XATTR "user.curvine.write" /* where stores without metadata keep a write's tag */
 
 /* A write as a store gets it: checked, with a tag, and with a zero after each text. Keys of MKDIR end with '/'. */
 struct ufs_change {
@@ -44,7 +45,7 @@ struct ufs_ops {
 
 extern const struct ufs_ops ufs_file_ops, ufs_s3_ops, ufs_hdfs_ops, ufs_http_ops;
 
-#define UFS_PARAMS_MAX 32
+#define UFS_PARAMS_MAX 48
 
 struct ufs {
     const struct ufs_ops *ops;
@@ -97,6 +98,16 @@ bool ufs_is_absent(const struct ufs_identity *identity);
 
 /* Does a write's condition hold? found NULL: the key holds nothing. */
 bool ufs_expected(const struct ufs_identity *expect, const struct ufs_identity *found);
+
+/* May a rename take this file as its source? */
+bool ufs_is_source(const struct ufs_from *from, const struct ufs_identity *found);
+
+/* Is it "user.*", and not our tag? */
+bool ufs_is_user_xattr(struct text name);
+/* Does an extended attribute of the previous object stay, with its old value or a new one? */
+bool ufs_keeps_xattr(const struct ufs_attributes *a, struct text name);
+/* Replace the unchanged mode and owners by those of the previous file, and drop unchanged xattrs: the store copies its own. */
+void ufs_inherit(struct ufs_attributes *a, const struct ufs_entry *previous);
 
 /* Something besides operations runs, which closing has to wait for; and has ended: u may be gone soon after. */
 void ufs_busy(struct ufs *u);

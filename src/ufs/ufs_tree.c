@@ -38,7 +38,7 @@ int ufs_level_add(struct ufs_level *l, struct text name, const struct ufs_entry 
         l->entries = entries;
         l->capacity = capacity;
     }
-    char *key = calloc(1, strlen(l->directory) + name.n + sizeof("/") + entry->target.n + 1);
+    char *key = calloc(1, strlen(l->directory) + name.n + sizeof("/") + entry->target.n + 1 + entry->xattrs.n);
     if (!key)
         return -ENOMEM;
     char *end = mempcpy(stpcpy(key, l->directory), name.p, name.n);
@@ -50,6 +50,8 @@ int ufs_level_add(struct ufs_level *l, struct text name, const struct ufs_entry 
     *e = *entry;
     e->key = (struct text){key, (uint32_t)(end - key)};
     e->target.p = end + 1;
+    if (entry->xattrs.n)
+        e->xattrs.p = memcpy(end + 1 + entry->target.n + 1, entry->xattrs.p, entry->xattrs.n);
     return 0;
 }
 
@@ -160,6 +162,7 @@ static void enter(struct walk *w, struct text directory)
     *l = (struct ufs_level){.up = w->place.level, .directory = copy_of(directory)};
     w->place.level = l;
     w->read.deadline_ns = w->op->deadline_ns;
+    w->read.attributes = w->op->attributes;
     ufs_catch_up(w->op);
     ufs_begin(w->op->ufs, &w->read, on_read);
     w->op->ufs->ops->read_level(w->op->ufs, &w->read, l);

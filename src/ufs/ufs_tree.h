@@ -16,7 +16,7 @@ struct ufs_level {
     size_t count, capacity, at;
 };
 
-/* Copies name and entry->target. Errors: -ENOMEM. */
+/* Copies name, entry->target and entry->xattrs. Errors: -ENOMEM. */
 int ufs_level_add(struct ufs_level *l, struct text name, const struct ufs_entry *entry);
 /* A file of a level has turned out to be a directory. */
 void ufs_entry_make_directory(struct ufs_entry *e);

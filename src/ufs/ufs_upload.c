@@ -24,6 +24,7 @@
 #define WHOLE_COPY_MAX (256ull << 20) /* above it, parts in parallel are faster */
 #define COPY_MAX       (5ull << 30)   /* S3 copies no more in one request */
 #define ABORT_MS       5000
+#define RESTARTS_MAX   2
 
 /* Carries one request at a time. Steps other than parts use the first lane. */
 struct lane {
@@ -41,7 +42,7 @@ struct ufs_upload_run {
     struct ufs_object_source base;
     uint64_t tag, part_bytes;
     struct ufs_part *parts; /* etag "": the store does not have it yet */
-    uint32_t next;
+    uint32_t next, restarts;
     bool may_copy, stays_open;
     int result; /* the first failure */
     unsigned lane_count, busy;
@@ -78,6 +79,7 @@ static void lane_send(struct lane *l, enum ufs_write_kind kind, void (*done)(str
         .expect = up->expect,
         .tag = run->tag,
         .attributes = up->attributes,
+        .previous = up->previous,
         .source = up->source ? up->source : &run->base.source,
         .size = l->part ? l->part->size : up->size,
         .offset = l->part ? (l->part->number - 1) * run->part_bytes : 0,
@@ -153,12 +155,24 @@ static void succeed(struct ufs_upload_run *run, const struct ufs_op *last)
     ufs_finish(&run->op, 0);
 }
 
+static void begin_anew(struct ufs_upload_run *run);
+
+static void on_spoiled_aborted(struct ufs_op *op)
+{
+    if (!gives_up(run_of(op), op->result == -EACCES ? 0 : op->result, op->message))
+        begin_anew(run_of(op));
+}
+
+/* After a race at its end, S3 never completes an upload. */
 static void on_completed(struct ufs_op *op)
 {
+    struct ufs_upload_run *run = run_of(op);
     if (op->result == 0)
-        succeed(run_of(op), op);
+        succeed(run, op);
+    else if (op->result == -CV_UPLOAD_GONE && run->parts && run->result == 0 && run->restarts++ < RESTARTS_MAX)
+        lane_send(run->lanes, UFS_WRITE_ABORT, on_spoiled_aborted);
     else
-        gives_up(run_of(op), op->result, op->message);
+        gives_up(run, op->result, op->message);
 }
 
 /* If the base is the key itself, the condition of COMPLETE guards it, and knows our own earlier success. */
@@ -315,6 +329,14 @@ static void begin(struct ufs_upload_run *run)
         lane_send(run->lanes, UFS_WRITE_BEGIN, on_begun);
 }
 
+static void begin_anew(struct ufs_upload_run *run)
+{
+    run->up->upload_id[0] = '\0';
+    run->up->sent_bytes = run->up->copied_bytes = run->next = 0;
+    plan_parts(run);
+    begin(run);
+}
+
 static int take_part(struct ufs_op *op, const struct ufs_part *part)
 {
     struct ufs_upload_run *run = run_of(op);
@@ -336,9 +358,7 @@ static void on_parts_listed(struct ufs_op *op)
 {
     struct ufs_upload_run *run = run_of(op);
     if (op->result == -CV_UPLOAD_GONE && run->result == 0 && !run->up->share_bytes) {
-        run->up->upload_id[0] = '\0';
-        plan_parts(run);
-        begin(run);
+        begin_anew(run);
     } else if (!gives_up(run, op->result, op->message)) {
         send_parts(run);
     }

@@ -25,6 +25,7 @@ struct ufs_upload {
     struct ufs_attributes attributes;
     struct ufs_source *source; /* all bytes, unchanged ones too; NULL: those of base */
     struct ufs_from base;      /* identity NULL: none. Its ufs may be any store on this loop */
+    struct text previous;      /* see ufs_write.h */
     /* Is this range the same in base? NULL: every range is. */
     bool (*unchanged)(struct ufs_upload *up, uint64_t offset, uint64_t n);
     unsigned parallel;    /* parts at once; 0: 4 */

@@ -17,8 +17,7 @@
 #define REDIRECTS_MAX  8
 #define ANSWER_MAX     (64u << 20)
 
-/* "yes" or "no", in the usual words. */
-static int parse_flag(const struct ufs *u, const char *name, bool *ret, char *message, size_t size)
+int web_parse_flag(const struct ufs *u, const char *name, bool *ret, char *message, size_t size)
 {
     static const char *const yes[] = {"yes", "true", "1", "on"}, *const no[] = {"no", "false", "0", "off"};
     const char *value = ufs_param(u, name);
@@ -44,7 +43,7 @@ int web_open(const struct ufs *u, struct ufs_http **ret, char *message, size_t s
                  strerror(errno));
         return -EINVAL;
     }
-    int r = parse_flag(u, "insecure", &o.insecure, message, size);
+    int r = web_parse_flag(u, "insecure", &o.insecure, message, size);
     return r < 0 ? r : ufs_http_new(u->loop, &o, ret);
 }
 

@@ -55,3 +55,6 @@ void web_job_url(struct web_job *j, const char *plain, const char *encoded);
 void web_job_explain(struct web_job *j, const char *said, const char *advice);
 void web_job_end(struct web_job *j, int result);
 void web_job_cancel(struct ufs_op *op);
+
+/* A parameter that is "yes" or "no", in the usual words. Errors: -EINVAL with a message. */
+int web_parse_flag(const struct ufs *u, const char *name, bool *ret, char *message, size_t size);

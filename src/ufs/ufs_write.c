@@ -17,6 +17,7 @@ static const struct probe_step {
     unsigned tests; /* the store enforces this only if it refuses the step */
     const struct ufs_identity *expect;
 } steps[] = {
+    {UFS_WRITE_DELETE}, /* first: keys that may not delete would leave the object behind */
     {UFS_WRITE_PUT},
     {UFS_WRITE_PUT, UFS_ENFORCES_PUT, &ufs_absent},
     {UFS_WRITE_PUT, UFS_ENFORCES_PUT, &another},
@@ -27,7 +28,7 @@ static const struct probe_step {
 struct probe {
     struct ufs_op *op, step;
     unsigned at, enforced;
-    bool cancelled;
+    bool cancelled, written;
     char key[sizeof(UFS_HIDDEN) + 32];
 };
 
@@ -40,7 +41,9 @@ static bool has_conditions(const struct ufs *u)
 static void probe_end(struct probe *p, int result)
 {
     struct ufs_op *op = p->op;
-    if (result < 0)
+    if (result < 0 && p->written)
+        snprintf(op->message, sizeof(op->message), UFS_PROBE_LEFT " (%s): %.310s", p->key, p->step.message);
+    else if (result < 0)
         memcpy(op->message, p->step.message, sizeof(op->message));
     else
         op->ufs->enforced = p->enforced;
@@ -67,13 +70,14 @@ static void probe_stepped(struct ufs_op *step)
     struct probe *p = container_of(step, struct probe, step);
     const unsigned last = array_size(steps) - 1;
     int r = steps[p->at].tests ? 0 : step->result;
+    p->written |= steps[p->at].kind == UFS_WRITE_PUT && (step->result == 0 || step->result == -CV_DEADLINE);
     if (step->result != -CV_STALE_IDENTITY)
         p->enforced &= ~steps[p->at].tests;
     if (p->cancelled || r < 0 || p->at == last) {
         probe_end(p, p->cancelled ? -ECANCELED : r);
         return;
     }
-    p->at = has_conditions(p->op->ufs) ? p->at + 1 : last;
+    p->at = has_conditions(p->op->ufs) || !steps[p->at + 1].tests ? p->at + 1 : last;
     probe_step(p);
 }
 

@@ -14,8 +14,11 @@
  * its tag and size has succeeded. So a caller that gives the same tag may repeat a write after a crash. After a failure other
  * than -CV_STALE_IDENTITY, or a cancellation, the write may still have happened: ufs_stat() tells by entry.tag.
  *
+ * Inheritance. A write changes only what it names. Everything else comes from the *previous* object, which is the source of a copy,
+ * or else the one at `previous`: a bucket's headers, metadata, encryption, storage class, tags and ACL; a file's ACL and xattrs.
+ *
  * Errors of all kinds: -CV_STALE_IDENTITY; -EACCES; -EROFS the store only reads; -EOPNOTSUPP see ufs_abilities(); -ENOSPC;
- * -ENAMETOOLONG; -CV_BAD_CHECKSUM; -CV_UNREACHABLE, -CV_DEADLINE, -CV_UFS_FAILED; those of the source.
+ * -ENAMETOOLONG; -CV_ARCHIVED; -CV_BAD_CHECKSUM; -CV_UNREACHABLE, -CV_DEADLINE, -CV_UFS_FAILED; those of the source.
  */
 #pragma once
 
@@ -24,21 +27,29 @@
 #define UFS_UPLOAD_ID_MAX 1024 /* with its final zero */
 #define UFS_PARTS_MAX     10000
 
+#define UFS_PROBE_LEFT "a test object may be left" /* begins the message of a probe that could not clean up */
+
 extern const struct ufs_identity ufs_absent; /* all zero */
 
 struct ufs_xattr {
     struct text name, value;
 };
 
+enum ufs_attribute { UFS_MODE = 1, UFS_UID = 2, UFS_GID = 4, UFS_TIME = 8, UFS_XATTRS = 16, UFS_ALL_ATTRIBUTES = 31 };
+
 /* Buckets keep these as metadata that rclone and s3fs read. Other stores set them as far as they may. All zero: none. */
 struct ufs_attributes {
     uint32_t mode; /* st_mode; without type bits a file (of MKDIR: a directory). 0: no mode and no owners */
     uint32_t uid, gid;
-    uint64_t mtime_ns;  /* 0: none */
+    uint64_t mtime_ns;  /* store_time.h; 0: none */
     struct text target; /* PUT: the object is a symlink to this; source and size are not used */
     const struct ufs_xattr
         *xattrs; /* borrowed until done. Those that do not fit are left out, with a remark in op->message */
     unsigned xattr_count;
+    unsigned unchanged;  /* enum ufs_attribute: nobody has set these, so those of the previous object count */
+    bool removes_xattrs; /* the previous object's "user.*" attributes that xattrs lacks do not stay */
+    struct text
+        description; /* from UFS_WRITE_DESCRIBE of another store: stands for the previous object. Borrowed until done */
 };
 
 struct ufs_part {
@@ -60,6 +71,9 @@ enum ufs_write_kind {
     UFS_WRITE_DELETE, /* key, expect. No object is success. "a/" is a directory or its marker (-ENOTEMPTY with real ones) */
     UFS_WRITE_MKDIR,  /* key, with or without its '/', attributes. One that exists gets the attributes */
     UFS_WRITE_RENAME, /* key, expect, from (identity may be NULL) -> ; files and directories. -ENOENT: no source */
+    UFS_WRITE_ATTRIBUTES, /* key, expect (needed; ufs_same_file()), attributes -> ; in place, in a store that renames. If another
+                           * program has written to the file, the identity stays that of expect: a reader must notice */
+    UFS_WRITE_DESCRIBE, /* key, ret_description: what a copy in another bucket inherits. Changes nothing */
     UFS_WRITE_APPEND, /* key, expect (needed), source, size -> ; the source's bytes from expect->size on. Not atomic */
     UFS_WRITE_PROBE, /* may we write and delete? Makes and removes an object that listings hide; op->message may remark */
     /* Uploads in parts. -CV_UPLOAD_GONE: the store does not know upload_id. */
@@ -78,6 +92,7 @@ struct ufs_from {
     struct ufs *ufs; /* NULL: the one that is written; else one of ufs_same_store(). Used only during the call */
     struct text key;
     const struct ufs_identity *identity;
+    bool may_be_written; /* RENAME: ufs_same_file() is enough */
 };
 
 /* ufs_write() copies it with its texts and identities. source, parts, xattrs and ret_upload_id stay until done. */
@@ -90,6 +105,8 @@ struct ufs_write {
     struct ufs_source *source;
     uint64_t offset, size; /* offset: in the object and in the source */
     struct ufs_from from;
+    struct text previous; /* PUT, MKDIR, BEGIN, COMPLETE: a key, which may be `key`; empty: the object is new */
+    struct buf *ret_description;
     struct text upload_id;
     char *ret_upload_id; /* UFS_UPLOAD_ID_MAX bytes */
     uint32_t number;
@@ -109,6 +126,7 @@ enum ufs_ability {
     UFS_CAN_APPEND = 16,
     UFS_HAS_TREE = 32,     /* no key is both a file and a directory */
     UFS_CHECKS_FIRST = 64, /* a get of an object that has changed fails before its first byte */
+    UFS_CAN_DESCRIBE = 128,
 };
 unsigned ufs_abilities(const struct ufs *u);
 

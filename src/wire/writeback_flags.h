@@ -15,6 +15,18 @@ enum writeback_task_flag {
     WRITEBACK_OVERWRITE = 4, /* replace whatever the key holds */
     WRITEBACK_INLINE = 8,
     WRITEBACK_IF_MISSING = 16, /* the expected object is as good as a new one */
+    WRITEBACK_MAY_MOVE = 32, /* the previous object has the content, and its key is not needed: a store may rename it */
+};
+
+/* What users have set. */
+enum writeback_change {
+    WRITEBACK_SET_MODE = 1,
+    WRITEBACK_SET_UID = 2,
+    WRITEBACK_SET_GID = 4,
+    WRITEBACK_SET_TIME = 8,
+    WRITEBACK_SET_XATTR = 16,
+    WRITEBACK_REMOVED_XATTR = 32,
+    WRITEBACK_SET_ALL = 31,
 };
 
 enum writeback_outcome {

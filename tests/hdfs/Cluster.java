@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Hadoop's own two NameNodes and a DataNode, on loopback: Cluster DIR PORT PORT PORT PORT (HTTP and RPC of each NameNode).
-// Prints "active N" whenever the NameNode that the file DIR/active names has taken over.
+// Prints "active N" whenever the NameNode that the file DIR/active names has taken over. The file /open/log stays open for
+// writing, with more synced bytes than the NameNode knows of.
 import java.nio.file.Files;
 import java.nio.file.Path;
 import org.apache.hadoop.conf.Configuration;
+import org.apache.hadoop.fs.FSDataOutputStream;
 import org.apache.hadoop.hdfs.MiniDFSCluster;
 import org.apache.hadoop.hdfs.MiniDFSNNTopology;
 
@@ -25,6 +27,7 @@ public class Cluster {
         MiniDFSCluster cluster = new MiniDFSCluster.Builder(conf, Path.of(args[0], "data").toFile())
                 .checkDataNodeHostConfig(true).nnTopology(new MiniDFSNNTopology().addNameservice(service)).build();
         System.out.println("tls " + cluster.getNameNode(0).getHttpsAddress().getPort());
+        FSDataOutputStream log = null;
         for (String active = "";; Thread.sleep(100)) {
             String wanted = Files.readString(Path.of(args[0], "active")).trim();
             if (wanted.isEmpty() || wanted.equals(active))
@@ -33,6 +36,13 @@ public class Cluster {
             cluster.transitionToStandby(1 - Integer.parseInt(active));
             cluster.transitionToActive(Integer.parseInt(active));
             cluster.triggerHeartbeats();
+            if (log == null) {
+                log = cluster.getFileSystem(0).create(new org.apache.hadoop.fs.Path("/open/log"));
+                for (String word : new String[] {"first ", "second"}) {
+                    log.writeBytes(word);
+                    log.hsync();
+                }
+            }
             System.out.println("active " + active);
         }
     }

@@ -154,6 +154,41 @@ check_all() {
     rest GET 'e/large?op=OPEN' | cmp - large
 }
 
+@test "mv renames a file that is still being written, and no change costs an ACL, an xattr or the replication" {
+    at "127.0.0.1:$ONE"
+    rights() { for name in "$@"; do rest GET "$name?op=GETACLSTATUS" && rest GET "$name?op=GETXATTRS&xattr.name=user.theirs&encoding=hex" &&
+        rest GET "$name?op=GETFILESTATUS" | jq .FileStatus.replication; done; }
+    number() { rest GET "$1?op=GETFILESTATUS" | jq .FileStatus.fileId; }
+    for name in moved edited d/f; do store --attributes=600:4321:4321:0 put $name small; done
+    rest PUT 'edited?op=SETREPLICATION&replication=2'
+    rest PUT 'edited?op=SETOWNER&owner=stranger&group=strangers'
+    rest PUT 'd?op=MODIFYACLENTRIES&aclspec=default:user:bob:r-x'
+    for name in moved edited d; do
+        rest PUT "$name?op=MODIFYACLENTRIES&aclspec=user:bob:r--"
+        rest PUT "$name?op=SETXATTR&xattr.name=user.theirs&xattr.value=0x01&flag=CREATE"
+    done
+    rights moved edited d >before
+    numbers=$(number moved && number d/f)
+    cv local up --dir c --capacity 1GiB 3>&-
+    mkdir m
+    cv --dir c mount --rw "$uri" :/h "${params[@]}"
+    cv --dir c mount :/h m 3>&-
+    mv m/moved m/moved2
+    mv m/d m/e
+    chmod 640 m/e/f
+    touch -d @1000 m/e/f
+    echo more >>m/edited
+    cv --dir c sync flush --timeout 2m
+    rights moved2 edited e | diff before -
+    [ "$(number moved2 && number e/f)" = "$numbers" ]
+    [ "$(store attributes e/f | cut -d' ' -f1-4)" = "640 4321 4321 1000000000000" ]
+    cmp m/e/f small
+
+    cv --dir c mount --rw "webhdfs://127.0.0.1:$ONE/open" :/open "${params[@]}"
+    cv --dir c fs mv :/open/log :/open/log.1
+    [ "$(curl -sSfL "http://127.0.0.1:$ONE/webhdfs/v1/open/log.1?op=OPEN&user.name=$ME")" = "first second" ]
+}
+
 @test "a mount reads on when the other NameNode takes over" {
     at "127.0.0.1:$(free_port),127.0.0.1:$TWO,127.0.0.1:$ONE"
     store put d/large large

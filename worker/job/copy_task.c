@@ -136,11 +136,21 @@ static int sending_cancel(void *upload)
     return 0;
 }
 
+static bool is_between_buckets(const struct copy_task *t)
+{
+    return t->ends->to_bucket && t->ends->from.ufs && ufs_abilities(t->ends->from.ufs) & UFS_CAN_DESCRIBE;
+}
+
 /* source NULL: the store copies by itself. */
 static int upload(struct copy_task *t, struct ufs_source *source)
 {
     const struct job_entry *e = &t->from;
     const bool owners = t->flags & JOB_PRESERVE;
+    struct buf description cleanup(buf_fini) = {0};
+    const struct ufs_write describe = {UFS_WRITE_DESCRIBE, text_of(t->name), .ret_description = &description};
+    int r = source && is_between_buckets(t) ? job_end_write(&t->ends->from, &describe, t->why) : 0;
+    if (r < 0)
+        return r;
     struct sending s = {
         .upload = {.key = text_of(t->name),
                    .size = e->identity.size,
@@ -148,7 +158,9 @@ static int upload(struct copy_task *t, struct ufs_source *source)
                    .attributes = {.mode = e->mode ? S_IFREG | (e->mode & (owners ? ALLPERMS : ACCESSPERMS)) : 0,
                                   .uid = owners ? e->uid : client_thread.caller->uid,
                                   .gid = owners ? e->gid : client_thread.caller->gid,
-                                  .mtime_ns = e->mtime_ns},
+                                  .mtime_ns = store_time_of((int64_t)e->mtime_ns),
+                                  .unchanged = is_between_buckets(t) ? UFS_ALL_ATTRIBUTES : 0,
+                                  .description = {(char *)description.p, (uint32_t)description.n}},
                    .source = source,
                    .begun = sending_report,
                    .progress = sending_report},
@@ -299,7 +311,7 @@ static int fetch_attributes(struct copy_task *t)
     int r = job_end_stat(&t->ends->from, t->name, &now, t->why);
     if (r < 0)
         return r;
-    t->from.mtime_ns = now.metadata.mtime_ns ? now.metadata.mtime_ns : t->from.mtime_ns;
+    t->from.mtime_ns = now.metadata.mtime_ns ? (uint64_t)store_time_ns(now.metadata.mtime_ns) : t->from.mtime_ns;
     t->from.mode = now.metadata.mode & ALLPERMS;
     t->from.uid = now.metadata.uid;
     t->from.gid = now.metadata.gid;

@@ -16,7 +16,7 @@ struct task {
     struct writeback_tasks *tasks;
     struct buf bytes;
     struct rec_writeback_task what; /* borrows from bytes */
-    struct ufs_identity expect, base;
+    struct ufs_identity expect, base, previous;
     struct ufs_xattr xattrs[XATTRS_MAX];
     struct attachment_wait attachment_wait;
     void (*next)(struct task *t, struct ufs *u);
@@ -31,6 +31,7 @@ struct task {
     uint64_t began_ns, renewal_ns, lease_until_ns;
     bool in_op, in_upload, renewing, cancelled, reporting, reported, large;
     bool looked;      /* at the key, just now */
+    bool moves;       /* the store renames the previous object, or changes it in place: no byte is copied */
     bool read_failed; /* then the last request was not sent, unless it was the only one and has read before */
     bool read_some, changed;
     struct buf parts;  /* struct ufs_part: those that are done */

@@ -3,7 +3,8 @@
  * One step of write-back:
  *
  *      look at the key --> look at the base --> open the file --> write --> abort the upload --> close --> report
- *      (if need be)        (if there is one)    (if need be)                (if not done)
+ *      (if need be)    |   (if there is one)    (if need be)                (if not done)
+ *                      +-> rename --> set attributes --> report             (the content is the same, and the store can rename)
  */
 #include <errno.h>
 #include <stdio.h>
@@ -11,6 +12,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/log.h"
 #include "base/utf8.h"
 #include "worker/writeback/writeback_lease.h"
 
@@ -61,6 +63,8 @@ static void written(struct task *t, int r, const char *message)
     bool unsent = t->read_failed && (!t->read_some || t->upload.parts > 1);
     bool refused = is_impossible(r) || r == -EACCES || r == -EPERM || r == -EROFS || r == -ENOSPC || r == -EFBIG ||
                    r == -EEXIST || r == -ENOENT;
+    if (r == 0 && *message)
+        log_warn(0, "write back inode %llu: %s", (unsigned long long)t->what.inode, message);
     if (r == 0 ||
         (refused && S_ISDIR(t->what.mode) && t->what.flags & WRITEBACK_IF_MISSING)) /* it refused the delete, too */
         return task_sweep_and_end(t, WRITEBACK_DONE);
@@ -68,7 +72,8 @@ static void written(struct task *t, int r, const char *message)
         t->error = r == -ENOTEMPTY ? r : -CV_SYNC_CONFLICT;
         return task_end(t, WRITEBACK_NOT_DONE);
     }
-    if ((unsent && (t->changed || t->what.flags & WRITEBACK_OVERWRITE)) || (refused && t->what.flags & WRITEBACK_CHECK))
+    if ((unsent && (t->changed || t->what.flags & WRITEBACK_OVERWRITE)) ||
+        (refused && t->what.flags & WRITEBACK_CHECK) || r == -CV_ARCHIVED)
         return give_up(t, r, message);
     if (!t->read_failed && (r == -CV_STALE_IDENTITY || r == -CV_SOURCE_CHANGED))
         return t->looked ? conflict(t) : task_with_store(t, look);
@@ -105,11 +110,26 @@ static void part_arrived(struct ufs_upload *up, const struct ufs_part *part)
     (void)buf_append(&container_of(up, struct task, upload)->parts, part, sizeof(*part)); /* only sync.db needs it */
 }
 
+/* What overwrites another program's version of the file is ours in all respects. */
+static unsigned unchanged_attributes(const struct rec_writeback_task *w)
+{
+    if (!w->previous.key.n || (w->flags & WRITEBACK_OVERWRITE && text_equal(w->key, w->previous.key)))
+        return 0;
+    return (w->changed & WRITEBACK_SET_MODE ? 0 : UFS_MODE) | (w->changed & WRITEBACK_SET_UID ? 0 : UFS_UID) |
+           (w->changed & WRITEBACK_SET_GID ? 0 : UFS_GID) | (w->changed & WRITEBACK_SET_TIME ? 0 : UFS_TIME) |
+           (w->changed & WRITEBACK_SET_XATTR ? 0 : UFS_XATTRS);
+}
+
 static struct ufs_attributes attributes_of(struct task *t)
 {
     const struct rec_writeback_task *w = &t->what;
-    struct ufs_attributes a = {
-        .mode = w->mode, .uid = w->uid, .gid = w->gid, .mtime_ns = w->mtime_ns, .xattrs = t->xattrs};
+    struct ufs_attributes a = {.mode = w->mode,
+                               .uid = w->uid,
+                               .gid = w->gid,
+                               .mtime_ns = store_time_of((int64_t)w->mtime_ns),
+                               .xattrs = t->xattrs,
+                               .unchanged = unchanged_attributes(w),
+                               .removes_xattrs = w->changed & WRITEBACK_REMOVED_XATTR};
     if (S_ISLNK(w->mode))
         a.target = w->data;
     rec_for_each (writeback_xattr, x, &w->xattrs)
@@ -126,6 +146,7 @@ static void write_file(struct task *t, struct ufs *u)
     up->expect = &t->expect;
     up->tag = t->what.tag;
     up->attributes = attributes_of(t);
+    up->previous = t->what.previous.key;
     up->begun = upload_begun;
     up->has_part = part_arrived;
     if (t->what.base.key.n)
@@ -149,6 +170,7 @@ static void write_other(struct task *t, struct ufs *u)
         .expect = directory ? NULL : &t->expect,
         .tag = t->what.tag,
         .attributes = attributes_of(t),
+        .previous = t->what.previous.key,
     };
     ufs_write(u, &t->op, &w, op_written);
 }
@@ -173,6 +195,87 @@ static void open_and_write(struct task *t)
     writeback_reader_submit(t->tasks->reader, &t->file_request);
 }
 
+/* ---- renaming, and attributes in place ----------------------------------------------------------------------------- */
+
+static void proceed(struct task *t);
+
+static bool is_renamed(const struct task *t)
+{
+    return !text_equal(t->what.key, t->what.previous.key);
+}
+
+/* The previous object is gone or another file, or the new key is on another file system. */
+static void write_instead(struct task *t)
+{
+    t->moves = false;
+    proceed(t);
+}
+
+/* After a rename the step has happened, and must never be reported as not done. */
+static void attributes_set(struct ufs_op *op)
+{
+    struct task *t = task_op_ended(op);
+    bool checks = t->what.flags & WRITEBACK_CHECK;
+    if (op->result == 0)
+        t->upload.identity = op->entry.identity;
+    if (op->result == -CV_STALE_IDENTITY && !is_renamed(t) && !checks)
+        write_instead(t);
+    else if (op->result == 0 || op->result == -CV_STALE_IDENTITY ||
+             (checks && (op->result == -EPERM || op->result == -EACCES)))
+        written(t, 0, op->message);
+    else
+        task_fail(t, op->result, op->message);
+}
+
+static void set_attributes(struct task *t, struct ufs *u)
+{
+    struct ufs_write w = {UFS_WRITE_ATTRIBUTES, text_of(t->key), &t->previous, .attributes = attributes_of(t)};
+    ufs_write(u, &t->op, &w, attributes_set);
+}
+
+/* The key holds the previous object. It keeps its recorded identity, so that readers notice what others have written to it. */
+static void placed(struct task *t)
+{
+    t->upload.identity = t->previous;
+    if (t->what.changed || !is_renamed(t))
+        task_with_store(t, set_attributes);
+    else
+        written(t, 0, "");
+}
+
+static void renamed(struct ufs_op *op)
+{
+    struct task *t = task_op_ended(op);
+    if (op->result == 0)
+        placed(t);
+    else if (op->result == -ENOENT || op->result == -CV_SOURCE_CHANGED || op->result == -EXDEV)
+        write_instead(t);
+    else
+        written(t, op->result, op->message);
+}
+
+/* What another program has written moves with its file, but not to a staging key: there nobody would find it. */
+static void rename_previous(struct task *t, struct ufs *u)
+{
+    bool stages = strncmp(t->key, WRITEBACK_STAGING, strlen(WRITEBACK_STAGING)) == 0;
+    const struct ufs_write w = {
+        UFS_WRITE_RENAME, text_of(t->key), &t->expect,
+        .from = {.key = t->what.previous.key, .identity = &t->previous, .may_be_written = !stages}};
+    ufs_write(u, &t->op, &w, renamed);
+}
+
+/* Has an earlier attempt renamed the previous object to the key, or perhaps given it a new time there? That leaves no tag. */
+static bool was_placed(struct task *t, struct ufs *u, const struct ufs_identity *found)
+{
+    bool hard_link = t->what.step == WRITEBACK_UPLOAD && ufs_identity_equal(found, &t->expect);
+    bool may_have_moved = t->moves || (t->what.flags & WRITEBACK_CHECK && is_renamed(t) && !hard_link);
+    if (!may_have_moved || !(ufs_abilities(u) & UFS_CAN_RENAME) || !ufs_same_file(found, &t->previous))
+        return false;
+    if (t->what.flags & WRITEBACK_AGAIN && t->what.changed & WRITEBACK_SET_TIME && found->size == t->previous.size)
+        t->previous = *found;
+    return true;
+}
+
 /* ---- looking first ------------------------------------------------------------------------------------------------- */
 
 static void base_seen(struct ufs_op *op)
@@ -194,7 +297,11 @@ static void look_at_base(struct task *t, struct ufs *u)
 /* While a step runs, readers wait for an object that has changed. So our own read would not report a changed base. */
 static void proceed(struct task *t)
 {
-    if (t->what.step == WRITEBACK_UPLOAD && t->what.base.key.n)
+    if (t->moves && is_renamed(t))
+        task_with_store(t, rename_previous);
+    else if (t->moves)
+        placed(t);
+    else if (t->what.step == WRITEBACK_UPLOAD && t->what.base.key.n)
         task_with_store(t, look_at_base);
     else
         open_and_write(t);
@@ -219,6 +326,8 @@ static void key_seen(struct ufs_op *op)
         t->upload.identity = op->entry.identity;
         return task_sweep_and_end(t, WRITEBACK_DONE);
     }
+    if (there && was_placed(t, op->ufs, &op->entry.identity))
+        return placed(t);
     if (t->what.flags & WRITEBACK_CHECK)
         return give_up(t, 0, "");
     if (!there || t->what.flags & WRITEBACK_OVERWRITE)
@@ -263,6 +372,8 @@ static void begin(struct task *t, struct ufs *u)
     bool bucket = !(ufs_abilities(u) & UFS_CAN_RENAME), deletes = t->what.step == WRITEBACK_DELETE;
     bool is_new = bucket && !t->what.expect.key.n, directory = S_ISDIR(t->what.mode);
     int bad = !is_new ? 0 : strlen(t->key) > BUCKET_KEY_MAX ? -ENAMETOOLONG : is_utf8(t->key) ? 0 : -EILSEQ;
+    t->moves = !bucket && !directory && t->what.flags & WRITEBACK_MAY_MOVE &&
+               (is_renamed(t) || !(t->what.flags & WRITEBACK_OVERWRITE));
     t->part_bytes = ufs_upload_part_bytes(u, t->what.size);
     t->may_have_strays = !bad && t->what.flags & WRITEBACK_AGAIN && t->what.size > t->part_bytes;
     if (!bad && directory && bucket)
@@ -291,6 +402,7 @@ int writeback_task_start(struct writeback_tasks *tasks, const struct rec_writeba
     t->strays_until_ns = clock_wall_ns();
     t->expect = identity_of(&what->expect);
     t->base = identity_of(&what->base);
+    t->previous = identity_of(&what->previous);
     t->large = what->step == WRITEBACK_UPLOAD && what->size >= WRITEBACK_LARGE_BYTES;
     snprintf(t->key, sizeof(t->key), TEXT_FMT "%s", TEXT_ARG(what->key), S_ISDIR(what->mode) ? "/" : "");
     if (what->upload_id.n)

@@ -57,6 +57,7 @@ struct import_look {
     bool asking, beside; /* beside: there is a directory of that name too */
     bool other;          /* what was found has another name */
     struct ufs_entry found;
+    struct buf extra; /* what found borrows: a symlink's target, or xattrs */
 };
 
 struct import_directory {

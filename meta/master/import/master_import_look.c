@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Look-ups of single names, as long as so few are wanted that listing the directory would be more work. */
 #include <errno.h>
+#include <limits.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 
 #include "base/clock.h"
 #include "base/error.h"
@@ -24,6 +26,7 @@ static void look_end(struct import_look *k, int result)
     list_remove(&k->link);
     buf_fini(&k->name);
     buf_fini(&k->key);
+    buf_fini(&k->extra);
     free(k);
     import_idle(d);
     atomic_fetch_sub(&m->active, 1);
@@ -135,6 +138,76 @@ static int look_for_directory(struct import_look *k)
     return 0;
 }
 
+/* ---- what the metadata of an object or of a directory's marker records ---- */
+
+static void look_has_object(struct import_look *k, int r)
+{
+    if (r == 0 && k->found.type != UFS_DIRECTORY)
+        r = look_for_directory(k);
+    if (!k->asking)
+        look_go_on(k, r);
+}
+
+static int look_take_target(struct ufs_op *op, const void *p, size_t n)
+{
+    return buf_append(&container_of(op, struct import_look, op)->extra, p, n);
+}
+
+/* As in a listing: what may not be read shows without its attributes. */
+static int look_forgive(int r)
+{
+    return r == -ENOENT || r == -EACCES || r == -CV_ARCHIVED || r == -CV_STALE_IDENTITY ? 0 : import_said(r);
+}
+
+static void look_target_read(struct ufs_op *op)
+{
+    struct import_look *k = container_of(op, struct import_look, op);
+    k->asking = false;
+    if (op->result == 0 && !memchr(k->extra.p, 0, k->extra.n)) {
+        k->found.type = UFS_SYMLINK;
+        k->found.target = (struct text){(const char *)k->extra.p, (uint32_t)k->extra.n};
+    }
+    look_has_object(k, look_forgive(op->result));
+}
+
+static void look_described(struct ufs_op *op)
+{
+    struct import_look *k = container_of(op, struct import_look, op);
+    struct ufs *u;
+    const uint64_t size = k->found.identity.size;
+    int r = look_forgive(op->result);
+    k->asking = op->attributes = false;
+    if (op->result < 0)
+        return look_has_object(k, r);
+    ufs_entry_restore(&k->found, &op->entry.metadata);
+    if (S_ISLNK(k->found.mode) && size && size < PATH_MAX) {
+        r = master_ufs_of(k->of->import->ufs, k->of->attachment, &u);
+        k->asking = r == 0;
+        if (k->asking)
+            return ufs_get(u, op, (struct text){(const char *)k->key.p, (uint32_t)k->key.n}, &k->found.identity, 0,
+                           size, look_take_target, look_target_read);
+    } else if (op->entry.xattrs.n && (r = buf_append(&k->extra, op->entry.xattrs.p, op->entry.xattrs.n)) == 0) {
+        k->found.xattrs = (struct text){(const char *)k->extra.p, (uint32_t)k->extra.n};
+    }
+    look_has_object(k, r);
+}
+
+static int look_describe(struct import_look *k)
+{
+    struct ufs *u;
+    int r = buf_append(&k->key, "/", 1);
+    r = r ? r : master_ufs_of(k->of->import->ufs, k->of->attachment, &u);
+    if (r < 0)
+        return r;
+    k->key.n--;
+    k->asking = k->op.attributes = true;
+    ufs_stat(u, &k->op, (struct text){(const char *)k->key.p, (uint32_t)k->key.n + (k->found.type == UFS_DIRECTORY)},
+             look_described);
+    return 0;
+}
+
+/* ---- one name ---- */
+
 static void look_statted(struct ufs_op *op)
 {
     struct import_look *k = container_of(op, struct import_look, op);
@@ -143,10 +216,13 @@ static void look_statted(struct ufs_op *op)
     master_ufs_note(d->import->ufs, d->attachment, op->result, op->message);
     k->found = op->entry;
     int r = import_said(op->result);
-    if (r == 0 && op->entry.type == UFS_FILE && !(ufs_abilities(op->ufs) & UFS_HAS_TREE))
-        r = look_for_directory(k);
-    if (!k->asking)
-        look_go_on(k, r);
+    if (r < 0 || ufs_abilities(op->ufs) & UFS_HAS_TREE)
+        return look_go_on(k, r);
+    bool recorded = k->found.type == UFS_DIRECTORY || k->found.metadata.mode || k->found.metadata.mtime_ns;
+    if (!recorded || !master_ufs_restores(d->import->ufs, d->attachment))
+        look_has_object(k, 0);
+    else if ((r = look_describe(k)) < 0)
+        look_end(k, r);
 }
 
 /* The key a name stands for, after the prefix. Errors: -ENOENT: there can be none. */
@@ -172,6 +248,7 @@ static int look_ask(struct import_look *k)
     if (r < 0)
         return r;
     k->asking = true;
+    k->op.attributes = ufs_abilities(u) & UFS_HAS_TREE && master_ufs_restores(d->import->ufs, d->attachment);
     ufs_stat(u, &k->op, (struct text){(const char *)k->key.p, (uint32_t)k->key.n}, look_statted);
     return 0;
 }

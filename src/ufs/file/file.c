@@ -6,7 +6,23 @@
 
 #include "base/error.h"
 #include "base/log.h"
+#include "base/xattr_list.h"
 #include "ufs/file/file_job.h"
+
+static int add_xattr(void *list, const char *name, struct text value)
+{
+    if (ufs_is_user_xattr(text_of(name)))
+        (void)xattr_list_add(list, text_of(name), value);
+    return 0;
+}
+
+/* A file that we may not read shows none. */
+static void read_xattrs(int dir_fd, const char *name, struct buf *list)
+{
+    int fd cleanup(closep) = file_beneath(dir_fd, name, O_RDONLY | O_NONBLOCK | O_NOFOLLOW, 0);
+    if (fd >= 0)
+        (void)file_each_xattr(fd, add_xattr, list);
+}
 
 /* ---- stat, check ------------------------------------------------------------------------------------------ */
 
@@ -20,6 +36,8 @@ static int stat_work(void *arg)
         return -errno;
     if (S_ISLNK(j->st.st_mode))
         return file_read_target(j->root, j->key, fd, "", &j->target);
+    if (j->op->attributes && (S_ISREG(j->st.st_mode) || S_ISDIR(j->st.st_mode)))
+        read_xattrs(j->root, j->key, &j->xattrs);
     j->tag = file_tag(j->root, j->key, &j->st);
     return S_ISREG(j->st.st_mode) || S_ISDIR(j->st.st_mode) ? 0 : -ENOENT;
 }
@@ -32,6 +50,11 @@ static void stat_done(struct io_op *io, int result)
         j->op->entry.tag = j->tag;
         j->op->target = take(j->target);
         j->op->entry.target = text_of(j->op->target ? j->op->target : "");
+        if (j->xattrs.n) {
+            j->op->target = (char *)j->xattrs.p;
+            j->op->entry.xattrs = (struct text){j->op->target, (uint32_t)j->xattrs.n};
+            j->xattrs = (struct buf){0};
+        }
     }
     file_job_end(j, "stat", result);
 }
@@ -187,6 +210,7 @@ static int add_name(struct file_job *j, int dir_fd, const char *name)
 {
     struct stat st;
     struct ufs_entry e;
+    struct buf xattrs cleanup(buf_fini) = {0};
     char *target cleanup(freep) = NULL, key[PATH_MAX + NAME_MAX];
     if (fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
         return errno == ENOENT ? 0 : -errno; /* gone meanwhile */
@@ -197,7 +221,10 @@ static int add_name(struct file_job *j, int dir_fd, const char *name)
             return r;
     }
     file_entry_of(&st, &e);
+    if (j->op->attributes && (S_ISREG(st.st_mode) || S_ISDIR(st.st_mode)))
+        read_xattrs(dir_fd, name, &xattrs);
     e.target = text_of(target);
+    e.xattrs = (struct text){(char *)xattrs.p, (uint32_t)xattrs.n};
     return ufs_level_add(j->level, text_of(name), &e);
 }
 

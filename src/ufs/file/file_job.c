@@ -13,7 +13,6 @@
 #include "base/error.h"
 #include "base/log.h"
 
-#define TAG_NAME  "user.curvine.write"
 #define TAG_BYTES 48
 
 void file_request_begin(struct ufs *u, struct ufs_metered *request, enum ufs_verb verb)
@@ -40,6 +39,7 @@ static void job_free(struct file_job *j)
     close_fd(j->fd);
     free(j->piece);
     free(j->target);
+    buf_fini(&j->xattrs);
     free(j->key);
     free(j);
 }
@@ -87,11 +87,13 @@ void file_entry_of(const struct stat *st, struct ufs_entry *ret)
                 : S_ISLNK(st->st_mode) ? UFS_SYMLINK
                 : is_known(st)         ? UFS_FILE
                                        : UFS_OTHER,
-        .mode = st->st_mode & 07777,
+        .mode = st->st_mode & (st->st_mode & ALLPERMS ? ALLPERMS : S_IFMT), /* 0 would mean that the store has none */
         .uid = st->st_uid,
         .gid = st->st_gid,
     };
     file_identity_of(st, &ret->identity);
+    if (!ret->identity.mtime_ns)
+        ret->mtime_ns = STORE_TIME_1970;
 }
 
 /* What the symlink at/name says; key: its path below root. One that leads out of the store says nothing: it would lead elsewhere here. */
@@ -116,7 +118,7 @@ void file_set_tag(int fd, uint64_t tag)
         return;
     file_identity_of(&st, &identity);
     int n = snprintf(value, sizeof(value), "%" PRIx64 " %" PRIx64, tag, identity.mtime_ns);
-    fsetxattr(fd, TAG_NAME, value, (size_t)n, 0);
+    fsetxattr(fd, UFS_TAG_XATTR, value, (size_t)n, 0);
 }
 
 uint64_t file_tag(int dir_fd, const char *path, const struct stat *st)
@@ -125,11 +127,28 @@ uint64_t file_tag(int dir_fd, const char *path, const struct stat *st)
     char value[TAG_BYTES] = "", *rest;
     int fd cleanup(closep) =
         S_ISREG(st->st_mode) ? file_beneath(dir_fd, path, O_RDONLY | O_NONBLOCK | O_NOFOLLOW, 0) : -1;
-    if (fd < 0 || fgetxattr(fd, TAG_NAME, value, sizeof(value) - 1) < 0)
+    if (fd < 0 || fgetxattr(fd, UFS_TAG_XATTR, value, sizeof(value) - 1) < 0)
         return 0;
     file_identity_of(st, &identity);
     uint64_t tag = strtoull(value, &rest, 16);
     return strtoull(rest, NULL, 16) == identity.mtime_ns ? tag : 0;
+}
+
+int file_each_xattr(int fd, int (*each)(void *arg, const char *name, struct text value), void *arg)
+{
+    ssize_t n = flistxattr(fd, NULL, 0);
+    if (n <= 0)
+        return n < 0 && errno != ENOTSUP ? -errno : 0;
+    char *names cleanup(freep) = malloc(XATTR_LIST_MAX), *value cleanup(freep) = malloc(XATTR_SIZE_MAX);
+    if (!names || !value)
+        return -ENOMEM;
+    n = flistxattr(fd, names, XATTR_LIST_MAX);
+    int r = n < 0 ? -errno : 0;
+    for (const char *name = names; r == 0 && name < names + n; name += strlen(name) + 1) {
+        ssize_t size = fgetxattr(fd, name, value, XATTR_SIZE_MAX);
+        r = size >= 0 ? each(arg, name, (struct text){value, (uint32_t)size}) : errno == ENODATA ? 0 : -errno;
+    }
+    return r;
 }
 
 int file_open_root(struct ufs_op *op, const char *path)

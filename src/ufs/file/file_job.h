@@ -35,7 +35,8 @@ struct file_job {
     uint8_t *piece;
     struct stat st;
     uint64_t tag;
-    char *target; /* stat: of a symlink */
+    char *target;      /* stat: of a symlink */
+    struct buf xattrs; /* stat: of the others */
     struct ufs_level *level;
 };
 
@@ -60,5 +61,8 @@ int file_read_target(int root, const char *key, int at, const char *name, char *
 /* A write's tag is an extended attribute, where the file system has them. It counts until the file's mtime changes. */
 void file_set_tag(int fd, uint64_t tag);
 uint64_t file_tag(int dir_fd, const char *path, const struct stat *st);
+
+/* Stops at the first error of each(). A file system without extended attributes has none. */
+int file_each_xattr(int fd, int (*each)(void *arg, const char *name, struct text value), void *arg);
 
 void file_write(struct ufs *u, struct ufs_op *op);

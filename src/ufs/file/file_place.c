@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Brings a file into its place: parents, the condition, attributes, the rename. */
+/* Brings a file into its place: parents, the condition, the rename. */
 #include <inttypes.h>
 #include <limits.h>
-#include <sys/xattr.h>
 #include <fcntl.h>
 #include <stdio.h>
 
 #include "base/error.h"
-#include "base/clock.h"
 #include "base/random.h"
 #include "ufs/file/file_write.h"
 
@@ -127,51 +125,6 @@ int file_copy_range(struct file_write *x, int from, uint64_t offset, uint64_t n)
         done += (uint64_t)k;
     }
     return 0;
-}
-
-/* Only "user.": the others would grant rights on the store's host. */
-static void set_xattrs(struct file_write *x)
-{
-    const struct ufs_attributes *a = &x->w->attributes;
-    unsigned left_out = 0;
-    for (unsigned i = 0; i < a->xattr_count; i++) {
-        char name[XATTR_NAME_MAX + 1];
-        snprintf(name, sizeof(name), TEXT_FMT, TEXT_ARG(a->xattrs[i].name));
-        left_out += strncmp(name, "user.", strlen("user.")) != 0 ||
-                    fsetxattr(x->fd, name, a->xattrs[i].value.p, a->xattrs[i].value.n, 0) < 0;
-    }
-    x->op->change->xattrs_left_out = left_out;
-}
-
-/* No file becomes set-user-ID on the store's host. Unless we are root, we keep our own access. */
-static void set_mode(int fd, const struct ufs_attributes *a)
-{
-    bool directory = S_ISDIR(a->mode);
-    mode_t mode = a->mode & (directory ? ALLPERMS : ACCESSPERMS);
-    if (fchown(fd, a->uid, a->gid) < 0 || geteuid() != 0)
-        mode |= directory ? S_IRWXU : S_IRUSR;
-    fchmod(fd, mode);
-}
-
-void file_times_of(const struct ufs_attributes *a, struct timespec ret[2])
-{
-    ret[0] = ret[1] = (struct timespec){.tv_nsec = UTIME_OMIT};
-    if (a->mtime_ns)
-        ret[1] = (struct timespec){(time_t)(a->mtime_ns / NS_PER_S), (long)(a->mtime_ns % NS_PER_S)};
-}
-
-int file_seal(struct file_write *x)
-{
-    const struct ufs_attributes *a = &x->w->attributes;
-    struct timespec times[2];
-    file_times_of(a, times);
-    futimens(x->fd, times);
-    set_xattrs(x);
-    if (x->w->kind != UFS_WRITE_MKDIR)
-        file_set_tag(x->fd, x->w->tag);
-    if (a->mode)
-        set_mode(x->fd, a);
-    return fsync(x->fd) < 0 || fstat(x->fd, &x->st) < 0 ? -errno : 0;
 }
 
 int file_move_in(struct file_write *x, int dir, const char *name)

@@ -53,7 +53,7 @@ static void inherit(struct ufs_write *w, const struct ufs_entry *from)
     w->offset = 0;
     w->size = from->identity.size;
     if (!a->mtime_ns)
-        a->mtime_ns = from->identity.mtime_ns;
+        a->mtime_ns = store_time_of((int64_t)from->identity.mtime_ns);
     if (!a->mode) {
         a->mode = S_IFREG | from->mode;
         a->uid = from->uid;
@@ -112,10 +112,13 @@ static int make_directory(struct file_write *x)
 {
     if ((x->parent = file_open_parent(x->root, x->path, true, &x->name)) < 0)
         return x->parent;
-    if ((mkdirat(x->parent, x->name, 0777) < 0 && errno != EEXIST) || fsync(x->parent) < 0)
+    bool made = mkdirat(x->parent, x->name, 0777) == 0, in_place = text_equal(x->w->previous, x->w->key);
+    if ((!made && errno != EEXIST) || fsync(x->parent) < 0)
         return -errno;
+    if (made && in_place)
+        x->op->change->w.previous.n = 0;
     x->fd = file_beneath(x->parent, x->name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW, 0);
-    return min(x->fd, 0);
+    return x->fd < 0 ? x->fd : in_place && !made ? file_set_changed(x) : file_seal(x);
 }
 
 static char *path_of(struct text key)
@@ -126,11 +129,18 @@ static char *path_of(struct text key)
     return path;
 }
 
+static bool is_source(const struct file_write *x)
+{
+    struct ufs_identity now;
+    file_identity_of(&x->st, &now);
+    return ufs_is_source(&x->w->from, &now);
+}
+
 /* A file keeps its identity, which shows a rename that has already happened. */
 static bool was_renamed(struct file_write *x)
 {
     int fd cleanup(closep) = file_beneath(x->root, x->path, O_PATH | O_NOFOLLOW, 0);
-    return x->w->from.identity && fd >= 0 && fstat(fd, &x->st) == 0 && has_identity(&x->st, x->w->from.identity);
+    return x->w->from.identity && fd >= 0 && fstat(fd, &x->st) == 0 && is_source(x);
 }
 
 static int rename_key(struct file_write *x)
@@ -140,7 +150,7 @@ static int rename_key(struct file_write *x)
     int root cleanup(closep) = file_open_root(x->op, x->op->change->from_root);
     int dir cleanup(closep) = root < 0 ? root : file_open_parent(root, path, false, &name);
     int r = dir < 0 ? dir : fstatat(dir, name, &x->st, AT_SYMLINK_NOFOLLOW) < 0 ? -errno : 0;
-    if (r == 0 && !has_identity(&x->st, x->w->from.identity))
+    if (r == 0 && !is_source(x))
         r = -CV_SOURCE_CHANGED;
     if (r < 0)
         return was_renamed(x) ? 0 : r;
@@ -158,8 +168,9 @@ static const struct row {
     [UFS_WRITE_PUT] = {open_new, file_publish, UFS_PUT, true},
     [UFS_WRITE_COPY] = {open_new, copy, UFS_PUT},
     [UFS_WRITE_DELETE] = {delete_key, NULL, UFS_DELETE},
-    [UFS_WRITE_MKDIR] = {make_directory, file_seal, UFS_PUT},
+    [UFS_WRITE_MKDIR] = {make_directory, NULL, UFS_PUT},
     [UFS_WRITE_RENAME] = {rename_key, NULL, UFS_PUT},
+    [UFS_WRITE_ATTRIBUTES] = {file_set_attributes, NULL, UFS_PUT},
     [UFS_WRITE_APPEND] = {open_end, file_seal, UFS_POST, true},
     [UFS_WRITE_BEGIN] = {file_parts_begin, NULL, UFS_POST},
     [UFS_WRITE_PART] = {file_parts_open, file_parts_record, UFS_PUT, true},
@@ -227,6 +238,8 @@ static void end(struct file_write *x, int result)
     result = give_found(x, result);
     if (result == 0) {
         file_entry_of(&x->st, &op->entry);
+        if (x->foreign_write)
+            op->entry.identity = *x->w->expect;
         op->entry.tag = x->w->tag;
         op->bytes = x->w->size;
     } else if (x->body.result < 0) {

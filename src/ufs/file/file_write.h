@@ -5,7 +5,8 @@
  *
  *      file_write.c   the steps of each kind of write
  *      file_parts.c   uploads in parts
- *      file_place.c   parents, conditions, attributes, the rename
+ *      file_place.c   parents, conditions, the rename
+ *      file_attributes.c   what a write sets, and what a new file inherits
  *
  * The functions below block: they run on a file thread.
  */
@@ -30,6 +31,7 @@ struct file_write {
     char *path;                  /* the key without a final '/' */
     const char *name;            /* its last name */
     char aside[FILE_NAME_BYTES]; /* in parent, deleted at the end; "": none */
+    bool foreign_write;          /* ATTRIBUTES: the file has other content than expected */
     struct stat st;              /* of the result */
     struct buf found;            /* for the caller: an upload's id, struct ufs_part, or struct file_upload */
 };
@@ -58,11 +60,16 @@ void file_name_aside(struct file_write *x);
 int file_open_aside(struct file_write *x);
 /* Copy a range to the same place in x->fd. */
 int file_copy_range(struct file_write *x, int from, uint64_t offset, uint64_t n);
-void file_times_of(const struct ufs_attributes *a, struct timespec ret[2]);
-/* Give x->fd its attributes, and sync it. */
-int file_seal(struct file_write *x);
 /* Rename dir/name to the key, if the condition still holds. */
 int file_move_in(struct file_write *x, int dir, const char *name);
-/* Both, for the file of file_open_aside(). */
+/* file_seal() and that, for the file of file_open_aside(). */
 int file_publish(struct file_write *x);
 int file_write_all(int fd, const void *p, size_t n, uint64_t offset);
+
+void file_times_of(const struct ufs_attributes *a, struct timespec ret[2]);
+/* Give the new file x->fd its attributes and what it inherits, and sync it. */
+int file_seal(struct file_write *x);
+/* Set only the attributes of x->fd that have changed, and sync it. */
+int file_set_changed(struct file_write *x);
+/* UFS_WRITE_ATTRIBUTES. */
+int file_set_attributes(struct file_write *x);

@@ -20,7 +20,6 @@
 #define HDFS_NODES_MAX  8
 #define HDFS_URL_BYTES  300
 #define HDFS_NAME_BYTES 128 /* of a user or group */
-#define HDFS_TAG_NAME   "user.curvine.write"
 
 struct hdfs {
     struct ufs_http *pool;

@@ -10,8 +10,6 @@
 #include "base/random.h"
 #include "ufs/hdfs/hdfs_write.h"
 
-#define XATTR_BYTES 3000 /* it travels in the URL, in hex */
-
 const char *hdfs_path(char **path, const char *format, ...)
 {
     va_list args;
@@ -55,6 +53,8 @@ void hdfs_next(struct hdfs_job *j, int result)
     }
     if (result >= 0) {
         x->op->entry = x->made;
+        if (x->foreign_write)
+            x->op->entry.identity = *x->w->expect;
         x->op->entry.tag = x->w->tag;
         x->op->bytes = x->w->size;
     }
@@ -87,6 +87,11 @@ void hdfs_create(struct hdfs_write *x)
     hdfs_call(&x->job, "CREATE", x->file, hdfs_next);
 }
 
+static bool stays(const struct hdfs_write *x, enum ufs_attribute attribute)
+{
+    return x->in_place && x->w->attributes.unchanged & attribute;
+}
+
 /* A refusal of an attribute does not fail the write. */
 static void on_attribute(struct hdfs_job *j, int r)
 {
@@ -95,9 +100,10 @@ static void on_attribute(struct hdfs_job *j, int r)
 
 void hdfs_set_time(struct hdfs_write *x)
 {
-    if (!x->w->attributes.mtime_ns)
+    int64_t ms = store_time_ns(x->w->attributes.mtime_ns) / (int64_t)NS_PER_MS;
+    if (!x->w->attributes.mtime_ns || stays(x, UFS_TIME))
         return hdfs_next(&x->job, 0);
-    hdfs_argument(&x->job, "modificationtime", "%" PRIu64, (uint64_t)(x->w->attributes.mtime_ns / NS_PER_MS));
+    hdfs_argument(&x->job, "modificationtime", "%" PRId64, max(ms, (int64_t)0)); /* HDFS has no earlier times */
     hdfs_call(&x->job, "SETTIMES", x->file, on_attribute);
 }
 
@@ -105,7 +111,7 @@ static void on_size(struct hdfs_job *j, int r)
 {
     struct hdfs_write *x = hdfs_write_of(j);
     x->made = j->entry;
-    if (r == 0 && x->made.identity.size != x->w->size) {
+    if (r == 0 && !x->in_place && x->made.identity.size != x->w->size) {
         web_job_explain(&j->web, "", "the file is not as long as what was sent");
         r = -CV_UFS_FAILED;
     }
@@ -138,7 +144,7 @@ static void on_xattr(struct hdfs_job *j, int r)
     x->op->change->xattrs_left_out += r < 0 && x->at > 0;
     while (j->web.http.result == 0 && x->at < a->xattr_count) {
         const struct ufs_xattr *next = &a->xattrs[x->at++];
-        if (next->value.n <= XATTR_BYTES && next->name.n > strlen("user.") &&
+        if (next->value.n <= HDFS_XATTR_BYTES && next->name.n > strlen("user.") &&
             memcmp(next->name.p, "user.", strlen("user.")) == 0)
             return hdfs_put_xattr(j, x->file, next, on_xattr);
         x->op->change->xattrs_left_out++;
@@ -150,23 +156,23 @@ void hdfs_set_xattrs(struct hdfs_write *x)
 {
     char tag[HDFS_NAME_BYTES];
     snprintf(tag, sizeof(tag), "%" PRIx64 " %s", x->w->tag, x->made.identity.etag);
-    if (x->w->kind == UFS_WRITE_MKDIR)
+    if (x->w->kind == UFS_WRITE_MKDIR || x->in_place)
         on_xattr(&x->job, 0);
     else
-        hdfs_put_xattr(&x->job, x->file, &(struct ufs_xattr){TEXT(HDFS_TAG_NAME), text_of(tag)}, on_xattr);
+        hdfs_put_xattr(&x->job, x->file, &(struct ufs_xattr){TEXT(UFS_TAG_XATTR), text_of(tag)}, on_xattr);
 }
 
 void hdfs_set_mode(struct hdfs_write *x)
 {
-    if (!x->w->attributes.mode || x->made.mode == mode_of(x, false))
+    if (!x->w->attributes.mode || stays(x, UFS_MODE) || (!x->acl && x->made.mode == mode_of(x, false)))
         return hdfs_next(&x->job, 0);
     hdfs_argument(&x->job, "permission", "%o", mode_of(x, false));
-    hdfs_call(&x->job, "SETPERMISSION", x->file, on_attribute);
+    hdfs_call(&x->job, "SETPERMISSION", x->file, x->in_place ? hdfs_next : on_attribute);
 }
 
 static void on_owner(struct hdfs_job *j, int r)
 {
-    hdfs_of(j)->no_owners |= r == -EACCES;
+    hdfs_of(j)->no_owners |= r == -EACCES && !hdfs_write_of(j)->previous;
     on_attribute(j, r);
 }
 
@@ -182,14 +188,18 @@ static void on_owners_named(struct io_op *io, int result)
     struct hdfs_write *x = container_of(io, struct hdfs_write, job.io);
     if (result < 0 || x->job.web.cancelled)
         return hdfs_next(&x->job, result);
-    hdfs_argument(&x->job, "owner", "%s", x->user);
-    hdfs_argument(&x->job, "group", "%s", x->group);
+    const unsigned unchanged = x->w->attributes.unchanged; /* their names need not be known on this host */
+    if (!stays(x, UFS_UID))
+        hdfs_argument(&x->job, "owner", "%s", unchanged & UFS_UID ? hdfs_text(x->previous, "owner") : x->user);
+    if (!stays(x, UFS_GID))
+        hdfs_argument(&x->job, "group", "%s", unchanged & UFS_GID ? hdfs_text(x->previous, "group") : x->group);
     hdfs_call(&x->job, "SETOWNER", x->file, on_owner);
 }
 
 void hdfs_set_owner(struct hdfs_write *x)
 {
-    if (!x->w->attributes.mode || hdfs_of(&x->job)->no_owners)
+    if (!x->w->attributes.mode || (hdfs_of(&x->job)->no_owners && !x->previous) ||
+        (stays(x, UFS_UID) && stays(x, UFS_GID)))
         hdfs_next(&x->job, 0);
     else
         io_work(x->op->ufs->loop, &x->job.io, name_owners, x, on_owners_named);
@@ -260,7 +270,7 @@ static void delete_key(struct hdfs_job *j, int r)
 static void on_key_after(struct hdfs_job *j, int r)
 {
     struct hdfs_write *x = hdfs_write_of(j);
-    if (r == 0 && ufs_identity_equal(&j->entry.identity, &x->made.identity))
+    if (r == 0 && ufs_same_file(&j->entry.identity, &x->made.identity))
         hdfs_next(j, 0);
     else if (r == 0 && !ufs_expected(x->w->expect, &j->entry.identity))
         hdfs_next(j, -CV_STALE_IDENTITY);

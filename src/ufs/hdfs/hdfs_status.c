@@ -72,6 +72,7 @@ static struct ufs_entry entry_of(const json_t *status, struct owner last[2])
                 : strcmp(type, "DIRECTORY") == 0 ? UFS_DIRECTORY
                                                  : UFS_OTHER,
         .identity = {.mtime_ns = mtime_ms * NS_PER_MS, .size = hdfs_number(status, "length")},
+        .mtime_ns = mtime_ms ? 0 : STORE_TIME_1970,
         .mode = mode ? mode : S_IRUSR, /* 0 would mean that the store has none, and let everybody read */
         .uid = id_of(&last[0], hdfs_text(status, "owner"), false),
         .gid = id_of(&last[1], hdfs_text(status, "group"), true),
@@ -121,7 +122,7 @@ void hdfs_xattr(const json_t *answer, const char *name, char *out, size_t size)
 uint64_t hdfs_tag(const json_t *answer, const struct ufs_identity *identity)
 {
     char value[HDFS_NAME_BYTES], *rest;
-    hdfs_xattr(answer, HDFS_TAG_NAME, value, sizeof(value));
+    hdfs_xattr(answer, UFS_TAG_XATTR, value, sizeof(value));
     uint64_t tag = strtoull(value, &rest, 16);
     return *rest && strcmp(rest + 1, identity->etag) == 0 ? tag : 0;
 }

@@ -5,7 +5,7 @@
 #include "base/random.h"
 #include "ufs/hdfs/hdfs_write.h"
 
-#define STAGES_MAX 14
+#define STAGES_MAX 16
 
 /* Beside the key, so that the file inherits the group and the ACL of its directory. A symlink becomes a file with its target. */
 static void name_aside(struct hdfs_write *x)
@@ -97,7 +97,7 @@ static void on_destination(struct hdfs_job *j, int r)
 {
     struct hdfs_write *x = hdfs_write_of(j);
     x->made = j->entry;
-    if (r == 0 && ufs_identity_equal(&j->entry.identity, x->w->from.identity))
+    if (r == 0 && ufs_is_source(&x->w->from, &j->entry.identity))
         hdfs_next(j, HDFS_DONE);
     else
         hdfs_next(j, r == 0 || r == -ENOENT ? hdfs_restore(x) : r);
@@ -107,7 +107,7 @@ static void on_source(struct hdfs_job *j, int r)
 {
     struct hdfs_write *x = hdfs_write_of(j);
     x->made = j->entry;
-    if (r == 0 && !ufs_expected(x->w->from.identity, &j->entry.identity))
+    if (r == 0 && !ufs_is_source(&x->w->from, &j->entry.identity))
         r = -CV_SOURCE_CHANGED;
     hdfs_keep(x, r);
     if (x->w->from.identity && (r == -ENOENT || r == -CV_SOURCE_CHANGED))
@@ -125,19 +125,22 @@ static void check_source(struct hdfs_write *x)
 
 /* ---- stages ---- */
 
-#define SEAL hdfs_set_time, hdfs_check_size, hdfs_set_xattrs, hdfs_set_mode, hdfs_set_owner
+#define SEAL                                                                                                           \
+    hdfs_set_time, hdfs_check_size, hdfs_inherit_xattrs, hdfs_set_xattrs, hdfs_inherit_replication, hdfs_inherit_acl,  \
+        hdfs_set_mode, hdfs_set_owner
 
 static void (*const stages[UFS_WRITE_KINDS][STAGES_MAX])(struct hdfs_write *x) = {
-    [UFS_WRITE_PUT] = {name_aside, hdfs_create, SEAL, hdfs_check_key, hdfs_move_in},
+    [UFS_WRITE_PUT] = {hdfs_see_previous, name_aside, hdfs_create, SEAL, hdfs_check_key, hdfs_move_in},
     [UFS_WRITE_DELETE] = {delete_key},
-    [UFS_WRITE_MKDIR] = {make_directory, SEAL},
+    [UFS_WRITE_MKDIR] = {hdfs_see_previous, make_directory, SEAL},
+    [UFS_WRITE_ATTRIBUTES] = {hdfs_see_previous, SEAL},
     [UFS_WRITE_RENAME] = {check_source, hdfs_check_key, hdfs_make_parent, hdfs_move_in},
-    [UFS_WRITE_APPEND] = {hdfs_check_key, append, SEAL},
+    [UFS_WRITE_APPEND] = {hdfs_see_previous, hdfs_check_key, append, SEAL},
     [UFS_WRITE_BEGIN] = {hdfs_parts_begin},
     [UFS_WRITE_PART] = {hdfs_parts_name, hdfs_parts_open, hdfs_create, hdfs_check_size},
     [UFS_WRITE_LIST_PARTS] = {hdfs_parts_name, hdfs_parts_list},
-    [UFS_WRITE_COMPLETE] = {hdfs_parts_name, hdfs_check_key, hdfs_parts_join, SEAL, hdfs_make_parent, hdfs_check_key,
-                            hdfs_move_in},
+    [UFS_WRITE_COMPLETE] = {hdfs_parts_name, hdfs_check_key, hdfs_see_previous, hdfs_parts_join, SEAL, hdfs_make_parent,
+                            hdfs_check_key, hdfs_move_in},
     [UFS_WRITE_ABORT] = {hdfs_parts_name, hdfs_parts_abort},
     [UFS_WRITE_LIST_UPLOADS] = {hdfs_parts_list_uploads},
 };
@@ -147,6 +150,9 @@ static void fini(struct hdfs_job *j)
     struct hdfs_write *x = hdfs_write_of(j);
     ufs_body_fini(&x->body);
     json_decref(x->listing);
+    json_decref(x->previous);
+    json_decref(x->acl);
+    json_decref(x->xattrs);
     free(x->file);
     free(x->other);
     free(x->upload);

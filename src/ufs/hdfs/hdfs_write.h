@@ -5,6 +5,7 @@
  *
  *      hdfs_write.c   the stages of each kind of write; delete, mkdir, append
  *      hdfs_parts.c   uploads in parts
+ *      hdfs_inherit.c what a new file takes from the previous one
  *      hdfs_place.c   content, attributes, the condition, the rename
  *
  * A stage makes some calls, and then ends with hdfs_next().
@@ -13,7 +14,8 @@
 
 #include "ufs/hdfs/hdfs_job.h"
 
-#define HDFS_DONE 1 /* a stage's result: the write has succeeded */
+#define HDFS_DONE        1    /* a stage's result: the write has succeeded */
+#define HDFS_XATTR_BYTES 3000 /* a value travels in the URL, in hex */
 
 struct hdfs_write {
     struct hdfs_job job;
@@ -27,6 +29,10 @@ struct hdfs_write {
     struct ufs_body body;
     struct ufs_memory_source memory;
     struct ufs_entry made; /* file as we last saw it */
+    json_t *previous, *acl,
+        *xattrs;        /* of the previous file: FileStatus, entries, the answer to GETXATTRS; NULL: none */
+    bool in_place;      /* that file is the one that gets the attributes */
+    bool foreign_write; /* and it has other content than expected */
     bool key_exists;
     size_t at; /* how far a stage is; 0 at its start */
     json_t *listing;
@@ -47,6 +53,12 @@ void hdfs_parts_list(struct hdfs_write *x);
 void hdfs_parts_join(struct hdfs_write *x);
 void hdfs_parts_abort(struct hdfs_write *x);
 void hdfs_parts_list_uploads(struct hdfs_write *x);
+
+void hdfs_see_previous(struct hdfs_write *x);
+/* In place, this removes those that do not stay. */
+void hdfs_inherit_xattrs(struct hdfs_write *x);
+void hdfs_inherit_acl(struct hdfs_write *x);
+void hdfs_inherit_replication(struct hdfs_write *x);
 
 void hdfs_create(struct hdfs_write *x);
 void hdfs_set_time(struct hdfs_write *x);

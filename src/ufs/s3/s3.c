@@ -11,6 +11,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "ufs/s3/s3_job.h"
+#include "ufs/s3/s3_protection.h"
 
 /* ---- starting ------------------------------------------------------------------------------------------------------------------ */
 
@@ -87,8 +88,8 @@ static void s3_cancel(struct ufs_op *op)
 static int open_writing(struct ufs *u, struct s3 *s, char *message, size_t size)
 {
     const char *conditions = ufs_param(u, "conditions"), *etags = ufs_param(u, "etags");
-    u->abilities =
-        UFS_CAN_WRITE | UFS_CAN_COPY | UFS_CHECKS_FIRST | (s->service->no_part_copies ? 0 : UFS_CAN_COPY_PARTS);
+    u->abilities = UFS_CAN_WRITE | UFS_CAN_COPY | UFS_CAN_DESCRIBE | UFS_CHECKS_FIRST |
+                   (s->service->no_part_copies ? 0 : UFS_CAN_COPY_PARTS);
     s->opaque_etags = strcmp(etags, "opaque") == 0;
     if (!s->opaque_etags && strcmp(etags, "md5") != 0) {
         snprintf(message, size, "etags '%s': expected md5 or opaque", etags);
@@ -148,6 +149,10 @@ static int s3_open(struct ufs *u, struct text authority, char *message, size_t s
         r = s3_place_set(&s->place, ufs_param(u, "endpoint"), s->region, s->bucket, s->virtual_style, message, size);
     if (r == 0)
         r = open_writing(u, s, message, size);
+    if (r == 0)
+        r = s3_protection_check(u, message, size);
+    if (r == 0)
+        r = web_parse_flag(u, "requester_pays", &s->requester_pays, message, size);
     if (r == 0)
         r = web_open(u, &s->http, message, size);
     if (r < 0)

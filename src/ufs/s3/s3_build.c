@@ -70,6 +70,8 @@ static void add_headers(struct s3_job *j)
     if (j->kind == S3_GET)
         s3_headers_add(h, "range: bytes=%llu-%llu", (unsigned long long)j->offset,
                        (unsigned long long)(j->offset + j->left - 1));
+    if (s3_of(j)->requester_pays)
+        s3_headers_add(h, "x-amz-request-payer: requester");
     if (j->kind == S3_STAT_RANGE)
         s3_headers_add(h, "range: bytes=0-0");
     for (const char *line = NULL; j->call && (line = s3_headers_next(&j->call->headers, line));)
@@ -129,8 +131,11 @@ static int build_at(struct s3_job *j, const struct s3_place *place)
     j->http = (struct ufs_http_request){.method = s3_kind_of(j)->method, .url = (char *)j->url.p};
     add_headers(j);
     sign(j, place->host, (char *)path.p, (char *)query.p);
-    if (s3_of(j)->service->unsigned_header && key.n && !(call && call->last_tag))
+    bool of_content = key.n && !(call && (call->last_tag || call->kind.verb == UFS_GET));
+    if (of_content && s3_of(j)->service->unsigned_header)
         j->http.headers[j->http.header_count++] = s3_of(j)->service->unsigned_header;
+    if (of_content && (j->accepts_gzip || s3_of(j)->service->unpacks))
+        j->http.headers[j->http.header_count++] = "accept-encoding: gzip"; /* unsigned: proxies rewrite it */
     return 0;
 }
 

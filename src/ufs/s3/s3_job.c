@@ -53,6 +53,8 @@ static bool is_passing(const char *code)
 
 static bool worth_retrying(const struct s3_job *j, const char *code)
 {
+    if (j->call && j->op->change->w.kind == UFS_WRITE_COMPLETE && strcmp(code, "ConditionalRequestConflict") == 0)
+        return false; /* that upload never completes */
     return web_is_passing(&j->http) || is_passing(code);
 }
 
@@ -108,6 +110,48 @@ static void keys_came(struct s3_keys_waiter *w, int result, const char *why)
 
 /* ---- one attempt ---- */
 
+/* Is the body of this answer what the object stores, from the byte that we want? A service that unpacks an object ignores the range,
+ * weakens the ETag, and tells another size or none. Errors: -CV_STALE_IDENTITY, -CV_UFS_FAILED, with q->error. */
+static int check_fit(struct s3_job *j)
+{
+    struct ufs_http_request *q = &j->http;
+    int64_t size = q->status == 206 ? q->range_total : q->length;
+    bool other_size = j->object_size >= 0 && size >= 0 && size != j->object_size;
+    if (*j->if_match && *q->etag && strcmp(j->if_match, q->etag) != 0) {
+        snprintf(q->error, sizeof(q->error), "the object has changed, and the service does not heed If-Match");
+        return -CV_STALE_IDENTITY;
+    }
+    j->misfit = true;
+    /* A service that replaces content and ETag one after the other shows a change only here for a moment. */
+    if (other_size && !q->weak_etag) {
+        snprintf(q->error, sizeof(q->error), "the object has another size than it had");
+        return -CV_STALE_IDENTITY;
+    }
+    if (other_size || (size < 0 && (q->status != 206 || q->weak_etag))) {
+        snprintf(q->error, sizeof(q->error), "the answer does not have the object's size: the service may unpack it");
+        return -CV_UFS_FAILED;
+    }
+    /* 200 instead of 206 is the whole object: fine when that was wanted from its start. */
+    if (q->status == 206 ? q->range_start >= 0 && (uint64_t)q->range_start != j->offset : j->offset > 0) {
+        snprintf(q->error, sizeof(q->error), "the service did not answer with the range that was asked for");
+        return -CV_UFS_FAILED;
+    }
+    j->misfit = false;
+    return 0;
+}
+
+/* Ask once more, for the object as it is stored. Accepting gzip at once would let proxies compress other objects. */
+static bool ask_as_stored(struct s3_job *j)
+{
+    const struct ufs_http_request *q = &j->http;
+    bool describes = j->kind == S3_STAT_RANGE || s3_kind_of(j)->verb == UFS_HEAD;
+    if (j->accepts_gzip || s3_of(j)->service->unpacks || !(j->misfit || (describes && q->weak_etag)))
+        return false;
+    j->accepts_gzip = true;
+    s3_job_send(j);
+    return true;
+}
+
 static int on_piece(struct ufs_http_request *q, const void *p, size_t n)
 {
     struct s3_job *j = container_of(q, struct s3_job, http);
@@ -121,24 +165,12 @@ static int on_piece(struct ufs_http_request *q, const void *p, size_t n)
         return q->status == 206 ? 0 : -CV_CANCELLED; /* all of it comes: its headers are enough */
     if (j->kind != S3_GET)
         return 0;
-    /* 200 instead of 206 is the whole object: fine when that was wanted from its start. */
-    if (!j->range_seen &&
-        (q->status == 206 ? q->range_start >= 0 && (uint64_t)q->range_start != j->offset : j->offset > 0)) {
-        snprintf(q->error, sizeof(q->error), "the service did not answer with the range that was asked for");
-        return -CV_UFS_FAILED;
-    }
-    if (!j->range_seen && *j->if_match && *q->etag && strcmp(j->if_match, q->etag) != 0) {
-        snprintf(q->error, sizeof(q->error), "the object has changed, and the service does not heed If-Match");
-        return -CV_STALE_IDENTITY;
-    }
-    /* A service that replaces content and ETag one after the other shows a change only here for a moment. */
-    if (!j->range_seen && j->object_size >= 0 && q->range_total >= 0 && q->range_total != j->object_size) {
-        snprintf(q->error, sizeof(q->error), "the object has another size than it had");
-        return -CV_STALE_IDENTITY;
-    }
+    int r = j->range_seen ? 0 : check_fit(j);
+    if (r < 0)
+        return r;
     j->range_seen = true;
     size_t wanted = (size_t)min((uint64_t)n, j->left);
-    int r = wanted ? op->piece(op, p, wanted) : 0;
+    r = wanted ? op->piece(op, p, wanted) : 0;
     j->offset += wanted;
     j->left -= wanted;
     op->bytes += wanted;
@@ -189,7 +221,7 @@ void s3_job_send(struct s3_job *j)
     q->answer_ms = j->op->answer_ms;
     u->counters.requests[s3_kind_of(j)->verb]++;
     j->in_flight = true;
-    j->range_seen = false;
+    j->range_seen = j->misfit = false;
     ufs_http_start(s3_of(j)->http, q);
 }
 
@@ -323,6 +355,8 @@ static int on_failure(struct s3_job *j, const char *code)
     const struct ufs_http_request *q = &j->http;
     if (q->result < 0)
         return q->result;
+    if (strcmp(code, "InvalidObjectState") == 0)
+        return -CV_ARCHIVED;
     if (j->kind == S3_CHECK_OBJECT && (q->status == 404 || q->status == 403))
         return found_nothing(j); /* whoever may list only does not hear that there is no object */
     if (j->kind == S3_STAT && j->op->attributes && q->status == 400)
@@ -412,6 +446,8 @@ static void on_answer(struct ufs_http_request *q)
         s3_job_end(j, -ECANCELED);
         return;
     }
+    if (ask_as_stored(j))
+        return;
     if (j->kind == S3_GET && q->etag[0] && !j->if_match[0]) /* what is left must be of the same object */
         snprintf(j->if_match, sizeof(j->if_match), "%s", q->etag);
     bool whole = ((j->kind == S3_GET && j->left == 0) || j->kind == S3_STAT_RANGE) && q->status / 100 == 2;

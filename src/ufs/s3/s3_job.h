@@ -15,7 +15,7 @@
  *      s3_keys.c   what requests are signed with, renewed in time
  *      s3_times.c  times from the metadata of objects
  *      s3_place.c  where the bucket is reached
- *      s3_service.h, s3_meta.h, s3_sign.h, s3_list.h, ufs_http.h
+ *      s3_service.h, s3_protection.h, s3_meta.h, s3_content_type.h, s3_sign.h, s3_list.h, ufs_http.h
  *
  * Owner: the loop of its ufs.
  */
@@ -41,8 +41,12 @@ struct s3 {
     char region[41];    /* as the parameter says, or as the service has corrected it */
     const struct s3_service *service;
     bool opaque_etags;
-    bool encrypts;               /* with keys of a KMS: learned from its answers */
-    unsigned refuses_conditions; /* a bit for each enum ufs_write_kind: learned from its answers */
+    bool requester_pays;
+    /* Learned from its answers. */
+    bool needs_md5;  /* with every body: it encrypts with keys of a KMS, or locks objects */
+    bool bare_etags; /* If-Match of a write must have no quotes */
+    bool no_tags, no_acls;
+    unsigned refuses_conditions; /* a bit for each enum ufs_write_kind */
     struct s3_keys keys;
     struct s3_times times;
 };
@@ -82,6 +86,8 @@ struct s3_job {
     bool asks_why;       /* a HEAD was refused without a reason: a GET of one byte is answered with one */
     int64_t object_size; /* GET: of the object that is meant; -1: any */
     bool range_seen;     /* the answer's range was compared with what was asked for */
+    bool accepts_gzip;   /* an answer did not fit the object: the service may have unpacked it */
+    bool misfit;         /* the running one does not */
     unsigned attempts;
     char refusal[200]; /* why the attempt before this one failed, with advice */
     struct s3_keys_waiter keys;

@@ -16,6 +16,7 @@
 struct s3_headers {
     struct buf lines;
     unsigned count;
+    bool incomplete; /* of an answer: the object has metadata that is not here */
 };
 
 void s3_headers_add(struct s3_headers *h, const char *format, ...) __attribute__((format(printf, 2, 3)));
@@ -34,12 +35,14 @@ void s3_meta_read(const struct s3_headers *seen, struct ufs_entry *entry);
 /* Append the attributes "user.*" to a list of base/xattr_list.h. Malformed ones are left out. */
 void s3_meta_read_xattrs(const struct s3_headers *seen, struct buf *list);
 
-/* Add the headers of a new object. It inherits from `old` what the attributes do not say. Returns how many extended attributes
- * did not fit. */
-unsigned s3_meta_write(struct s3_headers *h, const struct ufs_write *w, const struct s3_headers *old);
+/* Add the metadata and content headers of a new object. It inherits from `old` what the attributes do not change. What is inherited
+ * or was set comes first; the tag, a time that nobody set and extended attributes follow while there is room. start: the first bytes
+ * of the content, if they are at hand. Returns how many extended attributes did not fit. */
+unsigned s3_meta_write(struct s3_headers *h, const struct ufs_write *w, const struct s3_headers *old,
+                       struct text start);
 
 /* With keys of a KMS, an ETag is not the content's MD5. */
 bool s3_meta_hides_md5(const struct s3_headers *seen);
 
-/* "1700000000.25" or "1700000000" in ns since 1970; 0: no time. */
+/* "1700000000.25", "1700000000" or "-1.5" as a time of store_time.h; 0: no time. */
 uint64_t s3_time_parse(struct text value);

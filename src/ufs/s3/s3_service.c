@@ -34,7 +34,7 @@ static const struct s3_service services[] = {
         .presets = {{"endpoint", "https://storage.googleapis.com"}, {"region", "auto"}, {"etags", "opaque"}},
         .no_part_copies = true,
         .no_if_match = ~0u,
-        .unsigned_header = "accept-encoding: gzip", /* or it unpacks objects that are stored with this encoding */
+        .unpacks = true,
     },
     {
         .scheme = "r2",

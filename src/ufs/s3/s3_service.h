@@ -10,6 +10,7 @@ struct s3_service {
     const char *example;                               /* of that value */
     struct ufs_param presets[3];
     bool bucket_has_appid;
+    bool unpacks; /* objects that are stored with gzip, unless a request accepts it; and a HEAD need not show that */
     bool no_part_copies;
     bool no_part_source_condition;
     unsigned no_if_match;        /* a bit for each enum ufs_write_kind that takes no If-Match and If-None-Match */

@@ -94,23 +94,19 @@ static struct s3_page_entry *entry_of(struct ufs_op *op)
     return s3_page_entry(h->run->job->page, h->entry);
 }
 
-/* Whoever may write to the bucket must not get a set-user-ID program out of that. */
 static void show(struct s3_times_run *run, size_t entry, struct ufs_metadata metadata)
 {
     struct ufs_entry *e = &s3_page_entry(run->job->page, entry)->entry;
     e->mtime_ns = metadata.mtime_ns;
-    if (!run->job->op->attributes)
-        return;
-    e->mode = metadata.mode & ~(uint32_t)(e->type == UFS_DIRECTORY ? 0 : S_ISUID | S_ISGID);
-    e->uid = metadata.uid;
-    e->gid = metadata.gid;
+    if (run->job->op->attributes)
+        ufs_entry_restore(e, &metadata);
 }
 
 /* A time may be missing. Missing permissions would open a private file to everybody, so the listing fails. */
 static void head_end(struct s3_times_head *h, int r)
 {
     struct s3_times_run *run = h->run;
-    bool unreadable = r == -ENOENT || r == -EACCES || r == -CV_STALE_IDENTITY;
+    bool unreadable = r == -ENOENT || r == -EACCES || r == -CV_ARCHIVED || r == -CV_STALE_IDENTITY;
     if (r < 0 && !unreadable && h->op.attributes) {
         s3_page_fail(run->job->page, r);
         memcpy(run->job->op->message, h->op.message, sizeof(h->op.message));

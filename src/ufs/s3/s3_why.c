@@ -23,6 +23,9 @@ static const struct {
     {"NoSuchBucket", "check the bucket's name, or create it"},
     {"InvalidBucketName", "check the bucket's name"},
     {"InvalidObjectState", "the object is archived: restore it first"},
+    {"MetadataTooLarge", "the object has no room for more metadata"},
+    {"AccessControlListNotSupported", "the bucket has no ACLs: give acl=bucket-owner-full-control"},
+    {"InvalidStorageClass", "check storage_class"},
     {"RequestTimeTooSkewed", "set this host's clock"},
     {"SlowDown", "the service limits the rate of requests: it was tried again until the deadline"},
 };
@@ -32,12 +35,14 @@ static const char *permission(const struct s3_job *j)
 {
     if (!*s3_of(j)->keys.now.access_key)
         return "no keys were found, so the request was not signed: give access_key and secret_key";
+    if (j->call && s3_kind_of(j)->verb == UFS_GET)
+        return "the object has tags, which must stay: allow s3:GetObjectTagging";
     if (j->call && j->call->query.n && s3_kind_of(j)->verb != UFS_PUT && s3_kind_of(j)->verb != UFS_POST)
         return "allow s3:AbortMultipartUpload, s3:ListMultipartUploadParts, s3:ListBucketMultipartUploads";
     switch (s3_kind_of(j)->verb) {
     case UFS_LIST: return "the keys may not list the bucket: its policy must allow s3:ListBucket";
     case UFS_POST:
-    case UFS_PUT: return "the keys may not write here: the policy must allow s3:PutObject";
+    case UFS_PUT: return "the policy must allow s3:PutObject, and may demand the parameter encryption, acl or tags";
     case UFS_DELETE: return "the keys may not delete here: the policy must allow s3:DeleteObject";
     default: return "the keys may not read this: the policy must allow s3:GetObject";
     }

@@ -2,10 +2,10 @@
 /*
  * A write to a bucket is one request, with a HEAD around it where that is needed:
  *
- *      load the body -> HEAD the source -> HEAD the key -> the request -> HEAD the key
- *                       (copies keep       (the service     |            (refused: was it our own earlier attempt?
- *                        its metadata)      may ignore      |             copied or completed: is it whole?)
- *                                           conditions) <---+ retry
+ *      load the body -> HEAD the previous object -> HEAD the key -> the request -> HEAD the key
+ *                       GET its tags and ACL        (the service     |            (refused: was it our own earlier attempt?
+ *                       (the new one inherits)       may ignore      |             copied or completed: is it whole?)
+ *                                                    conditions) <---+ retry
  */
 #include <inttypes.h>
 #include <openssl/evp.h>
@@ -16,6 +16,7 @@
 #include "base/log.h"
 #include "ufs/s3/s3_job.h"
 #include "ufs/s3/s3_parts.h"
+#include "ufs/s3/s3_protection.h"
 
 #define DAMAGED_MAX 3 /* times that a body may arrive damaged */
 #define MD5_DIGITS  (2 * (size_t)UFS_MD5_BYTES)
@@ -31,6 +32,7 @@ static const struct row {
     [UFS_WRITE_COPY] = {{"PUT", UFS_PUT}, METADATA | CONDITION | COPIES | SLOW, "</ETag>"},
     [UFS_WRITE_DELETE] = {{"DELETE", UFS_DELETE}, CONDITION},
     [UFS_WRITE_MKDIR] = {{"PUT", UFS_PUT}, BODY | METADATA},
+    [UFS_WRITE_DESCRIBE] = {{"HEAD", UFS_HEAD}, METADATA},
     [UFS_WRITE_BEGIN] = {{"POST", UFS_POST}, METADATA, "</UploadId>"},
     [UFS_WRITE_PART] = {{"PUT", UFS_PUT}, BODY | OF_UPLOAD | NUMBERED},
     [UFS_WRITE_PART_COPY] = {{"PUT", UFS_PUT}, COPIES | OF_UPLOAD | NUMBERED | SLOW, "</ETag>"},
@@ -48,11 +50,14 @@ struct s3_write {
     struct ufs_body body;
     struct ufs_memory_source memory;
     struct buf document;
-    char *from_bucket, *from_key; /* one allocation */
+    char *from_bucket, *from_key; /* of the source or the previous object; one allocation */
     struct s3_headers inherited;
+    enum s3_origin origin;
     struct s3_marker marker;
+    char start[2]; /* of the body */
     unsigned damaged;
-    bool sent_condition;
+    bool sent_condition, sent_md5;
+    bool tries_bare_etag;
     int verdict; /* the result, unless the last HEAD knows better */
 };
 
@@ -160,11 +165,12 @@ static void add_condition(struct s3_write *x)
     const struct s3_service *service = s3_of(x->job)->service;
     const struct ufs_write *w = x->w;
     const char *before = w->kind == UFS_WRITE_COPY && service->copy_conditions ? service->copy_conditions : "";
+    const char *quote = x->tries_bare_etag || s3_of(x->job)->bare_etags ? "" : "\"";
     x->sent_condition = can_send_condition(x);
     if (x->sent_condition && ufs_is_absent(w->expect))
         s3_headers_add(&x->call.headers, "%sif-none-match: *", before);
     else if (x->sent_condition)
-        s3_headers_add(&x->call.headers, "%sif-match: \"%s\"", before, w->expect->etag);
+        s3_headers_add(&x->call.headers, "%sif-match: %s%s%s", before, quote, w->expect->etag, quote);
     else if (service->no_overwrite && ufs_is_absent(w->expect))
         s3_headers_add(&x->call.headers, "%s", service->no_overwrite);
 }
@@ -184,13 +190,17 @@ static void send_write(struct s3_write *x)
     c->last_tag = x->row->last_tag;
     if (build_query(x) < 0 || ((has & COPIES) && add_source(x) < 0))
         log_fatal(-ENOMEM, "build a request");
-    if (has & METADATA)
-        x->job->op->change->xattrs_left_out = s3_meta_write(&c->headers, x->w, &x->inherited);
+    if (has & METADATA) {
+        x->job->op->change->xattrs_left_out =
+            s3_meta_write(&c->headers, x->w, &x->inherited, (struct text){x->start, sizeof(x->start)});
+        s3_protection_write(&c->headers, x->job->op->ufs, &x->inherited, x->origin, has & COPIES);
+    }
     if (x->w->expect)
         add_condition(x);
     if (x->w->kind == UFS_WRITE_COMPLETE)
         s3_headers_add(&c->headers, "content-type: application/xml");
-    if (x->body.has_md5) {
+    x->sent_md5 = x->body.has_md5;
+    if (x->sent_md5) {
         unsigned char base64[MD5_DIGITS];
         EVP_EncodeBlock(base64, x->body.md5, UFS_MD5_BYTES);
         s3_headers_add(&c->headers, "content-md5: %s", (char *)base64);
@@ -207,6 +217,8 @@ static int result_of(const struct s3_job *j, const char *code)
         int result;
     } known[] = {
         {"NoSuchUpload", -CV_UPLOAD_GONE},
+        {"InvalidObjectState", -CV_ARCHIVED},
+        {"MetadataTooLarge", -EFBIG},
         {"NoSuchBucket", -CV_UFS_FAILED},
         {"PreconditionFailed", -CV_STALE_IDENTITY},
         {"FileAlreadyExists", -CV_STALE_IDENTITY},
@@ -221,6 +233,8 @@ static int result_of(const struct s3_job *j, const char *code)
     };
     if (j->http.result < 0 || j->http.status / 100 == 2)
         return j->http.result;
+    if (strcmp(code, "ConditionalRequestConflict") == 0 && write_of(j)->w->kind == UFS_WRITE_COMPLETE)
+        return -CV_UPLOAD_GONE;
     for (size_t i = 0; i < array_size(known); i++)
         if (strcmp(known[i].code, code) == 0)
             return known[i].result;
@@ -284,12 +298,23 @@ static bool head_failed(struct s3_job *j, const char *code, const char *text)
     return true;
 }
 
+/* Ceph compares If-Match with the ETag without its quotes, and so refuses a condition that holds. */
+static bool may_want_bare_etag(const struct s3_write *x)
+{
+    return x->verdict == -CV_STALE_IDENTITY && x->sent_condition && !ufs_is_absent(x->w->expect) &&
+           !x->tries_bare_etag && !s3_of(x->job)->bare_etags && found_is(x->job, x->w->expect);
+}
+
 static void on_seen_after(struct s3_job *j, const char *code, const char *text)
 {
     struct s3_write *x = write_of(j);
     if (head_failed(j, code, text))
         return;
     int r = x->verdict;
+    if (!is_done(x) && may_want_bare_etag(x)) {
+        x->tries_bare_etag = true;
+        return send_write(x);
+    }
     if (is_done(x))
         r = 0;
     else if (r == 0 && found(j, 0).tag == x->w->tag) /* with another tag, somebody has replaced ours since */
@@ -321,6 +346,8 @@ static int refusal_of(const struct s3_write *x, int r)
     return x->row->has & OF_UPLOAD ? -CV_UPLOAD_GONE : -CV_UFS_FAILED;
 }
 
+static void on_loaded(void *arg, int result);
+
 static void on_refused(struct s3_write *x, int r)
 {
     struct s3_job *j = x->job;
@@ -329,7 +356,10 @@ static void on_refused(struct s3_write *x, int r)
         r == -CV_STALE_IDENTITY || r == -CV_UPLOAD_GONE || (r == -CV_UFS_FAILED && x->w->kind == UFS_WRITE_COMPLETE);
     if (r == -CV_BAD_CHECKSUM && j->http.result == 0 && ++x->damaged < DAMAGED_MAX && s3_job_retry(j))
         return;
-    if (r == -EOPNOTSUPP && x->sent_condition && !blind) {
+    if (r == -CV_UFS_FAILED && j->http.status == 400 && x->body.wants_md5 && !x->sent_md5) {
+        s3_of(j)->needs_md5 = true; /* as a bucket with a default retention does */
+        ufs_body_load(&x->body, 0, on_loaded, x);
+    } else if (r == -EOPNOTSUPP && x->sent_condition && !blind) {
         s3_of(j)->refuses_conditions |= 1u << x->w->kind;
         attempt(j);
     } else if (may_be_done && (x->row->has & CONDITION) && !blind) {
@@ -371,7 +401,8 @@ static void on_written(struct s3_job *j, const char *code, const char *text)
     }
     *e = s3_job_entry(j, (int64_t)x->w->size);
     e->tag = x->w->tag;
-    s3_of(j)->encrypts |= s3_meta_hides_md5(&j->seen);
+    s3_of(j)->needs_md5 |= s3_meta_hides_md5(&j->seen);
+    s3_of(j)->bare_etags |= x->tries_bare_etag;
     if (x->row->last_tag)
         s3_parts_etag(answer, e->identity.etag, sizeof(e->identity.etag));
     switch (x->w->kind) {
@@ -419,33 +450,136 @@ static void attempt(struct s3_job *j)
         head(x, false, on_seen_before);
 }
 
-static void on_source_seen(struct s3_job *j, const char *code, const char *text)
+/* ---- what the object inherits ---- */
+
+static void refuse(struct loop_job *job)
+{
+    end(write_of(container_of(job, struct s3_job, failure)), -EPERM);
+}
+
+static void on_inherited(struct s3_write *x)
+{
+    struct s3_job *j = x->job;
+    const char *why = s3_protection_refusal(j->op->ufs, &x->inherited, x->origin);
+    if (why) {
+        snprintf(j->op->message, sizeof(j->op->message), "'%.200s': %s", j->key, why);
+        j->failure.run = refuse;
+        loop_post(j->op->ufs->loop, &j->failure);
+    } else if (x->w->kind == UFS_WRITE_DESCRIBE) {
+        end(x, x->inherited.count ? buf_append(x->w->ret_description, x->inherited.lines.p, x->inherited.lines.n) : 0);
+    } else {
+        attempt(j);
+    }
+}
+
+static void get_document(struct s3_write *x, const char *name,
+                         void (*answered)(struct s3_job *, const char *, const char *))
+{
+    call_reset(x, (struct s3_kind_row){"GET", UFS_GET}, answered);
+    x->call.bucket = x->from_bucket;
+    x->call.key = x->from_key;
+    if (s3_add_parameter(&x->call.query, name, TEXT("")) < 0)
+        log_fatal(-ENOMEM, "build a request");
+    s3_job_send(x->job);
+}
+
+/* A service may lack tags or ACLs, and keys may lack the right to read them. Then the write goes on, unless it is known to need
+ * them. False: it has ended. */
+static bool take_document(struct s3_write *x, const char *code, const char *text, bool needed,
+                          bool (*note)(struct s3_headers *, struct text), bool *unsupported)
+{
+    struct s3_job *j = x->job;
+    int r = result_of(j, code);
+    if (r == 0 && note(&x->inherited, (struct text){(char *)x->call.answer.p, (uint32_t)x->call.answer.n}))
+        return true;
+    bool lacks = r == 0 || r == -CV_BAD_MESSAGE || r == -EOPNOTSUPP || j->http.status == 405 ||
+                 (j->http.status == 400 && r == -CV_UFS_FAILED && !web_is_passing(&j->http));
+    if (r == -ENOENT || (!needed && (lacks || r == -EACCES || r == -CV_ARCHIVED))) {
+        *unsupported |= lacks;
+        return true;
+    }
+    s3_explain(j, code, text);
+    end(x, r ? r : -CV_BAD_MESSAGE);
+    return false;
+}
+
+static void on_acl(struct s3_job *j, const char *code, const char *text)
+{
+    if (take_document(write_of(j), code, text, false, s3_protection_note_acl, &s3_of(j)->no_acls))
+        on_inherited(write_of(j));
+}
+
+static void get_acl(struct s3_write *x)
+{
+    if (x->w->kind == UFS_WRITE_DESCRIBE || s3_of(x->job)->no_acls)
+        on_inherited(x);
+    else
+        get_document(x, "acl", on_acl);
+}
+
+static bool has_tags(const struct s3_write *x)
+{
+    return strtoul(s3_headers_value(&x->inherited, "x-amz-tagging-count"), NULL, 10) > 0;
+}
+
+static void on_tags(struct s3_job *j, const char *code, const char *text)
 {
     struct s3_write *x = write_of(j);
+    if (take_document(x, code, text, has_tags(x), s3_protection_note_tags, &s3_of(j)->no_tags))
+        get_acl(x);
+}
+
+static void on_previous_seen(struct s3_job *j, const char *code, const char *text)
+{
+    struct s3_write *x = write_of(j);
+    const struct ufs_change *c = j->op->change;
+    bool copies = x->w->kind == UFS_WRITE_COPY;
     if (head_failed(j, code, text))
         return;
-    if (j->http.status != 404 && found_is(j, x->w->from.identity)) {
+    if (copies && (j->http.status == 404 || !found_is(j, x->w->from.identity)))
+        return look_after(x, -CV_SOURCE_CHANGED);
+    if (j->http.status == 404)
+        return on_inherited(x);
+    if (copies)
         x->w->size = found(j, x->w->size).identity.size;
-        x->inherited = j->seen;
-        j->seen = (struct s3_headers){0};
-    } else if (x->w->kind == UFS_WRITE_COPY) {
-        look_after(x, -CV_SOURCE_CHANGED);
-        return;
-    }
-    attempt(j);
+    x->origin = x->w->from.key.n && strcmp(c->from_root, j->op->ufs->root) != 0 ? S3_SAME_SERVICE : S3_SAME_PLACE;
+    x->inherited = j->seen;
+    j->seen = (struct s3_headers){0};
+    if (!copies && (has_tags(x) || !s3_of(j)->no_tags)) /* not every service counts them in a HEAD */
+        get_document(x, "tagging", on_tags);
+    else
+        get_acl(x);
 }
+
+static void inherit(struct s3_write *x)
+{
+    const struct ufs_write *w = x->w;
+    const struct text given = w->attributes.description;
+    if (!(x->row->has & METADATA) || x->origin != S3_NEW)
+        return attempt(x->job);
+    if (!given.n && (w->from.key.n || w->previous.n))
+        return head(x, true, on_previous_seen);
+    for (const char *line = given.p; given.n && line < given.p + given.n; line += strlen(line) + 1)
+        s3_headers_add(&x->inherited, "%s", line);
+    x->origin = given.n ? S3_OTHER_SERVICE : S3_NEW;
+    on_inherited(x);
+}
+
+/* ---- the body ---- */
 
 static void on_loaded(void *arg, int result)
 {
     struct s3_write *x = arg;
     struct s3_job *j = x->job;
     memcpy(j->op->message, x->body.read.message, sizeof(j->op->message));
+    if (x->body.at == 0 && x->body.n >= sizeof(x->start))
+        memcpy(x->start, x->body.window, sizeof(x->start));
     if (j->cancelled || result < 0)
         end(x, j->cancelled ? -ECANCELED : result);
-    else if (x->body.wants_md5 && !x->body.has_md5 && (s3_of(j)->opaque_etags || s3_of(j)->encrypts))
-        ufs_body_load(&x->body, x->body.at + x->body.n, on_loaded, x); /* no ETag will prove it: Content-MD5 must */
+    else if (x->body.wants_md5 && !x->body.has_md5 && (s3_of(j)->opaque_etags || s3_of(j)->needs_md5))
+        ufs_body_load(&x->body, x->body.at + x->body.n, on_loaded, x); /* Content-MD5 goes before the bytes */
     else
-        attempt(j);
+        inherit(x);
 }
 
 static void load_body(struct s3_write *x)
@@ -473,7 +607,10 @@ void s3_write(struct ufs *u, struct ufs_op *op)
 {
     struct ufs_write *w = &op->change->w;
     struct s3_write *x = calloc(1, sizeof(*x));
-    if (!x || asprintf(&x->from_bucket, "%s%s", op->change->from_root, w->from.key.p) < 0)
+    if (w->kind == UFS_WRITE_DESCRIBE)
+        w->previous = w->key;
+    if (!x || asprintf(&x->from_bucket, "%s%s", w->from.key.n ? op->change->from_root : u->root,
+                       w->from.key.n ? w->from.key.p : w->previous.p) < 0)
         log_fatal(-ENOMEM, "write to %s", u->uri);
     x->from_key = x->from_bucket;
     strsep(&x->from_key, "/");
@@ -486,8 +623,6 @@ void s3_write(struct ufs *u, struct ufs_op *op)
         w->expect = NULL;
     if (x->row->has & BODY)
         load_body(x);
-    else if ((x->row->has & METADATA) && w->from.key.n)
-        head(x, true, on_source_seen);
     else
-        attempt(x->job);
+        inherit(x);
 }

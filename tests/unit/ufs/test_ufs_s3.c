@@ -214,7 +214,9 @@ TEST(times_in_metadata_are_seconds_with_or_without_a_fraction)
     ck_assert_uint_eq(s3_time_parse(TEXT("1600000000")), 1600000000000000000u);
     ck_assert_uint_eq(s3_time_parse(TEXT("1600000000.25")), 1600000000250000000u);
     ck_assert_uint_eq(s3_time_parse(TEXT("1600000000.123456789")), 1600000000123456789u);
-    static const char *const none[] = {"", "x", "-1", "16e8", "1600000000.2x", "99999999999", "2020-09-13T12:26:40Z"};
+    ck_assert_int_eq(store_time_ns(s3_time_parse(TEXT("-1.25"))), -1250000000);
+    ck_assert_uint_eq(s3_time_parse(TEXT("0")), STORE_TIME_1970);
+    static const char *const none[] = {"", "x", "-", "16e8", "1600000000.2x", "99999999999", "2020-09-13T12:26:40Z"};
     for (size_t i = 0; i < array_size(none); i++)
         ck_assert_uint_eq(s3_time_parse(text_of(none[i])), 0);
 }
