@@ -110,7 +110,7 @@ static int pack_params(const struct run *u, const struct wire_list *params, uint
             store_prices_set(&(struct store_prices){0}, e.name, e.value) < 0)
             return -EINVAL;
         r = attachment_writeback_set(&(struct attachment_writeback){0}, e.name, e.value, NULL);
-        if (r < 0 || (r > 0 && !(row->flags & ATTACHMENT_WRITEBACK)))
+        if (r < 0 || (r > 0 && !(row->flags & ATTACHMENT_WRITEBACK) && !text_equal(e.name, TEXT("attributes"))))
             return -EINVAL;
         at = meta_param_put(at, e.name, e.value);
         row->param_count++;
