@@ -211,20 +211,22 @@ static void write_instead(struct task *t)
     proceed(t);
 }
 
-/* After a rename the step has happened, and must never be reported as not done. */
+/* After a rename the step has happened, whatever becomes of the attributes: readers need the new key. */
 static void attributes_set(struct ufs_op *op)
 {
     struct task *t = task_op_ended(op);
-    bool checks = t->what.flags & WRITEBACK_CHECK;
-    if (op->result == 0)
+    const int r = op->result;
+    bool refused = r == -EPERM || r == -EACCES || r == -EROFS, lost = r == -CV_STALE_IDENTITY;
+    if (r == 0)
         t->upload.identity = op->entry.identity;
-    if (op->result == -CV_STALE_IDENTITY && !is_renamed(t) && !checks)
-        write_instead(t);
-    else if (op->result == 0 || op->result == -CV_STALE_IDENTITY ||
-             (checks && (op->result == -EPERM || op->result == -EACCES)))
+    if (r < 0 && !refused && !lost)
+        task_fail(t, r, op->message);
+    else if (r == 0 || is_renamed(t) || t->what.flags & WRITEBACK_CHECK)
         written(t, 0, op->message);
+    else if (lost)
+        write_instead(t);
     else
-        task_fail(t, op->result, op->message);
+        give_up(t, r, op->message);
 }
 
 static void set_attributes(struct task *t, struct ufs *u)

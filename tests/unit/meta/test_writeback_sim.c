@@ -206,6 +206,19 @@ TEST_TIMEOUT(the_same_while_the_bucket_refuses_some_changes, 120)
     play_seeds(life_with_refusals, ATTACHMENT_CACHE);
 }
 
+static void life_with_renames(struct world *w)
+{
+    w->renames = true;
+    w->refuses = goes_first(w) ? refuses_some : NULL;
+    random_life(w);
+}
+
+TEST_TIMEOUT(the_same_in_a_store_that_renames, 120)
+{
+    play_seeds(life_with_renames, ATTACHMENT_FS);
+    play_seeds(life_with_renames, ATTACHMENT_CACHE);
+}
+
 TEST_TIMEOUT(random_lives_catch_a_key_taken_while_in_use_and_data_dropped_too_soon, 120)
 {
     const typeof(mutant) all[] = {key_in_use, clean_too_soon, no_staging};

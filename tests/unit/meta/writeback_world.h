@@ -24,6 +24,7 @@ struct thing {
     char key[KEY]; /* of a directory: with a final '/' */
     uint32_t blocks[2], mode;
     uint64_t tag, inode, handle;
+    uint32_t file; /* in a store that renames: its number there */
 };
 
 enum phase { FREE, GIVEN, SENT, ANSWERED };
@@ -31,7 +32,7 @@ struct task {
     enum phase phase;
     struct msg_writeback_report report;
     struct thing object;
-    char expect[24], base_key[KEY], base_etag[24];
+    char expect[24], base_key[KEY], base_etag[24], previous_key[KEY], previous_etag[24];
     uint32_t flags;
     uint64_t lease_ns;
     bool orphaned; /* its worker is dead, and its request is still on the way */
@@ -51,6 +52,7 @@ struct world {
     struct thing bucket[THINGS], names[THINGS];
     struct task tasks[TASKS], old_reports[TASKS];
     struct call calls[3];
+    bool renames;                                           /* the store does, like a directory */
     bool (*refuses)(struct world *w, const struct task *t); /* the bucket; NULL: it takes everything */
     jmp_buf broken;
     char why[256];
@@ -91,7 +93,7 @@ static const char *etag_of(const struct thing *t, char out[24])
 {
     out[0] = '\0';
     if (t)
-        snprintf(out, 24, "%x-%x", t->blocks[0], t->blocks[1]);
+        snprintf(out, 24, "%x-%x-%x", t->blocks[0] & 0xffffff, t->blocks[1] & 0xffffff, t->file & 0xffffff);
     return out;
 }
 
@@ -229,6 +231,7 @@ static void preload(struct world *w, const char *key)
     strcpy(t.key, key);
     for (int b = 0; b < 2 && S_ISREG(t.mode); b++)
         t.blocks[b] = ++w->next_block;
+    t.file = w->renames && S_ISREG(t.mode) ? ++w->next_block : 0;
     add(w->bucket, &t);
     add(w->names, &t);
 }
@@ -361,6 +364,9 @@ static void worker_take(struct world *w, uint32_t slots)
                            .lease_ns = w->rig.wall_ns + FENCE_NS};
         strcat(string(t->object.key, given.key), S_ISDIR(given.mode) ? "/" : "");
         string(t->expect, given.expect.etag);
+        string(t->previous_key, given.previous.key);
+        string(t->previous_etag, given.previous.etag);
+        t->object.file = w->renames ? ++w->next_block : 0;
         string(t->base_key, given.base.key);
         string(t->base_etag, given.base.etag);
         each_of (n, w->names)
@@ -376,13 +382,32 @@ static void task_answered(struct task *t, uint8_t outcome, uint32_t error)
     t->report.error = error;
 }
 
+/* Is this the task's previous object, in a store that renames? */
+static bool is_previous(const struct world *w, const struct task *t, const struct thing *o)
+{
+    char etag[24];
+    return w->renames && o && !S_ISDIR(t->object.mode) && strcmp(etag_of(o, etag), t->previous_etag) == 0;
+}
+
+static void task_places(struct task *t, struct thing *o)
+{
+    strcpy(o->key, t->object.key);
+    o->mode = t->object.mode;
+    t->object = *o;
+    task_answered(t, WRITEBACK_DONE, 0);
+}
+
 static void task_send(struct world *w, struct task *t)
 {
-    const struct thing *there = find(w->bucket, t->object.key);
+    struct thing *there = find(w->bucket, t->object.key);
+    bool checks_rename = t->flags & WRITEBACK_CHECK && strcmp(t->object.key, t->previous_key) != 0;
     t->phase = SENT;
     if (t->flags & WRITEBACK_AGAIN && there && there->tag == t->object.tag) {
         t->object = *there;
         task_answered(t, WRITEBACK_DONE, 0);
+    } else if (t->flags & WRITEBACK_AGAIN && (t->flags & WRITEBACK_MAY_MOVE || checks_rename) &&
+               is_previous(w, t, there)) {
+        task_places(t, there);
     } else if (t->flags & WRITEBACK_CHECK) {
         task_answered(t, WRITEBACK_NOT_DONE, 0);
     } else if (t->flags & WRITEBACK_IF_MISSING && there) {
@@ -390,7 +415,8 @@ static void task_send(struct world *w, struct task *t)
         task_answered(t, WRITEBACK_DONE, 0);
     } else if (w->refuses && w->refuses(w, t)) {
         task_answered(t, WRITEBACK_FAILED, EACCES);
-    } else if (t->flags & WRITEBACK_OVERWRITE || (!there && goes_first(w) && t->report.step != WRITEBACK_DELETE)) {
+    } else if (t->flags & WRITEBACK_OVERWRITE ||
+               (!there && (goes_first(w) || w->renames) && t->report.step != WRITEBACK_DELETE)) {
         etag_of(there, t->expect);
     }
 }
@@ -401,6 +427,12 @@ static void task_arrive(struct world *w, struct task *t)
     bool deletes = t->report.step == WRITEBACK_DELETE, copies = t->report.step == WRITEBACK_COPY;
     char etag[24];
     bool expected = S_ISDIR(t->object.mode) || (deletes && !there) || strcmp(etag_of(there, etag), t->expect) == 0;
+    struct thing *previous = t->flags & WRITEBACK_MAY_MOVE ? find(w->bucket, t->previous_key) : NULL;
+    if (expected && is_previous(w, t, previous)) {
+        if (there)
+            there->key[0] = '\0';
+        return task_places(t, previous);
+    }
     if (!expected || (copies && strcmp(etag_of(base, etag), t->base_etag) != 0))
         return task_answered(t, WRITEBACK_NOT_DONE, CV_SYNC_CONFLICT);
     if (copies && base)
@@ -515,6 +547,8 @@ static void check_readable(struct world *w, const struct thing *t)
     DO(w, origin, t->inode);
     const struct msg_origin_answer *a = &ANSWER(w, origin);
     const struct thing *o = find(w->bucket, string(key, a->key));
+    if (!o && a->moving && w->renames) /* readers wait for the end of the step */
+        return;
     EXPECT(w, o && (a->moving || text_equal(a->etag, text_of(etag_of(o, etag)))), "'%.96s' has lost its object",
            t->key);
     for (int b = 0; b < 2; b++)
