@@ -187,7 +187,7 @@ check_round_trip() { # ARGUMENT... of cv mount
     c mount :/s m
     for time in 0 -1.25 1 5000000000.5; do touch -d "@$time" "m/at$time"; done
     touch m/names
-    for name in 'a:b,c' 'q"\\' gone; do setfattr -n "user.$name" -v 0x00ff m/names; done
+    for name in 'a:b,c' 'q\"x' gone; do setfattr -n "user.$name" -v 0x00ff m/names; done
     [ "$(id -u)" != 0 ] || chmod 0 m/at1
     saved
     setfattr -x user.gone m/names

@@ -150,8 +150,6 @@ static int set_changed_of_symlink(struct file_write *x)
 int file_set_attributes(struct file_write *x)
 {
     struct ufs_identity before;
-    if ((x->parent = file_open_parent(x->root, x->path, false, &x->name)) < 0)
-        return x->parent == -ENOENT ? -CV_STALE_IDENTITY : x->parent;
     x->fd = file_beneath(x->parent, x->name, O_RDONLY | O_NONBLOCK | O_NOFOLLOW, 0);
     if (x->fd < 0 && x->fd != -ELOOP)
         return x->fd == -ENOENT ? -CV_STALE_IDENTITY : x->fd;

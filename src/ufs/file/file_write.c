@@ -29,6 +29,12 @@ static int open_new(struct file_write *x)
     return r ? r : x->w->attributes.target.n ? put_symlink(x) : file_open_aside(x);
 }
 
+static int open_parent(struct file_write *x)
+{
+    x->parent = file_open_parent(x->root, x->path, false, &x->name);
+    return x->parent == -ENOENT ? -CV_STALE_IDENTITY : min(x->parent, 0);
+}
+
 static int open_end(struct file_write *x)
 {
     int r = file_check_key(x);
@@ -170,7 +176,7 @@ static const struct row {
     [UFS_WRITE_DELETE] = {delete_key, NULL, UFS_DELETE},
     [UFS_WRITE_MKDIR] = {make_directory, NULL, UFS_PUT},
     [UFS_WRITE_RENAME] = {rename_key, NULL, UFS_PUT},
-    [UFS_WRITE_ATTRIBUTES] = {file_set_attributes, NULL, UFS_PUT},
+    [UFS_WRITE_ATTRIBUTES] = {open_parent, file_set_attributes, UFS_PUT},
     [UFS_WRITE_APPEND] = {open_end, file_seal, UFS_POST, true},
     [UFS_WRITE_BEGIN] = {file_parts_begin, NULL, UFS_POST},
     [UFS_WRITE_PART] = {file_parts_open, file_parts_record, UFS_PUT, true},
