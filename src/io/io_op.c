@@ -2,7 +2,9 @@
 /*
  * Submitting and cancelling ops: the arguments go into the op, the op into the books and to the implementation.
  */
+#include "io/fork.h"
 #include "io/loop_internal.h"
+#include "io/net.h"
 
 #include "base/error.h"
 
@@ -172,5 +174,28 @@ int loop_close(struct loop *loop, int fd)
     if (fd < 0)
         return -1;
     loop->vtable->forget(loop, fd);
-    return close_fd(fd);
+    if (!loop->hidden)
+        return close_fd(fd);
+    fork_lock();
+    fork_unmark(fd);
+    close(fd);
+    fork_unlock();
+    return -1;
+}
+
+int loop_socket(struct loop *loop, const struct net_address *address, int *ret)
+{
+    if (!loop->hidden)
+        return net_socket(address, ret);
+    int fd = -1;
+    fork_lock();
+    int r = net_socket(address, &fd);
+    if (r == 0)
+        r = fork_mark(fd);
+    if (r < 0)
+        close_fd(fd);
+    else
+        *ret = fd;
+    fork_unlock();
+    return r;
 }

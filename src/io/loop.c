@@ -17,6 +17,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "io/fork.h"
 #include "io/loop_internal.h"
 
 #define SUSPEND_CHECK_NS NS_PER_S /* with timers running, a sleep is never longer: see loop.h on suspend */
@@ -60,12 +61,39 @@ static int backend_new(enum loop_backend wanted, uint32_t entries, struct loop *
     return loop_epoll_new(entries, ret);
 }
 
+/* Under fork_lock(), like the next. */
+static void backend_free(struct loop *loop)
+{
+    if (loop->hidden) {
+        fork_unmark(loop->hidden_fd);
+        fork_unmark(loop->wake_fd);
+    }
+    loop->vtable->free(loop);
+}
+
+static int backend_hide(struct loop *loop)
+{
+    int r = loop->hidden_fd = loop->vtable->hide(loop);
+    loop->hidden = r >= 0;
+    if (r >= 0)
+        r = fork_mark(loop->hidden_fd);
+    if (r >= 0)
+        r = fork_mark(loop->wake_fd);
+    if (r < 0)
+        backend_free(loop);
+    return r;
+}
+
 int loop_new(const struct loop_options *options, struct loop **ret)
 {
     static const struct loop_options none;
     const struct loop_options *o = options ? options : &none;
     struct loop *loop = NULL;
+    fork_lock();
     int r = backend_new(o->backend, o->queue_entries ? o->queue_entries : 1024, &loop);
+    if (r >= 0 && o->hidden_from_forks)
+        r = backend_hide(loop);
+    fork_unlock();
     if (r < 0)
         return r;
     snprintf(loop->name, sizeof(loop->name), "%s", o->name ? o->name : "loop");
@@ -90,7 +118,9 @@ struct loop *loop_free(struct loop *loop)
         return NULL;
     assert(!loop->runs && loop->stats.inflight == 0 && !atomic_load(&loop->jobs));
     loop_threads_fini(&loop->threads);
-    loop->vtable->free(loop);
+    fork_lock();
+    backend_free(loop);
+    fork_unlock();
     return NULL;
 }
 

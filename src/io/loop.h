@@ -52,6 +52,7 @@ struct loop_options {
     enum loop_backend backend; /* all zero is good: LOOP_AUTO and defaults */
     uint32_t queue_entries;    /* submissions a turn before an extra system call; 0: 1024 */
     uint32_t file_threads;     /* at most, started when first needed; 0: 4 */
+    bool hidden_from_forks;    /* a forked child closes the loop's descriptors and those of loop_socket(): fork.h */
 };
 
 /* Make a loop; options may be NULL. Free with loop_free() once loop_run returned (or it never ran).
@@ -256,6 +257,10 @@ void io_work(struct loop *loop, struct io_op *op, int (*work)(void *arg), void *
 
 /* Close a socket (or anything an op used). No op on it may be in flight. fd -1 is fine; returns -1. */
 int loop_close(struct loop *loop, int fd);
+
+/* net_socket() for this loop. */
+struct net_address;
+int loop_socket(struct loop *loop, const struct net_address *address, int *ret);
 
 /* Readiness of a descriptor that belongs to a library (libcurl's multi interface), level-triggered: ready() is called
  * again as long as the descriptor is. The library may close the descriptor right after io_watch_stop(). */

@@ -372,6 +372,11 @@ static void epoll_free(struct loop *loop)
     free(e);
 }
 
+static int epoll_hide(struct loop *loop)
+{
+    return epoll_of(loop)->epoll_fd;
+}
+
 static const struct loop_vtable epoll_vtable = {
     .name = "epoll",
     .backend = LOOP_EPOLL,
@@ -384,6 +389,7 @@ static const struct loop_vtable epoll_vtable = {
     .await_writable = epoll_await_writable,
     .forget = epoll_forget,
     .free = epoll_free,
+    .hide = epoll_hide,
 };
 
 int loop_epoll_new(uint32_t entries, struct loop **ret)

@@ -6,10 +6,11 @@
 
 #include "base/cleanup.h"
 #include "base/clock.h"
+#include "io/fork.h"
 #include "io/loop_internal.h"
 
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* guards the list, and that loops on it do not end */
-static struct list running = LIST_INIT(running);         /* loops, by health.link */
+/* Loops, by health.link. fork_lock() guards the list, and that loops on it do not end: a forked child may start loops, too. */
+static struct list running = LIST_INIT(running);
 
 static void has_run(struct loop_job *job)
 {
@@ -20,24 +21,24 @@ static void has_run(struct loop_job *job)
 void loop_health_begin(struct loop *loop)
 {
     loop->health.job.run = has_run;
-    pthread_mutex_lock(&lock);
+    fork_lock();
     list_push_back(&running, &loop->health.link);
-    pthread_mutex_unlock(&lock);
+    fork_unlock();
 }
 
 void loop_health_end(struct loop *loop)
 {
-    pthread_mutex_lock(&lock);
+    fork_lock();
     if (loop->health.link.next) /* not if loop_run() runs it */
         list_remove(&loop->health.link);
-    pthread_mutex_unlock(&lock);
+    fork_unlock();
 }
 
 int loops_healthy(uint32_t patience_ms, char *which, size_t size)
 {
     int r = 0;
     uint64_t now = clock_ns();
-    pthread_mutex_lock(&lock);
+    fork_lock();
     for (struct list *e = running.next; e != &running; e = e->next) {
         struct loop *loop = list_entry(e, struct loop, health.link);
         uint64_t asked_ns = atomic_load(&loop->health.asked_ns);
@@ -49,6 +50,6 @@ int loops_healthy(uint32_t patience_ms, char *which, size_t size)
             r = -ETIMEDOUT;
         }
     }
-    pthread_mutex_unlock(&lock);
+    fork_unlock();
     return r;
 }

@@ -73,6 +73,7 @@ struct loop_vtable {
     void (*await_writable)(struct loop *loop, struct io_op *op);
     void (*forget)(struct loop *loop, int fd); /* fd is about to be closed */
     void (*free)(struct loop *loop);
+    int (*hide)(struct loop *loop); /* leave its mappings out of forks; returns its descriptor, or an error */
 };
 
 /* Threads for calls that block; started one by one as work waits, ended with the loop. */
@@ -98,6 +99,8 @@ struct loop {
     _Atomic(pthread_t) owner; /* any thread, atomic */
     bool runs, stopping;      /* stopping: refuse what is new */
     uint64_t now, woke_ns;
+    bool hidden;   /* from forks */
+    int hidden_fd; /* the implementation's */
 
     /* loop_help(). The loop holds the lock except while it sleeps in the kernel. */
     pthread_mutex_t lock;

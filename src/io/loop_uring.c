@@ -296,6 +296,14 @@ static void uring_free(struct loop *loop)
     free(u);
 }
 
+/* A ring that lives on in a child holds the sockets of its requests open. */
+static int uring_hide(struct loop *loop)
+{
+    struct io_uring *ring = &uring_of(loop)->ring;
+    int r = io_uring_ring_dontfork(ring);
+    return r < 0 ? r : ring->ring_fd;
+}
+
 static const struct loop_vtable uring_vtable = {
     .name = "uring",
     .backend = LOOP_URING,
@@ -308,6 +316,7 @@ static const struct loop_vtable uring_vtable = {
     .await_writable = uring_await_writable,
     .forget = uring_forget,
     .free = uring_free,
+    .hide = uring_hide,
 };
 
 /* Make the ring with the best flags this kernel knows. */

@@ -476,7 +476,7 @@ static void connect_resolved(struct rpc_client *c, int result)
     if (result >= 0 && c->closing)
         result = -ECANCELED;
     if (result >= 0)
-        result = net_socket(&c->resolved, &c->fd);
+        result = loop_socket(c->loop, &c->resolved, &c->fd);
     if (result < 0) {
         snprintf(c->reason, sizeof(c->reason), "%s", cv_error_text(result));
         attempt_failed(c, result);
