@@ -16,30 +16,7 @@
 
 int local_dir(struct cli *cli, char *out, size_t size)
 {
-    const char *given = cli->dir ? cli->dir : getenv("CURVINE_LOCAL"), *home = getenv("HOME");
-    int n;
-    if (given && given[0] == '/') {
-        n = snprintf(out, size, "%s", given);
-    } else if (given) {
-        char here[4096];
-        if (!getcwd(here, sizeof(here)))
-            return -errno;
-        n = snprintf(out, size, "%s/%s", here, given);
-    } else {
-        if (!home || home[0] != '/')
-            return -ENOENT;
-        n = snprintf(out, size, "%s/.curvine", home);
-    }
-    while (n > 1 && n < (int)size && out[n - 1] == '/')
-        out[--n] = '\0';
-    return n >= (int)size || n > LOCAL_DIR_MAX ? -ENAMETOOLONG : 0;
-}
-
-bool local_is_set_up(const char *dir)
-{
-    char path[LOCAL_DIR_MAX + 32];
-    snprintf(path, sizeof(path), "%s/cluster-id", dir);
-    return access(path, F_OK) == 0;
+    return config_local_dir(cli->dir, out, size);
 }
 
 const char *cli_config_path(struct cli *cli)
@@ -51,16 +28,7 @@ const char *cli_config_path(struct cli *cli)
         snprintf(in_dir, sizeof(in_dir), "%s/curvine.yaml", cli->dir);
         return in_dir;
     }
-    const char *path = config_default_path();
-    if (getenv("CURVINE_CONFIG") || access(path, F_OK) == 0)
-        return path;
-    /* No installed cluster: the one that cv local up made, if it did. */
-    char local[256];
-    if (local_dir(cli, local, sizeof(local)) == 0 && local_is_set_up(local)) {
-        snprintf(in_dir, sizeof(in_dir), "%s/curvine.yaml", local);
-        return in_dir;
-    }
-    return NULL;
+    return config_client_path(in_dir, sizeof(in_dir));
 }
 
 bool cli_is_local(struct cli *cli, char *dir, size_t size)
@@ -69,7 +37,7 @@ bool cli_is_local(struct cli *cli, char *dir, size_t size)
     const char *path = cli->masters ? NULL : cli_config_path(cli);
     const char *slash = path && realpath(path, whole) ? strrchr(whole, '/') : NULL;
     return slash && strcmp(slash, "/curvine.yaml") == 0 &&
-           snprintf(dir, size, "%.*s", (int)(slash - whole), whole) <= LOCAL_DIR_MAX && local_is_set_up(dir);
+           snprintf(dir, size, "%.*s", (int)(slash - whole), whole) <= LOCAL_DIR_MAX && config_local_is_set_up(dir);
 }
 
 /* ---- naming it ------------------------------------------------------------------------------------------------------------ */

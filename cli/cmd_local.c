@@ -128,7 +128,7 @@ int cmd_local_up(struct cli *cli, int argc, char **argv)
     int status = find_dir(cli, argc, dir, sizeof(dir));
     if (status != CLI_OK)
         return status;
-    bool there = local_is_set_up(dir);
+    bool there = config_local_is_set_up(dir);
     if (there && capacity)
         return cli_usage(cli, "the cluster in '%s' is there: its capacity is worker.dirs in %s/curvine.yaml", dir, dir);
     if (there && masters && masters != local_masters(dir))
@@ -200,7 +200,7 @@ int cmd_local_down(struct cli *cli, int argc, char **argv)
     int status = find_dir(cli, argc, dir, sizeof(dir));
     if (status != CLI_OK)
         return status;
-    if (!local_is_set_up(dir))
+    if (!config_local_is_set_up(dir))
         return cli_fail(cli, -ENOENT, "which one? --dir DIR", "no cluster in '%s'", dir);
     status = unmount_all(cli, dir, how);
     if (status != CLI_OK)
@@ -282,7 +282,7 @@ int cmd_local_status(struct cli *cli, int argc, char **argv)
     int status = find_dir(cli, argc, dir, sizeof(dir));
     if (status != CLI_OK)
         return status;
-    if (!local_is_set_up(dir))
+    if (!config_local_is_set_up(dir))
         return cli_fail(cli, -ENOENT, "make one: cv local up", "no cluster in '%s'", dir);
     struct out *o = out_table(columns, array_size(columns));
     struct local_daemon daemons[LOCAL_DAEMONS_MAX];

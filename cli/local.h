@@ -18,7 +18,7 @@
 #include "cli/cli.h"
 #include "cli/mounts.h"
 
-#define LOCAL_DIR_MAX     80 /* so that socket names fit in 107 bytes */
+#define LOCAL_DIR_MAX     CONFIG_LOCAL_DIR_MAX
 #define LOCAL_MASTERS_MAX 5
 #define LOCAL_DAEMONS_MAX (2 * LOCAL_MASTERS_MAX + 1)
 
@@ -39,9 +39,6 @@ void local_config(const char *dir, unsigned node, char *out, size_t size);
 
 /* The directory: --dir, else $CURVINE_LOCAL, else ~/.curvine. Absolute. Errors: -ENOENT no home; -ENAMETOOLONG. */
 int local_dir(struct cli *cli, char *out, size_t size);
-
-/* Whether cv local up was there. */
-bool local_is_set_up(const char *dir);
 
 /* Make directories, configuration and data formats (local_set_up.c). What a failed attempt has left is used or made
  * again. masters: 1 to LOCAL_MASTERS_MAX. capacity: bytes of the worker; 0: a tenth of what is free there, 16 GiB at most. */

@@ -254,7 +254,7 @@ void config_diff(const struct config *a, const struct config *b, void (*fn)(void
 
 const char *config_installed_path(void)
 {
-    static char beside[PATH_MAX];
+    static _Thread_local char beside[PATH_MAX];
     char program[PATH_MAX - 32];
     ssize_t n = readlink("/proc/self/exe", program, sizeof(program) - 1);
     program[max(n, (ssize_t)0)] = 0;
@@ -268,6 +268,53 @@ const char *config_default_path(void)
 {
     const char *path = getenv("CURVINE_CONFIG");
     return path && *path ? path : config_installed_path();
+}
+
+int config_local_dir(const char *given, char *out, size_t size)
+{
+    const char *home = getenv("HOME");
+    int n;
+    given = given ? given : getenv("CURVINE_LOCAL");
+    if (given && given[0] == '/') {
+        n = snprintf(out, size, "%s", given);
+    } else if (given) {
+        char here[4096];
+        if (!getcwd(here, sizeof(here)))
+            return -errno;
+        n = snprintf(out, size, "%s/%s", here, given);
+    } else {
+        if (!home || home[0] != '/')
+            return -ENOENT;
+        n = snprintf(out, size, "%s/.curvine", home);
+    }
+    while (n > 1 && n < (int)size && out[n - 1] == '/')
+        out[--n] = '\0';
+    return n >= (int)size || n > CONFIG_LOCAL_DIR_MAX ? -ENAMETOOLONG : 0;
+}
+
+bool config_local_is_set_up(const char *dir)
+{
+    char path[CONFIG_LOCAL_DIR_MAX + 32];
+    snprintf(path, sizeof(path), "%s/cluster-id", dir);
+    return access(path, F_OK) == 0;
+}
+
+const char *config_client_path(char *out, size_t size)
+{
+    const char *path = config_default_path();
+    char local[256];
+    if (getenv("CURVINE_CONFIG") || access(path, F_OK) == 0)
+        snprintf(out, size, "%s", path);
+    else if (config_local_dir(NULL, local, sizeof(local)) == 0 && config_local_is_set_up(local))
+        snprintf(out, size, "%s/curvine.yaml", local);
+    else
+        return NULL;
+    return out;
+}
+
+void config_allow_unknown(struct config *c)
+{
+    c->allows_unknown = true;
 }
 
 int config_host_path(const char *path, char *out, size_t size)

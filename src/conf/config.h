@@ -99,8 +99,24 @@ int config_find_live(const struct option_section *const *sections, struct text k
 void config_adopt(struct config *c, const struct config *from);
 
 /* The file of the installed programs: below the prefix this program was installed in (make install PREFIX=...), if it is there, else
- * /etc/curvine/curvine.yaml. Static storage. */
+ * /etc/curvine/curvine.yaml. Thread-local storage. */
 const char *config_installed_path(void);
 
 /* The file that is read when none is named: $CURVINE_CONFIG, else the installed one. */
 const char *config_default_path(void);
+
+/* The directory of a local cluster: given (may be NULL), else $CURVINE_LOCAL, else ~/.curvine. Absolute.
+ * Errors: -ENOENT no home; -ENAMETOOLONG. */
+#define CONFIG_LOCAL_DIR_MAX 80 /* so that socket names fit in 107 bytes */
+int config_local_dir(const char *given, char *out, size_t size);
+
+/* Whether cv local up was there. */
+bool config_local_is_set_up(const char *dir);
+
+/* The file by which cv and libcurvine find their cluster when none is named: config_default_path(), else that of the local
+ * cluster. Returns out, or NULL: there is none. */
+const char *config_client_path(char *out, size_t size);
+
+/* From now on files may have sections and keys that the tables lack. For libcurvine, which has few tables and may be older than
+ * the file. */
+void config_allow_unknown(struct config *c);

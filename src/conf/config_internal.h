@@ -18,6 +18,7 @@ struct config {
     struct buf errors;
     uint32_t error_count;
     bool errors_closed; /* the "and n more" is appended */
+    bool allows_unknown;
 };
 
 /* Note one problem. Returns -CV_CONFIG_BAD. */

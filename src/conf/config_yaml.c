@@ -233,7 +233,7 @@ static void read_section(struct reader *r, struct config_section *filled, const 
         struct option_ref ref = {0};
         char why[OPTION_MESSAGE_MAX];
         bool known = config_find(r->c->sections, text_of(s->name), text_of(key), &ref, why) == 0;
-        if (!known)
+        if (!known && !r->c->allows_unknown)
             refuse(r, line, "%s.%.64s: %s%s", s->name, key, why, config_odd(key));
         uint32_t *seen = known ? &filled->seen[ref.option - s->options] : NULL;
         if (known && *seen) {
@@ -266,7 +266,8 @@ static void read_sections(struct reader *r)
             char why[OPTION_MESSAGE_MAX];
             struct option_ref ref;
             (void)config_find(r->c->sections, text_of(name), TEXT(""), &ref, why);
-            refuse(r, line, "%.64s: %s%s", name, why, config_odd(name));
+            if (!r->c->allows_unknown)
+                refuse(r, line, "%.64s: %s%s", name, why, config_odd(name));
         } else {
             for (uint32_t i = 0; r->c->sections[i]; i++)
                 if (r->c->sections[i] == s)
