@@ -9,6 +9,7 @@
 #include "meta/op/meta_op.h"
 #include "meta/writeback/writeback.h"
 #include "meta/meta_trash.h"
+#include "wire/meta_flags.h"
 
 enum { NOREPLACE = 1, EXCHANGE = 2, WHITEOUT = 4 };
 
@@ -48,6 +49,16 @@ static int see_names(struct rename *n)
     if (n->has_other && msg->flags & NOREPLACE)
         return -EEXIST;
     return !n->has_other && n->exchange ? -ENOENT : 0;
+}
+
+/* Where the bucket changes first, the name is no longer ours to compare when the rename runs here. */
+static int check_condition(const struct rename *n)
+{
+    if (!(n->msg->flags & RENAME_IF_SAME))
+        return 0;
+    if (writeback_goes_first(n->u, n->parent.attachment))
+        return -EOPNOTSUPP;
+    return n->has_other && n->other.id == n->msg->if_inode && n->other.change == n->msg->if_version ? 0 : -CV_CONFLICT;
 }
 
 /* A directory must not come to lie below itself. */
@@ -197,9 +208,12 @@ int op_rename(struct run *u)
     struct rename n = {.u = u, .msg = &u->q->message.rename, .moved_at = moved_at, .other_at = other_at};
     n.new_parent = &n.new_parent_store;
     n.exchange = n.msg->flags & EXCHANGE;
-    if (n.msg->flags & ~(uint32_t)(NOREPLACE | EXCHANGE | WHITEOUT) || (n.exchange && n.msg->flags != EXCHANGE))
+    bool known = n.msg->flags == RENAME_IF_SAME || !(n.msg->flags & ~(uint32_t)(NOREPLACE | EXCHANGE | WHITEOUT));
+    if (!known || (n.exchange && n.msg->flags != EXCHANGE))
         return -EINVAL;
     int r = see_names(&n);
+    if (r == 0)
+        r = check_condition(&n);
     if (r == 0)
         r = check_loops(&n);
     if (r < 0)

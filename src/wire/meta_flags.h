@@ -18,6 +18,8 @@ enum op_flag {
 #define OPEN_EXEC 0x20u
 /* create.flags, with an empty name: the file has none until it is linked. O_TMPFILE without its O_DIRECTORY. */
 #define OPEN_UNNAMED 0x400000u
+/* rename.flags, beside those of renameat2(2). */
+#define RENAME_IF_SAME 0x10000u
 
 /* setattr.valid: which fields are meant. Numbers as in FUSE. */
 enum setattr_valid {
