@@ -122,8 +122,9 @@ $(O)/bin/%: $(O)/obj/bin/$$(subst -,_,$$*).o $(libs)
 
 # libcurvine: shared (only curvine_* is visible, versioned) and static, with what it stands on.
 soname   := libcurvine.so.0
-# (without the daemons' options)
+# (without the daemons' options; of conf, what reads the addresses of the masters)
 lib_src  := $(filter-out %_options.c,$(foreach m,client place lock rpc report io wire base,$($(m)_src)))
+lib_src  += $(addprefix src/conf/,common_options.c config.c config_yaml.c json.c nearest.c options.c)
 .PHONY: libcurvine
 libcurvine: $(O)/lib/$(soname) $(O)/lib/libcurvine.a $(O)/lib/curvine.pc $(O)/include/curvine_error.h
 

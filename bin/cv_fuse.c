@@ -87,12 +87,17 @@ static int connect_cluster(const struct config *config, const char *point, struc
     int r = join_masters(&config_options(config, cluster)->masters, &masters);
     if (r < 0)
         return log_error(r, "connect to the cluster");
+    const struct cvfs_options *fuse = config_options(config, cvfs);
+    bool caches =
+        fuse->entry_timeout_ms && fuse->attr_timeout_ms; /* a timeout of 0 asks for the master's word each time */
+    bool gathers = fuse->gather_writes && !cvfs_option_sync(fuse);
     struct curvine_options o = {
         .masters = (const char *)masters.p,
         .timeout_ms = CONNECT_WAIT_MS,
         .program = "cv-fuse",
         .mount_point = point,
         .memory_bytes = config_options(config, client)->memory_bytes,
+        .features = (caches ? CURVINE_CACHE_NAMES : 0) | (gathers ? CURVINE_GATHER_WRITES : 0),
     };
     r = curvine_open(&o, ret);
     return r < 0 ? log_error(r, "no master answers at %s", o.masters) : 0;

@@ -65,8 +65,6 @@ int cvfs_new(const struct cvfs_config *config, struct cvfs **ret)
 
 int cvfs_start(struct cvfs *fs)
 {
-    if (fs->options->gather_writes && !fs->sync)
-        client_gather_writes(fs->client);
     int r = cvfs_copy_start();
     if (r == 0)
         r = cvfs_init_answer(fs);

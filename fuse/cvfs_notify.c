@@ -127,10 +127,6 @@ static uint64_t on_changed(struct client_listener *l, const struct rec_notice *n
 int cvfs_notify_start(struct cvfs *fs)
 {
     struct cvfs_notify *s = &fs->notify;
-    /* A timeout of 0 asks for the master's word each time. */
-    bool keeps = fs->options->entry_timeout_ms && fs->options->attr_timeout_ms;
-    if (keeps && !(s->listener.view = client_view_new()))
-        return -ENOMEM;
     s->listener.changed = on_changed;
     s->lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
     s->changed = (pthread_cond_t)PTHREAD_COND_INITIALIZER;
@@ -155,13 +151,10 @@ void cvfs_notify_stop(struct cvfs *fs)
     pthread_mutex_unlock(&s->lock);
     pthread_join(s->thread, NULL);
     client_listen(fs->client, NULL);
-    if (s->listener.view)
-        client_view_reset(s->listener.view, clock_ns());
     s->started = false;
 }
 
 void cvfs_notify_fini(struct cvfs *fs)
 {
     cvfs_notify_stop(fs);
-    client_view_free(fs->notify.listener.view);
 }

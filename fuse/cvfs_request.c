@@ -116,13 +116,7 @@ void cvfs_submit(struct cvfs_request *r, void (*then)(struct cvfs_request *r))
 
 void cvfs_submit_or_view(struct cvfs_request *r, void (*then)(struct cvfs_request *r))
 {
-    struct client_view *view = r->fs->notify.listener.view;
-    uint64_t now = clock_ns();
-    enum own_verdict own = client_own_look(r->fs->client, &r->q, now);
-    if (own == OWN_PASS && view && client_view_answer(view, &r->q, now) &&
-        (r->q.result == 0 || r->fs->options->negative_timeout_ms))
-        client_own_patch(r->fs->client, &r->q.attr);
-    else if (own != OWN_ANSWERED)
+    if (!client_look(r->fs->client, &r->q, clock_ns()) || (r->q.result < 0 && !r->fs->options->negative_timeout_ms))
         return cvfs_submit(r, then);
     then(r);
 }

@@ -167,7 +167,7 @@ static void renew_later(struct curvine *cv)
 
 static enum listens listens(const struct curvine *cv)
 {
-    return cv->notices.listener ? LISTENS_LEASES : LISTENS_FILES;
+    return cv->notices.listener || cv->view ? LISTENS_LEASES : LISTENS_FILES;
 }
 
 static void on_renew_time(struct loop_timer *timer);
@@ -356,14 +356,15 @@ static int close_here(void *arg)
 
 void curvine_close(struct curvine *cv)
 {
-    if (!cv)
+    if (!cv || client_is_inherited(cv))
         return;
+    client_features_stop(cv);
     loop_call(cv->loop, close_here, cv);
     loop_join(cv->loop);
     client_locks_fini(cv);
     client_content_fini(cv);
     client_open_cache_fini(cv);
-    client_own_free(cv->own);
+    client_features_fini(cv);
     client_report_free(cv->report);
     loop_free(cv->loop);
     sem_destroy(&cv->opened);
@@ -405,12 +406,14 @@ static const char *own_name(void)
 static int read_options(const struct curvine_options *options, size_t size, struct curvine_options *ret)
 {
     const uint8_t *p = (const uint8_t *)options;
+    *ret = (struct curvine_options){0};
+    if (!options)
+        return 0;
     if (size < OPTIONS_SIZE_FIRST)
         return -EINVAL;
     for (size_t i = sizeof(*ret); i < size; i++)
         if (p[i])
             return -E2BIG;
-    *ret = (struct curvine_options){0};
     memcpy(ret, options, min(size, sizeof(*ret)));
     return 0;
 }
@@ -421,11 +424,8 @@ int curvine_open(const struct curvine_options *options, struct curvine **ret)
     return curvine_open_sized(options, OPTIONS_SIZE_FIRST, ret);
 }
 
-static int open_handle(const struct curvine_options *options, struct curvine **ret)
+static int open_handle(const struct curvine_options *options, const char *masters, struct curvine **ret)
 {
-    const char *masters = options->masters ? options->masters : getenv("CURVINE_MASTERS");
-    if (!masters)
-        return -EINVAL;
     struct curvine *cv = calloc(1, sizeof(*cv));
     if (!cv)
         return -ENOMEM;
@@ -445,8 +445,11 @@ static int open_handle(const struct curvine_options *options, struct curvine **r
     if (r == 0)
         r = client_locks_init(cv);
     if (r == 0)
-        r = loop_new(&(struct loop_options){.name = "curvine"}, &cv->loop);
+        r = client_features_init(cv);
+    if (r == 0)
+        r = loop_new(&(struct loop_options){.name = "curvine", .hidden_from_forks = true}, &cv->loop);
     if (r < 0) {
+        client_features_fini(cv);
         client_locks_fini(cv);
         client_content_fini(cv);
         free(cv->program);
@@ -454,6 +457,7 @@ static int open_handle(const struct curvine_options *options, struct curvine **r
         free(cv);
         return r;
     }
+    cv->fork_generation = fork_generation();
     r = find_masters(cv, masters);
     cv->calls = (struct rpc_leader_calls){
         .loop = cv->loop, .leader = cv->leader, .go = client_call_go, .ended = client_call_ended};
@@ -463,6 +467,7 @@ static int open_handle(const struct curvine_options *options, struct curvine **r
     if (r < 0) { /* the loop never ran: what was made on it goes with it */
         close_connections(cv);
         loop_run(cv->loop);
+        client_features_fini(cv);
         client_locks_fini(cv);
         client_content_fini(cv);
         loop_free(cv->loop);
@@ -474,6 +479,8 @@ static int open_handle(const struct curvine_options *options, struct curvine **r
     }
     loop_call(cv->loop, start_here, cv);
     r = wait_until_open(cv);
+    if (r == 0)
+        r = client_features_start(cv);
     if (r < 0) {
         int why = cv->last_error;
         curvine_close(cv);
@@ -486,8 +493,16 @@ static int open_handle(const struct curvine_options *options, struct curvine **r
 int curvine_open_sized(const struct curvine_options *options, size_t options_size, struct curvine **ret)
 {
     struct curvine_options known;
+    struct buf masters cleanup(buf_fini) = {0};
     int r = read_options(options, options_size, &known);
-    return r < 0 ? r : open_handle(&known, ret);
+    if (r == 0)
+        r = client_find_masters(&known, &masters);
+    return r < 0 ? r : open_handle(&known, (const char *)masters.p, ret);
+}
+
+const char *curvine_version(void)
+{
+    return CV_VERSION;
 }
 
 const char *curvine_strerror(int code)

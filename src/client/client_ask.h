@@ -35,9 +35,6 @@ struct client_original {
 };
 void client_file_copies(struct curvine_file *file, struct client_original original);
 
-/* Answer writes at the end of a file before a worker has them (content/client_gather.c). Before the first request. */
-void client_gather_writes(struct curvine *cv);
-
 /* From now on names below attachments are shown as their stores have them at that moment: each directory is listed again. Before the
  * first request. */
 void client_ask_stores(struct curvine *cv);

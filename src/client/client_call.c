@@ -202,6 +202,7 @@ static void start(struct client_call *call)
     call->lead.rpc.late = call->opens;
     call->sent_ns = clock_ns();
     call->changes = cv->changes;
+    atomic_fetch_add_explicit(&cv->master_requests, 1, memory_order_relaxed);
     rpc_leader_call_send(&call->lead, cv->index_seen);
 }
 

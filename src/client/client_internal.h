@@ -5,11 +5,15 @@
  * Each line calls those below it:
  *
  *      client.c            the handle: the master that leads, the session
+ *      client_features.c   what options turn on                client_find.c    the addresses of the masters
+ *      client_tree.c       whole trees                         client_hosts.c   the hosts of a range
  *      client_file_wait.c  calls on open files that wait       client_pread.c   reads of what is at hand
- *      client_path.c       calls by path                       client_ask_worker.c
- *      client_own.c        own directories: own/own.h
+ *      client_path.c       calls by path that wait             client_ask_worker.c
  *      client_wait.c       curvine_run()
- *      client_submit.c     curvine_submit()
+ *      client_request.c    curvine_submit()                    client_queue.c   completion queues
+ *      client_by_path.c    requests by path: client_steps.h    client_walk.c    ".", ".." and symlinks
+ *      client_own.c        own directories: own/own.h
+ *      client_submit.c     requests by inode
  *      lock/               file locks: client_locks.h
  *      client_notices.c    what other sessions change          client_learn.c   answers under leases
  *      content/            open files: client_content.h
@@ -31,11 +35,14 @@
 #include "client/client_listen.h"
 #include "client/client_report.h"
 #include "client/curvine.h"
+#include "io/fork.h"
 #include "io/loop.h"
 #include "rpc/rpc_leader_call.h"
 
 #define CLIENT_SLOTS_MAX  1024
-#define CLIENT_RESTART_MS 5000 /* a worker that is away for longer is not being restarted */
+#define CLIENT_GROUPS_MAX 1024u      /* of one caller */
+#define CLIENT_READ_MAX   (1u << 30) /* of one request */
+#define CLIENT_RESTART_MS 5000       /* a worker that is away for longer is not being restarted */
 
 /* Where the handle stands. */
 enum client_state {
@@ -69,7 +76,8 @@ struct client_call {
     bool passed;      /* no own directory answers it, */
     uint64_t after;   /* and it is sent when this change of their log is committed */
     uint32_t retries;
-    uint32_t uid;            /* of its caller */
+    uint32_t uid, gid;       /* of its caller */
+    uint64_t groups;         /* a hash of the supplementary ones */
     struct lease_mark lease; /* of its answer */
     int result;              /* ends with this before anything is sent */
     struct buf *answer;      /* client_ask: where the answer's body goes */
@@ -123,6 +131,7 @@ struct curvine {
     struct curvine_options options;
     char *program, *mount_point;
     uint32_t pid;
+    uint32_t fork_generation; /* of the process that opened it */
     struct rpc_leader *leader;
     char sockets[108]; /* directory of the masters' unix sockets, where what was heard of incarnations is kept; "" */
     enum client_state state;
@@ -138,8 +147,9 @@ struct curvine {
 
     const struct client_own_ops *own_ops; /* NULL: it has no own directories */
     struct client_own *own;
-    _Atomic bool owns; /* the leader may count a directory as ours; any thread */
-    bool has_log;      /* of changes that no majority has yet */
+    struct own_log *own_log; /* if it is the library's */
+    _Atomic bool owns;       /* the leader may count a directory as ours; any thread */
+    bool has_log;            /* of changes that no majority has yet */
 
     /* client_sync.c: what is answered may not be replicated yet */
     bool acks_early;
@@ -149,6 +159,8 @@ struct curvine {
     bool lost;                    /* some of them may be lost, and nobody was told */
 
     struct client_notices notices;
+    struct client_view *view; /* NULL: it caches no names */
+    _Atomic uint64_t name_hits, name_misses, master_requests;
 
     struct loop_timer renew;
     struct client_slot slots[CLIENT_SLOTS_MAX];
@@ -185,11 +197,28 @@ static inline uint64_t client_session_until_ns(const struct curvine *cv)
     return min(client_locks_until_ns(cv), cv->owns ? cv->session_heard_ns + cv->own_dir_ms * NS_PER_MS : UINT64_MAX);
 }
 
+/* In a forked child. Then nothing else of the handle may be touched: its threads are gone, and may have held locks. Any thread. */
+static inline bool client_is_inherited(const struct curvine *cv)
+{
+    return cv->fork_generation != fork_generation();
+}
+
+/* client_find.c: the addresses, as in curvine_options.masters, with a zero. Errors: -CV_CONFIG_BAD, logged; -ENOMEM. */
+int client_find_masters(const struct curvine_options *options, struct buf *ret);
+
+/* client_features.c: before the loop runs; once the session is open; before it is closed; after the loop has ended. */
+int client_features_init(struct curvine *cv);
+int client_features_start(struct curvine *cv);
+void client_features_stop(struct curvine *cv);
+void client_features_fini(struct curvine *cv);
+
+/* client_own.c */
+void client_own_leave(struct curvine *cv); /* what client_own_stop() does after it has waited */
 void client_own_free(struct client_own *c);
 
 static inline struct client_view *client_view_of(const struct curvine *cv)
 {
-    return cv->notices.listener ? cv->notices.listener->view : NULL;
+    return cv->view;
 }
 
 /* client_notices.c, on the loop. */
@@ -210,8 +239,18 @@ void client_call_ended(struct rpc_leader_call *lead, int result, const struct rp
 void client_submit_encoded(struct curvine *cv, struct curvine_request *q, const struct client_op *op, struct buf *body,
                            struct buf *answer, bool plain, int error);
 
-/* client_submit.c, on the loop: what curvine_cancel() does. */
+/* client_request.c: any request. may_end: done may run inside the call. cancel: on the loop. */
+void client_request_start(struct curvine *cv, struct curvine_request *q, bool may_end);
+int client_request_cancel(void *request);
+
+/* client_submit.c: the same for a request by inode. head_flags: enum op_flag. */
+void client_submit(struct curvine *cv, struct curvine_request *q, uint32_t head_flags);
 int client_cancel_here(void *request);
+
+/* client_queue.c, in done: copy what the results borrow; that, and put the request into its queue. */
+void client_results_copy(struct curvine_request *q);
+void client_queue_put(struct curvine_request *q);
+bool client_queue_is_inherited(const struct curvine_queue *queue);
 
 /* client_wait.c: curvine_run() in two steps, so that the caller does something else in between. */
 struct client_waiter {

@@ -9,8 +9,11 @@ struct client_listener {
      * and must not block. Returns 0, or the number of the work that it has left to another thread. */
     uint64_t (*changed)(struct client_listener *l, const struct rec_notice *n);
     _Atomic uint64_t finished; /* that work is done up to this number: the maker of the change waits for it */
-    struct client_view *view;  /* the library keeps it current; may be NULL */
 };
 
 /* Take leases from now on, if the cluster gives any. l NULL: stop; nothing uses the former listener afterwards. */
 void client_listen(struct curvine *cv, struct client_listener *l);
+
+/* Answer a LOOKUP or a GETATTR from own directories or the name cache: result, attr and lease_ms. The caller has checked
+ * permissions. False: submit it. Any thread. */
+bool client_look(struct curvine *cv, struct curvine_request *q, uint64_t now_ns);

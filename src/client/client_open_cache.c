@@ -14,8 +14,8 @@
 struct cached_open {
     struct link link; /* key: the inode */
     struct list by_age;
-    uint64_t handle, version, index, asked_ns;
-    uint32_t uid, flags, answer_bytes;
+    uint64_t handle, version, index, asked_ns, groups;
+    uint32_t uid, gid, flags, answer_bytes;
     bool idle; /* no open file has the handle */
     uint8_t answer[];
 };
@@ -87,7 +87,8 @@ bool client_open_cache_take(struct client_call *call)
     const struct curvine_request *q = call->request;
     for (struct link *l = first_of(call->cv, q->inode); l; l = link_table_next(l)) {
         struct cached_open *o = container_of(l, struct cached_open, link);
-        if (!o->idle || o->uid != call->uid || o->flags != q->flags || !is_current(call->cv, q->inode, o->version))
+        bool same_caller = o->uid == call->uid && o->gid == call->gid && o->groups == call->groups;
+        if (!o->idle || !same_caller || o->flags != q->flags || !is_current(call->cv, q->inode, o->version))
             continue;
         o->idle = false;
         call->sent_ns = o->asked_ns; /* the layout is that old */
@@ -118,6 +119,8 @@ void client_open_cache_add(const struct client_call *call, const struct rpc_fram
                               .index = q->index,
                               .asked_ns = call->sent_ns,
                               .uid = call->uid,
+                              .gid = call->gid,
+                              .groups = call->groups,
                               .flags = q->flags,
                               .answer_bytes = f->header.body_len};
     memcpy(o->answer, f->body, o->answer_bytes);

@@ -251,13 +251,8 @@ static int stop_here(void *arg)
     return 0;
 }
 
-void client_own_stop(struct curvine *cv, uint32_t timeout_ms)
+void client_own_leave(struct curvine *cv)
 {
-    if (!cv->own)
-        return;
-    const struct own_state s = client_own_state(cv);
-    if (s.logged > s.committed)
-        (void)curvine_run(cv, &(struct curvine_request){.op = CURVINE_FSYNC, .timeout_ms = timeout_ms});
     loop_call(cv->loop, stop_here, cv->own);
 }
 
@@ -279,12 +274,21 @@ enum own_verdict client_own_look(struct curvine *cv, struct curvine_request *q, 
     return verdict;
 }
 
-void client_own_patch(struct curvine *cv, struct curvine_attr *attr)
+static void patch(struct curvine *cv, struct curvine_attr *attr)
 {
     if (!cv->owns)
         return;
     own_patch(lock(cv->own), attr);
     unlock(cv->own);
+}
+
+bool client_look(struct curvine *cv, struct curvine_request *q, uint64_t now_ns)
+{
+    enum own_verdict own = client_own_look(cv, q, now_ns);
+    if (own != OWN_PASS || !cv->view || !client_view_answer(cv->view, q, now_ns))
+        return own == OWN_ANSWERED;
+    patch(cv, &q->attr);
+    return true;
 }
 
 struct own_state client_own_state(struct curvine *cv)

@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Own directories (own/own.h) for a handle. For cv-fuse; not part of the public library. */
+/* Own directories (own/own.h) for a handle. CURVINE_OWN_DIRECTORIES starts them with a log of the library. cv-fuse starts them
+ * itself, with a log that its heir shares. Not part of the public library. */
 #pragma once
 
 #include "client/own/own.h"
 
-/* Answer early from now on, where the cluster allows it. After client_listen(). Errors: -ENOMEM. */
+/* Answer early from now on, where the cluster allows it. The handle has CURVINE_CACHE_NAMES. Errors: -ENOMEM. */
 int client_own_start(struct curvine *cv, struct own_log *log);
 
 /* Wait until a majority has the log, and stop using it. No request may follow. If changes are left in it, curvine_close() leaves the
  * session open, so that another process can tell them. */
 void client_own_stop(struct curvine *cv, uint32_t timeout_ms);
 
-/* own_look() and own_patch(), from any thread. */
+/* own_look() and own_state(), from any thread. */
 enum own_verdict client_own_look(struct curvine *cv, struct curvine_request *q, uint64_t now_ns);
-void client_own_patch(struct curvine *cv, struct curvine_attr *attr);
 struct own_state client_own_state(struct curvine *cv);

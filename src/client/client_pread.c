@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/error.h"
 #include "base/hole.h"
 #include "client/content/client_content.h"
 
@@ -98,6 +99,8 @@ static int64_t read_pieces(struct curvine_file *f, uint64_t offset, uint32_t len
                            unsigned limit, unsigned *ret_count, void **ret_pin, bool by_descriptor)
 {
     struct client_inode *in = f->inode;
+    if (client_is_inherited(f->cv))
+        return -CV_FORKED;
     if ((f->flags & O_ACCMODE) == O_WRONLY)
         return -EBADF;
     uint64_t now_ns = clock_ns();
@@ -183,7 +186,7 @@ static int64_t read_at_hand(struct curvine_file *f, uint8_t *p, uint32_t n, uint
 
 int64_t curvine_pread(struct curvine_file *file, void *p, size_t n, uint64_t offset)
 {
-    uint32_t length = (uint32_t)min(n, (size_t)1 << 30);
+    uint32_t length = (uint32_t)min(n, (size_t)CLIENT_READ_MAX);
     int64_t got = read_at_hand(file, p, length, offset);
     if (got != -EAGAIN)
         return got;

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <pthread.h>
+#include <string.h>
 
 #include "base/clock.h"
 #include "base/error.h"
@@ -36,9 +37,9 @@ struct client_report {
 };
 
 static const char *const content_names[CURVINE_OP_COUNT] = {
-    [CURVINE_RELEASE] = "release", [CURVINE_READ] = "read",   [CURVINE_WRITE] = "write",
-    [CURVINE_FSYNC] = "fsync",     [CURVINE_FLUSH] = "flush", [CURVINE_ALLOCATE] = "allocate",
-    [CURVINE_SEEK] = "seek",
+    [CURVINE_RELEASE] = "release", [CURVINE_READ] = "read",     [CURVINE_WRITE] = "write",
+    [CURVINE_FSYNC] = "fsync",     [CURVINE_FLUSH] = "flush",   [CURVINE_ALLOCATE] = "allocate",
+    [CURVINE_SEEK] = "seek",       [CURVINE_ADVISE] = "advise",
 };
 
 struct client_report *client_report_new(void)
@@ -184,18 +185,45 @@ static void add_ops(struct client_report *p, struct reporter *r, bool own)
             reporter_op(r, LAYER_CALL, message_name(op->type), &op->ns, own);
 }
 
-void client_report_figures(struct curvine *cv, struct reporter *r)
+static struct heat total_of(struct client_report *p)
 {
-    struct client_report *p = cv->report;
-    if (!p)
-        return;
-    const struct client_report_mount *mount = p->mount;
     struct heat total = {0};
     for (struct shard *s = p->shards; s < p->shards + SHARDS; s++) {
         pthread_mutex_lock(&s->lock);
         heat_sum(&total, &s->total);
         pthread_mutex_unlock(&s->lock);
     }
+    return total;
+}
+
+int curvine_get_counters(struct curvine *cv, struct curvine_counters *ret, size_t size)
+{
+    struct client_report *p = cv->report;
+    if (client_is_inherited(cv) || !p)
+        return p ? -CV_FORKED : -ENOMEM;
+    const struct heat total = total_of(p);
+    const struct curvine_counters counters = {
+        .read_bytes = total.read,
+        .written_bytes = total.write,
+        .missed_bytes = total.fetch,
+        .network_bytes = counter_get(&p->network),
+        .name_hits = cv->name_hits,
+        .name_misses = cv->name_misses,
+        .master_requests = cv->master_requests,
+        .errors = counter_get(&p->errors),
+    };
+    memset(ret, 0, size);
+    memcpy(ret, &counters, min(size, sizeof(counters)));
+    return (int)min(size, sizeof(counters));
+}
+
+void client_report_figures(struct curvine *cv, struct reporter *r)
+{
+    struct client_report *p = cv->report;
+    if (!p)
+        return;
+    const struct client_report_mount *mount = p->mount;
+    const struct heat total = total_of(p);
     if (mount)
         mount->rows(mount, r);
     add_ops(p, r, !mount);

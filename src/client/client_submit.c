@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* curvine_submit(): a request becomes a call to the master or an operation on content, and an answer becomes its results. */
+/* A request by inode becomes a call to the master or an operation on content, and an answer becomes its results. */
 #include <errno.h>
 #include <fcntl.h>
 #include <unistd.h>
@@ -7,12 +7,11 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/hash.h"
 #include "client/client_ask.h"
 #include "client/client_open_cache.h"
 #include "client/content/client_content.h"
 #include "client/lock/client_locks.h"
-
-#define GROUPS_MAX 1024u /* of one caller */
 
 static bool opens(const struct curvine_request *q)
 {
@@ -83,12 +82,12 @@ void client_ask_nobody(struct curvine *cv)
 }
 
 /* The caller is who asks; without one, this process. */
-static int encode(struct client_call *call, const struct curvine_request *q)
+static int encode(struct client_call *call, const struct curvine_request *q, uint32_t head_flags)
 {
     struct rec_op_head head;
-    uint8_t groups[4 * GROUPS_MAX];
+    uint8_t groups[4 * CLIENT_GROUPS_MAX];
     if (q->caller) {
-        uint32_t n = min(q->caller->group_count, GROUPS_MAX);
+        uint32_t n = min(q->caller->group_count, CLIENT_GROUPS_MAX);
         for (uint32_t i = 0; i < n; i++)
             put_le32(groups + 4 * i, q->caller->groups[i]);
         head = (struct rec_op_head){
@@ -100,8 +99,10 @@ static int encode(struct client_call *call, const struct curvine_request *q)
     } else {
         head = (struct rec_op_head){.uid = geteuid(), .gid = getegid(), .pid = call->cv->pid};
     }
-    head.flags = call->cv->head_flags | client_thread.head_flags | OP_PATIENT;
+    head.flags = call->cv->head_flags | head_flags | OP_PATIENT;
     call->uid = head.uid;
+    call->gid = head.gid;
+    call->groups = head.groups.n ? hash_bytes(0, head.groups.p, head.groups.n) : 0;
     return call->op ? call->op->encode(q, &head, &call->lead.body) : -EINVAL;
 }
 
@@ -111,7 +112,7 @@ static bool is_content(const struct curvine_request *q)
     return q->file && (q->op >= CURVINE_READ || q->op == CURVINE_RELEASE);
 }
 
-void curvine_submit(struct curvine *cv, struct curvine_request *q)
+void client_submit(struct curvine *cv, struct curvine_request *q, uint32_t head_flags)
 {
     if (is_content(q)) {
         if (!client_lock_submit(cv, q))
@@ -134,7 +135,7 @@ void curvine_submit(struct curvine *cv, struct curvine_request *q)
     /* Opening changes nothing but by O_TRUNC. A handle that nobody waits for any more is given back when the answer comes; one
      * whose answer is lost with the connection goes with its session. */
     call->once = call->op && call->op->mutation && (q->op != CURVINE_OPEN || q->flags & O_TRUNC);
-    call->result = encode(call, q);
+    call->result = encode(call, q, head_flags);
     loop_post(cv->loop, &call->job);
 }
 
@@ -151,20 +152,4 @@ int client_cancel_here(void *request)
     else if (!list_empty(&call->lead.link))
         client_call_finish(call, -CV_CANCELLED);
     return 0;
-}
-
-struct cancellation {
-    struct curvine *cv;
-    struct curvine_request *q;
-};
-
-static int cancel_here(void *arg)
-{
-    const struct cancellation *c = arg;
-    return client_lock_cancel(c->cv, c->q) ? 0 : client_cancel_here(c->q);
-}
-
-void curvine_cancel(struct curvine *cv, struct curvine_request *q)
-{
-    loop_call(cv->loop, cancel_here, &(struct cancellation){cv, q});
 }

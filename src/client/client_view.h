@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a mount knows under leases: attributes, names, and directories of which it knows all names. The threads that serve the kernel
+ * The name cache. What a handle knows under leases: attributes, names, and directories of which it knows all names. Callers' threads
  * answer from it, without the master and without the library's loop. Answers fill it and notices empty it.
  *
  * The leader stamps both. An answer may arrive after the notice that outdates it, so the view remembers the stamps of notices, by hash,

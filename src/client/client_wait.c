@@ -1,61 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* curvine_run(): waits for a request, and copies what its answer borrowed from the receive buffer. */
+/* curvine_run() and client_ask(): wait for a request. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/cleanup.h"
+#include "base/error.h"
 #include "client/client_ask.h"
 #include "client/client_internal.h"
-
-static char *copy_text(char *at, struct curvine_text *t)
-{
-    if (t->n)
-        memcpy(at, t->p, t->n);
-    t->p = at;
-    return at + t->n;
-}
-
-/* One allocation holds the entries, then all texts. */
-static int own_results(struct curvine_request *q)
-{
-    size_t entries_size = q->entry_count * sizeof(*q->entries), n = entries_size + q->data.n + q->rest.n;
-    for (uint32_t i = 0; i < q->entry_count; i++)
-        n += q->entries[i].name.n;
-    if (n == 0)
-        return 0;
-    char *owned = malloc(n);
-    if (!owned)
-        return -ENOMEM;
-    char *at = owned + entries_size;
-    struct curvine_dirent *entries = (struct curvine_dirent *)(void *)owned;
-    for (uint32_t i = 0; i < q->entry_count; i++) {
-        entries[i] = q->entries[i];
-        at = copy_text(at, &entries[i].name);
-    }
-    at = copy_text(at, &q->data);
-    copy_text(at, &q->rest);
-    q->entries = q->entry_count ? entries : NULL;
-    q->owned = owned;
-    return 0;
-}
 
 static void on_done(struct curvine_request *q)
 {
     struct client_waiter *w = q->user;
-    if (q->result == 0)
-        q->result = own_results(q);
-    if (q->result < 0) {
-        q->entries = NULL;
-        q->entry_count = 0;
-        q->data = q->rest = (struct curvine_text){0};
-    }
+    client_results_copy(q);
     sem_post(&w->ended); /* q and w may be gone from here on */
 }
 
 void client_run_start(struct curvine *cv, struct curvine_request *q, struct client_waiter *w)
 {
-    assert(!loop_is_here(cv->loop));
+    assert(client_is_inherited(cv) || !loop_is_here(cv->loop));
     sem_init(&w->ended, 0, 0);
     w->cv = cv;
     q->caller = q->caller ? q->caller : client_thread.caller;
@@ -63,12 +26,14 @@ void client_run_start(struct curvine *cv, struct curvine_request *q, struct clie
     q->user = w;
     q->owned = NULL;
     q->data = q->rest = (struct curvine_text){0};
-    curvine_submit(cv, q);
+    client_request_start(cv, q, true);
 }
 
 int client_run_wait(struct curvine_request *q, struct client_waiter *w)
 {
-    client_thread_wait(w->cv->loop, &w->ended, client_cancel_here, q);
+    if (client_is_inherited(w->cv)) /* it may have been started before the fork */
+        return q->result = -CV_FORKED;
+    client_thread_wait(w->cv->loop, &w->ended, client_request_cancel, q);
     sem_destroy(&w->ended);
     return q->result;
 }
@@ -78,16 +43,6 @@ int curvine_run(struct curvine *cv, struct curvine_request *q)
     struct client_waiter w;
     client_run_start(cv, q, &w);
     return client_run_wait(q, &w);
-}
-
-void curvine_request_free(struct curvine_request *q)
-{
-    if (q->owned)
-        free(q->owned);
-    q->owned = NULL;
-    q->entries = NULL;
-    q->entry_count = 0;
-    q->data = q->rest = (struct curvine_text){0};
 }
 
 static void on_asked(struct curvine_request *q)
@@ -108,7 +63,7 @@ int client_ask(struct curvine *cv, uint16_t type, const struct wire_desc *desc, 
     struct client_waiter w;
     struct curvine_request q = {.timeout_ms = timeout_ms, .done = on_asked, .user = &w};
     struct buf body cleanup(buf_fini) = {0};
-    int r = wire_encode(desc, record, &body);
+    int r = client_is_inherited(cv) ? -CV_FORKED : wire_encode(desc, record, &body);
     if (r < 0)
         return r;
     /* Some begin with an op_head: ours is the session in it, and for what changes something the slot. */

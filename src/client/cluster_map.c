@@ -110,6 +110,7 @@ static struct block_place place_of(const struct blocks *b, uint32_t index, const
                 .file_bytes = b->attr.size,
                 .attachment = b->layout.attachment,
             },
+        .replicas = e ? e->replicas : TEXT(""),
         .written = e != NULL,
     };
     if (e && e->replicas.n >= 8)

@@ -32,6 +32,7 @@ bool cluster_any_up(const struct cluster_map *m, uint64_t except);
 struct block_place {
     struct rec_block block;
     uint64_t worker;
+    struct text replicas; /* written: all that hold it, packed u64; borrowed for the call */
     bool written;
 };
 int cluster_each_block(struct curvine *cv, const struct cluster_map *m, uint64_t inode,

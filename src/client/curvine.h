@@ -3,15 +3,17 @@
  * libcurvine: the C library of the Curvine file cache, shared and static. Its error codes are in curvine_error.h.
  *
  *      struct curvine *cv;
- *      int r = curvine_open(&(struct curvine_options){.masters = "unix:/run/curvine/master.sock"}, &cv);
+ *      int r = curvine_open(NULL, &cv);
  *      struct curvine_attr attr;
  *      r = curvine_stat(cv, "/data/x", CURVINE_FOLLOW, &attr);
  *      curvine_close(cv);
  *
- * Two layers. Calls by path at the end of this header are for tools and applications. Below them every operation is a
- * struct curvine_request, by inode number, like the kernel's own file system interface: curvine_submit() starts it and
- * calls back, curvine_run() waits. Any thread may use both, any number at a time; one library handle holds one session
- * with the cluster.
+ * Every operation is a struct curvine_request, by path or by inode number: curvine_submit() starts it and calls back or
+ * fills a queue, curvine_run() waits. The functions at the end of this header are short forms that wait. Any thread may use
+ * all of them, any number at a time; one library handle holds one session with the cluster. docs/library.md is the guide.
+ *
+ * After fork(2), handles, files and queues belong to the parent. In the child their calls fail at once with -CV_FORKED, closing
+ * them changes nothing for the parent, and their sockets are closed already. The child may open handles of its own.
  *
  * Results are 0 (or a count) or a negative code: -errno, or a code of curvine_error.h; curvine_strerror() explains both
  * and curvine_errno() maps to errno. Every call ends, at the latest at its deadline (-CV_DEADLINE, ETIMEDOUT). A change is
@@ -34,20 +36,36 @@ extern "C" {
 
 struct curvine; /* opaque, any thread */
 struct curvine_file;
+struct curvine_queue;
 
 #define CURVINE_ROOT 1 /* inode number of "/" */
 
 struct curvine_options {
-    const char *masters;     /* addresses, comma-separated: "host:port" or "unix:/path"; NULL: from CURVINE_MASTERS */
+    const char *masters;     /* addresses, comma-separated: "host:port" or "unix:/path"; NULL: see config */
     uint32_t timeout_ms;     /* default deadline of each call; 0: 30000 */
     const char *program;     /* shown in session lists; NULL: the process's name */
     const char *mount_point; /* shown in session lists; may be NULL */
-    uint64_t memory_bytes;   /* for read-ahead and writes in flight, all files together; 0: 128 MiB */
+    uint64_t memory_bytes;   /* for read-ahead and writes, all files together; writes take half at most; 0: 128 MiB */
+    /* Without masters: the curvine.yaml that names them. NULL: $CURVINE_MASTERS, else the file that cv reads: $CURVINE_CONFIG,
+     * the installed one, that of cv local up. */
+    const char *config;
+    uint64_t features; /* enum curvine_feature */
     /* New options are added here, 8 bytes each, so that there is no padding. 0 means: as before the option existed. */
 };
 
-/* Open a session. Waits up to timeout_ms for the leading master. Close with curvine_close().
- * Errors: -EINVAL bad address; -CV_UNREACHABLE (EHOSTUNREACH) nobody answers; -CV_WRONG_CLUSTER; -ENOMEM. */
+enum curvine_feature {
+    /* Answer calls by path from names and attributes under leases. They still show every change that has returned on any host. In
+     * exchange, a change elsewhere waits up to 3.3 s for this process if it is stopped or cut off. */
+    CURVINE_CACHE_NAMES = 1,
+    /* Answer writes at the end of a file before a worker has them. An error may then come from a later write, fsync or close. */
+    CURVINE_GATHER_WRITES = 2,
+    /* Answer changes in directories that this handle has made before the master has them. A process that dies loses its last 50 ms
+     * of them; curvine_sync(), curvine_fsync() and curvine_close() wait for them. Includes CURVINE_CACHE_NAMES. */
+    CURVINE_OWN_DIRECTORIES = 4,
+};
+
+/* Open a session. Waits up to timeout_ms for the leading master. Close with curvine_close(). options may be NULL.
+ * Errors: -CV_CONFIG_BAD, with the reasons on stderr; -EINVAL bad address; -CV_UNREACHABLE (EHOSTUNREACH) nobody answers; -CV_WRONG_CLUSTER; -ENOMEM. */
 int curvine_open(const struct curvine_options *options, struct curvine **ret);
 
 /* The same, and the caller says how large its options are. Programs compiled today call this one when they write curvine_open().
@@ -67,6 +85,21 @@ void curvine_close(struct curvine *cv);
 /* Text for a code, and the errno an application should see (positive). Static or thread-local storage. */
 const char *curvine_strerror(int code);
 int curvine_errno(int code);
+
+const char *curvine_version(void); /* of the library, as "0.1.0" */
+
+/* Totals since the handle was opened. Later versions add fields at the end. */
+struct curvine_counters {
+    uint64_t read_bytes, written_bytes; /* by the program */
+    uint64_t missed_bytes;              /* that workers fetched from a bucket for this handle, read-ahead included */
+    uint64_t network_bytes;             /* read by messages, not from the files of a worker on this host */
+    uint64_t name_hits, name_misses;    /* components of paths, with CURVINE_CACHE_NAMES */
+    uint64_t master_requests;           /* sent to a master, repetitions included */
+    uint64_t errors;                    /* failures of the cluster; -ENOENT and its like are none */
+};
+
+/* size: of *ret. Returns how many bytes of it this library knows; it sets the others to 0. */
+int curvine_get_counters(struct curvine *cv, struct curvine_counters *ret, size_t size);
 
 /* ---- requests --------------------------------------------------------------------------------------------------- */
 
@@ -143,7 +176,40 @@ enum curvine_op {
      * RELEASE ends the locks that were taken through its file; FLUSH with inode2 ends the byte-range locks of that owner.
      * Errors: -EAGAIN another owner holds it; -EDEADLK; -ENOLCK too many; -CV_LOCK_LOST. */
     CURVINE_LOCK,
+    /* file, offset, size (0: up to the end), flags (enum curvine_advice). Does not wait for content. */
+    CURVINE_ADVISE,
+    /* Open, read and close. path, offset, length, buffer -> result: bytes read; attr */
+    CURVINE_GET,
+    /* Sync a file that was made with CURVINE_UNNAMED, and give it its name: readers find all of it or what was there before.
+     * file, path, flags (enum curvine_condition), if_inode, if_version -> attr. The file stays open.
+     * Errors: -EEXIST, -CV_CONFLICT the condition is not met; -EXDEV the path is in another attachment; -EISDIR. */
+    CURVINE_PUBLISH,
     CURVINE_OP_COUNT
+};
+
+enum curvine_advice {
+    CURVINE_ADVISE_NORMAL = 0,   /* read ahead of sequential reads; for the whole open file, like the next */
+    CURVINE_ADVISE_RANDOM = 1,   /* never read ahead */
+    CURVINE_ADVISE_WILLNEED = 3, /* begin to fetch the range, as far as read-ahead may go */
+};
+
+enum curvine_condition {
+    CURVINE_ALWAYS = 0,
+    CURVINE_IF_ABSENT = 1,
+    /* The name still has if_inode and if_version, as in its curvine_attr. Errors: -EOPNOTSUPP below cv mount --rw; -EINVAL the
+     * master is too old. */
+    CURVINE_IF_SAME = 2,
+};
+
+/* Paths are absolute in the namespace ("/data/x") and may contain ".", ".." and repeated '/'. Symlinks within a path are
+ * followed (at most 40: -ELOOP), one at its end only with CURVINE_FOLLOW. OPEN, CREATE and GET follow that one, too, unless
+ * their flags have O_NOFOLLOW. */
+enum curvine_path_flag {
+    CURVINE_FOLLOW = 1,
+    CURVINE_NO_SYMLINKS = 2, /* -ELOOP instead of following any */
+    CURVINE_PARENTS =
+        4, /* make the missing directories before a new name: for MKDIR with its mode, else 0777 less umask */
+    CURVINE_UNNAMED = 8, /* CREATE: the file has no name until CURVINE_PUBLISH, and is deleted if it is closed before */
 };
 
 enum curvine_lock_flag {
@@ -232,20 +298,41 @@ struct curvine_request {
     uint64_t index; /* log index the answer depends on */
 
     void *owned;           /* curvine_run: copies that curvine_request_free() frees */
-    uint64_t reserved[72]; /* the library's. The last 16 are 0, and become new fields */
+    uint64_t reserved[66]; /* the library's. The last 10 are 0, and become new fields */
+
+    /* Instead of inode, or of parent and name. Not for WALK and operations on an open file. OPEN and CREATE by path give a regular
+     * file or an error. timeout_ms counts for each step. */
+    const char *path;
+    const char *path2;             /* with path. RENAME: the new name; LINK: the file that exists */
+    uint64_t path_flags;           /* enum curvine_path_flag */
+    uint64_t if_inode, if_version; /* PUBLISH */
+    struct curvine_queue *queue;   /* gets the request when it has ended, instead of done */
 };
 
-/* Start a request. Never fails, and done never runs inside this call. */
+/* Start a request. Never fails, and done never runs inside this call, except with -CV_FORKED. */
 void curvine_submit(struct curvine *cv, struct curvine_request *request);
 
 /* End a request early: done runs soon, with -ECANCELED unless the result was faster. A change may have happened. Any thread,
- * but only while the caller knows that done has not run. */
+ * but only while the caller knows that done has not run; with a queue, until the request is taken from it. */
 void curvine_cancel(struct curvine *cv, struct curvine_request *request);
 
 /* Submit and wait; returns request->result. Sets done and user. Copies data, rest and entries; free them with
  * curvine_request_free(). Not on a thread of the library. */
 int curvine_run(struct curvine *cv, struct curvine_request *request);
 void curvine_request_free(struct curvine_request *request);
+
+/* ---- completion queues: for event loops, and for languages whose code must not run on a thread of the library ------- */
+
+/* Any thread; any number of handles may share one. Errors: -ENOMEM, -EMFILE. */
+int curvine_queue_new(struct curvine_queue **ret);
+void curvine_queue_free(struct curvine_queue *queue); /* no request may be on its way to it; NULL is fine */
+
+/* An eventfd that is readable while the queue is not empty. Only poll it: the queue reads and closes it. */
+int curvine_queue_fd(const struct curvine_queue *queue);
+
+/* Take up to max ended requests, oldest first, and return how many. Waits up to timeout_ms for the first; -1: without end.
+ * Their data, rest and entries are copies: free them with curvine_request_free(). Errors: -EINTR a signal came. */
+int curvine_queue_take(struct curvine_queue *queue, struct curvine_request **ret, unsigned max, int timeout_ms);
 
 /* ---- open files ------------------------------------------------------------------------------------------------- */
 
@@ -279,15 +366,27 @@ int64_t curvine_pread(struct curvine_file *file, void *p, size_t n, uint64_t off
 int64_t curvine_pwrite(struct curvine_file *file, const void *p, size_t n, uint64_t offset);
 int curvine_allocate(struct curvine_file *file, uint32_t how, uint64_t offset, uint64_t n);
 int curvine_seek(struct curvine_file *file, enum curvine_whence whence, uint64_t *offset);
+int curvine_advise(struct curvine_file *file, enum curvine_advice advice, uint64_t offset, uint64_t n);
 int curvine_fsync(struct curvine_file *file);
 int curvine_sync(struct curvine *cv, const char *directory); /* fsync of a directory */
 int curvine_file_close(struct curvine_file *file); /* the first write error that was not reported; NULL is fine */
 
+/* A file for writing that appears at path with curvine_publish(). same: for CURVINE_IF_SAME, otherwise NULL. */
+int curvine_file_open_unnamed(struct curvine *cv, const char *path, uint32_t mode, struct curvine_file **ret);
+int curvine_publish(struct curvine_file *file, const char *path, enum curvine_condition condition,
+                    const struct curvine_attr *same);
+
+/* Call each() for the blocks that overlap a range (n 0: up to the end), in order, with the hosts whose workers have the block or
+ * would cache it. It goes by what the master knows. Holes and files that the master stores itself (up to 4 KiB) have no blocks.
+ * A negative result of each() ends the call and is returned. */
+int curvine_hosts(struct curvine_file *file, uint64_t offset, uint64_t n,
+                  int (*each)(uint64_t offset, uint64_t n, const char *const *hosts, unsigned count, void *arg),
+                  void *arg);
+
 /* ---- by path, waiting: for tools and applications ----------------------------------------------------------------- */
 
-/* Paths are absolute in the namespace ("/data/x") and may contain ".", ".." and repeated '/'. Symlinks within a path are
- * followed (at most 40: -ELOOP), one at its end only with CURVINE_FOLLOW. */
-enum curvine_path_flag { CURVINE_FOLLOW = 1 };
+/* These ask as this process. flags: CURVINE_FOLLOW, CURVINE_NO_SYMLINKS. For another caller, extended attributes, access, statfs and
+ * mknod, give curvine_run() a request with a path. */
 
 /* Find an inode; attr may be NULL. */
 int curvine_resolve(struct curvine *cv, const char *path, int flags, uint64_t *ret_inode,
@@ -317,6 +416,22 @@ int curvine_readlink(struct curvine *cv, const char *path, char *out, size_t siz
  * the listing and is returned. Memory does not grow with the directory. */
 int curvine_list(struct curvine *cv, uint64_t inode, int (*each)(const struct curvine_dirent *entry, void *arg),
                  void *arg);
+
+/* The same by path, from the first name after `after` on, which need not exist (NULL: all). caller may be NULL, as in a request. */
+int curvine_list_path(struct curvine *cv, const struct curvine_caller *caller, const char *path, const char *after,
+                      int (*each)(const struct curvine_dirent *entry, void *arg), void *arg);
+
+/* Open, read and close. Returns the bytes read, less than n only at the end of the file. n: up to 1 GiB. ret_attr may be NULL. */
+int64_t curvine_get(struct curvine *cv, const char *path, void *p, size_t n, uint64_t offset,
+                    struct curvine_attr *ret_attr);
+
+/* Remove a name and all below it; symlinks are not followed. It stops at the first error, and what is removed stays so.
+ * Errors: -EBUSY the path is "/", or an attachment begins at or below it: then nothing is removed. */
+int curvine_remove_tree(struct curvine *cv, const struct curvine_caller *caller, const char *path);
+
+/* Count a name and all below it. Files are whatever is no directory; each name of a file counts. Results may be NULL. */
+int curvine_tree_size(struct curvine *cv, const struct curvine_caller *caller, const char *path, uint64_t *ret_files,
+                      uint64_t *ret_directories, uint64_t *ret_bytes);
 
 #ifdef __cplusplus
 }

@@ -13,6 +13,8 @@
  * system, of a sixteenth of the window and 1 to 8 MiB. So a reader has up to 16 ranges on their way from its first MiB
  * on, because one connection to an object store is slow, and larger ranges when it continues.
  */
+#include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 
 #include "base/bits.h"
@@ -49,7 +51,7 @@ bool client_ahead_note(struct curvine_file *f, uint64_t offset, uint64_t end)
 {
     uint64_t next = get(&f->next), window = get(&f->window), began = get(&f->began);
     bool sequential = offset == next || (window && offset < next + window && offset + window > next);
-    if (!sequential) {
+    if (!sequential || atomic_load_explicit(&f->random, memory_order_relaxed)) {
         set(&f->began, offset);
         set(&f->next, end);
         set(&f->ahead, end);
@@ -201,4 +203,46 @@ void client_ahead_job(struct loop_job *job)
     f->ahead_posted = false;
     if (f->cv->state != CLIENT_CLOSING)
         client_ahead_run(f, f->next);
+}
+
+/* ---- advice ---------------------------------------------------------------------------------------------------------------- */
+
+/* Like a window that the program has placed. What finds no room is left to the read. */
+static void fetch_range(struct client_inode *in, uint64_t from, uint64_t end)
+{
+    for (uint64_t at = from, n = 1; at < end && n && client_layout_ready(in, (uint32_t)(at >> in->layout.shift));
+         at += n) {
+        struct client_seg s = client_plan(in, at, min((uint64_t)RANGE_MAX, end - at));
+        struct client_worker *w = s.kind == SEG_MISS ? client_block_local(in, s.block) : NULL;
+        n = s.n;
+        if (w)
+            n = ahead_here(in, w, &s, n);
+        else if (s.kind == SEG_MISS)
+            n = at - from < bound(client_ahead_remote) ? ahead_there(in, &s) : 0;
+    }
+}
+
+void client_advise(struct client_io *io)
+{
+    const struct curvine_request *q = io->request;
+    struct client_inode *in = io->inode;
+    if (q->flags == CURVINE_ADVISE_NORMAL || q->flags == CURVINE_ADVISE_RANDOM) {
+        q->file->random = q->flags == CURVINE_ADVISE_RANDOM;
+        return client_io_finish(io, 0);
+    }
+    if (q->flags != CURVINE_ADVISE_WILLNEED)
+        return client_io_finish(io, -EINVAL);
+    if (io->error || (q->file->flags & O_ACCMODE) == O_WRONLY)
+        return client_io_finish(io, io->error ? io->error : -EBADF);
+    if (!client_map_ready(io->cv))
+        return client_io_wait(io, &io->cv->content->map_waiting, client_advise);
+    uint64_t from = min(q->offset, (uint64_t)in->layout.size);
+    uint32_t block = (uint32_t)(from >> in->layout.shift);
+    if (!client_layout_ready(in, block)) {
+        client_layout_want(in, block, io->deadline_ns);
+        return client_io_wait(io, &in->layout.waiting, client_advise);
+    }
+    uint64_t n = min(in->layout.size - from, bound(client_ahead_local));
+    fetch_range(in, from, from + (q->size ? min(q->size, n) : n));
+    client_io_finish(io, 0);
 }

@@ -93,6 +93,7 @@ static void on_io(struct loop_job *job)
     case CURVINE_SEEK: look(io); break;
     case CURVINE_WRITE: client_write(io); break;
     case CURVINE_ALLOCATE: client_allocate(io); break;
+    case CURVINE_ADVISE: client_advise(io); break;
     default: client_flush(io); break;
     }
 }

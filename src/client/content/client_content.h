@@ -120,7 +120,6 @@ struct client_content {
     uint64_t chunk_bytes, write_bytes; /* cached; written and not acknowledged */
     struct list write_waiters;         /* client_inode.writer.waiter: their pieces wait for write_bytes to fall */
 
-    bool gathers;
     uint64_t gather_bytes; /* memory of all buffers */
 
     unsigned stale_files, reopens, reassertions; /* handles a new leader does not know; being opened again; messages */
@@ -310,6 +309,8 @@ void client_chunks_drop(struct client_inode *in, uint32_t block, uint32_t offset
 void client_chunks_drop_stale(struct client_inode *in); /* versions that are not the layout's */
 void client_chunks_forget(struct client_inode *in);     /* at the end of everything */
 void client_chunks_free(struct client_inode *in);
+/* Free the oldest chunks until n more bytes fit into what gathered writes leave of memory_bytes. Returns whether they do. */
+bool client_chunks_make_room(struct curvine *cv, uint32_t n);
 
 /* ---- reading ---- */
 enum client_seg_kind { SEG_ZEROS, SEG_BYTES, SEG_FILE, SEG_CUT, SEG_MISS };
@@ -333,6 +334,7 @@ void client_read(struct client_io *io);
 bool client_ahead_note(struct curvine_file *f, uint64_t offset, uint64_t end);
 void client_ahead_post(struct curvine_file *f);
 void client_ahead_job(struct loop_job *job);
+void client_advise(struct client_io *io);
 /* On the loop: begin to fetch what is not there of the window from here on. */
 void client_ahead_run(struct curvine_file *f, uint64_t from);
 
@@ -389,6 +391,11 @@ bool client_holes_count(struct client_inode *in, uint64_t closing,
                         void (*then)(struct client_inode *, uint64_t closing));
 
 /* ---- writing, telling ---- */
+/* What writes may take of memory_bytes, within a bound of their own. */
+static inline uint64_t client_write_memory(const struct curvine *cv, uint64_t limit)
+{
+    return min(cv->options.memory_bytes / 2, limit);
+}
 void client_write(struct client_io *io);
 /* Steps that WRITE and ALLOCATE share. begin: it is one of the writes now, and goes with go(). waits: for the map, the layout,
  * a truncation: go() follows. converts: the inline content has to go to block 0 first, go() follows. ended: all its pieces have. */

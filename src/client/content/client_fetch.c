@@ -209,10 +209,10 @@ static void on_fetched(struct client_fetch *f, int result)
     client_inode_unref(in);
 }
 
-static bool make_room(struct curvine *cv, uint32_t n)
+bool client_chunks_make_room(struct curvine *cv, uint32_t n)
 {
     struct client_content *k = cv->content;
-    uint64_t limit = min(cv->options.memory_bytes, bound(client_chunk_bytes));
+    uint64_t limit = min(cv->options.memory_bytes - k->gather_bytes, bound(client_chunk_bytes));
     list_for_each_safe (e, &k->chunks) {
         if (k->chunk_bytes + n <= limit)
             return true;
@@ -233,7 +233,7 @@ struct client_chunk *client_chunk_get(struct client_inode *in, uint32_t block, u
     }
     offset -= offset % CLIENT_CHUNK_BYTES;
     uint32_t n = min(CLIENT_CHUNK_BYTES, client_block_bytes(in) - offset);
-    if (!make_room(in->cv, n))
+    if (!client_chunks_make_room(in->cv, n))
         return NULL;
     c = calloc(1, sizeof(*c));
     struct client_fetch *f = calloc(1, sizeof(*f));

@@ -71,8 +71,8 @@ int client_file_new(struct curvine *cv, struct curvine_request *q, const struct 
     f->errors_told = in->writer.error_count - (in->writer.error_count && !in->writer.error_told);
     list_push_back(&in->open_files, &f->link);
     if (!in->uid || (f->flags & O_ACCMODE) != O_RDONLY) {
-        in->uid = q->caller ? q->caller->uid : geteuid();
-        in->gid = q->caller ? q->caller->gid : getegid();
+        in->uid = call_of(q)->uid;
+        in->gid = call_of(q)->gid;
     }
     q->file = f;
     return 0;

@@ -36,11 +36,6 @@ struct buffer {
     bool closed, dropped;
 };
 
-void client_gather_writes(struct curvine *cv)
-{
-    cv->content->gathers = true;
-}
-
 static struct buffer *first(const struct client_gather *g)
 {
     return g->count ? list_entry(g->buffers.next, struct buffer, link) : NULL;
@@ -250,8 +245,13 @@ static bool may_take(const struct client_io *io)
     bool alone = in->writer.turn.end == UINT64_MAX && !(in->layout.flags & LAYOUT_SHARED) && !in->had_locks;
     bool next = io->order.prev == (g->count ? &last(g)->io.order : &in->writer.writes) &&
                 io->order.next == &in->writer.writes && io->position == client_size(in);
-    return in->cv->content->gathers && plain && alone && next && !in->layout.inline_data && !g->failed &&
-           (!g->count || g->file == q->file) && client_room_is_ample(in->cv);
+    return in->cv->options.features & CURVINE_GATHER_WRITES && plain && alone && next && !in->layout.inline_data &&
+           !g->failed && (!g->count || g->file == q->file) && client_room_is_ample(in->cv);
+}
+
+static bool has_memory(const struct client_content *c, uint32_t more)
+{
+    return c->gather_bytes + more <= client_write_memory(c->cv, bound(client_gather_bytes));
 }
 
 /* A file that has begun as a stream gets whole buffers. */
@@ -262,8 +262,7 @@ static bool buffer_reserve(struct client_content *c, struct buffer *b, uint64_t 
         capacity *= 2;
     if (capacity == b->capacity)
         return true;
-    uint8_t *data =
-        c->gather_bytes + capacity - b->capacity <= bound(client_gather_bytes) ? realloc(b->data, capacity) : NULL;
+    uint8_t *data = has_memory(c, capacity - b->capacity) ? realloc(b->data, capacity) : NULL;
     if (!data)
         return false;
     c->gather_bytes += capacity - b->capacity;
@@ -278,7 +277,7 @@ static void take_slot(struct client_inode *in, struct buffer *b)
     const struct client_extent *e =
         b->start ? client_extent_find(in, (uint32_t)((b->start - 1) >> in->layout.shift)) : NULL;
     struct client_worker *w = e && e->replica_count ? client_worker_find(in->cv, e->replicas[0]) : NULL;
-    if (!w || !w->shared || in->cv->content->gather_bytes + BUFFER_BYTES > bound(client_gather_bytes) ||
+    if (!w || !w->shared || !has_memory(in->cv->content, BUFFER_BYTES) ||
         !client_shared_take(w, w->unix_socket, BUFFER_BYTES, &b->slot))
         return;
     b->data = client_shared_bytes(&b->slot);
@@ -334,6 +333,7 @@ bool client_gather_takes(struct client_io *io)
     b->io.crc_bytes = (uint32_t)(io->end - b->start);
     in->writer.gather.end = b->io.end = io->end;
     b->closed = io->end % BUFFER_BYTES == 0;
+    client_chunks_make_room(in->cv, 0);
     client_times_written(io);
     client_dirty(in);
     return true;

@@ -239,6 +239,7 @@ struct curvine_file {
     /* read-ahead: where a sequential reader began, its next byte; how far; asked for up to */
     _Atomic uint64_t began, next, window, ahead;
     _Atomic bool ahead_posted;
+    _Atomic bool random;             /* by advice: no read-ahead */
     uint8_t small_reads;             /* that went by message: client_read.c */
     bool stale, reopening, refused;  /* client_reopen.c */
     bool locked, lock_lost;          /* a lock was taken through it; and ended with the session */

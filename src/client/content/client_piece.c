@@ -523,7 +523,7 @@ void client_pieces_send(struct client_inode *in)
             want_grant(in, p->block, p->deadline_ns);
             continue;
         }
-        if (c->write_bytes && c->write_bytes + data_bytes(p) > bound(client_write_bytes)) {
+        if (c->write_bytes && c->write_bytes + data_bytes(p) > client_write_memory(in->cv, bound(client_write_bytes))) {
             if (list_empty(&in->writer.waiter))
                 list_push_back(&c->write_waiters, &in->writer.waiter);
             return;

@@ -12,6 +12,7 @@
 
 static struct rig_worker *const worker = &rig.workers[0];
 static struct curvine *cv;
+static uint64_t memory_bytes;
 static uint8_t content[8 * MIB], got[sizeof(content)];
 
 /* File 0, open. A write to another file has told the client how much room there is. */
@@ -22,8 +23,9 @@ static struct curvine_file *begin(int flags, uint64_t room)
     rig_base_fill(content, 1, 0, sizeof(content));
     worker->room = room;
     worker->lends = true;
-    cv = rig_client(&rig);
-    client_gather_writes(cv);
+    const struct curvine_options options = {
+        .masters = rig.address, .timeout_ms = 10000, .memory_bytes = memory_bytes, .features = CURVINE_GATHER_WRITES};
+    ck_ok(curvine_open(&options, &cv));
     struct curvine_file *other = rig_open_file(cv, 1, O_RDWR);
     for (int i = 0; i < 2; i++)
         ck_assert_int_eq(curvine_pwrite(other, content, 50000, 0), 50000);
@@ -151,6 +153,37 @@ TEST(close_reports_what_is_lost_and_commits_what_came_before)
     ck_error(curvine_file_close(f), -EIO);
     f = rig_open_file(cv, 0, O_RDONLY);
     expect(f, content, 10000);
+    end_file(cv, f);
+}
+
+TEST(a_file_that_has_lost_answered_writes_is_never_published)
+{
+    struct curvine_file *f = begin(O_RDWR, UINT32_MAX);
+    ck_ok(put(f, 0, 10000));
+    ck_ok(rig_flush(cv, f));
+    refuse_writes(-ESTALE);
+    ck_ok(put(f, 10000, 10000));
+    for (int attempt = 0; attempt < 2; attempt++)
+        ck_error(curvine_publish(f, "/x", CURVINE_ALWAYS, NULL), -ESTALE);
+    (void)curvine_file_close(f);
+    end_file(cv, NULL);
+}
+
+TEST(writes_that_no_worker_has_take_half_of_memory_bytes_at_most)
+{
+    memory_bytes = 4 * MIB;
+    struct curvine_file *f = begin(O_RDWR, UINT32_MAX);
+    memory_bytes = 0;
+    worker->hold_write = true;
+    ck_ok(put(f, 0, MIB));
+    wait_held_by(&worker->held_write);
+    ck_ok(put(f, MIB, MIB));
+    struct curvine_request q = {
+        .op = CURVINE_WRITE, .file = f, .offset = 2 * MIB, .value = {(char *)content, MIB}, .timeout_ms = 50};
+    ck_error(curvine_run(cv, &q), -CV_DEADLINE);
+    worker->hold_write = false;
+    loop_call(rig.loop, rig_write_go, worker);
+    expect(f, content, 2 * MIB);
     end_file(cv, f);
 }
 

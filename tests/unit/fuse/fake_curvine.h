@@ -66,10 +66,6 @@ void curvine_cancel(struct curvine *cv, struct curvine_request *q)
     q->done(q);
 }
 
-void client_gather_writes(struct curvine *cv)
-{
-}
-
 bool client_file_had_locks(const struct curvine_file *file)
 {
     return false;
@@ -113,8 +109,9 @@ enum own_verdict client_own_look(struct curvine *cv, struct curvine_request *q, 
     return OWN_PASS;
 }
 
-void client_own_patch(struct curvine *cv, struct curvine_attr *attr)
+bool client_look(struct curvine *cv, struct curvine_request *q, uint64_t now_ns)
 {
+    return false;
 }
 
 struct own_state client_own_state(struct curvine *cv)

@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Resolves ".", ".." and symlinks in a path. It keeps a canonical path that holds none of them, so ".." removes the last name.
+ * Its user looks that path up, and says what it found. No I/O.
+ *
+ *      begin -> next -> (look `done` up) -> found -> 1: next ...
+ */
+#pragma once
+
+#include <stdbool.h>
+
+#include "base/text.h"
+#include "client/curvine.h"
+
+/* done + "/" + rest is the path asked for, done being canonical ("" or "a/b"). All zero is good. */
+struct client_walk {
+    struct buf done, rest;
+    uint64_t flags; /* enum curvine_path_flag */
+    uint32_t given; /* so many components at the end are the caller's, not of a symlink's target */
+    int symlinks;
+    bool wants_directory;
+};
+
+/* Errors of all: -EINVAL the path is not absolute; -ENAMETOOLONG; -ELOOP; -ENOENT; -ENOTDIR; -ENOMEM. */
+int client_walk_begin(struct client_walk *w, struct text path, uint64_t flags);
+int client_walk_next(struct client_walk *w);
+void client_walk_fini(struct client_walk *w);
+
+/* Is a symlink to be followed, with this much of `done` after it? */
+bool client_walk_follows(const struct client_walk *w, uint32_t unwalked);
+
+/* The lookup of `done` has ended at attr, before `unwalked`. target: of a symlink. Returns 1: go on; 0: attr is the path's. */
+int client_walk_found(struct client_walk *w, const struct curvine_attr *attr, struct curvine_text unwalked,
+                      struct curvine_text target);
+
+/* Did the caller name the first component of `unwalked`, the end of `done`? */
+bool client_walk_is_given(const struct client_walk *w, struct text unwalked);
+
+/* The first component, after slashes; empty at the end. */
+struct text client_first_component(struct text path);
+
+/* A path's directory and last name. Errors, too: -EBUSY the path is "/"; -EINVAL it ends in "." or "..". */
+int client_path_split(const char *path, struct text *ret_directory, struct curvine_text *ret_name);
