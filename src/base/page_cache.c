@@ -1,15 +1,39 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "base/page_cache.h"
 
+#include <errno.h>
+#include <stdatomic.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/cleanup.h"
 
 #define STEP_PAGES 256
 
-bool page_cache_has(const void *mapped, size_t n)
+#if !defined(SYS_cachestat) && (defined(__x86_64__) || defined(__aarch64__))
+#define SYS_cachestat 451
+#endif
+
+/* The quick way, since Linux 6.5. Its "no" does not count: it finds nothing through an overlay file system. */
+static bool cachestat_has(int fd, uint64_t offset, size_t n)
+{
+#ifdef SYS_cachestat
+    static atomic_bool refused;
+    const uint64_t page = (uint64_t)getpagesize(), range[2] = {offset, n};
+    uint64_t counts[5]; /* the first is of cached pages */
+    if (atomic_load_explicit(&refused, memory_order_relaxed))
+        return false;
+    if (syscall(SYS_cachestat, fd, range, counts, 0) == 0)
+        return counts[0] == (offset + n - 1) / page - offset / page + 1;
+    if (errno == ENOSYS || errno == EPERM)
+        refused = true;
+#endif
+    return false;
+}
+
+static bool mincore_has(const void *mapped, size_t n)
 {
     const uintptr_t page = (uintptr_t)getpagesize(), end = (uintptr_t)mapped + n;
     for (uintptr_t at = (uintptr_t)mapped / page * page; n && at < end; at += STEP_PAGES * page) {
@@ -31,15 +55,15 @@ static bool map_and_ask(int fd, uint64_t offset, size_t n)
     char *p = mmap(NULL, skew + n, PROT_READ, MAP_SHARED, fd, (off_t)(offset - skew));
     if (p == MAP_FAILED)
         return false;
-    bool has = page_cache_has(p + skew, n);
+    bool has = mincore_has(p + skew, n);
     munmap(p, skew + n);
     return has;
 }
 
-bool page_cache_has_file(int fd, uint64_t offset, size_t n)
+bool page_cache_has(int fd, uint64_t offset, size_t n, const void *mapped)
 {
     struct stat st;
-    if (!n || map_and_ask(fd, offset, n))
+    if (!n || cachestat_has(fd, offset, n) || (mapped ? mincore_has(mapped, n) : map_and_ask(fd, offset, n)))
         return true;
     if (fstat(fd, &st) < 0 || (uint64_t)st.st_size >= offset + n)
         return false;

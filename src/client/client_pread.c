@@ -120,7 +120,7 @@ static int64_t read_pieces(struct curvine_file *f, uint64_t offset, uint32_t len
     for (uint64_t at = offset; r == 0 && at < end;) {
         struct client_seg s = client_plan(in, at, end - at);
         if (s.kind == SEG_MISS || s.kind == SEG_CUT || count == limit ||
-            (s.kind == SEG_FILE && !client_trust_stayed(in, &s, now_ns)))
+            (s.kind == SEG_FILE && !client_trust_stayed(&s, now_ns)))
             r = -EAGAIN;
         else if (s.kind != SEG_ZEROS)
             r = add_pin(&pin, &s);

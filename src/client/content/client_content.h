@@ -322,7 +322,8 @@ struct client_seg {
     uint32_t block, offset; /* FILE, CUT, MISS: n bytes of content from here */
     struct client_bytes *bytes;
     struct client_map *map;
-    uint64_t at; /* in bytes, or in the file */
+    struct client_block *local; /* FILE */
+    uint64_t at;                /* in bytes, or in the file */
 };
 
 /* The next stretch of [offset, offset + length), which is below the size; at least one byte, at most CLIENT_IO_MAX of zeros.
@@ -346,10 +347,9 @@ static inline bool client_trust_holds(const struct client_block *b)
 {
     return !b->trust.word || *b->trust.word == b->trust.generation;
 }
-bool client_trust_stayed(const struct client_inode *in, const struct client_seg *s, uint64_t now_ns);
+bool client_trust_stayed(const struct client_seg *s, uint64_t now_ns);
 
-void client_trust_lose(struct client_inode *in,
-                       const struct client_seg *s); /* they have: the worker has to verify them */
+void client_trust_lose(const struct client_seg *s); /* they have: the worker has to verify them */
 void client_trust_ask(struct client_block *b, const struct client_worker *w, struct msg_block_open *m);
 /* A block_open gave these descriptors. fd: the table's, or -1. Errors: -ENOMEM. */
 int client_trust_meet(struct client_worker *w, int fd, const struct client_map *map, const struct stat *file);

@@ -32,6 +32,7 @@ static struct client_seg plan_file(const struct client_inode *in, struct client_
                                .block = b->index,
                                .offset = offset,
                                .map = b->map,
+                               .local = b,
                                .at = at};
 }
 

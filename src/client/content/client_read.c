@@ -206,8 +206,8 @@ static void read_go(struct client_io *io)
             client_block_distrust(in, s.block);
             continue;
         }
-        if (s.kind == SEG_FILE && !client_trust_stayed(in, &s, clock_ns())) {
-            client_trust_lose(in, &s);
+        if (s.kind == SEG_FILE && !client_trust_stayed(&s, clock_ns())) {
+            client_trust_lose(&s);
             continue;
         }
         uint8_t *p = (uint8_t *)q->buffer + (io->position - q->offset);

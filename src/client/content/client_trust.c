@@ -24,8 +24,7 @@
 static bool has(const struct client_block *b, uint32_t from, uint32_t to)
 {
     uint64_t at = b->fd_offset + from, end = min(b->fd_offset + min(to, b->trust.end), (uint64_t)b->file_end);
-    return at >= end || (b->map->p ? page_cache_has(b->map->p + from, end - at)
-                                   : page_cache_has_file(b->map->backing->fd, at, end - at));
+    return at >= end || page_cache_has(b->map->backing->fd, at, end - at, b->map->p ? b->map->p + from : NULL);
 }
 
 /* Small reads that come thick and fast share one look at their whole chunk, for SEEN_MS. `seen` has the time of the last look, and in
@@ -44,9 +43,9 @@ static bool small_read_stayed(struct client_block *b, uint32_t offset, uint32_t 
     return stayed;
 }
 
-bool client_trust_stayed(const struct client_inode *in, const struct client_seg *s, uint64_t now_ns)
+bool client_trust_stayed(const struct client_seg *s, uint64_t now_ns)
 {
-    struct client_block *b = client_block_find(in, s->block);
+    struct client_block *b = s->local;
     uint64_t chunks = bits_touched(s->offset, s->n, CLIENT_FILL_BYTES), watched = chunks & b->trust.watch;
     if (watched == chunks && s->n < SMALL_BYTES && !(chunks & (chunks - 1)))
         return small_read_stayed(b, s->offset, s->n, now_ns);
@@ -60,14 +59,14 @@ bool client_trust_stayed(const struct client_inode *in, const struct client_seg 
 
 /* ---- on the loop ---- */
 
-void client_trust_lose(struct client_inode *in, const struct client_seg *s)
+void client_trust_lose(const struct client_seg *s)
 {
-    struct client_block *b = client_block_find(in, s->block);
+    struct client_block *b = s->local;
     uint64_t chunks = bits_touched(s->offset, s->n, CLIENT_FILL_BYTES) & b->trust.watch;
-    pthread_rwlock_wrlock(&in->lock);
+    pthread_rwlock_wrlock(&b->inode->lock);
     b->readable &= ~chunks;
     b->trust.gone |= chunks;
-    pthread_rwlock_unlock(&in->lock);
+    pthread_rwlock_unlock(&b->inode->lock);
 }
 
 /* If the call is lost, the next read finds the same again. */
