@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Writers in a cache that is full of unsaved data.
-# run-bats: 75 s, mounts, long
+# run-bats: 100 s, mounts, long
 load lib
 load s3
 load writeback
@@ -23,6 +23,10 @@ second_worker() {
     cv-worker --config second.yaml format --cluster "$(cat c/cluster-id)"
     start second cv-worker --config second.yaml
     until_ok 20 grep -q 'registered with' second.log
+}
+
+master_is_down() {
+    [ -z "$(pid_of master)" ]
 }
 
 is_blocked() { # NAME
@@ -121,4 +125,41 @@ is_blocked() { # NAME
     for name in again mended; do
         cmp m/$name store/$name
     done
+}
+
+@test "a file that has spilled can be renamed, removed or left unfinished, also across a restart of the master" {
+    local name
+    capacity=64MiB up
+    attach_store --mode fs
+    c trash keep :/s 0
+    echo old | tee m/moved m/removed m/failed
+    saved
+    random_mib good 70
+    for name in moved removed failed; do
+        exec 7>>m/$name
+        cat good >&7
+        [ "$(cat store/$name)" = old ]
+        case $name in
+        moved)
+            mv m/moved m/new
+            kill -9 "$(pid_of master)"
+            until_ok 10 master_is_down
+            cv local up --dir c 3>&- 7>&-
+            echo end >&7
+            ;;
+        removed) rm m/removed ;;
+        failed)
+            c sync pause
+            run ! dd if=good bs=1M status=none of=m/failed oflag=append conv=notrunc
+            c sync resume
+            ;;
+        esac
+        exec 7>&-
+    done
+    until_ok 20 is_blocked failed
+    [ "$(cat store/failed)" = old ]
+    rm m/failed
+    until_ok 30 count_is pending 0
+    [ "$(ls -A store)" = new ]
+    { echo old; cat good; echo end; } | cmp - store/new
 }

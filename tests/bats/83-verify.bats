@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Bytes change in a worker's files. Readers on its host get the right ones or an error.
-# run-bats: 45 s, mounts, disk, long
+# run-bats: 10 s, mounts, disk
 load lib
 load s3
 load writeback
@@ -11,7 +11,7 @@ make_file() { # PATH NAME MIB: each KiB begins with the name
 
 file_of() { # NAME: the worker's file that begins with it
     local f
-    for f in $(find c/worker/files -type f); do
+    for f in c/worker/files/*/*; do
         [ "$(head -c ${#1} "$f" | tr -d '\0')" != "$1" ] || echo "$f"
     done
 }
@@ -47,14 +47,14 @@ is_sealed() {
 
 @test "written data that is damaged gives an error, and the rest of its file is read" {
     local name fd
-    up
+    CV_TEST_BOUNDS=block_calm=2 up
     c mount --mode scratch :/s
     c mount :/s m
     for name in cold open named patched cut always; do
         make_file m/$name $name 24
     done
     for name in cold open named patched cut always; do
-        until_ok 60 is_sealed :/s/$name
+        until_ok 30 is_sealed :/s/$name
     done
 
     rot cold 2000000

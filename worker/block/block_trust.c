@@ -31,7 +31,7 @@ static bool sees_page_cache(const struct block_store *s)
     if (fstatfs(s->dir.fd, &fs) == 0 && fs.f_type == TMPFS_MAGIC) /* no disk, and holes have no pages */
         return false;
     int fd cleanup(closep) = openat(s->dir.fd, "identity", O_RDONLY | O_CLOEXEC);
-    if (fd >= 0 && pread(fd, &byte, 1, 0) == 1 && page_cache_has_file(fd, 0, 1))
+    if (fd >= 0 && pread(fd, &byte, 1, 0) == 1 && page_cache_has(fd, 0, 1, NULL))
         return true;
     log_warn(0,
              "mincore(2) does not show the page cache of '%s', so data is verified only once. "
@@ -111,7 +111,7 @@ void block_trust_withdraw_file(struct block_store *s, struct block_file *f)
 static bool is_in_memory(struct block_store *s, int fd, uint64_t at, uint32_t n)
 {
     pthread_mutex_unlock(&s->lock);
-    bool has = page_cache_has_file(fd, at, n);
+    bool has = page_cache_has(fd, at, n, NULL);
     pthread_mutex_lock(&s->lock);
     return has;
 }
