@@ -8,6 +8,7 @@
  *      writer       brings committed rows to the metadata database
  *      ufs          asks under file systems: preflights, listings
  *      top          keeps the live view of the cluster for cv top
+ *      lost         keeps the list of files that have lost data
  *      supervisor   restarts the master on a state that came from another one, or when its disk has room again
  *      health       tells the journal every 100 ms that this process runs
  *      audit        writes the audit log

@@ -38,8 +38,9 @@ const char *cli_hint(struct cli *cli, int r)
                "room";
     if (r != -CV_NO_WORKER)
         return NULL;
-    return cli_is_local(cli, dir, sizeof(dir)) ? "cv local up starts what is down"
-                                               : "cv node list shows where they are; there: systemctl start cv-worker";
+    return cli_is_local(cli, dir, sizeof(dir))
+               ? "cv local up starts what is down"
+               : "cv node list shows which are down or draining; there: systemctl start cv-worker";
 }
 
 int cli_fail(struct cli *cli, int r, const char *hint, const char *format, ...)

@@ -75,7 +75,7 @@ static void understand(struct cluster_view *m)
 
 static int ask_once(struct cluster_view *v, uint32_t timeout_ms)
 {
-    static const struct msg_cluster_status message;
+    const struct msg_cluster_status message = {.paths = true, .uid = geteuid()};
     struct question questions[MASTERS_MAX];
     int r = v->asker ? 0 : asker_new(&v->asker);
     if (r < 0)
@@ -160,6 +160,28 @@ void cluster_view_add(struct cli *cli, struct cluster_view *m, const char *addre
     m->list[m->count] = (struct master_says){0};
     snprintf(m->list[m->count++].address, sizeof(m->list[0].address), "%s", address);
     (void)ask_once(m, min(cli_timeout_ms(cli, ONE_MS), (uint32_t)ONE_MS));
+}
+
+bool cluster_view_serves(const struct cluster_view *v)
+{
+    struct rec_node_info self; /* trouble with its disk hides the state */
+    return v->leader && master_self(v->leader, &self) && (text_equal(self.state, TEXT("leading")) || self.detail.n);
+}
+
+int cluster_view_ask(struct cluster_view *v, uint16_t type, const void *message, struct buf *body)
+{
+    if (!v->leader)
+        return -CV_NOT_LEADER;
+    struct question q = {.address = v->leader->address,
+                         .type = type,
+                         .desc = message_desc(type),
+                         .message = message,
+                         .deadline_ns = clock_ns() + NS_PER_S};
+    question_start(v->asker, &q);
+    question_wait(&q);
+    buf_fini(body);
+    *body = q.body;
+    return q.result;
 }
 
 bool cluster_view_absent(const struct cluster_view *m)

@@ -47,6 +47,13 @@ void cluster_view_fini(struct cluster_view *v);
 /* Nobody listens at any of the addresses: the cluster is stopped, rather than slow or without a leader. */
 bool cluster_view_absent(const struct cluster_view *v);
 
+/* The leader has taken over: its list of workers is complete. */
+bool cluster_view_serves(const struct cluster_view *v);
+
+/* Ask the leader something that needs no session, for a second at most. *body gets the answer. Errors: -CV_NOT_LEADER nobody leads;
+ * those of the message. */
+int cluster_view_ask(struct cluster_view *v, uint16_t type, const void *message, struct buf *body);
+
 /* Whether one of them belongs to an earlier incarnation of the cluster. */
 bool cluster_view_any_left(const struct cluster_view *v);
 

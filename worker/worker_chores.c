@@ -47,6 +47,7 @@ struct worker_chores {
     bool for_room;                  /* it only looks for written blocks that another worker has uploaded */
     uint32_t began_beat, room_beat; /* when it began; no sweep for room begins before */
     bool unfinished;                /* something of it could not be done as told */
+    bool swept;                     /* all blocks, once since the start */
 
     void (*stopped)(void *arg);
     void *stopped_arg;
@@ -173,6 +174,7 @@ static void page_over(struct worker_chores *c, bool go_on)
 /* There is no page more. */
 static void sweep_over(struct worker_chores *c)
 {
+    c->swept = true;
     if (!c->unfinished && c->core->checked < c->sweeping_in) {
         c->core->checked = c->sweeping_in;
         if (c->sweeping_in > 1)
@@ -200,12 +202,22 @@ static int carry_out(struct worker_chores *c, const struct block_info *b, enum b
     return r;
 }
 
+/* Files disappear while a worker is stopped, so its first sweep looks for each of them. */
+static void look_for_loss(struct worker_chores *c, const struct block_info *b, enum block_verdict verdict)
+{
+    bool looks = verdict == BLOCK_KEEP && b->dirty && !c->swept;
+    if (b->lost || verdict == BLOCK_GIVEN_UP ||
+        (looks && block_inspect_file(c->core->store, b->inode, b->index) == -CV_DATA_DAMAGED))
+        worker_lost_note(&c->core->lost, (struct rec_lost_block){b->inode, b->index, b->version});
+}
+
 static int drop_work(void *arg)
 {
     struct worker_chores *c = arg;
     c->dropped = c->given_up = 0;
     for (int i = 0; i < c->found; i++) {
         enum block_verdict verdict = c->verdicts[i];
+        look_for_loss(c, &c->page[i], verdict);
         if (verdict == BLOCK_KEEP || (c->for_room && verdict != BLOCK_SAVED))
             continue;
         int r = carry_out(c, &c->page[i], verdict);

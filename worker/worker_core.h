@@ -7,6 +7,7 @@
 #include "base/uuid.h"
 #include "worker/block/block_store.h"
 #include "worker/worker_dir.h"
+#include "worker/worker_lost.h"
 #include "worker/worker_metrics.h"
 #include "worker/worker_options.h"
 
@@ -21,6 +22,7 @@ struct worker_core {
     struct block_store *store;           /* any thread */
     struct worker_exports *exports;      /* any thread */
     struct worker_history *history;      /* any thread */
+    struct worker_lost lost;             /* any thread */
     struct worker_fill *fill;            /* worker_fill_want(): any thread */
     _Atomic uint64_t served_bytes;       /* any thread */
     _Atomic uint64_t written_bytes;      /* any thread */

@@ -171,6 +171,7 @@ int worker_new(const struct worker_config *config, struct worker **ret)
     if (!w)
         return -ENOMEM;
     w->config = *config;
+    worker_lost_init(&w->core.lost);
     w->core.life = random_u64();
     w->core.options = config->options;
     w->core.metrics = config->metrics;
@@ -319,6 +320,7 @@ struct worker *worker_free(struct worker *w)
         metrics_block_free(w->config.metrics, &worker_metric_set, w->back_metrics);
     loop_free(w->back);
     worker_history_free(w->core.history);
+    worker_lost_fini(&w->core.lost);
     worker_exports_free(w->core.exports);
     block_store_free(w->core.store);
     free(w);

@@ -76,6 +76,8 @@ static int disk_work(struct worker_request *q)
         return r == -ENODATA || r == -CV_DATA_DAMAGED ? 0 : r;
     if (!b->epoch && (p->dirty || p->version != b->version)) /* nobody reads that by this layout */
         return 0;
+    if (b->epoch && !(q->flags & INSPECT_CHECKSUMS) && block_inspect_file(s, b->inode, b->index) == -CV_DATA_DAMAGED)
+        note(q, DAMAGE_DATA_MISSING, all);
     if (only_here && p->length < b->valid_length)
         note(q, DAMAGE_DATA_MISSING, worker_chunks(p->length, b->valid_length - p->length));
     note(q, DAMAGE_DATA_MISSING, p->torn & all);

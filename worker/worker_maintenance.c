@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "base/text.h"
 
 #define COUNT_PAGES 16 /* of 256 blocks, a second */
 
@@ -122,6 +123,7 @@ int worker_maintenance_start(struct worker_core *core, struct worker_maintenance
     pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
     pthread_cond_init(&k->stop, &attr);
     pthread_condattr_destroy(&attr);
+    (void)count_unevictable(k); /* a small store has its figure when it registers; the thread reports errors */
     int r = start(k);
     if (r < 0) {
         free(k);
@@ -129,6 +131,20 @@ int worker_maintenance_start(struct worker_core *core, struct worker_maintenance
     }
     *ret = k;
     return 0;
+}
+
+static void say_unsaved(struct worker_maintenance *k)
+{
+    char size[24] = "an unknown amount";
+    (void)count_unevictable(k);
+    if (k->core->unevictable_known && !k->core->dirty_bytes)
+        return;
+    if (k->core->unevictable_known)
+        format_size(k->core->dirty_bytes, size, sizeof(size));
+    log_warn(0,
+             "stopping with %s of written data that no bucket has: keep '%s'. To save it, start the worker, then: "
+             "cv sync flush (to the buckets) or cv node drain (to other workers)",
+             size, k->core->dir.path);
 }
 
 struct worker_maintenance *worker_maintenance_stop(struct worker_maintenance *k)
@@ -142,6 +158,7 @@ struct worker_maintenance *worker_maintenance_stop(struct worker_maintenance *k)
     block_store_flow_end(k->core->store);
     pthread_join(k->thread, NULL);
     pthread_join(k->flow, NULL);
+    say_unsaved(k);
     pthread_cond_destroy(&k->stop);
     pthread_mutex_destroy(&k->lock);
     free(k);

@@ -212,7 +212,9 @@ static void seek(struct worker_master *m)
         .version = text_of(CV_VERSION),
         .started_ns = m->started_ns,
         .checked = m->o.core->checked,
+        .counted = m->o.core->unevictable_known,
     };
+    r.dirty_bytes = m->o.core->dirty_bytes; /* after the flag */
     if (rec_worker_dir_append(&dirs, &dir) == 0)
         r.dirs = wire_list_of(&dirs, 1);
     m->own.done = on_registered;
@@ -316,7 +318,8 @@ static void beat(struct worker_master *m)
     struct worker_core *c = m->o.core;
     struct block_store_status s;
     struct rec_worker_dir dir = describe_dir(m, &s);
-    struct buf dirs = {0};
+    struct buf dirs = {0}, lost cleanup(buf_fini) = {0};
+    const bool counted = c->unevictable_known; /* before the figure */
     struct msg_worker_heartbeat h = {
         .worker = c->worker,
         .dropped = m->dropped,
@@ -329,6 +332,8 @@ static void beat(struct worker_master *m)
         .checked = c->checked,
         .wall_ns = clock_wall_ns(),
         .report = worker_report_next(c, &s, &m->reporter),
+        .counting = !counted,
+        .lost = worker_lost_next(&c->lost, &lost),
     };
     if (rec_worker_dir_append(&dirs, &dir) == 0)
         h.dirs = wire_list_of(&dirs, 1);

@@ -13,6 +13,7 @@
 #include "cli/host.h"
 
 #define PATIENCE_MS 2000 /* for somebody to lead: a failover takes about a second */
+#define AGAIN_MS    100
 #define JOURNALS_MS 2000
 #define SILENT_MS   3000
 
@@ -55,7 +56,7 @@ static void add_row(struct out *o, const struct rec_node_info *n, uint64_t term,
     out_number_if(o, n->started_ns && now > n->started_ns, (now - n->started_ns) / NS_PER_MS);
     out_number_if(o, n->capacity, n->capacity);
     out_number_if(o, n->capacity, n->used);
-    out_number_if(o, n->capacity, n->dirty);
+    out_number_if(o, text_equal(n->role, TEXT("worker")) && cluster_worker_counted(n), n->dirty);
     out_text_of(o, n->detail);
 }
 
@@ -271,10 +272,26 @@ static void make_table(struct cluster_look *l)
 
 /* ---- asking ----------------------------------------------------------------------------------------------------------------- */
 
+/* A new leader has not read its rows yet, or a worker has yet to tell it what it holds. */
+static bool is_settling(const struct cluster_view *v)
+{
+    if (!v->leader)
+        return false;
+    rec_for_each (node_info, n, &v->leader->answer.nodes)
+        if (text_equal(n.role, TEXT("worker")) && text_equal(n.state, TEXT("up")) && !cluster_worker_counted(&n))
+            return true;
+    return !cluster_view_serves(v);
+}
+
 int cluster_look(struct cli *cli, struct cluster_look *ret)
 {
     *ret = (struct cluster_look){.cli = cli};
+    uint64_t until_ms = clock_ms() + min(cli_timeout_ms(cli, PATIENCE_MS), (uint32_t)PATIENCE_MS);
     int status = cluster_view_look(cli, PATIENCE_MS, &ret->masters);
+    while (status == CLI_OK && is_settling(&ret->masters) && clock_ms() < until_ms) {
+        usleep(AGAIN_MS * 1000);
+        status = cluster_view_look(cli, PATIENCE_MS, &ret->masters);
+    }
     if (status != CLI_OK)
         return status;
     if (!ret->masters.answers) {

@@ -11,8 +11,8 @@
 
 struct cluster_problem {
     enum health_code code;
-    char subject[256]; /* the address of a node, or ":/mount"; "": the cluster */
-    char text[700];    /* "DEGRADED: a worker is down" */
+    char subject[1024]; /* the address of a node, or ":/path"; "": the cluster */
+    char text[1200];    /* "DEGRADED: a worker is down" */
     char action[700];
     uint64_t muted_until_ns; /* wall clock; 0: not muted */
 };
@@ -38,6 +38,12 @@ bool cluster_problem_counts(const struct cluster_problem *p);
 
 /* The first that counts; NULL: the cluster is healthy. */
 const struct cluster_problem *cluster_look_worst(const struct cluster_look *l);
+
+/* Whether the leader knows how much unsaved data this worker has. A released leader shows that by the time of its start. */
+static inline bool cluster_worker_counted(const struct rec_node_info *worker)
+{
+    return !worker->uncounted && worker->started_ns;
+}
 
 /* Ask everybody. Returns CLI_OK when at least one master answered, or reports and returns a status. End it in every case. */
 int cluster_look(struct cli *cli, struct cluster_look *ret);

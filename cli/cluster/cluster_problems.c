@@ -67,7 +67,7 @@ void cluster_problems_sort(struct cluster_look *l)
 
 static void add_reported(struct cluster_look *l, const struct rec_node_info *n)
 {
-    char detail[300];
+    char detail[sizeof(l->problems->subject) + 20];
     if (text_equal(n->role, TEXT("bucket"))) {
         snprintf(detail, sizeof(detail), ": that of :" TEXT_FMT, TEXT_ARG(n->address));
         cluster_problem_add(l, HEALTH_BUCKET_SILENT, text_of(strchr(detail + 1, ':')), detail, TEXT_FMT,

@@ -99,7 +99,7 @@ static void print_services(struct screen *s, const struct msg_cluster_status_ans
         print_service(s, "workers:", l->worker_count, "");
     else
         line(s, "workers:", YELLOW, "%s",
-             l->masters.leader ? "none: files above 4 KiB need one" : "only a leader knows them");
+             cluster_view_serves(&l->masters) ? "none: files above 4 KiB need one" : "only a leader knows them");
     line(s, "sessions:", PLAIN, "%" PRIu64, a->sessions);
     json_decref(open_ports_find(l->cli, &l->masters, l->journals, text));
     line(s, "ports:", PLAIN, "open to everybody: %s", text);
@@ -107,13 +107,14 @@ static void print_services(struct screen *s, const struct msg_cluster_status_ans
 
 struct cluster_space cluster_space_of(const struct cluster_look *l)
 {
-    struct cluster_space sum = {0};
-    if (!l->masters.leader)
+    struct cluster_space sum = {.known = cluster_view_serves(&l->masters)};
+    if (!sum.known)
         return sum;
     rec_for_each (node_info, n, &l->masters.leader->answer.nodes) {
         if (!text_equal(n.role, TEXT("worker")))
             continue;
-        sum.unsaved += n.dirty;
+        sum.uncounted += !cluster_worker_counted(&n);
+        sum.unsaved += cluster_worker_counted(&n) ? n.dirty : 0;
         if (text_equal(n.state, TEXT("down")) || text_equal(n.state, TEXT("out")))
             continue;
         sum.capacity += n.capacity;
@@ -129,10 +130,17 @@ static void print_data(struct screen *s, const struct msg_cluster_status_answer 
     put(s, BOLD, "data:");
     line(s, "inodes:", PLAIN, "%" PRIu64 " (directories: %" PRIu64 "), %s in memory", a->inodes, a->directories,
          format_size(a->memory_bytes, memory, sizeof(memory)));
-    if (s->look->worker_count.all)
-        line(s, "space:", PLAIN, "%s of %s used, %s unsaved (in no bucket)",
-             format_size(space.used, used, sizeof(used)), format_size(space.capacity, capacity, sizeof(capacity)),
-             format_size(space.unsaved, unsaved, sizeof(unsaved)));
+    if (!space.known || !s->look->worker_count.all)
+        return;
+    format_size(space.used, used, sizeof(used));
+    format_size(space.capacity, capacity, sizeof(capacity));
+    format_size(space.unsaved, unsaved, sizeof(unsaved));
+    if (!space.uncounted)
+        line(s, "space:", PLAIN, "%s of %s used, %s unsaved (in no bucket)", used, capacity, unsaved);
+    else
+        line(s, "space:", YELLOW, "unsaved: %s%s; %" PRIu32 " of %" PRIu32 " workers have not reported",
+             space.unsaved ? "at least " : "unknown", space.unsaved ? unsaved : "", space.uncounted,
+             s->look->worker_count.all);
 }
 
 /* All nodes if they fit; otherwise those that have a problem, if they do. */

@@ -7,6 +7,8 @@
 /* Bytes of the workers: capacity and used of those that answer, unsaved of all. */
 struct cluster_space {
     uint64_t capacity, used, unsaved;
+    bool known;         /* a leader has told them */
+    uint32_t uncounted; /* workers whose share of unsaved is not known */
 };
 struct cluster_space cluster_space_of(const struct cluster_look *l);
 

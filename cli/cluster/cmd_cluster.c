@@ -97,9 +97,9 @@ static struct out *status_record(struct cluster_look *l, const struct msg_cluste
     out_number(o, a->sessions);
     out_number(o, max(a->feature_level, 1u));
     out_json(o, ports, open_ports_find(l->cli, &l->masters, l->journals, ports));
-    out_number(o, space.capacity);
-    out_number(o, space.used);
-    out_number(o, space.unsaved);
+    out_number_if(o, space.known, space.capacity);
+    out_number_if(o, space.known, space.used);
+    out_number_if(o, space.known && !space.uncounted, space.unsaved);
     if (l->problem_count || l->cli->form != OUT_WIDE)
         out_nest(o, "problems", problems_table(l));
     out_nest(o, "nodes", unhealthy ? take(l->unhealthy) : take(l->table));

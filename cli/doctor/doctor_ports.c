@@ -34,7 +34,10 @@ static void check_port(struct doctor *d, const struct doctor_dir *dir, const str
     if (!listen || !port || !*port)
         return;
     int r = try_port(*listen, *port);
-    if (r == -EADDRINUSE && !dir->pid) {
+    if (r == -EADDRINUSE && !dir->pid && dir->error == -EACCES) {
+        doctor_say(d, DOCTOR_WARNING, "run cv doctor as root",
+                   "port %" PRIu32 " is in use, and this user cannot see whether by %s", *port, dir->program);
+    } else if (r == -EADDRINUSE && !dir->pid) {
         snprintf(action, sizeof(action), "ss -ltnp 'sport = :%" PRIu32 "' names it; stop it, or change %s.%s", *port,
                  dir->section, port_key);
         doctor_say(d, DOCTOR_WRONG, action, "port %" PRIu32 " of %s is taken by another program", *port, dir->program);

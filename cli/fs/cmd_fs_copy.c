@@ -91,7 +91,7 @@ static int copy_one(struct copying *c, const char *from, const struct curvine_at
     if (snprintf(to, sizeof(to), "%s%s", c->target, from + c->prefix) >= (int)sizeof(to)) {
         report(c, -ENAMETOOLONG, c->from, from, NULL);
     } else if (S_ISREG(attr->mode) && c->workerless && attr->size > INLINE_MAX) {
-        report(c, -CV_NO_WORKER, c->from, from, NULL);
+        report(c, -CV_NO_WORKER, c->from, from, "no worker is up");
     } else if (S_ISREG(attr->mode)) {
         r = copier_file(c->copier, (struct copy_end){c->from, from}, (struct copy_end){c->to, to}, attr->size,
                         attr->mode, attr->mtime_ns);

@@ -18,13 +18,15 @@
 
 struct space {
     uint64_t capacity, used, only_here, free;
+    bool uncounted; /* only_here is not known */
 };
 
 /* Free is what df says of a mount: what can still be written. What is cached of an under file system makes room. */
 static struct space space_of(const struct rec_worker *w)
 {
     bool old = !w->dirty && !w->room; /* a master of the first release does not tell */
-    return (struct space){w->capacity, w->used, w->dirty, old ? w->capacity - min(w->capacity, w->used) : w->room};
+    return (struct space){w->capacity, w->used, w->dirty, old ? w->capacity - min(w->capacity, w->used) : w->room,
+                          w->uncounted};
 }
 
 static void add_space(struct out *o, const char *name, const char *state, const struct space *s)
@@ -35,10 +37,10 @@ static void add_space(struct out *o, const char *name, const char *state, const 
     out_text(o, state);
     out_number(o, s->capacity);
     out_number(o, s->used);
-    out_number(o, s->only_here);
+    out_number_if(o, !s->uncounted, s->only_here);
     out_number(o, s->free);
     snprintf(percent, sizeof(percent), "%.0f%%", writable ? (double)s->only_here * 100 / (double)writable : 0);
-    out_text(o, percent);
+    out_text(o, s->uncounted ? NULL : percent);
 }
 
 int cmd_fs_df(struct cli *cli, int argc, char **argv)
@@ -69,11 +71,12 @@ int cmd_fs_df(struct cli *cli, int argc, char **argv)
         const struct space s = space_of(w);
         add_space(o, id, w->up ? w->in ? "up" : "up, out" : "down", &s);
         out_text_of(o, w->address);
+        all.only_here += s.only_here;
+        all.uncounted |= s.uncounted;
         if (!w->up)
             continue;
         all.capacity += s.capacity;
         all.used += s.used;
-        all.only_here += s.only_here;
         all.free += s.free;
     }
     add_space(o, "all", NULL, &all);
@@ -212,6 +215,10 @@ int cmd_fs_du(struct cli *cli, int argc, char **argv)
     int r = u.map ? cluster_map_get(cv, &map) : 0;
     if (r < 0)
         return cli_fail(cli, r, NULL, "get the list of workers");
+    for (unsigned i = 0; i < map.count; i++)
+        if (!map.workers[i].up)
+            cli_say(cli, "cv fs du: worker " TEXT_FMT " is down: the sums lack what it holds\n",
+                    TEXT_ARG(map.workers[i].address));
     u.cv = cv;
     u.out = u.map ? cli_flow(cli, held, array_size(held)) : cli_flow(cli, sizes, array_size(sizes));
     for (; status == CLI_OK && out_error(u.out) == 0 && *paths; paths++) {

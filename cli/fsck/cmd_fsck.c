@@ -17,6 +17,7 @@ static void pass_fini(struct fsck_pass *p)
     free((void *)p->worker_errors);
     buf_fini(&p->seen);
     buf_fini(&p->suspects);
+    buf_fini(&p->listed);
     fsck_findings_fini(&p->found);
     *p = (struct fsck_pass){.lock = PTHREAD_MUTEX_INITIALIZER};
 }
@@ -28,6 +29,7 @@ static int check(struct fsck *k)
     int r = cluster_map_get(k->cv, &p->map);
     if (r == 0 && !(p->worker_errors = calloc(p->map.count + 1, sizeof(*p->worker_errors))))
         r = -ENOMEM;
+    r = r < 0 ? r : fsck_lost_read(k);
     if (r < 0 || (r = thread_pool_init(&p->pool, k->jobs, fsck_data_run)) < 0)
         return r;
     progress_start(&p->progress, k->cli, "fsck", stderr);
@@ -78,7 +80,12 @@ static int run(struct fsck *k)
         r = check(k);
     }
     r = r < 0 ? r : fsck_stopped(k);
-    return r < 0 ? fail(k, r) : fsck_report(k);
+    if (r < 0)
+        return fail(k, r);
+    r = fsck_lost_update(k);
+    if (r < 0)
+        cli_say(k->cli, "cv fsck: cannot update the lost files that cv health shows: %s\n", cv_error_text(r));
+    return fsck_report(k);
 }
 
 /* Returns -1 to go on, or the status to exit with. */

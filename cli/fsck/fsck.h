@@ -8,6 +8,7 @@
  *      fsck_report.c   the plan and the result          fsck_repair.c   carrying out the plan
  *      fsck_walk.c     the tree, directory by directory
  *      fsck_links.c    whole tables: links, orphans     fsck_data.c     blocks at workers, on a thread pool
+ *      fsck_lost.c     the cluster's list of lost files
  *      fsck.c          findings, and questions to the leader
  */
 #pragma once
@@ -62,6 +63,7 @@ struct fsck {
         struct thread_pool pool;
         struct buf seen;     /* uint64_t: the inode of each name */
         struct buf suspects; /* uint64_t: inodes whose names have to be counted exactly */
+        struct buf listed;   /* the lost files that the cluster knew of when the pass began */
         uint64_t directories, files;
         _Atomic uint64_t checked_bytes, compared_bytes;
         _Atomic int error;    /* ends the pass */
@@ -113,6 +115,12 @@ int fsck_data_check(struct fsck *k, const char *directory, const struct wire_lis
 void fsck_data_run(void *task);
 int fsck_inspect(struct fsck *k, const struct fsck_finding *f, uint32_t flags, struct msg_block_inspect_answer *ret);
 int fsck_held(struct fsck *k, uint64_t worker, uint64_t first, struct buf *body, struct text *ret);
+
+/* ---- fsck_lost.c: before a pass, for each file whose data it checks, and after it. Errors: of cli/records.h ---- */
+
+int fsck_lost_read(struct fsck *k);
+void fsck_lost_meet(struct fsck *k, uint64_t inode);
+int fsck_lost_update(struct fsck *k);
 
 /* ---- fsck_repair.c, fsck_report.c ---- */
 

@@ -178,6 +178,8 @@ static void find_holders(struct fsck *k, const struct buf *inodes, bool *holders
 
 static int check_file(struct fsck *k, const char *directory, struct rec_fsck_row row, const bool *holders)
 {
+    if (!row.damage)
+        fsck_lost_meet(k, row.inode.inode);
     if (row.damage || !S_ISREG(row.inode.mode) ||
         !(row.inode.flags & FSCK_WRITTEN || memchr(holders, true, k->pass.map.count)))
         return 0;

@@ -42,7 +42,7 @@ static int run(struct job_order *o, struct curvine *cv)
     if (r < 0)
         return cli_fail(o->cli, r, NULL, "get the list of workers");
     if (!cluster_any_up(&map, 0))
-        return cli_fail(o->cli, -CV_NO_WORKER, NULL, "ask the workers");
+        return cli_fail(o->cli, -CV_NO_WORKER, NULL, "no worker is up");
     if (o->check)
         return load_check(o, cv, &map);
     int status = job_places_check(o, cv);

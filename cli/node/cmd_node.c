@@ -158,8 +158,8 @@ static int remove_drained(struct node *n)
 {
     for (uint32_t ms = 0; ms < n->lease_ms && n->worker.up && !interrupted(); ms += STEP_MS)
         usleep(STEP_MS * 1000);
-    int r = interrupted() ? -CV_CANCELLED : set_duty(n, WORKER_REMOVED);
-    if (r < 0)
+    int r = interrupted() ? -CV_CANCELLED : n->left.sole_bytes ? drain_give_up(n->cv, n->worker.worker) : 0;
+    if (r < 0 || (r = set_duty(n, WORKER_REMOVED)) < 0)
         return fail(n, r, "remove");
     if (n->left.sole_bytes)
         cli_say(n->cli,

@@ -11,6 +11,7 @@
 #include "cli/connect.h"
 #include "cli/thread_pool.h"
 #include "cli/interrupt.h"
+#include "cli/lost.h"
 #include "cli/node/block_move.h"
 #include "cli/progress.h"
 #include "client/client_ask.h"
@@ -61,6 +62,25 @@ int drain_count(struct curvine *cv, uint64_t worker, struct drain_count *ret)
 {
     *ret = (struct drain_count){0};
     return each_block(cv, worker, count_block, ret);
+}
+
+struct giving_up {
+    struct curvine *cv;
+    uint64_t inode; /* the last that was noted */
+};
+
+static int note_lost(void *arg, const struct rec_drain_block *b, bool first_of_file)
+{
+    struct giving_up *g = arg;
+    if (b->copies > 1 || !b->length || b->inode == g->inode)
+        return 0;
+    g->inode = b->inode;
+    return cli_lost_add(g->cv, b->inode, b->index);
+}
+
+int drain_give_up(struct curvine *cv, uint64_t worker)
+{
+    return each_block(cv, worker, note_lost, &(struct giving_up){.cv = cv});
 }
 
 /* ---- one pass ----------------------------------------------------------------------------------------------------------- */

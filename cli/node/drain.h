@@ -22,3 +22,6 @@ struct drain_options {
 /* Move everything, and show progress and failures on stderr. ret_left: what the worker still keeps. Errors: as drain_count(). */
 int drain_run(struct cli *cli, struct curvine *cv, const struct drain_options *o, const struct drain_count *expected,
               struct drain_count *ret_left);
+
+/* Put the files of which only this worker has blocks on the cluster's list of lost files. Errors: as drain_count(); of cli/lost.h. */
+int drain_give_up(struct curvine *cv, uint64_t worker);

@@ -143,3 +143,21 @@ void master_core_fini(struct master_core *c)
     master_leases_fini(&c->leases);
     pthread_rwlock_destroy(&c->lock);
 }
+
+int master_core_read(struct master_core *c, struct meta_request *q, uint16_t type, const void *message)
+{
+    struct buf body cleanup(buf_fini) = {0};
+    meta_request_reset(q);
+    int r = wire_encode(message_desc(type), message, &body);
+    if (r == 0)
+        r = meta_request_decode(q, type, body.p, body.n);
+    while (r == 0) {
+        master_core_read_lock(c);
+        r = meta_read(c->meta, q);
+        master_core_unlock(c);
+        if (r != -CV_NOT_PREPARED)
+            return r < 0 ? r : q->error;
+        r = meta_fetch(&c->base, q, false);
+    }
+    return r;
+}

@@ -102,6 +102,9 @@ void master_core_refuse_new(struct master_core *c, bool refuse);
  * another master may be about to lead; then error. */
 int master_core_damaged(struct master_core *c, int error);
 
+/* A thread that may block: run a reading message as root. The answer is in q. Errors: the message's; -CV_NOT_LISTED; of the disk. */
+int master_core_read(struct master_core *c, struct meta_request *q, uint16_t type, const void *message);
+
 /* Any thread: do we lead, as far as we know? Requests are executed then; what may be answered: master_core_certain(). */
 static inline bool master_core_leads(const struct master_core *c)
 {

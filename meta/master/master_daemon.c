@@ -16,6 +16,7 @@
 #include "meta/master/master_dir.h"
 #include "meta/master/master_costs.h"
 #include "meta/master/import/master_import_core.h"
+#include "meta/master/master_lost.h"
 #include "meta/master/master_metrics.h"
 #include "meta/master/master_attachments.h"
 #include "meta/master/scribe/master_scribe.h"
@@ -42,6 +43,7 @@ struct master {
     struct master_import *import;
     struct master_writeback *writeback;
     struct master_costs *costs;
+    struct master_lost *lost;
     struct master_scribe *scribe;
     struct master_server *server;
     struct master_status status;
@@ -110,6 +112,8 @@ static int make_threads(struct master *m)
     if (r == 0)
         r = master_workers_new(o, &m->workers);
     if (r == 0)
+        r = master_lost_new(&m->core, &m->lost);
+    if (r == 0)
         r = top_new(&m->status, m->config.metrics, m->config.cluster->io, &m->top);
     if (r == 0)
         r = master_ufs_new(m->config.cluster->io, &m->ufs);
@@ -124,6 +128,8 @@ static int make_threads(struct master *m)
         .io_backend = m->config.cluster->io,
         .sessions = m->sessions,
         .workers = m->workers,
+        .cut = master_lost_cut,
+        .cut_arg = m->lost,
         .ufs = m->ufs,
         .dir = m->dir.path,
         .state = m->dir.state,
@@ -144,6 +150,8 @@ static int make_threads(struct master *m)
         r = master_writeback_start(&m->core, m->dir.path, &m->writeback);
     if (r == 0)
         r = master_costs_new(&m->core, m->scribe, master_ufs_loop(m->ufs), &m->costs);
+    if (r == 0)
+        r = master_lost_start(m->lost, m->scribe, master_ufs_loop(m->ufs));
     if (r < 0)
         return r;
     struct master_server_options no = {
@@ -162,6 +170,7 @@ static int make_threads(struct master *m)
         .import = m->import,
         .writeback = m->writeback,
         .costs = m->costs,
+        .lost = m->lost,
         .status = master_status_answer,
         .arg = &m->status,
     };
@@ -224,6 +233,7 @@ struct master *master_free(struct master *m)
     master_import_core_free(m->import_core);
     master_ufs_free(m->ufs);
     master_costs_free(m->costs);
+    master_lost_free(m->lost);
     master_workers_free(m->workers);
     master_sessions_free(m->sessions);
     master_roster_free(m->roster);
@@ -265,6 +275,7 @@ int master_wait_ready(struct master *m, uint32_t timeout_ms)
 
 void master_stop(struct master *m)
 {
+    master_lost_stop(m->lost);
     if (m->started) {
         m->started = false;
         top_stop(m->top);

@@ -9,6 +9,7 @@
 #include "meta/master/master_admin.h"
 #include "meta/master/master_costs.h"
 #include "meta/master/master_attachments.h"
+#include "meta/master/master_lost.h"
 #include "meta/master/master_net.h"
 #include "meta/master/master_workers.h"
 #include "meta/master/top/top.h"
@@ -35,7 +36,16 @@ struct own {
 
 static int own_cluster_status(struct own *o)
 {
+    struct msg_cluster_status m;
+    struct wire_list *nodes = &o->answer.status.nodes;
+    int r = msg_cluster_status_decode(o->rpc->body, o->rpc->header.body_len, &m);
+    if (r < 0)
+        return r;
+    bool paths =
+        m.paths && master_peer_may_administer(rpc_peer_user(o->rpc->peer), &(struct meta_caller){.uid = m.uid});
     o->n->o->status(o->n->o->arg, &o->answer.status, &o->texts);
+    uint32_t lost = master_lost_problems(o->n->core, paths, &o->texts);
+    *nodes = wire_list_of(&o->texts, nodes->count + lost);
     return 0;
 }
 
@@ -137,8 +147,10 @@ static int own_worker_heartbeat(struct own *o)
     if (r == 0)
         r = master_workers_heartbeat(o->workers, &m, o->now_ns, &o->answer.heartbeat, &o->texts);
     o->answer.heartbeat.bundles = allows_bundles(o);
-    if (r == 0)
+    if (r == 0) {
         top_post(o->n->o->top, ROW_WORKER, m.worker, m.report, false);
+        master_lost_hear(o->n->o->lost, &m);
+    }
     o->answer.heartbeat.attachments_version = attachments_version(o);
     return r;
 }

@@ -45,6 +45,7 @@ struct master_server_options {
     struct master_writeback *writeback;
     struct master_import *import;
     struct master_costs *costs;
+    struct master_lost *lost;
     /* Any loop: the answer to cluster_status. Texts it points to go into texts. */
     void (*status)(void *arg, struct msg_cluster_status_answer *ret, struct buf *texts);
     void *arg;

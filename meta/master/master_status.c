@@ -10,6 +10,7 @@
 #include "base/error.h"
 #include "conf/json.h"
 #include "meta/master/master_costs.h"
+#include "meta/master/master_lost.h"
 #include "meta/master/master_metrics.h"
 #include "meta/master/master_attachments.h"
 #include "meta/master/writeback/master_writeback.h"
@@ -145,6 +146,7 @@ static void worker_gauges(const struct master_status *s, struct master_gauges *g
     g->workers_up = w.up;
     g->workers_down = w.down;
     g->workers_out = w.out;
+    g->workers_uncounted = w.uncounted;
     g->workers_trouble = w.symptoms.trouble;
     g->workers_disk_errors = w.symptoms.disk_errors;
     g->workers_nearly_full = w.symptoms.nearly_full;
@@ -193,6 +195,7 @@ void master_status_gauges(void *arg, void *gauges)
     worker_gauges(s, g);
     ufs_gauges(s, g);
     master_writeback_gauges(s->writeback, g);
+    g->lost_files = master_lost_count(s->core);
     g->leading = s->core->leading != 0;
     g->incarnation = s->core->incarnation;
     g->feature_level = meta.level;

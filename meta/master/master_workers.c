@@ -31,6 +31,7 @@ struct worker {
     bool in, up, registered; /* registered: with us, in this term */
     bool stored;             /* what its row says is so */
     bool draining;
+    bool counted; /* dirty is what it has told us */
     uint32_t weight;
     uint32_t checked; /* incarnation in which it has asked about all it holds; 0: none */
     uint64_t heard_ns;
@@ -267,6 +268,8 @@ static int register_one(struct master_workers *w, const struct msg_worker_regist
         log_info("worker %s registered, %u GiB", k->address, weight);
     k->weight = weight;
     k->in = k->up = k->registered = true;
+    k->counted = m->counted;
+    k->dirty = m->counted ? m->dirty_bytes : k->dirty;
     k->checked = m->checked;
     k->started_ns = m->started_ns;
     k->heard_ns = now_ns;
@@ -445,7 +448,8 @@ static int heartbeat_one(struct worker *k, struct master_workers *w, const struc
     k->heard_ns = now_ns;
     take_dirs(k, &m->dirs);
     w->members_old = true;
-    k->dirty = m->dirty_bytes;
+    k->counted = !m->counting;
+    k->dirty = m->counting ? k->dirty : m->dirty_bytes;
     k->damaged_chunks = m->damaged_chunks;
     k->lost_blocks = m->lost_blocks;
     master_symptoms_hear(&k->symptoms, m, now_ns);
@@ -499,6 +503,7 @@ static int append_worker(struct buf *texts, const struct worker *k)
         .dirty = k->dirty,
         .room = room_of(k),
         .awaited = is_awaited(k),
+        .uncounted = !k->counted,
     };
     return rec_worker_append(texts, &row);
 }
@@ -598,6 +603,7 @@ static struct rec_node_info node_of(const struct worker *k)
         .dirty = k->dirty,
         .detail = text_of(k->trouble),
         .draining = k->draining,
+        .uncounted = !k->counted,
     };
 }
 
@@ -626,6 +632,7 @@ void master_workers_get_stats(struct master_workers *w, uint64_t now_ns, struct 
         ret->out += !k->in;
         ret->up += k->in && k->up;
         ret->down += k->in && !k->up;
+        ret->uncounted += !k->counted;
         ret->drops_waiting += k->count;
         const struct rec_node_info node = node_of(k);
         master_symptoms_count(&k->symptoms, &node, k->up, now_ns, &ret->symptoms);

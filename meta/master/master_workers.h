@@ -7,6 +7,7 @@
  *                 when we began to lead, so a change of leader takes nobody's blocks away
  *      up         heard of within worker_down_ms
  *      awaited    up and in by its stored row, and not registered yet: its space is unknown, which is not the same as full
+ *      uncounted  it has not told this leader how much unsaved data it has: unknown, which is not the same as none
  *      in         takes part in placement: from the first registration; out after worker_out_ms without a word (or by
  *                 command), in again when it comes back
  *      map        all of that with a version that grows with every change, over leaders too (term in the high half)
@@ -92,6 +93,7 @@ uint32_t master_workers_nodes(struct master_workers *w, uint64_t now_ns, struct 
 
 struct master_workers_stats {
     uint32_t up, down, out;         /* out ones are not counted in the others */
+    uint32_t uncounted;             /* in any state */
     uint64_t capacity, used, dirty; /* bytes, of those that are up */
     uint64_t room;                  /* that can still be written */
     uint64_t awaited_bytes;         /* about the capacity of awaited workers, which the sums above lack */

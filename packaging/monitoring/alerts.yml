@@ -85,6 +85,12 @@ groups:
         annotations:
           summary: a worker is down
           description: Run "cv health" for the action, and "cv health explain WORKER_DOWN" for the cause.
+      - alert: CurvineDataLost
+        expr: max by (cluster) (curvine_master_lost_files and curvine_master_leading == 1) > 0
+        labels: {severity: critical, code: DATA_LOST}
+        annotations:
+          summary: a file has lost data
+          description: Run "cv health" for the action, and "cv health explain DATA_LOST" for the cause.
       - alert: CurvineDataUnreachable
         expr: max by (cluster) (curvine_master_worker_unreachable_bytes and curvine_master_leading == 1) > 0
         for: 2m
@@ -119,6 +125,13 @@ groups:
         annotations:
           summary: changes cannot be saved to their bucket
           description: Run "cv health" for the action, and "cv health explain UNSAVED_BLOCKED" for the cause.
+      - alert: CurvineUnsavedPaused
+        expr: max by (cluster) (curvine_master_unsaved_paused and curvine_master_leading == 1) > 0
+        for: 5m
+        labels: {severity: warning, code: UNSAVED_PAUSED}
+        annotations:
+          summary: write-back is paused while changes wait
+          description: Run "cv health" for the action, and "cv health explain UNSAVED_PAUSED" for the cause.
       - alert: CurvineUnsavedOld
         expr: max by (cluster) (curvine_master_unsaved_old and curvine_master_leading == 1) > 0
         for: 5m

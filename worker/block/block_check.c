@@ -177,6 +177,18 @@ int block_inspect(struct block_store *s, const struct block_key *key, uint32_t c
     return r < 0 ? r : (int)length;
 }
 
+int block_inspect_file(struct block_store *s, uint64_t inode, uint32_t index)
+{
+    struct block *b;
+    int r = block_take(s, inode, index, &b);
+    if (r < 0)
+        return r;
+    if (b->exists && b->file && b->present & b->written && (r = block_file_use(s, b->file)) == 0)
+        block_file_unuse(s, b->file);
+    block_give_back(s, b);
+    return r == -ENOENT || block_io_lost(r) ? -CV_DATA_DAMAGED : r;
+}
+
 int block_discard(struct block_store *s, const struct block_key *key, uint64_t chunks)
 {
     struct block *b;

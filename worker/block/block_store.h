@@ -262,6 +262,9 @@ int block_read_verify(struct block_store *s, const struct block_key *key, uint32
  * Errors: -ENODATA it is damaged and can be fetched again; -CV_DATA_DAMAGED it is damaged and was written. */
 int block_inspect(struct block_store *s, const struct block_key *key, uint32_t chunk);
 
+/* Look whether the file of a block's written chunks is there, without reading it. BLOCKING. Errors: -CV_DATA_DAMAGED it is not. */
+int block_inspect_file(struct block_store *s, uint64_t inode, uint32_t index);
+
 /* Drop those of the chunks that can be fetched again, pinned or not: their content is wrong. BLOCKING. */
 int block_discard(struct block_store *s, const struct block_key *key, uint64_t chunks);
 

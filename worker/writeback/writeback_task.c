@@ -55,7 +55,7 @@ static bool is_impossible(int error)
 
 static void conflict(struct task *t)
 {
-    give_up(t, -CV_SYNC_CONFLICT, "another program has written or deleted this object");
+    give_up(t, -CV_SYNC_CONFLICT, "the object was written or deleted since this namespace last saw it");
 }
 
 static void written(struct task *t, int r, const char *message)

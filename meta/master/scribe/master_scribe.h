@@ -46,6 +46,9 @@ struct master_scribe_options {
     struct master_sessions *sessions;
     struct master_workers *workers; /* may be NULL */
     struct master_ufs *ufs;         /* may be NULL */
+    /* On the scribe's thread: committed, the inode was cut to this size. May be NULL. */
+    void (*cut)(void *cut_arg, uint64_t inode, uint64_t size);
+    void *cut_arg;
     /* On the scribe's thread: the node cannot continue (logged already): a log entry it cannot read, another cluster's
      * journal. */
     void (*failed)(void *arg, int error);

@@ -44,20 +44,7 @@ struct master_writeback {
 /* The answer is in m->request. */
 static int ask(struct master_writeback *m, uint16_t type, const void *message)
 {
-    struct buf body cleanup(buf_fini) = {0};
-    meta_request_reset(&m->request);
-    int r = wire_encode(message_desc(type), message, &body);
-    if (r == 0)
-        r = meta_request_decode(&m->request, type, body.p, body.n);
-    while (r == 0) {
-        master_core_read_lock(m->core);
-        r = meta_read(m->core->meta, &m->request);
-        master_core_unlock(m->core);
-        if (r == 0)
-            return m->request.error;
-        r = meta_fetch(&m->core->base, &m->request, false);
-    }
-    return r;
+    return master_core_read(m->core, &m->request, type, message);
 }
 
 /* Returns whether it has changed. */
@@ -233,6 +220,11 @@ static bool is_overdue(const struct rec_writeback_attachment *attachment, uint64
     return age_ms > OVERDUE * attachment->max_dirty_age_ms;
 }
 
+static bool is_held_back(const struct rec_writeback_attachment *attachment)
+{
+    return attachment->paused && attachment->pending;
+}
+
 struct problems {
     struct buf *list;
     uint32_t count;
@@ -255,6 +247,11 @@ static void add_problems(void *arg, const struct rec_writeback_attachment *attac
              attachment->blocked);
     if (attachment->blocked)
         add_problem(arg, attachment, "UNSAVED_BLOCKED", detail);
+    snprintf(detail, sizeof(detail), "%schanges that wait: %" PRIu64 "; to save them: cv sync resume",
+             attachment->paused == WRITEBACK_RESTORED ? "the namespace went back to an earlier state; " : "",
+             attachment->pending);
+    if (is_held_back(attachment))
+        add_problem(arg, attachment, "UNSAVED_PAUSED", detail);
     snprintf(detail, sizeof(detail), "the oldest change has waited for %" PRIu64 " s; %s", age_ms / 1000,
              attachment->paused ? "write-back is paused: cv sync resume" : "see cv sync status");
     if (is_overdue(attachment, age_ms))
@@ -274,11 +271,12 @@ static void add_gauges(void *arg, const struct rec_writeback_attachment *attachm
     g->unsaved_objects += (int64_t)attachment->pending;
     g->unsaved_bytes += (int64_t)attachment->pending_bytes;
     g->unsaved_blocked += (int64_t)attachment->blocked;
+    g->unsaved_paused += is_held_back(attachment);
     g->unsaved_old += is_overdue(attachment, age_ms);
 }
 
 void master_writeback_gauges(struct master_writeback *m, struct master_gauges *g)
 {
-    g->unsaved_objects = g->unsaved_bytes = g->unsaved_blocked = g->unsaved_old = 0;
+    g->unsaved_objects = g->unsaved_bytes = g->unsaved_blocked = g->unsaved_paused = g->unsaved_old = 0;
     master_writeback_each(m, add_gauges, g);
 }
