@@ -167,7 +167,7 @@ int main(int argc, char **argv)
         log_error(r, "start");
         return DAEMON_FAILED;
     }
-    struct cvfs_report *report = cvfs_report_start(cv, config.metrics, path);
+    struct cvfs_report *report = cvfs_report_start(fs, cv, config.metrics, path);
     if (cvfs_start(fs) == 0 && daemon_http(d, o->http_listen, o->http_port) == 0) {
         log_info("curvine:%s is mounted at '%s'", path, point);
         status = check_in_run(

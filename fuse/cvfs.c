@@ -31,6 +31,20 @@ static void fill_gauges(void *arg, void *gauges)
     g->handles = cvfs_handles_open(&fs->handles);
 }
 
+uint64_t cvfs_longest_wait_ns(struct cvfs *fs)
+{
+    uint64_t now = clock_ns(), oldest = now;
+    for (uint32_t i = 0; i < fs->channel.request_count; i++) {
+        struct cvfs_request *r = &fs->channel.requests[i];
+        uint64_t unique = atomic_load(&r->unique);
+        if (!unique || !cvfs_request_ref_unique(r, unique))
+            continue;
+        oldest = min(oldest, r->start_ns);
+        cvfs_request_unref(r);
+    }
+    return now - oldest;
+}
+
 int cvfs_new(const struct cvfs_config *config, struct cvfs **ret)
 {
     static _Atomic uint64_t numbers;

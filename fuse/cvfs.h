@@ -43,6 +43,9 @@ int cvfs_new(const struct cvfs_config *config, struct cvfs **ret);
 /* Answer FUSE_INIT and begin to serve. Logs errors. -EPROTO: the kernel speaks another protocol. */
 int cvfs_start(struct cvfs *fs);
 
+/* How long the oldest request under way has waited; 0: there is none. Waits for file locks do not count. Any thread. */
+uint64_t cvfs_longest_wait_ns(struct cvfs *fs);
+
 /* Serve no more: requests under way get a second, then they are cancelled; then all files that are still open are
  * released, so that what was written to them is kept. Unmount first: new requests stay unanswered from here on. */
 void cvfs_stop(struct cvfs *fs);

@@ -17,6 +17,7 @@
 
 struct cvfs_report {
     struct client_report_mount mount;
+    struct cvfs *fs;
     struct curvine *client;
     struct metrics *metrics;
     const char *path;
@@ -41,6 +42,7 @@ static void add_cells(const struct client_report_mount *m, struct reporter *r)
     struct cvfs_gauges gauges;
     metrics_gauges(p->metrics, &cvfs_metric_set, &gauges);
     rows_number(&r->rows, F_queue, (uint64_t)gauges.requests);
+    rows_number(&r->rows, F_wait, cvfs_longest_wait_ns(p->fs) / NS_PER_MS);
     rows_text(&r->rows, F_path, text_of(p->path));
 }
 
@@ -83,12 +85,13 @@ static int start_serving(struct cvfs_report *p)
     return r;
 }
 
-struct cvfs_report *cvfs_report_start(struct curvine *client, struct metrics *metrics, const char *path)
+struct cvfs_report *cvfs_report_start(struct cvfs *fs, struct curvine *client, struct metrics *metrics,
+                                      const char *path)
 {
     struct cvfs_report *p = malloc(sizeof(*p));
     if (!p)
         return NULL;
-    *p = (struct cvfs_report){{add_rows, add_cells}, client, metrics, path, clock_ns(), .fd = -1};
+    *p = (struct cvfs_report){{add_rows, add_cells}, fs, client, metrics, path, clock_ns(), .fd = -1};
     reporter_keep_log();
     client_report_set_mount(client, &p->mount);
     int r = start_serving(p);

@@ -5,11 +5,13 @@
  */
 #pragma once
 
+#include "fuse/cvfs.h"
 #include "client/curvine.h"
 #include "conf/metrics.h"
 
 struct cvfs_report;
 
 /* path: what is mounted; all three are borrowed. Logs what fails: the mount works without. May return NULL. */
-struct cvfs_report *cvfs_report_start(struct curvine *client, struct metrics *metrics, const char *path);
+struct cvfs_report *cvfs_report_start(struct cvfs *fs, struct curvine *client, struct metrics *metrics,
+                                      const char *path);
 struct cvfs_report *cvfs_report_stop(struct cvfs_report *p);

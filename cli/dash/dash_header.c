@@ -2,7 +2,6 @@
 /* The lines about the whole cluster. Each line has its most important part first, and ends at the edge of the screen. */
 #include "cli/dash/dash.h"
 
-#define TREND_MAX   60
 #define HALVES_FROM 60 /* columns */
 #define HALF_MAX    100
 #define HALF_WORDS  40 /* columns of a half that are not its graph */
@@ -78,11 +77,11 @@ static void draw_title(const struct dash *d, struct canvas *c, struct row viewer
 
 static void add_trend(const struct dash *d, struct pen *p, enum field field, unsigned style, int width)
 {
-    uint64_t values[TREND_MAX] = {0};
+    uint64_t values[TREND_SECONDS] = {0};
     struct text rest = dash_frame(d);
     struct row cluster = row_first(rest, ROW_CLUSTER);
     int n = 0;
-    for (struct row row; n < TREND_MAX && row_next(&rest, &row);)
+    for (struct row row; n < TREND_SECONDS && row_next(&rest, &row);)
         if (row.kind == ROW_TREND)
             values[n++] = row_number(row, field);
     pen_printf(p, STYLE_BOLD, " %-6s", field_descs[field].name);

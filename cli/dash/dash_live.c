@@ -113,8 +113,8 @@ static void add_silence(const struct dash_live *l, struct rows *w)
     rows_text(w, F_text, (struct text){(const char *)why.p, (uint32_t)why.n});
 }
 
-/* A new leader begins without events, just when those that led to its election matter. The last frame has them. */
-static void keep_earlier_events(struct dash_live *l, uint64_t term)
+/* A new leader begins without events and graphs, just when what led to its election matters. The last frame has them. */
+static void keep_the_past(struct dash_live *l, uint64_t term)
 {
     struct text rest = rows_bytes(&l->frame);
     unsigned count = 0;
@@ -123,11 +123,33 @@ static void keep_earlier_events(struct dash_live *l, uint64_t term)
     l->term = term;
     l->earlier_ms = l->frame_ms;
     rows_clear(&l->earlier);
-    for (struct row row; row_next(&rest, &row);)
-        if (row.kind == ROW_EVENT && row_number(row, F_id) && count++ < EARLIER_EVENTS) {
-            rows_add(&l->earlier, ROW_EVENT);
-            rows_cells(&l->earlier, row.cells);
-        }
+    rows_clear(&l->earlier_trend);
+    for (struct row row; row_next(&rest, &row);) {
+        bool event = row.kind == ROW_EVENT && row_number(row, F_id) && count++ < EARLIER_EVENTS;
+        struct rows *w = event ? &l->earlier : &l->earlier_trend;
+        if (!event && row.kind != ROW_TREND)
+            continue;
+        rows_add(w, row.kind);
+        rows_cells(w, row.cells);
+    }
+}
+
+static unsigned trend_seconds(struct text rows)
+{
+    unsigned count = 0;
+    for (struct row row; row_next(&rows, &row);)
+        count += row.kind == ROW_TREND;
+    return count;
+}
+
+/* The last seconds of earlier leaders, as many as this one lacks. */
+static void add_earlier_trend(const struct dash_live *l, struct text rows, struct rows *w)
+{
+    struct text rest = rows_bytes(&l->earlier_trend);
+    struct row row;
+    for (unsigned all = trend_seconds(rest) + trend_seconds(rows); all > TREND_SECONDS && row_next(&rest, &row);)
+        all--;
+    rows_append(w, rest);
 }
 
 static void make_frame(struct dash_live *l)
@@ -136,7 +158,7 @@ static void make_frame(struct dash_live *l)
     struct rows *w = &l->frame;
     uint64_t wall_ms = clock_wall_ns() / NS_PER_MS;
     bool outdated = !l->news.error && strcmp(l->health, "DOWN") == 0;
-    keep_earlier_events(l, row_number(row_first(rows, ROW_CLUSTER), F_term));
+    keep_the_past(l, row_number(row_first(rows, ROW_CLUSTER), F_term));
     l->frame_ms = max(l->origin_ms + clock_ms(), l->frame_ms + 1);
     rows_clear(w);
     rows_add(w, ROW_VIEWER);
@@ -151,6 +173,7 @@ static void make_frame(struct dash_live *l)
         rows_number(w, F_time, wall_ms);
         rows_number(w, F_age, clock_ms() - l->checked_ms);
     }
+    add_earlier_trend(l, rows, w);
     if (l->news.error)
         dash_rows_aged(rows, l->news.silence_ms, w);
     else
@@ -199,4 +222,5 @@ void dash_live_stop(struct dash_live *l)
     rows_fini(&l->frame);
     rows_fini(&l->problems);
     rows_fini(&l->earlier);
+    rows_fini(&l->earlier_trend);
 }

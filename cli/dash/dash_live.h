@@ -29,6 +29,7 @@ struct dash_live {
 
     uint64_t term, earlier_ms;
     struct rows earlier; /* events of earlier leaders, with their ages at earlier_ms */
+    struct rows earlier_trend;
 };
 
 /* l is zeroed. Errors: those of dash_feed_start(). Stop it in every case. */

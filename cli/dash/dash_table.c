@@ -75,6 +75,11 @@ static int higher_first(uint64_t a, uint64_t b)
     return (a < b) - (a > b);
 }
 
+static bool is_problem(const struct dash_line *line)
+{
+    return line->row.kind == ROW_EVENT && text_equal(row_text(line->row, F_kind), TEXT("health"));
+}
+
 static int compare_lines(const void *left, const void *right, void *table)
 {
     const struct dash_line *a = left, *b = right;
@@ -85,6 +90,8 @@ static int compare_lines(const void *left, const void *right, void *table)
     order = order ? order : higher_first(a->by.number, b->by.number);
     if (order)
         return t->reversed ? -order : order;
+    if (is_problem(a) || is_problem(b)) /* they lead the frame, the worst first */
+        return (a->row.cells.p > b->row.cells.p) - (a->row.cells.p < b->row.cells.p);
     order = higher_first(a->ops, b->ops);
     order = order ? order : text_compare(a->name, b->name);
     return order ? order : higher_first(a->key, b->key);

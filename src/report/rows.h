@@ -31,6 +31,8 @@ enum row_kind {
     ROW_VIEWER = 12, /* cv top adds it: when it took this view, and whether a leader answered */
 };
 
+#define TREND_SECONDS 60 /* rows of ROW_TREND in a view, at most */
+
 enum row_level { LEVEL_OK, LEVEL_STALE, LEVEL_WARN, LEVEL_BAD };
 
 /* In a report the two rates are plain amounts: what happened during its span. */

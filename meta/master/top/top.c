@@ -119,7 +119,7 @@ static void on_tick(struct loop_timer *timer)
         report_self(t, now);
         top_buckets_tick(t, now);
         top_nodes_tick(&t->nodes, now);
-        t->trend[t->ticks++ % TOP_TREND_SECONDS] = top_view_load(t, now);
+        t->trend[t->ticks++ % TREND_SECONDS] = top_view_load(t, now);
     }
     if (is_watched(t, now))
         top_masters_ask(t);

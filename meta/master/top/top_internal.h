@@ -21,8 +21,7 @@
 #include "report/reporter.h"
 #include "rpc/rpc_leader.h"
 
-#define TOP_TREND_SECONDS 60
-#define TOP_PATHS         512 /* a cache of the paths of hot inodes, by hash */
+#define TOP_PATHS 512 /* a cache of the paths of hot inodes, by hash */
 
 struct top_peer {
     struct top *top;
@@ -57,7 +56,7 @@ struct top {
     struct top_nodes nodes;
     struct top_masters masters;
     struct reporter reporter;
-    struct top_load trend[TOP_TREND_SECONDS];
+    struct top_load trend[TREND_SECONDS];
     uint64_t ticks;
     struct top_path {
         uint64_t inode, until_ns;

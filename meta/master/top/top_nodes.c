@@ -10,9 +10,10 @@
 #define SILENT_PERIODS 3
 #define LOST_PERIODS   10
 #define PERIOD_MIN_MS  1000
-#define OTHERS         0   /* the id of their row: no session has it */
-#define FIGURES_BYTES  512 /* of one node */
-#define EVENTS_MAX     8   /* of one report */
+#define OTHERS         0    /* the id of their row: no session has it */
+#define FIGURES_BYTES  512  /* of one node */
+#define STALLED_MS     5000 /* a request of a mount has waited so long */
+#define EVENTS_MAX     8    /* of one report */
 
 void top_nodes_init(struct top_nodes *t, uint64_t now_ns)
 {
@@ -232,6 +233,15 @@ static void take_event(struct top_nodes *t, const struct top_node *n, struct row
     top_events_add(&t->events, &event);
 }
 
+/* A mount that waits for a worker or a bucket still reports every second. */
+static void judge_client(struct top_nodes *t, struct top_node *n, uint64_t at_ns)
+{
+    if (row_number(top_half(&n->figures), F_wait) >= STALLED_MS)
+        top_nodes_set_state(t, n, "stalled", LEVEL_WARN, TEXT("a program waits for its answer"), at_ns);
+    else
+        top_nodes_set_state(t, n, "ok", LEVEL_OK, TEXT(""), at_ns);
+}
+
 void top_nodes_report(struct top_nodes *t, enum row_kind kind, uint64_t id, struct text report, bool last,
                       uint64_t at_ns)
 {
@@ -252,6 +262,8 @@ void top_nodes_report(struct top_nodes *t, enum row_kind kind, uint64_t id, stru
             take_figures(n, row);
         else if (row.kind == ROW_SELF && kind == ROW_CLIENT)
             add_to_others(t, row);
+    if (n && kind == ROW_CLIENT)
+        judge_client(t, n, at_ns);
 }
 
 static void tick_others(struct top_nodes *t, uint64_t now_ns)
@@ -288,12 +300,16 @@ void top_nodes_tick(struct top_nodes *t, uint64_t now_ns)
 struct top_sums top_nodes_sum(const struct top_nodes *t, enum row_kind kind, uint64_t now_ns)
 {
     struct top_sums s = {0};
+    struct cell dirty;
     list_for_each (e, &t->all) {
         const struct top_node *n = list_entry(e, struct top_node, link);
         if (n->kind != kind)
             continue;
         s.count++;
-        s.dirty += kind == ROW_WORKER ? row_number(top_half(&n->about), F_dirty) : 0;
+        if (kind == ROW_WORKER && row_find(top_half(&n->about), F_dirty, &dirty))
+            s.dirty += dirty.number;
+        else if (kind == ROW_WORKER)
+            s.uncounted++;
         s.up += !n->lost && !n->down;
         if (quiet_for(n, SILENT_PERIODS, now_ns))
             continue;

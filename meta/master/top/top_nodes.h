@@ -79,7 +79,8 @@ struct top_sums {
     uint32_t count, up;
     struct top_load load;
     uint64_t recent_read, recent_hit;
-    uint64_t dirty; /* also of workers that are lost */
+    uint64_t dirty;     /* also of workers that are lost */
+    uint32_t uncounted; /* workers that this sum lacks */
 };
 struct top_sums top_nodes_sum(const struct top_nodes *t, enum row_kind kind, uint64_t now_ns);
 void top_nodes_write(const struct top_nodes *t, uint64_t now_ns, uint64_t wall_ns, struct rows *w);

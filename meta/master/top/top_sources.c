@@ -39,8 +39,9 @@ static void see_worker(struct top *t, const struct rec_node_info *info, uint64_t
         rows_number(w, F_capacity, info->capacity);
         rows_number(w, F_used, info->used);
         rows_number(w, F_full, field_share(info->used, info->capacity));
-        rows_number(w, F_dirty, info->dirty);
     }
+    if (!info->uncounted)
+        rows_number(w, F_dirty, info->dirty);
     n->started_wall_ns = info->started_ns;
     n->period_ms = t->status->options->worker_heartbeat_ms;
     n->down = text_equal(info->state, TEXT("down")) || text_equal(info->state, TEXT("out"));

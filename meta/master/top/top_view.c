@@ -79,7 +79,8 @@ static void write_cluster(struct top *t, uint64_t now_ns, struct rows *w)
     for (size_t i = 0; i < array_size(of_leader); i++)
         if (row_find(own, of_leader[i], &cell))
             rows_cell(w, &cell);
-    rows_number(w, F_dirty, workers.dirty);
+    if (!workers.uncounted)
+        rows_number(w, F_dirty, workers.dirty);
     write_size(t->status, w);
     top_buckets_write_sums(t, w);
 }
@@ -141,9 +142,9 @@ void top_view_write(struct top *t, bool administrator, uint64_t now_ns, struct r
     uint64_t wall_ns = clock_wall_ns();
     write_cluster(t, now_ns, w);
     rows_number(w, F_restricted, !administrator);
-    for (uint64_t i = t->ticks - min(t->ticks, (uint64_t)TOP_TREND_SECONDS); i < t->ticks; i++) {
+    for (uint64_t i = t->ticks - min(t->ticks, (uint64_t)TREND_SECONDS); i < t->ticks; i++) {
         rows_add(w, ROW_TREND);
-        write_load(t->trend[i % TOP_TREND_SECONDS], w);
+        write_load(t->trend[i % TREND_SECONDS], w);
     }
     top_nodes_write(&t->nodes, now_ns, wall_ns, w);
     top_window_write_ops(&t->nodes.window, now_ns, w);
