@@ -20,6 +20,7 @@
 #include "base/log.h"
 #include "bin/healthy.h"
 #include "bin/sections.h"
+#include "client/client_ask.h"
 #include "conf/daemon.h"
 #include "live/check_in.h"
 #include "meta/meta_format.h"
@@ -27,8 +28,10 @@
 #include "fuse/cvfs_heir.h"
 #include "fuse/cvfs_mount.h"
 #include "fuse/cvfs_report.h"
+#include "wire/attachment_writeback.h"
 
 #define CONNECT_WAIT_MS 10000
+#define UNSAVED_WAIT_MS 500
 
 static void has_ended(void *arg, int error)
 {
@@ -123,6 +126,23 @@ static int find_root(struct curvine *cv, const char *path, uint64_t *ret)
     return r < 0 ? log_error(r, "':%s'", path) : 0;
 }
 
+/* umount(8) and systemctl cannot pass this on, so it goes to the log. */
+static void say_unsaved(struct curvine *cv, const char *path)
+{
+    const struct msg_writeback_status m = {.head = {.uid = geteuid(), .gid = getegid()}};
+    struct buf body cleanup(buf_fini) = {0};
+    struct msg_writeback_status_answer a;
+    if (client_ask(cv, MSG_writeback_status, msg_writeback_status_desc(), &m, UNSAVED_WAIT_MS, &body) < 0 ||
+        msg_writeback_status_answer_decode(body.p, body.n, &a) < 0)
+        return;
+    rec_for_each (writeback_attachment, one, &a.attachments)
+        if (attachment_has_unsaved(&one, text_of(path)))
+            log_warn(0,
+                     "unsaved changes in :" TEXT_FMT
+                     ": %llu. The cluster goes on saving; to wait for that: cv sync flush",
+                     TEXT_ARG(one.path), (unsigned long long)one.pending);
+}
+
 static void close_client(struct curvine **cv)
 {
     curvine_close(*cv);
@@ -178,5 +198,6 @@ int main(int argc, char **argv)
     cvfs_mount_detach(m);
     cvfs_stop(fs);
     cvfs_report_stop(report);
+    say_unsaved(cv, path);
     return status;
 }

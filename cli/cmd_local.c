@@ -13,6 +13,7 @@
 #include "cli/local.h"
 #include "cli/process.h"
 #include "cli/mount/unmount.h"
+#include "cli/unsaved.h"
 
 #define UP_MS       60000
 #define DOWN_MS     60000
@@ -207,7 +208,12 @@ int cmd_local_down(struct cli *cli, int argc, char **argv)
         return status;
     uint64_t until = deadline(cli, DOWN_MS);
     struct local_daemon daemons[LOCAL_DAEMONS_MAX];
-    unsigned n = local_daemons(dir, daemons);
+    unsigned n = local_daemons(dir, daemons), running = 0;
+    for (unsigned i = 0; i < n; i++)
+        running += local_pid(dir, &daemons[i]) != 0;
+    cli->dir = dir;
+    if (running)
+        cli_say_unsaved(cli, ":/", "keep the cluster's directory; to save them: cv local up, then cv sync flush");
     while (n-- > 0) {
         const struct local_daemon *d = &daemons[n];
         pid_t pid = local_pid(dir, d);

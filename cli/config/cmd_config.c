@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv config: shows and checks options (conf/options.h) and configuration files. Needs no cluster. */
+/* cv config: shows and checks options (conf/options.h) and configuration files. Works without a cluster. */
 #include <errno.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/error.h"
-#include "cli/cli.h"
+#include "cli/cluster_view.h"
 #include "cli/config/config_clash.h"
 #include "conf/options_doc.h"
 
@@ -139,6 +140,58 @@ int cmd_config_check(struct cli *cli, int argc, char **argv)
     return CLI_OK;
 }
 
+static bool any_is_live(struct cli *cli, const struct selection *which)
+{
+    bool any = false;
+    for_each_option(cli, ref) any |= ref.option->live && selected(which, ref);
+    return any;
+}
+
+/* What cv config set has stored; the list borrows from *body. */
+static struct wire_list read_settings(struct cli *cli, struct buf *body)
+{
+    struct cluster_view view cleanup(cluster_view_fini) = {0};
+    struct msg_roster_answer a;
+    struct rec_settings settings = {0};
+    (void)cluster_view_glance(cli, &view);
+    int r = cluster_view_ask(&view, MSG_roster, &(struct msg_roster){.skip = UINT32_MAX}, body);
+    if (r == 0)
+        r = msg_roster_answer_decode(body->p, body->n, &a);
+    if (r == 0)
+        r = rec_settings_decode(a.settings.p, a.settings.n, &settings);
+    if (r < 0 && r != -CV_UNKNOWN_MESSAGE && !cluster_view_absent(&view))
+        cli_say(cli, "cv config show: no leader answers, so this lacks what cv config set has changed\n");
+    return settings.list;
+}
+
+/* The setting that counts on this host: its own, or else the one for all. */
+static struct rec_setting setting_of(const struct wire_list *settings, struct option_ref ref)
+{
+    char key[128], host[HOST_NAME_MAX + 1] = "";
+    struct rec_setting found = {0};
+    snprintf(key, sizeof(key), "%s.%s", ref.section->name, ref.option->name);
+    (void)gethostname(host, sizeof(host) - 1);
+    rec_for_each (setting, s, settings)
+        if (text_equal(s.key, text_of(key)) && (s.host.n ? text_equal(s.host, text_of(host)) : !found.key.n))
+            found = s;
+    return found;
+}
+
+/* The value that counts, and its origin. */
+static void add_effective(struct out *o, const struct config *c, const struct wire_list *settings,
+                          struct option_ref ref)
+{
+    struct config *with cleanup(config_free_p) = NULL;
+    const struct rec_setting s = setting_of(settings, ref);
+    const char *origin = config_origin(c, ref);
+    char why[OPTION_MESSAGE_MAX];
+    if (s.key.n && strcmp(origin, "--set") != 0 && config_with(c, s.key, s.value, &with, why) == 0)
+        origin = s.host.n ? "cv config set --host" : "cv config set";
+    add_value(o, with ? with : c, ref);
+    out_text(o, origin);
+    out_colour(o, strcmp(origin, "default") == 0 ? OUT_DIM : OUT_PLAIN);
+}
+
 int cmd_config_show(struct cli *cli, int argc, char **argv)
 {
     static const struct out_column columns[] = {
@@ -157,16 +210,15 @@ int cmd_config_show(struct cli *cli, int argc, char **argv)
         return status;
     if (cli_config(cli, &c) < 0)
         return CLI_USAGE;
+    struct buf body cleanup(buf_fini) = {0};
+    const struct wire_list settings = any_is_live(cli, &which) ? read_settings(cli, &body) : (struct wire_list){0};
     struct out *o = out_table(columns, array_size(columns));
     for_each_option(cli, ref)
     {
         if (!selected(&which, ref))
             continue;
-        const char *origin = config_origin(c, ref);
         add_key(o, ref);
-        add_value(o, c, ref);
-        out_text(o, origin);
-        out_colour(o, strcmp(origin, "default") == 0 ? OUT_DIM : OUT_PLAIN);
+        add_effective(o, c, &settings, ref);
         add_default(o, ref);
         out_text(o, ref.option->help);
     }

@@ -15,6 +15,7 @@
 #include "cli/sync/sync.h"
 #include "cli/trash/trash.h"
 #include "cli/mount/unmount.h"
+#include "cli/unsaved.h"
 #include "client/client_ask.h"
 #include "wire/meta_flags.h"
 
@@ -128,6 +129,38 @@ int unmount_elsewhere(struct cli *cli, const char *point, pid_t pid, enum unmoun
     return status;
 }
 
+/* What a cv-fuse serves. It may be of another cluster than this command would ask. */
+struct served {
+    pid_t pid;
+    char path[4096], config[4096], masters[4096];
+};
+
+static int note_cluster(pid_t pid, const char *const *argv, void *arg)
+{
+    static const char masters[] = "cluster.masters=";
+    struct served *s = arg;
+    for (unsigned i = 1; pid == s->pid && argv[i]; i++) {
+        if (strncmp(argv[i], masters, strlen(masters)) == 0)
+            snprintf(s->masters, sizeof(s->masters), "%s", argv[i] + strlen(masters));
+        if (strcmp(argv[i - 1], "-c") == 0 || strcmp(argv[i - 1], "--config") == 0)
+            snprintf(s->config, sizeof(s->config), "%s", argv[i]);
+    }
+    return pid != s->pid;
+}
+
+static void say_unsaved(const struct cli *cli, const struct served *s)
+{
+    struct cli its = {
+        .command = cli->command, .sections = cli->sections, .config_path = cli->config_path, .dir = cli->dir};
+    if (s->config[0] == '/' && access(s->config, R_OK) == 0)
+        its.config_path = s->config;
+    its.masters = s->masters[0] ? s->masters : cli->masters;
+    if (its.masters || cli_config_path(&its))
+        cli_say_unsaved(&its, s->path[0] ? s->path : ":/",
+                        "the cluster goes on saving; to wait for that: cv sync flush");
+    config_free(its.config);
+}
+
 static int unmount_directory(struct cli *cli, const char *directory, enum unmount_how how, bool wait)
 {
     char point[4096];
@@ -150,11 +183,17 @@ static int unmount_directory(struct cli *cli, const char *directory, enum unmoun
                 point);
         return CLI_FAILED;
     }
+    struct served served = {0};
+    served.pid = mounts_server(point, served.path, NULL, sizeof(served.path));
+    process_each(note_cluster, &served);
     int status = wait ? sync_flush(cli, point, false) : CLI_OK;
     if (status == CLI_OK)
         status = unmount_here(cli, point, &m, how);
     if (status == CLI_OK && cli->form < OUT_AS_JSON)
         printf("unmounted %s%s\n", point, how == UNMOUNT_LAZY ? "; it ends when nobody uses it" : "");
+    fflush(stdout);
+    if (status == CLI_OK)
+        say_unsaved(cli, &served);
     return status;
 }
 

@@ -2,6 +2,7 @@
 #include "wire/attachment_writeback.h"
 
 #include <errno.h>
+#include "wire/message.h"
 
 #define SECOND_MS 1000ull
 #define HOUR_MS   (3600 * SECOND_MS)
@@ -41,4 +42,13 @@ int attachment_writeback_set(struct attachment_writeback *m, struct text name, s
     if (ret_expected)
         *ret_expected = expected;
     return expected ? -EINVAL : 1;
+}
+
+bool attachment_has_unsaved(const struct rec_writeback_attachment *a, struct text path)
+{
+    struct text upper = path.n < a->path.n ? path : a->path, lower = path.n < a->path.n ? a->path : path;
+    while (upper.n && upper.p[upper.n - 1] == '/')
+        upper.n--;
+    return a->pending &&
+           (!upper.n || (memcmp(upper.p, lower.p, upper.n) == 0 && (lower.n == upper.n || lower.p[upper.n] == '/')));
 }

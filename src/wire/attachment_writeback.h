@@ -13,3 +13,7 @@ struct attachment_writeback {
 /* Returns 1, or 0 for another parameter. Errors: -EINVAL, and *ret_expected (may be NULL) says what the parameter takes. */
 int attachment_writeback_set(struct attachment_writeback *m, struct text name, struct text value,
                              const char **ret_expected);
+
+/* Whether changes wait for the store of this attachment, and it lies at, below or above path ("/a"). */
+struct rec_writeback_attachment;
+bool attachment_has_unsaved(const struct rec_writeback_attachment *a, struct text path);
