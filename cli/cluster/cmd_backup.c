@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv backup copies the namespace of a running cluster into a directory of files with checksums. cv restore makes a new
- * cluster from it.
+ * cv backup copies the namespace of a running cluster into a directory of files with checksums. cv restore makes a
+ * cluster from it: a new one, or the next incarnation of the old one, which its workers and mounts follow.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -18,6 +18,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/random.h"
+#include "cli/cluster_view.h"
 #include "cli/connect.h"
 #include "cli/host.h"
 #include "cli/process.h"
@@ -27,6 +28,7 @@
 #include "conf/common_options.h"
 #include "conf/data_dirs.h"
 #include "conf/program.h"
+#include "rpc/rpc_heard.h"
 #include "wire/manifest.h"
 
 #define CATCH_UP_MS 5000 /* for a master that lacks acknowledged changes */
@@ -215,14 +217,40 @@ struct node_dirs {
     char master[4100], journal[4100];
 };
 
-static int found_node(struct cli *cli, const char *from, const struct node_dirs *d, const char *cluster,
+static struct stat new_owner; /* nftw() hands nothing on */
+
+static int give_name(const char *path, const struct stat *st, int type, struct FTW *at)
+{
+    return lchown(path, new_owner.st_uid, new_owner.st_gid) < 0 ? -errno : 0;
+}
+
+/* The daemons are not root, and must be able to open what root restored. It goes to the directory's owner, or to the services' user. */
+static int give_away(const char *dir)
+{
+    const struct passwd *services = host_user();
+    if (stat(dir, &new_owner) < 0)
+        return -errno;
+    if (new_owner.st_uid == 0 && services)
+        new_owner = (struct stat){.st_uid = services->pw_uid, .st_gid = services->pw_gid};
+    return geteuid() == 0 && new_owner.st_uid != 0 ? nftw(dir, give_name, 16, FTW_PHYS) : 0;
+}
+
+/* Which cluster it becomes. */
+struct identity {
+    bool same; /* it keeps the id of the backup */
+    uint32_t incarnation;
+    struct uuid cluster;
+};
+
+static int found_node(struct cli *cli, const char *from, const struct node_dirs *d, const struct identity *id,
                       const struct manifest *m, const char *self)
 {
-    char master[4100], journal[4100], behind[24], incarnation[16];
+    char master[4100], journal[4100], behind[24], incarnation[16], cluster[UUID_STRING];
+    uuid_format(id->cluster, cluster);
     program_path("cv-master", master, sizeof(master));
     program_path("cv-journal", journal, sizeof(journal));
     snprintf(behind, sizeof(behind), "%" PRIu64, m->index);
-    snprintf(incarnation, sizeof(incarnation), "%u", max(m->incarnation, 1u)); /* not before the state's */
+    snprintf(incarnation, sizeof(incarnation), "%u", id->incarnation);
     const char *config = cli_config_path(cli);
     const char *restore[] = {master,   "--set", "log.level=warn", "restore", "--cluster", cluster,
                              "--from", from,    "--dir",          d->master, NULL};
@@ -242,23 +270,9 @@ static int found_node(struct cli *cli, const char *from, const struct node_dirs 
         format[n++] = cli->sets[i];
     }
     int r = process_run(restore);
-    return r < 0 ? r : process_run(format);
-}
-
-static const struct passwd *new_owner; /* nftw() hands nothing on */
-
-static int give_name(const char *path, const struct stat *st, int type, struct FTW *at)
-{
-    (void)st, (void)type, (void)at;
-    return lchown(path, new_owner->pw_uid, new_owner->pw_gid) < 0 ? -errno : 0;
-}
-
-/* The daemons of an installed cluster are not root, and must be able to open what root restored. */
-static int give_to_services(const struct node_dirs *d)
-{
-    new_owner = host_user();
-    int r = new_owner ? nftw(d->master, give_name, 16, FTW_PHYS) : 0;
-    return r == 0 && new_owner ? nftw(d->journal, give_name, 16, FTW_PHYS) : r;
+    r = r < 0 ? r : give_away(d->master); /* first: the format asks whose it is, as its owner */
+    r = r < 0 ? r : process_run(format);
+    return r < 0 ? r : give_away(d->journal);
 }
 
 /* Where to, and what; both are as they must be. Returns CLI_OK, or reports. */
@@ -279,56 +293,116 @@ static int check_restore(struct cli *cli, const char *from, struct node_dirs *d,
         return cli_fail(cli, r, "take another backup; nothing was changed", "read the backup: %s/%s", from, bad);
     const char *const dirs[] = {d->master, d->journal};
     for (size_t i = 0; i < array_size(dirs); i++) {
-        r = check_empty(dirs[i]);
-        if (r < 0)
-            return cli_fail(cli, r,
-                            "restore makes a new cluster, in empty directories: move these away, or name others "
+        r = data_dir_is_empty(dirs[i]);
+        if (r <= 0)
+            return cli_fail(cli, r < 0 ? r : -ENOTEMPTY,
+                            "restore needs empty directories: move these away, or name others "
                             "(--set master.dir=..., --set journal.dir=...)",
                             "restore into '%s'", dirs[i]);
     }
-    /* It gets an id of its own, so whatever else has data here is another cluster's. */
-    struct buf why cleanup(buf_fini) = {0};
-    r = data_dirs_check(config, d->master, uuid_new(), &why);
-    return r < 0 ? cli_fail(cli, r, "move it away: a restored cluster has a new id, and its workers begin empty",
-                            "restore here: %.*s", (int)why.n, (const char *)why.p)
-                 : CLI_OK;
+    return CLI_OK;
 }
 
-/* cluster: the new one; NULL: a dry run. */
-static struct out *describe_restored(struct cli *cli, const char *cluster, const struct manifest *m,
+/* The latest incarnation of the backup's cluster that this host knows of. */
+static uint32_t known_incarnation(const struct config *config, const struct manifest *m)
+{
+    struct data_dir dirs[DATA_DIRS];
+    uint32_t latest = max(m->incarnation, 1u);
+    for (size_t i = 0, n = data_dirs_find(config, dirs) == 0 ? DATA_DIRS : 0; i < n; i++) {
+        const struct rpc_heard heard = rpc_heard_read(dirs[i].path);
+        if (rpc_heard_is_left(&heard, m->cluster, latest))
+            latest = heard.incarnation;
+    }
+    return latest;
+}
+
+/* A later incarnation would take the workers away from a cluster that still has a master. */
+static int check_gone(struct cli *cli, const struct manifest *m)
+{
+    struct cluster_view view cleanup(cluster_view_fini) = {0};
+    int status = cluster_view_glance(cli, &view);
+    for (const struct master_says *s = view.list; status == CLI_OK && s < view.list + view.count; s++)
+        if (s->error == 0 && s->answer.cluster.n == UUID_SIZE &&
+            uuid_equal(uuid_from_bytes(s->answer.cluster), m->cluster))
+            status = cli_fail(cli, -EBUSY,
+                              "a master that survived has newer names than the backup: see 'Quorum is gone' in the "
+                              "operations manual. To go back all the same, stop all masters and journals first",
+                              "restore under the same id while the master %s runs", s->address);
+    return status;
+}
+
+/* Completes *id. A worker of the backup's cluster on this host decides for that id: a host serves one cluster. */
+static int choose_identity(struct cli *cli, const struct node_dirs *d, const struct manifest *m, struct identity *id)
+{
+    const struct config *config;
+    struct buf why cleanup(buf_fini) = {0};
+    if (cli_config(cli, &config) < 0)
+        return CLI_USAGE;
+    id->cluster = uuid_new();
+    if (!id->same && data_dirs_check(config, d->master, id->cluster, &why) == 0) {
+        id->incarnation = max(m->incarnation, 1u); /* not before the state's */
+        return CLI_OK;
+    }
+    why.n = 0;
+    int r = data_dirs_check(config, d->master, m->cluster, &why);
+    if (r < 0)
+        return cli_fail(cli, r, "move it away: it is not of the cluster that made this backup", "restore here: %.*s",
+                        (int)why.n, (const char *)why.p);
+    uint32_t known = known_incarnation(config, m);
+    *id = (struct identity){true, id->incarnation ? id->incarnation : known + 1, m->cluster};
+    if (!rpc_incarnation_is_later(id->incarnation, known))
+        return cli_usage(cli,
+                         "--incarnation: expected %" PRIu32 " to %" PRIu32 ", since the cluster has reached %" PRIu32,
+                         known + 1, known + INCARNATIONS_AHEAD_MAX, known);
+    return check_gone(cli, m);
+}
+
+static struct out *describe_restored(struct cli *cli, bool dry_run, const struct identity *id, const struct manifest *m,
                                      const struct node_dirs *d)
 {
     static const struct out_column columns[] = {
-        {"cluster", OUT_TEXT}, {"entry", OUT_NUMBER},    {"bytes", OUT_SIZE},       {"of_cluster", OUT_TEXT},
-        {"made", OUT_TIME},    {"master_dir", OUT_TEXT}, {"journal_dir", OUT_TEXT}, {"next", OUT_TEXT}};
-    char old[UUID_STRING];
+        {"cluster", OUT_TEXT},    {"incarnation", OUT_NUMBER}, {"entry", OUT_NUMBER},    {"bytes", OUT_SIZE},
+        {"of_cluster", OUT_TEXT}, {"made", OUT_TIME},          {"master_dir", OUT_TEXT}, {"journal_dir", OUT_TEXT},
+        {"workers", OUT_TEXT},    {"next", OUT_TEXT}};
+    char cluster[UUID_STRING], old[UUID_STRING];
     struct out *o = out_record(columns, array_size(columns));
-    out_text(o, cluster);
+    out_text(o, dry_run && !id->same ? NULL : uuid_format(id->cluster, cluster));
+    out_number(o, id->incarnation);
     out_number(o, m->index);
     out_number(o, manifest_bytes(m));
     out_text(o, uuid_format(m->cluster, old));
     out_number(o, m->created_ns);
     out_text(o, d->master);
     out_text(o, d->journal);
-    out_text(
-        o, cluster
-               ? cli_typed(
-                     cli,
-                     "cv cluster init formats the worker of this host; start the daemons; then cv raft add the others")
-               : "nothing was changed; without --dry-run it would be");
+    out_text(o, id->same ? "they keep the data of the backup's files, and delete that of younger ones"
+                         : "they must begin empty; --keep-id keeps what the old ones hold");
+    out_text(o, dry_run ? "nothing was changed; without --dry-run it would be"
+                        : cli_typed(
+                              cli, "cv cluster init; start the daemons; cv fsck --quick; then cv raft add the others"));
     return o;
 }
 
 int cmd_restore(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"dry-run", no_argument, NULL, 'n'}, {"self", required_argument, NULL, 'S'}, {0}};
+    static const struct option options[] = {{"dry-run", no_argument, NULL, 'n'},
+                                            {"self", required_argument, NULL, 'S'},
+                                            {"keep-id", no_argument, NULL, 'K'},
+                                            {"incarnation", required_argument, NULL, 'I'},
+                                            {0}};
+    struct identity id = {0};
+    uint64_t number;
     bool dry_run = false;
     const char *self = NULL;
     for (int o; (o = cli_option(cli, argc, argv, "n", options)) != -1;)
         switch (o) {
         case 'n': dry_run = true; break;
         case 'S': self = optarg; break;
+        case 'K': id.same = true; break;
+        case 'I':
+            if (parse_size(optarg, &number) < 0 || !number || number > UINT32_MAX)
+                return cli_usage(cli, "--incarnation %s: expected a number above 0", optarg);
+            id = (struct identity){.same = true, .incarnation = (uint32_t)number};
+            break;
         default: return cli_option_status();
         }
     if (argc - optind != 1)
@@ -340,13 +414,9 @@ int cmd_restore(struct cli *cli, int argc, char **argv)
     struct node_dirs d;
     struct manifest m cleanup(manifest_fini) = {.id = 0};
     int status = check_restore(cli, argv[optind], &d, &m);
-    if (status != CLI_OK)
+    if (status != CLI_OK || (status = choose_identity(cli, &d, &m, &id)) != CLI_OK)
         return status;
-    char cluster[UUID_STRING];
-    uuid_format(uuid_new(), cluster);
-    int r = dry_run ? 0 : found_node(cli, argv[optind], &d, cluster, &m, self);
-    if (r == 0 && !dry_run)
-        r = give_to_services(&d);
+    int r = dry_run ? 0 : found_node(cli, argv[optind], &d, &id, &m, self);
     if (r == -ECHILD) {
         fprintf(stderr,
                 "cv restore: the tool above failed, and '%s' and '%s' hold no complete cluster\n"
@@ -357,5 +427,5 @@ int cmd_restore(struct cli *cli, int argc, char **argv)
     if (r < 0)
         return cli_fail(cli, r, "empty both directories and try again", "restore into '%s' and '%s'", d.master,
                         d.journal);
-    return cli_print(cli, describe_restored(cli, dry_run ? NULL : cluster, &m, &d));
+    return cli_print(cli, describe_restored(cli, dry_run, &id, &m, &d));
 }

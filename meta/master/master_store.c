@@ -318,6 +318,28 @@ int master_store_checkpoint(struct master_store *s, const char *path)
     return take_error(&error);
 }
 
+/* The stores are ahead of the backup. A tally of no incarnation makes write-back wait for cv sync resume. */
+static int hold_writeback(struct master_store *s, struct master_batch *b)
+{
+    struct master_iter *it cleanup(master_iter_free_p) = NULL;
+    uint8_t first[META_KEY_MAX], value[META_TALLY_MAX];
+    const struct text from = {(char *)first, meta_key_id(META_TABLE_tally, 0, first)};
+    int r = master_iter_new(s, META_FAMILY_small, false, &it);
+    if (r < 0)
+        return r;
+    for (bool more = master_iter_seek(it, from); more && master_iter_key(it).p[0] == from.p[0];
+         more = master_iter_next(it)) {
+        struct meta_writeback_tally tally;
+        r = meta_writeback_tally_decode(master_iter_value(it), &tally);
+        if (r < 0)
+            return r;
+        tally.incarnation = 0;
+        master_batch_put(s, b, META_FAMILY_small, master_iter_key(it),
+                         (struct text){(char *)value, meta_writeback_tally_encode(&tally, value)});
+    }
+    return master_iter_error(it);
+}
+
 int master_store_refound(const char *path, struct uuid from, struct uuid to, uint64_t jump, uint64_t *ret_applied)
 {
     struct master_store *s cleanup(master_store_free_p) = NULL;
@@ -350,7 +372,9 @@ int master_store_refound(const char *path, struct uuid from, struct uuid to, uin
         struct text v = {(char *)value, meta_limit_encode(limit + (kind == 0 ? jump : 0), value)};
         master_batch_put(s, b, META_FAMILY_small, k, v);
     }
-    r = master_store_write(s, b, state.applied);
+    r = hold_writeback(s, b);
+    if (r == 0)
+        r = master_store_write(s, b, state.applied);
     if (r == 0)
         r = master_store_flush(s);
     if (r == 0)

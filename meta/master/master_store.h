@@ -51,7 +51,7 @@ int master_store_peek(const char *path, struct uuid cluster, struct meta_state *
 
 /* Make the database of cluster `from` one of cluster `to`, which continues where the first was: the same names and files,
  * but inode and session ids are handed out from `jump` above every id granted so far, so that none is ever used twice
- * whatever the first cluster did since. *ret_applied: the log index after which its log must continue. */
+ * whatever the first cluster did since. Write-back is paused. *ret_applied: the log index after which its log must continue. */
 int master_store_refound(const char *path, struct uuid from, struct uuid to, uint64_t jump, uint64_t *ret_applied);
 
 /* Any thread: the log index whose state is safely in files: after a crash the database opens at this or a later one. */
