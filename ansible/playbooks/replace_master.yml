@@ -1,5 +1,6 @@
 ---
 # -e curvine_dead=HOST: the voter of the inventory that has no data takes the place of HOST. It may have the same name, or another one.
+# A worker that died with HOST is removed; if it had the only copy of written data, that needs -e curvine_lose_data=true.
 - name: Check the request
   hosts: masters:journals
   become: true

@@ -37,6 +37,12 @@
         name: curvine.cluster.worker
       when: "'workers' in group_names"
 
+    - name: Finish the replacement of a dead host
+      ansible.builtin.import_role:
+        name: curvine.cluster.worker
+        tasks_from: replaced
+      when: curvine_dead is defined
+
 # Before the health gates: new keys may be what makes the cluster healthy.
 - name: Attach buckets
   hosts: masters

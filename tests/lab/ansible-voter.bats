@@ -44,13 +44,13 @@ master_pid() { lab_run a systemctl show -P MainPID cv-master; }
     [ "$(nodes worker)" = "a:8997 b:8997 client:8997 j:8997" ]
 }
 
-@test "a host is lost for good: its worker is removed, and a host of another name gets its vote" {
+@test "a host is lost for good: a host of another name gets its vote, and its worker is removed" {
     lab_power_off j
     lab_until 60 lab_sh client 'cv health | grep WORKER_DOWN'
-    play remove_worker -e curvine_remove=j
     inventory masters=a,b journals=client workers=a,b,client clients=client
     play replace_master -e curvine_dead=j
     [ "$(members)" = "a:8996 full voter, b:8996 full voter, client:8996 journal-only voter" ]
+    lab_run client cv health
 }
 
 @test "an upgrade gives idle mounts the new program, and leaves busy ones alone" {

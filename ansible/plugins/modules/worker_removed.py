@@ -2,7 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 
 from ansible.module_utils.basic import AnsibleModule
-from ansible_collections.curvine.cluster.plugins.module_utils.host import Failed, Host, run_module
+from ansible_collections.curvine.cluster.plugins.module_utils.host import Failed, Host, retry, run_module
+from ansible_collections.curvine.cluster.plugins.module_utils import gate
 
 DOCUMENTATION = '''
 module: worker_removed
@@ -12,6 +13,10 @@ author: The Curvine authors
 options:
   address: {description: The host and port of the worker., type: str, required: true}
   lose_data: {description: Give up the written data of a worker that is down., type: bool, default: false}
+  replaced:
+    description: Its host was replaced. Remove only workers that are down; a new one at the address stays.
+    type: bool
+    default: false
   own: {description: The worker is the one of this host., type: bool, default: false}
   wait: {description: Seconds to wait for files that are open for writing., type: int, default: 600}
 '''
@@ -26,11 +31,38 @@ def remove_one(host: Host, node: dict, lose_data: bool, wait: int) -> dict:
     return host.cv('node', 'remove', node['node'], '--wait', f'{wait}s', *force, *(['--dry-run'] if host.check_mode else []))
 
 
-def remove(host: Host, address: str, lose_data: bool, own: bool, wait: int) -> dict:
+def workers_at(host: Host, address: str) -> list[dict]:
     nodes = host.cv('node', 'list')
     if not any(n['role'] == 'master' and n['state'] == 'leading' for n in nodes):
         raise Failed('no master leads, so nobody knows what the worker keeps: cv cluster status')
-    found = [n for n in nodes if n['role'] == 'worker' and n['address'] == address]
+    return [n for n in nodes if n['role'] == 'worker' and n['address'] == address]
+
+
+def dead_workers_at(host: Host, address: str, own: bool) -> list[dict]:
+    """A worker whose disk survived looks dead until it has registered; a new leader takes a dead one for up at first."""
+    if own:
+        gate.check_own_worker(host)
+    found = workers_at(host, address)
+    if any(n['state'] == 'up' and n['up'] is None for n in found):
+        raise Failed(f'the leader does not know yet whether the worker {address} runs')
+    return [n for n in found if n['state'] in ('down', 'out')]
+
+
+def remove_dead(host: Host, node: dict, lose_data: bool, wait: int) -> dict:
+    try:
+        return remove_one(host, node, lose_data, wait)
+    except Failed as error:
+        if '--force' not in str(error) or lose_data:
+            raise
+        raise Failed(f"the dead worker {node['address']} has the only copy of written data (cv fsck --quick names the files). "
+                     'Bring its disk back, or give that data up: run this again with -e curvine_lose_data=true') from error
+
+
+def remove(host: Host, address: str, lose_data: bool, replaced: bool, own: bool, wait: int) -> dict:
+    if replaced:
+        dead = retry(wait, lambda: dead_workers_at(host, address, own))
+        return {'changed': bool(dead), 'workers': [remove_dead(host, node, lose_data, wait) for node in dead]}
+    found = workers_at(host, address)
     if not found and own and host.cluster_of('worker'):
         raise Failed(f'the cluster has no worker {address}, but this host has the data of one. If cv node list shows it under another '
                      'address, correct the inventory. If it was removed before, purge the package curvine-worker by hand')
@@ -41,6 +73,7 @@ if __name__ == '__main__':
     run_module(AnsibleModule({
         'address': {'required': True},
         'lose_data': {'type': 'bool', 'default': False},
+        'replaced': {'type': 'bool', 'default': False},
         'own': {'type': 'bool', 'default': False},
         'wait': {'type': 'int', 'default': 600},
     }, supports_check_mode=True), remove)

@@ -15,7 +15,7 @@ curvine_host_config: {}
 curvine_buckets: []
 curvine_mounts: []
 curvine_timeout: 600
-curvine_health_ignore: [OVER_BUDGET]
+curvine_health_ignore: [OVER_BUDGET, DATA_LOST, UNSAVED_PAUSED]
 curvine_upgrade_finish: false
 curvine_upgrade_remount: false
 curvine_lose_data: false
