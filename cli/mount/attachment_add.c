@@ -159,6 +159,22 @@ static bool tell_overlap(struct cli *cli, struct curvine *cv, const struct attac
     return false;
 }
 
+/* The services see less of their host than the person who types this. */
+static void advise_on_directory(struct cli *cli, const char *uri, int r)
+{
+    char dir[4096];
+    if (strncmp(uri, "file://", strlen("file://")) != 0 || cli_is_local(cli, dir, sizeof(dir)))
+        return;
+    const char *path = uri + strlen("file://");
+    if (r == -EROFS)
+        cli_say(cli, "  try: on each host, systemctl edit cv-master cv-worker: ReadWritePaths=%s; then restart them\n",
+                path);
+    else if (r == -ENOENT && access(path, F_OK) == 0)
+        cli_say(
+            cli,
+            "  try: a directory that all masters and workers have; the services have their own /tmp and /var/tmp\n");
+}
+
 int attachment_add(struct cli *cli, struct curvine *cv, const struct attachment *a)
 {
     int status;
@@ -203,6 +219,7 @@ int attachment_add(struct cli *cli, struct curvine *cv, const struct attachment 
     if (r < 0 && answer.reason.n) { /* the store's words, or the master's: they name the call and the fix */
         fprintf(stderr, "cv mount: cannot attach %s: " TEXT_FMT " (%s)\n  %s\n", a->uri, TEXT_ARG(answer.reason),
                 cv_error_name(r), attachment_refusal_outcome(answer.reason));
+        advise_on_directory(cli, a->uri, r);
         return CLI_FAILED;
     }
     if (r == -EBUSY && tell_overlap(cli, cv, a))

@@ -1,11 +1,12 @@
 #!/usr/bin/env bats
 # The services under systemd: what its tools say of the units, and what the administrator sees when a daemon is killed, hangs, or is
-# started with a broken configuration. LAB_RELEASE: bookworm (default), trixie. The tests build on each other.
+# started with a broken configuration; each kind of store and of keys; a restore. LAB_RELEASE: bookworm (default), trixie. The tests build on each other.
 
 bats_require_minimum_version 1.5.0
 load lab
 
 : "${LAB_RELEASE:=bookworm}"
+export LAB_TREE=managed # Python, for the stand-ins of stores and of key services
 
 setup_file() {
     lab_begin host="$LAB_RELEASE" || return 1
@@ -123,15 +124,104 @@ journal_has() { lab_run host journalctl -q --no-pager -u "$1" "${@:3}" | grep -F
     has '"_SYSTEMD_UNIT":"cv-master.service"'
 }
 
-@test "cv-fuse@ mounts, survives its daemon's death, and unmounts" {
+@test "cv-fuse@ mounts, survives its daemon's death without a write to the local disk, and unmounts" {
     lab_sh host 'cv fs mkdir :/some; echo hello > hello; cv fs put hello :/some/hello; echo SOURCE=:/some > /etc/curvine/mnt-some.mount
         systemctl start cv-fuse@mnt-some; grep -q " /mnt/some fuse.curvine " /proc/mounts'
     [ "$(lab_run host cat /mnt/some/hello)" = hello ]
-    pid=$(state cv-fuse@mnt-some MainPID)
-    lab_run host kill -9 "$pid"
-    lab_until 30 replaced cv-fuse@mnt-some "$pid"
+    lab_sh host 'echo "while :; do true > /mnt/some/busy; done 2> /dev/null" > writer; systemd-run --unit writer bash /root/writer'
+    for _ in 1 2; do
+        pid=$(state cv-fuse@mnt-some MainPID)
+        lab_run host kill -9 "$pid"
+        lab_until 30 replaced cv-fuse@mnt-some "$pid"
+    done
+    lab_run host systemctl stop writer
     [ "$(lab_run host cat /mnt/some/hello)" = hello ]
     lab_run host runuser -u nobody -- cat /mnt/some/hello
     lab_run host systemctl stop cv-fuse@mnt-some
-    run ! lab_run host grep fuse.curvine /proc/mounts
+    run ! lab_run host grep /mnt/some /proc/mounts
+    [ -z "$(lab_run host ls -A /mnt/some)" ]
+}
+
+# PATH has the file "big" of /root/tree: the master has listed it, and the worker has fetched it.
+reads() { lab_sh host 'cv fs cat "$1/big" | cmp - tree/big' "$1"; }
+
+serve() { # NAME PORT COMMAND...
+    lab_run host systemd-run --unit "$1" "${@:3}"
+    lab_until 20 lab_run host bash -c ": < /dev/tcp/127.0.0.1/$2"
+}
+
+@test "stores: directories, also in a home and writable; a web server; WebHDFS" {
+    lab_sh host 'mkdir tree; head -c 300000 /dev/urandom > tree/big; mkdir -p /home/ann; cp -r tree /home/ann/data; cp -r tree /srv/store
+        chown -R curvine: /srv/store; cv mount file:///home/ann/data :/home'
+    reads :/home
+    run ! lab_run host cv mount file:///srv/store :/store --mode fs
+    has "ReadWritePaths=/srv/store"
+    lab_sh host 'for unit in cv-master cv-worker; do
+            mkdir -p /etc/systemd/system/$unit.service.d; echo "$1" > /etc/systemd/system/$unit.service.d/store.conf
+        done; systemctl daemon-reload; systemctl restart cv-master cv-worker' "$(lab_doc "Directories as stores")"
+    lab_until 30 lab_run host cv cluster status
+    lab_sh host 'cv mount file:///srv/store :/store --mode fs; cv fs put tree/big :/store/new; cv fs mv :/store/new :/store/renamed
+        cv sync flush; cmp tree/big /srv/store/renamed'
+    reads :/store
+
+    lab_put host /root "$LAB_SOURCE/tests/lab/webhdfs"
+    serve web 8080 python3 -m http.server --bind 127.0.0.1 --directory /root/tree 8080
+    serve hdfs 9870 /root/webhdfs 9870 /root/tree
+    lab_sh host 'cv mount http://127.0.0.1:8080/ :/web; cv mount webhdfs://127.0.0.1:9870/ :/hdfs --param user=etl'
+    reads :/web
+    reads :/hdfs
+}
+
+@test "keys of a bucket: given, of a profile, of a process with a cache, of a web identity, of an instance" {
+    lab_s3 lab
+    mkdir "$BATS_TEST_TMPDIR/tree"
+    lab_run host cat /root/tree/big > "$BATS_TEST_TMPDIR/tree/big"
+    lab_s3_tree lab "$BATS_TEST_TMPDIR/tree" d/
+    lab_put host /root "$LAB_SOURCE/tests/s3/key-giver"
+    lab_sh host 'printf "%s\n" "$1" "$2" > keys' "$S3_ACCESS" "$S3_SECRET"
+    serve keys 8081 /root/key-giver --listen 8081 --keys /root/keys
+    lab_run host tee /usr/local/bin/give-keys <<-END
+	#!/usr/bin/python3
+	# Like the AWS command, it fails if it cannot write its cache below ~/.aws.
+	import json, os, pathlib
+	cache = pathlib.Path.home() / '.aws/cli/cache'
+	cache.mkdir(parents=True, exist_ok=True)
+	(cache / str(os.getpid())).touch()
+	print(json.dumps({'Version': 1, 'AccessKeyId': '$S3_ACCESS', 'SecretAccessKey': '$S3_SECRET'}))
+	END
+    lab_run host tee /var/lib/curvine/.aws/config <<-END
+	[profile plain]
+	aws_access_key_id = $S3_ACCESS
+	aws_secret_access_key = $S3_SECRET
+	[profile process]
+	credential_process = /usr/local/bin/give-keys
+	END
+    lab_sh host 'chmod +x /usr/local/bin/give-keys; echo identity > /etc/curvine/identity
+        for unit in cv-master cv-worker; do
+            printf "[Service]\nEnvironment=%s\n" "$1" > /etc/systemd/system/$unit.service.d/keys.conf
+        done; systemctl daemon-reload; systemctl restart cv-master cv-worker' \
+        "AWS_ROLE_ARN=arn:aws:iam::1:role/reader AWS_WEB_IDENTITY_TOKEN_FILE=/etc/curvine/identity AWS_ENDPOINT_URL_STS=http://127.0.0.1:8081"
+    lab_until 30 lab_run host cv cluster status
+    with() { # PATH PARAMETER...
+        lab_run host cv mount s3://lab/d "$1" --param endpoint="$S3_ENDPOINT" --param region="$S3_REGION" $(printf -- '--param %s ' "${@:2}")
+        reads "$1"
+    }
+    with :/given access_key="$S3_ACCESS" secret_key="$S3_SECRET"
+    with :/plain credentials=profile profile=plain
+    with :/process credentials=profile profile=process
+    with :/identity credentials=web-identity
+    with :/instance credentials=instance metadata_endpoint=http://127.0.0.1:8081
+}
+
+@test "a restore, typed as the manual has it after a failed start, keeps what the worker holds" {
+    commands=$(awk '/^## / { on = $0 == "## Backup and restore" } on && /^    / { print substr($0, 5) }' "$LAB_SOURCE/docs/operations.md")
+    lab_sh host 'cv fs put tree/big :/some/big'
+    lab_type host "$(sed '/restore/,$d' <<< "$commands")"
+    lab_sh host 'systemctl stop cv-master cv-journal; rm -r /var/lib/curvine/master /var/lib/curvine/journal'
+    run ! lab_run host systemctl start cv-journal cv-master
+    lab_type host "$(sed -n '/restore/,$ { s/node1/host/; p }' <<< "$commands")"
+    lab_until 30 reads :/some
+    lab_until 30 lab_run host cv fsck
+    lab_run host systemctl stop cv-worker
+    journal_shows cv-worker "of written data that no bucket has"
 }
