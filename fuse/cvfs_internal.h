@@ -227,12 +227,13 @@ void cvfs_dispatch(struct cvfs_request *r, size_t n);
 
 static inline uint64_t cvfs_inode_of(const struct cvfs *fs, uint64_t node)
 {
-    return node == CVFS_ROOT_NODE ? fs->config.root : node;
+    return node == CVFS_ROOT_NODE ? fs->config.root : node & ~CVFS_NODE_LIFE;
 }
 
-static inline uint64_t cvfs_node_of(const struct cvfs *fs, uint64_t inode)
+/* shown: the kernel gets it in an entry. */
+static inline uint64_t cvfs_node_of(struct cvfs *fs, uint64_t inode, bool shown)
 {
-    return inode == fs->config.root ? CVFS_ROOT_NODE : inode;
+    return inode == fs->config.root ? CVFS_ROOT_NODE : cvfs_node_id(&fs->nodes, inode, shown);
 }
 
 /* ---- cvfs_reply.c: each ends the request ------------------------------------------------------------------------------ */

@@ -18,6 +18,8 @@ struct cvfs_node {
     uint64_t inode, version;
     uint32_t mode, opens, readers;
     uint32_t both; /* of the opens: for reading and writing, as a shared mapping needs it */
+    uint16_t life; /* of a directory: how often it was removed here */
+    bool is_back;  /* the kernel has seen a later life than the first */
 };
 
 int cvfs_nodes_init(struct cvfs_nodes *n)
@@ -48,9 +50,14 @@ void cvfs_nodes_fini(struct cvfs_nodes *n)
     }
 }
 
+static struct cvfs_node_shard *shard_of(struct cvfs_nodes *n, uint64_t inode)
+{
+    return &n->shards[hash_u64(inode) % CVFS_NODE_SHARDS];
+}
+
 static struct cvfs_node_shard *shard_lock(struct cvfs_nodes *n, uint64_t inode)
 {
-    struct cvfs_node_shard *s = &n->shards[hash_u64(inode) % CVFS_NODE_SHARDS];
+    struct cvfs_node_shard *s = shard_of(n, inode);
     pthread_mutex_lock(&s->lock);
     return s;
 }
@@ -105,6 +112,7 @@ static void drop(struct cvfs_node_shard *s, struct cvfs_node **at)
     *at = node->next;
     s->count--;
     s->idle--;
+    s->removed -= node->life != 0;
     free(node);
 }
 
@@ -146,11 +154,35 @@ void cvfs_node_close(struct cvfs_nodes *n, uint64_t inode, uint32_t flags)
     pthread_mutex_unlock(&s->lock);
 }
 
+void cvfs_node_removed(struct cvfs_nodes *n, uint64_t inode)
+{
+    struct cvfs_node_shard *s = shard_lock(n, inode);
+    struct cvfs_node *node = find_or_add(s, inode);
+    if (node) {
+        s->removed += node->life == 0;
+        node->life = node->life % UINT16_MAX + 1;
+    }
+    pthread_mutex_unlock(&s->lock);
+}
+
+uint64_t cvfs_node_id(struct cvfs_nodes *n, uint64_t inode, bool shown)
+{
+    if (!shard_of(n, inode)->removed)
+        return inode;
+    struct cvfs_node_shard *s = shard_lock(n, inode);
+    struct cvfs_node *node = *find(s, inode);
+    uint64_t life = node ? node->life : 0;
+    if (life && shown)
+        node->is_back = true;
+    pthread_mutex_unlock(&s->lock);
+    return inode | life << CVFS_NODE_LIFE_SHIFT;
+}
+
 void cvfs_node_forget(struct cvfs_nodes *n, uint64_t inode)
 {
     struct cvfs_node_shard *s = shard_lock(n, inode);
     struct cvfs_node **at = find(s, inode);
-    if (*at && (*at)->opens == 0)
+    if (*at && (*at)->opens == 0 && !(*at)->is_back)
         drop(s, at);
     pthread_mutex_unlock(&s->lock);
 }

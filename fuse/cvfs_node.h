@@ -6,6 +6,10 @@
  *  - the mode: whether a write has set-id bits to clear.
  *
  * An entry may go at any time without harm while the inode is not open: the kernel then drops its pages at the next open.
+ *
+ * The kernel marks a directory that it has removed as dead, for as long as anybody holds it or a file in it. The trash may bring the
+ * same inode back meanwhile. Its next *life* then needs another node id, so a removed directory has an entry, too. That entry goes when
+ * the kernel forgets the dead directory, unless the kernel has seen the next life by then.
  */
 #pragma once
 
@@ -13,7 +17,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define CVFS_NODE_SHARDS 16u
+#define CVFS_NODE_SHARDS     16u
+#define CVFS_NODE_LIFE_SHIFT 48 /* inode numbers have no higher bits */
+#define CVFS_NODE_LIFE       (UINT64_MAX << CVFS_NODE_LIFE_SHIFT)
 
 struct curvine_attr;
 
@@ -24,6 +30,7 @@ struct cvfs_nodes {
         pthread_mutex_t lock; /* guards the shard */
         struct cvfs_node **buckets;
         uint32_t bucket_count, count, idle;
+        _Atomic uint32_t removed; /* entries of directories */
     } shards[CVFS_NODE_SHARDS];
 };
 
@@ -37,6 +44,12 @@ void cvfs_nodes_fini(struct cvfs_nodes *n);
  * such ones back first. Errors: -ENOMEM. Any thread, like all below. */
 int cvfs_node_open(struct cvfs_nodes *n, const struct curvine_attr *attr, uint32_t flags, bool *ret_keep);
 void cvfs_node_close(struct cvfs_nodes *n, uint64_t inode, uint32_t flags);
+
+/* The kernel is about to mark this directory as dead. */
+void cvfs_node_removed(struct cvfs_nodes *n, uint64_t inode);
+
+/* The inode with its life. shown: the kernel gets this id in an entry. */
+uint64_t cvfs_node_id(struct cvfs_nodes *n, uint64_t inode, bool shown);
 
 /* The kernel forgot the inode. */
 void cvfs_node_forget(struct cvfs_nodes *n, uint64_t inode);

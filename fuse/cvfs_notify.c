@@ -29,15 +29,15 @@ static void tell_kernel(const struct cvfs *fs, int code, void *what, size_t n, c
         log_debug("the kernel refused a notification: %s", strerror(errno));
 }
 
-static void forget_inode(const struct cvfs *fs, uint64_t inode, int64_t offset)
+static void forget_inode(struct cvfs *fs, uint64_t inode, int64_t offset)
 {
-    struct fuse_notify_inval_inode_out out = {.ino = cvfs_node_of(fs, inode), .off = offset};
+    struct fuse_notify_inval_inode_out out = {.ino = cvfs_node_of(fs, inode, false), .off = offset};
     tell_kernel(fs, FUSE_NOTIFY_INVAL_INODE, &out, sizeof(out), NULL, 0);
 }
 
-static void do_work(const struct cvfs *fs, struct work *w)
+static void do_work(struct cvfs *fs, struct work *w)
 {
-    struct fuse_notify_inval_entry_out out = {.parent = cvfs_node_of(fs, w->inode), .namelen = w->name_bytes};
+    struct fuse_notify_inval_entry_out out = {.parent = cvfs_node_of(fs, w->inode, false), .namelen = w->name_bytes};
     if (w->name_bytes)
         tell_kernel(fs, FUSE_NOTIFY_INVAL_ENTRY, &out, sizeof(out), w->name, w->name_bytes + 1);
     else

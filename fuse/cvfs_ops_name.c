@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Names: look-up, making, linking, renaming, removing. The node of a request is the directory. */
 #include <errno.h>
+#include <stdio.h>
+#include <sys/stat.h>
 
 #include "base/clock.h"
 #include "base/error.h"
@@ -164,6 +166,8 @@ static void gone(struct cvfs_request *r)
 {
     if (r->q.result == 0)
         cvfs_touch(r->fs, r->q.attr.inode);
+    if (r->q.result == 0 && r->q.op == CURVINE_RMDIR)
+        cvfs_node_removed(&r->fs->nodes, r->q.attr.inode);
     cvfs_reply_error(r, r->q.result);
 }
 
@@ -186,6 +190,8 @@ static void renamed(struct cvfs_request *r)
         cvfs_touch(r->fs, r->q.attr.inode);
         cvfs_touch(r->fs, r->q.inode);
         cvfs_touch(r->fs, r->q.inode2);
+        if (S_ISDIR(r->q.attr.mode) && r->q.replaced && !(r->q.flags & RENAME_EXCHANGE))
+            cvfs_node_removed(&r->fs->nodes, r->q.replaced);
     }
     cvfs_reply_error(r, r->q.result);
 }

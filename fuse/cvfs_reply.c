@@ -194,7 +194,7 @@ static void set_valid(uint64_t most_ms, uint32_t lease_ms, uint64_t *seconds, ui
 
 void cvfs_fill_entry(struct cvfs *fs, const struct curvine_attr *attr, uint32_t lease_ms, struct fuse_entry_out *out)
 {
-    *out = (struct fuse_entry_out){.nodeid = cvfs_node_of(fs, attr->inode)};
+    *out = (struct fuse_entry_out){.nodeid = cvfs_node_of(fs, attr->inode, true)};
     set_valid(fs->options->entry_timeout_ms, lease_ms, &out->entry_valid, &out->entry_valid_nsec);
     set_valid(fs->options->attr_timeout_ms, lease_ms, &out->attr_valid, &out->attr_valid_nsec);
     cvfs_fill_attr(fs, attr, &out->attr);

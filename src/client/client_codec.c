@@ -87,7 +87,8 @@ ENCODE(rmdir, .parent = q->inode, .name = in(q->name))
 DECODE_GONE(rmdir)
 ENCODE(rename, .parent = q->inode, .name = in(q->name), .new_parent = q->inode2, .new_name = in(q->value),
        .flags = q->flags, .if_inode = q->if_inode, .if_version = q->if_version)
-DECODE(rename, attr_out(&m.attr, &q->attr); attr_out(&m.parent, &q->parent); attr_out(&m.new_parent, &q->parent2))
+DECODE(rename, attr_out(&m.attr, &q->attr); attr_out(&m.parent, &q->parent); attr_out(&m.new_parent, &q->parent2);
+       q->replaced = m.replaced.inode)
 ENCODE(readlink, .inode = q->inode)
 DECODE(readlink, q->data = out(m.target))
 ENCODE(setxattr, .inode = q->inode, .name = in(q->name), .value = in(q->value), .flags = q->flags)

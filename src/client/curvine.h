@@ -298,7 +298,8 @@ struct curvine_request {
     uint64_t index; /* log index the answer depends on */
 
     void *owned;           /* curvine_run: copies that curvine_request_free() frees */
-    uint64_t reserved[66]; /* the library's. The last 10 are 0, and become new fields */
+    uint64_t reserved[65]; /* the library's. The last 9 are 0, and become new fields */
+    uint64_t replaced;     /* result of RENAME: the inode that had the new name; 0: none */
 
     /* Instead of inode, or of parent and name. Not for WALK and operations on an open file. OPEN and CREATE by path give a regular
      * file or an error. timeout_ms counts for each step. */
