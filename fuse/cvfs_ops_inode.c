@@ -213,6 +213,8 @@ void cvfs_op_removexattr(struct cvfs_request *r)
         return;
     }
     begin(r, CURVINE_REMOVEXATTR);
+    /* The kernel's own removal before a write, perhaps by a descriptor that outlived the permission. For any other it demands CAP_SETFCAP. */
+    r->as_root = strcmp(r->a.p, "security.capability") == 0;
     r->q.name = r->a;
     cvfs_submit(r, answer_error);
 }

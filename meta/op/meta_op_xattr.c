@@ -49,6 +49,17 @@ static int may_xattr(const struct meta_caller *c, const struct meta_inode *i, en
     return may(c, i, write ? MAY_WRITE : MAY_READ);
 }
 
+/*
+ * Before a write, a truncation or a change of owner, the kernel removes a file's capabilities in the name of the caller. Whoever may
+ * do one of these could remove them anyway.
+ */
+static bool drops_capability(const struct run *u, const struct meta_inode *i, struct text name)
+{
+    const struct meta_caller *c = &u->q->caller;
+    return u->q->type == MSG_removexattr && text_equal(name, TEXT("security.capability")) && S_ISREG(i->mode) &&
+           !is_protected(i) && (c->uid == i->uid || may(c, i, MAY_WRITE) == 0);
+}
+
 /* The inode and the attribute, if there is one (-ENODATA). */
 static int see_xattr(struct run *u, uint64_t id, struct text name, bool write, struct meta_inode *i, struct text *value)
 {
@@ -57,7 +68,7 @@ static int see_xattr(struct run *u, uint64_t id, struct text name, bool write, s
     int r = see_target(u, id, i);
     if (r == 0)
         r = space_of(name, &space);
-    if (r == 0)
+    if (r == 0 && !drops_capability(u, i, name))
         r = may_xattr(&u->q->caller, i, space, write);
     if (r < 0)
         return r;
