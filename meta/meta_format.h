@@ -151,7 +151,7 @@ enum inode_flag {
     /* A directory of a UFS: some of its names, or none, are known here. Neither: what is here is all there is. */
     INODE_LISTING_PARTIAL = 32,
     INODE_LISTING_UNKNOWN = 64,
-    INODE_LOCAL_ATTRS = 128, /* modes, owners, links the UFS cannot hold: ours are the truth */
+    INODE_LOCAL_ATTRS = 128, /* modes, owners, times, links the UFS cannot hold: ours are the truth */
     INODE_COUNTED = 256,     /* written since level 3: `allocated` is what its extent rows hold */
     INODE_ACL = 512,         /* these two only in rec_attr.flags: the row has the lists themselves */
     INODE_DEFAULT_ACL = 1024,

@@ -250,7 +250,7 @@ int op_setattr(struct run *u)
         if (v & SETATTR_FLAGS)
             i.flags = (i.flags & ~PROTECTIONS) | msg->flags;
         set_times(u, msg, &i);
-        if (v & (SETATTR_UID | SETATTR_GID | SETATTR_MODE | SETATTR_FLAGS) && i.attachment)
+        if (v & (SETATTR_UID | SETATTR_GID | SETATTR_MODE | SETATTR_FLAGS | SETATTR_MTIME) && i.attachment)
             i.flags |= INODE_LOCAL_ATTRS;
         if (v & (SETATTR_UID | SETATTR_GID | SETATTR_MODE | SETATTR_MTIME))
             writeback_attributes(u, &i, changes_of(v, &i, old_mode));
