@@ -370,6 +370,8 @@ int see_old_name(struct run *u, const struct meta_inode *parent, struct text nam
 /* Before names of a directory are shown: -CV_NOT_LISTED it may have others than are here. first: it is a new listing, not the
  * next page of one. */
 int see_listed(struct run *u, const struct meta_inode *dir, bool first);
+/* Its times are to be shown. Those of a directory follow its names, so one that was listed is listed again, if one request does it. */
+int see_dated(struct run *u, const struct meta_inode *i);
 /* 0 once the whole directory has been asked for, -CV_NOT_LISTED before. -ENODATA: it has no under file system; -ENOENT: it has no place
  * there, or, with known_only, was never listed. */
 int see_compared(struct run *u, const struct meta_inode *dir, bool known_only);

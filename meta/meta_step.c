@@ -153,6 +153,12 @@ int see_listed(struct run *u, const struct meta_inode *dir, bool first)
     return r == -ENOENT ? 0 : r;
 }
 
+int see_dated(struct run *u, const struct meta_inode *i)
+{
+    bool is_cheap = S_ISDIR(i->mode) && i->entries < META_IMPORT_NAMES && is_listed(u, i);
+    return is_cheap && is_cached(u, i->attachment) ? see_listed(u, i, true) : 0;
+}
+
 int see_compared(struct run *u, const struct meta_inode *dir, bool known_only)
 {
     if (!dir->nlink || !has_ufs(u, dir->attachment))

@@ -333,6 +333,12 @@ static void import_tell(const struct import *m)
             meta_changes_add(w->changes, says[m->actions[k]], w->names[k].directory, w->names[k].name);
 }
 
+/* Programs that remember a listing read the directory again only when its time has changed. */
+static void date_directory(struct import *m)
+{
+    m->dir.mtime_ns = m->dir.ctime_ns = (int64_t)m->u->now_ns;
+}
+
 int inner_import(struct run *u)
 {
     struct meta_import *w = u->q->import;
@@ -380,6 +386,8 @@ int inner_import(struct run *u)
         return r;
     import_tell(&m);
     import_put(&m);
+    if (w->replaced || w->removed || (w->created && !(m.dir.flags & unlisted)))
+        date_directory(&m);
     m.dir.flags = flags;
     m.dir.change += m.made > 0;
     put_inode(u, &m.dir);
@@ -482,6 +490,7 @@ int inner_sweep(struct run *u)
         import_drop(&m, key_of(names[k], lengths[k]), m.children[k]);
     w->removed = m.made;
     m.dir.change++;
+    date_directory(&m);
     put_inode(u, &m.dir);
     put_op(u, REDO_sweep, m.dir.id, m.made, 0);
     sweep_note(u);

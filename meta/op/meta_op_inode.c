@@ -11,10 +11,12 @@ int op_getattr(struct run *u)
     struct msg_getattr_answer *a = &u->q->answer.getattr;
     struct meta_inode i;
     int r = see_target(u, u->q->message.getattr.inode, &i);
+    if (r == 0)
+        r = see_dated(u, &i);
     if (r < 0)
         return r;
     attr_fill(u, &a->attr, &i);
-    a->lease_ms = u->m->options.lease_ms;
+    a->lease_ms = lease_ms(u);
     return 0;
 }
 

@@ -15,6 +15,8 @@ int op_lookup(struct run *u)
     if (r < 0)
         return r;
     r = see_old_name(u, &dir, msg->name, &i);
+    if (r == 0)
+        r = see_dated(u, &i);
     if (r == 0 || r == -ENOENT)
         lease_cover(u, &dir);
     a->parent = msg->parent;
