@@ -226,6 +226,7 @@ static int removing(struct run *u, uint64_t parent, struct text name, bool is_di
         return r;
     directory_changed(u, &dir, -1, -is_dir);
     put_name(u, dir.id, name, 0, 0);
+    writeback_emptied(u, &dir);
     put_inode(u, &dir);
     writeback_left(u, &i, TEXT(""));
     int left = trash_drop_link(u, &i, dir.id, name);

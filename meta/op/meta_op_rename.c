@@ -185,6 +185,7 @@ static int rename_put(struct rename *n)
         directory_changed(u, &n->parent, -1, -is_dir);
         directory_changed(u, n->new_parent, n->has_other ? 0 : 1, is_dir - other_dir);
         put_name(u, n->parent.id, msg->name, 0, 0);
+        writeback_emptied(u, &n->parent);
         if (n->has_other)
             left = drop_replaced(n);
     }

@@ -13,9 +13,9 @@
 #include "meta/meta_core.h"
 #include "wire/writeback_flags.h"
 
-/* What put_reserve() adds for the calls below: two inodes with five rows each, and the tally. */
-#define WRITEBACK_HOOK_ROWS  11u
-#define WRITEBACK_HOOK_BYTES 2688u
+/* What put_reserve() adds for the calls below: two inodes with five rows each, their directory with two, and the tally. */
+#define WRITEBACK_HOOK_ROWS  13u
+#define WRITEBACK_HOOK_BYTES 2816u
 
 /* Does the attachment write back? */
 bool writeback_is_on(const struct run *u, uint32_t attachment);
@@ -26,6 +26,7 @@ void writeback_made(struct run *u, struct meta_inode *i, struct text name);
 void writeback_written(struct run *u, struct meta_inode *i);             /* with its new size */
 void writeback_failed(struct run *u, struct meta_inode *i, bool failed); /* after that: is a failed write not mended? */
 void writeback_attributes(struct run *u, struct meta_inode *i, uint32_t changed); /* enum writeback_change */
+void writeback_emptied(struct run *u, struct meta_inode *dir); /* a name has left it, perhaps the last */
 /* It loses its name, and gets new_name unless that is empty. See first; key must stay until the inode is put. */
 int writeback_see_leaving(struct run *u, struct meta_inode *i, char key[META_ORIGIN_KEY_MAX]);
 void writeback_left(struct run *u, struct meta_inode *i, struct text new_name);

@@ -84,6 +84,14 @@ void writeback_attributes(struct run *u, struct meta_inode *i, uint32_t changed)
         writeback_mark(u, i, MARK_ATTRIBUTES | MARK_CHANGES | changed << MARK_CHANGES_SHIFT);
 }
 
+/* A directory that is queued gets its marker object anyway. One that was queued before has it, and records its whole key since. */
+void writeback_emptied(struct run *u, struct meta_inode *dir)
+{
+    bool as_listed = dir->ufs_at.n && dir->ufs_at.p[0] != '/';
+    if (!dir->entries && as_listed && !dir->writeback_due_ns && writeback_has_place(u, dir))
+        writeback_mark(u, dir, MARK_EMPTIED);
+}
+
 void writeback_displace(struct run *u, struct meta_inode *i, uint64_t moved_ns)
 {
     const struct meta_inode before = *i;

@@ -62,6 +62,7 @@ enum writeback_mark {
     MARK_TWIN = 4096,    /* its spare equals its object, unless a failed delete has taken effect */
     MARK_DOUBTED = 8192, /* an intent was withdrawn: the store is to be listed again */
     /* In all modes. */
+    MARK_EMPTIED = 16384, /* a directory that a bucket may show only because of keys that go now */
     MARK_CHANGES = 1 << 17,      /* the next bits are valid */
     MARK_CHANGE_BITS = 63 << 18, /* enum writeback_change: all that was set since the inode was queued */
 };

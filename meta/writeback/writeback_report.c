@@ -46,7 +46,7 @@ static void object_written(struct writeback_item *t, struct rec_writeback_object
         i->writeback_flags |= i->writeback_flags & MARK_SAME && t->at.key.n ? MARK_TWIN : 0;
     }
     writeback_item_set_object(t, object);
-    i->writeback_flags &= ~(uint32_t)MARK_OVERWRITE;
+    i->writeback_flags &= ~(uint32_t)(MARK_OVERWRITE | MARK_EMPTIED);
     if (t->row.step != WRITEBACK_UPLOAD)
         return;
     t->row.saved_stamp = WRITEBACK_MUTANT(clean_too_soon) ? writeback_stamp(i) : t->row.stamp;

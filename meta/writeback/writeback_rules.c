@@ -200,7 +200,7 @@ static int decide_named(struct writeback_item *t, struct writeback_plan *p)
 {
     const struct meta_inode *i = &t->inode;
     bool placed = text_equal(t->at.key, t->wanted), unsaved = writeback_is_unsaved(t);
-    if (placed && !unsaved && !(i->writeback_flags & MARK_ATTRIBUTES))
+    if (placed && !unsaved && !(i->writeback_flags & (MARK_ATTRIBUTES | MARK_EMPTIED)))
         return act(p, i->flags & INODE_DIRTY && may_be_written(t) ? ACTION_SAVED : ACTION_FINISH);
     bool awaited = t->row.intent || (writeback_goes_first(t->u, i->attachment) && t->at.key.n && !placed);
     bool full = unsaved && i->writeback_flags & MARK_FULL && writeback_has_writers(t->u, i);

@@ -94,6 +94,8 @@ static void step_begin(struct take *k)
         i->writeback_flags |= MARK_CHANGES;
     bool same =
         writeback_goes_first(k->u, i->attachment) && !k->plan.unsaved && !(i->writeback_flags & MARK_ATTRIBUTES);
+    if (i->writeback_flags & MARK_ATTRIBUTES || !text_equal(t->row.key, t->at.key))
+        i->writeback_flags &= ~(uint32_t)MARK_EMPTIED; /* this step has more to write */
     if (k->plan.step != WRITEBACK_DELETE)
         i->writeback_flags = (i->writeback_flags & ~(uint32_t)(MARK_ATTRIBUTES | MARK_SAME)) | (same ? MARK_SAME : 0);
     if (k->plan.step == WRITEBACK_UPLOAD)
@@ -121,7 +123,8 @@ static int step_describe(struct take *k)
     task.expect = writeback_item_object_at(t, task.key);
     if (!task.expect.key.n && overwrites_partner(t))
         task.expect = writeback_item_object_at(&k->partner, task.key);
-    if (task.step != WRITEBACK_DELETE && t->inode.writeback_flags & MARK_TWIN && t->inode.writeback_flags & MARK_SAME)
+    bool has_twin = t->inode.writeback_flags & MARK_TWIN && t->inode.writeback_flags & MARK_SAME;
+    if (task.step != WRITEBACK_DELETE && (has_twin || t->inode.writeback_flags & MARK_EMPTIED))
         task.flags |= WRITEBACK_IF_MISSING;
     return writeback_task_append(t, &task, &k->u->q->data);
 }

@@ -361,6 +361,17 @@ static void marker_seen(struct ufs_op *op)
         proceed(t);
 }
 
+static void directory_seen(struct ufs_op *op)
+{
+    struct task *t = task_op_ended(op);
+    if (op->result == 0)
+        task_end(t, WRITEBACK_DONE);
+    else if (op->result != -ENOENT && !is_impossible(op->result))
+        task_fail(t, op->result, op->message);
+    else
+        proceed(t);
+}
+
 static bool is_utf8(const char *s)
 {
     for (size_t n; *s && (n = utf8_length((const unsigned char *)s));)
@@ -378,6 +389,8 @@ static void begin(struct task *t, struct ufs *u)
                (is_renamed(t) || !(t->what.flags & WRITEBACK_OVERWRITE));
     t->part_bytes = ufs_upload_part_bytes(u, t->what.size);
     t->may_have_strays = !bad && t->what.flags & WRITEBACK_AGAIN && t->what.size > t->part_bytes;
+    if (!bad && directory && t->what.flags & WRITEBACK_IF_MISSING) /* with its '/', the key is the marker itself */
+        return ufs_stat(u, &t->op, text_of(t->key), directory_seen);
     if (!bad && directory && bucket)
         return ufs_list(u, &t->op, text_of(t->key), TEXT(""), 1, false, marker_listed, marker_seen);
     if (!bad && !directory && !deletes &&
