@@ -129,6 +129,8 @@ const char *sync_hint(uint32_t error)
     case CV_WRITE_FAILED:
         return "write the file again or remove it; upload it as it is: cv sync retry --overwrite PATH";
     case ENOSPC: return "make room in the store, then cv sync retry";
+    case EISDIR:
+    case ENOTDIR: return "the store has a directory in place of a file, or the reverse: rename one of them";
     case EILSEQ:
     case EINVAL:
     case ENAMETOOLONG: return "rename the file";

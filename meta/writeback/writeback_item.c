@@ -73,6 +73,7 @@ static int see_path(struct writeback_item *t)
         if (r < 0)
             return r == -ENOENT ? -CV_BAD_FORMAT : r;
         t->below_intent = above.intent;
+        t->below_queued |= n.writeback_due_ns != 0;
     }
     t->path = (struct text){t->path_bytes + at, end - at};
     return 0;
@@ -102,7 +103,7 @@ static int see_item(struct writeback_item *t, struct run *u, uint64_t inode, boo
     t->u = u;
     t->wanted = t->path = (struct text){0};
     t->row = (struct meta_writeback_row){0};
-    t->below_intent = false;
+    t->below_intent = t->below_queued = false;
     t->at = (struct rec_writeback_object){0};
     int r = see_inode(u, inode, &t->inode);
     if (r < 0)

@@ -7,6 +7,7 @@
  *      writeback_spread.c   renamed directories         writeback_content.c what a task reads; written blocks become clean
  *      writeback_intent.c   begins and ends intents     writeback_tree.c    looks below a directory with an intent
  *      writeback_rules.c    which step is next
+ *      writeback_clash.c    files and directories in each other's way
  *      writeback_hooks.c    writeback.h                 writeback_fsck.c    what cv fsck asks
  *      writeback_item.c     a queued inode with its keys
  *      writeback_lanes.c    rows
@@ -63,6 +64,7 @@ enum writeback_mark {
     MARK_DOUBTED = 8192, /* an intent was withdrawn: the store is to be listed again */
     /* In all modes. */
     MARK_EMPTIED = 16384, /* a directory that a bucket may show only because of keys that go now */
+    MARK_CLASHES = 32768, /* its key has to go before a directory can become a file, or the reverse */
     MARK_CHANGES = 1 << 17,      /* the next bits are valid */
     MARK_CHANGE_BITS = 63 << 18, /* enum writeback_change: all that was set since the inode was queued */
 };
@@ -85,6 +87,7 @@ struct writeback_item {
     struct text path;   /* the key that its path stands for; empty: it has no name, or the path is too long */
     struct text wanted; /* path, or the new_key of its intent */
     bool below_intent;  /* a directory above it has one */
+    bool below_queued;  /* a directory above it may not be in the store yet */
     uint8_t row_bytes[META_WRITEBACK_MAX];
     char at_bytes[META_ORIGIN_KEY_MAX], path_bytes[META_UFS_AT_MAX], new_at[META_UFS_AT_MAX], staging[64];
 };
@@ -220,6 +223,8 @@ struct writeback_plan {
     uint64_t due_ns;
     struct meta_inode holder; /* claims the wanted key; id 0: nobody */
     bool inherit;             /* the holder's object becomes our spare. Otherwise the holder is asked to make way */
+    bool clashes;             /* with the holder, or with its own object: see writeback_clash.c */
+    bool steps_aside;         /* it makes way unasked while it waits */
 };
 /* Changes nothing. */
 int writeback_decide(struct writeback_item *t, struct writeback_plan *ret);
@@ -227,6 +232,12 @@ int writeback_decide(struct writeback_item *t, struct writeback_plan *ret);
 bool writeback_may_stage(struct writeback_item *t);
 /* Has the store done all that its intent asks for? This does not look below a directory. */
 bool writeback_intent_is_met(struct writeback_item *t);
+
+/* --- writeback_clash.c: each returns 1 and fills the plan if the item has to wait, or 0 --- */
+/* Is the wanted key a directory's, if the item is a file? Is it, or a key above it, a file's, if a directory is needed there? */
+int writeback_clash_see(struct writeback_item *t, struct writeback_plan *p);
+/* Does another inode still have an object below this key of a directory? It looks at a bounded number of inodes. */
+int writeback_clash_see_below(const struct writeback_item *t, struct text key, struct writeback_plan *p);
 
 /* --- writeback_intent.c: each puts the item --- */
 void writeback_intent_begin(struct writeback_item *t);  /* the row has it */

@@ -30,7 +30,7 @@ static void spare_gone(struct writeback_item *t)
 {
     writeback_unclaim(t->u, &t->inode, t->row.spare_key);
     writeback_item_set_spare(t, (struct rec_writeback_object){0});
-    t->inode.writeback_flags &= ~(uint32_t)MARK_IN_THE_WAY;
+    t->inode.writeback_flags &= ~(uint32_t)(MARK_IN_THE_WAY | MARK_CLASHES);
 }
 
 /*

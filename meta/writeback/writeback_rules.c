@@ -5,6 +5,7 @@
  *      1. A step ends, and its outcome is committed, before the inode's next one begins. An unknown outcome is looked up.
  *      2. Only a spare is deleted. An object becomes a spare when its content is elsewhere, or when nobody can read it any more.
  *      3. A step writes only a key that the inode owns or that nobody claims. Inodes that wait for each other use a staging key.
+ *         A file and a directory of one name also wait for each other (writeback_clash.c).
  *      4. After a worker has gone silent, nothing happens to the inode's keys until the attachment's `fence` is over.
  *      5. A rename or removal waits for large uploads of older content. So a checkpoint arrives before its name does, and before
  *         the previous checkpoint is deleted.
@@ -111,7 +112,7 @@ static int is_taken(const struct writeback_item *t, struct writeback_plan *p)
 /* It cannot go where it belongs yet. If it is in another inode's way, it steps aside. */
 static int wait_or_make_way(struct writeback_item *t, struct writeback_plan *p, enum writeback_action waiting)
 {
-    bool asked = t->inode.writeback_flags & MARK_IN_THE_WAY && !S_ISDIR(t->inode.mode);
+    bool asked = (t->inode.writeback_flags & MARK_IN_THE_WAY || p->steps_aside) && !S_ISDIR(t->inode.mode);
     if (!asked || !t->at.key.n || text_equal(t->at.key, t->wanted) || is_staged(t) || t->row.spare_key.n)
         return act(p, waiting);
     return begin(p, S_ISLNK(t->inode.mode) ? WRITEBACK_UPLOAD : WRITEBACK_COPY, writeback_item_staging(t));
@@ -129,14 +130,16 @@ static int is_emptying(const struct writeback_item *t, struct text key)
     return !(first.writeback_flags & MARK_BLOCKED);
 }
 
-/* A directory's old key goes after the files below it. */
+/* A directory's old key goes after the files below it. A closer look is needed if a file waits for it, or if it was not empty. */
 static int delete_spare(const struct writeback_item *t, struct writeback_plan *p, struct text key)
 {
     const struct meta_inode *i = &t->inode;
-    int r = S_ISDIR(i->mode) && !(i->writeback_flags & MARK_IN_THE_WAY) &&
-            t->u->now_ns < i->writeback_moved_ns + EMPTYING_NS;
-    if (r)
-        r = is_emptying(t, key);
+    if (!S_ISDIR(i->mode) || i->writeback_flags & MARK_IN_THE_WAY)
+        return begin(p, WRITEBACK_DELETE, key);
+    bool clashes = i->writeback_flags & MARK_CLASHES;
+    int r = !clashes && t->u->now_ns < i->writeback_moved_ns + EMPTYING_NS ? is_emptying(t, key) : 0;
+    if (r == 0 && (clashes || t->row.attempts))
+        r = writeback_clash_see_below(t, key, p);
     return r < 0 ? r : r ? act(p, ACTION_WAIT) : begin(p, WRITEBACK_DELETE, key);
 }
 
@@ -145,7 +148,8 @@ static int has_heir(const struct writeback_item *t)
 {
     struct meta_inode parent, heir;
     struct meta_dentry d;
-    int r = S_ISDIR(t->inode.mode) ? -ENOENT : see_inode(t->u, t->inode.parent, &parent);
+    bool goes = S_ISDIR(t->inode.mode) || t->inode.writeback_flags & MARK_CLASHES;
+    int r = goes ? -ENOENT : see_inode(t->u, t->inode.parent, &parent);
     if (r == 0)
         r = see_name(t->u, parent.id, t->inode.writeback_name, &d);
     if (r == 0)
@@ -220,6 +224,8 @@ static int decide_named(struct writeback_item *t, struct writeback_plan *p)
     int r = large || placed ? 0 : is_gated(t, p);
     if (r == 0 && !owns)
         r = is_taken(t, p);
+    if (r == 0 && !owns && !p->inherit)
+        r = writeback_clash_see(t, p);
     if (r != 0)
         return r < 0 ? r : wait_or_make_way(t, p, ACTION_WAIT);
     p->unsaved = unsaved;

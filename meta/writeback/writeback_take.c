@@ -63,7 +63,9 @@ static void put_holder(struct take *k)
     struct meta_inode *h = &k->plan.holder;
     if (!h->id)
         return;
-    writeback_mark(k->u, h, k->plan.inherit ? 0 : MARK_IN_THE_WAY);
+    /* A directory that is in the way of another one may stay in the store. One that clashes may not. */
+    uint32_t marks = !k->plan.clashes ? MARK_IN_THE_WAY : S_ISDIR(h->mode) ? MARK_CLASHES : MARK_CLASHES | MARK_IN_THE_WAY;
+    writeback_mark(k->u, h, k->plan.inherit ? 0 : marks);
     if (k->plan.inherit)
         writeback_forget_object(h);
     put_inode_unseen(k->u, h);
@@ -223,7 +225,11 @@ static void postpone(struct take *k)
         writeback_item_forget_errors(t);
         return writeback_item_hurry(t);
     case ACTION_KEEP: return writeback_item_put(t, 0, true);
-    default: put_holder(k); return writeback_item_put(t, k->plan.due_ns, false);
+    default:
+        if (k->plan.steps_aside) /* it has left its old key, so no directory has to wait for it */
+            t->inode.writeback_moved_ns = 0;
+        put_holder(k);
+        return writeback_item_put(t, k->plan.due_ns, false);
     }
 }
 
