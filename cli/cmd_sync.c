@@ -52,10 +52,13 @@ static const char *const says[STORE_CHANGES] = {
 /* Under the lock. A store that does not answer for one directory does not for the next. */
 static void say_failed(struct sync *s, const struct task *t, int r)
 {
-    if (s->status != CLI_OK && r == -CV_UFS_FAILED)
+    if (s->status != CLI_OK && (r == -CV_UFS_FAILED || r == -EOPNOTSUPP))
         return;
     if (r == -ENODATA)
         s->status = cli_fail(s->cli, r, "cv mount", "no bucket or directory is attached at ':%s'", t->path);
+    else if (r == -EOPNOTSUPP)
+        s->status = cli_fail(s->cli, r, "attach the bucket at another path",
+                             "compare ':%s', an attachment of mode fs that does not write back", t->path);
     else
         s->status = cli_fail(s->cli, r, r == -CV_UFS_FAILED ? "cv mount" : NULL, "compare ':%s'", t->path);
     s->unanswered |= r == -CV_UFS_FAILED;
@@ -67,8 +70,10 @@ static void add_changes(struct sync *s, const struct task *t, const struct msg_c
     char path[2 * PATH_SIZE];
     rec_for_each (store_change, c, &a->changes) {
         snprintf(path, sizeof(path), ":%s%s" TEXT_FMT "%s", t->path, t->path[1] ? "/" : "", TEXT_ARG(c.name),
-                 c.directory ? "/" : "");
-        out_text(s->out, c.what < STORE_CHANGES ? says[c.what] : NULL);
+                 c.directory && c.name.n ? "/" : "");
+        out_text(s->out, !c.name.n && c.what == STORE_UNSAVED ? "unsaved here: not compared"
+                         : c.what < STORE_CHANGES             ? says[c.what]
+                                                              : NULL);
         out_text(s->out, path);
     }
     s->directories++;

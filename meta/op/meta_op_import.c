@@ -10,10 +10,10 @@
  *      here, gone there (meta_sweep)        removed, if it came from there and was not changed here
  *
  * In an attachment of mode fs names are only added, and only until the directory is known wholly. What was removed here stays
- * there for a while, and what was lost there must not be lost here.
+ * there for a while, and what was lost there must not be lost here. Only cv diff and cv sync treat it like any other, if it writes back.
  *
  * A directory that is replaced or removed goes with everything below it, unless something in its attachment was ever written
- * here. Then it stays, since looking through everything below it has no bound.
+ * here. Then it stays, since looking through everything below it has no bound. cv sync takes it if nothing at all is unsaved.
  */
 #include <dirent.h>
 
@@ -32,7 +32,7 @@ struct import {
     struct meta_inode dir;
     bool written; /* the attachment was ever written to */
     const struct attachment_owner *owner;
-    bool truth; /* its mode is fs: once a directory is known, what is here counts */
+    bool truth; /* its mode is fs: once a directory is known, what is here counts, unless a user compares */
     uint64_t bytes;
     uint32_t made; /* names to be made */
     uint32_t unsaved, skipped, xattrs;
@@ -70,7 +70,8 @@ static bool may_go(const struct import *m, const struct meta_inode *i)
 {
     if (!i->ufs_at.n || i->flags & INODE_DIRTY || m->truth || !writeback_is_settled(m->u, i, m->what->asked_ns))
         return false;
-    return !S_ISDIR(i->mode) || !i->entries || !m->written;
+    return !S_ISDIR(i->mode) || !i->entries || !m->written ||
+           (m->what->changes && writeback_is_idle(m->u, i->attachment, m->what->asked_ns));
 }
 
 static int import_see_dir(struct import *m, uint64_t id)
@@ -79,7 +80,7 @@ static int import_see_dir(struct import *m, uint64_t id)
     if (r < 0)
         return r;
     const struct registry_row *k = registry_find(&m->u->m->attachments, m->dir.attachment);
-    m->truth = writes_back(m->u, m->dir.attachment);
+    m->truth = writes_back(m->u, m->dir.attachment) && !(m->what->changes && writeback_is_on(m->u, m->dir.attachment));
     if (m->dir.nlink == 0 || !has_ufs(m->u, m->dir.attachment))
         return -ESTALE;
     m->written = k->attachment.written;
@@ -170,7 +171,8 @@ static int import_see(struct import *m)
         return r;
     for (uint32_t k = 0; k < m->what->count; k++) {
         r = m->children[k] ? import_judge(m, k) : 0;
-        if (m->actions[k] == CREATE && (r = writeback_hides(m->u, &m->dir, &m->what->names[k], m->what->asked_ns)) > 0)
+        bool is_news = r == 0 && (m->actions[k] == CREATE || (m->actions[k] == KEEP && m->what->changes));
+        if (is_news && (r = writeback_hides(m->u, &m->dir, &m->what->names[k], m->what->asked_ns)) > 0)
             m->actions[k] = LEAVE;
         if (r == -CV_NOT_PREPARED)
             missing = r;
@@ -333,6 +335,15 @@ static void import_tell(const struct import *m)
             meta_changes_add(w->changes, says[m->actions[k]], w->names[k].directory, w->names[k].name);
 }
 
+/* Equal counts prove nothing while the listing may have names that write-back is about to delete. */
+static bool needs_sweep(const struct import *m)
+{
+    const struct meta_import *w = m->what;
+    bool may_hide = !m->truth && writeback_is_on(m->u, m->dir.attachment) &&
+                    (w->changes || writeback_has_pending(m->u, m->dir.attachment));
+    return w->complete && (m->dir.entries != w->total || may_hide);
+}
+
 /* Programs that remember a listing read the directory again only when its time has changed. */
 static void date_directory(struct import *m)
 {
@@ -353,6 +364,8 @@ int inner_import(struct run *u)
     w->more_here = false;
     if (r == 0 && (late || ((m.truth || !writeback_is_settled(u, &m.dir, w->asked_ns)) && !(m.dir.flags & unlisted)))) {
         w->unsaved = w->count;
+        if (w->changes && w->complete && !late && !u->dry && writes_back(u, m.dir.attachment))
+            meta_changes_add(w->changes, STORE_UNSAVED, true, TEXT("")); /* the directory itself: it was not compared */
         return 0;
     }
     if (r == 0)
@@ -372,7 +385,7 @@ int inner_import(struct run *u)
         return 0;
     }
     if (!m.made && flags == m.dir.flags) {
-        w->more_here = w->complete && m.dir.entries != w->total;
+        w->more_here = needs_sweep(&m);
         import_note(&m);
         import_tell(&m);
         return 0;
@@ -392,7 +405,7 @@ int inner_import(struct run *u)
     m.dir.change += m.made > 0;
     put_inode(u, &m.dir);
     put_op(u, REDO_import, m.dir.id, w->created, w->replaced);
-    w->more_here = w->complete && m.dir.entries != w->total;
+    w->more_here = needs_sweep(&m);
     import_note(&m);
     return 0;
 }

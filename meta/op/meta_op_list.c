@@ -7,6 +7,7 @@
 #include "meta/meta_changes.h"
 #include "meta/op/meta_op.h"
 #include "meta/meta_own.h"
+#include "meta/writeback/writeback.h"
 #include "wire/frame.h"
 #include "wire/meta_flags.h"
 
@@ -151,6 +152,8 @@ int op_compare(struct run *u)
     int r = see_directory(u, msg->inode, &dir);
     if (r == 0)
         r = may(&u->q->caller, &dir, MAY_READ);
+    if (r == 0 && writes_back(u, dir.attachment) && !writeback_is_on(u, dir.attachment))
+        r = -EOPNOTSUPP; /* of the first release: nothing tells its own changes from those of others */
     if (r == 0)
         r = see_compared(u, &dir, msg->flags & COMPARE_KNOWN);
     *a = (struct msg_compare_answer){.listed = r != -ENOENT};

@@ -64,5 +64,7 @@ bool writeback_has_pending(const struct run *u, uint32_t attachment);
 /* Listings of the store, asked for at asked_ns, may be behind us. May such a listing replace or remove this inode, or change the names
  * of this directory? */
 bool writeback_is_settled(const struct run *u, const struct meta_inode *i, uint64_t asked_ns);
+/* Has the store had all of the attachment since then? */
+bool writeback_is_idle(const struct run *u, uint32_t attachment, uint64_t asked_ns);
 /* Does it show a name that is write-back's own work, such as one that was removed here? 1 or 0. */
 int writeback_hides(struct run *u, const struct meta_inode *dir, const struct meta_import_name *n, uint64_t asked_ns);

@@ -306,6 +306,12 @@ bool writeback_is_settled(const struct run *u, const struct meta_inode *i, uint6
     return !i->writeback_due_ns && *writeback_changed_at(u, writeback_object_of(i).key) <= asked_ns;
 }
 
+bool writeback_is_idle(const struct run *u, uint32_t attachment, uint64_t asked_ns)
+{
+    return writeback_is_on(u, attachment) && !writeback_tally(u, attachment).queued &&
+           u->m->writeback_heard_ns <= asked_ns;
+}
+
 /* A bucket shows a directory as long as any key lies below it. Is one of ours there, or was it when the listing began? 1 or 0. */
 static int has_ours_below(struct run *u, uint32_t attachment, struct text key, uint64_t asked_ns)
 {
@@ -322,9 +328,8 @@ int writeback_hides(struct run *u, const struct meta_inode *dir, const struct me
     const struct text staging = TEXT(WRITEBACK_STAGING), name = n->key.n ? n->key : n->name;
     struct text prefix;
     uint64_t holder;
-    if (!writeback_is_on(u, dir->attachment) || !is_cached(u, dir->attachment) ||
-        !registry_find(&u->m->attachments, dir->attachment)->attachment.written)
-        return 0; /* mode fs lists a directory once, before it changes anything there */
+    if (!writeback_is_on(u, dir->attachment) || !registry_find(&u->m->attachments, dir->attachment)->attachment.written)
+        return 0;
     int r = origin_key(u, dir, prefix_bytes, &prefix);
     if (r < 0)
         return r == -ENODATA || r == -ENAMETOOLONG ? 1 : r;
