@@ -135,7 +135,8 @@ struct meta {
     uint64_t writeback_heard_ns,
         writeback_changed_ns[WRITEBACK_CHANGED_SLOTS]; /* the last report; see writeback_changed_at() */
     struct record_set records[RECORD_KINDS_MAX];
-    struct fresh listed, looked;                /* directories that were listed whole; names that were seen there */
+    struct fresh listed, looked; /* directories that were listed whole; names that were seen there */
+    struct fresh markers;        /* how far in the queue a marker has found no older file: see writeback_order.c */
     uint32_t attachment_next, attachment_limit; /* the next attachment's id; as it is committed */
 
     bool leading, purge_allowed;

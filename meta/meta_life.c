@@ -5,6 +5,8 @@
 #include "base/bound.h"
 #include "base/log.h"
 
+#define MARKER_SLOTS 4096u
+
 #define OVERLAY_BUCKETS (1u << 14)
 
 static struct meta_options options_of(const struct meta_options *o)
@@ -133,6 +135,8 @@ int meta_new(const struct meta_options *o, const struct meta_base *base, struct 
     if (r == 0)
         r = fresh_init(&m->looked, m->options.fresh_slots);
     if (r == 0)
+        r = fresh_init(&m->markers, MARKER_SLOTS);
+    if (r == 0)
         r = load(m, base);
     if (r == 0 && !(m->delta = delta_new(m->state.applied)))
         r = -ENOMEM;
@@ -161,6 +165,7 @@ struct meta *meta_free(struct meta *m)
     records_fini(m);
     fresh_fini(&m->listed);
     fresh_fini(&m->looked);
+    fresh_fini(&m->markers);
     tree_fini(&m->tree);
     free(m);
     return NULL;

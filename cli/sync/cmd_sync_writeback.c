@@ -7,7 +7,9 @@
 #include "base/error.h"
 #include "cli/sync/sync.h"
 
-#define PARSED (-1)
+#define PARSED         (-1)
+#define WAITS_SHOWN    5u
+#define WAITS_SEARCHED 20000u /* with more pending, a look at each would slow the status down */
 
 /* At most one path, and one option without a value (flag NULL: none). Returns PARSED or a status. */
 static int parse(struct cli *cli, int argc, char **argv, const char *flag, bool *ret_flag)
@@ -84,6 +86,7 @@ static int add_file(void *arg, const struct sync_object *x)
     out_number(o, x->entry.done_bytes);
     out_number(o, x->entry.since_ns);
     out_id(o, x->entry.worker);
+    out_text(o, x->awaited);
     return out_error(o);
 }
 
@@ -97,14 +100,38 @@ static int print_files(struct sync_view *v)
         {"done_bytes", OUT_SIZE},
         {"since", OUT_TIME},
         {"worker", OUT_TEXT, .wide = true},
+        {"waits_for", OUT_TEXT},
     };
     struct out *o = cli_flow(v->cli, columns, array_size(columns));
     return print_objects(v, o, add_file, o);
 }
 
+struct waits {
+    struct cli *cli;
+    uint64_t count;
+};
+
+static int say_wait(void *arg, const struct sync_object *x)
+{
+    struct waits *w = arg;
+    if (x->awaited && w->count++ < WAITS_SHOWN)
+        cli_say(w->cli, "%s waits for %s\n", x->path, x->awaited);
+    return 0;
+}
+
+static void say_waits(struct sync_view *v, uint64_t pending)
+{
+    struct waits w = {v->cli};
+    if (pending > WAITS_SEARCHED || sync_view_each(v, say_wait, &w) < 0)
+        cli_say(v->cli, "to see which files wait for others: cv sync status --files\n");
+    else if (w.count > WAITS_SHOWN)
+        cli_say(v->cli, "%" PRIu64 " more wait for others: cv sync status --files\n", w.count - WAITS_SHOWN);
+}
+
 int cmd_sync_status(struct cli *cli, int argc, char **argv)
 {
-    struct sync_view v cleanup(sync_view_fini) = {0};
+    struct sync_view v cleanup(sync_view_fini) = {.reasons = true};
+    uint64_t pending = 0;
     bool files = false, blocked = false, restored = false, people;
     int status = parse(cli, argc, argv, "files", &files);
     if (status != PARSED || (status = sync_view_open(&v, cli, argv[optind])) != CLI_OK)
@@ -112,9 +139,12 @@ int cmd_sync_status(struct cli *cli, int argc, char **argv)
     status = files ? print_files(&v) : print_attachments(&v);
     people = cli->form < OUT_AS_JSON;
     rec_for_each (writeback_attachment, m, &v.attachments) {
+        pending += m.pending;
         blocked |= m.blocked > 0;
         restored |= m.paused == WRITEBACK_RESTORED;
     }
+    if (people && !files && status == CLI_OK)
+        say_waits(&v, pending);
     if (people && !v.attachments.count)
         cli_say(cli, "no attachment writes back\n  try: cv mount --mode fs s3://BUCKET :/PATH\n");
     if (people && restored)

@@ -14,6 +14,7 @@ struct sync_view {
     struct buf list;
     struct wire_list attachments; /* rec_writeback_attachment: those that path touches */
     uint64_t now_ns;              /* the leader's */
+    bool reasons;                 /* also ask what each object waits for */
 };
 void sync_view_fini(struct sync_view *v);
 
@@ -24,8 +25,9 @@ int sync_view_renew(struct sync_view *v);
 struct sync_object {
     const struct rec_writeback_attachment *attachment;
     struct rec_writeback_entry entry;
-    const char *path;   /* ":/data/x" */
-    const char *reason; /* of its error */
+    const char *path;    /* ":/data/x" */
+    const char *reason;  /* of its error */
+    const char *awaited; /* the path of an older file that has to arrive first, or NULL */
 };
 /* Call each() for the unsaved objects, until it returns something other than 0. Returns that, or an error. */
 int sync_view_each(struct sync_view *v, int (*each)(void *arg, const struct sync_object *o), void *arg);

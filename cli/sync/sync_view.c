@@ -73,20 +73,27 @@ int sync_view_open(struct sync_view *v, struct cli *cli, const char *argument)
     return CLI_FAILED;
 }
 
+static const char *path_of(const struct rec_writeback_attachment *m, struct text key, uint64_t inode,
+                           char out[2 * PATH_MAX])
+{
+    if (key.n)
+        snprintf(out, 2ul * PATH_MAX, ":" TEXT_FMT "/" TEXT_FMT, TEXT_ARG(m->path), TEXT_ARG(key));
+    else
+        snprintf(out, 2ul * PATH_MAX, ":" TEXT_FMT " (inode %" PRIu64 " of another user)", TEXT_ARG(m->path), inode);
+    return out;
+}
+
 static int each_of_page(const struct sync_view *v, const struct rec_writeback_attachment *m,
                         const struct wire_list *entries, int (*each)(void *, const struct sync_object *), void *arg)
 {
-    char path[2 * PATH_MAX], reason[512];
+    char path[2 * PATH_MAX], awaited[2 * PATH_MAX], reason[512];
     rec_for_each (writeback_entry, e, entries) {
-        if (e.key.n)
-            snprintf(path, sizeof(path), ":" TEXT_FMT "/" TEXT_FMT, TEXT_ARG(m->path), TEXT_ARG(e.key));
-        else
-            snprintf(path, sizeof(path), ":" TEXT_FMT " (inode %" PRIu64 " of another user)", TEXT_ARG(m->path),
-                     e.inode);
+        const struct sync_object o = {m, e, path_of(m, e.key, e.inode, path), reason,
+                                      e.awaited ? path_of(m, e.awaited_key, e.awaited, awaited) : NULL};
         struct text why = e.message.n ? e.message : text_of(cv_error_text(-(int)e.error));
         snprintf(reason, sizeof(reason), TEXT_FMT, TEXT_ARG(why));
         bool meant = !e.key.n || is_within(text_of(path + 1), text_of(v->path));
-        int r = meant ? each(arg, &(struct sync_object){m, e, path, reason}) : 0;
+        int r = meant ? each(arg, &o) : 0;
         if (r != 0)
             return r;
     }
@@ -100,7 +107,7 @@ int sync_view_each(struct sync_view *v, int (*each)(void *arg, const struct sync
     rec_for_each (writeback_attachment, m, &v->attachments) {
         struct msg_writeback_list_answer page = {.next = m.pending != 0};
         while (r == 0 && page.next) {
-            const struct msg_writeback_list ask = {cli_head(), m.attachment, page.next};
+            const struct msg_writeback_list ask = {cli_head(), m.attachment, page.next, v->reasons};
             body.n = 0;
             r = client_ask(v->cv, MSG_writeback_list, msg_writeback_list_desc(), &ask, 0, &body);
             if (r == 0)

@@ -81,7 +81,8 @@ static int check_param(const struct run *u, struct text name)
     for (size_t i = 0; i < array_size(first); i++)
         if (text_equal(name, text_of(first[i])))
             return 0;
-    uint32_t needed = text_equal(name, TEXT("attributes")) ? META_LEVEL_INTENTS : META_LEVEL_STORES;
+    bool is_late = text_equal(name, TEXT("attributes")) || text_equal(name, TEXT("markers"));
+    uint32_t needed = is_late ? META_LEVEL_INTENTS : META_LEVEL_STORES;
     for (size_t i = 0; i < array_size(second); i++)
         if (text_equal(name, text_of(second[i])))
             needed = META_LEVEL_PARAMS;

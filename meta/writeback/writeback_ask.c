@@ -105,10 +105,26 @@ static enum writeback_state state_of(const struct writeback_item *t)
     return t->inode.nlink && writeback_has_writers(t->u, &t->inode) ? WRITEBACK_OPEN : WRITEBACK_WAITING;
 }
 
-/* Returns how many entries it appended: 1 or 0. */
-static int list_one(struct run *u, uint64_t inode)
+/* The older inode that it waits for. The key is borrowed from `awaited`. */
+static int see_awaited(struct writeback_item *t, const struct writeback_order *order, struct writeback_item *awaited,
+                       struct rec_writeback_entry *e)
 {
-    struct writeback_item t;
+    struct writeback_plan plan;
+    if (e->state != WRITEBACK_WAITING || t->row.step || is_cached(t->u, t->inode.attachment))
+        return 0;
+    int r = writeback_decide(t, order, &plan);
+    if (r < 0 || !plan.awaited)
+        return r == -CV_NOT_PREPARED ? r : 0;
+    r = writeback_item_see(awaited, t->u, plan.awaited);
+    e->awaited = plan.awaited;
+    e->awaited_key = r == 0 && is_callers(awaited) ? awaited->path : TEXT("");
+    return r == -CV_NOT_PREPARED ? r : 0;
+}
+
+/* Returns how many entries it appended: 1 or 0. */
+static int list_one(struct run *u, uint64_t inode, const struct writeback_order *order)
+{
+    struct writeback_item t, awaited;
     see_release(u, 0);
     int r = writeback_item_see(&t, u, inode);
     if (r < 0 || t.inode.writeback_flags & MARK_SAVED)
@@ -134,7 +150,9 @@ static int list_one(struct run *u, uint64_t inode)
         e.message = t.row.message;
         e.upload_id = t.row.upload_id;
     }
-    r = rec_writeback_entry_append(&u->q->data, &e);
+    r = order ? see_awaited(&t, order, &awaited, &e) : 0;
+    if (r == 0)
+        r = rec_writeback_entry_append(&u->q->data, &e);
     return r < 0 ? r : 1;
 }
 
@@ -146,10 +164,19 @@ int op_writeback_list(struct run *u)
     uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)PAGE_MAX), listed = 0;
     if (!writeback_is_on(u, msg->attachment))
         return -ENOENT;
+    struct writeback_window window;
+    struct writeback_order order;
+    struct run timed = *u; /* the rules need a time, which only the scribe has */
+    timed.now_ns = max(u->now_ns, u->m->time_ns);
+    int r = msg->reasons ? writeback_window_see(u, msg->attachment, &window) : 0;
+    if (r == 0 && msg->reasons)
+        r = writeback_order_see(u, msg->attachment, &window, &order);
+    if (r < 0)
+        return r;
     int count = writeback_lane_see(u, msg->attachment, LANE_ITEM, (struct writeback_place){0, msg->from}, most, page);
     int missing = min(count, 0);
     for (int n = 0; n < count; n++) {
-        int r = list_one(u, page[n].b);
+        r = list_one(&timed, page[n].b, msg->reasons ? &order : NULL);
         if (r < 0 && r != -CV_NOT_PREPARED)
             return r;
         missing = r < 0 ? r : missing;

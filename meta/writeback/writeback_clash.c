@@ -63,7 +63,8 @@ static int see_orphans(struct run *u, struct writeback_place *ret)
     uint8_t key[META_KEY_MAX];
     struct text k, value;
     uint32_t n = 0;
-    int r = scan_init(&s, u, META_TABLE_orphan, key_of(key, meta_key_id(META_TABLE_orphan, 0, key)), 1, 4 * CANDIDATES_MAX, true);
+    int r = scan_init(&s, u, META_TABLE_orphan, key_of(key, meta_key_id(META_TABLE_orphan, 0, key)), 1,
+                      4 * CANDIDATES_MAX, true);
     while (r == 0 && n < CANDIDATES_MAX && (r = scan_next(&s, &k, &value)) == 0)
         ret[n++] = (struct writeback_place){0, get_be64(k.p + 1)};
     scan_fini(&s);
@@ -95,7 +96,8 @@ int writeback_clash_see_below(const struct writeback_item *t, struct text key, s
     struct writeback_place all[2 * CANDIDATES_MAX];
     if (writeback_goes_first(t->u, t->inode.attachment))
         return 0;
-    int queued = writeback_lane_see(t->u, t->inode.attachment, LANE_ITEM, (struct writeback_place){0}, CANDIDATES_MAX, all);
+    int queued =
+        writeback_lane_see(t->u, t->inode.attachment, LANE_ITEM, (struct writeback_place){0}, CANDIDATES_MAX, all);
     int orphans = see_orphans(t->u, all + max(queued, 0)), missing = min(min(queued, orphans), 0);
     if (missing)
         return missing;

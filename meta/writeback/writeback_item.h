@@ -7,7 +7,7 @@
  *      writeback_spread.c   renamed directories         writeback_content.c what a task reads; written blocks become clean
  *      writeback_intent.c   begins and ends intents     writeback_tree.c    looks below a directory with an intent
  *      writeback_rules.c    which step is next
- *      writeback_clash.c    files and directories in each other's way
+ *      writeback_clash.c    files and directories in each other's way     writeback_order.c   small files and markers wait
  *      writeback_hooks.c    writeback.h                 writeback_fsck.c    what cv fsck asks
  *      writeback_item.c     a queued inode with its keys
  *      writeback_lanes.c    rows
@@ -22,6 +22,9 @@
 
 #define WRITEBACK_MS       1000000ull
 #define WRITEBACK_DELAY_NS (1000 * WRITEBACK_MS) /* a change waits so long for the next one, such as a rename */
+#define WRITEBACK_WINDOW   128u                  /* inodes at the head of the queue that one request looks at */
+#define WRITEBACK_GATE_ATTEMPTS                                                                                        \
+    5 /* an upload that failed so often holds back only markers, and what was renamed with it */
 
 /* Deliberate bugs, which only tests/unit/meta/test_writeback_sim.c switches on. */
 #ifndef WRITEBACK_MUTANT
@@ -157,6 +160,13 @@ struct text writeback_key(uint32_t attachment, enum writeback_lane lane, struct 
 /* The first rows of a lane from a place on. Returns how many. */
 int writeback_lane_see(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place from,
                        uint32_t most, struct writeback_place *ret);
+/* The head of the queue. */
+struct writeback_window {
+    struct writeback_place due[WRITEBACK_WINDOW];
+    int count;
+    uint64_t end_ns; /* it has all inodes that are due before this */
+};
+int writeback_window_see(struct run *u, uint32_t attachment, struct writeback_window *ret);
 /* The number in a row of LANE_CLAIM or LANE_GATE; 0 if there is no row. */
 int writeback_number_see(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
                          uint64_t *ret);
@@ -225,13 +235,34 @@ struct writeback_plan {
     bool inherit;             /* the holder's object becomes our spare. Otherwise the holder is asked to make way */
     bool clashes;             /* with the holder, or with its own object: see writeback_clash.c */
     bool steps_aside;         /* it makes way unasked while it waits */
+    uint64_t awaited;         /* an older inode that has to arrive first; 0: none is known */
+    uint64_t searched;        /* of a marker: it waits for no inode with a lower number */
 };
+struct writeback_order;
 /* Changes nothing. */
-int writeback_decide(struct writeback_item *t, struct writeback_plan *ret);
+int writeback_decide(struct writeback_item *t, const struct writeback_order *order, struct writeback_plan *ret);
 /* Can it be uploaded to its staging key now? Its object would become its spare. */
 bool writeback_may_stage(struct writeback_item *t);
 /* Has the store done all that its intent asks for? This does not look below a directory. */
 bool writeback_intent_is_met(struct writeback_item *t);
+
+/* --- writeback_order.c --- */
+#define WRITEBACK_HOLDS_MAX 256u
+/* For each directory, the oldest large file in or below it that is on its way. */
+struct writeback_order {
+    struct writeback_hold {
+        uint64_t directory, since_ns, inode;
+    } holds[WRITEBACK_HOLDS_MAX], everywhere; /* the oldest that did not fit */
+    uint32_t count;
+    uint64_t end_ns; /* of the window */
+};
+int writeback_order_see(struct run *u, uint32_t attachment, const struct writeback_window *w,
+                        struct writeback_order *ret);
+/* Does a small file or a marker wait for older files? 1 or 0. Sets awaited, searched, and perhaps an earlier due_ns. */
+int writeback_order_holds(const struct writeback_item *t, const struct writeback_order *order, bool unsaved,
+                          struct writeback_plan *p);
+/* Remember how far a marker has searched. */
+void writeback_order_note(const struct writeback_item *t, const struct writeback_plan *p);
 
 /* --- writeback_clash.c: each returns 1 and fills the plan if the item has to wait, or 0 --- */
 /* Is the wanted key a directory's, if the item is a file? Is it, or a key above it, a file's, if a directory is needed there? */

@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The write-back rows: the lanes, the claims, and the tally of an attachment. */
 #include "meta/writeback/writeback_item.h"
+
+#include "base/bound.h"
 #include "wire/meta_flags.h"
 
-#define SCAN_PAGE   1024u /* the base still has the rows that were removed lately */
-#define PATH_HASHES 60u   /* deeper directories count as one */
+#define SCAN_PAGE      1024u /* the base still has the rows that were removed lately */
+#define PATH_HASHES    60u   /* deeper directories count as one */
+#define HINT_STEP_BITS 24    /* requests that overtake each other still begin their scans at the same key */
 
 bool writeback_is_on(const struct run *u, uint32_t attachment)
 {
@@ -44,6 +47,17 @@ int writeback_lane_see(struct run *u, uint32_t attachment, enum writeback_lane l
             (struct writeback_place){get_be64(k.p + WRITEBACK_LANE_PREFIX), get_be64(k.p + WRITEBACK_LANE_PREFIX + 8)};
     scan_fini(&s);
     return r < 0 && r != -ENODATA ? r : (int)n;
+}
+
+/* The scan begins at the hint, and not among the many removed rows before it. */
+int writeback_window_see(struct run *u, uint32_t attachment, struct writeback_window *ret)
+{
+    uint64_t hint_ns = registry_find(&u->m->tallies, attachment)->hint_ns;
+    const struct writeback_place from = {hint_ns >> HINT_STEP_BITS << HINT_STEP_BITS, 0};
+    uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)WRITEBACK_WINDOW);
+    ret->count = writeback_lane_see(u, attachment, LANE_DUE, from, most, ret->due);
+    ret->end_ns = ret->count == (int)most ? ret->due[most - 1].a : UINT64_MAX;
+    return min(ret->count, 0);
 }
 
 static int number_see(struct run *u, struct text key, uint64_t *ret)

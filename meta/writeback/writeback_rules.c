@@ -11,15 +11,16 @@
  *         the previous checkpoint is deleted.
  *      6. With an intent, the inode wants the keys that it would want after that change of its name. Unlike rule 2, this may cost
  *         its object. So an open file first gets a copy under a staging key, and nobody opens a doomed one.
+ *      7. A small file waits for the older large files in and below its directory, and a marker for all older files there
+ *         (writeback_order.c).
  */
 #include "meta/writeback/writeback_item.h"
 
-#define WAIT_MIN_NS   (50 * WRITEBACK_MS)
-#define WAIT_MAX_NS   (10000 * WRITEBACK_MS)
-#define WAIT_SHARE    8 /* it waits this part of its age, so that long waits cost few rows */
-#define GATES_MAX     64
-#define GATE_ATTEMPTS 5 /* an upload that failed so often holds back only what was renamed with it */
-#define EMPTYING_NS   (60000 * WRITEBACK_MS)
+#define WAIT_MIN_NS (50 * WRITEBACK_MS)
+#define WAIT_MAX_NS (10000 * WRITEBACK_MS)
+#define WAIT_SHARE  8 /* it waits this part of its age, so that long waits cost few rows */
+#define GATES_MAX   64
+#define EMPTYING_NS (60000 * WRITEBACK_MS)
 
 static int act(struct writeback_plan *p, enum writeback_action action)
 {
@@ -79,8 +80,10 @@ static int is_gated(const struct writeback_item *t, struct writeback_plan *p)
         see_release(t->u, mark);
         if (r < 0)
             return r;
-        if (attempts < GATE_ATTEMPTS || other.writeback_moved_ns == i->writeback_moved_ns)
+        if (attempts < WRITEBACK_GATE_ATTEMPTS || other.writeback_moved_ns == i->writeback_moved_ns) {
+            p->awaited = other.id;
             return 1;
+        }
     }
     return min(n, 0);
 }
@@ -165,7 +168,7 @@ static int decide_trashed(struct writeback_item *t, struct writeback_plan *p)
 {
     if (t->row.error == CV_ARCHIVED && !is_staged(t) && !(t->inode.flags & INODE_DIRTY))
         return act(p, ACTION_UNTRASH);
-    if (is_staged(t) || t->row.conflict || t->row.attempts >= GATE_ATTEMPTS)
+    if (is_staged(t) || t->row.conflict || t->row.attempts >= WRITEBACK_GATE_ATTEMPTS)
         return wait_or_make_way(t, p, ACTION_KEEP);
     int r = is_gated(t, p);
     return r < 0 ? r : r ? wait_or_make_way(t, p, ACTION_WAIT) : begin(p, WRITEBACK_COPY, writeback_item_staging(t));
@@ -200,7 +203,7 @@ bool writeback_may_stage(struct writeback_item *t)
     return !t->row.intent && (!t->row.spare_key.n || is_staged(t));
 }
 
-static int decide_named(struct writeback_item *t, struct writeback_plan *p)
+static int decide_named(struct writeback_item *t, const struct writeback_order *order, struct writeback_plan *p)
 {
     const struct meta_inode *i = &t->inode;
     bool placed = text_equal(t->at.key, t->wanted), unsaved = writeback_is_unsaved(t);
@@ -222,6 +225,8 @@ static int decide_named(struct writeback_item *t, struct writeback_plan *p)
     if (large && !owns && i->writeback_flags & MARK_CARRIED && !is_staged(t) && !is_cached(t->u, i->attachment))
         return begin(p, WRITEBACK_UPLOAD, writeback_item_staging(t)); /* the directory's files appear together */
     int r = large || placed ? 0 : is_gated(t, p);
+    if (r == 0 && (unsaved || !placed) && !WRITEBACK_MUTANT(marker_first))
+        r = writeback_order_holds(t, order, unsaved, p);
     if (r == 0 && !owns)
         r = is_taken(t, p);
     if (r == 0 && !owns && !p->inherit)
@@ -289,7 +294,7 @@ static int decide_unfinished(struct writeback_item *t, struct writeback_plan *p)
     return act(p, wanted ? ACTION_REPEAT : ACTION_CHECK);
 }
 
-int writeback_decide(struct writeback_item *t, struct writeback_plan *ret)
+int writeback_decide(struct writeback_item *t, const struct writeback_order *order, struct writeback_plan *ret)
 {
     uint64_t now = t->u->now_ns, pause = (now - min(now, t->inode.writeback_since_ns)) / WAIT_SHARE;
     pause = min(pause, (uint64_t)WAIT_MAX_NS);
@@ -307,5 +312,5 @@ int writeback_decide(struct writeback_item *t, struct writeback_plan *ret)
     if (!t->inode.nlink && !t->row.intent)
         return decide_removed(t, ret);
     bool stuck = t->inode.writeback_flags & MARK_TOO_DEEP && !text_equal(t->at.key, t->wanted);
-    return !t->wanted.n || stuck ? act(ret, ACTION_BLOCK) : decide_named(t, ret);
+    return !t->wanted.n || stuck ? act(ret, ACTION_BLOCK) : decide_named(t, order, ret);
 }

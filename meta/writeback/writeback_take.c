@@ -10,14 +10,10 @@
 #include "meta/meta_trash.h"
 #include "meta/writeback/writeback_item.h"
 
-#include "base/bound.h"
-
-#define WINDOW_MAX     128u
-#define GIVE_BACK_MS   50u /* between looks at an inode that a mount still has as its own */
-#define ANSWER_BYTES   (256u << 10)
-#define ASKING_NS      (3000 * WRITEBACK_MS)  /* a worker that asked since then will take its own files */
-#define TOO_LONG_NS    (60000 * WRITEBACK_MS) /* between looks at a path that is too long */
-#define HINT_STEP_BITS 24 /* requests that overtake each other still begin their scans at the same key */
+#define GIVE_BACK_MS 50u /* between looks at an inode that a mount still has as its own */
+#define ANSWER_BYTES (256u << 10)
+#define ASKING_NS    (3000 * WRITEBACK_MS)  /* a worker that asked since then will take its own files */
+#define TOO_LONG_NS  (60000 * WRITEBACK_MS) /* between looks at a path that is too long */
 
 struct take {
     struct run *u;
@@ -28,6 +24,7 @@ struct take {
     uint64_t left_ns;   /* no inode that stays in the queue is due before this */
     bool upload_passed; /* a large one stays, and has no gate yet */
     struct writeback_item item, partner;
+    struct writeback_order order;
     struct writeback_plan plan;
 };
 
@@ -64,7 +61,9 @@ static void put_holder(struct take *k)
     if (!h->id)
         return;
     /* A directory that is in the way of another one may stay in the store. One that clashes may not. */
-    uint32_t marks = !k->plan.clashes ? MARK_IN_THE_WAY : S_ISDIR(h->mode) ? MARK_CLASHES : MARK_CLASHES | MARK_IN_THE_WAY;
+    uint32_t marks = !k->plan.clashes   ? MARK_IN_THE_WAY
+                     : S_ISDIR(h->mode) ? MARK_CLASHES
+                                        : MARK_CLASHES | MARK_IN_THE_WAY;
     writeback_mark(k->u, h, k->plan.inherit ? 0 : marks);
     if (k->plan.inherit)
         writeback_forget_object(h);
@@ -228,6 +227,7 @@ static void postpone(struct take *k)
     default:
         if (k->plan.steps_aside) /* it has left its old key, so no directory has to wait for it */
             t->inode.writeback_moved_ns = 0;
+        writeback_order_note(t, &k->plan);
         put_holder(k);
         return writeback_item_put(t, k->plan.due_ns, false);
     }
@@ -247,7 +247,7 @@ static int take_one(struct take *k, uint64_t inode)
         return PASSED;
     }
     if (r == 0)
-        r = writeback_decide(&k->item, &k->plan);
+        r = writeback_decide(&k->item, &k->order, &k->plan);
     if (r == 0 && overwrites_partner(&k->item))
         r = writeback_item_see(&k->partner, k->u, k->item.row.partner);
     if (r == 0 && k->put)
@@ -306,17 +306,19 @@ static bool has_open_needs(const struct meta_request *q)
     return false;
 }
 
-/* The scan begins at the hint, and not among the many removed rows before it. */
 static int take_due(struct run *u, const struct msg_writeback_take *msg)
 {
     struct registry_row *tally = registry_find(&u->m->tallies, msg->attachment);
-    struct writeback_place due[WINDOW_MAX], from = {tally->hint_ns >> HINT_STEP_BITS << HINT_STEP_BITS, 0};
-    int most = (int)min(bound(writeback_page), (uint64_t)WINDOW_MAX);
-    int count = writeback_lane_see(u, msg->attachment, LANE_DUE, from, (uint32_t)most, due);
-    if (count < 0 || u->dry)
-        return count < 0 ? count : has_open_needs(u->q) ? -CV_NOT_PREPARED : 0;
-    struct take k = {.u = u, .msg = msg, .left_ns = count == most ? min(due[count - 1].a, u->now_ns) : u->now_ns};
-    int r = take_all(&k, due, count, false);
+    struct writeback_window w;
+    int r = writeback_window_see(u, msg->attachment, &w), count = w.count;
+    if (r < 0 || u->dry)
+        return r < 0 ? r : has_open_needs(u->q) ? -CV_NOT_PREPARED : 0;
+    const struct writeback_place *due = w.due;
+    struct take k = {.u = u, .msg = msg, .left_ns = min(w.end_ns, u->now_ns)};
+    if (count && due[0].a <= u->now_ns)
+        r = writeback_order_see(u, msg->attachment, &w, &k.order);
+    if (r == 0)
+        r = take_all(&k, due, count, false);
     if (r < 0)
         return r;
     r = take_all(&k, due, count, true);
@@ -361,8 +363,8 @@ static int release_lost(struct run *u, const struct msg_writeback_take *msg)
     if (!msg->answered_ns || msg->answered_ns >= m->inherited_ns)
         return 0;
     struct writeback_item t;
-    struct writeback_place due[WINDOW_MAX], from = {msg->answered_ns + fence, 0};
-    int count = writeback_lane_see(u, msg->attachment, LANE_DUE, from, WINDOW_MAX, due), missing = min(count, 0);
+    struct writeback_place due[WRITEBACK_WINDOW], from = {msg->answered_ns + fence, 0};
+    int count = writeback_lane_see(u, msg->attachment, LANE_DUE, from, WRITEBACK_WINDOW, due), missing = min(count, 0);
     for (int put = 0; put <= !u->dry && !missing; put++)
         for (int n = 0; n < count && due[n].a <= m->inherited_ns + fence; n++) {
             int r = release_if_lost(&t, u, due[n].b, put);

@@ -2,6 +2,9 @@
 #include "wire/attachment_writeback.h"
 
 #include <errno.h>
+#include <fnmatch.h>
+#include <limits.h>
+
 #include "wire/message.h"
 
 #define SECOND_MS 1000ull
@@ -16,6 +19,42 @@ static bool take_choice(const char *value, const char *off, const char *on, bool
 {
     *ret = strcmp(value, on) == 0;
     return *ret || strcmp(value, off) == 0;
+}
+
+/* Moves the first pattern of a list to out. False: it can match no name. */
+static bool next_pattern(struct text *list, char out[NAME_MAX + 1])
+{
+    const char *comma = memchr(list->p, ',', list->n), *first = list->p;
+    uint32_t n = comma ? (uint32_t)(comma - first) : list->n, taken = n + (comma != NULL);
+    *list = (struct text){first + taken, list->n - taken};
+    if (!n || n > NAME_MAX || memchr(first, '/', n) || memchr(first, 0, n))
+        return false;
+    *(char *)mempcpy(out, first, n) = '\0';
+    return true;
+}
+
+static bool take_patterns(struct text value, struct text *ret)
+{
+    char pattern[NAME_MAX + 1];
+    for (struct text left = value; left.n;)
+        if (!next_pattern(&left, pattern))
+            return false;
+    *ret = value;
+    return true;
+}
+
+bool attachment_writeback_is_marker(const struct attachment_writeback *m, struct text name)
+{
+    char pattern[NAME_MAX + 1], s[NAME_MAX + 1];
+    if (text_equal(name, TEXT("_SUCCESS")) || text_equal(name, TEXT("latest")))
+        return true;
+    if (!m->markers.n || !name.n || name.n > NAME_MAX)
+        return false;
+    *(char *)mempcpy(s, name.p, name.n) = '\0';
+    for (struct text left = m->markers; left.n;)
+        if (next_pattern(&left, pattern) && fnmatch(pattern, s, 0) == 0)
+            return true;
+    return false;
 }
 
 int attachment_writeback_set(struct attachment_writeback *m, struct text name, struct text value,
@@ -37,6 +76,8 @@ int attachment_writeback_set(struct attachment_writeback *m, struct text name, s
         expected = take_choice(s, "cache", "bucket", &m->fsync_bucket) ? NULL : "cache or bucket";
     else if (text_equal(name, TEXT("attributes")))
         expected = take_choice(s, "metadata", "none", &m->no_attributes) ? NULL : "metadata or none";
+    else if (text_equal(name, TEXT("markers")))
+        expected = take_patterns(value, &m->markers) ? NULL : "names or patterns without '/', such as DONE,*.ready";
     else
         return 0;
     if (ret_expected)

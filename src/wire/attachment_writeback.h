@@ -7,6 +7,7 @@
 struct attachment_writeback {
     uint64_t max_dirty_bytes, max_dirty_age_ms, fence_ms;
     bool last_wins, fsync_bucket, no_attributes;
+    struct text markers; /* borrows the parameter's value */
 };
 #define ATTACHMENT_WRITEBACK_DEFAULTS ((struct attachment_writeback){1ull << 40, 10 * 60 * 1000, 30 * 1000})
 
@@ -17,3 +18,6 @@ int attachment_writeback_set(struct attachment_writeback *m, struct text name, s
 /* Whether changes wait for the store of this attachment, and it lies at, below or above path ("/a"). */
 struct rec_writeback_attachment;
 bool attachment_has_unsaved(const struct rec_writeback_attachment *a, struct text path);
+
+/* Does a file of this name tell readers that the older files in and below its directory are complete? */
+bool attachment_writeback_is_marker(const struct attachment_writeback *m, struct text name);

@@ -528,7 +528,8 @@ static int m_removexattr(struct model *m, const struct m_caller *c, uint64_t id,
     struct m_node *n = m_find(m, id);
     if (!n)
         return -ESTALE;
-    bool as_writer = strcmp(name, "security.capability") == 0 && S_ISREG(n->mode) && (c->uid == n->uid || m_may(c, n, 2) == 0);
+    bool as_writer =
+        strcmp(name, "security.capability") == 0 && S_ISREG(n->mode) && (c->uid == n->uid || m_may(c, n, 2) == 0);
     int r = as_writer ? 0 : m_may_xattr(c, n, name, true);
     if (r < 0)
         return r;

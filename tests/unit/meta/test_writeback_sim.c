@@ -3,7 +3,17 @@
  * The write-back rules in a seeded simulation (writeback_world.h). This file compiles the real rules with their mutants, and each mutant
  * must be caught. WRITEBACK_SEEDS=n runs more seeds, from WRITEBACK_SEED on.
  */
-static enum { NONE, old_step, key_in_use, no_fence, clean_too_soon, name_first, no_staging, taken_for_lost } mutant;
+static enum {
+    NONE,
+    old_step,
+    key_in_use,
+    no_fence,
+    clean_too_soon,
+    name_first,
+    marker_first,
+    no_staging,
+    taken_for_lost
+} mutant;
 #define WRITEBACK_MUTANT(name) (mutant == (name))
 #include "meta/writeback/writeback_report.c" // NOLINT(bugprone-suspicious-include)
 #include "meta/writeback/writeback_rules.c"  // NOLINT(bugprone-suspicious-include)
@@ -28,6 +38,8 @@ static const char *some_key(struct world *w, bool directory, char key[KEY])
     char *end = stpcpy(key, S_ISDIR(in->mode) && strlen(in->key) < 6 ? in->key : "");
     *end++ = (char)((directory ? 'x' : 'a') + roll(w, 3));
     strcpy(end, directory ? "/" : "");
+    if (end[-1] == 'c')
+        strcpy(end - 1, "latest"); /* a marker */
     return key;
 }
 
@@ -146,7 +158,7 @@ static void world_acts(struct world *w, bool keeps_open)
 
 static void random_life(struct world *w)
 {
-    static const char *const old[] = {"a", "b", "x/", "x/a", "x/b", "x/y/", "x/y/a", "y/", "y/c"};
+    static const char *const old[] = {"a", "b", "x/", "x/a", "x/b", "x/y/", "x/y/a", "y/", "y/latest"};
     each_of (key, old)
         preload(w, *key);
     w->rig.evict_chance = 8;
@@ -369,6 +381,123 @@ TEST(a_checkpoint_gets_its_name_and_the_previous_one_goes_only_after_all_content
     ck_assert_str_eq(play(checkpoint, 1, ATTACHMENT_FS), "");
     mutant = name_first;
     ck_assert_str_eq(play(checkpoint, 1, ATTACHMENT_FS), "a name came before the content");
+}
+
+/* Everything proceeds for some seconds, but the upload to this key, which ends up in *slow. */
+static void work_except(struct world *w, const char *key, struct task *slow)
+{
+    for (int round = 0; round < 200; round++) {
+        pass_time(w, 30);
+        worker_take(w, TASKS);
+        each_of (t, w->tasks) {
+            if (t->phase == GIVEN && strcmp(t->object.key, key) == 0)
+                *slow = *t, t->phase = FREE;
+            while (t->phase != FREE)
+                task_advance(w, t);
+        }
+        slow->report.outcome = WRITEBACK_RUNNING;
+        if (slow->phase)
+            task_report(w, slow);
+    }
+}
+
+static void expect_early(struct world *w, const char *key, bool early)
+{
+    EXPECT(w, !find(w->bucket, key) == !early, "'%s' %s", key, early ? "waits without need" : "came before older data");
+}
+
+static void expect_awaited(struct world *w, const char *key, const char *awaited)
+{
+    uint64_t inode = find(w->names, key)->inode;
+    DO(w, writeback_list, .attachment = w->attachment, .from = inode, .reasons = true);
+    rec_for_each (writeback_entry, e, &ANSWER(w, writeback_list).entries)
+        if (e.inode == inode && text_equal(e.awaited_key, text_of(awaited)))
+            return;
+    EXPECT(w, false, "the status does not say that '%s' waits for '%s'", key, awaited);
+}
+
+static void end_slowly(struct world *w, struct task *slow)
+{
+    while (slow->phase != FREE)
+        task_advance(w, slow);
+    settle(w);
+    check_equal(w);
+    check_no_rows(w);
+}
+
+static void small_after_large(struct world *w)
+{
+    struct task slow = {0};
+    user_mkdir(w, "x/");
+    user_mkdir(w, "x/y/");
+    user_mkdir(w, "x/y/z/");
+    user_mkdir(w, "other/");
+    user_save(w, "x/y/before", 1);
+    struct thing *index = user_open(w, "x/y/index"); /* it is ahead of the shard in the queue */
+    pass_time(w, 500);
+    user_save(w, "x/y/shard", 2);
+    user_write(w, index, 0);
+    user_close(w, index);
+    const char *const later[] = {"x/above", "x/y/z/below", "other/beside"};
+    each_of (key, later)
+        user_save(w, *key, 1);
+    user_save(w, "x/y/large", 2);
+    work_except(w, "x/y/shard", &slow);
+    expect_early(w, "x/y/index", false);
+    expect_early(w, "x/above", false);
+    expect_awaited(w, "x/above", "x/y/shard");
+    const char *const early[] = {"x/y/before", "x/y/z/below", "other/beside", "x/y/large"};
+    each_of (key, early)
+        expect_early(w, *key, true);
+    end_slowly(w, &slow);
+}
+
+TEST(a_small_file_waits_for_older_large_ones_in_and_below_its_directory_and_nothing_else_waits)
+{
+    ck_assert_str_eq(play(small_after_large, 1, ATTACHMENT_FS), "");
+    bounds_lower("writeback_page=2");
+    ck_assert_str_eq(play(small_after_large, 1, ATTACHMENT_FS), "");
+    mutant = marker_first;
+    ck_assert_str_eq(play(small_after_large, 1, ATTACHMENT_FS), "'x/y/index' came before older data");
+}
+
+static void marker_after_all(struct world *w)
+{
+    struct task slow = {0};
+    w->rig.evict_chance = 8;
+    user_mkdir(w, "x/");
+    user_mkdir(w, "y/");
+    struct thing *open[] = {user_open(w, "log0"), user_open(w, "log1"), user_open(w, "x/log"), user_open(w, "y/log")};
+    user_save(w, "x/part", 1);
+    user_save(w, "x/_SUCCESS", 0);
+    user_save(w, "y/_SUCCESS", 0);
+    user_save(w, "x/plain", 1);
+    user_save(w, "latest", 1);
+    work_except(w, "x/part", &slow);
+    fail_over(w);
+    work_except(w, "x/part", &slow);
+    expect_early(w, "x/_SUCCESS", false);
+    expect_early(w, "latest", false);
+    expect_awaited(w, "x/_SUCCESS", "x/part");
+    expect_awaited(w, "latest", "x/part");
+    expect_early(w, "y/_SUCCESS", true);
+    expect_early(w, "x/plain", true);
+    while (slow.phase != FREE)
+        task_advance(w, &slow);
+    work_except(w, "", &slow);
+    expect_early(w, "latest", true);
+    each_of (t, open)
+        user_close(w, *t);
+    end_slowly(w, &slow);
+}
+
+TEST(a_marker_waits_for_all_older_files_there_except_open_ones)
+{
+    ck_assert_str_eq(play(marker_after_all, 1, ATTACHMENT_FS), "");
+    bounds_lower("writeback_page=2");
+    ck_assert_str_eq(play(marker_after_all, 1, ATTACHMENT_FS), "");
+    mutant = marker_first;
+    ck_assert_str_eq(play(marker_after_all, 1, ATTACHMENT_FS), "'x/_SUCCESS' came before older data");
 }
 
 static void replacement(struct world *w)
