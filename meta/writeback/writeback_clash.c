@@ -91,6 +91,12 @@ static int has_key_below(const struct writeback_item *t, const struct meta_inode
     return r < 0 ? r : is_below(row.spare_key, directory) || (row.step && is_below(row.key, directory));
 }
 
+bool writeback_clash_sees_all(const struct writeback_item *t)
+{
+    uint32_t attachment = t->inode.attachment;
+    return !writeback_goes_first(t->u, attachment) && writeback_tally(t->u, attachment).queued <= CANDIDATES_MAX;
+}
+
 int writeback_clash_see_below(const struct writeback_item *t, struct text key, struct writeback_plan *p)
 {
     struct writeback_place all[2 * CANDIDATES_MAX];
@@ -98,20 +104,21 @@ int writeback_clash_see_below(const struct writeback_item *t, struct text key, s
         return 0;
     int queued =
         writeback_lane_see(t->u, t->inode.attachment, LANE_ITEM, (struct writeback_place){0}, CANDIDATES_MAX, all);
-    int orphans = see_orphans(t->u, all + max(queued, 0)), missing = min(min(queued, orphans), 0);
+    int orphans = p ? see_orphans(t->u, all + max(queued, 0)) : 0, missing = min(min(queued, orphans), 0);
     if (missing)
         return missing;
     for (int n = 0; n < queued + orphans; n++) {
         struct meta_inode i;
         uint32_t mark = see_mark(t->u);
         int r = see_inode(t->u, all[n].b, &i);
-        if (r == 0)
+        if (r == 0 && (p || !writeback_has_writers(t->u, &i)))
             r = has_key_below(t, &i, key);
-        if (r > 0) {
+        if (r > 0 && p) {
             p->holder = i;
             p->clashes = true;
-            return 1;
         }
+        if (r > 0)
+            return 1;
         see_release(t->u, mark);
         if (r < 0 && r != -CV_NOT_PREPARED && r != -ENOENT && r != -CV_BAD_FORMAT)
             return r;

@@ -66,8 +66,8 @@ enum writeback_mark {
     MARK_TWIN = 4096,    /* its spare equals its object, unless a failed delete has taken effect */
     MARK_DOUBTED = 8192, /* an intent was withdrawn: the store is to be listed again */
     /* In all modes. */
-    MARK_EMPTIED = 16384, /* a directory that a bucket may show only because of keys that go now */
-    MARK_CLASHES = 32768, /* its key has to go before a directory can become a file, or the reverse */
+    MARK_EMPTIED = 16384,        /* a directory that a bucket may show only because of keys that go now */
+    MARK_CLASHES = 32768,        /* its key is in the way of a file or directory, or has others below it */
     MARK_CHANGES = 1 << 17,      /* the next bits are valid */
     MARK_CHANGE_BITS = 63 << 18, /* enum writeback_change: all that was set since the inode was queued */
 };
@@ -267,8 +267,10 @@ void writeback_order_note(const struct writeback_item *t, const struct writeback
 /* --- writeback_clash.c: each returns 1 and fills the plan if the item has to wait, or 0 --- */
 /* Is the wanted key a directory's, if the item is a file? Is it, or a key above it, a file's, if a directory is needed there? */
 int writeback_clash_see(struct writeback_item *t, struct writeback_plan *p);
-/* Does another inode still have an object below this key of a directory? It looks at a bounded number of inodes. */
+/* Does another inode still have an object below this key of a directory? p NULL: one that will go by itself, without a close. */
 int writeback_clash_see_below(const struct writeback_item *t, struct text key, struct writeback_plan *p);
+/* Is the queue so short that this looks at all of it? */
+bool writeback_clash_sees_all(const struct writeback_item *t);
 
 /* --- writeback_intent.c: each puts the item --- */
 void writeback_intent_begin(struct writeback_item *t);  /* the row has it */

@@ -98,7 +98,9 @@ static uint64_t not_deleted(struct writeback_item *t, const struct msg_writeback
     }
     if (msg->error != ENOTEMPTY || !may_empty)
         return done(t, msg, tally); /* ours is gone, and what is there belongs to another program */
-    t->row.attempts += !tally->moving;
+    t->row.attempts += !tally->moving || writeback_clash_sees_all(t);
+    if (!writeback_goes_first(t->u, t->inode.attachment))
+        t->inode.writeback_flags |= MARK_CLASHES;
     step_end(t);
     return t->u->now_ns + NOT_EMPTY_NS;
 }

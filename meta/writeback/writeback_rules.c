@@ -125,8 +125,10 @@ static int wait_or_make_way(struct writeback_item *t, struct writeback_plan *p, 
 static int is_emptying(const struct writeback_item *t, struct text key)
 {
     struct meta_inode first;
+    if (!writeback_goes_first(t->u, t->inode.attachment) && !writeback_tally(t->u, t->inode.attachment).moving)
+        return 0;
     if (!writeback_goes_first(t->u, t->inode.attachment))
-        return writeback_tally(t->u, t->inode.attachment).moving > 0;
+        return writeback_clash_sees_all(t) ? writeback_clash_see_below(t, key, NULL) : 1;
     int r = writeback_any_below(t->u, t->inode.attachment, LANE_BELOW, key, &first.id);
     if (r <= 0 || (r = see_inode(t->u, first.id, &first)) < 0)
         return r == -ENOENT ? 0 : r;
@@ -139,10 +141,11 @@ static int delete_spare(const struct writeback_item *t, struct writeback_plan *p
     const struct meta_inode *i = &t->inode;
     if (!S_ISDIR(i->mode) || i->writeback_flags & MARK_IN_THE_WAY)
         return begin(p, WRITEBACK_DELETE, key);
-    bool clashes = i->writeback_flags & MARK_CLASHES;
-    int r = !clashes && t->u->now_ns < i->writeback_moved_ns + EMPTYING_NS ? is_emptying(t, key) : 0;
-    if (r == 0 && (clashes || t->row.attempts))
+    int r = 0;
+    if (i->writeback_flags & MARK_CLASHES)
         r = writeback_clash_see_below(t, key, p);
+    else if (t->u->now_ns < i->writeback_moved_ns + EMPTYING_NS)
+        r = is_emptying(t, key);
     return r < 0 ? r : r ? act(p, ACTION_WAIT) : begin(p, WRITEBACK_DELETE, key);
 }
 
