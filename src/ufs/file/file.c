@@ -121,6 +121,8 @@ static int get_open_work(void *arg)
 {
     struct file_job *j = arg;
     int r = get_open(j);
+    if (j->has_want && (r == -EISDIR || r == -ENOTDIR)) /* it has moved, and something else has its place */
+        return -CV_STALE_IDENTITY;
     if (r < 0 || (j->has_want && !same_file(j)))
         return r < 0 ? r : -CV_STALE_IDENTITY;
     file_identity_of(&j->st, &j->want);
