@@ -16,7 +16,7 @@ kill_and_start() { # DAEMON
     cv local up --dir c 3>&- >/dev/null
 }
 
-random_operations() { # COUNT KINDS_OF_FAILURES OPTION...
+random_operations() { # COUNT KINDS_OF_FAILURES KIND OPTION...
     local failures=0 until port
     echo "SEED=${SEED:=1}"
     s3_start data
@@ -28,10 +28,10 @@ random_operations() { # COUNT KINDS_OF_FAILURES OPTION...
     cv local down --dir c
     sed -i '/^master:/a \  session_timeout_ms: 15s' c/curvine*.yaml # each leader lives long enough to end dead sessions
     cv local up --dir c 3>&-
-    attach --param fence=3s "${@:3}"
+    attach --param fence=3s "${@:4}"
     mkdir reference
     ls m
-    start twin "$CV_ROOT/tests/tools/writeback-twin" change reference m "$SEED" "${OPERATIONS:-$1}"
+    start twin "$CV_ROOT/tests/tools/model-twin" change reference m "$SEED" "${OPERATIONS:-$1}" --kind "$3" --without lock
     while alive twin; do
         until=$((SECONDS + 12))
         while alive twin && [ $SECONDS -lt $until ]; do sleep 0.2; done
@@ -55,18 +55,18 @@ random_operations() { # COUNT KINDS_OF_FAILURES OPTION...
 }
 
 @test "random operations under failures: the bucket ends equal to the namespace" {
-    random_operations 100000 3 --mode fs
+    random_operations 100000 3 fs --mode fs
 }
 
 @test "the same with --rw, whose calls would fail without the bucket's server" {
-    random_operations 3000 2 --rw --param max_staleness=1s
+    random_operations 3000 2 rw --rw --param max_staleness=1s
 }
 
 # A removed file that a killed worker had open keeps its object until that worker's session has ended.
 # With ListR, rclone leaves out empty directories.
 is_equal() {
     c sync flush >/dev/null && rm -rf copy && remote copy b:data copy && remote lsjson -R --disable ListR --metadata b:data >listing &&
-        "$CV_ROOT/tests/tools/writeback-twin" compare reference m copy listing
+        "$CV_ROOT/tests/tools/model-twin" compare reference m copy listing
 }
 
 has_parts() {

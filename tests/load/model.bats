@@ -1,0 +1,140 @@
+#!/usr/bin/env bats
+# run-bats: 120 s, long, mounts, once
+# Features crossed: tests/tools/model-twin works through two mounts and `cv fs`, and a local directory says what is right. Between its
+# rounds daemons are killed, a worker is drained, and the store is attached anew. rclone reads the bucket.
+#
+#   SEED         other histories
+#   OPERATIONS   in each round
+#   WITHOUT      operations of model-twin to leave out
+load ../bats/lib
+load ../bats/s3
+load ../bats/writeback
+
+: "${SEED:=1}" "${OPERATIONS:=60}" "${WITHOUT:=}"
+
+twin() {
+    "$CV_ROOT/tests/tools/model-twin" "$@" 3>&-
+}
+
+# Small blocks bring their boundaries within reach. A killed worker keeps its files open until its session ends.
+two_workers() {
+    echo "again: SEED=$SEED OPERATIONS=$OPERATIONS FILTER='$BATS_TEST_DESCRIPTION' tests/run-bats tests/load/model.bats"
+    mkdir c m2 reference second
+    printf 'master:\n  block_bytes: 1MiB\n  session_timeout_ms: 10s\n' >c/host.yaml
+    up
+    local second=(-c c/curvine.yaml --set worker.dirs="[SSD:1GiB]$PWD/second" --set worker.socket="$PWD/w.sock" --set worker.http_port=0)
+    second_id=$(cv-worker format "${second[@]}" --cluster "$(c cluster status --json | jq -r .cluster)")
+    start second cv-worker "${second[@]}"
+    until_ok 20 grep -q registered second.log
+    rounds=0
+}
+
+mount_twice() {
+    c mount :/s m
+    c mount :/s m2
+}
+
+round() {
+    twin change reference m,m2 "$SEED-$kind-${store:-}-$((rounds += 1))" "$OPERATIONS" --kind "$kind" --cv "cv --dir c --timeout 60s" --path :/s --without "$WITHOUT"
+}
+
+kill_and_start() { # DAEMON
+    local pid
+    pid=$(pid_of "$1")
+    kill -9 "$pid"
+    tail --pid="$pid" -s 0.05 -f /dev/null
+    cv local up --dir c 3>&- >/dev/null
+}
+
+drain_a_worker() {
+    c node drain "$second_id"
+    c node resume "$second_id"
+}
+
+rounds_with_failures() {
+    round
+    kill_and_start master
+    round
+    drain_a_worker
+    round
+    kill_and_start worker
+    round
+    twin compare reference m,m2
+}
+
+without_store() { # KIND COMMAND...
+    kind=$1
+    two_workers
+    c "${@:2}"
+    mount_twice
+    rounds_with_failures
+    c fsck
+}
+
+# A removed file keeps its object until its last close is known, so this may have to wait.
+store_is_equal() {
+    c trash purge :/s >/dev/null 2>&1 || true
+    c --timeout 60s sync flush >/dev/null || return
+    [ "$store" = s3 ] || { twin compare reference m,m2 store; return; }
+    rm -rf copy && remote copy b:data copy && remote lsjson -R --disable ListR --metadata b:data >listing &&
+        twin compare reference m,m2 copy listing
+}
+
+# rclone writes no markers for directories.
+fill_store() {
+    mkdir -p reference/a/b reference/c
+    for name in a/b/c a/d c/latest d; do seq "$((${#name} ** 5))" >"reference/$name"; done
+    touch -d @1500000000 reference/a/b/c reference/c/latest
+    if [ "$store" = s3 ]; then
+        s3_start data
+        remote copy --metadata reference b:data
+        from=(s3://data "${s3_params[@]}" --param part_size=5MiB)
+    else
+        cp -a reference store
+        from=("file://$PWD/store")
+    fi
+}
+
+with_store() { # KIND STORE OPTION...
+    kind=$1 store=$2
+    two_workers
+    fill_store
+    c mount "${from[@]}" :/s --param fence=2s "${@:3}"
+    mount_twice
+    rounds_with_failures
+    until_ok 60 store_is_equal
+    c diff :/s
+    c fsck
+
+    c umount m
+    c umount m2
+    c umount --wait :/s
+    c mount "${from[@]}" :/s --param fence=2s "${@:3}"
+    mount_twice
+    round
+    until_ok 60 store_is_equal
+}
+
+@test "a plain directory" {
+    without_store plain fs mkdir :/s
+}
+
+@test "a scratch attachment" {
+    without_store scratch mount --mode scratch :/s
+}
+
+@test "mode fs on a bucket" {
+    with_store fs s3 --mode fs
+}
+
+@test "mode fs on a directory" {
+    with_store fs file --mode fs
+}
+
+@test "a bucket with --rw" {
+    with_store rw s3 --rw --param max_staleness=1s
+}
+
+@test "a directory with --rw" {
+    with_store rw file --rw --param max_staleness=1s
+}
