@@ -61,6 +61,8 @@ static void object_written(struct writeback_item *t, struct rec_writeback_object
 static uint64_t done(struct writeback_item *t, const struct msg_writeback_report *msg,
                      struct meta_writeback_tally *tally)
 {
+    bool handed_over =
+        msg->error == ENOTEMPTY && t->inode.writeback_flags & MARK_IN_THE_WAY; /* to a directory of ours */
     if (deletes_for_intent(t))
         t->row.gone = true;
     else if (t->row.step == WRITEBACK_DELETE)
@@ -68,7 +70,7 @@ static uint64_t done(struct writeback_item *t, const struct msg_writeback_report
     else
         object_written(t, msg->object);
     tally->deleted += t->row.step == WRITEBACK_DELETE && !msg->error;
-    tally->spared += t->row.step == WRITEBACK_DELETE && msg->error;
+    tally->spared += t->row.step == WRITEBACK_DELETE && msg->error && !handed_over;
     tally->copied += t->row.step == WRITEBACK_COPY;
     tally->uploaded += t->row.step == WRITEBACK_UPLOAD;
     tally->uploaded_bytes += t->row.step == WRITEBACK_UPLOAD && S_ISREG(t->inode.mode) ? msg->object.size : 0;
