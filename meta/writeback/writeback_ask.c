@@ -96,13 +96,13 @@ int op_writeback_status(struct run *u)
     return r;
 }
 
-static enum writeback_state state_of(const struct writeback_item *t)
+static enum writeback_state state_of(const struct writeback_item *t, bool open)
 {
     if (t->row.error)
         return WRITEBACK_BLOCKED;
     if (t->row.running)
         return WRITEBACK_ACTIVE;
-    return t->inode.nlink && writeback_has_writers(t->u, &t->inode) ? WRITEBACK_OPEN : WRITEBACK_WAITING;
+    return open ? WRITEBACK_OPEN : WRITEBACK_WAITING;
 }
 
 /* The older inode that it waits for. The key is borrowed from `awaited`. */
@@ -129,9 +129,12 @@ static int list_one(struct run *u, uint64_t inode, const struct writeback_order 
     int r = writeback_item_see(&t, u, inode);
     if (r < 0 || t.inode.writeback_flags & MARK_SAVED)
         return r;
+    int open = writeback_is_open(&t);
+    if (open < 0)
+        return open;
     struct rec_writeback_entry e = {
         .inode = inode,
-        .state = state_of(&t),
+        .state = state_of(&t, open),
         .removed = !t.inode.nlink && !t.row.intent,
         .bytes = t.inode.writeback_bytes,
         .done_bytes = min(t.row.done_bytes, t.inode.writeback_bytes),

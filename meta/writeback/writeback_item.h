@@ -243,6 +243,8 @@ struct writeback_order;
 int writeback_decide(struct writeback_item *t, const struct writeback_order *order, struct writeback_plan *ret);
 /* Can it be uploaded to its staging key now? Its object would become its spare. */
 bool writeback_may_stage(struct writeback_item *t);
+/* Is it open for writing, or the file that has replaced it? 1 or 0. */
+int writeback_is_open(const struct writeback_item *t);
 /* Has the store done all that its intent asks for? This does not look below a directory. */
 bool writeback_intent_is_met(struct writeback_item *t);
 

@@ -150,19 +150,28 @@ static int delete_spare(const struct writeback_item *t, struct writeback_plan *p
 }
 
 /* A file that took over the name will overwrite the object, so that the key is never missing. Returns 1 or 0. */
-static int has_heir(const struct writeback_item *t)
+static int see_heir(const struct writeback_item *t, struct meta_inode *heir)
 {
-    struct meta_inode parent, heir;
+    struct meta_inode parent;
     struct meta_dentry d;
     bool goes = S_ISDIR(t->inode.mode) || t->inode.writeback_flags & MARK_CLASHES;
     int r = goes ? -ENOENT : see_inode(t->u, t->inode.parent, &parent);
     if (r == 0)
         r = see_name(t->u, parent.id, t->inode.writeback_name, &d);
     if (r == 0)
-        r = see_inode(t->u, d.child, &heir);
+        r = see_inode(t->u, d.child, heir);
     if (r < 0)
         return r == -ENOENT ? 0 : r;
-    return !S_ISDIR(heir.mode) && heir.writeback_due_ns && !(heir.writeback_flags & MARK_SAVED);
+    return !S_ISDIR(heir->mode) && heir->writeback_due_ns && !(heir->writeback_flags & MARK_SAVED);
+}
+
+int writeback_is_open(const struct writeback_item *t)
+{
+    struct meta_inode heir = {0};
+    if (t->inode.nlink)
+        return writeback_has_writers(t->u, &t->inode);
+    int r = t->at.key.n && !is_read(t->u, &t->inode) && !t->row.intent ? see_heir(t, &heir) : 0;
+    return r <= 0 ? r : writeback_has_writers(t->u, &heir);
 }
 
 /* The trash needs the object, and readers of the bucket must not find the name: it moves to a staging key. If that fails again and
@@ -185,7 +194,8 @@ static int decide_removed(struct writeback_item *t, struct writeback_plan *p)
         return t->inode.trashed_ns ? decide_trashed(t, p) : wait_or_make_way(t, p, ACTION_KEEP);
     if (t->inode.base_bytes && handles_unknown(t))
         return wait_or_make_way(t, p, ACTION_WAIT);
-    int r = has_heir(t);
+    struct meta_inode heir;
+    int r = see_heir(t, &heir);
     if (r == 0)
         r = is_gated(t, p);
     return r < 0 ? r : r ? act(p, ACTION_WAIT) : delete_spare(t, p, t->at.key);

@@ -85,6 +85,19 @@ store_is() {
     [ "$(tail -n 2 store/f | xargs)" = "50000 more" ]
 }
 
+@test "flush does not wait for an object that an open file is going to replace" {
+    mkdir store
+    echo old >store/f
+    attach_directory --mode fs
+    exec 5>m/new
+    echo new >&5
+    mv m/new m/f
+    c --timeout 30s sync flush
+    [ "$(cat store/f)" = old ]
+    exec 5>&-
+    until_ok 20 grep -q new store/f
+}
+
 @test "a listing does not undo touch" {
     s3_start data
     echo text | "$CV_ROOT/tests/s3/s3-client" --mtime 1000000000 put data f -
