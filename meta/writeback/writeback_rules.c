@@ -297,6 +297,11 @@ static int decide_unfinished(struct writeback_item *t, struct writeback_plan *p)
     if (row->step == WRITEBACK_DELETE && writeback_goes_first(t->u, t->inode.attachment) &&
         (over || text_equal(row->key, t->wanted)))
         return act(p, ACTION_DROP);
+    /* Some buckets delete the marker of a directory that is not empty, and then refuse a file of its name. */
+    bool failed_write = row->error && row->step != WRITEBACK_DELETE && !S_ISDIR(t->inode.mode);
+    int r = failed_write && row->attempts <= WRITEBACK_GATE_ATTEMPTS ? writeback_clash_see_below(t, row->key, p) : 0;
+    if (r != 0)
+        return r < 0 ? r : act(p, ACTION_WAIT);
     p->step = row->step;
     p->key = row->key;
     bool same_place = text_equal(row->key, t->wanted) || text_equal(row->key, writeback_item_staging(t));

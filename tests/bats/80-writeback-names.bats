@@ -33,7 +33,7 @@ store_is() {
     c trash restore :/s/d --to :/s/back
     exec 5<&-
     touch m/back/new
-    [ "$(ls m/back | xargs)" = "f new" ]
+    [ "$(cd m/back && echo *)" = "f new" ]
     exec 6<&-
 }
 
@@ -83,6 +83,25 @@ store_is() {
     exec 5>&-
     until_ok 20 store_is f:f
     [ "$(tail -n 2 store/f | xargs)" = "50000 more" ]
+}
+
+has_object() { # KEY CONTENT
+    [ "$(s3_get data "$1")" = "$2" ]
+}
+
+@test "nor does it keep a file from taking the directory's name in a bucket" {
+    s3_start data
+    s3_put data d/ /dev/null
+    for key in d/f unmarked/f; do seq 50000 | s3_put data $key -; done
+    attach --mode fs --param fence=1s
+    exec 5<m/d/f 6<m/unmarked/f
+    rm -r m/d m/unmarked
+    saved
+    echo new >m/d
+    until_ok 20 has_object d new
+    cmp <(seq 50000) - <&5
+    cmp <(seq 50000) - <&6
+    exec 5<&- 6<&-
 }
 
 @test "flush does not wait for an object that an open file is going to replace" {
@@ -207,13 +226,13 @@ changes() { # COMMAND
     c sync :/s
     c sync :/s # while something is unsaved, only an empty directory goes
     [ "$(cat m/replaced m/d/added m/both m/made m/d/f | xargs)" = "theirs theirs ours ours old" ]
-    [ "$(ls m | xargs)" = "both d made replaced" ]
+    [ "$(cd m && echo *)" = "both d made replaced" ]
     c sync resume
     until_ok 20 count_is blocked 1
     c sync retry --overwrite :/s/both
     saved
     rm -r store/d
     c sync :/s
-    [ "$(ls m | xargs)" = "both made replaced" ]
+    [ "$(cd m && echo *)" = "both made replaced" ]
     c diff :/s
 }

@@ -230,6 +230,7 @@ static int result_of(const struct s3_job *j, const char *code)
         {"NotImplemented", -EOPNOTSUPP},
         {"ExpiredToken", -EACCES},
         {"DirectoryNotEmpty", -ENOTEMPTY},
+        {"ErrDirectoryNotEmpty", -ENOTEMPTY}, /* versitygw */
     };
     if (j->http.result < 0 || j->http.status / 100 == 2)
         return j->http.result;
