@@ -62,6 +62,10 @@ load: load-build ## whole programs under sanitizers, with tiny bounds, and loads
 soak-bytes: load-build ## the same and more failures for an hour, with other bounds each time (SECONDS=3600 SEED=n)
 	@$(run_load) tests/load/soak $(or $(SECONDS),3600) $(SEED)
 
+.PHONY: model
+model: all tools ## random operations through two mounts and cv fs, held against a local directory, with kills in between (SEED=n)
+	@$(run_bats) --again tests/load/model.bats
+
 # These take the whole machine, and some take long.
 run_alone = JOBS=1 FILE_SECONDS=7200 $(run_bats) --again
 .PHONY: accept accept-short soak hdfs power
