@@ -72,6 +72,7 @@ void path_end_as_step(struct path_call *p, int result)
 {
     size_t from = offsetof(struct curvine_request, result), to = offsetof(struct curvine_request, owned);
     memcpy((char *)p->request + from, (const char *)&p->step + from, to - from);
+    p->request->replaced = p->step.replaced;
     path_end(p, result);
 }
 

@@ -251,6 +251,11 @@ static void case_paths(void)
     IS(find(at("a/b/f"), 0), -ENOENT);
     OK(curvine_link(cv, at("new/place/g"), at("h")));
     IS(attr_of(at("h")).nlink, 2);
+    OK(RUN(.op = CURVINE_MKNOD, .path = at("winner"), .mode = S_IFIFO | 0600));
+    uint64_t loser = attr_of(at("fifo")).inode;
+    q = (struct curvine_request){.op = CURVINE_RENAME, .path = at("winner"), .path2 = at("fifo")};
+    OK(curvine_run(cv, &q));
+    IS(q.replaced, loser);
 
     IS(find("relative", 0), -EINVAL);
     IS(RUN(.op = CURVINE_GET), -EINVAL);
