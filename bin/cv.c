@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "base/crash.h"
+#include "base/page_cache.h"
 #include "bin/sections.h"
 #include "cli/cli.h"
 
 int main(int argc, char **argv)
 {
     crash_report_init("cv");
+    page_cache_ask_under_filter();
     return cli_main(argc, argv, curvine_sections);
 }

@@ -18,6 +18,7 @@
 #include "base/crash.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "base/page_cache.h"
 #include "bin/healthy.h"
 #include "bin/sections.h"
 #include "client/client_ask.h"
@@ -151,6 +152,7 @@ static void close_client(struct curvine **cv)
 int main(int argc, char **argv)
 {
     crash_report_init("cv-fuse");
+    page_cache_ask_under_filter();
     if (argc == 4 && strcmp(argv[1], CVFS_HEIR_OPTION) == 0)
         return cvfs_heir_main(argv[2], argv[3]);
     struct daemon *d cleanup(daemon_free_p) = NULL;

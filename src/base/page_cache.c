@@ -2,19 +2,43 @@
 #include "base/page_cache.h"
 
 #include <errno.h>
+#include <linux/capability.h>
 #include <stdatomic.h>
 #include <sys/mman.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/cleanup.h"
 
-#define STEP_PAGES 256
+#define STEP_PAGES   256
+#define UID_UNMAPPED 65534 /* how a user namespace shows an owner over whom its root has no power */
 
 #if !defined(SYS_cachestat) && (defined(__x86_64__) || defined(__aarch64__))
 #define SYS_cachestat 451
 #endif
+
+static bool asks_under_filter;
+
+void page_cache_ask_under_filter(void)
+{
+    asks_under_filter = true;
+}
+
+static bool acts_as_any_owner(void)
+{
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {0};
+    return syscall(SYS_capget, &header, sets) == 0 && sets[0].effective & 1u << CAP_FOWNER;
+}
+
+bool page_cache_may_ask(uid_t owner)
+{
+    if (!asks_under_filter && prctl(PR_GET_SECCOMP) > 0)
+        return false;
+    return geteuid() == owner || (owner != UID_UNMAPPED && acts_as_any_owner());
+}
 
 /* The quick way, since Linux 6.5. Its "no" does not count: it finds nothing through an overlay file system. */
 static bool cachestat_has(int fd, uint64_t offset, size_t n)

@@ -118,3 +118,43 @@ is_sealed() {
         c fs cat :/s/small$i | cmp - store/small$i
     done
 }
+
+@test "the worker looks at the page cache for a reader that may not: root without capabilities, or a program under seccomp" {
+    needs_root "capabilities"
+    CV_TEST_BOUNDS=block_calm=2 up
+    make_file plain plain 4
+    c fs put plain :/plain
+    until_ok 30 is_sealed :/plain
+    chown 4242 "$(file_of plain)"
+    cat >filtered.c <<'END'
+#include <fcntl.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
+#include <stdio.h>
+#include <sys/prctl.h>
+#include <sys/syscall.h>
+#include "client/curvine.h"
+int main(void)
+{
+    static char bytes[4 << 20];
+    struct sock_filter rules[] = {
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, 0), BPF_JUMP(BPF_JMP | BPF_JEQ, SYS_mincore, 1, 0), BPF_JUMP(BPF_JMP | BPF_JEQ, 451, 0, 1),
+        BPF_STMT(BPF_RET, SECCOMP_RET_KILL_PROCESS), BPF_STMT(BPF_RET, SECCOMP_RET_ALLOW)};
+    struct curvine *cv;
+    struct curvine_file *f;
+    if (prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &(struct sock_fprog){5, rules}) || curvine_open(&(struct curvine_options){0}, &cv) ||
+        curvine_file_open(cv, "/plain", O_RDONLY, 0, &f))
+        return 2;
+    return curvine_pread(f, bytes, sizeof(bytes), 0) != sizeof(bytes) || fwrite(bytes, sizeof(bytes), 1, stdout) != 1;
+}
+END
+    cc -I "$CV_ROOT/src" filtered.c -L "$CV_BIN/../lib" -lcurvine -Wl,-rpath,"$CV_BIN/../lib" -o filtered
+    export CURVINE_MASTERS=unix:c/run/master.sock
+    ./filtered | cmp - plain
+    c fs cat :/plain | cmp - plain
+
+    rot plain 2000000
+    run -1 sh -c 'setpriv --bounding-set -fowner,-dac_override cv --dir c fs cat :/plain >read'
+    run ! grep -q DAMAGE read
+    run -1 ./filtered
+}

@@ -94,7 +94,7 @@ int client_trust_meet(struct client_worker *w, int fd, const struct client_map *
     unsigned char there;
     if (fd < 0 || w->has_generations)
         return 0;
-    w->shows_pages = (geteuid() == 0 || geteuid() == file->st_uid) && map->start && mincore(map->start, 1, &there) == 0;
+    w->shows_pages = page_cache_may_ask(file->st_uid) && map->start && mincore(map->start, 1, &there) == 0;
     return map_generations(w, fd);
 }
 
