@@ -1,0 +1,15 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Publish a file whole, read it into a buffer, and list it through fsspec. Needs a cluster: cv local up."""
+import fsspec
+
+import curvine
+
+with curvine.open("/example/weights.bin", "wb", publish=True, parents=True) as file:
+    file.write(bytes(range(256)) * 4096)
+
+weights = bytearray(1 << 20)
+with curvine.open("/example/weights.bin", "rb", buffering=0) as file:
+    print("read", file.readinto(weights), "bytes")
+
+print(fsspec.filesystem("cv").glob("cv://example/*.bin"))
+print("hit ratio", curvine.counters().hit_ratio)

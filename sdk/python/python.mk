@@ -1,0 +1,28 @@
+# The Python package. Its tools live in a venv below build/, in the versions of requirements-dev.txt.
+PYTHON ?= /usr/bin/python3
+py     := $(CURDIR)/build/python
+py_bin := $(py)/venv/bin
+
+##@ Python
+.PHONY: python-wheel python-check python-test lint-python
+$(py)/venv/ready: sdk/python/requirements-dev.txt
+	$(Q)$(PYTHON) -c 'import ensurepip, os, sysconfig; os.stat(sysconfig.get_path("include") + "/Python.h")' 2> /dev/null || packaging/deps.sh all
+	$(Q)$(PYTHON) -m venv --clear $(@D)
+	$(Q)$(py_bin)/pip install -q --disable-pip-version-check --no-compile -r $<
+	@touch $@
+
+python-wheel: $(py)/venv/ready build/lib/libcurvine.a ## a wheel of the Python package, into build/python/dist
+	@rm -rf $(py)/dist sdk/python/build
+	+$(Q)$(py_bin)/pip wheel -q --disable-pip-version-check --no-build-isolation --no-deps -w $(py)/dist ./sdk/python
+
+python-check: ## install what is needed, build the wheel, and test it against a local cluster (CV_BIN: its programs)
+	@packaging/deps.sh build
+	@$(MAKE) --no-print-directory $(if $(filter -j%,$(MAKEFLAGS)),,-j$$(nproc)) python-test
+
+python-test: python-wheel $(if $(CV_BIN),,$(programs))
+	$(Q)$(py_bin)/pip install -q --disable-pip-version-check --no-deps --force-reinstall $(py)/dist/*.whl
+	$(Q)cd $(py) && CV_BIN=$(abspath $(or $(CV_BIN),$(O)/bin)) $(py_bin)/python -B -m pytest -q -p no:cacheprovider $(CURDIR)/sdk/python/tests
+
+lint-python: $(py)/venv/ready ## flake8 and mypy find nothing in the Python package
+	$(Q)$(py_bin)/flake8 --extend-exclude=build --filename='*.py,*.pyi' --per-file-ignores='*.pyi:E301,E302,E305,E704' sdk/python
+	$(Q)cd sdk/python && $(py_bin)/mypy --strict --no-error-summary --cache-dir $(py)/mypy src/curvine

@@ -1,0 +1,45 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Builds libcurvine.a with the project's Makefile and links it into the extension."""
+import os
+import re
+import subprocess
+from pathlib import Path
+
+from setuptools import Extension, setup
+from setuptools.command.build_ext import build_ext
+
+ROOT = Path(__file__).resolve().parents[2]
+LIBRARY = "build/lib/libcurvine.a"
+if not (ROOT / "src/client/curvine.h").exists():
+    raise SystemExit("curvine: build this package inside a clone of Curvine: pip install ./sdk/python")
+
+
+def field(file, pattern):
+    return re.search(pattern, (ROOT / file).read_text(), re.MULTILINE)[1]
+
+
+class BuildWithLibrary(build_ext):
+    def run(self):
+        jobs = [] if "MAKELEVEL" in os.environ else [f"-j{len(os.sched_getaffinity(0))}"]
+        if subprocess.run(["make", "-C", ROOT, *jobs, LIBRARY]).returncode:
+            raise SystemExit(f"curvine: libcurvine did not build. To install what it needs: make -C {ROOT} deps")
+        super().run()
+
+
+setup(
+    version=field("Makefile", r"^VERSION := (\S+)"),
+    cmdclass={"build_ext": BuildWithLibrary},
+    options={"bdist_wheel": {"py_limited_api": "cp311"}},
+    ext_modules=[
+        Extension(
+            "curvine._native",
+            ["src/native.c"],
+            py_limited_api=True,
+            include_dirs=[str(ROOT / "src/client")],
+            depends=[str(ROOT / LIBRARY)],
+            extra_objects=[str(ROOT / LIBRARY)],
+            extra_compile_args=["-std=gnu17", "-Wall", "-fvisibility=hidden"],
+            extra_link_args=["-Wl,--exclude-libs,ALL", *field("src/client/curvine.pc.in", r"^Libs.private: (.*)").split()],
+        )
+    ],
+)

@@ -1,0 +1,355 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Open files: the raw one, and Python's buffered and text layers over it."""
+import errno
+import io
+import logging
+import operator
+import os
+import threading
+import weakref
+from typing import TYPE_CHECKING, Any, Literal, overload
+
+from . import _client, _native as native, _operations as operations
+from ._client import Client
+from ._drive import wait
+from ._native import Request
+from ._operations import CHUNK
+
+if TYPE_CHECKING:
+    from _typeshed import OpenBinaryMode, OpenTextMode, ReadableBuffer, WriteableBuffer
+
+Path = str | bytes | os.PathLike[str]
+BUFFER_SIZE = 64 << 10
+FLAGS = {"r": 0, "w": os.O_CREAT | os.O_TRUNC, "x": os.O_CREAT | os.O_EXCL, "a": os.O_CREAT | os.O_APPEND}
+log = logging.getLogger("curvine")
+
+
+def _parse(mode: str) -> tuple[str, bool]:
+    """The letter of FLAGS, and whether there is a plus."""
+    letter = "".join(c for c in mode if c not in "bt+")
+    if letter not in FLAGS or len(set(mode)) != len(mode) or {"b", "t"} <= set(mode):
+        raise ValueError(f"invalid mode: {mode!r}")
+    return letter, "+" in mode
+
+
+def _bytes_of(buffer: "ReadableBuffer") -> memoryview:
+    view = memoryview(buffer)
+    return view.cast("B") if view.nbytes else memoryview(bytearray())
+
+
+class RawFile(io.RawIOBase):
+    """An open file without a buffer. Reads and writes are complete: a short read means the end of the file.
+
+    After a failed write, every later write, fsync() and close() raises that error again.
+    """
+
+    _file: native.File | None = None
+
+    def __init__(self, path: Path, mode: str = "rb", *, client: Client | None = None, publish: bool = False,
+                 parents: bool = False) -> None:
+        letter, plus = _parse(mode)
+        if publish and letter not in "wx":
+            raise ValueError(f"publish needs a new file, with mode w or x, not {mode!r}")
+        self.name = operations.absolute(path)
+        self.mode = letter + "b" + "+" * plus
+        self._client = client or _client.default
+        self._reads, self._writes = letter == "r" or plus, letter != "r" or plus
+        self._unpublished = publish
+        self._error: OSError | None = None
+        self._pid, self._lock = os.getpid(), threading.RLock()
+        self._handle = self._client._handle()
+
+        flags = FLAGS[letter] | (os.O_RDWR if plus else os.O_WRONLY if self._writes else os.O_RDONLY)
+        if publish:
+            there = wait(operations.kind(self._handle, self.name, follow=False))  # refuse before the work is done
+            if there == "directory" or (there and letter == "x"):
+                raise operations.error(errno.EEXIST if letter == "x" else errno.EISDIR, self.name)
+        if letter == "r":
+            request = Request(self._handle, native.OPEN, self.name, flags=flags)
+        else:
+            request = Request(self._handle, native.CREATE, self.name, flags=os.O_RDWR if publish else flags, mode=0o666,
+                              umask=operations.umask(), path_flags=native.UNNAMED * publish | native.PARENTS * parents)
+        self._inode = operations.Attr(*self._run(request).attr()).inode
+        self._position = request.file.size() if letter == "a" else 0
+        self._file = request.file
+
+    def readable(self) -> bool:
+        return self._reads
+
+    def writable(self) -> bool:
+        return self._writes
+
+    def seekable(self) -> bool:
+        return True
+
+    @property
+    def size(self) -> int:
+        with self._locked():
+            return self._open_file().size()
+
+    def tell(self) -> int:
+        return self.seek(0, os.SEEK_CUR)
+
+    def seek(self, offset: int, whence: int = os.SEEK_SET, /) -> int:
+        if whence not in (os.SEEK_SET, os.SEEK_CUR, os.SEEK_END):
+            raise ValueError(f"invalid whence: {whence}")
+        with self._locked():
+            file = self._open_file()
+            position = operator.index(offset) + (file.size() if whence == os.SEEK_END else self._position if whence else 0)
+            if not 0 <= position < 1 << 63:
+                raise operations.error(errno.EINVAL, self.name)
+            self._position = position
+            return position
+
+    def readinto(self, buffer: "WriteableBuffer", /) -> int:
+        with self._locked(), _bytes_of(buffer) as view:
+            file = self._open_file(self._reads, "reading")
+            done = 0
+            while done < len(view):
+                with view[done:done + CHUNK] as part:
+                    count = self._run(Request(self._handle, native.READ, file=file, offset=self._position + done, buffer=part)).result()
+                done += count
+                if count < CHUNK:
+                    break
+            self._position += done
+            return done
+
+    def readall(self) -> bytes:
+        with self._locked():
+            parts = []
+            file = self._open_file(self._reads, "reading")
+            position = self._position
+            while True:
+                length = min(max(file.size() - position, 1), CHUNK)
+                part = self._run(Request(self._handle, native.READ, file=file, offset=position, length=length)).data()
+                if not part:
+                    break
+                parts.append(part)
+                position += len(part)
+            self._position = position
+            return b"".join(parts)
+
+    def write(self, buffer: "ReadableBuffer", /) -> int:
+        with self._locked(), _bytes_of(buffer) as view:
+            file = self._open_file(self._writes, "writing")
+            done = 0
+            while done < len(view):
+                with view[done:done + CHUNK] as part:
+                    done += self._change(Request(self._handle, native.WRITE, file=file, offset=self._position + done, buffer=part))
+            self._position = file.size() if "a" in self.mode else self._position + done
+            return done
+
+    def truncate(self, size: int | None = None, /) -> int:
+        with self._locked():
+            file = self._open_file(self._writes, "writing")
+            size = self._position if size is None else operator.index(size)
+            if not 0 <= size < 1 << 63:
+                raise operations.error(errno.EINVAL, self.name)
+            self._change(Request(self._handle, native.SETATTR, file=file, valid=native.SET_SIZE, size=size))
+            return size
+
+    def fsync(self) -> None:
+        """Make all that was written survive a power cut."""
+        with self._locked():
+            file = self._open_file()
+            self._change(Request(self._handle, native.FSYNC, file=file))
+
+    def discard(self) -> None:
+        """Close the file without publishing it."""
+        self._unpublished = False
+        RawFile.close(self)
+
+    def close(self) -> None:
+        with self._locked():
+            file, self._file = self._file, None
+            super().close()
+            if file is None or self._pid != os.getpid():
+                return
+            try:
+                if self._unpublished:
+                    condition = native.IF_ABSENT if "x" in self.mode else native.ALWAYS
+                    self._change(Request(self._handle, native.PUBLISH, self.name, file=file, flags=condition))
+            finally:
+                try:
+                    self._run(Request(self._handle, native.RELEASE, file=file))
+                except OSError as error:
+                    self._failed(error)
+                    raise self._error or error
+                finally:
+                    del self._handle
+            if self._error and self._error.errno != errno.ECANCELED:  # that must not hide a KeyboardInterrupt
+                raise self._error
+
+    def __exit__(self, kind: type[BaseException] | None, *rest: Any) -> None:
+        if kind:
+            self._unpublished = False
+        self.close()
+
+    def __del__(self) -> None:
+        if self._file is not None:
+            self._dealloc_warn(self)
+            self.close()
+
+    def _dealloc_warn(self, source: object) -> None:
+        """The layers of io call this when their destructor is about to close the file."""
+        if self._file is not None and self._unpublished and os.getpid() == self._pid:
+            log.error("%s was not closed, so it is not published", self.name)
+        self._unpublished = False
+
+    def __reduce_ex__(self, protocol: object) -> tuple[Any, ...]:
+        return _reduce(self, self, 0)
+
+    def _locked(self) -> "threading.RLock":
+        """A thread of the parent may have held the lock at the fork."""
+        return self._lock if self._pid == os.getpid() else threading.RLock()
+
+    def _open_file(self, allowed: bool = True, purpose: str = "") -> native.File:
+        if self._file is None or self.closed:
+            raise ValueError("I/O operation on closed file")
+        if not allowed:
+            raise io.UnsupportedOperation(f"{self.name} is not open for {purpose}")
+        if self._pid != os.getpid():
+            if self._writes:
+                raise OSError(errno.EBADF, "this file was opened for writing before fork() and belongs to the parent", self.name)
+            self._handle = self._client._handle()
+            self._file = self._run(Request(self._handle, native.OPEN, inode=self._inode, flags=os.O_RDONLY)).file
+            self._lock, self._pid = threading.RLock(), os.getpid()
+        return self._file
+
+    def _run(self, request: Request) -> Request:
+        try:
+            request.run()
+            request.result()
+        except OSError as error:
+            error.filename = self.name
+            raise
+        return request
+
+    def _change(self, request: Request) -> int:
+        if self._error:
+            raise self._error
+        try:
+            return self._run(request).result()
+        except OSError as error:
+            self._failed(error)
+            raise
+        except BaseException:
+            if self._unpublished and request.path is None:  # nobody knows how much was written
+                self._error = OSError(errno.ECANCELED, "a write was interrupted, so the file is not published", self.name)
+            raise
+
+    def _failed(self, error: OSError) -> None:
+        """Log it, too: the destructor of a wrapper may swallow the exception."""
+        if self._error is None:
+            self._error = type(error)(error.errno, error.strerror, self.name)
+            if self._writes:
+                log.error("writing failed: %s", self._error)
+
+
+class _Layer(io.IOBase):
+    """What the buffered and text layers add to those of io."""
+
+    _raw: RawFile
+
+    @property
+    def size(self) -> int:
+        self.flush()
+        return self._raw.size
+
+    def fsync(self) -> None:
+        self.flush()
+        self._raw.fsync()
+
+    def discard(self) -> None:
+        self._raw._unpublished = False
+        self.close()
+
+
+def _exit(self: _Layer, kind: type[BaseException] | None, *rest: Any) -> None:
+    if kind:
+        self._raw._unpublished = False
+    self.close()
+
+
+def _reduce(file: io.IOBase, raw: RawFile, buffering: int) -> tuple[Any, ...]:
+    if raw._writes:
+        raise TypeError(f"cannot pickle {raw.name}: it is open for writing")
+    return _reopen, (raw._client, raw.name, buffering, file.tell())
+
+
+def _reopen(client: Client, path: str, buffering: int, position: int) -> Any:
+    file = open(path, "rb", buffering, client=client)
+    file.seek(position)
+    return file
+
+
+class Reader(io.BufferedReader, _Layer):
+    def __reduce_ex__(self, protocol: object) -> tuple[Any, ...]:
+        return _reduce(self, self._raw, -1)
+
+
+class Writer(io.BufferedWriter, _Layer):
+    __exit__ = _exit
+
+
+class Random(io.BufferedRandom, _Layer):
+    __exit__ = _exit
+
+
+class Text(io.TextIOWrapper, _Layer):
+    __exit__ = _exit
+
+
+def _stack(outer: Any, inner: object, raw: RawFile) -> Any:
+    outer._raw = raw
+    if raw._writes:  # the garbage collector must not close the inner layer before the outer one has flushed
+        weakref.finalize(outer, id, inner).atexit = False
+    return outer
+
+
+def buffered(raw: RawFile, size: int = BUFFER_SIZE) -> Any:
+    layer = Reader if not raw._writes else Random if raw._reads else Writer
+    return _stack(layer(raw, size), raw, raw)
+
+
+@overload
+def open(path: Path, mode: "OpenTextMode" = ..., buffering: int = ..., encoding: str | None = ..., errors: str | None = ...,
+         newline: str | None = ..., *, client: Client | None = ..., publish: bool = ..., parents: bool = ...) -> Text:
+    ...
+
+
+@overload
+def open(path: Path, mode: "OpenBinaryMode", buffering: Literal[0], *, client: Client | None = ..., publish: bool = ...,
+         parents: bool = ...) -> RawFile:
+    ...
+
+
+@overload
+def open(path: Path, mode: str, buffering: int = ..., encoding: str | None = ..., errors: str | None = ...,
+         newline: str | None = ..., *, client: Client | None = ..., publish: bool = ..., parents: bool = ...) -> Any:
+    ...
+
+
+def open(path: Path, mode: str = "r", buffering: int = -1, encoding: str | None = None, errors: str | None = None,
+         newline: str | None = None, *, client: Client | None = None, publish: bool = False, parents: bool = False) -> Any:
+    """Open a file of the cluster, like the built-in open().
+
+    publish: the file appears whole when it is closed, and not at all after an exception in its with block.
+    parents: make the missing directories above a new file.
+    """
+    _parse(mode)
+    if "b" in mode and (encoding, errors, newline) != (None, None, None):
+        raise ValueError("binary mode takes no encoding, errors or newline")
+    if "b" not in mode:
+        if buffering == 0:
+            raise ValueError("text cannot be unbuffered")
+        io.TextIOWrapper(io.BytesIO(), encoding, errors, newline)  # refuse bad arguments before the file is truncated
+    raw = RawFile(path, mode, client=client, publish=publish, parents=parents)
+    if buffering == 0:
+        return raw
+    buffer = buffered(raw, buffering if buffering > 1 else BUFFER_SIZE)
+    if "b" in mode:
+        return buffer
+    text = _stack(Text(buffer, encoding, errors, newline, line_buffering=buffering == 1), buffer, raw)
+    text.mode = mode
+    return text

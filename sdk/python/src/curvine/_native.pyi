@@ -1,0 +1,58 @@
+# SPDX-License-Identifier: Apache-2.0
+from typing import Self
+
+from _typeshed import ReadableBuffer
+
+_Attr = tuple[int, int, int, int, int, int, int, int]
+
+VERSION: str
+GETATTR: int
+SETATTR: int
+MKDIR: int
+UNLINK: int
+RMDIR: int
+RENAME: int
+READDIR: int
+CREATE: int
+OPEN: int
+RELEASE: int
+READ: int
+WRITE: int
+FSYNC: int
+GET: int
+PUBLISH: int
+FOLLOW: int
+PARENTS: int
+UNNAMED: int
+ALWAYS: int
+IF_ABSENT: int
+SET_SIZE: int
+CACHE_NAMES: int
+GATHER_WRITES: int
+
+class Handle:
+    def __new__(cls, masters: str | None, config: str | None, timeout_ms: int, memory_bytes: int, features: int, /) -> Self: ...
+    def counters(self) -> tuple[int, int, int, int, int, int, int, int]: ...
+
+class File:
+    def size(self) -> int: ...
+
+class Request:
+    def __new__(cls, handle: Handle, op: int, path: str = ..., *, path2: str = ..., name: str = ..., file: File = ...,
+                buffer: ReadableBuffer = ..., flags: int = ..., mode: int = ..., umask: int = ..., max: int = ..., valid: int = ...,
+                length: int = ..., size: int = ..., path_flags: int = ..., offset: int = ..., inode: int = ...) -> Self: ...
+    @property
+    def file(self) -> File: ...
+    @property
+    def path(self) -> str | None: ...
+    def run(self) -> None: ...
+    def cancel(self) -> None: ...
+    def result(self) -> int: ...
+    def data(self) -> bytes: ...
+    def attr(self) -> _Attr: ...
+    def page(self) -> tuple[list[tuple[str, _Attr]], bool]: ...
+
+class Queue:
+    def fileno(self) -> int: ...
+    def submit(self, request: Request, /) -> None: ...
+    def take(self, wait: bool, /) -> list[Request]: ...

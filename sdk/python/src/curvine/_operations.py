@@ -1,0 +1,254 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What is done by path, written once for blocking and asynchronous calls (see _drive). Paths are absolute here."""
+import errno
+import os
+import stat
+from collections.abc import Callable, Iterable
+from typing import Any, NamedTuple, TypeVar
+
+from . import _native as native
+from ._drive import Operation
+from ._native import File, Handle, Request
+
+T = TypeVar("T")
+Info = dict[str, Any]
+PROTOCOLS = ("curvine", "cv")
+CHUNK = 16 << 20  # the most that one request moves: each has its own deadline
+SMALL = 64 << 10  # a whole file below this size takes one request
+
+
+class Attr(NamedTuple):
+    inode: int
+    size: int
+    mode: int
+    uid: int
+    gid: int
+    version: int
+    mtime_ns: int
+    btime_ns: int
+
+
+def absolute(path: str | bytes | os.PathLike[str]) -> str:
+    """cv://a/b, cv:///a/b, a/b and /a/b are all /a/b."""
+    text = os.fsdecode(path)
+    scheme, found, rest = text.partition("://")
+    if found and "/" not in scheme:
+        if scheme not in PROTOCOLS:
+            raise ValueError(f"not a path of Curvine: {text}")
+        text = rest
+    return "/" + text.lstrip("/")
+
+
+def error(number: int, path: str) -> OSError:
+    return OSError(number, os.strerror(number), path)
+
+
+def umask() -> int:
+    """os.umask() would change it under the feet of other threads."""
+    with open("/proc/self/status", "rb") as status:
+        return next((int(line.split()[1], 8) for line in status if line.startswith(b"Umask:")), 0o022)
+
+
+def ask(request: Request) -> Operation[Request]:
+    yield request
+    return request
+
+
+# ---- names
+
+
+def attr(handle: Handle, path: str, follow: bool = True) -> Operation[Attr]:
+    request = yield from ask(Request(handle, native.GETATTR, path, path_flags=native.FOLLOW if follow else 0))
+    return Attr(*request.attr())
+
+
+def kind(handle: Handle, path: str, follow: bool = True) -> Operation[str | None]:
+    """None if there is no such name. Trouble is no answer: it raises."""
+    try:
+        return _kind((yield from attr(handle, path, follow)))
+    except (FileNotFoundError, NotADirectoryError):
+        return None
+
+
+def _kind(a: Attr) -> str:
+    return {stat.S_IFREG: "file", stat.S_IFDIR: "directory", stat.S_IFLNK: "link"}.get(stat.S_IFMT(a.mode), "other")
+
+
+def _info(path: str, a: Attr) -> Info:
+    return {"name": path, "type": _kind(a), "size": 0 if stat.S_ISDIR(a.mode) else a.size, "mode": a.mode, "uid": a.uid, "gid": a.gid,
+            "ino": a.inode, "version": a.version, "mtime": a.mtime_ns / 1e9, "created": a.btime_ns / 1e9}
+
+
+def info(handle: Handle, path: str) -> Operation[Info]:
+    return _info(path, (yield from attr(handle, path)))
+
+
+def _entries(handle: Handle, path: str) -> Operation[list[tuple[str, Attr]]]:
+    entries: list[tuple[str, Attr]] = []
+    after, end = "", False
+    while not end:
+        request = Request(handle, native.READDIR, path, path_flags=native.FOLLOW, name=after, max=512, size=256 << 10, flags=1)
+        page, end = (yield from ask(request)).page()
+        for after, fields in page:
+            entries.append((f"{path.rstrip('/')}/{after}", Attr(*fields)))
+    return entries
+
+
+def ls(handle: Handle, path: str, detail: bool) -> Operation[list[Any]]:
+    try:
+        entries = yield from _entries(handle, path)
+    except NotADirectoryError:
+        entries = [(path, (yield from attr(handle, path)))]
+    return [_info(name, a) if detail else name for name, a in entries]
+
+
+def mkdir(handle: Handle, path: str, parents: bool, exist_ok: bool) -> Operation[None]:
+    try:
+        if path == "/":
+            raise error(errno.EEXIST, path)
+        yield Request(handle, native.MKDIR, path, path_flags=native.PARENTS if parents else 0, mode=0o777, umask=umask())
+    except OSError:  # a directory that exists may also give EROFS or EACCES
+        if not exist_ok or (yield from kind(handle, path)) != "directory":
+            raise
+
+
+def rmdir(handle: Handle, path: str) -> Operation[None]:
+    yield Request(handle, native.RMDIR, path)
+
+
+def remove(handle: Handle, path: str, recursive: bool) -> Operation[None]:
+    """Never follows a symlink. Without recursive, a directory must be empty."""
+    if path == "/" or path.rpartition("/")[2] in (".", ".."):
+        raise error(errno.EINVAL, path)
+    if (yield from kind(handle, path, follow=False)) != "directory":
+        yield Request(handle, native.UNLINK, path)
+        return
+    if recursive:
+        for name, a in (yield from _entries(handle, path)):
+            if stat.S_ISDIR(a.mode):
+                yield from remove(handle, name, True)
+            else:
+                yield Request(handle, native.UNLINK, name)
+    yield from rmdir(handle, path)
+
+
+def rename(handle: Handle, source: str, target: str) -> Operation[None]:
+    yield Request(handle, native.RENAME, source, path2=target, path_flags=native.PARENTS, umask=umask())
+
+
+# ---- content
+
+
+def _closing(handle: Handle, file: File, operation: Operation[T]) -> Operation[T]:
+    try:
+        result = yield from operation
+    except GeneratorExit:
+        raise
+    except BaseException:
+        try:
+            yield Request(handle, native.RELEASE, file=file)
+        except OSError:  # the first error is the cause
+            pass
+        raise
+    yield Request(handle, native.RELEASE, file=file)
+    return result
+
+
+def _reading(handle: Handle, path: str, use: Callable[[File], Operation[T]]) -> Operation[T]:
+    file = (yield from ask(Request(handle, native.OPEN, path, flags=os.O_RDONLY))).file
+    return (yield from _closing(handle, file, use(file)))
+
+
+def _publishing(handle: Handle, path: str, exclusive: bool, fill: Callable[[File], Operation[None]]) -> Operation[None]:
+    def fill_and_publish() -> Operation[None]:
+        yield from fill(file)
+        yield Request(handle, native.PUBLISH, path, file=file, flags=native.IF_ABSENT if exclusive else native.ALWAYS)
+
+    create = Request(handle, native.CREATE, path, path_flags=native.UNNAMED | native.PARENTS, flags=os.O_RDWR, mode=0o666, umask=umask())
+    file = (yield from ask(create)).file
+    yield from _closing(handle, file, fill_and_publish())
+
+
+def _read(handle: Handle, file: File, start: int, end: int, take: Callable[[bytes], object]) -> Operation[None]:
+    while start < end:
+        data = (yield from ask(Request(handle, native.READ, file=file, offset=start, length=min(end - start, CHUNK)))).data()
+        if not data:
+            break
+        take(data)
+        start += len(data)
+
+
+def _write(handle: Handle, file: File, offset: int, data: bytes) -> Operation[int]:
+    view = memoryview(data)
+    view = view.cast("B") if view.nbytes else memoryview(b"")
+    while view:
+        count = (yield from ask(Request(handle, native.WRITE, file=file, offset=offset, buffer=view[:CHUNK]))).result()
+        view, offset = view[count:], offset + count
+    return offset
+
+
+def cat(handle: Handle, path: str, start: int | None, end: int | None) -> Operation[bytes]:
+    """start and end count as in a slice."""
+    def read_range(file: File) -> Operation[bytes]:
+        parts: list[bytes] = []
+        first, last, _ = slice(start, end).indices(file.size())
+        yield from _read(handle, file, first, last, parts.append)
+        return b"".join(parts)
+
+    offset = start or 0
+    length = SMALL if end is None else end - offset
+    if 0 <= offset < 1 << 62 and 0 < length <= CHUNK:
+        data = (yield from ask(Request(handle, native.GET, path, offset=offset, length=length))).data()
+        if end is not None or len(data) < length:
+            return data
+    return (yield from _reading(handle, path, read_range))
+
+
+def store(handle: Handle, path: str, chunks: Iterable[bytes], exclusive: bool) -> Operation[None]:
+    def fill(file: File) -> Operation[None]:
+        offset = 0
+        for chunk in chunks:
+            offset = yield from _write(handle, file, offset, chunk)
+
+    return _publishing(handle, path, exclusive, fill)
+
+
+def upload(handle: Handle, local: str, path: str, exclusive: bool, callback: Any) -> Operation[None]:
+    def chunks() -> Iterable[bytes]:
+        while chunk := source.read(CHUNK):
+            yield chunk
+            callback.relative_update(len(chunk))
+
+    if os.path.isdir(local):
+        return (yield from mkdir(handle, path, parents=True, exist_ok=True))
+    with open(local, "rb") as source:
+        callback.set_size(os.fstat(source.fileno()).st_size)
+        yield from store(handle, path, chunks(), exclusive)
+
+
+def download(handle: Handle, path: str, local: str, callback: Any) -> Operation[None]:
+    def save(file: File) -> Operation[None]:
+        callback.set_size(file.size())
+        os.makedirs(os.path.dirname(local) or ".", exist_ok=True)
+        with open(local, "wb") as target:
+            yield from _read(handle, file, 0, file.size(), lambda data: callback.relative_update(target.write(data)))
+
+    if (yield from kind(handle, path)) == "directory":
+        os.makedirs(local, exist_ok=True)
+    else:
+        yield from _reading(handle, path, save)
+
+
+def copy(handle: Handle, source: str, target: str) -> Operation[None]:
+    def pump(reader: File, writer: File) -> Operation[None]:
+        offset = 0
+        while length := min(max(reader.size() - offset, 0), CHUNK):
+            data = (yield from ask(Request(handle, native.READ, file=reader, offset=offset, length=length))).data()
+            if not data:
+                break
+            offset = yield from _write(handle, writer, offset, data)
+
+    if (yield from kind(handle, source)) == "directory":
+        yield from mkdir(handle, target, parents=True, exist_ok=True)
+    else:
+        yield from _reading(handle, source, lambda reader: _publishing(handle, target, False, lambda writer: pump(reader, writer)))

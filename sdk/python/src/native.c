@@ -1,0 +1,504 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * curvine._native: libcurvine's handles, files, requests and queues as Python objects.
+ *
+ * Every request ends in a completion queue, so no thread of the library needs the interpreter lock, and a signal can end a wait.
+ * References keep memory in place: a request in flight holds itself, its buffer, its queue and its file; a file holds its handle.
+ * The interpreter lock guards all fields here.
+ */
+#define Py_LIMITED_API 0x030b0000
+#include <Python.h>
+
+#include <curvine.h>
+#include <errno.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <structmember.h>
+#include <unistd.h>
+
+#define SIGNAL_CHECK_MS 100 /* a signal may go to another thread, or come just before the wait */
+#define IDLE_QUEUES_MAX 64
+#define TAKE_MAX        64
+
+#define WITHOUT_LOCK(statement)                                                                                        \
+    do {                                                                                                               \
+        PyThreadState *saved_ = PyEval_SaveThread();                                                                   \
+        statement;                                                                                                     \
+        PyEval_RestoreThread(saved_);                                                                                  \
+    } while (0)
+
+struct handle {
+    PyObject base;
+    struct curvine *cv;
+};
+
+struct file {
+    PyObject base;
+    struct handle *handle;
+    struct curvine_file *file; /* NULL once it is released */
+    unsigned users;            /* requests in flight */
+};
+
+struct queue {
+    PyObject base;
+    struct curvine_queue *queue;
+};
+
+enum state { REQUEST_NEW, REQUEST_IN_FLIGHT, REQUEST_ENDED };
+
+struct request {
+    PyObject base;
+    enum state state;
+    struct handle *handle;
+    struct file *file;   /* that it works on, or has opened */
+    struct queue *queue; /* while in flight, unless run() waits for it */
+    PyObject *path, *path2, *name;
+    PyObject *bytes; /* what a read without a buffer fills */
+    Py_buffer view;
+    struct curvine_caller caller;
+    struct curvine_request q;
+};
+
+static PyTypeObject *handle_type, *file_type, *queue_type, *request_type;
+static struct curvine_queue *idle_queues[IDLE_QUEUES_MAX];
+static unsigned idle_count;
+
+static void object_free(void *object)
+{
+    PyTypeObject *type = Py_TYPE((PyObject *)object);
+    PyObject_Free(object);
+    Py_DECREF(type);
+}
+
+static PyObject *decode_path(PyObject *path)
+{
+    return path ? PyUnicode_DecodeFSDefault(PyBytes_AsString(path)) : Py_NewRef(Py_None);
+}
+
+/* OSError chooses its subclass by the errno, but has none for an unreachable host. */
+static PyObject *fail(int code)
+{
+    int number = curvine_errno(code);
+    PyObject *type = number == EHOSTUNREACH || number == ENOTCONN ? PyExc_ConnectionError : PyExc_OSError;
+    PyObject *error = PyObject_CallFunction(type, "is", number, curvine_strerror(code));
+    if (error)
+        PyErr_SetObject((PyObject *)Py_TYPE(error), error);
+    Py_XDECREF(error);
+    return NULL;
+}
+
+/* ---- Handle ---- */
+
+static PyObject *handle_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
+{
+    struct curvine_options o = {0};
+    unsigned long long memory, features;
+    if (!PyArg_ParseTuple(args, "zzIKK", &o.masters, &o.config, &o.timeout_ms, &memory, &features))
+        return NULL;
+    o.memory_bytes = memory;
+    o.features = features;
+    struct handle *h = (struct handle *)PyType_GenericAlloc(type, 0);
+    if (!h)
+        return NULL;
+    int r;
+    struct curvine *cv;
+    WITHOUT_LOCK(r = curvine_open(&o, &cv));
+    if (r < 0) {
+        Py_DECREF(h);
+        return fail(r);
+    }
+    h->cv = cv;
+    return &h->base;
+}
+
+static void handle_free(struct handle *h)
+{
+    WITHOUT_LOCK(curvine_close(h->cv));
+    object_free(h);
+}
+
+static PyObject *handle_counters(PyObject *self, PyObject *unused)
+{
+    struct curvine_counters c;
+    int r;
+    WITHOUT_LOCK(r = curvine_get_counters(((struct handle *)self)->cv, &c, sizeof(c)));
+    if (r < 0)
+        return fail(r);
+    return Py_BuildValue("KKKKKKKK", c.read_bytes, c.written_bytes, c.missed_bytes, c.network_bytes, c.name_hits,
+                         c.name_misses, c.master_requests, c.errors);
+}
+
+static PyMethodDef handle_methods[] = {{"counters", handle_counters, METH_NOARGS}, {0}};
+static PyType_Slot handle_slots[] = {
+    {Py_tp_new, handle_new}, {Py_tp_dealloc, handle_free}, {Py_tp_methods, handle_methods}, {0}};
+
+/* ---- File ---- */
+
+/* Only a file whose opener was interrupted is still open here. Others are released by a request, which reports errors. */
+static void file_free(struct file *f)
+{
+    if (f->file)
+        WITHOUT_LOCK(curvine_file_close(f->file));
+    Py_DECREF(f->handle);
+    object_free(f);
+}
+
+static PyObject *file_size(PyObject *self, PyObject *unused)
+{
+    struct file *f = (struct file *)self;
+    return f->file ? PyLong_FromUnsignedLongLong(curvine_file_size(f->file)) : fail(-EBADF);
+}
+
+static PyMethodDef file_methods[] = {{"size", file_size, METH_NOARGS}, {0}};
+static PyType_Slot file_slots[] = {{Py_tp_dealloc, file_free}, {Py_tp_methods, file_methods}, {0}};
+
+/* ---- Request ---- */
+
+static int set_caller(struct request *r)
+{
+    int n = getgroups(0, NULL);
+    gid_t *groups = calloc((size_t)n + 1, sizeof(*groups));
+    if (!groups)
+        return -ENOMEM;
+    n = getgroups(n + 1, groups);
+    r->caller = (struct curvine_caller){geteuid(), getegid(), (uint32_t)getpid(), (uint32_t)Py_MAX(n, 0), groups};
+    r->q.caller = &r->caller;
+    return 0;
+}
+
+static bool set_content(struct request *r, PyObject *buffer)
+{
+    struct curvine_request *q = &r->q;
+    if (buffer) {
+        if (PyObject_GetBuffer(buffer, &r->view, q->op == CURVINE_WRITE ? PyBUF_SIMPLE : PyBUF_WRITABLE) < 0)
+            return false;
+        uint32_t n = (uint32_t)Py_MIN(r->view.len, INT32_MAX);
+        if (q->op == CURVINE_WRITE) {
+            q->value = (struct curvine_text){r->view.buf, n};
+        } else {
+            q->buffer = r->view.buf;
+            q->length = n;
+        }
+    } else if (q->op == CURVINE_READ || q->op == CURVINE_GET) {
+        if (!(r->bytes = PyBytes_FromStringAndSize(NULL, q->length)))
+            return false;
+        q->buffer = PyBytes_AsString(r->bytes);
+    }
+    return true;
+}
+
+static PyObject *request_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
+{
+    static char *names[] = {"handle", "op",  "path",  "path2",  "name", "file",       "buffer", "flags", "mode",
+                            "umask",  "max", "valid", "length", "size", "path_flags", "offset", "inode", NULL};
+    struct request *r = (struct request *)PyType_GenericAlloc(type, 0);
+    if (!r)
+        return NULL;
+    struct curvine_request *q = &r->q;
+    PyObject *handle, *file = NULL, *buffer = NULL;
+    if (!PyArg_ParseTupleAndKeywords(args, keywords, "O!I|O&$O&O&O!OIIIIIIKKKK", names, handle_type, &handle, &q->op,
+                                     PyUnicode_FSConverter, &r->path, PyUnicode_FSConverter, &r->path2,
+                                     PyUnicode_FSConverter, &r->name, file_type, &file, &buffer, &q->flags, &q->mode,
+                                     &q->umask, &q->max, &q->valid, &q->length, &q->size, &q->path_flags, &q->offset,
+                                     &q->inode) ||
+        !set_content(r, buffer)) {
+        Py_DECREF(r);
+        return NULL;
+    }
+    r->handle = (struct handle *)Py_NewRef(handle);
+    r->file = (struct file *)Py_XNewRef(file);
+    q->user = r;
+    q->path = r->path ? PyBytes_AsString(r->path) : NULL;
+    q->path2 = r->path2 ? PyBytes_AsString(r->path2) : NULL;
+    if (r->name)
+        q->name = (struct curvine_text){PyBytes_AsString(r->name), (uint32_t)PyBytes_Size(r->name)};
+    if (q->op != CURVINE_READ && q->op != CURVINE_WRITE && set_caller(r) < 0) {
+        Py_DECREF(r);
+        return PyErr_NoMemory();
+    }
+    return &r->base;
+}
+
+static void request_free(struct request *r)
+{
+    curvine_request_free(&r->q);
+    PyBuffer_Release(&r->view);
+    free((void *)r->caller.groups);
+    Py_XDECREF(r->path);
+    Py_XDECREF(r->path2);
+    Py_XDECREF(r->name);
+    Py_XDECREF(r->bytes);
+    Py_XDECREF((PyObject *)r->file);
+    Py_XDECREF((PyObject *)r->handle);
+    object_free(r);
+}
+
+static int request_start(struct request *r, struct curvine_queue *queue)
+{
+    struct file *f = r->file;
+    int fd = curvine_queue_fd(queue);
+    if (fd < 0)
+        return fd;
+    if (r->state != REQUEST_NEW)
+        return -EALREADY;
+    if (f) {
+        if (!f->file)
+            return -EBADF;
+        if (r->q.op == CURVINE_RELEASE && f->users)
+            return -EBUSY;
+        r->q.file = f->file;
+        f->users++;
+        if (r->q.op == CURVINE_RELEASE)
+            f->file = NULL;
+    }
+    r->state = REQUEST_IN_FLIGHT;
+    r->q.queue = queue;
+    WITHOUT_LOCK(curvine_submit(r->handle->cv, &r->q));
+    return 0;
+}
+
+static void request_ended(struct request *r)
+{
+    r->state = REQUEST_ENDED;
+    PyBuffer_Release(&r->view);
+    if (r->file) {
+        r->file->users--;
+    } else if (r->q.result >= 0 && (r->q.op == CURVINE_OPEN || r->q.op == CURVINE_CREATE)) {
+        if ((r->file = (struct file *)PyType_GenericAlloc(file_type, 0))) {
+            r->file->handle = (struct handle *)Py_NewRef((PyObject *)r->handle);
+            r->file->file = r->q.file;
+        } else {
+            PyErr_Clear();
+            WITHOUT_LOCK(curvine_file_close(r->q.file));
+            r->q.result = -ENOMEM;
+        }
+    }
+}
+
+static int borrow_queue(struct curvine_queue **ret)
+{
+    while (idle_count) {
+        *ret = idle_queues[--idle_count];
+        if (curvine_queue_fd(*ret) >= 0) /* else it is the parent's */
+            return 0;
+    }
+    return curvine_queue_new(ret);
+}
+
+static void return_queue(struct curvine_queue *queue)
+{
+    if (idle_count < IDLE_QUEUES_MAX)
+        idle_queues[idle_count++] = queue;
+    else
+        curvine_queue_free(queue);
+}
+
+/* If a signal handler raises, cancel the request and wait on: the library must be done with the caller's buffer. */
+static PyObject *request_run(PyObject *self, PyObject *unused)
+{
+    struct request *r = (struct request *)self;
+    struct curvine_queue *queue;
+    struct curvine_request *ended;
+    bool interrupted = false;
+    int n = borrow_queue(&queue);
+    if (n < 0)
+        return fail(n);
+    n = request_start(r, queue);
+    while (n == 0 || n == -EINTR) {
+        WITHOUT_LOCK(n = curvine_queue_take(queue, &ended, 1, SIGNAL_CHECK_MS));
+        if (n <= 0 && !interrupted && PyErr_CheckSignals() < 0) {
+            interrupted = true;
+            WITHOUT_LOCK(curvine_cancel(r->handle->cv, &r->q));
+        }
+    }
+    if (n < 0 && r->state == REQUEST_IN_FLIGHT) { /* poll failed, or a signal handler forked: leak what may be in use */
+        Py_INCREF(self);
+    } else {
+        return_queue(queue);
+        if (n > 0)
+            request_ended(r);
+    }
+    return interrupted ? NULL : n < 0 ? fail(n) : Py_NewRef(Py_None);
+}
+
+/* Keeps the interpreter lock, so that nobody takes the request from its queue meanwhile. */
+static PyObject *request_cancel(PyObject *self, PyObject *unused)
+{
+    struct request *r = (struct request *)self;
+    if (r->queue)
+        curvine_cancel(r->handle->cv, &r->q);
+    Py_RETURN_NONE;
+}
+
+static bool succeeded(const struct request *r)
+{
+    int result = r->state == REQUEST_ENDED ? r->q.result : -EINPROGRESS;
+    if (result < 0)
+        fail(result);
+    return result >= 0;
+}
+
+static PyObject *request_result(PyObject *self, PyObject *unused)
+{
+    struct request *r = (struct request *)self;
+    return succeeded(r) ? PyLong_FromLong(r->q.result) : NULL;
+}
+
+static PyObject *request_data(PyObject *self, PyObject *unused)
+{
+    struct request *r = (struct request *)self;
+    if (!succeeded(r))
+        return NULL;
+    if (r->bytes && (uint32_t)r->q.result == r->q.length)
+        return Py_NewRef(r->bytes);
+    return PyBytes_FromStringAndSize(r->q.buffer, r->bytes ? r->q.result : 0);
+}
+
+static PyObject *attr_tuple(const struct curvine_attr *a)
+{
+    return Py_BuildValue("KKIIIKLL", a->inode, a->size, a->mode, a->uid, a->gid, a->version, (long long)a->mtime_ns,
+                         (long long)a->btime_ns);
+}
+
+static PyObject *request_attr(PyObject *self, PyObject *unused)
+{
+    struct request *r = (struct request *)self;
+    return succeeded(r) ? attr_tuple(&r->q.attr) : NULL;
+}
+
+static PyObject *request_page(PyObject *self, PyObject *unused)
+{
+    struct request *r = (struct request *)self;
+    PyObject *list = succeeded(r) ? PyList_New(r->q.entry_count) : NULL;
+    for (uint32_t i = 0; list && i < r->q.entry_count; i++) {
+        const struct curvine_dirent *e = &r->q.entries[i];
+        PyObject *name = PyUnicode_DecodeFSDefaultAndSize(e->name.p, e->name.n);
+        PyObject *entry = name ? Py_BuildValue("NN", name, attr_tuple(&e->attr)) : NULL;
+        if (!entry || PyList_SetItem(list, i, entry) < 0)
+            Py_CLEAR(list);
+    }
+    return list ? Py_BuildValue("NO", list, r->q.end ? Py_True : Py_False) : NULL;
+}
+
+static PyObject *request_path(PyObject *self, void *unused)
+{
+    return decode_path(((struct request *)self)->path);
+}
+
+static PyMethodDef request_methods[] = {{"run", request_run, METH_NOARGS},
+                                        {"cancel", request_cancel, METH_NOARGS},
+                                        {"result", request_result, METH_NOARGS},
+                                        {"data", request_data, METH_NOARGS},
+                                        {"attr", request_attr, METH_NOARGS},
+                                        {"page", request_page, METH_NOARGS},
+                                        {0}};
+static PyMemberDef request_members[] = {{"file", T_OBJECT_EX, offsetof(struct request, file), READONLY}, {0}};
+static PyGetSetDef request_getters[] = {{"path", request_path}, {0}};
+static PyType_Slot request_slots[] = {{Py_tp_new, request_new},         {Py_tp_dealloc, request_free},
+                                      {Py_tp_methods, request_methods}, {Py_tp_members, request_members},
+                                      {Py_tp_getset, request_getters},  {0}};
+
+/* ---- Queue: for one thread ---- */
+
+static PyObject *queue_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
+{
+    struct queue *queue = (struct queue *)PyType_GenericAlloc(type, 0);
+    int r = queue ? curvine_queue_new(&queue->queue) : 0;
+    if (r < 0) {
+        Py_DECREF(queue);
+        return fail(r);
+    }
+    return (PyObject *)queue;
+}
+
+static void queue_free(struct queue *queue)
+{
+    curvine_queue_free(queue->queue);
+    object_free(queue);
+}
+
+static PyObject *queue_fileno(PyObject *self, PyObject *unused)
+{
+    int fd = curvine_queue_fd(((struct queue *)self)->queue);
+    return fd < 0 ? fail(fd) : PyLong_FromLong(fd);
+}
+
+static PyObject *queue_submit(PyObject *self, PyObject *args)
+{
+    struct request *r;
+    if (!PyArg_ParseTuple(args, "O!", request_type, &r))
+        return NULL;
+    int result = request_start(r, ((struct queue *)self)->queue);
+    if (result < 0)
+        return fail(result);
+    Py_INCREF((PyObject *)r);
+    r->queue = (struct queue *)Py_NewRef(self);
+    Py_RETURN_NONE;
+}
+
+static PyObject *queue_take(PyObject *self, PyObject *wait)
+{
+    struct curvine_request *ended[TAKE_MAX];
+    int n, timeout_ms = wait == Py_True ? SIGNAL_CHECK_MS : 0;
+    WITHOUT_LOCK(n = curvine_queue_take(((struct queue *)self)->queue, ended, TAKE_MAX, timeout_ms));
+    if (n < 0 && n != -EINTR)
+        return fail(n);
+    PyObject *list = PyList_New(Py_MAX(n, 0));
+    for (int i = 0; i < n; i++) {
+        struct request *r = ended[i]->user;
+        r->queue = NULL;
+        Py_DECREF(self);
+        request_ended(r);
+        if (list)
+            PyList_SetItem(list, i, &r->base);
+        else
+            Py_DECREF(r);
+    }
+    return list;
+}
+
+static PyMethodDef queue_methods[] = {
+    {"fileno", queue_fileno, METH_NOARGS}, {"submit", queue_submit, METH_VARARGS}, {"take", queue_take, METH_O}, {0}};
+static PyType_Slot queue_slots[] = {
+    {Py_tp_new, queue_new}, {Py_tp_dealloc, queue_free}, {Py_tp_methods, queue_methods}, {0}};
+
+/* ---- the module ---- */
+
+static struct {
+    PyTypeObject **type;
+    PyType_Spec spec;
+} types[] = {
+    {&handle_type, {"curvine._native.Handle", sizeof(struct handle), 0, 0, handle_slots}},
+    {&file_type, {"curvine._native.File", sizeof(struct file), 0, Py_TPFLAGS_DISALLOW_INSTANTIATION, file_slots}},
+    {&queue_type, {"curvine._native.Queue", sizeof(struct queue), 0, 0, queue_slots}},
+    {&request_type, {"curvine._native.Request", sizeof(struct request), 0, 0, request_slots}},
+};
+
+#define NAMED(name) #name, CURVINE_##name
+static const struct {
+    const char *name;
+    long value;
+} constants[] = {
+    {NAMED(GETATTR)},  {NAMED(SETATTR)},     {NAMED(MKDIR)},         {NAMED(UNLINK)}, {NAMED(RMDIR)},
+    {NAMED(RENAME)},   {NAMED(READDIR)},     {NAMED(CREATE)},        {NAMED(OPEN)},   {NAMED(RELEASE)},
+    {NAMED(READ)},     {NAMED(WRITE)},       {NAMED(FSYNC)},         {NAMED(GET)},    {NAMED(PUBLISH)},
+    {NAMED(FOLLOW)},   {NAMED(PARENTS)},     {NAMED(UNNAMED)},       {NAMED(ALWAYS)}, {NAMED(IF_ABSENT)},
+    {NAMED(SET_SIZE)}, {NAMED(CACHE_NAMES)}, {NAMED(GATHER_WRITES)},
+};
+
+static PyModuleDef definition = {PyModuleDef_HEAD_INIT, .m_name = "curvine._native", .m_size = -1};
+
+PyMODINIT_FUNC PyInit__native(void)
+{
+    PyObject *module = PyModule_Create(&definition);
+    bool ok = module && PyModule_AddStringConstant(module, "VERSION", curvine_version()) == 0;
+    for (size_t i = 0; ok && i < sizeof(types) / sizeof(*types); i++) {
+        *types[i].type = (PyTypeObject *)PyType_FromSpec(&types[i].spec);
+        ok = *types[i].type && PyModule_AddType(module, *types[i].type) == 0;
+    }
+    for (size_t i = 0; ok && i < sizeof(constants) / sizeof(*constants); i++)
+        ok = PyModule_AddIntConstant(module, constants[i].name, constants[i].value) == 0;
+    if (!ok)
+        Py_CLEAR(module);
+    return module;
+}

@@ -1,0 +1,93 @@
+# SPDX-License-Identifier: Apache-2.0
+import asyncio
+import random
+
+import fsspec
+import pandas
+import pyarrow.parquet
+import pytest
+from fsspec.tests import abstract
+
+DATA = random.Random(1).randbytes(300_000)
+
+
+class TestSuiteOfFsspec(abstract.AbstractFixtures, abstract.AbstractCopyTests, abstract.AbstractGetTests, abstract.AbstractPutTests,
+                        abstract.AbstractOpenTests, abstract.AbstractPipeTests):
+    @pytest.fixture
+    def fs(self, cvfs):
+        return cvfs
+
+    @pytest.fixture
+    def fs_path(self, home):
+        return home
+
+
+def test_urls(home, cvfs):
+    with fsspec.open(f"curvine:/{home}/a/b.gz", "wt", compression="infer") as file:
+        file.write("text")
+    with fsspec.open(f"cv://{home}/a/b.gz", "rt", compression="infer") as file:
+        assert file.read() == "text"
+    assert cvfs.ls(f"{home}/a/b.gz", detail=False) == [f"{home}/a/b.gz"]
+
+
+def test_parquet(home, cvfs):
+    frame = pandas.DataFrame({"n": range(50_000), "part": [0, 1] * 25_000})
+    frame.to_parquet(f"cv:/{home}/a.parquet")
+    assert pandas.read_parquet(f"cv:/{home}/a.parquet").equals(frame)
+    table = pyarrow.parquet.read_table(f"{home}/a.parquet", filesystem=cvfs)
+    pyarrow.parquet.write_to_dataset(table, f"{home}/set", partition_cols=["part"], filesystem=cvfs)
+    odd = pyarrow.parquet.read_table(f"{home}/set", filesystem=cvfs, filters=[("part", "=", 1)])
+    assert sorted(odd["n"].to_pylist()) == list(range(1, 50_000, 2))
+
+
+def test_ranges(home, cvfs):
+    path = f"{home}/f"
+    cvfs.pipe(path, DATA)
+    limits = [None, 0, 5, 70_000, 299_999, 10**9, -7, -10**9]
+    starts, ends = zip(*[(start, end) for start in limits for end in limits] * 2)
+    assert cvfs.cat_ranges([path] * len(starts), starts, ends) == [DATA[start:end] for start, end in zip(starts, ends)]
+    missing, found = cvfs.cat_ranges([f"{home}/no", path], 0, 3)
+    assert isinstance(missing, FileNotFoundError) and found == DATA[:3]
+
+
+def test_listing_of_several_pages(home, cvfs):
+    names = [f"{home}/{i:04}" for i in range(600)]
+
+    async def make():
+        await asyncio.gather(*(cvfs._mkdir(name) for name in names))
+    asyncio.run(make())
+    assert cvfs.ls(home, detail=False) == names
+
+
+def test_mv_renames(home, cvfs):
+    cvfs.pipe(f"{home}/d/f", b"x")
+    inode = cvfs.info(f"{home}/d/f")["ino"]
+    cvfs.mv(f"{home}/d", f"{home}/new/e", recursive=True)
+    assert cvfs.find(home) == [f"{home}/new/e/f"]
+    assert cvfs.info(f"{home}/new/e/f")["ino"] == inode
+
+
+def test_transaction(home, cvfs):
+    with pytest.raises(KeyError), cvfs.transaction:
+        cvfs.pipe(f"{home}/lost", b"x")
+        raise KeyError
+    with cvfs.transaction:
+        cvfs.write_text(f"{home}/f", "x")
+        assert cvfs.ls(home) == []
+    assert cvfs.cat(f"{home}/*") == {f"{home}/f": b"x"}
+
+
+def test_asynchronous(home, tmp_path):
+    async def main():
+        fs = fsspec.filesystem("cv", asynchronous=True, timeout=29)
+        files = {f"{home}/d/{i}": DATA[i:] for i in range(10)}
+        await fs._pipe(files)
+        assert await fs._cat(f"{home}/d/*") == files
+        await fs._copy(f"{home}/d", f"{home}/e", recursive=True)
+        await fs._get(f"{home}/e", str(tmp_path / "e"), recursive=True)
+        await fs._put(str(tmp_path / "e"), f"{home}/f", recursive=True)
+        assert await fs._cat_file(f"{home}/f/3") == DATA[3:]
+        await fs._rm(home, recursive=True)
+        with pytest.raises(FileNotFoundError):
+            await fs._info(home)
+    asyncio.run(main())
