@@ -189,13 +189,13 @@ TEST(disk_full_at_the_start_is_waited_for)
 
 /* ---- damage ------------------------------------------------------------------------------------------------------------ */
 
-/* Flip a byte of the name in each file of the database that has it. Returns in how many. */
+/* Flip a byte of the name in each file of the database that has it: in the row, not in the index after it. Returns in how many. */
 static int damage(struct cluster *k, const char *name)
 {
     char command[400];
     snprintf(command, sizeof(command),
-             "for f in $(grep -l %s %s/rows/*.sst); do sed -i s/%s/X%s/ $f; echo $f; done | wc -l", name, k->dir, name,
-             name + 1);
+             "for f in $(grep -l %s %s/rows/*.sst); do sed -i 0,/%s/s//X%s/ $f; echo $f; done | wc -l", name, k->dir,
+             name, name + 1);
     FILE *p = popen(command, "r");
     int n = 0;
     ck_assert(p && fscanf(p, "%d", &n) == 1);
