@@ -51,8 +51,8 @@ static int load_table(struct meta *m, const struct meta_base *base, enum meta_ta
 {
     uint8_t key[META_KEY_MAX];
     struct load l = {m, table, 0};
-    struct text prefix = key_of(key, 1);
     meta_key_id(table, 0, key);
+    struct text prefix = key_of(key, 1);
     int r = base->scan(base->context, META_FAMILY_small, prefix, prefix, false, load_row, &l);
     return r < 0 ? r : l.error;
 }
