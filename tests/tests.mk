@@ -127,9 +127,9 @@ $(O)/fuzz_%: $(O)/obj/tests/fuzz/fuzz_%.o $(libs)
 # T="src/conf": these folders only.
 lint_dirs    := $(or $(T),src raft meta worker fuse cli bin tests)
 lint_sources := $(if $(filter lint lint-%,$(MAKECMDGOALS)),$(shell find $(lint_dirs) -name '*.c' -not -path 'tests/fuzz/*'))
-format_files  = $(shell find $(lint_dirs) -name '*.[ch]')
+format_files  = $(shell find $(lint_dirs) $(if $(T),,sdk/python/src) -name '*.[ch]')
 .PHONY: lint lint-all lint-tidy lint-format lint-cppcheck lint-scripts lint-ansible clang-all format
-lint: lint-cppcheck lint-scripts lint-ansible lint-format lint-tidy ## the linters and type checkers find nothing (T=src/conf: the C of one folder)
+lint: lint-cppcheck lint-scripts lint-ansible lint-python lint-format lint-tidy ## the linters and type checkers find nothing (T=src/conf: the C of one folder)
 lint-all:
 	@$(MAKE) --no-print-directory --keep-going lint
 lint-tidy: $(patsubst %.c,$(O)/lint/%.tidy,$(lint_sources))
