@@ -236,3 +236,19 @@ changes() { # COMMAND
     [ "$(cd m && echo *)" = "both made replaced" ]
     c diff :/s
 }
+
+# The hard link stands for a store that ignores case.
+@test "a rename to a name that is the same file in the store deletes nothing" {
+    mkdir store
+    seq 50000 | tee data >store/readme
+    attach_directory --mode fs
+    ls m
+    ln store/readme store/README
+    mv m/readme m/README
+    until_ok 20 eval 'c sync errors | grep "both names are one file"'
+    store_is "README:f readme:f"
+    c sync retry --overwrite :/s/README
+    until_ok 20 count_is pending 0
+    store_is "README:f"
+    cmp data store/README
+}

@@ -309,6 +309,28 @@ static void proceed(struct task *t)
         open_and_write(t);
 }
 
+/* A store that ignores case shows one file under both keys. To delete the previous key would then delete the only copy. */
+static void previous_seen(struct ufs_op *op)
+{
+    struct task *t = task_op_ended(op);
+    if (op->result < 0 && op->result != -ENOENT && !is_impossible(op->result))
+        return task_fail(t, op->result, op->message);
+    if (op->result < 0 || !ufs_same_file(&op->entry.identity, &t->previous))
+        return placed(t);
+    if (t->what.flags & WRITEBACK_CHECK)
+        return give_up(t, 0, "");
+    if (!(t->what.flags & WRITEBACK_OVERWRITE))
+        return give_up(t, -CV_SYNC_CONFLICT,
+                       "both names are one file in the store: it ignores case, or has a hard link");
+    t->expect = op->entry.identity;
+    write_instead(t); /* a copy is another file, which that delete does not expect */
+}
+
+static void look_at_previous(struct task *t, struct ufs *u)
+{
+    ufs_stat(u, &t->op, t->what.previous.key, previous_seen);
+}
+
 static bool is_our_work(const struct task *t, const struct ufs_entry *e)
 {
     if (t->what.flags & WRITEBACK_IF_MISSING && ufs_identity_equal(&e->identity, &t->expect))
@@ -324,11 +346,14 @@ static void key_seen(struct ufs_op *op)
     t->looked = true;
     if (op->result < 0 && op->result != -ENOENT && !is_impossible(op->result))
         return task_fail(t, op->result, op->message);
+    bool is_previous = there && was_placed(t, op->ufs, &op->entry.identity);
+    if (is_previous && is_renamed(t))
+        return task_with_store(t, look_at_previous);
     if (there && is_our_work(t, &op->entry)) {
         t->upload.identity = op->entry.identity;
         return task_sweep_and_end(t, WRITEBACK_DONE);
     }
-    if (there && was_placed(t, op->ufs, &op->entry.identity))
+    if (is_previous)
         return placed(t);
     if (t->what.flags & WRITEBACK_CHECK)
         return give_up(t, 0, "");
