@@ -72,17 +72,23 @@ static int check_attachment(const struct run *u, const struct msg_attachment_add
 }
 
 /* Programs of the first release refuse an attachment with a parameter that they do not know: it would be lost to them. */
-static int check_param(const struct run *u, struct text name)
+static int check_param(const struct run *u, struct text name, bool with_writeback)
 {
     static const char *const first[] = {"endpoint",      "region",     "access_key", "secret_key",
                                         "session_token", "addressing", "connections"};
     static const char *const second[] = {"max_staleness",     "uid",     "gid",      "umask", "credentials", "profile",
                                          "metadata_endpoint", "ca_file", "insecure", "times"};
+    static const char *const objects[] = {"markers", "encryption", "encryption_key", "storage_class",
+                                          "acl",     "tags",       "requester_pays"};
     for (size_t i = 0; i < array_size(first); i++)
         if (text_equal(name, text_of(first[i])))
             return 0;
-    bool is_late = text_equal(name, TEXT("attributes")) || text_equal(name, TEXT("markers"));
-    uint32_t needed = is_late ? META_LEVEL_INTENTS : META_LEVEL_STORES;
+    uint32_t needed = META_LEVEL_STORES;
+    if (text_equal(name, TEXT("attributes")))
+        needed = with_writeback ? META_LEVEL_INTENTS : META_LEVEL_OBJECTS;
+    for (size_t i = 0; i < array_size(objects); i++)
+        if (text_equal(name, text_of(objects[i])))
+            needed = META_LEVEL_OBJECTS;
     for (size_t i = 0; i < array_size(second); i++)
         if (text_equal(name, text_of(second[i])))
             needed = META_LEVEL_PARAMS;
@@ -97,7 +103,7 @@ static int pack_params(const struct run *u, const struct wire_list *params, uint
     struct attachment_owner row_owner = {0};
     row->param_count = 0;
     rec_for_each (attachment_param, e, params) {
-        int r = check_param(u, e.name);
+        int r = check_param(u, e.name, row->flags & ATTACHMENT_WRITEBACK);
         if (r < 0)
             return r;
         if (!e.name.n || e.name.n > META_NAME_MAX)

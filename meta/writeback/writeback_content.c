@@ -91,7 +91,7 @@ static void see_previous(const struct writeback_item *t, struct rec_writeback_ta
     bool new_content = task->step == WRITEBACK_UPLOAD && writeback_is_unsaved(t);
     task->previous = t->at;
     task->changed = writeback_changes(&t->inode) | (new_content ? WRITEBACK_SET_TIME : 0);
-    if (!new_content && t->row.intent != INTENT_YIELD)
+    if (!new_content && t->row.intent != INTENT_YIELD && t->u->m->level >= META_LEVEL_MARKS)
         task->flags |= WRITEBACK_MAY_MOVE;
 }
 

@@ -67,11 +67,16 @@ void writeback_written(struct run *u, struct meta_inode *i)
     writeback_account(u, &before, i);
 }
 
+/* Only a queued inode has marks. So a file that may yet get its first name (O_TMPFILE) is queued, with nothing to save. */
 void writeback_failed(struct run *u, struct meta_inode *i, bool failed)
 {
     const struct meta_inode before = *i;
-    if (!i->writeback_due_ns || !writeback_has_place(u, i) || failed == !!(i->writeback_flags & MARK_FAILED))
+    if (u->m->level < META_LEVEL_MARKS || !writeback_has_place(u, i) || failed == !!(i->writeback_flags & MARK_FAILED))
         return;
+    if (!i->writeback_due_ns && (i->nlink || i->ufs_at.n || i->trashed_ns))
+        return;
+    if (!i->writeback_due_ns)
+        queue(u, i, MARK_SAVED);
     i->writeback_flags ^= MARK_FAILED;
     if (!failed && !writeback_is_busy(i))
         i->writeback_due_ns = min(i->writeback_due_ns, u->now_ns);
@@ -80,15 +85,20 @@ void writeback_failed(struct run *u, struct meta_inode *i, bool failed)
 
 void writeback_attributes(struct run *u, struct meta_inode *i, uint32_t changed)
 {
-    if (i->nlink && writeback_has_place(u, i))
-        writeback_mark(u, i, MARK_ATTRIBUTES | MARK_CHANGES | changed << MARK_CHANGES_SHIFT);
+    if (!i->nlink || !writeback_has_place(u, i))
+        return;
+    if (i->writeback_flags & (MARK_ATTRIBUTES | MARK_BUSY)) /* perhaps since a lower feature level */
+        changed |= writeback_changes(i);
+    uint32_t which = u->m->level >= META_LEVEL_MARKS ? MARK_CHANGES | changed << MARK_CHANGES_SHIFT : 0;
+    writeback_mark(u, i, MARK_ATTRIBUTES | which);
 }
 
 /* A directory that is queued gets its marker object anyway. One that was queued before has it, and records its whole key since. */
 void writeback_emptied(struct run *u, struct meta_inode *dir)
 {
     bool as_listed = dir->ufs_at.n && dir->ufs_at.p[0] != '/';
-    if (!dir->entries && as_listed && !dir->writeback_due_ns && writeback_has_place(u, dir))
+    if (u->m->level >= META_LEVEL_MARKS && !dir->entries && as_listed && !dir->writeback_due_ns &&
+        writeback_has_place(u, dir))
         writeback_mark(u, dir, MARK_EMPTIED);
 }
 

@@ -127,7 +127,7 @@ static inline bool writeback_is_unsaved(const struct writeback_item *t)
 {
     return !t->at.key.n || (t->inode.flags & INODE_DIRTY && t->row.saved_stamp != writeback_stamp(&t->inode));
 }
-/* enum writeback_change. An earlier release did not record what was set. */
+/* enum writeback_change. Below META_LEVEL_MARKS nothing records what was set. */
 static inline uint8_t writeback_changes(const struct meta_inode *i)
 {
     return i->writeback_flags & MARK_CHANGES ? (uint8_t)((i->writeback_flags & MARK_CHANGE_BITS) >> MARK_CHANGES_SHIFT)

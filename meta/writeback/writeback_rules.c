@@ -80,6 +80,8 @@ static int is_gated(const struct writeback_item *t, struct writeback_plan *p)
         see_release(t->u, mark);
         if (r < 0)
             return r;
+        if (attempts && i->writeback_flags & MARK_CLASHES) /* that upload may wait for this key: decide_unfinished() */
+            continue;
         if (attempts < WRITEBACK_GATE_ATTEMPTS || other.writeback_moved_ns == i->writeback_moved_ns) {
             p->awaited = other.id;
             return 1;
@@ -188,6 +190,11 @@ static int decide_trashed(struct writeback_item *t, struct writeback_plan *p)
 
 static int decide_removed(struct writeback_item *t, struct writeback_plan *p)
 {
+    bool keeps_mark = t->inode.writeback_flags & MARK_SAVED && t->inode.writeback_flags & MARK_FAILED;
+    if (keeps_mark && (handles_unknown(t) || handle_any(&t->u->m->sessions, t->inode.id))) { /* it may get a name */
+        p->due_ns = t->u->now_ns + WRITEBACK_DELAY_NS;
+        return act(p, ACTION_WAIT);
+    }
     if (!t->at.key.n)
         return act(p, ACTION_FINISH);
     if (is_read(t->u, &t->inode))
@@ -312,6 +319,14 @@ static int decide_unfinished(struct writeback_item *t, struct writeback_plan *p)
     return act(p, wanted ? ACTION_REPEAT : ACTION_CHECK);
 }
 
+/* Rule 2: decide_named() refuses this file, so its spare is the last whole version that the store has. */
+static bool needs_spare(struct writeback_item *t)
+{
+    uint32_t marks = t->inode.writeback_flags;
+    bool refused = marks & MARK_FAILED && (marks & MARK_SPILLS || writeback_is_unsaved(t));
+    return refused && t->inode.nlink && !writeback_is_leaving(t) && is_staged(t) && !(marks & MARK_IN_THE_WAY);
+}
+
 int writeback_decide(struct writeback_item *t, const struct writeback_order *order, struct writeback_plan *ret)
 {
     uint64_t now = t->u->now_ns, pause = (now - min(now, t->inode.writeback_since_ns)) / WAIT_SHARE;
@@ -323,7 +338,7 @@ int writeback_decide(struct writeback_item *t, const struct writeback_order *ord
         return decide_intent_over(t, ret);
     if (t->row.intent && writeback_intent_is_met(t))
         return act(ret, ACTION_WAIT);
-    if (t->row.spare_key.n && !text_equal(t->row.spare_key, t->wanted))
+    if (t->row.spare_key.n && !text_equal(t->row.spare_key, t->wanted) && !needs_spare(t))
         return delete_spare(t, ret, t->row.spare_key);
     if (writeback_is_leaving(t))
         return decide_leaving(t, ret);

@@ -91,7 +91,7 @@ static void step_begin(struct take *k)
     t->row.stamp = writeback_stamp(i);
     t->row.while_open = k->plan.step == WRITEBACK_UPLOAD && writeback_has_writers(k->u, i);
     t->row.gate_ns = uploads_large(k) ? i->writeback_since_ns : 0;
-    if (!(i->writeback_flags & MARK_ATTRIBUTES))
+    if (!(i->writeback_flags & MARK_ATTRIBUTES) && k->u->m->level >= META_LEVEL_MARKS)
         i->writeback_flags |= MARK_CHANGES;
     bool same =
         writeback_goes_first(k->u, i->attachment) && !k->plan.unsaved && !(i->writeback_flags & MARK_ATTRIBUTES);

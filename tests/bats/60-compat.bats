@@ -164,3 +164,22 @@ rows_same() {
     [ "$(c fs ls :/rw --json | jq length)" = "$(find mirrored -mindepth 1 | wc -l)" ]
     c fsck
 }
+
+@test "a cluster of feature level 6 opens, and keeps the files whose write failed out of the bucket" {
+    open_stored level6
+    rows_same rows 8
+    [ "$(id -u)" = 0 ] || return 0
+    c sync resume :/back
+    local name
+    for name in flushed logged; do
+        until_ok 30 eval "c sync errors | grep failed-$name | grep 'a write to this file failed'"
+        until_ok 20 test -e mirrored/private-$name
+        seq 3000 | cmp - mirrored/private-$name
+        [ "$(stat -c %a mirrored/private-$name)" = 600 ]
+        [ ! -e mirrored/failed-$name ]
+        c sync retry --overwrite :/back/failed-$name
+        until_ok 20 test -e mirrored/failed-$name
+        c fs cat :/back/failed-$name | cmp - mirrored/failed-$name
+    done
+    c fsck
+}

@@ -602,3 +602,186 @@ TEST(an_attachment_of_the_first_release_queues_nothing)
     ck_assert_int_eq(ASK(w, writeback_control, .attachment = w->attachment, .command = WRITEBACK_RESUME), -ENOENT);
     world_free(w);
 }
+
+static void work_a_while(struct world *w)
+{
+    for (int round = 0; round < 40; round++) {
+        pass_time(w, 300);
+        work(w);
+    }
+}
+
+static void write_fails(struct world *w, const struct thing *t)
+{
+    DO(w, write_commit, .inode = t->inode, .handle = t->handle, .valid = COMMIT_SIZE, .size = size_of(t),
+       .failure = COMMIT_FAILED);
+}
+
+static bool spills(struct world *w, const struct thing *t)
+{
+    DO(w, writeback_room, .inode = t->inode, .handle = t->handle, .asker = ASKER_IDLE);
+    return ANSWER(w, writeback_room).outlook == OUTLOOK_OWN;
+}
+
+static void failed_after_spill(struct world *w)
+{
+    preload(w, "f");
+    const struct thing old = *find(w->bucket, "f");
+    struct thing *t = user_open(w, "f");
+    user_write(w, t, 0);
+    user_write(w, t, 1);
+    EXPECT(w, spills(w, t), "it does not spill");
+    work(w);
+    EXPECT(w, tally(w).uploaded == 1, "it has not spilled");
+    write_fails(w, t);
+    user_close(w, t);
+    int r;
+    for (int round = 0; is_again(r = user_rename(w, "f", "old", false)) && round < 1000; round++) {
+        work(w);
+        pass_time(w, 60);
+    }
+    EXPECT(w, r == (goes_first(w) ? -CV_UFS_FAILED : 0), "rename: %s", cv_error_name(r));
+    work_a_while(w);
+    const struct thing *kept = find(w->bucket, "f");
+    EXPECT(w, kept && kept->blocks[0] == old.blocks[0] && !find(w->bucket, "old"), "the whole version is gone");
+    if (goes_first(w))
+        return;
+    user_save(w, "f", 1);
+    work_a_while(w);
+    kept = find(w->bucket, "f");
+    EXPECT(w, kept && kept->blocks[0] == find(w->names, "f")->blocks[0], "it does not make way");
+    user_remove(w, t);
+    settle(w);
+    check_equal(w);
+    check_no_rows(w);
+}
+
+TEST(a_spilled_file_whose_write_failed_keeps_its_old_object_when_it_is_renamed)
+{
+    ck_assert_str_eq(play(failed_after_spill, 1, ATTACHMENT_FS), "");
+    ck_assert_str_eq(play(failed_after_spill, 1, ATTACHMENT_CACHE), "");
+}
+
+static void upload_over_open_file(struct world *w)
+{
+    struct task slow = {0};
+    preload(w, "x/");
+    preload(w, "x/f");
+    struct thing *f = user_open(w, "x/f");
+    user_remove(w, f);
+    work_a_while(w);
+    user_remove(w, find(w->names, "x/"));
+    work_a_while(w);
+    user_save(w, "x", 2);
+    work_except(w, "x", &slow);
+    EXPECT(w, slow.phase && find(w->bucket, "x/f"), "the upload does not meet the old key");
+    user_close(w, f);
+    work_except(w, "x", &slow);
+    EXPECT(w, find(w->bucket, "x/f"), "the delete does not wait for the upload");
+    task_answered(&slow, WRITEBACK_FAILED, EEXIST);
+    end_slowly(w, &slow);
+}
+
+TEST(a_failed_upload_and_the_removed_file_below_its_key_do_not_wait_for_each_other)
+{
+    ck_assert_str_eq(play(upload_over_open_file, 1, ATTACHMENT_FS), "");
+}
+
+static struct thing failed_tmpfile(struct world *w)
+{
+    DO(w, create, .parent = w->root, .mode = 0644, .flags = O_RDWR | OPEN_UNNAMED);
+    struct thing t = {.inode = ANSWER(w, create).attr.inode, .handle = ANSWER(w, create).handle};
+    user_write(w, &t, 0);
+    write_fails(w, &t);
+    return t;
+}
+
+static void failed_before_link(struct world *w)
+{
+    struct thing linked = failed_tmpfile(w), mended = failed_tmpfile(w), dropped = failed_tmpfile(w);
+    work_a_while(w);
+    EXPECT(w, !tally(w).pending, "a flush would wait for a file without a name");
+    DO(w, write_commit, .inode = mended.inode, .handle = mended.handle, .valid = COMMIT_SIZE, .size = BLOCK,
+       .failure = COMMIT_MENDED);
+    work_a_while(w);
+    DO(w, link, .inode = linked.inode, .parent = w->root, .name = TEXT("linked"));
+    DO(w, link, .inode = mended.inode, .parent = w->root, .name = TEXT("mended"));
+    check_readable(w, &mended);
+    user_close(w, &linked);
+    user_close(w, &mended);
+    user_close(w, &dropped);
+    work_a_while(w);
+    EXPECT(w, !find(w->bucket, "linked") && row_of(w, linked.inode).error == CV_WRITE_FAILED, "half a file went");
+    EXPECT(w, find(w->bucket, "mended"), "a mended file stays");
+    DO(w, unlink, .parent = w->root, .name = TEXT("linked"));
+    settle(w);
+    check_no_rows(w);
+}
+
+TEST(a_write_that_failed_before_the_file_had_a_name_keeps_it_out_of_the_bucket)
+{
+    ck_assert_str_eq(play(failed_before_link, 1, ATTACHMENT_FS), "");
+}
+
+static void marks_by_level(struct world *w)
+{
+    const bool on = world_level >= META_LEVEL_MARKS;
+    const char *const params[] = {"markers", "encryption", "encryption_key", "storage_class",
+                                  "acl",     "tags",       "requester_pays", "attributes"};
+    each_of (name, params) {
+        struct buf list cleanup(buf_fini) = {0};
+        rec_attachment_param_append(&list, &(struct rec_attachment_param){text_of(*name), TEXT("none")});
+        int r = ASK(w, attachment_add, .parent = META_ROOT, .name = text_of(*name), .path = TEXT("/p"),
+                    .uri = TEXT("s3://c"), .mode = ATTACHMENT_CACHE, .params = wire_list_of(&list, 1));
+        EXPECT(w, (r != -CV_LEVEL_TOO_LOW) == on, "%s: %s", *name, cv_error_name(r));
+    }
+    preload(w, "a");
+    preload(w, "x/f");
+    user_remove(w, find(w->names, "x/f"));
+    EXPECT(w, tally(w).queued == 1u + on, "the emptied directory");
+    settle(w);
+
+    DO(w, setattr, .inode = inode_at(w, TEXT("a")), .valid = SETATTR_MODE, .mode = 0600);
+    pass_time(w, 2000);
+    worker_take(w, TASKS);
+    EXPECT(w, ANSWER(w, writeback_take).tasks.count == 1, "no step");
+    rec_for_each (writeback_task, t, &ANSWER(w, writeback_take).tasks) {
+        EXPECT(w, !!(t.flags & WRITEBACK_MAY_MOVE) == on, "WRITEBACK_MAY_MOVE");
+        EXPECT(w, t.changed == (on ? WRITEBACK_SET_MODE : WRITEBACK_SET_ALL), "changed is %d", t.changed);
+    }
+    settle(w);
+
+    struct thing *t = user_open(w, "large");
+    user_write(w, t, 0);
+    user_write(w, t, 1);
+    EXPECT(w, spills(w, t) == on, "the spill");
+    write_fails(w, t);
+    user_close(w, t);
+    work_a_while(w);
+    EXPECT(w, !find(w->bucket, "large") == on, "the failed write");
+}
+
+static void changed_across_upgrade(struct world *w)
+{
+    preload(w, "a");
+    uint64_t inode = inode_at(w, TEXT("a"));
+    DO(w, setattr, .inode = inode, .valid = SETATTR_MODE, .mode = 0600);
+    w->rig.m->options.level_max = META_LEVEL_MARKS;
+    DO(w, upgrade, .level = META_LEVEL_MARKS);
+    DO(w, setattr, .inode = inode, .valid = SETATTR_MTIME, .mtime_ns = 1);
+    pass_time(w, 2000);
+    worker_take(w, TASKS);
+    EXPECT(w, ANSWER(w, writeback_take).tasks.count == 1, "no step");
+    rec_for_each (writeback_task, t, &ANSWER(w, writeback_take).tasks)
+        EXPECT(w, t.changed & WRITEBACK_SET_MODE, "the mode is forgotten");
+}
+
+TEST(what_older_daemons_would_misread_waits_for_its_feature_level)
+{
+    world_level = META_LEVEL_MARKS;
+    ck_assert_str_eq(play(marks_by_level, 1, ATTACHMENT_FS), "");
+    world_level = META_LEVEL_MARKS - 1;
+    ck_assert_str_eq(play(marks_by_level, 1, ATTACHMENT_FS), "");
+    ck_assert_str_eq(play(changed_across_upgrade, 1, ATTACHMENT_FS), "");
+    world_level = 0;
+}

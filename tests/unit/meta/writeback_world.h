@@ -178,12 +178,14 @@ static bool is_again(int r)
     return r == -CV_STORE_FIRST || r == -CV_STORE_WORKS;
 }
 
+static uint32_t world_level; /* the feature level that a world begins with; 0: the highest */
+
 static struct world *world_new(uint64_t seed, uint8_t mode, uint32_t flags)
 {
     struct world *w = calloc(1, sizeof(*w));
     struct buf params cleanup(buf_fini) = {0};
     w->prng = (struct prng){hash_u64(seed)};
-    rig_init(&w->rig, &(struct meta_options){.block_shift = SHIFT, .fresh_slots = 256});
+    rig_init(&w->rig, &(struct meta_options){.block_shift = SHIFT, .fresh_slots = 256, .level_max = world_level});
     w->rig.head.flags = OP_PATIENT;
     rec_attachment_param_append(&params, &(struct rec_attachment_param){TEXT("fence"), TEXT("2s")});
     rec_attachment_param_append(&params, &(struct rec_attachment_param){TEXT("max_dirty_age"), TEXT("8s")});
