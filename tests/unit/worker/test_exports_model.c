@@ -443,6 +443,8 @@ static void step(void)
 static void start(bool by_arrival)
 {
     m = (struct model){.store = test_new(CAPACITY), .by_arrival = by_arrival};
+    static const struct worker_options options = {.verify = VERIFY_DISK};
+    m.core.options = &options;
     m.core.store = m.store;
     m.net.core = &m.core;
     list_init(&m.calls);
