@@ -5,7 +5,8 @@ load lib
 load ../compat/cluster
 
 workers_up() { c node list --json | jq -ne '[input[] | select(.role == "worker" and .state == "up")] | length == 2'; }
-mebibytes() { du -skc "$@" | awk 'END { print int($1 / 1024) }'; }
+# Without the index: RocksDB reserves space for its log at a moment of its own.
+mebibytes() { du -skc --exclude=index "$@" | awk 'END { print int($1 / 1024) }'; }
 
 @test "with master.replicas 2 and two workers, one copy is written and the master warns" {
     config
