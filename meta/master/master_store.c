@@ -334,8 +334,8 @@ static int hold_writeback(struct master_store *s, struct master_batch *b)
         if (r < 0)
             return r;
         tally.incarnation = 0;
-        master_batch_put(s, b, META_FAMILY_small, master_iter_key(it),
-                         (struct text){(char *)value, meta_writeback_tally_encode(&tally, value)});
+        uint32_t n = meta_writeback_tally_encode(&tally, value);
+        master_batch_put(s, b, META_FAMILY_small, master_iter_key(it), (struct text){(char *)value, n});
     }
     return master_iter_error(it);
 }
