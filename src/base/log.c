@@ -2,6 +2,7 @@
 #include "base/log.h"
 
 #include <errno.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stdatomic.h>
 #include <stdint.h>
@@ -180,5 +181,7 @@ _Noreturn void log_fatal(int r, const char *format, ...)
     va_start(args, format);
     emit(LOG_LEVEL_ERROR, r, format, args);
     va_end(args);
+    if (r == -EIO || r == -ENOSPC || r == -EROFS || r == -EDQUOT)
+        signal(SIGABRT, SIG_DFL); /* a failed disk is no crash (crash.h), and the line above stays the last */
     abort();
 }
