@@ -70,10 +70,10 @@ model: all tools ## random operations through two mounts and cv fs, held against
 run_alone = JOBS=1 FILE_SECONDS=7200 $(run_bats) --again
 .PHONY: accept accept-short soak hdfs power
 accept: all tools ## acceptance tests: kill loops with an oracle, failovers, a bucket (T=kill: one file; KILLS=30 FAILOVERS=100 OBJECTS=10000 LARGEST=1073741824 CUTS=10)
-	@$(run_alone) $(or $(T:%=tests/accept/%.bats),tests/accept/*.bats)
+	@KILLS=$(or $(KILLS),30) $(run_alone) $(or $(T:%=tests/accept/%.bats),tests/accept/*.bats)
 
 accept-short: all tools ## a few minutes of them
-	@KILLS=6 OBJECTS=300 LARGEST=70000000 FAILOVERS=6 ROUNDS=2 SNAPSHOT_MB=200 \
+	@KILLS=$(or $(KILLS),6) OBJECTS=$(or $(OBJECTS),300) LARGEST=$(or $(LARGEST),70000000) FAILOVERS=$(or $(FAILOVERS),6) ROUNDS=2 SNAPSHOT_MB=200 \
 	    $(run_alone) $(patsubst %,tests/accept/%.bats,kill bucket damage failover members snapshot)
 	@CUTS=2 FILTER='^(the leader.*both|clients|one way: a leader|fsync.*leader|the disk of the leader.s master|the disks of all)' \
 	    $(run_alone) tests/accept/partitions.bats tests/accept/disks.bats
