@@ -2,6 +2,7 @@
 # kill -9 of worker, master and journal in a loop under writers and readers of content: every byte read is compared with a
 # model in memory (cv-content), at the end by another session, and once more after a restart of everything.
 # KILLS: how often (default 12).
+# run-bats: once
 load ../bats/lib
 load cluster
 

@@ -2,6 +2,7 @@
 # Bytes that are wrong on a worker's disk, and a disk that is full, as an application sees them through the mount: clean
 # data heals from the under file system, written data is never passed off as good, a full disk is told to who writes and
 # to nobody who reads.
+# run-bats: once
 load ../bats/lib
 load cluster
 

@@ -2,6 +2,7 @@
 # kill -9 of each daemon, and of all, in a loop under 40 mutating clients: no answer may be wrong, nothing acknowledged
 # lost or doubled. The oracle is cv-oracle (tests/tools), whose log of acknowledgements no daemon knows of.
 # KILLS: how often (default 30; "make accept-short" takes fewer).
+# run-bats: once
 load ../bats/lib
 load cluster
 

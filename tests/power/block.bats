@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # Power cuts under the block store: what was synced is there, what is served is right, and refused epochs stay refused.
+# run-bats: once
 
 load lib
 

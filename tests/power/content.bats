@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # Power cuts under a cluster of "cv local" with a mount: what fsync() returned for is in the files afterwards, and no byte
 # is of anything that was not written there. Master, journal and worker are on the disk that loses what was not synced.
+# run-bats: once
 
 load lib
 

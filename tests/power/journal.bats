@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # Power cuts under the journal: what a master was told committed is on the disk, whatever the page cache lost.
+# run-bats: once
 
 load lib
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # Power cuts under a whole cluster of "cv local": everything it has, configuration and logs too, is on the disk that loses
 # what was not synced. What a client was told is there afterwards, once, and nothing else is.
+# run-bats: once
 
 load lib
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # Power cuts under master and journal: what a client was told is there afterwards, once, and nothing else is.
+# run-bats: once
 
 load lib
 

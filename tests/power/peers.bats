@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # Three journals, and power that fails: of one voter (its disk gives errors from then on, then has lost what was not
 # synced), and of all three at once.
+# run-bats: once
 
 load lib
 load ../bats/peers

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # A power cut right after a node's log was switched to a state it fetched: the log is gone before that state, so every byte
 # of it must be on disk by then. The node goes on from it, and fetches nothing again.
+# run-bats: once
 
 load lib
 load ../bats/snapshots

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The worker's disk loses its power, while the master and a writing mount of another host go on.
+# run-bats: once
 
 load lib
 
