@@ -41,8 +41,8 @@ flags  := -std=gnu17 -D_GNU_SOURCE -DCV_VERSION='"$(VERSION)"' -I. -Isrc -pthrea
 CXXFLAGS ?= $(CFLAGS)
 cxxflags := -std=c++17 -I. -Isrc -pthread -MMD -MP -Wall -Wextra -Wno-unused-parameter -fno-omit-frame-pointer \
           $(strict)
-# Objects do not name the checkout, so all checkouts share the cache.
-anywhere := $(if $(CCACHE),"-fdebug-prefix-map=$(CURDIR)=.")
+# Objects do not name the checkout, so all checkouts share the cache. A packager's CFLAGS decide that for themselves.
+anywhere := $(if $(and $(CCACHE),$(filter file,$(origin CFLAGS))),"-fdebug-prefix-map=$(CURDIR)=.")
 ldflags := -pthread $(if $(SAN),-fsanitize=$(SAN)) -Wl,--as-needed
 
 # Each module is one static archive; its folder's module.mk lists sources and pkg-config packages.
