@@ -7,10 +7,18 @@
  * copy is never compacted. An entry never changes: the next write moves it to a backing file (block_unpack.c). The table at the start
  * of a bundle is read only to heal the index.
  */
-#include "worker/block/block_state.h"
-#include "worker/block/block_units.h"
+#include "worker/block/block_bundle.h"
 
 #include "base/bound.h"
+#include "worker/block/block_change.h"
+#include "worker/block/block_commit.h"
+#include "worker/block/block_drop.h"
+#include "worker/block/block_room.h"
+#include "worker/block/block_space.h"
+#include "worker/block/block_state.h"
+#include "worker/block/block_sweep.h"
+#include "worker/block/block_units.h"
+#include "worker/block/block_unpack.h"
 
 /* *ret is held and in use. */
 static int begin_bundle(struct block_store *s, struct block_file **ret)
@@ -169,7 +177,7 @@ static int begin_entry(struct block_store *s, struct entry *e)
     if (r == 0)
         r = claim(s, e);
     if (r == 0)
-        r = block_space_reserve(s, block_bundled_bytes(w->length), BLOCK_SPACE_WRITTEN);
+        r = block_room_reserve(s, block_bundled_bytes(w->length), BLOCK_SPACE_WRITTEN);
     if (r < 0)
         return r;
     e->reserved = block_bundled_bytes(w->length);
@@ -204,7 +212,7 @@ static int commit_entries(struct block_store *s, const struct entry *entries, un
         const struct block *b = &e->block;
         replaces |= e->old->exists;
         if (e->old->packed)
-            block_unpack_put_left(s, batch, e->old);
+            block_drop_put_packed(s, batch, e->old);
         block_put_packed_row(batch, b, b->file->key, b->entry_offset, e->units.crc, e->seal);
         bytes += e->reserved;
         if (e + 1 < entries + count && e[1].block.file == b->file && e[1].block.attachment == b->attachment)
@@ -278,7 +286,7 @@ static int drop_as_clean(struct block_store *s, struct block *b)
     if (!batch)
         return -ENOMEM;
     pthread_mutex_lock(&s->lock);
-    block_unpack_put_left(s, batch, b);
+    block_drop_put_packed(s, batch, b);
     b->present = b->checked = b->written = b->doubt = b->damaged = 0;
     b->packed = false;
     b->base_version = b->version;

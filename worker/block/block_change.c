@@ -1,6 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "worker/block/block_change.h"
 
+#include "worker/block/block_commit.h"
+#include "worker/block/block_drop.h"
+#include "worker/block/block_gaps.h"
+#include "worker/block/block_room.h"
+#include "worker/block/block_space.h"
+#include "worker/block/block_state.h"
+
 struct block_change block_change_none(const struct block *b)
 {
     return (struct block_change){
@@ -130,13 +137,14 @@ static void put_rows(struct block_store *s, struct block_batch *batch, const str
     if (x->cutting)
         block_drop_put_pending(batch, b, x->length);
     if (x->watch)
-        block_durable_put(s, batch, &after);
+        block_put_writing(s, batch, &after);
     block_add_charge(s, batch, x->attachment, delta);
 }
 
 /* Lock held. What readers and fills move meanwhile is left alone. */
 static void install(struct block_store *s, struct block *b, const struct block_change *x)
 {
+    assert(x->epoch >= b->epoch || !b->exists); /* a fence never moves back */
     b->cuts += x->length < b->length;
     b->watched |= x->watch;
     b->durable = min(x->durable, x->length);
@@ -144,7 +152,7 @@ static void install(struct block_store *s, struct block *b, const struct block_c
         b->torn = x->torn;
     b->mended = x->mended;
     b->filled = x->filled;
-    block_durable_opened(b, x->opened & ~b->present);
+    block_gaps_opened(b, x->opened & ~b->present);
     (void)block_stretches_sub(&b->gaps, x->length, UINT32_MAX);
     b->version = x->version;
     b->base_version = x->base_version;
@@ -177,7 +185,7 @@ int block_change_reserve(struct block_store *s, const struct block *b, struct bl
     pthread_mutex_lock(&s->lock);
     x->delta = charge_delta(b, x);
     pthread_mutex_unlock(&s->lock);
-    int r = x->delta > 0 ? block_space_reserve(s, (uint64_t)x->delta, BLOCK_SPACE_WRITTEN) : 0;
+    int r = x->delta > 0 ? block_room_reserve(s, (uint64_t)x->delta, BLOCK_SPACE_WRITTEN) : 0;
     x->reserved = r == 0;
     return r;
 }
@@ -193,6 +201,7 @@ void block_change_unreserve(struct block_store *s, struct block_change *x)
 
 int block_change(struct block_store *s, struct block *b, struct block_change *x)
 {
+    assert(b->busy && !(x->opened & x->gone) && (!x->file || x->file->busy));
     int r = x->reserved ? 0 : block_change_reserve(s, b, x);
     if (r < 0)
         return r;
@@ -235,4 +244,24 @@ int block_change(struct block_store *s, struct block *b, struct block_change *x)
         pthread_mutex_unlock(&s->lock);
     }
     return r;
+}
+
+bool block_grant_ok(const struct block_grant *g)
+{
+    const struct block_shape *p = &g->place;
+    return p->block_bytes >= BLOCK_BYTES_MIN && p->block_bytes <= BLOCK_BYTES_MAX &&
+           (p->block_bytes & (p->block_bytes - 1)) == 0 && p->length <= p->block_bytes &&
+           g->key.version > g->base_version && g->epoch > 0;
+}
+
+int block_write_allowed(const struct block *b, const struct block_key *key, uint64_t epoch, uint32_t offset,
+                        uint32_t end)
+{
+    if (b->lost)
+        return -CV_DATA_DAMAGED;
+    if (!b->exists || !block_dirty(b) || b->version != key->version || b->epoch != epoch)
+        return -CV_STALE_EPOCH; /* of this epoch nothing was begun here, or it is over */
+    if (end <= offset || !b->file || end > 1u << (b->packed ? b->shift : b->file->shift))
+        return -EINVAL;
+    return block_stretches_surround(&b->torn, offset, end) ? -CV_DATA_DAMAGED : 0;
 }

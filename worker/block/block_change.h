@@ -65,9 +65,15 @@ static inline uint64_t block_chunks_of(uint32_t offset, uint32_t end)
 uint64_t block_change_short_tail(const struct block *b, uint32_t length);
 
 /* Reserve what the change needs: before a file is claimed. The block must not change until then. Lock not held, BLOCKING.
- * Errors: -CV_NO_SPACE, -CV_BUSY as block_space_reserve(). */
+ * Errors: -CV_NO_SPACE, -CV_BUSY as block_room_reserve(). */
 int block_change_reserve(struct block_store *s, const struct block *b, struct block_change *x);
 void block_change_unreserve(struct block_store *s, struct block_change *x); /* it is not going to happen */
 
 /* Do it (and reserve, if that was not done). Lock not held, BLOCKING. Errors: as block_change_reserve(). */
 int block_change(struct block_store *s, struct block *b, struct block_change *x);
+
+bool block_grant_ok(const struct block_grant *g); /* do its numbers make sense? */
+
+/* May [offset, end) be written under this epoch now? Lock held. Errors: as block_write_start(). */
+int block_write_allowed(const struct block *b, const struct block_key *key, uint64_t epoch, uint32_t offset,
+                        uint32_t end);

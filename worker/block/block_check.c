@@ -1,11 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Verifying sealed chunks against the CRCs in the index. */
-#include "worker/block/block_state.h"
+#include "worker/block/block_check.h"
 
 #include <fcntl.h>
 
 #include "base/hash.h"
 #include "base/log.h"
+#include "worker/block/block_commit.h"
+#include "worker/block/block_drop.h"
+#include "worker/block/block_state.h"
+#include "worker/block/block_trust.h"
 
 int block_check_row(struct block_store *s, const struct block *b, bool packed, uint32_t chunk, bool must_not_block,
                     uint32_t ret_crc[BLOCK_CHUNK_UNITS], uint32_t *ret_length)
@@ -30,15 +34,6 @@ int block_check_row(struct block_store *s, const struct block *b, bool packed, u
         }
     }
     return r;
-}
-
-uint64_t block_place_of(const struct block *b, uint32_t offset)
-{
-    if (block_bundled(b))
-        return (uint64_t)b->entry_offset + offset;
-    if (b->packed)
-        return (uint64_t)b->entry_offset + sizeof(struct block_entry_head) + offset;
-    return ((uint64_t)b->index << b->file->shift) + offset;
 }
 
 /* Read length bytes from at and compare unit by unit. crc NULL: can they be read? *ret_short: the file ended before. */
@@ -95,6 +90,7 @@ static int read_chunk(struct block_store *s, struct block *b, uint32_t chunk, bo
 
 int block_check_chunk(struct block_store *s, struct block *b, uint32_t chunk)
 {
+    assert(b->busy && chunk < 64);
     uint64_t bit = 1ull << chunk;
     uint32_t length = 0;
     bool cut = false;
@@ -120,6 +116,7 @@ int block_check_chunk(struct block_store *s, struct block *b, uint32_t chunk)
 
 int block_check_settle(struct block_store *s, struct block *b)
 {
+    assert(b->busy);
     pthread_mutex_lock(&s->lock);
     uint64_t clean = b->damaged & ~b->written;
     bool written = b->damaged & b->written;

@@ -3,11 +3,16 @@
  * Drops chunks: from memory, then from the index (synced), then from the disk. A pending row tells the next start what
  * was not punched yet.
  */
-#include "worker/block/block_state.h"
+#include "worker/block/block_drop.h"
 
 #include <sys/stat.h>
 
 #include "base/bytes.h"
+#include "worker/block/block_commit.h"
+#include "worker/block/block_retire.h"
+#include "worker/block/block_space.h"
+#include "worker/block/block_state.h"
+#include "worker/block/block_sweep.h"
 
 /* Punch runs of chunks; the last one to the end of the block. */
 static int punch(const struct block_file *f, uint32_t index, uint64_t chunks)
@@ -89,7 +94,7 @@ static void put_drop(struct block_store *s, struct block_batch *batch, struct bl
                      bool forget)
 {
     if (b->packed) {
-        block_unpack_put_left(s, batch, b);
+        block_drop_put_packed(s, batch, b);
     } else {
         for (uint64_t left = chunks; left; left &= left - 1) {
             struct block_row_key key = block_key_chunk(b->inode, b->index, (uint8_t)__builtin_ctzll(left));
@@ -101,7 +106,7 @@ static void put_drop(struct block_store *s, struct block_batch *batch, struct bl
     }
     if (!last)
         return;
-    block_durable_end(batch, b);
+    block_put_writing_end(batch, b);
     struct block_row_key key = block_key_block(BLOCK_ROW_TORN, b->inode, b->index);
     block_batch_delete(batch, &key);
     key = block_key_block(BLOCK_ROW_BLOCK, b->inode, b->index);
@@ -132,6 +137,7 @@ int block_drop_settled(struct block_store *s, struct block *b)
 
 int block_drop(struct block_store *s, struct block *b, uint64_t chunks)
 {
+    assert(b->busy);
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
     if (!batch)
         return -ENOMEM;
@@ -182,6 +188,7 @@ int block_drop(struct block_store *s, struct block *b, uint64_t chunks)
 
 int block_drop_all(struct block_store *s, struct block *b)
 {
+    assert(b->busy && !b->filling);
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
     if (!batch)
         return -ENOMEM;
@@ -239,6 +246,7 @@ static void put_forgotten(struct block_store *s, struct block_batch *batch, stru
 
 int block_forget(struct block_store *s, struct block *b)
 {
+    assert(b->busy && !b->filling);
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
     if (!batch)
         return -ENOMEM;
@@ -357,4 +365,17 @@ int block_drop_recover(struct block_store *s)
     if (r == 0 && block_batch_count(done))
         r = block_store_commit(s, done, true);
     return r;
+}
+
+void block_drop_put_packed(struct block_store *s, struct block_batch *batch, const struct block *b)
+{
+    assert(b->packed);
+    struct block_row_key attachment = block_key_u32(BLOCK_ROW_ATTACHMENT, b->attachment);
+    struct block_row_key dead = block_key_u64(BLOCK_ROW_DEAD, b->file->key);
+    int64_t bytes = block_bundled(b) ? block_bundled_bytes(b->length) : block_packed_bytes(b->length);
+    block_batch_add(batch, &attachment, -bytes);
+    if (block_bundled(b))
+        block_sweep_put(s, batch, b->file->key, b->entry_offset, (uint32_t)bytes, b->inode);
+    else
+        block_batch_add(batch, &dead, bytes);
 }

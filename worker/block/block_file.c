@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Resident files (backing files, segments and bundles): the table, their descriptors, creation and the ways they go. */
-#include "worker/block/block_state.h"
+#include "worker/block/block_file.h"
 
 #include <fcntl.h>
 
 #include "base/hash.h"
 #include "base/log.h"
+#include "worker/block/block_commit.h"
+#include "worker/block/block_space.h"
 
 #define SPARE_LOOKS 16 /* descriptors looked at for one to close */
 
@@ -401,6 +403,49 @@ int block_file_create(struct block_store *s, struct block_file *f, uint64_t id, 
     return 0;
 }
 
+int block_file_obtain(struct block_store *s, uint64_t inode, uint32_t block_bytes, struct block_file **ret)
+{
+    struct block_file *f;
+    uint8_t shift = (uint8_t)__builtin_ctz(block_bytes);
+    int r;
+    for (;;) {
+        r = block_file_hold(s, BLOCK_FILE_BACKING, inode, &f);
+        if (r < 0)
+            return r;
+        pthread_mutex_lock(&s->lock);
+        block_file_claim(s, f);
+        bool retired = f->retired;
+        if (retired)
+            block_file_unclaim(s, f);
+        pthread_mutex_unlock(&s->lock);
+        if (!retired)
+            break;
+        block_file_unhold(s, f); /* went while we waited: look again */
+    }
+    if (f->exists) {
+        r = f->lost ? -CV_DATA_DAMAGED : f->shift != shift ? -EINVAL : block_file_use(s, f);
+        if (r == -ENOENT || block_io_lost(r))
+            r = -CV_BUSY; /* its chunks have to be found missing first */
+    } else {
+        uint64_t id;
+        r = block_store_file_id(s, &id);
+        if (r == 0) {
+            r = block_file_create(s, f, id, shift);
+            if (r < 0)
+                r = block_space_write_error(s, r);
+        }
+    }
+    if (r < 0) {
+        pthread_mutex_lock(&s->lock);
+        block_file_unclaim(s, f);
+        pthread_mutex_unlock(&s->lock);
+        block_file_unhold(s, f);
+        return r;
+    }
+    *ret = f;
+    return 0;
+}
+
 void block_file_put_row(struct block_store *s, struct block_batch *batch, const struct block_file *f)
 {
     assert(f->type == BLOCK_FILE_BACKING);
@@ -419,6 +464,7 @@ void block_file_put_row(struct block_store *s, struct block_batch *batch, const 
 
 int block_file_link_written(struct block_store *s, struct block_file *f)
 {
+    assert(f->busy && f->type == BLOCK_FILE_BACKING);
     char name[BLOCK_NAME_MAX], written[BLOCK_NAME_MAX];
     if (f->linked)
         return 0;
@@ -496,6 +542,7 @@ int block_file_unlink_names(struct block_store *s, const struct block_file *f)
 
 int block_file_unlink(struct block_store *s, struct block_file *f, uint64_t bytes)
 {
+    assert(f->busy);
     pthread_mutex_lock(&s->lock);
     block_file_gone(s, f);
     pthread_mutex_unlock(&s->lock);

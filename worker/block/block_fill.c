@@ -4,10 +4,14 @@
  * space until each is sealed or the fill ends. Large files are written in place; a small one is collected in memory and
  * appended to a segment when it is sealed.
  */
+#include "base/log.h"
+#include "worker/block/block_commit.h"
+#include "worker/block/block_drop.h"
+#include "worker/block/block_room.h"
+#include "worker/block/block_segment.h"
+#include "worker/block/block_space.h"
 #include "worker/block/block_state.h"
 #include "worker/block/block_units.h"
-
-#include "base/log.h"
 
 struct block_fill {
     struct block_store *s;
@@ -78,50 +82,6 @@ static bool set_version(struct block *b, const struct block_key *key, const stru
     return changed;
 }
 
-/* The backing file of the inode, claimed, in use, made if there is none. */
-int block_fill_file(struct block_store *s, uint64_t inode, uint32_t block_bytes, struct block_file **ret)
-{
-    struct block_file *f;
-    uint8_t shift = (uint8_t)__builtin_ctz(block_bytes);
-    int r;
-    for (;;) {
-        r = block_file_hold(s, BLOCK_FILE_BACKING, inode, &f);
-        if (r < 0)
-            return r;
-        pthread_mutex_lock(&s->lock);
-        block_file_claim(s, f);
-        bool retired = f->retired;
-        if (retired)
-            block_file_unclaim(s, f);
-        pthread_mutex_unlock(&s->lock);
-        if (!retired)
-            break;
-        block_file_unhold(s, f); /* went while we waited: look again */
-    }
-    if (f->exists) {
-        r = f->lost ? -CV_DATA_DAMAGED : f->shift != shift ? -EINVAL : block_file_use(s, f);
-        if (r == -ENOENT || block_io_lost(r))
-            r = -CV_BUSY; /* its chunks have to be found missing first */
-    } else {
-        uint64_t id;
-        r = block_store_file_id(s, &id);
-        if (r == 0) {
-            r = block_file_create(s, f, id, shift);
-            if (r < 0)
-                r = block_space_write_error(s, r);
-        }
-    }
-    if (r < 0) {
-        pthread_mutex_lock(&s->lock);
-        block_file_unclaim(s, f);
-        pthread_mutex_unlock(&s->lock);
-        block_file_unhold(s, f);
-        return r;
-    }
-    *ret = f;
-    return 0;
-}
-
 /* Rows before bytes: block, file, and that something is pending. */
 static int begin_in_file(struct block_fill *f)
 {
@@ -130,7 +90,7 @@ static int begin_in_file(struct block_fill *f)
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
     if (!batch)
         return -ENOMEM;
-    int r = block_fill_file(s, f->key.inode, f->place.block_bytes, &f->file);
+    int r = block_file_obtain(s, f->key.inode, f->place.block_bytes, &f->file);
     if (r < 0)
         return r;
     pthread_mutex_lock(&s->lock);
@@ -204,7 +164,7 @@ static int begin(struct block_fill *f, uint64_t range)
     pthread_mutex_unlock(&s->lock);
     if (pack)
         return begin_packed(f);
-    r = block_space_reserve(s, bytes, f->space);
+    r = block_room_reserve(s, bytes, f->space);
     if (r < 0)
         return r;
     r = begin_in_file(f);

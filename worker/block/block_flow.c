@@ -9,9 +9,10 @@
  * Even so, a small sync takes tenths of a second on a disk that is busy to its limit. So a stream begins to flow only when its writer
  * pauses, or after BURST_SYNCS. If a stream got an fsync lately, it begins at once: its own fsync will then find little left to wait for.
  */
-#include "worker/block/block_state.h"
+#include "worker/block/block_flow.h"
 
 #include "base/clock.h"
+#include "worker/block/block_file.h"
 
 #define STREAM_BYTES (8u << 20)
 #define STEP_BYTES   (4u << 20)

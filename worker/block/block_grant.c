@@ -3,11 +3,18 @@
  * Changes a block from clean to written and back: the first contact under an epoch, giving open chunks their CRCs, and
  * the committed record that the under file system has all of it.
  */
-#include "worker/block/block_change.h"
-#include "worker/block/block_units.h"
-
 #include "base/log.h"
 #include "wire/data_flags.h"
+#include "worker/block/block_bundle.h"
+#include "worker/block/block_change.h"
+#include "worker/block/block_check.h"
+#include "worker/block/block_commit.h"
+#include "worker/block/block_drop.h"
+#include "worker/block/block_space.h"
+#include "worker/block/block_state.h"
+#include "worker/block/block_trust.h"
+#include "worker/block/block_units.h"
+#include "worker/block/block_unpack.h"
 
 /* ---- first contact ---- */
 
@@ -194,7 +201,7 @@ static int begin(struct block_store *s, struct block *b, const struct block_gran
     r = block_change_reserve(s, b, &x);
     if (r < 0)
         return r;
-    r = block_fill_file(s, b->inode, g->place.block_bytes, &x.file);
+    r = block_file_obtain(s, b->inode, g->place.block_bytes, &x.file);
     if (r < 0) {
         block_change_unreserve(s, &x);
         return r == -CV_BUSY && builds_on_missing_file(s, b, g) ? -CV_DATA_DAMAGED : r;
@@ -203,14 +210,6 @@ static int begin(struct block_store *s, struct block *b, const struct block_gran
     r = begin_in_file(s, b, &x);
     block_file_let_go(s, f);
     return r;
-}
-
-bool block_grant_ok(const struct block_grant *g)
-{
-    const struct block_shape *p = &g->place;
-    return p->block_bytes >= BLOCK_BYTES_MIN && p->block_bytes <= BLOCK_BYTES_MAX &&
-           (p->block_bytes & (p->block_bytes - 1)) == 0 && p->length <= p->block_bytes &&
-           g->key.version > g->base_version && g->epoch > 0;
 }
 
 int block_write_begin(struct block_store *s, const struct block_grant *g)
@@ -295,7 +294,7 @@ static int seal_chunks(struct block_store *s, struct block *b)
     sealed.mended = b->torn;
     block_put_row(s, batch, &sealed);
     pthread_mutex_unlock(&s->lock);
-    block_durable_end(batch, b);
+    block_put_writing_end(batch, b);
     block_add_charge(s, batch, b->attachment, delta);
     r = block_store_commit(s, batch, false);
     if (r < 0)

@@ -6,9 +6,8 @@
  * syncfs also writes what other programs have on this file system, so few files are synced one by one. It cannot say which file
  * failed, and it reports a failure only once. So after its first error every file gets its own fdatasync, which does say.
  */
-#include "worker/block/block_state.h"
-
 #include "base/log.h"
+#include "worker/block/block_file.h"
 
 #define GROUP_MIN 256 /* files */
 

@@ -5,11 +5,18 @@
  * The policy is in block_evict.h. One thread at a time (evict_lock). It never waits for a claimed block, because a
  * thread that evicts to make room has claims of its own.
  */
-#include "worker/block/block_state.h"
+#include "worker/block/block_hand.h"
 
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "worker/block/block_clear.h"
+#include "worker/block/block_commit.h"
+#include "worker/block/block_drop.h"
+#include "worker/block/block_retire.h"
+#include "worker/block/block_space.h"
+#include "worker/block/block_state.h"
+#include "worker/block/block_sweep.h"
 
 #define BATCH_FILES 32 /* whole files that share one synced batch */
 #define BATCH_STEPS 64 /* and then at the latest: whoever wants one of them waits */
@@ -212,7 +219,7 @@ static int step_segments(struct block_store *s, struct pass *p)
         return r;
     uint64_t id = get_be64(key.p + 1);
     s->hand_segment = id + 1;
-    r = block_segment_evict(s, id, p->hard ? BLOCK_SEGMENT_ANY : BLOCK_SEGMENT_NOT_OUT, &p->freed);
+    r = block_clear_segment(s, id, p->hard ? BLOCK_SEGMENT_ANY : BLOCK_SEGMENT_NOT_OUT, &p->freed);
     if (r == -CV_BUSY)
         r = pass_segment(s, p, id);
     return r < 0 ? r : 1;

@@ -11,6 +11,11 @@
  * All of this happens in place, also in files whose descriptors clients have: they read zeros there.
  */
 #include "worker/block/block_change.h"
+#include "worker/block/block_check.h"
+#include "worker/block/block_commit.h"
+#include "worker/block/block_space.h"
+#include "worker/block/block_state.h"
+#include "worker/block/block_unpack.h"
 
 /* Chunks with content in the under file system. */
 static uint64_t based_chunks(const struct block *b)

@@ -2,10 +2,13 @@
 /*
  * Finds out which chunks are present, and reads them: the fast path under the short lock, and loading a block for it.
  */
-#include "worker/block/block_state.h"
-
 #include <fcntl.h>
 #include <stdio.h>
+
+#include "worker/block/block_check.h"
+#include "worker/block/block_commit.h"
+#include "worker/block/block_state.h"
+#include "worker/block/block_trust.h"
 
 int block_presence(struct block_store *s, uint64_t inode, uint32_t index, struct block_presence *ret)
 {

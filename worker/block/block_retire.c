@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Dropping a whole backing file with all its blocks: eviction of small ones, and of any whose descriptors left. */
-#include "worker/block/block_state.h"
+#include "worker/block/block_retire.h"
 
 #include "base/bytes.h"
+#include "worker/block/block_commit.h"
+#include "worker/block/block_state.h"
 
 static bool may_go(struct block_store *s, const struct block_file *f, const struct block *b, bool only_cold)
 {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A file was uploaded and has a new base_version: its written blocks become cache. */
 #include "worker/block/block_change.h"
+#include "worker/block/block_state.h"
 
 #define PAGE 16
 

@@ -7,18 +7,18 @@
  * When an eviction was not enough for a writer, because others were faster, nothing clean takes the space that the
  * writer waits for; a fill that is refused is served without being cached.
  */
-#include "worker/block/block_state.h"
+#include "worker/block/block_space.h"
 
 #include <sys/statvfs.h>
 
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "worker/block/block_commit.h"
 
-#define RESERVE_TRIES 8
-#define SEGMENTS_MIN  8ull
-#define WANTED_NS     (200 * NS_PER_MS) /* a writer who still waits asks again sooner */
-#define LEAVING_NS    (2 * NS_PER_S)    /* descriptors that were not given back by then: perhaps never */
+#define SEGMENTS_MIN 8ull
+#define WANTED_NS    (200 * NS_PER_MS) /* a writer who still waits asks again sooner */
+#define LEAVING_NS   (2 * NS_PER_S)    /* descriptors that were not given back by then: perhaps never */
 
 /* Does it fit beside what is there and a segment for survivors? Lock held. */
 static bool fits(const struct block_store *s, uint64_t bytes)
@@ -54,27 +54,20 @@ static int take_space(struct block_store *s, uint64_t bytes, enum block_space_fo
         return others ? -CV_NO_SPACE : -EAGAIN;
     s->reserved += bytes;
     s->filling += what == BLOCK_SPACE_CLEAN ? bytes : 0;
+    assert(s->filling <= s->reserved && s->used + s->reserved <= s->capacity);
     return 0;
 }
 
-int block_space_reserve(struct block_store *s, uint64_t bytes, enum block_space_for what)
+int block_space_try_reserve(struct block_store *s, uint64_t bytes, enum block_space_for what, bool again)
 {
-    for (int tries = 0;; tries++) {
-        pthread_mutex_lock(&s->lock);
-        int r = take_space(s, bytes, what);
-        if (r == -EAGAIN && tries && what == BLOCK_SPACE_WRITTEN) {
-            s->wanted = max(wanted(s), bytes);
-            s->wanted_until_ns = clock_ns() + WANTED_NS;
-        }
-        pthread_mutex_unlock(&s->lock);
-        if (r != -EAGAIN)
-            return r;
-        r = tries < RESERVE_TRIES ? block_hand_make_room(s, bytes) : -CV_BUSY;
-        if (r == -CV_BUSY && what == BLOCK_SPACE_CLEAN)
-            return -CV_NO_SPACE;
-        if (r < 0 && (r != -CV_BUSY || tries))
-            return r;
+    pthread_mutex_lock(&s->lock);
+    int r = take_space(s, bytes, what);
+    if (r == -EAGAIN && again && what == BLOCK_SPACE_WRITTEN) {
+        s->wanted = max(wanted(s), bytes);
+        s->wanted_until_ns = clock_ns() + WANTED_NS;
     }
+    pthread_mutex_unlock(&s->lock);
+    return r;
 }
 
 int block_space_reserve_survivor(struct block_store *s, uint64_t bytes)
@@ -95,6 +88,7 @@ void block_space_unreserve(struct block_store *s, uint64_t bytes, enum block_spa
         assert(s->filling >= bytes);
         s->filling -= bytes;
     }
+    assert(s->filling <= s->reserved);
 }
 
 void block_space_take(struct block_store *s, uint64_t bytes, enum block_space_for what)
@@ -144,19 +138,6 @@ bool block_store_full(struct block_store *s)
     bool full = wanted(s) != 0;
     pthread_mutex_unlock(&s->lock);
     return full;
-}
-
-int block_store_make_room(struct block_store *s, uint64_t bytes)
-{
-    int r = block_store_check(s);
-    if (r == 0)
-        r = block_space_reserve(s, bytes, BLOCK_SPACE_WRITTEN);
-    if (r < 0)
-        return r;
-    pthread_mutex_lock(&s->lock);
-    block_space_unreserve(s, bytes, BLOCK_SPACE_WRITTEN);
-    pthread_mutex_unlock(&s->lock);
-    return 0;
 }
 
 int block_space_write_error(struct block_store *s, int r)

@@ -6,6 +6,8 @@
 
 #include "base/bytes.h"
 #include "base/hash.h"
+#include "worker/block/block_commit.h"
+#include "worker/block/block_file.h"
 
 static struct block **bucket(struct block_store *s, uint64_t inode, uint32_t index)
 {
@@ -302,6 +304,7 @@ void block_unhold(struct block_store *s, struct block *b)
 
 bool block_try_claim(struct block_store *s, struct block *b)
 {
+    assert(b->refs && !b->loading);
     if (b->busy)
         return false;
     b->busy = true;
@@ -442,4 +445,26 @@ void block_put_chunk(struct block_batch *batch, const struct block *b, uint32_t 
 {
     struct block_row_key key = block_key_chunk(b->inode, b->index, (uint8_t)chunk);
     block_batch_put(batch, &key, row, sizeof(*row));
+}
+
+void block_put_writing(struct block_store *s, struct block_batch *batch, const struct block *b)
+{
+    struct block_row_key key = block_key_block(BLOCK_ROW_WRITING, b->inode, b->index);
+    struct block_row_writing row = {.boot = s->disk_boot, .filled = b->filled};
+    block_batch_put(batch, &key, &row, sizeof(row));
+}
+
+void block_put_writing_end(struct block_batch *batch, const struct block *b)
+{
+    struct block_row_key key = block_key_block(BLOCK_ROW_WRITING, b->inode, b->index);
+    block_batch_delete(batch, &key);
+}
+
+uint64_t block_place_of(const struct block *b, uint32_t offset)
+{
+    if (block_bundled(b))
+        return (uint64_t)b->entry_offset + offset;
+    if (b->packed)
+        return (uint64_t)b->entry_offset + sizeof(struct block_entry_head) + offset;
+    return ((uint64_t)b->index << b->file->shift) + offset;
 }

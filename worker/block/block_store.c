@@ -1,26 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Opens and closes the store, keeps its rising numbers and the index mark, and takes the directory out of service when
- * disk or index fail.
+ * Formats, opens and closes the store. Opening finishes what a crash has interrupted.
  */
-#include "base/bound.h"
-#include "worker/block/block_state.h"
+#include "worker/block/block_store.h"
 
 #include <fcntl.h>
 #include <stdio.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 
+#include "base/bound.h"
 #include "base/bytes.h"
-#include "base/clock.h"
-#include "base/hash.h"
-#include "base/log.h"
+#include "worker/block/block_commit.h"
+#include "worker/block/block_drop.h"
+#include "worker/block/block_durable.h"
+#include "worker/block/block_file.h"
 #include "worker/block/block_heal.h"
+#include "worker/block/block_room.h"
+#include "worker/block/block_segment.h"
+#include "worker/block/block_space.h"
+#include "worker/block/block_sweep.h"
+#include "worker/block/block_sync.h"
+#include "worker/block/block_trust.h"
 
-#define IDS_MIN         64ull /* taken with one sync: more when many files are made */
-#define IDS_MAX         1024ull
-#define SEALS_AT_A_TIME (1u << 16)
-#define FILE_ID_FIRST   1
+#define FILE_ID_FIRST 1
 
 /* ---- format ---- */
 
@@ -55,304 +58,6 @@ int block_store_identity(const char *path, struct block_identity_options *ret)
         .worker_id = id.worker_id, .directory_id = id.directory_id, .kind = (enum block_kind)id.kind};
     memcpy(ret->cluster, id.cluster, sizeof(ret->cluster));
     return 0;
-}
-
-/* ---- failing ---- */
-
-int block_store_fail(struct block_store *s, int r, const char *what)
-{
-    pthread_mutex_lock(&s->lock);
-    bool first = !s->failed;
-    if (first)
-        s->failed = r;
-    pthread_mutex_unlock(&s->lock);
-    if (first)
-        log_error(r, "%s: data directory failed: accepting no new data", what);
-    return r;
-}
-
-int block_store_check(struct block_store *s)
-{
-    pthread_mutex_lock(&s->lock);
-    int failed = s->failed;
-    pthread_mutex_unlock(&s->lock);
-    return failed ? -CV_STOPPING : 0;
-}
-
-int block_store_index_error(struct block_store *s, int r)
-{
-    if (r == -CV_BAD_CHECKSUM || r == -CV_BAD_FORMAT) {
-        block_heal_remember(&s->dir);
-        block_store_fail(s, -CV_BAD_CHECKSUM, "reading the index");
-        return -CV_BAD_CHECKSUM;
-    }
-    return r;
-}
-
-int block_store_commit(struct block_store *s, struct block_batch *b, bool sync)
-{
-    int r = block_store_check(s);
-    if (r == 0) {
-        r = block_index_write(s->index, b, sync);
-        if (r == -CV_BAD_CHECKSUM)
-            return block_store_index_error(s, r);
-        if (r < 0)
-            return block_store_fail(s, r, "writing the index");
-    }
-    return r == 0 && sync ? block_store_mark(s, false) : r;
-}
-
-int block_store_mark(struct block_store *s, bool at_once)
-{
-    uint64_t now = clock_ns();
-    pthread_mutex_lock(&s->lock);
-    bool due = at_once || now - s->mark_ns >= NS_PER_S;
-    if (due)
-        s->mark_ns = now;
-    pthread_mutex_unlock(&s->lock);
-    if (!due)
-        return 0;
-    struct block_index_mark m = {.sequence = block_index_sequence(s->index)};
-    int r = block_index_sync(s->index); /* the sequence may be ahead of the batch that was synced */
-    if (r < 0)
-        return block_store_fail(s, r, "sync of the index");
-    block_mark_finish(&m);
-    pthread_mutex_lock(&s->sync_lock);
-    r = block_io_write(s->mark_fd, &m, sizeof(m), 0);
-    if (r == 0)
-        r = block_io_sync(s->mark_fd);
-    pthread_mutex_unlock(&s->sync_lock);
-    if (r == -ENOSPC) /* where files are copied on write; the mark that is there is right, too, only older */
-        return 0;
-    return r < 0 ? block_store_fail(s, r, "writing the index mark") : 0;
-}
-
-int block_store_sync_index(struct block_store *s)
-{
-    int r = block_index_sync(s->index);
-    return r < 0 ? block_store_fail(s, r, "sync of the index") : block_store_mark(s, false);
-}
-
-/* ---- numbers ---- */
-
-/* Raise the limits: of file ids together with their creating rows. Called by one thread at a time (limit_busy). */
-static int raise_limits(struct block_store *s, uint32_t ids, uint32_t seals)
-{
-    struct block_batch *b cleanup(block_batch_free_p) = block_batch_new();
-    if (!b)
-        return -ENOMEM;
-    uint64_t first = s->id_limit;
-    for (uint32_t i = 0; i < ids; i++) {
-        struct block_row_key key = block_key_u64(BLOCK_ROW_CREATING, first + i);
-        struct block_row_creating row = {.directory_id = s->dir.identity.directory_id};
-        block_batch_put(b, &key, &row, sizeof(row));
-    }
-    struct block_row_key key = block_key_u32(BLOCK_ROW_LIMIT, s->dir.identity.directory_id);
-    struct block_row_limit limit = {.file_id = first + ids, .seal = s->seal_limit + seals};
-    block_batch_put(b, &key, &limit, sizeof(limit));
-    return block_store_commit(s, b, ids > 0);
-}
-
-static int more_numbers(struct block_store *s, uint32_t ids, uint32_t seals)
-{
-    s->limit_busy = true;
-    pthread_mutex_unlock(&s->lock);
-    int r = raise_limits(s, ids, seals);
-    pthread_mutex_lock(&s->lock);
-    s->limit_busy = false;
-    pthread_cond_broadcast(&s->changed);
-    if (r < 0)
-        return r;
-    if (ids) {
-        s->id_next = s->id_limit;
-        s->id_end = s->id_limit += ids;
-    }
-    s->seal_limit += seals;
-    return 0;
-}
-
-int block_store_file_id(struct block_store *s, uint64_t *ret)
-{
-    int r = 0;
-    pthread_mutex_lock(&s->lock);
-    while (r == 0 && s->id_next == s->id_end) {
-        if (s->limit_busy)
-            pthread_cond_wait(&s->changed, &s->lock);
-        else
-            r = more_numbers(s, (uint32_t)min(max(s->names, IDS_MIN), IDS_MAX), 0);
-    }
-    if (r == 0)
-        *ret = s->id_next++;
-    pthread_mutex_unlock(&s->lock);
-    return r;
-}
-
-void block_store_unsynced(struct block_store *s, struct block_file *f)
-{
-    f->changes++;
-    if (list_empty(&f->unsynced)) {
-        list_push_back(&s->unsynced, &f->unsynced);
-        f->refs++;
-    }
-}
-
-int block_store_seal(struct block_store *s, struct block_file *f, uint64_t *ret)
-{
-    int r = 0;
-    pthread_mutex_lock(&s->lock);
-    while (r == 0 && s->seal_next == s->seal_limit) {
-        if (s->limit_busy)
-            pthread_cond_wait(&s->changed, &s->lock);
-        else
-            r = more_numbers(s, 0, SEALS_AT_A_TIME);
-    }
-    if (r == 0) {
-        *ret = s->seal_next++;
-        if (f)
-            block_store_unsynced(s, f);
-    }
-    pthread_mutex_unlock(&s->lock);
-    return r;
-}
-
-/* ---- the mark ---- */
-
-static int write_dir_row(struct block_store *s, const struct block_row_dir *row)
-{
-    struct block_batch *b cleanup(block_batch_free_p) = block_batch_new();
-    if (!b)
-        return -ENOMEM;
-    struct block_row_key key = block_key_u32(BLOCK_ROW_DIR, s->dir.identity.directory_id);
-    struct block_row_dir copy = *row;
-    block_batch_put(b, &key, &copy, sizeof(copy));
-    return block_store_commit(s, b, true);
-}
-
-/* Numbers from first to last are in doubt from now on. */
-static void add_doubt(struct block_row_dir *row, uint64_t first, uint64_t last)
-{
-    if (first > last)
-        return;
-    int at = 0;
-    while (at < BLOCK_DOUBTS - 1 && row->doubt[at].last)
-        at++;
-    if (row->doubt[at].last) /* all in use: widen the last one */
-        first = min(first, row->doubt[at].first);
-    row->doubt[at].first = first;
-    row->doubt[at].last = last;
-}
-
-static int sync_file(struct block_store *s, struct block_file *f)
-{
-    bool all = true;
-    int r = block_file_use(s, f);
-    if (r == -ENOENT)
-        return 0; /* gone meanwhile, or found missing when somebody reads */
-    if (r == 0) {
-        r = block_durable_save(s, f, false, &all);
-        block_file_unuse(s, f);
-    }
-    if (!all) {
-        pthread_mutex_lock(&s->lock);
-        block_store_unsynced(s, f);
-        pthread_mutex_unlock(&s->lock);
-    }
-    return r;
-}
-
-/* Have the kernel write all files at once. The first fdatasync then commits the file system's journal for all of them. */
-static void begin_writing(struct block_store *s, struct list *files)
-{
-    struct list begun = LIST_INIT(begun);
-    pthread_mutex_lock(&s->lock);
-    for (struct list *e; (e = list_pop_front(files));) {
-        struct block_file *f = list_entry(e, struct block_file, unsynced);
-        list_push_back(&begun, e);
-        if (f->fd < 0 || !f->fresh || f->changes == f->synced)
-            continue;
-        f->refs++;
-        f->users++;
-        pthread_mutex_unlock(&s->lock);
-        (void)block_io_flow(f->fd, 0, 0); /* the fdatasync reports what fails */
-        pthread_mutex_lock(&s->lock);
-        block_file_unuse_locked(s, f);
-        block_file_unhold_locked(s, f);
-    }
-    list_append_all(files, &begun);
-    pthread_mutex_unlock(&s->lock);
-}
-
-/* Move what is to be synced now to files. Returns how far the mark may move afterwards. Lock held. */
-static uint64_t take_unsynced(struct block_store *s, bool streams_too, struct list *files)
-{
-    list_for_each_safe (e, &s->unsynced)
-        if (streams_too || !block_flow_defers(s, list_entry(e, struct block_file, unsynced))) {
-            list_remove(e);
-            list_push_back(files, e);
-        }
-    return list_empty(&s->unsynced) ? s->seal_next - 1 : s->row.synced_seal;
-}
-
-static int sync_all(struct block_store *s, bool streams_too)
-{
-    struct list files = LIST_INIT(files);
-    pthread_mutex_lock(&s->lock);
-    uint64_t upto = take_unsynced(s, streams_too, &files);
-    struct block_row_dir row = s->row;
-    pthread_mutex_unlock(&s->lock);
-    bool moved = !list_empty(&files) || upto > row.synced_seal;
-    block_group_sync(s);
-    begin_writing(s, &files);
-    int r = 0;
-    for (;;) {
-        pthread_mutex_lock(&s->lock);
-        struct list *e = list_pop_front(&files); /* under the lock: others look whether f is on a list */
-        pthread_mutex_unlock(&s->lock);
-        if (!e)
-            break;
-        struct block_file *f = list_entry(e, struct block_file, unsynced);
-        int r2 = sync_file(s, f);
-        r = r < 0 ? r : r2;
-        block_file_unhold(s, f);
-    }
-    pthread_mutex_lock(&s->lock);
-    row = s->row;
-    if (r < 0)
-        add_doubt(&row, row.synced_seal + 1, s->seal_next);
-    else
-        row.synced_seal = upto;
-    s->row = row;
-    pthread_mutex_unlock(&s->lock);
-    if (r < 0) { /* out of service by now; still say what is in doubt */
-        struct block_batch *b cleanup(block_batch_free_p) = block_batch_new();
-        struct block_row_key key = block_key_u32(BLOCK_ROW_DIR, s->dir.identity.directory_id);
-        if (b) {
-            block_batch_put(b, &key, &row, sizeof(row));
-            (void)block_index_write(s->index, b, true);
-        }
-        return r;
-    }
-    return moved ? write_dir_row(s, &row) : 0;
-}
-
-static int move_mark(struct block_store *s, bool streams_too)
-{
-    pthread_mutex_lock(&s->mark_lock);
-    int r = block_store_check(s);
-    if (r == 0)
-        r = sync_all(s, streams_too);
-    pthread_mutex_unlock(&s->mark_lock);
-    return r;
-}
-
-int block_store_sync(struct block_store *s)
-{
-    return move_mark(s, true);
-}
-
-int block_store_sync_most(struct block_store *s)
-{
-    return move_mark(s, false);
 }
 
 /* ---- opening ---- */
@@ -444,23 +149,6 @@ static int load_rows(struct block_store *s)
     return r == -ENOENT ? -CV_BAD_CHECKSUM : r;
 }
 
-/* Another boot: what was not synced in the last one is in doubt. A file system that has failed and was mounted again has lost as much. */
-static int look_at_boot(struct block_store *s)
-{
-    int r = block_io_read_boot_id(s->boot_id);
-    if (r < 0)
-        return r;
-    s->boot = hash_bytes(1, s->boot_id, 16) | 1;
-    put_le64(s->boot_id, get_le64(s->boot_id) ^ block_dir_remount_id(&s->dir, s->boot));
-    s->disk_boot = hash_bytes(1, s->boot_id, 16) | 1;
-    if (memcmp(s->row.boot_id, s->boot_id, 16) == 0)
-        return 0;
-    if (s->row.synced_seal + 1 < s->seal_next)
-        add_doubt(&s->row, s->row.synced_seal + 1, s->seal_next - 1);
-    memcpy(s->row.boot_id, s->boot_id, 16);
-    return write_dir_row(s, &s->row);
-}
-
 /* A power cut took the first rows of this file, if it still has its creating row. */
 static int recover_written_name(void *arg, uint64_t inode, uint64_t id, const char *name)
 {
@@ -548,7 +236,7 @@ static int open_index(struct block_store *s)
     if (r == 0)
         r = load_rows(s);
     if (r == 0)
-        r = look_at_boot(s);
+        r = block_sync_look_at_boot(s);
     if (r == 0)
         r = recover_names(s);
     if (r == 0)
@@ -578,6 +266,7 @@ static struct block_store *make_store(const struct block_store_options *o)
     s->size = s->capacity = o->dirs[0].capacity_bytes;
     for (unsigned i = 0; i < BLOCK_ID_LISTS; i++)
         list_init(&s->by_id[i]);
+    s->fills.reserve = block_room_reserve;
     list_init(&s->lru);
     list_init(&s->open_files);
     list_init(&s->opened);
@@ -683,4 +372,39 @@ struct block_store *block_store_free(struct block_store *s)
     pthread_cond_destroy(&s->flow_wanted);
     free(s);
     return NULL;
+}
+
+/* ---- questions ---- */
+
+uint64_t block_store_boot(const struct block_store *s)
+{
+    return s->disk_boot; /* set at open, before there are other threads */
+}
+
+uint64_t block_store_changes(struct block_store *s)
+{
+    return block_index_sequence(s->index);
+}
+
+void block_store_status(struct block_store *s, struct block_store_status *ret)
+{
+    pthread_mutex_lock(&s->lock);
+    *ret = s->stats;
+    ret->capacity_bytes = s->capacity;
+    ret->used_bytes = s->used;
+    ret->reserved_bytes = s->reserved;
+    ret->left_bytes = (uint64_t)max(s->left, (int64_t)0);
+    ret->resident_blocks = s->block_count;
+    ret->resident_files = s->file_count;
+    ret->open_files = s->open_count;
+    ret->memory_bytes = pool_bytes(&s->block_pool) + pool_bytes(&s->file_pool) +
+                        (s->block_mask + 1ull + s->file_mask + 1ull) * sizeof(void *);
+    ret->failed = s->failed;
+    pthread_mutex_unlock(&s->lock);
+}
+
+int block_store_attachment_bytes(struct block_store *s, uint32_t attachment, uint64_t *ret)
+{
+    struct block_row_key key = block_key_u32(BLOCK_ROW_ATTACHMENT, attachment);
+    return block_store_index_error(s, block_index_get_sum(s->index, &key, ret));
 }

@@ -3,9 +3,12 @@
  * Frees the garbage of bundles: entries whose block was removed or has moved. The batch that ends an entry adds a garbage row. When
  * that is on disk and nobody reads the block, the sweep punches the pages, neighbours together. A bundle is deleted with its last entry.
  */
-#include "worker/block/block_state.h"
+#include "worker/block/block_sweep.h"
 
 #include "base/bytes.h"
+#include "worker/block/block_commit.h"
+#include "worker/block/block_space.h"
+#include "worker/block/block_state.h"
 
 /* Of one bundle. */
 struct sweep {

@@ -8,7 +8,7 @@
  * Clients of this host read by descriptor. They map a table of generations: a block's word changes whenever what they were told
  * about it is no longer true. Blocks share words, which costs only a question.
  */
-#include "worker/block/block_state.h"
+#include "worker/block/block_trust.h"
 
 #include <fcntl.h>
 #include <linux/magic.h>
@@ -19,6 +19,7 @@
 #include "base/log.h"
 #include "base/page_cache.h"
 #include "base/random.h"
+#include "worker/block/block_state.h"
 
 #define AHEAD_CHUNKS 16 /* more than kernels read ahead */
 

@@ -1,22 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Moves a packed block to a backing file, where it can be written in place. */
+#include "worker/block/block_unpack.h"
+
+#include "worker/block/block_check.h"
+#include "worker/block/block_commit.h"
+#include "worker/block/block_drop.h"
+#include "worker/block/block_room.h"
+#include "worker/block/block_space.h"
 #include "worker/block/block_state.h"
 #include "worker/block/block_units.h"
 
-void block_unpack_put_left(struct block_store *s, struct block_batch *batch, const struct block *b)
-{
-    struct block_row_key attachment = block_key_u32(BLOCK_ROW_ATTACHMENT, b->attachment);
-    struct block_row_key dead = block_key_u64(BLOCK_ROW_DEAD, b->file->key);
-    int64_t bytes = block_bundled(b) ? block_bundled_bytes(b->length) : block_packed_bytes(b->length);
-    block_batch_add(batch, &attachment, -bytes);
-    if (block_bundled(b))
-        block_sweep_put(s, batch, b->file->key, b->entry_offset, (uint32_t)bytes, b->inode);
-    else
-        block_batch_add(batch, &dead, bytes);
-}
-
 int block_unpack_read(struct block_store *s, struct block *b, void *data)
 {
+    assert(b->busy && b->packed);
     struct block_units u = {0};
     uint32_t crc[BLOCK_CHUNK_UNITS], length;
     size_t n = 0;
@@ -81,7 +77,7 @@ static int move_into(struct block_store *s, struct block *b, const void *data, b
     pthread_mutex_lock(&s->lock);
     block_put_row(s, batch, &after);
     block_add_charge(s, batch, b->attachment, (int64_t)block_charge(&after, 1));
-    block_unpack_put_left(s, batch, b);
+    block_drop_put_packed(s, batch, b);
     pthread_mutex_unlock(&s->lock);
     r = block_store_commit(s, batch, false);
     if (r < 0)
@@ -99,6 +95,7 @@ static int move_into(struct block_store *s, struct block *b, const void *data, b
 
 int block_unpack(struct block_store *s, struct block *b, uint32_t block_bytes)
 {
+    assert(b->busy && b->packed);
     uint64_t bytes = BLOCK_PAGE * block_pages(b->length, 0);
     struct block_file *f;
     void *data cleanup(freep) = block_io_alloc(b->length);
@@ -107,12 +104,12 @@ int block_unpack(struct block_store *s, struct block *b, uint32_t block_bytes)
     if (damaged && !block_dirty(b))
         return block_drop(s, b, 1);
     if (r == 0 || damaged)
-        r = block_space_reserve(s, bytes, BLOCK_SPACE_WRITTEN);
+        r = block_room_reserve(s, bytes, BLOCK_SPACE_WRITTEN);
     if (r == -CV_NO_SPACE && block_dirty(b)) /* the sweep gives as much back */
         r = block_space_reserve_survivor(s, bytes);
     if (r < 0)
         return r;
-    r = block_fill_file(s, b->inode, block_bytes, &f);
+    r = block_file_obtain(s, b->inode, block_bytes, &f);
     if (r == 0) {
         r = move_into(s, b, data, damaged, f);
         block_file_let_go(s, f);

@@ -3,24 +3,21 @@
  * Writing in place. prepare opens chunks: their old CRC is deleted from the index, on disk, before the first byte
  * changes. start and end bracket each write. sync brings data and rows to the disk.
  */
+#include "worker/block/block_bundle.h"
 #include "worker/block/block_change.h"
+#include "worker/block/block_check.h"
+#include "worker/block/block_commit.h"
+#include "worker/block/block_durable.h"
+#include "worker/block/block_flow.h"
+#include "worker/block/block_gaps.h"
+#include "worker/block/block_space.h"
+#include "worker/block/block_state.h"
+#include "worker/block/block_unpack.h"
 
 #define SYNC_TRIES 8
 #define FULL_TRIES 8
 
 /* ---- the fast path ---- */
-
-int block_write_allowed(const struct block *b, const struct block_key *key, uint64_t epoch, uint32_t offset,
-                        uint32_t end)
-{
-    if (b->lost)
-        return -CV_DATA_DAMAGED;
-    if (!b->exists || !block_dirty(b) || b->version != key->version || b->epoch != epoch)
-        return -CV_STALE_EPOCH; /* of this epoch nothing was begun here, or it is over */
-    if (end <= offset || !b->file || end > 1u << (b->packed ? b->shift : b->file->shift))
-        return -EINVAL;
-    return block_stretches_surround(&b->torn, offset, end) ? -CV_DATA_DAMAGED : 0;
-}
 
 static bool ready(const struct block *b, uint32_t offset, uint32_t end)
 {
@@ -40,7 +37,7 @@ int block_write_start(struct block_store *s, const struct block_key *key, uint64
     int r = s->failed ? -CV_STOPPING : !b || b->loading ? -CV_NOT_PREPARED : 0;
     if (r == 0)
         r = block_write_allowed(b, key, epoch, offset, end);
-    if (r == 0 && (!ready(b, offset, end) || !block_durable_note(b, offset, end)))
+    if (r == 0 && (!ready(b, offset, end) || !block_gaps_note(b, offset, end)))
         r = -CV_NOT_PREPARED;
     if (r == 0) {
         if (end > b->length) {
@@ -104,7 +101,7 @@ static int plan(const struct block *b, uint32_t offset, uint32_t end, struct blo
     block_change_cover(b, max(end, b->length), x);
     x->sync = (x->opened & b->present) != 0;
     x->watch = true;
-    return block_durable_fill(b, offset, end, &x->filled) ? 0 : -EAGAIN;
+    return block_gaps_fill(b, offset, end, &x->filled) ? 0 : -EAGAIN;
 }
 
 int block_write_prepare(struct block_store *s, const struct block_key *key, uint64_t epoch, uint32_t offset, uint32_t n)

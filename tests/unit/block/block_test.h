@@ -20,6 +20,7 @@
 #include "base/random.h"
 #include "tests/unit/unit.h"
 #include "worker/block/block_io.h"
+#include "worker/block/block_commit.h"
 #include "worker/block/block_state.h"
 #include "worker/block/block_store.h"
 

@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* How much of a written block is on disk. */
+#pragma once
+
+#include "worker/block/block_file.h"
+
+/* fdatasync the file and write down how long its written blocks are on disk. Returns 0; *ret_all false: blocks that are
+ * being changed come another time (never when patient: then it waits for them). In use, lock not held, BLOCKING. */
+int block_durable_save(struct block_store *s, struct block_file *f, bool patient, bool *ret_all);
+
+/* At start, before and after block_drop_recover(): after another boot files end where what is known to be on disk does;
+ * after the same one (a kill) what was written and not synced is synced with the next mark. */
+int block_durable_recover(struct block_store *s);
+int block_durable_resume(struct block_store *s);
