@@ -120,7 +120,7 @@ static int run(struct daemon *d, struct worker *w)
     const struct worker_options *o = core->options;
     struct settings settings cleanup(settings_fini);
     settings_init(&settings, d);
-    settings.dir = core->dir.path;
+    settings.dir = worker_volumes_home(core->volumes)->path;
     settings.fits = fits;
     settings.arg = w;
     settings_load(&settings); /* before a cache that was enlarged evicts down to the size in the file */

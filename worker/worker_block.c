@@ -37,12 +37,12 @@ struct block_grant worker_block_grant(const struct rec_block *b)
 
 /* Bytes after the base were acknowledged by us: they are here, or they are lost. Never zeros.
  * Errors: -ENODATA nothing of the block is here. */
-static int check_written(struct worker_core *c, const struct rec_block *b)
+static int check_written(struct block_store *s, const struct rec_block *b)
 {
     struct block_presence p = {0};
-    int r = block_prepare(c->store, b->inode, b->index);
-    while (r == 0 && (r = block_presence(c->store, b->inode, b->index, &p)) == -CV_NOT_PREPARED)
-        r = block_prepare(c->store, b->inode, b->index); /* left memory meanwhile */
+    int r = block_prepare(s, b->inode, b->index);
+    while (r == 0 && (r = block_presence(s, b->inode, b->index, &p)) == -CV_NOT_PREPARED)
+        r = block_prepare(s, b->inode, b->index); /* left memory meanwhile */
     if (r < 0)
         return r;
     if (!p.dirty && p.version >= b->version) /* uploaded since the asker got its layout */
@@ -51,40 +51,40 @@ static int check_written(struct worker_core *c, const struct rec_block *b)
 }
 
 /* A lost block is being written anew. It begins empty, so the contact with its length finds all of it torn. */
-static int begin_empty(struct worker_core *c, const struct rec_block *b)
+static int begin_empty(struct block_store *s, const struct rec_block *b)
 {
     struct block_grant g = worker_block_grant(b);
     g.place.length = 0;
-    return block_write_begin(c->store, &g);
+    return block_write_begin(s, &g);
 }
 
-int worker_block_contact(struct worker_core *c, const struct rec_block *b)
+int worker_block_contact(struct block_store *s, const struct rec_block *b)
 {
-    return worker_block_contact_to_write(c, b, 0);
+    return worker_block_contact_to_write(s, b, 0);
 }
 
-int worker_block_contact_to_write(struct worker_core *c, const struct rec_block *b, uint32_t first_bytes)
+int worker_block_contact_to_write(struct block_store *s, const struct rec_block *b, uint32_t first_bytes)
 {
     /* Only an upload gives a base a version above 1. */
-    int r = b->base_version > 1 ? block_write_outdate(c->store, b->inode, b->index, b->base_version) : 0;
+    int r = b->base_version > 1 ? block_write_outdate(s, b->inode, b->index, b->base_version) : 0;
     if (r < 0 || b->epoch == 0)
         return r;
-    r = b->valid_length > b->base_length ? check_written(c, b) : 0;
+    r = b->valid_length > b->base_length ? check_written(s, b) : 0;
     if (r == -ENODATA)
-        r = first_bytes ? begin_empty(c, b) : -CV_DATA_DAMAGED;
+        r = first_bytes ? begin_empty(s, b) : -CV_DATA_DAMAGED;
     if (r < 0)
         return r;
     struct block_grant g = worker_block_grant(b);
     g.first_bytes = first_bytes;
-    return block_write_begin(c->store, &g);
+    return block_write_begin(s, &g);
 }
 
-int worker_block_missing(struct worker_core *c, const struct rec_block *b, uint64_t chunks, uint64_t *ret)
+int worker_block_missing(struct block_store *s, const struct rec_block *b, uint64_t chunks, uint64_t *ret)
 {
     uint32_t content = b->epoch ? min(b->valid_length, b->base_length) : b->base_length;
     uint64_t based = worker_chunks(0, content);
     struct block_presence p;
-    int r = block_presence(c->store, b->inode, b->index, &p);
+    int r = block_presence(s, b->inode, b->index, &p);
     if (r == -ENODATA && b->epoch == 0) {
         *ret = chunks & based;
         return 0;
@@ -103,11 +103,11 @@ int worker_block_missing(struct worker_core *c, const struct rec_block *b, uint6
     return 0;
 }
 
-int worker_block_missing_prepared(struct worker_core *c, const struct rec_block *b, uint64_t chunks, uint64_t *ret)
+int worker_block_missing_prepared(struct block_store *s, const struct rec_block *b, uint64_t chunks, uint64_t *ret)
 {
     int r;
-    while ((r = worker_block_missing(c, b, chunks, ret)) == -CV_NOT_PREPARED) {
-        r = block_prepare(c->store, b->inode, b->index);
+    while ((r = worker_block_missing(s, b, chunks, ret)) == -CV_NOT_PREPARED) {
+        r = block_prepare(s, b->inode, b->index);
         if (r == -ENODATA && b->epoch == 0) {
             *ret = chunks;
             return 0;

@@ -143,7 +143,7 @@ static void begin_sweep(struct worker_chores *c)
 /* Only the worker that uploads a file hears at once that it is saved. */
 static bool is_short_of_room(const struct worker_chores *c)
 {
-    uint64_t little = max(c->core->dir.capacity_bytes / SHORT_SHARE, (uint64_t)SHORT_BYTES);
+    uint64_t little = max(worker_volumes_home(c->core->volumes)->capacity_bytes / SHORT_SHARE, (uint64_t)SHORT_BYTES);
     return c->core->dirty_bytes && worker_maintenance_room(c->core) < little;
 }
 
@@ -183,16 +183,36 @@ static void sweep_over(struct worker_chores *c)
     page_over(c, false);
 }
 
+static int take_route(struct worker_chores *c, const struct block_info *b, struct worker_route **ret)
+{
+    const struct rec_block block = {.inode = b->inode, .index = b->index};
+    return worker_route_take(c->core->volumes, &block, ROUTE_LOOK, true, ret);
+}
+
+static int outdate(struct worker_chores *c, const struct block_info *b)
+{
+    struct worker_route *route cleanup(worker_route_release_p) = NULL;
+    int r = take_route(c, b, &route);
+    return r < 0 ? r : block_write_outdate(worker_route_store(route), b->inode, b->index, b->version + 1);
+}
+
+static int inspect_file(struct worker_chores *c, const struct block_info *b)
+{
+    struct worker_route *route cleanup(worker_route_release_p) = NULL;
+    int r = take_route(c, b, &route);
+    return r < 0 ? r : block_inspect_file(worker_route_store(route), b->inode, b->index);
+}
+
 static int carry_out(struct worker_chores *c, const struct block_info *b, enum block_verdict verdict)
 {
     struct block_key key = {.inode = b->inode, .index = b->index, .version = b->version};
     if (verdict == BLOCK_DROP)
-        return block_store_forget(c->core->store, &key, b->epoch);
+        return worker_volumes_forget(c->core->volumes, &key, b->epoch);
     if (verdict == BLOCK_SAVED)
-        return b->dirty ? block_write_outdate(c->core->store, b->inode, b->index, b->version + 1) : 0;
+        return b->dirty ? outdate(c, b) : 0;
     if (verdict != BLOCK_GIVEN_UP || b->lost)
         return -CV_BUSY; /* not now, or nothing more */
-    int r = block_store_give_up(c->core->store, &key, b->epoch);
+    int r = worker_volumes_give_up(c->core->volumes, &key, b->epoch);
     if (r == 0)
         log_warn(0,
                  "block %" PRIu32 " of inode %" PRIu64
@@ -206,8 +226,7 @@ static int carry_out(struct worker_chores *c, const struct block_info *b, enum b
 static void look_for_loss(struct worker_chores *c, const struct block_info *b, enum block_verdict verdict)
 {
     bool looks = verdict == BLOCK_KEEP && b->dirty && !c->swept;
-    if (b->lost || verdict == BLOCK_GIVEN_UP ||
-        (looks && block_inspect_file(c->core->store, b->inode, b->index) == -CV_DATA_DAMAGED))
+    if (b->lost || verdict == BLOCK_GIVEN_UP || (looks && inspect_file(c, b) == -CV_DATA_DAMAGED))
         worker_lost_note(&c->core->lost, (struct rec_lost_block){b->inode, b->index, b->version});
 }
 
@@ -258,7 +277,7 @@ static int page_work(void *arg)
 {
     struct worker_chores *c = arg;
     for (;;) {
-        int n = block_store_list(c->core->store, &c->cursor, c->page, PAGE), written = 0;
+        int n = worker_volumes_list(c->core->volumes, &c->cursor, c->page, PAGE), written = 0;
         if (n <= 0 || !c->for_room)
             return n;
         for (int i = 0; i < n; i++)

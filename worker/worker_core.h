@@ -5,11 +5,10 @@
 #include <stdint.h>
 
 #include "base/uuid.h"
-#include "worker/block/block_store.h"
-#include "worker/worker_dir.h"
 #include "worker/worker_lost.h"
 #include "worker/worker_metrics.h"
 #include "worker/worker_options.h"
+#include "worker/worker_volumes.h"
 
 struct worker_core {
     const struct worker_options *options;
@@ -18,8 +17,7 @@ struct worker_core {
     uint64_t worker;
     uint64_t life; /* random: another one after each start */
     struct worker_jobs *jobs;
-    struct worker_dir dir;
-    struct block_store *store;           /* any thread */
+    struct worker_volumes *volumes;      /* any thread */
     struct worker_exports *exports;      /* any thread */
     struct worker_history *history;      /* any thread */
     struct worker_lost lost;             /* any thread */

@@ -50,7 +50,7 @@ static void fill_gauges(void *arg, void *gauges)
     struct worker *w = arg;
     struct worker_gauges *g = gauges;
     struct block_store_status s;
-    block_store_status(w->core.store, &s);
+    worker_volumes_status(w->core.volumes, &s);
     g->capacity_bytes = (int64_t)s.capacity_bytes;
     g->used_bytes = (int64_t)s.used_bytes;
     g->reserved_bytes = (int64_t)s.reserved_bytes;
@@ -71,7 +71,7 @@ static void fill_gauges(void *arg, void *gauges)
 int worker_ready(struct worker *w, char *why, size_t why_size)
 {
     struct block_store_status s;
-    block_store_status(w->core.store, &s);
+    worker_volumes_status(w->core.volumes, &s);
     if (s.failed)
         snprintf(why, why_size, "the data directory left service: %s", cv_error_text(s.failed));
     return s.failed;
@@ -81,13 +81,14 @@ int worker_status_page(struct worker *w, struct buf *out)
 {
     struct block_store_status s;
     char id[UUID_STRING];
-    block_store_status(w->core.store, &s);
+    worker_volumes_status(w->core.volumes, &s);
     return buf_printf(out,
                       "{\"worker\":\"%016llx\",\"cluster\":\"%s\",\"address\":\"%s\",\"registered\":%s,\"kind\":\"%s\","
                       "\"capacity_bytes\":%llu,\"used_bytes\":%llu,\"left_bytes\":%llu,\"damaged_chunks\":%llu,"
                       "\"lost_blocks\":%llu,\"failed\":%d,\"exports\":%u}",
                       (unsigned long long)w->core.worker, uuid_format(w->core.cluster, id), w->advertise,
-                      w->core.registered ? "true" : "false", worker_kind_name(w->core.dir.kind),
+                      w->core.registered ? "true" : "false",
+                      worker_kind_name(worker_volumes_home(w->core.volumes)->kind),
                       (unsigned long long)s.capacity_bytes, (unsigned long long)s.used_bytes,
                       (unsigned long long)s.left_bytes, (unsigned long long)s.damaged_chunks,
                       (unsigned long long)s.lost_blocks, s.failed, worker_exports_count(w->core.exports));
@@ -95,18 +96,16 @@ int worker_status_page(struct worker *w, struct buf *out)
 
 /* ---- opening ---------------------------------------------------------------------------------------------------- */
 
-static int open_store(struct worker *w)
+static int open_volumes(struct worker *w)
 {
-    struct block_identity_options id;
-    int r = worker_dir_choose(w->config.options, NULL, &w->core.dir);
-    if (r == 0)
-        r = worker_dir_open(&w->core.dir, w->config.options, &id, &w->core.store);
+    struct worker_core *c = &w->core;
+    int r = worker_volumes_open(w->config.options, &c->volumes);
     if (r < 0)
         return r;
-    memcpy(w->core.cluster.b, id.cluster, UUID_SIZE);
-    w->core.worker = id.worker_id;
-    r = worker_history_new(&w->core.history);
-    return r < 0 ? r : worker_exports_open(w->core.dir.path, w->core.store, &w->core.exports);
+    c->cluster = worker_volumes_cluster(c->volumes);
+    c->worker = worker_volumes_worker(c->volumes);
+    r = worker_history_new(&c->history);
+    return r < 0 ? r : worker_exports_open(worker_volumes_home(c->volumes)->path, c->volumes, &c->exports);
 }
 
 static void attachments_changed(void *arg, uint64_t attachments_version)
@@ -179,7 +178,7 @@ int worker_new(const struct worker_config *config, struct worker **ret)
         snprintf(w->socket, sizeof(w->socket), "%s", config->options->socket);
     else
         snprintf(w->socket, sizeof(w->socket), "%s/worker.sock", config->cluster->run_dir);
-    int r = open_store(w);
+    int r = open_volumes(w);
     if (r == 0)
         r = make_back(w);
     if (r == 0)
@@ -322,7 +321,7 @@ struct worker *worker_free(struct worker *w)
     worker_history_free(w->core.history);
     worker_lost_fini(&w->core.lost);
     worker_exports_free(w->core.exports);
-    block_store_free(w->core.store);
+    worker_volumes_free(w->core.volumes);
     free(w);
     return NULL;
 }
@@ -356,22 +355,20 @@ const struct worker_core *worker_core_of(const struct worker *w)
 
 void worker_reload(struct worker *w)
 {
-    uint64_t cache_bytes = w->core.options->cache_bytes;
     rpc_buffer_set_limit(w->core.options->buffer_bytes);
-    block_store_set_verify(w->core.store, w->core.options->verify);
-    block_store_resize(w->core.store, cache_bytes ? max(cache_bytes, block_store_size_min(w->core.store))
-                                                  : w->core.dir.capacity_bytes);
+    worker_volumes_reload(w->core.volumes);
 }
 
 int worker_options_fit(const struct worker *w, const struct worker_options *o, char *why, size_t why_size)
 {
-    uint64_t wanted = o->cache_bytes, least = block_store_size_min(w->core.store);
+    uint64_t wanted = o->cache_bytes, least = block_store_size_min(worker_volumes_only(w->core.volumes));
     struct statvfs fs;
     char size[16];
     if (wanted && wanted < least)
         snprintf(why, why_size, "this cache needs %s or more; for less, change worker.dirs and restart",
                  format_size(least, size, sizeof(size)));
-    else if (wanted && statvfs(w->core.dir.path, &fs) == 0 && wanted > (uint64_t)fs.f_blocks * fs.f_frsize)
+    else if (wanted && statvfs(worker_volumes_home(w->core.volumes)->path, &fs) == 0 &&
+             wanted > (uint64_t)fs.f_blocks * fs.f_frsize)
         snprintf(why, why_size, "its file system has only %s",
                  format_size((uint64_t)fs.f_blocks * fs.f_frsize, size, sizeof(size)));
     else

@@ -35,7 +35,7 @@ struct holder {
 };
 
 struct worker_exports {
-    struct block_store *store;
+    struct worker_volumes *volumes;
     pthread_mutex_t lock; /* guards all below; held across writes of the file, which are small */
     pthread_cond_t quiet;
     struct held *held; /* by file and session */
@@ -219,11 +219,11 @@ static int release_unknown(struct worker_exports *x)
 {
     uint64_t ids[256], after = 0;
     int n;
-    while ((n = block_export_left(x->store, after, ids, 256)) > 0) {
+    while ((n = worker_volumes_export_left(x->volumes, after, ids, 256)) > 0) {
         after = ids[n - 1];
         for (int i = 0; i < n; i++)
             if (!anyone_has(x, ids[i])) {
-                int r = block_export_release(x->store, ids[i]);
+                int r = worker_volumes_export_release(x->volumes, ids[i]);
                 if (r < 0)
                     return r;
             }
@@ -231,12 +231,12 @@ static int release_unknown(struct worker_exports *x)
     return n;
 }
 
-int worker_exports_open(const char *dir, struct block_store *s, struct worker_exports **ret)
+int worker_exports_open(const char *dir, struct worker_volumes *volumes, struct worker_exports **ret)
 {
     struct worker_exports *x = calloc(1, sizeof(*x));
     if (!x)
         return -ENOMEM;
-    x->store = s;
+    x->volumes = volumes;
     x->fd = -1;
     pthread_mutex_init(&x->lock, NULL);
     pthread_cond_init(&x->quiet, NULL);
@@ -296,7 +296,7 @@ static int free_files(struct worker_exports *x, const uint64_t *files, uint32_t 
         if (anyone_has(x, files[i]))
             continue;
         pthread_mutex_unlock(&x->lock);
-        r = block_export_release(x->store, files[i]);
+        r = worker_volumes_export_release(x->volumes, files[i]);
         pthread_mutex_lock(&x->lock);
     }
     if (--x->releasing == 0)

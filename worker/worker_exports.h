@@ -15,12 +15,12 @@
 #pragma once
 
 #include "base/text.h"
-#include "worker/block/block_store.h"
+#include "worker/worker_volumes.h"
 
 struct worker_exports;
 
 /* dir: the data directory. Reads what was held before; what nobody holds any more is released. BLOCKING. */
-int worker_exports_open(const char *dir, struct block_store *s, struct worker_exports **ret);
+int worker_exports_open(const char *dir, struct worker_volumes *volumes, struct worker_exports **ret);
 struct worker_exports *worker_exports_free(struct worker_exports *x);
 
 /* The order of a message that says none. */

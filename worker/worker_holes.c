@@ -14,11 +14,10 @@ static void end(struct worker_request *q, int r)
 
 static int space_work(struct worker_request *q)
 {
-    struct worker_core *c = q->net->core;
     struct block_key key = worker_block_key(&q->block);
-    int r = worker_block_contact(c, &q->block);
+    int r = worker_block_contact(q->store, &q->block);
     if (r == 0)
-        r = block_space_change(c->store, &key, q->block.epoch, (enum block_space)q->flags, q->offset, q->length);
+        r = block_space_change(q->store, &key, q->block.epoch, (enum block_space)q->flags, q->offset, q->length);
     uint64_t based = worker_chunks(0, min(q->block.base_length, q->block.valid_length));
     if (r == -ENODATA)
         q->missing = q->flags == BLOCK_ALLOCATE ? worker_chunks(q->offset, q->length) & based
@@ -28,7 +27,7 @@ static int space_work(struct worker_request *q)
 
 static void space_changed(struct worker_request *q, int r)
 {
-    struct msg_block_space_answer a = {.boot = block_store_boot(q->net->core->store)};
+    struct msg_block_space_answer a = {.boot = worker_volumes_boot(q->net->core->volumes, q->block.inode)};
     q->net->core->taken_bytes += r == 0 && q->flags != BLOCK_PUNCH ? q->length : 0;
     worker_request_end(q, r, msg_block_space_answer_desc(), &a);
 }
@@ -60,12 +59,11 @@ void worker_space_begin(struct worker_request *q)
 
 static int holes_work(struct worker_request *q)
 {
-    struct worker_core *c = q->net->core;
     struct block_key key = worker_block_key(&q->block);
     struct msg_block_holes_answer a = {0};
-    int r = worker_block_contact(c, &q->block);
+    int r = worker_block_contact(q->store, &q->block);
     if (r == 0)
-        r = block_space_find(c->store, &key, q->block.valid_length, q->offset, &a.data, &a.hole,
+        r = block_space_find(q->store, &key, q->block.valid_length, q->offset, &a.data, &a.hole,
                              q->count ? &a.holes : NULL);
     return r < 0 ? r : msg_block_holes_answer_encode(&a, &q->out);
 }

@@ -41,7 +41,7 @@ static struct block_key held_key(const struct worker_request *q)
 
 static int read_chunks(struct worker_request *q)
 {
-    struct block_store *s = q->net->core->store;
+    struct block_store *s = q->store;
     struct block_key key = held_key(q);
     for (uint64_t left = worker_chunks(0, min(q->presence.length, q->content)); left; left &= left - 1) {
         uint32_t chunk = (uint32_t)__builtin_ctzll(left);
@@ -61,7 +61,7 @@ static int read_chunks(struct worker_request *q)
 
 static int disk_work(struct worker_request *q)
 {
-    struct block_store *s = q->net->core->store;
+    struct block_store *s = q->store;
     const struct rec_block *b = &q->block;
     struct block_presence *p = &q->presence;
     uint64_t all = worker_chunks(0, q->content);
@@ -100,7 +100,7 @@ static bool differs(const uint8_t *data, uint32_t n, const uint32_t *crc, uint32
 
 static int compare_work(struct worker_request *q)
 {
-    struct block_store *s = q->net->core->store;
+    struct block_store *s = q->store;
     struct block_key key = held_key(q);
     uint64_t wrong = 0;
     for (uint32_t at = 0; at < q->length; at += BLOCK_CHUNK_BYTES) {
@@ -174,7 +174,7 @@ static int held_work(struct worker_request *q)
     q->out.n = 0;
     for (unsigned n = 0; r == 0 && n < INODES_PAGE; n++, m.first = info.inode + 1) {
         uint8_t id[8];
-        r = block_store_list(q->net->core->store, &(struct block_cursor){.inode = m.first}, &info, 1);
+        r = worker_volumes_list(q->net->core->volumes, &(struct block_cursor){.inode = m.first}, &info, 1);
         if (r <= 0 || info.inode == UINT64_MAX)
             return min(r, 0);
         put_le64(id, info.inode);

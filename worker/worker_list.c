@@ -19,13 +19,18 @@ static uint64_t bytes_of(uint64_t chunks, uint32_t length)
     return bytes;
 }
 
-/* The next block of the inode at or behind the cursor, and its state. Returns 1, 0 at the end, or an error. */
-static int next_block(struct block_store *s, uint64_t inode, struct block_cursor *cursor, struct block_info *info,
+/* The next block of the inode at or after the cursor, and its state. Returns 1, 0 at the end, or an error. */
+static int next_block(struct worker_volumes *v, uint64_t inode, struct block_cursor *cursor, struct block_info *info,
                       struct block_presence *p)
 {
-    int r = block_store_list(s, cursor, info, 1);
+    struct worker_route *route cleanup(worker_route_release_p) = NULL;
+    int r = worker_volumes_list(v, cursor, info, 1);
     if (r <= 0 || info->inode != inode)
         return r < 0 ? r : 0;
+    r = worker_route_take(v, &(struct rec_block){.inode = inode, .index = info->index}, ROUTE_LOOK, true, &route);
+    if (r < 0)
+        return r;
+    struct block_store *s = worker_route_store(route);
     while ((r = block_presence(s, inode, info->index, p)) == -CV_NOT_PREPARED &&
            (r = block_prepare(s, inode, info->index)) == 0)
         ;
@@ -43,14 +48,14 @@ static uint32_t flags_of(const struct block_info *i)
            (i->lost ? BLOCK_LOST : 0);
 }
 
-static int presence_of(struct block_store *s, uint64_t inode, struct rec_presence *ret)
+static int presence_of(struct worker_volumes *v, uint64_t inode, struct rec_presence *ret)
 {
     struct block_cursor cursor = {.inode = inode};
     struct block_info info;
     struct block_presence p;
     int r;
     *ret = (struct rec_presence){.inode = inode};
-    while ((r = next_block(s, inode, &cursor, &info, &p)) == 1) {
+    while ((r = next_block(v, inode, &cursor, &info, &p)) == 1) {
         uint64_t bytes = bytes_of(p.sealed | p.open, p.length);
         ret->cached_bytes += bytes;
         ret->dirty_bytes += info.dirty ? bytes : 0;
@@ -70,7 +75,7 @@ static int presence_work(struct worker_request *q)
         r = -EINVAL;
     for (uint32_t i = 0; r == 0 && i < m.inodes.n; i += 8) {
         struct rec_presence one;
-        r = presence_of(q->net->core->store, get_le64(m.inodes.p + i), &one);
+        r = presence_of(q->net->core->volumes, get_le64(m.inodes.p + i), &one);
         if (r == 0)
             r = rec_presence_append(&list, &one);
     }
@@ -97,7 +102,7 @@ static int list_work(struct worker_request *q)
     uint32_t n = 0;
     int r = msg_block_list_decode(q->rpc->body, q->rpc->header.body_len, &m);
     struct block_cursor cursor = {.inode = m.inode, .index = m.first};
-    while (r == 0 && n < PAGE_MAX && (r = next_block(q->net->core->store, m.inode, &cursor, &info, &p)) == 1) {
+    while (r == 0 && n < PAGE_MAX && (r = next_block(q->net->core->volumes, m.inode, &cursor, &info, &p)) == 1) {
         struct rec_block_state one = {
             .index = info.index,
             .version = info.version,
@@ -140,9 +145,9 @@ static int unpin_work(struct worker_request *q)
         r = -EINVAL;
     for (uint32_t i = 0; r == 0 && i < m.inodes.n; i += 8) {
         struct rec_presence held;
-        r = presence_of(q->net->core->store, get_le64(m.inodes.p + i), &held);
+        r = presence_of(q->net->core->volumes, get_le64(m.inodes.p + i), &held);
         if (r == 0 && held.flags & BLOCK_PINNED)
-            r = block_store_pin(q->net->core->store, held.inode, false);
+            r = worker_volumes_pin(q->net->core->volumes, held.inode, false);
         a.bytes += pinned_bytes(&held);
     }
     return r < 0 ? r : msg_unpin_answer_encode(&a, &q->out);
@@ -157,19 +162,19 @@ static int free_work(struct worker_request *q)
 {
     struct msg_free m;
     struct msg_free_answer a = {0};
-    struct block_store *s = q->net->core->store;
+    struct worker_volumes *v = q->net->core->volumes;
     int r = msg_free_decode(q->rpc->body, q->rpc->header.body_len, &m);
     if (r == 0 && (m.inodes.n % 8 || m.inodes.n / 8 > INODES_MAX))
         r = -EINVAL;
     for (uint32_t i = 0; r == 0 && i < m.inodes.n; i += 8) {
         struct rec_presence before, after;
         uint64_t inode = get_le64(m.inodes.p + i);
-        r = presence_of(s, inode, &before);
+        r = presence_of(v, inode, &before);
         if (r == 0)
-            r = block_store_remove(s, inode, BLOCK_REMOVE_CLEAN);
+            r = worker_volumes_remove(v, inode, BLOCK_REMOVE_CLEAN);
         bool busy = r == -CV_BUSY;
         if (r == 0 || busy)
-            r = presence_of(s, inode, &after);
+            r = presence_of(v, inode, &after);
         if (r < 0)
             break;
         a.busy += busy;

@@ -41,14 +41,14 @@ static bool rest(struct worker_maintenance *k)
 static int count_unevictable(struct worker_maintenance *k)
 {
     if (!k->cursor.started) {
-        uint64_t changes = block_store_changes(k->core->store);
+        uint64_t changes = block_store_changes(worker_volumes_only(k->core->volumes));
         if (changes == k->changes)
             return 0;
         k->changes = changes;
         k->taken_bytes = k->core->taken_bytes;
     }
     for (int i = 0; i < COUNT_PAGES; i++) {
-        int n = block_store_unevictable(k->core->store, &k->cursor, 256, &k->unevictable);
+        int n = block_store_unevictable(worker_volumes_only(k->core->volumes), &k->cursor, 256, &k->unevictable);
         if (n < 0)
             return n;
         if (n == 0) {
@@ -68,7 +68,7 @@ static void *run(void *arg)
     struct worker_maintenance *k = arg;
     int before = 0;
     while (rest(k)) {
-        int r = block_store_maintain(k->core->store);
+        int r = block_store_maintain(worker_volumes_only(k->core->volumes));
         r = r < 0 ? r : count_unevictable(k);
         if (r < 0 && r != before)
             log_error(r, "housekeeping of the block store");
@@ -81,7 +81,7 @@ static void *run(void *arg)
 static void *flow(void *arg)
 {
     struct worker_maintenance *k = arg;
-    while (block_store_flow(k->core->store))
+    while (block_store_flow(worker_volumes_only(k->core->volumes)))
         ;
     return NULL;
 }
@@ -95,7 +95,7 @@ static int start(struct worker_maintenance *k)
     pthread_setname_np(k->flow, "flow");
     r = -pthread_create(&k->thread, NULL, run, k);
     if (r < 0) {
-        block_store_flow_end(k->core->store);
+        block_store_flow_end(worker_volumes_only(k->core->volumes));
         pthread_join(k->flow, NULL);
         return r;
     }
@@ -106,9 +106,9 @@ static int start(struct worker_maintenance *k)
 uint64_t worker_maintenance_room(const struct worker_core *core)
 {
     if (!core->unevictable_known)
-        return block_store_room(core->store, UINT64_MAX);
+        return block_store_room(worker_volumes_only(core->volumes), UINT64_MAX);
     uint64_t offset = core->unevictable_offset; /* first, so that the sum cannot fall below zero */
-    return block_store_room(core->store, offset + core->taken_bytes);
+    return block_store_room(worker_volumes_only(core->volumes), offset + core->taken_bytes);
 }
 
 int worker_maintenance_start(struct worker_core *core, struct worker_maintenance **ret)
@@ -144,7 +144,7 @@ static void say_unsaved(struct worker_maintenance *k)
     log_warn(0,
              "stopping with %s of written data that no bucket has: keep '%s'. To save it, start the worker, then: "
              "cv sync flush (to the buckets) or cv node drain (to other workers)",
-             size, k->core->dir.path);
+             size, worker_volumes_home(k->core->volumes)->path);
 }
 
 struct worker_maintenance *worker_maintenance_stop(struct worker_maintenance *k)
@@ -155,7 +155,7 @@ struct worker_maintenance *worker_maintenance_stop(struct worker_maintenance *k)
     k->stopping = true;
     pthread_cond_signal(&k->stop);
     pthread_mutex_unlock(&k->lock);
-    block_store_flow_end(k->core->store);
+    block_store_flow_end(worker_volumes_only(k->core->volumes));
     pthread_join(k->thread, NULL);
     pthread_join(k->flow, NULL);
     say_unsaved(k);

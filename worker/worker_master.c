@@ -108,16 +108,16 @@ static void on_missed(const char *address, int error, const char *reason, void *
 static void on_heard(const struct rpc_heard *heard, void *user)
 {
     struct worker_master *m = user;
-    int r = rpc_heard_write(m->o.core->dir.path, heard);
+    int r = rpc_heard_write(worker_volumes_home(m->o.core->volumes)->path, heard);
     if (r < 0)
-        log_warn(r, "note in '%s' that the cluster continues as incarnation %u", m->o.core->dir.path,
-                 heard->incarnation);
+        log_warn(r, "note in '%s' that the cluster continues as incarnation %u",
+                 worker_volumes_home(m->o.core->volumes)->path, heard->incarnation);
 }
 
 static struct rec_worker_dir describe_dir(struct worker_master *m, struct block_store_status *s)
 {
-    const struct worker_dir *d = &m->o.core->dir;
-    block_store_status(m->o.core->store, s);
+    const struct worker_dir *d = worker_volumes_home(m->o.core->volumes);
+    worker_volumes_status(m->o.core->volumes, s);
     return (struct rec_worker_dir){
         .id = 1,
         .kind = (uint8_t)d->kind,
@@ -229,17 +229,17 @@ static void seek(struct worker_master *m)
 static int drop_work(void *arg)
 {
     struct worker_master *m = arg;
-    struct block_store *s = m->o.core->store;
+    struct worker_volumes *v = m->o.core->volumes;
     uint64_t done = 0;
     int r = 0;
     for (uint32_t i = 0; r >= 0 && i < m->drop_count; i++) {
         const struct rec_worker_drop *d = &m->drops[i];
-        r = d->saved                 ? block_store_outdate(s, d->inode, d->saved)
-            : d->epoch == UINT64_MAX ? block_store_remove(s, d->inode, BLOCK_REMOVE_DELETED)
-                                     : block_store_truncate(s, d->inode, d->size, d->epoch);
+        r = d->saved                 ? worker_volumes_outdate(v, d->inode, d->saved)
+            : d->epoch == UINT64_MAX ? worker_volumes_remove(v, d->inode, BLOCK_REMOVE_DELETED)
+                                     : worker_volumes_truncate(v, d->inode, d->size, d->epoch);
         done = r < 0 ? done : d->sequence;
     }
-    int synced = block_store_sync_index(s);
+    int synced = worker_volumes_sync_index(v);
     if (synced < 0)
         return synced;
     m->drop_done = done;
@@ -414,7 +414,7 @@ int worker_master_new(struct loop *loop, const struct worker_master_options *o, 
         .found = on_found,
         .lost = on_lost,
         .missed = on_missed,
-        .before = rpc_heard_read(o->core->dir.path),
+        .before = rpc_heard_read(worker_volumes_home(o->core->volumes)->path),
         .heard = on_heard,
         .user = m,
     };

@@ -88,6 +88,10 @@ struct worker_request {
     const uint8_t *data;   /* write: after the message, or in shared memory */
     struct worker_memory *memory;
 
+    /* Where the block is: worker_request_route(). */
+    struct worker_route *route;
+    struct block_store *store;
+
     /* What was found. */
     uint64_t missing; /* chunks to be fetched before it can continue */
     struct block_read read;
@@ -114,7 +118,12 @@ void worker_net_fini(struct worker_net *n);
 /* NULL: no memory. Ends with worker_request_done(). */
 struct worker_request *worker_request_new(struct worker_net *n);
 
-/* Run work on a file thread, then back on the loop. -CV_BUSY: again after a pause, for 30 s or until the deadline. */
+/* Take the route of q->block, unless q has it, and set q->store. It is released when q pauses, fetches or ends.
+ * Errors: as worker_route_take(). */
+int worker_request_route(struct worker_request *q, bool may_block);
+
+/* Run work on a file thread, then back on the loop. If q names a block, both find q->store set; back only after a success.
+ * -CV_BUSY: again after a pause, for 30 s or until the deadline. */
 void worker_request_work(struct worker_request *q, int (*work)(struct worker_request *),
                          void (*back)(struct worker_request *, int));
 
@@ -142,15 +151,15 @@ struct block_grant worker_block_grant(const struct rec_block *b);
 
 /* First contact under the block's epoch, if there was none; nothing for blocks never written. On a file thread.
  * Errors: -CV_DATA_DAMAGED its content should be here and is not; -CV_STALE_EPOCH; -CV_BUSY; -CV_NO_SPACE. */
-int worker_block_contact(struct worker_core *c, const struct rec_block *b);
-int worker_block_contact_to_write(struct worker_core *c, const struct rec_block *b,
+int worker_block_contact(struct block_store *s, const struct rec_block *b);
+int worker_block_contact_to_write(struct block_store *s, const struct rec_block *b,
                                   uint32_t first_bytes); /* as in the grant */
 
 /* Which of the chunks are missing and can be fetched. Fast. Errors: -CV_NOT_PREPARED: block_prepare(); -CV_DATA_DAMAGED;
  * -CV_STALE_EPOCH a newer version is here. */
-int worker_block_missing(struct worker_core *c, const struct rec_block *b, uint64_t chunks, uint64_t *ret);
+int worker_block_missing(struct block_store *s, const struct rec_block *b, uint64_t chunks, uint64_t *ret);
 /* The same where a disk may be waited for: reads the block's row when it has to. */
-int worker_block_missing_prepared(struct worker_core *c, const struct rec_block *b, uint64_t chunks, uint64_t *ret);
+int worker_block_missing_prepared(struct block_store *s, const struct rec_block *b, uint64_t chunks, uint64_t *ret);
 
 /* Chunks that have content in the under file system, and keep some of it when [offset, offset + n) is replaced. */
 uint64_t worker_block_partly_replaced(const struct rec_block *b, uint32_t offset, uint32_t n);

@@ -41,7 +41,7 @@ static uint64_t natural_offset(const struct worker_request *q)
 /* The presence of this version, or why not. Errors: -ENODATA; -CV_NOT_PREPARED. */
 static int look(struct worker_request *q)
 {
-    int r = block_presence(q->net->core->store, q->block.inode, q->block.index, &q->presence);
+    int r = block_presence(q->store, q->block.inode, q->block.index, &q->presence);
     if (r == 0 && q->presence.version != q->block.version)
         return -ENODATA;
     return r == 0 && !q->presence.readable ? -ENODATA : r;
@@ -50,22 +50,21 @@ static int look(struct worker_request *q)
 /* Begin a read of any stretch, so that the file stays while its descriptor is made. */
 static int hold_file(struct worker_request *q)
 {
-    struct worker_core *c = q->net->core;
     struct block_key key = worker_block_key(&q->block);
     int r;
     for (int tries = 0; tries < 8; tries++) {
-        while ((r = look(q)) == -CV_NOT_PREPARED && (r = block_prepare(c->store, q->block.inode, q->block.index)) == 0)
+        while ((r = look(q)) == -CV_NOT_PREPARED && (r = block_prepare(q->store, q->block.inode, q->block.index)) == 0)
             ;
         if (r < 0)
             return r;
         uint32_t at = (uint32_t)__builtin_ctzll(q->presence.readable) * BLOCK_CHUNK_BYTES;
-        r = block_read_begin(c->store, &key, at, 1, BLOCK_READ_UNCHECKED, &q->read);
+        r = block_read_begin(q->store, &key, at, 1, BLOCK_READ_UNCHECKED, &q->read);
         if (r == 0 && q->read.block)
             return 0;
         if (r == 0)
             return -ENODATA; /* nothing but zeros after the end */
         if (r == -CV_NOT_PREPARED)
-            r = block_read_prepare(c->store, &key, at, 1, BLOCK_READ_UNCHECKED);
+            r = block_read_prepare(q->store, &key, at, 1, BLOCK_READ_UNCHECKED);
         if (r < 0 && r != -ENODATA)
             return r;
     }
@@ -77,7 +76,7 @@ static int export_file(struct worker_request *q)
 {
     struct worker_core *c = q->net->core;
     worker_exports_begin(c->exports);
-    int r = block_export(c->store, &q->read, &q->export);
+    int r = block_export(q->store, &q->read, &q->export);
     uint64_t file = r == 0 ? q->export.file_id : 0;
     if (r == 0)
         r = look(q);
@@ -95,7 +94,7 @@ static uint64_t unwatched(const struct worker_request *q)
 
 static int hold_verified_file(struct worker_request *q)
 {
-    struct block_store *store = q->net->core->store;
+    struct block_store *store = q->store;
     struct block_key key = worker_block_key(&q->block);
     int r = hold_file(q);
     if (r < 0)
@@ -111,14 +110,14 @@ static int hold_verified_file(struct worker_request *q)
 static int open_work(struct worker_request *q)
 {
     q->export.fd = close_fd(q->export.fd);
-    int r = worker_block_contact(q->net->core, &q->block);
+    int r = worker_block_contact(q->store, &q->block);
     if (r == 0)
         r = hold_verified_file(q);
     if (r < 0)
         return r;
     uint64_t fd_offset = q->read.fd_offset; /* in a segment the block is one chunk, and the read begins with it */
     r = export_file(q);
-    block_read_end(q->net->core->store, &q->read);
+    block_read_end(q->store, &q->read);
     if (r < 0)
         return r;
     struct msg_block_open_answer a;
@@ -142,7 +141,7 @@ static void opened(struct worker_request *q, int r)
     }
     struct msg_block_open_answer a;
     memcpy(&a, q->out.p, sizeof(a));
-    const int fds[] = {q->export.fd, block_store_generations(q->net->core->store)};
+    const int fds[] = {q->export.fd, block_store_generations(q->store)};
     bool both = q->flags & BLOCK_GENERATIONS_WANTED;
     if (q->have && q->have == a.file && !both) { /* it has one already */
         q->export.fd = close_fd(q->export.fd);
@@ -157,8 +156,8 @@ static void opened(struct worker_request *q, int r)
 static bool is_open_already(struct worker_request *q)
 {
     const struct block_presence *p = &q->presence;
-    return q->have && !q->gone && !(q->flags & BLOCK_GENERATIONS_WANTED) && look(q) == 0 && !unwatched(q) &&
-           p->file_id == q->have && !p->packed && p->length >= q->block.valid_length &&
+    return q->have && !q->gone && !(q->flags & BLOCK_GENERATIONS_WANTED) && worker_request_route(q, false) == 0 &&
+           look(q) == 0 && !unwatched(q) && p->file_id == q->have && !p->packed && p->length >= q->block.valid_length &&
            worker_exports_has(q->net->core->exports, q->session, q->have);
 }
 

@@ -27,7 +27,7 @@ static bool by_units(const struct worker_request *q)
 
 static void end_read(struct worker_request *q)
 {
-    block_read_end(q->net->core->store, &q->read);
+    block_read_end(q->store, &q->read);
 }
 
 static void fail(struct worker_request *q, int r)
@@ -87,7 +87,7 @@ static int gather_crcs(const struct worker_request *q, bool may_block, uint8_t *
     for (uint32_t at = q->offset; at < end;) {
         uint32_t chunk = at / BLOCK_CHUNK_BYTES, start = chunk * BLOCK_CHUNK_BYTES, known;
         uint32_t crc[BLOCK_CHUNK_UNITS];
-        int r = block_read_crcs(q->net->core->store, &key, chunk, may_block, crc, &known);
+        int r = block_read_crcs(q->store, &key, chunk, may_block, crc, &known);
         if (r < 0)
             return r;
         uint32_t to = min(end - start, BLOCK_CHUNK_BYTES);
@@ -208,7 +208,7 @@ static int overlay_work(struct worker_request *q)
     struct block_key key = worker_block_key(&q->block);
     for (uint32_t at = q->offset; at < q->offset + q->length;) {
         uint32_t end = min((at / BLOCK_CHUNK_BYTES + 1) * BLOCK_CHUNK_BYTES, q->offset + q->length);
-        int r = q->block.epoch ? block_read(q->net->core->store, &key, at, q->buffer + (at - q->offset), end - at) : 0;
+        int r = q->block.epoch ? block_read(q->store, &key, at, q->buffer + (at - q->offset), end - at) : 0;
         if (r < 0 && r != -ENODATA)
             return r;
         at = r > 0 ? at + (uint32_t)r : end; /* one that ends early does so before what is damaged */
@@ -269,21 +269,20 @@ static void filled(struct worker_request *q, int r)
 /* On a file thread: contact, load, verify; then what is still missing. */
 static int find_work(struct worker_request *q)
 {
-    struct worker_core *c = q->net->core;
     struct block_key key = worker_block_key(&q->block);
     uint64_t chunks = worker_chunks(q->offset, q->length);
-    int r = worker_block_contact(c, &q->block);
+    int r = worker_block_contact(q->store, &q->block);
     if (q->flags & BLOCK_VERIFY)
         for (uint64_t left = chunks; r == 0 && left; left &= left - 1) {
-            r = block_read_verify(c->store, &key, (uint32_t)__builtin_ctzll(left));
+            r = block_read_verify(q->store, &key, (uint32_t)__builtin_ctzll(left));
             r = r == -ENODATA ? 0 : r; /* not sealed, or dropped: it will be missing */
         }
     q->flags &= ~(uint32_t)BLOCK_VERIFY;
     if (r == 0)
-        r = block_read_prepare(c->store, &key, q->offset, q->length, by_units(q) ? BLOCK_READ_UNCHECKED : 0);
+        r = block_read_prepare(q->store, &key, q->offset, q->length, by_units(q) ? BLOCK_READ_UNCHECKED : 0);
     if (r < 0 && r != -ENODATA)
         return r;
-    return worker_block_missing_prepared(c, &q->block, chunks, &q->missing);
+    return worker_block_missing_prepared(q->store, &q->block, chunks, &q->missing);
 }
 
 static void go_on(struct worker_request *q, int r)
@@ -313,11 +312,11 @@ static void read_on(struct worker_request *q)
     if (!units && !q->verified && c->options->verify == VERIFY_ALWAYS)
         q->flags |= BLOCK_VERIFY;
     q->verified |= q->flags & BLOCK_VERIFY;
-    int r = q->flags & BLOCK_VERIFY
+    int r = q->flags & BLOCK_VERIFY || worker_request_route(q, false) < 0
                 ? -CV_NOT_PREPARED
-                : block_read_begin(c->store, &key, q->offset, q->length, units ? BLOCK_READ_UNCHECKED : 0, &q->read);
+                : block_read_begin(q->store, &key, q->offset, q->length, units ? BLOCK_READ_UNCHECKED : 0, &q->read);
     if (r == -ENODATA && q->block.epoch == 0) { /* the common miss */
-        r = worker_block_missing(c, &q->block, worker_chunks(q->offset, q->length), &q->missing);
+        r = worker_block_missing(q->store, &q->block, worker_chunks(q->offset, q->length), &q->missing);
         if (r == 0 && q->missing)
             return go_on(q, 0);
         r = -CV_NOT_PREPARED;
@@ -331,7 +330,7 @@ static void read_on(struct worker_request *q)
     /* Why no more? Not readable yet, longer than what is here (contact says what became of the rest), or torn. */
     uint32_t at = q->offset + q->read.length;
     end_read(q);
-    r = block_read_begin(c->store, &key, at, 1, BLOCK_READ_UNCHECKED, &q->read);
+    r = block_read_begin(q->store, &key, at, 1, BLOCK_READ_UNCHECKED, &q->read);
     end_read(q);
     if (r == -CV_DATA_DAMAGED)
         return fail(q, r);

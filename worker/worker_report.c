@@ -21,6 +21,6 @@ struct text worker_report_next(const struct worker_core *c, const struct block_s
     reporter_total(r, F_errors, counter_get(&sums->fill_failures));
     rows_number(&r->rows, F_damaged, store->damaged_chunks);
     rows_number(&r->rows, F_queue, (uint64_t)gauges.in_flight);
-    rows_text(&r->rows, F_kind, text_of(worker_kind_name(c->dir.kind)));
+    rows_text(&r->rows, F_kind, text_of(worker_kind_name(worker_volumes_home(c->volumes)->kind)));
     return rows_bytes(&r->rows);
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The steps that all requests share: creation, a file thread, the back loop for missing content, the answer. */
+#include <assert.h>
 #include <stdlib.h>
 
 #include "base/bound.h"
@@ -27,9 +28,35 @@ struct worker_request *worker_request_new(struct worker_net *n)
     return q;
 }
 
+static enum route_use use_of(const struct worker_request *q)
+{
+    if (q->op == WORKER_OP_block_write || q->op == WORKER_OP_block_space)
+        return ROUTE_WRITE;
+    return q->op == WORKER_OP_block_inspect ? ROUTE_LOOK : ROUTE_READ;
+}
+
+int worker_request_route(struct worker_request *q, bool may_block)
+{
+    int r = q->route ? 0 : worker_route_take(q->net->core->volumes, &q->block, use_of(q), may_block, &q->route);
+    if (r == 0)
+        q->store = worker_route_store(q->route);
+    return r;
+}
+
+/* The block may move while q waits, unless q is reading it. */
+static void release_route(struct worker_request *q)
+{
+    if (q->read.block)
+        return;
+    q->route = worker_route_release(q->route);
+    q->store = NULL;
+}
+
 static void request_drop(struct worker_request *q)
 {
     struct worker_net *n = q->net;
+    assert(!q->read.block);
+    release_route(q);
     rpc_buffer_free(q->buffer);
     worker_memory_unref(q->memory);
     buf_fini(&q->out);
@@ -80,7 +107,10 @@ bool worker_request_dead(const struct worker_request *q)
 static int run_work(void *arg)
 {
     struct worker_request *q = arg;
-    return worker_request_dead(q) ? -CV_CANCELLED : q->work(q);
+    if (worker_request_dead(q))
+        return -CV_CANCELLED;
+    int r = q->block.inode ? worker_request_route(q, true) : 0;
+    return r < 0 ? r : q->work(q);
 }
 
 static void work_done(struct io_op *op, int result);
@@ -105,6 +135,7 @@ static void work_done(struct io_op *op, int result)
     hops_note(&q->hops, HOP_disk, now);
     if (result == -CV_BUSY && !worker_request_dead(q) && now < q->started_ns + BUSY_MAX_MS * NS_PER_MS) {
         uint32_t pause_ms = min(AGAIN_MS * ++q->pauses, (uint32_t)AGAIN_MAX_MS);
+        release_route(q);
         loop_timer_init(&q->again, work_again);
         loop_timer_start(q->net->loop, &q->again, now + pause_ms * NS_PER_MS);
         return;
@@ -155,6 +186,7 @@ void worker_request_fetch(struct worker_request *q, bool ahead, void (*back)(str
         back(q, -CV_BUSY);
         return;
     }
+    release_route(q);
     q->back = back;
     q->wait = (struct fill_wait){
         .block = q->block,

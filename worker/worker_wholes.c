@@ -3,14 +3,26 @@
  * Writes of whole small files. Those that arrive while a file thread writes some go next, together. So many writers share one wake-up
  * and one batch of the index, and no threads contend for the bundle.
  */
+#include <errno.h>
+
 #include "base/error.h"
 #include "base/hash.h"
 #include "worker/worker_net.h"
 
+/* Neighbours that go to the same volume share a batch. */
 static int write_all(void *arg)
 {
-    struct worker_net *n = arg;
-    block_write_wholes(n->core->store, n->wholes.files, n->wholes.count);
+    struct worker_wholes *w = &((struct worker_net *)arg)->wholes;
+    for (unsigned i = 0; i < w->count; i++)
+        if (worker_request_route(w->requests[i], true) < 0)
+            w->files[i].result = -EAGAIN;
+    for (unsigned first = 0, end; first < w->count; first = end) {
+        struct block_store *store = w->requests[first]->store;
+        for (end = first + 1; end < w->count && w->requests[end]->store == store; end++)
+            ;
+        if (store)
+            block_write_wholes(store, &w->files[first], end - first);
+    }
     return 0;
 }
 

@@ -28,7 +28,7 @@ static void change_again(struct worker_request *q, int r);
 static int room_soon(const struct worker_request *q, int r)
 {
     bool waited = clock_ns() >= q->started_ns + ROOM_MS * NS_PER_MS;
-    return r == -CV_BUSY && waited && block_store_full(q->net->core->store) ? -CV_NO_SPACE : r;
+    return r == -CV_BUSY && waited && block_store_full(q->store) ? -CV_NO_SPACE : r;
 }
 
 static int change_work(struct worker_request *q)
@@ -36,7 +36,7 @@ static int change_work(struct worker_request *q)
     int r = q->change(q);
     /* The file may have been uploaded to make room for this. Only an upload gives a base a version above 1. */
     if (r == -CV_NO_SPACE && q->block.base_version > 1 &&
-        block_store_outdate(q->net->core->store, q->block.inode, q->block.base_version) == 0)
+        worker_volumes_outdate(q->net->core->volumes, q->block.inode, q->block.base_version) == 0)
         r = q->change(q);
     return room_soon(q, r);
 }
@@ -53,7 +53,7 @@ static void change_ended(struct worker_request *q, int r)
 static int room_work(struct worker_request *q)
 {
     uint64_t bytes = (uint64_t)__builtin_popcountll(q->missing) * BLOCK_CHUNK_BYTES;
-    return room_soon(q, block_store_make_room(q->net->core->store, bytes));
+    return room_soon(q, block_store_make_room(q->store, bytes));
 }
 
 static void room_made(struct worker_request *q, int r)
@@ -86,22 +86,21 @@ void worker_change(struct worker_request *q, int (*work)(struct worker_request *
 static bool shorter_here(const struct worker_request *q)
 {
     struct block_presence p;
-    int r = block_presence(q->net->core->store, q->block.inode, q->block.index, &p);
+    int r = block_presence(q->store, q->block.inode, q->block.index, &p);
     return r < 0 || p.length < q->block.valid_length;
 }
 
 static int write_work(struct worker_request *q)
 {
-    struct worker_core *c = q->net->core;
     struct block_key key = worker_block_key(&q->block);
     const void *p = q->data;
     if (q->tries == 0 && crc32c(0, p, q->length) != q->crc)
         return -CV_BAD_CHECKSUM;
-    int r = shorter_here(q) ? -CV_STALE_EPOCH : block_write(c->store, &key, q->block.epoch, q->offset, p, q->length);
+    int r = shorter_here(q) ? -CV_STALE_EPOCH : block_write(q->store, &key, q->block.epoch, q->offset, p, q->length);
     if (r == -CV_STALE_EPOCH) { /* over, or not begun */
-        r = worker_block_contact_to_write(c, &q->block, q->offset ? 0 : q->length);
+        r = worker_block_contact_to_write(q->store, &q->block, q->offset ? 0 : q->length);
         if (r == 0)
-            r = block_write(c->store, &key, q->block.epoch, q->offset, p, q->length);
+            r = block_write(q->store, &key, q->block.epoch, q->offset, p, q->length);
     }
     if (r == -ENODATA)
         q->missing = worker_block_partly_replaced(&q->block, q->offset, q->length);
@@ -115,7 +114,7 @@ static void written(struct worker_request *q, int r)
     q->net->core->written_bytes += q->length;
     q->net->core->taken_bytes += q->length;
     WORKER_COUNT(q->net->metrics, write_bytes, q->length);
-    struct msg_block_write_answer a = {.boot = block_store_boot(q->net->core->store),
+    struct msg_block_write_answer a = {.boot = worker_volumes_boot(q->net->core->volumes, q->block.inode),
                                        .room = worker_maintenance_room(q->net->core)};
     worker_request_end(q, 0, msg_block_write_answer_desc(), &a);
 }
@@ -209,12 +208,12 @@ void worker_memory_begin(struct worker_request *q)
 
 static int sync_work(struct worker_request *q)
 {
-    struct block_store *store = q->net->core->store;
+    struct worker_volumes *volumes = q->net->core->volumes;
     struct msg_block_sync m;
     int r = msg_block_sync_decode(q->rpc->body, q->rpc->header.body_len, &m);
     if (r == 0)
-        r = block_write_sync(store, m.inode);
-    return r == 0 && m.boot && m.boot != block_store_boot(store) ? -CV_WRITES_LOST : r;
+        r = worker_volumes_write_sync(volumes, m.inode);
+    return r == 0 && m.boot && m.boot != worker_volumes_boot(volumes, m.inode) ? -CV_WRITES_LOST : r;
 }
 
 void worker_sync_begin(struct worker_request *q)
@@ -235,28 +234,27 @@ static uint64_t fill_chunks(const struct worker_request *q)
 /* Verify what is here; what is missing then is to be fetched. */
 static int fill_work(struct worker_request *q)
 {
-    struct worker_core *c = q->net->core;
     struct block_key key = worker_block_key(&q->block);
     uint64_t chunks = fill_chunks(q);
     q->missing = 0;
-    int r = worker_block_contact(c, &q->block);
+    int r = worker_block_contact(q->store, &q->block);
     if (r < 0 || !chunks)
         return r;
     uint32_t first = (uint32_t)__builtin_ctzll(chunks) * BLOCK_CHUNK_BYTES;
     uint32_t last = 64 - (uint32_t)__builtin_clzll(chunks); /* chunks of a request are neighbours */
-    r = block_read_prepare(c->store, &key, first, last * BLOCK_CHUNK_BYTES - first, 0);
+    r = block_read_prepare(q->store, &key, first, last * BLOCK_CHUNK_BYTES - first, 0);
     if (r < 0 && r != -ENODATA)
         return r;
-    r = worker_block_missing_prepared(c, &q->block, chunks, &q->missing);
+    r = worker_block_missing_prepared(q->store, &q->block, chunks, &q->missing);
     if (r == 0 && !q->missing && q->flags & BLOCK_PIN)
-        r = block_store_pin(c->store, q->block.inode, true);
+        r = worker_volumes_pin(q->net->core->volumes, q->block.inode, true);
     return r;
 }
 
 static void answer_fill(struct worker_request *q)
 {
     struct block_presence p = {0};
-    int r = block_presence(q->net->core->store, q->block.inode, q->block.index, &p);
+    int r = block_presence(q->store, q->block.inode, q->block.index, &p);
     struct msg_block_fill_answer a = {.filled = q->fetched, .missed = q->missed};
     if (r == 0 && p.version == q->block.version) {
         a.readable = p.readable & (p.checked | p.open | ~p.sealed);

@@ -203,7 +203,7 @@ static uint64_t room_for_loads(const struct worker_fill *f)
     struct block_store_status status;
     if (!f->active)
         return UINT64_MAX;
-    block_store_status(f->o.core->store, &status);
+    worker_volumes_status(f->o.core->volumes, &status);
     return status.capacity_bytes / 2 - min(f->active_bytes, status.capacity_bytes / 2);
 }
 

@@ -51,12 +51,13 @@ struct run {
     bool ended;
     uint64_t deadline_ns;
 
-    struct block_fill *fill; /* NULL: not begun, or ended */
-    uint64_t mine;           /* chunks to be fetched */
-    uint64_t got, sealed;    /* of them: all bytes written; readable */
-    uint64_t ready;          /* being sealed now: a file thread's */
-    uint32_t bytes;          /* of the block that the source has to give */
-    uint32_t at, until;      /* of the get under way */
+    struct worker_route *route; /* as long as the fill */
+    struct block_fill *fill;    /* NULL: not begun, or ended */
+    uint64_t mine;              /* chunks to be fetched */
+    uint64_t got, sealed;       /* of them: all bytes written; readable */
+    uint64_t ready;             /* being sealed now: a file thread's */
+    uint32_t bytes;             /* of the block that the source has to give */
+    uint32_t at, until;         /* of the get under way */
     struct attachment_wait attachment_wait;
     struct ufs_op op;
     struct origin_tell tell;

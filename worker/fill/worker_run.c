@@ -42,7 +42,9 @@ static int begin_work(void *arg)
                                 .length = b->base_length,
                                 .file_bytes = b->file_bytes,
                                 .attachment = b->attachment};
-    int e = block_fill_begin(r->flight->fill->o.core->store, &key, &place, r->first, r->count,
+    int e = worker_route_take(r->flight->fill->o.core->volumes, b, ROUTE_READ, true, &r->route);
+    if (e == 0)
+        e = block_fill_begin(worker_route_store(r->route), &key, &place, r->first, r->count,
                              r->kind.pin ? BLOCK_FILL_PINNED : 0, &r->fill, &r->mine);
     if (e == 0)
         r->bytes = block_fill_bytes(r->fill);
@@ -85,6 +87,7 @@ static void run_over(struct run *r)
     f->active--;
     fill->active--;
     fill->active_bytes -= run_bytes(r);
+    worker_route_release(r->route);
     free(r);
     flight_run_ended(f, chunks);
     fill_start_some(fill);

@@ -16,15 +16,15 @@ void worker_job_wake_begin(struct worker_request *q)
 
 static int look_work(struct worker_request *q)
 {
-    struct block_store *store = q->net->core->store;
+    struct worker_volumes *volumes = q->net->core->volumes;
     struct block_store_status status;
     struct block_cursor cursor = {0};
     struct block_info blocks[LIST_BLOCKS];
     struct msg_cache_look m;
-    block_store_status(store, &status);
+    worker_volumes_status(volumes, &status);
     struct msg_cache_look_answer a = {.life = q->net->core->life, .evicted_bytes = status.evicted_bytes};
     int r = msg_cache_look_decode(q->rpc->body, q->rpc->header.body_len, &m);
-    while (m.pins && (r = block_store_list(store, &cursor, blocks, LIST_BLOCKS)) > 0)
+    while (m.pins && (r = worker_volumes_list(volumes, &cursor, blocks, LIST_BLOCKS)) > 0)
         for (int i = 0; i < r; i++)
             a.pinned_bytes += blocks[i].pinned && !blocks[i].dirty ? blocks[i].length : 0;
     return r < 0 ? r : msg_cache_look_answer_encode(&a, &q->out);
@@ -38,7 +38,7 @@ void worker_cache_look_begin(struct worker_request *q)
 /* Read the sealed ones of these chunks from the disk. */
 static int verify_chunks(struct worker_request *q, uint64_t chunks, bool deep, struct msg_block_verify_answer *a)
 {
-    struct block_store *store = q->net->core->store;
+    struct block_store *store = q->store;
     const struct block_key key = worker_block_key(&q->block);
     struct block_presence p;
     int r;
@@ -71,8 +71,9 @@ static int verify_work(struct worker_request *q)
     if (r < 0 || !m.count || m.first >= most || m.count > most - m.first)
         return r < 0 ? r : -EINVAL;
     const uint64_t chunks = bits_run(m.first, m.count) & worker_chunks(0, q->content);
-    r = worker_block_contact(q->net->core, &q->block);
-    r = r ? r : worker_block_missing_prepared(q->net->core, &q->block, chunks, &a.missing);
+    r = worker_request_route(q, true);
+    r = r ? r : worker_block_contact(q->store, &q->block);
+    r = r ? r : worker_block_missing_prepared(q->store, &q->block, chunks, &a.missing);
     r = r ? r : verify_chunks(q, chunks, m.deep, &a);
     return r ? r : msg_block_verify_answer_encode(&a, &q->out);
 }

@@ -48,7 +48,10 @@ static int clean_work(void *arg)
     const struct rec_saved_block *b = (const void *)k->cleaning.p;
     for (size_t n = k->cleaning.n / sizeof(*b); n > 0; n--, b++) {
         const struct block_key key = {.inode = b->inode, .index = b->index, .version = b->version};
-        (void)block_write_rebase(k->writeback->o.core->store, &key, b->epoch, b->length, b->base_version);
+        const struct rec_block block = {.inode = b->inode, .index = b->index};
+        struct worker_route *route cleanup(worker_route_release_p) = NULL;
+        if (worker_route_take(k->writeback->o.core->volumes, &block, ROUTE_LOOK, true, &route) == 0)
+            (void)block_write_rebase(worker_route_store(route), &key, b->epoch, b->length, b->base_version);
     }
     return 0;
 }

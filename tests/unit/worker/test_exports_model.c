@@ -113,7 +113,22 @@ static void call_free(struct call *c)
     free(c);
 }
 
-/* ---- in place of worker_request.c and the rpc server ---- */
+/* ---- in place of the volumes, worker_request.c and the rpc server ---- */
+
+int worker_volumes_export_release(struct worker_volumes *v, uint64_t file_id)
+{
+    return block_export_release(m.store, file_id);
+}
+
+int worker_volumes_export_left(struct worker_volumes *v, uint64_t after, uint64_t *out, int max)
+{
+    return block_export_left(m.store, after, out, max);
+}
+
+int worker_request_route(struct worker_request *q, bool may_block)
+{
+    return 0;
+}
 
 static struct call *call_of_rpc(struct rpc_request *rpc)
 {
@@ -294,7 +309,7 @@ static void begin_call(struct call *call)
     call->rpc.header = (struct frame_header){.type = call->type, .body_len = (uint32_t)call->body.n};
     call->rpc.body = call->body.p;
     call->q = (struct worker_request){
-        .rpc = &call->rpc, .net = &m.net, .session = call->session, .read.fd = -1, .export.fd = -1};
+        .store = m.store, .rpc = &call->rpc, .net = &m.net, .session = call->session, .read.fd = -1, .export.fd = -1};
     if (call->type == MSG_block_open)
         worker_open_begin(&call->q);
     else
@@ -389,7 +404,7 @@ static void restart_worker(void)
     while (!list_empty(&m.calls))
         call_free(list_entry(m.calls.next, struct call, link));
     worker_exports_free(m.core.exports);
-    ck_ok(worker_exports_open(unit_tempdir(), m.store, &m.core.exports));
+    ck_ok(worker_exports_open(unit_tempdir(), NULL, &m.core.exports));
 }
 
 /* As worker_chores.c asks the master. */
@@ -445,10 +460,9 @@ static void start(bool by_arrival)
     m = (struct model){.store = test_new(CAPACITY), .by_arrival = by_arrival};
     static const struct worker_options options = {.verify = VERIFY_DISK};
     m.core.options = &options;
-    m.core.store = m.store;
     m.net.core = &m.core;
     list_init(&m.calls);
-    ck_ok(worker_exports_open(unit_tempdir(), m.store, &m.core.exports));
+    ck_ok(worker_exports_open(unit_tempdir(), NULL, &m.core.exports));
     for (uint32_t i = 0; i < INODES; i++)
         m.versions[i] = 1;
     for (unsigned i = 0; i < CLIENTS; i++) {
