@@ -152,6 +152,7 @@ union meta_answer {
     struct msg_symlink_answer symlink;
     struct msg_link_answer link;
     struct msg_unlink_answer unlink;
+    struct msg_unlink_same_answer unlink_same;
     struct msg_rmdir_answer rmdir;
     struct msg_rename_answer rename;
     struct msg_setattr_answer setattr;

@@ -57,6 +57,7 @@ static int answer_again(struct run *u)
     case MSG_symlink: attr = &a->symlink.attr, parent = &a->symlink.parent; break;
     case MSG_link: attr = &a->link.attr, parent = &a->link.parent; break;
     case MSG_unlink: attr = &a->unlink.attr, parent = &a->unlink.parent; break;
+    case MSG_unlink_same: attr = &a->unlink_same.attr, parent = &a->unlink_same.parent; break;
     case MSG_rmdir: attr = &a->rmdir.attr, parent = &a->rmdir.parent; break;
     case MSG_setattr: attr = &a->setattr.attr, layout = &a->setattr.layout; break;
     case MSG_attachment_add:

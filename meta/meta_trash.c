@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "meta/meta_trash.h"
 
+#include "wire/meta_flags.h"
+
 #define MS_NS        1000000ull
 #define SLACK_SHARE  16              /* entries expire in groups: late by this part of their time, */
 #define SLACK_MAX_NS (60000 * MS_NS) /* or by this */
@@ -27,7 +29,8 @@ void trash_expect(struct run *u, uint32_t attachment, uint64_t removed_ns)
 int trash_drop_link(struct run *u, struct meta_inode *i, uint64_t parent, struct text name)
 {
     uint8_t key[TRASH_KEY_BYTES], value[META_TRASH_MAX];
-    if (!trash_keep_ns(u, i->attachment) || (i->nlink > 1 && !S_ISDIR(i->mode)))
+    bool for_good = u->q->op->has_head && u->q->message.head.flags & OP_NO_TRASH;
+    if (for_good || !trash_keep_ns(u, i->attachment) || (i->nlink > 1 && !S_ISDIR(i->mode)))
         return drop_link(u, i);
     bool may_be_open = handle_any(&u->m->sessions, i->id) || u->m->sessions.untold;
     const struct meta_trash_row row = {

@@ -18,7 +18,7 @@
 
 struct listing {
     struct run *u;
-    bool attrs, missing, full;
+    bool attrs, tags, missing, full;
     uint32_t count, entries_max, bytes_max, used; /* used: bytes the entries so far take */
 };
 
@@ -29,19 +29,23 @@ static int list_entry_add(struct listing *l, struct text name, uint64_t child, u
     struct rec_dir_entry e = {.inode = child, .type = type, .name = name};
     struct meta_inode i;
     uint32_t bytes = 4 + (uint32_t)wire_size(rec_dir_entry_desc(), &e);
-    if (l->count == l->entries_max || l->used + bytes > l->bytes_max) {
+    if (l->count == l->entries_max || l->used + bytes + (l->tags ? META_ETAG_MAX : 0) > l->bytes_max) {
         l->full = true;
         return 0;
     }
     l->used += bytes;
     l->count++;
     if (l->attrs) {
-        char copy[META_NAME_MAX];
+        char copy[META_NAME_MAX], tag[META_ETAG_MAX];
         memcpy(copy, name.p, name.n);
         e.name.p = copy;
         int r = see_inode(l->u, child, &i);
         if (r == 0)
             own_listed(l->u, &i);
+        if (r == 0 && l->tags && S_ISREG(i.mode) && !(i.flags & INODE_DIRTY) && i.ufs_etag.n) {
+            e.tag = (struct text){memcpy(tag, i.ufs_etag.p, i.ufs_etag.n), i.ufs_etag.n};
+            l->used += e.tag.n;
+        }
         see_release(l->u, 0);
         if (r == -CV_NOT_PREPARED) {
             l->missing = true;
@@ -109,13 +113,14 @@ int op_readdir(struct run *u)
     struct listing l = {
         .u = u,
         .attrs = msg->flags & READDIR_ATTR,
+        .tags = msg->flags & READDIR_TAGS && msg->flags & READDIR_ATTR,
         .entries_max = msg->max_entries ? min(msg->max_entries, ENTRIES_MAX) : ENTRIES_PAGE,
         .bytes_max = msg->max_bytes ? min(msg->max_bytes, BYTES_MAX) : BYTES_PAGE,
     };
     int r = see_directory(u, msg->inode, &dir);
     if (r == 0)
         r = may(&u->q->caller, &dir, MAY_READ);
-    if (r == 0 && (msg->after.n > META_NAME_MAX || l.bytes_max < 512))
+    if (r == 0 && (msg->after.n > META_NAME_MAX || l.bytes_max < (l.tags ? 1024u : 512u)))
         r = -EINVAL;
     if (r < 0)
         return r;

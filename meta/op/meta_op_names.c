@@ -197,8 +197,17 @@ int op_link(struct run *u)
 
 /* --- removing ------------------------------------------------------------------------------------------------------------- */
 
-static int removing(struct run *u, uint64_t parent, struct text name, bool is_dir, struct rec_attr *attr,
-                    struct rec_attr *parent_attr)
+/* Where the bucket changes first, the name is no longer ours to compare when the removal runs here. */
+static int check_same(struct run *u, const struct meta_inode *i, const struct msg_unlink_same *same)
+{
+    if (writeback_goes_first(u, i->attachment))
+        return -EOPNOTSUPP;
+    return i->id == same->if_inode && i->change == same->if_version ? 0 : -CV_CONFLICT;
+}
+
+/* same: the condition, or NULL. */
+static int removing(struct run *u, uint64_t parent, struct text name, bool is_dir, const struct msg_unlink_same *same,
+                    struct rec_attr *attr, struct rec_attr *parent_attr)
 {
     struct meta_inode dir, i;
     char key[META_ORIGIN_KEY_MAX];
@@ -211,6 +220,8 @@ static int removing(struct run *u, uint64_t parent, struct text name, bool is_di
         r = -EBUSY; /* an attachment begins there */
     if (r == 0)
         r = may_delete(&u->q->caller, &dir, &i, is_dir);
+    if (r == 0 && same)
+        r = check_same(u, &i, same);
     if (r == 0 && is_dir && i.entries)
         r = -ENOTEMPTY;
     if (r == 0 && is_dir) /* it may have names there */
@@ -242,12 +253,19 @@ int op_unlink(struct run *u)
 {
     const struct msg_unlink *msg = &u->q->message.unlink;
     struct msg_unlink_answer *a = &u->q->answer.unlink;
-    return removing(u, msg->parent, msg->name, false, &a->attr, &a->parent);
+    return removing(u, msg->parent, msg->name, false, NULL, &a->attr, &a->parent);
+}
+
+int op_unlink_same(struct run *u)
+{
+    const struct msg_unlink_same *msg = &u->q->message.unlink_same;
+    struct msg_unlink_same_answer *a = &u->q->answer.unlink_same;
+    return removing(u, msg->parent, msg->name, false, msg, &a->attr, &a->parent);
 }
 
 int op_rmdir(struct run *u)
 {
     const struct msg_rmdir *msg = &u->q->message.rmdir;
     struct msg_rmdir_answer *a = &u->q->answer.rmdir;
-    return removing(u, msg->parent, msg->name, true, &a->attr, &a->parent);
+    return removing(u, msg->parent, msg->name, true, NULL, &a->attr, &a->parent);
 }

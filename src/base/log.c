@@ -24,6 +24,7 @@
 static _Atomic int current_level = LOG_LEVEL_INFO; /* any thread, atomic */
 static const char *program_name = "cv";
 static void (*_Atomic current_tap)(enum log_level level, int r, const char *text, size_t n);
+static void (*_Atomic current_sink)(enum log_level level, const char *line);
 
 static const struct {
     const char *name, *colour;
@@ -68,6 +69,11 @@ void log_set_name(const char *name)
 void log_set_tap(void (*tap)(enum log_level level, int r, const char *text, size_t n))
 {
     current_tap = tap;
+}
+
+void log_set_sink(void (*sink)(enum log_level level, const char *line))
+{
+    current_sink = sink;
 }
 
 enum style { STYLE_UNKNOWN = -1, STYLE_PLAIN, STYLE_TERMINAL, STYLE_JOURNALD };
@@ -156,6 +162,12 @@ static void emit(enum log_level level, int r, const char *format, va_list args)
             line[i] = ' ';
     if (level <= LOG_LEVEL_WARN && current_tap)
         (*current_tap)(level, r, line + prefix, n - prefix);
+    void (*sink)(enum log_level, const char *) = current_sink;
+    if (sink) {
+        sink(level, line + prefix);
+        errno = saved_errno;
+        return;
+    }
     line[n++] = '\n';
     if (s == STYLE_JOURNALD && send_to_journal(level, r, line + prefix, n - prefix)) {
         errno = saved_errno;

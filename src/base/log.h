@@ -24,6 +24,9 @@ void log_set_name(const char *name);
 /* From now on tap gets each warning and error too, on the thread that logs it. */
 void log_set_tap(void (*tap)(enum log_level level, int r, const char *text, size_t n));
 
+/* From now on sink gets each line in place of stderr, without time and name; NULL: stderr again. */
+void log_set_sink(void (*sink)(enum log_level level, const char *line));
+
 /* Log at a level. r is an error code whose text is appended, or 0 for none. Returns r. */
 int log_line(enum log_level level, int r, const char *format, ...) __attribute__((format(printf, 3, 4)));
 

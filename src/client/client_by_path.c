@@ -14,7 +14,7 @@
 #include "wire/meta_flags.h"
 
 #define LOOKS_MAX  5 /* at a name whose object changes all the time */
-#define PATH_FLAGS (CURVINE_FOLLOW | CURVINE_NO_SYMLINKS | CURVINE_PARENTS | CURVINE_UNNAMED)
+#define PATH_FLAGS (CURVINE_FOLLOW | CURVINE_NO_SYMLINKS | CURVINE_PARENTS | CURVINE_UNNAMED | CURVINE_NO_TRASH)
 
 /* ---- one request, once its inodes are found ---- */
 
@@ -26,6 +26,8 @@ static void ask(struct path_call *p, struct curvine_text name, struct curvine_te
     step.inode2 = p->inode2;
     step.name = name;
     step.value = value;
+    step.if_inode = p->request->if_inode;
+    step.if_version = p->request->if_version;
     path_step(p, &step, path_end_as_step);
 }
 
@@ -322,7 +324,7 @@ static void (*const starts[CURVINE_OP_COUNT])(struct path_call *p) = {
     [CURVINE_REMOVEXATTR] = start_on_inode, [CURVINE_STATFS] = start_on_inode,
     [CURVINE_CREATE] = start_open,          [CURVINE_OPEN] = start_open,
     [CURVINE_FSYNC] = start_on_inode,       [CURVINE_GET] = start_get,
-    [CURVINE_PUBLISH] = start_publish,
+    [CURVINE_PUBLISH] = start_publish,      [CURVINE_UNLINK_SAME] = start_removing,
 };
 
 int path_submit(struct curvine *cv, struct curvine_request *q, bool may_end)
@@ -332,6 +334,8 @@ int path_submit(struct curvine *cv, struct curvine_request *q, bool may_end)
         return -ENOMEM;
     if (q->op == CURVINE_OPEN || q->op == CURVINE_CREATE)
         q->file = NULL;
+    if (q->path_flags & CURVINE_NO_TRASH)
+        p->head_flags |= OP_NO_TRASH;
     bool known = (unsigned)q->op < CURVINE_OP_COUNT && starts[q->op] && !(q->path_flags & ~(uint64_t)PATH_FLAGS);
     if (!known || !q->path || (q->file && q->op != CURVINE_PUBLISH))
         path_end(p, -EINVAL);

@@ -2,6 +2,7 @@
 #include "client/client_codec.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/bytes.h"
 #include "base/cleanup.h"
@@ -83,6 +84,8 @@ ENCODE(link, .inode = q->inode2, .parent = q->inode, .name = in(q->name))
 DECODE_NEW(link)
 ENCODE(unlink, .parent = q->inode, .name = in(q->name))
 DECODE_GONE(unlink)
+ENCODE(unlink_same, .parent = q->inode, .name = in(q->name), .if_inode = q->if_inode, .if_version = q->if_version)
+DECODE_GONE(unlink_same)
 ENCODE(rmdir, .parent = q->inode, .name = in(q->name))
 DECODE_GONE(rmdir)
 ENCODE(rename, .parent = q->inode, .name = in(q->name), .new_parent = q->inode2, .new_name = in(q->value),
@@ -109,23 +112,32 @@ ENCODE(close, .inode = q->inode, .handle = q->handle)
 ENCODE(readdir, .inode = q->inode, .after = in(q->name), .max_entries = q->max,
        .max_bytes = (uint32_t)min(q->size, UINT32_MAX), .flags = q->flags)
 
-/* Entries live in one array that client_call frees after done. */
+/* The entries, and after them the tags, live in one allocation that client_call frees after done. */
 static int decode_readdir(struct curvine_request *q, const void *body, size_t n)
 {
     struct msg_readdir_answer m;
     int r = msg_readdir_answer_decode(body, n, &m);
     if (r < 0)
         return r;
-    struct curvine_dirent *entries = calloc(m.entries.count ? m.entries.count : 1, sizeof(*entries));
+    bool with_tags = q->flags & CURVINE_LIST_TAGS;
+    struct curvine_dirent *entries = calloc(1, m.entries.count * sizeof(*entries) + (with_tags ? n : 1));
     if (!entries)
         return -ENOMEM;
-    uint32_t count = 0;
+    char *tags = (char *)(entries + m.entries.count);
+    uint32_t count = 0, tags_n = 0;
     rec_for_each (dir_entry, e, &m.entries) {
         struct curvine_dirent *d = &entries[count++];
         *d = (struct curvine_dirent){.inode = e.inode, .name = out(e.name), .type = e.type};
         if (e.attr.inode)
             attr_out(&e.attr, &d->attr);
+        if (with_tags && e.tag.n && !memchr(e.tag.p, 0, e.tag.n)) {
+            memcpy(tags + tags_n, e.tag.p, e.tag.n);
+            tags_n += e.tag.n;
+        }
+        tags_n += with_tags;
     }
+    if (with_tags)
+        q->data = (struct curvine_text){tags, tags_n};
     if (m.directory.inode)
         attr_out(&m.directory, &q->attr);
     q->entries = entries;
@@ -151,6 +163,7 @@ static const struct client_op ops[CURVINE_OP_COUNT] = {
     CHANGE(CURVINE_SYMLINK, symlink),
     CHANGE(CURVINE_LINK, link),
     CHANGE(CURVINE_UNLINK, unlink),
+    CHANGE(CURVINE_UNLINK_SAME, unlink_same),
     CHANGE(CURVINE_RMDIR, rmdir),
     CHANGE(CURVINE_RENAME, rename),
     READ(CURVINE_READLINK, readlink),

@@ -2,8 +2,12 @@
 /* The calls on open files that wait for their result. */
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 
+#include "base/cleanup.h"
 #include "client/content/client_content.h"
+
+#define COPY_BYTES ((uint64_t)4 << 20)
 
 static int open_file(struct curvine *cv, struct curvine_request *q, struct curvine_file **ret)
 {
@@ -51,6 +55,31 @@ int64_t curvine_pwrite(struct curvine_file *file, const void *p, size_t n, uint6
     struct curvine_request q = {
         .op = CURVINE_WRITE, .file = file, .offset = offset, .value = {p, (uint32_t)min(n, 1u << 30)}};
     return curvine_run(file->cv, &q);
+}
+
+int64_t curvine_copy_range(struct curvine_file *from, uint64_t from_offset, struct curvine_file *to, uint64_t to_offset,
+                           uint64_t n)
+{
+    uint64_t size = curvine_file_size(from), left = size - min(size, from_offset), done = 0;
+    n = n ? min(n, left) : left;
+    bool overlap =
+        from->inode->inode == to->inode->inode && max(from_offset, to_offset) - min(from_offset, to_offset) < n;
+    if (overlap || to->flags & O_APPEND)
+        return -EINVAL;
+    char *buffer cleanup(freep) = malloc(min(n, COPY_BYTES) + 1);
+    if (!buffer)
+        return -ENOMEM;
+    while (done < n) {
+        int64_t r = curvine_pread(from, buffer, min(n - done, COPY_BYTES), from_offset + done);
+        if (r == 0)
+            break;
+        if (r > 0)
+            r = curvine_pwrite(to, buffer, (size_t)r, to_offset + done);
+        if (r < 0)
+            return r;
+        done += (uint64_t)r;
+    }
+    return (int64_t)done;
 }
 
 int curvine_allocate(struct curvine_file *file, uint32_t how, uint64_t offset, uint64_t n)

@@ -52,6 +52,7 @@ static bool learn(const struct client_call *call, const struct view_source *from
             client_view_put_empty(client_view_of(call->cv), q->attr.inode);
         return !q->attr.nlink || learn_name(call, from, q->attr.inode);
     case CURVINE_UNLINK:
+    case CURVINE_UNLINK_SAME:
     case CURVINE_RMDIR: return client_attr_learn(call, &q->parent) && learn_name(call, from, 0);
     case CURVINE_RENAME: return client_attr_learn(call, &q->parent) && client_attr_learn(call, &q->parent2);
     case CURVINE_READDIR: learn_page(call, from); return true;

@@ -164,8 +164,10 @@ static int read_descriptor(int fd, uint8_t *p, uint32_t n, uint64_t offset)
 }
 
 /* By descriptor: a file that becomes shorter meanwhile is no signal. */
-static int64_t read_at_hand(struct curvine_file *f, uint8_t *p, uint32_t n, uint64_t offset)
+int64_t curvine_pread_nowait(struct curvine_file *f, void *buffer, size_t size, uint64_t offset)
 {
+    uint8_t *p = buffer;
+    uint32_t n = (uint32_t)min(size, (size_t)CLIENT_READ_MAX);
     struct curvine_piece pieces[16];
     unsigned count;
     void *pin;
@@ -187,7 +189,7 @@ static int64_t read_at_hand(struct curvine_file *f, uint8_t *p, uint32_t n, uint
 int64_t curvine_pread(struct curvine_file *file, void *p, size_t n, uint64_t offset)
 {
     uint32_t length = (uint32_t)min(n, (size_t)CLIENT_READ_MAX);
-    int64_t got = read_at_hand(file, p, length, offset);
+    int64_t got = curvine_pread_nowait(file, p, length, offset);
     if (got != -EAGAIN)
         return got;
     struct curvine_request q = {.op = CURVINE_READ, .file = file, .offset = offset, .length = length, .buffer = p};

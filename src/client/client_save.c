@@ -23,7 +23,7 @@ struct saving {
 static bool changes_name(const struct curvine_request *q)
 {
     return q->op == CURVINE_MKDIR || q->op == CURVINE_SYMLINK || q->op == CURVINE_UNLINK || q->op == CURVINE_RMDIR ||
-           q->op == CURVINE_RENAME;
+           q->op == CURVINE_RENAME || q->op == CURVINE_UNLINK_SAME;
 }
 
 static void finish(struct saving *s, int result)

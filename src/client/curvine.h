@@ -65,7 +65,7 @@ enum curvine_feature {
 };
 
 /* Open a session. Waits up to timeout_ms for the leading master. Close with curvine_close(). options may be NULL.
- * Errors: -CV_CONFIG_BAD, with the reasons on stderr; -EINVAL bad address; -CV_UNREACHABLE (EHOSTUNREACH) nobody answers; -CV_WRONG_CLUSTER; -ENOMEM. */
+ * Errors: -CV_CONFIG_BAD, with the reasons in the log; -EINVAL bad address; -CV_UNREACHABLE (EHOSTUNREACH) nobody answers; -CV_WRONG_CLUSTER; -ENOMEM. */
 int curvine_open(const struct curvine_options *options, struct curvine **ret);
 
 /* The same, and the caller says how large its options are. Programs compiled today call this one when they write curvine_open().
@@ -87,6 +87,12 @@ const char *curvine_strerror(int code);
 int curvine_errno(int code);
 
 const char *curvine_version(void); /* of the library, as "0.1.0" */
+
+enum curvine_log_level { CURVINE_LOG_ERROR, CURVINE_LOG_WARN, CURVINE_LOG_INFO, CURVINE_LOG_DEBUG };
+
+/* Give the library's log lines up to a level to write(), for all handles of the process; NULL: to stderr, as at the start. write() runs
+ * on any thread, also on the library's: it must not block or call the library. A line has no line break. */
+void curvine_set_log(enum curvine_log_level level, void (*write)(enum curvine_log_level level, const char *line));
 
 /* Totals since the handle was opened. Later versions add fields at the end. */
 struct curvine_counters {
@@ -149,7 +155,7 @@ enum curvine_op {
     CURVINE_RMDIR,      /* inode (parent), name -> attr, parent */
     CURVINE_RENAME,   /* inode (parent), name, inode2 (new parent), value (new name), flags -> attr, parent, parent2 */
     CURVINE_READLINK, /* inode -> data */
-    CURVINE_READDIR, /* inode, name (after), max (entries), size (bytes), flags 1: with attributes -> entries, end, attr (its own) */
+    CURVINE_READDIR, /* inode, name (after), max (entries), size (bytes), flags (enum curvine_list_flag) -> entries, end, attr (its own), data */
     CURVINE_SETXATTR,    /* inode, name, value, flags */
     CURVINE_GETXATTR,    /* inode, name -> data */
     CURVINE_LISTXATTR,   /* inode -> data (names, each with a zero) */
@@ -184,7 +190,17 @@ enum curvine_op {
      * file, path, flags (enum curvine_condition), if_inode, if_version -> attr. The file stays open.
      * Errors: -EEXIST, -CV_CONFLICT the condition is not met; -EXDEV the path is in another attachment; -EISDIR. */
     CURVINE_PUBLISH,
+    /* As UNLINK, if the name still has if_inode and if_version. Errors: -CV_CONFLICT it has not; -EOPNOTSUPP below cv mount --rw;
+     * -CV_UNKNOWN_MESSAGE the master is too old. */
+    CURVINE_UNLINK_SAME,
     CURVINE_OP_COUNT
+};
+
+enum curvine_list_flag {
+    CURVINE_LIST_ATTRS = 1,
+    /* With attributes, and size 0 or at least 1024. data has a text for each entry, each with a zero at its end: the ETag of the
+     * file's object in the bucket. It is empty if the master knows none, or the file has unsaved changes. */
+    CURVINE_LIST_TAGS = 2,
 };
 
 enum curvine_advice {
@@ -210,6 +226,7 @@ enum curvine_path_flag {
     CURVINE_PARENTS =
         4, /* make the missing directories before a new name: for MKDIR with its mode, else 0777 less umask */
     CURVINE_UNNAMED = 8, /* CREATE: the file has no name until CURVINE_PUBLISH, and is deleted if it is closed before */
+    CURVINE_NO_TRASH = 16, /* what the request removes or replaces is deleted for good. An older master ignores it */
 };
 
 enum curvine_lock_flag {
@@ -306,7 +323,7 @@ struct curvine_request {
     const char *path;
     const char *path2;             /* with path. RENAME: the new name; LINK: the file that exists */
     uint64_t path_flags;           /* enum curvine_path_flag */
-    uint64_t if_inode, if_version; /* PUBLISH */
+    uint64_t if_inode, if_version; /* PUBLISH, UNLINK_SAME */
     struct curvine_queue *queue;   /* gets the request when it has ended, instead of done */
 };
 
@@ -364,6 +381,8 @@ uint64_t curvine_file_size(const struct curvine_file *file); /* including writes
 /* The waiting forms. path as below; flags as open(2): O_ACCMODE, O_CREAT, O_EXCL, O_TRUNC, O_APPEND, O_NOFOLLOW. */
 int curvine_file_open(struct curvine *cv, const char *path, int flags, uint32_t mode, struct curvine_file **ret);
 int64_t curvine_pread(struct curvine_file *file, void *p, size_t n, uint64_t offset);
+/* As curvine_pread(), if all of it is at hand on this host. It waits for a disk at most. Errors: -EAGAIN: use CURVINE_READ. */
+int64_t curvine_pread_nowait(struct curvine_file *file, void *p, size_t n, uint64_t offset);
 int64_t curvine_pwrite(struct curvine_file *file, const void *p, size_t n, uint64_t offset);
 int curvine_allocate(struct curvine_file *file, uint32_t how, uint64_t offset, uint64_t n);
 int curvine_seek(struct curvine_file *file, enum curvine_whence whence, uint64_t *offset);
@@ -371,6 +390,11 @@ int curvine_advise(struct curvine_file *file, enum curvine_advice advice, uint64
 int curvine_fsync(struct curvine_file *file);
 int curvine_sync(struct curvine *cv, const char *directory); /* fsync of a directory */
 int curvine_file_close(struct curvine_file *file); /* the first write error that was not reported; NULL is fine */
+
+/* Copy n bytes (0: up to the end of the source) through this process, and return how many; fewer only at the end of the source. After an
+ * error, a part may be copied. Errors: -EINVAL the ranges overlap in one file, or the target was opened with O_APPEND. */
+int64_t curvine_copy_range(struct curvine_file *from, uint64_t from_offset, struct curvine_file *to, uint64_t to_offset,
+                           uint64_t n);
 
 /* A file for writing that appears at path with curvine_publish(). same: for CURVINE_IF_SAME, otherwise NULL. */
 int curvine_file_open_unnamed(struct curvine *cv, const char *path, uint32_t mode, struct curvine_file **ret);

@@ -7,10 +7,11 @@
 
 /* op_head.flags */
 enum op_flag {
-    OP_DURABLE = 1,  /* answer when a majority has what it rests on, whatever the ack mode: fsync, O_SYNC */
-    OP_FRESH = 2,    /* names of under file systems as they are now, whatever max_staleness allows */
-    OP_KNOWN = 4,    /* names as they are known, however old: no under file system is asked */
-    OP_PATIENT = 64, /* the client knows CV_STORE_FIRST and CV_STORE_WORKS. Others get CV_BUSY */
+    OP_DURABLE = 1,     /* answer when a majority has what it rests on, whatever the ack mode: fsync, O_SYNC */
+    OP_FRESH = 2,       /* names of under file systems as they are now, whatever max_staleness allows */
+    OP_KNOWN = 4,       /* names as they are known, however old: no under file system is asked */
+    OP_PATIENT = 64,    /* the client knows CV_STORE_FIRST and CV_STORE_WORKS. Others get CV_BUSY */
+    OP_NO_TRASH = 1024, /* what it removes or replaces does not go to the trash */
 };
 
 /* open.flags, create.flags, held_handle.flags, beside those of open(2): the kernel opens a program to run it, which asks for
@@ -54,6 +55,7 @@ enum setattr_valid {
 /* readdir.flags */
 enum readdir_flag {
     READDIR_ATTR = 1, /* with attributes */
+    READDIR_TAGS = 2, /* with READDIR_ATTR: and tags */
 };
 
 /* compare.flags */

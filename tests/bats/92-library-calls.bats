@@ -2,10 +2,12 @@
 # libcurvine as programs and SDKs use it, against one local cluster. tests/tools/cv_library.c has the cases.
 # run-bats: 15 s
 load lib
+load s3
 
 LIB=${CV_BIN%/bin}/lib
 
 setup_file() {
+    s3_install
     CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
     export CLUSTER
     cv local up --dir "$CLUSTER" --capacity 512MiB 3>&-
@@ -101,6 +103,46 @@ each() {
 
 @test "writers that publish on a condition lose no update" {
     each condition 0
+}
+
+@test "a removal on a condition spares a file that has changed" {
+    each remove-same 0 7
+}
+
+@test "a request can remove and replace past the trash" {
+    c mount --mode scratch :/scratch
+    for features in 0 7; do
+        c fs mkdir ":/scratch/$features"
+        library no-trash "/scratch/$features" "$features"
+    done
+    run -0 c trash list :/scratch -o json
+    [ "$(jq -r '.[].path' <<<"$output" | sed 's|.*/scratch/||' | sort | xargs)" = "0/d/trashed 7/d/trashed" ]
+}
+
+@test "a listing gives the ETags of objects, but none for a file with unsaved changes" {
+    s3_start data
+    s3_fill data f 20
+    echo inner | s3_put data d/inner -
+    c mount s3://data :/tagged --mode fs "${s3_params[@]}"
+    c sync pause :/tagged
+    echo changed >changed
+    c fs put changed :/tagged/f000003
+    run -0 library tags /tagged 0
+    [ "${#lines[@]}" = 21 ]
+    [ "${lines[0]}" = d= ]
+    [ "${lines[4]}" = f000003= ]
+    has "$(s3_get data f000019 | md5sum | cut -c1-32)"
+}
+
+@test "a range is copied" {
+    each copy 0 7
+}
+
+@test "log lines go to the program's function" {
+    printf 'cluster:\n  masters: ["host:port"]\n' >bad.yaml
+    library log "$PWD/bad.yaml" 0 >given 2>printed
+    grep -q '^level 0: .*bad.yaml:2: cluster.masters' given
+    [ "$(grep -c 'bad.yaml:2' printed)" = 1 ]
 }
 
 @test "advice fetches a range and stops read-ahead; ranges have hosts" {

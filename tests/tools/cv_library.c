@@ -508,9 +508,108 @@ static void case_condition(void)
     IS(count_names(cv, top, NULL), 1);
 }
 
+static int unlink_same(const char *path, const struct curvine_attr *same)
+{
+    return RUN(.op = CURVINE_UNLINK_SAME, .path = path, .if_inode = same->inode, .if_version = same->version);
+}
+
+/* In a new directory, so that it may be an own one. */
+static void case_remove_same(void)
+{
+    OK(curvine_mkdir(cv, at("d"), 0755));
+    put(cv, at("d/f"), "old", 3);
+    const struct curvine_attr old = attr_of(at("d/f"));
+    put(cv, at("d/f"), "new", 3);
+    IS(unlink_same(at("d/f"), &old), -CV_CONFLICT);
+    const struct curvine_attr now = attr_of(at("d/f"));
+    IS(unlink_same(at("d/f"), &(struct curvine_attr){.inode = now.inode + 1, .version = now.version}), -CV_CONFLICT);
+    OK(unlink_same(at("d/f"), &now));
+    IS(find(at("d/f"), 0), -ENOENT);
+    IS(unlink_same(at("d/f"), &now), -ENOENT);
+}
+
+/* Leaves only "trashed" in the trash. */
+static void case_no_trash(void)
+{
+    const char *names[] = {"d/trashed", "d/removed", "d/moved", "d/replaced"};
+    struct curvine_file *f = NULL;
+    OK(curvine_mkdir(cv, at("d"), 0755));
+    for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++)
+        put(cv, at(names[i]), content, 5000);
+    OK(curvine_unlink(cv, at("d/trashed")));
+    OK(RUN(.op = CURVINE_UNLINK, .path = at("d/removed"), .path_flags = CURVINE_NO_TRASH));
+    OK(RUN(.op = CURVINE_RENAME, .path = at("d/moved"), .path2 = at("d/replaced"), .path_flags = CURVINE_NO_TRASH));
+    OK(curvine_file_open_unnamed(cv, at("d/replaced"), 0644, &f));
+    OK(RUN(.op = CURVINE_PUBLISH, .file = f, .path = at("d/replaced"), .path_flags = CURVINE_NO_TRASH));
+    OK(curvine_file_close(f));
+}
+
+/* Prints each name with its tag, from pages that have room for a few. */
+static void case_tags(void)
+{
+    char after[256] = "";
+    for (bool end = false; !end;) {
+        struct curvine_request q = {.op = CURVINE_READDIR,
+                                    .path = top,
+                                    .name = {after, (uint32_t)strlen(after)},
+                                    .size = 1024,
+                                    .flags = CURVINE_LIST_ATTRS | CURVINE_LIST_TAGS};
+        OK(curvine_run(cv, &q));
+        const char *tag = q.data.p;
+        for (uint32_t i = 0; i < q.entry_count; i++, tag += strlen(tag) + 1) {
+            snprintf(after, sizeof(after), "%.*s", (int)q.entries[i].name.n, q.entries[i].name.p);
+            printf("%s=%s\n", after, tag);
+        }
+        IS(tag - q.data.p, q.data.n);
+        end = q.end;
+        curvine_request_free(&q);
+    }
+}
+
+static void case_copy(void)
+{
+    static char got[sizeof(content)];
+    struct curvine_file *from = NULL, *to = NULL;
+    OK(curvine_file_open(cv, at("from"), O_RDWR | O_CREAT, 0644, &from));
+    OK(curvine_file_open(cv, at("to"), O_RDWR | O_CREAT, 0644, &to));
+    for (uint64_t i = 0; i < 3; i++)
+        IS(curvine_pwrite(from, content, sizeof(content), i * sizeof(content)), sizeof(content));
+    IS(curvine_copy_range(from, 5, to, 7, 0), 9 * MIB - 5);
+    IS(curvine_pread(to, got, sizeof(got), 6 * MIB + 2), sizeof(got));
+    OK(memcmp(got, content, sizeof(got)));
+    IS(curvine_copy_range(from, 9 * MIB - 3, to, 0, 100), 3);
+    IS(curvine_copy_range(from, 10 * MIB, to, 0, 100), 0);
+    IS(curvine_copy_range(from, 0, from, 99, 100), -EINVAL);
+    IS(curvine_copy_range(from, 0, from, 100, 100), 100);
+    OK(curvine_file_close(from));
+    OK(curvine_file_close(to));
+
+    OK(curvine_file_open(cv, at("to"), O_RDONLY, 0, &from));
+    IS(curvine_copy_range(from, 0, from, MIB, 100), -EBADF);
+    IS(curvine_pread(from, got, 3, 0), 3);
+    int64_t r = curvine_pread_nowait(from, got + 3, 3, 0); /* its lease may just have ended */
+    TRUE(r == -EAGAIN || (r == 3 && memcmp(got, got + 3, 3) == 0));
+    OK(curvine_file_close(from));
+}
+
+static void print_line(enum curvine_log_level level, const char *line)
+{
+    printf("level %d: %s\n", level, line);
+}
+
+static void case_log(void)
+{
+    struct curvine *none = NULL;
+    curvine_set_log(CURVINE_LOG_DEBUG, print_line);
+    IS(curvine_open(&(struct curvine_options){.config = top}, &none), -CV_CONFIG_BAD);
+    curvine_set_log(CURVINE_LOG_ERROR, NULL);
+    IS(curvine_open(&(struct curvine_options){.config = top}, &none), -CV_CONFIG_BAD);
+}
+
 static void case_no_condition(void)
 {
     const struct curvine_attr same = attr_of(at("f"));
+    IS(unlink_same(at("f"), &same), -EOPNOTSUPP);
     IS(publish(cv, "x", 1, CURVINE_IF_SAME, &same), -EOPNOTSUPP);
 }
 
@@ -586,6 +685,11 @@ int main(int argc, char **argv)
         {"queue", case_queue},
         {"publish", case_publish},
         {"condition", case_condition},
+        {"remove-same", case_remove_same},
+        {"no-trash", case_no_trash},
+        {"tags", case_tags},
+        {"copy", case_copy},
+        {"log", case_log},
         {"no-condition", case_no_condition},
         {"advice", case_advice},
         {"version", case_version},

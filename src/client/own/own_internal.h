@@ -101,7 +101,7 @@ enum { OWN_CANNOT = 1, OWN_LATER = 2 };
     OP(lookup, false) OP(readdir, false) OP(readlink, false) OP(getattr, false) OP(layout, false) OP(write_turn, false) \
     OP(getxattr, false) OP(listxattr, false) OP(removexattr, false) OP(setxattr, true) OP(setattr, true) \
     OP(create, true) OP(mkdir, true) OP(mknod, true) OP(symlink, true) OP(link, true) OP(unlink, true) OP(rmdir, true) \
-    OP(rename, true) OP(open, true) OP(close, true) OP(write_grant, true) OP(write_commit, true)
+    OP(unlink_same, true) OP(rename, true) OP(open, true) OP(close, true) OP(write_grant, true) OP(write_commit, true)
 // clang-format on
 #define OP(name, logs) int own_op_##name(struct own_run *u, const struct msg_##name *m);
 OWN_OPS_(OP)

@@ -242,6 +242,12 @@ int own_op_unlink(struct own_run *u, const struct msg_unlink *m)
     return remove_name(u, m->name, false);
 }
 
+/* The leader's versions may differ from ours until it has the log. */
+int own_op_unlink_same(struct own_run *u, const struct msg_unlink_same *m)
+{
+    return OWN_CANNOT;
+}
+
 int own_op_rmdir(struct own_run *u, const struct msg_rmdir *m)
 {
     return remove_name(u, m->name, true);

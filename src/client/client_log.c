@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* curvine_set_log(): the library's log lines go to the program. */
+#include <stdatomic.h>
+
+#include "base/log.h"
+#include "client/curvine.h"
+
+_Static_assert((int)CURVINE_LOG_ERROR == LOG_LEVEL_ERROR && (int)CURVINE_LOG_DEBUG == LOG_LEVEL_DEBUG,
+               "the same levels");
+
+static void (*_Atomic writer)(enum curvine_log_level level, const char *line);
+
+static void pass_on(enum log_level level, const char *line)
+{
+    (*writer)((enum curvine_log_level)level, line);
+}
+
+/* The writer is never cleared: another thread may be in pass_on(). */
+void curvine_set_log(enum curvine_log_level level, void (*write)(enum curvine_log_level level, const char *line))
+{
+    if (write)
+        writer = write;
+    log_set_sink(write ? pass_on : NULL);
+    log_set_level((unsigned)level < CURVINE_LOG_DEBUG ? (enum log_level)level : LOG_LEVEL_DEBUG);
+}
