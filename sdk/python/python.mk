@@ -4,16 +4,19 @@ py     := $(CURDIR)/build/python
 py_bin := $(py)/venv/bin
 
 ##@ Python
-.PHONY: python-wheel python-check python-test lint-python
+.PHONY: python-wheel python-check python-test python-long lint-python
 $(py)/venv/ready: sdk/python/requirements-dev.txt
 	$(Q)$(PYTHON) -c 'import ensurepip, os, sysconfig; os.stat(sysconfig.get_path("include") + "/Python.h")' 2> /dev/null || packaging/deps.sh all
 	$(Q)$(PYTHON) -m venv --clear $(@D)
 	$(Q)$(py_bin)/pip install -q --disable-pip-version-check --no-compile -r $<
 	@touch $@
 
+# The wheel brings its libraries, except OpenSSL: Python has that already, and the system keeps it up to date.
 python-wheel: $(py)/venv/ready build/lib/libcurvine.a ## a wheel of the Python package, into build/python/dist
-	@rm -rf $(py)/dist sdk/python/build
-	+$(Q)$(py_bin)/pip wheel -q --disable-pip-version-check --no-build-isolation --no-deps -w $(py)/dist ./sdk/python
+	@rm -rf $(py)/plain $(py)/dist sdk/python/build
+	+$(Q)$(py_bin)/pip wheel -q --disable-pip-version-check --no-build-isolation --no-deps -w $(py)/plain ./sdk/python
+	$(Q)PATH=$(py_bin):$$PATH auditwheel repair --exclude 'libssl.so*' --exclude 'libcrypto.so*' -w $(py)/dist $(py)/plain/*.whl \
+	    2> $(py)/auditwheel.log || { cat $(py)/auditwheel.log; exit 1; }
 
 python-check: ## install what is needed, build the wheel, and test it against a local cluster (CV_BIN: its programs)
 	@packaging/deps.sh build
@@ -23,6 +26,10 @@ python-test: python-wheel $(if $(CV_BIN),,$(programs))
 	$(Q)$(py_bin)/pip install -q --disable-pip-version-check --no-deps --force-reinstall $(py)/dist/*.whl
 	$(Q)cd $(py) && CV_BIN=$(abspath $(or $(CV_BIN),$(O)/bin)) $(py_bin)/python -B -m pytest -q -p no:cacheprovider $(CURDIR)/sdk/python/tests
 
+python-long: python-wheel $(if $(CV_BIN),,$(programs)) ## the package with PyTorch, transformers, LMCache, DuckDB and datasets, and its installation (2 GB)
+	$(Q)cd $(py) && python=$$($(CURDIR)/sdk/python/tests/long/install $(py)/dist/*.whl) && \
+	    CV_BIN=$(abspath $(or $(CV_BIN),$(O)/bin)) $$python -B -m pytest -q -p no:cacheprovider -o faulthandler_timeout=900 $(CURDIR)/sdk/python/tests/long
+
 lint-python: $(py)/venv/ready ## flake8 and mypy find nothing in the Python package
 	$(Q)$(py_bin)/flake8 --extend-exclude=build --filename='*.py,*.pyi' --per-file-ignores='*.pyi:E301,E302,E305,E704' sdk/python
-	$(Q)cd sdk/python && $(py_bin)/mypy --strict --no-error-summary --cache-dir $(py)/mypy src/curvine
+	$(Q)cd sdk/python && $(py_bin)/mypy --strict --no-error-summary --cache-dir $(py)/mypy src/curvine examples/train.py

@@ -3,6 +3,7 @@
  * curvine._native: libcurvine's handles, files, requests and queues as Python objects.
  *
  * Every request ends in a completion queue, so no thread of the library needs the interpreter lock, and a signal can end a wait.
+ * Reads of what is at hand on this host need no request.
  * References keep memory in place: a request in flight holds itself, its buffer, its queue and its file; a file holds its handle.
  * The interpreter lock guards all fields here.
  */
@@ -19,6 +20,7 @@
 #define SIGNAL_CHECK_MS 100 /* a signal may go to another thread, or come just before the wait */
 #define IDLE_QUEUES_MAX 64
 #define TAKE_MAX        64
+#define AT_HAND_MAX     (16 << 20) /* bytes that are read without a look at signals */
 
 #define WITHOUT_LOCK(statement)                                                                                        \
     do {                                                                                                               \
@@ -149,7 +151,52 @@ static PyObject *file_size(PyObject *self, PyObject *unused)
     return f->file ? PyLong_FromUnsignedLongLong(curvine_file_size(f->file)) : fail(-EBADF);
 }
 
-static PyMethodDef file_methods[] = {{"size", file_size, METH_NOARGS}, {0}};
+/* Negative: a request has to read it, and to explain an error. */
+static int64_t read_at_hand(struct file *f, void *p, Py_ssize_t n, uint64_t offset)
+{
+    int64_t got = -EAGAIN;
+    struct curvine_file *file = f->file;
+    f->users++;
+    if (file && n <= AT_HAND_MAX)
+        WITHOUT_LOCK(got = curvine_pread_nowait(file, p, (size_t)n, offset));
+    f->users--;
+    return got;
+}
+
+static PyObject *file_readinto_at_hand(PyObject *self, PyObject *args)
+{
+    Py_buffer view;
+    unsigned long long offset;
+    if (!PyArg_ParseTuple(args, "w*K", &view, &offset))
+        return NULL;
+    int64_t got = read_at_hand((struct file *)self, view.buf, view.len, offset);
+    PyBuffer_Release(&view);
+    return got < 0 ? Py_NewRef(Py_None) : PyLong_FromLongLong(got);
+}
+
+static PyObject *file_read_at_hand(PyObject *self, PyObject *args)
+{
+    Py_ssize_t n;
+    unsigned long long offset;
+    if (!PyArg_ParseTuple(args, "nK", &n, &offset))
+        return NULL;
+    if (n > AT_HAND_MAX)
+        Py_RETURN_NONE;
+    PyObject *bytes = PyBytes_FromStringAndSize(NULL, n);
+    if (!bytes)
+        return NULL;
+    int64_t got = read_at_hand((struct file *)self, PyBytes_AsString(bytes), n, offset);
+    if (got == n)
+        return bytes;
+    PyObject *fewer = got < 0 ? Py_NewRef(Py_None) : PyBytes_FromStringAndSize(PyBytes_AsString(bytes), got);
+    Py_DECREF(bytes);
+    return fewer;
+}
+
+static PyMethodDef file_methods[] = {{"size", file_size, METH_NOARGS},
+                                     {"readinto_at_hand", file_readinto_at_hand, METH_VARARGS},
+                                     {"read_at_hand", file_read_at_hand, METH_VARARGS},
+                                     {0}};
 static PyType_Slot file_slots[] = {{Py_tp_dealloc, file_free}, {Py_tp_methods, file_methods}, {0}};
 
 /* ---- Request ---- */
@@ -479,11 +526,11 @@ static const struct {
     const char *name;
     long value;
 } constants[] = {
-    {NAMED(GETATTR)},  {NAMED(SETATTR)},     {NAMED(MKDIR)},         {NAMED(UNLINK)}, {NAMED(RMDIR)},
-    {NAMED(RENAME)},   {NAMED(READDIR)},     {NAMED(CREATE)},        {NAMED(OPEN)},   {NAMED(RELEASE)},
-    {NAMED(READ)},     {NAMED(WRITE)},       {NAMED(FSYNC)},         {NAMED(GET)},    {NAMED(PUBLISH)},
-    {NAMED(FOLLOW)},   {NAMED(PARENTS)},     {NAMED(UNNAMED)},       {NAMED(ALWAYS)}, {NAMED(IF_ABSENT)},
-    {NAMED(SET_SIZE)}, {NAMED(CACHE_NAMES)}, {NAMED(GATHER_WRITES)},
+    {NAMED(GETATTR)},  {NAMED(SETATTR)},     {NAMED(MKDIR)},         {NAMED(UNLINK)},   {NAMED(RMDIR)},
+    {NAMED(RENAME)},   {NAMED(READDIR)},     {NAMED(CREATE)},        {NAMED(OPEN)},     {NAMED(RELEASE)},
+    {NAMED(READ)},     {NAMED(WRITE)},       {NAMED(FSYNC)},         {NAMED(GET)},      {NAMED(PUBLISH)},
+    {NAMED(FOLLOW)},   {NAMED(PARENTS)},     {NAMED(UNNAMED)},       {NAMED(ALWAYS)},   {NAMED(IF_ABSENT)},
+    {NAMED(SET_SIZE)}, {NAMED(CACHE_NAMES)}, {NAMED(GATHER_WRITES)}, {NAMED(NO_TRASH)},
 };
 
 static PyModuleDef definition = {PyModuleDef_HEAD_INIT, .m_name = "curvine._native", .m_size = -1};

@@ -5,16 +5,19 @@ import json
 import os
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
+import time
 import uuid
 from pathlib import Path
 
 import fsspec
 import pytest
 
-BIN = Path(os.environ.get("CV_BIN") or Path(__file__).resolve().parents[3] / "build/bin")
+ROOT = Path(__file__).resolve().parents[3]
+BIN = Path(os.environ.get("CV_BIN") or ROOT / "build/bin")
 
 
 class Cluster:
@@ -42,6 +45,63 @@ class Cluster:
         finally:
             for pid in pids:
                 os.kill(pid, signal.SIGCONT)
+
+    def kill_leader(self):
+        os.kill(self.leader(), signal.SIGKILL)
+
+
+class Bucket:
+    """Of a real S3 server. Each object is a file below directory."""
+
+    def __init__(self, top, endpoint):
+        self.name = uuid.uuid4().hex
+        self.url, self.directory = f"s3://{self.name}", top / self.name
+        self.params = {"endpoint": endpoint, "region": "r", "access_key": "access", "secret_key": "secret"}
+        self.environment = dict(zip(["AWS_ENDPOINT_URL", "AWS_REGION", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"], self.params.values()))
+        self.directory.mkdir()
+
+    def put(self, key, data):
+        (self.directory / key).parent.mkdir(parents=True, exist_ok=True)
+        (self.directory / key).write_bytes(data)
+
+
+@pytest.fixture(scope="session")
+def s3_server(tmp_path_factory):
+    servers = subprocess.run([ROOT / "tests/s3/install"], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
+    top, meta = tmp_path_factory.mktemp("s3"), tmp_path_factory.mktemp("s3-meta")
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        port = free.getsockname()[1]
+    with subprocess.Popen([f"{servers}/versitygw", "--port", f"127.0.0.1:{port}", "--access", "access", "--secret", "secret", "--region", "r",
+                           "--keep-alive", "posix", "--sidecar", meta, top], stdout=subprocess.DEVNULL) as server:
+        try:
+            while server.poll() is None:
+                with socket.socket() as probe:
+                    if probe.connect_ex(("127.0.0.1", port)) == 0:
+                        break
+                time.sleep(0.02)
+            assert server.poll() is None
+            yield top, f"http://127.0.0.1:{port}"
+        finally:
+            server.terminate()
+
+
+@pytest.fixture
+def bucket(s3_server):
+    return Bucket(*s3_server)
+
+
+@pytest.fixture
+def mounted(cluster, tmp_path):
+    """mounted(path) mounts a directory of the namespace."""
+    point = tmp_path / "mnt"
+
+    def mount(path):
+        point.mkdir()
+        cluster.cv("mount", f":{path}", point)
+        return point
+    yield mount
+    if point.exists():
+        cluster.cv("umount", "--force", point)
 
 
 @pytest.fixture(scope="session", autouse=True)

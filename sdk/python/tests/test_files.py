@@ -159,7 +159,7 @@ def test_writing_to_an_attachment(home, cvfs, tmp_path):
 
 
 def test_example(python):
-    child = python((Path(__file__).parents[1] / "examples/checkpoint.py").read_text())
+    child = python((Path(__file__).parents[1] / "examples/files.py").read_text())
     assert child.stdout == "read 1048576 bytes\n['/example/weights.bin']\nhit ratio 1.0\n", child.stderr
 
 

@@ -123,7 +123,7 @@ def test_leader_killed_in_the_middle(cluster, home, cvfs):
     with curvine.open(f"{home}/whole", "wb", publish=True) as file:
         for i in range(6):
             if i == 3:
-                os.kill(cluster.leader(), signal.SIGKILL)
+                cluster.kill_leader()
             file.write(data)
             cvfs.pipe(f"{home}/{i}", data[i:])
     assert cvfs.cat(f"{home}/*") == {f"{home}/whole": data * 6} | {f"{home}/{i}": data[i:] for i in range(6)}

@@ -3,6 +3,7 @@
 
 An operation is a generator. It yields each request that it needs and goes on when that has ended, or gets its error thrown in.
 """
+import os
 import weakref
 from collections.abc import Generator, Iterable
 from typing import TYPE_CHECKING, Generic, TypeVar
@@ -43,7 +44,7 @@ def wait(operation: Operation[T]) -> T:
 
 class _Batch(Generic[T]):
     def __init__(self) -> None:
-        self.queue = Queue()
+        self.queue, self.pid = Queue(), os.getpid()
         self.running: dict[Request, tuple[int, Operation[T]]] = {}
         self.results: dict[int, T | Exception] = {}
 
@@ -63,24 +64,39 @@ class _Batch(Generic[T]):
         except Exception as error:
             self.results[index] = error
 
+    def abandon(self) -> None:
+        if self.pid != os.getpid():  # a forked child has dropped the parent's generator
+            return
+        for request in self.running:
+            request.cancel()
+        while self.running and (ended := self.queue.take(True)):  # a request that ends later than this is leaked
+            for request in ended:
+                del self.running[request]
 
-def wait_all(operations: Iterable[Operation[T]], width: int) -> list[T | Exception]:
-    """Run up to width operations at a time. An error takes the place of its result."""
+
+def in_order(operations: Iterable[Operation[T]], width: int) -> Generator[T | Exception, None, None]:
+    """Yield the results in order, while up to width operations run ahead. An error takes the place of its result."""
     batch: _Batch[T] = _Batch()
     todo = enumerate(operations)
+    due = 0
     try:
         while True:
-            while len(batch.running) < width and (item := next(todo, None)):
+            while len(batch.running) + len(batch.results) < width and (item := next(todo, None)):
                 batch.advance(*item, None)
-            if not batch.running:
-                return [batch.results[i] for i in range(len(batch.results))]
-            for request in batch.queue.take(True):
-                batch.advance(*batch.running.pop(request), request)
+            if due in batch.results:
+                yield batch.results.pop(due)
+                due += 1
+            elif not batch.running:
+                return
+            else:
+                for request in batch.queue.take(True):
+                    batch.advance(*batch.running.pop(request), request)
     finally:
-        for request in batch.running:
-            request.cancel()
-        while batch.running and batch.queue.take(True):  # a request that ends later than this is leaked
-            pass
+        batch.abandon()
+
+
+def wait_all(operations: Iterable[Operation[T]], width: int) -> list[T | Exception]:
+    return list(in_order(operations, width))
 
 
 class _Completions:

@@ -102,17 +102,34 @@ class RawFile(io.RawIOBase):
             return position
 
     def readinto(self, buffer: "WriteableBuffer", /) -> int:
-        with self._locked(), _bytes_of(buffer) as view:
+        with self._locked():
             file = self._open_file(self._reads, "reading")
-            done = 0
+            done = file.readinto_at_hand(buffer, self._position)
+            if done is None:
+                done = self._fetch_into(file, buffer)
+            self._position += done
+            return done
+
+    def _fetch_into(self, file: native.File, buffer: "WriteableBuffer") -> int:
+        done = 0
+        with _bytes_of(buffer) as view:
             while done < len(view):
                 with view[done:done + CHUNK] as part:
                     count = self._run(Request(self._handle, native.READ, file=file, offset=self._position + done, buffer=part)).result()
                 done += count
                 if count < CHUNK:
                     break
-            self._position += done
-            return done
+        return done
+
+    def read(self, size: int | None = -1, /) -> bytes:
+        if size is None or size < 0:
+            return self.readall()
+        with self._locked():
+            data = self._open_file(self._reads, "reading").read_at_hand(size, self._position)
+            if data is None:
+                return super().read(size) or b""
+            self._position += len(data)
+            return data
 
     def readall(self) -> bytes:
         with self._locked():

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 from typing import Self
 
-from _typeshed import ReadableBuffer
+from _typeshed import ReadableBuffer, WriteableBuffer
 
 _Attr = tuple[int, int, int, int, int, int, int, int]
 
@@ -24,6 +24,7 @@ PUBLISH: int
 FOLLOW: int
 PARENTS: int
 UNNAMED: int
+NO_TRASH: int
 ALWAYS: int
 IF_ABSENT: int
 SET_SIZE: int
@@ -36,6 +37,8 @@ class Handle:
 
 class File:
     def size(self) -> int: ...
+    def readinto_at_hand(self, buffer: WriteableBuffer, offset: int, /) -> int | None: ...
+    def read_at_hand(self, length: int, offset: int, /) -> bytes | None: ...
 
 class Request:
     def __new__(cls, handle: Handle, op: int, path: str = ..., *, path2: str = ..., name: str = ..., file: File = ...,

@@ -14,7 +14,7 @@ T = TypeVar("T")
 Info = dict[str, Any]
 PROTOCOLS = ("curvine", "cv")
 CHUNK = 16 << 20  # the most that one request moves: each has its own deadline
-SMALL = 64 << 10  # a whole file below this size takes one request
+SMALL = 64 << 10  # a whole file up to this size takes one request
 
 
 class Attr(NamedTuple):
@@ -102,6 +102,17 @@ def ls(handle: Handle, path: str, detail: bool) -> Operation[list[Any]]:
     return [_info(name, a) if detail else name for name, a in entries]
 
 
+def files_below(handle: Handle, path: str, each: Callable[[str, int], object]) -> Operation[None]:
+    """Call each(path, size) for the regular files of a tree, sorted by name in each directory. Symlinks count if they lead to one."""
+    for name, a in (yield from _entries(handle, path)):
+        if stat.S_ISDIR(a.mode):
+            yield from files_below(handle, name, each)
+        elif stat.S_ISREG(a.mode):
+            each(name, a.size)
+        elif stat.S_ISLNK(a.mode) and stat.S_ISREG((a := (yield from attr(handle, name))).mode):
+            each(name, a.size)
+
+
 def mkdir(handle: Handle, path: str, parents: bool, exist_ok: bool) -> Operation[None]:
     try:
         if path == "/":
@@ -136,6 +147,10 @@ def rename(handle: Handle, source: str, target: str) -> Operation[None]:
     yield Request(handle, native.RENAME, source, path2=target, path_flags=native.PARENTS, umask=umask())
 
 
+def sync(handle: Handle, directory: str) -> Operation[None]:
+    yield Request(handle, native.FSYNC, directory, path_flags=native.FOLLOW)
+
+
 # ---- content
 
 
@@ -159,10 +174,10 @@ def _reading(handle: Handle, path: str, use: Callable[[File], Operation[T]]) -> 
     return (yield from _closing(handle, file, use(file)))
 
 
-def _publishing(handle: Handle, path: str, exclusive: bool, fill: Callable[[File], Operation[None]]) -> Operation[None]:
+def _publishing(handle: Handle, path: str, exclusive: bool, fill: Callable[[File], Operation[None]], path_flags: int = 0) -> Operation[None]:
     def fill_and_publish() -> Operation[None]:
         yield from fill(file)
-        yield Request(handle, native.PUBLISH, path, file=file, flags=native.IF_ABSENT if exclusive else native.ALWAYS)
+        yield Request(handle, native.PUBLISH, path, file=file, flags=native.IF_ABSENT if exclusive else native.ALWAYS, path_flags=path_flags)
 
     create = Request(handle, native.CREATE, path, path_flags=native.UNNAMED | native.PARENTS, flags=os.O_RDWR, mode=0o666, umask=umask())
     file = (yield from ask(create)).file
@@ -178,7 +193,7 @@ def _read(handle: Handle, file: File, start: int, end: int, take: Callable[[byte
         start += len(data)
 
 
-def _write(handle: Handle, file: File, offset: int, data: bytes) -> Operation[int]:
+def _write(handle: Handle, file: File, offset: int, data: bytes | memoryview) -> Operation[int]:
     view = memoryview(data)
     view = view.cast("B") if view.nbytes else memoryview(b"")
     while view:
@@ -187,8 +202,8 @@ def _write(handle: Handle, file: File, offset: int, data: bytes) -> Operation[in
     return offset
 
 
-def cat(handle: Handle, path: str, start: int | None, end: int | None) -> Operation[bytes]:
-    """start and end count as in a slice."""
+def cat(handle: Handle, path: str, start: int | None, end: int | None, expected: int = SMALL) -> Operation[bytes]:
+    """start and end count as in a slice. Without end, up to the expected number of bytes take one request."""
     def read_range(file: File) -> Operation[bytes]:
         parts: list[bytes] = []
         first, last, _ = slice(start, end).indices(file.size())
@@ -196,21 +211,22 @@ def cat(handle: Handle, path: str, start: int | None, end: int | None) -> Operat
         return b"".join(parts)
 
     offset = start or 0
-    length = SMALL if end is None else end - offset
+    length = max(expected, 1) if end is None else end - offset
     if 0 <= offset < 1 << 62 and 0 < length <= CHUNK:
-        data = (yield from ask(Request(handle, native.GET, path, offset=offset, length=length))).data()
-        if end is not None or len(data) < length:
+        request = yield from ask(Request(handle, native.GET, path, offset=offset, length=length))
+        data = request.data()
+        if end is not None or len(data) < length or Attr(*request.attr()).size == offset + length:
             return data
     return (yield from _reading(handle, path, read_range))
 
 
-def store(handle: Handle, path: str, chunks: Iterable[bytes], exclusive: bool) -> Operation[None]:
+def store(handle: Handle, path: str, chunks: Iterable[bytes | memoryview], exclusive: bool, path_flags: int = 0) -> Operation[None]:
     def fill(file: File) -> Operation[None]:
         offset = 0
         for chunk in chunks:
             offset = yield from _write(handle, file, offset, chunk)
 
-    return _publishing(handle, path, exclusive, fill)
+    return _publishing(handle, path, exclusive, fill, path_flags)
 
 
 def upload(handle: Handle, local: str, path: str, exclusive: bool, callback: Any) -> Operation[None]:

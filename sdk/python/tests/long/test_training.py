@@ -1,0 +1,105 @@
+# SPDX-License-Identifier: Apache-2.0
+import operator
+import os
+import random
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+import torch
+from torch.utils.data import DataLoader, DistributedSampler
+
+import curvine
+from curvine.torch import IterableDataset, MapDataset
+
+COUNT = 101
+data_of = operator.attrgetter("data")
+
+
+@pytest.fixture
+def samples(home, cvfs):
+    contents = [b"%04d" % i * 1500 for i in range(COUNT)]
+    cvfs.pipe({f"{home}/{i // 50}/{i:04}": data for i, data in enumerate(contents)})
+    return contents
+
+
+def epoch(loader):
+    return [data for batch in loader for data in batch]
+
+
+@pytest.mark.parametrize("start", ["fork", "forkserver", "spawn"])
+def test_loader_processes(home, samples, start):
+    options = dict(batch_size=8, num_workers=2, multiprocessing_context=start)
+    by_index = MapDataset(home, data_of)
+    assert by_index[-1] == samples[-1]  # the parent has a session
+    assert epoch(DataLoader(by_index, **options)) == samples
+    assert by_index.counters().read_bytes == (COUNT + 1) * 6000
+
+    stream = IterableDataset(home, data_of, shuffle=True)
+    in_flight = iter(stream)
+    first = next(in_flight)
+    loader = DataLoader(stream, persistent_workers=True, **options)
+    orders = []
+    for number in (0, 1, 0):
+        stream.set_epoch(number)
+        orders.append(epoch(loader))
+    assert orders[0] == orders[2] != orders[1]
+    assert sorted(orders[0]) == sorted(orders[1]) == sorted([first, *in_flight]) == samples
+
+
+def test_ranks(home, samples, monkeypatch):
+    monkeypatch.setenv("WORLD_SIZE", "3")
+    shares = []
+    for rank in range(3):
+        monkeypatch.setenv("RANK", str(rank))
+        stream = IterableDataset(home, data_of, shuffle=True)
+        shares.append(epoch(DataLoader(stream, batch_size=8, num_workers=2)))
+        assert len(shares[-1]) == len(stream) == 34
+    assert sorted(set(sum(shares, []))) == samples
+    by_index = MapDataset(home, data_of)
+    assert epoch(DataLoader(by_index, batch_size=8, sampler=DistributedSampler(by_index, 3, 1, shuffle=False))) == samples[1::3]
+    with pytest.raises(IndexError):
+        by_index[COUNT]
+    with pytest.raises(ValueError, match="rank 3 is not one of 3"):
+        IterableDataset(home, rank=3)
+
+
+def test_leader_killed_in_an_epoch(cluster, home, samples):
+    batches = iter(DataLoader(IterableDataset(home, data_of, ahead=2), batch_size=4, num_workers=2))
+    first = next(batches)
+    cluster.kill_leader()
+    assert sorted([*first, *epoch(batches)]) == samples
+    cluster.cv("local", "up")
+
+
+def test_a_loader_process_takes_less_than_30_mib(home, cvfs, python):
+    cvfs.pipe({f"{home}/{i}": bytes(size) for i, size in enumerate([16 << 10] * 500 + [1 << 20] * 100)})
+    child = python("""if True:
+        import re, sys, torch, curvine.torch
+        def own():
+            text = open("/proc/self/status").read()
+            return sum(int(re.search(name + r":\\s+(\\d+)", text)[1]) for name in ("RssAnon", "RssShmem")) << 10
+        def grown(sample):
+            return own() - at_start
+        def start(worker):
+            global at_start
+            at_start = own()
+        dataset = curvine.torch.IterableDataset(sys.argv[1], grown, shuffle=True)
+        print(max(torch.utils.data.DataLoader(dataset, batch_size=None, num_workers=1, worker_init_fn=start)))
+    """, home)
+    print("a loader process grew by", int(child.stdout) >> 10, "KiB")
+    assert 0 < int(child.stdout) < 30 << 20
+
+
+def test_the_example_trains_from_a_bucket(bucket):
+    generator = random.Random(1)
+    for i in range(400):
+        bucket.put(f"{i % 10}/{i}", bytes(generator.randrange(128) + 127 * (p // 78 == i % 10) for p in range(784)))
+    done = subprocess.run([sys.executable, Path(__file__).parents[2] / "examples/train.py", bucket.url], env=os.environ | bucket.environment,
+                          check=True, stdout=subprocess.PIPE, text=True)
+    (loss1, ratio1), (loss2, ratio2) = re.findall(r"loss (\S+), hit ratio (\S+)", done.stdout)
+    assert (ratio1, ratio2) == ("0.00", "1.00")
+    assert float(loss2) < float(loss1)
+    assert curvine.torch.load("cv://runs/digits/model.pt")["0.weight"].shape == torch.Size([64, 784])
