@@ -35,7 +35,8 @@ mount_twice() {
 }
 
 round() {
-    twin change reference m,m2 "$SEED-$kind-${store:-}-$((rounds += 1))" "$OPERATIONS" --kind "$kind" --cv "cv --dir c --timeout 60s" --path :/s --without "$WITHOUT"
+    twin change reference m,m2 "$SEED-$kind-${store:-}-$((rounds += 1))" "$OPERATIONS" --kind "$kind" --cv "cv --dir c --timeout 60s" --path :/s \
+        --library "env CURVINE_CONFIG=$PWD/c/curvine.yaml $CV_TOOLS/cv-library" --without "$WITHOUT"
 }
 
 kill_and_start() { # DAEMON

@@ -660,6 +660,33 @@ static void case_advice(void)
     OK(curvine_file_close(f));
 }
 
+/* ---- for model-twin: the directory is the path of a file ---- */
+
+static void case_publish_input(void)
+{
+    struct curvine_file *f = NULL;
+    uint64_t offset = 0;
+    OK(curvine_file_open_unnamed(cv, top, 0644, &f));
+    for (size_t n; (n = fread(content, 1, 300000, stdin)) > 0; offset += n)
+        IS(curvine_pwrite(f, content, n, offset), n);
+    OK(curvine_publish(f, top, CURVINE_ALWAYS, NULL));
+    OK(curvine_file_close(f));
+}
+
+static void case_get_output(void)
+{
+    int64_t n;
+    for (uint64_t offset = 0; (n = curvine_get(cv, top, content, sizeof(content), offset, NULL)) > 0;
+         offset += (uint64_t)n)
+        IS(fwrite(content, 1, (size_t)n, stdout), n);
+    OK(n);
+}
+
+static void case_remove_for_good(void)
+{
+    OK(RUN(.op = CURVINE_UNLINK, .path = top, .path_flags = CURVINE_NO_TRASH));
+}
+
 static void case_version(void)
 {
     uint64_t larger[20];
@@ -692,6 +719,9 @@ int main(int argc, char **argv)
         {"log", case_log},
         {"no-condition", case_no_condition},
         {"advice", case_advice},
+        {"publish-input", case_publish_input},
+        {"get-output", case_get_output},
+        {"remove-for-good", case_remove_for_good},
         {"version", case_version},
     };
     for (size_t i = 0; argc == 4 && i < sizeof(cases) / sizeof(*cases); i++) {
