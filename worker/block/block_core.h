@@ -4,7 +4,7 @@
  *
  *   block_store.c                                       format, open, close
  *   block_maintain.c                                    the work of each second
- *   block_saved.c                                       after an upload
+ *   block_saved.c, block_copy.c                         after an upload; copies from another store
  *   block_list.c, block_remove.c, block_export.c        lists; removal and pins; descriptors for clients
  *   block_holes.c, block_write.c, block_grant.c         fallocate; writes; first contact, sealing
  *   block_bundle.c, block_unpack.c                      small written files; giving one a file of its own

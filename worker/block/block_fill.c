@@ -4,6 +4,8 @@
  * space until each is sealed or the fill ends. Large files are written in place; a small one is collected in memory and
  * appended to a segment when it is sealed.
  */
+#include "worker/block/block_fill.h"
+
 #include "base/log.h"
 #include "worker/block/block_commit.h"
 #include "worker/block/block_drop.h"
@@ -12,23 +14,6 @@
 #include "worker/block/block_space.h"
 #include "worker/block/block_state.h"
 #include "worker/block/block_units.h"
-
-struct block_fill {
-    struct block_store *s;
-    struct block *block;     /* held */
-    struct block_file *file; /* held and in use; NULL: packed */
-    struct block_key key;
-    struct block_shape place;
-    uint64_t mine;    /* chunks this fill still owns */
-    uint64_t touched; /* of them: something was written */
-    uint32_t fetched; /* bytes of the block that come from the source; zeros follow */
-    uint32_t length;  /* of the block when it began */
-    uint32_t first;
-    enum block_space_for space;
-    bool pinned;
-    void *packed;               /* length bytes */
-    struct block_units units[]; /* of chunk first + i */
-};
 
 static bool place_ok(const struct block_shape *p)
 {
@@ -159,8 +144,8 @@ static int begin(struct block_fill *f, uint64_t range)
     if (!f->mine)
         return -EALREADY;
     pthread_mutex_lock(&s->lock);
-    bool pack = to_be_packed(&f->key, &f->place) && !block_dirty(f->block) && !f->block->file;
-    f->space = block_dirty(f->block) ? BLOCK_SPACE_WRITTEN : BLOCK_SPACE_CLEAN; /* a writer needs it */
+    bool pack = to_be_packed(&f->key, &f->place) && !f->written && !block_dirty(f->block) && !f->block->file;
+    f->space = f->written || block_dirty(f->block) ? BLOCK_SPACE_WRITTEN : BLOCK_SPACE_CLEAN; /* a writer needs it */
     pthread_mutex_unlock(&s->lock);
     if (pack)
         return begin_packed(f);
@@ -184,13 +169,12 @@ static void release_file(struct block_fill *f)
     block_file_unhold(f->s, take(f->file));
 }
 
-int block_fill_begin(struct block_store *s, const struct block_key *key, const struct block_shape *place,
-                     uint32_t first, uint32_t count, unsigned flags, struct block_fill **ret, uint64_t *ret_mine)
+int block_fill_begin_chunks(struct block_store *s, const struct block_key *key, const struct block_shape *place,
+                            uint64_t chunks, unsigned flags, struct block_fill **ret)
 {
-    if (!place_ok(place) || key->version == 0 || first >= block_chunk_count(place->length) || count == 0)
-        return -EINVAL;
-    count = min(count, block_chunk_count(place->length) - first);
-    int r = block_store_check(s);
+    assert(chunks);
+    uint32_t first = (uint32_t)__builtin_ctzll(chunks), count = 64 - (uint32_t)__builtin_clzll(chunks) - first;
+    int r = place_ok(place) ? block_store_check(s) : -EINVAL;
     if (r < 0)
         return r;
     struct block_fill *f cleanup(freep) = block_io_alloc(sizeof(*f) + count * sizeof(f->units[0]));
@@ -201,10 +185,11 @@ int block_fill_begin(struct block_store *s, const struct block_key *key, const s
     f->place = *place;
     f->first = first;
     f->pinned = flags & BLOCK_FILL_PINNED;
+    f->written = flags & BLOCK_FILL_WRITTEN;
     r = block_take(s, key->inode, key->index, &f->block);
     if (r < 0)
         return r;
-    r = begin(f, bits_run(first, count));
+    r = begin(f, chunks);
     pthread_mutex_lock(&s->lock);
     block_unclaim(s, f->block);
     if (r < 0)
@@ -215,9 +200,20 @@ int block_fill_begin(struct block_store *s, const struct block_key *key, const s
         free(f->packed);
         return r;
     }
-    *ret_mine = f->mine;
     *ret = take(f);
     return 0;
+}
+
+int block_fill_begin(struct block_store *s, const struct block_key *key, const struct block_shape *place,
+                     uint32_t first, uint32_t count, unsigned flags, struct block_fill **ret, uint64_t *ret_mine)
+{
+    if (!place_ok(place) || key->version == 0 || first >= block_chunk_count(place->length) || count == 0)
+        return -EINVAL;
+    uint64_t chunks = bits_run(first, min(count, block_chunk_count(place->length) - first));
+    int r = block_fill_begin_chunks(s, key, place, chunks, flags & BLOCK_FILL_PINNED, ret);
+    if (r == 0)
+        *ret_mine = (*ret)->mine;
+    return r;
 }
 
 /* ---- bytes ---- */

@@ -141,7 +141,8 @@ static int find(struct block_store *s, const struct block_key *key, uint32_t off
         return -ENODATA;
     if (b->file->fd < 0)
         return -CV_NOT_PREPARED;
-    touch(b, offset, n);
+    if (!(flags & BLOCK_READ_UNCOUNTED))
+        touch(b, offset, n);
     b->readers++;
     b->file->users++;
     *ret = (struct block_read){
@@ -249,11 +250,11 @@ int block_read_prepare(struct block_store *s, const struct block_key *key, uint3
 
 /* One pread. *ret_doubt: it failed, or the file ended before the stretch did. */
 static int read_once(struct block_store *s, const struct block_key *key, uint32_t offset, void *p, uint32_t length,
-                     bool *ret_doubt)
+                     unsigned flags, bool *ret_doubt)
 {
     struct block_read rd;
     int r;
-    for (int tries = 0; (r = block_read_begin(s, key, offset, length, 0, &rd)) == -CV_NOT_PREPARED; tries++) {
+    for (int tries = 0; (r = block_read_begin(s, key, offset, length, flags, &rd)) == -CV_NOT_PREPARED; tries++) {
         r = block_read_prepare(s, key, offset, length, 0);
         if (r < 0 || tries == 16)
             return r < 0 ? r : -CV_BUSY;
@@ -271,10 +272,11 @@ static int read_once(struct block_store *s, const struct block_key *key, uint32_
     return r;
 }
 
-int block_read(struct block_store *s, const struct block_key *key, uint32_t offset, void *p, uint32_t length)
+int block_read_with(struct block_store *s, const struct block_key *key, uint32_t offset, void *p, uint32_t length,
+                    unsigned flags)
 {
     bool doubt = false;
-    int r = read_once(s, key, offset, p, length, &doubt);
+    int r = read_once(s, key, offset, p, length, flags, &doubt);
     if (!doubt)
         return r;
     uint32_t end = offset + (r > 0 ? (uint32_t)r : length);
@@ -282,7 +284,12 @@ int block_read(struct block_store *s, const struct block_key *key, uint32_t offs
     for (uint32_t c = offset / BLOCK_CHUNK_BYTES; r == 0 && c * BLOCK_CHUNK_BYTES < end; c++)
         if ((r = block_read_verify(s, key, c)) == -ENODATA)
             r = 0; /* dropped, as it will turn out, or one that never was: zeros */
-    return r < 0 ? r : read_once(s, key, offset, p, length, &doubt); /* the file ends where only zeros follow */
+    return r < 0 ? r : read_once(s, key, offset, p, length, flags, &doubt); /* the file ends where only zeros follow */
+}
+
+int block_read(struct block_store *s, const struct block_key *key, uint32_t offset, void *p, uint32_t length)
+{
+    return block_read_with(s, key, offset, p, length, 0);
 }
 
 /* ---- CRCs for readers who check themselves ---- */

@@ -218,6 +218,7 @@ void block_store_set_verify(struct block_store *s, enum block_verify verify);
 enum block_read_flags {
     BLOCK_READ_UNCHECKED = 1, /* the reader checks whole chunks itself against block_read_crcs(), or the file was
                                  exported: do not verify sealed chunks (those in doubt after a power cut still are) */
+    BLOCK_READ_UNCOUNTED = 2, /* no use of the data by a client: it does not get warmer */
 };
 
 /* A stretch to pread, sendfile or hand out. Valid until block_read_end(); meanwhile the bytes stay. The file may end before
@@ -248,6 +249,8 @@ int block_read_prepare(struct block_store *s, const struct block_key *key, uint3
 
 /* Both and the pread in one. Returns bytes read. BLOCKING. */
 int block_read(struct block_store *s, const struct block_key *key, uint32_t offset, void *p, uint32_t length);
+int block_read_with(struct block_store *s, const struct block_key *key, uint32_t offset, void *p, uint32_t length,
+                    unsigned flags); /* BLOCK_READ_UNCOUNTED or 0 */
 
 /* CRC32C of the units of a sealed chunk and the bytes they cover. Does no disk I/O unless may_block.
  * Errors: -CV_NOT_PREPARED call it with may_block; -ENODATA not sealed in this version. */
