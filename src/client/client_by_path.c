@@ -16,6 +16,8 @@
 #define LOOKS_MAX  5 /* at a name whose object changes all the time */
 #define PATH_FLAGS (CURVINE_FOLLOW | CURVINE_NO_SYMLINKS | CURVINE_PARENTS | CURVINE_UNNAMED | CURVINE_NO_TRASH)
 
+_Static_assert(CURVINE_BUCKET_FIRST == ATTR_STORE_FIRST, "programs see the flags as the master sends them");
+
 /* ---- one request, once its inodes are found ---- */
 
 static void ask(struct path_call *p, struct curvine_text name, struct curvine_text value)
@@ -287,7 +289,7 @@ static void place_found(struct path_call *p, int result)
         path_end(p, result);
     else if (p->request->flags != CURVINE_IF_SAME)
         link_as(p, p->last, on_linked);
-    else if (p->attr.flags & ATTR_STORE_FIRST)
+    else if (p->attr.flags & CURVINE_BUCKET_FIRST)
         path_end(p, -EOPNOTSUPP);
     else
         replace(p);

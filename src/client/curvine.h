@@ -132,6 +132,7 @@ struct curvine_attr {
 #define CURVINE_HAS_DEFAULT_ACL 1024u       /* and system.posix_acl_default */
 #define CURVINE_IMMUTABLE       2048u       /* chattr +i */
 #define CURVINE_APPEND_ONLY     4096u       /* chattr +a */
+#define CURVINE_BUCKET_FIRST    0x08000000u /* below cv mount --rw: names change in the bucket first */
 #define CURVINE_READ_ONLY       0x80000000u /* it belongs to an attachment that takes no writes */
 
 /* Bytes with a length: names need no zero at the end. */
