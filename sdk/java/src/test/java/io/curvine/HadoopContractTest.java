@@ -1,0 +1,205 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.curvine;
+
+import java.io.IOException;
+import java.util.UUID;
+
+import org.apache.hadoop.conf.Configuration;
+import org.apache.hadoop.fs.FSMainOperationsBaseTest;
+import org.apache.hadoop.fs.FileContext;
+import org.apache.hadoop.fs.FileContextCreateMkdirBaseTest;
+import org.apache.hadoop.fs.FileContextMainOperationsBaseTest;
+import org.apache.hadoop.fs.FileContextTestHelper;
+import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.FileSystemContractBaseTest;
+import org.apache.hadoop.fs.Path;
+import org.apache.hadoop.fs.contract.AbstractContractAppendTest;
+import org.apache.hadoop.fs.contract.AbstractContractBulkDeleteTest;
+import org.apache.hadoop.fs.contract.AbstractContractContentSummaryTest;
+import org.apache.hadoop.fs.contract.AbstractContractCopyFromLocalTest;
+import org.apache.hadoop.fs.contract.AbstractContractCreateTest;
+import org.apache.hadoop.fs.contract.AbstractContractDeleteTest;
+import org.apache.hadoop.fs.contract.AbstractContractGetEnclosingRoot;
+import org.apache.hadoop.fs.contract.AbstractContractGetFileStatusTest;
+import org.apache.hadoop.fs.contract.AbstractContractMkdirTest;
+import org.apache.hadoop.fs.contract.AbstractContractOpenTest;
+import org.apache.hadoop.fs.contract.AbstractContractRenameTest;
+import org.apache.hadoop.fs.contract.AbstractContractRootDirectoryTest;
+import org.apache.hadoop.fs.contract.AbstractContractSeekTest;
+import org.apache.hadoop.fs.contract.AbstractContractSetTimesTest;
+import org.apache.hadoop.fs.contract.AbstractContractUnbufferTest;
+import org.apache.hadoop.fs.contract.AbstractContractVectoredReadTest;
+import org.apache.hadoop.fs.contract.AbstractFSContract;
+import org.junit.Before;
+import org.junit.experimental.runners.Enclosed;
+import org.junit.runner.RunWith;
+
+/** Hadoop's own tests of a file system. docs/hadoop.md says which of them do not apply. */
+@RunWith(Enclosed.class)
+public class HadoopContractTest {
+    public static class Append extends AbstractContractAppendTest {
+        @Override
+        protected AbstractFSContract createContract(Configuration conf) {
+            return new CurvineContract(conf);
+        }
+    }
+
+    public static class BulkDelete extends AbstractContractBulkDeleteTest {
+        @Override
+        protected AbstractFSContract createContract(Configuration conf) {
+            return new CurvineContract(conf);
+        }
+    }
+
+    public static class ContentSummary extends AbstractContractContentSummaryTest {
+        @Override
+        protected AbstractFSContract createContract(Configuration conf) {
+            return new CurvineContract(conf);
+        }
+    }
+
+    public static class CopyFromLocal extends AbstractContractCopyFromLocalTest {
+        @Override
+        protected AbstractFSContract createContract(Configuration conf) {
+            return new CurvineContract(conf);
+        }
+    }
+
+    public static class Create extends AbstractContractCreateTest {
+        @Override
+        protected AbstractFSContract createContract(Configuration conf) {
+            return new CurvineContract(conf);
+        }
+    }
+
+    public static class Delete extends AbstractContractDeleteTest {
+        @Override
+        protected AbstractFSContract createContract(Configuration conf) {
+            return new CurvineContract(conf);
+        }
+    }
+
+    public static class GetEnclosingRoot extends AbstractContractGetEnclosingRoot {
+        @Override
+        protected AbstractFSContract createContract(Configuration conf) {
+            return new CurvineContract(conf);
+        }
+    }
+
+    public static class GetFileStatus extends AbstractContractGetFileStatusTest {
+        @Override
+        protected AbstractFSContract createContract(Configuration conf) {
+            return new CurvineContract(conf);
+        }
+    }
+
+    public static class Mkdir extends AbstractContractMkdirTest {
+        @Override
+        protected AbstractFSContract createContract(Configuration conf) {
+            return new CurvineContract(conf);
+        }
+    }
+
+    public static class Open extends AbstractContractOpenTest {
+        @Override
+        protected AbstractFSContract createContract(Configuration conf) {
+            return new CurvineContract(conf);
+        }
+    }
+
+    public static class Rename extends AbstractContractRenameTest {
+        @Override
+        protected AbstractFSContract createContract(Configuration conf) {
+            return new CurvineContract(conf);
+        }
+    }
+
+    public static class RootDirectory extends AbstractContractRootDirectoryTest {
+        @Override
+        protected AbstractFSContract createContract(Configuration conf) {
+            return new CurvineContract(conf);
+        }
+    }
+
+    public static class Seek extends AbstractContractSeekTest {
+        @Override
+        protected AbstractFSContract createContract(Configuration conf) {
+            return new CurvineContract(conf);
+        }
+    }
+
+    public static class SetTimes extends AbstractContractSetTimesTest {
+        @Override
+        protected AbstractFSContract createContract(Configuration conf) {
+            return new CurvineContract(conf);
+        }
+    }
+
+    public static class Unbuffer extends AbstractContractUnbufferTest {
+        @Override
+        protected AbstractFSContract createContract(Configuration conf) {
+            return new CurvineContract(conf);
+        }
+    }
+
+    public static class VectoredRead extends AbstractContractVectoredReadTest {
+        public VectoredRead(String bufferType) {
+            super(bufferType);
+        }
+
+        @Override
+        protected AbstractFSContract createContract(Configuration conf) {
+            return new CurvineContract(conf);
+        }
+    }
+
+    public static class FileSystemBase extends FileSystemContractBaseTest {
+        @Before
+        public void connect() throws IOException {
+            fs = Cluster.connect();
+        }
+    }
+
+    public static class FileSystemOperations extends FSMainOperationsBaseTest {
+        public FileSystemOperations() {
+            super("/operations");
+        }
+
+        /** Not as root, who may read what two of the tests forbid. */
+        @Override
+        protected FileSystem createFileSystem() throws Exception {
+            try (FileSystem owner = Cluster.connect("fs.permissions.umask-mode", "000")) {
+                owner.mkdirs(new Path("/operations"));
+            }
+            return Cluster.connectAs("daemon");
+        }
+    }
+
+    public static class FileContextOperations extends FileContextMainOperationsBaseTest {
+        @Before
+        @Override
+        public void setUp() throws Exception {
+            fc = FileContext.getFileContext(Cluster.ROOT, Cluster.conf());
+            super.setUp();
+        }
+
+        @Override
+        protected FileContextTestHelper createFileContextHelper() {
+            return new FileContextTestHelper("/" + UUID.randomUUID());
+        }
+
+        @Override
+        protected boolean listCorruptedBlocksSupported() {
+            return false;
+        }
+    }
+
+    public static class FileContextMkdir extends FileContextCreateMkdirBaseTest {
+        @Before
+        @Override
+        public void setUp() throws Exception {
+            fc = FileContext.getFileContext(Cluster.ROOT, Cluster.conf());
+            super.setUp();
+        }
+    }
+}

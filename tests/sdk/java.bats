@@ -1,0 +1,93 @@
+#!/usr/bin/env bats
+# The jar as users meet it: outside the checkout, and in Spark. `make java` builds it and runs this.
+# run-bats: 150 s
+
+load ../bats/lib
+load ../bats/s3
+load bucket
+
+VERSION=$(sed -n 's/^VERSION := //p' "$CV_ROOT/Makefile")
+JAR=$CV_ROOT/sdk/java/target/curvine-hadoop-$VERSION.jar
+SPARK=$CV_ROOT/build/java/pyspark-4.3.0
+
+setup_file() {
+    s3_install
+    [ -e "$SPARK/ready" ] || {
+        /usr/bin/python3 -m venv --clear "$SPARK"
+        "$SPARK/bin/pip" install -q --disable-pip-version-check --no-compile "pyspark==${SPARK##*-}"
+        touch "$SPARK/ready"
+    }
+}
+
+# With a repository of its own: the user's gets no jar from a test.
+maven() {
+    MAKEFLAGS='' mvn -B -q -Dmaven.repo.local="$CV_ROOT/build/java/repository" "$@"
+}
+
+class_path_of() { # GROUP:ARTIFACT:VERSION...
+    {
+        echo '<project><modelVersion>4.0.0</modelVersion><groupId>a</groupId><artifactId>b</artifactId><version>1</version><dependencies>'
+        printf '%s\n' "$@" | sed -E 's|(.*):(.*):(.*)|<dependency><groupId>\1</groupId><artifactId>\2</artifactId><version>\3</version></dependency>|'
+        echo '</dependencies></project>'
+    } >pom.xml
+    maven dependency:build-classpath -Dmdep.outputFile=class-path >&2
+    cat class-path
+}
+
+counts_lines() { # CLASS-PATH
+    javac --release 8 -Xlint:all,-options -Werror -cp "$1" -d . "$CV_ROOT/sdk/java/examples/Lines.java"
+    mkdir unpacked
+    run -0 --separate-stderr java -Dcurvine.native.dir=unpacked -cp ".:$1" Lines cv:///data cv:///results/lines
+    [ "$output" = $'a.csv 1000\nb.csv 200000' ]
+    [ "$(cv fs cat :/results/lines)" = "$output" ]
+    rmdir unpacked
+}
+
+@test "the jar reads a bucket, also on the Hadoop of Spark 3.5" {
+    cp "$JAR" curvine.jar
+    hadoop=$(class_path_of org.apache.hadoop:hadoop-client-runtime:3.3.4)
+    counts_lines "curvine.jar:$hadoop"
+    run -1 java -Dcurvine.native.dir=missing -cp ".:curvine.jar:$hadoop" Lines cv:///data cv:///results/lines
+    has "name another directory with -Dcurvine.native.dir"
+}
+
+@test "the jar needs Java 8 and the C library, and shows no names but its own" {
+    run -0 javap -v -cp "$JAR" io.curvine.CurvineFileSystem
+    has "major version: 52"
+    jar xf "$JAR" META-INF/native
+    cd META-INF/native/*
+    readelf -d lib*.so* | sed -n 's/.*NEEDED.*\[\(.*\)\]/\1/p' >needed
+    grep -x libc.so.6 needed
+    [ -z "$(grep -vxFf index needed | grep -vE '^(libc\.|libm\.|ld-linux)')" ]
+    [ -z "$(nm -D --defined-only libcurvine-jni.so | grep -v ' Java_io_curvine_Native_')" ]
+    [ -s licenses/libisal ]
+}
+
+@test "the README's command installs it from a git URL, and a Maven project reads a bucket" {
+    git clone -q "file://$CV_ROOT" clone
+    rm -rf "$CV_ROOT/build/java/repository/io/curvine"
+    (cd clone && maven -f sdk/java install -DskipTests)
+    rm -rf clone
+    counts_lines "$(class_path_of "io.curvine:curvine-hadoop:$VERSION" org.apache.hadoop:hadoop-client-runtime:3.4.1)"
+}
+
+@test "Spark finds the file system by itself if the jar is on its class path" {
+    echo 'from pyspark.sql import SparkSession
+print("lines:", SparkSession.builder.getOrCreate().read.text("cv:///data").count())' >count.py
+    SPARK_LOCAL_IP=127.0.0.1 PATH=$SPARK/bin:$PATH run -0 spark-submit --master 'local[2]' --driver-class-path "$JAR" \
+        --conf spark.ui.enabled=false count.py
+    has "lines: 201000"
+}
+
+@test "Spark writes and reads Parquet, shuffles and spills on a scratch mount, and outlives the leader" {
+    mkdir "$CLUSTER/spill"
+    cv mount --mode scratch :/spill
+    cv trash keep :/spill 0
+    cv mount :/spill "$CLUSTER/spill" 3>&-
+    cv mount --mode fs "s3://data/out" :/out "${s3_params[@]}"
+    SPARK_LOCAL_IP=127.0.0.1 PATH=$SPARK/bin:$PATH run -0 spark-submit --master 'local[2]' --jars "$JAR" \
+        --conf spark.hadoop.fs.cv.impl=io.curvine.CurvineFileSystem --conf spark.local.dir="$CLUSTER/spill" "$BATS_TEST_DIRNAME/spark_job.py"
+    has "the job is right"
+    cv sync flush :/out
+    s3_get data out/table/_SUCCESS
+}
