@@ -5,7 +5,7 @@ setup_file() {
 }
 
 teardown() {
-    [ -n "$BATS_TEST_COMPLETED" ] || { c sync status --files; c sync errors; tail -n 15 c/log/* ./*.log; } || true
+    [ -n "$BATS_TEST_COMPLETED" ] || { c sync status --files; c sync errors; tail -n 30 c/log/* ./*.log; } || true
     cv local down --force --dir c 3>&- || true
     end_started
 }

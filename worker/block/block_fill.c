@@ -51,13 +51,16 @@ static int make_way(struct block_store *s, struct block *b, const struct block_k
     return r < 0 || !drop ? r : block_drop(s, b, drop);
 }
 
-/* The block's state for this version. A block may exist without a chunk (a fill that was killed leaves that): its row
- * still names what it was to be. Returns whether the row says something else now. Lock held. */
-static bool set_version(struct block *b, const struct block_key *key, const struct block_shape *place, bool pinned)
+/* The block's state for this fill's version. A block may exist without a chunk (a fill that was killed leaves that, and so
+ * does the eviction of what was written): its row still names what it was. Returns whether the row says something else now. Lock held. */
+static bool set_version(const struct block_fill *f)
 {
-    bool changed = pinned && !b->pinned;
-    b->pinned |= pinned;
-    if (block_dirty(b) || (b->exists && b->version == key->version && (b->present || b->filling)))
+    struct block *b = f->block;
+    const struct block_key *key = &f->key;
+    const struct block_shape *place = &f->place;
+    bool changed = f->pinned && !b->pinned;
+    b->pinned |= f->pinned;
+    if (block_dirty(b) || (b->exists && b->version == key->version && (b->present || b->filling & ~f->mine)))
         return changed;
     changed |= b->version != key->version || b->base_version != key->version || b->length != place->length ||
                b->base_length != place->length || b->attachment != place->attachment;
@@ -79,7 +82,7 @@ static int begin_in_file(struct block_fill *f)
     if (r < 0)
         return r;
     pthread_mutex_lock(&s->lock);
-    bool new_row = set_version(b, &f->key, &f->place, f->pinned);
+    bool new_row = set_version(f);
     new_row |= !b->exists || b->file != f->file;
     block_attach(s, b, f->file);
     b->exists = true;
@@ -319,7 +322,7 @@ static int seal_packed(struct block_fill *f)
     if (r == 0) {
         pthread_mutex_lock(&s->lock);
         block_claim(s, b);
-        (void)set_version(b, &f->key, &f->place, f->pinned); /* the row is written anyway */
+        (void)set_version(f); /* the row is written anyway */
         block_put_packed_row(batch, b, segment->key, offset, f->units[0].crc, seal);
         pthread_mutex_unlock(&s->lock);
         struct block_row_key attachment = block_key_u32(BLOCK_ROW_ATTACHMENT, f->place.attachment);

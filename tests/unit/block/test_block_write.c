@@ -65,6 +65,26 @@ TEST(block_write_refuses_older_epochs_for_ever)
     block_store_free(s);
 }
 
+/* A cut or a hole at the end changes the length of a file and leaves the version of its block. */
+TEST(block_that_was_written_and_evicted_takes_the_length_of_a_small_fill)
+{
+    const uint32_t lengths[] = {5000, 20000, MIB};
+    struct block_store *s = test_new(64 * MIB);
+    for (uint32_t i = 0; i < array_size(lengths); i++) {
+        struct block_grant g = grant_of(5 + i, 0, 4, 9, 0);
+        uint64_t freed;
+        ck_ok(block_write_begin(s, &g));
+        ck_ok(write_pattern(s, g.key, 9, 0, lengths[i]));
+        ck_ok(block_write_clean(s, &g.key, 9));
+        ck_error(block_store_evict(s, 64 * MIB, &freed), -CV_NO_SPACE);
+        ck_ok(fill(s, g.key, place_of(10000, 10000)));
+        ck_assert_uint_eq(presence_of(s, 5 + i, 0).length, 10000);
+        s = test_reopen(s, 64 * MIB);
+        ck_ok(check(s, g.key, 10000));
+    }
+    block_store_free(s);
+}
+
 TEST(block_write_carries_the_base_over_and_asks_for_what_is_missing)
 {
     struct block_store *s = test_new(64 * MIB);
