@@ -13,6 +13,8 @@
  *         its object. So an open file first gets a copy under a staging key, and nobody opens a doomed one.
  *      7. A small file waits for the older large files in and below its directory, and a marker for all older files there
  *         (writeback_order.c).
+ *      8. In a store that has real directories, a name waits for its directory. Otherwise the store would make one that no inode
+ *         owns: open to everybody, and never deleted.
  */
 #include "meta/writeback/writeback_item.h"
 
@@ -112,6 +114,21 @@ static int is_taken(const struct writeback_item *t, struct writeback_plan *p)
     p->inherit = (!needed || WRITEBACK_MUTANT(key_in_use)) && !writeback_is_busy(h) &&
                  text_equal(writeback_object_of(h).key, t->wanted);
     return !p->inherit;
+}
+
+/* Rule 8. With an intent, the directory is there before the name. Returns 1 or 0. */
+static int lacks_directory(const struct writeback_item *t, struct writeback_plan *p)
+{
+    struct writeback_item above;
+    if (!t->below_queued || t->inode.parent == t->attachment->attachment.inode ||
+        is_cached(t->u, t->inode.attachment) || !attachment_has_directories(t->attachment->attachment.uri) ||
+        WRITEBACK_MUTANT(name_before_directory))
+        return 0;
+    int r = writeback_item_see_any(&above, t->u, t->inode.parent);
+    if (r < 0 || above.inode.writeback_flags & (MARK_BLOCKED | MARK_TOO_DEEP) || text_equal(above.at.key, above.wanted))
+        return r;
+    p->awaited = above.inode.id;
+    return 1;
 }
 
 /* It cannot go where it belongs yet. If it is in another inode's way, it steps aside. */
@@ -247,6 +264,8 @@ static int decide_named(struct writeback_item *t, const struct writeback_order *
     int r = large || placed ? 0 : is_gated(t, p);
     if (r == 0 && (unsaved || !placed) && !WRITEBACK_MUTANT(marker_first))
         r = writeback_order_holds(t, order, unsaved, p);
+    if (r == 0 && !placed)
+        r = lacks_directory(t, p);
     if (r == 0 && !owns)
         r = is_taken(t, p);
     if (r == 0 && !owns && !p->inherit)

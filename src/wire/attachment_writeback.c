@@ -4,7 +4,9 @@
 #include <errno.h>
 #include <fnmatch.h>
 #include <limits.h>
+#include <strings.h>
 
+#include "base/cleanup.h"
 #include "wire/message.h"
 
 #define SECOND_MS 1000ull
@@ -92,4 +94,13 @@ bool attachment_has_unsaved(const struct rec_writeback_attachment *a, struct tex
         upper.n--;
     return a->pending &&
            (!upper.n || (memcmp(upper.p, lower.p, upper.n) == 0 && (lower.n == upper.n || lower.p[upper.n] == '/')));
+}
+
+bool attachment_has_directories(struct text uri)
+{
+    static const char *const schemes[] = {"file:", "hdfs:", "webhdfs:", "swebhdfs:"};
+    for (size_t i = 0; i < array_size(schemes); i++)
+        if (uri.n >= strlen(schemes[i]) && strncasecmp(uri.p, schemes[i], strlen(schemes[i])) == 0)
+            return true;
+    return false;
 }

@@ -19,5 +19,8 @@ int attachment_writeback_set(struct attachment_writeback *m, struct text name, s
 struct rec_writeback_attachment;
 bool attachment_has_unsaved(const struct rec_writeback_attachment *a, struct text path);
 
+/* Is the store of this URI a file system? In a bucket, a directory exists as long as keys lie below it. */
+bool attachment_has_directories(struct text uri);
+
 /* Does a file of this name tell readers that the older files in and below its directory are complete? */
 bool attachment_writeback_is_marker(const struct attachment_writeback *m, struct text name);

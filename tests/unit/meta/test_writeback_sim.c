@@ -12,6 +12,7 @@ static enum {
     name_first,
     marker_first,
     no_staging,
+    name_before_directory,
     taken_for_lost
 } mutant;
 #define WRITEBACK_MUTANT(name) (mutant == (name))
@@ -227,8 +228,10 @@ static void life_with_renames(struct world *w)
 
 TEST_TIMEOUT(the_same_in_a_store_that_renames, 120)
 {
+    world_uri = "file:///b";
     play_seeds(life_with_renames, ATTACHMENT_FS);
     play_seeds(life_with_renames, ATTACHMENT_CACHE);
+    world_uri = "s3://b";
 }
 
 TEST_TIMEOUT(random_lives_catch_a_key_taken_while_in_use_and_data_dropped_too_soon, 120)
@@ -459,6 +462,34 @@ TEST(a_small_file_waits_for_older_large_ones_in_and_below_its_directory_and_noth
     ck_assert_str_eq(play(small_after_large, 1, ATTACHMENT_FS), "");
     mutant = marker_first;
     ck_assert_str_eq(play(small_after_large, 1, ATTACHMENT_FS), "'x/y/index' came before older data");
+}
+
+static void name_after_directory(struct world *w)
+{
+    struct task slow = {0};
+    preload(w, "a");
+    user_mkdir(w, "x/");
+    user_mkdir(w, "x/y/");
+    user_save(w, "x/y/new", 1);
+    user_begins(w, RENAME, "a", "x/moved");
+    user_save(w, "beside", 1);
+    work_except(w, "x/", &slow);
+    expect_early(w, "x/y/", false);
+    expect_early(w, "x/y/new", false);
+    expect_early(w, "x/moved", false);
+    expect_awaited(w, "x/y/new", "x/y");
+    expect_early(w, "beside", true);
+    end_slowly(w, &slow);
+}
+
+TEST(in_a_file_system_a_name_waits_for_its_directory_and_in_a_bucket_it_does_not)
+{
+    ck_assert_str_eq(play(name_after_directory, 1, ATTACHMENT_FS), "'x/y/' came before older data");
+    world_uri = "file:///b";
+    ck_assert_str_eq(play(name_after_directory, 1, ATTACHMENT_FS), "");
+    mutant = name_before_directory;
+    ck_assert_str_eq(play(name_after_directory, 1, ATTACHMENT_FS), "'x/y/' came before older data");
+    world_uri = "s3://b";
 }
 
 static void marker_after_all(struct world *w)

@@ -178,6 +178,7 @@ static bool is_again(int r)
     return r == -CV_STORE_FIRST || r == -CV_STORE_WORKS;
 }
 
+static const char *world_uri = "s3://b";
 static uint32_t world_level; /* the feature level that a world begins with; 0: the highest */
 
 static struct world *world_new(uint64_t seed, uint8_t mode, uint32_t flags)
@@ -191,7 +192,7 @@ static struct world *world_new(uint64_t seed, uint8_t mode, uint32_t flags)
     rec_attachment_param_append(&params, &(struct rec_attachment_param){TEXT("max_dirty_age"), TEXT("8s")});
     rec_attachment_param_append(&params, &(struct rec_attachment_param){TEXT("max_staleness"), TEXT("1s")});
     ck_assert_int_eq(ASK(w, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .path = TEXT("/m"),
-                         .uri = TEXT("s3://b"), .mode = mode, .flags = flags,
+                         .uri = text_of(world_uri), .mode = mode, .flags = flags,
                          .params = flags ? wire_list_of(&params, 3) : (struct wire_list){0}),
                      0);
     w->attachment = ANSWER(w, attachment_add).attachment;
