@@ -135,7 +135,7 @@ int block_drop_settled(struct block_store *s, struct block *b)
     return block_store_commit(s, batch, false);
 }
 
-int block_drop(struct block_store *s, struct block *b, uint64_t chunks)
+static int drop(struct block_store *s, struct block *b, uint64_t chunks, bool punch_exported)
 {
     assert(b->busy);
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
@@ -149,7 +149,7 @@ int block_drop(struct block_store *s, struct block *b, uint64_t chunks)
         pthread_mutex_unlock(&s->lock);
         return 0;
     }
-    if (!packed && block_file_exported(s, f)) {
+    if (!packed && !punch_exported && block_file_exported(s, f)) {
         pthread_mutex_unlock(&s->lock);
         return block_retire(s, f, b);
     }
@@ -184,6 +184,17 @@ int block_drop(struct block_store *s, struct block *b, uint64_t chunks)
     }
     block_file_unhold(s, f);
     return r;
+}
+
+int block_drop(struct block_store *s, struct block *b, uint64_t chunks)
+{
+    return drop(s, b, chunks, false);
+}
+
+int block_drop_for_writer(struct block_store *s, struct block *b)
+{
+    int r = drop(s, b, ~0ull, false);
+    return r == -CV_BUSY ? drop(s, b, ~0ull, true) : r;
 }
 
 int block_drop_all(struct block_store *s, struct block *b)

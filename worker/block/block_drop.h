@@ -9,6 +9,10 @@
  * Errors: -CV_BUSY somebody reads the block, or it is exported and cannot be retired now. BLOCKING. */
 int block_drop(struct block_store *s, struct block *b, uint64_t chunks);
 
+/* The same for all chunks, of a version that a writer cannot build on. An exported file cannot go while it has written blocks, which
+ * may be this writer's. Then it is punched, as after a cut: its readers notice the hole (base/hole.h). */
+int block_drop_for_writer(struct block_store *s, struct block *b);
+
 /* All of a claimed block, written data and epoch too: memory, rows (synced), disk; also in a file that was exported.
  * Errors: -CV_BUSY somebody reads the block. BLOCKING. */
 int block_drop_all(struct block_store *s, struct block *b);

@@ -45,7 +45,7 @@ static int drop_other(struct block_store *s, struct block *b, const struct block
     pthread_mutex_unlock(&s->lock);
     if (!other)
         return 0;
-    return used ? -CV_BUSY : block_drop(s, b, ~0ull);
+    return used ? -CV_BUSY : block_drop_for_writer(s, b);
 }
 
 /* The block gives up the open chunks and the allocated space that lie after length. */

@@ -85,6 +85,32 @@ TEST(block_that_was_written_and_evicted_takes_the_length_of_a_small_fill)
     block_store_free(s);
 }
 
+TEST(block_write_replaces_an_old_version_in_an_exported_file_that_has_written_blocks)
+{
+    struct block_store *s = test_new(64 * MIB);
+    struct block_key first = key_of(5, 0, 7), old = key_of(5, 1, 1);
+    struct block_read rd;
+    struct block_export e;
+    ck_ok(fill(s, first, place_of(TEST_BLOCK, TEST_BLOCK + MIB)));
+    ck_ok(fill(s, old, place_of(MIB, TEST_BLOCK + MIB)));
+    ck_ok(block_read_begin(s, &first, 0, 1, 0, &rd));
+    ck_ok(block_export(s, &rd, &e));
+    block_read_end(s, &rd);
+    for (uint32_t index = 0; index < 2; index++) {
+        struct block_grant g = grant_of(5, index, 8, 1, index ? MIB : TEST_BLOCK);
+        g.base_version = 7;
+        g.base_length = g.place.length;
+        ck_ok(block_write_begin(s, &g));
+        ck_error(write_pattern(s, g.key, 1, 0, 100), index ? -ENODATA : 0); /* nothing of the old version carries over */
+        ck_ok(write_pattern(s, g.key, 1, 0, MIB));
+    }
+    close(e.fd);
+    s = test_reopen(s, 64 * MIB);
+    ck_ok(check(s, key_of(5, 0, 8), MIB));
+    ck_ok(check(s, key_of(5, 1, 8), MIB));
+    block_store_free(s);
+}
+
 TEST(block_write_carries_the_base_over_and_asks_for_what_is_missing)
 {
     struct block_store *s = test_new(64 * MIB);
