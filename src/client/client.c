@@ -272,8 +272,16 @@ void client_listen(struct curvine *cv, struct client_listener *l)
         nanosleep(&(struct timespec){.tv_nsec = NS_PER_MS}, NULL);
 }
 
-static const struct client_session_ops session_ops = {
-    .want = client_want, .lost_leader = client_lost_leader, .lost_session = client_lost_session};
+static bool is_reopening(struct curvine *cv, uint64_t inode)
+{
+    const struct client_inode *in = client_inode_find(cv, inode);
+    return in && in->writer.reopening;
+}
+
+static const struct client_session_ops session_ops = {.want = client_want,
+                                                      .lost_leader = client_lost_leader,
+                                                      .lost_session = client_lost_session,
+                                                      .is_reopening = is_reopening};
 
 /* ---- opening and closing ---------------------------------------------------------------------------------------------------- */
 

@@ -179,6 +179,9 @@ static void start(struct client_call *call)
         cv->session_ops->want(cv);
         return;
     }
+    /* Only who has an unnamed file open may link it, and a new leader learns that from us. */
+    if (call->request->op == CURVINE_LINK && cv->session_ops->is_reopening(cv, call->request->inode2))
+        return pause_call(call);
     if (call->once && call->slot != NO_SLOT && call->session != cv->session) {
         if (call->sent) {
             client_call_finish(call, -CV_SESSION_ENDED);

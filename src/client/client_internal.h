@@ -97,7 +97,8 @@ static inline struct client_call *call_of(struct curvine_request *q)
 struct client_session_ops {
     void (*want)(struct curvine *cv); /* a call waits to be sent */
     void (*lost_leader)(struct curvine *cv, int error);
-    void (*lost_session)(struct curvine *cv); /* the master has ended it */
+    void (*lost_session)(struct curvine *cv);                 /* the master has ended it */
+    bool (*is_reopening)(struct curvine *cv, uint64_t inode); /* the leader does not know yet that it is open here */
 };
 
 /* What own directories hear of. On the loop. */
