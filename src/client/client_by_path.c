@@ -141,6 +141,7 @@ static void on_opened(struct path_call *p, int result)
     if (!p->file)
         return close_with(p, S_ISDIR(q->attr.mode) ? -EISDIR : -ENOTSUP);
     if (q->op == CURVINE_GET) {
+        p->file->closes_later = true;
         read.offset = q->offset;
         read.length = q->length;
         read.buffer = q->buffer;

@@ -260,6 +260,10 @@ static bool close_handle(struct client_io *io)
     uint64_t handle = io->request->file->handle;
     if ((in->writer.closed_handle == handle && handle) || client_open_cache_close(io->cv, in->inode, handle))
         return false;
+    if (io->request->file->closes_later) {
+        client_handle_back(io->cv, in->inode, handle);
+        return false;
+    }
     struct client_master_call *m = calloc(1, sizeof(*m));
     if (!m)
         return false; /* it goes with the session */
