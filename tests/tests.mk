@@ -1,13 +1,13 @@
 ##@ Checking
 # CONTRIBUTING.md says what to run after which kind of change.
-long_parts := bats-long accept power lab hdfs python-long java fuzz sim soak soak-bytes
+long_parts := bats-long accept power lab hdfs python-long java rust fuzz sim soak soak-bytes
 .PHONY: check check-build check-long servers
 check: deps servers ## what a change must pass: layers, unit tests, simulator, most bats files (about 10 minutes on two cores)
 	@tests/run-steps check check-build layers circles unit sim-check bats-quick
 
 check-build: all tools bench-build unit-build sim-build
 
-check-long: deps servers ## all other tests, for hours and as root (T="bats-long accept": these parts; also power lab hdfs python-long java fuzz sim soak soak-bytes)
+check-long: deps servers ## all other tests, for hours and as root (T="bats-long accept": these parts; also power lab hdfs python-long java rust fuzz sim soak soak-bytes)
 	$(if $(filter-out $(long_parts),$(T)),$(error no part $(filter-out $(long_parts),$(T)); there are $(long_parts)))
 	@tests/run-steps check-long check-build $(or $(T),$(long_parts))
 
@@ -129,7 +129,7 @@ lint_dirs    := $(or $(T),src raft meta worker fuse cli bin tests)
 lint_sources := $(if $(filter lint lint-%,$(MAKECMDGOALS)),$(shell find $(lint_dirs) -name '*.c' -not -path 'tests/fuzz/*'))
 format_files  = $(shell find $(lint_dirs) $(if $(T),,sdk/python/src sdk/java/src) -name '*.[ch]')
 .PHONY: lint lint-all lint-tidy lint-format lint-cppcheck lint-scripts lint-ansible clang-all format
-lint: lint-cppcheck lint-scripts lint-ansible lint-python lint-java lint-format lint-tidy ## the linters and type checkers find nothing (T=src/conf: the C of one folder)
+lint: lint-cppcheck lint-scripts lint-ansible lint-python lint-java lint-rust lint-format lint-tidy ## the linters and type checkers find nothing (T=src/conf: the C of one folder)
 lint-all:
 	@$(MAKE) --no-print-directory --keep-going lint
 lint-tidy: $(patsubst %.c,$(O)/lint/%.tidy,$(lint_sources))

@@ -1,0 +1,70 @@
+#!/usr/bin/env bats
+# The crates as users meet them: outside the checkout, and in DataFusion. `make rust` packs them and runs this.
+# run-bats: 600 s
+
+load ../bats/lib
+load ../bats/s3
+load bucket
+
+VERSION=$(sed -n 's/^VERSION := //p' "$CV_ROOT/Makefile")
+
+# Clippy runs as the compiler of the example itself, which spares a second pass over DataFusion.
+setup_file() {
+    s3_install
+    RUSTC_WORKSPACE_WRAPPER=clippy-driver CLIPPY_ARGS=-Dwarnings cargo build -q --manifest-path "$CV_ROOT/sdk/rust/datafusion-example/Cargo.toml"
+}
+
+new_project() {
+    cargo new -q --vcs none lines
+    cd lines || return
+    cp "$CV_ROOT/sdk/rust/curvine/examples/lines.rs" src/main.rs
+    printf '[profile.dev]\ndebug = false\nincremental = false\n' >>Cargo.toml
+    unset CURVINE_LIB_DIR
+}
+
+counts_lines() {
+    cargo build -q
+    run -0 "$CARGO_TARGET_DIR/debug/lines" /data /results/lines
+    [ "$output" = $'a.csv 1000\nb.csv 200000' ]
+    [ "$(cv fs cat :/results/lines)" = "$output" ]
+}
+
+@test "the packed crates use the installed library, and read a bucket" {
+    make -s -C "$CV_ROOT" install PREFIX="$PWD/installed" 3>&-
+    new_project
+    echo '[patch.crates-io]' >>Cargo.toml
+    for name in curvine curvine-sys curvine-object-store; do
+        tar xmf "$CARGO_TARGET_DIR/package/$name-$VERSION.crate" -C ..
+        echo "$name = { path = '../$name-$VERSION' }" >>Cargo.toml
+    done
+    sed -i "s/^\[dependencies\]/&\ncurvine = '$VERSION'\ncurvine-object-store = '$VERSION'/" Cargo.toml
+    PKG_CONFIG_LIBDIR=$PWD run -101 cargo build -q -p curvine-sys
+    has "no libcurvine: install Curvine's packages"
+    export PKG_CONFIG_PATH=$BATS_TEST_TMPDIR/installed/lib/pkgconfig LD_LIBRARY_PATH=$BATS_TEST_TMPDIR/installed/lib
+    counts_lines
+}
+
+@test "the README's command adds the crate from a git URL, which builds the library and reads a bucket" {
+    git clone -q "file://$CV_ROOT" clone
+    new_project
+    cargo add -q curvine --git "file://$BATS_TEST_TMPDIR/clone"
+    counts_lines
+    run -0 ldd "$CARGO_TARGET_DIR/debug/lines"
+    lacks libcurvine
+}
+
+@test "DataFusion writes and reads Parquet, and outlives the leader" {
+    # The job cannot end while the bucket is stopped. It has begun when its directory is there.
+    cv fs cat :/data/a.csv >/dev/null
+    cv fs ls :/data
+    kill -STOP "${started[s3]}"
+    start job "$CARGO_TARGET_DIR/debug/datafusion-example" cv:///data/ cv:///results/table/
+    until_ok 20 cv fs ls :/results/table
+    alive job
+    signal-daemon KILL leader
+    kill -CONT "${started[s3]}"
+    wait "${started[job]}" || { cat job.log; false; }
+    grep -E "\| 201000 +\| $((201000 * 201001 / 2)) \|" job.log
+    run -0 cv fs ls :/results/table
+    has .parquet
+}
