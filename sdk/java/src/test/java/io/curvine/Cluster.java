@@ -2,6 +2,7 @@
 package io.curvine;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.junit.Assume.assumeTrue;
 
 import java.io.IOException;
 import java.net.URI;
@@ -36,6 +37,8 @@ final class Cluster {
     }
 
     static FileSystem connectAs(String user, String... settings) throws IOException, InterruptedException {
+        Native.load();
+        assumeTrue("over a unix socket, only root may act for another user", Native.processIds()[0] == 0);
         return UserGroupInformation.createRemoteUser(user).doAs((PrivilegedExceptionAction<FileSystem>) () -> connect(settings));
     }
 
