@@ -93,7 +93,8 @@ bool ufs_keeps_xattr(const struct ufs_attributes *a, struct text name)
 bool ufs_is_user_xattr(struct text name)
 {
     size_t n = strlen("user.");
-    return name.n > n && memcmp(name.p, "user.", n) == 0 && !text_equal(name, TEXT(UFS_TAG_XATTR));
+    return name.n > n && memcmp(name.p, "user.", n) == 0 && !text_equal(name, TEXT(UFS_TAG_XATTR)) &&
+           !text_equal(name, TEXT(UFS_SYMLINK_XATTR));
 }
 
 void ufs_inherit(struct ufs_attributes *a, const struct ufs_entry *previous)

@@ -5,8 +5,9 @@
 #include "ufs/ufs_write.h"
 
 /* Our unfinished files and probes have names that begin like this. Listings leave them out. */
-#define UFS_HIDDEN    ".curvine-upload-"
-#define UFS_TAG_XATTR "user.curvine.write" /* where stores without metadata keep a write's tag */
+#define UFS_HIDDEN        ".curvine-upload-"
+#define UFS_TAG_XATTR     "user.curvine.write"   /* where stores without metadata keep a write's tag */
+#define UFS_SYMLINK_XATTR "user.curvine.symlink" /* in a store without symlinks: the target that this file stands for */
 
 /* A write as a store gets it: checked, with a tag, and with a zero after each text. Keys of MKDIR end with '/'. */
 struct ufs_change {

@@ -55,6 +55,20 @@ int ufs_level_add(struct ufs_level *l, struct text name, const struct ufs_entry 
     return 0;
 }
 
+int ufs_level_amend(struct ufs_entry *e, const struct ufs_entry *with)
+{
+    size_t target_at = e->key.n + sizeof("/"), xattrs_at = target_at + with->target.n + 1;
+    char *key = calloc(1, xattrs_at + with->xattrs.n), *old = (char *)(uintptr_t)e->key.p;
+    if (!key)
+        return -ENOMEM;
+    *e = *with;
+    e->key.p = memcpy(key, old, e->key.n);
+    e->target.p = with->target.n ? memcpy(key + target_at, with->target.p, with->target.n) : key + target_at;
+    e->xattrs.p = with->xattrs.n ? memcpy(key + xattrs_at, with->xattrs.p, with->xattrs.n) : NULL;
+    free(old);
+    return 0;
+}
+
 void ufs_entry_make_directory(struct ufs_entry *e)
 {
     e->type = UFS_DIRECTORY;

@@ -18,6 +18,8 @@ struct ufs_level {
 
 /* Copies name, entry->target and entry->xattrs. Errors: -ENOMEM. */
 int ufs_level_add(struct ufs_level *l, struct text name, const struct ufs_entry *entry);
+/* An entry of a level becomes as `with`, which has its key, and another type, target or xattrs. Copies them. Errors: -ENOMEM. */
+int ufs_level_amend(struct ufs_entry *e, const struct ufs_entry *with);
 /* A file of a level has turned out to be a directory. */
 void ufs_entry_make_directory(struct ufs_entry *e);
 /* Sorts by key and drops repeated names. */

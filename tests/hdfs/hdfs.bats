@@ -154,6 +154,29 @@ check_all() {
     rest GET 'e/large?op=OPEN' | cmp - large
 }
 
+@test "symlinks and extended attributes come back, in listings and by name" {
+    at "127.0.0.1:$ONE"
+    cv local up --dir c --capacity 1GiB 3>&-
+    mkdir m
+    cv --dir c mount :/ m 3>&-
+    cv --dir c mount --mode fs "$uri" :/h "${params[@]}"
+    mkdir m/h/d
+    touch m/h/d/{1..40}
+    ln -s '../ü b' m/h/d/link
+    setfattr -n user.bytes -v 0x00ff0a m/h/d/40
+    setfattr -n user.empty m/h/d
+    cv --dir c sync flush --timeout 2m
+    cv --dir c mount --mode fs "$uri" :/listed "${params[@]}"
+    cv --dir c mount "$uri" :/named "${params[@]}" --param attributes=metadata
+    for top in listed named; do
+        [ "$(readlink "m/$top/d/link")" = '../ü b' ]
+        [ "$(getfattr -d -e hex "m/$top/d/40" | grep =)" = user.bytes=0x00ff0a ]
+        [ "$(getfattr -d "m/$top/d" | grep =)" = 'user.empty=""' ]
+    done
+    cv --dir c mount "$uri" :/plain "${params[@]}"
+    [ "$(cat m/plain/d/link)" = '../ü b' ]
+}
+
 @test "mv renames a file that is still being written, and no change costs an ACL, an xattr or the replication" {
     at "127.0.0.1:$ONE"
     rights() { for name in "$@"; do rest GET "$name?op=GETACLSTATUS" && rest GET "$name?op=GETXATTRS&xattr.name=user.theirs&encoding=hex" &&

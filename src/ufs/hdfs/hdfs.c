@@ -17,14 +17,19 @@ static void end(struct hdfs_job *j, int r)
 
 static void on_tag(struct hdfs_job *j, int r)
 {
-    j->web.op->entry.tag = hdfs_tag(j->json, &j->entry.identity);
-    end(j, j->web.http.result); /* a refusal means no tag */
+    struct ufs_op *op = j->web.op;
+    struct buf texts = {0};
+    op->entry.tag = hdfs_tag(j->json, &j->entry.identity);
+    r = r == 0 && op->attributes ? hdfs_describe(j->json, &op->entry, &texts)
+                                 : j->web.http.result; /* a refusal means none */
+    op->target = (char *)texts.p;
+    end(j, r);
 }
 
 static void on_stat(struct hdfs_job *j, int r)
 {
     j->web.op->entry = j->entry;
-    if (r < 0 || j->entry.type != UFS_FILE) {
+    if (r < 0 || (j->entry.type != UFS_FILE && !(j->entry.type == UFS_DIRECTORY && j->web.op->attributes))) {
         end(j, j->entry.type == UFS_OTHER || r == -EINVAL ? -ENOENT : r);
         return;
     }
@@ -148,7 +153,8 @@ static void on_listed(struct hdfs_job *j, int r)
     } else {
         if (j->level)
             ufs_level_sort(j->level);
-        end(j, more ? -CV_BAD_MESSAGE : json_array_size(list) && !*last ? -ENOTDIR : r);
+        r = more ? -CV_BAD_MESSAGE : json_array_size(list) && !*last ? -ENOTDIR : r;
+        r == 0 && j->level && j->web.op->attributes ? hdfs_describe_level(j) : end(j, r);
     }
 }
 

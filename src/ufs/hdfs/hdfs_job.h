@@ -5,6 +5,7 @@
  *
  *      hdfs.c          the store, stat, get and directories
  *      hdfs_write.c    writes; its header lists the files below it
+ *      hdfs_describe.c extended attributes and symlinks, for who asks for them
  *      hdfs_job.c      one call: the active NameNode, retries, what an exception means
  *      hdfs_status.c   FileStatus, owners and extended attributes
  *
@@ -55,6 +56,11 @@ static inline struct hdfs *hdfs_of(const struct hdfs_job *j)
 }
 
 void hdfs_write(struct ufs *u, struct ufs_op *op);
+
+/* Give e the xattrs or the target in an answer to GETXATTRS. They borrow from texts, which is empty before. Errors: -ENOMEM. */
+int hdfs_describe(const json_t *answer, struct ufs_entry *e, struct buf *texts);
+/* The same for each entry of the listing's level. Then the listing ends. */
+void hdfs_describe_level(struct hdfs_job *listing);
 
 /* size: of what embeds it. */
 void *hdfs_job_new(struct ufs_op *op, struct text key, size_t size);

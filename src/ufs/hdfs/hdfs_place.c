@@ -152,6 +152,16 @@ static void on_xattr(struct hdfs_job *j, int r)
     hdfs_next(j, j->web.http.result);
 }
 
+static void on_tagged(struct hdfs_job *j, int r)
+{
+    struct hdfs_write *x = hdfs_write_of(j);
+    const struct text target = x->w->attributes.target;
+    if (r == 0 && target.n && target.n <= HDFS_XATTR_BYTES)
+        hdfs_put_xattr(j, x->file, &(struct ufs_xattr){TEXT(UFS_SYMLINK_XATTR), target}, on_xattr);
+    else
+        on_xattr(j, r);
+}
+
 void hdfs_set_xattrs(struct hdfs_write *x)
 {
     char tag[HDFS_NAME_BYTES];
@@ -159,7 +169,7 @@ void hdfs_set_xattrs(struct hdfs_write *x)
     if (x->w->kind == UFS_WRITE_MKDIR || x->in_place)
         on_xattr(&x->job, 0);
     else
-        hdfs_put_xattr(&x->job, x->file, &(struct ufs_xattr){TEXT(UFS_TAG_XATTR), text_of(tag)}, on_xattr);
+        hdfs_put_xattr(&x->job, x->file, &(struct ufs_xattr){TEXT(UFS_TAG_XATTR), text_of(tag)}, on_tagged);
 }
 
 void hdfs_set_mode(struct hdfs_write *x)

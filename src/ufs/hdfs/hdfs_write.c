@@ -7,7 +7,7 @@
 
 #define STAGES_MAX 16
 
-/* Beside the key, so that the file inherits the group and the ACL of its directory. A symlink becomes a file with its target. */
+/* Beside the key, so that the file inherits the group and the ACL of its directory. A symlink becomes a file with its target, which UFS_SYMLINK_XATTR repeats. */
 static void name_aside(struct hdfs_write *x)
 {
     const char *key = x->job.key, *slash = strrchr(key, '/');
