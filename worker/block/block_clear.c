@@ -6,6 +6,7 @@
 #include "worker/block/block_commit.h"
 #include "worker/block/block_segment.h"
 #include "worker/block/block_state.h"
+#include "worker/block/block_use.h"
 
 #define MOVE_MAX 64 /* entries claimed at a time */
 
@@ -20,7 +21,7 @@ struct clearing {
     struct block_store *s;
     struct block_file *file;
     uint64_t length, copied;
-    bool keep_cold;
+    bool keep_cold, cools;
     struct block_batch *batch;
     struct move moves[MOVE_MAX];
     int count;
@@ -32,20 +33,33 @@ static bool lives_here(const struct clearing *c, const struct block *b, uint64_t
     return b->exists && b->packed && b->file == c->file && b->entry_offset == offset;
 }
 
-/* Bytes that would be copied, as far as memory knows. With lower, the hand passes over them. */
-static uint64_t warm_bytes(struct clearing *c, bool lower)
+/* Bytes that would be copied, as far as memory knows; *ret_warm: those of them that are not pinned. */
+static uint64_t staying_bytes(struct clearing *c, uint64_t *ret_warm)
 {
-    uint64_t sum = 0;
+    uint64_t pinned = 0;
+    *ret_warm = 0;
     pthread_mutex_lock(&c->s->lock);
     list_for_each (e, &c->file->blocks) {
         struct block *b = list_entry(e, struct block, of_file);
         if (b->pinned || block_heat_cold(&b->heat, 1) == 0)
-            sum += (uint64_t)block_packed_bytes(b->length);
-        if (lower)
-            block_heat_pass(&b->heat, 1);
+            *(b->pinned ? &pinned : ret_warm) += (uint64_t)block_packed_bytes(b->length);
     }
     pthread_mutex_unlock(&c->s->lock);
-    return sum;
+    return pinned + *ret_warm;
+}
+
+/* The hand comes to the segment. Errors: -CV_BUSY it passes, because too much would be copied. */
+static int meet_hand(struct clearing *c)
+{
+    uint64_t warm;
+    bool passes = staying_bytes(c, &warm) > c->length / 4 * 3;
+    c->cools = block_cooling_pass(&c->s->cooling, warm);
+    pthread_mutex_lock(&c->s->lock);
+    if (passes && c->cools)
+        list_for_each (e, &c->file->blocks)
+            block_heat_cool(&list_entry(e, struct block, of_file)->heat, 1);
+    pthread_mutex_unlock(&c->s->lock);
+    return passes ? -CV_BUSY : 0;
 }
 
 /* Copy an entry to the survivors. -CV_BAD_CHECKSUM: it is damaged and goes. */
@@ -114,6 +128,7 @@ static int flush_moves(struct clearing *c, int r)
             b->doubt = b->damaged = 0;
         } else if (r == 0) {
             s->stats.evicted_bytes += (uint64_t)block_packed_bytes(b->length);
+            block_use_evicted(s, b, 1);
             b->present = b->checked = b->doubt = b->damaged = 0;
             b->exists = b->epoch != 0;
             b->packed = false;
@@ -143,7 +158,9 @@ static int clear_entry(struct clearing *c, const struct block_entry_head *head, 
     struct block *b = m->block;
     bool lives = lives_here(c, b, offset);
     bool mine = lives && block_try_claim(s, b);
-    bool stay = mine && (c->keep_cold || b->pinned || block_heat_pass(&b->heat, 1) == 0);
+    bool stay = mine && (c->keep_cold || b->pinned || block_heat_cold(&b->heat, 1) == 0);
+    if (stay && c->cools)
+        block_heat_cool(&b->heat, 1);
     if (!mine)
         block_unhold_locked(s, b);
     pthread_mutex_unlock(&s->lock);
@@ -256,10 +273,8 @@ int block_clear_segment(struct block_store *s, uint64_t id, enum block_segment_w
     if (!may_clear(s, c->file, why))
         r = -CV_BUSY;
     pthread_mutex_unlock(&s->lock);
-    if (r == 0 && !c->keep_cold && warm_bytes(c, false) > c->length / 4 * 3) {
-        warm_bytes(c, true);
-        r = -CV_BUSY;
-    }
+    if (r == 0 && !c->keep_cold)
+        r = meet_hand(c);
     if (r == 0)
         r = clear_entries(c);
     if (r == 0 || r == -ENOENT)

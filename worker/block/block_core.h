@@ -5,6 +5,7 @@
  *   block_store.c                                       format, open, close
  *   block_maintain.c                                    the work of each second
  *   block_saved.c, block_copy.c                         after an upload; copies from another store
+ *   block_move.c                                        both ends of a move between volumes
  *   block_list.c, block_remove.c, block_export.c        lists; removal and pins; descriptors for clients
  *   block_holes.c, block_write.c, block_grant.c         fallocate; writes; first contact, sealing
  *   block_bundle.c, block_unpack.c                      small written files; giving one a file of its own
@@ -15,6 +16,7 @@
  *   block_room.c, block_hand.c, block_clear.c           making room: the eviction clock, clearing segments
  *   block_drop.c, block_retire.c                        dropping chunks, and whole files
  *   block_segment.c, block_sweep.c, block_flow.c        small clean files; garbage of bundles; streams
+ *   block_use.c                                         heat, and what was evicted lately
  *   block_state.c, block_file.c, block_group.c          blocks and files in memory
  *   block_space.c, block_commit.c                       the account of space; batches, numbers, failure
  *   block_heal.c, block_index.c, block_dir.c, block_io.c
@@ -45,6 +47,7 @@
 #include "base/list.h"
 #include "base/pool.h"
 #include "worker/block/block_dir.h"
+#include "worker/block/block_evict.h"
 #include "worker/block/block_evict.h"
 #include "worker/block/block_format.h"
 #include "worker/block/block_index.h"
@@ -92,7 +95,10 @@ struct block_store {
     struct list open_files;
     uint32_t open_count;
     uint64_t block_count, file_count;
-    struct list opened; /* blocks with open chunks: to be sealed when writing has paused */
+    struct list hot;            /* blocks that were read again twice */
+    struct block_ghost *ghosts; /* block_mask + 1 */
+    uint32_t now_s;             /* wall clock at the last maintenance */
+    struct list opened;         /* blocks with open chunks: to be sealed when writing has paused */
 
     uint64_t size;     /* the capacity that is asked for */
     uint64_t capacity; /* below size while the disk is full; above it while the store shrinks */
@@ -116,7 +122,8 @@ struct block_store {
     struct block_row_dir row;     /* mark and doubts; boot id */
     uint64_t hand_inode, hand_segment;
     uint32_t hand_index;
-    uint64_t compact_next; /* evict_lock */
+    uint64_t compact_next;        /* evict_lock */
+    struct block_cooling cooling; /* evict_lock */
 
     /* What the hand found when it last went round in vain: an error; for so many bytes, with clean_news as it was. evict_lock */
     int vain;
@@ -128,8 +135,7 @@ struct block_store {
     uint32_t bundle_entries;
     uint64_t garbage_rows; /* in the index, or in a batch on its way there */
 
-    _Atomic uint32_t *generations; /* block_trust.c */
-    int generations_fd;
+    struct block_generations *generations, *own_generations; /* own: NULL if the options name one */
     _Atomic enum block_verify verify;
     bool sees_page_cache;
 
@@ -139,6 +145,6 @@ struct block_store {
     uint64_t folder_synced[BLOCK_FOLDERS]; /* names up to this one are on disk */
     uint64_t group_names;                  /* names when block_group.c looked last */
     bool group_works, group_busy;
-    int failed;
+    _Atomic int failed;              /* set under the lock */
     struct block_store_status stats; /* counters only */
 };

@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which chunks are evicted first: two bits a chunk, kept as two words in each resident block. Pure, no I/O, no lock:
- * called under the store's. Another policy (S3-FIFO) would replace the three functions.
+ * Which chunks are evicted first. Pure: no I/O and no lock; called under the store's.
  *
- * It is a clock. A chunk starts at 0 when it is filled and counts the times a reader came back, up to 3. The hand takes
- * chunks at 0 or 1 (read once: a scan) and lowers the others by one. Chunks that are not resident were not used lately
- * and count as 0.
+ * Each chunk counts its readers, up to 3, in two bits. At 0 or 1 it is *cold*: read once, as by a scan. Above that it is *warm*.
+ * The hand takes cold chunks. It cools warm ones only while cold ones are less than a tenth of what it meets, so a scan of any length
+ * passes through that tenth. The store remembers what it has evicted lately: such a chunk returns at 1, and is warm at its first
+ * read. These are the three queues of S3-FIFO (Yang et al., SOSP 2023), without a queue in memory. Chunks of a block that is not
+ * in memory count as 0.
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct block_heat {
@@ -31,18 +33,54 @@ static inline void block_heat_read(struct block_heat *h, uint64_t chunks)
     h->high ^= carry;
 }
 
-/* The hand passes over chunks: returns those to drop, lowers the others. */
-static inline uint64_t block_heat_pass(struct block_heat *h, uint64_t chunks)
+/* Lower the warm ones of these chunks by one. */
+static inline void block_heat_cool(struct block_heat *h, uint64_t chunks)
 {
-    uint64_t stay = chunks & h->high;
-    uint64_t borrow = stay & ~h->low;
-    h->low ^= stay;
+    uint64_t warm = chunks & h->high;
+    uint64_t borrow = warm & ~h->low;
+    h->low ^= warm;
     h->high ^= borrow;
-    return chunks & ~stay;
 }
 
-/* Would the hand take all of these? */
+/* Those of the chunks that the hand would take. */
 static inline uint64_t block_heat_cold(const struct block_heat *h, uint64_t chunks)
 {
     return chunks & ~h->high;
+}
+
+/* Those that were read again twice. */
+static inline uint64_t block_heat_hot(const struct block_heat *h)
+{
+    return h->low & h->high;
+}
+
+/* ---- how much the hand cools ---- */
+
+#define BLOCK_COOLING_ALL  256u
+#define BLOCK_COLD_PERCENT 10u
+
+struct block_cooling {
+    uint64_t warm, cold; /* bytes that the hand has passed, and freed, in this round */
+    uint32_t share;      /* of BLOCK_COOLING_ALL: warm blocks that it cools */
+    uint32_t owed;
+};
+
+/* The hand passes so many warm bytes. Does it cool them? */
+static inline bool block_cooling_pass(struct block_cooling *c, uint64_t bytes)
+{
+    if (!bytes)
+        return false;
+    c->warm += bytes;
+    c->owed += c->share;
+    bool due = c->owed >= BLOCK_COOLING_ALL;
+    c->owed %= BLOCK_COOLING_ALL;
+    return due;
+}
+
+/* The hand is at the beginning again. The less it has freed, the more it cools. */
+static inline void block_cooling_round(struct block_cooling *c)
+{
+    uint64_t aim = (c->warm + c->cold) / 100 * BLOCK_COLD_PERCENT;
+    c->share = c->cold >= aim ? 0 : BLOCK_COOLING_ALL - (uint32_t)(c->cold * BLOCK_COOLING_ALL / aim);
+    c->warm = c->cold = 0;
 }

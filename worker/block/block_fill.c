@@ -14,6 +14,7 @@
 #include "worker/block/block_space.h"
 #include "worker/block/block_state.h"
 #include "worker/block/block_units.h"
+#include "worker/block/block_use.h"
 
 static bool place_ok(const struct block_shape *p)
 {
@@ -96,7 +97,7 @@ static int begin_in_file(struct block_fill *f)
     pthread_mutex_lock(&s->lock);
     if (r == 0) {
         b->filling |= f->mine;
-        block_heat_reset(&b->heat, f->mine);
+        block_use_filled(s, b, f->mine);
         f->fetched = min(b->base_length, b->length);
         f->length = b->length;
     }
@@ -335,7 +336,7 @@ static int seal_packed(struct block_fill *f)
             b->present = b->checked = 1;
             b->damaged = b->doubt = b->written = b->open = 0;
             b->filling = 0;
-            b->heat = (struct block_heat){0};
+            block_use_filled(s, b, 1);
             block_attach(s, b, segment);
             s->clean_news++;
             s->stats.filled_bytes += f->place.length;

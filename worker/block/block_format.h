@@ -10,7 +10,7 @@
  *   DIR/bundles/<id>          bundles: a table of struct block_entry_head, then the data of each on pages of its own
  *   DIR/written/<inode>.<id>  second name of every backing file that holds data no under file system has: what is
  *                             kept when the index cannot be read any more
- *   DIR/index/                RocksDB, one a worker
+ *   DIR/index/                RocksDB
  *   DIR/index.mark            sequence number the index has reached on disk (struct block_index_mark)
  *
  * Integers are little-endian, in keys big-endian, so that RocksDB's bytewise order is the numeric order. A row is one
@@ -107,6 +107,7 @@ enum block_row_kind {
     BLOCK_ROW_PENDING = 'p',  /* inode be64, block be32                 struct block_row_pending */
     BLOCK_ROW_WRITING = 'w',  /* inode be64, block be32                 struct block_row_writing */
     BLOCK_ROW_TORN = 't',     /* inode be64, block be32                 struct block_row_torn */
+    BLOCK_ROW_ROLE = 'r',     /* inode be64, block be32                 struct block_row_role */
     BLOCK_ROW_GARBAGE = 'g',  /* bundle id be64, offset be32            struct block_row_garbage */
     /* Sums: a bare u64 changed by RocksDB's uint64add merge, in the batch whose rows change it. */
     BLOCK_ROW_USED = 'u',       /* directory id be32: bytes charged */
@@ -269,6 +270,15 @@ struct block_row_torn {
     uint32_t crc;
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_torn) == 37, "disk format");
+
+/* A written block is moving between two volumes of a worker: what the copy in this one is. From feature level 7 on. */
+struct block_row_role {
+    uint8_t version;
+    uint8_t role;     /* enum block_role */
+    uint32_t since_s; /* wall clock */
+    uint32_t crc;
+} __attribute__((packed));
+static_assert(sizeof(struct block_row_role) == 10, "disk format");
 
 /* Pages of a bundle that are to be punched. A new bundle has one of no bytes at offset 0, until nothing is added any more. */
 struct block_row_garbage {

@@ -17,18 +17,20 @@
 #include "worker/block/block_space.h"
 #include "worker/block/block_state.h"
 #include "worker/block/block_sweep.h"
+#include "worker/block/block_use.h"
 
 #define BATCH_FILES 32 /* whole files that share one synced batch */
 #define BATCH_STEPS 64 /* and then at the latest: whoever wants one of them waits */
-#define ROUNDS_MAX  5  /* a chunk at 3 goes in the third */
+#define ROUNDS_MAX  7  /* one is a part, one finds no cold chunk, two cool a chunk at 3, and the next takes it */
 
 struct pass {
     struct block_freed freed;
+    uint64_t counted;  /* of freed.now: in the store's cooling */
     uint64_t waiting;  /* bytes of the files in the batch */
     uint32_t held_for; /* steps since the first of them was taken */
     uint32_t rounds;   /* times the hand came to the beginning since something was freed */
     bool hard;         /* nothing else is left: files whose descriptors are out, and clean chunks of written blocks */
-    bool lowered;      /* since the beginning: something has come closer to going */
+    bool lowered;      /* since the beginning: something will come closer to going */
     bool in_use;       /* since the beginning: something clean stayed */
     bool over;         /* another round would be in vain */
     struct block_batch *batch;
@@ -58,10 +60,12 @@ static int flush(struct block_store *s, struct pass *p)
     return r;
 }
 
-/* The hand passes over a block that stays. Lock held. */
-static uint64_t lower(struct pass *p, struct block *b, uint64_t chunks)
+/* The hand passes over a block that stays. Returns those of the chunks that are cold. Lock held. */
+static uint64_t lower(struct block_store *s, struct pass *p, struct block *b, uint64_t chunks)
 {
-    uint64_t cold = block_heat_pass(&b->heat, chunks), clean = block_clean_chunks(b);
+    uint64_t cold = block_heat_cold(&b->heat, chunks), clean = block_clean_chunks(b);
+    if (block_cooling_pass(&s->cooling, block_charge(b, clean & chunks & ~cold)))
+        block_heat_cool(&b->heat, chunks);
     p->lowered |= (clean & ~cold) != 0;
     p->in_use |= clean != 0;
     return cold;
@@ -72,7 +76,7 @@ static void lower_file(struct block_store *s, struct pass *p, struct block_file 
     pthread_mutex_lock(&s->lock);
     list_for_each (e, &f->blocks) {
         struct block *b = list_entry(e, struct block, of_file);
-        lower(p, b, b->present);
+        lower(s, p, b, b->present);
     }
     pthread_mutex_unlock(&s->lock);
 }
@@ -103,7 +107,7 @@ static int drop_cold(struct block_store *s, struct pass *p, uint64_t inode, uint
     uint64_t cold = 0, bytes = 0, clean = !block_dirty(b) || p->hard ? block_clean_chunks(b) : 0;
     bool mine = clean && !b->readers && !b->writers && block_try_claim(s, b);
     if (mine) {
-        cold = lower(p, b, clean);
+        cold = lower(s, p, b, clean);
         bytes = block_charge(b, cold);
     } else {
         p->in_use |= clean != 0;
@@ -115,6 +119,7 @@ static int drop_cold(struct block_store *s, struct pass *p, uint64_t inode, uint
             p->freed.now += bytes;
             pthread_mutex_lock(&s->lock);
             s->stats.evicted_bytes += bytes;
+            block_use_evicted(s, b, cold);
             pthread_mutex_unlock(&s->lock);
         }
     }
@@ -225,6 +230,12 @@ static int step_segments(struct block_store *s, struct pass *p)
     return r < 0 ? r : 1;
 }
 
+static void count_freed(struct block_store *s, struct pass *p)
+{
+    s->cooling.cold += p->freed.now - p->counted;
+    p->counted = p->freed.now;
+}
+
 /* The hand is at the beginning again. */
 static void begin_round(struct pass *p)
 {
@@ -244,6 +255,8 @@ static int step(struct block_store *s, struct pass *p)
         return r;
     s->hand_inode = s->hand_segment = s->hand_index = 0;
     r = flush(s, p); /* the hand must not come to a file that is in the batch */
+    count_freed(s, p);
+    block_cooling_round(&s->cooling);
     begin_round(p);
     return r;
 }
@@ -274,6 +287,7 @@ static int run(struct block_store *s, uint64_t bytes, bool hard, struct pass *p)
         }
     }
     int last = flush(s, p);
+    count_freed(s, p);
     pthread_mutex_lock(&s->lock);
     s->row.hand_inode = s->hand_inode;
     s->row.hand_segment = s->hand_segment;

@@ -281,13 +281,29 @@ static int keep_headless(struct healing *h)
     return r;
 }
 
+/* Without its role, a copy that has moved away would count as the block again. */
+static int keep_roles(struct healing *h)
+{
+    struct block_row_key prefix = block_key_plain(BLOCK_ROW_ROLE), key;
+    struct block_iter *i cleanup(block_iter_free_p) = NULL;
+    struct block_row_role row;
+    if (!h->old || block_iter_new(h->old, &prefix, NULL, &i) < 0)
+        return 0;
+    block_batch_clear(h->batch);
+    while (block_iter_next(i, &key) == 1)
+        if (block_iter_row(i, &row, sizeof(row)) == 0)
+            block_batch_put(h->batch, &key, &row, sizeof(row));
+    return block_batch_count(h->batch) ? block_index_write(h->fresh, h->batch, false) : 0;
+}
+
 /* ---- the new index ---- */
 
 static int read_limits(struct healing *h)
 {
     struct block_row_key key = block_key_u32(BLOCK_ROW_LIMIT, h->dir->identity.directory_id);
     struct block_row_limit limit;
-    h->file_id = h->seal = 1;
+    h->file_id = block_first_file_id(h->dir->identity.directory_id);
+    h->seal = 1;
     if (h->old && block_index_get(h->old, &key, false, &limit, sizeof(limit)) == 0) {
         h->file_id = limit.file_id;
         h->seal = limit.seal;
@@ -318,6 +334,8 @@ static int make_index(struct healing *h, const char *path)
         r = block_dir_each_bundle(h->dir, keep_bundle, h);
     if (r == 0)
         r = keep_headless(h);
+    if (r == 0)
+        r = keep_roles(h);
     if (r == 0)
         r = block_heal_first_rows(h->fresh, &h->dir->identity, h->file_id + (1u << 20), h->seal, true);
     return r;

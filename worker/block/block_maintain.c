@@ -2,6 +2,7 @@
 /* The work of each second: seal calm blocks, move the mark, free garbage, compact segments, evict down to the watermark. */
 #include "base/bound.h"
 #include "base/bytes.h"
+#include "base/clock.h"
 #include "worker/block/block_clear.h"
 #include "worker/block/block_commit.h"
 #include "worker/block/block_hand.h"
@@ -98,6 +99,7 @@ int block_store_maintain(struct block_store *s)
     if (r < 0)
         return r;
     pthread_mutex_lock(&s->lock);
+    s->now_s = (uint32_t)(clock_wall_ns() / NS_PER_S);
     uint64_t aim = s->capacity - min(s->capacity - min(s->size, s->capacity), SHRINK_STEP);
     uint64_t high = aim / 100 * HIGH_WATER, low = aim / 100 * LOW_WATER;
     uint64_t taken = s->used + s->reserved + s->options.segment_bytes;

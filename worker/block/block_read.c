@@ -9,6 +9,7 @@
 #include "worker/block/block_commit.h"
 #include "worker/block/block_state.h"
 #include "worker/block/block_trust.h"
+#include "worker/block/block_use.h"
 
 int block_presence(struct block_store *s, uint64_t inode, uint32_t index, struct block_presence *ret)
 {
@@ -31,7 +32,7 @@ int block_presence(struct block_store *s, uint64_t inode, uint32_t index, struct
             .checked = b->checked & b->present & ~b->open & ~b->damaged,
             .watch = block_trust_watches(s) ? b->checked : 0,
             .slot = block_trust_slot(b),
-            .generation = s->generations[block_trust_slot(b)],
+            .generation = block_trust_generation(s, b),
             .filling = b->filling,
             .damaged = b->damaged & b->written,
             .dirty = block_dirty(b),
@@ -107,18 +108,6 @@ static uint32_t readable(const struct block *b, uint32_t offset, uint32_t length
     return min(at, end) - offset;
 }
 
-/* Count the chunks somebody came to; going on within a chunk does not count again. */
-static void touch(struct block *b, uint32_t offset, uint32_t length)
-{
-    uint32_t first = offset / BLOCK_CHUNK_BYTES, last = (offset + length - 1) / BLOCK_CHUNK_BYTES;
-    uint64_t chunks = bits_run(first, last - first + 1);
-    if (offset == b->next_offset && offset % BLOCK_CHUNK_BYTES)
-        chunks &= ~(1ull << first);
-    block_heat_read(&b->heat, chunks & b->present);
-    b->next_offset = offset + length;
-    b->recent = true;
-}
-
 /* Lock held. */
 static int find(struct block_store *s, const struct block_key *key, uint32_t offset, uint32_t length, unsigned flags,
                 struct block_read *ret)
@@ -142,7 +131,7 @@ static int find(struct block_store *s, const struct block_key *key, uint32_t off
     if (b->file->fd < 0)
         return -CV_NOT_PREPARED;
     if (!(flags & BLOCK_READ_UNCOUNTED))
-        touch(b, offset, n);
+        block_use_read(s, b, offset, n);
     b->readers++;
     b->file->users++;
     *ret = (struct block_read){

@@ -44,6 +44,19 @@ static int remove_clean(struct block_store *s, struct block *b, void *arg)
     return keep ? 0 : busy ? -CV_BUSY : block_drop(s, b, ~0ull);
 }
 
+int block_store_drop_clean(struct block_store *s, uint64_t inode, uint32_t index)
+{
+    struct block *b;
+    int r = block_store_check(s);
+    if (r == 0)
+        r = block_take(s, inode, index, &b);
+    if (r < 0)
+        return r;
+    r = remove_clean(s, b, NULL);
+    block_give_back(s, b);
+    return r;
+}
+
 /* What the lost file was charged leaves with it. */
 static int forget_lost(struct block_store *s, struct block_file *f)
 {

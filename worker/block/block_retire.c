@@ -5,6 +5,7 @@
 #include "base/bytes.h"
 #include "worker/block/block_commit.h"
 #include "worker/block/block_state.h"
+#include "worker/block/block_use.h"
 
 static bool may_go(struct block_store *s, const struct block_file *f, const struct block *b, bool only_cold)
 {
@@ -101,6 +102,8 @@ static int take_blocks(struct block_store *s, struct block_retire *x, bool only_
         r = may_go(s, x->file, x->blocks[i], only_cold) ? 0 : -CV_BUSY;
     for (uint32_t i = 0; r == 0 && i < x->count; i++) {
         put_block(s, x, batch, x->blocks[i]);
+        if (only_cold)
+            block_use_evicted(s, x->blocks[i], x->blocks[i]->present);
         leave_memory(s, x->blocks[i]);
     }
     pthread_mutex_unlock(&s->lock);

@@ -47,6 +47,7 @@ static void forget(struct block_store *s, struct block *b)
     *at = b->hash_next;
     list_remove(&b->lru);
     list_remove(&b->of_opened);
+    list_remove(&b->of_hot);
     block_attach(s, b, NULL);
     pool_release(&s->block_pool, b);
     s->block_count--;
@@ -57,12 +58,12 @@ static bool idle(const struct block *b)
     return !b->refs && !b->readers && !b->writers && !b->filling && !b->busy && !b->loading && !b->unsaved;
 }
 
-/* Unload one block that was not used lately, in the manner of a clock. A bounded search. */
+/* Unload one block that was not used lately, in the manner of a clock; a cold one if there is one near. A bounded search. */
 static bool unload_one(struct block_store *s)
 {
     for (int i = 0; i < 1024 && !list_empty(&s->lru); i++) {
         struct block *b = list_entry(s->lru.next, struct block, lru);
-        if (idle(b) && !b->recent) {
+        if (idle(b) && !b->recent && (!b->heat.high || i >= 64)) {
             forget(s, b);
             return true;
         }
@@ -83,6 +84,7 @@ static struct block *make(struct block_store *s, uint64_t inode, uint32_t index)
     *b = (struct block){.inode = inode, .index = index, .loading = true, .refs = 1, .recent = true};
     list_init(&b->of_file);
     list_init(&b->of_opened);
+    list_init(&b->of_hot);
     list_push_back(&s->lru, &b->lru);
     struct block **at = bucket(s, inode, index);
     b->hash_next = *at;

@@ -9,6 +9,7 @@ struct block {
     struct block *hash_next;
     struct list lru;
     struct list of_file;
+    struct list of_hot;      /* store.hot */
     struct list of_opened;   /* store.opened: has, or had, open chunks */
     struct block_file *file; /* NULL: no data here */
     uint64_t inode, version, base_version, epoch;
@@ -29,14 +30,20 @@ struct block {
     struct block_stretches filled; /* as in the writing row */
     uint32_t entry_offset;         /* packed: as in its row */
     uint32_t next_offset;          /* where the last read ended */
+    struct {
+        uint8_t chunk;
+        uint16_t units; /* that were read */
+    } passes[4];        /* of readers through chunks: block_use.c */
+    uint32_t used_s;    /* when it was last fetched or read; 0: not since it is in memory */
     uint32_t refs, readers, writers;
     uint32_t calm; /* looks for calm blocks (seal_calm()) since the last write */
     uint8_t shift; /* bundled: as in its row */
     bool exists;   /* has a row */
     bool loading, busy, packed, pinned, lost;
-    bool unsaved; /* length or torn are newer than the row's */
-    bool watched; /* has its writing row: may be written */
-    bool recent;  /* used since unloading last looked */
+    bool unsaved;    /* length or torn are newer than the row's */
+    bool watched;    /* has its writing row: may be written */
+    bool was_opened; /* by a client of this host */
+    bool recent;     /* used since unloading last looked */
 };
 
 /* What chunk is charged, in bytes. */

@@ -11,6 +11,7 @@
 
 #include "base/bound.h"
 #include "base/bytes.h"
+#include "base/clock.h"
 #include "worker/block/block_commit.h"
 #include "worker/block/block_drop.h"
 #include "worker/block/block_durable.h"
@@ -22,8 +23,7 @@
 #include "worker/block/block_sweep.h"
 #include "worker/block/block_sync.h"
 #include "worker/block/block_trust.h"
-
-#define FILE_ID_FIRST 1
+#include "worker/block/block_use.h"
 
 /* ---- format ---- */
 
@@ -39,7 +39,7 @@ int block_store_format(const char *path, const struct block_identity_options *o)
     block_dir_set_identity(&d, o);
     r = block_index_open(index, BLOCK_INDEX_CREATE, 8 << 20, &x);
     if (r == 0)
-        r = block_heal_first_rows(x, &d.identity, FILE_ID_FIRST, 1, false);
+        r = block_heal_first_rows(x, &d.identity, block_first_file_id(o->directory_id), 1, false);
     if (r == 0)
         r = block_io_sync_dir(d.fd, ".");
     if (r == 0)
@@ -91,11 +91,12 @@ static int make_tables(struct block_store *s)
         buckets *= 2;
     s->blocks = block_io_alloc(buckets * sizeof(*s->blocks));
     s->files = block_io_alloc(buckets / 2 * sizeof(*s->files));
+    s->ghosts = block_io_alloc(buckets * sizeof(*s->ghosts));
     s->block_mask = buckets - 1;
     s->file_mask = buckets / 2 - 1;
     pool_init(&s->block_pool, sizeof(struct block), 64 << 10, most);
     pool_init(&s->file_pool, sizeof(struct block_file), 64 << 10, 0); /* one a block at most, and its writers */
-    return s->blocks && s->files ? 0 : -ENOMEM;
+    return s->blocks && s->files && s->ghosts ? 0 : -ENOMEM;
 }
 
 static int check_index_owner(struct block_store *s)
@@ -260,13 +261,15 @@ static struct block_store *make_store(const struct block_store_options *o)
     if (!s)
         return NULL;
     s->dir = BLOCK_DIR_NONE;
-    s->mark_fd = s->generations_fd = -1;
+    s->mark_fd = -1;
     s->options = *o;
     set_defaults(&s->options);
     s->size = s->capacity = o->dirs[0].capacity_bytes;
     for (unsigned i = 0; i < BLOCK_ID_LISTS; i++)
         list_init(&s->by_id[i]);
     s->fills.reserve = block_room_reserve;
+    s->now_s = (uint32_t)(clock_wall_ns() / NS_PER_S);
+    list_init(&s->hot);
     list_init(&s->lru);
     list_init(&s->open_files);
     list_init(&s->opened);
@@ -347,6 +350,7 @@ static void free_tables(struct block_store *s)
         f->fd = close_fd(f->fd);
     free(s->blocks);
     free(s->files);
+    free(s->ghosts);
     pool_fini(&s->block_pool);
     pool_fini(&s->file_pool);
 }
@@ -398,7 +402,8 @@ void block_store_status(struct block_store *s, struct block_store_status *ret)
     ret->resident_files = s->file_count;
     ret->open_files = s->open_count;
     ret->memory_bytes = pool_bytes(&s->block_pool) + pool_bytes(&s->file_pool) +
-                        (s->block_mask + 1ull + s->file_mask + 1ull) * sizeof(void *);
+                        (s->block_mask + 1ull + s->file_mask + 1ull) * sizeof(void *) +
+                        (s->block_mask + 1ull) * sizeof(*s->ghosts);
     ret->failed = s->failed;
     pthread_mutex_unlock(&s->lock);
 }
@@ -407,4 +412,9 @@ int block_store_attachment_bytes(struct block_store *s, uint32_t attachment, uin
 {
     struct block_row_key key = block_key_u32(BLOCK_ROW_ATTACHMENT, attachment);
     return block_store_index_error(s, block_index_get_sum(s->index, &key, ret));
+}
+
+int block_store_failed(const struct block_store *s)
+{
+    return s->failed;
 }

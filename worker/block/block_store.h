@@ -38,6 +38,7 @@
 
 struct block_store;
 struct block_fill;
+struct block_generations;
 struct block;
 
 struct block_key {
@@ -57,6 +58,14 @@ struct block_identity_options {
     enum block_kind kind;
 };
 
+/* The upper bits of a file id name its directory, so the ids of a worker's directories differ. Its first directory has the id 1. */
+#define BLOCK_DIRECTORY_SHIFT  48
+#define BLOCK_DIRECTORY_ID_MAX 65535u
+static inline uint64_t block_first_file_id(uint32_t directory_id)
+{
+    return (directory_id > 1 ? (directory_id - 1ull) << BLOCK_DIRECTORY_SHIFT : 0) + 1;
+}
+
 /* Make path (an existing, empty directory) a store's directory. BLOCKING.
  * Errors: -CV_ALREADY_FORMATTED; -ENOTEMPTY; -EOPNOTSUPP the file system cannot punch holes. */
 int block_store_format(const char *path, const struct block_identity_options *o);
@@ -69,15 +78,16 @@ struct block_store_options {
     struct {
         const char *path;
         uint64_t capacity_bytes; /* of data; leave the file system 5 % and the index 0.1 % more */
-    } dirs[1];                   /* several later; the index lies in the first */
+    } dirs[1];                   /* a worker has a store for each of its directories */
     uint32_t dir_count;          /* 1 */
     uint8_t cluster[16];
     uint64_t worker_id;
-    uint64_t memory_bytes;      /* for the state of what is used; 0: 64 MiB */
-    uint64_t index_cache_bytes; /* RocksDB's block cache; 0: 64 MiB */
-    uint32_t files_max;         /* descriptors kept open; 0: 32,768, within RLIMIT_NOFILE */
-    uint32_t segment_bytes;     /* 0: 1/128 of the capacity, within 1 and 64 MiB */
-    uint32_t calm_max;          /* calls of block_store_maintain() without a write before a block is sealed; 0: 30 */
+    struct block_generations *generations; /* borrowed; NULL: a table of its own */
+    uint64_t memory_bytes;                 /* for the state of what is used; 0: 64 MiB */
+    uint64_t index_cache_bytes;            /* RocksDB's block cache; 0: 64 MiB */
+    uint32_t files_max;                    /* descriptors kept open; 0: 32,768, within RLIMIT_NOFILE */
+    uint32_t segment_bytes;                /* 0: 1/128 of the capacity, within 1 and 64 MiB */
+    uint32_t calm_max; /* calls of block_store_maintain() without a write before a block is sealed; 0: 30 */
 };
 
 /* Open a formatted directory. Walks nothing, whatever the number of files; heals a damaged index (clean data is
@@ -129,6 +139,9 @@ struct block_store_status {
     int failed; /* 0, or why the directory accepts no new data */
 };
 void block_store_status(struct block_store *s, struct block_store_status *ret);
+
+/* status.failed, without a lock. */
+int block_store_failed(const struct block_store *s);
 
 /* Stands for the boot of this host and the mount of its disk, not 0: what is written and not synced is lost with it. */
 uint64_t block_store_boot(const struct block_store *s);
@@ -183,8 +196,34 @@ int block_store_forget(struct block_store *s, const struct block_key *key, uint6
  * at once. BLOCKING. Errors: as block_store_forget(). */
 int block_store_give_up(struct block_store *s, const struct block_key *key, uint64_t epoch);
 
+/* Drop one block if it is clean and not pinned; a file whose descriptors are out goes as a whole. BLOCKING. Errors: -CV_BUSY. */
+int block_store_drop_clean(struct block_store *s, uint64_t inode, uint32_t index);
+
 /* Pin or unpin what is cached of an inode now (later fills: flag BLOCK_FILL_PINNED). BLOCKING. */
 int block_store_pin(struct block_store *s, uint64_t inode, bool pinned);
+
+/* ---- how blocks are used ---- */
+
+/* A client of this host has got the block's descriptor: that counts as one read of it. */
+void block_store_opened(struct block_store *s, uint64_t inode, uint32_t index);
+
+/* Clean blocks of which a quarter was read again twice since the last call. One whose file is exported comes when that has ended.
+ * Returns their number. */
+int block_store_take_hot(struct block_store *s, struct block_key *out, int max);
+
+enum block_heat_change { BLOCK_HEAT_COOLER, BLOCK_HEAT_HOT };
+void block_store_set_heat(struct block_store *s, uint64_t inode, uint32_t index, enum block_heat_change how);
+
+struct block_usage {
+    uint64_t bytes; /* charged for it */
+    uint32_t
+        used_s; /* wall clock of its last read or fetch. If the store does not remember it: the last change of its file */
+    bool warm;     /* eviction would spare some of it */
+    bool exported; /* it has a file of its own, whose descriptors are out */
+    bool writing;  /* not sealed since the last write */
+};
+int block_store_usage(struct block_store *s, uint64_t inode, uint32_t index,
+                      struct block_usage *ret); /* BLOCKING. Errors: -ENODATA. */
 
 /* ---- presence ---- */
 
@@ -273,7 +312,13 @@ int block_discard(struct block_store *s, const struct block_key *key, uint64_t c
 
 /* ---- descriptors for local clients ---- */
 
-/* A descriptor of the table of generations (block_presence), which clients map. It is the store's. */
+/* The table of generations (block_presence). Clients map one for each worker, so its stores share it. */
+int block_generations_new(struct block_generations **ret);
+struct block_generations *block_generations_free(struct block_generations *g);
+DEFINE_CLEANUP(struct block_generations *, block_generations_free)
+void block_generations_change_all(struct block_generations *g); /* clients ask about every block again */
+
+/* A descriptor of the table. It is the store's. */
 int block_store_generations(const struct block_store *s);
 
 struct block_export {

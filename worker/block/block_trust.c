@@ -41,34 +41,76 @@ static bool sees_page_cache(const struct block_store *s)
     return false;
 }
 
-int block_trust_init(struct block_store *s)
+struct block_generations {
+    _Atomic uint32_t *words;
+    int fd;
+};
+
+int block_generations_new(struct block_generations **ret)
 {
-    s->generations_fd = memfd_create("cv-worker-generations", MFD_CLOEXEC | MFD_ALLOW_SEALING);
-    if (s->generations_fd < 0 || ftruncate(s->generations_fd, BLOCK_GENERATIONS_BYTES) < 0)
+    struct block_generations *g cleanup(block_generations_free_p) = calloc(1, sizeof(*g));
+    if (!g)
+        return -ENOMEM;
+    g->fd = memfd_create("cv-worker-generations", MFD_CLOEXEC | MFD_ALLOW_SEALING);
+    if (g->fd < 0 || ftruncate(g->fd, BLOCK_GENERATIONS_BYTES) < 0)
         return -errno;
-    void *p = mmap(NULL, BLOCK_GENERATIONS_BYTES, PROT_READ | PROT_WRITE, MAP_SHARED, s->generations_fd, 0);
+    void *p = mmap(NULL, BLOCK_GENERATIONS_BYTES, PROT_READ | PROT_WRITE, MAP_SHARED, g->fd, 0);
     if (p == MAP_FAILED)
         return -errno;
-    s->generations = p;
-    if (fcntl(s->generations_fd, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_FUTURE_WRITE | F_SEAL_SEAL) < 0)
+    g->words = p;
+    if (fcntl(g->fd, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_FUTURE_WRITE | F_SEAL_SEAL) < 0)
         return -errno;
     uint32_t first = (uint32_t)random_u64() | 1; /* never 0, and not what an earlier process had */
     for (uint32_t i = 0; i < BLOCK_GENERATIONS; i++)
-        s->generations[i] = first;
-    s->sees_page_cache = sees_page_cache(s);
+        g->words[i] = first;
+    *ret = take(g);
     return 0;
+}
+
+struct block_generations *block_generations_free(struct block_generations *g)
+{
+    if (!g)
+        return NULL;
+    if (g->words)
+        munmap((void *)g->words, BLOCK_GENERATIONS_BYTES);
+    close_fd(g->fd);
+    free(g);
+    return NULL;
+}
+
+void block_generations_change_all(struct block_generations *g)
+{
+    for (uint32_t i = 0; i < BLOCK_GENERATIONS; i++)
+        g->words[i] += 2;
+}
+
+int block_trust_init(struct block_store *s)
+{
+    int r = s->options.generations ? 0 : block_generations_new(&s->own_generations);
+    s->generations = s->options.generations ?: s->own_generations;
+    s->sees_page_cache = r == 0 && sees_page_cache(s);
+    return r;
 }
 
 void block_trust_fini(struct block_store *s)
 {
-    if (s->generations)
-        munmap((void *)s->generations, BLOCK_GENERATIONS_BYTES);
-    close_fd(s->generations_fd);
+    block_generations_free(s->own_generations);
 }
 
 int block_store_generations(const struct block_store *s)
 {
-    return s->generations_fd;
+    return s->generations->fd;
+}
+
+void block_store_set_verify(struct block_store *s, enum block_verify verify)
+{
+    if (atomic_exchange(&s->verify, verify) != verify)
+        block_generations_change_all(s->generations);
+}
+
+uint32_t block_trust_generation(const struct block_store *s, const struct block *b)
+{
+    return s->generations->words[block_trust_slot(b)];
 }
 
 uint32_t block_trust_slot(const struct block *b)
@@ -78,14 +120,7 @@ uint32_t block_trust_slot(const struct block *b)
 
 void block_trust_announce(struct block_store *s, const struct block *b)
 {
-    s->generations[block_trust_slot(b)] += 2;
-}
-
-void block_store_set_verify(struct block_store *s, enum block_verify verify)
-{
-    if (atomic_exchange(&s->verify, verify) != verify)
-        for (uint32_t i = 0; i < BLOCK_GENERATIONS; i++)
-            s->generations[i] += 2;
+    s->generations->words[block_trust_slot(b)] += 2;
 }
 
 /* ---- withdrawing ---- */

@@ -8,6 +8,7 @@ int block_trust_init(struct block_store *s);
 void block_trust_fini(struct block_store *s);
 bool block_trust_watches(const struct block_store *s); /* does trust end when a page leaves the page cache? */
 uint32_t block_trust_slot(const struct block *b);
+uint32_t block_trust_generation(const struct block_store *s, const struct block *b);
 
 /* Lock held. announce: clients have to ask about b again. withdraw: these chunks are to be verified again. */
 void block_trust_announce(struct block_store *s, const struct block *b);

@@ -1,0 +1,199 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Hits of the store on a trace, beside S3-FIFO (Yang et al., SOSP 2023) and LRU with the same room. The traces have ten times more
+ * data than the cache. UNIT_VERBOSE=1 prints the counts.
+ */
+#include "tests/unit/block/fake_index.h"
+
+#include "tests/unit/block/block_test.h"
+
+#include "base/random.h"
+
+#define SLOTS    200 /* objects that the cache holds */
+#define OBJECTS  (10 * SLOTS)
+#define REQUESTS (6 * OBJECTS)
+#define BYTES    (4 * KIB)
+#define SEGMENT  (16 * KIB)
+
+/* ---- the two models ---- */
+
+struct queue {
+    uint32_t items[OBJECTS + 1], count; /* oldest first */
+};
+
+static bool queue_remove(struct queue *q, uint32_t object)
+{
+    for (uint32_t i = 0; i < q->count; i++)
+        if (q->items[i] == object) {
+            memmove(&q->items[i], &q->items[i + 1], (--q->count - i) * sizeof(object));
+            return true;
+        }
+    return false;
+}
+
+static uint32_t queue_pop(struct queue *q)
+{
+    uint32_t object = q->items[0];
+    queue_remove(q, object);
+    return object;
+}
+
+static void queue_push(struct queue *q, uint32_t object)
+{
+    q->items[q->count++] = object;
+}
+
+static bool lru_read(struct queue *q, uint32_t object)
+{
+    bool hit = queue_remove(q, object);
+    if (q->count == SLOTS)
+        queue_pop(q);
+    queue_push(q, object);
+    return hit;
+}
+
+struct s3fifo {
+    struct queue small, main, ghost;
+    uint8_t uses[OBJECTS];
+    bool cached[OBJECTS];
+};
+
+/* One step; it may only move an object. One more read takes it from the small queue to the main one. */
+static void s3fifo_evict(struct s3fifo *c)
+{
+    bool small = c->small.count >= SLOTS / 10 || !c->main.count;
+    uint32_t object = queue_pop(small ? &c->small : &c->main);
+    if (c->uses[object]) {
+        c->uses[object] = small ? 0 : c->uses[object] - 1;
+        return queue_push(&c->main, object);
+    }
+    c->cached[object] = false;
+    if (small)
+        queue_push(&c->ghost, object);
+    if (c->ghost.count > SLOTS - SLOTS / 10)
+        queue_pop(&c->ghost);
+}
+
+static bool s3fifo_read(struct s3fifo *c, uint32_t object)
+{
+    if (c->cached[object]) {
+        c->uses[object] += c->uses[object] < 3;
+        return true;
+    }
+    bool known = queue_remove(&c->ghost, object);
+    while (c->small.count + c->main.count >= SLOTS)
+        s3fifo_evict(c);
+    queue_push(known ? &c->main : &c->small, object);
+    c->cached[object] = true;
+    return false;
+}
+
+/* ---- the store ---- */
+
+static bool store_read(struct block_store *s, uint32_t object, bool packed)
+{
+    const struct block_key key = key_of(1 + object, 0, 1);
+    const uint32_t length = packed ? BYTES - sizeof(struct block_entry_head) : BYTES;
+    int r = check(s, key, 64);
+    if (r == -ENODATA) {
+        ck_ok(fill(s, key, place_of(length, packed ? length : MIB)));
+        ck_ok(check(s, key, 64));
+    }
+    (void)status_of(s); /* never above the capacity */
+    return r == 0;
+}
+
+/* Every other request goes to the hot set, the rest scan all other objects over and over. */
+struct trace {
+    const char *name;
+    uint32_t hot; /* objects */
+    bool moves;   /* half way, other objects become hot */
+    bool skewed;  /* some of the hot ones are much hotter */
+    bool packed;
+};
+
+static uint32_t next_object(const struct trace *t, struct prng *random, uint32_t request)
+{
+    uint32_t first = t->moves && request >= REQUESTS / 2 ? OBJECTS / 2 : 0;
+    if (request % 2)
+        return (first + t->hot + request / 2 % (OBJECTS - t->hot)) % OBJECTS;
+    uint64_t among = t->skewed ? 1 + prng_below(random, 1 + prng_below(random, t->hot)) : t->hot;
+    return first + (uint32_t)prng_below(random, among);
+}
+
+static void compare(const struct trace *t)
+{
+    static struct s3fifo s3fifo;
+    static struct queue lru;
+    const uint64_t seed = getenv("SEED") ? strtoull(getenv("SEED"), NULL, 0) : 1;
+    struct prng random = {seed};
+    struct block_store_options o = test_options(SLOTS * BYTES + SEGMENT);
+    struct block_store *s;
+    unsigned ours = 0, theirs = 0, lru_hits = 0;
+    o.segment_bytes = SEGMENT;
+    block_store_free(test_new(64 * MIB));
+    ck_ok(block_store_open(&o, &s));
+    for (uint32_t i = 0; i < REQUESTS; i++) {
+        uint32_t object = next_object(t, &random, i);
+        ours += store_read(s, object, t->packed);
+        theirs += s3fifo_read(&s3fifo, object);
+        lru_hits += lru_read(&lru, object);
+    }
+    block_store_free(s);
+    if (getenv("UNIT_VERBOSE"))
+        fprintf(stderr, "%s: hits of %u: store %u, S3-FIFO %u, LRU %u\n", t->name, REQUESTS, ours, theirs, lru_hits);
+    ck_assert_msg(ours + REQUESTS / 50 >= theirs && ours > lru_hits,
+                  "%s, seed %llu: store %u, S3-FIFO %u, LRU %u of %u", t->name, (unsigned long long)seed, ours, theirs,
+                  lru_hits, REQUESTS);
+}
+
+TEST_TIMEOUT(a_scan_beside_a_hot_set_hits_within_two_points_of_s3_fifo, 120)
+{
+    compare(&(struct trace){"hot set of 70 %", SLOTS * 7 / 10});
+}
+
+TEST_TIMEOUT(so_does_a_hot_set_that_moves, 120)
+{
+    compare(&(struct trace){"hot set that moves", SLOTS * 7 / 10, .moves = true});
+}
+
+TEST_TIMEOUT(so_does_a_skewed_hot_set_of_twice_the_cache, 120)
+{
+    compare(&(struct trace){"skewed, twice the cache", 2 * SLOTS, .skewed = true});
+}
+
+TEST_TIMEOUT(so_do_small_files_in_segments, 120)
+{
+    compare(&(struct trace){"small files", SLOTS * 7 / 10, .packed = true});
+}
+
+static uint64_t warm_chunks(struct block_store *s, uint64_t inode)
+{
+    return block_find(s, inode, 0)->heat.high;
+}
+
+TEST(pieces_of_one_pass_that_come_out_of_order_count_once)
+{
+    struct block_store *s = test_new(64 * MIB);
+    const struct block_key key = key_of(1, 0, 1);
+    static const uint32_t order[] = {1, 0, 2, 4, 3, 6, 5, 7};
+    ck_ok(fill(s, key, place_of(2 * MIB, 2 * MIB)));
+    for (int pass = 0; pass < 2; pass++) {
+        for (size_t i = 0; i < array_size(order); i++)
+            ck_ok(check_as(s, key, key, order[i] * 256 * KIB, 256 * KIB));
+        ck_assert_uint_eq(warm_chunks(s, 1), pass ? 3 : 0);
+    }
+    block_store_free(s);
+}
+
+TEST(a_scan_of_any_length_leaves_what_was_read_twice)
+{
+    struct block_store *s = test_new(4 * MIB);
+    for (uint32_t i = 0; i < 2 * 100; i++)
+        store_read(s, i % 100, false);
+    for (uint32_t i = 0; i < 5000; i++) /* lower inodes come later, so the hand goes round and round */
+        store_read(s, 10000 - i, false);
+    for (uint32_t i = 0; i < 100; i++)
+        ck_assert(store_read(s, i, false));
+    block_store_free(s);
+}

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What a store knows when a block moves between it and another volume (worker/volume/volume_move.c has the steps). While two stores
+ * have a written block, a *role* in the index says which copy counts after a crash. Any thread; BLOCKING unless it says otherwise.
+ */
+#pragma once
+
+#include "worker/block/block_store.h"
+
+enum block_role {
+    BLOCK_HOME = 0,     /* no row */
+    BLOCK_ARRIVING = 1, /* counts only if the source has left */
+    BLOCK_LEFT = 2,     /* never counts; it stays while clients may still read it by descriptor */
+};
+
+struct block_found {
+    uint64_t version, epoch;
+    uint32_t chunks; /* how many it has */
+    enum block_role role;
+    bool known;   /* the store has a row of it, fills it, or has lost it */
+    bool written; /* dirty, or lost */
+};
+int block_move_find(struct block_store *s, uint64_t inode, uint32_t index, struct block_found *ret);
+
+/* Not synced. With BLOCK_LEFT clients ask about the block again. */
+int block_move_set_role(struct block_store *s, uint64_t inode, uint32_t index, enum block_role role);
+
+/* Blocks with a role, as block_store_list() pages. */
+struct block_moving {
+    uint64_t inode;
+    uint32_t index, since_s;
+    enum block_role role;
+};
+int block_move_list(struct block_store *s, struct block_cursor *cursor, struct block_moving *out, int max);
+
+/* Drop the copy, written or pinned too, and its role. Errors: -CV_BUSY it is in use, or its file is exported and not even_exported. */
+int block_move_drop(struct block_store *s, uint64_t inode, uint32_t index, bool even_exported);
+
+/* Visit the written blocks that are in memory, which include all that are not synced. Fast; visit runs under the store's lock. */
+void block_move_each_written(struct block_store *s,
+                             void (*visit)(void *arg, uint64_t inode, uint32_t index, uint64_t epoch), void *arg);
