@@ -43,6 +43,18 @@ static void reload(void *arg, const struct config *config)
     worker_reload(arg);
 }
 
+static int take_dirs(void *arg, const struct option_list *dirs, const char *origin)
+{
+    return worker_volumes_set_dirs(worker_core_of(arg)->volumes, dirs, origin);
+}
+
+static void home_of(void *arg, char *out, size_t size)
+{
+    char home[WORKER_PATH_MAX];
+    worker_volumes_home(worker_core_of(arg)->volumes, home);
+    snprintf(out, size, "%s", home);
+}
+
 static int fits(void *arg, const struct config *config, char *why, size_t why_size)
 {
     return worker_options_fit(arg, config_options(config, worker), why, why_size);
@@ -60,6 +72,8 @@ static const struct daemon_program program = {
     .ready = is_ready,
     .status = status_page,
     .reload = reload,
+    .live_list = "worker.dirs",
+    .take_list = take_dirs,
 };
 
 static int usage(void)
@@ -120,7 +134,7 @@ static int run(struct daemon *d, struct worker *w)
     const struct worker_options *o = core->options;
     struct settings settings cleanup(settings_fini);
     settings_init(&settings, d);
-    settings.dir = worker_volumes_home(core->volumes)->path;
+    settings.dir = home_of;
     settings.fits = fits;
     settings.arg = w;
     settings_load(&settings); /* before a cache that was enlarged evicts down to the size in the file */
@@ -150,16 +164,18 @@ int main(int argc, char **argv)
     if (arguments[0])
         return format(daemon_config(d), (int)(argv + argc - arguments), arguments);
 
+    const struct option_ref dirs = {&worker_section, option_find(&worker_section, TEXT("dirs"))};
     struct worker_config config = {
         .options = o,
         .cluster = config_options(daemon_config(d), cluster),
         .metrics = daemon_metrics(d),
+        .dirs_origin = config_origin(daemon_config(d), dirs),
     };
-    rocks_abort_explain("the index of blocks", "the directory of worker.dirs", "start again after the repair");
+    rocks_abort_explain("the index of blocks", "a directory of worker.dirs", "start again after the repair");
     struct worker *w cleanup(worker_free_p) = NULL;
     int r = worker_new(&config, &w);
     if (r < 0)
-        return daemon_status_of(r);
+        return r == -CV_CONFIG_BAD || r == -CV_WRONG_CLUSTER ? DAEMON_USAGE : daemon_status_of(r);
     daemon_set_arg(d, w);
     status = run(d, w);
     worker_stop(w);

@@ -7,6 +7,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
+#include <sys/un.h>
 
 #include "base/error.h"
 #include "cli/process.h"
@@ -59,12 +61,27 @@ static bool is_program(pid_t pid, const char *program)
     return strcmp(name, program) == 0;
 }
 
+/* A worker whose first directory has left holds no lock there. */
+static pid_t listener_of(const char *dir, const struct local_daemon *d)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    struct ucred who = {0};
+    socklen_t size = sizeof(who);
+    int fd cleanup(closep) = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    int n = snprintf(address.sun_path, sizeof(address.sun_path), "%s/run/%s.sock", dir, d->name);
+    if (fd >= 0 && n < (int)sizeof(address.sun_path) && connect(fd, (struct sockaddr *)&address, sizeof(address)) == 0)
+        (void)getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &who, &size);
+    return who.pid;
+}
+
 pid_t local_pid(const char *dir, const struct local_daemon *d)
 {
     char path[LOCAL_DIR_MAX + 32];
     pid_t holder = 0;
     snprintf(path, sizeof(path), "%s/%s", dir, d->name);
-    return dir_lock_holder(path, &holder) > 0 && is_program(holder, d->program) ? holder : 0;
+    if (dir_lock_holder(path, &holder) <= 0)
+        holder = strcmp(d->program, "cv-worker") == 0 ? listener_of(dir, d) : 0;
+    return holder && is_program(holder, d->program) ? holder : 0;
 }
 
 int local_start(struct cli *cli, const char *dir, const struct local_daemon *d, uint64_t deadline_ns, pid_t *ret)

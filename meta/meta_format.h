@@ -57,6 +57,8 @@
 #define META_LEVEL_RECORDS 4 /* the table record */
 #define META_LEVEL_POSIX   4 /* sessions that use locks, ACLs, immutable and append-only inodes, the trash */
 #define META_LEVEL_BUNDLES 5 /* workers may use block store format 2 */
+#define META_LEVEL_TIERS                                                                                               \
+    7 /* written data in further volumes; the parameters tier, cache_share and ttl; tiers of jobs */
 #define META_LEVEL_OWN     5 /* META_HAS_OWN of an inode row, version 2 of a slot row, the redo kind changes */
 #define META_LEVEL_MARKS   6 /* MARK_EMPTIED, _CHANGES, _FULL, _SPILLS and _FAILED; steps with WRITEBACK_MAY_MOVE */
 #define META_LEVEL_OBJECTS 6 /* parameters for markers, and for what is set on objects */

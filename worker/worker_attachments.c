@@ -38,6 +38,8 @@ struct worker_attachments {
     unsigned closing;
     void (*written_back)(void *arg, uint32_t attachment);
     void *writeback_arg;
+    void (*listed)(void *arg, const struct wire_list *attachments);
+    void *listed_arg;
     void (*stopped)(void *arg);
     void *stopped_arg;
 };
@@ -101,7 +103,7 @@ static struct worker_attachment *make(const struct rec_attachment *r)
     x->id = r->attachment;
     x->uri = copy(r->uri);
     rec_for_each (attachment_param, p, &r->params) {
-        if (x->param_count < PARAMS_MAX)
+        if (x->param_count < PARAMS_MAX && !attachment_is_cache_param(p.name))
             x->params[x->param_count++] = (struct ufs_param){copy(p.name), copy(p.value)};
     }
     return x;
@@ -184,6 +186,8 @@ static void tell_no_news(struct worker_attachments *m)
 
 static void install(struct worker_attachments *m, const struct msg_worker_attachments_answer *a)
 {
+    if (m->listed)
+        m->listed(m->listed_arg, &a->attachments);
     list_for_each (e, &m->attachments)
         list_entry(e, struct worker_attachment, link)->seen = false;
     rec_for_each (attachment, r, &a->attachments) {
@@ -250,6 +254,13 @@ void worker_attachments_on_writeback(struct worker_attachments *m, void (*seen)(
 {
     m->written_back = seen;
     m->writeback_arg = arg;
+}
+
+void worker_attachments_on_list(struct worker_attachments *m,
+                                void (*listed)(void *arg, const struct wire_list *attachments), void *arg)
+{
+    m->listed = listed;
+    m->listed_arg = arg;
 }
 
 void worker_attachments_get(struct worker_attachments *m, uint32_t attachment, struct attachment_wait *w)

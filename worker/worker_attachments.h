@@ -23,6 +23,10 @@ void worker_attachments_refresh(struct worker_attachments *m);
 void worker_attachments_on_writeback(struct worker_attachments *m, void (*seen)(void *arg, uint32_t attachment),
                                      void *arg);
 
+/* listed() gets all of them (REC attachment) whenever the master has listed them. */
+void worker_attachments_on_list(struct worker_attachments *m,
+                                void (*listed)(void *arg, const struct wire_list *attachments), void *arg);
+
 /* Somebody who wants an attachment's under file system. */
 struct attachment_wait {
     /* Once, perhaps from inside worker_attachments_get(). result 0: u is good until this returns and while operations run on it;

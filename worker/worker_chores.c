@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdatomic.h>
 
 #include "base/bytes.h"
 #include "base/clock.h"
@@ -10,7 +11,6 @@
 #include "base/log.h"
 #include "wire/data_flags.h"
 #include "worker/worker_exports.h"
-#include "worker/worker_maintenance.h"
 
 #define SESSIONS_EVERY 4   /* heartbeats */
 #define SWEEP_EVERY    200 /* heartbeats between the ends and beginnings of sweeps */
@@ -134,8 +134,7 @@ static void begin_sweep(struct worker_chores *c)
 {
     c->sweeping = true;
     c->unfinished = c->for_room = false;
-    c->hurries = c->core->drops_missed;
-    c->core->drops_missed = false;
+    c->hurries = atomic_exchange(&c->core->drops_missed, false);
     c->sweeping_in = c->core->incarnation;
     c->cursor = (struct block_cursor){0};
 }
@@ -143,8 +142,12 @@ static void begin_sweep(struct worker_chores *c)
 /* Only the worker that uploads a file hears at once that it is saved. */
 static bool is_short_of_room(const struct worker_chores *c)
 {
-    uint64_t little = max(worker_volumes_home(c->core->volumes)->capacity_bytes / SHORT_SHARE, (uint64_t)SHORT_BYTES);
-    return c->core->dirty_bytes && worker_maintenance_room(c->core) < little;
+    struct block_store_status status;
+    uint64_t dirty_bytes;
+    worker_volumes_status(c->core->volumes, &status);
+    (void)worker_volumes_dirty(c->core->volumes, &dirty_bytes);
+    uint64_t little = max(status.capacity_bytes / SHORT_SHARE, (uint64_t)SHORT_BYTES);
+    return dirty_bytes && worker_volumes_room(c->core->volumes) < little;
 }
 
 static void begin_sweep_for_room(struct worker_chores *c)

@@ -17,24 +17,22 @@ struct worker_core {
     uint64_t worker;
     uint64_t life; /* random: another one after each start */
     struct worker_jobs *jobs;
-    struct worker_volumes *volumes;      /* any thread */
-    struct worker_exports *exports;      /* any thread */
-    struct worker_history *history;      /* any thread */
-    struct worker_lost lost;             /* any thread */
-    struct worker_fill *fill;            /* worker_fill_want(): any thread */
-    _Atomic uint64_t served_bytes;       /* any thread */
-    _Atomic uint64_t written_bytes;      /* any thread */
-    _Atomic uint64_t filled_bytes;       /* any thread */
-    _Atomic uint64_t dirty_bytes;        /* written and nowhere else, by the last maintenance pass; any thread */
-    _Atomic uint64_t taken_bytes;        /* written or allocated since the start; any thread */
-    _Atomic uint64_t unevictable_offset; /* plus taken_bytes: about what cannot be evicted; any thread */
-    _Atomic bool unevictable_known;      /* the maintenance thread has set that; any thread */
-    _Atomic uint32_t works;              /* requests on file threads now; any thread */
-    _Atomic uint32_t registered;         /* 1: known to the master that leads; any thread */
-    _Atomic uint32_t incarnation;        /* of the master last registered with; 0: none yet; any thread */
-    _Atomic bool bundles;                /* the master allows them; any thread */
-    bool drops_missed;                   /* the master has forgotten some since the last sweep began; back loop */
-    uint32_t checked;                    /* incarnation in which all that is here was asked about; back loop */
+    struct worker_volumes *volumes; /* any thread */
+    struct worker_exports *exports; /* any thread */
+    struct worker_history *history; /* any thread */
+    struct worker_lost lost;        /* any thread */
+    struct worker_fill *fill;       /* worker_fill_want(): any thread */
+    _Atomic uint64_t served_bytes;  /* any thread */
+    _Atomic uint64_t written_bytes; /* any thread */
+    _Atomic uint64_t filled_bytes;  /* any thread */
+    _Atomic uint32_t works;         /* requests on file threads now; any thread */
+    _Atomic uint32_t registered;    /* 1: known to the master that leads; any thread */
+    _Atomic uint32_t incarnation;   /* of the master last registered with; 0: none yet; any thread */
+    _Atomic bool bundles;           /* the master allows them; any thread */
+    _Atomic bool expires;           /* this worker deletes expired files; any thread */
+    _Atomic bool
+        drops_missed; /* the master has forgotten some, or a volume has, since the last sweep began; any thread */
+    uint32_t checked; /* incarnation in which all that is here was asked about; back loop */
 };
 
 /* Count in a block of metrics that may be missing. */

@@ -2,8 +2,8 @@
 #include "worker/worker_daemon.h"
 
 #include <errno.h>
+#include <stdatomic.h>
 #include <stdio.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -13,13 +13,14 @@
 #include "io/loop.h"
 #include "rpc/rpc_buffer.h"
 #include "worker/writeback/worker_writeback.h"
+#include "wire/meta_flags.h"
+#include "worker/job/worker_expiry.h"
 #include "worker/job/worker_jobs.h"
 #include "worker/worker_chores.h"
 #include "worker/worker_core.h"
 #include "worker/worker_exports.h"
 #include "worker/fill/worker_fill.h"
 #include "worker/worker_history.h"
-#include "worker/worker_maintenance.h"
 #include "worker/worker_master.h"
 #include "worker/worker_server.h"
 
@@ -30,7 +31,9 @@ struct worker {
     struct worker_config config;
     struct worker_core core;
     struct worker_server *server;
-    struct worker_maintenance *maintenance;
+    struct worker_expiry *expiry;
+    struct loop_job refresh; /* of the attachments, for the volumes */
+    _Atomic bool refreshing;
     struct loop *back;
     struct worker_metrics *back_metrics;
     struct worker_master *master;
@@ -45,6 +48,47 @@ struct worker {
 
 /* ---- what there is to see --------------------------------------------------------------------------------------- */
 
+struct volume_gauges {
+    struct worker_gauges *all;
+    uint64_t capacity[TIERS], used[TIERS];
+};
+
+static void add_volume_gauges(void *arg, const struct rec_volume *v)
+{
+    struct volume_gauges *g = arg;
+    char label[sizeof(g->all->volume_failed.items->label)];
+    uint32_t skipped = v->path.n - min(v->path.n, (uint32_t)sizeof(label) - 1); /* paths differ at their ends */
+    snprintf(label, sizeof(label), "%.*s", (int)(v->path.n - skipped), v->path.p + skipped);
+    bool failed = text_equal(v->state, TEXT(VOLUME_STATE_FAILED));
+    gauge_family_add(&g->all->volume_failed, label, failed);
+    if (failed)
+        return;
+    gauge_family_add(&g->all->volume_capacity_bytes, label, (int64_t)v->capacity);
+    gauge_family_add(&g->all->volume_used_bytes, label, (int64_t)v->used);
+    g->capacity[v->tier] += v->capacity;
+    g->used[v->tier] += v->used;
+}
+
+static void fill_volume_gauges(struct worker *w, struct worker_gauges *g)
+{
+    struct volume_gauges sums = {g};
+    struct volume_totals totals = worker_volumes_totals(w->core.volumes);
+    uint64_t dirty_bytes;
+    worker_volumes_describe(w->core.volumes, add_volume_gauges, &sums);
+    for (enum tier t = TIER_MEM; t < TIERS; t++)
+        if (sums.capacity[t]) {
+            gauge_family_add(&g->tier_capacity_bytes, tier_name(t), (int64_t)sums.capacity[t]);
+            gauge_family_add(&g->tier_used_bytes, tier_name(t), (int64_t)sums.used[t]);
+        }
+    (void)worker_volumes_dirty(w->core.volumes, &dirty_bytes);
+    g->dirty_bytes = (int64_t)dirty_bytes;
+    g->promoted_bytes = (int64_t)totals.promoted;
+    g->demoted_bytes = (int64_t)totals.demoted;
+    g->trimmed_bytes = (int64_t)totals.trimmed;
+    g->expired_bytes = (int64_t)totals.expired;
+    g->expired_files = (int64_t)worker_expiry_files(w->expiry);
+}
+
 static void fill_gauges(void *arg, void *gauges)
 {
     struct worker *w = arg;
@@ -55,7 +99,7 @@ static void fill_gauges(void *arg, void *gauges)
     g->used_bytes = (int64_t)s.used_bytes;
     g->reserved_bytes = (int64_t)s.reserved_bytes;
     g->left_bytes = (int64_t)s.left_bytes;
-    g->dirty_bytes = (int64_t)w->core.dirty_bytes;
+    fill_volume_gauges(w, g);
     g->open_files = (int64_t)s.open_files;
     g->memory_state_bytes = (int64_t)s.memory_bytes;
     g->evicted_bytes = (int64_t)s.evicted_bytes;
@@ -80,7 +124,7 @@ int worker_ready(struct worker *w, char *why, size_t why_size)
 int worker_status_page(struct worker *w, struct buf *out)
 {
     struct block_store_status s;
-    char id[UUID_STRING];
+    char id[UUID_STRING], tiers[TIER_SET_TEXT];
     worker_volumes_status(w->core.volumes, &s);
     return buf_printf(out,
                       "{\"worker\":\"%016llx\",\"cluster\":\"%s\",\"address\":\"%s\",\"registered\":%s,\"kind\":\"%s\","
@@ -88,7 +132,7 @@ int worker_status_page(struct worker *w, struct buf *out)
                       "\"lost_blocks\":%llu,\"failed\":%d,\"exports\":%u}",
                       (unsigned long long)w->core.worker, uuid_format(w->core.cluster, id), w->advertise,
                       w->core.registered ? "true" : "false",
-                      worker_kind_name(worker_volumes_home(w->core.volumes)->kind),
+                      tier_set_format(worker_volumes_tiers(w->core.volumes), tiers),
                       (unsigned long long)s.capacity_bytes, (unsigned long long)s.used_bytes,
                       (unsigned long long)s.left_bytes, (unsigned long long)s.damaged_chunks,
                       (unsigned long long)s.lost_blocks, s.failed, worker_exports_count(w->core.exports));
@@ -96,16 +140,63 @@ int worker_status_page(struct worker *w, struct buf *out)
 
 /* ---- opening ---------------------------------------------------------------------------------------------------- */
 
+/* A volume that returns has missed removals. */
+static void volumes_changed(void *arg)
+{
+    struct worker *w = arg;
+    char home[WORKER_PATH_MAX];
+    worker_volumes_home(w->core.volumes, home);
+    int r = worker_exports_review(w->core.exports, home);
+    if (r < 0)
+        log_warn(r, "keep the list of exported files in '%s'", home);
+    w->core.drops_missed = true;
+}
+
+static void refresh_run(struct loop_job *job)
+{
+    struct worker *w = container_of(job, struct worker, refresh);
+    w->refreshing = false;
+    worker_attachments_refresh(w->attachments);
+}
+
+static void attachment_unknown(void *arg)
+{
+    struct worker *w = arg;
+    if (atomic_exchange(&w->refreshing, true))
+        return;
+    w->refresh = (struct loop_job){.run = refresh_run};
+    loop_post(w->back, &w->refresh);
+}
+
+static void attachments_listed(void *arg, const struct wire_list *attachments)
+{
+    struct worker *w = arg;
+    struct volume_policy *policies cleanup(freep) = calloc(attachments->count + 1, sizeof(*policies));
+    uint32_t n = 0;
+    rec_for_each (attachment, a, attachments)
+        if (policies && n < attachments->count)
+            policies[n++] =
+                (struct volume_policy){a.attachment, a.mode == ATTACHMENT_SCRATCH, attachment_cache_of(&a.params)};
+    int r = policies ? worker_volumes_set_policies(w->core.volumes, policies, n) : -ENOMEM;
+    if (r < 0)
+        log_warn(r, "take over the tiers, shares and TTLs of the attachments");
+    worker_expiry_set(w->expiry, attachments);
+}
+
 static int open_volumes(struct worker *w)
 {
     struct worker_core *c = &w->core;
-    int r = worker_volumes_open(w->config.options, &c->volumes);
+    const struct worker_volumes_options o = {w->config.options, w->config.dirs_origin, volumes_changed,
+                                             attachment_unknown, w};
+    char home[WORKER_PATH_MAX];
+    int r = worker_volumes_open(&o, &c->volumes);
     if (r < 0)
         return r;
     c->cluster = worker_volumes_cluster(c->volumes);
     c->worker = worker_volumes_worker(c->volumes);
-    r = worker_history_new(&c->history);
-    return r < 0 ? r : worker_exports_open(worker_volumes_home(c->volumes)->path, c->volumes, &c->exports);
+    worker_volumes_home(c->volumes, home);
+    r = worker_history_new(&c->history) ?: worker_expiry_new(c, w->config.cluster, &w->expiry);
+    return r < 0 ? r : worker_exports_open(home, c->volumes, &c->exports);
 }
 
 static void attachments_changed(void *arg, uint64_t attachments_version)
@@ -159,6 +250,7 @@ static int make_back(struct worker *w)
         r = worker_writeback_new(&so, &w->writeback);
     if (r < 0)
         return r;
+    worker_attachments_on_list(w->attachments, attachments_listed, w);
     struct worker_fill_options fo = {
         .core = &w->core, .master = w->master, .attachments = w->attachments, .metrics = w->back_metrics};
     return worker_fill_new(w->back, &fo, &w->core.fill);
@@ -226,9 +318,9 @@ int worker_start(struct worker *w)
     if (r < 0)
         return log_error(r, "start the back loop");
     w->back_running = true;
-    r = worker_maintenance_start(&w->core, &w->maintenance);
+    r = worker_volumes_start(w->core.volumes);
     if (r < 0)
-        return log_error(r, "start the maintenance thread");
+        return log_error(r, "start the threads of the volumes");
     r = worker_server_start(w->server, w->socket);
     if (r < 0)
         return r;
@@ -271,6 +363,8 @@ static int stop_back(void *arg)
 
 void worker_stop(struct worker *w)
 {
+    if (w->expiry)
+        worker_expiry_stop(w->expiry);
     if (w->back_running)
         worker_writeback_stop(w->writeback);
     if (w->running)
@@ -288,7 +382,8 @@ void worker_stop(struct worker *w)
     if (w->running)
         worker_server_end(w->server);
     w->running = false;
-    w->maintenance = worker_maintenance_stop(w->maintenance);
+    if (w->core.volumes)
+        worker_volumes_stop(w->core.volumes);
     if (w->back_running) {
         loop_stop(w->back);
         loop_join(w->back);
@@ -318,6 +413,7 @@ struct worker *worker_free(struct worker *w)
     if (w->back_metrics)
         metrics_block_free(w->config.metrics, &worker_metric_set, w->back_metrics);
     loop_free(w->back);
+    worker_expiry_free(w->expiry);
     worker_history_free(w->core.history);
     worker_lost_fini(&w->core.lost);
     worker_exports_free(w->core.exports);
@@ -361,17 +457,5 @@ void worker_reload(struct worker *w)
 
 int worker_options_fit(const struct worker *w, const struct worker_options *o, char *why, size_t why_size)
 {
-    uint64_t wanted = o->cache_bytes, least = block_store_size_min(worker_volumes_only(w->core.volumes));
-    struct statvfs fs;
-    char size[16];
-    if (wanted && wanted < least)
-        snprintf(why, why_size, "this cache needs %s or more; for less, change worker.dirs and restart",
-                 format_size(least, size, sizeof(size)));
-    else if (wanted && statvfs(worker_volumes_home(w->core.volumes)->path, &fs) == 0 &&
-             wanted > (uint64_t)fs.f_blocks * fs.f_frsize)
-        snprintf(why, why_size, "its file system has only %s",
-                 format_size((uint64_t)fs.f_blocks * fs.f_frsize, size, sizeof(size)));
-    else
-        return 0;
-    return -CV_CONFIG_BAD;
+    return worker_volumes_fit(w->core.volumes, o->cache_bytes, why, why_size);
 }

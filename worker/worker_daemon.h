@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A whole worker: opens its store, serves, keeps in touch with the master. Programs and tests start and stop it. */
+/* A whole worker: opens its volumes, serves, keeps in touch with the master. Programs and tests start and stop it. */
 #pragma once
 
 #include <stdint.h>
@@ -15,6 +15,7 @@ struct worker_config {
     const struct worker_options *options; /* borrowed, like all below */
     const struct cluster_options *cluster;
     struct metrics *metrics; /* may be NULL */
+    const char *dirs_origin; /* file and line of worker.dirs; may be NULL */
 };
 
 /* Open everything; logs what is wrong. Free with worker_free(). */

@@ -9,11 +9,11 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/random.h"
+#include "conf/data_dirs.h"
 
 int worker_dir_choose(const struct worker_options *o, const char *override, struct worker_dir *ret)
 {
-    /* The check in worker_options.c refuses more than one directory. */
-    const char *text = override ? override : o->dirs.items[0];
+    const char *text = override ?: data_dir_first(&o->dirs);
     int r = worker_dir_parse(text, ret);
     return r < 0 ? log_error(r, "directory '%s' (" WORKER_DIR_FORM ")", text) : 0;
 }
@@ -40,25 +40,7 @@ static uint64_t default_capacity(const char *path, uint64_t reserve)
     return total > reserve + WORKER_CAPACITY_MIN ? total - reserve : max(total / 2, WORKER_CAPACITY_MIN);
 }
 
-int worker_dir_open(struct worker_dir *d, const struct worker_options *o, struct block_identity_options *ret_identity,
-                    struct block_store **ret)
+uint64_t worker_dir_capacity(const struct worker_dir *d, const struct worker_options *o)
 {
-    int r = block_store_identity(d->path, ret_identity);
-    if (r == -CV_NOT_FORMATTED)
-        return log_error(r, "data directory '%s' (cv cluster init formats it, or cv-worker format)", d->path);
-    if (r < 0)
-        return log_error(r, "data directory '%s'", d->path);
-    if (!d->capacity_bytes)
-        d->capacity_bytes = default_capacity(d->path, o->reserve_bytes);
-    d->kind = ret_identity->kind;
-    struct block_store_options so = {
-        .dir_count = 1,
-        .worker_id = ret_identity->worker_id,
-        .index_cache_bytes = o->index_cache_bytes,
-    };
-    so.dirs[0].path = d->path;
-    so.dirs[0].capacity_bytes = d->capacity_bytes;
-    memcpy(so.cluster, ret_identity->cluster, sizeof(so.cluster));
-    r = block_store_open(&so, ret);
-    return r < 0 ? log_error(r, "block store in '%s'", d->path) : 0;
+    return d->capacity_bytes ?: default_capacity(d->path, o->reserve_bytes);
 }

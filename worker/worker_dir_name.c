@@ -3,26 +3,16 @@
  * Parses how the configuration writes a data directory. Apart from worker_dir.c, since checking a configuration needs
  * no store.
  */
+#include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "worker/worker_dir.h"
 
-static const char *const kind_names[] = {[BLOCK_MEM] = "MEM", [BLOCK_SSD] = "SSD", [BLOCK_HDD] = "HDD"};
-
 const char *worker_kind_name(enum block_kind kind)
 {
-    return kind_names[kind];
-}
-
-static bool parse_kind(const char *text, enum block_kind *ret)
-{
-    for (size_t i = 0; i < array_size(kind_names); i++)
-        if (strcmp(text, kind_names[i]) == 0) {
-            *ret = (enum block_kind)i;
-            return true;
-        }
-    return false;
+    return tier_name((enum tier)kind);
 }
 
 int worker_dir_parse(const char *text, struct worker_dir *ret)
@@ -39,7 +29,13 @@ int worker_dir_parse(const char *text, struct worker_dir *ret)
         char *size = strchr(inside, ':');
         if (size)
             *size++ = 0;
-        if (inside[0] && !parse_kind(inside, &d.kind)) {
+        enum tier tier;
+        d.kind_given = tier_parse(text_of(inside), &tier) == 0;
+        if (d.kind_given) {
+            d.kind = (enum block_kind)tier;
+        } else if (inside[0]) {
+            if (isalpha((unsigned char)inside[0]))
+                return -ENODEV;
             if (size)
                 return -EINVAL;
             size = inside;
@@ -54,4 +50,33 @@ int worker_dir_parse(const char *text, struct worker_dir *ret)
         return -ENAMETOOLONG;
     *ret = d;
     return 0;
+}
+
+/* Names of a path, one after the other. */
+static struct text next_name(const char **path)
+{
+    struct text name;
+    do {
+        name.p = *path + strspn(*path, "/");
+        name.n = (uint32_t)strcspn(name.p, "/");
+        *path = name.p + name.n;
+    } while (text_equal(name, TEXT(".")));
+    return name;
+}
+
+static bool texts_overlap(const char *a, const char *b)
+{
+    if ((a[0] == '/') != (b[0] == '/'))
+        return false;
+    for (;;) {
+        struct text x = next_name(&a), y = next_name(&b);
+        if (!x.n || !y.n || !text_equal(x, y))
+            return !x.n || !y.n;
+    }
+}
+
+bool worker_dirs_overlap(const char *a, const char *b)
+{
+    char *real_a cleanup(freep) = realpath(a, NULL), *real_b cleanup(freep) = realpath(b, NULL);
+    return texts_overlap(real_a ?: a, real_b ?: b) || texts_overlap(a, b);
 }

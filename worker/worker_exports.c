@@ -431,6 +431,36 @@ int worker_exports_session_ended(struct worker_exports *x, uint64_t session)
     return r < 0 ? r : last;
 }
 
+/* The old file may be on a disk that has failed. */
+static int move_file(struct worker_exports *x, const char *dir)
+{
+    int other cleanup(closep) = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (other < 0)
+        return -errno;
+    const int old = x->dir_fd;
+    x->dir_fd = other;
+    int r = write_new(x);
+    other = r < 0 ? other : old;
+    x->dir_fd = r < 0 ? old : x->dir_fd;
+    return r;
+}
+
+int worker_exports_review(struct worker_exports *x, const char *dir)
+{
+    uint64_t ids[BATCH], after = 0;
+    int n = 0;
+    pthread_mutex_lock(&x->lock);
+    int r = move_file(x, dir);
+    pthread_mutex_unlock(&x->lock);
+    while (r == 0 && (n = worker_volumes_export_left(x->volumes, after, ids, BATCH)) > 0) {
+        after = ids[n - 1];
+        pthread_mutex_lock(&x->lock);
+        r = free_files(x, ids, (uint32_t)n);
+        pthread_mutex_unlock(&x->lock);
+    }
+    return r < 0 ? r : n;
+}
+
 uint32_t worker_exports_sessions(struct worker_exports *x, uint64_t after, uint64_t *out, uint32_t max)
 {
     uint32_t n = 0;

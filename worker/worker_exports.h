@@ -23,6 +23,9 @@ struct worker_exports;
 int worker_exports_open(const char *dir, struct worker_volumes *volumes, struct worker_exports **ret);
 struct worker_exports *worker_exports_free(struct worker_exports *x);
 
+/* Volumes have come or gone: keep the list in dir from now on, and release what was closed while its volume was away. BLOCKING. */
+int worker_exports_review(struct worker_exports *x, const char *dir);
+
 /* The order of a message that says none. */
 uint64_t worker_exports_number(struct worker_exports *x);
 

@@ -27,8 +27,9 @@ static int space_work(struct worker_request *q)
 
 static void space_changed(struct worker_request *q, int r)
 {
-    struct msg_block_space_answer a = {.boot = worker_volumes_boot(q->net->core->volumes, q->block.inode)};
-    q->net->core->taken_bytes += r == 0 && q->flags != BLOCK_PUNCH ? q->length : 0;
+    struct msg_block_space_answer a = {0};
+    if (r == 0)
+        a.boot = worker_route_wrote(q->route, q->flags == BLOCK_PUNCH ? 0 : q->length);
     worker_request_end(q, r, msg_block_space_answer_desc(), &a);
 }
 

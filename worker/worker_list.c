@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The requests presence, block_list, free and unpin: what is cached of inodes, and dropping it. On file threads. */
+/* The requests presence, block_list, free, unpin and volume_list: what is cached, and dropping it. On file threads. */
 #include <errno.h>
 
 #include "base/bytes.h"
@@ -21,7 +21,7 @@ static uint64_t bytes_of(uint64_t chunks, uint32_t length)
 
 /* The next block of the inode at or after the cursor, and its state. Returns 1, 0 at the end, or an error. */
 static int next_block(struct worker_volumes *v, uint64_t inode, struct block_cursor *cursor, struct block_info *info,
-                      struct block_presence *p)
+                      struct block_presence *p, enum tier *ret_tier)
 {
     struct worker_route *route cleanup(worker_route_release_p) = NULL;
     int r = worker_volumes_list(v, cursor, info, 1);
@@ -31,6 +31,7 @@ static int next_block(struct worker_volumes *v, uint64_t inode, struct block_cur
     if (r < 0)
         return r;
     struct block_store *s = worker_route_store(route);
+    *ret_tier = worker_route_tier(route);
     while ((r = block_presence(s, inode, info->index, p)) == -CV_NOT_PREPARED &&
            (r = block_prepare(s, inode, info->index)) == 0)
         ;
@@ -53,9 +54,10 @@ static int presence_of(struct worker_volumes *v, uint64_t inode, struct rec_pres
     struct block_cursor cursor = {.inode = inode};
     struct block_info info;
     struct block_presence p;
+    enum tier tier;
     int r;
     *ret = (struct rec_presence){.inode = inode};
-    while ((r = next_block(v, inode, &cursor, &info, &p)) == 1) {
+    while ((r = next_block(v, inode, &cursor, &info, &p, &tier)) == 1) {
         uint64_t bytes = bytes_of(p.sealed | p.open, p.length);
         ret->cached_bytes += bytes;
         ret->dirty_bytes += info.dirty ? bytes : 0;
@@ -99,14 +101,16 @@ static int list_work(struct worker_request *q)
     struct buf list = {0};
     struct block_info info;
     struct block_presence p;
+    enum tier tier;
     uint32_t n = 0;
     int r = msg_block_list_decode(q->rpc->body, q->rpc->header.body_len, &m);
     struct block_cursor cursor = {.inode = m.inode, .index = m.first};
-    while (r == 0 && n < PAGE_MAX && (r = next_block(q->net->core->volumes, m.inode, &cursor, &info, &p)) == 1) {
+    while (r == 0 && n < PAGE_MAX && (r = next_block(q->net->core->volumes, m.inode, &cursor, &info, &p, &tier)) == 1) {
         struct rec_block_state one = {
             .index = info.index,
             .version = info.version,
             .epoch = info.epoch,
+            .tiers = (uint8_t)(1u << tier),
             .length = p.length,
             .readable = p.readable,
             .cached_bytes = bytes_of(p.sealed | p.open, p.length),
@@ -189,4 +193,31 @@ static int free_work(struct worker_request *q)
 void worker_free_begin(struct worker_request *q)
 {
     worker_request_work(q, free_work, worker_request_answer_out);
+}
+
+struct volume_list {
+    struct buf list;
+    uint32_t count;
+    int error;
+};
+
+static void add_volume(void *arg, const struct rec_volume *volume)
+{
+    struct volume_list *l = arg;
+    l->error = l->error ?: rec_volume_append(&l->list, volume);
+    l->count++;
+}
+
+void worker_volume_list_begin(struct worker_request *q)
+{
+    struct msg_volume_list m;
+    struct volume_list l = {0};
+    int r = msg_volume_list_decode(q->rpc->body, q->rpc->header.body_len, &m);
+    if (r == 0 && m.worker != q->net->core->worker)
+        r = -ESTALE;
+    if (r == 0)
+        worker_volumes_describe(q->net->core->volumes, add_volume, &l);
+    const struct msg_volume_list_answer a = {wire_list_of(&l.list, l.count)};
+    worker_request_end(q, r ?: l.error, msg_volume_list_answer_desc(), &a);
+    buf_fini(&l.list);
 }

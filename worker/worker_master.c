@@ -108,24 +108,39 @@ static void on_missed(const char *address, int error, const char *reason, void *
 static void on_heard(const struct rpc_heard *heard, void *user)
 {
     struct worker_master *m = user;
-    int r = rpc_heard_write(worker_volumes_home(m->o.core->volumes)->path, heard);
+    char home[WORKER_PATH_MAX];
+    worker_volumes_home(m->o.core->volumes, home);
+    int r = rpc_heard_write(home, heard);
     if (r < 0)
-        log_warn(r, "note in '%s' that the cluster continues as incarnation %u",
-                 worker_volumes_home(m->o.core->volumes)->path, heard->incarnation);
+        log_warn(r, "note in '%s' that the cluster continues as incarnation %u", home, heard->incarnation);
 }
 
-static struct rec_worker_dir describe_dir(struct worker_master *m, struct block_store_status *s)
+struct dir_list {
+    struct buf *texts;
+    uint32_t count;
+};
+
+/* A leaving volume has no room to offer. */
+static void add_dir(void *arg, const struct rec_volume *v)
 {
-    const struct worker_dir *d = worker_volumes_home(m->o.core->volumes);
-    worker_volumes_status(m->o.core->volumes, s);
-    return (struct rec_worker_dir){
-        .id = 1,
-        .kind = (uint8_t)d->kind,
-        .path = text_of(d->path),
-        .capacity = s->capacity_bytes,
-        .used = s->used_bytes,
-        .failed = text_of(s->failed ? cv_error_text(s->failed) : ""),
+    struct dir_list *l = arg;
+    const struct rec_worker_dir dir = {
+        .id = v->id,
+        .kind = v->tier,
+        .path = v->path,
+        .capacity = text_equal(v->state, TEXT(VOLUME_STATE_LEAVING)) ? v->used : v->capacity,
+        .used = v->used,
+        .failed = v->reason,
     };
+    l->count += rec_worker_dir_append(l->texts, &dir) == 0;
+}
+
+/* The list borrows from *texts, which is empty. */
+static struct wire_list describe_dirs(const struct worker_master *m, struct buf *texts)
+{
+    struct dir_list l = {texts};
+    worker_volumes_describe(m->o.core->volumes, add_dir, &l);
+    return wire_list_of(texts, l.count);
 }
 
 static void beat(struct worker_master *m);
@@ -184,6 +199,8 @@ static void on_registered(struct rpc_call *call, int result, const struct rpc_fr
     m->dropped = 0; /* its own numbers */
     m->lot++;
     m->o.core->bundles = a.bundles;
+    if (a.volumes)
+        worker_volumes_allow_all(m->o.core->volumes);
     m->o.core->registered = 1;
     m->o.core->incarnation = a.incarnation;
     WORKER_COUNT(m->o.metrics, registrations, 1);
@@ -200,8 +217,6 @@ static void seek(struct worker_master *m)
 {
     if (rpc_call_busy(&m->own) || !leader(m))
         return;
-    struct block_store_status s;
-    struct rec_worker_dir dir = describe_dir(m, &s);
     struct buf dirs = {0};
     struct msg_worker_register r = {
         .worker = m->o.core->worker,
@@ -212,11 +227,9 @@ static void seek(struct worker_master *m)
         .version = text_of(CV_VERSION),
         .started_ns = m->started_ns,
         .checked = m->o.core->checked,
-        .counted = m->o.core->unevictable_known,
+        .dirs = describe_dirs(m, &dirs),
     };
-    r.dirty_bytes = m->o.core->dirty_bytes; /* after the flag */
-    if (rec_worker_dir_append(&dirs, &dir) == 0)
-        r.dirs = wire_list_of(&dirs, 1);
+    r.counted = worker_volumes_dirty(m->o.core->volumes, &r.dirty_bytes);
     m->own.done = on_registered;
     rpc_client_call(leader(m), &m->own, MSG_worker_register, msg_worker_register_desc(), &r,
                     clock_ns() + REGISTER_MS * NS_PER_MS);
@@ -300,6 +313,9 @@ static void on_beat(struct rpc_call *call, int result, const struct rpc_frame *f
     }
     WORKER_COUNT(m->o.metrics, heartbeats, 1);
     m->o.core->bundles = a.bundles;
+    m->o.core->expires = a.expires;
+    if (a.volumes)
+        worker_volumes_allow_all(m->o.core->volumes);
     if (a.register_again) {
         m->state = SEEKING;
         seek(m);
@@ -307,7 +323,8 @@ static void on_beat(struct rpc_call *call, int result, const struct rpc_frame *f
     }
     see_attachments(m, a.attachments_version, false);
     take_drops(m, &a.drops);
-    m->o.core->drops_missed |= a.forgot;
+    if (a.forgot)
+        m->o.core->drops_missed = true;
     if (m->o.beaten)
         m->o.beaten(m->o.arg);
     loop_timer_start(m->loop, &m->timer, loop_now(m->loop) + m->heartbeat_ms * NS_PER_MS);
@@ -317,26 +334,23 @@ static void beat(struct worker_master *m)
 {
     struct worker_core *c = m->o.core;
     struct block_store_status s;
-    struct rec_worker_dir dir = describe_dir(m, &s);
+    worker_volumes_status(c->volumes, &s);
     struct buf dirs = {0}, lost cleanup(buf_fini) = {0};
-    const bool counted = c->unevictable_known; /* before the figure */
     struct msg_worker_heartbeat h = {
         .worker = c->worker,
         .dropped = m->dropped,
         .damaged_chunks = s.damaged_chunks,
         .lost_blocks = s.lost_blocks,
-        .dirty_bytes = c->dirty_bytes,
+        .dirs = describe_dirs(m, &dirs),
         .filled_bytes = c->filled_bytes,
         .served_bytes = c->served_bytes,
         .written_bytes = c->written_bytes,
         .checked = c->checked,
         .wall_ns = clock_wall_ns(),
         .report = worker_report_next(c, &s, &m->reporter),
-        .counting = !counted,
         .lost = worker_lost_next(&c->lost, &lost),
     };
-    if (rec_worker_dir_append(&dirs, &dir) == 0)
-        h.dirs = wire_list_of(&dirs, 1);
+    h.counting = !worker_volumes_dirty(c->volumes, &h.dirty_bytes);
     m->own.done = on_beat;
     rpc_client_call(leader(m), &m->own, MSG_worker_heartbeat, msg_worker_heartbeat_desc(), &h,
                     clock_ns() + max(m->heartbeat_ms, (uint32_t)BEAT_DEFAULT_MS) * NS_PER_MS);
@@ -406,6 +420,8 @@ int worker_master_new(struct loop *loop, const struct worker_master_options *o, 
     reporter_init(&m->reporter, clock_ns());
     reporter_keep_log();
     gethostname(m->host, sizeof(m->host) - 1);
+    char home[WORKER_PATH_MAX];
+    worker_volumes_home(o->core->volumes, home);
     const struct option_list *masters = &o->cluster->masters;
     struct rpc_leader_options lo = {
         .default_port = MASTER_PORT,
@@ -414,7 +430,7 @@ int worker_master_new(struct loop *loop, const struct worker_master_options *o, 
         .found = on_found,
         .lost = on_lost,
         .missed = on_missed,
-        .before = rpc_heard_read(worker_volumes_home(o->core->volumes)->path),
+        .before = rpc_heard_read(home),
         .heard = on_heard,
         .user = m,
     };

@@ -26,6 +26,7 @@
     OP(job_wake)                                                                                                       \
     OP(copy_task)                                                                                                      \
     OP(copy_stop)                                                                                                      \
+    OP(volume_list)                                                                                                    \
     OP(presence)                                                                                                       \
     OP(block_list)                                                                                                     \
     OP(free)

@@ -48,6 +48,7 @@ static void on_request(struct rpc_request *rpc, void *user)
     case WORKER_OP_job_wake: return worker_job_wake_begin(q);
     case WORKER_OP_copy_task: return worker_copy_task_begin(q);
     case WORKER_OP_copy_stop: return worker_copy_stop_begin(q);
+    case WORKER_OP_volume_list: return worker_volume_list_begin(q);
     case WORKER_OP_presence: return worker_presence_begin(q);
     case WORKER_OP_block_list: return worker_list_begin(q);
     case WORKER_OP_free: return worker_free_begin(q);

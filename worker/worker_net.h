@@ -105,6 +105,7 @@ struct worker_request {
     bool plain;    /* read: no checksums of units */
     bool doubtful; /* read: the disk failed, or the file ended early; the chunks were verified since */
     bool verified; /* read: for this request */
+    bool counted;  /* read: the store has counted it as a use */
     bool whole;
     struct rpc_release release;
     struct buf out; /* an answer encoded on a file thread */
@@ -121,6 +122,13 @@ struct worker_request *worker_request_new(struct worker_net *n);
 /* Take the route of q->block, unless q has it, and set q->store. It is released when q pauses, fetches or ends.
  * Errors: as worker_route_take(). */
 int worker_request_route(struct worker_request *q, bool may_block);
+void worker_request_release_route(struct worker_request *q); /* does nothing while q reads the block */
+
+/* The set of tiers that a load asks for. */
+static inline unsigned worker_request_tiers(const struct worker_request *q)
+{
+    return q->op == WORKER_OP_block_fill ? q->flags >> BLOCK_TIERS_SHIFT & TIER_SET_ALL : 0;
+}
 
 /* Run work on a file thread, then back on the loop. If q names a block, both find q->store set; back only after a success.
  * -CV_BUSY: again after a pause, for 30 s or until the deadline. */
@@ -188,6 +196,7 @@ void worker_presence_begin(struct worker_request *q);
 void worker_unpin_begin(struct worker_request *q);
 void worker_list_begin(struct worker_request *q);
 void worker_free_begin(struct worker_request *q);
+void worker_volume_list_begin(struct worker_request *q);
 
 /* worker_write.c: run work, which changes a written block, on a file thread. While it ends with -ENODATA and has set q->missing,
  * these chunks are fetched and it runs again. Then changed() gets its result. */

@@ -58,7 +58,7 @@ static int hold_file(struct worker_request *q)
         if (r < 0)
             return r;
         uint32_t at = (uint32_t)__builtin_ctzll(q->presence.readable) * BLOCK_CHUNK_BYTES;
-        r = block_read_begin(q->store, &key, at, 1, BLOCK_READ_UNCHECKED, &q->read);
+        r = block_read_begin(q->store, &key, at, 1, BLOCK_READ_UNCHECKED | BLOCK_READ_UNCOUNTED, &q->read);
         if (r == 0 && q->read.block)
             return 0;
         if (r == 0)
@@ -107,10 +107,23 @@ static int hold_verified_file(struct worker_request *q)
     return r < 0 && r != -ENODATA ? r : hold_file(q);
 }
 
+/* Reads by descriptor do not come to us, so opening stands for them. */
+static void count_use(const struct worker_request *q)
+{
+    if (!(q->flags & BLOCK_OPEN_AGAIN))
+        block_store_opened(q->store, q->block.inode, q->block.index);
+}
+
+/* An earlier release would go on reading the place that a written block has left. */
+static bool may_give(const struct worker_request *q)
+{
+    return !q->block.epoch || q->flags & BLOCK_FOLLOWS_MOVES || !worker_route_may_move(q->route);
+}
+
 static int open_work(struct worker_request *q)
 {
     q->export.fd = close_fd(q->export.fd);
-    int r = worker_block_contact(q->store, &q->block);
+    int r = may_give(q) ? worker_block_contact(q->store, &q->block) : -EOPNOTSUPP;
     if (r == 0)
         r = hold_verified_file(q);
     if (r < 0)
@@ -120,6 +133,7 @@ static int open_work(struct worker_request *q)
     block_read_end(q->store, &q->read);
     if (r < 0)
         return r;
+    count_use(q);
     struct msg_block_open_answer a;
     describe(q, q->export.file_id, q->export.segment ? fd_offset : natural_offset(q), q->export.segment, &a);
     q->out.n = 0;
@@ -157,8 +171,8 @@ static bool is_open_already(struct worker_request *q)
 {
     const struct block_presence *p = &q->presence;
     return q->have && !q->gone && !(q->flags & BLOCK_GENERATIONS_WANTED) && worker_request_route(q, false) == 0 &&
-           look(q) == 0 && !unwatched(q) && p->file_id == q->have && !p->packed && p->length >= q->block.valid_length &&
-           worker_exports_has(q->net->core->exports, q->session, q->have);
+           may_give(q) && look(q) == 0 && !unwatched(q) && p->file_id == q->have && !p->packed &&
+           p->length >= q->block.valid_length && worker_exports_has(q->net->core->exports, q->session, q->have);
 }
 
 void worker_open_begin(struct worker_request *q)
@@ -184,6 +198,7 @@ void worker_open_begin(struct worker_request *q)
         return worker_request_end(q, r, NULL, NULL);
     if (is_open_already(q)) { /* nothing to send and nothing to record: on the loop */
         struct msg_block_open_answer a;
+        count_use(q);
         describe(q, q->have, natural_offset(q), false, &a);
         return worker_request_end(q, 0, msg_block_open_answer_desc(), &a);
     }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "worker/worker_options.h"
 
+#include <errno.h>
 #include <stdio.h>
 
 #include "base/error.h"
@@ -15,19 +16,31 @@ static const struct option_def rows[] = {
 #include "conf/option_rows.h"
 };
 
+static int check_dirs(const struct option_list *dirs, char *why, size_t why_size)
+{
+    struct worker_dir dir, other;
+    for (uint32_t i = 0; i < dirs->n; i++) {
+        int r = worker_dir_parse(dirs->items[i], &dir);
+        if (r < 0) {
+            snprintf(why, why_size, "dirs: '%s' %s", dirs->items[i],
+                     r == -ENODEV ? "has an unknown tier: write " TIER_NAMES : "is no directory: " WORKER_DIR_FORM);
+            return r;
+        }
+        for (uint32_t k = 0; k < i; k++)
+            if (worker_dir_parse(dirs->items[k], &other) == 0 && worker_dirs_overlap(dir.path, other.path)) {
+                snprintf(why, why_size, "dirs: a directory is given twice, or one lies in the other: '%s' and '%s'",
+                         dirs->items[k], dirs->items[i]);
+                return -EEXIST;
+            }
+    }
+    return 0;
+}
+
 static int check(const void *options, char *why, size_t why_size)
 {
     const struct worker_options *o = options;
-    struct worker_dir dir;
-    for (uint32_t i = 0; i < o->dirs.n; i++)
-        if (worker_dir_parse(o->dirs.items[i], &dir) < 0) {
-            snprintf(why, why_size, "dirs: '%s' is no directory: " WORKER_DIR_FORM, o->dirs.items[i]);
-            return -CV_CONFIG_BAD;
-        }
-    if (o->dirs.n > 1) {
-        snprintf(why, why_size, "dirs: %u directories are named, one is supported for now", o->dirs.n);
+    if (check_dirs(&o->dirs, why, why_size) < 0)
         return -CV_CONFIG_BAD;
-    }
     if (o->fill_rate && o->fill_rate < FILL_RATE_MIN) {
         snprintf(why, why_size, "fill_rate: the lowest limit is 1MiB; 0 means no limit");
         return -CV_CONFIG_BAD;

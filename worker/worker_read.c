@@ -312,9 +312,12 @@ static void read_on(struct worker_request *q)
     if (!units && !q->verified && c->options->verify == VERIFY_ALWAYS)
         q->flags |= BLOCK_VERIFY;
     q->verified |= q->flags & BLOCK_VERIFY;
-    int r = q->flags & BLOCK_VERIFY || worker_request_route(q, false) < 0
-                ? -CV_NOT_PREPARED
-                : block_read_begin(q->store, &key, q->offset, q->length, units ? BLOCK_READ_UNCHECKED : 0, &q->read);
+    int r =
+        q->flags & BLOCK_VERIFY || worker_request_route(q, false) < 0
+            ? -CV_NOT_PREPARED
+            : block_read_begin(q->store, &key, q->offset, q->length,
+                               (units ? BLOCK_READ_UNCHECKED : 0) | (q->counted ? BLOCK_READ_UNCOUNTED : 0), &q->read);
+    q->counted |= r == 0;
     if (r == -ENODATA && q->block.epoch == 0) { /* the common miss */
         r = worker_block_missing(q->store, &q->block, worker_chunks(q->offset, q->length), &q->missing);
         if (r == 0 && q->missing)
@@ -330,7 +333,7 @@ static void read_on(struct worker_request *q)
     /* Why no more? Not readable yet, longer than what is here (contact says what became of the rest), or torn. */
     uint32_t at = q->offset + q->read.length;
     end_read(q);
-    r = block_read_begin(q->store, &key, at, 1, BLOCK_READ_UNCHECKED, &q->read);
+    r = block_read_begin(q->store, &key, at, 1, BLOCK_READ_UNCHECKED | BLOCK_READ_UNCOUNTED, &q->read);
     end_read(q);
     if (r == -CV_DATA_DAMAGED)
         return fail(q, r);

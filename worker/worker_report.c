@@ -5,6 +5,7 @@ struct text worker_report_next(const struct worker_core *c, const struct block_s
 {
     struct worker_metrics *sums cleanup(freep) = metrics_sum(c->metrics, &worker_metric_set);
     struct worker_gauges gauges;
+    char tiers[TIER_SET_TEXT];
     if (!sums)
         return TEXT("");
     metrics_gauges(c->metrics, &worker_metric_set, &gauges);
@@ -21,6 +22,6 @@ struct text worker_report_next(const struct worker_core *c, const struct block_s
     reporter_total(r, F_errors, counter_get(&sums->fill_failures));
     rows_number(&r->rows, F_damaged, store->damaged_chunks);
     rows_number(&r->rows, F_queue, (uint64_t)gauges.in_flight);
-    rows_text(&r->rows, F_kind, text_of(worker_kind_name(worker_volumes_home(c->volumes)->kind)));
+    rows_text(&r->rows, F_kind, text_of(tier_set_format(worker_volumes_tiers(c->volumes), tiers)));
     return rows_bytes(&r->rows);
 }

@@ -37,14 +37,15 @@ static enum route_use use_of(const struct worker_request *q)
 
 int worker_request_route(struct worker_request *q, bool may_block)
 {
-    int r = q->route ? 0 : worker_route_take(q->net->core->volumes, &q->block, use_of(q), may_block, &q->route);
+    int r = q->route ? 0
+                     : worker_route_take_in(q->net->core->volumes, &q->block, use_of(q), worker_request_tiers(q),
+                                            may_block, &q->route);
     if (r == 0)
         q->store = worker_route_store(q->route);
     return r;
 }
 
-/* The block may move while q waits, unless q is reading it. */
-static void release_route(struct worker_request *q)
+void worker_request_release_route(struct worker_request *q)
 {
     if (q->read.block)
         return;
@@ -56,7 +57,7 @@ static void request_drop(struct worker_request *q)
 {
     struct worker_net *n = q->net;
     assert(!q->read.block);
-    release_route(q);
+    worker_request_release_route(q);
     rpc_buffer_free(q->buffer);
     worker_memory_unref(q->memory);
     buf_fini(&q->out);
@@ -110,7 +111,11 @@ static int run_work(void *arg)
     if (worker_request_dead(q))
         return -CV_CANCELLED;
     int r = q->block.inode ? worker_request_route(q, true) : 0;
-    return r < 0 ? r : q->work(q);
+    r = r < 0 ? r : q->work(q);
+    if (r < 0 && q->route && !q->read.block &&
+        worker_route_failed(q->route)) /* the next route leads to another volume */
+        return -CV_BUSY;
+    return r;
 }
 
 static void work_done(struct io_op *op, int result);
@@ -135,7 +140,7 @@ static void work_done(struct io_op *op, int result)
     hops_note(&q->hops, HOP_disk, now);
     if (result == -CV_BUSY && !worker_request_dead(q) && now < q->started_ns + BUSY_MAX_MS * NS_PER_MS) {
         uint32_t pause_ms = min(AGAIN_MS * ++q->pauses, (uint32_t)AGAIN_MAX_MS);
-        release_route(q);
+        worker_request_release_route(q);
         loop_timer_init(&q->again, work_again);
         loop_timer_start(q->net->loop, &q->again, now + pause_ms * NS_PER_MS);
         return;
@@ -186,7 +191,7 @@ void worker_request_fetch(struct worker_request *q, bool ahead, void (*back)(str
         back(q, -CV_BUSY);
         return;
     }
-    release_route(q);
+    worker_request_release_route(q);
     q->back = back;
     q->wait = (struct fill_wait){
         .block = q->block,
@@ -194,6 +199,7 @@ void worker_request_fetch(struct worker_request *q, bool ahead, void (*back)(str
         .ahead = ahead,
         .pin = q->flags & BLOCK_PIN && q->op == WORKER_OP_block_fill,
         .load = q->flags & BLOCK_LOAD && q->op == WORKER_OP_block_fill,
+        .tiers = (uint8_t)worker_request_tiers(q),
         .deadline_ns = q->rpc->deadline_ns,
         .hops = &q->hops,
         .home = q->net->loop,

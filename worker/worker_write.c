@@ -10,7 +10,6 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/cleanup.h"
-#include "worker/worker_maintenance.h"
 #include "worker/worker_net.h"
 
 #define ROOM_MS 5000 /* a write waits so long for clean data to go */
@@ -31,6 +30,17 @@ static int room_soon(const struct worker_request *q, int r)
     return r == -CV_BUSY && waited && block_store_full(q->store) ? -CV_NO_SPACE : r;
 }
 
+/* Another volume may have room: then the request comes again. */
+static int spill(struct worker_request *q, int r, uint32_t bytes)
+{
+    if (r != -CV_NO_SPACE)
+        return r;
+    worker_route_full(q->route);
+    worker_request_release_route(q);
+    r = worker_volumes_spill(q->net->core->volumes, &q->block, bytes);
+    return r ?: -CV_BUSY;
+}
+
 static int change_work(struct worker_request *q)
 {
     int r = q->change(q);
@@ -38,7 +48,7 @@ static int change_work(struct worker_request *q)
     if (r == -CV_NO_SPACE && q->block.base_version > 1 &&
         worker_volumes_outdate(q->net->core->volumes, q->block.inode, q->block.base_version) == 0)
         r = q->change(q);
-    return room_soon(q, r);
+    return spill(q, room_soon(q, r), q->op == WORKER_OP_block_space && q->flags == BLOCK_PUNCH ? 0 : q->length);
 }
 
 static void change_ended(struct worker_request *q, int r)
@@ -53,7 +63,7 @@ static void change_ended(struct worker_request *q, int r)
 static int room_work(struct worker_request *q)
 {
     uint64_t bytes = (uint64_t)__builtin_popcountll(q->missing) * BLOCK_CHUNK_BYTES;
-    return room_soon(q, block_store_make_room(q->store, bytes));
+    return spill(q, room_soon(q, block_store_make_room(q->store, bytes)), (uint32_t)bytes);
 }
 
 static void room_made(struct worker_request *q, int r)
@@ -112,15 +122,18 @@ static void written(struct worker_request *q, int r)
     if (r < 0)
         return end(q, r);
     q->net->core->written_bytes += q->length;
-    q->net->core->taken_bytes += q->length;
     WORKER_COUNT(q->net->metrics, write_bytes, q->length);
-    struct msg_block_write_answer a = {.boot = worker_volumes_boot(q->net->core->volumes, q->block.inode),
-                                       .room = worker_maintenance_room(q->net->core)};
+    struct msg_block_write_answer a = {.boot = worker_route_wrote(q->route, q->length),
+                                       .room = worker_volumes_room(q->net->core->volumes)};
     worker_request_end(q, 0, msg_block_write_answer_desc(), &a);
 }
 
 static void bundled(struct worker_request *q, int r)
 {
+    if (r < 0 && q->route && worker_route_failed(q->route)) { /* another volume may take it */
+        worker_request_release_route(q);
+        r = -EAGAIN;
+    }
     if (r == -EAGAIN)
         worker_change(q, write_work, written);
     else
@@ -246,6 +259,12 @@ static int fill_work(struct worker_request *q)
     if (r < 0 && r != -ENODATA)
         return r;
     r = worker_block_missing_prepared(q->store, &q->block, chunks, &q->missing);
+    if (r == 0 && !q->missing && worker_request_tiers(q) &&
+        !(worker_request_tiers(q) >> worker_route_tier(q->route) & 1)) {
+        worker_request_release_route(q);
+        r = worker_volumes_bring(q->net->core->volumes, &q->block, worker_request_tiers(q));
+        r = r ?: worker_request_route(q, true);
+    }
     if (r == 0 && !q->missing && q->flags & BLOCK_PIN)
         r = worker_volumes_pin(q->net->core->volumes, q->block.inode, true);
     return r;

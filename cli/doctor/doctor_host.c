@@ -81,8 +81,10 @@ void doctor_host_dirs(struct doctor *d, const struct config *c,
         const struct option_list *list = value;
         char *const *items = several ? list->items : value;
         for (uint32_t k = 0; k < (several ? list->n : 1); k++) {
-            struct doctor_dir dir = {
-                .section = section, .program = program, .first = k == 0, .chosen = is_chosen(c, section, key)};
+            struct doctor_dir dir = {.section = section,
+                                     .program = program,
+                                     .first = !several || items[k] == data_dir_first(list),
+                                     .chosen = is_chosen(c, section, key)};
             snprintf(dir.path, sizeof(dir.path), "%s", data_dir_path(items[k]));
             look_into(&dir);
             each(d, &dir);

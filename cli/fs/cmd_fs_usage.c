@@ -8,6 +8,7 @@
 
 #include "base/error.h"
 #include "cli/fs/block_states.h"
+#include "cli/volumes.h"
 #include "cli/connect.h"
 #include "cli/tree.h"
 #include "wire/data_flags.h"
@@ -49,8 +50,12 @@ int cmd_fs_df(struct cli *cli, int argc, char **argv)
         {"worker", OUT_TEXT},    {"state", OUT_TEXT}, {"capacity", OUT_SIZE}, {"used", OUT_SIZE},
         {"only_here", OUT_SIZE}, {"free", OUT_SIZE},  {"full", OUT_TEXT},     {"address", OUT_TEXT},
     };
-    for (int c; (c = cli_option(cli, argc, argv, "h", NULL)) != -1;)
-        if (c != 'h') /* it is always so */
+    static const struct option options[] = {{"volumes", no_argument, NULL, 'V'}, {0}};
+    bool volumes = false;
+    for (int c; (c = cli_option(cli, argc, argv, "h", options)) != -1;)
+        if (c == 'V')
+            volumes = true;
+        else if (c != 'h') /* it is always so */
             return cli_option_status();
     if (argc != optind)
         return cli_usage(cli, "takes no arguments");
@@ -62,6 +67,8 @@ int cmd_fs_df(struct cli *cli, int argc, char **argv)
     int r = cli_worker_space(cli, cv, &map);
     if (r < 0)
         return cli_fail(cli, r, NULL, "get the list of workers");
+    if (volumes)
+        return volumes_show(cli, cv, &map);
     struct out *o = out_table(columns, array_size(columns));
     struct space all = {0};
     for (unsigned i = 0; i < map.count; i++) {

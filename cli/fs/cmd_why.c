@@ -20,6 +20,7 @@
 #include "client/client_ask.h"
 #include "wire/data_flags.h"
 #include "wire/meta_flags.h"
+#include "wire/tier.h"
 
 #define PATH_SIZE    4400
 #define ENTRIES_MAX  1000u /* of a directory: files and directories that are looked at */
@@ -148,8 +149,8 @@ static enum way way_of_written(const struct why *y, unsigned w, int r, const str
 static struct out *blocks_table(void)
 {
     static const struct out_column columns[] = {
-        {"block", OUT_NUMBER}, {"cached", OUT_SIZE},  {"from", OUT_TEXT}, {"worker", OUT_TEXT, .wide = true},
-        {"address", OUT_TEXT}, {"history", OUT_TEXT},
+        {"block", OUT_NUMBER}, {"cached", OUT_SIZE}, {"from", OUT_TEXT},    {"worker", OUT_TEXT, .wide = true},
+        {"address", OUT_TEXT}, {"tier", OUT_TEXT},   {"history", OUT_TEXT},
     };
     return out_table(columns, array_size(columns));
 }
@@ -158,7 +159,7 @@ static void list_block(struct why *y, const struct block_place *b, unsigned w, e
                        const struct rec_block_state *s, uint64_t held)
 {
     const struct rec_worker *worker = &y->map.workers[w]; /* all zero after the last */
-    char story[BLOCK_STORY_MAX] = "";
+    char story[BLOCK_STORY_MAX] = "", tier[TIER_SET_TEXT];
     if (!y->blocks || (y->block_count++ >= BLOCKS_SHOWN && !y->all_blocks))
         return;
     if (!b->written && worker->worker)
@@ -168,6 +169,7 @@ static void list_block(struct why *y, const struct block_place *b, unsigned w, e
     out_text(y->blocks, ways[way].from);
     out_id(y->blocks, worker->worker);
     out_text_of(y->blocks, worker->address);
+    out_text(y->blocks, held && s->tiers ? tier_set_format(s->tiers, tier) : NULL);
     out_text_of(y->blocks, b->written ? TEXT("written by a client") : text_of(story));
 }
 

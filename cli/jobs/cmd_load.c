@@ -7,6 +7,8 @@
 #include "cli/interrupt.h"
 #include "cli/jobs/job_follow.h"
 #include "cli/mount/left_out.h"
+#include "cli/volumes.h"
+#include "wire/tier.h"
 
 /* Names that a bucket has and the namespace cannot show should be no surprise later. */
 static void say_left_out(struct job_order *o, struct curvine *cv)
@@ -35,6 +37,19 @@ static int check_arguments(struct job_order *o, struct curvine *cv)
     return CLI_OK;
 }
 
+static int check_tiers(struct job_order *o, struct curvine *cv, const struct cluster_map *map)
+{
+    char wanted[TIER_SET_TEXT], there[TIER_SET_TEXT];
+    const unsigned tiers = o->job.flags >> JOB_TIERS_SHIFT;
+    bool all = false;
+    const unsigned have = tiers ? volumes_tiers(cv, map, tiers, &all) : 0;
+    if (!all || have & tiers)
+        return CLI_OK;
+    return cli_fail(o->cli, -ENODEV, "cv fs df --volumes; worker.dirs adds a tier",
+                    "--tier %s: the workers have only %s", tier_set_format(tiers, wanted),
+                    have ? tier_set_format(have, there) : "failed volumes");
+}
+
 static int run(struct job_order *o, struct curvine *cv)
 {
     struct cluster_map map cleanup(cluster_map_fini) = {0};
@@ -45,7 +60,7 @@ static int run(struct job_order *o, struct curvine *cv)
         return cli_fail(o->cli, -CV_NO_WORKER, NULL, "no worker is up");
     if (o->check)
         return load_check(o, cv, &map);
-    int status = job_places_check(o, cv);
+    int status = check_tiers(o, cv, &map) ?: job_places_check(o, cv);
     if (status == CLI_OK && o->detach && !o->list_file)
         status = check_arguments(o, cv);
     if (status == CLI_OK)

@@ -2,6 +2,7 @@
 /* The options of the commands that start jobs: one table says which kind takes which. */
 #include "base/clock.h"
 #include "cli/jobs/job_order.h"
+#include "wire/tier.h"
 
 enum {
     CHECK = 1,
@@ -15,6 +16,7 @@ enum {
     OLDER,
     RANGE,
     LIMIT,
+    TIER,
     DELETE,
     QUICK,
     OTHER_END,
@@ -47,6 +49,7 @@ static const struct {
     {"newer", required_argument, NEWER, ALL},
     {"older", required_argument, OLDER, ALL},
     {"range", required_argument, RANGE, KIND(LOAD) | KIND(VERIFY)},
+    {"tier", required_argument, TIER, KIND(LOAD) | KIND(PIN)},
     {"limit", required_argument, LIMIT, MOVING},
     {"dry-run", no_argument, 'n', COPYING, "n"},
     {"delete", no_argument, DELETE, COPYING},
@@ -129,6 +132,15 @@ static int take_pattern(struct job_order *o, bool exclude)
     return r < 0 ? cli_fail(o->cli, r, NULL, "pattern '%s'", optarg) : CLI_OK;
 }
 
+static int take_tiers(struct job_order *o)
+{
+    uint8_t tiers;
+    if (tier_set_parse(text_of(optarg), &tiers) < 0)
+        return cli_usage(o->cli, "--tier %s: expected " TIER_NAMES ", or several with commas", optarg);
+    o->job.flags |= (uint32_t)tiers << JOB_TIERS_SHIFT;
+    return CLI_OK;
+}
+
 static int take_threads(struct job_order *o)
 {
     char *end;
@@ -177,6 +189,7 @@ static int take_option(struct job_order *o, int code)
     case MAX_SIZE: return take_size(o, 1, &o->spec.size_below);
     case NEWER: return take_time(o, &o->spec.newer_ns);
     case OLDER: return take_time(o, &o->spec.older_ns);
+    case TIER: return take_tiers(o);
     case RANGE: return take_range(o);
     case LIMIT: return job_limit_parse(o->cli, optarg, &o->job.limit);
     case PARAM ... PARAM + JOB_BOTH: return take_setting(o, &o->ends[code - PARAM]);
@@ -196,6 +209,8 @@ static int check_together(struct job_order *o)
         return cli_usage(o->cli, "no file matches both --newer and --older");
     if (o->check && (o->detach || ranged || o->list_file))
         return cli_usage(o->cli, "--check takes no list, range or --detach; cv verify --quick does");
+    if (o->check && o->job.flags >> JOB_TIERS_SHIFT)
+        return cli_usage(o->cli, "--check takes no --tier; cv why shows the tiers of a file");
     if (o->other_end && ranged)
         return cli_usage(o->cli, "--against compares whole files: leave out --range");
     if (o->job.kind == JOB_EXPORT && !o->other_end && (o->job.flags & ~JOB_RECURSIVE || o->job.limit))

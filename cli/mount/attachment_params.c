@@ -15,6 +15,7 @@
 #include "wire/attachment_owner.h"
 #include "wire/attachment_staleness.h"
 #include "wire/store_usage.h"
+#include "wire/tier.h"
 
 static const struct {
     const char *scheme, *name;
@@ -136,6 +137,10 @@ int attachment_params_add(struct attachment_params *p, const char *scheme, const
         snprintf(why, size, "%s: expected %s", setting, expected);
         return -EINVAL;
     }
+    if (attachment_cache_set(&(struct attachment_cache){0}, name, text_of(equals + 1), &expected) < 0) {
+        snprintf(why, size, "%s: expected %s", setting, expected);
+        return -EINVAL;
+    }
     if (store_prices_set(&(struct store_prices){0}, name, text_of(equals + 1)) < 0) {
         snprintf(
             why, size,
@@ -157,6 +162,15 @@ int attachment_params_add(struct attachment_params *p, const char *scheme, const
     if (r < 0)
         snprintf(why, size, "too many parameters");
     return r;
+}
+
+int attachment_params_add_scratch(struct attachment_params *p, const char *setting, char *why, size_t size)
+{
+    struct text name = {setting, (uint32_t)strcspn(setting, "=")};
+    if (attachment_is_scratch_param(name))
+        return attachment_params_add(p, "", setting, "--param", why, size);
+    snprintf(why, size, "scratch space takes no parameters but tier and ttl");
+    return -EINVAL;
 }
 
 int attachment_params_read(struct attachment_params *p, const char *scheme, const char *file, char *why, size_t size)

@@ -26,6 +26,9 @@ void attachment_params_fini(struct attachment_params *p);
 /* Each returns 0 or -EINVAL with the reason in why; of two for one name the first given counts. scheme: "s3". */
 int attachment_params_add(struct attachment_params *p, const char *scheme, const char *setting, const char *from,
                           char *why, size_t size);
+
+/* As attachment_params_add(), for an attachment without a store. */
+int attachment_params_add_scratch(struct attachment_params *p, const char *setting, char *why, size_t size);
 int attachment_params_read(struct attachment_params *p, const char *scheme, const char *file, char *why, size_t size);
 
 /* The value of a name; NULL: not given. */

@@ -19,8 +19,20 @@
 #include "cli/mount/attachment_keys.h"
 #include "cli/mounts.h"
 #include "wire/meta_flags.h"
+#include "wire/tier.h"
 
 /* ---- list ----------------------------------------------------------------------------------------------------------------- */
+
+/* "tier=MEM,SSD ttl=1d" */
+static void add_caching(struct out *o, const struct wire_list *params)
+{
+    struct buf words cleanup(buf_fini) = {0};
+    rec_for_each (attachment_param, p, params)
+        if (attachment_is_cache_param(p.name) && p.value.n)
+            (void)buf_printf(&words, "%s" TEXT_FMT "=" TEXT_FMT, words.n ? " " : "", TEXT_ARG(p.name),
+                             TEXT_ARG(p.value));
+    out_text(o, words.n ? (const char *)words.p : NULL);
+}
 
 static int list_attached(struct cli *cli, struct out *o)
 {
@@ -52,6 +64,7 @@ static int list_attached(struct cli *cli, struct out *o)
         out_colour(o, m.failed.n ? OUT_BAD : OUT_GOOD);
         out_text(o, NULL);
         out_number(o, left_out_count(&m, "/"));
+        add_caching(o, &m.params);
     }
     left_out_say(cli, &list.attachments, "/");
     return CLI_OK;
@@ -77,6 +90,7 @@ static int add_mounted(const struct host_mount *m, void *arg)
     else
         out_text(o, NULL);
     out_text(o, NULL);
+    out_text(o, NULL);
     return 0;
 }
 
@@ -91,6 +105,7 @@ static int list_attachments(struct cli *cli)
         {"state", OUT_TEXT},
         {"pid", OUT_NUMBER, .wide = true},
         {"left_out", OUT_NUMBER, .wide = true},
+        {"caching", OUT_TEXT, .wide = true},
     };
     struct out *o = out_table(columns, array_size(columns));
     int attached = list_attached(cli, o); /* without a master what is mounted here is still shown */
@@ -113,6 +128,9 @@ enum {
     OPTION_RW,
     OPTION_FSYNC,
     OPTION_CONFLICT,
+    OPTION_TIER,
+    OPTION_TTL,
+    OPTION_SHARE,
     OPTION_NAMES
 };
 #define SETTINGS_MAX 64
@@ -122,7 +140,7 @@ struct wish {
     const char *settings[SETTINGS_MAX], *file;
     unsigned n_settings;
     struct mount_options options;
-    char fsync[64], conflict[64]; /* as settings */
+    char named[OPTION_SHARE - OPTION_FSYNC + 1][64]; /* options that are settings */
     bool rw, check, mode_given, ack_given;
     uint8_t mode, ack;
 };
@@ -167,13 +185,14 @@ static int parse_arguments(struct cli *cli, int n, char **arguments, struct wish
     return CLI_OK;
 }
 
-/* --fsync and --conflict are parameters. */
+/* These options are parameters. */
 static const char *setting_of(struct wish *w, int option)
 {
-    char *setting = option == OPTION_FSYNC ? w->fsync : w->conflict;
+    static const char *const names[] = {"fsync", "conflict", "tier", "ttl", "cache_share"};
     if (option == 'p')
         return optarg;
-    snprintf(setting, sizeof(w->fsync), "%s=%s", option == OPTION_FSYNC ? "fsync" : "conflict", optarg);
+    char *setting = w->named[option - OPTION_FSYNC];
+    snprintf(setting, sizeof(w->named[0]), "%s=%s", names[option - OPTION_FSYNC], optarg);
     return setting;
 }
 
@@ -187,6 +206,9 @@ static int parse_options(struct cli *cli, int argc, char **argv, struct wish *w)
         {"rw", no_argument, NULL, OPTION_RW},
         {"fsync", required_argument, NULL, OPTION_FSYNC},
         {"conflict", required_argument, NULL, OPTION_CONFLICT},
+        {"tier", required_argument, NULL, OPTION_TIER},
+        {"ttl", required_argument, NULL, OPTION_TTL},
+        {"cache-share", required_argument, NULL, OPTION_SHARE},
         {"check", no_argument, NULL, OPTION_CHECK},
         {"over", no_argument, NULL, OPTION_OVER},
         {"allow-other", no_argument, NULL, OPTION_ALLOW_OTHER},
@@ -213,6 +235,9 @@ static int parse_options(struct cli *cli, int argc, char **argv, struct wish *w)
         case OPTION_RW: w->rw = w->mode_given = true; break;
         case OPTION_FSYNC:
         case OPTION_CONFLICT:
+        case OPTION_TIER:
+        case OPTION_TTL:
+        case OPTION_SHARE:
         case 'p':
             if (w->n_settings == SETTINGS_MAX)
                 return cli_usage(cli, "too many --param");
@@ -254,7 +279,10 @@ static int fill_attachment(struct cli *cli, struct wish *w, struct attachment *a
     if (w->mode == ATTACHMENT_SCRATCH) {
         if (w->uri)
             return cli_usage(cli, "--mode scratch has no bucket: leave out %s", w->uri);
-        return w->n_settings || w->file ? cli_usage(cli, "--mode scratch takes no parameters") : CLI_OK;
+        for (unsigned i = 0; i < w->n_settings; i++)
+            if (attachment_params_add_scratch(&a->params, w->settings[i], why, sizeof(why)) < 0)
+                return cli_usage(cli, "%s", why);
+        return w->file ? cli_usage(cli, "--mode scratch takes no --param-file") : CLI_OK;
     }
     a->flags |= w->mode == ATTACHMENT_FS ? ATTACHMENT_WRITEBACK
                 : w->rw                  ? ATTACHMENT_WRITEBACK | ATTACHMENT_WRITABLE

@@ -10,14 +10,25 @@
 #include "wire/meta_flags.h"
 
 #define SETTINGS_MAX 64
-enum { OPTION_PARAM_FILE = 1, OPTION_CHECK };
+enum { OPTION_PARAM_FILE = 1, OPTION_CHECK, OPTION_TIER, OPTION_TTL, OPTION_SHARE };
 
 struct wish {
     const char *path, *settings[SETTINGS_MAX], *file;
     unsigned n_settings;
+    char named[OPTION_SHARE - OPTION_CHECK][64]; /* options that are settings */
     bool check, ack_given;
     uint8_t ack;
 };
+
+static const char *setting_of(struct wish *w, int option)
+{
+    static const char *const names[] = {"tier", "ttl", "cache_share"};
+    if (option == 'p')
+        return optarg;
+    char *setting = w->named[option - OPTION_CHECK - 1];
+    snprintf(setting, sizeof(w->named[0]), "%s=%s", names[option - OPTION_CHECK - 1], optarg);
+    return setting;
+}
 
 static int parse_options(struct cli *cli, int argc, char **argv, struct wish *w)
 {
@@ -25,6 +36,9 @@ static int parse_options(struct cli *cli, int argc, char **argv, struct wish *w)
         {"ack-mode", required_argument, NULL, 'a'},
         {"param", required_argument, NULL, 'p'},
         {"param-file", required_argument, NULL, OPTION_PARAM_FILE},
+        {"tier", required_argument, NULL, OPTION_TIER},
+        {"ttl", required_argument, NULL, OPTION_TTL},
+        {"cache-share", required_argument, NULL, OPTION_SHARE},
         {"check", no_argument, NULL, OPTION_CHECK},
         {0},
     };
@@ -35,10 +49,13 @@ static int parse_options(struct cli *cli, int argc, char **argv, struct wish *w)
             if (attachment_ack_parse(optarg, &w->ack) < 0)
                 return cli_usage(cli, "--ack-mode %s: expected quorum, local, applied or cluster", optarg);
             break;
+        case OPTION_TIER:
+        case OPTION_TTL:
+        case OPTION_SHARE:
         case 'p':
             if (w->n_settings == SETTINGS_MAX)
                 return cli_usage(cli, "too many --param");
-            w->settings[w->n_settings++] = optarg;
+            w->settings[w->n_settings++] = setting_of(w, c);
             break;
         case OPTION_PARAM_FILE: w->file = optarg; break;
         case OPTION_CHECK: w->check = true; break;
@@ -58,8 +75,11 @@ static int fill_params(struct cli *cli, const struct wish *w, struct text uri, s
     char scheme[16] = "", why[512], whole[4097];
     snprintf(whole, sizeof(whole), TEXT_FMT, TEXT_ARG(uri));
     bool given = w->n_settings || w->file;
+    for (unsigned i = 0; !uri.n && i < w->n_settings; i++)
+        if (attachment_params_add_scratch(p, w->settings[i], why, sizeof(why)) < 0)
+            return cli_usage(cli, "':%s': %s", w->path, why);
     if (!uri.n)
-        return given ? cli_usage(cli, "':%s' is scratch space: it has no parameters", w->path) : CLI_OK;
+        return w->file ? cli_usage(cli, "':%s' is scratch space: it takes no --param-file", w->path) : CLI_OK;
     int r = attachment_uri_check(whole, scheme, sizeof(scheme), why, sizeof(why));
     for (unsigned i = 0; r == 0 && i < w->n_settings; i++)
         r = attachment_params_add(p, scheme, w->settings[i], "--param", why, sizeof(why));

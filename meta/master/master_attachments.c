@@ -4,6 +4,7 @@
 #include <errno.h>
 
 #include "wire/meta_flags.h"
+#include "wire/tier.h"
 
 static const struct {
     const char *scheme, *name;
@@ -46,6 +47,8 @@ static bool is_needed(struct text param, bool for_worker)
 {
     if (text_equal(param, TEXT("attributes"))) /* only the master's listings follow it */
         return !for_worker;
+    if (attachment_is_cache_param(param)) /* only the volumes follow these */
+        return for_worker;
     for (size_t i = 0; i < array_size(params); i++)
         if (text_equal(param, text_of(params[i].name)))
             return strcmp(params[i].scheme, "any") != 0 && !(for_worker && text_equal(param, TEXT("times")));

@@ -70,12 +70,12 @@ static uint32_t incarnation(const struct own *o)
     return is;
 }
 
-static bool allows_bundles(const struct own *o)
+static bool has_level(const struct own *o, uint32_t needed)
 {
     master_core_read_lock(o->n->core);
     uint32_t level = meta_level(o->n->core->meta);
     master_core_unlock(o->n->core);
-    return level >= META_LEVEL_BUNDLES;
+    return level >= needed;
 }
 
 static uint64_t attachments_version(const struct own *o)
@@ -134,7 +134,8 @@ static int own_worker_register(struct own *o)
         r = register_unless_removed(o, &m);
     o->answer.registered.attachments_version = attachments_version(o);
     o->answer.registered.incarnation = incarnation(o);
-    o->answer.registered.bundles = allows_bundles(o);
+    o->answer.registered.bundles = has_level(o, META_LEVEL_BUNDLES);
+    o->answer.registered.volumes = has_level(o, META_LEVEL_TIERS);
     if (r == 0)
         master_scribe_poke(o->n->scribe); /* its row */
     return r;
@@ -146,7 +147,8 @@ static int own_worker_heartbeat(struct own *o)
     int r = msg_worker_heartbeat_decode(o->rpc->body, o->rpc->header.body_len, &m);
     if (r == 0)
         r = master_workers_heartbeat(o->workers, &m, o->now_ns, &o->answer.heartbeat, &o->texts);
-    o->answer.heartbeat.bundles = allows_bundles(o);
+    o->answer.heartbeat.bundles = has_level(o, META_LEVEL_BUNDLES);
+    o->answer.heartbeat.volumes = has_level(o, META_LEVEL_TIERS);
     if (r == 0) {
         top_post(o->n->o->top, ROW_WORKER, m.worker, m.report, false);
         master_lost_hear(o->n->o->lost, &m);

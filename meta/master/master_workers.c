@@ -442,6 +442,15 @@ static int tell_drops(const struct worker *k, struct buf *texts, struct wire_lis
 
 /* ---- heartbeats --------------------------------------------------------------------------------------------------------- */
 
+/* The first that is up. For a moment it may be two, which does no harm. */
+static bool expires_files(const struct master_workers *w, const struct worker *k)
+{
+    uint32_t i = 0;
+    while (i < w->count && !(w->list[i]->up && w->list[i]->registered && w->list[i]->in))
+        i++;
+    return i < w->count && w->list[i] == k;
+}
+
 static int heartbeat_one(struct worker *k, struct master_workers *w, const struct msg_worker_heartbeat *m,
                          uint64_t now_ns, struct msg_worker_heartbeat_answer *ret, struct buf *texts)
 {
@@ -455,6 +464,7 @@ static int heartbeat_one(struct worker *k, struct master_workers *w, const struc
     master_symptoms_hear(&k->symptoms, m, now_ns);
     k->checked = m->checked;
     acknowledge(k, m->dropped);
+    ret->expires = expires_files(w, k);
     ret->forgot = k->forgot;
     k->forgot = false;
     return tell_drops(k, texts, &ret->drops);

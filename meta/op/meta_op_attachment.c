@@ -8,6 +8,7 @@
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 #include "wire/attachment_staleness.h"
+#include "wire/tier.h"
 #include "wire/store_usage.h"
 
 /* --- attaching ------------------------------------------------------------------------------------------------------------ */
@@ -92,6 +93,8 @@ static int check_param(const struct run *u, struct text name, bool with_writebac
     for (size_t i = 0; i < array_size(second); i++)
         if (text_equal(name, text_of(second[i])))
             needed = META_LEVEL_PARAMS;
+    if (attachment_is_cache_param(name))
+        needed = META_LEVEL_TIERS;
     return u->m->level < needed ? -CV_LEVEL_TOO_LOW : 0;
 }
 
@@ -115,6 +118,8 @@ static int pack_params(const struct run *u, const struct wire_list *params, uint
             return -EINVAL;
         if (attachment_owner_set(&row_owner, e.name, e.value) < 0 ||
             store_prices_set(&(struct store_prices){0}, e.name, e.value) < 0)
+            return -EINVAL;
+        if (attachment_cache_set(&(struct attachment_cache){0}, e.name, e.value, NULL) < 0)
             return -EINVAL;
         r = attachment_writeback_set(&(struct attachment_writeback){0}, e.name, e.value, NULL);
         if (r < 0 || (r > 0 && !(row->flags & ATTACHMENT_WRITEBACK) && !text_equal(e.name, TEXT("attributes"))))
@@ -141,6 +146,17 @@ static bool take_owner(const struct meta_attachment_row *row, struct meta_inode 
     return dir->uid != old.uid || dir->gid != old.gid || dir->mode != old.mode;
 }
 
+/* Scratch space with a TTL, or in memory, is for what nobody wants back. */
+static bool begins_with_trash(const struct meta_attachment_row *row)
+{
+    struct text left = row->params, name, value;
+    struct attachment_cache cache = {0};
+    while (meta_param_next(&left, &name, &value))
+        (void)attachment_cache_set(&cache, name, value, NULL);
+    return row->mode == ATTACHMENT_FS ||
+           (row->mode == ATTACHMENT_SCRATCH && !cache.ttl_ms && !(cache.tiers >> TIER_MEM & 1));
+}
+
 static void attachment_add_put(struct run *u, struct meta_inode *parent, struct meta_inode *dir, bool exists,
                                struct meta_attachment_row *row)
 {
@@ -156,7 +172,7 @@ static void attachment_add_put(struct run *u, struct meta_inode *parent, struct 
     row->attachment = u->m->attachment_next;
     row->inode = dir->id;
     row->created_ns = u->now_ns;
-    if (row->mode != ATTACHMENT_CACHE && u->m->level >= META_LEVEL_POSIX)
+    if (begins_with_trash(row) && u->m->level >= META_LEVEL_POSIX)
         row->trash_ms = u->m->options.trash_ms;
     dir->attachment = row->attachment;
     dir->ctime_ns = (int64_t)u->now_ns;
@@ -271,12 +287,20 @@ int op_attachment_set(struct run *u)
     return 0;
 }
 
+static bool are_for_scratch(const struct wire_list *params)
+{
+    rec_for_each (attachment_param, p, params)
+        if (!attachment_is_scratch_param(p.name))
+            return false;
+    return params->count;
+}
+
 static int update_params(struct run *u, const struct msg_attachment_update *msg, uint8_t *p, uint32_t capacity,
                          struct meta_attachment_row *row)
 {
     struct buf texts cleanup(buf_fini) = {0};
     struct wire_list all;
-    if (msg->flags & ~(uint32_t)ATTACHMENT_CHECK || row->mode == ATTACHMENT_SCRATCH)
+    if (msg->flags & ~(uint32_t)ATTACHMENT_CHECK || (row->mode == ATTACHMENT_SCRATCH && !are_for_scratch(&msg->params)))
         return -EINVAL;
     if (u->m->level < META_LEVEL_ACKS)
         return -CV_LEVEL_TOO_LOW; /* its redo kind */

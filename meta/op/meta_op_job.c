@@ -102,7 +102,7 @@ static int check_next(struct run *u, const struct rec_job *job)
 static int check(struct run *u, const struct msg_job_put *msg, struct change *c)
 {
     const struct record_set *set = &u->m->records[RECORD_JOB];
-    if (u->m->level < META_LEVEL_RECORDS)
+    if (u->m->level < (c->job.flags >> JOB_TIERS_SHIFT ? META_LEVEL_TIERS : META_LEVEL_RECORDS))
         return -CV_LEVEL_TOO_LOW;
     if (!is_owner(u, &c->job) || (c->job.flags & JOB_STORES && !is_root(&u->q->caller)))
         return -EPERM;

@@ -50,6 +50,10 @@ struct daemon_program {
      * before it and stopped after it; arg is what daemon_set_arg() said. */
     /* Live options have changed: apply those that the parts do not read by themselves. Any thread, one at a time. */
     void (*reload)(void *arg, const struct config *config);
+    /* A list among the options that the program can take over while it runs. After each reload of the files take_list() gets it, and
+     * where it was set. It returns 0, or has logged why the old one stays. */
+    const char *live_list; /* "worker.dirs" */
+    int (*take_list)(void *arg, const struct option_list *list, const char *origin);
     /* Asked by the watchdog and /healthz, on either thread: 0, or a negative code when only a restart helps. */
     int (*healthy)(void *arg);
     /* Asked by /readyz, on the HTTP thread: 0, or a negative code with the reason in why ("no leader yet"). */

@@ -17,6 +17,14 @@ const char *data_dir_path(const char *dir)
     return end ? end + 1 + strspn(end + 1, " ") : dir;
 }
 
+const char *data_dir_first(const struct option_list *dirs)
+{
+    for (uint32_t i = 0; i < dirs->n; i++)
+        if (strncasecmp(dirs->items[i], "[MEM", strlen("[MEM")) != 0)
+            return dirs->items[i];
+    return dirs->items[0];
+}
+
 static int find(const struct config *c, const char *key, struct data_dir *d)
 {
     struct option_ref ref;
@@ -25,8 +33,8 @@ static int find(const struct config *c, const char *key, struct data_dir *d)
     if (r < 0)
         return r;
     const char *value = (const char *)config_values(c, ref.section) + ref.option->offset;
-    const char *dir = ref.option->type == OPTION_LIST ? ((const struct option_list *)(const void *)value)->items[0]
-                                                      : *(char *const *)(const void *)value;
+    const char *dir =
+        ref.option->type == OPTION_LIST ? data_dir_first((const void *)value) : *(char *const *)(const void *)value;
     const char *origin = config_origin(c, ref), *installed = config_installed_path();
     size_t folder = (size_t)(strrchr(installed, '/') + 1 - installed); /* host.yaml is there, too */
     d->host = strcmp(origin, "default") == 0 || strncmp(origin, installed, folder) == 0;

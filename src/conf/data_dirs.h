@@ -46,3 +46,6 @@ int data_dir_whose(int r, struct uuid cluster);
 /* Before dir is formatted for cluster: do the other data directories of this host belong to it, too? Where dir is none of the
  * configuration's nothing is compared. why gets each that does not. Errors: -CV_WRONG_CLUSTER. */
 int data_dirs_check(const struct config *c, const char *dir, struct uuid cluster, struct buf *why);
+
+/* The entry of worker.dirs that a new worker formats: the first that is not in memory, if there is one. The worker formats the others. */
+const char *data_dir_first(const struct option_list *dirs);

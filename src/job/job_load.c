@@ -5,6 +5,7 @@
 #include "base/error.h"
 #include "job/job_pass.h"
 #include "wire/data_flags.h"
+#include "wire/tier.h"
 
 #define BLOCK_MS         300000 /* one block from a slow store */
 #define CHUNK            (1u << 20)
@@ -117,10 +118,12 @@ static int fill_in_lane(struct job_pass *p, const struct block_place *place, str
 static int fill(struct job_pass *p, struct job_item *item, const struct block_place *place, uint32_t begin,
                 uint32_t end)
 {
+    const uint32_t tiers = p->began.job.flags >> JOB_TIERS_SHIFT & TIER_SET_ALL;
     const struct msg_block_fill m = {.block = place->block,
                                      .first = begin / CHUNK,
                                      .count = chunks_of(begin, end),
-                                     .flags = p->began.job.kind == JOB_PIN ? BLOCK_PIN | BLOCK_LOAD : BLOCK_LOAD};
+                                     .flags = BLOCK_LOAD | (p->began.job.kind == JOB_PIN ? BLOCK_PIN : 0) |
+                                              tiers << BLOCK_TIERS_SHIFT};
     const uint64_t cost = job_run_limit(p->run) ? min(m.count * CHUNK, m.block.base_length - m.first * CHUNK) : 0;
     struct msg_block_fill_answer a = {0};
     struct job_call c cleanup(job_call_fini) = {MSG_block_fill, &m, &a};

@@ -91,9 +91,9 @@ static int take_over(struct settings *s, struct text encoded)
 
 /* ---- the copy on disk ---------------------------------------------------------------------------------------------- */
 
-static int write_copy(const struct settings *s, struct text encoded)
+static int write_copy(const char *path, struct text encoded)
 {
-    int dir cleanup(closep) = open(s->dir, O_DIRECTORY | O_CLOEXEC);
+    int dir cleanup(closep) = open(path, O_DIRECTORY | O_CLOEXEC);
     int fd cleanup(closep) =
         dir < 0 ? -1 : openat(dir, COPY_NAME ".new", O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0)
@@ -106,8 +106,9 @@ static int write_copy(const struct settings *s, struct text encoded)
 
 void settings_load(struct settings *s)
 {
-    char path[PATH_MAX], content[RECORD_VALUE_MAX];
-    snprintf(path, sizeof(path), "%s/" COPY_NAME, s->dir);
+    char dir[PATH_MAX - sizeof(COPY_NAME)], path[PATH_MAX], content[RECORD_VALUE_MAX];
+    s->dir(s->arg, dir, sizeof(dir));
+    snprintf(path, sizeof(path), "%s/" COPY_NAME, dir);
     int fd cleanup(closep) = open(path, O_RDONLY | O_CLOEXEC);
     ssize_t n = fd < 0 ? -1 : read(fd, content, sizeof(content));
     int r = n < 0 ? -errno : take_over(s, (struct text){content, (uint32_t)n});
@@ -120,11 +121,13 @@ void settings_load(struct settings *s)
 int settings_change(struct settings *s, struct text encoded)
 {
     int r = take_over(s, encoded);
-    if (r <= 0)
-        return r;
-    r = s->dir ? write_copy(s, encoded) : 0;
+    char dir[PATH_MAX];
+    if (r <= 0 || !s->dir)
+        return min(r, 0);
+    s->dir(s->arg, dir, sizeof(dir));
+    r = write_copy(dir, encoded);
     if (r < 0)
-        log_warn(r, "keep a copy of the settings in '%s'; they are in effect", s->dir);
+        log_warn(r, "keep a copy of the settings in '%s'; they are in effect", dir);
     return 0;
 }
 

@@ -15,7 +15,8 @@
 struct settings {
     struct daemon *daemon;
     /* Set these before the first use, or leave them zero. */
-    const char *dir; /* a copy is kept there, for a start while no leader answers */
+    /* The directory where a copy is kept, for a start while no leader answers. */
+    void (*dir)(void *arg, char *out, size_t size);
     /* What only the daemon can check. Returns 0, or a negative code with the reason in why. */
     int (*fits)(void *arg, const struct config *config, char *why, size_t why_size);
     void *arg;

@@ -15,7 +15,12 @@ enum block_request_flag {
     BLOCK_LOAD = 64,     /* fill: cv load asks, not a reader */
     BLOCK_WATCHES = 128, /* open */
     BLOCK_GENERATIONS_WANTED = 256, /* open */
+    BLOCK_FOLLOWS_MOVES = 1 << 14,  /* open: the asker looks at the table of generations before each read */
+    BLOCK_OPEN_AGAIN = 1 << 15,     /* open: the asker has the block open, so this is no new use of it */
 };
+
+/* block_fill: flags also has, from this bit on, the set of tiers (wire/tier.h) that the block is to lie in. */
+#define BLOCK_TIERS_SHIFT 16
 
 /* The table of generations that block_open gives: words of 32 bits in the host's order, none of them 0. */
 #define BLOCK_GENERATIONS       16384u

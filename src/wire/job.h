@@ -43,6 +43,9 @@ enum job_flag {
     JOB_QUICK = 128, /* verify: do not read the data */
 };
 
+/* load, pin: the flags also have a set of tiers (wire/tier.h), from this bit on. */
+#define JOB_TIERS_SHIFT 16
+
 enum job_action {
     JOB_ACTION_COPY = 1,
     JOB_ACTION_UPDATE, /* the destination has a file of that size: copy unless it is the same */

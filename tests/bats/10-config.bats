@@ -80,7 +80,7 @@ load lib
         run -2 "$program" -c c.yaml
         has "$said"
     done <<-END
-	cv-worker dirs: [/a, /b]
+	cv-worker dirs: [/a, /a/b]
 	cv-worker dirs: ["[FAST:1GiB]/a"]
 	cv-worker http_port: 8997
 	cv-worker listen: 127.0.0.1:80

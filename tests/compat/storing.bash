@@ -16,15 +16,15 @@ bats_require_minimum_version() { :; }
 declare -A started=()
 trap 'end_started; umount -l "$BATS_RUN_TMPDIR/mnt" 2>/dev/null || true; rm -rf --one-file-system "$BATS_RUN_TMPDIR"' EXIT
 
-kill_and_store() { # NAME
+kill_and_store() { # as store
     stop master KILL
     stop journal KILL
-    store "$1"
+    store "$@"
 }
 
-store() { # NAME
+store() { # NAME [FURTHER-DIRECTORY...]
     tar --format=posix --pax-option=delete=atime,delete=ctime --sort=name --sparse --exclude='LOG*' --exclude=lock --exclude=LOCK \
-        --exclude=audit -cf - journal master worker mirrored | xz -9e >"$here/$1.tar.xz"
+        --exclude=audit -cf - journal master worker mirrored "${@:2}" | xz -9e >"$here/$1.tar.xz"
     ls -l "$here"
 }
 

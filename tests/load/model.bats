@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # run-bats: 120 s, long, mounts, once
 # Features crossed: tests/tools/model-twin works through two mounts and `cv fs`, and a local directory says what is right. Between its
-# rounds daemons are killed, a worker is drained, and the store is attached anew. rclone reads the bucket.
+# rounds daemons are killed, a worker is drained, volumes are replaced, and the store is attached anew. rclone reads the bucket.
 #
 #   SEED         other histories
 #   OPERATIONS   in each round
@@ -47,17 +47,28 @@ kill_and_start() { # DAEMON
     cv local up --dir c 3>&- >/dev/null
 }
 
+# The first worker gets memory and a slow disk. Each further call replaces that disk, so its blocks move during the next round.
+change_volumes() {
+    local dirs="\"[MEM:16MiB]$PWD/mem\", \"[SSD:16MiB]$PWD/c/worker\", \"[HDD:1GiB]$PWD/hdd$rounds\""
+    sed -i "s|^  dirs:.*|  dirs: [$dirs]|" c/curvine.yaml
+    kill -HUP "$(pid_of worker)"
+    until_ok 20 test -e "hdd$rounds/volumes"
+}
+
 drain_a_worker() {
     c node drain "$second_id"
     c node resume "$second_id"
 }
 
 rounds_with_failures() {
+    [ -z "${tiers:-}" ] || change_volumes
     round
+    [ -z "${tiers:-}" ] || change_volumes
     kill_and_start master
     round
     drain_a_worker
     round
+    [ -z "${tiers:-}" ] || change_volumes
     kill_and_start worker
     round
     twin compare reference m,m2
@@ -138,4 +149,14 @@ with_store() { # KIND STORE OPTION...
 
 @test "a directory with --rw" {
     with_store rw file --rw --param max_staleness=1s
+}
+
+@test "scratch space in memory, while volumes come and go" {
+    tiers=1
+    without_store scratch mount --mode scratch --tier MEM,SSD :/s
+}
+
+@test "write-back to a directory, while volumes come and go" {
+    tiers=1
+    with_store fs file --mode fs
 }

@@ -19,7 +19,7 @@ int block_store_fail(struct block_store *s, int r, const char *what)
         s->failed = r;
     pthread_mutex_unlock(&s->lock);
     if (first)
-        log_error(r, "%s: data directory failed: accepting no new data", what);
+        log_error(r, "%s: data directory failed: accepting no new data in '%s'", what, s->options.dirs[0].path);
     return r;
 }
 

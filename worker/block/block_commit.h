@@ -4,9 +4,6 @@
 
 #include "worker/block/block_file.h"
 
-/* The directory failed and accepts no new data. Logs once. Returns r. */
-int block_store_fail(struct block_store *s, int r, const char *what);
-
 /* -CV_STOPPING when the directory left service. */
 int block_store_check(struct block_store *s);
 

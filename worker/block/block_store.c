@@ -48,6 +48,19 @@ int block_store_format(const char *path, const struct block_identity_options *o)
     return r;
 }
 
+int block_store_erase(const char *path)
+{
+    static const char *const files[] = {"identity", "index.mark", "index.damaged", "mounted", "lock"};
+    static const char *const folders[] = {"files", "written", "segments", "bundles", "index", "index.new"};
+    int fd cleanup(closep) = -1;
+    int r = block_io_open(AT_FDCWD, path, O_RDONLY | O_DIRECTORY, &fd);
+    for (size_t i = 0; r == 0 && i < array_size(files); i++)
+        r = block_io_unlink(fd, files[i]);
+    for (size_t i = 0; r == 0 && i < array_size(folders); i++)
+        r = block_io_remove_tree(fd, folders[i]);
+    return r;
+}
+
 int block_store_identity(const char *path, struct block_identity_options *ret)
 {
     struct block_identity id;
@@ -417,4 +430,12 @@ int block_store_attachment_bytes(struct block_store *s, uint32_t attachment, uin
 int block_store_failed(const struct block_store *s)
 {
     return s->failed;
+}
+
+void block_store_set_neighbours(struct block_store *s, uint32_t stores)
+{
+    uint32_t share = max(default_files_max() / stores, 1u);
+    pthread_mutex_lock(&s->lock);
+    s->options.files_max = share;
+    pthread_mutex_unlock(&s->lock);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Block store: what one worker keeps on its disks. docs/block-store.md draws the directory, the states of a chunk
+ * Block store: what a worker keeps in one directory. docs/block-store.md draws the directory, the states of a chunk
  * and what is synced when; worker/block/block_format.h is what is on disk.
  *
  * Data is named (inode, block index, version). A block is a stretch of a file (default 64 MiB, see block_bytes);
@@ -28,6 +28,7 @@
 
 #include "base/cleanup.h"
 #include "wire/data_flags.h"
+#include "wire/tier.h"
 
 #define BLOCK_CHUNK_BYTES (1u << 20)
 #define BLOCK_UNIT_BYTES  (1u << 16)
@@ -47,7 +48,7 @@ struct block_key {
     uint32_t index;
 };
 
-enum block_kind { BLOCK_MEM, BLOCK_SSD, BLOCK_HDD };
+enum block_kind { BLOCK_MEM = TIER_MEM, BLOCK_SSD = TIER_SSD, BLOCK_HDD = TIER_HDD };
 
 /* ---- a directory, the store ---- */
 
@@ -69,6 +70,9 @@ static inline uint64_t block_first_file_id(uint32_t directory_id)
 /* Make path (an existing, empty directory) a store's directory. BLOCKING.
  * Errors: -CV_ALREADY_FORMATTED; -ENOTEMPTY; -EOPNOTSUPP the file system cannot punch holes. */
 int block_store_format(const char *path, const struct block_identity_options *o);
+
+/* Remove all that a closed store has in its directory. BLOCKING. */
+int block_store_erase(const char *path);
 
 /* Whose directory this is, as format wrote it; sets path's cluster, worker_id, directory_id, kind. BLOCKING.
  * Errors: -CV_NOT_FORMATTED; -CV_BAD_CHECKSUM; -CV_FORMAT_TOO_NEW. */
@@ -139,6 +143,12 @@ struct block_store_status {
     int failed; /* 0, or why the directory accepts no new data */
 };
 void block_store_status(struct block_store *s, struct block_store_status *ret);
+
+/* Take the directory out of service, because of error r while doing `what`. Logs once. Returns r. */
+int block_store_fail(struct block_store *s, int r, const char *what);
+
+/* So many stores share the descriptors that this process may have open. */
+void block_store_set_neighbours(struct block_store *s, uint32_t stores);
 
 /* status.failed, without a lock. */
 int block_store_failed(const struct block_store *s);

@@ -148,6 +148,7 @@ static void flight_go(struct flight *f)
         const struct fill_wait *w = list_entry(e, struct fill_wait, link);
         needed |= w->ahead ? 0 : w->left;
         kind.pin |= !w->ahead && w->pin;
+        kind.tiers |= w->tiers;
         kind.load &= w->ahead || w->load;
         deadline_ns = max(deadline_ns, w->ahead ? 0 : w->deadline_ns);
     }

@@ -20,6 +20,7 @@ struct fill_wait {
     bool ahead;           /* nobody needs them yet: fetched after those that are needed */
     bool pin;             /* keep them */
     bool load;            /* a job asks: it waits while other fetches take half of the cache */
+    uint8_t tiers;        /* the set that a load asks for */
     uint64_t deadline_ns; /* of the asker */
     /* Not to be cached: only n bytes of the block from offset, into this memory. */
     uint8_t *into;

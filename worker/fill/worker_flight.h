@@ -40,6 +40,7 @@ struct flight {
 
 struct run_kind {
     bool ahead, pin, load; /* load: only jobs wait for it */
+    uint8_t tiers;
 };
 
 struct run {

@@ -42,7 +42,9 @@ static int begin_work(void *arg)
                                 .length = b->base_length,
                                 .file_bytes = b->file_bytes,
                                 .attachment = b->attachment};
-    int e = worker_route_take(r->flight->fill->o.core->volumes, b, ROUTE_READ, true, &r->route);
+    int e = worker_route_wait(r->flight->fill->o.core->volumes, b, ROUTE_READ, r->kind.tiers, &r->route);
+    if (e == 0 && !b->epoch && !r->kind.pin)
+        e = worker_route_admit(r->route, b->attachment, run_bytes(r));
     if (e == 0)
         e = block_fill_begin(worker_route_store(r->route), &key, &place, r->first, r->count,
                              r->kind.pin ? BLOCK_FILL_PINNED : 0, &r->fill, &r->mine);

@@ -50,7 +50,7 @@ static int clean_work(void *arg)
         const struct block_key key = {.inode = b->inode, .index = b->index, .version = b->version};
         const struct rec_block block = {.inode = b->inode, .index = b->index};
         struct worker_route *route cleanup(worker_route_release_p) = NULL;
-        if (worker_route_take(k->writeback->o.core->volumes, &block, ROUTE_LOOK, true, &route) == 0)
+        if (worker_route_wait(k->writeback->o.core->volumes, &block, ROUTE_LOOK, 0, &route) == 0)
             (void)block_write_rebase(worker_route_store(route), &key, b->epoch, b->length, b->base_version);
     }
     return 0;

@@ -73,6 +73,7 @@ void client_trust_lose(const struct client_seg *s)
 void client_trust_ask(struct client_block *b, const struct client_worker *w, struct msg_block_open *m)
 {
     m->flags |= (w->shows_pages ? BLOCK_WATCHES : 0) | (w->has_generations ? 0 : BLOCK_GENERATIONS_WANTED);
+    m->flags |= BLOCK_FOLLOWS_MOVES | (b->open ? BLOCK_OPEN_AGAIN : 0);
     m->gone = b->trust.gone;
     b->trust.gone = 0;
 }

@@ -125,6 +125,11 @@ int worker_volumes_export_left(struct worker_volumes *v, uint64_t after, uint64_
     return block_export_left(m.store, after, out, max);
 }
 
+bool worker_route_may_move(const struct worker_route *r)
+{
+    return false;
+}
+
 int worker_request_route(struct worker_request *q, bool may_block)
 {
     return 0;

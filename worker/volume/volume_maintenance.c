@@ -1,22 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "worker/worker_maintenance.h"
-
+/*
+ * The thread that keeps house in a store once a second, since that may take long. It also sums up how much data is nowhere else,
+ * COUNT_PAGES of the index a second, so the sum of a large store is some minutes old.
+ */
 #include <errno.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "base/text.h"
+#include "worker/volume/volume.h"
 
 #define COUNT_PAGES 16 /* of 256 blocks, a second */
 
-struct worker_maintenance {
-    struct worker_core *core;
+struct volume_maintenance {
+    struct volume *volume;
     struct block_cursor cursor; /* how far this pass has got */
     struct block_unevictable unevictable;
-    uint64_t changes, taken_bytes; /* of the store and the core, when the last pass began */
+    uint64_t changes, taken_bytes; /* of the store and the volume, when the last pass began */
     pthread_t thread, flow;
     pthread_mutex_t lock; /* guards stopping */
     pthread_cond_t stop;
@@ -24,7 +29,7 @@ struct worker_maintenance {
 };
 
 /* Sleep a second. Returns false when it is time to stop. */
-static bool rest(struct worker_maintenance *k)
+static bool rest(struct volume_maintenance *k)
 {
     struct timespec until;
     clock_gettime(CLOCK_MONOTONIC, &until);
@@ -38,23 +43,23 @@ static bool rest(struct worker_maintenance *k)
 }
 
 /* A part of a pass; at its end the sums are published. */
-static int count_unevictable(struct worker_maintenance *k)
+static int count_unevictable(struct volume_maintenance *k)
 {
     if (!k->cursor.started) {
-        uint64_t changes = block_store_changes(worker_volumes_only(k->core->volumes));
+        uint64_t changes = block_store_changes(k->volume->store);
         if (changes == k->changes)
             return 0;
         k->changes = changes;
-        k->taken_bytes = k->core->taken_bytes;
+        k->taken_bytes = k->volume->taken_bytes;
     }
     for (int i = 0; i < COUNT_PAGES; i++) {
-        int n = block_store_unevictable(worker_volumes_only(k->core->volumes), &k->cursor, 256, &k->unevictable);
+        int n = block_store_unevictable(k->volume->store, &k->cursor, 256, &k->unevictable);
         if (n < 0)
             return n;
         if (n == 0) {
-            k->core->dirty_bytes = k->unevictable.dirty;
-            k->core->unevictable_offset = k->unevictable.dirty + k->unevictable.pinned - k->taken_bytes;
-            k->core->unevictable_known = true;
+            k->volume->dirty_bytes = k->unevictable.dirty;
+            k->volume->unevictable_offset = k->unevictable.dirty + k->unevictable.pinned - k->taken_bytes;
+            k->volume->counted = true;
             k->cursor = (struct block_cursor){0};
             k->unevictable = (struct block_unevictable){0};
             break;
@@ -63,15 +68,26 @@ static int count_unevictable(struct worker_maintenance *k)
     return 0;
 }
 
+/* A disk that was unplugged or unmounted says nothing while its files are open and nobody writes. */
+static void look_at_directory(const struct volume *vol)
+{
+    char path[WORKER_PATH_MAX + 16];
+    struct stat st;
+    snprintf(path, sizeof(path), "%s/identity", vol->path);
+    if (!vol->all->lone && stat(path, &st) < 0 && errno != ENOMEM)
+        block_store_fail(vol->store, -errno, "looking for its file 'identity'");
+}
+
 static void *run(void *arg)
 {
-    struct worker_maintenance *k = arg;
+    struct volume_maintenance *k = arg;
     int before = 0;
     while (rest(k)) {
-        int r = block_store_maintain(worker_volumes_only(k->core->volumes));
+        look_at_directory(k->volume);
+        int r = block_store_maintain(k->volume->store);
         r = r < 0 ? r : count_unevictable(k);
         if (r < 0 && r != before)
-            log_error(r, "housekeeping of the block store");
+            log_error(r, "housekeeping of the block store in '%s'", k->volume->path);
         before = r;
     }
     return NULL;
@@ -80,14 +96,14 @@ static void *run(void *arg)
 /* Large files on their way to the disk. */
 static void *flow(void *arg)
 {
-    struct worker_maintenance *k = arg;
-    while (block_store_flow(worker_volumes_only(k->core->volumes)))
+    struct volume_maintenance *k = arg;
+    while (block_store_flow(k->volume->store))
         ;
     return NULL;
 }
 
 /* Both threads, or none. */
-static int start(struct worker_maintenance *k)
+static int start(struct volume_maintenance *k)
 {
     int r = -pthread_create(&k->flow, NULL, flow, k);
     if (r < 0)
@@ -95,7 +111,7 @@ static int start(struct worker_maintenance *k)
     pthread_setname_np(k->flow, "flow");
     r = -pthread_create(&k->thread, NULL, run, k);
     if (r < 0) {
-        block_store_flow_end(worker_volumes_only(k->core->volumes));
+        block_store_flow_end(k->volume->store);
         pthread_join(k->flow, NULL);
         return r;
     }
@@ -103,21 +119,13 @@ static int start(struct worker_maintenance *k)
     return 0;
 }
 
-uint64_t worker_maintenance_room(const struct worker_core *core)
+int volume_maintenance_start(struct volume *vol)
 {
-    if (!core->unevictable_known)
-        return block_store_room(worker_volumes_only(core->volumes), UINT64_MAX);
-    uint64_t offset = core->unevictable_offset; /* first, so that the sum cannot fall below zero */
-    return block_store_room(worker_volumes_only(core->volumes), offset + core->taken_bytes);
-}
-
-int worker_maintenance_start(struct worker_core *core, struct worker_maintenance **ret)
-{
-    struct worker_maintenance *k = calloc(1, sizeof(*k));
+    struct volume_maintenance *k = calloc(1, sizeof(*k));
     pthread_condattr_t attr;
     if (!k)
         return -ENOMEM;
-    k->core = core;
+    k->volume = vol;
     pthread_mutex_init(&k->lock, NULL);
     pthread_condattr_init(&attr);
     pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
@@ -129,38 +137,37 @@ int worker_maintenance_start(struct worker_core *core, struct worker_maintenance
         free(k);
         return r;
     }
-    *ret = k;
+    vol->maintenance = k;
     return 0;
 }
 
-static void say_unsaved(struct worker_maintenance *k)
+void volume_maintenance_warn_unsaved(struct volume *vol)
 {
     char size[24] = "an unknown amount";
-    (void)count_unevictable(k);
-    if (k->core->unevictable_known && !k->core->dirty_bytes)
+    if (vol->counted && !vol->dirty_bytes)
         return;
-    if (k->core->unevictable_known)
-        format_size(k->core->dirty_bytes, size, sizeof(size));
+    if (vol->counted)
+        format_size(vol->dirty_bytes, size, sizeof(size));
     log_warn(0,
              "stopping with %s of written data that no bucket has: keep '%s'. To save it, start the worker, then: "
              "cv sync flush (to the buckets) or cv node drain (to other workers)",
-             size, worker_volumes_home(k->core->volumes)->path);
+             size, vol->path);
 }
 
-struct worker_maintenance *worker_maintenance_stop(struct worker_maintenance *k)
+void volume_maintenance_stop(struct volume *vol)
 {
+    struct volume_maintenance *k = take(vol->maintenance);
     if (!k)
-        return NULL;
+        return;
     pthread_mutex_lock(&k->lock);
     k->stopping = true;
     pthread_cond_signal(&k->stop);
     pthread_mutex_unlock(&k->lock);
-    block_store_flow_end(worker_volumes_only(k->core->volumes));
+    block_store_flow_end(k->volume->store);
     pthread_join(k->thread, NULL);
     pthread_join(k->flow, NULL);
-    say_unsaved(k);
+    (void)count_unevictable(k);
     pthread_cond_destroy(&k->stop);
     pthread_mutex_destroy(&k->lock);
     free(k);
-    return NULL;
 }

@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tiers, and the parameters of an attachment that say how workers cache it: tier, cache_share and ttl (docs/tiers.md). */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/text.h"
+
+/* The fastest first. Stored in a data directory's identity. */
+enum tier { TIER_MEM, TIER_SSD, TIER_HDD, TIERS };
+
+/* In a set of tiers, bit t stands for tier t. */
+#define TIER_SET_ALL   ((1u << TIERS) - 1)
+#define TIER_SET_DISKS (TIER_SET_ALL & ~(1u << TIER_MEM))
+#define TIER_NAMES     "MEM, SSD or HDD"
+#define TIER_SET_TEXT  16
+
+const char *tier_name(enum tier tier); /* "SSD" */
+
+/* "SSD", in any case. Errors: -EINVAL. */
+int tier_parse(struct text name, enum tier *ret);
+
+/* "MEM,SSD", and back. Errors: -EINVAL. */
+int tier_set_parse(struct text names, uint8_t *ret);
+const char *tier_set_format(unsigned set, char out[TIER_SET_TEXT]);
+
+/* REC volume: state */
+#define VOLUME_STATE_SERVING "serving"
+#define VOLUME_STATE_LEAVING "leaving"
+#define VOLUME_STATE_FAILED  "failed"
+
+#define ATTACHMENT_TIER  "tier"
+#define ATTACHMENT_SHARE "cache_share"
+#define ATTACHMENT_TTL   "ttl"
+
+/* All zero: no parameter is set. */
+struct attachment_cache {
+    uint8_t tiers;         /* a set */
+    uint8_t share_percent; /* of each volume */
+    uint64_t ttl_ms;
+};
+
+/* Returns 1 if name is one of the three, and then sets its field; an empty value is the default. expected may be NULL.
+ * Errors: -EINVAL, and *expected says what is allowed. */
+int attachment_cache_set(struct attachment_cache *c, struct text name, struct text value, const char **expected);
+
+bool attachment_is_cache_param(struct text name);
+bool attachment_is_scratch_param(struct text name); /* may scratch space have it? */
+
+struct wire_list;
+
+/* From parameters (REC attachment_param) that the master has checked. */
+struct attachment_cache attachment_cache_of(const struct wire_list *params);

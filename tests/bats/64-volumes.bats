@@ -1,0 +1,64 @@
+#!/usr/bin/env bats
+# Directories join and leave a running worker; scratch spills; bad directories and parameters are refused.
+# run-bats: 12 s
+load lib
+load own-cluster
+load tiers
+
+@test "scratch spills from memory, and a directory leaves, under a program that writes and reads" {
+    tiers_up
+    random_files 50M a
+    c mount --mode scratch --tier MEM,SSD --ttl 1d :/s
+    host m
+    local file=$CLUSTER/m/s/f
+    exec 7>"$file"
+    head -c 4M bucket/a >&7
+    sync "$file"
+    lies_in :/s/f MEM
+    dd if="$file" iflag=direct bs=1M | cmp - <(head -c 4M bucket/a) # the mount has the descriptor now
+    tail -c +$(((4 << 20) + 1)) bucket/a >&7
+    sync "$file"
+    lies_in :/s/f SSD
+    set_dirs "[MEM:32MiB]$CLUSTER/mem" "[HDD:128MiB]$CLUSTER/hdd"
+    until_ok 30 eval '[ -z "$(ls -A "$CLUSTER/worker")" ]'
+    for to in "$file" bucket/a; do printf changed | dd of="$to" conv=notrunc; done
+    echo more | tee -a bucket/a >&7
+    exec 7>&-
+    lies_in :/s/f HDD
+    dd if="$file" iflag=direct bs=1M | cmp - bucket/a
+    cv local down --dir "$CLUSTER"
+    up
+    c fs cat :/s/f | cmp - bucket/a
+    c fsck
+}
+
+@test "bad directories are refused with their line, and bad parameters with what is allowed" {
+    up
+    local line config=$CLUSTER/curvine.yaml
+    line=$(grep -n '^  dirs:' "$config" | cut -d: -f1)
+    run -1 c load --tier MEM -r :/
+    has "the workers have only SSD"
+    run -2 c load --tier TAPE :/x
+    has "expected MEM, SSD or HDD"
+    run -2 c mount --mode scratch --ttl 10 :/s
+    has "such as 12h"
+    run -2 c mount --mode scratch --cache-share 10% :/s
+    run -2 c mount "file://$PWD" :/b --cache-share 120%
+    has "from 1% to 100%"
+
+    cv-worker -c "$config" format --cluster 0f8fad5b-d9cb-469f-a165-70867728950e --dir "$PWD/foreign"
+    set_dirs "$CLUSTER/worker" "$PWD/foreign"
+    until_ok 10 grep "curvine.yaml:$line: worker.dirs: '$PWD/foreign' belongs to cluster 0f8fad5b" "$CLUSTER"/log/*worker*
+    [ "$(c fs df --volumes --json | jq length)" = 1 ]
+    cv local down --dir "$CLUSTER"
+    run -2 cv-worker -c "$config"
+    has "curvine.yaml:$line: worker.dirs: '$PWD/foreign' belongs to cluster"
+    write_dirs "[TAPE:1GiB]$CLUSTER/worker"
+    run -2 cv-worker -c "$config" --check-config
+    has "curvine.yaml:$line: worker.dirs:"
+    has "unknown tier"
+    write_dirs "$CLUSTER/worker" "[HDD]$CLUSTER/./worker/"
+    run -2 cv-worker -c "$config" --check-config
+    has "curvine.yaml:$line: worker.dirs: a directory is given twice"
+    write_dirs "$CLUSTER/worker"
+}

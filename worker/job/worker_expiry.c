@@ -1,0 +1,251 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "worker/job/worker_expiry.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <sys/stat.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/log.h"
+#include "wire/meta_flags.h"
+#include "worker/job/job_session.h"
+
+#define WALKS_PER_TTL 10
+#define REST_MAX_MS   3600000ull
+#define REST_TIMES    4    /* as long as the walk took, at least */
+#define DEPTH_MAX     2048 /* more than a path can have */
+#define STACK_BYTES   (64u << 20)
+
+struct target {
+    uint32_t attachment;
+    uint64_t inode, ttl_ms, due_ns;
+};
+
+struct worker_expiry {
+    const struct worker_core *core;
+    struct buf masters;
+    _Atomic uint64_t files;
+    _Atomic uint32_t changes; /* of the targets: a walk ends, since its TTL may be longer now */
+    _Atomic bool stopping;
+    pthread_t thread;
+    pthread_mutex_t lock; /* guards all below */
+    pthread_cond_t wake;
+    struct buf targets; /* struct target */
+    struct buf roots;   /* inodes of all attachments: a walk does not enter another one */
+    bool started;
+};
+
+/* ---- one walk ---- */
+
+struct walk {
+    struct worker_expiry *e;
+    struct curvine *cv;
+    int64_t before_ns;
+    uint32_t changes;
+    uint64_t parent;
+    unsigned depth;
+};
+
+static bool is_root(struct worker_expiry *e, uint64_t inode)
+{
+    bool found = false;
+    pthread_mutex_lock(&e->lock);
+    const uint64_t *roots = (const void *)e->roots.p;
+    for (size_t i = 0; i < e->roots.n / sizeof(*roots); i++)
+        found |= roots[i] == inode;
+    pthread_mutex_unlock(&e->lock);
+    return found;
+}
+
+/* ctime too: a file that was unpacked or moved here keeps an old mtime. */
+static bool is_old(const struct walk *w, const struct curvine_attr *a)
+{
+    return (int64_t)a->mtime_ns < w->before_ns && (int64_t)a->ctime_ns < w->before_ns;
+}
+
+/* What was changed or removed since the listing stays as it is. */
+static int delete_entry(const struct walk *w, const struct curvine_dirent *entry)
+{
+    bool directory = S_ISDIR(entry->attr.mode);
+    struct curvine_request q = {
+        .op = directory ? CURVINE_RMDIR : CURVINE_UNLINK_SAME,
+        .inode = w->parent,
+        .name = entry->name,
+        .if_inode = entry->inode,
+        .if_version = entry->attr.version,
+    };
+    int r = curvine_run(w->cv, &q);
+    curvine_request_free(&q);
+    w->e->files += r == 0 && !directory;
+    return r == -ENOENT || r == -ENOTEMPTY || r == -CV_CONFLICT || r == -EPERM || r == -EBUSY || r == -ENOTDIR ||
+                   r == -EISDIR
+               ? 0
+               : r;
+}
+
+static int visit(const struct curvine_dirent *entry, void *arg)
+{
+    const struct walk *w = arg;
+    if (w->e->stopping || !w->e->core->expires || w->changes != w->e->changes)
+        return -ECANCELED;
+    if (S_ISDIR(entry->attr.mode)) {
+        struct walk below = *w;
+        below.parent = entry->inode;
+        if (++below.depth > DEPTH_MAX || is_root(w->e, entry->inode))
+            return 0;
+        int r = curvine_list(w->cv, entry->inode, visit, &below);
+        if (r < 0 && r != -ENOENT && r != -ESTALE)
+            return r;
+    }
+    return is_old(w, &entry->attr) ? delete_entry(w, entry) : 0;
+}
+
+static int walk(struct worker_expiry *e, const struct target *t, uint32_t changes)
+{
+    struct curvine *cv = NULL;
+    int r = job_session_open((const char *)e->masters.p, &cv);
+    struct walk w = {e, cv, (int64_t)clock_wall_ns() - (int64_t)(t->ttl_ms * NS_PER_MS), changes, t->inode};
+    r = r ?: curvine_list(cv, t->inode, visit, &w);
+    curvine_close(cv);
+    return r;
+}
+
+/* ---- the thread ---- */
+
+/* attachment 0: any that is due. Lock held. */
+static struct target *find(struct worker_expiry *e, uint32_t attachment)
+{
+    struct target *all = (void *)e->targets.p;
+    for (size_t i = 0; i < e->targets.n / sizeof(*all); i++)
+        if (attachment ? all[i].attachment == attachment : all[i].due_ns <= clock_ns())
+            return &all[i];
+    return NULL;
+}
+
+/* Lock held, but not during the walk. */
+static void walk_due(struct worker_expiry *e, struct target due)
+{
+    uint32_t changes = e->changes;
+    uint64_t began_ns = clock_ns();
+    pthread_mutex_unlock(&e->lock);
+    int r = walk(e, &due, changes);
+    if (r < 0 && r != -ECANCELED && r != -ENOENT && !e->stopping)
+        log_warn(r, "delete the expired files of attachment %u; trying again later", due.attachment);
+    pthread_mutex_lock(&e->lock);
+    struct target *t = find(e, due.attachment);
+    uint64_t rest_ns =
+        max(min(due.ttl_ms / WALKS_PER_TTL, REST_MAX_MS) * NS_PER_MS, REST_TIMES * (clock_ns() - began_ns));
+    if (t)
+        t->due_ns = clock_ns() + max(r == -ECANCELED ? 0 : rest_ns, (uint64_t)NS_PER_S);
+}
+
+static void *run(void *arg)
+{
+    struct worker_expiry *e = arg;
+    pthread_mutex_lock(&e->lock);
+    while (!e->stopping) {
+        const struct target *due = e->core->expires && e->core->registered ? find(e, 0) : NULL;
+        struct timespec until;
+        clock_gettime(CLOCK_MONOTONIC, &until);
+        until.tv_sec++;
+        if (due)
+            walk_due(e, *due);
+        else
+            pthread_cond_clockwait(&e->wake, &e->lock, CLOCK_MONOTONIC, &until);
+    }
+    pthread_mutex_unlock(&e->lock);
+    return NULL;
+}
+
+static int start(struct worker_expiry *e)
+{
+    pthread_attr_t attr;
+    pthread_attr_init(&attr);
+    pthread_attr_setstacksize(&attr, STACK_BYTES);
+    int r = -pthread_create(&e->thread, &attr, run, e);
+    pthread_attr_destroy(&attr);
+    if (r < 0)
+        return log_error(r, "start the thread that deletes expired files");
+    pthread_setname_np(e->thread, "expiry");
+    return 0;
+}
+
+void worker_expiry_set(struct worker_expiry *e, const struct wire_list *attachments)
+{
+    struct buf targets = {0}, roots = {0};
+    bool changed = false;
+    int r = 0;
+    pthread_mutex_lock(&e->lock);
+    rec_for_each (attachment, a, attachments) {
+        struct attachment_cache cache = attachment_cache_of(&a.params);
+        const struct target *old = a.attachment ? find(e, a.attachment) : NULL;
+        bool same = old && old->ttl_ms == cache.ttl_ms;
+        const struct target t = {a.attachment, a.inode, cache.ttl_ms, same ? old->due_ns : 0};
+        changed |= old && !same;
+        r = r ?: buf_append(&roots, &a.inode, sizeof(a.inode));
+        if (a.mode == ATTACHMENT_SCRATCH && cache.ttl_ms)
+            r = r ?: buf_append(&targets, &t, sizeof(t));
+    }
+    buf_fini(&e->targets);
+    buf_fini(&e->roots);
+    e->targets = targets;
+    e->roots = roots;
+    e->targets.n = r < 0 ? 0 : targets.n;
+    e->changes += changed || r < 0;
+    if (e->targets.n && !e->started && !e->stopping)
+        e->started = start(e) == 0;
+    pthread_mutex_unlock(&e->lock);
+}
+
+/* ---- life ---- */
+
+int worker_expiry_new(const struct worker_core *core, const struct cluster_options *cluster, struct worker_expiry **ret)
+{
+    struct worker_expiry *e = calloc(1, sizeof(*e));
+    if (!e)
+        return -ENOMEM;
+    e->core = core;
+    pthread_mutex_init(&e->lock, NULL);
+    pthread_cond_init(&e->wake, NULL);
+    int r = 0;
+    for (uint32_t i = 0; r == 0 && i < cluster->masters.n; i++)
+        r = buf_printf(&e->masters, "%s%s", i ? "," : "", cluster->masters.items[i]);
+    r = r ?: buf_append(&e->masters, "", 1);
+    if (r < 0)
+        worker_expiry_free(e);
+    else
+        *ret = e;
+    return r;
+}
+
+void worker_expiry_stop(struct worker_expiry *e)
+{
+    pthread_mutex_lock(&e->lock);
+    bool runs = e->started;
+    e->stopping = true;
+    e->started = false;
+    pthread_cond_signal(&e->wake);
+    pthread_mutex_unlock(&e->lock);
+    if (runs)
+        pthread_join(e->thread, NULL);
+}
+
+struct worker_expiry *worker_expiry_free(struct worker_expiry *e)
+{
+    if (!e)
+        return NULL;
+    pthread_cond_destroy(&e->wake);
+    pthread_mutex_destroy(&e->lock);
+    buf_fini(&e->masters);
+    buf_fini(&e->targets);
+    buf_fini(&e->roots);
+    free(e);
+    return NULL;
+}
+
+uint64_t worker_expiry_files(const struct worker_expiry *e)
+{
+    return e->files;
+}

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Deletes what is older than the TTL of its scratch attachment: files by their last change, directories when they are empty and as old.
+ * The leader chooses one worker for this. It walks each attachment as an ordinary client, ten times in a TTL and at least hourly.
+ * Any thread.
+ */
+#pragma once
+
+#include "conf/common_options.h"
+#include "wire/message.h"
+#include "worker/worker_core.h"
+
+struct worker_expiry;
+
+/* Both are borrowed. Its thread starts with the first attachment that has a TTL. */
+int worker_expiry_new(const struct worker_core *core, const struct cluster_options *cluster,
+                      struct worker_expiry **ret);
+struct worker_expiry *worker_expiry_free(struct worker_expiry *e); /* after stop; NULL is fine */
+void worker_expiry_stop(struct worker_expiry *e);
+
+/* All attachments (REC attachment). */
+void worker_expiry_set(struct worker_expiry *e, const struct wire_list *attachments);
+
+uint64_t worker_expiry_files(const struct worker_expiry *e); /* deleted since the start */

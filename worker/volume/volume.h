@@ -1,0 +1,334 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Inside worker_volumes.h. The files from the top down: each calls only those below it.
+ *
+ *   worker_volumes.c       open, start, stop; the thread that does the rest each second
+ *   volume_members.c       volumes join, fail, return and leave
+ *   volume_balance.c       which blocks move up, down and out
+ *   volume_move.c          the steps of a move
+ *   volume_trim.c          cache shares and TTLs
+ *   volume_each.c          calls that reach every volume
+ *   volume_route.c         the table of routes
+ *   volume_place.c         which volume has a block, and which gets it
+ *   volume_roster.c        the file that lists the volumes
+ *   volume_set.c           holding a volume; what a failed one has lost; policies
+ *   volume_maintenance.c   the two threads of each volume
+ *
+ *                 named in worker.dirs            no longer named               empty
+ *      UNUSED ───────────────────────► SERVING ◄───────────────► LEAVING ───────────────► UNUSED
+ *         ▲                             │   ▲
+ *         └──── no longer named ───── FAILED (closed; opened again after a pause)
+ *
+ * One thread changes the set: the opener, then the service thread. Any thread may take a volume to FAILED. The last volume in service
+ * stays there when it fails, so a route always finds a store.
+ */
+#pragma once
+
+#include <assert.h>
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "base/list.h"
+#include "worker/block/block_move.h"
+#include "worker/worker_volumes.h"
+
+#define VOLUME_ROUTE_SHARDS  16
+#define VOLUME_ROUTE_BUCKETS 4096 /* of each */
+#define VOLUME_FIRST_ID      1
+
+/* Levels of a volume, in per cent of its capacity. Its store evicts from 96 on. */
+#define VOLUME_FILL_LEVEL 80 /* fetched data goes to a slower tier from here */
+#define VOLUME_LOW_LEVEL  85 /* cold data moves down until here... */
+#define VOLUME_HIGH_LEVEL                                                                                              \
+    90 /* ...when it is above this. No promotion passes it, and no new written block begins above it */
+
+enum volume_state { VOLUME_UNUSED, VOLUME_SERVING, VOLUME_LEAVING, VOLUME_FAILED };
+
+/* A walk over the blocks of a volume that goes on from second to second. */
+struct volume_walk {
+    struct block_cursor cursor;
+    uint64_t not_before_ns;
+};
+
+struct volume {
+    struct worker_volumes *all;
+    _Atomic enum volume_state state;
+    _Atomic uint32_t users;    /* volume_hold(): the store stays open */
+    _Atomic uint32_t routes;   /* that are taken; each is a user */
+    struct block_store *store; /* NULL: closed */
+
+    /* Set while it is closed, and under the lock. */
+    char path[WORKER_PATH_MAX];
+    uint32_t id;      /* of the directory; 0: not formatted yet */
+    bool has_served;  /* so it may have written data */
+    char reason[200]; /* why it has failed, or cannot leave */
+
+    _Atomic enum tier tier;
+    _Atomic uint64_t size;          /* as worker.dirs says */
+    _Atomic uint64_t full_until_ns; /* a write has found no room */
+    _Atomic bool abandoned;         /* leaving, and its clean data no longer counts */
+
+    /* volume_maintenance.c */
+    struct volume_maintenance *maintenance;
+    _Atomic uint64_t dirty_bytes;
+    _Atomic uint64_t taken_bytes;        /* written or allocated since the start */
+    _Atomic uint64_t unevictable_offset; /* plus taken_bytes: about what cannot be evicted */
+    _Atomic bool counted;                /* those are known */
+
+    /* volume_trim.c */
+    pthread_mutex_t trim_lock; /* guards the next two */
+    struct volume_walk trim;
+    uint32_t trim_in_vain; /* attachment for which not_before_ns holds */
+
+    /* The service thread's. */
+    struct worker_dir dir; /* as it was last named */
+    bool named;            /* in worker.dirs */
+    uint64_t boot;         /* of its store, as the roster has it; 0: it is known to be away */
+    uint64_t retry_ns, pause_ms, opened_ns;
+    struct volume_walk down, out, expiry;
+    uint64_t cooled_ns;
+    bool demoted;       /* this walk down has found something */
+    bool unused;        /* no route led here when this walk out began */
+    bool cools;         /* this walk down cools what is warm */
+    uint64_t left_over; /* blocks that this walk out had to move */
+    int leave_error;    /* why one of them could not */
+};
+
+/* A written block that was in the memory of a volume when it failed. */
+struct volume_loss {
+    uint64_t inode, epoch;
+    uint32_t index, failure; /* failure: counts from 1 */
+};
+
+struct route_shard {
+    pthread_mutex_t lock; /* guards the shard and its routes; the lock of a store may be taken under it */
+    pthread_cond_t changed;
+    struct route *buckets[VOLUME_ROUTE_BUCKETS];
+    struct list idle; /* oldest first */
+    uint32_t idle_count;
+};
+
+struct worker_volumes {
+    struct worker_volumes_options o;
+    struct block_identity_options identity; /* cluster and worker */
+    struct block_generations *generations;
+    uint64_t boot; /* what writers hear, but of inodes with losses */
+
+    struct volume volumes[WORKER_VOLUMES_MAX];
+    _Atomic uint32_t count;        /* of them have ever been used */
+    _Atomic(struct volume *) lone; /* the only one in service; NULL: there are more */
+    _Atomic bool plain;            /* and there is no other, and no block in it has a role */
+    _Atomic uint32_t missing;      /* failed volumes that may have written data */
+    _Atomic uint32_t tiers;        /* in service */
+    _Atomic uint32_t generation;   /* rises when the set changes: remembered routes are void */
+    _Atomic uint32_t failures;     /* since the start */
+    _Atomic bool all_allowed;      /* worker_volumes_allow_all() */
+    _Atomic bool has_shares;       /* some policy has one */
+    _Atomic uint64_t promoted, demoted, trimmed, expired;
+
+    struct route_shard shards[VOLUME_ROUTE_SHARDS];
+    pthread_rwlock_t
+        changing; /* read: a call changes an inode in each volume. A move waits for those that began before its copy ended */
+
+    pthread_mutex_t lock; /* guards states of volumes and all below; never held across I/O */
+    pthread_cond_t wake;
+    struct volume *home;
+    struct buf losses;   /* struct volume_loss, by inode */
+    struct buf policies; /* struct volume_policy, by attachment */
+    uint32_t asked_attachment;
+    uint64_t asked_ns;
+    struct buf next_dirs;             /* struct worker_dir: what worker_volumes_set_dirs() has left for the thread */
+    struct block_store_status closed; /* counters of stores that were closed */
+    bool woken;
+    _Atomic bool running;
+
+    /* The service thread's. */
+    pthread_t thread;
+    uint32_t next_id, saved_failures, seen_generation;
+    uint64_t sequence, next_boot; /* of the roster */
+    bool has_roster, saved_allowed;
+};
+
+#define volume_for_each(vol, v) for (struct volume *vol = (v)->volumes; vol < (v)->volumes + (v)->count; vol++)
+
+static inline bool volume_in_service(const struct volume *vol)
+{
+    enum volume_state state = vol->state;
+    return state == VOLUME_SERVING || state == VOLUME_LEAVING;
+}
+
+/* ---- volume_members.c; the opener or the service thread, BLOCKING ---- */
+
+/* Can these be directories of this worker? Any thread. Logs. */
+int volume_members_check(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count, const char *origin);
+
+/* At start: find out whose the directories are, and open them. Logs. */
+int volume_members_open(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count);
+void volume_members_apply(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count);
+
+/* Close what has failed, and open again what has waited long enough. */
+void volume_members_tend(struct worker_volumes *v);
+
+/* A leaving volume is empty. */
+void volume_members_retire(struct volume *vol);
+void volume_members_close_all(struct worker_volumes *v);
+
+/* Bring the live options into effect. Any thread. */
+void volume_members_tune(struct worker_volumes *v);
+
+/* ---- volume_balance.c; the service thread, vol held, BLOCKING ---- */
+
+/* One step of moving hot data up and cold data down. Returns whether there is more to do. */
+bool volume_balance(struct volume *vol);
+
+/* One step of emptying a leaving volume. */
+enum volume_leaving { VOLUME_BUSY, VOLUME_WAITS, VOLUME_EMPTY };
+enum volume_leaving volume_empty(struct volume *vol);
+
+/* ---- volume_move.c; BLOCKING ---- */
+
+#define VOLUME_MOVES_MAX 64
+
+struct volume_move {
+    uint64_t inode;
+    uint32_t index;
+    struct volume *to; /* held by the caller */
+    bool urgent;       /* it waits longer for users, and a written block moves also if its file is exported */
+    int result;        /* -ENODATA it is not in that volume; -CV_BUSY; -CV_NO_SPACE; -CV_DATA_DAMAGED */
+};
+
+/* Move blocks out of a held volume; they share their syncs. */
+void volume_move(struct volume *from, struct volume_move *moves, unsigned count);
+
+/* Finish or undo the moves that a crash or an exported file has interrupted. Returns true if there were none. */
+bool volume_move_tidy(struct volume *vol);
+
+/* ---- volume_trim.c; vol held, BLOCKING ---- */
+
+/* One step of enforcing shares and TTLs. */
+void volume_trim(struct volume *vol);
+
+/* ---- volume_each.c ---- */
+
+void volume_add_counters(struct block_store_status *sum, const struct block_store_status *s);
+
+/* ---- volume_route.c ---- */
+
+struct worker_route {
+    struct route *route;
+    bool writes;
+};
+
+enum route_gate {
+    GATE_OPEN,
+    GATE_NO_WRITERS, /* a written block is being copied */
+    GATE_CLOSED,     /* it is changing its volume */
+    GATE_DRAINING,   /* it needs another volume: closed until its last user has gone */
+};
+
+struct route {
+    struct route *next;
+    struct list idle;
+    struct worker_volumes *all;
+    struct volume *volume;
+    uint64_t inode;
+    uint32_t index, generation, users, writers;
+    enum route_gate gate;
+    bool finding, moving;
+    bool listed;                    /* in the table */
+    bool written;                   /* the volume has written data of it */
+    struct worker_route handles[2]; /* of readers, of writers */
+};
+
+void volume_routes_init(struct worker_volumes *v);
+void volume_routes_fini(struct worker_volumes *v);
+
+/* Become the one who moves the block. Errors: -CV_BUSY another one is. */
+int route_begin_move(struct route *r);
+
+/* Narrow the gate, and wait until the users that it shuts out have gone. BLOCKING. Errors: -CV_BUSY they have not. */
+int route_shut(struct route *r, enum route_gate gate, uint32_t wait_ms);
+
+/* Open the gate again. to: NULL, or the held volume that has the block from now on; then the gate is closed. */
+void route_end_move(struct route *r, struct volume *to);
+
+/* ---- volume_place.c ---- */
+
+struct volume_wish {
+    uint64_t inode;
+    struct volume_policy policy;
+    uint8_t tiers; /* of a load */
+    bool written;
+    uint64_t bytes;              /* it needs at least */
+    const struct volume *except; /* NULL, or one that does not count */
+};
+
+/* Bytes that can be written there, or pinned, if clean data makes room. Held. */
+uint64_t volume_room(struct volume *vol);
+
+uint64_t volume_capacity(struct volume *vol); /* held */
+
+/* Bytes until its level reaches so many per cent; below 0 it is above that. Held. */
+int64_t volume_below(struct volume *vol, unsigned percent);
+
+bool volume_takes_written(const struct volume *vol, const struct volume_policy *p);
+
+/* The fastest volume of these tiers that has room for the wish when it evicts. Held; NULL: none. */
+struct volume *volume_choose(struct worker_volumes *v, const struct volume_wish *w, unsigned tiers);
+
+/* The volume for a new block, held. NULL: none may take it. */
+struct volume *volume_place(struct worker_volumes *v, const struct volume_wish *w);
+
+/* The volume whose copy of the block counts, held; NULL: none has one. tidy: nobody uses the block, so copies that lost are dropped.
+ * BLOCKING. */
+int volume_find(struct worker_volumes *v, uint64_t inode, uint32_t index, bool tidy, struct volume **ret,
+                struct block_found *ret_found);
+
+/* ---- volume_roster.c; the opener or the service thread, BLOCKING ---- */
+
+#define VOLUME_ROSTER_NAME "volumes"
+
+/* Enter the volumes of the newest roster in these directories as failed ones. *ret_home: the id of the home volume, or 0. */
+int volume_roster_load(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count, uint32_t *ret_home);
+
+/* Write it to every open volume. Returns the error of `probe`, which may be NULL; others that fail leave service. */
+int volume_roster_save(struct worker_volumes *v, const struct volume *probe);
+
+/* ---- volume_set.c ---- */
+
+/* Keep its store open. false: it is not in service; one whose store has failed is taken out here. */
+bool volume_hold(struct volume *vol);
+void volume_unhold(struct volume *vol);
+static inline void volume_unholdp(struct volume **vol)
+{
+    if (*vol)
+        volume_unhold(*vol);
+}
+
+/* Of a held volume. If its store has failed, this takes it out of service. */
+bool volume_is_out(struct volume *vol);
+
+/* reason may be NULL. */
+void volume_set_state(struct volume *vol, enum volume_state state, const char *reason);
+void volume_set_reason(struct volume *vol, const char *reason);
+
+/* A slot for a new volume, failed so far. NULL: there is none. */
+struct volume *volume_add(struct worker_volumes *v, const char *path, uint32_t id, enum tier tier, bool has_served);
+
+/* The last failure that took written blocks of the inode; 0: none. */
+uint32_t volume_last_loss(struct worker_volumes *v, uint64_t inode);
+
+/* May a failed volume have bytes that this request builds on, or that were acknowledged under its grant? */
+bool volume_may_have_lost(struct worker_volumes *v, const struct rec_block *b);
+
+/* Returns false if the attachment is not known; *ret is the default then. */
+bool volume_policy_of(struct worker_volumes *v, uint32_t attachment, struct volume_policy *ret);
+
+/* Ask for the policy of an unknown attachment. Returns true for a second, while the answer may still come. */
+bool volume_policy_awaited(struct worker_volumes *v, uint32_t attachment);
+
+/* ---- volume_maintenance.c ---- */
+
+int volume_maintenance_start(struct volume *vol);
+void volume_maintenance_stop(struct volume *vol);         /* fine if it does not run */
+void volume_maintenance_warn_unsaved(struct volume *vol); /* when it has stopped */

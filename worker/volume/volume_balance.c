@@ -1,0 +1,243 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Chooses the blocks that move. Hot ones go up while the faster tier has room. Cold ones go down to make that room, and when a volume is
+ * above its high level. Pinned blocks stay in their tier. A leaving volume gives away all that it can.
+ */
+#include <errno.h>
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "worker/volume/volume.h"
+
+#define PAGE        64
+#define STEP_PAGES  64              /* looked at in one step */
+#define STEP_BYTES  (256ull << 20)  /* moved in one step */
+#define BATCH_BYTES (32ull << 20)   /* share their syncs, and their writers wait together */
+#define COOL_NS     (60 * NS_PER_S) /* a warm block that was not read for about twice this gives way to a hot one */
+
+struct batch {
+    struct volume *from;
+    struct volume_move moves[VOLUME_MOVES_MAX];
+    unsigned count;
+    uint64_t bytes;
+    uint64_t planned; /* bytes of all batches so far */
+    bool moved;       /* some block has */
+    int error;        /* the last one that will not pass by itself */
+};
+
+static void flush(struct batch *b)
+{
+    volume_move(b->from, b->moves, b->count);
+    for (unsigned i = 0; i < b->count; i++) {
+        int r = b->moves[i].result;
+        b->moved |= r == 0;
+        if (r < 0 && r != -CV_BUSY && r != -ENODATA && b->moves[i].urgent)
+            b->error = r;
+        volume_unhold(b->moves[i].to);
+    }
+    b->count = 0;
+    b->bytes = 0;
+}
+
+/* Takes over the hold of `to`. */
+static void add(struct batch *b, uint64_t inode, uint32_t index, uint64_t bytes, struct volume *to, bool urgent)
+{
+    b->moves[b->count++] = (struct volume_move){inode, index, to, urgent};
+    b->bytes += bytes;
+    b->planned += bytes;
+    if (b->count == VOLUME_MOVES_MAX || b->bytes >= BATCH_BYTES)
+        flush(b);
+}
+
+static struct volume_wish wish_for(struct volume *vol, const struct block_info *b, uint64_t bytes)
+{
+    struct volume_wish w = {.inode = b->inode, .written = b->dirty, .bytes = bytes, .except = vol};
+    volume_policy_of(vol->all, b->attachment, &w.policy);
+    return w;
+}
+
+/* ---- down ---- */
+
+static unsigned slower_tiers(const struct volume *vol)
+{
+    return vol->all->tiers & TIER_SET_ALL << (vol->tier + 1);
+}
+
+/* Written data moves only when clean data cannot make the room. */
+static bool is_full_of_written(struct volume *vol)
+{
+    return volume_room(vol) < volume_capacity(vol) / 100 * (100 - VOLUME_FILL_LEVEL);
+}
+
+static void consider_down(struct batch *batch, const struct block_info *b, bool written_too)
+{
+    struct volume *vol = batch->from;
+    struct block_usage use;
+    if (b->pinned || b->lost || (b->dirty && !written_too) ||
+        block_store_usage(vol->store, b->inode, b->index, &use) < 0 || use.exported || use.writing)
+        return;
+    if (use.warm && vol->cools)
+        block_store_set_heat(vol->store, b->inode, b->index, BLOCK_HEAT_COOLER);
+    if (use.warm)
+        return;
+    const struct volume_wish w = wish_for(vol, b, use.bytes + batch->bytes);
+    unsigned tiers = slower_tiers(vol) & (w.policy.cache.tiers && !b->dirty ? w.policy.cache.tiers : TIER_SET_ALL);
+    struct volume *to = volume_choose(vol->all, &w, tiers);
+    if (to)
+        add(batch, b->inode, b->index, use.bytes, to, false);
+}
+
+/* Move about so many bytes. pressed: the volume is too full, so it cools without delay. Returns whether anything has moved. */
+static bool demote(struct volume *vol, uint64_t bytes, bool pressed)
+{
+    struct batch batch = {.from = vol};
+    struct block_info page[PAGE];
+    bool written_too = vol->all->all_allowed && is_full_of_written(vol);
+    bytes = min(bytes, STEP_BYTES);
+    for (int pages = 0; pages < STEP_PAGES && batch.planned < bytes && clock_ns() >= vol->down.not_before_ns; pages++) {
+        struct block_cursor next = vol->down.cursor;
+        int n = block_store_list(vol->store, &next, page, PAGE);
+        for (int i = 0; i < n && batch.planned < bytes; i++) {
+            consider_down(&batch, &page[i], written_too);
+            vol->down.cursor = (struct block_cursor){page[i].inode, page[i].index, true};
+        }
+        if (n > 0)
+            continue;
+        vol->cools = !vol->demoted && !batch.planned && (pressed || clock_ns() >= vol->cooled_ns + COOL_NS);
+        vol->cooled_ns = vol->cools ? clock_ns() : vol->cooled_ns;
+        vol->down =
+            (struct volume_walk){.not_before_ns = vol->demoted || batch.planned ? 0 : clock_ns() + NS_PER_S / 2};
+        vol->demoted = false;
+        if (batch.planned) /* the walk must not come to a block that is in the batch */
+            break;
+    }
+    vol->demoted |= batch.planned && vol->down.cursor.started;
+    flush(&batch);
+    return batch.moved;
+}
+
+/* ---- up ---- */
+
+static bool make_room_above(struct volume *to, uint64_t bytes)
+{
+    int64_t room = volume_below(to, VOLUME_HIGH_LEVEL);
+    if (room < (int64_t)bytes)
+        demote(to, (uint64_t)((int64_t)bytes - volume_below(to, VOLUME_LOW_LEVEL)), false);
+    return room >= (int64_t)bytes || volume_below(to, VOLUME_HIGH_LEVEL) >= (int64_t)bytes;
+}
+
+static void consider_up(struct batch *batch, const struct block_key *key)
+{
+    struct volume *vol = batch->from;
+    struct block_info b;
+    struct block_usage use;
+    if (block_store_list(vol->store, &(struct block_cursor){key->inode, key->index}, &b, 1) != 1 ||
+        b.inode != key->inode || b.index != key->index || b.pinned || b.dirty ||
+        block_store_usage(vol->store, b.inode, b.index, &use) < 0)
+        return;
+    const struct volume_wish w = wish_for(vol, &b, use.bytes);
+    for (enum tier t = TIER_MEM; t < vol->tier; t++) {
+        struct volume *to = volume_choose(vol->all, &w, (w.policy.cache.tiers ?: TIER_SET_ALL) & 1u << t);
+        if (to && make_room_above(to, use.bytes + batch->bytes))
+            return add(batch, b.inode, b.index, use.bytes, to, false);
+        volume_unholdp(&to);
+    }
+}
+
+static bool promote(struct volume *vol)
+{
+    struct batch batch = {.from = vol};
+    struct block_key hot;
+    int taken = 0;
+    while (taken < STEP_PAGES * PAGE && batch.planned < STEP_BYTES && vol->all->running &&
+           block_store_take_hot(vol->store, &hot, 1) == 1) {
+        consider_up(&batch, &hot);
+        taken++;
+    }
+    flush(&batch);
+    return batch.moved;
+}
+
+bool volume_balance(struct volume *vol)
+{
+    bool moved = false;
+    if (slower_tiers(vol) && volume_below(vol, VOLUME_HIGH_LEVEL) < 0)
+        moved = demote(vol, (uint64_t)-volume_below(vol, VOLUME_LOW_LEVEL), true);
+    if (vol->all->tiers & ((1u << vol->tier) - 1))
+        moved |= promote(vol);
+    return moved;
+}
+
+/* ---- out ---- */
+
+/* Clean data goes along if there is free room for it. */
+static void consider_out(struct batch *batch, const struct block_info *b)
+{
+    struct volume *vol = batch->from;
+    struct block_found found;
+    struct block_usage use = {0};
+    if (block_move_find(vol->store, b->inode, b->index, &found) == 0 && found.role == BLOCK_LEFT)
+        return;
+    bool must = b->dirty || (b->pinned && !vol->abandoned);
+    vol->left_over += must;
+    if (!must && vol->abandoned)
+        return;
+    (void)block_store_usage(vol->store, b->inode, b->index, &use);
+    struct volume_wish w = wish_for(vol, b, use.bytes + batch->bytes);
+    struct volume *to =
+        must ? volume_choose(vol->all, &w, 1u << vol->tier) ?: volume_choose(vol->all, &w, TIER_SET_DISKS)
+             : volume_place(vol->all, &w);
+    if (to && (must || volume_below(to, VOLUME_HIGH_LEVEL) > (int64_t)w.bytes))
+        return add(batch, b->inode, b->index, use.bytes, to, must);
+    volume_unholdp(&to);
+    if (must)
+        batch->error = b->dirty && !vol->all->all_allowed ? -CV_LEVEL_TOO_LOW : -CV_NO_SPACE;
+}
+
+static void say_why_it_stays(struct volume *vol)
+{
+    char reason[sizeof(vol->reason)] = "";
+    const char *why = vol->leave_error == -CV_NO_SPACE ? "the others have no room for its written or pinned data"
+                      : vol->leave_error == -CV_LEVEL_TOO_LOW
+                          ? "written data moves from feature level 7 on (cv upgrade status)"
+                      : vol->leave_error == -CV_DATA_DAMAGED ? "it has damaged files (cv fsck names them)"
+                                                             : cv_error_text(vol->leave_error);
+    if (vol->leave_error)
+        snprintf(reason, sizeof(reason), "it cannot leave: %s", why);
+    volume_set_reason(vol, reason);
+}
+
+/* Once a walk finds nothing that must move, clean data is abandoned. Then the routes to it end, and one more walk has to find nothing. */
+static enum volume_leaving end_walk(struct volume *vol)
+{
+    bool nothing = !vol->left_over && !vol->leave_error, was_unused = vol->unused;
+    say_why_it_stays(vol);
+    vol->out = (struct volume_walk){0};
+    vol->left_over = 0;
+    vol->leave_error = 0;
+    if (nothing && !vol->abandoned) {
+        vol->abandoned = true;
+        vol->all->generation++;
+    }
+    vol->unused = nothing && !vol->routes;
+    return vol->unused && was_unused ? VOLUME_EMPTY : VOLUME_WAITS;
+}
+
+enum volume_leaving volume_empty(struct volume *vol)
+{
+    struct batch batch = {.from = vol};
+    struct block_info page[PAGE];
+    int n = 1;
+    for (int pages = 0; n > 0 && pages < STEP_PAGES && batch.planned < STEP_BYTES; pages++) {
+        struct block_cursor next = vol->out.cursor;
+        n = block_store_list(vol->store, &next, page, PAGE);
+        for (int i = 0; i < n && batch.planned < STEP_BYTES; i++) {
+            consider_out(&batch, &page[i]);
+            vol->out.cursor = (struct block_cursor){page[i].inode, page[i].index, true};
+        }
+    }
+    flush(&batch);
+    vol->leave_error = n < 0 ? n : batch.error ?: vol->leave_error;
+    return n > 0 ? VOLUME_BUSY : end_walk(vol);
+}

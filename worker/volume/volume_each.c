@@ -1,0 +1,300 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Calls that reach every volume in service. One that fails meanwhile is left out, like those that failed before. */
+#include <errno.h>
+
+#include "base/error.h"
+#include "worker/volume/volume.h"
+
+/* ---- an inode ---- */
+
+struct call {
+    enum {
+        CALL_SYNC,
+        CALL_SYNC_INDEX,
+        CALL_REMOVE,
+        CALL_TRUNCATE,
+        CALL_OUTDATE,
+        CALL_PIN,
+        CALL_FORGET,
+        CALL_GIVE_UP
+    } what;
+    struct block_key key;
+    uint64_t size, epoch;
+    enum block_remove_what remove;
+    bool pinned;
+};
+
+static int call_one(struct block_store *s, const struct call *c)
+{
+    switch (c->what) {
+    case CALL_SYNC: return block_write_sync(s, c->key.inode);
+    case CALL_SYNC_INDEX: return block_store_sync_index(s);
+    case CALL_REMOVE: return block_store_remove(s, c->key.inode, c->remove);
+    case CALL_TRUNCATE: return block_store_truncate(s, c->key.inode, c->size, c->epoch);
+    case CALL_OUTDATE: return block_store_outdate(s, c->key.inode, c->key.version);
+    case CALL_PIN: return block_store_pin(s, c->key.inode, c->pinned);
+    case CALL_FORGET: return block_store_forget(s, &c->key, c->epoch);
+    case CALL_GIVE_UP: return block_store_give_up(s, &c->key, c->epoch);
+    }
+    return -EINVAL;
+}
+
+/* The first error counts; -ESTALE only if every volume says so. */
+static int call_all(struct worker_volumes *v, const struct call *c)
+{
+    bool changes = c->what != CALL_SYNC && c->what != CALL_SYNC_INDEX, done = false;
+    int r = 0, stale = 0;
+    if (changes)
+        pthread_rwlock_rdlock(&v->changing);
+    volume_for_each (vol, v) {
+        if (!volume_hold(vol))
+            continue;
+        int e = call_one(vol->store, c);
+        done |= e == 0;
+        if (e == -ESTALE)
+            stale = e;
+        else if (e < 0 && r == 0 && !volume_is_out(vol))
+            r = e;
+        volume_unhold(vol);
+    }
+    if (changes)
+        pthread_rwlock_unlock(&v->changing);
+    return r < 0 || done ? r : stale;
+}
+
+int worker_volumes_write_sync(struct worker_volumes *v, uint64_t inode)
+{
+    uint32_t loss = volume_last_loss(v, inode);
+    int r = call_all(v, &(struct call){CALL_SYNC, {.inode = inode}});
+    return r == 0 && volume_last_loss(v, inode) != loss ? -CV_WRITES_LOST : r;
+}
+
+int worker_volumes_sync_index(struct worker_volumes *v)
+{
+    return call_all(v, &(struct call){CALL_SYNC_INDEX});
+}
+
+int worker_volumes_remove(struct worker_volumes *v, uint64_t inode, enum block_remove_what what)
+{
+    return call_all(v, &(struct call){CALL_REMOVE, {.inode = inode}, .remove = what});
+}
+
+int worker_volumes_truncate(struct worker_volumes *v, uint64_t inode, uint64_t size, uint64_t epoch)
+{
+    return call_all(v, &(struct call){CALL_TRUNCATE, {.inode = inode}, .size = size, .epoch = epoch});
+}
+
+int worker_volumes_outdate(struct worker_volumes *v, uint64_t inode, uint64_t base_version)
+{
+    return call_all(v, &(struct call){CALL_OUTDATE, {.inode = inode, .version = base_version}});
+}
+
+int worker_volumes_pin(struct worker_volumes *v, uint64_t inode, bool pinned)
+{
+    return call_all(v, &(struct call){CALL_PIN, {.inode = inode}, .pinned = pinned});
+}
+
+int worker_volumes_forget(struct worker_volumes *v, const struct block_key *key, uint64_t epoch)
+{
+    return call_all(v, &(struct call){CALL_FORGET, *key, .epoch = epoch});
+}
+
+int worker_volumes_give_up(struct worker_volumes *v, const struct block_key *key, uint64_t epoch)
+{
+    return call_all(v, &(struct call){CALL_GIVE_UP, *key, .epoch = epoch});
+}
+
+/* ---- lists ---- */
+
+/* By inode and index; of two copies, the newer first. */
+static int compare_blocks(const void *a, const void *b)
+{
+    const struct block_info *x = a, *y = b;
+    const uint64_t of_x[] = {x->inode, x->index, y->version, y->epoch, y->length};
+    const uint64_t of_y[] = {y->inode, y->index, x->version, x->epoch, x->length};
+    for (size_t i = 0; i < array_size(of_x); i++)
+        if (of_x[i] != of_y[i])
+            return of_x[i] < of_y[i] ? -1 : 1;
+    return 0;
+}
+
+/* Keep the first max blocks, each once. */
+static int merge(struct block_info *all, int count, int max)
+{
+    int n = 0;
+    qsort(all, (size_t)count, sizeof(*all), compare_blocks);
+    for (int i = 0; i < count && n < max; i++)
+        if (!n || all[i].inode != all[n - 1].inode || all[i].index != all[n - 1].index)
+            all[n++] = all[i];
+    return n;
+}
+
+int worker_volumes_list(struct worker_volumes *v, struct block_cursor *cursor, struct block_info *out, int max)
+{
+    struct block_info *all cleanup(freep) = calloc(2 * (size_t)max, sizeof(*all));
+    int n = 0;
+    if (!all)
+        return -ENOMEM;
+    volume_for_each (vol, v) {
+        struct block_cursor from = *cursor;
+        if (!volume_hold(vol))
+            continue;
+        int r = block_store_list(vol->store, &from, all + n, max);
+        r = r < 0 && volume_is_out(vol) ? 0 : r;
+        volume_unhold(vol);
+        if (r < 0)
+            return r;
+        n = n && r ? merge(all, n + r, max) : n + r;
+    }
+    memcpy(out, all, (size_t)n * sizeof(*out));
+    if (n)
+        *cursor = (struct block_cursor){.inode = out[n - 1].inode, .index = out[n - 1].index, .started = true};
+    return n;
+}
+
+/* ---- exported files: the id names the volume ---- */
+
+static uint32_t directory_of(uint64_t file_id)
+{
+    return (uint32_t)(file_id >> BLOCK_DIRECTORY_SHIFT) + 1;
+}
+
+/* The volume in service with the lowest id from this one on; held. */
+static struct volume *hold_from(struct worker_volumes *v, uint32_t id)
+{
+    struct volume *found = NULL;
+    volume_for_each (vol, v) {
+        if (!volume_hold(vol))
+            continue;
+        bool better = max(vol->id, 1u) >= id && (!found || vol->id < found->id);
+        struct volume *other = better ? found : vol;
+        found = better ? vol : found;
+        volume_unholdp(&other);
+    }
+    return found;
+}
+
+int worker_volumes_export_release(struct worker_volumes *v, uint64_t file_id)
+{
+    struct volume *vol cleanup(volume_unholdp) = hold_from(v, directory_of(file_id));
+    int r = vol && max(vol->id, 1u) == directory_of(file_id) ? block_export_release(vol->store, file_id) : 0;
+    return r < 0 && volume_is_out(vol) ? 0 : r;
+}
+
+int worker_volumes_export_left(struct worker_volumes *v, uint64_t after, uint64_t *out, int max)
+{
+    for (uint32_t id = directory_of(after);;) {
+        struct volume *vol cleanup(volume_unholdp) = hold_from(v, id);
+        int r = vol ? block_export_left(vol->store, after, out, max) : 0;
+        if (!vol || r > 0 || (r < 0 && !volume_is_out(vol)))
+            return r;
+        id = max(vol->id, id) + 1;
+    }
+}
+
+/* ---- sums ---- */
+
+void volume_add_counters(struct block_store_status *sum, const struct block_store_status *s)
+{
+    sum->hits += s->hits;
+    sum->misses += s->misses;
+    sum->prepares += s->prepares;
+    sum->filled_bytes += s->filled_bytes;
+    sum->evicted_bytes += s->evicted_bytes;
+    sum->written_bytes += s->written_bytes;
+    sum->verified_bytes += s->verified_bytes;
+    sum->damaged_chunks += s->damaged_chunks;
+    sum->file_opens += s->file_opens;
+    sum->file_syncs += s->file_syncs;
+}
+
+/* Under the lock no store is closed, and counters never fall. */
+void worker_volumes_status(struct worker_volumes *v, struct block_store_status *ret)
+{
+    bool works = false;
+    pthread_mutex_lock(&v->lock);
+    *ret = v->closed;
+    volume_for_each (vol, v) {
+        struct block_store_status s;
+        if (!vol->store)
+            continue;
+        block_store_status(vol->store, &s);
+        volume_add_counters(ret, &s);
+        if (!volume_in_service(vol))
+            continue;
+        ret->capacity_bytes += s.capacity_bytes;
+        ret->used_bytes += s.used_bytes;
+        ret->reserved_bytes += s.reserved_bytes;
+        ret->left_bytes += s.left_bytes;
+        ret->resident_blocks += s.resident_blocks;
+        ret->resident_files += s.resident_files;
+        ret->open_files += s.open_files;
+        ret->memory_bytes += s.memory_bytes;
+        ret->lost_blocks += s.lost_blocks;
+        ret->failed = s.failed ?: ret->failed;
+        works |= !s.failed;
+    }
+    pthread_mutex_unlock(&v->lock);
+    ret->failed = works ? 0 : ret->failed;
+}
+
+uint64_t worker_volumes_room(struct worker_volumes *v)
+{
+    uint64_t room = 0;
+    volume_for_each (vol, v)
+        if (volume_hold(vol)) {
+            room += volume_takes_written(vol, &(struct volume_policy){0}) ? volume_room(vol) : 0;
+            volume_unhold(vol);
+        }
+    return room;
+}
+
+/* A failed volume counts with what it had. */
+bool worker_volumes_dirty(struct worker_volumes *v, uint64_t *ret)
+{
+    bool known = true;
+    *ret = 0;
+    volume_for_each (vol, v) {
+        known &= vol->counted || !volume_in_service(vol); /* before the figure */
+        *ret += vol->state == VOLUME_UNUSED ? 0 : vol->dirty_bytes;
+    }
+    return known;
+}
+
+void worker_volumes_describe(struct worker_volumes *v, void (*visit)(void *, const struct rec_volume *), void *arg)
+{
+    pthread_mutex_lock(&v->lock);
+    volume_for_each (vol, v) {
+        struct block_store_status s = {0};
+        if (vol->state == VOLUME_UNUSED || (!volume_in_service(vol) && !vol->reason[0]))
+            continue;
+        if (volume_in_service(vol))
+            block_store_status(vol->store, &s);
+        bool failed = s.failed || !volume_in_service(vol);
+        struct rec_volume one = {
+            .id = vol->id,
+            .tier = (uint8_t)vol->tier,
+            .path = text_of(vol->path),
+            .state = text_of(failed                         ? VOLUME_STATE_FAILED
+                             : vol->state == VOLUME_LEAVING ? VOLUME_STATE_LEAVING
+                                                            : VOLUME_STATE_SERVING),
+            .reason = text_of(s.failed ? cv_error_text(s.failed) : vol->reason),
+            .capacity = s.capacity_bytes,
+            .used = s.used_bytes,
+            .counted = vol->counted,
+        };
+        one.dirty = vol->dirty_bytes;
+        visit(arg, &one);
+    }
+    pthread_mutex_unlock(&v->lock);
+}
+
+unsigned worker_volumes_tiers(const struct worker_volumes *v)
+{
+    return v->tiers;
+}
+
+struct volume_totals worker_volumes_totals(const struct worker_volumes *v)
+{
+    return (struct volume_totals){v->promoted, v->demoted, v->trimmed, v->expired};
+}

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * DIR/volumes, the *roster*: a head, then an entry and its path for each volume, then the CRC32C of all that. Little-endian.
+ * A worker that has had more than one directory writes it to each; the highest sequence counts. So it knows at start which volumes are
+ * missing, and does not take an empty mount point for a new disk.
+ */
+#pragma once
+
+#include <assert.h>
+#include <stdint.h>
+
+#define VOLUME_ROSTER_MAGIC   0x53454d554c4f5643ull /* "CVOLUMES" */
+#define VOLUME_ROSTER_VERSION 1
+
+struct volume_roster_head {
+    uint64_t magic;
+    uint32_t version;
+    uint32_t count;
+    uint64_t sequence;
+    uint64_t boot;       /* what the next start tells writers, if each volume still has its boot */
+    uint32_t next_id;    /* of a directory */
+    uint32_t home;       /* id of the one with the worker's own files */
+    uint8_t all_allowed; /* written data may lie in any of them */
+    uint8_t zero[7];
+} __attribute__((packed));
+static_assert(sizeof(struct volume_roster_head) == 48, "disk format");
+
+struct volume_roster_entry {
+    uint64_t boot; /* block_store_boot(); 0: it was away already */
+    uint32_t id;
+    uint16_t path_bytes;
+    uint8_t tier;
+    uint8_t zero;
+} __attribute__((packed));
+static_assert(sizeof(struct volume_roster_entry) == 16, "disk format");

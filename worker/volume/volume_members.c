@@ -1,0 +1,552 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Brings the set of volumes in line with worker.dirs: formats, opens, closes and erases directories. */
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <sys/stat.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/log.h"
+#include "base/random.h"
+#include "conf/data_dirs.h"
+#include "worker/block/block_io.h"
+#include "worker/volume/volume.h"
+
+#define PAUSE_MIN_MS 5000ull /* before a failed volume is tried again; it doubles */
+#define PAUSE_MAX_MS 600000ull
+#define STABLE_NS    (3600 * NS_PER_S) /* in service for so long: the pause begins anew */
+#define OWN_FILE_MAX (1u << 20)
+#define REPLACE_HINT "to replace it, take it out of worker.dirs, reload, and put it back"
+
+/* What the worker keeps in its home besides the list of exports. */
+static const char *const own_files[] = {"incarnation", "settings"};
+
+/* ---- checking ---- */
+
+static __attribute__((format(printf, 4, 5))) int refuse(int error, const char *origin, const char *path,
+                                                        const char *format, ...)
+{
+    char why[WORKER_PATH_MAX + 200];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(why, sizeof(why), format, arguments);
+    va_end(arguments);
+    return log_error(error, "%s%sworker.dirs: '%s' %s", origin ?: "", origin ? ": " : "", path, why);
+}
+
+static bool is_known_path(struct worker_volumes *v, const char *path)
+{
+    bool known = false;
+    pthread_mutex_lock(&v->lock);
+    volume_for_each (vol, v)
+        known |= vol->state != VOLUME_UNUSED && vol->has_served && strcmp(vol->path, path) == 0;
+    pthread_mutex_unlock(&v->lock);
+    return known;
+}
+
+static int check_new(const char *path, const char *origin)
+{
+    char parent[WORKER_PATH_MAX];
+    struct stat st;
+    int empty = data_dir_is_empty(path);
+    if (empty <= 0)
+        return refuse(empty ?: -ENOTEMPTY, origin, path, "is neither an empty directory nor one of this worker");
+    if (stat(path, &st) == 0) {
+        if (st.st_uid != geteuid() && geteuid() != 0)
+            return refuse(-EACCES, origin, path, "must belong to the user of the worker");
+        return access(path, W_OK) < 0 ? refuse(-errno, origin, path, "cannot be written") : 0;
+    }
+    snprintf(parent, sizeof(parent), "%s", path);
+    return access(dirname(parent), W_OK) < 0 ? refuse(-errno, origin, path, "cannot be made") : 0;
+}
+
+/* The volume of this id is open at a path that is another directory. */
+static bool is_open_elsewhere(struct worker_volumes *v, uint32_t id, const char *path, char other[WORKER_PATH_MAX])
+{
+    other[0] = '\0';
+    pthread_mutex_lock(&v->lock);
+    volume_for_each (vol, v)
+        if (volume_in_service(vol) && vol->id == id)
+            snprintf(other, WORKER_PATH_MAX, "%s", vol->path);
+    pthread_mutex_unlock(&v->lock);
+    return other[0] && !worker_dirs_overlap(other, path);
+}
+
+int volume_members_check(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count, const char *origin)
+{
+    uint32_t ids[WORKER_VOLUMES_MAX] = {0};
+    char other[WORKER_PATH_MAX], theirs[UUID_STRING], ours[UUID_STRING];
+    for (uint32_t i = 0; i < count; i++) {
+        const char *path = dirs[i].path;
+        struct block_identity_options id;
+        struct uuid cluster;
+        int r = block_store_identity(path, &id);
+        if (r < 0) { /* one that was ours may be away */
+            r = is_known_path(v, path)   ? 0
+                : r == -CV_NOT_FORMATTED ? check_new(path, origin)
+                                         : refuse(r, origin, path, "cannot be read");
+            if (r < 0)
+                return r;
+            continue;
+        }
+        memcpy(cluster.b, id.cluster, UUID_SIZE);
+        if (memcmp(id.cluster, v->identity.cluster, UUID_SIZE) != 0)
+            return refuse(-CV_WRONG_CLUSTER, origin, path,
+                          "belongs to cluster %s, this worker to %s: name another directory, or empty it",
+                          uuid_format(cluster, theirs), uuid_format(worker_volumes_cluster(v), ours));
+        if (id.worker_id != v->identity.worker_id)
+            return refuse(
+                -CV_CONFIG_BAD, origin, path,
+                "belongs to worker %016llx, this is %016llx: name another directory, or drain that worker and empty it",
+                (unsigned long long)id.worker_id, (unsigned long long)v->identity.worker_id);
+        ids[i] = id.directory_id;
+        for (uint32_t k = 0; k < i; k++)
+            if (ids[k] == ids[i])
+                return refuse(-CV_CONFIG_BAD, origin, path, "is the same volume as '%s', or a copy of it",
+                              dirs[k].path);
+        if (is_open_elsewhere(v, ids[i], path, other))
+            return refuse(-CV_CONFIG_BAD, origin, path, "is a copy of '%s', which is in use", other);
+    }
+    return 0;
+}
+
+struct uuid worker_volumes_cluster(const struct worker_volumes *v)
+{
+    struct uuid cluster;
+    memcpy(cluster.b, v->identity.cluster, UUID_SIZE);
+    return cluster;
+}
+
+/* ---- opening and closing one ---- */
+
+static struct volume *find_id(struct worker_volumes *v, uint32_t id)
+{
+    volume_for_each (vol, v)
+        if (vol->state != VOLUME_UNUSED && vol->id == id)
+            return vol;
+    return NULL;
+}
+
+static int format(struct volume *vol, uint32_t *ret_id)
+{
+    struct worker_volumes *v = vol->all;
+    struct block_identity_options id = v->identity;
+    do {
+        id.directory_id =
+            v->next_id > VOLUME_FIRST_ID && v->next_id <= BLOCK_DIRECTORY_ID_MAX ? v->next_id : VOLUME_FIRST_ID + 1;
+        v->next_id = id.directory_id + 1;
+    } while (find_id(v, id.directory_id));
+    id.kind = vol->dir.kind;
+    *ret_id = id.directory_id;
+    if (mkdir(vol->path, 0700) < 0 && errno != EEXIST)
+        return -errno;
+    return block_store_format(vol->path, &id);
+}
+
+/* Is the directory this volume? Memory is empty after a reboot, and is formatted again; an empty disk is more likely not mounted. */
+static int identify(struct volume *vol, const char **ret_why)
+{
+    struct worker_volumes *v = vol->all;
+    struct block_identity_options id = {0};
+    int r = block_store_identity(vol->path, &id);
+    if (r == -CV_NOT_FORMATTED && vol->named && (!vol->id || vol->tier == TIER_MEM)) {
+        if (vol->has_served && vol->boot)
+            v->next_boot = random_u64() | 1;
+        r = format(vol, &id.directory_id);
+        id.kind = vol->dir.kind;
+        vol->boot = 0;
+    } else if (r == -CV_NOT_FORMATTED) {
+        *ret_why = "its data is not there. Mount its file system; " REPLACE_HINT;
+    } else if (r == 0 && (id.worker_id != v->identity.worker_id ||
+                          (id.directory_id != vol->id && (vol->id || find_id(v, id.directory_id))))) {
+        *ret_why = "another data directory is in its place";
+        r = -CV_WRONG_CLUSTER;
+    }
+    if (r < 0)
+        return r;
+    pthread_mutex_lock(&v->lock);
+    vol->id = id.directory_id;
+    if (vol->named)
+        vol->tier = (enum tier)(vol->dir.kind_given ? vol->dir.kind : id.kind);
+    pthread_mutex_unlock(&v->lock);
+    return 0;
+}
+
+static void close_store(struct volume *vol)
+{
+    struct worker_volumes *v = vol->all;
+    struct block_store_status status;
+    assert(!vol->routes);
+    volume_maintenance_stop(vol);
+    pthread_mutex_lock(&v->lock);
+    struct block_store *store = take(vol->store);
+    if (store) {
+        block_store_status(store, &status);
+        volume_add_counters(&v->closed, &status);
+    }
+    pthread_mutex_unlock(&v->lock);
+    block_store_free(store);
+}
+
+static int open_store(struct volume *vol)
+{
+    struct worker_volumes *v = vol->all;
+    struct block_store *store;
+    if (!vol->named)
+        vol->dir = (struct worker_dir){0};
+    snprintf(vol->dir.path, sizeof(vol->dir.path), "%s", vol->path);
+    vol->size = worker_dir_capacity(&vol->dir, v->o.options);
+    struct block_store_options o = {
+        .dirs = {{vol->path, vol->size}},
+        .dir_count = 1,
+        .worker_id = v->identity.worker_id,
+        .generations = v->generations,
+        .index_cache_bytes = v->o.options->index_cache_bytes,
+    };
+    memcpy(o.cluster, v->identity.cluster, sizeof(o.cluster));
+    int r = block_store_open(&o, &store);
+    if (r < 0)
+        return r;
+    pthread_mutex_lock(&v->lock);
+    vol->store = store;
+    pthread_mutex_unlock(&v->lock);
+    if (vol->boot && vol->boot != block_store_boot(store))
+        v->next_boot = random_u64() | 1;
+    vol->boot = block_store_boot(store);
+    v->next_boot = v->next_boot ?: v->has_roster && !v->boot ? random_u64() | 1 : vol->boot;
+    vol->counted = false;
+    vol->full_until_ns = 0;
+    vol->trim = vol->down = vol->out = vol->expiry = (struct volume_walk){0};
+    vol->left_over = 0;
+    vol->unused = false;
+    vol->opened_ns = vol->cooled_ns = clock_ns();
+    return 0;
+}
+
+static void pause_before_retry(struct volume *vol)
+{
+    vol->pause_ms = min(max(2 * vol->pause_ms, PAUSE_MIN_MS), PAUSE_MAX_MS);
+    vol->retry_ns = clock_ns() + vol->pause_ms * NS_PER_MS;
+}
+
+/* It is in the roster, on its own disk too, before it takes data. */
+static int try_open(struct volume *vol)
+{
+    struct worker_volumes *v = vol->all;
+    const char *why = NULL;
+    int r = identify(vol, &why);
+    r = r ?: open_store(vol);
+    r = r ?: volume_roster_save(v, vol);
+    if ((r == -ENOSPC || r == -EDQUOT) && vol->store &&
+        vol->has_served) /* others have filled the disk; it can still be read */
+        r = 0;
+    if (r == 0 && v->running)
+        r = volume_maintenance_start(vol);
+    if (r == 0) {
+        if (v->has_roster)
+            log_info("volume '%s' (%s) is %s", vol->path, tier_name(vol->tier),
+                     vol->named ? "in service" : "leaving: worker.dirs does not name it");
+        volume_set_state(vol, vol->named ? VOLUME_SERVING : VOLUME_LEAVING, NULL);
+        return 0;
+    }
+    close_store(vol);
+    if (vol->boot) /* what it had not synced is gone, as far as anybody can tell */
+        v->next_boot = random_u64() | 1;
+    vol->boot = 0;
+    why = why ?: cv_error_text(r);
+    if (strcmp(vol->reason, why) != 0)
+        log_error(r, "block store in '%s'%s%s", vol->path, why == cv_error_text(r) ? "" : ": ",
+                  why == cv_error_text(r) ? "" : why);
+    volume_set_reason(vol, why);
+    pause_before_retry(vol);
+    return r;
+}
+
+/* ---- the home ---- */
+
+static void copy_own_file(const char *from, const char *to, const char *name)
+{
+    int from_dir cleanup(closep) = -1, to_dir cleanup(closep) = -1, fd cleanup(closep) = -1;
+    void *data cleanup(freep) = malloc(OWN_FILE_MAX);
+    size_t n = 0;
+    int r = data ? block_io_open(AT_FDCWD, from, O_RDONLY | O_DIRECTORY, &from_dir) : -ENOMEM;
+    r = r ?: block_io_open(from_dir, name, O_RDONLY, &fd) ?: block_io_read(fd, data, OWN_FILE_MAX, 0, &n);
+    r = r ?: block_io_open(AT_FDCWD, to, O_RDONLY | O_DIRECTORY, &to_dir) ?: block_io_replace(to_dir, name, data, n);
+    if (r < 0 && r != -ENOENT)
+        log_warn(r, "copy the file '%s' from '%s' to '%s'", name, from, to);
+}
+
+static unsigned rank_as_home(const struct volume *vol)
+{
+    return vol->state == VOLUME_SERVING ? 2u + (vol->tier != TIER_MEM) : volume_in_service(vol);
+}
+
+/* It stays where it is while no other place is better. */
+static void choose_home(struct worker_volumes *v)
+{
+    struct volume *old = v->home, *best = old;
+    volume_for_each (vol, v)
+        if (!best || rank_as_home(vol) > rank_as_home(best))
+            best = vol;
+    if (best == old)
+        return;
+    for (size_t i = 0; old && old->state != VOLUME_UNUSED && i < array_size(own_files); i++)
+        copy_own_file(old->path, best->path, own_files[i]);
+    pthread_mutex_lock(&v->lock);
+    v->home = best;
+    pthread_mutex_unlock(&v->lock);
+}
+
+void worker_volumes_home(struct worker_volumes *v, char out[WORKER_PATH_MAX])
+{
+    pthread_mutex_lock(&v->lock);
+    snprintf(out, WORKER_PATH_MAX, "%s", v->home->path);
+    pthread_mutex_unlock(&v->lock);
+}
+
+/* ---- the set ---- */
+
+void volume_members_tune(struct worker_volumes *v)
+{
+    uint64_t cache_bytes = v->o.options->cache_bytes, sum = 0;
+    uint32_t stores = 0;
+    pthread_mutex_lock(&v->lock);
+    volume_for_each (vol, v) {
+        sum += vol->state == VOLUME_SERVING ? vol->size : 0;
+        stores += volume_in_service(vol);
+    }
+    volume_for_each (vol, v) {
+        if (!volume_in_service(vol))
+            continue;
+        uint64_t size = vol->size;
+        if (cache_bytes && vol->state == VOLUME_SERVING)
+            size = (uint64_t)((unsigned __int128)cache_bytes * size / sum);
+        block_store_resize(vol->store, max(size, block_store_size_min(vol->store)));
+        block_store_set_verify(vol->store, v->o.options->verify);
+        block_store_set_neighbours(vol->store, stores);
+    }
+    pthread_mutex_unlock(&v->lock);
+}
+
+/* After every change of the set. */
+static void settle(struct worker_volumes *v)
+{
+    v->seen_generation = v->generation;
+    choose_home(v);
+    (void)volume_roster_save(v, NULL);
+    if (!v->running)
+        return;
+    volume_members_tune(v);
+    if (v->o.changed)
+        v->o.changed(v->o.arg);
+}
+
+static void name(struct volume *vol, const struct worker_dir *dir)
+{
+    vol->named = true;
+    vol->dir = *dir;
+    vol->size = worker_dir_capacity(dir, vol->all->o.options);
+    vol->retry_ns = vol->pause_ms = 0;
+    pthread_mutex_lock(&vol->all->lock);
+    if (!vol->store)
+        snprintf(vol->path, sizeof(vol->path), "%s", dir->path);
+    if (dir->kind_given)
+        vol->tier = (enum tier)dir->kind;
+    pthread_mutex_unlock(&vol->all->lock);
+}
+
+static struct volume *find_path(struct worker_volumes *v, const char *path)
+{
+    volume_for_each (vol, v)
+        if (vol->state != VOLUME_UNUSED && !vol->named && strcmp(vol->path, path) == 0)
+            return vol;
+    return NULL;
+}
+
+/* A volume is known by its id, so its directory may have moved. Only one that cannot say its id is known by its path. */
+static void name_all(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count)
+{
+    bool done[WORKER_VOLUMES_MAX] = {0};
+    volume_for_each (vol, v)
+        vol->named = false;
+    for (int by_path = 0; by_path < 2; by_path++)
+        for (uint32_t i = 0; i < count; i++) {
+            struct block_identity_options id = {0};
+            if (done[i] || (!by_path && block_store_identity(dirs[i].path, &id) < 0))
+                continue;
+            struct volume *vol = by_path ? find_path(v, dirs[i].path) : find_id(v, id.directory_id);
+            vol = vol ?: volume_add(v, dirs[i].path, id.directory_id, (enum tier)dirs[i].kind, false);
+            v->next_id = max(v->next_id, id.directory_id + 1);
+            done[i] = true;
+            if (vol)
+                name(vol, &dirs[i]);
+            else
+                log_error(-ENOSPC, "add '%s': reload again when the leaving volumes have gone", dirs[i].path);
+        }
+}
+
+/* Nobody names it and it does not open. */
+static void give_up(struct volume *vol)
+{
+    if (vol->has_served && vol->tier != TIER_MEM)
+        log_warn(0,
+                 "volume '%s' is given up. Written data that only it had is lost (cv fsck names the files), unless "
+                 "worker.dirs names it again",
+                 vol->path);
+    volume_set_state(vol, VOLUME_UNUSED, NULL);
+}
+
+static uint32_t count_volumes(const struct worker_volumes *v)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < v->count; i++)
+        count += v->volumes[i].state != VOLUME_UNUSED;
+    return count;
+}
+
+/* Those with data come first. Returns the first error; -CV_LOCKED at once. */
+static int open_due(struct worker_volumes *v)
+{
+    int first = 0;
+    for (int fresh = 0; fresh < 2; fresh++)
+        volume_for_each (vol, v) {
+            if (vol->state != VOLUME_FAILED || vol->store || (vol->id == 0) != fresh ||
+                (vol->named && clock_ns() < vol->retry_ns))
+                continue;
+            int r = try_open(vol);
+            if (r == -CV_LOCKED && !v->running)
+                return r;
+            first = first ?: r;
+            if (r < 0 && !vol->named)
+                give_up(vol);
+        }
+    return first;
+}
+
+void volume_members_apply(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count)
+{
+    name_all(v, dirs, count);
+    v->has_roster |= count_volumes(v) > 1;
+    volume_for_each (vol, v) {
+        if (!volume_in_service(vol))
+            continue;
+        if (!vol->named && vol->state == VOLUME_SERVING)
+            log_info("volume '%s' is leaving: worker.dirs does not name it", vol->path);
+        if (vol->named || vol->state == VOLUME_SERVING)
+            volume_set_state(vol, vol->named ? VOLUME_SERVING : VOLUME_LEAVING, NULL);
+        vol->unused = false;
+    }
+}
+
+/* The first disk that has an identity says whose the others have to be. */
+static int learn_identity(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count)
+{
+    int first = 0;
+    for (int memory = 0; memory < 2; memory++)
+        for (uint32_t i = 0; i < count; i++) {
+            int r = (dirs[i].kind == BLOCK_MEM) == memory ? block_store_identity(dirs[i].path, &v->identity) : 1;
+            if (r == 0)
+                return 0;
+            if (r < 0 && r != -CV_NOT_FORMATTED)
+                first = first ?: log_error(r, "data directory '%s'", dirs[i].path);
+        }
+    return first
+               ?: log_error(-CV_NOT_FORMATTED, "data directory '%s' (cv cluster init formats it, or cv-worker format)",
+                            data_dir_path(data_dir_first(&v->o.options->dirs)));
+}
+
+int volume_members_open(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count)
+{
+    uint32_t home = 0;
+    int r = learn_identity(v, dirs, count);
+    r = r ?: volume_roster_load(v, dirs, count, &home);
+    r = r ?: volume_members_check(v, dirs, count, v->o.origin);
+    if (r < 0)
+        return r;
+    v->home = home ? find_id(v, home) : NULL;
+    if (!v->has_roster &&
+        count > 1) { /* a writer that outlives this restart has the boot of the only directory so far */
+        name_all(v, dirs, count);
+        struct volume *first = find_id(v, v->identity.directory_id);
+        r = first ? try_open(first) : 0;
+    }
+    if (r < 0)
+        return r;
+    volume_members_apply(v, dirs, count);
+    r = open_due(v);
+    if (r == -CV_LOCKED || !v->tiers)
+        return r ?: -CV_STOPPING;
+    v->boot = v->next_boot;
+    settle(v);
+    return 0;
+}
+
+void volume_members_tend(struct worker_volumes *v)
+{
+    volume_for_each (vol, v) {
+        if (volume_hold(vol)) /* that notices a failure */
+            volume_unhold(vol);
+        if (vol->state != VOLUME_FAILED || !vol->store || vol->users)
+            continue;
+        close_store(vol);
+        vol->boot = 0;
+        vol->pause_ms = clock_ns() > vol->opened_ns + STABLE_NS ? 0 : vol->pause_ms;
+        pause_before_retry(vol);
+    }
+    (void)open_due(v);
+    if (v->seen_generation != v->generation)
+        settle(v);
+    else if (v->saved_allowed != v->all_allowed)
+        (void)volume_roster_save(v, NULL);
+}
+
+static bool has_written(struct volume *vol)
+{
+    struct block_cursor cursor = {0};
+    struct block_info page[256];
+    struct block_found found;
+    int n;
+    while ((n = block_store_list(vol->store, &cursor, page, array_size(page))) > 0)
+        for (int i = 0; i < n; i++)
+            if (page[i].dirty &&
+                (block_move_find(vol->store, page[i].inode, page[i].index, &found) < 0 || found.role != BLOCK_LEFT))
+                return true;
+    return n < 0;
+}
+
+/* The roster forgets it before it is erased. */
+void volume_members_retire(struct volume *vol)
+{
+    struct worker_volumes *v = vol->all;
+    if (v->lone)
+        return;
+    volume_set_state(vol, VOLUME_UNUSED, NULL);
+    while (vol->users)
+        usleep(1000);
+    if (vol->state != VOLUME_UNUSED) /* it has failed */
+        return;
+    if (has_written(vol)) { /* a writer that had chosen it was slower than two walks */
+        vol->unused = false;
+        return volume_set_state(vol, VOLUME_LEAVING, NULL);
+    }
+    close_store(vol);
+    settle(v);
+    int fd cleanup(closep) = -1;
+    int r = block_store_erase(vol->path) ?: block_io_open(AT_FDCWD, vol->path, O_RDONLY | O_DIRECTORY, &fd);
+    r = r ?: block_io_unlink(fd, VOLUME_ROSTER_NAME) ?: block_io_unlink(fd, "exports");
+    for (size_t i = 0; r == 0 && i < array_size(own_files); i++)
+        r = block_io_unlink(fd, own_files[i]);
+    if (r < 0)
+        log_warn(r, "volume '%s' has left; remove what is in it by hand", vol->path);
+    else
+        log_info("volume '%s' has left, and is empty", vol->path);
+}
+
+void volume_members_close_all(struct worker_volumes *v)
+{
+    volume_for_each (vol, v)
+        close_store(vol);
+}

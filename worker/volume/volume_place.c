@@ -1,0 +1,237 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Finds the volume that has a block, and chooses one for a block that is new or moves. */
+#include <errno.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/hash.h"
+#include "worker/block/block_io.h"
+#include "worker/volume/volume.h"
+
+/* ---- room ---- */
+
+uint64_t volume_room(struct volume *vol)
+{
+    if (!vol->counted)
+        return block_store_room(vol->store, UINT64_MAX);
+    uint64_t offset = vol->unevictable_offset; /* first, so that the sum cannot fall below zero */
+    return block_store_room(vol->store, offset + vol->taken_bytes);
+}
+
+int64_t volume_below(struct volume *vol, unsigned percent)
+{
+    struct block_store_status s;
+    block_store_status(vol->store, &s);
+    return (int64_t)(s.capacity_bytes / 100 * percent) - (int64_t)(s.used_bytes + s.reserved_bytes);
+}
+
+uint64_t volume_capacity(struct volume *vol)
+{
+    struct block_store_status s;
+    block_store_status(vol->store, &s);
+    return s.capacity_bytes;
+}
+
+/* ---- choosing ---- */
+
+static bool has_disks(const struct worker_volumes *v)
+{
+    return v->tiers & TIER_SET_DISKS || v->missing;
+}
+
+static bool has_first(const struct worker_volumes *v)
+{
+    for (uint32_t i = 0; i < v->count; i++)
+        if (v->volumes[i].state != VOLUME_UNUSED && v->volumes[i].id == VOLUME_FIRST_ID)
+            return true;
+    return false;
+}
+
+static bool has_serving(const struct worker_volumes *v)
+{
+    for (uint32_t i = 0; i < v->count; i++)
+        if (v->volumes[i].state == VOLUME_SERVING)
+            return true;
+    return false;
+}
+
+bool volume_takes_written(const struct volume *vol, const struct volume_policy *p)
+{
+    const struct worker_volumes *v = vol->all;
+    if (!v->all_allowed && has_first(v)) /* a worker of an earlier release would look only there */
+        return vol->id == VOLUME_FIRST_ID;
+    if (vol->state != VOLUME_SERVING && has_serving(v))
+        return false;
+    return vol->tier != TIER_MEM || !has_disks(v) || (p->scratch && p->cache.tiers >> TIER_MEM & 1);
+}
+
+enum need {
+    NEED_FREE,  /* it has room without evicting */
+    NEED_AMPLE, /* what it cannot evict is below the high level */
+    NEED_SOME,  /* the wish fits if it evicts */
+    NEED_NOTHING,
+};
+
+/* An attachment that has used its share of a fast tier goes on in a slower one. BLOCKING. */
+static bool is_within_share(struct volume *vol, const struct volume_wish *w)
+{
+    uint64_t has, share = volume_capacity(vol) / 100 * w->policy.cache.share_percent;
+    return !share || block_store_attachment_bytes(vol->store, w->policy.attachment, &has) < 0 ||
+           has + w->bytes < share / 100 * VOLUME_FILL_LEVEL;
+}
+
+static bool meets(struct volume *vol, const struct volume_wish *w, enum need need)
+{
+    if (vol == w->except || (w->written && !volume_takes_written(vol, &w->policy)))
+        return false;
+    if (need == NEED_NOTHING)
+        return w->written || vol->state == VOLUME_SERVING || !has_serving(vol->all);
+    if ((!w->written && vol->state != VOLUME_SERVING) || clock_ns() < vol->full_until_ns)
+        return false;
+    if (need == NEED_FREE)
+        return volume_below(vol, VOLUME_FILL_LEVEL) > (int64_t)w->bytes && is_within_share(vol, w);
+    return volume_room(vol) >
+           w->bytes + (need == NEED_AMPLE ? volume_capacity(vol) / 100 * (100 - VOLUME_HIGH_LEVEL) : 0);
+}
+
+/* Volumes of a tier share the inodes by their sizes, so the blocks of a file stay together while its volume has room. */
+static struct volume *choose_in_tier(struct worker_volumes *v, const struct volume_wish *w, enum tier tier,
+                                     enum need need)
+{
+    struct volume *chosen = NULL;
+    uint64_t sum = 0;
+    volume_for_each (vol, v) {
+        if (vol->tier != tier || !volume_hold(vol))
+            continue;
+        uint64_t size = meets(vol, w, need) ? max((uint64_t)vol->size, (uint64_t)1) : 0;
+        sum += size;
+        bool wins = size && hash_u64(hash_u64(w->inode) + vol->id) % sum < size;
+        struct volume *loser = wins ? chosen : vol;
+        chosen = wins ? vol : chosen;
+        volume_unholdp(&loser);
+    }
+    return chosen;
+}
+
+static struct volume *fastest(struct worker_volumes *v, const struct volume_wish *w, unsigned tiers, enum need need)
+{
+    struct volume *vol = NULL;
+    for (enum tier t = TIER_MEM; !vol && t < TIERS; t++)
+        vol = (tiers & v->tiers) >> t & 1 ? choose_in_tier(v, w, t, need) : NULL;
+    return vol;
+}
+
+static struct volume *slowest(struct worker_volumes *v, const struct volume_wish *w, unsigned tiers, enum need need)
+{
+    struct volume *vol = NULL;
+    for (int t = TIERS - 1; !vol && t >= 0; t--)
+        vol = fastest(v, w, tiers & 1u << t, need);
+    return vol;
+}
+
+struct volume *volume_choose(struct worker_volumes *v, const struct volume_wish *w, unsigned tiers)
+{
+    unsigned own = w->policy.cache.tiers & tiers;
+    return fastest(v, w, own, NEED_AMPLE) ?: fastest(v, w, tiers, NEED_AMPLE) ?: fastest(v, w, tiers, NEED_SOME);
+}
+
+/* A scan that finds every tier full passes through the slowest, and nothing is copied for it. */
+struct volume *volume_place(struct worker_volumes *v, const struct volume_wish *w)
+{
+    unsigned own = w->policy.cache.tiers ?: TIER_SET_DISKS;
+    struct volume *vol;
+    if (w->written)
+        vol = volume_choose(v, w, TIER_SET_ALL);
+    else
+        vol = fastest(v, w, w->tiers, NEED_SOME)     ?: fastest(v, w, own, NEED_FREE)
+              ?: slowest(v, w, own, NEED_AMPLE)      ?: fastest(v, w, TIER_SET_DISKS, NEED_FREE)
+              ?: slowest(v, w, TIER_SET_DISKS, NEED_SOME);
+    return vol ?: slowest(v, w, TIER_SET_ALL, NEED_NOTHING);
+}
+
+/* ---- finding ---- */
+
+struct copy {
+    struct volume *volume; /* held */
+    struct block_found found;
+};
+
+static bool is_better(const struct copy *a, const struct copy *b)
+{
+    const struct block_found *x = &a->found, *y = &b->found;
+    if (x->written != y->written &&
+        !(x->written ? x : y)->version) /* its rows are lost: a cached version must not stand for it */
+        return x->written;
+    if (x->version != y->version && (x->written || y->written || (x->chunks && y->chunks)))
+        return x->version > y->version;
+    if (x->role != y->role)
+        return x->role == BLOCK_HOME;
+    if (x->written != y->written)
+        return x->written;
+    if (x->written && x->epoch != y->epoch)
+        return x->epoch > y->epoch;
+    return x->chunks != y->chunks ? x->chunks > y->chunks : a->volume->tier < b->volume->tier;
+}
+
+static bool counts(const struct copy *c)
+{
+    return c->found.known && c->found.role != BLOCK_LEFT && (c->found.written || !c->volume->abandoned);
+}
+
+/* A move was interrupted. Other copies that lost are left to eviction and to the sweep. */
+static int settle(const struct copy *copies, unsigned count, const struct copy *winner, uint64_t inode, uint32_t index)
+{
+    for (const struct copy *c = copies; c < copies + count; c++) {
+        int r = 0;
+        if (c->found.role == BLOCK_ARRIVING) /* a copy that lost must be gone on disk before the winner changes */
+            r = c == winner ? block_move_set_role(c->volume->store, inode, index, BLOCK_HOME)
+                            : block_move_drop(c->volume->store, inode, index, true) ?: block_store_sync_index(c->volume->store);
+        if (r < 0)
+            return volume_is_out(c->volume) ? -CV_BUSY : r;
+    }
+    return 0;
+}
+
+static int ask(struct copy *c, uint64_t inode, uint32_t index)
+{
+    int r = block_move_find(c->volume->store, inode, index, &c->found);
+    if (block_io_lost(r))
+        block_store_fail(c->volume->store, r, "reading the index");
+    if (r < 0 && volume_is_out(c->volume)) {
+        c->found = (struct block_found){0};
+        return 0;
+    }
+    return r;
+}
+
+int volume_find(struct worker_volumes *v, uint64_t inode, uint32_t index, bool tidy, struct volume **ret,
+                struct block_found *ret_found)
+{
+    struct copy copies[WORKER_VOLUMES_MAX];
+    const struct copy *best = NULL;
+    unsigned count = 0;
+    int r = 0;
+    volume_for_each (vol, v) {
+        if (r < 0 || !volume_hold(vol))
+            continue;
+        struct copy *c = &copies[count++];
+        *c = (struct copy){.volume = vol};
+        r = ask(c, inode, index);
+        if (r == 0 && counts(c) && (!best || is_better(c, best)))
+            best = c;
+    }
+    bool undecided =
+        best && best->found.role == BLOCK_ARRIVING && v->missing; /* its source may be the missing volume */
+    if (r == 0 && undecided)
+        r = -CV_DATA_DAMAGED;
+    if (r == 0 && tidy)
+        r = settle(copies, count, best, inode, index);
+    for (const struct copy *c = copies; c < copies + count; c++)
+        if (r < 0 || c != best)
+            volume_unhold(c->volume);
+    if (r < 0)
+        return r;
+    *ret = best ? best->volume : NULL;
+    *ret_found = best ? best->found : (struct block_found){0};
+    return 0;
+}

@@ -1,0 +1,162 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads and writes the roster (volume_format.h). */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+
+#include "base/bytes.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/hash.h"
+#include "base/log.h"
+#include "base/random.h"
+#include "worker/block/block_io.h"
+#include "worker/volume/volume.h"
+#include "worker/volume/volume_format.h"
+
+#define ROSTER_MAX                                                                                                     \
+    (sizeof(struct volume_roster_head) + WORKER_VOLUMES_MAX * (sizeof(struct volume_roster_entry) + WORKER_PATH_MAX) + \
+     4)
+
+/* ---- reading ---- */
+
+static int read_roster(const char *dir, struct buf *out, struct volume_roster_head *ret)
+{
+    char path[WORKER_PATH_MAX + 16];
+    int fd cleanup(closep) = -1;
+    snprintf(path, sizeof(path), "%s/" VOLUME_ROSTER_NAME, dir);
+    out->n = 0;
+    int r = block_io_open(AT_FDCWD, path, O_RDONLY, &fd);
+    if (r == 0)
+        r = buf_reserve(out, ROSTER_MAX);
+    if (r == 0)
+        r = block_io_read(fd, out->p, ROSTER_MAX, 0, &out->n);
+    if (r < 0)
+        return r;
+    if (out->n < sizeof(*ret) + 4 || get_le32(out->p + out->n - 4) != crc32c(0, out->p, out->n - 4))
+        return -CV_BAD_CHECKSUM;
+    out->n -= 4;
+    memcpy(ret, out->p, sizeof(*ret));
+    return ret->magic != VOLUME_ROSTER_MAGIC       ? -CV_BAD_FORMAT
+           : ret->version != VOLUME_ROSTER_VERSION ? -CV_FORMAT_TOO_NEW
+                                                   : 0;
+}
+
+static int enter_volumes(struct worker_volumes *v, const struct buf *roster, uint32_t count)
+{
+    size_t at = sizeof(struct volume_roster_head);
+    for (uint32_t i = 0; i < count; i++) {
+        struct volume_roster_entry e;
+        char path[WORKER_PATH_MAX] = "";
+        if (roster->n - at < sizeof(e))
+            return -CV_BAD_FORMAT;
+        memcpy(&e, roster->p + at, sizeof(e));
+        at += sizeof(e);
+        if (e.path_bytes >= sizeof(path) || e.path_bytes > roster->n - at || e.tier >= TIERS || !e.id)
+            return -CV_BAD_FORMAT;
+        memcpy(path, roster->p + at, e.path_bytes);
+        at += e.path_bytes;
+        struct volume *vol = volume_add(v, path, e.id, (enum tier)e.tier, true);
+        if (!vol)
+            return -CV_BAD_FORMAT;
+        vol->boot = e.boot;
+    }
+    return 0;
+}
+
+int volume_roster_load(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count, uint32_t *ret_home)
+{
+    struct buf newest cleanup(buf_fini) = {0}, next cleanup(buf_fini) = {0};
+    struct volume_roster_head head = {0};
+    for (uint32_t i = 0; i < count; i++) {
+        struct volume_roster_head its = {0};
+        struct block_identity_options id;
+        if (block_store_identity(dirs[i].path, &id) < 0 || id.worker_id != v->identity.worker_id)
+            continue;
+        int r = read_roster(dirs[i].path, &next, &its);
+        if (r == -CV_FORMAT_TOO_NEW || r == -ENOMEM)
+            return log_error(r, "read '%s/" VOLUME_ROSTER_NAME "'", dirs[i].path);
+        if (r < 0 && r != -ENOENT)
+            log_warn(r, "read '%s/" VOLUME_ROSTER_NAME "'; writing it anew", dirs[i].path);
+        v->has_roster |= r != -ENOENT;
+        if (r == 0 && its.sequence > head.sequence) {
+            const struct buf older = newest;
+            newest = next;
+            next = older;
+            head = its;
+        }
+    }
+    v->sequence = head.sequence;
+    v->next_boot = head.boot;
+    v->next_id = head.next_id;
+    v->all_allowed = v->saved_allowed = head.all_allowed;
+    *ret_home = head.home;
+    int r = enter_volumes(v, &newest, head.count);
+    return r < 0 ? log_error(r, "read the file '" VOLUME_ROSTER_NAME "' of the data directories") : 0;
+}
+
+/* ---- writing ---- */
+
+static int encode(struct worker_volumes *v, struct buf *out)
+{
+    struct volume_roster_head head = {
+        .magic = VOLUME_ROSTER_MAGIC,
+        .version = VOLUME_ROSTER_VERSION,
+        .sequence = v->sequence,
+        .boot = v->next_boot,
+        .next_id = v->next_id,
+        .home = v->home ? v->home->id : 0,
+        .all_allowed = v->saved_allowed,
+    };
+    uint8_t crc[4];
+    int r = buf_append(out, &head, sizeof(head));
+    volume_for_each (vol, v) {
+        const struct volume_roster_entry e = {vol->boot, vol->id, (uint16_t)strlen(vol->path), (uint8_t)vol->tier};
+        if (vol->state == VOLUME_UNUSED || !(vol->has_served || vol->store))
+            continue;
+        r = r ?: buf_append(out, &e, sizeof(e));
+        r = r ?: buf_append(out, vol->path, e.path_bytes);
+        head.count++;
+    }
+    if (r < 0)
+        return r;
+    memcpy(out->p, &head, sizeof(head));
+    put_le32(crc, crc32c(0, out->p, out->n));
+    return buf_append(out, crc, sizeof(crc));
+}
+
+/* Not into an empty mount point. */
+static int write_roster(const struct volume *vol, const struct buf *roster)
+{
+    int fd cleanup(closep) = -1;
+    int r = block_io_open(AT_FDCWD, vol->path, O_RDONLY | O_DIRECTORY, &fd);
+    if (r == 0 && faccessat(fd, "identity", F_OK, 0) < 0)
+        r = -errno;
+    return r ?: block_io_replace(fd, VOLUME_ROSTER_NAME, roster->p, roster->n);
+}
+
+int volume_roster_save(struct worker_volumes *v, const struct volume *probe)
+{
+    struct buf roster cleanup(buf_fini) = {0};
+    uint32_t failures = v->failures;
+    if (failures != v->saved_failures) /* the next process does not know which inodes have lost writes */
+        v->next_boot = random_u64() | 1;
+    v->saved_failures = failures;
+    v->saved_allowed = v->all_allowed;
+    if (!v->has_roster)
+        return 0;
+    v->sequence = max(v->sequence + 1, clock_wall_ns()); /* also above that of a volume that is away */
+    int r = encode(v, &roster);
+    if (r == 0 && probe)
+        r = write_roster(probe, &roster);
+    volume_for_each (vol, v) {
+        if (!roster.n || vol == probe || !vol->store || block_store_failed(vol->store))
+            continue;
+        int e = write_roster(vol, &roster);
+        if (e == -ENOSPC || e == -EDQUOT || e == -EMFILE || e == -ENFILE)
+            log_warn(e, "write '%s/" VOLUME_ROSTER_NAME "'", vol->path);
+        else if (e < 0)
+            block_store_fail(vol->store, e, "writing its file '" VOLUME_ROSTER_NAME "'");
+    }
+    return r;
+}

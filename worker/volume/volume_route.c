@@ -1,0 +1,448 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The table of routes. All who work on a block at one time share its route, so they agree on its volume, also before the block exists.
+ * A route that nobody uses is remembered, and counts as long as its store still has the block in memory.
+ */
+#include <errno.h>
+#include <unistd.h>
+
+#include "base/bound.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/hash.h"
+#include "worker/volume/volume.h"
+
+#define GATE_WAIT_MS 100 /* then the request pauses, and leaves its thread to others */
+#define PATIENCE_MS  5000
+
+/* One call of worker_route_take_in(). */
+struct asker {
+    struct worker_volumes *v;
+    const struct rec_block *block;
+    enum route_use use;
+    struct volume_wish wish;
+    bool has_policy; /* wish.policy was looked up */
+    bool known;      /* and found */
+};
+
+/* ---- the table; the shard's lock is held ---- */
+
+static uint64_t hash_of(uint64_t inode, uint32_t index)
+{
+    return hash_u64(inode * 0x9e3779b97f4a7c15ull + index);
+}
+
+static struct route_shard *shard_of(struct worker_volumes *v, uint64_t inode, uint32_t index)
+{
+    return &v->shards[hash_of(inode, index) % VOLUME_ROUTE_SHARDS];
+}
+
+static struct route **place_of(struct route_shard *s, uint64_t inode, uint32_t index)
+{
+    struct route **at = &s->buckets[hash_of(inode, index) / VOLUME_ROUTE_SHARDS % VOLUME_ROUTE_BUCKETS];
+    while (*at && ((*at)->inode != inode || (*at)->index != index))
+        at = &(*at)->next;
+    return at;
+}
+
+/* Nobody finds it any more; it is freed with its last user. */
+static void unlist(struct route_shard *s, struct route *r)
+{
+    if (r->listed)
+        *place_of(s, r->inode, r->index) = r->next;
+    r->listed = false;
+    s->idle_count -= !list_empty(&r->idle);
+    list_remove(&r->idle);
+    if (!r->users)
+        free(r);
+}
+
+static struct route *route_new(struct route_shard *s, const struct asker *a)
+{
+    struct route *r = malloc(sizeof(*r));
+    if (!r)
+        return NULL;
+    *r = (struct route){.all = a->v,
+                        .inode = a->block->inode,
+                        .index = a->block->index,
+                        .listed = true,
+                        .handles = {{r, false}, {r, true}}};
+    list_init(&r->idle);
+    *place_of(s, r->inode, r->index) = r;
+    return r;
+}
+
+/* The first user brings a hold of the volume. */
+static struct worker_route *join(struct route_shard *s, struct route *r, const struct asker *a)
+{
+    bool writes = a->use == ROUTE_WRITE || a->use == ROUTE_COPY;
+    s->idle_count -= !list_empty(&r->idle);
+    list_remove(&r->idle);
+    if (!r->users++)
+        r->volume->routes++;
+    r->writers += writes;
+    return &r->handles[writes];
+}
+
+static void leave(struct route_shard *s, struct route *r, bool writes)
+{
+    assert(r->users && r->writers >= writes);
+    r->writers -= writes;
+    if (r->gate != GATE_OPEN)
+        pthread_cond_broadcast(&s->changed);
+    if (--r->users)
+        return;
+    assert(!r->moving && !r->finding);
+    r->volume->routes--;
+    volume_unhold(r->volume);
+    if (!r->listed || r->gate == GATE_DRAINING || r->all->plain)
+        return unlist(s, r);
+    list_push_back(&s->idle, &r->idle);
+    if (++s->idle_count > bound(worker_routes) / VOLUME_ROUTE_SHARDS)
+        unlist(s, list_entry(s->idle.next, struct route, idle));
+}
+
+/* Returns false when the time is over. */
+static bool wait_until(struct route_shard *s, uint64_t until_ns)
+{
+    const struct timespec until = {(time_t)(until_ns / NS_PER_S), (long)(until_ns % NS_PER_S)};
+    return pthread_cond_clockwait(&s->changed, &s->lock, CLOCK_MONOTONIC, &until) != ETIMEDOUT;
+}
+
+static uint64_t in_ms(uint32_t ms)
+{
+    return clock_read(CLOCK_MONOTONIC) + ms * NS_PER_MS;
+}
+
+/* ---- taking a route ---- */
+
+static const struct volume_wish *wish_of(struct asker *a)
+{
+    if (!a->has_policy)
+        a->known = volume_policy_of(a->v, a->block->attachment, &a->wish.policy);
+    a->has_policy = true;
+    return &a->wish;
+}
+
+/* Written data stays where it is; clean data may lie where nothing is to be written. */
+static bool suits(struct asker *a, struct route *r)
+{
+    struct block_presence p;
+    if (!a->wish.written || r->written || a->v->plain)
+        return true;
+    r->written = block_presence(r->volume->store, r->inode, r->index, &p) == 0 && p.dirty;
+    return r->written || volume_takes_written(r->volume, &wish_of(a)->policy);
+}
+
+/* Does an idle route still lead to the block? Then its volume is held. */
+static bool revive(const struct asker *a, struct route *r)
+{
+    struct block_presence p;
+    if (r->generation != a->v->generation || !volume_hold(r->volume))
+        return false;
+    bool there = block_presence(r->volume->store, r->inode, r->index, &p) == 0 &&
+                 (p.dirty || (!a->wish.written && (p.sealed || p.filling)));
+    if (there)
+        r->written = p.dirty;
+    else
+        volume_unhold(r->volume);
+    return there;
+}
+
+/* A copy that has moved away from the volume must not come to life again. */
+static int clear_leftover(struct volume *vol, const struct asker *a)
+{
+    struct block_found found;
+    int r = block_move_find(vol->store, a->block->inode, a->block->index, &found);
+    if (r == 0 && found.role == BLOCK_LEFT)
+        r = block_move_drop(vol->store, a->block->inode, a->block->index, true);
+    return r < 0 && volume_is_out(vol) ? -CV_BUSY : r;
+}
+
+/* The volume that has the block, if it will do, or else a new one; held. BLOCKING. */
+static int find_or_place(struct asker *a, struct volume **ret, bool *ret_written)
+{
+    struct volume *has cleanup(volume_unholdp) = NULL;
+    struct block_found found;
+    int r = volume_find(a->v, a->block->inode, a->block->index, true, &has, &found);
+    if (r < 0)
+        return r;
+    const struct volume_wish *w = wish_of(a);
+    bool stays = has && (found.written || found.chunks || (has->tier != TIER_MEM && has->state == VOLUME_SERVING));
+    if (stays && !found.written && w->written)
+        stays = volume_takes_written(has, &w->policy) && clock_ns() >= has->full_until_ns;
+    *ret_written = stays && found.written;
+    if (stays) {
+        *ret = take(has);
+        return 0;
+    }
+    bool has_choice = a->use != ROUTE_LOOK && a->v->tiers & (a->v->tiers - 1);
+    if (has_choice && !a->known && volume_policy_awaited(a->v, a->block->attachment))
+        return -CV_BUSY;
+    struct volume *vol cleanup(volume_unholdp) = volume_place(a->v, w);
+    r = vol ? clear_leftover(vol, a) : -CV_STOPPING;
+    if (r == 0)
+        *ret = take(vol);
+    return r;
+}
+
+/* Make the route of a block that has none. The lock is released meanwhile. */
+static int find_route(struct route_shard *s, struct asker *a, struct worker_route **ret)
+{
+    struct route *r = route_new(s, a);
+    if (!r)
+        return -ENOMEM;
+    struct volume *vol = NULL;
+    bool written = false;
+    r->generation = a->v->generation;
+    r->finding = true;
+    pthread_mutex_unlock(&s->lock);
+    int e = find_or_place(a, &vol, &written);
+    pthread_mutex_lock(&s->lock);
+    r->finding = false;
+    pthread_cond_broadcast(&s->changed);
+    if (e < 0) {
+        unlist(s, r);
+        return e;
+    }
+    r->volume = vol;
+    r->written = written;
+    *ret = join(s, r, a);
+    return 0;
+}
+
+/* The set of volumes has changed since the users of r came: a volume that returned may have a better copy. The lock is released meanwhile. */
+static int review(struct route_shard *s, struct route *r, const struct asker *a)
+{
+    struct volume *has cleanup(volume_unholdp) = NULL;
+    struct block_found found;
+    uint32_t generation = a->v->generation;
+    r->users++;
+    r->finding = true;
+    pthread_mutex_unlock(&s->lock);
+    int e = volume_find(a->v, r->inode, r->index, false, &has, &found);
+    pthread_mutex_lock(&s->lock);
+    r->finding = false;
+    pthread_cond_broadcast(&s->changed);
+    if (e == 0 && ((has && has != r->volume && found.written) || (r->volume->abandoned && has != r->volume)))
+        r->gate = GATE_DRAINING;
+    if (e == 0)
+        r->generation = generation;
+    leave(s, r, false);
+    return e;
+}
+
+/* With one volume and no unfinished move there is nothing to look for. */
+static bool take_lone(struct route_shard *s, const struct asker *a, struct worker_route **ret)
+{
+    uint32_t generation = a->v->generation; /* first: a route to the lone volume is reviewed when another has joined */
+    struct volume *vol = a->v->lone;
+    if (!vol || !a->v->plain || !volume_hold(vol))
+        return false;
+    struct route *r = route_new(s, a);
+    if (!r) {
+        volume_unhold(vol);
+        return false;
+    }
+    r->volume = vol;
+    r->generation = generation;
+    *ret = join(s, r, a);
+    return true;
+}
+
+/* Returns 0; -EAGAIN look again; -EINPROGRESS wait for a change; or an error. */
+static int try_take(struct route_shard *s, struct asker *a, bool may_block, struct worker_route **ret)
+{
+    struct route *r = *place_of(s, a->block->inode, a->block->index);
+    if (!r)
+        return take_lone(s, a, ret) ? 0 : may_block ? find_route(s, a, ret) : -CV_NOT_PREPARED;
+    if (r->finding)
+        return -EINPROGRESS;
+    if (r->users ? !r->moving && volume_is_out(r->volume) : !revive(a, r)) {
+        unlist(s, r);
+        return -EAGAIN;
+    }
+    if (r->users) {
+        bool writes = a->use == ROUTE_WRITE || a->use == ROUTE_COPY;
+        if (r->gate != GATE_OPEN && (writes || r->gate != GATE_NO_WRITERS))
+            return -EINPROGRESS;
+        if (r->generation != a->v->generation && !r->moving)
+            return may_block ? review(s, r, a) ?: -EAGAIN : -CV_NOT_PREPARED;
+        if (!suits(a, r)) {
+            r->gate = r->moving ? r->gate : GATE_DRAINING;
+            return -EINPROGRESS;
+        }
+    }
+    *ret = join(s, r, a);
+    return 0;
+}
+
+/* Rather an error than the bucket's older bytes, or zeros. */
+static int check_not_lost(const struct asker *a, const struct worker_route *route, bool may_block)
+{
+    const struct rec_block *b = a->block;
+    struct block_store *store = route->route->volume->store;
+    struct block_presence p;
+    struct block_found found;
+    if (!a->wish.written || a->use == ROUTE_COPY || !volume_may_have_lost(a->v, b))
+        return 0;
+    if (block_presence(store, b->inode, b->index, &p) == 0 && p.dirty)
+        return 0;
+    int r = may_block ? block_move_find(store, b->inode, b->index, &found) : -CV_NOT_PREPARED;
+    return r < 0 || found.written || found.version >= b->version ? r : -CV_DATA_DAMAGED;
+}
+
+int worker_route_take_in(struct worker_volumes *v, const struct rec_block *b, enum route_use use, unsigned tiers,
+                         bool may_block, struct worker_route **ret)
+{
+    struct asker a = {
+        v,
+        b,
+        use,
+        {.inode = b->inode, .tiers = (uint8_t)tiers, .written = use == ROUTE_READ ? b->epoch != 0 : use != ROUTE_LOOK}};
+    struct route_shard *s = shard_of(v, b->inode, b->index);
+    struct worker_route *route = NULL;
+    uint64_t until_ns = 0;
+    int r;
+    pthread_mutex_lock(&s->lock);
+    do {
+        r = try_take(s, &a, may_block, &route);
+        if (r == -EINPROGRESS && may_block) {
+            until_ns = until_ns ?: in_ms(GATE_WAIT_MS);
+            r = wait_until(s, until_ns) ? -EAGAIN : -CV_BUSY;
+        }
+    } while (r == -EAGAIN);
+    pthread_mutex_unlock(&s->lock);
+    if (r < 0)
+        return r == -EINPROGRESS ? -CV_NOT_PREPARED : r;
+    r = check_not_lost(&a, route, may_block);
+    if (r < 0)
+        worker_route_release(route);
+    else
+        *ret = route;
+    return r;
+}
+
+int worker_route_take(struct worker_volumes *v, const struct rec_block *b, enum route_use use, bool may_block,
+                      struct worker_route **ret)
+{
+    return worker_route_take_in(v, b, use, 0, may_block, ret);
+}
+
+int worker_route_wait(struct worker_volumes *v, const struct rec_block *b, enum route_use use, unsigned tiers,
+                      struct worker_route **ret)
+{
+    uint64_t until_ns = clock_ns() + PATIENCE_MS * NS_PER_MS;
+    int r;
+    while ((r = worker_route_take_in(v, b, use, tiers, true, ret)) == -CV_BUSY && clock_ns() < until_ns)
+        usleep(5000);
+    return r;
+}
+
+struct worker_route *worker_route_release(struct worker_route *route)
+{
+    if (!route)
+        return NULL;
+    struct route *r = route->route;
+    struct route_shard *s = shard_of(r->all, r->inode, r->index);
+    pthread_mutex_lock(&s->lock);
+    leave(s, r, route->writes);
+    pthread_mutex_unlock(&s->lock);
+    return NULL;
+}
+
+/* ---- what a user asks ---- */
+
+struct block_store *worker_route_store(const struct worker_route *r)
+{
+    return r->route->volume->store;
+}
+
+enum tier worker_route_tier(const struct worker_route *r)
+{
+    return r->route->volume->tier;
+}
+
+bool worker_route_failed(const struct worker_route *r)
+{
+    return volume_is_out(r->route->volume);
+}
+
+bool worker_route_may_move(const struct worker_route *r)
+{
+    return !r->route->all->lone && r->route->all->all_allowed;
+}
+
+uint64_t worker_route_wrote(struct worker_route *r, uint64_t bytes)
+{
+    struct volume *vol = r->route->volume;
+    uint64_t boot =
+        worker_volumes_boot(vol->all, r->route->inode); /* first: a failure after the next line changes it */
+    vol->taken_bytes += bytes;
+    return volume_is_out(vol) ? vol->all->boot ^ 2 : boot;
+}
+
+/* ---- moves ---- */
+
+int route_begin_move(struct route *r)
+{
+    struct route_shard *s = shard_of(r->all, r->inode, r->index);
+    pthread_mutex_lock(&s->lock);
+    bool free_to_move = !r->moving && !r->finding && r->gate == GATE_OPEN && r->listed;
+    r->moving |= free_to_move;
+    pthread_mutex_unlock(&s->lock);
+    return free_to_move ? 0 : -CV_BUSY;
+}
+
+int route_shut(struct route *r, enum route_gate gate, uint32_t wait_ms)
+{
+    struct route_shard *s = shard_of(r->all, r->inode, r->index);
+    uint64_t until_ns = in_ms(wait_ms);
+    bool used;
+    pthread_mutex_lock(&s->lock);
+    assert(r->moving && gate >= r->gate);
+    r->gate = gate;
+    while ((used = gate == GATE_CLOSED ? r->users > 1 : r->writers > 0) && wait_until(s, until_ns))
+        ;
+    pthread_mutex_unlock(&s->lock);
+    return used ? -CV_BUSY : 0;
+}
+
+void route_end_move(struct route *r, struct volume *to)
+{
+    struct route_shard *s = shard_of(r->all, r->inode, r->index);
+    pthread_mutex_lock(&s->lock);
+    assert(r->moving && (!to || (r->gate == GATE_CLOSED && r->users == 1 && to->users)));
+    if (to) {
+        to->users++;
+        to->routes++;
+        r->volume->routes--;
+        volume_unhold(r->volume);
+        r->volume = to;
+    }
+    r->moving = false;
+    r->gate = GATE_OPEN;
+    pthread_cond_broadcast(&s->changed);
+    pthread_mutex_unlock(&s->lock);
+}
+
+/* ---- life ---- */
+
+void volume_routes_init(struct worker_volumes *v)
+{
+    for (struct route_shard *s = v->shards; s < v->shards + VOLUME_ROUTE_SHARDS; s++) {
+        pthread_mutex_init(&s->lock, NULL);
+        pthread_cond_init(&s->changed, NULL);
+        list_init(&s->idle);
+    }
+}
+
+void volume_routes_fini(struct worker_volumes *v)
+{
+    for (struct route_shard *s = v->shards; s < v->shards + VOLUME_ROUTE_SHARDS; s++) {
+        list_for_each_safe (e, &s->idle)
+            unlist(s, list_entry(e, struct route, idle));
+        pthread_cond_destroy(&s->changed);
+        pthread_mutex_destroy(&s->lock);
+    }
+}

@@ -1,0 +1,269 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Opens the volumes, and runs the service thread: each second it tends the set, moves blocks and trims. */
+#include "worker/worker_volumes.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <sys/statvfs.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/log.h"
+#include "worker/volume/volume.h"
+
+static int parse_dirs(const struct option_list *list, struct buf *out)
+{
+    int r = list->n && list->n <= WORKER_VOLUMES_MAX / 2 ? 0 : -EINVAL;
+    for (uint32_t i = 0; r == 0 && i < list->n; i++) {
+        struct worker_dir dir;
+        r = worker_dir_parse(list->items[i], &dir);
+        if (r < 0)
+            return log_error(r, "directory '%s' (" WORKER_DIR_FORM ")", list->items[i]);
+        r = buf_append(out, &dir, sizeof(dir));
+    }
+    return r;
+}
+
+static const struct worker_dir *dirs_of(const struct buf *dirs)
+{
+    return (const void *)dirs->p;
+}
+
+static uint32_t count_of(const struct buf *dirs)
+{
+    return (uint32_t)(dirs->n / sizeof(struct worker_dir));
+}
+
+/* ---- the service thread ---- */
+
+/* Only then may a route lead to the one volume without a look. */
+static void note_plain(struct worker_volumes *v, uint32_t generation)
+{
+    uint32_t count = 0;
+    pthread_mutex_lock(&v->lock);
+    volume_for_each (vol, v)
+        count += vol->state != VOLUME_UNUSED;
+    v->plain = count == 1 && v->lone && generation == v->generation;
+    pthread_mutex_unlock(&v->lock);
+}
+
+static void tidy(struct worker_volumes *v)
+{
+    uint32_t generation = v->generation;
+    bool done = true;
+    volume_for_each (vol, v)
+        if (!v->plain && volume_hold(vol)) {
+            done &= volume_move_tidy(vol);
+            volume_unhold(vol);
+        }
+    if (done)
+        note_plain(v, generation);
+}
+
+/* Returns the pause before the next step. */
+static uint64_t serve_one(struct volume *vol)
+{
+    uint64_t began_ns = clock_ns();
+    if (!volume_hold(vol))
+        return NS_PER_S;
+    bool leaves = vol->state == VOLUME_LEAVING, more = false;
+    enum volume_leaving leaving = leaves ? volume_empty(vol) : VOLUME_WAITS;
+    if (!leaves && !block_store_failed(vol->store)) {
+        more = volume_balance(vol);
+        volume_trim(vol);
+    }
+    volume_unhold(vol);
+    if (leaving == VOLUME_EMPTY)
+        volume_members_retire(vol);
+    return leaving == VOLUME_BUSY ? 0
+           : more                 ? min(clock_ns() - began_ns, (uint64_t)NS_PER_S)
+                                  : NS_PER_S; /* half of the time at most */
+}
+
+/* One turn. Returns the pause before the next one. */
+static uint64_t serve(struct worker_volumes *v)
+{
+    uint64_t pause_ns = NS_PER_S;
+    pthread_mutex_lock(&v->lock);
+    struct buf dirs cleanup(buf_fini) = v->next_dirs;
+    v->next_dirs = (struct buf){0};
+    pthread_mutex_unlock(&v->lock);
+    if (dirs.n)
+        volume_members_apply(v, dirs_of(&dirs), count_of(&dirs));
+    volume_members_tend(v);
+    tidy(v);
+    volume_for_each (vol, v) {
+        uint64_t its_ns = v->running ? serve_one(vol) : 0;
+        pause_ns = min(pause_ns, its_ns);
+    }
+    return pause_ns;
+}
+
+static void *run(void *arg)
+{
+    struct worker_volumes *v = arg;
+    while (v->running) {
+        uint64_t pause_ns = serve(v), until_ns = clock_read(CLOCK_MONOTONIC) + pause_ns;
+        const struct timespec until = {(time_t)(until_ns / NS_PER_S), (long)(until_ns % NS_PER_S)};
+        pthread_mutex_lock(&v->lock);
+        while (!v->woken && pthread_cond_clockwait(&v->wake, &v->lock, CLOCK_MONOTONIC, &until) == 0)
+            ;
+        v->woken = false;
+        pthread_mutex_unlock(&v->lock);
+    }
+    return NULL;
+}
+
+/* Lock held. */
+static void wake(struct worker_volumes *v)
+{
+    v->woken = true;
+    pthread_cond_signal(&v->wake);
+}
+
+/* ---- life ---- */
+
+static struct worker_volumes *make(const struct worker_volumes_options *o)
+{
+    struct worker_volumes *v = calloc(1, sizeof(*v));
+    pthread_rwlockattr_t writers_first;
+    if (!v)
+        return NULL;
+    v->o = *o;
+    pthread_mutex_init(&v->lock, NULL);
+    pthread_cond_init(&v->wake, NULL);
+    pthread_rwlockattr_init(&writers_first);
+    pthread_rwlockattr_setkind_np(&writers_first, PTHREAD_RWLOCK_PREFER_WRITER_NONRECURSIVE_NP);
+    pthread_rwlock_init(&v->changing, &writers_first);
+    pthread_rwlockattr_destroy(&writers_first);
+    for (struct volume *vol = v->volumes; vol < v->volumes + WORKER_VOLUMES_MAX; vol++) {
+        vol->all = v;
+        pthread_mutex_init(&vol->trim_lock, NULL);
+    }
+    volume_routes_init(v);
+    return v;
+}
+
+int worker_volumes_open(const struct worker_volumes_options *o, struct worker_volumes **ret)
+{
+    struct buf dirs cleanup(buf_fini) = {0};
+    struct worker_volumes *v = make(o);
+    int r = v ? parse_dirs(&o->options->dirs, &dirs) : -ENOMEM;
+    r = r ?: block_generations_new(&v->generations);
+    r = r ?: volume_members_open(v, dirs_of(&dirs), count_of(&dirs));
+    if (r < 0) {
+        worker_volumes_free(v);
+        return r;
+    }
+    v->o.origin = NULL; /* it was borrowed for this call */
+    if (v->lone)
+        tidy(v);
+    *ret = v;
+    return 0;
+}
+
+struct worker_volumes *worker_volumes_free(struct worker_volumes *v)
+{
+    if (!v)
+        return NULL;
+    worker_volumes_stop(v);
+    volume_routes_fini(v);
+    volume_members_close_all(v);
+    block_generations_free(v->generations);
+    for (struct volume *vol = v->volumes; vol < v->volumes + WORKER_VOLUMES_MAX; vol++)
+        pthread_mutex_destroy(&vol->trim_lock);
+    pthread_rwlock_destroy(&v->changing);
+    pthread_cond_destroy(&v->wake);
+    pthread_mutex_destroy(&v->lock);
+    buf_fini(&v->losses);
+    buf_fini(&v->policies);
+    buf_fini(&v->next_dirs);
+    free(v);
+    return NULL;
+}
+
+int worker_volumes_start(struct worker_volumes *v)
+{
+    int r = 0;
+    volume_members_tune(v);
+    volume_for_each (vol, v)
+        r = r ?: vol->store ? volume_maintenance_start(vol) : 0;
+    v->running = r == 0;
+    r = r ?: -pthread_create(&v->thread, NULL, run, v);
+    v->running = r == 0;
+    if (r == 0)
+        pthread_setname_np(v->thread, "volumes");
+    return r;
+}
+
+void worker_volumes_stop(struct worker_volumes *v)
+{
+    if (!atomic_exchange(&v->running, false))
+        return;
+    pthread_mutex_lock(&v->lock);
+    wake(v);
+    pthread_mutex_unlock(&v->lock);
+    pthread_join(v->thread, NULL);
+    if (v->failures != v->saved_failures)
+        (void)volume_roster_save(v, NULL);
+    volume_for_each (vol, v)
+        if (vol->maintenance) {
+            volume_maintenance_stop(vol);
+            volume_maintenance_warn_unsaved(vol);
+        }
+}
+
+uint64_t worker_volumes_worker(const struct worker_volumes *v)
+{
+    return v->identity.worker_id;
+}
+
+/* ---- options ---- */
+
+int worker_volumes_set_dirs(struct worker_volumes *v, const struct option_list *list, const char *origin)
+{
+    struct buf dirs cleanup(buf_fini) = {0};
+    int r = parse_dirs(list, &dirs) ?: volume_members_check(v, dirs_of(&dirs), count_of(&dirs), origin);
+    if (r < 0)
+        return r;
+    pthread_mutex_lock(&v->lock);
+    const struct buf older = v->next_dirs;
+    v->next_dirs = dirs;
+    dirs = older;
+    wake(v);
+    pthread_mutex_unlock(&v->lock);
+    return 0;
+}
+
+void worker_volumes_reload(struct worker_volumes *v)
+{
+    volume_members_tune(v);
+}
+
+/* Each volume gets its part of cache_bytes. */
+int worker_volumes_fit(struct worker_volumes *v, uint64_t cache_bytes, char *why, size_t why_size)
+{
+    uint64_t sum = 0, least = 0, most = UINT64_MAX;
+    char size[16];
+    volume_for_each (vol, v)
+        sum += vol->state == VOLUME_SERVING ? vol->size : 0;
+    volume_for_each (vol, v) {
+        struct statvfs fs;
+        if (!cache_bytes || vol->state != VOLUME_SERVING || !volume_hold(vol))
+            continue;
+        least = max(least, (uint64_t)((unsigned __int128)block_store_size_min(vol->store) * sum / vol->size));
+        if (statvfs(vol->path, &fs) == 0)
+            most =
+                (uint64_t)min((unsigned __int128)most, (unsigned __int128)fs.f_blocks * fs.f_frsize * sum / vol->size);
+        volume_unhold(vol);
+    }
+    if (cache_bytes < least)
+        snprintf(why, why_size, "this cache needs %s or more; for less, change worker.dirs and restart",
+                 format_size(least, size, sizeof(size)));
+    else if (cache_bytes > most)
+        snprintf(why, why_size, v->lone ? "its file system has only %s" : "its file systems allow only %s",
+                 format_size(most, size, sizeof(size)));
+    else
+        return 0;
+    return -CV_CONFIG_BAD;
+}
