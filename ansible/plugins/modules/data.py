@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 
 import os
+import pathlib
 import shutil
 
 from ansible.module_utils.basic import AnsibleModule
@@ -21,20 +22,29 @@ options:
 '''
 
 
+def unprepared_dirs(host: Host, service: str) -> list[str]:
+    """Those that are missing, or are empty and belong to another user."""
+    return [path for path in host.data_dirs(service)
+            if not os.path.exists(path) or (not set(os.listdir(path)) - {'lost+found'} and pathlib.Path(path).owner() != USER)]
+
+
+def prepare_dirs(paths: list[str]) -> None:
+    for path in paths:
+        os.makedirs(path, mode=0o700, exist_ok=True)
+        shutil.chown(path, USER, USER)
+
+
 def format_dirs(host: Host, service: str, cluster: str) -> None:
     intent = host.intent() if service == 'journal' else {'command': ['format']}
     if not intent:
         raise Failed('this journal is neither a founder nor a new member: run curvine.cluster.site')
-    for path in host.data_dirs(service):
-        os.makedirs(path, mode=0o700, exist_ok=True)
-        if not set(os.listdir(path)) - {'lost+found'}:
-            shutil.chown(path, USER, USER)
+    prepare_dirs(unprepared_dirs(host, service))
     host.run('runuser', '-u', USER, '--', f'cv-{service}', *intent['command'], '--cluster', cluster)
 
 
 def delete_dirs(host: Host, service: str) -> None:
     host.run('systemctl', 'disable', '--now', f'cv-{service}')
-    for path in host.data_dirs(service):  # the directory itself may be a mount point
+    for path in filter(os.path.exists, host.data_dirs(service)):  # the directory itself may be a mount point
         for entry in os.scandir(path):
             if not entry.is_dir(follow_symlinks=False):
                 os.remove(entry.path)
@@ -47,15 +57,17 @@ def ensure(host: Host, service: str, state: str, cluster: str) -> dict:
     if found and cluster and found != cluster:
         raise Failed(f'cv-{service} has data of cluster {found}, not of {cluster}')
     changed = bool(found) == (state == 'absent')
+    added = unprepared_dirs(host, service) if found and not changed else []  # a worker formats further directories itself
     if host.check_mode:
-        return {'changed': changed}
+        return {'changed': changed or bool(added)}
+    prepare_dirs(added)
     if changed and found:
         delete_dirs(host, service)
     elif changed:
         format_dirs(host, service, cluster)
     if service == 'journal' and host.intent().get('founds'):
         host.set_intent({})  # before its first start: a founder that lost its disk must not vote again under the same id
-    return {'changed': changed}
+    return {'changed': changed or bool(added)}
 
 
 if __name__ == '__main__':
