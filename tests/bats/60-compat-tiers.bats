@@ -30,7 +30,7 @@ open_with() { # DIR...
 @test "without its second directory the worker does not serve the outdated copy" {
     open_with "[SSD:16MiB]$PWD/worker"
     up
-    grep "hdd' is given up" worker.log
+    until_ok 20 grep "hdd' is given up" worker.log
     run ! c fs cat :/scratch/spilled
     down
 }

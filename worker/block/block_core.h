@@ -48,7 +48,6 @@
 #include "base/pool.h"
 #include "worker/block/block_dir.h"
 #include "worker/block/block_evict.h"
-#include "worker/block/block_evict.h"
 #include "worker/block/block_format.h"
 #include "worker/block/block_index.h"
 #include "worker/block/block_io.h"
