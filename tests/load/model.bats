@@ -153,6 +153,7 @@ with_store() { # KIND STORE OPTION...
 
 @test "scratch space in memory, while volumes come and go" {
     tiers=1
+    WITHOUT+=${WITHOUT:+,}remove_and_restore # it has no trash
     without_store scratch mount --mode scratch --tier MEM,SSD :/s
 }
 
