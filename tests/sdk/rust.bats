@@ -53,13 +53,16 @@ counts_lines() {
     lacks libcurvine
 }
 
+a_request_waits() {
+    ss -Htn state established "sport = :$s3_port" | grep -v '^0 '
+}
+
 @test "DataFusion writes and reads Parquet, and outlives the leader" {
-    # The job cannot end while the bucket is stopped. It has begun when its directory is there.
-    cv fs cat :/data/a.csv >/dev/null
+    # The job cannot end while the bucket is stopped. It has begun when a request waits there.
     cv fs ls :/data
     kill -STOP "${started[s3]}"
     start job "$CARGO_TARGET_DIR/debug/datafusion-example" cv:///data/ cv:///results/table/
-    until_ok 20 cv fs ls :/results/table
+    until_ok 20 a_request_waits
     alive job
     signal-daemon KILL leader
     kill -CONT "${started[s3]}"
