@@ -81,8 +81,7 @@ print("lines:", SparkSession.builder.getOrCreate().read.text("cv:///data").count
 
 @test "Spark writes and reads Parquet, shuffles and spills on a scratch mount, and outlives the leader" {
     mkdir "$CLUSTER/spill"
-    cv mount --mode scratch :/spill
-    cv trash keep :/spill 0
+    cv mount --mode scratch --tier MEM,SSD --ttl 1d :/spill
     cv mount :/spill "$CLUSTER/spill" 3>&-
     cv mount --mode fs "s3://data/out" :/out "${s3_params[@]}"
     SPARK_LOCAL_IP=127.0.0.1 PATH=$SPARK/bin:$PATH run -0 spark-submit --master 'local[2]' --jars "$JAR" \
