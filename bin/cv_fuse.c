@@ -12,9 +12,12 @@
  *      file threads of the loop, one of the HTTP port
  */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
+#include "auth/auth_rights.h"
+#include "auth/auth_ring.h"
 #include "base/crash.h"
 #include "base/error.h"
 #include "base/log.h"
@@ -85,6 +88,22 @@ static int join_masters(const struct option_list *masters, struct buf *out)
     return r < 0 ? r : buf_append(out, "", 1);
 }
 
+/* The heir finds the same key: by the environment, or beside the configuration. */
+static int open_keys(const struct daemon *d)
+{
+    const struct config *config = daemon_config(d);
+    const struct option_ref masters = {&cluster_section, option_find(&cluster_section, TEXT("masters"))};
+    const char *named = config_options(config, cluster)->key_file;
+    char *whole cleanup(freep) = *named ? realpath(named, NULL) : NULL;
+    if (whole && setenv("CURVINE_KEY_FILE", whole, 0) < 0)
+        return log_error(-errno, "start");
+    crash_dump_no_memory();
+    return auth_process_open(
+        &(struct auth_ring_options){.config = config,
+                                    .config_path = daemon_config_path(d),
+                                    .elsewhere = strcmp(config_origin(config, masters), "--set") == 0});
+}
+
 static int connect_cluster(const struct config *config, const char *point, struct curvine **ret)
 {
     struct buf masters cleanup(buf_fini) = {0};
@@ -104,7 +123,9 @@ static int connect_cluster(const struct config *config, const char *point, struc
         .features = (caches ? CURVINE_CACHE_NAMES : 0) | (gathers ? CURVINE_GATHER_WRITES : 0),
     };
     r = curvine_open(&o, ret);
-    return r < 0 ? log_error(r, "no master answers at %s", o.masters) : 0;
+    return r < 0
+               ? log_error(r, "%s at %s", auth_is_refusal(r) ? "connect to the master" : "no master answers", o.masters)
+               : 0;
 }
 
 /* Without an heir, a kill could lose what was answered. So the mount then answers nothing early. */
@@ -176,7 +197,7 @@ int main(int argc, char **argv)
     struct cvfs_mount *m cleanup(cvfs_mount_free_p) = NULL;
     struct cvfs *fs cleanup(cvfs_free_p) = NULL;
     struct cvfs_config config = {.options = o, .metrics = daemon_metrics(d), .ended = has_ended, .arg = d};
-    if (cvfs_mount_check(&mount) < 0 || connect_cluster(daemon_config(d), point, &cv) < 0 ||
+    if (cvfs_mount_check(&mount) < 0 || open_keys(d) < 0 || connect_cluster(daemon_config(d), point, &cv) < 0 ||
         find_root(cv, path, &config.root) < 0 || cvfs_mount_new(&mount, &m) < 0)
         return DAEMON_FAILED;
     if (cvfs_option_own(o))

@@ -17,6 +17,7 @@
 #include <libgen.h>
 #include <stdio.h>
 
+#include "bin/keys.h"
 #include "bin/sections.h"
 #include "conf/daemon.h"
 #include "live/check_in.h"
@@ -84,6 +85,8 @@ int main(int argc, char **argv)
     const struct cluster_options *cluster = config_options(daemon_config(d), cluster);
     struct journal_config config = {
         .options = o, .run_dir = cluster->run_dir, .io = (enum loop_backend)cluster->io, .metrics = daemon_metrics(d)};
+    if ((status = daemon_open_keys(d, o->dir)) != DAEMON_OK)
+        return status;
     rocks_abort_explain("the log", o->dir, "after the repair, run cv-journal check and start again");
     struct journal *j cleanup(journal_stop_p) = NULL;
     int r = journal_start(&config, &j);

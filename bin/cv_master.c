@@ -23,6 +23,7 @@
 #include "base/error.h"
 #include "base/uuid.h"
 #include "bin/healthy.h"
+#include "bin/keys.h"
 #include "bin/sections.h"
 #include "conf/daemon.h"
 #include "live/check_in.h"
@@ -32,6 +33,7 @@
 #include "meta/master/master_dir.h"
 #include "meta/master/master_supervisor.h"
 #include "rocks/rocks_abort.h"
+#include "ufs/ufs.h"
 
 #define READY_WAIT_MS 3000 /* say READY when serving, if that is soon */
 
@@ -232,6 +234,9 @@ int main(int argc, char **argv)
         .failed = has_failed,
         .arg = d,
     };
+    if ((status = daemon_open_keys(d, o->dir)) != DAEMON_OK)
+        return status;
+    ufs_confine_files(config.cluster->file_stores.items, config.cluster->file_stores.n);
     rocks_abort_explain("the metadata database", o->dir,
                         "the journal has what is missing, start again after the repair");
     struct master_supervisor *m cleanup(master_supervisor_free_p) = NULL;

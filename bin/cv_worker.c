@@ -18,12 +18,14 @@
 #include "base/error.h"
 #include "base/uuid.h"
 #include "bin/healthy.h"
+#include "bin/keys.h"
 #include "bin/sections.h"
 #include "conf/daemon.h"
 #include "live/check_in.h"
 #include "meta/meta_format.h"
 #include "conf/data_dirs.h"
 #include "rocks/rocks_abort.h"
+#include "ufs/ufs.h"
 #include "worker/worker_core.h"
 #include "worker/worker_daemon.h"
 #include "worker/worker_dir.h"
@@ -138,6 +140,10 @@ static int run(struct daemon *d, struct worker *w)
     settings.fits = fits;
     settings.arg = w;
     settings_load(&settings); /* before a cache that was enlarged evicts down to the size in the file */
+    char home[WORKER_PATH_MAX];
+    home_of(w, home, sizeof(home));
+    if (daemon_open_keys(d, home) != DAEMON_OK)
+        return DAEMON_USAGE;
     if (worker_start(w) < 0 || daemon_http(d, o->http_listen, o->http_port) < 0)
         return DAEMON_FAILED;
     const struct check_in_options self = {
@@ -171,6 +177,7 @@ int main(int argc, char **argv)
         .metrics = daemon_metrics(d),
         .dirs_origin = config_origin(daemon_config(d), dirs),
     };
+    ufs_confine_files(config.cluster->file_stores.items, config.cluster->file_stores.n);
     rocks_abort_explain("the index of blocks", "a directory of worker.dirs", "start again after the repair");
     struct worker *w cleanup(worker_free_p) = NULL;
     int r = worker_new(&config, &w);

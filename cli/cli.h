@@ -26,7 +26,7 @@
  *
  *      cv.c            main: which command, and its function
  *      cmd_*.c         the commands, one file each, or one for those that share much
- *      FOLDER/         a family of commands, and their helpers: bench, cluster, config, dash, doctor, fs, fsck, jobs,
+ *      FOLDER/         a family of commands, and their helpers: auth, bench, cluster, config, dash, doctor, fs, fsck, jobs,
  *                      mount, node, raft, support, sync, trash
  *      (all others)    what several families share: connect, mounts, out, progress, thread_pool ...
  *      cli_config.c    the configuration                 local.c  a cluster of this machine

@@ -3,10 +3,22 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
+#include "auth/auth_ring.h"
 #include "cli/cli.h"
 #include "cli/local.h"
+
+/* These must work on a host whose key is missing or spoiled. */
+static bool needs_keys(const struct cli *cli)
+{
+    static const char *const without[] = {"config check", "config show", "config diff", "config explain", "auth init"};
+    for (size_t i = 0; cli->command && i < array_size(without); i++)
+        if (strcmp(cli->command->name, without[i]) == 0)
+            return false;
+    return true;
+}
 
 int cli_config(struct cli *cli, const struct config **ret)
 {
@@ -36,6 +48,10 @@ int cli_config(struct cli *cli, const struct config **ret)
         fprintf(stderr, "%s", config_errors(c));
         return r;
     }
+    const struct auth_ring_options keys = {
+        .config = c, .config_path = cli_config_path(cli), .elsewhere = cli->masters != NULL};
+    if (needs_keys(cli) && (r = auth_process_open(&keys)) < 0)
+        return r;
     *ret = cli->config = take(c);
     return 0;
 }

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "auth/auth_rights.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "cli/connect.h"
@@ -135,6 +136,14 @@ static bool is_here(const struct cluster_view *m)
     return n == m->count;
 }
 
+static bool all_refuse(const struct cluster_view *m)
+{
+    uint32_t n = 0;
+    for (uint32_t i = 0; i < m->count; i++)
+        n += auth_is_refusal(m->list[i].error) || (i && m->list[i].absent);
+    return n == m->count;
+}
+
 int cluster_view_look(struct cli *cli, uint32_t patience_ms, struct cluster_view *v)
 {
     int status = name_all(cli, v);
@@ -146,6 +155,8 @@ int cluster_view_look(struct cli *cli, uint32_t patience_ms, struct cluster_view
         int r = ask_once(v, min(timeout_ms, (uint32_t)ONE_MS));
         if (r < 0)
             return cli_fail(cli, r, NULL, "ask the masters");
+        if (all_refuse(v))
+            return cli_fail(cli, v->list[0].error, NULL, "connect to %s", v->list[0].address);
         bool stopped = cluster_view_absent(v) && (is_here(v) || clock_ns() >= absent_ns);
         if (v->leader || stopped || clock_ns() + AGAIN_MS * NS_PER_MS >= end)
             return CLI_OK;

@@ -143,6 +143,7 @@ static void add_audit_row(struct out *o, const struct entry *e)
         out_user(o, (uint32_t)json_integer_value(uid));
     else
         out_text(o, NULL);
+    out_text(o, member(e->line, "key"));
     out_text(o, member(e->line, "host"));
     out_number(o, (uint64_t)json_integer_value(json_object_get(e->line, "pid")));
     out_text(o, member(e->line, "peer"));
@@ -157,6 +158,7 @@ int cmd_log_audit(struct cli *cli, int argc, char **argv)
 {
     static const struct out_column columns[] = {{"time", OUT_TIME},
                                                 {"user", OUT_JSON},
+                                                {"key", OUT_TEXT},
                                                 {"host", OUT_TEXT},
                                                 {"pid", OUT_NUMBER, .wide = true},
                                                 {"peer", OUT_TEXT, .wide = true},

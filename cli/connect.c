@@ -9,6 +9,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "auth/auth_rights.h"
 #include "base/error.h"
 #include "cli/local.h"
 #include "cli/cluster_view.h"
@@ -43,6 +44,8 @@ const char *cli_leaderless_hint(struct cli *cli)
 /* No session came about. Is anybody there at all? */
 static int fail_connect(struct cli *cli, int r, const char *named, const struct cluster_view *m)
 {
+    if (auth_is_refusal(r))
+        return cli_fail(cli, r, NULL, "connect to %s", named);
     if (m->answers && !m->leader && cluster_view_any_left(m))
         return cli_fail(cli, -CV_WRONG_INCARNATION, "name its present masters: --cluster HOST:PORT",
                         "the cluster continues without the masters at %s", named);

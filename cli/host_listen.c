@@ -105,6 +105,9 @@ int host_listen(struct cli *cli, const char *address, bool asked)
         cli_say(cli, "listens on %s: only this host can reach it. For others: cv cluster init --listen 0.0.0.0\n",
                 address);
     else
-        fprintf(stderr, "listens on %s: whoever reaches its ports can do everything (docs/security.md)\n", address);
+        cli_say(cli,
+                "listens on %s: unless the cluster is closed, whoever reaches its ports can do everything; cv cluster "
+                "status says which\n",
+                address);
     return CLI_OK;
 }

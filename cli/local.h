@@ -4,6 +4,7 @@
  * cluster, started by cv local up instead of systemd.
  *
  *      DIR/curvine.yaml   configuration, made once, then the user's
+ *      DIR/cluster.key    the key of its daemons and its owner: it is closed to others
  *      DIR/cluster-id     written last: the directory is set up
  *      DIR/journal, DIR/master, DIR/worker   data directories; "lock" in each holds the pid while the daemon runs
  *      DIR/run            unix sockets          DIR/log   one log file a daemon

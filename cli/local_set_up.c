@@ -16,6 +16,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "auth/auth_file.h"
 #include "base/error.h"
 #include "base/random.h"
 #include "base/uuid.h"
@@ -346,6 +347,17 @@ static int check_nobodys(struct cli *cli, const char *dir, unsigned masters)
     return CLI_OK;
 }
 
+/* One that an earlier attempt or the user has put there stays. */
+static int make_key(const char *dir)
+{
+    struct auth_file f cleanup(auth_file_wipe) = {.count = 1, .mode = ACCESS_CLOSED};
+    char path[PATH_SIZE];
+    snprintf(path, sizeof(path), "%s/" AUTH_CLUSTER_FILE, dir);
+    auth_key_new_cluster(f.keys);
+    int r = auth_file_write(path, &f, (gid_t)-1, false);
+    return r == -EEXIST ? 0 : r;
+}
+
 int local_set_up(struct cli *cli, const char *dir, unsigned masters, uint64_t capacity)
 {
     char path[PATH_SIZE], done[PATH_SIZE], id[UUID_STRING];
@@ -358,6 +370,8 @@ int local_set_up(struct cli *cli, const char *dir, unsigned masters, uint64_t ca
     int r = make_dirs(dir, masters);
     if (r == 0)
         r = write_configs(dir, masters, capacity);
+    if (r == 0)
+        r = make_key(dir);
     if (r == 0)
         r = cluster_id(dir, id, &again);
     if (r < 0)

@@ -177,7 +177,8 @@ static int tell_some(struct curvine *cv, struct own_log *log, uint64_t *told)
 /* Without changes to tell, one try is enough: the session also ends by itself. */
 static uint64_t tell_all(struct own_log *log, const char *masters, const char *config)
 {
-    const struct curvine_options options = {.masters = masters, .timeout_ms = TRY_MS, .program = "cv-fuse heir"};
+    const struct curvine_options options = {
+        .masters = masters, .timeout_ms = TRY_MS, .program = "cv-fuse heir", .config = config};
     struct curvine *cv = NULL;
     uint64_t told = 0, until_ms = clock_ms() + DAY_MS;
     for (int r = 0; r != 1;) {

@@ -41,6 +41,7 @@
 #include "meta/meta_format.h"
 #include "meta/meta_leases.h"
 #include "meta/meta_ops.h"
+#include "wire/access.h"
 #include "wire/message.h"
 
 struct meta;
@@ -128,6 +129,26 @@ struct meta_caller {
     uint32_t pid;
 };
 
+#define META_REACHED_SLOTS 65536u
+
+/* What the key of a request allows (meta_subtree.h). All zero: everything. Which messages it may send is the daemon's to check. */
+struct meta_rights {
+    uint64_t holder; /* wire/access.h */
+    bool confined;   /* to the sessions and jobs of its holder */
+    bool read_only;
+    uint64_t subtree; /* a directory; 0: the whole namespace */
+    enum auth_squash squash;
+    uint32_t uid, gid;         /* what the squash makes of users */
+    _Atomic uint64_t *reached; /* META_REACHED_SLOTS words that all requests share; may be NULL */
+};
+
+void meta_caller_squash(struct meta_caller *c, const struct meta_rights *rights);
+
+/* Does the session exist, and may a request with these rights use it? [R] */
+bool meta_session_is_of(const struct meta *m, uint64_t session, const struct meta_rights *rights);
+/* Has the key that a session was opened with been revoked? [R] */
+bool meta_holder_is_revoked(const struct meta *m, uint64_t holder);
+
 /* The message and the answer of the request, one member per operation: q->message.lookup.name, q->answer.lookup.attr. */
 union meta_message {
     struct rec_op_head head;
@@ -176,6 +197,7 @@ union meta_answer {
     struct msg_writeback_status_answer writeback_status;
     struct msg_writeback_list_answer writeback_list;
     struct msg_origin_answer origin;
+    struct msg_capability_answer capability; /* what it says of the key is the daemon's to fill in */
     struct msg_job_put_answer job_put;
     struct msg_job_list_answer job_list;
     struct msg_job_page_answer job_page;
@@ -238,8 +260,9 @@ struct meta_request {
      * attachment's max_staleness). 0: what is here, however old. */
     uint64_t as_of_ns;
     struct meta_caller caller;
-    bool one_user;           /* yours to set: its sender may speak for the caller only */
-    uint64_t opened_session; /* and the session that its connection has opened */
+    struct meta_rights rights; /* yours to set */
+    bool one_user;             /* yours to set: its sender may speak for the caller only */
+    uint64_t opened_session;   /* and the session that its connection has opened */
     union meta_message message;
     int error;           /* the outcome: 0 or a negative code */
     uint64_t depends;    /* batch the answer rests on; 0: committed */
@@ -368,6 +391,9 @@ int meta_read(const struct meta *m, struct meta_request *q);
 /* Find out what a META_SCRIBE request needs that is not in memory. [R] Returns 0: give it to the scribe;
  * -CV_NOT_PREPARED: leave the lock, meta_fetch(), and call again; -CV_NOT_LISTED: see above. Never blocks. */
 int meta_prepare(const struct meta *m, struct meta_request *q);
+
+/* Only check that what the request names lies within its rights. [R] Returns 0; -CV_NOT_PREPARED as above; -CV_OUTSIDE_SUBTREE. */
+int meta_check_subtree(const struct meta *m, struct meta_request *q);
 
 /* Get the missing rows from the base into the request. [-] With memory only what the base has at hand: -CV_NOT_PREPARED
  * says that the rest needs a thread that may block. 0: all there, call meta_read or meta_prepare again. Errors: of the

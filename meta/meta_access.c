@@ -5,6 +5,20 @@
  */
 #include "meta/meta_acl.h"
 
+/* Root's supplementary groups go with root. */
+void meta_caller_squash(struct meta_caller *c, const struct meta_rights *rights)
+{
+    bool all = rights->squash == SQUASH_ALL;
+    if (!rights->squash)
+        return;
+    if (all || is_root(c) || in_group(c, 0))
+        c->group_count = 0;
+    if (all || is_root(c))
+        c->uid = rights->uid;
+    if (all || c->gid == 0)
+        c->gid = rights->gid;
+}
+
 int may(const struct meta_caller *c, const struct meta_inode *i, int mask)
 {
     if (mask & MAY_WRITE && i->flags & INODE_IMMUTABLE)

@@ -9,6 +9,7 @@
  *      op/meta_op.c      the table of operations           op/meta_op_*.c  what they do
  *      meta_trash.c      removed inodes that are kept for a while
  *      meta_step.c       steps that operations share       meta_fsck.c     what is wrong with a row
+ *      meta_subtree.c    what a key may reach
  *      writeback/        writing changes back to an attachment's store (writeback/writeback.h)
  *      meta_content.c    layouts, sizes                    meta_origin.c   keys of under file systems
  *      meta_attachment.c what attachments allow            meta_access.c   permissions

@@ -14,6 +14,7 @@
  */
 #include "meta/meta_own.h"
 
+#include "meta/meta_subtree.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 
@@ -206,6 +207,9 @@ static int run_request(struct run *u)
 {
     struct meta_request *q = u->q;
     struct session *s = NULL;
+    int refused = q->rights.confined ? subtree_check_sessions(u) : 0;
+    if (refused < 0 || (refused = subtree_check_message(u, q->type)) < 0)
+        return refused;
     if (!q->op->has_head)
         return q->op->run(u);
     if (!u->m->has_root)
@@ -261,6 +265,13 @@ int meta_prepare(const struct meta *m, struct meta_request *q)
     run_begin(&u);
     int r = run_request(&u);
     return lacks_something(r) ? r : 0; /* anything else is for the scribe to find */
+}
+
+int meta_check_subtree(const struct meta *m, struct meta_request *q)
+{
+    struct run u = {.m = (struct meta *)(uintptr_t)m, .q = q, .dry = true};
+    run_begin(&u);
+    return subtree_check_message(&u, q->type);
 }
 
 int meta_execute(struct meta *m, struct meta_request *q, uint64_t wall_ns)

@@ -4,6 +4,7 @@
 
 #include "base/bound.h"
 #include "base/log.h"
+#include "meta/meta_subtree.h"
 
 #define MARKER_SLOTS 4096u
 
@@ -326,6 +327,18 @@ bool meta_session_exists(const struct meta *m, uint64_t session)
 {
     const struct session *s = session_find(&m->sessions, session);
     return s && (s->now_open || s->committed_open);
+}
+
+bool meta_session_is_of(const struct meta *m, uint64_t session, const struct meta_rights *rights)
+{
+    return meta_session_exists(m, session) && session_is_of(session_find(&m->sessions, session), rights);
+}
+
+bool meta_holder_is_revoked(const struct meta *m, uint64_t holder)
+{
+    char key[HOLDER_TEXT_SIZE];
+    struct rec_record record;
+    return holder_is_key(holder) && !meta_record_find(m, RECORD_KEY, text_of(auth_holder_text(holder, key)), &record);
 }
 
 struct sessions_walk {

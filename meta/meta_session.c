@@ -72,6 +72,7 @@ int session_add(struct session_table *t, uint64_t id, struct text row, struct se
     memcpy(s->row, row.p, row.n);
     s->row_n = row.n;
     s->slot_count = decoded.slots;
+    s->holder = decoded.holder;
     s->told = true;
     list_init(&s->handles);
     link_table_add(&t->sessions, &s->link, id);
@@ -158,6 +159,16 @@ struct handle *handle_find(const struct session_table *t, uint64_t handle)
 bool handle_any(const struct session_table *t, uint64_t inode)
 {
     return link_table_find(&t->inodes, inode) != NULL;
+}
+
+bool handle_of(const struct session_table *t, uint64_t inode, uint64_t session, bool writes)
+{
+    for (const struct link *l = link_table_find(&t->inodes, inode); l; l = link_table_next(l)) {
+        const struct handle *h = container_of(l, struct handle, by_inode);
+        if (h->session->link.key == session && (!writes || handle_writes(h)))
+            return true;
+    }
+    return false;
 }
 
 void handle_remove(struct session_table *t, struct handle *h)

@@ -36,6 +36,7 @@ struct session {
     struct list handles;   /* struct handle.of_session */
     uint8_t *row;          /* encoded */
     uint32_t row_n;
+    _Atomic uint64_t holder; /* as in the row; if that has none, the first key that has used it with this master */
 };
 
 struct handle {
@@ -88,6 +89,8 @@ int handle_add(struct session_table *t, struct session *s, uint64_t handle, uint
                struct handle **ret);
 struct handle *handle_find(const struct session_table *t, uint64_t handle);
 bool handle_any(const struct session_table *t, uint64_t inode);
+/* Has the session the inode open; with `writes`, for writing? */
+bool handle_of(const struct session_table *t, uint64_t inode, uint64_t session, bool writes);
 void handle_remove(struct session_table *t, struct handle *h);
 /* Has the session made the inode with O_TMPFILE, and without O_EXCL? Then it may give it a name. */
 bool handle_may_link(const struct session_table *t, uint64_t inode, uint64_t session);

@@ -7,6 +7,7 @@
 
 #include "meta/meta_acl.h"
 #include "meta/meta_own.h"
+#include "meta/meta_subtree.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 
@@ -189,6 +190,8 @@ int see_old_name(struct run *u, const struct meta_inode *parent, struct text nam
         r = see_inode(u, d.child, ret);
     if (r == 0)
         about(u, ret);
+    if (r == 0)
+        subtree_reached(u, parent->id, ret);
     if (r == 0)
         r = own_see(u, ret);
     return r == -ENOENT ? -CV_BAD_FORMAT : r; /* a name without an inode is damage */

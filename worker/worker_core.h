@@ -17,6 +17,8 @@ struct worker_core {
     uint64_t worker;
     uint64_t life; /* random: another one after each start */
     struct worker_jobs *jobs;
+    struct loop *back;
+    struct worker_master *master;   /* back loop */
     struct worker_volumes *volumes; /* any thread */
     struct worker_exports *exports; /* any thread */
     struct worker_history *history; /* any thread */

@@ -239,6 +239,8 @@ static int make_back(struct worker *w)
         .arg = w,
     };
     r = worker_master_new(w->back, &mo, &w->master);
+    w->core.back = w->back;
+    w->core.master = w->master;
     if (r == 0)
         r = worker_jobs_new(w->back, w->master, w->config.cluster, w->advertise, &w->core.jobs);
     if (r == 0)

@@ -11,13 +11,15 @@
 #include "base/log.h"
 #include "rpc/rpc_probe.h"
 #include "worker/job/worker_tasks.h"
+#include "worker/worker_gate.h"
 
 #define FILE_THREADS 8
 
-static void on_request(struct rpc_request *rpc, void *user)
+static void serve(struct rpc_request *rpc, void *user)
 {
     struct worker_net *n = user;
     enum worker_op op = worker_op_of(rpc->header.type);
+    const struct worker_peer *peer = rpc_peer_user(rpc->peer);
     if (rpc->header.type == MSG_net_probe)
         return rpc_probe_serve(n->loop, rpc);
     if (op == WORKER_OP_COUNT)
@@ -27,7 +29,8 @@ static void on_request(struct rpc_request *rpc, void *user)
         return rpc_answer(rpc, -ENOMEM, 0, NULL, NULL);
     q->rpc = rpc;
     q->op = op;
-    q->session = ((const struct worker_peer *)rpc_peer_user(rpc->peer))->session;
+    q->session = peer->session;
+    q->confined = !worker_gate_sees_all(peer->gate);
     switch (op) {
     case WORKER_OP_block_read: return worker_read_begin(q);
     case WORKER_OP_block_open: return worker_open_begin(q);
@@ -56,11 +59,24 @@ static void on_request(struct rpc_request *rpc, void *user)
     }
 }
 
+static void on_request(struct rpc_request *rpc, void *user)
+{
+    const struct worker_peer *peer = rpc_peer_user(rpc->peer);
+    if (peer->gate)
+        worker_gate_request(peer->gate, rpc);
+    else
+        serve(rpc, user);
+}
+
 static int on_hello(struct rpc_peer *peer, const struct msg_hello *hello, struct msg_hello_answer *answer, void *user)
 {
+    struct worker_net *n = user;
+    const struct worker_gate_options o = {n->loop, n->core->back, n->core->master, serve, n};
     struct worker_peer *p = calloc(1, sizeof(*p));
-    if (!p)
+    if (!p || worker_gate_new(&o, peer, hello, &p->gate) < 0) {
+        free(p);
         return -ENOMEM;
+    }
     p->session = hello->session;
     snprintf(p->client, sizeof(p->client), "pid %u on " TEXT_FMT, hello->pid, TEXT_ARG(hello->host));
     rpc_peer_set_user(peer, p);
@@ -72,6 +88,7 @@ static void on_gone(struct rpc_peer *peer, void *user)
 {
     struct worker_peer *p = rpc_peer_user(peer);
     worker_memory_unref(p->memory);
+    worker_gate_end(p->gate);
     free(p);
     rpc_peer_set_user(peer, NULL);
 }
@@ -98,6 +115,7 @@ int worker_net_init(struct worker_net *n, uint32_t number, struct worker_core *c
         .connections_live = &core->options->connections_max,
         .in_flight_max = (uint32_t)bound(worker_in_flight),
         .limits = {.send_high = 2 * FRAME_DATA_MAX, .send_max = 64 * FRAME_DATA_MAX, .metrics = n->rpc_metrics},
+        .admit = worker_gate_admit,
         .request = on_request,
         .hello = on_hello,
         .gone = on_gone,

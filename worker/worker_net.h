@@ -55,6 +55,7 @@ struct worker_net {
 /* The state of a connection: rpc_peer_user(). */
 struct worker_peer {
     uint64_t session;                /* it speaks for */
+    struct worker_gate *gate;        /* NULL: it may do everything */
     struct worker_memory *memory;    /* NULL: it has none */
     char client[HISTORY_CLIENT_MAX]; /* who it is, for people */
 };
@@ -63,6 +64,7 @@ struct worker_request {
     struct rpc_request *rpc;
     struct worker_net *net;
     enum worker_op op;
+    bool confined; /* its sender may not read every file */
     uint64_t started_ns;
     struct hops hops;
     struct list link; /* spare, or waiting with other whole files */

@@ -129,8 +129,10 @@ static int open_work(struct worker_request *q)
     if (r < 0)
         return r;
     uint64_t fd_offset = q->read.fd_offset; /* in a segment the block is one chunk, and the read begins with it */
-    r = export_file(q);
+    r = q->confined && q->presence.packed ? -EOPNOTSUPP : export_file(q); /* a segment holds the data of others, too */
     block_read_end(q->store, &q->read);
+    if (r == 0 && q->confined && q->export.segment)
+        r = -EOPNOTSUPP;
     if (r < 0)
         return r;
     count_use(q);

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/uuid.h"
 #include "cli/cluster/open_ports.h"
+#include "wire/access.h"
 
 #define SCREEN_LINES 23 /* the prompt takes the 24th */
 #define NODES_LEAST  4  /* unhealthy nodes that are shown even when the screen is full */
@@ -102,7 +103,12 @@ static void print_services(struct screen *s, const struct msg_cluster_status_ans
              cluster_view_serves(&l->masters) ? "none: files above 4 KiB need one" : "only a leader knows them");
     line(s, "sessions:", PLAIN, "%" PRIu64, a->sessions);
     json_decref(open_ports_find(l->cli, &l->masters, l->journals, text));
-    line(s, "ports:", PLAIN, "open to everybody: %s", text);
+    if (a->access > ACCESS_OPEN)
+        line(s, "access:", PLAIN, "closed, %s; others reach: %s",
+             a->access == ACCESS_CLOSED ? "not encrypted" : "with TLS", text);
+    else
+        line(s, "access:", PLAIN, "no key is needed (%s); open to everybody: %s", cli_typed(l->cli, "cv auth close"),
+             text);
 }
 
 struct cluster_space cluster_space_of(const struct cluster_look *l)

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "auth/auth_file.h"
 #include "base/uuid.h"
 #include "cli/cluster/cluster_screen.h"
 #include "cli/cluster/open_ports.h"
@@ -71,6 +72,7 @@ static struct out *status_record(struct cluster_look *l, const struct msg_cluste
         {"sessions", OUT_NUMBER},
         {"feature_level", OUT_NUMBER},
         {"open_to_everybody", OUT_JSON},
+        {"access", OUT_TEXT},
         {"capacity", OUT_SIZE},
         {"used", OUT_SIZE},
         {"unsaved", OUT_SIZE},
@@ -96,7 +98,8 @@ static struct out *status_record(struct cluster_look *l, const struct msg_cluste
     out_number(o, a->memory_bytes);
     out_number(o, a->sessions);
     out_number(o, max(a->feature_level, 1u));
-    out_json(o, ports, open_ports_find(l->cli, &l->masters, l->journals, ports));
+    out_json(o, ports, open_ports_find(l->cli, a->access > ACCESS_OPEN ? NULL : &l->masters, l->journals, ports));
+    out_text(o, access_mode_name(a->access));
     out_number_if(o, space.known, space.capacity);
     out_number_if(o, space.known, space.used);
     out_number_if(o, space.known && !space.uncounted, space.unsaved);

@@ -13,6 +13,7 @@
 
 #include "base/error.h"
 #include "base/uuid.h"
+#include "cli/auth/cluster_key.h"
 #include "cli/host.h"
 #include "cli/process.h"
 #include "conf/program.h"
@@ -206,6 +207,26 @@ static void say_next(const struct host_daemon daemons[HOST_DAEMONS], bool restar
     }
 }
 
+/* A new cluster of this host alone is closed. Another one is if the host has a key that says so. */
+static int see_to_key(struct cli *cli, bool founds_alone)
+{
+    char path[PATH_MAX];
+    int status = cluster_key_path(cli, path);
+    if (status != CLI_OK)
+        return status;
+    if (access(path, F_OK) == 0)
+        return cluster_key_share(cli, path);
+    return founds_alone ? cluster_key_make(cli, path, ACCESS_CLOSED, false) : CLI_OK;
+}
+
+static bool has_data(const struct found found[HOST_DAEMONS])
+{
+    for (size_t i = 0; i < HOST_DAEMONS; i++)
+        if (found[i].error != -CV_NOT_FORMATTED)
+            return true;
+    return false;
+}
+
 static int init(struct cli *cli, struct plan *p)
 {
     struct host_daemon daemons[HOST_DAEMONS];
@@ -226,6 +247,8 @@ static int init(struct cli *cli, struct plan *p)
     p->user = host_user();
     status = choose_id(cli, p, daemons, found);
     bool alone = daemons[0].state == HOST_UNFORMATTED && p->single;
+    if (status == CLI_OK)
+        status = see_to_key(cli, alone && !has_data(found));
     if (status == CLI_OK && (p->listen || alone))
         status = host_listen(cli, p->listen ? p->listen : "127.0.0.1", p->listen);
     for (size_t i = 0; status == CLI_OK && i < HOST_DAEMONS; i++) {

@@ -78,10 +78,12 @@ json_t *open_ports_find(struct cli *cli, const struct cluster_view *masters, con
                         char shown[OPEN_PORTS_TEXT])
 {
     struct open_ports p = {.list = json_array()};
-    add_masters(&p, masters);
-    for (uint32_t i = 0; journals && journals->count > 1 && i < journals->count; i++)
-        add(&p, "cv-journal", journals->members[i].address); /* one that votes alone opens no port */
-    add_workers(&p, masters);
+    if (masters) {
+        add_masters(&p, masters);
+        for (uint32_t i = 0; journals && journals->count > 1 && i < journals->count; i++)
+            add(&p, "cv-journal", journals->members[i].address); /* one that votes alone opens no port */
+        add_workers(&p, masters);
+    }
     add_http(&p, cli);
     if (p.count > SHOWN_MAX)
         p.r |= buf_printf(&p.shown, " and %u more", p.count - SHOWN_MAX);

@@ -2,6 +2,7 @@
 /* cv top without a screen: frames one below the other, as text, JSON or YAML. */
 #include <errno.h>
 
+#include "auth/auth_rights.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "cli/connect.h"
@@ -55,9 +56,12 @@ static int wait_for_first(struct dash *d)
 {
     struct dash_live *l = d->live;
     uint64_t deadline_ms = clock_ms() + cli_timeout_ms(d->cli, FIRST_ANSWER_MS);
-    while (wait_for_frame(l, deadline_ms) && (l->news.error || !l->checked))
+    while (wait_for_frame(l, deadline_ms) && (l->news.error || !l->checked)) {
+        if (auth_is_refusal(l->news.error))
+            return cli_fail(d->cli, l->news.error, NULL, "ask the leader");
         if (l->news.error == -CV_UNKNOWN_MESSAGE)
             return cli_fail(d->cli, l->news.error, "cv upgrade status", "the leader is older than cv top");
+    }
     if (l->news.rows.n && !l->news.error)
         return CLI_OK;
     return cli_fail(d->cli, -CV_UNREACHABLE, cli_leaderless_hint(d->cli), "no leader answers");

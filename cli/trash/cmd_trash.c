@@ -3,6 +3,7 @@
 #include <errno.h>
 
 #include "base/bytes.h"
+#include "base/error.h"
 #include "cli/interrupt.h"
 #include "cli/progress.h"
 #include "cli/trash/trash.h"
@@ -17,7 +18,8 @@ static int list(struct trash *t)
         int r = trash_concerns(t, &m) ? trash_entries_load(t, &m, &l) : 0;
         if (r < 0) {
             cli_abandon(o);
-            return cli_fail(t->cli, r, NULL, "list the trash of :" TEXT_FMT, TEXT_ARG(m.path));
+            return cli_fail(t->cli, r, r == -CV_OUTSIDE_SUBTREE ? "name a path in it: cv trash list :/PATH" : NULL,
+                            "list the trash of :" TEXT_FMT, TEXT_ARG(m.path));
         }
         for (size_t i = 0; i < l.count && out_error(o) == 0; i++)
             if (trash_is_meant(t, &l.all[i]))

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/error.h"
 #include "base/link_table.h"
 #include "cli/trash/trash.h"
 #include "client/client_ask.h"
@@ -74,6 +75,25 @@ static int read_directory(struct finder *f, uint64_t inode, uint64_t *ret_parent
     return 0;
 }
 
+/* A key for a subtree lists no directory above it. The path that was asked for has their names. */
+static int remember_way(struct finder *f)
+{
+    struct buf body cleanup(buf_fini) = {0};
+    struct msg_lookup m = {.head = f->t->head, .parent = f->attachment->inode};
+    const char *rest = f->t->path + min(strlen(f->t->path), (size_t)f->attachment->path.n);
+    for (; *rest; rest += 1 + m.name.n, body.n = 0) {
+        struct msg_lookup_answer a;
+        m.name = (struct text){rest + 1, (uint32_t)strcspn(rest + 1, "/")};
+        int r = client_ask(f->t->cv, MSG_lookup, msg_lookup_desc(), &m, 0, &body);
+        if (r < 0 || (r = msg_lookup_answer_decode(body.p, body.n, &a)) < 0 || !S_ISDIR(a.attr.mode))
+            return r == -ENOENT ? 0 : r;
+        if ((r = remember(f, a.attr.inode, m.parent, m.name)) < 0)
+            return r;
+        m.parent = a.attr.inode;
+    }
+    return 0;
+}
+
 static int find_directory(struct finder *f, uint64_t inode)
 {
     char lost[32];
@@ -81,6 +101,8 @@ static int find_directory(struct finder *f, uint64_t inode)
     int r = read_directory(f, inode, &parent);
     if (r == 0 && parent)
         r = read_directory(f, parent, NULL);
+    if (r == -CV_OUTSIDE_SUBTREE && remember_way(f) == 0 && link_table_find(&f->directories, inode))
+        return 0;
     if (r < 0 && r != -ESTALE && r != -ENOENT && r != -EACCES)
         return r;
     snprintf(lost, sizeof(lost), "(lost %llu)", (unsigned long long)inode);

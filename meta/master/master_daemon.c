@@ -204,6 +204,7 @@ int master_new(const struct master_config *config, struct master **ret)
         .import = m->import,
         .writeback = m->writeback,
         .costs = m->costs,
+        .roster = m->roster,
         .server = m->server,
         .options = o,
         .cluster = m->dir.cluster,

@@ -45,7 +45,8 @@ static void look(struct question *q, bool may_park)
     struct buf tickets cleanup(buf_fini) = {0};
     struct msg_locks_wait_answer a = {.seen = q->message.seen};
     master_core_read_lock(n->core);
-    int r = meta_locks_woken(n->core->meta, q->message.session, &a.seen, &tickets);
+    bool own = meta_session_is_of(n->core->meta, q->message.session, master_peer_rights(rpc_peer_user(q->rpc->peer)));
+    int r = own ? meta_locks_woken(n->core->meta, q->message.session, &a.seen, &tickets) : 0;
     bool parks = may_park && r == 0 && a.seen == q->message.seen;
     if (parks)
         park(q);

@@ -21,6 +21,7 @@
 #include "meta/master/live/master_live.h"
 #include "meta/master/live/master_roster.h"
 #include "meta/master/import/master_import_names.h"
+#include "meta/master/master_keys.h"
 #include "meta/master/master_lock_waits.h"
 #include "meta/master/master_own.h"
 #include "meta/master/master_sessions.h"
@@ -100,7 +101,7 @@ static int renew_session(struct net_request *q, uint64_t now)
     int r = msg_session_renew_decode(q->rpc->body, q->rpc->header.body_len, &m);
     if (r < 0)
         return r;
-    if (!meta_session_exists(q->net->core->meta, m.session))
+    if (!meta_session_is_of(q->net->core->meta, m.session, master_peer_rights(rpc_peer_user(q->rpc->peer))))
         return -CV_SESSION_ENDED;
     master_sessions_heard(q->net->o->sessions, m.session, now);
     struct rpc_peer *peer = q->rpc->peer;
@@ -289,6 +290,18 @@ static void refuse_attachment(struct net_request *q, const struct master_ufs_che
     net_request_drop(q);
 }
 
+static void seal_and_go_on(struct net_request *q)
+{
+    union meta_message *m = &q->base.meta.message;
+    bool adds = q->op == MASTER_OP_attachment_add;
+    int r = master_keys_seal(q->net->core, adds ? 0 : m->attachment_update.attachment,
+                             adds ? &m->attachment_add.params : &m->attachment_update.params, &q->sealed);
+    if (r < 0)
+        net_answer(q, r, clock_ns());
+    else
+        net_look_at(q);
+}
+
 static void checked_run(struct loop_job *job)
 {
     struct net_request *q = container_of(job, struct net_request, back);
@@ -301,7 +314,7 @@ static void checked_run(struct loop_job *job)
     hops_note(&q->hops, HOP_bucket, loop_now(q->net->loop));
     /* cv doctor changes no parameter, and wants to hear of a directory that is gone. */
     if (c->result == 0 || (emptied && m->attachment_update.params.count))
-        net_look_at(q);
+        seal_and_go_on(q);
     else if (c->result == -CV_STOPPING || c->result == -ECANCELED)
         net_answer(q, -CV_STOPPING, clock_ns());
     else
@@ -336,6 +349,21 @@ static int check_of_update(struct net_request *q)
     return r;
 }
 
+/* An administrator of a subtree may not use secrets that others have sealed, nor directories of the daemons' hosts unless
+ * cluster.file_stores names some. */
+static int check_confined(struct net_request *q)
+{
+    const union meta_message *m = &q->base.meta.message;
+    bool adds = q->op == MASTER_OP_attachment_add;
+    rec_for_each (attachment_param, p, adds ? &m->attachment_add.params : &m->attachment_update.params)
+        if (auth_sealed_issuer(p.value).n)
+            return -CV_KEY_TOO_WEAK;
+    const struct text uri = adds ? m->attachment_add.uri : TEXT("");
+    if (uri.n >= strlen("file:") && strncasecmp(uri.p, "file:", strlen("file:")) == 0 && !ufs_files_are_confined())
+        return -CV_KEY_TOO_WEAK;
+    return 0;
+}
+
 static int preflight(struct net_request *q)
 {
     const struct msg_attachment_add *m = &q->base.meta.message.attachment_add;
@@ -344,6 +372,8 @@ static int preflight(struct net_request *q)
         return r;
     if (q->base.meta.caller.uid != 0)
         return -EPERM;
+    if (q->base.meta.rights.confined && (r = check_confined(q)) < 0)
+        return r;
     if (q->op == MASTER_OP_attachment_update)
         r = check_of_update(q);
     else if (m->uri.n)
@@ -358,6 +388,36 @@ static int preflight(struct net_request *q)
     q->check->done = check_done;
     q->check->arg = q;
     master_ufs_check(q->net->o->ufs, q->check);
+    return 0;
+}
+
+static int scope_work(void *arg)
+{
+    struct net_request *q = arg;
+    struct master_core *c = q->net->core;
+    for (;;) {
+        master_core_read_lock(c);
+        int r = meta_check_subtree(c->meta, &q->base.meta);
+        master_core_unlock(c);
+        if (r != -CV_NOT_PREPARED || (r = meta_fetch(&c->base, &q->base.meta, false)) < 0)
+            return r;
+    }
+}
+
+static void scope_done(struct io_op *op, int result)
+{
+    struct net_request *q = container_of(op, struct net_request, fetch);
+    int r = result < 0 ? result : preflight(q);
+    if (r == 0)
+        return;
+    q->outcome = r;
+    net_answer_own(q, clock_ns());
+}
+
+/* The store is asked before the core runs the request. A key for a subtree must not get that far with another's attachment. */
+static int look_before_preflight(struct net_request *q)
+{
+    io_work(q->net->loop, &q->fetch, scope_work, q, scope_done);
     return 0;
 }
 
@@ -389,12 +449,19 @@ static int begin(struct net_request *q)
     case MASTER_OP_record_get:
     case MASTER_OP_record_list:
     case MASTER_OP_upgrade:
-        if (master_peer_may_administer(rpc_peer_user(q->rpc->peer), caller))
+        if (master_peer_may_administer(rpc_peer_user(q->rpc->peer), caller) ||
+            rpc_peer_principal(q->rpc->peer)->role == AUTH_ADMIN)
             caller->uid = 0;
         master_trail_note(q);
         if (q->op == MASTER_OP_attachment_add || q->op == MASTER_OP_attachment_update)
-            return preflight(q);
+            return q->base.meta.rights.subtree ? look_before_preflight(q) : preflight(q);
         break;
+    case MASTER_OP_capability: {
+        int r = master_keys_begin_capability(q->net, &q->base.meta);
+        if (r < 0)
+            return r;
+        break;
+    }
     case MASTER_OP_session_close:
         top_post(q->net->o->top, ROW_CLIENT, q->base.meta.message.session_close.session,
                  q->base.meta.message.session_close.report, true);
@@ -416,6 +483,9 @@ static int begin(struct net_request *q)
 static void on_request(struct rpc_request *rpc, void *user)
 {
     struct master_net *n = user;
+    int refused = auth_permits(rpc_peer_principal(rpc->peer), rpc->header.type);
+    if (refused < 0)
+        return rpc_answer(rpc, refused, 0, NULL, NULL);
     if (rpc->header.type == MSG_net_probe)
         return rpc_probe_serve(n->loop, rpc);
     if (master_own_serves(rpc->header.type))
@@ -458,7 +528,7 @@ static int on_hello(struct rpc_peer *peer, const struct msg_hello *hello, struct
 {
     struct master_net *n = user;
     struct master_peer *p;
-    int r = master_peer_new(peer, hello, &p);
+    int r = master_peer_new(n->o->peers, peer, hello, &p);
     if (r < 0)
         return r;
     rpc_peer_set_user(peer, p);
@@ -515,6 +585,7 @@ int master_net_init(struct master_net *n, uint32_t number, struct master_core *c
     struct rpc_server_options so = {
         .self = {.role = RPC_MASTER, .node = o->master, .program = "cv-master " CV_VERSION},
         .connections_live = &o->options->connections_max,
+        .admit = master_keys_admit,
         .request = on_request,
         .hello = on_hello,
         .one_way = on_one_way,

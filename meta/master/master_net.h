@@ -6,6 +6,7 @@
  *      master_own.c         requests that the daemon answers itself   master_admin.c  questions for the journal
  *      master_lock_waits.c  sessions that wait for file locks
  *      master_net_answer.c  what answers say, and when they may leave
+ *      master_keys.c        keys, capabilities, sealed secrets
  *      master_peer.c        who may ask for what
  *
  * Everything on the loop.
@@ -64,6 +65,7 @@ struct net_request {
     bool fetched;         /* some rows did not come from the tree: worth installing */
     struct loop_job back; /* from the thread ufs */
     struct master_ufs_check *check;
+    struct buf sealed; /* the parameters of an attachment */
     struct loop_timer idle_timer;
     uint64_t news; /* core.writeback_news when it came */
     struct master_import_wait wait;
@@ -126,10 +128,25 @@ void master_net_refuse(struct master_net *n, struct rpc_request *rpc, int error)
 /* --- master_peer.c: the state of a connection --- */
 struct master_peer;
 
+/* What the connections of all loops share. Any thread. */
+struct master_peers {
+    pthread_mutex_t lock;
+    struct list strangers;                        /* connections that a closed cluster would refuse */
+    _Atomic uint64_t reached[META_REACHED_SLOTS]; /* see struct meta_rights */
+};
+
+void master_peers_init(struct master_peers *all); /* of zeros */
+void master_peers_fini(struct master_peers *all);
+struct meta_rights master_peers_rights(struct master_peers *all, const struct auth_principal *who);
+/* Append them as REC stranger. Returns how many; *ret_more were left out. */
+uint32_t master_peers_strangers(struct master_peers *all, struct buf *list, uint32_t *ret_more);
+
 /* Called when a peer said HELLO. Errors: -ENOMEM. */
-int master_peer_new(struct rpc_peer *p, const struct msg_hello *hello, struct master_peer **ret);
+int master_peer_new(struct master_peers *all, struct rpc_peer *p, const struct msg_hello *hello,
+                    struct master_peer **ret);
 void master_peer_free(struct master_peer *p);
 struct lease_line *master_peer_line(struct master_peer *p);
+const struct meta_rights *master_peer_rights(const struct master_peer *p);
 
 /* For logs: the host name that it gave, and where it connected from. */
 const char *master_peer_host(const struct master_peer *p);
@@ -142,12 +159,12 @@ struct roster_entry **master_peer_entry(struct master_peer *p);
 /* May this peer speak for this caller? Errors: -EPERM. */
 int master_peer_check(const struct master_peer *p, const struct meta_caller *caller);
 
-/* The same of a request. Anybody may open a session, and close the one that the connection has opened. Sets one_user
- * and opened_session. */
+/* The same of a request. Anybody may open a session, and close the one that the connection has opened. Sets rights, one_user
+ * and opened_session, and squashes the caller. */
 int master_peer_check_request(const struct master_peer *p, struct meta_request *q);
 void master_peer_opened(struct master_peer *p, uint64_t session);
 
-/* May it administer: root, or who this daemon runs as? */
+/* May it administer the whole cluster: by the role of its key, or as root or the user that this daemon runs as? */
 bool master_peer_may_administer(const struct master_peer *p, const struct meta_caller *caller);
 
 /* Did it say that it is a worker, and may it? */

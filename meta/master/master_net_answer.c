@@ -15,6 +15,7 @@
 #include "meta/master/master_ack.h"
 #include "meta/master/import/master_import_names.h"
 #include "meta/master/master_attachments.h"
+#include "meta/master/master_keys.h"
 #include "meta/master/master_net.h"
 #include "meta/master/scribe/master_scribe.h"
 #include "meta/master/master_workers.h"
@@ -52,6 +53,8 @@ void net_request_drop(struct net_request *q)
     const struct meta_request *m = &q->base.meta;
     meta_changes_fini(&q->changes);
     q->check = master_ufs_check_free(q->check);
+    buf_fini(&q->sealed);
+    q->sealed = (struct buf){0};
     bool large = m->store.capacity + m->data.capacity + m->need_capacity * sizeof(*m->needs) > SPARE_BYTES;
     if (n->spare_count >= bound(master_net_requests) || large) {
         meta_request_fini(&q->base.meta);
@@ -141,6 +144,7 @@ static int complete_answer(struct net_request *q, struct buf *texts)
     case MASTER_OP_writeback_report:
         master_writeback_note(o->writeback, &q->base.meta.message.writeback_report);
         return 0;
+    case MASTER_OP_capability: return master_keys_end_capability(q->net, &q->base.meta, texts);
     case MASTER_OP_attachment_list: return mask_attachments(q, &a->attachment_list, texts);
     case MASTER_OP_attachment_add: a->attachment_add.reason = text_of(q->check ? q->check->message : ""); return 0;
     case MASTER_OP_attachment_update:

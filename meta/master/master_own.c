@@ -6,9 +6,11 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "meta/master/live/master_roster.h"
 #include "meta/master/master_admin.h"
 #include "meta/master/master_costs.h"
 #include "meta/master/master_attachments.h"
+#include "meta/master/master_keys.h"
 #include "meta/master/master_lost.h"
 #include "meta/master/master_net.h"
 #include "meta/master/master_workers.h"
@@ -31,8 +33,27 @@ struct own {
         struct msg_worker_heartbeat_answer heartbeat;
         struct msg_worker_attachments_answer attachments;
         struct msg_sessions_check_answer sessions;
+        struct msg_key_secret_answer secret;
+        struct msg_auth_status_answer auth;
+        struct msg_seal_params_answer sealed;
     } answer;
 };
+
+/* Problems name paths and stores of others. */
+static int drop_problems(struct own *o, struct wire_list *nodes)
+{
+    struct buf all cleanup(buf_fini) = o->texts;
+    uint32_t count = 0;
+    int r = 0;
+    o->texts = (struct buf){0};
+    rec_for_each (node_info, n, nodes)
+        if (r == 0 && !text_equal(n.role, TEXT("problem")) && !text_equal(n.role, TEXT("bucket"))) {
+            r = rec_node_info_append(&o->texts, &n);
+            count++;
+        }
+    *nodes = wire_list_of(&o->texts, count);
+    return r;
+}
 
 static int own_cluster_status(struct own *o)
 {
@@ -45,8 +66,28 @@ static int own_cluster_status(struct own *o)
         m.paths && master_peer_may_administer(rpc_peer_user(o->rpc->peer), &(struct meta_caller){.uid = m.uid});
     o->n->o->status(o->n->o->arg, &o->answer.status, &o->texts);
     uint32_t lost = master_lost_problems(o->n->core, paths, &o->texts);
-    *nodes = wire_list_of(&o->texts, nodes->count + lost);
-    return 0;
+    uint32_t due = master_roster_certificates(o->n->o->roster, &o->texts);
+    *nodes = wire_list_of(&o->texts, nodes->count + lost + due);
+    o->answer.status.access = (uint8_t)auth_ring_mode(auth_process_ring());
+    return rpc_peer_principal(o->rpc->peer)->subtree ? drop_problems(o, nodes) : 0;
+}
+
+static int own_key_secret(struct own *o)
+{
+    return master_keys_secret(o->n, o->rpc, &o->answer.secret, &o->texts);
+}
+
+static int own_auth_status(struct own *o)
+{
+    return master_keys_status(o->n, &o->answer.auth, &o->texts);
+}
+
+static int own_seal_params(struct own *o)
+{
+    struct msg_seal_params m;
+    int r = msg_seal_params_decode(o->rpc->body, o->rpc->header.body_len, &m);
+    o->answer.sealed.params = m.params;
+    return r < 0 ? r : master_keys_seal(o->n->core, 0, &o->answer.sealed.params, &o->texts);
 }
 
 static int own_leader(struct own *o)
@@ -197,6 +238,9 @@ static const struct own_op ops[] = {
     {MSG_costs,            false, true,  own_costs},
     {MSG_worker_attachments,    true,  true,  own_worker_attachments},
     {MSG_sessions_check,   true,  true,  own_sessions_check},
+    {MSG_key_secret,       false, true,  own_key_secret},
+    {MSG_auth_status,      false, true,  own_auth_status},
+    {MSG_seal_params,      false, true,  own_seal_params},
     {MSG_raft_admin,       false, false, NULL}, /* answered later: meta/master/master_admin.h */
 };
 // clang-format on

@@ -17,6 +17,7 @@ struct master_server {
     struct master_server_options o;
     struct master_net *nets;
     struct master_lock_waits lock_waits;
+    struct master_peers peers;
     uint32_t count, running;
     _Atomic uint32_t stopping; /* loops whose server has not stopped yet */
 };
@@ -37,6 +38,8 @@ int master_server_new(struct master_core *core, struct master_scribe *scribe,
         return -ENOMEM;
     s->o = *options;
     s->o.lock_waits = &s->lock_waits;
+    s->o.peers = &s->peers;
+    master_peers_init(&s->peers);
     if (master_lock_waits_init(&s->lock_waits, core->meta) < 0)
         return -ENOMEM;
     uint32_t n = loops_wanted(options->options);
@@ -69,6 +72,7 @@ struct master_server *master_server_free(struct master_server *s)
         master_net_fini(&s->nets[i]);
     free(s->nets);
     master_lock_waits_fini(&s->lock_waits);
+    master_peers_fini(&s->peers);
     free(s);
     return NULL;
 }

@@ -8,7 +8,7 @@
  *      names not known yet -> the thread ufs asks the under file system, and again
  *      rows not in memory -> the database's cache, at once; else a file thread of the loop reads them, and again
  *
- * Who asks: clients on TCP say who they are (they know the cluster's secret). On the unix socket the kernel says it: root
+ * Who asks: clients with a key say who they are, within its rights (auth/auth_rights.def). Without one, on the unix socket, the kernel says it: root
  * and the user this daemon runs as may speak for others (a mount does), everybody else only for himself.
  */
 #pragma once
@@ -37,6 +37,7 @@ struct master_server_options {
     uint32_t io_backend;     /* enum loop_backend */
     struct master_sessions *sessions;
     struct master_lock_waits *lock_waits; /* the server sets it */
+    struct master_peers *peers;           /* and this */
     struct master_roster *roster;
     struct master_audit *audit;
     struct top *top;

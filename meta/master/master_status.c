@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "meta/master/live/master_roster.h"
 #include "meta/master/master_status.h"
 
 #include <errno.h>
@@ -196,6 +197,7 @@ void master_status_gauges(void *arg, void *gauges)
     ufs_gauges(s, g);
     master_writeback_gauges(s->writeback, g);
     g->lost_files = master_lost_count(s->core);
+    g->certificates_expiring = master_roster_certificates(s->roster, NULL);
     g->leading = s->core->leading != 0;
     g->incarnation = s->core->incarnation;
     g->feature_level = meta.level;

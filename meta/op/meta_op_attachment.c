@@ -3,6 +3,7 @@
  * Attaching under file systems to directories, detaching them (the directory becomes an orphan with all that is below it,
  * purged in steps), listing them; and the rows of workers. What an attachment means to other operations: meta_attachment.c.
  */
+#include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/meta_trash.h"
 #include "meta/writeback/writeback.h"
@@ -384,7 +385,9 @@ int op_attachment_list(struct run *u)
     int r = 0;
     for (uint32_t i = 0; i < k->count && r == 0; i++) {
         see_depend(u, k->rows[i]->batch);
-        if (!k->rows[i]->now)
+        int shown = k->rows[i]->now ? subtree_meets(u, k->rows[i]->attachment.inode) : 0;
+        r = min(shown, 0);
+        if (shown < 1)
             continue;
         r = list_attachment(&u->q->data, &params, &k->rows[i]->attachment);
         n++;

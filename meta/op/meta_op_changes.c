@@ -12,6 +12,7 @@
 #include "base/bound.h"
 #include "base/bytes.h"
 #include "base/error.h"
+#include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/meta_own.h"
 #include "meta/writeback/writeback.h"
@@ -94,8 +95,11 @@ static int run_as_request(struct telling *t, struct run *u)
     if (q->one_user && (h->uid != t->msg.head.uid || h->gid != t->msg.head.gid))
         return -EPERM;
     q->caller = (struct meta_caller){.session = t->msg.session, .uid = h->uid, .gid = h->gid, .pid = h->pid};
+    meta_caller_squash(&q->caller, &q->rights);
     q->data.n = 0;
-    r = kind->run(u);
+    r = subtree_check_message(u, c->type);
+    if (r == 0)
+        r = kind->run(u);
     t->log.ids_from += r == 0 && kind->how == MAKES_INODE;
     /* A new leader may purge a file without a name before the last changes to it arrive. */
     return r == -ESTALE && kind->how == BY_INODE ? 0 : r;
@@ -149,7 +153,8 @@ static bool may_claim(const struct telling *t, const struct meta_inode *d)
 {
     const struct run *u = t->u;
     const struct meta *m = u->m;
-    return !m->full && u->now_ns >= m->no_claims_until_ns && t->log.ids_to && is_plain_and_empty(d) &&
+    return !m->full && !u->q->rights.squash /* the mount would not answer as we do */ &&
+           u->now_ns >= m->no_claims_until_ns && t->log.ids_to && is_plain_and_empty(d) &&
            attachment_allows(u, d->attachment) && (!u->q->one_user || d->uid == t->msg.head.uid) &&
            !handle_any(&m->sessions, d->id) && !notice_others_know(u, d->id);
 }

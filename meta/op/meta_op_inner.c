@@ -33,7 +33,8 @@ int op_session_open(struct run *u)
                                          .opened_ns = u->now_ns,
                                          .host = msg->host,
                                          .program = msg->program,
-                                         .mount_point = msg->mount_point};
+                                         .mount_point = msg->mount_point,
+                                         .holder = u->m->level >= META_LEVEL_KEYS ? u->q->rights.holder : 0};
     uint64_t id = id_take(u);
     put_row(u, META_TABLE_session, key_of(key, meta_key_id(META_TABLE_session, id, key)),
             key_of(value, meta_session_encode(&row, value)));

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Inodes: attributes, access, the target of a symlink, the file system's figures. */
+#include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
@@ -174,6 +175,13 @@ static bool atime_moves(const struct run *u, const struct meta_inode *i, int64_t
     return !read_only(u, i->attachment) && read_moves_atime(times_of(i), atime_ns, strict);
 }
 
+/* A read-only key moves no time. */
+static int see_accessed(struct run *u, uint64_t inode, struct meta_inode *ret)
+{
+    int r = u->q->rights.read_only ? -ESTALE : subtree_check_inode(u, inode);
+    return r < 0 ? r : see_target(u, inode, ret);
+}
+
 int op_accessed(struct run *u)
 {
     const struct msg_accessed *msg = &u->q->message.accessed;
@@ -183,7 +191,7 @@ int op_accessed(struct run *u)
     if (msg->times.count > ACCESSED_MAX)
         return -E2BIG;
     rec_for_each (access_time, t, &msg->times) {
-        int r = see_target(u, t.inode, &i);
+        int r = see_accessed(u, t.inode, &i);
         if (r == -CV_NOT_PREPARED)
             missing = r;
         else if (r < 0 && r != -ESTALE)
@@ -199,7 +207,7 @@ int op_accessed(struct run *u)
         return r;
     rec_for_each (access_time, t, &msg->times) {
         int64_t atime_ns = (int64_t)min(t.atime_ns, u->now_ns);
-        if (see_target(u, t.inode, &i) == 0 && atime_moves(u, &i, atime_ns, msg->strict)) {
+        if (see_accessed(u, t.inode, &i) == 0 && atime_moves(u, &i, atime_ns, msg->strict)) {
             i.atime_ns = atime_ns;
             put_inode(u, &i);
             put_op(u, REDO_setattr, i.id, SETATTR_ATIME, 0);

@@ -38,8 +38,16 @@ static int see_job(struct run *u, uint64_t id, struct rec_job *ret)
     return now.revision == RECORD_ABSENT ? -ENOENT : rec_job_decode(now.value.p, now.value.n, ret);
 }
 
+/* What its jobs are marked with, so that workers run them with its key. */
+static uint64_t job_holder(const struct run *u)
+{
+    return u->q->rights.confined && holder_is_key(u->q->rights.holder) ? u->q->rights.holder : 0;
+}
+
 static bool is_owner(const struct run *u, const struct rec_job *job)
 {
+    if (u->q->rights.confined && (job->holder || job_holder(u)))
+        return job->holder == job_holder(u);
     return is_root(&u->q->caller) || job->uid == u->q->caller.uid;
 }
 
@@ -87,14 +95,15 @@ static int check_new(struct run *u, struct change *c)
     return open < bound(meta_jobs_open) ? 0 : -CV_TABLE_FULL;
 }
 
-static int check_next(struct run *u, const struct rec_job *job)
+static int check_next(struct run *u, struct rec_job *job)
 {
     struct rec_job before;
     int r = see_job(u, job->id, &before);
     if (r < 0)
         return r;
-    if (job->uid != before.uid || job->gid != before.gid)
+    if (job->uid != before.uid || job->gid != before.gid || !is_owner(u, &before))
         return -EPERM;
+    job->holder = before.holder;
     return job->version == before.version + 1 ? 0 : -CV_CONFLICT;
 }
 
@@ -104,7 +113,7 @@ static int check(struct run *u, const struct msg_job_put *msg, struct change *c)
     const struct record_set *set = &u->m->records[RECORD_JOB];
     if (u->m->level < (c->job.flags >> JOB_TIERS_SHIFT ? META_LEVEL_TIERS : META_LEVEL_RECORDS))
         return -CV_LEVEL_TOO_LOW;
-    if (!is_owner(u, &c->job) || (c->job.flags & JOB_STORES && !is_root(&u->q->caller)))
+    if (!is_owner(u, &c->job) || (c->job.flags & JOB_STORES && (!is_root(&u->q->caller) || u->q->rights.confined)))
         return -EPERM;
     if (wire_size(rec_job_desc(), &c->job) > RECORD_VALUE_MAX || msg->content.n > JOB_PAGE_BYTES ||
         msg->page == UINT32_MAX)
@@ -133,8 +142,13 @@ int op_job_put(struct run *u)
     struct buf value cleanup(buf_fini) = {0};
     struct change c = {.job = msg->job};
     uint8_t key[PAGE_KEY_BYTES];
+    struct meta_caller user = {.uid = c.job.uid, .gid = c.job.gid};
     if (u->dry)
         return 0;
+    meta_caller_squash(&user, &u->q->rights);
+    c.job.uid = user.uid;
+    c.job.gid = user.gid;
+    c.job.holder = job_holder(u);
     int r = check(u, msg, &c);
     r = r ? r : rec_job_encode(&c.job, &value);
     r = r ? r : record_reserve(u, 2 + drop_old(u, &c, true), value.n + msg->content.n);
@@ -159,7 +173,7 @@ int op_job_list(struct run *u)
         a->more = u->q->data.n >= LIST_BYTES || (msg->max && count == msg->max);
         if (a->more)
             break;
-        if (msg->active && !job_needs_driver(&j))
+        if ((msg->active && !job_needs_driver(&j)) || (u->q->rights.subtree && j.holder != job_holder(u)))
             continue;
         if (msg->active || !is_owner(u, &j)) { /* they hold names of files */
             j.cursor_name = j.reason = (struct text){0};

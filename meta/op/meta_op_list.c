@@ -5,6 +5,7 @@
  * answered from there; any other by merging the layers and the base.
  */
 #include "meta/meta_changes.h"
+#include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/meta_own.h"
 #include "meta/writeback/writeback.h"
@@ -46,6 +47,8 @@ static int list_entry_add(struct listing *l, struct text name, uint64_t child, u
             e.tag = (struct text){memcpy(tag, i.ufs_etag.p, i.ufs_etag.n), i.ufs_etag.n};
             l->used += e.tag.n;
         }
+        if (r == 0)
+            subtree_reached(l->u, l->u->q->message.readdir.inode, &i);
         see_release(l->u, 0);
         if (r == -CV_NOT_PREPARED) {
             l->missing = true;

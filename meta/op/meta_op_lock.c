@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The messages about file locks. Only locks_tell writes to the log; the rules are in src/lock. */
+#include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
 
 #define SESSION_BYTES 1024
@@ -67,6 +68,9 @@ int op_locks_tell(struct run *u)
     const struct msg_locks_tell *msg = &u->q->message.locks_tell;
     struct locks *t = &u->m->locks;
     int r = check_told(u, msg);
+    rec_for_each (lock, l, &msg->locks)
+        if (r == 0 && (r = subtree_check_inode(u, l.inode)) == -ESTALE)
+            r = 0; /* it is refused below */
     if (r < 0 || u->dry)
         return r;
     r = put_reserve(u, 1, SESSION_BYTES + META_KEY_MAX);
@@ -84,7 +88,8 @@ int op_locks_tell(struct run *u)
     uint32_t refused = 0;
     rec_for_each (lock, l, &msg->locks) {
         struct rec_lock other;
-        if (!repeated && !lock_table_blocker(&t->table, &k->account, &l, &other))
+        if (!repeated && subtree_check_inode(u, l.inode) == 0 &&
+            !lock_table_blocker(&t->table, &k->account, &l, &other))
             (void)lock_table_set(&t->table, &k->account, &l);
         if (!lock_holder_covers(lock_table_find(&t->table, &k->account, &l), &l))
             refused += rec_lock_append(&u->q->data, &l) == 0;

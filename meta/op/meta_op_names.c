@@ -2,6 +2,7 @@
 /* Names: looking up, making, removing. Renaming has its own file. */
 #include <dirent.h>
 
+#include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/writeback/writeback.h"
 #include "meta/meta_trash.h"
@@ -60,7 +61,9 @@ int op_walk(struct run *u)
             return -ENOTDIR;
         see_release(u, 0);
         u->q->acks = 0; /* of the last directory, and what is there */
-        r = see_old_name(u, &i, name, &next);
+        r = subtree_check_step(u, i.id, name);
+        if (r == 0)
+            r = see_old_name(u, &i, name, &next);
         if (r == 0) {
             a->parent = i.id;
             i = next;
@@ -171,6 +174,7 @@ int op_link(struct run *u)
         return -EPERM;
     if (i.nlink >= META_NLINK_MAX)
         return -EMLINK;
+    subtree_reached(u, dir.id, &i);
     r = origin_pin(u, &i, key); /* its first name, and that one's directory, may go */
     if (r < 0 || u->dry)
         return r;

@@ -6,6 +6,7 @@
 #include <dirent.h>
 #include <fcntl.h>
 
+#include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/meta_own.h"
 #include "meta/writeback/writeback.h"
@@ -27,6 +28,8 @@ static int check_open(const struct run *u, const struct meta_inode *i, uint32_t 
     int mask = mask_of(flags);
     if (flags & O_TRUNC)
         mask |= MAY_WRITE;
+    if (mask & MAY_WRITE && u->q->rights.read_only)
+        return -CV_KEY_READ_ONLY;
     if (S_ISLNK(i->mode))
         return -ELOOP;
     if (S_ISDIR(i->mode) && (mask & MAY_WRITE || flags & O_CREAT))
@@ -217,8 +220,12 @@ static int reassert_one(struct run *u, const struct rec_held_handle *h)
 {
     struct meta_inode i;
     uint32_t mark = see_mark(u);
-    int r = see_target(u, h->inode, &i);
+    int r = subtree_check_inode(u, h->inode);
+    if (r == 0)
+        r = see_target(u, h->inode, &i);
     see_release(u, mark);
+    if (r == 0 && u->q->rights.read_only && mask_of(h->flags) & MAY_WRITE)
+        r = -CV_KEY_READ_ONLY;
     if (r == 0)
         r = check_held(u, &i, h->flags);
     if (r < 0 || u->dry)

@@ -20,20 +20,36 @@ static struct text key_of_record(uint8_t bytes[META_KEY_MAX], uint8_t kind, stru
     return key_of(bytes, meta_key_record(kind, key, bytes));
 }
 
-struct rec_record record_see(struct run *u, uint8_t kind, struct text key)
+/* *changed: its row in the overlay, or NULL. */
+static struct rec_record newest_record(const struct meta *m, uint8_t kind, struct text key, const struct row **changed)
 {
     struct rec_record now = {.revision = RECORD_ABSENT};
     struct meta_record_row row;
     uint8_t bytes[META_KEY_MAX];
     const struct text at = key_of_record(bytes, kind, key);
-    const struct row *newest = row_table_find(&u->m->overlay, META_TABLE_record, at, row_hash(META_TABLE_record, at));
-    if (newest)
-        see_depend(u, newest->batch);
-    else
-        meta_record_find(u->m, kind, key, &now);
+    const struct row *newest = row_table_find(&m->overlay, META_TABLE_record, at, row_hash(META_TABLE_record, at));
+    if (!newest)
+        meta_record_find(m, kind, key, &now);
     if (newest && !newest->deleted && meta_record_decode(row_value(newest), &row) == 0)
         now = (struct rec_record){.value = row.content, .revision = row.revision};
+    *changed = newest;
     return now;
+}
+
+struct rec_record record_see(struct run *u, uint8_t kind, struct text key)
+{
+    const struct row *changed;
+    struct rec_record now = newest_record(u->m, kind, key, &changed);
+    if (changed)
+        see_depend(u, changed->batch);
+    return now;
+}
+
+bool meta_record_newest(const struct meta *m, enum record_kind kind, struct text key, struct rec_record *ret)
+{
+    const struct row *changed;
+    *ret = newest_record(m, kind, key, &changed);
+    return ret->revision != RECORD_ABSENT;
 }
 
 int record_reserve(struct run *u, uint32_t count, uint64_t value_bytes)
@@ -96,7 +112,7 @@ int op_record_put(struct run *u)
     int r = see_record(u, msg->kind, msg->key, msg->if_revision, &t);
     if (r < 0 || u->dry)
         return r;
-    if (u->m->level < META_LEVEL_RECORDS)
+    if (u->m->level < (msg->kind == RECORD_KEY || msg->kind == RECORD_ACCESS ? META_LEVEL_KEYS : META_LEVEL_RECORDS))
         return -CV_LEVEL_TOO_LOW;
     if (msg->value.n > RECORD_VALUE_MAX)
         return -E2BIG;

@@ -2,6 +2,7 @@
 /* Operations on the trash: listing, restoring, and the three ways out of it: a user's purge, age, and a full cache. */
 #include <dirent.h>
 
+#include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/meta_trash.h"
 #include "meta/writeback/writeback.h"
@@ -36,7 +37,10 @@ static int entry_see(struct run *u, uint32_t attachment, uint64_t removed_ns, st
     uint8_t key[TRASH_KEY_BYTES];
     struct text value;
     int r = attachment ? see_row(u, META_TABLE_trash, trash_key(attachment, removed_ns, key), &value) : -ENOENT;
-    return r < 0 ? r : entry_decode(removed_ns, value, ret);
+    if (r < 0 || (r = entry_decode(removed_ns, value, ret)) < 0)
+        return r;
+    r = subtree_holds(u, ret->row.parent);
+    return r == 0 ? -ENOENT : min(r, 0);
 }
 
 /* -ENOENT: the entry is left over from damage. Nobody sees it, and it expires like the others. */
@@ -106,7 +110,9 @@ int op_trash_list(struct run *u)
         const struct entry *e = &p.entries[k];
         struct rec_trash_entry shown = {{0}, e->removed_ns, e->row.removed_by, e->row.parent, e->row.name};
         a->next_ns = p.count == TRASH_PAGE ? e->removed_ns + 1 : 0;
-        if (entry_inode(u, e, &i) < 0 || !is_callers(u, e, &i))
+        int held = subtree_holds(u, e->row.parent);
+        r = min(held, 0);
+        if (held < 1 || entry_inode(u, e, &i) < 0 || !is_callers(u, e, &i))
             continue;
         attr_fill(u, &shown.attr, &i);
         r = rec_trash_entry_append(&u->q->data, &shown);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What users ask of write-back: its counts, the inodes that differ, one inode now, and cv sync pause, resume and retry. */
+#include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/writeback/writeback_item.h"
 
@@ -67,7 +68,9 @@ int op_writeback_status(struct run *u)
     int r = 0;
     for (uint32_t n = 0; n < u->m->attachments.count && r == 0; n++) {
         const struct registry_row *k = u->m->attachments.rows[n];
-        if (!writeback_is_on(u, (uint32_t)k->id))
+        int shown = writeback_is_on(u, (uint32_t)k->id) ? subtree_meets(u, k->attachment.inode) : 0;
+        r = min(shown, 0);
+        if (shown < 1)
             continue;
         const struct meta_writeback_tally t = writeback_tally(u, k->attachment.attachment);
         const struct rec_writeback_attachment m = {

@@ -173,6 +173,13 @@ groups:
         annotations:
           summary: the clocks of two hosts differ
           description: Run "cv health" for the action, and "cv health explain CLOCK_SKEW" for the cause.
+      - alert: CurvineCertificateExpires
+        expr: max by (cluster) (curvine_master_certificates_expiring and curvine_master_leading == 1) > 0
+        for: 5m
+        labels: {severity: warning, code: CERTIFICATE_EXPIRES}
+        annotations:
+          summary: a certificate is about to expire
+          description: Run "cv health" for the action, and "cv health explain CERTIFICATE_EXPIRES" for the cause.
       - alert: CurvineTwoVoters
         expr: count by (cluster) (up{job="curvine-journal"}) == 2
         for: 1h

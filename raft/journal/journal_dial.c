@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "rpc/rpc_handshake.h"
 
 static void next_address(struct journal_dial *d);
 
@@ -75,7 +76,7 @@ static void say_hello(struct journal_dial *d)
     journal_hello_fill(d->self, d->channel, d->to, &hello);
     hello.from_index = d->from_index;
     hello.to_index = d->to_index;
-    r = rpc_conn_send(d->conn, &h, msg_peer_hello_desc(), &hello);
+    r = rpc_handshake_connect(d->loop, d->conn, auth_process_ring(), d->address, &h, &hello);
     if (r < 0)
         rpc_conn_close(d->conn, r);
 }

@@ -6,6 +6,8 @@
  *        peer_hello(channel, who, to whom) ------> journal_hello_check()
  *        journal_hello_accept() <----------------- peer_hello_answer, an error in it ends the connection
  *
+ * Between the two lies the handshake of all connections (rpc/rpc_handshake.h), in which both prove the cluster key.
+ *
  * Refused: another cluster; another incarnation (one of the two is of an earlier incarnation); a
  * node that is not the one looked for; an unknown version. Membership is checked where it is known
  * (journal_peer.c). Pure functions; messages: wire/messages_peer.def.

@@ -80,3 +80,14 @@ void crash_report_init(const char *program)
     for (size_t i = 0; i < array_size(signals); i++)
         (void)sigaction(signals[i].number, &action, &signals[i].before);
 }
+
+void crash_dump_no_memory(void)
+{
+    const char *wanted = getenv("CURVINE_CORE_DUMPS");
+    int fd = wanted && strcmp(wanted, "full") == 0 ? -1 : open("/proc/self/coredump_filter", O_WRONLY | O_CLOEXEC);
+    if (fd < 0)
+        return;
+    ssize_t n = write(fd, "0", 1);
+    (void)n; /* the units allow no core dumps at all */
+    close(fd);
+}

@@ -12,3 +12,6 @@ void crash_report_init(const char *program);
 
 /* For a handler that takes one of these signals itself, and finds that it is a crash. Safe in a handler. */
 void crash_report(const siginfo_t *info);
+
+/* This process holds secrets: its core dumps get registers and no memory. CURVINE_CORE_DUMPS=full in the environment leaves them whole. */
+void crash_dump_no_memory(void);

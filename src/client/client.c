@@ -14,6 +14,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "auth/auth_rights.h"
+#include "auth/auth_ring.h"
 #include "base/bound.h"
 #include "base/cleanup.h"
 #include "base/clock.h"
@@ -24,6 +26,7 @@
 #include "client/lock/client_locks.h"
 
 #define DEFAULT_TIMEOUT_MS 30000
+#define REFUSED_MS         1000 /* one master may be set up wrongly: the others get so long to take us */
 
 /* curvine_options as the first release had them. */
 #define OPTIONS_SIZE_FIRST (offsetof(struct curvine_options, memory_bytes) + sizeof(uint64_t))
@@ -60,10 +63,27 @@ static void on_lost(int error, void *user)
     client_notices_lost(cv);
 }
 
+/* Waiting does not help against a refused key, so calls fail at once. We keep asking: a new key may come. */
+static void on_refused(struct curvine *cv, int error)
+{
+    if (!cv->refusal_ns)
+        cv->refusal_ns = clock_ns();
+    if (!cv->one_master && clock_ns() - cv->refusal_ns < REFUSED_MS * NS_PER_MS)
+        return;
+    if (cv->opened_posted && cv->refusal != error)
+        log_error(error, "the masters refuse us");
+    cv->refusal = error;
+    if (!cv->opened_posted)
+        sem_post(&cv->opened);
+    client_calls_fail(cv, error);
+}
+
 static void on_missed(const char *address, int error, const char *reason, void *user)
 {
     struct curvine *cv = user;
     cv->last_error = error;
+    if (auth_is_refusal(error))
+        on_refused(cv, error);
 }
 
 /* For clients that start later. Who may not write there does without. */
@@ -231,6 +251,8 @@ static void ready(struct curvine *cv)
 {
     cv->state = CLIENT_OPEN;
     cv->last_error = 0;
+    cv->refusal_ns = 0;
+    cv->refusal = 0;
     client_refusals_ended(cv);
     if (!loop_timer_running(&cv->renew))
         renew_later(cv);
@@ -306,7 +328,7 @@ static int find_masters(struct curvine *cv, const char *masters)
         .default_port = MASTER_PORT,
         .before = cv->sockets[0] ? rpc_heard_read(cv->sockets) : (struct rpc_heard){.incarnation = 0},
         .heard = on_heard,
-        .self = {.role = RPC_CLIENT, .program = cv->program},
+        .self = {.role = RPC_CLIENT, .program = cv->program, .ring = cv->ring},
         .found = on_found,
         .lost = on_lost,
         .missed = on_missed,
@@ -314,6 +336,7 @@ static int find_masters(struct curvine *cv, const char *masters)
         .told = client_notices_told,
         .user = cv,
     };
+    cv->one_master = count == 1;
     return rpc_leader_new(cv->loop, &o, addresses, count, &cv->leader, NULL);
 }
 
@@ -362,6 +385,12 @@ static int close_here(void *arg)
     return 0;
 }
 
+static void drop_ring(struct auth_ring **ring)
+{
+    if (*ring != auth_process_ring())
+        auth_ring_free(*ring);
+}
+
 void curvine_close(struct curvine *cv)
 {
     if (!cv || client_is_inherited(cv))
@@ -375,6 +404,7 @@ void curvine_close(struct curvine *cv)
     client_features_fini(cv);
     client_report_free(cv->report);
     loop_free(cv->loop);
+    drop_ring(&cv->ring);
     sem_destroy(&cv->opened);
     free(cv->program);
     free(cv->mount_point);
@@ -402,7 +432,7 @@ static int wait_until_open(struct curvine *cv)
     while (sem_clockwait(&cv->opened, CLOCK_MONOTONIC, &until) < 0)
         if (errno == ETIMEDOUT)
             return -CV_UNREACHABLE;
-    return 0;
+    return cv->refusal;
 }
 
 static const char *own_name(void)
@@ -432,12 +462,16 @@ int curvine_open(const struct curvine_options *options, struct curvine **ret)
     return curvine_open_sized(options, OPTIONS_SIZE_FIRST, ret);
 }
 
-static int open_handle(const struct curvine_options *options, const char *masters, struct curvine **ret)
+/* Takes *ring once its thread runs. */
+static int open_handle(const struct curvine_options *options, const char *masters, struct auth_ring **ring,
+                       struct curvine **ret)
 {
     struct curvine *cv = calloc(1, sizeof(*cv));
     if (!cv)
         return -ENOMEM;
     cv->options = *options;
+    cv->options.key = cv->options.key_file = NULL;
+    cv->ring = *ring;
     cv->pid = (uint32_t)getpid();
     cv->session_ops = &session_ops;
     if (!cv->options.timeout_ms)
@@ -485,6 +519,7 @@ static int open_handle(const struct curvine_options *options, const char *master
         free(cv);
         return r;
     }
+    *ring = NULL;
     loop_call(cv->loop, start_here, cv);
     r = wait_until_open(cv);
     if (r == 0)
@@ -492,7 +527,10 @@ static int open_handle(const struct curvine_options *options, const char *master
     if (r < 0) {
         int why = cv->last_error;
         curvine_close(cv);
-        return why == -CV_WRONG_CLUSTER || why == -CV_WRONG_INCARNATION || why == -EPROTONOSUPPORT ? why : r;
+        return why == -CV_WRONG_CLUSTER || why == -CV_WRONG_INCARNATION || why == -EPROTONOSUPPORT ||
+                       auth_is_refusal(why)
+                   ? why
+                   : r;
     }
     *ret = cv;
     return 0;
@@ -502,10 +540,11 @@ int curvine_open_sized(const struct curvine_options *options, size_t options_siz
 {
     struct curvine_options known;
     struct buf masters cleanup(buf_fini) = {0};
+    struct auth_ring *ring cleanup(drop_ring) = NULL;
     int r = read_options(options, options_size, &known);
     if (r == 0)
-        r = client_find_masters(&known, &masters);
-    return r < 0 ? r : open_handle(&known, (const char *)masters.p, ret);
+        r = client_find(&known, &masters, &ring);
+    return r < 0 ? r : open_handle(&known, (const char *)masters.p, &ring, ret);
 }
 
 const char *curvine_version(void)

@@ -137,6 +137,10 @@ struct curvine {
     char sockets[108]; /* directory of the masters' unix sockets, where what was heard of incarnations is kept; "" */
     enum client_state state;
     _Atomic int last_error; /* why we are not open; any thread */
+    _Atomic int refusal;    /* a master has refused our key since we were last open; any thread */
+    uint64_t refusal_ns;    /* when the first did */
+    bool one_master;
+    struct auth_ring *ring; /* its own, unless it is that of the process */
 
     uint64_t session; /* 0: none */
     uint32_t lease_ms;
@@ -204,8 +208,8 @@ static inline bool client_is_inherited(const struct curvine *cv)
     return cv->fork_generation != fork_generation();
 }
 
-/* client_find.c: the addresses, as in curvine_options.masters, with a zero. Errors: -CV_CONFIG_BAD, logged; -ENOMEM. */
-int client_find_masters(const struct curvine_options *options, struct buf *ret);
+/* The addresses of the masters, comma-separated, and the keys: auth_process_ring(), or a new ring. Errors: as curvine_open(). */
+int client_find(const struct curvine_options *options, struct buf *ret_masters, struct auth_ring **ret_ring);
 
 /* client_features.c: before the loop runs; once the session is open; before it is closed; after the loop has ended. */
 int client_features_init(struct curvine *cv);

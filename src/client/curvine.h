@@ -50,6 +50,9 @@ struct curvine_options {
      * the installed one, that of cv local up. */
     const char *config;
     uint64_t features; /* enum curvine_feature */
+    /* The key for a closed cluster: its text ID:SECRET, or a file with that. A file is read again when it changes. Both NULL: $CURVINE_KEY,
+     * $CURVINE_KEY_FILE, or the files that cv finds (docs/security.md). */
+    const char *key, *key_file;
     /* New options are added here, 8 bytes each, so that there is no padding. 0 means: as before the option existed. */
 };
 
@@ -65,7 +68,8 @@ enum curvine_feature {
 };
 
 /* Open a session. Waits up to timeout_ms for the leading master. Close with curvine_close(). options may be NULL.
- * Errors: -CV_CONFIG_BAD, with the reasons in the log; -EINVAL bad address; -CV_UNREACHABLE (EHOSTUNREACH) nobody answers; -CV_WRONG_CLUSTER; -ENOMEM. */
+ * Errors: -CV_CONFIG_BAD, with the reasons in the log; -EINVAL bad address; -CV_UNREACHABLE (EHOSTUNREACH) nobody answers; -CV_WRONG_CLUSTER; -ENOMEM;
+ * -CV_KEY_NEEDED, -CV_KEY_WRONG, -CV_KEY_REVOKED and their like (EACCES); -CV_KEY_BAD. */
 int curvine_open(const struct curvine_options *options, struct curvine **ret);
 
 /* The same, and the caller says how large its options are. Programs compiled today call this one when they write curvine_open().

@@ -80,7 +80,20 @@ int job_record_put(struct curvine *cv, struct rec_job *job, uint32_t page, struc
     return 0;
 }
 
-int job_record_create(struct curvine *cv, struct rec_job *job, const struct rec_job_spec *spec)
+/* The parameters borrow from *body afterwards. An older master stores them as they are. */
+static int seal(struct curvine *cv, struct wire_list *params, struct buf *body)
+{
+    struct msg_seal_params_answer a;
+    if (!params->count)
+        return 0;
+    int r = client_ask(cv, MSG_seal_params, msg_seal_params_desc(), &(struct msg_seal_params){*params}, ASK_MS, body);
+    r = r ? r : msg_seal_params_answer_decode(body->p, body->n, &a);
+    if (r == 0)
+        *params = a.params;
+    return r == -CV_UNKNOWN_MESSAGE ? 0 : r;
+}
+
+static int put_spec(struct curvine *cv, struct rec_job *job, const struct rec_job_spec *spec)
 {
     const size_t n = wire_size(rec_job_spec_desc(), spec);
     const uint64_t driver = job->driver;
@@ -99,6 +112,15 @@ int job_record_create(struct curvine *cv, struct rec_job *job, const struct rec_
         r = job_record_put(cv, job, page, (struct text){encoded + at, (uint32_t)min(n - at, (size_t)JOB_PAGE_BYTES)});
     }
     return r;
+}
+
+int job_record_create(struct curvine *cv, struct rec_job *job, const struct rec_job_spec *spec)
+{
+    struct buf from cleanup(buf_fini) = {0}, to cleanup(buf_fini) = {0};
+    struct rec_job_spec stored = *spec;
+    int r = seal(cv, &stored.from.params, &from);
+    r = r ? r : seal(cv, &stored.to.params, &to);
+    return r ? r : put_spec(cv, job, &stored);
 }
 
 static int append_page(struct curvine *cv, uint64_t id, uint32_t page, struct buf *out)

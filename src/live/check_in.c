@@ -10,6 +10,8 @@
 
 #include <stdio.h>
 
+#include "auth/auth_refusal.h"
+#include "auth/auth_ring.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
@@ -37,6 +39,8 @@ struct check_in {
     uint64_t revision, fresh_revision;
     struct buf slow; /* REC slow_op each, kept until a leader has taken them */
     uint32_t slow_count;
+    struct buf refusals; /* likewise */
+    uint32_t refusal_count;
     bool closing, refused, stopping;
 };
 
@@ -94,13 +98,15 @@ static void answered(struct rpc_call *call, int result, const struct rpc_frame *
         c->refused |= result == -EPERM;
         return hang_up(c);
     }
-    c->slow.n = c->slow_count = 0;
+    enum access_mode before = auth_ring_mode(auth_process_ring());
+    auth_ring_obey(auth_process_ring(), a.access);
+    c->slow.n = c->slow_count = c->refusal_count = 0;
     c->fresh.n = 0;
     c->fresh_revision = a.revision;
     if (a.revision != c->revision && buf_append(&c->fresh, a.settings.p, a.settings.n) == 0)
         io_work(c->loop, &c->apply, apply_work, c, applied);
     else
-        go_on(c, min(max(a.next_ms, CHECK_IN_MS), NEXT_MAX_MS));
+        go_on(c, auth_ring_mode(auth_process_ring()) != before ? 0 : min(max(a.next_ms, CHECK_IN_MS), NEXT_MAX_MS));
 }
 
 /* ---- asking -------------------------------------------------------------------------------------------------------- */
@@ -154,6 +160,8 @@ static void ask(struct loop_timer *timer)
         return next_master(c);
     if (!c->slow_count)
         take_slow(c);
+    if (!c->refusal_count)
+        c->refusal_count = auth_refusals_take(&c->refusals);
     const struct rec_process self = {
         .role = (uint8_t)c->o.role,
         .host = text_of(c->o.settings->host),
@@ -164,8 +172,11 @@ static void ask(struct loop_timer *timer)
         .feature_level = c->o.feature_level,
         .revision = c->revision,
         .unapplied = settings_unapplied(c->o.settings, &unapplied),
+        .access = (uint8_t)auth_ring_mode(auth_process_ring()),
+        .certificate_due_ns = auth_ring_certificate_due(auth_process_ring()),
     };
-    const struct msg_check_in m = {self, wire_list_of(&c->slow, c->slow_count)};
+    const struct msg_check_in m = {self, wire_list_of(&c->slow, c->slow_count),
+                                   wire_list_of(&c->refusals, c->refusal_count)};
     c->call.done = answered;
     rpc_client_call(c->client, &c->call, MSG_check_in, msg_check_in_desc(), &m, clock_ns() + ANSWER_MS * NS_PER_MS);
 }
@@ -233,5 +244,6 @@ int check_in_run(struct daemon *d, const struct check_in_options *o)
     loop_free(c.loop);
     buf_fini(&c.fresh);
     buf_fini(&c.slow);
+    buf_fini(&c.refusals);
     return status;
 }

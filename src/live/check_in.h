@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Every daemon and mount checks in with the leader about once a second. It says which version it runs, hands in its
- * slow operations (base/slow.h) and gets the cluster's settings. A thread and a connection of its own do that, so it is
+ * slow operations (base/slow.h) and refusals, and gets the cluster's settings and whether it is closed. A thread and a connection of its own do that, so it is
  * the same in all four programs, and it works while their other threads are stuck: that is when people raise the log
  * level. Nothing else depends on it. Without a leader the settings stay as they are.
  */

@@ -15,6 +15,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/random.h"
+#include "rpc/rpc_handshake.h"
 
 #define BACKOFF_MIN_MS 10
 #define BACKOFF_MAX_MS 1000
@@ -35,6 +36,7 @@ struct rpc_client {
     struct loop *loop;
     struct rpc_client_options options;
     char *address;
+    char detour[NET_TEXT_MAX]; /* for the next attempt instead: see rpc_handshake_detour() */
     enum client_state state;
     struct net_address resolved;
     int fd;
@@ -422,7 +424,8 @@ static void attempt_failed(struct rpc_client *c, int error)
     c->state = CLIENT_IDLE;
     if (!c->closing)
         report(c, error, NULL);
-    fail_all(c, &c->waiting, error == -CV_WRONG_CLUSTER || error == -CV_WRONG_INCARNATION ? error : -CV_UNREACHABLE);
+    bool refused = error == -CV_WRONG_CLUSTER || error == -CV_WRONG_INCARNATION || auth_is_refusal(error);
+    fail_all(c, &c->waiting, refused ? error : -CV_UNREACHABLE);
     fail_all(c, &c->sent, -CV_CLOSED);
     free_when_quiet(c); /* last: what is called above may have made calls, which fail by jobs of their own */
 }
@@ -431,6 +434,13 @@ static void on_closed(struct rpc_conn *conn, int reason, void *user)
 {
     struct rpc_client *c = user;
     c->conn = NULL;
+    if (rpc_handshake_detour(conn) && !c->closing) {
+        snprintf(c->detour, sizeof(c->detour), "%s", rpc_handshake_detour(conn));
+        c->state = CLIENT_PAUSING;
+        return loop_timer_start(c->loop, &c->timer, 0);
+    }
+    if (c->state == CLIENT_GREETING && auth_is_refusal(reason) && !c->reason[0])
+        snprintf(c->reason, sizeof(c->reason), "%s", cv_error_text(reason));
     for (uint32_t i = 0; i < c->place_count; i++)
         if (c->places[i].call || c->places[i].late)
             place_release(c, i);
@@ -462,7 +472,10 @@ static void on_connected(struct io_op *op, int result)
     hello.session = c->options.session;
     c->state = CLIENT_GREETING;
     struct frame_header header = {.type = MSG_hello, .incarnation = c->options.self.incarnation};
-    rpc_conn_send(c->conn, &header, msg_hello_desc(), &hello);
+    c->reason[0] = '\0';
+    result = rpc_handshake_connect(c->loop, c->conn, rpc_self_ring(&c->options.self), c->address, &header, &hello);
+    if (result < 0)
+        rpc_conn_close(c->conn, result);
 }
 
 static int resolve_work(void *arg)
@@ -498,7 +511,8 @@ static void on_timer(struct loop_timer *timer)
         uint32_t limit = c->options.connect_timeout_ms ? c->options.connect_timeout_ms : 3000;
         loop_timer_start(c->loop, &c->timer, clock_ns() + limit * NS_PER_MS);
         c->state = CLIENT_RESOLVING;
-        int r = net_parse(c->address, c->options.default_port, &c->resolved);
+        int r = net_parse(c->detour[0] ? c->detour : c->address, c->options.default_port, &c->resolved);
+        c->detour[0] = '\0';
         if (r == -EADDRNOTAVAIL) /* a name: ask DNS, which may take its time */
             io_work(c->loop, &c->io, resolve_work, c, on_resolved);
         else

@@ -23,6 +23,7 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "rpc/rpc_buffer.h"
+#include "rpc/rpc_tls.h"
 
 #define RECEIVE_BYTES (64u << 10)     /* the connection's receive buffer; larger frames get one of their own */
 #define RECEIVE_MIN   4096            /* receive no fewer bytes when moving what is there lets more fit */
@@ -32,6 +33,7 @@
 #define SEGMENT_BYTES (64u << 10) /* of small frames that are sent together */
 #define SPARE_MAX     2           /* empty segments held for reuse */
 #define VECTOR_MAX    64
+#define ENCRYPT_BYTES (256u << 10) /* for one send */
 
 enum segment_kind { SEGMENT_OWN, SEGMENT_LENT, SEGMENT_FILE };
 
@@ -92,6 +94,13 @@ struct rpc_conn {
     struct iovec vector[VECTOR_MAX];
     bool sending, congested;
 
+    struct rpc_guard *guard;
+    bool guarded;
+    struct rpc_tls *tls;
+    bool secured;     /* its handshake is done */
+    bool clear_queue; /* what is queued is from before TLS */
+    uint8_t *staging; /* ENCRYPT_BYTES, for the content of files */
+
     bool closing, finishing;
     int reason;
     struct loop_job end;
@@ -103,6 +112,11 @@ static void start_receive(struct rpc_conn *c);
 static void start_send(struct rpc_conn *c);
 
 /* ---- life -------------------------------------------------------------------------------------------------------- */
+
+static bool has_output(const struct rpc_conn *c)
+{
+    return !list_empty(&c->queue) || (c->tls && rpc_tls_unsent(c->tls));
+}
 
 static void segment_drop(struct rpc_conn *c, struct segment *s)
 {
@@ -132,6 +146,10 @@ static void free_conn(struct loop_job *job)
         segment_drop(c, list_entry(e, struct segment, link));
     c->fd = loop_close(c->loop, c->fd);
     c->ops->closed(c, c->reason, c->user);
+    if (c->guard)
+        c->guard->end(c->guard, c->reason);
+    rpc_tls_free(c->tls);
+    free(c->staging);
     while (c->spare_count)
         free(c->spare[--c->spare_count]);
     if (c->in != c->own)
@@ -174,7 +192,7 @@ void rpc_conn_finish(struct rpc_conn *c, int reason)
         return;
     c->finishing = true;
     c->reason = reason;
-    if (list_empty(&c->queue))
+    if (!has_output(c) && !c->sending)
         rpc_conn_close(c, reason);
 }
 
@@ -200,7 +218,7 @@ static void on_flush(struct loop_hook *hook)
     struct rpc_conn *c = container_of(hook, struct rpc_conn, flush);
     if (may_take(c) && !c->receiving && !loop_timer_running(&c->again))
         parse(c);
-    if (!c->sending && !c->closing && !list_empty(&c->queue))
+    if (!c->sending && !c->closing && has_output(c))
         start_send(c);
 }
 
@@ -283,6 +301,32 @@ void rpc_conn_set_ops(struct rpc_conn *c, const struct rpc_conn_ops *ops, void *
     assert_on_loop(c->loop);
     c->ops = ops;
     c->user = user;
+}
+
+void rpc_conn_set_guard(struct rpc_conn *c, struct rpc_guard *g)
+{
+    c->guard = g;
+    c->guarded = true;
+}
+
+struct rpc_guard *rpc_conn_guard(const struct rpc_conn *c)
+{
+    return c->guard;
+}
+
+void rpc_conn_pass(struct rpc_conn *c, const struct rpc_frame *f)
+{
+    assert(c->parsing && c->guarded);
+    c->guarded = false;
+    c->ops->frame(c, f, c->user);
+}
+
+int rpc_conn_start_tls(struct rpc_conn *c, struct ssl_st *session)
+{
+    assert(c->parsing && c->guarded && !c->tls && !c->is_unix);
+    c->tls = rpc_tls_new(session);
+    c->clear_queue = !list_empty(&c->queue);
+    return !c->tls ? -ENOMEM : c->in_taken < c->in_filled ? -CV_BAD_MESSAGE : 0;
 }
 
 const char *rpc_conn_peer(const struct rpc_conn *c)
@@ -374,7 +418,10 @@ static int deliver(struct rpc_conn *c, struct rpc_frame *f, uint32_t total)
     }
     c->in_taken += total;
     RPC_COUNT(c->limits.metrics, frames_in, 1);
-    c->ops->frame(c, f, c->user);
+    if (c->guarded)
+        c->guard->frame(c->guard, f);
+    else
+        c->ops->frame(c, f, c->user);
     if (with_fds)
         fd_set_drop(c);
     if (c->in != c->own)
@@ -398,13 +445,40 @@ static int take_frame(struct rpc_conn *c)
     return held < total ? reserve_frame(c, total) : deliver(c, &f, total);
 }
 
+static int shake_tls(struct rpc_conn *c)
+{
+    uint8_t binding[RPC_TLS_BINDING_SIZE];
+    int r = rpc_tls_shake(c->tls);
+    if (r == 1 && rpc_tls_binding(c->tls, binding) < 0)
+        r = -CV_TLS_FAILED;
+    c->secured = r == 1;
+    if (c->secured)
+        c->guard->secured(c->guard, binding);
+    return r;
+}
+
+/* Bring bytes of frames out of TLS. Returns 1: it got on; 0: more must be received; or an error. */
+static int decrypt(struct rpc_conn *c)
+{
+    bool reads = c->secured;
+    int r = reads ? rpc_tls_read(c->tls, c->in + c->in_filled, c->in_capacity - c->in_filled) : shake_tls(c);
+    if (reads && r > 0)
+        c->in_filled += (uint32_t)r;
+    if (r == -CV_TLS_FAILED)
+        log_warn(0, "TLS with %s: %s", c->peer, rpc_tls_why(c->tls));
+    if (!c->sending && !c->closing && rpc_tls_unsent(c->tls))
+        loop_at_turn_end(c->loop, &c->flush);
+    return min(r, 1);
+}
+
 static void parse(struct rpc_conn *c)
 {
     int r = 1;
     assert(!c->receiving && !c->parsing);
     c->parsing = true; /* frame() may close: the buffer must stay until we are out */
     while (r == 1 && may_take(c))
-        r = take_frame(c);
+        if ((r = take_frame(c)) == 0 && c->tls)
+            r = decrypt(c);
     c->parsing = false;
     if (r == -EAGAIN) {
         RPC_COUNT(c->limits.metrics, memory_waits, 1);
@@ -455,7 +529,10 @@ static void on_receive(struct io_op *op, int result)
             rpc_conn_close(c, log_warn(r, "%s sends descriptors nobody asked for", c->peer));
     }
     if (result > 0 && !c->closing) {
-        c->in_filled += (uint32_t)result;
+        if (c->tls)
+            rpc_tls_received(c->tls, (uint32_t)result);
+        else
+            c->in_filled += (uint32_t)result;
         RPC_COUNT(c->limits.metrics, receives, 1);
         RPC_COUNT(c->limits.metrics, bytes_in, (uint64_t)result);
         if (may_take(c))
@@ -472,13 +549,11 @@ static void start_receive(struct rpc_conn *c)
     if (c->in_taken && c->in_capacity - c->in_filled < RECEIVE_MIN)
         move_to_front(c);
     c->receiving = true;
-    void *to = c->in + c->in_filled;
-    size_t n = c->in_capacity - c->in_filled;
+    c->in_vector = c->tls ? rpc_tls_inbox(c->tls) : (struct iovec){c->in + c->in_filled, c->in_capacity - c->in_filled};
     if (!c->fd_sets) {
-        io_recv(c->loop, &c->receive, c->fd, to, n, on_receive);
+        io_recv(c->loop, &c->receive, c->fd, c->in_vector.iov_base, c->in_vector.iov_len, on_receive);
         return;
     }
-    c->in_vector = (struct iovec){to, n};
     c->message = (struct msghdr){.msg_iov = &c->in_vector, .msg_iovlen = 1};
     net_fd_prepare(&c->message, &c->in_control);
     io_recvmsg(c->loop, &c->receive, c->fd, &c->message, 0, on_receive);
@@ -520,23 +595,9 @@ static bool go_on_with_zeros(struct rpc_conn *c)
     return zeros >= 0;
 }
 
-static void on_sent(struct io_op *op, int result)
+/* So many bytes leave the head of the queue. */
+static void dequeue(struct rpc_conn *c, uint64_t left)
 {
-    struct rpc_conn *c = container_of(op, struct rpc_conn, send);
-    c->sending = false;
-    if ((result == 0 || result == -EIO) && !c->closing && go_on_with_zeros(c)) {
-        start_send(c);
-        return;
-    }
-    if (result <= 0 && !c->closing) /* 0: a file shorter than promised */
-        rpc_conn_close(c, result == 0 ? -EIO : result == -EPIPE || result == -ECONNRESET ? -CV_CLOSED : result);
-    if (c->closing) {
-        end_when_quiet(c);
-        return;
-    }
-    uint64_t left = (uint64_t)result;
-    RPC_COUNT(c->limits.metrics, sends, 1);
-    RPC_COUNT(c->limits.metrics, bytes_out, left);
     c->queued -= left;
     while (!list_empty(&c->queue)) {
         struct segment *s = list_entry(c->queue.next, struct segment, link);
@@ -549,17 +610,92 @@ static void on_sent(struct io_op *op, int result)
             break;
         segment_drop(c, s); /* also lent ones of no bytes */
     }
-    if (!list_empty(&c->queue))
+}
+
+static bool encrypts(const struct rpc_conn *c)
+{
+    return c->tls && !c->clear_queue;
+}
+
+/* A send, or the read of a file for one, has ended. Returns whether it has moved bytes, and the connection goes on. */
+static bool has_moved(struct rpc_conn *c, int result, bool of_queue)
+{
+    c->sending = false;
+    if (of_queue && (result == 0 || result == -EIO) && !c->closing && go_on_with_zeros(c)) {
+        start_send(c);
+        return false;
+    }
+    if (result <= 0 && !c->closing) /* 0: a file shorter than promised */
+        rpc_conn_close(c, result == 0 ? -EIO : result == -EPIPE || result == -ECONNRESET ? -CV_CLOSED : result);
+    end_when_quiet(c);
+    return !c->closing;
+}
+
+static void on_sent(struct io_op *op, int result)
+{
+    struct rpc_conn *c = container_of(op, struct rpc_conn, send);
+    if (!has_moved(c, result, !encrypts(c)))
+        return;
+    RPC_COUNT(c->limits.metrics, sends, 1);
+    RPC_COUNT(c->limits.metrics, bytes_out, (uint64_t)result);
+    if (encrypts(c))
+        rpc_tls_sent(c->tls, (uint32_t)result);
+    else
+        dequeue(c, (uint64_t)result);
+    c->clear_queue &= !list_empty(&c->queue);
+    if (has_output(c))
         start_send(c);
     else if (c->finishing)
         rpc_conn_close(c, c->reason);
     after_sent(c);
 }
 
+/* These are the bytes at the head of the queue. */
+static void encrypt_head(struct rpc_conn *c, const uint8_t *p, uint32_t n)
+{
+    int r = rpc_tls_write(c->tls, p, n);
+    if (r < 0)
+        rpc_conn_close(c, log_warn(r, "TLS with %s: %s", c->peer, rpc_tls_why(c->tls)));
+    else
+        dequeue(c, n);
+}
+
+static void on_staged(struct io_op *op, int result)
+{
+    struct rpc_conn *c = container_of(op, struct rpc_conn, send);
+    if (!has_moved(c, result, true))
+        return;
+    encrypt_head(c, c->staging, (uint32_t)result);
+    start_send(c);
+}
+
+static void send_encrypted(struct rpc_conn *c)
+{
+    while (!c->closing && !list_empty(&c->queue) && rpc_tls_unsent(c->tls) < ENCRYPT_BYTES) {
+        const struct segment *s = list_entry(c->queue.next, struct segment, link);
+        uint32_t n = min(s->n - s->sent, ENCRYPT_BYTES);
+        if (s->kind != SEGMENT_FILE || !n)
+            encrypt_head(c, (s->kind == SEGMENT_LENT ? s->lent : s->bytes) + s->sent, n);
+        else if (c->staging || (c->staging = malloc(ENCRYPT_BYTES)))
+            return io_read(c->loop, &c->send, s->fd, c->staging, n, s->offset + s->sent, on_staged);
+        else
+            rpc_conn_close(c, -ENOMEM);
+    }
+    const struct iovec out = rpc_tls_outbox(c->tls);
+    c->sending = !c->closing && out.iov_len;
+    if (c->sending)
+        io_send(c->loop, &c->send, c->fd, out.iov_base, out.iov_len, on_sent);
+    else if (c->finishing)
+        rpc_conn_close(c, c->reason);
+    end_when_quiet(c);
+}
+
 static void start_send(struct rpc_conn *c)
 {
-    struct segment *head = list_entry(c->queue.next, struct segment, link);
     c->sending = true;
+    if (encrypts(c))
+        return send_encrypted(c);
+    struct segment *head = list_entry(c->queue.next, struct segment, link);
     if (head->kind == SEGMENT_FILE) {
         io_sendfile(c->loop, &c->send, c->fd, head->fd, head->offset + head->sent, head->n - head->sent, on_sent);
         return;

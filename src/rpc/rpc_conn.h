@@ -4,7 +4,8 @@
  * rpc_server.h and rpc_client.h are built on it, and the link between master and journal uses it alone.
  *
  *      sending     rpc_conn_send() appends to the queue; at the end of the loop's turn everything queued goes out with
- *                  one system call. File content goes by sendfile, memory that is lent by reference.
+ *                  one system call. File content goes by sendfile, memory that is lent by reference. With TLS both are
+ *                  copied as they are encrypted.
  *      receiving   frames are parsed in the receive buffer and given to frame() one after the other; header checksum,
  *                  sizes and body checksum have been checked. Anything wrong closes the connection.
  *      bounds      a peer may stop reading. When send_high bytes wait for it, the end that answers (hold_when_congested)
@@ -88,6 +89,23 @@ bool rpc_conn_is_open(const struct rpc_conn *c);
 
 /* Another owner from now on: after a greeting that says what the connection is for. */
 void rpc_conn_set_ops(struct rpc_conn *c, const struct rpc_conn_ops *ops, void *user);
+
+/* Stands before the owner while a connection begins: rpc_handshake.h. */
+struct rpc_guard {
+    void (*frame)(struct rpc_guard *g, const struct rpc_frame *f);
+    void (*secured)(struct rpc_guard *g, const uint8_t *binding); /* TLS is up: see rpc_tls_binding() */
+    void (*end)(struct rpc_guard *g, int reason);                 /* after closed() */
+};
+
+/* Frames go to the guard until, from its frame(), it passes one on. */
+void rpc_conn_set_guard(struct rpc_conn *c, struct rpc_guard *g);
+struct rpc_guard *rpc_conn_guard(const struct rpc_conn *c);
+void rpc_conn_pass(struct rpc_conn *c, const struct rpc_frame *f);
+
+/* From the guard's frame(): what is queued goes out as it is, and everything after it is encrypted. Nothing may be sent until secured().
+ * Takes the session. Errors: -CV_BAD_MESSAGE the other end has sent on in clear; -ENOMEM. */
+struct ssl_st;
+int rpc_conn_start_tls(struct rpc_conn *c, struct ssl_st *session);
 
 /* The peer as text: its address, or for unix sockets "unix:pid". */
 const char *rpc_conn_peer(const struct rpc_conn *c);

@@ -4,6 +4,7 @@
 #include <pthread.h>
 #include <unistd.h>
 
+#include "auth/auth_ring.h"
 #include "base/cleanup.h"
 #include "base/error.h"
 
@@ -58,6 +59,11 @@ int rpc_hello_accept(const struct rpc_self *self, const struct msg_hello_answer 
     if (self->incarnation && answer->incarnation && self->incarnation != answer->incarnation)
         return -CV_WRONG_INCARNATION;
     return 0;
+}
+
+struct auth_ring *rpc_self_ring(const struct rpc_self *self)
+{
+    return self->ring ? self->ring : auth_process_ring();
 }
 
 static char host[64];

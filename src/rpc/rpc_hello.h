@@ -12,15 +12,19 @@
 #define RPC_VERSION_MIN 1
 #define RPC_VERSION_MAX 1
 
-enum rpc_role { RPC_CLIENT = 1, RPC_MASTER = 2, RPC_JOURNAL = 3, RPC_WORKER = 4, RPC_FUSE = 5 };
+/* RPC_PROBE only pings, for a few seconds, and needs no key for that. */
+enum rpc_role { RPC_CLIENT = 1, RPC_MASTER = 2, RPC_JOURNAL = 3, RPC_WORKER = 4, RPC_FUSE = 5, RPC_PROBE = 100 };
+
+struct auth_ring;
 
 /* What one end says of itself. Texts are borrowed for as long as the server or client lives. */
 struct rpc_self {
     enum rpc_role role;
-    uint64_t node;        /* 0: none */
-    uint8_t cluster[16];  /* all zero: not known (yet), fits every cluster */
-    uint32_t incarnation; /* 0: not known */
-    const char *program;  /* "cv-master 0.1.0" */
+    uint64_t node;          /* 0: none */
+    uint8_t cluster[16];    /* all zero: not known (yet), fits every cluster */
+    uint32_t incarnation;   /* 0: not known */
+    const char *program;    /* "cv-master 0.1.0" */
+    struct auth_ring *ring; /* its keys; NULL: auth_process_ring() */
 };
 
 /* Does what a client said fit? Returns 0 with the version to speak in answer->version, or the code to refuse with, and
@@ -31,3 +35,5 @@ int rpc_hello_check(const struct rpc_self *self, const struct msg_hello *hello, 
 int rpc_hello_accept(const struct rpc_self *self, const struct msg_hello_answer *answer);
 
 void rpc_hello_fill(const struct rpc_self *self, struct msg_hello *ret);
+
+struct auth_ring *rpc_self_ring(const struct rpc_self *self);

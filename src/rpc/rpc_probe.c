@@ -102,7 +102,7 @@ static int connect_to(struct probe *p, const struct net_address *a)
 
 static int greet(struct probe *p)
 {
-    static const struct rpc_self self = {.role = RPC_CLIENT, .program = "cv doctor"};
+    static const struct rpc_self self = {.role = RPC_PROBE, .program = "cv doctor"};
     struct msg_hello hello;
     struct msg_hello_answer answer;
     rpc_hello_fill(&self, &hello);
@@ -201,9 +201,6 @@ static void serve_done(struct io_op *op, int result)
 
 void rpc_probe_serve(struct loop *loop, struct rpc_request *q)
 {
-    struct net_credentials who;
-    if (rpc_peer_credentials(q->peer, &who) == 0 && who.uid != 0 && who.uid != geteuid())
-        return rpc_answer(q, -EPERM, 0, NULL, NULL);
     if (atomic_exchange(&served.busy, true))
         return rpc_answer(q, -CV_BUSY, 0, NULL, NULL);
     served.request = q;

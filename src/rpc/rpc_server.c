@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <stdatomic.h>
 
+#include "auth/auth_refusal.h"
 #include "base/bound.h"
 #include "base/cleanup.h"
 #include "base/clock.h"
@@ -14,7 +15,8 @@
 #define LISTENERS_MAX  8
 #define SHARE_MAX      64
 #define SMALL_BYTES    1024 /* bodies and data up to this live in the request's own memory */
-#define HELLO_BODY_MAX 16384
+#define PROBE_BODY_MAX 65536
+#define PROBE_MS       15000
 
 struct listener {
     struct rpc_server *server;
@@ -30,6 +32,7 @@ struct rpc_server {
     struct listener listeners[LISTENERS_MAX];
     unsigned listener_count;
     uint16_t port;
+    char socket[NET_TEXT_MAX]; /* the path of a unix listener */
     struct rpc_server *share[SHARE_MAX];
     unsigned share_count, share_next;
     struct list peers;
@@ -55,6 +58,7 @@ struct rpc_peer {
     uint8_t role;
     struct net_credentials credentials;
     bool has_credentials;
+    struct auth_principal principal;
     void *user;
 };
 
@@ -284,6 +288,11 @@ void rpc_answer_fds(struct rpc_request *q, uint64_t index, const struct wire_des
 
 /* ---- frames of a connection --------------------------------------------------------------------------------------------- */
 
+static bool only_pings(const struct rpc_peer *p)
+{
+    return p->principal.proof == AUTH_BY_NOTHING && p->principal.role == AUTH_NOBODY;
+}
+
 static void greet(struct rpc_peer *p, const struct rpc_frame *f)
 {
     struct rpc_server *s = p->server;
@@ -297,6 +306,10 @@ static void greet(struct rpc_peer *p, const struct rpc_frame *f)
         return;
     }
     r = rpc_hello_check(&s->options.self, &hello, &answer);
+    if (r == -CV_WRONG_CLUSTER)
+        auth_refusal_note(&(struct rec_refusal){TEXT("connect"), hello.program, CV_WRONG_CLUSTER, hello.host,
+                                                text_of(rpc_conn_peer(p->conn)), hello.pid});
+    p->principal = *rpc_handshake_principal(p->conn);
     if (r == 0 && s->stopping)
         r = -CV_STOPPING;
     if (r == 0 && s->options.hello)
@@ -318,6 +331,10 @@ static void greet(struct rpc_peer *p, const struct rpc_frame *f)
     }
     p->greeted = true;
     p->role = hello.role;
+    if (only_pings(p)) {
+        loop_timer_start(s->loop, &p->hello_timer, clock_ns() + PROBE_MS * NS_PER_MS);
+        return rpc_conn_set_max(p->conn, PROBE_BODY_MAX, 1);
+    }
     loop_timer_stop(s->loop, &p->hello_timer);
     rpc_conn_set_max(p->conn, s->options.limits.body_max, s->options.limits.data_max);
 }
@@ -357,6 +374,8 @@ static void on_frame(struct rpc_conn *c, const struct rpc_frame *f, void *user)
         greet(p, f);
         return;
     }
+    if (only_pings(p) && f->header.type != MSG_ping)
+        return rpc_conn_close(c, -CV_KEY_NEEDED);
     if (f->header.flags & FRAME_CANCEL) {
         cancel(p, f->header.request_id);
         return;
@@ -399,6 +418,8 @@ static void on_closed(struct rpc_conn *c, int reason, void *user)
     p->conn = NULL;
     loop_timer_stop(s->loop, &p->hello_timer);
     count(&s->connections, -1);
+    if (!p->greeted && auth_is_refusal(reason))
+        RPC_COUNT(s->options.limits.metrics, connections_refused, 1);
     if (p->greeted && s->options.gone)
         s->options.gone(p, s->options.user);
     peer_free_when_quiet(p);
@@ -445,12 +466,16 @@ void rpc_server_adopt(struct rpc_server *s, int fd)
         free(p);
         return;
     }
-    rpc_conn_set_max(p->conn, HELLO_BODY_MAX, 1); /* strangers get little memory */
+    rpc_conn_set_max(p->conn, RPC_GREETING_MAX, 1); /* strangers get little memory */
     loop_timer_init(&p->hello_timer, on_hello_late);
     loop_timer_start(s->loop, &p->hello_timer,
                      clock_ns() + (s->options.hello_ms ? s->options.hello_ms : 5000) * NS_PER_MS);
     list_push_back(&s->peers, &p->link);
     count(&s->connections, 1);
+    const struct rpc_accept accept = {rpc_self_ring(&s->options.self), MSG_hello, s->socket, s->options.admit,
+                                      s->options.user};
+    if ((r = rpc_handshake_accept(s->loop, p->conn, &accept)) < 0)
+        rpc_conn_close(p->conn, r);
 }
 
 struct handover {
@@ -510,6 +535,15 @@ static void on_accept(struct io_op *op, int result)
     }
 }
 
+/* No connection has been handed over yet. */
+static void note_socket(struct rpc_server *s, const char *path)
+{
+    char *whole cleanup(freep) = realpath(path, NULL);
+    snprintf(s->socket, sizeof(s->socket), "%s", whole ? whole : "");
+    for (unsigned i = 0; i < s->share_count; i++)
+        memmove(s->share[i]->socket, s->socket, sizeof(s->socket));
+}
+
 int rpc_server_listen(struct rpc_server *s, const char *address, uint16_t default_port, mode_t mode)
 {
     assert_on_loop(s->loop);
@@ -526,6 +560,8 @@ int rpc_server_listen(struct rpc_server *s, const char *address, uint16_t defaul
     if (r < 0)
         return r;
     s->listener_count++;
+    if (net_is_unix(&a))
+        note_socket(s, a.local.sun_path);
     struct net_address bound;
     if (!net_is_unix(&a) && s->port == 0 && net_local(l->fd, &bound) == 0) {
         char text[NET_TEXT_MAX];
@@ -622,6 +658,11 @@ struct rpc_conn *rpc_peer_conn(const struct rpc_peer *p)
 uint8_t rpc_peer_role(const struct rpc_peer *p)
 {
     return p->role;
+}
+
+const struct auth_principal *rpc_peer_principal(const struct rpc_peer *p)
+{
+    return &p->principal;
 }
 
 int rpc_peer_credentials(const struct rpc_peer *p, struct net_credentials *ret)

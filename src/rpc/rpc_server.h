@@ -2,17 +2,19 @@
 /*
  * The answering end of calls, on one loop: listeners, connections, requests in flight.
  *
- * After HELLO every request frame becomes a struct rpc_request and is given to request(). One rpc_answer*() call
+ * After the handshake and HELLO every request frame becomes a struct rpc_request and is given to request(). One rpc_answer*() call
  * answers it, now or later, in any order; body and data stay with the request until then. Any thread may work on a
  * request, but taking and answering it happens on the loop: come back with loop_post() of the job inside the request.
  * Every request is answered, also when nobody waits any more (the answer is dropped).
+ *
+ * The owner asks auth_permits() whether the principal may send a request.
  *
  * Bounds: connections, requests in flight per connection (above it the connection is not read), send queue. One
  * listener may serve several loops: rpc_server_share() hands connections over.
  */
 #pragma once
 
-#include "rpc/rpc_conn.h"
+#include "rpc/rpc_handshake.h"
 #include "rpc/rpc_hello.h"
 
 struct rpc_server;
@@ -43,6 +45,8 @@ struct rpc_server_options {
     uint32_t hello_ms;                        /* for a new connection to say HELLO; 0: 5000 */
     struct rpc_conn_limits limits;
 
+    /* As rpc_accept.admit. */
+    int (*admit)(struct auth_principal *p, void *user);
     /* One request. */
     void (*request)(struct rpc_request *q, void *user);
     /* After a HELLO that fits, before its answer: may refuse (a negative code; reason in answer->reason) and may fill in
@@ -105,6 +109,7 @@ void rpc_answer_fds(struct rpc_request *q, uint64_t index, const struct wire_des
 /* --- peers --- */
 struct rpc_conn *rpc_peer_conn(const struct rpc_peer *p);
 uint8_t rpc_peer_role(const struct rpc_peer *p);
+const struct auth_principal *rpc_peer_principal(const struct rpc_peer *p); /* from hello() on */
 /* Credentials of a unix socket's peer. Errors: -ENOTSUP TCP. */
 int rpc_peer_credentials(const struct rpc_peer *p, struct net_credentials *ret);
 void rpc_peer_set_user(struct rpc_peer *p, void *user);

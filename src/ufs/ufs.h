@@ -133,3 +133,8 @@ struct ufs_counters {
 };
 const struct ufs_counters *ufs_counters(const struct ufs *u);
 const char *ufs_verb_name(enum ufs_verb verb);
+
+/* From now on this process opens file:// stores only in these directories; with none, anywhere. Call it before the first ufs_open().
+ * The list is borrowed for good. */
+void ufs_confine_files(char *const *directories, uint32_t count);
+bool ufs_files_are_confined(void);

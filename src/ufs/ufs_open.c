@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <strings.h>
 
+#include "auth/auth_ring.h"
 #include "base/cleanup.h"
 #include "base/error.h"
 #include "ufs/ufs_tree.h"
@@ -40,6 +41,23 @@ static struct ufs *ufs_free(struct ufs *u)
 }
 DEFINE_CLEANUP(struct ufs *, ufs_free)
 
+static int take_value(const struct ufs_param *p, char **ret, char *message, size_t size)
+{
+    struct buf clear cleanup(auth_buf_wipe) = {0};
+    const struct text issuer = auth_sealed_issuer(text_of(p->value));
+    int r = issuer.n ? auth_ring_unseal(auth_process_ring(), text_of(p->name), text_of(p->value), &clear) : 0;
+    if (r < 0) {
+        snprintf(message, size,
+                 "parameter '%s' is sealed with the cluster key CV" TEXT_FMT
+                 "..., which cluster.key of this host lacks: add that "
+                 "key, or give the parameter again (cv mount update)",
+                 p->name, TEXT_ARG(issuer));
+        return r;
+    }
+    *ret = issuer.n ? strndup((const char *)clear.p, clear.n) : strdup(p->value);
+    return *ret ? 0 : -ENOMEM;
+}
+
 static int take_params(struct ufs *u, const struct ufs_param *params, unsigned n, char *message, size_t size)
 {
     for (unsigned i = 0; i < n; i++) {
@@ -55,8 +73,9 @@ static int take_params(struct ufs *u, const struct ufs_param *params, unsigned n
             return -EINVAL;
         }
         u->params[u->param_count].name = known;
-        if (!(u->params[u->param_count].value = strdup(params[i].value)))
-            return -ENOMEM;
+        int r = take_value(&params[i], &u->params[u->param_count].value, message, size);
+        if (r < 0)
+            return r;
         u->param_count++;
     }
     return 0;

@@ -93,7 +93,8 @@ file_of() { grep -rl "marked-$1" "$CLUSTER/worker/files"; }
     until_ok 20 lost_are :/secret-name
     address=$(c node list --json | jq -r '.[] | select(.role == "master").address')
     exec {program}<"$CV_BIN/cv" # the way to it may be closed to that user
-    run -3 setpriv --reuid 65534 --regid 65534 --clear-groups "/proc/self/fd/$program" --cluster "$address" health
+    CURVINE_KEY=$(c auth add others --role read-only) run -3 setpriv --reuid 65534 --regid 65534 --clear-groups \
+        "/proc/self/fd/$program" --cluster "$address" health
     has "a file has lost data: files: 1"
     lacks secret-name
 }

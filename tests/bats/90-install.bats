@@ -117,6 +117,8 @@ daemons() {
         ! cv --config curvine.yaml cluster init --listen 192.0.2.1 || exit 1
         cv --config curvine.yaml cluster init --listen 0.0.0.0
         daemons opened
+        cv --config curvine.yaml auth open
+        daemons "without keys"
         rm host.yaml
         daemons "as the first release left it"
         printf "  http_listen: 0.0.0.0\n  listen: 127.0.0.1\n" >> curvine.yaml
@@ -127,7 +129,8 @@ daemons() {
     has "try: on that host: cv cluster init --listen 0.0.0.0, then systemctl restart cv-master cv-worker"
     has "192.0.2.1: Cannot assign requested address"
     has "next: systemctl restart cv-journal cv-master cv-worker"
-    has "opened: 8995 8997, cv-master 8995 cv-worker 8997"
+    has "opened: 8995 8997, "$'\n'
+    has "without keys: 8995 8997, cv-master 8995 cv-worker 8997"
     has "as the first release left it: 8995 8997, cv-master 8995 cv-worker 8997"
     has "with metrics, the worker closed: 8995 9002, cv-master 8995 cv-worker 9002"
     has "curvine.yaml:11 says where to listen and overrides this"

@@ -25,7 +25,7 @@ CV_TMP=${CV_BATS_RUN:-/tmp}
 [ -d "${BATS_RUN_TMPDIR:?}/bin" ] || { mkdir "$BATS_RUN_TMPDIR/bin" && ln -s /usr/bin/python3 "$BATS_RUN_TMPDIR/bin"; }
 PATH=$CV_BIN:$BATS_RUN_TMPDIR/bin:$PATH
 # Nothing of who runs them: neither a cluster of theirs nor their buckets.
-unset CURVINE_CONFIG CURVINE_MASTERS NO_COLOR NOTIFY_SOCKET JOURNAL_STREAM "${!AWS_@}"
+unset CURVINE_CONFIG CURVINE_MASTERS CURVINE_KEY CURVINE_KEY_FILE NO_COLOR NOTIFY_SOCKET JOURNAL_STREAM "${!AWS_@}"
 export LC_ALL=C.UTF-8 CURVINE_LOCAL=${BATS_RUN_TMPDIR:?}/no-cluster
 # Nor their keys; and no test asks the instance it may run on for its own.
 export AWS_SHARED_CREDENTIALS_FILE=/dev/null AWS_CONFIG_FILE=/dev/null AWS_EC2_METADATA_DISABLED=true

@@ -1,19 +1,44 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "worker/job/job_session.h"
 
+#include "base/cleanup.h"
 #include "client/client_ask.h"
+#include "client/client_key.h"
 #include "client/client_thread.h"
 
 #define OPEN_MS 3000 /* short, because a worker that stops waits for it */
 #define CALL_MS 30000
 
+static int open_with(const char *masters, const char *key, struct curvine **ret)
+{
+    const struct curvine_options o = {
+        .masters = masters, .timeout_ms = OPEN_MS, .program = "cv-worker (job)", .key = key};
+    int r = curvine_open(&o, ret);
+    if (r == 0)
+        client_timeout_set(*ret, CALL_MS);
+    return r;
+}
+
 int job_session_open(const char *masters, struct curvine **ret)
 {
     static const struct curvine_caller root;
     client_thread.caller = &root;
-    int r = curvine_open(
-        &(struct curvine_options){.masters = masters, .timeout_ms = OPEN_MS, .program = "cv-worker (job)"}, ret);
-    if (r == 0)
-        client_timeout_set(*ret, CALL_MS);
-    return r;
+    return open_with(masters, NULL, ret);
+}
+
+int job_session_confine(const char *masters, const struct rec_job *job, struct curvine **cv)
+{
+    struct auth_key key cleanup(auth_key_wipe);
+    struct curvine *confined;
+    char text[AUTH_KEY_TEXT];
+    if (!job->holder)
+        return 0;
+    int r = client_key_fetch(*cv, TEXT(""), job->holder, &key);
+    r = r ? r : open_with(masters, auth_key_format(&key, text), &confined);
+    explicit_bzero(text, sizeof(text));
+    if (r < 0)
+        return r;
+    curvine_close(*cv);
+    *cv = confined;
+    return 0;
 }

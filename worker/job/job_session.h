@@ -6,3 +6,8 @@
 
 /* Open a session, and make the calling thread an administrator: it reads and stores the jobs of all users. */
 int job_session_open(const char *masters, struct curvine **ret);
+
+/* If a key has made the job, replace *cv by a session with that key's rights. After an error *cv stays.
+ * Errors: -CV_KEY_REVOKED; -CV_KEY_EXPIRED; those of curvine_open(). */
+struct rec_job;
+int job_session_confine(const char *masters, const struct rec_job *job, struct curvine **cv);

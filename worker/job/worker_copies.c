@@ -248,6 +248,7 @@ static int job_open(struct copy_job *j)
     if (r == 0 && record.job.state != JOB_RUNNING)
         return -CV_STOPPING;
     r = r ? r : job_record_spec(j->cv, &record.job, &body, &spec);
+    r = r ? r : job_session_confine(j->all->masters, &record.job, &j->cv);
     j->caller = (struct curvine_caller){.uid = record.job.uid, .gid = record.job.gid, .pid = (uint32_t)getpid()};
     j->flags = record.job.flags;
     return r ? r : job_ends_open(&j->ends, j->cv, &record.job, &spec, j->why);

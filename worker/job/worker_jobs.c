@@ -50,21 +50,35 @@ static enum job_wish on_tick(void *arg, const struct rec_job *now)
     return j->stopping ? JOB_HAND_OVER : JOB_GO_ON;
 }
 
-static int claim_and_drive(struct driven *d, struct curvine *cv)
+/* Nobody could drive it again. */
+static int end_without_key(struct curvine *cv, struct rec_job *job, int error)
+{
+    job->state = JOB_FAILED;
+    job->driver = 0;
+    job->error = (uint32_t)-error;
+    job->reason = text_of(cv_error_text(error));
+    job->ended_ns = clock_wall_ns();
+    return job_record_put(cv, job, 0, (struct text){0});
+}
+
+static int claim_and_drive(struct driven *d, struct curvine **cv)
 {
     struct job_record record cleanup(job_record_fini) = {0};
     struct rec_job *job = &record.job;
-    int r = job_record_get(cv, d->id, &record);
+    int r = job_record_get(*cv, d->id, &record);
     if (r < 0 || job->version != d->version)
         return r;
     const bool orphan = job->driver;
     job_claim(job, d->all->name);
-    r = job_record_put(cv, job, 0, (struct text){0});
+    r = job_record_put(*cv, job, 0, (struct text){0});
     if (r < 0)
         return r == -CV_CONFLICT ? 0 : r; /* another worker was faster */
+    r = job_session_confine((char *)d->all->masters.p, job, cv);
+    if (r < 0)
+        return r == -CV_KEY_REVOKED || r == -CV_KEY_EXPIRED ? end_without_key(*cv, job, r) : r;
     log_info("job %llu (%s): %s", (unsigned long long)d->id, job_kind_name(job->kind),
              orphan ? "taking over from a silent driver" : "driving it");
-    r = job_drive(&(struct job_driver){.cv = cv, .tick = on_tick, .arg = d->all}, &record, NULL);
+    r = job_drive(&(struct job_driver){.cv = *cv, .tick = on_tick, .arg = d->all}, &record, NULL);
     if (r == 0)
         log_info("job %llu: %s, with %llu files done and %llu failed", (unsigned long long)d->id,
                  job_state_name(job->state), (unsigned long long)job->now.files, (unsigned long long)job->now.failed);
@@ -77,7 +91,7 @@ static void *drive(void *arg)
     struct curvine *cv = NULL;
     client_thread.give_up = &d->all->give_up;
     int r = job_session_open((char *)d->all->masters.p, &cv);
-    r = r ? r : claim_and_drive(d, cv);
+    r = r ? r : claim_and_drive(d, &cv);
     if (r < 0)
         log_warn(r, "drive job %llu, leaving it to the next driver", (unsigned long long)d->id);
     curvine_close(cv);

@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "meta/master/live/master_audit.h"
 #include "meta/master/live/master_roster.h"
+#include "meta/master/master_keys.h"
 #include "meta/meta_record.h"
 #include "wire/live.h"
 
@@ -38,8 +39,15 @@ static int check_in(struct master_net *n, struct rpc_request *rpc)
 {
     struct buf settings cleanup(buf_fini) = {0};
     struct msg_check_in m;
-    struct msg_check_in_answer a = {.next_ms = master_roster_interval_ms(n->o->roster)};
+    struct msg_check_in_answer a = {.next_ms = master_roster_interval_ms(n->o->roster),
+                                    .access = (uint8_t)master_keys_mode(n->core)};
+    const struct auth_principal *who = rpc_peer_principal(rpc->peer);
     int r = msg_check_in_decode(rpc->body, rpc->header.body_len, &m);
+    m.self.proved = who->proof == AUTH_BY_CLUSTER_KEY;
+    if (who->role == AUTH_DAEMON)
+        master_trail_refusals(n, &m);
+    else
+        m.self.certificate_due_ns = 0;
     if (r == 0 && m.self.role != RPC_FUSE)
         r = check_administrator(rpc, 0);
     if (r == 0)

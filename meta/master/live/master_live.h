@@ -24,3 +24,5 @@ void master_trail_note(struct net_request *q);
 void master_trail_audit(struct rpc_request *rpc, int error, const struct wire_desc *desc, const void *answer,
                         void *net);
 void master_trail_slow(const struct net_request *q, int error);
+/* What a daemon has refused goes into the audit log of the leader. */
+void master_trail_refusals(struct master_net *n, const struct msg_check_in *m);

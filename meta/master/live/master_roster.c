@@ -3,6 +3,7 @@
 
 #include <assert.h>
 #include <pthread.h>
+#include <stdio.h>
 
 #include "base/bound.h"
 #include "base/clock.h"
@@ -19,6 +20,7 @@ struct roster_entry {
     struct list link;
     uint64_t due_ns;    /* after this it is silent */
     struct buf process; /* encoded */
+    uint64_t certificate_due_ns;
 };
 
 struct master_roster {
@@ -98,6 +100,7 @@ int master_roster_check_in(struct master_roster *r, struct roster_entry **entry,
     }
     e->due_ns = now_ns + (master_roster_interval_ms(r) + SILENT_AFTER_MS) * NS_PER_MS;
     e->process.n = 0;
+    e->certificate_due_ns = m->self.certificate_due_ns;
     int result = rec_process_encode(&m->self, &e->process);
     keep_slow(r, m);
     pthread_mutex_unlock(&r->lock);
@@ -139,4 +142,32 @@ int master_roster_slow(struct master_roster *r, struct buf *texts, struct wire_l
     *ret = wire_list_of(texts, r->slow_count);
     pthread_mutex_unlock(&r->lock);
     return result;
+}
+
+static int add_certificate(const struct roster_entry *e, struct buf *list)
+{
+    time_t ends = (time_t)(e->certificate_due_ns / NS_PER_S);
+    char when[32], detail[200];
+    struct rec_process p;
+    struct tm tm;
+    (void)rec_process_decode(e->process.p, e->process.n, &p); /* we have encoded it */
+    strftime(when, sizeof(when), "%F %R UTC", gmtime_r(&ends, &tm));
+    snprintf(detail, sizeof(detail), "it is valid until %s; replace the file cluster.tls_cert of process %u there",
+             when, p.pid);
+    return rec_node_info_append(list, &(struct rec_node_info){.role = TEXT("problem"),
+                                                              .state = TEXT("CERTIFICATE_EXPIRES"),
+                                                              .address = p.host,
+                                                              .detail = text_of(detail)});
+}
+
+uint32_t master_roster_certificates(struct master_roster *r, struct buf *list)
+{
+    uint32_t count = 0;
+    pthread_mutex_lock(&r->lock);
+    list_for_each (link, &r->entries) {
+        const struct roster_entry *e = list_entry(link, struct roster_entry, link);
+        count += e->certificate_due_ns && (!list || add_certificate(e, list) == 0);
+    }
+    pthread_mutex_unlock(&r->lock);
+    return count;
 }

@@ -17,8 +17,8 @@
 
 #define TEXT_SHOWN_MAX 1024u
 
-static const char *const shown_texts[] = {"name",    "new_name", "path",           "uri",
-                                          "command", "address",  "client_address", NULL};
+static const char *const shown_texts[] = {"name",    "new_name",       "path", "uri", "command",
+                                          "address", "client_address", "id",   NULL};
 static const char *const shown_numbers[] = {"inode", "parent", "new_parent", "level", "keep_ms", "ack_mode", NULL};
 static const char *const shown_ids[] = {"node", "worker", NULL};
 
@@ -244,6 +244,14 @@ static bool changes_voters(const struct rpc_request *rpc)
     return msg_raft_admin_decode(rpc->body, rpc->header.body_len, &m) == 0 && !is_one_of(m.command, questions);
 }
 
+/* Gateways and jobs ask all the time. */
+static bool shows_key(const struct rpc_request *rpc)
+{
+    struct msg_key_secret m;
+    return rpc_peer_principal(rpc->peer)->role != AUTH_GATEWAY &&
+           msg_key_secret_decode(rpc->body, rpc->header.body_len, &m) == 0 && m.id.n;
+}
+
 static bool is_change(const struct rpc_request *rpc)
 {
     switch (rpc->header.type) {
@@ -260,15 +268,17 @@ static bool is_change(const struct rpc_request *rpc)
     case MSG_record_put:
     case MSG_record_delete: return rpc_peer_role(rpc->peer) != RPC_WORKER; /* workers note progress there */
     case MSG_job_put: return rpc->user != NULL;
+    case MSG_key_secret: return shows_key(rpc);
     case MSG_raft_admin: return changes_voters(rpc);
     default: return false;
     }
 }
 
-/* access(2) only asks. */
+/* access(2) only asks, and so does a worker for a capability. */
 static bool is_refusal(const struct rpc_request *rpc, int error)
 {
-    return (error == -EPERM || error == -EACCES || error == -CV_READ_ONLY_MOUNT) && rpc->header.type != MSG_access;
+    return (error == -EPERM || error == -EACCES || error == -CV_READ_ONLY_MOUNT || auth_is_refusal(error)) &&
+           rpc->header.type != MSG_access && rpc->header.type != MSG_capability;
 }
 
 /* Some answers carry their error in a field, beside the reason in words. */
@@ -294,6 +304,8 @@ static int write_members(const struct rpc_request *rpc, int error, struct descri
     r = r < 0 ? r : add_member(line, "result", error ? cv_error_name(error) : "ok");
     r = r < 0 ? r : add_member(line, "host", master_peer_host(peer));
     r = r < 0 ? r : add_member(line, "peer", master_peer_address(peer));
+    if (r == 0 && rpc_peer_principal(rpc->peer)->name[0])
+        r = add_member(line, "key", rpc_peer_principal(rpc->peer)->name);
     if (r < 0 || !d->has_head)
         return r;
     return buf_printf(line, ",\"uid\":%u,\"pid\":%u", master_peer_uid(peer, d->head.uid), d->head.pid);
@@ -321,4 +333,37 @@ void master_trail_audit(struct rpc_request *rpc, int error, const struct wire_de
     if (!refused) /* before the answer leaves, so that kill -9 cannot lose it */
         log_info("audit: {" TEXT_FMT "}", TEXT_ARG(members));
     master_audit_add(((struct master_net *)net)->o->audit, refused ? AUDIT_REFUSED : AUDIT_CHANGES, members);
+}
+
+static int add_text(struct buf *line, const char *name, struct text value)
+{
+    char *copy cleanup(freep) = strndup(value.n ? value.p : "", min(value.n, TEXT_SHOWN_MAX));
+    return copy ? add_member(line, name, copy) : -ENOMEM;
+}
+
+static int write_refusal(const struct rec_process *by, const struct rec_refusal *x, struct buf *line)
+{
+    char about[400], skipped[64] = "";
+    const char *daemon = by->role == RPC_MASTER ? "master" : by->role == RPC_JOURNAL ? "journal" : "worker";
+    if (x->skipped)
+        snprintf(skipped, sizeof(skipped), ", after %" PRIu64 " that are not listed", x->skipped);
+    snprintf(about, sizeof(about), TEXT_FMT "%sat the %s on " TEXT_FMT "%s", TEXT_ARG(x->about), x->about.n ? " " : "",
+             daemon, TEXT_ARG(by->host), skipped);
+    int r = add_text(line, "op", x->op);
+    r = r < 0 ? r : add_member(line, "about", about);
+    r = r < 0 ? r : add_member(line, "result", cv_error_name((int)(x->error & INT16_MAX)));
+    r = r < 0 ? r : add_text(line, "host", x->host);
+    r = r < 0 ? r : add_text(line, "peer", x->address);
+    r = r < 0 || !x->key.n ? r : add_text(line, "key", x->key);
+    return r < 0 ? r : buf_printf(line, ",\"pid\":%u", x->pid);
+}
+
+void master_trail_refusals(struct master_net *n, const struct msg_check_in *m)
+{
+    struct buf line cleanup(buf_fini) = {0};
+    rec_for_each (refusal, x, &m->refusals) {
+        line.n = 0;
+        if (write_refusal(&m->self, &x, &line) == 0)
+            master_audit_add(n->o->audit, AUDIT_REFUSED, (struct text){(const char *)line.p, (uint32_t)line.n});
+    }
 }

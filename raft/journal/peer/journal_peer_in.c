@@ -5,12 +5,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "auth/auth_refusal.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "raft/journal/journal_digest.h"
 #include "raft/journal/peer/journal_peer_internal.h"
 #include "raft/journal/journal_status.h"
+#include "rpc/rpc_handshake.h"
 
 enum { HELLO_NS = 3 * NS_PER_S, HELLO_BODY_MAX = 4096, REFUSED_LOG_NS = 60 * NS_PER_S, QUESTION_NS = 10 * NS_PER_S };
 
@@ -166,6 +168,9 @@ static void on_hello(struct peer_in *in, const struct rpc_frame *f)
         return;
     }
     r = journal_hello_check(&p->options.self, &hello, &answer);
+    if (r == -CV_WRONG_CLUSTER)
+        auth_refusal_note(&(struct rec_refusal){TEXT("connect"), hello.program, CV_WRONG_CLUSTER, hello.address,
+                                                text_of(rpc_conn_peer(in->conn))});
     uint32_t later = journal_hello_later(&p->options.self, hello.cluster, hello.incarnation, hello.features);
     if (p->later && r != -CV_WRONG_CLUSTER) {
         answer.incarnation = p->later; /* what we were told they are told, too */
@@ -261,6 +266,9 @@ static void add(struct journal_peers *p, int fd)
     list_push_back(&p->in, &in->link);
     p->in_count++;
     p->new_count++;
+    int r = rpc_handshake_accept(p->options.loop, in->conn, &(struct rpc_accept){auth_process_ring(), MSG_peer_hello});
+    if (r < 0)
+        rpc_conn_close(in->conn, r);
 }
 
 static void accepted(struct io_op *op, int result)

@@ -203,7 +203,7 @@ static struct rpc_client *make_client(struct client_worker *w, const char *addre
     struct rpc_client_options o = {
         .address = address,
         .default_port = WORKER_PORT,
-        .self = {.role = RPC_CLIENT, .program = w->cv->program},
+        .self = {.role = RPC_CLIENT, .program = w->cv->program, .ring = w->cv->ring},
         .node = w->id, /* a worker that was formatted anew has the address, but not the files that are open here */
         .session = w->cv->session,
         .pause_max_ms = RECONNECT_MS,

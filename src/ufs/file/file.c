@@ -2,6 +2,7 @@
 /* Opens a file:// store, and reads it. A get checks the identity again after the last byte: a file may change meanwhile. */
 #include <dirent.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 
 #include "base/error.h"
@@ -262,6 +263,37 @@ static void file_read_level(struct ufs *u, struct ufs_op *op, struct ufs_level *
 
 /* ---- life ------------------------------------------------------------------------------------------------------------- */
 
+static char *const *allowed;
+static uint32_t allowed_count;
+
+void ufs_confine_files(char *const *directories, uint32_t count)
+{
+    allowed = directories;
+    allowed_count = count;
+}
+
+bool ufs_files_are_confined(void)
+{
+    return allowed_count;
+}
+
+/* By what was opened, so that no link leads out. */
+static bool is_allowed(int dir_fd)
+{
+    char link[32], opened[PATH_MAX], top[PATH_MAX];
+    if (!allowed_count)
+        return true;
+    snprintf(link, sizeof(link), "/proc/self/fd/%d", dir_fd);
+    if (!realpath(link, opened))
+        return false;
+    for (uint32_t i = 0; i < allowed_count; i++) {
+        size_t n = realpath(allowed[i], top) ? strlen(top) : 0;
+        if (n && strncmp(opened, top, n) == 0 && (n == 1 || !opened[n] || opened[n] == '/'))
+            return true;
+    }
+    return false;
+}
+
 static int file_open(struct ufs *u, struct text authority, char *message, size_t size)
 {
     if (authority.n) {
@@ -278,6 +310,12 @@ static int file_open(struct ufs *u, struct text authority, char *message, size_t
         snprintf(message, size, "directory '%s': %s", path, cv_error_text(r));
         free(f);
         return r;
+    }
+    if (!is_allowed(f->dir_fd)) {
+        snprintf(message, size, "directory '%s' is not in one that cluster.file_stores allows", path);
+        close_fd(f->dir_fd);
+        free(f);
+        return -EACCES;
     }
     u->prefix[0] = '\0'; /* keys are beneath dir_fd already */
     u->abilities = UFS_CAN_WRITE | UFS_CAN_COPY | UFS_CAN_COPY_PARTS | UFS_CAN_RENAME | UFS_CAN_APPEND | UFS_HAS_TREE;

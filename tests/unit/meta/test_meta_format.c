@@ -31,7 +31,7 @@ static void exact(const uint8_t *row, uint32_t n, int (*decode)(struct text valu
     memcpy(copy, row, n);
     copy[n] = 0;
     ck_assert_int_eq(decode(bytes(copy, n + 1)), -CV_BAD_FORMAT);
-    copy[0] = (uint8_t)(row[0] + (version_in_high_bits ? 16 : 2)); /* extent rows have a version 2 */
+    copy[0] = (uint8_t)(row[0] + (version_in_high_bits ? 16 : 8)); /* some rows have later versions */
     ck_assert_int_eq(decode(bytes(copy, n)), -CV_FORMAT_TOO_NEW);
     copy[0] = version_in_high_bits ? row[0] & 15 : 0;
     ck_assert_int_eq(decode(bytes(copy, n)), -CV_BAD_FORMAT);

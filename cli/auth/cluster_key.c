@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/auth/cluster_key.h"
+
+#include <pwd.h>
+#include <sys/stat.h>
+
+#include "auth/auth_ring.h"
+#include "base/error.h"
+#include "cli/host.h"
+
+int cluster_key_path(struct cli *cli, char ret[PATH_MAX])
+{
+    const struct config *config;
+    if (cli_config(cli, &config) < 0)
+        return CLI_USAGE;
+    int r = auth_cluster_key_path(config, cli_config_path(cli), ret, PATH_MAX);
+    return r < 0 ? cli_fail(cli, r, NULL, "find the cluster key") : CLI_OK;
+}
+
+/* -1: the daemons run as the file's owner. */
+static gid_t services_group(struct cli *cli)
+{
+    char dir[PATH_MAX];
+    const struct passwd *services = cli_is_local(cli, dir, sizeof(dir)) ? NULL : host_user();
+    return services ? services->pw_gid : (gid_t)-1;
+}
+
+/* Root may write into the local cluster of another user. */
+static int give_to_owner(struct cli *cli, const char *path)
+{
+    char dir[PATH_MAX];
+    struct stat st;
+    if (geteuid() != 0 || !cli_is_local(cli, dir, sizeof(dir)))
+        return 0;
+    return stat(dir, &st) < 0 || lchown(path, st.st_uid, st.st_gid) < 0 ? -errno : 0;
+}
+
+int cluster_key_make(struct cli *cli, const char *path, enum access_mode mode, bool adds)
+{
+    struct auth_file f cleanup(auth_file_wipe) = {.count = 0};
+    int r = adds ? auth_file_read(path, &f) : 0;
+    if (r < 0 || f.count == AUTH_FILE_KEYS)
+        return cli_fail(cli, r < 0 ? r : -E2BIG, r < 0 ? NULL : "delete the last key in it first", "add a key to '%s'",
+                        path);
+    memmove(f.keys + 1, f.keys, f.count++ * sizeof(*f.keys));
+    auth_key_new_cluster(f.keys);
+    f.mode = mode ? mode : f.mode;
+    r = auth_file_write(path, &f, services_group(cli), adds);
+    r = r ? r : give_to_owner(cli, path);
+    if (r < 0)
+        return cli_fail(cli, r,
+                        r == -EEXIST   ? "use the key that is there; to replace it: cv auth init --add"
+                        : r == -EACCES ? "be root"
+                                       : NULL,
+                        "write the cluster key '%s'", path);
+    fprintf(stderr, "key         %s: made. Keep a copy with your backups\n", path);
+    return CLI_OK;
+}
+
+int cluster_key_share(struct cli *cli, const char *path)
+{
+    gid_t group = services_group(cli);
+    struct stat st;
+    if (group == (gid_t)-1 || (stat(path, &st) == 0 && st.st_gid == group && (st.st_mode & 0777) == 0640))
+        return CLI_OK;
+    if (chown(path, (uid_t)-1, group) < 0 || chmod(path, 0640) < 0)
+        return cli_fail(cli, -errno, NULL, "let the services read '%s'", path);
+    return CLI_OK;
+}

@@ -1,0 +1,293 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * cv auth close, open, init. The mode is a record. Daemons learn it when they check in, store it, and end the connections that it does not
+ * allow. Clients connect again by themselves, and their sessions go on.
+ */
+#include "auth/auth_ring.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "cli/auth/auth_leader.h"
+#include "cli/auth/cluster_key.h"
+#include "cli/raft/raft_view.h"
+#include "cli/records.h"
+#include "cli/roster.h"
+#include "client/client_ask.h"
+
+#define NOTICE_MS 5000 /* by then a program has found a new key file, and connected again */
+#define OBEY_MS   15000
+#define AGAIN_US  200000
+
+/* Who would be locked out. */
+struct victims {
+    struct out *table;
+    uint32_t count, daemons;
+};
+
+static void victims_fini(struct victims *v)
+{
+    out_free(v->table);
+}
+
+static void add_victim(struct victims *v, struct text program, struct text host, uint32_t pid, const char *why)
+{
+    out_text_of(v->table, program);
+    out_text_of(v->table, host);
+    out_number_if(v->table, pid, pid);
+    out_text(v->table, why);
+    v->count++;
+}
+
+static bool is_daemon(const struct rec_process *p)
+{
+    return p->role != RPC_FUSE;
+}
+
+/* By its identity: it has more connections than the one it checks in on. */
+static bool is_of_daemon(const struct roster *roster, const struct rec_stranger *s)
+{
+    for (const struct rec_process *p = roster->processes; p < roster->processes + roster->count; p++)
+        if (is_daemon(p) && !p->proved && p->pid == s->pid && text_equal(p->host, s->host))
+            return true;
+    return false;
+}
+
+static void add_strangers(struct victims *v, const struct msg_auth_status_answer *a, const struct roster *roster)
+{
+    char here[HOST_NAME_MAX + 1] = "";
+    uint32_t at = 0;
+    (void)gethostname(here, sizeof(here) - 1);
+    rec_for_each (stranger, s, &a->strangers) {
+        uint32_t earlier = at++;
+        bool listed = is_of_daemon(roster, &s) || (s.pid == (uint32_t)getpid() && text_equal(s.host, text_of(here)));
+        rec_for_each (stranger, other, &a->strangers)
+            if (earlier && earlier--)
+                listed |= other.pid == s.pid && text_equal(other.host, s.host);
+        if (!listed)
+            add_victim(v, s.program, s.host, s.pid, s.old ? "is too old for keys" : "has no key");
+    }
+    v->count += a->more;
+}
+
+static void add_daemons(struct victims *v, const struct roster *roster, const struct raft_view *journals)
+{
+    uint32_t before = v->count;
+    char program[32];
+    for (const struct rec_process *p = roster->processes; p < roster->processes + roster->count; p++) {
+        snprintf(program, sizeof(program), "cv-%s", roster_role_name(p->role));
+        if (is_daemon(p) && !p->proved)
+            add_victim(v, text_of(program), p->host, p->pid,
+                       p->state == PROCESS_PRESENT ? "has no cluster key" : "does not check in");
+    }
+    for (const struct raft_view_member *m = journals->members; m < journals->members + journals->count; m++) {
+        bool journal = false;
+        for (const struct rec_process *p = roster->processes; p < roster->processes + roster->count; p++)
+            journal |= p->role == RPC_JOURNAL && p->id == m->id;
+        if (!journal)
+            add_victim(v, TEXT("cv-journal"), text_of(m->address), 0, "does not check in");
+        if (!m->journal_only && !m->answered)
+            add_victim(v, TEXT("cv-master"), text_of(*m->client_address ? m->client_address : m->address), 0,
+                       "does not answer");
+    }
+    v->daemons = v->count - before;
+}
+
+static int look_for_victims(struct cli *cli, struct auth_leader *l, struct raft_view *journals, struct victims *v,
+                            bool *ret_complete)
+{
+    static const struct out_column columns[] = {
+        {"program", OUT_TEXT}, {"host", OUT_TEXT}, {"pid", OUT_NUMBER}, {"why", OUT_TEXT}};
+    struct roster roster cleanup(roster_fini) = {0};
+    int status = auth_leader_look(cli, l);
+    if (status != CLI_OK)
+        return status;
+    int r = roster_look(&roster, l->cv);
+    r = r ? r : raft_view_look(journals, clock_ns() + NOTICE_MS * NS_PER_MS);
+    if (r < 0)
+        return cli_fail(cli, r, "cv cluster status", "find out who would be locked out");
+    out_free(v->table);
+    *v = (struct victims){.table = out_table(columns, array_size(columns))};
+    add_daemons(v, &roster, journals);
+    add_strangers(v, &l->status, &roster);
+    *ret_complete = roster.complete;
+    return CLI_OK;
+}
+
+/* Those that have just got a key need a moment to show it, and a new leader has yet to meet everybody. */
+static int find_victims(struct cli *cli, struct auth_leader *l, bool patient, struct victims *v)
+{
+    struct raft_view *journals cleanup(raft_view_closep) = NULL;
+    uint64_t until_ms = clock_ms() + cli_timeout_ms(cli, 2 * NOTICE_MS) / 2;
+    bool complete = false;
+    int status = raft_view_open(cli, &journals);
+    while (status == CLI_OK && (status = look_for_victims(cli, l, journals, v, &complete)) == CLI_OK &&
+           (!complete || (v->count && patient)) && clock_ms() < until_ms)
+        usleep(AGAIN_US);
+    return status;
+}
+
+/* Only where the leader lacks it, and a daemon of this host would read it. */
+static int make_key_if_none(struct cli *cli, const struct auth_leader *l)
+{
+    char path[PATH_MAX], dir[OPTION_WRITTEN_MAX];
+    const struct config *config;
+    int status = cluster_key_path(cli, path);
+    if (status != CLI_OK || l->status.issuer.n || access(path, F_OK) == 0)
+        return status;
+    if (cli->masters || cli_config(cli, &config) < 0 || config_text(config, "master", "dir", dir, sizeof(dir)) < 0 ||
+        access(dir, F_OK) < 0)
+        return cli_fail(cli, -CV_NO_CLUSTER_KEY, "run this on a master's host", "close the cluster");
+    return cluster_key_make(cli, path, ACCESS_UNSET, false);
+}
+
+static bool lags(const struct rec_process *p, void *mode)
+{
+    return is_daemon(p) && p->access != *(const enum access_mode *)mode;
+}
+
+static int set_mode(struct cli *cli, struct curvine *cv, enum access_mode mode)
+{
+    struct roster roster cleanup(roster_fini) = {0};
+    const char value = (char)mode;
+    const struct msg_record_put put = {
+        .kind = RECORD_ACCESS, .key = TEXT(ACCESS_KEY), .value = {&value, 1}, .note = text_of(access_mode_name(mode))};
+    int r = cli_record_put(cv, put, NULL), status = CLI_OK;
+    if (r < 0)
+        return cli_fail(cli, r, auth_hint(r), "change the access to the cluster");
+    r = roster_wait(&roster, cv, clock_ns() + cli_timeout_ms(cli, 2 * OBEY_MS) / 2 * NS_PER_MS, lags, &mode);
+    if (r < 0)
+        return cli_fail(cli, r, "cv cluster status", "it is decided; wait for the daemons");
+    for (const struct rec_process *p = roster.processes; p < roster.processes + roster.count; p++)
+        if (lags(p, &mode)) {
+            cli_say(cli, "the %s on " TEXT_FMT " has not confirmed it, and will when it checks in\n",
+                    roster_role_name(p->role), TEXT_ARG(p->host));
+            status = CLI_DEGRADED;
+        }
+    return status;
+}
+
+static bool has_secret(const struct rec_attachment *a)
+{
+    rec_for_each (attachment_param, p, &a->params)
+        if (text_equal(p.value, TEXT("***")))
+            return true;
+    return false;
+}
+
+/* An update seals what is not sealed yet. */
+static int seal_attachments(struct cli *cli, struct curvine *cv)
+{
+    struct buf list cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
+    struct msg_attachment_list_answer all;
+    int r = cli_attachment_list(cv, &list, &all), status = CLI_OK;
+    if (r < 0)
+        return cli_fail(cli, r, "cv auth close", "encrypt the keys of buckets");
+    rec_for_each (attachment, a, &all.attachments) {
+        const struct msg_attachment_update m = {.head = cli_head(), .attachment = a.attachment};
+        struct msg_attachment_update_answer answer;
+        if (!has_secret(&a))
+            continue;
+        body.n = 0;
+        r = client_ask(cv, MSG_attachment_update, msg_attachment_update_desc(), &m, 0, &body);
+        r = r ? r : msg_attachment_update_answer_decode(body.p, body.n, &answer);
+        if (r == 0 && !answer.error)
+            continue;
+        cli_fail(cli, r ? r : -(int)answer.error, "when its bucket answers: cv auth close",
+                 "encrypt the keys of :" TEXT_FMT, TEXT_ARG(a.path));
+        status = CLI_DEGRADED;
+    }
+    return status;
+}
+
+static int print_access(struct cli *cli, enum access_mode mode, struct victims *v)
+{
+    static const struct out_column columns[] = {{"access", OUT_TEXT}};
+    struct out *o = out_record(columns, array_size(columns));
+    out_text(o, access_mode_name(mode));
+    if (v && (v->count || cli->form > OUT_WIDE))
+        out_nest(o, "locked_out", take(v->table));
+    return cli_print(cli, o);
+}
+
+static int refuse(struct cli *cli, enum access_mode now, struct victims *v)
+{
+    print_access(cli, now, v);
+    cli_say(cli, "cv auth close: %u would be locked out, so the access is as it was\n", v->count);
+    if (v->daemons)
+        cli_say(cli, "  try: copy cluster.key beside curvine.yaml on each host with a daemon (root:curvine, mode 640); "
+                     "it needs no restart\n");
+    if (v->count > v->daemons)
+        cli_say(cli, "  try: cv auth add hosts --file client.key, and copy that beside curvine.yaml on the hosts of "
+                     "clients; upgrade old ones\n");
+    return CLI_FAILED;
+}
+
+int cmd_auth_close(struct cli *cli, int argc, char **argv)
+{
+    static const struct option options[] = {{"tls", no_argument, NULL, 'T'},
+                                            {"no-tls", no_argument, NULL, 'P'},
+                                            {"dry-run", no_argument, NULL, 'n'},
+                                            {"force", no_argument, NULL, 'f'},
+                                            {0}};
+    struct auth_leader l cleanup(auth_leader_fini) = {0};
+    struct victims v cleanup(victims_fini) = {0};
+    enum access_mode mode = ACCESS_UNSET;
+    bool dry_run = false, force = false;
+    for (int c; (c = cli_option(cli, argc, argv, "nf", options)) != -1;)
+        switch (c) {
+        case 'T': mode = ACCESS_TLS; break;
+        case 'P': mode = ACCESS_CLOSED; break;
+        case 'n': dry_run = true; break;
+        case 'f': force = true; break;
+        default: return cli_option_status();
+        }
+    int status = argc != optind ? cli_usage(cli, "takes no arguments") : auth_leader_look(cli, &l);
+    if (status == CLI_OK && !dry_run)
+        status = make_key_if_none(cli, &l);
+    if (status != CLI_OK || (status = find_victims(cli, &l, !dry_run, &v)) != CLI_OK)
+        return status;
+    enum access_mode now = l.status.access;
+    if (v.count && now == ACCESS_OPEN && (dry_run || !force))
+        return refuse(cli, now, &v);
+    if (dry_run)
+        return print_access(cli, now, &v);
+    if (!l.status.issuer.n)
+        return cli_fail(cli, -CV_NO_CLUSTER_KEY, "give it to the leader at least", "close the cluster");
+    mode = mode ? mode : max(now, (enum access_mode)ACCESS_CLOSED);
+    if ((status = set_mode(cli, l.cv, mode)) != CLI_OK && status != CLI_DEGRADED)
+        return status;
+    int sealed = seal_attachments(cli, l.cv), printed = print_access(cli, mode, &v);
+    return printed != CLI_OK ? printed : sealed != CLI_OK ? sealed : status;
+}
+
+int cmd_auth_open(struct cli *cli, int argc, char **argv)
+{
+    struct auth_leader l cleanup(auth_leader_fini) = {0};
+    if (cli_option(cli, argc, argv, "", NULL) != -1)
+        return cli_option_status();
+    int status = argc != optind ? cli_usage(cli, "takes no arguments") : auth_leader_look(cli, &l);
+    if (status == CLI_OK)
+        status = set_mode(cli, l.cv, ACCESS_OPEN);
+    return status == CLI_OK ? print_access(cli, ACCESS_OPEN, NULL) : status;
+}
+
+int cmd_auth_init(struct cli *cli, int argc, char **argv)
+{
+    static const struct option options[] = {
+        {"closed", no_argument, NULL, 'C'}, {"tls", no_argument, NULL, 'T'}, {"add", no_argument, NULL, 'A'}, {0}};
+    enum access_mode mode = ACCESS_UNSET;
+    char path[PATH_MAX];
+    bool adds = false;
+    for (int c; (c = cli_option(cli, argc, argv, "", options)) != -1;)
+        switch (c) {
+        case 'C': mode = max(mode, (enum access_mode)ACCESS_CLOSED); break;
+        case 'T': mode = ACCESS_TLS; break;
+        case 'A': adds = true; break;
+        default: return cli_option_status();
+        }
+    int status = argc != optind ? cli_usage(cli, "takes no arguments") : cluster_key_path(cli, path);
+    if (status != CLI_OK || (status = cluster_key_make(cli, path, mode, adds)) != CLI_OK)
+        return status;
+    cli_say(cli, "next: copy it beside curvine.yaml on each host with a daemon%s\n",
+            mode || adds ? "" : "; then cv auth close");
+    return CLI_OK;
+}

@@ -1,0 +1,351 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* cv auth add, list, show, rotate, revoke. A key is a record without a secret (REC key); the leader derives the secret. */
+#include <sys/stat.h>
+
+#include "auth/auth_file.h"
+#include "auth/auth_rights.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "cli/auth/auth_leader.h"
+#include "cli/records.h"
+#include "client/client_key.h"
+
+#define DAY_MS       (24ull * 3600 * 1000)
+#define LONGEST_MS   (36500 * DAY_MS)
+#define NOBODY       65534
+#define NAME_LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-@"
+
+struct order {
+    struct rec_key key;
+    const char *subtree, *file;
+    uint64_t expires_ms, overlap_ms;
+    bool maps;
+};
+
+/* ---- the command line ---- */
+
+static int take_time(struct cli *cli, const char *option, bool may_be_zero, uint64_t *ret)
+{
+    bool has_unit = optarg[strspn(optarg, "0123456789")] || (may_be_zero && strcmp(optarg, "0") == 0);
+    if (!has_unit || parse_duration_ms(optarg, ret) < 0 || (!*ret && !may_be_zero) || *ret > LONGEST_MS)
+        return cli_usage(cli, "%s %s: expected a duration with its unit, such as 12h or 90d", option, optarg);
+    return CLI_OK;
+}
+
+static bool parse_id(const char *text, char ends, uint32_t *ret)
+{
+    char *end;
+    unsigned long long id = strtoull(text, &end, 10);
+    *ret = (uint32_t)id;
+    return *text >= '0' && *text <= '9' && *end == ends && id && id < UINT32_MAX;
+}
+
+static int take_option(struct cli *cli, int c, struct order *o)
+{
+    switch (c) {
+    case 'R':
+        o->key.role = (uint8_t)auth_role_of(optarg);
+        return o->key.role ? CLI_OK
+                           : cli_usage(cli, "--role %s: expected read-only, read-write, admin or gateway", optarg);
+    case 'Q':
+        o->key.squash = strcmp(optarg, "root") == 0  ? SQUASH_ROOT
+                        : strcmp(optarg, "all") == 0 ? SQUASH_ALL
+                                                     : SQUASH_NONE;
+        return o->key.squash ? CLI_OK : cli_usage(cli, "--squash %s: expected root or all", optarg);
+    case 'A':
+        o->maps = parse_id(optarg, ':', &o->key.uid) && parse_id(strchr(optarg, ':') + 1, '\0', &o->key.gid);
+        return o->maps ? CLI_OK : cli_usage(cli, "--as %s: expected UID:GID as numbers above 0", optarg);
+    case 'S': return cli_path(cli, optarg, &o->subtree);
+    case 'E': return take_time(cli, "--expires", false, &o->expires_ms);
+    case 'O': return take_time(cli, "--overlap", true, &o->overlap_ms);
+    default: o->file = optarg; return CLI_OK;
+    }
+}
+
+/* False: the command ends with *ret_status. */
+static bool read_order(struct cli *cli, int argc, char **argv, const struct option *options, struct order *o,
+                       int *ret_status)
+{
+    *ret_status = CLI_OK;
+    for (int c; *ret_status == CLI_OK && (c = cli_option(cli, argc, argv, "", options)) != -1;) {
+        if (c == '?') {
+            *ret_status = cli_option_status();
+            return false;
+        }
+        *ret_status = take_option(cli, c, o);
+    }
+    if (*ret_status != CLI_OK)
+        return false;
+    const char *name = argc - optind == 1 ? argv[optind] : "";
+    o->key.name = text_of(name);
+    if (!*name || name[strspn(name, NAME_LETTERS)] || o->key.name.n > AUTH_NAME_MAX || strcmp(name, "cluster") == 0)
+        *ret_status =
+            cli_usage(cli, "expected the name of one key: up to %d letters, digits and . _ - @, and not 'cluster'",
+                      AUTH_NAME_MAX);
+    return *ret_status == CLI_OK;
+}
+
+/* ---- records ---- */
+
+static struct text record_key(struct text name, char out[HOLDER_TEXT_SIZE])
+{
+    return text_of(auth_holder_text(auth_name_holder(name), out));
+}
+
+/* *ret borrows from *body. */
+static int find(struct cli *cli, struct auth_leader *l, struct text name, struct buf *body, struct rec_key *ret,
+                uint64_t *ret_revision)
+{
+    char holder[HOLDER_TEXT_SIZE];
+    struct rec_record record = {.revision = 0};
+    int status = auth_leader_look(cli, l);
+    if (status != CLI_OK)
+        return status;
+    int r = cli_record_get(l->cv, RECORD_KEY, record_key(name, holder), body, &record);
+    r = r ? r : rec_key_decode(record.value.p, record.value.n, ret);
+    if (r == 0 && !text_equal(ret->name, name))
+        r = -ENOENT;
+    *ret_revision = record.revision;
+    return r < 0 ? cli_fail(cli, r, r == -ENOENT ? "cv auth list" : auth_hint(r), "find the key '" TEXT_FMT "'",
+                            TEXT_ARG(name))
+                 : CLI_OK;
+}
+
+/* Store it under a new id, which goes to `id`. */
+static int issue(struct cli *cli, const struct auth_leader *l, struct rec_key *k, char id[AUTH_ID_SIZE + 1],
+                 uint64_t if_revision)
+{
+    struct buf value cleanup(buf_fini) = {0};
+    char holder[HOLDER_TEXT_SIZE], note[1024];
+    bool adds = if_revision == RECORD_ABSENT;
+    if (l->status.issuer.n != AUTH_ISSUER_SIZE)
+        return cli_fail(cli, -CV_NO_CLUSTER_KEY, "on a master's host: cv auth init", "make a key");
+    auth_id_new(l->status.issuer, k->name, id);
+    k->id = text_of(id);
+    k->created_ns = l->status.wall_ns;
+    snprintf(note, sizeof(note), "%s " TEXT_FMT " id=%s role=%s subtree=" TEXT_FMT, adds ? "add" : "rotate",
+             TEXT_ARG(k->name), id, auth_role_name(k->role), TEXT_ARG(k->path));
+    int r = rec_key_encode(k, &value);
+    const struct msg_record_put put = {.kind = RECORD_KEY,
+                                       .key = record_key(k->name, holder),
+                                       .value = {(const char *)value.p, (uint32_t)value.n},
+                                       .if_revision = if_revision,
+                                       .note = text_of(note)};
+    r = r ? r : cli_record_put(l->cv, put, NULL);
+    if (r == -CV_CONFLICT && adds)
+        return cli_fail(cli, -EEXIST, "another name; or cv auth show, cv auth rotate", "add the key '" TEXT_FMT "'",
+                        TEXT_ARG(k->name));
+    return r < 0 ? cli_fail(cli, r, auth_hint(r), "store the key '" TEXT_FMT "'", TEXT_ARG(k->name)) : CLI_OK;
+}
+
+/* ---- printing ---- */
+
+#define KEY_COLUMNS                                                                                                    \
+    {"name", OUT_TEXT}, {"role", OUT_TEXT}, {"subtree", OUT_TEXT}, {"squash", OUT_TEXT}, {"state", OUT_TEXT},          \
+        {"expires", OUT_TIME}, {"id", OUT_TEXT, .wide = true}, {"created", OUT_TIME, .wide = true},                    \
+        {"old_id", OUT_TEXT, .wide = true},                                                                            \
+    {                                                                                                                  \
+        "old_expires", OUT_TIME, .wide = true                                                                          \
+    }
+
+static void add_key(struct out *o, const struct rec_key *k, uint64_t now_ns)
+{
+    bool expired = k->ends_ns && now_ns >= k->ends_ns, overlaps = now_ns < k->old_ends_ns;
+    char squash[48], subtree[4200];
+    snprintf(squash, sizeof(squash), "%s as %u:%u", k->squash == SQUASH_ROOT ? "root" : "all", k->uid, k->gid);
+    snprintf(subtree, sizeof(subtree), ":" TEXT_FMT, TEXT_ARG(k->path));
+    out_text_of(o, k->name);
+    out_text(o, auth_role_name(k->role));
+    out_text(o, subtree);
+    out_text(o, k->squash ? squash : NULL);
+    out_text(o, expired ? "expired" : overlaps ? "rotating" : "valid");
+    out_colour(o, expired ? OUT_BAD : OUT_PLAIN);
+    out_number_if(o, k->ends_ns, k->ends_ns);
+    out_text_of(o, k->id);
+    out_number(o, k->created_ns);
+    out_text_of(o, overlaps ? k->old_id : TEXT(""));
+    out_number_if(o, overlaps, k->old_ends_ns);
+}
+
+/* A file that is there keeps its group, so who could read the old key can read the new one. */
+static int write_key(const char *path, const struct auth_key *secret)
+{
+    struct auth_file f cleanup(auth_file_wipe) = {.keys = {*secret}, .count = 1};
+    struct stat st;
+    bool there = stat(path, &st) == 0;
+    int r = auth_file_write(path, &f, there && st.st_mode & S_IRGRP ? st.st_gid : (gid_t)-1, true);
+    return r == 0 && there && geteuid() == 0 && lchown(path, st.st_uid, (gid_t)-1) < 0 ? -errno : r;
+}
+
+/* Only a client's key, or nothing, may be replaced. */
+static int check_file(struct cli *cli, const char *path)
+{
+    struct auth_file f cleanup(auth_file_wipe) = {.count = 0};
+    struct stat st;
+    if (!path || stat(path, &st) < 0 || (S_ISREG(st.st_mode) && !st.st_size) ||
+        (S_ISREG(st.st_mode) && auth_file_read(path, &f) == 0 && !auth_id_is_cluster(text_of(f.keys[0].id))))
+        return CLI_OK;
+    return cli_fail(cli, -EEXIST, "name another file", "'%s' holds something else than a client's key", path);
+}
+
+static int hand_out(struct cli *cli, const struct auth_leader *l, const struct rec_key *k, const char *file)
+{
+    static const struct out_column columns[] = {KEY_COLUMNS, {"secret", OUT_TEXT}, {"key", OUT_TEXT}};
+    struct auth_key secret cleanup(auth_key_wipe);
+    char text[AUTH_KEY_TEXT];
+    int r = client_key_fetch(l->cv, k->id, 0, &secret);
+    if (r < 0)
+        return cli_fail(cli, r, r == -CV_KEY_NEEDED ? "on a master's host, as root: cv auth show NAME" : NULL,
+                        "get the secret of '" TEXT_FMT "'", TEXT_ARG(k->name));
+    if (file && (r = write_key(file, &secret)) < 0)
+        return cli_fail(cli, r, "the key exists; get it again: cv auth show NAME", "write '%s'", file);
+    auth_key_format(&secret, text);
+    if (cli->form == OUT_TABLE) {
+        if (!file)
+            printf("%s\n", text);
+        return cli_printed(cli, 0);
+    }
+    struct out *o = out_record(columns, array_size(columns));
+    add_key(o, k, l->status.wall_ns);
+    out_text(o, file ? NULL : text + AUTH_ID_SIZE + 1);
+    out_text(o, file ? NULL : text);
+    return cli_print(cli, o);
+}
+
+/* ---- commands ---- */
+
+static int find_subtree(struct cli *cli, struct curvine *cv, struct order *o)
+{
+    struct curvine_attr attr;
+    uint64_t inode = CURVINE_ROOT;
+    int r = o->subtree ? curvine_resolve(cv, o->subtree, CURVINE_FOLLOW, &inode, &attr) : 0;
+    if (r == 0 && o->subtree && !S_ISDIR(attr.mode))
+        r = -ENOTDIR;
+    o->key.subtree = inode == CURVINE_ROOT ? 0 : inode;
+    o->key.path = text_of(o->key.subtree ? o->subtree : "/");
+    return r < 0 ? cli_fail_path(cli, r, "--subtree", o->subtree) : CLI_OK;
+}
+
+int cmd_auth_add(struct cli *cli, int argc, char **argv)
+{
+    static const struct option options[] = {{"role", required_argument, NULL, 'R'},
+                                            {"subtree", required_argument, NULL, 'S'},
+                                            {"expires", required_argument, NULL, 'E'},
+                                            {"squash", required_argument, NULL, 'Q'},
+                                            {"as", required_argument, NULL, 'A'},
+                                            {"file", required_argument, NULL, 'F'},
+                                            {0}};
+    struct order o = {.key = {.role = AUTH_READ_WRITE, .uid = NOBODY, .gid = NOBODY}};
+    struct auth_leader l cleanup(auth_leader_fini) = {0};
+    char id[AUTH_ID_SIZE + 1];
+    int status;
+    if (!read_order(cli, argc, argv, options, &o, &status))
+        return status;
+    if (o.maps && !o.key.squash)
+        o.key.squash = SQUASH_ALL;
+    if (o.key.squash && o.key.role >= AUTH_ADMIN)
+        return cli_usage(cli, "--squash and --as are for the roles read-only and read-write");
+    if (o.subtree && o.key.role == AUTH_GATEWAY)
+        return cli_usage(cli, "a gateway has the subtrees of the keys that it acts for, and none of its own");
+    if ((status = check_file(cli, o.file)) != CLI_OK || (status = auth_leader_look(cli, &l)) != CLI_OK ||
+        (status = find_subtree(cli, l.cv, &o)) != CLI_OK)
+        return status;
+    o.key.ends_ns = o.expires_ms ? l.status.wall_ns + o.expires_ms * NS_PER_MS : 0;
+    if ((status = issue(cli, &l, &o.key, id, RECORD_ABSENT)) != CLI_OK)
+        return status;
+    if (l.status.access <= ACCESS_OPEN)
+        cli_say(cli, "The cluster is open: who shows no key may do everything. To close it: cv auth close\n");
+    return hand_out(cli, &l, &o.key, o.file);
+}
+
+int cmd_auth_show(struct cli *cli, int argc, char **argv)
+{
+    static const struct option options[] = {{"file", required_argument, NULL, 'F'}, {0}};
+    struct auth_leader l cleanup(auth_leader_fini) = {0};
+    struct buf body cleanup(buf_fini) = {0};
+    struct order o = {.file = NULL};
+    uint64_t revision;
+    int status;
+    if (!read_order(cli, argc, argv, options, &o, &status) || (status = check_file(cli, o.file)) != CLI_OK ||
+        (status = find(cli, &l, o.key.name, &body, &o.key, &revision)) != CLI_OK)
+        return status;
+    return hand_out(cli, &l, &o.key, o.file);
+}
+
+int cmd_auth_rotate(struct cli *cli, int argc, char **argv)
+{
+    static const struct option options[] = {{"overlap", required_argument, NULL, 'O'},
+                                            {"expires", required_argument, NULL, 'E'},
+                                            {"file", required_argument, NULL, 'F'},
+                                            {0}};
+    struct auth_leader l cleanup(auth_leader_fini) = {0};
+    struct buf body cleanup(buf_fini) = {0};
+    struct order o = {.overlap_ms = DAY_MS};
+    struct rec_key *k = &o.key;
+    char id[AUTH_ID_SIZE + 1];
+    uint64_t revision = 0;
+    int status;
+    if (!read_order(cli, argc, argv, options, &o, &status) || (status = check_file(cli, o.file)) != CLI_OK ||
+        (status = find(cli, &l, k->name, &body, k, &revision)) != CLI_OK)
+        return status;
+    uint64_t now = l.status.wall_ns, life_ns = o.expires_ms ? o.expires_ms * NS_PER_MS
+                                               : k->ends_ns ? k->ends_ns - k->created_ns
+                                                            : 0;
+    const struct text ends_now = now < k->old_ends_ns ? k->old_id : TEXT("");
+    k->old_id = k->id;
+    k->old_ends_ns = min(now + o.overlap_ms * NS_PER_MS, k->ends_ns ? k->ends_ns : UINT64_MAX);
+    k->ends_ns = life_ns ? now + life_ns : 0;
+    if ((status = issue(cli, &l, k, id, revision)) != CLI_OK)
+        return status;
+    if (ends_now.n)
+        fprintf(stderr, "The key before the last, " TEXT_FMT ", ends now.\n", TEXT_ARG(ends_now));
+    return hand_out(cli, &l, k, o.file);
+}
+
+int cmd_auth_revoke(struct cli *cli, int argc, char **argv)
+{
+    struct auth_leader l cleanup(auth_leader_fini) = {0};
+    struct buf body cleanup(buf_fini) = {0};
+    struct order o = {.file = NULL};
+    char holder[HOLDER_TEXT_SIZE], note[AUTH_NAME_MAX + 16];
+    uint64_t revision = 0;
+    int status;
+    if (!read_order(cli, argc, argv, NULL, &o, &status) ||
+        (status = find(cli, &l, o.key.name, &body, &o.key, &revision)) != CLI_OK)
+        return status;
+    snprintf(note, sizeof(note), "revoke " TEXT_FMT, TEXT_ARG(o.key.name));
+    int r = cli_record_delete(
+        l.cv,
+        (struct msg_record_delete){.kind = RECORD_KEY, .key = record_key(o.key.name, holder), .note = text_of(note)});
+    return r < 0 ? cli_fail(cli, r, auth_hint(r), "%s", note) : CLI_OK;
+}
+
+static int by_name(const void *a, const void *b)
+{
+    return text_compare(((const struct rec_key *)a)->name, ((const struct rec_key *)b)->name);
+}
+
+int cmd_auth_list(struct cli *cli, int argc, char **argv)
+{
+    static const struct out_column columns[] = {KEY_COLUMNS};
+    struct auth_leader l cleanup(auth_leader_fini) = {0};
+    struct buf body cleanup(buf_fini) = {0};
+    struct wire_list records = {0};
+    uint32_t count = 0;
+    if (cli_option(cli, argc, argv, "", NULL) != -1)
+        return cli_option_status();
+    int status = argc != optind ? cli_usage(cli, "takes no arguments") : auth_leader_look(cli, &l);
+    if (status != CLI_OK)
+        return status;
+    int r = cli_record_list(l.cv, RECORD_KEY, &body, &records);
+    struct rec_key *keys cleanup(freep) = r < 0 ? NULL : calloc(records.count + 1ul, sizeof(*keys));
+    if (!keys)
+        return cli_fail(cli, r < 0 ? r : -ENOMEM, auth_hint(r), "list the keys");
+    rec_for_each (record, record, &records)
+        count += rec_key_decode(record.value.p, record.value.n, &keys[count]) == 0;
+    qsort(keys, count, sizeof(*keys), by_name);
+    struct out *o = out_table(columns, array_size(columns));
+    for (uint32_t i = 0; i < count; i++)
+        add_key(o, &keys[i], l.status.wall_ns);
+    return cli_print(cli, o);
+}

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A key file has one key a line (auth_key.h); the first is preferred. Empty lines and lines that begin with '#' say nothing. In the file of
+ * a cluster key, a line "closed" or "tls" says that the cluster is so from its first start on.
+ */
+#pragma once
+
+#include <sys/types.h>
+
+#include "auth/auth_key.h"
+
+#define AUTH_CLUSTER_FILE "cluster.key" /* beside curvine.yaml */
+#define AUTH_CLIENT_FILE  "client.key"
+#define AUTH_FILE_KEYS    4
+#define AUTH_FILE_MAX     4096 /* bytes */
+
+struct auth_file {
+    struct auth_key keys[AUTH_FILE_KEYS];
+    uint32_t count;
+    enum access_mode mode;
+};
+
+void auth_file_wipe(struct auth_file *f);
+
+/* Errors: -CV_KEY_BAD it has no key, too many, or a line of another kind. */
+int auth_file_parse(struct text text, struct auth_file *ret);
+/* Errors: those above; errno. */
+int auth_file_read(const char *path, struct auth_file *ret);
+
+/* Write it whole and durably, with mode 0600; with a group other than -1, 0640. Errors: -EEXIST unless it replaces; errno. */
+int auth_file_write(const char *path, const struct auth_file *f, gid_t group, bool replaces);
+/* The same of any text. */
+int auth_file_write_text(const char *path, struct text text, gid_t group, bool replaces);
+
+/* "open", "closed", "tls" */
+const char *access_mode_name(enum access_mode mode);
+/* ACCESS_UNSET: it is none of them. */
+enum access_mode access_mode_of(struct text name);

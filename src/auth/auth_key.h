@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A key is an id and a secret of 256 bits. As text it is ID:SECRET, and the two parts can serve as AWS_ACCESS_KEY_ID and
+ * AWS_SECRET_ACCESS_KEY:
+ *
+ *      CV 3F09A1 5D41402ABC4B 7E2C9B10F3D8 : 64 hexadecimal digits
+ *         issuer holder       serial
+ *
+ * A cluster key is random, and its holder and serial are zeros. The secret of a client key is HMAC-SHA-256 of its id under the cluster
+ * key that issued it. So every daemon can check a proof, and the masters store no secret. Any thread.
+ */
+#pragma once
+
+#include "base/text.h"
+#include "wire/access.h"
+
+#define AUTH_ISSUER_SIZE 6
+#define AUTH_ID_SIZE     32
+#define AUTH_SECRET_SIZE 32
+#define AUTH_PROOF_SIZE  32
+#define AUTH_KEY_TEXT    (AUTH_ID_SIZE + 1 + 2 * AUTH_SECRET_SIZE + 1) /* with the final zero */
+#define AUTH_NAME_MAX    128
+
+struct auth_key {
+    char id[AUTH_ID_SIZE + 1]; /* empty: there is no key */
+    uint8_t secret[AUTH_SECRET_SIZE];
+};
+
+/* For cleanup(). */
+void auth_key_wipe(struct auth_key *k);
+
+/* Call it before anything of OpenSSL: a program may end while our threads still use that. */
+void auth_openssl_init(void);
+void auth_random(void *p, size_t n);
+
+bool auth_id_is_valid(struct text id);
+/* These take valid ids. */
+struct text auth_id_issuer(struct text id);
+bool auth_id_is_cluster(struct text id);
+uint64_t auth_id_holder(struct text id);
+
+uint64_t auth_name_holder(struct text name);
+/* A new id for the key of this name. */
+void auth_id_new(struct text issuer, struct text name, char ret[AUTH_ID_SIZE + 1]);
+
+void auth_key_new_cluster(struct auth_key *ret);
+/* The key with this id, which `cluster` has issued or is. */
+void auth_key_derive(const struct auth_key *cluster, struct text id, struct auth_key *ret);
+
+/* Errors: -CV_KEY_BAD. */
+int auth_key_parse(struct text text, struct auth_key *ret);
+char *auth_key_format(const struct auth_key *k, char out[AUTH_KEY_TEXT]);
+
+/* HMAC-SHA-256 of a message, under a key that serves this purpose alone. */
+void auth_key_prove(const struct auth_key *k, const char *purpose, struct text message, uint8_t ret[AUTH_PROOF_SIZE]);
+/* In constant time. */
+bool auth_key_check(const struct auth_key *k, const char *purpose, struct text message, struct text proof);
+
+/* Sealed text is "sealed:ISSUER:BASE64", by AES-256-SIV (RFC 5297). Equal texts are sealed alike, so they can be compared. `name` says what
+ * the text is, and must be the same to unseal it. Both append to *out. Errors: -ENOMEM; -CV_KEY_WRONG another key sealed it, or it was
+ * changed; -ENOTSUP this OpenSSL lacks the cipher. */
+int auth_key_seal(const struct auth_key *k, struct text name, struct text clear, struct buf *out);
+int auth_key_unseal(const struct auth_key *k, struct text name, struct text sealed, struct buf *out);
+/* Empty: the text is not sealed. */
+struct text auth_sealed_issuer(struct text text);
+
+/* For cleanup() of a buffer with secrets. */
+void auth_buf_wipe(struct buf *b);

@@ -1,0 +1,444 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "auth/auth_ring.h"
+
+#include <assert.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+
+#include "auth/auth_tls.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/log.h"
+#include "conf/common_options.h"
+
+#define SOURCES_MAX 4
+#define FILES_BYTES (SOURCES_MAX * sizeof(struct auth_file))
+
+struct source {
+    char *path; /* NULL: the keys were given as text */
+    int error;  /* of the last attempt to read it */
+    struct auth_file *file;
+};
+
+struct auth_ring {
+    bool named;        /* its one source was named */
+    bool elsewhere;    /* see its options */
+    char *access_path; /* of a daemon */
+    _Atomic enum access_mode mode;
+    enum access_mode stored; /* in access_path; of the thread that obeys */
+    int store_error;
+    pthread_mutex_t lock; /* guards what follows */
+    bool told;            /* the mode no longer follows the key files */
+    struct source sources[SOURCES_MAX];
+    struct auth_file *files; /* of the sources: a mapping of its own */
+    unsigned count;
+    uint64_t generation, read_ms;
+    struct auth_tls tls;
+};
+
+static struct auth_ring *process_ring;
+
+/* ---- reading ---- */
+
+static void follow_file(struct auth_ring *r, const struct auth_file *f)
+{
+    enum access_mode mode = auth_id_is_cluster(text_of(f->keys[0].id)) ? f->mode : ACCESS_CLOSED;
+    if (!r->told && (r->named || !r->elsewhere) && mode > r->mode)
+        r->mode = mode;
+}
+
+static int read_source(struct auth_ring *r, struct source *s)
+{
+    struct auth_file f cleanup(auth_file_wipe) = {.count = 0};
+    int e = auth_file_read(s->path, &f);
+    for (uint32_t i = 0; e == 0 && r->access_path && i < f.count; i++)
+        e = auth_id_is_cluster(text_of(f.keys[i].id)) ? 0 : -CV_KEY_BAD;
+    if (e < 0)
+        return e;
+    if (memcmp(f.keys, s->file->keys, sizeof(f.keys)) != 0) {
+        r->generation++;
+        if (r->access_path)
+            log_info("cluster key %s from '%s'", f.keys[0].id, s->path);
+    }
+    *s->file = f;
+    follow_file(r, &f);
+    return 0;
+}
+
+static void read_again(struct auth_ring *r, struct source *s)
+{
+    int e = read_source(r, s);
+    bool expected = !s->file->count && (e == -ENOENT || e == -ENOTDIR || (e == -EACCES && !r->access_path));
+    if (e < 0 && e != s->error && !expected)
+        log_warn(e, "read the key in '%s'%s", s->path, s->file->count ? ", keeping the one before" : "");
+    s->error = e;
+}
+
+uint64_t auth_ring_refresh(struct auth_ring *r, uint32_t age_ms)
+{
+    if (!r)
+        return 0;
+    pthread_mutex_lock(&r->lock);
+    if (clock_ms() - r->read_ms >= age_ms) {
+        r->read_ms = clock_ms();
+        for (struct source *s = r->sources; s < r->sources + r->count; s++)
+            if (s->path)
+                read_again(r, s);
+        (void)auth_tls_load(&r->tls);
+    }
+    uint64_t generation = r->generation;
+    pthread_mutex_unlock(&r->lock);
+    return generation;
+}
+
+/* ---- life ---- */
+
+static const char *unless_empty(const char *text)
+{
+    return text && *text ? text : NULL;
+}
+
+/* A copy that is still right after the program has changed its directory. */
+static int copy_path(const char *path, char **ret)
+{
+    char here[PATH_MAX] = "";
+    if (!unless_empty(path))
+        return 0;
+    bool relative = *path != '/' && getcwd(here, sizeof(here));
+    if (asprintf(ret, "%s%s%s", relative ? here : "", relative ? "/" : "", path) >= 0)
+        return 0;
+    *ret = NULL;
+    return -ENOMEM;
+}
+
+static int add_source(struct auth_ring *r, const char *path)
+{
+    assert(r->count < SOURCES_MAX);
+    r->sources[r->count].file = &r->files[r->count];
+    return copy_path(path, &r->sources[r->count++].path);
+}
+
+static int beside(const char *config_path, const char *name, char *out, size_t size)
+{
+    config_path = config_path ? config_path : config_default_path();
+    const char *slash = strrchr(config_path, '/');
+    int n = snprintf(out, size, "%.*s%s", slash ? (int)(slash + 1 - config_path) : 0, config_path, name);
+    return n < (int)size ? 0 : -ENAMETOOLONG;
+}
+
+static const char *named_file(const struct config *config)
+{
+    return config ? unless_empty(config_options(config, cluster)->key_file) : NULL;
+}
+
+int auth_cluster_key_path(const struct config *config, const char *config_path, char *out, size_t size)
+{
+    if (!named_file(config))
+        return beside(config_path, AUTH_CLUSTER_FILE, out, size);
+    return snprintf(out, size, "%s", named_file(config)) < (int)size ? 0 : -ENAMETOOLONG;
+}
+
+static enum access_mode read_stored(const char *path)
+{
+    char text[16];
+    int fd cleanup(closep) = open(path, O_RDONLY | O_CLOEXEC);
+    ssize_t n = fd < 0 ? -1 : read(fd, text, sizeof(text));
+    if (fd < 0 && (errno == ENOENT || errno == ENOTDIR))
+        return ACCESS_UNSET;
+    enum access_mode mode = n > 0 ? access_mode_of((struct text){text, (uint32_t)n - 1}) : ACCESS_UNSET;
+    if (!mode)
+        log_warn(0, "'%s' cannot be read: the cluster counts as closed until the leader says otherwise", path);
+    return mode ? mode : ACCESS_CLOSED;
+}
+
+static int open_daemon(struct auth_ring *r, const struct auth_ring_options *o)
+{
+    char path[PATH_MAX];
+    struct stat st;
+    snprintf(path, sizeof(path), "%s/" AUTH_ACCESS_FILE, o->data_dir);
+    int e = copy_path(path, &r->access_path);
+    r->stored = read_stored(path);
+    r->told = r->stored != ACCESS_UNSET;
+    r->mode = max(r->stored, (enum access_mode)ACCESS_OPEN);
+    e = e ? e : auth_cluster_key_path(o->config, o->config_path, path, sizeof(path));
+    e = e ? e : add_source(r, path);
+    if (e < 0)
+        return log_error(e, "look for the cluster key");
+    e = r->sources[0].error = read_source(r, r->sources);
+    if (e < 0 && (e != -ENOENT || named_file(o->config))) {
+        log_error(e, "read the cluster key in '%s'%s", path,
+                  e == -EACCES ? " (chown root:curvine and chmod 640 let the services read it)" : "");
+        return -CV_KEY_BAD;
+    }
+    if (e < 0 && r->mode > ACCESS_OPEN)
+        log_error(-CV_NO_CLUSTER_KEY, "the cluster is closed, so nobody can connect by TCP until '%s' is there", path);
+    if (e == 0 && stat(path, &st) == 0 && st.st_mode & S_IROTH)
+        log_warn(0, "every user of this host can read the cluster key: chmod o-r '%s'", path);
+    return 0;
+}
+
+/* Looked for only now: a home directory may hang later. */
+static int add_home(struct auth_ring *r)
+{
+    const char *configs = unless_empty(getenv("XDG_CONFIG_HOME")), *home = unless_empty(getenv("HOME"));
+    char path[PATH_MAX];
+    if (!configs && !home)
+        return 0;
+    snprintf(path, sizeof(path), "%s%s/curvine/" AUTH_CLIENT_FILE, configs ? configs : home, configs ? "" : "/.config");
+    return access(path, F_OK) == 0 ? add_source(r, path) : 0;
+}
+
+static int search(struct auth_ring *r, const struct auth_ring_options *o)
+{
+    char path[PATH_MAX];
+    int e = 0;
+    if (o->local_dir && snprintf(path, sizeof(path), "%s/" AUTH_CLUSTER_FILE, o->local_dir) < (int)sizeof(path))
+        e = add_source(r, path);
+    e = e ? e : beside(o->config_path, AUTH_CLUSTER_FILE, path, sizeof(path));
+    e = e ? e : add_source(r, path);
+    e = e ? e : add_home(r);
+    e = e ? e : beside(o->config_path, AUTH_CLIENT_FILE, path, sizeof(path));
+    e = e ? e : add_source(r, path);
+    for (struct source *s = r->sources; e == 0 && s < r->sources + r->count; s++)
+        read_again(r, s);
+    return e;
+}
+
+static int open_client(struct auth_ring *r, const struct auth_ring_options *o)
+{
+    const char *key = unless_empty(o->key), *file = unless_empty(o->key_file);
+    if (!key && !file) {
+        key = unless_empty(getenv("CURVINE_KEY"));
+        file = unless_empty(getenv("CURVINE_KEY_FILE"));
+    }
+    file = file ? file : named_file(o->config);
+    r->named = key || file;
+    if (!r->named)
+        return search(r, o);
+    int e = add_source(r, key ? NULL : file);
+    if (e == 0)
+        e = key ? auth_file_parse(text_of(key), r->files) : read_source(r, r->sources);
+    if (e == 0) {
+        follow_file(r, r->files);
+        return 0;
+    }
+    log_error(e, "read the key in '%s'", !key ? file : key == o->key ? "the option key" : "$CURVINE_KEY");
+    return e == -ENOMEM ? e : -CV_KEY_BAD;
+}
+
+static int open_tls(struct auth_ring *r, const struct auth_ring_options *o)
+{
+    const struct cluster_options *c = o->config ? config_options(o->config, cluster) : NULL;
+    int e = c ? copy_path(c->tls_ca, &r->tls.authority) : 0;
+    if (e == 0 && c && o->data_dir)
+        e = copy_path(c->tls_cert, &r->tls.certificate);
+    if (e == 0 && c && o->data_dir)
+        e = copy_path(c->tls_key, &r->tls.private_key);
+    return e ? e : auth_tls_load(&r->tls);
+}
+
+int auth_ring_new(const struct auth_ring_options *o, struct auth_ring **ret)
+{
+    struct auth_ring *r cleanup(auth_ring_free_p) = calloc(1, sizeof(*r));
+    if (!r)
+        return -ENOMEM;
+    pthread_mutex_init(&r->lock, NULL);
+    void *files = mmap(NULL, FILES_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    if (files == MAP_FAILED)
+        return -ENOMEM;
+    (void)madvise(files, FILES_BYTES, MADV_DONTDUMP);
+    r->files = files;
+    r->mode = ACCESS_OPEN;
+    r->elsewhere = o->elsewhere;
+    r->read_ms = clock_ms();
+    int e = o->data_dir ? open_daemon(r, o) : open_client(r, o);
+    e = e ? e : open_tls(r, o);
+    if (e == 0)
+        *ret = take(r);
+    return e;
+}
+
+struct auth_ring *auth_ring_free(struct auth_ring *r)
+{
+    if (!r)
+        return NULL;
+    for (unsigned i = 0; i < r->count; i++)
+        free(r->sources[i].path);
+    free(r->access_path);
+    auth_tls_fini(&r->tls);
+    pthread_mutex_destroy(&r->lock);
+    if (r->files)
+        munmap(r->files, FILES_BYTES);
+    free(r);
+    return NULL;
+}
+
+int auth_process_open(const struct auth_ring_options *o)
+{
+    return process_ring ? 0 : auth_ring_new(o, &process_ring);
+}
+
+struct auth_ring *auth_process_ring(void)
+{
+    return process_ring;
+}
+
+/* ---- the mode ---- */
+
+enum access_mode auth_ring_mode(const struct auth_ring *r)
+{
+    return r ? r->mode : ACCESS_OPEN;
+}
+
+static void set_mode(struct auth_ring *r, enum access_mode mode)
+{
+    pthread_mutex_lock(&r->lock);
+    r->told = true;
+    r->mode = min(mode, (enum access_mode)ACCESS_TLS);
+    pthread_mutex_unlock(&r->lock);
+}
+
+void auth_ring_hear(struct auth_ring *r, enum access_mode mode)
+{
+    if (r && !r->access_path && mode)
+        set_mode(r, mode);
+}
+
+void auth_ring_obey(struct auth_ring *r, enum access_mode mode)
+{
+    char text[16];
+    if (!r || !r->access_path)
+        return;
+    if (mode && mode != r->mode)
+        log_info("access to the cluster: %s", access_mode_name(mode));
+    if (mode)
+        set_mode(r, mode);
+    enum access_mode now = r->mode;
+    if (now == r->stored || (!mode && now == ACCESS_OPEN))
+        return;
+    snprintf(text, sizeof(text), "%s\n", access_mode_name(now));
+    int e = auth_file_write_text(r->access_path, text_of(text), (gid_t)-1, true);
+    if (e < 0 && e != r->store_error)
+        log_warn(e, "write '%s', retrying", r->access_path);
+    r->store_error = e;
+    if (e == 0)
+        r->stored = now;
+}
+
+/* ---- keys ---- */
+
+/* Copy the first key that fits. */
+static bool pick(struct auth_ring *r, bool (*fits)(struct text id, struct text wanted), struct text wanted,
+                 struct auth_key *ret)
+{
+    bool found = false;
+    if (!r)
+        return false;
+    pthread_mutex_lock(&r->lock);
+    for (const struct source *s = r->sources; !found && s < r->sources + r->count; s++)
+        for (const struct auth_key *k = s->file->keys; !found && k < s->file->keys + s->file->count; k++)
+            if ((found = fits(text_of(k->id), wanted)))
+                *ret = *k;
+    pthread_mutex_unlock(&r->lock);
+    return found;
+}
+
+static bool is_any(struct text id, struct text wanted)
+{
+    return true;
+}
+
+static bool is_of(struct text id, struct text issuers)
+{
+    for (uint32_t at = 0; at + AUTH_ISSUER_SIZE <= issuers.n; at += AUTH_ISSUER_SIZE)
+        if (text_equal(auth_id_issuer(id), (struct text){issuers.p + at, AUTH_ISSUER_SIZE}))
+            return true;
+    return false;
+}
+
+/* Empty: any issuer. */
+static bool is_cluster_key(struct text id, struct text issuer)
+{
+    return auth_id_is_cluster(id) && (!issuer.n || is_of(id, issuer));
+}
+
+bool auth_ring_has_key(struct auth_ring *r)
+{
+    struct auth_key k cleanup(auth_key_wipe);
+    return pick(r, is_any, TEXT(""), &k);
+}
+
+bool auth_ring_choose(struct auth_ring *r, struct text issuers, struct auth_key *ret)
+{
+    return pick(r, is_of, issuers, ret) || (r && (r->named || r->access_path) && pick(r, is_any, issuers, ret));
+}
+
+struct text auth_ring_issuers(struct auth_ring *r, char out[AUTH_FILE_KEYS * AUTH_ISSUER_SIZE])
+{
+    uint32_t n = 0;
+    if (!r || !r->access_path)
+        return TEXT("");
+    pthread_mutex_lock(&r->lock);
+    for (const struct auth_key *k = r->files->keys; n < r->files->count; n++)
+        memcpy(out + (size_t)n * AUTH_ISSUER_SIZE, auth_id_issuer(text_of(k[n].id)).p, AUTH_ISSUER_SIZE);
+    pthread_mutex_unlock(&r->lock);
+    return (struct text){out, n * AUTH_ISSUER_SIZE};
+}
+
+bool auth_ring_find(struct auth_ring *r, struct text id, struct auth_key *ret)
+{
+    struct auth_key cluster cleanup(auth_key_wipe);
+    if (!auth_id_is_valid(id))
+        return false;
+    if (!pick(r, is_cluster_key, auth_id_issuer(id), &cluster))
+        return pick(r, text_equal, id, ret);
+    auth_key_derive(&cluster, id, ret);
+    return true;
+}
+
+int auth_ring_seal(struct auth_ring *r, struct text name, struct text clear, struct buf *out)
+{
+    struct auth_key k cleanup(auth_key_wipe);
+    return pick(r, is_cluster_key, TEXT(""), &k) ? auth_key_seal(&k, name, clear, out) : -CV_NO_CLUSTER_KEY;
+}
+
+int auth_ring_unseal(struct auth_ring *r, struct text name, struct text sealed, struct buf *out)
+{
+    struct auth_key k cleanup(auth_key_wipe);
+    (void)auth_ring_refresh(r, 0);
+    return pick(r, is_cluster_key, auth_sealed_issuer(sealed), &k) ? auth_key_unseal(&k, name, sealed, out)
+                                                                   : -CV_NO_CLUSTER_KEY;
+}
+
+/* ---- TLS ---- */
+
+struct ssl_st *auth_ring_tls(struct auth_ring *r, const char *host)
+{
+    if (!r) {
+        struct auth_tls plain cleanup(auth_tls_fini) = {0};
+        return auth_tls_session(&plain, host);
+    }
+    pthread_mutex_lock(&r->lock);
+    struct ssl_st *session = auth_tls_session(&r->tls, host);
+    pthread_mutex_unlock(&r->lock);
+    return session;
+}
+
+bool auth_ring_needs_tls(const struct auth_ring *r)
+{
+    return r && r->tls.authority;
+}
+
+uint64_t auth_ring_certificate_due(struct auth_ring *r)
+{
+    if (!r)
+        return 0;
+    pthread_mutex_lock(&r->lock);
+    uint64_t due_ns = clock_wall_ns() >= r->tls.warn_ns ? r->tls.ends_ns : 0;
+    pthread_mutex_unlock(&r->lock);
+    return due_ns;
+}

@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What one program goes by when it connects or is connected to: its keys, its certificates, and whether the cluster is closed. A ring
+ * reads its files again while it is in use, so new keys and certificates need no restart. A file that is gone or spoiled leaves what it
+ * had. The keys lie in memory that core dumps leave out. Any thread. NULL is a ring of an open cluster without keys.
+ *
+ * A daemon has the cluster key: cluster.key_file, or cluster.key beside its configuration. A client takes the first of these that is named:
+ *
+ *      the option key, the option key_file, $CURVINE_KEY, $CURVINE_KEY_FILE, cluster.key_file
+ *
+ * If none is, it uses the first key of the cluster that it finds in cluster.key beside its configuration, ~/.config/curvine/client.key, and
+ * client.key beside its configuration.
+ */
+#pragma once
+
+#include "auth/auth_file.h"
+#include "base/cleanup.h"
+#include "conf/config.h"
+
+#define AUTH_ACCESS_FILE "access" /* in a daemon's data directory: the name of the cluster's mode, and a newline */
+
+struct auth_ring; /* opaque */
+struct ssl_st;
+
+struct auth_ring_options {
+    const struct config *config; /* with the section cluster; NULL: all defaults */
+    const char *config_path;     /* NULL: where the installed one would be */
+    const char *key, *key_file;  /* a client's options; may be NULL */
+    bool elsewhere; /* the masters were not named by this configuration: keys beside it may be of another cluster */
+    const char *local_dir; /* of a cluster of cv local up whose key is worth a try; may be NULL */
+    const char *data_dir;  /* of a daemon; NULL: this is a client */
+};
+
+/* Errors, logged: -CV_KEY_BAD a key that was named, or a daemon's, cannot be read; -CV_TLS_FAILED; -ENOMEM. */
+int auth_ring_new(const struct auth_ring_options *o, struct auth_ring **ret);
+struct auth_ring *auth_ring_free(struct auth_ring *r);
+DEFINE_CLEANUP(struct auth_ring *, auth_ring_free)
+
+/* The ring of all connections that are given none: a daemon's, or that of cv. Make it before they begin; it stays to the end. */
+int auth_process_open(const struct auth_ring_options *o);
+struct auth_ring *auth_process_ring(void);
+
+/* Where the cluster key of this configuration is, or would be. Errors: -ENAMETOOLONG. */
+int auth_cluster_key_path(const struct config *config, const char *config_path, char *out, size_t size);
+
+/* Read the files again, unless that was done within age_ms. Returns a number that changes when the keys do. */
+uint64_t auth_ring_refresh(struct auth_ring *r, uint32_t age_ms);
+
+enum access_mode auth_ring_mode(const struct auth_ring *r); /* never ACCESS_UNSET */
+/* A server that has proved itself says this. Daemons ignore it. */
+void auth_ring_hear(struct auth_ring *r, enum access_mode mode);
+/* The leader says this, or ACCESS_UNSET. A daemon stores its mode, so this may wait for the disk. Clients ignore it. */
+void auth_ring_obey(struct auth_ring *r, enum access_mode mode);
+
+bool auth_ring_has_key(struct auth_ring *r);
+/* The key to show to a server with these issuers. One that was named is shown in any case. False: there is none. */
+bool auth_ring_choose(struct auth_ring *r, struct text issuers, struct auth_key *ret);
+/* The issuers of its cluster keys, one after the other; the first issues new keys. The result borrows from out. */
+struct text auth_ring_issuers(struct auth_ring *r, char out[AUTH_FILE_KEYS * AUTH_ISSUER_SIZE]);
+/* The key with this id: one that it has, or that one of its cluster keys has issued. */
+bool auth_ring_find(struct auth_ring *r, struct text id, struct auth_key *ret);
+
+/* auth_key_seal() and auth_key_unseal() with the cluster key. Errors: theirs; -CV_NO_CLUSTER_KEY. */
+int auth_ring_seal(struct auth_ring *r, struct text name, struct text clear, struct buf *out);
+int auth_ring_unseal(struct auth_ring *r, struct text name, struct text sealed, struct buf *out);
+
+/* As auth_tls_session(). */
+struct ssl_st *auth_ring_tls(struct auth_ring *r, const char *host);
+/* It has an authority, so it accepts only servers with a certificate of that. */
+bool auth_ring_needs_tls(const struct auth_ring *r);
+/* When its certificate ends, in ns since 1970, if that is soon or past; else 0. */
+uint64_t auth_ring_certificate_due(struct auth_ring *r);

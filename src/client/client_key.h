@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Acting for another key. A program with a key of the role gateway, or of an administrator, fetches a key by its id. With the secret it can
+ * check a signature, and with auth_key_format() as the option `key` it opens a handle that has exactly that key's rights. The masters end
+ * that handle's session when the key is revoked. Not part of the public library.
+ */
+#pragma once
+
+#include "auth/auth_key.h"
+#include "client/curvine.h"
+
+/* Without an id: the newest key of this holder. Errors: those of MSG key_secret and of client_ask(). */
+int client_key_fetch(struct curvine *cv, struct text id, uint64_t holder, struct auth_key *ret);

@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The handshake of every connection between clients, masters, workers and journals. It stands between the greeting (hello, or peer_hello
+ * of a journal) and its answer, and ends with a principal. The owner of the connection sees only the greeting and the answer.
+ *
+ *      who connects                                    who accepts
+ *        greeting, with a nonce ---------------------->    nothing to prove, or an older program: the answer at once
+ *        <---------------------- auth_challenge: a nonce
+ *        <========== TLS 1.3 begins, if the challenge says so ==========>
+ *        auth_proof: id of a key, HMAC --------------->    checks it, and asks its owner about a client key
+ *        <---------------------- auth_verdict: HMAC
+ *        <---------------------- the answer to the greeting
+ *
+ * This is mutual authentication in three passes (ISO/IEC 9798-4). Both proofs cover the greeting, the challenge and the binding of the TLS
+ * session (RFC 9266). So a proof is of no use on another connection, and nobody in between can take TLS away.
+ *
+ * Afterwards both ends look once a second whether the connection still holds. It ends when its key was revoked or has expired, when the key
+ * files have changed, or when the cluster's mode no longer allows it. Owner: the connection, which frees it.
+ */
+#pragma once
+
+#include "auth/auth_rights.h"
+#include "auth/auth_ring.h"
+#include "rpc/rpc_conn.h"
+
+#define RPC_GREETING_MAX 16384 /* bytes in the body of a frame before a connection is admitted */
+
+struct rpc_accept {
+    struct auth_ring *ring;
+    uint16_t greeting;  /* MSG_hello or MSG_peer_hello */
+    const char *socket; /* the daemon's unix socket, or NULL; borrowed */
+    /* A client key is genuine: fill in its rights, or refuse it. Asked again each second. NULL: client keys are refused. */
+    int (*admit)(struct auth_principal *p, void *user);
+    void *user;
+};
+
+/* Call it on a new connection. Its first frame comes when the other end is admitted; one that is no greeting comes at once, for the owner
+ * to refuse. Errors: -ENOMEM. */
+int rpc_handshake_accept(struct loop *loop, struct rpc_conn *c, const struct rpc_accept *options);
+
+/* Send the greeting on a new connection; its field nonce is filled in. The first frame that comes is the answer. address: as it was dialed.
+ * Errors: those of rpc_conn_send(). */
+int rpc_handshake_connect(struct loop *loop, struct rpc_conn *c, struct auth_ring *ring, const char *address,
+                          const struct frame_header *header, const void *greeting);
+
+/* Of an accepted connection, from its first frame on. */
+const struct auth_principal *rpc_handshake_principal(const struct rpc_conn *c);
+
+/* In closed() of a connection that we made. The address of a unix socket at which this daemon takes us without a key; NULL: none. */
+const char *rpc_handshake_detour(const struct rpc_conn *c);

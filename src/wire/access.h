@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Constants of wire/messages_auth.def. The numbers are stored. */
+#pragma once
+
+#include <inttypes.h>
+#include <stdbool.h>
+#include <stdio.h>
+
+/* Whom a cluster lets in by TCP. One byte of it is the value of the record ACCESS_KEY of the kind RECORD_ACCESS. */
+enum access_mode {
+    ACCESS_UNSET = 0, /* nobody has decided: as each daemon's cluster key says */
+    ACCESS_OPEN = 1,
+    ACCESS_CLOSED = 2, /* only with a key */
+    ACCESS_TLS = 3,    /* only with a key, and encrypted */
+};
+#define ACCESS_KEY "mode"
+
+enum auth_role {
+    AUTH_NOBODY = 0,
+    AUTH_READ_ONLY = 1,
+    AUTH_READ_WRITE = 2,
+    AUTH_ADMIN = 3,
+    AUTH_GATEWAY = 4, /* gets the secrets of read-only and read-write keys, and no file by itself */
+    AUTH_DAEMON = 5,
+};
+
+enum auth_squash { SQUASH_NONE = 0, SQUASH_ROOT = 1, SQUASH_ALL = 2 };
+
+enum file_right { FILE_LOOK = 1 /* whether it is cached */, FILE_READ = 2, FILE_WRITE = 4 };
+
+#define CAPABILITY_INODES_MAX 256u
+
+/* A holder owns sessions and jobs. A key keeps its holder through rotations. 0: nobody in particular. */
+#define HOLDER_CLUSTER   1ull /* the cluster key; root and the daemons' user on a unix socket */
+#define HOLDER_USER(uid) (1ull << 32 | (uid))
+#define HOLDER_KEY       (1ull << 48) /* with 48 bits of the hash of the key's name */
+#define HOLDER_TEXT_SIZE 13
+
+static inline bool holder_is_key(uint64_t holder)
+{
+    return holder & HOLDER_KEY;
+}
+
+/* The part of a key's id that names its holder, and the key of its record. Returns out. */
+static inline char *auth_holder_text(uint64_t holder, char out[HOLDER_TEXT_SIZE])
+{
+    snprintf(out, HOLDER_TEXT_SIZE, "%012" PRIX64, (uint64_t)(holder & (HOLDER_KEY - 1)));
+    return out;
+}

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What a client may do at this worker. Daemons and the cluster key pass. For a client key, and for a plain user of this host, the worker
+ * asks the leader for capabilities: the role, and the rights to each file, for some seconds. They come from the leader directly, so the
+ * client has nothing to forge or to pass on, and older clients need not know of them.
+ *
+ *      request --> known, and still valid? -- yes --> served, or refused
+ *                        | no                              ^
+ *                        '--> MSG capability (back loop) --'
+ *
+ * A key for all files costs one question per connection and period, any other one per file. While no leader answers, what is known stays
+ * valid: open files remain readable. One gate for each connection. Owner: its network loop.
+ */
+#pragma once
+
+#include "rpc/rpc_server.h"
+
+struct worker_gate; /* opaque */
+struct worker_master;
+
+struct worker_gate_options {
+    struct loop *loop, *back;
+    struct worker_master *master; /* on the back loop */
+    void (*serve)(struct rpc_request *rpc, void *user);
+    void *user;
+};
+
+/* rpc_server_options.admit: the gate finds out the rest. */
+int worker_gate_admit(struct auth_principal *p, void *user);
+
+/* At HELLO. *ret is NULL when this peer needs no gate. Errors: -ENOMEM. */
+int worker_gate_new(const struct worker_gate_options *o, struct rpc_peer *peer, const struct msg_hello *hello,
+                    struct worker_gate **ret);
+/* The connection is gone. The gate frees itself when its questions are answered. NULL is fine. */
+void worker_gate_end(struct worker_gate *g);
+
+/* Calls serve(), now or later, or answers with a refusal. */
+void worker_gate_request(struct worker_gate *g, struct rpc_request *rpc);
+
+/* May it read every file? True of NULL. */
+bool worker_gate_sees_all(const struct worker_gate *g);
