@@ -43,6 +43,17 @@
         tasks_from: replaced
       when: curvine_dead is defined
 
+- name: See to keys
+  hosts: masters:journals:workers:clients
+  become: true
+  gather_facts: false
+  any_errors_fatal: true
+  tasks:
+    - name: Give clients their key, and close or open the cluster
+      ansible.builtin.import_role:
+        name: curvine.cluster.common
+        tasks_from: access
+
 # Before the health gates: new keys may be what makes the cluster healthy.
 - name: Attach buckets
   hosts: masters

@@ -67,12 +67,12 @@ stored_is_whole() { lab_sh client 'rm -rf copy; cv fs get -r :/scratch/stored co
     play replace_master -e curvine_dead=c
     [ "$(nodes master)" = "a:8995 b:8995 c:8995" ]
     [ "$(cluster_id)" = "$id" ]
-    lab_run client cv raft transfer c
+    lab_run a cv raft transfer c
     stored_is_whole
 }
 
 @test "a worker is removed under fio --verify, and what only it had stays readable" {
-    [ "$(lab_run client cv node drain --dry-run w --json | jq .left)" -gt 0 ]
+    [ "$(lab_run a cv node drain --dry-run w --json | jq .left)" -gt 0 ]
     fio_start
     play remove_worker -e curvine_remove=w
     fio_stop

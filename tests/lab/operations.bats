@@ -69,6 +69,9 @@ setup_cluster_id() { cluster=$(cat "$BATS_FILE_TMPDIR/cluster"); }
     for host in node1 node2 node3; do
         lab_sh $host 'printf "cluster:\n  masters: [node1:8995, node2:8995, node3:8995]\n" > /etc/curvine/curvine.yaml; cv config check'
     done
+    for host in node2 node3; do
+        lab_run node1 cat /etc/curvine/cluster.key | lab_sh $host 'cat > key; install -g curvine -m 640 key /etc/curvine/cluster.key'
+    done
     # Without the first step nobody is added, and the step is named.
     run ! lab_run node1 cv --cluster 127.0.0.1:8995 raft add node2:8996
     [[ $output == *"cv cluster init --listen 0.0.0.0"* ]]
@@ -76,7 +79,7 @@ setup_cluster_id() { cluster=$(cat "$BATS_FILE_TMPDIR/cluster"); }
     lab_until 30 lab_run node1 cv fs ls :/
     type_section "Grow from one to three"
     remember node1 node2 node3
-    lab_run node1 cv cluster status -o json | jq -e '.open_to_everybody | index("cv-master node2:8995") and index("cv-worker node1:8997")'
+    lab_run node1 cv cluster status | grep 'closed.*cv-master node2:8995.*cv-worker node1:8997'
     lab_reboot node2
     lab_until 60 lab_run node2 cv cluster status
     lab_run node2 cv fs stat :/made-by-one

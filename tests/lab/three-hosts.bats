@@ -33,6 +33,8 @@ is_another() {
     for host in a b c client; do
         lab_sh $host 'cat > /etc/curvine/curvine.yaml; cv config check' <<< "$(lab_doc 'More hosts' 3)" || { cat "$BATS_TEST_TMPDIR/$host"; return 1; }
     done
+    lab_run a cv auth init --closed
+    for host in b c; do lab_run a cat /etc/curvine/cluster.key | lab_sh $host 'umask 077; cat > /etc/curvine/cluster.key'; done
     # "a# COMMAND", as it stands; the first one prints the id.
     while IFS= read -r line; do
         echo "$line"
@@ -43,6 +45,9 @@ is_another() {
     done <<< "$(lab_doc 'More hosts' 4)"
     for host in a b; do lab_type $host "$(lab_doc 'More hosts' 5)"; done
     lab_type c "$(lab_doc 'More hosts' 5 's| cv-worker||')"
+    lab_until 60 lab_run a cv cluster status
+    run -1 lab_run client cv fs ls :/
+    lab_run a cv auth add hosts | lab_sh client 'umask 077; cat > /etc/curvine/client.key'
     lab_until 60 lab_run client cv cluster status
     lab_run client cv node list -o wide
     [ "$(lab_run client cv node list -o json | jq '[.[] | select(.role == "worker" and .state == "up")] | length')" = 2 ]

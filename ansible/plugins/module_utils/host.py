@@ -10,6 +10,7 @@ import time
 from typing import Any, Callable
 
 CONFIG = '/etc/curvine/curvine.yaml'
+CLUSTER_KEY = '/etc/curvine/cluster.key'
 # What this host's journal is about to do: found the cluster, or join it. It lets a later run finish what an interrupted one began.
 INTENT = '/etc/curvine/ansible-intent.json'
 SERVICES = ('journal', 'master', 'worker')  # in the order in which they start

@@ -1,8 +1,10 @@
 #!/usr/bin/python
 # SPDX-License-Identifier: Apache-2.0
 
+import os
+
 from ansible.module_utils.basic import AnsibleModule
-from ansible_collections.curvine.cluster.plugins.module_utils.host import SERVICES, Host, run_module
+from ansible_collections.curvine.cluster.plugins.module_utils.host import CLUSTER_KEY, SERVICES, Host, run_module
 
 DOCUMENTATION = '''
 module: host_info
@@ -14,6 +16,7 @@ author: The Curvine authors
 RETURN = '''
 packages: {description: 'What is installed, of client, journal, master and worker.', type: list, returned: success}
 clusters: {description: The cluster id of each service that has data., type: dict, returned: success}
+has_cluster_key: {description: Whether the host has the file., type: bool, returned: success}
 intent: {description: What an interrupted run left for the journal to do., type: dict, returned: success}
 '''
 
@@ -25,6 +28,7 @@ def look(host: Host) -> dict:
         'packages': [name for name, program in programs.items() if host.installed(program)],
         'clusters': {service: cluster for service, cluster in clusters.items() if cluster},
         'intent': host.intent(),
+        'has_cluster_key': os.path.exists(CLUSTER_KEY),
     }
 
 

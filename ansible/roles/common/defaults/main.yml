@@ -10,6 +10,8 @@ curvine_master_dir: /var/lib/curvine/master
 curvine_journal_dir: /var/lib/curvine/journal
 curvine_worker_dirs: [/var/lib/curvine/worker]
 curvine_metrics_listen: 127.0.0.1
+curvine_access: ""
+curvine_client_key_group: root
 curvine_config: {}
 curvine_host_config: {}
 curvine_buckets: []

@@ -20,6 +20,9 @@
     mode: "0644"
     validate: cv config check %s
 
+- name: See to the cluster key
+  ansible.builtin.import_tasks: cluster_key.yml
+
 - name: Start Curvine at boot
   ansible.builtin.systemd:
     name: curvine.target

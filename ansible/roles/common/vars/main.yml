@@ -5,6 +5,11 @@ _curvine_services: >-
   {{ (['journal'] if inventory_hostname in _curvine_voters else [])
      + (['master'] if 'masters' in group_names else [])
      + (['worker'] if 'workers' in group_names else []) }}
+# A master of this run; one that has the cluster key, if any has.
+_curvine_masters_here: "{{ groups.masters | select('in', ansible_play_hosts) | list or groups.masters }}"
+_curvine_key_host: >-
+  {{ (_curvine_masters_here | map('extract', hostvars) | selectattr('curvine_host', 'defined') | selectattr('curvine_host.has_cluster_key')
+      | map(attribute='inventory_hostname') | list + _curvine_masters_here) | first }}
 _curvine_packages: "{{ (['common', 'client'] + _curvine_services) | map('regex_replace', '^', 'curvine-') | list }}"
 _curvine_package_cache: /var/cache/curvine-packages
 _curvine_dirs:
