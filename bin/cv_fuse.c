@@ -1,23 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv-fuse :/PATH MOUNTPOINT. Its threads:
+ * cv-fuse :/PATH MOUNTPOINT is the supervisor of a mount (fuse/cvfs_supervisor.h). It runs this program again as the daemon, under the
+ * name cv-mountd. In two containers they are `cv-fuse supervise SOCKET` and `cv-fuse serve SOCKET :/PATH MOUNTPOINT`.
  *
- *      cv-fuse      main: signals, watchdog, mounting and unmounting
+ * The daemon's threads:
+ *
+ *      main         signals, mounting and unmounting
  *      fuse0..      each reads requests of the kernel and answers what can be answered at once
  *      curvine      the client library's loop: everything that asks the cluster; answers leave from there too
  *      interrupts   ends requests whose caller was killed
- *      heir         replaces curvine-heir if that is killed
+ *      link         hears the supervisor
  *      check-in     gets the cluster's settings from the leader
  *      report       answers cv stats and cv profile
  *      file threads of the loop, one of the HTTP port
  */
+#include <fcntl.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
 
 #include "auth/auth_rights.h"
 #include "auth/auth_ring.h"
+#include "base/clock.h"
 #include "base/crash.h"
 #include "base/error.h"
 #include "base/log.h"
@@ -25,28 +32,22 @@
 #include "bin/healthy.h"
 #include "bin/sections.h"
 #include "client/client_ask.h"
+#include "client/client_resume.h"
 #include "conf/daemon.h"
 #include "live/check_in.h"
 #include "meta/meta_format.h"
 #include "fuse/cvfs.h"
-#include "fuse/cvfs_heir.h"
+#include "fuse/cvfs_finish.h"
+#include "fuse/cvfs_link.h"
 #include "fuse/cvfs_mount.h"
 #include "fuse/cvfs_report.h"
+#include "fuse/cvfs_supervisor.h"
+#include "rpc/rpc_supervisor.h"
 #include "wire/attachment_writeback.h"
 
 #define CONNECT_WAIT_MS 10000
+#define RESUME_WAIT_MS  3000
 #define UNSAVED_WAIT_MS 500
-
-static void has_ended(void *arg, int error)
-{
-    if (error < 0) {
-        log_error(error, "the mount is broken");
-        daemon_fail(arg);
-    } else {
-        log_info("unmounted");
-        daemon_stop(arg);
-    }
-}
 
 static const struct option_section *const own_sections[] = {&cluster_section, &cvfs_section, &client_section,
                                                             &log_section, NULL};
@@ -57,7 +58,19 @@ static const struct daemon_program program = {
     .sections = curvine_sections,
     .own = own_sections,
     .healthy = loops_turn,
-    .arguments = ":/PATH MOUNTPOINT",
+    .arguments = ":/PATH MOUNTPOINT | supervise SOCKET | serve SOCKET :/PATH MOUNTPOINT",
+};
+
+/* One daemon of a mount. */
+struct serving {
+    struct daemon *d;
+    const struct cvfs_options *o;
+    const char *path, *point;
+    bool is_child; /* of its supervisor */
+    int report_fd;
+    struct buf masters;
+    struct cvfs_state *state;
+    struct cvfs_link link; /* has mount, client and fs */
 };
 
 /* ":/data" is the namespace's, what has no colon in front is local. */
@@ -79,6 +92,8 @@ static int check_arguments(char **arguments)
     return DAEMON_OK;
 }
 
+/* ---- the cluster ---- */
+
 /* Cluster addresses as the library wants them: one text. */
 static int join_masters(const struct option_list *masters, struct buf *out)
 {
@@ -88,55 +103,48 @@ static int join_masters(const struct option_list *masters, struct buf *out)
     return r < 0 ? r : buf_append(out, "", 1);
 }
 
-/* The heir finds the same key: by the environment, or beside the configuration. */
+/* Who finishes a dead mount finds the same key: by the environment, or beside the configuration. */
+static int name_key_file(const struct daemon *d)
+{
+    const char *named = config_options(daemon_config(d), cluster)->key_file;
+    char *whole cleanup(freep) = *named ? realpath(named, NULL) : NULL;
+    crash_dump_no_memory();
+    return whole && setenv("CURVINE_KEY_FILE", whole, 0) < 0 ? log_error(-errno, "start") : 0;
+}
+
 static int open_keys(const struct daemon *d)
 {
     const struct config *config = daemon_config(d);
     const struct option_ref masters = {&cluster_section, option_find(&cluster_section, TEXT("masters"))};
-    const char *named = config_options(config, cluster)->key_file;
-    char *whole cleanup(freep) = *named ? realpath(named, NULL) : NULL;
-    if (whole && setenv("CURVINE_KEY_FILE", whole, 0) < 0)
-        return log_error(-errno, "start");
-    crash_dump_no_memory();
     return auth_process_open(
         &(struct auth_ring_options){.config = config,
                                     .config_path = daemon_config_path(d),
                                     .elsewhere = strcmp(config_origin(config, masters), "--set") == 0});
 }
 
-static int connect_cluster(const struct config *config, const char *point, struct curvine **ret)
+static struct curvine_options library_options(const struct serving *s)
 {
-    struct buf masters cleanup(buf_fini) = {0};
-    int r = join_masters(&config_options(config, cluster)->masters, &masters);
-    if (r < 0)
-        return log_error(r, "connect to the cluster");
-    const struct cvfs_options *fuse = config_options(config, cvfs);
-    bool caches =
-        fuse->entry_timeout_ms && fuse->attr_timeout_ms; /* a timeout of 0 asks for the master's word each time */
-    bool gathers = fuse->gather_writes && !cvfs_option_sync(fuse);
-    struct curvine_options o = {
-        .masters = (const char *)masters.p,
+    /* A timeout of 0 asks for the master's word each time. */
+    bool caches = s->o->entry_timeout_ms && s->o->attr_timeout_ms;
+    bool gathers = s->o->gather_writes && !cvfs_option_sync(s->o);
+    return (struct curvine_options){
+        .masters = (const char *)s->masters.p,
         .timeout_ms = CONNECT_WAIT_MS,
         .program = "cv-fuse",
-        .mount_point = point,
-        .memory_bytes = config_options(config, client)->memory_bytes,
+        .mount_point = s->point,
+        .memory_bytes = config_options(daemon_config(s->d), client)->memory_bytes,
         .features = (caches ? CURVINE_CACHE_NAMES : 0) | (gathers ? CURVINE_GATHER_WRITES : 0),
     };
-    r = curvine_open(&o, ret);
-    return r < 0
-               ? log_error(r, "%s at %s", auth_is_refusal(r) ? "connect to the master" : "no master answers", o.masters)
-               : 0;
 }
 
-/* Without an heir, a kill could lose what was answered. So the mount then answers nothing early. */
-static void start_heir(const struct daemon *d, struct cvfs_heir *heir)
+static int connect_cluster(struct serving *s)
 {
-    struct buf masters cleanup(buf_fini) = {0};
-    int r = join_masters(&config_options(daemon_config(d), cluster)->masters, &masters);
-    if (r == 0)
-        r = cvfs_heir_start(heir, (const char *)masters.p, daemon_config_path(d));
-    if (r < 0)
-        log_warn(r, "cannot start curvine-heir: every change will wait for the cluster");
+    const struct curvine_options o = library_options(s);
+    const char *config = daemon_config_path(s->d);
+    snprintf(s->state->masters, sizeof(s->state->masters), "%s", o.masters);
+    snprintf(s->state->config, sizeof(s->state->config), "%s", config ? config : "/");
+    int r = client_open_resumable(&o, &s->state->session, cvfs_state_log(s->state), &s->link.client);
+    return r < 0 ? log_error(r, "no master answers at %s", o.masters) : 0;
 }
 
 static int find_root(struct curvine *cv, const char *path, uint64_t *ret)
@@ -165,62 +173,297 @@ static void say_unsaved(struct curvine *cv, const char *path)
                      TEXT_ARG(one.path), (unsigned long long)one.pending);
 }
 
-static void close_client(struct curvine **cv)
+/* ---- beginning ---- */
+
+static void has_ended(void *arg, int error)
 {
-    curvine_close(*cv);
+    struct serving *s = arg;
+    if (atomic_exchange(&s->link.ending, true))
+        return;
+    if (error < 0) {
+        log_error(error, "the mount is broken");
+        daemon_fail(s->d);
+    } else {
+        log_info("unmounted");
+        daemon_stop(s->d);
+    }
+}
+
+static int make_file_system(struct serving *s)
+{
+    const struct cvfs_config config = {.options = s->o,
+                                       .metrics = daemon_metrics(s->d),
+                                       .state = s->state,
+                                       .client = s->link.client,
+                                       .fd = cvfs_mount_fd(s->link.mount),
+                                       .relay_fd = cvfs_link_relay(&s->link),
+                                       .ended = has_ended,
+                                       .arg = s};
+    int r = config.relay_fd < 0 ? config.relay_fd : cvfs_new(&config, &s->link.fs);
+    return r < 0 ? log_error(r, "start") : 0;
+}
+
+static int mount_anew(struct serving *s)
+{
+    const struct cvfs_mount_options mount = {.path = s->path,
+                                             .point = s->point,
+                                             .allow_other = s->o->allow_other,
+                                             .read_only = s->o->read_only,
+                                             .nonempty = s->o->nonempty,
+                                             .options = &s->o->mount_options};
+    int state_fd cleanup(closep) = -1;
+    int r = cvfs_mount_check(&mount);
+    if (r < 0)
+        return r;
+    r = cvfs_state_new(s->o, &state_fd, &s->state);
+    if (r < 0)
+        return log_error(r, "make the state file");
+    s->state->session.pid = (uint32_t)(s->is_child ? getppid() : getpid());
+    if ((r = connect_cluster(s)) < 0 || (r = find_root(s->link.client, s->path, &s->state->root)) < 0 ||
+        (r = cvfs_mount_new(&mount, &s->link.mount)) < 0)
+        return r;
+    snprintf(s->state->point, sizeof(s->state->point), "%s", cvfs_mount_point(s->link.mount));
+    const int fds[] = {state_fd, cvfs_mount_fd(s->link.mount), cvfs_mount_abort_fd(s->link.mount)};
+    r = supervisor_send(s->link.fd, SUPERVISOR_MOUNTED, 0, NULL, fds, array_size(fds));
+    if (r < 0)
+        return log_error(r, "hand the mount to the supervisor");
+    r = make_file_system(s);
+    return r < 0 ? r : cvfs_start(s->link.fs);
+}
+
+/* What fails here must leave session and mount to the next daemon, so the process ends as if it had crashed. */
+static void resume(struct serving *s, struct supervisor_message *m)
+{
+    int r = cvfs_state_open(m->fds[SUPERVISOR_STATE], &s->state);
+    if (r == 0)
+        r = cvfs_mount_adopt(s->state->point, take_fd(m->fds[SUPERVISOR_DEVICE]), take_fd(m->fds[SUPERVISOR_ABORT]),
+                             &s->link.mount);
+    if (r < 0)
+        log_error(r, "read the state of the mount");
+    if (r < 0 || connect_cluster(s) < 0 || make_file_system(s) < 0 ||
+        cvfs_resume(s->link.fs, m->value == SUPERVISOR_FAULT) < 0)
+        _exit(DAEMON_FAILED);
+}
+
+/* Could we continue after the daemon that serves now? */
+static int check(const struct serving *s, int state_fd)
+{
+    const struct curvine_options o = library_options(s);
+    struct cvfs_state *state cleanup(cvfs_state_free_p) = NULL;
+    const char *why = "this version of cv-fuse cannot continue the mount: unmount it and mount it again";
+    char text[PATH_MAX];
+    int r = cvfs_state_open(state_fd, &state);
+    if (r == 0 && (r = client_can_resume(&o, &state->session)) < 0) {
+        snprintf(text, sizeof(text), "the new daemon cannot use the masters at %s: %s", o.masters, cv_error_text(r));
+        why = r == -CV_UNKNOWN_MESSAGE ? "the leading master is too old for that: upgrade the masters first" : text;
+    }
+    (void)supervisor_send(s->link.fd, SUPERVISOR_CHECKED, r, r < 0 ? why : NULL, NULL, 0);
+    return r < 0 ? log_error(r, "%s", why) : 0;
+}
+
+static int finish(int state_fd)
+{
+    struct cvfs_state *state cleanup(cvfs_state_free_p) = NULL;
+    int r = cvfs_state_open(state_fd, &state);
+    r = r < 0 ? log_error(r, "read the state of the mount") : cvfs_finish(state);
+    return r < 0 ? DAEMON_FAILED : DAEMON_OK;
+}
+
+/* ---- serving, and the end ---- */
+
+static void wait_for_leader(const struct serving *s)
+{
+    for (uint64_t until_ms = clock_ms() + RESUME_WAIT_MS; client_is_resuming(s->link.client) && clock_ms() < until_ms;)
+        nanosleep(&(struct timespec){.tv_nsec = NS_PER_MS}, NULL);
+}
+
+/* A successor serves without its HTTP port rather than not at all. */
+static int run(struct serving *s, bool resumed)
+{
+    int r = cvfs_link_start(&s->link);
+    if (r < 0 && resumed)
+        log_fatal(r, "start a thread");
+    if (r < 0 || (daemon_http(s->d, s->o->http_listen, s->o->http_port) < 0 && !resumed))
+        return DAEMON_FAILED;
+    wait_for_leader(s);
+    (void)supervisor_send(s->link.fd, SUPERVISOR_READY, 0, NULL, NULL, 0);
+    log_info("curvine:%s is mounted at '%s'", s->path, s->point);
+    int status = check_in_run(s->d, &(struct check_in_options){.role = RPC_FUSE,
+                                                               .name = s->point,
+                                                               .pid = s->state->session.pid,
+                                                               .feature_level = META_FEATURE_LEVEL});
+    /* A container is stopped so that another can take its place. */
+    while (!s->is_child && status == DAEMON_OK && (r = cvfs_link_leave(&s->link)) != -CV_STOPPING)
+        log_warn(r, "commit what was written, retrying");
+    return status;
+}
+
+static void end_mount(struct serving *s, struct cvfs_report *report)
+{
+    cvfs_link_stopping(&s->link);
+    if (s->link.mount)
+        cvfs_mount_detach(s->link.mount);
+    if (s->link.fs) {
+        cvfs_stop(s->link.fs);
+        cvfs_report_stop(report);
+        say_unsaved(s->link.client, s->path);
+    }
+    cvfs_link_stop(&s->link);
+    cvfs_free(s->link.fs);
+    cvfs_mount_free(s->link.mount);
+    curvine_close(s->link.client);
+}
+
+static int serve(struct serving *s, struct supervisor_message *m)
+{
+    struct cvfs_report *report = NULL;
+    bool resumed = m->type == SUPERVISOR_RESUME;
+    int status = DAEMON_FAILED;
+    if (resumed)
+        resume(s, m);
+    if (resumed || mount_anew(s) == 0) {
+        report = cvfs_report_start(s->link.fs, s->link.client, daemon_metrics(s->d), s->path,
+                                   s->report_fd >= 0 ? s->report_fd : cvfs_report_listen());
+        status = run(s, resumed);
+    }
+    end_mount(s, report);
+    return status;
+}
+
+/* The supervisor ends now, so that nobody waits for it for a day. */
+static void linger(const struct serving *s, int status)
+{
+    log_warn(0, "no master took the last changes: process %d keeps trying", (int)getpid());
+    if (s->is_child) {
+        (void)supervisor_send(s->link.fd, SUPERVISOR_LINGERS, status, NULL, NULL, 0);
+        (void)setsid();
+    }
+    cvfs_finish(s->state);
+}
+
+/* m: the supervisor's first message. */
+static int work(struct serving *s, struct supervisor_message *m, char **arguments)
+{
+    s->o = config_options(daemon_config(s->d), cvfs);
+    s->path = arguments[0] + 1;
+    s->point = arguments[1];
+    s->link.daemon = s->d;
+    int r = join_masters(&config_options(daemon_config(s->d), cluster)->masters, &s->masters);
+    if (r == 0)
+        r = open_keys(s->d);
+    if (r == 0 && m->type == SUPERVISOR_CHECK) {
+        r = check(s, m->fds[SUPERVISOR_STATE]);
+        supervisor_message_fini(m);
+        if (r == 0 && (r = supervisor_receive(s->link.fd, m)) < 0)
+            log_error(0, "the daemon that serves the mount has not handed it over");
+    }
+    bool has_work = r == 0 && (m->type == SUPERVISOR_MOUNT || m->type == SUPERVISOR_RESUME);
+    int status = has_work ? serve(s, m) : DAEMON_FAILED;
+    daemon_free(take(s->d)); /* its HTTP port */
+    if (s->state && own_log_used(cvfs_state_log(s->state)))
+        linger(s, status);
+    cvfs_state_free(s->state);
+    buf_fini(&s->masters);
+    return status;
+}
+
+static struct serving serving_by(int link_fd)
+{
+    return (struct serving){.report_fd = -1,
+                            .link = {.fd = link_fd, .healthy = loops_turn, .lock = PTHREAD_MUTEX_INITIALIZER}};
+}
+
+/*
+ * Started by the supervisor. A terminal or a service manager may signal both of us. The first signal stops the daemon as any other,
+ * since a blocked signal is kept even if it is ignored. A second one is for the supervisor to act on.
+ */
+static int child_main(int argc, char **argv)
+{
+    struct serving s = serving_by(SUPERVISOR_LINK_FD);
+    struct supervisor_message m cleanup(supervisor_message_fini);
+    s.is_child = true;
+    s.report_fd = fcntl(SUPERVISOR_REPORT_FD, F_SETFD, FD_CLOEXEC) < 0 ? -1 : SUPERVISOR_REPORT_FD;
+    (void)fcntl(SUPERVISOR_LINK_FD, F_SETFD, FD_CLOEXEC);
+    prctl(PR_SET_NAME, SUPERVISOR_DAEMON);
+    log_set_name(program.name);
+    signal(SIGTERM, SIG_IGN);
+    signal(SIGINT, SIG_IGN);
+    signal(SIGPIPE, SIG_IGN);
+    if (supervisor_receive(s.link.fd, &m) < 0) {
+        log_error(0, SUPERVISOR_DAEMON " is started by cv-fuse");
+        return DAEMON_USAGE;
+    }
+    if (m.type == SUPERVISOR_FINISH) { /* whatever has become of the configuration */
+        (void)setsid();
+        return finish(m.fds[SUPERVISOR_STATE]);
+    }
+    int status = daemon_new(&program, argc, argv, &s.d);
+    if (s.d)
+        return work(&s, &m, daemon_arguments(s.d));
+    if (m.type == SUPERVISOR_CHECK)
+        (void)supervisor_send(s.link.fd, SUPERVISOR_CHECKED, -CV_CONFIG_BAD,
+                              "the new daemon does not accept the configuration; see the mount's log", NULL, 0);
+    return status;
+}
+
+/* Containers of a pod start in any order. */
+static int connect_supervisor(const char *socket)
+{
+    for (uint64_t until_ms = clock_ms() + CONNECT_WAIT_MS;;) {
+        int fd = supervisor_connect(socket);
+        if ((fd != -ENOENT && fd != -ECONNREFUSED) || clock_ms() > until_ms)
+            return fd;
+        nanosleep(&(struct timespec){.tv_nsec = 20 * NS_PER_MS}, NULL);
+    }
+}
+
+/* cv-fuse serve SOCKET. Takes *d. After it has finished a dead mount, it mounts anew. */
+static int visitor_main(struct daemon **d, const char *socket, char **arguments)
+{
+    for (;;) {
+        struct supervisor_message m cleanup(supervisor_message_fini) = {.fds = {-1, -1, -1}};
+        int fd cleanup(closep) = connect_supervisor(socket);
+        int r = fd < 0 ? fd : supervisor_send(fd, SUPERVISOR_HELLO, 0, NULL, NULL, 0);
+        if (r == 0)
+            r = supervisor_receive(fd, &m);
+        if (r == 0 && m.type == SUPERVISOR_RESTARTED)
+            r = m.value;
+        if (r < 0) {
+            log_error(r, fd < 0 ? "no supervisor answers at '%s'" : "the supervisor at '%s' takes no daemon now",
+                      socket);
+            return DAEMON_FAILED;
+        }
+        if (m.type != SUPERVISOR_FINISH) {
+            struct serving s = serving_by(fd);
+            s.d = take(*d);
+            return work(&s, &m, arguments);
+        }
+        finish(m.fds[SUPERVISOR_STATE]);
+    }
 }
 
 int main(int argc, char **argv)
 {
     crash_report_init("cv-fuse");
     page_cache_ask_under_filter();
-    if (argc == 4 && strcmp(argv[1], CVFS_HEIR_OPTION) == 0)
-        return cvfs_heir_main(argv[2], argv[3]);
+    if (argc > 0 && strcmp(argv[0], SUPERVISOR_DAEMON) == 0)
+        return child_main(argc, argv);
     struct daemon *d cleanup(daemon_free_p) = NULL;
     int status = daemon_new(&program, argc, argv, &d);
     if (!d)
         return status;
     char **arguments = daemon_arguments(d);
-    status = check_arguments(arguments);
+    struct cvfs_supervisor_options o = {.options = config_options(daemon_config(d), cvfs), .argv = argv};
+    bool has_socket = arguments[0] && arguments[1];
+    if (has_socket && strcmp(arguments[0], "supervise") == 0 && !arguments[2]) {
+        o.socket = arguments[1];
+        return cvfs_supervise(&o);
+    }
+    bool serves = has_socket && strcmp(arguments[0], "serve") == 0;
+    status = check_arguments(serves ? arguments + 2 : arguments);
     if (status != DAEMON_OK)
         return status;
-    const struct cvfs_options *o = config_options(daemon_config(d), cvfs);
-    const char *path = arguments[0] + 1, *point = arguments[1];
-    struct cvfs_mount_options mount = {.path = path,
-                                       .point = point,
-                                       .allow_other = o->allow_other,
-                                       .read_only = o->read_only,
-                                       .nonempty = o->nonempty,
-                                       .options = &o->mount_options};
-    struct cvfs_heir heir cleanup(cvfs_heir_stop) = {0};
-    struct curvine *cv cleanup(close_client) = NULL;
-    struct cvfs_mount *m cleanup(cvfs_mount_free_p) = NULL;
-    struct cvfs *fs cleanup(cvfs_free_p) = NULL;
-    struct cvfs_config config = {.options = o, .metrics = daemon_metrics(d), .ended = has_ended, .arg = d};
-    if (cvfs_mount_check(&mount) < 0 || open_keys(d) < 0 || connect_cluster(daemon_config(d), point, &cv) < 0 ||
-        find_root(cv, path, &config.root) < 0 || cvfs_mount_new(&mount, &m) < 0)
+    if (name_key_file(d) < 0 || (serves && open_keys(d) < 0))
         return DAEMON_FAILED;
-    if (cvfs_option_own(o))
-        start_heir(d, &heir);
-    config.log = heir.log;
-    config.client = cv;
-    config.fd = cvfs_mount_fd(m);
-    int r = cvfs_new(&config, &fs);
-    if (r < 0) {
-        log_error(r, "start");
-        return DAEMON_FAILED;
-    }
-    struct cvfs_report *report = cvfs_report_start(fs, cv, config.metrics, path);
-    if (cvfs_start(fs) == 0 && daemon_http(d, o->http_listen, o->http_port) == 0) {
-        log_info("curvine:%s is mounted at '%s'", path, point);
-        status = check_in_run(
-            d, &(struct check_in_options){.role = RPC_FUSE, .name = point, .feature_level = META_FEATURE_LEVEL});
-    } else {
-        status = DAEMON_FAILED;
-    }
-    cvfs_mount_detach(m);
-    cvfs_stop(fs);
-    cvfs_report_stop(report);
-    say_unsaved(cv, path);
-    return status;
+    return serves ? visitor_main(&d, arguments[1], arguments + 2) : cvfs_supervise(&o);
 }

@@ -10,12 +10,13 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "client/client_ask.h"
+#include "client/client_resume.h"
 #include "fuse/cvfs_copy.h"
 #include "fuse/cvfs_dir.h"
 #include "fuse/cvfs_internal.h"
 
 #define LET_GO_MS       1000 /* the kernel's last requests after unmounting */
-#define LAST_CHANGES_MS 5000 /* then the heir takes over */
+#define LAST_CHANGES_MS 5000 /* then cvfs_finish.h takes over */
 
 static void fill_gauges(void *arg, void *gauges)
 {
@@ -55,11 +56,18 @@ int cvfs_new(const struct cvfs_config *config, struct cvfs **ret)
     fs->options = config->options;
     fs->sync = cvfs_option_sync(config->options);
     fs->client = config->client;
+    fs->state = config->state;
+    fs->root = config->state->root;
+    fs->write_max = config->state->write_max;
+    fs->features = config->state->features;
+    pthread_mutex_init(&fs->places.lock, NULL);
+    pthread_mutex_init(&fs->parked.lock, NULL);
     fs->number = atomic_fetch_add(&numbers, 1) + 1;
     pthread_mutex_init(&fs->metrics_lock, NULL);
     pthread_mutex_init(&fs->interrupts.lock, NULL);
     pthread_cond_init(&fs->interrupts.changed, NULL);
     pthread_mutex_init(&fs->locks.lock, NULL);
+    pthread_mutex_init(&fs->locks.rows_lock, NULL);
     list_init(&fs->locks.waiting);
     pthread_mutex_init(&fs->atimes.lock, NULL);
     pthread_cond_init(&fs->atimes.changed, NULL);
@@ -77,22 +85,51 @@ int cvfs_new(const struct cvfs_config *config, struct cvfs **ret)
     return 0;
 }
 
-int cvfs_start(struct cvfs *fs)
+static uint32_t shown_ms(const struct cvfs_options *o)
 {
+    return (uint32_t)max(o->entry_timeout_ms, o->attr_timeout_ms);
+}
+
+/* All but the channel. */
+static int start_parts(struct cvfs *fs)
+{
+    bool claims = cvfs_option_own(fs->options);
     int r = cvfs_copy_start();
-    if (r == 0)
-        r = cvfs_init_answer(fs);
+    fs->state->has_log |= claims;
+    fs->state->shown_ms = max(fs->state->shown_ms, shown_ms(fs->options));
     if (r == 0)
         r = cvfs_notify_start(fs);
-    if (r == 0 && fs->config.log)
-        r = client_own_start(fs->client, fs->config.log);
+    if (r == 0 && fs->state->has_log)
+        r = client_own_start(fs->client, cvfs_state_log(fs->state), claims);
     if (r == 0)
         r = cvfs_atimes_start(&fs->atimes, fs->client, &fs->options->mount_options, fs->options->read_only);
     if (r == 0)
         r = cvfs_interrupts_start(fs);
+    return r < 0 ? log_error(r, "start") : 0;
+}
+
+int cvfs_start(struct cvfs *fs)
+{
+    int r = cvfs_init_answer(fs);
     if (r == 0)
-        r = cvfs_channel_start(fs);
-    return r;
+        r = start_parts(fs);
+    return r < 0 ? r : cvfs_channel_start(fs);
+}
+
+int cvfs_resume(struct cvfs *fs, bool fault)
+{
+    struct list pending = LIST_INIT(pending);
+    uint32_t was_shown_ms = fs->state->shown_ms;
+    int r = cvfs_restore(fs, fault, &pending);
+    if (r < 0)
+        return log_error(r, "restore the open files");
+    fs->notify.all_shown_until_ms = clock_ms() + was_shown_ms;
+    r = start_parts(fs);
+    if (r < 0)
+        return r;
+    client_resume(fs->client, was_shown_ms);
+    cvfs_repeat(fs, &pending);
+    return cvfs_channel_start(fs);
 }
 
 /* What is still open is released, so that what was written to it is kept. */
@@ -115,7 +152,7 @@ static void release_all(struct cvfs *fs)
                 log_error(r, "inode %llu was open: the last writes to it may be lost", (unsigned long long)h->inode);
             curvine_request_free(&q);
         }
-        cvfs_handle_release(&fs->handles, number);
+        cvfs_row_close(fs, number);
     }
 }
 
@@ -154,6 +191,11 @@ struct cvfs *cvfs_free(struct cvfs *fs)
     cvfs_handles_fini(&fs->handles);
     pthread_cond_destroy(&fs->atimes.changed);
     pthread_mutex_destroy(&fs->atimes.lock);
+    cvfs_dirs_fini(&fs->parked);
+    buf_fini(&fs->places.free);
+    pthread_mutex_destroy(&fs->places.lock);
+    buf_fini(&fs->locks.free_rows);
+    pthread_mutex_destroy(&fs->locks.rows_lock);
     pthread_mutex_destroy(&fs->locks.lock);
     pthread_cond_destroy(&fs->interrupts.changed);
     pthread_mutex_destroy(&fs->interrupts.lock);

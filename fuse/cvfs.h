@@ -7,7 +7,7 @@
  *          +------- writev -----+ (answered on the spot: mapped reads, local ones)  |
  *          +------- writev ---------------------------------------------- done() ---+
  *
- * Channel threads (cvfs_channel.c) read requests into slots of a shared memfd and never wait for anything but the kernel;
+ * Channel threads (cvfs_channel.c) read requests into slots of the state file (cvfs_state.h) and never wait for anything but the kernel;
  * answers leave on the thread that has them: the library's, or the channel's own. Node ids are inode numbers (the mounted
  * directory is node 1), file handles are numbers of a table: nothing the kernel holds is a pointer of ours.
  *
@@ -22,16 +22,17 @@
 #include "client/curvine.h"
 #include "conf/metrics.h"
 #include "fuse/cvfs_options.h"
+#include "fuse/cvfs_state.h"
 
 struct cvfs; /* opaque: fuse/cvfs_internal.h */
 
 struct cvfs_config {
     const struct cvfs_options *options; /* stays */
     struct metrics *metrics;
-    struct own_log *log; /* of own directories; NULL: every change waits for the cluster */
+    struct cvfs_state *state; /* stays. Its root is set */
     struct curvine *client;
-    uint64_t root; /* inode that is mounted */
-    int fd;        /* /dev/fuse of a mount that has not answered FUSE_INIT; stays the caller's */
+    int fd;       /* /dev/fuse; stays the caller's */
+    int relay_fd; /* the supervisor writes what comes by it to fd (SUPERVISOR_RELAY); 0: there is none */
     /* The kernel let go of the mount (error 0: it was unmounted), or the descriptor failed. Once, on a channel thread. */
     void (*ended)(void *arg, int error);
     void *arg;
@@ -42,6 +43,13 @@ int cvfs_new(const struct cvfs_config *config, struct cvfs **ret);
 
 /* Answer FUSE_INIT and begin to serve. Logs errors. -EPROTO: the kernel speaks another protocol. */
 int cvfs_start(struct cvfs *fs);
+
+/* Instead: continue where the last daemon with this state has ended. Logs errors. fault: a request may have ended it. */
+int cvfs_resume(struct cvfs *fs, bool fault);
+
+/* Get ready for a successor: hold new writes back, commit the others, and stop reading requests. Then only client_exit() may follow.
+ * Errors, after which it serves on: -CV_DEADLINE. */
+int cvfs_leave(struct cvfs *fs, uint32_t timeout_ms);
 
 /* How long the oldest request under way has waited; 0: there is none. Waits for file locks do not count. Any thread. */
 uint64_t cvfs_longest_wait_ns(struct cvfs *fs);

@@ -189,7 +189,7 @@ int cvfs_atimes_start(struct cvfs_atimes *a, struct curvine *client, const struc
     return r;
 }
 
-void cvfs_atimes_stop(struct cvfs_atimes *a)
+void cvfs_atimes_flush(struct cvfs_atimes *a)
 {
     if (a->started) {
         pthread_mutex_lock(&a->lock);
@@ -199,6 +199,11 @@ void cvfs_atimes_stop(struct cvfs_atimes *a)
         pthread_join(a->thread, NULL);
         a->started = false;
     }
+}
+
+void cvfs_atimes_stop(struct cvfs_atimes *a)
+{
+    cvfs_atimes_flush(a);
     free(a->table);
     a->table = NULL;
 }

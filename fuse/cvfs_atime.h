@@ -36,7 +36,8 @@ struct cvfs_atimes {
 /* Errors: -ENOMEM. mount_options: fuse.mount_options. */
 int cvfs_atimes_start(struct cvfs_atimes *a, struct curvine *client, const struct option_list *mount_options,
                       bool read_only);
-/* Tells the master what it does not know yet. Not started: does nothing. */
+/* Tells the master what it does not know yet, for the last time. stop also frees the table. Not started: they do nothing. */
+void cvfs_atimes_flush(struct cvfs_atimes *a);
 void cvfs_atimes_stop(struct cvfs_atimes *a);
 
 /* Would reading it now move its atime? Any thread, like all below. */

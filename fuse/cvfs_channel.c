@@ -1,18 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The descriptor of /dev/fuse. Each thread reads a descriptor of its own (a clone, where /dev/fuse may be opened) into
- * a free slot and dispatches the request. The slots are one memfd. So a request is recorded outside of this process's
- * memory as soon as the kernel has copied it, and another process with memfd and descriptor could continue after us.
+ * The descriptor of /dev/fuse. Each thread reads it into a free slot and dispatches the request. The slots lie in the state file, so a
+ * successor finds a request as soon as the kernel has copied it. The threads use no clones: the kernel ends a clone's requests with it.
  *
  * Without a free slot nobody reads, and the kernel holds callers back. The newest slot is used first, so few of them
  * ever get memory; of those that carried bulk data, bound(cvfs_warm) keep theirs while idle.
  */
 #include <assert.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
-#include <sys/mman.h>
 
 #include "base/clock.h"
 #include "base/error.h"
@@ -33,6 +30,13 @@ static void over(struct cvfs *fs, int error)
         fs->config.ended(fs->config.arg, error);
 }
 
+void cvfs_channel_serve(struct cvfs_request *r, size_t n)
+{
+    atomic_fetch_add_explicit(&r->refs, 1, memory_order_relaxed); /* the operation's */
+    cvfs_dispatch(r, n);
+    cvfs_request_unref(r);
+}
+
 /* Returns false when the thread should end. */
 static bool serve(struct cvfs_thread *t)
 {
@@ -43,7 +47,7 @@ static bool serve(struct cvfs_thread *t)
     if (!r)
         return false;
     readers->reading++;
-    ssize_t n = read(t->fd, r->slot + CVFS_WRITE_AT, fs->channel.slot_bytes - CVFS_WRITE_AT);
+    ssize_t n = read(fs->config.fd, r->slot + CVFS_WRITE_AT, fs->channel.slot_bytes - CVFS_WRITE_AT);
     readers->reading--;
     if (n <= 0) {
         int error = n < 0 ? -errno : -ENODEV;
@@ -53,17 +57,14 @@ static bool serve(struct cvfs_thread *t)
         over(fs, error == -ENODEV ? 0 : error);
         return false;
     }
-    r->fd = t->fd;
     if (n > WARM_BYTES) {
         r->warm = true;
         cvfs_readers_call(readers, clock_ns());
     } else if (fs->channel.thread_count > 2) { /* of two cores, the callers need one */
         cvfs_readers_see_caller(readers, ((const struct fuse_in_header *)(void *)(r->slot + CVFS_WRITE_AT))->pid);
     }
-    atomic_fetch_add_explicit(&r->refs, 1, memory_order_relaxed); /* the operation's */
     loop_help_begin();
-    cvfs_dispatch(r, (size_t)n);
-    cvfs_request_unref(r);
+    cvfs_channel_serve(r, (size_t)n);
     loop_help();
     return true;
 }
@@ -87,24 +88,14 @@ static void on_kick(int signal)
 {
 }
 
-/* A descriptor of its own for each thread, or the mount's when /dev/fuse may not be opened. */
-static int clone_fd(int fd)
+static uint32_t thread_count(const struct cvfs *fs)
 {
-    int clone = open("/dev/fuse", O_RDWR | O_CLOEXEC);
-    uint32_t source = (uint32_t)fd;
-    if (clone >= 0 && ioctl(clone, FUSE_DEV_IOC_CLONE, &source) < 0)
-        clone = close_fd(clone);
-    return clone;
-}
-
-static uint32_t thread_count(const struct cvfs_options *o)
-{
-    uint32_t n = o->threads;
+    uint32_t n = fs->options->threads;
     if (n == 0) {
         long cores = sysconf(_SC_NPROCESSORS_ONLN);
         n = cores < 2 ? 2 : (uint32_t)min(cores, 8l);
     }
-    return min(min(n, max(o->requests_max / 2, 1u)), (uint32_t)CVFS_THREADS_MAX);
+    return min(min(n, max(fs->channel.request_count / 2, 1u)), (uint32_t)CVFS_THREADS_MAX);
 }
 
 int cvfs_channel_start(struct cvfs *fs)
@@ -112,18 +103,13 @@ int cvfs_channel_start(struct cvfs *fs)
     struct cvfs_channel *c = &fs->channel;
     struct sigaction kick = {.sa_handler = on_kick}; /* without SA_RESTART: read(2) returns */
     sigaction(KICK, &kick, NULL);
-    c->thread_count = thread_count(fs->options);
+    c->thread_count = thread_count(fs);
     for (uint32_t i = 0; i < c->thread_count; i++) {
         struct cvfs_thread *t = &c->threads[i];
         char name[16];
         t->fs = fs;
-        t->fd = i == 0 ? -1 : clone_fd(c->fd);
-        if (t->fd < 0)
-            t->fd = c->fd;
         int r = -pthread_create(&t->thread, NULL, thread_main, t);
         if (r < 0) {
-            if (t->fd != c->fd)
-                close(t->fd);
             if (i > 0)
                 break; /* fewer, then */
             return log_error(r, "start a thread");
@@ -143,9 +129,10 @@ static void end_thread(struct cvfs_thread *t)
         nanosleep(&(struct timespec){.tv_nsec = 2 * NS_PER_MS}, NULL);
     }
     pthread_join(t->thread, NULL);
+    t->started = false;
 }
 
-void cvfs_channel_stop(struct cvfs *fs)
+void cvfs_channel_halt(struct cvfs *fs)
 {
     struct cvfs_channel *c = &fs->channel;
     pthread_mutex_lock(&c->lock);
@@ -156,8 +143,13 @@ void cvfs_channel_stop(struct cvfs *fs)
     for (uint32_t i = 0; i < c->thread_count; i++)
         if (c->threads[i].started)
             end_thread(&c->threads[i]);
+}
 
+void cvfs_channel_stop(struct cvfs *fs)
+{
+    struct cvfs_channel *c = &fs->channel;
     struct timespec until;
+    cvfs_channel_halt(fs);
     clock_gettime(CLOCK_REALTIME, &until);
     until.tv_sec++;
     pthread_mutex_lock(&c->lock);
@@ -174,32 +166,17 @@ void cvfs_channel_stop(struct cvfs *fs)
 
 /* ---- memory ---------------------------------------------------------------------------------------------------------------- */
 
-static int map_slots(struct cvfs_channel *c, size_t bytes)
-{
-    c->memory_fd = memfd_create("cv-fuse-requests", MFD_CLOEXEC);
-    if (c->memory_fd < 0 || ftruncate(c->memory_fd, (off_t)bytes) < 0)
-        return -errno;
-    void *p = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, c->memory_fd, 0);
-    if (p == MAP_FAILED)
-        return -errno;
-    c->memory = p;
-    return 0;
-}
-
 int cvfs_channel_init(struct cvfs *fs)
 {
     struct cvfs_channel *c = &fs->channel;
-    uint32_t n = fs->options->requests_max;
+    uint32_t n = fs->state->request_count;
     size_t page = (size_t)sysconf(_SC_PAGESIZE);
-    c->fd = fs->config.fd;
-    c->memory_fd = -1;
     cvfs_readers_init(&c->readers);
     pthread_mutex_init(&c->lock, NULL);
     pthread_cond_init(&c->freed, NULL);
-    c->slot_bytes = (CVFS_DATA_AT + fs->options->write_bytes_max + page - 1) / page * page;
-    int r = map_slots(c, c->slot_bytes * n);
-    if (r < 0)
-        return r;
+    list_init(&c->held);
+    c->slot_bytes = fs->state->slot_bytes;
+    c->head_bytes = (CVFS_DATA_AT / page + 1) * page;
     c->requests = calloc(n, sizeof(*c->requests));
     c->idle = calloc(n, sizeof(*c->idle));
     if (!c->requests || !c->idle)
@@ -207,7 +184,8 @@ int cvfs_channel_init(struct cvfs *fs)
     c->request_count = n;
     for (uint32_t i = 0; i < n; i++) {
         c->requests[i].fs = fs;
-        c->requests[i].slot = c->memory + c->slot_bytes * i;
+        c->requests[i].slot = cvfs_state_slot(fs->state, i);
+        c->requests[i].record = &fs->state->records[i];
         list_init(&c->requests[i].link);
         c->idle[n - 1 - i] = i;
     }
@@ -219,12 +197,6 @@ void cvfs_channel_fini(struct cvfs *fs)
 {
     struct cvfs_channel *c = &fs->channel;
     assert(c->idle_count == c->request_count);
-    for (uint32_t i = 0; i < c->thread_count; i++)
-        if (c->threads[i].started && c->threads[i].fd != c->fd)
-            close(c->threads[i].fd);
-    if (c->memory)
-        munmap(c->memory, c->slot_bytes * c->request_count);
-    close_fd(c->memory_fd);
     free(c->requests);
     free(c->idle);
     pthread_cond_destroy(&c->freed);

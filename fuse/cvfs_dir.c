@@ -3,8 +3,10 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/cleanup.h"
+#include "base/clock.h"
 
 #define MARK_EVERY 64
 
@@ -119,20 +121,17 @@ int64_t cvfs_dir_find(const struct cvfs_dir *d, uint64_t cookie)
     return index == (int64_t)d->page.count && !d->end ? -1 : index;
 }
 
-int cvfs_dir_after(struct cvfs_dir *d, uint64_t cookie, struct curvine_text *after)
+struct curvine_text cvfs_dir_after(struct cvfs_dir *d, uint64_t cookie)
 {
+    struct curvine_text after = {"", 0};
     uint64_t found_cookie;
-    *after = (struct curvine_text){"", 0};
     if (cookie == 0) {
         log_clear(d);
         d->valid = false;
     }
-    if (cookie <= CVFS_DOT_COOKIE)
-        return 0;
-    if (cookie > d->last)
-        return -EINVAL;
-    log_find(d, cookie, &found_cookie, after); /* none: from the start */
-    return 0;
+    if (cookie > CVFS_DOT_COOKIE)
+        log_find(d, cookie, &found_cookie, &after); /* none: from the start */
+    return after;
 }
 
 /* All names of the page, or, when the log is full, the last one. */
@@ -157,7 +156,7 @@ static int number_page(struct cvfs_dir *d, uint64_t cookie)
     if (cookie > CVFS_DOT_COOKIE && !log_find(d, cookie, &found_cookie, &after))
         found_cookie = CVFS_DOT_COOKIE;
     d->valid = false;
-    bool follows = cookie == d->last;
+    bool follows = cookie >= d->last && found_cookie == d->last;
     d->cookie = d->last;
     d->from = cookie;
     d->skip = (uint32_t)min(cookie - found_cookie, (uint64_t)d->page.count);
@@ -180,4 +179,97 @@ int cvfs_dir_take(struct cvfs_dir *d, uint64_t cookie, const struct curvine_requ
 bool cvfs_dir_take_next(struct cvfs_dir *d, uint32_t flags)
 {
     return cvfs_lister_take(d->lister, flags, &d->page, &d->end) && number_page(d, d->last) == 0;
+}
+
+/* ---- for a successor ------------------------------------------------------------------------------------------------------- */
+
+static bool place_name(struct cvfs_place *p, const char *name, uint32_t n)
+{
+    if (p->bytes + 1 + n > sizeof(p->names))
+        return false;
+    p->names[p->bytes] = (uint8_t)n;
+    memcpy(p->names + p->bytes + 1, name, n);
+    p->bytes += 1 + n;
+    return true;
+}
+
+void cvfs_dir_place_begin(const struct cvfs_dir *d, uint64_t cookie, uint32_t index, struct cvfs_place *p)
+{
+    struct curvine_text before = {"", 0};
+    uint64_t found_cookie;
+    if (index)
+        before = (struct curvine_text){cvfs_page_name(&d->page, index - 1).p, cvfs_page_name(&d->page, index - 1).n};
+    else if (cookie > CVFS_DOT_COOKIE)
+        log_find(d, cookie, &found_cookie, &before);
+    p->before = cookie;
+    p->first = d->cookie + 1 + index;
+    p->last = d->last;
+    p->bytes = 0;
+    place_name(p, before.p, before.n);
+}
+
+bool cvfs_dir_place_add(const struct cvfs_dir *d, uint32_t index, struct cvfs_place *p)
+{
+    const struct text name = cvfs_page_name(&d->page, index);
+    return place_name(p, name.p, name.n);
+}
+
+int cvfs_dir_restore(struct cvfs_dir *d, const struct cvfs_place *p)
+{
+    uint32_t end = min(p->bytes, (uint32_t)sizeof(p->names));
+    int r = 0;
+    for (uint32_t at = 0, i = 0; r == 0 && at < end && at + 1 + p->names[at] <= end; at += 1u + p->names[at], i++) {
+        const struct curvine_text name = {(const char *)p->names + at + 1, p->names[at]};
+        if (i || (p->before > CVFS_DOT_COOKIE && p->before < p->first))
+            r = log_name(d, i ? p->first + i - 1 : p->before, name, i > 1);
+    }
+    d->last = max(p->last, d->last);
+    return r;
+}
+
+/* ---- listings that were closed --------------------------------------------------------------------------------------------- */
+
+void cvfs_dirs_park(struct cvfs_dirs *s, uint64_t inode, struct cvfs_dir *d)
+{
+    if (d->finished || d->last == CVFS_DOT_COOKIE) {
+        cvfs_dir_free(d);
+        return;
+    }
+    d->lister = cvfs_lister_free(d->lister);
+    pthread_mutex_lock(&s->lock);
+    uint32_t at = 0;
+    while (at < CVFS_PARKED && s->parked[at].dir)
+        at++;
+    struct cvfs_parked *p = &s->parked[at < CVFS_PARKED ? at : s->next++ % CVFS_PARKED];
+    struct cvfs_dir *old = p->dir;
+    *p = (struct cvfs_parked){inode, d, s->stamp++};
+    pthread_mutex_unlock(&s->lock);
+    cvfs_dir_free(old);
+}
+
+void cvfs_dirs_adopt(struct cvfs_dirs *s, uint64_t inode, uint64_t cookie, struct cvfs_dir *d)
+{
+    struct cvfs_parked *found = NULL;
+    pthread_mutex_lock(&s->lock);
+    for (struct cvfs_parked *p = s->parked; p < s->parked + CVFS_PARKED; p++)
+        if (p->dir && p->inode == inode && cookie <= p->dir->last && (!found || p->stamp > found->stamp))
+            found = p;
+    struct cvfs_dir *old = found ? take(found->dir) : NULL;
+    pthread_mutex_unlock(&s->lock);
+    if (!old)
+        return;
+    const size_t from = offsetof(struct cvfs_dir, page), n = sizeof(*d) - from;
+    char was[sizeof(*d)];
+    memcpy(was, (char *)d + from, n);
+    memcpy((char *)d + from, (char *)old + from, n);
+    memcpy((char *)old + from, was, n);
+    d->valid &= clock_ns() - d->page.asked_ns < NS_PER_S; /* a later request fetches anew */
+    cvfs_dir_free(old);
+}
+
+void cvfs_dirs_fini(struct cvfs_dirs *s)
+{
+    for (uint32_t i = 0; i < CVFS_PARKED; i++)
+        cvfs_dir_free(s->parked[i].dir);
+    pthread_mutex_destroy(&s->lock);
 }

@@ -28,14 +28,8 @@ static struct cvfs_handle *at(struct cvfs_handles *h, uint32_t index)
     return chunk ? &chunk[index % CVFS_HANDLE_CHUNK] : NULL;
 }
 
-/* Locked: an index nobody uses. */
-static int find_free(struct cvfs_handles *h, uint32_t *ret)
+static int make(struct cvfs_handles *h, uint32_t *ret)
 {
-    if (h->free != NONE) {
-        *ret = h->free;
-        h->free = at(h, h->free)->next_free;
-        return 0;
-    }
     uint32_t chunk = h->made / CVFS_HANDLE_CHUNK;
     if (chunk >= CVFS_HANDLE_CHUNKS)
         return -ENFILE;
@@ -46,6 +40,31 @@ static int find_free(struct cvfs_handles *h, uint32_t *ret)
         atomic_store_explicit(&h->chunks[chunk], fresh, memory_order_release);
     }
     *ret = h->made++;
+    return 0;
+}
+
+/* Locked: an index nobody uses. */
+static int find_free(struct cvfs_handles *h, uint32_t *ret)
+{
+    if (h->free == NONE)
+        return make(h, ret);
+    *ret = h->free;
+    h->free = at(h, h->free)->next_free;
+    return 0;
+}
+
+int cvfs_handle_restore(struct cvfs_handles *h, uint32_t generation, struct cvfs_handle **ret)
+{
+    uint32_t index;
+    int r = make(h, &index);
+    if (r < 0)
+        return r;
+    struct cvfs_handle *handle = at(h, index);
+    handle->generation = generation;
+    handle->next_free = generation & 1 ? NONE : h->free;
+    h->free = generation & 1 ? h->free : index;
+    h->open += generation & 1;
+    *ret = generation & 1 ? handle : NULL;
     return 0;
 }
 

@@ -21,6 +21,7 @@ struct cvfs_handle {
     uint32_t next_free;
     uint64_t inode;
     uint32_t flags;            /* open(2) */
+    uint32_t place;            /* of a directory: 1 + its pair of cvfs_state.places; 0: none */
     bool around_pages;         /* its writes bypass the page cache, though the program did not ask for that */
     _Atomic bool moves_atime;  /* the next read does */
     struct curvine_file *file; /* of a file */
@@ -42,6 +43,9 @@ int cvfs_handle_new(struct cvfs_handles *h, uint64_t *ret_number, struct cvfs_ha
 struct cvfs_handle *cvfs_handle_get(struct cvfs_handles *h, uint64_t number);
 /* Any thread. The number means nothing from now on. */
 void cvfs_handle_release(struct cvfs_handles *h, uint64_t number);
+
+/* Before any other use, for each index from 0 on: the next one has this generation. *ret is NULL if that is even. Errors: -ENOMEM. */
+int cvfs_handle_restore(struct cvfs_handles *h, uint32_t generation, struct cvfs_handle **ret);
 
 uint32_t cvfs_handles_open(struct cvfs_handles *h);
 /* The number of the next open handle at or after *position, which moves on; false: there are no more. */

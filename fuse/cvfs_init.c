@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * FUSE_INIT. What we use is an allow-list: a feature the kernel offers and we do not know stays off. Left off on purpose:
- * WRITEBACK_CACHE (it excludes passthrough, and sizes would be the kernel's to decide), EXPORT_SUPPORT (look-ups of ".."),
- * AUTO_INVAL_DATA (every write here would drop all pages
- * of its file; cvfs_notify.c drops them when others write), SPLICE_* (buffers are mapped).
+ * WRITEBACK_CACHE (it excludes passthrough, and sizes would be the kernel's to decide), AUTO_INVAL_DATA (every write here would
+ * drop all pages of its file; cvfs_notify.c drops them when others write), SPLICE_* (buffers are mapped).
  */
 #include <errno.h>
 #include <poll.h>
@@ -22,21 +21,14 @@ static const struct feature {
     uint64_t flag;
     const char *name;
 } allowed[] = {
-    {FUSE_ASYNC_READ, "async_read"},
-    {FUSE_POSIX_LOCKS, "posix_locks"},
-    {FUSE_FLOCK_LOCKS, "flock_locks"},
-    {FUSE_ATOMIC_O_TRUNC, "atomic_o_trunc"},
-    {FUSE_BIG_WRITES, "big_writes"},
-    {FUSE_DONT_MASK, "dont_mask"},
-    {FUSE_DO_READDIRPLUS, "readdirplus"},
-    {FUSE_ASYNC_DIO, "async_dio"},
-    {FUSE_PARALLEL_DIROPS, "parallel_dirops"},
-    {FUSE_ABORT_ERROR, "abort_error"},
-    {FUSE_POSIX_ACL, "posix_acl"},
-    {FUSE_MAX_PAGES, "max_pages"},
-    {FUSE_HANDLE_KILLPRIV_V2, "handle_killpriv_v2"},
-    {CVFS_INIT_EXT, "init_ext"},
-    {CVFS_DIRECT_IO_ALLOW_MMAP, "direct_io_allow_mmap"},
+    {FUSE_ASYNC_READ, "async_read"},   {FUSE_POSIX_LOCKS, "posix_locks"},
+    {FUSE_FLOCK_LOCKS, "flock_locks"}, {FUSE_ATOMIC_O_TRUNC, "atomic_o_trunc"},
+    {FUSE_BIG_WRITES, "big_writes"},   {FUSE_EXPORT_SUPPORT, "export_support"},
+    {FUSE_DONT_MASK, "dont_mask"},     {FUSE_DO_READDIRPLUS, "readdirplus"},
+    {FUSE_ASYNC_DIO, "async_dio"},     {FUSE_PARALLEL_DIROPS, "parallel_dirops"},
+    {FUSE_ABORT_ERROR, "abort_error"}, {FUSE_POSIX_ACL, "posix_acl"},
+    {FUSE_MAX_PAGES, "max_pages"},     {FUSE_HANDLE_KILLPRIV_V2, "handle_killpriv_v2"},
+    {CVFS_INIT_EXT, "init_ext"},       {CVFS_DIRECT_IO_ALLOW_MMAP, "direct_io_allow_mmap"},
 };
 
 int cvfs_negotiate(const struct cvfs_options *options, const struct cvfs_init_in *in, uint32_t in_bytes,
@@ -135,7 +127,8 @@ int cvfs_init_answer(struct cvfs *fs)
             return log_error(error, "the kernel speaks FUSE protocol %u.%u; at least %u.%u is needed", in->major,
                              in->minor, FUSE_KERNEL_VERSION, MINOR_MIN);
         }
-        fs->write_max = out.max_write;
+        fs->state->write_max = fs->write_max = out.max_write;
+        fs->state->features = fs->features;
         log_features(fs, in);
         error = answer(fs, head->unique, 0, &out);
         return error < 0 ? log_error(error, "answer FUSE_INIT") : 0;

@@ -3,6 +3,7 @@
  * Inside cv-fuse.
  *
  *      cvfs.c            starting, stopping
+ *      cvfs_resume.c     continuing after another daemon; leaving for one
  *      cvfs_init.c       FUSE_INIT: which features, from an allow-list
  *      cvfs_channel.c    the descriptor: threads, slots
  *      cvfs_ops.c        opcode -> handler; checks what arrives
@@ -14,6 +15,7 @@
  *      cvfs_reply.c      answers; attributes as the kernel has them
  *      cvfs_request.c    requests: taken, handed to the library, given back
  *      cvfs_readers.c       how many threads read
+ *      cvfs_rows.c       open files and listings in the state file
  *      cvfs_handle.c     open files and directories by number
  *      cvfs_node.c       what is known of inodes that are or were open: may the kernel keep its pages?
  *      cvfs_plain.c      inodes without extended attributes
@@ -24,8 +26,13 @@
  *      cvfs_ahead.c      pages that answer look-ups
  *      cvfs_groups.c     supplementary groups of a process
  *      cvfs_mount.c      mounting and unmounting, through libfuse
- *      cvfs_guard.c      a child that ends the connection when we are killed
- *      cvfs_heir.c       a child that tells the log of own directories when we are killed
+ *      cvfs_state.c      the state file
+ *
+ * Around it:
+ *
+ *      cvfs_supervisor.c the process that holds the mount while daemons come and go
+ *      cvfs_child.c      starting a daemon                    cvfs_relay.c      notifications that may block
+ *      cvfs_link.c       the daemon's side of that            cvfs_finish.c     the last changes of a mount that has ended
  */
 #pragma once
 
@@ -39,6 +46,7 @@
 #include "fuse/cvfs.h"
 #include "fuse/cvfs_ahead.h"
 #include "fuse/cvfs_atime.h"
+#include "fuse/cvfs_dir.h"
 #include "fuse/cvfs_readers.h"
 #include "fuse/cvfs_groups.h"
 #include "fuse/cvfs_handle.h"
@@ -49,6 +57,7 @@
 #include "fuse/cvfs_proto.h"
 
 #define CVFS_THREADS_MAX 64
+#define CVFS_FAULTS_MAX  2 /* a request that was in so many crashes fails: it may be their cause */
 #define CVFS_GROUPS_MAX  CVFS_GROUPS_EACH
 
 struct cvfs_request;
@@ -62,7 +71,7 @@ struct cvfs_op {
 };
 
 /*
- * One request of the kernel. Its memory in the memfd:
+ * One request of the kernel. Its memory in the state file:
  *
  *      slot                     slot + CVFS_DATA_AT
  *      | ........ | in_header args | data of a WRITE, or of the answer to a READ ... |
@@ -73,12 +82,14 @@ struct cvfs_op {
  */
 struct cvfs_request {
     struct cvfs *fs;
-    uint8_t *slot; /* NULL: it waits for a file lock, on the heap */
-    int fd;        /* where it came from: with cloned descriptors, the answer goes there */
+    uint8_t *slot;              /* NULL: it waits for a file lock, on the heap */
+    struct cvfs_record *record; /* of the slot */
     _Atomic uint32_t refs;
     _Atomic uint64_t unique;      /* 0: idle */
     _Atomic uint64_t interrupted; /* 0, or clock_ns() when its caller wanted it ended */
     _Atomic bool cancellable;     /* the library has it */
+    _Atomic bool held;            /* a write that waits for the successor */
+    bool touched;                 /* the first pages of its slot have memory */
     bool warm;                    /* its slot holds more than its first pages */
     const struct cvfs_op *op;
     const struct fuse_in_header *in;
@@ -100,26 +111,23 @@ struct cvfs_request {
     void (*then)(struct cvfs_request *r); /* q is done */
 };
 
-#define CVFS_DATA_AT  4096u
 #define CVFS_WRITE_AT ((uint32_t)(CVFS_DATA_AT - sizeof(struct fuse_in_header) - sizeof(struct fuse_write_in)))
 
 struct cvfs_channel {
-    int fd;        /* the mount's */
-    int memory_fd; /* the slots */
-    uint8_t *memory;
-    size_t slot_bytes;
+    size_t slot_bytes, head_bytes; /* head: it always has memory */
     struct cvfs_request *requests;
     uint32_t request_count;
 
-    pthread_mutex_t lock; /* guards idle, idle_count, warm_idle */
+    pthread_mutex_t lock; /* guards idle, idle_count, warm_idle, held */
     pthread_cond_t freed;
     uint32_t *idle; /* a stack of request numbers: the last used is the next */
     uint32_t idle_count, warm_idle;
+    _Atomic bool holding; /* the daemon is about to leave: writes wait */
+    struct list held;
 
     struct cvfs_thread {
         struct cvfs *fs;
         pthread_t thread;
-        int fd;
         bool started;
         _Atomic bool ended;
     } threads[CVFS_THREADS_MAX];
@@ -144,6 +152,8 @@ struct cvfs_locks {
     pthread_mutex_t lock; /* guards the next two */
     struct list waiting;  /* requests that may wait for a file lock */
     bool stopping;
+    pthread_mutex_t rows_lock;
+    struct buf free_rows;      /* u32 each: of cvfs_state.waiters */
     _Atomic uint32_t dropping; /* requests that have it, and wait until the kernel has dropped its pages */
 };
 
@@ -153,6 +163,8 @@ struct cvfs {
     struct cvfs_config config;
     const struct cvfs_options *options;
     struct curvine *client;
+    struct cvfs_state *state;
+    uint64_t root;      /* inode that is mounted */
     uint32_t write_max; /* bytes of a READ or WRITE */
     uint64_t features;  /* init flags in use */
     bool sync;          /* mounted with "sync" */
@@ -160,6 +172,12 @@ struct cvfs {
     struct cvfs_interrupts interrupts;
     struct cvfs_locks locks;
     struct cvfs_handles handles;
+    struct cvfs_places {
+        pthread_mutex_t lock;
+        struct buf free; /* u32 each: pairs of cvfs_state.places below `made` */
+        uint32_t made;
+    } places;
+    struct cvfs_dirs parked;
     struct cvfs_nodes nodes;
     struct cvfs_notify notify;
     struct cvfs_plain plain;
@@ -184,12 +202,17 @@ struct cvfs {
 
 int cvfs_channel_init(struct cvfs *fs);
 int cvfs_channel_start(struct cvfs *fs);
+void cvfs_channel_halt(struct cvfs *fs); /* threads end */
 void cvfs_channel_stop(struct cvfs *fs); /* threads end, then every request has been answered */
 void cvfs_channel_fini(struct cvfs *fs);
+/* A request of n bytes is in the slot: dispatch it, and drop the caller's reference. */
+void cvfs_channel_serve(struct cvfs_request *r, size_t n);
 
 /* ---- cvfs_request.c ------------------------------------------------------------------------------------------------ */
 
 struct cvfs_request *cvfs_request_take(struct cvfs *fs); /* waits; NULL: stopping */
+void cvfs_request_take_this(struct cvfs_request *r);     /* it is idle, and no thread runs yet */
+void cvfs_request_cool(struct cvfs_request *r);          /* its slot gives back all memory but the head's */
 void cvfs_request_unref(struct cvfs_request *r);
 /* A reference, if it is under way and is this one. */
 bool cvfs_request_ref_unique(struct cvfs_request *r, uint64_t unique);
@@ -198,6 +221,28 @@ void cvfs_submit(struct cvfs_request *r, void (*then)(struct cvfs_request *r));
 
 /* The same for a LOOKUP or GETATTR. If the view has the answer, then(r) runs at once. */
 void cvfs_submit_or_view(struct cvfs_request *r, void (*then)(struct cvfs_request *r));
+/* The same for client_submit_parent(). */
+void cvfs_submit_parent(struct cvfs_request *r, void (*then)(struct cvfs_request *r));
+
+/* ---- cvfs_resume.c ------------------------------------------------------------------------------------------------- */
+
+/* Rebuild what the predecessor had. Its unanswered requests go to *pending. Errors: -ENOMEM. */
+int cvfs_restore(struct cvfs *fs, bool fault, struct list *pending);
+/* Serve those, and have the kernel forget what may have changed meanwhile. */
+void cvfs_repeat(struct cvfs *fs, struct list *pending);
+
+/* ---- cvfs_rows.c --------------------------------------------------------------------------------------------------- */
+
+/* The request has opened this handle. Call it before the answer; of a file, on the library's thread. */
+void cvfs_row_open(struct cvfs_request *r, uint64_t number, const struct cvfs_handle *h, uint32_t mode);
+/* The number means nothing from now on. */
+void cvfs_row_close(struct cvfs *fs, uint64_t number);
+
+/* Where the next answer of this listing is to be noted; NULL: there is no place left. cvfs_place_commit() makes it count. */
+struct cvfs_place *cvfs_place_next(struct cvfs *fs, uint64_t number, struct cvfs_handle *h);
+void cvfs_place_commit(struct cvfs *fs, uint64_t number, const struct cvfs_place *p);
+/* After all handles were restored. Errors: -ENOMEM. */
+int cvfs_places_restore(struct cvfs *fs);
 
 /* ---- cvfs_init.c --------------------------------------------------------------------------------------------------- */
 
@@ -219,21 +264,31 @@ bool cvfs_locks_interrupt(struct cvfs *fs, uint64_t unique);
 /* ---- cvfs_ops_lock.c ----------------------------------------------------------------------------------------------- */
 
 void cvfs_locks_stop(struct cvfs *fs); /* ends all waits */
+/* The waiters of the predecessor: the row is free, or its request waits again. */
+void cvfs_locks_free_row(struct cvfs *fs, uint32_t index);
+void cvfs_locks_wait_again(struct cvfs *fs, uint32_t index);
 
 /* ---- cvfs_ops.c ---------------------------------------------------------------------------------------------------- */
 
 /* A request of n bytes has arrived in the slot. */
 void cvfs_dispatch(struct cvfs_request *r, size_t n);
+/* Run its handler, now that it is held no longer. */
+void cvfs_run(struct cvfs_request *r);
+
+static inline bool cvfs_writes_content(const struct fuse_in_header *in)
+{
+    return in->opcode == FUSE_WRITE || in->opcode == FUSE_FALLOCATE;
+}
 
 static inline uint64_t cvfs_inode_of(const struct cvfs *fs, uint64_t node)
 {
-    return node == CVFS_ROOT_NODE ? fs->config.root : node & ~CVFS_NODE_LIFE;
+    return node == CVFS_ROOT_NODE ? fs->root : node & ~CVFS_NODE_LIFE;
 }
 
 /* shown: the kernel gets it in an entry. */
 static inline uint64_t cvfs_node_of(struct cvfs *fs, uint64_t inode, bool shown)
 {
-    return inode == fs->config.root ? CVFS_ROOT_NODE : cvfs_node_id(&fs->nodes, inode, shown);
+    return inode == fs->root ? CVFS_ROOT_NODE : cvfs_node_id(&fs->nodes, inode, shown);
 }
 
 /* ---- cvfs_reply.c: each ends the request ------------------------------------------------------------------------------ */

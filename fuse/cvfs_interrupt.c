@@ -137,9 +137,8 @@ static _Atomic uint64_t *early_place(struct cvfs *fs, uint64_t unique)
 
 /*
  * Channel thread. The kernel sends an interrupt when the request itself has been read, but another thread may have read that and
- * not have dispatched it yet. The protocol has an answer for this, EAGAIN, which the kernel takes only on the descriptor that
- * the request was read from, and we do not know which of the clones that was. So the number is kept until the request is
- * dispatched. Either we find the request on the second look, or its thread finds the number.
+ * not have dispatched it yet. So the number is kept until the request is dispatched. Either we find the request on the second look, or
+ * its thread finds the number.
  */
 void cvfs_op_interrupt(struct cvfs_request *r)
 {

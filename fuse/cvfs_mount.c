@@ -4,6 +4,7 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <fuse3/fuse_lowlevel.h>
 #include <mntent.h>
 #include <poll.h>
@@ -11,24 +12,26 @@
 #include <stdio.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
+#include <time.h>
 
 #include "base/error.h"
 #include "base/log.h"
 #include "base/mount_probe.h"
 #include "base/text.h"
-#include "fuse/cvfs_guard.h"
 #include "fuse/cvfs_options.h"
 
 #define PROBE_MS 2000 /* a mount that takes longer to answer is not dead */
+#define DYING_MS 200
 
 extern char **environ;
 
 struct cvfs_mount {
-    struct cvfs_guard guard;
-    struct fuse_session *session;
+    struct fuse_session *session; /* NULL: another daemon has mounted it */
+    int fd, abort_fd;
     char *point; /* absolute */
-    bool mounted;
+    _Atomic bool mounted;
 };
 
 /* ---- is the mount point good? ---------------------------------------------------------------------------------------- */
@@ -126,9 +129,19 @@ static int check_point(const struct cvfs_mount_options *o)
     return o->nonempty || is_awaited(full) ? 0 : check_empty(o->point);
 }
 
+/* When a supervisor was killed, its daemon serves for another moment. */
+static bool is_dying(const char *point)
+{
+    char source[512], type[64], *full cleanup(freep) = realpath(point, NULL);
+    if (full && (!mounted_at(full, source, sizeof(source), type, sizeof(type)) || strcmp(type, "fuse.curvine") != 0))
+        return false;
+    nanosleep(&(struct timespec){.tv_nsec = DYING_MS * 1000000l}, NULL);
+    return is_dead(point);
+}
+
 int cvfs_mount_check(const struct cvfs_mount_options *o)
 {
-    return is_dead(o->point) ? 0 : check_point(o);
+    return is_dead(o->point) || is_dying(o->point) ? 0 : check_point(o);
 }
 
 /* ---- mounting ------------------------------------------------------------------------------------------------------------ */
@@ -161,11 +174,55 @@ static int mount_arguments(const struct cvfs_mount_options *o, struct buf *b)
     return r < 0 ? r : buf_append(b, "", 1);
 }
 
+/* Containers often lack the mount of fusectl. Root can have one that nobody else sees. */
+static int open_private_fusectl(void)
+{
+    enum { CLOEXEC = 1, CREATE = 6 }; /* linux/mount.h, which older C libraries cannot include beside sys/mount.h */
+    int context cleanup(closep) = (int)syscall(SYS_fsopen, "fusectl", CLOEXEC);
+    if (context < 0 || syscall(SYS_fsconfig, context, CREATE, NULL, NULL, 0) < 0)
+        return -1;
+    return (int)syscall(SYS_fsmount, context, CLOEXEC, 0);
+}
+
+/* The open file stays with our connection, even when a later mount gets its number. -1: there is no way to it. */
+static int open_abort(const char *point)
+{
+    static const char connections[] = "/sys/fs/fuse/connections/";
+    struct statx st;
+    char path[64];
+    if (statx(AT_FDCWD, point, AT_STATX_DONT_SYNC, 0, &st) < 0) /* sends no request */
+        return -1;
+    snprintf(path, sizeof(path), "%s%u/abort", connections, st.stx_dev_minor);
+    int fd = open(path, O_WRONLY | O_CLOEXEC);
+    int root cleanup(closep) = fd < 0 ? open_private_fusectl() : -1;
+    return root < 0 ? fd : openat(root, path + strlen(connections), O_WRONLY | O_CLOEXEC);
+}
+
+static struct cvfs_mount *mount_new(void)
+{
+    struct cvfs_mount *m = calloc(1, sizeof(*m));
+    if (m)
+        m->fd = m->abort_fd = -1;
+    return m;
+}
+
+int cvfs_mount_adopt(const char *point, int fd, int abort_fd, struct cvfs_mount **ret)
+{
+    struct cvfs_mount *m cleanup(cvfs_mount_free_p) = mount_new();
+    if (!m || !(m->point = strdup(point)))
+        return -ENOMEM;
+    m->fd = fd;
+    m->abort_fd = abort_fd;
+    m->mounted = true;
+    *ret = take(m);
+    return 0;
+}
+
 int cvfs_mount_new(const struct cvfs_mount_options *o, struct cvfs_mount **ret)
 {
     static const struct fuse_lowlevel_ops none; /* requests never reach libfuse */
     struct buf options cleanup(buf_fini) = {0};
-    struct cvfs_mount *m cleanup(cvfs_mount_free_p) = calloc(1, sizeof(*m));
+    struct cvfs_mount *m cleanup(cvfs_mount_free_p) = mount_new();
     int r = m ? mount_arguments(o, &options) : -ENOMEM;
     if (r < 0)
         return log_error(r, "mount '%s'", o->point);
@@ -187,16 +244,34 @@ int cvfs_mount_new(const struct cvfs_mount_options *o, struct cvfs_mount **ret)
         return log_error(-EPERM, "mount '%s'%s", o->point,
                          o->allow_other && geteuid() ? " (allow_other needs user_allow_other in /etc/fuse.conf)" : "");
     m->mounted = true;
-    r = cvfs_guard_start(&m->guard, m->point);
-    if (r < 0)
-        log_info("cannot guard the mount (%s): if it hangs after cv-fuse was killed, use umount -f", strerror(-r));
+    m->fd = fuse_session_fd(m->session);
+    m->abort_fd = open_abort(m->point);
+    if (m->abort_fd < 0)
+        log_info("no access to /sys/fs/fuse/connections: if the mount hangs after cv-fuse was killed, use umount -f");
     *ret = take(m);
     return 0;
 }
 
 int cvfs_mount_fd(const struct cvfs_mount *m)
 {
-    return fuse_session_fd(m->session);
+    return m->fd;
+}
+
+int cvfs_mount_abort_fd(const struct cvfs_mount *m)
+{
+    return m->abort_fd;
+}
+
+const char *cvfs_mount_point(const struct cvfs_mount *m)
+{
+    return m->point;
+}
+
+void cvfs_mount_abandon(struct cvfs_mount *m)
+{
+    m->mounted = false;
+    if (m->abort_fd >= 0 && write(m->abort_fd, "1", 1) < 0)
+        log_warn(-errno, "end the kernel's connection");
 }
 
 /* Has somebody unmounted it? Then another mount may be at its place, which is not ours to touch. */
@@ -223,11 +298,12 @@ struct cvfs_mount *cvfs_mount_free(struct cvfs_mount *m)
 {
     if (!m)
         return NULL;
-    if (m->session) {
-        cvfs_mount_detach(m);
+    cvfs_mount_detach(m);
+    if (m->session)
         fuse_session_destroy(m->session); /* closes the descriptor */
-    }
-    cvfs_guard_stop(&m->guard);
+    else
+        close_fd(m->fd);
+    close_fd(m->abort_fd);
     free(m->point);
     free(m);
     return NULL;

@@ -28,7 +28,14 @@ int cvfs_mount_check(const struct cvfs_mount_options *options);
 /* Unmount what a daemon that died left there, check once more, and mount. Logs errors. From here on whoever looks into the mount
  * point waits for us. (Until then a dead mount stays: its errors are better than files written into the directory below it.) */
 int cvfs_mount_new(const struct cvfs_mount_options *options, struct cvfs_mount **ret);
+/* Instead: what another daemon has mounted. Takes the descriptors when it succeeds; abort_fd may be -1. Errors: -ENOMEM. */
+int cvfs_mount_adopt(const char *point, int fd, int abort_fd, struct cvfs_mount **ret);
 int cvfs_mount_fd(const struct cvfs_mount *m);
+int cvfs_mount_abort_fd(const struct cvfs_mount *m);      /* of /sys/fs/fuse/connections/N/abort; -1: no access */
+const char *cvfs_mount_point(const struct cvfs_mount *m); /* absolute */
+
+/* Leave it as a dead mount, so that nobody writes into the directory below it. Any thread. */
+void cvfs_mount_abandon(struct cvfs_mount *m);
 
 /* The mount is gone from the name space; processes with open files in it keep it until the descriptor is closed.
  * Harmless when somebody else has unmounted it. */

@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 
 #include "base/bound.h"
 #include "base/clock.h"
@@ -20,26 +21,42 @@ struct work {
     char name[];
 };
 
+/* Returns 0 or a negative errno. */
+static int relay(int fd, const struct iovec *iov, size_t count)
+{
+    const struct msghdr message = {.msg_iov = (struct iovec *)(uintptr_t)iov, .msg_iovlen = count};
+    int32_t result = -ENOTCONN;
+    if (TEMP_FAILURE_RETRY(sendmsg(fd, &message, MSG_NOSIGNAL)) > 0)
+        (void)TEMP_FAILURE_RETRY(recv(fd, &result, sizeof(result), 0));
+    return result;
+}
+
 /* ENOENT: the kernel does not have it. */
-static void tell_kernel(const struct cvfs *fs, int code, void *what, size_t n, char *name, size_t name_bytes)
+static void tell_kernel(const struct cvfs *fs, int code, void *what, size_t n, char *name, size_t name_bytes,
+                        bool may_block)
 {
     struct fuse_out_header head = {.len = (uint32_t)(sizeof(head) + n + name_bytes), .error = code};
     const struct iovec iov[] = {{&head, sizeof(head)}, {what, n}, {name, name_bytes}};
-    if (writev(fs->config.fd, iov, array_size(iov)) < 0 && errno != ENOENT && !fs->channel.over)
-        log_debug("the kernel refused a notification: %s", strerror(errno));
+    int r = 0;
+    if (may_block && fs->config.relay_fd)
+        r = relay(fs->config.relay_fd, iov, array_size(iov));
+    else if (writev(fs->config.fd, iov, array_size(iov)) < 0)
+        r = -errno;
+    if (r < 0 && r != -ENOENT && !fs->channel.over)
+        log_debug("the kernel refused a notification: %s", strerror(-r));
 }
 
 static void forget_inode(struct cvfs *fs, uint64_t inode, int64_t offset)
 {
     struct fuse_notify_inval_inode_out out = {.ino = cvfs_node_of(fs, inode, false), .off = offset};
-    tell_kernel(fs, FUSE_NOTIFY_INVAL_INODE, &out, sizeof(out), NULL, 0);
+    tell_kernel(fs, FUSE_NOTIFY_INVAL_INODE, &out, sizeof(out), NULL, 0, offset != ATTRIBUTES_ONLY);
 }
 
 static void do_work(struct cvfs *fs, struct work *w)
 {
     struct fuse_notify_inval_entry_out out = {.parent = cvfs_node_of(fs, w->inode, false), .namelen = w->name_bytes};
     if (w->name_bytes)
-        tell_kernel(fs, FUSE_NOTIFY_INVAL_ENTRY, &out, sizeof(out), w->name, w->name_bytes + 1);
+        tell_kernel(fs, FUSE_NOTIFY_INVAL_ENTRY, &out, sizeof(out), w->name, w->name_bytes + 1, true);
     else
         forget_inode(fs, w->inode, (int64_t)w->offset);
     if (w->request)
@@ -90,6 +107,12 @@ void cvfs_notify_drop(struct cvfs_request *r, uint64_t offset, void (*then)(stru
         then(r);
 }
 
+void cvfs_notify_missed(struct cvfs *fs, uint64_t inode)
+{
+    forget_inode(fs, inode, ATTRIBUTES_ONLY);
+    queue(&fs->notify, &(struct work){.inode = inode}, TEXT(""));
+}
+
 void cvfs_notify_opened(struct cvfs *fs, const struct curvine_attr *attr)
 {
     uint64_t recently_ns = (fs->options->attr_timeout_ms + LATE_MS) * NS_PER_MS;
@@ -108,6 +131,12 @@ void cvfs_notify_shown(struct cvfs *fs, uint64_t directory, struct curvine_text 
     *shown_until(fs, directory, name.p, name.n) = (uint32_t)(until_ms / 1000 + 2);
 }
 
+static bool may_be_shown(struct cvfs *fs, uint64_t directory, struct text name)
+{
+    uint64_t now_ms = clock_ms();
+    return now_ms / 1000 < *shown_until(fs, directory, name.p, name.n) || now_ms < fs->notify.all_shown_until_ms;
+}
+
 static uint64_t on_changed(struct client_listener *l, const struct rec_notice *n)
 {
     struct cvfs *fs = container_of(l, struct cvfs, notify.listener);
@@ -117,8 +146,7 @@ static uint64_t on_changed(struct client_listener *l, const struct rec_notice *n
     cvfs_add(fs, notices, 1);
     cvfs_touch(fs, n->inode);
     if (n->kind == NOTICE_NAME)
-        return clock_ms() / 1000 < *shown_until(fs, n->inode, n->name.p, n->name.n) ? queue(&fs->notify, &w, n->name)
-                                                                                    : 0;
+        return may_be_shown(fs, n->inode, n->name) ? queue(&fs->notify, &w, n->name) : 0;
     cvfs_plain_set(&fs->plain, n->inode, 0);
     forget_inode(fs, n->inode, ATTRIBUTES_ONLY);
     return cvfs_node_changed(&fs->nodes, n->inode, n->version) ? queue(&fs->notify, &w, TEXT("")) : 0;

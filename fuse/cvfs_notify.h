@@ -2,6 +2,7 @@
 /*
  * Makes the kernel forget what other hosts have changed. Attributes go at once, on the library's thread. For a name the kernel takes
  * the directory's lock, and for content the lock of each page. Requests in flight hold those, so a thread that serves none does it.
+ * That thread has the supervisor write them (cvfs_relay.h).
  */
 #pragma once
 
@@ -24,6 +25,7 @@ struct cvfs_notify {
     uint64_t queued; /* so far */
     bool stopping;
     bool started;
+    uint64_t all_shown_until_ms; /* the kernel may have any name from a predecessor */
     _Atomic uint32_t
         shown[CVFS_SHOWN]; /* by hash of directory and name: the second from which the kernel has it no more */
 };
@@ -41,3 +43,6 @@ void cvfs_notify_opened(struct cvfs *fs, const struct curvine_attr *attr);
 
 /* Drop the kernel's pages of the request's inode from this offset on; then(r) follows. r must hold no page. */
 void cvfs_notify_drop(struct cvfs_request *r, uint64_t offset, void (*then)(struct cvfs_request *r));
+
+/* Notices about this file may have been missed. */
+void cvfs_notify_missed(struct cvfs *fs, uint64_t inode);

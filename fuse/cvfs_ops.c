@@ -4,6 +4,7 @@
  * them complete.
  */
 #include <errno.h>
+#include <fcntl.h>
 
 #include "base/clock.h"
 #include "base/error.h"
@@ -60,6 +61,42 @@ static int parse(struct cvfs_request *r, size_t n)
     return 0;
 }
 
+/* An append that a predecessor has begun may be in the file or not. */
+static bool may_be_repeated(const struct cvfs_request *r)
+{
+    const struct fuse_write_in *in = r->arg;
+    bool appends = r->in->opcode == FUSE_WRITE && in->flags & O_APPEND && !(in->write_flags & CVFS_WRITE_CACHE);
+    return !appends && r->record->faults < CVFS_FAULTS_MAX;
+}
+
+void cvfs_run(struct cvfs_request *r)
+{
+    struct cvfs_record *record = r->record;
+    if (record->unique != r->in->unique) {
+        atomic_store_explicit(&record->handle, 0, memory_order_relaxed);
+        record->faults = 0;
+        memset(&record->change, 0, sizeof(record->change));
+        atomic_store_explicit(&record->unique, r->in->unique, memory_order_release);
+    } else if (!may_be_repeated(r)) {
+        return cvfs_reply_error(r, -CV_DAEMON_CRASHED);
+    }
+    r->op->run(r);
+}
+
+/* Its unique is set before we look, and cvfs_leave() does the reverse. So one of us sees the other. */
+static bool hold(struct cvfs_request *r)
+{
+    struct cvfs_channel *c = &r->fs->channel;
+    if (!c->holding || !cvfs_writes_content(r->in))
+        return false;
+    pthread_mutex_lock(&c->lock);
+    bool held = r->held = c->holding;
+    if (held)
+        list_push_back(&c->held, &r->link);
+    pthread_mutex_unlock(&c->lock);
+    return held;
+}
+
 void cvfs_dispatch(struct cvfs_request *r, size_t n)
 {
     r->in = (const void *)(r->slot + CVFS_WRITE_AT);
@@ -73,8 +110,8 @@ void cvfs_dispatch(struct cvfs_request *r, size_t n)
         cvfs_reply_none(r); /* from the kernel this cannot come, and there is nobody to answer */
     else if (error < 0)
         cvfs_reply_error(r, error);
-    else
-        r->op->run(r);
+    else if (!hold(r))
+        cvfs_run(r);
 }
 
 void cvfs_op_destroy(struct cvfs_request *r)

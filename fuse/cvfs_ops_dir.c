@@ -37,6 +37,7 @@ void cvfs_op_opendir(struct cvfs_request *r)
     h->inode = cvfs_inode_of(r->fs, r->in->nodeid);
     h->flags = ((const struct fuse_open_in *)r->arg)->flags;
     h->dir = d;
+    cvfs_row_open(r, out.fh, h, S_IFDIR);
     cvfs_reply_data(r, &out, sizeof(out));
 }
 
@@ -48,8 +49,8 @@ void cvfs_op_releasedir(struct cvfs_request *r)
         cvfs_reply_error(r, -EBADF);
         return;
     }
-    cvfs_dir_free(h->dir);
-    cvfs_handle_release(&r->fs->handles, number);
+    cvfs_dirs_park(&r->fs->parked, h->inode, h->dir);
+    cvfs_row_close(r->fs, number);
     cvfs_reply_error(r, 0);
 }
 
@@ -131,8 +132,16 @@ static size_t fill(struct cvfs_request *r, const struct cvfs_dir *d, uint64_t of
         fits = add(&l, ".", 1, r->handle->inode, DT_DIR, 1, NULL);
     if (fits && offset < CVFS_DOT_COOKIE)
         fits = add(&l, "..", 2, CVFS_ROOT_NODE, DT_DIR, CVFS_DOT_COOKIE, NULL);
-    for (; fits && index < d->page.count; index++)
-        fits = add_entry(&l, d, index);
+    if (!fits || index == d->page.count)
+        return l.n;
+    uint64_t number = ((const struct fuse_read_in *)r->arg)->fh;
+    struct cvfs_place *place = cvfs_place_next(r->fs, number, r->handle);
+    if (place)
+        cvfs_dir_place_begin(d, offset, index, place);
+    while (index < d->page.count && (!place || cvfs_dir_place_add(d, index, place)) && add_entry(&l, d, index))
+        index++;
+    if (place)
+        cvfs_place_commit(r->fs, number, place);
     return l.n;
 }
 
@@ -147,13 +156,9 @@ static uint32_t page_flags(const struct cvfs_request *r)
     return r->in->opcode == FUSE_READDIRPLUS && wanted ? 1 : 0;
 }
 
-/* Errors: of cvfs_dir_after(). */
-static int fetch(struct cvfs_request *r, struct cvfs_dir *d)
+static void fetch(struct cvfs_request *r, struct cvfs_dir *d)
 {
-    struct curvine_text after;
-    int error = cvfs_dir_after(d, r->scratch, &after);
-    if (error < 0)
-        return error;
+    const struct curvine_text after = cvfs_dir_after(d, r->scratch);
     r->q.op = CURVINE_READDIR;
     r->q.inode = r->handle->inode;
     r->q.name = after;
@@ -164,13 +169,13 @@ static int fetch(struct cvfs_request *r, struct cvfs_dir *d)
     cvfs_listed(r->fs, r->q.inode);
     r->asked_ns = clock_ns();
     cvfs_submit(r, got_page);
-    return 0;
 }
 
 /* End r, and let the next in. Once r is answered the directory may be closed: it is left before. */
 static struct cvfs_request *end(struct cvfs_request *r, struct cvfs_dir *d, int error, int64_t index)
 {
     size_t n = error < 0 ? 0 : fill(r, d, r->scratch, (uint32_t)index);
+    d->finished = error == 0 && n == 0;
     pthread_mutex_lock(&d->lock);
     struct list *e = list_pop_front(&d->waiting);
     d->busy = e != NULL;
@@ -193,10 +198,9 @@ static void serve(struct cvfs_request *r)
                 return;
             index = cvfs_dir_take_next(d, page_flags(r)) ? 0 : -1;
         }
-        int error = index < 0 ? fetch(r, d) : 0;
-        if (index < 0 && error == 0)
-            return;
-        r = end(r, d, error, index);
+        if (index < 0)
+            return fetch(r, d);
+        r = end(r, d, 0, index);
     }
 }
 
@@ -217,6 +221,9 @@ static void got_page(struct cvfs_request *r)
         error = cvfs_dir_take(d, r->scratch, &r->q, r->asked_ns);
     if (error == 0)
         note_access(r);
+    if (error == 0 && !d->end && r->scratch >= d->last &&
+        d->skip == d->page.count) /* it counts its way to the cookie */
+        return serve(r);
     if (error == 0 && !d->end && r->scratch > CVFS_DOT_COOKIE)
         d->lister = cvfs_lister_new(r);
     serve(end(r, d, error, d->skip));
@@ -240,6 +247,8 @@ void cvfs_op_readdir(struct cvfs_request *r)
     else
         list_push_back(&h->dir->waiting, &r->link);
     pthread_mutex_unlock(&h->dir->lock);
+    if (first && in->offset > h->dir->last)
+        cvfs_dirs_adopt(&r->fs->parked, h->inode, in->offset, h->dir);
     if (first)
         serve(r);
 }

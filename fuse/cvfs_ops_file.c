@@ -90,6 +90,7 @@ static int handle_for(struct cvfs_request *r, uint32_t flags, struct fuse_open_o
     h->around_pages = appends_directly(fs, flags) || fills_directly(flags, &r->q.attr);
     h->file = r->q.file;
     note_access(r, h, keep);
+    cvfs_row_open(r, out->fh, h, r->q.attr.mode);
     out->open_flags = open_flags(fs, h, keep);
     if (h->file && client_file_had_locks(h->file)) /* closing any descriptor of a file ends the fcntl locks on it */
         out->open_flags &= ~CVFS_FOPEN_NOFLUSH;
@@ -235,6 +236,7 @@ struct cvfs_handle *cvfs_file_handle(struct cvfs_request *r, uint64_t number)
 static void released(struct cvfs_request *r)
 {
     cvfs_touch(r->fs, r->q.inode);
+    cvfs_row_close(r->fs, ((const struct fuse_release_in *)r->arg)->fh);
     cvfs_reply_error(r, r->q.result);
 }
 
@@ -245,9 +247,8 @@ void cvfs_op_release(struct cvfs_request *r)
     if (!h)
         return;
     begin(r, CURVINE_RELEASE);
-    r->q.file = h->file;
+    r->q.file = take(h->file);
     cvfs_node_close(&r->fs->nodes, h->inode, h->flags);
-    cvfs_handle_release(&r->fs->handles, in->fh);
     cvfs_submit(r, released);
 }
 

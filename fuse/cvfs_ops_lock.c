@@ -19,12 +19,46 @@
 struct waiter {
     struct cvfs_request r;
     struct fuse_in_header in;
+    struct fuse_lk_in arg;
+    uint32_t row; /* of cvfs_state.waiters */
 };
+
+void cvfs_locks_free_row(struct cvfs *fs, uint32_t index)
+{
+    fs->state->waiters[index].unique = 0;
+    pthread_mutex_lock(&fs->locks.rows_lock);
+    (void)buf_append(&fs->locks.free_rows, &index, sizeof(index)); /* or it is not used again */
+    pthread_mutex_unlock(&fs->locks.rows_lock);
+}
+
+/* CVFS_WAITERS_MAX: none is free. */
+static uint32_t take_row(struct cvfs *fs)
+{
+    struct cvfs_locks *s = &fs->locks;
+    pthread_mutex_lock(&s->rows_lock);
+    uint32_t index = fs->state->waiters_used;
+    if (s->free_rows.n)
+        memcpy(&index, s->free_rows.p + (s->free_rows.n -= sizeof(index)), sizeof(index));
+    else if (index < CVFS_WAITERS_MAX)
+        fs->state->waiters_used++;
+    pthread_mutex_unlock(&s->rows_lock);
+    return index;
+}
+
+/* The row of a waiter stays until the kernel has the answer. */
+static void answer(struct cvfs_request *r, int result)
+{
+    struct cvfs *fs = r->fs;
+    uint32_t row = r->slot ? CVFS_WAITERS_MAX : container_of(r, struct waiter, r)->row;
+    cvfs_reply_error(r, result);
+    if (row < CVFS_WAITERS_MAX)
+        cvfs_locks_free_row(fs, row);
+}
 
 static void dropped(struct cvfs_request *r)
 {
     r->fs->locks.dropping -= r->q.created;
-    cvfs_reply_error(r, 0);
+    answer(r, 0);
 }
 
 /* A lock that finds nothing changed still waits behind those that did: their pages may be its own. */
@@ -38,7 +72,7 @@ static void set(struct cvfs_request *r)
         cvfs_touch(r->fs, r->q.inode);
         cvfs_notify_drop(r, r->q.created ? 0 : NO_PAGES, dropped);
     } else {
-        cvfs_reply_error(r, r->q.result);
+        answer(r, r->q.result);
     }
     pthread_mutex_unlock(&s->lock);
 }
@@ -47,9 +81,11 @@ static void set(struct cvfs_request *r)
 static bool begin(struct cvfs_request *r, uint32_t flags)
 {
     const struct fuse_lk_in *in = r->arg;
-    const struct cvfs_handle *h = cvfs_file_handle(r, in->fh);
-    if (!h)
+    const struct cvfs_handle *h = cvfs_handle_get(&r->fs->handles, in->fh);
+    if (!h || !h->file) {
+        answer(r, -EBADF);
         return false;
+    }
     r->q.op = CURVINE_LOCK;
     r->q.inode = h->inode;
     r->q.file = h->file;
@@ -85,33 +121,54 @@ void cvfs_op_setlk(struct cvfs_request *r)
         cvfs_submit(r, set);
 }
 
-void cvfs_op_setlkw(struct cvfs_request *r)
+/* Errors: -ENOLCK. */
+static int wait_in_row(struct cvfs *fs, uint32_t index)
 {
-    struct cvfs_locks *s = &r->fs->locks;
-    if (((const struct fuse_lk_in *)r->arg)->lk.type == F_UNLCK)
-        return cvfs_op_setlk(r);
-    if (!begin(r, CURVINE_LOCK_WAIT))
-        return;
+    static const struct cvfs_op op = {.name = "setlkw"};
+    const struct cvfs_waiter_row *row = &fs->state->waiters[index];
+    struct cvfs_locks *s = &fs->locks;
     struct waiter *w = malloc(sizeof(*w));
     if (!w)
-        return cvfs_reply_error(r, -ENOLCK);
-    w->in = *r->in;
-    w->r = (struct cvfs_request){.fs = r->fs,
-                                 .fd = r->fd,
-                                 .refs = 1,
-                                 .op = r->op,
-                                 .in = &w->in,
-                                 .start_ns = r->start_ns,
-                                 .as_root = true,
-                                 .q = r->q};
+        return -ENOLCK;
+    *w = (struct waiter){.r = {.fs = fs, .refs = 2, .op = &op, .in = &w->in, .arg = &w->arg, .start_ns = clock_ns()},
+                         .in = row->in,
+                         .arg = row->arg,
+                         .row = index};
     pthread_mutex_lock(&s->lock);
     if (s->stopping) {
-        cvfs_reply_error(&w->r, -ENOTCONN);
-    } else {
+        answer(&w->r, -ENOTCONN);
+    } else if (begin(&w->r, CURVINE_LOCK_WAIT)) {
         list_push_back(&s->waiting, &w->r.link);
         cvfs_submit(&w->r, set);
     }
     pthread_mutex_unlock(&s->lock);
+    cvfs_request_unref(&w->r);
+    return 0;
+}
+
+void cvfs_locks_wait_again(struct cvfs *fs, uint32_t index)
+{
+    const struct fuse_out_header refusal = {sizeof(refusal), -ENOLCK, fs->state->waiters[index].unique};
+    if (wait_in_row(fs, index) < 0 && write(fs->config.fd, &refusal, sizeof(refusal)) > 0)
+        cvfs_locks_free_row(fs, index);
+}
+
+void cvfs_op_setlkw(struct cvfs_request *r)
+{
+    const struct fuse_lk_in *in = r->arg;
+    if (in->lk.type == F_UNLCK)
+        return cvfs_op_setlk(r);
+    uint32_t index = take_row(r->fs);
+    if (index == CVFS_WAITERS_MAX)
+        return cvfs_reply_error(r, -ENOLCK);
+    struct cvfs_waiter_row *row = &r->fs->state->waiters[index];
+    row->in = *r->in;
+    row->arg = *in;
+    row->unique = r->in->unique;
+    if (wait_in_row(r->fs, index) < 0) {
+        cvfs_locks_free_row(r->fs, index);
+        return cvfs_reply_error(r, -ENOLCK);
+    }
     if (atomic_load(&r->interrupted)) /* before it was in the list */
         cvfs_locks_interrupt(r->fs, r->in->unique);
     atomic_store(&r->unique, 0);

@@ -94,6 +94,35 @@ static void ask_ahead(struct cvfs_request *r, uint32_t names)
     cvfs_submit(r, got_ahead);
 }
 
+/* ---- file handles: the kernel asks for "." of an inode that it has forgotten, and for ".." to find its way up ---- */
+
+static void found_by_handle(struct cvfs_request *r)
+{
+    struct fuse_entry_out out;
+    const struct curvine_attr *attr = &r->q.attr;
+    if (r->q.result < 0)
+        return cvfs_reply_error(r, r->q.result == -CV_UNKNOWN_MESSAGE ? -ESTALE : r->q.result);
+    if (!attr->nlink || (attr->inode == CURVINE_ROOT && r->fs->root != CURVINE_ROOT)) /* it has left the mount */
+        return cvfs_reply_error(r, -ESTALE);
+    cvfs_fill_entry(r->fs, attr, r->q.lease_ms, &out);
+    if (r->a.n == 1)
+        out.nodeid = r->in->nodeid;
+    cvfs_reply_data(r, &out, sizeof(out));
+}
+
+static bool look_up_by_handle(struct cvfs_request *r)
+{
+    bool up = text_equal(name_of(r), TEXT(".."));
+    if (!up && !text_equal(name_of(r), TEXT(".")))
+        return false;
+    begin(r, CURVINE_GETATTR);
+    if (up && r->in->nodeid != CVFS_ROOT_NODE)
+        cvfs_submit_parent(r, found_by_handle);
+    else
+        cvfs_submit_or_view(r, found_by_handle);
+    return true;
+}
+
 void cvfs_op_lookup(struct cvfs_request *r)
 {
     struct cvfs_ahead_answer a;
@@ -101,6 +130,8 @@ void cvfs_op_lookup(struct cvfs_request *r)
         cvfs_reply_error(r, -ENAMETOOLONG);
         return;
     }
+    if (look_up_by_handle(r))
+        return;
     cvfs_notify_shown(r->fs, cvfs_inode_of(r->fs, r->in->nodeid), r->a);
     begin(r, CURVINE_LOOKUP);
     bool listed = cvfs_was_listed(r->fs, r->q.inode);

@@ -41,7 +41,7 @@ static int64_t read_at_once(struct cvfs_request *r, struct curvine_file *file, u
         cvfs_readers_call(&r->fs->channel.readers, r->start_ns);
     /* Shorter than asked means the end of the file to the kernel. */
     bool good = got == length || offset + (uint64_t)got >= curvine_file_size(file);
-    *ret_sent = good && n == 1 && cvfs_splice_answer(r->fd, r->in->unique, pieces);
+    *ret_sent = good && n == 1 && cvfs_splice_answer(r->fs->config.fd, r->in->unique, pieces);
     uint8_t *to = r->slot + CVFS_DATA_AT;
     for (unsigned i = 0; good && !*ret_sent && i < n; to += pieces[i++].n)
         good = cvfs_copy(to, &pieces[i]) == 0;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Answers: one writev to the descriptor the request came from, then the operation drops its reference. When the kernel
+ * Answers: one writev to the descriptor, then the operation drops its reference. When the kernel
  * no longer wants an answer (ENOENT: aborted; ENODEV: unmounted), that is not an error.
  */
 #include <errno.h>
@@ -84,7 +84,7 @@ static int send_answer(struct cvfs_request *r, int error, const void *p, size_t 
     struct iovec iov[] = {{&head, sizeof(head)}, {(void *)(uintptr_t)p, n}};
     ssize_t sent;
     do
-        sent = writev(r->fd, iov, n ? 2 : 1);
+        sent = writev(r->fs->config.fd, iov, n ? 2 : 1);
     while (sent < 0 && errno == EINTR);
     if (sent >= 0)
         return 0;

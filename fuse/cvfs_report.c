@@ -5,14 +5,13 @@
 #include <pthread.h>
 #include <stdio.h>
 #include <sys/socket.h>
-#include <sys/un.h>
 
 #include "base/clock.h"
 #include "base/log.h"
 #include "client/client_report.h"
 #include "fuse/cvfs_metrics.h"
+#include "rpc/rpc_supervisor.h"
 
-#define BACKLOG  16
 #define PAUSE_US 10000 /* after each answer: bounds the time that other users' questions take */
 
 struct cvfs_report {
@@ -71,14 +70,17 @@ static void *serve(void *arg)
     return NULL;
 }
 
+int cvfs_report_listen(void)
+{
+    char name[64];
+    snprintf(name, sizeof(name), "@" REPORT_SOCKET, getpid());
+    return supervisor_listen(name);
+}
+
 static int start_serving(struct cvfs_report *p)
 {
-    struct sockaddr_un a = {.sun_family = AF_UNIX};
-    int n = 1 + snprintf(a.sun_path + 1, sizeof(a.sun_path) - 1, REPORT_SOCKET, getpid());
-    p->fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
-    if (p->fd < 0 || bind(p->fd, (struct sockaddr *)&a, (socklen_t)(sizeof(a.sun_family) + (size_t)n)) < 0 ||
-        listen(p->fd, BACKLOG) < 0)
-        return -errno;
+    if (p->fd < 0)
+        return p->fd;
     p->serving = true;
     int r = -pthread_create(&p->thread, NULL, serve, p);
     p->serving = r == 0;
@@ -86,12 +88,12 @@ static int start_serving(struct cvfs_report *p)
 }
 
 struct cvfs_report *cvfs_report_start(struct cvfs *fs, struct curvine *client, struct metrics *metrics,
-                                      const char *path)
+                                      const char *path, int fd)
 {
     struct cvfs_report *p = malloc(sizeof(*p));
     if (!p)
         return NULL;
-    *p = (struct cvfs_report){{add_rows, add_cells}, fs, client, metrics, path, clock_ns(), .fd = -1};
+    *p = (struct cvfs_report){{add_rows, add_cells}, fs, client, metrics, path, clock_ns(), .fd = fd};
     reporter_keep_log();
     client_report_set_mount(client, &p->mount);
     int r = start_serving(p);

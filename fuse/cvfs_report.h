@@ -11,7 +11,10 @@
 
 struct cvfs_report;
 
-/* path: what is mounted; all three are borrowed. Logs what fails: the mount works without. May return NULL. */
+/* path: what is mounted; all three are borrowed. Takes fd, of cvfs_report_listen(). Logs what fails: the mount works without. May return NULL. */
 struct cvfs_report *cvfs_report_start(struct cvfs *fs, struct curvine *client, struct metrics *metrics,
-                                      const char *path);
+                                      const char *path, int fd);
 struct cvfs_report *cvfs_report_stop(struct cvfs_report *p);
+
+/* The socket, named after this process. A supervisor makes it for all its daemons. Errors: errno. */
+int cvfs_report_listen(void);

@@ -9,7 +9,28 @@
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "client/client_ask.h"
+#include "client/client_resume.h"
 #include "fuse/cvfs_internal.h"
+
+/* If the daemon is killed while the kernel waits for a page of the slot, the request fails. So those for a short one are there. */
+static void prepare(struct cvfs_request *r)
+{
+    const struct cvfs_channel *c = &r->fs->channel;
+    if (!r->touched) {
+        cvfs_state_use(&r->fs->state->slots_used, (uint32_t)(r - c->requests));
+        atomic_fetch_add((_Atomic uint8_t *)r->slot, 0);
+        atomic_fetch_add((_Atomic uint8_t *)r->slot + CVFS_DATA_AT, 0);
+        r->touched = true;
+    }
+    r->op = NULL;
+    r->handle = NULL;
+    r->scratch = 0;
+    r->as_root = false;
+    atomic_store_explicit(&r->cancellable, false, memory_order_relaxed);
+    atomic_store_explicit(&r->interrupted, 0, memory_order_relaxed);
+    atomic_store_explicit(&r->refs, 1, memory_order_release);
+}
 
 struct cvfs_request *cvfs_request_take(struct cvfs *fs)
 {
@@ -23,16 +44,27 @@ struct cvfs_request *cvfs_request_take(struct cvfs *fs)
         c->warm_idle -= r->warm;
     }
     pthread_mutex_unlock(&c->lock);
-    if (r) {
-        r->op = NULL;
-        r->handle = NULL;
-        r->scratch = 0;
-        r->as_root = false;
-        atomic_store_explicit(&r->cancellable, false, memory_order_relaxed);
-        atomic_store_explicit(&r->interrupted, 0, memory_order_relaxed);
-        atomic_store_explicit(&r->refs, 1, memory_order_release);
-    }
+    if (r)
+        prepare(r);
     return r;
+}
+
+void cvfs_request_take_this(struct cvfs_request *r)
+{
+    struct cvfs_channel *c = &r->fs->channel;
+    uint32_t at = c->idle_count - 1;
+    while (&c->requests[c->idle[at]] != r)
+        at--;
+    memmove(&c->idle[at], &c->idle[at + 1], (--c->idle_count - at) * sizeof(*c->idle));
+    r->warm = true;
+    prepare(r);
+}
+
+void cvfs_request_cool(struct cvfs_request *r)
+{
+    const struct cvfs_channel *c = &r->fs->channel;
+    if (madvise(r->slot + c->head_bytes, c->slot_bytes - c->head_bytes, MADV_REMOVE) == 0)
+        r->warm = false;
 }
 
 static void give_back(struct cvfs_request *r)
@@ -44,8 +76,8 @@ static void give_back(struct cvfs_request *r)
         cool = c->warm_idle >= bound(cvfs_warm);
         pthread_mutex_unlock(&c->lock);
     }
-    if (cool && madvise(r->slot, c->slot_bytes, MADV_REMOVE) == 0)
-        r->warm = false;
+    if (cool)
+        cvfs_request_cool(r);
     pthread_mutex_lock(&c->lock);
     c->idle[c->idle_count++] = (uint32_t)(r - c->requests);
     c->warm_idle += r->warm;
@@ -94,7 +126,7 @@ static void fill_caller(struct cvfs_request *r)
         r->caller.group_count = cvfs_groups_of(&r->fs->groups, in->pid, in->uid, in->gid, r->groups);
 }
 
-void cvfs_submit(struct cvfs_request *r, void (*then)(struct cvfs_request *r))
+static void submit(struct cvfs_request *r, void (*then)(struct cvfs_request *r), bool for_parent)
 {
     struct cvfs *fs = r->fs;
     uint64_t now = clock_ns(), spent_ms = (now - r->start_ns) / NS_PER_MS, deadline_ms = fs->options->deadline_ms;
@@ -107,11 +139,26 @@ void cvfs_submit(struct cvfs_request *r, void (*then)(struct cvfs_request *r))
     r->q.done = on_done;
     r->q.user = r;
     r->then = then;
-    curvine_submit(fs->client, &r->q);
+    if (for_parent)
+        client_submit_parent(fs->client, &r->q);
+    else if (first && r->record) /* later steps may be repeated */
+        client_submit_once(fs->client, &r->q, &r->record->change);
+    else
+        curvine_submit(fs->client, &r->q);
     /* It may have been answered meanwhile: whoever dispatches still holds a reference, so this is no other request yet.
      * Later steps are submitted by the library's thread, when cancelling is allowed already. */
     if (first)
         atomic_store(&r->cancellable, true);
+}
+
+void cvfs_submit(struct cvfs_request *r, void (*then)(struct cvfs_request *r))
+{
+    submit(r, then, false);
+}
+
+void cvfs_submit_parent(struct cvfs_request *r, void (*then)(struct cvfs_request *r))
+{
+    submit(r, then, true);
 }
 
 void cvfs_submit_or_view(struct cvfs_request *r, void (*then)(struct cvfs_request *r))

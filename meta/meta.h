@@ -159,6 +159,7 @@ union meta_message {
 union meta_answer {
     struct msg_lookup_answer lookup;
     struct msg_walk_answer walk;
+    struct msg_parent_answer parent;
     struct msg_readlink_answer readlink;
     struct msg_readdir_answer readdir;
     struct msg_compare_answer compare;
@@ -263,6 +264,7 @@ struct meta_request {
     struct meta_rights rights; /* yours to set */
     bool one_user;             /* yours to set: its sender may speak for the caller only */
     uint64_t opened_session;   /* and the session that its connection has opened */
+    uint32_t restarts;         /* and what that connection has said in MSG session_resume */
     union meta_message message;
     int error;           /* the outcome: 0 or a negative code */
     uint64_t depends;    /* batch the answer rests on; 0: committed */

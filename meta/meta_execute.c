@@ -116,7 +116,7 @@ static int see_session(struct run *u, uint64_t id, struct session **ret)
     if (s) {
         see_depend(u, s->batch);
         *ret = s;
-        return s->now_open ? 0 : -CV_SESSION_ENDED;
+        return s->now_open && u->q->restarts >= s->restarts ? 0 : -CV_SESSION_ENDED;
     }
     return id && id < max(m->next_id, m->id_limit) ? -CV_SESSION_ENDED : -CV_SESSION_UNKNOWN;
 }

@@ -86,6 +86,13 @@ void leases_end(struct leases *t, uint64_t session)
         holder_free(t, h);
 }
 
+void leases_missed(struct leases *t, uint64_t session, uint64_t shown_until_ns)
+{
+    struct lease_holder *h = leases_holder(t, session);
+    if (h)
+        h->shown_until_ns = shown_until_ns;
+}
+
 void leases_inherit(struct leases *t, uint64_t session)
 {
     struct lease_holder *h = holder_get(t, session);
@@ -330,6 +337,8 @@ void leases_seen(struct lease_holder *h, uint64_t stamp)
 static bool has_answered(const struct leases *t, const struct lease_call *call, uint64_t now_ns)
 {
     const struct lease_holder *h = living_holder(t, call->session, now_ns);
+    if (h && call->stamp < h->number && now_ns < h->shown_until_ns)
+        return false;
     return !h || h->seen >= call->stamp || (!h->line && h->listens != LISTENS_LEASES);
 }
 

@@ -44,6 +44,7 @@ struct lease_holder {
     struct list of_all;
     uint64_t number;              /* the stamp at which its stream of notices began; 0: it has none */
     uint64_t until_ns;            /* unless it renews */
+    uint64_t shown_until_ns;      /* its kernel may show what notices before `number` have outdated */
     uint64_t told, awaited, seen; /* stamps of the last notice queued, waited for, and acknowledged */
     uint8_t listens;              /* enum listens */
     bool inherited;               /* it may hold leases of the leader before */
@@ -80,6 +81,8 @@ struct lease_holder *leases_holder(const struct leases *t, uint64_t session);
 /* Returns the holder's number: a new one if it was late or comes by another line. 0: no memory. */
 uint64_t leases_renew(struct leases *t, uint64_t session, enum listens listens, void *line, uint64_t now_ns);
 void leases_end(struct leases *t, uint64_t session);
+/* Its daemon was replaced. Changes whose notices nobody took wait until its kernel has dropped what it had. */
+void leases_missed(struct leases *t, uint64_t session, uint64_t shown_until_ns);
 
 /* The answer of a request of this session shows something under the key. */
 void leases_grant(struct leases *t, struct lease_ticket *ticket, uint64_t session, uint64_t key, uint64_t now_ns);

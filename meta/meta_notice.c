@@ -128,6 +128,16 @@ bool notice_others_know(const struct run *u, uint64_t directory)
     return known;
 }
 
+void notice_missed(const struct run *u, uint64_t session, uint32_t shown_ms)
+{
+    uint64_t now;
+    struct leases *t = lock(u, &now);
+    if (!t)
+        return;
+    leases_missed(t, session, now + shown_ms * 1000000ull);
+    unlock(u);
+}
+
 void notice_came_back(const struct run *u)
 {
     uint64_t now;

@@ -15,6 +15,7 @@ enum meta_once { META_FREE, META_ONCE, META_ONCE_MAYBE, META_ONCE_ADMIN, META_HE
 #define META_OPS_(OP) \
     OP(lookup,            READ,   FREE)           \
     OP(walk,              READ,   FREE)           \
+    OP(parent,            READ,   FREE)           \
     OP(readlink,          READ,   FREE)           \
     OP(readdir,           READ,   FREE)           \
     OP(getattr,           READ,   FREE)           \
@@ -78,6 +79,7 @@ enum meta_once { META_FREE, META_ONCE, META_ONCE_MAYBE, META_ONCE_ADMIN, META_HE
     OP(writeback_control, SCRIBE, ONCE_ADMIN)     \
     OP(sync,              READ,   FREE)           \
     OP(reassert,          SCRIBE, FREE)           \
+    OP(session_resume,    SCRIBE, ONCE_ADMIN)     \
     OP(upgrade,           SCRIBE, ONCE_ADMIN)     \
     OP(accessed,          SCRIBE, FREE)           \
     OP(session_open,      SCRIBE, HEADLESS)       \

@@ -30,6 +30,7 @@ struct session {
     bool told;       /* this leader knows all its handles */
     uint32_t batch;  /* low bits; of the last opening or closing */
     uint32_t slot_count, handle_count;
+    uint32_t restarts;     /* of its mount's daemon, as far as this leader knows (meta_op_resume.c) */
     struct slot **slots;   /* each made at first use. One more than slot_count: that of its log (meta_own.h) */
     _Atomic bool awaited;  /* somebody has waited for one of its own directories since it last sent changes */
     uint64_t gave_back_ns; /* when it last gave one back to this leader */
@@ -50,6 +51,7 @@ struct handle {
     uint32_t flags;       /* of open(2) */
     bool yielded;         /* it must not write before it gets the turn */
     bool orphan;          /* its inode lost its last name while open */
+    bool unclaimed;       /* a former daemon of the mount had it, and the present one has not reasserted it */
 };
 
 #define SESSION_HANDLES_MAX (1u << 20)

@@ -18,6 +18,7 @@
 
 #define READY_MS      30000
 #define PROBE_MS      2000 /* a mount that takes longer to answer is not dead */
+#define DYING_MS      200
 #define ARGUMENTS_MAX 128
 
 /* ---- before --------------------------------------------------------------------------------------------------------- */
@@ -67,11 +68,20 @@ static bool is_awaited(const char *point)
     return mounts_find(point, &there) == 0 && strcmp(there.type, "autofs") == 0;
 }
 
+/* When a supervisor was killed, its daemon serves for another moment. */
+static bool is_dead(const char *point)
+{
+    int r = mount_probe(point, PROBE_MS);
+    if (r == 0)
+        nanosleep(&(struct timespec){.tv_nsec = DYING_MS * NS_PER_MS}, NULL);
+    return (r == 0 ? mount_probe(point, PROBE_MS) : r) == -ENOTCONN;
+}
+
 /* Something is mounted there. What a cv-fuse that died has left is fine: the next one takes it away when it mounts. */
 static int check_mounted(struct cli *cli, const struct host_mount *there, const char *point)
 {
     pid_t pid = there->ours ? mounts_server(point, NULL, NULL, 0) : 0;
-    if (there->ours && mount_probe(point, PROBE_MS) == -ENOTCONN) {
+    if (there->ours && is_dead(point)) {
         fprintf(stderr, "the cv-fuse of '%s' died: mounting it again\n", point);
         return CLI_OK;
     }

@@ -140,7 +140,7 @@ static const struct {
     {"host/network.txt", from_file, "/proc/net/dev"},
     {"host/mounts.txt", from_file, "/proc/self/mountinfo"},
     {"host/threads.txt", from_program,
-     "ps -L -C cv-journal,cv-master,cv-worker,cv-fuse -o pid,tid,stat,pcpu,rss,etime,wchan:32,comm"},
+     "ps -L -C cv-journal,cv-master,cv-worker,cv-fuse,cv-mountd -o pid,tid,stat,pcpu,rss,etime,wchan:32,comm"},
     {"host/dmesg.txt", from_program, "dmesg --ctime --level=emerg,alert,crit,err,warn"},
     {"host/units.txt", from_program, "systemctl list-units --all --no-pager cv-*", true},
     {"logs/services.log", from_program, "journalctl --no-pager --output=short-iso-precise --lines=20000 --unit=cv-*",

@@ -163,6 +163,7 @@ int master_peer_check(const struct master_peer *p, const struct meta_caller *cal
  * and opened_session, and squashes the caller. */
 int master_peer_check_request(const struct master_peer *p, struct meta_request *q);
 void master_peer_opened(struct master_peer *p, uint64_t session);
+void master_peer_resumed(struct master_peer *p, const struct msg_session_resume *m);
 
 /* May it administer the whole cluster: by the role of its key, or as root or the user that this daemon runs as? */
 bool master_peer_may_administer(const struct master_peer *p, const struct meta_caller *caller);

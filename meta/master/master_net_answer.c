@@ -132,6 +132,9 @@ static int complete_answer(struct net_request *q, struct buf *texts)
         a->session_open.acks_early = q->net->core->acks_early;
         a->session_open.generation = q->net->core->generation;
         return 0;
+    case MASTER_OP_session_resume:
+        master_peer_resumed(rpc_peer_user(q->rpc->peer), &q->base.meta.message.session_resume);
+        return 0;
     case MASTER_OP_sync:
         a->sync.generation = q->net->core->generation;
         a->sync.early = q->net->core->acks_early;

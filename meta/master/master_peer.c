@@ -25,7 +25,8 @@ struct master_peer {
     char host[HOST_NAME_MAX + 1], address[NET_TEXT_MAX], program[64];
     uint32_t pid;
     struct roster_entry *entry;
-    uint64_t session; /* that it opened last */
+    uint64_t session;  /* that it opened last */
+    uint32_t restarts; /* as in its session_resume */
     uid_t uid;
     gid_t gid;
     uint32_t group_count;
@@ -182,6 +183,7 @@ int master_peer_check_request(const struct master_peer *p, struct meta_request *
     q->opened_session = p->session;
     q->rights = p->rights;
     meta_caller_squash(&q->caller, &q->rights);
+    q->restarts = p->restarts;
     if (q->type == MSG_session_open || (q->type == MSG_session_close && q->message.session_close.session == p->session))
         return 0;
     return master_peer_check(p, &q->caller);
@@ -190,6 +192,12 @@ int master_peer_check_request(const struct master_peer *p, struct meta_request *
 void master_peer_opened(struct master_peer *p, uint64_t session)
 {
     p->session = session;
+}
+
+void master_peer_resumed(struct master_peer *p, const struct msg_session_resume *m)
+{
+    p->session = m->session;
+    p->restarts = m->restarts;
 }
 
 bool master_peer_may_administer(const struct master_peer *p, const struct meta_caller *caller)

@@ -164,7 +164,7 @@ static void claim(struct telling *t)
 {
     struct run *u = t->u;
     struct meta_inode d;
-    if (!t->msg.claim || see_inode(u, t->msg.claim, &d) < 0)
+    if (!t->msg.claim || u->q->restarts < t->session->restarts || see_inode(u, t->msg.claim, &d) < 0)
         return;
     if (d.own_root != d.id || d.own_session != t->msg.session) {
         if (!may_claim(t, &d) || put_reserve(u, 1, PUT_INODE_BYTES) < 0)

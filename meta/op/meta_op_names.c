@@ -29,6 +29,23 @@ int op_lookup(struct run *u)
     return 0;
 }
 
+/* For file handles, which need no permission to search. */
+int op_parent(struct run *u)
+{
+    struct meta_inode dir, above;
+    int r = see_target(u, u->q->message.parent.inode, &dir);
+    if (r < 0)
+        return r;
+    if (!S_ISDIR(dir.mode))
+        return -ENOTDIR;
+    if (dir.id == META_ROOT || !dir.nlink || dir.flags & INODE_ORPHAN)
+        return -ESTALE;
+    r = see_target(u, dir.parent, &above);
+    if (r == 0)
+        attr_fill(u, &u->q->answer.parent.attr, &above);
+    return r;
+}
+
 /* The next component of a path; false at its end. */
 static bool component(struct text *path, struct text *ret)
 {

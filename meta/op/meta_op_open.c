@@ -204,7 +204,16 @@ int open_again(struct run *u, uint32_t flags)
     if (u->dry)
         return 0;
     int r = meta_reassert(u->m, u->q->caller.session, first->inode, first->handle, flags);
+    if (r == -EEXIST)
+        handle_find(&u->m->sessions, first->handle)->unclaimed = false;
     return r == -EEXIST ? 0 : r;
+}
+
+static void close_unclaimed(struct run *u, struct session *s)
+{
+    list_for_each_safe (e, &s->handles)
+        if (list_entry(e, struct handle, of_session)->unclaimed)
+            close_handle(u, list_entry(e, struct handle, of_session));
 }
 
 /* It was opened with these rights once. Who speaks for himself alone is asked for them again: the owner could give them to
@@ -230,9 +239,13 @@ static int reassert_one(struct run *u, const struct rec_held_handle *h)
         r = check_held(u, &i, h->flags);
     if (r < 0 || u->dry)
         return r;
-    const struct handle *known = handle_find(&u->m->sessions, h->handle);
-    if (known)
-        return known->session->link.key == u->q->caller.session && known->by_inode.key == h->inode ? 0 : -EBADF;
+    struct handle *known = handle_find(&u->m->sessions, h->handle);
+    if (known && (known->session->link.key != u->q->caller.session || known->by_inode.key != h->inode))
+        return -EBADF;
+    if (known) {
+        known->unclaimed = false;
+        return 0;
+    }
     bool numbered_by_client = i.own_session == u->q->caller.session && is_own_handle(h->handle, i.id);
     if (h->handle >> 32 >= u->m->epoch &&
         !numbered_by_client) /* of this term: it was closed, or a former leader gave it */
@@ -259,7 +272,9 @@ int op_reassert(struct run *u)
             return r;
     }
     if (msg->done && !missing && !u->dry) {
-        session_has_told(&u->m->sessions, session_find(&u->m->sessions, u->q->caller.session));
+        struct session *s = session_find(&u->m->sessions, u->q->caller.session);
+        close_unclaimed(u, s);
+        session_has_told(&u->m->sessions, s);
         notice_came_back(u);
     }
     u->q->answer.reassert.results = key_of(results->p, (uint32_t)results->n);

@@ -21,7 +21,9 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "client/client_ask.h"
 #include "client/client_open_cache.h"
+#include "client/client_resume.h"
 #include "client/content/client_content.h"
 #include "client/lock/client_locks.h"
 
@@ -47,7 +49,9 @@ static void on_found(struct rpc_client *c, void *user)
     struct curvine *cv = user;
     if (cv->state == CLIENT_CLOSING)
         return;
-    if (cv->session)
+    if (cv->session && cv->resume.base)
+        client_resume_continue(cv);
+    else if (cv->session)
         ready(cv);
     else
         open_session(cv);
@@ -126,6 +130,21 @@ static bool leadership_error(int r)
            r == -CV_UNKNOWN_OUTCOME || r == -CV_BUSY || r == -CV_DEADLINE;
 }
 
+static void on_user_told(struct client_master_call *m, int result)
+{
+    client_master_call_fini(m);
+    free(m);
+}
+
+/* The leader learns from the first message of a log which user may continue the session. */
+static void tell_user(struct curvine *cv)
+{
+    const struct msg_changes none = {.head = {.uid = geteuid(), .gid = getegid()}, .session = cv->session};
+    struct client_master_call *m = cv->resume.state && cv->own_dir_ms && geteuid() ? calloc(1, sizeof(*m)) : NULL;
+    if (m)
+        client_master_call(cv, m, MSG_changes, false, true, msg_changes_desc(), &none, UINT64_MAX, on_user_told);
+}
+
 static void on_session(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct curvine *cv = container_of(call, struct curvine, session_call);
@@ -156,6 +175,8 @@ static void on_session(struct rpc_call *call, int result, const struct rpc_frame
     cv->lease_ms = max(a.lease_ms, 30u);
     client_acks_told(cv, a.acks_early, a.generation, cv->session_sent_ns);
     reset_slots(cv, a.slots);
+    client_resume_note_session(cv);
+    tell_user(cv);
     if (cv->own_ops)
         cv->own_ops->session(cv);
     ready(cv);
@@ -205,6 +226,7 @@ static void on_renewed(struct rpc_call *call, int result, const struct rpc_frame
         if (cv->state == CLIENT_OPEN && rpc_call_client(call) == current(cv))
             client_notices_renewed(cv, a.holder, cv->renew_sent_ns + a.lease_ms * NS_PER_MS);
         client_acks_told(cv, a.acks_early, a.generation, cv->renew_sent_ns);
+        client_resume_note_session(cv);
         if (a.map_version && a.map_version != cv->content->map_version && cv->content->map_known)
             client_map_refresh(cv); /* a restarted master counts anew */
     }
@@ -270,6 +292,17 @@ static void ready(struct curvine *cv)
     client_calls_send(cv);
 }
 
+static void client_resumed(struct curvine *cv, int result)
+{
+    if (leadership_error(result))
+        return client_lost_leader(cv, result);
+    cv->resume.takes_over = false;
+    if (result == 0)
+        return ready(cv);
+    client_lost_session(cv);
+    open_session(cv);
+}
+
 struct listen_call {
     struct curvine *cv;
     struct client_listener *listener;
@@ -303,11 +336,14 @@ static bool is_reopening(struct curvine *cv, uint64_t inode)
 static const struct client_session_ops session_ops = {.want = client_want,
                                                       .lost_leader = client_lost_leader,
                                                       .lost_session = client_lost_session,
-                                                      .is_reopening = is_reopening};
+                                                      .is_reopening = is_reopening,
+                                                      .resumed = client_resumed,
+                                                      .reassert = client_reopen_some};
 
 /* ---- opening and closing ---------------------------------------------------------------------------------------------------- */
 
-static int find_masters(struct curvine *cv, const char *masters)
+/* known: names the only cluster that will do; may be NULL. */
+static int find_masters(struct curvine *cv, const char *masters, const struct resume_session *known)
 {
     char *list cleanup(freep) = strdup(masters);
     char *addresses[RPC_LEADER_MAX];
@@ -324,7 +360,7 @@ static int find_masters(struct curvine *cv, const char *masters)
     if (strncmp(addresses[0], "unix:/", 6) == 0)
         snprintf(cv->sockets, sizeof(cv->sockets), "%.*s", (int)(strrchr(addresses[0], '/') - addresses[0]) - 5,
                  addresses[0] + 5);
-    const struct rpc_leader_options o = {
+    struct rpc_leader_options o = {
         .default_port = MASTER_PORT,
         .before = cv->sockets[0] ? rpc_heard_read(cv->sockets) : (struct rpc_heard){.incarnation = 0},
         .heard = on_heard,
@@ -337,6 +373,11 @@ static int find_masters(struct curvine *cv, const char *masters)
         .user = cv,
     };
     cv->one_master = count == 1;
+    if (known) {
+        memcpy(o.self.cluster, known->cluster, sizeof(o.self.cluster));
+        memcpy(o.before.cluster.b, known->cluster, sizeof(known->cluster));
+        o.before.incarnation = known->incarnation;
+    }
     return rpc_leader_new(cv->loop, &o, addresses, count, &cv->leader, NULL);
 }
 
@@ -415,7 +456,8 @@ static int start_here(void *arg)
 {
     struct curvine *cv = arg;
     cv->report = client_report_new();
-    client_want(cv);
+    if (!cv->resume.takes_over)
+        client_want(cv);
     return 0;
 }
 
@@ -462,9 +504,9 @@ int curvine_open(const struct curvine_options *options, struct curvine **ret)
     return curvine_open_sized(options, OPTIONS_SIZE_FIRST, ret);
 }
 
-/* Takes *ring once its thread runs. */
+/* Takes *ring once its thread runs. known: as for find_masters(). */
 static int open_handle(const struct curvine_options *options, const char *masters, struct auth_ring **ring,
-                       struct curvine **ret)
+                       const struct client_resume *resume, const struct resume_session *known, struct curvine **ret)
 {
     struct curvine *cv = calloc(1, sizeof(*cv));
     if (!cv)
@@ -472,7 +514,9 @@ static int open_handle(const struct curvine_options *options, const char *master
     cv->options = *options;
     cv->options.key = cv->options.key_file = NULL;
     cv->ring = *ring;
-    cv->pid = (uint32_t)getpid();
+    cv->resume.state = resume->state;
+    cv->resume.log = resume->log;
+    cv->pid = resume->state ? resume->state->pid : (uint32_t)getpid();
     cv->session_ops = &session_ops;
     if (!cv->options.timeout_ms)
         cv->options.timeout_ms = DEFAULT_TIMEOUT_MS;
@@ -500,7 +544,11 @@ static int open_handle(const struct curvine_options *options, const char *master
         return r;
     }
     cv->fork_generation = fork_generation();
-    r = find_masters(cv, masters);
+    if (resume->state && known) {
+        client_resume_init(cv);
+        reset_slots(cv, known->slots);
+    }
+    r = find_masters(cv, masters, known);
     cv->calls = (struct rpc_leader_calls){
         .loop = cv->loop, .leader = cv->leader, .go = client_call_go, .ended = client_call_ended};
     rpc_leader_calls_init(&cv->calls);
@@ -521,7 +569,7 @@ static int open_handle(const struct curvine_options *options, const char *master
     }
     *ring = NULL;
     loop_call(cv->loop, start_here, cv);
-    r = wait_until_open(cv);
+    r = cv->resume.takes_over ? 0 : wait_until_open(cv);
     if (r == 0)
         r = client_features_start(cv);
     if (r < 0) {
@@ -544,7 +592,30 @@ int curvine_open_sized(const struct curvine_options *options, size_t options_siz
     int r = read_options(options, options_size, &known);
     if (r == 0)
         r = client_find(&known, &masters, &ring);
-    return r < 0 ? r : open_handle(&known, (const char *)masters.p, &ring, ret);
+    return r < 0 ? r : open_handle(&known, (const char *)masters.p, &ring, &(struct client_resume){0}, NULL, ret);
+}
+
+int client_open_resumable(const struct curvine_options *options, struct resume_session *state, struct own_log *log,
+                          struct curvine **ret)
+{
+    struct auth_ring *ring = auth_process_ring();
+    return open_handle(options, options->masters, &ring, &(struct client_resume){.state = state, .log = log},
+                       state->session ? state : NULL, ret);
+}
+
+/* A leader that knows the message says that there is no session 0. */
+int client_can_resume(const struct curvine_options *options, const struct resume_session *state)
+{
+    const struct msg_session_resume m = {.head = {.uid = geteuid(), .gid = getegid()}};
+    struct buf answer cleanup(buf_fini) = {0};
+    struct curvine *cv;
+    struct auth_ring *ring = auth_process_ring();
+    int r = open_handle(options, options->masters, &ring, &(struct client_resume){0}, state, &cv);
+    if (r < 0)
+        return r;
+    r = client_ask(cv, MSG_session_resume, msg_session_resume_desc(), &m, 0, &answer);
+    curvine_close(cv);
+    return r == -ESRCH ? 0 : r;
 }
 
 const char *curvine_version(void)

@@ -25,6 +25,9 @@ int client_ask(struct curvine *cv, uint16_t type, const struct wire_desc *desc, 
  * that looks the name up again. In done of CURVINE_OPEN. */
 bool client_file_unseen(const struct curvine_file *file);
 
+/* As curvine_submit() of a GETATTR, but attr becomes that of the directory above inode, without a lease. Errors: see MSG parent. */
+void client_submit_parent(struct curvine *cv, struct curvine_request *q);
+
 /* Has anybody here asked for a lock on this inode since it is open? Only then can a close have locks to release. Any thread. */
 bool client_file_had_locks(const struct curvine_file *file);
 

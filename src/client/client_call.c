@@ -52,6 +52,32 @@ static void slot_release(struct client_call *call)
 
 /* ---- the end ------------------------------------------------------------------------------------------------------------ */
 
+/* Before its slot is used again: the leader then forgets the change. */
+static void note_ended(const struct client_call *call)
+{
+    const struct curvine_request *q = call->request;
+    struct resume_change *c = call->record;
+    if (!c || c->stage == RESUME_ENDED)
+        return;
+    c->result = q->result;
+    c->inode = q->attr.inode;
+    c->handle = call->opens ? q->handle : 0;
+    c->parent_flags = q->parent.flags;
+    atomic_store_explicit(&c->stage, RESUME_ENDED, memory_order_release);
+}
+
+static void note_sent(const struct client_call *call)
+{
+    struct resume_change *c = call->record;
+    if (!c)
+        return;
+    c->stage = RESUME_NEW;
+    c->session = call->session;
+    c->slot = call->slot;
+    c->sequence = call->sequence;
+    atomic_store_explicit(&c->stage, RESUME_SENT, memory_order_release);
+}
+
 void client_call_finish(struct client_call *call, int result)
 {
     struct curvine_request *q = call->request;
@@ -61,9 +87,12 @@ void client_call_finish(struct client_call *call, int result)
     if (call->sent_ns || result == -CV_DEADLINE)
         client_report_request(call->cv, q, call->lead.type, q->inode, call->lead.deadline_ns);
     call->cv->changes += call->once && result == 0;
+    note_ended(call);
     slot_release(call);
     if (call->ending)
         call->ending(call);
+    if (call->repeats_open && --call->cv->resume.opens == 0)
+        call->cv->session_ops->reassert(call->cv);
     const struct curvine_dirent *entries = q->entries;
     q->done(q);
     free((void *)(uintptr_t)entries);
@@ -196,7 +225,8 @@ static void start(struct client_call *call)
             return;
         }
         call->session = cv->session;
-        call->sequence = ++cv->slots[call->slot].sequence;
+        call->sequence = cv->slots[call->slot].sequence = max(cv->slots[call->slot].sequence, cv->resume.base) + 1;
+        note_sent(call);
     }
     /* A slot has one mutation at a time: sent again, this one has the number it had. */
     assert(!call->once || call->sequence == cv->slots[call->slot].sequence);

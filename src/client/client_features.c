@@ -28,7 +28,7 @@ int client_features_start(struct curvine *cv)
     if (!cv->own_log)
         return -ENOMEM;
     own_log_init(cv->own_log);
-    return client_own_start(cv, cv->own_log);
+    return client_own_start(cv, cv->own_log, true);
 }
 
 void client_own_stop(struct curvine *cv, uint32_t timeout_ms)
@@ -41,7 +41,7 @@ void client_own_stop(struct curvine *cv, uint32_t timeout_ms)
     client_own_leave(cv);
 }
 
-/* No heir tells what is left in the library's log. */
+/* Nobody tells what is left in the library's log. */
 void client_features_stop(struct curvine *cv)
 {
     if (!cv->own_log)

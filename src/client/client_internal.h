@@ -14,6 +14,7 @@
  *      client_by_path.c    requests by path: client_steps.h    client_walk.c    ".", ".." and symlinks
  *      client_own.c        own directories: own/own.h
  *      client_submit.c     requests by inode
+ *      client_resume.c     continuing a session                client_repeat.c  changes of the predecessor
  *      lock/               file locks: client_locks.h
  *      client_notices.c    what other sessions change          client_learn.c   answers under leases
  *      content/            open files: client_content.h
@@ -34,6 +35,7 @@
 #include "client/client_thread.h"
 #include "client/client_listen.h"
 #include "client/client_report.h"
+#include "client/client_resume_format.h"
 #include "client/curvine.h"
 #include "io/fork.h"
 #include "io/loop.h"
@@ -67,14 +69,15 @@ struct client_call {
     struct curvine *cv;
     const struct client_op *op;
     uint64_t session, sequence, sent_ns;
-    uint64_t changes; /* FSYNC: of the handle, when it was sent */
-    uint32_t slot;    /* UINT32_MAX: none */
-    bool once;        /* a mutation: needs a slot */
-    bool sent;        /* at least once, with an outcome we do not know */
-    bool plain;       /* the message does not begin with an op_head */
-    bool opens;       /* its answer holds a handle, which must be closed even if nobody waits any more */
-    bool passed;      /* no own directory answers it, */
-    uint64_t after;   /* and it is sent when this change of their log is committed */
+    uint64_t changes;  /* FSYNC: of the handle, when it was sent */
+    uint32_t slot;     /* UINT32_MAX: none */
+    bool once;         /* a mutation: needs a slot */
+    bool sent;         /* at least once, with an outcome we do not know */
+    bool plain;        /* the message does not begin with an op_head */
+    bool opens;        /* its answer holds a handle, which must be closed even if nobody waits any more */
+    bool repeats_open; /* it counts in client_resume.opens */
+    bool passed;       /* no own directory answers it, */
+    uint64_t after;    /* and it is sent when this change of their log is committed */
     uint32_t retries;
     uint32_t uid, gid;       /* of its caller */
     uint64_t groups;         /* a hash of the supplementary ones */
@@ -83,6 +86,7 @@ struct client_call {
     struct buf *answer;      /* client_ask: where the answer's body goes */
     int (*answered)(struct client_call *call, int result, const struct rpc_frame *f); /* or who decodes it */
     void (*ending)(struct client_call *call); /* runs before done; may be NULL */
+    struct resume_change *record;             /* how far it has come, for a successor; may be NULL */
 };
 /* The rest of the reserved words is kept for fields to come: see curvine.h. */
 #define CLIENT_RESERVED (56 * sizeof(uint64_t))
@@ -99,6 +103,8 @@ struct client_session_ops {
     void (*lost_leader)(struct curvine *cv, int error);
     void (*lost_session)(struct curvine *cv);                 /* the master has ended it */
     bool (*is_reopening)(struct curvine *cv, uint64_t inode); /* the leader does not know yet that it is open here */
+    void (*resumed)(struct curvine *cv, int result);          /* client_resume_continue() has ended */
+    void (*reassert)(struct curvine *cv);                     /* what is left to be told of open files */
 };
 
 /* What own directories hear of. On the loop. */
@@ -106,7 +112,8 @@ struct client_own_ops {
     bool (*offer)(struct client_call *call);    /* before it is sent. True: it was answered, or waits */
     void (*answered)(struct client_call *call); /* with success, and decoded */
     void (*called)(struct curvine *cv, uint64_t root);
-    void (*session)(struct curvine *cv); /* has begun or ended */
+    void (*session)(struct curvine *cv);    /* has begun or ended */
+    void (*reasserted)(struct curvine *cv); /* the leader has taken the open files */
 };
 
 /* Notices that are not acknowledged yet. */
@@ -124,6 +131,18 @@ struct client_notices {
     struct client_listener *listener;
     struct client_unseen older, newer;
     struct loop_timer timer;
+};
+
+/* client_resume.c */
+struct client_resume {
+    struct resume_session *state; /* NULL: nobody will continue the session */
+    struct own_log *log;
+    uint64_t base;           /* where this process begins to count whatever it numbers; 0: it has no predecessor */
+    _Atomic bool takes_over; /* no leader knows of this process yet. Any thread */
+    bool refused;
+    uint16_t asked;
+    uint32_t opens; /* of the predecessor, not repeated yet: the leader must keep their handles */
+    uint64_t shown_until_ns;
 };
 
 struct curvine {
@@ -163,6 +182,7 @@ struct curvine {
     uint64_t changes, synced;     /* answered so far; of these known to be there to stay */
     bool lost;                    /* some of them may be lost, and nobody was told */
 
+    struct client_resume resume;
     struct client_notices notices;
     struct client_view *view; /* NULL: it caches no names */
     _Atomic uint64_t name_hits, name_misses, master_requests;
@@ -216,6 +236,14 @@ int client_features_init(struct curvine *cv);
 int client_features_start(struct curvine *cv);
 void client_features_stop(struct curvine *cv);
 void client_features_fini(struct curvine *cv);
+
+/* client_resume.c. init: before the loop runs. The others on the loop. */
+void client_resume_init(struct curvine *cv);
+void client_resume_continue(struct curvine *cv); /* a leader was found */
+void client_resume_note_session(struct curvine *cv);
+
+/* client_repeat.c, any thread: the call's record has its result. Make it ask only for what is missing. */
+void client_repeat(struct client_call *call);
 
 /* client_own.c */
 void client_own_leave(struct curvine *cv); /* what client_own_stop() does after it has waited */

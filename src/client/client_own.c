@@ -30,6 +30,8 @@ struct client_own {
     uint64_t telling; /* the session whose message is under way; 0: none */
     uint64_t told_ns; /* when the last message with changes was sent */
     uint64_t wanted;  /* somebody waits for the changes up to this one */
+    bool claims;      /* otherwise it only gives back what a predecessor had */
+    bool holds;       /* those, until the leader knows the files that are open in them */
     bool refused;     /* the last message was: the next one waits for the timer */
     struct buf answer;
 };
@@ -81,7 +83,8 @@ static void advance(struct client_own *c)
 static void on_timer(struct loop_timer *timer)
 {
     struct client_own *c = container_of(timer, struct client_own, timer);
-    bool renew = own_tick(lock(c), clock_ns());
+    struct own *own = lock(c);
+    bool renew = !c->holds && own_tick(own, clock_ns());
     unlock(c);
     c->refused = false;
     if (renew || c->cv->has_log)
@@ -138,8 +141,9 @@ static bool take_call(struct client_call *call)
 {
     struct client_own *c = call->cv->own;
     const struct buf *body = &call->lead.body;
-    struct own_request q = {
-        call->lead.type, {(const char *)body->p, (uint32_t)body->n}, clock_ns(), clock_wall_ns(), .answer = &c->answer};
+    struct own_request q = {call->lead.type,      {(const char *)body->p, (uint32_t)body->n},
+                            clock_ns(),           clock_wall_ns(),
+                            .answer = &c->answer, .note = call->record && call->once ? &call->record->logged : NULL};
     enum own_verdict verdict = OWN_PASS;
     if (!call->passed && q.type != MSG_changes) {
         verdict = own_ask(lock(c), &q);
@@ -164,7 +168,8 @@ static void on_answered(struct client_call *call)
     struct own *own = call->cv->own->own;
     if (!call->passed)
         return;
-    if (q->op == CURVINE_MKDIR && call->cv->own_dir_ms && call->lease.stamp && !call->lease.of_store)
+    if (q->op == CURVINE_MKDIR && call->cv->own->claims && call->cv->own_dir_ms && call->lease.stamp &&
+        !call->lease.of_store)
         own_made(own, q->attr.inode);
     own_patch(own, &q->attr);
     for (uint32_t i = 0; i < q->entry_count; i++)
@@ -174,10 +179,20 @@ static void on_answered(struct client_call *call)
 static void on_called(struct curvine *cv, uint64_t root)
 {
     struct client_own *c = cv->own;
+    if (c->holds) /* the leader repeats its calls */
+        return;
     own_called(lock(c), root);
     unlock(c);
     c->wanted = own_state(c->own).logged;
     advance(c);
+}
+
+static void on_reasserted(struct curvine *cv)
+{
+    if (!cv->own->holds)
+        return;
+    cv->own->holds = false;
+    on_called(cv, 0);
 }
 
 /* A change or sync that waited for a lost log fails. Anything else starts anew. */
@@ -202,6 +217,7 @@ static void on_session(struct curvine *cv)
     uint64_t lost = own_reset(lock(c), cv->session);
     unlock(c);
     c->wanted = 0;
+    c->holds = false;
     if (lost) {
         log_error(-CV_CHANGES_LOST, "the last %llu changes in own directories", (unsigned long long)lost);
         client_changes_lost(cv);
@@ -212,8 +228,11 @@ static void on_session(struct curvine *cv)
     advance(c);
 }
 
-static const struct client_own_ops ops = {
-    .offer = take_call, .answered = on_answered, .called = on_called, .session = on_session};
+static const struct client_own_ops ops = {.offer = take_call,
+                                          .answered = on_answered,
+                                          .called = on_called,
+                                          .session = on_session,
+                                          .reasserted = on_reasserted};
 
 /* ---- other threads ---- */
 
@@ -222,11 +241,17 @@ static int start_here(void *arg)
     struct client_own *c = arg;
     c->cv->own = c;
     c->cv->own_ops = &ops;
-    on_session(c->cv);
+    if (!c->cv->resume.takes_over) {
+        on_session(c->cv);
+        return 0;
+    }
+    own_inherit_log(c->own);
+    c->holds = own_state(c->own).inherited;
+    advance(c);
     return 0;
 }
 
-int client_own_start(struct curvine *cv, struct own_log *log)
+int client_own_start(struct curvine *cv, struct own_log *log, bool claims)
 {
     struct client_own *c = calloc(1, sizeof(*c));
     if (!c || !(c->own = own_new(log, client_view_of(cv), geteuid(), getegid()))) {
@@ -234,6 +259,7 @@ int client_own_start(struct curvine *cv, struct own_log *log)
         return -ENOMEM;
     }
     c->cv = cv;
+    c->claims = claims;
     pthread_mutex_init(&c->lock, NULL);
     list_init(&c->waiting);
     loop_timer_init(&c->timer, on_timer);

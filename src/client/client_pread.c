@@ -104,7 +104,7 @@ static int64_t read_pieces(struct curvine_file *f, uint64_t offset, uint32_t len
     if ((f->flags & O_ACCMODE) == O_WRONLY)
         return -EBADF;
     uint64_t now_ns = clock_ns();
-    if (now_ns >= atomic_load(&in->layout.until_ns))
+    if (now_ns >= atomic_load(&in->layout.until_ns) || f->writes_lost)
         return -EAGAIN;
     if (!atomic_load_explicit(&in->layout.used, memory_order_relaxed))
         atomic_store_explicit(&in->layout.used, true, memory_order_relaxed);

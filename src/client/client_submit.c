@@ -10,6 +10,7 @@
 #include "base/hash.h"
 #include "client/client_ask.h"
 #include "client/client_open_cache.h"
+#include "client/client_resume.h"
 #include "client/content/client_content.h"
 #include "client/lock/client_locks.h"
 
@@ -112,13 +113,8 @@ static bool is_content(const struct curvine_request *q)
     return q->file && (q->op >= CURVINE_READ || q->op == CURVINE_RELEASE);
 }
 
-void client_submit(struct curvine *cv, struct curvine_request *q, uint32_t head_flags)
+static struct client_call *prepare(struct curvine *cv, struct curvine_request *q, uint32_t head_flags)
 {
-    if (is_content(q)) {
-        if (!client_lock_submit(cv, q))
-            client_io_start(cv, q);
-        return;
-    }
     if (q->op == CURVINE_GETATTR || q->op == CURVINE_SETATTR) {
         if (q->file) {
             q->inode = q->file->inode->inode;
@@ -136,6 +132,56 @@ void client_submit(struct curvine *cv, struct curvine_request *q, uint32_t head_
      * whose answer is lost with the connection goes with its session. */
     call->once = call->op && call->op->mutation && (q->op != CURVINE_OPEN || q->flags & O_TRUNC);
     call->result = encode(call, q, head_flags);
+    if (q->op == CURVINE_SETATTR && q->file && q->file->writes_lost)
+        call->result = -CV_DAEMON_CRASHED;
+    return call;
+}
+
+void client_submit(struct curvine *cv, struct curvine_request *q, uint32_t head_flags)
+{
+    if (!is_content(q))
+        loop_post(cv->loop, &prepare(cv, q, head_flags)->job);
+    else if (!client_lock_submit(cv, q))
+        client_io_start(cv, q);
+}
+
+void client_submit_once(struct curvine *cv, struct curvine_request *q, struct resume_change *record)
+{
+    enum resume_stage stage = record->stage;
+    if (is_content(q))
+        return client_submit(cv, q, 0);
+    bool only_opens = q->op == CURVINE_OPEN && stage == RESUME_ENDED && record->result == 0 && !record->handle;
+    if (only_opens) /* an own directory has logged the truncation */
+        q->flags &= ~(uint32_t)O_TRUNC;
+    struct client_call *call = prepare(cv, q, 0);
+    call->record = call->once ? record : NULL;
+    call->repeats_open = opens(q) && stage != RESUME_NEW;
+    if (stage == RESUME_SENT) {
+        call->session = record->session;
+        call->slot = record->slot;
+        call->sequence = record->sequence;
+        call->sent = call->passed = true;
+    } else if (stage == RESUME_ENDED && !only_opens) {
+        client_repeat(call);
+    }
+    loop_post(cv->loop, &call->job);
+}
+
+static int take_parent(struct client_call *call, int result, const struct rpc_frame *f)
+{
+    struct msg_parent_answer a;
+    if (result == 0 && (result = msg_parent_answer_decode(f->body, f->header.body_len, &a)) == 0)
+        call->request->attr = client_attr_of(&a.attr);
+    return result;
+}
+
+void client_submit_parent(struct curvine *cv, struct curvine_request *q)
+{
+    const struct msg_parent m = {.head = {.uid = geteuid(), .gid = getegid()}, .inode = q->inode};
+    struct client_call *call = client_call_init(cv, q, NULL);
+    call->lead.type = MSG_parent;
+    call->answered = take_parent;
+    call->result = msg_parent_encode(&m, &call->lead.body);
     loop_post(cv->loop, &call->job);
 }
 

@@ -26,7 +26,10 @@ void client_changes_lost(struct curvine *cv)
         list_for_each (e, &c->inodes[i]) {
             struct client_inode *in = list_entry(e, struct client_inode, link);
             in->writer.unsure |= in->writer.unsynced;
+            client_files_note(in);
         }
+    if (cv->resume.state)
+        cv->resume.state->changes_lost |= cv->lost;
 }
 
 void client_acks_told(struct curvine *cv, bool early, uint64_t generation, uint64_t sent_ns)

@@ -166,7 +166,7 @@ static void ask(struct loop_timer *timer)
         .role = (uint8_t)c->o.role,
         .host = text_of(c->o.settings->host),
         .name = text_of(c->o.name),
-        .pid = (uint32_t)getpid(),
+        .pid = c->o.pid ? c->o.pid : (uint32_t)getpid(),
         .id = c->o.id,
         .version = TEXT(CV_VERSION),
         .feature_level = c->o.feature_level,

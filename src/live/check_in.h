@@ -15,6 +15,7 @@ struct check_in_options {
     enum rpc_role role;
     const char *name; /* a worker's address, a mount point; may be NULL */
     uint64_t id;      /* a worker's or a journal's */
+    uint32_t pid;     /* by which users know it; 0: this process's */
     uint32_t feature_level;
     struct uuid cluster; /* all zero: not known */
     const char *run_dir; /* while cluster.masters is not set, the master with its socket here is asked; may be NULL */

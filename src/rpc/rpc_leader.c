@@ -296,6 +296,11 @@ void rpc_leader_lost(struct rpc_leader *l, int error)
         look(l);
 }
 
+struct rpc_heard rpc_leader_heard(const struct rpc_leader *l)
+{
+    return l->heard;
+}
+
 struct rpc_client *rpc_leader_client(const struct rpc_leader *l)
 {
     return l->state == KNOWN ? l->current->client : NULL;

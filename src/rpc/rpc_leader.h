@@ -76,3 +76,6 @@ void rpc_leader_lost(struct rpc_leader *l, int error);
 
 /* Who was found; NULL: none. */
 struct rpc_client *rpc_leader_client(const struct rpc_leader *l);
+
+/* The cluster, and its latest incarnation that was heard of. */
+struct rpc_heard rpc_leader_heard(const struct rpc_leader *l);

@@ -93,9 +93,9 @@ c() {
     mkdir mnt
     start fuse cv-fuse --config c/curvine.yaml :/ mnt
     until_ok 10 mountpoint -q mnt
-    kill -STOP "${started[fuse]}"
+    signal_mount STOP "${started[fuse]}"
     run -3 c --set "worker.dirs=$PWD/mnt/worker" doctor --json directories limits ports
-    kill -CONT "${started[fuse]}"
+    signal_mount CONT "${started[fuse]}"
     finds wrong directories "mnt/worker is in a mount of Curvine"
     lacks "no answer"
     stop fuse

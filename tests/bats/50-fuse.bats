@@ -375,8 +375,7 @@ PY
     pid=$(cat "$CLUSTER/fuse.pid")
     kill -9 "$pid"
     until_ok 10 gone "$pid"
-    run ! stat "$MNT/x"
-    has "not connected"
+    until_ok 10 eval 'stat "$MNT/x" 2>&1 | grep "not connected"'
     : >"$CLUSTER/fuse.log"
     mount_it
     run -0 cat "$CLUSTER/fuse.log"

@@ -66,10 +66,10 @@ holder_and_waiter() {
     local node suffix
     node=$(answer_of 20 leading_master)
     suffix=$([ "$node" = 1 ] || echo "-$node")
-    kill -STOP "${started[a]}"
+    signal_mount STOP "${started[a]}"
     kill -9 "$(pid_of "journal$suffix")" "$(pid_of "master$suffix")"
     until_ok 20 eval 'c fs locks :/f 2>&1 | grep "time out: 1"'
-    kill -CONT "${started[a]}"
+    signal_mount CONT "${started[a]}"
     until_ok 20 locks_are "holds ${started[holder]}, waits ${started[waiter]}"
     stop holder USR1
     [ "$stopped $(cat holder.log)" = "0 holds" ]
@@ -87,9 +87,9 @@ holder_and_waiter() {
     up
     set_master session_timeout_ms 5s
     holder_and_waiter
-    kill -STOP "${started[a]}"
+    signal_mount STOP "${started[a]}"
     until_ok 30 grep -q holds waiter.log
-    kill -CONT "${started[a]}"
+    signal_mount CONT "${started[a]}"
     until_ok 20 grep -q "process ${started[holder]} lost its lock" a.log
     until_ok 20 mkdir "$CLUSTER/a/has-a-session"
     stop holder USR1

@@ -12,7 +12,7 @@ second_up() {
 
 teardown() {
     [ -n "${other:-}" ] || return 0
-    kill -CONT "$other" 2>/dev/null || true
+    signal_mount CONT "$other" 2>/dev/null || true
     umount -l "$OTHER"
     kill "$other" 2>/dev/null || true
     until_ok 20 gone "$other"
@@ -90,11 +90,11 @@ asked() {
     [ ! -e "$B/new" ]
     local before=$(master_metric curvine_master_leases_run_out_total)
     # Builtins only: a child that closes descriptor 8 would wait for the suspended mount.
-    kill -STOP "$other"
+    signal_mount STOP "$other"
     : >new
     echo two >>l
     : >newer
-    kill -CONT "$other"
+    signal_mount CONT "$other"
     [ -e "$B/new" ]
     echo three >&8
     exec 8>&-
@@ -102,20 +102,31 @@ asked() {
     [ "$(master_metric curvine_master_leases_run_out_total)" -le $((before + 1)) ]
 }
 
-@test "a mount that is killed while the kernel makes it wait for a directory does not hang" {
-    needs_root "the guard needs fusectl"
+# Until the supervisor's thread waits in the kernel for a request that the daemon has not answered.
+until_relay_waits() {
+    local tries stat
+    stat=$(grep -l '(relay)' /proc/"$other"/task/*/stat | tail -n 1)
+    for ((tries = 0; tries < 100000; tries++)); do
+        [[ $(<"$stat") != *'(relay) D'* ]] || return 0
+    done
+    return 1
+}
+
+@test "a daemon or a supervisor that is killed while the kernel makes it wait for a directory does not hang" {
     second_up
     "$CV_ROOT/tests/tools/many-hosts" churn 1000000 "$W" "$B" 2>/dev/null 3>&- &
-    local load=$! tries stat
-    stat=$(grep -l '(notify)' /proc/"$other"/task/*/stat)
-    for ((tries = 0; tries < 100000; tries++)); do
-        [[ $(<"$stat") != *'(notify) D'* ]] || break
-    done
+    local load=$! daemon
+    daemon=$(daemon_of "$other")
+    until_relay_waits
+    kill -9 "$daemon"
+    until_ok 10 gone "$daemon"
+    timeout $((20 * ${CV_PATIENCE:-1})) mkdir "$B/served-again"
+    until_ok 10 eval '[ "$(grep -l "(relay)" /proc/"$other"/task/*/stat | wc -l)" = 1 ]'
+    until_relay_waits
     kill -9 "$other"
     kill "$load" 2>/dev/null || true # it may have ended by the error
     until_ok 10 gone "$other"
     until_ok 20 gone "$load"
-    [ "$tries" -lt 100000 ]
 }
 
 @test "unpacking asks the master for no missing name, and times travel with the content" {

@@ -102,25 +102,29 @@ worker_lacks() { ! grep -rq "$1" "$CLUSTER/worker/files"; }
     [ "$status" = 124 ]
 }
 
-heir_of() { pgrep -P "${started[$1]}" -f '^curvine-heir'; }
-has_other_heir() { heir_of "$1" | grep -vx "$2"; }
-
-@test "a killed cv-fuse loses nothing that it has answered, even when its first heir and the master die too" {
-    local heir
-    hosts_up
+# A mount answers from its log, and then the master and something of the mount are killed.
+lose_with_master() { # COMMAND...
     claim d
-    heir=$(heir_of a)
-    kill -9 "$heir"
-    until_ok 10 has_other_heir a "$heir"
     freeze master
     for n in $(seq 50); do echo "$n" >"$A/d/$n"; done
-    stop a KILL
+    "$@"
     kill -9 "$frozen"
     until_ok 20 master_is_gone
     up
     [ "$(cd "$B/d" && seq 50 | xargs cat)" = "$(seq 50)" ]
-    until_ok 20 grep 'the cluster has them now' a.log
     c fsck
+}
+
+@test "a killed cv-fuse loses nothing that it has answered, even when the master dies too" {
+    hosts_up
+    lose_with_master stop a KILL
+}
+
+@test "nor does a killed daemon" {
+    hosts_up
+    lose_with_master kill -9 "$(daemon_of "${started[a]}")"
+    grep 'the cluster has them now' a.log
+    [ "$(cat "$A/d/50")" = 50 ]
 }
 
 @test "a sleeping host loses its directories when another waits; its next fsync says what is lost" {
@@ -128,12 +132,12 @@ has_other_heir() { heir_of "$1" | grep -vx "$2"; }
     claim d
     freeze master
     echo early >"$A/d/lock"
-    kill -STOP "${started[a]}"
+    signal_mount STOP "${started[a]}"
     kill -9 "$frozen"
     until_ok 20 master_is_gone
     up
     (set -o noclobber && echo other >"$B/d/lock")
-    kill -CONT "${started[a]}"
+    signal_mount CONT "${started[a]}"
     until_ok 20 grep 'changes in own directories' a.log
     run -1 sync "$A/d"
     has 'Input/output error'

@@ -108,7 +108,7 @@ fill_cache() { # load|pin
 
 @test "a host that slept with gathered writes does not overwrite what another wrote meanwhile" {
     hosts_up
-    frozen=${started[a]}
+    frozen=$(daemon_of "${started[a]}")
     start writer writer "$A/f" "$frozen"
     until_ok 10 grep -q written writer.log
     seq 3000 >>"$B/f"

@@ -87,9 +87,10 @@ keep_busy() {
     run -1 cv stats "$PWD"
     has "is not in a mount of Curvine"
     run -2 cv profile :/data
-    kill -STOP "${started[fuse]}"
-    until_ok 20 sh -c "! ps -Lo stat= -p ${started[fuse]} | grep -v T"
+    signal_mount STOP "${started[fuse]}"
+    until_ok 20 sh -c "! ps -Lo stat= -p $(daemon_of "${started[fuse]}") | grep -v T"
     run ! cv stats --timeout 200ms "$MNT"
+    signal_mount CONT "${started[fuse]}"
     has answer
 }
 

@@ -39,8 +39,9 @@ upgrade_shows() {
     # To the leader, a mount of an earlier release looks like one that was killed: a session that does not check in.
     [ -z "$(no_fuse)" ] || return 0
     mkdir mnt
-    start fuse cv-fuse -c n1/node.yaml -s fuse.names=sync :/ "$PWD/mnt" # without an heir, which would end the session
+    start fuse cv-fuse -c n1/node.yaml :/ "$PWD/mnt"
     until_ok 20 upgrade_shows "any(.processes[]; .name == \"$PWD/mnt\" and .state == \"ok\")"
+    signal_mount KILL "${started[fuse]}"
     stop fuse KILL
     fusermount3 -uz mnt || true
     until_ok 20 upgrade_shows ".hosts_left == [\"$HOSTNAME\"] and (.action | test(\"the mount on\"))"

@@ -4,6 +4,8 @@
 #   start NAME CMD...        run CMD in the background, output to NAME.log
 #   stop NAME [SIGNAL]       send it (TERM), wait until it is gone; its exit status in $stopped
 #   alive NAME               whether it still runs
+#   daemon_of PID            the daemon of the cv-fuse with this pid, which is its supervisor
+#   signal_mount SIGNAL PID  signal both of them, as when their host sleeps or dies
 #   until_ok SECONDS CMD...  run CMD until it succeeds; fails, showing its last output, when the time is up
 #                            (CV_PATIENCE: so many times SECONDS, for a machine that does other things as well)
 #   answer_of SECONDS CMD... the same, and print what CMD printed then: asking a second time may fail again
@@ -77,6 +79,18 @@ start() {
 
 alive() {
     kill -0 "${started[$1]}" 2>/dev/null
+}
+
+daemon_of() {
+    pgrep -P "$1" -x cv-mountd
+}
+
+# Neither may see the other die.
+signal_mount() {
+    local daemon
+    daemon=$(daemon_of "$2")
+    [ "$1" != KILL ] || kill -STOP "$2"
+    kill "-$1" "$daemon" "$2"
 }
 
 stop() {

@@ -53,10 +53,10 @@ master_pid() { lab_run a systemctl show -P MainPID cv-master; }
     lab_run client cv health
 }
 
-@test "an upgrade gives idle mounts the new program, and leaves busy ones alone" {
+@test "an upgrade mounts idle mounts again, and replaces the daemons of busy ones" {
     lab_run client systemd-run --unit busy --working-directory /mnt/my-scratch sleep infinity
     play upgrade --limit client -e "curvine_package_dir=$PACKAGES/next curvine_upgrade_remount=true"
-    [[ $output == *"/mnt/my-scratch is in use"* ]]
+    lab_sh client 'for pid in $(pgrep -x cv-mountd); do cmp /usr/bin/cv-fuse /proc/$pid/exe; done'
     lab_sh client 'cmp /usr/bin/cv-fuse /proc/$(systemctl show -P MainPID cv-fuse@mnt-data)/exe; systemctl stop busy'
     bucket_is_mounted
 }

@@ -128,6 +128,9 @@ journal_has() { lab_run host journalctl -q --no-pager -u "$1" "${@:3}" | grep -F
     lab_sh host 'cv fs mkdir :/some; echo hello > hello; cv fs put hello :/some/hello; echo SOURCE=:/some > /etc/curvine/mnt-some.mount
         systemctl start cv-fuse@mnt-some; grep -q " /mnt/some fuse.curvine " /proc/mounts'
     [ "$(lab_run host cat /mnt/some/hello)" = hello ]
+    pid=$(state cv-fuse@mnt-some MainPID)
+    lab_sh host 'cd /mnt/some; kill -9 $(pgrep -P $1); cat hello; cv mount restart /mnt/some; cat hello' "$pid"
+    [ "$(state cv-fuse@mnt-some MainPID)" = "$pid" ]
     lab_sh host 'echo "while :; do true > /mnt/some/busy; done 2> /dev/null" > writer; systemd-run --unit writer bash /root/writer'
     for _ in 1 2; do
         pid=$(state cv-fuse@mnt-some MainPID)

@@ -102,7 +102,7 @@ as_other_host() {
 kill_fuse() {
     local pid
     pid=$(pgrep -f "cv-fuse .*$PWD/mnt\$")
-    kill -9 "$pid"
+    signal_mount KILL "$pid"
     until_ok 10 gone "$pid"
 }
 

@@ -30,8 +30,8 @@ two_workers() {
 }
 
 mount_twice() {
-    c mount :/s m
-    c mount :/s m2
+    c --set fuse.crashes_max=1000 mount :/s m
+    c --set fuse.crashes_max=1000 mount :/s m2
 }
 
 round() {

@@ -23,7 +23,7 @@ many_closed() { # LOG N
 }
 
 pids() {
-    pgrep -f "^curvine-heir .*$cluster/" || true # the mount's heir loses the power, too
+    pgrep -f "^(curvine-heir|cv-mountd) .*$cluster/" || true # the mount's daemon loses the power, too
     "$1/cv" local status --dir "$cluster" -o json | jq -r '.[].pid // empty'
 }
 

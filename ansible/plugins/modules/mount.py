@@ -18,7 +18,7 @@ options:
   source: {description: The path in the namespace., type: str, default: /}
   options: {description: Options of the section C(fuse) for this mount alone., type: dict, default: {}}
   state:
-    description: C(refreshed) mounts an idle mount again if it runs an old program, and warns of a busy one.
+    description: C(refreshed) mounts an idle mount again if it runs an old program, and replaces the daemon of a busy one.
     type: str
     default: present
     choices: [present, absent, refreshed]
@@ -76,9 +76,16 @@ class Mount:
         try:
             self.stop()
         except Failed:
-            self.host.module.warn(f'{self.path} is in use and keeps its old cv-fuse: run the upgrade again when it is idle')
-            return False
+            return self.restart_daemon()
         self.start()
+        return True
+
+    def restart_daemon(self) -> bool:
+        try:
+            self.host.run('cv', 'mount', 'restart', self.path)
+        except Failed as error:
+            self.host.module.warn(f'{self.path} is in use and keeps its old cv-fuse: {error}')
+            return False
         return True
 
 

@@ -58,6 +58,11 @@ static bool overwrites(const struct curvine_request *q)
            (q->op == CURVINE_ALLOCATE && q->flags & ~(uint32_t)CURVINE_KEEP_SIZE);
 }
 
+static bool uses_content(const struct curvine_request *q)
+{
+    return q->op == CURVINE_READ || q->op == CURVINE_WRITE || q->op == CURVINE_ALLOCATE || q->op == CURVINE_SEEK;
+}
+
 /* READ and SEEK must find what was gathered. */
 static void look(struct client_io *io)
 {
@@ -83,6 +88,8 @@ static void on_io(struct loop_job *job)
     loop_timer_start(io->cv->loop, &io->timer, io->deadline_ns);
     if (f->append_only && overwrites(io->request))
         return client_io_finish(io, -EPERM);
+    if (f->writes_lost && uses_content(io->request))
+        return client_io_finish(io, -CV_DAEMON_CRASHED);
     if (writes_without_lock(io->request))
         return client_io_finish(io, -CV_LOCK_LOST);
     if (client_saves_note(&f->saves, io->request->op))
@@ -117,6 +124,8 @@ void client_io_start(struct curvine *cv, struct curvine_request *q)
 static void advance(struct client_inode *in)
 {
     client_inode_ref(in);
+    if (in->writer.noted_dirty && !client_inode_uncommitted(in))
+        client_files_note(in);
     client_io_wake(&in->writer.drain_waiting);
     if (!list_empty(&in->writer.commit_waiting))
         client_commit_start(in, 0);

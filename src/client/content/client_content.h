@@ -22,7 +22,7 @@
  *      client_worker.c    the map of workers, connections      client_shared.c    memory shared with them
  *   state:
  *      client_writer.c    what we wrote                        client_times.c     when we wrote it
- *      client_io.c        waiting and ending of operations
+ *      client_io.c        waiting and ending of operations     client_track.c     open files, for a successor
  *      client_inode.c     identity, lock, references
  *
  * Everything belongs to the loop, unless it says "any thread".
@@ -197,6 +197,11 @@ void client_error_told(struct curvine_file *f); /* it learns, or learned, of the
 /* The answer of an OPEN or CREATE has come. Errors: -ENOMEM, -CV_BAD_MESSAGE. */
 int client_file_new(struct curvine *cv, struct curvine_request *q, const struct rec_layout *layout, uint64_t sent_ns);
 void client_file_free(struct curvine_file *f);
+struct curvine_file *client_file_restore(struct curvine *cv, const struct resume_file *row); /* NULL: no memory */
+
+/* client_track.c: something has changed that a successor needs. */
+void client_files_note(struct client_inode *in);
+void client_file_note(struct curvine_file *f);
 
 struct client_inode *client_inode_find(struct curvine *cv, uint64_t inode);
 struct client_inode *client_inode_get(struct curvine *cv,
@@ -238,6 +243,11 @@ unsigned client_block_owners(struct client_inode *in, uint32_t block, uint64_t r
 static inline bool client_inode_dirty(const struct client_inode *in)
 {
     return in->writer.dirty_generation != in->writer.committed_generation;
+}
+
+static inline bool client_inode_uncommitted(const struct client_inode *in)
+{
+    return client_inode_dirty(in) || in->writer.gather.count;
 }
 
 /* ---- workers ---- */
@@ -491,6 +501,7 @@ void client_tick_start(struct curvine *cv);
 int client_answered(struct client_call *call, const void *body, uint32_t n);
 void client_reopen_all(struct curvine *cv); /* connected to a master again */
 void client_reopen_some(struct curvine *cv);
+void client_reopen_one(struct curvine_file *f); /* the next client_reopen_some() tells its handle */
 bool client_reopen_bad(struct client_inode *in,
                        uint64_t handle);           /* -EBADF for it. True: try again when it is open again */
 void client_reopen_forget(struct curvine_file *f); /* it is being closed */

@@ -78,6 +78,61 @@ int client_file_new(struct curvine *cv, struct curvine_request *q, const struct 
     return 0;
 }
 
+/* Its layout has run out, it has no turn to write, and any worker may have unsynced data. */
+static void restore_writer(struct client_inode *in, const struct resume_file *row)
+{
+    struct client_writer *w = &in->writer;
+    if (list_empty(&in->open_files)) {
+        w->turn.end = 0;
+        w->error_count = 1;
+        w->error_told = true;
+        w->touched_unknown = true;
+        in->coherent_version = 1;
+    }
+    if (!in->uid || (row->flags & O_ACCMODE) != O_RDONLY) {
+        in->uid = row->uid;
+        in->gid = row->gid;
+    }
+    for (unsigned i = 0; i < RESUME_UNSYNCED; i++)
+        if (row->unsynced[i].worker)
+            (void)client_touch(in, row->unsynced[i].worker, row->unsynced[i].boot, UNSYNCED_OURS);
+    if ((row->flags & O_ACCMODE) != O_RDONLY) {
+        w->grant_handle = row->handle;
+        w->unsynced = true;
+    }
+}
+
+struct curvine_file *client_file_restore(struct curvine *cv, const struct resume_file *row)
+{
+    struct curvine_file *f = calloc(1, sizeof(*f));
+    struct client_inode *in = f ? client_inode_get(cv, row->inode) : NULL;
+    if (!in) {
+        free(f);
+        return NULL;
+    }
+    bool writes = (row->flags & O_ACCMODE) != O_RDONLY;
+    int error = row->dirty ? -CV_DAEMON_CRASHED : row->error;
+    restore_writer(in, row);
+    f->cv = cv;
+    f->inode = in;
+    f->handle = row->handle;
+    f->flags = (int)row->flags;
+    f->append_only = row->attr_flags & CURVINE_APPEND_ONLY;
+    f->saves = (struct client_saves){.flags = row->attr_flags, .written = writes};
+    f->ahead_job.run = client_ahead_job;
+    f->gather_error = row->gather_error;
+    f->writes_lost = row->writes_lost || (writes && row->dirty);
+    f->locked = f->lock_lost = row->lock_lost;
+    f->errors_told = in->writer.error_count - (error != 0);
+    if (error) {
+        in->writer.error = error;
+        in->writer.error_told &= !writes;
+    }
+    in->had_locks |= f->locked;
+    list_push_back(&in->open_files, &f->link);
+    return f;
+}
+
 bool client_file_unseen(const struct curvine_file *f)
 {
     struct client_inode *in = f->inode;

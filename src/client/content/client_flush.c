@@ -284,7 +284,7 @@ static void flush_end(struct client_io *io)
         if (!result && f->errors_told != in->writer.error_count)
             result = in->writer.error;
         if (!result)
-            result = f->gather_error;
+            result = f->writes_lost ? -CV_DAEMON_CRASHED : f->gather_error;
         client_error_told(f);
     }
     client_inode_ref(in);
@@ -293,7 +293,12 @@ static void flush_end(struct client_io *io)
         client_file_free(f);
         io->request->file = NULL;
     }
+    bool changed = writer || io->request->op == CURVINE_FSYNC;
+    if (changed && !result)
+        client_files_note(in);
     client_io_finish(io, result);
+    if (changed && result) /* an error counts as told only when the kernel has it */
+        client_files_note(in);
     client_inode_unref(in);
 }
 

@@ -77,6 +77,12 @@ void client_holds_sweep(struct client_holds *h);
 /* The session has ended: the worker takes back everything by itself. */
 void client_holds_forget(struct client_holds *h);
 
+/* A predecessor of this process may have been given files, by calls below this order. They are all closed. */
+static inline void client_holds_inherit(struct client_holds *h, uint64_t order)
+{
+    h->order = h->lost = order;
+}
+
 /* Is there something that the worker does not know yet? */
 static inline bool client_holds_untold(const struct client_holds *h)
 {

@@ -305,7 +305,8 @@ static void seek_go(struct client_io *io)
     struct client_inode *in = io->inode;
     if (io->expired && !io->error)
         io->error = -CV_DEADLINE;
-    while (!io->error && io->position < in->layout.size) {
+    /* A layout that has run out may not even know the size. */
+    while (!io->error && (io->position < in->layout.size || !in->layout.until_ns)) {
         uint32_t block = (uint32_t)(io->position >> in->layout.shift);
         if (!client_map_ready(io->cv)) {
             client_io_wait(io, &io->cv->content->map_waiting, seek_go);

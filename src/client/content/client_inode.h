@@ -187,6 +187,7 @@ struct client_writer {
     struct client_call *truncating;
     struct client_sync *sync; /* one at a time */
     bool inline_dirty;
+    bool noted_dirty; /* in the rows of its files: client_track.c */
     bool inline_told; /* the master may have inline content, and somebody may have fsynced it */
     uint64_t dirty_generation, committed_generation, commit_generation, dirty_since_ns;
     uint64_t closed_handle; /* by the commit in flight */
@@ -251,4 +252,6 @@ struct curvine_file {
     struct client_original original; /* of a copy; zeros: it is none */
     struct client_saves saves;
     struct loop_job ahead_job;
+    struct resume_file *row; /* for a successor; may be NULL */
+    bool writes_lost;        /* with the predecessor. Set before any request has the file */
 };

@@ -72,6 +72,7 @@ static void on_reopened(struct client_master_call *m, int result)
         if (in->writer.grant_handle == f->handle)
             in->writer.grant_handle = a.handle;
         f->handle = a.handle;
+        client_file_note(f);
     } /* otherwise what needs the handle says that it is bad */
     client_master_call_fini(m);
     free(o);
@@ -203,8 +204,8 @@ static void on_told(struct rpc_call *call, int result, const struct rpc_frame *f
 static void tell_done(struct curvine *cv)
 {
     struct client_content *c = cv->content;
-    if (!c->tell_done || c->stale_files || c->reassertions || c->reopens || cv->state != CLIENT_OPEN ||
-        rpc_call_busy(&cv->told_call))
+    if (!c->tell_done || c->stale_files || c->reassertions || c->reopens || cv->resume.opens ||
+        cv->state != CLIENT_OPEN || rpc_call_busy(&cv->told_call))
         return;
     c->tell_done = false;
     struct msg_reassert q = {.head = {.session = cv->session, .uid = geteuid(), .gid = getegid()}, .done = 1};
@@ -229,19 +230,24 @@ void client_reopen_some(struct curvine *cv)
             }
     if (t)
         reassert(t);
+    if (cv->own_ops && !c->reassertions && cv->state == CLIENT_OPEN)
+        cv->own_ops->reasserted(cv);
+}
+
+void client_reopen_one(struct curvine_file *f)
+{
+    if (f->stale || f->reopening || f->closing)
+        return;
+    f->stale = true;
+    f->refused = false;
+    f->inode->writer.reopening++;
+    f->cv->content->stale_files++;
 }
 
 static void mark(struct client_inode *in)
 {
-    list_for_each (e, &in->open_files) {
-        struct curvine_file *f = list_entry(e, struct curvine_file, link);
-        if (f->stale || f->reopening || f->closing)
-            continue;
-        f->stale = true;
-        f->refused = false;
-        in->writer.reopening++;
-        in->cv->content->stale_files++;
-    }
+    list_for_each (e, &in->open_files)
+        client_reopen_one(list_entry(e, struct curvine_file, link));
 }
 
 void client_reopen_all(struct curvine *cv)

@@ -86,4 +86,5 @@ void client_truncated(struct client_inode *in, const struct curvine_attr *attr, 
     if (!l || !l->block_shift || client_layout_apply(in, l, false) < 0)
         client_layout_expire(in);
     client_gather_drop(in, 0); /* only a CREATE truncates without waiting for them */
+    client_files_note(in);
 }

@@ -114,6 +114,10 @@ static void take_addresses(struct curvine *cv, const struct msg_workers_answer *
         if (!w->unix_socket)
             client_shared_leave(w);
         w->local = r.socket.n && r.boot.n && text_equal(r.boot, text_of(cv->content->boot));
+        if (w->local && w->holds.order < cv->resume.base) {
+            client_holds_inherit(&w->holds, cv->resume.base);
+            client_tick_start(cv);
+        }
     }
 }
 

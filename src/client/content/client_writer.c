@@ -19,6 +19,8 @@ void client_dirty(struct client_inode *in)
     if (!client_inode_dirty(in) && client_view_of(in->cv))
         client_view_written(client_view_of(in->cv), in->inode);
     in->writer.dirty_generation++;
+    if (!in->writer.noted_dirty)
+        client_files_note(in);
 }
 
 bool client_write_idle(const struct client_inode *in, uint64_t before)
@@ -34,6 +36,7 @@ void client_error(struct client_inode *in, int error)
     in->writer.error = error;
     in->writer.error_count++;
     in->writer.error_told = false;
+    client_files_note(in);
 }
 
 void client_note_written(struct client_inode *in, uint64_t from, uint64_t to, int result)

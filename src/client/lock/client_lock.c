@@ -117,14 +117,11 @@ static void refresh(struct curvine_request *q, uint64_t version)
 static void granted(struct request *r, const struct msg_lock_answer *a)
 {
     struct client_locks *k = r->locks;
-    int result = r->q ? lock_table_set(&k->copy.table, &k->self->account, &r->message.lock) : -CV_CANCELLED;
-    if (result == 0) {
-        holder_of(r)->user = r->q->file;
-        r->q->file->locked = true;
+    int result = r->q ? client_locks_set(k, &r->message.lock, r->q->file) : -CV_CANCELLED;
+    if (result == 0)
         refresh(r->q, a->attr.version);
-    } else {
+    else
         client_locks_doubt(k);
-    }
     finish(r, result);
 }
 
@@ -217,7 +214,7 @@ static struct lock_holder *closed_holder(const struct client_locks *k, const str
 static void close_here(struct client_locks *k, const struct curvine_request *q)
 {
     for (struct lock_holder *h; (h = closed_holder(k, q));)
-        lock_table_drop(&k->copy.table, h);
+        client_locks_drop(k, h);
 }
 
 /* Take out of the copy what the request gives up. */
@@ -228,9 +225,9 @@ static int forget(struct request *r)
     if (!h || r->message.action == LOCK_TEST || r->message.action == LOCK_LEAVE)
         return 0;
     if (lock_holder_covers(h, &r->message.lock))
-        return lock_table_set(&k->copy.table, &k->self->account, &r->message.lock);
+        return client_locks_set(k, &r->message.lock, NULL);
     if (h->flock)
-        lock_table_drop(&k->copy.table, h);
+        client_locks_drop(k, h);
     return 0;
 }
 
@@ -282,8 +279,10 @@ static void ask(struct request *r)
     int result = k->alone ? locks_request(&k->copy, k->self, &r->message, &a) : forget(r);
     if (result < 0)
         return finish(r, result);
-    if (k->alone)
+    if (k->alone) {
+        client_locks_note_all(k);
         return decided(r, &a);
+    }
     r->call = (struct client_master_call){0};
     client_master_call(k->cv, &r->call, MSG_lock, false, false, msg_lock_desc(), &r->message, r->deadline_ns,
                        on_answer);
@@ -379,8 +378,10 @@ static void on_submitted(struct loop_job *job)
         }
         return answer(q, result);
     }
-    if (q->op == CURVINE_LOCK && q->mode == LOCK_NONE)
+    if (q->op == CURVINE_LOCK && q->mode == LOCK_NONE && q->file->lock_lost) {
         q->file->lock_lost = false;
+        client_file_note(q->file);
+    }
     q->created = 0;
     r->locks = k;
     r->q = q;

@@ -22,7 +22,8 @@ static void lose(struct client_locks *k, struct lock_holder *h)
     log_warn(0, "process %u lost its lock on inode %llu: its writes fail until it unlocks or closes the file", h->pid,
              (unsigned long long)h->link.key);
     f->lock_lost = true;
-    lock_table_drop(&k->copy.table, h);
+    client_file_note(f);
+    client_locks_drop(k, h);
 }
 
 static void lose_refused(struct client_locks *k, const struct wire_list *refused)
@@ -84,6 +85,8 @@ void client_locks_tell(struct client_locks *k)
     if (k->told || k->tell.busy || k->cv->state == CLIENT_CLOSING)
         return;
     k->listed = true;
+    if (k->cv->resume.state)
+        k->cv->resume.state->uses_locks = true;
     loop_timer_start(k->cv->loop, &k->tick, clock_ns() + TICK_MS * NS_PER_MS);
     if (list_locks(k, &list) < 0)
         return;

@@ -6,6 +6,7 @@
  *
  *      client_lock.c       one request, from its turn on the file to its end
  *      client_lock_tell.c  rounds; locks that are lost; which waiting requests should try again
+ *      client_lock_copy.c  changes of the copy, and their journal for a successor
  *
  * Owner: the loop.
  */
@@ -63,3 +64,12 @@ void client_locks_lost(struct client_locks *k);
 void client_locks_listen(struct client_locks *k);
 
 struct rec_op_head client_locks_head(void);
+
+/* ---- client_lock_copy.c ---- */
+
+/* As lock_table_set() and lock_table_drop(). file: the lock is taken through it; NULL: some of it is given up. */
+int client_locks_set(struct client_locks *k, const struct rec_lock *l, struct curvine_file *file);
+void client_locks_drop(struct client_locks *k, struct lock_holder *h);
+void client_locks_note_all(const struct client_locks *k); /* the copy was changed in another way */
+int client_locks_restore(struct client_locks *k, struct curvine_file *(*file_of)(void *arg, uint64_t number),
+                         void *arg);

@@ -23,6 +23,9 @@ struct own *own_free(struct own *o);
 /* Forget everything and serve this session; 0: none. Returns the number of changes that were still in the log. */
 uint64_t own_reset(struct own *o, uint64_t session);
 
+/* Instead: the log is a predecessor's. Somebody else tells it. Its directories are given back by own_called() and own_tick(). */
+void own_inherit_log(struct own *o);
+
 /* The leader has made this directory for us. The first change in it claims it. */
 void own_made(struct own *o, uint64_t directory);
 
@@ -36,9 +39,10 @@ struct own_request {
     uint16_t type;
     struct text body;
     uint64_t now_ns, wall_ns;
-    int result;         /* OWN_ANSWERED, like the next */
-    struct buf *answer; /* the caller's; gets the answer's body */
-    uint64_t after;     /* OWN_PASS */
+    int result;            /* OWN_ANSWERED, like the next */
+    struct buf *answer;    /* the caller's; gets the answer's body */
+    uint64_t after;        /* OWN_PASS */
+    struct own_note *note; /* gets the change that is logged; may be NULL */
 };
 enum own_verdict own_ask(struct own *o, struct own_request *q);
 
@@ -55,6 +59,7 @@ bool own_tick(struct own *o, uint64_t now_ns);
 struct own_state {
     uint64_t logged, committed; /* numbers of changes */
     uint64_t directories;       /* claimed, or being claimed */
+    uint64_t inherited;         /* of those, by a predecessor */
 };
 struct own_state own_state(const struct own *o);
 

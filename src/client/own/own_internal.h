@@ -56,6 +56,7 @@ struct own_tree {
     struct own_node *root;
     uint64_t used_ns;
     uint32_t attachment;
+    uint32_t entry; /* of own_log.roots */
     bool has_store;
 };
 
@@ -68,6 +69,7 @@ struct own {
     struct link_table nodes;
     struct list trees; /* least recently used first */
     uint64_t tree_count, bytes, names_made;
+    uint32_t inherited, next_entry; /* entries of own_log.roots without a tree; where a free one is looked for */
 
     uint64_t candidates[OWN_CANDIDATES]; /* by inode: directories that may be claimed */
     uint64_t claim, near;                /* for the next message */
@@ -132,6 +134,7 @@ bool own_may(const struct own_run *u, const struct own_node *n, uint32_t mask);
 /* Log the request, with what we chose for it; or another message in its place. own_ask() has checked that it fits. */
 void own_log_request(struct own_run *u, struct rec_change chosen);
 void own_log_message(struct own *o, uint16_t type, const void *message, uint64_t time_ns);
+void own_log_note(const struct own_run *u, uint64_t inode); /* the next change is the request's */
 
 /* These return false when the log is full: try again later. */
 bool own_tell_handles(struct own *o, struct own_node *n);

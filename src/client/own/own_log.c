@@ -25,6 +25,7 @@ void own_log_add(struct own_log *l, const struct buf *record)
     memcpy(l->bytes + at, record->p, first);
     memcpy(l->bytes, record->p + first, record->n - first);
     l->tail += record->n;
+    atomic_store_explicit(&l->last, get_le64(record->p + sizeof(uint32_t)), memory_order_release);
 }
 
 static void copy_out(const struct own_log *l, uint64_t from, uint8_t *to, size_t n)
@@ -69,4 +70,25 @@ uint64_t own_log_drop(struct own_log *l, uint64_t number)
         l->head = end;
     }
     return count;
+}
+
+uint64_t own_log_reset(struct own_log *l, uint64_t session)
+{
+    l->session = 0;
+    uint64_t lost = own_log_drop(l, UINT64_MAX);
+    l->last = 0;
+    for (uint32_t i = 0; i < OWN_ROOTS; i++)
+        atomic_store_explicit(&l->roots[i], 0, memory_order_relaxed);
+    l->session = session;
+    return lost;
+}
+
+void own_log_recover(struct own_log *l, uint64_t session)
+{
+    if (l->session != session)
+        own_log_reset(l, session);
+    for (uint64_t at = l->head, number; at < l->tail;) {
+        at = record_end(l, at, &number);
+        l->last = max((uint64_t)l->last, number);
+    }
 }

@@ -97,6 +97,7 @@ static int set_attributes(struct own_run *u, const struct msg_setattr *m)
     if (v & SETATTR_SIZE && m->size < n->data_bytes &&
         !own_node_set_data(u->o, n, (struct text){n->data, (uint32_t)m->size}))
         return -ENOMEM;
+    own_log_note(u, a->inode);
     own_log_message(u->o, MSG_setattr, m, u->time_ns);
     if (v & SETATTR_SIZE)
         content_changed(u, m->size);

@@ -48,9 +48,8 @@ struct own *own_free(struct own *o)
 
 uint64_t own_reset(struct own *o, uint64_t session)
 {
-    o->log->session = 0;
-    uint64_t lost = own_log_drop(o->log, UINT64_MAX);
-    o->log->session = session;
+    uint64_t lost = own_log_reset(o->log, session);
+    o->inherited = 0;
     free_trees(o);
     memset(o->candidates, 0, sizeof(o->candidates));
     o->logged = o->committed = o->last_give_back = o->claim = o->next_id = 0;
@@ -58,21 +57,42 @@ uint64_t own_reset(struct own *o, uint64_t session)
     return lost;
 }
 
+void own_inherit_log(struct own *o)
+{
+    o->logged = o->committed = o->log->last;
+    for (uint32_t i = 0; i < OWN_ROOTS; i++)
+        o->inherited += o->log->roots[i] != 0;
+}
+
 struct own_state own_state(const struct own *o)
 {
-    return (struct own_state){o->logged, o->committed, o->tree_count + (o->claim != 0)};
+    return (struct own_state){o->logged, o->committed, o->tree_count + (o->claim != 0) + o->inherited, o->inherited};
 }
 
 void own_made(struct own *o, uint64_t directory)
 {
-    if (o->log->session)
+    if (o->log->session && !o->inherited && o->tree_count < OWN_ROOTS - 1)
         o->candidates[directory % OWN_CANDIDATES] = directory;
 }
 
 /* ---- giving back ---- */
 
+/* Nothing is claimed meanwhile, so all entries are the predecessor's. */
+static void give_back_inherited(struct own *o)
+{
+    for (uint32_t i = 0; o->inherited && i < OWN_ROOTS; i++) {
+        if (!o->log->roots[i])
+            continue;
+        if (!own_give_back(o, o->log->roots[i]))
+            return;
+        o->log->roots[i] = 0;
+        o->inherited--;
+    }
+}
+
 static void give_back_unused(struct own *o, uint64_t now_ns)
 {
+    give_back_inherited(o);
     list_for_each_safe (e, &o->trees) {
         const struct own_tree *t = list_entry(e, struct own_tree, by_use);
         if (now_ns < t->used_ns + bound(own_idle_ms) * NS_PER_MS || !own_give_back(o, t->root->attr.inode))
@@ -101,6 +121,8 @@ bool own_tick(struct own *o, uint64_t now_ns)
 int own_tell(struct own *o, uint64_t now_ns, struct msg_changes *ret)
 {
     o->sent = (struct own_sent){now_ns, o->claim, o->near};
+    if (o->claim)
+        o->log->roots[0] = o->claim;
     *ret = (struct msg_changes){.head = o->self, .session = o->log->session, .claim = o->claim, .near = o->near};
     return own_log_oldest(o->log, &o->message, &ret->changes);
 }
@@ -128,6 +150,8 @@ void own_told(struct own *o, const struct msg_changes_answer *a, uint64_t now_ns
     take_terms(o, &a->terms, now_ns);
     if (a->claimed.inode && !own_tree_new(o, a, now_ns))
         own_give_back(o, a->claimed.inode);
+    if (o->sent.claim)
+        o->log->roots[0] = 0;
     if (a->terms.full)
         own_called(o, 0);
 }

@@ -87,9 +87,17 @@ void own_node_free_unused(struct own *o, struct own_node *n)
         own_node_free(o, n);
 }
 
+static uint32_t free_entry(struct own *o)
+{
+    do
+        o->next_entry = o->next_entry % (OWN_ROOTS - 1) + 1;
+    while (o->log->roots[o->next_entry]);
+    return o->next_entry;
+}
+
 bool own_tree_new(struct own *o, const struct msg_changes_answer *a, uint64_t now_ns)
 {
-    struct own_tree *t = malloc(sizeof(*t));
+    struct own_tree *t = o->tree_count < OWN_ROOTS - 1 ? malloc(sizeof(*t)) : NULL;
     if (!t)
         return false;
     *t = (struct own_tree){.used_ns = now_ns, .attachment = a->attachment, .has_store = a->has_store};
@@ -101,6 +109,8 @@ bool own_tree_new(struct own *o, const struct msg_changes_answer *a, uint64_t no
     }
     list_push_back(&o->trees, &t->by_use);
     o->tree_count++;
+    t->entry = free_entry(o);
+    o->log->roots[t->entry] = a->claimed.inode;
     return true;
 }
 
@@ -110,6 +120,7 @@ void own_tree_free(struct own *o, struct own_tree *t)
         own_node_free(o, list_entry(e, struct own_node, of_tree));
     list_remove(&t->by_use);
     o->tree_count--;
+    o->log->roots[t->entry] = 0;
     free(t);
 }
 
@@ -135,8 +146,17 @@ static void log_change(struct own *o, struct rec_change *c)
     own_log_add(o->log, &o->record);
 }
 
+void own_log_note(const struct own_run *u, uint64_t inode)
+{
+    if (!u->q->note)
+        return;
+    u->q->note->inode = inode;
+    atomic_store_explicit(&u->q->note->number, u->o->logged + 1, memory_order_release);
+}
+
 void own_log_request(struct own_run *u, struct rec_change chosen)
 {
+    own_log_note(u, chosen.inode ? chosen.inode : u->node->attr.inode);
     chosen.type = u->q->type;
     chosen.body = u->q->body;
     chosen.time_ns = u->time_ns;

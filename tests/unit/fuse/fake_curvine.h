@@ -14,6 +14,7 @@
 #include "client/client_ask.h"
 #include "client/client_listen.h"
 #include "client/client_own.h"
+#include "client/client_resume.h"
 #include "client/curvine.h"
 #include "wire/meta_flags.h"
 
@@ -28,6 +29,7 @@ static struct fake_curvine {
     bool (*answer)(struct curvine_request *q);
     int64_t (*pieces)(uint64_t offset, uint32_t length, struct curvine_piece *pieces, unsigned *ret_count);
     uint64_t file_size;
+    _Atomic unsigned uncommitted;
     _Atomic uint64_t accessed_count, accessed_sum; /* of the inodes that MSG_accessed named */
 } fake = {.lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
 
@@ -42,6 +44,44 @@ void curvine_submit(struct curvine *cv, struct curvine_request *q)
     fake.submitted++;
     pthread_cond_broadcast(&fake.changed);
     pthread_mutex_unlock(&fake.lock);
+}
+
+void client_submit_once(struct curvine *cv, struct curvine_request *q, struct resume_change *record)
+{
+    curvine_submit(cv, q);
+}
+
+void client_submit_parent(struct curvine *cv, struct curvine_request *q)
+{
+    curvine_submit(cv, q);
+}
+
+void client_file_track(struct curvine_file *file, struct resume_file *row, uint64_t number)
+{
+}
+
+/* Restarts need a kernel: tests/bats/64-restart.bats. */
+int client_restore_file(struct curvine *cv, struct resume_file *row, struct curvine_file **ret)
+{
+    return -ENOSYS;
+}
+
+int client_restore_locks(struct curvine *cv, struct curvine_file *(*file_of)(void *arg, uint64_t number), void *arg)
+{
+    return -ENOSYS;
+}
+
+void client_restore_change(struct curvine *cv, struct resume_change *record, bool opens)
+{
+}
+
+void client_resume(struct curvine *cv, uint32_t shown_ms)
+{
+}
+
+unsigned client_commit_all(struct curvine *cv)
+{
+    return fake.uncommitted;
 }
 
 static bool fake_take(struct curvine_request *q)
@@ -95,7 +135,7 @@ void curvine_request_free(struct curvine_request *q)
 {
 }
 
-int client_own_start(struct curvine *cv, struct own_log *log)
+int client_own_start(struct curvine *cv, struct own_log *log, bool claims)
 {
     return 0;
 }

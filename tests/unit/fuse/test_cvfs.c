@@ -106,7 +106,10 @@ static void start_rig(void)
     setsockopt(fds[0], SOL_SOCKET, SO_SNDBUF, &big, sizeof(big));
     setsockopt(fds[1], SOL_SOCKET, SO_SNDBUF, &big, sizeof(big));
     rig.kernel = fds[1];
-    struct cvfs_config config = {.options = &options, .root = ROOT, .fd = fds[0], .ended = on_ended};
+    struct cvfs_config config = {.options = &options, .fd = fds[0], .ended = on_ended};
+    int state_fd cleanup(closep) = -1;
+    ck_assert_int_eq(cvfs_state_new(&options, &state_fd, &config.state), 0);
+    config.state->root = ROOT;
     ck_assert_int_eq(cvfs_new(&config, &rig.fs), 0);
     struct cvfs_init_in init = {
         .major = 7, .minor = 45, .max_readahead = 131072, .flags = UINT32_MAX, .flags2 = UINT32_MAX};
@@ -121,7 +124,9 @@ static void stop_rig(void)
     close(rig.kernel);
     cvfs_stop(rig.fs);
     int fd = rig.fs->config.fd;
+    struct cvfs_state *state = rig.fs->state;
     rig.fs = cvfs_free(rig.fs);
+    cvfs_state_free(state);
     close(fd);
 }
 
@@ -156,7 +161,7 @@ TEST(init_takes_only_features_from_the_list)
     uint64_t features;
     ck_assert_int_eq(cvfs_negotiate(&options, &in, sizeof(in), &out, &features), 0);
     ck_assert(features & FUSE_ASYNC_READ && features & FUSE_MAX_PAGES && features & CVFS_DIRECT_IO_ALLOW_MMAP);
-    ck_assert(!(features & (FUSE_WRITEBACK_CACHE | FUSE_EXPORT_SUPPORT)));
+    ck_assert(!(features & (FUSE_WRITEBACK_CACHE | FUSE_AUTO_INVAL_DATA)));
     ck_assert_uint_eq(out.flags, (uint32_t)features);
     ck_assert_uint_eq(out.flags2, features >> 32);
     ck_assert_uint_eq(out.max_write, 65536);

@@ -147,8 +147,7 @@ static void fetch(struct cvfs_dir *d, uint64_t cookie)
 {
     static struct curvine_dirent entries[PAGE];
     static char names[PAGE][16];
-    struct curvine_text after;
-    ck_assert_int_eq(cvfs_dir_after(d, cookie, &after), 0);
+    const struct curvine_text after = cvfs_dir_after(d, cookie);
     int first = 0;
     if (after.n) {
         char text[16] = "";
@@ -215,8 +214,6 @@ TEST(cookies_mean_the_same_after_any_change)
             next = got;
         }
     }
-    cookie = 1ull << 40;
-    ck_assert_int_eq(cvfs_dir_after(d, cookie, &(struct curvine_text){0}), -EINVAL);
     fetch(d, 0); /* rewinddir */
     cookie = CVFS_DOT_COOKIE;
     ck_assert(!gone[1] || step(d, &cookie) != 1);

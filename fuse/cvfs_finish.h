@@ -1,0 +1,11 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The last job for a mount that has ended: tell the rest of its log of own directories, and end its session. So nothing is lost that was
+ * answered, and other hosts get its directories and locks at once.
+ */
+#pragma once
+
+#include "fuse/cvfs_state.h"
+
+/* Without a master it gives up when the configuration file is gone, or after a day. Logs. Errors: -CV_CHANGES_LOST. */
+int cvfs_finish(struct cvfs_state *state);

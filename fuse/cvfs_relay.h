@@ -1,0 +1,9 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Writes a daemon's notifications to the kernel, in the supervisor. Such a write may wait, unkillably, for a lock that an unanswered
+ * request holds. In the daemon it would keep a killed process from ever ending. Here it waits until the successor has answered.
+ */
+#pragma once
+
+/* A thread serves socket_fd until its other end is closed. Takes socket_fd, also on an error. Errors: errno. */
+int cvfs_relay_start(int socket_fd, int device_fd);

@@ -1,0 +1,109 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The state file: what a daemon leaves to its successor. It is a memfd that the supervisor holds, and sparse: a part takes memory when
+ * it is first used.
+ *
+ * The daemon may be killed between any two stores. So nothing here is a pointer, and one last store makes each record valid. A daemon
+ * continues only a layout that it knows. Any change here, in client/client_resume_format.h or in struct own_log needs a new number.
+ */
+#pragma once
+
+#include <limits.h>
+
+#include "base/cleanup.h"
+#include "client/client_resume_format.h"
+#include "fuse/cvfs_options.h"
+#include "fuse/cvfs_proto.h"
+
+#define CVFS_STATE_MAGIC  "cvmount"
+#define CVFS_STATE_LAYOUT 1
+
+#define CVFS_HANDLES_MAX  (1u << 20)
+#define CVFS_WAITERS_MAX  32768u /* more than bound(lock_ranges) */
+#define CVFS_PLACES_MAX   16384u
+#define CVFS_REQUESTS_MAX 65536u
+#define CVFS_LOG_BYTES    (5u << 20) /* at least own_log_size() */
+
+/* What has become of the request in a slot. */
+struct cvfs_record {
+    _Atomic uint64_t unique; /* another one than in the slot: nothing has */
+    _Atomic uint64_t handle; /* that it has opened; 0: none */
+    uint32_t faults;         /* of daemons that had it */
+    uint32_t unused;
+    struct resume_change change;
+};
+
+/* An open file or directory. */
+struct cvfs_handle_row {
+    _Atomic uint32_t generation; /* odd: open */
+    uint32_t flags;              /* of open(2) */
+    uint32_t mode;
+    _Atomic uint32_t place; /* of a directory: 1 + the half of cvfs_state.places that counts; 0: none */
+    uint64_t inode;
+    int32_t backing; /* the kernel's id of the file that it reads by itself; 0: none */
+    uint8_t around_pages, unused[3];
+    struct resume_file file;
+};
+
+/* A request that waits for a file lock. */
+struct cvfs_waiter_row {
+    _Atomic uint64_t unique; /* 0: free */
+    struct fuse_in_header in;
+    struct fuse_lk_in arg;
+};
+
+/* Where a listing stands: the names of its last answer. The kernel continues after any of them, or after the name before them. */
+struct cvfs_place {
+    uint64_t before, first, last; /* cookies: of that name; of the answer's first; the highest given out */
+    uint32_t bytes;
+    uint8_t names[8164]; /* u8 length, name. The name before comes first, and may be empty */
+};
+
+struct cvfs_state {
+    char magic[8];
+    uint32_t layout;
+    uint32_t request_count;
+    uint64_t slot_bytes;
+    uint64_t root, features; /* the mounted inode; the result of FUSE_INIT, like write_max */
+    uint32_t write_max;
+    uint32_t shown_ms;                                       /* for so long the kernel may keep what a daemon gave it */
+    uint32_t has_log;                                        /* some daemon has had own directories */
+    _Atomic uint32_t slots_used, handles_used, waiters_used; /* none above these was ever used */
+    char point[PATH_MAX], masters[PATH_MAX], config[PATH_MAX];
+
+    struct resume_session session;
+    _Alignas(8) uint8_t log[CVFS_LOG_BYTES]; /* struct own_log */
+    struct cvfs_record records[CVFS_REQUESTS_MAX];
+    struct cvfs_waiter_row waiters[CVFS_WAITERS_MAX];
+    struct cvfs_handle_row handles[CVFS_HANDLES_MAX];
+    struct cvfs_place places[2 * CVFS_PLACES_MAX];
+    /* The slots of requests follow, at CVFS_SLOTS_AT. */
+};
+
+#define CVFS_SLOTS_AT ((sizeof(struct cvfs_state) | 0xffff) + 1) /* a multiple of any page size */
+#define CVFS_DATA_AT  4096u                                      /* in a slot */
+
+/* Make an empty one; *ret_fd is the caller's. Errors: errno. */
+int cvfs_state_new(const struct cvfs_options *options, int *ret_fd, struct cvfs_state **ret);
+/* Errors: -CV_FORMAT_TOO_NEW another layout; -CV_BAD_FORMAT; errno. */
+int cvfs_state_open(int fd, struct cvfs_state **ret);
+struct cvfs_state *cvfs_state_free(struct cvfs_state *s); /* NULL is fine; returns NULL */
+DEFINE_CLEANUP(struct cvfs_state *, cvfs_state_free)
+
+static inline struct own_log *cvfs_state_log(struct cvfs_state *s)
+{
+    return (struct own_log *)(void *)s->log;
+}
+
+static inline uint8_t *cvfs_state_slot(struct cvfs_state *s, uint32_t number)
+{
+    return (uint8_t *)s + CVFS_SLOTS_AT + s->slot_bytes * number;
+}
+
+/* Row `index` is about to be used. */
+static inline void cvfs_state_use(_Atomic uint32_t *used, uint32_t index)
+{
+    for (uint32_t was = atomic_load_explicit(used, memory_order_relaxed); was <= index;)
+        if (atomic_compare_exchange_weak(used, &was, index + 1))
+            return;
+}

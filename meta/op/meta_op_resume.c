@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * MSG session_resume: a new daemon of a mount continues the session of its predecessor (docs/fuse.md).
+ *
+ * Nothing of it is a row. A new leader has neither the handles nor the connections of the predecessor, and the daemon says its number
+ * there, too.
+ */
+#include <errno.h>
+
+#include "base/error.h"
+#include "meta/meta_own.h"
+#include "meta/op/meta_op.h"
+
+/* Without grants, the next write gets a new epoch, and workers refuse what the predecessor still has on its way. */
+static void take_over(struct run *u, struct session *s, uint32_t shown_ms)
+{
+    list_for_each (e, &s->handles) {
+        struct handle *h = list_entry(e, struct handle, of_session);
+        h->unclaimed = h->yielded = true;
+        h->granted = h->turn_ticket = 0;
+    }
+    notice_missed(u, s->link.key, min(shown_ms, u->m->options.lease_ms));
+}
+
+/* Only the row of its log says whose a session is. */
+static bool may_resume(struct run *u, const struct session *s)
+{
+    const struct meta_slot_row log = own_log_of(u, s);
+    return !u->q->one_user || (log.ids_to && log.uid == u->q->caller.uid);
+}
+
+int op_session_resume(struct run *u)
+{
+    const struct msg_session_resume *msg = &u->q->message.session_resume;
+    struct session *s = session_find(&u->m->sessions, msg->session);
+    if (u->q->caller.session)
+        return -EINVAL;
+    if (s)
+        see_depend(u, s->batch);
+    if (!s || !s->now_open || msg->restarts < s->restarts)
+        return msg->session ? -CV_SESSION_ENDED : -ESRCH;
+    if (!may_resume(u, s))
+        return -EPERM;
+    if (u->dry)
+        return 0;
+    s->restarts = msg->restarts;
+    if (msg->takes_over)
+        take_over(u, s, msg->shown_ms);
+    return 0;
+}
