@@ -19,6 +19,7 @@
 #define READY_MS      30000
 #define PROBE_MS      2000 /* a mount that takes longer to answer is not dead */
 #define DYING_MS      200
+#define DYING_LOOKS   5
 #define ARGUMENTS_MAX 128
 
 /* ---- before --------------------------------------------------------------------------------------------------------- */
@@ -72,9 +73,13 @@ static bool is_awaited(const char *point)
 static bool is_dead(const char *point)
 {
     int r = mount_probe(point, PROBE_MS);
-    if (r == 0)
+    for (unsigned i = 0; i < DYING_LOOKS && r != -ENOTCONN; i++) {
         nanosleep(&(struct timespec){.tv_nsec = DYING_MS * NS_PER_MS}, NULL);
-    return (r == 0 ? mount_probe(point, PROBE_MS) : r) == -ENOTCONN;
+        r = mount_probe(point, PROBE_MS);
+        if (r == -ETIMEDOUT || (r == 0 && mounts_server(point, NULL, NULL, 0)))
+            break;
+    }
+    return r == -ENOTCONN;
 }
 
 /* Something is mounted there. What a cv-fuse that died has left is fine: the next one takes it away when it mounts. */

@@ -89,12 +89,13 @@ asked() {
     sync "$B/l"
     [ ! -e "$B/new" ]
     local before=$(master_metric curvine_master_leases_run_out_total)
+    local daemon=$(daemon_of "$other")
     # Builtins only: a child that closes descriptor 8 would wait for the suspended mount.
-    signal_mount STOP "$other"
+    kill -STOP "$other" "$daemon"
     : >new
     echo two >>l
     : >newer
-    signal_mount CONT "$other"
+    kill -CONT "$daemon" "$other"
     [ -e "$B/new" ]
     echo three >&8
     exec 8>&-
