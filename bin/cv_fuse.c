@@ -132,7 +132,7 @@ static struct curvine_options library_options(const struct serving *s)
         .timeout_ms = CONNECT_WAIT_MS,
         .program = "cv-fuse",
         .mount_point = s->point,
-        .memory_bytes = config_options(daemon_config(s->d), client)->memory_bytes,
+        .memory_bytes = min(config_options(daemon_config(s->d), client)->memory_bytes, cvfs_budget(s->o).library_bytes),
         .features = (caches ? CURVINE_CACHE_NAMES : 0) | (gathers ? CURVINE_GATHER_WRITES : 0),
     };
 }
@@ -144,7 +144,11 @@ static int connect_cluster(struct serving *s)
     snprintf(s->state->masters, sizeof(s->state->masters), "%s", o.masters);
     snprintf(s->state->config, sizeof(s->state->config), "%s", config ? config : "/");
     int r = client_open_resumable(&o, &s->state->session, cvfs_state_log(s->state), &s->link.client);
-    return r < 0 ? log_error(r, "no master answers at %s", o.masters) : 0;
+    if (r < 0)
+        return log_error(r, "no master answers at %s", o.masters);
+    const struct cvfs_budget budget = cvfs_budget(s->o);
+    client_limit_mappings(s->link.client, budget.mapped_bytes, budget.shared_slots);
+    return 0;
 }
 
 static int find_root(struct curvine *cv, const char *path, uint64_t *ret)

@@ -29,6 +29,7 @@ static const struct feature {
     {FUSE_ABORT_ERROR, "abort_error"}, {FUSE_POSIX_ACL, "posix_acl"},
     {FUSE_MAX_PAGES, "max_pages"},     {FUSE_HANDLE_KILLPRIV_V2, "handle_killpriv_v2"},
     {CVFS_INIT_EXT, "init_ext"},       {CVFS_DIRECT_IO_ALLOW_MMAP, "direct_io_allow_mmap"},
+    {CVFS_PASSTHROUGH, "passthrough"},
 };
 
 int cvfs_negotiate(const struct cvfs_options *options, const struct cvfs_init_in *in, uint32_t in_bytes,
@@ -43,10 +44,13 @@ int cvfs_negotiate(const struct cvfs_options *options, const struct cvfs_init_in
         features |= allowed[i].flag & offered;
     if (!options->acl)
         features &= ~(uint64_t)FUSE_POSIX_ACL;
+    if (!options->passthrough)
+        features &= ~CVFS_PASSTHROUGH;
     if (options->local_locks)
         features &= ~(uint64_t)(FUSE_POSIX_LOCKS | FUSE_FLOCK_LOCKS);
-    uint32_t page = (uint32_t)sysconf(_SC_PAGESIZE), write_max = (uint32_t)options->write_bytes_max / page * page;
-    uint32_t background = min(max(options->requests_max / 2, 4u), 64u);
+    const struct cvfs_budget budget = cvfs_budget(options);
+    uint32_t page = (uint32_t)sysconf(_SC_PAGESIZE), write_max = budget.write_bytes / page * page;
+    uint32_t background = min(max(budget.requests / 2, 4u), 64u);
     *out = (struct cvfs_init_out){
         .major = FUSE_KERNEL_VERSION,
         .minor = min(in->minor, (uint32_t)FUSE_KERNEL_MINOR_VERSION),
@@ -57,6 +61,7 @@ int cvfs_negotiate(const struct cvfs_options *options, const struct cvfs_init_in
         .congestion_threshold = (uint16_t)(background * 3 / 4),
         .max_write = write_max,
         .time_gran = 1,
+        .max_stack_depth = features & CVFS_PASSTHROUGH ? 1 : 0, /* 2 would forbid overlayfs above the mount */
         .max_pages = (uint16_t)(write_max / page),
     };
     *ret_features = features;
@@ -71,6 +76,8 @@ static void log_features(const struct cvfs *fs, const struct cvfs_init_in *in)
         if (fs->features & allowed[i].flag)
             n += (size_t)snprintf(text + n, sizeof(text) - n, " %s", allowed[i].name);
     log_info("kernel protocol %u.%u, requests up to %u KiB:%s", in->major, in->minor, fs->write_max / 1024, text);
+    if (fs->options->passthrough && !(fs->features & CVFS_PASSTHROUGH))
+        log_warn(0, "fuse.passthrough has no effect: it needs Linux 6.9, built with CONFIG_FUSE_PASSTHROUGH");
 }
 
 /* The first request, on the mount's descriptor, before any thread reads there. */

@@ -164,10 +164,11 @@ struct cvfs {
     const struct cvfs_options *options;
     struct curvine *client;
     struct cvfs_state *state;
-    uint64_t root;      /* inode that is mounted */
-    uint32_t write_max; /* bytes of a READ or WRITE */
-    uint64_t features;  /* init flags in use */
-    bool sync;          /* mounted with "sync" */
+    uint64_t root;               /* inode that is mounted */
+    uint32_t write_max;          /* bytes of a READ or WRITE */
+    _Atomic bool passes_nothing; /* the kernel refuses our backing files */
+    uint64_t features;           /* init flags in use */
+    bool sync;                   /* mounted with "sync" */
     struct cvfs_channel channel;
     struct cvfs_interrupts interrupts;
     struct cvfs_locks locks;
@@ -236,6 +237,7 @@ void cvfs_repeat(struct cvfs *fs, struct list *pending);
 /* The request has opened this handle. Call it before the answer; of a file, on the library's thread. */
 void cvfs_row_open(struct cvfs_request *r, uint64_t number, const struct cvfs_handle *h, uint32_t mode);
 /* The number means nothing from now on. */
+void cvfs_row_forget_backing(struct cvfs *fs, uint64_t number); /* before its id is closed, and used again */
 void cvfs_row_close(struct cvfs *fs, uint64_t number);
 
 /* Where the next answer of this listing is to be noted; NULL: there is no place left. cvfs_place_commit() makes it count. */

@@ -17,7 +17,9 @@ struct cvfs_node {
     struct cvfs_node *next;
     uint64_t inode, version;
     uint32_t mode, opens, readers;
-    uint32_t both; /* of the opens: for reading and writing, as a shared mapping needs it */
+    uint32_t both;   /* of the opens: for reading and writing, as a shared mapping needs it */
+    int32_t backing; /* while it is open and has chosen */
+    bool has_chosen;
     uint16_t life; /* of a directory: how often it was removed here */
     bool is_back;  /* the kernel has seen a later life than the first */
 };
@@ -139,19 +141,46 @@ int cvfs_node_open(struct cvfs_nodes *n, const struct curvine_attr *attr, uint32
     return node ? 0 : -ENOMEM;
 }
 
-void cvfs_node_close(struct cvfs_nodes *n, uint64_t inode, uint32_t flags)
+int32_t cvfs_node_choose(struct cvfs_nodes *n, uint64_t inode, int32_t backing, bool overrule)
 {
+    struct cvfs_node_shard *s = shard_lock(n, inode);
+    struct cvfs_node *node = *find(s, inode);
+    assert(node && node->opens > 0);
+    if (!node->has_chosen || overrule)
+        node->backing = backing;
+    node->has_chosen = true;
+    backing = node->backing;
+    pthread_mutex_unlock(&s->lock);
+    return backing;
+}
+
+bool cvfs_node_is_passed(struct cvfs_nodes *n, uint64_t inode)
+{
+    struct cvfs_node_shard *s = shard_lock(n, inode);
+    const struct cvfs_node *node = *find(s, inode);
+    bool passed = node && node->backing;
+    pthread_mutex_unlock(&s->lock);
+    return passed;
+}
+
+int32_t cvfs_node_close(struct cvfs_nodes *n, uint64_t inode, uint32_t flags)
+{
+    int32_t unused = 0;
     struct cvfs_node_shard *s = shard_lock(n, inode);
     struct cvfs_node **at = find(s, inode);
     assert(*at && (*at)->opens > 0);
     (*at)->both -= both(flags);
     (*at)->readers -= (flags & O_ACCMODE) != O_WRONLY;
     if (--(*at)->opens == 0) {
+        unused = (*at)->backing;
+        (*at)->backing = 0;
+        (*at)->has_chosen = false;
         s->idle++;
         if (s->idle > bound(cvfs_nodes) / CVFS_NODE_SHARDS)
             drop(s, at);
     }
     pthread_mutex_unlock(&s->lock);
+    return unused;
 }
 
 void cvfs_node_removed(struct cvfs_nodes *n, uint64_t inode)

@@ -43,7 +43,12 @@ void cvfs_nodes_fini(struct cvfs_nodes *n);
  * changed there, so we would call it a hole (SEEK_DATA), and cp would leave it out. When pages are not kept, the kernel writes
  * such ones back first. Errors: -ENOMEM. Any thread, like all below. */
 int cvfs_node_open(struct cvfs_nodes *n, const struct curvine_attr *attr, uint32_t flags, bool *ret_keep);
-void cvfs_node_close(struct cvfs_nodes *n, uint64_t inode, uint32_t flags);
+/* Returns the backing id that nobody uses any more, or 0. */
+int32_t cvfs_node_close(struct cvfs_nodes *n, uint64_t inode, uint32_t flags);
+
+/* The kernel wants all opens of an inode to have the same backing id, or none (0). The first to offer one decides. Returns the decision. */
+int32_t cvfs_node_choose(struct cvfs_nodes *n, uint64_t inode, int32_t backing, bool overrule);
+bool cvfs_node_is_passed(struct cvfs_nodes *n, uint64_t inode);
 
 /* The kernel is about to mark this directory as dead. */
 void cvfs_node_removed(struct cvfs_nodes *n, uint64_t inode);

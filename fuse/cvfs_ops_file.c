@@ -50,6 +50,8 @@ static bool fills_directly(uint32_t flags, const struct curvine_attr *attr)
 static uint32_t open_flags(const struct cvfs *fs, const struct cvfs_handle *h, bool keep)
 {
     uint32_t flags = h->flags;
+    if (h->backing) /* the kernel would read the disk for O_DIRECT, and refuse what is not aligned */
+        return CVFS_FOPEN_PASSTHROUGH | CVFS_FOPEN_NOFLUSH | (flags & O_DIRECT ? CVFS_FOPEN_DIRECT_IO : 0);
     uint32_t out = keep ? CVFS_FOPEN_KEEP_CACHE : 0;
     if (!writes(flags))
         out |= CVFS_FOPEN_NOFLUSH;
@@ -70,8 +72,37 @@ static void note_access(struct cvfs_request *r, struct cvfs_handle *h, bool keep
     atomic_store_explicit(&h->moves_atime, moves, memory_order_relaxed);
 }
 
+static void close_backing(const struct cvfs *fs, int32_t id)
+{
+    if (id && ioctl(fs->config.fd, CVFS_IOC_BACKING_CLOSE, &id) < 0)
+        log_warn(-errno, "close backing file %d", id);
+}
+
+/* 0: the kernel does not take it. */
+static int32_t open_backing(struct cvfs *fs, int fd)
+{
+    int id = ioctl(fs->config.fd, CVFS_IOC_BACKING_OPEN, &(struct cvfs_backing_map){.fd = fd});
+    if (id < 0 && (errno == EPERM || errno == ELOOP) && !atomic_exchange(&fs->passes_nothing, true))
+        log_warn(-errno, "fuse.passthrough has no effect: %s",
+                 errno == EPERM ? "it needs CAP_SYS_ADMIN" : "the worker's directory is on a stacked file system");
+    return max(id, 0);
+}
+
+/* whole_fd: a file with all of its content, or -1. Through a backing file a writer would change the worker's file, whatever its mode. */
+static int choose_backing(struct cvfs *fs, struct cvfs_handle *h, int whole_fd)
+{
+    int32_t offered = whole_fd < 0 ? 0 : open_backing(fs, whole_fd);
+    h->backing = cvfs_node_choose(&fs->nodes, h->inode, offered, false);
+    if (h->backing != offered)
+        close_backing(fs, offered);
+    if (!h->backing || !writes(h->flags))
+        return 0;
+    close_backing(fs, cvfs_node_close(&fs->nodes, h->inode, h->flags));
+    return -ETXTBSY;
+}
+
 /* A handle for what r->q opened. */
-static int handle_for(struct cvfs_request *r, uint32_t flags, struct fuse_open_out *out)
+static int handle_for(struct cvfs_request *r, uint32_t flags, int whole_fd, struct fuse_open_out *out)
 {
     struct cvfs *fs = r->fs;
     struct cvfs_handle *h;
@@ -79,22 +110,27 @@ static int handle_for(struct cvfs_request *r, uint32_t flags, struct fuse_open_o
     int error = cvfs_handle_new(&fs->handles, &out->fh, &h);
     if (error < 0)
         return error;
+    h->inode = r->q.attr.inode;
+    h->flags = flags;
     error = cvfs_node_open(&fs->nodes, &r->q.attr, flags, &keep);
+    if (error == 0 && fs->features & CVFS_PASSTHROUGH)
+        error = choose_backing(fs, h, whole_fd);
     if (error < 0) {
         cvfs_handle_release(&fs->handles, out->fh);
         return error;
     }
     cvfs_note_plain(fs, &r->q.attr, r->start_ns, r->q.lease_ms);
-    h->inode = r->q.attr.inode;
-    h->flags = flags;
     h->around_pages = appends_directly(fs, flags) || fills_directly(flags, &r->q.attr);
     h->file = r->q.file;
-    note_access(r, h, keep);
+    note_access(r, h, keep || h->backing);
     cvfs_row_open(r, out->fh, h, r->q.attr.mode);
     out->open_flags = open_flags(fs, h, keep);
     if (h->file && client_file_had_locks(h->file)) /* closing any descriptor of a file ends the fcntl locks on it */
         out->open_flags &= ~CVFS_FOPEN_NOFLUSH;
-    if (keep)
+    memcpy((char *)(out + 1) - sizeof(h->backing), &h->backing, sizeof(h->backing));
+    if (h->backing)
+        cvfs_add(fs, opens_passed, 1);
+    else if (keep)
         cvfs_add(fs, opens_kept, 1);
     else
         cvfs_add(fs, opens_fresh, 1);
@@ -120,7 +156,8 @@ static void give_up(struct cvfs_request *r, int error)
 static void answer_opened(struct cvfs_request *r)
 {
     struct fuse_open_out out = {0};
-    int error = handle_for(r, (uint32_t)r->scratch, &out);
+    int whole_fd = r->q.op == CURVINE_ADVISE ? client_file_whole(r->q.file) : -1;
+    int error = handle_for(r, (uint32_t)r->scratch, whole_fd, &out);
     if (r->scratch & O_TRUNC)
         cvfs_touch(r->fs, r->q.attr.inode);
     else if (!(out.open_flags & CVFS_FOPEN_KEEP_CACHE) && !is_own_handle(r->q.handle, r->q.inode))
@@ -141,12 +178,10 @@ static void seen_first(struct cvfs_request *r)
         answer_opened(r);
 }
 
-static void opened(struct cvfs_request *r)
+static void open_ordinarily(struct cvfs_request *r)
 {
-    if (r->q.result < 0) {
-        cvfs_reply_error(r, r->q.result);
-        return;
-    }
+    r->q.op = CURVINE_OPEN;
+    r->q.flags = 0;
     if (writes((uint32_t)r->scratch) || !r->q.file || !client_file_unseen(r->q.file)) {
         answer_opened(r);
         return;
@@ -158,10 +193,41 @@ static void opened(struct cvfs_request *r)
     cvfs_submit(r, seen_first);
 }
 
+static void whole_known(struct cvfs_request *r)
+{
+    if (r->q.result < 0)
+        open_ordinarily(r);
+    else
+        answer_opened(r);
+}
+
+/* Passthrough cannot be revoked, so it is for what never changes. Of an inode that is open it has been decided. */
+static bool may_pass(struct cvfs_request *r)
+{
+    const struct curvine_attr *attr = &r->q.attr;
+    return r->fs->features & CVFS_PASSTHROUGH && !atomic_load(&r->fs->passes_nothing) && r->q.file &&
+           !writes((uint32_t)r->scratch) && attr->flags & CURVINE_READ_ONLY && attr->size >= CLIENT_WHOLE_BYTES_MIN &&
+           !cvfs_node_mode(&r->fs->nodes, attr->inode);
+}
+
+static void opened(struct cvfs_request *r)
+{
+    if (r->q.result < 0)
+        return cvfs_reply_error(r, r->q.result);
+    if (!may_pass(r))
+        return open_ordinarily(r);
+    r->q.op = CURVINE_ADVISE;
+    r->q.flags = CLIENT_ADVISE_WHOLE;
+    cvfs_submit(r, whole_known);
+}
+
 void cvfs_op_open(struct cvfs_request *r)
 {
     const struct fuse_open_in *in = r->arg;
     begin(r, CURVINE_OPEN);
+    if (r->fs->features & CVFS_PASSTHROUGH && (writes(in->flags) || in->flags & O_TRUNC) &&
+        cvfs_node_is_passed(&r->fs->nodes, r->q.inode))
+        return cvfs_reply_error(r, -ETXTBSY); /* before anything is cut off */
     r->q.flags = in->flags & ~(uint32_t)(O_CREAT | O_EXCL | O_NOCTTY);
     r->scratch = in->flags;
     cvfs_submit(r, opened);
@@ -180,7 +246,7 @@ static void created(struct cvfs_request *r)
         cvfs_reply_error(r, error == -ELOOP ? -ESTALE : error);
         return;
     }
-    error = S_ISREG(r->q.attr.mode) ? handle_for(r, (uint32_t)r->scratch, &out.open) : -ESTALE;
+    error = S_ISREG(r->q.attr.mode) ? handle_for(r, (uint32_t)r->scratch, -1, &out.open) : -ESTALE;
     cvfs_touch(r->fs, r->q.attr.inode);
     if (error < 0) {
         give_up(r, error);
@@ -248,7 +314,8 @@ void cvfs_op_release(struct cvfs_request *r)
         return;
     begin(r, CURVINE_RELEASE);
     r->q.file = take(h->file);
-    cvfs_node_close(&r->fs->nodes, h->inode, h->flags);
+    cvfs_row_forget_backing(r->fs, in->fh);
+    close_backing(r->fs, cvfs_node_close(&r->fs->nodes, h->inode, h->flags));
     cvfs_submit(r, released);
 }
 

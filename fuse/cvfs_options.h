@@ -12,6 +12,15 @@ struct cvfs_options {
 };
 extern const struct option_section cvfs_section;
 
+/* How fuse.memory_bytes is shared out. Each part is a hard limit, so that none waits for memory of another. */
+struct cvfs_budget {
+    uint32_t requests, write_bytes; /* slots for the kernel's requests, and the data that one takes */
+    uint32_t shared_slots;          /* of 1 MiB, shared with the worker */
+    uint64_t library_bytes;         /* read-ahead and unwritten data */
+    uint64_t mapped_bytes;          /* of the worker's files */
+};
+struct cvfs_budget cvfs_budget(const struct cvfs_options *o);
+
 /* The mount option "sync": every write is on disk before it is answered. (Through the page cache the kernel sees to that.) */
 bool cvfs_option_sync(const struct cvfs_options *o);
 

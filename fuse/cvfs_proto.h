@@ -16,10 +16,20 @@
 #define CVFS_FOPEN_KEEP_CACHE             (1u << 1)
 #define CVFS_FOPEN_NOFLUSH                (1u << 5) /* no FLUSH at close(2); since 5.16 */
 #define CVFS_FOPEN_PARALLEL_DIRECT_WRITES (1u << 6) /* since 6.2 */
+#define CVFS_FOPEN_PASSTHROUGH            (1u << 7) /* since 6.9; the last word of open_out is then the backing id */
 
 /* init flags; 32 and above travel in flags2, when the kernel offers INIT_EXT */
 #define CVFS_INIT_EXT             (1ull << 30)
 #define CVFS_DIRECT_IO_ALLOW_MMAP (1ull << 36) /* shared mappings of FOPEN_DIRECT_IO files; since 6.6 */
+#define CVFS_PASSTHROUGH          (1ull << 37) /* since 6.9 */
+
+struct cvfs_backing_map {
+    int32_t fd;
+    uint32_t flags;
+    uint64_t padding;
+};
+#define CVFS_IOC_BACKING_OPEN  _IOW(229, 1, struct cvfs_backing_map)
+#define CVFS_IOC_BACKING_CLOSE _IOW(229, 2, uint32_t)
 
 /* FUSE_INIT as of 5.17, whose flags2 older headers have among what is unused: Red Hat 9's may. */
 struct cvfs_init_in {
@@ -39,7 +49,8 @@ struct cvfs_init_out {
     uint32_t time_gran;
     uint16_t max_pages, map_alignment;
     uint32_t flags2;
-    uint32_t unused[7];
+    uint32_t max_stack_depth;
+    uint32_t unused[6];
 };
 _Static_assert(sizeof(struct cvfs_init_in) == 64 && sizeof(struct cvfs_init_out) == sizeof(struct fuse_init_out),
                "the kernel's");

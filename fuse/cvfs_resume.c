@@ -94,8 +94,11 @@ static int restore_file(struct cvfs *fs, struct cvfs_handle_row *row, struct cvf
     if (row->file.writes_lost)
         log_warn(-CV_DAEMON_CRASHED, "inode %llu", (unsigned long long)row->inode);
     h->around_pages = row->around_pages;
-    return cvfs_node_open(&fs->nodes, &(struct curvine_attr){.inode = row->inode, .mode = row->mode}, row->flags,
-                          &keep);
+    h->backing = row->backing;
+    r = cvfs_node_open(&fs->nodes, &(struct curvine_attr){.inode = row->inode, .mode = row->mode}, row->flags, &keep);
+    if (r == 0)
+        (void)cvfs_node_choose(&fs->nodes, row->inode, row->backing, row->backing != 0);
+    return r;
 }
 
 static struct curvine_file *file_of(void *fs, uint64_t number)

@@ -23,10 +23,16 @@ void cvfs_row_open(struct cvfs_request *r, uint64_t number, const struct cvfs_ha
     row->mode = mode;
     row->inode = h->inode;
     row->around_pages = h->around_pages;
+    row->backing = h->backing;
     atomic_store_explicit(&row->place, 0, memory_order_relaxed);
     if (h->file)
         client_file_track(h->file, &row->file, number);
     atomic_store_explicit(&row->generation, (uint32_t)(number >> 32), memory_order_release);
+}
+
+void cvfs_row_forget_backing(struct cvfs *fs, uint64_t number)
+{
+    row_of(fs, number)->backing = 0;
 }
 
 void cvfs_row_close(struct cvfs *fs, uint64_t number)

@@ -27,6 +27,7 @@
 struct held {
     uint64_t file, session;
     uint64_t order; /* the newest call that gave it; 0: one before this worker was started */
+    uint64_t whole; /* its bytes, if the kernel reads it by itself; not recorded */
 };
 
 struct holder {
@@ -329,6 +330,25 @@ bool worker_exports_has(struct worker_exports *x, uint64_t session, uint64_t fil
     bool has = is_at(x, place(x, h), h);
     pthread_mutex_unlock(&x->lock);
     return has;
+}
+
+bool worker_exports_count_whole(struct worker_exports *x, uint64_t session, uint64_t file_id, uint64_t bytes,
+                                uint64_t bytes_max)
+{
+    struct held h = {.file = file_id, .session = session};
+    uint64_t sum = bytes, counted = 0;
+    pthread_mutex_lock(&x->lock);
+    for (const struct held *m = x->held; m < x->held + x->count; m++)
+        if (m->whole && m->file != file_id && m->file != counted) {
+            sum += m->whole;
+            counted = m->file;
+        }
+    uint32_t i = place(x, h);
+    bool fits = sum <= bytes_max && is_at(x, i, h);
+    if (fits)
+        x->held[i].whole = bytes;
+    pthread_mutex_unlock(&x->lock);
+    return fits;
 }
 
 /* ---- taking back ---- */

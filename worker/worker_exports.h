@@ -39,6 +39,10 @@ int worker_exports_end(struct worker_exports *x, uint64_t session, uint64_t orde
 /* Does this session hold this file? */
 bool worker_exports_has(struct worker_exports *x, uint64_t session, uint64_t file_id);
 
+/* The kernel is to read a file that the session holds. False: all such files together would have more than bytes_max. */
+bool worker_exports_count_whole(struct worker_exports *x, uint64_t session, uint64_t file_id, uint64_t bytes,
+                                uint64_t bytes_max);
+
 /* What a session says in a block_release. */
 struct worker_release {
     uint64_t order;    /* calls up to this one have ended */

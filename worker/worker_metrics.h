@@ -9,6 +9,7 @@
 #define WORKER_OPS(OP)                                                                                                 \
     OP(block_read)                                                                                                     \
     OP(block_open)                                                                                                     \
+    OP(block_open_whole)                                                                                               \
     OP(block_release)                                                                                                  \
     OP(block_fill)                                                                                                     \
     OP(block_write)                                                                                                    \

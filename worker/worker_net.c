@@ -34,6 +34,7 @@ static void serve(struct rpc_request *rpc, void *user)
     switch (op) {
     case WORKER_OP_block_read: return worker_read_begin(q);
     case WORKER_OP_block_open: return worker_open_begin(q);
+    case WORKER_OP_block_open_whole: return worker_whole_begin(q);
     case WORKER_OP_block_release: return worker_release_begin(q);
     case WORKER_OP_block_fill: return worker_fill_begin(q);
     case WORKER_OP_block_write: return worker_write_begin(q);

@@ -183,6 +183,12 @@ static inline uint64_t worker_chunks(uint32_t offset, uint32_t n)
 /* --- one kind each: the message is decoded and checked there --- */
 void worker_read_begin(struct worker_request *q);
 void worker_open_begin(struct worker_request *q);
+void worker_whole_begin(struct worker_request *q);
+/* May the asker have descriptors? Errors: -ENOTSUP not a unix socket; -CV_SESSION_UNKNOWN; -EOPNOTSUPP. */
+int worker_open_allowed(const struct worker_request *q);
+/* q->export becomes the file of q->block, held by the session. Nothing is verified. On a file thread. */
+int worker_open_export(struct worker_request *q);
+void worker_open_sent(struct rpc_release *release); /* for q->release: closes q->export and forgets q */
 void worker_release_begin(struct worker_request *q);
 void worker_fill_begin(struct worker_request *q);
 void worker_write_begin(struct worker_request *q);

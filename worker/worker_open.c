@@ -142,7 +142,18 @@ static int open_work(struct worker_request *q)
     return buf_append(&q->out, &a, sizeof(a));
 }
 
-static void fd_sent(struct rpc_release *release)
+int worker_open_export(struct worker_request *q)
+{
+    q->export.fd = close_fd(q->export.fd);
+    int r = hold_file(q);
+    if (r < 0)
+        return r;
+    r = export_file(q);
+    block_read_end(q->store, &q->read);
+    return r;
+}
+
+void worker_open_sent(struct rpc_release *release)
 {
     struct worker_request *q = container_of(release, struct worker_request, release);
     q->export.fd = close_fd(q->export.fd);
@@ -164,7 +175,7 @@ static void opened(struct worker_request *q, int r)
         return worker_request_end(q, 0, msg_block_open_answer_desc(), &a);
     }
     WORKER_COUNT(q->net->metrics, opens, 1);
-    q->release.run = fd_sent;
+    q->release.run = worker_open_sent;
     rpc_answer_fds(q->rpc, 0, msg_block_open_answer_desc(), &a, fds, both ? 2 : 1, &q->release);
 }
 
@@ -177,10 +188,20 @@ static bool is_open_already(struct worker_request *q)
            p->length >= q->block.valid_length && worker_exports_has(q->net->core->exports, q->session, q->have);
 }
 
+int worker_open_allowed(const struct worker_request *q)
+{
+    struct net_credentials who;
+    int r = rpc_peer_credentials(q->rpc->peer, &who);
+    if (r < 0)
+        return r;
+    if (!q->session)
+        return -CV_SESSION_UNKNOWN; /* nobody could say when it is over */
+    return q->net->core->options->verify == VERIFY_ALWAYS ? -EOPNOTSUPP : 0;
+}
+
 void worker_open_begin(struct worker_request *q)
 {
     struct msg_block_open m;
-    struct net_credentials who;
     int r = msg_block_open_decode(q->rpc->body, q->rpc->header.body_len, &m);
     if (r == 0) {
         q->block = m.block;
@@ -191,11 +212,7 @@ void worker_open_begin(struct worker_request *q)
         r = worker_block_check(q);
     }
     if (r == 0)
-        r = rpc_peer_credentials(q->rpc->peer, &who); /* -ENOTSUP: not a unix socket */
-    if (r == 0 && !q->session)
-        r = -CV_SESSION_UNKNOWN; /* nobody could say when it is over */
-    if (r == 0 && q->net->core->options->verify == VERIFY_ALWAYS)
-        r = -EOPNOTSUPP;
+        r = worker_open_allowed(q);
     if (r < 0)
         return worker_request_end(q, r, NULL, NULL);
     if (is_open_already(q)) { /* nothing to send and nothing to record: on the loop */

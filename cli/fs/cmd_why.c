@@ -372,6 +372,20 @@ static void add_object(struct out *o, const struct rec_attachment *m, int r, con
     out_number_if(o, a->compared_ms != UINT64_MAX, a->compared_ms);
 }
 
+/* Would the kernel read it by itself, in a mount of this host? NULL: it is a directory. */
+static const char *passthrough_of(const struct why *y, const struct curvine_attr *attr)
+{
+    if (S_ISDIR(attr->mode))
+        return NULL;
+    if (!(attr->flags & CURVINE_READ_ONLY))
+        return "no: its attachment is not read-only";
+    if (attr->size < CLIENT_WHOLE_BYTES_MIN)
+        return "no: it has less than 1 MiB";
+    if (bytes_of(y, WAY_LOCAL, WAY_LOCAL) != attr->size)
+        return "no: not all of it is cached on this host";
+    return "possible, in mounts with fuse.passthrough";
+}
+
 static int show(struct why *y, const char *path, const struct curvine_attr *attr)
 {
     bool directory = S_ISDIR(attr->mode);
@@ -391,6 +405,7 @@ static int show(struct why *y, const char *path, const struct curvine_attr *attr
         {"compared_ago", OUT_DURATION},
         {"object_size", OUT_SIZE, .wide = directory},
         {"object_modified", OUT_TIME, .wide = directory},
+        {"passthrough", OUT_TEXT, .wide = directory || !(attr->flags & CURVINE_READ_ONLY)},
     };
     struct buf attachments cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
     struct msg_attachment_list_answer list;
@@ -421,6 +436,7 @@ static int show(struct why *y, const char *path, const struct curvine_attr *attr
     add_object(o, m, r, &object);
     out_number_if(o, r == 0 && !directory, object.size);
     out_number_if(o, r == 0 && !directory, object.mtime_ns);
+    out_text(o, passthrough_of(y, attr));
     out_nest(o, "reads", reads_table(y));
     if (y->block_count || y->cli->form == OUT_AS_JSON)
         out_nest(o, "blocks", y->blocks ? take(y->blocks) : blocks_table());

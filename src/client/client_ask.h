@@ -14,6 +14,10 @@
 /* Change the deadline of calls that name none, from the next one on (curvine_options.timeout_ms). */
 void client_timeout_set(struct curvine *cv, uint32_t timeout_ms);
 
+/* Map no more than this of the files of local workers (the rest is read by descriptor), and use no more slots of the memory shared with
+ * one. Before the first file is opened. */
+void client_limit_mappings(struct curvine *cv, uint64_t bytes, uint32_t shared_slots);
+
 /* Ask and wait. The answer's body is appended to *answer (decoded texts borrow from it). Retries until the deadline,
  * and is executed once: attachment_add, attachment_remove, attachment_set, attachment_update and upgrade get a slot of the session. timeout_ms 0: the handle's.
  * Errors: the answer's, -CV_DEADLINE, -ENOMEM. */
@@ -27,6 +31,12 @@ bool client_file_unseen(const struct curvine_file *file);
 
 /* As curvine_submit() of a GETATTR, but attr becomes that of the directory above inode, without a lease. Errors: see MSG parent. */
 void client_submit_parent(struct curvine *cv, struct curvine_request *q);
+
+/* Flags of a CURVINE_ADVISE: does a worker of this host have all of this read-only file in one file of its own, which never changes?
+ * Answered within 50 ms. After a success, client_file_whole() is its descriptor, borrowed for as long as the file is open. */
+#define CLIENT_ADVISE_WHOLE    0x1303u
+#define CLIENT_WHOLE_BYTES_MIN (1u << 20) /* for less it does not pay */
+int client_file_whole(const struct curvine_file *file);
 
 /* Has anybody here asked for a lock on this inode since it is open? Only then can a close have locks to release. Any thread. */
 bool client_file_had_locks(const struct curvine_file *file);

@@ -68,6 +68,31 @@ int block_export(struct block_store *s, const struct block_read *rd, struct bloc
     return r;
 }
 
+int block_export_until_boot(struct block_store *s, uint64_t file_id)
+{
+    pthread_mutex_lock(&s->lock);
+    struct block_file *f = block_file_hold_id(s, file_id);
+    if (f)
+        block_file_claim(s, f);
+    bool there = f && !f->retired && block_file_exported(s, f);
+    pthread_mutex_unlock(&s->lock);
+    if (!f)
+        return -ENODATA;
+    int r = !there ? -ENODATA : f->exported == s->boot ? put_exported(s, f, s->boot & ~BLOCK_EXPORT_ENDS) : 0;
+    pthread_mutex_lock(&s->lock);
+    block_file_unclaim(s, f);
+    pthread_mutex_unlock(&s->lock);
+    block_file_unhold(s, f);
+    return r;
+}
+
+uint64_t block_export_whole_max(struct block_store *s)
+{
+    struct block_store_status status;
+    block_store_status(s, &status);
+    return status.capacity_bytes / 2;
+}
+
 /* An unlinked file is charged no more. Errors: -ENOENT there is none of that id. */
 static int forget_left(struct block_store *s, uint64_t file_id)
 {
@@ -104,7 +129,7 @@ int block_export_release(struct block_store *s, uint64_t file_id)
         block_file_claim(s, f);
     bool gone = !f || f->retired;
     pthread_mutex_unlock(&s->lock);
-    r = f && !gone && block_file_exported(s, f) ? put_exported(s, f, 0) : 0;
+    r = f && !gone && f->exported == s->boot ? put_exported(s, f, 0) : 0;
     if (f) {
         pthread_mutex_lock(&s->lock);
         block_file_unclaim(s, f);

@@ -192,7 +192,7 @@ void block_file_unclaim(struct block_store *s, struct block_file *f)
 
 bool block_file_exported(const struct block_store *s, const struct block_file *f)
 {
-    return f->exported == s->boot;
+    return (f->exported | BLOCK_EXPORT_ENDS) == s->boot;
 }
 
 /* ---- descriptors ---- */

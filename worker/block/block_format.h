@@ -164,6 +164,8 @@ struct block_row_creating {
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_creating) == 18, "disk format");
 
+#define BLOCK_EXPORT_ENDS UINT64_C(1) /* in `exported`: that ends with the last release; without it, with the boot */
+
 /* The backing file of an inode in one directory. */
 struct block_row_file {
     uint8_t version;

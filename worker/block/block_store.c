@@ -225,7 +225,7 @@ static int recover_left(struct block_store *s)
         r = block_iter_row(i, &row, sizeof(row));
         if (r < 0)
             break;
-        if (row.exported == s->boot) {
+        if ((row.exported | BLOCK_EXPORT_ENDS) == s->boot) {
             block_space_left(s, (int64_t)row.bytes);
             continue;
         }

@@ -343,6 +343,11 @@ struct block_export {
  * Errors: -EOPNOTSUPP it is a bundle: a write would move the data from under the reader. */
 int block_export(struct block_store *s, const struct block_read *r, struct block_export *ret);
 
+/* An exported file is treated as such until the host boots again, whatever is released: the kernel's mappings of it outlive the
+ * descriptors. Its bytes are charged as those of any other. BLOCKING. Errors: -ENODATA it was unlinked, or is not exported. */
+int block_export_until_boot(struct block_store *s, uint64_t file_id);
+uint64_t block_export_whole_max(struct block_store *s); /* what such files may take while they are open */
+
 /* All descriptors of this file that were given out are closed (sessions closed them or ended), and no block_export() of it
  * is under way. BLOCKING. */
 int block_export_release(struct block_store *s, uint64_t file_id);

@@ -152,7 +152,7 @@ int block_sync_look_at_boot(struct block_store *s)
     int r = block_io_read_boot_id(s->boot_id);
     if (r < 0)
         return r;
-    s->boot = hash_bytes(1, s->boot_id, 16) | 1;
+    s->boot = hash_bytes(1, s->boot_id, 16) | BLOCK_EXPORT_ENDS;
     put_le64(s->boot_id, get_le64(s->boot_id) ^ block_dir_remount_id(&s->dir, s->boot));
     s->disk_boot = hash_bytes(1, s->boot_id, 16) | 1;
     if (memcmp(s->row.boot_id, s->boot_id, 16) == 0)

@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "client/client_ask.h"
 #include "client/content/client_content.h"
 
 #define DEFAULT_MEMORY  (128ull << 20)
@@ -27,7 +28,7 @@ static void io_give_up(struct client_io *io, int error)
         client_pieces_cancel(io);
     else if (io->request->op == CURVINE_SEEK)
         client_seek_cancel(io);
-    else
+    else if (io->request->op != CURVINE_ADVISE) /* its call ends in a moment */
         client_flush_leave(io);
 }
 
@@ -100,7 +101,7 @@ static void on_io(struct loop_job *job)
     case CURVINE_SEEK: look(io); break;
     case CURVINE_WRITE: client_write(io); break;
     case CURVINE_ALLOCATE: client_allocate(io); break;
-    case CURVINE_ADVISE: client_advise(io); break;
+    case CURVINE_ADVISE: (io->request->flags == CLIENT_ADVISE_WHOLE ? client_whole : client_advise)(io); break;
     default: client_flush(io); break;
     }
 }
@@ -242,6 +243,7 @@ int client_content_init(struct curvine *cv)
     c->cv = cv;
     c->ops = &inode_ops;
     loop_timer_init(&c->tick, on_tick);
+    client_limit_mappings(cv, UINT64_MAX, UINT32_MAX);
     if (!cv->options.memory_bytes)
         cv->options.memory_bytes = DEFAULT_MEMORY;
     for (size_t i = 0; i < array_size(c->inodes); i++)

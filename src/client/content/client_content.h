@@ -63,6 +63,7 @@ struct client_map {
     uint64_t fd_offset;
     void *start;
     size_t n;
+    _Atomic uint64_t *mappable_bytes; /* n was taken from it, if start is set */
 };
 void client_map_unref(struct client_map *m);
 
@@ -92,6 +93,8 @@ struct client_worker {
 /* ---- what the handle has of content: struct curvine.content ---- */
 
 struct client_content {
+    _Atomic uint64_t mappable_bytes; /* what may still be mapped; any thread gives back */
+    _Atomic uint32_t shared_slots_max;
     struct client_room {
         bool asking;
         uint64_t answered_ns, bytes;
@@ -392,6 +395,7 @@ bool client_shared_tick(struct curvine *cv);       /* true: idle ones are still 
 
 /* ---- holes ---- */
 void client_allocate(struct client_io *io);
+void client_whole(struct client_io *io);
 void client_seek(struct client_io *io);
 void client_seek_cancel(struct client_io *io); /* io->error is why */
 /* [offset, offset + n) of the block is being written, allocated or punched. */

@@ -156,6 +156,8 @@ void client_file_free(struct curvine_file *f)
         if (in->writer.grant_handle == f->handle && (other->flags & O_ACCMODE) != O_RDONLY)
             in->writer.grant_handle = other->handle;
     }
+    if (in->whole && list_empty(&in->open_files))
+        client_backing_unref(take(in->whole));
     free(f);
     client_inode_unref(in);
 }

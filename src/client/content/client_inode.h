@@ -215,7 +215,8 @@ struct client_inode {
     struct curvine *cv;
     uint64_t inode;
     const struct client_inode_ops *ops;
-    unsigned refs; /* one for each open file, operation, piece and call in flight */
+    unsigned refs;                /* one for each open file, operation, piece and call in flight */
+    struct client_backing *whole; /* held while it is open: client_whole.c */
     struct list open_files;
     pthread_rwlock_t lock; /* see the top */
 

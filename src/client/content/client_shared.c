@@ -55,7 +55,7 @@ void client_shared_leave(struct client_worker *w)
         leave(take(w->shared));
 }
 
-static int map(const struct rpc_frame *f, struct client_shared **ret)
+static int map(const struct rpc_frame *f, uint32_t slots_max, struct client_shared **ret)
 {
     struct msg_block_memory_answer a;
     int r = msg_block_memory_answer_decode(f->body, f->header.body_len, &a);
@@ -70,7 +70,7 @@ static int map(const struct rpc_frame *f, struct client_shared **ret)
         return -ENOMEM;
     }
     m->p = p;
-    m->count = (uint32_t)bound(client_shared_slots);
+    m->count = min((uint32_t)bound(client_shared_slots), slots_max);
     for (uint32_t i = 0; i < m->count; i++)
         m->free[i] = m->count - 1 - i;
     m->free_count = m->count;
@@ -82,7 +82,7 @@ static void on_memory(struct rpc_call *call, int result, const struct rpc_frame 
 {
     struct client_worker *w = container_of(call, struct client_worker, memory_call);
     if (result == 0)
-        result = map(f, &w->shared);
+        result = map(f, atomic_load(&w->cv->content->shared_slots_max), &w->shared);
     if (result == 0) {
         w->shared->worker = w;
         return;

@@ -163,6 +163,11 @@ void client_listen(struct curvine *cv, struct client_listener *l)
 {
 }
 
+int client_file_whole(const struct curvine_file *file)
+{
+    return -1;
+}
+
 bool client_file_unseen(const struct curvine_file *file)
 {
     return false;
