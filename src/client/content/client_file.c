@@ -57,6 +57,8 @@ int client_file_new(struct curvine *cv, struct curvine_request *q, const struct 
         client_layout_expire(in);
     if (overtaken || layout->flags & LAYOUT_SHARED)
         client_turn_end(in);
+    if (cv->resume.takes_over || call_of(q)->repeats_open) /* taking the session over ends this handle's turn */
+        in->writer.turn.end = min(in->writer.turn.end, in->writer.sequence);
     f->cv = cv;
     f->inode = in;
     f->append_only = q->attr.flags & CURVINE_APPEND_ONLY;
