@@ -17,6 +17,8 @@ fn with(options: Options, key: &str, value: &str) -> Result<Options> {
     Ok(match key {
         "curvine.masters" => options.masters(value),
         "curvine.conf.path" => options.config(value),
+        "curvine.key" => options.key(value),
+        "curvine.key_file" => options.key_file(value),
         "curvine.timeout_ms" => options.timeout(Duration::from_millis(parsed(key, value, "a number")?)),
         "curvine.memory_bytes" => options.memory_bytes(parsed(key, value, "a number")?),
         "curvine.cache_names" => options.cache_names(parsed(key, value, "true or false")?),
@@ -29,8 +31,8 @@ impl CurvineStore {
     /// Connects, and splits a URL as [`object_store::parse_url_opts`] does: `curvine://a/b` or `cv://a/b` gives the store of `/a`
     /// and the path `b`. A URL names no host.
     ///
-    /// The options are those of [`Options`]: `curvine.masters`, `curvine.conf.path`, `curvine.timeout_ms`, `curvine.memory_bytes`
-    /// and `curvine.cache_names`. It ignores keys that do not begin with `curvine.`.
+    /// The options are those of [`Options`]: `curvine.masters`, `curvine.conf.path`, `curvine.key`, `curvine.key_file`,
+    /// `curvine.timeout_ms`, `curvine.memory_bytes` and `curvine.cache_names`. It ignores keys that do not begin with `curvine.`.
     pub async fn from_url(
         url: &Url,
         options: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>,

@@ -141,6 +141,22 @@ async fn a_writable_attachment_has_an_object_when_put_returns() {
 }
 
 #[tokio::test]
+async fn a_key_counts_wherever_it_is_given() {
+    let (home, file) = (home(), format!("{}/rust.key", std::env::var("CURVINE_LOCAL").unwrap()));
+    store_at(&home).await.put(&"a".into(), "x".into()).await.unwrap();
+    run(&["cv", "auth", "add", "rust", "--role", "read-only", "--file", &file]);
+    let (url, text) = (format!("cv:/{home}/a").parse().unwrap(), std::fs::read_to_string(&file).unwrap());
+    let key = text.lines().find(|line| !line.starts_with('#') && line.contains(':')).unwrap();
+    for option in [("curvine.key_file", file.as_str()), ("curvine.key", key)] {
+        let (store, path) = CurvineStore::from_url(&url, [option]).await.unwrap();
+        assert_eq!(content(&store, "a").await, "x");
+        assert!(matches!(store.delete(&path).await, Err(Error::PermissionDenied { .. })));
+    }
+    let refusal = CurvineStore::from_url(&url, [("curvine.key", "hunter2")]).await.unwrap_err().to_string();
+    assert!(refusal.contains("key") && !refusal.contains("hunter2"), "{refusal}");
+}
+
+#[tokio::test]
 async fn urls_options_and_denied_paths() {
     let home = home();
     store_at(&home).await.put(&"a b".into(), "x".into()).await.unwrap();

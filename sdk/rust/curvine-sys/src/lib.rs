@@ -167,6 +167,8 @@ structs! {
         memory_bytes: u64,
         config: *const c_char,
         features: u64,
+        key: *const c_char,
+        key_file: *const c_char,
     }
 
     curvine_counters {

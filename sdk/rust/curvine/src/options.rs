@@ -12,6 +12,8 @@ use crate::{Client, blocking};
 pub struct Options {
     pub(crate) masters: Option<String>,
     pub(crate) config: Option<PathBuf>,
+    pub(crate) key: Option<String>,
+    pub(crate) key_file: Option<PathBuf>,
     pub(crate) timeout: Duration,
     pub(crate) memory_bytes: u64,
     pub(crate) cache_names: bool,
@@ -23,6 +25,8 @@ impl Default for Options {
         Self {
             masters: None,
             config: None,
+            key: None,
+            key_file: None,
             timeout: Duration::from_secs(30),
             memory_bytes: 128 << 20,
             cache_names: true,
@@ -31,6 +35,7 @@ impl Default for Options {
     }
 }
 
+/// It does not show the key.
 impl fmt::Debug for Options {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Options").field("masters", &self.masters).field("config", &self.config).finish_non_exhaustive()
@@ -52,6 +57,18 @@ impl Options {
     /// A `curvine.yaml` that names the masters.
     pub fn config(mut self, path: impl Into<PathBuf>) -> Self {
         self.config = Some(path.into());
+        self
+    }
+
+    /// The key for a closed cluster, as `ID:SECRET`. Without one, it takes the key that `cv` finds.
+    pub fn key(mut self, key: impl Into<String>) -> Self {
+        self.key = Some(key.into());
+        self
+    }
+
+    /// A file with that key. It is read again when it changes.
+    pub fn key_file(mut self, path: impl Into<PathBuf>) -> Self {
+        self.key_file = Some(path.into());
         self
     }
 

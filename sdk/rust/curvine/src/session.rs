@@ -99,9 +99,13 @@ impl Session {
         let pointer = |text: &Option<CString>| text.as_deref().map_or(ptr::null(), CStr::as_ptr);
         let masters = options.masters.as_ref().map(c_string).transpose()?;
         let config = options.config.as_ref().map(c_string).transpose()?;
+        let key = options.key.as_ref().map(|key| CString::new(key.as_str())).transpose()?; // its error does not show it
+        let key_file = options.key_file.as_ref().map(c_string).transpose()?;
         let raw = sys::curvine_options {
             masters: pointer(&masters),
             config: pointer(&config),
+            key: pointer(&key),
+            key_file: pointer(&key_file),
             timeout_ms: options.timeout.as_millis().clamp(1, i32::MAX as u128) as u32,
             memory_bytes: options.memory_bytes,
             features: sys::CURVINE_GATHER_WRITES | if options.cache_names { sys::CURVINE_CACHE_NAMES } else { 0 },

@@ -232,6 +232,8 @@ NATIVE(jint, open, jbyteArray masters, jbyteArray config, jbyteArray key, jbyteA
         .timeout_ms = (uint32_t)timeout_ms, .memory_bytes = (uint64_t)memory_bytes, .features = (uint64_t)features};
     options.masters = copy_bytes(env, &c, masters).p;
     options.config = copy_bytes(env, &c, config).p;
+    options.key = copy_bytes(env, &c, key).p;
+    options.key_file = copy_bytes(env, &c, key_file).p;
     struct curvine *cv = NULL;
     char lines[WHY_BYTES] = "";
     curvine_set_log(CURVINE_LOG_WARN, on_log);

@@ -10,6 +10,8 @@ import java.io.OutputStream;
 import java.net.ConnectException;
 import java.net.SocketTimeoutException;
 import java.net.URI;
+import java.nio.file.Files;
+import java.nio.file.Paths;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.EnumSet;
@@ -30,6 +32,7 @@ import org.apache.hadoop.fs.FSDataOutputStream;
 import org.apache.hadoop.fs.FileContext;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
+import org.apache.hadoop.security.AccessControlException;
 import org.junit.Test;
 
 public class TroubleTest extends InDirectory {
@@ -71,6 +74,21 @@ public class TroubleTest extends InDirectory {
             }
             assertThat(FileContext.getFileContext(path.toUri(), conf).getFileStatus(path).getLen()).isEqualTo(10);
         }
+    }
+
+    @Test
+    public void aKeyCountsWhereverItIsGiven() throws Exception {
+        Path file = put("file", noise(10));
+        String keyFile = System.getenv("CURVINE_LOCAL") + "/java.key";
+        Cluster.run("cv", "auth", "add", "java", "--role", "read-only", "--file", keyFile);
+        String key = Files.readAllLines(Paths.get(keyFile)).stream().filter(line -> line.matches("[^#].*:.*")).findFirst().get();
+        for (String[] setting : new String[][] {{"fs.cv.key_file", keyFile}, {"fs.cv.key", key}}) {
+            try (FileSystem reader = Cluster.connect(setting)) {
+                assertArrayEquals(noise(10), get(reader, file));
+                assertThat(assertThrows(AccessControlException.class, () -> reader.delete(file, false))).hasMessageContaining("key");
+            }
+        }
+        assertThat(refusal("cv:///", "fs.cv.key", "hunter2").getMessage()).contains("key").doesNotContain("hunter2");
     }
 
     @Test
