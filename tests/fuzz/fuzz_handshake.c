@@ -7,6 +7,7 @@
  *      1                    a greeting with a nonce           3 n bytes...         a challenge, or a proof of the cluster key, with these
  */
 #include <assert.h>
+#include <errno.h>
 #include <limits.h>
 #include <netinet/in.h>
 

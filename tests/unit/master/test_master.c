@@ -280,7 +280,7 @@ static void as_nobody(const char *socket, uint64_t session)
     if (finish(ask(c, MSG_getattr, &m)) != -EPERM) /* the group is not his */
         _exit(2);
     m.head.gid = 65534;
-    if (finish(ask(c, MSG_getattr, &m)) != 0)
+    if (finish(ask(c, MSG_getattr, &m)) != -CV_SESSION_ENDED) /* all true, but the session is root's */
         _exit(4);
     m.head.groups = (struct text){"\0\0\0\0", 4}; /* root's group */
     if (finish(ask(c, MSG_getattr, &m)) != -EPERM)
