@@ -25,9 +25,10 @@ struct source {
 };
 
 struct auth_ring {
-    bool named;        /* its one source was named */
-    bool elsewhere;    /* see its options */
-    char *access_path; /* of a daemon */
+    bool named;     /* its one source was named */
+    bool elsewhere; /* see its options */
+    bool daemon;
+    char *access_path; /* of a daemon; of the thread that obeys */
     _Atomic enum access_mode mode;
     enum access_mode stored; /* in access_path; of the thread that obeys */
     int store_error;
@@ -55,13 +56,13 @@ static int read_source(struct auth_ring *r, struct source *s)
 {
     struct auth_file f cleanup(auth_file_wipe) = {.count = 0};
     int e = auth_file_read(s->path, &f);
-    for (uint32_t i = 0; e == 0 && r->access_path && i < f.count; i++)
+    for (uint32_t i = 0; e == 0 && r->daemon && i < f.count; i++)
         e = auth_id_is_cluster(text_of(f.keys[i].id)) ? 0 : -CV_KEY_BAD;
     if (e < 0)
         return e;
     if (memcmp(f.keys, s->file->keys, sizeof(f.keys)) != 0) {
         r->generation++;
-        if (r->access_path)
+        if (r->daemon)
             log_info("cluster key %s from '%s'", f.keys[0].id, s->path);
     }
     *s->file = f;
@@ -72,7 +73,7 @@ static int read_source(struct auth_ring *r, struct source *s)
 static void read_again(struct auth_ring *r, struct source *s)
 {
     int e = read_source(r, s);
-    bool expected = !s->file->count && (e == -ENOENT || e == -ENOTDIR || (e == -EACCES && !r->access_path));
+    bool expected = !s->file->count && (e == -ENOENT || e == -ENOTDIR || (e == -EACCES && !r->daemon));
     if (e < 0 && e != s->error && !expected)
         log_warn(e, "read the key in '%s'%s", s->path, s->file->count ? ", keeping the one before" : "");
     s->error = e;
@@ -160,6 +161,7 @@ static int open_daemon(struct auth_ring *r, const struct auth_ring_options *o)
     char path[PATH_MAX];
     struct stat st;
     snprintf(path, sizeof(path), "%s/" AUTH_ACCESS_FILE, o->data_dir);
+    r->daemon = true;
     int e = copy_path(path, &r->access_path);
     r->stored = read_stored(path);
     r->told = r->stored != ACCESS_UNSET;
@@ -304,14 +306,25 @@ static void set_mode(struct auth_ring *r, enum access_mode mode)
 
 void auth_ring_hear(struct auth_ring *r, enum access_mode mode)
 {
-    if (r && !r->access_path && mode)
+    if (r && !r->daemon && mode)
         set_mode(r, mode);
+}
+
+void auth_ring_move(struct auth_ring *r, const char *data_dir)
+{
+    char *path;
+    if (!r || !r->daemon || !*data_dir || asprintf(&path, "%s/" AUTH_ACCESS_FILE, data_dir) < 0)
+        return;
+    if (strcmp(path, r->access_path) != 0)
+        r->stored = ACCESS_UNSET;
+    free(r->access_path);
+    r->access_path = path;
 }
 
 void auth_ring_obey(struct auth_ring *r, enum access_mode mode)
 {
     char text[16];
-    if (!r || !r->access_path)
+    if (!r || !r->daemon)
         return;
     if (mode && mode != r->mode)
         log_info("access to the cluster: %s", access_mode_name(mode));
@@ -374,13 +387,13 @@ bool auth_ring_has_key(struct auth_ring *r)
 
 bool auth_ring_choose(struct auth_ring *r, struct text issuers, struct auth_key *ret)
 {
-    return pick(r, is_of, issuers, ret) || (r && (r->named || r->access_path) && pick(r, is_any, issuers, ret));
+    return pick(r, is_of, issuers, ret) || (r && (r->named || r->daemon) && pick(r, is_any, issuers, ret));
 }
 
 struct text auth_ring_issuers(struct auth_ring *r, char out[AUTH_FILE_KEYS * AUTH_ISSUER_SIZE])
 {
     uint32_t n = 0;
-    if (!r || !r->access_path)
+    if (!r || !r->daemon)
         return TEXT("");
     pthread_mutex_lock(&r->lock);
     for (const struct auth_key *k = r->files->keys; n < r->files->count; n++)

@@ -52,6 +52,9 @@ void auth_ring_hear(struct auth_ring *r, enum access_mode mode);
 /* The leader says this, or ACCESS_UNSET. A daemon stores its mode, so this may wait for the disk. Clients ignore it. */
 void auth_ring_obey(struct auth_ring *r, enum access_mode mode);
 
+/* The daemon's data directory is this one now. On the thread that obeys. */
+void auth_ring_move(struct auth_ring *r, const char *data_dir);
+
 bool auth_ring_has_key(struct auth_ring *r);
 /* The key to show to a server with these issuers. One that was named is shown in any case. False: there is none. */
 bool auth_ring_choose(struct auth_ring *r, struct text issuers, struct auth_key *ret);

@@ -86,6 +86,17 @@ static void applied(struct io_op *op, int result)
     go_on(c, result < 0 ? REFUSED_MS : 0);
 }
 
+/* The mode is kept beside the settings, and a worker's directories come and go. */
+static void obey(struct check_in *c, enum access_mode mode)
+{
+    const struct settings *s = c->o.settings;
+    char dir[PATH_MAX] = "";
+    if (s && s->dir)
+        s->dir(s->arg, dir, sizeof(dir));
+    auth_ring_move(auth_process_ring(), dir);
+    auth_ring_obey(auth_process_ring(), mode);
+}
+
 static void answered(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct check_in *c = container_of(call, struct check_in, call);
@@ -99,7 +110,7 @@ static void answered(struct rpc_call *call, int result, const struct rpc_frame *
         return hang_up(c);
     }
     enum access_mode before = auth_ring_mode(auth_process_ring());
-    auth_ring_obey(auth_process_ring(), a.access);
+    obey(c, a.access);
     c->slow.n = c->slow_count = c->refusal_count = 0;
     c->fresh.n = 0;
     c->fresh_revision = a.revision;

@@ -22,7 +22,7 @@
 #define REPLACE_HINT "to replace it, take it out of worker.dirs, reload, and put it back"
 
 /* What the worker keeps in its home besides the list of exports. */
-static const char *const own_files[] = {"incarnation", "settings"};
+static const char *const own_files[] = {"incarnation", "settings", "access"};
 
 /* ---- checking ---- */
 
