@@ -271,6 +271,7 @@ static bool kill_move(const struct rec_block *b, int call)
     pid_t child = unit_fork();
     if (child == 0) {
         ck_ok(try_open(TWO));
+        worker_volumes_allow_all(t.v); /* the roster may not have said so yet */
         calls_left = call;
         block_io_hook = die_at_call;
         _exit(move_to(b, "s", "h") == 0 ? 0 : 2);
