@@ -296,6 +296,7 @@ static void kill_moves_and_lose(const char *away)
         killed = kill_move(&b, call);
         move_dir(away, "unplugged");
         ck_ok(try_open(TWO));
+        worker_volumes_allow_all(t.v);
         pattern(&key, 0, first, sizeof(first));
         int r = write_at(&b, 0, first, sizeof(first), NULL);
         ck_assert_msg(r == 0 || r == -CV_DATA_DAMAGED, "call %d: %s", call, cv_error_name(r));
