@@ -72,7 +72,8 @@ struct meta_options {
     uint32_t lease_ms;        /* given in answers; 0: 1000 */
     uint32_t level_max; /* feature level a new namespace begins with, and no later one is read; 0: META_FEATURE_LEVEL */
     uint32_t block_shift; /* of new files: blocks of 1 << block_shift bytes; 0: META_BLOCK_SHIFT; 12 to 30 */
-    uint32_t replicas;    /* of written blocks; 0: 1; at most META_REPLICAS_MAX */
+    uint32_t replicas;    /* of written blocks, without meta_on_replicas(); 0: 1; at most META_REPLICAS_MAX */
+    bool notes_birth;     /* a new namespace gets the record DEFAULT_KEY, if its level allows replicas */
     uint32_t fresh_slots; /* inodes whose last comparison with their under file system is remembered; 0: 65536 */
     uint32_t
         first_handle; /* above it numbers of open handles begin: another one for each process, which may lead in the
@@ -209,6 +210,11 @@ union meta_answer {
     struct msg_worker_duty_answer worker_duty;
     struct msg_worker_blocks_answer worker_blocks;
     struct msg_move_begin_answer move_begin;
+    struct msg_replica_stale_answer replica_stale;
+    struct msg_replica_list_answer replica_list;
+    struct msg_repair_scan_answer repair_scan;
+    struct msg_copy_begin_answer copy_begin;
+    struct msg_copy_end_answer copy_end;
     struct msg_attachment_add_answer attachment_add;       /* reason, error: the daemon's (preflight) */
     struct msg_attachment_remove_answer attachment_remove; /* likewise */
     struct msg_attachment_update_answer attachment_update; /* likewise */
@@ -513,7 +519,7 @@ void meta_on_effect(struct meta *m, void (*effect)(void *arg, const struct meta_
 
 /* Who keeps new blocks: place() gives up to max worker ids for a block, best first, and returns how many (0: nobody takes
  * data: the grant fails with -CV_NO_SPACE). near: the worker beside the writer, 0: none. It is called within
- * meta_execute() of a write_grant, so it may not block; wanted copies: options.replicas, or what the inode says. Without
+ * meta_execute() of a write_grant, so it may not block; Without
  * this nothing can be written. [W] */
 void meta_on_place(struct meta *m,
                    uint32_t (*place)(void *arg, uint64_t inode, uint32_t block, uint64_t near, uint32_t max,
@@ -522,6 +528,34 @@ void meta_on_place(struct meta *m,
 /* In a later incarnation: whether a worker has asked about all it holds since that began (blocks_check). A block written
  * before is granted anew only then: until then -CV_NO_SPACE. Called as place() is, with its argument. [W] */
 void meta_on_checked(struct meta *m, bool (*checked)(void *arg, uint64_t worker));
+
+/* What the daemon knows of workers, for further replicas and their repair (meta_replica.h). These run on any thread under the
+ * lock, shared or not, and may not block. */
+enum meta_worker_state {
+    META_WORKER_IN = 1,
+    META_WORKER_UP = 2,
+    META_WORKER_DRAINS = 4,
+    META_WORKER_REPAIRS = 8, /* it is up, and runs copies */
+};
+struct meta_spread {
+    uint64_t inode;
+    uint32_t block;
+    uint64_t workers[META_REPLICAS_MAX]; /* those that it has; more are appended */
+    uint32_t count, wanted;
+    const uint64_t *preferred; /* taken first, if they fit */
+    uint32_t preferred_count;
+    const uint64_t *avoid;
+    uint32_t avoid_count;
+};
+struct meta_replicas {
+    uint32_t (*wanted)(void *arg); /* where no attachment says */
+    uint32_t (*hosts)(void *arg);  /* with a worker that is in and does not drain */
+    unsigned (*state)(void *arg, uint64_t worker);
+    void (*spread)(void *arg, struct meta_spread *s); /* add workers that take data, each on another host */
+    void (*noted)(void *arg, uint64_t inode);         /* a block of it needs repair */
+    void *arg;
+};
+void meta_on_replicas(struct meta *m, const struct meta_replicas *r); /* [W] */
 
 /* The table of leases. Readers on several threads change it, so the daemon keeps it under a lock of its own. lock() also says the
  * time. Without it nobody gets a lease or a notice. [W] */

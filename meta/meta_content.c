@@ -13,7 +13,7 @@
  * How much space a file takes is asked with every stat(2), so the inode row has the sum of its extent rows, and who changes
  * one of them changes the sum. A file that was first written before level 3 has no sum: it says its size.
  */
-#include "meta/meta_core.h"
+#include "meta/meta_replica.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 
@@ -29,7 +29,8 @@ void layout_head(const struct run *u, const struct meta_inode *i, bool writer, s
         .base_version = i->base_version,
         .base_bytes = i->base_bytes,
         .block_shift = (uint8_t)block_shift_of(i),
-        .replicas = i->replicas ? i->replicas : (uint8_t)u->m->options.replicas,
+        .replicas = (uint8_t)replicas_wanted(u->m, i),
+        .marks = replicas_are_tracked(u->m),
         .attachment = i->attachment,
     };
     if (read_only(u, i->attachment))
@@ -75,17 +76,9 @@ int extent_see(struct run *u, uint64_t inode, uint32_t block, struct meta_extent
     return r < 0 ? r : meta_extent_decode(value, ret);
 }
 
-bool extent_held_by(const struct meta_extent *row, uint64_t worker)
-{
-    for (uint32_t k = 0; k < row->replica_count; k++)
-        if (row->replicas[k] == worker)
-            return true;
-    return false;
-}
-
 void extent_put(struct run *u, uint64_t inode, uint32_t block, const struct meta_extent *e)
 {
-    uint8_t key[META_KEY_MAX], value[128];
+    uint8_t key[META_KEY_MAX], value[META_EXTENT_MAX];
     struct text row = key_of(value, meta_extent_encode(e, value));
     put_row(u, META_TABLE_extent, key_of(key, meta_key_extent(inode, block, key)), row);
 }
@@ -93,16 +86,60 @@ void extent_put(struct run *u, uint64_t inode, uint32_t block, const struct meta
 int extent_append(struct run *u, uint32_t block, const struct meta_extent *e, uint64_t before)
 {
     uint8_t replicas[META_REPLICAS_MAX * 8];
-    for (uint32_t i = 0; i < e->replica_count; i++)
-        put_le64(replicas + 8ul * i, e->replicas[i]);
     const struct rec_extent x = {.block = block,
                                  .version = e->version,
                                  .epoch = e->epoch,
                                  .valid_length = e->valid_length,
-                                 .replicas = key_of(replicas, 8 * e->replica_count),
+                                 .replicas = workers_pack(e->replicas, e->replica_count, replicas),
                                  .holes = e->holes,
-                                 .before = before};
+                                 .before = before,
+                                 .min_epoch = e->min_epoch,
+                                 .unsettled = extent_is_unsettled(u->m, e)};
     return rec_extent_append(&u->q->data, &x);
+}
+
+struct rec_block extent_block(const struct meta *m, const struct meta_inode *i, uint32_t block,
+                              const struct meta_extent *e)
+{
+    return (struct rec_block){.inode = i->id,
+                              .index = block,
+                              .version = e->version,
+                              .epoch = e->epoch,
+                              .valid_length = e->valid_length,
+                              .base_version = i->base_version,
+                              .base_length = base_length_of(i, block),
+                              .block_bytes = 1u << block_shift_of(i),
+                              .file_bytes = i->size,
+                              .attachment = i->attachment,
+                              .min_epoch = e->min_epoch,
+                              .unsettled = extent_is_unsettled(m, e)};
+}
+
+int extents_page(struct run *u, struct rec_block_id *at, bool one_file, uint32_t most,
+                 int (*each)(struct run *u, uint64_t inode, uint32_t index, const struct meta_extent *row, void *arg),
+                 void *arg)
+{
+    struct scan s;
+    uint8_t first[META_KEY_MAX];
+    struct text key, value, from = key_of(first, meta_key_extent(at->inode, at->index, first));
+    struct meta_extent row;
+    int missing = 0, r = scan_init(&s, u, META_TABLE_extent, from, one_file ? 8 : 0, most + 1, false);
+    for (uint32_t seen = 0; r == 0 && (r = scan_next(&s, &key, &value)) == 0; seen++) {
+        uint32_t mark = see_mark(u);
+        *at = (struct rec_block_id){get_be64(key.p), get_be32(key.p + 8)};
+        if (seen == most || (r = meta_extent_decode(value, &row)) < 0)
+            break;
+        r = each(u, at->inode, at->index, &row, arg);
+        see_release(u, mark);
+        if (r == -CV_NOT_PREPARED) {
+            missing = r;
+            r = 0;
+        }
+    }
+    scan_fini(&s);
+    if (r == -ENODATA)
+        *at = (struct rec_block_id){0};
+    return r < 0 && r != -ENODATA ? r : missing;
 }
 
 int inline_see(struct run *u, const struct meta_inode *i, struct text *ret)
@@ -290,6 +327,14 @@ struct handle *write_handle(const struct run *u, uint64_t handle, uint64_t inode
     struct handle *h = handle ? handle_find(&u->m->sessions, handle) : NULL;
     bool ours = h && h->by_inode.key == inode && h->session->link.key == u->q->caller.session;
     return ours && handle_writes(h) ? h : NULL;
+}
+
+int writer_describe(const struct handle *h, struct buf *out)
+{
+    struct meta_session_row who;
+    if (!h || meta_session_decode(key_of(h->session->row, h->session->row_n), &who) < 0)
+        return buf_printf(out, "a client that has not reached the new leader yet");
+    return buf_printf(out, TEXT_FMT " (pid %u) on " TEXT_FMT, TEXT_ARG(who.program), who.pid, TEXT_ARG(who.host));
 }
 
 void close_handle(struct run *u, struct handle *h)

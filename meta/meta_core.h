@@ -12,6 +12,7 @@
  *      meta_subtree.c    what a key may reach
  *      writeback/        writing changes back to an attachment's store (writeback/writeback.h)
  *      meta_content.c    layouts, sizes                    meta_origin.c   keys of under file systems
+ *      meta_replica.c    replicas of written blocks
  *      meta_attachment.c what attachments allow            meta_access.c   permissions
  *      meta_acl.c        access control lists
  *      meta_own.c        whose own an inode is
@@ -108,6 +109,7 @@ struct trash_state {
     uint64_t room_until_ns;                /* until then, workers may still be deleting what was released */
 };
 
+#define COPY_HOLDS              64
 #define PURGE_RING              1024
 #define WRITEBACK_CHANGED_SLOTS 4096
 
@@ -156,6 +158,10 @@ struct meta {
     uint32_t (*place)(void *arg, uint64_t inode, uint32_t block, uint64_t near, uint32_t max, uint64_t *ret);
     bool (*checked)(void *arg, uint64_t worker); /* NULL: none has to */
     void *place_arg;
+    struct meta_replicas replicas; /* all NULL: no repair */
+    struct copy_hold {
+        uint64_t inode, until_ns;
+    } copy_holds[COPY_HOLDS]; /* files whose writers get no turn while a block is copied */
     struct meta_lease_lock leases;
     uint64_t turn_tickets;               /* given to writers that queue */
     _Atomic uint64_t no_claims_until_ns; /* a request waits for all own directories */
@@ -477,11 +483,18 @@ uint64_t content_allocated(const struct meta_inode *i);
 void content_count(const struct run *u, struct meta_inode *i);
 void content_recount(struct meta_inode *i, const struct meta_extent *before, const struct meta_extent *after);
 int extent_see(struct run *u, uint64_t inode, uint32_t block, struct meta_extent *ret); /* -ENOENT */
-bool extent_held_by(const struct meta_extent *row, uint64_t worker);
 void extent_put(struct run *u, uint64_t inode, uint32_t block, const struct meta_extent *e);
-#define EXTENT_BYTES 160 /* to reserve for an extent row */
+#define EXTENT_BYTES (META_EXTENT_MAX + 32) /* to reserve for an extent row */
 /* Into the answer's data. */
 int extent_append(struct run *u, uint32_t block, const struct meta_extent *e, uint64_t before);
+/* Call each() for up to `most` extent rows from *at on: of all files, or of that one. Then *at is where the next page begins; inode 0:
+ * there is none. Where each() says -CV_NOT_PREPARED it goes on, so that all that is missing is fetched at once. */
+int extents_page(struct run *u, struct rec_block_id *at, bool one_file, uint32_t most,
+                 int (*each)(struct run *u, uint64_t inode, uint32_t index, const struct meta_extent *row, void *arg),
+                 void *arg);
+/* As messages to workers name it. */
+struct rec_block extent_block(const struct meta *m, const struct meta_inode *i, uint32_t block,
+                              const struct meta_extent *e);
 /* The inline row's bytes; empty when there are none. */
 int inline_see(struct run *u, const struct meta_inode *i, struct text *ret);
 void inline_drop(struct run *u, struct meta_inode *i);
@@ -505,6 +518,8 @@ void content_changed(struct run *u, struct meta_inode *i);
 /* The caller's handle on the inode that may write, or NULL. */
 struct handle *write_handle(const struct run *u, uint64_t handle, uint64_t inode);
 void close_handle(struct run *u, struct handle *h);
+/* Whose handle it is, in words. NULL: one that this leader does not know yet. Errors: -ENOMEM. */
+int writer_describe(const struct handle *h, struct buf *out);
 /* Answers of repetitions; u->result says what was done. */
 int open_again(struct run *u, uint32_t flags);
 int write_grant_again(struct run *u);

@@ -186,7 +186,7 @@ uint32_t meta_attachment_bytes(const struct meta_attachment_row *m)
 #define ROW_OF(type, id, name, tag, fields, optional) ROW(name, tag, fields, optional)
 #include "meta/meta_rows.def"
 
-#define SINCE(version, rule, fields)                  +1
+#define SINCE(version, rule, fields)                  +1 /* versions have no gaps */
 #define ROW(name, tag, fields, optional)              enum { name##_newest = META_ROW_VERSION fields };
 #define ROW_OF(type, id, name, tag, fields, optional) ROW(name, tag, fields, optional)
 #include "meta/meta_rows.def"

@@ -63,6 +63,7 @@
 #define META_LEVEL_MARKS   6 /* MARK_EMPTIED, _CHANGES, _FULL, _SPILLS and _FAILED; steps with WRITEBACK_MAY_MOVE */
 #define META_LEVEL_KEYS    7 /* records of the kinds KEY and ACCESS, version 3 of a session row, sealed parameters */
 #define META_LEVEL_OBJECTS 6 /* parameters for markers, and for what is set on objects */
+#define META_LEVEL_REPLICAS 7 /* version 3 of an extent row, the redo kind replicas, the parameters replicas and copy */
 
 #define META_NAME_MAX        255
 #define META_TARGET_MAX      4095
@@ -170,7 +171,17 @@ enum inode_flag {
 #define META_UPLOAD_ID_MAX 1023
 #define META_MESSAGE_MAX   400
 
+/* flags of an extent row */
+enum extent_flag {
+    EXTENT_TRACKED = 1,   /* it has the other flags if they apply. Without this, several replicas may differ */
+    EXTENT_UNSETTLED = 2, /* its replicas may differ below the valid length */
+    EXTENT_SUSPECT = 4,   /* one of them may be damaged */
+    EXTENT_FLAGS_ALL = 7,
+};
+
 #define META_REPLICAS_MAX 8
+#define META_STALE_MAX    3
+#define META_EXTENT_MAX   144 /* bytes of an encoded extent row */
 #define META_STATE_SIZE   65
 
 // clang-format off

@@ -58,6 +58,12 @@ enum meta_once { META_FREE, META_ONCE, META_ONCE_MAYBE, META_ONCE_ADMIN, META_HE
     OP(worker_blocks,     READ,   FREE)           \
     OP(move_begin,        SCRIBE, ONCE_ADMIN)     \
     OP(move_end,          SCRIBE, ONCE_ADMIN)     \
+    OP(replica_stale,     SCRIBE, FREE)           \
+    OP(replica_report,    SCRIBE, HEADLESS)       \
+    OP(replica_list,      READ,   HEADLESS)       \
+    OP(repair_scan,       READ,   FREE)           \
+    OP(copy_begin,        SCRIBE, HEADLESS)       \
+    OP(copy_end,          SCRIBE, HEADLESS)       \
     OP(attachment_add,    SCRIBE, ONCE_ADMIN)     \
     OP(attachment_remove, SCRIBE, ONCE_ADMIN)     \
     OP(attachment_list,   READ,   FREE)           \

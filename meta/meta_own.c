@@ -126,14 +126,6 @@ void own_inherit(const struct run *u, const struct meta_inode *parent, struct me
         i->epoch = next_epoch(u, i);
 }
 
-uint32_t own_replicas(const struct rec_change *c, uint64_t ret[META_REPLICAS_MAX])
-{
-    uint32_t n = min(c->replicas.n / 8, (uint32_t)META_REPLICAS_MAX);
-    for (uint32_t k = 0; k < n; k++)
-        ret[k] = get_le64(c->replicas.p + 8ul * k);
-    return n;
-}
-
 /* --- all owners --- */
 
 struct owners_walk {

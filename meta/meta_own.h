@@ -32,9 +32,8 @@ bool own_must_wait_for_all(struct run *u);
 /* The request meets back-pressure. False: it was answered already, so its mount is called instead. */
 bool own_may_refuse(struct run *u, const struct meta_inode *i);
 
-/* Of a logged change: its new inode, and the workers of its new blocks. */
+/* Of a logged change: its new inode. */
 void own_inherit(const struct run *u, const struct meta_inode *parent, struct meta_inode *i);
-uint32_t own_replicas(const struct rec_change *c, uint64_t ret[META_REPLICAS_MAX]);
 
 /* The ids of inodes that may have blocks before they have rows. Errors: -ENOMEM. */
 int own_untold_ids(struct run *u, struct buf *ranges);

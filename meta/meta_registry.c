@@ -122,6 +122,9 @@ static void decode(struct registry_row *r)
     r->writeback = ATTACHMENT_WRITEBACK_DEFAULTS;
     for (struct text left = r->attachment.params, name, value; meta_param_next(&left, &name, &value);)
         attachment_writeback_set(&r->writeback, name, value, NULL);
+    r->replicas = (struct attachment_replicas){0};
+    for (struct text left = r->attachment.params, name, value; meta_param_next(&left, &name, &value);)
+        attachment_replicas_set(&r->replicas, name, value);
 }
 
 int registry_now(struct registry *k, uint64_t id, struct text value, uint32_t batch)

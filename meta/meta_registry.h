@@ -11,6 +11,7 @@
 #include "meta/meta_format.h"
 #include "wire/attachment_writeback.h"
 #include "wire/attachment_owner.h"
+#include "wire/replica.h"
 
 struct registry_row {
     uint64_t id;
@@ -21,6 +22,7 @@ struct registry_row {
     struct attachment_owner owner;         /* its uid, gid and umask */
     uint64_t staleness_ns;                 /* its max_staleness; UINT64_MAX: never asked again */
     struct attachment_writeback writeback;
+    struct attachment_replicas replicas;
     /* The leader's note. Of a tally: no queued inode is due before it. Of a worker: when it last asked for write-back work.
      * Of an attachment: when an upload last made progress. */
     uint64_t hint_ns;

@@ -247,7 +247,8 @@ static void install_directory(struct meta *m, struct meta_request *q, uint64_t i
 
 void meta_install(struct meta *m, struct meta_request *q)
 {
-    if (q->type == MSG_fsck_scan) /* it reads everything once: that must not push out what is in use */
+    if (q->type == MSG_fsck_scan ||
+        q->type == MSG_replica_list) /* it reads everything once: that must not push out what is in use */
         return;
     need_check(m, q);
     for (int pass = 0; pass < 3; pass++) /* directories before their names */

@@ -3,7 +3,18 @@
 #include <errno.h>
 
 #include "base/error.h"
+#include "worker/block/block_interrupted.h"
 #include "worker/worker_net.h"
+
+static int has_interrupted(struct block_store *s, void *inode)
+{
+    return block_interrupted_has(s, *(const uint64_t *)inode);
+}
+
+int worker_check_interrupted(struct worker_core *c, uint64_t inode)
+{
+    return worker_volumes_each(c->volumes, has_interrupted, &inode) ? -CV_NOT_OWNER : 0;
+}
 
 int worker_block_check(struct worker_request *q)
 {
@@ -13,7 +24,7 @@ int worker_block_check(struct worker_request *q)
               b->valid_length <= b->block_bytes && (b->base_length == 0 || b->base_version) &&
               (b->epoch == 0 || b->version > b->base_version) && (b->epoch || b->version == b->base_version);
     q->content = b->epoch ? b->valid_length : b->base_length;
-    return ok ? 0 : -EINVAL;
+    return !ok ? -EINVAL : b->unsettled ? worker_check_interrupted(q->net->core, b->inode) : 0;
 }
 
 struct block_key worker_block_key(const struct rec_block *b)
@@ -35,8 +46,8 @@ struct block_grant worker_block_grant(const struct rec_block *b)
     };
 }
 
-/* Bytes after the base were acknowledged by us: they are here, or they are lost. Never zeros.
- * Errors: -ENODATA nothing of the block is here. */
+/* Bytes after the base, and writes under min_epoch, were acknowledged by us: they are here, or they are lost. Never zeros, and never
+ * older bytes. Errors: -ENODATA nothing of the block is here, or only an older copy. */
 static int check_written(struct block_store *s, const struct rec_block *b)
 {
     struct block_presence p = {0};
@@ -47,7 +58,7 @@ static int check_written(struct block_store *s, const struct rec_block *b)
         return r;
     if (!p.dirty && p.version >= b->version) /* uploaded since the asker got its layout */
         return -CV_STALE_EPOCH;
-    return p.dirty ? 0 : -CV_DATA_DAMAGED;
+    return !p.dirty ? -CV_DATA_DAMAGED : p.version < b->min_epoch ? -ENODATA : 0;
 }
 
 /* A lost block is being written anew. It begins empty, so the contact with its length finds all of it torn. */
@@ -69,9 +80,9 @@ int worker_block_contact_to_write(struct block_store *s, const struct rec_block 
     int r = b->base_version > 1 ? block_write_outdate(s, b->inode, b->index, b->base_version) : 0;
     if (r < 0 || b->epoch == 0)
         return r;
-    r = b->valid_length > b->base_length ? check_written(s, b) : 0;
-    if (r == -ENODATA)
-        r = first_bytes ? begin_empty(s, b) : -CV_DATA_DAMAGED;
+    r = b->valid_length > b->base_length || (b->min_epoch && b->valid_length) ? check_written(s, b) : 0;
+    if (r == -ENODATA) /* if there are other replicas, the writer is to go on with those */
+        r = first_bytes && !b->unsettled ? begin_empty(s, b) : -CV_DATA_DAMAGED;
     if (r < 0)
         return r;
     struct block_grant g = worker_block_grant(b);

@@ -15,6 +15,8 @@
 #include "worker/writeback/worker_writeback.h"
 #include "wire/meta_flags.h"
 #include "worker/job/worker_expiry.h"
+#include "worker/copy/worker_repair.h"
+#include "worker/copy/worker_scrub.h"
 #include "worker/job/worker_jobs.h"
 #include "worker/worker_chores.h"
 #include "worker/worker_core.h"
@@ -40,6 +42,9 @@ struct worker {
     struct worker_chores *chores;
     struct worker_attachments *attachments;
     struct worker_writeback *writeback;
+    struct worker_repair *repair;
+    struct worker_audit *audit;
+    struct worker_scrub *scrub;
     bool running, back_running;
     unsigned stopping; /* filling, and the attachments it reads from: on the back loop */
     _Atomic bool back_stopped;
@@ -105,6 +110,11 @@ static void fill_gauges(void *arg, void *gauges)
     g->evicted_bytes = (int64_t)s.evicted_bytes;
     g->damaged_chunks = (int64_t)s.damaged_chunks;
     g->lost_blocks = (int64_t)s.lost_blocks;
+    g->repaired_blocks = (int64_t)w->core.repaired_blocks;
+    g->repair_bytes = (int64_t)w->core.repair_bytes;
+    g->repair_failures = (int64_t)w->core.repair_failures;
+    g->scrubbed_bytes = (int64_t)w->core.scrubbed_bytes;
+    g->scrub_finished_seconds = (int64_t)(worker_scrub_state(w->scrub).finished_ns / NS_PER_S);
     g->hits = (int64_t)s.hits;
     g->misses = (int64_t)s.misses;
     g->connections = worker_server_connections(w->server);
@@ -205,17 +215,27 @@ static void attachments_changed(void *arg, uint64_t attachments_version)
     worker_attachments_refresh(w->attachments);
 }
 
-static void beaten(void *arg)
+static void beaten(void *arg, const struct msg_worker_heartbeat_answer *a)
 {
     struct worker *w = arg;
     worker_chores_beat(w->chores);
     worker_jobs_wake(w->core.jobs);
+    if (a->repairs)
+        copy_thread_wake(worker_repair_thread(w->repair));
+    copy_thread_wake(worker_audit_thread(w->audit));
+    worker_scrub_order(w->scrub, &a->scrub);
+}
+
+static struct rec_scrub_state scrub_state(void *arg)
+{
+    return worker_scrub_state(((struct worker *)arg)->scrub);
 }
 
 static void registered(void *arg)
 {
     struct worker *w = arg;
     worker_chores_registered(w->chores);
+    copy_thread_wake(worker_audit_thread(w->audit));
 }
 
 static int make_back(struct worker *w)
@@ -236,6 +256,7 @@ static int make_back(struct worker *w)
         .attachments_changed = attachments_changed,
         .registered = registered,
         .beaten = beaten,
+        .scrub = scrub_state,
         .arg = w,
     };
     r = worker_master_new(w->back, &mo, &w->master);
@@ -250,6 +271,12 @@ static int make_back(struct worker *w)
     const struct worker_writeback_options so = {w->back, &w->core, w->master, w->attachments, w->config.cluster};
     if (r == 0)
         r = worker_writeback_new(&so, &w->writeback);
+    if (r == 0)
+        r = worker_repair_new(w->back, w->master, &w->core, w->config.cluster, &w->repair);
+    if (r == 0)
+        r = worker_audit_new(w->back, w->master, &w->core, &w->audit);
+    if (r == 0)
+        r = worker_scrub_new(&w->core, w->audit, &w->scrub);
     if (r < 0)
         return r;
     worker_attachments_on_list(w->attachments, attachments_listed, w);
@@ -323,6 +350,9 @@ int worker_start(struct worker *w)
     r = worker_volumes_start(w->core.volumes);
     if (r < 0)
         return log_error(r, "start the threads of the volumes");
+    if ((r = worker_repair_start(w->repair)) < 0 || (r = worker_audit_start(w->audit)) < 0 ||
+        (r = worker_scrub_start(w->scrub)) < 0)
+        return log_error(r, "start the threads for repairs");
     r = worker_server_start(w->server, w->socket);
     if (r < 0)
         return r;
@@ -363,10 +393,20 @@ static int stop_back(void *arg)
     return 0;
 }
 
+static void each_copy_thread(struct worker *w, void (*visit)(struct copy_thread *t))
+{
+    if (!w->back_running)
+        return;
+    visit(worker_scrub_thread(w->scrub));
+    visit(worker_audit_thread(w->audit));
+    visit(worker_repair_thread(w->repair));
+}
+
 void worker_stop(struct worker *w)
 {
     if (w->expiry)
         worker_expiry_stop(w->expiry);
+    each_copy_thread(w, copy_thread_stop);
     if (w->back_running)
         worker_writeback_stop(w->writeback);
     if (w->running)
@@ -379,6 +419,7 @@ void worker_stop(struct worker *w)
         loop_call(w->back, stop_back, w);
         while (!w->back_stopped)
             usleep(1000);
+        each_copy_thread(w, copy_thread_join);
         worker_writeback_end(w->writeback);
     }
     if (w->running)
@@ -407,6 +448,9 @@ struct worker *worker_free(struct worker *w)
     worker_stop(w);
     worker_server_free(w->server);
     worker_fill_free(w->core.fill);
+    worker_scrub_free(w->scrub);
+    worker_audit_free(w->audit);
+    worker_repair_free(w->repair);
     worker_writeback_free(w->writeback);
     worker_attachments_free(w->attachments);
     worker_jobs_free(w->core.jobs);

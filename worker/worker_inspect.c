@@ -134,6 +134,9 @@ static void fetch_next(struct worker_request *q, int result)
     if (result == 0 && q->missing && !q->buffer &&
         !(q->buffer = rpc_buffer_new(min(q->content, FETCH_CHUNKS * BLOCK_CHUNK_BYTES))))
         result = -ENOMEM;
+    if (!q->missing && q->flags & INSPECT_REPAIR && q->inspected.damage >= DAMAGE_DATA_CORRUPT)
+        worker_lost_suspect(&q->net->core->lost,
+                            (struct rec_lost_block){q->block.inode, q->block.index, q->block.version});
     if (result < 0 || !q->missing)
         return worker_request_end(q, result, msg_block_inspect_answer_desc(), &q->inspected);
     uint32_t first = (uint32_t)__builtin_ctzll(q->missing), count = 1;

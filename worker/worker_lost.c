@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "worker/worker_lost.h"
 
+#include <string.h>
+
 #include "base/bound.h"
+#include "base/cleanup.h"
 
 #define HEARTBEATS 10
 
@@ -18,9 +21,41 @@ void worker_lost_init(struct worker_lost *l)
 void worker_lost_fini(struct worker_lost *l)
 {
     buf_fini(&l->entries);
+    buf_fini(&l->suspects);
+}
+
+void worker_lost_suspect(struct worker_lost *l, struct rec_lost_block block)
+{
+    pthread_mutex_lock(&l->lock);
+    struct rec_lost_block *all = (void *)l->suspects.p;
+    size_t count = l->suspects.n / sizeof(block), i = 0;
+    while (i < count && (all[i].inode != block.inode || all[i].index != block.index))
+        i++;
+    if (i < count)
+        all[i].version = max(all[i].version, block.version);
+    else if (count < bound(worker_lost))
+        (void)buf_append(&l->suspects, &block, sizeof(block));
+    pthread_mutex_unlock(&l->lock);
+}
+
+uint32_t worker_lost_take_suspects(struct worker_lost *l, struct rec_lost_block *out, uint32_t max)
+{
+    pthread_mutex_lock(&l->lock);
+    size_t n = min(l->suspects.n / sizeof(*out), (size_t)max);
+    l->suspects.n -= n * sizeof(*out);
+    if (n)
+        memcpy(out, l->suspects.p + l->suspects.n, n * sizeof(*out));
+    pthread_mutex_unlock(&l->lock);
+    return (uint32_t)n;
 }
 
 void worker_lost_note(struct worker_lost *l, struct rec_lost_block block)
+{
+    worker_lost_tell(l, block);
+    worker_lost_suspect(l, block);
+}
+
+void worker_lost_tell(struct worker_lost *l, struct rec_lost_block block)
 {
     const struct entry new = {block};
     pthread_mutex_lock(&l->lock);

@@ -222,7 +222,9 @@ static void seek(struct worker_master *m)
         .worker = m->o.core->worker,
         .address = text_of(m->o.advertise),
         .socket = text_of(m->o.socket),
-        .host = text_of(m->host),
+        .host = text_of(m->o.core->options->host[0] ? m->o.core->options->host : m->host),
+        .rack = text_of(m->o.core->options->rack),
+        .repairs = 1,
         .boot = text_of(m->boot),
         .version = text_of(CV_VERSION),
         .started_ns = m->started_ns,
@@ -326,7 +328,7 @@ static void on_beat(struct rpc_call *call, int result, const struct rpc_frame *f
     if (a.forgot)
         m->o.core->drops_missed = true;
     if (m->o.beaten)
-        m->o.beaten(m->o.arg);
+        m->o.beaten(m->o.arg, &a);
     loop_timer_start(m->loop, &m->timer, loop_now(m->loop) + m->heartbeat_ms * NS_PER_MS);
 }
 
@@ -349,6 +351,7 @@ static void beat(struct worker_master *m)
         .wall_ns = clock_wall_ns(),
         .report = worker_report_next(c, &s, &m->reporter),
         .lost = worker_lost_next(&c->lost, &lost),
+        .scrub = m->o.scrub ? m->o.scrub(m->o.arg) : (struct rec_scrub_state){0},
     };
     h.counting = !worker_volumes_dirty(c->volumes, &h.dirty_bytes);
     m->own.done = on_beat;

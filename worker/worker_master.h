@@ -25,7 +25,8 @@ struct worker_master_options {
     /* The attachments changed, or a leader was found: both versions as it says. */
     void (*attachments_changed)(void *arg, uint64_t attachments_version);
     void (*registered)(void *arg); /* with a master that leads */
-    void (*beaten)(void *arg);     /* a heartbeat was answered */
+    void (*beaten)(void *arg, const struct msg_worker_heartbeat_answer *a);
+    struct rec_scrub_state (*scrub)(void *arg); /* for the next heartbeat */
     void *arg;
 };
 

@@ -17,6 +17,7 @@
     OP(block_memory)                                                                                                   \
     OP(block_space)                                                                                                    \
     OP(block_holes)                                                                                                    \
+    OP(block_sums)                                                                                                     \
     OP(block_inspect)                                                                                                  \
     OP(store_check)                                                                                                    \
     OP(block_history)                                                                                                  \

@@ -10,6 +10,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "rpc/rpc_probe.h"
+#include "worker/copy/copy_sums.h"
 #include "worker/job/worker_tasks.h"
 #include "worker/worker_gate.h"
 
@@ -42,6 +43,7 @@ static void serve(struct rpc_request *rpc, void *user)
     case WORKER_OP_block_memory: return worker_memory_begin(q);
     case WORKER_OP_block_space: return worker_space_begin(q);
     case WORKER_OP_block_holes: return worker_holes_begin(q);
+    case WORKER_OP_block_sums: return worker_sums_begin(q);
     case WORKER_OP_block_inspect: return worker_inspect_begin(q);
     case WORKER_OP_store_check: return worker_store_check_begin(q);
     case WORKER_OP_block_history: return worker_history_begin(q);

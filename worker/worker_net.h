@@ -152,8 +152,10 @@ void worker_request_done(struct worker_request *q, int error);
 /* Nobody waits any more, or nobody will when it is done. */
 bool worker_request_dead(const struct worker_request *q);
 
-/* Check the block of a request and set q->content. Errors: -EINVAL. */
+/* Check the block of a request and set q->content. Errors: -EINVAL; of an unsettled block, those of the next. */
 int worker_block_check(struct worker_request *q);
+/* Errors: -CV_NOT_OWNER a power cut may have taken writes to the inode, and the leader has not heard yet: use the other replicas. */
+int worker_check_interrupted(struct worker_core *c, uint64_t inode);
 /* Under a grant of an earlier incarnation: all sessions of that have ended, whoever still writes has not heard. */
 bool worker_is_of_former_life(const struct worker_request *q);
 struct block_key worker_block_key(const struct rec_block *b);

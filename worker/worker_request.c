@@ -32,6 +32,8 @@ static enum route_use use_of(const struct worker_request *q)
 {
     if (q->op == WORKER_OP_block_write || q->op == WORKER_OP_block_space)
         return ROUTE_WRITE;
+    if (q->op == WORKER_OP_block_sums && q->flags) /* of a target */
+        return ROUTE_COPY;
     return q->op == WORKER_OP_block_inspect ? ROUTE_LOOK : ROUTE_READ;
 }
 

@@ -141,6 +141,9 @@ int worker_volumes_sync_index(struct worker_volumes *v);
 int worker_volumes_export_release(struct worker_volumes *v, uint64_t file_id);
 int worker_volumes_export_left(struct worker_volumes *v, uint64_t after, uint64_t *out, int max);
 
+/* Call visit() with the store of each volume in service, until it returns something other than 0. Returns that. */
+int worker_volumes_each(struct worker_volumes *v, int (*visit)(struct block_store *s, void *arg), void *arg);
+
 /* The sums of all volumes. failed: none of them accepts data. Fast. */
 void worker_volumes_status(struct worker_volumes *v, struct block_store_status *ret);
 
@@ -154,6 +157,9 @@ bool worker_volumes_dirty(struct worker_volumes *v, uint64_t *ret);
 /* Call visit for each volume, failed ones too. It must not call the functions of this header. Fast. */
 void worker_volumes_describe(struct worker_volumes *v, void (*visit)(void *arg, const struct rec_volume *volume),
                              void *arg);
+
+/* Rises when a volume fails, comes or goes. Fast. */
+uint64_t worker_volumes_changes(const struct worker_volumes *v);
 
 /* The set of tiers that are in service. */
 unsigned worker_volumes_tiers(const struct worker_volumes *v);

@@ -19,6 +19,7 @@
 #include "meta/master/master_lost.h"
 #include "meta/master/master_metrics.h"
 #include "meta/master/master_attachments.h"
+#include "meta/master/repair/master_repair.h"
 #include "meta/master/scribe/master_scribe.h"
 #include "meta/master/master_server.h"
 #include "meta/master/master_sessions.h"
@@ -26,6 +27,7 @@
 #include "meta/master/master_workers.h"
 #include "meta/master/writeback/master_writeback.h"
 #include "meta/master/top/top.h"
+#include "wire/replica.h"
 
 #define STOP_GRACE_MS 3000
 
@@ -44,6 +46,7 @@ struct master {
     struct master_writeback *writeback;
     struct master_costs *costs;
     struct master_lost *lost;
+    struct master_repair *repair;
     struct master_scribe *scribe;
     struct master_server *server;
     struct master_status status;
@@ -85,8 +88,8 @@ static int open_state(struct master *m)
     r = master_store_open(&so, m->dir.cluster, &m->store);
     if (r < 0)
         return log_error(r, "metadata database '%s'", m->dir.rows);
-    if (o->replicas > 1)
-        log_warn(0, "master.replicas is %u and counts as 1: this version keeps one copy of written data", o->replicas);
+    if (o->replicas > REPLICAS_MAX)
+        log_warn(0, "master.replicas is %u and counts as %u", o->replicas, REPLICAS_MAX);
     struct meta_options mo = {
         .memory_bytes = min(memory_budget(o), 32ull << 30),
         .slots = o->session_slots,
@@ -94,7 +97,7 @@ static int open_state(struct master *m)
         .lease_ms = (uint32_t)o->lease_ms,
         .block_shift = block_shift(o->block_bytes),
         .level_max = o->feature_level_max,
-        .replicas = 1,
+        .notes_birth = true,
         .first_handle = (uint32_t)(clock_wall_ns() / 1000), /* one a microsecond is more than we give */
     };
     r = master_core_init(&m->core, &mo, m->store);
@@ -113,6 +116,8 @@ static int make_threads(struct master *m)
         r = master_workers_new(o, &m->workers);
     if (r == 0)
         r = master_lost_new(&m->core, &m->lost);
+    if (r == 0)
+        r = master_repair_start(&m->core, o, m->workers, m->lost, &m->repair);
     if (r == 0)
         r = top_new(&m->status, m->config.metrics, m->config.cluster->io, &m->top);
     if (r == 0)
@@ -171,6 +176,7 @@ static int make_threads(struct master *m)
         .writeback = m->writeback,
         .costs = m->costs,
         .lost = m->lost,
+        .repair = m->repair,
         .status = master_status_answer,
         .arg = &m->status,
     };
@@ -205,6 +211,7 @@ int master_new(const struct master_config *config, struct master **ret)
         .writeback = m->writeback,
         .costs = m->costs,
         .roster = m->roster,
+        .repair = m->repair,
         .server = m->server,
         .options = o,
         .cluster = m->dir.cluster,
@@ -234,6 +241,7 @@ struct master *master_free(struct master *m)
     master_import_core_free(m->import_core);
     master_ufs_free(m->ufs);
     master_costs_free(m->costs);
+    master_repair_free(m->repair);
     master_lost_free(m->lost);
     master_workers_free(m->workers);
     master_sessions_free(m->sessions);
@@ -276,6 +284,7 @@ int master_wait_ready(struct master *m, uint32_t timeout_ms)
 
 void master_stop(struct master *m)
 {
+    master_repair_stop(m->repair);
     master_lost_stop(m->lost);
     if (m->started) {
         m->started = false;

@@ -15,7 +15,9 @@
 #define PATH_BYTES 1000             /* of a longer path the end is kept */
 #define ADVICE     "write it again from a copy, or delete it"
 
-/* A worker's report; or, with worker 0, a cut. */
+#define ALL_WORKERS UINT64_MAX
+
+/* A worker's report, or one about ALL_WORKERS of a block; or, with worker 0, a cut. */
 struct news {
     uint64_t worker, size;
     struct rec_lost_block block;
@@ -206,8 +208,11 @@ static void take_report(struct master_lost *l, const struct news *n)
     struct file f;
     if (!find_file(l, n->block.inode, &f))
         f = (struct file){.inode = n->block.inode, .revision = RECORD_ABSENT, .block = UINT32_MAX};
-    if (f.block <= n->block.index || see_extent(l, f.inode, n->block.index, &e) < 0 || n->block.version < e.version ||
-        e.replicas.n != sizeof(uint64_t) || get_le64(e.replicas.p) != n->worker)
+    if (f.block <= n->block.index || see_extent(l, f.inode, n->block.index, &e) < 0)
+        return;
+    bool sole =
+        n->block.version >= e.version && e.replicas.n == sizeof(uint64_t) && get_le64(e.replicas.p) == n->worker;
+    if (!sole && n->worker != ALL_WORKERS)
         return;
     f.block = n->block.index;
     review(l, &f, true);
@@ -271,6 +276,11 @@ void master_lost_hear(struct master_lost *l, const struct msg_worker_heartbeat *
 {
     rec_for_each (lost_block, b, &m->lost)
         post(l, &(struct news){.worker = m->worker, .block = b});
+}
+
+void master_lost_found(struct master_lost *l, uint64_t inode, uint32_t block)
+{
+    post(l, &(struct news){.worker = ALL_WORKERS, .block = {inode, block}});
 }
 
 void master_lost_cut(void *lost, uint64_t inode, uint64_t size)

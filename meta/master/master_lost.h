@@ -4,6 +4,7 @@
  * restarts and failovers.
  *
  *      a record begins   a worker reports a block that the file still has, and no other worker holds
+ *                        a repair finds no replica with all of a block
  *                        cv fsck finds such a block, or cv node remove gives one up
  *      it ends           the file is deleted for good, cut before that block, or uploaded; or cv fsck finds it whole
  *
@@ -27,6 +28,8 @@ struct master_lost *master_lost_free(struct master_lost *l);
 
 /* From a heartbeat. */
 void master_lost_hear(struct master_lost *l, const struct msg_worker_heartbeat *m);
+/* A repair has found no replica with all of this block. */
+void master_lost_found(struct master_lost *l, uint64_t inode, uint32_t block);
 /* For the scribe: the inode was cut to this size. */
 void master_lost_cut(void *lost, uint64_t inode, uint64_t size);
 

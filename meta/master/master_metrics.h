@@ -9,6 +9,7 @@
 // clang-format off
 #define MASTER_OWN_OPS_(OWN)                                                                                           \
     OWN(leader) OWN(session_renew) OWN(cluster_status) OWN(workers)                                                    \
+    OWN(repair_take) OWN(repair_status)                                                                                \
     OWN(usage_report) OWN(costs)                                                                                       \
     OWN(worker_register) OWN(worker_heartbeat) OWN(worker_attachments)                                                 \
     OWN(sessions_check) OWN(origin_changed) OWN(raft_admin)

@@ -438,6 +438,7 @@ static int begin(struct net_request *q)
     case MASTER_OP_trash_keep:
     case MASTER_OP_worker_duty:
     case MASTER_OP_worker_blocks:
+    case MASTER_OP_repair_scan:
     case MASTER_OP_move_begin:
     case MASTER_OP_move_end:
     case MASTER_OP_attachment_update:
@@ -470,6 +471,10 @@ static int begin(struct net_request *q)
     case MASTER_OP_origin_changed:
     case MASTER_OP_writeback_take:
     case MASTER_OP_writeback_report:
+    case MASTER_OP_replica_report:
+    case MASTER_OP_replica_list:
+    case MASTER_OP_copy_begin:
+    case MASTER_OP_copy_end:
     case MASTER_OP_blocks_check:
         if (!master_peer_is_worker(q->rpc->peer))
             return -EPERM;

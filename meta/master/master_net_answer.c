@@ -17,6 +17,7 @@
 #include "meta/master/master_attachments.h"
 #include "meta/master/master_keys.h"
 #include "meta/master/master_net.h"
+#include "meta/master/repair/master_repair.h"
 #include "meta/master/scribe/master_scribe.h"
 #include "meta/master/master_workers.h"
 #include "meta/master/writeback/master_writeback.h"
@@ -122,6 +123,7 @@ static int complete_answer(struct net_request *q, struct buf *texts)
     union meta_answer *a = &q->base.meta.answer;
     const struct master_server_options *o = q->net->o;
     struct master_workers_stats w;
+    uint32_t copies;
     switch (q->op) {
     case MASTER_OP_session_open:
         master_peer_opened(rpc_peer_user(q->rpc->peer), a->session_open.session);
@@ -143,6 +145,9 @@ static int complete_answer(struct net_request *q, struct buf *texts)
         master_workers_get_stats(o->workers, clock_ns(), &w);
         a->statfs.total_bytes = w.room + w.awaited_bytes + w.dirty;
         a->statfs.free_bytes = w.room + w.awaited_bytes; /* a change of leader must not look like a full disk */
+        copies = master_repair_copies(o->repair);
+        a->statfs.total_bytes /= copies;
+        a->statfs.free_bytes /= copies;
         return 0;
     case MASTER_OP_writeback_report:
         master_writeback_note(o->writeback, &q->base.meta.message.writeback_report);

@@ -14,6 +14,7 @@
 #include "meta/master/master_lost.h"
 #include "meta/master/master_net.h"
 #include "meta/master/master_workers.h"
+#include "meta/master/repair/master_repair.h"
 #include "meta/master/top/top.h"
 
 /* One request and its answer. */
@@ -36,6 +37,8 @@ struct own {
         struct msg_key_secret_answer secret;
         struct msg_auth_status_answer auth;
         struct msg_seal_params_answer sealed;
+        struct msg_repair_take_answer take;
+        struct msg_repair_status_answer repair;
     } answer;
 };
 
@@ -193,9 +196,27 @@ static int own_worker_heartbeat(struct own *o)
     if (r == 0) {
         top_post(o->n->o->top, ROW_WORKER, m.worker, m.report, false);
         master_lost_hear(o->n->o->lost, &m);
+        master_repair_heartbeat(o->n->o->repair, m.worker, &o->answer.heartbeat);
     }
     o->answer.heartbeat.attachments_version = attachments_version(o);
     return r;
+}
+
+static int own_repair_take(struct own *o)
+{
+    struct msg_repair_take m;
+    int r = msg_repair_take_decode(o->rpc->body, o->rpc->header.body_len, &m);
+    return r < 0 ? r : master_repair_take(o->n->o->repair, &m, &o->answer.take, &o->texts);
+}
+
+static int own_repair_status(struct own *o)
+{
+    struct msg_repair_status m;
+    int r = msg_repair_status_decode(o->rpc->body, o->rpc->header.body_len, &m);
+    if (r == 0 && m.inodes.n &&
+        !master_peer_may_administer(rpc_peer_user(o->rpc->peer), &(struct meta_caller){.uid = m.head.uid}))
+        r = -EPERM;
+    return r < 0 ? r : master_repair_status(o->n->o->repair, m.inodes, &o->answer.repair, &o->texts);
 }
 
 static int own_sessions_check(struct own *o)
@@ -241,6 +262,8 @@ static const struct own_op ops[] = {
     {MSG_key_secret,       false, true,  own_key_secret},
     {MSG_auth_status,      false, true,  own_auth_status},
     {MSG_seal_params,      false, true,  own_seal_params},
+    {MSG_repair_take,      true,  true,  own_repair_take},
+    {MSG_repair_status,    false, true,  own_repair_status},
     {MSG_raft_admin,       false, false, NULL}, /* answered later: meta/master/master_admin.h */
 };
 // clang-format on

@@ -14,6 +14,7 @@
 #include "meta/master/master_lost.h"
 #include "meta/master/master_metrics.h"
 #include "meta/master/master_attachments.h"
+#include "meta/master/repair/master_repair.h"
 #include "meta/master/writeback/master_writeback.h"
 #include "meta/meta_record.h"
 
@@ -107,7 +108,8 @@ static uint32_t add_nodes(const struct master_status *s, const struct master_scr
 {
     return add_self(s, scribe, list) + add_journal(s, scribe, list) +
            master_workers_nodes(s->workers, clock_ns(), list) + master_attachments_silent(s->core, s->ufs, list) +
-           master_writeback_problems(s->writeback, list) + master_costs_problems(s->costs, list);
+           master_writeback_problems(s->writeback, list) + master_costs_problems(s->costs, list) +
+           master_repair_problems(s->repair, list);
 }
 
 void master_status_answer(void *arg, struct msg_cluster_status_answer *ret, struct buf *texts)
@@ -196,6 +198,7 @@ void master_status_gauges(void *arg, void *gauges)
     worker_gauges(s, g);
     ufs_gauges(s, g);
     master_writeback_gauges(s->writeback, g);
+    master_repair_gauges(s->repair, g);
     g->lost_files = master_lost_count(s->core);
     g->certificates_expiring = master_roster_certificates(s->roster, NULL);
     g->leading = s->core->leading != 0;

@@ -22,6 +22,7 @@ struct master_status {
     struct master_import *import;
     struct master_costs *costs;
     struct master_roster *roster;
+    struct master_repair *repair;
     struct master_server *server; /* NULL before it is made */
     const struct master_options *options;
     struct uuid cluster;

@@ -16,6 +16,7 @@
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/hash.h"
 #include "base/log.h"
 
 #define RING_FIRST   64u
@@ -30,7 +31,9 @@ struct worker {
     char address[256], socket[256], host[256], boot[256], version[80], trouble[160];
     bool in, up, registered; /* registered: with us, in this term */
     bool stored;             /* what its row says is so */
-    bool draining;
+    bool draining, repairs;
+    uint64_t rack; /* a hash of its name; 0: none, or not registered */
+    struct rec_scrub_state scrub;
     bool counted; /* dirty is what it has told us */
     uint32_t weight;
     uint32_t checked; /* incarnation in which it has asked about all it holds; 0: none */
@@ -50,6 +53,10 @@ struct master_workers {
     const struct master_options *o;
     struct worker **list;         /* sorted by id */
     struct place_member *members; /* for placing: as many as list, as of members_version and not old */
+    struct place_member *spares;  /* the same for further replicas */
+    uint64_t *host_hashes;        /* for counting them */
+    struct master_hosts hosts;    /* as of the members */
+    uint64_t covered;
     uint64_t members_version;
     bool members_old;
     uint32_t count;
@@ -68,7 +75,9 @@ int master_workers_new(const struct master_options *options, struct master_worke
     w->o = options;
     w->list = calloc(MASTER_WORKERS_MAX, sizeof(*w->list));
     w->members = calloc(MASTER_WORKERS_MAX, sizeof(*w->members));
-    if (!w->list || !w->members)
+    w->spares = calloc(MASTER_WORKERS_MAX, sizeof(*w->spares));
+    w->host_hashes = calloc(MASTER_WORKERS_MAX, sizeof(*w->host_hashes));
+    if (!w->list || !w->members || !w->spares || !w->host_hashes)
         return -ENOMEM;
     *ret = take(w);
     return 0;
@@ -91,6 +100,8 @@ struct master_workers *master_workers_free(struct master_workers *w)
         forget_all(w);
     free(w->list);
     free(w->members);
+    free(w->spares);
+    free(w->host_hashes);
     pthread_mutex_destroy(&w->lock);
     free(w);
     return NULL;
@@ -271,6 +282,8 @@ static int register_one(struct master_workers *w, const struct msg_worker_regist
     k->counted = m->counted;
     k->dirty = m->counted ? m->dirty_bytes : k->dirty;
     k->checked = m->checked;
+    k->rack = m->rack.n ? hash_bytes(0, m->rack.p, m->rack.n) : 0;
+    k->repairs = m->repairs;
     k->started_ns = m->started_ns;
     k->heard_ns = now_ns;
     return 0;
@@ -463,6 +476,7 @@ static int heartbeat_one(struct worker *k, struct master_workers *w, const struc
     k->lost_blocks = m->lost_blocks;
     master_symptoms_hear(&k->symptoms, m, now_ns);
     k->checked = m->checked;
+    k->scrub = m->scrub;
     acknowledge(k, m->dropped);
     ret->expires = expires_files(w, k);
     ret->forgot = k->forgot;
@@ -545,15 +559,48 @@ uint64_t master_workers_version(struct master_workers *w, uint64_t now_ns)
 
 /* ---- placing -------------------------------------------------------------------------------------------------------------- */
 
-/* Members that take written data now. Worked out anew when anything was heard, not for each block. */
-static void take_members(struct master_workers *w, uint64_t now_ns)
+static unsigned state_of(const struct worker *k)
 {
-    refresh(w, now_ns);
+    bool up = k->in && k->up;
+    return (k->in ? META_WORKER_IN : 0) | (up ? META_WORKER_UP : 0) | (k->draining ? META_WORKER_DRAINS : 0) |
+           (up && k->registered && k->repairs ? META_WORKER_REPAIRS : 0);
+}
+
+static int compare_hashes(const void *a, const void *b)
+{
+    return (*(const uint64_t *)a > *(const uint64_t *)b) - (*(const uint64_t *)a < *(const uint64_t *)b);
+}
+
+static uint32_t count_hosts(struct master_workers *w, bool serving)
+{
+    uint32_t n = 0, hosts = 0;
+    for (uint32_t i = 0; i < w->count; i++)
+        if (!serving || (w->list[i]->in && !w->list[i]->draining))
+            w->host_hashes[n++] = w->members[i].host;
+    qsort(w->host_hashes, n, sizeof(*w->host_hashes), compare_hashes);
+    for (uint32_t i = 0; i < n; i++)
+        hosts += !i || w->host_hashes[i] != w->host_hashes[i - 1];
+    return hosts;
+}
+
+/* Members that take written data now. Worked out anew when anything was heard, not for each block. */
+static void take_members(struct master_workers *w)
+{
     if (!w->members_old && w->members_version == w->version)
         return;
+    bool other_map = w->members_version != w->version;
+    w->hosts.signature = 1;
     for (uint32_t i = 0; i < w->count; i++) {
         const struct worker *k = w->list[i];
-        w->members[i] = (struct place_member){k->id, k->weight, room_of(k) > 0, true};
+        uint64_t host = other_map ? hash_bytes(0, k->host, strlen(k->host)) : w->members[i].host;
+        w->spares[i] = w->members[i] = (struct place_member){k->id, k->weight, room_of(k) > 0, true, host, k->rack};
+        w->spares[i].in |= is_awaited(k) && !k->draining;
+        w->hosts.signature = hash_u64(w->hosts.signature ^ k->id ^ host) + 2ull * state_of(k) + w->members[i].in;
+    }
+    if (other_map) {
+        w->hosts.known = count_hosts(w, false);
+        w->hosts.serving = count_hosts(w, true);
+        w->hosts.workers = w->count;
     }
     w->members_old = false;
     w->members_version = w->version;
@@ -579,7 +626,8 @@ uint32_t master_workers_place(struct master_workers *w, uint64_t inode, uint32_t
     uint64_t order[16];
     uint32_t n = 0;
     pthread_mutex_lock(&w->lock);
-    take_members(w, now_ns);
+    refresh(w, now_ns);
+    take_members(w);
     uint32_t found = place_order(w->members, w->count, inode, block, min(max, 16u), order);
     if (near && max && takes_data(w, near))
         ret[n++] = near;
@@ -588,6 +636,83 @@ uint32_t master_workers_place(struct master_workers *w, uint64_t inode, uint32_t
             ret[n++] = order[i];
     if (n < max && more_may_come(w)) /* the block would lack a copy for good */
         n = 0;
+    pthread_mutex_unlock(&w->lock);
+    return n;
+}
+
+/* ---- replicas --------------------------------------------------------------------------------------------------------------- */
+
+static struct place_member *spare_of(const struct master_workers *w, uint64_t id)
+{
+    uint32_t at = position(w, id);
+    return at < w->count && w->list[at]->id == id ? &w->spares[at] : NULL;
+}
+
+static const struct place_member *next_spare(const struct master_workers *w, const struct meta_spread *s)
+{
+    struct place_member have[META_REPLICAS_MAX];
+    const struct place_member *m;
+    unsigned n = 0;
+    for (uint32_t k = 0; k < s->count; k++)
+        if ((m = spare_of(w, s->workers[k])))
+            have[n++] = *m;
+    for (uint32_t k = 0; k < s->preferred_count; k++)
+        if ((m = spare_of(w, s->preferred[k])) && place_another(m, 1, s->inode, s->block, have, n))
+            return m;
+    return place_another(w->spares, w->count, s->inode, s->block, have, n);
+}
+
+void master_workers_spread(struct master_workers *w, struct meta_spread *s)
+{
+    struct place_member *hidden[META_REPLICAS_MAX];
+    uint32_t n = 0;
+    assert(s->avoid_count <= META_REPLICAS_MAX && s->wanted <= META_REPLICAS_MAX);
+    pthread_mutex_lock(&w->lock);
+    take_members(w);
+    for (uint32_t k = 0; k < s->avoid_count; k++)
+        if ((hidden[n] = spare_of(w, s->avoid[k])) && hidden[n]->in)
+            hidden[n++]->in = false;
+    for (const struct place_member *m; s->count < s->wanted && (m = next_spare(w, s));)
+        s->workers[s->count++] = m->worker;
+    while (n)
+        hidden[--n]->in = true;
+    pthread_mutex_unlock(&w->lock);
+}
+
+unsigned master_workers_state(struct master_workers *w, uint64_t worker)
+{
+    pthread_mutex_lock(&w->lock);
+    const struct worker *k = find(w, worker);
+    unsigned state = k ? state_of(k) : 0;
+    pthread_mutex_unlock(&w->lock);
+    return state;
+}
+
+struct master_hosts master_workers_hosts(struct master_workers *w)
+{
+    pthread_mutex_lock(&w->lock);
+    take_members(w);
+    const struct master_hosts hosts = w->hosts;
+    pthread_mutex_unlock(&w->lock);
+    return hosts;
+}
+
+void master_workers_set_covered(struct master_workers *w, uint64_t signature)
+{
+    pthread_mutex_lock(&w->lock);
+    w->covered = signature;
+    pthread_mutex_unlock(&w->lock);
+}
+
+uint32_t master_workers_scrubs(struct master_workers *w, struct buf *list)
+{
+    uint32_t n = 0;
+    pthread_mutex_lock(&w->lock);
+    for (uint32_t i = 0; i < w->count; i++) {
+        const struct worker *k = w->list[i];
+        n += rec_scrub_worker_append(
+                 list, &(struct rec_scrub_worker){k->id, text_of(k->address), k->in && k->up, k->scrub}) == 0;
+    }
     pthread_mutex_unlock(&w->lock);
     return n;
 }
@@ -617,6 +742,16 @@ static struct rec_node_info node_of(const struct worker *k)
     };
 }
 
+/* What a worker that is down has written is out of reach, unless others have replicas of all of it. */
+static struct rec_node_info patient_of(struct master_workers *w, const struct worker *k)
+{
+    struct rec_node_info node = node_of(k);
+    take_members(w);
+    if (!k->up && w->covered == w->hosts.signature)
+        node.dirty = 0;
+    return node;
+}
+
 uint32_t master_workers_nodes(struct master_workers *w, uint64_t now_ns, struct buf *list)
 {
     uint32_t n = 0;
@@ -624,9 +759,9 @@ uint32_t master_workers_nodes(struct master_workers *w, uint64_t now_ns, struct 
     refresh(w, now_ns);
     for (uint32_t i = 0; i < w->count; i++) {
         const struct worker *k = w->list[i];
-        const struct rec_node_info node = node_of(k);
+        const struct rec_node_info node = node_of(k), patient = patient_of(w, k);
         n += rec_node_info_append(list, &node) == 0;
-        n += master_symptoms_list(&k->symptoms, &node, k->up, now_ns, list);
+        n += master_symptoms_list(&k->symptoms, &patient, k->up, now_ns, list);
     }
     pthread_mutex_unlock(&w->lock);
     return n;
@@ -644,7 +779,7 @@ void master_workers_get_stats(struct master_workers *w, uint64_t now_ns, struct 
         ret->down += k->in && !k->up;
         ret->uncounted += !k->counted;
         ret->drops_waiting += k->count;
-        const struct rec_node_info node = node_of(k);
+        const struct rec_node_info node = patient_of(w, k);
         master_symptoms_count(&k->symptoms, &node, k->up, now_ns, &ret->symptoms);
         if (!k->up)
             continue;

@@ -24,7 +24,7 @@
 #include "base/cleanup.h"
 #include "meta/master/master_options.h"
 #include "meta/master/master_symptoms.h"
-#include "meta/meta_format.h"
+#include "meta/meta.h"
 #include "place/place.h"
 #include "wire/message.h"
 #include "wire/meta_flags.h"
@@ -87,6 +87,22 @@ void master_workers_saved(struct master_workers *w, uint64_t inode, uint64_t bas
  * the others. Returns how many, 0: nobody takes data, or fewer than max do and another one is awaited. */
 uint32_t master_workers_place(struct master_workers *w, uint64_t inode, uint32_t block, uint64_t near, uint32_t max,
                               uint64_t now_ns, uint64_t *ret);
+
+/* --- for replicas (struct meta_replicas). These do not look at the time: who is up is as of the last call that did. --- */
+
+/* Awaited workers take further replicas: a block would lack one otherwise. */
+void master_workers_spread(struct master_workers *w, struct meta_spread *s);
+unsigned master_workers_state(struct master_workers *w, uint64_t worker);
+struct master_hosts {
+    uint32_t known, serving; /* with any worker; with one that is in and does not drain */
+    uint32_t workers;
+    uint64_t signature; /* another one: other blocks may need repair, or repairs that were held up may go on */
+};
+struct master_hosts master_workers_hosts(struct master_workers *w);
+/* While the signature is this one, every written block has a replica on a worker that is up. */
+void master_workers_set_covered(struct master_workers *w, uint64_t signature);
+/* Append a scrub_worker for each. Returns how many. */
+uint32_t master_workers_scrubs(struct master_workers *w, struct buf *list);
 
 /* Workers and their problems as nodes of cluster_status, appended to list. Returns how many. */
 uint32_t master_workers_nodes(struct master_workers *w, uint64_t now_ns, struct buf *list);

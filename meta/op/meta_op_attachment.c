@@ -5,6 +5,7 @@
  */
 #include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
+#include "wire/replica.h"
 #include "meta/meta_trash.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
@@ -86,6 +87,8 @@ static int check_param(const struct run *u, struct text name, bool with_writebac
         if (text_equal(name, text_of(first[i])))
             return 0;
     uint32_t needed = META_LEVEL_STORES;
+    if (attachment_replicas_set(&(struct attachment_replicas){0}, name, TEXT("")))
+        needed = META_LEVEL_REPLICAS;
     if (text_equal(name, TEXT("attributes")))
         needed = with_writeback ? META_LEVEL_INTENTS : META_LEVEL_OBJECTS;
     for (size_t i = 0; i < array_size(objects); i++)
@@ -118,6 +121,7 @@ static int pack_params(const struct run *u, const struct wire_list *params, uint
         if (text_equal(e.name, TEXT(ATTACHMENT_STALENESS)) && parse_staleness_ms(e.value, &ms) < 0)
             return -EINVAL;
         if (attachment_owner_set(&row_owner, e.name, e.value) < 0 ||
+            attachment_replicas_set(&(struct attachment_replicas){0}, e.name, e.value) < 0 ||
             store_prices_set(&(struct store_prices){0}, e.name, e.value) < 0)
             return -EINVAL;
         if (attachment_cache_set(&(struct attachment_cache){0}, e.name, e.value, NULL) < 0)

@@ -15,6 +15,7 @@
 #include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/meta_own.h"
+#include "meta/meta_replica.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 
@@ -179,6 +180,7 @@ static void claim(struct telling *t)
     attr_fill(u, &t->answer.claimed, &d);
     t->answer.attachment = d.attachment;
     t->answer.has_store = has_ufs(u, d.attachment);
+    t->answer.replicas = replicas_are_tracked(u->m) ? (uint8_t)replicas_written(u->m, &d) : 0;
 }
 
 static void give_ids(struct telling *t)
@@ -195,19 +197,18 @@ static struct text choose_workers(const struct telling *t)
 {
     const struct meta *m = t->u->m;
     struct buf *data = &t->u->q->data;
-    uint64_t workers[META_REPLICAS_MAX];
-    uint32_t n = m->place ? m->place(m->place_arg, t->log.ids_from, (uint32_t)t->log.sequence, t->msg.near,
-                                     m->options.replicas, workers)
-                          : 0;
+    struct meta_spread s = {.inode = t->log.ids_from, .block = (uint32_t)t->log.sequence, .wanted = REPLICAS_MAX};
+    if (m->place)
+        s.count = m->place(m->place_arg, s.inode, s.block, t->msg.near, m->options.replicas, s.workers);
+    if (s.count && t->msg.marks && replicas_are_tracked(m) && m->replicas.spread)
+        m->replicas.spread(m->replicas.arg, &s);
     data->n = 0;
-    if (buf_reserve(data, sizeof(workers)) < 0)
+    if (buf_reserve(data, sizeof(s.workers)) < 0)
         return TEXT("");
-    for (uint32_t k = 0; k < n; k++) {
-        if (meta_worker_duty(m, workers[k]) != WORKER_SERVING)
+    for (uint32_t k = 0; k < s.count; k++)
+        if (meta_worker_duty(m, s.workers[k]) != WORKER_SERVING)
             return TEXT("");
-        put_le64(data->p + 8ul * k, workers[k]);
-    }
-    return key_of(data->p, 8 * n);
+    return workers_pack(s.workers, s.count, data->p);
 }
 
 static struct rec_own_terms terms(const struct telling *t)

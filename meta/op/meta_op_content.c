@@ -10,6 +10,7 @@
  */
 #include "meta/op/meta_op.h"
 #include "meta/meta_own.h"
+#include "meta/meta_replica.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 
@@ -43,7 +44,7 @@ struct grant {
         uint64_t before; /* its epoch, if it had one and is granted now */
         struct meta_extent row;
     } blocks[GRANT_BLOCKS_MAX + 1];
-    uint32_t count, fresh; /* fresh: those that get a new row */
+    uint32_t count, fresh; /* fresh: those whose row changes */
 };
 
 static int grant_see_block(struct grant *g, uint32_t block)
@@ -85,6 +86,39 @@ static int grant_see(struct grant *g, struct run *u, const struct msg_write_gran
     return missing;
 }
 
+/* Add workers to the row until it has `wanted`, each on another host. */
+static void grant_spread(struct grant *g, uint32_t k, uint32_t wanted, uint64_t avoid)
+{
+    const struct meta_replicas *r = &g->u->m->replicas;
+    struct meta_extent *row = &g->blocks[k].row;
+    struct meta_spread s = {.inode = g->inode.id,
+                            .block = g->blocks[k].block,
+                            .count = row->replica_count,
+                            .wanted = wanted,
+                            .avoid = &avoid,
+                            .avoid_count = 1};
+    memcpy(s.workers, row->replicas, sizeof(s.workers));
+    r->spread(r->arg, &s);
+    memcpy(row->replicas, s.workers, sizeof(s.workers));
+    row->replica_count = s.count;
+}
+
+/* The others stay. Returns whether a worker on another host takes its place. */
+static bool grant_replace(struct grant *g, uint32_t k, uint64_t avoid)
+{
+    struct meta_extent *row = &g->blocks[k].row;
+    const struct meta_extent before = *row;
+    row->replica_count = 0;
+    for (uint32_t w = 0; w < before.replica_count; w++)
+        if (before.replicas[w] != avoid)
+            row->replicas[row->replica_count++] = before.replicas[w];
+    grant_spread(g, k, before.replica_count, avoid);
+    if (row->replica_count == before.replica_count)
+        return true;
+    *row = before;
+    return false;
+}
+
 /* Name other workers in the copy of an empty block's row, if the writer asks for that. Returns whether there are enough. */
 static bool grant_move(struct grant *g, uint32_t k, const struct msg_write_grant *msg)
 {
@@ -93,6 +127,8 @@ static bool grant_move(struct grant *g, uint32_t k, const struct msg_write_grant
     if (!g->blocks[k].old || g->blocks[k].block != msg->first_block || row->valid_length || g->u->logged || !m->place ||
         !extent_held_by(row, msg->avoid))
         return false;
+    if (row->replica_count > 1 && m->replicas.spread)
+        return grant_replace(g, k, msg->avoid);
     uint64_t order[META_REPLICAS_MAX + 1];
     uint32_t found = m->place(m->place_arg, g->inode.id, msg->first_block, msg->near, row->replica_count + 1, order);
     uint32_t n = 0;
@@ -105,21 +141,36 @@ static bool grant_move(struct grant *g, uint32_t k, const struct msg_write_grant
     return true;
 }
 
-/* Who keeps the blocks that have no row yet; nothing is changed here. */
-static int grant_place(struct grant *g, uint64_t near)
+/* A writer that cannot mark a replica stale would fail with any of them. So it gets one, and the repair adds the others. */
+static void grant_choose(struct grant *g, uint32_t k, const struct msg_write_grant *msg)
 {
     struct meta *m = g->u->m;
-    uint32_t wanted = g->inode.replicas ? g->inode.replicas : m->options.replicas;
-    wanted = min(wanted, (uint32_t)META_REPLICAS_MAX);
+    struct meta_extent *row = &g->blocks[k].row;
+    bool spreads = m->replicas.spread != NULL;
+    uint32_t wanted = spreads && !(msg->flags & GRANT_MARKS) ? 1 : replicas_written(m, &g->inode);
+    row->replica_count =
+        m->place(m->place_arg, g->inode.id, g->blocks[k].block, msg->near, spreads ? 1 : wanted, row->replicas);
+    if (!spreads || wanted == 1 || !row->replica_count)
+        return;
+    const struct meta_extent first = *row;
+    row->replica_count = row->replicas[0] != msg->avoid;
+    grant_spread(g, k, wanted, msg->avoid);
+    if (!row->replica_count)
+        *row = first;
+}
+
+/* Who keeps the blocks that have no row yet; nothing is changed here. */
+static int grant_place(struct grant *g, const struct msg_write_grant *msg)
+{
     for (uint32_t k = 0; k < g->count; k++) {
         struct meta_extent *row = &g->blocks[k].row;
         if (g->blocks[k].old)
             continue;
         *row = (struct meta_extent){.valid_length = base_length_of(&g->inode, g->blocks[k].block)};
         if (g->u->logged)
-            row->replica_count = own_replicas(g->u->logged, row->replicas);
-        else if (m->place)
-            row->replica_count = m->place(m->place_arg, g->inode.id, g->blocks[k].block, near, wanted, row->replicas);
+            row->replica_count = workers_unpack(g->u->logged->replicas, row->replicas);
+        else if (g->u->m->place)
+            grant_choose(g, k, msg);
         assert(row->replica_count <= META_REPLICAS_MAX);
         if (!row->replica_count)
             return -CV_NO_SPACE;
@@ -127,20 +178,47 @@ static int grant_place(struct grant *g, uint64_t near)
     return 0;
 }
 
-/* A worker may hold newer bytes of a block from the part of the log that was given up, and what tells them from what we know
- * is the row as it is. So it stays until each worker in it has asked about all it holds. */
 static bool grant_unchecked(const struct grant *g)
 {
-    const struct meta *m = g->u->m;
-    for (uint32_t k = 0; k < g->count && m->checked; k++) {
-        const struct meta_extent *row = &g->blocks[k].row;
-        if (!g->blocks[k].old || g->blocks[k].ours || row->version >= incarnation_base(m->incarnation))
-            continue;
-        for (uint32_t w = 0; w < row->replica_count; w++)
-            if (!m->checked(m->place_arg, row->replicas[w]))
-                return true;
-    }
+    for (uint32_t k = 0; k < g->count; k++)
+        if (g->blocks[k].old && !g->blocks[k].ours && extent_is_unchecked(g->u->m, &g->blocks[k].row))
+            return true;
     return false;
+}
+
+/* Older writers do not say when they overwrite. */
+static uint32_t grant_flags(const struct grant *g, uint32_t k)
+{
+    const struct msg_write_grant *msg = &g->u->q->message.write_grant;
+    bool overwrites = msg->flags & GRANT_OVERWRITE && g->blocks[k].block == msg->first_block;
+    return overwrites || !(msg->flags & GRANT_MARKS) ? EXTENT_UNSETTLED : 0;
+}
+
+/* The session keeps its grant of the block, and is about to overwrite. */
+static bool grant_unsettles(const struct grant *g, uint32_t k)
+{
+    const struct meta_extent *row = &g->blocks[k].row;
+    return g->blocks[k].ours && replicas_are_tracked(g->u->m) && grant_flags(g, k) && row->replica_count > 1 &&
+           !(row->flags & EXTENT_UNSETTLED);
+}
+
+static void grant_put_row(struct grant *g, uint32_t k)
+{
+    struct meta_extent *row = &g->blocks[k].row;
+    if (!g->blocks[k].old && replicas_are_tracked(g->u->m)) {
+        row->flags = EXTENT_TRACKED;
+        row->version = g->inode.epoch;
+    }
+    extent_flag(g->u->m, row, grant_flags(g, k));
+    for (uint32_t w = 0; w < row->replica_count; w++) /* an empty block may have moved to one */
+        extent_forget_stale(row, row->replicas[w]);
+    if (!g->blocks[k].ours) {
+        g->blocks[k].before = g->blocks[k].old ? row->epoch : 0;
+        row->version = row->epoch = g->inode.epoch;
+        row->min_epoch = row->valid_length ? row->min_epoch : 0;
+    }
+    extent_put(g->u, g->inode.id, g->blocks[k].block, row);
+    extent_note(g->u, &g->inode, row);
 }
 
 static void grant_put(struct grant *g, struct handle *h, uint64_t from)
@@ -149,13 +227,9 @@ static void grant_put(struct grant *g, struct handle *h, uint64_t from)
     struct meta_inode *i = &g->inode;
     if (!u->logged) /* an own file has its epoch from birth */
         i->epoch = next_epoch(u, i);
-    for (uint32_t k = 0; k < g->count; k++) {
-        if (g->blocks[k].ours)
-            continue;
-        g->blocks[k].before = g->blocks[k].old ? g->blocks[k].row.epoch : 0;
-        g->blocks[k].row.version = g->blocks[k].row.epoch = i->epoch;
-        extent_put(u, i->id, g->blocks[k].block, &g->blocks[k].row);
-    }
+    for (uint32_t k = 0; k < g->count; k++)
+        if (!g->blocks[k].ours || grant_unsettles(g, k))
+            grant_put_row(g, k);
     content_count(u, i);
     i->flags |= INODE_HAS_EXTENTS | (i->attachment ? INODE_DIRTY : 0);
     if (i->attachment)
@@ -211,10 +285,10 @@ int op_write_grant(struct run *u)
     uint64_t from = handle_granted(&u->m->sessions, msg->inode, u->q->caller.session);
     for (uint32_t k = 0; k < g.count; k++) {
         g.blocks[k].ours = !grant_move(&g, k, msg) && g.blocks[k].old && from && g.blocks[k].row.epoch >= from;
-        g.fresh += !g.blocks[k].ours;
+        g.fresh += !g.blocks[k].ours || grant_unsettles(&g, k);
     }
     if (g.fresh) {
-        r = grant_unchecked(&g) ? -CV_NO_SPACE : grant_place(&g, msg->near);
+        r = grant_unchecked(&g) ? -CV_NO_SPACE : grant_place(&g, msg);
         if (r == 0)
             r = put_reserve(u, g.fresh + 1, PUT_INODE_BYTES + (uint64_t)g.fresh * EXTENT_BYTES);
         if (r < 0)
@@ -344,6 +418,17 @@ static int commit_see(struct run *u, const struct meta_inode *i, const struct ms
     return v & COMMIT_LENGTHS ? lengths_see(u, i, msg) : 0;
 }
 
+/* After another grant the row may name workers that never saw the writer's version. */
+static void commit_replicas(const struct run *u, const struct rec_written_length *w, struct meta_extent *row)
+{
+    if (!replicas_are_tracked(u->m) || (!w->unsettled && !w->min_epoch))
+        return;
+    extent_flag(u->m, row, w->unsettled ? EXTENT_UNSETTLED : 0);
+    if (w->version == row->version)
+        row->min_epoch =
+            max(row->min_epoch, min(REPLICA_MUTANT(min_epoch_of_grant) ? UINT64_MAX : w->min_epoch, row->version));
+}
+
 static void lengths_put(struct run *u, struct meta_inode *i, const struct msg_write_commit *msg)
 {
     rec_for_each (written_length, w, &msg->lengths) {
@@ -354,9 +439,13 @@ static void lengths_put(struct run *u, struct meta_inode *i, const struct msg_wr
         row.valid_length = max(row.valid_length, w.valid_length);
         if (w.holes && u->m->level >= META_LEVEL_HOLES)
             row.holes = min(w.holes - 1, row.valid_length);
-        if (row.valid_length == before.valid_length && row.holes == before.holes)
+        commit_replicas(u, &w, &row);
+        if (row.valid_length == before.valid_length && row.holes == before.holes && row.flags == before.flags &&
+            row.min_epoch == before.min_epoch)
             continue;
         extent_put(u, i->id, w.block, &row);
+        if (row.flags != before.flags)
+            extent_note(u, i, &row);
         content_recount(i, &before, &row);
     }
     if (i->flags & INODE_HAS_INLINE)

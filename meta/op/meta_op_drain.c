@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Operations that take a worker out of the cluster. The caller (cv node drain) copies the data; the master keeps no state of a move.
+ * Operations that take a worker out of the cluster. The repair moves the blocks of a worker that drains (meta_op_copy.c).
+ * Earlier releases of cv copy the data themselves, with move_begin and move_end.
  *
  *      worker_duty(DRAINING)    the worker gets no new blocks
  *      worker_blocks            which rows still name it
@@ -15,6 +16,7 @@
 #include <stdio.h>
 
 #include "base/bound.h"
+#include "meta/meta_replica.h"
 #include "meta/op/meta_op.h"
 #include "wire/meta_flags.h"
 
@@ -136,14 +138,8 @@ static bool may_be_written(const struct meta *m, uint64_t inode)
 
 static int name_writer(struct run *u, uint64_t inode)
 {
-    const struct handle *h = handle_writer(&u->m->sessions, inode, 0);
-    struct buf *data = &u->q->data;
-    struct meta_session_row who;
-    int r =
-        h && meta_session_decode(key_of(h->session->row, h->session->row_n), &who) == 0
-            ? buf_printf(data, TEXT_FMT " (pid %u) on " TEXT_FMT, TEXT_ARG(who.program), who.pid, TEXT_ARG(who.host))
-            : buf_printf(data, "a client that has not reached the new leader yet");
-    u->q->answer.move_begin.writer = key_of(data->p, (uint32_t)data->n);
+    int r = writer_describe(handle_writer(&u->m->sessions, inode, 0), &u->q->data);
+    u->q->answer.move_begin.writer = key_of(u->q->data.p, (uint32_t)u->q->data.n);
     return r;
 }
 
@@ -157,20 +153,6 @@ static uint64_t choose_target(const struct meta *meta, const struct move *m)
         if (!extent_held_by(&m->row, order[k]))
             return order[k];
     return 0;
-}
-
-static struct rec_block block_of(const struct move *m)
-{
-    return (struct rec_block){.inode = m->inode.id,
-                              .index = m->index,
-                              .version = m->row.version,
-                              .epoch = m->row.epoch,
-                              .valid_length = m->row.valid_length,
-                              .base_version = m->inode.base_version,
-                              .base_length = base_length_of(&m->inode, m->index),
-                              .block_bytes = 1u << block_shift_of(&m->inode),
-                              .file_bytes = m->inode.size,
-                              .attachment = m->inode.attachment};
 }
 
 int op_move_begin(struct run *u)
@@ -192,7 +174,7 @@ int op_move_begin(struct run *u)
     r = buf_append(&u->q->data, replicas, 8ul * m.row.replica_count);
     if (r == 0)
         r = move_put(u, &m);
-    a->block = block_of(&m);
+    a->block = extent_block(u->m, &m.inode, m.index, &m.row);
     a->replicas = key_of(u->q->data.p, (uint32_t)u->q->data.n);
     a->holes = m.row.holes;
     return r;
@@ -216,5 +198,6 @@ int op_move_end(struct run *u)
     for (uint32_t k = 0; k < m.row.replica_count; k++)
         if (m.row.replicas[k] == msg->from)
             m.row.replicas[k] = msg->to;
+    extent_forget_stale(&m.row, msg->to);
     return move_put(u, &m); /* the higher epoch makes the old copy an orphan (blocks_check) */
 }

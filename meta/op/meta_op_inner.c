@@ -87,9 +87,11 @@ int inner_format(struct run *u)
         return -EEXIST;
     if (u->dry)
         return 0;
-    int r = put_reserve(u, 2, PUT_INODE_BYTES);
+    int r = record_reserve(u, 3, PUT_INODE_BYTES);
     if (r < 0)
         return r;
+    if (m->options.notes_birth && m->options.level_max >= META_LEVEL_REPLICAS)
+        record_write(u, RECORD_REPLICAS, TEXT(DEFAULT_KEY), TEXT(""));
     struct meta_inode root = {.id = META_ROOT, .mode = S_IFDIR | 0755, .nlink = 2, .parent = META_ROOT, .change = 1};
     root.mtime_ns = root.atime_ns = root.ctime_ns = root.btime_ns = (int64_t)u->now_ns;
     put_inode(u, &root);

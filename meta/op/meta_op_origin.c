@@ -5,6 +5,7 @@
  */
 #include "meta/op/meta_op.h"
 #include "meta/meta_own.h"
+#include "meta/meta_replica.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 
@@ -91,6 +92,12 @@ static bool is_given_up(const struct meta *m, const struct rec_held_block *h, co
     return given_up(m, h->epoch, row->epoch) || (given_up(m, h->epoch, 0) && given_up(m, h->version, row->version));
 }
 
+/* The repair of a stale replica sends only the chunks that differ. */
+static bool is_named(const struct meta_extent *row, uint64_t worker)
+{
+    return extent_held_by(row, worker) || workers_have(row->stale, row->stale_count, worker);
+}
+
 static int judge(struct run *u, uint64_t worker, const struct buf *untold, const struct rec_held_block *h, uint8_t *ret)
 {
     const struct meta *m = u->m;
@@ -130,7 +137,7 @@ static int judge(struct run *u, uint64_t worker, const struct buf *untold, const
     else if (r == 0 && is_given_up(m, h, &row))
         *ret = BLOCK_GIVEN_UP;
     else if (r == 0)
-        *ret = young || h->epoch >= row.epoch || extent_held_by(&row, worker) || drains ? BLOCK_KEEP : BLOCK_DROP;
+        *ret = young || h->epoch >= row.epoch || is_named(&row, worker) || drains ? BLOCK_KEEP : BLOCK_DROP;
     return r == -ENOENT ? 0 : r;
 }
 

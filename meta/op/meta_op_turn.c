@@ -5,10 +5,11 @@
  *
  * A handle for writing may have the turn from its opening until its session yields. So a sole writer never asks, and a new leader
  * needs no record. A session that stopped renewing loses its turn, and the master refuses what it commits later. Clients of the
- * first release hear no notices and take no turns.
+ * first release hear no notices and take no turns. A copy of a block takes a turn, too (meta_op_copy.c).
  */
 #include <errno.h>
 
+#include "meta/meta_replica.h"
 #include "meta/op/meta_op.h"
 
 static void yield(struct handle *h, uint64_t ticket)
@@ -58,7 +59,7 @@ int op_write_turn(struct run *u)
     }
     if (msg->want && queue.ticket == UINT64_MAX)
         return -EBADF;
-    if (queue.held || notice_inheriting(u))
+    if (queue.held || notice_inheriting(u) || copy_holds(u, msg->inode))
         return 0;
     if (queue.first && (!msg->want || queue.first->turn_ticket < queue.ticket)) {
         notice_turn(u, msg->inode, queue.first->session->link.key);

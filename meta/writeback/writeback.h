@@ -56,6 +56,9 @@ int writeback_pushes_back(struct run *u, const struct meta_inode *i);
 bool writeback_may_delay(const struct run *u, uint32_t attachment); /* by the tally alone */
 /* May a step be changing its object now? */
 bool writeback_is_busy(const struct meta_inode *i);
+/* Its epoch has risen and its content is the same: an upload that runs or has ended still counts. See first; reserve a writeback row. */
+int writeback_restamp_see(struct run *u, const struct meta_inode *i);
+void writeback_restamp(struct run *u, const struct meta_inode *before, const struct meta_inode *after);
 
 void writeback_attached(struct run *u, uint32_t attachment);
 void writeback_detached(struct run *u, uint32_t attachment);

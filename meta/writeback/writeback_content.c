@@ -5,6 +5,7 @@
  * A clean file looks like an imported one. It has no extent rows, and its base_version is above all versions of written blocks.
  * So a worker that meets this base_version knows that its written block is no longer needed, even if nobody told it.
  */
+#include "meta/meta_replica.h"
 #include "meta/writeback/writeback_item.h"
 
 #define XATTRS_BYTES       8192u /* more than any bucket takes */
@@ -135,15 +136,17 @@ static bool gets_base(const struct meta_inode *i)
     return i->nlink && i->flags & INODE_DIRTY && !(i->flags & INODE_HAS_INLINE);
 }
 
+/* The worker that is told keeps its own copy as cache, if that has the bytes that were uploaded. */
 static int add_saved(const struct writeback_item *t, uint32_t block, const struct meta_extent *e, struct buf *list)
 {
     const struct meta_inode clean = {.base_bytes = t->inode.size, .block_shift = t->inode.block_shift};
+    bool same = !e->stale_count && !extent_is_unsettled(t->u->m, e);
     const struct rec_saved_block b = {
         .inode = t->inode.id,
         .index = block,
         .version = e->version,
         .epoch = e->epoch,
-        .length = e->valid_length == base_length_of(&clean, block) ? e->valid_length : 0,
+        .length = same && e->valid_length == base_length_of(&clean, block) ? e->valid_length : 0,
         .base_version = next_epoch(t->u, &t->inode),
     };
     return rec_saved_block_append(list, &b);

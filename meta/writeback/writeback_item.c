@@ -48,6 +48,28 @@ int writeback_row_see(struct run *u, const struct meta_inode *i, struct meta_wri
     return r < 0 ? r : meta_writeback_decode(value, ret);
 }
 
+int writeback_restamp_see(struct run *u, const struct meta_inode *i)
+{
+    struct meta_writeback_row row;
+    int r = i->writeback_due_ns ? writeback_row_see(u, i, &row) : 0;
+    return r == -CV_BAD_FORMAT ? 0 : r; /* cv fsck names that; its blocks can be repaired all the same */
+}
+
+void writeback_restamp(struct run *u, const struct meta_inode *before, const struct meta_inode *after)
+{
+    uint8_t key[META_KEY_MAX], value[META_WRITEBACK_MAX];
+    struct meta_writeback_row row;
+    uint64_t was = writeback_stamp(before);
+    if (!after->writeback_due_ns || writeback_row_see(u, after, &row) < 0 ||
+        (row.stamp != was && row.saved_stamp != was))
+        return;
+    row.stamp = row.stamp == was ? writeback_stamp(after) : row.stamp;
+    row.saved_stamp = row.saved_stamp == was ? writeback_stamp(after) : row.saved_stamp;
+    put_row(u, META_TABLE_writeback,
+            writeback_key(after->attachment, LANE_ITEM, (struct writeback_place){0, after->id}, key),
+            key_of(value, meta_writeback_encode(&row, value)));
+}
+
 /* The key of its path, put together on the way up. A directory above it that intends to move counts as moved. */
 static int see_path(struct writeback_item *t)
 {

@@ -94,6 +94,24 @@ struct blocks {
     uint32_t block_bytes;
 };
 
+bool cluster_has_replica(const struct block_place *b, uint64_t worker)
+{
+    for (uint32_t at = 0; at + 8 <= b->replicas.n; at += 8)
+        if (get_le64(b->replicas.p + at) == worker)
+            return true;
+    return false;
+}
+
+/* The first that is up, else the first. */
+static uint64_t best_replica(const struct cluster_map *m, struct text replicas)
+{
+    for (uint32_t at = 0; at + 8 <= replicas.n; at += 8)
+        for (unsigned w = 0; w < m->count; w++)
+            if (m->workers[w].up && m->workers[w].worker == get_le64(replicas.p + at))
+                return m->workers[w].worker;
+    return get_le64(replicas.p);
+}
+
 static struct block_place place_of(const struct blocks *b, uint32_t index, const struct rec_extent *e)
 {
     struct block_place p = {
@@ -109,12 +127,14 @@ static struct block_place place_of(const struct blocks *b, uint32_t index, const
                 .block_bytes = b->block_bytes,
                 .file_bytes = b->attr.size,
                 .attachment = b->layout.attachment,
+                .min_epoch = e ? e->min_epoch : 0,
+                .unsettled = e ? e->unsettled : 0,
             },
         .replicas = e ? e->replicas : TEXT(""),
         .written = e != NULL,
     };
     if (e && e->replicas.n >= 8)
-        p.worker = get_le64((const uint8_t *)e->replicas.p);
+        p.worker = best_replica(b->map, e->replicas);
     else if (!e && place_order(b->map->members, b->map->count, b->inode, index, 1, &p.worker) == 0)
         p.worker = 0;
     return p;

@@ -26,7 +26,7 @@ int cluster_map_settle(struct curvine *cv, struct cluster_map *m);
 /* Is any worker up, other than this one (0: none is left out)? */
 bool cluster_any_up(const struct cluster_map *m, uint64_t except);
 
-/* Call each() for all blocks of a file that have content, in order: with the worker that holds it (written) or is to
+/* Call each() for all blocks of a file that have content, in order: with a worker that holds it (written; one that is up) or is to
  * hold it (of the under file system); 0: none can. written: the row's; else block.epoch is 0. A file whose content is
  * inline has none. Negative results of each() end it. Errors: of each(), of asking. */
 struct block_place {
@@ -35,6 +35,7 @@ struct block_place {
     struct text replicas; /* written: all that hold it, packed u64; borrowed for the call */
     bool written;
 };
+bool cluster_has_replica(const struct block_place *b, uint64_t worker);
 int cluster_each_block(struct curvine *cv, const struct cluster_map *m, uint64_t inode,
                        int (*each)(const struct block_place *b, void *arg), void *arg);
 

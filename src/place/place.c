@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "place/place.h"
 
+#include <stddef.h>
+
 #include "base/hash.h"
 
 #define LOG_BITS 20 /* of the fraction */
@@ -36,6 +38,13 @@ static bool better(const struct score *a, const struct score *b)
     return a->hash != b->hash ? a->hash > b->hash : a->worker < b->worker;
 }
 
+static struct score score_of(const struct place_member *m, uint64_t inode, uint32_t index)
+{
+    uint64_t hash = hash_u64(hash_u64(inode * 0x9e3779b97f4a7c15ull + index) ^ hash_u64(m->worker));
+    return (struct score){
+        .hash = hash, .log = minus_log2(hash), .worker = m->worker, .weight = m->weight ? m->weight : 1};
+}
+
 unsigned place_order(const struct place_member *members, unsigned count, uint64_t inode, uint32_t index, unsigned max,
                      uint64_t *ret)
 {
@@ -43,13 +52,10 @@ unsigned place_order(const struct place_member *members, unsigned count, uint64_
     unsigned n = 0;
     if (max > 16)
         max = 16;
-    uint64_t seed = hash_u64(inode * 0x9e3779b97f4a7c15ull + index);
     for (unsigned i = 0; i < count && max > 0; i++) {
         if (!members[i].in)
             continue;
-        struct score s = {.hash = hash_u64(seed ^ hash_u64(members[i].worker)), .worker = members[i].worker};
-        s.weight = members[i].weight ? members[i].weight : 1;
-        s.log = minus_log2(s.hash);
+        struct score s = score_of(&members[i], inode, index);
         unsigned at = n;
         while (at > 0 && better(&s, &best[at - 1]))
             at--;
@@ -64,4 +70,29 @@ unsigned place_order(const struct place_member *members, unsigned count, uint64_
     for (unsigned i = 0; i < n; i++)
         ret[i] = best[i].worker;
     return n;
+}
+
+const struct place_member *place_another(const struct place_member *members, unsigned count, uint64_t inode,
+                                         uint32_t index, const struct place_member *have, unsigned have_count)
+{
+    const struct place_member *best = NULL;
+    struct score best_score = {0};
+    unsigned best_neighbours = 0;
+    for (const struct place_member *m = members; m < members + count; m++) {
+        unsigned neighbours = 0; /* in its rack */
+        bool fits = m->in;
+        for (unsigned k = 0; k < have_count && fits; k++) {
+            fits = have[k].worker != m->worker && have[k].host != m->host;
+            neighbours += m->rack && have[k].rack == m->rack;
+        }
+        if (!fits || (best && neighbours > best_neighbours))
+            continue;
+        struct score s = score_of(m, inode, index);
+        if (best && neighbours == best_neighbours && !better(&s, &best_score))
+            continue;
+        best = m;
+        best_score = s;
+        best_neighbours = neighbours;
+    }
+    return best;
 }

@@ -7,6 +7,7 @@
 #include <strings.h>
 
 #include "wire/message.h"
+#include "wire/replica.h"
 
 #define TTL_MIN_MS 1000ull
 #define TTL_MAX_MS (3650 * 86400000ull)
@@ -113,5 +114,6 @@ bool attachment_is_cache_param(struct text name)
 
 bool attachment_is_scratch_param(struct text name)
 {
-    return text_equal(name, TEXT(ATTACHMENT_TIER)) || text_equal(name, TEXT(ATTACHMENT_TTL));
+    return text_equal(name, TEXT(ATTACHMENT_TIER)) || text_equal(name, TEXT(ATTACHMENT_TTL)) ||
+           attachment_is_replica_param(name);
 }

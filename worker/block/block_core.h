@@ -11,6 +11,7 @@
  *   block_bundle.c, block_unpack.c                      small written files; giving one a file of its own
  *   block_read.c, block_fill.c                          reads; fills
  *   block_sync.c, block_durable.c                       the mark; how much of a written block is on disk
+ *   block_interrupted.c                                 blocks that were being written at a power cut
  *   block_change.c, block_gaps.c                        one change of a written block
  *   block_check.c, block_trust.c                        CRCs, and how long a check holds
  *   block_room.c, block_hand.c, block_clear.c           making room: the eviction clock, clearing segments
@@ -137,6 +138,9 @@ struct block_store {
     struct block_generations *generations, *own_generations; /* own: NULL if the options name one */
     _Atomic enum block_verify verify;
     bool sees_page_cache;
+
+    struct block_key *interrupted; /* block_interrupted.c */
+    _Atomic size_t interrupted_count;
 
     int mark_fd;
     uint64_t mark_ns;                      /* when index.mark was written last */

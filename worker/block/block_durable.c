@@ -18,6 +18,7 @@
 #include "worker/block/block_commit.h"
 #include "worker/block/block_drop.h"
 #include "worker/block/block_flow.h"
+#include "worker/block/block_interrupted.h"
 #include "worker/block/block_state.h"
 
 /* ---- saving ---- */
@@ -160,7 +161,7 @@ static int tear(struct block_store *s, const struct block_row_key *at, struct bl
     row->flags |= BLOCK_FLAG_TORN;
     block_batch_put(batch, &key, &torn, sizeof(torn));
     block_batch_put(batch, at, row, sizeof(*row));
-    return block_store_commit(s, batch, false); /* synced with the end of the writing row */
+    return block_store_commit(s, batch, false); /* synced at the end of the recovery */
 }
 
 /* Where the file's next block after index begins. UINT64_MAX: it has none. */
@@ -215,7 +216,7 @@ static int cut_back(struct block_store *s, uint64_t inode, uint32_t index, const
 
 static int each_row(struct block_store *s,
                     int (*visit)(struct block_store *, uint64_t, uint32_t, const struct block_row_writing *),
-                    bool same_boot, struct block_batch *done)
+                    bool same_boot)
 {
     struct block_row_key prefix = block_key_plain(BLOCK_ROW_WRITING), key;
     struct block_iter *i cleanup(block_iter_free_p) = NULL;
@@ -226,19 +227,20 @@ static int each_row(struct block_store *s,
         if (r < 0 || (row.boot == s->disk_boot) != same_boot)
             continue;
         r = visit(s, get_be64(key.p + 1), get_be32(key.p + 9), &row);
-        if (done)
-            block_batch_delete(done, &key);
     }
     return r;
 }
 
+static int interrupt(struct block_store *s, uint64_t inode, uint32_t index, const struct block_row_writing *writing)
+{
+    int r = cut_back(s, inode, index, writing);
+    return r < 0 ? r : block_interrupted_add(s, inode, index);
+}
+
 int block_durable_recover(struct block_store *s)
 {
-    struct block_batch *done cleanup(block_batch_free_p) = block_batch_new();
-    int r = done ? each_row(s, cut_back, false, done) : -ENOMEM;
-    if (r == 0 && block_batch_count(done))
-        r = block_store_commit(s, done, true);
-    return r;
+    int r = each_row(s, interrupt, false);
+    return r == 0 && s->interrupted_count ? block_store_sync_index(s) : r;
 }
 
 /* Loading finds the length. */
@@ -264,5 +266,5 @@ static int load(struct block_store *s, uint64_t inode, uint32_t index, const str
 
 int block_durable_resume(struct block_store *s)
 {
-    return each_row(s, load, true, NULL);
+    return each_row(s, load, true);
 }

@@ -112,7 +112,7 @@ static int load_length(struct block_store *s, struct block *b, struct block_file
     struct block_row_key key = block_key_block(BLOCK_ROW_WRITING, b->inode, b->index);
     struct block_row_writing writing;
     int r = block_index_get(s->index, &key, false, &writing, sizeof(writing));
-    if (r < 0)
+    if (r < 0 || writing.boot != s->disk_boot) /* of another boot: it was cut back at the start */
         return r == -ENOENT ? 0 : r;
     char name[BLOCK_NAME_MAX];
     struct stat st;

@@ -377,6 +377,7 @@ struct block_store *block_store_free(struct block_store *s)
         (void)block_store_mark(s, true);
     }
     free_tables(s);
+    free(s->interrupted);
     block_index_free(s->index);
     block_trust_fini(s);
     close_fd(s->mark_fd);

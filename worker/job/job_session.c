@@ -42,3 +42,11 @@ int job_session_confine(const char *masters, const struct rec_job *job, struct c
     *cv = confined;
     return 0;
 }
+
+int job_session_masters(const struct cluster_options *cluster, struct buf *ret)
+{
+    int r = 0;
+    for (uint32_t i = 0; r == 0 && i < cluster->masters.n; i++)
+        r = buf_printf(ret, "%s%s", i ? "," : "", cluster->masters.items[i]);
+    return r ? r : buf_append(ret, "", 1);
+}

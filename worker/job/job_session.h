@@ -2,6 +2,9 @@
 /* A worker runs jobs as a client of its own cluster. It holds a session only while it has work. */
 #pragma once
 
+#include "base/text.h"
+#include "conf/common_options.h"
+
 #include "client/curvine.h"
 
 /* Open a session, and make the calling thread an administrator: it reads and stores the jobs of all users. */
@@ -11,3 +14,6 @@ int job_session_open(const char *masters, struct curvine **ret);
  * Errors: -CV_KEY_REVOKED; -CV_KEY_EXPIRED; those of curvine_open(). */
 struct rec_job;
 int job_session_confine(const char *masters, const struct rec_job *job, struct curvine **cv);
+
+/* Append `masters` for that, with its final zero. Errors: -ENOMEM. */
+int job_session_masters(const struct cluster_options *cluster, struct buf *ret);

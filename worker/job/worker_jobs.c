@@ -194,10 +194,7 @@ int worker_jobs_new(struct loop *loop, struct worker_master *master, const struc
     *j =
         (struct worker_jobs){.loop = loop, .master = master, .name = name, .call.done = on_listed, .wake.run = on_wake};
     list_init(&j->driven);
-    int r = 0;
-    for (uint32_t i = 0; r == 0 && i < cluster->masters.n; i++)
-        r = buf_printf(&j->masters, "%s%s", i ? "," : "", cluster->masters.items[i]);
-    r = r ? r : buf_append(&j->masters, "", 1);
+    int r = job_session_masters(cluster, &j->masters);
     j->copies = r ? NULL : worker_copies_new((char *)j->masters.p);
     if (!j->copies) {
         worker_jobs_free(j);

@@ -62,6 +62,24 @@ static int call_all(struct worker_volumes *v, const struct call *c)
     return r < 0 || done ? r : stale;
 }
 
+int worker_volumes_each(struct worker_volumes *v, int (*visit)(struct block_store *s, void *arg), void *arg)
+{
+    volume_for_each (vol, v) {
+        if (!volume_hold(vol))
+            continue;
+        int r = visit(vol->store, arg);
+        volume_unhold(vol);
+        if (r != 0)
+            return r;
+    }
+    return 0;
+}
+
+uint64_t worker_volumes_changes(const struct worker_volumes *v)
+{
+    return (uint64_t)v->failures + v->generation;
+}
+
 int worker_volumes_write_sync(struct worker_volumes *v, uint64_t inode)
 {
     uint32_t loss = volume_last_loss(v, inode);

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "meta/master/repair/master_repair.h"
 #include "meta/master/top/top_internal.h"
 #include "meta/meta_job.h"
 
@@ -57,6 +58,26 @@ static void see_job(struct top *t, const struct rec_job *j, uint64_t now_ns)
     top_nodes_set_state(&t->nodes, n, job_state_name(j->state), level, TEXT(""), now_ns);
 }
 
+/* The repair of replicas is no job, but people look for it here. */
+static void see_repair(struct top *t, uint64_t now_ns)
+{
+    struct master_gauges g = {0};
+    char name[64], size[24];
+    if (t->status->repair)
+        master_repair_gauges(t->status->repair, &g);
+    struct top_node *n = g.repair_blocks ? top_nodes_see(&t->nodes, ROW_JOB, UINT64_MAX, now_ns) : NULL;
+    if (!n)
+        return;
+    n->heard_ns = now_ns;
+    n->period_ms = CHECKPOINT_MS;
+    snprintf(name, sizeof(name), "%s left; blocks: %" PRId64, format_size((uint64_t)g.repair_bytes, size, sizeof(size)),
+             g.repair_blocks);
+    struct rows *w = top_node_describe(n, text_of(name));
+    rows_text(w, F_job, TEXT("repair"));
+    rows_text(w, F_kind, TEXT("repair"));
+    top_nodes_set_state(&t->nodes, n, "repairing", g.repair_short_blocks ? LEVEL_WARN : LEVEL_OK, TEXT(""), now_ns);
+}
+
 void top_jobs_look(struct top *t, uint64_t now_ns)
 {
     struct master_core *core = t->status->core;
@@ -66,4 +87,5 @@ void top_jobs_look(struct top *t, uint64_t now_ns)
         if (!job_has_ended(&j) || j.ended_ns + ENDED_SHOWN_NS > wall_ns)
             see_job(t, &j, now_ns);
     master_core_unlock(core);
+    see_repair(t, now_ns);
 }

@@ -302,6 +302,7 @@ static int take_answer(struct client_block *b, const struct client_local_call *c
     b->file_end = end;
     b->version = c->version;
     b->epoch = c->epoch;
+    b->worker = c->worker->id;
     b->valid = c->valid;
     b->open = true;
     client_trust_take(b, c->worker, a);
@@ -391,7 +392,8 @@ static void on_filled(struct rpc_call *call, int result, const struct rpc_frame 
         give_back(b->inode->cv, b->call.worker, b);
     if (result == 0)
         open_block(b);
-    else if (client_worker_error(result) || result == -CV_NO_SPACE || result == -CV_STALE_EPOCH || result == -ESTALE)
+    else if (client_worker_error(result) || result == -CV_NO_SPACE || result == -CV_STALE_EPOCH || result == -ESTALE ||
+             b->inode->layout.replicated) /* another replica may have it */
         call_failed(b, result);
     else
         call_ended(b, result);

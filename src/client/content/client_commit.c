@@ -53,7 +53,9 @@ static struct commit *commit_new(struct client_inode *in)
                                                                  .version = e->version,
                                                                  .epoch = e->epoch,
                                                                  .valid_length = e->valid,
-                                                                 .holes = e->counted ? e->holes + 1 : 0};
+                                                                 .holes = e->counted ? e->holes + 1 : 0,
+                                                                 .min_epoch = e->min_epoch,
+                                                                 .unsettled = client_pieces_unsettle(in, e)};
     }
     c->all = c->count < COMMIT_LENGTHS_MAX;
     return c;
@@ -68,6 +70,8 @@ static void take_commit(struct commit *c, const struct msg_write_commit_answer *
         if (e && e->version == c->lengths[i].version && e->epoch == c->lengths[i].epoch) {
             e->committed = max(e->committed, c->lengths[i].valid_length);
             e->counted = false;
+            e->unsettled |= c->lengths[i].unsettled && e->replica_count > 1;
+            e->failed &= !c->lengths[i].unsettled;
             if (e->written <= in->writer.commit_generation)
                 e->written = 0;
         }

@@ -151,7 +151,8 @@ static void release(struct client_inode *in)
     client_blocks_free(in);
 }
 
-static const struct client_inode_ops inode_ops = {.advance = advance, .reopened = reopened, .release = release};
+static const struct client_inode_ops inode_ops = {
+    .advance = advance, .reopened = reopened, .marked = client_pieces_send, .release = release};
 
 static void missed_notices(struct curvine *cv)
 {

@@ -17,6 +17,7 @@
  *      client_layout.c    what the master said
  *   where bytes come from:
  *      client_fetch.c     other hosts                          client_block.c     this host, by descriptor
+ *      client_replica.c   replicas that fail
  *      client_extent.c    written blocks and their owners      client_holds.c     descriptors that we hold
  *      client_trust.c     are their bytes still verified?
  *      client_worker.c    the map of workers, connections      client_shared.c    memory shared with them
@@ -38,12 +39,16 @@
 #include "place/place.h"
 #include "wire/data_flags.h"
 #include "wire/meta_flags.h"
+#include "wire/replica.h"
 
-#define CLIENT_OWNERS_MAX  8            /* workers tried for one block */
-#define CLIENT_CHUNK_BYTES (256u << 10) /* of the cache of remote content */
-#define CLIENT_FILL_BYTES  (1u << 20)   /* a bit of "readable" */
-#define CLIENT_IO_MAX      (1u << 20)   /* of one block_read or block_write */
-#define CLIENT_TICK_MS     100
+#define CLIENT_OWNERS_MAX      8            /* workers tried for one block */
+#define CLIENT_CHUNK_BYTES     (256u << 10) /* of the cache of remote content */
+#define CLIENT_FILL_BYTES      (1u << 20)   /* a bit of "readable" */
+#define CLIENT_IO_MAX          (1u << 20)   /* of one block_read or block_write */
+#define CLIENT_TICK_MS         100
+#define CLIENT_WATCH_MS        100
+#define CLIENT_READ_SILENT_MS  700  /* then another replica is read */
+#define CLIENT_WRITE_SILENT_MS 2000 /* then the replica becomes stale */
 
 /* ---- memory others may be looking at ---- */
 
@@ -80,6 +85,7 @@ struct client_worker {
     struct rpc_call tcp_ping, unix_ping;
     uint64_t socket_failed_until_ns; /* TCP till then */
     uint64_t lost_since_ns;          /* since when connections to it fail; 0: the latest did not */
+    uint64_t silent_ns;              /* when it was last given up for its silence; 0: never */
     struct client_holds holds;       /* its files that are open here */
     struct rpc_call release;
     struct client_shared *shared;  /* of the connection to its unix socket; NULL: none (yet) */
@@ -224,6 +230,11 @@ struct client_extent *client_extent_from(const struct client_inode *in,
 bool client_extent_taken(const struct client_inode *in, const struct client_extent *e, const struct rec_extent *r,
                          bool granted);
 int client_extent_put(struct client_inode *in, const struct rec_extent *e, bool granted);
+bool client_extent_has(const struct client_extent *e, uint64_t worker);
+/* Under the lock, or on the loop. */
+bool client_extent_reads_from(const struct client_extent *e, uint64_t worker);
+/* Under the lock: keep the replicas that the master still names, and take its word that they may differ. */
+void client_extent_narrow(struct client_extent *e, const struct rec_extent *r);
 void client_extents_drop(struct client_inode *in, const struct rec_layout *l, uint32_t first, uint32_t end);
 void client_extents_drop_saved(struct client_inode *in);           /* those that are older than the base */
 bool client_layout_ready(struct client_inode *in, uint32_t block); /* known, and not too old */
@@ -266,8 +277,29 @@ struct rpc_client *client_worker_conn(struct client_worker *w, bool local_only);
 void client_workers_let_go(struct curvine *cv);
 void client_workers_probe(struct curvine *cv); /* every CLIENT_TICK_MS */
 bool client_worker_error(int r);               /* try another, or later */
+/* For a call that another replica could take over: has its worker been silent for limit_ms? One that has failed lately gets less time.
+ * Ask every CLIENT_WATCH_MS. */
+bool client_worker_is_silent(struct client_worker *w, const struct rpc_call *call, uint64_t sent_ns, uint32_t limit_ms);
+bool client_worker_is_suspect(const struct client_worker *w); /* it has failed lately */
 /* A file was deleted a moment ago: who finds no space now may find some soon. */
 bool client_room_comes(struct curvine *cv);
+
+/* ---- replicas that fail ---- */
+
+/* Ask the master to mark workers stale (MSG replica_stale). The extents are as it says before done() runs. refused: it has not marked
+ * them, for whatever reason. done may be NULL, and never runs from inside. Errors: -ENOMEM. */
+struct client_stale {
+    const uint64_t *workers;
+    unsigned worker_count;
+    struct wire_list blocks;
+    uint8_t flags;
+    uint64_t deadline_ns;
+    void (*done)(struct client_inode *in, bool refused, void *user);
+    void *user;
+};
+int client_replicas_mark(struct client_inode *in, const struct client_stale *s);
+/* The same for one block, in place of s.blocks. */
+int client_replicas_mark_block(struct client_inode *in, uint32_t block, struct client_stale s);
 
 /* ---- blocks of this host ---- */
 struct client_block *client_block_find(const struct client_inode *in, uint32_t index);
@@ -299,7 +331,8 @@ struct client_fetch {
     struct list link; /* client_io.subs */
     struct curvine *cv;
     struct client_inode *inode; /* held by whoever wants the data */
-    uint64_t lost_since_ns;     /* when no worker with the block was first found to answer; 0: not yet */
+    uint64_t sent_ns;
+    uint64_t lost_since_ns; /* when no worker with the block was first found to answer; 0: not yet */
     struct rec_block block;
     uint64_t owners[CLIENT_OWNERS_MAX];
     unsigned owner_count, at, rounds;
@@ -428,6 +461,8 @@ int client_piece_of_space(struct client_io *io, uint64_t at, uint64_t n, enum bl
 void client_pieces_send(struct client_inode *in);
 void client_pieces_cancel(struct client_io *io);
 bool client_pieces_under_way(const struct client_inode *in);
+/* Would a commit of e cover a write that some replicas may have and others not? */
+bool client_pieces_unsettle(const struct client_inode *in, const struct client_extent *e);
 void client_pieces_extend(struct client_inode *in,
                           uint64_t conversion_deadline_ns); /* the deadlines of their writes have moved */
 void client_uploads_tick(struct client_inode *in, uint64_t now_ns);

@@ -47,10 +47,39 @@ static int extent_reserve(struct client_inode *in)
     return 0;
 }
 
-static bool has_moved(const struct client_extent *e, const struct rec_extent *r)
+bool client_extent_has(const struct client_extent *e, uint64_t worker)
 {
     for (uint32_t k = 0; k < e->replica_count; k++)
-        if (r->replicas.n < 8 * (k + 1) || e->replicas[k] != get_le64(r->replicas.p + (size_t)8 * k))
+        if (e->replicas[k] == worker)
+            return true;
+    return false;
+}
+
+bool client_extent_reads_from(const struct client_extent *e, uint64_t worker)
+{
+    return e->unsettled ? e->replicas[0] == worker : client_extent_has(e, worker);
+}
+
+/* Under one epoch the master's list only shrinks, so the order in which its answers arrive does not matter. */
+void client_extent_narrow(struct client_extent *e, const struct rec_extent *r)
+{
+    uint64_t left[CLIENT_REPLICAS_MAX];
+    uint8_t n = 0;
+    for (uint32_t at = 0; at + 8 <= r->replicas.n && n < e->replica_count; at += 8)
+        if (client_extent_has(e, get_le64(r->replicas.p + at)))
+            left[n++] = get_le64(r->replicas.p + at);
+    if (!n)
+        return;
+    memcpy(e->replicas, left, n * sizeof(left[0]));
+    e->replica_count = n;
+    e->unsettled = n > 1 && (e->unsettled || r->unsettled);
+}
+
+/* It names a worker that we did not write to. */
+static bool has_moved(const struct client_extent *e, const struct rec_extent *r)
+{
+    for (uint32_t k = 0; k < CLIENT_REPLICAS_MAX && 8 * (k + 1) <= r->replicas.n; k++)
+        if (!client_extent_has(e, get_le64(r->replicas.p + (size_t)8 * k)))
             return true;
     return false;
 }
@@ -100,9 +129,17 @@ int client_extent_put(struct client_inode *in, const struct rec_extent *r, bool 
     }
     if (!e->recount && !e->counted)
         e->holes = r->holes;
+    e->min_epoch = same ? max(e->min_epoch, r->min_epoch) : r->min_epoch;
     e->version = r->version;
     e->epoch = r->epoch;
     e->session = in->cv->session;
+    e->overwrites &= !granted;
+    in->layout.replicated |= in->layout.marks && r->replicas.n > 8;
+    if (same) {
+        client_extent_narrow(e, r);
+        return 0;
+    }
+    e->unsettled = r->unsettled;
     e->replica_count = (uint8_t)min(r->replicas.n / 8, (uint32_t)CLIENT_REPLICAS_MAX);
     for (unsigned k = 0; k < e->replica_count; k++)
         e->replicas[k] = get_le64(r->replicas.p + (size_t)8 * k);
@@ -157,22 +194,31 @@ void client_block_desc(const struct client_inode *in, uint32_t block, struct rec
         .block_bytes = client_block_bytes(in),
         .file_bytes = max(in->layout.size, in->layout.base_bytes),
         .attachment = in->layout.attachment,
+        .min_epoch = e ? e->min_epoch : 0,
+        .unsettled = e && e->unsettled,
     };
 }
 
-/* Written: its replicas, one of this host first. Otherwise the block's own order, those that are up first, and then anybody. */
+/* 0 is best. */
+static unsigned rank_of(struct client_worker *w)
+{
+    return !w || client_worker_is_suspect(w) ? 2 : !client_worker_is_local(w);
+}
+
+/* Written: its replicas, one of this host first; only the first if they may differ. Otherwise the block's own order, those that are up first, and then anybody. */
 unsigned client_block_owners(struct client_inode *in, uint32_t block, uint64_t ret[CLIENT_OWNERS_MAX])
 {
     struct client_content *c = in->cv->content;
     const struct client_extent *e = client_extent_find(in, block);
     unsigned n = 0;
     if (e) {
-        for (unsigned local = 2; local-- > 0;)
-            for (unsigned i = 0; i < e->replica_count; i++) {
-                struct client_worker *w = client_worker_find(in->cv, e->replicas[i]);
-                if ((w && client_worker_is_local(w)) == !!local)
+        unsigned ranks[CLIENT_REPLICAS_MAX], count = e->unsettled ? 1 : e->replica_count;
+        for (unsigned i = 0; i < count; i++)
+            ranks[i] = count > 1 ? rank_of(client_worker_find(in->cv, e->replicas[i])) : 0;
+        for (unsigned rank = 0; n < count; rank++)
+            for (unsigned i = 0; i < count; i++)
+                if (ranks[i] == rank)
                     ret[n++] = e->replicas[i];
-            }
         return n;
     }
     uint64_t order[CLIENT_OWNERS_MAX];

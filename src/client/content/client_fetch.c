@@ -27,10 +27,22 @@ static void fetch_end(struct client_fetch *f, int result)
     f->done(f, result);
 }
 
+/* Another replica could answer. */
+static void watch(struct client_fetch *f)
+{
+    struct client_worker *w = client_worker_find(f->cv, f->owners[f->at]);
+    if (client_worker_is_silent(w, &f->rpc, f->sent_ns, CLIENT_READ_SILENT_MS))
+        rpc_client_cancel(&f->rpc);
+    else
+        loop_timer_start(f->cv->loop, &f->timer, clock_ns() + CLIENT_WATCH_MS * NS_PER_MS);
+}
+
 static void on_pause(struct loop_timer *timer)
 {
     struct client_fetch *f = container_of(timer, struct client_fetch, timer);
-    if (f->cancelled || clock_ns() >= f->deadline_ns)
+    if (rpc_call_busy(&f->rpc))
+        watch(f);
+    else if (f->cancelled || clock_ns() >= f->deadline_ns)
         fetch_end(f, f->cancelled ? -CV_CANCELLED : f->error ? f->error : -CV_DEADLINE);
     else
         attempt(f);
@@ -54,6 +66,26 @@ static bool are_down(struct client_fetch *f)
     return f->owner_count || now - f->lost_since_ns >= long_ns;
 }
 
+/* The replicas of an unsettled block may differ. So that no reader sees one's bytes and then the other's, the first becomes stale before
+ * the next is read. Returns whether another one is to be tried. */
+static bool leaves_first(struct client_fetch *f, int error)
+{
+    enum { BUSY_ROUNDS = 4, REFUSED_ROUNDS = 8 };
+    struct client_inode *in = f->inode;
+    const struct client_extent *e = client_extent_find(in, f->block.index);
+    if (!e || !f->block.unsettled || f->cv->state == CLIENT_CLOSING)
+        return false;
+    if (!client_extent_has(e, f->owners[0]))
+        return true;
+    if (!e->unsettled || (!in->layout.marking && f->rounds >= REFUSED_ROUNDS && !client_worker_error(error)))
+        return false;
+    if (!in->layout.marking && (error != -CV_BUSY || f->rounds >= BUSY_ROUNDS))
+        (void)client_replicas_mark_block(
+            in, f->block.index,
+            (struct client_stale){.workers = f->owners, .worker_count = 1, .deadline_ns = f->deadline_ns});
+    return true;
+}
+
 /* Nobody could: what we know of the workers may be old. */
 static void next_owner(struct client_fetch *f, int error)
 {
@@ -65,7 +97,11 @@ static void next_owner(struct client_fetch *f, int error)
         return;
     }
     f->at = 0;
-    bool down = f->owner_unreachable && are_down(f);
+    const struct client_extent *e = client_extent_find(f->inode, f->block.index);
+    if (f->inode->layout.marks && e && e->epoch > f->block.epoch && f->block.epoch) /* it may have other replicas now */
+        return fetch_end(f, -CV_STALE_EPOCH);
+    bool leaves = leaves_first(f, error), down = !leaves && f->owner_unreachable && are_down(f);
+    f->owner_unreachable |= leaves;
     client_map_refresh(f->cv);
     if (!f->owner_unreachable || down) { /* all that have it say so */
         fetch_end(f, down ? -CV_NO_WORKER : error);
@@ -73,6 +109,7 @@ static void next_owner(struct client_fetch *f, int error)
     }
     f->owner_count = client_block_owners(f->inode, f->block.index, f->owners); /* workers come and go */
     f->owner_unreachable = false;
+    f->block.unsettled = e && e->unsettled;
     uint64_t pause_ms = min((uint64_t)PAUSE_MIN_MS << min(f->rounds++, 6u), (uint64_t)PAUSE_MAX_MS);
     loop_timer_start(f->cv->loop, &f->timer, min(clock_ns() + pause_ms * NS_PER_MS, f->deadline_ns));
 }
@@ -96,6 +133,9 @@ static void on_read(struct rpc_call *call, int result, const struct rpc_frame *f
         fetch_end(f, -CV_CANCELLED);
         return;
     }
+    loop_timer_stop(f->cv->loop, &f->timer);
+    if (result == -CV_CANCELLED && f->inode->layout.replicated) /* for its silence */
+        result = -CV_UNREACHABLE;
     if (result == 0)
         result = take_data(f, frame);
     if (result == -CV_BAD_CHECKSUM &&
@@ -105,7 +145,8 @@ static void on_read(struct rpc_call *call, int result, const struct rpc_frame *f
         attempt(f);
         return;
     }
-    if (result == -CV_DATA_DAMAGED || result == -CV_BAD_CHECKSUM || result == -ENODATA || client_worker_error(result))
+    if (result == -CV_DATA_DAMAGED || result == -CV_BAD_CHECKSUM || result == -ENODATA || client_worker_error(result) ||
+        (result == -EIO && f->inode->layout.replicated))
         next_owner(f, result);
     else
         fetch_end(f, result);
@@ -121,6 +162,10 @@ static void attempt(struct client_fetch *f)
         return;
     }
     struct msg_block_read m = {.block = f->block, .offset = f->offset, .length = f->n, .flags = f->flags};
+    const struct client_extent *e = f->inode->layout.replicated ? client_extent_find(f->inode, f->block.index) : NULL;
+    f->sent_ns = now;
+    if (e && e->replica_count > 1 && (f->at + 1 < f->owner_count || f->block.unsettled))
+        loop_timer_start(f->cv->loop, &f->timer, now + CLIENT_WATCH_MS * NS_PER_MS);
     f->rpc.done = on_read;
     rpc_client_call(conn, &f->rpc, MSG_block_read, msg_block_read_desc(), &m,
                     min(f->deadline_ns, now + max(left / 2, NS_PER_S)));

@@ -5,6 +5,9 @@
  *      FLUSH     drain -> commit
  *      FSYNC     drain -> block_sync at all workers with written data -> commit -> a majority of the masters has it
  *      RELEASE   drain -> commit that closes the handle, or close
+ *
+ * Workers that do not confirm a sync are marked stale. If the master refuses that, since some block has no other replica, they are
+ * asked again until the deadline.
  */
 #include <assert.h>
 #include <errno.h>
@@ -17,6 +20,7 @@
 #include "client/content/client_content.h"
 
 #define SYNC_AGAIN_MS 50
+#define MARK_MS       4000 /* longer than a lease; the worker may be back before a master is */
 
 enum flush_state { FLUSH_DRAIN, FLUSH_SYNC, FLUSH_COMMIT, FLUSH_COMMITTED, FLUSH_DURABLE, FLUSH_CLOSE };
 
@@ -29,7 +33,7 @@ struct client_sync {
         struct rpc_call rpc;
         struct loop_timer timer;
         struct client_sync *sync;
-        uint64_t worker, boot;
+        uint64_t worker, boot, sent_ns;
         enum client_unsynced why;
         int result;
     } calls[];
@@ -38,17 +42,17 @@ struct client_sync {
 static void flush_go(struct client_io *io);
 static void sync_send(struct sync_call *s);
 
-static void sync_ended(struct client_sync *y)
+static void sync_finish(struct client_sync *y)
 {
     struct client_io *io = y->io;
     struct client_inode *in = y->in;
-    if (--y->outstanding)
-        return;
+    bool all = true;
     for (unsigned i = 0; i < y->count; i++) {
         const struct sync_call *s = &y->calls[i];
         struct client_touched *t = client_touched_find(in, s->worker);
         if (s->result == 0)
             continue;
+        all = false;
         if (io && !io->error)
             io->error = s->result;
         if (s->result == -CV_WRITES_LOST) { /* what has been written since is of another boot */
@@ -58,6 +62,8 @@ static void sync_ended(struct client_sync *y)
         t->boot = s->boot ?: t->boot; /* still to be done, also if more was written meanwhile */
         t->unsynced = max(t->unsynced, s->why);
     }
+    for (uint32_t i = 0; all && i < in->layout.extent_count; i++)
+        in->layout.extents[i].syncing = 0;
     free(y);
     in->writer.sync = NULL;
     if (io) {
@@ -68,23 +74,87 @@ static void sync_ended(struct client_sync *y)
     client_inode_unref(in);
 }
 
+static bool may_try_again(const struct sync_call *s, int result)
+{
+    return client_worker_error(result) && clock_ns() < s->sync->deadline_ns && s->sync->in->cv->state != CLIENT_CLOSING;
+}
+
+static void try_again(struct sync_call *s, uint32_t pause_ms)
+{
+    struct curvine *cv = s->sync->in->cv;
+    client_map_refresh(cv);
+    loop_timer_start(cv->loop, &s->timer, clock_ns() + pause_ms * NS_PER_MS);
+}
+
+static void on_marked(struct client_inode *in, bool refused, void *user)
+{
+    struct client_sync *y = user;
+    for (struct sync_call *s = y->calls; s < y->calls + y->count; s++) {
+        s->result = refused ? s->result : 0;
+        if (may_try_again(s, s->result)) {
+            y->outstanding++;
+            try_again(s, 4 * SYNC_AGAIN_MS);
+        }
+    }
+    if (!y->outstanding)
+        sync_finish(y);
+}
+
+/* Returns whether the master is asked. */
+static bool mark_failed(struct client_sync *y)
+{
+    struct client_inode *in = y->in;
+    struct buf blocks cleanup(buf_fini) = {0}, workers cleanup(buf_fini) = {0};
+    struct client_stale stale = {.flags = STALE_UNSYNCED, .done = on_marked, .user = y};
+    uint32_t count = 0;
+    int r = 0;
+    for (const struct sync_call *s = y->calls; r == 0 && s < y->calls + y->count; s++) {
+        stale.flags |= s->result == -CV_WRITES_LOST ? STALE_REBOOTED : 0;
+        if (s->result < 0)
+            r = buf_append(&workers, &s->worker, sizeof(s->worker));
+    }
+    for (uint32_t i = 0; r == 0 && workers.n && i < in->layout.extent_count; i++) {
+        const struct client_extent *e = &in->layout.extents[i];
+        count += e->syncing != 0;
+        if (e->syncing)
+            r = rec_stale_block_append(&blocks, &(struct rec_stale_block){e->block, e->syncing});
+    }
+    stale.workers = (const void *)workers.p;
+    stale.worker_count = (unsigned)(workers.n / sizeof(uint64_t));
+    stale.blocks = wire_list_of(&blocks, count);
+    stale.deadline_ns = min(y->deadline_ns, clock_ns() + MARK_MS * NS_PER_MS);
+    return r == 0 && workers.n && client_replicas_mark(in, &stale) == 0;
+}
+
+static void sync_ended(struct client_sync *y)
+{
+    if (--y->outstanding == 0 && (!y->in->layout.marks || y->in->cv->state == CLIENT_CLOSING || !mark_failed(y)))
+        sync_finish(y);
+}
+
 static void on_sync(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct sync_call *s = container_of(call, struct sync_call, rpc);
     const struct client_sync *y = s->sync;
-    struct curvine *cv = y->in->cv;
-    if (client_worker_error(result) && clock_ns() < y->deadline_ns && cv->state != CLIENT_CLOSING) {
-        client_map_refresh(cv);
-        loop_timer_start(cv->loop, &s->timer, clock_ns() + SYNC_AGAIN_MS * NS_PER_MS);
-        return;
-    }
+    loop_timer_stop(y->in->cv->loop, &s->timer);
+    result = result == -CV_CANCELLED ? -CV_UNREACHABLE : result; /* for its silence */
+    bool patient = result == -CV_BUSY && clock_ns() < y->began_ns + CLIENT_WRITE_SILENT_MS * NS_PER_MS;
+    if (may_try_again(s, result) && (patient || !y->in->layout.marks))
+        return try_again(s, SYNC_AGAIN_MS);
     s->result = result;
     sync_ended(s->sync);
 }
 
 static void on_sync_timer(struct loop_timer *timer)
 {
-    sync_send(container_of(timer, struct sync_call, timer));
+    struct sync_call *s = container_of(timer, struct sync_call, timer);
+    struct curvine *cv = s->sync->in->cv;
+    if (!rpc_call_busy(&s->rpc))
+        sync_send(s);
+    else if (client_worker_is_silent(client_worker_find(cv, s->worker), &s->rpc, s->sent_ns, CLIENT_WRITE_SILENT_MS))
+        rpc_client_cancel(&s->rpc);
+    else
+        loop_timer_start(cv->loop, &s->timer, clock_ns() + CLIENT_WATCH_MS * NS_PER_MS);
 }
 
 /* Data of earlier writers does not hold up an fsync once the cluster has given its worker up. */
@@ -106,9 +176,15 @@ static void sync_send(struct sync_call *s)
     struct rpc_client *conn = w ? client_worker_conn(w, false) : NULL;
     if (!conn)
         return on_sync(&s->rpc, -CV_NO_WORKER, NULL);
-    struct msg_block_sync m = {.inode = in->inode, .boot = s->boot};
+    struct msg_block_sync m = {.inode = in->inode, .boot = s->boot, .replicated = in->layout.replicated};
+    uint64_t until_ns = s->sync->deadline_ns;
     s->rpc.done = on_sync;
-    rpc_client_call(conn, &s->rpc, MSG_block_sync, msg_block_sync_desc(), &m, s->sync->deadline_ns);
+    s->sent_ns = clock_ns();
+    if (m.replicated) {
+        loop_timer_start(in->cv->loop, &s->timer, s->sent_ns + CLIENT_WATCH_MS * NS_PER_MS);
+        until_ns -= (until_ns - min(until_ns, s->sent_ns)) / 4; /* a disk that hangs leaves time for the mark */
+    }
+    rpc_client_call(conn, &s->rpc, MSG_block_sync, msg_block_sync_desc(), &m, until_ns);
 }
 
 static unsigned unsynced(const struct client_inode *in)
@@ -156,6 +232,11 @@ static void sync_start(struct client_io *io)
         s->why = in->writer.touched[i].unsynced;
         loop_timer_init(&s->timer, on_sync_timer);
         in->writer.touched[i].unsynced = UNSYNCED_NOTHING;
+    }
+    for (uint32_t i = 0; i < in->layout.extent_count; i++) {
+        struct client_extent *e = &in->layout.extents[i];
+        e->syncing = e->syncing ?: e->unsynced;
+        e->unsynced = 0;
     }
     y->outstanding = y->count + 1;
     for (unsigned i = 0; i < y->count; i++)

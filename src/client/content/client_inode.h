@@ -23,8 +23,14 @@ struct client_extent {
     bool carried;         /* the grant before was ours, too: what was written under it is content under this one */
     bool recount;         /* it may have more holes than `holes`, or fewer: its worker is to be asked */
     bool counted;         /* `holes` is to be told with the next commit */
+    bool unsettled;       /* the master knows that its replicas may differ */
+    bool overwrites;      /* the next grant is to say that they will */
+    bool failed;          /* a piece of ours has ended with an error, and the master does not know that they may */
     uint32_t holes, sent; /* bytes below valid that are not allocated; what was sent ends there */
     uint64_t version, epoch;
+    uint64_t min_epoch; /* the version of the last write that is known to have been acknowledged */
+    uint64_t unsynced,
+        syncing;      /* the version of our first write since the last fsync began; of those before it; 0: none */
     uint64_t session; /* that it was granted to */
     uint64_t avoid;   /* a replica that did not take a piece under this grant; 0: none */
     uint64_t written; /* client_inode.dirty_generation of the last write to it */
@@ -46,7 +52,7 @@ struct client_block {
     struct list lru;
     uint32_t index;
     bool open;
-    uint64_t version, epoch;
+    uint64_t version, epoch, worker;
     struct client_map *map;
     uint64_t fd_offset, readable;
     uint32_t length, valid; /* of the mapping; of the block, as the worker has heard it */
@@ -99,7 +105,10 @@ struct client_layout {
     uint64_t allocated_bytes, fresh_bytes, told_bytes;
     uint32_t attachment, flags, lease_ms;
     uint8_t shift;
-    bool next_known; /* extents after known_end are not known */
+    bool marks;       /* the master takes stale marks */
+    bool replicated;  /* and some block has had several replicas */
+    unsigned marking; /* such marks are on their way */
+    bool next_known;  /* extents after known_end are not known */
     uint32_t known_end;
     struct client_extent *extents; /* by block */
     uint32_t extent_count, extent_capacity;
@@ -207,6 +216,7 @@ struct client_writer {
 struct client_inode_ops {
     void (*advance)(struct client_inode *in);  /* a write, conversion or commit has ended: what waited goes on */
     void (*reopened)(struct client_inode *in); /* the leader knows all its handles again */
+    void (*marked)(struct client_inode *in);   /* no stale mark is on its way any more */
     void (*release)(struct client_inode *in);  /* its last reference is gone */
 };
 

@@ -9,6 +9,10 @@
  * Pieces that overlap are sent one after the other, so that replicas agree. Space that is allocated or given back is a
  * piece without data (client_holes.c). If a worker is gone or full and the block is still empty, the next grant moves it.
  *
+ * A replica that fails while another has the piece is marked stale, and the piece is sent again to those that are left. Replicas differ
+ * while a piece is on its way, and for good if we die then. That is invisible beyond the committed length. Below it the master has to
+ * know first: a grant says that we overwrite, and a commit that it covers a piece that has not ended well.
+ *
  * Inline content moves to block 0 as one piece, the conversion. The next commit deletes the master's copy. So if there is one, the piece
  * goes out a second time, as a block_sync.
  */
@@ -23,6 +27,7 @@
 
 #define GRANT_AHEAD  4 /* blocks */
 #define FULL_TRIES   2 /* other workers that a piece tries when one is full */
+#define MARK_TRIES   8 /* stale marks that one piece asks for */
 #define PAUSE_MIN_MS 10
 #define PAUSE_MAX_MS 500
 
@@ -35,6 +40,8 @@ struct piece_send {
     struct client_worker *worker;
     struct client_shared_slot slot; /* where the worker reads it */
     uint64_t boot;                  /* of the worker's host, when it took the data */
+    uint64_t replica;
+    int result;
 };
 
 struct client_piece {
@@ -48,7 +55,8 @@ struct client_piece {
     enum piece_state state;
     bool summed;  /* crc is that of the data */
     bool syncing; /* the conversion's second round */
-    unsigned outstanding, rounds, full_tries;
+    unsigned outstanding, rounds, full_tries, mark_tries, send_count;
+    uint64_t first_sent_ns, sent_ns; /* 0: never */
     int result;
     uint64_t deadline_ns, version, epoch;
     uint64_t refused; /* epoch that the worker took for an old one */
@@ -119,6 +127,7 @@ static int take_grant(struct client_inode *in, const struct msg_write_grant_answ
     pthread_rwlock_wrlock(&in->lock);
     if (a->layout.block_shift && in->layout.extent_count == 0)
         in->layout.shift = a->layout.block_shift;
+    in->layout.marks = a->layout.marks;
     if (in->layout.base_version != a->layout.base_version) {
         in->layout.base_version = a->layout.base_version;
         client_extents_drop_saved(in);
@@ -127,12 +136,14 @@ static int take_grant(struct client_inode *in, const struct msg_write_grant_answ
         const struct client_extent *old = client_extent_find(in, e.block);
         bool ours = old && old->ours && !client_extent_taken(in, old, &e, true);
         uint32_t written = ours ? old->valid : 0;
+        uint64_t min_epoch = written ? old->min_epoch : 0;
         bool carried = ours && e.valid_length >= old->committed; /* else somebody cut it in between */
         if (r == 0)
             r = client_extent_put(in, &e, true);
         struct client_extent *x = client_extent_find(in, e.block);
         if (r == 0 && x) { /* what we wrote under our grant before is content under this one */
             x->valid = max(x->valid, written);
+            x->min_epoch = max(x->min_epoch, min_epoch);
             x->carried = carried;
         }
     }
@@ -196,6 +207,16 @@ static uint64_t near_worker(struct curvine *cv)
     return 0;
 }
 
+/* One that new blocks should not get, though the master may not know yet. */
+static uint64_t suspect_worker(const struct client_inode *in)
+{
+    const struct client_content *c = in->cv->content;
+    for (unsigned i = 0; in->layout.marks && i < c->worker_count; i++)
+        if (c->workers[i]->up && client_worker_is_suspect(c->workers[i]))
+            return c->workers[i]->id;
+    return 0;
+}
+
 static bool is_on_its_way(const struct client_inode *in, uint32_t block)
 {
     list_for_each (e, &in->writer.pieces) {
@@ -207,13 +228,13 @@ static bool is_on_its_way(const struct client_inode *in, uint32_t block)
 }
 
 /* A writer that continues where the last grant ended gets more at a time. A block moves only when its old worker can no longer
- * acknowledge anything. */
-static void want_grant(struct client_inode *in, uint32_t block, uint64_t deadline_ns)
+ * acknowledge anything. A grant may bring a new epoch, so one for overwriting waits likewise. */
+static void want_grant(struct client_inode *in, uint32_t block, bool overwrites, uint64_t deadline_ns)
 {
     const struct client_extent *e = client_extent_find(in, block);
     uint64_t avoid = e && !e->valid ? e->avoid : 0;
     if (in->writer.grant_call || in->writer.reopening || in->cv->state == CLIENT_CLOSING ||
-        (avoid && is_on_its_way(in, block)))
+        ((avoid || (e && e->overwrites)) && is_on_its_way(in, block)))
         return;
     struct client_master_call *m = calloc(1, sizeof(*m));
     if (!m)
@@ -230,7 +251,8 @@ static void want_grant(struct client_inode *in, uint32_t block, uint64_t deadlin
         .first_block = block,
         .count = in->writer.grant_count,
         .near = near_worker(in->cv),
-        .avoid = avoid,
+        .avoid = e ? avoid : suspect_worker(in),
+        .flags = GRANT_MARKS | (overwrites || (e && e->overwrites) ? GRANT_OVERWRITE : 0),
     };
     m->q.offset = q.handle;
     client_head(in, &q.head);
@@ -262,10 +284,16 @@ static void piece_end(struct client_piece *p, int result)
 {
     struct client_inode *in = p->in;
     struct client_io *io = p->io;
+    struct client_extent *e = client_extent_find(in, p->block);
+    if (e && result < 0 && p->sent_ns)
+        e->failed = true;
     if (result == 0) {
         client_chunks_drop(in, p->block, p->offset, p->n);
-        struct client_extent *e = client_extent_find(in, p->block);
         pthread_rwlock_wrlock(&in->lock);
+        if (e && e->version == p->version) {
+            e->min_epoch = p->version;
+            e->unsynced = e->unsynced ?: p->version;
+        }
         if (e && p->how != BLOCK_PUNCH) {
             in->layout.fresh_bytes += min(max(e->valid, p->offset + p->n) - e->valid, p->n);
             e->valid = max(e->valid, p->offset + p->n);
@@ -302,9 +330,20 @@ static void piece_end(struct client_piece *p, int result)
     client_inode_unref(in);
 }
 
+/* Some replicas have the piece: give up on those that are silent. */
+static void watch_piece(struct client_piece *p)
+{
+    for (struct piece_send *s = p->sends; s < p->sends + p->send_count; s++)
+        if (rpc_call_busy(&s->rpc) && client_worker_is_silent(s->worker, &s->rpc, p->sent_ns, CLIENT_WRITE_SILENT_MS))
+            rpc_client_cancel(&s->rpc);
+    loop_timer_start(p->in->cv->loop, &p->timer, clock_ns() + CLIENT_WATCH_MS * NS_PER_MS);
+}
+
 static void on_piece_timer(struct loop_timer *timer)
 {
     struct client_piece *p = container_of(timer, struct client_piece, timer);
+    if (p->state == PIECE_SENT)
+        return watch_piece(p);
     p->state = PIECE_NEW;
     if (clock_ns() >= p->deadline_ns)
         piece_end(p, p->result ? p->result : -CV_DEADLINE);
@@ -325,6 +364,43 @@ static void pause_piece(struct client_piece *p)
     loop_timer_start(p->in->cv->loop, &p->timer, min(clock_ns() + pause_ms * NS_PER_MS, p->deadline_ns));
 }
 
+/* The next grant says which replicas are left. */
+static void on_marked(struct client_inode *in, bool refused, void *user)
+{
+    struct client_extent *e = client_extent_find(in, (uint32_t)(uintptr_t)user);
+    if (e && refused)
+        e->granted = false;
+}
+
+/* Some replicas have the piece and others have failed. Returns whether it is to be sent again, once these are stale. An empty block
+ * first tries to move, and a worker that is only busy gets some time. */
+static bool leaves_replicas(struct client_piece *p, const struct client_extent *e)
+{
+    struct client_inode *in = p->in;
+    uint64_t failed[CLIENT_REPLICAS_MAX];
+    unsigned count = 0, acknowledged = 0;
+    bool patient = clock_ns() < p->first_sent_ns + CLIENT_WRITE_SILENT_MS * NS_PER_MS;
+    if (!in->layout.marks || !e || p->result == -CV_STALE_EPOCH || p->mark_tries == MARK_TRIES ||
+        (!e->valid && p->avoid && !p->rounds) || (p->io && p->io->error) || in->cv->state == CLIENT_CLOSING)
+        return false;
+    for (const struct piece_send *s = p->sends; s < p->sends + p->send_count; s++) {
+        if (s->result == -CV_BUSY && patient)
+            return false;
+        acknowledged += s->result == 0;
+        if (s->result < 0 && client_extent_has(e, s->replica))
+            failed[count++] = s->replica;
+    }
+    if (!acknowledged || !count || in->layout.marking)
+        return acknowledged > 0;
+    p->mark_tries++;
+    const struct client_stale stale = {.workers = failed,
+                                       .worker_count = count,
+                                       .deadline_ns = p->deadline_ns,
+                                       .done = on_marked,
+                                       .user = (void *)(uintptr_t)p->block}; // NOLINT(performance-no-int-to-ptr)
+    return client_replicas_mark_block(in, p->block, stale) == 0;
+}
+
 static void piece_answered(struct client_piece *p)
 {
     struct client_inode *in = p->in;
@@ -333,7 +409,8 @@ static void piece_answered(struct client_piece *p)
     struct client_extent *e = client_extent_find(in, p->block);
     bool same = e && e->version == p->version && e->epoch == p->epoch;
     p->syncing = p->result == 0 && !p->io && !p->syncing && in->writer.inline_told;
-    if (p->syncing) {
+    loop_timer_stop(in->cv->loop, &p->timer);
+    if (p->syncing || (p->result < 0 && leaves_replicas(p, e))) {
         p->state = PIECE_NEW;
         client_pieces_send(in);
     } else if (p->result == -CV_STALE_EPOCH && p->refused != p->epoch) {
@@ -374,11 +451,30 @@ static bool may_find_room_elsewhere(struct client_piece *p)
     return e && !e->valid && p->in->cv->content->worker_count > e->replica_count && p->full_tries++ < FULL_TRIES;
 }
 
+/* A call that watch_piece() has cancelled counts as one to a worker that is gone. */
+static int result_of(const struct client_piece *p, int result)
+{
+    return result == -CV_CANCELLED && p->send_count > 1 && !(p->io && p->io->error) ? -CV_UNREACHABLE : result;
+}
+
+static void send_ended(struct piece_send *s, int result)
+{
+    struct client_piece *p = s->piece;
+    s->result = result;
+    if (result < 0 && (!p->result || result == -CV_STALE_EPOCH))
+        p->result = result;
+    if (--p->outstanding == 0)
+        piece_answered(p);
+    else if (result == 0 && p->in->layout.marks)
+        loop_timer_start(p->in->cv->loop, &p->timer, clock_ns() + CLIENT_WATCH_MS * NS_PER_MS);
+}
+
 static void on_sent(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct piece_send *s = container_of(call, struct piece_send, rpc);
     struct client_piece *p = s->piece;
     struct msg_block_write_answer m = {0};
+    result = result_of(p, result);
     client_shared_give_back(&s->slot, f != NULL);
     if (!f && p->io && p->io->slot)
         p->io->slot->unanswered = true;
@@ -395,18 +491,13 @@ static void on_sent(struct rpc_call *call, int result, const struct rpc_frame *f
         p->avoid = s->worker->id;
     else if (result == -CV_NO_SPACE && (awaits_uploads(p) || client_room_comes(p->in->cv)))
         result = -CV_BUSY;
-    if (result < 0 && (!p->result || result == -CV_STALE_EPOCH))
-        p->result = result;
-    if (--p->outstanding == 0)
-        piece_answered(p);
+    send_ended(s, result);
 }
 
 static void on_synced(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
-    struct client_piece *p = container_of(call, struct piece_send, rpc)->piece;
-    p->result = p->result ?: result;
-    if (--p->outstanding == 0)
-        piece_answered(p);
+    struct piece_send *s = container_of(call, struct piece_send, rpc);
+    send_ended(s, result_of(s->piece, result));
 }
 
 static uint32_t crc_of(struct client_piece *p)
@@ -426,6 +517,7 @@ static int send_to(struct client_piece *p, struct piece_send *s, struct client_w
     struct msg_block_write m = {.offset = p->offset, .whole = p->io && p->io->whole};
     client_block_desc(p->in, p->block, &m.block);
     s->piece = p;
+    s->boot = s->worker == w ? s->boot : 0;
     s->worker = w;
     s->rpc.done = p->syncing ? on_synced : on_sent;
     if (p->syncing) {
@@ -474,8 +566,13 @@ static void send_piece(struct client_piece *p, struct client_extent *e)
     client_holes_note(in, e, p->offset, p->n, p->how == BLOCK_PUNCH);
     uint64_t now = clock_ns(), left = p->deadline_ns > now ? p->deadline_ns - now : 0;
     uint64_t until = min(p->deadline_ns, now + max(left / 2, NS_PER_S));
+    p->sent_ns = now;
+    p->first_sent_ns = p->first_sent_ns ?: now;
+    p->send_count = e->replica_count;
     for (unsigned i = 0; i < e->replica_count; i++) {
         int r = send_to(p, &p->sends[i], client_worker_find(cv, e->replicas[i]), until);
+        p->sends[i].replica = e->replicas[i];
+        p->sends[i].result = r;
         if (r < 0)
             p->result = r;
         if (r == -CV_NO_WORKER)
@@ -486,7 +583,7 @@ static void send_piece(struct client_piece *p, struct client_extent *e)
         p->io && (p->io->gathered || p->io->end >= in->writer.size_next) && p->offset >= client_block_bytes(in) / 2;
     const struct client_extent *next = sequential ? client_extent_find(in, p->block + 1) : NULL;
     if (sequential && !(next && next->granted) && p->block + 1 == in->writer.grant_next)
-        want_grant(in, p->block + 1, p->deadline_ns);
+        want_grant(in, p->block + 1, false, p->deadline_ns);
     if (--p->outstanding == 0) { /* nobody to send it to */
         cv->content->write_bytes -= data_bytes(p);
         p->state = PIECE_PAUSED;
@@ -509,18 +606,40 @@ static bool overlaps_earlier(const struct client_inode *in, const struct client_
     return false;
 }
 
+/* Also bytes that are not committed: a worker that loses power can tell only that it has lost appended bytes. */
+static bool overwrites(const struct client_piece *p, const struct client_extent *x)
+{
+    return !p->sent_ns && p->offset < (x ? max(x->valid, x->sent) : client_base_length(p->in, p->block));
+}
+
+bool client_pieces_unsettle(const struct client_inode *in, const struct client_extent *e)
+{
+    if (!in->layout.marks || e->replica_count == 1 || e->unsettled)
+        return false;
+    list_for_each (k, &in->writer.pieces) {
+        const struct client_piece *p = list_entry(k, struct client_piece, link);
+        if (p->block == e->block && p->sent_ns && p->offset < e->valid)
+            return true;
+    }
+    return e->failed;
+}
+
 void client_pieces_send(struct client_inode *in)
 {
     struct client_content *c = in->cv->content;
-    if (in->writer.full.spilling)
+    if (in->writer.full.spilling || in->layout.marking)
         return;
     list_for_each_safe (e, &in->writer.pieces) {
         struct client_piece *p = list_entry(e, struct client_piece, link);
         if (p->state != PIECE_NEW || overlaps_earlier(in, p))
             continue;
         struct client_extent *x = client_extent_find(in, p->block);
+        if (x && in->layout.marks && x->replica_count > 1 && !x->unsettled && overwrites(p, x)) {
+            x->granted = false;
+            x->overwrites = true;
+        }
         if (!x || !x->granted) {
-            want_grant(in, p->block, p->deadline_ns);
+            want_grant(in, p->block, !x && overwrites(p, NULL), p->deadline_ns);
             continue;
         }
         if (c->write_bytes && c->write_bytes + data_bytes(p) > client_write_memory(in->cv, bound(client_write_bytes))) {

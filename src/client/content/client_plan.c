@@ -55,7 +55,8 @@ struct client_seg client_plan(const struct client_inode *in, uint64_t offset, ui
     n = min(n, content - at);
     struct client_block *b = client_block_find(in, block);
     struct client_seg miss = {.kind = SEG_MISS, .n = n, .block = block, .offset = at};
-    if (b && b->open && b->version == (e ? e->version : in->layout.base_version) && b->epoch == (e ? e->epoch : 0)) {
+    if (b && b->open && b->version == (e ? e->version : in->layout.base_version) && b->epoch == (e ? e->epoch : 0) &&
+        (!e || client_extent_reads_from(e, b->worker))) {
         struct client_seg s = plan_file(in, b, at, n);
         if (s.kind != SEG_MISS)
             return s;

@@ -26,6 +26,8 @@ static void take_turn(struct client_inode *in, bool wanted)
     struct client_turn *turn = &in->writer.turn;
     turn->due |= wanted;
     turn->end = turn->due ? in->writer.sequence : UINT64_MAX;
+    for (uint32_t i = 0; i < in->layout.extent_count; i++) /* a block may have been copied meanwhile */
+        in->layout.extents[i].granted &= !in->layout.marks;
     in->writer.size_next = 0;
     in->writer.reopen_tries = 0;
     in->layout.generation++;

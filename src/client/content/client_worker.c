@@ -21,9 +21,11 @@
 #define MAP_AGAIN_MS    200
 #define MAP_DEADLINE_MS 5000
 
-#define WORKERS_MAX 4096
-#define PROBE_MS    2000 /* silence, then a ping */
-#define SILENT_MS   5000 /* silence that is too long */
+#define WORKERS_MAX       4096
+#define PROBE_MS          2000  /* silence, then a ping */
+#define SILENT_MS         5000  /* silence that is too long */
+#define SUSPECT_MS        10000 /* after a failure; by then the master has found the worker down, if it is */
+#define SUSPECT_SILENT_MS 200
 
 /* ---- the map ------------------------------------------------------------------------------------------------------- */
 
@@ -254,6 +256,41 @@ static void on_ping(struct rpc_call *call, int result, const struct rpc_frame *f
 {
 }
 
+static void send_ping(struct rpc_client *conn, struct rpc_call *ping)
+{
+    struct msg_ping m = {.sent_ns = clock_ns()};
+    ping->done = on_ping;
+    rpc_client_call(conn, ping, MSG_ping, msg_ping_desc(), &m, UINT64_MAX);
+}
+
+bool client_worker_is_suspect(const struct client_worker *w)
+{
+    uint64_t failed_ns = max(w->silent_ns, w->lost_since_ns);
+    return failed_ns && (clock_ns() < failed_ns + SUSPECT_MS * NS_PER_MS || (!w->up && w->lost_since_ns));
+}
+
+bool client_worker_is_silent(struct client_worker *w, const struct rpc_call *call, uint64_t sent_ns, uint32_t limit_ms)
+{
+    bool local = rpc_call_client(call) == w->unix_socket, suspect = client_worker_is_suspect(w);
+    struct rpc_client *conn = local ? w->unix_socket : w->tcp;
+    struct rpc_call *ping = local ? &w->unix_ping : &w->tcp_ping;
+    uint64_t silent_ms = (clock_ns() - sent_ns) / NS_PER_MS;
+    if (!conn || conn != rpc_call_client(call)) /* it is ending anyway */
+        return false;
+    if (rpc_client_connected(conn)) {
+        silent_ms = min(silent_ms, rpc_client_silent_ms(conn));
+        if (!rpc_call_busy(ping)) {
+            if (silent_ms >= CLIENT_WATCH_MS)
+                send_ping(conn, ping);
+            return false;
+        }
+    }
+    if (silent_ms < (suspect ? SUSPECT_SILENT_MS : limit_ms))
+        return false;
+    w->silent_ns = suspect ? w->silent_ns : clock_ns();
+    return true;
+}
+
 /* A worker that is slow (a disk, an under file system) still answers pings; one that does not is stopped, or its host is gone
  * without a word. Its calls end, and are tried elsewhere or under a new grant. */
 static void probe(struct client_worker *w, struct rpc_client *conn, struct rpc_call *ping)
@@ -264,9 +301,7 @@ static void probe(struct client_worker *w, struct rpc_client *conn, struct rpc_c
                  (unsigned long long)silent_ms);
         rpc_client_drop(conn);
     } else if (silent_ms >= PROBE_MS && !rpc_call_busy(ping)) {
-        struct msg_ping m = {.sent_ns = clock_ns()};
-        ping->done = on_ping;
-        rpc_client_call(conn, ping, MSG_ping, msg_ping_desc(), &m, UINT64_MAX);
+        send_ping(conn, ping);
     }
 }
 

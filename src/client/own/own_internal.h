@@ -58,6 +58,8 @@ struct own_tree {
     uint32_t attachment;
     uint32_t entry; /* of own_log.roots */
     bool has_store;
+    uint8_t
+        replicas; /* of the workers in the terms, so many get a new block; 0: one, and the leader takes no stale marks */
 };
 
 struct own {

@@ -34,6 +34,7 @@ static struct rec_layout layout_from(const struct own_run *u, uint32_t first)
         .extents = wire_list_of(list, count),
         .inline_data = {n->data, n->data_bytes},
         .flags = n->block_count ? LAYOUT_COUNTED : 0,
+        .marks = n->tree->replicas != 0,
     };
 }
 
@@ -239,7 +240,7 @@ int own_op_write_turn(struct own_run *u, const struct msg_write_turn *m)
     return OWN_ANSWER(u, write_turn, .granted = m->want);
 }
 
-/* Only blocks that follow the last one. A second grant of a block needs a new epoch. The workers are those of the last terms, which are
+/* Only blocks that follow the last one. A second grant of a block needs a new epoch, or unsettles it. The workers are those of the last terms, which are
  * renewed three times a lease: newer ones would make the writer wait for the journal. */
 int own_op_write_grant(struct own_run *u, const struct msg_write_grant *m)
 {
@@ -255,11 +256,13 @@ int own_op_write_grant(struct own_run *u, const struct msg_write_grant *m)
         o->replicas.n ? reallocarray(n->blocks, n->block_count + m->count, sizeof(*blocks)) : NULL;
     if (!blocks)
         return OWN_CANNOT;
-    own_log_request(u, (struct rec_change){.replicas = {o->replicas.packed, o->replicas.n}});
+    struct own_replicas replicas = o->replicas;
+    replicas.n = min(replicas.n, 8u * (n->tree->replicas ?: 1));
+    own_log_request(u, (struct rec_change){.replicas = {replicas.packed, replicas.n}});
     n->blocks = blocks;
     o->bytes += m->count * sizeof(*blocks);
     for (uint32_t k = 0; k < m->count; k++)
-        blocks[n->block_count++] = (struct own_block){.replicas = o->replicas};
+        blocks[n->block_count++] = (struct own_block){.replicas = replicas};
     return OWN_ANSWER(u, write_grant, n->attr, layout_from(u, m->first_block));
 }
 
@@ -275,7 +278,7 @@ static bool may_commit(const struct own_run *u, const struct msg_write_commit *m
         return !m->lengths.count &&
                (!content || (content == COMMIT_INLINE && !n->block_count && m->inline_data.n <= INLINE_MAX));
     rec_for_each (written_length, w, &m->lengths) {
-        if (w.block >= n->block_count || w.epoch != u->o->terms.epoch || w.version != w.epoch ||
+        if (w.block >= n->block_count || w.epoch != u->o->terms.epoch || w.version != w.epoch || w.unsettled ||
             w.valid_length > 1u << n->block_shift)
             return false;
         block_0 |= w.block == 0;

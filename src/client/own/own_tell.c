@@ -123,7 +123,8 @@ int own_tell(struct own *o, uint64_t now_ns, struct msg_changes *ret)
     o->sent = (struct own_sent){now_ns, o->claim, o->near};
     if (o->claim)
         o->log->roots[0] = o->claim;
-    *ret = (struct msg_changes){.head = o->self, .session = o->log->session, .claim = o->claim, .near = o->near};
+    *ret = (struct msg_changes){
+        .head = o->self, .session = o->log->session, .claim = o->claim, .near = o->near, .marks = 1};
     return own_log_oldest(o->log, &o->message, &ret->changes);
 }
 

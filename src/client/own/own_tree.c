@@ -100,7 +100,8 @@ bool own_tree_new(struct own *o, const struct msg_changes_answer *a, uint64_t no
     struct own_tree *t = o->tree_count < OWN_ROOTS - 1 ? malloc(sizeof(*t)) : NULL;
     if (!t)
         return false;
-    *t = (struct own_tree){.used_ns = now_ns, .attachment = a->attachment, .has_store = a->has_store};
+    *t = (struct own_tree){
+        .used_ns = now_ns, .attachment = a->attachment, .has_store = a->has_store, .replicas = a->replicas};
     list_init(&t->nodes);
     t->root = own_node_new(o, t, &a->claimed);
     if (!t->root) {

@@ -1,0 +1,168 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "meta/meta_replica.h"
+
+void meta_on_replicas(struct meta *m, const struct meta_replicas *r)
+{
+    m->replicas = *r;
+}
+
+/* --- how many ------------------------------------------------------------------------------------------------------------- */
+
+static struct attachment_replicas params_of(const struct meta *m, const struct meta_inode *i)
+{
+    const struct registry_row *k = i->attachment ? registry_find(&m->attachments, i->attachment) : NULL;
+    return k ? k->replicas : (struct attachment_replicas){0};
+}
+
+uint32_t replicas_wanted(const struct meta *m, const struct meta_inode *i)
+{
+    uint32_t n = i->replicas ? i->replicas : params_of(m, i).count;
+    if (!n)
+        n = m->replicas.wanted ? m->replicas.wanted(m->replicas.arg) : m->options.replicas;
+    return min(n, (uint32_t)META_REPLICAS_MAX);
+}
+
+uint32_t replicas_written(const struct meta *m, const struct meta_inode *i)
+{
+    return params_of(m, i).later ? 1 : replicas_wanted(m, i);
+}
+
+uint32_t replicas_possible(const struct meta *m, const struct meta_inode *i)
+{
+    uint32_t n = replicas_wanted(m, i);
+    return n > 1 && m->replicas.hosts ? max(1u, min(n, m->replicas.hosts(m->replicas.arg))) : n;
+}
+
+unsigned replica_state(const struct meta *m, uint64_t worker)
+{
+    return m->replicas.state ? m->replicas.state(m->replicas.arg, worker) : META_WORKER_IN | META_WORKER_UP;
+}
+
+/* --- lists of workers ------------------------------------------------------------------------------------------------------ */
+
+bool workers_have(const uint64_t *workers, uint32_t count, uint64_t worker)
+{
+    for (uint32_t k = 0; k < count; k++)
+        if (workers[k] == worker)
+            return true;
+    return false;
+}
+
+static void workers_remove(uint64_t *workers, uint32_t *count, uint64_t worker)
+{
+    uint32_t n = 0;
+    for (uint32_t k = 0; k < *count; k++)
+        if (workers[k] != worker)
+            workers[n++] = workers[k];
+    *count = n;
+}
+
+struct text workers_pack(const uint64_t *workers, uint32_t count, uint8_t out[8 * META_REPLICAS_MAX])
+{
+    assert(count <= META_REPLICAS_MAX);
+    for (uint32_t k = 0; k < count; k++)
+        put_le64(out + 8ul * k, workers[k]);
+    return key_of(out, 8 * count);
+}
+
+uint32_t workers_unpack(struct text packed, uint64_t ret[META_REPLICAS_MAX])
+{
+    uint32_t n = min(packed.n / 8, (uint32_t)META_REPLICAS_MAX);
+    for (uint32_t k = 0; k < n; k++)
+        ret[k] = get_le64(packed.p + 8ul * k);
+    return n;
+}
+
+/* --- a row ------------------------------------------------------------------------------------------------------------------ */
+
+/* Nothing says what happened to a row of an earlier level, or in the lost log of an earlier incarnation. */
+bool extent_is_unsettled(const struct meta *m, const struct meta_extent *row)
+{
+    bool unknown = !(row->flags & EXTENT_TRACKED) || row->version < incarnation_base(m->incarnation);
+    return replicas_are_tracked(m) && row->replica_count > 1 &&
+           (row->flags & EXTENT_UNSETTLED || (unknown && row->valid_length));
+}
+
+void extent_flag(const struct meta *m, struct meta_extent *row, uint32_t flags)
+{
+    if (!replicas_are_tracked(m))
+        return;
+    flags |= row->flags | (extent_is_unsettled(m, row) ? EXTENT_UNSETTLED : 0);
+    row->flags = EXTENT_TRACKED | (row->replica_count > 1 ? flags : 0);
+}
+
+void extent_forget_stale(struct meta_extent *row, uint64_t worker)
+{
+    workers_remove(row->stale, &row->stale_count, worker);
+}
+
+void extent_add_stale(const struct meta *m, struct meta_extent *row, uint64_t worker)
+{
+    if (!replicas_are_tracked(m))
+        return;
+    extent_forget_stale(row, worker);
+    if (row->stale_count == META_STALE_MAX)
+        extent_forget_stale(row, row->stale[0]);
+    row->stale[row->stale_count++] = worker;
+    extent_flag(m, row, 0);
+}
+
+void extent_mark_stale(const struct meta *m, struct meta_extent *row, uint64_t worker)
+{
+    assert(replicas_are_tracked(m) && extent_held_by(row, worker));
+    assert(row->replica_count > 1 || REPLICA_MUTANT(last_goes_stale));
+    workers_remove(row->replicas, &row->replica_count, worker);
+    extent_add_stale(m, row, worker);
+}
+
+bool extent_is_unchecked(const struct meta *m, const struct meta_extent *row)
+{
+    if (!m->checked || row->version >= incarnation_base(m->incarnation))
+        return false;
+    for (uint32_t k = 0; k < row->replica_count; k++)
+        if (!m->checked(m->place_arg, row->replicas[k]))
+            return true;
+    return false;
+}
+
+/* --- repair ----------------------------------------------------------------------------------------------------------------- */
+
+/* A worker that is out stays in the row until another one replaces it: it may come back with all it had. */
+bool extent_needs_repair(const struct meta *m, const struct meta_inode *i, const struct meta_extent *row,
+                         struct repair_need *ret)
+{
+    uint32_t possible = replicas_possible(m, i), in = 0;
+    *ret = (struct repair_need){0};
+    for (uint32_t k = 0; k < row->replica_count; k++) {
+        unsigned state = replica_state(m, row->replicas[k]);
+        bool stays = state & META_WORKER_IN && !(state & META_WORKER_DRAINS);
+        in += !!(state & META_WORKER_IN);
+        ret->drops |= !!(state & META_WORKER_DRAINS);
+        ret->awaits |= stays && !(state & META_WORKER_UP);
+        if (stays)
+            ret->staying[ret->staying_count++] = row->replicas[k];
+        if (state & META_WORKER_UP)
+            ret->sources[ret->source_count++] = row->replicas[k];
+    }
+    ret->copies = ret->staying_count < possible;
+    ret->compares = extent_is_unsettled(m, row) || row->flags & EXTENT_SUSPECT;
+    bool expected = replicas_written(m, i) < possible && !row->stale_count && in == row->replica_count;
+    ret->flags = (in < possible && row->valid_length && !expected ? REPAIR_SHORT : 0) |
+                 (ret->source_count == 1 ? REPAIR_LONE : 0);
+    return ret->copies || ret->drops || ret->compares;
+}
+
+void extent_note(const struct run *u, const struct meta_inode *i, const struct meta_extent *row)
+{
+    struct repair_need need;
+    if (u->m->replicas.noted && !REPLICA_MUTANT(rows_not_noted) && extent_needs_repair(u->m, i, row, &need))
+        u->m->replicas.noted(u->m->replicas.arg, i->id);
+}
+
+bool copy_holds(const struct run *u, uint64_t inode)
+{
+    for (const struct copy_hold *h = u->m->copy_holds; h < u->m->copy_holds + COPY_HOLDS; h++)
+        if (h->inode == inode)
+            return u->now_ns < h->until_ns;
+    return false;
+}

@@ -1,0 +1,329 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The leader's part of the copy operation, which repairs, settles and moves blocks (worker/copy/copy_block.h has the worker's).
+ *
+ *      repair_scan   which rows need it, and which worker should run it
+ *      copy_begin    the row gets a new version; a worker makes its replicas and a target equal under it, and syncs them
+ *      copy_end      if the row is still as it was, the equal ones are its replicas
+ *
+ * Every grant, cut and copy_begin changes the epoch, and every stale mark the number of replicas. So copy_end never accepts an
+ * outdated copy, and the leader keeps no state of one.
+ *
+ * A writer may have acknowledged bytes that the row does not count yet, and the first contact under a new version would cut them off.
+ * So a copy first takes the turn from the file's writers, who commit before they yield. They wait for HOLD_NS at most.
+ */
+#include "base/bound.h"
+#include "meta/meta_own.h"
+#include "meta/meta_replica.h"
+#include "meta/op/meta_op.h"
+#include "meta/writeback/writeback.h"
+
+#define HOLD_NS 2500000000ull
+#define REST_NS 250000000ull /* the writers' share, between two holds */
+
+/* --- what can be done now ---------------------------------------------------------------------------------------------------- */
+
+struct plan {
+    struct repair_need need;
+    uint64_t target;
+    enum repair_state state;
+};
+
+/* A writer that cannot be asked to yield. */
+static const struct handle *deaf_writer(const struct run *u, uint64_t inode)
+{
+    for (struct link *l = link_table_find(&u->m->sessions.inodes, inode); l; l = link_table_next(l)) {
+        const struct handle *h = container_of(l, struct handle, by_inode);
+        if (handle_writes(h) && !h->yielded && notice_hearing(u, h->session->link.key) != HEARS_NOW)
+            return h;
+    }
+    return NULL;
+}
+
+static uint64_t choose_target(const struct meta *m, uint64_t inode, uint32_t index, const struct meta_extent *row,
+                              const struct repair_need *need)
+{
+    struct meta_spread s = {.inode = inode,
+                            .block = index,
+                            .count = need->staying_count,
+                            .wanted = need->staying_count + 1,
+                            .preferred = row->stale,
+                            .preferred_count = row->stale_count,
+                            .avoid = row->replicas,
+                            .avoid_count = row->replica_count};
+    if (!m->replicas.spread || row->replica_count == META_REPLICAS_MAX)
+        return 0;
+    memcpy(s.workers, need->staying, sizeof(s.workers));
+    m->replicas.spread(m->replicas.arg, &s);
+    return s.count == s.wanted ? s.workers[s.count - 1] : 0;
+}
+
+/* Writers pause only for a replica that is missing, damaged or leaving: the next overwrite would unsettle the row again. */
+static enum repair_state state_of(const struct run *u, const struct meta_inode *i, const struct meta_extent *row,
+                                  const struct plan *p)
+{
+    const struct repair_need *n = &p->need;
+    if (!n->source_count && row->valid_length)
+        return REPAIR_UNREACHABLE;
+    if (n->awaits || extent_is_unchecked(u->m, row))
+        return REPAIR_WORKER;
+    if (n->copies && !p->target && !n->compares)
+        return REPAIR_NO_ROOM;
+    if (!(n->flags & REPAIR_OPEN))
+        return REPAIR_DUE;
+    bool lacks = p->target && (n->flags & REPAIR_SHORT || replicas_written(u->m, i) > row->replica_count);
+    bool urgent = lacks || (n->drops && (p->target || !n->copies)) || row->flags & EXTENT_SUSPECT;
+    return urgent && !u->m->sessions.untold && !deaf_writer(u, i->id) ? REPAIR_DUE : REPAIR_WRITER;
+}
+
+/* Returns whether there is something to do, or to say. A new leader knows the open files only when all sessions have told it. */
+static bool plan_row(const struct run *u, const struct meta_inode *i, uint32_t index, const struct meta_extent *row,
+                     struct plan *p)
+{
+    const struct meta *m = u->m;
+    if (!extent_needs_repair(m, i, row, &p->need) && (p->need.source_count || !row->valid_length))
+        return false;
+    if ((m->sessions.untold && !REPLICA_MUTANT(new_leader_copies)) || handle_writer(&m->sessions, i->id, 0))
+        p->need.flags |= REPAIR_OPEN;
+    p->target = p->need.copies ? choose_target(m, i->id, index, row, &p->need) : 0;
+    p->state = state_of(u, i, row, p);
+    return true;
+}
+
+/* --- the scan ---------------------------------------------------------------------------------------------------------------- */
+
+static uint64_t choose_runner(const struct meta *m, const struct plan *p)
+{
+    if (p->target && replica_state(m, p->target) & META_WORKER_REPAIRS)
+        return p->target;
+    for (uint32_t k = p->need.source_count; k-- > 0;)
+        if (replica_state(m, p->need.sources[k]) & META_WORKER_REPAIRS)
+            return p->need.sources[k];
+    return 0;
+}
+
+static int list_if_needy(struct run *u, uint64_t inode, uint32_t index, const struct meta_extent *row, void *arg)
+{
+    struct buf writer cleanup(buf_fini) = {0};
+    struct meta_inode i;
+    struct plan p;
+    int r = see_inode(u, inode, &i);
+    if (r < 0 || !plan_row(u, &i, index, row, &p))
+        return r == -ENOENT ? 0 : r;
+    if (p.state == REPAIR_WRITER)
+        r = writer_describe(deaf_writer(u, inode) ?: handle_writer(&u->m->sessions, inode, 0), &writer);
+    const struct rec_repair_row out = {.inode = inode,
+                                       .index = index,
+                                       .length = row->valid_length,
+                                       .state = p.state,
+                                       .flags = p.need.flags,
+                                       .runner = choose_runner(u->m, &p),
+                                       .writer = key_of(writer.p, (uint32_t)writer.n)};
+    ++*(uint32_t *)arg;
+    return r < 0 ? r : rec_repair_row_append(&u->q->data, &out);
+}
+
+int op_repair_scan(struct run *u)
+{
+    const struct msg_repair_scan *msg = &u->q->message.repair_scan;
+    struct rec_block_id at = {msg->inode, msg->index};
+    uint32_t count = 0;
+    if (!is_root(&u->q->caller))
+        return -EPERM;
+    int r = extents_page(u, &at, msg->one_file, (uint32_t)bound(master_repair_rows), list_if_needy, &count);
+    u->q->answer.repair_scan = (struct msg_repair_scan_answer){wire_list_of(&u->q->data, count), at.inode, at.index};
+    return r;
+}
+
+/* --- one block of a batch ------------------------------------------------------------------------------------------------------ */
+
+struct copied {
+    struct meta_inode inode;
+    uint32_t index;
+    struct meta_extent row;
+};
+
+/* Errors: -ENOENT it is gone. */
+static int copied_see(struct run *u, uint64_t inode, uint32_t index, struct copied *c)
+{
+    see_release(u, 0);
+    c->index = index;
+    int missing = extent_see(u, inode, index, &c->row);
+    int r = missing == 0 || missing == -CV_NOT_PREPARED ? see_inode(u, inode, &c->inode) : missing;
+    if (r == 0)
+        r = writeback_restamp_see(u, &c->inode);
+    return r < 0 ? r : missing;
+}
+
+/* All at once, so that one trip to the disk brings what is missing. */
+static int see_more(int r, int so_far)
+{
+    return so_far < 0 && so_far != -CV_NOT_PREPARED ? so_far : r == 0 || r == -ENOENT ? so_far : r;
+}
+
+/* Put the row under the file's next epoch. Content and times stay as they are. */
+static int copied_put(struct run *u, struct copied *c, bool new_version)
+{
+    const struct meta_inode before = c->inode;
+    int r = put_reserve(u, 3, PUT_INODE_BYTES + EXTENT_BYTES + META_KEY_MAX + META_WRITEBACK_MAX);
+    if (r < 0)
+        return r;
+    c->row.epoch = c->inode.epoch = next_epoch(u, &c->inode);
+    if (new_version && !REPLICA_MUTANT(copy_keeps_version))
+        c->row.version = c->row.epoch;
+    extent_put(u, c->inode.id, c->index, &c->row);
+    writeback_restamp(u, &before, &c->inode);
+    put_inode(u, &c->inode);
+    put_op(u, REDO_fence, c->inode.id, 1, c->inode.epoch);
+    return 0;
+}
+
+/* --- the beginning ---------------------------------------------------------------------------------------------------------------- */
+
+static struct copy_hold *hold_of(struct meta *m, uint64_t inode)
+{
+    for (struct copy_hold *h = m->copy_holds; h < m->copy_holds + COPY_HOLDS; h++)
+        if (h->inode == inode)
+            return h;
+    return NULL;
+}
+
+/* Returns whether the file is held. */
+static bool hold(struct run *u, uint64_t inode)
+{
+    struct copy_hold *h = hold_of(u->m, inode);
+    for (struct copy_hold *other = u->m->copy_holds; !h && other < u->m->copy_holds + COPY_HOLDS; other++)
+        if (other->until_ns + REST_NS <= u->now_ns)
+            h = other;
+    if (h && h->until_ns + REST_NS <= u->now_ns)
+        *h = (struct copy_hold){inode, u->now_ns + HOLD_NS};
+    return copy_holds(u, inode);
+}
+
+/* Returns whether all writers have yielded. Those that have not are called. */
+static bool take_turn(struct run *u, uint64_t inode)
+{
+    if (!hold(u, inode))
+        return false;
+    bool all = true;
+    for (struct link *l = link_table_find(&u->m->sessions.inodes, inode); l; l = link_table_next(l)) {
+        const struct handle *h = container_of(l, struct handle, by_inode);
+        if (!handle_writes(h) || h->yielded)
+            continue;
+        notice_turn(u, inode, h->session->link.key);
+        all = false;
+    }
+    return all || REPLICA_MUTANT(copy_ignores_writers);
+}
+
+static int begin_one(struct run *u, struct copied *c, struct msg_copy_begin_answer *a)
+{
+    struct plan p;
+    uint8_t sources[8 * META_REPLICAS_MAX];
+    if (!plan_row(u, &c->inode, c->index, &c->row, &p) || p.state != REPAIR_DUE)
+        return 0;
+    if (own_see(u, &c->inode) < 0 || (p.need.flags & REPAIR_OPEN && !take_turn(u, c->inode.id))) {
+        a->waiting++;
+        return 0;
+    }
+    int r = buf_reserve(&u->q->data, 512);
+    extent_flag(u->m, &c->row, 0); /* before its version hides its age */
+    if (r < 0 || (r = copied_put(u, c, true)) < 0)
+        return r;
+    if (!REPLICA_MUTANT(copy_keeps_grants))
+        handle_end_grants(&u->m->sessions, c->inode.id, 0);
+    const struct rec_copy_plan plan = {.block = extent_block(u->m, &c->inode, c->index, &c->row),
+                                       .replicas = (uint8_t)c->row.replica_count,
+                                       .sources = workers_pack(p.need.sources, p.need.source_count, sources),
+                                       .target = p.target,
+                                       .holes = c->row.holes};
+    a->plans.count += rec_copy_plan_append(&u->q->data, &plan) == 0;
+    return 0;
+}
+
+/* What finds no memory is left for the next time. */
+int op_copy_begin(struct run *u)
+{
+    const struct wire_list *blocks = &u->q->message.copy_begin.blocks;
+    struct msg_copy_begin_answer *a = &u->q->answer.copy_begin;
+    struct copied c;
+    int r = blocks->count > REPLICA_BATCH_MAX ? -EINVAL : 0;
+    rec_for_each (block_id, b, blocks)
+        r = r == -EINVAL ? r : see_more(copied_see(u, b.inode, b.index, &c), r);
+    if (r < 0 || u->dry)
+        return r;
+    rec_for_each (block_id, b, blocks)
+        if (r == 0 && copied_see(u, b.inode, b.index, &c) == 0)
+            r = begin_one(u, &c, a);
+    a->plans = wire_list_of(&u->q->data, a->plans.count);
+    return u->q->changed ? 0 : r;
+}
+
+/* --- the end ------------------------------------------------------------------------------------------------------------------------ */
+
+static bool stays(const struct meta *m, uint64_t worker)
+{
+    return (replica_state(m, worker) & (META_WORKER_IN | META_WORKER_DRAINS)) == META_WORKER_IN;
+}
+
+/* A worker that drains leaves the row only when enough others have the block. */
+static void take_equal(const struct meta *m, struct copied *c, const uint64_t *equal, uint32_t count)
+{
+    struct meta_extent *row = &c->row;
+    const struct meta_extent before = *row;
+    uint32_t staying = 0;
+    for (uint32_t k = 0; k < count; k++)
+        staying += stays(m, equal[k]);
+    bool complete = staying >= replicas_possible(m, &c->inode);
+    row->replica_count = 0;
+    for (uint32_t k = 0; k < count; k++) {
+        extent_forget_stale(row, equal[k]);
+        if ((!complete || stays(m, equal[k])) && !extent_held_by(row, equal[k]))
+            row->replicas[row->replica_count++] = equal[k];
+    }
+    for (uint32_t k = 0; k < before.replica_count; k++)
+        if (!extent_held_by(row, before.replicas[k]))
+            extent_add_stale(m, row, before.replicas[k]);
+    if (complete)
+        row->stale_count = 0;
+    if (replicas_are_tracked(m)) {
+        row->flags = EXTENT_TRACKED;
+        row->min_epoch = row->valid_length ? row->version : 0;
+    }
+}
+
+static int end_one(struct run *u, struct copied *c, const struct rec_copy_result *result)
+{
+    uint64_t equal[META_REPLICAS_MAX];
+    uint32_t count = workers_unpack(result->equal, equal);
+    bool same = (c->row.epoch == result->version || REPLICA_MUTANT(end_ignores_epoch)) &&
+                (c->row.replica_count == result->replicas || REPLICA_MUTANT(end_ignores_marks));
+    if (!count || !same)
+        return 0;
+    take_equal(u->m, c, equal, count);
+    int r = copied_put(u, c, false); /* the higher epoch makes the copies that left orphans (blocks_check) */
+    if (r < 0)
+        return r;
+    extent_note(u, &c->inode, &c->row);
+    u->q->answer.copy_end.done++;
+    return 0;
+}
+
+int op_copy_end(struct run *u)
+{
+    const struct wire_list *results = &u->q->message.copy_end.results;
+    struct copied c;
+    int r = results->count > REPLICA_BATCH_MAX ? -EINVAL : 0;
+    rec_for_each (copy_result, b, results)
+        r = r == -EINVAL ? r : see_more(copied_see(u, b.inode, b.index, &c), r);
+    if (r < 0 || u->dry)
+        return r;
+    rec_for_each (copy_result, b, results) {
+        struct copy_hold *h = hold_of(u->m, b.inode);
+        if (h)
+            h->until_ns = min(h->until_ns, u->now_ns);
+        if (r == 0 && copied_see(u, b.inode, b.index, &c) == 0)
+            r = end_one(u, &c, &b);
+    }
+    return u->q->changed ? 0 : r;
+}

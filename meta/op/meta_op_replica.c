@@ -1,0 +1,236 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Replicas that fail (meta_replica.h). Clients mark them stale, and workers report their own. Neither changes an epoch, so no writer
+ * loses its grant, or bytes that it has not committed yet.
+ */
+#include "base/bound.h"
+#include "meta/meta_own.h"
+#include "meta/meta_replica.h"
+#include "meta/op/meta_op.h"
+
+/* --- clients -------------------------------------------------------------------------------------------------------------- */
+
+struct marking {
+    struct run *u;
+    const struct msg_replica_stale *msg;
+    struct meta_inode inode;
+    uint32_t changed, told;
+    bool refused;
+};
+
+static bool has_failed(const struct marking *k, uint64_t worker)
+{
+    for (uint32_t at = 0; at < k->msg->workers.n; at += 8)
+        if (get_le64(k->msg->workers.p + at) == worker)
+            return true;
+    return false;
+}
+
+/* named: the message's entry for this row; NULL: it has none. Returns whether the row is another one now.
+ * A settled row that the sender has not written stays as it is. Its bytes were appended, so a worker knows when it has lost some. */
+static bool mark_row(struct marking *k, const struct rec_stale_block *named, struct meta_extent *row)
+{
+    const struct meta *m = k->u->m;
+    const struct meta_extent before = *row;
+    uint32_t failed = 0, left = 0;
+    for (uint32_t w = 0; w < before.replica_count; w++) {
+        failed += has_failed(k, before.replicas[w]);
+        left += !has_failed(k, before.replicas[w]) && replica_state(m, before.replicas[w]) & META_WORKER_IN;
+    }
+    if (named && k->msg->flags & STALE_REBOOTED && named->version != row->version)
+        k->refused = true;
+    if (!failed || (!named && !row->valid_length))
+        return false;
+    k->refused |= !left && !REPLICA_MUTANT(last_goes_stale);
+    if (k->refused || (!named && (!extent_is_unsettled(m, row) || REPLICA_MUTANT(fsync_leaves_earlier))))
+        return false;
+    for (uint32_t w = 0; w < before.replica_count; w++)
+        if (has_failed(k, before.replicas[w]))
+            extent_mark_stale(m, row, before.replicas[w]);
+    return true;
+}
+
+enum mark_pass { MARK_SEE, MARK_PUT, MARK_TELL };
+
+static int mark_rows(struct marking *k, enum mark_pass pass)
+{
+    struct wire_list rest = k->msg->blocks;
+    struct rec_stale_block named;
+    struct scan s;
+    struct text key, value;
+    uint8_t first[META_KEY_MAX];
+    bool more = wire_list_next(rec_stale_block_desc(), &rest, &named), all = k->msg->flags & STALE_UNSYNCED;
+    uint32_t first_n = meta_key_extent(k->inode.id, more && !all ? named.index : 0, first);
+    int r =
+        scan_init(&s, k->u, META_TABLE_extent, key_of(first, first_n), 8, all ? CUT_ROWS_MAX : rest.count + 2, false);
+    while (r == 0 && (more || all) && (r = scan_next(&s, &key, &value)) == 0) {
+        struct meta_extent row;
+        uint32_t index = get_be32(key.p + 8);
+        while (more && named.index < index)
+            more = wire_list_next(rec_stale_block_desc(), &rest, &named);
+        bool is_named = more && named.index == index;
+        if ((!is_named && !all) || (r = meta_extent_decode(value, &row)) < 0)
+            continue;
+        if (pass == MARK_TELL && is_named && k->told < STALE_ROWS_TOLD) {
+            k->told += extent_append(k->u, index, &row, 0) == 0;
+        } else if (pass != MARK_TELL && mark_row(k, is_named ? &named : NULL, &row)) {
+            k->changed += pass == MARK_SEE;
+            if (pass == MARK_PUT)
+                extent_put(k->u, k->inode.id, index, &row);
+        }
+        if (is_named)
+            more = wire_list_next(rec_stale_block_desc(), &rest, &named);
+    }
+    scan_fini(&s);
+    return r == -ENODATA ? 0 : r;
+}
+
+static int may_mark(const struct run *u, const struct meta_inode *i)
+{
+    for (struct link *l = link_table_find(&u->m->sessions.inodes, i->id); l; l = link_table_next(l))
+        if (container_of(l, struct handle, by_inode)->session->link.key == u->q->caller.session)
+            return 0;
+    return may(&u->q->caller, i, MAY_WRITE) == 0 ? 0 : may(&u->q->caller, i, MAY_READ);
+}
+
+static void noted(const struct run *u, uint64_t inode)
+{
+    if (u->m->replicas.noted && !REPLICA_MUTANT(rows_not_noted))
+        u->m->replicas.noted(u->m->replicas.arg, inode);
+}
+
+int op_replica_stale(struct run *u)
+{
+    struct marking k = {.u = u, .msg = &u->q->message.replica_stale};
+    if (!replicas_are_tracked(u->m))
+        return -CV_LEVEL_TOO_LOW;
+    if (!k.msg->workers.n || k.msg->workers.n % 8 || k.msg->workers.n > 8 * META_WORKERS_MAX)
+        return -EINVAL;
+    int r = see_target(u, k.msg->inode, &k.inode);
+    if (r == 0)
+        r = may_mark(u, &k.inode);
+    if (r == 0)
+        r = mark_rows(&k, MARK_SEE);
+    if (r < 0 || u->dry)
+        return r;
+    if (k.changed && !k.refused) {
+        r = put_reserve(u, k.changed, (uint64_t)k.changed * EXTENT_BYTES);
+        if (r < 0)
+            return r;
+        (void)mark_rows(&k, MARK_PUT); /* it has seen these rows */
+        notice_inode(u, &k.inode);
+        put_op(u, REDO_replicas, k.inode.id, k.changed, get_le64(k.msg->workers.p));
+        noted(u, k.inode.id);
+    } else {
+        notice_repeated(u); /* the first time may still wait for readers */
+    }
+    (void)mark_rows(&k, MARK_TELL);
+    u->q->answer.replica_stale = (struct msg_replica_stale_answer){k.refused, wire_list_of(&u->q->data, k.told)};
+    return 0;
+}
+
+/* --- workers --------------------------------------------------------------------------------------------------------------- */
+
+static bool another_is_up(const struct meta *m, const struct meta_extent *row, uint64_t worker)
+{
+    for (uint32_t k = 0; k < row->replica_count; k++)
+        if (row->replicas[k] != worker && replica_state(m, row->replicas[k]) & META_WORKER_UP)
+            return true;
+    return false;
+}
+
+/* After a power cut, overwritten bytes may be the old ones again, and nothing shows it: that replica must not be read. Any other loss
+ * gives errors, and the rest of the replica may be needed to mend the others. A replica that answers is better than none. */
+static int take_report(struct run *u, const struct rec_lost_block *b, bool put)
+{
+    const struct msg_replica_report *msg = &u->q->message.replica_report;
+    struct meta_inode i;
+    struct meta_extent row;
+    int r = extent_see(u, b->inode, b->index, &row);
+    if (r < 0 || !extent_held_by(&row, msg->worker) || row.replica_count == 1 || !row.valid_length)
+        return r == -ENOENT ? 0 : r;
+    r = see_inode(u, b->inode, &i);
+    if (r < 0 || !put || (msg->cause != REPLICA_INTERRUPTED && b->version < row.min_epoch))
+        return r == -ENOENT ? 0 : r;
+    bool useless = msg->cause == REPLICA_INTERRUPTED
+                       ? extent_is_unsettled(u->m, &row) && !REPLICA_MUTANT(power_cut_ignored)
+                       : msg->cause == REPLICA_MISSING && !own_may_be_owned(u, &i);
+    bool stale = useless && another_is_up(u->m, &row, msg->worker);
+    if (!stale && row.flags & EXTENT_SUSPECT)
+        return 0;
+    r = put_reserve(u, 1, EXTENT_BYTES);
+    if (r < 0)
+        return r;
+    if (stale) {
+        extent_mark_stale(u->m, &row, msg->worker);
+        notice_inode(u, &i);
+    } else {
+        extent_flag(u->m, &row, EXTENT_SUSPECT);
+    }
+    extent_put(u, i.id, b->index, &row);
+    put_op(u, REDO_replicas, i.id, 1, msg->worker);
+    noted(u, i.id);
+    return 0;
+}
+
+static int take_reports(struct run *u, bool put)
+{
+    int missing = 0;
+    rec_for_each (lost_block, b, &u->q->message.replica_report.blocks) {
+        uint32_t mark = see_mark(u);
+        int r = take_report(u, &b, put);
+        see_release(u, mark);
+        if (r < 0 && r != -CV_NOT_PREPARED)
+            return r;
+        missing = r < 0 ? r : missing;
+    }
+    return missing;
+}
+
+/* A row of an own directory may not be told yet. It is settled then, and the worker's audit finds what it lacks. */
+int op_replica_report(struct run *u)
+{
+    const struct msg_replica_report *msg = &u->q->message.replica_report;
+    if (!replicas_are_tracked(u->m))
+        return -CV_LEVEL_TOO_LOW;
+    if (msg->blocks.count > REPLICA_BATCH_MAX || msg->cause < REPLICA_INTERRUPTED || msg->cause > REPLICA_MISSING)
+        return -EINVAL;
+    int r = take_reports(u, false);
+    if (r < 0 || u->dry)
+        return r;
+    r = put_reserve(u, msg->blocks.count, (uint64_t)msg->blocks.count * EXTENT_BYTES);
+    if (r == 0)
+        r = put_reserve_ops(u, msg->blocks.count);
+    return r < 0 ? r : take_reports(u, true);
+}
+
+struct listing {
+    uint32_t count;
+};
+
+static int list_if_held(struct run *u, uint64_t inode, uint32_t index, const struct meta_extent *row, void *arg)
+{
+    struct listing *l = arg;
+    struct meta_inode i;
+    if (!row->valid_length || !extent_held_by(row, u->q->message.replica_list.worker))
+        return 0;
+    int r = see_inode(u, inode, &i);
+    if (r < 0 || i.flags & INODE_HAS_INLINE) /* then its blocks do not count */
+        return r == -ENOENT ? 0 : r;
+    const struct rec_block b = extent_block(u->m, &i, index, row);
+    l->count++;
+    return rec_block_append(&u->q->data, &b);
+}
+
+int op_replica_list(struct run *u)
+{
+    const struct msg_replica_list *msg = &u->q->message.replica_list;
+    struct rec_block_id at = {msg->inode, msg->index};
+    struct listing l = {0};
+    if (!replicas_are_tracked(u->m))
+        return -CV_LEVEL_TOO_LOW;
+    int r = extents_page(u, &at, false, (uint32_t)bound(master_repair_rows), list_if_held, &l);
+    u->q->answer.replica_list =
+        (struct msg_replica_list_answer){wire_list_of(&u->q->data, l.count), at.inode, at.index};
+    return r;
+}

@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "wire/replica.h"
+
+#include <errno.h>
+
+int attachment_replicas_set(struct attachment_replicas *r, struct text name, struct text value)
+{
+    if (text_equal(name, TEXT("replicas"))) {
+        if (value.n != 1 || value.p[0] < '1' || value.p[0] > (char)('0' + REPLICAS_MAX))
+            return -EINVAL;
+        r->count = (uint8_t)(value.p[0] - '0');
+        return 1;
+    }
+    if (!text_equal(name, TEXT("copy")))
+        return 0;
+    r->later = text_equal(value, TEXT("later"));
+    return r->later || text_equal(value, TEXT("now")) ? 1 : -EINVAL;
+}

@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Values in the fields of messages_replica.def, and the parameters of attachments for replicas. Values are retired, never reused. */
+#pragma once
+
+#include "base/text.h"
+
+#ifndef REPLICA_MUTANT
+#define REPLICA_MUTANT(name) false /* tests/unit/meta/test_replica_sim.c breaks one rule at a time */
+#endif
+
+#define REPLICAS_MAX      3u /* that a user may ask for */
+#define REPLICA_BATCH_MAX 256u
+#define STALE_ROWS_TOLD   1024u
+
+/* write_grant.flags */
+enum grant_flag {
+    GRANT_MARKS = 1,     /* the writer marks replicas stale and rows unsettled. Others get one replica of a new block */
+    GRANT_OVERWRITE = 2, /* it is about to change bytes of first_block that it or others wrote before */
+};
+
+/* replica_stale.flags */
+enum stale_flag {
+    STALE_UNSYNCED =
+        1, /* fsync: they also become stale in all unsettled rows, and every other row needs another replica */
+    STALE_REBOOTED =
+        2, /* one has lost writes: refuse if a block has another version, since it may have been the source of a copy */
+};
+
+enum replica_cause { REPLICA_INTERRUPTED = 1, REPLICA_DAMAGED = 2, REPLICA_MISSING = 3 };
+
+/* block_sums: a chunk that only the under file system has; one that cannot be read. Hashes are above these. */
+enum chunk_sum { SUM_BASE = 0, SUM_DAMAGED = 1 };
+
+enum repair_state {
+    REPAIR_DUE,
+    REPAIR_WRITER,      /* waits until the file is closed */
+    REPAIR_WORKER,      /* waits until a worker is back, or out */
+    REPAIR_NO_ROOM,     /* no worker on another host takes data */
+    REPAIR_UNREACHABLE, /* no replica answers */
+};
+
+enum repair_flag {
+    REPAIR_SHORT = 1, /* it has fewer replicas than it should */
+    REPAIR_LONE = 2,  /* only one of them answers */
+    REPAIR_OPEN = 4,  /* its writers have to pause for the copy */
+};
+
+#define SCRUB_KEY   "scrub"   /* of the record of the kind REPLICAS that holds a scrub_order */
+#define DEFAULT_KEY "default" /* of the one that says that the cluster began with replicas */
+
+struct attachment_replicas {
+    uint8_t count; /* 0: as the cluster */
+    bool later;    /* writers make one replica, and repair adds the others */
+};
+
+static inline bool attachment_is_replica_param(struct text name)
+{
+    return text_equal(name, TEXT("replicas")) || text_equal(name, TEXT("copy"));
+}
+
+/* Take one parameter. Returns 1 if it is "replicas" or "copy", else 0. Errors: -EINVAL. */
+int attachment_replicas_set(struct attachment_replicas *r, struct text name, struct text value);

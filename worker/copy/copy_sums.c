@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "worker/copy/copy_sums.h"
+
+#include <errno.h>
+
+#include "base/bytes.h"
+#include "base/error.h"
+#include "base/hash.h"
+#include "wire/replica.h"
+#include "worker/worker_net.h"
+
+/* Does a target have written data of the block that can be mended? What cannot is deleted. Returns 1 or 0. */
+static int has_old_replica(struct worker_request *q)
+{
+    const struct rec_block *b = &q->block;
+    struct block_info info;
+    int r = block_store_list(q->store, &(struct block_cursor){.inode = b->inode, .index = b->index}, &info, 1);
+    if (r <= 0 || info.inode != b->inode || info.index != b->index || !info.dirty)
+        return min(r, 0);
+    if (info.epoch > b->epoch)
+        return -CV_STALE_EPOCH;
+    bool whole = !info.lost && !info.packed && block_inspect_file(q->store, b->inode, b->index) == 0;
+    if (whole && info.base_version == b->base_version && info.epoch / INCARNATION_STEP == b->epoch / INCARNATION_STEP)
+        return 1;
+    r = block_store_forget(q->store, &(struct block_key){b->inode, info.version, b->index}, info.epoch);
+    return r == -ESTALE ? -CV_BUSY : r;
+}
+
+static int sum_chunk(struct worker_request *q, uint32_t at, uint8_t *buffer, uint64_t *ret)
+{
+    const struct block_key key = worker_block_key(&q->block);
+    uint32_t n = min(BLOCK_CHUNK_BYTES, q->content - at), got = 0;
+    int r = 1;
+    while (r > 0 && got < n && (r = block_read(q->store, &key, at + got, buffer + got, n - got)) > 0)
+        got += (uint32_t)r;
+    if (r < 0 && r != -ENODATA && r != -CV_DATA_DAMAGED)
+        return r;
+    if (got < n)
+        *ret = r == -ENODATA && at < q->block.base_length ? SUM_BASE : SUM_DAMAGED;
+    else
+        *ret = max(hash_bytes(0, buffer, n), (uint64_t)SUM_DAMAGED + 1);
+    return 0;
+}
+
+/* Errors: -ENOENT there is no such replica here. */
+static int sums_work(struct worker_request *q)
+{
+    int r = q->flags ? has_old_replica(q) : 1;
+    if (r <= 0)
+        return r < 0 ? r : -ENOENT;
+    r = worker_block_contact(q->store, &q->block);
+    if (r == 0)
+        r = block_write_sync(q->store, q->block.inode);
+    if (r < 0)
+        return r == -CV_DATA_DAMAGED ? -ENOENT : r;
+    uint8_t *buffer cleanup(freep) = malloc(min(BLOCK_CHUNK_BYTES, q->content));
+    q->out.n = 0;
+    r = buffer ? 0 : -ENOMEM;
+    for (uint32_t at = 0; r == 0 && at < q->content; at += BLOCK_CHUNK_BYTES) {
+        uint8_t packed[8];
+        uint64_t sum = 0;
+        r = worker_request_dead(q) ? -CV_CANCELLED : sum_chunk(q, at, buffer, &sum);
+        put_le64(packed, sum);
+        if (r == 0)
+            r = buf_append(&q->out, packed, sizeof(packed));
+    }
+    return r;
+}
+
+static void summed(struct worker_request *q, int r)
+{
+    const struct msg_block_sums_answer a = {{(const char *)q->out.p, r == 0 ? (uint32_t)q->out.n : 0}, r == -ENOENT};
+    worker_request_end(q, a.missing ? 0 : r, msg_block_sums_answer_desc(), &a);
+}
+
+void worker_sums_begin(struct worker_request *q)
+{
+    struct msg_block_sums m;
+    int r = msg_block_sums_decode(q->rpc->body, q->rpc->header.body_len, &m);
+    q->block = m.block;
+    q->flags = m.target;
+    if (r == 0)
+        r = worker_block_check(q);
+    if (r == 0 && (!q->block.epoch || !q->content))
+        r = -EINVAL;
+    if (r < 0)
+        return worker_request_end(q, r, NULL, NULL);
+    worker_request_work(q, sums_work, summed);
+}
