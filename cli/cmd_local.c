@@ -79,10 +79,15 @@ static int own_root(struct cli *cli, struct curvine *cv)
     return r < 0 ? cli_fail(cli, r, NULL, "give you the root of the namespace") : CLI_OK;
 }
 
-static bool lacks_worker(struct curvine *cv)
+static bool lacks_worker(struct curvine *cv, unsigned workers)
 {
     struct cluster_map map cleanup(cluster_map_fini) = {0};
-    return cluster_map_get(cv, &map) == 0 && (!cluster_any_up(&map, 0) || cluster_awaited(&map) == map.count);
+    unsigned up = 0;
+    if (cluster_map_get(cv, &map) < 0)
+        return false;
+    for (unsigned w = 0; w < map.count; w++)
+        up += map.workers[w].up;
+    return up < workers || map.count - cluster_awaited(&map) < workers;
 }
 
 /* A daemon is ready when it listens: whether the cluster serves shows when it is asked. */
@@ -91,7 +96,8 @@ static int check_serves(struct cli *cli, const char *dir)
     struct curvine *cv cleanup(curvine_closep) = NULL;
     cli->dir = dir;
     int status = cli_connect(cli, &cv);
-    for (uint64_t until_ms = clock_ms() + REGISTER_MS; status == CLI_OK && clock_ms() < until_ms && lacks_worker(cv);)
+    for (uint64_t until_ms = clock_ms() + REGISTER_MS;
+         status == CLI_OK && clock_ms() < until_ms && lacks_worker(cv, local_workers(dir));)
         nanosleep(&(struct timespec){.tv_nsec = 10 * NS_PER_MS}, NULL);
     if (status == CLI_OK)
         return own_root(cli, cv);
@@ -107,10 +113,12 @@ static int check_serves(struct cli *cli, const char *dir)
 
 int cmd_local_up(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"capacity", required_argument, NULL, 'C'}, {"masters", required_argument, NULL, 'm'}, {0}};
+    static const struct option options[] = {{"capacity", required_argument, NULL, 'C'},
+                                            {"masters", required_argument, NULL, 'm'},
+                                            {"workers", required_argument, NULL, 'w'},
+                                            {0}};
     uint64_t capacity = 0;
-    unsigned masters = 0;
+    unsigned masters = 0, workers = 0;
     char dir[4096];
     for (int c; (c = cli_option(cli, argc, argv, "", options)) != -1;)
         switch (c) {
@@ -124,6 +132,11 @@ int cmd_local_up(struct cli *cli, int argc, char **argv)
                 return cli_usage(cli, "--masters %s: expected 1 to %d; 3 survive the loss of one", optarg,
                                  LOCAL_MASTERS_MAX);
             break;
+        case 'w':
+            workers = strlen(optarg) == 1 && optarg[0] >= '1' ? (unsigned)(optarg[0] - '0') : 0;
+            if (workers < 1 || workers > LOCAL_WORKERS_MAX)
+                return cli_usage(cli, "--workers %s: expected 1 to %d", optarg, LOCAL_WORKERS_MAX);
+            break;
         default: return cli_option_status();
         }
     int status = find_dir(cli, argc, dir, sizeof(dir));
@@ -134,11 +147,13 @@ int cmd_local_up(struct cli *cli, int argc, char **argv)
         return cli_usage(cli, "the cluster in '%s' is there: its capacity is worker.dirs in %s/curvine.yaml", dir, dir);
     if (there && masters && masters != local_masters(dir))
         return cli_usage(cli, "the cluster in '%s' is there, with %u: choose another --dir", dir, local_masters(dir));
+    if (there && workers && workers != local_workers(dir))
+        return cli_usage(cli, "the cluster in '%s' is there, with %u: choose another --dir", dir, local_workers(dir));
     if (!there && strchr(dir, ','))
         return cli_usage(cli, "'%s': lists of masters have commas between them, so its name cannot have one", dir);
     if (!there) {
         fprintf(stderr, "setting up a cluster in %s\n", dir);
-        status = local_set_up(cli, dir, masters ? masters : 1, capacity);
+        status = local_set_up(cli, dir, (struct local_size){max(masters, 1u), max(workers, 1u), capacity});
     }
     if (status == CLI_OK)
         status = start_all(cli, dir);

@@ -22,24 +22,42 @@ void local_config(const char *dir, unsigned node, char *out, size_t size)
         snprintf(out, size, "%s/curvine-%u.yaml", dir, node);
 }
 
-unsigned local_masters(const char *dir)
+void local_worker_config(const char *dir, unsigned worker, char *out, size_t size)
+{
+    if (worker <= 1)
+        local_config(dir, 1, out, size);
+    else
+        snprintf(out, size, "%s/worker-%u.yaml", dir, worker);
+}
+
+static unsigned count_configs(const char *dir, unsigned most, typeof(local_config) *name)
 {
     char path[LOCAL_DIR_MAX + 32];
     unsigned n = 1;
-    for (; n < LOCAL_MASTERS_MAX; n++) {
-        local_config(dir, n + 1, path, sizeof(path));
+    for (; n < most; n++) {
+        name(dir, n + 1, path, sizeof(path));
         if (access(path, F_OK) < 0)
             break;
     }
     return n;
 }
 
+unsigned local_masters(const char *dir)
+{
+    return count_configs(dir, LOCAL_MASTERS_MAX, local_config);
+}
+
+unsigned local_workers(const char *dir)
+{
+    return count_configs(dir, LOCAL_WORKERS_MAX, local_worker_config);
+}
+
 unsigned local_daemons(const char *dir, struct local_daemon ret[LOCAL_DAEMONS_MAX])
 {
     static const char *const kinds[][2] = {{"journal", "cv-journal"}, {"master", "cv-master"}, {"worker", "cv-worker"}};
-    unsigned masters = local_masters(dir), n = 0;
+    unsigned masters = local_masters(dir), workers = local_workers(dir), n = 0;
     for (size_t i = 0; i < array_size(kinds); i++)
-        for (unsigned node = 1; node <= (i < 2 ? masters : 1); node++) {
+        for (unsigned node = 1; node <= (i < 2 ? masters : workers); node++) {
             struct local_daemon *d = &ret[n++];
             *d = (struct local_daemon){.program = kinds[i][1], .node = node};
             snprintf(d->name, sizeof(d->name), node > 1 ? "%s-%u" : "%s", kinds[i][0], node);
@@ -87,7 +105,7 @@ pid_t local_pid(const char *dir, const struct local_daemon *d)
 int local_start(struct cli *cli, const char *dir, const struct local_daemon *d, uint64_t deadline_ns, pid_t *ret)
 {
     char config[LOCAL_DIR_MAX + 32], log[LOCAL_DIR_MAX + 64];
-    local_config(dir, d->node, config, sizeof(config));
+    (strcmp(d->program, "cv-worker") ? local_config : local_worker_config)(dir, d->node, config, sizeof(config));
     snprintf(log, sizeof(log), "%s/log/%s.log", dir, d->name);
     const char *const argv[] = {d->program, "--config", config, NULL};
     int r = process_start(argv, log, true, deadline_ns, ret);

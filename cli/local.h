@@ -10,6 +10,7 @@
  *      DIR/run            unix sockets          DIR/log   one log file a daemon
  *
  * With --masters N there are N journals and masters; those of node k > 1 have curvine-k.yaml, journal-k, master-k, run-k.
+ * With --workers N, worker k > 1 has worker-k and worker-k.yaml, and each counts as a host of its own.
  */
 #pragma once
 
@@ -21,7 +22,8 @@
 
 #define LOCAL_DIR_MAX     CONFIG_LOCAL_DIR_MAX
 #define LOCAL_MASTERS_MAX 5
-#define LOCAL_DAEMONS_MAX (2 * LOCAL_MASTERS_MAX + 1)
+#define LOCAL_WORKERS_MAX 9
+#define LOCAL_DAEMONS_MAX (2 * LOCAL_MASTERS_MAX + LOCAL_WORKERS_MAX)
 
 struct local_daemon {
     char name[24];       /* "journal", "journal-2": its folder and its log's name */
@@ -38,12 +40,21 @@ unsigned local_masters(const char *dir);
 /* The configuration of a node. */
 void local_config(const char *dir, unsigned node, char *out, size_t size);
 
+/* The same two for workers. */
+unsigned local_workers(const char *dir);
+void local_worker_config(const char *dir, unsigned worker, char *out, size_t size);
+
 /* The directory: --dir, else $CURVINE_LOCAL, else ~/.curvine. Absolute. Errors: -ENOENT no home; -ENAMETOOLONG. */
 int local_dir(struct cli *cli, char *out, size_t size);
 
+struct local_size {
+    unsigned masters, workers; /* from 1 */
+    uint64_t capacity;         /* bytes of each worker; 0: together a tenth of what is free there, 16 GiB at most */
+};
+
 /* Make directories, configuration and data formats (local_set_up.c). What a failed attempt has left is used or made
- * again. masters: 1 to LOCAL_MASTERS_MAX. capacity: bytes of the worker; 0: a tenth of what is free there, 16 GiB at most. */
-int local_set_up(struct cli *cli, const char *dir, unsigned masters, uint64_t capacity);
+ * again. */
+int local_set_up(struct cli *cli, const char *dir, struct local_size size);
 
 /* The pid of the daemon that runs on its folder; 0: none. */
 pid_t local_pid(const char *dir, const struct local_daemon *d);

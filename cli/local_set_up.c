@@ -103,11 +103,11 @@ static int end_file(FILE *f, const char *path, const char *dir)
 }
 
 /* A tenth of what is free, not more than a developer's machine has to spare. */
-static uint64_t default_capacity(const char *dir)
+static uint64_t default_capacity(const char *dir, unsigned workers)
 {
     struct statvfs s;
     uint64_t available = statvfs(dir, &s) == 0 ? (uint64_t)s.f_bavail * s.f_frsize : 0;
-    return min(max(available / 10, CAPACITY_MIN), CAPACITY_MAX) >> 20 << 20;
+    return max(min(available / 10, CAPACITY_MAX) / workers, CAPACITY_MIN) >> 20 << 20;
 }
 
 /* "run", "run-2": of a node. */
@@ -134,10 +134,8 @@ static __attribute__((format(printf, 2, 3))) void put_quoted(FILE *f, const char
     fputc('"', f);
 }
 
-/* What a journal and a master are told, and who talks to them. */
-static void write_node(FILE *f, const char *dir, unsigned node, unsigned masters)
+static void write_cluster(FILE *f, const char *dir, unsigned node, unsigned masters)
 {
-    static const char *const daemons[] = {"journal", "master"};
     char name[24];
     fprintf(f, "cluster:\n  masters: [");
     for (unsigned i = 1; i <= masters; i++) {
@@ -146,6 +144,14 @@ static void write_node(FILE *f, const char *dir, unsigned node, unsigned masters
     }
     fprintf(f, "]\n  run_dir: ");
     put_quoted(f, "%s/%s", dir, of_node("run", node, name));
+}
+
+/* What a journal and a master are told, and who talks to them. */
+static void write_node(FILE *f, const char *dir, unsigned node, unsigned masters)
+{
+    static const char *const daemons[] = {"journal", "master"};
+    char name[24];
+    write_cluster(f, dir, node, masters);
     for (size_t i = 0; i < array_size(daemons); i++) {
         fprintf(f, "\n%s:\n  dir: ", daemons[i]);
         put_quoted(f, "%s/%s", dir, of_node(daemons[i], node, name));
@@ -159,8 +165,46 @@ static void write_node(FILE *f, const char *dir, unsigned node, unsigned masters
     fprintf(f, "\n");
 }
 
-static int write_config(const char *dir, unsigned node, unsigned masters, uint64_t capacity)
+static void write_worker(FILE *f, const char *dir, unsigned worker, struct local_size size)
 {
+    char name[24];
+    fprintf(f, "worker:\n  dirs: [");
+    put_quoted(f, "[SSD:%lluMiB]%s/%s", (unsigned long long)(size.capacity >> 20), dir,
+               of_node("worker", worker, name));
+    fprintf(f,
+            "]\n"
+            "  listen: 127.0.0.1\n"
+            "  advertise: 127.0.0.1\n"
+            "  port: 0\n"
+            "  http_port: %u\n"
+            "  reserve_bytes: 256MiB\n",
+            free_port());
+    if (size.workers > 1)
+        fprintf(f, "  host: local-%u\n", worker);
+    if (worker > 1) {
+        fprintf(f, "  socket: ");
+        put_quoted(f, "%s/run/%s.sock", dir, name);
+        fputc('\n', f);
+    }
+}
+
+static int write_worker_config(const char *dir, unsigned worker, struct local_size size)
+{
+    char path[PATH_SIZE];
+    local_worker_config(dir, worker, path, sizeof(path));
+    FILE *f = begin_file(path);
+    if (!f)
+        return -errno;
+    fprintf(f, "# Worker %u of the cluster in this directory: see curvine.yaml.\n", worker);
+    write_cluster(f, dir, 1, size.masters);
+    fputc('\n', f);
+    write_worker(f, dir, worker, size);
+    return end_file(f, path, dir);
+}
+
+static int write_config(const char *dir, unsigned node, struct local_size size)
+{
+    unsigned masters = size.masters;
     char path[PATH_SIZE];
     local_config(dir, node, path, sizeof(path));
     FILE *f = begin_file(path);
@@ -180,30 +224,23 @@ static int write_config(const char *dir, unsigned node, unsigned masters, uint64
                 "# This file is for clients, the worker, and the first journal and master; curvine-2.yaml and on are\n"
                 "# for the others. What they should agree on, change in all.\n");
     write_node(f, dir, node, masters);
-    fprintf(f, "worker:\n  dirs: [");
-    put_quoted(f, "[SSD:%lluMiB]%s/worker", (unsigned long long)((capacity ? capacity : default_capacity(dir)) >> 20),
-               dir);
-    fprintf(f,
-            "]\n"
-            "  listen: 127.0.0.1\n"
-            "  advertise: 127.0.0.1\n"
-            "  port: 0\n"
-            "  http_port: %u\n"
-            "  reserve_bytes: 256MiB\n",
-            free_port());
+    write_worker(f, dir, 1, size);
     return end_file(f, path, dir);
 }
 
 /* curvine.yaml last: when it is there, all are, and are the user's from then on. */
-static int write_configs(const char *dir, unsigned masters, uint64_t capacity)
+static int write_configs(const char *dir, struct local_size size)
 {
     char path[PATH_SIZE];
     local_config(dir, 1, path, sizeof(path));
     if (access(path, F_OK) == 0)
         return 0;
     int r = 0;
-    for (unsigned node = masters; r == 0 && node > 0; node--)
-        r = write_config(dir, node, masters, capacity);
+    size.capacity = size.capacity ? size.capacity : default_capacity(dir, size.workers);
+    for (unsigned worker = size.workers; r == 0 && worker > 1; worker--)
+        r = write_worker_config(dir, worker, size);
+    for (unsigned node = size.masters; r == 0 && node > 0; node--)
+        r = write_config(dir, node, size);
     return r;
 }
 
@@ -301,17 +338,22 @@ static int format_node(const struct set_up *s, unsigned node)
     return r < 0 ? r : process_run(master);
 }
 
+static int format_worker(const struct set_up *s, unsigned number)
+{
+    char config[PATH_SIZE], data[PATH_SIZE], name[24];
+    local_worker_config(s->dir, number, config, sizeof(config));
+    snprintf(data, sizeof(data), "%s/%s", s->dir, of_node("worker", number, name));
+    const char *const worker[] = {"cv-worker", "--config", config, "format", "--cluster", s->id, "--dir", data, NULL};
+    return process_run(worker);
+}
+
 static int format_all(const struct set_up *s)
 {
-    char config[PATH_SIZE], data[PATH_SIZE];
-    local_config(s->dir, 1, config, sizeof(config));
-    snprintf(data, sizeof(data), "%s/worker", s->dir);
-    const char *const worker[] = {"cv-worker", "--config", config, "format", "--cluster", s->id, "--dir", data, NULL};
     int r = 0;
     for (unsigned node = 1; r == 0 && node <= s->masters; node++)
         r = format_node(s, node);
-    if (r == 0)
-        r = process_run(worker);
+    for (unsigned worker = 1; r == 0 && worker <= local_workers(s->dir); worker++)
+        r = format_worker(s, worker);
     return r < 0 ? r : sync_dir(s->dir);
 }
 
@@ -328,13 +370,13 @@ static int make_dirs(const char *dir, unsigned masters)
 }
 
 /* Data that an attempt of ours did not leave behind is somebody's: nothing is set up over it. */
-static int check_nobodys(struct cli *cli, const char *dir, unsigned masters)
+static int check_nobodys(struct cli *cli, const char *dir, struct local_size size)
 {
     static const char *const programs[] = {"cv-journal", "cv-master", "cv-worker"};
     char name[24], id[UUID_STRING];
     struct uuid cluster;
     for (size_t i = 0; i < array_size(programs); i++)
-        for (unsigned node = 1; node <= (i < 2 ? masters : 1); node++) {
+        for (unsigned node = 1; node <= (i < 2 ? size.masters : size.workers); node++) {
             struct data_dir d = {.program = programs[i]};
             snprintf(d.path, sizeof(d.path), "%s/%s", dir, of_node(programs[i] + strlen("cv-"), node, name));
             if (data_dir_is_empty(d.path) == 1)
@@ -358,18 +400,19 @@ static int make_key(const char *dir)
     return r == -EEXIST ? 0 : r;
 }
 
-int local_set_up(struct cli *cli, const char *dir, unsigned masters, uint64_t capacity)
+int local_set_up(struct cli *cli, const char *dir, struct local_size size)
 {
+    unsigned masters = size.masters;
     char path[PATH_SIZE], done[PATH_SIZE], id[UUID_STRING];
     struct local_daemon daemons[LOCAL_DAEMONS_MAX];
     bool again = false;
     snprintf(path, sizeof(path), "%s/cluster-id.new", dir);
-    int status = access(path, F_OK) == 0 ? CLI_OK : check_nobodys(cli, dir, masters);
+    int status = access(path, F_OK) == 0 ? CLI_OK : check_nobodys(cli, dir, size);
     if (status != CLI_OK)
         return status;
     int r = make_dirs(dir, masters);
     if (r == 0)
-        r = write_configs(dir, masters, capacity);
+        r = write_configs(dir, size);
     if (r == 0)
         r = make_key(dir);
     if (r == 0)
@@ -379,6 +422,9 @@ int local_set_up(struct cli *cli, const char *dir, unsigned masters, uint64_t ca
     if (local_masters(dir) != masters)
         return cli_usage(cli, "'%s' was begun with --masters %u: repeat that, or choose another --dir", dir,
                          local_masters(dir));
+    if (local_workers(dir) != size.workers)
+        return cli_usage(cli, "'%s' was begun with --workers %u: repeat that, or choose another --dir", dir,
+                         local_workers(dir));
     unsigned n = local_daemons(dir, daemons);
     for (unsigned i = 0; again && i < n; i++)
         remove_folder(dir, daemons[i].name);

@@ -10,6 +10,7 @@
 #include "cli/fs/block_states.h"
 #include "cli/volumes.h"
 #include "cli/connect.h"
+#include "cli/repair.h"
 #include "cli/tree.h"
 #include "wire/data_flags.h"
 
@@ -88,7 +89,10 @@ int cmd_fs_df(struct cli *cli, int argc, char **argv)
     }
     add_space(o, "all", NULL, &all);
     out_text(o, NULL);
-    return cli_print(cli, o);
+    status = cli_print(cli, o);
+    if (status == CLI_OK && cli->form < OUT_AS_JSON && map.count > 1)
+        cli_say_replicas(cli, cv);
+    return status;
 }
 
 /* ---- du ------------------------------------------------------------------------------------------------------------------- */
@@ -291,13 +295,15 @@ static int show_block(const struct block_place *b, void *arg)
     for (unsigned w = 0; w < t->map.count; w++) {
         struct rec_block_state s;
         char state[64];
-        bool owner = t->map.workers[w].worker == b->worker;
+        bool owner = t->map.workers[w].worker == b->worker || cluster_has_replica(b, t->map.workers[w].worker);
         int r = block_states_find(&t->states, w, b->block.index, &s);
         if (r == -ENOENT && !owner)
             continue;
         if (r < 0 && !owner)
             continue;
-        if (r == 0)
+        if (b->written && !owner)
+            snprintf(state, sizeof(state), "stale");
+        else if (r == 0)
             describe(b, &s, state, sizeof(state));
         else if (r == -ENOENT && b->written && b->block.valid_length == 0)
             snprintf(state, sizeof(state), "reserved"); /* granted ahead of a writer, not written */

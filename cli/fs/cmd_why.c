@@ -104,10 +104,24 @@ static enum way way_from(const struct why *y, unsigned w)
     return access(strncmp(socket, "unix:", 5) ? socket : socket + 5, R_OK | W_OK) == 0 ? WAY_LOCAL : WAY_SOCKET;
 }
 
-/* The worker that is asked for a block: the one it was written to, or the first of its own order that is up. y->map.count: none. */
+/* A replica on this host, else any that is up. y->map.count: none. */
+static unsigned replica_of(const struct why *y, const struct block_place *b)
+{
+    unsigned found = y->map.count;
+    for (unsigned w = 0; w < y->map.count; w++) {
+        const struct rec_worker *worker = &y->map.workers[w];
+        if (worker->up && cluster_has_replica(b, worker->worker) && (found == y->map.count || is_here(y, worker)))
+            found = w;
+    }
+    return found;
+}
+
+/* The worker that is asked for a block: one that it was written to, or the first of its own order that is up. y->map.count: none. */
 static unsigned worker_of(const struct why *y, const struct block_place *b)
 {
     uint64_t order[8], wanted = b->worker;
+    if (replica_of(y, b) < y->map.count)
+        return replica_of(y, b);
     unsigned n = b->written ? 0
                             : place_order(y->map.members, y->map.count, b->block.inode, b->block.index,
                                           array_size(order), order);
@@ -136,6 +150,23 @@ static int ask(struct why *y, const struct block_place *b, unsigned *ret_worker,
     }
 }
 
+/* A reader goes on to another replica when one has lost the block. Changes the arguments only if it finds one. */
+static int ask_others(struct why *y, const struct block_place *b, int r, unsigned *worker,
+                      struct rec_block_state *state)
+{
+    const uint32_t bad = BLOCK_LOST | BLOCK_DAMAGED;
+    for (unsigned w = 0; (r < 0 || state->flags & bad) && w < y->map.count; w++) {
+        struct rec_block_state s;
+        if (!y->map.workers[w].up || !cluster_has_replica(b, y->map.workers[w].worker) ||
+            block_states_find(&y->states, w, b->block.index, &s) < 0 || s.flags & bad)
+            continue;
+        *worker = w;
+        *state = s;
+        r = 0;
+    }
+    return r;
+}
+
 /* Written, so no store has it. */
 static enum way way_of_written(const struct why *y, unsigned w, int r, const struct rec_block_state *s)
 {
@@ -162,7 +193,10 @@ static void list_block(struct why *y, const struct block_place *b, unsigned w, e
     char story[BLOCK_STORY_MAX] = "", tier[TIER_SET_TEXT];
     if (!y->blocks || (y->block_count++ >= BLOCKS_SHOWN && !y->all_blocks))
         return;
-    if (!b->written && worker->worker)
+    if (b->written)
+        snprintf(story, sizeof(story), b->replicas.n > 8 ? "written by a client; %u replicas" : "written by a client",
+                 b->replicas.n / 8);
+    else if (worker->worker)
         block_story(y->cv, worker->worker, &b->block, held ? s : NULL, story);
     out_number(y->blocks, b->block.index);
     out_number(y->blocks, held);
@@ -170,7 +204,7 @@ static void list_block(struct why *y, const struct block_place *b, unsigned w, e
     out_id(y->blocks, worker->worker);
     out_text_of(y->blocks, worker->address);
     out_text(y->blocks, held && s->tiers ? tier_set_format(s->tiers, tier) : NULL);
-    out_text_of(y->blocks, b->written ? TEXT("written by a client") : text_of(story));
+    out_text_of(y->blocks, text_of(story));
 }
 
 static int add_block(const struct block_place *b, void *arg)
@@ -187,6 +221,7 @@ static int add_block(const struct block_place *b, void *arg)
     int r = ask(y, b, &w, &s);
     y->seen += length;
     if (b->written) {
+        r = ask_others(y, b, r, &w, &s);
         enum way way = way_of_written(y, w, r, &s);
         count(y, w, way, length);
         list_block(y, b, w, way, &s, way < WAY_STORE ? length : 0);

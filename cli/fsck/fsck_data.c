@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv fsck: the data at workers. A written block is checked at the worker that its extent names, a cached one at every worker that has
+ * cv fsck: the data at workers. A written block is checked at the workers that its extent names, a cached one at every worker that has
  * something of the file. Workers read their own disks: no data comes to cv.
  */
 #include <errno.h>
@@ -17,11 +17,16 @@
 #define LIST_MS     15000
 #define CHUNK_BYTES (1ull << 20)
 
-/* One block at one worker. */
+#define REPLICAS_SEEN 8u
+
+/* One block at one worker, or at all its replicas. */
 struct task {
     struct fsck *k;
     struct fsck_finding at;
-    unsigned worker; /* in the map; its count: the cluster has no such worker */
+    unsigned worker;        /* in the map; its count: the cluster has no such worker */
+    bool has_spare;         /* what is damaged here may be intact elsewhere */
+    uint32_t replica_count; /* 0: it has one at most */
+    uint64_t replicas[REPLICAS_SEEN];
     char path[];
 };
 
@@ -75,7 +80,7 @@ static void found_damage(struct task *t, const struct msg_block_inspect_answer *
     const struct rec_block *b = &t->at.block;
     if (a->damage == DAMAGE_DATA_MISSING && has_changed(t->k, &t->at.row.inode))
         return;
-    t->at.row.damage = a->damage;
+    t->at.row.damage = t->has_spare ? DAMAGE_REPLICA_DAMAGED : a->damage;
     fsck_found(t->k, t->at, "%d MiB from byte %" PRIu64 ", worker " TEXT_FMT, __builtin_popcountll(a->chunks),
                (uint64_t)((uint64_t)b->index * b->block_bytes + (unsigned)__builtin_ctzll(a->chunks) * CHUNK_BYTES),
                TEXT_ARG(address));
@@ -94,6 +99,65 @@ static void found_no_worker(struct task *t)
                    gone ? "has left the cluster" : "is new");
 }
 
+/* Errors: -CV_UNREACHABLE the worker is given up; others, which are among the findings. */
+static int inspect(struct task *t, struct msg_block_inspect_answer *a)
+{
+    struct fsck *k = t->k;
+    int r = can_ask(k, t->worker) ? fsck_inspect(k, &t->at, k->inspect, a) : -CV_UNREACHABLE;
+    if (r == -CV_UNREACHABLE || r == -CV_NO_WORKER || r == -CV_DEADLINE || r == -CV_UNKNOWN_MESSAGE) {
+        give_up_worker(k, t->worker, r);
+        return -CV_UNREACHABLE;
+    }
+    if (r < 0 && !has_changed(k, &t->at.row.inode))
+        fsck_found(k, t->at, "worker " TEXT_FMT ": %s", TEXT_ARG(k->pass.map.workers[t->worker].address),
+                   cv_error_text(r));
+    k->pass.checked_bytes += a->checked;
+    k->pass.compared_bytes += a->compared;
+    progress_add(&k->pass.progress, 0, a->checked);
+    return r;
+}
+
+static unsigned index_of(const struct cluster_map *map, uint64_t worker)
+{
+    unsigned w = 0;
+    while (w < map->count && map->workers[w].worker != worker)
+        w++;
+    return w;
+}
+
+/* Returns whether the cluster has that worker. */
+static bool turn_to(struct task *t, uint32_t replica)
+{
+    t->at.worker = t->replicas[replica];
+    t->worker = index_of(&t->k->pass.map, t->at.worker);
+    return t->worker < t->k->pass.map.count;
+}
+
+/* Data is lost only where every replica says so. A worker that has left the cluster is the repair's matter. */
+static void inspect_replicas(struct task *t)
+{
+    struct msg_block_inspect_answer answers[REPLICAS_SEEN] = {0};
+    uint64_t everywhere = UINT64_MAX;
+    uint32_t known = 0, reached = 0;
+    for (uint32_t i = 0; i < t->replica_count; i++) {
+        if (!turn_to(t, i))
+            continue;
+        int r = inspect(t, &answers[i]);
+        known++;
+        reached += r != -CV_UNREACHABLE;
+        everywhere &= r == 0 && answers[i].damage >= DAMAGE_DATA_CORRUPT ? answers[i].chunks : 0;
+    }
+    if (!known)
+        return found_no_worker(t);
+    if (!reached)
+        fsck_found(t->k, t->at, "none of its %u replicas answers", t->replica_count);
+    for (uint32_t i = 0; i < t->replica_count; i++) {
+        t->has_spare = !everywhere && answers[i].damage >= DAMAGE_DATA_CORRUPT;
+        if (answers[i].damage && answers[i].chunks && turn_to(t, i))
+            found_damage(t, &answers[i], t->k->pass.map.workers[t->worker].address);
+    }
+}
+
 void fsck_data_run(void *task)
 {
     struct task *t cleanup(freep) = task;
@@ -101,33 +165,29 @@ void fsck_data_run(void *task)
     struct msg_block_inspect_answer a = {0};
     if (fsck_stopped(k))
         return;
+    if (t->replica_count)
+        return inspect_replicas(t);
     if (t->worker == k->pass.map.count)
         return found_no_worker(t);
     struct text address = k->pass.map.workers[t->worker].address;
-    int r = can_ask(k, t->worker) ? fsck_inspect(k, &t->at, k->inspect, &a) : -CV_UNREACHABLE;
-    if (r == -CV_UNREACHABLE || r == -CV_NO_WORKER || r == -CV_DEADLINE || r == -CV_UNKNOWN_MESSAGE) {
-        give_up_worker(k, t->worker, r);
-        if (t->at.block.epoch)
-            fsck_found(k, t->at, "its only copy is on worker " TEXT_FMT, TEXT_ARG(address));
-    } else if (r < 0 && !has_changed(k, &t->at.row.inode)) {
-        fsck_found(k, t->at, "worker " TEXT_FMT ": %s", TEXT_ARG(address), cv_error_text(r));
-    } else if (a.damage && a.chunks) {
+    int r = inspect(t, &a);
+    if (r == -CV_UNREACHABLE && t->at.block.epoch)
+        fsck_found(k, t->at, "its only copy is on worker " TEXT_FMT, TEXT_ARG(address));
+    else if (r == 0 && a.damage && a.chunks)
         found_damage(t, &a, address);
-    }
-    k->pass.checked_bytes += a.checked;
-    k->pass.compared_bytes += a.compared;
-    progress_add(&k->pass.progress, 0, a.checked);
 }
 
 /* ---- feeding it --------------------------------------------------------------------------------------------------- */
 
-static int push(const struct file *f, const struct rec_block *block, unsigned w, uint64_t worker)
+static int push(const struct file *f, const struct block_place *b, unsigned w, uint64_t worker)
 {
     size_t n = strlen(f->path);
     struct task *t = malloc(sizeof(*t) + n + 1);
     if (!t)
         return -ENOMEM;
-    *t = (struct task){.k = f->k, .at = {.row = *f->row, .worker = worker, .block = *block}, .worker = w};
+    *t = (struct task){.k = f->k, .at = {.row = *f->row, .worker = worker, .block = b->block}, .worker = w};
+    for (size_t at = 0; b->replicas.n > 8 && at + 8 <= b->replicas.n && t->replica_count < REPLICAS_SEEN; at += 8)
+        t->replicas[t->replica_count++] = get_le64(b->replicas.p + at);
     t->at.path = memcpy(t->path, f->path, n + 1);
     t->at.row.name = text_of(strrchr(t->path, '/') + 1);
     thread_pool_push(&f->k->pass.pool, t);
@@ -138,15 +198,11 @@ static int take_block(const struct block_place *b, void *arg)
 {
     const struct file *f = arg;
     const struct cluster_map *map = &f->k->pass.map;
-    unsigned w = 0;
     int r = 0;
-    if (b->written) {
-        while (w < map->count && map->workers[w].worker != b->worker)
-            w++;
-        return b->block.valid_length ? push(f, &b->block, w, b->worker) : 0;
-    }
-    for (; r == 0 && w < map->count; w++)
-        r = f->holders[w] ? push(f, &b->block, w, map->workers[w].worker) : 0;
+    if (b->written)
+        return b->block.valid_length ? push(f, b, index_of(map, b->worker), b->worker) : 0;
+    for (unsigned w = 0; r == 0 && w < map->count; w++)
+        r = f->holders[w] ? push(f, b, w, map->workers[w].worker) : 0;
     return r;
 }
 

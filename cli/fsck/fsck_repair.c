@@ -47,6 +47,14 @@ static void wait_for_drop(struct fsck *k, const struct fsck_finding *f, uint64_t
         usleep(POLL_MS * 1000);
 }
 
+/* The worker has told the leader, which has it mended. */
+static void wait_for_mending(struct fsck *k, const struct fsck_finding *f, uint64_t deadline_ns)
+{
+    struct msg_block_inspect_answer a;
+    while (clock_ns() < deadline_ns && !fsck_stopped(k) && fsck_inspect(k, f, 0, &a) == 0 && a.damage)
+        usleep(POLL_MS * 1000);
+}
+
 int fsck_repair(struct fsck *k)
 {
     size_t before = k->repaired.count;
@@ -65,5 +73,7 @@ int fsck_repair(struct fsck *k)
     for (size_t i = before; i < k->repaired.count; i++)
         if (k->repaired.list[i].row.damage == DAMAGE_BLOCKS_STRAY)
             wait_for_drop(k, &k->repaired.list[i], deadline_ns);
+        else if (k->repaired.list[i].row.damage == DAMAGE_REPLICA_DAMAGED)
+            wait_for_mending(k, &k->repaired.list[i], deadline_ns);
     return (int)(k->repaired.count - before);
 }

@@ -14,6 +14,7 @@
 #include "wire/attachment_writeback.h"
 #include "wire/attachment_owner.h"
 #include "wire/attachment_staleness.h"
+#include "wire/replica.h"
 #include "wire/store_usage.h"
 #include "wire/tier.h"
 
@@ -148,6 +149,10 @@ int attachment_params_add(struct attachment_params *p, const char *scheme, const
             setting);
         return -EINVAL;
     }
+    if (equals[1] && attachment_replicas_set(&(struct attachment_replicas){0}, name, text_of(equals + 1)) < 0) {
+        snprintf(why, size, "%s: expected %s", setting, text_equal(name, TEXT("copy")) ? "now or later" : "1, 2 or 3");
+        return -EINVAL;
+    }
     struct attachment_owner owner = {0};
     if (equals[1] && attachment_owner_set(&owner, name, text_of(equals + 1)) < 0) {
         snprintf(why, size, "%s: expected %s", setting,
@@ -169,7 +174,7 @@ int attachment_params_add_scratch(struct attachment_params *p, const char *setti
     struct text name = {setting, (uint32_t)strcspn(setting, "=")};
     if (attachment_is_scratch_param(name))
         return attachment_params_add(p, "", setting, "--param", why, size);
-    snprintf(why, size, "scratch space takes no parameters but tier and ttl");
+    snprintf(why, size, "scratch space takes no parameters but tier and ttl, replicas and copy");
     return -EINVAL;
 }
 

@@ -131,6 +131,8 @@ enum {
     OPTION_TIER,
     OPTION_TTL,
     OPTION_SHARE,
+    OPTION_REPLICAS,
+    OPTION_COPY,
     OPTION_NAMES
 };
 #define SETTINGS_MAX 64
@@ -140,7 +142,7 @@ struct wish {
     const char *settings[SETTINGS_MAX], *file;
     unsigned n_settings;
     struct mount_options options;
-    char named[OPTION_SHARE - OPTION_FSYNC + 1][64]; /* options that are settings */
+    char named[OPTION_COPY - OPTION_FSYNC + 1][64]; /* options that are settings */
     bool rw, check, mode_given, ack_given;
     uint8_t mode, ack;
 };
@@ -188,7 +190,7 @@ static int parse_arguments(struct cli *cli, int n, char **arguments, struct wish
 /* These options are parameters. */
 static const char *setting_of(struct wish *w, int option)
 {
-    static const char *const names[] = {"fsync", "conflict", "tier", "ttl", "cache_share"};
+    static const char *const names[] = {"fsync", "conflict", "tier", "ttl", "cache_share", "replicas", "copy"};
     if (option == 'p')
         return optarg;
     char *setting = w->named[option - OPTION_FSYNC];
@@ -209,6 +211,8 @@ static int parse_options(struct cli *cli, int argc, char **argv, struct wish *w)
         {"tier", required_argument, NULL, OPTION_TIER},
         {"ttl", required_argument, NULL, OPTION_TTL},
         {"cache-share", required_argument, NULL, OPTION_SHARE},
+        {"replicas", required_argument, NULL, OPTION_REPLICAS},
+        {"copy", required_argument, NULL, OPTION_COPY},
         {"check", no_argument, NULL, OPTION_CHECK},
         {"over", no_argument, NULL, OPTION_OVER},
         {"allow-other", no_argument, NULL, OPTION_ALLOW_OTHER},
@@ -238,6 +242,8 @@ static int parse_options(struct cli *cli, int argc, char **argv, struct wish *w)
         case OPTION_TIER:
         case OPTION_TTL:
         case OPTION_SHARE:
+        case OPTION_REPLICAS:
+        case OPTION_COPY:
         case 'p':
             if (w->n_settings == SETTINGS_MAX)
                 return cli_usage(cli, "too many --param");

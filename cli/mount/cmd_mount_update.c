@@ -10,19 +10,19 @@
 #include "wire/meta_flags.h"
 
 #define SETTINGS_MAX 64
-enum { OPTION_PARAM_FILE = 1, OPTION_CHECK, OPTION_TIER, OPTION_TTL, OPTION_SHARE };
+enum { OPTION_PARAM_FILE = 1, OPTION_CHECK, OPTION_TIER, OPTION_TTL, OPTION_SHARE, OPTION_REPLICAS, OPTION_COPY };
 
 struct wish {
     const char *path, *settings[SETTINGS_MAX], *file;
     unsigned n_settings;
-    char named[OPTION_SHARE - OPTION_CHECK][64]; /* options that are settings */
+    char named[OPTION_COPY - OPTION_CHECK][64]; /* options that are settings */
     bool check, ack_given;
     uint8_t ack;
 };
 
 static const char *setting_of(struct wish *w, int option)
 {
-    static const char *const names[] = {"tier", "ttl", "cache_share"};
+    static const char *const names[] = {"tier", "ttl", "cache_share", "replicas", "copy"};
     if (option == 'p')
         return optarg;
     char *setting = w->named[option - OPTION_CHECK - 1];
@@ -39,6 +39,8 @@ static int parse_options(struct cli *cli, int argc, char **argv, struct wish *w)
         {"tier", required_argument, NULL, OPTION_TIER},
         {"ttl", required_argument, NULL, OPTION_TTL},
         {"cache-share", required_argument, NULL, OPTION_SHARE},
+        {"replicas", required_argument, NULL, OPTION_REPLICAS},
+        {"copy", required_argument, NULL, OPTION_COPY},
         {"check", no_argument, NULL, OPTION_CHECK},
         {0},
     };
@@ -52,6 +54,8 @@ static int parse_options(struct cli *cli, int argc, char **argv, struct wish *w)
         case OPTION_TIER:
         case OPTION_TTL:
         case OPTION_SHARE:
+        case OPTION_REPLICAS:
+        case OPTION_COPY:
         case 'p':
             if (w->n_settings == SETTINGS_MAX)
                 return cli_usage(cli, "too many --param");

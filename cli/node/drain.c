@@ -6,20 +6,22 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "cli/connect.h"
-#include "cli/thread_pool.h"
 #include "cli/interrupt.h"
 #include "cli/lost.h"
-#include "cli/node/block_move.h"
 #include "cli/progress.h"
+#include "cli/repair.h"
 #include "client/client_ask.h"
-#include "client/cluster_map.h"
 
-#define MOVES_AT_ONCE 16
-#define PAUSE_MS      500 /* between two passes */
-#define WAITS_SHOWN   10  /* files */
+#define PAUSE_MS    250ull /* between two looks */
+#define STEP_MS     50
+#define RETRY_MS    3000ull   /* a full or dead target leaves the master's choice within seconds */
+#define STALL_MS    120000ull /* when nothing moves, and the leader knows no reason */
+#define ASKED_MAX   100u      /* files */
+#define WAITS_SHOWN 10
 
 typedef int block_fn(void *arg, const struct rec_drain_block *b, bool first_of_file);
 
@@ -83,103 +85,125 @@ int drain_give_up(struct curvine *cv, uint64_t worker)
     return each_block(cv, worker, note_lost, &(struct giving_up){.cv = cv});
 }
 
-/* ---- one pass ----------------------------------------------------------------------------------------------------------- */
+/* ---- watching the workers do it ------------------------------------------------------------------------------------------ */
 
 struct drain {
     struct curvine *cv;
     const struct drain_options *o;
     struct progress progress;
-    struct thread_pool pool;
-    bool first_pass, last_pass;             /* the first names the files it waits for, the last reports what stays */
-    _Atomic uint64_t moved, waiting, stuck; /* blocks, in this pass */
-    _Atomic unsigned waits_shown;
+    struct drain_count left, done;
+    struct buf asked; /* packed: the first of the files that are left, and can be read */
+    uint64_t inode;   /* the last of them */
+    unsigned waits_shown;
 };
 
-struct task {
-    struct drain *drain;
-    struct rec_drain_block block;
-    bool first_of_file;
-};
-
-static void note_left(const struct task *t, int r, char *why)
+static bool is_readable(const struct drain *d, const struct rec_drain_block *b)
 {
-    struct drain *d = t->drain;
-    char name[64];
-    for (char *c = why; *c; c++) /* a client chooses its own name */
-        *c = *c >= ' ' && *c <= '~' ? *c : '?';
-    snprintf(name, sizeof(name), "inode %" PRIu64 " block %u", t->block.inode, t->block.index);
-    d->waiting += r == -ETXTBSY;
-    d->stuck += r != -ETXTBSY;
-    if (d->last_pass)
-        progress_fail(&d->progress, r, name, why);
-    else if (r == -ETXTBSY && d->first_pass && t->first_of_file && d->waits_shown++ < WAITS_SHOWN)
-        progress_note(&d->progress, "waiting for inode %" PRIu64 ": %s", t->block.inode, why);
+    return d->o->up || b->copies > 1 || !b->length;
 }
 
-static void run_task(void *arg)
-{
-    struct task *t cleanup(freep) = arg;
-    struct drain *d = t->drain;
-    char why[BLOCK_MOVE_WHY_SIZE] = "its only worker is down";
-    bool readable = d->o->up || t->block.copies > 1 || !t->block.length;
-    int r = interrupted() ? -CV_CANCELLED : readable ? block_move(d->cv, d->o->worker, &t->block, why) : -CV_NO_WORKER;
-    if (r == 0) {
-        d->moved++;
-        progress_add(&d->progress, t->first_of_file, t->block.length);
-    } else if (r != -CV_CANCELLED) {
-        note_left(t, r, why);
-    }
-}
-
-static int push_task(void *arg, const struct rec_drain_block *b, bool first_of_file)
+static int see_block(void *arg, const struct rec_drain_block *b, bool first_of_file)
 {
     struct drain *d = arg;
-    struct task *t = malloc(sizeof(*t));
-    if (!t)
-        return -ENOMEM;
-    *t = (struct task){d, *b, first_of_file};
-    thread_pool_push(&d->pool, t);
+    uint8_t id[8];
+    count_block(&d->left, b, first_of_file);
+    if (!is_readable(d, b) || b->inode == d->inode || d->asked.n == sizeof(id) * ASKED_MAX)
+        return 0;
+    put_le64(id, d->inode = b->inode);
+    return buf_append(&d->asked, id, sizeof(id));
+}
+
+/* Returns 1 if something has moved. */
+static int look(struct drain *d, const struct drain_count *expected)
+{
+    const struct drain_count before = d->left;
+    d->left = (struct drain_count){0};
+    d->asked.n = d->inode = 0;
+    int r = each_block(d->cv, d->o->worker, see_block, d);
+    if (r < 0)
+        return r;
+    uint64_t files = max(expected->files - min(d->left.files, expected->files), d->done.files);
+    uint64_t bytes = max(expected->bytes - min(d->left.bytes, expected->bytes), d->done.bytes);
+    progress_add(&d->progress, files - d->done.files, bytes - d->done.bytes);
+    d->done = (struct drain_count){.files = files, .bytes = bytes};
+    return d->left.files < before.files || d->left.bytes < before.bytes;
+}
+
+static void fail_block(struct drain *d, uint64_t inode, uint32_t index, int error, const char *why)
+{
+    char name[64];
+    snprintf(name, sizeof(name), "inode %" PRIu64 " block %u", inode, index);
+    progress_fail(&d->progress, error, name, why);
+}
+
+static int fail_if_unreadable(void *arg, const struct rec_drain_block *b, bool first_of_file)
+{
+    if (!is_readable(arg, b))
+        fail_block(arg, b->inode, b->index, -CV_NO_WORKER, "its only worker is down");
     return 0;
 }
 
-static int pass(struct drain *d)
+static void tell(struct drain *d, const struct rec_repair_failure *f, bool is_final)
 {
-    d->moved = d->waiting = d->stuck = 0;
-    int r = thread_pool_init(&d->pool, MOVES_AT_ONCE, run_task);
+    char why[256];
+    snprintf(why, sizeof(why), TEXT_FMT, TEXT_ARG(f->why));
+    for (char *c = why; *c; c++) /* a client chooses its own name */
+        *c = *c >= ' ' && *c <= '~' ? *c : '?';
+    if (is_final)
+        fail_block(d, f->inode, f->index, -(int)f->error, why);
+    else if (f->error == ETXTBSY && d->waits_shown++ < WAITS_SHOWN)
+        progress_note(&d->progress, "waiting for inode %" PRIu64 ": %s", f->inode, why);
+}
+
+/* Returns 1 if it is no use to go on. Files behind the ones that were asked about get their turn when these are dealt with. */
+static int judge(struct drain *d, uint64_t idle_ms)
+{
+    struct buf body cleanup(buf_fini) = {0};
+    struct msg_repair_status_answer a;
+    uint32_t open = 0, shown = d->waits_shown;
+    int r = cli_repair_status(d->cv, (struct text){(char *)d->asked.p, (uint32_t)d->asked.n}, &body, &a);
     if (r < 0)
         return r;
-    r = each_block(d->cv, d->o->worker, push_task, d);
-    thread_pool_fini(&d->pool);
-    return r;
+    rec_for_each (repair_failure, f, &a.files)
+        open += f.error == ETXTBSY;
+    bool all_held_up = a.files.count == d->asked.n / sizeof(uint64_t);
+    bool is_final =
+        all_held_up ? idle_ms >= (open ? d->o->wait_ms : RETRY_MS) : idle_ms >= max(d->o->wait_ms, STALL_MS);
+    rec_for_each (repair_failure, f, &a.files)
+        if (is_final || !shown)
+            tell(d, &f, is_final);
+    return is_final;
 }
 
-/* If the leader has changed meanwhile, it has no target for a block until the workers have registered with it. */
-static void await_workers(struct curvine *cv)
+/* Each look reads all extent rows, so it rests twice as long. */
+static int watch(struct drain *d, const struct drain_count *expected)
 {
-    struct cluster_map map cleanup(cluster_map_fini) = {0};
-    if (cluster_map_get(cv, &map) == 0)
-        (void)cluster_map_settle(cv, &map); /* the next pass reports a master that does not answer */
+    for (uint64_t moved_ms = clock_ms();;) {
+        uint64_t began_ms = clock_ms();
+        int r = look(d, expected);
+        if (r < 0 || !d->asked.n)
+            return r;
+        moved_ms = r ? clock_ms() : moved_ms;
+        if (!r && (r = judge(d, clock_ms() - moved_ms)) != 0)
+            return r;
+        for (uint64_t until_ms = clock_ms() + max(2 * (clock_ms() - began_ms), PAUSE_MS);
+             clock_ms() < until_ms && !interrupted();)
+            usleep(STEP_MS * 1000);
+    }
 }
 
-/* A block that failed gets another try as long as others move: a full or dead target leaves the master's choice within seconds. */
 int drain_run(struct cli *cli, struct curvine *cv, const struct drain_options *o, const struct drain_count *expected,
               struct drain_count *ret_left)
 {
-    struct drain d = {.cv = cv, .o = o, .first_pass = true};
-    uint64_t moved_ns = clock_ns();
-    int r;
+    struct drain d = {.cv = cv, .o = o, .left = *expected};
     progress_start(&d.progress, cli, "drain", stderr);
     progress_expect(&d.progress, expected->files, expected->bytes);
     progress_counted(&d.progress);
-    while ((r = pass(&d)) == 0 && (d.waiting || d.stuck) && !d.last_pass) {
-        if (d.moved)
-            moved_ns = clock_ns();
-        d.first_pass = false;
-        d.last_pass = !d.moved && (!d.waiting || clock_ns() - moved_ns >= o->wait_ms * NS_PER_MS);
-        usleep(PAUSE_MS * 1000);
-        if (d.stuck)
-            await_workers(cv);
-    }
+    int r = watch(&d, expected);
+    if (r >= 0 && !o->up && d.left.sole_bytes)
+        r = each_block(cv, o->worker, fail_if_unreadable, &d);
     progress_end(&d.progress);
-    return r < 0 ? r : drain_count(cv, o->worker, ret_left);
+    buf_fini(&d.asked);
+    *ret_left = d.left;
+    return min(r, 0);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Empties a worker of written blocks: it passes over the master's rows until none names the worker. */
+/* Watches the workers empty one that drains, until none of the master's rows names it. */
 #pragma once
 
 #include "cli/cli.h"
@@ -19,7 +19,8 @@ struct drain_options {
     uint64_t wait_ms; /* for files that are open for writing, since the last block moved */
 };
 
-/* Move everything, and show progress and failures on stderr. ret_left: what the worker still keeps. Errors: as drain_count(). */
+/* Wait while blocks move, and show progress and failures on stderr. ret_left: what the worker still keeps. Errors: as drain_count();
+ * -CV_UNKNOWN_MESSAGE the leader is of a release whose workers do not move blocks. */
 int drain_run(struct cli *cli, struct curvine *cv, const struct drain_options *o, const struct drain_count *expected,
               struct drain_count *ret_left);
 

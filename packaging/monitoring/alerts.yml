@@ -98,6 +98,20 @@ groups:
         annotations:
           summary: unsaved data is on a worker that is down
           description: Run "cv health" for the action, and "cv health explain DATA_UNREACHABLE" for the cause.
+      - alert: CurvineReplicasMissing
+        expr: max by (cluster) (curvine_master_repair_short_blocks and curvine_master_leading == 1) > 0
+        for: 10m
+        labels: {severity: warning, code: REPLICAS_MISSING}
+        annotations:
+          summary: written data has too few replicas
+          description: Run "cv health" for the action, and "cv health explain REPLICAS_MISSING" for the cause.
+      - alert: CurvineTooFewHosts
+        expr: max by (cluster) (curvine_master_replicas_wanted > (curvine_master_replica_hosts > 0) and curvine_master_leading == 1)
+        for: 10m
+        labels: {severity: warning, code: TOO_FEW_HOSTS}
+        annotations:
+          summary: there are fewer hosts than replicas
+          description: Run "cv health" for the action, and "cv health explain TOO_FEW_HOSTS" for the cause.
       - alert: CurvineWorkerTrouble
         expr: max by (cluster) (curvine_master_workers_trouble and curvine_master_leading == 1) > 0
         for: 2m

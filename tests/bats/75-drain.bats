@@ -110,7 +110,7 @@ before_new_registers() { # ARGUMENT... of cv
     all_is_there
 }
 
-@test "a file that is open for writing holds the drain up; holes stay holes, and an open reader goes on" {
+@test "a file that is open for writing moves too; holes stay holes, and an open reader goes on" {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     mkdir "$CLUSTER/mnt"
     c mount :/in "$CLUSTER/mnt"
@@ -123,17 +123,10 @@ before_new_registers() { # ARGUMENT... of cv
     exec 7> "$CLUSTER/mnt/log" 8< "$CLUSTER/mnt/5000003"
     cat in/70001 >&7
     add_worker
-    run -1 c node remove "$OLD" --wait 0s
-    has "inode $(stat -c %i "$CLUSTER/mnt/log") block 0"
-    has "open for writing by cv-fuse"
-    start remove cv --dir "$CLUSTER" node remove "$OLD" 7>&- 8>&-
-    until_ok 20 grep "waiting for inode" remove.log
-    stop remove TERM
-    old_is draining
-    cat in/5000 >&7
-    exec 7>&-
     c node remove "$OLD"
     kill_old
+    cat in/5000 >&7
+    exec 7>&-
     cmp - in/5000003 <&8
     [ "$(python3 -c 'import os; print(os.lseek(0, 0, os.SEEK_DATA))' < "$CLUSTER/mnt/sparse")" = 1048576 ]
     cat in/5000 >> "$CLUSTER/mnt/log"

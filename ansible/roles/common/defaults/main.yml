@@ -9,6 +9,8 @@ curvine_worker_port: 8997
 curvine_master_dir: /var/lib/curvine/master
 curvine_journal_dir: /var/lib/curvine/journal
 curvine_worker_dirs: [/var/lib/curvine/worker]
+curvine_replicas: 0
+curvine_rack: ""
 curvine_metrics_listen: 127.0.0.1
 curvine_access: ""
 curvine_client_key_group: root

@@ -16,6 +16,9 @@ _curvine_dirs:
   journal: ["{{ curvine_journal_dir }}"]
   master: ["{{ curvine_master_dir }}"]
   worker: "{{ curvine_worker_dirs | map('regex_replace', '^[^/]*', '') | list }}"
+# Only if they are set: earlier releases refuse them.
+_curvine_replicas: "{{ {'master': {'replicas': curvine_replicas | int}} if curvine_replicas | int else {} }}"
+_curvine_rack: "{{ {'worker': {'rack': curvine_rack}} if curvine_rack else {} }}"
 _curvine_settings:
   cluster:
     masters: "{{ groups.masters | curvine.cluster.addresses(hostvars, curvine_master_port) }}"
