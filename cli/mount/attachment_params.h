@@ -50,6 +50,3 @@ int attachment_uri_name(const char *uri, char *out, size_t size);
 
 /* The last line of a refusal, which has the store's reason. */
 const char *attachment_refusal_outcome(struct text reason);
-
-/* As attachment_params_add(), for an attachment without a store. */
-int attachment_params_add_scratch(struct attachment_params *p, const char *setting, char *why, size_t size);

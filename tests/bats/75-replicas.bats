@@ -1,36 +1,99 @@
 #!/usr/bin/env bats
-# master.replicas is accepted, and counts as 1.
-# run-bats: 4 s
+# Replicas of written data: a worker that fails costs no error, and the workers repair by themselves.
+# run-bats: 30 s, mounts
 load lib
-load ../compat/cluster
+load replicas
 
-workers_up() { c node list --json | jq -ne '[input[] | select(.role == "worker" and .state == "up")] | length == 2'; }
-# Without the index: RocksDB reserves space for its log at a moment of its own.
-mebibytes() { du -skc --exclude=index "$@" | awk 'END { print int($1 / 1024) }'; }
+mounted() {
+    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
+    M=$CLUSTER/mnt
+    mkdir "$M"
+    c mount :/ "$M"
+}
 
-@test "with master.replicas 2 and two workers, one copy is written and the master warns" {
-    config
-    mkdir worker second
-    local second=(cv-worker -c curvine.yaml -s "worker.dirs=[SSD:300MiB]$PWD/second" -s "worker.socket=$PWD/run/second.sock")
-    cv-journal format -c curvine.yaml --cluster $CLUSTER --single --self 127.0.0.1:8996
-    for daemon in cv-master cv-worker; do $daemon -c curvine.yaml format --cluster $CLUSTER; done
-    "${second[@]}" format --cluster $CLUSTER
-    cv-master -c curvine.yaml -s master.replicas=16 --check-config
-    run -2 cv-master -c curvine.yaml -s master.replicas=17 --check-config
-    up
-    run ! grep master.replicas master.log
-    down
-    sed -i 's/^master:$/&\n  replicas: 2/' curvine.yaml
-    up
-    start second "${second[@]}"
-    until_ok 20 workers_up
-    own_root "unix:$PWD/run/master.sock"
-    before=$(mebibytes worker second)
-    head -c 16M /dev/urandom >data
-    c fs put --sync data :/data
-    c fs cat :/data | cmp - data
-    written=$(($(mebibytes worker second) - before))
-    [ "$written" -ge 15 ]
-    [ "$written" -lt 24 ]
-    grep "master.replicas is 2 and counts as 1" master.log
+count() { holders "$1" | wc -w; }
+
+@test "a new cluster with several hosts writes two replicas, also of small files in a new directory" {
+    cluster 3
+    make_files
+    mounted
+    cp -r in "$M/in"
+    sync "$M/in/"*
+    c fs put -r in :/put
+    for file in {in,put}/{70001,5000003}; do [ "$(count ":/$file")" = 2 ]; done
+    c health
+    c fsck
+    c why :/in/5000003 | grep "2 replicas"
+    c fs df 2>&1 | grep "up to 2 replicas"
+    each_alone 3 eval 'all_is_there :/in && all_is_there :/put'
+    kill_worker 1
+    c why :/in/5000003
+}
+
+@test "a worker dies under a writer: no error, and when it is back it gets what it has missed" {
+    cluster 2
+    make_files
+    mounted
+    exec 7<>"$M/f"
+    cat in/5000003 >&7
+    sync "$M/f"
+    kill_worker 1
+    cp in/5000003 expected
+    for file in expected "$M/f"; do
+        dd if=in/70001 of="$file" bs=70001 seek=1 conv=notrunc,fsync status=none
+        dd if=in/2097152 of="$file" bs=1M oflag=append conv=notrunc,fsync status=none
+    done
+    cmp expected "$M/f"
+    until_ok 20 has_code REPLICAS_MISSING
+    c top --once jobs | grep repair
+    c local up
+    repaired # although the file is open
+    until_ok 20 c health
+    dd if=in/5000 of=expected conv=notrunc status=none
+    dd if=in/5000 of="$M/f" conv=notrunc,fsync status=none
+    exec 7>&-
+    repaired
+    each_alone 2 eval 'c fs cat :/f | cmp - expected'
+}
+
+@test "the replicas of a worker that stays away are made again on the others" {
+    cluster 3 'worker_down_ms: 1s' 'worker_out_ms: 2s'
+    make_files
+    c fs put -r in :/in
+    kill_worker 2
+    until_ok 20 has_code WORKER_OUT
+    until_ok 20 eval 'is_repaired && [ "$(holders :/in/5000003) $(holders :/in/70001)" = "1 3 1 3" ]'
+    run ! has_code DATA_UNREACHABLE
+    kill_worker 1
+    all_is_there
+}
+
+@test "three replicas on two hosts: writes go on, and the third is made when a host joins" {
+    cluster 3
+    c node remove "$(id_of 3)" --json >removed.json
+    make_files
+    run -2 c mount --mode scratch --replicas 4 :/s
+    c mount --mode scratch --replicas 3 :/s
+    c fs put -r in :/s/in
+    [ "$(holders :/s/in/5000003)" = "1 2" ]
+    until_ok 20 has_code TOO_FEW_HOSTS
+    c node resume "$(jq -r .node removed.json)"
+    until_ok 30 eval 'is_repaired && [ "$(holders :/s/in/5000003)" = "1 2 3" ]'
+    until_ok 20 c health
+    kill_worker 1
+    kill_worker 2
+    all_is_there :/s/in
+}
+
+@test "an attachment has one replica, then gets more; with --copy later the workers make the second" {
+    cluster 2
+    make_files
+    c mount --mode scratch --replicas 1 :/s
+    c fs put -r in :/s/in
+    repaired
+    [ "$(count :/s/in/5000003)" = 1 ]
+    c mount update :/s --replicas 2 --copy later
+    c fs put -r in :/s/later
+    until_ok 30 eval 'is_repaired && [ "$(count :/s/in/5000003)$(count :/s/later/5000003)" = 22 ]'
+    each_alone 2 eval 'all_is_there :/s/in && all_is_there :/s/later'
 }

@@ -17,15 +17,20 @@ twin() {
 }
 
 # Small blocks bring their boundaries within reach. A killed worker keeps its files open until its session ends.
-two_workers() {
+# Each worker is a host, so written data has two replicas.
+three_workers() {
     echo "again: SEED=$SEED OPERATIONS=$OPERATIONS FILTER='$BATS_TEST_DESCRIPTION' tests/run-bats tests/load/model.bats"
-    mkdir c m2 reference second
+    mkdir c m2 reference second third
     printf 'master:\n  block_bytes: 1MiB\n  session_timeout_ms: 10s\n' >c/host.yaml
     up
-    local second=(-c c/curvine.yaml --set worker.dirs="[SSD:1GiB]$PWD/second" --set worker.socket="$PWD/w.sock" --set worker.http_port=0)
-    second_id=$(cv-worker format "${second[@]}" --cluster "$(c cluster status --json | jq -r .cluster)")
-    start second cv-worker "${second[@]}"
-    until_ok 20 grep -q registered second.log
+    local name options
+    for name in third second; do
+        options=(-c c/curvine.yaml --set worker.dirs="[SSD:1GiB]$PWD/$name" --set worker.socket="$PWD/$name.sock"
+            --set worker.http_port=0 --set worker.host="$name")
+        second_id=$(cv-worker format "${options[@]}" --cluster "$(c cluster status --json | jq -r .cluster)")
+        start "$name" cv-worker "${options[@]}"
+        until_ok 20 grep -q registered "$name.log"
+    done
     rounds=0
 }
 
@@ -69,14 +74,16 @@ rounds_with_failures() {
     drain_a_worker
     round
     [ -z "${tiers:-}" ] || change_volumes
-    kill_and_start worker
+    kill -9 "$(pid_of worker)"
+    round
+    cv local up --dir c 3>&- >/dev/null
     round
     twin compare reference m,m2
 }
 
 without_store() { # KIND COMMAND...
     kind=$1
-    two_workers
+    three_workers
     c "${@:2}"
     mount_twice
     rounds_with_failures
@@ -109,7 +116,7 @@ fill_store() {
 
 with_store() { # KIND STORE OPTION...
     kind=$1 store=$2
-    two_workers
+    three_workers
     fill_store
     c mount "${from[@]}" :/s --param fence=2s "${@:3}"
     mount_twice

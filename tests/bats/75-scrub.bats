@@ -1,0 +1,97 @@
+#!/usr/bin/env bats
+# cv scrub: flipped bits in each kind of file of a worker are healed from a replica or the bucket, or else named.
+# run-bats: 25 s, long
+load lib
+load replicas
+
+# In the data files of a worker, wherever they have the first bytes of FILE. Fails if there is no such place.
+flip() { # WORKER FILE [OFFSET]
+    python3 - "$(dir_of "$1")" "$2" "${3:-0}" <<'END'
+import pathlib, sys
+at = int(sys.argv[3])
+needle, found = open(sys.argv[2], 'rb').read()[at:at + 64], 0
+for path in pathlib.Path(sys.argv[1]).rglob('*'):
+    if path.is_file() and 'index' not in path.parts and (i := path.read_bytes().find(needle)) >= 0:
+        with open(path, 'r+b') as f:
+            f.seek(i)
+            f.write(bytes([needle[0] ^ 1]))
+        found += 1
+sys.exit(not found)
+END
+}
+
+scrub() { c scrub start --wait --json | jq '[.workers[].damaged] | add'; }
+
+is_sealed() { c fs blocks "$1" >blocks.txt && ! grep "no checksums" blocks.txt; }
+
+with_files() {
+    local file
+    CV_TEST_BOUNDS=block_calm=2 cluster 2
+    make_files
+    c fs put --sync -r in :/in
+    for file in in/*; do until_ok 30 is_sealed ":/$file"; done
+}
+
+@test "damage in a small file, a large one and in both replicas of a block is mended from the other replica" {
+    with_files
+    flip 1 in/5000
+    flip 2 in/70001
+    flip 1 in/5000003
+    flip 2 in/5000003 1500000
+    run -3 c fsck
+    has REPLICA_DAMAGED
+    [[ $output != *DATA_CORRUPT* ]]
+    [ "$(scrub)" = 4 ]
+    until_ok 30 c fsck
+    [ "$(scrub)" = 0 ]
+    run ! has_code DATA_LOST
+    each_alone 2 all_is_there
+}
+
+@test "cv fsck --repair mends a replica, and deletes no file that has an intact one" {
+    with_files
+    flip 2 in/2097152
+    c fsck --repair --delete-lost --yes
+    each_alone 2 all_is_there
+}
+
+@test "a worker that has lost its data files gets its replicas back" {
+    with_files
+    c local down
+    find "$(dir_of 1)/files" -type f -delete
+    c local up
+    all_is_there
+    scrub
+    repaired
+    c fsck
+    kill_worker 2
+    all_is_there
+}
+
+@test "what no replica has intact is named" {
+    with_files
+    flip 1 in/2097152
+    flip 2 in/2097152
+    [ "$(scrub)" -ge 1 ]
+    until_ok 30 has_code DATA_LOST
+    run -3 c health
+    has :/in/2097152
+    run ! c fs cat :/in/2097152
+    c fs cat :/in/5000003 | cmp - in/5000003
+}
+
+@test "damaged cached data comes from the bucket again; a pause lasts over a restart" {
+    cluster 1
+    make_files
+    c mount "file://$PWD/in" :/in
+    c load -r :/in
+    c local down && c local up
+    flip 1 in/5000003
+    flip 1 in/70001
+    c scrub pause
+    c local down && c local up
+    [ "$(c scrub status --json | jq -r .scrub)" = paused ]
+    [ "$(scrub)" = 2 ]
+    all_is_there
+    c fsck --bucket
+}

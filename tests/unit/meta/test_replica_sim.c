@@ -1,0 +1,351 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Replicas in a seeded simulation (replica_world.h): writers overwrite, append, sync, yield and die; requests get lost or come late;
+ * workers go down, drain, lose their power or a block; the leader changes; and a copy runs through all of that. This file compiles the
+ * leader's rules and the worker's copy with their mutants, and each mutant must be caught. REPLICA_SEEDS=n runs more seeds;
+ * REPLICA_TRACE=seed prints the state after each step.
+ */
+static enum mutant {
+    SOUND,
+    last_goes_stale,
+    rows_not_noted,
+    fsync_leaves_earlier,
+    power_cut_ignored,
+    new_leader_copies,
+    copy_keeps_version,
+    copy_ignores_writers,
+    copy_keeps_grants,
+    end_ignores_epoch,
+    end_ignores_marks,
+    min_epoch_of_grant,
+    copy_not_synced,
+    overwrite_not_said, /* these are the writer's */
+    answer_before_mark,
+    MUTANTS
+} mutant;
+#define REPLICA_MUTANT(name) (mutant == (name))
+// NOLINTBEGIN(bugprone-suspicious-include)
+#include "meta/meta_replica.c"
+#include "meta/op/meta_op_content.c"
+#include "meta/op/meta_op_copy.c"
+#include "meta/op/meta_op_replica.c"
+#include "worker/copy/copy_block.c"
+// NOLINTEND(bugprone-suspicious-include)
+
+#include "tests/unit/meta/replica_world.h"
+
+#define STEPS 300
+#define SEEDS 400
+
+/* ---- the writer, as src/client/content does it ---- */
+
+static void writer_open(struct world *w)
+{
+    ck_ok(SEND(&w->rig, open, .inode = w->inode, .flags = O_RDWR));
+    w->writer = (struct writer){.handle = w->rig.q.answer.open.handle, .has_turn = true};
+}
+
+/* A new leader refuses the handle until it has heard of it. */
+static void writer_reassert(struct world *w)
+{
+    struct buf list cleanup(buf_fini) = {0};
+    if (!w->untold)
+        return;
+    if (w->writer.handle)
+        ck_ok(rec_held_handle_append(&list, &(struct rec_held_handle){w->writer.handle, w->inode, O_RDWR}));
+    ck_ok(SEND(&w->rig, reassert, .handles = wire_list_of(&list, w->writer.handle != 0), .done = 1));
+    leases_renew(&w->leases, w->rig.head.session, LISTENS_FILES, w, 1);
+    if (w->writer.handle && !w->writer.has_turn)
+        ck_ok(SEND(&w->rig, write_turn, .inode = w->inode));
+    w->untold = false;
+}
+
+static void writer_commit(struct world *w)
+{
+    for (uint32_t k = 0; k < BLOCKS; k++) {
+        struct granted *g = &w->writer.blocks[k];
+        struct buf list cleanup(buf_fini) = {0};
+        if (!g->dirty)
+            continue;
+        const struct rec_written_length length = {k, g->block.version, g->block.epoch, g->length,
+                                                  0, g->min_epoch,     g->failed};
+        ck_ok(rec_written_length_append(&list, &length));
+        int r = SEND(&w->rig, write_commit, .inode = w->inode, .handle = w->writer.handle, .valid = COMMIT_LENGTHS,
+                     .lengths = wire_list_of(&list, 1));
+        require(w, r == 0, "what was acknowledged can be committed");
+        g->dirty = g->failed = false;
+    }
+}
+
+static bool writer_grant(struct world *w, uint32_t k, bool overwrites)
+{
+    struct granted *g = &w->writer.blocks[k];
+    if (SEND(&w->rig, write_grant, .inode = w->inode, .handle = w->writer.handle, .first_block = k, .count = 1,
+             .flags = GRANT_MARKS | (overwrites && mutant != overwrite_not_said ? GRANT_OVERWRITE : 0)) < 0)
+        return false;
+    const struct meta_extent row = row_of(w, k);
+    if (g->block.version != row.version)
+        *g = (struct granted){.length = row.valid_length, .unsynced = g->unsynced};
+    g->block = block_of(w, k, &row);
+    g->count = row.replica_count;
+    memcpy(g->replicas, row.replicas, sizeof(g->replicas));
+    return true;
+}
+
+/* failed: a bit for each worker. Returns whether the master has agreed. */
+static bool mark(struct world *w, unsigned failed, const uint64_t named[BLOCKS], uint8_t flags)
+{
+    struct buf blocks cleanup(buf_fini) = {0};
+    uint64_t ids[WORKERS];
+    uint8_t packed[8 * META_REPLICAS_MAX];
+    uint32_t n = 0, count = 0;
+    for (uint64_t id = 1; id <= WORKERS; id++)
+        if (failed >> id & 1)
+            ids[n++] = id;
+    for (uint32_t k = 0; k < BLOCKS; k++)
+        count += named[k] && rec_stale_block_append(&blocks, &(struct rec_stale_block){k, named[k]}) == 0;
+    ck_ok(SEND(&w->rig, replica_stale, .inode = w->inode, .workers = workers_pack(ids, n, packed),
+               .blocks = wire_list_of(&blocks, count), .flags = flags));
+    bool refused = w->rig.q.answer.replica_stale.refused;
+    for (uint32_t k = 0; !refused && k < BLOCKS; k++)
+        for (uint32_t i = 0; named[k] && i < n; i++)
+            workers_remove(w->writer.blocks[k].replicas, &w->writer.blocks[k].count, ids[i]);
+    return !refused;
+}
+
+/* dies: before it has seen the answers. */
+static void writer_write(struct world *w, bool dies)
+{
+    uint32_t k = pick(w, BLOCKS);
+    struct granted *g = &w->writer.blocks[k];
+    uint32_t length = g->block.version ? g->length : row_of(w, k).valid_length;
+    uint32_t at = length < BYTES && (!length || pick(w, 2)) ? length : pick(w, length);
+    if (g->failed) /* a byte of unknown fate is not written again before the master knows */
+        writer_commit(w);
+    if ((!g->block.version || (at < length && !g->block.unsettled)) && !writer_grant(w, k, at < length))
+        return;
+    struct write m = {g->block, at, (uint8_t)(++w->values)};
+    unsigned failed = 0, done = 0;
+    byte_tried(w, k, at, m.value, at == length);
+    for (uint32_t i = 0; i < g->count; i++) {
+        uint64_t id = g->replicas[i];
+        bool ok = reaches(w, id) && worker_write(w, id, &m) == 0 && !is_lost(w);
+        if (!ok && !pick(w, 3))
+            worker_of(w, id)->late = m;
+        if (ok && !w->writer.boots[id])
+            w->writer.boots[id] = worker_of(w, id)->boot;
+        done += ok;
+        failed |= (unsigned)!ok << id;
+    }
+    if (dies)
+        return;
+    uint64_t named[BLOCKS] = {0};
+    named[k] = g->block.version;
+    g->dirty = true;
+    if (!done || (failed && mutant != answer_before_mark && !mark(w, failed, named, 0))) {
+        g->failed = true;
+        return;
+    }
+    g->length = max(g->length, at + 1);
+    g->min_epoch = g->block.version;
+    g->unsynced = g->unsynced ? g->unsynced : g->block.version;
+    byte_acknowledged(w, k, at, m.value);
+}
+
+static void writer_sync(struct world *w)
+{
+    uint64_t named[BLOCKS];
+    unsigned asked = 0, failed = 0;
+    uint8_t flags = STALE_UNSYNCED;
+    writer_commit(w);
+    for (uint32_t k = 0; k < BLOCKS; k++) {
+        const struct meta_extent row = row_of(w, k);
+        named[k] = w->writer.blocks[k].unsynced;
+        for (uint32_t i = 0; i < row.replica_count; i++)
+            asked |= 1u << row.replicas[i];
+    }
+    for (uint64_t id = 1; id <= WORKERS; id++) {
+        int r = !(asked >> id & 1) ? 0
+                : reaches(w, id)   ? worker_sync(w, id, w->writer.boots[id], true)
+                                   : -CV_UNREACHABLE;
+        failed |= (unsigned)(r < 0) << id;
+        flags |= r == -CV_WRITES_LOST ? STALE_REBOOTED : 0;
+    }
+    if (failed && !mark(w, failed, named, flags))
+        return;
+    memset(w->writer.boots, 0, sizeof(w->writer.boots));
+    for (uint32_t k = 0; k < BLOCKS; k++) {
+        w->writer.blocks[k].unsynced = 0;
+        check_synced(w, k);
+    }
+}
+
+static void writer_yield(struct world *w)
+{
+    writer_commit(w);
+    ck_ok(SEND(&w->rig, write_turn, .inode = w->inode));
+    w->writer.has_turn = false;
+    for (uint32_t k = 0; k < BLOCKS; k++)
+        w->writer.blocks[k] = (struct granted){.unsynced = w->writer.blocks[k].unsynced};
+}
+
+static void writer_close(struct world *w)
+{
+    ck_ok(SEND(&w->rig, close, .inode = w->inode, .handle = w->writer.handle));
+    w->writer = (struct writer){0};
+}
+
+static void writer_step(struct world *w)
+{
+    uint32_t what = pick(w, 16);
+    writer_reassert(w);
+    if (!w->writer.handle)
+        return writer_open(w);
+    if (what == 0) {
+        writer_commit(w);
+        writer_close(w);
+    } else if (!w->writer.has_turn) {
+        ck_ok(SEND(&w->rig, write_turn, .inode = w->inode, .want = 1));
+        w->writer.has_turn = w->rig.q.answer.write_turn.granted;
+    } else if (what == 1) {
+        writer_write(w, true);
+        writer_close(w);
+    } else if (what < 5) {
+        writer_yield(w);
+    } else if (what < 7) {
+        writer_sync(w);
+    } else if (what < 9) {
+        writer_commit(w);
+    } else {
+        writer_write(w, false);
+    }
+}
+
+/* ---- the copy ---- */
+
+static void step(struct world *w);
+
+static int ask_worker(void *arg, uint64_t id, uint16_t type, const void *message, const void *data, uint32_t n,
+                      struct buf *answer)
+{
+    struct world *w = arg;
+    while (!w->calm && pick(w, 2))
+        step(w);
+    return reaches(w, id) ? worker_answer(w, id, type, message, data, n, answer) : -CV_UNREACHABLE;
+}
+
+/* Returns the blocks that need repair, a bit each. */
+static unsigned scan(struct world *w)
+{
+    unsigned needy = 0;
+    ck_ok(SEND(&w->rig, repair_scan, .inode = w->inode, .one_file = 1));
+    rec_for_each (repair_row, row, &w->rig.q.answer.repair_scan.rows)
+        needy |= (unsigned)(row.state != REPAIR_UNREACHABLE) << row.index;
+    return needy;
+}
+
+static void copy_one(struct world *w, uint32_t k)
+{
+    struct buf list cleanup(buf_fini) = {0}, plans cleanup(buf_fini) = {0};
+    struct rec_copy_plan plan;
+    struct copy_outcome o;
+    ck_ok(rec_block_id_append(&list, &(struct rec_block_id){w->inode, k}));
+    ck_ok(SEND(&w->rig, copy_begin, .blocks = wire_list_of(&list, 1)));
+    struct wire_list answer = w->rig.q.answer.copy_begin.plans;
+    if (!answer.count)
+        return;
+    ck_ok(buf_append(&plans, answer.p, answer.bytes));
+    answer = wire_list_of(&plans, 1);
+    ck_assert(wire_list_next(rec_copy_plan_desc(), &answer, &plan));
+    copy_block(&(struct copy_peers){ask_worker, w}, &plan, &o);
+    while (!w->calm && pick(w, 3))
+        step(w);
+    const struct rec_copy_result result = {
+        w->inode, k, plan.block.version, plan.replicas, {(char *)o.equal, o.equal_bytes}};
+    list.n = 0;
+    ck_ok(rec_copy_result_append(&list, &result));
+    ck_ok(SEND(&w->rig, copy_end, .results = wire_list_of(&list, 1)));
+    if (w->rig.q.answer.copy_end.done) {
+        copies_done++;
+        check_copied(w, k);
+    }
+}
+
+static void repair_step(struct world *w)
+{
+    unsigned needy = scan(w);
+    require(w, !needy || w->noted, "the leader knows of each row that needs repair");
+    w->noted = needy != 0;
+    if (!needy || w->copying == 2) /* a second one takes over from a runner that seems dead */
+        return;
+    w->copying++;
+    copy_one(w, needy == 3 ? pick(w, BLOCKS) : needy >> 1);
+    w->copying--;
+}
+
+/* ---- a history ---- */
+
+static void step(struct world *w)
+{
+    uint32_t what = pick(w, 20);
+    if (w->broken)
+        return;
+    if (what < 10)
+        writer_step(w);
+    else if (what < 13)
+        repair_step(w);
+    else if (what < 15)
+        worker_step(w, 1 + pick(w, WORKERS));
+    else if (what < 17)
+        w->rig.wall_ns += pick(w, 2) ? HOLD_NS : REST_NS;
+    else if (what < 19)
+        trouble(w, 1 + pick(w, WORKERS));
+    else if (!pick(w, 4))
+        failover(w);
+    check_reads(w);
+    if (tracing)
+        trace(w, what);
+}
+
+static const char *simulate(uint64_t seed)
+{
+    struct world world, *w = &world;
+    world_init(w, seed);
+    tracing = !mutant && getenv("REPLICA_TRACE") && strtoull(getenv("REPLICA_TRACE"), NULL, 10) == seed;
+    for (int i = 0; i < STEPS && !w->broken; i++)
+        step(w);
+    w->calm = true;
+    writer_reassert(w);
+    writer_commit(w);
+    if (w->writer.handle)
+        writer_close(w);
+    for (uint64_t id = 1; id <= WORKERS; id++)
+        worker_recover(w, id);
+    for (int i = 0; i < 20 && !w->broken; i++)
+        repair_step(w);
+    unsigned needy = w->broken ? 0 : scan(w);
+    for (uint32_t k = 0; k < BLOCKS; k++)
+        require(w, !(needy >> k & 1) || w->forfeit[k], "in the end all is repaired");
+    check_reads(w);
+    check_all_there(w);
+    world_fini(w);
+    return w->broken;
+}
+
+TEST_TIMEOUT(no_replica_shows_old_bytes_and_all_is_repaired, 300)
+{
+    const char *more = getenv("REPLICA_SEEDS");
+    uint64_t seeds = more ? strtoull(more, NULL, 10) : SEEDS;
+    for (uint64_t seed = 1; seed <= seeds; seed++) {
+        const char *broken = simulate(seed);
+        ck_assert_msg(!broken, "seed %llu: %s", (unsigned long long)seed, broken);
+    }
+    ck_assert_uint_gt(copies_done, seeds * 3);
+}
+
+TEST_TIMEOUT(each_mutant_is_caught, 300)
+{
+    for (mutant = SOUND + 1; mutant < MUTANTS; mutant++)
+        for (uint64_t seed = 1; !simulate(seed); seed++)
+            ck_assert_msg(seed < 5000, "mutant %d lives", mutant);
+}
