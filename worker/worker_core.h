@@ -28,11 +28,11 @@ struct worker_core {
     _Atomic uint64_t written_bytes; /* any thread */
     _Atomic uint64_t filled_bytes;  /* any thread */
     _Atomic uint64_t repaired_blocks, repair_bytes, repair_failures, scrubbed_bytes; /* any thread */
-    _Atomic uint32_t works;         /* requests on file threads now; any thread */
-    _Atomic uint32_t registered;    /* 1: known to the master that leads; any thread */
-    _Atomic uint32_t incarnation;   /* of the master last registered with; 0: none yet; any thread */
-    _Atomic bool bundles;           /* the master allows them; any thread */
-    _Atomic bool expires;           /* this worker deletes expired files; any thread */
+    _Atomic uint32_t works;       /* requests on file threads now; any thread */
+    _Atomic uint32_t registered;  /* 1: known to the master that leads; any thread */
+    _Atomic uint32_t incarnation; /* of the master last registered with; 0: none yet; any thread */
+    _Atomic bool bundles;         /* the master allows them; any thread */
+    _Atomic bool expires;         /* this worker deletes expired files; any thread */
     _Atomic bool
         drops_missed; /* the master has forgotten some, or a volume has, since the last sweep began; any thread */
     uint32_t checked; /* incarnation in which all that is here was asked about; back loop */

@@ -20,7 +20,8 @@
 #define RECORD_KINDS_(KIND)                                                                                            \
     KIND(SETTINGS, 1)                                                                                                  \
     KIND(MUTE, 2)                                                                                                      \
-    KIND(JOB, 3) KIND(PIN, 4) KIND(USAGE, 10) KIND(BOOKMARK, 11) KIND(LOST, 12) KIND(REPLICAS, 13) KIND(KEY, 14) KIND(ACCESS, 15)
+    KIND(JOB, 3)                                                                                                       \
+    KIND(PIN, 4) KIND(USAGE, 10) KIND(BOOKMARK, 11) KIND(LOST, 12) KIND(REPLICAS, 13) KIND(KEY, 14) KIND(ACCESS, 15)
 
 enum record_kind {
 #define KIND(name, code) RECORD_##name = code,

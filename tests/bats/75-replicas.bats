@@ -44,7 +44,7 @@ count() { holders "$1" | wc -w; }
         dd if=in/2097152 of="$file" bs=1M oflag=append conv=notrunc,fsync status=none
     done
     cmp expected "$M/f"
-    until_ok 20 has_code REPLICAS_MISSING
+    until_ok 20 health_has REPLICAS_MISSING
     c top --once jobs | grep repair
     c local up
     repaired # although the file is open
@@ -61,9 +61,9 @@ count() { holders "$1" | wc -w; }
     make_files
     c fs put -r in :/in
     kill_worker 2
-    until_ok 20 has_code WORKER_OUT
+    until_ok 20 health_has WORKER_OUT
     until_ok 20 eval 'is_repaired && [ "$(holders :/in/5000003) $(holders :/in/70001)" = "1 3 1 3" ]'
-    run ! has_code DATA_UNREACHABLE
+    run ! health_has DATA_UNREACHABLE
     kill_worker 1
     all_is_there
 }
@@ -76,7 +76,7 @@ count() { holders "$1" | wc -w; }
     c mount --mode scratch --replicas 3 :/s
     c fs put -r in :/s/in
     [ "$(holders :/s/in/5000003)" = "1 2" ]
-    until_ok 20 has_code TOO_FEW_HOSTS
+    until_ok 20 health_has TOO_FEW_HOSTS
     c node resume "$(jq -r .node removed.json)"
     until_ok 30 eval 'is_repaired && [ "$(holders :/s/in/5000003)" = "1 2 3" ]'
     until_ok 20 c health

@@ -44,7 +44,7 @@ with_files() {
     [ "$(scrub)" = 4 ]
     until_ok 30 c fsck
     [ "$(scrub)" = 0 ]
-    run ! has_code DATA_LOST
+    run ! health_has DATA_LOST
     each_alone 2 all_is_there
 }
 
@@ -73,7 +73,7 @@ with_files() {
     flip 1 in/2097152
     flip 2 in/2097152
     [ "$(scrub)" -ge 1 ]
-    until_ok 30 has_code DATA_LOST
+    until_ok 30 health_has DATA_LOST
     run -3 c health
     has :/in/2097152
     run ! c fs cat :/in/2097152

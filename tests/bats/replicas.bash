@@ -62,4 +62,4 @@ make_files() {
 }
 
 all_is_there() { rm -rf out && c fs get -r "${1:-:/in}" out && diff -r in out; }
-has_code() { { c health --json || true; } | tee /dev/stderr | jq -ne --arg code "$1" 'any(input[]; .code == $code)'; }
+health_has() { { c health --json || true; } | tee /dev/stderr | jq -ne --arg code "$1" 'any(input[]; .code == $code)'; }

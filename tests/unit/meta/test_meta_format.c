@@ -303,8 +303,22 @@ TEST(meta_format_extent_with_holes_is_of_another_version)
         ck_assert_int_eq(decode_extent(bytes(row, n)), -CV_BAD_FORMAT);
     row[14] = 0xad; /* more holes than content */
     ck_assert_int_eq(decode_extent(bytes(row, sizeof(holes))), -CV_BAD_FORMAT);
-    row[0] = 3;
+    row[0] = 4;
     ck_assert_int_eq(decode_extent(bytes(row, sizeof(holes))), -CV_FORMAT_TOO_NEW);
+}
+
+TEST(meta_format_extent_with_a_stale_replica)
+{
+    struct meta_extent e = {.version = 5, .epoch = 5, .valid_length = 9, .replica_count = 1, .replicas = {7}}, back;
+    uint8_t row[META_EXTENT_MAX];
+    e.flags = EXTENT_TRACKED;
+    e.min_epoch = 4;
+    e.stale[e.stale_count++] = 8;
+    uint32_t n = meta_extent_encode(&e, row);
+    ck_assert_uint_eq(row[0], 3);
+    ck_assert_int_eq(meta_extent_decode(bytes(row, n), &back), 0);
+    ck_assert(back.flags == e.flags && back.min_epoch == 4 && back.stale_count == 1 && back.stale[0] == 8);
+    exact(row, n, decode_extent, false);
 }
 
 TEST(meta_format_session_slot_and_numbers)

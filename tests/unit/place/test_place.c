@@ -79,3 +79,21 @@ TEST(the_answer_never_changes)
     }
     ck_assert_uint_eq(all, 13959162597646073838u);
 }
+
+TEST(another_replica_goes_to_another_host_and_if_it_can_to_another_rack)
+{
+    struct place_member m[MEMBERS];
+    make(m);
+    for (unsigned i = 0; i < MEMBERS; i++) {
+        m[i].host = 1 + i / 2;
+        m[i].rack = 1 + i / 8;
+    }
+    for (uint64_t inode = 0; inode < 1000; inode++) {
+        struct place_member have[3] = {m[inode % 8]};
+        have[1] = *place_another(m, MEMBERS, inode, 0, have, 1);
+        have[2] = *place_another(m, MEMBERS, inode, 0, have, 2);
+        ck_assert_uint_eq(have[1].rack, 2);
+        ck_assert(have[2].host != have[0].host && have[2].host != have[1].host);
+    }
+    ck_assert_ptr_null(place_another(m, 2, 1, 0, m, 1));
+}
