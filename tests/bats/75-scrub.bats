@@ -95,3 +95,17 @@ with_files() {
     all_is_there
     c fsck --bucket
 }
+
+@test "when a disk of a worker fails, its replicas are made again on another disk" {
+    cluster 2
+    sed -i "s|^  dirs:.*|  dirs: [\"[HDD:256MiB]$CLUSTER/worker\", \"[SSD:256MiB]$CLUSTER/fast\"]|" "$CLUSTER/curvine.yaml"
+    c local down && c local up
+    make_files
+    c fs put --sync -r in :/in
+    mv "$CLUSTER/fast" "$CLUSTER/gone"
+    until_ok 30 grep "should be here and are not" "$CLUSTER/log/worker.log"
+    all_is_there
+    repaired
+    kill_worker 2
+    all_is_there
+}
