@@ -115,6 +115,11 @@ static void call_free(struct call *c)
 
 /* ---- in place of the volumes, worker_request.c and the rpc server ---- */
 
+int worker_volumes_each(struct worker_volumes *v, int (*visit)(struct block_store *s, void *arg), void *arg)
+{
+    return 0; /* no power is cut here */
+}
+
 int worker_volumes_export_release(struct worker_volumes *v, uint64_t file_id)
 {
     return block_export_release(m.store, file_id);
