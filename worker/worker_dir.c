@@ -11,9 +11,20 @@
 #include "base/random.h"
 #include "conf/data_dirs.h"
 
+/* The first disk may be new, or not mounted. Formatting it would make a second worker beside the others. */
+static const char *first_formatted(const struct option_list *dirs)
+{
+    struct block_identity_options id;
+    if (block_store_identity(data_dir_path(data_dir_first(dirs)), &id) == -CV_NOT_FORMATTED)
+        for (uint32_t i = 0; i < dirs->n; i++)
+            if (block_store_identity(data_dir_path(dirs->items[i]), &id) == 0)
+                return dirs->items[i];
+    return data_dir_first(dirs);
+}
+
 int worker_dir_choose(const struct worker_options *o, const char *override, struct worker_dir *ret)
 {
-    const char *text = override ?: data_dir_first(&o->dirs);
+    const char *text = override ?: first_formatted(&o->dirs);
     int r = worker_dir_parse(text, ret);
     return r < 0 ? log_error(r, "directory '%s' (" WORKER_DIR_FORM ")", text) : 0;
 }

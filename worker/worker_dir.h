@@ -28,7 +28,7 @@ int worker_dir_parse(const char *text, struct worker_dir *ret);
 /* Do two paths name one directory, or one within the other? By their text, and by the file system if both exist. */
 bool worker_dirs_overlap(const char *a, const char *b);
 
-/* The first directory of the configuration that is not MEM (else its first), or the one given. Logs. Errors: -EINVAL. */
+/* The one given, or a formatted directory of the configuration, or its first that is not MEM (else its first). Logs. Errors: -EINVAL. */
 int worker_dir_choose(const struct worker_options *o, const char *override, struct worker_dir *ret);
 
 /* Make it (mode 0700) if its parent exists, and a worker's of this cluster, with a new random worker id.

@@ -232,6 +232,19 @@ TEST(directories_of_others_are_refused_and_left_alone)
     ck_assert_int_eq(access(path_of("foreign/volumes"), F_OK), -1);
 }
 
+TEST(a_new_disk_in_front_of_the_old_one_is_not_formatted_for_another_worker)
+{
+    struct worker_dir d;
+    uint64_t worker;
+    format_first("[HDD:64MiB]h");
+    name_dirs(TWO);
+    ck_ok(worker_dir_choose(&t.options, NULL, &d));
+    ck_error(worker_dir_format(&d, uuid_new(), &worker), -CV_ALREADY_FORMATTED);
+    restart(TWO);
+    ck_assert_int_eq(state_of("s"), VOLUME_SERVING);
+    close_volumes();
+}
+
 TEST(a_damaged_roster_is_written_anew)
 {
     struct rec_block b = written_block(1, BUCKET);
