@@ -31,6 +31,14 @@ static int64_t clock_ahead_ms(const struct master_symptoms *s)
     return least;
 }
 
+bool master_symptoms_clock_is_ahead(const struct master_symptoms *s)
+{
+    for (unsigned i = 0; i < SYMPTOM_CLOCK_SAMPLES; i++)
+        if (s->ahead_ms[i] > CLOCK_SKEW_MAX_MS)
+            return true;
+    return false;
+}
+
 void master_symptoms_count(const struct master_symptoms *s, const struct rec_node_info *worker, bool up,
                            uint64_t now_ns, struct master_symptom_counts *counts)
 {

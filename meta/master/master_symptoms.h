@@ -24,6 +24,9 @@ struct master_symptom_counts {
 
 void master_symptoms_hear(struct master_symptoms *s, const struct msg_worker_heartbeat *m, uint64_t now_ns);
 
+/* By any of the last heartbeats: a delay cannot make it look so. */
+bool master_symptoms_clock_is_ahead(const struct master_symptoms *s);
+
 void master_symptoms_count(const struct master_symptoms *s, const struct rec_node_info *worker, bool up,
                            uint64_t now_ns, struct master_symptom_counts *counts);
 

@@ -455,11 +455,17 @@ static int tell_drops(const struct worker *k, struct buf *texts, struct wire_lis
 
 /* ---- heartbeats --------------------------------------------------------------------------------------------------------- */
 
-/* The first that is up. For a moment it may be two, which does no harm. */
+/* It compares the times of files with its own clock. */
+static bool may_expire_files(const struct worker *k)
+{
+    return k->up && k->registered && k->in && !master_symptoms_clock_is_ahead(&k->symptoms);
+}
+
+/* The first that may. For a moment it may be two, which does no harm. */
 static bool expires_files(const struct master_workers *w, const struct worker *k)
 {
     uint32_t i = 0;
-    while (i < w->count && !(w->list[i]->up && w->list[i]->registered && w->list[i]->in))
+    while (i < w->count && !may_expire_files(w->list[i]))
         i++;
     return i < w->count && w->list[i] == k;
 }

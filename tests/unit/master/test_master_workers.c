@@ -315,6 +315,25 @@ TEST(workers_rows_are_stored_when_they_say_something_else)
     master_workers_free(w);
 }
 
+TEST(a_worker_whose_clock_is_ahead_does_not_delete_expired_files)
+{
+    struct master_workers *w = workers_new();
+    struct buf texts = {0}, dirs = {0};
+    struct msg_worker_heartbeat_answer a;
+    add(w, 1, "a:1", 100 * GIB, SECOND);
+    add(w, 2, "b:1", 100 * GIB, SECOND);
+    ck_assert(beat(w, 1, 0, 0, 2 * SECOND, &texts).expires);
+    ck_assert(!beat(w, 2, 0, 0, 2 * SECOND, &texts).expires);
+    const struct msg_worker_heartbeat m = {
+        .worker = 1, .dirs = one_dir(&dirs, 100 * GIB, 0, ""), .wall_ns = clock_wall_ns() + 3600 * SECOND};
+    ck_assert_int_eq(master_workers_heartbeat(w, &m, 3 * SECOND, &a, &texts), 0);
+    ck_assert(!a.expires);
+    ck_assert(beat(w, 2, 0, 0, 3 * SECOND, &texts).expires);
+    buf_fini(&dirs);
+    buf_fini(&texts);
+    master_workers_free(w);
+}
+
 TEST(workers_that_have_not_asked_about_what_they_hold_are_waited_for_unless_they_are_out)
 {
     struct master_workers *w = workers_new();
