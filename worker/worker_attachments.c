@@ -35,6 +35,7 @@ struct worker_attachments {
     struct worker_usage usage;
     struct loop_timer tick;
     bool asking, ask_again, stopping;
+    bool outdated; /* the last question has failed */
     unsigned closing;
     void (*written_back)(void *arg, uint32_t attachment);
     void *writeback_arg;
@@ -222,8 +223,9 @@ static void answered(struct worker_call *call, int result, const struct rpc_fram
         result = msg_worker_attachments_answer_decode(f->body, f->header.body_len, &a);
     if (result == 0 && !m->stopping)
         install(m, &a);
-    else if (!m->stopping)
+    else if (!m->stopping && !m->outdated)
         log_warn(result, "fetch the attachments from the master");
+    m->outdated = result < 0;
     struct list waiting = LIST_INIT(waiting);
     list_append_all(&waiting, &m->waiting);
     for (struct list *e; (e = list_pop_front(&waiting));)
@@ -285,6 +287,8 @@ static void on_tick(struct loop_timer *timer)
     list_for_each (e, &m->attachments)
         count(m, list_entry(e, struct worker_attachment, link));
     worker_usage_report(&m->usage, m->master);
+    if (m->outdated && !m->asking) /* a change is announced only once, and may have taken a TTL away */
+        worker_attachments_refresh(m);
     loop_timer_start(m->loop, &m->tick, loop_now(m->loop) + TICK_MS * NS_PER_MS);
 }
 

@@ -72,6 +72,7 @@ static void forget(struct worker_master *m, int error)
     m->state = SEEKING;
     m->pause_ms = PAUSE_MIN_MS;
     m->o.core->registered = 0;
+    m->o.core->expires = false; /* the TTLs may change meanwhile */
     loop_timer_stop(m->loop, &m->timer);
 }
 
