@@ -164,12 +164,15 @@ static bool is_better(const struct copy *a, const struct copy *b)
         return x->written;
     if (x->version != y->version && (x->written || y->written || (x->chunks && y->chunks)))
         return x->version > y->version;
+    if (x->written && y->written && x->epoch != y->epoch) /* an arriving copy has no higher one than its source */
+        return x->epoch > y->epoch;
     if (x->role != y->role)
         return x->role == BLOCK_HOME;
     if (x->written != y->written)
         return x->written;
-    if (x->written && x->epoch != y->epoch)
-        return x->epoch > y->epoch;
+    /* Nobody waits for memory that has failed: the copy that was arriving on a disk has been written to since. */
+    if (x->written && (a->volume->tier == TIER_MEM) != (b->volume->tier == TIER_MEM))
+        return b->volume->tier == TIER_MEM;
     return x->chunks != y->chunks ? x->chunks > y->chunks : a->volume->tier < b->volume->tier;
 }
 

@@ -337,6 +337,34 @@ TEST_TIMEOUT(nor_if_the_target_is_away, 180)
     kill_moves_and_lose("h");
 }
 
+static int fail_memory_at_link(enum block_io_op op)
+{
+    if (op == BLOCK_IO_LINK) {
+        block_io_hook = NULL;
+        block_store_fail(volume_named("m")->store, -EIO, "a test");
+    }
+    return 0;
+}
+
+TEST(memory_that_failed_during_a_move_does_not_bring_old_bytes_back)
+{
+    const char *dirs = "[MEM:64MiB]m [SSD:64MiB]s";
+    struct rec_block b = written_block(1, SCRATCH);
+    const struct block_key key = key_of(b.inode, 0, b.version);
+    char first[8];
+    start(dirs);
+    ck_ok(append(&b, MIB, NULL));
+    ck_ok(write_at(&b, 0, "outdated", 8, NULL));
+    block_io_hook = fail_memory_at_link;
+    ck_assert_int_lt(move_to(&b, "m", "s"), 0);
+    pattern(&key, 0, first, sizeof(first));
+    ck_ok(write_at(&b, 0, first, sizeof(first), NULL));
+    restart(dirs);
+    ck_assert_int_eq(state_of("m"), VOLUME_SERVING);
+    ck_ok(read_block(&b));
+    close_volumes();
+}
+
 static int remove_at_link(enum block_io_op op)
 {
     if (op == BLOCK_IO_LINK) {
