@@ -6,6 +6,7 @@
 
 static struct rig rig, *g = &rig;
 static const struct msg_changes_answer *answer = &rig.q.answer.changes;
+static uint64_t subtree; /* of the key that sends the log */
 
 /* As a process without privileges on the unix socket, whose connection has opened that session. */
 static int tell_as(uint32_t uid, uint64_t opened, struct msg_changes m)
@@ -18,6 +19,7 @@ static int tell_as(uint32_t uid, uint64_t opened, struct msg_changes m)
     ck_ok(meta_request_decode(&g->q, MSG_changes, g->body.p, g->body.n));
     g->q.one_user = true;
     g->q.opened_session = opened;
+    g->q.rights.subtree = subtree;
     return rig_run(g, &g->q);
 }
 
@@ -78,6 +80,37 @@ TEST(a_change_outside_its_directories_ids_or_user_ends_the_session)
         ck_error(look(g, parent, "x"), -ENOENT);
         rig_fini(g);
     }
+}
+
+static void log_next(uint16_t type, const void *message, uint64_t id)
+{
+    struct buf body cleanup(buf_fini) = {0}, list cleanup(buf_fini) = {0};
+    uint64_t number = answer->done + 1;
+    ck_ok(wire_encode(message_desc(type), message, &body));
+    ck_ok(rec_change_append(
+        &list, &(struct rec_change){number, type, key_of(body.p, (uint32_t)body.n), 1, id, META_BLOCK_SHIFT}));
+    ck_ok(tell_as(USER, 0, (struct msg_changes){.changes = wire_list_of(&list, 1)}));
+    ck_assert_uint_eq(answer->ended, 0);
+    ck_assert_uint_eq(answer->done, number);
+}
+
+TEST(a_key_for_a_subtree_changes_a_linked_file_whose_first_directory_is_gone)
+{
+    const struct rec_op_head head = {.uid = USER};
+    rig_init(g, NULL);
+    uint64_t own = subtree = users_dir("own");
+    ck_assert(claims(own));
+    uint64_t first = answer->terms.ids_from, file = first + 1;
+    log_next(MSG_mkdir, &(struct msg_mkdir){head, own, TEXT("first"), .mode = 0755}, first);
+    log_next(MSG_mknod, &(struct msg_mknod){head, first, TEXT("f"), .mode = S_IFREG | 0644}, file);
+    log_next(MSG_link, &(struct msg_link){head, file, own, TEXT("second")}, 0);
+    log_next(MSG_unlink, &(struct msg_unlink){head, first, TEXT("f")}, 0);
+    log_next(MSG_rmdir, &(struct msg_rmdir){head, own, TEXT("first")}, 0);
+    log_next(MSG_setattr, &(struct msg_setattr){head, .inode = file, .valid = SETATTR_MODE, .mode = 0600}, 0);
+    subtree = 0;
+    ck_ok(look(g, own, "second"));
+    ck_assert_uint_eq(g->q.answer.lookup.attr.mode, S_IFREG | 0600);
+    rig_fini(g);
 }
 
 TEST(no_user_sends_the_log_of_another)
