@@ -40,6 +40,7 @@ int op_parent(struct run *u)
         return -ENOTDIR;
     if (dir.id == META_ROOT || !dir.nlink || dir.flags & INODE_ORPHAN)
         return -ESTALE;
+    u->q->ticket.refused |= dir.id == u->q->rights.subtree; /* notices would carry names outside it */
     r = see_target(u, dir.parent, &above);
     if (r == 0)
         attr_fill(u, &u->q->answer.parent.attr, &above);

@@ -113,6 +113,29 @@ TEST(a_key_for_a_subtree_changes_a_linked_file_whose_first_directory_is_gone)
     rig_fini(g);
 }
 
+static bool may_get_lease(uint64_t top, uint16_t type, const void *message)
+{
+    g->body.n = 0;
+    ck_ok(wire_encode(message_desc(type), message, &g->body));
+    meta_request_reset(&g->q);
+    ck_ok(meta_request_decode(&g->q, type, g->body.p, g->body.n));
+    g->q.rights.subtree = top;
+    ck_ok(rig_run(g, &g->q));
+    return !g->q.ticket.refused;
+}
+
+TEST(a_key_for_a_subtree_gets_no_lease_on_the_names_above)
+{
+    rig_init(g, NULL);
+    uint64_t top = make_dir(g, META_ROOT, "top"), below = make_dir(g, top, "below");
+    ck_assert(!may_get_lease(top, MSG_getattr, &(struct msg_getattr){g->head, META_ROOT}));
+    ck_assert(!may_get_lease(top, MSG_lookup, &(struct msg_lookup){g->head, META_ROOT, TEXT("top")}));
+    ck_assert(!may_get_lease(top, MSG_parent, &(struct msg_parent){g->head, top}));
+    ck_assert(may_get_lease(top, MSG_getattr, &(struct msg_getattr){g->head, top}));
+    ck_assert(may_get_lease(top, MSG_parent, &(struct msg_parent){g->head, below}));
+    rig_fini(g);
+}
+
 TEST(no_user_sends_the_log_of_another)
 {
     const struct msg_changes end = {.last = 1};
