@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fuse/cvfs_finish.h"
 
+#include <string.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "client/client_ask.h"
+#include "conf/config.h"
 
 #define TRY_MS 1000
 #define DAY_MS (24ull * 3600 * 1000)
@@ -32,8 +34,11 @@ static int tell_some(struct curvine *cv, struct own_log *log, uint64_t *told)
 /* Without changes to tell, one try is enough: the session also ends by itself. */
 static uint64_t tell_all(struct own_log *log, const char *masters, const char *config)
 {
-    const struct curvine_options options = {
-        .masters = masters, .timeout_ms = TRY_MS, .program = "cv-fuse finish", .config = config};
+    /* "/": the mount had no configuration, and looked for its key where the usual one would be. */
+    const struct curvine_options options = {.masters = masters,
+                                            .timeout_ms = TRY_MS,
+                                            .program = "cv-fuse finish",
+                                            .config = strcmp(config, "/") == 0 ? config_default_path() : config};
     struct curvine *cv = NULL;
     uint64_t told = 0, until_ms = clock_ms() + DAY_MS;
     for (int r = 0; r != 1;) {
