@@ -107,9 +107,8 @@ static int join_masters(const struct option_list *masters, struct buf *out)
 static int name_key_file(const struct daemon *d)
 {
     const char *named = config_options(daemon_config(d), cluster)->key_file;
-    char *whole cleanup(freep) = *named ? realpath(named, NULL) : NULL;
     crash_dump_no_memory();
-    return whole && setenv("CURVINE_KEY_FILE", whole, 0) < 0 ? log_error(-errno, "start") : 0;
+    return *named && setenv("CURVINE_KEY_FILE", named, 0) < 0 ? log_error(-errno, "start") : 0;
 }
 
 static int open_keys(const struct daemon *d)
