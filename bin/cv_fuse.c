@@ -144,7 +144,7 @@ static int connect_cluster(struct serving *s)
     snprintf(s->state->config, sizeof(s->state->config), "%s", config ? config : "/");
     int r = client_open_resumable(&o, &s->state->session, cvfs_state_log(s->state), &s->link.client);
     if (r < 0)
-        return log_error(r, "no master answers at %s", o.masters);
+        return log_error(r, "%s at %s", auth_is_refusal(r) ? "connect to the master" : "no master answers", o.masters);
     const struct cvfs_budget budget = cvfs_budget(s->o);
     client_limit_mappings(s->link.client, budget.mapped_bytes, budget.shared_slots);
     return 0;
