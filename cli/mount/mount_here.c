@@ -162,6 +162,19 @@ static int log_path(struct cli *cli, const char *point, char *out, size_t size)
     return r < 0 ? r : n >= (int)size ? -ENAMETOOLONG : 0;
 }
 
+/* cv-fuse starts in the root directory. Links stay as they are: a rotation may point them elsewhere. */
+static int make_key_file_absolute(void)
+{
+    const char *file = getenv("CURVINE_KEY_FILE");
+    char here[PATH_MAX], whole[2 * PATH_MAX];
+    if (!file || !*file || *file == '/')
+        return 0;
+    if (!getcwd(here, sizeof(here)))
+        return -errno;
+    snprintf(whole, sizeof(whole), "%s/%s", here, file);
+    return setenv("CURVINE_KEY_FILE", whole, 1) < 0 ? -errno : 0;
+}
+
 int mount_here(struct cli *cli, const struct host_mounting *m, const char *point)
 {
     char log[4096], config[PATH_MAX], masters[4096], path[4096], kernel[600];
@@ -207,6 +220,8 @@ int mount_here(struct cli *cli, const struct host_mounting *m, const char *point
     int r = log_path(cli, point, log, sizeof(log));
     if (r < 0)
         return cli_fail(cli, r, NULL, "log file '%s'", log);
+    if ((r = make_key_file_absolute()) < 0)
+        return cli_fail(cli, r, NULL, "find the file $CURVINE_KEY_FILE");
     pid_t pid;
     uint64_t began = clock_ns();
     r = process_start(argv, log, !is_awaited(point), began + cli_timeout_ms(cli, READY_MS) * NS_PER_MS, &pid);
