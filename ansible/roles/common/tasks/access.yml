@@ -1,5 +1,5 @@
 ---
-# When the masters run: hosts without a daemon get a key of the role read-write. Then the cluster is closed or opened.
+# When the masters run: clients get a key of the role read-write. Then the cluster is closed or opened.
 - name: Read or make the key of the clients  # noqa: run-once[task]
   curvine.cluster.access:
     step: client_key
@@ -9,10 +9,10 @@
   no_log: true
   register: curvine_client_key
 
-- name: Give it to hosts without a daemon
+- name: Give it to the clients
   when:
     - curvine_client_key.content | length > 0
-    - _curvine_services | length == 0
+    - "'clients' in group_names"
     - not ansible_check_mode or curvine_host.packages | length > 0
   block:
     - name: Place the key of the clients
@@ -28,7 +28,7 @@
       ansible.builtin.file:
         path: /etc/curvine/cluster.key
         state: absent
-      when: curvine_host.clusters | length == 0
+      when: _curvine_services | length == 0 and curvine_host.clusters | length == 0
 
 - name: Close or open the cluster  # noqa: run-once[task]
   curvine.cluster.access:
