@@ -49,12 +49,12 @@ int block_export(struct block_store *s, const struct block_read *rd, struct bloc
     int r = 0;
     pthread_mutex_lock(&s->lock);
     block_file_claim(s, f);
-    bool exported = block_file_exported(s, f), gone = f->retired && !exported;
+    bool out = block_file_out(s, f), gone = f->retired && !out;
     pthread_mutex_unlock(&s->lock);
     if (gone)
         r = -ENODATA; /* removed meanwhile, and no longer charged */
-    else if (!exported)
-        r = put_exported(s, f, s->boot);
+    else if (!out)
+        r = put_exported(s, f, block_file_exported(s, f) ? f->exported ^ BLOCK_EXPORT_IDLE : s->boot);
     pthread_mutex_lock(&s->lock);
     block_file_unclaim(s, f);
     pthread_mutex_unlock(&s->lock);
@@ -129,7 +129,9 @@ int block_export_release(struct block_store *s, uint64_t file_id)
         block_file_claim(s, f);
     bool gone = !f || f->retired;
     pthread_mutex_unlock(&s->lock);
-    r = f && !gone && f->exported == s->boot ? put_exported(s, f, 0) : 0;
+    r = 0;
+    if (f && !gone && block_file_out(s, f))
+        r = put_exported(s, f, f->exported == s->boot ? 0 : f->exported ^ BLOCK_EXPORT_IDLE);
     if (f) {
         pthread_mutex_lock(&s->lock);
         block_file_unclaim(s, f);

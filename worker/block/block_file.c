@@ -192,6 +192,11 @@ void block_file_unclaim(struct block_store *s, struct block_file *f)
 
 bool block_file_exported(const struct block_store *s, const struct block_file *f)
 {
+    return block_file_out(s, f) || f->exported == (s->boot ^ BLOCK_EXPORT_ENDS ^ BLOCK_EXPORT_IDLE);
+}
+
+bool block_file_out(const struct block_store *s, const struct block_file *f)
+{
     return (f->exported | BLOCK_EXPORT_ENDS) == s->boot;
 }
 
@@ -503,7 +508,7 @@ void block_file_put_going(struct block_store *s, struct block_batch *batch, cons
         .inode = f->written ? f->key : 0,
     };
     block_batch_put(batch, &key, &creating, sizeof(creating));
-    if (block_file_exported(s, f)) {
+    if (block_file_out(s, f)) {
         struct block_row_key left_key = block_key_u64(BLOCK_ROW_LEFT, f->id);
         struct block_row_left left_row = {
             .type = f->type,
@@ -550,7 +555,7 @@ int block_file_unlink(struct block_store *s, struct block_file *f, uint64_t byte
     if (r < 0)
         return r; /* the creating row stays: the next start does it */
     pthread_mutex_lock(&s->lock);
-    if (block_file_exported(s, f))
+    if (block_file_out(s, f))
         block_space_left(s, (int64_t)bytes);
     else
         block_space_free(s, bytes);
@@ -593,7 +598,7 @@ static int reap(struct block_store *s, struct block_file *f, bool sync)
         r = batch ? 0 : -ENOMEM;
         if (r == 0) {
             block_file_put_going(s, batch, f, bytes);
-            if (block_file_exported(s, f)) { /* charged on */
+            if (block_file_out(s, f)) { /* charged on */
                 struct block_row_key used = block_key_u32(BLOCK_ROW_USED, s->dir.identity.directory_id);
                 block_batch_add(batch, &used, (int64_t)bytes);
             }

@@ -72,7 +72,9 @@ int block_file_use(struct block_store *s, struct block_file *f);
 void block_file_unuse_locked(struct block_store *s, struct block_file *f);
 void block_file_unuse(struct block_store *s, struct block_file *f);
 
+/* Exported: somebody may read it, so it is only unlinked. Out: a session holds it, too, so its bytes stay charged until the release. */
 bool block_file_exported(const struct block_store *s, const struct block_file *f);
+bool block_file_out(const struct block_store *s, const struct block_file *f);
 
 /* It has got a name just now. Lock held. */
 void block_file_named(struct block_store *s, struct block_file *f);

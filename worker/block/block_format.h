@@ -165,6 +165,7 @@ struct block_row_creating {
 static_assert(sizeof(struct block_row_creating) == 18, "disk format");
 
 #define BLOCK_EXPORT_ENDS UINT64_C(1) /* in `exported`: that ends with the last release; without it, with the boot */
+#define BLOCK_EXPORT_IDLE UINT64_C(2) /* flipped in one that ends with the boot: all descriptors are back */
 
 /* The backing file of an inode in one directory. */
 struct block_row_file {

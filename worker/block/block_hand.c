@@ -44,7 +44,7 @@ static int flush(struct block_store *s, struct pass *p)
 {
     int r = p->count ? block_store_commit(s, p->batch, true) : 0;
     for (int i = 0; i < p->count; i++) {
-        uint64_t *sum = block_file_exported(s, p->files[i].file) ? &p->freed.later : &p->freed.now;
+        uint64_t *sum = block_file_out(s, p->files[i].file) ? &p->freed.later : &p->freed.now;
         uint64_t bytes = p->files[i].bytes;
         if (r < 0) {
             block_retire_abort(s, &p->files[i]);
@@ -159,7 +159,7 @@ static int visit_file(struct block_store *s, struct pass *p, uint64_t inode)
         return r;
     bool more = false;
     if (f->exists && block_file_exported(s, f)) {
-        r = p->hard ? retire_cold(s, p, f) : 0;
+        r = p->hard || !block_file_out(s, f) ? retire_cold(s, p, f) : 0;
         if (r == 0)
             lower_file(s, p, f);
     } else if (f->exists && s->hand_index == 0 && count == 1) {

@@ -130,7 +130,7 @@ int block_retire_prepare(struct block_store *s, struct block_file *f, struct blo
         return r == -CV_BUSY || r == -ENOENT ? r : block_store_index_error(s, r);
     }
     struct block_row_key used = block_key_u32(BLOCK_ROW_USED, s->dir.identity.directory_id);
-    block_batch_add(batch, &used, block_file_exported(s, f) ? (int64_t)condemned : -(int64_t)(ret->bytes - condemned));
+    block_batch_add(batch, &used, block_file_out(s, f) ? (int64_t)condemned : -(int64_t)(ret->bytes - condemned));
     block_file_put_going(s, batch, f, ret->bytes);
     return 0;
 }

@@ -344,7 +344,7 @@ struct block_export {
 int block_export(struct block_store *s, const struct block_read *r, struct block_export *ret);
 
 /* An exported file is treated as such until the host boots again, whatever is released: the kernel's mappings of it outlive the
- * descriptors. Its bytes are charged as those of any other. BLOCKING. Errors: -ENODATA it was unlinked, or is not exported. */
+ * descriptors. Once released, it frees its bytes when it goes. BLOCKING. Errors: -ENODATA it was unlinked, or is not exported. */
 int block_export_until_boot(struct block_store *s, uint64_t file_id);
 uint64_t block_export_whole_max(struct block_store *s); /* what such files may take while they are open */
 

@@ -83,6 +83,29 @@ TEST(written_data_waits_for_descriptors_that_are_being_given_back)
     block_store_free(s);
 }
 
+TEST(released_files_that_the_kernel_has_read_give_their_room_back)
+{
+    struct block_store *s = test_new(CAPACITY);
+    fill_up(s, 1, 16);
+    for (uint64_t i = 1; i <= 16; i++) {
+        uint64_t file = send_out(s, i);
+        ck_ok(block_export_until_boot(s, file));
+        ck_ok(block_export_release(s, file));
+    }
+    ck_ok(write_some(s, 100, 2 * MIB));
+    ck_assert_uint_eq(status_of(s).left_bytes, 0);
+
+    uint64_t held = send_out(s, 16);
+    for (uint64_t i = 1; i <= 16; i++)
+        ck_ok(block_store_remove(s, i, BLOCK_REMOVE_ALL));
+    ck_assert_uint_eq(status_of(s).left_bytes, MIB);
+    ck_ok(block_export_release(s, held));
+    ck_ok(block_store_remove(s, 100, BLOCK_REMOVE_ALL));
+    ck_assert_uint_eq(status_of(s).left_bytes, 0);
+    ck_assert_uint_eq(status_of(s).used_bytes, 0);
+    block_store_free(s);
+}
+
 static int index_reads;
 static int count_reads(enum block_io_op op)
 {
