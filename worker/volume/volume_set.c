@@ -269,3 +269,8 @@ void worker_volumes_allow_all(struct worker_volumes *v)
 {
     v->all_allowed = true;
 }
+
+bool worker_volumes_all_allowed(const struct worker_volumes *v)
+{
+    return v->all_allowed;
+}
