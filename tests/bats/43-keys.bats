@@ -144,6 +144,28 @@ load keys
     trespass all close "$(cat holder.log)"
 }
 
+@test "the next daemon of a mount has its session, also when a link leads to a new file with the key" {
+    found 1 --closed
+    cvc fs mkdir -p :/t/ours
+    cvc auth add ours --subtree :/t/ours --file first.key
+    ln -s first.key ours.key
+    mount_as ours :/t/ours
+    exec {open}>ours.mnt/log
+    cp -p first.key second.key
+    ln -sf second.key ours.key
+    rm first.key
+    echo one >&$open
+    cv mount restart "$PWD/ours.mnt"
+    echo two >&$open
+    sync ours.mnt/log
+    kill -9 "$(answer_of 20 daemon_of "${started[ours]}")"
+    until_ok 20 grep -q 'continuing as daemon 3' ours.log
+    echo three >&$open
+    exec {open}>&-
+    cvc fs cat :/t/ours/log | cmp - <(printf '%s\n' one two three)
+    run ! grep 'has ended at the master' ours.log
+}
+
 @test "a mount of a subtree has hard links and own directories, follows a rotation, and ends with its key" {
     found 1 --closed
     cvc fs mkdir -p :/t/ours :/t/theirs
