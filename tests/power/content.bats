@@ -23,8 +23,8 @@ many_closed() { # LOG N
 }
 
 pids() {
-    pgrep -f "^(curvine-heir|cv-mountd) .*$cluster/" || true # the mount's daemon loses the power, too
     "$1/cv" local status --dir "$cluster" -o json | jq -r '.[].pid // empty'
+    pgrep -f "^(curvine-heir|cv-mountd) .*$cluster/" || true # the mount's daemon comes after its supervisor, which would start another
 }
 
 gone() {
