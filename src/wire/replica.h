@@ -24,6 +24,7 @@ enum stale_flag {
         1, /* fsync: they also become stale in all unsettled rows, and every other row needs another replica */
     STALE_REBOOTED =
         2, /* one has lost writes: refuse if a block has another version, since it may have been the source of a copy */
+    STALE_READ = 4, /* the sender has not asked the other replicas: refuse unless one of them is up */
 };
 
 enum replica_cause { REPLICA_INTERRUPTED = 1, REPLICA_DAMAGED = 2, REPLICA_MISSING = 3 };

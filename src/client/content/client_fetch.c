@@ -66,6 +66,16 @@ static bool are_down(struct client_fetch *f)
     return f->owner_count || now - f->lost_since_ns >= long_ns;
 }
 
+static bool another_is_up(const struct client_fetch *f, const struct client_extent *e)
+{
+    for (unsigned i = 0; i < e->replica_count; i++) {
+        const struct client_worker *w = client_worker_find(f->cv, e->replicas[i]);
+        if (w && w->up && w->id != f->owners[0])
+            return true;
+    }
+    return false;
+}
+
 /* The replicas of an unsettled block may differ. So that no reader sees one's bytes and then the other's, the first becomes stale before
  * the next is read. Returns whether another one is to be tried. */
 static bool leaves_first(struct client_fetch *f, int error)
@@ -79,10 +89,13 @@ static bool leaves_first(struct client_fetch *f, int error)
         return true;
     if (!e->unsettled || (!in->layout.marking && f->rounds >= REFUSED_ROUNDS && !client_worker_error(error)))
         return false;
+    if (client_worker_error(error) && !another_is_up(f, e))
+        return false;
     if (!in->layout.marking && (error != -CV_BUSY || f->rounds >= BUSY_ROUNDS))
         (void)client_replicas_mark_block(
             in, f->block.index,
-            (struct client_stale){.workers = f->owners, .worker_count = 1, .deadline_ns = f->deadline_ns});
+            (struct client_stale){
+                .workers = f->owners, .worker_count = 1, .flags = STALE_READ, .deadline_ns = f->deadline_ns});
     return true;
 }
 

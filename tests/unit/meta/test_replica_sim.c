@@ -343,6 +343,28 @@ TEST_TIMEOUT(no_replica_shows_old_bytes_and_all_is_repaired, 300)
     ck_assert_uint_gt(copies_done, seeds * 3);
 }
 
+TEST(a_reader_does_not_give_up_a_replica_for_one_that_is_down)
+{
+    struct world world, *w = &world;
+    mutant = SOUND;
+    world_init(w, 1);
+    w->calm = true;
+    writer_open(w);
+    ck_assert(writer_grant(w, 0, true));
+    writer_write(w, false);
+    writer_commit(w);
+    const struct meta_extent row = row_of(w, 0);
+    const uint64_t named[BLOCKS] = {row.version};
+    ck_assert_uint_eq(row.replica_count, 2);
+    worker_of(w, row.replicas[1])->down = true;
+    ck_assert(!mark(w, 1u << row.replicas[0], named, STALE_READ));
+    ck_assert_uint_eq(row_of(w, 0).replica_count, 2);
+    worker_of(w, row.replicas[1])->down = false;
+    ck_assert(mark(w, 1u << row.replicas[0], named, STALE_READ));
+    ck_assert_uint_eq(row_of(w, 0).replicas[0], row.replicas[1]);
+    world_fini(w);
+}
+
 TEST_TIMEOUT(each_mutant_is_caught, 300)
 {
     for (mutant = SOUND + 1; mutant < MUTANTS; mutant++)
