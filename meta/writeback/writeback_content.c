@@ -136,11 +136,14 @@ static bool gets_base(const struct meta_inode *i)
     return i->nlink && i->flags & INODE_DIRTY && !(i->flags & INODE_HAS_INLINE);
 }
 
-/* The worker that is told keeps its own copy as cache, if that has the bytes that were uploaded. */
+/* The worker that is told keeps its own copy as cache, if that has the bytes that were uploaded. The target of a copy has the
+ * row's version before it has its bytes. */
 static int add_saved(const struct writeback_item *t, uint32_t block, const struct meta_extent *e, struct buf *list)
 {
     const struct meta_inode clean = {.base_bytes = t->inode.size, .block_shift = t->inode.block_shift};
-    bool same = !e->stale_count && !extent_is_unsettled(t->u->m, e);
+    const struct meta_request *q = t->u->q;
+    bool in_sync = q->type == MSG_writeback_take && extent_held_by(e, q->message.writeback_take.worker);
+    bool same = in_sync && !e->stale_count && !extent_is_unsettled(t->u->m, e);
     const struct rec_saved_block b = {
         .inode = t->inode.id,
         .index = block,
