@@ -96,8 +96,10 @@ static void restore_writer(struct client_inode *in, const struct resume_file *ro
         in->gid = row->gid;
     }
     for (unsigned i = 0; i < RESUME_UNSYNCED; i++)
-        if (row->unsynced[i].worker)
+        if (row->unsynced[i].worker) {
             (void)client_touch(in, row->unsynced[i].worker, row->unsynced[i].boot, UNSYNCED_OURS);
+            w->inherited = true;
+        }
     if ((row->flags & O_ACCMODE) != O_RDONLY) {
         w->grant_handle = row->handle;
         w->unsynced = true;

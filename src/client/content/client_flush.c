@@ -64,6 +64,7 @@ static void sync_finish(struct client_sync *y)
     }
     for (uint32_t i = 0; all && i < in->layout.extent_count; i++)
         in->layout.extents[i].syncing = 0;
+    in->writer.inherited &= !all;
     free(y);
     in->writer.sync = NULL;
     if (io) {
@@ -126,9 +127,19 @@ static bool mark_failed(struct client_sync *y)
     return r == 0 && workers.n && client_replicas_mark(in, &stale) == 0;
 }
 
+/* Lost writes are excused only if we can name their blocks to the master, and another replica may have taken them. */
+static bool may_mark(const struct client_sync *y)
+{
+    const struct client_inode *in = y->in;
+    for (const struct sync_call *s = y->calls; s < y->calls + y->count; s++)
+        if (s->result == -CV_WRITES_LOST && (!in->layout.replicated || in->writer.inherited))
+            return false;
+    return in->layout.marks && in->cv->state != CLIENT_CLOSING;
+}
+
 static void sync_ended(struct client_sync *y)
 {
-    if (--y->outstanding == 0 && (!y->in->layout.marks || y->in->cv->state == CLIENT_CLOSING || !mark_failed(y)))
+    if (--y->outstanding == 0 && (!may_mark(y) || !mark_failed(y)))
         sync_finish(y);
 }
 

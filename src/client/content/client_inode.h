@@ -181,6 +181,7 @@ struct client_writer {
     } * touched; /* every worker known to have written data of the file */
     unsigned touched_count;
     bool touched_unknown; /* there may be others */
+    bool inherited;       /* an earlier daemon left unsynced writes, in blocks that we do not know */
     bool converting;
     struct client_turn turn;
     struct client_gather gather;
