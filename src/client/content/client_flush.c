@@ -84,6 +84,8 @@ static void try_again(struct sync_call *s, uint32_t pause_ms)
 {
     struct curvine *cv = s->sync->in->cv;
     client_map_refresh(cv);
+    if (!s->sync->in->layout.lease_ms) /* a restored file has no layout, which says whether the master takes marks */
+        client_layout_want(s->sync->in, 0, s->sync->deadline_ns);
     loop_timer_start(cv->loop, &s->timer, clock_ns() + pause_ms * NS_PER_MS);
 }
 
