@@ -13,6 +13,7 @@
 #include "worker/block/block_space.h"
 #include "worker/block/block_state.h"
 #include "worker/block/block_sweep.h"
+#include "worker/block/block_trust.h"
 
 /* Punch runs of chunks; the last one to the end of the block. */
 static int punch(const struct block_file *f, uint32_t index, uint64_t chunks)
@@ -215,6 +216,7 @@ int block_drop_all(struct block_store *s, struct block *b)
         f->refs++;
     if (b->exists)
         put_drop(s, batch, b, chunks, true, true);
+    block_trust_announce(s, b); /* a client with an old layout must not read the hole by its descriptor */
     leave_memory(b, ~0ull);
     forget_written(b);
     b->exists = b->packed = b->unsaved = b->pinned = false;

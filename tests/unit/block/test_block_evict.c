@@ -110,3 +110,17 @@ TEST(a_block_that_is_read_is_not_forgotten_before_the_end_of_the_read)
     ck_assert_uint_eq(status_of(s).used_bytes, 0);
     block_store_free(s);
 }
+
+TEST(readers_by_descriptor_hear_that_a_block_is_forgotten)
+{
+    struct block_store *s = test_new(CAPACITY);
+    struct block_key k = key_of(1, 0, 1);
+    ck_ok(fill(s, k, place_of(MIB, MIB)));
+    const struct block_presence before = presence_of(s, 1, 0);
+    uint32_t word;
+    ck_ok(block_store_forget(s, &k, 0));
+    ck_assert_int_eq(pread(block_store_generations(s), &word, sizeof(word), (off_t)(before.slot * sizeof(word))),
+                     sizeof(word));
+    ck_assert_uint_ne(word, before.generation);
+    block_store_free(s);
+}
