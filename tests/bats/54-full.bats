@@ -54,6 +54,11 @@ takes_no_clients() {
     [ $status = 4 ] && grep -q "takes no clients now" "$BATS_TEST_TMPDIR/said"
 }
 
+# It fails if a daemon writes just then.
+take_the_rest() {
+    fallocate -l "$(df --output=avail -B 1 "$DISK" | tail -n 1)" "$DISK/other"
+}
+
 @test "a master whose disk is full is not called absent, and works again when there is room" {
     needs_root "to have a small disk"
     cd /
@@ -66,7 +71,7 @@ takes_no_clients() {
     ln -s "$DISK/c" "$CLUSTER" # a short name for its sockets
     cv local up --dir "$CLUSTER" --capacity 64MiB 3>&-
     cv --dir "$CLUSTER" fs mkdir :/before
-    fallocate -l "$(df --output=avail -B 1 "$DISK" | tail -n 1)" "$DISK/other"
+    until_ok 10 take_the_rest
     until_ok 10 nearly_full
     run -0 answer_of 20 takes_no_clients # before that it takes new names, or refuses them with ENOSPC
     has "cv --dir $CLUSTER cluster status"
