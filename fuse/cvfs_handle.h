@@ -20,13 +20,13 @@ struct cvfs_handle {
     _Atomic uint32_t generation; /* odd: open */
     uint32_t next_free;
     uint64_t inode;
-    uint32_t flags;            /* open(2) */
-    uint32_t place;            /* of a directory: 1 + its pair of cvfs_state.places; 0: none */
-    int32_t backing;           /* the kernel reads it by itself, from the file of this id; 0: no */
-    bool around_pages;         /* its writes bypass the page cache, though the program did not ask for that */
-    _Atomic bool moves_atime;  /* the next read does */
-    struct curvine_file *file; /* of a file */
-    struct cvfs_dir *dir;      /* of a directory */
+    uint32_t flags;                    /* open(2) */
+    uint32_t place;                    /* of a directory: 1 + its pair of cvfs_state.places; 0: none */
+    int32_t backing;                   /* the kernel reads it by itself, from the file of this id; 0: no */
+    bool around_pages;                 /* its writes bypass the page cache, though the program did not ask for that */
+    _Atomic bool moves_atime;          /* the next read does */
+    struct curvine_file *_Atomic file; /* of a file; NULL from its RELEASE on */
+    struct cvfs_dir *dir;              /* of a directory */
 };
 
 struct cvfs_handles {

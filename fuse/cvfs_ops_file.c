@@ -313,7 +313,7 @@ void cvfs_op_release(struct cvfs_request *r)
     if (!h)
         return;
     begin(r, CURVINE_RELEASE);
-    r->q.file = take(h->file);
+    r->q.file = atomic_exchange(&h->file, NULL);
     cvfs_row_forget_backing(r->fs, in->fh);
     close_backing(r->fs, cvfs_node_close(&r->fs->nodes, h->inode, h->flags));
     cvfs_submit(r, released);
