@@ -88,9 +88,11 @@ static int restore_directory(struct cvfs *fs, const struct cvfs_handle_row *row,
 static int restore_file(struct cvfs *fs, struct cvfs_handle_row *row, struct cvfs_handle *h)
 {
     bool keep;
-    int r = client_restore_file(fs->client, &row->file, &h->file);
+    struct curvine_file *file;
+    int r = client_restore_file(fs->client, &row->file, &file);
     if (r < 0)
         return r;
+    h->file = file;
     if (row->file.writes_lost)
         log_warn(-CV_DAEMON_CRASHED, "inode %llu", (unsigned long long)row->inode);
     h->around_pages = row->around_pages;

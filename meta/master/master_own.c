@@ -45,7 +45,7 @@ struct own {
 /* Problems name paths and stores of others. */
 static int drop_problems(struct own *o, struct wire_list *nodes)
 {
-    struct buf all cleanup(buf_fini) = o->texts;
+    struct buf all = o->texts; /* nodes lie in it */
     uint32_t count = 0;
     int r = 0;
     o->texts = (struct buf){0};
@@ -55,6 +55,7 @@ static int drop_problems(struct own *o, struct wire_list *nodes)
             count++;
         }
     *nodes = wire_list_of(&o->texts, count);
+    buf_fini(&all);
     return r;
 }
 

@@ -170,8 +170,8 @@ check_all() {
     cv --dir c mount "$uri" :/named "${params[@]}" --param attributes=metadata
     for top in listed named; do
         [ "$(readlink "m/$top/d/link")" = '../ü b' ]
-        [ "$(getfattr -d -e hex "m/$top/d/40" | grep =)" = user.bytes=0x00ff0a ]
-        [ "$(getfattr -d "m/$top/d" | grep =)" = 'user.empty=""' ]
+        [ "$(getfattr -d -e hex "m/$top/d/40" | grep '^user')" = user.bytes=0x00ff0a ]
+        [ "$(getfattr -d "m/$top/d" | grep '^user')" = 'user.empty=""' ]
     done
     cv --dir c mount "$uri" :/plain "${params[@]}"
     [ "$(cat m/plain/d/link)" = '../ü b' ]

@@ -141,7 +141,7 @@ static void compare(const struct trace *t)
     }
     block_store_free(s);
     if (getenv("UNIT_VERBOSE"))
-        fprintf(stderr, "%s: hits of %u: store %u, S3-FIFO %u, LRU %u\n", t->name, REQUESTS, ours, theirs, lru_hits);
+        fprintf(stderr, "%s: hits of %d: store %u, S3-FIFO %u, LRU %u\n", t->name, REQUESTS, ours, theirs, lru_hits);
     ck_assert_msg(ours + REQUESTS / 50 >= theirs && ours > lru_hits,
                   "%s, seed %llu: store %u, S3-FIFO %u, LRU %u of %u", t->name, (unsigned long long)seed, ours, theirs,
                   lru_hits, REQUESTS);

@@ -101,7 +101,8 @@ TEST(block_write_replaces_an_old_version_in_an_exported_file_that_has_written_bl
         g.base_version = 7;
         g.base_length = g.place.length;
         ck_ok(block_write_begin(s, &g));
-        ck_error(write_pattern(s, g.key, 1, 0, 100), index ? -ENODATA : 0); /* nothing of the old version carries over */
+        ck_error(write_pattern(s, g.key, 1, 0, 100),
+                 index ? -ENODATA : 0); /* nothing of the old version carries over */
         ck_ok(write_pattern(s, g.key, 1, 0, MIB));
     }
     close(e.fd);
