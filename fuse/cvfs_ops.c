@@ -90,7 +90,8 @@ static bool hold(struct cvfs_request *r)
     if (!c->holding || !cvfs_writes_content(r->in))
         return false;
     pthread_mutex_lock(&c->lock);
-    bool held = r->held = c->holding;
+    bool held = atomic_load(&c->holding);
+    r->held = held;
     if (held)
         list_push_back(&c->held, &r->link);
     pthread_mutex_unlock(&c->lock);
