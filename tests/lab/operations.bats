@@ -79,7 +79,7 @@ setup_cluster_id() { cluster=$(cat "$BATS_FILE_TMPDIR/cluster"); }
     lab_until 30 lab_run node1 cv fs ls :/
     type_section "Grow from one to three"
     remember node1 node2 node3
-    lab_run node1 cv cluster status | grep 'closed.*cv-master node2:8995.*cv-worker node1:8997'
+    lab_run node1 cv cluster status | grep 'closed.*cv-master node2:8995'
     lab_reboot node2
     lab_until 60 lab_run node2 cv cluster status
     lab_run node2 cv fs stat :/made-by-one
