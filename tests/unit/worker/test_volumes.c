@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Several volumes: where blocks go, how they move, shares and TTLs. */
+/*
+ * Several volumes: where blocks go, how they move, shares and TTLs.
+ * RocksDB inside, so not for the thread sanitizer.
+ */
 #include "tests/unit/worker/volumes_test.h"
 
 #include "base/random.h"

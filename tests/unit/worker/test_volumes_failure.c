@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Volumes that fail, are missing, return, join and leave; kills in the middle of a move; directories that are refused. */
+/*
+ * Volumes that fail, are missing, return, join and leave; kills in the middle of a move; directories that are refused.
+ * RocksDB inside, so not for the thread sanitizer.
+ */
 #include "tests/unit/worker/volumes_test.h"
 
 #include "conf/data_dirs.h"
