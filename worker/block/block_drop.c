@@ -162,6 +162,8 @@ static int drop(struct block_store *s, struct block *b, uint64_t chunks, bool pu
     uint64_t bytes = block_charge(b, chunks);
     f->refs++;
     put_drop(s, batch, b, chunks, last, false);
+    if (punch_exported)
+        block_trust_announce(s, b); /* as in block_drop_all() */
     leave_memory(b, chunks);
     if (last) {
         b->exists = b->epoch != 0;

@@ -96,11 +96,14 @@ TEST(block_write_replaces_an_old_version_in_an_exported_file_that_has_written_bl
     ck_ok(block_read_begin(s, &first, 0, 1, 0, &rd));
     ck_ok(block_export(s, &rd, &e));
     block_read_end(s, &rd);
+    const struct block_presence before = presence_of(s, 5, 1);
     for (uint32_t index = 0; index < 2; index++) {
         struct block_grant g = grant_of(5, index, 8, 1, index ? MIB : TEST_BLOCK);
         g.base_version = 7;
         g.base_length = g.place.length;
         ck_ok(block_write_begin(s, &g));
+        if (index) /* readers by descriptor hear of the hole */
+            ck_assert_uint_ne(presence_of(s, 5, 1).generation, before.generation);
         ck_error(write_pattern(s, g.key, 1, 0, 100),
                  index ? -ENODATA : 0); /* nothing of the old version carries over */
         ck_ok(write_pattern(s, g.key, 1, 0, MIB));
