@@ -21,7 +21,7 @@
     - name: Require a single new host
       ansible.builtin.assert:
         that: ansible_play_hosts | map('extract', hostvars, ['curvine_host', 'clusters']) | rejectattr('journal', 'defined') | list | length <= 1
-        fail_msg: Several voters have no data. Replace one at a time, with --limit; without a majority see docs/operations.md.
+        fail_msg: Several voters have no data. Replace one at a time, with --limit; without a majority see docs/operating/operations.md.
         quiet: true
 
 - name: Set up the new host

@@ -87,7 +87,8 @@ json_t *open_ports_find(struct cli *cli, const struct cluster_view *masters, con
     add_http(&p, cli);
     if (p.count > SHOWN_MAX)
         p.r |= buf_printf(&p.shown, " and %u more", p.count - SHOWN_MAX);
-    p.r |= p.count ? buf_printf(&p.shown, " (who may reach them: docs/security.md)") : buf_printf(&p.shown, "nothing");
+    p.r |= p.count ? buf_printf(&p.shown, " (who may reach them: docs/operating/security.md)")
+                   : buf_printf(&p.shown, "nothing");
     p.r |= buf_append(&p.shown, "", 1);
     if (p.r != 0) {
         json_decref(p.list);

@@ -331,8 +331,8 @@ static void advise(const struct why *y, enum way slowest, const struct rec_attac
         snprintf(out, size, "cv load %s:%s", directory ? "-r " : "", path);
     else if (slowest == WAY_NETWORK && !here)
         snprintf(out, size,
-                 "run a worker on this host, too (docs/install.md): it gets a share of the blocks, and all that is "
-                 "written here");
+                 "run a worker on this host, too (docs/operating/install.md): it gets a share of the blocks, and all "
+                 "that is written here");
     else if (slowest == WAY_NETWORK && !here->up)
         snprintf(out, size, "%s", cli_hint(y->cli, -CV_NO_WORKER));
     else if (slowest == WAY_SOCKET)

@@ -127,7 +127,7 @@ static void judge_leaderless(struct findings *f, const struct raft_view *v)
         found(f,
               "start the journals (and the masters they are asked through) that do not answer; if a majority is gone "
               "for good: "
-              "docs/operations.md, \"quorum is gone\"",
+              "docs/operating/operations.md, \"quorum is gone\"",
               "there is no leader: %u of %u voters answer, %u are needed; no answer from %s", there, voters,
               voters / 2 + 1, missing);
     else

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A master's part in keys (docs/security.md). Keys and the cluster's mode are records, which cv auth writes. This reads them, gives out
+ * A master's part in keys (docs/operating/security.md). Keys and the cluster's mode are records, which cv auth writes. This reads them, gives out
  * secrets, and seals those of stores. On a network loop; each function takes the read lock itself. Answers borrow from *texts.
  */
 #pragma once

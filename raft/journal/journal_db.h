@@ -4,7 +4,7 @@
  * into ours. Nothing else of raft/ opens RocksDB.
  *
  * The write-ahead log is on, and each batch is synced by fdatasync. What a sync costs, and why it cannot be cheaper:
- * docs/journal.md.
+ * docs/internals/journal.md.
  */
 #pragma once
 

@@ -10,7 +10,7 @@
  *
  * Every operation is a struct curvine_request, by path or by inode number: curvine_submit() starts it and calls back or
  * fills a queue, curvine_run() waits. The functions at the end of this header are short forms that wait. Any thread may use
- * all of them, any number at a time; one library handle holds one session with the cluster. docs/library.md is the guide.
+ * all of them, any number at a time; one library handle holds one session with the cluster. docs/reference/library.md is the guide.
  *
  * After fork(2), handles, files and queues belong to the parent. In the child their calls fail at once with -CV_FORKED, closing
  * them changes nothing for the parent, and their sockets are closed already. The child may open handles of its own.
@@ -51,7 +51,7 @@ struct curvine_options {
     const char *config;
     uint64_t features; /* enum curvine_feature */
     /* The key for a closed cluster: its text ID:SECRET, or a file with that. A file is read again when it changes. Both NULL: $CURVINE_KEY,
-     * $CURVINE_KEY_FILE, or the files that cv finds (docs/security.md). */
+     * $CURVINE_KEY_FILE, or the files that cv finds (docs/operating/security.md). */
     const char *key, *key_file;
     /* New options are added here, 8 bytes each, so that there is no padding. 0 means: as before the option existed. */
 };

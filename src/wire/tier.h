@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tiers, and the parameters of an attachment that say how workers cache it: tier, cache_share and ttl (docs/tiers.md). */
+/* Tiers, and the parameters of an attachment that say how workers cache it: tier, cache_share and ttl (docs/operating/tiers.md). */
 #pragma once
 
 #include <stdbool.h>

@@ -153,8 +153,8 @@ each() {
     [ "$output" = "missed 5" ]
 }
 
-@test "the example of docs/library.md runs" {
-    sed -n '/^```c$/,/^```$/{/^```/!p}' "$CV_ROOT/docs/library.md" >example.c
+@test "the example of docs/reference/library.md runs" {
+    sed -n '/^```c$/,/^```$/{/^```/!p}' "$CV_ROOT/docs/reference/library.md" >example.c
     cc -std=c11 -Wall -Wextra -Werror -pedantic -I "$CV_ROOT/src/client" example.c -L "$LIB" -lcurvine -Wl,-rpath,"$LIB" -o example
     run -0 nm -D --undefined-only example
     has "curvine_open_sized@CURVINE_1"

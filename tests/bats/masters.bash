@@ -9,7 +9,7 @@
 #   raft ARGS                 cv raft with all masters named
 #   cvc ARGS                  cv with all masters named
 #   node_id N                 the id in its journal's directory (the journal must not run: locked otherwise)
-#   run_doc "TITLE" [N]       type the Nth block (1) of that section of docs/operations.md, as it stands; NODEn, UUID and nodeN are
+#   run_doc "TITLE" [N]       type the Nth block (1) of that section of docs/operating/operations.md, as it stands; NODEn, UUID and nodeN are
 #                             what they are here (old[N]: the id NODEn means, if node n is not a member any more)
 #   own                       the namespace's root directory, which is root's, becomes that of who runs the tests
 #   leads                     the number of the node whose journal leads; fails without
@@ -138,7 +138,7 @@ run_doc() {
     mapfile -t lines < <(awk -v title="## $title" -v which="$which" '
         /^## / { on = $0 == title; n = 0 }
         /^```/ { inside = !inside; n += inside; next }
-        on && inside && n == which' "$CV_ROOT/docs/operations.md")
+        on && inside && n == which' "$CV_ROOT/docs/operating/operations.md")
     [ "${#lines[@]}" -gt 0 ] || { echo "no block $which under '$title'"; return 1; }
     for line in "${lines[@]}"; do
         echo "+ $line"

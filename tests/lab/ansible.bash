@@ -73,4 +73,4 @@ nodes() {
 }
 
 cluster_id() { lab_run client cv cluster status --json | jq -er .cluster; }
-bucket_is_mounted() { lab_run client cat /mnt/data/docs/install.md | cmp - "$SITE/docs/install.md"; }
+bucket_is_mounted() { lab_run client cat /mnt/data/docs/operating/install.md | cmp - "$SITE/docs/operating/install.md"; }

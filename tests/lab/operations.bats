@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# What docs/operations.md says, typed on hosts as it stands there: one host with a cluster becomes three, one of them loses its
+# What docs/operating/operations.md says, typed on hosts as it stands there: one host with a cluster becomes three, one of them loses its
 # disk, then two do, then all, and a backup is restored. LAB_RELEASE: bookworm (default), trixie. The tests build on each other.
 
 bats_require_minimum_version 1.5.0
@@ -22,7 +22,7 @@ type_section() {
     mapfile -t lines < <(awk -v title="## $1" -v which="${2:-1}" '
         /^## / { on = $0 == title; n = 0 }
         /^```/ { inside = !inside; n += inside; next }
-        on && inside && n == which' "$LAB_SOURCE/docs/operations.md")
+        on && inside && n == which' "$LAB_SOURCE/docs/operating/operations.md")
     [ "${#lines[@]}" -gt 0 ] || { echo "no block ${2:-1} under '$1'"; return 1; }
     for line in "${lines[@]}"; do
         host=${line%%#*} command=${line#*# }
@@ -40,7 +40,7 @@ type_section() {
 
 # The indented commands of that section.
 indented() {
-    awk -v title="## $1" '/^## / { on = $0 == title } on && /^    / { print substr($0, 5) }' "$LAB_SOURCE/docs/operations.md"
+    awk -v title="## $1" '/^## / { on = $0 == title } on && /^    / { print substr($0, 5) }' "$LAB_SOURCE/docs/operating/operations.md"
 }
 
 remember() {

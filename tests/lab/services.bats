@@ -39,12 +39,12 @@ journal_has() { lab_run host journalctl -q --no-pager -u "$1" "${@:3}" | grep -F
     [ -z "$output" ]
 }
 
-@test "each unit is exposed as little as docs/install.md says, the servers less than 3.0 of 10" {
+@test "each unit is exposed as little as docs/operating/install.md says, the servers less than 3.0 of 10" {
     local column score stated
     column=$([ "$LAB_RELEASE" = bookworm ] && echo 3 || echo 4)
     for unit in cv-journal cv-master cv-worker cv-fuse@; do
         score=$(lab_run host systemd-analyze security --no-pager "${unit/%@/@mnt-x}.service" | sed -n 's/.*exposure level for .*: \([0-9.]*\).*/\1/p')
-        stated=$(awk -F'|' -v unit="$unit" -v column=$column '$2 ~ "^ *" unit " *$" { gsub(/ /, "", $column); print $column }' "$LAB_SOURCE/docs/install.md")
+        stated=$(awk -F'|' -v unit="$unit" -v column=$column '$2 ~ "^ *" unit " *$" { gsub(/ /, "", $column); print $column }' "$LAB_SOURCE/docs/operating/install.md")
         echo "# $LAB_RELEASE: $unit: $score" >&3
         [ -n "$score" ] && [ "$score" = "$stated" ] || { echo "$unit: $score, stated: $stated"; return 1; }
         [ $unit = cv-fuse@ ] || awk "BEGIN { exit !($score < 3) }"
@@ -217,7 +217,7 @@ serve() { # NAME PORT COMMAND...
 }
 
 @test "a restore, typed as the manual has it after a failed start, keeps what the worker holds" {
-    commands=$(awk '/^## / { on = $0 == "## Backup and restore" } on && /^    / { print substr($0, 5) }' "$LAB_SOURCE/docs/operations.md")
+    commands=$(awk '/^## / { on = $0 == "## Backup and restore" } on && /^    / { print substr($0, 5) }' "$LAB_SOURCE/docs/operating/operations.md")
     lab_sh host 'cv fs put tree/big :/some/big'
     lab_type host "$(sed '/restore/,$d' <<< "$commands")"
     lab_sh host 'systemctl stop cv-master cv-journal; rm -r /var/lib/curvine/master /var/lib/curvine/journal'

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What people do when machines are gone for good (docs/operations.md). */
+/* What people do when machines are gone for good (docs/operating/operations.md). */
 #include "sim_case.h"
 
 static void lose_for_good(struct world *w, uint32_t slot)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The local link between a journal and its master: two ordered streams with small delays; it breaks when either
- * process stops and is made again when both run (docs/journal.md). The journal's side is here too: it feeds entries,
+ * process stops and is made again when both run (docs/internals/journal.md). The journal's side is here too: it feeds entries,
  * refuses proposals, reports watermarks.
  */
 #pragma once

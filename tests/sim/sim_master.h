@@ -2,7 +2,7 @@
 /*
  * A small master: executes on a speculative view first (overlay over committed state), proposes, answers by the ack
  * mode, moves overlay rows to the committed state when their batch is committed, undoes batches that are truncated
- * (docs/master.md). In seeds with params.space the namespace core runs beside it (sim_space.h).
+ * (docs/internals/master.md). In seeds with params.space the namespace core runs beside it (sim_space.h).
  *
  *     request -> overlay row (tagged with its batch) -> PROPOSE -> PROPOSED(index) -> committed: row, side effects
  *                        ^ undo list of the batch <------------- TRUNCATE(index), rejected, link lost

@@ -35,7 +35,7 @@ import org.apache.hadoop.util.Progressable;
 
 /**
  * Curvine as a Hadoop file system: {@code cv:///path}, or {@code cv://CLUSTER/path}. It acts for the user who was Hadoop's current
- * one when it was initialized. Any thread may use it. docs/hadoop.md is the manual.
+ * one when it was initialized. Any thread may use it. docs/guides/hadoop.md is the manual.
  */
 public class CurvineFileSystem extends FileSystem {
     /** The scheme of its URIs. */
@@ -87,7 +87,7 @@ public class CurvineFileSystem extends FileSystem {
         }
     }
 
-    /** The totals of this file system's session, which those with the same settings share. docs/library.md explains them. */
+    /** The totals of this file system's session, which those with the same settings share. docs/reference/library.md explains them. */
     public Map<String, Long> getCounters() throws IOException {
         long[] values = new long[COUNTERS.length];
         Errors.check(namespace.session.call(cv -> Native.counters(cv, values)), "count for", uri);

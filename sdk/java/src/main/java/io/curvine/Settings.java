@@ -13,7 +13,7 @@ import org.apache.hadoop.conf.Configuration;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
-/** The keys fs.cv.* for one cluster. File systems with equal settings share a session. docs/hadoop.md explains each key. */
+/** The keys fs.cv.* for one cluster. File systems with equal settings share a session. docs/guides/hadoop.md explains each key. */
 final class Settings {
     private static final Logger LOG = LoggerFactory.getLogger(CurvineFileSystem.class);
     private static final String PREFIX = "fs.cv.";
