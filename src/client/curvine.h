@@ -90,7 +90,7 @@ void curvine_close(struct curvine *cv);
 const char *curvine_strerror(int code);
 int curvine_errno(int code);
 
-const char *curvine_version(void); /* of the library, as "0.1.0" */
+const char *curvine_version(void); /* of the library, as "0.3.0" */
 
 enum curvine_log_level { CURVINE_LOG_ERROR, CURVINE_LOG_WARN, CURVINE_LOG_INFO, CURVINE_LOG_DEBUG };
 

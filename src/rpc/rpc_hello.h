@@ -23,7 +23,7 @@ struct rpc_self {
     uint64_t node;          /* 0: none */
     uint8_t cluster[16];    /* all zero: not known (yet), fits every cluster */
     uint32_t incarnation;   /* 0: not known */
-    const char *program;    /* "cv-master 0.1.0" */
+    const char *program;    /* "cv-master 0.3.0" */
     struct auth_ring *ring; /* its keys; NULL: auth_process_ring() */
 };
 
