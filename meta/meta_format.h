@@ -41,10 +41,10 @@
  *      1  the beginning
  *      2  ack modes of attachments: redo kinds level and attachment_set, an ack mode among the flags of an attachment row
  *      3  holes: INODE_COUNTED and META_HAS_ALLOCATED of an inode row, version 2 of an extent row
- *   4..7  what the META_LEVEL_* names below say
+ *   4..8  what the META_LEVEL_* names below say
  * A row that needs nothing of a later level looks as it always did, so a program of the first release reads whatever a
  * cluster holds whose level was not raised. */
-#define META_FEATURE_LEVEL 7 /* the highest this program knows */
+#define META_FEATURE_LEVEL 8 /* the highest this program knows */
 #define META_LEVEL_ACKS    2
 #define META_LEVEL_STORES  4 /* schemes besides file and s3, and parameters for writing and costs */
 #define META_LEVEL_INTENTS                                                                                             \
