@@ -7,6 +7,7 @@
 
 #include "base/cleanup.h"
 #include "base/clock.h"
+#include "base/search.h"
 
 #define MARK_EVERY 64
 
@@ -78,15 +79,8 @@ static int log_name(struct cvfs_dir *d, uint64_t cookie, struct curvine_text nam
 
 static const struct cvfs_dir_mark *mark_before(const struct cvfs_dir *d, uint64_t cookie)
 {
-    uint32_t low = 0, high = d->mark_count;
-    while (low < high) {
-        uint32_t middle = (low + high) / 2;
-        if (d->marks[middle].cookie <= cookie)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low ? &d->marks[low - 1] : NULL;
+    uint32_t later = search_first(i, d->mark_count, d->marks[i].cookie > cookie);
+    return later ? &d->marks[later - 1] : NULL;
 }
 
 /* The logged name whose cookie is nearest before or at cookie. NULL: none. */

@@ -4,6 +4,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/search.h"
+
 static int take_entry(struct cvfs_page *p, const struct curvine_dirent *e)
 {
     p->entries[p->count++] = (struct cvfs_page_entry){
@@ -49,16 +51,6 @@ struct text cvfs_page_name(const struct cvfs_page *p, uint32_t i)
 
 const struct cvfs_page_entry *cvfs_page_find(const struct cvfs_page *p, struct text name)
 {
-    uint32_t low = 0, high = p->count;
-    while (low < high) {
-        uint32_t middle = (low + high) / 2;
-        int order = text_compare(name, cvfs_page_name(p, middle));
-        if (order == 0)
-            return &p->entries[middle];
-        if (order < 0)
-            high = middle;
-        else
-            low = middle + 1;
-    }
-    return NULL;
+    uint32_t at = search_first(i, p->count, text_compare(cvfs_page_name(p, i), name) >= 0);
+    return at < p->count && text_equal(cvfs_page_name(p, at), name) ? &p->entries[at] : NULL;
 }

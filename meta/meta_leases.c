@@ -4,6 +4,7 @@
 
 #include "base/bound.h"
 #include "base/clock.h"
+#include "base/search.h"
 #include "meta/meta_leases.h"
 
 #define DRIFT 10 /* a holder's clock may be slower by a tenth */
@@ -195,15 +196,7 @@ static bool lease_grow(struct leases *t, struct lease *l, uint64_t now_ns)
 
 static uint32_t grant_place(const struct lease *l, uint64_t session)
 {
-    uint32_t low = 0, high = l->count;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        if (l->grants[middle].session < session)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return search_first(i, l->count, l->grants[i].session >= session);
 }
 
 static bool grant(struct leases *t, uint64_t session, uint64_t key, uint64_t now_ns)

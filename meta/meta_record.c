@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "meta/meta_record.h"
 
+#include "base/search.h"
 #include "meta/meta_core.h"
 
 #define FIRST_CAPACITY 16u
@@ -8,16 +9,8 @@
 /* Where the key is, or belongs. Returns whether it is there. */
 static bool seek(const struct record_set *s, struct text key, uint32_t *ret)
 {
-    uint32_t low = 0, high = s->count;
-    while (low < high) {
-        uint32_t middle = (low + high) / 2;
-        if (text_compare(s->records[middle]->key, key) < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    *ret = low;
-    return low < s->count && text_equal(s->records[low]->key, key);
+    *ret = search_first(i, s->count, text_compare(s->records[i]->key, key) >= 0);
+    return *ret < s->count && text_equal(s->records[*ret]->key, key);
 }
 
 bool meta_record_find(const struct meta *m, enum record_kind kind, struct text key, struct rec_record *ret)

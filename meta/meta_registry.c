@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/cleanup.h"
+#include "base/search.h"
 #include "wire/attachment_staleness.h"
 
 static void row_free(struct registry_row *r)
@@ -27,15 +28,7 @@ void registry_fini(struct registry *k)
 /* The first with an id not below this one. */
 static uint32_t seek(const struct registry *k, uint64_t id)
 {
-    uint32_t low = 0, high = k->count;
-    while (low < high) {
-        uint32_t middle = (low + high) / 2;
-        if (k->rows[middle]->id < id)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return search_first(i, k->count, k->rows[i]->id >= id);
 }
 
 struct registry_row *registry_find(const struct registry *k, uint64_t id)

@@ -9,6 +9,7 @@
 #include "base/cleanup.h"
 #include "base/hash.h"
 #include "base/log.h"
+#include "base/search.h"
 #include "meta/meta_redo.h"
 
 uint32_t row_hash(enum meta_table table, struct text key)
@@ -141,16 +142,8 @@ void order_fini(struct order *o)
 /* How many rows of the node are smaller than the key. */
 static uint32_t below(const struct order_node *node, enum meta_family family, struct text key)
 {
-    uint32_t low = 0, high = node->count;
-    while (low < high) {
-        uint32_t middle = (low + high) / 2;
-        const struct row *r = node->rows[middle];
-        if (row_compare(meta_table_family(r->table), row_key(r), family, key) < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return search_first(i, node->count,
+                        row_compare(meta_table_family(node->rows[i]->table), row_key(node->rows[i]), family, key) >= 0);
 }
 
 /* Split a full node: its upper half goes to a new right neighbour; all of nothing when insertion is at its end, so

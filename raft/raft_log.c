@@ -15,21 +15,15 @@
 
 #include <errno.h>
 
+#include "base/search.h"
+
 /* Position of the run that holds index; the log must hold it. */
 static uint32_t find_run(const struct raft_log *log, uint64_t index)
 {
-    uint32_t low = 0, high = log->run_count;
-    /* Mostly the question is about the newest. */
-    if (log->runs[high - 1].first <= index)
-        return high - 1;
-    while (high - low > 1) {
-        uint32_t mid = low + (high - low) / 2;
-        if (log->runs[mid].first <= index)
-            low = mid;
-        else
-            high = mid;
-    }
-    return low;
+    const uint32_t newest = log->run_count - 1;
+    if (log->runs[newest].first <= index) /* mostly the question is about that one */
+        return newest;
+    return search_first(i, newest, log->runs[i + 1].first > index);
 }
 
 uint64_t raft_log_term(const struct raft_log *log, uint64_t index)

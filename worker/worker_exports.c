@@ -19,6 +19,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/log.h"
+#include "base/search.h"
 
 #define RECORD      24    /* u64 session, u64 file, u32 added, u32 crc */
 #define REWRITE_MIN 65536 /* records in the file before it is written anew */
@@ -54,16 +55,8 @@ struct worker_exports {
 
 static uint32_t place(const struct worker_exports *x, struct held h)
 {
-    uint32_t low = 0, high = x->count;
-    while (low < high) {
-        uint32_t mid = low + (high - low) / 2;
-        const struct held *m = &x->held[mid];
-        if (m->file < h.file || (m->file == h.file && m->session < h.session))
-            low = mid + 1;
-        else
-            high = mid;
-    }
-    return low;
+    return search_first(i, x->count,
+                        x->held[i].file != h.file ? x->held[i].file > h.file : x->held[i].session >= h.session);
 }
 
 static bool is_at(const struct worker_exports *x, uint32_t i, struct held h)
@@ -79,15 +72,7 @@ static bool anyone_has(const struct worker_exports *x, uint64_t file)
 
 static uint32_t holder_place(const struct worker_exports *x, uint64_t session)
 {
-    uint32_t low = 0, high = x->holder_count;
-    while (low < high) {
-        uint32_t mid = low + (high - low) / 2;
-        if (x->holders[mid].session < session)
-            low = mid + 1;
-        else
-            high = mid;
-    }
-    return low;
+    return search_first(i, x->holder_count, x->holders[i].session >= session);
 }
 
 /* Grow an array of items of this size, if need be, so that one more fits. */

@@ -10,6 +10,7 @@
 #include "base/bytes.h"
 #include "base/cleanup.h"
 #include "base/error.h"
+#include "base/search.h"
 
 #define FAMILY          "curvine top "
 #define MAGIC           FAMILY "1\n"
@@ -81,12 +82,8 @@ int dash_history_add(struct dash_history *h, uint64_t at_ms, struct text frame)
 
 uint32_t dash_history_find(const struct dash_history *h, uint64_t at_ms)
 {
-    uint32_t low = 0, high = h->count;
-    while (high - low > 1) {
-        uint32_t middle = low + (high - low) / 2;
-        *(h->entries[middle].at_ms <= at_ms ? &low : &high) = middle;
-    }
-    return low;
+    uint32_t later = search_first(i, h->count, h->entries[i].at_ms > at_ms);
+    return later ? later - 1 : 0;
 }
 
 int dash_history_load(const struct dash_history *h, uint32_t index, struct buf *frame)

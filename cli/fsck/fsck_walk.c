@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <sys/stat.h>
 
+#include "base/search.h"
 #include "cli/connect.h"
 #include "cli/fsck/fsck.h"
 #include "client/client_ask.h"
@@ -175,14 +176,7 @@ static int compare_unnamed(const void *first, const void *second)
 
 static int name_page(struct fsck *k, struct walk *w, const struct msg_fsck_scan_answer *page)
 {
-    size_t at = 0;
-    for (size_t end = w->unnamed_count; at < end;) {
-        size_t middle = (at + end) / 2;
-        if (inode_to_name(w->unnamed[middle]) < w->at.inode)
-            at = middle + 1;
-        else
-            end = middle;
-    }
+    size_t at = search_first(i, w->unnamed_count, inode_to_name(w->unnamed[i]) >= w->at.inode);
     for (; !page->next.n && at < w->unnamed_count && inode_to_name(w->unnamed[at]) == w->at.inode; at++) {
         struct fsck_finding *f = w->unnamed[at];
         if (!f->row.name.n)

@@ -13,6 +13,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/search.h"
 #include "cli/connect.h"
 #include "cli/raft/raft_view.h"
 
@@ -135,15 +136,7 @@ static bool all_before_same(const struct compare *c)
 /* from..to are not the same everywhere: which entry is the first? The answers to it alone are left in the copies. */
 static void find_first(struct compare *c, uint64_t from, uint64_t to)
 {
-    uint64_t low = from, high = to;
-    while (low < high) {
-        uint64_t middle = low + (high - low) / 2;
-        ask_all(c, from, middle);
-        if (all_same(c))
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    const uint64_t low = from + search_first(i, to - from, (ask_all(c, from, from + i), !all_same(c)));
     c->difference = low;
     ask_all(c, low, low);
 }

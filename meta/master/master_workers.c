@@ -18,6 +18,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/log.h"
+#include "base/search.h"
 
 #define RING_FIRST   64u
 #define WEIGHT_SHIFT 30 /* a weight counts GiB */
@@ -155,15 +156,7 @@ static void refresh(struct master_workers *w, uint64_t now_ns)
 /* Where it is, or where it belongs. */
 static uint32_t position(const struct master_workers *w, uint64_t id)
 {
-    uint32_t low = 0, high = w->count;
-    while (low < high) {
-        uint32_t middle = (low + high) / 2;
-        if (w->list[middle]->id < id)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return search_first(i, w->count, w->list[i]->id >= id);
 }
 
 static struct worker *find(const struct master_workers *w, uint64_t id)

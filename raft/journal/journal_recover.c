@@ -12,6 +12,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/random.h"
+#include "base/search.h"
 #include "conf/dir_lock.h"
 #include "raft/journal/journal_mark.h"
 #include "raft/journal/journal_store_internal.h"
@@ -43,6 +44,16 @@ static int chain_at(const struct journal_store *s, uint64_t index, struct journa
     return 0;
 }
 
+/* True also after an error, which goes to *error. */
+static bool differ_at(const struct journal_store *a, const struct journal_store *b, uint64_t index,
+                      struct journal_read *scratch, int *error)
+{
+    uint64_t p = 0, q = 0;
+    *error = *error ? *error : chain_at(a, index, scratch, &p);
+    *error = *error ? *error : chain_at(b, index, scratch, &q);
+    return *error < 0 || p != q;
+}
+
 /* Equal chains mean equal logs up to there, so the place where two part can be searched by halves. */
 static int find_parting(const struct journal_store *a, const struct journal_store *b, struct journal_copy *ret)
 {
@@ -52,25 +63,9 @@ static int find_parting(const struct journal_store *a, const struct journal_stor
         return 0;
     struct journal_read scratch = {.count = 0};
     int r = 0;
-    bool any = false;
-    uint64_t same = 0;
-    while (r == 0 && low <= high) {
-        uint64_t middle = low + (high - low) / 2, p, q;
-        r = chain_at(a, middle, &scratch, &p);
-        if (r == 0)
-            r = chain_at(b, middle, &scratch, &q);
-        if (r < 0)
-            break;
-        if (p == q) {
-            same = middle;
-            any = true;
-            low = middle + 1;
-        } else if (middle == low) {
-            break;
-        } else {
-            high = middle - 1;
-        }
-    }
+    const uint64_t equal = search_first(i, high - low + 1, differ_at(a, b, low + i, &scratch, &r));
+    const bool any = equal > 0;
+    const uint64_t same = any ? low + equal - 1 : 0;
     journal_read_fini(&scratch);
     ret->compared = r == 0;
     ret->same_to = same;

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/bound.h"
+#include "base/search.h"
 
 bool lock_is_valid(const struct rec_lock *l)
 {
@@ -23,15 +24,7 @@ bool lock_excludes(const struct rec_lock *a, const struct rec_lock *b)
 /* The index of the first range that ends at this byte or later. */
 static uint32_t range_from(const struct lock_holder *h, uint64_t byte)
 {
-    uint32_t low = 0, high = h->count;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        if (h->ranges[middle].last < byte)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return search_first(i, h->count, h->ranges[i].last >= byte);
 }
 
 struct rec_lock lock_holder_get(const struct lock_holder *h, uint32_t index)

@@ -6,6 +6,7 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "base/hash.h"
+#include "base/search.h"
 
 #define MANIFEST_MAGIC   0x5453464e414d5643ull /* "CVMANFST" */
 #define MANIFEST_VERSION 1
@@ -67,18 +68,8 @@ int manifest_add(struct manifest *m, struct text name, uint64_t size, struct man
 
 const struct manifest_file *manifest_find(const struct manifest *m, const char *name)
 {
-    uint32_t low = 0, high = m->file_count;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        int c = strcmp(m->files[middle].name, name);
-        if (c == 0)
-            return &m->files[middle];
-        if (c < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return NULL;
+    uint32_t at = search_first(i, m->file_count, strcmp(m->files[i].name, name) >= 0);
+    return at < m->file_count && strcmp(m->files[at].name, name) == 0 ? &m->files[at] : NULL;
 }
 
 /* ---- encoding ----------------------------------------------------------------------------------------------------- */

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "base/search.h"
 #include "worker/block/block_commit.h"
 #include "worker/block/block_state.h"
 
@@ -22,17 +23,9 @@ int block_interrupted_add(struct block_store *s, uint64_t inode, uint32_t index)
 
 bool block_interrupted_has(struct block_store *s, uint64_t inode)
 {
-    size_t low = 0, high = s->interrupted_count; /* the keys themselves never change */
-    while (low < high) {
-        size_t middle = (low + high) / 2;
-        if (s->interrupted[middle].inode == inode)
-            return true;
-        if (s->interrupted[middle].inode < inode)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return false;
+    const size_t count = s->interrupted_count; /* the keys themselves never change */
+    const size_t at = search_first(i, count, s->interrupted[i].inode >= inode);
+    return at < count && s->interrupted[at].inode == inode;
 }
 
 uint32_t block_interrupted_list(struct block_store *s, struct block_key *out, uint32_t max)

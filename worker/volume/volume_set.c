@@ -7,6 +7,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/log.h"
+#include "base/search.h"
 #include "worker/volume/volume.h"
 
 #define POLICY_WAIT_NS NS_PER_S
@@ -160,14 +161,8 @@ void volume_unhold(struct volume *vol)
 static const struct volume_loss *losses_of(const struct worker_volumes *v, uint64_t inode, size_t *ret_count)
 {
     const struct volume_loss *all = (const void *)v->losses.p;
-    size_t count = v->losses.n / sizeof(*all), low = 0, high = count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (all[middle].inode < inode)
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    const size_t count = v->losses.n / sizeof(*all), low = search_first(i, count, all[i].inode >= inode);
+    size_t high = low;
     while (high < count && all[high].inode == inode)
         high++;
     *ret_count = high - low;

@@ -21,6 +21,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "base/search.h"
 #include "client/client_ask.h"
 #include "client/content/client_content.h"
 
@@ -112,15 +113,7 @@ static struct client_map *map_new(struct client_content *c, struct client_backin
 
 static uint32_t block_place(const struct client_inode *in, uint32_t index)
 {
-    uint32_t lo = 0, hi = in->block_count;
-    while (lo < hi) {
-        uint32_t mid = lo + (hi - lo) / 2;
-        if (in->blocks[mid]->index < index)
-            lo = mid + 1;
-        else
-            hi = mid;
-    }
-    return lo;
+    return search_first(i, in->block_count, in->blocks[i]->index >= index);
 }
 
 struct client_block *client_block_find(const struct client_inode *in, uint32_t index)

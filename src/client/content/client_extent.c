@@ -6,20 +6,13 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
+#include "base/search.h"
 #include "client/content/client_content.h"
 
 /* The first with at least this block. */
 static uint32_t extent_place(const struct client_inode *in, uint32_t block)
 {
-    uint32_t lo = 0, hi = in->layout.extent_count;
-    while (lo < hi) {
-        uint32_t mid = lo + (hi - lo) / 2;
-        if (in->layout.extents[mid].block < block)
-            lo = mid + 1;
-        else
-            hi = mid;
-    }
-    return lo;
+    return search_first(i, in->layout.extent_count, in->layout.extents[i].block >= block);
 }
 
 struct client_extent *client_extent_find(const struct client_inode *in, uint32_t block)
