@@ -16,6 +16,12 @@ struct thread_pool {
     pthread_cond_t work, not_full;
     void *queue[THREAD_POOL_QUEUE];
     unsigned first, count;
+    unsigned running;
+    struct {
+        void *task;
+        unsigned runs;
+    } shared[THREAD_POOL_MAX]; /* a stack; a thread takes from the queue only while this is empty */
+    unsigned shared_count;
     bool ending;
 };
 
@@ -24,6 +30,9 @@ int thread_pool_init(struct thread_pool *c, unsigned threads, void (*run)(void *
 
 /* Give a task away; waits while the queue is full. */
 void thread_pool_push(struct thread_pool *c, void *task);
+
+/* From a task that came from the queue, once: have `task` run so many times, before anything in the queue. It never waits. */
+void thread_pool_share(struct thread_pool *c, void *task, unsigned runs);
 
 /* Wait for all tasks. */
 void thread_pool_fini(struct thread_pool *c);

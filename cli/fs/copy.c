@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The life of a copied file: it waits in a queue, a thread opens it, idle threads share its parts, and the last thread
- * that leaves it finishes it. One mutex guards queue, list and counts; data moves without it.
+ * The life of a copied file: it waits in the pool's queue, a thread opens it, the other threads share its parts before they begin
+ * another file, and the last thread that leaves it finishes it.
  */
 #include "cli/fs/copy.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -15,13 +14,12 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/list.h"
 #include "base/random.h"
 #include "cli/interrupt.h"
+#include "cli/thread_pool.h"
 #include "client/client_ask.h"
 
-#define QUEUE_MAX 64
-#define HOLE      4096 /* zeros of at least this, aligned, become a hole of a local file */
+#define HOLE 4096 /* zeros of at least this, aligned, become a hole of a local file */
 
 /* An open end. */
 struct side {
@@ -33,15 +31,14 @@ struct side {
 };
 
 struct file {
-    struct list link;
+    struct copier *copier;
     struct side from, to;
     uint64_t size, mtime_ns;
     uint32_t mode;
-    /* Guarded by the copier's mutex. */
-    uint64_t next, parts; /* next part to take */
-    unsigned users;       /* threads inside */
-    bool listed;
+    bool opened; /* set before other threads get it */
     /* Any thread. */
+    _Atomic uint64_t next;    /* part to take */
+    _Atomic unsigned users;   /* threads that are inside, or will come */
     _Atomic uint64_t counted; /* bytes told to progress */
     _Atomic int error;
     char why[200]; /* of the first error: written by who set it */
@@ -53,14 +50,7 @@ struct copier {
     bool sync;
     struct buf last_path;    /* the directory of the last target; only copier_file() uses these two */
     uint64_t last_directory; /* 0: none */
-    pthread_mutex_t mutex;   /* guards everything below */
-    pthread_cond_t work, not_full;
-    struct list queue;  /* waiting files */
-    struct list shared; /* open files with parts left */
-    unsigned queued;
-    bool ending;
-    pthread_t threads[COPY_THREADS_MAX];
-    unsigned n_threads;
+    struct thread_pool pool;
 };
 
 /* ---- ends ----------------------------------------------------------------------------------------------------------- */
@@ -358,70 +348,35 @@ static void finish(struct copier *c, struct file *f)
 }
 
 /* ---- threads -------------------------------------------------------------------------------------------------------------- */
-/* cli/thread_pool.h gives each task to one thread. Here all threads help with a large file before they begin another. */
 
-/* Copy parts of f until none is left; the mutex is held on entry and exit. The last one out finishes the file. */
-static void work_on(struct copier *c, struct file *f, uint8_t *buffer)
+static uint64_t parts_of(const struct file *f)
 {
-    f->users++;
-    while (f->next < f->parts && !f->error) {
-        uint64_t part = f->next++;
-        pthread_mutex_unlock(&c->mutex);
+    return (f->size + COPY_PART - 1) / COPY_PART;
+}
+
+static void begin(struct copier *c, struct file *f)
+{
+    const bool large = open_file(c, f) == 0 && f->size > COPY_PART;
+    const unsigned others = large ? (unsigned)min(parts_of(f), (uint64_t)c->pool.n_threads) - 1 : 0;
+    f->opened = true;
+    f->users = 1 + others;
+    thread_pool_share(&c->pool, f, others);
+}
+
+/* Copy parts until none is left. */
+static void work_on(void *task)
+{
+    struct file *f = task;
+    struct copier *c = f->copier;
+    if (!f->opened)
+        begin(c, f);
+    uint8_t *buffer cleanup(freep) = malloc(min(f->size + 1, (uint64_t)COPY_BUFFER));
+    if (!buffer)
+        fail(f, -ENOMEM, "copy", NULL);
+    for (uint64_t part; buffer && !f->error && (part = f->next++) < parts_of(f);)
         copy_part(c, f, part, buffer);
-        pthread_mutex_lock(&c->mutex);
-    }
-    if (f->listed) {
-        list_remove(&f->link);
-        f->listed = false;
-    }
-    if (--f->users > 0)
-        return;
-    pthread_mutex_unlock(&c->mutex);
-    finish(c, f);
-    pthread_mutex_lock(&c->mutex);
-}
-
-static void begin(struct copier *c, struct file *f, uint8_t *buffer)
-{
-    f->users = 1; /* nobody else knows it yet */
-    pthread_mutex_unlock(&c->mutex);
-    int r = open_file(c, f);
-    pthread_mutex_lock(&c->mutex);
-    f->parts = r < 0 ? 0 : (f->size + COPY_PART - 1) / COPY_PART;
-    if (f->parts > 1) {
-        list_push_back(&c->shared, &f->link);
-        f->listed = true;
-        pthread_cond_broadcast(&c->work);
-    }
-    f->users--;
-    work_on(c, f, buffer);
-}
-
-static void *copier_thread(void *arg)
-{
-    struct copier *c = arg;
-    uint8_t *buffer = aligned_alloc(4096, COPY_BUFFER);
-    pthread_mutex_lock(&c->mutex);
-    for (;;) {
-        struct list *l;
-        if (buffer && !list_empty(&c->shared)) {
-            work_on(c, list_entry(c->shared.next, struct file, link), buffer);
-        } else if ((l = list_pop_front(&c->queue))) {
-            struct file *f = list_entry(l, struct file, link);
-            c->queued--;
-            pthread_cond_signal(&c->not_full);
-            if (!buffer)
-                fail(f, -ENOMEM, "copy", NULL);
-            begin(c, f, buffer);
-        } else if (c->ending) {
-            break;
-        } else {
-            pthread_cond_wait(&c->work, &c->mutex);
-        }
-    }
-    pthread_mutex_unlock(&c->mutex);
-    free(buffer);
-    return NULL;
+    if (--f->users == 0)
+        finish(c, f);
 }
 
 int copier_new(struct curvine *cv, struct progress *progress, unsigned threads, bool sync, struct copier **ret)
@@ -432,17 +387,10 @@ int copier_new(struct curvine *cv, struct progress *progress, unsigned threads, 
     c->cv = cv;
     c->progress = progress;
     c->sync = sync;
-    list_init(&c->queue);
-    list_init(&c->shared);
-    pthread_mutex_init(&c->mutex, NULL);
-    pthread_cond_init(&c->work, NULL);
-    pthread_cond_init(&c->not_full, NULL);
-    threads = min(threads, (unsigned)COPY_THREADS_MAX);
-    while (c->n_threads < threads && pthread_create(&c->threads[c->n_threads], NULL, copier_thread, c) == 0)
-        c->n_threads++;
-    if (c->n_threads == 0) {
-        copier_end(c);
-        return -EAGAIN;
+    int r = thread_pool_init(&c->pool, min(threads, (unsigned)COPY_THREADS_MAX), work_on);
+    if (r < 0) {
+        free(c);
+        return r;
     }
     *ret = c;
     return 0;
@@ -455,6 +403,7 @@ int copier_file(struct copier *c, struct copy_end from, struct copy_end to, uint
     if (!f)
         return interrupted() ? -ECANCELED : -ENOMEM;
     *f = (struct file){
+        .copier = c,
         .from = {.place = from.place, .path = strdup(from.path), .fd = -1},
         .to = {.place = to.place, .path = strdup(to.path), .fd = -1},
         .size = size,
@@ -471,28 +420,13 @@ int copier_file(struct copier *c, struct copy_end from, struct copy_end to, uint
     if (r < 0)
         fail(f, r, "make", to.path);
     progress_expect(c->progress, 1, size);
-    pthread_mutex_lock(&c->mutex);
-    while (c->queued >= QUEUE_MAX)
-        pthread_cond_wait(&c->not_full, &c->mutex);
-    list_push_back(&c->queue, &f->link);
-    c->queued++;
-    pthread_cond_signal(&c->work);
-    pthread_mutex_unlock(&c->mutex);
+    thread_pool_push(&c->pool, f);
     return 0;
 }
 
 int copier_end(struct copier *c)
 {
-    pthread_mutex_lock(&c->mutex);
-    c->ending = true;
-    pthread_cond_broadcast(&c->work);
-    pthread_mutex_unlock(&c->mutex);
-    for (unsigned i = 0; i < c->n_threads; i++)
-        pthread_join(c->threads[i], NULL);
-    assert(list_empty(&c->queue) && list_empty(&c->shared));
-    pthread_cond_destroy(&c->work);
-    pthread_cond_destroy(&c->not_full);
-    pthread_mutex_destroy(&c->mutex);
+    thread_pool_fini(&c->pool);
     buf_fini(&c->last_path);
     free(c);
     return interrupted() ? -ECANCELED : 0;
