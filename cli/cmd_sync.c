@@ -15,8 +15,8 @@
 #include "cli/connect.h"
 #include "cli/thread_pool.h"
 #include "cli/interrupt.h"
-#include "cli/tree.h"
 #include "client/client_ask.h"
+#include "client/tree_walk.h"
 #include "wire/meta_flags.h"
 
 #define COMPARE_THREADS 16

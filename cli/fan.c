@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/cleanup.h"
-#include "cli/tree.h"
+#include "client/tree_walk.h"
 
 void fan_init(struct fan *fan, struct curvine *cv)
 {

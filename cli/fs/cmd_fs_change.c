@@ -15,7 +15,7 @@
 #include "cli/fan.h"
 #include "cli/interrupt.h"
 #include "cli/modes.h"
-#include "cli/tree.h"
+#include "client/tree_walk.h"
 
 #define ERROR_PATH 4400
 

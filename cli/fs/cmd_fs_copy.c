@@ -14,7 +14,7 @@
 #include "cli/connect.h"
 #include "cli/fs/copy.h"
 #include "cli/interrupt.h"
-#include "cli/tree.h"
+#include "client/tree_walk.h"
 #include "wire/meta_flags.h"
 
 #define PATH_SIZE 4400

@@ -12,7 +12,7 @@
 #include "base/error.h"
 #include "cli/connect.h"
 #include "cli/modes.h"
-#include "cli/tree.h"
+#include "client/tree_walk.h"
 
 #define ERROR_PATH 4400
 

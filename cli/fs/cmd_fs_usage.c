@@ -11,7 +11,7 @@
 #include "cli/volumes.h"
 #include "cli/connect.h"
 #include "cli/repair.h"
-#include "cli/tree.h"
+#include "client/tree_walk.h"
 #include "wire/data_flags.h"
 
 #define PATH_SIZE 4400

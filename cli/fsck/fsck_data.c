@@ -10,8 +10,8 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "cli/fsck/fsck.h"
-#include "cli/tree.h"
 #include "client/client_ask.h"
+#include "client/tree_walk.h"
 
 #define BLOCK_MS    120000 /* for 64 MiB from a busy disk, and from a bucket */
 #define LIST_MS     15000

@@ -4,7 +4,7 @@
 
 #include "cli/connect.h"
 #include "cli/jobs/job_order.h"
-#include "cli/tree.h"
+#include "client/tree_walk.h"
 
 struct check {
     struct curvine *cv;

@@ -9,6 +9,7 @@
 #include "base/error.h"
 #include "base/text.h"
 #include "client/client_internal.h"
+#include "client/client_listing.h"
 #include "client/client_walk.h"
 
 static uint64_t path_flags_of(int flags)
@@ -169,48 +170,19 @@ int curvine_readlink(struct curvine *cv, const char *path, char *out, size_t siz
     return r;
 }
 
-struct page {
-    struct curvine_request request;
-    struct client_waiter waiter;
-    char after[256]; /* the name it begins behind */
-};
-
-static void page_ask(struct curvine *cv, const struct curvine_caller *caller, struct page *p, uint64_t inode,
-                     struct curvine_text after)
-{
-    uint32_t n = min(after.n, (uint32_t)sizeof(p->after));
-    if (n)
-        memcpy(p->after, after.p, n);
-    p->request = (struct curvine_request){
-        .op = CURVINE_READDIR, .caller = caller, .inode = inode, .name = {p->after, n}, .flags = 1};
-    client_run_start(cv, &p->request, &p->waiter);
-}
-
-/* While the entries of one page are told, the master makes the next. */
 static int list(struct curvine *cv, const struct curvine_caller *caller, uint64_t inode, struct curvine_text after,
                 int (*each)(const struct curvine_dirent *entry, void *arg), void *arg)
 {
-    struct page *pages cleanup(freep) = calloc(2, sizeof(*pages)); /* not on the stack: each() may list what is below */
-    if (!pages)
+    struct client_listing *l cleanup(freep) = malloc(sizeof(*l)); /* not on the stack: each() may list what is below */
+    const struct curvine_dirent *entry;
+    int r;
+    if (!l)
         return -ENOMEM;
-    page_ask(cv, caller, &pages[0], inode, after);
-    for (unsigned turn = 0;; turn = !turn) {
-        struct curvine_request *q = &pages[turn].request;
-        int r = client_run_wait(q, &pages[turn].waiter);
-        bool more = r == 0 && !q->end && q->entry_count > 0;
-        if (more)
-            page_ask(cv, caller, &pages[!turn], inode, q->entries[q->entry_count - 1].name);
-        for (uint32_t i = 0; r == 0 && i < q->entry_count; i++)
-            r = each(&q->entries[i], arg);
-        curvine_request_free(q);
-        if (more && r == 0)
-            continue;
-        if (more) {
-            client_run_wait(&pages[!turn].request, &pages[!turn].waiter);
-            curvine_request_free(&pages[!turn].request);
-        }
-        return min(r, 0);
-    }
+    client_listing_init(l, cv, caller, inode, after);
+    while ((r = client_listing_next(l, &entry)) > 0 && (r = each(entry, arg)) == 0)
+        continue;
+    client_listing_fini(l);
+    return min(r, 0);
 }
 
 int curvine_list(struct curvine *cv, uint64_t inode, int (*each)(const struct curvine_dirent *entry, void *arg),

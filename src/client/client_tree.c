@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Whole trees: their size, and their removal. Memory grows with their depth, one page of names a level. */
+/* Whole trees: their size, and their removal. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,85 +8,15 @@
 #include "base/cleanup.h"
 #include "client/client_ask.h"
 #include "client/client_internal.h"
+#include "client/tree_walk.h"
 
-#define PAGE_ENTRIES 256
-
-struct level {
-    struct level *up;
-    uint64_t inode;
-    struct curvine_request page;
-    uint32_t next; /* entry of the page */
-};
-
-struct tree {
-    struct curvine *cv;
-    const struct curvine_caller *caller;
-    /* For each name, a directory after all that is in it. */
-    int (*visit)(struct tree *t, uint64_t directory, const struct curvine_dirent *entry);
+struct tree_size {
     uint64_t files, directories, bytes;
 };
 
-static int descend(struct level **level, uint64_t inode)
+static int count(const struct tree_entry *entry, void *arg)
 {
-    struct level *below = calloc(1, sizeof(*below));
-    if (!below)
-        return -ENOMEM;
-    below->up = *level;
-    below->inode = inode;
-    *level = below;
-    return 0;
-}
-
-static struct level *ascend(struct level *level)
-{
-    struct level *up = level->up;
-    curvine_request_free(&level->page);
-    free(level);
-    return up;
-}
-
-/* A directory that somebody else has removed meanwhile is empty. */
-static int next_page(struct tree *t, struct level *level)
-{
-    struct curvine_request before = level->page;
-    level->page = (struct curvine_request){
-        .op = CURVINE_READDIR, .caller = t->caller, .inode = level->inode, .max = PAGE_ENTRIES, .flags = 1};
-    if (before.entry_count)
-        level->page.name = before.entries[before.entry_count - 1].name;
-    int r = curvine_run(t->cv, &level->page);
-    curvine_request_free(&before);
-    level->next = 0;
-    level->page.end |= !level->page.entry_count;
-    return r == -ENOENT || r == -ESTALE ? 0 : r;
-}
-
-static int visit_next(struct tree *t, struct level *level)
-{
-    return t->visit(t, level->inode, &level->page.entries[level->next++]);
-}
-
-static int visit_below(struct tree *t, uint64_t top)
-{
-    struct level *level = NULL;
-    int r = descend(&level, top);
-    while (r == 0 && level) {
-        const struct curvine_request *page = &level->page;
-        if (level->next < page->entry_count) {
-            const struct curvine_dirent *e = &page->entries[level->next];
-            r = S_ISDIR(e->attr.mode) ? descend(&level, e->inode) : visit_next(t, level);
-        } else if (!page->end) {
-            r = next_page(t, level);
-        } else if ((level = ascend(level))) {
-            r = visit_next(t, level);
-        }
-    }
-    while (level)
-        level = ascend(level);
-    return r;
-}
-
-static int count(struct tree *t, uint64_t directory, const struct curvine_dirent *entry)
-{
+    struct tree_size *t = arg;
     t->directories += S_ISDIR(entry->attr.mode);
     t->files += !S_ISDIR(entry->attr.mode);
     t->bytes += S_ISREG(entry->attr.mode) ? entry->attr.size : 0;
@@ -96,14 +26,10 @@ static int count(struct tree *t, uint64_t directory, const struct curvine_dirent
 int curvine_tree_size(struct curvine *cv, const struct curvine_caller *caller, const char *path, uint64_t *ret_files,
                       uint64_t *ret_directories, uint64_t *ret_bytes)
 {
-    struct tree t = {.cv = cv, .caller = caller, .visit = count};
-    struct curvine_request top = {.op = CURVINE_GETATTR, .caller = caller, .path = path};
-    int r = curvine_run(cv, &top);
-    if (r == 0 && S_ISDIR(top.attr.mode))
-        r = visit_below(&t, top.attr.inode);
+    struct tree_size t = {0};
+    int r = tree_walk_run(&(struct tree_walk){cv, caller, TREE_BEFORE, UINT32_MAX, count, &t}, path, NULL, 0);
     if (r < 0)
         return r;
-    count(&t, 0, &(struct curvine_dirent){.attr = top.attr});
     if (ret_files)
         *ret_files = t.files;
     if (ret_directories)
@@ -113,13 +39,14 @@ int curvine_tree_size(struct curvine *cv, const struct curvine_caller *caller, c
     return 0;
 }
 
-static int remove_name(struct tree *t, uint64_t directory, const struct curvine_dirent *entry)
+static int remove_name(const struct tree_entry *entry, void *arg)
 {
+    const struct tree_walk *how = arg;
     struct curvine_request q = {.op = S_ISDIR(entry->attr.mode) ? CURVINE_RMDIR : CURVINE_UNLINK,
-                                .caller = t->caller,
-                                .inode = directory,
+                                .caller = how->caller,
+                                .inode = entry->parent,
                                 .name = entry->name};
-    int r = curvine_run(t->cv, &q);
+    int r = entry->depth ? curvine_run(how->cv, &q) : 0;
     return r == -ENOENT ? 0 : r;
 }
 
@@ -156,6 +83,7 @@ static int check_attachments(struct curvine *cv, uint64_t top)
 int curvine_remove_tree(struct curvine *cv, const struct curvine_caller *caller, const char *path)
 {
     struct curvine_request top = {.op = CURVINE_GETATTR, .caller = caller, .path = path};
+    struct tree_walk how = {cv, caller, TREE_AFTER, UINT32_MAX, remove_name, &how};
     /* The short way refuses what may not be removed, before anything below it is. */
     int r = curvine_run(cv, &(struct curvine_request){.op = CURVINE_RMDIR, .caller = caller, .path = path});
     if (r == -ENOTDIR)
@@ -166,6 +94,6 @@ int curvine_remove_tree(struct curvine *cv, const struct curvine_caller *caller,
     if (r == 0)
         r = check_attachments(cv, top.attr.inode);
     if (r == 0)
-        r = visit_below(&(struct tree){.cv = cv, .caller = caller, .visit = remove_name}, top.attr.inode);
+        r = tree_walk_run(&how, path, NULL, 0);
     return r < 0 ? r : curvine_run(cv, &(struct curvine_request){.op = CURVINE_RMDIR, .caller = caller, .path = path});
 }
