@@ -74,13 +74,10 @@ static void understand(struct cluster_view *m)
             m->given_up = &m->list[i];
 }
 
-static int ask_once(struct cluster_view *v, uint32_t timeout_ms)
+static void ask_once(struct cluster_view *v, uint32_t timeout_ms)
 {
     const struct msg_cluster_status message = {.paths = true, .uid = geteuid()};
     struct question questions[MASTERS_MAX];
-    int r = v->asker ? 0 : asker_new(&v->asker);
-    if (r < 0)
-        return r;
     uint64_t began_ns = clock_ns();
     for (uint32_t i = 0; i < v->count; i++) {
         questions[i] = (struct question){.address = v->list[i].address,
@@ -102,29 +99,39 @@ static int ask_once(struct cluster_view *v, uint32_t timeout_ms)
     }
     v->took_ns = clock_ns() - began_ns;
     understand(v);
-    return 0;
 }
 
-static int name_all(struct cli *cli, struct cluster_view *v)
+uint32_t cluster_view_add(struct cluster_view *v, const char *address)
+{
+    uint32_t i = 0;
+    while (i < v->known && strcmp(v->list[i].address, address) != 0)
+        i++;
+    if (i == v->known && i < MASTERS_MAX)
+        snprintf(v->list[v->known++].address, sizeof(v->list[0].address), "%s", address);
+    return i;
+}
+
+int cluster_view_open(struct cli *cli, struct cluster_view *v)
 {
     const struct config *config;
-    if (v->count)
+    if (v->asker)
         return CLI_OK;
     if (cli_config(cli, &config) < 0)
         return CLI_USAGE;
     const struct cluster_options *o = config_options(config, cluster);
-    for (uint32_t i = 0; i < o->masters.n && i < MASTERS_MAX; i++)
-        snprintf(v->list[v->count++].address, sizeof(v->list[0].address), "%s", o->masters.items[i]);
-    return CLI_OK;
+    for (uint32_t i = 0; i < o->masters.n && v->known < MASTERS_MAX; i++)
+        v->list[cluster_view_add(v, o->masters.items[i])].configured = true;
+    v->count = v->known;
+    int r = asker_new(&v->asker);
+    return r < 0 ? cli_fail(cli, r, NULL, "ask the masters") : CLI_OK;
 }
 
 int cluster_view_glance(struct cli *cli, struct cluster_view *v)
 {
-    int status = name_all(cli, v);
-    if (status != CLI_OK)
-        return status;
-    int r = ask_once(v, GLANCE_MS);
-    return r < 0 ? cli_fail(cli, r, NULL, "ask the masters") : CLI_OK;
+    int status = cluster_view_open(cli, v);
+    if (status == CLI_OK)
+        ask_once(v, GLANCE_MS);
+    return status;
 }
 
 /* All on this host's unix sockets, as those of cv local: nobody but its owner starts them again. */
@@ -146,15 +153,13 @@ static bool all_refuse(const struct cluster_view *m)
 
 int cluster_view_look(struct cli *cli, uint32_t patience_ms, struct cluster_view *v)
 {
-    int status = name_all(cli, v);
+    int status = cluster_view_open(cli, v);
     if (status != CLI_OK)
         return status;
     uint32_t timeout_ms = cli_timeout_ms(cli, patience_ms);
     uint64_t end = clock_ns() + timeout_ms * NS_PER_MS, absent_ns = clock_ns() + MASTERS_ABSENT_MS * NS_PER_MS;
     for (;;) {
-        int r = ask_once(v, min(timeout_ms, (uint32_t)ONE_MS));
-        if (r < 0)
-            return cli_fail(cli, r, NULL, "ask the masters");
+        ask_once(v, min(timeout_ms, (uint32_t)ONE_MS));
         if (all_refuse(v))
             return cli_fail(cli, v->list[0].error, NULL, "connect to %s", v->list[0].address);
         bool stopped = cluster_view_absent(v) && (is_here(v) || clock_ns() >= absent_ns);
@@ -164,13 +169,12 @@ int cluster_view_look(struct cli *cli, uint32_t patience_ms, struct cluster_view
     }
 }
 
-void cluster_view_add(struct cli *cli, struct cluster_view *m, const char *address)
+void cluster_view_widen(struct cli *cli, struct cluster_view *v)
 {
-    if (m->count == MASTERS_MAX)
+    if (v->count == v->known)
         return;
-    m->list[m->count] = (struct master_says){0};
-    snprintf(m->list[m->count++].address, sizeof(m->list[0].address), "%s", address);
-    (void)ask_once(m, min(cli_timeout_ms(cli, ONE_MS), (uint32_t)ONE_MS));
+    v->count = v->known;
+    ask_once(v, min(cli_timeout_ms(cli, ONE_MS), (uint32_t)ONE_MS));
 }
 
 bool cluster_view_serves(const struct cluster_view *v)

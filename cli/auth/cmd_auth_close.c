@@ -8,7 +8,7 @@
 #include "base/error.h"
 #include "cli/auth/auth_leader.h"
 #include "cli/auth/cluster_key.h"
-#include "cli/raft/raft_view.h"
+#include "cli/cluster_view.h"
 #include "cli/records.h"
 #include "cli/roster.h"
 #include "client/client_ask.h"
@@ -91,7 +91,7 @@ static void add_daemons(struct victims *v, const struct roster *roster, const st
     v->daemons = v->count - before;
 }
 
-static int look_for_victims(struct cli *cli, struct auth_leader *l, struct raft_view *journals, struct victims *v,
+static int look_for_victims(struct cli *cli, struct auth_leader *l, struct cluster_view *view, struct victims *v,
                             bool *ret_complete)
 {
     static const struct out_column columns[] = {
@@ -101,12 +101,12 @@ static int look_for_victims(struct cli *cli, struct auth_leader *l, struct raft_
     if (status != CLI_OK)
         return status;
     int r = roster_look(&roster, l->cv);
-    r = r ? r : raft_view_look(journals, clock_ns() + NOTICE_MS * NS_PER_MS);
+    r = r ? r : cluster_view_look_voters(view, clock_ns() + NOTICE_MS * NS_PER_MS);
     if (r < 0)
         return cli_fail(cli, r, "cv cluster status", "find out who would be locked out");
     out_free(v->table);
     *v = (struct victims){.table = out_table(columns, array_size(columns))};
-    add_daemons(v, &roster, journals);
+    add_daemons(v, &roster, &view->voters);
     add_strangers(v, &l->status, &roster);
     *ret_complete = roster.complete;
     return CLI_OK;
@@ -115,11 +115,11 @@ static int look_for_victims(struct cli *cli, struct auth_leader *l, struct raft_
 /* Those that have just got a key need a moment to show it, and a new leader has yet to meet everybody. */
 static int find_victims(struct cli *cli, struct auth_leader *l, bool patient, struct victims *v)
 {
-    struct raft_view *journals cleanup(raft_view_closep) = NULL;
+    struct cluster_view view cleanup(cluster_view_fini) = {0};
     uint64_t until_ms = clock_ms() + cli_timeout_ms(cli, 2 * NOTICE_MS) / 2;
     bool complete = false;
-    int status = raft_view_open(cli, &journals);
-    while (status == CLI_OK && (status = look_for_victims(cli, l, journals, v, &complete)) == CLI_OK &&
+    int status = cluster_view_open(cli, &view);
+    while (status == CLI_OK && (status = look_for_victims(cli, l, &view, v, &complete)) == CLI_OK &&
            (!complete || (v->count && patient)) && clock_ms() < until_ms)
         usleep(AGAIN_US);
     return status;

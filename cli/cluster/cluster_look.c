@@ -19,8 +19,7 @@
 
 void cluster_look_end(struct cluster_look *l)
 {
-    raft_view_closep(&l->journals);
-    cluster_view_fini(&l->masters);
+    cluster_view_fini(&l->view);
     out_free(take(l->unhealthy));
     free(take(l->problems));
 }
@@ -86,7 +85,7 @@ struct text cluster_look_address(const struct cluster_look *l, const struct mast
         return said;
     rec_for_each (node_info, n, &m->answer.nodes) {
         const struct raft_view_member *journal =
-            l->journals && text_equal(n.role, TEXT("journal")) ? raft_view_find(l->journals, n.node) : NULL;
+            text_equal(n.role, TEXT("journal")) ? raft_view_find(&l->view.voters, n.node) : NULL;
         if (journal && *journal->client_address)
             return text_of(journal->client_address);
     }
@@ -96,19 +95,14 @@ struct text cluster_look_address(const struct cluster_look *l, const struct mast
 /* The journal beside it is no member: it was removed, or is of a life of the cluster that was given up. It follows nobody. */
 static bool is_outside(const struct cluster_look *l, const struct master_says *m)
 {
-    const struct raft_view *v = l->journals;
-    for (uint32_t i = 0; v && v->leader && i < v->master_count; i++) {
-        const struct raft_view_master *its = &v->masters[i];
-        if (strcmp(its->address, m->address) == 0)
-            return its->error == 0 && its->node && !raft_view_find(v, its->node);
-    }
-    return false;
+    const struct raft_view *v = &l->view.voters;
+    return v->leader && m->journal.error == 0 && m->journal.node && !raft_view_find(v, m->journal.node);
 }
 
 /* cv-journal force-new-cluster was here, and the hosts that were given up for lost serve again. */
 static void found_two(struct cluster_look *l)
 {
-    const struct master_says *leader = l->masters.leader, *other = l->masters.given_up;
+    const struct master_says *leader = l->view.leader, *other = l->view.given_up;
     char detail[600];
     snprintf(detail, sizeof(detail), ": incarnation %" PRIu32 " at %s counts, %" PRIu32 " at %s was given up",
              leader->answer.incarnation, leader->address, other->answer.incarnation, other->address);
@@ -131,8 +125,8 @@ static void found_left(struct cluster_look *l, const struct master_says *m)
 static void found_outside(struct cluster_look *l, const struct master_says *m)
 {
     char incarnation[40] = "";
-    if (l->journals->incarnation > 1)
-        snprintf(incarnation, sizeof(incarnation), " --incarnation %" PRIu32, l->journals->incarnation);
+    if (l->view.voters.incarnation > 1)
+        snprintf(incarnation, sizeof(incarnation), " --incarnation %" PRIu32, l->view.voters.incarnation);
     found(l, HEALTH_MASTER_NOT_MEMBER, text_of(m->address),
           "cv node list shows it outside; cv raft add HOST:PORT if it waits for that; if it was removed: first "
           "cv-journal "
@@ -142,7 +136,7 @@ static void found_outside(struct cluster_look *l, const struct master_says *m)
 
 static void add_master(struct cluster_look *l, const struct master_says *m)
 {
-    const struct master_says *leader = l->masters.leader;
+    const struct master_says *leader = l->view.leader;
     struct rec_node_info n;
     if (!master_self(m, &n)) {
         n = (struct rec_node_info){.role = TEXT("master"), .state = TEXT("down"), .address = text_of(m->address)};
@@ -180,7 +174,7 @@ static void add_master(struct cluster_look *l, const struct master_says *m)
 /* A voter as the journals tell it. */
 static void add_journal(struct cluster_look *l, const struct raft_view_member *m)
 {
-    const struct raft_view *v = l->journals;
+    const struct raft_view *v = &l->view.voters;
     bool leads = m->id == v->leader, silent = m->followed && (m->heard_ago_ms < 0 || m->heard_ago_ms > SILENT_MS);
     bool known = m->answered || m->followed;
     char detail[200];
@@ -247,7 +241,7 @@ static void make_table(struct cluster_look *l)
         {"dirty", OUT_SIZE, .wide = true},
         {"detail", OUT_TEXT, .wide = true},
     };
-    const struct cluster_view *m = &l->masters;
+    const struct cluster_view *m = &l->view;
     l->table = out_table(columns, array_size(columns));
     l->unhealthy = out_table(columns, array_size(columns));
     if (m->leader)
@@ -259,14 +253,14 @@ static void make_table(struct cluster_look *l)
         found_two(l);
     for (uint32_t i = 0; i < m->count; i++)
         add_master(l, &m->list[i]);
-    for (uint32_t i = 0; l->journals && i < l->journals->count; i++)
-        add_journal(l, &l->journals->members[i]);
-    for (uint32_t i = 0; (!l->journals || !l->journals->count) && i < m->count; i++)
+    for (uint32_t i = 0; i < l->view.voters.count; i++)
+        add_journal(l, &l->view.voters.members[i]);
+    for (uint32_t i = 0; !l->view.voters.count && i < m->count; i++)
         if (m->list[i].error == 0)
             add_others(l, &m->list[i], TEXT("journal"));
     if (m->leader)
         add_others(l, m->leader, TEXT("worker"));
-    if (m->leader && l->journals && raft_view_voters(l->journals, false) == 2)
+    if (m->leader && raft_view_voters(&l->view.voters, false) == 2)
         found(l, HEALTH_TWO_VOTERS, TEXT(""), "cv raft add HOST:PORT (a third vote may be --journal-only)");
 }
 
@@ -287,16 +281,16 @@ int cluster_look(struct cli *cli, struct cluster_look *ret)
 {
     *ret = (struct cluster_look){.cli = cli};
     uint64_t until_ms = clock_ms() + min(cli_timeout_ms(cli, PATIENCE_MS), (uint32_t)PATIENCE_MS);
-    int status = cluster_view_look(cli, PATIENCE_MS, &ret->masters);
-    while (status == CLI_OK && is_settling(&ret->masters) && clock_ms() < until_ms) {
+    int status = cluster_view_look(cli, PATIENCE_MS, &ret->view);
+    while (status == CLI_OK && is_settling(&ret->view) && clock_ms() < until_ms) {
         usleep(AGAIN_MS * 1000);
-        status = cluster_view_look(cli, PATIENCE_MS, &ret->masters);
+        status = cluster_view_look(cli, PATIENCE_MS, &ret->view);
     }
     if (status != CLI_OK)
         return status;
-    if (!ret->masters.answers) {
+    if (!ret->view.answers) {
         /* Here, what is missing and the command for it; elsewhere, what may be the matter. */
-        const struct master_says *m = &ret->masters.list[0];
+        const struct master_says *m = &ret->view.list[0];
         struct host_daemon here[HOST_DAEMONS];
         bool advise = host_look(cli, here) == CLI_OK && host_is_one(cli, here);
         status = cli_fail(cli, -CV_UNREACHABLE, advise ? NULL : cli_start_hint(cli), "no master answers (%s: %s)",
@@ -305,8 +299,7 @@ int cluster_look(struct cli *cli, struct cluster_look *ret)
             host_advise(cli, here);
         return status;
     }
-    if (raft_view_open_beside(cli, ret->masters.asker, &ret->journals) == CLI_OK)
-        raft_view_look(ret->journals, clock_ns() + cli_timeout_ms(cli, JOURNALS_MS) * NS_PER_MS);
+    (void)cluster_view_look_voters(&ret->view, clock_ns() + cli_timeout_ms(cli, JOURNALS_MS) * NS_PER_MS);
     make_table(ret);
     cluster_problems_sort(ret);
     if (ret->error == 0)

@@ -7,7 +7,6 @@
 
 #include "cli/cluster_view.h"
 #include "cli/cluster/health.h"
-#include "cli/raft/raft_view.h"
 
 struct cluster_problem {
     enum health_code code;
@@ -19,10 +18,9 @@ struct cluster_problem {
 
 struct cluster_look {
     struct cli *cli;
-    struct cluster_view masters;
-    struct raft_view *journals; /* NULL, or without answers: they could not be asked */
-    struct out *table;          /* of all nodes; whoever looked prints or frees it */
-    struct out *unhealthy;      /* the same of those that have a problem; may be taken */
+    struct cluster_view view;
+    struct out *table;     /* of all nodes; whoever looked prints or frees it */
+    struct out *unhealthy; /* the same of those that have a problem; may be taken */
     uint32_t unhealthy_count;
     struct cluster_count {
         uint32_t all, up;

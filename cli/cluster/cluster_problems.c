@@ -83,10 +83,10 @@ static void add_reported(struct cluster_look *l, const struct rec_node_info *n)
 /* The two read their clocks at most took_ns apart. */
 static void compare_clock(struct cluster_look *l, const struct master_says *m)
 {
-    uint64_t its = m->answer.wall_ns, leaders = l->masters.leader->answer.wall_ns;
+    uint64_t its = m->answer.wall_ns, leaders = l->view.leader->answer.wall_ns;
     uint64_t apart_ns = its > leaders ? its - leaders : leaders - its;
     char detail[300];
-    if (!its || !leaders || apart_ns <= l->masters.took_ns + CLOCK_SKEW_MAX_MS * NS_PER_MS)
+    if (!its || !leaders || apart_ns <= l->view.took_ns + CLOCK_SKEW_MAX_MS * NS_PER_MS)
         return;
     snprintf(detail, sizeof(detail), ": %s", m->address);
     cluster_problem_add(l, HEALTH_CLOCK_SKEW, text_of(m->address), detail,
@@ -96,7 +96,7 @@ static void compare_clock(struct cluster_look *l, const struct master_says *m)
 
 static void compare_versions(struct cluster_look *l)
 {
-    const struct cluster_view *v = &l->masters;
+    const struct cluster_view *v = &l->view;
     struct rec_node_info leader;
     struct text other = {0};
     uint32_t level = UINT32_MAX;
@@ -122,10 +122,10 @@ static void compare_versions(struct cluster_look *l)
 
 void cluster_problems_of_leader(struct cluster_look *l)
 {
-    rec_for_each (node_info, n, &l->masters.leader->answer.nodes)
+    rec_for_each (node_info, n, &l->view.leader->answer.nodes)
         add_reported(l, &n);
-    for (uint32_t i = 0; i < l->masters.count; i++)
-        if (l->masters.list[i].error == 0)
-            compare_clock(l, &l->masters.list[i]);
+    for (uint32_t i = 0; i < l->view.count; i++)
+        if (l->view.list[i].error == 0)
+            compare_clock(l, &l->view.list[i]);
     compare_versions(l);
 }

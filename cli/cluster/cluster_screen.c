@@ -52,7 +52,7 @@ static void print_problem(struct screen *s, const struct cluster_problem *p, uin
     if (count > 1)
         snprintf(more, sizeof(more), ", and %" PRIu32 " more", count - 1);
     if (p->muted_until_ns) {
-        uint64_t ns = p->muted_until_ns - min(p->muted_until_ns, s->look->masters.leader->answer.wall_ns);
+        uint64_t ns = p->muted_until_ns - min(p->muted_until_ns, s->look->view.leader->answer.wall_ns);
         line(s, "muted:", DIM, "%s%s (%s), for %s", health_rows[p->code].summary, more, code,
              out_format_duration(ns / NS_PER_MS, left, sizeof(left)));
         return;
@@ -91,7 +91,7 @@ static void print_services(struct screen *s, const struct msg_cluster_status_ans
     const struct cluster_look *l = s->look;
     char text[OPEN_PORTS_TEXT];
     put(s, BOLD, "services:");
-    snprintf(text, sizeof(text), ", leader: %s", l->masters.leader ? l->masters.leader->address : "none");
+    snprintf(text, sizeof(text), ", leader: %s", l->view.leader ? l->view.leader->address : "none");
     print_service(s, "masters:", l->master_count, text);
     snprintf(text, sizeof(text), ", term %" PRIu64 ", %" PRIu64 " committed, ack mode " TEXT_FMT, a->term, a->committed,
              TEXT_ARG(a->ack_mode));
@@ -100,9 +100,9 @@ static void print_services(struct screen *s, const struct msg_cluster_status_ans
         print_service(s, "workers:", l->worker_count, "");
     else
         line(s, "workers:", YELLOW, "%s",
-             cluster_view_serves(&l->masters) ? "none: files above 4 KiB need one" : "only a leader knows them");
+             cluster_view_serves(&l->view) ? "none: files above 4 KiB need one" : "only a leader knows them");
     line(s, "sessions:", PLAIN, "%" PRIu64, a->sessions);
-    json_decref(open_ports_find(l->cli, &l->masters, l->journals, text));
+    json_decref(open_ports_find(l->cli, &l->view, &l->view.voters, text));
     if (a->access > ACCESS_OPEN)
         line(s, "access:", PLAIN, "closed, %s; others reach: %s",
              a->access == ACCESS_CLOSED ? "not encrypted" : "with TLS", text);
@@ -113,10 +113,10 @@ static void print_services(struct screen *s, const struct msg_cluster_status_ans
 
 struct cluster_space cluster_space_of(const struct cluster_look *l)
 {
-    struct cluster_space sum = {.known = cluster_view_serves(&l->masters)};
+    struct cluster_space sum = {.known = cluster_view_serves(&l->view)};
     if (!sum.known)
         return sum;
-    rec_for_each (node_info, n, &l->masters.leader->answer.nodes) {
+    rec_for_each (node_info, n, &l->view.leader->answer.nodes) {
         if (!text_equal(n.role, TEXT("worker")))
             continue;
         sum.uncounted += !cluster_worker_counted(&n);

@@ -24,7 +24,6 @@
 #include "cli/process.h"
 #include "cli/interrupt.h"
 #include "cli/progress.h"
-#include "cli/raft/raft_view.h"
 #include "conf/common_options.h"
 #include "conf/data_dirs.h"
 #include "conf/program.h"
@@ -71,7 +70,7 @@ static struct out *describe(const char *dir, const struct manifest *m, const cha
 
 /* A checkpoint that a master on this host made for us. */
 struct checkpoint {
-    struct raft_view *view;
+    struct cluster_view view;
     uint32_t master;
     uint64_t id;
     char host[256], directory[4300];
@@ -83,8 +82,8 @@ static int ask(struct checkpoint *c, const char *command, struct buf *text)
                                .command = text_of(command),
                                .node = c->id,
                                .address = text_of(c->host),
-                               .to = c->view->leader ? c->view->commit : 0};
-    return raft_view_ask(c->view, c->master, &m, clock_ns() + BACKUP_MS * NS_PER_MS, text);
+                               .to = c->view.voters.leader ? c->view.voters.commit : 0};
+    return cluster_view_ask_journal(&c->view, c->master, &m, clock_ns() + BACKUP_MS * NS_PER_MS, text);
 }
 
 static void checkpoint_end(struct checkpoint *c)
@@ -92,8 +91,7 @@ static void checkpoint_end(struct checkpoint *c)
     struct buf text cleanup(buf_fini) = {0};
     if (c->directory[0])
         (void)ask(c, "backup-end", &text);
-    if (c->view)
-        raft_view_close(c->view);
+    cluster_view_fini(&c->view);
 }
 
 /* One master: 0, or why not, in words too. */
@@ -112,7 +110,7 @@ static int try_master(struct checkpoint *c, uint32_t master, struct buf *why)
     if (directory)
         snprintf(c->directory, sizeof(c->directory), "%s", directory);
     else
-        (void)buf_printf(why, "%s%s: %s", why->n ? "; " : "", c->view->masters[master].address,
+        (void)buf_printf(why, "%s%s: %s", why->n ? "; " : "", c->view.list[master].address,
                          r == -EXDEV || !text.n || text.p[0] == 0 ? cv_error_text(r < 0 ? r : -CV_BAD_MESSAGE)
                                                                   : (const char *)text.p);
     json_decref(said);
@@ -122,11 +120,11 @@ static int try_master(struct checkpoint *c, uint32_t master, struct buf *why)
 /* Followers first: they have time. */
 static int find_master(struct checkpoint *c, struct buf *why)
 {
-    int r = raft_view_look(c->view, clock_ns() + 5000 * NS_PER_MS),
+    int r = cluster_view_look_voters(&c->view, clock_ns() + 5000 * NS_PER_MS),
         worst = r < 0 && r != -CV_DEADLINE ? r : -CV_UNREACHABLE;
     for (int leads = 0; leads < 2; leads++) {
-        for (uint32_t i = 0; i < c->view->master_count; i++) {
-            bool is_leader = c->view->leader && i == c->view->leader_master;
+        for (uint32_t i = 0; i < c->view.known; i++) {
+            bool is_leader = c->view.voters.leader && i == c->view.voters.leader_master;
             if (is_leader != (leads == 1))
                 continue;
             r = try_master(c, i, why);
@@ -189,7 +187,7 @@ int cmd_backup(struct cli *cli, int argc, char **argv)
         return cli_fail(cli, r, "choose a directory that is empty or not there yet", "back up to '%s'", to);
     struct checkpoint c cleanup(checkpoint_end) = {.id = random_u64() | 1};
     (void)gethostname(c.host, sizeof(c.host) - 1);
-    int status = raft_view_open(cli, &c.view);
+    int status = cluster_view_open(cli, &c.view);
     if (status != CLI_OK)
         return status;
     struct buf why cleanup(buf_fini) = {0};
@@ -200,14 +198,14 @@ int cmd_backup(struct cli *cli, int argc, char **argv)
     struct manifest m cleanup(manifest_fini) = {.id = 0};
     r = manifest_read(c.directory, &m);
     if (r == 0 && dry_run)
-        return cli_print(cli, describe(to, &m, c.view->masters[c.master].address));
+        return cli_print(cli, describe(to, &m, c.view.list[c.master].address));
     if (r == 0 && mkdir(to, 0700) < 0 && errno != EEXIST)
         return cli_fail(cli, -errno, "make its parent directory first: mkdir -p", "make '%s'", to);
     if (r == 0)
         r = copy(cli, c.directory, to, &m);
     if (r < 0)
         return cli_fail(cli, r, NULL, "back up '%s' to '%s'", c.directory, to);
-    return cli_print(cli, describe(to, &m, c.view->masters[c.master].address));
+    return cli_print(cli, describe(to, &m, c.view.list[c.master].address));
 }
 
 /* ---- restore ------------------------------------------------------------------------------------------------------------- */

@@ -10,7 +10,7 @@
 
 static int status_of(const struct cluster_look *l)
 {
-    return !l->masters.leader ? CLI_UNREACHABLE : cluster_look_worst(l) ? CLI_DEGRADED : CLI_OK;
+    return !l->view.leader ? CLI_UNREACHABLE : cluster_look_worst(l) ? CLI_DEGRADED : CLI_OK;
 }
 
 static struct out *problems_table(const struct cluster_look *l)
@@ -82,7 +82,7 @@ static struct out *status_record(struct cluster_look *l, const struct msg_cluste
     char id[UUID_STRING], ports[OPEN_PORTS_TEXT];
     struct out *o = out_record(columns, array_size(columns));
     out_text(o, worst ? worst->text : "OK");
-    out_colour(o, !worst ? OUT_GOOD : l->masters.leader ? OUT_WARN : OUT_BAD);
+    out_colour(o, !worst ? OUT_GOOD : l->view.leader ? OUT_WARN : OUT_BAD);
     out_text(o, worst ? cli_typed(l->cli, worst->action) : NULL);
     out_text(o, uuid_format(uuid_from_bytes(a->cluster), id));
     out_number(o, a->incarnation);
@@ -98,7 +98,7 @@ static struct out *status_record(struct cluster_look *l, const struct msg_cluste
     out_number(o, a->memory_bytes);
     out_number(o, a->sessions);
     out_number(o, max(a->feature_level, 1u));
-    out_json(o, ports, open_ports_find(l->cli, a->access > ACCESS_OPEN ? NULL : &l->masters, l->journals, ports));
+    out_json(o, ports, open_ports_find(l->cli, a->access > ACCESS_OPEN ? NULL : &l->view, &l->view.voters, ports));
     out_text(o, access_mode_name(a->access));
     out_number_if(o, space.known, space.capacity);
     out_number_if(o, space.known, space.used);
@@ -123,7 +123,7 @@ int cmd_cluster_status(struct cli *cli, int argc, char **argv)
     int status = cluster_look(cli, &l);
     if (status != CLI_OK)
         return status;
-    const struct master_says *m = l.masters.leader ? l.masters.leader : l.masters.list;
+    const struct master_says *m = l.view.leader ? l.view.leader : l.view.list;
     while (m->error < 0) /* one has answered */
         m++;
     status = cli->form == OUT_TABLE ? cluster_screen_print(&l, &m->answer, unhealthy)

@@ -33,7 +33,7 @@ static int print_mutes(struct cli *cli)
     if (status != CLI_OK)
         return status;
     out_free(l.table);
-    if (!l.masters.leader)
+    if (!l.view.leader)
         return cli_fail(cli, -CV_UNREACHABLE, cli_leaderless_hint(cli), "ask the leader what is muted");
     struct out *o cleanup(out_free_p) = out_table(columns, array_size(columns));
     for (unsigned i = 0; i < HEALTH_CODES; i++) {

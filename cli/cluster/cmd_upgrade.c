@@ -14,7 +14,6 @@
 #include "base/error.h"
 #include "cli/connect.h"
 #include "cli/cluster_view.h"
-#include "cli/raft/raft_view.h"
 #include "cli/roster.h"
 #include "client/client_ask.h"
 
@@ -27,8 +26,7 @@
 
 struct upgrade {
     struct cli *cli;
-    struct cluster_view masters;
-    struct raft_view *view;
+    struct cluster_view view;
     uint32_t level, newest; /* that is committed; the latest any member knows */
     struct curvine *cv;
     struct roster roster;
@@ -44,15 +42,14 @@ static void upgrade_end(struct upgrade *u)
     json_decref(u->hosts);
     roster_fini(&u->roster);
     curvine_close(u->cv);
-    raft_view_closep(&u->view);
-    cluster_view_fini(&u->masters);
+    cluster_view_fini(&u->view);
 }
 
 /* The master beside a journal, if it answers. */
 static const struct master_says *beside(const struct upgrade *u, uint64_t journal)
 {
-    for (uint32_t i = 0; i < u->masters.count; i++) {
-        const struct master_says *m = &u->masters.list[i];
+    for (uint32_t i = 0; i < u->view.count; i++) {
+        const struct master_says *m = &u->view.list[i];
         if (m->error < 0)
             continue;
         rec_for_each (node_info, n, &m->answer.nodes)
@@ -126,7 +123,8 @@ static bool journal_is_heard(const struct upgrade *u, const struct raft_view_mem
 static int look_at_journals(struct upgrade *u, uint64_t deadline_ns)
 {
     char words[400];
-    for (const struct raft_view_member *m = u->view->members; m < u->view->members + u->view->count; m++) {
+    for (const struct raft_view_member *m = u->view.voters.members; m < u->view.voters.members + u->view.voters.count;
+         m++) {
         while (!journal_is_heard(u, m) && !u->roster.complete && clock_ns() < deadline_ns) {
             usleep(AGAIN_US);
             int r = roster_look(&u->roster, u->cv);
@@ -177,27 +175,21 @@ static int look_at_processes(struct upgrade *u)
 static int look(struct cli *cli, struct upgrade *u)
 {
     *u = (struct upgrade){.cli = cli, .hosts = json_object()};
-    int status = cluster_view_look(cli, PATIENCE_MS, &u->masters);
-    if (status == CLI_OK)
-        status = raft_view_open_beside(cli, u->masters.asker, &u->view);
+    int status = cluster_view_look(cli, PATIENCE_MS, &u->view);
     if (status != CLI_OK)
         return status;
-    int r = raft_view_look(u->view, clock_ns() + cli_timeout_ms(cli, LOOK_MS) * NS_PER_MS);
-    if (r < 0 || !u->masters.leader || !u->view->leader)
+    int r = cluster_view_look_voters(&u->view, clock_ns() + cli_timeout_ms(cli, LOOK_MS) * NS_PER_MS);
+    if (r < 0 || !u->view.leader || !u->view.voters.leader)
         return cli_fail(cli, r < 0 ? r : -CV_UNREACHABLE, "cv cluster status", "find the leader");
-    for (uint32_t i = 0; i < u->view->count; i++) {
-        const struct raft_view_member *m = &u->view->members[i];
-        if (!m->journal_only && *m->client_address && !beside(u, m->id))
-            cluster_view_add(cli, &u->masters, m->client_address);
-    }
-    if (!u->masters.leader)
+    cluster_view_widen(cli, &u->view);
+    if (!u->view.leader)
         return cli_fail(cli, -CV_UNREACHABLE, "cv cluster status", "find the leader");
-    u->level = max(u->masters.leader->answer.feature_level, 1u);
-    for (uint32_t i = 0; i < u->masters.count; i++)
-        if (u->masters.list[i].error == 0)
-            u->newest = max(u->newest, knows(&u->masters.list[i]));
-    for (uint32_t i = 0; i < u->view->count; i++) {
-        const struct raft_view_member *m = &u->view->members[i];
+    u->level = max(u->view.leader->answer.feature_level, 1u);
+    for (uint32_t i = 0; i < u->view.count; i++)
+        if (u->view.list[i].error == 0)
+            u->newest = max(u->newest, knows(&u->view.list[i]));
+    for (uint32_t i = 0; i < u->view.voters.count; i++) {
+        const struct raft_view_member *m = &u->view.voters.members[i];
         const struct master_says *says = beside(u, m->id);
         if (!m->journal_only && (!says || knows(says) < u->newest))
             note_behind(u, m, says);
@@ -212,8 +204,8 @@ static struct out *members(const struct upgrade *u)
     static const struct out_column columns[] = {
         {"address", OUT_TEXT}, {"node", OUT_TEXT}, {"version", OUT_TEXT}, {"knows", OUT_NUMBER}, {"state", OUT_TEXT}};
     struct out *o = out_table(columns, array_size(columns));
-    for (uint32_t i = 0; i < u->view->count; i++) {
-        const struct raft_view_member *m = &u->view->members[i];
+    for (uint32_t i = 0; i < u->view.voters.count; i++) {
+        const struct raft_view_member *m = &u->view.voters.members[i];
         const struct master_says *says = beside(u, m->id);
         struct rec_node_info self;
         bool known = says && master_self(says, &self);

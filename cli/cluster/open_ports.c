@@ -80,7 +80,7 @@ json_t *open_ports_find(struct cli *cli, const struct cluster_view *masters, con
     struct open_ports p = {.list = json_array()};
     if (masters) {
         add_masters(&p, masters);
-        for (uint32_t i = 0; journals && journals->count > 1 && i < journals->count; i++)
+        for (uint32_t i = 0; journals->count > 1 && i < journals->count; i++)
             add(&p, "cv-journal", journals->members[i].address); /* one that votes alone opens no port */
         add_workers(&p, masters);
     }

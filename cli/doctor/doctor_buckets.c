@@ -110,7 +110,7 @@ static void try_all(struct doctor *d, const struct cluster_look *l, const struct
         return;
     rec_for_each (attachment, m, attachments)
         if (m.uri.n) {
-            each = start_all(&l->masters, &m, trials + started, deadline_ns);
+            each = start_all(&l->view, &m, trials + started, deadline_ns);
             started += each;
         }
     rec_for_each (attachment, m, attachments)
@@ -127,14 +127,14 @@ void doctor_check_buckets(struct doctor *d)
     struct msg_attachment_list_answer list;
     if (!doctor_config(d))
         return;
-    if (!doctor_look(d, &l) || !l.masters.leader)
+    if (!doctor_look(d, &l) || !l.view.leader)
         return doctor_say(d, DOCTOR_WARNING, "cv cluster status", "not checked: only a leader knows them");
-    struct question q = {.address = l.masters.leader->address,
+    struct question q = {.address = l.view.leader->address,
                          .type = MSG_attachment_list,
                          .desc = msg_attachment_list_desc(),
                          .message = &ask,
                          .deadline_ns = clock_ns() + doctor_left_ms(d) * NS_PER_MS};
-    question_start(l.masters.asker, &q);
+    question_start(l.view.asker, &q);
     question_wait(&q);
     int r = q.result < 0 ? q.result : msg_attachment_list_answer_decode(q.body.p, q.body.n, &list);
     if (r < 0)

@@ -101,7 +101,7 @@ static struct node *add_node(struct network *net, enum rpc_role role, const char
 
 static int list_nodes(const struct cluster_look *l, struct network *net)
 {
-    const struct cluster_view *v = &l->masters;
+    const struct cluster_view *v = &l->view;
     net->nodes = calloc(1 + MASTERS_MAX + RAFT_VIEW_MEMBERS + l->worker_count.all, sizeof(*net->nodes));
     if (!net->nodes)
         return -ENOMEM;
@@ -113,8 +113,8 @@ static int list_nodes(const struct cluster_look *l, struct network *net)
             up && host_is_loopback(m->address) ? cluster_look_address(l, m, self.address) : text_of(m->address);
         add_node(net, RPC_MASTER, "master", self.node, address)->ask_at = up ? m->address : NULL;
     }
-    for (uint32_t i = 0; l->journals && l->journals->count > 1 && i < l->journals->count; i++)
-        add_node(net, RPC_JOURNAL, "journal", 0, text_of(l->journals->members[i].address));
+    for (uint32_t i = 0; l->view.voters.count > 1 && i < l->view.voters.count; i++)
+        add_node(net, RPC_JOURNAL, "journal", 0, text_of(l->view.voters.members[i].address));
     net->first_worker = net->count;
     if (!v->leader)
         return 0;
@@ -260,7 +260,7 @@ void doctor_check_network(struct doctor *d)
     doctor_look(d, &l);
     if (list_nodes(&l, &net) < 0)
         return;
-    probe_all(&net, l.masters.asker, doctor_left_ms(d));
+    probe_all(&net, l.view.asker, doctor_left_ms(d));
     for (const struct node *n = net.nodes; n < net.nodes + net.count; n++)
         for (uint32_t i = 0; i < n->result_count; i++)
             judge(&net, n, n->targets[i], &n->results[i]);
@@ -269,6 +269,6 @@ void doctor_check_network(struct doctor *d)
     if (net.paths)
         doctor_say(d, DOCTOR_OK, NULL, "%" PRIu32 " paths work: round trips up to %.2f ms, MTU %" PRIu32 " or more",
                    net.paths, net.slowest_us / 1000.0, net.least_mtu);
-    if (!l.masters.leader)
+    if (!l.view.leader)
         doctor_say(d, DOCTOR_WARNING, "cv cluster status", "workers not checked: only a leader knows them");
 }

@@ -179,12 +179,12 @@ static bool is_settling(const struct raft_view *v)
 }
 
 /* Look until what is seen lasts, for a while. */
-static int look(struct raft_view *v, uint64_t deadline_ns)
+static int look(struct cluster_view *v, uint64_t deadline_ns)
 {
     uint64_t until = min(deadline_ns, clock_ns() + SETTLE_MS * NS_PER_MS);
     for (;;) {
-        int r = raft_view_look(v, deadline_ns);
-        if (r < 0 || !is_settling(v) || clock_ns() >= until)
+        int r = cluster_view_look_voters(v, deadline_ns);
+        if (r < 0 || !is_settling(&v->voters) || clock_ns() >= until)
             return r;
         usleep(AGAIN_MS * 1000);
     }
@@ -207,14 +207,14 @@ static void survives(const struct raft_view *v, char *out, size_t size)
 
 /* ---- status ------------------------------------------------------------------------------------------------------------------ */
 
-static struct out *masters_table(const struct raft_view *v)
+static struct out *masters_table(const struct cluster_view *v)
 {
     static const struct out_column columns[] = {{"master", OUT_TEXT}, {"journal", OUT_TEXT}, {"error", OUT_TEXT}};
     struct out *o = out_table(columns, array_size(columns));
-    for (uint32_t i = 0; i < v->master_count; i++) {
-        const struct raft_view_master *m = &v->masters[i];
+    for (uint32_t i = 0; i < v->known; i++) {
+        const struct journal_says *m = &v->list[i].journal;
         char node[17];
-        out_text(o, m->address);
+        out_text(o, v->list[i].address);
         out_text(o, m->node ? raft_node_text(m->node, node) : NULL);
         out_text(o, m->error < 0 ? (*m->reason ? m->reason : cv_error_text(m->error)) : NULL);
     }
@@ -257,19 +257,20 @@ int cmd_raft_status(struct cli *cli, int argc, char **argv)
         return cli_option_status();
     if (argc != optind)
         return cli_usage(cli, "takes no arguments");
-    struct raft_view *v cleanup(raft_view_closep) = NULL;
-    int status = raft_view_open(cli, &v);
+    struct cluster_view view cleanup(cluster_view_fini) = {0};
+    const struct raft_view *v = &view.voters;
+    int status = cluster_view_open(cli, &view);
     if (status != CLI_OK)
         return status;
-    int r = look(v, clock_ns() + cli_timeout_ms(cli, LOOK_MS) * NS_PER_MS);
+    int r = look(&view, clock_ns() + cli_timeout_ms(cli, LOOK_MS) * NS_PER_MS);
     if (r < 0)
-        return raft_view_fail(v, r);
+        return cluster_view_fail_voters(cli, &view, r);
     struct findings f = {.cli = cli, .table = out_table(columns, array_size(columns))};
     judge(&f, v);
     struct out *o = status_record(v, &f);
     out_nest(o, "members", raft_members_table(v, true));
     if (cli->form != OUT_TABLE || !v->leader)
-        out_nest(o, "masters", masters_table(v));
+        out_nest(o, "masters", masters_table(&view));
     if (f.n || cli->form != OUT_TABLE)
         out_nest(o, "warnings", f.table);
     else
@@ -296,20 +297,20 @@ int cmd_raft_transfer(struct cli *cli, int argc, char **argv)
     if (status != CLI_OK)
         return status;
     if (argc == optind) {
-        if (raft_view_voters(c.view, true) < 2)
+        if (raft_view_voters(&c.view.voters, true) < 2)
             return cli_fail(cli, -EPERM, "cv raft add HOST:PORT", "there is no other full voter that could lead");
-        raft_change_step(&c, STEP_HAND_OVER, c.view->leader);
+        raft_change_step(&c, STEP_HAND_OVER, c.view.voters.leader);
         return raft_change_run(&c);
     }
     const struct raft_view_member *m;
     uint64_t id;
-    int r = raft_view_resolve(c.view, argv[optind], &m, &id);
+    int r = raft_view_resolve(&c.view.voters, argv[optind], &m, &id);
     if (r < 0)
-        return raft_view_fail_name(c.view, r, argv[optind]);
+        return raft_view_fail_name(c.cli, r, argv[optind]);
     if (!m->voter || m->journal_only)
         return cli_fail(cli, -EPERM, "cv raft status lists the members", "%s cannot lead: it is %s", argv[optind],
                         m->voter ? "journal-only" : "a learner");
-    if (raft_view_silent(c.view, m)) /* the attempt would cost the service a pause, for nothing */
+    if (raft_view_silent(&c.view.voters, m)) /* the attempt would cost the service a pause, for nothing */
         return cli_fail(cli, -CV_UNREACHABLE, "see why: cv raft status",
                         "%s cannot lead: it does not answer the leader%s%s", argv[optind], *m->reason ? ": " : "",
                         m->reason);
@@ -332,13 +333,13 @@ int cmd_raft_wait_caught_up(struct cli *cli, int argc, char **argv)
     for (int i = optind; i < argc; i++) {
         const struct raft_view_member *m;
         uint64_t id;
-        int r = raft_view_resolve(c.view, argv[i], &m, &id);
+        int r = raft_view_resolve(&c.view.voters, argv[i], &m, &id);
         if (r < 0)
-            return raft_view_fail_name(c.view, r, argv[i]);
+            return raft_view_fail_name(c.cli, r, argv[i]);
         raft_change_step(&c, STEP_CATCH_UP, m->id);
     }
-    for (uint32_t i = 0; argc == optind && i < c.view->count && c.count < RAFT_STEPS_MAX; i++)
-        raft_change_step(&c, STEP_CATCH_UP, c.view->members[i].id);
+    for (uint32_t i = 0; argc == optind && i < c.view.voters.count && c.count < RAFT_STEPS_MAX; i++)
+        raft_change_step(&c, STEP_CATCH_UP, c.view.voters.members[i].id);
     return raft_change_run(&c);
 }
 
@@ -357,24 +358,25 @@ int cmd_raft_snapshot(struct cli *cli, int argc, char **argv)
         return status;
     struct out *o = out_table(columns, array_size(columns));
     struct msg_raft_admin m = {.head = cli_head(), .command = TEXT("snapshot")};
-    for (uint32_t i = 0; i < c.view->master_count; i++) {
-        const struct raft_view_master *master = &c.view->masters[i];
-        int r = master->error; /* of the look just now: who does not answer would take all the time there is */
-        if (r < 0 && !master->named)
+    for (uint32_t i = 0; i < c.view.known; i++) {
+        const struct master_says *master = &c.view.list[i];
+        int r = master->journal.error; /* of the look just now: who does not answer would take all the time there is */
+        if (r < 0 && !master->configured)
             continue;
         struct buf text cleanup(buf_fini) = {0};
         if (r == 0)
-            r = raft_view_ask(c.view, i, &m, c.deadline_ns, &text);
+            r = cluster_view_ask_journal(&c.view, i, &m, c.deadline_ns, &text);
         json_t *said = r == 0 ? json_loads((const char *)text.p, 0, NULL) : NULL;
         char line[200];
         if (said)
             snprintf(line, sizeof(line), "all up to entry %" PRIu64 " is on disk",
                      (uint64_t)json_integer_value(json_object_get(said, "flushed")));
         else
-            snprintf(line, sizeof(line), "failed: %.190s", *master->reason ? master->reason : cv_error_text(r));
+            snprintf(line, sizeof(line), "failed: %.190s",
+                     *master->journal.reason ? master->journal.reason : cv_error_text(r));
         json_decref(said);
         if (r < 0)
-            worst = i == c.view->leader_master ? CLI_FAILED : worst == CLI_OK ? CLI_DEGRADED : worst;
+            worst = i == c.view.voters.leader_master ? CLI_FAILED : worst == CLI_OK ? CLI_DEGRADED : worst;
         out_text(o, master->address);
         out_text(o, line);
         out_colour(o, r < 0 ? OUT_BAD : OUT_PLAIN);

@@ -100,7 +100,8 @@ static int identify(struct wanted *w, const char *address, uint64_t *ret)
     struct msg_raft_admin m = {.head = cli_head(), .command = TEXT("identify"), .address = text_of(address)};
     uint64_t until = min(c->deadline_ns, clock_ns() + STARTING_MS * NS_PER_MS);
     int r;
-    while ((r = raft_view_ask(c->view, c->view->leader_master, &m, clock_ns() + 10 * NS_PER_S, &text)) < 0 &&
+    while ((r = cluster_view_ask_journal(&c->view, c->view.voters.leader_master, &m, clock_ns() + 10 * NS_PER_S,
+                                         &text)) < 0 &&
            (r == -ECONNREFUSED || r == -CV_CLOSED) && clock_ns() < until) {
         buf_fini(&text);
         text = (struct buf){0};
@@ -156,8 +157,8 @@ static int plan_add(struct wanted *w, const char *address)
     if (status != CLI_OK)
         return status;
     raft_node_text(node, text);
-    for (uint32_t i = 0; i < c->view->count; i++) {
-        const struct raft_view_member *m = &c->view->members[i];
+    for (uint32_t i = 0; i < c->view.voters.count; i++) {
+        const struct raft_view_member *m = &c->view.voters.members[i];
         if (m->id == node && m->journal_only != w->journal_only)
             return cli_fail(c->cli, -EEXIST, "remove it first, or add it as it is", "%s is a member already, %s", text,
                             m->journal_only ? "journal-only" : "with a namespace");
@@ -181,9 +182,9 @@ static int plan_add(struct wanted *w, const char *address)
 static int plan_remove(struct wanted *w, uint64_t node, enum raft_step_kind kind)
 {
     struct raft_change *c = &w->change;
-    const struct raft_view_member *m = raft_view_find(c->view, node);
-    uint32_t full = raft_view_voters(c->view, true);
-    const struct raft_view_member *other = c->count ? raft_view_find(c->view, c->steps[0].node) : NULL;
+    const struct raft_view_member *m = raft_view_find(&c->view.voters, node);
+    uint32_t full = raft_view_voters(&c->view.voters, true);
+    const struct raft_view_member *other = c->count ? raft_view_find(&c->view.voters, c->steps[0].node) : NULL;
     uint32_t added = c->count && !w->journal_only && !w->learner && !(other && other->voter); /* in its place */
     if (m && m->voter && !m->journal_only && full + added == 1)
         return cli_fail(c->cli, -EPERM, "cv raft add HOST:PORT first",
@@ -191,7 +192,7 @@ static int plan_remove(struct wanted *w, uint64_t node, enum raft_step_kind kind
     if (m && m->voter && !m->journal_only && full + added == 2 && !w->force)
         return cli_fail(c->cli, -EPERM, "cv raft add HOST:PORT first, or use --force",
                         "%s is one of two full voters: if the other is lost, everything is lost", m->address);
-    if (c->view->leader == node && m && full > 1)
+    if (c->view.voters.leader == node && m && full > 1)
         raft_change_step(c, STEP_HAND_OVER, node); /* first, so that nobody waits for an election */
     raft_change_step(c, kind, node)->flags = w->force ? LINK_ADMIN_FORCE : 0;
     return CLI_OK;
@@ -201,10 +202,10 @@ static int plan_remove(struct wanted *w, uint64_t node, enum raft_step_kind kind
 static int name_member(struct wanted *w, const char *name, bool gone_is_fine, uint64_t *ret)
 {
     const struct raft_view_member *m;
-    int r = raft_view_resolve(w->change.view, name, &m, ret);
+    int r = raft_view_resolve(&w->change.view.voters, name, &m, ret);
     if (r == 0 || (r == -ENOENT && gone_is_fine && (*ret || strchr(name, ':'))))
         return CLI_OK;
-    return raft_view_fail_name(w->change.view, r, name);
+    return raft_view_fail_name(w->change.cli, r, name);
 }
 
 /* A leader's address is what clients are told: said while it is easily mended, not when it leads one day. */
@@ -216,7 +217,7 @@ static int run_and_check(struct wanted *w, const struct raft_step *s)
     int status = raft_change_run(c);
     if (status != CLI_OK || c->dry_run || !*s->client_address)
         return status;
-    int r = raft_view_who_serves(c->view, s->client_address, clock_ns() + STARTING_MS * NS_PER_MS, &there);
+    int r = cluster_view_who_serves(&c->view, s->client_address, clock_ns() + STARTING_MS * NS_PER_MS, &there);
     if (r == 0 && there == s->node)
         return status;
     raft_node_text(s->node, node);
@@ -246,8 +247,8 @@ int cmd_raft_add(struct cli *cli, int argc, char **argv)
     if (status != CLI_OK)
         return status;
     /* Another id at a member's address: the machine came back empty. Two members at one address help nobody. */
-    for (uint32_t i = 0; i < w.change.view->count; i++) {
-        const struct raft_view_member *m = &w.change.view->members[i];
+    for (uint32_t i = 0; i < w.change.view.voters.count; i++) {
+        const struct raft_view_member *m = &w.change.view.voters.members[i];
         char old[17], now[17], hint[100];
         if (strcmp(m->address, address) != 0 || m->id == w.change.steps[0].node)
             continue;
@@ -273,7 +274,7 @@ int cmd_raft_replace(struct cli *cli, int argc, char **argv)
         status = raft_change_begin(&w.change, cli, CATCH_UP_MS);
     if (status == CLI_OK)
         status = name_member(&w, names[0], true, &old);
-    const struct raft_view_member *m = status == CLI_OK ? raft_view_find(w.change.view, old) : NULL;
+    const struct raft_view_member *m = status == CLI_OK ? raft_view_find(&w.change.view.voters, old) : NULL;
     if (m && m->journal_only)
         w.journal_only = true; /* its vote is passed on as it was */
     if (status == CLI_OK)
@@ -303,7 +304,7 @@ static int change_one(struct cli *cli, int argc, char **argv, enum raft_step_kin
     if (status != CLI_OK)
         return status;
     if (kind == STEP_PROMOTE) {
-        const struct raft_view_member *m = raft_view_find(w.change.view, node);
+        const struct raft_view_member *m = raft_view_find(&w.change.view.voters, node);
         if (m && !m->voter)
             raft_change_step(&w.change, STEP_CATCH_UP, node);
         raft_change_step(&w.change, STEP_PROMOTE, node);

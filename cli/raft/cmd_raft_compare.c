@@ -15,7 +15,7 @@
 #include "base/error.h"
 #include "base/search.h"
 #include "cli/connect.h"
-#include "cli/raft/raft_view.h"
+#include "cli/cluster_view.h"
 
 #define COMPARE_MS 600000
 #define ONE_MS     15000 /* one question: a journal gives another one 8 s */
@@ -33,7 +33,7 @@ struct copy {
 
 struct compare {
     struct cli *cli;
-    struct raft_view *view;
+    struct cluster_view view;
     uint64_t deadline_ns;
     struct copy copies[RAFT_VIEW_MEMBERS];
     uint32_t count;
@@ -63,7 +63,7 @@ static int ask(struct compare *c, struct copy *k, uint64_t from, uint64_t to)
     struct msg_raft_admin m = {
         .head = cli_head(), .command = TEXT("digest"), .node = k->member->id, .from = from, .to = max(to, (uint64_t)1)};
     uint64_t deadline_ns = min(c->deadline_ns, clock_ns() + ONE_MS * NS_PER_MS);
-    int r = raft_view_ask(c->view, c->view->leader_master, &m, deadline_ns, &text);
+    int r = cluster_view_ask_journal(&c->view, c->view.voters.leader_master, &m, deadline_ns, &text);
     json_t *said = r == 0 ? json_loads((const char *)text.p, 0, NULL) : NULL;
     if (r == 0 && !said)
         r = -CV_BAD_MESSAGE;
@@ -304,7 +304,7 @@ static int print(struct compare *c)
     out_text(o, status);
     out_colour(o, c->difference ? OUT_BAD : *action ? OUT_WARN : OUT_GOOD);
     out_text(o, *action ? cli_typed(c->cli, action) : NULL);
-    out_text(o, *c->view->cluster ? c->view->cluster : NULL);
+    out_text(o, *c->view.voters.cluster ? c->view.voters.cluster : NULL);
     out_number(o, c->low);
     out_number(o, c->high);
     out_number(o, c->low ? c->high - c->low + 1 : 0);
@@ -329,7 +329,7 @@ static bool parse_index(const char *s, uint64_t *ret)
 
 static void compare_end(struct compare *c)
 {
-    raft_view_closep(&c->view);
+    cluster_view_fini(&c->view);
 }
 
 int cmd_raft_compare(struct cli *cli, int argc, char **argv)
@@ -347,17 +347,17 @@ int cmd_raft_compare(struct cli *cli, int argc, char **argv)
         return cli_usage(cli, argc != optind ? "takes no arguments" : "--from is behind --to");
     c.to = min(c.to, UINT64_MAX - PIECE);
     c.deadline_ns = clock_ns() + cli_timeout_ms(cli, COMPARE_MS) * NS_PER_MS;
-    int status = raft_view_open(cli, &c.view);
+    int status = cluster_view_open(cli, &c.view);
     if (status != CLI_OK)
         return status;
-    int r = raft_view_look(c.view, c.deadline_ns);
+    int r = cluster_view_look_voters(&c.view, c.deadline_ns);
     if (r < 0)
-        return raft_view_fail(c.view, r);
-    for (uint32_t i = 0; i < c.view->count; i++) {
-        c.copies[i].member = &c.view->members[i];
+        return cluster_view_fail_voters(cli, &c.view, r);
+    for (uint32_t i = 0; i < c.view.voters.count; i++) {
+        c.copies[i].member = &c.view.voters.members[i];
         (void)ask(&c, &c.copies[i], 0, 0);
     }
-    c.count = c.view->count;
+    c.count = c.view.voters.count;
     compare_all(&c);
     return print(&c);
 }

@@ -91,7 +91,7 @@ static void wait_a_little(struct attempt *a)
 /* How far a learner is, about once a second. */
 static void say_progress(struct raft_change *c, const struct raft_step *s, struct attempt *a)
 {
-    const struct raft_view_member *m = raft_view_find(c->view, s->node);
+    const struct raft_view_member *m = raft_view_find(&c->view.voters, s->node);
     char node[17];
     uint64_t now = clock_ns();
     if (!m)
@@ -101,7 +101,7 @@ static void say_progress(struct raft_change *c, const struct raft_step *s, struc
     else if (m->snapshot_index)
         snprintf(a->last, sizeof(a->last), "it fetches a snapshot of the state at entry %" PRIu64, m->snapshot_index);
     else
-        snprintf(a->last, sizeof(a->last), "it has %" PRIu64 " of %" PRIu64 " entries", m->match, c->view->last);
+        snprintf(a->last, sizeof(a->last), "it has %" PRIu64 " of %" PRIu64 " entries", m->match, c->view.voters.last);
     if (now - a->said_ns < SAY_MS * NS_PER_MS)
         return;
     if (a->said_ns)
@@ -120,7 +120,8 @@ static int ask(struct raft_change *c, const struct raft_step *s, struct attempt 
         .client_address = text_of(s->client_address),
         .flags = s->flags,
     };
-    int r = raft_view_ask(c->view, c->view->leader_master, &m, min(c->deadline_ns, clock_ns() + 5 * NS_PER_S), text);
+    int r = cluster_view_ask_journal(&c->view, c->view.voters.leader_master, &m,
+                                     min(c->deadline_ns, clock_ns() + 5 * NS_PER_S), text);
     const char *words = text->n > 1 && r < 0 ? (const char *)text->p : cv_error_text(r);
     uint64_t now = clock_ns();
     if (r < 0)
@@ -163,9 +164,9 @@ static int take_step(struct raft_change *c, struct raft_step *s, bool *changed)
     s->begun_ns = clock_ns();
     *changed = false;
     for (;;) {
-        int r = raft_view_look(c->view, c->deadline_ns);
-        bool led = r == 0 && c->view->leader;
-        if (led && is_done(c->view, s) && c->view->conf_committed)
+        int r = cluster_view_look_voters(&c->view, c->deadline_ns);
+        bool led = r == 0 && c->view.voters.leader;
+        if (led && is_done(&c->view.voters, s) && c->view.voters.conf_committed)
             return CLI_OK;
         if (!led && clock_ns() < c->deadline_ns)
             snprintf(a.last, sizeof(a.last), "no master has a journal that leads");
@@ -175,7 +176,7 @@ static int take_step(struct raft_change *c, struct raft_step *s, bool *changed)
             return give_up(c, s, &a, -CV_DEADLINE);
         if (led && s->kind == STEP_CATCH_UP) {
             say_progress(c, s, &a);
-        } else if (led && !is_done(c->view, s) && !(c->view->transfer_to && s->kind >= STEP_HAND_OVER)) {
+        } else if (led && !is_done(&c->view.voters, s) && !(c->view.voters.transfer_to && s->kind >= STEP_HAND_OVER)) {
             struct buf text cleanup(buf_fini) = {0};
             r = ask(c, s, &a, &text);
             if (r < 0)
@@ -192,17 +193,18 @@ int raft_change_begin(struct raft_change *c, struct cli *cli, uint64_t timeout_m
 {
     c->cli = cli;
     c->deadline_ns = clock_ns() + (cli->timeout_ms ? cli->timeout_ms : timeout_ms) * NS_PER_MS;
-    int status = raft_view_open(cli, &c->view);
+    int status = cluster_view_open(cli, &c->view);
     if (status != CLI_OK)
         return status;
     uint64_t until = min(c->deadline_ns, clock_ns() + 10 * NS_PER_S);
     struct attempt a = {.pause_ms = PAUSE_MIN_MS};
     int r;
-    while (((r = raft_view_look(c->view, c->deadline_ns)) < 0 || !c->view->leader) && clock_ns() < until)
+    while (((r = cluster_view_look_voters(&c->view, c->deadline_ns)) < 0 || !c->view.voters.leader) &&
+           clock_ns() < until)
         wait_a_little(&a);
     if (r < 0)
-        return raft_view_fail(c->view, r);
-    if (!c->view->leader)
+        return cluster_view_fail_voters(cli, &c->view, r);
+    if (!c->view.voters.leader)
         return cli_fail(cli, -CV_UNREACHABLE, "see who is there: cv raft status",
                         "there is no leader: nothing can be changed");
     return CLI_OK;
@@ -210,8 +212,7 @@ int raft_change_begin(struct raft_change *c, struct cli *cli, uint64_t timeout_m
 
 void raft_change_end(struct raft_change *c)
 {
-    raft_view_closep(&c->view);
-    c->view = NULL;
+    cluster_view_fini(&c->view);
 }
 
 static void add_member(struct out *o, const struct raft_view *v, const struct raft_view_member *m, bool status)
@@ -312,11 +313,11 @@ int raft_change_run(struct raft_change *c)
     static const struct out_column columns[] = {{"result", OUT_TEXT}, {"cluster", OUT_TEXT}};
     bool changed[RAFT_STEPS_MAX] = {false}, any = false;
     int status = CLI_OK;
-    struct out *before cleanup(out_free_p) = raft_members_table(c->view, false);
+    struct out *before cleanup(out_free_p) = raft_members_table(&c->view.voters, false);
     interrupt_catch(tell_change, c);
     for (uint32_t i = 0; i < c->count && status == CLI_OK; i++) {
         if (c->dry_run)
-            changed[i] = !is_done(c->view, &c->steps[i]);
+            changed[i] = !is_done(&c->view.voters, &c->steps[i]);
         else
             status = take_step(c, &c->steps[i], &changed[i]);
         any |= changed[i];
@@ -326,10 +327,10 @@ int raft_change_run(struct raft_change *c)
         return status;
     struct out *o = out_record(columns, array_size(columns));
     out_text(o, c->dry_run ? (any ? "dry run: nothing was changed" : "already so") : any ? "done" : "already so");
-    out_text(o, *c->view->cluster ? c->view->cluster : NULL);
+    out_text(o, *c->view.voters.cluster ? c->view.voters.cluster : NULL);
     out_nest(o, "steps", steps_table(c, changed));
     out_nest(o, "before", take(before));
     if (!c->dry_run)
-        out_nest(o, "after", raft_members_table(c->view, false));
+        out_nest(o, "after", raft_members_table(&c->view.voters, false));
     return cli_print(c->cli, o);
 }

@@ -11,7 +11,7 @@
  */
 #pragma once
 
-#include "cli/raft/raft_view.h"
+#include "cli/cluster_view.h"
 
 enum raft_step_kind {
     STEP_ADD,      /* node is a member: a learner until promoted */
@@ -36,7 +36,7 @@ enum { RAFT_STEPS_MAX = 8 };
 
 struct raft_change {
     struct cli *cli;
-    struct raft_view *view;
+    struct cluster_view view;
     uint64_t deadline_ns;
     bool dry_run;
     struct raft_step steps[RAFT_STEPS_MAX];

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "cli/raft/raft_view.h"
+#include "cli/cluster_view.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -12,20 +12,12 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "cli/asker.h"
 #include "cli/connect.h"
-#include "conf/common_options.h"
 
 #define ONE_MS    3000 /* for the status of one master */
 #define GRACE_MS  700  /* and for that of others when the leader's is there */
 #define LOOK_US   1000
 #define SILENT_MS 3000 /* a pause of the machine is shorter */
-
-struct raft_view_private {
-    struct cli *cli;
-    struct asker *asker;
-    bool shared; /* the asker is a cluster_view's */
-};
 
 char *raft_node_text(uint64_t node, char out[17])
 {
@@ -33,60 +25,12 @@ char *raft_node_text(uint64_t node, char out[17])
     return out;
 }
 
-/* ---- connections ---------------------------------------------------------------------------------------------------- */
-
-static void add_master(struct raft_view *v, const char *address, bool named)
-{
-    for (uint32_t i = 0; i < v->master_count; i++)
-        if (strcmp(v->masters[i].address, address) == 0)
-            return;
-    if (v->master_count == RAFT_VIEW_MASTERS || !*address)
-        return;
-    struct raft_view_master *m = &v->masters[v->master_count++];
-    *m = (struct raft_view_master){.named = named};
-    snprintf(m->address, sizeof(m->address), "%s", address);
-}
-
-int raft_view_open_beside(struct cli *cli, struct asker *asker, struct raft_view **ret)
-{
-    const struct config *config;
-    if (cli_config(cli, &config) < 0)
-        return CLI_USAGE;
-    struct raft_view *v cleanup(raft_view_closep) = calloc(1, sizeof(*v));
-    if (v)
-        v->private = calloc(1, sizeof(*v->private));
-    if (!v || !v->private)
-        return cli_fail(cli, -ENOMEM, NULL, "connect");
-    const struct cluster_options *o = config_options(config, cluster);
-    for (uint32_t i = 0; i < o->masters.n; i++)
-        add_master(v, o->masters.items[i], true);
-    *v->private = (struct raft_view_private){.cli = cli, .asker = asker, .shared = asker != NULL};
-    int r = asker ? 0 : asker_new(&v->private->asker);
-    if (r < 0)
-        return cli_fail(cli, r, NULL, "make an event loop");
-    *ret = take(v);
-    return CLI_OK;
-}
-
-int raft_view_open(struct cli *cli, struct raft_view **ret)
-{
-    return raft_view_open_beside(cli, NULL, ret);
-}
-
-void raft_view_close(struct raft_view *v)
-{
-    if (v->private && !v->private->shared)
-        asker_free(v->private->asker);
-    free(v->private);
-    free(v);
-}
-
 /* ---- asking ------------------------------------------------------------------------------------------------------------ */
 
-static struct question question_of(const struct raft_view *v, uint32_t master, const struct msg_raft_admin *m,
+static struct question question_of(const struct cluster_view *v, uint32_t master, const struct msg_raft_admin *m,
                                    uint64_t deadline_ns)
 {
-    return (struct question){.address = v->masters[master].address,
+    return (struct question){.address = v->list[master].address,
                              .type = MSG_raft_admin,
                              .desc = msg_raft_admin_desc(),
                              .message = m,
@@ -94,9 +38,9 @@ static struct question question_of(const struct raft_view *v, uint32_t master, c
 }
 
 /* Note what came. *ret_text is the journal's, also when it refuses: with a zero after it. */
-static int answer_of(struct raft_view *v, uint32_t master, struct question *q, struct buf *ret_text)
+static int answer_of(struct cluster_view *v, uint32_t master, struct question *q, struct buf *ret_text)
 {
-    struct raft_view_master *m = &v->masters[master];
+    struct journal_says *m = &v->list[master].journal;
     struct msg_raft_admin_answer a = {.node = 0};
     struct buf text cleanup(buf_fini) = {0};
     int r = q->result == -CV_CANCELLED ? -CV_DEADLINE : q->result;
@@ -119,27 +63,24 @@ static int answer_of(struct raft_view *v, uint32_t master, struct question *q, s
     return r;
 }
 
-int raft_view_ask(struct raft_view *v, uint32_t master, const struct msg_raft_admin *m, uint64_t deadline_ns,
-                  struct buf *ret_text)
+int cluster_view_ask_journal(struct cluster_view *v, uint32_t master, const struct msg_raft_admin *m,
+                             uint64_t deadline_ns, struct buf *ret_text)
 {
     struct question q = question_of(v, master, m, deadline_ns);
-    question_start(v->private->asker, &q);
+    question_start(v->asker, &q);
     question_wait(&q);
     return answer_of(v, master, &q, ret_text);
 }
 
-int raft_view_who_serves(struct raft_view *v, const char *address, uint64_t deadline_ns, uint64_t *ret_node)
+int cluster_view_who_serves(struct cluster_view *v, const char *address, uint64_t deadline_ns, uint64_t *ret_node)
 {
     struct msg_raft_admin m = {.head = cli_head(), .command = TEXT("status")};
     struct buf text cleanup(buf_fini) = {0};
-    uint32_t i = 0;
-    add_master(v, address, false);
-    while (i < v->master_count && strcmp(v->masters[i].address, address) != 0)
-        i++;
-    if (i == v->master_count)
+    uint32_t i = cluster_view_add(v, address);
+    if (i == MASTERS_MAX)
         return -ENOSPC;
-    int r = raft_view_ask(v, i, &m, min(deadline_ns, clock_ns() + ONE_MS * NS_PER_MS), &text);
-    *ret_node = v->masters[i].node;
+    int r = cluster_view_ask_journal(v, i, &m, min(deadline_ns, clock_ns() + ONE_MS * NS_PER_MS), &text);
+    *ret_node = v->list[i].journal.node;
     return r;
 }
 
@@ -331,17 +272,17 @@ static bool is_leader(const json_t *status)
 
 /* Ask masters from..to at the same time. What the leader says is enough: who has not answered soon after it is not waited for
  * (a process that is stopped keeps its connections, and says nothing). */
-static uint32_t ask_some(struct raft_view *v, uint32_t from, uint32_t to, uint64_t deadline_ns, json_t **said)
+static uint32_t ask_some(struct cluster_view *v, uint32_t from, uint32_t to, uint64_t deadline_ns, json_t **said)
 {
-    struct question questions[RAFT_VIEW_MASTERS];
+    struct question questions[MASTERS_MAX];
     struct msg_raft_admin m = {.head = cli_head(), .command = TEXT("status")};
-    bool ended[RAFT_VIEW_MASTERS] = {false};
+    bool ended[MASTERS_MAX] = {false};
     uint32_t answers = 0, left = to - from;
     deadline_ns = min(deadline_ns, clock_ns() + ONE_MS * NS_PER_MS);
-    uint64_t leave_ns = v->leader ? clock_ns() + GRACE_MS * NS_PER_MS : UINT64_MAX;
+    uint64_t leave_ns = v->voters.leader ? clock_ns() + GRACE_MS * NS_PER_MS : UINT64_MAX;
     for (uint32_t i = from; i < to; i++) {
         questions[i] = question_of(v, i, &m, deadline_ns);
-        question_start(v->private->asker, &questions[i]);
+        question_start(v->asker, &questions[i]);
     }
     for (bool cancelled = false; left; usleep(left ? LOOK_US : 0)) {
         if (!cancelled && clock_ns() > leave_ns) {
@@ -366,40 +307,40 @@ static uint32_t ask_some(struct raft_view *v, uint32_t from, uint32_t to, uint64
     return answers;
 }
 
-int raft_view_look(struct raft_view *v, uint64_t deadline_ns)
+int cluster_view_look_voters(struct cluster_view *v, uint64_t deadline_ns)
 {
-    json_t *said[RAFT_VIEW_MASTERS] = {NULL};
-    uint32_t asked = v->master_count;
-    v->looked_ns = clock_ns();
-    v->leader = 0;
-    v->answers = ask_some(v, 0, asked, deadline_ns, said);
-    take_all(v, said, asked);
-    for (uint32_t i = 0; i < v->count && v->answers; i++)
-        if (!v->members[i].answered && (v->count > 1))
-            add_master(v, v->members[i].client_address, false);
-    if (v->answers && v->master_count > asked) {
-        v->answers += ask_some(v, asked, v->master_count, deadline_ns, said);
-        take_all(v, said, v->master_count);
+    json_t *said[MASTERS_MAX] = {NULL};
+    uint32_t asked = v->known;
+    v->voters.looked_ns = clock_ns();
+    v->voters.leader = 0;
+    v->voters.answers = ask_some(v, 0, asked, deadline_ns, said);
+    take_all(&v->voters, said, asked);
+    for (uint32_t i = 0; i < v->voters.count && v->voters.answers; i++)
+        if (!v->voters.members[i].answered && v->voters.count > 1 && *v->voters.members[i].client_address)
+            (void)cluster_view_add(v, v->voters.members[i].client_address);
+    if (v->voters.answers && v->known > asked) {
+        v->voters.answers += ask_some(v, asked, v->known, deadline_ns, said);
+        take_all(&v->voters, said, v->known);
     }
-    int error = v->masters[0].error;
-    for (uint32_t i = 0; i < v->master_count; i++)
+    int error = v->list[0].journal.error;
+    for (uint32_t i = 0; i < v->known; i++)
         json_decref(said[i]);
-    return v->answers ? 0 : error < 0 ? error : -CV_BAD_MESSAGE;
+    return v->voters.answers ? 0 : error < 0 ? error : -CV_BAD_MESSAGE;
 }
 
-int raft_view_fail(const struct raft_view *v, int r)
+int cluster_view_fail_voters(struct cli *cli, const struct cluster_view *v, int r)
 {
-    const struct raft_view_master *m = &v->masters[0];
+    const struct journal_says *m = &v->list[0].journal;
     char dir[4096];
-    bool local = cli_is_local(v->private->cli, dir, sizeof(dir));
-    for (uint32_t i = 0; i < v->master_count; i++)
-        if (v->masters[i].there)
-            return cli_fail(v->private->cli, v->masters[i].error,
+    bool local = cli_is_local(cli, dir, sizeof(dir));
+    for (uint32_t i = 0; i < v->known; i++)
+        if (v->list[i].journal.there)
+            return cli_fail(cli, v->list[i].journal.error,
                             local ? "cv local up starts what is down"
                                   : "on that host: systemctl status cv-journal, journalctl -u cv-journal -n 20",
-                            "no journal answers (master %s: %s)", v->masters[i].address, v->masters[i].reason);
-    return cli_fail(v->private->cli, r == -CV_DEADLINE ? -CV_UNREACHABLE : r, cli_start_hint(v->private->cli),
-                    "no master answers (%s%s%s)", m->address, *m->reason ? ": " : "", m->reason);
+                            "no journal answers (master %s: %s)", v->list[i].address, v->list[i].journal.reason);
+    return cli_fail(cli, r == -CV_DEADLINE ? -CV_UNREACHABLE : r, cli_start_hint(cli), "no master answers (%s%s%s)",
+                    v->list[0].address, *m->reason ? ": " : "", m->reason);
 }
 
 /* ---- names ---------------------------------------------------------------------------------------------------------------- */
@@ -434,9 +375,9 @@ int raft_view_resolve(const struct raft_view *v, const char *name, const struct 
     return 0;
 }
 
-int raft_view_fail_name(const struct raft_view *v, int r, const char *name)
+int raft_view_fail_name(struct cli *cli, int r, const char *name)
 {
-    cli_say(v->private->cli, "cv %s: '%s' %s\n  try: cv raft status lists the members\n",
-            v->private->cli->command->name, name, r == -ENOTUNIQ ? "names more than one member" : "is no member");
+    cli_say(cli, "cv %s: '%s' %s\n  try: cv raft status lists the members\n", cli->command->name, name,
+            r == -ENOTUNIQ ? "names more than one member" : "is no member");
     return CLI_FAILED;
 }
