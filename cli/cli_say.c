@@ -34,7 +34,7 @@ const char *cli_hint(struct cli *cli, int r)
 {
     char dir[PATH_MAX];
     if (r == -CV_NO_SPACE)
-        return "cv fs df shows how full it is: what is 'only here' stays until it is deleted; worker.dirs gives more "
+        return "cv fs df shows how full it is: unsaved data stays until it is deleted; worker.dirs gives more "
                "room";
     if (r != -CV_NO_WORKER)
         return NULL;

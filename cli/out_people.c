@@ -155,6 +155,11 @@ static void put_padded(struct out_sheet *s, const struct shown *c, int width, bo
         out_blanks(s, pad);
 }
 
+static const char *name_of(const struct out_column *column)
+{
+    return column->heading ? column->heading : column->name;
+}
+
 static void heading_of(const char *name, bool capitals, struct shown *ret)
 {
     *ret = (struct shown){0};
@@ -190,7 +195,7 @@ static uint32_t last_column(const struct out *o, enum out_form form)
 void out_people_widths(const struct out *o, int *widths)
 {
     for (uint32_t i = 0; i < o->n_columns; i++)
-        widths[i] = (int)strlen(o->columns[i].name);
+        widths[i] = (int)strlen(name_of(&o->columns[i]));
     for (uint32_t i = 0; i < o->n; i++) {
         struct shown c cleanup(shown_fini);
         uint32_t column = i % o->n_columns;
@@ -206,7 +211,7 @@ void out_people_headings(const struct out *o, struct out_sheet *s, enum out_form
         struct shown c;
         if (!is_shown(&o->columns[i], form))
             continue;
-        heading_of(o->columns[i].name, true, &c);
+        heading_of(name_of(&o->columns[i]), true, &c);
         put_padded(s, &c, widths[i], is_right(o->columns[i].type), i == last, colour ? COLOUR_HEADING : "");
         out_puts(s, i == last ? "\n" : "  ");
     }
@@ -233,12 +238,12 @@ static void put_fields(const struct out *o, struct out_sheet *s, enum out_form f
 {
     int width = 0;
     for (uint32_t i = 0; i < o->n; i++)
-        width = max(width, (int)strlen(o->columns[i].name));
+        width = max(width, (int)strlen(name_of(&o->columns[i])));
     for (uint32_t i = 0; i < o->n; i++) {
         struct shown name, value cleanup(shown_fini) = {0};
         if (!is_shown(&o->columns[i], form))
             continue;
-        heading_of(o->columns[i].name, false, &name);
+        heading_of(name_of(&o->columns[i]), false, &name);
         put_padded(s, &name, width + 2, false, false, colour ? COLOUR_HEADING : "");
         show(o, &o->cells[i], o->columns[i].type, &value);
         put_padded(s, &value, 0, false, true, colour ? colours[o->cells[i].colour] : "");

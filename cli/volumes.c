@@ -51,7 +51,7 @@ int volumes_show(struct cli *cli, struct curvine *cv, const struct cluster_map *
         {"state", OUT_TEXT},
         {"capacity", OUT_SIZE},
         {"used", OUT_SIZE},
-        {"only_here", OUT_SIZE},
+        {"only_here", OUT_SIZE, .heading = "unsaved"},
         {"path", OUT_TEXT},
         {"reason", OUT_TEXT},
     };

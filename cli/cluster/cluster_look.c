@@ -238,7 +238,7 @@ static void make_table(struct cluster_look *l)
         {"up", OUT_DURATION},
         {"capacity", OUT_SIZE, .wide = true},
         {"used", OUT_SIZE, .wide = true},
-        {"dirty", OUT_SIZE, .wide = true},
+        {"dirty", OUT_SIZE, .wide = true, .heading = "unsaved"},
         {"detail", OUT_TEXT, .wide = true},
     };
     const struct cluster_view *m = &l->view;

@@ -118,7 +118,7 @@ static void draw_load(const struct dash *d, struct canvas *c, struct row cluster
     add_figure(&p, "  p50 ", cluster, F_p50, "");
     p = (struct pen){c, 2, 0, half};
     add_trend(d, &p, F_write, STYLE_MAGENTA, graph);
-    add_figure(&p, "  dirty ", cluster, F_dirty, "");
+    add_figure(&p, "  unsaved ", cluster, F_dirty, "");
     add_figure(&p, " for ", cluster, F_oldest, "");
     p = pen_at(c, 2, half);
     add_trend(d, &p, F_fetch, STYLE_YELLOW, graph);

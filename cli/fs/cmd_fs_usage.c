@@ -48,8 +48,14 @@ static void add_space(struct out *o, const char *name, const char *state, const 
 int cmd_fs_df(struct cli *cli, int argc, char **argv)
 {
     static const struct out_column columns[] = {
-        {"worker", OUT_TEXT},    {"state", OUT_TEXT}, {"capacity", OUT_SIZE}, {"used", OUT_SIZE},
-        {"only_here", OUT_SIZE}, {"free", OUT_SIZE},  {"full", OUT_TEXT},     {"address", OUT_TEXT},
+        {"worker", OUT_TEXT},
+        {"state", OUT_TEXT},
+        {"capacity", OUT_SIZE},
+        {"used", OUT_SIZE},
+        {"only_here", OUT_SIZE, .heading = "unsaved"},
+        {"free", OUT_SIZE},
+        {"full", OUT_TEXT},
+        {"address", OUT_TEXT},
     };
     static const struct option options[] = {{"volumes", no_argument, NULL, 'V'}, {0}};
     bool volumes = false;
@@ -200,8 +206,9 @@ int cmd_fs_du(struct cli *cli, int argc, char **argv)
         {"bytes", OUT_SIZE}, {"space", OUT_SIZE},
     };
     static const struct out_column held[] = {
-        {"path", OUT_TEXT},   {"files", OUT_NUMBER},   {"directories", OUT_NUMBER}, {"bytes", OUT_SIZE},
-        {"cached", OUT_SIZE}, {"only_here", OUT_SIZE}, {"space", OUT_SIZE},
+        {"path", OUT_TEXT},  {"files", OUT_NUMBER}, {"directories", OUT_NUMBER},
+        {"bytes", OUT_SIZE}, {"cached", OUT_SIZE},  {"only_here", OUT_SIZE, .heading = "unsaved"},
+        {"space", OUT_SIZE},
     };
     static struct usage u;
     struct curvine *cv cleanup(curvine_closep) = NULL;
@@ -250,6 +257,7 @@ int cmd_fs_du(struct cli *cli, int argc, char **argv)
 
 struct block_table {
     struct out *out;
+    bool for_scripts; /* they know unsaved blocks by the released words */
     struct cluster_map map;
     struct block_states states;
     uint64_t shown;
@@ -272,7 +280,8 @@ static void add_row(struct block_table *t, const struct block_place *b, uint64_t
     out_number(t->out, b->block.epoch);
 }
 
-static void describe(const struct block_place *b, const struct rec_block_state *s, char *out, size_t size)
+static void describe(const struct block_table *t, const struct block_place *b, const struct rec_block_state *s,
+                     char *out, size_t size)
 {
     uint32_t length = b->written ? b->block.valid_length : b->block.base_length;
     const char *state = s->flags & BLOCK_LOST            ? "LOST"
@@ -281,7 +290,8 @@ static void describe(const struct block_place *b, const struct rec_block_state *
                         : s->cached_bytes >= length      ? "whole"
                         : s->cached_bytes                ? "in part"
                                                          : "empty";
-    snprintf(out, size, "%s%s%s%s%s", state, s->flags & BLOCK_DIRTY ? ", only here" : "",
+    const char *unsaved = t->for_scripts ? ", only here" : ", unsaved";
+    snprintf(out, size, "%s%s%s%s%s", state, s->flags & BLOCK_DIRTY ? unsaved : "",
              s->flags & BLOCK_OPEN ? ", no checksums yet" : "", s->flags & BLOCK_PINNED ? ", pinned" : "",
              s->flags & BLOCK_PACKED ? ", packed" : "");
 }
@@ -304,7 +314,7 @@ static int show_block(const struct block_place *b, void *arg)
         if (b->written && !owner)
             snprintf(state, sizeof(state), "stale");
         else if (r == 0)
-            describe(b, &s, state, sizeof(state));
+            describe(t, b, &s, state, sizeof(state));
         else if (r == -ENOENT && b->written && b->block.valid_length == 0)
             snprintf(state, sizeof(state), "reserved"); /* granted ahead of a writer, not written */
         else
@@ -360,7 +370,8 @@ int cmd_fs_blocks(struct cli *cli, int argc, char **argv)
         r = S_ISDIR(attr.mode) ? -EISDIR : -EINVAL;
     if (r < 0)
         return cli_fail_path(cli, r, "blocks of", path);
-    struct block_table t = {.out = cli_flow(cli, columns, array_size(columns))};
+    struct block_table t = {.out = cli_flow(cli, columns, array_size(columns)),
+                            .for_scripts = cli->form >= OUT_AS_JSON};
     r = show_blocks(&t, cv, attr.inode);
     if (r < 0 && out_error(t.out) == 0) {
         cli_abandon(t.out);
