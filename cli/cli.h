@@ -61,6 +61,9 @@ struct cli_command {
     const char *examples; /* lines that run as they are */
 };
 
+/* The group of commands that work but are not taught, because another one does their job. */
+#define CLI_OLDER "Older spellings"
+
 /* The table, in the order of commands.def; ends with name NULL. */
 extern const struct cli_command cli_commands[];
 #define for_each_command(c) for (const struct cli_command *c = cli_commands; c->name; c++)
@@ -164,13 +167,17 @@ const char *cli_config_path(struct cli *cli);
 /* Whether cv local made the cluster that is meant; its directory goes to dir. */
 bool cli_is_local(struct cli *cli, char *dir, size_t size);
 
-/* Help: everything by groups; the commands that begin with one word; one command. */
+/* Help: the everyday commands; everything by groups; the commands that begin with one word; one command. */
 void cli_help_overview(FILE *to);
+void cli_help_all(FILE *to);
 void cli_help_family(const char *first, FILE *to);
 void cli_help_command(const struct cli_command *command, FILE *to);
 
 /* Append cv(1), for man. Errors: -ENOMEM. */
 int cli_man_page(struct buf *out);
+
+/* NULL: there is none of that name. */
+const struct cli_command *cli_command_named(const char *name);
 
 /* The command that words (NULL-terminated) begin with, and of how many words its name is; NULL: none. */
 const struct cli_command *cli_find(char **words, int *ret_words);

@@ -82,7 +82,7 @@ static const char *find_habit(enum habit_kind kind, char **words, int *ret_words
     return NULL;
 }
 
-static const struct cli_command *find_by_name(const char *name)
+const struct cli_command *cli_command_named(const char *name)
 {
     for_each_command(c) if (strcmp(c->name, name) == 0) return c;
     return NULL;
@@ -95,7 +95,7 @@ const struct cli_command *cli_find_meant(char **words, int *ret_words)
         return c;
     const char *meaning = find_habit(HABIT_SAME, words, ret_words);
     if (meaning)
-        return find_by_name(meaning);
+        return cli_command_named(meaning);
     char fs[] = "fs";
     int n;
     c = cli_is_family(words[0]) ? NULL : cli_find((char *[]){fs, words[0], NULL}, &n);

@@ -44,17 +44,33 @@ static const char global_options[] = "  -c, --config FILE         read FILE. Def
                                      "      --no-color            no colour (also if NO_COLOR is set)\n"
                                      "      --timeout TIME        give up after TIME: 500ms, 10s, 5m\n"
                                      "  -v, --verbose             say more about what is done, on standard error\n"
-                                     "  -h, --help                this, or the help of a command; --version\n";
+                                     "  -h, --help                the help of a command; --version\n";
 
 static const char exit_statuses[] = "0 ok, 1 failed, 2 wrong usage, 3 degraded, 4 unreachable.";
 
+/* With the lines around them they fit a screen of 24 lines. */
+static const char *const everyday[] = {
+    "local up", "mount",   "umount",      "fs ls",      "fs put",        "fs get",         "fs df", "load",
+    "why",      "refresh", "sync status", "sync flush", "trash restore", "cluster status", "top",   "doctor",
+};
+
 void cli_help_overview(FILE *to)
 {
-    fprintf(to, "cv: everything an administrator or user of a Curvine cluster types.\n\n"
-                "Usage: cv [global options] COMMAND [options] [arguments]\n");
+    fprintf(to, "Usage: cv COMMAND [options] [arguments]     Paths in Curvine begin with a colon.\n\n");
+    for (size_t i = 0; i < array_size(everyday); i++)
+        print_line(cli_command_named(everyday[i]), to);
+    fprintf(to,
+            "\nAll commands and global options: cv help all. Examples: cv help COMMAND\n"
+            "Exit status: %s\n",
+            exit_statuses);
+}
+
+void cli_help_all(FILE *to)
+{
+    fprintf(to, "Usage: cv [global options] COMMAND [options] [arguments]\n");
     for_each_command(c)
     {
-        if (group_is_done(c))
+        if (group_is_done(c) || strcmp(c->group, CLI_OLDER) == 0)
             continue;
         fprintf(to, "\n%s\n", c->group);
         for (const struct cli_command *member = c; member->name; member++)
@@ -85,7 +101,11 @@ void cli_help_command(const struct cli_command *c, FILE *to)
         fprintf(to, "\nExamples\n");
         print_indented(c->examples, to);
     }
-    fprintf(to, "\nGlobal options (-o, --json, --timeout, ...): cv help\n");
+    if (cli_is_family(c->name)) {
+        fprintf(to, "\nOther commands of cv %s\n", c->name);
+        for_each_command(other) if (other != c && cli_is_of_family(other, c->name)) print_line(other, to);
+    }
+    fprintf(to, "\nGlobal options (-o, --json, --timeout, ...): cv help all\n");
 }
 
 static int man_command(struct buf *out, const struct cli_command *c)

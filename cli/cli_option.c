@@ -199,7 +199,7 @@ int cli_usage(struct cli *cli, const char *format, ...)
         fprintf(stderr, "\nUsage: cv %s%s%s\nMore: cv help %s\n", name, *cli->command->args ? " " : "",
                 cli->command->args, name);
     else
-        fprintf(stderr, "\nMore: cv help\n");
+        fprintf(stderr, "\nMore: cv help all\n");
     return CLI_USAGE;
 }
 
@@ -236,7 +236,7 @@ int cli_unknown(struct cli *cli, char **words)
         fprintf(stderr, "\n  try: %s", cli_typed(cli, answer));
     else if (near.word)
         fprintf(stderr, ", did you mean '%s'?", name_typed(cli, member ? words[0] : "", near.word));
-    fprintf(stderr, "\nMore: cv help%s%s\n", member ? " " : "", member ? words[0] : "");
+    fprintf(stderr, "\nMore: cv help %s\n", member ? words[0] : "all");
     return CLI_USAGE;
 }
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* cv help */
 #include <stdio.h>
+#include <string.h>
 
 #include "cli/cli.h"
 
@@ -47,10 +48,13 @@ int cmd_help(struct cli *cli, int argc, char **argv)
     char **words = argv + optind;
     int n;
     const struct cli_command *c = cli_find_meant(words, &n);
-    if (!words[0] && cli->form != OUT_TABLE)
+    const bool all = words[0] && strcmp(words[0], "all") == 0 && !words[1];
+    if ((all || !words[0]) && cli->form != OUT_TABLE)
         return list_commands(cli);
     if (!words[0])
         cli_help_overview(stdout);
+    else if (all)
+        cli_help_all(stdout);
     else if (c)
         cli_help_command(c, stdout);
     else if (cli_is_family(words[0]) && !words[1])

@@ -491,7 +491,7 @@ static int fail_find(struct why *y, int r, const char *path)
     bool stored =
         r == -ENOENT && cli_attachment_list(y->cv, &body, &list) == 0 && find_attachment(&list, 0, path, &m) && m.uri.n;
     if (stored)
-        snprintf(hint, sizeof(hint), "cv sync :" TEXT_FMT " if it is new in " TEXT_FMT, TEXT_ARG(m.path),
+        snprintf(hint, sizeof(hint), "cv refresh :" TEXT_FMT " if it is new in " TEXT_FMT, TEXT_ARG(m.path),
                  TEXT_ARG(m.uri));
     return cli_fail(y->cli, r, stored ? hint : NULL, "find :%s", path);
 }

@@ -46,7 +46,7 @@ void left_out_say(struct cli *cli, const struct wire_list *attachments, const ch
                     "%s%llu %s of " TEXT_FMT " left out, such as ':%s%s" TEXT_FMT
                     "': links, devices and too long names "
                     "cannot be shown\n"
-                    "  try: cv sync --dry-run :%s, which names them\n",
+                    "  try: cv refresh --dry-run :%s, which names them\n",
                     m.left_out_more ? "at least " : "", (unsigned long long)count, count == 1 ? "name" : "names",
                     TEXT_ARG(m.uri), directory, directory[1] ? "/" : "", TEXT_ARG(l.name), path);
             count = 0;

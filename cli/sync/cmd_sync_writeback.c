@@ -21,7 +21,7 @@ static int parse(struct cli *cli, int argc, char **argv, const char *flag, bool 
         *ret_flag = true;
     }
     if (optind == argc && access(argv[0], F_OK) == 0)
-        cli_say(cli, "cv sync: '%s' is taken as the command; for the path of that name: cv sync ./%s\n", argv[0],
+        cli_say(cli, "cv sync: '%s' is taken as the command; for the path of that name: cv refresh %s\n", argv[0],
                 argv[0]);
     return argc - optind > 1 ? cli_usage(cli, "takes one path at most") : PARSED;
 }
@@ -41,8 +41,8 @@ static int print_attachments(struct sync_view *v)
         {"path", OUT_TEXT},
         {"uri", OUT_TEXT},
         {"state", OUT_TEXT},
-        {"pending", OUT_NUMBER},
-        {"pending_bytes", OUT_SIZE},
+        {"pending", OUT_NUMBER, .heading = "unsaved"},
+        {"pending_bytes", OUT_SIZE, .heading = "unsaved bytes"},
         {"blocked", OUT_NUMBER},
         {"uploaded", OUT_NUMBER},
         {"uploaded_bytes", OUT_SIZE},

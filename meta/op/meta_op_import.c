@@ -10,7 +10,7 @@
  *      here, gone there (meta_sweep)        removed, if it came from there and was not changed here
  *
  * In an attachment of mode fs names are only added, and only until the directory is known wholly. What was removed here stays
- * there for a while, and what was lost there must not be lost here. Only cv diff and cv sync treat it like any other, if it writes back.
+ * there for a while, and what was lost there must not be lost here. Only cv refresh treats it like any other, if it writes back.
  *
  * A directory that is replaced or removed goes with everything below it, unless something in its attachment was ever written
  * here. Then it stays, since looking through everything below it has no bound. cv sync takes it if nothing at all is unsaved.

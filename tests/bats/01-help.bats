@@ -9,12 +9,30 @@ fits_80_columns() { ! awk 'length > 80 { print "too wide: " $0 }' <<<"$output" |
 @test "cv without a command explains itself" {
     run -0 cv
     has "Usage: cv"
-    has "config check [FILE]"
+    has "refresh :/PATH"
+    has "cv help all"
+    [ "$(wc -l <<<"$output")" -lt 24 ]
     run -0 cv --help
     has "Exit status: 0 ok, 1 failed, 2 wrong usage, 3 degraded, 4 unreachable."
     fits_80_columns
     run -0 cv --version
     has "cv "
+}
+
+@test "cv help all lists every command but the older spellings, which still explain themselves" {
+    run -0 cv help all
+    fits_80_columns
+    while read -r name; do
+        grep -q "^  $name " <<<"$output"
+    done < <(cv help --json | jq -r '.[] | select(.group != "Older spellings") | .command')
+    lacks "export"
+    lacks "  diff"
+    [ "$(cv help all --json)" = "$(cv help --json)" ]
+    run -0 cv help sync
+    has "the same as cv refresh"
+    has "sync flush"
+    run -0 cv help diff
+    has "cv refresh --dry-run"
 }
 
 @test "every command has help with examples that name known commands" {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv sync, cv diff: the differences between an attached store and the namespace. The master lists each directory that was
- * listed before, many at the same time, and says what differs; with sync it takes the differences over.
+ * cv refresh: the differences between an attached store and the namespace. The master lists each directory that was
+ * listed before, many at the same time, and says what differs; without --dry-run it takes the differences over.
  */
 #include <errno.h>
 #include <pthread.h>
@@ -23,7 +23,7 @@
 #define COMPARE_MS      600000 /* one directory with millions of names, in a store that is far */
 #define PATH_SIZE       4400
 
-struct sync {
+struct refresh {
     struct cli *cli;
     struct curvine *cv;
     bool take; /* over; else only say */
@@ -37,7 +37,7 @@ struct sync {
 
 /* A directory to be compared. */
 struct task {
-    struct sync *sync;
+    struct refresh *refresh;
     uint64_t inode;
     bool argument; /* somebody named it: also if it was never listed */
     char path[];
@@ -50,7 +50,7 @@ static const char *const says[STORE_CHANGES] = {
 };
 
 /* Under the lock. A store that does not answer for one directory does not for the next. */
-static void say_failed(struct sync *s, const struct task *t, int r)
+static void say_failed(struct refresh *s, const struct task *t, int r)
 {
     if (s->status != CLI_OK && (r == -CV_UFS_FAILED || r == -EOPNOTSUPP))
         return;
@@ -64,7 +64,7 @@ static void say_failed(struct sync *s, const struct task *t, int r)
     s->unanswered |= r == -CV_UFS_FAILED;
 }
 
-static void add_changes(struct sync *s, const struct task *t, const struct msg_compare_answer *a)
+static void add_changes(struct refresh *s, const struct task *t, const struct msg_compare_answer *a)
 {
     uint64_t all = a->added + a->changed + a->gone + a->unsaved + a->left_out;
     char path[2 * PATH_SIZE];
@@ -85,7 +85,7 @@ static void add_changes(struct sync *s, const struct task *t, const struct msg_c
     s->unnamed += all - a->changes.count;
 }
 
-static int compare(struct sync *s, const struct task *t, struct buf *body, struct msg_compare_answer *ret)
+static int compare(struct refresh *s, const struct task *t, struct buf *body, struct msg_compare_answer *ret)
 {
     const struct msg_compare m = {.head = cli_head(),
                                   .inode = t->inode,
@@ -97,7 +97,7 @@ static int compare(struct sync *s, const struct task *t, struct buf *body, struc
 static void run_task(void *arg)
 {
     struct task *t = arg;
-    struct sync *s = t->sync;
+    struct refresh *s = t->refresh;
     struct buf body cleanup(buf_fini) = {0};
     struct msg_compare_answer a = {0};
     int r = interrupted() || s->unanswered ? -ECANCELED : compare(s, t, &body, &a);
@@ -112,7 +112,7 @@ static void run_task(void *arg)
 
 static int each(const struct tree_entry *e, void *arg)
 {
-    struct sync *s = arg;
+    struct refresh *s = arg;
     if (interrupted() || s->unanswered || out_error(s->out))
         return -ECANCELED;
     if (!S_ISDIR(e->attr.mode))
@@ -127,7 +127,7 @@ static int each(const struct tree_entry *e, void *arg)
     return 0;
 }
 
-static void summary(const struct sync *s, uint64_t began_ns)
+static void summary(const struct refresh *s, uint64_t began_ns)
 {
     char took[32];
     out_format_duration((clock_ns() - began_ns) / NS_PER_MS, took, sizeof(took));
@@ -147,11 +147,11 @@ static void summary(const struct sync *s, uint64_t began_ns)
 /* Interrupted, and the store still keeps us waiting. */
 static void tell(void *arg)
 {
-    const struct sync *s = arg;
+    const struct refresh *s = arg;
     cli_say(s->cli, "interrupted: %llu directories were compared\n", (unsigned long long)s->directories);
 }
 
-static int sync_all(struct sync *s, char **arguments)
+static int refresh_all(struct refresh *s, char **arguments)
 {
     static const struct out_column columns[] = {{"change", OUT_TEXT}, {"path", OUT_TEXT}};
     char path[PATH_SIZE], where[PATH_SIZE];
@@ -191,28 +191,33 @@ static int run(struct cli *cli, int argc, char **argv, bool diff, bool *differs)
 {
     static const struct option options[] = {{"dry-run", no_argument, NULL, 'n'}, {0}};
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    struct sync s = {.cli = cli, .take = !diff, .lock = PTHREAD_MUTEX_INITIALIZER};
+    struct refresh s = {.cli = cli, .take = !diff, .lock = PTHREAD_MUTEX_INITIALIZER};
     for (int o; (o = cli_option(cli, argc, argv, diff ? "" : "n", diff ? NULL : options)) != -1;) {
         if (o != 'n')
             return cli_option_status();
         s.take = false;
     }
     if (optind == argc)
-        return cli_usage(cli, diff ? "compare what?" : "sync what?");
+        return cli_usage(cli, diff ? "compare what?" : "refresh what?");
     int status = cli_connect(cli, &cv);
     if (status != CLI_OK)
         return status;
     s.cv = cv;
     interrupt_catch(tell, &s);
-    status = sync_all(&s, argv + optind);
+    status = refresh_all(&s, argv + optind);
     *differs = s.added || s.changed || s.gone || s.unsaved;
     return status;
 }
 
-int cmd_sync(struct cli *cli, int argc, char **argv)
+int cmd_refresh(struct cli *cli, int argc, char **argv)
 {
     bool differs;
     return run(cli, argc, argv, false, &differs);
+}
+
+int cmd_sync(struct cli *cli, int argc, char **argv)
+{
+    return cmd_refresh(cli, argc, argv);
 }
 
 int cmd_diff(struct cli *cli, int argc, char **argv)
