@@ -59,6 +59,7 @@ struct run {
     uint64_t ready;             /* being sealed now: a file thread's */
     uint32_t bytes;             /* of the block that the source has to give */
     uint32_t at, until;         /* of the get under way */
+    char *buffer;               /* what has come and is not written yet; NULL: there was no need */
     struct attachment_wait attachment_wait;
     struct ufs_op op;
     struct origin_tell tell;

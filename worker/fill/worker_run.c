@@ -6,6 +6,7 @@
  */
 #include <errno.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "base/bits.h"
 #include "base/clock.h"
@@ -16,6 +17,10 @@
 /* A range that was asked for late, because others were before it, is not given up before it can be here: who wanted it asks
  * again, and would find a slow store at its beginning each time. Half of the time a reader has. */
 #define ANSWER_MS 15000
+
+/* The page cache makes its pages as large as the writes that fill them. Later reads take half as long from large ones. */
+#define WRITE_BYTES (256u << 10)
+static_assert(BLOCK_CHUNK_BYTES % WRITE_BYTES == 0, "the end of a chunk is written at once");
 
 static void go_on(struct run *r);
 
@@ -90,6 +95,7 @@ static void run_over(struct run *r)
     fill->active--;
     fill->active_bytes -= run_bytes(r);
     worker_route_release(r->route);
+    free(r->buffer);
     free(r);
     flight_run_ended(f, chunks);
     fill_start_some(fill);
@@ -138,6 +144,29 @@ static void seal_some(struct run *r)
 
 /* ---- getting ---------------------------------------------------------------------------------------------------- */
 
+/* Stores deliver small pieces at odd offsets. Write whole multiples of WRITE_BYTES, and the end of the GET. */
+static int write_piece(struct run *r, const char *p, uint32_t n)
+{
+    for (uint32_t at = r->at, step; n; at += step, p += step, n -= step) {
+        const uint32_t buffered = at % WRITE_BYTES, whole = at + n == r->until ? n : n - n % WRITE_BYTES;
+        int e = 0;
+        if (!buffered && whole) {
+            step = whole;
+            e = block_fill_write(r->fill, at, p, step);
+        } else if (r->buffer || (r->buffer = malloc(WRITE_BYTES))) {
+            step = min(n, WRITE_BYTES - buffered);
+            memcpy(r->buffer + buffered, p, step);
+            if (buffered + step == WRITE_BYTES || at + step == r->until)
+                e = block_fill_write(r->fill, at - buffered, r->buffer, buffered + step);
+        } else {
+            return -ENOMEM;
+        }
+        if (e < 0)
+            return e;
+    }
+    return 0;
+}
+
 static int on_piece(struct ufs_op *op, const void *p, size_t n)
 {
     struct run *r = container_of(op, struct run, op);
@@ -146,7 +175,7 @@ static int on_piece(struct ufs_op *op, const void *p, size_t n)
         return r->result;
     if (n > r->until - r->at)
         return -CV_STALE_IDENTITY;
-    int e = block_fill_write(r->fill, r->at, p, (uint32_t)n);
+    int e = write_piece(r, p, (uint32_t)n);
     if (e < 0)
         return e == -CV_NO_SPACE || e == -ENOSPC || e == -EIO || e == -CV_STOPPING ? -CV_NO_SPACE : e;
     uint32_t before = r->at / BLOCK_CHUNK_BYTES;
