@@ -18,15 +18,19 @@ struct worker_core {
     uint64_t life; /* random: another one after each start */
     struct worker_jobs *jobs;
     struct loop *back;
-    struct worker_master *master;   /* back loop */
-    struct worker_volumes *volumes; /* any thread */
-    struct worker_exports *exports; /* any thread */
-    struct worker_history *history; /* any thread */
-    struct worker_lost lost;        /* any thread */
-    struct worker_fill *fill;       /* worker_fill_want(): any thread */
-    _Atomic uint64_t served_bytes;  /* any thread */
-    _Atomic uint64_t written_bytes; /* any thread */
-    _Atomic uint64_t filled_bytes;  /* any thread */
+    struct worker_master *master;    /* back loop */
+    struct worker_volumes *volumes;  /* any thread */
+    struct worker_exports *exports;  /* any thread */
+    struct worker_history *history;  /* any thread */
+    struct worker_lost lost;         /* any thread */
+    struct worker_fill *fill;        /* worker_fill_want(): any thread */
+    struct fill_peers *peers;        /* back loop */
+    struct host_copies *host_copies; /* any thread */
+    struct reader_trees *trees;      /* any thread */
+    struct saved_blocks *saved;      /* any thread */
+    _Atomic uint64_t served_bytes;   /* any thread */
+    _Atomic uint64_t written_bytes;  /* any thread */
+    _Atomic uint64_t filled_bytes;   /* any thread */
     _Atomic uint64_t repaired_blocks, repair_bytes, repair_failures, scrubbed_bytes; /* any thread */
     _Atomic uint32_t works;       /* requests on file threads now; any thread */
     _Atomic uint32_t registered;  /* 1: known to the master that leads; any thread */

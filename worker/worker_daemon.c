@@ -21,6 +21,9 @@
 #include "worker/worker_chores.h"
 #include "worker/worker_core.h"
 #include "worker/worker_exports.h"
+#include "worker/fill/host_copies.h"
+#include "worker/fill/reader_trees.h"
+#include "worker/fill/saved_blocks.h"
 #include "worker/fill/worker_fill.h"
 #include "worker/worker_history.h"
 #include "worker/worker_master.h"
@@ -46,7 +49,7 @@ struct worker {
     struct worker_audit *audit;
     struct worker_scrub *scrub;
     bool running, back_running;
-    unsigned stopping; /* filling, and the attachments it reads from: on the back loop */
+    unsigned stopping; /* filling, and the peers and attachments it reads from: on the back loop */
     _Atomic bool back_stopped;
     char socket[128], advertise[320];
 };
@@ -104,6 +107,7 @@ static void fill_gauges(void *arg, void *gauges)
     g->used_bytes = (int64_t)s.used_bytes;
     g->reserved_bytes = (int64_t)s.reserved_bytes;
     g->left_bytes = (int64_t)s.left_bytes;
+    g->host_copy_bytes = (int64_t)host_copies_bytes(w->core.host_copies);
     fill_volume_gauges(w, g);
     g->open_files = (int64_t)s.open_files;
     g->memory_state_bytes = (int64_t)s.memory_bytes;
@@ -206,6 +210,7 @@ static int open_volumes(struct worker *w)
     c->worker = worker_volumes_worker(c->volumes);
     worker_volumes_home(c->volumes, home);
     r = worker_history_new(&c->history) ?: worker_expiry_new(c, w->config.cluster, &w->expiry);
+    r = r ?: host_copies_new(c, &c->host_copies) ?: reader_trees_new(&c->trees) ?: saved_blocks_new(c, &c->saved);
     return r < 0 ? r : worker_exports_open(home, c->volumes, &c->exports);
 }
 
@@ -218,6 +223,7 @@ static void attachments_changed(void *arg, uint64_t attachments_version)
 static void beaten(void *arg, const struct msg_worker_heartbeat_answer *a)
 {
     struct worker *w = arg;
+    fill_peers_see(w->core.peers, a->map_version);
     worker_chores_beat(w->chores);
     worker_jobs_wake(w->core.jobs);
     if (a->repairs)
@@ -231,9 +237,10 @@ static struct rec_scrub_state scrub_state(void *arg)
     return worker_scrub_state(((struct worker *)arg)->scrub);
 }
 
-static void registered(void *arg)
+static void registered(void *arg, uint64_t map_version)
 {
     struct worker *w = arg;
+    fill_peers_see(w->core.peers, map_version);
     worker_chores_registered(w->chores);
     copy_thread_wake(worker_audit_thread(w->audit));
 }
@@ -262,6 +269,8 @@ static int make_back(struct worker *w)
     r = worker_master_new(w->back, &mo, &w->master);
     w->core.back = w->back;
     w->core.master = w->master;
+    if (r == 0)
+        r = fill_peers_new(w->back, &w->core, w->master, &w->core.peers);
     if (r == 0)
         r = worker_jobs_new(w->back, w->master, w->config.cluster, w->advertise, &w->core.jobs);
     if (r == 0)
@@ -372,8 +381,9 @@ static void last_stopped(void *arg)
 static void chores_stopped(void *arg)
 {
     struct worker *w = arg;
-    w->stopping = 2;
+    w->stopping = 3;
     worker_fill_stop(w->core.fill, last_stopped, w);
+    fill_peers_stop(w->core.peers, last_stopped, w);
     worker_attachments_stop(w->attachments, last_stopped, w);
 }
 
@@ -448,6 +458,7 @@ struct worker *worker_free(struct worker *w)
     worker_stop(w);
     worker_server_free(w->server);
     worker_fill_free(w->core.fill);
+    fill_peers_free(w->core.peers);
     worker_scrub_free(w->scrub);
     worker_audit_free(w->audit);
     worker_repair_free(w->repair);
@@ -461,6 +472,9 @@ struct worker *worker_free(struct worker *w)
     loop_free(w->back);
     worker_expiry_free(w->expiry);
     worker_history_free(w->core.history);
+    host_copies_free(w->core.host_copies);
+    reader_trees_free(w->core.trees);
+    saved_blocks_free(w->core.saved);
     worker_lost_fini(&w->core.lost);
     worker_exports_free(w->core.exports);
     worker_volumes_free(w->core.volumes);

@@ -42,9 +42,9 @@ static struct history_entry *place_of(struct worker_history *h, const struct blo
 }
 
 void worker_history_note(struct worker_history *h, const struct block_key *key, enum fetch_cause cause,
-                         const char *client)
+                         const char *client, uint64_t peer)
 {
-    struct history_entry e = {.key = *key, .at_ns = clock_ns(), .cause = (uint8_t)cause};
+    struct history_entry e = {.key = *key, .at_ns = clock_ns(), .peer = peer, .cause = (uint8_t)cause};
     snprintf(e.client, sizeof(e.client), "%s", client);
     pthread_mutex_lock(&h->lock);
     *place_of(h, key) = e;

@@ -13,6 +13,7 @@
 struct history_entry {
     struct block_key key;
     uint64_t at_ns; /* clock_ns() */
+    uint64_t peer;  /* that it came from; 0: the under file system */
     uint8_t cause;  /* enum fetch_cause; 0: nothing is known */
     char client[HISTORY_CLIENT_MAX];
 };
@@ -23,5 +24,5 @@ int worker_history_new(struct worker_history **ret); /* Errors: -ENOMEM */
 struct worker_history *worker_history_free(struct worker_history *h);
 
 void worker_history_note(struct worker_history *h, const struct block_key *key, enum fetch_cause cause,
-                         const char *client);
+                         const char *client, uint64_t peer);
 struct history_entry worker_history_find(struct worker_history *h, const struct block_key *key);

@@ -15,6 +15,7 @@
 #include "base/hash.h"
 #include "rpc/rpc_buffer.h"
 #include "wire/check.h"
+#include "worker/fill/saved_blocks.h"
 #include "worker/worker_net.h"
 
 #define FETCH_CHUNKS 8u
@@ -228,9 +229,14 @@ void worker_history_begin(struct worker_request *q)
 {
     struct msg_block_history m;
     int r = msg_block_history_decode(q->rpc->body, q->rpc->header.body_len, &m);
-    const struct history_entry e = worker_history_find(
-        q->net->core->history, &(struct block_key){.inode = m.inode, .index = m.index, .version = m.version});
-    const struct msg_block_history_answer a = {
-        .cause = e.cause, .ago_ms = (clock_ns() - e.at_ns) / NS_PER_MS, .client = text_of(e.client)};
+    const struct block_key key = {.inode = m.inode, .index = m.index, .version = m.version};
+    const struct history_entry e = worker_history_find(q->net->core->history, &key);
+    uint64_t holders[REPLICAS_MAX];
+    unsigned held = saved_blocks_holders(q->net->core->saved, &key, holders);
+    const struct msg_block_history_answer a = {.cause = e.cause,
+                                               .ago_ms = (clock_ns() - e.at_ns) / NS_PER_MS,
+                                               .client = text_of(e.client),
+                                               .peer = e.peer,
+                                               .holder = held ? holders[0] : 0};
     worker_request_end(q, r, msg_block_history_answer_desc(), &a);
 }

@@ -210,7 +210,7 @@ static void on_registered(struct rpc_call *call, int result, const struct rpc_fr
     see_attachments(m, a.attachments_version, true);
     rpc_leader_calls_go(&m->calls);
     if (m->o.registered)
-        m->o.registered(m->o.arg);
+        m->o.registered(m->o.arg, a.map_version);
 }
 
 /* Register with who leads; when it is not known, as soon as it is. */

@@ -18,6 +18,9 @@
     OP(block_space)                                                                                                    \
     OP(block_holes)                                                                                                    \
     OP(block_sums)                                                                                                     \
+    OP(block_keep)                                                                                                     \
+    OP(block_feed)                                                                                                     \
+    OP(blocks_saved)                                                                                                   \
     OP(block_inspect)                                                                                                  \
     OP(store_check)                                                                                                    \
     OP(block_history)                                                                                                  \

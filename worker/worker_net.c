@@ -44,6 +44,9 @@ static void serve(struct rpc_request *rpc, void *user)
     case WORKER_OP_block_space: return worker_space_begin(q);
     case WORKER_OP_block_holes: return worker_holes_begin(q);
     case WORKER_OP_block_sums: return worker_sums_begin(q);
+    case WORKER_OP_block_keep: return worker_keep_begin(q);
+    case WORKER_OP_block_feed: return worker_feed_begin(q);
+    case WORKER_OP_blocks_saved: return worker_saved_begin(q);
     case WORKER_OP_block_inspect: return worker_inspect_begin(q);
     case WORKER_OP_store_check: return worker_store_check_begin(q);
     case WORKER_OP_block_history: return worker_history_begin(q);

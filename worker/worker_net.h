@@ -8,8 +8,8 @@
  *                  ▼   │ result (and again after a pause when something was busy)
  *                file thread ──► missing chunks ──► back loop ──► file thread or loop again
  *
- * worker_net.c takes them from the network and gives them to worker_read.c, worker_open.c, worker_write.c, worker_holes.c
- * or worker_list.c; worker_request.c has what all of those share.
+ * worker_net.c takes them from the network and gives them to worker_read.c, worker_open.c, worker_write.c, worker_holes.c,
+ * worker_share.c or worker_list.c; worker_request.c has what all of those share.
  */
 #pragma once
 
@@ -192,6 +192,9 @@ int worker_open_allowed(const struct worker_request *q);
 int worker_open_export(struct worker_request *q);
 void worker_open_sent(struct rpc_release *release); /* for q->release: closes q->export and forgets q */
 void worker_release_begin(struct worker_request *q);
+void worker_keep_begin(struct worker_request *q);
+void worker_feed_begin(struct worker_request *q);
+void worker_saved_begin(struct worker_request *q);
 void worker_fill_begin(struct worker_request *q);
 void worker_write_begin(struct worker_request *q);
 void worker_sync_begin(struct worker_request *q);

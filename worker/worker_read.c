@@ -13,6 +13,7 @@
 #include "base/hash.h"
 #include "rpc/rpc_buffer.h"
 #include "worker/block/block_io.h"
+#include "worker/fill/reader_trees.h"
 #include "worker/worker_net.h"
 
 #define CRCS_MAX (WORKER_READ_MAX / BLOCK_UNIT_BYTES + 1)
@@ -256,7 +257,7 @@ static void fetch_directly(struct worker_request *q)
 
 static void filled(struct worker_request *q, int r)
 {
-    if (r == -CV_NO_SPACE)
+    if (r == -CV_NO_SPACE && !(q->flags & BLOCK_HOST_COPY))
         fetch_directly(q);
     else if (r < 0)
         fail(q, r);
@@ -357,6 +358,12 @@ void worker_read_begin(struct worker_request *q)
     q->length = m.offset < q->content ? min(m.length, q->content - m.offset) : 0;
     if (q->length == 0) {
         struct msg_block_read_answer a = {0};
+        return worker_request_end(q, 0, msg_block_read_answer_desc(), &a);
+    }
+    if (m.home &&
+        reader_trees_read(q->net->core->trees, &m.block, m.home, worker_chunks(q->offset, q->length), q->started_ns)) {
+        const struct msg_block_read_answer a = {.flags = BLOCK_CROWDED};
+        WORKER_COUNT(q->net->metrics, crowded_reads, 1);
         return worker_request_end(q, 0, msg_block_read_answer_desc(), &a);
     }
     bool end = q->offset + q->length == q->content;

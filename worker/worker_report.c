@@ -17,6 +17,7 @@ struct text worker_report_next(const struct worker_core *c, const struct block_s
     reporter_total(r, F_network, c->served_bytes);
     reporter_total(r, F_write, c->written_bytes);
     reporter_total(r, F_fetch, c->filled_bytes + counter_get(&sums->direct_bytes));
+    reporter_total(r, F_peer, counter_get(&sums->peer_bytes));
     reporter_total(r, F_evict, store->evicted_bytes);
     reporter_total(r, F_verify, store->verified_bytes);
     reporter_total(r, F_errors, counter_get(&sums->fill_failures));

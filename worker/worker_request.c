@@ -34,7 +34,7 @@ static enum route_use use_of(const struct worker_request *q)
         return ROUTE_WRITE;
     if (q->op == WORKER_OP_block_sums && q->flags) /* of a target */
         return ROUTE_COPY;
-    return q->op == WORKER_OP_block_inspect ? ROUTE_LOOK : ROUTE_READ;
+    return q->op == WORKER_OP_block_inspect || q->op == WORKER_OP_block_keep ? ROUTE_LOOK : ROUTE_READ;
 }
 
 int worker_request_route(struct worker_request *q, bool may_block)
@@ -174,7 +174,7 @@ static void note_fetch(const struct worker_request *q)
                              : q->flags & BLOCK_LOAD ? FETCH_LOAD
                              : q->wait.ahead         ? FETCH_AHEAD
                                                      : FETCH_READ;
-    worker_history_note(q->net->core->history, &key, cause, peer ? peer->client : "");
+    worker_history_note(q->net->core->history, &key, cause, peer ? peer->client : "", q->wait.peer);
 }
 
 static void fetch_done(struct fill_wait *w)
@@ -182,7 +182,7 @@ static void fetch_done(struct fill_wait *w)
     struct worker_request *q = container_of(w, struct worker_request, wait);
     q->fetched += w->fetched;
     q->missed += w->missed;
-    if (w->fetched)
+    if (w->fetched || w->peer)
         note_fetch(q);
     q->back(q, w->result);
 }
@@ -201,6 +201,7 @@ void worker_request_fetch(struct worker_request *q, bool ahead, void (*back)(str
         .ahead = ahead,
         .pin = q->flags & BLOCK_PIN && q->op == WORKER_OP_block_fill,
         .load = q->flags & BLOCK_LOAD && q->op == WORKER_OP_block_fill,
+        .host_copy = q->flags & BLOCK_HOST_COPY && !q->change,
         .tiers = (uint8_t)worker_request_tiers(q),
         .deadline_ns = q->rpc->deadline_ns,
         .hops = &q->hops,

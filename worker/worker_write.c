@@ -10,6 +10,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/cleanup.h"
+#include "worker/fill/host_copies.h"
 #include "worker/worker_net.h"
 
 #define ROOM_MS 5000 /* a write waits so long for clean data to go */
@@ -267,6 +268,8 @@ static int fill_work(struct worker_request *q)
         r = worker_volumes_bring(q->net->core->volumes, &q->block, worker_request_tiers(q));
         r = r ?: worker_request_route(q, true);
     }
+    if (r == 0 && !q->missing && q->flags & BLOCK_LOAD)
+        host_copies_forget(q->net->core->host_copies, &key);
     if (r == 0 && !q->missing && q->flags & BLOCK_PIN)
         r = worker_volumes_pin(q->net->core->volumes, q->block.inode, true);
     return r;

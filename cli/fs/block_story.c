@@ -11,17 +11,34 @@ static const char *const causes[FETCH_CAUSES] = {
     [FETCH_PIN] = "by cv pin",   [FETCH_WRITE] = "for a write into it",
 };
 
+/* All zero if it does not say. It borrows from body. */
+static struct msg_block_history_answer ask_history(struct curvine *cv, uint64_t worker, const struct rec_block *b,
+                                                   struct buf *body)
+{
+    const struct msg_block_history ask = {.inode = b->inode, .index = b->index, .version = b->version};
+    struct msg_block_history_answer a;
+    int r = client_ask_worker(cv, worker, MSG_block_history, msg_block_history_desc(), &ask, NULL, 0, 0, body);
+    return r == 0 && msg_block_history_answer_decode(body->p, body->n, &a) == 0 ? a
+                                                                                : (struct msg_block_history_answer){0};
+}
+
+uint64_t block_story_holder(struct curvine *cv, uint64_t worker, const struct rec_block *b)
+{
+    struct buf body cleanup(buf_fini) = {0};
+    return ask_history(cv, worker, b, &body).holder;
+}
+
 void block_story(struct curvine *cv, uint64_t worker, const struct rec_block *b, const struct rec_block_state *s,
                  char out[BLOCK_STORY_MAX])
 {
     struct buf body cleanup(buf_fini) = {0};
-    const struct msg_block_history ask = {.inode = b->inode, .index = b->index, .version = b->version};
-    struct msg_block_history_answer a;
+    const struct msg_block_history_answer a = ask_history(cv, worker, b, &body);
     const char *since = !s ? "; evicted or freed since" : s->flags & BLOCK_PINNED ? "; pinned" : "";
-    char ago[32];
-    if (client_ask_worker(cv, worker, MSG_block_history, msg_block_history_desc(), &ask, NULL, 0, 0, &body) == 0 &&
-        msg_block_history_answer_decode(body.p, body.n, &a) == 0 && a.cause && a.cause < FETCH_CAUSES)
-        snprintf(out, BLOCK_STORY_MAX, "fetched %s ago %s%s" TEXT_FMT "%s",
+    char ago[32], how[48] = "fetched";
+    if (a.peer)
+        snprintf(how, sizeof(how), "copied from worker %016llx", (unsigned long long)a.peer);
+    if (a.cause && a.cause < FETCH_CAUSES)
+        snprintf(out, BLOCK_STORY_MAX, "%s %s ago %s%s" TEXT_FMT "%s", how,
                  out_format_duration(a.ago_ms, ago, sizeof(ago)), causes[a.cause], a.client.n ? ", " : "",
                  TEXT_ARG(a.client), since);
     else if (s)

@@ -9,3 +9,6 @@
 /* Of a block that an under file system has. worker: who is asked for it. s: what that worker has of it; NULL: nothing. */
 void block_story(struct curvine *cv, uint64_t worker, const struct rec_block *b, const struct rec_block_state *s,
                  char out[BLOCK_STORY_MAX]);
+
+/* Who kept the block after its upload, as far as this worker knows; 0: nobody. */
+uint64_t block_story_holder(struct curvine *cv, uint64_t worker, const struct rec_block *b);

@@ -33,6 +33,7 @@ enum way {
     WAY_LOCAL,
     WAY_SOCKET,
     WAY_NETWORK,
+    WAY_PEER,
     WAY_STORE,
     WAY_INSTEAD,
     WAY_SILENT,
@@ -52,6 +53,7 @@ static const struct {
     [WAY_LOCAL] = {"local", "cached on this host; programs read the worker's file directly"},
     [WAY_SOCKET] = {"network", "cached on this host, but its worker's socket cannot be opened from here"},
     [WAY_NETWORK] = {"network", "cached on another host"},
+    [WAY_PEER] = {"network", "cached on this worker; the block's owner copies it from there when it is read"},
     [WAY_STORE] = {"store", "not cached: this worker fetches it when it is read"},
     [WAY_INSTEAD] = {"store", "not cached: this worker fetches it in place of one that does not answer"},
     [WAY_SILENT] = {"nowhere", "only this worker has it, and it does not answer"},
@@ -207,6 +209,49 @@ static void list_block(struct why *y, const struct block_place *b, unsigned w, e
     out_text_of(y->blocks, text_of(story));
 }
 
+/* Bytes of a clean block that a worker has. */
+static uint64_t held_by(struct why *y, const struct block_place *b, unsigned w, struct rec_block_state *ret)
+{
+    bool has = w < y->map.count && block_states_find(&y->states, w, b->block.index, ret) == 0 &&
+               ret->version == b->block.version;
+    return has ? ret->cached_bytes : 0;
+}
+
+static unsigned place_in_map(const struct why *y, uint64_t worker)
+{
+    unsigned w = 0;
+    while (w < y->map.count && y->map.workers[w].worker != worker)
+        w++;
+    return w;
+}
+
+/* The worker of this host with all of a block that another host owns. y->map.count: none. */
+static unsigned host_copy_of(struct why *y, const struct block_place *b, unsigned owner, uint64_t length,
+                             struct rec_block_state *ret)
+{
+    for (unsigned w = 0; owner < y->map.count && !is_here(y, &y->map.workers[owner]) && w < y->map.count; w++)
+        if (y->map.workers[w].in && way_from(y, w) == WAY_LOCAL && held_by(y, b, w, ret) >= length)
+            return w;
+    return y->map.count;
+}
+
+/* The worker from which the owner would copy all of a block. y->map.count: none. */
+static unsigned peer_of(struct why *y, const struct block_place *b, unsigned owner, uint64_t length,
+                        struct rec_block_state *ret)
+{
+    uint64_t order[BLOCK_PEERS_ASKED + 2];
+    if (owner == y->map.count || y->map.count == 1)
+        return y->map.count;
+    unsigned n =
+        place_order(y->map.members, y->map.count, b->block.inode, b->block.index, BLOCK_PEERS_ASKED + 1, order);
+    if (b->block.base_version > 1) /* it was uploaded */
+        order[n++] = block_story_holder(y->cv, y->map.workers[owner].worker, &b->block);
+    for (unsigned i = 0; i < n; i++)
+        if (held_by(y, b, place_in_map(y, order[i]), ret) >= length)
+            return place_in_map(y, order[i]);
+    return y->map.count;
+}
+
 static int add_block(const struct block_place *b, void *arg)
 {
     struct why *y = arg;
@@ -229,6 +274,15 @@ static int add_block(const struct block_place *b, void *arg)
         return 0;
     }
     uint64_t held = r == 0 && s.version == b->block.version ? min(s.cached_bytes, length) : 0;
+    struct rec_block_state other;
+    unsigned copy = host_copy_of(y, b, w, length, &other);
+    unsigned from = copy < y->map.count || held == length ? copy : peer_of(y, b, w, length, &other);
+    if (from < y->map.count) {
+        count(y, from, from == copy ? WAY_LOCAL : WAY_PEER, length);
+        list_block(y, b, from, from == copy ? WAY_LOCAL : WAY_PEER, &other, length);
+        y->cached += length;
+        return 0;
+    }
     if (held)
         count(y, w, way_from(y, w), held);
     enum way rest = w == y->map.count ? WAY_NOBODY : y->map.workers[w].worker == b->worker ? WAY_STORE : WAY_INSTEAD;
@@ -292,7 +346,7 @@ static void explain(const struct why *y, enum way slowest, const struct rec_atta
     char part[24], all[24];
     uint64_t bytes = slowest >= WAY_SILENT   ? bytes_of(y, WAY_SILENT, WAYS - 1)
                      : is_store(slowest)     ? bytes_of(y, WAY_STORE, WAY_INSTEAD)
-                     : slowest >= WAY_SOCKET ? bytes_of(y, slowest, slowest)
+                     : slowest >= WAY_SOCKET ? bytes_of(y, min(slowest, (enum way)WAY_NETWORK), slowest)
                                              : 0;
     format_size(bytes, part, sizeof(part));
     format_size(y->bytes, all, sizeof(all));
@@ -305,7 +359,7 @@ static void explain(const struct why *y, enum way slowest, const struct rec_atta
                  TEXT_ARG(m->failed));
     else if (is_store(slowest))
         snprintf(out, size, "slow the first time: %s of %s are not cached and come from the store", part, all);
-    else if (slowest == WAY_NETWORK)
+    else if (slowest >= WAY_NETWORK)
         snprintf(out, size, "as fast as the network: %s of %s are cached on other hosts", part, all);
     else if (slowest == WAY_SOCKET)
         snprintf(out, size, "slower than it could be: the socket of this host's worker cannot be opened from here");
@@ -329,12 +383,14 @@ static void advise(const struct why *y, enum way slowest, const struct rec_attac
         snprintf(out, size, "cv health explain %s", health_rows[HEALTH_BUCKET_SILENT].code);
     else if (is_store(slowest))
         snprintf(out, size, "cv load %s:%s", directory ? "-r " : "", path);
-    else if (slowest == WAY_NETWORK && !here)
+    else if (slowest >= WAY_NETWORK && !here)
         snprintf(out, size,
                  "run a worker on this host, too (docs/operating/install.md): it gets a share of the blocks, and all "
                  "that is written here");
-    else if (slowest == WAY_NETWORK && !here->up)
+    else if (slowest >= WAY_NETWORK && !here->up)
         snprintf(out, size, "%s", cli_hint(y->cli, -CV_NO_WORKER));
+    else if (slowest >= WAY_NETWORK && m && m->uri.n)
+        snprintf(out, size, "cv load --everywhere %s:%s", directory ? "-r " : "", path);
     else if (slowest == WAY_SOCKET)
         snprintf(out, size, "let this user open " TEXT_FMT, TEXT_ARG(here->socket));
 }

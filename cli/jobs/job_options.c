@@ -17,6 +17,7 @@ enum {
     RANGE,
     LIMIT,
     TIER,
+    EVERYWHERE,
     DELETE,
     QUICK,
     OTHER_END,
@@ -50,6 +51,7 @@ static const struct {
     {"older", required_argument, OLDER, ALL},
     {"range", required_argument, RANGE, KIND(LOAD) | KIND(VERIFY)},
     {"tier", required_argument, TIER, KIND(LOAD) | KIND(PIN)},
+    {"everywhere", no_argument, EVERYWHERE, KIND(LOAD) | KIND(PIN) | KIND(VERIFY)},
     {"limit", required_argument, LIMIT, MOVING},
     {"dry-run", no_argument, 'n', COPYING, "n"},
     {"delete", no_argument, DELETE, COPYING},
@@ -177,6 +179,7 @@ static int take_option(struct job_order *o, int code)
     case 'p': o->job.flags |= JOB_PRESERVE; break;
     case DELETE: o->job.flags |= JOB_DELETE; break;
     case QUICK: o->job.flags |= JOB_QUICK; break;
+    case EVERYWHERE: o->job.flags |= JOB_EVERYWHERE; break;
     case CHECK: o->check = true; break;
     case DETACH: o->detach = true; break;
     case '0': o->null = true; break;
@@ -211,6 +214,10 @@ static int check_together(struct job_order *o)
         return cli_usage(o->cli, "--check takes no list, range or --detach; cv verify --quick does");
     if (o->check && o->job.flags >> JOB_TIERS_SHIFT)
         return cli_usage(o->cli, "--check takes no --tier; cv why shows the tiers of a file");
+    if (o->check && o->job.flags & JOB_EVERYWHERE)
+        return cli_usage(o->cli, "--check takes no --everywhere; cv verify --quick does");
+    if (o->other_end && o->job.flags & JOB_EVERYWHERE)
+        return cli_usage(o->cli, "--against reads each file once: leave out --everywhere");
     if (o->other_end && ranged)
         return cli_usage(o->cli, "--against compares whole files: leave out --range");
     if (o->job.kind == JOB_EXPORT && !o->other_end && (o->job.flags & ~JOB_RECURSIVE || o->job.limit))

@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 
 #include "cli/connect.h"
+#include "cli/fs/block_states.h"
 #include "cli/jobs/job_order.h"
 #include "client/tree_walk.h"
 
@@ -16,12 +17,47 @@ struct check {
     uint64_t files, bytes, whole, cached;
 };
 
+struct file {
+    struct block_states states;
+    uint64_t cached;
+};
+
+static int add_block(const struct block_place *b, void *arg)
+{
+    struct file *f = arg;
+    const uint64_t length = b->written ? max(b->block.valid_length, b->block.base_length) : b->block.base_length;
+    uint64_t most = 0;
+    for (unsigned k = 0; k < f->states.map->count && most < length; k++) {
+        struct rec_block_state s;
+        if (block_states_find(&f->states, k, b->block.index, &s) == 0 && (b->written || s.version == b->block.version))
+            most = max(most, s.cached_bytes);
+    }
+    f->cached += most;
+    return 0;
+}
+
+/* A block that several workers have counts once. */
+static int count_once(const struct check *w, unsigned i, const struct held *sum, uint64_t *ret)
+{
+    struct file f = {.cached = sum->most};
+    int r = 0;
+    if (sum->most < min(sum->cached, w->sizes[i])) {
+        f.cached = 0;
+        r = block_states_init(&f.states, w->cv, w->map, w->inodes[i])
+                ?: cluster_each_block(w->cv, w->map, w->inodes[i], add_block, &f);
+        block_states_fini(&f.states);
+    }
+    *ret = min(f.cached, w->sizes[i]);
+    return tree_is_gone(r) ? 0 : r;
+}
+
 static int check_portion(struct check *w)
 {
     struct held sums[PRESENCE_MAX];
     int r = w->n ? cluster_held(w->cv, w->map, w->inodes, w->n, sums) : 0;
     for (unsigned i = 0; r == 0 && i < w->n; i++) {
-        uint64_t cached = min(sums[i].cached, w->sizes[i]);
+        uint64_t cached;
+        r = count_once(w, i, &sums[i], &cached);
         w->cached += cached;
         w->whole += cached == w->sizes[i];
     }

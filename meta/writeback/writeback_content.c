@@ -136,21 +136,25 @@ static bool gets_base(const struct meta_inode *i)
     return i->nlink && i->flags & INODE_DIRTY && !(i->flags & INODE_HAS_INLINE);
 }
 
-/* The worker that is told keeps its own copy as cache, if that has the bytes that were uploaded. The target of a copy has the
+/* The replicas that have the uploaded bytes become cache. The worker that is told passes that on. The target of a copy has the
  * row's version before it has its bytes. */
 static int add_saved(const struct writeback_item *t, uint32_t block, const struct meta_extent *e, struct buf *list)
 {
     const struct meta_inode clean = {.base_bytes = t->inode.size, .block_shift = t->inode.block_shift};
     const struct meta_request *q = t->u->q;
     bool in_sync = q->type == MSG_writeback_take && extent_held_by(e, q->message.writeback_take.worker);
-    bool same = in_sync && !e->stale_count && !extent_is_unsettled(t->u->m, e);
+    bool settled = e->replica_count == 1 || (replicas_are_tracked(t->u->m) && !extent_is_unsettled(t->u->m, e));
+    bool same = settled && !e->stale_count && e->valid_length == base_length_of(&clean, block);
+    uint8_t holders[8 * META_REPLICAS_MAX];
     const struct rec_saved_block b = {
         .inode = t->inode.id,
         .index = block,
         .version = e->version,
         .epoch = e->epoch,
-        .length = same && e->valid_length == base_length_of(&clean, block) ? e->valid_length : 0,
+        .length = same && in_sync ? e->valid_length : 0,
         .base_version = next_epoch(t->u, &t->inode),
+        .holders = workers_pack(e->replicas, same ? e->replica_count : 0, holders),
+        .held_length = e->valid_length,
     };
     return rec_saved_block_append(list, &b);
 }

@@ -215,6 +215,7 @@ int cluster_held(struct curvine *cv, const struct cluster_map *m, const uint64_t
             if (i == n || p.inode != inodes[i])
                 return -CV_BAD_MESSAGE;
             sums[i].cached += p.cached_bytes;
+            sums[i].most = max(sums[i].most, p.cached_bytes);
             sums[i].dirty += p.dirty_bytes;
             sums[i++].blocks += p.blocks;
         }

@@ -44,6 +44,7 @@ int cluster_each_block(struct curvine *cv, const struct cluster_map *m, uint64_t
 #define PRESENCE_MAX 1000
 struct held {
     uint64_t cached, dirty;
+    uint64_t most; /* cached at one worker */
     uint32_t blocks;
 };
 int cluster_held(struct curvine *cv, const struct cluster_map *m, const uint64_t *inodes, unsigned n,

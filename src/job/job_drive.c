@@ -155,6 +155,10 @@ static int pass_start(struct drive *d, struct job_pass *p)
     for (unsigned i = 0; i < p->map.count; i++)
         up += p->map.members[i].up;
     p->threads = min(d->spec->threads ? d->spec->threads : THREADS_PER_WORKER * max(up, 1u), JOB_THREADS_MAX);
+    for (const struct place_member *m = p->map.members; m < p->map.members + p->map.count; m++)
+        if (p->began.job.flags & JOB_EVERYWHERE && m->in && m->up &&
+            buf_append(&p->everyone, &m->worker, sizeof(m->worker)) < 0)
+            return -ENOMEM;
     const struct job_run_options o = {
         .steps = steps,
         .arg = p,
@@ -241,6 +245,7 @@ static int pass_run(struct drive *d)
     job_ends_close(&p.ends);
     cluster_map_fini(&p.map);
     buf_fini(&p.uploads);
+    buf_fini(&p.everyone);
     job_record_fini(&p.began);
     return r;
 }

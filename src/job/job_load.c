@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Load, pin and verify. Each block of a file is a part: its owner fetches it, or checks it. */
+/* Load, pin and verify. Each block of a file is a part: its owner fetches it, or checks it. With JOB_EVERYWHERE a clean block is
+ * a part for each worker. These parts follow each other, so the workers copy a block from each other while it is fetched. */
 #include <stdio.h>
 
 #include "base/error.h"
@@ -17,7 +18,27 @@
 struct part {
     struct block_place place;
     uint32_t begin, end;
+    uint64_t worker; /* that is to have it; 0: its owner, or a replica */
+    bool counts;     /* its bytes are the file's */
 };
+
+static uint32_t workers_of(const struct job_pass *p)
+{
+    return max((uint32_t)(p->everyone.n / sizeof(uint64_t)), 1u);
+}
+
+/* A written block is one part: for the other workers it is empty. */
+static struct part part_of(const struct job_pass *p, const struct job_item *item, uint32_t number)
+{
+    const uint32_t place = number % workers_of(p);
+    struct part part = ((const struct part *)item->data)[number / workers_of(p)];
+    part.counts = place == workers_of(p) - 1;
+    if (p->everyone.n && !part.place.written)
+        part.worker = ((const uint64_t *)(const void *)p->everyone.p)[place];
+    else if (!part.counts)
+        part.end = part.begin;
+    return part;
+}
 
 static uint32_t chunks_of(uint32_t begin, uint32_t end)
 {
@@ -30,9 +51,11 @@ static bool is_passing(int r)
     return r == -CV_DEADLINE || r == -CV_SESSION_ENDED || r == -CV_NOT_LEADER;
 }
 
-static int ask_holder(struct job_pass *p, const struct block_place *place, struct job_call *c)
+/* The owner stands in for a worker that has gone down since the pass began. */
+static int ask_holder(struct job_pass *p, const struct part *part, struct job_call *c)
 {
-    uint64_t owner = 0;
+    const struct block_place *place = &part->place;
+    uint64_t owner = part->worker;
     c->timeout_ms = BLOCK_MS;
     return place->written ? job_workers_ask(p, place->worker, c)
                           : job_workers_ask_owner(p, place->block.inode, place->block.index, &owner, c);
@@ -73,7 +96,10 @@ static int cut_file(void *pass, struct job_item *item)
         r = cluster_each_block(p->cv, &no_map, item->inode, add_part, &c);
     }
     item->data = c.parts.p;
-    item->parts = (uint32_t)(c.parts.n / sizeof(struct part));
+    const uint64_t parts = c.parts.n / sizeof(struct part) * workers_of(p);
+    item->parts = (uint32_t)parts;
+    if (r == 0 && parts > UINT32_MAX)
+        r = -EFBIG;
     if (r < 0)
         return job_run_note(p->run, item, r, "find its blocks: %s", cv_error_text(r));
     if (p->began.job.kind != JOB_VERIFY)
@@ -87,7 +113,7 @@ static int cut_file(void *pass, struct job_item *item)
  * What is being fetched cannot make room for others, so a small cache takes fewer blocks at once than there are threads. A block
  * that finds no room closes a lane and is fetched again when others are done. Success opens the lanes again.
  */
-static int fill_in_lane(struct job_pass *p, const struct block_place *place, struct job_call *c)
+static int fill_in_lane(struct job_pass *p, const struct part *part, struct job_call *c)
 {
     int r;
     bool again;
@@ -98,7 +124,7 @@ static int fill_in_lane(struct job_pass *p, const struct block_place *place, str
         const bool alone = p->lanes_open == 1;
         p->lanes_used++;
         pthread_mutex_unlock(&p->mutex);
-        r = *client_thread.give_up ? -ECANCELED : ask_holder(p, place, c);
+        r = *client_thread.give_up ? -ECANCELED : ask_holder(p, part, c);
         pthread_mutex_lock(&p->mutex);
         p->lanes_used--;
         again = r == -CV_NO_SPACE && !alone;
@@ -115,39 +141,40 @@ static int fill_in_lane(struct job_pass *p, const struct block_place *place, str
     return r;
 }
 
-static int fill(struct job_pass *p, struct job_item *item, const struct block_place *place, uint32_t begin,
-                uint32_t end)
+static int fill(struct job_pass *p, struct job_item *item, const struct part *part, uint32_t begin, uint32_t end)
 {
     const uint32_t tiers = p->began.job.flags >> JOB_TIERS_SHIFT & TIER_SET_ALL;
-    const struct msg_block_fill m = {.block = place->block,
+    const struct msg_block_fill m = {.block = part->place.block,
                                      .first = begin / CHUNK,
                                      .count = chunks_of(begin, end),
                                      .flags = BLOCK_LOAD | (p->began.job.kind == JOB_PIN ? BLOCK_PIN : 0) |
-                                              tiers << BLOCK_TIERS_SHIFT};
+                                              (part->worker ? BLOCK_HOST_COPY : 0) | tiers << BLOCK_TIERS_SHIFT};
     const uint64_t cost = job_run_limit(p->run) ? min(m.count * CHUNK, m.block.base_length - m.first * CHUNK) : 0;
     struct msg_block_fill_answer a = {0};
     struct job_call c cleanup(job_call_fini) = {MSG_block_fill, &m, &a};
     int r = cost ? job_run_pace(p->run, cost, UINT32_MAX) : 0;
-    r = r ? r : fill_in_lane(p, place, &c);
+    r = r ? r : fill_in_lane(p, part, &c);
     for (unsigned i = 1; is_passing(r) && i < TRIES; i++)
-        r = fill_in_lane(p, place, &c);
-    job_run_refund(p->run, cost - min(cost, a.filled));
+        r = fill_in_lane(p, part, &c);
+    const uint64_t fetched = part->worker ? a.missed : a.filled; /* many wait for one fetch */
+    job_run_refund(p->run, cost - min(cost, fetched));
     if (r < 0)
         return job_run_note(p->run, item, r, "fetch block %u: %s", m.block.index, cv_error_text(r));
-    job_run_count(p->run, item, &(struct rec_job_tally){.bytes = end - begin, .moved_bytes = a.filled});
+    job_run_count(p->run, item,
+                  &(struct rec_job_tally){.bytes = part->counts ? end - begin : 0, .moved_bytes = fetched});
     return 0;
 }
 
 static int load_part(void *pass, struct job_item *item, uint32_t number)
 {
     struct job_pass *p = pass;
-    const struct part *part = (const struct part *)item->data + number;
+    const struct part one = part_of(p, item, number), *part = &one;
     int r = 0;
     for (uint32_t at = part->begin, end; r == 0 && at < part->end; at = end) {
         const uint64_t limit = job_run_limit(p->run),
                        step_end = (at / CHUNK + limit / STEPS_PER_SECOND / CHUNK + 1) * CHUNK;
         end = limit && step_end < part->end ? (uint32_t)step_end : part->end;
-        r = fill(p, item, &part->place, at, end);
+        r = fill(p, item, part, at, end);
     }
     return r;
 }
@@ -155,17 +182,19 @@ static int load_part(void *pass, struct job_item *item, uint32_t number)
 /* Count what the file adds to the pinned bytes against the room for them. */
 static int admit_pin(struct job_pass *p, struct job_item *item)
 {
-    const struct part *parts = item->data;
     uint64_t more = 0;
     char size[24];
     for (uint32_t i = 0; i < item->parts; i++) {
-        const struct msg_block_verify m = {.block = parts[i].place.block, .count = chunks_of(0, parts[i].end)};
+        const struct part part = part_of(p, item, i);
+        if (part.begin == part.end)
+            continue;
+        const struct msg_block_verify m = {.block = part.place.block, .count = chunks_of(0, part.end)};
         struct msg_block_verify_answer a;
         struct job_call c cleanup(job_call_fini) = {MSG_block_verify, &m, &a};
-        int r = ask_holder(p, &parts[i].place, &c);
+        int r = ask_holder(p, &part, &c);
         if (r < 0)
             return r;
-        more += a.pinned ? 0 : parts[i].end;
+        more += a.pinned ? 0 : part.end;
     }
     pthread_mutex_lock(&p->mutex);
     const bool fits = more <= p->pin_room;
@@ -218,7 +247,9 @@ const struct job_steps job_load_steps = {.walk = load_walk, .begin = load_begin,
 static int verify_part(void *pass, struct job_item *item, uint32_t number)
 {
     struct job_pass *p = pass;
-    const struct part *part = (const struct part *)item->data + number;
+    const struct part one = part_of(p, item, number), *part = &one;
+    if (part->begin == part->end)
+        return 0;
     const struct msg_block_verify m = {.block = part->place.block,
                                        .first = part->begin / CHUNK,
                                        .count = chunks_of(part->begin, part->end),
@@ -226,7 +257,7 @@ static int verify_part(void *pass, struct job_item *item, uint32_t number)
     struct msg_block_verify_answer a;
     struct job_call c cleanup(job_call_fini) = {MSG_block_verify, &m, &a};
     int r = m.deep ? job_run_pace(p->run, part->end - part->begin, UINT32_MAX) : 0;
-    r = r ? r : ask_holder(p, &part->place, &c);
+    r = r ? r : ask_holder(p, part, &c);
     if (r == -CV_NO_WORKER)
         return job_run_note(p->run, item, r, "block %u is on worker %016llx, which is down", m.block.index,
                             (unsigned long long)part->place.worker);
@@ -238,7 +269,7 @@ static int verify_part(void *pass, struct job_item *item, uint32_t number)
     if (a.missing)
         return job_run_note(p->run, item, -CV_NOT_CACHED, "block %u is not in the cache: cv load fetches it",
                             m.block.index);
-    job_run_count(p->run, item, &(struct rec_job_tally){.bytes = part->end - part->begin});
+    job_run_count(p->run, item, &(struct rec_job_tally){.bytes = part->counts ? part->end - part->begin : 0});
     return 0;
 }
 

@@ -31,6 +31,8 @@ struct job_pass {
     struct cluster_map map;
     uint64_t map_ms;
 
+    struct buf everyone; /* JOB_EVERYWHERE: u64, the workers in service; set before the first item */
+
     /* Load: how many blocks are fetched at once; see job_load.c. */
     pthread_cond_t lane_free;
     unsigned lanes_open, lanes_used, lanes_good;

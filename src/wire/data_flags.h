@@ -15,6 +15,7 @@ enum block_request_flag {
     BLOCK_LOAD = 64,     /* fill: cv load asks, not a reader */
     BLOCK_WATCHES = 128, /* open */
     BLOCK_GENERATIONS_WANTED = 256, /* open */
+    BLOCK_HOST_COPY = 1 << 12,      /* read, fill: get it through its owner. -CV_NO_SPACE if it cannot be kept */
     BLOCK_FOLLOWS_MOVES = 1 << 14,  /* open: the asker looks at the table of generations before each read */
     BLOCK_OPEN_AGAIN = 1 << 15,     /* open: the asker has the block open, so this is no new use of it */
 };
@@ -39,7 +40,14 @@ enum block_answer_flag {
     BLOCK_CRC_UNITS = 1, /* read: crcs of units instead of one of the data */
     BLOCK_SEGMENT = 2,   /* open: of a file many blocks share */
     BLOCK_WHOLE = 4,     /* open: every byte of the block is readable */
+    BLOCK_CROWDED = 8,   /* read: no data. Many hosts read this: ask the worker `home`, with BLOCK_HOST_COPY */
 };
+
+/* block_keep: verdict */
+enum block_keep { KEEP_NOT = 0, KEEP_IF_CROWDED = 1, KEEP_NOW = 2 };
+
+/* So many others are asked for a clean block before its under file system: the first ones in its order. */
+#define BLOCK_PEERS_ASKED 3u
 
 /* blocks_check: verdicts. GIVEN_UP: written under a grant of an earlier incarnation that the master's state knows nothing of
  * (cv-journal force-new-cluster lost it): kept, but it answers that it is damaged. SAVED: the file was uploaded since: it may be evicted. */

@@ -40,7 +40,8 @@ enum job_flag {
     JOB_DELETE = 16,
     JOB_CHECKSUM = 32,
     JOB_PRESERVE = 64,
-    JOB_QUICK = 128, /* verify: do not read the data */
+    JOB_QUICK = 128,          /* verify: do not read the data */
+    JOB_EVERYWHERE = 1 << 12, /* load, pin, verify: on every worker, not only on each block's owner */
 };
 
 /* load, pin: the flags also have a set of tiers (wire/tier.h), from this bit on. */

@@ -28,7 +28,7 @@ static struct flight **place(struct worker_fill *f, const struct rec_block *b)
 
 static void flight_free_when_idle(struct flight *f)
 {
-    if (!list_empty(&f->waits) || f->runs || f->asking || f->going)
+    if (!list_empty(&f->waits) || f->runs || f->asking || f->going || f->holds || f->sources.state == SOURCES_FINDING)
         return;
     assert(!f->taken && !f->active && list_empty(&f->queued));
     *place(f->fill, &f->block) = f->hash_next;
@@ -55,17 +55,17 @@ void fill_wait_end(struct fill_wait *w, int result)
     loop_post(w->home, &w->job);
 }
 
-void flight_settle(struct flight *f, uint64_t chunks, uint64_t bytes)
+void flight_settle(struct flight *f, uint64_t chunks, struct fill_cost cost)
 {
-    uint64_t uncounted = bytes;
     list_for_each_safe (e, &f->waits) {
         struct fill_wait *w = list_entry(e, struct fill_wait, link);
         if (!(w->left & chunks))
             continue;
         w->left &= ~chunks;
-        w->fetched += bytes;
-        w->missed += uncounted;
-        uncounted = 0;
+        w->fetched += cost.fetched;
+        w->missed += cost.missed;
+        w->peer = cost.peer ?: w->peer;
+        cost.missed = 0;
         if (!w->left)
             fill_wait_end(w, 0);
     }
@@ -95,23 +95,27 @@ static void add_run(struct flight *f, uint32_t first, uint32_t count, struct run
     r->first = first;
     r->count = count;
     r->kind = kind;
+    r->source = block_sources_of(&f->sources, first);
     r->deadline_ns = deadline_ns;
     f->taken |= chunks;
     f->runs++;
     list_push_back(&f->queued, &r->of_flight);
-    list_push_back(kind.ahead ? &f->fill->ahead : &f->fill->needed, &r->link);
+    list_push_back(r->source.worker ? &f->fill->pulls : kind.ahead ? &f->fill->ahead : &f->fill->needed, &r->link);
 }
 
-/* Runs of chunks that are not taken: neighbours together, up to the size of a range. */
+/* Runs of chunks that are not taken: neighbours with one source together, up to the size of a range. */
 static bool make_runs(struct flight *f, uint64_t wanted, struct run_kind kind, uint64_t deadline_ns)
 {
     uint64_t now = clock_ns();
     uint64_t deadline = min(max(deadline_ns, now + GET_MS_MIN * NS_PER_MS), now + GET_MS_MAX * NS_PER_MS);
     uint64_t range = f->fill->o.core->options->fill_range_bytes, rate = f->fill->o.core->options->fill_rate;
     uint32_t most = (uint32_t)max((rate ? min(range, rate / PACE_PARTS) : range) / BLOCK_CHUNK_BYTES, 1ull);
+    wanted &= f->known ? ~0ull : block_sources_chunks(&f->sources);
     for (wanted &= ~f->taken; wanted; wanted &= ~f->taken) {
         uint32_t first = (uint32_t)__builtin_ctzll(wanted), n = 0, runs = f->runs;
-        while (n < most && first + n < 64 && wanted >> (first + n) & 1)
+        uint64_t source = block_sources_of(&f->sources, first).worker;
+        while (n < most && first + n < 64 && wanted >> (first + n) & 1 &&
+               block_sources_of(&f->sources, first + n).worker == source)
             n++;
         add_run(f, first, n, kind, deadline);
         if (f->runs == runs) /* no memory: who waited was told, and is gone */
@@ -133,30 +137,55 @@ static void promote(struct flight *f, const struct fill_wait *w)
             continue;
         r->kind.ahead = false;
         list_remove(&r->link);
-        list_push_back(&f->fill->needed, &r->link);
+        if (r->source.worker)
+            list_push_front(&f->fill->pulls, &r->link);
+        else
+            list_push_back(&f->fill->needed, &r->link);
     }
+}
+
+/* Only if no worker has all that is wanted. So copies are made while no master answers, too. */
+static void ask_origin(struct flight *f)
+{
+    uint64_t wanted = 0, deadline_ns = 0;
+    list_for_each (e, &f->waits) {
+        const struct fill_wait *w = list_entry(e, struct fill_wait, link);
+        wanted |= w->left;
+        deadline_ns = max(deadline_ns, w->deadline_ns);
+    }
+    if (f->known || f->asking || !(wanted & ~f->taken & ~block_sources_chunks(&f->sources)))
+        return;
+    f->asking = true;
+    f->holds++;
+    worker_origins_get(f->fill->origins, f->block.inode, f->block.base_version, deadline_ns, &f->origin_wait);
+    f->holds--;
 }
 
 /* What is needed makes ranges together, whoever asked; who reads ahead knows which ranges are best. */
 static void flight_go(struct flight *f)
 {
     uint64_t needed = 0, deadline_ns = 0;
-    struct run_kind kind = {.load = true};
-    if (!f->known)
+    struct run_kind kind = {.load = true, .host_copy = true};
+    if (f->sources.state == SOURCES_UNKNOWN)
+        block_sources_find(&f->sources);
+    if (f->sources.state != SOURCES_FOUND)
         return;
+    ask_origin(f);
     list_for_each (e, &f->waits) {
         const struct fill_wait *w = list_entry(e, struct fill_wait, link);
         needed |= w->ahead ? 0 : w->left;
         kind.pin |= !w->ahead && w->pin;
         kind.tiers |= w->tiers;
         kind.load &= w->ahead || w->load;
+        kind.host_copy &= w->host_copy && !w->load;
         deadline_ns = max(deadline_ns, w->ahead ? 0 : w->deadline_ns);
     }
     bool more = make_runs(f, needed, kind, deadline_ns);
     for (struct list *e = f->waits.next; more && e != &f->waits; e = e->next) {
         const struct fill_wait *w = list_entry(e, struct fill_wait, link);
         if (w->ahead)
-            more = make_runs(f, w->left, (struct run_kind){.ahead = true, .pin = w->pin}, w->deadline_ns);
+            more = make_runs(f, w->left, (struct run_kind){.ahead = true, .pin = w->pin, .host_copy = kind.host_copy},
+                             w->deadline_ns);
     }
     fill_start_some(f->fill);
 }
@@ -202,7 +231,7 @@ uint32_t run_bytes(const struct run *r)
 static uint64_t room_for_loads(const struct worker_fill *f)
 {
     struct block_store_status status;
-    if (!f->active)
+    if (!f->active_bytes)
         return UINT64_MAX;
     worker_volumes_status(f->o.core->volumes, &status);
     return status.capacity_bytes / 2 - min(f->active_bytes, status.capacity_bytes / 2);
@@ -243,9 +272,21 @@ static bool rate_allows(struct worker_fill *f)
     return false;
 }
 
+static void start(struct worker_fill *f, struct run *r)
+{
+    list_remove(&r->link);
+    list_remove(&r->of_flight);
+    r->flight->active++;
+    f->active += !r->source.worker;
+    f->active_bytes += run_bytes(r);
+    run_start(r);
+}
+
 void fill_start_some(struct worker_fill *f)
 {
     uint32_t most = f->o.core->options->fill_parallel_total;
+    for (struct run *r; (r = next_run(f, &f->pulls));)
+        start(f, r);
     while (!list_empty(&f->directs) && f->active + f->directs_active < most && rate_allows(f))
         direct_start(f);
     while (f->active + f->directs_active < most) {
@@ -255,12 +296,7 @@ void fill_start_some(struct worker_fill *f)
         if (!r || !rate_allows(f))
             return;
         f->owed_bytes += run_bytes(r);
-        list_remove(&r->link);
-        list_remove(&r->of_flight);
-        r->flight->active++;
-        f->active++;
-        f->active_bytes += run_bytes(r);
-        run_start(r);
+        start(f, r);
     }
 }
 
@@ -278,9 +314,16 @@ static void with_origin(struct origin_wait *w, int result, const struct origin *
     }
     f->known = result == 0;
     if (result < 0)
-        flight_fail(f, ~0ull, result);
+        flight_fail(f, ~block_sources_chunks(&f->sources), result);
     else
         flight_go(f);
+    flight_free_when_idle(f);
+}
+
+static void with_sources(struct block_sources *s)
+{
+    struct flight *f = container_of(s, struct flight, sources);
+    flight_go(f);
     flight_free_when_idle(f);
 }
 
@@ -297,6 +340,7 @@ static struct flight *flight_get(struct worker_fill *f, const struct fill_wait *
     n->fill = f;
     n->block = w->block;
     n->origin_wait.done = with_origin;
+    n->sources = (struct block_sources){f->o.core, &n->block, w->host_copy, with_sources};
     list_init(&n->waits);
     list_init(&n->queued);
     f->flight_count++;
@@ -334,12 +378,11 @@ static void want(struct loop_job *job)
     list_push_back(&n->waits, &w->link);
     if (!w->ahead)
         promote(n, w);
-    if (n->known) {
+    if (n->known)
         flight_go_soon(n);
-    } else if (!n->asking) {
-        n->asking = true;
-        worker_origins_get(f->origins, w->block.inode, w->block.base_version, w->deadline_ns, &n->origin_wait);
-    }
+    else
+        flight_go(n);
+    flight_free_when_idle(n);
 }
 
 void worker_fill_want(struct worker_fill *f, struct fill_wait *w)
@@ -360,6 +403,7 @@ int worker_fill_new(struct loop *loop, const struct worker_fill_options *o, stru
     f->o = *o;
     list_init(&f->needed);
     list_init(&f->ahead);
+    list_init(&f->pulls);
     list_init(&f->directs);
     loop_timer_init(&f->pace, pace_fired);
     int r = worker_origins_new(o->master, o->metrics, &f->origins);
@@ -388,7 +432,7 @@ void worker_fill_stop(struct worker_fill *f, void (*stopped)(void *arg), void *a
     loop_timer_stop(f->loop, &f->pace);
     while (!list_empty(&f->directs))
         direct_start(f);
-    struct list *queues[] = {&f->needed, &f->ahead};
+    struct list *queues[] = {&f->pulls, &f->needed, &f->ahead};
     for (size_t i = 0; i < array_size(queues); i++)
         for (struct list *e; (e = list_pop_front(queues[i]));) {
             struct run *r = list_entry(e, struct run, link);

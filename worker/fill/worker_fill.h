@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Fetches missing content from the under file system: each chunk once, however many wait for it, in parallel ranges.
+ * Fetches missing content from other workers or the under file system: each chunk once, however many wait for it, in parallel ranges.
  * Each waiting request continues as soon as its chunks are readable. worker/fill/worker_flight.h draws the course.
  *
  * Owner: the back loop; worker_fill_want() from any thread.
@@ -20,6 +20,7 @@ struct fill_wait {
     bool ahead;           /* nobody needs them yet: fetched after those that are needed */
     bool pin;             /* keep them */
     bool load;            /* a job asks: it waits while other fetches take half of the cache */
+    bool host_copy;       /* BLOCK_HOST_COPY */
     uint8_t tiers;        /* the set that a load asks for */
     uint64_t deadline_ns; /* of the asker */
     /* Not to be cached: only n bytes of the block from offset, into this memory. */
@@ -37,8 +38,9 @@ struct fill_wait {
     void (*done)(struct fill_wait *w);
     int result;
     struct hops *hops; /* of the request that waits; may be NULL */
-    uint64_t fetched;  /* bytes fetched for it */
-    uint64_t missed;   /* of them, those that count for no other wait */
+    uint64_t fetched;  /* bytes that the under file system gave this worker for it */
+    uint64_t missed;   /* bytes that it gave any worker, and that count for no other wait */
+    uint64_t peer;     /* a worker that gave some; 0: none */
 
     /* Private. */
     struct loop_job job;

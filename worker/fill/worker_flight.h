@@ -3,19 +3,23 @@
  * Inside of filling (worker_fill.h):
  *
  *      flight   one version of one block of which something is wanted: waiting requests, chunks being fetched
- *      run      a stretch of up to fill_range_bytes of it: one fill of the store, mostly one range request
+ *      run      a stretch of up to fill_range_bytes of it: one fill of the store, from one source
  *      direct   a range fetched into memory for one asker, not cached
  *
- *      want ──► flight ──origin──► runs queued ──slot──► begin ──► get ──► seal ... seal ──► end
- *               waits     master   needed before         thread   pieces   thread     │     thread
- *                 ▲                ahead                          written             │
- *                 └───────────────────────── chunks are readable ◄────────────────────┘
+ *      want ──► flight ──sources, origin──► runs queued ──slot──► begin ──► get ──► seal ... seal ──► end
+ *               waits     peers    master   needed before         thread   pieces   thread     │     thread
+ *                 ▲                         ahead                          written             │
+ *                 └────────────────────────────────── chunks are readable ◄────────────────────┘
+ *
+ * A run from a peer that fails ends without an error, and the flight makes new runs from the next source. Such runs take no slot: a
+ * peer may need one of ours to answer.
  *
  * worker_fill.c has flights and the queue, worker_run.c runs, worker_direct.c directs. All on the back loop; what blocks in
  * the store runs on its file threads.
  */
 #pragma once
 
+#include "worker/fill/block_pull.h"
 #include "worker/fill/worker_fill.h"
 #include "worker/fill/worker_origin.h"
 
@@ -31,6 +35,8 @@ struct flight {
     uint32_t active, runs; /* started; all */
     bool asking, known;    /* the origin */
     bool going;            /* go is posted */
+    uint32_t holds;        /* callers that go on using it */
+    struct block_sources sources;
     struct loop_job go;
     bool early; /* a get of another object fails before its first byte: chunks may be sealed as they come */
     struct origin_wait origin_wait;
@@ -40,6 +46,7 @@ struct flight {
 
 struct run_kind {
     bool ahead, pin, load; /* load: only jobs wait for it */
+    bool host_copy;        /* it counts as one */
     uint8_t tiers;
 };
 
@@ -49,7 +56,8 @@ struct run {
     struct flight *flight;
     uint32_t first, count;
     struct run_kind kind;
-    bool ended;
+    struct block_source source;
+    bool source_failed;
     uint64_t deadline_ns;
 
     struct worker_route *route; /* as long as the fill */
@@ -60,10 +68,12 @@ struct run {
     uint32_t bytes;             /* of the block that the source has to give */
     uint32_t at, until;         /* of the get under way */
     char *buffer;               /* what has come and is not written yet; NULL: there was no need */
+    struct block_pull pull;
+    uint64_t missed; /* as the peer says, since chunks were last sealed */
     struct attachment_wait attachment_wait;
     struct ufs_op op;
     struct origin_tell tell;
-    bool getting, working; /* getting: from the store, or the master is told that its object changed */
+    bool getting, working; /* getting: from its source, or the master is told that its object changed */
     struct io_op io;
     int result, seal_result;
 };
@@ -74,11 +84,12 @@ struct worker_fill {
     struct worker_origins *origins;
     struct flight *flights[FLIGHT_BUCKETS];
     uint32_t flight_count;
-    struct list needed, ahead; /* runs queued */
-    struct list directs;       /* queued */
-    uint32_t active, directs_active;
-    uint64_t active_bytes; /* of the runs */
-    double owed_bytes;     /* fill_rate: started, and not yet paid for by time as of owed_ns */
+    struct list needed, ahead;       /* runs queued */
+    struct list pulls;               /* runs queued that a peer gives */
+    struct list directs;             /* queued */
+    uint32_t active, directs_active; /* slots in use */
+    uint64_t active_bytes;           /* of the runs */
+    double owed_bytes;               /* fill_rate: started, and not yet paid for by time as of owed_ns */
     uint64_t owed_ns;
     struct loop_timer pace;
     bool stopping;
@@ -87,8 +98,11 @@ struct worker_fill {
 };
 
 /* --- worker_fill.c --- */
-/* Chunks are readable: requests that waited for no others continue. bytes: fetched for them. */
-void flight_settle(struct flight *f, uint64_t chunks, uint64_t bytes);
+/* Chunks are readable: requests that waited for no others continue. */
+struct fill_cost {
+    uint64_t fetched, missed, peer; /* as in struct fill_wait */
+};
+void flight_settle(struct flight *f, uint64_t chunks, struct fill_cost cost);
 /* They will not be: whoever waits for any of them ends with error. */
 void flight_fail(struct flight *f, uint64_t chunks, int error);
 /* A run is over and freed: its chunks may be taken again. */

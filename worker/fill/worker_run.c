@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One run, a stretch of a block that is fetched: begin (file thread), GETs of what the store does not have, sealing of
+ * One run, a stretch of a block that is fetched: begin (file thread), GETs of what the store does not have or a pull from a peer, sealing of
  * chunks (file thread, beside the GET), end (file thread). A store that tells only after the last byte which object it
  * was (file://) has its chunks sealed only then, so nobody reads a mix of two objects.
  */
@@ -12,11 +12,13 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "worker/fill/host_copies.h"
 #include "worker/fill/worker_flight.h"
 
 /* A range that was asked for late, because others were before it, is not given up before it can be here: who wanted it asks
  * again, and would find a slow store at its beginning each time. Half of the time a reader has. */
 #define ANSWER_MS 15000
+#define PULL_MS   2000 /* at least */
 
 /* The page cache makes its pages as large as the writes that fill them. Later reads take half as long from large ones. */
 #define WRITE_BYTES (256u << 10)
@@ -47,7 +49,12 @@ static int begin_work(void *arg)
                                 .length = b->base_length,
                                 .file_bytes = b->file_bytes,
                                 .attachment = b->attachment};
-    int e = worker_route_wait(r->flight->fill->o.core->volumes, b, ROUTE_READ, r->kind.tiers, &r->route);
+    const struct worker_core *core = r->flight->fill->o.core;
+    int e = worker_route_wait(core->volumes, b, ROUTE_READ, r->kind.tiers, &r->route);
+    if (e == 0 && !b->epoch)
+        saved_blocks_adopt(core->saved, worker_route_store(r->route), &key);
+    if (e == 0 && !b->epoch && r->kind.host_copy)
+        e = host_copies_admit(core->host_copies, b, run_chunks(r));
     if (e == 0 && !b->epoch && !r->kind.pin)
         e = worker_route_admit(r->route, b->attachment, run_bytes(r));
     if (e == 0)
@@ -86,13 +93,13 @@ static void run_over(struct run *r)
     struct flight *f = r->flight;
     struct worker_fill *fill = f->fill;
     uint64_t chunks = run_chunks(r);
-    assert(f->active && fill->active && !r->working && !r->getting && !r->fill);
+    assert(f->active && (fill->active || r->source.worker) && !r->working && !r->getting && !r->fill);
     if (r->result < 0) {
         WORKER_COUNT(fill->o.metrics, fill_failures, 1);
         flight_fail(f, chunks & ~r->sealed, r->result);
     }
     f->active--;
-    fill->active--;
+    fill->active -= !r->source.worker;
     fill->active_bytes -= run_bytes(r);
     worker_route_release(r->route);
     free(r->buffer);
@@ -125,11 +132,13 @@ static void seal_done(struct io_op *op, int result)
     struct run *r = container_of(op, struct run, io);
     r->working = false;
     r->sealed |= r->ready;
-    flight_settle(r->flight, r->ready, chunk_bytes(r, r->ready));
+    uint64_t fetched = r->source.worker ? 0 : chunk_bytes(r, r->ready);
+    flight_settle(r->flight, r->ready, (struct fill_cost){fetched, fetched + r->missed, r->source.worker});
+    r->missed = 0;
     if (result < 0) {
         run_fail(r, result == -ENOSPC || result == -CV_STOPPING ? -CV_NO_SPACE : result);
         r->got = r->sealed; /* no more */
-        if (r->getting)
+        if (r->getting && !r->source.worker)
             ufs_cancel(&r->op);
     }
     go_on(r);
@@ -167,6 +176,12 @@ static int write_piece(struct run *r, const char *p, uint32_t n)
     return 0;
 }
 
+/* What the store cannot take is served without it. */
+static int write_error(int e)
+{
+    return e == -ENOSPC || e == -EIO || e == -CV_STOPPING ? -CV_NO_SPACE : e;
+}
+
 static int on_piece(struct ufs_op *op, const void *p, size_t n)
 {
     struct run *r = container_of(op, struct run, op);
@@ -175,9 +190,9 @@ static int on_piece(struct ufs_op *op, const void *p, size_t n)
         return r->result;
     if (n > r->until - r->at)
         return -CV_STALE_IDENTITY;
-    int e = write_piece(r, p, (uint32_t)n);
+    int e = write_error(write_piece(r, p, (uint32_t)n));
     if (e < 0)
-        return e == -CV_NO_SPACE || e == -ENOSPC || e == -EIO || e == -CV_STOPPING ? -CV_NO_SPACE : e;
+        return e;
     uint32_t before = r->at / BLOCK_CHUNK_BYTES;
     r->at += (uint32_t)n;
     WORKER_COUNT(f->o.metrics, fill_bytes, n);
@@ -260,6 +275,65 @@ static void get_next(struct run *r, uint64_t left)
     worker_attachments_get(r->flight->fill->o.attachments, r->flight->origin.attachment, &r->attachment_wait);
 }
 
+/* ---- pulling ---------------------------------------------------------------------------------------------------- */
+
+static int on_chunk(struct block_pull *p, uint32_t chunk, const void *data, uint32_t n, uint64_t missed)
+{
+    struct run *r = container_of(p, struct run, pull);
+    if (r->result == 0 && n)
+        run_fail(r, write_error(block_fill_write(r->fill, chunk * BLOCK_CHUNK_BYTES, data, n)));
+    if (r->result < 0)
+        return r->result;
+    WORKER_COUNT(r->flight->fill->o.metrics, peer_bytes, n);
+    r->missed += missed;
+    r->got |= 1ull << chunk;
+    if (!r->working)
+        seal_some(r);
+    return 0;
+}
+
+/* What the owner says of the under file system is final: otherwise every reader's host would try a store that fails. */
+static bool is_final(const struct run *r, int e)
+{
+    return r->source.kind == SOURCE_OWNER && e != -CV_UNREACHABLE && e != -CV_CLOSED && e != -CV_STOPPING &&
+           e != -CV_NO_WORKER && e != -CV_BAD_CHECKSUM && e != -CV_BAD_MESSAGE;
+}
+
+static void pulled(struct block_pull *p, int result)
+{
+    struct run *r = container_of(p, struct run, pull);
+    r->getting = false;
+    if (result < 0 && r->result == 0 && !is_final(r, result)) {
+        WORKER_COUNT(r->flight->fill->o.metrics, peer_failures, 1);
+        block_sources_drop(&r->flight->sources, &r->source);
+        r->source_failed = true;
+    } else {
+        run_fail(r, result);
+    }
+    go_on(r);
+}
+
+/* All but the owner leave half of the time to the next source. */
+static void pull(struct run *r, uint64_t left)
+{
+    uint64_t now = clock_ns(), time_ns = r->deadline_ns - min(now, r->deadline_ns);
+    r->pull = (struct block_pull){
+        .peers = r->flight->fill->o.core->peers,
+        .source = r->source,
+        .block = &r->flight->block,
+        .left = left,
+        .bytes = r->bytes,
+        .flags = r->kind.ahead ? BLOCK_AHEAD : 0,
+        .deadline_ns = now + max(r->source.kind == SOURCE_OWNER ? time_ns : time_ns / 2, PULL_MS * NS_PER_MS),
+        .arrived = on_chunk,
+        .ended = pulled,
+    };
+    r->getting = true;
+    int e = block_pull_start(&r->pull);
+    if (e < 0)
+        pulled(&r->pull, e);
+}
+
 /* ---- one step after the other ----------------------------------------------------------------------------------- */
 
 static void go_on(struct run *r)
@@ -269,8 +343,8 @@ static void go_on(struct run *r)
     uint64_t left = r->mine & ~r->got;
     if (r->got & ~r->sealed) {
         seal_some(r);
-    } else if (r->result == 0 && left) {
-        get_next(r, left);
+    } else if (r->result == 0 && left && !r->source_failed) {
+        (r->source.worker ? pull : get_next)(r, left);
     } else {
         r->working = true;
         io_work(r->flight->fill->loop, &r->io, end_work, r, end_done);
@@ -283,12 +357,12 @@ static void begun(struct io_op *op, int result)
     r->working = false;
     switch (result) {
     case 0:
-        flight_settle(r->flight, run_chunks(r) & ~r->mine, 0); /* somebody was faster */
+        flight_settle(r->flight, run_chunks(r) & ~r->mine, (struct fill_cost){0}); /* somebody was faster */
         r->sealed |= run_chunks(r) & ~r->mine;
         r->got |= r->sealed;
         go_on(r);
         return;
-    case -EALREADY: flight_settle(r->flight, run_chunks(r), 0); break;
+    case -EALREADY: flight_settle(r->flight, run_chunks(r), (struct fill_cost){0}); break;
     case -CV_NO_SPACE:
     case -CV_BUSY:
     case -CV_STOPPING:

@@ -2,6 +2,7 @@
 #include "worker/job/worker_tasks.h"
 
 #include "base/error.h"
+#include "worker/fill/saved_blocks.h"
 #include "worker/job/worker_jobs.h"
 
 #define LIST_BLOCKS 256
@@ -72,6 +73,9 @@ static int verify_work(struct worker_request *q)
         return r < 0 ? r : -EINVAL;
     const uint64_t chunks = bits_run(m.first, m.count) & worker_chunks(0, q->content);
     r = worker_request_route(q, true);
+    const struct block_key key = worker_block_key(&q->block);
+    if (r == 0)
+        saved_blocks_adopt(q->net->core->saved, q->store, &key);
     r = r ? r : worker_block_contact(q->store, &q->block);
     r = r ? r : worker_block_missing_prepared(q->store, &q->block, chunks, &a.missing);
     r = r ? r : verify_chunks(q, chunks, m.deep, &a);

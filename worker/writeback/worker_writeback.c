@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "worker/fill/saved_blocks.h"
 #include "worker/writeback/writeback_task.h"
 
 #define ASK_NS    (20 * NS_PER_S) /* the leader may have to list a directory first */
@@ -47,11 +48,10 @@ static int clean_work(void *arg)
     struct taker *k = arg;
     const struct rec_saved_block *b = (const void *)k->cleaning.p;
     for (size_t n = k->cleaning.n / sizeof(*b); n > 0; n--, b++) {
-        const struct block_key key = {.inode = b->inode, .index = b->index, .version = b->version};
         const struct rec_block block = {.inode = b->inode, .index = b->index};
         struct worker_route *route cleanup(worker_route_release_p) = NULL;
         if (worker_route_wait(k->writeback->o.core->volumes, &block, ROUTE_LOOK, 0, &route) == 0)
-            (void)block_write_rebase(worker_route_store(route), &key, b->epoch, b->length, b->base_version);
+            saved_blocks_rebase(k->writeback->o.core->saved, worker_route_store(route), b);
     }
     return 0;
 }
@@ -71,6 +71,18 @@ static void clean_some(struct taker *k)
     io_work(k->writeback->o.loop, &k->clean_op, clean_work, k, cleaned);
 }
 
+static void take_saved(struct taker *k, const struct wire_list *blocks)
+{
+    const struct worker_core *core = k->writeback->o.core;
+    saved_blocks_tell(core->saved, core->peers, blocks);
+    rec_for_each (saved_block, b, blocks) {
+        (void)saved_blocks_note(core->saved, &b);
+        b.holders = TEXT(""); /* it borrows from the answer */
+        if (k->saved.n / sizeof(b) < bound(worker_saved_blocks))
+            (void)buf_append(&k->saved, &b, sizeof(b));
+    }
+}
+
 /* ---- asking -------------------------------------------------------------------------------------------------------- */
 
 static void answered(struct worker_call *call, int result, const struct rpc_frame *f)
@@ -83,9 +95,7 @@ static void answered(struct worker_call *call, int result, const struct rpc_fram
     k->detached = result == -ENOENT;
     if (result < 0)
         k->retry_ns = clock_ns() + PAUSE_NS;
-    rec_for_each (saved_block, b, &a.saved)
-        if (k->saved.n / sizeof(b) < bound(worker_saved_blocks))
-            (void)buf_append(&k->saved, &b, sizeof(b));
+    take_saved(k, &a.saved);
     rec_for_each (writeback_task, task, &a.tasks)
         if (writeback_task_start(&k->tasks, &task, k->writeback->stopping ? 0 : k->asked_ns) < 0)
             log_warn(-ENOMEM, "begin to save inode %llu, retrying later", (unsigned long long)task.inode);

@@ -143,7 +143,9 @@ static bool ask(struct client_inode *in, struct client_worker *w, uint32_t index
         return false;
     *a = (struct ahead_call){.call.worker = w, .block = b, .chunks = chunks & ~there};
     uint32_t from = (uint32_t)__builtin_ctzll(a->chunks), to = 64 - (uint32_t)__builtin_clzll(a->chunks);
-    struct msg_block_fill m = {.first = from, .count = to - from, .flags = BLOCK_AHEAD};
+    struct msg_block_fill m = {.first = from,
+                               .count = to - from,
+                               .flags = BLOCK_AHEAD | (w == client_block_home(b, KEEP_NOW) ? BLOCK_HOST_COPY : 0)};
     client_block_desc(in, index, &m.block);
     a->call.version = m.block.version;
     a->call.epoch = m.block.epoch;
@@ -188,6 +190,8 @@ void client_ahead_run(struct curvine_file *f, uint64_t from)
             struct client_worker *w = client_block_local(in, s.block);
             if (w ? at + n > end && end < size : at >= from + bound(client_ahead_remote))
                 return; /* a whole range at a time */
+            if (!w && client_copy_ask(in, s.block, s.offset))
+                return; /* the next read goes on here */
             n = w ? ahead_here(in, w, &s, n) : ahead_there(in, &s);
         }
         if (n == 0)
@@ -207,19 +211,23 @@ void client_ahead_job(struct loop_job *job)
 
 /* ---- advice ---------------------------------------------------------------------------------------------------------------- */
 
-/* Like a window that the program has placed. What finds no room is left to the read. */
-static void fetch_range(struct client_inode *in, uint64_t from, uint64_t end)
+/* Like a window that the program has placed. What finds no room is left to the read. Returns a block to wait for, or NULL. */
+static struct client_block *fetch_range(struct client_inode *in, uint64_t from, uint64_t end)
 {
     for (uint64_t at = from, n = 1; at < end && n && client_layout_ready(in, (uint32_t)(at >> in->layout.shift));
          at += n) {
         struct client_seg s = client_plan(in, at, min((uint64_t)RANGE_MAX, end - at));
         struct client_worker *w = s.kind == SEG_MISS ? client_block_local(in, s.block) : NULL;
+        struct client_block *asked = !w && s.kind == SEG_MISS ? client_copy_ask(in, s.block, s.offset) : NULL;
+        if (asked)
+            return asked;
         n = s.n;
         if (w)
             n = ahead_here(in, w, &s, n);
         else if (s.kind == SEG_MISS)
             n = at - from < bound(client_ahead_remote) ? ahead_there(in, &s) : 0;
     }
+    return NULL;
 }
 
 void client_advise(struct client_io *io)
@@ -243,6 +251,8 @@ void client_advise(struct client_io *io)
         return client_io_wait(io, &in->layout.waiting, client_advise);
     }
     uint64_t n = min(in->layout.size - from, bound(client_ahead_local));
-    fetch_range(in, from, from + (q->size ? min(q->size, n) : n));
+    struct client_block *asked = fetch_range(in, from, from + (q->size ? min(q->size, n) : n));
+    if (asked)
+        return client_io_wait(io, &asked->waiting, client_advise);
     client_io_finish(io, 0);
 }

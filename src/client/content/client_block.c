@@ -195,15 +195,21 @@ void client_blocks_free(struct client_inode *in)
     free(in->blocks);
 }
 
+struct client_worker *client_block_home(const struct client_block *b, enum block_keep least)
+{
+    bool keeps = b && b->copy.verdict >= least && b->copy.version == b->inode->layout.base_version &&
+                 !client_extent_find(b->inode, b->index);
+    return keeps && client_worker_is_local(b->copy.worker) ? b->copy.worker : NULL;
+}
+
 struct client_worker *client_block_local(struct client_inode *in, uint32_t index)
 {
     uint64_t owners[CLIENT_OWNERS_MAX];
-    unsigned n = client_block_owners(in, index, owners);
-    struct client_worker *w = n ? client_worker_find(in->cv, owners[0]) : NULL;
-    if (!w || !client_worker_is_local(w))
-        return NULL;
-    struct client_block *b = client_block_find(in, index);
-    return b && clock_ns() < b->remote_until_ns ? NULL : w;
+    const struct client_block *b = client_block_find(in, index);
+    struct client_worker *w = client_block_home(b, KEEP_NOW);
+    if (!w && client_block_owners(in, index, owners))
+        w = client_worker_find(in->cv, owners[0]);
+    return !w || !client_worker_is_local(w) || (b && clock_ns() < b->remote_until_ns) ? NULL : w;
 }
 
 /* ---- opening and filling ---------------------------------------------------------------------------------------------------- */
@@ -381,6 +387,10 @@ static void on_filled(struct rpc_call *call, int result, const struct rpc_frame 
     struct client_block *b = container_of(call, struct client_block, call.rpc);
     b->filled = true;
     client_report_filled(b->inode->cv, b->inode->inode, f);
+    if (result < 0 && b->call.worker == client_block_home(b, KEEP_NOW)) {
+        b->copy.verdict = KEEP_NOT;
+        return call_ended(b, 0);
+    }
     if (result == -CV_NO_SPACE)
         give_back(b->inode->cv, b->call.worker, b);
     if (result == 0)
@@ -400,7 +410,9 @@ static void fill_block(struct client_block *b, uint64_t missing)
         return;
     }
     unsigned first = (unsigned)__builtin_ctzll(missing), last = 63u - (unsigned)__builtin_clzll(missing);
-    struct msg_block_fill m = {.first = first, .count = last - first + 1};
+    struct msg_block_fill m = {.first = first,
+                               .count = last - first + 1,
+                               .flags = b->call.worker == client_block_home(b, KEEP_NOW) ? BLOCK_HOST_COPY : 0};
     client_block_desc(b->inode, b->index, &m.block);
     b->call.rpc.done = on_filled;
     rpc_client_call(conn, &b->call.rpc, MSG_block_fill, msg_block_fill_desc(), &m, attempt_deadline(b->deadline_ns));

@@ -14,7 +14,7 @@
  *      client_commit.c    telling the master what we wrote     client_ahead.c     read-ahead
  *      client_piece.c     grants; writes on their way          client_plan.c      where the next bytes are
  *      client_count.c     counting holes                       client_reopen.c    handles for a new leader
- *      client_layout.c    what the master said
+ *      client_layout.c    what the master said                 client_copy.c      does this host keep a copy?
  *   where bytes come from:
  *      client_fetch.c     other hosts                          client_block.c     this host, by descriptor
  *      client_replica.c   replicas that fail
@@ -84,6 +84,7 @@ struct client_worker {
     struct rpc_client *tcp, *unix_socket;
     struct rpc_call tcp_ping, unix_ping;
     uint64_t socket_failed_until_ns; /* TCP till then */
+    uint64_t keeps_nothing_until_ns; /* it is not asked about host copies till then */
     uint64_t lost_since_ns;          /* since when connections to it fail; 0: the latest did not */
     uint64_t silent_ns;              /* when it was last given up for its silence; 0: never */
     struct client_holds holds;       /* its files that are open here */
@@ -307,6 +308,8 @@ struct client_block *client_block_find(const struct client_inode *in, uint32_t i
 struct client_block *client_block_get(struct client_inode *in, uint32_t index);
 /* The worker on this host to ask for it, or NULL. */
 struct client_worker *client_block_local(struct client_inode *in, uint32_t index);
+/* The worker on this host whose verdict on a copy of b is at least this, or NULL. b may be NULL. */
+struct client_worker *client_block_home(const struct client_block *b, enum block_keep least);
 /* Make chunks readable; io waits. */
 void client_block_need(struct client_block *b, struct client_worker *w, uint64_t chunks, struct client_io *io,
                        void (*resume)(struct client_io *));
@@ -324,6 +327,12 @@ bool client_backings_sweep(struct curvine *cv);
 void client_blocks_let_go(struct curvine *cv); /* nothing is read through a descriptor until it is opened again */
 void client_blocks_let_go_of(struct client_inode *in);
 
+/* ---- host copies ---- */
+struct client_worker *client_copy_worker(struct curvine *cv); /* that keeps them; NULL: none */
+/* The block is about to be read from another host, from offset on. Returns it while our worker is being asked whether it keeps a copy:
+ * wait on its list. May free blocks like client_block_get(). */
+struct client_block *client_copy_ask(struct client_inode *in, uint32_t index, uint32_t offset);
+
 /* ---- blocks of other hosts ---- */
 struct client_fetch {
     struct rpc_call rpc;
@@ -335,11 +344,12 @@ struct client_fetch {
     uint64_t lost_since_ns; /* when no worker with the block was first found to answer; 0: not yet */
     struct rec_block block;
     uint64_t owners[CLIENT_OWNERS_MAX];
+    struct client_worker *home; /* it is asked for a host copy, before the owners; NULL: it is not */
     unsigned owner_count, at, rounds;
     uint32_t offset, n, flags;
     uint8_t *buffer;
     uint64_t deadline_ns;
-    bool asked_again, cancelled;
+    bool asked_again, cancelled, was_crowded;
     bool owner_unreachable; /* an owner in this round could not be asked: it may have the block, so try another round */
     int error;
     void (*done)(struct client_fetch *f, int result); /* 0: buffer is filled; may free f */

@@ -16,7 +16,8 @@
 
 #define PAUSE_MIN_MS 10
 #define PAUSE_MAX_MS 500
-#define LOST_MS      1000 /* whoever is up again has told the master by then */
+#define CROWD_BYTES  (128u << 10) /* smaller reads are not worth a copy of their chunk */
+#define LOST_MS      1000         /* whoever is up again has told the master by then */
 
 static void attempt(struct client_fetch *f);
 
@@ -127,12 +128,45 @@ static void next_owner(struct client_fetch *f, int error)
     loop_timer_start(f->cv->loop, &f->timer, min(clock_ns() + pause_ms * NS_PER_MS, f->deadline_ns));
 }
 
+/* NULL if it has gone since. */
+static struct client_block *block_of(const struct client_fetch *f)
+{
+    struct client_block *b = client_block_find(f->inode, f->block.index);
+    return b && !f->block.epoch && b->copy.version == f->block.version ? b : NULL;
+}
+
+static void go_home(struct client_fetch *f)
+{
+    struct client_block *b = block_of(f);
+    f->was_crowded = true;
+    f->home = client_block_home(b, KEEP_IF_CROWDED);
+    if (f->home)
+        b->copy.verdict = KEEP_NOW;
+    attempt(f);
+}
+
+static void leave_home(struct client_fetch *f)
+{
+    struct client_block *b = block_of(f);
+    if (b)
+        b->copy.verdict = KEEP_NOT;
+    f->home = NULL;
+    f->asked_again = false;
+    attempt(f);
+}
+
+/* Errors: -EXDEV the block is crowded. */
 static int take_data(struct client_fetch *f, const struct rpc_frame *frame)
 {
     struct msg_block_read_answer a;
     int r = client_read_answer(frame, f->offset, f->n, &a);
     if (r < 0)
         return r;
+    if (a.flags & BLOCK_CROWDED)
+        return f->was_crowded ? -CV_BAD_MESSAGE : -EXDEV;
+    struct client_block *b = f->home ? NULL : block_of(f);
+    if (b)
+        b->copy.fetched += a.length;
     client_report_received(f->cv, f->block.inode, a.length, a.missed);
     memcpy(f->buffer, frame->data, a.length);
     memset(f->buffer + a.length, 0, f->n - a.length);
@@ -158,8 +192,12 @@ static void on_read(struct rpc_call *call, int result, const struct rpc_frame *f
         attempt(f);
         return;
     }
-    if (result == -CV_DATA_DAMAGED || result == -CV_BAD_CHECKSUM || result == -ENODATA || client_worker_error(result) ||
-        (result == -EIO && f->inode->layout.replicated))
+    if (result < 0 && f->home)
+        leave_home(f);
+    else if (result == -EXDEV)
+        go_home(f);
+    else if (result == -CV_DATA_DAMAGED || result == -CV_BAD_CHECKSUM || result == -ENODATA ||
+             client_worker_error(result) || (result == -EIO && f->inode->layout.replicated))
         next_owner(f, result);
     else
         fetch_end(f, result);
@@ -169,12 +207,20 @@ static void attempt(struct client_fetch *f)
 {
     uint64_t now = clock_ns(), left = f->deadline_ns > now ? f->deadline_ns - now : 0;
     struct client_worker *w = f->at < f->owner_count ? client_worker_find(f->cv, f->owners[f->at]) : NULL;
-    struct rpc_client *conn = w ? client_worker_conn(w, false) : NULL;
+    struct rpc_client *conn = f->home ? client_worker_conn(f->home, true) : NULL;
+    f->home = conn ? f->home : NULL;
+    if (!conn && w)
+        conn = client_worker_conn(w, false);
     if (!conn) {
         next_owner(f, -CV_NO_WORKER);
         return;
     }
     struct msg_block_read m = {.block = f->block, .offset = f->offset, .length = f->n, .flags = f->flags};
+    const struct client_worker *home = client_block_home(block_of(f), KEEP_IF_CROWDED);
+    if (f->home)
+        m.flags |= BLOCK_HOST_COPY;
+    else if (home && home != w && f->n >= CROWD_BYTES && !f->was_crowded)
+        m.home = home->id;
     const struct client_extent *e = f->inode->layout.replicated ? client_extent_find(f->inode, f->block.index) : NULL;
     f->sent_ns = now;
     if (e && e->replica_count > 1 && (f->at + 1 < f->owner_count || f->block.unsettled))
@@ -199,11 +245,12 @@ void client_fetch_start(struct client_fetch *f, struct client_inode *in, uint32_
     if (b && clock_ns() < b->verify_until_ns)
         f->flags |= BLOCK_VERIFY;
     f->owner_count = client_block_owners(in, block, f->owners);
+    f->home = client_block_home(b, KEEP_NOW);
     loop_timer_init(&f->timer, on_first);
     if (!f->link.next)
         list_init(&f->link);
     struct client_worker *w = f->owner_count ? client_worker_find(f->cv, f->owners[0]) : NULL;
-    if (w && client_worker_conn(w, false))
+    if ((f->home && client_worker_conn(f->home, true)) || (w && client_worker_conn(w, false)))
         attempt(f);
     else
         loop_timer_start(f->cv->loop, &f->timer, clock_ns());

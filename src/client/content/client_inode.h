@@ -46,7 +46,16 @@ struct client_local_call {
     uint32_t valid;          /* block_open: the length that it named */
 };
 
-/* A block that a worker on this host has. */
+/* What the worker of this host says of a clean block of another host: client_copy.c. */
+struct client_copy {
+    struct client_worker *worker; /* NULL: it was not asked */
+    uint64_t version;
+    uint64_t fetched; /* bytes from other hosts since then */
+    uint8_t verdict;  /* enum block_keep */
+    bool asking;
+};
+
+/* A block that a worker on this host has, or was asked about. */
 struct client_block {
     struct client_inode *inode;
     struct list lru;
@@ -65,6 +74,7 @@ struct client_block {
         uint64_t gone;                /* of them, found to have left: the worker is to be told */
         _Atomic uint32_t seen[64];    /* of each chunk: client_trust.c */
     } trust;
+    struct client_copy copy;
     uint64_t remote_until_ns; /* read like a block of another host */
     uint64_t verify_until_ns; /* its file did not have what it should: workers look at it before they answer */
 

@@ -117,6 +117,11 @@ static bool read_miss(struct client_io *io, struct client_seg *s)
     struct client_inode *in = io->inode;
     struct curvine_file *f = io->request->file;
     struct client_worker *w = client_block_local(in, s->block);
+    struct client_block *asked = w ? NULL : client_copy_ask(in, s->block, s->offset);
+    if (asked) {
+        client_io_wait(io, &asked->waiting, read_go);
+        return true;
+    }
     if (w && is_read_once(f)) {
         f->small_reads++;
         io->error = read_remote(io, s);

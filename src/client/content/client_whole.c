@@ -54,7 +54,7 @@ void client_whole(struct client_io *io)
     const struct client_layout *l = &in->layout;
     bool clean = l->flags & LAYOUT_READ_ONLY && !l->extent_count && !l->next_known && !l->inline_data &&
                  l->base_bytes == l->size && client_map_ready(io->cv);
-    struct client_worker *w = clean ? client_block_local(in, 0) : NULL;
+    struct client_worker *w = clean ? client_block_local(in, 0) ?: client_copy_worker(io->cv) : NULL;
     struct rpc_client *conn = w ? client_worker_conn(w, true) : NULL;
     struct whole_call *x = conn ? calloc(1, sizeof(*x)) : NULL;
     if (!x || client_opening_begin(&w->holds, &x->opening, NULL) < 0) {

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The workers that a clean block may come from. What none of them has comes from the under file system.
+ *
+ *      for a host copy    the parent that the block's owner names (reader_trees.h), then the owner. Both fetch what they lack
+ *      otherwise          those that have some of it already: the first in its order, and who kept it after an upload. They neither
+ *                         fetch nor wait for a fetch, so workers whose maps differ cannot wait for each other
+ *
+ * Owner: the back loop.
+ */
+#pragma once
+
+#include "worker/fill/saved_blocks.h"
+
+#define SOURCES_MAX  (BLOCK_PEERS_ASKED + REPLICAS_MAX)
+#define OWNERS_TRIED 2u
+
+enum source_kind { SOURCE_STORE, SOURCE_HOLDER, SOURCE_PARENT, SOURCE_OWNER };
+
+struct block_source {
+    enum source_kind kind;
+    uint64_t worker, chunks;
+};
+
+/* All zero, but for the first fields, before its first use. */
+struct block_sources {
+    const struct worker_core *core;
+    const struct rec_block *block;
+    bool host_copy;
+    void (*found)(struct block_sources *s); /* may free it */
+
+    enum { SOURCES_UNKNOWN, SOURCES_FINDING, SOURCES_FOUND } state;
+
+    /* Private. */
+    struct block_source list[SOURCES_MAX]; /* the best first */
+    struct source_question {
+        struct peer_call call;
+        struct block_sources *all;
+    } * questions; /* one for each of the list, while they are asked */
+    unsigned count, open, failed_count;
+    uint64_t failed_owners[OWNERS_TRIED];
+    struct peers_wait map_wait;
+};
+
+/* From SOURCES_UNKNOWN. Unless they are found when it returns, found() follows. */
+void block_sources_find(struct block_sources *s);
+
+struct block_source block_sources_of(const struct block_sources *s, uint32_t chunk);
+uint64_t block_sources_chunks(const struct block_sources *s); /* that some worker gives */
+
+/* It has failed. Without their owner, the sources are unknown again. */
+void block_sources_drop(struct block_sources *s, const struct block_source *source);

@@ -1,0 +1,308 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "worker/fill/fill_peers.h"
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/link_table.h"
+#include "base/log.h"
+#include "place/place.h"
+
+#define WORKER_PORT   8997
+#define MAP_MS        2000
+#define WATCH_MS      250
+#define SILENT_MS     2000 /* in spite of a ping */
+#define RECONNECT_MS  200
+#define IN_VAIN_MS    900 /* a call that fails sooner costs little */
+#define LEFT_OUT_MS   5000ull
+#define DOUBLINGS_MAX 6u
+#define ORDER_MAX     16
+
+struct fill_peer {
+    struct link link; /* by id */
+    struct list of_all;
+    struct fill_peers *all;
+    char *address;
+    bool up;
+    struct rpc_client *conn;
+    struct rpc_call ping;
+    struct loop_timer watch;
+    uint32_t calls, failures; /* in flight; in a row */
+    uint64_t left_out_until_ns;
+};
+
+struct fill_peers {
+    struct loop *loop;
+    const struct worker_core *core;
+    struct worker_master *master;
+    struct link_table by_id;
+    struct list peers; /* all that were ever in the map */
+    struct place_member *members[PEERS_KINDS];
+    unsigned member_count;
+    uint64_t map_version;
+    struct worker_call map_call;
+    struct list waits;
+    bool asking, stopping;
+    unsigned closing;
+    void (*stopped)(void *arg);
+    void *stopped_arg;
+};
+
+static struct fill_peer *find(const struct fill_peers *p, uint64_t worker)
+{
+    struct link *l = link_table_find(&p->by_id, worker);
+    return l ? container_of(l, struct fill_peer, link) : NULL;
+}
+
+static bool answers(const struct fill_peer *peer)
+{
+    return peer && peer->up && loop_now(peer->all->loop) >= peer->left_out_until_ns;
+}
+
+/* ---- connections ---- */
+
+static void stopped_when_quiet(struct fill_peers *p)
+{
+    if (!p->stopped || p->closing || p->asking)
+        return;
+    void (*stopped)(void *) = take(p->stopped);
+    stopped(p->stopped_arg);
+}
+
+static void closed(void *arg)
+{
+    struct fill_peers *p = arg;
+    p->closing--;
+    stopped_when_quiet(p);
+}
+
+static void disconnect(struct fill_peer *peer)
+{
+    loop_timer_stop(peer->all->loop, &peer->watch);
+    if (!peer->conn)
+        return;
+    peer->all->closing++;
+    rpc_client_close(take(peer->conn), closed, peer->all);
+}
+
+static int connect_to(struct fill_peer *peer)
+{
+    const struct worker_core *core = peer->all->core;
+    struct rpc_client_options o = {
+        .address = peer->address,
+        .default_port = WORKER_PORT,
+        .self = {.role = RPC_WORKER, .node = core->worker, .program = "cv-worker " CV_VERSION},
+        .node = peer->link.key,
+        .connect_timeout_ms = SILENT_MS,
+        .pause_max_ms = RECONNECT_MS,
+    };
+    memcpy(o.self.cluster, core->cluster.b, UUID_SIZE);
+    return rpc_client_new(peer->all->loop, &o, &peer->conn);
+}
+
+static void pinged(struct rpc_call *call, int result, const struct rpc_frame *f)
+{
+}
+
+/* A worker that waits for its bucket still answers pings. */
+static void watch(struct loop_timer *timer)
+{
+    struct fill_peer *peer = container_of(timer, struct fill_peer, watch);
+    if (!peer->calls)
+        return;
+    uint64_t silent_ms = rpc_client_silent_ms(peer->conn);
+    loop_timer_start(peer->all->loop, &peer->watch, clock_ns() + WATCH_MS * NS_PER_MS);
+    if (silent_ms >= SILENT_MS && rpc_call_busy(&peer->ping)) {
+        rpc_client_drop(peer->conn);
+    } else if (silent_ms >= WATCH_MS && !rpc_call_busy(&peer->ping)) {
+        peer->ping.done = pinged;
+        rpc_client_call(peer->conn, &peer->ping, MSG_ping, msg_ping_desc(), &(struct msg_ping){.sent_ns = clock_ns()},
+                        UINT64_MAX);
+    }
+}
+
+static void leave_out(struct fill_peer *peer, int error)
+{
+    uint64_t ms = LEFT_OUT_MS << min(peer->failures++, DOUBLINGS_MAX);
+    peer->left_out_until_ns = clock_ns() + ms * NS_PER_MS;
+    log_warn(error, "worker %016llx at %s does not answer: it is not asked for cached data for %llu s",
+             (unsigned long long)peer->link.key, peer->address, (unsigned long long)ms / 1000);
+}
+
+static void call_done(struct rpc_call *rpc, int result, const struct rpc_frame *f)
+{
+    struct peer_call *call = container_of(rpc, struct peer_call, rpc);
+    struct fill_peer *peer = call->peer;
+    bool failed = result == -CV_UNREACHABLE || result == -CV_CLOSED || (result == -CV_DEADLINE && call->prompt);
+    peer->calls--;
+    if (result == 0)
+        peer->failures = 0;
+    else if (failed && answers(peer) && clock_ns() > call->sent_ns + IN_VAIN_MS * NS_PER_MS)
+        leave_out(peer, result);
+    call->done(call, result, f);
+}
+
+int fill_peers_call(struct fill_peers *p, uint64_t worker, struct peer_call *call, uint16_t type, const void *message,
+                    uint64_t deadline_ns)
+{
+    struct fill_peer *peer = find(p, worker);
+    assert_on_loop(p->loop);
+    if (!answers(peer) || (!peer->conn && connect_to(peer) < 0))
+        return -CV_NO_WORKER;
+    call->peer = peer;
+    call->sent_ns = clock_ns();
+    call->rpc.done = call_done;
+    peer->calls++;
+    if (!loop_timer_running(&peer->watch))
+        loop_timer_start(p->loop, &peer->watch, call->sent_ns + WATCH_MS * NS_PER_MS);
+    rpc_client_call(peer->conn, &call->rpc, type, message_desc(type), message, deadline_ns);
+    return 0;
+}
+
+/* ---- the map ---- */
+
+static int take_worker(struct fill_peers *p, const struct rec_worker *w)
+{
+    struct fill_peer *peer = find(p, w->worker);
+    if (!peer) {
+        peer = calloc(1, sizeof(*peer));
+        if (!peer)
+            return -ENOMEM;
+        peer->all = p;
+        loop_timer_init(&peer->watch, watch);
+        link_table_add(&p->by_id, &peer->link, w->worker);
+        list_push_back(&p->peers, &peer->of_all);
+    }
+    if (!peer->address || !text_equal(text_of(peer->address), w->address)) {
+        char *address = strndup(w->address.n ? w->address.p : "", w->address.n);
+        if (!address)
+            return -ENOMEM;
+        disconnect(peer);
+        free(peer->address);
+        peer->address = address;
+        peer->left_out_until_ns = 0;
+    }
+    peer->up = w->up;
+    return 0;
+}
+
+static int take_map(struct fill_peers *p, const struct msg_workers_answer *a)
+{
+    int r = 0;
+    for (unsigned kind = 0; kind < PEERS_KINDS; kind++) {
+        struct place_member *members =
+            reallocarray(p->members[kind], max(a->workers.count, p->member_count) + 1ul, sizeof(*members));
+        if (!members)
+            return -ENOMEM;
+        p->members[kind] = members;
+    }
+    p->member_count = 0;
+    list_for_each (e, &p->peers)
+        list_entry(e, struct fill_peer, of_all)->up = false;
+    rec_for_each (worker, w, &a->workers) {
+        if (r < 0 || p->member_count == a->workers.count || (r = take_worker(p, &w)) < 0)
+            continue;
+        p->members[PEERS_OWNING][p->member_count] = (struct place_member){w.worker, w.weight, .in = w.in && w.up};
+        p->members[PEERS_HOLDING][p->member_count++] = (struct place_member){w.worker, w.weight, .in = w.up};
+    }
+    list_for_each (e, &p->peers) {
+        struct fill_peer *peer = list_entry(e, struct fill_peer, of_all);
+        if (peer->up)
+            continue;
+        peer->left_out_until_ns = peer->failures = 0;
+        disconnect(peer);
+    }
+    return r;
+}
+
+/* After a failure the next heartbeat asks again. */
+static void map_answered(struct worker_call *call, int result, const struct rpc_frame *f)
+{
+    struct fill_peers *p = container_of(call, struct fill_peers, map_call);
+    struct msg_workers_answer a;
+    p->asking = false;
+    if (result == 0 && !p->stopping && msg_workers_answer_decode(f->body, f->header.body_len, &a) == 0 &&
+        take_map(p, &a) == 0)
+        p->map_version = a.map_version;
+    for (struct list *e; (e = list_pop_front(&p->waits));) {
+        struct peers_wait *w = list_entry(e, struct peers_wait, link);
+        w->done(w);
+    }
+    stopped_when_quiet(p);
+}
+
+void fill_peers_see(struct fill_peers *p, uint64_t map_version)
+{
+    if (p->asking || p->stopping || map_version == p->map_version)
+        return;
+    p->asking = true;
+    p->map_call = (struct worker_call){.done = map_answered, .patient = true};
+    worker_master_call(p->master, &p->map_call, MSG_workers, msg_workers_desc(), &(struct msg_workers){0},
+                       clock_ns() + MAP_MS * NS_PER_MS);
+}
+
+bool fill_peers_wait(struct fill_peers *p, struct peers_wait *w)
+{
+    bool waits = p->asking && !p->member_count;
+    if (waits)
+        list_push_back(&p->waits, &w->link);
+    return waits;
+}
+
+unsigned fill_peers_order(const struct fill_peers *p, uint64_t inode, uint32_t index, enum peers_kind kind,
+                          unsigned max, uint64_t *ret)
+{
+    uint64_t order[ORDER_MAX];
+    unsigned count = place_order(p->members[kind], p->member_count, inode, index, ORDER_MAX, order), n = 0;
+    for (unsigned i = 0; i < count && n < max; i++)
+        if (order[i] == p->core->worker || answers(find(p, order[i])))
+            ret[n++] = order[i];
+    return n;
+}
+
+/* ---- life ---- */
+
+int fill_peers_new(struct loop *loop, const struct worker_core *core, struct worker_master *master,
+                   struct fill_peers **ret)
+{
+    struct fill_peers *p = calloc(1, sizeof(*p));
+    if (!p || link_table_init(&p->by_id) < 0) {
+        free(p);
+        return -ENOMEM;
+    }
+    p->loop = loop;
+    p->core = core;
+    p->master = master;
+    list_init(&p->peers);
+    list_init(&p->waits);
+    *ret = p;
+    return 0;
+}
+
+void fill_peers_stop(struct fill_peers *p, void (*stopped)(void *arg), void *arg)
+{
+    p->stopping = true;
+    list_for_each (e, &p->peers)
+        list_entry(e, struct fill_peer, of_all)->up = false;
+    list_for_each (e, &p->peers)
+        disconnect(list_entry(e, struct fill_peer, of_all));
+    p->stopped = stopped;
+    p->stopped_arg = arg;
+    stopped_when_quiet(p);
+}
+
+struct fill_peers *fill_peers_free(struct fill_peers *p)
+{
+    if (!p)
+        return NULL;
+    for (struct list *e; (e = list_pop_front(&p->peers));) {
+        struct fill_peer *peer = list_entry(e, struct fill_peer, of_all);
+        assert(!peer->conn && !peer->calls);
+        free(peer->address);
+        free(peer);
+    }
+    for (unsigned kind = 0; kind < PEERS_KINDS; kind++)
+        free(p->members[kind]);
+    link_table_fini(&p->by_id);
+    free(p);
+    return NULL;
+}

@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The other workers, as sources of cached data: the leader's map of them, and a connection to each that is needed. A peer that has
+ * kept a caller waiting in vain is left out for a while, longer each time. Owner: the back loop.
+ */
+#pragma once
+
+#include "rpc/rpc_client.h"
+#include "worker/worker_master.h"
+
+struct fill_peers;
+
+int fill_peers_new(struct loop *loop, const struct worker_core *core, struct worker_master *master,
+                   struct fill_peers **ret); /* Errors: -ENOMEM */
+/* After worker_master_stop(). Calls end; then stopped() runs, perhaps from inside. */
+void fill_peers_stop(struct fill_peers *p, void (*stopped)(void *arg), void *arg);
+struct fill_peers *fill_peers_free(struct fill_peers *p);
+
+/* The leader has this version of the map. */
+void fill_peers_see(struct fill_peers *p, uint64_t map_version);
+
+/* Returns true if the first map is on its way. Then done() runs when it has come, or has not. */
+struct peers_wait {
+    void (*done)(struct peers_wait *w);
+    struct list link;
+};
+bool fill_peers_wait(struct fill_peers *p, struct peers_wait *w);
+
+/* The first workers in a block's order that answer, this one included; max is 8 at most. Workers that drain own nothing, but
+ * still hold what they had. Returns their number. */
+enum peers_kind { PEERS_OWNING, PEERS_HOLDING, PEERS_KINDS };
+unsigned fill_peers_order(const struct fill_peers *p, uint64_t inode, uint32_t index, enum peers_kind kind,
+                          unsigned max, uint64_t *ret);
+
+/* All zero before its first use. */
+struct peer_call {
+    void (*done)(struct peer_call *call, int result, const struct rpc_frame *f); /* as rpc_call.done */
+    bool prompt; /* the answer waits for no fetch: a peer that misses the deadline is at fault */
+    /* Private. */
+    struct rpc_call rpc;
+    struct fill_peer *peer;
+    uint64_t sent_ns;
+};
+/* Errors: -CV_NO_WORKER it is down, or left out; then done() does not run. */
+int fill_peers_call(struct fill_peers *p, uint64_t worker, struct peer_call *call, uint16_t type, const void *message,
+                    uint64_t deadline_ns);

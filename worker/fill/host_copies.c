@@ -1,0 +1,192 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "worker/fill/host_copies.h"
+
+#include <pthread.h>
+
+#include "base/bound.h"
+#include "base/error.h"
+#include "worker/fill/recent_blocks.h"
+
+#define IN_USE_MAX 64 /* copies that one admission tries to drop in vain */
+
+struct copy {
+    struct recent_block block;
+    uint64_t chunks, bytes;
+};
+
+/* A block that was read from another host. */
+struct visit {
+    struct recent_block block;
+    uint64_t travelled; /* of the host, before this read */
+    uint32_t offset;
+    bool known;
+};
+
+struct host_copies {
+    const struct worker_core *core;
+    pthread_mutex_t lock; /* guards all below */
+    struct recent_blocks copies, visits;
+    uint64_t bytes;     /* of the copies */
+    uint64_t travelled; /* bytes of all visits so far */
+};
+
+static struct block_key key_of(const struct rec_block *b)
+{
+    return (struct block_key){.inode = b->inode, .index = b->index, .version = b->version};
+}
+
+static uint64_t share_of(const struct host_copies *c)
+{
+    struct block_store_status status;
+    worker_volumes_status(c->core->volumes, &status);
+    return status.failed ? 0 : status.capacity_bytes / 100 * c->core->options->host_copy_percent;
+}
+
+/* ---- which blocks ---- */
+
+/* Would a copy from the last visit still be here? Otherwise the next one is in vain too, as in each pass over a large data set.
+ * A reader that begins elsewhere wants other bytes. */
+static bool is_read_again(struct host_copies *c, const struct msg_block_keep *m, uint64_t share)
+{
+    const struct block_key key = key_of(&m->block);
+    struct visit *v = recent_blocks_get(&c->visits, &key, sizeof(*v), bound(worker_host_copies));
+    if (!v)
+        return false;
+    bool again = v->known && (m->again || v->offset == m->offset) && c->travelled - v->travelled <= share;
+    v->known = true;
+    v->offset = m->offset;
+    v->travelled = c->travelled;
+    c->travelled += m->block.base_length - m->offset;
+    return again;
+}
+
+enum block_keep host_copies_judge(struct host_copies *c, const struct msg_block_keep *m, bool here)
+{
+    const struct block_key key = key_of(&m->block);
+    uint64_t share = share_of(c);
+    enum block_keep verdict = here ? KEEP_NOW : KEEP_NOT;
+    assert(m->offset < m->block.base_length);
+    pthread_mutex_lock(&c->lock);
+    if (here)
+        (void)recent_blocks_find(&c->copies, &key);
+    else if (m->block.base_length <= share)
+        verdict = is_read_again(c, m, share) ? KEEP_NOW : KEEP_IF_CROWDED;
+    pthread_mutex_unlock(&c->lock);
+    return verdict;
+}
+
+/* ---- the account ---- */
+
+static uint64_t bytes_of(const struct rec_block *b, uint64_t chunks)
+{
+    uint64_t sum = 0;
+    for (; chunks; chunks &= chunks - 1) {
+        uint32_t start = (uint32_t)__builtin_ctzll(chunks) * BLOCK_CHUNK_BYTES;
+        sum += min(b->base_length - min(start, b->base_length), BLOCK_CHUNK_BYTES);
+    }
+    return sum;
+}
+
+void host_copies_forget(struct host_copies *c, const struct block_key *key)
+{
+    pthread_mutex_lock(&c->lock);
+    struct copy *copy = recent_blocks_find(&c->copies, key);
+    if (copy) {
+        c->bytes -= copy->bytes;
+        recent_blocks_delete(&c->copies, &copy->block);
+    }
+    pthread_mutex_unlock(&c->lock);
+}
+
+/* Returns whether it is gone. A file that clients have open could only go as a whole, with the blocks that this worker owns. */
+static bool drop(struct host_copies *c, const struct block_key *key)
+{
+    struct worker_route *route cleanup(worker_route_release_p) = NULL;
+    struct block_presence p;
+    struct block_usage use;
+    const struct rec_block block = {.inode = key->inode, .index = key->index};
+    if (worker_route_take(c->core->volumes, &block, ROUTE_LOOK, true, &route) < 0)
+        return false;
+    struct block_store *store = worker_route_store(route);
+    int r = block_store_usage(store, key->inode, key->index, &use);
+    if (r < 0)
+        return r == -ENODATA;
+    if (block_presence(store, key->inode, key->index, &p) == 0 && (p.version != key->version || p.pinned))
+        return true;
+    return !use.exported && block_store_drop_clean(store, key->inode, key->index) == 0;
+}
+
+/* Errors: -EAGAIN *ret_oldest has to go first; -CV_NO_SPACE. Lock held. */
+static int charge(struct host_copies *c, const struct rec_block *b, uint64_t chunks, uint64_t share,
+                  struct block_key *ret_oldest)
+{
+    const struct block_key key = key_of(b);
+    struct copy *copy = recent_blocks_find(&c->copies, &key);
+    uint64_t more = bytes_of(b, chunks & ~(copy ? copy->chunks : 0));
+    if (c->bytes + more > share || (!copy && c->copies.table.count >= bound(worker_host_copies))) {
+        const struct copy *oldest = recent_blocks_oldest(&c->copies);
+        if (!oldest || oldest == copy)
+            return -CV_NO_SPACE;
+        *ret_oldest = oldest->block.key;
+        (void)recent_blocks_find(&c->copies, ret_oldest); /* other threads take the next one */
+        return -EAGAIN;
+    }
+    copy = copy ?: recent_blocks_add(&c->copies, &key, sizeof(*copy));
+    if (!copy)
+        return -CV_NO_SPACE;
+    copy->chunks |= chunks;
+    copy->bytes += more;
+    c->bytes += more;
+    return 0;
+}
+
+int host_copies_admit(struct host_copies *c, const struct rec_block *b, uint64_t chunks)
+{
+    uint64_t share = share_of(c);
+    for (unsigned in_use = 0; in_use < IN_USE_MAX;) {
+        struct block_key oldest;
+        pthread_mutex_lock(&c->lock);
+        int r = charge(c, b, chunks, share, &oldest);
+        pthread_mutex_unlock(&c->lock);
+        if (r != -EAGAIN)
+            return r;
+        if (drop(c, &oldest))
+            host_copies_forget(c, &oldest);
+        else
+            in_use++;
+    }
+    return -CV_NO_SPACE;
+}
+
+uint64_t host_copies_bytes(struct host_copies *c)
+{
+    pthread_mutex_lock(&c->lock);
+    uint64_t bytes = c->bytes;
+    pthread_mutex_unlock(&c->lock);
+    return bytes;
+}
+
+/* ---- life ---- */
+
+int host_copies_new(const struct worker_core *core, struct host_copies **ret)
+{
+    struct host_copies *c = calloc(1, sizeof(*c));
+    if (!c)
+        return -ENOMEM;
+    c->core = core;
+    pthread_mutex_init(&c->lock, NULL);
+    int r = recent_blocks_init(&c->copies) ?: recent_blocks_init(&c->visits);
+    *ret = r < 0 ? host_copies_free(c) : c;
+    return r;
+}
+
+struct host_copies *host_copies_free(struct host_copies *c)
+{
+    if (!c)
+        return NULL;
+    recent_blocks_fini(&c->copies);
+    recent_blocks_fini(&c->visits);
+    pthread_mutex_destroy(&c->lock);
+    free(c);
+    return NULL;
+}

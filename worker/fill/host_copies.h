@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A *host copy* is a clean block of another worker that this one keeps for the readers of its own host. In the store it is cached data
+ * like any other. Here is which blocks are worth a copy, and the account that holds all copies to worker.host_copy_percent, so that they do
+ * not push out what the cluster has only here. The account is in memory: after a restart, older copies are left to eviction. Any thread.
+ */
+#pragma once
+
+#include "worker/worker_core.h"
+
+struct host_copies;
+
+int host_copies_new(const struct worker_core *core, struct host_copies **ret); /* Errors: -ENOMEM */
+struct host_copies *host_copies_free(struct host_copies *c);
+
+/* MSG block_keep. here: the store has what the reader begins with. */
+enum block_keep host_copies_judge(struct host_copies *c, const struct msg_block_keep *m, bool here);
+
+/* These chunks are about to be copied: drop the least recently used copies for them. BLOCKING. Errors: -CV_NO_SPACE. */
+int host_copies_admit(struct host_copies *c, const struct rec_block *b, uint64_t chunks);
+
+/* A job has asked for the block here, so it does not count as a copy. */
+void host_copies_forget(struct host_copies *c, const struct block_key *key);
+
+uint64_t host_copies_bytes(struct host_copies *c);
