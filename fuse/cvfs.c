@@ -100,6 +100,9 @@ static int start_parts(struct cvfs *fs)
     if (r == 0)
         r = cvfs_notify_start(fs);
     if (r == 0 && fs->state->has_log)
+        r = client_provisional_start(fs->client, cvfs_state_provisional(fs->state),
+                                     claims ? PROVISIONAL_FILES : PROVISIONAL_NONE);
+    if (r == 0 && fs->state->has_log)
         r = client_own_start(fs->client, cvfs_state_log(fs->state), claims);
     if (r == 0)
         r = cvfs_atimes_start(&fs->atimes, fs->client, &fs->options->mount_options, fs->options->read_only);
@@ -168,6 +171,7 @@ void cvfs_stop(struct cvfs *fs)
     release_all(fs);
     cvfs_listers_wait(fs);
     cvfs_atimes_stop(&fs->atimes);
+    client_provisional_settle(fs->client, LAST_CHANGES_MS);
     client_own_stop(fs->client, LAST_CHANGES_MS);
 }
 

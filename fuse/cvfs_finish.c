@@ -32,18 +32,24 @@ static int tell_some(struct curvine *cv, struct own_log *log, uint64_t *told)
 }
 
 /* Without changes to tell, one try is enough: the session also ends by itself. */
-static uint64_t tell_all(struct own_log *log, const char *masters, const char *config)
+static uint64_t tell_all(struct cvfs_state *state)
 {
+    struct own_log *log = cvfs_state_log(state), *provisional = cvfs_state_provisional(state);
+    const char *config = state->config;
     /* "/": the mount had no configuration, and looked for its key where the usual one would be. */
-    const struct curvine_options options = {.masters = masters,
+    const struct curvine_options options = {.masters = state->masters,
                                             .timeout_ms = TRY_MS,
                                             .program = "cv-fuse finish",
                                             .config = strcmp(config, "/") == 0 ? config_default_path() : config};
     struct curvine *cv = NULL;
     uint64_t told = 0, until_ms = clock_ms() + DAY_MS;
     for (int r = 0; r != 1;) {
-        r = cv ? tell_some(cv, log, &told) : curvine_open(&options, &cv);
-        if (r < 0 && (!own_log_used(log) || clock_ms() > until_ms || access(config, F_OK) < 0))
+        if (!cv)
+            r = curvine_open(&options, &cv);
+        else
+            r = own_log_used(provisional) ? client_provisional_finish(cv, provisional) : tell_some(cv, log, &told);
+        bool has_changes = own_log_used(log) || own_log_used(provisional);
+        if (r < 0 && (!has_changes || clock_ms() > until_ms || access(config, F_OK) < 0))
             break;
         if (r < 0 && r != -CV_DEADLINE && r != -CV_UNREACHABLE)
             sleep(1);
@@ -58,7 +64,8 @@ int cvfs_finish(struct cvfs_state *state)
     if (!state->session.session)
         return 0;
     own_log_recover(log, state->session.session);
-    uint64_t told = tell_all(log, state->masters, state->config), lost = own_log_drop(log, UINT64_MAX);
+    uint64_t told = tell_all(state);
+    uint64_t lost = own_log_drop(log, UINT64_MAX) + own_log_drop(cvfs_state_provisional(state), UINT64_MAX);
     if (lost)
         return log_error(-CV_CHANGES_LOST, "cv-fuse has left %llu changes", (unsigned long long)lost);
     if (told)

@@ -9,7 +9,9 @@
 
 static_assert(sizeof(struct cvfs_record) == 88 && sizeof(struct cvfs_handle_row) == 136 &&
                   sizeof(struct cvfs_waiter_row) == 96 && sizeof(struct cvfs_place) == 8192 &&
-                  sizeof(struct own_log) == 65576 && offsetof(struct cvfs_state, session) == 12352,
+                  sizeof(struct own_log) == 65576 && offsetof(struct cvfs_state, session) == 12352 &&
+                  CVFS_LOG_BYTES + CVFS_PROVISIONAL_BYTES == 5u << 20 &&
+                  PROVISIONAL_LOG_BYTES <= CVFS_PROVISIONAL_BYTES,
               "a change of the layout needs a new number");
 
 static size_t size_of(uint64_t slot_bytes, uint32_t request_count)

@@ -11,6 +11,7 @@
 #include <limits.h>
 
 #include "base/cleanup.h"
+#include "client/client_provisional.h"
 #include "client/client_resume_format.h"
 #include "fuse/cvfs_options.h"
 #include "fuse/cvfs_proto.h"
@@ -18,11 +19,12 @@
 #define CVFS_STATE_MAGIC  "cvmount"
 #define CVFS_STATE_LAYOUT 1
 
-#define CVFS_HANDLES_MAX  (1u << 20)
-#define CVFS_WAITERS_MAX  32768u /* more than bound(lock_ranges) */
-#define CVFS_PLACES_MAX   16384u
-#define CVFS_REQUESTS_MAX 65536u
-#define CVFS_LOG_BYTES    (5u << 20) /* at least own_log_size() */
+#define CVFS_HANDLES_MAX       (1u << 20)
+#define CVFS_WAITERS_MAX       32768u /* more than bound(lock_ranges) */
+#define CVFS_PLACES_MAX        16384u
+#define CVFS_REQUESTS_MAX      65536u
+#define CVFS_LOG_BYTES         (9u << 19) /* at least own_log_size() */
+#define CVFS_PROVISIONAL_BYTES (1u << 19) /* at least PROVISIONAL_LOG_BYTES */
 
 /* What has become of the request in a slot. */
 struct cvfs_record {
@@ -73,6 +75,8 @@ struct cvfs_state {
 
     struct resume_session session;
     _Alignas(8) uint8_t log[CVFS_LOG_BYTES]; /* struct own_log */
+    _Alignas(8) uint8_t
+        provisional[CVFS_PROVISIONAL_BYTES]; /* the same. Daemons without such changes have left it zero */
     struct cvfs_record records[CVFS_REQUESTS_MAX];
     struct cvfs_waiter_row waiters[CVFS_WAITERS_MAX];
     struct cvfs_handle_row handles[CVFS_HANDLES_MAX];
@@ -93,6 +97,11 @@ DEFINE_CLEANUP(struct cvfs_state *, cvfs_state_free)
 static inline struct own_log *cvfs_state_log(struct cvfs_state *s)
 {
     return (struct own_log *)(void *)s->log;
+}
+
+static inline struct own_log *cvfs_state_provisional(struct cvfs_state *s)
+{
+    return (struct own_log *)(void *)s->provisional;
 }
 
 static inline uint8_t *cvfs_state_slot(struct cvfs_state *s, uint32_t number)

@@ -192,6 +192,7 @@ union meta_answer {
     struct msg_write_commit_answer write_commit;
     struct msg_write_turn_answer write_turn;
     struct msg_changes_answer changes;
+    struct msg_replay_answer replay;
     struct msg_writeback_take_answer writeback_take;
     struct msg_writeback_report_answer writeback_report;
     struct msg_writeback_wait_answer writeback_wait;
@@ -271,6 +272,7 @@ struct meta_request {
     bool one_user;             /* yours to set: its sender may speak for the caller only */
     uint64_t opened_session;   /* and the session that its connection has opened */
     uint32_t restarts;         /* and what that connection has said in MSG session_resume */
+    bool quorum; /* yours to set: the cluster's ack mode waits for a majority. Only then is anything provisional */
     union meta_message message;
     int error;           /* the outcome: 0 or a negative code */
     uint64_t depends;    /* batch the answer rests on; 0: committed */
@@ -284,6 +286,8 @@ struct meta_request {
     const struct meta_changes
         *changes; /* yours to set, of MSG compare: what the listing that was asked for has found */
     union meta_answer answer;
+    struct rec_provision
+        provision; /* with a number, the answer need not wait for `depends`. `done` holds when that is committed */
     struct lease_ticket ticket; /* its answer waits for leases_settled() */
 
     /* --- the core's */
@@ -311,6 +315,7 @@ int meta_request_decode(struct meta_request *q, uint16_t type, const void *body,
 
 /* Make an inner request. [-] */
 void meta_request_inner(struct meta_request *q, enum meta_inner what, uint64_t arg);
+bool meta_request_is_purge(const struct meta_request *q);
 
 /* Make the inner request that puts a worker's row. The row stays in place as long as the request runs. Errors in q->error:
  * -EINVAL a text is too long; -ENOSPC. [-] */
@@ -483,6 +488,11 @@ struct meta_open_batch {
     uint32_t op_count, bytes; /* bytes: about what its payload will have */
 };
 struct meta_open_batch meta_batch_now(const struct meta *m);
+
+/* Provisional changes may have been lost: after meta_lead(), and after a leader has undone batches that had some. Their sessions have to
+ * replay them, and others wait for that, for a lease at most. now_ns: as as_of_ns. [W] */
+void meta_await_replays(struct meta *m, uint64_t now_ns);
+bool meta_undoes_provisional(const struct meta *m, uint64_t from); /* from: as for meta_batch_undo() */
 
 /* Close the batch and give its payload to propose, with a reference of the caller's. NULL: nothing changed since the last
  * one. [W] */

@@ -9,6 +9,7 @@
  *      op/meta_op.c      the table of operations           op/meta_op_*.c  what they do
  *      meta_trash.c      removed inodes that are kept for a while
  *      meta_step.c       steps that operations share       meta_fsck.c     what is wrong with a row
+ *      meta_provisional.c changes that are answered before the journal has them
  *      meta_subtree.c    what a key may reach
  *      writeback/        writing changes back to an attachment's store (writeback/writeback.h)
  *      meta_content.c    layouts, sizes                    meta_origin.c   keys of under file systems
@@ -113,6 +114,29 @@ struct trash_state {
 #define PURGE_RING              1024
 #define WRITEBACK_CHANGED_SLOTS 4096
 
+/* Who has last changed what, by hash. Keys that share an entry only make a change wait that need not. */
+#define LAST_CHANGES 4096u
+struct last_change {
+    uint64_t batch;
+    uint64_t session; /* all uncommitted changes here are provisional ones of this session; 0: not so */
+};
+
+static inline uint64_t key_of_inode(uint64_t inode)
+{
+    return hash_u64(inode);
+}
+
+/* Of a directory: all that does not change with its names. */
+static inline uint64_t key_of_rights(uint64_t directory)
+{
+    return hash_u64(~directory);
+}
+
+static inline uint64_t key_of_name(uint64_t directory, struct text name)
+{
+    return hash_bytes(directory, name.p, name.n);
+}
+
 struct meta {
     struct meta_options options;
     struct tree tree;
@@ -166,6 +190,12 @@ struct meta {
     uint64_t turn_tickets;               /* given to writers that queue */
     _Atomic uint64_t no_claims_until_ns; /* a request waits for all own directories */
     uint64_t installed, prepare_again;
+
+    struct {
+        uint64_t since_ns, ids_from; /* the time and next_id of meta_await_replays() */
+        uint64_t batch;              /* of the last provisional change */
+    } replays;
+    struct last_change last_changes[LAST_CHANGES];
 };
 
 /* A request being run. */
@@ -180,12 +210,24 @@ struct run {
     struct meta_slot_row result; /* for the slot: what a repetition is answered from */
     uint64_t called_root;        /* the own directory that it has last called back */
     const struct rec_change *logged; /* the client has answered it already; NULL: no */
+
+    /* meta_provisional.h */
+    bool may_provide;                     /* its kind could be provisional. Then a new file is a newborn */
+    bool provisional;                     /* and it is */
+    uint64_t new_id;                      /* of the file that it makes; 0: the next one */
+    const struct rec_provision *replayed; /* it was executed once, with these choices; NULL: no */
 };
+
+/* Its client has had the answer, so nothing may refuse it for now only. Its handle may not be known yet. */
+static inline bool was_answered(const struct run *u)
+{
+    return u->logged || u->replayed;
+}
 
 /* The time that inodes get. */
 static inline int64_t inode_time(const struct run *u)
 {
-    return (int64_t)(u->logged ? u->logged->time_ns : u->now_ns);
+    return (int64_t)(u->logged ? u->logged->time_ns : u->replayed ? u->replayed->time_ns : u->now_ns);
 }
 
 static inline struct inode_times times_of(const struct meta_inode *i)
@@ -272,6 +314,7 @@ void put_op(struct run *u, enum redo_kind kind, uint64_t inode, uint64_t other, 
 
 /* An id for something new. Check with ids_left() first (-CV_BUSY when there are none). */
 int ids_left(struct run *u, uint32_t n);
+uint64_t id_next(const struct run *u);
 uint64_t id_take(struct run *u);
 void put_grant(struct run *u);
 

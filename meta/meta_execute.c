@@ -14,6 +14,7 @@
  */
 #include "meta/meta_own.h"
 
+#include "meta/meta_provisional.h"
 #include "meta/meta_subtree.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
@@ -195,9 +196,11 @@ static int run_once(struct run *u, struct session *s)
         return answer_again(u);
     if (r < 0)
         return r;
-    if (!u->dry && (r = session_slot(s, h->slot, &slot)) < 0)
+    if (!u->dry && ((r = session_slot(s, h->slot, &slot)) < 0 || (r = provisional_begin(u, s)) < 0))
         return r;
     r = u->m->full && makes_more(u->q) ? -ENOSPC : u->q->op->run(u);
+    if (!u->dry && r == 0)
+        provisional_end(u, s);
     if (!u->dry && is_outcome(r))
         slot_remember(u, slot, h, r);
     return r;
@@ -214,6 +217,8 @@ static int run_request(struct run *u)
         return q->op->run(u);
     if (!u->m->has_root)
         return -CV_NOT_FORMATTED;
+    if ((refused = provisional_admit(u, session_find(&u->m->sessions, q->caller.session))) < 0)
+        return refused;
     if (own_must_wait_for_all(u))
         return -CV_OWNED;
     if (q->op->once == META_ONCE_ADMIN && !q->caller.session)
@@ -240,8 +245,15 @@ static void run_begin(struct run *u)
     q->acks = 0;
     q->attachment = 0;
     q->data.n = 0;
+    q->provision = (struct rec_provision){0};
     q->ticket = (struct lease_ticket){.called = {q->ticket.called.p, 0, q->ticket.called.capacity}};
     memset(&q->answer, 0, sizeof(q->answer));
+}
+
+/* Every client asks again after CV_BUSY. */
+static int error_for_client(const struct meta_request *q, int r)
+{
+    return r == -CV_REPLAYS_AWAITED || (waits_for_store(r) && !(q->message.head.flags & OP_PATIENT)) ? -CV_BUSY : r;
 }
 
 /* --- entry points ------------------------------------------------------------------------------------------------------- */
@@ -254,7 +266,8 @@ int meta_read(const struct meta *m, struct meta_request *q)
     int r = run_request(&u);
     if (lacks_something(r))
         return r;
-    q->error = r;
+    q->error = r == -CV_REPLAYS_AWAITED ? -CV_BUSY : r;
+    provisional_read(&u);
     return 0;
 }
 
@@ -289,7 +302,7 @@ int meta_execute(struct meta *m, struct meta_request *q, uint64_t wall_ns)
     if (lacks_something(r) || r == -CV_BUSY)
         return r;
     assert(r == 0 || !q->changed || q->op->type == 0 || writeback_goes_first(&u, q->attachment));
-    q->error = waits_for_store(r) && !(q->message.head.flags & OP_PATIENT) ? -CV_BUSY : r;
+    q->error = error_for_client(q, r);
     if (q->replayed)
         notice_repeated(&u);
     if (q->changed) {

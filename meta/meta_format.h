@@ -59,12 +59,13 @@
 #define META_LEVEL_BUNDLES 5 /* workers may use block store format 2 */
 #define META_LEVEL_TIERS                                                                                               \
     7 /* written data in further volumes; the parameters tier, cache_share and ttl; tiers of jobs */
-#define META_LEVEL_EVERYWHERE 8 /* jobs with JOB_EVERYWHERE */
-#define META_LEVEL_OWN        5 /* META_HAS_OWN of an inode row, version 2 of a slot row, the redo kind changes */
-#define META_LEVEL_MARKS      6 /* MARK_EMPTIED, _CHANGES, _FULL, _SPILLS and _FAILED; steps with WRITEBACK_MAY_MOVE */
-#define META_LEVEL_KEYS       7 /* records of the kinds KEY and ACCESS, version 3 of a session row, sealed parameters */
-#define META_LEVEL_OBJECTS    6 /* parameters for markers, and for what is set on objects */
-#define META_LEVEL_REPLICAS   7 /* version 3 of an extent row, the redo kind replicas, the parameters replicas and copy */
+#define META_LEVEL_EVERYWHERE  8 /* jobs with JOB_EVERYWHERE */
+#define META_LEVEL_OWN         5 /* META_HAS_OWN of an inode row, version 2 of a slot row, the redo kind changes */
+#define META_LEVEL_MARKS       6 /* MARK_EMPTIED, _CHANGES, _FULL, _SPILLS and _FAILED; steps with WRITEBACK_MAY_MOVE */
+#define META_LEVEL_KEYS        7 /* records of the kinds KEY and ACCESS, version 3 of a session row, sealed parameters */
+#define META_LEVEL_OBJECTS     6 /* parameters for markers, and for what is set on objects */
+#define META_LEVEL_REPLICAS    7 /* version 3 of an extent row, the redo kind replicas, the parameters replicas and copy */
+#define META_LEVEL_PROVISIONAL 8 /* the slot row of provisional changes */
 
 #define META_NAME_MAX        255
 #define META_TARGET_MAX      4095

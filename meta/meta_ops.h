@@ -54,6 +54,7 @@ enum meta_once { META_FREE, META_ONCE, META_ONCE_MAYBE, META_ONCE_ADMIN, META_HE
     OP(write_commit,      SCRIBE, ONCE)           \
     OP(write_turn,        SCRIBE, FREE)           \
     OP(changes,           SCRIBE, ONCE_ADMIN)     \
+    OP(replay,            SCRIBE, ONCE_ADMIN)     \
     OP(worker_duty,       SCRIBE, ONCE_ADMIN)     \
     OP(worker_blocks,     READ,   FREE)           \
     OP(move_begin,        SCRIBE, ONCE_ADMIN)     \

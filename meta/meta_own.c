@@ -114,7 +114,7 @@ bool own_may_refuse(struct run *u, const struct meta_inode *i)
 {
     if (u->logged)
         notice_give_back(u, i->own_root, i->own_session);
-    return !u->logged;
+    return !was_answered(u);
 }
 
 /* Blocks may reach a worker and never be told. So the row has their epoch as used, and the next writer gets a later one. */
@@ -169,6 +169,10 @@ static bool add_range(void *arg, struct session *s)
     const uint64_t range[] = {log.ids_from, log.ids_to};
     if (log.own_count && !OWN_MUTANT(sweep_drops_untold))
         w->result = buf_append(w->ranges, range, sizeof(range));
+    const struct slot *provisional = s->replays ? session_slot_peek(s, session_provisional_slot(s)) : NULL;
+    if (provisional && w->result == 0)
+        w->result =
+            buf_append(w->ranges, (uint64_t[]){provisional->now.ids_from, provisional->now.ids_to}, sizeof(range));
     return w->result == 0;
 }
 

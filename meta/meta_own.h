@@ -35,6 +35,6 @@ bool own_may_refuse(struct run *u, const struct meta_inode *i);
 /* Of a logged change: its new inode. */
 void own_inherit(const struct run *u, const struct meta_inode *parent, struct meta_inode *i);
 
-/* The ids of inodes that may have blocks before they have rows. Errors: -ENOMEM. */
+/* The ids of inodes that may have blocks before they have rows, also by provisional changes. Errors: -ENOMEM. */
 int own_untold_ids(struct run *u, struct buf *ranges);
 bool own_is_untold(const struct buf *ranges, uint64_t inode);

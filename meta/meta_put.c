@@ -95,6 +95,8 @@ int put_reserve(struct run *u, uint32_t rows, uint64_t bytes)
     assert(!u->dry);
     rows += 3; /* a slot, a grant, an attachment may come with it */
     bytes += 256 + m->attachments.largest;
+    rows += u->may_provide; /* and the state of provisional changes */
+    bytes += u->may_provide ? META_SLOT_MAX + 16 : 0;
     rows += WRITEBACK_HOOK_ROWS;
     bytes += WRITEBACK_HOOK_BYTES;
     if (m->overlay.count + rows > bound(meta_overlay_rows))
@@ -173,8 +175,30 @@ void put_no_row(struct run *u, enum meta_table table, struct text key)
     put(u, table, key, row_hash(table, key), NULL);
 }
 
+static void note_change(struct run *u, uint64_t key)
+{
+    struct last_change *c = &u->m->last_changes[key % LAST_CHANGES];
+    uint64_t session = u->provisional ? u->q->caller.session : 0;
+    c->session = c->batch <= u->m->batch_committed || c->session == session ? session : 0;
+    c->batch = u->m->open.number;
+}
+
+static bool changes_names_only(uint16_t type)
+{
+    return type == MSG_create || type == MSG_unlink || type == MSG_unlink_same || type == MSG_rename ||
+           type == MSG_mkdir || type == MSG_mknod || type == MSG_symlink || type == MSG_link;
+}
+
+static void note_inode(struct run *u, const struct meta_inode *i)
+{
+    note_change(u, key_of_inode(i->id));
+    if (S_ISDIR(i->mode) && (!i->nlink || !changes_names_only(u->q->type)))
+        note_change(u, key_of_rights(i->id));
+}
+
 void put_inode_unseen(struct run *u, const struct meta_inode *i)
 {
+    note_inode(u, i);
     uint8_t key[META_KEY_MAX], value[META_INODE_MAX];
     struct text row = key_of(value, meta_inode_encode(i, value));
     put(u, META_TABLE_inode, key_of(key, meta_key_inode(i->id, key)), (uint32_t)hash_u64(i->id), &row);
@@ -190,6 +214,7 @@ void put_inode(struct run *u, const struct meta_inode *i)
 void put_no_inode(struct run *u, const struct meta_inode *i)
 {
     uint8_t key[META_KEY_MAX];
+    note_inode(u, i);
     put(u, META_TABLE_inode, key_of(key, meta_key_inode(i->id, key)), (uint32_t)hash_u64(i->id), NULL);
     tree_put_node(&u->m->tree, i->id, S_ISDIR(i->mode), (struct text){NULL, 0}, (uint32_t)u->m->open.number);
     notice_inode(u, i);
@@ -199,7 +224,8 @@ void put_name(struct run *u, uint64_t parent, struct text name, uint64_t child, 
 {
     uint8_t key[META_KEY_MAX], value[16];
     const struct meta_dentry d = {.child = child, .type = type};
-    uint32_t hash = (uint32_t)hash_bytes(parent, name.p, name.n);
+    uint32_t hash = (uint32_t)key_of_name(parent, name);
+    note_change(u, hash);
     struct text row = key_of(value, child ? meta_dentry_encode(&d, value) : 0);
     put(u, META_TABLE_dentry, key_of(key, meta_key_dentry(parent, name, key)), hash, child ? &row : NULL);
     tree_put_name(&u->m->tree, parent, name, hash, child, type);
@@ -228,13 +254,18 @@ int ids_left(struct run *u, uint32_t n)
 {
     if (u->logged)
         return u->logged->inode ? 0 : -CV_BAD_MESSAGE;
-    return u->m->next_id + n <= u->m->id_limit ? 0 : -CV_BUSY;
+    return u->new_id || u->m->next_id + n <= u->m->id_limit ? 0 : -CV_BUSY;
+}
+
+uint64_t id_next(const struct run *u)
+{
+    return u->logged ? u->logged->inode : u->new_id ? u->new_id : u->m->next_id;
 }
 
 uint64_t id_take(struct run *u)
 {
-    if (u->logged)
-        return u->logged->inode;
+    if (u->logged || u->new_id)
+        return id_next(u);
     assert(u->m->next_id < u->m->id_limit);
     return u->m->next_id++;
 }

@@ -68,6 +68,11 @@ void meta_request_inner(struct meta_request *q, enum meta_inner what, uint64_t a
     q->arg = arg;
 }
 
+bool meta_request_is_purge(const struct meta_request *q)
+{
+    return q->op == meta_op_inner(META_OP_purge);
+}
+
 void meta_request_worker(struct meta_request *q, const struct meta_worker_row *row)
 {
     meta_request_inner(q, META_OP_worker, row->worker);

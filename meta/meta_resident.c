@@ -48,7 +48,7 @@ static bool slots_forget(void *arg, struct session *s)
 {
     struct meta *m = arg;
     uint8_t key[META_KEY_MAX];
-    for (uint32_t i = 0; i <= s->slot_count; i++) {
+    for (uint32_t i = 0; i < s->slot_count + SESSION_EXTRA_SLOTS; i++) {
         struct text k = key_of(key, meta_key_slot(s->link.key, i, key));
         if (s->slots[i])
             slot_restore(s->slots[i], layers_find(m, META_TABLE_slot, k, row_hash(META_TABLE_slot, k)));

@@ -25,7 +25,7 @@ int session_table_init(struct session_table *t)
 
 static void session_free(struct session *s)
 {
-    for (uint32_t i = 0; s->slots && i <= s->slot_count; i++)
+    for (uint32_t i = 0; s->slots && i < s->slot_count + SESSION_EXTRA_SLOTS; i++)
         free(s->slots[i]);
     free(s->slots);
     free(s->row);
@@ -63,7 +63,7 @@ int session_add(struct session_table *t, uint64_t id, struct text row, struct se
     struct session *s = calloc(1, sizeof(*s));
     if (!s)
         return -ENOMEM;
-    s->slots = calloc(decoded.slots + 1, sizeof(*s->slots));
+    s->slots = calloc(decoded.slots + SESSION_EXTRA_SLOTS, sizeof(*s->slots));
     s->row = malloc(row.n);
     if (!s->slots || !s->row) {
         session_free(s);
@@ -86,6 +86,7 @@ void session_settle(struct session_table *t, struct session *s)
         return;
     assert(list_empty(&s->handles));
     session_has_told(t, s);
+    session_set_replays(t, s, false);
     link_table_remove(&t->sessions, &s->link);
     session_free(s);
 }
@@ -94,6 +95,12 @@ void session_has_told(struct session_table *t, struct session *s)
 {
     t->untold -= !s->told;
     s->told = true;
+}
+
+void session_set_replays(struct session_table *t, struct session *s, bool replays)
+{
+    t->replaying = t->replaying - s->replays + replays;
+    s->replays = replays;
 }
 
 static bool forget_told(void *arg, struct session *s)
@@ -118,7 +125,7 @@ void session_each(const struct session_table *t, bool (*each)(void *arg, struct 
 
 int session_slot(struct session *s, uint32_t slot, struct slot **ret)
 {
-    if (slot > s->slot_count)
+    if (slot >= s->slot_count + SESSION_EXTRA_SLOTS)
         return -CV_SLOT_BAD;
     if (!s->slots[slot] && !(s->slots[slot] = calloc(1, sizeof(struct slot))))
         return -ENOMEM;
@@ -128,7 +135,7 @@ int session_slot(struct session *s, uint32_t slot, struct slot **ret)
 
 const struct slot *session_slot_peek(const struct session *s, uint32_t slot)
 {
-    return slot <= s->slot_count ? s->slots[slot] : NULL;
+    return slot < s->slot_count + SESSION_EXTRA_SLOTS ? s->slots[slot] : NULL;
 }
 
 /* --- handles --------------------------------------------------------------------------------------------------------- */
@@ -192,6 +199,16 @@ bool handle_may_link(const struct session_table *t, uint64_t inode, uint64_t ses
     for (struct link *l = link_table_find(&t->inodes, inode); l; l = link_table_next(l)) {
         const struct handle *h = container_of(l, struct handle, by_inode);
         if (h->session->link.key == session && (h->flags & (OPEN_UNNAMED | O_EXCL)) == OPEN_UNNAMED)
+            return true;
+    }
+    return false;
+}
+
+bool handle_has_made(const struct session_table *t, uint64_t inode, uint64_t session)
+{
+    for (struct link *l = link_table_find(&t->inodes, inode); l; l = link_table_next(l)) {
+        const struct handle *h = container_of(l, struct handle, by_inode);
+        if (h->session->link.key == session && h->made)
             return true;
     }
     return false;

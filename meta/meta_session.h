@@ -27,11 +27,12 @@ struct session {
     struct link link; /* key: id */
     bool now_open, committed_open;
     bool uses_locks; /* as committed */
+    bool replays;    /* it may have provisional changes that were undone, and has not sent them again yet */
     bool told;       /* this leader knows all its handles */
     uint32_t batch;  /* low bits; of the last opening or closing */
     uint32_t slot_count, handle_count;
     uint32_t restarts;     /* of its mount's daemon, as far as this leader knows (meta_op_resume.c) */
-    struct slot **slots;   /* each made at first use. One more than slot_count: that of its log (meta_own.h) */
+    struct slot **slots;   /* each made at first use. After slot_count of them come SESSION_EXTRA_SLOTS */
     _Atomic bool awaited;  /* somebody has waited for one of its own directories since it last sent changes */
     uint64_t gave_back_ns; /* when it last gave one back to this leader */
     struct list handles;   /* struct handle.of_session */
@@ -39,6 +40,13 @@ struct session {
     uint32_t row_n;
     _Atomic uint64_t holder; /* as in the row; if that has none, the first key that has used it with this master */
 };
+
+#define SESSION_EXTRA_SLOTS 2u /* that of its log (meta_own.h); that of its provisional changes (meta_provisional.h) */
+
+static inline uint32_t session_provisional_slot(const struct session *s)
+{
+    return s->slot_count + 1;
+}
 
 struct handle {
     struct link by_id;    /* key: handle */
@@ -50,6 +58,7 @@ struct handle {
     uint64_t turn_ticket; /* its place in the queue of writers; 0: it does not wait (meta_op_turn.c) */
     uint32_t flags;       /* of open(2) */
     bool yielded;         /* it must not write before it gets the turn */
+    bool made;            /* it came with the create of a newborn file (meta_provisional.h), from this leader */
     bool orphan;          /* its inode lost its last name while open */
     bool unclaimed;       /* a former daemon of the mount had it, and the present one has not reasserted it */
 };
@@ -61,7 +70,8 @@ struct session_table {
     struct pool handle_pool;
     uint32_t next_handle;
     uint64_t open_sessions;
-    uint32_t untold; /* sessions that may have handles the leader does not know */
+    uint32_t untold;    /* sessions that may have handles the leader does not know */
+    uint32_t replaying; /* sessions with `replays` */
 };
 
 int session_table_init(struct session_table *t); /* -ENOMEM */
@@ -74,6 +84,7 @@ int session_add(struct session_table *t, uint64_t id, struct text row, struct se
 /* The leader before may have given any of them handles; this one is known to have told all it has. */
 void session_forget_told(struct session_table *t);
 void session_has_told(struct session_table *t, struct session *s);
+void session_set_replays(struct session_table *t, struct session *s, bool replays);
 
 /* Free it when it is neither open now nor committed. Its handles must be gone. */
 void session_settle(struct session_table *t, struct session *s);
@@ -96,6 +107,8 @@ bool handle_of(const struct session_table *t, uint64_t inode, uint64_t session, 
 void handle_remove(struct session_table *t, struct handle *h);
 /* Has the session made the inode with O_TMPFILE, and without O_EXCL? Then it may give it a name. */
 bool handle_may_link(const struct session_table *t, uint64_t inode, uint64_t session);
+/* Has the session a handle of the inode that is `made`? */
+bool handle_has_made(const struct session_table *t, uint64_t inode, uint64_t session);
 /* May this handle write? */
 bool handle_writes(const struct handle *h);
 /* Does a handle of another session than this one write to the inode? */

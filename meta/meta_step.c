@@ -236,7 +236,9 @@ int put_new_node(struct run *u, struct meta_inode *parent, const struct new_node
 {
     const struct meta_caller *c = &u->q->caller;
     bool directory = S_ISDIR(n->mode);
-    uint32_t shift = u->logged ? u->logged->block_shift : u->m->options.block_shift;
+    uint32_t shift = u->logged     ? u->logged->block_shift
+                     : u->replayed ? u->replayed->block_shift
+                                   : u->m->options.block_shift;
     *ret = (struct meta_inode){
         .id = id_take(u),
         .mode = n->mode,
@@ -258,6 +260,8 @@ int put_new_node(struct run *u, struct meta_inode *parent, const struct new_node
         ret->mode &= ~(uint32_t)S_ISGID; /* nobody gets a program of a group he is not in */
     if (u->logged)
         own_inherit(u, parent, ret);
+    if (u->may_provide) /* a grant of it may be lost after workers have acted on it: the next one gets a later epoch */
+        ret->epoch = next_epoch(u, ret);
     acl_inherit(parent, n->masked, ret);
     writeback_made(u, ret, n->name);
     put_inode(u, ret);

@@ -10,6 +10,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "client/client_provisional.h"
 #include "client/cluster_map.h"
 #include "cli/connect.h"
 #include "cli/fs/copy.h"
@@ -285,6 +286,8 @@ static int copy_all(struct copying *c, const char *verb, char **sources, int n, 
                         "into '%s%s'", c->to == COPY_CLUSTER ? ":" : "", target);
     }
     c->workerless = c->to == COPY_CLUSTER && has_no_worker(c->cv);
+    if (c->to == COPY_CLUSTER) /* without memory, each step waits for the journal */
+        (void)client_provisional_start(c->cv, NULL, PROVISIONAL_COPIES);
     progress_start(&c->progress, c->cli, verb, NULL);
     c->progress.leaves = "unfinished copies may be left there as .NAME.cv-XXXXXXXX: remove them";
     if (!c->threads)

@@ -180,15 +180,21 @@ static bool install(struct net_request *q)
     return master_scribe_push(q->net->scribe, &one) == 0;
 }
 
-/* With the lease, if everything that it shows has one. */
+/* With the lease, if everything that it shows has one, and with what it says of provisional changes. */
 static void send_answer(struct net_request *q, int error, uint64_t index)
 {
     const struct lease_ticket *ticket = &q->base.meta.ticket;
-    const struct buf *out = &q->net->out;
+    const struct rec_provision *provision = &q->base.meta.provision;
+    struct buf *out = &q->net->out;
+    bool leased = ticket->last_key && !ticket->refused, provides = !error && (provision->number || provision->done);
+    uint32_t body_n = (uint32_t)out->n;
     uint8_t mark[LEASE_MARK_SIZE];
-    lease_mark_encode(ticket->mark, mark);
-    rpc_answer_body_data(q->rpc, error, index, out->p, (uint32_t)out->n, mark,
-                         ticket->last_key && !ticket->refused ? sizeof(mark) : 0);
+    lease_mark_encode(leased ? ticket->mark : (struct lease_mark){0}, mark);
+    if (!provides)
+        return rpc_answer_body_data(q->rpc, error, index, out->p, body_n, mark, leased ? sizeof(mark) : 0);
+    if (buf_append(out, mark, sizeof(mark)) < 0 || wire_encode(rec_provision_desc(), provision, out) < 0)
+        return master_net_refuse(q->net, q->rpc, -CV_UNKNOWN_OUTCOME); /* its repetition waits for the commit */
+    rpc_answer_body_data(q->rpc, 0, index, out->p, body_n, out->p + body_n, (uint32_t)out->n - body_n);
 }
 
 static bool look_anew(struct net_request *q);
@@ -233,6 +239,8 @@ void net_answer(struct net_request *q, int error, uint64_t now)
     struct master_net *n = q->net;
     if (!error && q->base.meta.hold_ms && q->news == n->core->writeback_news)
         return stay_idle(q, now);
+    if (!error && q->base.meta.provision.number && q->view != n->core->view)
+        error = -CV_UNKNOWN_OUTCOME; /* it may have been undone while it waited for the holders of leases */
     if (q->op == MASTER_OP_origin_changed && !error && is_moved_by_us(q))
         error = -EAGAIN;
     if (q->op == MASTER_OP_origin_changed && !error && look_anew(q))
@@ -376,6 +384,7 @@ static bool is_read(const struct net_request *q)
 static void wait_in(struct list *waiting, struct net_request *q)
 {
     COUNT(q->net, waits, 1);
+    master_scribe_hurry(q->net->scribe, q->base.meta.depends);
     struct list *before = waiting->prev; /* mostly the highest */
     while (before != waiting && list_entry(before, struct net_request, link)->base.meta.depends > q->base.meta.depends)
         before = before->prev;

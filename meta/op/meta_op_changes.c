@@ -15,6 +15,7 @@
 #include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/meta_own.h"
+#include "meta/meta_provisional.h"
 #include "meta/meta_replica.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
@@ -141,22 +142,13 @@ static bool is_plain_and_empty(const struct meta_inode *d)
            !d->default_acl.n && !(d->flags & ~(uint32_t)ATTR_OF_CONTENT);
 }
 
-/* Where the store is the truth, or is waited for, the leader has to answer. So it has to where an attachment asks for `quorum`. */
-static bool attachment_allows(const struct run *u, uint32_t attachment)
-{
-    const struct registry_row *k = registry_find(&u->m->attachments, attachment);
-    return !read_only(u, attachment) && !(k && meta_attachment_ack(&k->attachment) == ATTACHMENT_ACK_QUORUM) &&
-           max_staleness_ns(u, attachment) == UINT64_MAX && !is_cached(u, attachment) &&
-           !writeback_attr_flags(u, attachment) && !writeback_may_delay(u, attachment);
-}
-
 static bool may_claim(const struct telling *t, const struct meta_inode *d)
 {
     const struct run *u = t->u;
     const struct meta *m = u->m;
     return !m->full && !u->q->rights.squash /* the mount would not answer as we do */ &&
            u->now_ns >= m->no_claims_until_ns && t->log.ids_to && is_plain_and_empty(d) &&
-           attachment_allows(u, d->attachment) && (!u->q->one_user || d->uid == t->msg.head.uid) &&
+           attachment_allows_early(u, d->attachment) && (!u->q->one_user || d->uid == t->msg.head.uid) &&
            !handle_any(&m->sessions, d->id) && !notice_others_know(u, d->id);
 }
 

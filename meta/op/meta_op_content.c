@@ -167,8 +167,9 @@ static int grant_place(struct grant *g, const struct msg_write_grant *msg)
         if (g->blocks[k].old)
             continue;
         *row = (struct meta_extent){.valid_length = base_length_of(&g->inode, g->blocks[k].block)};
-        if (g->u->logged)
-            row->replica_count = workers_unpack(g->u->logged->replicas, row->replicas);
+        if (was_answered(g->u))
+            row->replica_count =
+                workers_unpack(g->u->logged ? g->u->logged->replicas : g->u->replayed->replicas, row->replicas);
         else if (g->u->m->place)
             grant_choose(g, k, msg);
         assert(row->replica_count <= META_REPLICAS_MAX);
@@ -225,7 +226,7 @@ static void grant_put(struct grant *g, struct handle *h, uint64_t from)
 {
     struct run *u = g->u;
     struct meta_inode *i = &g->inode;
-    if (!u->logged) /* an own file has its epoch from birth */
+    if (!was_answered(u) && !u->provisional) /* such a file has its epoch from birth */
         i->epoch = next_epoch(u, i);
     for (uint32_t k = 0; k < g->count; k++)
         if (!g->blocks[k].ours || grant_unsettles(g, k))
@@ -273,7 +274,7 @@ int op_write_grant(struct run *u)
     if (r < 0)
         return r;
     struct handle *h = write_handle(u, msg->handle, msg->inode);
-    if (!h && !u->logged) /* a log comes to a new leader before its handles */
+    if (!h && !was_answered(u)) /* a log comes to a new leader before its handles */
         return -EBADF;
     if (h && h->yielded)
         return -CV_STALE_EPOCH;
@@ -511,7 +512,7 @@ int op_write_commit(struct run *u)
     if (r < 0)
         return r;
     struct handle *h = write_handle(u, msg->handle, i.id);
-    if (!h && msg->valid != COMMIT_CLOSE && !u->logged)
+    if (!h && msg->valid != COMMIT_CLOSE && !was_answered(u))
         return -EBADF;
     if (msg->valid & all && h && h->yielded)
         return -CV_STALE_EPOCH;

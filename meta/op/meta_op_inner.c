@@ -57,10 +57,11 @@ int end_session(struct run *u, uint64_t id)
         return id && id < max(m->next_id, m->id_limit) ? -CV_SESSION_ENDED : -CV_SESSION_UNKNOWN;
     if (u->dry)
         return 0;
-    int r = put_reserve(u, s->slot_count + 2, (s->slot_count + 2) * 16ull);
+    uint32_t slots = s->slot_count + SESSION_EXTRA_SLOTS;
+    int r = put_reserve(u, slots + 1, (slots + 1) * 16ull);
     if (r < 0)
         return r;
-    for (uint32_t i = 0; i <= s->slot_count; i++)
+    for (uint32_t i = 0; i < slots; i++)
         if (s->slots[i])
             put_no_row(u, META_TABLE_slot, key_of(key, meta_key_slot(id, i, key)));
     put_no_row(u, META_TABLE_session, key_of(key, meta_key_id(META_TABLE_session, id, key)));

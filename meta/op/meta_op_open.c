@@ -9,6 +9,7 @@
 #include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/meta_own.h"
+#include "meta/meta_provisional.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 
@@ -61,6 +62,10 @@ static int handle_new(struct run *u, const struct meta_inode *i, uint32_t flags,
     struct session *s = session_find(t, u->q->caller.session);
     struct handle *h;
     uint64_t number;
+    if (u->replayed) { /* the client reasserts it, unless it has closed it */
+        *ret = u->result.handle = u->replayed->handle;
+        return 0;
+    }
     do /* after 2^32 of them under one leader the numbers come round; some are still open */
         number = (uint64_t)u->m->epoch << 32 | ++t->next_handle;
     while (handle_find(t, number));
@@ -70,6 +75,7 @@ static int handle_new(struct run *u, const struct meta_inode *i, uint32_t flags,
     if (r < 0)
         return u->logged && r == -ENFILE ? 0 : r;
     h->orphan = i->flags & INODE_ORPHAN;
+    h->made = u->may_provide;
     *ret = u->result.handle = number;
     return 0;
 }
@@ -119,7 +125,7 @@ static int create_new(struct run *u, const struct msg_create *msg, struct meta_i
     struct msg_create_answer *a = &u->q->answer.create;
     const struct new_node n = {
         .name = msg->name, .mode = S_IFREG | (msg->mode & ~msg->umask & 07777), .masked = msg->mode & msg->umask};
-    struct meta_inode i = {.id = u->logged ? u->logged->inode : u->m->next_id};
+    struct meta_inode i = {.id = id_next(u)};
     int r = ids_left(u, 1);
     if (r == 0)
         r = put_reserve(u, NEW_NODE_ROWS, 2 * PUT_INODE_BYTES + PUT_NAME_BYTES);
@@ -286,7 +292,10 @@ int op_sync(struct run *u)
 {
     struct meta_inode i;
     int r = u->q->message.sync.inode ? see_target(u, u->q->message.sync.inode, &i) : 0;
+    const struct session *s = session_find(&u->m->sessions, u->q->caller.session);
     if (r == 0 && u->q->message.sync.inode)
         attr_fill(u, &u->q->answer.sync.attr, &i);
+    if (s && u->q->message.head.flags & OP_KEEPS)
+        u->q->provision.done = provisional_state(u, s).sequence;
     return r;
 }

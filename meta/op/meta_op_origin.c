@@ -5,6 +5,7 @@
  */
 #include "meta/op/meta_op.h"
 #include "meta/meta_own.h"
+#include "meta/meta_provisional.h"
 #include "meta/meta_replica.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
@@ -117,7 +118,8 @@ static int judge(struct run *u, uint64_t worker, const struct buf *untold, const
     }
     if (r < 0)
         return r;
-    bool young = i.ctime_ns + YOUNG_NS > (int64_t)m->time_ns || own_may_be_owned(u, &i);
+    bool young = i.ctime_ns + YOUNG_NS > (int64_t)m->time_ns || own_may_be_owned(u, &i) ||
+                 (m->sessions.replaying && is_newborn(u, &i));
     if (h->epoch && h->version < i.base_version && !given_up(m, h->epoch, 0)) {
         *ret = BLOCK_SAVED;
         return 0;

@@ -225,6 +225,8 @@ static void on_renewed(struct rpc_call *call, int result, const struct rpc_frame
         cv->session_heard_ns = cv->renew_sent_ns;
         if (cv->state == CLIENT_OPEN && rpc_call_client(call) == current(cv))
             client_notices_renewed(cv, a.holder, cv->renew_sent_ns + a.lease_ms * NS_PER_MS);
+        if (a.generation != cv->generation) /* it may lead anew, and the connection has not ended */
+            client_replay(cv);
         client_acks_told(cv, a.acks_early, a.generation, cv->renew_sent_ns);
         client_resume_note_session(cv);
         if (a.map_version && a.map_version != cv->content->map_version && cv->content->map_known)
@@ -260,6 +262,7 @@ static void client_lost_session(struct curvine *cv)
         return;
     log_warn(0, "session %llx has ended at the master: opening a new one", (unsigned long long)cv->session);
     cv->session = 0;
+    client_replay_forget(cv);
     client_notices_lost(cv);
     client_workers_let_go(cv);
     if (cv->state == CLIENT_OPEN)
@@ -286,6 +289,7 @@ static void ready(struct curvine *cv)
     } else {
         cv->acks_known_until_ns = 0; /* another master may have another mode: ask before anything else is sent */
         on_renew_time(&cv->renew);
+        client_replay(cv);
         client_reopen_all(cv);
         client_locks_doubt(cv->locks);
     }
@@ -338,7 +342,8 @@ static const struct client_session_ops session_ops = {.want = client_want,
                                                       .lost_session = client_lost_session,
                                                       .is_reopening = is_reopening,
                                                       .resumed = client_resumed,
-                                                      .reassert = client_reopen_some};
+                                                      .reassert = client_reopen_some,
+                                                      .replay = client_replay};
 
 /* ---- opening and closing ---------------------------------------------------------------------------------------------------- */
 
@@ -392,6 +397,8 @@ static void close_connections(struct curvine *cv)
 {
     cv->state = CLIENT_CLOSING;
     loop_timer_stop(cv->loop, &cv->renew);
+    if (cv->provisional.log)
+        loop_timer_stop(cv->loop, &cv->provisional.quiet);
     client_notices_lost(cv);
     loop_timer_stop(cv->loop, &cv->content->tick);
     client_calls_fail(cv, -CV_CANCELLED);
@@ -413,7 +420,8 @@ static void on_session_closed(struct rpc_call *call, int result, const struct rp
 static int close_here(void *arg)
 {
     struct curvine *cv = arg;
-    bool polite = cv->state == CLIENT_OPEN && !rpc_call_busy(&cv->session_call) && !cv->has_log;
+    bool polite =
+        cv->state == CLIENT_OPEN && !rpc_call_busy(&cv->session_call) && !cv->has_log && !client_has_provisional(cv);
     cv->state = CLIENT_CLOSING;
     if (!polite) {
         close_connections(cv);

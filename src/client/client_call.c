@@ -82,6 +82,7 @@ void client_call_finish(struct client_call *call, int result)
 {
     struct curvine_request *q = call->request;
     rpc_leader_call_leave(&call->lead);
+    client_provisional_ended(call);
     buf_fini(&call->lead.body);
     q->result = result;
     if (call->sent_ns || result == -CV_DEADLINE)
@@ -125,6 +126,8 @@ void client_call_answer(struct client_call *call, int result, const struct rpc_f
         call->lease = lease_mark_decode(f->data, f->header.data_len);
         call->cv->index_seen = max(call->cv->index_seen, q->index);
     }
+    if (f && result == 0 && !call->plain)
+        client_provisional_answered(call, f);
     if (call->answered)
         result = call->answered(call, result, f);
     else if (result == 0)
@@ -175,6 +178,10 @@ void client_call_ended(struct rpc_leader_call *lead, int result, const struct rp
         return;
     case -CV_STORE_WORKS:
     case -CV_STORE_FIRST: wait_for_store(call, result == -CV_STORE_WORKS); return;
+    case -CV_REPLAY_FIRST:
+        cv->session_ops->replay(cv);
+        pause_call(call);
+        return;
     case -CV_BUSY: pause_call(call); return;
     case -CV_SESSION_ENDED:
     case -CV_SESSION_UNKNOWN:
@@ -203,11 +210,14 @@ static void start(struct client_call *call)
     struct curvine *cv = call->cv;
     if (cv->own_ops && cv->own_ops->offer(call))
         return;
-    if (cv->state != CLIENT_OPEN) {
+    if (cv->state != CLIENT_OPEN || (cv->provisional.replaying && call->lead.type != MSG_replay)) {
         rpc_leader_call_wait(&call->lead, &cv->calls.waiting);
         cv->session_ops->want(cv);
         return;
     }
+    /* It might put an incomplete copy in the place of a good file. */
+    if (call->lead.type == MSG_rename && cv->provisional.use == PROVISIONAL_COPIES && cv->provisional.lost)
+        return client_call_finish(call, -CV_REPLAY_FAILED);
     /* Only who has an unnamed file open may link it, and a new leader learns that from us. */
     if (call->request->op == CURVINE_LINK && cv->session_ops->is_reopening(cv, call->request->inode2))
         return pause_call(call);
@@ -230,8 +240,10 @@ static void start(struct client_call *call)
     }
     /* A slot has one mutation at a time: sent again, this one has the number it had. */
     assert(!call->once || call->sequence == cv->slots[call->slot].sequence);
-    if (!call->plain)
+    if (!call->plain) {
         client_head_patch(&call->lead.body, cv->session, call->once ? call->slot : 0, call->sequence);
+        client_provisional_ask(call);
+    }
     call->lead.rpc.late = call->opens;
     call->sent_ns = clock_ns();
     call->changes = cv->changes;

@@ -192,6 +192,12 @@ void client_head_patch(struct buf *body, uint64_t session, uint32_t slot, uint64
     put_le64(body->p + 16, sequence);
 }
 
+void client_head_add_flags(struct buf *body, uint32_t flags)
+{
+    uint8_t *at = body->p + 36 + get_le32(body->p + 32); /* after the groups */
+    put_le32(at, get_le32(at) | flags);
+}
+
 struct curvine_attr client_attr_of(const struct rec_attr *a)
 {
     struct curvine_attr attr;

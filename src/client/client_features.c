@@ -28,7 +28,8 @@ int client_features_start(struct curvine *cv)
     if (!cv->own_log)
         return -ENOMEM;
     own_log_init(cv->own_log);
-    return client_own_start(cv, cv->own_log, true);
+    int r = client_provisional_start(cv, NULL, PROVISIONAL_FILES);
+    return r < 0 ? r : client_own_start(cv, cv->own_log, true);
 }
 
 void client_own_stop(struct curvine *cv, uint32_t timeout_ms)
@@ -44,6 +45,8 @@ void client_own_stop(struct curvine *cv, uint32_t timeout_ms)
 /* Nobody tells what is left in the library's log. */
 void client_features_stop(struct curvine *cv)
 {
+    if (cv->provisional.own_log)
+        client_provisional_settle(cv, cv->options.timeout_ms);
     if (!cv->own_log)
         return;
     client_own_stop(cv, 0);
@@ -55,5 +58,7 @@ void client_features_fini(struct curvine *cv)
 {
     client_own_free(cv->own);
     free(cv->own_log);
+    free(cv->provisional.own_log);
+    buf_fini(&cv->provisional.record);
     client_view_free(cv->view);
 }

@@ -15,12 +15,14 @@
  *      client_own.c        own directories: own/own.h
  *      client_submit.c     requests by inode
  *      client_resume.c     continuing a session                client_repeat.c  changes of the predecessor
+ *      client_replay.c     provisional changes for a new leader
  *      lock/               file locks: client_locks.h
  *      client_notices.c    what other sessions change          client_learn.c   answers under leases
  *      content/            open files: client_content.h
  *      client_open_cache.c       opens from leases
  *      client_sync.c       fsync where the master answers before a majority has the change
  *      client_call.c       calls on their way: slots, sending, retrying
+ *      client_provisional.c  changes that were answered before the journal had them
  *      client_codec.c      requests as messages                client_view.c    names and attributes under leases
  *      client_report.c     what is counted for cv top
  */
@@ -34,6 +36,7 @@
 #include "client/client_codec.h"
 #include "client/client_thread.h"
 #include "client/client_listen.h"
+#include "client/client_provisional.h"
 #include "client/client_report.h"
 #include "client/client_resume_format.h"
 #include "client/curvine.h"
@@ -76,6 +79,7 @@ struct client_call {
     bool plain;        /* the message does not begin with an op_head */
     bool opens;        /* its answer holds a handle, which must be closed even if nobody waits any more */
     bool repeats_open; /* it counts in client_resume.opens */
+    bool provisional;  /* it asks for a provisional answer, and counts in client_provisional.asking */
     bool passed;       /* no own directory answers it, */
     uint64_t after;    /* and it is sent when this change of their log is committed */
     uint32_t retries;
@@ -105,6 +109,7 @@ struct client_session_ops {
     bool (*is_reopening)(struct curvine *cv, uint64_t inode); /* the leader does not know yet that it is open here */
     void (*resumed)(struct curvine *cv, int result);          /* client_resume_continue() has ended */
     void (*reassert)(struct curvine *cv);                     /* what is left to be told of open files */
+    void (*replay)(struct curvine *cv);                       /* the leader asks for the provisional changes */
 };
 
 /* What own directories hear of. On the loop. */
@@ -145,6 +150,19 @@ struct client_resume {
     uint64_t shown_until_ns;
 };
 
+/* client_provisional.c */
+struct client_provisional {
+    struct own_log *log, *own_log; /* NULL: the handle has no provisional changes; the same, if it is the library's */
+    enum provisional_use use;
+    uint64_t newest, done;   /* numbers of changes: the highest that was answered; a majority has all up to this one */
+    uint64_t newest_of[256]; /* by inode */
+    uint64_t asking, asking_bytes; /* calls that the log has to have space for */
+    bool replaying, syncing;       /* such a message is on its way */
+    bool lost;                     /* some change may be */
+    struct loop_timer quiet;
+    struct buf record;
+};
+
 struct curvine {
     const struct client_session_ops *session_ops;
     struct loop *loop;
@@ -182,6 +200,7 @@ struct curvine {
     uint64_t changes, synced;     /* answered so far; of these known to be there to stay */
     bool lost;                    /* some of them may be lost, and nobody was told */
 
+    struct client_provisional provisional;
     struct client_resume resume;
     struct client_notices notices;
     struct client_view *view; /* NULL: it caches no names */
@@ -244,6 +263,25 @@ void client_resume_note_session(struct curvine *cv);
 
 /* client_repeat.c, any thread: the call's record has its result. Make it ask only for what is missing. */
 void client_repeat(struct client_call *call);
+
+/* client_replay.c, on the loop. */
+void client_replay(struct curvine *cv);        /* the leader may be another one */
+void client_replay_forget(struct curvine *cv); /* the session has ended */
+
+/* client_provisional.c, on the loop. ask: before a call with an op_head is sent. answered: with success. ended: in any way. */
+void client_provisional_ask(struct client_call *call);
+void client_provisional_answered(struct client_call *call, const struct rpc_frame *f);
+void client_provisional_ended(struct client_call *call);
+void client_provisional_confirm(struct curvine *cv, uint64_t done);
+int client_provisional_reserve(struct client_provisional *p); /* Errors: -ENOMEM */
+/* Closing the file has to wait until a majority has some change of it. */
+bool client_provisional_holds_close(const struct curvine *cv, uint64_t inode);
+
+/* Any thread. */
+static inline bool client_has_provisional(const struct curvine *cv)
+{
+    return cv->provisional.log && own_log_used(cv->provisional.log);
+}
 
 /* client_own.c */
 void client_own_leave(struct curvine *cv); /* what client_own_stop() does after it has waited */

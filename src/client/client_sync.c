@@ -15,7 +15,8 @@
 
 bool client_acks_early(const struct curvine *cv)
 {
-    return cv->acks_early || cv->lost || cv->has_log || clock_ns() >= cv->acks_known_until_ns;
+    return cv->acks_early || cv->lost || cv->has_log || client_has_provisional(cv) ||
+           clock_ns() >= cv->acks_known_until_ns;
 }
 
 void client_changes_lost(struct curvine *cv)

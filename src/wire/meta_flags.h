@@ -12,6 +12,8 @@ enum op_flag {
     OP_KNOWN = 4,       /* names as they are known, however old: no under file system is asked */
     OP_PATIENT = 64,    /* the client knows CV_STORE_FIRST and CV_STORE_WORKS. Others get CV_BUSY */
     OP_NO_TRASH = 1024, /* what it removes or replaces does not go to the trash */
+    OP_KEEPS = 1 << 20, /* the client keeps provisional changes, and replays them when it is told CV_REPLAY_FIRST */
+    OP_PROVISIONAL = 1 << 21, /* with OP_KEEPS: it has space for this one */
 };
 
 /* open.flags, create.flags, held_handle.flags, beside those of open(2): the kernel opens a program to run it, which asks for

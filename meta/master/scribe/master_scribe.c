@@ -89,14 +89,14 @@ static void on_no_room(void *arg, int error)
 /* ---- the turn ----------------------------------------------------------------------------------------------------- */
 
 /* The batch being filled stays open: close it when its window is over. */
-static void watch_window(struct master_scribe *s, bool filling)
+static void watch_window(struct master_scribe *s, bool filling, uint64_t window_ns)
 {
     if (!filling) {
         s->filling_since_ns = 0;
         loop_timer_stop(s->loop, &s->window);
-    } else if (!s->filling_since_ns) {
-        s->filling_since_ns = loop_now(s->loop);
-        loop_timer_start(s->loop, &s->window, s->filling_since_ns + s->options->batch_window_ms * NS_PER_MS);
+    } else if (!s->filling_since_ns || (!s->window_over && s->filling_since_ns + window_ns < s->window.at_ns)) {
+        s->filling_since_ns = s->filling_since_ns ? s->filling_since_ns : loop_now(s->loop);
+        loop_timer_start(s->loop, &s->window, s->filling_since_ns + window_ns);
     }
 }
 
@@ -121,12 +121,13 @@ static void turn_run(struct loop_hook *hook)
     seal_if_due(s);
     scribe_serve_if_formatted(s);
     bool filling = meta_batch_now(s->core->meta).op_count > 0;
+    uint64_t window_ns = scribe_window_ns(s);
     master_core_unlock(s->core);
     OBSERVE(s, lock_ns, clock_ns() - locked_ns);
     COUNT(s, groups, 1);
     scribe_propose_some(s);
     scribe_inner_fetch(s);
-    watch_window(s, filling);
+    watch_window(s, filling, window_ns);
     s->attachments_change &= filling || s->batches.count > 0;
     scribe_post(s, held || s->serves_anew); /* who asked for a leader waits, too */
     s->serves_anew = false;

@@ -136,7 +136,16 @@ void scribe_answer_or_wait(struct master_scribe *s, struct master_request *q)
     if (changed && !s->opened_ns)
         s->opened_ns = now;
     struct master_batch_waits *w = master_batches_waits(&s->batches, depends);
-    if (depends <= c->safe[ACK_QUORUM] || (!changed && depends <= c->safe[mode])) {
+    struct rec_provision *provision = &q->meta.provision;
+    if (provision->number && clock_ns() >= c->lease_until_ns) /* another master may lead: only the commit can tell */
+        *provision = (struct rec_provision){.done = provision->number};
+    if (mode != ACK_QUORUM)
+        provision->done = 0;
+    if (provision->number) {
+        s->provisional_ns = now;
+        COUNT(s, provisional, 1);
+        scribe_give_back(s, q);
+    } else if (depends <= c->safe[ACK_QUORUM] || (!changed && depends <= c->safe[mode])) {
         scribe_give_back(s, q);
     } else if (mode == ACK_LOCAL) {
         master_chain_add(&w->mode, q);

@@ -51,7 +51,26 @@ static void close_batch(struct master_scribe *s)
     s->opened_ns = 0;
     s->filling_since_ns = 0;
     s->window_over = false;
+    s->unhurried_ops = 0;
     propose_digest(s);
+}
+
+static bool is_unhurried(const struct master_scribe *s)
+{
+    struct meta_open_batch now = meta_batch_now(s->core->meta);
+    const struct master_batch_waits *w = &s->batches.filling;
+    return now.op_count == s->unhurried_ops && !w->strict.n && !w->mode.n && s->wanted < now.number && !s->stopping &&
+           !s->stalled && list_empty(&s->admins);
+}
+
+uint64_t scribe_window_ns(const struct master_scribe *s)
+{
+    return is_unhurried(s) ? scribe_unhurried_ns(s) : s->options->batch_window_ms * NS_PER_MS;
+}
+
+static bool is_worth_waiting(const struct master_scribe *s)
+{
+    return !s->window_over && (is_unhurried(s) || (s->batches.count && s->options->batch_window_ms));
 }
 
 /* Close the batch being filled if it is full, or if nothing is gained by waiting. Returns false when it is full and may
@@ -62,7 +81,7 @@ bool scribe_close_if_due(struct master_scribe *s, bool end_of_turn)
     if (now.op_count == 0)
         return true;
     bool full = now.op_count >= s->options->batch_ops || now.bytes >= s->options->batch_bytes;
-    if (!full && !(end_of_turn && (s->batches.count == 0 || s->window_over || s->options->batch_window_ms == 0)))
+    if (!full && (!end_of_turn || is_worth_waiting(s)))
         return true;
     if (!master_batches_may_close(&s->batches, now.bytes))
         return !full;
@@ -133,6 +152,8 @@ static void note_changes(struct master_scribe *s, const struct meta_request *q)
 /* Returns whether the request is done with (not: it has to wait for a commit). */
 static bool execute_one(struct master_scribe *s, struct master_request *q, uint64_t wall_ns)
 {
+    uint32_t ops_before = meta_batch_now(s->core->meta).op_count;
+    q->meta.quorum = s->options->ack_mode == ACK_QUORUM;
     int r = meta_execute(s->core->meta, &q->meta, wall_ns);
     if (r == -CV_BUSY) {
         s->stalled = s->batches.count > 0 || meta_batch_now(s->core->meta).op_count > 0;
@@ -163,6 +184,8 @@ static bool execute_one(struct master_scribe *s, struct master_request *q, uint6
         master_sessions_heard(s->o.sessions, q->meta.answer.session_open.session, clock_ns());
     if (q->meta.type == MSG_changes && !q->meta.error)
         note_changes(s, &q->meta);
+    if (q->meta.provision.number)
+        s->unhurried_ops += meta_batch_now(s->core->meta).op_count - ops_before;
     scribe_answer_or_wait(s, q);
     return true;
 }

@@ -73,7 +73,10 @@ void scribe_inner_run(struct master_scribe *s)
         s->inner_fetching = true;
         return; /* io_work() is called outside of the lock */
     }
+    uint32_t ops_before = meta_batch_now(m).op_count;
     r = meta_execute(m, &s->inner, clock_wall_ns());
+    if (meta_request_is_purge(&s->inner) && loop_now(s->loop) < s->provisional_ns + scribe_unhurried_ns(s))
+        s->unhurried_ops += meta_batch_now(m).op_count - ops_before;
     if (r == -CV_NOT_PREPARED || (r == -CV_BUSY && s->batches.count))
         return; /* again in the next turn */
     s->inner_busy = false;
@@ -96,6 +99,13 @@ void master_scribe_poke(struct master_scribe *s)
 {
     if (!atomic_exchange(&s->poked, true))
         loop_post(s->loop, &s->poke);
+}
+
+void master_scribe_hurry(struct master_scribe *s, uint64_t batch)
+{
+    for (uint64_t was = s->wanted; was < batch;)
+        if (atomic_compare_exchange_weak(&s->wanted, &was, batch))
+            return master_scribe_poke(s);
 }
 
 void scribe_inner_init(struct master_scribe *s)

@@ -87,7 +87,10 @@ struct master_scribe {
     uint32_t since_digest;                /* batches of ours since the last one proposed */
     uint64_t lost_counted;                /* of acks.lost, in the metrics */
     bool window_over;                     /* close the batch being filled although others are in flight */
-    bool stalled;                         /* the core wants a commit before it executes more */
+    uint32_t unhurried_ops;  /* in the batch being filled: provisional changes, and the purges that follow them */
+    uint64_t provisional_ns; /* when the last provisional change was answered */
+    _Atomic uint64_t wanted; /* any thread, atomic: the highest batch that a read has waited for */
+    bool stalled;            /* the core wants a commit before it executes more */
     bool purge_allowed;
     bool serves_anew;                                     /* nobody was told yet */
     bool attachments_change;                              /* in a batch that is not committed yet */
@@ -176,6 +179,14 @@ void scribe_commit_some(struct master_scribe *s);
 /* [W] May something be executed, as far as batches go? Closes the one being filled when it is full. */
 bool scribe_close_if_due(struct master_scribe *s, bool end_of_turn);
 void scribe_propose_some(struct master_scribe *s);
+/* [R] For how long the batch being filled may stay open, counted from its first operation. */
+uint64_t scribe_window_ns(const struct master_scribe *s);
+
+/* Nobody waits for provisional changes, so their batch stays open for the commit of their file. */
+static inline uint64_t scribe_unhurried_ns(const struct master_scribe *s)
+{
+    return s->options->max_unreplicated_ms * NS_PER_MS / 2;
+}
 
 /* --- master_scribe_inner.c */
 void scribe_inner_init(struct master_scribe *s);

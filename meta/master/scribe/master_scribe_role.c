@@ -173,6 +173,7 @@ void scribe_lead(struct master_scribe *s)
     s->core->generation = random_u64();
     master_core_write_lock(s->core);
     meta_lead(m, (uint32_t)s->term);
+    meta_await_replays(m, clock_ns());
     master_leases_lead(&s->core->leases, m);
     scribe_look_at_modes(s, false); /* sessions of before ask until they are told by us */
     know_workers(s);
@@ -218,8 +219,14 @@ void scribe_undo(struct master_scribe *s, uint32_t position, int error, bool unk
         s->core->generation++;
         s->core->early = s->batches.count ? master_batches_at(&s->batches, s->batches.count - 1)->number : 0;
     }
+    if (scribe_state(s) == SCRIBE_LEADING && (first || now.op_count) &&
+        meta_undoes_provisional(m, first ? first : now.number)) {
+        meta_await_replays(m, clock_ns());
+        s->core->generation++;
+    }
     scribe_look_at_modes(s, true);
     s->core->view++;
+    s->unhurried_ops = 0;
     s->filling_since_ns = s->opened_ns = 0;
     if (s->o.workers)
         master_workers_store_again(s->o.workers);

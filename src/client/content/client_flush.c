@@ -2,7 +2,7 @@
 /*
  * FLUSH, FSYNC and RELEASE. Each first waits for the writes that were submitted before it.
  *
- *      FLUSH     drain -> commit
+ *      FLUSH     drain -> commit -> a majority of the masters has the file's provisional changes
  *      FSYNC     drain -> block_sync at all workers with written data -> commit -> a majority of the masters has it
  *      RELEASE   drain -> commit that closes the handle, or close
  *
@@ -396,6 +396,16 @@ static void flush_end(struct client_io *io)
     client_inode_unref(in);
 }
 
+/* A commit confirms the provisional changes before it. A file that had none to make has to ask. */
+static bool awaits_majority(const struct client_io *io)
+{
+    const struct curvine_request *q = io->request;
+    if (q->op == CURVINE_FSYNC)
+        return client_acks_early(io->cv) || io->inode->writer.unsure;
+    return q->op != CURVINE_LOCK && (q->file->flags & O_ACCMODE) != O_RDONLY &&
+           client_provisional_holds_close(io->cv, io->inode->inode);
+}
+
 static void flush_go(struct client_io *io)
 {
     struct client_inode *in = io->inode;
@@ -435,7 +445,7 @@ static void flush_go(struct client_io *io)
         }
         case FLUSH_COMMITTED: continue;
         case FLUSH_DURABLE:
-            if (op != CURVINE_FSYNC || (!client_acks_early(io->cv) && !in->writer.unsure))
+            if (!awaits_majority(io))
                 continue;
             wait_durable(io);
             return;

@@ -44,11 +44,11 @@ static uint64_t record_end(const struct own_log *l, uint64_t at, uint64_t *ret_n
     return at + sizeof(uint32_t) + get_le32(start);
 }
 
-int own_log_oldest(const struct own_log *l, struct buf *to, struct wire_list *ret)
+static int copy_oldest(const struct own_log *l, uint64_t most, struct buf *to, struct wire_list *ret)
 {
     uint64_t end = l->head, number;
     uint32_t count = 0;
-    for (; end < l->tail && count < bound(own_message_changes) && end - l->head < MESSAGE_BYTES; count++)
+    for (; end < l->tail && count < most && end - l->head < MESSAGE_BYTES; count++)
         end = record_end(l, end, &number);
     to->n = 0;
     int r = buf_reserve(to, end - l->head + 1);
@@ -58,6 +58,17 @@ int own_log_oldest(const struct own_log *l, struct buf *to, struct wire_list *re
     copy_out(l, l->head, to->p, to->n);
     *ret = wire_list_of(to, count);
     return 0;
+}
+
+int own_log_oldest(const struct own_log *l, struct buf *to, struct wire_list *ret)
+{
+    return copy_oldest(l, bound(own_message_changes), to, ret);
+}
+
+int own_log_all(const struct own_log *l, struct buf *to, struct wire_list *ret)
+{
+    assert(l->capacity <= MESSAGE_BYTES);
+    return copy_oldest(l, UINT64_MAX, to, ret);
 }
 
 uint64_t own_log_drop(struct own_log *l, uint64_t number)

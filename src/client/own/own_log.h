@@ -43,5 +43,7 @@ static inline uint64_t own_log_used(const struct own_log *l)
 void own_log_add(struct own_log *l, const struct buf *record);
 /* The oldest changes, as many as one message takes. The list lies in *to. Errors: -ENOMEM. */
 int own_log_oldest(const struct own_log *l, struct buf *to, struct wire_list *ret);
+/* The same, all of them, of a log of provisional changes (client_provisional.h). */
+int own_log_all(const struct own_log *l, struct buf *to, struct wire_list *ret);
 /* Forget the changes up to this number. Returns how many those were. */
 uint64_t own_log_drop(struct own_log *l, uint64_t number);

@@ -14,6 +14,7 @@
 #include "client/client_ask.h"
 #include "client/client_listen.h"
 #include "client/client_own.h"
+#include "client/client_provisional.h"
 #include "client/client_resume.h"
 #include "client/curvine.h"
 #include "wire/meta_flags.h"
@@ -138,6 +139,15 @@ void curvine_request_free(struct curvine_request *q)
 int client_own_start(struct curvine *cv, struct own_log *log, bool claims)
 {
     return 0;
+}
+
+int client_provisional_start(struct curvine *cv, struct own_log *log, enum provisional_use use)
+{
+    return 0;
+}
+
+void client_provisional_settle(struct curvine *cv, uint32_t timeout_ms)
+{
 }
 
 void client_own_stop(struct curvine *cv, uint32_t timeout_ms)

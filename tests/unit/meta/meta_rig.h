@@ -280,6 +280,7 @@ static int rig_send(struct rig *g, uint16_t type, void *msg)
     meta_request_reset(&g->q);
     ck_assert_int_eq(meta_request_decode(&g->q, type, g->body.p, g->body.n), 0);
     g->q.as_of_ns = g->as_of_ns;
+    g->q.quorum = true;
     return rig_run(g, &g->q);
 }
 

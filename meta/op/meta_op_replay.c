@@ -1,0 +1,204 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * MSG replay: executes provisional changes again that were answered and then undone (meta_provisional.h).
+ *
+ * Each runs as the ordinary operation that it is, with its caller's rights and with what the leader chose the first time. The message stops
+ * at one that lacks a row or memory, and the client sends the rest again. One that fails is lost, and the others go on.
+ */
+#include <errno.h>
+
+#include "base/error.h"
+#include "meta/meta_provisional.h"
+#include "meta/meta_replica.h"
+#include "meta/meta_subtree.h"
+#include "meta/op/meta_op.h"
+#include "wire/meta_flags.h"
+
+#define SHIFT_MIN 12
+#define SHIFT_MAX 30
+
+struct replay {
+    struct run *u;
+    struct msg_replay msg; /* the request's own copy is replaced by each change */
+    struct session *session;
+    struct meta_slot_row state;
+};
+
+static bool is_passing(int r)
+{
+    return r == -CV_NOT_PREPARED || r == -CV_NOT_LISTED || r == -CV_OWNED || r == -CV_BUSY || r == -ENOMEM;
+}
+
+static struct meta_caller caller_of(const struct rec_op_head *h, uint64_t session)
+{
+    return (struct meta_caller){.session = session,
+                                .uid = h->uid,
+                                .gid = h->gid,
+                                .groups = (const uint8_t *)h->groups.p,
+                                .group_count = h->groups.n / 4,
+                                .pid = h->pid};
+}
+
+/* The daemon has checked the head of the message itself. */
+static bool speaks_for(const struct replay *t, const struct meta_caller *c)
+{
+    const struct meta_caller sender = caller_of(&t->msg.head, 0);
+    bool same = c->uid == sender.uid && in_group(&sender, c->gid);
+    for (uint32_t k = 0; same && k < c->group_count; k++)
+        same = in_group(&sender, get_le32(c->groups + 4ul * k));
+    return same;
+}
+
+static bool may_create(const struct replay *t, const struct rec_provision *p)
+{
+    const struct handle *h = handle_find(&t->u->m->sessions, p->handle);
+    return p->inode >= t->state.ids_from && p->inode < t->state.ids_to && p->block_shift >= SHIFT_MIN &&
+           p->block_shift <= SHIFT_MAX && (!h || h->session == t->session);
+}
+
+static bool has_workers(const struct meta *m, struct text packed)
+{
+    uint64_t workers[META_REPLICAS_MAX];
+    uint32_t count = workers_unpack(packed, workers);
+    for (uint32_t k = 0; k < count; k++)
+        if (meta_worker_duty(m, workers[k]) == WORKER_REMOVED)
+            return false;
+    return count > 0;
+}
+
+/* Will it do what it did the first time? Errors: -CV_CONFLICT; those of see_inode(). */
+static int check_same(const struct replay *t, struct run *u, uint16_t type)
+{
+    const struct rec_provision *p = u->replayed;
+    uint64_t inode;
+    int r = provisional_fits(u, type, &inode);
+    if (r <= 0)
+        return r ? r : -CV_CONFLICT;
+    bool same = type == MSG_create ? may_create(t, p) : inode == p->inode;
+    return same && (type != MSG_write_grant || has_workers(u->m, p->replicas)) ? 0 : -CV_CONFLICT;
+}
+
+/* A daemon that died before it answered the kernel leaves the request to its successor, which sends it under the same slot. */
+static void remember(struct run *u, struct slot *slot, uint16_t type)
+{
+    const struct rec_op_head *h = &u->q->message.head;
+    uint8_t key[META_KEY_MAX], value[META_SLOT_MAX];
+    if (h->sequence <= slot->now.sequence)
+        return;
+    u->result.sequence = h->sequence;
+    u->result.type = type;
+    put_row(u, META_TABLE_slot, key_of(key, meta_key_slot(u->q->caller.session, h->slot, key)),
+            key_of(value, meta_slot_encode(&u->result, value)));
+}
+
+/* NULL: such a change is never provisional. */
+static int (*operation_of(uint16_t type))(struct run *)
+{
+    switch (type) {
+    case MSG_create: return op_create;
+    case MSG_unlink: return op_unlink;
+    case MSG_setattr: return op_setattr;
+    case MSG_setxattr: return op_setxattr;
+    case MSG_write_grant: return op_write_grant;
+    case MSG_write_commit: return op_write_commit;
+    default: return NULL;
+    }
+}
+
+static int run_as_request(struct replay *t, struct run *u, const struct rec_provisional *c)
+{
+    struct meta_request *q = u->q;
+    int (*operation)(struct run *) = operation_of(c->type);
+    const struct rec_op_head *h = &q->message.head;
+    struct slot *slot = NULL;
+    if (!operation || wire_decode(message_desc(c->type), c->body.p, c->body.n, &q->message) < 0 ||
+        h->slot >= t->session->slot_count)
+        return -CV_BAD_MESSAGE;
+    q->caller = caller_of(h, t->msg.session);
+    if (q->one_user && !speaks_for(t, &q->caller))
+        return -EPERM;
+    meta_caller_squash(&q->caller, &q->rights);
+    q->data.n = 0;
+    u->new_id = c->type == MSG_create ? c->provision.inode : 0;
+    int r = subtree_check_message(u, c->type);
+    if (r == 0)
+        r = check_same(t, u, c->type);
+    if (r == 0 && !u->dry)
+        r = session_slot(t->session, h->slot, &slot);
+    if (r == 0)
+        r = operation(u);
+    if (r == 0 && slot)
+        remember(u, slot, c->type);
+    return r;
+}
+
+/* Returns 0, or why the message stops here. */
+static int run_change(struct replay *t, const struct rec_provisional *c)
+{
+    struct run u = {.m = t->u->m,
+                    .q = t->u->q,
+                    .dry = t->u->dry,
+                    .now_ns = t->u->now_ns + 1,
+                    .first_id = t->u->first_id,
+                    .may_provide = true,
+                    .replayed = &c->provision};
+    see_release(&u, 0);
+    int r = u.dry ? 0 : put_reserve(&u, 0, 0);
+    if (r == 0 && !u.dry)
+        r = put_reserve_ops(&u, 4);
+    if (r == 0)
+        r = run_as_request(t, &u, c);
+    if (is_passing(r) || u.dry)
+        return is_passing(r) ? r : 0;
+    t->u->now_ns = u.now_ns;
+    t->state.sequence = c->number;
+    if (r < 0)
+        t->state.inode = c->number;
+    if (u.new_id >= t->state.ids_from && u.new_id < t->state.ids_to)
+        t->state.ids_from = u.new_id + 1;
+    provisional_put_state(&u, t->session, &t->state);
+    put_op(&u, REDO_changes, 0, t->msg.session, c->number);
+    return 0;
+}
+
+/* A dry run can look only at the first: the others depend on it. */
+static int run_changes(struct replay *t)
+{
+    bool reports = false;
+    rec_for_each (provisional, c, &t->msg.changes) {
+        bool is_new = c.number > t->state.sequence;
+        int r = is_new ? run_change(t, &c) : 0;
+        if (r < 0 || (is_new && t->u->dry))
+            return t->u->q->changed ? 0 : r;
+        reports |= c.number <= t->state.inode;
+    }
+    if (!t->u->dry && !reports)
+        session_set_replays(&t->u->m->sessions, t->session, false);
+    return 0;
+}
+
+int op_replay(struct run *u)
+{
+    struct meta_request *q = u->q;
+    struct replay t = {.u = u, .msg = q->message.replay};
+    const struct meta_caller sender = q->caller;
+    if (t.msg.changes.count > CHANGES_MAX || sender.session)
+        return -EINVAL;
+    t.session = session_find(&u->m->sessions, t.msg.session);
+    if (t.session)
+        see_depend(u, t.session->batch);
+    if (t.session)
+        t.state = provisional_state(u, t.session);
+    q->answer.replay.ended = !t.session || !t.session->now_open;
+    if (!t.state.ids_to)
+        return t.msg.changes.count && !q->answer.replay.ended ? -EINVAL : 0;
+    if (q->one_user && t.state.uid != sender.uid)
+        return -EPERM;
+    q->ticket.refused = true;
+    int r = run_changes(&t);
+    q->caller = sender;
+    q->message.replay = t.msg;
+    q->answer.replay = (struct msg_replay_answer){.done = t.state.sequence, .lost = t.state.inode};
+    q->ticket.deadline_ns = 0; /* those who held leases have heard of these changes the first time */
+    return r;
+}
