@@ -449,6 +449,8 @@ struct new_node {
 };
 #define NEW_NODE_ROWS 3
 int put_new_node(struct run *u, struct meta_inode *parent, const struct new_node *n, struct meta_inode *ret);
+/* Will it be INODE_STAGED? */
+bool new_node_is_staged(const struct run *u, const struct meta_inode *parent, const struct new_node *n);
 
 /* A directory lost or gained a name. */
 void directory_changed(struct run *u, struct meta_inode *d, int entries, int links);

@@ -63,6 +63,7 @@
 #define META_LEVEL_OWN         5 /* META_HAS_OWN of an inode row, version 2 of a slot row, the redo kind changes */
 #define META_LEVEL_MARKS       6 /* MARK_EMPTIED, _CHANGES, _FULL, _SPILLS and _FAILED; steps with WRITEBACK_MAY_MOVE */
 #define META_LEVEL_KEYS        7 /* records of the kinds KEY and ACCESS, version 3 of a session row, sealed parameters */
+#define META_LEVEL_GATEWAY     8 /* INODE_STAGED, and the extended attribute OBJECT_XATTR */
 #define META_LEVEL_OBJECTS     6 /* parameters for markers, and for what is set on objects */
 #define META_LEVEL_REPLICAS    7 /* version 3 of an extent row, the redo kind replicas, the parameters replicas and copy */
 #define META_LEVEL_PROVISIONAL 8 /* the slot row of provisional changes */
@@ -165,7 +166,8 @@ enum inode_flag {
     INODE_DEFAULT_ACL = 1024,
     INODE_IMMUTABLE = 2048, /* chattr +i */
     INODE_APPEND = 4096,    /* chattr +a */
-    INODE_FLAGS_ALL = 511 | INODE_IMMUTABLE | INODE_APPEND,
+    INODE_STAGED = 1 << 20, /* at or below a directory STAGING_NAME (wire/objects.h) */
+    INODE_FLAGS_ALL = 511 | INODE_IMMUTABLE | INODE_APPEND | INODE_STAGED,
 };
 
 #define META_WRITEBACK_MAX 8576 /* bytes of an encoded writeback row */

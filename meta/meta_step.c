@@ -10,6 +10,7 @@
 #include "meta/meta_subtree.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
+#include "wire/objects.h"
 
 /* --- seeing ------------------------------------------------------------------------------------------------------------- */
 
@@ -232,6 +233,15 @@ void directory_changed(struct run *u, struct meta_inode *d, int entries, int lin
         attachment_written(u, d->attachment);
 }
 
+_Static_assert(INODE_STAGED == ATTR_STAGED, "clients see the flags of the row");
+
+/* A mount has answered a logged change already, and has not told of the flag. */
+bool new_node_is_staged(const struct run *u, const struct meta_inode *parent, const struct new_node *n)
+{
+    return parent->flags & INODE_STAGED || (S_ISDIR(n->mode) && text_equal(n->name, TEXT(STAGING_NAME)) && !u->logged &&
+                                            u->m->level >= META_LEVEL_GATEWAY);
+}
+
 int put_new_node(struct run *u, struct meta_inode *parent, const struct new_node *n, struct meta_inode *ret)
 {
     const struct meta_caller *c = &u->q->caller;
@@ -248,6 +258,7 @@ int put_new_node(struct run *u, struct meta_inode *parent, const struct new_node
         .parent = parent->id,
         .attachment = parent->attachment,
         .change = 1,
+        .flags = new_node_is_staged(u, parent, n) ? INODE_STAGED : 0,
         .size = n->target.n,
         .rdev = n->rdev,
         .target = n->target,

@@ -30,7 +30,7 @@ int trash_drop_link(struct run *u, struct meta_inode *i, uint64_t parent, struct
 {
     uint8_t key[TRASH_KEY_BYTES], value[META_TRASH_MAX];
     bool for_good = u->q->op->has_head && u->q->message.head.flags & OP_NO_TRASH;
-    if (for_good || !trash_keep_ns(u, i->attachment) || (i->nlink > 1 && !S_ISDIR(i->mode)))
+    if (for_good || i->flags & INODE_STAGED || !trash_keep_ns(u, i->attachment) || (i->nlink > 1 && !S_ISDIR(i->mode)))
         return drop_link(u, i);
     bool may_be_open = handle_any(&u->m->sessions, i->id) || u->m->sessions.untold;
     const struct meta_trash_row row = {

@@ -10,3 +10,6 @@ META_OPS_(OP)
 #define INNER(name) int inner_##name(struct run *u);
 META_INNER_OPS_(INNER)
 #undef INNER
+
+/* The tag of its OBJECT_XATTR (wire/objects.h), copied to `tag`. *ret stays as it is if there is none. */
+int see_object_tag(struct run *u, const struct meta_inode *i, char tag[META_ETAG_MAX], struct text *ret);

@@ -11,6 +11,7 @@
 #include "meta/writeback/writeback.h"
 #include "wire/frame.h"
 #include "wire/meta_flags.h"
+#include "wire/objects.h"
 
 #define ENTRIES_MAX  4096u
 #define ENTRIES_PAGE 1024u
@@ -43,12 +44,13 @@ static int list_entry_add(struct listing *l, struct text name, uint64_t child, u
         int r = see_inode(l->u, child, &i);
         if (r == 0)
             own_listed(l->u, &i);
-        if (r == 0 && l->tags && S_ISREG(i.mode) && !(i.flags & INODE_DIRTY) && i.ufs_etag.n) {
-            e.tag = (struct text){memcpy(tag, i.ufs_etag.p, i.ufs_etag.n), i.ufs_etag.n};
-            l->used += e.tag.n;
-        }
         if (r == 0)
             subtree_reached(l->u, l->u->q->message.readdir.inode, &i);
+        if (r == 0 && l->tags && l->u->q->message.readdir.flags & READDIR_OBJECTS)
+            r = see_object_tag(l->u, &i, tag, &e.tag);
+        else if (r == 0 && l->tags && S_ISREG(i.mode) && !(i.flags & INODE_DIRTY) && i.ufs_etag.n)
+            e.tag = (struct text){memcpy(tag, i.ufs_etag.p, i.ufs_etag.n), i.ufs_etag.n};
+        l->used += e.tag.n;
         see_release(l->u, 0);
         if (r == -CV_NOT_PREPARED) {
             l->missing = true;

@@ -115,9 +115,10 @@ static int make(struct run *u, uint64_t parent, const struct new_node *n, enum r
     int r = see_new_name(u, parent, n->name, &dir);
     if (r == 0 && S_ISDIR(n->mode) && dir.nlink >= META_NLINK_MAX)
         r = -EMLINK;
-    if (r == 0)
-        r = kind != REDO_mknod && writeback_goes_first(u, dir.attachment) ? writeback_first_make(u, &dir, n, &i)
-                                                                          : make_here(u, &dir, n, &i);
+    if (r < 0)
+        return r;
+    bool goes_first = kind != REDO_mknod && writeback_goes_first(u, dir.attachment) && !new_node_is_staged(u, &dir, n);
+    r = goes_first ? writeback_first_make(u, &dir, n, &i) : make_here(u, &dir, n, &i);
     if (r < 0 || u->dry)
         return r;
     put_op(u, kind, i.id, dir.id, 0);
@@ -184,7 +185,7 @@ int op_link(struct run *u)
         return r < 0 ? r : e;
     if (S_ISDIR(i.mode) || is_protected(&i))
         return -EPERM;
-    if (i.attachment != dir.attachment)
+    if (i.attachment != dir.attachment || (i.flags ^ dir.flags) & INODE_STAGED)
         return -EXDEV;
     if (i.nlink == 0 && (i.trashed_ns || !handle_may_link(&u->m->sessions, i.id, u->q->caller.session)))
         return -ENOENT;

@@ -91,6 +91,23 @@ static int check_attachments(struct rename *n)
     return r > 0 ? -EBUSY : r;
 }
 
+static bool leaves_staging(const struct rename *n)
+{
+    return n->moved.flags & ~n->new_parent->flags & INODE_STAGED;
+}
+
+/* Where the bucket changes first, it cannot take a file that has no key yet for the one that it replaces. */
+static int check_staging(const struct rename *n)
+{
+    if (!leaves_staging(n))
+        return (n->moved.flags ^ n->new_parent->flags) & INODE_STAGED ||
+                       (n->exchange && (n->moved.flags ^ n->other.flags) & INODE_STAGED)
+                   ? -EXDEV
+                   : 0;
+    bool replaces_first = n->has_other && writeback_goes_first(n->u, n->parent.attachment);
+    return S_ISREG(n->moved.mode) && n->moved.nlink == 1 && !n->exchange && !replaces_first ? 0 : -EXDEV;
+}
+
 static int check_rights(struct rename *n)
 {
     const struct meta_caller *c = &n->u->q->caller;
@@ -171,6 +188,10 @@ static int rename_put(struct rename *n)
     bool is_dir = S_ISDIR(n->moved.mode), other_dir = n->has_other && S_ISDIR(n->other.mode);
     uint64_t replaced = n->has_other && !n->exchange ? n->other.id : 0;
     int left = LINK_LEFT;
+    if (leaves_staging(n)) {
+        n->moved.flags &= ~(uint32_t)INODE_STAGED;
+        writeback_made(u, &n->moved, msg->new_name);
+    }
     writeback_left(u, &n->moved, msg->new_name);
     if (n->has_other)
         writeback_left(u, &n->other, n->exchange ? msg->name : TEXT(""));
@@ -224,6 +245,8 @@ int op_rename(struct run *u)
         r = check_target(&n);
     if (!same && r == 0)
         r = check_attachments(&n);
+    if (!same && r == 0)
+        r = check_staging(&n);
     if (!same && r == 0)
         r = pin_origins(&n);
     if (!same && r == 0 && writeback_goes_first(u, n.parent.attachment)) /* a bucket cannot exchange keys */

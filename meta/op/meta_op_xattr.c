@@ -2,15 +2,23 @@
 /*
  * Extended attributes: user., trusted. and security. (xattr(7)). How many an inode has, and how long their names are
  * together, stands in its row: most inodes have none, and that is answered without looking further. ACLs look
- * like attributes from outside, and are part of the inode.
+ * like attributes from outside, and are part of the inode. OBJECT_XATTR (wire/objects.h) is a row like the others, whose value
+ * begins with the inode's `change` at the time.
  */
+#include "base/bytes.h"
 #include "meta/meta_acl.h"
 #include "meta/op/meta_op.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
+#include "wire/objects.h"
 
 enum { CREATE = 1, REPLACE = 2 };
 enum name_space { SPACE_USER, SPACE_TRUSTED, SPACE_SECURITY };
+
+static bool is_object(struct text name)
+{
+    return text_equal(name, TEXT(OBJECT_XATTR));
+}
 
 static int space_of(struct text name, enum name_space *ret)
 {
@@ -60,26 +68,56 @@ static bool drops_capability(const struct run *u, const struct meta_inode *i, st
            !is_protected(i) && (c->uid == i->uid || may(c, i, MAY_WRITE) == 0);
 }
 
-/* The inode and the attribute, if there is one (-ENODATA). */
-static int see_xattr(struct run *u, uint64_t id, struct text name, bool write, struct meta_inode *i, struct text *value)
+static int see_value(struct run *u, const struct meta_inode *i, struct text name, struct text *value)
 {
     uint8_t key[META_KEY_MAX];
-    enum name_space space;
-    int r = see_target(u, id, i);
-    if (r == 0)
-        r = space_of(name, &space);
-    if (r == 0 && !drops_capability(u, i, name))
-        r = may_xattr(&u->q->caller, i, space, write);
-    if (r < 0)
-        return r;
     if (!i->xattr_count)
         return -ENODATA;
-    r = see_row(u, META_TABLE_xattr, key_of(key, meta_key_xattr(id, name, key)), value);
+    int r = see_row(u, META_TABLE_xattr, key_of(key, meta_key_xattr(i->id, name, key)), value);
     if (r < 0)
         return r == -ENOENT ? -ENODATA : r;
     if (value->n == 0 || (uint8_t)value->p[0] != META_ROW_VERSION)
         return value->n && (uint8_t)value->p[0] > META_ROW_VERSION ? -CV_FORMAT_TOO_NEW : -CV_BAD_FORMAT;
     *value = (struct text){value->p + 1, value->n - 1};
+    return 0;
+}
+
+/* The inode and the attribute, if there is one (-ENODATA). */
+static int see_xattr(struct run *u, uint64_t id, struct text name, bool write, struct meta_inode *i, struct text *value)
+{
+    enum name_space space = SPACE_USER;
+    int r = see_target(u, id, i);
+    if (r == 0 && !is_object(name))
+        r = space_of(name, &space);
+    if (r == 0 && !drops_capability(u, i, name))
+        r = may_xattr(&u->q->caller, i, space, write);
+    return r < 0 ? r : see_value(u, i, name, value);
+}
+
+/* r and *value are those of its row, and become what clients see. */
+static int object_value(const struct meta_inode *i, int r, struct text *value)
+{
+    if (r == 0 && value->n < sizeof(uint64_t))
+        return -CV_BAD_FORMAT;
+    if (r == 0 && (S_ISDIR(i->mode) || get_le64(value->p) == i->change)) {
+        *value = (struct text){value->p + sizeof(uint64_t), value->n - sizeof(uint64_t)};
+        return 0;
+    }
+    if (r < 0 && r != -ENODATA)
+        return r;
+    *value = i->ufs_etag;
+    return S_ISREG(i->mode) && !(i->flags & INODE_DIRTY) && value->n ? 0 : -ENODATA;
+}
+
+int see_object_tag(struct run *u, const struct meta_inode *i, char tag[META_ETAG_MAX], struct text *ret)
+{
+    struct text value = {0};
+    int r = object_value(i, see_value(u, i, TEXT(OBJECT_XATTR), &value), &value);
+    if (r < 0)
+        return r == -ENODATA ? 0 : r;
+    const char *end = memchr(value.p, '\n', value.n);
+    uint32_t n = min(end ? (uint32_t)(end - value.p) : value.n, (uint32_t)META_ETAG_MAX);
+    *ret = (struct text){memcpy(tag, value.p, n), n};
     return 0;
 }
 
@@ -127,6 +165,8 @@ int op_getxattr(struct run *u)
     if (acl_kind_of(msg->name))
         return get_acl(u, msg->inode, acl_kind_of(msg->name));
     int r = see_xattr(u, msg->inode, msg->name, false, &i, &value);
+    if (is_object(msg->name))
+        r = object_value(&i, r, &value);
     if (r == 0)
         r = buf_append(&u->q->data, value.p, value.n);
     if (r == 0)
@@ -179,28 +219,35 @@ int op_setxattr(struct run *u)
     bool has = r == 0;
     if (r < 0 && r != -ENODATA)
         return r;
-    if (has && msg->flags & CREATE)
+    const bool object = is_object(msg->name), shown = object ? object_value(&i, r, &old) == 0 : has;
+    if (object && u->m->level < META_LEVEL_GATEWAY)
+        return -CV_LEVEL_TOO_LOW;
+    if (object && msg->value.n > META_XATTR_MAX - sizeof(uint64_t))
+        return -E2BIG;
+    if (shown && msg->flags & CREATE)
         return -EEXIST;
-    if (!has && msg->flags & REPLACE)
+    if (!shown && msg->flags & REPLACE)
         return -ENODATA;
     if (!has && i.xattr_name_bytes + msg->name.n + 1 > META_XATTR_MAX)
         return -ENOSPC;
     if (u->dry)
         return 0;
-    r = put_reserve(u, 2, PUT_INODE_BYTES + PUT_NAME_BYTES + msg->value.n + 1);
+    uint8_t head[1 + sizeof(uint64_t)] = {META_ROW_VERSION};
+    r = put_reserve(u, 2, PUT_INODE_BYTES + PUT_NAME_BYTES + msg->value.n + sizeof(head));
     if (r == 0)
-        r = buf_reserve(&u->q->data, msg->value.n + 1);
+        r = buf_reserve(&u->q->data, msg->value.n + sizeof(head));
     if (r < 0)
         return r;
-    const uint8_t version = META_ROW_VERSION;
-    buf_append(&u->q->data, &version, 1);
+    put_le64(head + 1, i.change);
+    buf_append(&u->q->data, head, object ? sizeof(head) : 1);
     buf_append(&u->q->data, msg->value.p, msg->value.n);
     put_row(u, META_TABLE_xattr, key_of(key, meta_key_xattr(i.id, msg->name, key)),
             key_of(u->q->data.p, (uint32_t)u->q->data.n));
     i.xattr_count += !has;
     i.xattr_name_bytes += has ? 0 : msg->name.n + 1;
     i.ctime_ns = (int64_t)u->now_ns;
-    writeback_attributes(u, &i, WRITEBACK_SET_XATTR);
+    if (!object)
+        writeback_attributes(u, &i, WRITEBACK_SET_XATTR);
     put_inode(u, &i);
     put_op(u, REDO_setxattr, i.id, 0, msg->value.n);
     u->result.inode = i.id;
@@ -225,7 +272,8 @@ int op_removexattr(struct run *u)
     i.xattr_count--;
     i.xattr_name_bytes -= msg->name.n + 1;
     i.ctime_ns = (int64_t)u->now_ns;
-    writeback_attributes(u, &i, WRITEBACK_SET_XATTR | WRITEBACK_REMOVED_XATTR);
+    if (!is_object(msg->name))
+        writeback_attributes(u, &i, WRITEBACK_SET_XATTR | WRITEBACK_REMOVED_XATTR);
     put_inode(u, &i);
     put_op(u, REDO_removexattr, i.id, 0, 0);
     u->result.inode = i.id;

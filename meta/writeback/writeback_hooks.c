@@ -17,11 +17,11 @@ uint32_t writeback_attr_flags(const struct run *u, uint32_t attachment)
            (registry_find(&u->m->attachments, attachment)->writeback.fsync_bucket ? ATTR_FSYNC_SAVES : 0);
 }
 
-/* Pipes, sockets and devices stay here, and the attachment's own directory has no object. */
+/* Pipes, sockets, devices and what is staged stay here, and the attachment's own directory has no object. */
 bool writeback_has_place(const struct run *u, const struct meta_inode *i)
 {
     return writeback_is_on(u, i->attachment) && (S_ISREG(i->mode) || S_ISDIR(i->mode) || S_ISLNK(i->mode)) &&
-           i->id != registry_find(&u->m->attachments, i->attachment)->attachment.inode;
+           !(i->flags & INODE_STAGED) && i->id != registry_find(&u->m->attachments, i->attachment)->attachment.inode;
 }
 
 /* --- changes -------------------------------------------------------------------------------------------------------- */

@@ -60,7 +60,7 @@ static int carry(struct run *u, struct meta_inode *dir, uint64_t child, bool put
     int r = see_inode(u, child, &i);
     if (r == 0 && i.writeback_flags & MARK_BLOCKED && (r = unblock(u, child, put)) == 0)
         r = see_inode(u, child, &i);
-    if (r < 0 || (!S_ISREG(i.mode) && !S_ISDIR(i.mode) && !S_ISLNK(i.mode)))
+    if (r < 0 || (!S_ISREG(i.mode) && !S_ISDIR(i.mode) && !S_ISLNK(i.mode)) || i.flags & INODE_STAGED)
         return r == -ENOENT ? 0 : r;
     r = origin_pin(u, &i, key);
     if (r == -ENAMETOOLONG) {

@@ -210,7 +210,7 @@ TEST(meta_format_refuses_presence_and_flag_bits_it_does_not_know)
     wide[4] = 0x08; /* 1024: what is allocated, of a file that is not counted */
     wide[n + 1] = 2;
     ck_assert_int_eq(decode_inode(bytes(wide, n + 2)), -CV_BAD_FORMAT);
-    i.flags = INODE_FLAGS_ALL + 1;
+    i.flags = 1u << 31;
     n = meta_inode_encode(&i, row);
     ck_assert_int_eq(decode_inode(bytes(row, n)), -CV_FORMAT_TOO_NEW);
 }
