@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv auth add, list, show, rotate, revoke. A key is a record without a secret (REC key); the leader derives the secret. */
+/* cv auth add, list, show, rotate, token, revoke. A key is a record without a secret (REC key); the leader derives the secret. */
+#include <netdb.h>
 #include <sys/stat.h>
 
 #include "auth/auth_file.h"
 #include "auth/auth_rights.h"
+#include "auth/auth_token.h"
+#include "base/address.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "cli/auth/auth_leader.h"
@@ -17,9 +20,9 @@
 
 struct order {
     struct rec_key key;
-    const char *subtree, *file;
+    const char *subtree, *file, *gateway;
     uint64_t expires_ms, overlap_ms;
-    bool maps;
+    bool maps, tls;
 };
 
 /* ---- the command line ---- */
@@ -58,6 +61,8 @@ static int take_option(struct cli *cli, int c, struct order *o)
     case 'S': return cli_path(cli, optarg, &o->subtree);
     case 'E': return take_time(cli, "--expires", false, &o->expires_ms);
     case 'O': return take_time(cli, "--overlap", true, &o->overlap_ms);
+    case 'G': o->gateway = optarg; return CLI_OK;
+    case 'T': o->tls = true; return CLI_OK;
     default: o->file = optarg; return CLI_OK;
     }
 }
@@ -300,6 +305,60 @@ int cmd_auth_rotate(struct cli *cli, int argc, char **argv)
     if (ends_now.n)
         fprintf(stderr, "The key before the last, " TEXT_FMT ", ends now.\n", TEXT_ARG(ends_now));
     return hand_out(cli, &l, k, o.file);
+}
+
+/* Hadoop looks for a token by the number of the host that it dials. A name that is not known here stays. */
+static int service_of(const char *gateway, char out[AUTH_TOKEN_SERVICE_MAX + 1])
+{
+    char host[ADDRESS_HOST_MAX], port[ADDRESS_PORT_MAX];
+    struct addrinfo *found;
+    int r = address_split(gateway, 9900, host, port);
+    if (r == 0 && getaddrinfo(host, NULL, &(struct addrinfo){.ai_family = AF_INET}, &found) == 0) {
+        getnameinfo(found->ai_addr, found->ai_addrlen, host, sizeof(host), NULL, 0, NI_NUMERICHOST);
+        freeaddrinfo(found);
+    }
+    return r < 0 || snprintf(out, AUTH_TOKEN_SERVICE_MAX + 1, "%s:%s", host, port) > (int)AUTH_TOKEN_SERVICE_MAX
+               ? -EINVAL
+               : 0;
+}
+
+int cmd_auth_token(struct cli *cli, int argc, char **argv)
+{
+    static const struct option options[] = {{"expires", required_argument, NULL, 'E'},
+                                            {"gateway", required_argument, NULL, 'G'},
+                                            {"tls", no_argument, NULL, 'T'},
+                                            {0}};
+    static const struct out_column columns[] = {{"name", OUT_TEXT}, {"expires", OUT_TIME}, {"token", OUT_TEXT}};
+    struct auth_leader l cleanup(auth_leader_fini) = {0};
+    struct auth_key secret cleanup(auth_key_wipe);
+    struct buf body cleanup(buf_fini) = {0};
+    struct order o = {.expires_ms = 30 * DAY_MS, .gateway = "127.0.0.1"};
+    char service[AUTH_TOKEN_SERVICE_MAX + 1], token[AUTH_TOKEN_TEXT];
+    uint64_t revision;
+    int status;
+    if (!read_order(cli, argc, argv, options, &o, &status))
+        return status;
+    if (service_of(o.gateway, service) < 0)
+        return cli_usage(cli, "--gateway %s: expected HOST:PORT", o.gateway);
+    if ((status = find(cli, &l, o.key.name, &body, &o.key, &revision)) != CLI_OK)
+        return status;
+    if (o.key.role >= AUTH_ADMIN)
+        return cli_usage(cli, "tokens are for keys of the roles read-only and read-write");
+    int r = client_key_fetch(l.cv, o.key.id, 0, &secret);
+    if (r < 0)
+        return cli_fail(cli, r, auth_hint(r), "get the secret of '" TEXT_FMT "'", TEXT_ARG(o.key.name));
+    const uint64_t ends_ns =
+        min(l.status.wall_ns + o.expires_ms * NS_PER_MS, o.key.ends_ns ? o.key.ends_ns : UINT64_MAX);
+    auth_token_make(&secret, ends_ns / NS_PER_S, service, o.tls, token);
+    if (cli->form == OUT_TABLE) {
+        printf("%s\n", token);
+        return cli_printed(cli, 0);
+    }
+    struct out *out = out_record(columns, array_size(columns));
+    out_text_of(out, o.key.name);
+    out_number(out, ends_ns);
+    out_text(out, token);
+    return cli_print(cli, out);
 }
 
 int cmd_auth_revoke(struct cli *cli, int argc, char **argv)

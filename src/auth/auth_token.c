@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "auth/auth_token.h"
+
+#include <assert.h>
+#include <openssl/evp.h>
+
+#include "base/bytes.h"
+
+#define PURPOSE         "curvine webhdfs token"
+#define IDENTIFIER_SIZE (AUTH_ID_SIZE + 8)
+
+static struct text identifier_of(const char *id, uint64_t ends_s, char out[IDENTIFIER_SIZE])
+{
+    put_be64(mempcpy(out, id, AUTH_ID_SIZE), ends_s);
+    return (struct text){out, IDENTIFIER_SIZE};
+}
+
+/* Hadoop writes a length up to 127 as one byte. */
+static uint8_t *put_field(uint8_t *p, struct text t)
+{
+    assert(t.n <= AUTH_TOKEN_SERVICE_MAX);
+    *p = (uint8_t)t.n;
+    return mempcpy(p + 1, t.p, t.n);
+}
+
+char *auth_token_make(const struct auth_key *k, uint64_t ends_s, const char *service, bool tls,
+                      char out[AUTH_TOKEN_TEXT])
+{
+    char identifier[IDENTIFIER_SIZE];
+    uint8_t proof[AUTH_PROOF_SIZE], bytes[(AUTH_TOKEN_TEXT - 1) / 4 * 3];
+    uint8_t *p = put_field(bytes, identifier_of(k->id, ends_s, identifier));
+    auth_key_prove(k, PURPOSE, (struct text){identifier, sizeof(identifier)}, proof);
+    p = put_field(p, (struct text){(const char *)proof, sizeof(proof)});
+    p = put_field(p, tls ? TEXT("SWEBHDFS delegation") : TEXT("WEBHDFS delegation"));
+    p = put_field(p, text_of(service));
+    EVP_EncodeBlock((uint8_t *)out, bytes, (int)(p - bytes));
+    for (char *c = out; *c; c++)
+        *c = (char)(*c == '+' ? '-' : *c == '/' ? '_' : *c == '=' ? '\0' : *c);
+    return out;
+}
+
+/* Kind and service are for Hadoop alone. */
+bool auth_token_parse(const char *text, struct auth_token *ret)
+{
+    uint8_t base64[(2 + IDENTIFIER_SIZE + AUTH_PROOF_SIZE + 2) / 3 * 4], bytes[sizeof(base64)];
+    if (strnlen(text, sizeof(base64)) < sizeof(base64))
+        return false;
+    for (size_t i = 0; i < sizeof(base64); i++)
+        base64[i] = (uint8_t)(text[i] == '-' ? '+' : text[i] == '_' ? '/' : text[i]);
+    if (EVP_DecodeBlock(bytes, base64, sizeof(base64)) != sizeof(base64) / 4 * 3 || bytes[0] != IDENTIFIER_SIZE ||
+        bytes[1 + IDENTIFIER_SIZE] != AUTH_PROOF_SIZE ||
+        !auth_id_is_valid((struct text){(const char *)bytes + 1, AUTH_ID_SIZE}))
+        return false;
+    *ret = (struct auth_token){.ends_s = get_be64(bytes + 1 + AUTH_ID_SIZE)};
+    memcpy(ret->id, bytes + 1, AUTH_ID_SIZE);
+    memcpy(ret->proof, bytes + 2 + IDENTIFIER_SIZE, AUTH_PROOF_SIZE);
+    return true;
+}
+
+bool auth_token_check(const struct auth_token *t, const struct auth_key *k)
+{
+    char identifier[IDENTIFIER_SIZE];
+    return auth_key_check(k, PURPOSE, identifier_of(t->id, t->ends_s, identifier),
+                          (struct text){(const char *)t->proof, sizeof(t->proof)});
+}

@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A token lets its bearer use a key at a gateway's WebHDFS until some time. It does not give the secret away, and ends with the key. It has
+ * the form of Hadoop's delegation tokens: identifier, password, kind and service, each after its length, in URL-safe Base64. The identifier
+ * is the key's id and the token's end; the password proves it. Any thread.
+ */
+#pragma once
+
+#include "auth/auth_key.h"
+
+#define AUTH_TOKEN_SERVICE_MAX 127u
+#define AUTH_TOKEN_TEXT        320 /* with the final zero */
+
+struct auth_token {
+    char id[AUTH_ID_SIZE + 1];
+    uint64_t ends_s; /* since 1970 */
+    uint8_t proof[AUTH_PROOF_SIZE];
+};
+
+/* service: "address:port" of the gateway, by which Hadoop chooses the token; tls: for swebhdfs://. */
+char *auth_token_make(const struct auth_key *k, uint64_t ends_s, const char *service, bool tls,
+                      char out[AUTH_TOKEN_TEXT]);
+/* False: it is no token of ours. */
+bool auth_token_parse(const char *text, struct auth_token *ret);
+bool auth_token_check(const struct auth_token *t, const struct auth_key *k);
