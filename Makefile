@@ -46,11 +46,11 @@ anywhere := $(if $(and $(CCACHE),$(filter file,$(origin CFLAGS))),"-fdebug-prefi
 ldflags := -pthread $(if $(SAN),-fsanitize=$(SAN)) -Wl,--as-needed
 
 # Each module is one static archive; its folder's module.mk lists sources and pkg-config packages.
-modules := base io wire lock place rocks conf report auth rpc live client ufs job raft journal meta master block worker cvfs cli
-include $(wildcard $(addsuffix /module.mk,src/* raft raft/journal meta meta/master worker worker/block fuse cli))
+modules := base io wire lock place rocks conf report auth rpc live client ufs job raft journal meta master block worker cvfs gateway cli
+include $(wildcard $(addsuffix /module.mk,src/* raft raft/journal meta meta/master worker worker/block fuse gateway cli))
 
 # In link order: a module uses only those behind it.
-link_order := cli cvfs worker block master meta journal raft job client ufs place lock rocks live rpc auth report conf wire io base
+link_order := cli gateway cvfs worker block master meta journal raft job client ufs place lock rocks live rpc auth report conf wire io base
 libs       := $(foreach m,$(link_order),$(if $($(m)_src),$(O)/lib/libcv_$(m).a))
 # Red Hat's RocksDB has nothing for pkg-config. ROCKSDB=DIR: another one than the system's, in DIR/include and DIR/lib.
 ROCKSDB    ?=

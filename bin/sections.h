@@ -5,6 +5,7 @@
 #include "client/client_options.h"
 #include "conf/common_options.h"
 #include "fuse/cvfs_options.h"
+#include "gateway/gateway_options.h"
 #include "io/loop.h"
 #include "meta/master/master_options.h"
 #include "raft/journal/journal_options.h"
@@ -15,6 +16,7 @@ _Static_assert((int)IO_AUTO == (int)LOOP_AUTO && (int)IO_URING == (int)LOOP_URIN
                "cluster.io and enum loop_backend differ");
 
 static const struct option_section *const curvine_sections[] = {
-    &cluster_section, &master_section, &journal_section, &worker_section,
-    &cvfs_section,    &client_section, &log_section,     NULL,
+    &cluster_section, &master_section, &journal_section,
+    &worker_section,  &cvfs_section,   &gateway_section,
+    &client_section,  &log_section,    NULL,
 };

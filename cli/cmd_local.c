@@ -116,9 +116,11 @@ int cmd_local_up(struct cli *cli, int argc, char **argv)
     static const struct option options[] = {{"capacity", required_argument, NULL, 'C'},
                                             {"masters", required_argument, NULL, 'm'},
                                             {"workers", required_argument, NULL, 'w'},
+                                            {"gateway", no_argument, NULL, 'g'},
                                             {0}};
     uint64_t capacity = 0;
     unsigned masters = 0, workers = 0;
+    bool gateway = false;
     char dir[4096];
     for (int c; (c = cli_option(cli, argc, argv, "", options)) != -1;)
         switch (c) {
@@ -132,6 +134,7 @@ int cmd_local_up(struct cli *cli, int argc, char **argv)
                 return cli_usage(cli, "--masters %s: expected 1 to %d; 3 survive the loss of one", optarg,
                                  LOCAL_MASTERS_MAX);
             break;
+        case 'g': gateway = true; break;
         case 'w':
             workers = strlen(optarg) == 1 && optarg[0] >= '1' ? (unsigned)(optarg[0] - '0') : 0;
             if (workers < 1 || workers > LOCAL_WORKERS_MAX)
@@ -155,6 +158,8 @@ int cmd_local_up(struct cli *cli, int argc, char **argv)
         fprintf(stderr, "setting up a cluster in %s\n", dir);
         status = local_set_up(cli, dir, (struct local_size){max(masters, 1u), max(workers, 1u), capacity});
     }
+    if (status == CLI_OK && gateway)
+        status = local_add_gateway(cli, dir);
     if (status == CLI_OK)
         status = start_all(cli, dir);
     if (status == CLI_OK)
@@ -166,7 +171,7 @@ int cmd_local_up(struct cli *cli, int argc, char **argv)
                  "Mount:     cv mount :/ /SOME/EMPTY/DIR\n"
                  "See it:    cv cluster status\n"
                  "Stop it:   cv local down\n");
-    return CLI_OK;
+    return gateway ? local_show_gateway(cli, dir) : CLI_OK;
 }
 
 /* ---- down -------------------------------------------------------------------------------------------------------------------- */

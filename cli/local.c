@@ -30,6 +30,11 @@ void local_worker_config(const char *dir, unsigned worker, char *out, size_t siz
         snprintf(out, size, "%s/worker-%u.yaml", dir, worker);
 }
 
+void local_gateway_config(const char *dir, char *out, size_t size)
+{
+    snprintf(out, size, "%s/gateway.yaml", dir);
+}
+
 static unsigned count_configs(const char *dir, unsigned most, typeof(local_config) *name)
 {
     char path[LOCAL_DIR_MAX + 32];
@@ -62,6 +67,10 @@ unsigned local_daemons(const char *dir, struct local_daemon ret[LOCAL_DAEMONS_MA
             *d = (struct local_daemon){.program = kinds[i][1], .node = node};
             snprintf(d->name, sizeof(d->name), node > 1 ? "%s-%u" : "%s", kinds[i][0], node);
         }
+    char path[LOCAL_DIR_MAX + 32];
+    local_gateway_config(dir, path, sizeof(path));
+    if (access(path, F_OK) == 0)
+        ret[n++] = (struct local_daemon){"gateway", "cv-gateway", 1};
     return n;
 }
 
@@ -92,10 +101,34 @@ static pid_t listener_of(const char *dir, const struct local_daemon *d)
     return who.pid;
 }
 
+struct gateway_search {
+    char config[LOCAL_DIR_MAX + 32];
+    pid_t pid;
+};
+
+static int if_gateway(pid_t pid, const char *const *argv, void *arg)
+{
+    struct gateway_search *s = arg;
+    if (argv[0] && argv[1] && argv[2] && strcmp(argv[2], s->config) == 0 && is_program(pid, "cv-gateway"))
+        s->pid = pid;
+    return !s->pid;
+}
+
+/* It has no directory to lock. */
+static pid_t gateway_pid(const char *dir)
+{
+    struct gateway_search s = {.pid = 0};
+    local_gateway_config(dir, s.config, sizeof(s.config));
+    process_each(if_gateway, &s);
+    return s.pid;
+}
+
 pid_t local_pid(const char *dir, const struct local_daemon *d)
 {
     char path[LOCAL_DIR_MAX + 32];
     pid_t holder = 0;
+    if (strcmp(d->program, "cv-gateway") == 0)
+        return gateway_pid(dir);
     snprintf(path, sizeof(path), "%s/%s", dir, d->name);
     if (dir_lock_holder(path, &holder) <= 0)
         holder = strcmp(d->program, "cv-worker") == 0 ? listener_of(dir, d) : 0;
@@ -106,6 +139,8 @@ int local_start(struct cli *cli, const char *dir, const struct local_daemon *d, 
 {
     char config[LOCAL_DIR_MAX + 32], log[LOCAL_DIR_MAX + 64];
     (strcmp(d->program, "cv-worker") ? local_config : local_worker_config)(dir, d->node, config, sizeof(config));
+    if (strcmp(d->program, "cv-gateway") == 0)
+        local_gateway_config(dir, config, sizeof(config));
     snprintf(log, sizeof(log), "%s/log/%s.log", dir, d->name);
     const char *const argv[] = {d->program, "--config", config, NULL};
     int r = process_start(argv, log, true, deadline_ns, ret);

@@ -11,6 +11,7 @@
  *
  * With --masters N there are N journals and masters; those of node k > 1 have curvine-k.yaml, journal-k, master-k, run-k.
  * With --workers N, worker k > 1 has worker-k and worker-k.yaml, and each counts as a host of its own.
+ * With --gateway there are gateway.yaml, and s3.key for its clients.
  */
 #pragma once
 
@@ -23,7 +24,7 @@
 #define LOCAL_DIR_MAX     CONFIG_LOCAL_DIR_MAX
 #define LOCAL_MASTERS_MAX 5
 #define LOCAL_WORKERS_MAX 9
-#define LOCAL_DAEMONS_MAX (2 * LOCAL_MASTERS_MAX + LOCAL_WORKERS_MAX)
+#define LOCAL_DAEMONS_MAX (2 * LOCAL_MASTERS_MAX + LOCAL_WORKERS_MAX + 1)
 
 struct local_daemon {
     char name[24];       /* "journal", "journal-2": its folder and its log's name */
@@ -43,6 +44,11 @@ void local_config(const char *dir, unsigned node, char *out, size_t size);
 /* The same two for workers. */
 unsigned local_workers(const char *dir);
 void local_worker_config(const char *dir, unsigned worker, char *out, size_t size);
+
+/* The gateway is one of the daemons from local_add_gateway() on. local_show_gateway() prints what its clients need. Both return a status. */
+void local_gateway_config(const char *dir, char *out, size_t size);
+int local_add_gateway(struct cli *cli, const char *dir);
+int local_show_gateway(struct cli *cli, const char *dir);
 
 /* The directory: --dir, else $CURVINE_LOCAL, else ~/.curvine. Absolute. Errors: -ENOENT no home; -ENAMETOOLONG. */
 int local_dir(struct cli *cli, char *out, size_t size);

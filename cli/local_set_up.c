@@ -202,6 +202,23 @@ static int write_worker_config(const char *dir, unsigned worker, struct local_si
     return end_file(f, path, dir);
 }
 
+int local_add_gateway(struct cli *cli, const char *dir)
+{
+    char path[PATH_SIZE];
+    local_gateway_config(dir, path, sizeof(path));
+    if (access(path, F_OK) == 0)
+        return CLI_OK;
+    FILE *f = begin_file(path);
+    if (!f)
+        return cli_fail(cli, -errno, NULL, "write '%s'", path);
+    fprintf(f, "# The gateway of the cluster in this directory. Without this file, the cluster has none.\n");
+    write_cluster(f, dir, 1, local_masters(dir));
+    fprintf(f, "\ngateway:\n  listen: 127.0.0.1:%u\n", free_port());
+    fprintf(f, "  http_port: %u\n", free_port());
+    int r = end_file(f, path, dir);
+    return r < 0 ? cli_fail(cli, r, NULL, "write '%s'", path) : CLI_OK;
+}
+
 static int write_config(const char *dir, unsigned node, struct local_size size)
 {
     unsigned masters = size.masters;

@@ -12,7 +12,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 # Everything that packages are made of; what else is committed changes nothing in them.
-parts=(Makefile CHANGELOG.md LICENSE bin cli docs fuse meta packaging raft src systemd worker)
+parts=(Makefile CHANGELOG.md LICENSE bin cli docs fuse gateway meta packaging raft src systemd worker)
 if [ "${1:-}" = --key ]; then
     git ls-tree HEAD "${parts[@]}" | sha256sum | cut -c1-16
     exit
@@ -52,7 +52,7 @@ export_source() {
     for p in $(sed -n 's/^Package: //p' packaging/deb/control); do
         sed "s/^[^#]/$p: &/" packaging/deb/lintian-overrides > "$tree/debian/$p.lintian-overrides"
     done
-    for p in journal master worker; do
+    for p in journal master worker gateway; do
         for script in prerm postrm; do
             sed "s/@SERVICE@/$p/" packaging/deb/service.$script > "$tree/debian/curvine-$p.$script"
         done

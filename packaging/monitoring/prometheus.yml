@@ -19,6 +19,10 @@ scrape_configs:
     static_configs:
       - targets: ["localhost:9002"]
         labels: {cluster: curvine}
+  - job_name: curvine-gateway
+    static_configs:
+      - targets: ["localhost:9006"]
+        labels: {cluster: curvine}
   - job_name: curvine-fuse
     static_configs:
       - targets: ["localhost:9005"]

@@ -78,7 +78,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
 }
 
 /* libmicrohttpd would bind itself, but cannot say why it failed. */
-static int listen_on(const char *address, uint16_t port, int *ret_fd, uint16_t *ret_port)
+int http_listen(const char *address, uint16_t port, int backlog, int *ret_fd, uint16_t *ret_port)
 {
     char service[8];
     snprintf(service, sizeof(service), "%u", port);
@@ -96,7 +96,7 @@ static int listen_on(const char *address, uint16_t port, int *ret_fd, uint16_t *
         } bound = {0};
         socklen_t size = sizeof(bound);
         if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) < 0 ||
-            bind(fd, a->ai_addr, a->ai_addrlen) < 0 || listen(fd, HTTP_CONNECTIONS_MAX) < 0 ||
+            bind(fd, a->ai_addr, a->ai_addrlen) < 0 || listen(fd, backlog) < 0 ||
             getsockname(fd, &bound.any, &size) < 0) {
             r = -errno;
             continue;
@@ -117,7 +117,7 @@ int http_start(const char *address, uint16_t port, const struct http_page *pages
     h->pages = pages;
     h->n = n;
     int fd cleanup(closep) = -1;
-    int r = listen_on(address, port, &fd, &h->port);
+    int r = http_listen(address, port, HTTP_CONNECTIONS_MAX, &fd, &h->port);
     if (r < 0)
         return r;
     errno = 0;

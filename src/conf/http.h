@@ -34,3 +34,6 @@ DEFINE_CLEANUP(struct http *, http_stop)
 
 /* The port it listens on. */
 uint16_t http_port(const struct http *h);
+
+/* A listening socket for another server of libmicrohttpd. Errors: as http_start(). */
+int http_listen(const char *address, uint16_t port, int backlog, int *ret_fd, uint16_t *ret_port);

@@ -134,7 +134,7 @@ load lib
     has "to change   reload (SIGHUP)"
     run -0 cv config explain
     has "worker"
-    for section in cluster master journal worker fuse client log; do
+    for section in cluster master journal worker fuse gateway client log; do
         run -0 cv config explain $section
         [ "$(grep -c "^  $section\\." <<<"$output")" = "$(cv config show $section -o json | jq length)" ]
     done
@@ -153,8 +153,8 @@ load lib
 @test "every option is read by the program it is for" {
     unread=
     for option in $(cd "$CV_ROOT" && sed -n 's/^OPT[A-Z_]*(\([a-z_]*\),.*/\1/p' src/*/*_options.def raft/journal/*_options.def meta/master/*_options.def \
-        worker/*_options.def fuse/*_options.def | sort -u); do
-        grep -rqE "(->|\.)$option\b" "$CV_ROOT"/{src,raft,meta,worker,fuse,cli,bin} --include='*.c' --include='*.h' || unread+=" $option"
+        worker/*_options.def fuse/*_options.def gateway/*_options.def | sort -u); do
+        grep -rqE "(->|\.)$option\b" "$CV_ROOT"/{src,raft,meta,worker,fuse,gateway,cli,bin} --include='*.c' --include='*.h' || unread+=" $option"
     done
     echo "nobody reads:$unread"
     [ -z "$unread" ]

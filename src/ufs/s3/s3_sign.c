@@ -29,7 +29,7 @@ void s3_sha256_hex(const void *p, size_t n, char out[65])
     s3_hex(digest, sizeof(digest), out);
 }
 
-static void hmac(const void *key, size_t key_n, const char *text, uint8_t out[32])
+void s3_hmac(const void *key, size_t key_n, const char *text, uint8_t out[32])
 {
     if (!HMAC(EVP_sha256(), key, (int)key_n, (const uint8_t *)text, strlen(text), out, NULL))
         log_fatal(-ENOMEM, "hmac");
@@ -41,15 +41,15 @@ static const char *service_of(const struct s3_credentials *c)
 }
 
 /* kDate -> kRegion -> kService -> kSigning, as the description derives it. */
-static void signing_key(const struct s3_credentials *c, const char *day, uint8_t out[32])
+void s3_signing_key(const struct s3_credentials *c, const char *day, uint8_t out[32])
 {
     char first[256];
     snprintf(first, sizeof(first), "AWS4%s", c->secret_key);
-    hmac(first, strlen(first), day, out);
+    s3_hmac(first, strlen(first), day, out);
     explicit_bzero(first, sizeof(first));
-    hmac(out, 32, c->region, out);
-    hmac(out, 32, service_of(c), out);
-    hmac(out, 32, "aws4_request", out);
+    s3_hmac(out, 32, c->region, out);
+    s3_hmac(out, 32, service_of(c), out);
+    s3_hmac(out, 32, "aws4_request", out);
 }
 
 struct header {
@@ -116,8 +116,8 @@ void s3_sign(const struct s3_credentials *c, const struct s3_to_sign *q, char au
     snprintf(to_sign, sizeof(to_sign), "AWS4-HMAC-SHA256\n%s\n%s/%s/%s/aws4_request\n%s", date, day, c->region,
              service_of(c), request_hash);
     uint8_t key[32], digest[32];
-    signing_key(c, day, key);
-    hmac(key, sizeof(key), to_sign, digest);
+    s3_signing_key(c, day, key);
+    s3_hmac(key, sizeof(key), to_sign, digest);
     explicit_bzero(key, sizeof(key));
     s3_hex(digest, sizeof(digest), signature);
     snprintf(authorization, S3_AUTHORIZATION_MAX,

@@ -32,6 +32,10 @@ struct s3_to_sign {
 void s3_sign(const struct s3_credentials *c, const struct s3_to_sign *q, char authorization[S3_AUTHORIZATION_MAX],
              char date[17]);
 
+/* Its steps, for who checks signatures. day: "20240131". */
+void s3_signing_key(const struct s3_credentials *c, const char *day, uint8_t out[32]);
+void s3_hmac(const void *key, size_t key_n, const char *text, uint8_t out[32]);
+
 /* out: 2 * n + 1 bytes. */
 void s3_hex(const uint8_t *p, size_t n, char *out);
 void s3_sha256_hex(const void *p, size_t n, char out[65]);

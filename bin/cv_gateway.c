@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * cv-gateway. Its threads:
+ *
+ *      cv-gateway    main: signals, watchdog, starting and stopping
+ *      MHD-worker    network: reads requests, sends answers
+ *      helper        as many as requests wait for the cluster
+ *      housekeeping  reaches the cluster, closes unused sessions
+ *      curvine       one for each key in use, and one for the gateway's own; one of the HTTP port
+ */
+#include <signal.h>
+#include <sys/resource.h>
+
+#include "base/crash.h"
+#include "base/error.h"
+#include "bin/healthy.h"
+#include "bin/keys.h"
+#include "bin/sections.h"
+#include "gateway/s3/s3_door.h"
+#include "gateway/webhdfs/webhdfs.h"
+
+static int is_ready(void *arg, char *why, size_t why_size)
+{
+    return gateway_ready(arg, why, why_size);
+}
+
+static const struct option_section *const own_sections[] = {&cluster_section, &gateway_section, &client_section,
+                                                            &log_section, NULL};
+
+static const struct daemon_program program = {
+    .name = "cv-gateway",
+    .summary = "S3 and WebHDFS in front of the cluster",
+    .sections = curvine_sections,
+    .own = own_sections,
+    .healthy = loops_turn,
+    .ready = is_ready,
+};
+
+static void begin(struct exchange *x)
+{
+    webhdfs_is_meant(x) ? webhdfs_begin(x) : s3_begin(x);
+}
+
+/* A connection takes a descriptor, and one more while it gets a file. */
+static void raise_descriptor_limit(void)
+{
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_NOFILE, &limit) == 0)
+        (void)setrlimit(RLIMIT_NOFILE, &(struct rlimit){limit.rlim_max, limit.rlim_max});
+}
+
+int main(int argc, char **argv)
+{
+    crash_report_init("cv-gateway");
+    struct daemon *d cleanup(daemon_free_p) = NULL;
+    int status = daemon_new(&program, argc, argv, &d);
+    if (!d)
+        return status;
+    if (daemon_open_keys(d, NULL) != DAEMON_OK)
+        return DAEMON_USAGE;
+    signal(SIGPIPE, SIG_IGN);
+    raise_descriptor_limit();
+    const struct option_list *list = &config_options(daemon_config(d), cluster)->masters;
+    struct buf masters cleanup(buf_fini) = {0};
+    for (uint32_t i = 0; i < list->n; i++)
+        put(&masters, "%s%s", i ? "," : "", list->items[i]);
+    const struct gateway_config config = {
+        .options = config_options(daemon_config(d), gateway),
+        .masters = (const char *)masters.p,
+        .config_path = daemon_config_path(d),
+        .memory_bytes = config_options(daemon_config(d), client)->memory_bytes,
+        .metrics = daemon_metrics(d),
+        .begin = begin,
+        .tidy = s3_tidy,
+    };
+    struct gateway *g;
+    int r = gateway_start(&config, &g);
+    if (r < 0)
+        return r == -CV_CONFIG_BAD ? DAEMON_USAGE : DAEMON_FAILED;
+    daemon_set_arg(d, g);
+    status = daemon_http(d, config.options->http_listen, config.options->http_port) < 0 ? DAEMON_FAILED : daemon_run(d);
+    gateway_stop(g);
+    return status;
+}

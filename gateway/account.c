@@ -1,0 +1,316 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "gateway/account.h"
+
+#include <errno.h>
+
+#include "auth/auth_rights.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "client/client_ask.h"
+#include "client/client_key.h"
+#include "client/cluster_map.h"
+#include "wire/objects.h"
+
+#define UNUSED_MS      300000u
+#define TIDY_MS        3600000u
+#define REACH_MS       2000u
+#define FIRST_REACH_MS 5000u
+#define FETCH_MS       30000u
+#define RECORD_CACHED  1024u /* longer ones are asked for each time */
+
+struct cached_record {
+    uint64_t inode, version, ctime_ns;
+    uint32_t flags;
+    char text[];
+};
+
+struct accounts {
+    struct gateway *gateway;
+    struct curvine *_Atomic own;
+    bool may_fetch; /* the masters have accepted the role of our key */
+    pthread_mutex_t lock;
+    struct list list;
+    uint32_t sessions;
+};
+
+static void account_free(struct account *a)
+{
+    curvine_close(a->cv);
+    for (uint32_t i = 0; a->records && i < ACCOUNT_RECORDS; i++)
+        free(a->records[i]);
+    free(a->records);
+    auth_key_wipe(&a->key);
+    free(a);
+}
+
+struct accounts *accounts_new(struct gateway *g)
+{
+    struct accounts *all = must_have(malloc(sizeof(*all)));
+    *all = (struct accounts){.gateway = g, .lock = PTHREAD_MUTEX_INITIALIZER};
+    list_init(&all->list);
+    return all;
+}
+
+static void free_all(struct list *list)
+{
+    for (struct list *e; (e = list_pop_front(list));)
+        account_free(list_entry(e, struct account, link));
+}
+
+void accounts_free(struct accounts *all)
+{
+    free_all(&all->list);
+    curvine_close(all->own);
+    free(all);
+}
+
+uint32_t accounts_count(struct accounts *all)
+{
+    pthread_mutex_lock(&all->lock);
+    uint32_t n = all->sessions;
+    pthread_mutex_unlock(&all->lock);
+    return n;
+}
+
+/* ---- housekeeping ---- */
+
+int accounts_reach(struct accounts *all)
+{
+    struct auth_key none cleanup(auth_key_wipe);
+    struct buf answer cleanup(buf_fini) = {0};
+    struct curvine *cv = all->own;
+    const struct curvine_options o = {.masters = all->gateway->config.masters, .timeout_ms = REACH_MS};
+    int r = cv ? 0 : curvine_open(&o, &cv);
+    if (r < 0)
+        return r;
+    if (!all->own)
+        client_timeout_set(cv, FETCH_MS);
+    all->own = cv;
+    r = client_ask(cv, MSG_workers, msg_workers_desc(), &(struct msg_workers){0}, REACH_MS, &answer);
+    if (r < 0 || all->may_fetch)
+        return r;
+    r = client_key_fetch(cv, TEXT(""), 0, &none); /* nobody holds this one */
+    all->may_fetch = r == 0 || r == -CV_KEY_REVOKED;
+    return all->may_fetch ? 0 : r;
+}
+
+static void tidy(struct helper_job *job)
+{
+    struct account *a = container_of(job, struct account, tidy);
+    struct accounts *all = a->gateway->accounts;
+    a->gateway->config.tidy(a);
+    pthread_mutex_lock(&all->lock);
+    a->tidying = false;
+    pthread_mutex_unlock(&all->lock);
+}
+
+static bool is_idle(const struct account *a)
+{
+    return !a->refs && !a->tidying;
+}
+
+void accounts_tick(struct accounts *all)
+{
+    const uint64_t tidy_ms = min(all->gateway->options->upload_expiry_ms / 2, (uint64_t)TIDY_MS);
+    struct list ended = LIST_INIT(ended);
+    pthread_mutex_lock(&all->lock);
+    const uint64_t now_ms = clock_ms();
+    list_for_each_safe (e, &all->list) {
+        struct account *a = list_entry(e, struct account, link);
+        if (is_idle(a) && (a->refused || now_ms > a->used_ms + UNUSED_MS)) {
+            list_remove(e);
+            list_push_back(&ended, e);
+            all->sessions--;
+        } else if (a->cv && !a->refused && !a->tidying && (!a->tidied_ms || now_ms > a->tidied_ms + tidy_ms)) {
+            a->tidied_ms = now_ms;
+            a->tidying = true;
+            helpers_post(all->gateway->helpers, &a->tidy, tidy);
+        }
+    }
+    pthread_mutex_unlock(&all->lock);
+    free_all(&ended);
+}
+
+/* ---- one account ---- */
+
+/* With `key`, it is added if it is not there. */
+static struct account *look_up(struct accounts *all, const char *id, const struct auth_key *key)
+{
+    struct account *found = NULL;
+    pthread_mutex_lock(&all->lock);
+    list_for_each (e, &all->list) {
+        struct account *a = list_entry(e, struct account, link);
+        if (!a->refused && strcmp(a->key.id, id) == 0)
+            found = a;
+    }
+    if (!found && key) {
+        found = must_have(malloc(sizeof(*found)));
+        *found = (struct account){.gateway = all->gateway,
+                                  .key = *key,
+                                  .connecting = PTHREAD_MUTEX_INITIALIZER,
+                                  .records_lock = PTHREAD_MUTEX_INITIALIZER};
+        list_push_back(&all->list, &found->link);
+    }
+    if (found)
+        found->refs++;
+    pthread_mutex_unlock(&all->lock);
+    return found;
+}
+
+/* Who has just started the gateway need not wait for it. */
+static struct curvine *own_handle(const struct accounts *all)
+{
+    const struct gateway *g = all->gateway;
+    for (uint64_t until_ms = clock_ms() + FIRST_REACH_MS;
+         !all->own && g->trouble == -CV_UNREACHABLE && !g->stopping && clock_ms() < until_ms;)
+        nanosleep(&(struct timespec){.tv_nsec = 5 * NS_PER_MS}, NULL);
+    return all->own;
+}
+
+int account_find(struct accounts *all, const char *id, struct account **ret)
+{
+    struct auth_key key cleanup(auth_key_wipe);
+    if (!auth_id_is_valid(text_of(id)) || auth_id_is_cluster(text_of(id)))
+        return -CV_KEY_REVOKED;
+    struct account *a = look_up(all, id, NULL);
+    struct curvine *own = a ? NULL : own_handle(all);
+    int r = a ? 0 : own ? client_key_fetch(own, text_of(id), 0, &key) : -CV_UNREACHABLE;
+    if (r < 0) /* a refusal may be about our own key */
+        return r == -CV_KEY_NEEDED || r == -EPERM || (auth_is_refusal(r) && all->gateway->trouble) ? -CV_UNREACHABLE
+                                                                                                   : r;
+    *ret = a ? a : look_up(all, id, &key);
+    return 0;
+}
+
+/* If all sessions are taken, the one that was unused for longest ends. */
+static int take_session(struct accounts *all)
+{
+    struct account *oldest = NULL;
+    pthread_mutex_lock(&all->lock);
+    bool full = all->sessions >= all->gateway->options->keys_max;
+    list_for_each (e, &all->list) {
+        struct account *a = list_entry(e, struct account, link);
+        if (full && is_idle(a) && (!oldest || a->used_ms < oldest->used_ms))
+            oldest = a;
+    }
+    if (oldest)
+        list_remove(&oldest->link);
+    all->sessions += !full;
+    pthread_mutex_unlock(&all->lock);
+    if (oldest)
+        account_free(oldest);
+    return full && !oldest ? -CV_BUSY : 0;
+}
+
+static int open_handle(struct account *a)
+{
+    const struct gateway *g = a->gateway;
+    char key[AUTH_KEY_TEXT];
+    struct curvine *cv;
+    int r = take_session(g->accounts);
+    if (r < 0)
+        return r;
+    const struct curvine_options o = {.masters = g->config.masters,
+                                      .config = g->config.config_path,
+                                      .memory_bytes = g->config.memory_bytes,
+                                      .features = CURVINE_CACHE_NAMES | CURVINE_GATHER_WRITES,
+                                      .key = auth_key_format(&a->key, key)};
+    r = curvine_open(&o, &cv);
+    explicit_bzero(key, sizeof(key));
+    if (r < 0) {
+        pthread_mutex_lock(&g->accounts->lock);
+        g->accounts->sessions--;
+        pthread_mutex_unlock(&g->accounts->lock);
+        return r;
+    }
+    a->records = must_have(calloc(ACCOUNT_RECORDS, sizeof(struct cached_record *)));
+    a->cv = cv;
+    return 0;
+}
+
+int account_connect(struct account *a)
+{
+    struct timespec until;
+    if (a->cv)
+        return 0;
+    clock_gettime(CLOCK_REALTIME, &until);
+    until.tv_sec += FETCH_MS / 1000;
+    if (pthread_mutex_timedlock(&a->connecting, &until) != 0)
+        return -CV_UNREACHABLE;
+    int r = a->cv ? 0 : a->gateway->stopping ? -CV_STOPPING : open_handle(a);
+    pthread_mutex_unlock(&a->connecting);
+    return r;
+}
+
+struct account *account_ref(struct account *a)
+{
+    pthread_mutex_lock(&a->gateway->accounts->lock);
+    a->refs++;
+    pthread_mutex_unlock(&a->gateway->accounts->lock);
+    return a;
+}
+
+void account_unref(struct account *a)
+{
+    if (!a)
+        return;
+    struct accounts *all = a->gateway->accounts;
+    pthread_mutex_lock(&all->lock);
+    a->used_ms = clock_ms();
+    bool unproven = --a->refs == 0 && !a->cv;
+    if (unproven)
+        list_remove(&a->link);
+    pthread_mutex_unlock(&all->lock);
+    if (unproven)
+        account_free(a);
+}
+
+bool account_has_ended(struct account *a, int r)
+{
+    bool ended = r == -CV_KEY_REVOKED || r == -CV_KEY_EXPIRED || r == -CV_KEY_WRONG || r == -CV_KEY_FOREIGN;
+    if (ended && a) {
+        pthread_mutex_lock(&a->gateway->accounts->lock);
+        a->refused = true;
+        pthread_mutex_unlock(&a->gateway->accounts->lock);
+    }
+    return ended;
+}
+
+/* ---- records ---- */
+
+static void remember(struct account *a, const struct curvine_attr *attr, const char *text)
+{
+    size_t size = strlen(text) + 1;
+    if (size > RECORD_CACHED)
+        return;
+    struct cached_record *c = must_have(malloc(sizeof(*c) + size)),
+                         **place = &a->records[attr->inode % ACCOUNT_RECORDS];
+    *c = (struct cached_record){attr->inode, attr->version, attr->ctime_ns, attr->flags};
+    memcpy(c->text, text, size);
+    pthread_mutex_lock(&a->records_lock);
+    free(*place);
+    *place = c;
+    pthread_mutex_unlock(&a->records_lock);
+}
+
+int account_record(struct account *a, const struct curvine_attr *attr, struct arena *arena, char **ret)
+{
+    char *text = S_ISDIR(attr->mode) && !(attr->flags & CURVINE_HAS_XATTR) ? arena_copy(arena, TEXT("")) : NULL;
+    pthread_mutex_lock(&a->records_lock);
+    const struct cached_record *c = a->records[attr->inode % ACCOUNT_RECORDS];
+    if (!text && c && c->inode == attr->inode && c->version == attr->version && c->ctime_ns == attr->ctime_ns &&
+        c->flags == attr->flags)
+        text = arena_copy(arena, text_of(c->text));
+    pthread_mutex_unlock(&a->records_lock);
+    if (!text) {
+        struct curvine_request q cleanup(curvine_request_free) = {
+            .op = CURVINE_GETXATTR, .inode = attr->inode, .name = {OBJECT_XATTR, TEXT(OBJECT_XATTR).n}};
+        int r = curvine_run(a->cv, &q);
+        if (r < 0 && r != -ENODATA && r != -EOPNOTSUPP) /* an older master does not know the name */
+            return r;
+        text = arena_copy(arena, r < 0 ? TEXT("") : (struct text){q.data.p, q.data.n});
+        remember(a, attr, text);
+    }
+    *ret = text;
+    return 0;
+}

@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "gateway/exchange.h"
+
+#include <ctype.h>
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "base/hash.h"
+
+void exchange_init(struct exchange *x, struct gateway *g, const char *target)
+{
+    *x = (struct exchange){.gateway = g, .head_bytes = strlen(target)};
+    snprintf(x->id, sizeof(x->id), "%016llX", (unsigned long long)hash_u64(clock_wall_ns() ^ (uintptr_t)x));
+    const struct text path = {target, (uint32_t)strcspn(target, "?")};
+    x->raw_path = arena_copy(&x->arena, path);
+    x->raw_query = arena_copy(&x->arena, text_of(target + path.n + (target[path.n] == '?')));
+    if (*target == '/' && fields_parse_query(&x->params, &x->arena, x->raw_query))
+        x->path = arena_decode(&x->arena, path, false);
+}
+
+void exchange_add_header(struct exchange *x, const char *name, const char *value)
+{
+    struct text t = text_of(value);
+    x->head_bytes += strlen(name) + t.n + strlen(": \r\n");
+    if (x->head_bytes > EXCHANGE_HEAD_MAX)
+        return;
+    while (t.n && isblank((unsigned char)t.p[t.n - 1]))
+        t.n--;
+    char *lower = arena_copy(&x->arena, text_of(name));
+    for (char *c = lower; *c; c++)
+        *c = (char)tolower((unsigned char)*c);
+    const char *before = header_of(x, lower);
+    fields_set(&x->headers, &x->arena, lower,
+               before ? arena_printf(&x->arena, "%s," TEXT_FMT, before, TEXT_ARG(t)) : arena_copy(&x->arena, t));
+    x->head_bytes += before ? strlen(before) / 16 : 0; /* joining takes memory, too */
+}
+
+void exchange_fini(struct exchange *x)
+{
+    if (x->fini)
+        x->fini(x);
+    download_fini(&x->download);
+    account_unref(x->account);
+    buf_fini(&x->body);
+    arena_fini(&x->arena);
+}
+
+void exchange_reply(struct exchange *x, const char *name, const char *value)
+{
+    fields_set(&x->reply, &x->arena, name, value);
+}
+
+void exchange_reset(struct exchange *x)
+{
+    x->reply.n = 0;
+    x->body.n = 0;
+    x->head_length = 0;
+    download_fini(&x->download);
+}
+
+const char *exchange_date(struct exchange *x, uint64_t ns)
+{
+    const time_t seconds = ns_to_timespec(ns).tv_sec;
+    char text[40];
+    struct tm tm;
+    strftime(text, sizeof(text), "%a, %d %b %Y %H:%M:%S GMT", gmtime_r(&seconds, &tm));
+    return arena_copy(&x->arena, text_of(text));
+}
+
+bool parse_date(const char *text, int64_t *ret_s)
+{
+    static const char *const formats[] = {"%a, %d %b %Y %H:%M:%S", "%Y-%m-%dT%H:%M:%S"};
+    for (size_t i = 0; text && i < array_size(formats); i++) {
+        struct tm tm = {0};
+        if (strptime(text, formats[i], &tm)) {
+            *ret_s = timegm(&tm);
+            return true;
+        }
+    }
+    return false;
+}

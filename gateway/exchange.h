@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * One request and its answer. The server fills in the request and calls the protocol, always on a helper thread and one call at a time:
+ *
+ *      begin()     the head has come. It answers, or sets `receive` and `end`
+ *      receive()   a piece of the body. It may answer: then the rest is dropped
+ *      end()       the body is complete, or there is none. It answers
+ *      produce()   if it is set: for more of an answer whose length is not known
+ *      fini()      if it is set: at the end, however the request went
+ *
+ * To answer is to set the status.
+ */
+#pragma once
+
+#include "gateway/account.h"
+#include "gateway/download.h"
+
+#define EXCHANGE_HEAD_MAX 16384u /* bytes of the first line and the headers */
+#define LENGTH_UNKNOWN    UINT64_MAX
+
+struct exchange {
+    struct gateway *gateway;
+    struct arena arena;
+    char id[17];
+
+    const char *method, *raw_path, *raw_query;
+    const char *path;              /* decoded; NULL: the target is malformed */
+    struct fields params, headers; /* decoded; names of headers in lower case, repeated ones joined by commas */
+    size_t head_bytes;
+    uint64_t length; /* of the body; LENGTH_UNKNOWN: it is chunked */
+    bool secure;
+
+    enum gateway_op op;
+    struct account *account; /* a reference, or NULL */
+    void *call;              /* the protocol's */
+    void (*receive)(struct exchange *x, const uint8_t *p, size_t n);
+    void (*end)(struct exchange *x);
+    bool (*produce)(struct exchange *x); /* appends to the emptied body; false: that was the last */
+    void (*fini)(struct exchange *x);
+
+    unsigned status;
+    struct fields reply; /* its headers */
+    struct buf body;
+    struct download download; /* in place of the body */
+    uint64_t head_length;     /* the Content-Length of an answer to HEAD */
+};
+
+/* target: as in the first line of the request. */
+void exchange_init(struct exchange *x, struct gateway *g, const char *target);
+void exchange_add_header(struct exchange *x, const char *name, const char *value);
+/* Waits if it has fini() or a download. */
+void exchange_fini(struct exchange *x);
+
+/* NULL: it is not there. */
+static inline const char *header_of(const struct exchange *x, const char *name)
+{
+    return fields_get(&x->headers, name);
+}
+
+static inline const char *param_of(const struct exchange *x, const char *name)
+{
+    return fields_get(&x->params, name);
+}
+
+/* Set a header of the answer. It borrows both; value NULL: there is no such header. */
+void exchange_reply(struct exchange *x, const char *name, const char *value);
+/* Forget what there is of an answer. */
+void exchange_reset(struct exchange *x);
+
+/* "Tue, 15 Nov 1994 08:12:31 GMT" */
+const char *exchange_date(struct exchange *x, uint64_t ns);
+/* The same, or ISO 8601. text may be NULL. */
+bool parse_date(const char *text, int64_t *ret_s);

@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Waiting calls of libcurvine that follow no symlink: one within a path gives -ENOTDIR. Paths have no "." or ".." and no slash at their
+ * end; "" is the root. On a helper thread.
+ */
+#pragma once
+
+#include <sys/stat.h>
+
+#include "client/curvine.h"
+#include "gateway/arena.h"
+
+#define FILES_NAME_MAX  255
+#define FILES_TEMPORARY ".curvine-publish-" /* begins the name that a file has just before it replaces another */
+
+/* Names of the gateway and of libcurvine. Clients neither see nor use them. */
+bool files_name_is_reserved(struct text name);
+/* Why "a/b" cannot be a path below a directory; NULL: it can. */
+const char *files_path_fault(struct text path);
+
+/* Does the error say that a name, or a directory on the way to it, is not there? */
+bool files_is_missing(int r);
+
+/* For requests whose results need no freeing. */
+int files_run(struct curvine *cv, struct curvine_request *q);
+#define files_do(cv, ...) files_run(cv, &(struct curvine_request){__VA_ARGS__})
+
+int files_stat(struct curvine *cv, const char *path, struct curvine_attr *ret);
+/* ret_attr may be NULL. */
+int files_open(struct curvine *cv, const char *path, uint32_t flags, struct curvine_file **ret,
+               struct curvine_attr *ret_attr);
+/* A file without a name, in the deepest directory on the way to path that exists. */
+int files_open_unnamed(struct curvine *cv, const char *path, uint32_t mode, uint32_t umask, struct curvine_file **ret);
+int files_write(struct curvine_file *file, const void *p, size_t n, uint64_t offset);
+void files_close_p(struct curvine_file **file);
+/* All changes of names and attributes so far survive the loss of the leader. */
+int files_sync(struct curvine *cv, uint64_t directory);
+
+/* Reads a directory in the order of its names, a page at a time. Set the first fields and zero the rest. */
+struct files_reader {
+    struct curvine *cv;
+    uint64_t inode;
+    uint32_t page;                   /* entries to ask for at a time; 0: the master's choice */
+    bool tags;                       /* those of wire/objects.h */
+    char name[FILES_NAME_MAX + 1];   /* of the current entry; at first: the name to begin after */
+    const struct curvine_attr *attr; /* of the current entry */
+    const char *tag;
+    struct curvine_request q;
+    uint32_t at;
+};
+
+/* 1, or 0 at the end. */
+int files_reader_next(struct files_reader *d);
+void files_reader_fini(struct files_reader *d);

@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Section "gateway" of curvine.yaml. Rows: gateway/gateway_options.def. */
+#pragma once
+
+#include "conf/options.h"
+
+#define GATEWAY_PORT 9900
+
+#define OPTIONS_DEF "gateway/gateway_options.def"
+struct gateway_options {
+#include "conf/option_fields.h"
+};
+extern const struct option_section gateway_section;

@@ -1,0 +1,114 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "gateway/helpers.h"
+
+#include <errno.h>
+#include <pthread.h>
+
+#include "base/log.h"
+#include "client/client_thread.h"
+#include "gateway/arena.h"
+
+#define THREADS_MAX  512u
+#define IDLE_SECONDS 10
+#define STACK_BYTES  (4u << 20) /* a listing recurses as deep as a key is */
+
+struct helpers {
+    pthread_mutex_t lock;
+    pthread_cond_t ended;
+    struct list jobs, idle; /* the thread that became idle last is first */
+    unsigned threads;
+    bool stopping;
+    _Atomic bool give_up;
+};
+
+struct idler {
+    struct list link;
+    pthread_cond_t wake;
+};
+
+/* Under the lock. NULL: the thread may end. */
+static struct helper_job *next_job(struct helpers *h, struct idler *self)
+{
+    for (int r = 0; list_empty(&h->jobs) && !h->stopping && r != ETIMEDOUT;) {
+        struct timespec until;
+        clock_gettime(CLOCK_MONOTONIC, &until);
+        until.tv_sec += IDLE_SECONDS;
+        list_push_front(&h->idle, &self->link);
+        r = pthread_cond_clockwait(&self->wake, &h->lock, CLOCK_MONOTONIC, &until);
+        list_remove(&self->link);
+    }
+    struct list *e = list_pop_front(&h->jobs);
+    return e ? list_entry(e, struct helper_job, link) : NULL;
+}
+
+static void *help(void *arg)
+{
+    static const struct curvine_caller root = {0};
+    struct helpers *h = arg;
+    struct idler self = {.wake = PTHREAD_COND_INITIALIZER};
+    pthread_setname_np(pthread_self(), "helper");
+    client_thread = (struct client_thread){.caller = &root, .give_up = &h->give_up};
+    pthread_mutex_lock(&h->lock);
+    for (struct helper_job *job; (job = next_job(h, &self));) {
+        pthread_mutex_unlock(&h->lock);
+        job->run(job);
+        pthread_mutex_lock(&h->lock);
+    }
+    h->threads--;
+    pthread_cond_signal(&h->ended);
+    pthread_mutex_unlock(&h->lock);
+    return NULL;
+}
+
+static void start_thread(struct helpers *h)
+{
+    pthread_attr_t attr;
+    pthread_t thread;
+    pthread_attr_init(&attr);
+    pthread_attr_setdetachstate(&attr, PTHREAD_CREATE_DETACHED);
+    pthread_attr_setstacksize(&attr, STACK_BYTES);
+    int r = -pthread_create(&thread, &attr, help, h);
+    pthread_attr_destroy(&attr);
+    if (r < 0 && !h->threads)
+        log_fatal(r, "start a thread");
+    h->threads += r == 0;
+}
+
+void helpers_post(struct helpers *h, struct helper_job *job, void (*run)(struct helper_job *job))
+{
+    job->run = run;
+    pthread_mutex_lock(&h->lock);
+    list_push_back(&h->jobs, &job->link);
+    struct list *e = list_pop_front(&h->idle);
+    if (e)
+        pthread_cond_signal(&list_entry(e, struct idler, link)->wake);
+    else if (h->threads < THREADS_MAX)
+        start_thread(h);
+    pthread_mutex_unlock(&h->lock);
+}
+
+struct helpers *helpers_new(void)
+{
+    struct helpers *h = must_have(malloc(sizeof(*h)));
+    *h = (struct helpers){.lock = PTHREAD_MUTEX_INITIALIZER, .ended = PTHREAD_COND_INITIALIZER};
+    list_init(&h->jobs);
+    list_init(&h->idle);
+    return h;
+}
+
+void helpers_give_up(struct helpers *h)
+{
+    h->give_up = true;
+}
+
+void helpers_free(struct helpers *h)
+{
+    pthread_mutex_lock(&h->lock);
+    h->stopping = true;
+    list_for_each (e, &h->idle)
+        pthread_cond_signal(&list_entry(e, struct idler, link)->wake);
+    while (h->threads)
+        pthread_cond_wait(&h->ended, &h->lock);
+    pthread_mutex_unlock(&h->lock);
+    free(h);
+}

@@ -1,0 +1,159 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Buckets: the directories in gateway.root. */
+#include <arpa/inet.h>
+
+#include "gateway/s3/s3_operations.h"
+#include "gateway/s3/s3_payload.h"
+#include "gateway/s3/s3_staging.h"
+#include "gateway/s3/s3_walk.h"
+#include "wire/objects.h"
+
+#define BUCKETS_PAGE_MAX 10000u
+#define REGION           "us-east-1" /* for clients that ask; signatures may name any */
+
+int s3_list_buckets(struct call *c)
+{
+    struct buf out cleanup(buf_fini) = {0};
+    struct curvine_attr root;
+    char last[FILES_NAME_MAX + 1] = "";
+    const char *prefix = call_param(c, "prefix");
+    uint64_t limit = UINT64_MAX;
+    int r = call_number(c, "max-buckets", &limit);
+    if (r == 0 && (!limit || (limit > BUCKETS_PAGE_MAX && limit != UINT64_MAX)))
+        r = refuse(c, InvalidArgument, "max-buckets must be from 1 to 10000");
+    if (r < 0 || (r = files_stat(c->cv, c->x->gateway->root, &root)) < 0)
+        return files_is_missing(r)
+                   ? refuse(c, NoSuchBucket, "there is no directory :%s (gateway.root)", c->x->gateway->root)
+                   : r;
+    struct files_reader d cleanup(files_reader_fini) = {.cv = c->cv, .inode = root.inode};
+    strncpy(d.name, call_param(c, "continuation-token"), FILES_NAME_MAX);
+    call_put_owner(&out, "Owner", root.uid);
+    put(&out, "<Buckets>");
+    for (limit = min(limit, (uint64_t)BUCKETS_PAGE_MAX); (r = files_reader_next(&d)) > 0;) {
+        if (!S_ISDIR(d.attr->mode) || d.name[0] == '.' || !begins(d.name, prefix) || !is_utf8(d.name))
+            continue;
+        if (!limit--)
+            break;
+        put(&out, "<Bucket>");
+        xml_put(&out, "Name", d.name);
+        xml_put_time(&out, "CreationDate", d.attr->btime_ns);
+        put(&out, "<BucketRegion>" REGION "</BucketRegion></Bucket>");
+        memcpy(last, d.name, sizeof(last));
+    }
+    put(&out, "</Buckets>");
+    xml_put(&out, "ContinuationToken", r > 0 ? last : NULL);
+    xml_put(&out, "Prefix", *prefix ? prefix : NULL);
+    return r < 0 ? r : call_answer_xml(c, "ListAllMyBucketsResult", &out);
+}
+
+/* Directories that others have made may have any name. */
+static bool is_name_for_new_bucket(const char *name)
+{
+    const size_t n = strlen(name);
+    struct in_addr address;
+    return n >= 3 && n <= 63 && !name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789.-")] &&
+           !strchr(".-", name[0]) && !strchr(".-", name[n - 1]) && !strstr(name, "..") &&
+           inet_pton(AF_INET, name, &address) != 1;
+}
+
+int s3_create_bucket(struct call *c)
+{
+    struct curvine_request q = {
+        .op = CURVINE_MKDIR, .path = c->at.bucket_path, .mode = 0777, .umask = c->x->gateway->umask};
+    const struct xml *configuration = NULL;
+    struct record record = {0};
+    int r = c->payload.xml.n ? payload_xml(c, "CreateBucketConfiguration", &configuration) : 0;
+    if (r < 0 || (r = s3_tags_of_xml(c, xml_child(configuration, "Tags"), &record)) < 0)
+        return r;
+    if (files_stat(c->cv, q.path, &q.attr) == 0)
+        r = -EEXIST;
+    else if (!is_name_for_new_bucket(c->at.bucket))
+        return refuse(c, InvalidBucketName, "a new bucket has 3 to 63 small letters, digits, dots and hyphens");
+    else
+        r = files_run(c->cv, &q);
+    if (r == -EEXIST && q.attr.inode && !S_ISDIR(q.attr.mode))
+        return refuse(c, BucketAlreadyExists, "a file or symlink has this name");
+    if (r == -EEXIST)
+        return refuse(c, BucketAlreadyOwnedByYou, "the bucket exists");
+    if (r < 0 || (record.fields.n && (r = record_put(c->cv, q.attr.inode, &record, 0)) < 0) ||
+        (r = files_sync(c->cv, q.attr.inode)) < 0)
+        return r;
+    exchange_reply(c->x, "Location", arena_printf(c->arena, "/%s", c->at.bucket));
+    return call_answer(c, 200);
+}
+
+int s3_head_bucket(struct call *c)
+{
+    exchange_reply(c->x, "x-amz-bucket-region", REGION);
+    return call_answer(c, 200);
+}
+
+static void show_nothing(struct walk *w, const char *key, const struct curvine_attr *attr, const char *tag)
+{
+}
+
+/* What is no object goes with the bucket: uploads, implicit directories, and what a crash has left. Anything else stops it. */
+static int remove_leftovers(struct call *c, const char *path, uint64_t inode)
+{
+    struct files_reader d cleanup(files_reader_fini) = {.cv = c->cv, .inode = inode, .tags = true, .page = 16};
+    int r = 0;
+    while ((r == 0 || r == -ENOENT) && (r = files_reader_next(&d)) > 0) {
+        const char *below = arena_printf(c->arena, "%s/%s", path, d.name);
+        r = 0;
+        if (equals(d.name, STAGING_NAME))
+            staging_tidy(c->x->account, path, true);
+        else if (files_name_is_reserved(text_of(d.name)))
+            r = files_do(c->cv, .op = CURVINE_UNLINK, .path = below);
+        else if (S_ISDIR(d.attr->mode) && equals(d.tag, TAG_IMPLICIT) &&
+                 strlen(below) <= strlen(c->at.bucket_path) + KEY_MAX)
+            r = remove_leftovers(c, below, d.attr->inode);
+        else
+            r = -ENOTEMPTY;
+    }
+    return r < 0 ? r : files_do(c->cv, .op = CURVINE_RMDIR, .path = path);
+}
+
+int s3_delete_bucket(struct call *c)
+{
+    struct walk w = {.call = c, .prefix = "", .delimiter = "", .after = "", .limit = 1, .show = show_nothing};
+    int r = files_do(c->cv, .op = CURVINE_RMDIR, .path = c->at.bucket_path);
+    if (r == -ENOTEMPTY && (r = walk_bucket(&w)) == 0)
+        r = w.count ? -ENOTEMPTY : remove_leftovers(c, c->at.bucket_path, c->at.bucket_attr.inode);
+    if (r == -ENOTEMPTY)
+        return refuse(c, BucketNotEmpty, "%s",
+                      w.count ? "the bucket has objects"
+                              : "the directory has names that are no objects, such as symlinks");
+    if (r == -EBUSY)
+        return refuse(c, InvalidBucketState, "an attachment begins here; detach it with: cv umount :%s",
+                      c->at.bucket_path);
+    if (r == 0)
+        r = files_sync(c->cv, 0);
+    return r < 0 ? r : call_answer(c, 204);
+}
+
+int s3_get_location(struct call *c)
+{
+    return call_answer_xml(c, "LocationConstraint", &(struct buf){0});
+}
+
+int s3_get_versioning(struct call *c)
+{
+    return call_answer_xml(c, "VersioningConfiguration", &(struct buf){0});
+}
+
+/* Everything is private: only keys and file permissions give rights. */
+int s3_get_acl(struct call *c)
+{
+    struct buf out cleanup(buf_fini) = {0};
+    struct object o = {.attr = c->at.bucket_attr};
+    int r = c->at.key ? s3_need_object(c, object_find(c, &c->at, &o)) : 0;
+    if (r < 0)
+        return r;
+    call_put_owner(&out, "Owner", o.attr.uid);
+    put(&out,
+        "<AccessControlList><Grant><Grantee xmlns:xsi=\"http://www.w3.org/2001/XMLSchema-instance\" "
+        "xsi:type=\"CanonicalUser\">"
+        "<ID>%u</ID></Grantee><Permission>FULL_CONTROL</Permission></Grant></AccessControlList>",
+        o.attr.uid);
+    return call_answer_xml(c, "AccessControlPolicy", &out);
+}

@@ -1,0 +1,336 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Completes a multipart upload (s3_staging.h). If the parts are equal but for the last, their data file is renamed to the key, after the
+ * few parts that lie elsewhere are copied into it. Otherwise all parts are copied to a new file. A repeated request finds the upload's id
+ * in the object's record, and succeeds again.
+ */
+#include <fcntl.h>
+#include <stdio.h>
+
+#include "base/error.h"
+#include "gateway/s3/s3_operations.h"
+#include "gateway/s3/s3_payload.h"
+#include "gateway/s3/s3_staging.h"
+#include "wire/meta_flags.h"
+
+#define PARTS_TEXT_MAX 16000u /* of FIELD_PARTS; an object with more different sizes does not tell its parts */
+#define NOT_IN_PLACE   1
+
+struct completion {
+    const struct xml *listed;
+    struct upload upload;
+    struct condition condition;
+    struct parts parts;
+    const struct part **chosen;
+    uint32_t count;
+    uint64_t size;
+    struct record record; /* of the object */
+};
+
+/* ---- which parts ---- */
+
+static int check_listed_checksums(struct call *c, const struct xml *e, const struct part *p)
+{
+    const struct upload *u = &((const struct completion *)c->state)->upload;
+    struct checksum_value value;
+    unsigned count = 0;
+    bool differs = false;
+    for (enum checksum_kind kind = CHECKSUM_NONE + 1; kind < CHECKSUM_KINDS; kind++) {
+        const char *given = xml_text(e, checksum_infos[kind].element);
+        if (given && (count++ || !checksum_parse(kind, given, &value)))
+            return refuse(c, InvalidArgument, "part %u may have one checksum, in Base64", p->number);
+        if (given && u->kind && kind != u->kind)
+            return refuse(c, BadDigest, "part %u has a checksum of another kind than the upload", p->number);
+        differs |= given && (kind != p->kind || !equals(given, p->checksum));
+    }
+    if (!count && equals(u->type, "COMPOSITE"))
+        return refuse(c, InvalidRequest, "part %u lacks its checksum", p->number);
+    return differs ? refuse(c, InvalidPart, "part %u was uploaded with another checksum", p->number) : 0;
+}
+
+/* Returns how many there are. */
+static int check_list(struct call *c, const struct xml *root)
+{
+    uint64_t number, before = 0;
+    int count = 0;
+    xml_for_each (e, root, "Part") {
+        if (!xml_child(e, "PartNumber") || !xml_child(e, "ETag"))
+            return refuse(c, MalformedXML, "a <Part> needs <PartNumber> and <ETag>");
+        if (!parse_number(xml_text(e, "PartNumber"), &number) || number < 1 || number > PARTS_MAX)
+            return refuse(c, InvalidArgument, "a part has a number from 1 to 10000");
+        if (number <= before)
+            return refuse(c, InvalidPartOrder, "the numbers of the parts must ascend");
+        before = number;
+        count++;
+    }
+    return count ? count : refuse(c, MalformedXML, "the list has no <Part>");
+}
+
+static int choose_parts(struct call *c, struct completion *m)
+{
+    uint32_t at = 0;
+    int r = parts_load(c, &m->upload, &m->parts);
+    if (r < 0)
+        return r;
+    m->count = 0;
+    m->size = 0;
+    xml_for_each (e, m->listed, "Part") {
+        const unsigned long number = strtoul(xml_text(e, "PartNumber"), NULL, 10);
+        while (at < m->parts.count && part_at(&m->parts, at)->number < number)
+            at++;
+        const struct part *p = at < m->parts.count ? part_at(&m->parts, at) : NULL;
+        if (!p || p->number != number || strchr(xml_text(e, "ETag"), '*') ||
+            !etag_matches(xml_text(e, "ETag"), p->etag))
+            return refuse(c, InvalidPart, "no part %lu with this ETag was uploaded", number);
+        if (p->size < PART_BYTES_MIN && xml_from(e->next, "Part"))
+            return refuse(c, EntityTooSmall, "part %lu is not the last, and has less than 5 MiB", number);
+        if ((r = check_listed_checksums(c, e, p)) < 0)
+            return r;
+        m->chosen[m->count++] = p;
+        m->size += p->size;
+    }
+    return 0;
+}
+
+/* ---- the object's record ---- */
+
+static const char *etag_of_parts(struct call *c, const struct completion *m)
+{
+    struct checksum md5;
+    char hex[ETAG_SIZE];
+    checksum_init(&md5, CHECKSUM_MD5);
+    for (uint32_t i = 0; i < m->count; i++)
+        for (const char *p = m->chosen[i]->etag; p[0] && p[1] && p[0] != '-'; p += 2) {
+            const uint8_t byte = (uint8_t)strtoul((const char[]){p[0], p[1], 0}, NULL, 16);
+            checksum_add(&md5, &byte, 1);
+        }
+    const struct checksum_value value = checksum_end(&md5);
+    return arena_printf(c->arena, "%s-%u", checksum_hex(&value, hex), m->count);
+}
+
+static const char *checksum_of_parts(struct call *c, const struct completion *m)
+{
+    const enum checksum_kind kind = m->upload.kind;
+    const bool composite = equals(m->upload.type, "COMPOSITE") || !checksum_infos[kind].polynomial;
+    struct checksum_value whole = {0};
+    struct checksum of_checksums;
+    char text[CHECKSUM_TEXT_SIZE];
+    checksum_init(&of_checksums, kind);
+    for (uint32_t i = 0; i < m->count; i++) {
+        struct checksum_value value = {0};
+        (void)checksum_parse(kind, m->chosen[i]->checksum, &value);
+        checksum_add(&of_checksums, value.bytes, value.n);
+        if (!composite)
+            checksum_join(kind, &whole, &value, m->chosen[i]->size);
+    }
+    const struct checksum_value outer = checksum_end(&of_checksums);
+    return composite ? arena_printf(c->arena, "%s-%u", checksum_format(&outer, text), m->count)
+                     : arena_copy(c->arena, text_of(checksum_format(&whole, text)));
+}
+
+static const char *sizes_of_parts(struct call *c, const struct completion *m)
+{
+    struct buf text cleanup(buf_fini) = {0};
+    for (uint32_t i = 0, run = 1; i < m->count; i++, run++)
+        if (i + 1 == m->count || m->chosen[i + 1]->size != m->chosen[i]->size) {
+            put(&text, "%s%llu*%u", text.n ? "," : "", (unsigned long long)m->chosen[i]->size, run);
+            run = 0;
+        }
+    return text.n <= PARTS_TEXT_MAX ? arena_copy(c->arena, text_in(&text)) : NULL;
+}
+
+/* What the headers say of the whole. A composite checksum may come without its count. */
+static int check_whole(struct call *c, const struct completion *m, const char *checksum)
+{
+    const char *size = header_of(c->x, "x-amz-mp-object-size"), *type = header_of(c->x, "x-amz-checksum-type"), *given;
+    enum checksum_kind kind;
+    uint64_t number;
+    int r = payload_header_checksum(c, &kind, &given);
+    if (r < 0)
+        return r;
+    if (size && (!parse_number(size, &number) || number != m->size))
+        return refuse(c, InvalidRequest, "the parts have %llu bytes, not x-amz-mp-object-size",
+                      (unsigned long long)m->size);
+    if (type && !equals(m->upload.type, type) && (m->upload.type || !equals(type, "FULL_OBJECT")))
+        return refuse(c, InvalidRequest, "the upload began with another x-amz-checksum-type");
+    if (!given)
+        return 0;
+    const char *bare = arena_copy(c->arena, (struct text){given, (uint32_t)strcspn(given, "-")});
+    if (!checksum_parse(kind, bare, &(struct checksum_value){0}))
+        return refuse(c, InvalidRequest, "%s is not such a checksum in Base64", checksum_infos[kind].header);
+    if (m->upload.kind &&
+        (kind != m->upload.kind || !(strchr(given, '-') ? equals(checksum, given) : begins(checksum, given))))
+        return refuse(c, BadDigest, "the parts have the %s %s", checksum_infos[m->upload.kind].name, checksum);
+    return 0;
+}
+
+static int plan(struct call *c, struct completion *m)
+{
+    int r = choose_parts(c, m);
+    if (r < 0)
+        return r;
+    const char *checksum = m->upload.kind ? checksum_of_parts(c, m) : "";
+    m->record = (struct record){0};
+    fields_for_each (f, &m->upload.record.fields)
+        if (f->name[0] != '.' || equals(f->name, FIELD_TAGS))
+            fields_add(&m->record.fields, c->arena, f->name, f->value);
+    record_describe(&m->record, c->arena, etag_of_parts(c, m), m->upload.kind, checksum);
+    fields_set(&m->record.fields, c->arena, FIELD_PARTS, sizes_of_parts(c, m));
+    fields_set(&m->record.fields, c->arena, FIELD_UPLOAD, m->upload.id);
+    return check_whole(c, m, checksum);
+}
+
+/* ---- its content ---- */
+
+static int copy_part(struct call *c, const struct completion *m, const struct part *p, struct curvine_file *to,
+                     uint64_t offset)
+{
+    struct curvine_request open = {.op = CURVINE_OPEN, .inode = p->inode, .flags = O_RDONLY | O_NOFOLLOW};
+    if (!p->size)
+        return 0;
+    open.path = p->inode ? NULL : upload_data_path(c, &m->upload, p->size);
+    int r = files_run(c->cv, &open);
+    if (r < 0)
+        return r;
+    int64_t copied = curvine_copy_range(open.file, p->inode ? 0 : (p->number - 1) * p->size, to, offset, p->size);
+    files_close_p(&open.file);
+    counter_add_shared(&c->x->gateway->counts->assembled_bytes, (uint64_t)max(copied, (int64_t)0));
+    return copied < 0 ? (int)copied : (uint64_t)copied == p->size ? 0 : -ESTALE;
+}
+
+static int copy_all(struct call *c, const struct completion *m)
+{
+    struct curvine_file *file cleanup(files_close_p) = NULL;
+    uint64_t offset = 0;
+    int r = files_open_unnamed(c->cv, c->at.path, 0666, c->x->gateway->umask, &file);
+    for (uint32_t i = 0; r == 0 && i < m->count; offset += m->chosen[i++]->size)
+        r = copy_part(c, m, m->chosen[i], file, offset);
+    return r < 0 ? r : object_publish(c, &file, &m->record, &m->condition);
+}
+
+/* A slot beyond the last part would be cut off, and the upload must stay whole if the completion fails. */
+static bool fits_data_file(const struct completion *m)
+{
+    const uint64_t length = m->chosen[0]->size;
+    bool any = false;
+    for (uint32_t i = 0; i < m->count; i++) {
+        const struct part *p = m->chosen[i];
+        if (p->number != i + 1 || (i + 1 < m->count && p->size != length))
+            return false;
+        any |= !p->inode && p->size == length;
+    }
+    for (uint32_t i = m->count; i < m->parts.count; i++)
+        if (part_at(&m->parts, i)->slot_size == length)
+            return false;
+    return any && !m->parts.writing;
+}
+
+static int fill_data_file(struct call *c, const struct completion *m, const char *path, struct curvine_attr *ret)
+{
+    const uint64_t length = m->chosen[0]->size;
+    struct curvine_file *file = NULL;
+    int r = files_open(c->cv, path, O_RDWR, &file, ret);
+    for (uint32_t i = 0; r == 0 && i < m->count; i++)
+        if (m->chosen[i]->inode || m->chosen[i]->size != length)
+            r = copy_part(c, m, m->chosen[i], file, i * length);
+    if (r == 0 && curvine_file_size(file) != m->size)
+        r = files_do(c->cv, .op = CURVINE_SETATTR, .file = file, .valid = CURVINE_SET_SIZE, .size = m->size);
+    if (r == 0)
+        r = curvine_fsync(file);
+    int closed = curvine_file_close(file);
+    return r < 0 ? r : closed < 0 ? closed : record_put(c->cv, ret->inode, &m->record, 0);
+}
+
+static int rename_to_key(struct call *c, const struct completion *m, const char *path)
+{
+    static const uint32_t flags[] = {[CURVINE_IF_ABSENT] = RENAME_NOREPLACE, [CURVINE_IF_SAME] = RENAME_IF_SAME};
+    return object_place(c, &(struct curvine_request){.op = CURVINE_RENAME,
+                                                     .path = path,
+                                                     .path2 = c->at.path,
+                                                     .flags = flags[m->condition.when],
+                                                     .if_inode = m->condition.inode,
+                                                     .if_version = m->condition.version});
+}
+
+/* Where the bucket changes first, the file leaves the staging directory under a temporary name. The second rename waits for the bucket. */
+static int complete_in_place(struct call *c, const struct completion *m)
+{
+    const char *path = upload_data_path(c, &m->upload, m->chosen[0]->size),
+               *temporary = upload_temporary_path(c, &m->upload);
+    struct curvine_attr attr;
+    int r = fill_data_file(c, m, path, &attr);
+    if (r == 0 && attr.flags & CURVINE_BUCKET_FIRST) {
+        r = object_place(c, &(struct curvine_request){.op = CURVINE_RENAME, .path = path, .path2 = temporary});
+        path = temporary;
+    }
+    if (r == 0)
+        r = rename_to_key(c, m, path);
+    return r == -EXDEV ? NOT_IN_PLACE : r; /* an attachment begins between the bucket and the key */
+}
+
+/* Has an earlier request got as far as this path? */
+static bool is_result(struct call *c, const char *path, struct object *ret)
+{
+    const struct place at = {.path = path};
+    return path && object_find(c, &at, ret) == 0 &&
+           equals(fields_get(&ret->record.fields, FIELD_UPLOAD), param_of(c->x, "uploadId"));
+}
+
+/* Only the first who completes may use the data file. It looks at the parts again, since slots were open until now. */
+static int assemble(struct call *c, struct completion *m)
+{
+    const char *temporary = upload_temporary_path(c, &m->upload);
+    struct object o;
+    int r = files_do(c->cv, .op = CURVINE_MKNOD, .path = upload_path(c, &m->upload, "sealed"), .mode = S_IFREG | 0600);
+    if (r == -EEXIST && is_result(c, temporary, &o) && equals(o.record.tag, m->record.tag))
+        return rename_to_key(c, m, temporary);
+    if (r == 0 && (r = plan(c, m)) == 0)
+        r = fits_data_file(m) ? complete_in_place(c, m) : NOT_IN_PLACE;
+    return r == -EEXIST || r == NOT_IN_PLACE ? copy_all(c, m) : r;
+}
+
+/* ---- the operation ---- */
+
+static void put_result(struct call *c, const struct record *record, struct buf *out)
+{
+    const struct tag tag = tag_of(&(struct curvine_attr){0}, record->tag);
+    const char *host = header_of(c->x, "host");
+    xml_put(out, "Location",
+            arena_printf(c->arena, "http%s://%s%s", c->x->secure ? "s" : "", host ? host : "", c->x->raw_path));
+    xml_put(out, "Bucket", c->at.bucket);
+    xml_put(out, "Key", c->at.key);
+    xml_put_etag(out, tag.etag);
+    if (tag.kind)
+        xml_put(out, checksum_infos[tag.kind].element, fields_get(&record->fields, FIELD_CHECKSUM));
+    xml_put(out, "ChecksumType", tag.type);
+}
+
+static int complete(struct call *c, struct buf *out)
+{
+    struct completion *m = c->state;
+    struct object o = {0};
+    int r = upload_find(c, &m->upload);
+    const bool found = r == 0;
+    bool done = is_result(c, c->at.path, &o);
+    if (found && !done && (r = plan(c, m)) == 0 && (r = object_condition(c, &m->condition)) == 0)
+        r = assemble(c, m);
+    parts_fini(&m->parts);
+    if (r < 0 && !done && !(done = is_result(c, c->at.path, &o))) /* another request may have been quicker */
+        return r;
+    c->fault.code = S3_OK;
+    r = found ? upload_end(c, &m->upload, false) : -ENOENT;
+    if (r < 0 && (!files_is_missing(r) || (r = files_sync(c->cv, 0)) < 0))
+        return r;
+    put_result(c, done ? &o.record : &m->record, out);
+    return 0;
+}
+
+int s3_complete_upload(struct call *c)
+{
+    struct completion *m = c->state = arena_alloc(c->arena, sizeof(*m));
+    int r = payload_xml(c, "CompleteMultipartUpload", &m->listed);
+    if (r < 0 || (r = check_list(c, m->listed)) < 0)
+        return r;
+    m->chosen = arena_alloc(c->arena, (size_t)r * sizeof(const struct part *));
+    return call_answer_patiently(c, "CompleteMultipartUploadResult", true, complete);
+}

@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "gateway/s3/s3_fault.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "base/error.h"
+
+static const struct {
+    const char *name;
+    unsigned status;
+} codes[] = {
+#define FAULT(code, status) [S3_##code] = {#code, status},
+#include "gateway/s3/s3_fault.def"
+#undef FAULT
+};
+
+const char *s3_code_name(enum s3_code code)
+{
+    return codes[code].name;
+}
+
+unsigned s3_code_status(enum s3_code code)
+{
+    return codes[code].status;
+}
+
+void s3_fault_set(struct s3_fault *f, enum s3_code code, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    vsnprintf(f->message, sizeof(f->message), format, args);
+    va_end(args);
+    f->code = code;
+}
+
+static enum s3_code code_of(int r)
+{
+    switch (-r) {
+    case CV_KEY_REVOKED:
+    case CV_KEY_EXPIRED:
+    case CV_KEY_WRONG:
+    case CV_KEY_FOREIGN: return S3_InvalidAccessKeyId;
+    case CV_ARCHIVED: return S3_InvalidObjectState;
+    case CV_BUSY: return S3_SlowDown;
+    default: break;
+    }
+    switch (cv_error_errno(r)) {
+    case EACCES:
+    case EPERM:
+    case EROFS: return S3_AccessDenied;
+    case ENOSPC:
+    case EDQUOT: return S3_InsufficientStorage;
+    case EFBIG: return S3_EntityTooLarge;
+    case ENAMETOOLONG: return S3_KeyTooLongError;
+    case EOPNOTSUPP: return S3_NotImplemented;
+    case EAGAIN:
+    case ECANCELED:
+    case EHOSTUNREACH:
+    case ENOENT: /* something was removed under the request */
+    case ENOTCONN:
+    case ESHUTDOWN:
+    case ESTALE:
+    case ETIMEDOUT: return S3_ServiceUnavailable;
+    default: return S3_InternalError;
+    }
+}
+
+void s3_fault_of(struct s3_fault *f, int r)
+{
+    if (!f->code)
+        s3_fault_set(f, code_of(r), "%s (%s)", cv_error_text(r), cv_error_name(r));
+}

@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Why a request is refused, in S3's terms. Functions that have set a fault return -S3_REFUSED; other codes are those of libcurvine. */
+#pragma once
+
+#include <errno.h>
+
+#define S3_REFUSED EREMOTEIO
+
+enum s3_code {
+    S3_OK,
+#define FAULT(code, status) S3_##code,
+#include "gateway/s3/s3_fault.def"
+#undef FAULT
+};
+
+struct s3_fault {
+    enum s3_code code;
+    char message[320];
+};
+
+void s3_fault_set(struct s3_fault *f, enum s3_code code, const char *format, ...) __attribute__((format(printf, 3, 4)));
+#define s3_refuse(f, code, ...) (s3_fault_set(f, S3_##code, __VA_ARGS__), -S3_REFUSED)
+
+/* The fault for an error of libcurvine. One that is set stays. */
+void s3_fault_of(struct s3_fault *f, int r);
+
+const char *s3_code_name(enum s3_code code);
+unsigned s3_code_status(enum s3_code code);

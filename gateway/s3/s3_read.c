@@ -1,0 +1,221 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* GET and HEAD of an object, and its attributes. */
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "gateway/s3/s3_operations.h"
+#include "ufs/s3/s3_content_type.h"
+
+#define SMALL_BYTES (16u << 10) /* up to here one request of libcurvine opens, reads and closes */
+
+struct range {
+    uint64_t offset, length;
+    bool partial;
+};
+
+int s3_need_object(struct call *c, int r)
+{
+    return r == -ENOENT ? refuse(c, NoSuchKey, "there is no object with this key") : r;
+}
+
+static const char *condition(struct call *c, const char *prefix, const char *name)
+{
+    return header_of(c->x, *prefix ? arena_printf(c->arena, "%s%s", prefix, name) : name);
+}
+
+/* RFC 9110, 13.2.2 */
+unsigned s3_judge_conditions(struct call *c, const char *prefix, const struct object *o)
+{
+    const char *match = condition(c, prefix, "if-match"), *none = condition(c, prefix, "if-none-match");
+    const int64_t modified_s = ns_to_timespec(o->attr.mtime_ns).tv_sec;
+    int64_t since_s;
+    if (match ? !etag_matches(match, o->tag.etag)
+              : parse_date(condition(c, prefix, "if-unmodified-since"), &since_s) && modified_s > since_s)
+        return 412;
+    if (none ? etag_matches(none, o->tag.etag)
+             : parse_date(condition(c, prefix, "if-modified-since"), &since_s) && modified_s <= since_s)
+        return 304;
+    return 200;
+}
+
+/* A header that is not one range of bytes asks for everything. */
+static int range_of_header(struct call *c, const struct object *o, struct range *range)
+{
+    const char *header = header_of(c->x, "range"), *if_range = header_of(c->x, "if-range");
+    uint64_t first = 0, last = INT64_MAX;
+    if (!header || !begins(header, "bytes=") ||
+        (if_range && !etag_matches(if_range, o->tag.etag) && !equals(if_range, exchange_date(c->x, o->attr.mtime_ns))))
+        return 0;
+    char *to = arena_copy(c->arena, text_of(header + strlen("bytes=")));
+    const char *from = strsep(&to, "-");
+    if (!to || (!*from && !*to) || (*from && !parse_number(from, &first)) || (*to && !parse_number(to, &last)) ||
+        first > last)
+        return 0;
+    if (!*from && last && !o->size)
+        return 0;
+    if (!*from) {
+        first = o->size - min(last, o->size);
+        last = INT64_MAX;
+    }
+    if (first >= o->size) {
+        exchange_reply(c->x, "Content-Range", arena_printf(c->arena, "bytes */%llu", (unsigned long long)o->size));
+        return refuse(c, InvalidRange, "the range begins after the object's %llu bytes", (unsigned long long)o->size);
+    }
+    *range = (struct range){first, min(last + 1, o->size) - first, true};
+    return 0;
+}
+
+/* Returns how many parts there are; 0: it was not uploaded in parts. *range: of this one, if there is such. */
+static uint64_t find_part(const struct object *o, uint64_t number, struct range *range)
+{
+    const char *sizes = fields_get(&o->record.fields, FIELD_PARTS);
+    uint64_t count = 0, offset = 0;
+    for (char *end; sizes && *sizes; sizes = end + (*end == ',')) {
+        const uint64_t size = strtoull(sizes, &end, 10), times = *end == '*' ? strtoull(end + 1, &end, 10) : 0;
+        if (!times || times > PARTS_MAX || size > PART_BYTES_MAX || offset + size * times > o->size)
+            return 0;
+        if (number > count && number <= count + times)
+            *range = (struct range){offset + (number - count - 1) * size, size, size > 0};
+        count += times;
+        offset += size * times;
+    }
+    return count;
+}
+
+static int range_of_part(struct call *c, const struct object *o, struct range *range)
+{
+    const uint64_t number = c->part_number;
+    if (header_of(c->x, "range"))
+        return refuse(c, InvalidRequest, "ask for a range or for a part, not for both");
+    range->partial = o->size;
+    const uint64_t count = find_part(o, number, range);
+    if (number > max(count, (uint64_t)1))
+        return refuse(c, InvalidPartNumber, "the object has no such part");
+    if (count)
+        exchange_reply(c->x, "x-amz-mp-parts-count", arena_printf(c->arena, "%llu", (unsigned long long)count));
+    return 0;
+}
+
+static void reply_description(struct call *c, const struct object *o, bool whole)
+{
+    struct exchange *x = c->x;
+    const char *type = c->at.directory ? "application/x-directory" : s3_content_type(text_of(c->at.key));
+    const char *tags = fields_get(&o->record.fields, FIELD_TAGS);
+    unsigned tag_count = 0;
+    exchange_reply(x, "content-type", type ? type : "binary/octet-stream");
+    exchange_reply(x, "Accept-Ranges", "bytes");
+    exchange_reply(x, "x-amz-storage-class", "STANDARD");
+    fields_for_each (f, &o->record.fields) /* anybody who may write the file can have set these */
+        if (begins(f->name, "x-amz-meta-") || equals(f->name, FIELD_REDIRECT) || equals(f->name, "cache-control") ||
+            equals(f->name, "expires") ||
+            (begins(f->name, "content-") && !strcasestr(f->name, "length") && !strcasestr(f->name, "range")))
+            exchange_reply(x, f->name, f->value);
+    static const char *const overridden[] = {"cache-control",    "content-disposition", "content-encoding",
+                                             "content-language", "content-type",        "expires"};
+    fields_for_each (p, &x->params)
+        for (size_t i = 0; begins(p->name, "response-") && i < array_size(overridden); i++)
+            if (equals(p->name + strlen("response-"), overridden[i]))
+                exchange_reply(x, overridden[i], p->value);
+    for (; tags && (tags = strchr(tags, '=')); tags++)
+        tag_count++;
+    if (tag_count)
+        exchange_reply(x, "x-amz-tagging-count", arena_printf(c->arena, "%u", tag_count));
+    if (whole && o->tag.kind && equals(call_header(c, "x-amz-checksum-mode"), "ENABLED")) {
+        exchange_reply(x, checksum_infos[o->tag.kind].header, fields_get(&o->record.fields, FIELD_CHECKSUM));
+        exchange_reply(x, "x-amz-checksum-type", o->tag.type);
+    }
+}
+
+/* Sets status and headers. *ret: what the body is to have. */
+static int answer_head(struct call *c, const struct object *o, struct range *ret)
+{
+    struct range range = {.length = o->size};
+    const unsigned status = s3_judge_conditions(c, "", o);
+    if (status == 412)
+        return refuse(c, PreconditionFailed, "the object is not as the condition says");
+    exchange_reply(c->x, "ETag", arena_printf(c->arena, "\"%s\"", o->tag.etag));
+    exchange_reply(c->x, "Last-Modified", exchange_date(c->x, o->attr.mtime_ns));
+    *ret = (struct range){0};
+    if (status == 304)
+        return call_answer(c, 304);
+    int r = c->part_number ? range_of_part(c, o, &range) : range_of_header(c, o, &range);
+    if (r < 0)
+        return r;
+    if (range.partial)
+        exchange_reply(c->x, "Content-Range",
+                       arena_printf(c->arena, "bytes %llu-%llu/%llu", (unsigned long long)range.offset,
+                                    (unsigned long long)(range.offset + range.length - 1),
+                                    (unsigned long long)o->size));
+    reply_description(c, o, range.length == o->size);
+    *ret = range;
+    return call_answer(c, range.partial ? 206 : 200);
+}
+
+/* False: it is not what was found any more. */
+static bool read_small(struct call *c, const struct object *o, struct range range)
+{
+    struct buf *body = &c->x->body;
+    must(buf_reserve(body, range.length));
+    struct curvine_request q = {.op = CURVINE_GET,
+                                .path = c->at.path,
+                                .offset = range.offset,
+                                .length = (uint32_t)range.length,
+                                .buffer = body->p};
+    body->n = range.length;
+    return files_run(c->cv, &q) == (int)range.length && q.attr.inode == o->attr.inode &&
+           q.attr.version == o->attr.version;
+}
+
+int s3_get_object(struct call *c)
+{
+    struct object o;
+    struct range range;
+    int r = s3_need_object(c, object_find(c, &c->at, &o));
+    if (r < 0 || (r = answer_head(c, &o, &range)) < 0)
+        return r;
+    if (equals(c->x->method, "HEAD"))
+        c->x->head_length = range.length;
+    if (c->x->head_length || !range.length || (range.length <= SMALL_BYTES && read_small(c, &o, range)))
+        return 0;
+    exchange_reset(c->x);
+    if ((r = s3_need_object(c, object_open(c, &c->at, &o))) < 0)
+        return r;
+    if ((r = answer_head(c, &o, &range)) == 0)
+        return download_init(&c->x->download, o.file, range.offset, range.length, !c->x->secure);
+    files_close_p(&o.file);
+    return r;
+}
+
+int s3_get_attributes(struct call *c)
+{
+    static const char *const known[] = {"ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"};
+    const char *wanted = call_header(c, "x-amz-object-attributes");
+    struct buf out cleanup(buf_fini) = {0};
+    struct object o;
+    if (!wanted || !*wanted)
+        return refuse(c, InvalidRequest, "the request needs x-amz-object-attributes");
+    for (char *rest = arena_copy(c->arena, text_of(wanted)), *name; (name = strsep(&rest, ", "));) {
+        size_t i = 0;
+        while (*name && i < array_size(known) && !equals(name, known[i]))
+            i++;
+        if (i == array_size(known))
+            return refuse(c, InvalidArgument, "an object has no attribute %s", name);
+    }
+    int r = s3_need_object(c, object_find(c, &c->at, &o));
+    if (r < 0)
+        return r;
+    const uint64_t parts = find_part(&o, 0, &(struct range){0});
+    xml_put(&out, "ETag", strstr(wanted, "ETag") ? o.tag.etag : NULL);
+    if (strstr(wanted, "Checksum") && o.tag.kind) {
+        put(&out, "<Checksum>");
+        xml_put(&out, checksum_infos[o.tag.kind].element, fields_get(&o.record.fields, FIELD_CHECKSUM));
+        put(&out, "<ChecksumType>%s</ChecksumType></Checksum>", o.tag.type);
+    }
+    if (strstr(wanted, "ObjectParts") && parts)
+        put(&out, "<ObjectParts><PartsCount>%llu</PartsCount></ObjectParts>", (unsigned long long)parts);
+    xml_put(&out, "StorageClass", strstr(wanted, "StorageClass") ? "STANDARD" : NULL);
+    if (strstr(wanted, "ObjectSize"))
+        xml_put_number(&out, "ObjectSize", o.size);
+    exchange_reply(c->x, "Last-Modified", exchange_date(c->x, o.attr.mtime_ns));
+    return call_answer_xml(c, "GetObjectAttributesResponse", &out);
+}

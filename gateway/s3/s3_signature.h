@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* AWS Signature Version 4, in the header Authorization or in a presigned link. Any region will do. */
+#pragma once
+
+#include "gateway/exchange.h"
+#include "gateway/s3/s3_fault.h"
+
+#define SHA256_HEX 64u
+
+/* Its texts lie in the exchange's arena. */
+struct signature {
+    bool presigned;
+    const char *id, *day, *region, *date; /* date: "20240131T235959Z" */
+    const char *signed_headers, *payload_hash;
+    char last[SHA256_HEX + 1]; /* of the request, then of each chunk */
+    uint8_t key[32];
+};
+
+/* Read it, and check all that needs no secret. */
+int signature_read(struct exchange *x, int64_t now_s, struct s3_fault *f, struct signature *ret);
+/* secret: as the client has it. */
+int signature_check(struct exchange *x, struct signature *s, const char *secret, struct s3_fault *f);
+/* Check the next chunk, or the trailer, by its SHA-256 in hex. */
+int signature_check_next(struct signature *s, bool trailer, const char *hash, const char *given, struct s3_fault *f);
+
+bool is_sha256_hex(const char *s);

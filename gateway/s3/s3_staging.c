@@ -1,0 +1,323 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "gateway/s3/s3_staging.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/random.h"
+#include "wire/objects.h"
+
+#define GONE         "gone-"
+#define CREATE_TRIES 20 /* while others remove the empty staging directory */
+#define TIME_DIGITS  12u
+#define DEPTH_DIGITS 3u
+
+/* ---- ids ---- */
+
+bool upload_id_is_valid(const char *id)
+{
+    return strlen(id) == UPLOAD_ID_SIZE && !id[strspn(id, "0123456789abcdef")];
+}
+
+uint64_t upload_began_ns(const char *id)
+{
+    char digits[TIME_DIGITS + 1] = "";
+    return strtoull(memcpy(digits, id, TIME_DIGITS), NULL, 16) * NS_PER_MS;
+}
+
+/* So many directories below the bucket. NULL: the key has fewer. */
+static char *home_of(struct call *c, unsigned depth)
+{
+    const char *end = c->at.path + strlen(c->at.bucket_path);
+    while (end && depth--)
+        end = strchr(end + 1, '/');
+    return end ? arena_copy(c->arena, (struct text){c->at.path, (uint32_t)(end - c->at.path)}) : NULL;
+}
+
+const char *upload_path(struct call *c, const struct upload *u, const char *name)
+{
+    return arena_printf(c->arena, "%s/%s", u->path, name);
+}
+
+const char *upload_data_path(struct call *c, const struct upload *u, uint64_t part_length)
+{
+    return arena_printf(c->arena, "%s/data-%llu", u->path, (unsigned long long)part_length);
+}
+
+const char *upload_temporary_path(struct call *c, const struct upload *u)
+{
+    return arena_printf(c->arena, "%.*s/" FILES_TEMPORARY "%s", (int)(strrchr(c->at.path, '/') - c->at.path),
+                        c->at.path, u->id);
+}
+
+/* ---- removing ---- */
+
+static void remove_gone(struct curvine *cv, const char *staging, const char *id)
+{
+    struct arena arena cleanup(arena_fini) = {0};
+    const char *path = arena_printf(&arena, "%s/" GONE "%s", staging, id);
+    struct curvine_attr attr;
+    int r = files_stat(cv, path, &attr);
+    struct files_reader d cleanup(files_reader_fini) = {.cv = cv, .inode = r == 0 ? attr.inode : 0};
+    while ((r == 0 || r == -ENOENT) && d.inode && files_reader_next(&d) > 0)
+        r = files_do(cv, .op = CURVINE_UNLINK, .inode = d.inode, .name = {d.name, (uint32_t)strlen(d.name)});
+    if (files_do(cv, .op = CURVINE_RMDIR, .path = path) == 0)
+        (void)files_do(cv, .op = CURVINE_RMDIR, .path = staging);
+}
+
+static int make_gone(struct curvine *cv, const char *staging, const char *id)
+{
+    struct arena arena cleanup(arena_fini) = {0};
+    return files_do(cv, .op = CURVINE_RENAME, .path = arena_printf(&arena, "%s/%s", staging, id),
+                    .path2 = arena_printf(&arena, "%s/" GONE "%s", staging, id));
+}
+
+struct removal {
+    struct helper_job job;
+    struct account *account;
+    char id[UPLOAD_ID_SIZE + 1], staging[];
+};
+
+static void run_removal(struct helper_job *job)
+{
+    struct removal *m = container_of(job, struct removal, job);
+    remove_gone(m->account->cv, m->staging, m->id);
+    account_unref(m->account);
+    free(m);
+}
+
+int upload_end(struct call *c, const struct upload *u, bool now)
+{
+    int r = make_gone(c->cv, u->staging, u->id);
+    if (r < 0 || (r = files_sync(c->cv, 0)) < 0)
+        return r;
+    struct removal *m = must_have(malloc(sizeof(*m) + strlen(u->staging) + 1));
+    m->account = account_ref(c->x->account);
+    memcpy(m->id, u->id, sizeof(m->id));
+    memcpy(m->staging, u->staging, strlen(u->staging) + 1);
+    now ? run_removal(&m->job) : helpers_post(c->x->gateway->helpers, &m->job, run_removal);
+    return 0;
+}
+
+void staging_tidy(struct account *a, const char *home, bool all)
+{
+    struct arena arena cleanup(arena_fini) = {0};
+    const char *staging = arena_printf(&arena, "%s/" STAGING_NAME, home);
+    const uint64_t expiry_ns = a->gateway->options->upload_expiry_ms * NS_PER_MS;
+    struct curvine_attr attr;
+    if (files_stat(a->cv, staging, &attr) < 0 || !(attr.flags & ATTR_STAGED))
+        return;
+    struct files_reader d cleanup(files_reader_fini) = {.cv = a->cv, .inode = attr.inode};
+    while (files_reader_next(&d) > 0) {
+        const bool gone = begins(d.name, GONE), expired = d.attr->mtime_ns + expiry_ns < clock_wall_ns();
+        const char *id = d.name + (gone ? strlen(GONE) : 0);
+        if (!upload_id_is_valid(id) || !(all || gone || expired) || (!gone && make_gone(a->cv, staging, id) < 0))
+            continue;
+        counter_add_shared(&a->gateway->counts->expired_uploads, !gone && expired);
+        remove_gone(a->cv, staging, id);
+    }
+    if (all)
+        (void)files_do(a->cv, .op = CURVINE_RMDIR, .path = staging);
+}
+
+/* ---- uploads ---- */
+
+static int create_in(struct call *c, const char *home, const char *id, const struct record *record)
+{
+    const char *staging = arena_printf(c->arena, "%s/" STAGING_NAME, home),
+               *path = arena_printf(c->arena, "%s/%s", staging, id);
+    struct curvine_request make;
+    int r = -ENOENT;
+    for (int tries = 0; files_is_missing(r) && tries < CREATE_TRIES; tries++) {
+        r = files_do(c->cv, .op = CURVINE_MKDIR, .path = staging, .mode = 01777);
+        if (r < 0 && r != -EEXIST)
+            return r;
+        make = (struct curvine_request){.op = CURVINE_MKDIR, .path = path, .mode = 0700};
+        r = files_run(c->cv, &make);
+    }
+    if (r < 0)
+        return r;
+    r = record_put(c->cv, make.attr.inode, record, 0);
+    if (r == 0 && !(make.attr.flags & ATTR_STAGED))
+        r = refuse(c, InvalidBucketState, "the gateway has not made :%s: remove it", staging);
+    if (r < 0 && files_do(c->cv, .op = CURVINE_RMDIR, .path = path) == 0)
+        (void)files_do(c->cv, .op = CURVINE_RMDIR, .path = staging);
+    return r < 0 ? r : files_sync(c->cv, make.attr.inode);
+}
+
+int upload_create(struct call *c, struct record *record, struct upload *ret)
+{
+    struct curvine_file *probe cleanup(files_close_p) = NULL;
+    const char *home;
+    int r = files_open_unnamed(c->cv, c->at.path, 0600, 0, &probe); /* may the client write there at all? */
+    if (r < 0)
+        return r;
+    fields_set(&record->fields, c->arena, FIELD_KEY, arena_encode(c->arena, c->at.key, true));
+    for (unsigned depth = 0; (home = home_of(c, depth)); depth++) {
+        const uint64_t random = random_u64();
+        ret->id =
+            arena_printf(c->arena, "%012llx%05llx%012llx%03x", (unsigned long long)(clock_wall_ns() / NS_PER_MS),
+                         (unsigned long long)(clock_wall_ns() % NS_PER_MS), (unsigned long long)(random >> 16), depth);
+        if (depth) /* s3_tidy() looks only into buckets */
+            staging_tidy(c->x->account, home, false);
+        r = create_in(c, home, ret->id, record);
+        if (cv_error_errno(r) != EACCES && cv_error_errno(r) != EROFS && r != -EPERM)
+            break;
+    }
+    return r;
+}
+
+static int no_upload(struct call *c)
+{
+    return refuse(c, NoSuchUpload, "there is no such upload for this key: it may be completed, aborted or expired");
+}
+
+int upload_find(struct call *c, struct upload *ret)
+{
+    struct upload u = {.id = param_of(c->x, "uploadId")};
+    const char *home = c->at.path && upload_id_is_valid(u.id)
+                           ? home_of(c, (unsigned)strtoul(u.id + UPLOAD_ID_SIZE - DEPTH_DIGITS, NULL, 16))
+                           : NULL;
+    if (!home)
+        return no_upload(c);
+    u.staging = arena_printf(c->arena, "%s/" STAGING_NAME, home);
+    u.path = arena_printf(c->arena, "%s/%s", u.staging, u.id);
+    int r = files_stat(c->cv, u.path, &u.attr);
+    if (r < 0 || (r = record_get(c->x->account, &u.attr, c->arena, &u.record)) < 0)
+        return files_is_missing(r) ? no_upload(c) : r;
+    if (!equals(fields_get(&u.record.fields, FIELD_KEY), arena_encode(c->arena, c->at.key, true)))
+        return no_upload(c);
+    u.kind = checksum_named(fields_get(&u.record.fields, FIELD_ALGORITHM));
+    u.type = fields_get(&u.record.fields, FIELD_TYPE);
+    *ret = u;
+    return 0;
+}
+
+/* ---- parts ---- */
+
+struct writing_part {
+    const char *own_path, *slot_path;
+    uint64_t slot; /* its inode; 0: the part gets a file of its own */
+};
+
+/* After a failed close, writes may still arrive. Then the slot stays taken. */
+static void give_slot_back(struct call *c)
+{
+    const struct writing_part *w = c->state;
+    if (curvine_file_close(take(c->payload.file)) == 0)
+        (void)files_do(c->cv, .op = CURVINE_UNLINK, .path = w->slot_path);
+}
+
+/* 0 also if it is not to be had. */
+static int take_slot(struct call *c, const struct upload *u, uint32_t number, struct writing_part *w)
+{
+    struct payload *p = &c->payload;
+    struct curvine_request slot = {.op = CURVINE_MKNOD, .path = w->slot_path, .mode = S_IFREG | 0600};
+    struct curvine_request data = {.op = CURVINE_CREATE,
+                                   .path = upload_data_path(c, u, p->length),
+                                   .flags = O_RDWR | O_CREAT | O_NOFOLLOW,
+                                   .mode = 0666,
+                                   .umask = c->x->gateway->umask};
+    int r = files_run(c->cv, &slot);
+    if (r < 0)
+        return r == -EEXIST ? 0 : r;
+    r = files_stat(c->cv, upload_path(c, u, "sealed"), &(struct curvine_attr){0});
+    if (r != -ENOENT || (r = files_run(c->cv, &data)) < 0) {
+        give_slot_back(c);
+        return r;
+    }
+    w->slot = slot.attr.inode;
+    p->file = data.file;
+    p->offset = (number - 1) * p->length;
+    c->undo = give_slot_back;
+    return 0;
+}
+
+int part_begin(struct call *c, const struct upload *u, uint32_t number)
+{
+    struct writing_part *w = c->state = arena_alloc(c->arena, sizeof(*w));
+    const uint64_t length = c->payload.length;
+    w->own_path = arena_printf(c->arena, "%s/%05u.part", u->path, number);
+    w->slot_path = arena_printf(c->arena, "%s/%05u.slot", u->path, number);
+    int r = length >= PART_BYTES_MIN && length != LENGTH_UNKNOWN ? take_slot(c, u, number, w) : 0;
+    if (r == 0 && !w->slot)
+        r = files_open_unnamed(c->cv, w->own_path, 0600, 0, &c->payload.file);
+    return files_is_missing(r) ? no_upload(c) : r;
+}
+
+static int end_in_slot(struct call *c, const struct writing_part *w, const struct record *record)
+{
+    c->undo = NULL; /* whatever fails from here on, the slot stays taken */
+    int r = curvine_fsync(c->payload.file), closed = curvine_file_close(take(c->payload.file));
+    if (r < 0 || (r = closed) < 0 || (r = record_put(c->cv, w->slot, record, 0)) < 0)
+        return r;
+    r = files_stat(c->cv, w->own_path, &(struct curvine_attr){0});
+    if (r == 0)
+        r = files_do(c->cv, .op = CURVINE_UNLINK, .path = w->own_path);
+    if (r == 0 || r == -ENOENT) /* is the upload still there? */
+        r = files_stat(c->cv, w->slot_path, &(struct curvine_attr){0});
+    return r < 0 ? r : files_sync(c->cv, 0);
+}
+
+static int end_in_own_file(struct call *c, const struct writing_part *w, const struct record *record)
+{
+    struct curvine_file *file cleanup(files_close_p) = take(c->payload.file);
+    int r = curvine_fsync(file);
+    if (r < 0 || (r = record_put(c->cv, curvine_file_inode(file), record, 0)) < 0)
+        return r;
+    return files_do(c->cv, .op = CURVINE_PUBLISH, .file = file, .path = w->own_path);
+}
+
+int part_end(struct call *c)
+{
+    const struct writing_part *w = c->state;
+    const struct payload *p = &c->payload;
+    const struct record record = {.tag = arena_printf(c->arena, "%s %llu %s %s", p->etag, (unsigned long long)p->taken,
+                                                      p->kind ? checksum_infos[p->kind].name : "", p->checksum)};
+    int r = w->slot ? end_in_slot(c, w, &record) : end_in_own_file(c, w, &record);
+    return files_is_missing(r) ? no_upload(c) : r;
+}
+
+static bool parse_part(const struct files_reader *d, struct part *ret)
+{
+    char size[24], kind[16] = "";
+    if (sscanf(d->tag, "%47s %23s %15s %95s", ret->etag, size, kind, ret->checksum) < 2)
+        return false;
+    ret->kind = checksum_named(kind);
+    ret->time_ns = d->attr->ctime_ns;
+    return parse_number(size, &ret->size) && ret->size <= PART_BYTES_MAX;
+}
+
+int parts_load(struct call *c, const struct upload *u, struct parts *ret)
+{
+    struct files_reader d cleanup(files_reader_fini) = {.cv = c->cv, .inode = u->attr.inode, .tags = true};
+    int r;
+    parts_fini(ret);
+    while ((r = files_reader_next(&d)) > 0) {
+        char *ending;
+        struct part p = {.number = (uint32_t)strtoul(d.name, &ending, 10)};
+        struct part *before = ret->count ? (struct part *)ret->all.p + ret->count - 1 : NULL;
+        const bool slot = equals(ending, ".slot");
+        if (ending != d.name + strlen("00001") || (!slot && !equals(ending, ".part")))
+            continue;
+        if (!parse_part(&d, &p)) {
+            ret->writing |= slot;
+        } else if (before && before->number == p.number) {
+            before->slot_size = p.size;
+        } else {
+            p.slot_size = slot ? p.size : 0;
+            p.inode = slot ? 0 : d.attr->inode;
+            must(buf_append(&ret->all, &p, sizeof(p)));
+            ret->count++;
+        }
+    }
+    return files_is_missing(r) ? no_upload(c) : r;
+}
+
+void parts_fini(struct parts *p)
+{
+    buf_fini(&p->all);
+    *p = (struct parts){0};
+}

@@ -1,0 +1,180 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "gateway/s3/s3_walk.h"
+
+#define ENOUGH 1
+
+/* A directory whose keys are not due yet. The name of each begins the name of the next. */
+struct held {
+    struct curvine_attr attr;
+    char name[FILES_NAME_MAX + 1], tag[FILES_NAME_MAX + 1];
+};
+
+/* One directory. w->key begins with its own key, of `at` bytes. */
+struct level {
+    struct walk *w;
+    size_t at;
+    struct buf held;
+};
+
+static int walk_directory(struct walk *w, const struct curvine_attr *attr, const char *tag, size_t at);
+
+static int show(struct walk *w, const struct curvine_attr *attr, const char *tag)
+{
+    if (strcmp(w->key, w->after) <= 0 || (!attr && strcmp(w->key, w->last) == 0))
+        return 0;
+    if ((w->truncated = w->count == w->limit))
+        return ENOUGH;
+    w->count++;
+    memcpy(w->last, w->key, strlen(w->key) + 1);
+    w->show(w, w->key, attr, tag);
+    return 0;
+}
+
+static int visit(struct level *l, const char *name, const struct curvine_attr *attr, const char *tag)
+{
+    struct walk *w = l->w;
+    const size_t n = (size_t)(stpcpy(stpcpy(w->key + l->at, name), S_ISDIR(attr->mode) ? "/" : "") - w->key);
+    char *cut = *w->delimiter ? strstr(w->key + strlen(w->prefix), w->delimiter) : NULL;
+    if (n > KEY_MAX)
+        return 0;
+    if (cut) {
+        cut[strlen(w->delimiter)] = '\0';
+        return show(w, NULL, NULL);
+    }
+    if (!S_ISDIR(attr->mode))
+        return show(w, attr, tag);
+    return strncmp(w->key, w->after, n) < 0 ? 0 : walk_directory(w, attr, tag, n);
+}
+
+static bool is_listed(const char *name, const struct curvine_attr *attr)
+{
+    return (S_ISREG(attr->mode) || S_ISDIR(attr->mode)) && !files_name_is_reserved(text_of(name)) && is_utf8(name);
+}
+
+static void hold(struct level *l, const char *name, const struct curvine_attr *attr, const char *tag)
+{
+    struct held h = {.attr = *attr};
+    strncpy(h.name, name, FILES_NAME_MAX);
+    strncpy(h.tag, tag, FILES_NAME_MAX);
+    must(buf_append(&l->held, &h, sizeof(h)));
+}
+
+/* Visit those whose keys come before this name; NULL: all. */
+static int release(struct level *l, const char *name)
+{
+    int r = 0;
+    while (r == 0 && l->held.n) {
+        const struct held *h = (const struct held *)(l->held.p + l->held.n) - 1;
+        if (name && begins(name, h->name) && (unsigned char)name[strlen(h->name)] < '/')
+            break;
+        l->held.n -= sizeof(*h);
+        r = visit(l, h->name, &h->attr, h->tag);
+    }
+    return r;
+}
+
+static int look_up(struct walk *w, const char *path, struct curvine_attr *ret_attr, const char **ret_tag)
+{
+    struct record record;
+    int r = files_stat(w->call->cv, path, ret_attr);
+    if (r == 0)
+        r = S_ISDIR(ret_attr->mode) ? record_get(w->call->x->account, ret_attr, w->call->arena, &record) : -ENOTDIR;
+    if (r == 0)
+        *ret_tag = record.tag;
+    return r;
+}
+
+/* The walk resumes at the name `first`. That, and its beginnings before a byte below '/', may be directories with keys still to come. */
+static int hold_passed(struct level *l, struct text first, size_t least)
+{
+    struct call *c = l->w->call;
+    for (uint32_t n = (uint32_t)max(least, (size_t)1); n <= min(first.n, (uint32_t)FILES_NAME_MAX); n++) {
+        const struct text name = {first.p, n};
+        struct curvine_attr attr;
+        const char *tag;
+        if ((n < first.n && (unsigned char)first.p[n] > '/') || files_path_fault(name))
+            continue;
+        const char *path =
+            arena_printf(c->arena, "%s/%.*s" TEXT_FMT, c->at.bucket_path, (int)l->at, l->w->key, TEXT_ARG(name));
+        int r = look_up(l->w, path, &attr, &tag);
+        if (r < 0 && !files_is_missing(r))
+            return r;
+        if (r == 0 && is_listed(path + strlen(path) - n, &attr))
+            hold(l, path + strlen(path) - n, &attr, tag);
+    }
+    return 0;
+}
+
+/* The last possible name before all those that begin with these n bytes. */
+static void name_before(const char *start, size_t n, char ret[FILES_NAME_MAX + 1])
+{
+    memset(ret, 0xff, FILES_NAME_MAX);
+    memcpy(ret, start, min(n, (size_t)FILES_NAME_MAX));
+    ret[FILES_NAME_MAX] = '\0';
+    if (n <= FILES_NAME_MAX)
+        ret[n - 1]--;
+}
+
+/* Sets the name after which the directory is read. start: what its names must begin with. Returns ENOUGH if all are passed. */
+static int find_start(struct level *l, const char *start, char ret[FILES_NAME_MAX + 1])
+{
+    const struct walk *w = l->w;
+    const char *after = strncmp(w->key, w->after, l->at) == 0 ? w->after + l->at : "";
+    const struct text first = {after, (uint32_t)strcspn(after, "/")};
+    if (!*after || strcmp(after, start) < 0) {
+        if (*start)
+            name_before(start, strlen(start), ret);
+        return 0;
+    }
+    if (!begins(after, start))
+        return ENOUGH;
+    if (after[first.n])
+        name_before(after, first.n + 1, ret);
+    else
+        strncpy(ret, after, FILES_NAME_MAX);
+    return hold_passed(l, first, strlen(start));
+}
+
+/* The directory's own key comes first. Without a tag it is an object only if it turns out to be empty. */
+static int walk_directory(struct walk *w, const struct curvine_attr *attr, const char *tag, size_t at)
+{
+    struct level l = {.w = w, .at = at};
+    struct files_reader d cleanup(files_reader_fini) = {
+        .cv = w->call->cv, .inode = attr->inode, .tags = true, .page = max(w->limit - w->count + 2, 16u)};
+    const char *start = strlen(w->prefix) > at ? w->prefix + at : "";
+    bool may_be_object = at && !*start && strcmp(w->key, w->after) > 0;
+    int r = may_be_object && *tag && !equals(tag, TAG_IMPLICIT) ? show(w, attr, tag) : 0, more = 0;
+    if (r == 0 && (r = find_start(&l, start, d.name)) == ENOUGH)
+        return 0;
+    while (r == 0 && (more = files_reader_next(&d)) > 0 && begins(d.name, start)) {
+        may_be_object &= files_name_is_reserved(text_of(d.name));
+        if (!is_listed(d.name, d.attr) || (r = release(&l, d.name)) != 0)
+            continue;
+        if (S_ISDIR(d.attr->mode))
+            hold(&l, d.name, d.attr, d.tag);
+        else
+            r = visit(&l, d.name, d.attr, d.tag);
+    }
+    if (r == 0)
+        r = more < 0 && !files_is_missing(more) ? more : release(&l, NULL);
+    buf_fini(&l.held);
+    w->key[at] = '\0';
+    return r == 0 && more == 0 && may_be_object && !*tag ? show(w, attr, tag) : r;
+}
+
+int walk_bucket(struct walk *w)
+{
+    struct call *c = w->call;
+    const char *slash = strrchr(w->prefix, '/'), *tag = "";
+    const size_t at = slash ? (size_t)(slash - w->prefix) + 1 : 0;
+    struct curvine_attr attr = c->at.bucket_attr;
+    if (strlen(w->prefix) > KEY_MAX || !w->limit || strncmp(w->prefix, w->after, strlen(w->prefix)) < 0 ||
+        (at && files_path_fault((struct text){w->prefix, (uint32_t)at - 1})))
+        return 0;
+    memcpy(w->key, w->prefix, at);
+    int r =
+        at ? look_up(w, arena_printf(c->arena, "%s/%.*s", c->at.bucket_path, (int)at - 1, w->prefix), &attr, &tag) : 0;
+    if (r == 0)
+        r = walk_directory(w, &attr, tag, at);
+    return r == ENOUGH || files_is_missing(r) ? 0 : r;
+}

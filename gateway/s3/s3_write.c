@@ -1,0 +1,264 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* PUT, copy and delete. Content goes to a file without a name, which is published whole or vanishes with its session. */
+#include "base/clock.h"
+#include "base/error.h"
+#include "gateway/s3/s3_operations.h"
+#include "gateway/s3/s3_payload.h"
+
+#define DELETES_MAX 1000u
+#define QUICK_BYTES (1u << 20) /* a copy of so much needs no thread of its own */
+
+struct writing {
+    struct record record;
+    struct condition condition;
+    struct object *source;
+};
+
+/* ---- PUT ---- */
+
+static int open_target(struct call *c)
+{
+    return c->at.directory ? 0 : files_open_unnamed(c->cv, c->at.path, 0666, c->x->gateway->umask, &c->payload.file);
+}
+
+static int put_directory(struct call *c, const struct record *record)
+{
+    struct curvine_attr attr;
+    int r = object_place(c, &(struct curvine_request){
+                                .op = CURVINE_MKDIR, .path = c->at.path, .mode = 0777, .umask = c->x->gateway->umask});
+    if (r < 0 || (r = files_stat(c->cv, c->at.path, &attr)) < 0)
+        return r;
+    if (!S_ISDIR(attr.mode))
+        return refuse(c, ObjectParentIsFile, "a file or symlink has the name of this directory");
+    r = record_put(c->cv, attr.inode, record, 0);
+    return r < 0 ? r : files_sync(c->cv, attr.inode);
+}
+
+static int publish(struct call *c, struct writing *w)
+{
+    struct payload *p = &c->payload;
+    if (c->at.directory && p->taken)
+        return refuse(c, DirectoryObjectContainsData,
+                      "a key that ends with a slash is a directory, and has no content");
+    if (c->at.directory)
+        memcpy(p->etag, EMPTY_MD5, sizeof(EMPTY_MD5));
+    record_describe(&w->record, c->arena, p->etag, p->kind, p->checksum);
+    return c->at.directory ? put_directory(c, &w->record) : object_publish(c, &p->file, &w->record, &w->condition);
+}
+
+int s3_put_object_begin(struct call *c)
+{
+    struct writing *w = c->state = arena_alloc(c->arena, sizeof(*w));
+    int r = payload_expect_content(c, c->at.directory ? XML_BYTES_MAX : PUT_BYTES_MAX);
+    if (r < 0 || (r = record_of_request(c, &w->record)) < 0 || (r = s3_tags_of_request(c, &w->record)) < 0 ||
+        (r = object_condition(c, &w->condition)) < 0)
+        return r;
+    return open_target(c);
+}
+
+int s3_put_object(struct call *c)
+{
+    int r = publish(c, c->state);
+    if (r < 0)
+        return r;
+    payload_reply(c);
+    exchange_reply(c->x, "x-amz-checksum-type", c->payload.kind ? "FULL_OBJECT" : NULL);
+    exchange_reply(c->x, "x-amz-object-size", arena_printf(c->arena, "%llu", (unsigned long long)c->payload.taken));
+    return call_answer(c, 200);
+}
+
+/* ---- copy ---- */
+
+int s3_open_source(struct call *c, struct place *ret_at, struct object **ret)
+{
+    const char *header = call_header(c, "x-amz-copy-source"), *version = strstr(header, "?versionId=");
+    header += *header == '/';
+    char *key = arena_decode(
+        c->arena, (struct text){header, (uint32_t)(version ? (size_t)(version - header) : strlen(header))}, false);
+    const char *bucket = strsep(&key, "/");
+    if (!key || !*key || (version && !equals(version, "?versionId=null")))
+        return refuse(c, InvalidArgument,
+                      "x-amz-copy-source must be BUCKET/KEY, percent-encoded and without a version");
+    if (place_init(c, bucket, key, true, ret_at) < 0) {
+        c->fault.code = S3_InvalidArgument;
+        return -S3_REFUSED;
+    }
+    struct object *o = arena_alloc(c->arena, sizeof(*o));
+    int r = place_find_bucket(c, ret_at);
+    if (r < 0 || (r = s3_need_object(c, object_open(c, ret_at, o))) < 0)
+        return r;
+    c->source = o->file;
+    if (s3_judge_conditions(c, "x-amz-copy-source-", o) != 200)
+        return refuse(c, PreconditionFailed, "the source is not as the condition says");
+    *ret = o;
+    return 0;
+}
+
+void s3_put_copied(struct buf *out, const char *etag, enum checksum_kind kind, const char *checksum)
+{
+    xml_put_time(out, "LastModified", clock_wall_ns());
+    xml_put_etag(out, etag);
+    if (kind)
+        xml_put(out, checksum_infos[kind].element, checksum);
+}
+
+static int copy(struct call *c, struct buf *out)
+{
+    struct writing *w = c->state;
+    const struct payload *p = &c->payload;
+    int r = open_target(c);
+    if (r < 0 || (r = payload_copy(c, c->source, 0)) < 0 || (r = publish(c, w)) < 0)
+        return r;
+    s3_put_copied(out, p->etag, p->kind, p->checksum);
+    xml_put(out, "ChecksumType", p->kind ? "FULL_OBJECT" : NULL);
+    return 0;
+}
+
+/* A copy onto itself changes only the record. */
+static int describe_anew(struct call *c, struct buf *out)
+{
+    struct writing *w = c->state;
+    const struct object *o = w->source;
+    w->record.tag = c->at.directory && !*o->record.tag ? EMPTY_MD5 : o->record.tag;
+    fields_for_each (f, &o->record.fields)
+        if (f->name[0] == '.' && !equals(f->name, FIELD_TAGS))
+            fields_set(&w->record.fields, c->arena, f->name, f->value);
+    int r = object_update(c, o, &w->record);
+    if (r == 0) /* only the owner may */
+        (void)files_do(c->cv, .op = CURVINE_SETATTR, .inode = o->attr.inode,
+                       .valid = CURVINE_SET_MTIME | CURVINE_SET_MTIME_NOW);
+    s3_put_copied(out, o->tag.etag, o->tag.kind, fields_get(&o->record.fields, FIELD_CHECKSUM));
+    xml_put(out, "ChecksumType", o->tag.type);
+    return r;
+}
+
+/* 1: REPLACE; 0: COPY. */
+static int read_directive(struct call *c, const char *header)
+{
+    const char *value = call_header(c, header);
+    if (value && !equals(value, "COPY") && !equals(value, "REPLACE"))
+        return refuse(c, InvalidArgument, "%s must be COPY or REPLACE", header);
+    return equals(value, "REPLACE");
+}
+
+int s3_copy_object(struct call *c)
+{
+    struct writing *w = c->state = arena_alloc(c->arena, sizeof(*w));
+    const char *algorithm = call_header(c, "x-amz-checksum-algorithm");
+    const int new_metadata = read_directive(c, "x-amz-metadata-directive"),
+              new_tags = read_directive(c, "x-amz-tagging-directive");
+    struct place from;
+    if (new_metadata < 0 || new_tags < 0)
+        return -S3_REFUSED;
+    if (algorithm && !checksum_named(algorithm))
+        return refuse(c, InvalidRequest, "x-amz-checksum-algorithm names no known checksum");
+    int r = record_of_request(c, new_metadata ? &w->record : &(struct record){0});
+    if (r < 0 || (new_tags && (r = s3_tags_of_request(c, &w->record)) < 0) ||
+        (r = s3_open_source(c, &from, &w->source)) < 0 || (r = object_condition(c, &w->condition)) < 0)
+        return r;
+    const struct object *o = w->source;
+    fields_for_each (f, &o->record.fields)
+        if (equals(f->name, FIELD_TAGS) ? !new_tags
+                                        : f->name[0] != '.' && !equals(f->name, FIELD_REDIRECT) && !new_metadata)
+            fields_add(&w->record.fields, c->arena, f->name, f->value);
+    const bool same = equals(from.path, c->at.path);
+    const enum checksum_kind kind = algorithm ? checksum_named(algorithm) : o->tag.kind;
+    if (same && !new_metadata && !algorithm)
+        return refuse(c, InvalidRequest, "a copy onto itself needs x-amz-metadata-directive: REPLACE");
+    if (same && kind == o->tag.kind)
+        return call_answer_patiently(c, "CopyObjectResult", false, describe_anew);
+    if (c->at.directory && o->size)
+        return refuse(c, DirectoryObjectContainsData,
+                      "a key that ends with a slash is a directory, and has no content");
+    payload_expect_copy(c, o->size, kind);
+    return call_answer_patiently(c, "CopyObjectResult", o->size > QUICK_BYTES, copy);
+}
+
+/* ---- delete ---- */
+
+/* One that has keys below it stays for them, as an implicit one. */
+static int delete_directory(struct call *c, const struct place *at, const struct object *o)
+{
+    int r = files_do(c->cv, .op = CURVINE_RMDIR, .path = at->path);
+    return r == -ENOTEMPTY || r == -EBUSY ? record_put(c->cv, o->attr.inode, &(struct record){.tag = TAG_IMPLICIT}, 0)
+                                          : r;
+}
+
+static int delete_if_same(struct call *c, const struct place *at, const struct object *o)
+{
+    int r = files_do(c->cv, .op = CURVINE_UNLINK_SAME, .path = at->path, .if_inode = o->attr.inode,
+                     .if_version = o->attr.version);
+    if (r == -EOPNOTSUPP)
+        return refuse(c, NotImplemented, "If-Match does not work below cv mount --rw");
+    return r == -CV_CONFLICT ? refuse(c, PreconditionFailed, "the object is not as the condition says") : r;
+}
+
+/* What is not there is deleted. match may be NULL. */
+static int delete_key(struct call *c, const struct place *at, const char *match)
+{
+    struct object o = {0};
+    int r = !at->path                ? -ENOENT
+            : match || at->directory ? object_find(c, at, &o)
+                                     : files_stat(c->cv, at->path, &o.attr);
+    if (r == -ENOENT && at->path && at->directory && files_stat(c->cv, at->path, &o.attr) == 0 && S_ISDIR(o.attr.mode))
+        (void)files_do(c->cv, .op = CURVINE_RMDIR, .path = at->path); /* an implicit one that a mount has emptied */
+    if (r == 0 && match && !etag_matches(match, o.tag.etag))
+        return refuse(c, PreconditionFailed, "the object is not as the condition says");
+    if (r == 0 && at->directory)
+        r = delete_directory(c, at, &o);
+    else if (r == 0 && S_ISREG(o.attr.mode))
+        r = match ? delete_if_same(c, at, &o) : files_do(c->cv, .op = CURVINE_UNLINK, .path = at->path);
+    if (r == 0)
+        object_prune(c, at);
+    return files_is_missing(r) ? 0 : r;
+}
+
+int s3_delete_object(struct call *c)
+{
+    if (header_of(c->x, "x-amz-if-match-size") || header_of(c->x, "x-amz-if-match-last-modified-time"))
+        return refuse(c, NotImplemented, "the only condition of a delete is If-Match");
+    int r = delete_key(c, &c->at, header_of(c->x, "if-match"));
+    if (r == 0)
+        r = files_sync(c->cv, 0);
+    return r < 0 ? r : call_answer(c, 204);
+}
+
+static int delete_listed(struct call *c, struct buf *out)
+{
+    const struct xml *root = c->state;
+    const bool quiet = equals(xml_text(root, "Quiet"), "true");
+    xml_for_each (e, root, "Object") {
+        const char *key = xml_text(e, "Key"), *version = xml_text(e, "VersionId");
+        struct place at;
+        int r = version && *version && !equals(version, "null") ? refuse(c, InvalidArgument, "objects have no versions")
+                : xml_child(e, "Size") || xml_child(e, "LastModifiedTime")
+                    ? refuse(c, NotImplemented, "the only condition of a delete is ETag")
+                    : place_init(c, c->at.bucket, key, false, &at);
+        if (r == 0 && (r = delete_key(c, &at, xml_text(e, "ETag"))) == 0 && quiet)
+            continue;
+        if (cv_error_errno(r) == ETIMEDOUT) /* each further key would wait as long */
+            return r;
+        put(out, r < 0 ? "<Error>" : "<Deleted>");
+        xml_put(out, "Key", key);
+        xml_put(out, "VersionId", version);
+        if (r < 0)
+            call_put_fault(c, r, out);
+        put(out, r < 0 ? "</Error>" : "</Deleted>");
+        c->fault.code = S3_OK;
+    }
+    return files_sync(c->cv, 0);
+}
+
+int s3_delete_objects(struct call *c)
+{
+    const struct xml *root;
+    uint32_t count = 0;
+    int r = payload_xml(c, "Delete", &root);
+    if (r < 0)
+        return r;
+    xml_for_each (e, root, "Object")
+        if (++count > DELETES_MAX || !xml_child(e, "Key"))
+            return refuse(c, MalformedXML, "a <Delete> has up to 1000 of <Object>, each with a <Key>");
+    c->state = (void *)root;
+    return call_answer_patiently(c, "DeleteResult", true, delete_listed);
+}

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The XML of S3: a small tree of a request's body, and text for answers. */
+#pragma once
+
+#include "gateway/arena.h"
+#include "gateway/s3/s3_fault.h"
+
+#define XML_BYTES_MAX    (4u << 20)
+#define XML_DEPTH_MAX    8u
+#define XML_ELEMENTS_MAX 100000u
+
+#define XML_DECLARATION "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n"
+#define XML_NAMESPACE   " xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\""
+
+struct xml {
+    const char *name, *text; /* text: of an element without children */
+    struct xml *first, *next;
+};
+
+/* Its root must have this name. A document type is refused. */
+int xml_parse(struct text document, const char *root, struct arena *a, struct s3_fault *f, const struct xml **ret);
+/* The first of that name at or after e; NULL: none. */
+const struct xml *xml_from(const struct xml *e, const char *name);
+/* Of the first child of that name; NULL: none. parent may be NULL. */
+const struct xml *xml_child(const struct xml *parent, const char *name);
+const char *xml_text(const struct xml *parent, const char *name);
+#define xml_for_each(e, parent, name)                                                                                  \
+    for (const struct xml *e = xml_child(parent, name); e; e = xml_from(e->next, name))
+
+/* <name>value</name>. Bytes that are not UTF-8 become U+FFFD. value NULL: nothing. */
+void xml_put(struct buf *out, const char *name, const char *value);
+void xml_put_number(struct buf *out, const char *name, uint64_t value);
+void xml_put_time(struct buf *out, const char *name, uint64_t ns);
+void xml_put_etag(struct buf *out, const char *etag); /* in quotes */

@@ -1,0 +1,567 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A network thread gathers the body of a request in a buffer. To have it taken, it suspends the connection and posts a job; the helper
+ * resumes the connection. So a visit belongs to one thread at a time, and a slow client holds a buffer but no thread.
+ */
+#include "gateway/server.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/sockios.h>
+#include <microhttpd.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <sched.h>
+#include <stdio.h>
+#include <sys/ioctl.h>
+
+#include "auth/auth_key.h"
+#include "base/address.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/log.h"
+#include "conf/http.h"
+#include "gateway/exchange.h"
+
+#define CONNECTION_BYTES (32u << 10) /* libmicrohttpd's, for the head and for reading */
+#define BUFFER_SMALL     (16u << 10)
+#define BUFFER_LARGE     (256u << 10)
+#define LARGE_MAX        64u         /* transfers beyond so many get small buffers */
+#define DROP_MAX         (16u << 20) /* of a refused body: we read so much, or the client would miss the answer */
+#define DRAIN_MS         10000u
+#define PEM_MAX          (1u << 20)
+#define THREADS_AUTO_MAX 16
+
+struct server {
+    struct gateway *gateway;
+    struct MHD_Daemon *daemon;
+    _Atomic int quiet_fd; /* the listening socket, once it takes no connections */
+    struct buf cert, key;
+    _Atomic uint32_t connections, visits, suspended, large;
+    pthread_mutex_t lock;
+    struct list lingering, receiving; /* sent files; visits with a body */
+};
+
+/* After sendfile the socket refers to the pages of the worker's file. So the pin stays until the client has read them. */
+struct sent_file {
+    struct list link;
+    struct account *account;
+    void *pin;
+    uint64_t until_ms;
+};
+
+struct peer {
+    struct sent_file *sent;
+};
+
+enum phase { PHASE_NEW, PHASE_BEGUN, PHASE_BODY, PHASE_ANSWERED };
+
+struct visit {
+    struct exchange x;
+    struct server *server;
+    struct MHD_Connection *connection;
+    struct helper_job job;
+    struct list link;
+    int fd;
+    enum phase phase;
+    bool has_body, large, last, fetched;
+    uint64_t began_ns, sent_bytes;
+    uint8_t *buffer; /* of the request's body */
+    char *target;    /* libmicrohttpd's buffer for the answer, while a helper reads into it */
+    size_t n, capacity;
+    uint64_t at;   /* in the answer */
+    int64_t fetch; /* the result of a helper's read */
+};
+
+/* ---- files that were sent ---- */
+
+static void let_go(struct sent_file *f)
+{
+    curvine_pieces_done(NULL, f->pin);
+    account_unref(f->account);
+    free(f);
+}
+
+static struct peer *peer_of(struct MHD_Connection *c)
+{
+    return MHD_get_connection_info(c, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
+}
+
+/* A client that has closed first, or asks again and has acknowledged everything, has read it. */
+static bool may_be_unread(struct MHD_Connection *c, bool closing)
+{
+    int fd = MHD_get_connection_info(c, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd, queued = 1;
+    struct tcp_info info;
+    socklen_t size = sizeof(info);
+    if (ioctl(fd, SIOCOUTQ, &queued) < 0 || getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) < 0)
+        return true;
+    if (!closing || info.tcpi_state == TCP_CLOSE_WAIT || info.tcpi_state == TCP_LAST_ACK)
+        return queued > (closing ? 1 : 0); /* our FIN counts */
+    return info.tcpi_state != TCP_CLOSE;
+}
+
+static void end_sending(struct server *s, struct MHD_Connection *c, struct peer *p, bool closing)
+{
+    struct sent_file *f = take(p->sent);
+    if (!f)
+        return;
+    if (!may_be_unread(c, closing))
+        return let_go(f);
+    f->until_ms = clock_ms() + s->gateway->options->idle_ms;
+    pthread_mutex_lock(&s->lock);
+    list_push_back(&s->lingering, &f->link);
+    pthread_mutex_unlock(&s->lock);
+}
+
+static void let_go_until(struct server *s, uint64_t now_ms)
+{
+    pthread_mutex_lock(&s->lock);
+    list_for_each_safe (e, &s->lingering) {
+        struct sent_file *f = list_entry(e, struct sent_file, link);
+        if (f->until_ms > now_ms)
+            break;
+        list_remove(e);
+        let_go(f);
+    }
+    pthread_mutex_unlock(&s->lock);
+}
+
+/* libmicrohttpd misses the end of a connection that arrives together with its last bytes. This gives it another event. */
+static void notice_cut_bodies(struct server *s)
+{
+    pthread_mutex_lock(&s->lock);
+    list_for_each (e, &s->receiving) {
+        const int fd = list_entry(e, struct visit, link)->fd;
+        struct tcp_info info;
+        socklen_t size = sizeof(info);
+        if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 && info.tcpi_state == TCP_CLOSE_WAIT)
+            shutdown(fd, SHUT_RD);
+    }
+    pthread_mutex_unlock(&s->lock);
+}
+
+void server_tick(struct server *s)
+{
+    notice_cut_bodies(s);
+    let_go_until(s, clock_ms());
+}
+
+/* ---- on a helper thread ---- */
+
+static struct visit *visit_of(struct helper_job *job)
+{
+    return container_of(job, struct visit, job);
+}
+
+static void resume(struct visit *v)
+{
+    struct server *s = v->server;
+    MHD_resume_connection(v->connection);
+    s->suspended--;
+}
+
+static void run_begin(struct helper_job *job)
+{
+    struct visit *v = visit_of(job);
+    v->x.gateway->config.begin(&v->x);
+    resume(v);
+}
+
+static void hand_over(struct visit *v)
+{
+    if (v->n && !v->x.status)
+        v->x.receive(&v->x, v->buffer, v->n);
+    v->n = 0;
+}
+
+static void run_take(struct helper_job *job)
+{
+    hand_over(visit_of(job));
+    resume(visit_of(job));
+}
+
+static void run_end(struct helper_job *job)
+{
+    struct visit *v = visit_of(job);
+    if (!v->has_body)
+        v->x.gateway->config.begin(&v->x);
+    hand_over(v);
+    free(take(v->buffer));
+    if (!v->x.status)
+        v->x.end(&v->x);
+    assert(v->x.status);
+    resume(v);
+}
+
+static void run_fetch(struct helper_job *job)
+{
+    struct visit *v = visit_of(job);
+    v->fetch = download_read(&v->x.download, v->at, v->target, v->n, true);
+    v->fetched = true;
+    resume(v);
+}
+
+static void run_produce(struct helper_job *job)
+{
+    struct visit *v = visit_of(job);
+    v->x.body.n = v->at = 0;
+    v->last = !v->x.produce(&v->x);
+    resume(v);
+}
+
+static void run_free(struct helper_job *job)
+{
+    exchange_fini(&visit_of(job)->x);
+    free(visit_of(job));
+}
+
+/* ---- on a network thread ---- */
+
+/* False: the gateway stops, and libmicrohttpd cannot while a connection is suspended. */
+static bool call_helper(struct visit *v, void (*run)(struct helper_job *job))
+{
+    struct server *s = v->server;
+    s->suspended++;
+    if (s->gateway->stopping) {
+        s->suspended--;
+        return false;
+    }
+    MHD_suspend_connection(v->connection);
+    helpers_post(s->gateway->helpers, &v->job, run);
+    return true;
+}
+
+static size_t buffer_size(struct visit *v, uint64_t length)
+{
+    if (length > BUFFER_SMALL && !v->large && !(v->large = v->server->large++ < LARGE_MAX))
+        v->server->large--;
+    return (size_t)min(length, (uint64_t)(v->large ? BUFFER_LARGE : BUFFER_SMALL));
+}
+
+/* A helper reads into the response's own buffer, which stays where it is. */
+static ssize_t read_download(void *arg, uint64_t at, char *p, size_t n)
+{
+    struct visit *v = arg;
+    bool fetched = v->fetched && v->at == at && v->target == p && v->fetch <= (int64_t)n;
+    int64_t got = fetched ? v->fetch : download_read(&v->x.download, at, p, n, false);
+    v->fetched = false;
+    if (got > 0)
+        return got;
+    if (got != -EAGAIN || fetched) {
+        log_warn((int)got, "read '%s' for a client, ending the connection", v->x.raw_path);
+        return MHD_CONTENT_READER_END_WITH_ERROR;
+    }
+    v->target = p;
+    v->n = n;
+    v->at = at;
+    return call_helper(v, run_fetch) ? 0 : MHD_CONTENT_READER_END_WITH_ERROR;
+}
+
+static ssize_t read_produced(void *arg, uint64_t at, char *p, size_t n)
+{
+    struct visit *v = arg;
+    n = min(n, v->x.body.n - (size_t)v->at);
+    if (n) {
+        memcpy(p, v->x.body.p + v->at, n);
+        v->at += n;
+        v->sent_bytes += n;
+        return (ssize_t)n;
+    }
+    if (v->last)
+        return MHD_CONTENT_READER_END_OF_STREAM;
+    return call_helper(v, run_produce) ? 0 : MHD_CONTENT_READER_END_WITH_ERROR;
+}
+
+static ssize_t read_nothing(void *arg, uint64_t at, char *p, size_t n)
+{
+    return MHD_CONTENT_READER_END_WITH_ERROR;
+}
+
+static struct MHD_Response *response_of_download(struct visit *v)
+{
+    struct download *d = &v->x.download;
+    int fd = d->pin ? fcntl(d->piece.fd, F_DUPFD_CLOEXEC, 0) : -1;
+    v->sent_bytes = d->length;
+    if (fd < 0)
+        return MHD_create_response_from_callback(d->length, buffer_size(v, d->length), read_download, v, NULL);
+    struct sent_file *f = peer_of(v->connection)->sent = must_have(malloc(sizeof(*f)));
+    *f = (struct sent_file){.account = account_ref(v->x.account), .pin = take(d->pin)};
+    counter_add_shared(&v->x.gateway->counts->sendfile_bytes, d->length);
+    return MHD_create_response_from_fd_at_offset64(d->length, fd, d->piece.fd_offset);
+}
+
+static struct MHD_Response *response_of(struct visit *v)
+{
+    struct exchange *x = &v->x;
+    if (x->head_length)
+        return MHD_create_response_from_callback(x->head_length, 1, read_nothing, NULL, NULL);
+    if (x->download.length)
+        return response_of_download(v);
+    if (x->produce)
+        return MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, BUFFER_SMALL, read_produced, v, NULL);
+    v->sent_bytes = equals(x->method, "HEAD") ? 0 : x->body.n;
+    return MHD_create_response_from_buffer(x->body.n, x->body.p, MHD_RESPMEM_PERSISTENT);
+}
+
+/* libmicrohttpd leaves out a header with a line break. It would also leave out an empty one. */
+static enum MHD_Result respond(struct visit *v)
+{
+    struct MHD_Response *response = must_have(response_of(v));
+    fields_for_each (f, &v->x.reply)
+        MHD_add_response_header(response, f->name, *f->value ? f->value : " ");
+    MHD_add_response_header(response, "x-amz-request-id", v->x.id);
+    if (v->server->quiet_fd >= 0)
+        MHD_add_response_header(response, "Connection", "close");
+    enum MHD_Result result = MHD_queue_response(v->connection, v->x.status, response);
+    MHD_destroy_response(response);
+    return result;
+}
+
+static enum MHD_Result on_header(void *arg, enum MHD_ValueKind kind, const char *name, const char *value)
+{
+    exchange_add_header(arg, name, value ? value : "");
+    return MHD_YES;
+}
+
+static void read_head(struct visit *v, const char *method)
+{
+    struct exchange *x = &v->x;
+    x->method = arena_copy(&x->arena, text_of(method));
+    x->secure = v->server->cert.n;
+    MHD_get_connection_values(v->connection, MHD_HEADER_KIND, on_header, x);
+    const char *length = MHD_lookup_connection_value(v->connection, MHD_HEADER_KIND, "Content-Length");
+    if (MHD_lookup_connection_value(v->connection, MHD_HEADER_KIND, "Transfer-Encoding") ||
+        (length && !parse_number(length, &x->length)))
+        x->length = LENGTH_UNKNOWN;
+    if (!(v->has_body = x->length))
+        return;
+    v->fd = MHD_get_connection_info(v->connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+    pthread_mutex_lock(&v->server->lock);
+    list_push_back(&v->server->receiving, &v->link);
+    pthread_mutex_unlock(&v->server->lock);
+}
+
+/* The connection is suspended only with bytes left over: otherwise libmicrohttpd may call again at once. */
+static bool gather(struct visit *v, const char *p, size_t *left)
+{
+    size_t n = *left;
+    if (!v->x.status) {
+        if (!v->buffer)
+            v->buffer = must_have(malloc(v->capacity = buffer_size(v, v->x.length)));
+        n = min(n, v->capacity - v->n);
+        memcpy(v->buffer + v->n, p, n);
+        v->n += n;
+    }
+    counter_add_shared(&v->x.gateway->counts->received_bytes, n);
+    *left -= n;
+    return !*left || call_helper(v, run_take);
+}
+
+/* An answer before the end of the request closes the connection. */
+static enum MHD_Result on_request(void *arg, struct MHD_Connection *c, const char *url, const char *method,
+                                  const char *version, const char *upload, size_t *upload_size, void **state)
+{
+    struct visit *v = *state;
+    const struct exchange *x = &v->x;
+    switch (v->phase) {
+    case PHASE_NEW:
+        read_head(v, method);
+        v->phase = v->has_body ? PHASE_BEGUN : PHASE_BODY;
+        return !v->has_body || call_helper(v, run_begin) ? MHD_YES : MHD_NO;
+    case PHASE_BEGUN:
+        v->phase = PHASE_BODY;
+        return x->status && (header_of(x, "expect") || (x->length > DROP_MAX && x->length != LENGTH_UNKNOWN))
+                   ? respond(v)
+                   : MHD_YES;
+    case PHASE_BODY:
+        if (*upload_size)
+            return gather(v, upload, upload_size) ? MHD_YES : MHD_NO;
+        v->phase = PHASE_ANSWERED;
+        return call_helper(v, run_end) ? MHD_YES : MHD_NO;
+    default: return respond(v);
+    }
+}
+
+/* The only place where libmicrohttpd shows the target as it was sent, and so as it was signed. */
+static void *on_target(void *arg, const char *target, struct MHD_Connection *c)
+{
+    struct server *s = arg;
+    struct visit *v = must_have(malloc(sizeof(*v)));
+    *v = (struct visit){.server = s, .connection = c, .began_ns = clock_ns()};
+    exchange_init(&v->x, s->gateway, target ? target : "");
+    end_sending(s, c, peer_of(c), false);
+    s->visits++;
+    return v;
+}
+
+static void count(const struct visit *v, bool complete)
+{
+    const struct exchange *x = &v->x;
+    struct gateway_metrics *m = x->gateway->counts;
+    const uint64_t took_ns = clock_ns() - v->began_ns;
+    counter_add_shared(&m->requests[x->op], 1);
+    counter_add_shared(&m->answers[complete && x->status ? x->status / 100 - 1 : 0], 1);
+    counter_add_shared(&m->request_ns[x->op].buckets[histogram_bucket(took_ns)], 1);
+    counter_add_shared(&m->request_ns[x->op].sum, took_ns);
+    counter_add_shared(&m->sent_bytes, complete ? v->sent_bytes : 0);
+    log_debug("%s %s %s %s: %u%s, %llu us", x->id, x->account ? x->account->key.id : "-", x->method ? x->method : "-",
+              x->raw_path, x->status, complete ? "" : ", cut", (unsigned long long)(took_ns / NS_PER_US));
+}
+
+static void on_completed(void *arg, struct MHD_Connection *c, void **state, enum MHD_RequestTerminationCode how)
+{
+    struct server *s = arg;
+    struct visit *v = take(*state);
+    if (!v)
+        return;
+    count(v, how == MHD_REQUEST_TERMINATED_COMPLETED_OK);
+    if (v->has_body) {
+        pthread_mutex_lock(&s->lock);
+        list_remove(&v->link);
+        pthread_mutex_unlock(&s->lock);
+    }
+    free(v->buffer);
+    s->large -= v->large;
+    s->visits--;
+    if (v->x.fini || v->x.download.file)
+        helpers_post(s->gateway->helpers, &v->job, run_free);
+    else
+        run_free(&v->job);
+}
+
+static void on_connection(void *arg, struct MHD_Connection *c, void **state, enum MHD_ConnectionNotificationCode what)
+{
+    struct server *s = arg;
+    if (what == MHD_CONNECTION_NOTIFY_STARTED) {
+        *state = must_have(calloc(1, sizeof(struct peer)));
+        s->connections++;
+        return;
+    }
+    end_sending(s, c, *state, true);
+    free(*state);
+    s->connections--;
+}
+
+/* Most of its messages are about clients that misbehave. Those of its start say why it fails. */
+static __attribute__((format(printf, 2, 0))) void on_log(void *arg, const char *format, va_list args)
+{
+    const struct server *s = arg;
+    char line[256];
+    vsnprintf(line, sizeof(line), format, args);
+    (void)log_at(s->connections ? LOG_LEVEL_DEBUG : LOG_LEVEL_WARN, 0, "%.*s", (int)strcspn(line, "\n"), line);
+}
+
+/* ---- life ---- */
+
+static int read_pem(const char *path, struct buf *out)
+{
+    FILE *f = fopen(path, "re");
+    if (!f)
+        return log_error(-errno, "read '%s' (gateway.tls_cert, gateway.tls_key)", path);
+    must(buf_reserve(out, PEM_MAX + 1));
+    out->n = fread(out->p, 1, PEM_MAX, f);
+    out->p[out->n] = '\0';
+    fclose(f);
+    return out->n ? 0 : log_error(-CV_CONFIG_BAD, "'%s' holds no certificate or key", path);
+}
+
+static unsigned thread_count(const struct gateway_options *o)
+{
+    cpu_set_t set;
+    int processors = sched_getaffinity(0, sizeof(set), &set) == 0 ? CPU_COUNT(&set) : THREADS_AUTO_MAX;
+    return o->threads ? o->threads : (unsigned)min(processors, THREADS_AUTO_MAX);
+}
+
+static int start_daemon(struct server *s)
+{
+    const struct gateway_options *o = s->gateway->options;
+    char host[ADDRESS_HOST_MAX], port[ADDRESS_PORT_MAX];
+    uint16_t bound;
+    int fd = -1, r = address_split(o->listen, GATEWAY_PORT, host, port);
+    if (r == 0)
+        r = http_listen(*host && *host != '*' ? host : NULL, (uint16_t)strtoul(port, NULL, 10), SOMAXCONN, &fd, &bound);
+    if (r < 0)
+        return log_error(r, "listen on %s (gateway.listen)", o->listen);
+    const unsigned threads = thread_count(o);
+    struct MHD_OptionItem options[] = {
+        {MHD_OPTION_LISTEN_SOCKET, fd},
+        {MHD_OPTION_CONNECTION_LIMIT, max(o->connections_max, threads)},
+        {MHD_OPTION_CONNECTION_TIMEOUT, (intptr_t)(o->idle_ms / 1000)},
+        {MHD_OPTION_CONNECTION_MEMORY_LIMIT, CONNECTION_BYTES},
+        {threads > 1 ? MHD_OPTION_THREAD_POOL_SIZE : MHD_OPTION_END, threads},
+        {MHD_OPTION_END},
+    };
+    struct MHD_OptionItem tls[] = {
+        {s->cert.n ? MHD_OPTION_HTTPS_MEM_CERT : MHD_OPTION_END, 0, s->cert.p},
+        {MHD_OPTION_HTTPS_MEM_KEY, 0, s->key.p},
+        {MHD_OPTION_HTTPS_PRIORITIES, 0, (char *)"NORMAL:-VERS-TLS1.0:-VERS-TLS1.1"},
+        {MHD_OPTION_END},
+    };
+    s->daemon = MHD_start_daemon(
+        MHD_USE_EPOLL_INTERNAL_THREAD | MHD_ALLOW_SUSPEND_RESUME | MHD_USE_ERROR_LOG | (s->cert.n ? MHD_USE_TLS : 0), 0,
+        NULL, NULL, on_request, s, MHD_OPTION_EXTERNAL_LOGGER, on_log, s, MHD_OPTION_URI_LOG_CALLBACK, on_target, s,
+        MHD_OPTION_NOTIFY_COMPLETED, on_completed, s, MHD_OPTION_NOTIFY_CONNECTION, on_connection, s, MHD_OPTION_ARRAY,
+        options, MHD_OPTION_ARRAY, tls, MHD_OPTION_END);
+    if (!s->daemon)
+        return log_error(s->cert.n ? -CV_CONFIG_BAD : -EIO, "start the server%s",
+                         s->cert.n ? " with gateway.tls_cert and gateway.tls_key" : "");
+    log_info("serving S3 and WebHDFS at http%s://%s:%u", s->cert.n ? "s" : "", host, bound);
+    if (!s->cert.n && !begins(host, "127.") && !equals(host, "::1") && !equals(host, "localhost"))
+        log_warn(0, "content and WebHDFS tokens cross the network in clear: set gateway.tls_cert");
+    return 0;
+}
+
+static void server_free(struct server *s)
+{
+    buf_fini(&s->cert);
+    auth_buf_wipe(&s->key);
+    free(s);
+}
+
+int server_start(struct gateway *g, struct server **ret)
+{
+    const struct gateway_options *o = g->options;
+    struct server *s = must_have(malloc(sizeof(*s)));
+    *s = (struct server){.gateway = g, .quiet_fd = -1, .lock = PTHREAD_MUTEX_INITIALIZER};
+    list_init(&s->lingering);
+    list_init(&s->receiving);
+    int r = o->tls_cert[0] ? read_pem(o->tls_cert, &s->cert) : 0;
+    if (r == 0 && o->tls_cert[0])
+        r = read_pem(o->tls_key[0] ? o->tls_key : o->tls_cert, &s->key);
+    if (r == 0)
+        r = start_daemon(s);
+    if (r < 0)
+        server_free(s);
+    else
+        *ret = s;
+    return r;
+}
+
+static void pause_briefly(void)
+{
+    nanosleep(&(struct timespec){.tv_nsec = 5 * NS_PER_MS}, NULL);
+}
+
+void server_drain(struct server *s)
+{
+    s->quiet_fd = MHD_quiesce_daemon(s->daemon);
+    shutdown(s->quiet_fd, SHUT_RDWR); /* new clients are refused, and do not wait */
+    for (uint64_t until_ms = clock_ms() + DRAIN_MS; s->visits && clock_ms() < until_ms;)
+        pause_briefly();
+}
+
+void server_stop(struct server *s)
+{
+    while (s->suspended)
+        pause_briefly();
+    MHD_stop_daemon(s->daemon);
+    close_fd(s->quiet_fd);
+    let_go_until(s, UINT64_MAX);
+    server_free(s);
+}
+
+uint32_t server_connections(const struct server *s)
+{
+    return s->connections;
+}

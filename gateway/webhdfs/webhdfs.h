@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * WebHDFS, as Hadoop's HttpFS serves it: one address for names and content. Its root is gateway.root. The files, from the top down:
+ *
+ *      webhdfs.c           who asks, and for which operation
+ *      webhdfs_content.c   reading and writing
+ *      webhdfs_names.c     status, listings, and changes of names and attributes
+ *      webhdfs_call.c      a request's context, and answers
+ */
+#pragma once
+
+#include "gateway/exchange.h"
+
+/* A bucket may be named webhdfs: S3 has no parameter op. */
+bool webhdfs_is_meant(const struct exchange *x);
+void webhdfs_begin(struct exchange *x);

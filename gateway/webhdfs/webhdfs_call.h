@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* One WebHDFS request while it is served, on a helper thread. An operation answers and returns 0, or returns an error. */
+#pragma once
+
+#include <errno.h>
+
+#include "gateway/exchange.h"
+
+#define WEBHDFS_PREFIX "/webhdfs/v1"
+#define WEBHDFS_BLOCK  (128ull << 20) /* that Hadoop splits its work by */
+
+#define JAVA_ARGUMENT "java.lang.IllegalArgumentException"
+#define JAVA_IO       "java.io.IOException"
+
+struct web_call {
+    struct exchange *x;
+    struct curvine *cv;
+    const char *name; /* as the client knows it */
+    const char *path; /* in the namespace */
+    const struct web_route *route;
+    struct curvine_file *file; /* that takes the body */
+    uint64_t offset;
+    struct web_listing *listing;
+    uint32_t uid, gid; /* whose names these are: */
+    const char *user, *group;
+};
+
+/* These answer. web_throw() returns -ECANCELED, the others 0. */
+int web_throw(struct web_call *c, unsigned status, const char *java_class, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
+int web_answer(struct web_call *c, unsigned status); /* with the JSON in the body, if there is any */
+int web_answer_boolean(struct web_call *c, bool value);
+/* With the exception for r, unless there is an answer. */
+void web_fail(struct web_call *c, int r);
+
+/* A parameter, in any case of its name. NULL: it is not there, or empty. */
+const char *web_param(const struct exchange *x, const char *name);
+bool web_flag(const struct web_call *c, const char *name, bool otherwise);
+/* If it is not there, or is a time of -1, *value stays. */
+int web_number(struct web_call *c, const char *name, int base, uint64_t limit, uint64_t *value);
+/* The path in the namespace for a client's. */
+int web_path(struct web_call *c, const char *name, const char **ret);
+
+/* Of a file or directory. Errors: -ENOENT for anything else. */
+int web_stat(struct web_call *c, const char *path, struct curvine_attr *ret);
+void web_put_text(struct web_call *c, const char *s); /* as JSON */
+
+/* webhdfs_names.c */
+int web_get_status(struct web_call *c);
+int web_list(struct web_call *c);
+int web_list_batch(struct web_call *c);
+int web_summary(struct web_call *c);
+int web_space(struct web_call *c);
+int web_check_access(struct web_call *c);
+int web_mkdirs(struct web_call *c);
+int web_rename(struct web_call *c);
+int web_delete(struct web_call *c);
+int web_set_owner(struct web_call *c);
+int web_set_permission(struct web_call *c);
+int web_set_times(struct web_call *c);
+
+/* webhdfs_content.c. A function *_begin runs before the body comes. */
+int web_open(struct web_call *c);
+int web_create_begin(struct web_call *c);
+int web_create(struct web_call *c);
+int web_append_begin(struct web_call *c);
+int web_append(struct web_call *c);
+int web_concat(struct web_call *c);
+int web_truncate(struct web_call *c);
+int web_locations(struct web_call *c);

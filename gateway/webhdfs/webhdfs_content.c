@@ -1,0 +1,184 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reading and writing. A created file appears whole when its request ends; what is appended shows as it comes. */
+#include <fcntl.h>
+
+#include "gateway/webhdfs/webhdfs_call.h"
+
+static int open_file(struct web_call *c, const char *path, uint32_t flags, struct curvine_file **ret,
+                     struct curvine_attr *ret_attr)
+{
+    int r = web_stat(c, path, ret_attr);
+    if (r == 0 && S_ISDIR(ret_attr->mode))
+        return web_throw(c, 404, "java.io.FileNotFoundException", "this is a directory: %s",
+                         path + strlen(c->x->gateway->root));
+    return r < 0 ? r : files_open(c->cv, path, flags, ret, ret_attr);
+}
+
+/* Clients expect to be sent to a DataNode. They are sent here again, by the address that they used. */
+static int redirect(struct web_call *c)
+{
+    struct exchange *x = c->x;
+    const char *host = header_of(x, "host");
+    if (!host)
+        return web_throw(c, 400, JAVA_ARGUMENT, "the header Host is missing");
+    const char *location = arena_printf(&x->arena, "http%s://%s%s?%s&data=true",
+                                        x->secure || equals(header_of(x, "x-forwarded-proto"), "https") ? "s" : "",
+                                        host, x->raw_path, x->raw_query);
+    exchange_reply(x, "Location", location);
+    if (!web_flag(c, "noredirect", false))
+        return web_answer(c, 307);
+    put(&x->body, "{\"Location\":");
+    web_put_text(c, location);
+    put(&x->body, "}");
+    return web_answer(c, 200);
+}
+
+int web_open(struct web_call *c)
+{
+    struct curvine_attr attr;
+    uint64_t offset = 0, length = INT64_MAX;
+    int r = web_number(c, "offset", 10, INT64_MAX, &offset);
+    if (r < 0 || (r = web_number(c, "length", 10, INT64_MAX, &length)) < 0 ||
+        (r = open_file(c, c->path, O_RDONLY, &c->file, &attr)) < 0)
+        return r;
+    if (web_flag(c, "noredirect", false) && !web_flag(c, "data", false))
+        return redirect(c);
+    if (offset > attr.size)
+        return web_throw(c, 403, "java.io.EOFException", "the offset lies after the end of %s", c->name);
+    r = download_init(&c->x->download, take(c->file), offset, min(length, attr.size - offset), !c->x->secure);
+    exchange_reply(c->x, "Content-Type", "application/octet-stream");
+    return r < 0 ? r : web_answer(c, 200);
+}
+
+static bool overwrites(const struct web_call *c)
+{
+    const char *flags = web_param(c->x, "createflag");
+    return web_flag(c, "overwrite", false) || (flags && strcasestr(flags, "overwrite"));
+}
+
+int web_create_begin(struct web_call *c)
+{
+    struct curvine_attr attr;
+    uint64_t mode = 0666 & ~c->x->gateway->umask;
+    int r = web_number(c, "permission", 8, 01777, &mode);
+    if (r < 0)
+        return r;
+    r = files_stat(c->cv, c->path, &attr);
+    if (r == 0 && (S_ISDIR(attr.mode) || !overwrites(c)))
+        return -EEXIST;
+    if (r == -ENOENT && !web_flag(c, "createparent", true))
+        r = web_stat(c, arena_copy(&c->x->arena, (struct text){c->path, (uint32_t)(strrchr(c->path, '/') - c->path)}),
+                     &attr);
+    else if (r == -ENOENT)
+        r = 0;
+    if (r < 0 || !web_flag(c, "data", false))
+        return r < 0 ? r : redirect(c);
+    return files_open_unnamed(c->cv, c->path, (uint32_t)mode, 0, &c->file);
+}
+
+static int close_written(struct web_call *c, int r, unsigned status)
+{
+    int closed = curvine_file_close(take(c->file));
+    return r < 0 ? r : closed < 0 ? closed : web_answer(c, status);
+}
+
+int web_create(struct web_call *c)
+{
+    int r = files_do(c->cv, .op = CURVINE_PUBLISH, .file = c->file, .path = c->path, .path_flags = CURVINE_PARENTS,
+                     .umask = c->x->gateway->umask, .flags = overwrites(c) ? CURVINE_ALWAYS : CURVINE_IF_ABSENT);
+    return close_written(c, r == -EISDIR ? -EEXIST : r, 201);
+}
+
+int web_append_begin(struct web_call *c)
+{
+    int r = open_file(c, c->path, O_WRONLY | O_APPEND, &c->file, &(struct curvine_attr){0});
+    return r < 0 || web_flag(c, "data", false) ? r : redirect(c);
+}
+
+int web_append(struct web_call *c)
+{
+    return close_written(c, curvine_fsync(c->file), 200);
+}
+
+static int copy_to_end(struct web_call *c, const char *path)
+{
+    struct curvine_file *from cleanup(files_close_p) = NULL;
+    int64_t r = open_file(c, path, O_RDONLY, &from, &(struct curvine_attr){0});
+    if (r == 0 && (r = curvine_copy_range(from, 0, c->file, c->offset, 0)) > 0)
+        c->offset += (uint64_t)r;
+    return (int)min(r, (int64_t)0);
+}
+
+/* The joined file replaces the target whole. Then the sources are removed. */
+int web_concat(struct web_call *c)
+{
+    struct fields sources = {0};
+    struct curvine_attr attr;
+    int r = web_stat(c, c->path, &attr);
+    for (char *rest = arena_copy(&c->x->arena, text_of(web_param(c->x, "sources"))), *name;
+         r == 0 && (name = strsep(&rest, ","));) {
+        const char *path = "";
+        if ((r = web_path(c, name, &path)) == 0 && (!*name || equals(path, c->path) || fields_get(&sources, path)))
+            r = web_throw(c, 400, JAVA_ARGUMENT, "sources must name other files, each once");
+        fields_add(&sources, &c->x->arena, path, name);
+    }
+    if (r < 0 || (r = files_open_unnamed(c->cv, c->path, attr.mode & 01777, 0, &c->file)) < 0)
+        return r;
+    r = copy_to_end(c, c->path);
+    fields_for_each (s, &sources)
+        r = r < 0 ? r : copy_to_end(c, s->name);
+    if (r == 0)
+        r = files_do(c->cv, .op = CURVINE_PUBLISH, .file = c->file, .path = c->path);
+    fields_for_each (s, &sources)
+        r = r < 0 ? r : files_do(c->cv, .op = CURVINE_UNLINK, .path = s->name);
+    return close_written(c, r < 0 ? r : files_sync(c->cv, 0), 200);
+}
+
+int web_truncate(struct web_call *c)
+{
+    struct curvine_attr attr;
+    uint64_t length = UINT64_MAX;
+    int r = web_number(c, "newlength", 10, INT64_MAX, &length);
+    if (r < 0 || (r = open_file(c, c->path, O_WRONLY, &c->file, &attr)) < 0)
+        return r;
+    if (length > attr.size)
+        return web_throw(c, 400, JAVA_ARGUMENT, "newlength must be given, and at most the length of %s", c->name);
+    r = files_do(c->cv, .op = CURVINE_SETATTR, .file = c->file, .valid = CURVINE_SET_SIZE, .size = length);
+    return r < 0 || (r = curvine_fsync(c->file)) < 0 ? r : web_answer_boolean(c, true);
+}
+
+static int put_location(uint64_t offset, uint64_t n, const char *const *hosts, unsigned count, void *arg)
+{
+    static const char *const lists[] = {"hosts", "names"};
+    struct web_call *c = arg;
+    struct buf *out = &c->x->body;
+    put(out, "%s{\"offset\":%llu,\"length\":%llu,\"corrupt\":false", c->offset++ ? "," : "", (unsigned long long)offset,
+        (unsigned long long)n);
+    for (size_t i = 0; i < array_size(lists); i++) {
+        put(out, ",\"%s\":[", lists[i]);
+        for (unsigned k = 0; k < count; k++) {
+            put(out, "%s", k ? "," : "");
+            web_put_text(c, hosts[k]);
+        }
+        put(out, "]");
+    }
+    put(out, ",\"cachedHosts\":[],\"topologyPaths\":[],\"storageIds\":[],\"storageTypes\":[]}");
+    return 0;
+}
+
+/* Hadoop wants every byte in some block, also of a file that the master stores. */
+int web_locations(struct web_call *c)
+{
+    struct curvine_attr attr;
+    uint64_t offset = 0, length = 0;
+    int r = web_number(c, "offset", 10, INT64_MAX, &offset);
+    if (r < 0 || (r = web_number(c, "length", 10, INT64_MAX, &length)) < 0 ||
+        (r = open_file(c, c->path, O_RDONLY, &c->file, &attr)) < 0)
+        return r;
+    put(&c->x->body, "{\"BlockLocations\":{\"BlockLocation\":[");
+    r = curvine_hosts(c->file, offset, length, put_location, c);
+    if (!c->offset && offset < attr.size)
+        put_location(0, attr.size, NULL, 0, c);
+    put(&c->x->body, "]}}");
+    return r < 0 ? r : web_answer(c, 200);
+}

@@ -1,0 +1,50 @@
+# A cluster with a gateway for each test: `load gateway` after `load lib`.
+#
+#   up [OPTIONS]             cv local up --gateway in $CLUSTER; exports what its clients need
+#   set_gateway NAME VALUE   give the gateway an option, and start it again
+#   cases NAME [ARGUMENTS]   run one of tests/gateway/cases
+
+setup() {
+    cd "$BATS_TEST_TMPDIR" || return 1
+    declare -gA started=()
+    CLUSTER=$(mktemp -d "$CV_TMP"/cv-gw-XXXXXX)
+    export CV="cv --dir $CLUSTER" PYTHONDONTWRITEBYTECODE=1
+}
+
+teardown() {
+    [ -n "$BATS_TEST_COMPLETED" ] || tail -n 12 "$CLUSTER"/log/gateway.log ./*.log || true
+    [ ! -d m ] || fusermount3 -uz m || true
+    end_started
+    [ ! -d "$CLUSTER/2" ] || cv local down --force --dir "$CLUSTER/2" 3>&- || true
+    c local down --force || true
+    rm -rf "$CLUSTER"
+}
+
+c() {
+    cv --dir "$CLUSTER" "$@" 3>&-
+}
+
+up() {
+    c local up --gateway --capacity 1GiB "$@" >exports 2>up.log
+    # shellcheck disable=SC1091
+    . ./exports
+    METRICS=http://127.0.0.1:$(awk '$1 == "http_port:" { print $2 }' "$CLUSTER/gateway.yaml")/metrics
+    export METRICS
+}
+
+pid_of() {
+    c local status -o json | jq -r ".[] | select(.daemon == \"cv-$1\") | .pid // empty"
+}
+
+set_gateway() {
+    local pid
+    pid=$(pid_of gateway)
+    kill "$pid"
+    tail --pid="$pid" -s 0.05 -f /dev/null
+    echo "  $1: $2" >>"$CLUSTER/gateway.yaml"
+    c local up
+}
+
+cases() {
+    "$CV_ROOT/tests/gateway/cases" "$@" 3>&-
+}
