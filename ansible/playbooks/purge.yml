@@ -1,7 +1,7 @@
 ---
 # -e curvine_purge=CLUSTER_ID: removes mounts, services, packages, configuration and ALL DATA of the cluster. Buckets stay as they are.
 - name: Remove everything
-  hosts: masters:journals:workers:clients
+  hosts: masters:journals:workers:clients:gateways
   become: true
   gather_facts: false
   any_errors_fatal: true

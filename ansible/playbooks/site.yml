@@ -1,7 +1,7 @@
 ---
 # Makes the hosts what the inventory says: founds the cluster once, adds new voters and workers, applies the configuration.
 - name: Install, configure and start
-  hosts: masters:journals:workers:clients
+  hosts: masters:journals:workers:clients:gateways
   become: true
   gather_facts: false
   any_errors_fatal: true
@@ -44,7 +44,7 @@
       when: curvine_dead is defined
 
 - name: See to keys
-  hosts: masters:journals:workers:clients
+  hosts: masters:journals:workers:clients:gateways
   become: true
   gather_facts: false
   any_errors_fatal: true
@@ -84,7 +84,7 @@
         tasks_from: refresh
 
 - name: Check the cluster and mount it
-  hosts: masters:journals:workers:clients
+  hosts: masters:journals:workers:clients:gateways
   become: true
   gather_facts: false
   any_errors_fatal: true
@@ -98,3 +98,18 @@
       ansible.builtin.import_role:
         name: curvine.cluster.client
       when: "'clients' in group_names"
+
+- name: Serve S3 and WebHDFS
+  hosts: gateways
+  become: true
+  gather_facts: false
+  any_errors_fatal: true
+  tasks:
+    - name: Load the variables
+      ansible.builtin.import_role:
+        name: curvine.cluster.common
+        tasks_from: variables
+
+    - name: Set up the gateways
+      ansible.builtin.import_role:
+        name: curvine.cluster.gateway

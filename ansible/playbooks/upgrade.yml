@@ -41,6 +41,21 @@
       loop: "{{ curvine_mounts }}"
       when: curvine_upgrade_remount | bool
 
+- name: Upgrade gateways
+  hosts: gateways
+  become: true
+  gather_facts: false
+  any_errors_fatal: true
+  tasks:
+    - name: Install
+      ansible.builtin.import_role:
+        name: curvine.cluster.common
+        tasks_from: install
+
+    - name: Restart what is outdated
+      ansible.builtin.import_role:
+        name: curvine.cluster.gateway
+
 - name: Finish the upgrade
   hosts: masters[0]
   become: true

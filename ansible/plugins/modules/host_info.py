@@ -14,7 +14,7 @@ author: The Curvine authors
 '''
 
 RETURN = '''
-packages: {description: 'What is installed, of client, journal, master and worker.', type: list, returned: success}
+packages: {description: 'What is installed, of client, gateway, journal, master and worker.', type: list, returned: success}
 clusters: {description: The cluster id of each service that has data., type: dict, returned: success}
 has_cluster_key: {description: Whether the host has the file., type: bool, returned: success}
 intent: {description: What an interrupted run left for the journal to do., type: dict, returned: success}
@@ -22,7 +22,7 @@ intent: {description: What an interrupted run left for the journal to do., type:
 
 
 def look(host: Host) -> dict:
-    programs = {'client': 'cv', **{service: f'cv-{service}' for service in SERVICES}}
+    programs = {'client': 'cv', 'gateway': 'cv-gateway', **{service: f'cv-{service}' for service in SERVICES}}
     clusters = {service: host.cluster_of(service) for service in SERVICES}
     return {
         'packages': [name for name, program in programs.items() if host.installed(program)],

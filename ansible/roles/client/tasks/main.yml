@@ -8,3 +8,13 @@
   loop: "{{ curvine_mounts }}"
   loop_control:
     label: "{{ item.path }}"
+
+- name: Share a mount with Windows and macOS
+  when: curvine_samba | length > 0
+  block:
+    - name: Find the package manager
+      ansible.builtin.setup:
+        gather_subset: ["!all", "!min", pkg_mgr]
+
+    - name: Set up Samba
+      ansible.builtin.include_tasks: samba.yml

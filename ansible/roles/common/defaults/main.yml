@@ -18,6 +18,8 @@ curvine_config: {}
 curvine_host_config: {}
 curvine_buckets: []
 curvine_mounts: []
+curvine_gateway_listen: 127.0.0.1:9900
+curvine_samba: ""
 curvine_timeout: 600
 curvine_health_ignore: [OVER_BUDGET, DATA_LOST, UNSAVED_PAUSED]
 curvine_upgrade_finish: false

@@ -12,7 +12,7 @@
 - name: Give it to the clients
   when:
     - curvine_client_key.content | length > 0
-    - "'clients' in group_names"
+    - "'clients' in group_names or 'gateways' in group_names"
     - not ansible_check_mode or curvine_host.packages | length > 0
   block:
     - name: Place the key of the clients

@@ -11,7 +11,7 @@
 
 - name: Install what is missing
   ansible.builtin.include_tasks: install.yml
-  when: (['client'] + _curvine_services) is not subset(curvine_host.packages)
+  when: _curvine_parts is not subset(curvine_host.packages)
 
 - name: Write the configuration
   ansible.builtin.template:

@@ -11,7 +11,7 @@
 
 - name: Remove the packages
   ansible.builtin.package:
-    name: [curvine-worker, curvine-master, curvine-journal, curvine-client, curvine-common]
+    name: [curvine-gateway, curvine-worker, curvine-master, curvine-journal, curvine-client, curvine-common]
     state: absent
     purge: "{{ true if ansible_facts.pkg_mgr == 'apt' else omit }}"
 
@@ -24,5 +24,6 @@
     - /etc/systemd/system/curvine.target.wants
     - /etc/systemd/system/cv-journal.service.d
     - /etc/systemd/system/cv-master.service.d
+    - /etc/systemd/system/cv-gateway.service.d
     - /etc/systemd/system/cv-worker.service.d
     - "{{ _curvine_package_cache }}"

@@ -10,7 +10,8 @@ _curvine_masters_here: "{{ groups.masters | select('in', ansible_play_hosts) | l
 _curvine_key_host: >-
   {{ (_curvine_masters_here | map('extract', hostvars) | selectattr('curvine_host', 'defined') | selectattr('curvine_host.has_cluster_key')
       | map(attribute='inventory_hostname') | list + _curvine_masters_here) | first }}
-_curvine_packages: "{{ (['common', 'client'] + _curvine_services) | map('regex_replace', '^', 'curvine-') | list }}"
+_curvine_parts: "{{ ['client'] + _curvine_services + (['gateway'] if 'gateways' in group_names else []) }}"
+_curvine_packages: "{{ (['common'] + _curvine_parts) | map('regex_replace', '^', 'curvine-') | list }}"
 _curvine_package_cache: /var/cache/curvine-packages
 _curvine_dirs:
   journal: ["{{ curvine_journal_dir }}"]
@@ -19,6 +20,8 @@ _curvine_dirs:
 # Only if they are set: earlier releases refuse them.
 _curvine_replicas: "{{ {'master': {'replicas': curvine_replicas | int}} if curvine_replicas | int else {} }}"
 _curvine_rack: "{{ {'worker': {'rack': curvine_rack}} if curvine_rack else {} }}"
+_curvine_gateway: >-
+  {{ {'gateway': {'listen': curvine_gateway_listen, 'http_listen': curvine_metrics_listen}} if 'gateways' in group_names else {} }}
 _curvine_settings:
   cluster:
     masters: "{{ groups.masters | curvine.cluster.addresses(hostvars, curvine_master_port) }}"
