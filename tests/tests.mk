@@ -1,13 +1,13 @@
 ##@ Checking
 # CONTRIBUTING.md says what to run after which kind of change.
-long_parts := bats-long accept power lab hdfs python-long java rust fuzz sim soak soak-bytes
+long_parts := bats-long accept power lab hdfs gateway python-long java rust fuzz sim soak soak-bytes
 .PHONY: check check-build check-long servers
 check: deps servers ## what a change must pass: layers, unit tests, simulator, most bats files (about 10 minutes on two cores)
 	@tests/run-steps check check-build layers circles unit sim-check bats-quick
 
 check-build: all tools bench-build unit-build sim-build
 
-check-long: deps servers ## all other tests, for hours and as root (T="bats-long accept": these parts; also power lab hdfs python-long java rust fuzz sim soak soak-bytes)
+check-long: deps servers ## all other tests, for hours and as root (T="bats-long accept": these parts; also power lab hdfs gateway python-long java rust fuzz sim soak soak-bytes)
 	$(if $(filter-out $(long_parts),$(T)),$(error no part $(filter-out $(long_parts),$(T)); there are $(long_parts)))
 	@tests/run-steps check-long check-build $(or $(T),$(long_parts))
 
@@ -85,6 +85,11 @@ soak: all ## a snapshot of 5 GB under load
 hdfs: all tools ## HDFS against Hadoop's own NameNodes, DataNode and HttpFS; needs java and mvn
 	@$(run_alone) tests/hdfs/*.bats
 
+.PHONY: gateway
+gateway: all tools ## cv-gateway with the suites and clients of others; as root (T=suite: one file)
+	packaging/deps.sh gateway
+	@$(run_alone) $(or $(T:%=tests/gateway/%.bats),tests/gateway/*.bats)
+
 # The same programs built without fsync must fail there, or the tests show nothing: build/nosync.
 power: all tools ## cut the power under the daemons, on loop-mounted file systems; as root (T=journal: one file)
 	@$(MAKE) --no-print-directory O=build/nosync CFLAGS="$(CFLAGS) -DCV_TEST_NO_FSYNC" all
@@ -125,7 +130,7 @@ $(O)/fuzz_%: $(O)/obj/tests/fuzz/fuzz_%.o $(libs)
 ##@ Style
 # Headers are checked through the sources that include them. A source is looked at again when its object is built again.
 # T="src/conf": these folders only.
-lint_dirs    := $(or $(T),src raft meta worker fuse cli bin tests)
+lint_dirs    := $(or $(T),src raft meta worker fuse gateway cli bin tests)
 lint_sources := $(if $(filter lint lint-%,$(MAKECMDGOALS)),$(shell find $(lint_dirs) -name '*.c' -not -path 'tests/fuzz/*'))
 format_files  = $(shell find $(lint_dirs) $(if $(T),,sdk/python/src sdk/java/src) -name '*.[ch]')
 .PHONY: lint lint-all lint-tidy lint-format lint-cppcheck lint-scripts lint-ansible clang-all format
@@ -148,8 +153,9 @@ clang-all: ## clang builds the programs without a warning
 scripts = $(shell git grep -lIE '^\#!.*($(1))' -- . ':!*.md' ':!Makefile')
 lint-scripts:
 	@shellcheck --external-sources --severity=warning $(call scripts,bash|bats|/bin/sh) $(shell git ls-files '*.bash')
-	@flake8 $(call scripts,python3) tests/posix/*.py
-	@mypy --strict --scripts-are-modules --no-error-summary --cache-dir $(O)/lint/mypy tests/run-bats tests/check-assertions
+	@flake8 $(call scripts,python3) tests/posix/*.py tests/gateway/*.py
+	@mypy --strict --scripts-are-modules --no-error-summary --cache-dir $(O)/lint/mypy tests/run-bats tests/check-assertions \
+	    tests/gateway/gateway_client.py tests/gateway/cases
 	@tests/check-assertions
 
 lint-ansible:

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # run-bats: 120 s, long, mounts, once
-# Features crossed: tests/tools/model-twin works through two mounts and `cv fs`, and a local directory says what is right. Between its
+# Features crossed: tests/tools/model-twin works through two mounts, `cv fs` and the gateway, and a local directory says what is right. Between its
 # rounds daemons are killed, a worker is drained, volumes are replaced, and the store is attached anew. rclone reads the bucket.
 #
 #   SEED         other histories
@@ -22,7 +22,11 @@ three_workers() {
     echo "again: SEED=$SEED OPERATIONS=$OPERATIONS FILTER='$BATS_TEST_DESCRIPTION' tests/run-bats tests/load/model.bats"
     mkdir c m2 reference second third
     printf 'master:\n  block_bytes: 1MiB\n  session_timeout_ms: 10s\n' >c/host.yaml
-    up
+    up --gateway >exports
+    # shellcheck disable=SC1091
+    . ./exports
+    TOKEN=$(c auth token local-s3)
+    export TOKEN
     local name options
     for name in third second; do
         options=(-c c/curvine.yaml --set worker.dirs="[SSD:1GiB]$PWD/$name" --set worker.socket="$PWD/$name.sock"
@@ -41,7 +45,7 @@ mount_twice() {
 
 round() {
     twin change reference m,m2 "$SEED-$kind-${store:-}-$((rounds += 1))" "$OPERATIONS" --kind "$kind" --cv "cv --dir c --timeout 60s" --path :/s \
-        --library "env CURVINE_CONFIG=$PWD/c/curvine.yaml $CV_TOOLS/cv-library" --without "$WITHOUT"
+        --library "env CURVINE_CONFIG=$PWD/c/curvine.yaml $CV_TOOLS/cv-library" --gateway --without "$WITHOUT"
 }
 
 kill_and_start() { # DAEMON
