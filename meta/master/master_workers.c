@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A table of workers, each with a ring of removals. Nothing runs by itself: the caller brings the time, and who is up
+ * A table of workers. Nothing runs by itself: the caller brings the time, and who is up
  * and in is worked out first (refresh), so the version of the map always fits what it says.
  */
 #include "meta/master/master_workers.h"
@@ -20,12 +20,7 @@
 #include "base/log.h"
 #include "base/search.h"
 
-#define RING_FIRST   64u
 #define WEIGHT_SHIFT 30 /* a weight counts GiB */
-
-struct drop {
-    uint64_t inode, size, epoch, saved;
-};
 
 struct worker {
     uint64_t id;
@@ -42,11 +37,7 @@ struct worker {
     uint64_t started_ns; /* wall clock, its own */
     uint64_t capacity, used, dirty, damaged_chunks, lost_blocks;
     struct master_symptoms symptoms;
-
-    bool forgot;       /* a drop, since the last heartbeat */
-    struct drop *ring; /* the oldest at head, count of them; sequences end at last */
-    uint32_t ring_capacity, head, count;
-    uint64_t last; /* sequence of the newest */
+    struct master_drops_place drops;
 };
 
 struct master_workers {
@@ -62,7 +53,7 @@ struct master_workers {
     bool members_old;
     uint32_t count;
     uint64_t version;
-    uint64_t first_sequence; /* drops of this term come after it */
+    struct master_drops drops;
     uint64_t drops_queued, drops_lost;
     _Atomic bool to_store; /* any thread: some are not stored */
 };
@@ -78,7 +69,7 @@ int master_workers_new(const struct master_options *options, struct master_worke
     w->members = calloc(MASTER_WORKERS_MAX, sizeof(*w->members));
     w->spares = calloc(MASTER_WORKERS_MAX, sizeof(*w->spares));
     w->host_hashes = calloc(MASTER_WORKERS_MAX, sizeof(*w->host_hashes));
-    if (!w->list || !w->members || !w->spares || !w->host_hashes)
+    if (!w->list || !w->members || !w->spares || !w->host_hashes || master_drops_init(&w->drops) < 0)
         return -ENOMEM;
     *ret = take(w);
     return 0;
@@ -86,10 +77,8 @@ int master_workers_new(const struct master_options *options, struct master_worke
 
 static void forget_all(struct master_workers *w)
 {
-    for (uint32_t i = 0; i < w->count; i++) {
-        free(w->list[i]->ring);
+    for (uint32_t i = 0; i < w->count; i++)
         free(w->list[i]);
-    }
     w->count = 0;
 }
 
@@ -103,6 +92,7 @@ struct master_workers *master_workers_free(struct master_workers *w)
     free(w->members);
     free(w->spares);
     free(w->host_hashes);
+    master_drops_fini(&w->drops);
     pthread_mutex_destroy(&w->lock);
     free(w);
     return NULL;
@@ -112,7 +102,7 @@ void master_workers_lead(struct master_workers *w, uint64_t term)
 {
     pthread_mutex_lock(&w->lock);
     forget_all(w);
-    w->version = w->first_sequence = term << 32;
+    w->version = w->drops.last = term << 32;
     w->version++;
     pthread_mutex_unlock(&w->lock);
 }
@@ -176,7 +166,7 @@ static int find_or_add(struct master_workers *w, uint64_t id, struct worker **re
     if (!k)
         return -ENOMEM;
     k->id = id;
-    k->last = w->first_sequence;
+    k->drops.done = w->drops.last;
     uint32_t at = position(w, id);
     memmove(&w->list[at + 1], &w->list[at], (w->count - at) * sizeof(*w->list));
     w->list[at] = k;
@@ -309,7 +299,6 @@ void master_workers_set_duty(struct master_workers *w, uint64_t worker, enum wor
         log_info("worker %s was removed", k->address);
         w->count--;
         memmove(&w->list[at], &w->list[at + 1], (w->count - at) * sizeof(*w->list));
-        free(k->ring);
         free(k);
         changed(w);
     } else if (k && k->draining != (duty == WORKER_DRAINING)) {
@@ -375,75 +364,23 @@ void master_workers_store_again(struct master_workers *w)
 
 /* ---- drops ------------------------------------------------------------------------------------------------------------ */
 
-/* The ring grows up to its bound; then the oldest is lost. Without memory: this one. */
-static void push_drop(struct master_workers *w, struct worker *k, const struct drop *d)
-{
-    if (k->count == k->ring_capacity && k->ring_capacity < bound(master_drops)) {
-        uint32_t capacity = (uint32_t)min(k->ring_capacity ? k->ring_capacity * 2ull : RING_FIRST, bound(master_drops));
-        struct drop *ring = malloc(capacity * sizeof(*ring));
-        for (uint32_t i = 0; ring && i < k->count; i++)
-            ring[i] = k->ring[(k->head + i) % k->ring_capacity];
-        if (ring) {
-            free(k->ring);
-            k->ring = ring;
-            k->ring_capacity = capacity;
-            k->head = 0;
-        }
-    }
-    w->drops_queued++;
-    if (k->count == k->ring_capacity) {
-        w->drops_lost++;
-        k->forgot = true;
-        if (k->ring_capacity == 0)
-            return;
-        k->head = (k->head + 1) % k->ring_capacity;
-        k->count--;
-    }
-    k->ring[(k->head + k->count++) % k->ring_capacity] = *d;
-    k->last++;
-}
-
-static void push_to_all(struct master_workers *w, struct drop d)
+static void push_to_all(struct master_workers *w, struct rec_worker_drop d)
 {
     pthread_mutex_lock(&w->lock);
-    for (uint32_t i = 0; i < w->count; i++)
-        push_drop(w, w->list[i], &d);
+    master_drops_push(&w->drops, d);
+    w->drops_queued += w->count;
     pthread_mutex_unlock(&w->lock);
 }
 
 void master_workers_drop(struct master_workers *w, uint64_t inode, uint64_t size, uint64_t epoch)
 {
-    push_to_all(w, (struct drop){inode, size, epoch});
+    push_to_all(w, (struct rec_worker_drop){.inode = inode, .size = size, .epoch = epoch});
 }
 
 /* To an older worker this is a truncation that takes nothing away. */
 void master_workers_saved(struct master_workers *w, uint64_t inode, uint64_t base_version)
 {
-    push_to_all(w, (struct drop){.inode = inode, .size = INT64_MAX, .saved = base_version});
-}
-
-/* Carried out up to this sequence. Numbers of another leader, or of long ago, say nothing. */
-static void acknowledge(struct worker *k, uint64_t dropped)
-{
-    uint64_t left = k->last - dropped;
-    if (dropped <= k->last && left < k->count) {
-        k->head = (k->head + (uint32_t)(k->count - left)) % k->ring_capacity;
-        k->count = (uint32_t)left;
-    }
-}
-
-static int tell_drops(const struct worker *k, struct buf *texts, struct wire_list *ret)
-{
-    uint32_t n = min(k->count, (uint32_t)MASTER_DROPS_TOLD);
-    for (uint32_t i = 0; i < n; i++) {
-        const struct drop *d = &k->ring[(k->head + i) % k->ring_capacity];
-        struct rec_worker_drop told = {k->last - k->count + 1 + i, d->inode, d->size, d->epoch, d->saved};
-        int r = rec_worker_drop_append(texts, &told);
-        if (r < 0)
-            return r;
-    }
-    *ret = wire_list_of(texts, n);
-    return 0;
+    push_to_all(w, (struct rec_worker_drop){.inode = inode, .size = INT64_MAX, .saved = base_version});
 }
 
 /* ---- heartbeats --------------------------------------------------------------------------------------------------------- */
@@ -476,11 +413,12 @@ static int heartbeat_one(struct worker *k, struct master_workers *w, const struc
     master_symptoms_hear(&k->symptoms, m, now_ns);
     k->checked = m->checked;
     k->scrub = m->scrub;
-    acknowledge(k, m->dropped);
+    master_drops_acknowledge(&w->drops, &k->drops, m->dropped);
+    w->drops_lost += master_drops_skip_lost(&w->drops, &k->drops);
     ret->expires = expires_files(w, k);
-    ret->forgot = k->forgot;
-    k->forgot = false;
-    return tell_drops(k, texts, &ret->drops);
+    ret->forgot = k->drops.forgot;
+    k->drops.forgot = false;
+    return master_drops_tell(&w->drops, &k->drops, texts, &ret->drops);
 }
 
 int master_workers_heartbeat(struct master_workers *w, const struct msg_worker_heartbeat *m, uint64_t now_ns,
@@ -770,14 +708,15 @@ void master_workers_get_stats(struct master_workers *w, uint64_t now_ns, struct 
 {
     pthread_mutex_lock(&w->lock);
     refresh(w, now_ns);
-    *ret = (struct master_workers_stats){.drops_queued = w->drops_queued, .drops_lost = w->drops_lost};
+    *ret = (struct master_workers_stats){.drops_queued = w->drops_queued};
     for (uint32_t i = 0; i < w->count; i++) {
-        const struct worker *k = w->list[i];
+        struct worker *k = w->list[i];
+        w->drops_lost += master_drops_skip_lost(&w->drops, &k->drops);
         ret->out += !k->in;
         ret->up += k->in && k->up;
         ret->down += k->in && !k->up;
         ret->uncounted += !k->counted;
-        ret->drops_waiting += k->count;
+        ret->drops_waiting += w->drops.last - k->drops.done;
         const struct rec_node_info node = patient_of(w, k);
         master_symptoms_count(&k->symptoms, &node, k->up, now_ns, &ret->symptoms);
         if (!k->up)
@@ -790,5 +729,6 @@ void master_workers_get_stats(struct master_workers *w, uint64_t now_ns, struct 
         ret->damaged_chunks += k->damaged_chunks;
         ret->lost_blocks += k->lost_blocks;
     }
+    ret->drops_lost = w->drops_lost;
     pthread_mutex_unlock(&w->lock);
 }

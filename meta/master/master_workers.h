@@ -22,6 +22,7 @@
 #include <stdint.h>
 
 #include "base/cleanup.h"
+#include "meta/master/master_drops.h"
 #include "meta/master/master_options.h"
 #include "meta/master/master_symptoms.h"
 #include "meta/meta.h"
@@ -32,7 +33,6 @@
 struct master_workers; /* opaque */
 
 #define MASTER_WORKERS_MAX 4096
-#define MASTER_DROPS_TOLD  8192 /* in one answer */
 
 /* options: worker_heartbeat_ms, worker_down_ms, worker_out_ms; borrowed. Errors: -ENOMEM. */
 int master_workers_new(const struct master_options *options, struct master_workers **ret);
