@@ -104,7 +104,7 @@ static int own_workers(struct own *o)
 {
     struct msg_workers m;
     int r = msg_workers_decode(o->rpc->body, o->rpc->header.body_len, &m);
-    return r < 0 ? r : master_workers_map(o->workers, m.map_version, o->now_ns, &o->answer.workers, &o->texts);
+    return r < 0 ? r : master_workers_map(o->workers, &m, o->now_ns, &o->answer.workers, &o->texts);
 }
 
 static uint32_t incarnation(const struct own *o)

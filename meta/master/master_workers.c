@@ -14,13 +14,16 @@
 #include <string.h>
 
 #include "base/bound.h"
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/search.h"
+#include "wire/worker_map.h"
 
-#define WEIGHT_SHIFT 30 /* a weight counts GiB */
+#define REFRESH_NS   (10 * NS_PER_MS) /* each renewal of a session asks for the version */
+#define WEIGHT_SHIFT 30               /* a weight counts GiB */
 
 struct worker {
     uint64_t id;
@@ -53,6 +56,9 @@ struct master_workers {
     bool members_old;
     uint32_t count;
     uint64_t version;
+    uint64_t fresh_until_ns; /* who is up and in needs no look before */
+    uint8_t digests[WORKER_MAP_DIGEST_BYTES];
+    uint64_t digests_version;
     struct master_drops drops;
     uint64_t drops_queued, drops_lost;
     _Atomic bool to_store; /* any thread: some are not stored */
@@ -124,6 +130,9 @@ static void row_changed(struct master_workers *w, struct worker *k)
 /* Who is up and in at this time. */
 static void refresh(struct master_workers *w, uint64_t now_ns)
 {
+    if (now_ns < w->fresh_until_ns)
+        return;
+    w->fresh_until_ns = now_ns + REFRESH_NS;
     for (uint32_t i = 0; i < w->count; i++) {
         struct worker *k = w->list[i];
         uint64_t silent_ns = now_ns > k->heard_ns ? now_ns - k->heard_ns : 0;
@@ -404,6 +413,8 @@ static int heartbeat_one(struct worker *k, struct master_workers *w, const struc
                          uint64_t now_ns, struct msg_worker_heartbeat_answer *ret, struct buf *texts)
 {
     k->heard_ns = now_ns;
+    if (!k->up)
+        w->fresh_until_ns = 0;
     take_dirs(k, &m->dirs);
     w->members_old = true;
     k->counted = !m->counting;
@@ -469,18 +480,59 @@ static int append_worker(struct buf *texts, const struct worker *k)
     return rec_worker_append(texts, &row);
 }
 
-int master_workers_map(struct master_workers *w, uint64_t known_version, uint64_t now_ns,
+/* Of what clients use. It does not depend on who leads. */
+static uint64_t digest_of(const struct worker *k)
+{
+    uint64_t digest = hash_u64(k->id) + ((uint64_t)k->weight << 2 | (uint64_t)k->in << 1 | k->up);
+    const char *const texts[] = {k->address, k->socket, k->host, k->boot};
+    for (size_t i = 0; i < array_size(texts); i++)
+        digest = hash_bytes(digest, texts[i], strlen(texts[i]));
+    return digest;
+}
+
+/* Returns the parts that the asker has, one bit each. */
+static uint64_t compare_digests(struct master_workers *w, struct text theirs)
+{
+    uint64_t same = 0;
+    if (w->digests_version != w->version) {
+        memset(w->digests, 0, sizeof(w->digests));
+        for (uint32_t i = 0; i < w->count; i++) {
+            uint8_t *part = w->digests + 8ul * worker_map_part(w->list[i]->id);
+            put_le64(part, get_le64(part) + digest_of(w->list[i]));
+        }
+        w->digests_version = w->version;
+    }
+    for (size_t part = 0; theirs.n == sizeof(w->digests) && part < WORKER_MAP_PARTS; part++)
+        same |= (uint64_t)(memcmp(theirs.p + 8 * part, w->digests + 8 * part, 8) == 0) << part;
+    return same;
+}
+
+static int tell_map(struct master_workers *w, struct text digests, struct msg_workers_answer *ret, struct buf *texts)
+{
+    uint32_t n = 0;
+    int r = 0;
+    ret->omitted = compare_digests(w, digests);
+    for (uint32_t i = 0; r == 0 && ret->omitted != UINT64_MAX && i < w->count; i++) {
+        if (ret->omitted >> worker_map_part(w->list[i]->id) & 1)
+            continue;
+        r = append_worker(texts, w->list[i]);
+        n++;
+    }
+    const size_t bytes = texts->n;
+    if (r < 0 || (r = buf_append(texts, w->digests, sizeof(w->digests))) < 0)
+        return r;
+    ret->workers = wire_list_of(&(struct buf){.p = texts->p, .n = bytes}, n);
+    ret->digests = (struct text){(const char *)texts->p + bytes, sizeof(w->digests)};
+    return 0;
+}
+
+int master_workers_map(struct master_workers *w, const struct msg_workers *known, uint64_t now_ns,
                        struct msg_workers_answer *ret, struct buf *texts)
 {
-    int r = 0;
     pthread_mutex_lock(&w->lock);
     refresh(w, now_ns);
     *ret = (struct msg_workers_answer){.map_version = w->version};
-    if (known_version != w->version) {
-        for (uint32_t i = 0; r == 0 && i < w->count; i++)
-            r = append_worker(texts, w->list[i]);
-        ret->workers = wire_list_of(texts, w->count);
-    }
+    int r = known->map_version == w->version ? 0 : tell_map(w, known->digests, ret, texts);
     pthread_mutex_unlock(&w->lock);
     return r;
 }

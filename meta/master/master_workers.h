@@ -73,8 +73,8 @@ int master_workers_heartbeat(struct master_workers *w, const struct msg_worker_h
  * not known, is not waited for: what it holds is of an older epoch when it comes back. Any thread. */
 bool master_workers_checked(struct master_workers *w, uint64_t worker, uint32_t incarnation);
 
-/* The map, or when the asker has this version already only its number. Errors: -ENOMEM. */
-int master_workers_map(struct master_workers *w, uint64_t known_version, uint64_t now_ns,
+/* The map, less what the asker has already. Errors: -ENOMEM. */
+int master_workers_map(struct master_workers *w, const struct msg_workers *known, uint64_t now_ns,
                        struct msg_workers_answer *ret, struct buf *texts);
 uint64_t master_workers_version(struct master_workers *w, uint64_t now_ns);
 

@@ -61,7 +61,7 @@ static int add_workers(struct census *c, struct master_workers *workers)
 {
     struct buf texts cleanup(buf_fini) = {0};
     struct msg_workers_answer map;
-    int r = master_workers_map(workers, 0, clock_ns(), &map, &texts);
+    int r = master_workers_map(workers, &(struct msg_workers){0}, clock_ns(), &map, &texts);
     if (r < 0)
         return r;
     rec_for_each (worker, w, &map.workers) {

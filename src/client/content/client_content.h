@@ -40,6 +40,7 @@
 #include "wire/data_flags.h"
 #include "wire/meta_flags.h"
 #include "wire/replica.h"
+#include "wire/worker_map.h"
 
 #define CLIENT_OWNERS_MAX      8            /* workers tried for one block */
 #define CLIENT_CHUNK_BYTES     (256u << 10) /* of the cache of remote content */
@@ -116,7 +117,8 @@ struct client_content {
     struct place_member *members; /* of the workers, same order */
     uint64_t map_version, map_asked_ns;
     uint64_t map_of_ns; /* when the map that we have was asked for; 0: none */
-    bool map_known, map_stale;
+    uint8_t map_digests[WORKER_MAP_DIGEST_BYTES];
+    bool map_known, map_stale, map_has_digests;
     struct client_master_call *map_call;
     struct list map_waiting; /* client_io */
     char boot[UUID_STRING];  /* this boot of this host */

@@ -90,7 +90,8 @@ static void take_states(struct curvine *cv, const struct msg_workers_answer *a)
 {
     struct client_content *c = cv->content;
     for (unsigned i = 0; i < c->worker_count; i++)
-        c->workers[i]->in = c->workers[i]->up = false;
+        if (!(a->omitted >> worker_map_part(c->workers[i]->id) & 1))
+            c->workers[i]->in = c->workers[i]->up = false;
     rec_for_each (worker, r, &a->workers) {
         struct client_worker *w = client_worker_find(cv, r.worker) ?: add_worker(cv, r.worker);
         if (!w)
@@ -111,8 +112,10 @@ static void take_addresses(struct curvine *cv, const struct msg_workers_answer *
     rec_for_each (worker, r, &a->workers) {
         struct client_worker *w = client_worker_find(cv, r.worker);
         if (!w || set_address(&w->address, &w->tcp, r.address) < 0 ||
-            set_address(&w->socket, &w->unix_socket, r.socket) < 0)
+            set_address(&w->socket, &w->unix_socket, r.socket) < 0) {
+            cv->content->map_has_digests = false; /* the next map brings it again */
             continue;
+        }
         if (!w->unix_socket)
             client_shared_leave(w);
         w->local = r.socket.n && r.boot.n && text_equal(r.boot, text_of(cv->content->boot));
@@ -131,6 +134,9 @@ static void on_map(struct client_master_call *m, int result)
     if (result == 0)
         result = msg_workers_answer_decode(m->answer.p, m->answer.n, &a);
     if (result == 0) {
+        c->map_has_digests = a.digests.n == sizeof(c->map_digests);
+        if (c->map_has_digests)
+            memcpy(c->map_digests, a.digests.p, a.digests.n);
         take_states(cv, &a);
         take_addresses(cv, &a);
         c->map_version = a.map_version;
@@ -155,7 +161,7 @@ static void ask_map(struct curvine *cv)
     m->user = cv;
     c->map_call = m;
     c->map_asked_ns = clock_ns();
-    struct msg_workers q = {.map_version = 0};
+    struct msg_workers q = {.digests = {(const char *)c->map_digests, c->map_has_digests ? sizeof(c->map_digests) : 0}};
     client_master_call(cv, m, MSG_workers, false, true, msg_workers_desc(), &q,
                        clock_ns() + MAP_DEADLINE_MS * NS_PER_MS, on_map);
 }

@@ -7,6 +7,7 @@
 #include "base/error.h"
 #include "meta/master/master_workers.h"
 #include "tests/unit/unit.h"
+#include "wire/worker_map.h"
 
 #define SECOND NS_PER_S
 #define GIB    (1ull << 30)
@@ -63,7 +64,7 @@ static struct rec_worker row_of(struct master_workers *w, uint64_t id, uint64_t 
 {
     struct msg_workers_answer a;
     texts->n = 0;
-    ck_assert_int_eq(master_workers_map(w, 0, now_ns, &a, texts), 0);
+    ck_assert_int_eq(master_workers_map(w, &(struct msg_workers){0}, now_ns, &a, texts), 0);
     rec_for_each (worker, e, &a.workers)
         if (e.worker == id)
             return e;
@@ -109,9 +110,9 @@ TEST(workers_map_is_only_told_to_who_has_another)
         add(w, id, "a:1", GIB, SECOND);
     uint64_t version = master_workers_version(w, SECOND);
     ck_assert_uint_eq(version >> 32, 7);
-    ck_assert_int_eq(master_workers_map(w, version, SECOND, &a, &texts), 0);
+    ck_assert_int_eq(master_workers_map(w, &(struct msg_workers){version}, SECOND, &a, &texts), 0);
     ck_assert_uint_eq(a.workers.count, 0);
-    ck_assert_int_eq(master_workers_map(w, version - 1, SECOND, &a, &texts), 0);
+    ck_assert_int_eq(master_workers_map(w, &(struct msg_workers){version - 1}, SECOND, &a, &texts), 0);
     ck_assert_uint_eq(a.workers.count, 9);
     master_workers_lead(w, 8);
     ck_assert_uint_gt(master_workers_version(w, SECOND), version);
@@ -167,6 +168,42 @@ static uint64_t nth_sequence(const struct msg_worker_heartbeat_answer *b, uint32
         if (n-- == 0)
             return d.sequence;
     return 0;
+}
+
+static uint32_t workers_sent(struct master_workers *w, uint8_t *digests, uint64_t now_ns)
+{
+    struct buf texts cleanup(buf_fini) = {0};
+    const struct msg_workers known = {.digests = {(char *)digests, WORKER_MAP_DIGEST_BYTES}};
+    struct msg_workers_answer a;
+    ck_assert_int_eq(master_workers_map(w, &known, now_ns, &a, &texts), 0);
+    rec_for_each (worker, e, &a.workers)
+        ck_assert(!(a.omitted >> worker_map_part(e.worker) & 1));
+    ck_assert_uint_eq(a.digests.n, WORKER_MAP_DIGEST_BYTES);
+    memcpy(digests, a.digests.p, a.digests.n);
+    return a.workers.count;
+}
+
+TEST(workers_map_sends_only_the_parts_that_differ_also_under_a_new_leader)
+{
+    struct master_workers *w = workers_new();
+    uint8_t digests[WORKER_MAP_DIGEST_BYTES] = {0};
+    uint32_t neighbours = 0;
+    for (uint64_t id = 1; id <= 1000; id++) {
+        add(w, id, "a:1", GIB, SECOND);
+        neighbours += worker_map_part(id) == worker_map_part(7);
+    }
+    ck_assert_uint_eq(workers_sent(w, digests, SECOND), 1000);
+    ck_assert_uint_eq(workers_sent(w, digests, SECOND), 0);
+    master_workers_lead(w, 99);
+    for (uint64_t id = 1000; id >= 1; id--)
+        add(w, id, "a:1", GIB, SECOND);
+    ck_assert_uint_eq(workers_sent(w, digests, SECOND), 0);
+    add(w, 7, "b:1", GIB, SECOND);
+    ck_assert_uint_eq(workers_sent(w, digests, SECOND), neighbours);
+    master_workers_set_duty(w, 7, WORKER_REMOVED);
+    ck_assert_uint_eq(workers_sent(w, digests, SECOND), neighbours - 1);
+    ck_assert_uint_eq(workers_sent(w, digests, 20 * SECOND), 999); /* all are down */
+    master_workers_free(w);
 }
 
 TEST(workers_are_told_what_to_drop_until_they_did)
