@@ -150,7 +150,7 @@ int net_listen(const struct net_address *address, mode_t mode, int *ret)
         return r;
     if (net_is_unix(address) && chmod(address->local.sun_path, mode) < 0)
         return -errno;
-    if (listen(fd, 1024) < 0)
+    if (listen(fd, INT32_MAX) < 0) /* net.core.somaxconn limits it */
         return -errno;
     *ret = take_fd(fd);
     return 0;
