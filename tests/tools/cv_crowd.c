@@ -1,14 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Simulates many busy mounts for cv top. Each has a connection and a session of its own, and renews it every second
- * with a report of a busy mount's size: 12 operations and 16 hot inodes. Prints "ready" when all have their sessions.
+ * Simulates many mounts, or many workers, with the real protocol. Each finds the leader by itself, over connections of its own.
  *
- *      cv-crowd ADDRESS COUNT [mute]        ADDRESS: of the leader; mute: renew without reports, as older clients do
+ *      cv-crowd [-w] [-f FIRST] MASTERS COUNT [idle|mute]
  *
- * Client N is the host "crowd-N" and reads N MiB a second.
+ * A mount opens a session and renews it every second, with the report of a busy mount: 12 operations and 16 hot inodes (idle:
+ * without those; mute: without a report). Mount N is the host "crowd-N" and reads N MiB a second; FIRST is the lowest N. It checks in, and tells a new leader its
+ * open file. On SIGUSR1 each gets the map of workers, and opens the files /dataset/0 to 9 one after the other; it keeps the last.
+ * With -w they are workers, which register and send heartbeats.
+ *
+ * It prints "ready" when all have been served, "opened" after the dataset, and "back" when a new leader has served all.
  */
 #include <err.h>
+#include <fcntl.h>
+#include <getopt.h>
+#include <signal.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/resource.h>
 
 #include "base/clock.h"
@@ -16,30 +24,69 @@
 #include "base/random.h"
 #include "report/heat.h"
 #include "report/reporter.h"
-#include "rpc/rpc_client.h"
+#include "rpc/rpc_leader_call.h"
+#include "wire/lease.h"
+#include "wire/worker_map.h"
 
-#define HOT_INODES 16
-#define INODES     100000
-#define CONNECT_MS 60000
+#define HOT_INODES    16
+#define INODES        100000
+#define DATASET_FILES 10
+#define BUSY_MS       100
+#define LOOK_MS       10
 
+/* It has one call in flight, and next_step() chooses that. */
 struct member {
-    struct rpc_client *client;
+    struct rpc_leader *leader;
     struct rpc_call call;
     struct loop_timer timer;
-    uint64_t session, due_ns;
+    uint16_t asked;
+    bool served;  /* by the leader that it knows */
+    bool greeted; /* that one has had its renewal or registration */
+    bool mapped, map_stale;
+    uint64_t session, due_ns, check_in_ns, map_version, dropped;
+    uint64_t dataset, next_inode, inode, handle;
+    unsigned files_left;
+    uint8_t digests[WORKER_MAP_DIGEST_BYTES];
 };
 
 static struct loop *loop;
 static struct member *members;
-static unsigned count, opened;
-static bool mute;
+static unsigned count, first = 1, served, opening;
+static bool mute, idle, are_workers;
+static volatile sig_atomic_t dataset_wanted;
 static struct prng prng;
+
+static unsigned number_of(const struct member *m)
+{
+    return first + (unsigned)(m - members);
+}
+
+static struct text host_of(const struct member *m)
+{
+    static char host[32];
+    snprintf(host, sizeof(host), "crowd-%s%u", are_workers ? "worker-" : "", number_of(m));
+    return text_of(host);
+}
+
+static void set_served(struct member *m, bool is)
+{
+    static bool ready;
+    if (m->served == is)
+        return;
+    m->served = is;
+    served += is ? 1 : -1u;
+    if (served == count)
+        dprintf(STDOUT_FILENO, "%s\n", ready ? "back" : "ready");
+    ready |= served == count;
+}
+
+/* ---- reports ---- */
 
 static void add_op(struct rows *w, const char *layer, const char *name, struct times *all)
 {
     struct times t = {0};
-    uint32_t first = histogram_bucket(10 * NS_PER_US) + prng_below(&prng, 8);
-    for (uint32_t i = first; i < first + 12; i++) {
+    uint32_t lowest = histogram_bucket(10 * NS_PER_US) + prng_below(&prng, 8);
+    for (uint32_t i = lowest; i < lowest + 12; i++) {
         t.buckets[i] = prng_below(&prng, 200);
         t.count += t.buckets[i];
         t.spent_ns += t.buckets[i] * histogram_bound(i);
@@ -58,9 +105,9 @@ static struct text report_of(uint64_t number)
     static struct rows w;
     struct times all = {0};
     rows_clear(&w);
-    for (size_t i = 0; i < array_size(ops) * 3 / 2; i++)
+    for (size_t i = 0; !idle && i < array_size(ops) * 3 / 2; i++)
         add_op(&w, i < array_size(ops) ? LAYER_MOUNT : LAYER_CALL, ops[i % array_size(ops)], &all);
-    for (unsigned i = 0; i < HOT_INODES; i++)
+    for (unsigned i = 0; !idle && i < HOT_INODES; i++)
         heat_pack(&(struct heat){.inode = 1 + (i ? prng_below(&prng, INODES) : 0), .read = number << 16, .meta = 2},
                   &w);
     rows_add(&w, ROW_SELF);
@@ -78,54 +125,279 @@ static struct text report_of(uint64_t number)
     return rows_bytes(&w);
 }
 
+/* ---- asking ---- */
+
+static void on_answer(struct rpc_call *call, int result, const struct rpc_frame *f);
+
+static void ask(struct member *m, uint16_t type, const void *message)
+{
+    m->asked = type;
+    m->call.done = on_answer;
+    rpc_client_call(rpc_leader_client(m->leader), &m->call, type, message_desc(type), message, UINT64_MAX);
+}
+
+static void worker_step(struct member *m)
+{
+    static struct buf dirs;
+    char address[32];
+    const uint64_t id = hash_u64(number_of(m)) | 1;
+    if (!dirs.n)
+        (void)rec_worker_dir_append(&dirs, &(struct rec_worker_dir){.path = TEXT("/cache"), .capacity = 1ull << 40});
+    if (m->greeted)
+        return ask(m, MSG_worker_heartbeat,
+                   &(struct msg_worker_heartbeat){.worker = id,
+                                                  .dirs = wire_list_of(&dirs, 1),
+                                                  .dropped = m->dropped,
+                                                  .checked = 1,
+                                                  .wall_ns = clock_wall_ns()});
+    snprintf(address, sizeof(address), "127.1.%u.%u:1", number_of(m) / 250 % 250, number_of(m) % 250 + 1);
+    ask(m, MSG_worker_register,
+        &(struct msg_worker_register){.worker = id,
+                                      .address = text_of(address),
+                                      .socket = TEXT("/run/curvine/worker.sock"),
+                                      .host = host_of(m),
+                                      .boot = TEXT("00000000-0000-0000-0000-000000000000"),
+                                      .version = TEXT(CV_VERSION),
+                                      .started_ns = 1,
+                                      .dirs = wire_list_of(&dirs, 1),
+                                      .checked = 1,
+                                      .counted = 1});
+}
+
+static void reassert(struct member *m)
+{
+    struct buf held cleanup(buf_fini) = {0};
+    if (m->handle)
+        (void)rec_held_handle_append(&held, &(struct rec_held_handle){m->handle, m->inode, O_RDONLY});
+    ask(m, MSG_reassert, &(struct msg_reassert){{.session = m->session}, wire_list_of(&held, m->handle != 0), 1});
+}
+
+static void dataset_step(struct member *m)
+{
+    const struct rec_op_head head = {.session = m->session};
+    char name[16];
+    snprintf(name, sizeof(name), "%u", DATASET_FILES - m->files_left);
+    if (!m->dataset)
+        ask(m, MSG_lookup, &(struct msg_lookup){head, 1, TEXT("dataset")});
+    else if (m->handle)
+        ask(m, MSG_close, &(struct msg_close){head, m->inode, m->handle});
+    else if (!m->next_inode)
+        ask(m, MSG_lookup, &(struct msg_lookup){head, m->dataset, text_of(name)});
+    else
+        ask(m, MSG_open, &(struct msg_open){head, m->next_inode, O_RDONLY});
+}
+
+static void next_step(struct member *m)
+{
+    const uint64_t now_ns = clock_ns();
+    const bool due = !m->greeted || now_ns >= m->due_ns;
+    loop_timer_stop(loop, &m->timer);
+    if (!rpc_leader_client(m->leader) || rpc_call_busy(&m->call))
+        return;
+    if (are_workers && due)
+        worker_step(m);
+    else if (!are_workers && !m->session)
+        ask(m, MSG_session_open,
+            &(struct msg_session_open){host_of(m), number_of(m), TEXT("cv-fuse"), TEXT("/mnt/data")});
+    else if (due)
+        ask(m, MSG_session_renew,
+            &(struct msg_session_renew){
+                .session = m->session, .listens = LISTENS_LEASES, .report = mute ? TEXT("") : report_of(number_of(m))});
+    else if (!m->served)
+        reassert(m);
+    else if (m->map_stale)
+        ask(m, MSG_workers, &(struct msg_workers){.digests = {(char *)m->digests, m->mapped ? sizeof(m->digests) : 0}});
+    else if (m->files_left)
+        dataset_step(m);
+    else if (now_ns >= m->check_in_ns)
+        ask(m, MSG_check_in,
+            &(struct msg_check_in){{.role = are_workers ? RPC_WORKER : RPC_FUSE,
+                                    .host = host_of(m),
+                                    .pid = number_of(m),
+                                    .version = TEXT(CV_VERSION)}});
+    else
+        loop_timer_start(loop, &m->timer, m->due_ns);
+}
+
+/* ---- answers ---- */
+
+union answer {
+    struct msg_session_open_answer session;
+    struct msg_session_renew_answer renew;
+    struct msg_reassert_answer reassert;
+    struct msg_workers_answer map;
+    struct msg_lookup_answer lookup;
+    struct msg_open_answer open;
+    struct msg_check_in_answer check_in;
+    struct msg_worker_register_answer registered;
+    struct msg_worker_heartbeat_answer beat;
+};
+
+static void beat_done(struct member *m)
+{
+    m->greeted = true;
+    while (m->due_ns <= clock_ns())
+        m->due_ns += NS_PER_S;
+}
+
+static void take_answer(struct member *m, const union answer *a)
+{
+    switch (m->asked) {
+    case MSG_session_open: m->session = a->session.session; break;
+    case MSG_session_renew:
+        beat_done(m);
+        m->map_stale |= m->mapped && a->renew.map_version != m->map_version;
+        break;
+    case MSG_reassert:
+        if (m->handle && (a->reassert.results.n != 4 || memcmp(a->reassert.results.p, "\0\0\0", 4) != 0))
+            errx(1, "the new leader does not take an open file");
+        set_served(m, true);
+        break;
+    case MSG_workers:
+        m->map_version = a->map.map_version;
+        m->mapped = a->map.digests.n == sizeof(m->digests);
+        m->map_stale = false;
+        if (m->mapped)
+            memcpy(m->digests, a->map.digests.p, sizeof(m->digests));
+        break;
+    case MSG_lookup: *(m->dataset ? &m->next_inode : &m->dataset) = a->lookup.attr.inode; break;
+    case MSG_close: m->handle = 0; break;
+    case MSG_open:
+        m->handle = a->open.handle;
+        m->inode = m->next_inode;
+        m->next_inode = 0;
+        if (--m->files_left == 0 && --opening == 0)
+            dprintf(STDOUT_FILENO, "opened\n");
+        break;
+    case MSG_check_in: m->check_in_ns = clock_ns() + a->check_in.next_ms * NS_PER_MS; break;
+    case MSG_worker_register:
+        beat_done(m);
+        set_served(m, true);
+        break;
+    default:
+        beat_done(m);
+        m->greeted = !a->beat.register_again;
+        rec_for_each (worker_drop, d, &a->beat.drops)
+            m->dropped = d.sequence;
+    }
+}
+
+static void on_lost(int error, void *user)
+{
+    struct member *m = user;
+    m->greeted = false;
+    m->check_in_ns = 0;
+    set_served(m, false);
+}
+
 static void on_answer(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct member *m = container_of(call, struct member, call);
-    struct msg_session_open_answer a;
-    if (result < 0)
-        errx(1, "%s", cv_error_text(result));
-    if (!m->session && msg_session_open_answer_decode(f->body, f->header.body_len, &a) == 0) {
-        m->session = a.session;
-        if (++opened == count)
-            dprintf(STDOUT_FILENO, "ready\n");
+    union answer a = {{0}};
+    if (result == -CV_BUSY)
+        return loop_timer_start(loop, &m->timer, clock_ns() + BUSY_MS * NS_PER_MS);
+    if (result == 0 && m->asked != MSG_close)
+        result = wire_decode(message_desc(f->header.type), f->body, f->header.body_len, &a);
+    if (result == 0) {
+        take_answer(m, &a);
+    } else if (!rpc_leader_call_missed(result)) {
+        errx(1, "%s: %s", message_name(m->asked), cv_error_text(result));
+    } else if (rpc_call_client(call) == rpc_leader_client(m->leader)) {
+        on_lost(result, m);
+        rpc_leader_lost(m->leader, result);
     }
-    m->due_ns += NS_PER_S;
-    loop_timer_start(loop, &m->timer, m->due_ns);
+    next_step(m);
 }
+
+static void on_found(struct rpc_client *c, void *user)
+{
+    next_step(user);
+}
+
+static void on_told(const struct rpc_frame *f, void *user)
+{
+    const struct member *m = user;
+    struct msg_notices told;
+    struct msg_notices_seen seen = {0};
+    if (f->header.type != MSG_notices || msg_notices_decode(f->body, f->header.body_len, &told) < 0)
+        return;
+    rec_for_each (notice, n, &told.notices)
+        seen.stamp = n.stamp;
+    (void)rpc_client_tell(rpc_leader_client(m->leader), MSG_notices_seen, msg_notices_seen_desc(), &seen);
+}
+
+/* ---- life ---- */
 
 static void on_time(struct loop_timer *timer)
 {
     struct member *m = container_of(timer, struct member, timer);
-    unsigned number = (unsigned)(m - members) + 1;
-    char host[32];
-    m->call.done = on_answer;
-    if (m->session) {
-        const struct msg_session_renew renew = {.session = m->session, .report = mute ? TEXT("") : report_of(number)};
-        return rpc_client_call(m->client, &m->call, MSG_session_renew, msg_session_renew_desc(), &renew, UINT64_MAX);
+    rpc_leader_find(m->leader);
+    next_step(m);
+}
+
+static void want_dataset(int signal)
+{
+    dataset_wanted = true;
+}
+
+static void look_for_signal(struct loop_timer *timer)
+{
+    if (dataset_wanted && !opening) {
+        dataset_wanted = false;
+        opening = count;
+        for (struct member *m = members; m < members + count; m++) {
+            m->files_left = DATASET_FILES;
+            m->map_stale |= !m->mapped;
+            next_step(m);
+        }
     }
-    snprintf(host, sizeof(host), "crowd-%u", number);
-    const struct msg_session_open first = {text_of(host), number, TEXT("cv-fuse"), TEXT("/mnt/data")};
-    rpc_client_call(m->client, &m->call, MSG_session_open, msg_session_open_desc(), &first, UINT64_MAX);
+    loop_timer_start(loop, timer, clock_ns() + LOOK_MS * NS_PER_MS);
+}
+
+static void start_members(char *masters)
+{
+    char *addresses[RPC_LEADER_MAX];
+    unsigned n = 0;
+    while (n < RPC_LEADER_MAX && (addresses[n] = strsep(&masters, ",")))
+        n++;
+    for (unsigned i = 0; i < count; i++) { /* a thousand a second at most, spread as on separate hosts */
+        const struct rpc_leader_options o = {
+            .self = {.role = are_workers ? RPC_WORKER : RPC_CLIENT, .program = "cv-crowd"},
+            .watch = are_workers,
+            .found = on_found,
+            .lost = on_lost,
+            .told = on_told,
+            .user = &members[i]};
+        if (rpc_leader_new(loop, &o, addresses, n, &members[i].leader, NULL) < 0)
+            errx(2, "the masters are HOST:PORT or unix:PATH, separated by commas");
+        members[i].due_ns = clock_ns() + NS_PER_S * i / min(count, 1000u);
+        loop_timer_init(&members[i].timer, on_time);
+        loop_timer_start(loop, &members[i].timer, members[i].due_ns);
+    }
 }
 
 int main(int argc, char **argv)
 {
+    struct loop_timer signals;
     struct rlimit files;
-    if (argc < 3 || !(count = (unsigned)strtoul(argv[2], NULL, 10)))
-        errx(2, "usage: cv-crowd ADDRESS COUNT [mute]");
-    mute = argc > 3;
+    for (int c; (c = getopt(argc, argv, "wf:")) != -1;) {
+        if (c == '?')
+            return 2;
+        are_workers |= c == 'w';
+        first = c == 'f' ? (unsigned)strtoul(optarg, NULL, 10) : first;
+    }
+    if (argc - optind < 2 || !(count = (unsigned)strtoul(argv[optind + 1], NULL, 10)))
+        errx(2, "usage: cv-crowd [-w] [-f FIRST] MASTERS COUNT [idle|mute]");
+    idle = argc - optind > 2;
+    mute = idle && strcmp(argv[optind + 2], "mute") == 0;
     if (getrlimit(RLIMIT_NOFILE, &files) == 0)
         setrlimit(RLIMIT_NOFILE, &(struct rlimit){files.rlim_max, files.rlim_max});
-    const struct rpc_client_options o = {
-        .address = argv[1], .self = {.role = RPC_CLIENT, .program = "cv-crowd"}, .connect_timeout_ms = CONNECT_MS};
     if (!(members = calloc(count, sizeof(*members))) || loop_new(&(struct loop_options){.name = "crowd"}, &loop) < 0)
         errx(1, "out of memory");
-    for (unsigned i = 0; i < count; i++) { /* spread over the second, as on separate hosts */
-        if (rpc_client_new(loop, &o, &members[i].client) < 0)
-            errx(2, "'%s' is no address", argv[1]);
-        members[i].due_ns = clock_ns() + NS_PER_S * i / count;
-        loop_timer_init(&members[i].timer, on_time);
-        loop_timer_start(loop, &members[i].timer, members[i].due_ns);
-    }
+    signal(SIGPIPE, SIG_IGN);
+    signal(SIGUSR1, want_dataset);
+    start_members(argv[optind]);
+    loop_timer_init(&signals, look_for_signal);
+    look_for_signal(&signals);
     return loop_run(loop) < 0;
 }
