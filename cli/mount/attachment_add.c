@@ -85,7 +85,7 @@ static int attach_again(struct cli *cli, struct curvine *cv, const struct attach
         return cli_usage(cli, "':%s' is attached read-only: to change that, detach it first", a->path);
     if (a->flags & ~m->flags & ATTACHMENT_WRITEBACK)
         cli_say(cli,
-                "':%s' was attached by the first release, and still never writes to its bucket\n  try: attach the "
+                "':%s' was attached by version 0.1, and still never writes to its bucket\n  try: attach the "
                 "bucket at another path, and copy your changes there\n",
                 a->path);
     for (uint32_t i = 0; i < a->params.n; i++) {
