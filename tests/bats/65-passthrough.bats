@@ -1,13 +1,14 @@
 #!/usr/bin/env bats
 # Files that the kernel reads from the worker's disk by itself.
-# run-bats: 6 s, mounts
+# run-bats: 14 s, mounts
 load lib
 load own-cluster
 load restart
+load tiers
 
 bucket() {
     needs_root "backing files"
-    up
+    [ -e "$CLUSTER/curvine.yaml" ] || up
     mkdir "$CLUSTER/bucket"
     head -c 5000001 /dev/urandom >"$CLUSTER/bucket/large"
     head -c 500000 /dev/urandom >"$CLUSTER/bucket/small"
@@ -78,4 +79,20 @@ subprocess.check_call(["cv", "--dir", cluster, "free", ":/b/large"])
 assert ctypes.string_at(at, len(content)) == content
 PY
     cmp "$CLUSTER/a/b/large" "$CLUSTER/bucket/large"
+}
+
+@test "once it is closed, it moves to another tier and expires" {
+    tiers_up
+    bucket
+    cmp "$CLUSTER/a/b/large" "$CLUSTER/bucket/large"
+    until_ok 10 reads_while_stopped b/large
+    restart a # gives back all files
+    cmp "$CLUSTER/a/b/small" "$CLUSTER/bucket/small"
+    until_ok 20 eval 'c load --tier HDD :/b/large && lies_in :/b/large HDD'
+    until_ok 10 reads_while_stopped b/large
+    cmp "$CLUSTER/a/b/large" "$CLUSTER/bucket/large"
+    restart a
+    cmp "$CLUSTER/a/b/small" "$CLUSTER/bucket/small"
+    c mount update :/b --ttl 1s
+    until_ok 30 eval '[ "$(c fs du --cached :/b/large --json | jq ".[0].cached")" = 0 ]'
 }

@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "worker/block/block_commit.h"
 #include "worker/block/block_drop.h"
+#include "worker/block/block_retire.h"
 #include "worker/block/block_trust.h"
 
 int block_move_find(struct block_store *s, uint64_t inode, uint32_t index, struct block_found *ret)
@@ -85,7 +86,10 @@ int block_move_drop(struct block_store *s, uint64_t inode, uint32_t index, bool 
     struct block_file *f = b->packed ? NULL : b->file;
     if (b->filling || b->writers || (f && !even_exported && block_file_exported(s, f)))
         r = -CV_BUSY;
+    bool maybe_mapped = f && block_file_exported(s, f) && f->exported != s->boot && !b->pinned && !block_dirty(b);
     pthread_mutex_unlock(&s->lock);
+    if (r == 0 && maybe_mapped) /* by the kernel, which must not see a hole: the file goes as a whole */
+        r = block_retire(s, f, b);
     if (r == 0) /* a packed block needs no sync: its bytes stay until its row is gone on disk */
         r = b->packed ? block_forget(s, b) : block_drop_all(s, b);
     block_give_back(s, b);

@@ -104,7 +104,7 @@ int block_store_take_hot(struct block_store *s, struct block_key *out, int max)
         int hot = __builtin_popcountll(block_heat_hot(&b->heat) & b->present);
         if (!hot || 4 * hot < __builtin_popcountll(b->present) || block_dirty(b))
             continue;
-        if (!b->packed && block_file_exported(s, b->file))
+        if (!b->packed && block_file_out(s, b->file))
             list_push_back(&exported, &b->of_hot);
         else
             out[n++] = (struct block_key){.inode = b->inode, .index = b->index, .version = b->version};
@@ -139,7 +139,7 @@ int block_store_usage(struct block_store *s, uint64_t inode, uint32_t index, str
             .bytes = b->packed ? (uint64_t)block_packed_bytes(b->length) : block_charge(b, b->present),
             .used_s = b->used_s,
             .warm = block_heat_cold(&b->heat, b->present) != b->present,
-            .exported = !b->packed && block_file_exported(s, b->file),
+            .exported = !b->packed && (b->pinned || block_dirty(b) ? block_file_exported : block_file_out)(s, b->file),
             .writing = b->open || b->watched,
         };
         block_dir_name((enum block_file_type)b->file->type, b->file->id, name);
