@@ -14,6 +14,7 @@
 #include "base/error.h"
 #include "cli/fs/block_states.h"
 #include "cli/fs/block_story.h"
+#include "cli/cluster_view.h"
 #include "cli/connect.h"
 #include "cli/cluster/health.h"
 #include "client/client_ask.h"
@@ -66,6 +67,8 @@ static const struct {
 struct sum {
     uint64_t bytes, blocks;
 };
+
+#define PASSTHROUGH_LEVEL 7
 
 struct why {
     struct cli *cli;
@@ -463,6 +466,12 @@ static void add_object(struct out *o, const struct rec_attachment *m, int r, con
     out_number_if(o, a->compared_ms != UINT64_MAX, a->compared_ms);
 }
 
+static bool is_below_level(const struct why *y, uint32_t level)
+{
+    struct cluster_view v cleanup(cluster_view_fini) = {0};
+    return cluster_view_glance(y->cli, &v) == CLI_OK && v.leader && v.leader->answer.feature_level < level;
+}
+
 /* Would the kernel read it by itself, in a mount of this host? NULL: it is a directory. */
 static const char *passthrough_of(const struct why *y, const struct curvine_attr *attr)
 {
@@ -474,6 +483,8 @@ static const char *passthrough_of(const struct why *y, const struct curvine_attr
         return "no: it has less than 1 MiB";
     if (bytes_of(y, WAY_LOCAL, WAY_LOCAL) != attr->size)
         return "no: not all of it is cached on this host";
+    if (is_below_level(y, PASSTHROUGH_LEVEL))
+        return "no: it needs feature level 7 (cv upgrade status)";
     return "possible, in mounts with fuse.passthrough";
 }
 
