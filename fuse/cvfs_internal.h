@@ -10,7 +10,6 @@
  *      cvfs_ops_*.c      the handlers: names, inodes, files, reading, directories, locks
  *      cvfs_interrupt.c  requests whose caller was interrupted or killed
  *      cvfs_splice.c     answers from the pages of a worker's file
- *      cvfs_copy.c       copying from mapped files that may have become unreadable
  *      cvfs_notify.c     what other hosts have changed: the kernel forgets it
  *      cvfs_reply.c      answers; attributes as the kernel has them
  *      cvfs_request.c    requests: taken, handed to the library, given back
@@ -239,6 +238,8 @@ void cvfs_row_open(struct cvfs_request *r, uint64_t number, const struct cvfs_ha
 /* The number means nothing from now on. */
 void cvfs_row_forget_backing(struct cvfs *fs, uint64_t number); /* before its id is closed, and used again */
 void cvfs_row_close(struct cvfs *fs, uint64_t number);
+/* Changes whenever the file gets uncommitted writes, and when they are committed. Never 0. */
+uint32_t cvfs_row_mark(const struct cvfs *fs, uint64_t number);
 
 /* Where the next answer of this listing is to be noted; NULL: there is no place left. cvfs_place_commit() makes it count. */
 struct cvfs_place *cvfs_place_next(struct cvfs *fs, uint64_t number, struct cvfs_handle *h);

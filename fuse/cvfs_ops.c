@@ -61,12 +61,18 @@ static int parse(struct cvfs_request *r, size_t n)
     return 0;
 }
 
-/* An append that a predecessor has begun may be in the file or not. */
-static bool may_be_repeated(const struct cvfs_request *r)
+static uint32_t append_mark(const struct cvfs_request *r)
 {
     const struct fuse_write_in *in = r->arg;
     bool appends = r->in->opcode == FUSE_WRITE && in->flags & O_APPEND && !(in->write_flags & CVFS_WRITE_CACHE);
-    return !appends && r->record->faults < CVFS_FAULTS_MAX;
+    return appends ? cvfs_row_mark(r->fs, in->fh) : 0;
+}
+
+/* If the file got writes since a predecessor began an append, they may be that append. */
+static bool may_be_repeated(const struct cvfs_request *r)
+{
+    uint32_t mark = append_mark(r);
+    return (!mark || mark == r->record->append_mark) && r->record->faults < CVFS_FAULTS_MAX;
 }
 
 void cvfs_run(struct cvfs_request *r)
@@ -75,6 +81,7 @@ void cvfs_run(struct cvfs_request *r)
     if (record->unique != r->in->unique) {
         atomic_store_explicit(&record->handle, 0, memory_order_relaxed);
         record->faults = 0;
+        record->append_mark = append_mark(r);
         memset(&record->change, 0, sizeof(record->change));
         atomic_store_explicit(&record->unique, r->in->unique, memory_order_release);
     } else if (!may_be_repeated(r)) {

@@ -35,6 +35,12 @@ void cvfs_row_forget_backing(struct cvfs *fs, uint64_t number)
     row_of(fs, number)->backing = 0;
 }
 
+uint32_t cvfs_row_mark(const struct cvfs *fs, uint64_t number)
+{
+    uint32_t index = (uint32_t)number;
+    return 1u + (index < CVFS_HANDLES_MAX ? fs->state->handles[index].file.dirty_changes : 0);
+}
+
 void cvfs_row_close(struct cvfs *fs, uint64_t number)
 {
     uint32_t place = cvfs_handle_get(&fs->handles, number)->place;

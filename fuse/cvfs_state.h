@@ -31,7 +31,7 @@ struct cvfs_record {
     _Atomic uint64_t unique; /* another one than in the slot: nothing has */
     _Atomic uint64_t handle; /* that it has opened; 0: none */
     uint32_t faults;         /* of daemons that had it */
-    uint32_t unused;
+    uint32_t append_mark;    /* cvfs_row_mark() when an append began; 0: it is no append, or the daemon was older */
     struct resume_change change;
 };
 

@@ -115,7 +115,7 @@ static void give_up(struct supervisor *s)
 static void set_to_work(struct supervisor *s, struct cvfs_child c)
 {
     s->daemon = c;
-    s->daemon.silent_s = s->absent_s = 0;
+    s->daemon.silent_s = 0;
     s->leave_sent = false;
     if (has_mount(s))
         (void)supervisor_send(c.fd, SUPERVISOR_RESUME, (int)s->end, NULL, s->fds, SUPERVISOR_FDS);
@@ -160,7 +160,14 @@ static void daemon_has_ended(struct supervisor *s)
 {
     const struct cvfs_child was = s->daemon;
     int status;
-    s->end = cvfs_child_reap(&s->daemon, &status);
+    enum supervisor_end end = cvfs_child_reap(&s->daemon, &status);
+    if (s->served && has_mount(s) && was.pid && !was.ready && WIFEXITED(status) &&
+        WEXITSTATUS(status) == DAEMON_USAGE) {
+        log_warn(
+            0, "the daemon does not accept the configuration: trying again each second, until fuse.absence_ms is over");
+        return;
+    }
+    s->end = end;
     if (WIFEXITED(status) && (was.stopping || (was.pid && s->fds[SUPERVISOR_STATE] < 0))) {
         s->status = WEXITSTATUS(status);
         return;
@@ -207,7 +214,7 @@ static void hear_daemon(struct supervisor *s)
     int r = supervisor_receive(s->daemon.fd, &m);
     if (r == -CV_CLOSED)
         return daemon_has_ended(s);
-    s->daemon.silent_s = 0;
+    s->daemon.silent_s = s->absent_s = 0;
     switch (r < 0 ? 0 : m.type) {
     case SUPERVISOR_MOUNTED:
         for (unsigned i = 0; i < SUPERVISOR_FDS && !s->served; i++) {

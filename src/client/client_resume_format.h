@@ -23,7 +23,8 @@ struct resume_file {
     int32_t error, gather_error; /* error: the file was not told it yet */
     uint8_t writes_lost, lock_lost;
     _Atomic uint8_t dirty; /* the inode has writes that are answered and not committed */
-    uint8_t unused[5];
+    uint8_t unused[3];
+    _Atomic uint16_t dirty_changes; /* how often that has changed */
     struct resume_unsynced {
         _Atomic uint64_t worker; /* 0: none */
         uint64_t boot;

@@ -174,6 +174,39 @@ PY
     run ! mountpoint -q "$CLUSTER/a"
 }
 
+@test "an append that waits for its worker at a crash happens once" {
+    up
+    host a
+    frozen=$(pid_of worker)
+    WORKER=$frozen in_mount <<'PY'
+fd, worker, written = os.open("log", os.O_WRONLY | os.O_CREAT | os.O_APPEND), int(os.environ["WORKER"]), []
+os.write(fd, b"a" * 10000)
+os.fsync(fd)
+os.kill(worker, signal.SIGSTOP)
+until(lambda: all(open(f"/proc/{worker}/task/{task}/stat").read().split(") ")[1][0] == "T" for task in os.listdir(f"/proc/{worker}/task")))
+writer = threading.Thread(target=lambda: written.append(os.write(fd, b"b" * 10000)))
+writer.start()
+writer.join(0.5)
+crash()
+os.kill(worker, signal.SIGCONT)
+writer.join()
+os.close(fd)
+assert written == [10000] and open("log", "rb").read() == b"a" * 10000 + b"b" * 10000
+PY
+}
+
+@test "a configuration that cannot be read is no crash: the mount waits until it is mended" {
+    up
+    host a -s fuse.crashes_max=1
+    echo text >"$CLUSTER/a/file"
+    cp "$CLUSTER/curvine.yaml" good.yaml
+    echo 'no: [' >>"$CLUSTER/curvine.yaml"
+    kill -9 "$(serving a)"
+    until_ok 20 eval '[ "$(grep -c "does not accept the configuration" a.log)" -ge 2 ]'
+    cp good.yaml "$CLUSTER/curvine.yaml"
+    [ "$(cat "$CLUSTER/a/file")" = text ]
+}
+
 @test "a daemon that hangs is replaced; after too many crashes the mount is dead, and nothing answered is lost" {
     up
     host a -s fuse.crashes_max=1 -s fuse.absence_ms=4s

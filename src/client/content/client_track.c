@@ -40,6 +40,8 @@ void client_file_note(struct curvine_file *f)
     row->lock_lost = f->lock_lost;
     if (!in->writer.sync) /* it has taken its workers off the list, and may fail */
         note_unsynced(in, row);
+    if (row->dirty != client_inode_uncommitted(in))
+        row->dirty_changes++;
     atomic_store_explicit(&row->dirty, client_inode_uncommitted(in), memory_order_release);
 }
 
