@@ -41,6 +41,7 @@
 #include "fuse/cvfs_link.h"
 #include "fuse/cvfs_mount.h"
 #include "fuse/cvfs_report.h"
+#include "fuse/cvfs_splice.h"
 #include "fuse/cvfs_supervisor.h"
 #include "rpc/rpc_supervisor.h"
 #include "wire/attachment_writeback.h"
@@ -145,8 +146,7 @@ static int connect_cluster(struct serving *s)
     int r = client_open_resumable(&o, &s->state->session, cvfs_state_log(s->state), &s->link.client);
     if (r < 0)
         return log_error(r, "%s at %s", auth_is_refusal(r) ? "connect to the master" : "no master answers", o.masters);
-    const struct cvfs_budget budget = cvfs_budget(s->o);
-    client_limit_mappings(s->link.client, budget.mapped_bytes, budget.shared_slots);
+    client_limit_shared(s->link.client, cvfs_budget(s->o).shared_slots);
     return 0;
 }
 
@@ -231,7 +231,10 @@ static int mount_anew(struct serving *s)
     if (r < 0)
         return log_error(r, "hand the mount to the supervisor");
     r = make_file_system(s);
-    return r < 0 ? r : cvfs_start(s->link.fs);
+    r = r < 0 ? r : cvfs_start(s->link.fs);
+    if (r == 0)
+        cvfs_mount_read_ahead(s->link.mount, min(cvfs_budget(s->o).write_bytes, CVFS_SPLICE_MAX));
+    return r;
 }
 
 /* What fails here must leave session and mount to the next daemon, so the process ends as if it had crashed. */

@@ -252,6 +252,19 @@ int cvfs_mount_new(const struct cvfs_mount_options *o, struct cvfs_mount **ret)
     return 0;
 }
 
+void cvfs_mount_read_ahead(const struct cvfs_mount *m, uint32_t bytes)
+{
+    struct statx st;
+    char path[64];
+    if (statx(AT_FDCWD, m->point, AT_STATX_DONT_SYNC, 0, &st) < 0) /* sends no request */
+        return;
+    snprintf(path, sizeof(path), "/sys/class/bdi/%u:%u/read_ahead_kb", st.stx_dev_major, st.stx_dev_minor);
+    int fd cleanup(closep) =
+        st.stx_dev_major ? -1 : open(path, O_WRONLY | O_CLOEXEC); /* a disk's: it was unmounted meanwhile */
+    if (fd < 0 || dprintf(fd, "%u\n", bytes >> 10) < 0)
+        log_info("no access to %s: the kernel reads ahead by its default", path);
+}
+
 int cvfs_mount_fd(const struct cvfs_mount *m)
 {
     return m->fd;

@@ -34,6 +34,9 @@ int cvfs_mount_fd(const struct cvfs_mount *m);
 int cvfs_mount_abort_fd(const struct cvfs_mount *m);      /* of /sys/fs/fuse/connections/N/abort; -1: no access */
 const char *cvfs_mount_point(const struct cvfs_mount *m); /* absolute */
 
+/* Let the kernel read so far ahead, instead of 128 KiB. Only root can, and only after INIT was answered. */
+void cvfs_mount_read_ahead(const struct cvfs_mount *m, uint32_t bytes);
+
 /* Leave it as a dead mount, so that nobody writes into the directory below it. Any thread. */
 void cvfs_mount_abandon(struct cvfs_mount *m);
 

@@ -7,11 +7,10 @@
 #include <unistd.h>
 
 #include "base/cleanup.h"
-#include "fuse/cvfs_copy.h"
+#include "base/hole.h"
 
-#define PIECE_MIN  (64u << 10)     /* for less, the copy is cheaper than two more system calls */
-#define PIECE_MAX  (256u << 10)    /* of the kernel's read-ahead. All pipes of a user share a budget */
-#define PIPE_BYTES (2 * PIECE_MAX) /* the header takes a page, too */
+#define PIECE_MIN  (64u << 10)           /* for less, the copy is cheaper than two more system calls */
+#define PIPE_BYTES (2 * CVFS_SPLICE_MAX) /* the header takes a page, too */
 
 enum { OUT, IN };
 static _Thread_local int ends[2] = {-1, -1};
@@ -38,12 +37,13 @@ static bool has_pipe(int device)
 
 bool cvfs_splice_answer(int device, uint64_t unique, const struct curvine_piece *p)
 {
-    if (p->n < PIECE_MIN || p->n > PIECE_MAX || p->fd < 0 || !p->p || !has_pipe(device))
+    if (p->n < PIECE_MIN || p->n > CVFS_SPLICE_MAX || p->fd < 0 || !has_pipe(device))
         return false;
     const struct fuse_out_header head = {.len = (uint32_t)sizeof(head) + p->n, .unique = unique};
     loff_t from = (loff_t)p->fd_offset;
     bool sent = write(ends[IN], &head, sizeof(head)) == (ssize_t)sizeof(head) &&
-                splice(p->fd, &from, ends[IN], NULL, p->n, 0) == (ssize_t)p->n && !cvfs_copy_finds_hole(p) &&
+                splice(p->fd, &from, ends[IN], NULL, p->n, 0) == (ssize_t)p->n &&
+                !hole_is_found(p->fd, p->fd_offset, p->n) &&
                 splice(ends[OUT], NULL, device, NULL, head.len, 0) == (ssize_t)head.len;
     if (!sent)
         cvfs_splice_close(); /* with what is left in it */

@@ -9,6 +9,9 @@
 
 #include "client/curvine.h"
 
+#define CVFS_SPLICE_MAX                                                                                                \
+    (512u << 10) /* with its header, this fills the largest pipe that Linux gives a user by default */
+
 /* Answer request `unique` on the FUSE device with the piece. False: the caller has to answer, by copying. */
 bool cvfs_splice_answer(int device, uint64_t unique, const struct curvine_piece *piece);
 
