@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A FUSE file system that does next to nothing, for tests/bench/figures-small. It shows what the kernel's requests alone cost.
+ * A FUSE file system that does next to nothing, for tests/bench/figures-mount. It shows what the kernel's requests alone cost.
  *
- *     cv-hollow DIR        as root; runs until DIR is unmounted
+ *     cv-hollow DIR [FILE]     as root; runs until DIR is unmounted
  *
  * One thread answers from memory, with the kernel features that cv-fuse uses. It keeps the first bytes of each file and drops the
- * rest. It cannot rename, and it frees nothing.
+ * rest. Every file that is as large as FILE has that one's content, from the page cache. It cannot rename, and it frees nothing.
  */
 #include <err.h>
 #include <errno.h>
@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/uio.h>
@@ -36,6 +37,8 @@ static struct node {
 } * nodes;
 static uint32_t buckets[BUCKETS], node_count = FUSE_ROOT_ID + 1;
 static _Alignas(uint64_t) char request[IO_BYTES + PAGE], answer[IO_BYTES];
+static char *large, *reply; /* FILE, mapped; the answer, or a part of that */
+static uint64_t large_bytes;
 
 static uint32_t *find(uint64_t parent, const char *name)
 {
@@ -128,6 +131,8 @@ static int serve(const struct fuse_in_header *head)
         n->size = max(n->size, to->offset + to->size);
         return PUT(0, fuse_write_out, {.size = to->size});
     case FUSE_READ:
+        if (n->size == large_bytes && from->offset < large_bytes)
+            reply = large + from->offset;
         memcpy(answer, n->content, sizeof(n->content));
         return (int)min((uint64_t)from->size, n->size - min(n->size, from->offset));
     case FUSE_READDIRPLUS: return list(n, arg);
@@ -142,11 +147,25 @@ static int serve(const struct fuse_in_header *head)
     }
 }
 
+static void map_large(const char *path)
+{
+    struct stat st;
+    int fd cleanup(closep) = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0 || fstat(fd, &st) < 0)
+        err(1, "%s", path);
+    large_bytes = (uint64_t)st.st_size;
+    large = mmap(NULL, large_bytes, PROT_READ, MAP_SHARED | MAP_POPULATE, fd, 0);
+    if (large == MAP_FAILED)
+        err(1, "map %s", path);
+}
+
 int main(int argc, char **argv)
 {
     char options[100];
-    if (argc != 2)
-        errx(2, "usage: cv-hollow DIR");
+    if (argc != 2 && argc != 3)
+        errx(2, "usage: cv-hollow DIR [FILE]");
+    if (argc == 3)
+        map_large(argv[2]);
     int fd = open("/dev/fuse", O_RDWR | O_CLOEXEC);
     snprintf(options, sizeof(options), "fd=%d,rootmode=40000,user_id=0,group_id=0,default_permissions", fd);
     nodes = calloc(NODES_MAX, sizeof(*nodes));
@@ -157,10 +176,11 @@ int main(int argc, char **argv)
         const struct fuse_in_header *head = (const void *)request;
         if (head->opcode == FUSE_FORGET || head->opcode == FUSE_BATCH_FORGET)
             continue;
+        reply = answer;
         int r = serve(head);
         size_t n = (size_t)max(r, 0);
         struct fuse_out_header out = {(uint32_t)(sizeof(out) + n), min(r, 0), head->unique};
-        if (writev(fd, (struct iovec[]){{&out, sizeof(out)}, {answer, n}}, 2) < 0 && errno != ENOENT)
+        if (writev(fd, (struct iovec[]){{&out, sizeof(out)}, {reply, n}}, 2) < 0 && errno != ENOENT)
             break;
     }
     return errno != ENODEV;

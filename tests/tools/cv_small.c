@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Measures operations on small files in any file system, for tests/bench/figures-small.
+ * Measures operations on small files in any file system, for tests/bench/figures-mount.
  *
  *     cv-small DIR THREADS FILES MS STEP...
  *
