@@ -27,7 +27,7 @@
  *      cv.c            main: which command, and its function
  *      cmd_*.c         the commands, one file each, or one for those that share much
  *      FOLDER/         a family of commands, and their helpers: auth, bench, cluster, config, dash, doctor, fs, fsck, jobs,
- *                      mount, node, raft, support, sync, trash
+ *                      mount, node, quota, raft, support, sync, trash
  *      (all others)    what several families share: connect, mounts, out, progress, thread_pool ...
  *      cli_config.c    the configuration                 local.c  a cluster of this machine
  *      cli_option.c    options, deadlines, wrong usage

@@ -36,6 +36,10 @@ const char *cli_hint(struct cli *cli, int r)
     if (r == -CV_NO_SPACE)
         return "cv fs df shows how full it is: unsaved data stays until it is deleted; worker.dirs gives more "
                "room";
+    if (r == -EDQUOT)
+        return "cv quota list shows which quota is full";
+    if (r == -EXDEV && cli->command && strncmp(cli->command->name, "fs ", 3) == 0)
+        return "the two lie in different attachments (cv mount) or quotas (cv quota list): copy it with cv fs cp -r";
     if (r != -CV_NO_WORKER)
         return NULL;
     return cli_is_local(cli, dir, sizeof(dir))

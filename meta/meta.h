@@ -107,6 +107,7 @@ enum meta_class {
     INNER(incarnation) /* arg: the cluster's, later than the state's: ids and epochs begin above what was given before */   \
     INNER(grant)       /* ask for more ids; happens by itself in other requests while half a grant is left */          \
     INNER(trash)       /* release entries of the trash that are old, or in the way: meta_trash_tick() */               \
+    INNER(quota_walk)  /* give some names the quota of their directory: meta_quota.h */                                \
     INNER(end_session) /* arg: session. As session_close: it did not renew in time */                                  \
     INNER(import)      /* names of an under file system: meta_request_import() */                                      \
     INNER(sweep)       /* names it has no longer: meta_request_sweep() */                                              \
@@ -167,7 +168,7 @@ union meta_answer {
     struct msg_object_answer object;
     struct msg_fsck_scan_answer fsck_scan;
     struct msg_getattr_answer getattr;
-    struct msg_statfs_answer statfs; /* totals of the cache are the daemon's: it fills them in before encoding */
+    struct msg_statfs_answer statfs; /* without a quota of bytes, the daemon fills in the totals of the cache */
     struct msg_getxattr_answer getxattr;
     struct msg_listxattr_answer listxattr;
     struct msg_mkdir_answer mkdir;
@@ -187,6 +188,9 @@ union meta_answer {
     struct msg_trash_list_answer trash_list;
     struct msg_trash_purge_answer trash_purge;
     struct msg_trash_room_answer trash_room;
+    struct msg_quota_get_answer quota_get;
+    struct msg_quota_list_answer quota_list;
+    struct msg_quota_grow_answer quota_grow;
     struct msg_layout_answer layout;
     struct msg_write_grant_answer write_grant;
     struct msg_write_commit_answer write_commit;

@@ -23,6 +23,11 @@ uint32_t base_length_of(const struct meta_inode *i, uint32_t block)
     return i->base_bytes > from ? (uint32_t)min(i->base_bytes - from, most) : 0;
 }
 
+uint64_t content_size_limit(const struct meta *m, const struct meta_inode *i)
+{
+    return i->quota ? quota_size_limit(usage_bytes(i), quota_room(m, i->quota).bytes) : 0;
+}
+
 void layout_head(const struct run *u, const struct meta_inode *i, bool writer, struct rec_layout *ret)
 {
     *ret = (struct rec_layout){
@@ -31,6 +36,7 @@ void layout_head(const struct run *u, const struct meta_inode *i, bool writer, s
         .block_shift = (uint8_t)block_shift_of(i),
         .replicas = (uint8_t)replicas_wanted(u->m, i),
         .marks = replicas_are_tracked(u->m),
+        .size_limit = content_size_limit(u->m, i),
         .attachment = i->attachment,
     };
     if (read_only(u, i->attachment))
@@ -42,14 +48,6 @@ void layout_head(const struct run *u, const struct meta_inode *i, bool writer, s
 }
 
 /* --- the space it takes ------------------------------------------------------------------------------------------------ */
-
-uint64_t content_allocated(const struct meta_inode *i)
-{
-    uint64_t inlined = i->flags & INODE_HAS_INLINE ? min(i->size, (uint64_t)INLINE_MAX) : 0;
-    if (i->flags & INODE_COUNTED)
-        return i->allocated + inlined;
-    return i->flags & INODE_HAS_EXTENTS ? i->size : max(inlined, min(i->base_bytes, i->size));
-}
 
 /* Not if an under file system has content of it: that is in blocks without a row, too. */
 void content_count(const struct run *u, struct meta_inode *i)

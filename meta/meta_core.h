@@ -11,6 +11,7 @@
  *      meta_step.c       steps that operations share       meta_fsck.c     what is wrong with a row
  *      meta_provisional.c changes that are answered before the journal has them
  *      meta_subtree.c    what a key may reach
+ *      meta_quota.c      what quotas allow
  *      writeback/        writing changes back to an attachment's store (writeback/writeback.h)
  *      meta_content.c    layouts, sizes                    meta_origin.c   keys of under file systems
  *      meta_replica.c    replicas of written blocks
@@ -21,6 +22,7 @@
  *      meta_put.c        rows into the open batch
  *      meta_notice.c     who holds a lease, and hears      meta_leases.c   the table of leases
  *      meta_resident.c   what rows mean for what is always in memory
+ *      meta_usage.c      the sums of quotas
  *      meta_scan.c       ranges through the layers         meta_see.c      single rows through the layers
  *      meta_session.c    sessions, slots, open handles     meta_registry.c attachments and workers, in memory
  *      meta_record.c     committed records, in memory
@@ -49,9 +51,11 @@
 #include "meta/meta_redo.h"
 #include "meta/meta_rows.h"
 #include "meta/meta_tree.h"
+#include "meta/meta_usage.h"
 #include "meta/meta_session.h"
 #include "meta/meta_registry.h"
 #include "wire/data_flags.h"
+#include "wire/meta_flags.h"
 #include "wire/own.h"
 
 /* Counters of this incarnation begin above it. */
@@ -158,6 +162,7 @@ struct meta {
     struct session_table sessions;
     struct locks locks;
     struct registry attachments, workers, tallies;
+    struct quotas quotas;
     _Atomic uint64_t cache_bytes; /* meta_set_cache_bytes() */
     uint64_t writeback_heard_ns,
         writeback_changed_ns[WRITEBACK_CHANGED_SLOTS]; /* the last report; see writeback_changed_at() */
@@ -295,6 +300,8 @@ void scan_fini(struct scan *s);
 
 /* Errors: -ENOMEM; -CV_BUSY: too much is in flight. bytes: of keys and values. */
 int put_reserve(struct run *u, uint32_t rows, uint64_t bytes);
+/* For what has to follow rows that are put already. Without memory it stops the node. */
+void put_reserve_surely(struct run *u, uint32_t rows, uint64_t bytes);
 int put_reserve_ops(struct run *u, uint32_t ops); /* for more than four */
 #define PUT_INODE_BYTES (META_INODE_MAX + 16)     /* to reserve for an inode row */
 #define PUT_NAME_BYTES  (META_KEY_MAX + 16)
@@ -523,7 +530,14 @@ void layout_head(const struct run *u, const struct meta_inode *i, bool writer, s
 int layout_see(struct run *u, const struct meta_inode *i, uint32_t first, uint32_t most, bool writer,
                struct rec_layout *ret);
 /* Bytes of a file that take space somewhere: what stat(2) calls blocks. */
-uint64_t content_allocated(const struct meta_inode *i);
+static inline uint64_t content_allocated(const struct meta_inode *i)
+{
+    uint64_t inlined = i->flags & INODE_HAS_INLINE ? min(i->size, (uint64_t)INLINE_MAX) : 0;
+    if (i->flags & INODE_COUNTED)
+        return i->allocated + inlined;
+    return i->flags & INODE_HAS_EXTENTS ? i->size : max(inlined, min(i->base_bytes, i->size));
+}
+uint64_t content_size_limit(const struct meta *m, const struct meta_inode *i); /* layout.size_limit */
 /* The inode gets its first extent row; one of its rows takes more or less space. */
 void content_count(const struct run *u, struct meta_inode *i);
 void content_recount(struct meta_inode *i, const struct meta_extent *before, const struct meta_extent *after);

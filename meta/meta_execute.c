@@ -15,6 +15,7 @@
 #include "meta/meta_own.h"
 
 #include "meta/meta_provisional.h"
+#include "meta/meta_quota.h"
 #include "meta/meta_subtree.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
@@ -77,6 +78,7 @@ static int answer_again(struct run *u)
     case MSG_write_commit:
         attr = &a->write_commit.attr;
         a->write_commit.lease_ms = u->m->options.lease_ms;
+        a->write_commit.size_limit = u->m->quotas.all.count > 0; /* the writer asks */
         write_commit_again(u);
         break;
     case MSG_create:
@@ -295,6 +297,7 @@ int meta_execute(struct meta *m, struct meta_request *q, uint64_t wall_ns)
     if (q->need_count)
         meta_install(m, q);
     int r = run_request(&u);
+    quota_put_changed(&u);
     if (r == -CV_NOT_PREPARED) {
         q->prepares++;
         m->prepare_again++;

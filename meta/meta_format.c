@@ -131,7 +131,7 @@ bool meta_key_fits(enum meta_table table, struct text key)
         [META_TABLE_writeback] = 22, [META_TABLE_inline] = 9, [META_TABLE_xattr] = 10,  [META_TABLE_orphan] = 9,
         [META_TABLE_attachment] = 5, [META_TABLE_quota] = 9,  [META_TABLE_job] = 9,     [META_TABLE_worker] = 9,
         [META_TABLE_session] = 9,    [META_TABLE_slot] = 11,  [META_TABLE_grant] = 2,   [META_TABLE_state] = 1,
-        [META_TABLE_record] = 3,     [META_TABLE_tally] = 9,  [META_TABLE_trash] = 13,
+        [META_TABLE_record] = 3,     [META_TABLE_tally] = 9,  [META_TABLE_trash] = 13,  [META_TABLE_quota_walk] = 9,
     };
     bool named = table == META_TABLE_dentry || table == META_TABLE_xattr || table == META_TABLE_record ||
                  table == META_TABLE_writeback;

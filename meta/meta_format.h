@@ -19,7 +19,7 @@
  *      xattr      'x' inode be64, name                   grant       'g' kind u8
  *      orphan     'o' inode be64                         state       'a'
  *      record     'R' kind u8, key                       tally       'Y' attachment be64
- *      trash      'T' attachment be32, removed ns be64
+ *      trash      'T' attachment be32, removed ns be64   quota_walk  'q' directory be64
  *
  * Values: meta_rows.def has a line for each field. Those that are one thing only begin with a version byte, too:
  *
@@ -67,6 +67,7 @@
 #define META_LEVEL_OBJECTS     6 /* parameters for markers, and for what is set on objects */
 #define META_LEVEL_REPLICAS    7 /* version 3 of an extent row, the redo kind replicas, the parameters replicas and copy */
 #define META_LEVEL_PROVISIONAL 8 /* the slot row of provisional changes */
+#define META_LEVEL_QUOTAS      8 /* the tables quota and quota_walk, META_HAS_QUOTA of an inode row, the redo kind quota */
 
 #define META_NAME_MAX        255
 #define META_TARGET_MAX      4095
@@ -111,7 +112,7 @@ const char *meta_family_name(enum meta_family family); /* "inode" */
     TABLE(quota,   10, small,  'Q') TABLE(job,     11, small,  'J') TABLE(worker,  12, small,  'W')                      \
     TABLE(session, 13, small,  'S') TABLE(slot,    14, small,  's') TABLE(grant,   15, small,  'g')                      \
     TABLE(state,   16, small,  'a') TABLE(record,  17, small,  'R') TABLE(tally,   18, small,  'Y')                      \
-    TABLE(trash,   19, queue,  'T')
+    TABLE(trash,   19, queue,  'T') TABLE(quota_walk, 22, queue, 'q')
 // clang-format on
 enum meta_table {
 #define TABLE(name, code, family, letter) META_TABLE_##name = code,
@@ -128,7 +129,7 @@ uint32_t meta_key_inode(uint64_t inode, uint8_t *out);
 uint32_t meta_key_dentry(uint64_t parent, struct text name, uint8_t *out); /* empty name: the prefix of the directory */
 uint32_t meta_key_extent(uint64_t inode, uint32_t block, uint8_t *out);
 uint32_t meta_key_xattr(uint64_t inode, struct text name, uint8_t *out); /* empty name: the prefix */
-/* Of inline, orphan, quota, job, worker, session. */
+/* Of inline, orphan, quota, quota_walk, job, worker, session. */
 uint32_t meta_key_id(enum meta_table table, uint64_t id, uint8_t *out);
 uint32_t meta_key_slot(uint64_t session, uint32_t slot, uint8_t *out);
 uint32_t meta_key_grant(uint8_t kind, uint8_t *out);
@@ -170,6 +171,22 @@ enum inode_flag {
     INODE_FLAGS_ALL = 511 | INODE_IMMUTABLE | INODE_APPEND | INODE_STAGED,
 };
 
+/* quota_flags of an inode row */
+enum inode_quota_flag {
+    QUOTA_PENDING = 1, /* a directory with a row in quota_walk: its names may still have another quota */
+    QUOTA_FREED = 2,   /* it has no name, and does not count */
+};
+
+/* What an inode adds to the sums of a quota. */
+struct meta_charge {
+    uint64_t quota; /* 0: nothing */
+    uint64_t bytes, size, space;
+    bool directory, unlisted, pending;
+};
+
+#define META_QUOTA_MAX      128
+#define META_QUOTA_WALK_MAX 272
+
 #define META_WRITEBACK_MAX 8576 /* bytes of an encoded writeback row */
 #define META_TALLY_MAX     192
 #define META_UPLOAD_ID_MAX 1023
@@ -205,6 +222,7 @@ enum extent_flag {
 #define BYTES(name, most)            struct text name;
 #define LIST64(count, name, most)    uint32_t count; uint64_t name[most];
 #define PARAMS(count, name)          uint32_t count; struct text name;
+#define NOT_STORED(type, name)       type name;
 #define WHEN(name, bit, rule, fields) fields
 #define SINCE(version, rule, fields) fields
 #define ROW(name, tag, fields, optional)                                                                               \

@@ -105,6 +105,8 @@ static int load(struct meta *m, const struct meta_base *base)
     if (r == 0)
         r = load_table(m, base, META_TABLE_worker);
     if (r == 0)
+        r = load_table(m, base, META_TABLE_quota);
+    if (r == 0)
         r = load_table(m, base, META_TABLE_record);
     const struct meta_state *s = &m->state;
     m->now = (struct totals){s->inodes, s->directories, s->orphans, s->bytes};
@@ -129,6 +131,8 @@ int meta_new(const struct meta_options *o, const struct meta_base *base, struct 
     if (r == 0)
         r = session_table_init(&m->sessions);
     m->sessions.next_handle = m->options.first_handle;
+    if (r == 0)
+        r = quotas_init(&m->quotas);
     if (r == 0)
         r = locks_init(&m->locks);
     if (r == 0)
@@ -164,6 +168,7 @@ struct meta *meta_free(struct meta *m)
     registry_fini(&m->tallies);
     registry_fini(&m->workers);
     records_fini(m);
+    quotas_fini(&m->quotas);
     fresh_fini(&m->listed);
     fresh_fini(&m->looked);
     fresh_fini(&m->markers);
@@ -208,6 +213,8 @@ void meta_lead(struct meta *m, uint32_t epoch)
     m->leading = true;
     m->epoch = epoch;
     m->inherited_ns = m->time_ns;
+    m->quotas.walking = m->quotas.all.count > 0;
+    m->quotas.walk_from = 0;
     session_forget_told(&m->sessions);
     session_each(&m->sessions, expect_locks, &m->locks);
     m->next_id = m->id_asked = max(m->id_limit, (uint64_t)META_FIRST_ID);
@@ -230,6 +237,21 @@ bool meta_all_told(const struct meta *m)
     return m->sessions.untold == 0;
 }
 
+static bool next_purge(struct meta *m, struct meta_request *q)
+{
+    if (!m->purge_allowed)
+        return false;
+    if (m->purge_count) {
+        meta_request_inner(q, META_OP_purge, m->purge_ring[m->purge_first++ % PURGE_RING]);
+        m->purge_count--;
+        return true;
+    }
+    if (!m->purge_scan && !m->trash.wanted_bytes && !m->trash.attachment)
+        return false;
+    meta_request_inner(q, m->purge_scan ? META_OP_purge : META_OP_trash, 0);
+    return true;
+}
+
 bool meta_next_inner(struct meta *m, struct meta_request *q)
 {
     if (!m->leading || !m->has_root)
@@ -244,17 +266,12 @@ bool meta_next_inner(struct meta *m, struct meta_request *q)
         memcpy(&q->fence, m->fences.p + m->fences.n, sizeof(q->fence));
         return true;
     }
-    if (!m->purge_allowed)
-        return false;
-    if (m->purge_count) {
-        meta_request_inner(q, META_OP_purge, m->purge_ring[m->purge_first++ % PURGE_RING]);
-        m->purge_count--;
+    m->quotas.purge_first = !m->quotas.purge_first;
+    if ((m->quotas.purge_first || !m->quotas.walking) && next_purge(m, q))
         return true;
-    }
-    if (!m->purge_scan && !m->trash.wanted_bytes && !m->trash.attachment)
-        return false;
-    meta_request_inner(q, m->purge_scan ? META_OP_purge : META_OP_trash, 0);
-    return true;
+    if (m->quotas.walking)
+        meta_request_inner(q, META_OP_quota_walk, 0);
+    return m->quotas.walking;
 }
 
 /* --- delta hand-over ---------------------------------------------------------------------------------------------------------- */

@@ -51,6 +51,10 @@ enum meta_once { META_FREE, META_ONCE, META_ONCE_MAYBE, META_ONCE_ADMIN, META_HE
     OP(trash_purge,       SCRIBE, ONCE)           \
     OP(trash_keep,        SCRIBE, ONCE)           \
     OP(trash_room,        SCRIBE, FREE)           \
+    OP(quota_set,         SCRIBE, ONCE_ADMIN)     \
+    OP(quota_get,         READ,   FREE)           \
+    OP(quota_list,        READ,   FREE)           \
+    OP(quota_grow,        READ,   FREE)           \
     OP(write_commit,      SCRIBE, ONCE)           \
     OP(write_turn,        SCRIBE, FREE)           \
     OP(changes,           SCRIBE, ONCE_ADMIN)     \

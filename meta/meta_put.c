@@ -7,6 +7,7 @@
 #include <dirent.h>
 
 #include "base/bound.h"
+#include "base/log.h"
 #include "meta/meta_core.h"
 #include "meta/writeback/writeback.h"
 
@@ -89,7 +90,7 @@ static int reserve_values(struct open_batch *o, uint64_t bytes)
     return 0;
 }
 
-int put_reserve(struct run *u, uint32_t rows, uint64_t bytes)
+static int reserve(struct run *u, uint32_t rows, uint64_t bytes, uint64_t overlay_max)
 {
     struct meta *m = u->m;
     assert(!u->dry);
@@ -99,12 +100,23 @@ int put_reserve(struct run *u, uint32_t rows, uint64_t bytes)
     bytes += u->may_provide ? META_SLOT_MAX + 16 : 0;
     rows += WRITEBACK_HOOK_ROWS;
     bytes += WRITEBACK_HOOK_BYTES;
-    if (m->overlay.count + rows > bound(meta_overlay_rows))
+    if (m->overlay.count + rows > overlay_max)
         return -CV_BUSY;
     int r = reserve_rows(&m->open, rows);
     if (r == 0)
         r = reserve_values(&m->open, bytes);
     return r < 0 ? r : buf_reserve(&m->open.ops, 4 * 64);
+}
+
+int put_reserve(struct run *u, uint32_t rows, uint64_t bytes)
+{
+    return reserve(u, rows, bytes, bound(meta_overlay_rows));
+}
+
+void put_reserve_surely(struct run *u, uint32_t rows, uint64_t bytes)
+{
+    if (reserve(u, rows, bytes, UINT64_MAX) < 0)
+        log_fatal(-ENOMEM, "end an operation");
 }
 
 int put_reserve_ops(struct run *u, uint32_t ops)
@@ -196,10 +208,22 @@ static void note_inode(struct run *u, const struct meta_inode *i)
         note_change(u, key_of_rights(i->id));
 }
 
+/* Returns the inode as it is to be stored. */
+static const struct meta_inode *book(struct run *u, const struct meta_inode *i, bool removed, struct meta_inode *copy)
+{
+    if (!(i->quota | i->charged.quota))
+        return i;
+    *copy = *i;
+    usage_book(u->m, copy, removed);
+    return copy;
+}
+
 void put_inode_unseen(struct run *u, const struct meta_inode *i)
 {
     note_inode(u, i);
     uint8_t key[META_KEY_MAX], value[META_INODE_MAX];
+    struct meta_inode copy;
+    i = book(u, i, false, &copy);
     struct text row = key_of(value, meta_inode_encode(i, value));
     put(u, META_TABLE_inode, key_of(key, meta_key_inode(i->id, key)), (uint32_t)hash_u64(i->id), &row);
     tree_put_node(&u->m->tree, i->id, S_ISDIR(i->mode), row, (uint32_t)u->m->open.number);
@@ -215,6 +239,8 @@ void put_no_inode(struct run *u, const struct meta_inode *i)
 {
     uint8_t key[META_KEY_MAX];
     note_inode(u, i);
+    struct meta_inode copy;
+    (void)book(u, i, true, &copy);
     put(u, META_TABLE_inode, key_of(key, meta_key_inode(i->id, key)), (uint32_t)hash_u64(i->id), NULL);
     tree_put_node(&u->m->tree, i->id, S_ISDIR(i->mode), (struct text){NULL, 0}, (uint32_t)u->m->open.number);
     notice_inode(u, i);

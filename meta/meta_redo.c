@@ -140,6 +140,8 @@ int redo_row_check(const struct redo_row *row)
         struct meta_session_row session;
         struct meta_slot_row slot;
         struct meta_trash_row trash;
+        struct meta_quota_row quota;
+        struct meta_quota_walk_row quota_walk;
         struct meta_attachment_row attachment;
         struct meta_writeback_tally tally;
         struct meta_worker_row worker;
@@ -157,6 +159,8 @@ int redo_row_check(const struct redo_row *row)
     case META_TABLE_session: return meta_session_decode(row->value, &u.session);
     case META_TABLE_slot: return meta_slot_decode(row->value, &u.slot);
     case META_TABLE_trash: return meta_trash_decode(row->value, &u.trash);
+    case META_TABLE_quota: return meta_quota_decode(row->value, &u.quota);
+    case META_TABLE_quota_walk: return meta_quota_walk_decode(row->value, &u.quota_walk);
     case META_TABLE_attachment: return meta_attachment_decode(0, row->value, &u.attachment);
     case META_TABLE_worker: return meta_worker_decode(0, row->value, &u.worker);
     case META_TABLE_record: return meta_record_decode(row->value, &u.record);

@@ -37,7 +37,7 @@ struct redo_header {
     KIND(write_commit, 19) KIND(attachment_add, 20) KIND(attachment_remove, 21) KIND(worker, 22)  \
     KIND(import, 23) KIND(sweep, 24) KIND(fence, 25) KIND(level, 26) KIND(attachment_set, 27) \
     KIND(record_put, 31) KIND(record_delete, 32) KIND(writeback, 33) KIND(clean, 34) \
-    KIND(locks_tell, 40) KIND(trash_purge, 41) KIND(changes, 44) KIND(replicas, 50)
+    KIND(locks_tell, 40) KIND(trash_purge, 41) KIND(changes, 44) KIND(quota, 47) KIND(replicas, 50)
 // clang-format on
 enum redo_kind {
 #define KIND(name, code) REDO_##name = code,
@@ -64,6 +64,7 @@ const char *redo_kind_name(uint8_t kind);
  *      purge                             the orphan       1 workers may have    1 rows are left, 0 it is gone
  *                                                         blocks of it
  *      changes                           a claimed one    the session           number of its last change
+ *      quota                             the inode        its quota             enum quota_flag; 0: it was counted
  *      fence                             the file         rows                  their epoch
  *      replicas                          the file         rows                  the worker that failed
  *      attachment_add, attachment_remove its directory    the attachment

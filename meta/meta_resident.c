@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Keeps what is always in memory (sessions, slots, attachments, workers, grants, orphans) in step with its rows: row_now()
+ * Keeps what is always in memory (sessions, slots, attachments, workers, quotas, grants, orphans) in step with its rows: row_now()
  * when a row is executed, undone or applied, row_committed() when it is committed or applied.
  */
 #include "base/log.h"
@@ -169,6 +169,8 @@ void row_now(struct meta *m, const struct row *r, const struct row *top)
         if (registry_row_now(m, r, top) < 0)
             log_fatal(-ENOMEM, "keep an attachment or worker");
         break;
+    case META_TABLE_quota: quota_row_now(m, r, top); break;
+    case META_TABLE_quota_walk: m->quotas.walking = true; break;
     default: break;
     }
 }
@@ -206,6 +208,7 @@ void row_committed(struct meta *m, const struct row *r)
     case META_TABLE_attachment:
     case META_TABLE_tally:
     case META_TABLE_worker: registry_row_committed(m, r); break;
+    case META_TABLE_quota: quota_row_committed(m, r); break;
     case META_TABLE_record:
         if (records_commit(m, r) < 0)
             log_fatal(-ENOMEM, "keep a record");

@@ -150,6 +150,8 @@ static int keep_text(struct meta_request *q, struct text *t)
 static int inode_from(struct run *u, uint64_t id, struct text row, struct meta_inode *ret)
 {
     int r = meta_inode_decode(id, row, ret);
+    if (r == 0 && ret->quota)
+        ret->charged = usage_charge(ret);
     if (r == 0)
         r = keep_text(u->q, &ret->target);
     if (r == 0)

@@ -7,6 +7,7 @@
 
 #include "meta/meta_acl.h"
 #include "meta/meta_own.h"
+#include "meta/meta_quota.h"
 #include "meta/meta_subtree.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
@@ -257,6 +258,7 @@ int put_new_node(struct run *u, struct meta_inode *parent, const struct new_node
         .nlink = directory ? 2 : 1,
         .parent = parent->id,
         .attachment = parent->attachment,
+        .quota = quota_within(u, parent),
         .change = 1,
         .flags = new_node_is_staged(u, parent, n) ? INODE_STAGED : 0,
         .size = n->target.n,
@@ -339,6 +341,7 @@ void orphan_adopt(struct run *u, struct meta_inode *i, const struct meta_inode *
     u->m->now.orphans--;
     i->flags &= ~(uint32_t)INODE_ORPHAN;
     i->parent = parent->id;
+    quota_follow(u, i, parent);
 }
 
 /* --- answers ------------------------------------------------------------------------------------------------------------ */

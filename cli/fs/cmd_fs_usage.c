@@ -11,6 +11,7 @@
 #include "cli/volumes.h"
 #include "cli/connect.h"
 #include "cli/repair.h"
+#include "client/client_ask.h"
 #include "client/tree_walk.h"
 #include "wire/data_flags.h"
 
@@ -195,9 +196,27 @@ static int add_usage(const struct tree_entry *e, void *arg)
     return out_error(u->out);
 }
 
+/* Returns whether a quota on this directory has the sums. */
+static bool show_from_quota(struct usage *u, const char *path)
+{
+    struct buf body cleanup(buf_fini) = {0};
+    struct curvine_attr attr;
+    struct msg_quota_get_answer a;
+    if (curvine_stat(u->cv, path, 0, &attr) < 0 || !S_ISDIR(attr.mode))
+        return false;
+    const struct msg_quota_get m = {cli_head(), attr.inode};
+    if (client_ask(u->cv, MSG_quota_get, msg_quota_get_desc(), &m, 0, &body) < 0 ||
+        msg_quota_get_answer_decode(body.p, body.n, &a) < 0 || !a.whole)
+        return false;
+    const struct rec_quota *q = &a.quota;
+    show_sums(u, path, &(struct sums){q->files_used + 1 - q->directories, q->directories, q->sizes, q->space});
+    return true;
+}
+
 int cmd_fs_du(struct cli *cli, int argc, char **argv)
 {
     static const struct option options[] = {{"cached", no_argument, NULL, 1},
+                                            {"walk", no_argument, NULL, 2},
                                             {"depth", required_argument, NULL, 'd'},
                                             {"max-depth", required_argument, NULL, 'd'},
                                             {0}};
@@ -214,9 +233,11 @@ int cmd_fs_du(struct cli *cli, int argc, char **argv)
     struct curvine *cv cleanup(curvine_closep) = NULL;
     struct cluster_map map cleanup(cluster_map_fini) = {0};
     uint64_t depth = 0;
+    bool walk = false;
     for (int c; (c = cli_option(cli, argc, argv, "shd:", options)) != -1;)
         switch (c) {
         case 1: u.map = &map; break;
+        case 2: walk = true; break;
         case 'd':
             if (parse_size(optarg, &depth) < 0 || depth > DEPTH_MAX)
                 return cli_usage(cli, "--depth %s: expected a number of at most %d", optarg, DEPTH_MAX);
@@ -241,6 +262,8 @@ int cmd_fs_du(struct cli *cli, int argc, char **argv)
     u.out = u.map ? cli_flow(cli, held, array_size(held)) : cli_flow(cli, sizes, array_size(sizes));
     for (; status == CLI_OK && out_error(u.out) == 0 && *paths; paths++) {
         char where[PATH_SIZE];
+        if (!walk && !u.map && !u.depth && show_from_quota(&u, *paths + 1))
+            continue;
         memset(u.below, 0, sizeof(u.below));
         snprintf(where, sizeof(where), "%s", *paths + 1);
         r = tree_walk(cv, *paths + 1, TREE_AFTER, UINT32_MAX, add_usage, &u, where, sizeof(where));

@@ -136,7 +136,7 @@ static int check_one_file(struct fsck *k, uint64_t inode)
 static void expect_all(struct fsck *k)
 {
     struct buf body cleanup(buf_fini) = {0};
-    const struct msg_statfs ask = {.head = cli_head(), .inode = FSCK_ROOT};
+    const struct msg_statfs ask = {.head = cli_head()};
     struct msg_statfs_answer a;
     if (client_ask(k->cv, MSG_statfs, msg_statfs_desc(), &ask, 0, &body) < 0 ||
         msg_statfs_answer_decode(body.p, body.n, &a) < 0)

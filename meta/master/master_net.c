@@ -436,6 +436,7 @@ static int begin(struct net_request *q)
     case MASTER_OP_writeback_control:
     case MASTER_OP_attachment_set:
     case MASTER_OP_trash_keep:
+    case MASTER_OP_quota_set:
     case MASTER_OP_worker_duty:
     case MASTER_OP_worker_blocks:
     case MASTER_OP_repair_scan:

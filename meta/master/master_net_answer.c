@@ -142,6 +142,8 @@ static int complete_answer(struct net_request *q, struct buf *texts)
         a->sync.early = q->net->core->acks_early;
         return 0;
     case MASTER_OP_statfs:
+        if (a->statfs.total_bytes) /* of a quota */
+            return 0;
         master_workers_get_stats(o->workers, clock_ns(), &w);
         a->statfs.total_bytes = w.room + w.awaited_bytes + w.dirty;
         a->statfs.free_bytes = w.room + w.awaited_bytes; /* a change of leader must not look like a full disk */

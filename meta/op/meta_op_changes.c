@@ -12,6 +12,7 @@
 #include "base/bound.h"
 #include "base/bytes.h"
 #include "base/error.h"
+#include "meta/meta_quota.h"
 #include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/meta_own.h"
@@ -23,12 +24,16 @@
 #define SHIFT_MIN 12
 #define SHIFT_MAX 30
 
+#define WORKERS_BYTES (META_REPLICAS_MAX * sizeof(uint64_t))
+#define ANSWER_BYTES  (WORKERS_BYTES + (OWN_QUOTAS_MAX + 1ul) * OWN_ROOM_BYTES)
+
 struct telling {
     struct run *u;
     struct msg_changes msg; /* the request's own copy is replaced by each change */
     struct session *session;
     struct meta_slot_row log;
     struct msg_changes_answer answer;
+    bool hidden[OWN_QUOTAS_MAX]; /* of msg.quotas: it lies outside the subtree of the key */
 };
 
 static bool is_passing(int r)
@@ -149,7 +154,7 @@ static bool may_claim(const struct telling *t, const struct meta_inode *d)
     return !m->full && !u->q->rights.squash /* the mount would not answer as we do */ &&
            u->now_ns >= m->no_claims_until_ns && t->log.ids_to && is_plain_and_empty(d) &&
            attachment_allows_early(u, d->attachment) && (!u->q->one_user || d->uid == t->msg.head.uid) &&
-           !handle_any(&m->sessions, d->id) && !notice_others_know(u, d->id);
+           (t->msg.budgets || !quota_within(u, d)) && !handle_any(&m->sessions, d->id) && !notice_others_know(u, d->id);
 }
 
 /* A claim that comes again gets the same answer, unless the directory was given back. */
@@ -171,6 +176,7 @@ static void claim(struct telling *t)
     }
     attr_fill(u, &t->answer.claimed, &d);
     t->answer.attachment = d.attachment;
+    t->answer.quota = quota_within(u, &d);
     t->answer.has_store = has_ufs(u, d.attachment);
     t->answer.replicas = replicas_are_tracked(u->m) ? (uint8_t)replicas_written(u->m, &d) : 0;
 }
@@ -194,9 +200,6 @@ static struct text choose_workers(const struct telling *t)
         s.count = m->place(m->place_arg, s.inode, s.block, t->msg.near, m->options.replicas, s.workers);
     if (s.count && t->msg.marks && replicas_are_tracked(m) && m->replicas.spread)
         m->replicas.spread(m->replicas.arg, &s);
-    data->n = 0;
-    if (buf_reserve(data, sizeof(s.workers)) < 0)
-        return TEXT("");
     for (uint32_t k = 0; k < s.count; k++)
         if (meta_worker_duty(m, s.workers[k]) != WORKER_SERVING)
             return TEXT("");
@@ -217,6 +220,41 @@ static struct rec_own_terms terms(const struct telling *t)
         .any_user = !u->q->one_user,
         .full = u->m->full,
     };
+}
+
+/* --- budgets --- */
+
+static int see_quotas(struct telling *t)
+{
+    for (uint32_t k = 0; t->u->q->rights.subtree && k < t->msg.quotas.n / sizeof(uint64_t); k++) {
+        const struct quota *q = quota_find(t->u->m, get_le64(t->msg.quotas.p + k * sizeof(uint64_t)));
+        int r = q ? subtree_meets(t->u, q->now.directory) : 1;
+        if (r < 0)
+            return r;
+        t->hidden[k] = !r;
+    }
+    return 0;
+}
+
+static uint8_t *room_put(uint8_t *p, uint64_t quota, struct quota_room room)
+{
+    put_le64(p, quota);
+    put_le64(p + 8, room.bytes);
+    put_le64(p + 16, room.files);
+    return p + OWN_ROOM_BYTES;
+}
+
+/* They follow the workers of the terms in the request's data. */
+static struct text rooms(const struct telling *t)
+{
+    uint8_t *first = t->u->q->data.p + WORKERS_BYTES, *p = first;
+    for (uint32_t k = 0; k < t->msg.quotas.n / sizeof(uint64_t); k++) {
+        const uint64_t quota = get_le64(t->msg.quotas.p + k * sizeof(uint64_t));
+        p = room_put(p, quota, t->hidden[k] ? (struct quota_room){0} : quota_room(t->u->m, quota));
+    }
+    if (t->answer.quota)
+        p = room_put(p, t->answer.quota, quota_room(t->u->m, t->answer.quota));
+    return key_of(first, (uint32_t)(p - first));
 }
 
 /* --- the message --- */
@@ -243,7 +281,7 @@ static int tell(struct telling *t)
     if (u->q->one_user && (before.ids_to ? before.uid != t->msg.head.uid : u->q->opened_session != t->msg.session))
         return -EPERM;
     int r = t->msg.claim ? see_inode(u, t->msg.claim, &claimed) : 0;
-    if (is_passing(r))
+    if (is_passing(r) || (r = see_quotas(t)) < 0 || (r = buf_reserve(&u->q->data, ANSWER_BYTES)) < 0)
         return r;
     if (!u->dry &&
         ((r = put_reserve(u, 0, 0)) < 0 || (r = session_slot(t->session, t->session->slot_count, &slot)) < 0))
@@ -261,6 +299,7 @@ static int tell(struct telling *t)
     put_log(t, &before);
     t->answer.done = t->log.sequence;
     t->answer.terms = terms(t);
+    t->answer.rooms = rooms(t);
     if (!is_passing(r) && (r < 0 || t->msg.last) && end_session(u, t->msg.session) == 0)
         t->answer.ended = r < 0 ? (uint32_t)-r : CV_SESSION_ENDED;
     return 0;
@@ -273,7 +312,7 @@ int op_changes(struct run *u)
     const struct meta_caller sender = q->caller;
     if (u->m->level < META_LEVEL_OWN)
         return -CV_LEVEL_TOO_LOW;
-    if (t.msg.changes.count > CHANGES_MAX || sender.session)
+    if (t.msg.changes.count > CHANGES_MAX || t.msg.quotas.n > OWN_QUOTAS_MAX * sizeof(uint64_t) || sender.session)
         return -EINVAL;
     t.session = session_find(&u->m->sessions, t.msg.session);
     if (t.session)

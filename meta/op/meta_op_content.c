@@ -10,6 +10,7 @@
  */
 #include "meta/op/meta_op.h"
 #include "meta/meta_own.h"
+#include "meta/meta_quota.h"
 #include "meta/meta_replica.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
@@ -278,6 +279,8 @@ int op_write_grant(struct run *u)
         return -EBADF;
     if (h && h->yielded)
         return -CV_STALE_EPOCH;
+    if ((r = quota_check_grant(u, &g.inode, msg)) < 0)
+        return r;
     r = writeback_pushes_back(u, &g.inode);
     if (r < 0 || u->dry)
         return r;
@@ -537,6 +540,7 @@ int op_write_commit(struct run *u)
     if (h && msg->valid & COMMIT_CLOSE)
         close_handle(u, h);
     u->result.inode = i.id;
+    a->size_limit = content_size_limit(u->m, &i);
     attr_fill(u, &a->attr, &i);
     a->lease_ms = u->m->options.lease_ms;
     return 0;

@@ -19,6 +19,7 @@
 
 #include "base/xattr_list.h"
 #include "meta/meta_changes.h"
+#include "meta/meta_quota.h"
 #include "meta/op/meta_op.h"
 #include "meta/writeback/writeback.h"
 #include "wire/store_time.h"
@@ -216,6 +217,7 @@ static void import_make(struct import *m, const struct meta_import_name *n)
         .nlink = directory ? 2 : 1,
         .parent = m->dir.id,
         .attachment = m->dir.attachment,
+        .quota = quota_within(u, &m->dir),
         .change = 1,
         .flags = directory ? INODE_LISTING_UNKNOWN : 0,
         .size = link        ? n->target.n

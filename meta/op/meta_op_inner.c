@@ -2,6 +2,7 @@
 /*
  * Operations on sessions, and those that the master asks of itself: creating the root, granting ids, purging orphans.
  */
+#include "meta/meta_quota.h"
 #include "meta/op/meta_op.h"
 #include "meta/writeback/writeback.h"
 
@@ -318,12 +319,14 @@ int inner_purge(struct run *u)
     if (!u->q->arg)
         return purge_walk(u);
     int r = see_inode(u, u->q->arg, &i);
-    if (r == -ENOENT || (r == 0 && (!(i.flags & INODE_ORPHAN) || i.trashed_ns)))
+    if (r == -ENOENT || (r == 0 && !(i.flags & INODE_ORPHAN)))
         return 0;
+    if (r == 0 && i.trashed_ns)
+        return quota_release(u, &i);
     if (r == 0 && S_ISDIR(i.mode) && i.entries)
         return purge_directory(u, &i);
     if (r == 0 && (r = writeback_keeps_orphan(u, &i)) > 0)
-        return 0;
+        return quota_release(u, &i);
     if (r == 0)
         r = purge_content(u, &i, false, &left);
     if (r < 0 || u->dry)

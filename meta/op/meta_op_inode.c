@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Inodes: attributes, access, the target of a symlink, the file system's figures. */
+#include "meta/meta_quota.h"
 #include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/writeback/writeback.h"
@@ -53,7 +54,7 @@ int op_statfs(struct run *u)
     a->inodes = u->m->state.inodes;
     a->free_inodes = META_ID_LIMIT - u->m->id_limit;
     a->name_max = META_NAME_MAX;
-    return 0;
+    return quota_statfs(u, u->q->message.statfs.inode, a);
 }
 
 /* --- setattr -------------------------------------------------------------------------------------------------------------- */
@@ -236,6 +237,8 @@ int op_setattr(struct run *u)
         r = check_owner(c, msg, &i);
     if (r == 0)
         r = check_times(c, msg, &i);
+    if (r == 0 && v & SETATTR_SIZE)
+        r = quota_check_size(u, &i, msg->size);
     if (r == 0 && v & SETATTR_SIZE)
         r = cut_see(u, &i, msg->size, &cut);
     if (r < 0)

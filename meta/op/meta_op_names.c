@@ -2,6 +2,7 @@
 /* Names: looking up, making, removing. Renaming has its own file. */
 #include <dirent.h>
 
+#include "meta/meta_quota.h"
 #include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/writeback/writeback.h"
@@ -115,6 +116,8 @@ static int make(struct run *u, uint64_t parent, const struct new_node *n, enum r
     int r = see_new_name(u, parent, n->name, &dir);
     if (r == 0 && S_ISDIR(n->mode) && dir.nlink >= META_NLINK_MAX)
         r = -EMLINK;
+    if (r == 0)
+        r = quota_check_new(u, &dir);
     if (r < 0)
         return r;
     bool goes_first = kind != REDO_mknod && writeback_goes_first(u, dir.attachment) && !new_node_is_staged(u, &dir, n);
@@ -193,6 +196,8 @@ int op_link(struct run *u)
         return -EPERM;
     if (i.nlink >= META_NLINK_MAX)
         return -EMLINK;
+    if ((r = quota_check_link(u, &i, &dir)) < 0)
+        return r;
     subtree_reached(u, dir.id, &i);
     r = origin_pin(u, &i, key); /* its first name, and that one's directory, may go */
     if (r < 0 || u->dry)
@@ -202,6 +207,8 @@ int op_link(struct run *u)
         return r;
     if (i.nlink == 0)
         orphan_adopt(u, &i, &dir);
+    else if (u->m->quotas.walking) /* the walk may have passed the new name */
+        quota_follow(u, &i, &dir);
     i.nlink++;
     writeback_made(u, &i, msg->name);
     i.ctime_ns = inode_time(u);

@@ -6,6 +6,7 @@
 #include <dirent.h>
 #include <fcntl.h>
 
+#include "meta/meta_quota.h"
 #include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/meta_own.h"
@@ -167,6 +168,8 @@ int op_create(struct run *u)
         r = check_open(u, &i, msg->flags | O_CREAT);
     if (r == 0 && exists)
         r = see_opening(u, &i, msg->flags, &cut, &a->layout);
+    if (r == 0 && !exists)
+        r = quota_check_new(u, &dir);
     if (r == 0)
         r = writeback_delays_open(u, dir.attachment, msg->flags);
     if (r < 0 || u->dry)

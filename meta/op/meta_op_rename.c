@@ -6,6 +6,7 @@
  */
 #include <dirent.h>
 
+#include "meta/meta_quota.h"
 #include "meta/op/meta_op.h"
 #include "meta/writeback/writeback.h"
 #include "meta/meta_trash.h"
@@ -143,6 +144,14 @@ static int check_target(struct rename *n)
     return n->exchange && other_dir && !is_dir && n->parent.nlink >= META_NLINK_MAX ? -EMLINK : 0;
 }
 
+static int check_quotas(struct rename *n)
+{
+    int r = quota_check_move(n->u, &n->moved, &n->parent, n->new_parent, n->has_other ? &n->other : NULL);
+    if (r == 0 && n->exchange)
+        r = quota_check_move(n->u, &n->other, n->new_parent, &n->parent, &n->moved);
+    return r == 0 && n->msg->flags & WHITEOUT ? quota_check_new(n->u, &n->parent) : r;
+}
+
 /* Under another parent, ufs_at must say all of the key. */
 static int pin_origins(struct rename *n)
 {
@@ -162,6 +171,7 @@ static void move_to(struct run *u, struct meta_inode *i, const struct meta_inode
         notice_inode(u, i);
     if (i->parent == from->id)
         i->parent = to->id;
+    quota_follow(u, i, to);
 }
 
 /* Readers of a bucket must never miss the key. So an object is overwritten in place, and the trash cannot keep it. */
@@ -247,6 +257,8 @@ int op_rename(struct run *u)
         r = check_attachments(&n);
     if (!same && r == 0)
         r = check_staging(&n);
+    if (!same && r == 0)
+        r = check_quotas(&n);
     if (!same && r == 0)
         r = pin_origins(&n);
     if (!same && r == 0 && writeback_goes_first(u, n.parent.attachment)) /* a bucket cannot exchange keys */

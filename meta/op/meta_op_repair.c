@@ -9,6 +9,7 @@
 #include <stdio.h>
 
 #include "meta/meta_fsck.h"
+#include "meta/meta_quota.h"
 #include "meta/op/meta_op.h"
 #include "meta/writeback/writeback_fsck.h"
 
@@ -82,7 +83,8 @@ static void make_directory(struct repair *p)
                              .uid = p->parent.uid,
                              .gid = p->parent.gid,
                              .parent = p->parent.mode ? p->parent.id : META_ROOT,
-                             .attachment = p->parent.attachment};
+                             .attachment = p->parent.attachment,
+                             .quota = quota_within(p->u, &p->parent)};
     i->mtime_ns = i->atime_ns = i->btime_ns = (int64_t)p->u->now_ns;
     if (has_ufs(p->u, i->attachment))
         i->ufs_at = p->asked->name;
@@ -257,6 +259,7 @@ static int adopt(struct repair *p)
         p->parent.flags |= INODE_LISTING_PARTIAL;
     } else {
         i->parent = p->parent.id;
+        quota_follow(u, i, &p->parent);
         i->mode &= home ? ~0u : ~(uint32_t)(S_IRWXG | S_IRWXO); /* the lost directory may have kept others out */
         put_changed(u, i);
         put_name(u, i->parent, name, i->id, (uint8_t)IFTODT(i->mode));

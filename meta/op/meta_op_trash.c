@@ -2,6 +2,7 @@
 /* Operations on the trash: listing, restoring, and the three ways out of it: a user's purge, age, and a full cache. */
 #include <dirent.h>
 
+#include "meta/meta_quota.h"
 #include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/meta_trash.h"
@@ -128,6 +129,7 @@ static void put_restored(struct run *u, struct meta_inode *i, struct meta_inode 
     i->flags &= ~(uint32_t)INODE_ORPHAN;
     i->nlink = S_ISDIR(i->mode) ? 2 : 1;
     i->parent = dir->id;
+    quota_follow(u, i, dir);
     i->ctime_ns = (int64_t)u->now_ns;
     writeback_left(u, i, name);
     if (i->flags & INODE_DIRTY)
@@ -152,6 +154,8 @@ int op_trash_restore(struct run *u)
         r = is_callers(u, &e, &i) ? see_new_name(u, msg->parent, msg->name, &dir) : -EPERM;
     if (r == 0)
         r = dir.attachment != i.attachment ? -EXDEV : S_ISDIR(i.mode) && dir.nlink >= META_NLINK_MAX ? -EMLINK : 0;
+    if (r == 0)
+        r = quota_check_link(u, &i, &dir);
     if (r == 0)
         r = origin_pin(u, &i, key);
     if (r != 0 || u->dry)

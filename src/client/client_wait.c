@@ -70,7 +70,7 @@ int client_ask(struct curvine *cv, uint16_t type, const struct wire_desc *desc, 
     op.mutation = type == MSG_trash_restore || type == MSG_trash_purge || type == MSG_trash_keep ||
                   type == MSG_attachment_add || type == MSG_attachment_remove || type == MSG_attachment_set ||
                   type == MSG_attachment_update || type == MSG_upgrade || type == MSG_record_put ||
-                  type == MSG_record_delete || type == MSG_job_put;
+                  type == MSG_record_delete || type == MSG_job_put || type == MSG_quota_set;
     bool plain = !op.mutation && type != MSG_attachment_list && type != MSG_layout && type != MSG_accessed &&
                  type != MSG_compare && type != MSG_object;
     assert(!loop_is_here(cv->loop));

@@ -46,7 +46,7 @@ static int visit(struct walker *w, struct tree_entry e)
     const bool descends = S_ISDIR(e.attr.mode) && e.depth < how->depth_max;
     int r = how->order == TREE_BEFORE || !descends ? tell(w, e) : 0;
     if (r != 0 || !descends)
-        return r;
+        return r == TREE_SKIP ? 0 : r;
     struct level *l = malloc(sizeof(*l));
     if (!l)
         return -ENOMEM;

@@ -17,6 +17,8 @@ struct tree_entry {
 
 enum tree_order { TREE_BEFORE, TREE_AFTER }; /* a directory before or after what is in it */
 
+#define TREE_SKIP 1 /* from each(), with TREE_BEFORE: leave out what is in this directory */
+
 /* The error says that somebody else removed the name, or the directory it was looked for in. */
 static inline bool tree_is_gone(int r)
 {

@@ -247,3 +247,20 @@ load keys
     run -1 nobody ./cv --cluster "127.0.0.1:$port" auth list
     stop down
 }
+
+@test "an administrator of a subtree sets quotas below its top, and sees no others" {
+    found 1 --closed
+    cvc fs mkdir -p :/t/ours/sub :/t/theirs
+    for path in :/t :/t/ours :/t/theirs; do cvc quota set $path --bytes 1GiB; done
+    cvc auth add ours --role admin --subtree :/t/ours --file ours.key
+    cvc auth add writer --file writer.key
+    as ours quota set :/t/ours/sub --bytes 1MiB
+    as ours quota list :/t/ours --json | jq -e 'map(.path) == [":/t/ours", ":/t/ours/sub"]'
+    for command in "set :/t/ours --bytes 2GiB" "remove :/t/ours" "get :/t" "get :/t/theirs" "list"; do
+        # shellcheck disable=SC2086
+        run -1 as ours quota $command
+        has CV_OUTSIDE_SUBTREE
+    done
+    run -1 as writer quota remove :/t/ours
+    has CV_KEY_TOO_WEAK
+}

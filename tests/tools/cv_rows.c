@@ -95,6 +95,8 @@ static int show_row(enum meta_table table, struct text key, struct text value)
     case META_TABLE_session: return show_session(value);
     case META_TABLE_slot: return show_slot(value);
     case META_TABLE_trash: return show_trash(value);
+    case META_TABLE_quota: return show_quota(value);
+    case META_TABLE_quota_walk: return show_quota_walk(value);
     case META_TABLE_attachment: return show_attachment(value);
     case META_TABLE_worker: return show_worker(value);
     case META_TABLE_record: return show_record(value);

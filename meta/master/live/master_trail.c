@@ -13,6 +13,7 @@
 #include "meta/master/live/master_live.h"
 #include "meta/meta_job.h"
 #include "wire/meta_flags.h"
+#include "wire/quota.h"
 #include "wire/writeback_flags.h"
 
 #define TEXT_SHOWN_MAX 1024u
@@ -120,6 +121,16 @@ static void describe_control(uint8_t command, struct buf *out)
     (void)buf_printf(out, " %s", command && command < array_size(words) ? words[command] : "?");
 }
 
+static void describe_quota(const struct msg_quota_set *m, struct buf *out)
+{
+    if (m->flags & QUOTA_BYTES)
+        (void)buf_printf(out, " bytes=%" PRIu64, m->bytes_limit);
+    if (m->flags & QUOTA_FILES)
+        (void)buf_printf(out, " files=%" PRIu64, m->files_limit);
+    if (m->flags & (QUOTA_REMOVE | QUOTA_RECOUNT))
+        (void)buf_printf(out, " %s", m->flags & QUOTA_REMOVE ? "removed" : "counted anew");
+}
+
 static void describe_job(const struct rec_job *job, struct buf *out)
 {
     const struct text title = job->title.n ? job->title : TEXT("");
@@ -148,6 +159,8 @@ static void describe_meaning(uint16_t type, const void *message, struct buf *out
         describe_control(((const struct msg_writeback_control *)message)->command, out);
     if (type == MSG_job_put)
         describe_job(&((const struct msg_job_put *)message)->job, out);
+    if (type == MSG_quota_set)
+        describe_quota(message, out);
     if (type == MSG_fsck_repair) {
         (void)buf_printf(out, " damage=%u parent=%" PRIu64, repair->row.damage, repair->row.parent);
         describe_text(TEXT("name"), repair->row.name, out);
@@ -261,6 +274,7 @@ static bool is_change(const struct rpc_request *rpc)
     case MSG_attachment_remove:
     case MSG_attachment_set:
     case MSG_trash_keep:
+    case MSG_quota_set:
     case MSG_attachment_update:
     case MSG_writeback_control:
     case MSG_trash_purge:

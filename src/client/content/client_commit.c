@@ -84,6 +84,7 @@ static void take_commit(struct commit *c, const struct msg_write_commit_answer *
     in->layout.generation++;
     in->layout.times.atime_ns = 0;
     in->writer.unsynced = true;
+    in->writer.quota.size_limit = a->size_limit;
     in->writer.reopen_tries = 0;
     if (c->closing)
         in->writer.closed_handle = c->closing;

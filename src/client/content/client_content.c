@@ -132,6 +132,7 @@ static void advance(struct client_inode *in)
         client_commit_start(in, 0);
     client_truncates_next(in);
     client_turn_advance(in);
+    client_quota_advance(in);
     if (!in->writer.truncating && list_empty(&in->writer.truncates) && !in->writer.converting)
         client_io_wake(&in->writer.write_waiting);
     client_inode_unref(in);
@@ -187,6 +188,7 @@ static void tick_inode(struct client_inode *in, uint64_t now)
 {
     client_gather_tick(in, now);
     client_turn_tick(in);
+    client_quota_advance(in);
     if (in->layout.missed)
         client_layout_want(in, 0, UINT64_MAX);
     client_uploads_tick(in, now);

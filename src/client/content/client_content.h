@@ -9,7 +9,7 @@
  *      client_truncate.c  setting the size                     client_read.c      READ
  *      client_attr.c      attributes of files being written
  *   what they share:
- *      client_uploads.c   waiting for uploads to make room
+ *      client_uploads.c   waiting for uploads to make room   client_quota.c     how far a file may grow
  *      client_turn.c      turns of several writers             client_gather.c    writes that are answered early
  *      client_commit.c    telling the master what we wrote     client_ahead.c     read-ahead
  *      client_piece.c     grants; writes on their way          client_plan.c      where the next bytes are
@@ -519,6 +519,11 @@ static inline uint64_t client_size(const struct client_inode *in)
     uint64_t gathered = in->writer.gather.end; /* first: the size has grown before this falls */
     return max(gathered, (uint64_t)in->layout.size);
 }
+
+/* ---- quotas ---- */
+/* The file is to reach `end`. True: io->go() follows. Otherwise it may, or io->error says why not. */
+bool client_quota_waits(struct client_io *io, uint64_t end);
+void client_quota_advance(struct client_inode *in);
 
 /* ---- turns of several writers ---- */
 bool client_turn_waits(struct client_io *io);     /* true: io->go() follows when it is our turn */

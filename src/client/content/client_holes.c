@@ -51,8 +51,11 @@ static bool allocate_begin(struct client_io *io)
     struct client_inode *in = io->inode;
     const struct curvine_request *q = io->request;
     enum block_space how = space_of(io);
-    if (client_gather_waits(io, &in->writer.write_waiting, io->go))
+    if (client_gather_waits(io, &in->writer.write_waiting, io->go) ||
+        (how != BLOCK_PUNCH && client_quota_waits(io, q->offset + q->size)))
         return false;
+    if (io->error)
+        return true;
     in->writer.grant_handle = q->file->handle;
     io->position = q->offset;
     io->end = q->offset + q->size;
@@ -195,7 +198,7 @@ void client_allocate(struct client_io *io)
         client_write_begin(io, allocate_go);
         return;
     }
-    struct msg_statfs m = {.inode = io->inode->inode};
+    struct msg_statfs m = {0}; /* no inode, so no quota */
     client_head(io->inode, &m.head);
     x->io = io;
     io->outstanding++;

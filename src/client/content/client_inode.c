@@ -40,6 +40,7 @@ struct client_inode *client_inode_get(struct curvine *cv, uint64_t inode)
     in->refs = 1;
     in->writer.turn.end = UINT64_MAX;
     list_init(&in->writer.turn.waiting);
+    list_init(&in->writer.quota.waiting);
     in->inode = inode;
     in->layout.shift = SHIFT_DEFAULT;
     pthread_rwlock_init(&in->lock, NULL);

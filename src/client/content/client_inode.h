@@ -165,6 +165,15 @@ struct client_full {
     bool spilled;        /* and nothing was written since */
 };
 
+/* client_quota.c */
+struct client_quota {
+    uint64_t size_limit;       /* as the master last said it; 0: none */
+    uint64_t wanted;           /* the size that the first of the waiting asks for; 0: none does */
+    uint64_t granted, refused; /* that size, while the answer wakes them */
+    struct list waiting;       /* client_io, in order */
+    bool asking;
+};
+
 /* Why fsync has to reach a worker. The stronger reason counts. */
 enum client_unsynced {
     UNSYNCED_NOTHING,
@@ -196,6 +205,7 @@ struct client_writer {
     struct client_turn turn;
     struct client_gather gather;
     struct client_full full;
+    struct client_quota quota;
     uint64_t failed_from, failed_to; /* writes of these bytes failed, and were not made again */
     uint8_t failure;                 /* enum commit_failure: what commits say of that */
 

@@ -62,6 +62,7 @@ int client_layout_apply(struct client_inode *in, const struct rec_layout *l, boo
     in->layout.attachment = l->attachment;
     in->layout.flags = l->flags;
     in->layout.marks = l->marks;
+    in->writer.quota.size_limit = l->size_limit;
     /* The content goes or went to block 0 here. Until our commit, the master names the inline content alone. */
     bool converted = l->inline_data.n && in->layout.extent_count &&
                      (in->writer.converting || (!in->layout.inline_data && client_inode_dirty(in)));

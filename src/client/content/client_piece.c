@@ -252,7 +252,7 @@ static void want_grant(struct client_inode *in, uint32_t block, bool overwrites,
         .count = in->writer.grant_count,
         .near = near_worker(in->cv),
         .avoid = e ? avoid : suspect_worker(in),
-        .flags = GRANT_MARKS | (overwrites || (e && e->overwrites) ? GRANT_OVERWRITE : 0),
+        .flags = GRANT_MARKS | GRANT_QUOTAS | (overwrites || (e && e->overwrites) ? GRANT_OVERWRITE : 0),
     };
     m->q.offset = q.handle;
     client_head(in, &q.head);

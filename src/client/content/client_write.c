@@ -52,6 +52,26 @@ static int make_pieces(struct client_io *io)
     return 0;
 }
 
+static uint64_t start_of(const struct client_io *io)
+{
+    const struct client_inode *in = io->inode;
+    return appends(io->request) ? max(in->writer.size_next, (uint64_t)in->layout.size) : io->request->offset;
+}
+
+static bool waits_for_quota(struct client_io *io)
+{
+    const uint64_t at = start_of(io), end = at + io->request->value.n;
+    if (io->error || io->started || io->end || at > INT64_MAX)
+        return false;
+    if (client_quota_waits(io, end))
+        return true;
+    if (io->error) {
+        io->inode->writer.grant_handle = io->request->file->handle;
+        client_note_written(io->inode, at, end, io->error);
+    }
+    return false;
+}
+
 /* Where it goes is decided once: behind what was written before when appending. */
 static int place_write(struct client_io *io)
 {
@@ -59,7 +79,7 @@ static int place_write(struct client_io *io)
     struct curvine_request *q = io->request;
     if (in->layout.flags & LAYOUT_READ_ONLY)
         return -EROFS;
-    uint64_t at = appends(q) ? max(in->writer.size_next, (uint64_t)in->layout.size) : q->offset;
+    uint64_t at = start_of(io);
     if (at > (uint64_t)INT64_MAX - q->value.n || (at + q->value.n) >> in->layout.shift >= UINT32_MAX)
         return -EFBIG;
     io->position = at;
@@ -141,7 +161,7 @@ static void end_gathered(struct client_io *io)
 static void write_go(struct client_io *io)
 {
     struct client_inode *in = io->inode;
-    if (client_write_waits(io))
+    if (client_write_waits(io) || waits_for_quota(io))
         return;
     if (!io->error && !io->started) {
         in->writer.grant_handle = io->request->file->handle;

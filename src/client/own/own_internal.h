@@ -4,6 +4,7 @@
  *
  *      own_ask.c       which request goes where             own_tell.c      messages, claims, terms
  *      own_op_name.c   names                                own_op_file.c   attributes, handles, content
+ *      own_budget.c    what quotas allow
  *      own_tree.c      inodes in memory, logging, giving back
  *      own_names.c     a directory's names                  own_log.c       the ring
  *
@@ -17,6 +18,7 @@
 #include "client/own/own.h"
 #include "client/own/own_names.h"
 #include "wire/meta_flags.h"
+#include "wire/quota.h"
 
 #ifndef OWN_MUTANT
 #define OWN_MUTANT(name) false /* tests/unit/client/test_own_sim.c breaks one rule at a time */
@@ -50,10 +52,17 @@ struct own_node {
     uint64_t open, writing, told; /* a bit for each handle; told: it is in the log */
 };
 
+struct own_budget {
+    uint64_t quota;
+    struct quota_room room; /* by the last answer */
+    uint32_t trees;         /* that lie in it; 0: this one is unused */
+};
+
 /* A claimed directory with everything below it. */
 struct own_tree {
     struct list by_use, nodes;
     struct own_node *root;
+    struct own_budget *budget; /* NULL: it lies below no quota */
     uint64_t used_ns;
     uint32_t attachment;
     uint32_t entry; /* of own_log.roots */
@@ -83,6 +92,10 @@ struct own {
     uint64_t terms_ns; /* when they came */
     uint64_t next_id, time_ns;
 
+    struct own_budget budgets[OWN_QUOTAS_MAX];
+    char budget_list[OWN_QUOTAS_MAX * sizeof(uint64_t)];
+    struct quota_room untold; /* what the log adds to quotas, at most */
+
     struct buf record, body, list, message; /* for encoding */
 };
 
@@ -105,7 +118,8 @@ enum { OWN_CANNOT = 1, OWN_LATER = 2 };
     OP(lookup, false) OP(readdir, false) OP(readlink, false) OP(getattr, false) OP(layout, false) OP(write_turn, false) \
     OP(getxattr, false) OP(listxattr, false) OP(removexattr, false) OP(setxattr, true) OP(setattr, true) \
     OP(create, true) OP(mkdir, true) OP(mknod, true) OP(symlink, true) OP(link, true) OP(unlink, true) OP(rmdir, true) \
-    OP(unlink_same, true) OP(rename, true) OP(open, true) OP(close, true) OP(write_grant, true) OP(write_commit, true)
+    OP(unlink_same, true) OP(rename, true) OP(open, true) OP(close, true) OP(write_grant, true) OP(write_commit, true) \
+    OP(quota_grow, false)
 // clang-format on
 #define OP(name, logs) int own_op_##name(struct own_run *u, const struct msg_##name *m);
 OWN_OPS_(OP)
@@ -118,6 +132,17 @@ static inline struct inode_times own_times(const struct rec_attr *a)
     return (struct inode_times){(int64_t)a->atime_ns, (int64_t)a->mtime_ns, (int64_t)a->ctime_ns};
 }
 
+/* ---- own_budget.c ---- */
+
+struct own_budget *own_budget_get(struct own *o, uint64_t quota); /* NULL: all are in use */
+struct text own_budgets_list(struct own *o);
+void own_budgets_take(struct own *o, struct text rooms);
+/* 0, OWN_LATER or OWN_CANNOT. */
+int own_budget_check(const struct own_run *u, struct quota_room wanted);
+int own_budget_check_size(const struct own_run *u, uint64_t size);
+void own_budget_spend(const struct own_run *u, struct quota_room spent);
+uint64_t own_size_limit(const struct own_run *u, uint64_t size); /* layout.size_limit */
+
 /* ---- own_tree.c. What allocates returns NULL or false without memory ---- */
 
 struct own_node *own_node_find(const struct own *o, uint64_t inode);
@@ -127,7 +152,7 @@ void own_node_free_unused(struct own *o, struct own_node *n); /* if it has neith
 bool own_node_set_data(struct own *o, struct own_node *n, struct text data);
 struct own_name *own_name_new(struct own *o, struct text name);
 void own_name_free(struct own *o, struct own_name *e);
-bool own_tree_new(struct own *o, const struct msg_changes_answer *a, uint64_t now_ns);
+bool own_tree_new(struct own *o, const struct msg_changes_answer *a, struct own_budget *budget, uint64_t now_ns);
 void own_tree_free(struct own *o, struct own_tree *t);
 
 /* Is the caller allowed this (R_OK, W_OK, X_OK), whatever groups it has? */

@@ -35,6 +35,7 @@ static struct rec_layout layout_from(const struct own_run *u, uint32_t first)
         .inline_data = {n->data, n->data_bytes},
         .flags = n->block_count ? LAYOUT_COUNTED : 0,
         .marks = n->tree->replicas != 0,
+        .size_limit = own_size_limit(u, n->attr.size),
     };
 }
 
@@ -53,6 +54,7 @@ static void content_changed(const struct own_run *u, uint64_t size)
     uint64_t bytes = n->data_bytes ? min(size, (uint64_t)INLINE_MAX) : 0;
     for (uint32_t k = 0; k < n->block_count; k++)
         bytes += n->blocks[k].valid_length - n->blocks[k].holes;
+    own_budget_spend(u, (struct quota_room){max(size, bytes) - min(max(size, bytes), n->attr.size), 0});
     n->attr.size = size;
     n->attr.blocks = (bytes + 511) / 512;
     n->attr.version++;
@@ -95,6 +97,9 @@ static int set_attributes(struct own_run *u, const struct msg_setattr *m)
         return OWN_CANNOT;
     if (!v)
         return 0;
+    int r = v & SETATTR_SIZE ? own_budget_check_size(u, m->size) : 0;
+    if (r)
+        return r;
     if (v & SETATTR_SIZE && m->size < n->data_bytes &&
         !own_node_set_data(u->o, n, (struct text){n->data, (uint32_t)m->size}))
         return -ENOMEM;
@@ -306,7 +311,7 @@ int own_op_write_commit(struct own_run *u, const struct msg_write_commit *m)
     n->attr.atime_ns = (uint64_t)t.atime_ns;
     n->attr.mtime_ns = (uint64_t)t.mtime_ns;
     n->attr.ctime_ns = (uint64_t)t.ctime_ns;
-    int r = OWN_ANSWER(u, write_commit, n->attr, u->lease_ms);
+    int r = OWN_ANSWER(u, write_commit, n->attr, u->lease_ms, own_size_limit(u, n->attr.size));
     if (m->valid & COMMIT_CLOSE)
         close_handle(u, bit_of(n, m->handle));
     return r;

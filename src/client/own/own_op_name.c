@@ -121,7 +121,7 @@ static int make(struct own_run *u, struct text name, uint32_t mode, struct text 
 {
     struct own *o = u->o;
     int r = mode & (S_ISUID | S_ISGID) ? OWN_CANNOT : check_free(u, u->node, name);
-    if (r)
+    if (r || (r = own_budget_check(u, (struct quota_room){1, 1})))
         return r;
     if (o->next_id == o->terms.ids_to)
         return OWN_LATER;
@@ -134,6 +134,7 @@ static int make(struct own_run *u, struct text name, uint32_t mode, struct text 
         return -ENOMEM;
     }
     own_log_request(u, (struct rec_change){.inode = o->next_id++, .block_shift = n->block_shift});
+    own_budget_spend(u, (struct quota_room){0, 1});
     attach(u, u->node, e, n);
     return 0;
 }
@@ -149,7 +150,9 @@ int own_op_create(struct own_run *u, const struct msg_create *m)
     n->writing = (m->flags & O_ACCMODE) != O_RDONLY;
     return OWN_ANSWER(u, create, .attr = n->attr, .parent = u->node->attr, .created = 1,
                       .handle = own_handle(n->attr.inode, 0), .lease_ms = u->lease_ms,
-                      .layout = {.block_shift = n->block_shift, .attachment = n->tree->attachment});
+                      .layout = {.block_shift = n->block_shift,
+                                 .attachment = n->tree->attachment,
+                                 .size_limit = own_size_limit(u, 0)});
 }
 
 int own_op_mkdir(struct own_run *u, const struct msg_mkdir *m)

@@ -54,6 +54,7 @@ uint64_t own_reset(struct own *o, uint64_t session)
     memset(o->candidates, 0, sizeof(o->candidates));
     o->logged = o->committed = o->last_give_back = o->claim = o->next_id = 0;
     o->terms = (struct rec_own_terms){0};
+    o->untold = (struct quota_room){0};
     return lost;
 }
 
@@ -123,8 +124,13 @@ int own_tell(struct own *o, uint64_t now_ns, struct msg_changes *ret)
     o->sent = (struct own_sent){now_ns, o->claim, o->near};
     if (o->claim)
         o->log->roots[0] = o->claim;
-    *ret = (struct msg_changes){
-        .head = o->self, .session = o->log->session, .claim = o->claim, .near = o->near, .marks = 1};
+    *ret = (struct msg_changes){.head = o->self,
+                                .session = o->log->session,
+                                .claim = o->claim,
+                                .near = o->near,
+                                .marks = 1,
+                                .budgets = 1,
+                                .quotas = own_budgets_list(o)};
     return own_log_oldest(o->log, &o->message, &ret->changes);
 }
 
@@ -149,8 +155,9 @@ void own_told(struct own *o, const struct msg_changes_answer *a, uint64_t now_ns
         return;
     o->committed += own_log_drop(o->log, a->done);
     take_terms(o, &a->terms, now_ns);
-    if (a->claimed.inode && !own_tree_new(o, a, now_ns))
+    if (a->claimed.inode && !own_tree_new(o, a, a->quota ? own_budget_get(o, a->quota) : NULL, now_ns))
         own_give_back(o, a->claimed.inode);
+    own_budgets_take(o, a->rooms);
     if (o->sent.claim)
         o->log->roots[0] = 0;
     if (a->terms.full)

@@ -95,9 +95,9 @@ static uint32_t free_entry(struct own *o)
     return o->next_entry;
 }
 
-bool own_tree_new(struct own *o, const struct msg_changes_answer *a, uint64_t now_ns)
+bool own_tree_new(struct own *o, const struct msg_changes_answer *a, struct own_budget *budget, uint64_t now_ns)
 {
-    struct own_tree *t = o->tree_count < OWN_ROOTS - 1 ? malloc(sizeof(*t)) : NULL;
+    struct own_tree *t = o->tree_count < OWN_ROOTS - 1 && (budget || !a->quota) ? malloc(sizeof(*t)) : NULL;
     if (!t)
         return false;
     *t = (struct own_tree){
@@ -110,6 +110,9 @@ bool own_tree_new(struct own *o, const struct msg_changes_answer *a, uint64_t no
     }
     list_push_back(&o->trees, &t->by_use);
     o->tree_count++;
+    t->budget = budget;
+    if (budget)
+        budget->trees++;
     t->entry = free_entry(o);
     o->log->roots[t->entry] = a->claimed.inode;
     return true;
@@ -121,6 +124,8 @@ void own_tree_free(struct own *o, struct own_tree *t)
         own_node_free(o, list_entry(e, struct own_node, of_tree));
     list_remove(&t->by_use);
     o->tree_count--;
+    if (t->budget)
+        t->budget->trees--;
     o->log->roots[t->entry] = 0;
     free(t);
 }

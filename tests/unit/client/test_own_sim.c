@@ -396,6 +396,11 @@ static const char *simulate(uint64_t seed)
     world_init(w, seed);
     s->things[s->count++] = (struct thing){{w->top[REAL], w->top[WITNESS]}, S_IFDIR};
     s->uid = roll(w, 2);
+    for (enum side side = REAL; seed % 2 && side < SIDES;
+         side++) { /* never reached, but its budgets make changes wait */
+        ck_ok(SEND(&w->rigs[side], quota_set, .inode = w->top[side], .flags = QUOTA_FILES, .files_limit = STEPS / 4));
+        rig_commit(&w->rigs[side]);
+    }
     uint32_t second_rare = 2 + roll(w, 40);
     for (int step = 0; step < STEPS && !w->broken; step++, w->now_ns += NS_PER_MS) {
         uint32_t k = roll(w, second_rare) == 0, what = roll(w, 100);
@@ -419,6 +424,12 @@ static const char *simulate(uint64_t seed)
                     SEND(&w->rigs[REAL], getattr, .inode = t->inode[REAL]) == 0 &&
                         same_answer(MSG_getattr, &w->rigs[REAL].q.answer, &w->rigs[WITNESS].q.answer),
                     "both end alike");
+    if (seed % 2 && SEND(&w->rigs[REAL], quota_get, .inode = w->top[REAL]) == 0 &&
+        SEND(&w->rigs[WITNESS], quota_get, .inode = w->top[WITNESS]) == 0)
+        require(w,
+                w->rigs[REAL].q.answer.quota_get.quota.directories ==
+                    w->rigs[WITNESS].q.answer.quota_get.quota.directories,
+                "both count alike");
     world_fini(w);
     return w->broken;
 }

@@ -413,8 +413,11 @@ TEST(meta_format_keys_sort_as_numbers_and_know_their_shape)
     an = meta_key_xattr(5, bytes(name, META_NAME_MAX), a);
     ck_assert(meta_key_fits(META_TABLE_xattr, bytes(a, an)));
     ck_assert(!meta_key_fits(META_TABLE_xattr, bytes(a, an + 1)));
+#define TABLE(name, code, family, letter) [code] = true,
+    static const bool listed[256] = {META_TABLES_(TABLE)};
+#undef TABLE
     for (int t = 0; t < 256; t++)
-        ck_assert(meta_table_known((uint8_t)t) == (t >= 1 && t < META_TABLE_COUNT));
+        ck_assert(meta_table_known((uint8_t)t) == listed[t]);
     ck_assert_str_eq(meta_table_name(META_TABLE_orphan), "orphan");
     ck_assert_str_eq(meta_table_name(99), "?");
     ck_assert_str_eq(redo_kind_name(REDO_rename), "rename");

@@ -1,0 +1,224 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "meta/meta_quota.h"
+
+#include "meta/meta_own.h"
+
+/* A client that asks before it writes gets no block only this far beyond twice the limit: its writes are answered already. */
+#define GRANT_SLACK_BYTES (1ull << 30)
+
+/* --- room --- */
+
+uint64_t quota_within(const struct run *u, const struct meta_inode *dir)
+{
+    return dir->quota && !read_only(u, dir->attachment) ? quota_id(quota_find(u->m, dir->quota)) : 0;
+}
+
+static bool fits(struct run *u, const struct quota *q, struct quota_room wanted)
+{
+    const struct quota_room room = quota_own_room(q);
+    if (wanted.bytes <= room.bytes && wanted.files <= room.files)
+        return true;
+    see_depend(u, q->batch);
+    return false;
+}
+
+static int check(struct run *u, const struct meta_inode *i, struct quota_room wanted)
+{
+    quota_for_each_up (q, u->m, i->quota)
+        if (!fits(u, q, wanted))
+            return (u->dry && u->logged) || !own_may_refuse(u, i) ? 0 : -EDQUOT;
+    return 0;
+}
+
+/* --- checks --- */
+
+/* It needs a byte, too: the content of small files comes with a commit, which is never refused. */
+int quota_check_new(struct run *u, const struct meta_inode *dir)
+{
+    return check(u, dir, (struct quota_room){1, 1});
+}
+
+int quota_check_size(struct run *u, const struct meta_inode *i, uint64_t size)
+{
+    return i->quota && size > usage_bytes(i) ? check(u, i, (struct quota_room){size - usage_bytes(i), 0}) : 0;
+}
+
+int quota_check_grant(struct run *u, const struct meta_inode *i, const struct msg_write_grant *msg)
+{
+    const uint64_t first_byte = (uint64_t)msg->first_block << block_shift_of(i);
+    if (!(msg->flags & GRANT_QUOTAS))
+        return quota_check_size(u, i, first_byte + 1);
+    quota_for_each_up (q, u->m, first_byte < usage_bytes(i) ? 0 : i->quota)
+        if (q->now.bytes_limit &&
+            q->now.bytes + first_byte - usage_bytes(i) > 2 * q->now.bytes_limit + GRANT_SLACK_BYTES)
+            return check(u, i, (struct quota_room){first_byte + 1 - usage_bytes(i), 0});
+    return 0;
+}
+
+/* The quota that a directory will have when the walk has ended. */
+static int see_home(struct run *u, uint64_t id, uint64_t *ret)
+{
+    struct meta_inode dir;
+    for (uint32_t mark = see_mark(u);; id = dir.parent) {
+        int r = see_inode(u, id, &dir);
+        see_release(u, mark);
+        if (r < 0)
+            return r;
+        *ret = quota_id(quota_on(u->m, &dir));
+        if (*ret || id == META_ROOT || !dir.nlink)
+            return 0;
+    }
+}
+
+/* Does what has this quota, and lies in `parent`, count where the names of dir do? 1 or 0. */
+static int is_at_home(struct run *u, uint64_t quota, uint64_t parent, const struct meta_inode *dir)
+{
+    uint64_t here = 0, there = 0;
+    if (parent == dir->id || quota_find(u->m, quota) == quota_find(u->m, dir->quota))
+        return 1;
+    if (!u->m->quotas.walking)
+        return 0;
+    int r = see_home(u, parent, &here);
+    if (r == 0)
+        r = see_home(u, dir->id, &there);
+    return r == 0 ? here == there : r == -ENOENT ? 0 : r;
+}
+
+/* Does the quota cover this directory? 1 or 0. */
+static int covers(struct run *u, const struct quota *q, const struct meta_inode *dir)
+{
+    if (u->m->quotas.walking)
+        return is_above(u, q->now.directory, dir);
+    quota_for_each_up (above, u->m, dir->quota)
+        if (above == q)
+            return 1;
+    return 0;
+}
+
+/* An unnamed file that counts already brings nothing new to the quotas that have it. */
+static bool counts_in(const struct run *u, const struct meta_inode *i, const struct quota *q)
+{
+    quota_for_each_up (above, u->m, i->charged.quota)
+        if (above == q)
+            return true;
+    return false;
+}
+
+int quota_check_link(struct run *u, const struct meta_inode *i, const struct meta_inode *dir)
+{
+    if (u->logged || !(i->quota | dir->quota))
+        return 0;
+    if (i->nlink) {
+        int r = is_at_home(u, i->quota, i->parent, dir);
+        return r == 0 ? -EXDEV : min(r, 0);
+    }
+    quota_for_each_up (q, u->m, dir->quota)
+        if (!counts_in(u, i, q) && !fits(u, q, (struct quota_room){usage_bytes(i), 1}))
+            return i->entries ? -EXDEV : -EDQUOT;
+    return 0;
+}
+
+/* What it takes along. False: that is not known. */
+static bool weigh(const struct run *u, const struct meta_inode *i, struct quota_room *ret)
+{
+    const struct quota *own = quota_on(u->m, i);
+    *ret = own ? (struct quota_room){own->now.bytes, own->now.inodes} : (struct quota_room){usage_bytes(i), 1};
+    return own ? !own->now.pending : !i->entries;
+}
+
+int quota_check_move(struct run *u, const struct meta_inode *i, const struct meta_inode *from,
+                     const struct meta_inode *to, const struct meta_inode *leaving)
+{
+    struct quota_room wanted, freed = {0};
+    int home = u->logged ? 1 : is_at_home(u, from->quota, from->id, to);
+    if (home)
+        return min(home, 0);
+    if (!S_ISDIR(i->mode) && i->nlink > 1)
+        return -EXDEV;
+    bool known = weigh(u, i, &wanted);
+    if (leaving && (S_ISDIR(leaving->mode) || leaving->nlink == 1))
+        (void)weigh(u, leaving, &freed);
+    wanted = (struct quota_room){wanted.bytes - min(wanted.bytes, freed.bytes),
+                                 wanted.files - min(wanted.files, freed.files)};
+    quota_for_each_up (q, u->m, to->quota) {
+        if (known ? fits(u, q, wanted) : !q->now.bytes_limit && !q->now.files_limit)
+            continue;
+        int r = covers(u, q, from);
+        return r ? min(r, 0) : known ? -EDQUOT : -EXDEV;
+    }
+    return 0;
+}
+
+/* --- putting --- */
+
+bool quota_follow(struct run *u, struct meta_inode *i, const struct meta_inode *dir)
+{
+    const uint64_t wanted = quota_within(u, dir);
+    struct quota *own = quota_on(u->m, i);
+    if (quota_id(quota_find(u->m, own ? own->now.parent : i->quota)) == wanted)
+        return false;
+    if (own)
+        quota_move(u->m, own, wanted);
+    else
+        quota_assign(u->m, i, wanted);
+    return !own;
+}
+
+int quota_release(struct run *u, const struct meta_inode *i)
+{
+    if (u->dry || i->entries || !quota_find(u->m, i->charged.quota) || handle_shared(&u->m->sessions, i->id, 0))
+        return 0;
+    int r = put_reserve(u, 1, PUT_INODE_BYTES);
+    if (r < 0)
+        return r;
+    put_inode_unseen(u, i);
+    put_op(u, REDO_quota, i->id, i->quota, 0);
+    return 0;
+}
+
+void quota_put_changed(struct run *u)
+{
+    struct quotas *t = &u->m->quotas;
+    uint8_t key[META_KEY_MAX], value[META_QUOTA_MAX];
+    uint64_t id;
+    for (struct list *e; (e = list_pop_front(&t->changed));) {
+        struct quota *q = list_entry(e, struct quota, changed);
+        const struct text k = key_of(key, meta_key_id(META_TABLE_quota, quota_id(q), key));
+        put_reserve_surely(u, 1, k.n + sizeof(value));
+        if (q->now.directory)
+            put_row(u, META_TABLE_quota, k, key_of(value, meta_quota_encode(&q->now, value)));
+        else
+            put_no_row(u, META_TABLE_quota, k);
+        q->batch = (uint32_t)u->m->open.number;
+        quota_settle(u->m, q);
+    }
+    for (; t->queued.n; t->queued.n -= sizeof(id)) {
+        memcpy(&id, t->queued.p + t->queued.n - sizeof(id), sizeof(id));
+        put_reserve_surely(u, 1, sizeof(value));
+        put_row(u, META_TABLE_quota_walk, key_of(key, meta_key_id(META_TABLE_quota_walk, id, key)),
+                key_of(value, meta_quota_walk_encode(&(struct meta_quota_walk_row){0}, value)));
+    }
+}
+
+/* --- statfs --- */
+
+int quota_statfs(struct run *u, uint64_t inode, struct msg_statfs_answer *a)
+{
+    struct meta_inode i;
+    struct quota_room least = {QUOTA_ENDLESS, QUOTA_ENDLESS};
+    int r = inode && u->m->quotas.all.count ? see_inode(u, inode, &i) : -ENOENT;
+    if (r < 0)
+        return r == -ENOENT ? 0 : r;
+    quota_for_each_up (q, u->m, i.quota) {
+        const struct quota_room room = quota_own_room(q);
+        if (room.bytes < least.bytes) {
+            a->total_bytes = q->now.bytes_limit;
+            a->free_bytes = least.bytes = room.bytes;
+        }
+        if (room.files < least.files) {
+            a->inodes = quota_files_used(q);
+            a->free_inodes = least.files = room.files;
+        }
+    }
+    return 0;
+}

@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What quotas hold. Every master has all quota rows in memory, as executed and as committed.
+ *
+ * An inode row names the innermost quota that it counts in, and a quota row the next one above it. A quota's sums include those of
+ * the quotas below it. An id that names no quota any more means none, and no id is used twice. So removing a quota changes one row.
+ *
+ * No operation keeps count itself: put_inode() books the difference between the old row and the new one. The changed quota rows
+ * join the batch when the operation ends (meta_quota.h). Owner: the scribe; readers look under the shared lock.
+ */
+#pragma once
+
+#include "base/link_table.h"
+#include "base/list.h"
+#include "meta/meta_format.h"
+#include "wire/quota.h"
+
+struct meta;
+struct row;
+
+struct quota {
+    struct link link;                     /* key: its id */
+    struct list changed;                  /* in quotas.changed, or nowhere */
+    struct meta_quota_row now, committed; /* directory 0: there is no such row */
+    uint32_t batch;                       /* low bits; of now */
+};
+
+struct quotas {
+    struct link_table all;
+    struct list changed; /* by the operation that runs */
+    struct buf queued;   /* u64 each: directories that it has given another quota, whose names have to follow */
+    bool walking;        /* the table quota_walk may have rows */
+    bool purge_first;    /* the walk and purging take turns */
+    uint64_t walk_from;
+};
+
+int quotas_init(struct quotas *t); /* -ENOMEM */
+void quotas_fini(struct quotas *t);
+
+/* As executed. NULL: there is none. */
+struct quota *quota_find(const struct meta *m, uint64_t id);
+/* The quota that is set on this very directory, or NULL. */
+struct quota *quota_on(const struct meta *m, const struct meta_inode *dir);
+static inline uint64_t quota_id(const struct quota *q)
+{
+    return q ? q->link.key : 0;
+}
+#define quota_for_each_up(q, m, id) for (struct quota *q = quota_find(m, id); q; q = quota_find(m, q->now.parent))
+
+/* Its own directory does not count. */
+static inline uint64_t quota_files_used(const struct quota *q)
+{
+    return q->now.inodes - (q->now.inodes > 0);
+}
+struct quota_room quota_own_room(const struct quota *q);
+struct quota_room quota_room(const struct meta *m, uint64_t quota); /* the least of it and those above it */
+
+/* The bytes that an inode counts with: the size of a regular file, or more if more is allocated. */
+uint64_t usage_bytes(const struct meta_inode *i);
+struct meta_charge usage_charge(const struct meta_inode *i);
+
+/* For put_inode() and put_no_inode(), of an inode that has or had a quota. It may change the quota fields of the row. */
+void usage_book(struct meta *m, struct meta_inode *i, bool removed);
+
+/* The rest is for operations that have reserved. Without memory they stop the node: rows are changed already. */
+struct quota *quota_add(struct meta *m, uint64_t id, const struct meta_quota_row *row);
+void quota_changed(struct meta *m, struct quota *q);
+void quota_move(struct meta *m, struct quota *q, uint64_t parent);
+void quota_remove(struct meta *m, struct quota *q);
+void quota_settle(struct meta *m, struct quota *q); /* frees it if nothing is left of it */
+/* Give an inode, whose row is put next, another quota. What is below it follows in the background. */
+void quota_assign(struct meta *m, struct meta_inode *i, uint64_t quota);
+
+/* As row_now() and row_committed(), for the table quota. */
+void quota_row_now(struct meta *m, const struct row *r, const struct row *top);
+void quota_row_committed(struct meta *m, const struct row *r);
