@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The send queue is a list of segments: buffers of our own that small frames are appended to, lent memory, and ranges of
+ * files. A flush gives the memory segments at the head of the queue to one sendmsg; a file segment is sent alone by
+ * sendfile. A segment that is being sent is not appended to.
+ *
+ * Frames arrive in a buffer of the connection; one that is larger gets a buffer of its own size, from where its bulk is
+ * received without another copy, and which frame() may keep. Nothing may touch the buffer while a receive is in flight:
+ * frames are parsed only when none is.
+ */
+#pragma once
+
+#include "base/clock.h"
+#include "rpc/rpc_conn.h"
+#include "rpc/rpc_tls.h"
+
+#define RECEIVE_BYTES (64u << 10) /* the connection's receive buffer; larger frames get one of their own */
+#define FD_SETS_MAX   8           /* sets of descriptors received whose frames have not come yet */
+#define SEGMENT_BYTES (64u << 10) /* of small frames that are sent together */
+#define SPARE_MAX     2           /* empty segments held for reuse */
+#define VECTOR_MAX    64
+
+enum segment_kind { SEGMENT_OWN, SEGMENT_LENT, SEGMENT_FILE };
+
+struct segment {
+    struct list link;
+    enum segment_kind kind;
+    bool full; /* is being sent: nothing is appended any more */
+    uint32_t n, sent;
+    struct rpc_release *release;
+    unsigned fd_count; /* descriptors that go with its first byte */
+    int fds[NET_FDS_MAX];
+    union {
+        const uint8_t *lent;
+        struct {
+            int fd;
+            uint64_t offset;
+        };
+    };
+    uint32_t capacity;
+    uint8_t bytes[]; /* SEGMENT_OWN */
+};
+
+struct fd_set_in {
+    int fd[NET_FDS_MAX];
+    unsigned n; /* 0: they were lost on the way */
+};
+
+struct rpc_conn {
+    struct loop *loop;
+    int fd;
+    bool is_unix;
+    const struct rpc_conn_ops *ops;
+    void *user;
+    struct rpc_conn_limits limits;
+
+    uint8_t *own; /* RECEIVE_BYTES */
+    uint8_t
+        *in; /* own, or the buffer of one large frame that begins at 0; received and not yet taken: [taken, filled) */
+    uint32_t in_capacity, in_filled, in_taken;
+    struct io_op receive;
+    bool receiving, parsing;
+    bool congested_in;       /* the send queue is too long: no frames are taken */
+    bool held;               /* rpc_conn_pause() */
+    struct loop_timer again; /* for a buffer */
+
+    struct fd_set_in *fd_sets; /* FD_SETS_MAX, with receive_fds: [first, first + count) */
+    unsigned fd_first, fd_set_count;
+    struct msghdr message;
+    struct iovec in_vector;
+    union net_control in_control, out_control;
+
+    struct list queue; /* segments to send */
+    uint64_t queued;   /* bytes of them */
+    struct segment *spare[SPARE_MAX];
+    unsigned spare_count;
+    struct loop_hook flush;
+    struct io_op send;
+    struct iovec vector[VECTOR_MAX];
+    bool sending, congested;
+
+    struct rpc_guard *guard;
+    bool guarded;
+    struct rpc_tls *tls;
+    bool secured;     /* its handshake is done */
+    bool clear_queue; /* what is queued is from before TLS */
+    uint8_t *staging; /* ENCRYPT_BYTES, for the content of files */
+
+    bool closing, finishing;
+    int reason;
+    struct loop_job end;
+    char peer[NET_TEXT_MAX];
+};
+
+static inline bool has_output(const struct rpc_conn *c)
+{
+    return !list_empty(&c->queue) || (c->tls && rpc_tls_unsent(c->tls));
+}
+
+static inline bool may_take(const struct rpc_conn *c)
+{
+    return !c->closing && !c->finishing && !c->congested_in && !c->held;
+}
+
+/* rpc_conn_end.c */
+void conn_drop_segment(struct rpc_conn *c, struct segment *s);
+/* The first set of descriptors is done with: close what nobody took. */
+void conn_drop_fds(struct rpc_conn *c);
+void conn_end_when_quiet(struct rpc_conn *c);
+
+/* rpc_conn_receive.c */
+void conn_parse(struct rpc_conn *c);
+void conn_start_receive(struct rpc_conn *c);
+
+/* rpc_conn_send.c */
+void conn_start_send(struct rpc_conn *c);

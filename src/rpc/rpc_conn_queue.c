@@ -1,0 +1,205 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* From frames to the send queue. */
+#include <assert.h>
+
+#include "base/cleanup.h"
+#include "base/error.h"
+#include "base/hash.h"
+#include "base/log.h"
+#include "rpc/rpc_conn_internal.h"
+
+static struct segment *segment_new(struct rpc_conn *c, enum segment_kind kind, uint32_t capacity)
+{
+    struct segment *s = kind == SEGMENT_OWN && capacity == SEGMENT_BYTES && c->spare_count
+                            ? c->spare[--c->spare_count]
+                            : malloc(sizeof(*s) + capacity);
+    if (s) {
+        memset(s, 0, offsetof(struct segment, fds));
+        s->kind = kind;
+        s->capacity = capacity;
+    }
+    return s;
+}
+
+/* Reserve n contiguous bytes at the end of the queue, counted as queued. */
+static uint8_t *reserve(struct rpc_conn *c, uint32_t n)
+{
+    struct segment *s = list_empty(&c->queue) ? NULL : list_entry(c->queue.prev, struct segment, link);
+    if (!s || s->kind != SEGMENT_OWN || s->full || s->capacity - s->n < n) {
+        s = segment_new(c, SEGMENT_OWN, max(n, SEGMENT_BYTES));
+        if (!s)
+            return NULL;
+        list_push_back(&c->queue, &s->link);
+    }
+    uint8_t *p = s->bytes + s->n;
+    s->n += n;
+    c->queued += n;
+    return p;
+}
+
+/* Queue header and body; reserve extra bytes after them when extra is given. */
+static int put_frame(struct rpc_conn *c, const struct frame_header *header, const struct wire_desc *desc,
+                     const void *record, const void *body, size_t body_n, uint32_t data_n, uint32_t copied,
+                     uint8_t **ret_data)
+{
+    assert_on_loop(c->loop);
+    if (!rpc_conn_is_open(c))
+        return -CV_CLOSED;
+    if (desc)
+        body_n = wire_size(desc, record);
+    if (body_n > FRAME_BODY_MAX || data_n > FRAME_DATA_MAX)
+        return -CV_FRAME_TOO_BIG;
+    uint32_t n = FRAME_HEADER_SIZE + (uint32_t)body_n + copied;
+    if (c->queued + n > c->limits.send_max) {
+        log_warn(0, "%s does not read what it is sent: closing the connection", c->peer);
+        rpc_conn_close(c, -CV_BUSY);
+        return -CV_BUSY;
+    }
+    uint8_t *p = reserve(c, n);
+    if (!p)
+        return -ENOMEM;
+    uint8_t *at = p + FRAME_HEADER_SIZE;
+    if (desc)
+        at = wire_put(desc, record, at);
+    else if (body_n)
+        at = (uint8_t *)memcpy(at, body, body_n) + body_n;
+    struct frame_header h = *header;
+    h.body_len = (uint32_t)body_n;
+    h.data_len = data_n;
+    h.body_crc = crc32c(0, p + FRAME_HEADER_SIZE, body_n);
+    frame_encode(&h, p);
+    if (ret_data)
+        *ret_data = at;
+    return 0;
+}
+
+/* A frame was queued: send it at the end of this turn, and see to the bounds. */
+static void queued(struct rpc_conn *c)
+{
+    RPC_COUNT(c->limits.metrics, frames_out, 1);
+    if (!c->sending)
+        loop_at_turn_end(c->loop, &c->flush);
+    if (c->queued < c->limits.send_high || c->congested)
+        return;
+    RPC_COUNT(c->limits.metrics, congestions, 1);
+    c->congested = true;
+    c->congested_in = c->limits.hold_when_congested;
+}
+
+int rpc_conn_send(struct rpc_conn *c, const struct frame_header *header, const struct wire_desc *desc,
+                  const void *record)
+{
+    int r = put_frame(c, header, desc, record, NULL, 0, 0, 0, NULL);
+    if (r == 0)
+        queued(c);
+    return r;
+}
+
+int rpc_conn_send_body(struct rpc_conn *c, const struct frame_header *header, const void *body, uint32_t n)
+{
+    int r = put_frame(c, header, NULL, NULL, body, n, 0, 0, NULL);
+    if (r == 0)
+        queued(c);
+    return r;
+}
+
+int rpc_conn_send_body_data(struct rpc_conn *c, const struct frame_header *header, const void *body, uint32_t n,
+                            const void *data, uint32_t data_n)
+{
+    uint8_t *to;
+    int r = put_frame(c, header, NULL, NULL, body, n, data_n, data_n, &to);
+    if (r < 0)
+        return r;
+    if (data_n)
+        memcpy(to, data, data_n);
+    queued(c);
+    return 0;
+}
+
+int rpc_conn_send_data(struct rpc_conn *c, const struct frame_header *header, const struct wire_desc *desc,
+                       const void *record, const struct iovec *data, unsigned count)
+{
+    size_t n = 0;
+    for (unsigned i = 0; i < count; i++)
+        n += data[i].iov_len;
+    if (n > FRAME_DATA_MAX)
+        return -CV_FRAME_TOO_BIG;
+    uint8_t *to;
+    int r = put_frame(c, header, desc, record, NULL, 0, (uint32_t)n, (uint32_t)n, &to);
+    if (r < 0)
+        return r;
+    for (unsigned i = 0; i < count; i++) {
+        memcpy(to, data[i].iov_base, data[i].iov_len);
+        to += data[i].iov_len;
+    }
+    queued(c);
+    return 0;
+}
+
+static int send_segment(struct rpc_conn *c, const struct frame_header *header, const struct wire_desc *desc,
+                        const void *record, struct segment *s)
+{
+    int r = s ? put_frame(c, header, desc, record, NULL, 0, s->n, 0, NULL) : -ENOMEM;
+    if (r < 0) {
+        free(s);
+        return r;
+    }
+    list_push_back(&c->queue, &s->link);
+    c->queued += s->n;
+    queued(c);
+    return 0;
+}
+
+int rpc_conn_send_lent(struct rpc_conn *c, const struct frame_header *header, const struct wire_desc *desc,
+                       const void *record, const void *data, uint32_t n, struct rpc_release *release)
+{
+    struct segment *s = segment_new(c, SEGMENT_LENT, 0);
+    if (s) {
+        s->n = n;
+        s->lent = data;
+        s->release = release;
+    }
+    return send_segment(c, header, desc, record, s);
+}
+
+int rpc_conn_send_file(struct rpc_conn *c, const struct frame_header *header, const struct wire_desc *desc,
+                       const void *record, int fd, uint64_t offset, uint32_t n, struct rpc_release *release)
+{
+    struct segment *s = segment_new(c, SEGMENT_FILE, 0);
+    if (s) {
+        s->n = n;
+        s->fd = fd;
+        s->offset = offset;
+        s->release = release;
+    }
+    return send_segment(c, header, desc, record, s);
+}
+
+int rpc_conn_send_fds(struct rpc_conn *c, const struct frame_header *header, const struct wire_desc *desc,
+                      const void *record, const int *fds, unsigned n, struct rpc_release *release)
+{
+    assert(n > 0 && n <= NET_FDS_MAX);
+    if (!c->is_unix)
+        return -ENOTSUP;
+    /* A segment of its own: descriptors go with its first byte. */
+    size_t need = FRAME_HEADER_SIZE + (desc ? wire_size(desc, record) : 0);
+    if (need > FRAME_HEADER_SIZE + FRAME_BODY_MAX)
+        return -CV_FRAME_TOO_BIG;
+    struct segment *s = segment_new(c, SEGMENT_OWN, max((uint32_t)need, SEGMENT_BYTES));
+    if (!s)
+        return -ENOMEM;
+    s->fd_count = n;
+    memcpy(s->fds, fds, n * sizeof(int));
+    list_push_back(&c->queue, &s->link);
+    struct frame_header h = *header;
+    h.flags |= FRAME_FDS;
+    int r = put_frame(c, &h, desc, record, NULL, 0, 0, 0, NULL);
+    if (r < 0) {
+        list_remove(&s->link);
+        free(s);
+        return r;
+    }
+    s->release = release;
+    queued(c);
+    return 0;
+}

@@ -1,0 +1,216 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* From the socket to frames. */
+#include <assert.h>
+
+#include "base/cleanup.h"
+#include "base/error.h"
+#include "base/hash.h"
+#include "base/log.h"
+#include "rpc/rpc_buffer.h"
+#include "rpc/rpc_conn_internal.h"
+
+#define RECEIVE_MIN  4096            /* receive no fewer bytes when moving what is there lets more fit */
+#define MEMORY_PAUSE (5 * NS_PER_MS) /* before asking again for a buffer that the limit refused */
+
+/* Make what is held begin at 0. */
+static void move_to_front(struct rpc_conn *c)
+{
+    memmove(c->in, c->in + c->in_taken, c->in_filled - c->in_taken);
+    c->in_filled -= c->in_taken;
+    c->in_taken = 0;
+}
+
+/* Reserve the buffer for the frame that begins at in_taken and needs total bytes; what is held is part of it.
+ * Errors: -EAGAIN no buffer of that size now. */
+static int reserve_frame(struct rpc_conn *c, uint32_t total)
+{
+    if (c->in_taken + total <= c->in_capacity)
+        return 0;
+    if (total <= c->in_capacity) {
+        move_to_front(c);
+        return 0;
+    }
+    uint8_t *large = rpc_buffer_new(total);
+    if (!large)
+        return -EAGAIN;
+    c->in_filled -= c->in_taken;
+    memcpy(large, c->in + c->in_taken, c->in_filled);
+    c->in = large;
+    c->in_capacity = total;
+    c->in_taken = 0;
+    return 0;
+}
+
+/* The frame in the large buffer was handled: back to our own, which is empty. */
+static void leave_large(struct rpc_conn *c)
+{
+    rpc_buffer_free(c->in);
+    c->in = c->own;
+    c->in_capacity = RECEIVE_BYTES;
+    c->in_filled = c->in_taken = 0;
+}
+
+uint8_t *rpc_conn_take_buffer(struct rpc_conn *c)
+{
+    assert(c->parsing);
+    if (c->in == c->own)
+        return NULL;
+    return take(c->in);
+}
+
+/* Hand over a complete frame of total bytes. */
+static int deliver(struct rpc_conn *c, struct rpc_frame *f, uint32_t total)
+{
+    f->body = c->in + c->in_taken + FRAME_HEADER_SIZE;
+    f->data = f->body + f->header.body_len;
+    if (f->header.body_len && crc32c(0, f->body, f->header.body_len) != f->header.body_crc)
+        return -CV_BAD_CHECKSUM;
+    bool with_fds = f->header.flags & FRAME_FDS;
+    if (with_fds) {
+        if (!c->fd_set_count)
+            return -CV_BAD_MESSAGE;
+        f->fds = c->fd_sets[c->fd_first].fd;
+        f->fd_count = c->fd_sets[c->fd_first].n;
+    }
+    c->in_taken += total;
+    RPC_COUNT(c->limits.metrics, frames_in, 1);
+    if (c->guarded)
+        c->guard->frame(c->guard, f);
+    else
+        c->ops->frame(c, f, c->user);
+    if (with_fds)
+        conn_drop_fds(c);
+    if (c->in != c->own)
+        leave_large(c);
+    return 1;
+}
+
+/* Take one frame. Returns 1: taken; 0: more bytes are needed; or an error (-EAGAIN: no memory now). */
+static int take_frame(struct rpc_conn *c)
+{
+    uint32_t held = c->in_filled - c->in_taken;
+    if (held < FRAME_HEADER_SIZE)
+        return reserve_frame(c, FRAME_HEADER_SIZE);
+    struct rpc_frame f = {0};
+    int r = frame_decode(c->in + c->in_taken, &f.header);
+    if (r < 0)
+        return r;
+    if (f.header.body_len > c->limits.body_max || f.header.data_len > c->limits.data_max)
+        return -CV_FRAME_TOO_BIG;
+    uint32_t total = FRAME_HEADER_SIZE + f.header.body_len + f.header.data_len;
+    return held < total ? reserve_frame(c, total) : deliver(c, &f, total);
+}
+
+static int shake_tls(struct rpc_conn *c)
+{
+    uint8_t binding[RPC_TLS_BINDING_SIZE];
+    int r = rpc_tls_shake(c->tls);
+    if (r == 1 && rpc_tls_binding(c->tls, binding) < 0)
+        r = -CV_TLS_FAILED;
+    c->secured = r == 1;
+    if (c->secured)
+        c->guard->secured(c->guard, binding);
+    return r;
+}
+
+/* Bring bytes of frames out of TLS. Returns 1: it got on; 0: more must be received; or an error. */
+static int decrypt(struct rpc_conn *c)
+{
+    bool reads = c->secured;
+    int r = reads ? rpc_tls_read(c->tls, c->in + c->in_filled, c->in_capacity - c->in_filled) : shake_tls(c);
+    if (reads && r > 0)
+        c->in_filled += (uint32_t)r;
+    if (r == -CV_TLS_FAILED)
+        log_warn(0, "TLS with %s: %s", c->peer, rpc_tls_why(c->tls));
+    if (!c->sending && !c->closing && rpc_tls_unsent(c->tls))
+        loop_at_turn_end(c->loop, &c->flush);
+    return min(r, 1);
+}
+
+void conn_parse(struct rpc_conn *c)
+{
+    int r = 1;
+    assert(!c->receiving && !c->parsing);
+    c->parsing = true; /* frame() may close: the buffer must stay until we are out */
+    while (r == 1 && may_take(c))
+        if ((r = take_frame(c)) == 0 && c->tls)
+            r = decrypt(c);
+    c->parsing = false;
+    if (r == -EAGAIN) {
+        RPC_COUNT(c->limits.metrics, memory_waits, 1);
+        if (!c->closing)
+            loop_timer_start(c->loop, &c->again, loop_now(c->loop) + MEMORY_PAUSE);
+        return;
+    }
+    if (r < 0 && !c->closing) {
+        log_warn(r, "closing the connection to %s", c->peer);
+        RPC_COUNT(c->limits.metrics, connections_broken, 1);
+        rpc_conn_close(c, r);
+    }
+    if (c->in_taken == c->in_filled)
+        c->in_taken = c->in_filled = 0;
+    if (c->closing)
+        conn_end_when_quiet(c);
+    else if (may_take(c))
+        conn_start_receive(c);
+}
+
+/* Descriptors that came with what was received. */
+static int take_fds(struct rpc_conn *c)
+{
+    if (!c->message.msg_controllen)
+        return 0;
+    int fds[NET_FDS_MAX];
+    int n = net_take_fds(&c->message, fds, NET_FDS_MAX);
+    if (n == 0)
+        return 0;
+    if (c->fd_set_count == FD_SETS_MAX) {
+        for (int i = 0; i < n; i++)
+            close_fd(fds[i]);
+        return -CV_BAD_MESSAGE;
+    }
+    struct fd_set_in *set = &c->fd_sets[(c->fd_first + c->fd_set_count++) % FD_SETS_MAX];
+    set->n = n > 0 ? (unsigned)n : 0;
+    memcpy(set->fd, fds, set->n * sizeof(int));
+    return 0;
+}
+
+static void on_receive(struct io_op *op, int result)
+{
+    struct rpc_conn *c = container_of(op, struct rpc_conn, receive);
+    c->receiving = false;
+    if (result > 0 && c->fd_sets) {
+        int r = take_fds(c);
+        if (r < 0 && !c->closing)
+            rpc_conn_close(c, log_warn(r, "%s sends descriptors nobody asked for", c->peer));
+    }
+    if (result > 0 && !c->closing) {
+        if (c->tls)
+            rpc_tls_received(c->tls, (uint32_t)result);
+        else
+            c->in_filled += (uint32_t)result;
+        RPC_COUNT(c->limits.metrics, receives, 1);
+        RPC_COUNT(c->limits.metrics, bytes_in, (uint64_t)result);
+        if (may_take(c))
+            conn_parse(c);
+        return;
+    }
+    if (!c->closing)
+        rpc_conn_close(c, result == 0 ? -CV_CLOSED : result);
+    conn_end_when_quiet(c);
+}
+
+void conn_start_receive(struct rpc_conn *c)
+{
+    if (c->in_taken && c->in_capacity - c->in_filled < RECEIVE_MIN)
+        move_to_front(c);
+    c->receiving = true;
+    c->in_vector = c->tls ? rpc_tls_inbox(c->tls) : (struct iovec){c->in + c->in_filled, c->in_capacity - c->in_filled};
+    if (!c->fd_sets) {
+        io_recv(c->loop, &c->receive, c->fd, c->in_vector.iov_base, c->in_vector.iov_len, on_receive);
+        return;
+    }
+    c->message = (struct msghdr){.msg_iov = &c->in_vector, .msg_iovlen = 1};
+    net_fd_prepare(&c->message, &c->in_control);
+    io_recvmsg(c->loop, &c->receive, c->fd, &c->message, 0, on_receive);
+}
