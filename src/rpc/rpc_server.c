@@ -11,12 +11,16 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "rpc/rpc_buffer.h"
+#include "rpc/rpc_share.h"
 
-#define LISTENERS_MAX  8
-#define SHARE_MAX      64
-#define SMALL_BYTES    1024 /* bodies and data up to this live in the request's own memory */
-#define PROBE_BODY_MAX 65536
-#define PROBE_MS       15000
+#define LISTENERS_MAX          8
+#define SHARE_MAX              64
+#define SMALL_BYTES            1024 /* bodies and data up to this live in the request's own memory */
+#define PROBE_BODY_MAX         65536
+#define PROBE_MS               15000
+#define LOOK_AGAIN_NS          (10 * NS_PER_MS) /* other connections may have made room in a share */
+#define DAEMONS_PART           16               /* of the connections is kept for daemons */
+#define CLIENT_CONNECTIONS_MIN 64u              /* that one client may have; else half of all */
 
 struct listener {
     struct rpc_server *server;
@@ -36,6 +40,9 @@ struct rpc_server {
     struct rpc_server *share[SHARE_MAX];
     unsigned share_count, share_next;
     struct list peers;
+    struct list strangers; /* peers that have not been admitted, oldest first */
+    struct rpc_shares shares;
+    uint32_t client_connections;
     _Atomic uint32_t connections, in_flight;
     struct list spare; /* requests, by link */
     uint32_t spare_count;
@@ -49,9 +56,12 @@ struct rpc_server {
 
 struct rpc_peer {
     struct rpc_server *server;
-    struct rpc_conn *conn; /* NULL once it is gone */
-    struct list link;      /* server->peers */
-    struct list requests;  /* in flight: of_peer */
+    struct rpc_conn *conn;   /* NULL once it is gone */
+    struct list link;        /* server->peers */
+    struct list requests;    /* in flight: of_peer */
+    struct list stranger;    /* server->strangers */
+    struct rpc_share *share; /* NULL: a daemon, or a stranger */
+    struct loop_timer held;  /* runs while its share keeps it from being read */
     uint32_t in_flight;
     bool greeted;
     struct loop_timer hello_timer;
@@ -65,6 +75,12 @@ struct rpc_peer {
 static uint32_t in_flight_max(const struct rpc_server *s)
 {
     return s->options.in_flight_max ? s->options.in_flight_max : 4096;
+}
+
+static uint32_t connections_max(const struct rpc_server *s)
+{
+    uint32_t live = s->options.connections_live ? *s->options.connections_live : 0;
+    return live ? live : s->options.connections_max ? s->options.connections_max : 10000;
 }
 
 /* Written by the loop, read by others. */
@@ -99,6 +115,7 @@ static void peer_free_when_quiet(struct rpc_peer *p)
     if (p->conn || p->in_flight)
         return;
     list_remove(&p->link);
+    rpc_share_put(&s->shares, p->share);
     if (s->options.forget)
         s->options.forget(p->user);
     free(p);
@@ -110,6 +127,60 @@ static void finish_if_stopping(struct rpc_peer *p)
 {
     if (p->server->stopping && p->in_flight == 0 && p->conn)
         rpc_conn_finish(p->conn, -CV_STOPPING);
+}
+
+/* ---- shares ---- */
+
+static bool is_full(const struct rpc_peer *p)
+{
+    return p->in_flight >= in_flight_max(p->server) ||
+           (p->share && rpc_share_is_full(&p->server->shares, p->share, p->in_flight));
+}
+
+static void hold(struct rpc_peer *p, uint64_t ns)
+{
+    rpc_conn_pause(p->conn);
+    loop_timer_start(p->server->loop, &p->held, loop_now(p->server->loop) + ns);
+}
+
+static void on_held(struct loop_timer *timer)
+{
+    struct rpc_peer *p = container_of(timer, struct rpc_peer, held);
+    if (is_full(p))
+        hold(p, LOOK_AGAIN_NS);
+    else
+        rpc_conn_resume(p->conn);
+}
+
+/* Errors: -CV_BUSY, -ENOMEM. */
+static int join_share(struct rpc_peer *p, uint8_t role)
+{
+    struct rpc_server *s = p->server;
+    uint32_t limit = connections_max(s);
+    if (p->principal.role == AUTH_DAEMON && role != RPC_CLIENT && role != RPC_FUSE)
+        return 0;
+    if (!(p->share = rpc_share_get(&s->shares, p->principal.holder, rpc_conn_peer(p->conn))))
+        return -ENOMEM;
+    bool fits = s->client_connections++ < limit - limit / DAEMONS_PART;
+    return p->share->connections++ < max(limit / 2, CLIENT_CONNECTIONS_MIN) && fits ? 0 : -CV_BUSY;
+}
+
+static void forget_stranger(struct rpc_peer *p)
+{
+    list_remove(&p->stranger);
+    list_init(&p->stranger);
+}
+
+/* Those who never say who they are must not keep out those who do. */
+static bool evict_stranger(struct rpc_server *s)
+{
+    if (list_empty(&s->strangers))
+        return false;
+    struct rpc_peer *p = list_entry(s->strangers.next, struct rpc_peer, stranger);
+    forget_stranger(p);
+    RPC_COUNT(s->options.limits.metrics, connections_refused, 1);
+    rpc_conn_close(p->conn, -CV_BUSY);
+    return true;
 }
 
 /* ---- requests --------------------------------------------------------------------------------------------------------- */
@@ -153,6 +224,7 @@ static int request_new(struct rpc_server *s, struct rpc_conn *c, const struct rp
     s->spare_count -= e != NULL;
     *q = (struct rpc_request){
         .header = f->header,
+        .bytes_held = f->header.body_len + f->header.data_len,
         .deadline_ns = f->header.aux ? loop_now(s->loop) + f->header.aux * NS_PER_MS : UINT64_MAX,
     };
     list_init(&q->link);
@@ -187,7 +259,11 @@ static void answered(struct rpc_request *q)
     list_remove(&q->of_peer);
     if (atomic_load_explicit(&q->cancelled, memory_order_relaxed))
         RPC_COUNT(s->options.limits.metrics, requests_cancelled, 1);
-    if (p->in_flight-- == in_flight_max(s) && p->conn)
+    bool was_full = is_full(p);
+    p->in_flight--;
+    if (p->share)
+        rpc_share_end(&s->shares, p->share, q->bytes_held);
+    if (was_full && p->conn && !is_full(p))
         rpc_conn_resume(p->conn);
     count(&s->in_flight, -1);
     request_release(s, q);
@@ -312,6 +388,8 @@ static void greet(struct rpc_peer *p, const struct rpc_frame *f)
     p->principal = *rpc_handshake_principal(p->conn);
     if (r == 0 && s->stopping)
         r = -CV_STOPPING;
+    if (r == 0 && !only_pings(p))
+        r = join_share(p, hello.role);
     if (r == 0 && s->options.hello)
         r = s->options.hello(p, &hello, &answer, s->options.user);
     struct frame_header header = {
@@ -335,6 +413,7 @@ static void greet(struct rpc_peer *p, const struct rpc_frame *f)
         loop_timer_start(s->loop, &p->hello_timer, clock_ns() + PROBE_MS * NS_PER_MS);
         return rpc_conn_set_max(p->conn, PROBE_BODY_MAX, 1);
     }
+    forget_stranger(p);
     loop_timer_stop(s->loop, &p->hello_timer);
     rpc_conn_set_max(p->conn, s->options.limits.body_max, s->options.limits.data_max);
 }
@@ -376,6 +455,8 @@ static void on_frame(struct rpc_conn *c, const struct rpc_frame *f, void *user)
     }
     if (only_pings(p) && f->header.type != MSG_ping)
         return rpc_conn_close(c, -CV_KEY_NEEDED);
+    if (p->share && rpc_share_spends_turn(p->share, loop_now(s->loop)))
+        hold(p, 1);
     if (f->header.flags & FRAME_CANCEL) {
         cancel(p, f->header.request_id);
         return;
@@ -403,8 +484,11 @@ static void on_frame(struct rpc_conn *c, const struct rpc_frame *f, void *user)
     }
     q->peer = p;
     list_push_back(&p->requests, &q->of_peer);
-    if (++p->in_flight == in_flight_max(s))
-        rpc_conn_pause(c);
+    p->in_flight++;
+    if (p->share)
+        rpc_share_begin(&s->shares, p->share, q->bytes_held);
+    if (is_full(p))
+        hold(p, LOOK_AGAIN_NS);
     count(&s->in_flight, 1);
     s->options.request(q, s->options.user);
 }
@@ -416,6 +500,12 @@ static void on_closed(struct rpc_conn *c, int reason, void *user)
     list_for_each (e, &p->requests)
         atomic_store_explicit(&list_entry(e, struct rpc_request, of_peer)->cancelled, true, memory_order_relaxed);
     p->conn = NULL;
+    forget_stranger(p);
+    if (p->share) {
+        p->share->connections--;
+        s->client_connections--;
+    }
+    loop_timer_stop(s->loop, &p->held);
     loop_timer_stop(s->loop, &p->hello_timer);
     count(&s->connections, -1);
     if (!p->greeted && auth_is_refusal(reason))
@@ -440,10 +530,8 @@ static void on_hello_late(struct loop_timer *timer)
 void rpc_server_adopt(struct rpc_server *s, int fd)
 {
     assert_on_loop(s->loop);
-    uint32_t limit = s->options.connections_max ? s->options.connections_max : 10000;
-    if (s->options.connections_live && *s->options.connections_live)
-        limit = *s->options.connections_live;
-    if (s->stopping || atomic_load_explicit(&s->connections, memory_order_relaxed) >= limit) {
+    uint32_t limit = connections_max(s);
+    if (s->stopping || (rpc_server_connections(s) >= limit && !evict_stranger(s))) {
         RPC_COUNT(s->options.limits.metrics, connections_refused, 1);
         if (!s->stopping)
             log_warn(0, "%u connections are open: refusing another", limit);
@@ -470,7 +558,9 @@ void rpc_server_adopt(struct rpc_server *s, int fd)
     loop_timer_init(&p->hello_timer, on_hello_late);
     loop_timer_start(s->loop, &p->hello_timer,
                      clock_ns() + (s->options.hello_ms ? s->options.hello_ms : 5000) * NS_PER_MS);
+    loop_timer_init(&p->held, on_held);
     list_push_back(&s->peers, &p->link);
+    list_push_back(&s->strangers, &p->stranger);
     count(&s->connections, 1);
     const struct rpc_accept accept = {rpc_self_ring(&s->options.self), MSG_hello, s->socket, s->options.admit,
                                       s->options.user};
@@ -602,6 +692,7 @@ int rpc_server_new(struct loop *loop, const struct rpc_server_options *options, 
     s->loop = loop;
     s->options = *options;
     list_init(&s->peers);
+    list_init(&s->strangers);
     list_init(&s->spare);
     loop_timer_init(&s->grace, on_grace_over);
     *ret = s;

@@ -9,8 +9,8 @@
  *
  * The owner asks auth_permits() whether the principal may send a request.
  *
- * Bounds: connections, requests in flight per connection (above it the connection is not read), send queue. One
- * listener may serve several loops: rpc_server_share() hands connections over.
+ * Bounds: connections, requests in flight per connection (above it the connection is not read), send queue, and each
+ * client's share (rpc_share.h). One listener may serve several loops: rpc_server_share() hands connections over.
  */
 #pragma once
 
@@ -33,6 +33,7 @@ struct rpc_request {
 
     /* Private. */
     struct list of_peer;
+    uint32_t bytes_held;
     uint8_t *large; /* the receive buffer body and data lie in, when they are not in bytes */
     uint8_t bytes[];
 };

@@ -243,9 +243,22 @@ static const struct rpc_conn_ops in_ops = {.frame = in_frame, .closed = in_close
 
 /* ---- accept ---- */
 
+/* Connections that say nothing must not keep a voter out: the oldest makes room. */
+static bool evict_stranger(struct journal_peers *p)
+{
+    list_for_each (e, &p->in) {
+        struct peer_in *in = list_entry(e, struct peer_in, link);
+        if (!in->peer && in->channel == 0 && !in->question && rpc_conn_is_open(in->conn)) {
+            rpc_conn_close(in->conn, -CV_BUSY);
+            return true;
+        }
+    }
+    return false;
+}
+
 static void add(struct journal_peers *p, int fd)
 {
-    struct peer_in *in = p->new_count < PEER_NEW_MAX ? calloc(1, sizeof(*in)) : NULL;
+    struct peer_in *in = p->new_count < PEER_NEW_MAX || evict_stranger(p) ? calloc(1, sizeof(*in)) : NULL;
     if (!in) {
         loop_close(p->options.loop, fd);
         return;
