@@ -184,6 +184,8 @@ io_goes_on() { [ "$(lab_run host cut -d' ' -f1 /root/io.state)" -gt $(($1 + 50))
         test -d /var/lib/curvine/master; rm /etc/curvine/srv-data.mount; rmdir /srv/data'
     lab_type host "$(sed -n 3p "$BATS_TEST_TMPDIR/commands")"
     lab_run host apt-get autoremove --purge -qq
+    lab_run host test -s /etc/curvine/cluster.key
+    lab_type host "$(sed -n 4p "$BATS_TEST_TMPDIR/commands")"
     host_files > "$BATS_FILE_TMPDIR/after"
     run diff "$BATS_FILE_TMPDIR/before" "$BATS_FILE_TMPDIR/after"
     echo "$output"

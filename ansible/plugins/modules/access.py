@@ -25,6 +25,7 @@ content: {description: 'What the key file must hold; empty: there is none.', typ
 '''
 
 CLIENTS = 'ansible-clients'
+KEYS_LEVEL = 7
 
 
 def knows_keys(host: Host) -> bool:
@@ -42,8 +43,12 @@ def cluster_key(host: Host, mode: str, founds: bool) -> dict:
         return {'changed': changed, 'content': file.read()}
 
 
+def level_is_too_low(host: Host) -> bool:
+    return host.installed('cv') and (host.cv('cluster', 'status').get('feature_level') or KEYS_LEVEL) < KEYS_LEVEL
+
+
 def client_key(host: Host) -> dict:
-    if not os.path.exists(CLUSTER_KEY):
+    if not os.path.exists(CLUSTER_KEY) or level_is_too_low(host):
         return {'changed': False, 'content': ''}
     there = any(key['name'] == CLIENTS for key in host.cv('auth', 'list'))
     if host.check_mode and not there:
@@ -61,8 +66,11 @@ def set_mode(host: Host, mode: str) -> dict:
 def ensure(host: Host, step: str, mode: str, founds: bool, timeout: int) -> dict:
     if step == 'cluster_key':
         return cluster_key(host, mode, founds)
+    seconds = 0 if host.check_mode else timeout
     try:
-        return retry(0 if host.check_mode else timeout, lambda: client_key(host) if step == 'client_key' else set_mode(host, mode))
+        if step == 'mode' and mode in ('closed', 'tls') and retry(seconds, lambda: level_is_too_low(host)):
+            raise Failed(f'curvine_access: {mode} needs a finished upgrade: run cv upgrade finish, then this playbook again')
+        return retry(seconds, lambda: client_key(host) if step == 'client_key' else set_mode(host, mode))
     except Failed:
         if not host.check_mode:
             raise
