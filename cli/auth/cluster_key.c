@@ -57,6 +57,31 @@ int cluster_key_make(struct cli *cli, const char *path, enum access_mode mode, b
     return CLI_OK;
 }
 
+/* It never adds "tls": the copies on other hosts would insist on it after the cluster has gone back. */
+int cluster_key_note_mode(struct cli *cli, struct text issuer, enum access_mode mode)
+{
+    struct auth_file f cleanup(auth_file_wipe) = {.count = 0};
+    char path[PATH_MAX];
+    struct stat st;
+    int status = cluster_key_path(cli, path);
+    if (status != CLI_OK || lstat(path, &st) < 0 || !S_ISREG(st.st_mode) || auth_file_read(path, &f) < 0 ||
+        !auth_id_is_cluster(text_of(f.keys[0].id)) || !text_equal(auth_id_issuer(text_of(f.keys[0].id)), issuer))
+        return status;
+    enum access_mode line = mode == ACCESS_OPEN ? ACCESS_UNSET : f.mode == mode ? mode : ACCESS_CLOSED;
+    if (line == f.mode)
+        return CLI_OK;
+    f.mode = line;
+    int r = st.st_uid != geteuid() && geteuid() != 0
+                ? -EACCES
+                : auth_file_write(path, &f, st.st_mode & S_IRGRP ? st.st_gid : (gid_t)-1, true);
+    if (r == 0 && lchown(path, st.st_uid, (gid_t)-1) < 0)
+        r = -errno;
+    if (r < 0)
+        cli_fail(cli, r, line ? "add the line 'closed' to it" : "delete its line 'closed' or 'tls'",
+                 "it is decided; note it in '%s'", path);
+    return CLI_OK;
+}
+
 int cluster_key_share(struct cli *cli, const char *path)
 {
     gid_t group = services_group(cli);

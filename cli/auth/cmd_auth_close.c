@@ -255,6 +255,7 @@ int cmd_auth_close(struct cli *cli, int argc, char **argv)
     mode = mode ? mode : max(now, (enum access_mode)ACCESS_CLOSED);
     if ((status = set_mode(cli, l.cv, mode)) != CLI_OK && status != CLI_DEGRADED)
         return status;
+    (void)cluster_key_note_mode(cli, l.status.issuer, mode);
     int sealed = seal_attachments(cli, l.cv), printed = print_access(cli, mode, &v);
     return printed != CLI_OK ? printed : sealed != CLI_OK ? sealed : status;
 }
@@ -267,6 +268,8 @@ int cmd_auth_open(struct cli *cli, int argc, char **argv)
     int status = argc != optind ? cli_usage(cli, "takes no arguments") : auth_leader_look(cli, &l);
     if (status == CLI_OK)
         status = set_mode(cli, l.cv, ACCESS_OPEN);
+    if (status == CLI_OK || status == CLI_DEGRADED)
+        (void)cluster_key_note_mode(cli, l.status.issuer, ACCESS_OPEN);
     return status == CLI_OK ? print_access(cli, ACCESS_OPEN, NULL) : status;
 }
 

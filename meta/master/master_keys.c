@@ -42,13 +42,27 @@ static int principal_of(struct master_core *core, struct text id, uint64_t holde
     return settle(core, ret);
 }
 
-enum access_mode master_keys_mode(struct master_core *core)
+static void store_own_mode(struct master_net *n)
 {
+    enum access_mode mode = auth_ring_mode(auth_process_ring());
+    const char value = (char)mode;
+    const struct msg_record_put put = {
+        .kind = RECORD_ACCESS, .key = TEXT(ACCESS_KEY), .value = {&value, 1}, .if_revision = RECORD_ABSENT};
+    if (mode > ACCESS_OPEN && master_core_leads(n->core))
+        (void)master_records_put(&n->records, &put, NULL, NULL); /* or at the next check-in */
+}
+
+enum access_mode master_keys_mode(struct master_net *n)
+{
+    struct master_core *core = n->core;
     struct rec_record record;
     master_core_read_lock(core);
     bool found = meta_record_find(core->meta, RECORD_ACCESS, TEXT(ACCESS_KEY), &record) && record.value.n;
     enum access_mode mode = found ? (uint8_t)record.value.p[0] : ACCESS_UNSET;
+    bool may_store = meta_level(core->meta) >= META_LEVEL_KEYS;
     master_core_unlock(core);
+    if (!found && may_store)
+        store_own_mode(n);
     return mode;
 }
 

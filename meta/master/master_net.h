@@ -17,6 +17,7 @@
 #include "base/slow.h"
 #include "meta/master/import/master_import.h"
 #include "meta/master/master_metrics.h"
+#include "meta/master/master_records.h"
 #include "meta/master/master_request.h"
 #include "meta/master/master_server.h"
 #include "meta/master/master_ufs.h"
@@ -27,6 +28,7 @@ struct master_net {
     struct master_home home;
     struct master_core *core;
     struct master_scribe *scribe;
+    struct master_records records;
     const struct master_server_options *o;
     struct loop *loop;
     struct rpc_server *rpc;

@@ -52,6 +52,8 @@ int master_server_new(struct master_core *core, struct master_scribe *scribe,
         int r = master_net_init(net, s->count, core, scribe, &s->o);
         if (r == 0)
             r = master_scribe_add_home(scribe, &net->home);
+        if (r == 0)
+            r = master_records_init(&net->records, scribe, net->loop);
         if (r < 0) {
             master_net_fini(net);
             return r;

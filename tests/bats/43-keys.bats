@@ -264,3 +264,24 @@ load keys
     run -1 as writer quota remove :/t/ours
     has CV_KEY_TOO_WEAK
 }
+
+@test "a cluster that was founded closed remembers it without the file's help, and the file follows the access" {
+    found 1 --closed
+    stop worker
+    sed -i /^closed/d n1/cluster.key
+    rm "$(find n1/worker -name access)"
+    start worker cv-worker -c n1/node.yaml
+    until_ok 20 grep -rqx closed --include=access n1/worker
+    stop_node 1
+    mv n1/cluster.key kept.key
+    find n1/master n1/journal -name access -delete
+    start_node 1
+    until_ok 20 grep -rqx closed --include=access n1/master
+    until_ok 20 rm n1/run/master.sock
+    run ! cv -c client.yaml --timeout 2s fs ls :/
+    mv kept.key n1/cluster.key
+    until_ok 30 cvc auth close
+    grep -x closed n1/cluster.key
+    cvc auth open
+    run ! grep -x closed n1/cluster.key
+}

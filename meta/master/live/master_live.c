@@ -40,7 +40,7 @@ static int check_in(struct master_net *n, struct rpc_request *rpc)
     struct buf settings cleanup(buf_fini) = {0};
     struct msg_check_in m;
     struct msg_check_in_answer a = {.next_ms = master_roster_interval_ms(n->o->roster),
-                                    .access = (uint8_t)master_keys_mode(n->core)};
+                                    .access = (uint8_t)master_keys_mode(n)};
     const struct auth_principal *who = rpc_peer_principal(rpc->peer);
     int r = msg_check_in_decode(rpc->body, rpc->header.body_len, &m);
     m.self.proved = who->proof == AUTH_BY_CLUSTER_KEY;

@@ -37,3 +37,6 @@
     timeout: "{{ [curvine_timeout | int, 60] | min }}"
   delegate_to: "{{ _curvine_key_host }}"
   run_once: true
+
+- name: Pass on what that has noted in the cluster key
+  ansible.builtin.import_tasks: cluster_key.yml
