@@ -119,6 +119,21 @@ static void ask_sessions(struct worker_chores *c)
                        clock_ns() + ASK_MS * NS_PER_MS);
 }
 
+static int left_work(void *arg)
+{
+    return worker_exports_sweep(((struct worker_chores *)arg)->core->exports);
+}
+
+static void free_left_files(struct worker_chores *c)
+{
+    struct block_store_status status;
+    worker_volumes_status(c->core->volumes, &status);
+    if (!status.left_bytes)
+        return;
+    c->asking_sessions = true;
+    io_work(c->loop, &c->sessions_op, left_work, c, released);
+}
+
 /* ---- orphans ---------------------------------------------------------------------------------------------------- */
 
 static void next_page(struct worker_chores *c);
@@ -332,6 +347,8 @@ void worker_chores_beat(struct worker_chores *c)
         return;
     if (c->beats++ % SESSIONS_EVERY == 0 && !c->asking_sessions)
         ask_sessions(c);
+    else if (c->beats % SESSIONS_EVERY == 0 && !c->asking_sessions)
+        free_left_files(c);
     if (!c->sweeping && (c->rest == 0 || --c->rest == 0 || is_urgent(c) || c->core->drops_missed))
         begin_sweep(c);
     if (c->beats >= c->room_beat && is_short_of_room(c)) {

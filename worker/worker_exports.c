@@ -452,11 +452,16 @@ static int move_file(struct worker_exports *x, const char *dir)
 
 int worker_exports_review(struct worker_exports *x, const char *dir)
 {
-    uint64_t ids[BATCH], after = 0;
-    int n = 0;
     pthread_mutex_lock(&x->lock);
     int r = move_file(x, dir);
     pthread_mutex_unlock(&x->lock);
+    return r < 0 ? r : worker_exports_sweep(x);
+}
+
+int worker_exports_sweep(struct worker_exports *x)
+{
+    uint64_t ids[BATCH], after = 0;
+    int n = 0, r = 0;
     while (r == 0 && (n = worker_volumes_export_left(x->volumes, after, ids, BATCH)) > 0) {
         after = ids[n - 1];
         pthread_mutex_lock(&x->lock);

@@ -26,6 +26,9 @@ struct worker_exports *worker_exports_free(struct worker_exports *x);
 /* Volumes have come or gone: keep the list in dir from now on, and release what was closed while its volume was away. BLOCKING. */
 int worker_exports_review(struct worker_exports *x, const char *dir);
 
+/* Free the unlinked files that no session holds. A store misses the release of a file that is not in its memory. BLOCKING. */
+int worker_exports_sweep(struct worker_exports *x);
+
 /* The order of a message that says none. */
 uint64_t worker_exports_number(struct worker_exports *x);
 
