@@ -83,7 +83,8 @@ enum route_use {
 
 /* Find the volume that has the block, or choose one for it. BLOCKING if may_block.
  * Errors: -CV_NOT_PREPARED call it with may_block; -CV_BUSY the block is moving: ask again soon;
- * -CV_DATA_DAMAGED its written bytes may be in a volume that has failed; -CV_STOPPING no volume may take it. */
+ * -CV_DATA_DAMAGED its written bytes may be in a volume that has failed; -CV_NO_SPACE no volume takes writes;
+ * -CV_STOPPING none takes a block that is only read. */
 int worker_route_take(struct worker_volumes *v, const struct rec_block *b, enum route_use use, bool may_block,
                       struct worker_route **ret);
 /* The same; a clean block that is not here yet goes to one of these tiers, if the worker has one. */

@@ -125,7 +125,8 @@ static bool follow_order(struct worker_scrub *s)
 {
     uint64_t interval_ns = s->core->options->scrub_interval_ms * NS_PER_MS;
     pthread_mutex_lock(&s->lock);
-    bool may = s->ordered && !s->order.paused, asked = s->order.asked_ns > s->state.asked_ns;
+    bool stoppable = worker_volumes_all_allowed(s->core->volumes); /* below that feature level no pause can be stored */
+    bool may = stoppable && s->ordered && !s->order.paused, asked = s->order.asked_ns > s->state.asked_ns;
     bool begins = may && (asked || (!s->state.running && interval_ns && clock_wall_ns() > s->since_ns + interval_ns));
     if (begins) {
         s->state = (struct rec_scrub_state){.running = true,

@@ -180,7 +180,7 @@ static int find_or_place(struct asker *a, struct volume **ret, bool *ret_written
     if (has_choice && !a->known && volume_policy_awaited(a->v, a->block->attachment))
         return -CV_BUSY;
     struct volume *vol cleanup(volume_unholdp) = volume_place(a->v, w);
-    r = vol ? clear_leftover(vol, a) : -CV_STOPPING;
+    r = vol ? clear_leftover(vol, a) : a->use == ROUTE_WRITE || a->use == ROUTE_COPY ? -CV_NO_SPACE : -CV_STOPPING;
     if (r == 0)
         *ret = take(vol);
     return r;
