@@ -8,6 +8,16 @@
 #include "meta/meta_replica.h"
 #include "meta/op/meta_op.h"
 
+/* Readers of an unsettled row get the bytes of its first replica. With another one the content may be another: an upload begins anew. */
+static void announce(struct run *u, struct meta_inode *i, bool first_has_changed)
+{
+    i->change += first_has_changed;
+    if (first_has_changed)
+        put_inode(u, i);
+    else
+        notice_inode(u, i);
+}
+
 /* --- clients -------------------------------------------------------------------------------------------------------------- */
 
 struct marking {
@@ -15,7 +25,7 @@ struct marking {
     const struct msg_replica_stale *msg;
     struct meta_inode inode;
     uint32_t changed, told;
-    bool refused;
+    bool refused, first_has_changed;
 };
 
 static bool has_failed(const struct marking *k, uint64_t worker)
@@ -24,6 +34,13 @@ static bool has_failed(const struct marking *k, uint64_t worker)
         if (get_le64(k->msg->workers.p + at) == worker)
             return true;
     return false;
+}
+
+/* A key that cannot write has only one reason: it leaves the first replica of an unsettled row for the next. */
+static bool has_reason(const struct marking *k, const struct meta_extent *row, uint32_t failed)
+{
+    return !k->u->q->rights.read_only || (k->msg->flags & STALE_READ && extent_is_unsettled(k->u->m, row) &&
+                                          failed == 1 && has_failed(k, row->replicas[0]));
 }
 
 /* named: the message's entry for this row; NULL: it has none. Returns whether the row is another one now.
@@ -44,11 +61,13 @@ static bool mark_row(struct marking *k, const struct rec_stale_block *named, str
     if (!failed || (!named && !row->valid_length))
         return false;
     k->refused |= !left && !REPLICA_MUTANT(last_goes_stale);
-    if (k->refused || (!named && (!extent_is_unsettled(m, row) || REPLICA_MUTANT(fsync_leaves_earlier))))
+    if (k->refused || !has_reason(k, row, failed) ||
+        (!named && (!extent_is_unsettled(m, row) || REPLICA_MUTANT(fsync_leaves_earlier))))
         return false;
     for (uint32_t w = 0; w < before.replica_count; w++)
         if (has_failed(k, before.replicas[w]))
             extent_mark_stale(m, row, before.replicas[w]);
+    k->first_has_changed |= extent_is_unsettled(m, &before) && has_failed(k, before.replicas[0]);
     return true;
 }
 
@@ -116,11 +135,11 @@ int op_replica_stale(struct run *u)
     if (r < 0 || u->dry)
         return r;
     if (k.changed && !k.refused) {
-        r = put_reserve(u, k.changed, (uint64_t)k.changed * EXTENT_BYTES);
+        r = put_reserve(u, k.changed + 1, (uint64_t)k.changed * EXTENT_BYTES + PUT_INODE_BYTES);
         if (r < 0)
             return r;
         (void)mark_rows(&k, MARK_PUT); /* it has seen these rows */
-        notice_inode(u, &k.inode);
+        announce(u, &k.inode, k.first_has_changed);
         put_op(u, REDO_replicas, k.inode.id, k.changed, get_le64(k.msg->workers.p));
         noted(u, k.inode.id);
     } else {
@@ -160,12 +179,12 @@ static int take_report(struct run *u, const struct rec_lost_block *b, bool put)
     bool stale = useless && another_is_up(u->m, &row, msg->worker);
     if (!stale && row.flags & EXTENT_SUSPECT)
         return 0;
-    r = put_reserve(u, 1, EXTENT_BYTES);
+    r = put_reserve(u, 2, EXTENT_BYTES + PUT_INODE_BYTES);
     if (r < 0)
         return r;
     if (stale) {
+        announce(u, &i, extent_is_unsettled(u->m, &row) && row.replicas[0] == msg->worker);
         extent_mark_stale(u->m, &row, msg->worker);
-        notice_inode(u, &i);
     } else {
         extent_flag(u->m, &row, EXTENT_SUSPECT);
     }
@@ -200,7 +219,7 @@ int op_replica_report(struct run *u)
     int r = take_reports(u, false);
     if (r < 0 || u->dry)
         return r;
-    r = put_reserve(u, msg->blocks.count, (uint64_t)msg->blocks.count * EXTENT_BYTES);
+    r = put_reserve(u, 2 * msg->blocks.count, (uint64_t)msg->blocks.count * (EXTENT_BYTES + PUT_INODE_BYTES));
     if (r == 0)
         r = put_reserve_ops(u, msg->blocks.count);
     return r < 0 ? r : take_reports(u, true);

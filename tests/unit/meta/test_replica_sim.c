@@ -365,6 +365,61 @@ TEST(a_reader_does_not_give_up_a_replica_for_one_that_is_down)
     world_fini(w);
 }
 
+static struct meta_extent written_row(struct world *w, bool unsettled)
+{
+    mutant = SOUND;
+    world_init(w, 1);
+    w->calm = true;
+    writer_open(w);
+    ck_assert(writer_grant(w, 0, unsettled));
+    writer_write(w, false);
+    writer_commit(w);
+    const struct meta_extent row = row_of(w, 0);
+    ck_assert_uint_eq(row.replica_count, 2);
+    ck_assert_uint_eq(!!(row.flags & EXTENT_UNSETTLED), unsettled);
+    return row;
+}
+
+static void mark_with_read_only_key(struct world *w, uint64_t worker, uint8_t flags)
+{
+    struct buf blocks cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
+    uint8_t packed[8 * META_REPLICAS_MAX];
+    ck_ok(rec_stale_block_append(&blocks, &(struct rec_stale_block){0}));
+    const struct msg_replica_stale m = {w->rig.head, w->inode, workers_pack(&worker, 1, packed),
+                                        wire_list_of(&blocks, 1), flags};
+    ck_ok(msg_replica_stale_encode(&m, &body));
+    meta_request_reset(&w->rig.q);
+    ck_ok(meta_request_decode(&w->rig.q, MSG_replica_stale, body.p, body.n));
+    w->rig.q.rights.read_only = true;
+    ck_ok(rig_run(&w->rig, &w->rig.q));
+}
+
+TEST(a_key_that_cannot_write_only_leaves_the_first_replica_of_an_unsettled_row)
+{
+    for (unsigned i = 0; i < 8; i++) {
+        const bool unsettled = i & 1, first = i & 2, reads = i & 4;
+        struct world world, *w = &world;
+        const struct meta_extent row = written_row(w, unsettled);
+        mark_with_read_only_key(w, row.replicas[!first], reads ? STALE_READ : 0);
+        ck_assert_uint_eq(row_of(w, 0).replica_count, unsettled && first && reads ? 1 : 2);
+        world_fini(w);
+    }
+}
+
+TEST(another_first_replica_of_an_unsettled_row_is_a_change_of_the_file)
+{
+    for (unsigned i = 0; i < 4; i++) {
+        const bool unsettled = i & 1, first = i & 2;
+        struct world world, *w = &world;
+        const struct meta_extent row = written_row(w, unsettled);
+        const uint64_t named[BLOCKS] = {row.version}, version = w->rig.q.answer.layout.attr.version;
+        ck_assert(mark(w, 1u << row.replicas[!first], named, 0));
+        ck_assert_uint_eq(row_of(w, 0).replica_count, 1);
+        ck_assert_uint_eq(w->rig.q.answer.layout.attr.version, version + (unsettled && first));
+        world_fini(w);
+    }
+}
+
 TEST_TIMEOUT(each_mutant_is_caught, 300)
 {
     for (mutant = SOUND + 1; mutant < MUTANTS; mutant++)
