@@ -10,14 +10,19 @@
  */
 #include <fcntl.h>
 #include <ftw.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <semaphore.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/sendfile.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
@@ -29,7 +34,7 @@
 #include "worker/worker_daemon.h"
 #include "worker/worker_dir.h"
 
-enum { ROUNDS = 5, IN_FLIGHT = 8, FILE_MIB = 256 };
+enum { ROUNDS = 5, IN_FLIGHT = 8, FILE_MIB = 256, SEALED_S = 2 };
 #define MIB   (1u << 20)
 #define KIB   (1u << 10)
 #define BLOCK (64u << 20)
@@ -247,6 +252,47 @@ static double plainly(bool write, bool random, uint32_t n, uint32_t count, uint8
     return took;
 }
 
+/* ---- a bare server: 8 bytes name an offset, and sendfile answers ------------------------------------------------------ */
+
+static void serve_barely(int listener, uint32_t n)
+{
+    int peer = accept(listener, NULL, NULL), fd = open(plain_path, O_RDONLY);
+    for (off_t at; recv(peer, &at, sizeof(at), MSG_WAITALL) == sizeof(at);)
+        for (off_t end = at + n; at < end;)
+            must(sendfile(peer, fd, &at, (size_t)(end - at)) > 0 ? 0 : -EIO, "sendfile");
+    _exit(0);
+}
+
+static double barely(uint32_t n, uint32_t count, uint8_t *data)
+{
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    socklen_t size = sizeof(address);
+    int listener = socket(AF_INET, SOCK_STREAM, 0), fd = socket(AF_INET, SOCK_STREAM, 0), one = 1;
+    setsockopt(listener, IPPROTO_TCP, TCP_NODELAY, &one, sizeof(one));
+    setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof(one));
+    bool listens = bind(listener, (struct sockaddr *)&address, size) == 0 && listen(listener, 1) == 0 &&
+                   getsockname(listener, (struct sockaddr *)&address, &size) == 0;
+    must(listens ? 0 : -errno, "listen");
+    pid_t server = fork();
+    if (server == 0)
+        serve_barely(listener, n);
+    must(connect(fd, (struct sockaddr *)&address, size) < 0 ? -errno : 0, "connect");
+    uint64_t begin = clock_ns();
+    for (uint32_t i = 0; i < count + IN_FLIGHT; i++) {
+        off_t at = (off_t)((uint64_t)i * n % ((uint64_t)FILE_MIB * MIB));
+        if (i >= IN_FLIGHT)
+            must(recv(fd, data, n, MSG_WAITALL) == (ssize_t)n ? 0 : -EIO, "receive");
+        if (i < count)
+            must(send(fd, &at, sizeof(at), 0) == sizeof(at) ? 0 : -EIO, "send");
+    }
+    double took = (double)(clock_ns() - begin) / 1e9;
+    kill(server, SIGKILL);
+    waitpid(server, NULL, 0);
+    close(fd);
+    close(listener);
+    return took;
+}
+
 /* ---- figures ---------------------------------------------------------------------------------------------------- */
 
 static void measure(const char *what, const char *address, bool write, bool random, uint32_t n, uint32_t count)
@@ -270,6 +316,25 @@ static void measure(const char *what, const char *address, bool write, bool rand
     free(data);
 }
 
+/* Written data goes out by sendfile, as cached data does, once it has its checksums. */
+static void measure_beside_sendfile(void)
+{
+    const uint32_t count = FILE_MIB * 8;
+    struct client c;
+    double rate[ROUNDS], ratio[ROUNDS];
+    uint8_t *data = malloc(MIB);
+    sleep(2 * SEALED_S + 1);
+    connect_to(&c, tcp);
+    for (int i = 0; i < ROUNDS; i++) {
+        double bare = barely(MIB, count, data), took = through_worker(&c, false, false, MIB, count, NULL);
+        rate[i] = count / 1024.0 / took;
+        ratio[i] = bare / took;
+    }
+    printf("%-28s %7.2f %-7s %5.2f of a bare sendfile server\n", "read 1 MiB, TCP", median(rate), "GiB/s",
+           median(ratio));
+    free(data);
+}
+
 int main(int argc, char **argv)
 {
     snprintf(dir, sizeof(dir), "%s", argc > 1 ? argv[1] : "/var/tmp/bench_worker.XXXXXX");
@@ -278,6 +343,7 @@ int main(int argc, char **argv)
     snprintf(data_dir, sizeof(data_dir), "%s/data", dir);
     snprintf(plain_path, sizeof(plain_path), "%s/plain", dir);
     log_set_level(LOG_LEVEL_ERROR);
+    must(bounds_lower("block_calm=2"), "bounds");
     start_worker();
     printf("%d in flight, file of %d MiB, %d rounds\n", IN_FLIGHT, FILE_MIB, ROUNDS);
     uint8_t *data = calloc(1, MIB);
@@ -290,6 +356,7 @@ int main(int argc, char **argv)
     measure("read 256 KiB random, TCP", tcp, false, true, 256 * KIB, FILE_MIB * 4);
     measure("read 4 KiB random, unix", socket_path, false, true, 4 * KIB, 20000);
     measure("read 4 KiB random, TCP", tcp, false, true, 4 * KIB, 20000);
+    measure_beside_sendfile();
     kill(worker_pid, SIGKILL);
     waitpid(worker_pid, NULL, 0);
     nftw(dir, remove_entry, 16, FTW_DEPTH | FTW_PHYS);
