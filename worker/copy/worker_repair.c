@@ -13,7 +13,7 @@
 #include "worker/copy/copy_block.h"
 #include "worker/job/job_session.h"
 
-#define THREADS       8u             /* of one batch: their syncs are shared */
+#define THREADS       32u            /* of one batch: their syncs are shared */
 #define TURN_NS       (3 * NS_PER_S) /* for the writers of an open file to yield */
 #define TURN_AGAIN_NS (20 * NS_PER_MS)
 #define LINGER_NS     (5 * NS_PER_S)   /* of the session, without work */
