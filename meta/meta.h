@@ -220,6 +220,7 @@ union meta_answer {
     struct msg_repair_scan_answer repair_scan;
     struct msg_copy_begin_answer copy_begin;
     struct msg_copy_end_answer copy_end;
+    struct msg_replica_accept_answer replica_accept;
     struct msg_attachment_add_answer attachment_add;       /* reason, error: the daemon's (preflight) */
     struct msg_attachment_remove_answer attachment_remove; /* likewise */
     struct msg_attachment_update_answer attachment_update; /* likewise */

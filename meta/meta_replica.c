@@ -27,6 +27,11 @@ uint32_t replicas_written(const struct meta *m, const struct meta_inode *i)
     return params_of(m, i).later ? 1 : replicas_wanted(m, i);
 }
 
+uint32_t replicas_most(const struct meta *m, const struct meta_inode *i)
+{
+    return params_of(m, i).count ? replicas_wanted(m, i) : META_REPLICAS_MAX;
+}
+
 uint32_t replicas_possible(const struct meta *m, const struct meta_inode *i)
 {
     uint32_t n = replicas_wanted(m, i);
@@ -146,10 +151,11 @@ bool extent_needs_repair(const struct meta *m, const struct meta_inode *i, const
     }
     ret->copies = ret->staying_count < possible;
     ret->compares = extent_is_unsettled(m, row) || row->flags & EXTENT_SUSPECT;
+    ret->trims = ret->staying_count > replicas_most(m, i) && !ret->awaits;
     bool expected = replicas_written(m, i) < possible && !row->stale_count && in == row->replica_count;
     ret->flags = (in < possible && row->valid_length && !expected ? REPAIR_SHORT : 0) |
                  (ret->source_count == 1 ? REPAIR_LONE : 0);
-    return ret->copies || ret->drops || ret->compares;
+    return ret->copies || ret->drops || ret->compares || ret->trims;
 }
 
 void extent_note(const struct run *u, const struct meta_inode *i, const struct meta_extent *row)

@@ -22,6 +22,8 @@ static inline bool replicas_are_tracked(const struct meta *m)
 uint32_t replicas_wanted(const struct meta *m, const struct meta_inode *i);
 /* Of them, those that a writer makes. */
 uint32_t replicas_written(const struct meta *m, const struct meta_inode *i);
+/* More are given up. Only a number that was set for the attachment does that, never the cluster's, which may change by itself. */
+uint32_t replicas_most(const struct meta *m, const struct meta_inode *i);
 /* Those that the hosts in service allow: at least one. */
 uint32_t replicas_possible(const struct meta *m, const struct meta_inode *i);
 unsigned replica_state(const struct meta *m, uint64_t worker); /* enum meta_worker_state */
@@ -53,6 +55,7 @@ struct repair_need {
     bool copies;   /* it lacks a replica that stays */
     bool drops;    /* one of its workers drains */
     bool compares; /* it is unsettled or suspect */
+    bool trims;    /* it has too many, and all of them answer */
     bool awaits;   /* one that stays is down */
     uint8_t flags; /* enum repair_flag */
     uint64_t staying[META_REPLICAS_MAX], sources[META_REPLICAS_MAX];

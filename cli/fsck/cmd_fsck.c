@@ -91,13 +91,11 @@ static int run(struct fsck *k)
 /* Returns -1 to go on, or the status to exit with. */
 static int take_options(struct fsck *k, int argc, char **argv)
 {
-    static const struct option options[] = {{"quick", no_argument, NULL, 'Q'},
-                                            {"bucket", no_argument, NULL, 'B'},
-                                            {"repair", no_argument, NULL, 'R'},
-                                            {"delete-lost", no_argument, NULL, 'D'},
-                                            {"yes", no_argument, NULL, 'y'},
-                                            {"jobs", required_argument, NULL, 'j'},
-                                            {0}};
+    static const struct option options[] = {
+        {"quick", no_argument, NULL, 'Q'},        {"bucket", no_argument, NULL, 'B'},
+        {"repair", no_argument, NULL, 'R'},       {"delete-lost", no_argument, NULL, 'D'},
+        {"accept-stale", no_argument, NULL, 'S'}, {"yes", no_argument, NULL, 'y'},
+        {"jobs", required_argument, NULL, 'j'},   {0}};
     unsigned long jobs = JOBS_DEFAULT;
     char *end = NULL;
     for (int c; (c = cli_option(k->cli, argc, argv, "yj:", options)) != -1;)
@@ -106,6 +104,7 @@ static int take_options(struct fsck *k, int argc, char **argv)
         case 'B': k->inspect |= INSPECT_STORE; break;
         case 'R': k->repair = true; break;
         case 'D': k->delete_lost = true; break;
+        case 'S': k->accept_stale = true; break;
         case 'y': k->yes = true; break;
         case 'j': jobs = strtoul(optarg, &end, 10); break;
         default: return cli_option_status();
@@ -117,6 +116,10 @@ static int take_options(struct fsck *k, int argc, char **argv)
         return cli_usage(k->cli, "--quick reads no data, and --bucket compares data: choose one");
     if ((k->delete_lost || k->yes) && !k->repair)
         return cli_usage(k->cli, "--%s needs --repair", k->delete_lost ? "delete-lost" : "yes");
+    if (k->accept_stale && !k->repair)
+        return cli_usage(k->cli, "--accept-stale needs --repair");
+    if (k->accept_stale && k->delete_lost)
+        return cli_usage(k->cli, "--accept-stale saves files that --delete-lost would delete: run it first, by itself");
     return argc - optind > 1 ? cli_usage(k->cli, "expected one path at most") : -1;
 }
 

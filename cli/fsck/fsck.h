@@ -50,7 +50,7 @@ struct fsck {
     const char *path; /* ":/a" */
     uint32_t inspect; /* enum inspect_flag */
     unsigned jobs;
-    bool repair, delete_lost, yes;
+    bool repair, delete_lost, accept_stale, yes;
     unsigned rounds; /* plans that were carried out */
     struct fsck_findings repaired;
 

@@ -7,10 +7,13 @@
 #include <inttypes.h>
 #include <sys/stat.h>
 
+#include "base/bits.h"
 #include "base/bytes.h"
 #include "base/error.h"
+#include "cli/connect.h"
 #include "cli/fsck/fsck.h"
 #include "client/client_ask.h"
+#include "wire/data_flags.h"
 #include "client/tree_walk.h"
 
 #define BLOCK_MS    120000 /* for 64 MiB from a busy disk, and from a bucket */
@@ -133,20 +136,65 @@ static bool turn_to(struct task *t, uint32_t replica)
     return t->worker < t->k->pass.map.count;
 }
 
+/* Has this worker written data of the block? */
+static bool has_written(struct task *t, uint64_t worker, struct rec_block_state *ret)
+{
+    struct buf body cleanup(buf_fini) = {0};
+    struct msg_block_list_answer a;
+    const struct msg_block_list ask = {.inode = t->at.block.inode, .first = t->at.block.index};
+    unsigned w = index_of(&t->k->pass.map, worker);
+    return w < t->k->pass.map.count && can_ask(t->k, w) &&
+           client_ask_worker(t->k->cv, worker, MSG_block_list, msg_block_list_desc(), &ask, NULL, 0, LIST_MS, &body) ==
+               0 &&
+           msg_block_list_answer_decode(body.p, body.n, &a) == 0 &&
+           wire_list_next(rec_block_state_desc(), &a.blocks, ret) && ret->index == ask.first &&
+           (ret->flags & (BLOCK_DIRTY | BLOCK_LOST)) == BLOCK_DIRTY && ret->length;
+}
+
+/* No replica in sync gives any of the block. The one that became stale last has missed the least. */
+static void offer_stale(struct task *t)
+{
+    struct buf body cleanup(buf_fini) = {0};
+    struct msg_replica_accept_answer a;
+    struct rec_block_state s;
+    struct fsck_finding f = t->at;
+    const struct msg_replica_accept ask = {.head = cli_head(), .inode = f.block.inode, .index = f.block.index};
+    if (!f.block.epoch || client_ask(t->k->cv, MSG_replica_accept, msg_replica_accept_desc(), &ask, 0, &body) < 0 ||
+        msg_replica_accept_answer_decode(body.p, body.n, &a) < 0)
+        return;
+    f.row.damage = DAMAGE_REPLICA_STALE;
+    for (size_t n = a.stale.n / 8; n-- > 0;) {
+        f.worker = get_le64(a.stale.p + 8 * n);
+        if (has_written(t, f.worker, &s))
+            return fsck_found(t->k, f,
+                              "block %" PRIu32 ", %" PRIu32 " of %" PRIu32
+                              " bytes; if the others are gone for good: --repair --accept-stale",
+                              f.block.index, min(s.length, f.block.valid_length), f.block.valid_length);
+    }
+}
+
+static bool is_all_missing(const struct task *t, const struct msg_block_inspect_answer *a)
+{
+    return a->damage == DAMAGE_DATA_MISSING && a->chunks == bits_touched(0, t->at.block.valid_length, CHUNK_BYTES);
+}
+
 /* Data is lost only where every replica says so. A worker that has left the cluster is the repair's matter. */
 static void inspect_replicas(struct task *t)
 {
     struct msg_block_inspect_answer answers[REPLICAS_SEEN] = {0};
     uint64_t everywhere = UINT64_MAX;
-    uint32_t known = 0, reached = 0;
+    uint32_t known = 0, reached = 0, useful = 0;
     for (uint32_t i = 0; i < t->replica_count; i++) {
         if (!turn_to(t, i))
             continue;
         int r = inspect(t, &answers[i]);
         known++;
         reached += r != -CV_UNREACHABLE;
+        useful += r != -CV_UNREACHABLE && !is_all_missing(t, &answers[i]);
         everywhere &= r == 0 && answers[i].damage >= DAMAGE_DATA_CORRUPT ? answers[i].chunks : 0;
     }
+    if (!useful)
+        offer_stale(t);
     if (!known)
         return found_no_worker(t);
     if (!reached)
@@ -167,10 +215,14 @@ void fsck_data_run(void *task)
         return;
     if (t->replica_count)
         return inspect_replicas(t);
-    if (t->worker == k->pass.map.count)
+    if (t->worker == k->pass.map.count) {
+        offer_stale(t);
         return found_no_worker(t);
+    }
     struct text address = k->pass.map.workers[t->worker].address;
     int r = inspect(t, &a);
+    if (r == -CV_UNREACHABLE || is_all_missing(t, &a))
+        offer_stale(t);
     if (r == -CV_UNREACHABLE && t->at.block.epoch)
         fsck_found(k, t->at, "its only copy is on worker " TEXT_FMT, TEXT_ARG(address));
     else if (r == 0 && a.damage && a.chunks)

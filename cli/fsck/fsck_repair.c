@@ -15,6 +15,8 @@
 /* Below an attachment the bucket may have an older version that is whole: a person decides about that. */
 static bool stays(const struct fsck *k, const struct fsck_finding *f)
 {
+    if (f->row.damage == DAMAGE_REPLICA_STALE)
+        return !k->accept_stale;
     return fsck_kinds[f->row.damage].severity == FSCK_LOST && (!k->delete_lost || f->row.inode.flags & FSCK_IN_STORE);
 }
 
@@ -31,6 +33,9 @@ static int repair_one(struct fsck *k, const struct fsck_finding *f)
     struct buf body cleanup(buf_fini) = {0};
     struct msg_block_inspect_answer inspected;
     struct msg_fsck_repair ask = {.head = cli_head(), .row = f->row};
+    const struct msg_replica_accept accept = {ask.head, f->block.inode, f->block.index, f->block.epoch, f->worker};
+    if (f->row.damage == DAMAGE_REPLICA_STALE)
+        return client_ask(k->cv, MSG_replica_accept, msg_replica_accept_desc(), &accept, 0, &body);
     if (f->block.inode && (fsck_kinds[f->row.damage].severity != FSCK_LOST || stays(k, f)))
         return fsck_inspect(k, f, k->inspect | INSPECT_REPAIR, &inspected);
     return client_ask(k->cv, MSG_fsck_repair, msg_fsck_repair_desc(), &ask, 0, &body);

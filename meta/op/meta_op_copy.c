@@ -278,7 +278,8 @@ static void take_equal(const struct meta *m, struct copied *c, const uint64_t *e
     row->replica_count = 0;
     for (uint32_t k = 0; k < count; k++) {
         extent_forget_stale(row, equal[k]);
-        if ((!complete || stays(m, equal[k])) && !extent_held_by(row, equal[k]))
+        bool wanted = !complete || (stays(m, equal[k]) && row->replica_count < replicas_most(m, &c->inode));
+        if (wanted && !extent_held_by(row, equal[k]))
             row->replicas[row->replica_count++] = equal[k];
     }
     for (uint32_t k = 0; k < before.replica_count; k++)
@@ -326,4 +327,47 @@ int op_copy_end(struct run *u)
             r = end_one(u, &c, &b);
     }
     return u->q->changed ? 0 : r;
+}
+
+/* --- a stale replica, when nothing else is left ------------------------------------------------------------------------------------ */
+
+/* The block keeps its length: what the replica lacks at its end gives errors, never zeros. The content may change, so an upload begins anew. */
+static int accept_stale(struct run *u, struct copied *c, uint64_t worker)
+{
+    const struct meta_extent before = c->row;
+    int r = put_reserve(u, 2, PUT_INODE_BYTES + EXTENT_BYTES);
+    if (r < 0)
+        return r;
+    extent_forget_stale(&c->row, worker);
+    c->row.replicas[0] = worker;
+    c->row.replica_count = 1;
+    for (uint32_t k = 0; k < before.replica_count; k++)
+        extent_add_stale(u->m, &c->row, before.replicas[k]);
+    c->row.min_epoch = 0;
+    c->row.version = c->row.epoch = c->inode.epoch = next_epoch(u, &c->inode);
+    c->inode.change++;
+    extent_put(u, c->inode.id, c->index, &c->row);
+    put_inode(u, &c->inode);
+    put_op(u, REDO_fence, c->inode.id, 1, c->inode.epoch);
+    handle_end_grants(&u->m->sessions, c->inode.id, 0);
+    extent_note(u, &c->inode, &c->row);
+    return 0;
+}
+
+int op_replica_accept(struct run *u)
+{
+    const struct msg_replica_accept *msg = &u->q->message.replica_accept;
+    uint8_t packed[8 * META_REPLICAS_MAX];
+    struct copied c;
+    int r = is_root(&u->q->caller) ? copied_see(u, msg->inode, msg->index, &c) : -EPERM;
+    if (r < 0 || u->dry)
+        return r == -ENOENT ? -ESTALE : r;
+    if (msg->worker) {
+        bool same = c.row.epoch == msg->epoch && workers_have(c.row.stale, c.row.stale_count, msg->worker);
+        return same ? accept_stale(u, &c, msg->worker) : extent_held_by(&c.row, msg->worker) ? 0 : -ESTALE;
+    }
+    const struct text stale = workers_pack(c.row.stale, c.row.stale_count, packed);
+    r = stale.n ? buf_append(&u->q->data, stale.p, stale.n) : 0;
+    u->q->answer.replica_accept.stale = key_of(u->q->data.p, r == 0 ? stale.n : 0);
+    return r;
 }

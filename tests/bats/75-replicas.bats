@@ -96,4 +96,8 @@ count() { holders "$1" | wc -w; }
     c fs put -r in :/s/later
     until_ok 30 eval 'is_repaired && [ "$(count :/s/in/5000003)$(count :/s/later/5000003)" = 22 ]'
     each_alone 2 eval 'all_is_there :/s/in && all_is_there :/s/later'
+    c mount update :/s --replicas 1
+    until_ok 30 eval 'is_repaired && [ "$(count :/s/in/5000003)$(count :/s/later/70001)" = 11 ]'
+    all_is_there :/s/in
+    c fsck
 }

@@ -265,6 +265,12 @@ static bool shows_key(const struct rpc_request *rpc)
            msg_key_secret_decode(rpc->body, rpc->header.body_len, &m) == 0 && m.id.n;
 }
 
+static bool accepts_replica(const struct rpc_request *rpc)
+{
+    struct msg_replica_accept m;
+    return msg_replica_accept_decode(rpc->body, rpc->header.body_len, &m) == 0 && m.worker;
+}
+
 static bool is_change(const struct rpc_request *rpc)
 {
     switch (rpc->header.type) {
@@ -282,6 +288,7 @@ static bool is_change(const struct rpc_request *rpc)
     case MSG_record_put:
     case MSG_record_delete: return rpc_peer_role(rpc->peer) != RPC_WORKER; /* workers note progress there */
     case MSG_job_put: return rpc->user != NULL;
+    case MSG_replica_accept: return accepts_replica(rpc);
     case MSG_key_secret: return shows_key(rpc);
     case MSG_raft_admin: return changes_voters(rpc);
     default: return false;
