@@ -1,0 +1,125 @@
+{{/* The beginning of the names of all objects. */}}
+{{- define "curvine.name" -}}
+{{- $name := ternary .Release.Name (printf "%s-curvine" .Release.Name) (contains "curvine" .Release.Name) -}}
+{{- if gt (len $name) 40 }}{{ fail "the name of the release is too long: 32 characters fit" }}{{ end -}}
+{{- $name -}}
+{{- end }}
+
+{{/* Unique in the Kubernetes cluster: for objects without a namespace, and for directories of the nodes. */}}
+{{- define "curvine.instance" -}}{{ .Release.Namespace }}.{{ include "curvine.name" . }}{{- end }}
+{{- define "curvine.hostDir" -}}{{ .Values.hostDir }}/{{ include "curvine.instance" . }}{{- end }}
+{{- define "curvine.cacheName" -}}{{ include "curvine.instance" . }}_cache{{- end }}
+{{- define "curvine.secret" -}}{{ .Values.key.existingSecret | default (printf "%s-key" (include "curvine.name" .)) }}{{- end }}
+{{- define "curvine.tag" -}}{{ .Values.image.tag | default .Chart.AppVersion }}{{- end }}
+{{- define "curvine.image" -}}{{ .Values.image.repository }}:{{ include "curvine.tag" . }}{{- end }}
+{{- define "curvine.domain" -}}{{ include "curvine.name" . }}-master.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}{{- end }}
+
+{{- define "curvine.masters" -}}
+{{- $list := .Values.externalMasters -}}
+{{- if not $list -}}
+{{- range until (int .Values.masters.count) -}}
+{{- $list = append $list (printf "%s-master-%d.%s:8995" (include "curvine.name" $) . (include "curvine.domain" $)) -}}
+{{- end -}}
+{{- else if not .Values.key.existingSecret -}}
+{{- fail "externalMasters needs key.existingSecret: a Secret whose item cluster.key is a key of that cluster" -}}
+{{- end -}}
+{{- join "," $list -}}
+{{- end }}
+
+{{/* curvine.yaml: the value "config", and what the templates rely on. */}}
+{{- define "curvine.config" -}}
+{{- $dirs := list -}}
+{{- range .Values.workers.tiers -}}
+{{- if not .leaving -}}
+{{- $dirs = append $dirs (printf "[%s]/tiers%s" (join ":" (compact (list .tier .size))) .path) -}}
+{{- end -}}
+{{- end -}}
+{{- $ours := dict
+  "cluster" (dict "masters" (splitList "," (include "curvine.masters" .)) "run_dir" "/run/curvine")
+  "journal" (dict "dir" "/var/lib/curvine/journal" "port" 8996 "http_listen" "0.0.0.0" "http_port" 9004)
+  "master" (dict "dir" "/var/lib/curvine/master" "port" 8995 "http_listen" "0.0.0.0" "http_port" 9001)
+  "worker" (dict "dirs" $dirs "port" 8997 "http_listen" "0.0.0.0" "http_port" 9002)
+  "fuse" (dict "allow_other" true "http_listen" "0.0.0.0" "http_port" 9005) -}}
+{{- range $section, $options := $ours -}}
+{{- range $option, $_ := $options -}}
+{{- if hasKey (get $.Values.config $section | default dict) $option -}}
+{{- fail (printf "config.%s.%s: the chart sets this option" $section $option) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- merge $ours (deepCopy .Values.config) | toYaml -}}
+{{- end }}
+
+{{/* These take (list $ COMPONENT). */}}
+{{- define "curvine.selector" -}}
+app.kubernetes.io/name: curvine
+app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
+app.kubernetes.io/component: {{ last . }}
+{{- end }}
+
+{{- define "curvine.metadata" -}}
+name: {{ include "curvine.name" (first .) }}-{{ last . }}
+namespace: {{ (first .).Release.Namespace | quote }}
+labels: {{- include "curvine.selector" . | nindent 2 }}
+{{- end }}
+
+{{/* The metadata of pods that restart when the configuration changes. */}}
+{{- define "curvine.podMetadata" -}}
+labels: {{- include "curvine.selector" . | nindent 2 }}
+annotations:
+  checksum/config: {{ include "curvine.config" (first .) | sha256sum }}
+{{- end }}
+
+{{/* What all pods have. Takes (list $ VALUES-OF-THE-COMPONENT). */}}
+{{- define "curvine.pod" -}}
+enableServiceLinks: false
+{{- with (first .).Values.image.pullSecrets }}
+imagePullSecrets: {{ toJson . }}
+{{- end }}
+{{- range $field, $value := pick (last .) "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
+{{- if $value }}
+{{ $field }}: {{ toJson $value }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "curvine.asUser" -}}
+securityContext: {runAsUser: 8995, runAsGroup: 8995, fsGroup: 8995, fsGroupChangePolicy: OnRootMismatch}
+{{- end }}
+
+{{- define "curvine.anyContainer" -}}
+image: {{ include "curvine.image" . | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+{{- end }}
+
+{{- define "curvine.container" -}}
+{{ include "curvine.anyContainer" . }}
+securityContext: {runAsNonRoot: true, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+{{- end }}
+
+{{- define "curvine.privilegedContainer" -}}
+{{ include "curvine.anyContainer" . }}
+securityContext: {privileged: true}
+{{- end }}
+
+{{/* curvine.yaml, and the key beside it. */}}
+{{- define "curvine.configVolume" -}}
+- name: config
+  projected:
+    defaultMode: 288 # 0440
+    sources:
+      - configMap: {name: {{ include "curvine.name" . }}-config}
+      - secret: {name: {{ include "curvine.secret" . | quote }}, items: [{key: cluster.key, path: cluster.key}]}
+{{- end }}
+
+{{/* Takes the name of a port. A start may take an hour: a long log, or masters that are not there yet. */}}
+{{- define "curvine.liveness" -}}
+startupProbe: {httpGet: {path: /healthz, port: {{ . }}}, periodSeconds: 1, timeoutSeconds: 5, failureThreshold: 3600}
+livenessProbe: {httpGet: {path: /healthz, port: {{ . }}}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 3}
+{{- end }}
+
+{{- define "curvine.probes" -}}
+{{ include "curvine.liveness" . }}
+readinessProbe: {httpGet: {path: /readyz, port: {{ . }}}, periodSeconds: 2, timeoutSeconds: 5}
+{{- end }}

@@ -1,0 +1,59 @@
+{{- define "curvine.workerMounts" -}}
+volumeMounts:
+  - {name: config, mountPath: /etc/curvine}
+  - {name: run, mountPath: /run/curvine}
+  {{- range $i, $tier := .Values.workers.tiers }}
+  - {name: tier-{{ $i }}, mountPath: /tiers{{ .path }}}
+  {{- end }}
+{{- end }}
+{{- if .Values.workers.enabled }}
+{{- $me := list $ "worker" }}
+apiVersion: apps/v1
+kind: DaemonSet
+metadata: {{- include "curvine.metadata" $me | nindent 2 }}
+spec:
+  minReadySeconds: {{ .Values.workers.minReadySeconds }}
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: 1}}
+  selector:
+    matchLabels: {{- include "curvine.selector" $me | nindent 6 }}
+  template:
+    metadata: {{- include "curvine.podMetadata" $me | nindent 6 }}
+    spec:
+      {{- include "curvine.pod" (list $ .Values.workers) | nindent 6 }}
+      {{- include "curvine.asUser" . | nindent 6 }}
+      automountServiceAccountToken: false
+      terminationGracePeriodSeconds: 90
+      {{- if .Values.workers.hostNetwork }}
+      hostNetwork: true
+      dnsPolicy: ClusterFirstWithHostNet
+      {{- end }}
+      initContainers:
+        - name: own
+          {{- include "curvine.anyContainer" . | nindent 10 }}
+          securityContext: {runAsUser: 0, allowPrivilegeEscalation: false, capabilities: {drop: [ALL], add: [CHOWN]}}
+          command: [cv-kube, own, /run/curvine{{ range .Values.workers.tiers }}, /tiers{{ .path }}{{ end }}]
+          {{- include "curvine.workerMounts" . | nindent 10 }}
+        - name: prepare
+          {{- include "curvine.container" . | nindent 10 }}
+          command: [cv-kube, prepare-worker]
+          {{- include "curvine.workerMounts" . | nindent 10 }}
+      containers:
+        - name: worker
+          {{- include "curvine.container" . | nindent 10 }}
+          command: [cv-worker, --set, worker.advertise=$(POD_IP), --set, worker.host=$(NODE)]
+          env:
+            - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            - {name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+          ports: [{name: worker, containerPort: 8997}, {name: worker-http, containerPort: 9002}]
+          {{- include "curvine.liveness" "worker-http" | nindent 10 }}
+          readinessProbe: {exec: {command: [cv-kube, worker-ready]}, periodSeconds: 5, timeoutSeconds: 5}
+          resources: {{ toJson .Values.workers.resources }}
+          {{- include "curvine.workerMounts" . | nindent 10 }}
+      volumes:
+        {{- include "curvine.configVolume" . | nindent 8 }}
+        # The node's mount finds the worker's socket under the same path.
+        - {name: run, hostPath: {path: {{ include "curvine.hostDir" . }}/run, type: DirectoryOrCreate}}
+        {{- range $i, $tier := .Values.workers.tiers }}
+        - {name: tier-{{ $i }}, hostPath: {path: {{ .path }}/{{ include "curvine.cacheName" $ }}, type: DirectoryOrCreate}}
+        {{- end }}
+{{- end }}

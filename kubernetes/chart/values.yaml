@@ -1,0 +1,107 @@
+image:
+  repository: curvine
+  # Default: the chart's version.
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+clusterDomain: cluster.local
+
+# On each node, the release has a directory below this one for its sockets and its mount.
+hostDir: /var/lib/curvine-kubernetes
+
+key:
+  # A Secret with the item cluster.key. Default: the chart makes one.
+  existingSecret: ""
+  # Of a key that the chart makes: closed, or tls.
+  access: closed
+
+# HOST:PORT of each master of a cluster that runs elsewhere. The chart then runs no masters, and needs key.existingSecret.
+externalMasters: []
+
+# Sections of curvine.yaml ("cv config sample"). The chart sets addresses, ports and directories.
+config:
+  # Programs outwait the restart of a pod.
+  master:
+    worker_down_ms: 1m
+  fuse:
+    deadline_ms: 2m
+    absence_ms: 10m
+
+masters:
+  count: 3
+  # Of the claim of each master and its journal. Default: the default class. It cannot be Curvine's own.
+  storageClass: ""
+  size: 20Gi
+  # The pause between two masters in an upgrade: as long as the cluster's DNS caches an address.
+  minReadySeconds: 30
+  # With a memory limit, set config.master.memory_bytes to half of it.
+  resources: {requests: {cpu: 100m, memory: 512Mi}}
+  journalResources: {requests: {cpu: 100m, memory: 256Mi}}
+  nodeSelector: {}
+  tolerations: []
+  # Default: on different nodes where that is possible.
+  affinity: {}
+
+workers:
+  enabled: true
+  # Directories of each node; the release makes its own below each. Without a size, a tier fills its file system.
+  # To take one away, set "leaving: true" until it is gone from "cv fs df --volumes".
+  tiers:
+    - {tier: SSD, path: /var/lib/curvine-kubernetes, size: 20GiB}
+  hostNetwork: false
+  minReadySeconds: 10
+  resources: {requests: {cpu: 100m, memory: 512Mi}}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+
+# The three pods on each node whose pods use volumes: supervisor, mount and driver.
+nodes:
+  kubeletDir: /var/lib/kubelet
+  # Of the mount's daemon. With a memory limit, set config.fuse.memory_bytes.
+  resources: {requests: {cpu: 100m, memory: 256Mi}}
+  # Default: an upgrade leaves the supervisors' image as it is, because their end would end the mounts.
+  supervisorImage: ""
+  priorityClassName: system-node-critical
+  nodeSelector: {}
+  tolerations:
+    - operator: Exists
+  affinity: {}
+
+driver:
+  # A second release needs another name, also for its storageClass.
+  name: curvine
+
+# It makes, expands and deletes volumes. Helm's hooks run where it does.
+controller:
+  resources: {requests: {cpu: 10m, memory: 64Mi}}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+
+storageClass:
+  create: true
+  name: curvine
+  reclaimPolicy: Delete
+  parameters: {}
+
+gateway:
+  enabled: false
+  replicas: 2
+  serviceType: ClusterIP
+  resources: {requests: {cpu: 100m, memory: 256Mi}}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+
+# Needs the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  interval: 15s
+  labels: {}
+
+# Needs Fluid.
+fluid:
+  enabled: false
+  profile: curvine-profile
