@@ -1,0 +1,62 @@
+#!/usr/bin/env bats
+# What the chart renders, without a cluster.
+# run-bats: 5 s
+
+bats_require_minimum_version 1.5.0
+
+CHART=$BATS_TEST_DIRNAME/../../kubernetes/chart
+ALL=gateway.enabled=true,serviceMonitor.enabled=true,fluid.enabled=true
+
+# The manifests as one JSON array.
+render() {
+    helm template curvine "$CHART" -n ns "$@" > "$BATS_TEST_TMPDIR/all.yaml"
+    /usr/bin/python3 -c 'import json, sys, yaml; json.dump([d for d in yaml.safe_load_all(sys.stdin) if d], sys.stdout)' \
+        < "$BATS_TEST_TMPDIR/all.yaml" > "$BATS_TEST_TMPDIR/all.json"
+}
+ask() { jq -cr "$1" "$BATS_TEST_TMPDIR/all.json"; }
+
+@test "the chart has the project's version" {
+    version=$(sed -n 's/^VERSION := //p' "$CHART/../../Makefile")
+    [ "$(grep -c "ersion: $version$" "$CHART/Chart.yaml")" = 2 ]
+}
+
+@test "the daemons accept its configuration" {
+    render --set "$ALL" --set config.master.sessions_max=2000000 \
+        --set-json 'workers.tiers=[{"tier":"MEM","path":"/dev/shm","size":"1GiB"},{"tier":"HDD","path":"/a"},{"tier":"SSD","path":"/b","leaving":true}]'
+    ask '.[] | select(.kind == "ConfigMap") | .data["curvine.yaml"]' > "$BATS_TEST_TMPDIR/curvine.yaml"
+    run -0 "$CV_BIN/cv" -c "$BATS_TEST_TMPDIR/curvine.yaml" config show worker.dirs --json
+    [ "$(jq -c '.[0].value' <<< "$output")" = '["[MEM:1GiB]/tiers/dev/shm","[HDD]/tiers/a"]' ]
+}
+
+@test "bad values are refused by name" {
+    for pair in worker.enabled=true:worker masters.count=2:count hostDir=/a/../b:hostDir 'workers.tiers[0].tier=NVME:tier' \
+        config.master.port=1:'the chart sets' 'externalMasters={a}:externalMasters' masters.storageClass=curvine:'cannot keep'; do
+        run -1 helm template curvine "$CHART" --set "${pair%%:*}"
+        [[ $output == *"${pair#*:}"* ]]
+    done
+}
+
+@test "a cluster that runs elsewhere gets only the driver" {
+    run -1 helm template curvine "$CHART" --set 'externalMasters={a:8995}'
+    [[ $output == *"needs key.existingSecret"* ]]
+    render --set 'externalMasters={a:8995},key.existingSecret=theirs,workers.enabled=false'
+    [ "$(ask '[.[] | select(.kind | test("Set$|Deployment")) | .metadata.name] | sort | join(" ")')" = \
+        "curvine-controller curvine-driver curvine-mount curvine-supervisor" ]
+}
+
+@test "the ServiceMonitor reaches a port of each daemon, under the job names of the alerts" {
+    render --set "$ALL"
+    [ "$(ask '[.[] | select(.kind == "ServiceMonitor") | .spec.endpoints[].port] | sort')" = \
+        "$(ask '[.[] | select(.kind == "Service" and .metadata.name == "curvine-metrics") | .spec.ports[].name] | sort')" ]
+    [ "$(ask '[.[] | select(.kind == "Service" and .metadata.name == "curvine-metrics") | .spec.ports[].targetPort] | sort')" = \
+        "$(ask '[.[].spec.template.spec | (.containers, .initContainers)[]?.ports[]?.name | select(endswith("-http"))] | sort')" ]
+    for job in $(sed -n 's/.*job_name: //p' "$CHART/../../packaging/monitoring/prometheus.yml"); do
+        ask '.[] | select(.kind == "ServiceMonitor") | .spec.endpoints[].relabelings[0].replacement' | grep -x "$job"
+    done
+}
+
+@test "Fluid's profile starts the entry point with the masters" {
+    render --set "$ALL,masters.count=1"
+    [ "$(ask '.[] | select(.kind == "ThinRuntimeProfile") | [.metadata.name] + .spec.fuse.command | join(" ")')" = \
+        "curvine-profile cv-kube fluid --masters=curvine-master-0.curvine-master.ns.svc.cluster.local:8995" ]
+}

@@ -1,0 +1,9 @@
+# The lab has one small node, and its DNS caches nothing.
+image: {tag: "1"}
+masters: {minReadySeconds: 2}
+workers:
+  minReadySeconds: 2
+  tiers:
+    - {tier: SSD, path: /var/lib/curvine-kubernetes, size: 2GiB}
+    - {tier: MEM, path: /dev/shm, size: 128MiB}
+gateway: {enabled: true, replicas: 1}
