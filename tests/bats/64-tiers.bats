@@ -15,7 +15,8 @@ load tiers
     lies_in :/b/b SSD
     c load --tier mem :/b/b
     lies_in :/b/b MEM
-    until_ok 30 eval 'c fs cat :/b/a | cmp - bucket/a && lies_in :/b/a MEM'
+    for _ in 1 2 3 4; do c fs cat :/b/a | cmp - bucket/a; done
+    until_ok 30 lies_in :/b/a MEM # it moves only while no client of this host has it
     [ "$(worker_metric 'curvine_worker_tier_used_bytes{tier="MEM"}')" -ge $((6 << 20)) ]
     [ "$(worker_metric curvine_worker_fill_bytes_total)" = $((6 << 20)) ]
 }
