@@ -160,7 +160,7 @@ elsewhere() {
     echo new > src/new
     run -1 c why :/s/new/below
     has "No such file"
-    has "cv --dir $WORK/c sync :/s"
+    has "cv --dir $WORK/c refresh :/s"
     run -2 c why
     run -2 c why "$WORK/src/large"
     has "not below a Curvine mount"

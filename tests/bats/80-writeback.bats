@@ -135,7 +135,7 @@ described() { # DIRECTORY
 for p, n, v in ("d", "a", b"x"), ("d/f", "b c", b"\0\xff"), ("d/f", "empty", b""): os.setxattr("m/" + p, "user." + n, v)'
     described m | sed 's/ 4751 / 751 /' >before
     run -0 env -C m cv --dir "$PWD/c" sync status
-    has "sync ./status"
+    has "refresh status"
     c umount m
     c umount --wait -y :/s
     attach --rw
