@@ -146,7 +146,8 @@ static int connect_cluster(struct serving *s)
     int r = client_open_resumable(&o, &s->state->session, cvfs_state_log(s->state), &s->link.client);
     if (r < 0)
         return log_error(r, "%s at %s", auth_is_refusal(r) ? "connect to the master" : "no master answers", o.masters);
-    client_limit_shared(s->link.client, cvfs_budget(s->o).shared_slots);
+    const struct cvfs_budget budget = cvfs_budget(s->o);
+    client_limit_mappings(s->link.client, budget.mapped_bytes, budget.shared_slots);
     return 0;
 }
 

@@ -11,6 +11,7 @@
 #include "base/log.h"
 #include "client/client_ask.h"
 #include "client/client_resume.h"
+#include "fuse/cvfs_copy.h"
 #include "fuse/cvfs_dir.h"
 #include "fuse/cvfs_internal.h"
 
@@ -93,9 +94,11 @@ static uint32_t shown_ms(const struct cvfs_options *o)
 static int start_parts(struct cvfs *fs)
 {
     bool claims = cvfs_option_own(fs->options);
+    int r = cvfs_copy_start();
     fs->state->has_log |= claims;
     fs->state->shown_ms = max(fs->state->shown_ms, shown_ms(fs->options));
-    int r = cvfs_notify_start(fs);
+    if (r == 0)
+        r = cvfs_notify_start(fs);
     if (r == 0 && fs->state->has_log)
         r = client_provisional_start(fs->client, cvfs_state_provisional(fs->state),
                                      claims ? PROVISIONAL_FILES : PROVISIONAL_NONE);

@@ -75,6 +75,7 @@ static void *thread_main(void *arg)
     sigset_t set;
     sigemptyset(&set);
     sigaddset(&set, KICK);
+    sigaddset(&set, SIGBUS); /* cvfs_copy.h */
     pthread_sigmask(SIG_UNBLOCK, &set, NULL);
     while (!atomic_load(&t->fs->channel.stopping) && serve(t))
         ;

@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Reading. A READ is answered on the spot when the library has the content at hand: in memory, or in a file of a worker on this
- * host. Otherwise the library reads it into the request's slot.
+ * host, which is mapped. Otherwise the library reads it into the request's slot.
  *
- * A worker's file is read by its descriptor, never through a mapping. So the daemon holds none of its pages, and a page that cannot be read (a
- * bad sector, a file that was cut) is an error before the kernel has taken the answer: the library then finds a good copy. Reads of the usual
- * sizes avoid the copy to the slot by a pipe: cvfs_splice.h.
+ * Mapped bytes are copied to the slot first, and the answer is written from there. It could be written from the mapping, but a
+ * page of that may turn out to be unreadable (a bad sector, a file that was cut), and by then the kernel has taken the answer
+ * and ended the request: the application gets EIO though a good copy may exist. Reads of the usual sizes avoid
+ * the copy by a pipe: cvfs_splice.h.
  */
 #include <errno.h>
 
 #include "base/error.h"
-#include "base/hole.h"
+#include "fuse/cvfs_copy.h"
 #include "fuse/cvfs_internal.h"
 #include "fuse/cvfs_splice.h"
 
@@ -24,18 +25,6 @@ static void read_done(struct cvfs_request *r)
     }
     cvfs_add(r->fs, read_bytes, (uint64_t)r->q.result);
     cvfs_reply_data(r, r->q.buffer, (size_t)r->q.result);
-}
-
-static bool copy_piece(uint8_t *to, const struct curvine_piece *p)
-{
-    if (p->fd >= 0)
-        return pread(p->fd, to, p->n, (off_t)p->fd_offset) == (ssize_t)p->n &&
-               !hole_was_read(p->fd, p->fd_offset, to, p->n);
-    if (p->p)
-        memcpy(to, p->p, p->n);
-    else
-        memset(to, 0, p->n);
-    return true;
 }
 
 /* Into the slot, or to the kernel (*ret_sent). Returns the bytes, or -EAGAIN: the library has to be asked. */
@@ -55,7 +44,7 @@ static int64_t read_at_once(struct cvfs_request *r, struct curvine_file *file, u
     *ret_sent = good && n == 1 && cvfs_splice_answer(r->fs->config.fd, r->in->unique, pieces);
     uint8_t *to = r->slot + CVFS_DATA_AT;
     for (unsigned i = 0; good && !*ret_sent && i < n; to += pieces[i++].n)
-        good = copy_piece(to, &pieces[i]);
+        good = cvfs_copy(to, &pieces[i]) == 0;
     curvine_pieces_done(file, pin); /* uses only the pin: after an answer the file may be closed */
     return good ? got : -EAGAIN;
 }
@@ -74,9 +63,9 @@ void cvfs_op_read(struct cvfs_request *r)
         atomic_store_explicit(&h->moves_atime, r->fs->atimes.strict, memory_order_relaxed);
         cvfs_atime_note(&r->fs->atimes, h->inode);
     }
+    r->warm = r->warm || in->size > CVFS_DATA_AT;
     bool sent = false;
     int64_t got = read_at_once(r, h->file, in->offset, in->size, &sent);
-    r->warm = r->warm || (!sent && in->size > CVFS_DATA_AT);
     if (got >= 0) {
         cvfs_add(r->fs, read_bytes, (uint64_t)got);
         cvfs_add(r->fs, read_mapped_bytes, (uint64_t)got);

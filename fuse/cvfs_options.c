@@ -81,14 +81,15 @@ const struct option_section cvfs_section = {
 
 struct cvfs_budget cvfs_budget(const struct cvfs_options *o)
 {
-    struct cvfs_budget b = {o->requests_max, (uint32_t)o->write_bytes_max, UINT32_MAX, UINT64_MAX};
+    struct cvfs_budget b = {o->requests_max, (uint32_t)o->write_bytes_max, UINT32_MAX, UINT64_MAX, UINT64_MAX};
     if (!o->memory_bytes)
         return b;
     uint64_t eighth = max(o->memory_bytes, BUDGET_MIN) / 8, slots = 2 * eighth;
     while (b.write_bytes >= 2 * WRITE_SMALL && slots / b.write_bytes < REQUESTS_AMPLE)
         b.write_bytes /= 2;
     b.requests = (uint32_t)min((uint64_t)b.requests, slots / (b.write_bytes + SLOT_HEAD));
-    b.shared_slots = (uint32_t)(2 * eighth / MIB);
-    b.library_bytes = 4 * eighth;
+    b.shared_slots = (uint32_t)(eighth / MIB);
+    b.library_bytes = 3 * eighth;
+    b.mapped_bytes = 2 * eighth;
     return b;
 }

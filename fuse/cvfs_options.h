@@ -17,6 +17,7 @@ struct cvfs_budget {
     uint32_t requests, write_bytes; /* slots for the kernel's requests, and the data that one takes */
     uint32_t shared_slots;          /* of 1 MiB, shared with the worker */
     uint64_t library_bytes;         /* read-ahead and unwritten data */
+    uint64_t mapped_bytes;          /* of the worker's files */
 };
 struct cvfs_budget cvfs_budget(const struct cvfs_options *o);
 

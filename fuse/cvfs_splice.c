@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "base/cleanup.h"
-#include "base/hole.h"
+#include "fuse/cvfs_copy.h"
 
 #define PIECE_MIN  (64u << 10)           /* for less, the copy is cheaper than two more system calls */
 #define PIPE_BYTES (2 * CVFS_SPLICE_MAX) /* the header takes a page, too */
@@ -37,13 +37,12 @@ static bool has_pipe(int device)
 
 bool cvfs_splice_answer(int device, uint64_t unique, const struct curvine_piece *p)
 {
-    if (p->n < PIECE_MIN || p->n > CVFS_SPLICE_MAX || p->fd < 0 || !has_pipe(device))
+    if (p->n < PIECE_MIN || p->n > CVFS_SPLICE_MAX || p->fd < 0 || !p->p || !has_pipe(device))
         return false;
     const struct fuse_out_header head = {.len = (uint32_t)sizeof(head) + p->n, .unique = unique};
     loff_t from = (loff_t)p->fd_offset;
     bool sent = write(ends[IN], &head, sizeof(head)) == (ssize_t)sizeof(head) &&
-                splice(p->fd, &from, ends[IN], NULL, p->n, 0) == (ssize_t)p->n &&
-                !hole_is_found(p->fd, p->fd_offset, p->n) &&
+                splice(p->fd, &from, ends[IN], NULL, p->n, 0) == (ssize_t)p->n && !cvfs_copy_finds_hole(p) &&
                 splice(ends[OUT], NULL, device, NULL, head.len, 0) == (ssize_t)head.len;
     if (!sent)
         cvfs_splice_close(); /* with what is left in it */

@@ -10,7 +10,3 @@
 
 /* These n bytes were read from fd at offset. Did some come from a hole? Costs a system call only where a page begins with zeros. */
 bool hole_was_read(int fd, uint64_t offset, const uint8_t *p, uint32_t n);
-
-/* The same for bytes that were passed on unseen. Reads a few of them every 128 KiB, so it misses a hole that is shorter and does not reach
- * their end. An error counts as a hole. */
-bool hole_is_found(int fd, uint64_t offset, uint32_t n);

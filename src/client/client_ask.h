@@ -14,8 +14,9 @@
 /* Change the deadline of calls that name none, from the next one on (curvine_options.timeout_ms). */
 void client_timeout_set(struct curvine *cv, uint32_t timeout_ms);
 
-/* Use no more slots of the memory that is shared with a local worker. Before the first file is opened. */
-void client_limit_shared(struct curvine *cv, uint32_t shared_slots);
+/* Map no more than this of the files of local workers (the rest is read by descriptor), and use no more slots of the memory shared with
+ * one. Before the first file is opened. */
+void client_limit_mappings(struct curvine *cv, uint64_t bytes, uint32_t shared_slots);
 
 /* Ask and wait. The answer's body is appended to *answer (decoded texts borrow from it). Retries until the deadline,
  * and is executed once: attachment_add, attachment_remove, attachment_set, attachment_update and upgrade get a slot of the session. timeout_ms 0: the handle's.

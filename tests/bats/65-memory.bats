@@ -9,7 +9,7 @@ crowd() { # FILES: sets own, shared and mapped
     "$CV_ROOT/tests/tools/many-at-once" "$CLUSTER/a" "$1" "$1" "$(serving a)" >figures
     cat figures
     read -r _ _ own shared mapped <figures
-    [ "$mapped" -le 8 ]
+    [ "$mapped" -le 20 ]
 }
 
 @test "many writers and readers at once stay within the mount's budget" {
@@ -18,7 +18,7 @@ crowd() { # FILES: sets own, shared and mapped
     grep 'requests up to 256 KiB' a.log
     local own shared mapped
     crowd 100
-    [ "$shared" -le 36 ]
+    [ "$shared" -le 28 ]
     grep -q 'lib[at]san' "/proc/$(serving a)/maps" || [ $((own + shared + mapped)) -le 96 ]
     "$CV_TOOLS/cv-fsx" -n 500 "$CLUSTER/a/fsx"
     restart a

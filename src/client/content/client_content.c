@@ -246,7 +246,7 @@ int client_content_init(struct curvine *cv)
     c->cv = cv;
     c->ops = &inode_ops;
     loop_timer_init(&c->tick, on_tick);
-    client_limit_shared(cv, UINT32_MAX);
+    client_limit_mappings(cv, UINT64_MAX, UINT32_MAX);
     if (!cv->options.memory_bytes)
         cv->options.memory_bytes = DEFAULT_MEMORY;
     for (size_t i = 0; i < array_size(c->inodes); i++)

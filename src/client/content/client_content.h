@@ -69,6 +69,7 @@ struct client_map {
     uint64_t fd_offset;
     void *start;
     size_t n;
+    _Atomic uint64_t *mappable_bytes; /* n was taken from it, if start is set */
 };
 void client_map_unref(struct client_map *m);
 
@@ -100,6 +101,7 @@ struct client_worker {
 /* ---- what the handle has of content: struct curvine.content ---- */
 
 struct client_content {
+    _Atomic uint64_t mappable_bytes; /* what may still be mapped; any thread gives back */
     _Atomic uint32_t shared_slots_max;
     struct client_room {
         bool asking;
