@@ -144,13 +144,20 @@ static bool keeps_rights(const struct msg_setattr *m, const struct meta_inode *i
            (!(m->valid & SETATTR_UID) || m->uid == i->uid) && (!(m->valid & SETATTR_GID) || m->gid == i->gid);
 }
 
+/* A late replay must not undo what another host has done to the inode meanwhile. */
+static bool is_last_change(const struct run *u, const struct meta_inode *i)
+{
+    return i->ctime_ns <= inode_time(u);
+}
+
 static bool fits_inode(const struct run *u, uint16_t type, const struct meta_inode *i)
 {
     const union meta_message *m = &u->q->message;
     switch (type) {
-    case MSG_unlink: return !S_ISDIR(i->mode);
+    case MSG_unlink: return !S_ISDIR(i->mode) && is_last_change(u, i);
+    case MSG_setxattr: return is_our_newborn(u, i) && is_last_change(u, i);
     case MSG_setattr:
-        return !(m->setattr.valid & (SETATTR_SIZE | SETATTR_FLAGS)) &&
+        return !(m->setattr.valid & (SETATTR_SIZE | SETATTR_FLAGS)) && is_last_change(u, i) &&
                (is_our_newborn(u, i) || keeps_rights(&m->setattr, i));
     case MSG_write_grant:
         return m->write_grant.first_block == 0 && m->write_grant.count == 1 && !(i->flags & INODE_HAS_EXTENTS) &&

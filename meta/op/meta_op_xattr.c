@@ -149,7 +149,7 @@ static int set_acl(struct run *u, uint64_t id, enum acl_kind kind, struct text v
     r = put_reserve(u, 1, PUT_INODE_BYTES);
     if (r < 0)
         return r;
-    i.ctime_ns = (int64_t)u->now_ns;
+    i.ctime_ns = inode_time(u);
     i.flags |= i.attachment ? INODE_LOCAL_ATTRS : 0;
     writeback_attributes(u, &i, i.mode != old.mode ? WRITEBACK_SET_MODE : 0);
     put_inode(u, &i);
@@ -245,7 +245,7 @@ int op_setxattr(struct run *u)
             key_of(u->q->data.p, (uint32_t)u->q->data.n));
     i.xattr_count += !has;
     i.xattr_name_bytes += has ? 0 : msg->name.n + 1;
-    i.ctime_ns = (int64_t)u->now_ns;
+    i.ctime_ns = inode_time(u);
     if (!object)
         writeback_attributes(u, &i, WRITEBACK_SET_XATTR);
     put_inode(u, &i);

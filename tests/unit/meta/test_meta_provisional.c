@@ -205,6 +205,52 @@ TEST(others_wait_for_a_replay_but_not_for_long_and_a_late_one_takes_nothing_from
     end();
 }
 
+TEST(a_late_replay_leaves_a_file_that_another_host_has_rewritten)
+{
+    for (int removes = 0; removes < 2; removes++) {
+        begin(NULL);
+        const struct rec_op_head ours = g->head;
+        ck_ok(look(g, META_ROOT, "old"));
+        uint64_t old = g->q.answer.lookup.attr.inode;
+        if (removes)
+            ck_ok(SEND(g, unlink, .parent = META_ROOT, .name = TEXT("old")));
+        else
+            ck_ok(SEND(g, setattr, .inode = old, .valid = SETATTR_MTIME, .mtime_ns = 1));
+        ck_assert(keep());
+        fail_over();
+        rig_open_session(g, 0);
+        g->as_of_ns += NOW_NS;
+        ck_ok(SEND(g, open, .inode = old, .flags = O_WRONLY | O_TRUNC));
+        uint64_t handle = g->q.answer.open.handle;
+        ck_ok(SEND(g, write_commit, .inode = old, .handle = handle, .valid = COMMIT_INLINE | COMMIT_CLOSE,
+                   .inline_data = TEXT("new")));
+        rig_commit(g);
+        g->head = ours;
+        ck_assert_uint_eq(replay(), 1);
+        ck_ok(look(g, META_ROOT, "old"));
+        ck_assert_uint_eq(g->q.answer.lookup.attr.size, 3);
+        ck_assert_uint_ne(g->q.answer.lookup.attr.mtime_ns, 1);
+        end();
+    }
+}
+
+TEST(changes_of_the_same_replay_do_not_count_as_those_of_another_host)
+{
+    begin(NULL);
+    struct file f = replace_old();
+    ck_ok(SEND(g, setxattr, .inode = f.inode, .name = TEXT("user.a")));
+    ck_assert(keep());
+    ck_ok(SEND(g, setattr, .inode = f.inode, .valid = SETATTR_MODE, .mode = 0600));
+    ck_assert(keep());
+    ck_ok(SEND(g, unlink, .parent = META_ROOT, .name = TEXT("old")));
+    ck_assert(keep());
+    ck_ok(SEND(g, setattr, .inode = META_ROOT, .valid = SETATTR_MTIME, .mtime_ns = 2));
+    ck_assert(keep());
+    fail_over();
+    ck_assert_uint_eq(replay(), 0);
+    end();
+}
+
 TEST(neither_an_id_nor_an_epoch_is_given_twice_when_nobody_replays)
 {
     begin(NULL);
