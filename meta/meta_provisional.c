@@ -79,7 +79,9 @@ static uint32_t wait_ms(const struct run *u)
     case MSG_walk:
     case MSG_readdir:
     case MSG_getattr: return min(READS_WAIT_MS, lease_ms);
-    case MSG_open: return u->q->message.open.flags & O_TRUNC ? lease_ms : min(READS_WAIT_MS, lease_ms);
+    case MSG_open: return u->q->message.open.flags & (O_ACCMODE | O_TRUNC) ? lease_ms : min(READS_WAIT_MS, lease_ms);
+    case MSG_write_grant:
+    case MSG_write_commit:
     case MSG_create:
     case MSG_mkdir:
     case MSG_mknod:

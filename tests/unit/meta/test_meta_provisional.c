@@ -205,6 +205,22 @@ TEST(others_wait_for_a_replay_but_not_for_long_and_a_late_one_takes_nothing_from
     end();
 }
 
+TEST(writers_of_other_sessions_wait_for_a_replay)
+{
+    begin(NULL);
+    ck_ok(look(g, META_ROOT, "old"));
+    uint64_t old = g->q.answer.lookup.attr.inode;
+    replace_old();
+    fail_over();
+    rig_open_session(g, 0);
+    g->as_of_ns += 600000000;
+    ck_ok(SEND(g, open, .inode = old, .flags = O_RDONLY));
+    ck_error(SEND(g, open, .inode = old, .flags = O_WRONLY | O_APPEND), -CV_BUSY);
+    ck_error(SEND(g, write_grant, .inode = old, .count = 1), -CV_BUSY);
+    ck_error(SEND(g, write_commit, .inode = old, .valid = COMMIT_SIZE, .size = 1), -CV_BUSY);
+    end();
+}
+
 TEST(a_late_replay_leaves_a_file_that_another_host_has_rewritten)
 {
     for (int removes = 0; removes < 2; removes++) {
