@@ -158,6 +158,7 @@ static int run_change(struct replay *t, const struct rec_provisional *c)
         t->state.ids_from = u.new_id + 1;
     provisional_put_state(&u, t->session, &t->state);
     put_op(&u, REDO_changes, 0, t->msg.session, c->number);
+    u.m->replays.batch = u.m->open.number;
     return 0;
 }
 

@@ -384,6 +384,19 @@ TEST(a_replay_stays_within_its_ids_its_user_and_its_subtree)
     }
 }
 
+TEST(a_replay_that_is_undone_is_awaited_again)
+{
+    begin(NULL);
+    ck_ok(create(META_ROOT, "f"));
+    ck_assert(keep());
+    fail_over();
+    uint64_t batch = meta_batch_now(g->m).number;
+    ck_assert(!meta_undoes_provisional(g->m, batch));
+    ck_ok(replay_as((struct msg_replay){0}, false, 0));
+    ck_assert(meta_undoes_provisional(g->m, batch));
+    end();
+}
+
 TEST(a_leader_that_undoes_them_asks_for_them_again)
 {
     begin(NULL);
