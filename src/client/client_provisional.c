@@ -64,12 +64,6 @@ void client_provisional_confirm(struct curvine *cv, uint64_t done)
     own_log_drop(p->log, p->done);
 }
 
-/* A shell closes a copy of the descriptor before the program writes. So a bare create does not hold that up, unless it may be a lock. */
-static bool holds_close(const struct client_call *call)
-{
-    return call->lead.type == MSG_create ? call->request->flags & O_EXCL : call->lead.type != MSG_unlink;
-}
-
 static void keep(struct client_call *call, const struct rec_provision *provision)
 {
     struct curvine *cv = call->cv;
@@ -81,7 +75,7 @@ static void keep(struct client_call *call, const struct rec_provision *provision
     assert(r == 0 && p->record.n <= record_bytes(call)); /* client_provisional_reserve() */
     own_log_add(p->log, &p->record);
     p->newest = max(p->newest, provision->number);
-    if (holds_close(call))
+    if (call->lead.type != MSG_unlink)
         p->newest_of[provision->inode % array_size(p->newest_of)] = p->newest;
     loop_timer_start(cv->loop, &p->quiet, clock_ns() + QUIET_NS);
 }

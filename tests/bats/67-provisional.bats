@@ -36,7 +36,7 @@ once_a_file() {
     [ $(($(entries) - before)) -le $((FILES + 6)) ]
 }
 
-write_files() { for n in $(seq $FILES); do head -c 16384 tree.tar >"$1/$n"; done; }
+write_files() { head -c 16384 tree.tar >small && for n in $(seq $FILES); do cp small "$1/$n"; done; }
 
 # The tree is there already, and is not the mount's own.
 unpack_again() { # DIR
@@ -123,7 +123,7 @@ is_replaced_file() {
     host strict -s fuse.names=sync
     replace_without_journal
     writer_goes_on_until written
-    start locker python3 -uc 'import sys; file = open(sys.argv[1], "x"); print("opened"); file.close(); print("closed")' "$A/d/lock"
+    start locker python3 -uc 'import sys; file = open(sys.argv[1], "w"); print("opened"); file.close(); print("closed")' "$A/d/lock"
     until_ok 10 grep -q opened locker.log
     run -124 timeout 0.5 sync "$A/d"
     run -124 timeout 0.5 stat "$B/d/gone"
