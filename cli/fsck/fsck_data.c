@@ -89,13 +89,19 @@ static void found_damage(struct task *t, const struct msg_block_inspect_answer *
                TEXT_ARG(address));
 }
 
-/* It may have joined since the pass began. */
-static void found_no_worker(struct task *t)
+/* Of a worker that the pass does not know. It may have joined since the pass began. */
+static bool has_left(const struct task *t)
 {
     struct cluster_map now cleanup(cluster_map_fini) = {0};
     bool gone = cluster_map_get(t->k->cv, &now) == 0;
     for (unsigned w = 0; w < now.count; w++)
         gone &= now.workers[w].worker != t->at.worker;
+    return gone;
+}
+
+static void found_no_worker(struct task *t)
+{
+    bool gone = has_left(t);
     t->at.row.damage = gone ? DAMAGE_DATA_MISSING : DAMAGE_NONE;
     if (!has_changed(t->k, &t->at.row.inode))
         fsck_found(t->k, t->at, "block %" PRIu32 ", whose worker %s", t->at.block.index,
@@ -173,8 +179,11 @@ static void offer_stale(struct task *t)
     }
 }
 
-static bool is_all_missing(const struct task *t, const struct msg_block_inspect_answer *a)
+/* r, a: of inspect(). A worker that is up has its data, also when it does not answer us. */
+static bool gives_nothing(const struct task *t, int r, const struct msg_block_inspect_answer *a)
 {
+    if (r == -CV_UNREACHABLE)
+        return !t->k->pass.map.workers[t->worker].up;
     return a->damage == DAMAGE_DATA_MISSING && a->chunks == bits_touched(0, t->at.block.valid_length, CHUNK_BYTES);
 }
 
@@ -185,12 +194,14 @@ static void inspect_replicas(struct task *t)
     uint64_t everywhere = UINT64_MAX;
     uint32_t known = 0, reached = 0, useful = 0;
     for (uint32_t i = 0; i < t->replica_count; i++) {
-        if (!turn_to(t, i))
+        if (!turn_to(t, i)) {
+            useful += !useful && !has_left(t);
             continue;
+        }
         int r = inspect(t, &answers[i]);
         known++;
         reached += r != -CV_UNREACHABLE;
-        useful += r != -CV_UNREACHABLE && !is_all_missing(t, &answers[i]);
+        useful += !gives_nothing(t, r, &answers[i]);
         everywhere &= r == 0 && answers[i].damage >= DAMAGE_DATA_CORRUPT ? answers[i].chunks : 0;
     }
     if (!useful)
@@ -216,12 +227,13 @@ void fsck_data_run(void *task)
     if (t->replica_count)
         return inspect_replicas(t);
     if (t->worker == k->pass.map.count) {
-        offer_stale(t);
+        if (has_left(t))
+            offer_stale(t);
         return found_no_worker(t);
     }
     struct text address = k->pass.map.workers[t->worker].address;
     int r = inspect(t, &a);
-    if (r == -CV_UNREACHABLE || is_all_missing(t, &a))
+    if (gives_nothing(t, r, &a))
         offer_stale(t);
     if (r == -CV_UNREACHABLE && t->at.block.epoch)
         fsck_found(k, t->at, "its only copy is on worker " TEXT_FMT, TEXT_ARG(address));
