@@ -202,6 +202,8 @@ void worker_request_fetch(struct worker_request *q, bool ahead, void (*back)(str
         .pin = q->flags & BLOCK_PIN && q->op == WORKER_OP_block_fill,
         .load = q->flags & BLOCK_LOAD && q->op == WORKER_OP_block_fill,
         .host_copy = q->flags & BLOCK_HOST_COPY && !q->change,
+        .as_owner =
+            q->op == WORKER_OP_block_read && !(q->flags & BLOCK_HOST_COPY) && rpc_peer_role(q->rpc->peer) == RPC_WORKER,
         .tiers = (uint8_t)worker_request_tiers(q),
         .deadline_ns = q->rpc->deadline_ns,
         .hops = &q->hops,

@@ -164,6 +164,11 @@ uint64_t block_sources_chunks(const struct block_sources *s)
     return chunks;
 }
 
+bool block_sources_may_wait(const struct block_sources *s)
+{
+    return s->count && s->list[0].kind != SOURCE_HOLDER;
+}
+
 void block_sources_drop(struct block_sources *s, const struct block_source *source)
 {
     for (unsigned i = 0; s->state == SOURCES_FOUND && i < s->count; i++) {

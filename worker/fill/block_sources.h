@@ -48,5 +48,8 @@ void block_sources_find(struct block_sources *s);
 struct block_source block_sources_of(const struct block_sources *s, uint32_t chunk);
 uint64_t block_sources_chunks(const struct block_sources *s); /* that some worker gives */
 
+/* Does the block come through a parent or an owner, which may wait for yet another worker? */
+bool block_sources_may_wait(const struct block_sources *s);
+
 /* It has failed. Without their owner, the sources are unknown again. */
 void block_sources_drop(struct block_sources *s, const struct block_source *source);

@@ -373,6 +373,9 @@ static void want(struct loop_job *job)
             flight_free_when_idle(n);
         return;
     }
+    /* We stand in for an owner that has failed, or the maps differ. Our own copy may come through the asker. */
+    if (w->as_owner && block_sources_may_wait(&n->sources))
+        return fill_wait_end(w, -CV_NO_SPACE);
     if (w->left & n->taken)
         WORKER_COUNT(f->o.metrics, fill_joins, 1);
     list_push_back(&n->waits, &w->link);
