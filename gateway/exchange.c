@@ -5,7 +5,9 @@
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "base/error.h"
 #include "base/hash.h"
+#include "client/client_ask.h"
 
 void exchange_init(struct exchange *x, struct gateway *g, const char *target)
 {
@@ -43,6 +45,20 @@ void exchange_fini(struct exchange *x)
     account_unref(x->account);
     buf_fini(&x->body);
     arena_fini(&x->arena);
+}
+
+int exchange_connect(struct exchange *x)
+{
+    int r = account_connect(x->account);
+    if (r == 0)
+        x->losses = client_losses_told(x->account->cv);
+    return r;
+}
+
+int exchange_confirm(const struct exchange *x)
+{
+    const bool reads = equals(x->method, "GET") || equals(x->method, "HEAD");
+    return reads || client_losses_told(x->account->cv) == x->losses ? 0 : -CV_ACK_LOST;
 }
 
 void exchange_reply(struct exchange *x, const char *name, const char *value)

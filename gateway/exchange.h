@@ -32,6 +32,7 @@ struct exchange {
 
     enum gateway_op op;
     struct account *account; /* a reference, or NULL */
+    uint64_t losses;         /* client_losses_told() before the request's first change */
     void *call;              /* the protocol's */
     void (*receive)(struct exchange *x, const uint8_t *p, size_t n);
     void (*end)(struct exchange *x);
@@ -50,6 +51,11 @@ void exchange_init(struct exchange *x, struct gateway *g, const char *target);
 void exchange_add_header(struct exchange *x, const char *name, const char *value);
 /* Waits if it has fini() or a download. */
 void exchange_fini(struct exchange *x);
+
+/* Connect x->account. Errors: those of account_connect(). */
+int exchange_connect(struct exchange *x);
+/* After the last sync of a request. Errors: -CV_ACK_LOST another request of the key was told that changes may be lost. */
+int exchange_confirm(const struct exchange *x);
 
 /* NULL: it is not there. */
 static inline const char *header_of(const struct exchange *x, const char *name)

@@ -138,6 +138,8 @@ static void run_work(struct helper_job *job)
 {
     struct patience *p = container_of(job, struct patience, job);
     p->result = p->work(p->call, &p->out);
+    if (p->result == 0)
+        p->result = exchange_confirm(p->call->x);
     sem_post(&p->done);
 }
 

@@ -221,7 +221,7 @@ static int authenticate(struct call *c)
         return r;
     r = signature_check(x, &c->signature, auth_key_format(&x->account->key, key) + AUTH_ID_SIZE + 1, &c->fault);
     explicit_bzero(key, sizeof(key));
-    if (r == 0 && (r = account_connect(x->account)) == 0)
+    if (r == 0 && (r = exchange_connect(x)) == 0)
         c->cv = x->account->cv;
     return r;
 }
@@ -262,7 +262,9 @@ static void on_end(struct exchange *x)
 {
     struct call *c = x->call;
     int r = payload_end(c);
-    settle(c, r < 0 ? r : c->route->run(c));
+    if (r == 0 && (r = c->route->run(c)) == 0 && !c->patience)
+        r = exchange_confirm(x);
+    settle(c, r);
 }
 
 static int begin(struct call *c)

@@ -95,7 +95,7 @@ static int authenticate(struct web_call *c)
         return web_throw(c, 403, denied, "the token is wrong");
     if (token.ends_s <= clock_wall_ns() / NS_PER_S)
         return web_throw(c, 403, denied, "the token has expired; make another: cv auth token");
-    r = account_connect(c->x->account);
+    r = exchange_connect(c->x);
     c->cv = c->x->account->cv;
     return r;
 }
@@ -123,7 +123,10 @@ static void on_body(struct exchange *x, const uint8_t *p, size_t n)
 static void on_end(struct exchange *x)
 {
     struct web_call *c = x->call;
-    settle(c, c->route->run(c));
+    int r = c->route->run(c);
+    if (r == 0 && (r = exchange_confirm(x)) < 0)
+        x->status = 0; /* the answer is taken back */
+    settle(c, r);
 }
 
 static int begin(struct web_call *c)

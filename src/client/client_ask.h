@@ -60,3 +60,6 @@ void client_ask_nobody(struct curvine *cv);
  * Errors: as client_ask; -CV_NO_WORKER the cluster has no such worker; -CV_UNREACHABLE. */
 int client_ask_worker(struct curvine *cv, uint64_t worker, uint16_t type, const struct wire_desc *desc,
                       const void *record, const void *data, uint32_t data_n, uint32_t timeout_ms, struct buf *answer);
+
+/* How often the fsync of a directory has said -CV_ACK_LOST. It tells only one of those who share the handle. Any thread. */
+uint64_t client_losses_told(const struct curvine *cv);

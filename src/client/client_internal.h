@@ -195,6 +195,7 @@ struct curvine {
 
     /* client_sync.c: what is answered may not be replicated yet */
     bool acks_early;
+    _Atomic uint64_t losses_told; /* by a directory's fsync */
     uint64_t acks_known_until_ns; /* until then acks_early false is true */
     uint64_t generation;          /* of the master's early answers, 0: not known */
     uint64_t changes, synced;     /* answered so far; of these known to be there to stay */

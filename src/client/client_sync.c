@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "client/client_ask.h"
 #include "client/content/client_content.h"
 
 bool client_acks_early(const struct curvine *cv)
@@ -59,5 +60,11 @@ int client_sync_decode(struct client_call *call, const void *body, uint32_t n)
     if (!cv->lost)
         return 0;
     cv->lost = false;
+    cv->losses_told++;
     return -CV_ACK_LOST;
+}
+
+uint64_t client_losses_told(const struct curvine *cv)
+{
+    return cv->losses_told;
 }
