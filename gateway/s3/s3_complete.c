@@ -7,6 +7,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 
+#include "base/clock.h"
 #include "base/error.h"
 #include "gateway/s3/s3_operations.h"
 #include "gateway/s3/s3_payload.h"
@@ -15,6 +16,8 @@
 
 #define PARTS_TEXT_MAX 16000u /* of FIELD_PARTS; an object with more different sizes does not tell its parts */
 #define NOT_IN_PLACE   1
+#define RIVAL_MS       10000u
+#define RIVAL_LOOK_MS  20u
 
 struct completion {
     const struct xml *listed;
@@ -23,6 +26,7 @@ struct completion {
     struct parts parts;
     const struct part **chosen;
     uint32_t count;
+    bool has_rival; /* another request has made the seal */
     uint64_t size;
     struct record record; /* of the object */
 };
@@ -282,11 +286,24 @@ static int assemble(struct call *c, struct completion *m)
     const char *temporary = upload_temporary_path(c, &m->upload);
     struct object o;
     int r = files_do(c->cv, .op = CURVINE_MKNOD, .path = upload_path(c, &m->upload, "sealed"), .mode = S_IFREG | 0600);
+    m->has_rival = r == -EEXIST;
     if (r == -EEXIST && is_result(c, temporary, &o) && equals(o.record.tag, m->record.tag))
         return rename_to_key(c, m, temporary);
     if (r == 0 && (r = plan(c, m)) == 0)
         r = fits_data_file(m) ? complete_in_place(c, m) : NOT_IN_PLACE;
     return r == -EEXIST || r == NOT_IN_PLACE ? copy_all(c, m) : r;
+}
+
+/* Has another request done what failed with r? One that has taken the data file away may need a moment to give it the key. */
+static bool rival_succeeds(struct call *c, const struct completion *m, int r, struct object *ret)
+{
+    const uint64_t until_ms = m->has_rival && files_is_missing(r) ? clock_ms() + RIVAL_MS : 0;
+    while (!is_result(c, c->at.path, ret)) {
+        if (clock_ms() >= until_ms || c->x->gateway->stopping)
+            return false;
+        nanosleep(&(struct timespec){.tv_nsec = RIVAL_LOOK_MS * NS_PER_MS}, NULL);
+    }
+    return true;
 }
 
 /* ---- the operation ---- */
@@ -315,7 +332,7 @@ static int complete(struct call *c, struct buf *out)
     if (found && !done && (r = plan(c, m)) == 0 && (r = object_condition(c, &m->condition)) == 0)
         r = assemble(c, m);
     parts_fini(&m->parts);
-    if (r < 0 && !done && !(done = is_result(c, c->at.path, &o))) /* another request may have been quicker */
+    if (r < 0 && !done && !(done = rival_succeeds(c, m, r, &o)))
         return r;
     c->fault.code = S3_OK;
     r = found ? upload_end(c, &m->upload, false) : -ENOENT;
