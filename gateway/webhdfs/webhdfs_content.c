@@ -109,7 +109,7 @@ static int copy_to_end(struct web_call *c, const char *path)
     return (int)min(r, (int64_t)0);
 }
 
-/* The joined file replaces the target whole. Then the sources are removed. */
+/* The joined file replaces the target whole, unless that was written meanwhile. Then the sources are removed. */
 int web_concat(struct web_call *c)
 {
     struct fields sources = {0};
@@ -128,7 +128,9 @@ int web_concat(struct web_call *c)
     fields_for_each (s, &sources)
         r = r < 0 ? r : copy_to_end(c, s->name);
     if (r == 0)
-        r = files_do(c->cv, .op = CURVINE_PUBLISH, .file = c->file, .path = c->path);
+        r = files_do(c->cv, .op = CURVINE_PUBLISH, .file = c->file, .path = c->path,
+                     .flags = attr.flags & CURVINE_BUCKET_FIRST ? CURVINE_ALWAYS : CURVINE_IF_SAME,
+                     .if_inode = attr.inode, .if_version = attr.version);
     fields_for_each (s, &sources)
         r = r < 0 ? r : files_do(c->cv, .op = CURVINE_UNLINK, .path = s->name);
     return close_written(c, r < 0 ? r : files_sync(c->cv, 0), 200);
