@@ -9,6 +9,8 @@
 #include "base/hash.h"
 #include "client/client_ask.h"
 
+#define PARAM_BYTES 16u /* that a parameter counts beside its text: it takes memory, also if it is empty */
+
 void exchange_init(struct exchange *x, struct gateway *g, const char *target)
 {
     *x = (struct exchange){.gateway = g, .head_bytes = strlen(target)};
@@ -16,7 +18,12 @@ void exchange_init(struct exchange *x, struct gateway *g, const char *target)
     const struct text path = {target, (uint32_t)strcspn(target, "?")};
     x->raw_path = arena_copy(&x->arena, path);
     x->raw_query = arena_copy(&x->arena, text_of(target + path.n + (target[path.n] == '?')));
-    if (*target == '/' && fields_parse_query(&x->params, &x->arena, x->raw_query))
+    size_t params_bytes = 0;
+    for (const char *p = x->raw_query; (p = strchr(p, '&')); p++)
+        params_bytes += PARAM_BYTES;
+    if (params_bytes > EXCHANGE_HEAD_MAX)
+        x->head_bytes += params_bytes;
+    else if (*target == '/' && fields_parse_query(&x->params, &x->arena, x->raw_query))
         x->path = arena_decode(&x->arena, path, false);
 }
 

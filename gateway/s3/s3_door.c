@@ -270,7 +270,8 @@ static void on_end(struct exchange *x)
 static int begin(struct call *c)
 {
     if (c->x->head_bytes > EXCHANGE_HEAD_MAX)
-        return refuse(c, RequestHeaderSectionTooLarge, "the limit for the first line and the headers is 16 KiB");
+        return refuse(c, RequestHeaderSectionTooLarge,
+                      "the limit for the first line and the headers is 16 KiB, and 1024 parameters");
     if (!c->x->path)
         return refuse(c, InvalidURI, "the target does not begin with a slash, or holds a zero");
     const char *type = header_of(c->x, "content-type");
