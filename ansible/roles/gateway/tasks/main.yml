@@ -39,7 +39,8 @@
       ansible.builtin.shell:
         cmd: >-
           started=$(systemctl show --value -p ExecMainStartTimestamp cv-gateway) &&
-          find /usr/bin/cv-gateway /etc/curvine/curvine.yaml /etc/systemd/system/cv-gateway.service.d/ansible.conf
+          find /usr/bin/cv-gateway /etc/curvine/curvine.yaml /etc/curvine/gateway.key
+          /etc/systemd/system/cv-gateway.service.d/ansible.conf
           -newerct "$(date -d "${started:-@0} + 1 second" '+%F %T' 2> /dev/null || echo 1970-01-02)"
       register: curvine_gateway_outdated
       changed_when: false
