@@ -51,7 +51,7 @@ void exchange_fini(struct exchange *x)
     download_fini(&x->download);
     account_unref(x->account);
     buf_fini(&x->body);
-    arena_fini(&x->arena);
+    arena_release(&x->arena);
 }
 
 int exchange_connect(struct exchange *x)

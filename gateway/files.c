@@ -88,7 +88,7 @@ int files_open_unnamed(struct curvine *cv, const char *path, uint32_t mode, uint
     }
 }
 
-int files_write(struct curvine_file *file, const void *p, size_t n, uint64_t offset)
+int files_pwrite(struct curvine_file *file, const void *p, size_t n, uint64_t offset)
 {
     for (size_t done = 0; done < n;) {
         int64_t r = curvine_pwrite(file, (const char *)p + done, n - done, offset + done);

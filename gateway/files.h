@@ -31,7 +31,7 @@ int files_open(struct curvine *cv, const char *path, uint32_t flags, struct curv
                struct curvine_attr *ret_attr);
 /* A file without a name, in the deepest directory on the way to path that exists. */
 int files_open_unnamed(struct curvine *cv, const char *path, uint32_t mode, uint32_t umask, struct curvine_file **ret);
-int files_write(struct curvine_file *file, const void *p, size_t n, uint64_t offset);
+int files_pwrite(struct curvine_file *file, const void *p, size_t n, uint64_t offset);
 void files_close_p(struct curvine_file **file);
 /* All changes of names and attributes so far survive the loss of the leader. */
 int files_sync(struct curvine *cv, uint64_t directory);

@@ -114,6 +114,7 @@ layers: ## compare the includes with tests/layers.txt
 
 circles: $(libs) ## compare the calls between object files with tests/circles.txt
 	@tests/check-circles $(O)
+	@! nm -g --defined-only $(libs) | awk '$$2 ~ /[TDBR]/ && seen[$$3]++ { print "two modules define", $$3 }' | grep .
 
 # Fuzzing builds everything once more, by clang with coverage and sanitizers, in build/fuzz.
 FUZZ_SECONDS ?= 10

@@ -168,7 +168,7 @@ static bool produce(struct exchange *x)
 int call_answer_patiently(struct call *c, const char *name, bool may_be_slow,
                           int (*work)(struct call *c, struct buf *out))
 {
-    struct patience *p = c->patience = arena_alloc(c->arena, sizeof(*p));
+    struct patience *p = c->patience = arena_take(c->arena, sizeof(*p));
     *p = (struct patience){.call = c, .name = name, .work = work};
     sem_init(&p->done, 0, 0);
     begin_xml(c->x, 200);

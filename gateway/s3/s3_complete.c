@@ -344,10 +344,10 @@ static int complete(struct call *c, struct buf *out)
 
 int s3_complete_upload(struct call *c)
 {
-    struct completion *m = c->state = arena_alloc(c->arena, sizeof(*m));
+    struct completion *m = c->state = arena_take(c->arena, sizeof(*m));
     int r = payload_xml(c, "CompleteMultipartUpload", &m->listed);
     if (r < 0 || (r = check_list(c, m->listed)) < 0)
         return r;
-    m->chosen = arena_alloc(c->arena, (size_t)r * sizeof(const struct part *));
+    m->chosen = arena_take(c->arena, (size_t)r * sizeof(const struct part *));
     return call_answer_patiently(c, "CompleteMultipartUploadResult", true, complete);
 }

@@ -295,7 +295,7 @@ static int begin(struct call *c)
 
 void s3_begin(struct exchange *x)
 {
-    struct call *c = x->call = arena_alloc(&x->arena, sizeof(*c));
+    struct call *c = x->call = arena_take(&x->arena, sizeof(*c));
     c->x = x;
     c->arena = &x->arena;
     x->receive = on_body;
@@ -311,7 +311,7 @@ void s3_tidy(struct account *a)
         return;
     struct files_reader d cleanup(files_reader_fini) = {.cv = a->cv, .inode = root.inode};
     while (files_reader_next(&d) > 0) {
-        struct arena arena cleanup(arena_fini) = {0};
+        struct arena arena cleanup(arena_release) = {0};
         if (S_ISDIR(d.attr->mode) && !(d.attr->flags & CURVINE_READ_ONLY))
             staging_tidy(a, arena_printf(&arena, "%s/%s", a->gateway->root, d.name), false);
     }

@@ -64,7 +64,7 @@ static int take_content(void *arg, const uint8_t *bytes, size_t n)
     checksum_add(&p->md5, bytes, n);
     checksum_add(&p->sum, bytes, n);
     p->taken += n;
-    return p->file ? files_write(p->file, bytes, n, p->offset + p->taken - n) : buf_append(&p->xml, bytes, n);
+    return p->file ? files_pwrite(p->file, bytes, n, p->offset + p->taken - n) : buf_append(&p->xml, bytes, n);
 }
 
 int payload_begin(struct call *c, bool of_content)

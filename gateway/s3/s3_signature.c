@@ -86,7 +86,7 @@ static int read_header(struct exchange *x, const char *header, int64_t now_s, st
     keep_signature(s, given);
     s->date = header_of(x, "x-amz-date");
     if (!s->date && parse_date(header_of(x, "date"), &date_s)) {
-        char *date = arena_alloc(&x->arena, 32);
+        char *date = arena_take(&x->arena, 32);
         strftime(date, 32, "%Y%m%dT%H%M%SZ", gmtime_r(&(time_t){date_s}, &(struct tm){0}));
         s->date = date;
     }

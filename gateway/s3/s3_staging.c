@@ -56,7 +56,7 @@ const char *upload_temporary_path(struct call *c, const struct upload *u)
 
 static void remove_gone(struct curvine *cv, const char *staging, const char *id)
 {
-    struct arena arena cleanup(arena_fini) = {0};
+    struct arena arena cleanup(arena_release) = {0};
     const char *path = arena_printf(&arena, "%s/" GONE "%s", staging, id);
     struct curvine_attr attr;
     int r = files_stat(cv, path, &attr);
@@ -69,7 +69,7 @@ static void remove_gone(struct curvine *cv, const char *staging, const char *id)
 
 static int make_gone(struct curvine *cv, const char *staging, const char *id)
 {
-    struct arena arena cleanup(arena_fini) = {0};
+    struct arena arena cleanup(arena_release) = {0};
     return files_do(cv, .op = CURVINE_RENAME, .path = arena_printf(&arena, "%s/%s", staging, id),
                     .path2 = arena_printf(&arena, "%s/" GONE "%s", staging, id));
 }
@@ -103,7 +103,7 @@ int upload_end(struct call *c, const struct upload *u, bool now)
 
 void staging_tidy(struct account *a, const char *home, bool all)
 {
-    struct arena arena cleanup(arena_fini) = {0};
+    struct arena arena cleanup(arena_release) = {0};
     const char *staging = arena_printf(&arena, "%s/" STAGING_NAME, home);
     const uint64_t expiry_ns = a->gateway->options->upload_expiry_ms * NS_PER_MS;
     struct curvine_attr attr;
@@ -237,7 +237,7 @@ static int take_slot(struct call *c, const struct upload *u, uint32_t number, st
 
 int part_begin(struct call *c, const struct upload *u, uint32_t number)
 {
-    struct writing_part *w = c->state = arena_alloc(c->arena, sizeof(*w));
+    struct writing_part *w = c->state = arena_take(c->arena, sizeof(*w));
     const uint64_t length = c->payload.length;
     w->own_path = arena_printf(c->arena, "%s/%05u.part", u->path, number);
     w->slot_path = arena_printf(c->arena, "%s/%05u.slot", u->path, number);

@@ -48,7 +48,7 @@ static int publish(struct call *c, struct writing *w)
 
 int s3_put_object_begin(struct call *c)
 {
-    struct writing *w = c->state = arena_alloc(c->arena, sizeof(*w));
+    struct writing *w = c->state = arena_take(c->arena, sizeof(*w));
     int r = payload_expect_content(c, c->at.directory ? XML_BYTES_MAX : PUT_BYTES_MAX);
     if (r < 0 || (r = record_of_request(c, &w->record)) < 0 || (r = s3_tags_of_request(c, &w->record)) < 0 ||
         (r = object_condition(c, &w->condition)) < 0)
@@ -83,7 +83,7 @@ int s3_open_source(struct call *c, struct place *ret_at, struct object **ret)
         c->fault.code = S3_InvalidArgument;
         return -S3_REFUSED;
     }
-    struct object *o = arena_alloc(c->arena, sizeof(*o));
+    struct object *o = arena_take(c->arena, sizeof(*o));
     int r = place_find_bucket(c, ret_at);
     if (r < 0 || (r = s3_need_object(c, object_open(c, ret_at, o))) < 0)
         return r;
@@ -143,7 +143,7 @@ static int read_directive(struct call *c, const char *header)
 
 int s3_copy_object(struct call *c)
 {
-    struct writing *w = c->state = arena_alloc(c->arena, sizeof(*w));
+    struct writing *w = c->state = arena_take(c->arena, sizeof(*w));
     const char *algorithm = call_header(c, "x-amz-checksum-algorithm");
     const int new_metadata = read_directive(c, "x-amz-metadata-directive"),
               new_tags = read_directive(c, "x-amz-tagging-directive");

@@ -29,7 +29,7 @@ static void on_start(void *arg, const char *name, const char **attributes)
     if (r->depth == XML_DEPTH_MAX || ++r->elements > XML_ELEMENTS_MAX)
         return stop(r, "it is deeper than 8 or has more than 100000 elements");
     const char *colon = strchr(name, ':');
-    struct xml *e = arena_alloc(r->arena, sizeof(*e));
+    struct xml *e = arena_take(r->arena, sizeof(*e));
     *e = (struct xml){.name = arena_copy(r->arena, text_of(colon ? colon + 1 : name)), .text = ""};
     if (r->last[r->depth])
         r->last[r->depth]->next = e;

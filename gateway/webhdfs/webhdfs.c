@@ -50,7 +50,7 @@ static const struct web_route {
     int (*run)(struct web_call *c);
     int (*begin)(struct web_call *c);
 } routes[] = {
-    {"GET", "OPEN", web_open},
+    {"GET", "OPEN", web_open_file},
     {"GET", "GETFILESTATUS", web_get_status},
     {"GET", "LISTSTATUS", web_list},
     {"GET", "LISTSTATUS_BATCH", web_list_batch},
@@ -116,7 +116,7 @@ static void settle(struct web_call *c, int r)
 static void on_body(struct exchange *x, const uint8_t *p, size_t n)
 {
     struct web_call *c = x->call;
-    settle(c, c->file ? files_write(c->file, p, n, c->offset) : 0);
+    settle(c, c->file ? files_pwrite(c->file, p, n, c->offset) : 0);
     c->offset += c->file ? n : 0;
 }
 
@@ -147,7 +147,7 @@ static int begin(struct web_call *c)
 
 void webhdfs_begin(struct exchange *x)
 {
-    struct web_call *c = x->call = arena_alloc(&x->arena, sizeof(*c));
+    struct web_call *c = x->call = arena_take(&x->arena, sizeof(*c));
     c->x = x;
     x->op = GATEWAY_WEBHDFS;
     x->receive = on_body;

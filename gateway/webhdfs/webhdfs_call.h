@@ -60,7 +60,7 @@ int web_set_permission(struct web_call *c);
 int web_set_times(struct web_call *c);
 
 /* webhdfs_content.c. A function *_begin runs before the body comes. */
-int web_open(struct web_call *c);
+int web_open_file(struct web_call *c);
 int web_create_begin(struct web_call *c);
 int web_create(struct web_call *c);
 int web_append_begin(struct web_call *c);

@@ -33,7 +33,7 @@ static int redirect(struct web_call *c)
     return web_answer(c, 200);
 }
 
-int web_open(struct web_call *c)
+int web_open_file(struct web_call *c)
 {
     struct curvine_attr attr;
     uint64_t offset = 0, length = INT64_MAX;

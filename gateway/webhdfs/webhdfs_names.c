@@ -116,7 +116,7 @@ static bool produce_listing(struct exchange *x)
 
 int web_list(struct web_call *c)
 {
-    c->listing = arena_alloc(&c->x->arena, sizeof(*c->listing));
+    c->listing = arena_take(&c->x->arena, sizeof(*c->listing));
     int more = put_first_page(c, c->listing);
     if (more < 0)
         return more;

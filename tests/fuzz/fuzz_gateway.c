@@ -47,7 +47,7 @@ static long decode(uint8_t how, const uint8_t *p, size_t n, size_t step)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct arena arena cleanup(arena_fini) = {0};
+    struct arena arena cleanup(arena_release) = {0};
     struct buf out cleanup(buf_fini) = {0};
     struct s3_fault fault;
     struct record record;
