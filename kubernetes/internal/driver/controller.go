@@ -86,13 +86,13 @@ func (p *parameters) newHandle(name string) (handle, error) {
 }
 
 // makeParent sees to the directory or bucket of a class.
-func (p *parameters) makeParent(ctx context.Context, secrets map[string]string) error {
+func (p *parameters) makeParent(ctx context.Context) error {
 	switch {
 	case p.bucket != "":
 		if err := cv.Run(ctx, "fs", "mkdir", "-p", ":"+path.Dir(p.path)); err != nil {
 			return err
 		}
-		return p.attach(ctx, secrets)
+		return p.attach(ctx)
 	case p.mustExist:
 		return cv.Run(ctx, "fs", "stat", ":"+p.path)
 	}
@@ -145,6 +145,9 @@ func (d *Driver) CreateVolume(ctx context.Context, r *csi.CreateVolumeRequest) (
 	if err := p.parse(ctx, r.GetParameters(), classNames); err != nil {
 		return nil, failure(err)
 	}
+	if err := p.addSecret(r.GetSecrets()); err != nil {
+		return nil, err
+	}
 	h, err := p.newHandle(r.GetName())
 	if err != nil {
 		return nil, err
@@ -155,7 +158,7 @@ func (d *Driver) CreateVolume(ctx context.Context, r *csi.CreateVolumeRequest) (
 		return nil, err
 	}
 	defer end()
-	err = p.makeParent(ctx, r.GetSecrets())
+	err = p.makeParent(ctx)
 	if err == nil && h.kind != kindBucket {
 		size, err = p.makeDirectory(ctx, h.path(), size, r.GetCapacityRange())
 	}
@@ -257,6 +260,7 @@ func locate(ctx context.Context, id string, attributes map[string]string) (p par
 	h, ours := parseHandle(id)
 	switch {
 	case p.path != "":
+		p.shared = true
 	case p.bucket != "":
 		if p.path = OwnAttachment(id, attributes); p.path == "" {
 			return p, false, invalid("the volumeHandle %q cannot be the name of a directory", id)

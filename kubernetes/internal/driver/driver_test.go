@@ -104,6 +104,7 @@ func TestBadParametersAreRefusedWithTheirCause(t *testing.T) {
 		"a URI":                        {"bucket": "--check=://"},
 		"no parameter 'colour'":        {"bucket": store, "bucket.colour": "red"},
 		"several lines":                {"bucket": store, "bucket.uid": "1\ngid=2"},
+		"into a Secret":                {"bucket": store, "bucket.secret_key": "x"},
 		"need the bucket-mode":         {"bucket": store, "delete-objects": "true"},
 	} {
 		_, err := create(t, "bad", parameters)
@@ -205,6 +206,26 @@ func TestObjectsAreDeletedOnlyIfTheClassSaysSo(t *testing.T) {
 	must(t, remove(t, id))
 	if !exists(target + "/unaware/f") {
 		t.Error("a claim of a read-only class lacks the bucket's objects")
+	}
+}
+
+func TestASecretGivesKeysAndOverrulesNothing(t *testing.T) {
+	with := func(attributes, secret texts) (texts, error) {
+		attributes["bucket"] = "s3://lake"
+		p, _, err := locate(t.Context(), "lake", attributes)
+		must(t, err)
+		return p.bucketParams, p.addSecret(secret)
+	}
+	params, err := with(texts{"bucket.endpoint": "ours"}, texts{"AWS_ENDPOINT_URL": "theirs", "AWS_SECRET_ACCESS_KEY": "key\n"})
+	must(t, err)
+	if params["endpoint"] != "ours" || params["secret_key"] != "key" {
+		t.Errorf("expected the volume's endpoint and the Secret's key, got %v", params)
+	}
+	_, err = with(texts{"curvine-path": "/lake"}, texts{"endpoint": "theirs"})
+	refused(t, err, codes.InvalidArgument, "only as bucket.endpoint")
+	for _, name := range []string{"credentials", "insecure", "uid"} {
+		_, err = with(texts{}, texts{name: "1"})
+		refused(t, err, codes.InvalidArgument, name)
 	}
 }
 

@@ -47,14 +47,14 @@ func explain(ctx context.Context, err error) error {
 }
 
 // openVolume attaches the volume's bucket, if it has one.
-func (d *Driver) openVolume(ctx context.Context, p *parameters, secrets map[string]string) (*os.File, error) {
+func (d *Driver) openVolume(ctx context.Context, p *parameters) (*os.File, error) {
 	if p.bucket != "" {
 		parent, err := d.open(path.Dir(p.path), true, 0o755)
 		if err != nil {
 			return nil, err
 		}
 		parent.Close()
-		if err := p.attach(ctx, secrets); err != nil {
+		if err := p.attach(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -81,6 +81,9 @@ func (d *Driver) NodePublishVolume(ctx context.Context, r *csi.NodePublishVolume
 		return nil, invalid("fsGroup %q is not a number", group)
 	}
 	p, dynamic, err := locate(ctx, r.GetVolumeId(), r.GetVolumeContext())
+	if err == nil {
+		err = p.addSecret(r.GetSecrets())
+	}
 	if err != nil {
 		return nil, failure(err)
 	}
@@ -89,7 +92,7 @@ func (d *Driver) NodePublishVolume(ctx context.Context, r *csi.NodePublishVolume
 		return nil, err
 	}
 	defer end()
-	source, err := d.openVolume(ctx, &p, r.GetSecrets())
+	source, err := d.openVolume(ctx, &p)
 	if err != nil {
 		return nil, explain(ctx, err)
 	}

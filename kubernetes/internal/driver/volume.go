@@ -3,6 +3,7 @@
 package driver
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -86,6 +87,7 @@ type parameters struct {
 	bucket        string
 	bucketMode    string
 	bucketParams  map[string]string
+	shared        bool // a static volume whose attachment others may use
 }
 
 var (
@@ -93,7 +95,10 @@ var (
 	staticNames = []string{"curvine-path", "path-type", "directory-mode", "bucket", "bucket-mode"}
 	bucketModes = map[string][]string{"read-only": {"--mode", "cache"}, "rw": {"--rw"}, "fs": {"--mode", "fs"}}
 	paramName   = regexp.MustCompile(`^[a-z][a-z0-9_]*$`)
-	// Names in a Secret, besides those that cv knows.
+	// Parameters of a bucket that only a Secret may have, and the others that it may have.
+	secretNames = []string{"secret_key", "session_token", "delegation_token", "authorization"}
+	besideNames = []string{"access_key", "region", "endpoint"}
+	// Other names in a Secret.
 	awsNames = map[string]string{
 		"AWS_ACCESS_KEY_ID": "access_key", "AWS_SECRET_ACCESS_KEY": "secret_key", "AWS_SESSION_TOKEN": "session_token",
 		"AWS_REGION": "region", "AWS_DEFAULT_REGION": "region", "AWS_ENDPOINT_URL": "endpoint",
@@ -147,6 +152,8 @@ func (p *parameters) parse(ctx context.Context, given map[string]string, known [
 		case strings.HasPrefix(name, "csi.storage.k8s.io/"), strings.HasPrefix(name, "storage.kubernetes.io/"):
 		case (ofBucket || name == "bucket-mode" || name == "delete-objects") && given["bucket"] == "":
 			return invalid("the parameter %q needs the parameter \"bucket\"", name)
+		case ofBucket && slices.Contains(secretNames, param):
+			return invalid("others can read the parameter %q: put %s into a Secret", name, param)
 		case ofBucket:
 			p.bucketParams[param] = value
 		case name == "master-addrs":
@@ -183,24 +190,38 @@ func checkMasters(ctx context.Context, list string) error {
 		"or install the chart once more for that cluster", list, strings.Join(ours, ","))
 }
 
-// attach attaches the bucket at p.path, or gives it new keys. The keys go through a pipe.
-func (p *parameters) attach(ctx context.Context, secrets map[string]string) error {
-	params := maps.Clone(p.bucketParams)
-	for name, value := range secrets {
-		if ours, ok := awsNames[name]; ok {
-			name = ours
-		}
-		params[name] = strings.TrimSpace(value)
+// addSecret adds the keys to the bucket's parameters. A tenant may own the Secret, so it overrules nothing that the
+// administrator has written, and cannot send the requests of other volumes elsewhere.
+func (p *parameters) addSecret(secret map[string]string) error {
+	if p.bucket == "" {
+		return nil
 	}
+	for _, given := range slices.Sorted(maps.Keys(secret)) {
+		name := cmp.Or(awsNames[given], given)
+		switch _, has := p.bucketParams[name]; {
+		case !slices.Contains(secretNames, name) && !slices.Contains(besideNames, name):
+			return invalid("the Secret has the item %q; expected access_key and secret_key, or AWS_ACCESS_KEY_ID and "+
+				"AWS_SECRET_ACCESS_KEY. Other parameters are written as bucket.NAME", given)
+		case has:
+		case name == "endpoint" && p.shared:
+			return invalid("the Secret has the item %q: a volume with curvine-path takes that only as bucket.endpoint", given)
+		default:
+			p.bucketParams[name] = strings.TrimSpace(secret[given])
+		}
+	}
+	return nil
+}
+
+// attach attaches the bucket at p.path, or gives it new keys. The keys go through a pipe.
+func (p *parameters) attach(ctx context.Context) error {
 	var lines strings.Builder
-	for name, value := range params {
+	for name, value := range p.bucketParams {
 		quote := `"`
 		if strings.Contains(value, quote) {
 			quote = `'`
 		}
 		if !paramName.MatchString(name) {
-			return invalid("%q is no parameter of a bucket; a Secret has access_key and secret_key, "+
-				"or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", name)
+			return invalid("%q is no parameter of a bucket", name)
 		}
 		if strings.ContainsAny(value, "\x00\r\n"+quote) {
 			return invalid("the bucket's parameter %s has several lines, or both kinds of quotes", name)
