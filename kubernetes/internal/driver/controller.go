@@ -8,6 +8,7 @@ import (
 	"log"
 	"path"
 	"strconv"
+	"strings"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
@@ -78,7 +79,9 @@ func (p *parameters) newHandle(name string) (handle, error) {
 		h.kind = kindPurge
 	}
 	if h.parent == "" && p.bucket != "" {
-		h.parent = path.Join(bucketsDir, shortName(p.bucketMode+" "+p.bucket))
+		// Two services may have buckets of one name. Attaching the second at the first's path would change its endpoint.
+		service := p.bucketParams["endpoint"] + p.bucketParams["account"] + p.bucketParams["namenodes"]
+		h.parent = path.Join(bucketsDir, shortName(strings.TrimSpace(p.bucketMode+" "+p.bucket+" "+service)))
 	} else if h.parent == "" {
 		h.parent = volumesDir
 	}

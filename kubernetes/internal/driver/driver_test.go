@@ -229,6 +229,18 @@ func TestASecretGivesKeysAndOverrulesNothing(t *testing.T) {
 	}
 }
 
+func TestBucketsOfOneNameAtTwoServicesStayApart(t *testing.T) {
+	parentAt := func(endpoint string) string {
+		p := parameters{bucket: "s3://results", bucketMode: "fs", bucketParams: texts{"endpoint": endpoint}}
+		h, err := p.newHandle("claim")
+		must(t, err)
+		return h.parent
+	}
+	if one := parentAt("one"); one == parentAt("two") || one == parentAt("") {
+		t.Errorf("two services share :%s", one)
+	}
+}
+
 func TestFsGroupChangesAllOfADynamicVolumeAndTheTopOfAStaticOne(t *testing.T) {
 	id, target := mounted(t, "group", texts{"directory-mode": "0700"})
 	must(t, os.MkdirAll(target+"/static/d", 0o700))
