@@ -261,6 +261,7 @@ func locate(ctx context.Context, id string, attributes map[string]string) (p par
 		return p, false, err
 	}
 	h, ours := parseHandle(id)
+	p.readOnly = (p.bucket != "" && p.bucketMode == "read-only") || (ours && h.kind == kindBucket)
 	switch {
 	case p.path != "":
 		p.shared = true

@@ -241,6 +241,20 @@ func TestBucketsOfOneNameAtTwoServicesStayApart(t *testing.T) {
 	}
 }
 
+func TestAReadOnlyBucketStaysSoWhereAnotherVolumeWrites(t *testing.T) {
+	store := "file://" + t.TempDir()
+	_, target := mounted(t, "writer", texts{"bucket": store, "bucket-mode": "rw", "fs-path": "/both"})
+	must(t, os.WriteFile(target+"/f", []byte("x"), 0o644))
+	_, dynamic := mounted(t, "reader", texts{"bucket": store, "fs-path": "/both"})
+	static, err := publish(t, "static", texts{"bucket": store, "curvine-path": "/both"}, capability(""))
+	must(t, err)
+	for _, target := range []string{dynamic, static} {
+		if err := os.Remove(target + "/writer/f"); !errors.Is(err, syscall.EROFS) {
+			t.Errorf("expected EROFS, got %v", err)
+		}
+	}
+}
+
 func TestFsGroupChangesAllOfADynamicVolumeAndTheTopOfAStaticOne(t *testing.T) {
 	id, target := mounted(t, "group", texts{"directory-mode": "0700"})
 	must(t, os.MkdirAll(target+"/static/d", 0o700))

@@ -87,6 +87,9 @@ func (d *Driver) NodePublishVolume(ctx context.Context, r *csi.NodePublishVolume
 	if err != nil {
 		return nil, failure(err)
 	}
+	if p.readOnly { // another volume may have attached the bucket there for writing
+		flags |= unix.MS_RDONLY
+	}
 	end, err := d.begin(target)
 	if err != nil {
 		return nil, err

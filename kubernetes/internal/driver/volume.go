@@ -87,6 +87,7 @@ type parameters struct {
 	bucket        string
 	bucketMode    string
 	bucketParams  map[string]string
+	readOnly      bool // a volume of a read-only bucket
 	shared        bool // a static volume whose attachment others may use
 }
 
