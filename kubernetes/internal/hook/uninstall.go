@@ -22,7 +22,7 @@ import (
 
 // Annotations of the controller's Deployment, which Helm deletes after the hook.
 const (
-	discardNote = "discard-data"  // "yes", by the administrator, or by the hook once nothing is at stake
+	discardNote = "discard-data"  // "yes", by the administrator
 	nodesNote   = "nodes-to-wipe" // for a hook that is repeated after the pods have gone
 )
 
@@ -53,8 +53,15 @@ func (r *Release) Uninstall(ctx context.Context, client *api.Client) error {
 		return err
 	}
 	discard := controller.Metadata.Annotations[discardNote] == "yes"
+	// The note of an earlier attempt outlives a rollback. It spares the check only while no master is there to ask.
+	masters, err := r.pods(ctx, "master")
+	if err != nil {
+		return err
+	}
+	_, begun := controller.Metadata.Annotations[nodesNote]
+	checked := begun && len(masters) == 0
 	err = r.checkVolumes(ctx, discard)
-	if err == nil && !discard && r.Masters != 0 {
+	if err == nil && !discard && r.Masters != 0 && !checked {
 		if err = r.fetchKey(ctx, dir); err == nil {
 			err = saveData(ctx)
 		}
@@ -74,7 +81,7 @@ func (r *Release) Uninstall(ctx context.Context, client *api.Client) error {
 		nodes = append(nodes, strings.Fields(p.Spec.NodeName)...)
 	}
 	nodes = slices.Compact(slices.Sorted(slices.Values(nodes)))
-	notes := api.Object{discardNote: "yes", nodesNote: strings.Join(nodes, " ")}
+	notes := api.Object{nodesNote: strings.Join(nodes, " ")}
 	if err := r.api.Patch(ctx, controllerPath, api.Object{"metadata": api.Object{"annotations": notes}}); err != nil {
 		return err
 	}
