@@ -66,6 +66,9 @@ func (r *Release) Uninstall(ctx context.Context, client *api.Client) error {
 			err = saveData(ctx)
 		}
 	}
+	if err == nil && !discard && r.Masters == 0 {
+		err = r.checkWorkers(ctx)
+	}
 	if err != nil {
 		return fmt.Errorf("refusing to uninstall: %w. "+
 			"To stop the pods and keep all data: helm uninstall --no-hooks. "+
@@ -119,6 +122,20 @@ func (r *Release) checkVolumes(ctx context.Context, discard bool) error {
 		}
 	}
 	return nil
+}
+
+// Workers of a cluster that runs elsewhere may have the only copies of its files, and that cluster stays.
+func (r *Release) checkWorkers(ctx context.Context) error {
+	workers, err := r.pods(ctx, "worker")
+	if err != nil || len(workers) == 0 {
+		return err
+	}
+	var nodes []string
+	for _, p := range workers {
+		nodes = append(nodes, p.Spec.NodeName)
+	}
+	return fmt.Errorf("the workers on %s may hold unsaved data of the external cluster: "+
+		"move it with cv node remove, then upgrade with workers.enabled=false", some(nodes))
 }
 
 // saveData succeeds if buckets have everything. Detaching them also deletes the staging keys of their trash.
