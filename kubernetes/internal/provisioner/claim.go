@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"strings"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
@@ -93,7 +94,7 @@ func (p *Provisioner) provision(ctx context.Context, c *api.Claim) error {
 	}
 	var class api.Class
 	className := cmp.Or(c.Metadata.Annotations["volume.beta.kubernetes.io/storage-class"], c.Spec.StorageClassName)
-	if err := p.api.Get(ctx, "/apis/storage.k8s.io/v1/storageclasses/"+className, &class); err != nil {
+	if err := p.api.Get(ctx, "/apis/storage.k8s.io/v1/storageclasses/"+url.PathEscape(className), &class); err != nil {
 		return err
 	}
 	if class.Provisioner != p.driver.Name {
