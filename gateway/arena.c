@@ -57,13 +57,13 @@ bool is_utf8(const char *s)
     return true;
 }
 
-void arena_fini(struct arena *a)
+void arena_release(struct arena *a)
 {
     for (struct arena_block *b; (b = a->last); free(b))
         a->last = b->before;
 }
 
-void *arena_alloc(struct arena *a, size_t n)
+void *arena_take(struct arena *a, size_t n)
 {
     struct arena_block *b = a->last;
     n = (n + alignof(max_align_t) - 1) / alignof(max_align_t) * alignof(max_align_t);
@@ -79,7 +79,7 @@ void *arena_alloc(struct arena *a, size_t n)
 
 char *arena_copy(struct arena *a, struct text t)
 {
-    char *copy = arena_alloc(a, (size_t)t.n + 1);
+    char *copy = arena_take(a, (size_t)t.n + 1);
     return t.n ? memcpy(copy, t.p, t.n) : copy;
 }
 
@@ -92,7 +92,7 @@ char *arena_printf(struct arena *a, const char *format, ...)
     va_end(args);
     if (n < sizeof(first))
         return arena_copy(a, (struct text){first, (uint32_t)n});
-    char *all = arena_alloc(a, n + 1);
+    char *all = arena_take(a, n + 1);
     va_start(args, format);
     vsnprintf(all, n + 1, format, args);
     va_end(args);
@@ -118,7 +118,7 @@ void fields_add(struct fields *all, struct arena *a, const char *name, const cha
 {
     if (all->n == all->capacity) {
         all->capacity = max(2 * all->capacity, 16u);
-        struct field *items = arena_alloc(a, all->capacity * sizeof(*items));
+        struct field *items = arena_take(a, all->capacity * sizeof(*items));
         all->items = all->n ? memcpy(items, all->items, all->n * sizeof(*items)) : items;
     }
     all->items[all->n++] = (struct field){name, value};

@@ -37,8 +37,8 @@ struct arena {
     struct arena_block *last;
 };
 
-void arena_fini(struct arena *a);
-void *arena_alloc(struct arena *a, size_t n); /* zeroed */
+void arena_release(struct arena *a);
+void *arena_take(struct arena *a, size_t n); /* zeroed */
 char *arena_copy(struct arena *a, struct text t);
 char *arena_printf(struct arena *a, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Percent-encoded, but for the letters, digits and - . _ ~ */
