@@ -180,6 +180,7 @@ static void list_names(struct net_request *q, uint64_t now)
     if (q->asked++ == ASKED_MAX)
         return net_answer(q, -CV_BUSY, now);
     COUNT(n, unlisted, 1);
+    rpc_request_park(q->rpc);
     q->wait = (struct master_import_wait){
         .directory = q->base.meta.unlisted.directory,
         .prefix = q->base.meta.unlisted.key,
@@ -213,6 +214,7 @@ static void wait_for_owner(struct net_request *q, uint64_t now)
 {
     COUNT(q->net, own_waits, !q->called);
     q->called = true;
+    rpc_request_park(q->rpc);
     loop_timer_init(&q->idle_timer, owner_waited);
     loop_timer_start(q->net->loop, &q->idle_timer, now + min(OWNER_MIN_NS + (now - q->received_ns) / 4, OWNER_MAX_NS));
 }

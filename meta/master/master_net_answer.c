@@ -223,6 +223,7 @@ static void idle_ended(struct loop_timer *timer)
 /* Its sender will ask again at once, so it waits here until that is worth it. */
 static void stay_idle(struct net_request *q, uint64_t now)
 {
+    rpc_request_park(q->rpc);
     list_push_back(&q->net->idle, &q->link);
     loop_timer_init(&q->idle_timer, idle_ended);
     loop_timer_start(q->net->loop, &q->idle_timer, now + q->base.meta.hold_ms * NS_PER_MS);
@@ -339,6 +340,7 @@ static void answer_change(struct net_request *q, uint64_t now)
     if (m->error || lease_post_settled(&n->post, &m->ticket, now))
         return net_answer(q, m->error, now);
     COUNT(n, lease_waits, 1);
+    rpc_request_park(q->rpc);
     list_push_back(&n->calling, &q->link);
     if (!loop_timer_running(&n->calls_timer))
         loop_timer_start(n->loop, &n->calls_timer, now + CALLS_MS * NS_PER_MS);

@@ -63,6 +63,7 @@ struct rpc_peer {
     struct rpc_share *share; /* NULL: a daemon, or a stranger */
     struct loop_timer held;  /* runs while its share keeps it from being read */
     uint32_t in_flight;
+    uint32_t parked; /* of those in flight: rpc_request_park() */
     bool greeted;
     struct loop_timer hello_timer;
     uint8_t role;
@@ -134,7 +135,7 @@ static void finish_if_stopping(struct rpc_peer *p)
 static bool is_full(const struct rpc_peer *p)
 {
     return p->in_flight >= in_flight_max(p->server) ||
-           (p->share && rpc_share_is_full(&p->server->shares, p->share, p->in_flight));
+           (p->share && rpc_share_is_full(&p->server->shares, p->share, p->in_flight - p->parked));
 }
 
 static void hold(struct rpc_peer *p, uint64_t ns)
@@ -149,6 +150,20 @@ static void on_held(struct loop_timer *timer)
     if (is_full(p))
         hold(p, LOOK_AGAIN_NS);
     else
+        rpc_conn_resume(p->conn);
+}
+
+/* Its bytes still count, and they bound what one client can park. */
+void rpc_request_park(struct rpc_request *q)
+{
+    struct rpc_peer *p = q->peer;
+    if (q->parked || !p->share || p->share->bytes >= SHARE_BYTES)
+        return;
+    bool was_full = is_full(p);
+    q->parked = true;
+    p->parked++;
+    rpc_share_end(&p->server->shares, p->share, 0);
+    if (was_full && p->conn && !is_full(p))
         rpc_conn_resume(p->conn);
 }
 
@@ -261,7 +276,10 @@ static void answered(struct rpc_request *q)
         RPC_COUNT(s->options.limits.metrics, requests_cancelled, 1);
     bool was_full = is_full(p);
     p->in_flight--;
-    if (p->share)
+    p->parked -= q->parked;
+    if (q->parked)
+        p->share->bytes -= q->bytes_held;
+    else if (p->share)
         rpc_share_end(&s->shares, p->share, q->bytes_held);
     if (was_full && p->conn && !is_full(p))
         rpc_conn_resume(p->conn);

@@ -34,6 +34,7 @@ struct rpc_request {
     /* Private. */
     struct list of_peer;
     uint32_t bytes_held;
+    bool parked;
     uint8_t *large; /* the receive buffer body and data lie in, when they are not in bytes */
     uint8_t bytes[];
 };
@@ -89,6 +90,10 @@ struct rpc_server *rpc_server_free(struct rpc_server *s);
 
 uint32_t rpc_server_connections(const struct rpc_server *s); /* any thread, approximate */
 uint32_t rpc_server_in_flight(const struct rpc_server *s);   /* any thread, approximate */
+
+/* On the loop: q waits for a store or for another client, and no longer counts in its client's share. Else the connection might not be
+ * read, and what ends the wait or keeps the session alive comes on it. */
+void rpc_request_park(struct rpc_request *q);
 
 /* --- answering, on the loop; q is gone afterwards. error: 0 or a negative code. index: what the answer depends on. --- */
 void rpc_answer(struct rpc_request *q, int error, uint64_t index, const struct wire_desc *desc, const void *record);

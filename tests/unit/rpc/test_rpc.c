@@ -15,6 +15,7 @@
 #include "rpc/rpc_buffer.h"
 #include "rpc/rpc_client.h"
 #include "rpc/rpc_server.h"
+#include "rpc/rpc_share.h"
 
 static const enum loop_backend backends[] = {LOOP_URING, LOOP_EPOLL};
 
@@ -48,7 +49,7 @@ struct server {
     struct list held;
     _Atomic int held_count, cancelled_seen, gone;
     _Atomic int file;
-    _Atomic bool or_zeros;
+    _Atomic bool or_zeros, parks;
     uint64_t stop_done;
 };
 
@@ -77,6 +78,8 @@ static void on_request(struct rpc_request *q, void *user)
         struct msg_session_renew_answer a = {.lease_epoch = m.lease_epoch};
         rpc_answer(q, r ? r : m.session == 7 ? -ENOENT : 0, 99, msg_session_renew_answer_desc(), &a);
     } else if (q->header.type == MSG_readlink) {
+        if (s->parks)
+            rpc_request_park(q);
         list_push_back(&s->held, &q->link);
         atomic_fetch_add(&s->held_count, 1);
     } else if (q->header.type == MSG_getattr) {
@@ -707,6 +710,49 @@ TEST_TIMEOUT(corrupted_and_oversized_frames_close_the_connection_only, 60)
         caller_stop(&c);
         server_stop(&s);
     }
+}
+
+#define PARKERS     5
+#define PARKED_EACH 450
+_Static_assert(SHARE_REQUESTS < PARKERS * PARKED_EACH, "together they are beyond one client's share");
+
+struct parker {
+    struct caller caller;
+    struct rpc_call calls[PARKED_EACH];
+};
+
+static void on_parked_ended(struct rpc_call *call, int result, const struct rpc_frame *f)
+{
+}
+
+static int ask_to_be_parked(void *arg)
+{
+    struct parker *p = arg;
+    for (struct rpc_call *call = p->calls; call < p->calls + PARKED_EACH; call++) {
+        call->done = on_parked_ended;
+        rpc_client_call(p->caller.client, call, MSG_readlink, msg_readlink_desc(), &(struct msg_readlink){0},
+                        UINT64_MAX);
+    }
+    return 0;
+}
+
+TEST_TIMEOUT(parked_requests_do_not_keep_a_renewal_from_being_read, 60)
+{
+    static struct parker all[PARKERS];
+    struct server s;
+    server_start(&s, LOOP_EPOLL, "127.0.0.1:0");
+    s.parks = true;
+    for (struct parker *p = all; p < all + PARKERS; p++) {
+        caller_start(&p->caller, LOOP_EPOLL, s.address, NULL);
+        loop_call(p->caller.loop, ask_to_be_parked, p);
+    }
+    UNTIL(s.held_count == PARKERS * PARKED_EACH);
+    for (struct parker *p = all; p < all + PARKERS; p++)
+        ck_assert_int_eq(call_once(&p->caller, MSG_session_renew, 1, 5 * NS_PER_S), 0);
+    loop_call(s.loop, answer_held, &s);
+    for (struct parker *p = all; p < all + PARKERS; p++)
+        caller_stop(&p->caller);
+    server_stop(&s);
 }
 
 /* A peer that asks for more and more and reads nothing: memory stays bounded, others are served. */
