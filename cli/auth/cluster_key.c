@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/auth/cluster_key.h"
 
+#include <fcntl.h>
 #include <pwd.h>
 #include <sys/stat.h>
 
@@ -74,7 +75,8 @@ int cluster_key_note_mode(struct cli *cli, struct text issuer, enum access_mode 
     int r = st.st_uid != geteuid() && geteuid() != 0
                 ? -EACCES
                 : auth_file_write(path, &f, st.st_mode & S_IRGRP ? st.st_gid : (gid_t)-1, true);
-    if (r == 0 && lchown(path, st.st_uid, (gid_t)-1) < 0)
+    if (r == 0 && (lchown(path, st.st_uid, (gid_t)-1) < 0 ||
+                   fchmodat(AT_FDCWD, path, st.st_mode & 0777, AT_SYMLINK_NOFOLLOW) < 0))
         r = -errno;
     if (r < 0)
         cli_fail(cli, r, line ? "add the line 'closed' to it" : "delete its line 'closed' or 'tls'",

@@ -280,8 +280,10 @@ load keys
     until_ok 20 rm n1/run/master.sock
     run ! cv -c client.yaml --timeout 2s fs ls :/
     mv kept.key n1/cluster.key
+    chmod 644 n1/cluster.key
     until_ok 30 cvc auth close
     grep -x closed n1/cluster.key
+    [ "$(stat -c %a n1/cluster.key)" = 644 ]
     cvc auth open
     run ! grep -x closed n1/cluster.key
 }
