@@ -145,7 +145,8 @@ static bool take_call(struct client_call *call)
                             clock_ns(),           clock_wall_ns(),
                             .answer = &c->answer, .note = call->record && call->once ? &call->record->logged : NULL};
     enum own_verdict verdict = OWN_PASS;
-    if (!call->passed && q.type != MSG_changes) {
+    /* The log waits for a replay, so a replay must not wait for the log. */
+    if (!call->passed && q.type != MSG_changes && q.type != MSG_replay) {
         verdict = own_ask(lock(c), &q);
         unlock(c);
         call->passed = verdict == OWN_PASS;
