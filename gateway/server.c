@@ -390,6 +390,10 @@ static void *on_target(void *arg, const char *target, struct MHD_Connection *c)
     struct visit *v = must_have(malloc(sizeof(*v)));
     *v = (struct visit){.server = s, .connection = c, .began_ns = clock_ns()};
     exchange_init(&v->x, s->gateway, target ? target : "");
+    /* The library splits the query next, in its own buffer. If that takes more than its memory, it never answers. We have our copy. */
+    char *query = target ? strchr(target, '?') : NULL;
+    if (query)
+        query[1] = '\0';
     end_sending(s, c, peer_of(c), false);
     s->visits++;
     return v;

@@ -48,7 +48,7 @@ in_sample() { awk '/^[a-z_]+:/ { section = $1 } /^  #[a-z_]+: / { print section 
 
 @test "manual pages and the sample file have the options that --help has, all of them and no others" {
     : > all
-    for program in cv-journal cv-master cv-worker cv-fuse; do
+    for program in cv-journal cv-master cv-worker cv-fuse cv-gateway; do
         $program --help | sed -n 's/^  \([a-z]*\.[a-z_]*\) .*/\1/p' | sort -u > options
         [ "$(wc -l < options)" -ge 10 ]
         $program --man | in_page | diff options -
