@@ -69,7 +69,7 @@ typed() { # GUIDE
     export AWS_SHARED_CREDENTIALS_FILE=/dev/null AWS_CONFIG_FILE=/dev/null AWS_EC2_METADATA_DISABLED=true
     s3_fill old images/ 20
     s3_fill new images/stray 1
-    (umask 077 && printf '%s\n' "${s3_params[@]}" | grep = | tee old.conf >new.conf)
+    (umask 077 && printf '%s\n' "${s3_params[@]}" | grep '=' | tee old.conf >new.conf)
     run -0 typed moving
     diff -r "$s3_data/old/images" "$s3_data/new/images"
 }
