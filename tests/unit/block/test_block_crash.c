@@ -439,7 +439,7 @@ TEST_TIMEOUT(block_world_survives_kills_at_random_times, 120)
     struct world *w = world_new(seed_of_run());
     struct prng random = {seed_of_run() * 77};
     block_store_free(test_new(WORLD_CAPACITY));
-    for (int i = 0; i < rounds_of_run(40); i++)
+    for (int i = 0; i < rounds_of_run(40) || (w->operations < 100 && i < 200); i++) /* a busy machine needs more */
         kill_and_check(w, 20000 + prng_below(&random, 150000));
     ck_assert_uint_ge(w->operations, 100);
 }
