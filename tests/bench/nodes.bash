@@ -1,7 +1,7 @@
 # Up to three journals with their masters on the loopback, for figures-scale and figures-crowd. They lie in TMPDIR.
 #
 #   nodes_begin [OPTION...]    found node 1 and start it; OPTION is "key: value" of the section master
-#   node_add N                 let node 2 or 3 join, and wait until it votes
+#   node_add N                 let node 2 or 3 join, and wait until it votes; not in a subshell
 #   node_kill N, node_start N
 #   leader                     prints the number of the node that leads
 #   metric N NAME, memory PID (the most that it has had, in MiB), cpu_ms PID, ms_of COMMAND..., median (of standard input)
