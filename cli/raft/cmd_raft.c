@@ -98,11 +98,12 @@ static void judge_member(struct findings *f, const struct raft_view *v, const st
         found(f, action, "%s fetches a snapshot of the state at entry %" PRIu64, node, m->snapshot_index);
     } else if (!m->caught_up && m->lag) {
         found(f, action, "%s, a %s, is %" PRIu64 " entries behind", node, m->voter ? "voter" : "learner", m->lag);
-    } else if (!m->voter && m->caught_up) {
+    } else if (!m->voter && m->caught_up && (m->can_lead || m->journal_only)) {
         snprintf(action, sizeof(action), "cv raft promote %s", node);
         found(f, action, "%s is a learner and has caught up", node);
-    } else if (m->voter && !m->journal_only && !m->can_lead) {
-        found(f, "start cv-master there, or look at its log", "%s cannot lead: it has no master that keeps up", node);
+    } else if (!m->journal_only && !m->can_lead) {
+        found(f, "start cv-master there; if it runs, it still applies the log: cv raft wait-caught-up",
+              "%s cannot lead: it has no master that keeps up", node);
     }
 }
 

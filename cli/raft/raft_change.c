@@ -39,7 +39,8 @@ static bool is_done(const struct raft_view *v, const struct raft_step *s)
     const struct raft_view_member *m = raft_view_find(v, s->node);
     switch (s->kind) {
     case STEP_ADD: return m != NULL;
-    case STEP_CATCH_UP: return m && m->followed && m->caught_up && is_heard(v, s, m);
+    case STEP_CATCH_UP:
+        return m && m->followed && m->caught_up && (m->can_lead || m->journal_only) && is_heard(v, s, m);
     case STEP_PROMOTE: return m && m->voter;
     case STEP_DEMOTE: return m && !m->voter;
     case STEP_REMOVE: return !m;
@@ -100,6 +101,8 @@ static void say_progress(struct raft_change *c, const struct raft_step *s, struc
         snprintf(a->last, sizeof(a->last), "it does not answer the leader%s%s", *m->reason ? ": " : "", m->reason);
     else if (m->snapshot_index)
         snprintf(a->last, sizeof(a->last), "it fetches a snapshot of the state at entry %" PRIu64, m->snapshot_index);
+    else if (m->caught_up && !m->can_lead && !m->journal_only)
+        snprintf(a->last, sizeof(a->last), "its master is not running, or still applies the log");
     else
         snprintf(a->last, sizeof(a->last), "it has %" PRIu64 " of %" PRIu64 " entries", m->match, c->view.voters.last);
     if (now - a->said_ns < SAY_MS * NS_PER_MS)

@@ -14,8 +14,8 @@
 #include "cli/cluster_view.h"
 
 enum raft_step_kind {
-    STEP_ADD,      /* node is a member: a learner until promoted */
-    STEP_CATCH_UP, /* it has what the leader has, but for what came just now, and was heard since the step began */
+    STEP_ADD, /* node is a member: a learner until promoted */
+    STEP_CATCH_UP, /* it has what the leader has, but for what came just now, could lead, and was heard since the step began */
     STEP_PROMOTE,
     STEP_DEMOTE,
     STEP_REMOVE,

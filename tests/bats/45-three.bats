@@ -82,6 +82,8 @@ silent() {
     [ "$(c raft status -o json | jq -r --arg id "$id" '.members[] | select(.node == $id).role')" = silent ]
 }
 
+masterless() { c raft status | grep -q "cannot lead"; }
+
 heard() {
     [ "$(c raft status -o json | jq '[.members[] | select(.last_contact != null and .last_contact < 400)] | length')" = 3 ]
 }
@@ -95,8 +97,14 @@ heard() {
     id=$(c raft status -o json | jq -r --arg a "127.0.0.1:$(sed -n '/^journal/,/^master/s/  port: //p' \
         "$CLUSTER/curvine$suffix.yaml")" '.members[] | select(.address == $a).node')
 
+    # Its journal has every entry, but it could not take over.
+    kill -9 "$(pid_of "master$suffix")"
+    until_ok 10 masterless
+    run -1 c raft wait-caught-up "$id" --timeout 1s
+    has "its master is not running, or still applies the log"
+
     # It has every entry the leader has, and is not there. Who goes on to the next host would stop the cluster.
-    kill -9 "$(pid_of "journal$suffix")" "$(pid_of "master$suffix")"
+    kill -9 "$(pid_of "journal$suffix")"
     run -1 c raft wait-caught-up "$id" --timeout 2s
     has "wait until $id has caught up: it does not answer the leader"
     has "raft status"

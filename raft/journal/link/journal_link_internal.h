@@ -23,8 +23,9 @@ enum {
     LINK_FRAMES_MAX = 256, /* entries messages not yet acknowledged by link_applied */
     LINK_RANGES_MAX = 64,
     LINK_READS_MAX = 1024,
-    LINK_TELL_BYTES = 1 << 20, /* of one entries message, about */
-    LINK_HAND_OVER_MS = 3000,  /* for another voter to take the lead before clients hear that the disk is full */
+    LINK_TELL_BYTES = 1 << 20,  /* of one entries message, about */
+    LINK_HAND_OVER_MS = 3000,   /* for another voter to take the lead before clients hear that the disk is full */
+    LINK_BEHIND_ENTRIES = 4096, /* seconds of work for a master, if the batches are full */
 };
 
 enum link_peer_kind { PEER_NEW, PEER_MASTER, PEER_HEALTH };

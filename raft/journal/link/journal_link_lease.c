@@ -142,12 +142,19 @@ static void look_at_wish(struct journal_link *l)
         link_on_admin(l, &m);
 }
 
-/* ---- the master is gone, silent, or says that it cannot lead ---- */
+/* ---- the master is gone, silent, far behind, or says that it cannot lead ---- */
+
+/* The log arrives much faster than a master applies it. If this node were elected now, clients would wait for all of that. */
+static bool is_behind(const struct journal_link *l)
+{
+    const struct journal_view *v = journal_driver_view(l->driver);
+    return v->role != RAFT_LEADER && v->members > 1 && v->commit > l->session.applied + LINK_BEHIND_ENTRIES;
+}
 
 static bool is_able(const struct journal_link *l)
 {
     const struct link_session *s = &l->session;
-    return !s->silent && (s->can_lead || s->unfit == LINK_UNFIT_DISK || s->unfit == LINK_UNFIT_DAMAGE);
+    return !s->silent && !is_behind(l) && (s->can_lead || s->unfit == LINK_UNFIT_DISK || s->unfit == LINK_UNFIT_DAMAGE);
 }
 
 /* With one of its disks nearly full a node will soon have to refuse, or to stand, and one that cannot read all has errors to

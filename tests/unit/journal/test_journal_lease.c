@@ -21,6 +21,7 @@ static struct node {
     struct msg_link_role seen;
     uint64_t lease_ns; /* the longest it was told in this term */
     bool can_lead;
+    bool slow; /* it is alive, and applies nothing */
 } nodes[NODES];
 
 static uint16_t free_port(void)
@@ -109,7 +110,7 @@ static void hear(struct node *n)
         return;
     ck_assert_int_eq(r, 0);
     ck_assert_int_eq(link_client_take(c, &f, NULL, NULL), 0);
-    if (f.header.type == MSG_link_entries)
+    if (f.header.type == MSG_link_entries && !n->slow)
         say(n, n->can_lead, false);
     if (f.header.type != MSG_link_role)
         return;
@@ -185,5 +186,35 @@ TEST_TIMEOUT(a_lease_given_back_ends_the_lead_at_once_and_one_that_is_not_is_wai
         ck_assert_msg(over_ns < lease_ns + (uint64_t)WAIT_MS * NS_PER_MS, "it leads on");
     }
     ck_assert_uint_gt(over_ns, lease_ns);
+    stop_all();
+}
+
+static void wait_follower(struct node *leader, const char *words)
+{
+    for (uint64_t deadline = unit_deadline_ns(20);; hear_all()) {
+        struct buf status cleanup(buf_fini) = {0};
+        ck_assert_int_eq(journal_status(leader->journal, &status), 0);
+        if (memmem(status.p, status.n, words, strlen(words)))
+            return;
+        ck_assert_msg(clock_ns() < deadline, "no %s in %.*s", words, (int)status.n, status.p);
+    }
+}
+
+TEST_TIMEOUT(a_follower_cannot_lead_while_its_master_has_much_to_apply, 120)
+{
+    start_all();
+    struct node *leader = wait_lease(), *follower = &nodes[leader == nodes];
+    wait_follower(leader, "\"can_lead\":true,\"caught_up\":true");
+    follower->slow = true;
+    for (uint64_t sent = 0, first = leader->master.committed; sent < 5000;) {
+        for (int i = 0; i < 1000; i++)
+            ck_assert_int_eq(link_client_propose(&leader->master, leader->seen.term, ++sent, "x", 1, 1), 0);
+        for (uint64_t deadline = unit_deadline_ns(20); leader->master.committed < first + sent; hear_all())
+            ck_assert_msg(clock_ns() < deadline, "not committed");
+    }
+    wait_follower(leader, "\"can_lead\":false,\"caught_up\":true");
+    follower->slow = false;
+    say(follower, true, false);
+    wait_follower(leader, "\"can_lead\":true,\"caught_up\":true");
     stop_all();
 }
