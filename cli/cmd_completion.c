@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* cv completion: scripts for shells, from the command table. */
-#include <ctype.h>
 #include <errno.h>
 #include <string.h>
 
@@ -9,18 +8,27 @@
 static const char global_words[] =
     "--config --set --cluster --dir --output --json --no-color --timeout --verbose --help";
 
-/* The long options in lines of help, each with prefix for its dashes. */
-static int long_options(const char *help, const char *prefix, struct buf *out)
+/* The options in a list such as "--newer TIME, --older TIME", each with prefix for its dashes. It ends with its line, or at two blanks. */
+static int listed_options(const char *list, const char *prefix, struct buf *out)
 {
-    for (const char *p = help; (p = strstr(p, "--")); p += 2) {
-        size_t n = 2;
-        while (isalnum((unsigned char)p[n]) || p[n] == '-')
-            n++;
-        bool begins = p == help || p[-1] == ' ';
-        if (n > 3 && begins && buf_printf(out, " %s%.*s", prefix, (int)n - 2, p + 2) < 0)
+    for (const char *p = list; *p && *p != '\n' && strncmp(p, "  ", 2) != 0; p++) {
+        bool begins = strncmp(p, "--", 2) == 0 && (p == list || p[-1] == ' ');
+        if (begins && buf_printf(out, " %s%.*s", prefix, (int)strcspn(p + 2, " ,\n"), p + 2) < 0)
             return -ENOMEM;
     }
     return 0;
+}
+
+/* The options that lines of help describe: they begin a line, after "  -x, " or as many blanks. Sentences may name those of other commands. */
+static int long_options(const char *help, const char *prefix, struct buf *out)
+{
+    enum { COLUMN = 6 };
+    int r = 0;
+    for (const char *line = help, *end; r == 0 && (end = strchr(line, '\n')); line = end + 1)
+        if (end - line > COLUMN && strncmp(line + COLUMN, "--", 2) == 0 &&
+            (strspn(line, " ") == COLUMN || strncmp(line, "  -", 3) == 0))
+            r = listed_options(line + COLUMN, prefix, out);
+    return r;
 }
 
 static size_t first_word(const struct cli_command *c)
@@ -157,7 +165,7 @@ static int fish_command(const struct cli_command *c, struct buf *out)
                            "complete -c cv -n '__fish_seen_subcommand_from %.*s; and __fish_seen_subcommand_from %s'",
                            n, c->name, last);
     r = r < 0 ? r : long_options(c->options, "-l ", out);
-    r = r < 0 ? r : long_options(global_words, "-l ", out);
+    r = r < 0 ? r : listed_options(global_words, "-l ", out);
     return r < 0 ? r : buf_printf(out, "\n");
 }
 
