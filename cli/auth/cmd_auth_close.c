@@ -9,6 +9,7 @@
 #include "cli/auth/auth_leader.h"
 #include "cli/auth/cluster_key.h"
 #include "cli/cluster_view.h"
+#include "cli/host.h"
 #include "cli/records.h"
 #include "cli/roster.h"
 #include "client/client_ask.h"
@@ -273,6 +274,22 @@ int cmd_auth_open(struct cli *cli, int argc, char **argv)
     return status == CLI_OK ? print_access(cli, ACCESS_OPEN, NULL) : status;
 }
 
+/* The mode in a key file closes no cluster that has run open. */
+static const char *when_to_close(struct cli *cli)
+{
+    struct host_daemon daemons[HOST_DAEMONS];
+    const char *when = NULL;
+    if (host_look(cli, daemons) != CLI_OK)
+        return NULL;
+    for (size_t i = 0; i < HOST_DAEMONS; i++) {
+        if (daemons[i].state == HOST_RUNNING)
+            return "then, since the cluster runs already:";
+        if (daemons[i].state == HOST_STOPPED || daemons[i].state == HOST_HIDDEN)
+            when = "then, if the cluster has run before, start it and type:";
+    }
+    return when;
+}
+
 int cmd_auth_init(struct cli *cli, int argc, char **argv)
 {
     static const struct option options[] = {
@@ -290,7 +307,9 @@ int cmd_auth_init(struct cli *cli, int argc, char **argv)
     int status = argc != optind ? cli_usage(cli, "takes no arguments") : cluster_key_path(cli, path);
     if (status != CLI_OK || (status = cluster_key_make(cli, path, mode, adds)) != CLI_OK)
         return status;
-    cli_say(cli, "next: copy it beside curvine.yaml on each host with a daemon%s\n",
-            mode || adds ? "" : "; then cv auth close");
+    const char *when = adds ? "then rotate each client key, and type:" : mode ? when_to_close(cli) : "then:";
+    cli_say(cli, "next: copy it beside curvine.yaml on each host with a daemon\n");
+    if (when)
+        cli_say(cli, "      %s cv auth close%s\n", when, mode == ACCESS_TLS ? " --tls" : "");
     return CLI_OK;
 }

@@ -61,7 +61,9 @@ certificate() { # NAME: NAME.pem with its key in it
 @test "a key file of an earlier cluster does not close an open one" {
     found 1
     until_ok 20 grep -rqx open --include=access n1/master
-    cvc auth init --closed
+    run -0 cvc auth init --closed
+    has "since the cluster runs already: cv "
+    has "auth close"
     stop_node 1
     start_node 1
     until_ok 20 rm n1/run/master.sock

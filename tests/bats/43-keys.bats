@@ -19,7 +19,8 @@ load keys
     has "the secret of the key is wrong"
     mkdir other
     cp client.yaml other
-    cv -c other/client.yaml auth init --closed
+    run -0 cv -c other/client.yaml auth init --closed
+    lacks "runs already"
     run -1 as other/cluster fs ls :/
     has "the key is of another cluster"
     echo nonsense >bad.key
