@@ -4,8 +4,8 @@
  * grant cuts off what another writer has not committed.
  *
  * A handle for writing may have the turn from its opening until its session yields. So a sole writer never asks, and a new leader
- * needs no record. A session that stopped renewing loses its turn, and the master refuses what it commits later. Clients of the
- * first release hear no notices and take no turns. A copy of a block takes a turn, too (meta_op_copy.c).
+ * needs no record. A session that stopped renewing loses its turn, and the master refuses what it commits later. Clients of
+ * version 0.1 hear no notices and take no turns. A copy of a block takes a turn, too (meta_op_copy.c).
  */
 #include <errno.h>
 

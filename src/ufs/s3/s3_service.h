@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The services that have a scheme of their own, and how they differ from Amazon S3. docs/reference/stores.md names the sources. */
+/* The services that have a scheme of their own, and how they differ from Amazon S3. s3_service.c names the sources. */
 #pragma once
 
 #include "ufs/ufs_impl.h"
