@@ -50,8 +50,9 @@ static const char exit_statuses[] = "0 ok, 1 failed, 2 wrong usage, 3 degraded, 
 
 /* With the lines around them they fit a screen of 24 lines. */
 static const char *const everyday[] = {
-    "local up", "mount",   "umount",      "fs ls",      "fs put",        "fs get",         "fs df", "load",
-    "why",      "refresh", "sync status", "sync flush", "trash restore", "cluster status", "top",   "doctor",
+    "local up",   "local down",    "mount",          "umount", "fs ls",   "fs put",
+    "fs get",     "fs df",         "load",           "why",    "refresh", "sync status",
+    "sync flush", "trash restore", "cluster status", "top",    "doctor",
 };
 
 void cli_help_overview(FILE *to)
@@ -91,8 +92,19 @@ void cli_help_family(const char *first, FILE *to)
     fprintf(to, "\nMore on one, with examples: cv help %s COMMAND\n", first);
 }
 
+static void print_others(const struct cli_command *c, FILE *to)
+{
+    for_each_command(other) if (other != c && cli_is_of_family(other, c->name)) print_line(other, to);
+}
+
 void cli_help_command(const struct cli_command *c, FILE *to)
 {
+    const bool family = cli_is_family(c->name), older = strcmp(c->group, CLI_OLDER) == 0;
+    if (family && older) { /* whoever asks is after the family */
+        fprintf(to, "Commands of cv %s:\n\n", c->name);
+        print_others(c, to);
+        fprintf(to, "\nAn older spelling:\n\n");
+    }
     fprintf(to, "cv %s: %s\n\nUsage: cv %s%s%s\n", c->name, c->summary, c->name, *c->args ? " " : "", c->args);
     if (*c->options) {
         fprintf(to, "\nOptions\n%s", c->options);
@@ -101,9 +113,9 @@ void cli_help_command(const struct cli_command *c, FILE *to)
         fprintf(to, "\nExamples\n");
         print_indented(c->examples, to);
     }
-    if (cli_is_family(c->name)) {
+    if (family && !older) {
         fprintf(to, "\nOther commands of cv %s\n", c->name);
-        for_each_command(other) if (other != c && cli_is_of_family(other, c->name)) print_line(other, to);
+        print_others(c, to);
     }
     fprintf(to, "\nGlobal options (-o, --json, --timeout, ...): cv help all\n");
 }

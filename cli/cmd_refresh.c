@@ -197,6 +197,8 @@ static int run(struct cli *cli, int argc, char **argv, bool diff, bool *differs)
             return cli_option_status();
         s.take = false;
     }
+    if (optind == argc && cli_is_family(cli->command->name))
+        return cli_usage(cli, "for uploads, type cv sync status or cv sync flush; for a bucket's changes, cv refresh");
     if (optind == argc)
         return cli_usage(cli, diff ? "compare what?" : "refresh what?");
     int status = cli_connect(cli, &cv);

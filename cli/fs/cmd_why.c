@@ -500,7 +500,7 @@ static int show(struct why *y, const char *path, const struct curvine_attr *attr
         {"more", OUT_BOOL, .wide = !directory},
         {"size", OUT_SIZE},
         {"cached", OUT_SIZE},
-        {"mount", OUT_TEXT},
+        {"mount", OUT_TEXT, .heading = "attachment"},
         {"store", OUT_TEXT},
         {"object", OUT_JSON},
         {"etag", OUT_TEXT},

@@ -128,7 +128,7 @@ static int set_keep(struct trash *t, uint64_t keep_ms)
 
 static int show_keep(struct trash *t)
 {
-    static const struct out_column columns[] = {{"mount", OUT_TEXT}, {"keep", OUT_DURATION}};
+    static const struct out_column columns[] = {{"mount", OUT_TEXT, .heading = "attachment"}, {"keep", OUT_DURATION}};
     struct out *o cleanup(out_free_p) = out_table(columns, array_size(columns));
     rec_for_each (attachment, attachment, &t->attachments.attachments) {
         struct buf body cleanup(buf_fini) = {0};

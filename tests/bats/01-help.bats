@@ -29,8 +29,9 @@ fits_80_columns() { ! awk 'length > 80 { print "too wide: " $0 }' <<<"$output" |
     lacks "  diff"
     [ "$(cv help all --json)" = "$(cv help --json)" ]
     run -0 cv help sync
-    has "the same as cv refresh"
-    has "sync flush"
+    [[ $output == *"sync flush"*"the same as cv refresh"* ]]
+    run -2 cv sync
+    has "cv sync flush"
     run -0 cv help diff
     has "cv refresh --dry-run"
 }
