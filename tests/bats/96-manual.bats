@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # The commands of the manual's pages for look-up, typed as they stand. Hosts are stand-ins on the loopback, and sizes are small.
-# run-bats: 25 s, long
+# run-bats: 40 s, long
 load lib
 load s3
 load manual
@@ -82,6 +82,52 @@ END
     cv mount --mode scratch :/data
     run -0 typed reference/own-directories
     cv mount -o wide | grep quorum
+}
+
+@test "mount: restarts, and a supervisor apart from its daemon" {
+    begin
+    data
+    cv umount mnt/data
+    mkdir mnt/lake
+    run -0 typed guides/mount '/^cv-fuse/d'
+    [ "$(cat mnt/lake/data/one)" = one ]
+    for role in supervise serve; do
+        read -ra words < <(sed -n "s/ *#.*//; s|/run/mount|$CLUSTER|; s|/mnt/|$PWD/mnt/|; /^    cv-fuse $role/p" "$CV_ROOT/docs/guides/mount.md")
+        start "$role" "${words[@]}"
+        until_ok 20 test -S "$CLUSTER/socket"
+    done
+    until_ok 20 grep -x one mnt/data/one
+    stop supervise
+    run ! mountpoint mnt/data
+}
+
+@test "quotas and keys" {
+    begin
+    data
+    cv fs mkdir -p :/teams/vision
+    run -0 typed operating/quotas
+    has "10.0 TiB"
+    run -0 typed operating/security s/gw1/127.0.0.1/
+    cv cluster status --json | jq -e '.access == "tls"'
+    CURVINE_KEY_FILE=client.key cv fs cat :/data/one
+}
+
+@test "many readers, replicas and tiers" {
+    begin --workers 3
+    head -c 1M /dev/urandom >weights
+    s3_put bucket models/llama/weights.bin weights
+    s3_put bucket data/index/one weights
+    s3_put old one weights
+    cv mount s3://bucket/models :/models
+    cv mount s3://bucket/data :/data
+    run -0 typed operating/many-readers
+    [ "$(s3_fetched | wc -l)" = 1 ]
+    run -0 typed operating/replicas "s|^cv local up|& --dir $CLUSTER|"
+    cv local down --dir "$CLUSTER"
+    sed -i "0,/dirs: \[/ s|dirs: \[.*[^]]|&, \"[MEM:64MiB]$CLUSTER/memory\"|" "$CLUSTER/curvine.yaml"
+    cv local up --dir "$CLUSTER" 3>&-
+    run -0 typed operating/tiers '/^worker:/d; /^ +dirs:/d; s|s3://logs|s3://old|'
+    cv mount -o wide | grep ':/logs.*HDD'
 }
 
 @test "stores: four clouds, HDFS, a web server, and prices" {
