@@ -139,6 +139,7 @@ static void install(struct block_store *s, struct block *b, const struct block *
     b->present = b->checked = b->written = 1;
     b->doubt = b->damaged = 0;
     block_attach(s, b, next->file);
+    block_await_round(s, b);
     s->stats.written_bytes += b->length;
 }
 
@@ -232,6 +233,7 @@ static void end_entry(struct block_store *s, const struct entry *e, int r)
     if (r == 0) {
         install(s, e->old, &e->block);
         block_space_take(s, e->reserved, BLOCK_SPACE_WRITTEN);
+        r = s->failed ? -CV_STOPPING : 0; /* its losses may have been listed already */
     } else {
         block_space_unreserve(s, e->reserved, BLOCK_SPACE_WRITTEN);
     }

@@ -99,6 +99,22 @@ struct block_store {
     struct block_ghost *ghosts; /* block_mask + 1 */
     uint32_t now_s;             /* wall clock at the last maintenance */
     struct list opened;         /* blocks with open chunks: to be sealed when writing has paused */
+    uint32_t opened_count;      /* at the last maintenance, up to what that looks at */
+
+    /* Of the mark (block_sync.c). A round that is awaited syncs the index in any case. */
+    struct {
+        uint64_t begun, ended, awaited;
+    } rounds;
+
+    /* Written blocks that are not in the table, though they may not be synced or sealed yet. */
+    struct {
+        uint64_t round;             /* the last one that such a block waits for */
+        uint64_t open, open_sealed; /* so many were open; so many of those, in order, were looked for since */
+        struct block_cursor pass;   /* over the writing rows; this and the next line are block_store_maintain()'s */
+        uint64_t open_at_pass, pass_until_ns; /* `open` when it began; the end of this second's part */
+        bool inherited;                       /* an earlier process may have left bundles unsynced */
+    } unloaded;
+    bool has_neighbours;
 
     uint64_t size;     /* the capacity that is asked for */
     uint64_t capacity; /* below size while the disk is full; above it while the store shrinks */

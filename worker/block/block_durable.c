@@ -214,19 +214,20 @@ static int cut_back(struct block_store *s, uint64_t inode, uint32_t index, const
     return r == -ENOENT ? 0 : r; /* found missing by who reads it */
 }
 
-static int each_row(struct block_store *s,
-                    int (*visit)(struct block_store *, uint64_t, uint32_t, const struct block_row_writing *),
-                    bool same_boot)
+int block_durable_each_writing(struct block_store *s, bool same_boot, struct block_cursor *at,
+                               block_writing_visit *visit)
 {
     struct block_row_key prefix = block_key_plain(BLOCK_ROW_WRITING), key;
+    struct block_row_key from = block_key_block(BLOCK_ROW_WRITING, at->inode, at->index);
     struct block_iter *i cleanup(block_iter_free_p) = NULL;
-    int r = block_iter_new(s->index, &prefix, NULL, &i);
+    int r = block_iter_new(s->index, &prefix, &from, &i);
     while (r >= 0 && (r = block_iter_next(i, &key)) == 1) {
         struct block_row_writing row;
         r = block_iter_row(i, &row, sizeof(row));
         if (r < 0 || (row.boot == s->disk_boot) != same_boot)
             continue;
-        r = visit(s, get_be64(key.p + 1), get_be32(key.p + 9), &row);
+        *at = (struct block_cursor){get_be64(key.p + 1), get_be32(key.p + 9), true};
+        r = visit(s, at->inode, at->index, &row);
     }
     return r;
 }
@@ -239,7 +240,7 @@ static int interrupt(struct block_store *s, uint64_t inode, uint32_t index, cons
 
 int block_durable_recover(struct block_store *s)
 {
-    int r = each_row(s, interrupt, false);
+    int r = block_durable_each_writing(s, false, &(struct block_cursor){0}, interrupt);
     return r == 0 && s->interrupted_count ? block_store_sync_index(s) : r;
 }
 
@@ -249,7 +250,7 @@ static int load(struct block_store *s, uint64_t inode, uint32_t index, const str
     struct block *b;
     int r = block_hold(s, inode, index, &b);
     if (r < 0)
-        return r == -CV_BUSY ? 0 : r; /* for want of memory: when it is asked for */
+        return r;
     pthread_mutex_lock(&s->lock);
     if (block_dirty(b) && b->file && !b->packed) {
         b->watched = true;
@@ -264,7 +265,7 @@ static int load(struct block_store *s, uint64_t inode, uint32_t index, const str
     return 0;
 }
 
-int block_durable_resume(struct block_store *s)
+int block_durable_resume(struct block_store *s, struct block_cursor *at)
 {
-    return each_row(s, load, true);
+    return block_durable_each_writing(s, true, at, load);
 }

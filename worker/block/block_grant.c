@@ -310,6 +310,7 @@ static int seal_chunks(struct block_store *s, struct block *b)
     b->mended = b->torn;
     b->filled = (struct block_stretches){0};
     b->unsaved = b->watched = false;
+    block_await_round(s, b);
     if (delta > 0) /* earlier versions charged too little for a chunk that grew by fallocate(2) */
         block_space_owe(s, (uint64_t)delta);
     else

@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "worker/block/block_clear.h"
 #include "worker/block/block_commit.h"
+#include "worker/block/block_durable.h"
 #include "worker/block/block_hand.h"
 #include "worker/block/block_space.h"
 #include "worker/block/block_state.h"
@@ -16,6 +17,7 @@
 #define SHRINK_STEP       (1ull << 30) /* of a resize, in one round: writers wait while the hand evicts */
 #define COMPACT_AT_A_TIME 8
 #define CALM_AT_A_TIME    65536
+#define UNLOADED_NS       (NS_PER_S / 4) /* of a round, for sealing blocks that have left the table */
 
 /* Segments of which more than half is dead are copied together. A few each time. */
 static int compact(struct block_store *s)
@@ -69,6 +71,13 @@ static struct block *next_calm(struct block_store *s, uint32_t calm_max, uint32_
     return found;
 }
 
+static int seal(struct block_store *s, const struct block_key *key)
+{
+    int r = block_write_seal(s, key, 0);
+    /* It has moved on, or is to be found damaged by who reads it. */
+    return r == -CV_STALE_EPOCH || r == -CV_BUSY || r == -ENODATA || r == -CV_DATA_DAMAGED ? 0 : r;
+}
+
 static int seal_calm(struct block_store *s)
 {
     uint32_t left = 0, calm_max = s->options.calm_max ? s->options.calm_max : (uint32_t)bound(block_calm);
@@ -79,14 +88,54 @@ static int seal_calm(struct block_store *s)
     list_for_each (e, &s->opened)
         if (++left == CALM_AT_A_TIME)
             break;
+    s->opened_count = left;
     pthread_mutex_unlock(&s->lock);
     while (r == 0 && (b = next_calm(s, calm_max, &left, &key))) {
-        r = block_write_seal(s, &key, 0);
-        if (r == -CV_STALE_EPOCH || r == -CV_BUSY || r == -ENODATA || r == -CV_DATA_DAMAGED)
-            r = 0; /* moved on, or is to be found damaged by who reads it */
+        r = seal(s, &key);
         block_unhold(s, b);
     }
     return r;
+}
+
+/* Errors: -CV_BUSY later. */
+static int seal_if_unloaded(struct block_store *s, uint64_t inode, uint32_t index, const struct block_row_writing *row)
+{
+    pthread_mutex_lock(&s->lock);
+    struct block *b = block_find(s, inode, index);
+    bool resident = b && !b->loading;
+    pthread_mutex_unlock(&s->lock);
+    if (resident)
+        return 0;
+    int r = clock_ns() < s->unloaded.pass_until_ns ? block_hold(s, inode, index, &b) : -CV_BUSY;
+    if (r < 0)
+        return r;
+    pthread_mutex_lock(&s->lock);
+    const struct block_key key = {.inode = inode, .index = index, .version = b->version};
+    pthread_mutex_unlock(&s->lock);
+    r = seal(s, &key);
+    block_unhold(s, b);
+    return r;
+}
+
+/* Open blocks that have left the table are found by their writing rows. They were not used lately, so they count as calm. */
+static int seal_unloaded(struct block_store *s)
+{
+    pthread_mutex_lock(&s->lock);
+    if (!s->unloaded.pass.started)
+        s->unloaded.open_at_pass = s->unloaded.open;
+    bool due = s->unloaded.open_at_pass != s->unloaded.open_sealed;
+    pthread_mutex_unlock(&s->lock);
+    if (!due)
+        return 0;
+    s->unloaded.pass_until_ns = clock_ns() + UNLOADED_NS;
+    int r = block_durable_each_writing(s, true, &s->unloaded.pass, seal_if_unloaded);
+    if (r < 0)
+        return r == -CV_BUSY ? 0 : block_store_index_error(s, r);
+    pthread_mutex_lock(&s->lock);
+    s->unloaded.open_sealed = s->unloaded.open_at_pass;
+    s->unloaded.pass = (struct block_cursor){0};
+    pthread_mutex_unlock(&s->lock);
+    return 0;
 }
 
 int block_store_maintain(struct block_store *s)
@@ -94,6 +143,10 @@ int block_store_maintain(struct block_store *s)
     int r = seal_calm(s);
     if (r == 0)
         r = block_store_sync_most(s);
+    if (r == 0) {
+        block_sync_inherited(s);
+        r = seal_unloaded(s);
+    }
     block_files_bury(s);
     block_space_look(s);
     if (r < 0)

@@ -36,6 +36,7 @@ int block_move_list(struct block_store *s, struct block_cursor *cursor, struct b
 /* Drop the copy, written or pinned too, and its role. Errors: -CV_BUSY it is in use, or its file is exported and not even_exported. */
 int block_move_drop(struct block_store *s, uint64_t inode, uint32_t index, bool even_exported);
 
-/* Visit the written blocks that are in memory, which include all that are not synced. Fast; visit runs under the store's lock. */
-void block_move_each_written(struct block_store *s,
+/* Visit the written blocks that are in memory. Returns whether these include all that are not synced or not sealed. Fast; visit runs
+ * under the store's lock. */
+bool block_move_each_written(struct block_store *s,
                              void (*visit)(void *arg, uint64_t inode, uint32_t index, uint64_t epoch), void *arg);

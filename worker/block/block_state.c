@@ -58,15 +58,41 @@ static bool idle(const struct block *b)
     return !b->refs && !b->readers && !b->writers && !b->filling && !b->busy && !b->loading && !b->unsaved;
 }
 
-/* Unload one block that was not used lately, in the manner of a clock; a cold one if there is one near. A bounded search. */
+void block_await_round(struct block_store *s, struct block *b)
+{
+    b->round = s->rounds.awaited = s->rounds.begun + 1;
+}
+
+/* The store has to know that its table lacks a block that is not on disk yet, or not sealed. */
+static void note_unloaded(struct block_store *s, struct block *b)
+{
+    if (!block_dirty(b))
+        return;
+    if (b->open || b->watched) {
+        s->unloaded.open++;
+        block_await_round(s, b);
+    }
+    s->unloaded.round = max(s->unloaded.round, b->round);
+}
+
+/* So many other blocks are looked at before this one goes. Open blocks are spared only while they are few. */
+static int looks_before(const struct block_store *s, const struct block *b)
+{
+    return b->watched && s->opened_count < s->block_count / 4 ? 512 : b->heat.high ? 64 : 0;
+}
+
+/* Unload one block that was not used lately, in the manner of a clock; a cold one if there is one near. The search is bounded, but
+ * blocks that were used lately do not count: each use pays for one look, and all of the table may be such blocks. */
 static bool unload_one(struct block_store *s)
 {
-    for (int i = 0; i < 1024 && !list_empty(&s->lru); i++) {
+    for (int i = 0; i < 1024 && !list_empty(&s->lru);) {
         struct block *b = list_entry(s->lru.next, struct block, lru);
-        if (idle(b) && !b->recent && (!b->heat.high || i >= 64)) {
+        if (idle(b) && !b->recent && i >= looks_before(s, b)) {
+            note_unloaded(s, b);
             forget(s, b);
             return true;
         }
+        i += !b->recent;
         b->recent = false;
         list_remove(&b->lru);
         list_push_back(&s->lru, &b->lru);

@@ -19,6 +19,7 @@ struct block {
     uint64_t written;       /* content newer than base_version */
     uint64_t doubt;         /* sealed in a doubtful range */
     uint64_t damaged;       /* CRC mismatch: of present */
+    uint64_t round;         /* block_await_round() */
     struct block_heat heat;
     uint32_t index, length, base_length, attachment;
     uint32_t allocated;            /* open chunks are charged up to here */
@@ -70,6 +71,9 @@ void block_unhold_locked(struct block_store *s, struct block *b);
 
 /* b may have open chunks now. Lock held. */
 void block_note_open(struct block_store *s, struct block *b);
+
+/* The rows of b are committed, and its file is synced or waits for the mark: the next round brings all of it to the disk. Lock held. */
+void block_await_round(struct block_store *s, struct block *b);
 
 /* Become the one who changes the block. Lock held; claim waits, BLOCKING. */
 void block_claim(struct block_store *s, struct block *b);

@@ -238,6 +238,18 @@ static int recover_left(struct block_store *s)
     return r;
 }
 
+/* A sync saves the lengths of resident blocks only, so none may be left out. */
+static int resume_writes(struct block_store *s)
+{
+    struct block_cursor at = {0};
+    int r = block_durable_resume(s, &at);
+    for (struct block_cursor before = {0}; r == -CV_BUSY && (at.inode != before.inode || at.index != before.index);) {
+        before = at;
+        r = block_store_sync(s) ?: block_durable_resume(s, &at);
+    }
+    return r;
+}
+
 static int open_index(struct block_store *s)
 {
     char path[4096];
@@ -264,7 +276,7 @@ static int open_index(struct block_store *s)
     if (r == 0)
         r = block_drop_recover(s);
     if (r == 0)
-        r = block_durable_resume(s);
+        r = resume_writes(s);
     return r;
 }
 
@@ -438,5 +450,6 @@ void block_store_set_neighbours(struct block_store *s, uint32_t stores)
     uint32_t share = max(default_files_max() / stores, 1u);
     pthread_mutex_lock(&s->lock);
     s->options.files_max = share;
+    s->has_neighbours = stores > 1;
     pthread_mutex_unlock(&s->lock);
 }

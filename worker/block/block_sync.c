@@ -90,8 +90,9 @@ static int sync_all(struct block_store *s, bool streams_too)
     pthread_mutex_lock(&s->lock);
     uint64_t upto = take_unsynced(s, streams_too, &files);
     struct block_row_dir row = s->row;
+    bool moved = !list_empty(&files) || upto > row.synced_seal || s->rounds.awaited > s->rounds.ended;
+    s->rounds.begun++;
     pthread_mutex_unlock(&s->lock);
-    bool moved = !list_empty(&files) || upto > row.synced_seal;
     block_group_sync(s);
     begin_writing(s, &files);
     int r = 0;
@@ -132,6 +133,9 @@ static int move_mark(struct block_store *s, bool streams_too)
     int r = block_store_check(s);
     if (r == 0)
         r = sync_all(s, streams_too);
+    pthread_mutex_lock(&s->lock);
+    s->rounds.ended = r == 0 ? s->rounds.begun : s->rounds.ended;
+    pthread_mutex_unlock(&s->lock);
     pthread_mutex_unlock(&s->mark_lock);
     return r;
 }
@@ -146,6 +150,18 @@ int block_store_sync_most(struct block_store *s)
     return move_mark(s, false);
 }
 
+void block_sync_inherited(struct block_store *s)
+{
+    pthread_mutex_lock(&s->lock);
+    bool due = s->unloaded.inherited && s->has_neighbours; /* the only volume never leaves service */
+    pthread_mutex_unlock(&s->lock);
+    if (!due || block_io_sync_all(s->dir.fd) < 0)
+        return;
+    pthread_mutex_lock(&s->lock);
+    s->unloaded.inherited = false;
+    pthread_mutex_unlock(&s->lock);
+}
+
 /* Another boot: what was not synced in the last one is in doubt. A file system that has failed and was mounted again has lost as much. */
 int block_sync_look_at_boot(struct block_store *s)
 {
@@ -153,10 +169,13 @@ int block_sync_look_at_boot(struct block_store *s)
     if (r < 0)
         return r;
     s->boot = hash_bytes(1, s->boot_id, 16) | BLOCK_EXPORT_ENDS;
-    put_le64(s->boot_id, get_le64(s->boot_id) ^ block_dir_remount_id(&s->dir, s->boot));
+    put_le64(s->boot_id,
+             get_le64(s->boot_id) ^ block_dir_remount_id(&s->dir, s->boot));
     s->disk_boot = hash_bytes(1, s->boot_id, 16) | 1;
-    if (memcmp(s->row.boot_id, s->boot_id, 16) == 0)
+    if (memcmp(s->row.boot_id, s->boot_id, 16) == 0) {
+        s->unloaded.inherited = s->dir.identity.version >= BLOCK_FORMAT_BUNDLES;
         return 0;
+    }
     if (s->row.synced_seal + 1 < s->seal_next)
         add_doubt(&s->row, s->row.synced_seal + 1, s->seal_next - 1);
     memcpy(s->row.boot_id, s->boot_id, 16);

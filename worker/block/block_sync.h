@@ -7,5 +7,8 @@
 /* block_store_sync(), but for the streams that are deferred. */
 int block_store_sync_most(struct block_store *s);
 
+/* Sync the bundles of an earlier process, once. No row says which of them need it. */
+void block_sync_inherited(struct block_store *s);
+
 /* At start: after another boot, what the last one did not sync is in doubt. */
 int block_sync_look_at_boot(struct block_store *s);

@@ -140,6 +140,7 @@ struct worker_volumes {
     pthread_cond_t wake;
     struct volume *home;
     struct buf losses;   /* struct volume_loss, by inode */
+    uint32_t lost_all;   /* the last failure whose losses are not all in that list: it counts for every inode */
     struct buf policies; /* struct volume_policy, by attachment */
     uint32_t asked_attachment;
     uint64_t asked_ns;
@@ -328,7 +329,7 @@ void volume_set_reason(struct volume *vol, const char *reason);
 /* A slot for a new volume, failed so far. NULL: there is none. */
 struct volume *volume_add(struct worker_volumes *v, const char *path, uint32_t id, enum tier tier, bool has_served);
 
-/* The last failure that took written blocks of the inode; 0: none. */
+/* The last failure that may have taken written blocks of the inode; 0: none. */
 uint32_t volume_last_loss(struct worker_volumes *v, uint64_t inode);
 
 /* May a failed volume have bytes that this request builds on, or that were acknowledged under its grant? */

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdio.h>
 
+#include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
@@ -91,8 +92,23 @@ static void note_loss(void *arg, uint64_t inode, uint32_t index, uint64_t epoch)
 {
     struct worker_volumes *v = arg;
     const struct volume_loss loss = {inode, epoch, index, v->failures};
-    if (buf_append(&v->losses, &loss, sizeof(loss)) < 0) /* the next fsync would confirm what is lost */
-        abort();
+    if (buf_append(&v->losses, &loss, sizeof(loss)) < 0)
+        v->lost_all = v->failures;
+}
+
+/* Once the list is long, it keeps as many failures as there are volumes: all of them may fail together. Lock held. */
+static void forget_old_losses(struct worker_volumes *v)
+{
+    struct volume_loss *all = (void *)v->losses.p;
+    size_t count = 0;
+    if (v->losses.n <= bound(block_memory_bytes) / 4)
+        return;
+    for (size_t i = 0; i < v->losses.n / sizeof(*all); i++)
+        if (all[i].failure + v->count > v->failures)
+            all[count++] = all[i];
+        else
+            v->lost_all = max(v->lost_all, all[i].failure);
+    v->losses.n = count * sizeof(*all);
 }
 
 static int compare_losses(const void *a, const void *b)
@@ -117,7 +133,9 @@ static void take_out(struct volume *vol)
     bool goes = volume_in_service(vol) && has_healthy_neighbour(vol);
     if (goes) {
         v->failures++;
-        block_move_each_written(vol->store, note_loss, v);
+        forget_old_losses(v);
+        if (!block_move_each_written(vol->store, note_loss, v))
+            v->lost_all = v->failures;
         if (v->losses.n)
             qsort(v->losses.p, v->losses.n / sizeof(struct volume_loss), sizeof(struct volume_loss), compare_losses);
         snprintf(vol->reason, sizeof(vol->reason), "%s", cv_error_text(block_store_failed(vol->store)));
@@ -171,11 +189,11 @@ static const struct volume_loss *losses_of(const struct worker_volumes *v, uint6
 
 uint32_t volume_last_loss(struct worker_volumes *v, uint64_t inode)
 {
-    uint32_t last = 0;
     size_t count;
     if (!v->failures)
         return 0;
     pthread_mutex_lock(&v->lock);
+    uint32_t last = v->lost_all;
     const struct volume_loss *losses = losses_of(v, inode, &count);
     for (size_t i = 0; i < count; i++)
         last = max(last, losses[i].failure);
