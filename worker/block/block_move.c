@@ -24,7 +24,9 @@ int block_move_find(struct block_store *s, uint64_t inode, uint32_t index, struc
         .version = b->exists ? b->version : 0,
         .epoch = b->epoch,
         .chunks = (uint32_t)__builtin_popcountll(b->present | b->filling),
+        .length = b->length,
         .role = (enum block_role)row.role,
+        .bundled = block_bundled(b),
         .known = b->exists || b->filling || b->lost,
         .written = block_dirty(b) || b->lost,
     };

@@ -16,7 +16,9 @@ enum block_role {
 struct block_found {
     uint64_t version, epoch;
     uint32_t chunks; /* how many it has */
+    uint32_t length;
     enum block_role role;
+    bool bundled;
     bool known;   /* the store has a row of it, fills it, or has lost it */
     bool written; /* dirty, or lost */
 };

@@ -220,3 +220,37 @@ TEST(a_volume_that_fails_again_and_again_takes_no_more_memory_and_hides_no_loss)
     ck_ok(worker_volumes_confirm(t.v, 100, write_whole(100)));
     close_volumes();
 }
+
+/* The first write got no answer, and comes again while its volume is away. */
+static void write_again_elsewhere(bool whole)
+{
+    struct rec_block first = written_block(1, BUCKET), b = first;
+    char back[3];
+    begin(TWO);
+    if (whole)
+        write_whole(1);
+    else
+        ck_ok(append(&first, SMALL, NULL));
+    close_volumes();
+    ck_ok(rename(path_of("s"), path_of("unplugged")));
+    reopen(TWO);
+    ck_ok(append(&b, whole ? SMALL : 2 * SMALL, NULL));
+    ck_ok(write_at(&b, b.valid_length - 3, "new", 3, NULL));
+    ck_ok(worker_volumes_write_sync(t.v, 1));
+    ck_ok(rename(path_of("unplugged"), path_of("s")));
+    bring_back("s");
+    ck_assert(is_in(1, "h"));
+    ck_assert_int_eq(block_read(store_of("h"), &(struct block_key){1, b.version}, b.valid_length - 3, back, 3), 3);
+    ck_assert_mem_eq(back, "new", 3);
+    close_volumes();
+}
+
+TEST(a_volume_that_returns_does_not_replace_a_block_with_its_beginning)
+{
+    write_again_elsewhere(false);
+}
+
+TEST(a_volume_that_returns_does_not_undo_an_overwrite_of_a_small_file)
+{
+    write_again_elsewhere(true);
+}
