@@ -23,6 +23,19 @@ int block_store_fail(struct block_store *s, int r, const char *what)
     return r;
 }
 
+int block_store_fail_sync(struct block_store *s, int r, const char *what)
+{
+    block_store_fail(s, r, what);
+    block_dir_note_failed_sync(&s->dir);
+    return r;
+}
+
+/* A full disk has refused the batch; one that loses bytes may have lost earlier batches, too. */
+static int fail_index(struct block_store *s, int r, bool sync, const char *what)
+{
+    return sync && block_io_lost(r) ? block_store_fail_sync(s, r, what) : block_store_fail(s, r, what);
+}
+
 int block_store_check(struct block_store *s)
 {
     pthread_mutex_lock(&s->lock);
@@ -49,7 +62,7 @@ int block_store_commit(struct block_store *s, struct block_batch *b, bool sync)
         if (r == -CV_BAD_CHECKSUM)
             return block_store_index_error(s, r);
         if (r < 0)
-            return block_store_fail(s, r, "writing the index");
+            return fail_index(s, r, sync, "writing the index");
     }
     return r == 0 && sync ? block_store_mark(s, false) : r;
 }
@@ -67,7 +80,7 @@ int block_store_mark(struct block_store *s, bool at_once)
     struct block_index_mark m = {.sequence = block_index_sequence(s->index)};
     int r = block_index_sync(s->index); /* the sequence may be ahead of the batch that was synced */
     if (r < 0)
-        return block_store_fail(s, r, "sync of the index");
+        return fail_index(s, r, true, "sync of the index");
     block_mark_finish(&m);
     pthread_mutex_lock(&s->sync_lock);
     r = block_io_write(s->mark_fd, &m, sizeof(m), 0);
@@ -82,7 +95,7 @@ int block_store_mark(struct block_store *s, bool at_once)
 int block_store_sync_index(struct block_store *s)
 {
     int r = block_index_sync(s->index);
-    return r < 0 ? block_store_fail(s, r, "sync of the index") : block_store_mark(s, false);
+    return r < 0 ? fail_index(s, r, true, "sync of the index") : block_store_mark(s, false);
 }
 
 /* ---- numbers ---- */

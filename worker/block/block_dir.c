@@ -231,6 +231,25 @@ uint64_t block_dir_remount_id(const struct block_dir *d, uint64_t boot)
     return 0;
 }
 
+void block_dir_note_failed_sync(const struct block_dir *d)
+{
+    const uint64_t now_ns = clock_wall_ns();
+    const struct timespec now = {(time_t)(now_ns / NS_PER_S), (long)(now_ns % NS_PER_S)};
+    int fd cleanup(closep) = openat(d->fd, "sync.failed", O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    if (fd < 0 || futimens(fd, (struct timespec[]){now, now}) < 0)
+        log_warn(
+            -errno,
+            "cannot write the file 'sync.failed'; mount the file system again, or reboot, before the worker starts");
+}
+
+uint64_t block_dir_failed_sync_id(const struct block_dir *d)
+{
+    struct stat st;
+    return fstatat(d->fd, "sync.failed", &st, 0) < 0
+               ? 0
+               : (uint64_t)st.st_mtim.tv_sec * NS_PER_S + (uint64_t)st.st_mtim.tv_nsec;
+}
+
 void block_dir_close(struct block_dir *d)
 {
     d->lock_fd = close_fd(d->lock_fd);

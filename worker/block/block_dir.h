@@ -48,3 +48,8 @@ int block_dir_each_bundle(const struct block_dir *dir, int (*visit)(void *arg, u
 
 /* 0 as long as the file system is mounted as it was at the first call in this boot. After that, another number for each mount. */
 uint64_t block_dir_remount_id(const struct block_dir *d, uint64_t boot);
+
+/* The id is 0 until a sync has failed, and another number after each note. It is the time of an empty file, which needs no sync itself:
+ * it matters only until the host boots again. */
+void block_dir_note_failed_sync(const struct block_dir *d);
+uint64_t block_dir_failed_sync_id(const struct block_dir *d);

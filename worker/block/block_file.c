@@ -340,7 +340,7 @@ static int sync_data(struct block_store *s, struct block_file *f, bool always)
     pthread_mutex_unlock(&s->lock);
     int r = block_io_sync(f->fd);
     if (r < 0)
-        block_store_fail(s, r, "sync of a data file"); /* before anybody else asks, and hears nothing of it */
+        block_store_fail_sync(s, r, "sync of a data file"); /* before anybody else asks, and hears nothing of it */
     pthread_mutex_lock(&s->lock);
     if (r == 0 && s->failed)
         r = -CV_STOPPING;

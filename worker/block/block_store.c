@@ -50,7 +50,7 @@ int block_store_format(const char *path, const struct block_identity_options *o)
 
 int block_store_erase(const char *path)
 {
-    static const char *const files[] = {"identity", "index.mark", "index.damaged", "mounted", "lock"};
+    static const char *const files[] = {"identity", "index.mark", "index.damaged", "mounted", "sync.failed", "lock"};
     static const char *const folders[] = {"files", "written", "segments", "bundles", "index", "index.new"};
     int fd cleanup(closep) = -1;
     int r = block_io_open(AT_FDCWD, path, O_RDONLY | O_DIRECTORY, &fd);
@@ -408,7 +408,7 @@ struct block_store *block_store_free(struct block_store *s)
 
 uint64_t block_store_boot(const struct block_store *s)
 {
-    return s->disk_boot; /* set at open, before there are other threads */
+    return s->writers_boot; /* set at open, before there are other threads */
 }
 
 uint64_t block_store_changes(struct block_store *s)

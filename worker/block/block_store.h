@@ -153,7 +153,8 @@ void block_store_set_neighbours(struct block_store *s, uint32_t stores);
 /* status.failed, without a lock. */
 int block_store_failed(const struct block_store *s);
 
-/* Stands for the boot of this host and the mount of its disk, not 0: what is written and not synced is lost with it. */
+/* Stands for the boot of this host and the mount of its disk, not 0: what is written and not synced is lost with it. It is also another
+ * one at the first open after a failed sync. */
 uint64_t block_store_boot(const struct block_store *s);
 
 /* A number that rises with every change of the index. */

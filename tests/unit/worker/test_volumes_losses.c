@@ -254,3 +254,28 @@ TEST(a_volume_that_returns_does_not_undo_an_overwrite_of_a_small_file)
 {
     write_again_elsewhere(true);
 }
+
+static int fail_syncs(enum block_io_op op)
+{
+    return op == BLOCK_IO_SYNC ? -EIO : 0;
+}
+
+TEST(a_restart_does_not_hide_a_sync_that_has_failed)
+{
+    const char *one = "[SSD:64MiB]s";
+    begin(one);
+    for (uint64_t inode = 1; inode <= 2; inode++) {
+        struct rec_block b = written_block(inode, BUCKET);
+        uint64_t boot;
+        ck_ok(append(&b, SMALL, &boot));
+        block_io_hook = fail_syncs;
+        ck_error(block_store_maintain(store_of("s")), -EIO);
+        block_io_hook = NULL;
+        reopen(one);
+        ck_error(worker_volumes_confirm(t.v, inode, boot), -CV_WRITES_LOST);
+    }
+    uint64_t boot = write_whole(3);
+    reopen(one);
+    ck_ok(worker_volumes_confirm(t.v, 3, boot));
+    close_volumes();
+}
