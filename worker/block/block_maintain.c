@@ -7,6 +7,7 @@
 #include "worker/block/block_commit.h"
 #include "worker/block/block_durable.h"
 #include "worker/block/block_hand.h"
+#include "worker/block/block_interrupted.h"
 #include "worker/block/block_space.h"
 #include "worker/block/block_state.h"
 #include "worker/block/block_sweep.h"
@@ -61,6 +62,8 @@ static struct block *next_calm(struct block_store *s, uint32_t calm_max, uint32_
             continue;
         list_push_back(&s->opened, &b->of_opened);
         if (++b->calm < calm_max || b->writers || b->busy || b->lost)
+            continue;
+        if (block_interrupted_has(s, b->inode)) /* sealing deletes the writing row */
             continue;
         b->calm = 0;
         b->refs++;

@@ -19,6 +19,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "worker/block/block_copy.h"
+#include "worker/block/block_interrupted.h"
 #include "worker/volume/volume.h"
 
 #define WAIT_MS        100 /* for the users of a block */
@@ -92,6 +93,8 @@ static int copy(struct volume *from, struct step *s)
     s->written = block_copy_is_written(&s->plan);
     if (s->written && !from->all->all_allowed)
         return -CV_LEVEL_TOO_LOW;
+    if (block_interrupted_has(from->store, m->inode)) /* its writing row does not move along */
+        return -CV_BUSY;
     r = check_not_exported(from, s) ?: clear_target(s);
     if (r < 0)
         return r;

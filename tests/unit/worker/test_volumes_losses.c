@@ -279,3 +279,22 @@ TEST(a_restart_does_not_hide_a_sync_that_has_failed)
     ck_ok(worker_volumes_confirm(t.v, 3, boot));
     close_volumes();
 }
+
+TEST(a_block_that_a_power_cut_interrupted_is_neither_sealed_nor_moved_before_its_report)
+{
+    struct rec_block b = written_block(1, BUCKET);
+    begin(TWO);
+    ck_ok(append(&b, SMALL, NULL));
+    block_io_boot_id = (const uint8_t *)"another boot id!";
+    reopen(TWO);
+    ck_ok(read_block(&b));
+    maintain("s", 3);
+    ck_error(move_to(&b, "s", "h"), -CV_BUSY);
+    reopen(TWO);
+    ck_assert(block_interrupted_has(store_of("s"), 1));
+    ck_ok(block_interrupted_end(store_of("s"), &(struct block_key){1}, 1));
+    maintain("s", 3);
+    ck_assert_uint_eq(presence_of(store_of("s"), 1, 0).sealed, 1);
+    ck_ok(move_to(&b, "s", "h"));
+    close_volumes();
+}
