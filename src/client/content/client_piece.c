@@ -124,6 +124,15 @@ static bool grant_awaits_uploads(const struct client_inode *in)
     return false;
 }
 
+/* The grant follows directly on the version that we know, so no copy came between. An fsync may name our writes by the new one. */
+static void carry_unsynced(struct client_extent *e, const struct rec_extent *r)
+{
+    if (!e || !r->before || r->before != e->epoch)
+        return;
+    e->unsynced = e->unsynced == e->version ? r->version : e->unsynced;
+    e->syncing = e->syncing == e->version ? r->version : e->syncing;
+}
+
 static int take_grant(struct client_inode *in, const struct msg_write_grant_answer *a)
 {
     int r = 0;
@@ -136,7 +145,8 @@ static int take_grant(struct client_inode *in, const struct msg_write_grant_answ
         client_extents_drop_saved(in);
     }
     rec_for_each (extent, e, &a->layout.extents) {
-        const struct client_extent *old = client_extent_find(in, e.block);
+        struct client_extent *old = client_extent_find(in, e.block);
+        carry_unsynced(old, &e);
         bool ours = old && old->ours && !client_extent_taken(in, old, &e, true);
         uint32_t written = ours ? old->valid : 0;
         uint64_t min_epoch = written ? old->min_epoch : 0;

@@ -36,7 +36,8 @@ static inline struct rec_layout rig_layout(struct rig *g, struct rig_file *f, ui
                                .epoch = f->rows[i].epoch,
                                .valid_length = f->rows[i].valid,
                                .replicas = {(const char *)replicas[i], 8 * g->replicas},
-                               .before = f->rows[i].before};
+                               .before = f->rows[i].before,
+                               .unsettled = g->marks};
         ck_assert_int_eq(rec_extent_append(list, &e), 0);
         n++;
     }
@@ -44,6 +45,7 @@ static inline struct rec_layout rig_layout(struct rig *g, struct rig_file *f, ui
                                .base_bytes = f->base_bytes,
                                .block_shift = RIG_SHIFT,
                                .replicas = (uint8_t)g->replicas,
+                               .marks = g->marks,
                                .first_block = first,
                                .extents = wire_list_of(list, n),
                                .flags = (g->shared ? LAYOUT_SHARED : 0) | (g->counts ? LAYOUT_COUNTED : 0),
@@ -101,6 +103,16 @@ static inline void rig_grant(struct rig *g, struct rpc_request *q)
                                        .layout = rig_layout(g, f, m.first_block, m.count, &list, replicas)};
     rpc_answer(q, 0, ++g->log_index, msg_write_grant_answer_desc(), &a);
     buf_fini(&list);
+}
+
+static inline void rig_stale(struct rig *g, struct rpc_request *q)
+{
+    struct msg_replica_stale m;
+    struct msg_replica_stale_answer a = {0};
+    ck_assert_int_eq(msg_replica_stale_decode(q->body, q->header.body_len, &m), 0);
+    rec_for_each (stale_block, b, &m.blocks)
+        a.refused |= m.flags & STALE_REBOOTED && b.version != rig_file(g, m.inode)->rows[b.index].version;
+    rpc_answer(q, 0, ++g->log_index, msg_replica_stale_answer_desc(), &a);
 }
 
 static inline int rig_grant_go(void *arg)
@@ -316,6 +328,7 @@ static inline void rig_master_request(struct rpc_request *q, void *user)
         /* fallthrough */
     case MSG_open: rig_layout_request(g, q); return;
     case MSG_write_grant: rig_grant(g, q); return;
+    case MSG_replica_stale: rig_stale(g, q); return;
     case MSG_setattr: rig_setattr(g, q); return;
     case MSG_workers: rig_workers(g, q); return;
     case MSG_write_commit:

@@ -347,6 +347,46 @@ TEST(a_write_that_comes_late_does_not_undo_a_newer_one)
     end_file(cv, f);
 }
 
+/* As copy_begin does. */
+static int copy_first_block(void *arg)
+{
+    struct rig_file *f = &rig.files[0];
+    f->rows[0].version = f->rows[0].epoch = ++f->epoch;
+    f->rows[0].granted_to = 0;
+    return 0;
+}
+
+/* The block is renewed between a write and its fsync, and then one of two replicas loses its power. */
+static int fsync_after_renewal(bool copied)
+{
+    rig_start(&rig, 2, 2, false);
+    rig.marks = true;
+    rig.workers[0].boot = rig.workers[1].boot = 1;
+    struct curvine *cv = rig_client(&rig);
+    struct curvine_file *f = with_a_late_write(cv);
+    const uint64_t version = rig.files[0].rows[0].version;
+    ck_ok(rig_flush(cv, f));
+    if (copied)
+        loop_call(rig.loop, copy_first_block, NULL);
+    ck_assert_int_eq(curvine_pwrite(f, part, PART, PART), PART);
+    ck_assert_uint_eq(rig.files[0].rows[0].version, version + 1 + copied);
+    release_late_write();
+    rig.workers[0].boot = 2;
+    int r = curvine_fsync(f);
+    end_file(cv, f);
+    return r;
+}
+
+TEST(fsync_goes_on_without_a_replica_that_lost_its_power_after_a_renewal)
+{
+    ck_ok(fsync_after_renewal(false));
+}
+
+TEST(but_not_if_that_replica_may_have_been_the_source_of_a_copy)
+{
+    ck_error(fsync_after_renewal(true), -CV_WRITES_LOST);
+}
+
 TEST(writes_go_on_if_an_older_master_gives_no_new_epoch)
 {
     struct curvine *cv = with_two_workers();

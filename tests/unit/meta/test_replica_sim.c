@@ -98,6 +98,9 @@ static bool writer_grant(struct world *w, uint32_t k, bool overwrites)
              .flags = GRANT_MARKS | (overwrites && mutant != overwrite_not_said ? GRANT_OVERWRITE : 0) |
                       (renews ? GRANT_RENEW : 0)) < 0)
         return false;
+    rec_for_each (extent, e, &w->rig.q.answer.write_grant.layout.extents)
+        if (e.block == k && e.before && e.before == g->block.epoch && g->unsynced == g->block.version)
+            g->unsynced = e.version;
     const struct meta_extent row = row_of(w, k);
     if (renews) /* it carries its writes over. They bring the committed length to the workers, as a reader would */
         memset(w->writer.late[k], 0, sizeof(w->writer.late[k]));
