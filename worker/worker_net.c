@@ -103,7 +103,6 @@ int worker_net_init(struct worker_net *n, uint32_t number, struct worker_core *c
 {
     *n = (struct worker_net){.core = core};
     list_init(&n->spare);
-    list_init(&n->wholes.waiting);
     snprintf(n->name, sizeof(n->name), "net%u", number);
     struct loop_options lo = {.name = n->name, .backend = backend, .file_threads = FILE_THREADS};
     int r = loop_new(&lo, &n->loop);

@@ -27,13 +27,22 @@
 #define WORKER_SMALL_MAX BLOCK_UNIT_BYTES /* up to this, content is copied into the answer */
 #define WORKER_TRIES_MAX 64               /* rounds of a request that keeps losing what it fetched */
 
-/* worker_wholes.c */
-struct worker_wholes {
+#define WORKER_BATCH_MAX BLOCK_WHOLES_MAX
+
+struct worker_request;
+
+/* On a file thread; the requests have the same store. A result of -EAGAIN sends that one the usual way. */
+typedef void worker_batch_work(struct worker_request *const *requests, unsigned count, int *results);
+
+/* Requests of one kind (worker_batch.c). All zero: unused so far. */
+struct worker_batch {
+    struct loop *loop;
+    worker_batch_work *work;
     struct list waiting; /* requests */
     struct loop_hook start;
     struct io_op io;
-    struct worker_request *requests[BLOCK_WHOLES_MAX]; /* on a file thread */
-    struct block_whole files[BLOCK_WHOLES_MAX];
+    struct worker_request *requests[WORKER_BATCH_MAX]; /* on a file thread */
+    int results[WORKER_BATCH_MAX];
     unsigned count;
 };
 
@@ -45,7 +54,7 @@ struct worker_net {
     struct rpc_metrics *rpc_metrics;
     struct list spare; /* requests for reuse */
     uint32_t spare_count;
-    struct worker_wholes wholes;
+    struct worker_batch wholes, sums; /* writes of whole small files; block_sums of such files */
     struct buf out;
     char name[16];
     bool listens, stopped;
@@ -67,7 +76,7 @@ struct worker_request {
     bool confined; /* its sender may not read every file */
     uint64_t started_ns;
     struct hops hops;
-    struct list link; /* spare, or waiting with other whole files */
+    struct list link; /* spare, or waiting for its batch */
 
     /* On a file thread, then back on the loop. */
     struct io_op io;
@@ -216,5 +225,6 @@ void worker_volume_list_begin(struct worker_request *q);
 void worker_change(struct worker_request *q, int (*work)(struct worker_request *),
                    void (*changed)(struct worker_request *, int));
 
-/* Write a whole small file together with others. back() gets the result of struct block_whole. */
-void worker_wholes_add(struct worker_request *q, void (*back)(struct worker_request *, int));
+/* Work on q together with others of its kind. back() gets its result on the loop; -EAGAIN also if it has no route. */
+void worker_batch_add(struct worker_batch *b, struct worker_request *q, worker_batch_work *work,
+                      void (*back)(struct worker_request *, int));

@@ -129,6 +129,17 @@ static void written(struct worker_request *q, int r)
     worker_request_end(q, 0, msg_block_write_answer_desc(), &a);
 }
 
+static void bundle_work(struct worker_request *const *requests, unsigned count, int *results)
+{
+    struct block_whole files[WORKER_BATCH_MAX];
+    for (unsigned i = 0; i < count; i++)
+        files[i] =
+            (struct block_whole){worker_block_grant(&requests[i]->block), requests[i]->data, requests[i]->length};
+    block_write_wholes(requests[0]->store, files, count);
+    for (unsigned i = 0; i < count; i++)
+        results[i] = files[i].result;
+}
+
 static void bundled(struct worker_request *q, int r)
 {
     if (r < 0 && q->route && worker_route_failed(q->route)) { /* another volume may take it */
@@ -183,10 +194,12 @@ void worker_write_begin(struct worker_request *q)
         r = -CV_STALE_EPOCH;
     if (r < 0)
         return end(q, r);
-    if (m.whole && q->offset == 0 && q->length <= BLOCK_PACKED_MAX && q->net->core->bundles)
-        worker_wholes_add(q, bundled);
-    else
+    if (!m.whole || q->offset || q->length > BLOCK_PACKED_MAX || !q->net->core->bundles)
         worker_change(q, write_work, written);
+    else if (crc32c(0, q->data, q->length) != q->crc)
+        end(q, -CV_BAD_CHECKSUM);
+    else
+        worker_batch_add(&q->net->wholes, q, bundle_work, bundled);
 }
 
 /* ---- memory shared with the client ------------------------------------------------------------------------------ */
