@@ -81,6 +81,69 @@ bool block_copy_plans_equal(const struct block_copy_plan *a, const struct block_
            a->pinned == b->pinned;
 }
 
+/* ---- the source of another worker's copy ---- */
+
+/* Lock held. */
+static bool only_renews(const struct block *b, const struct block_renewal *n)
+{
+    const struct block_grant *g = &n->grant;
+    return block_bundled(b) && !b->lost && !b->filling && !b->writers && b->version >= n->min_version &&
+           b->version <= g->key.version && b->epoch <= g->epoch && b->length == g->place.length &&
+           b->base_version == g->base_version;
+}
+
+/* It never waits for a block, since it has claimed others. */
+static struct block *claim_renewable(struct block_store *s, const struct block_renewal *n)
+{
+    struct block *b;
+    if (!block_grant_ok(&n->grant) || block_hold(s, n->grant.key.inode, n->grant.key.index, &b) < 0)
+        return NULL;
+    pthread_mutex_lock(&s->lock);
+    bool claimed = only_renews(b, n) && block_try_claim(s, b);
+    if (!claimed)
+        block_unhold_locked(s, b);
+    pthread_mutex_unlock(&s->lock);
+    return claimed ? b : NULL;
+}
+
+/* Claimed. Its bytes get to the disk, its row only into the index. */
+static int put_renewed(struct block_store *s, struct block *b, const struct block_grant *g)
+{
+    const struct block after = {
+        .inode = b->inode, .version = g->key.version, .base_version = b->base_version, .epoch = g->epoch};
+    int r = block_file_use(s, b->file);
+    if (r < 0)
+        return r;
+    r = block_file_sync_changes(s, b->file);
+    block_file_unuse(s, b->file);
+    return r < 0 ? r : block_edit_row(s, &after, false);
+}
+
+/* The blocks stay claimed until the sync, so nobody relies on an epoch that a power cut could take back. */
+void block_copy_renew(struct block_store *s, struct block_renewal *files, unsigned count)
+{
+    struct block *blocks[BLOCK_WHOLES_MAX];
+    bool any = false;
+    assert(count <= BLOCK_WHOLES_MAX);
+    for (unsigned i = 0; i < count; i++) {
+        blocks[i] = claim_renewable(s, &files[i]);
+        files[i].done = blocks[i] && put_renewed(s, blocks[i], &files[i].grant) == 0;
+        any |= files[i].done;
+    }
+    bool synced = any && block_store_sync_index(s) == 0;
+    for (unsigned i = 0; i < count; i++) {
+        files[i].done &= synced;
+        if (files[i].done) {
+            pthread_mutex_lock(&s->lock);
+            blocks[i]->version = files[i].grant.key.version;
+            blocks[i]->epoch = files[i].grant.epoch;
+            pthread_mutex_unlock(&s->lock);
+        }
+        if (blocks[i])
+            block_give_back(s, blocks[i]);
+    }
+}
+
 /* ---- beginning ---- */
 
 static bool plan_ok(const struct block_copy_plan *p)

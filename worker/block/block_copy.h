@@ -56,6 +56,17 @@ DEFINE_CLEANUP(struct block_copy *, block_copy_free)
 /* All finished copies survive a power cut when this returns 0. */
 int block_copy_sync(struct block_store *s);
 
+/* A small file that another worker is about to copy. */
+struct block_renewal {
+    struct block_grant grant;
+    uint64_t min_version; /* an older copy has missed writes */
+    bool done;
+};
+
+/* As block_write_begin() and block_write_sync() for each, with one sync of the index for all; at most BLOCK_WHOLES_MAX. It does only
+ * those that lie in a bundle and stay as they are. The others are left to those two functions, and so are all errors. */
+void block_copy_renew(struct block_store *s, struct block_renewal *files, unsigned count);
+
 /* From begin to free, with another store as the source. */
 int block_copy_between(struct block_store *from, struct block_store *to, const struct block_copy_plan *plan);
 

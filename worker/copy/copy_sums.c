@@ -7,6 +7,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "wire/replica.h"
+#include "worker/block/block_copy.h"
 #include "worker/worker_net.h"
 
 /* Does a target have written data of the block that can be mended? What cannot is deleted. Returns 1 or 0. */
@@ -47,20 +48,11 @@ static int sum_chunk(struct worker_request *q, uint32_t at, uint8_t *buffer, uin
     return 0;
 }
 
-/* Errors: -ENOENT there is no such replica here. */
-static int sums_work(struct worker_request *q)
+static int sum_chunks(struct worker_request *q)
 {
-    int r = q->flags ? has_old_replica(q->store, &q->block) : 1;
-    if (r <= 0)
-        return r < 0 ? r : -ENOENT;
-    r = worker_block_contact(q->store, &q->block);
-    if (r == 0)
-        r = block_write_sync(q->store, q->block.inode);
-    if (r < 0)
-        return r == -CV_DATA_DAMAGED ? -ENOENT : r;
     uint8_t *buffer cleanup(freep) = malloc(min(BLOCK_CHUNK_BYTES, q->content));
     q->out.n = 0;
-    r = buffer ? 0 : -ENOMEM;
+    int r = buffer ? 0 : -ENOMEM;
     for (uint32_t at = 0; r == 0 && at < q->content; at += BLOCK_CHUNK_BYTES) {
         uint8_t packed[8];
         uint64_t sum = 0;
@@ -72,10 +64,45 @@ static int sums_work(struct worker_request *q)
     return r;
 }
 
+/* Errors: -ENOENT there is no such replica here. */
+static int sums_work(struct worker_request *q)
+{
+    int r = q->flags ? has_old_replica(q->store, &q->block) : 1;
+    if (r <= 0)
+        return r < 0 ? r : -ENOENT;
+    r = worker_block_contact(q->store, &q->block);
+    if (r == 0)
+        r = block_write_sync(q->store, q->block.inode);
+    if (r < 0)
+        return r == -CV_DATA_DAMAGED ? -ENOENT : r;
+    return sum_chunks(q);
+}
+
 static void summed(struct worker_request *q, int r)
 {
     const struct msg_block_sums_answer a = {{(const char *)q->out.p, r == 0 ? (uint32_t)q->out.n : 0}, r == -ENOENT};
     worker_request_end(q, a.missing ? 0 : r, msg_block_sums_answer_desc(), &a);
+}
+
+/* ---- small files share their syncs ---- */
+
+static void bundled_work(struct worker_request *const *requests, unsigned count, int *results)
+{
+    struct block_renewal files[WORKER_BATCH_MAX];
+    for (unsigned i = 0; i < count; i++)
+        files[i] = (struct block_renewal){worker_block_grant(&requests[i]->block), requests[i]->block.min_epoch};
+    block_copy_renew(requests[0]->store, files, count);
+    for (unsigned i = 0; i < count; i++)
+        results[i] = files[i].done ? sum_chunks(requests[i]) : -EAGAIN;
+}
+
+/* The usual way knows what an error means. */
+static void bundled_summed(struct worker_request *q, int r)
+{
+    if (r < 0)
+        worker_request_work(q, sums_work, summed);
+    else
+        summed(q, 0);
 }
 
 void worker_sums_begin(struct worker_request *q)
@@ -90,5 +117,8 @@ void worker_sums_begin(struct worker_request *q)
         r = -EINVAL;
     if (r < 0)
         return worker_request_end(q, r, NULL, NULL);
-    worker_request_work(q, sums_work, summed);
+    if (!m.target && !q->block.index && q->content <= BLOCK_PACKED_MAX)
+        worker_batch_add(&q->net->sums, q, bundled_work, bundled_summed);
+    else
+        worker_request_work(q, sums_work, summed);
 }

@@ -172,3 +172,81 @@ TEST(a_kill_at_any_step_leaves_all_of_a_written_block_or_nothing)
     }
     ck_assert(whole > 1 && nothing > 8);
 }
+
+/* ---- small files that another worker copies ---- */
+
+#define SMALL 5000u
+
+static unsigned index_syncs;
+static int sync_error;
+
+static int count_index_syncs(enum block_io_op op)
+{
+    index_syncs += op == BLOCK_IO_INDEX_SYNC;
+    return op == BLOCK_IO_INDEX_SYNC ? sync_error : 0;
+}
+
+/* Inodes from 1 on, under epoch 3; files[] renews them to epoch 5. */
+static struct block_store *store_with_small(struct block_renewal *files, unsigned count)
+{
+    struct block_store *s = test_new(CAPACITY);
+    char data[SMALL];
+    for (uint64_t i = 0; i < count; i++) {
+        struct block_whole whole = {grant_of(1 + i, 0, 3, 3, 0), data, SMALL};
+        pattern(&whole.grant.key, 0, data, SMALL);
+        block_write_wholes(s, &whole, 1);
+        ck_ok(whole.result);
+        files[i] = (struct block_renewal){grant_of(1 + i, 0, 5, 5, SMALL), 3};
+    }
+    block_io_hook = count_index_syncs;
+    return s;
+}
+
+TEST(small_files_take_their_new_epoch_with_one_sync)
+{
+    struct block_renewal files[BLOCK_WHOLES_MAX];
+    struct block_store *s = store_with_small(files, BLOCK_WHOLES_MAX);
+    block_copy_renew(s, files, BLOCK_WHOLES_MAX);
+    ck_assert(index_syncs == 1 || index_syncs == 2); /* the second is that of the mark, once a second */
+    ck_assert_uint_eq(status_of(s).file_syncs, 1);
+    for (int reopened = 0; reopened < 2; reopened++, s = test_reopen(s, CAPACITY))
+        for (uint64_t i = 0; i < BLOCK_WHOLES_MAX; i++) {
+            const struct block_grant older = grant_of(1 + i, 0, 3, 3, SMALL);
+            ck_assert(files[i].done);
+            ck_error(block_write_begin(s, &older), -CV_STALE_EPOCH);
+            ck_error(block_store_forget(s, &older.key, older.epoch), -ESTALE); /* a verdict from before the copy */
+            ck_ok(check_as(s, files[i].grant.key, older.key, 0, SMALL));
+        }
+    block_store_free(s);
+}
+
+TEST(only_a_file_that_stays_as_it_is_is_renewed_with_others)
+{
+    struct block_renewal files[8];
+    struct block_store *s = store_with_small(files, 8);
+    const struct block_grant unpacked = grant_of(6, 0, 3, 3, SMALL);
+    files[1].grant.place.length--;
+    files[2].min_version = 4;
+    files[3].grant = grant_of(4, 0, 2, 2, SMALL);
+    files[4].grant.base_version = 4;
+    write_pattern(s, &unpacked, 0, 1);
+    files[6].grant.key.inode = 100;
+    files[7] = files[0];
+    block_copy_renew(s, files, 8);
+    for (uint64_t i = 0; i < 8; i++) {
+        ck_assert_int_eq(files[i].done, i == 0);
+        ck_assert_uint_eq(presence_of(s, 1 + i, 0).version, i == 0 ? 5 : 3);
+    }
+    block_store_free(s);
+}
+
+TEST(no_epoch_is_taken_without_its_sync)
+{
+    struct block_renewal file;
+    struct block_store *s = store_with_small(&file, 1);
+    sync_error = -EIO;
+    block_copy_renew(s, &file, 1);
+    ck_assert(!file.done);
+    ck_assert_uint_eq(presence_of(s, 1, 0).version, 3);
+    block_store_free(s);
+}

@@ -43,7 +43,7 @@ struct fake_master {
     _Atomic uint64_t dropped, attachments_version;
     _Atomic int refuse;             /* everything is answered with this error */
     _Atomic uint64_t session_ended; /* of sessions_check */
-    _Atomic bool register_again;
+    _Atomic bool register_again, bundles;
     _Atomic bool steps_down;     /* during the next origin */
     struct rec_worker_drop drop; /* told while drop.sequence > dropped */
     _Atomic bool has_drop;
@@ -84,8 +84,8 @@ static inline void master_origin(struct fake_master *m, struct rpc_request *q)
 static inline void master_beat(struct fake_master *m, struct rpc_request *q)
 {
     struct msg_worker_heartbeat h;
-    struct msg_worker_heartbeat_answer a = {.attachments_version = m->attachments_version,
-                                            .register_again = m->register_again};
+    struct msg_worker_heartbeat_answer a = {
+        .attachments_version = m->attachments_version, .register_again = m->register_again, .bundles = m->bundles};
     struct buf drops = {0};
     ck_ok(msg_worker_heartbeat_decode(q->body, q->header.body_len, &h));
     m->beats++;
@@ -141,8 +141,10 @@ static inline void master_request(struct rpc_request *q, void *user)
     }
     switch (q->header.type) {
     case MSG_worker_register: {
-        struct msg_worker_register_answer a = {
-            .heartbeat_ms = 20, .attachments_version = m->attachments_version, .incarnation = m->incarnation};
+        struct msg_worker_register_answer a = {.heartbeat_ms = 20,
+                                               .attachments_version = m->attachments_version,
+                                               .incarnation = m->incarnation,
+                                               .bundles = m->bundles};
         m->registered++;
         rpc_answer(q, 0, 0, msg_worker_register_answer_desc(), &a);
         break;
