@@ -254,6 +254,8 @@ struct copy *copy_block_write(const struct copy_peers *peers, const struct rec_c
     *c = (struct copy){peers, plan, ret, .sources = sources, .chunks = (uint32_t)chunks, .whole = true};
     for (uint32_t k = 0; k < sources; k++)
         add_part(c, get_le64(plan->sources.p + 8ul * k));
+    if (sources > 1 && REPLICA_MUTANT(copy_empties_replica))
+        c->parts[1].block.valid_length = 0;
     if (plan->target) {
         c->target = &c->parts[c->count];
         add_part(c, plan->target);

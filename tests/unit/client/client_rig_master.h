@@ -35,9 +35,10 @@ static inline struct rec_layout rig_layout(struct rig *g, struct rig_file *f, ui
                                .version = f->rows[i].version,
                                .epoch = f->rows[i].epoch,
                                .valid_length = f->rows[i].valid,
-                               .replicas = {(const char *)replicas[i], 8 * g->replicas},
+                               .replicas = {(const char *)replicas[i], 8 * (g->replicas - f->rows[i].lone)},
                                .before = f->rows[i].before,
-                               .unsettled = g->marks};
+                               .min_epoch = f->rows[i].min_epoch,
+                               .unsettled = f->rows[i].unsettled};
         ck_assert_int_eq(rec_extent_append(list, &e), 0);
         n++;
     }
@@ -49,7 +50,8 @@ static inline struct rec_layout rig_layout(struct rig *g, struct rig_file *f, ui
                                .first_block = first,
                                .extents = wire_list_of(list, n),
                                .flags = (g->shared ? LAYOUT_SHARED : 0) | (g->counts ? LAYOUT_COUNTED : 0),
-                               .inline_data = {(const char *)f->inline_data, f->inline_n}};
+                               .inline_data = {(const char *)f->inline_data, f->inline_n},
+                               .marks = g->marks};
 }
 
 static inline void rig_grant(struct rig *g, struct rpc_request *q)
@@ -72,6 +74,8 @@ static inline void rig_grant(struct rig *g, struct rpc_request *q)
     bool raised = false;
     for (uint32_t b = m.first_block; b < m.first_block + m.count && b < RIG_BLOCKS; b++) {
         f->rows[b].before = 0;
+        if (g->marks && b == m.first_block && m.flags & GRANT_OVERWRITE && !f->rows[b].lone)
+            f->rows[b].unsettled = true;
         bool moves = f->rows[b].there && !f->rows[b].valid && g->worker_count == 2 && g->replicas == 1 &&
                      (g->moves_unasked || (b == m.first_block && f->rows[b].replicas[0] == m.avoid));
         if (moves)
@@ -105,16 +109,6 @@ static inline void rig_grant(struct rig *g, struct rpc_request *q)
     buf_fini(&list);
 }
 
-static inline void rig_stale(struct rig *g, struct rpc_request *q)
-{
-    struct msg_replica_stale m;
-    struct msg_replica_stale_answer a = {0};
-    ck_assert_int_eq(msg_replica_stale_decode(q->body, q->header.body_len, &m), 0);
-    rec_for_each (stale_block, b, &m.blocks)
-        a.refused |= m.flags & STALE_REBOOTED && b.version != rig_file(g, m.inode)->rows[b.index].version;
-    rpc_answer(q, 0, ++g->log_index, msg_replica_stale_answer_desc(), &a);
-}
-
 static inline int rig_grant_go(void *arg)
 {
     struct rig *g = arg;
@@ -139,6 +133,10 @@ static inline int rig_commit_apply(struct rig *g, const struct msg_write_commit 
     rec_for_each (written_length, l, &m->lengths) {
         g->told_holes += l.holes;
         f->rows[l.block].valid = max(f->rows[l.block].valid, l.valid_length);
+        if (g->marks) {
+            f->rows[l.block].min_epoch = l.min_epoch ?: f->rows[l.block].min_epoch;
+            f->rows[l.block].unsettled = f->rows[l.block].unsettled || l.unsettled;
+        }
         if (l.block == 0)
             f->inline_n = 0;
     }
@@ -178,6 +176,31 @@ static inline int rig_commit_go(void *arg)
     struct rig *g = arg;
     rig_commit(g, atomic_exchange(&g->held_commit, NULL), g->held_error);
     return 0;
+}
+
+/* Of one worker and one block. */
+static inline void rig_mark(struct rig *g, struct rpc_request *q)
+{
+    struct msg_replica_stale m;
+    struct rec_stale_block named;
+    struct buf list = {0};
+    uint8_t replicas[RIG_BLOCKS][16];
+    ck_assert_int_eq(msg_replica_stale_decode(q->body, q->header.body_len, &m), 0);
+    ck_assert(g->marks && m.blocks.count == 1 && wire_list_next(rec_stale_block_desc(), &m.blocks, &named));
+    struct rig_file *f = rig_file(g, m.inode);
+    typeof(f->rows[0]) *row = &f->rows[named.index];
+    const bool first = get_le64(m.workers.p) == row->replicas[0];
+    struct msg_replica_stale_answer a = {.refused = g->refuses_marks || m.workers.n != 8 || (row->lone && first)};
+    a.refused |= m.flags & STALE_REBOOTED && named.version != row->version;
+    g->mark_flags = m.flags;
+    if (!a.refused && !row->lone) {
+        row->replicas[0] = row->replicas[first];
+        row->lone = true;
+        row->unsettled = false;
+    }
+    a.extents = rig_layout(g, f, named.index, 1, &list, replicas).extents;
+    rpc_answer(q, 0, ++g->log_index, msg_replica_stale_answer_desc(), &a);
+    buf_fini(&list);
 }
 
 static inline void rig_truncate(struct rig *g, struct rig_file *f, uint64_t size)
@@ -328,7 +351,7 @@ static inline void rig_master_request(struct rpc_request *q, void *user)
         /* fallthrough */
     case MSG_open: rig_layout_request(g, q); return;
     case MSG_write_grant: rig_grant(g, q); return;
-    case MSG_replica_stale: rig_stale(g, q); return;
+    case MSG_replica_stale: rig_mark(g, q); return;
     case MSG_setattr: rig_setattr(g, q); return;
     case MSG_workers: rig_workers(g, q); return;
     case MSG_write_commit:

@@ -47,6 +47,8 @@ struct rig_file {
         uint64_t version, epoch, granted_to, before;
         uint32_t valid;
         uint64_t replicas[2];
+        _Atomic uint64_t min_epoch;
+        _Atomic bool unsettled, lone; /* lone: the second replica is stale */
     } rows[RIG_BLOCKS];
 };
 
@@ -87,6 +89,8 @@ struct rig_worker {
     _Atomic bool hold_write;       /* the next one waits for rig_write_go() */
     struct rpc_request *_Atomic held_write;
     uint8_t *held_memory;
+    _Atomic uint64_t min_epoch; /* of the last write */
+    _Atomic bool was_unsettled; /* its row at the master, when it came */
 };
 
 struct rig {
@@ -110,7 +114,6 @@ struct rig {
     _Atomic int refuse_grants;  /* so many of the next ones find no worker */
     _Atomic bool moves_unasked; /* a grant moves an empty block, as after a request that its client had given up */
     _Atomic bool keeps_epochs;  /* it does not know GRANT_RENEW */
-    bool marks;                 /* rows are unsettled; it answers stale marks, but changes no row */
     _Atomic bool hold_commit;   /* the next one waits for rig_commit_go() */
     struct rpc_request *_Atomic held_commit;
     _Atomic bool hold_grant; /* the next one is given at once, and answered by rig_grant_go() */
@@ -123,6 +126,9 @@ struct rig {
     int held_error;                /* of its answer: it is not executed then */
     _Atomic uint64_t handles_from; /* older handles are those of another leader */
     bool shared;
+    bool marks; /* feature level 7, for two replicas */
+    _Atomic bool refuses_marks;
+    _Atomic uint32_t mark_flags;  /* of the last replica_stale */
     _Atomic uint32_t open_blocks; /* that the answer of an open describes; 0: all */
     bool counts;                  /* holes: feature level 3 */
     _Atomic uint32_t told_holes;  /* sum of what commits said */

@@ -135,6 +135,8 @@ static inline void rig_write_from(struct rig_worker *w, struct rpc_request *q, c
     const uint8_t *data = m.shared_length ? memory + m.shared_offset : q->data;
     uint32_t n = m.shared_length ? m.shared_length : q->header.data_len;
     w->wholes += m.whole;
+    w->min_epoch = m.block.min_epoch;
+    w->was_unsettled = w->rig->files[m.block.inode - RIG_FIRST_INODE].rows[m.block.index].unsettled;
     w->shared_writes += m.shared_length > 0;
     ck_assert_uint_eq(crc32c(0, data, n), m.crc);
     ck_assert_uint_gt(m.block.epoch, 0);

@@ -219,7 +219,7 @@ static struct rec_block block_of(const struct world *w, uint32_t k, const struct
 /* A new version cuts off what the row does not count. */
 static int contact(const struct worker *k, const struct rec_block *b, struct image *i)
 {
-    if (b->unsettled && (k->interrupted[0] || k->interrupted[1]))
+    if (b->unsettled && (k->interrupted[0] || k->interrupted[1]) && !REPLICA_MUTANT(interrupted_served))
         return -CV_NOT_OWNER;
     if (b->version < i->version)
         return -CV_STALE_EPOCH;
@@ -262,14 +262,16 @@ static int worker_sync(struct world *w, uint64_t id, uint64_t boot, bool replica
     if (replicated && (k->interrupted[0] || k->interrupted[1]))
         return -CV_NOT_OWNER;
     memcpy(k->disk, k->now, sizeof(k->disk));
-    return boot && boot != k->boot ? -CV_WRITES_LOST : 0;
+    return boot && boot != k->boot && !REPLICA_MUTANT(sync_ignores_boot) ? -CV_WRITES_LOST : 0;
 }
 
 static int answer_sums(struct world *w, uint64_t id, const struct msg_block_sums *m, struct buf *answer)
 {
     struct image *i = &worker_of(w, id)->now[m->block.index];
     uint8_t sum[8];
+    const uint64_t version = i->version;
     int r = m->target && !i->version ? -CV_DATA_DAMAGED : touch(worker_of(w, id), &m->block);
+    i->version = REPLICA_MUTANT(sums_keep_epoch) ? version : i->version;
     if (r < 0 && r != -CV_DATA_DAMAGED)
         return r;
     worker_sync(w, id, 0, false);

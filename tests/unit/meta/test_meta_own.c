@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What the leader refuses of own directories. test_own_sim.c has the clients that keep the rules. */
 #include "tests/unit/meta/meta_rig.h"
+#include "wire/replica.h"
 
 #define USER 7
 
@@ -65,6 +66,53 @@ TEST(only_an_empty_and_plain_directory_of_the_user_can_be_claimed)
     ck_assert_int_eq(meta_session_owns(g->m, owner), META_OWNS_AWAITED);
     ck_ok(rig_inner(g, META_OP_end_session, owner));
     ck_ok(look(g, META_ROOT, "plain"));
+    rig_fini(g);
+}
+
+static void log_change(struct rec_change change, const void *message)
+{
+    struct buf body cleanup(buf_fini) = {0}, list cleanup(buf_fini) = {0};
+    ck_ok(wire_encode(message_desc(change.type), message, &body));
+    change.body = key_of(body.p, (uint32_t)body.n);
+    change.time_ns = 1;
+    change.block_shift = META_BLOCK_SHIFT;
+    ck_ok(rec_change_append(&list, &change));
+    ck_ok(tell_as(USER, 0, (struct msg_changes){.changes = wire_list_of(&list, 1)}));
+    ck_assert_uint_eq(answer->ended, 0);
+}
+
+static uint32_t two_replicas(void *arg)
+{
+    return 2;
+}
+
+static void spread_further(void *arg, struct meta_spread *s)
+{
+    for (; s->count < s->wanted; s->count++)
+        s->workers[s->count] = 901 + s->count;
+}
+
+TEST(a_repair_waits_until_the_directory_is_given_back)
+{
+    struct buf blocks cleanup(buf_fini) = {0};
+    uint8_t worker[8];
+    rig_init(g, NULL);
+    const uint64_t own = users_dir("own"), owner = g->head.session;
+    ck_assert(claims(own));
+    const uint64_t file = answer->terms.ids_from;
+    put_le64(worker, 901);
+    log_change((struct rec_change){1, MSG_mknod, .inode = file},
+               &(struct msg_mknod){.head.uid = USER, .parent = own, .name = TEXT("f"), .mode = S_IFREG | 0644});
+    log_change((struct rec_change){2, MSG_write_grant, .replicas = key_of(worker, 8)},
+               &(struct msg_write_grant){.head.uid = USER, .inode = file, .count = 1, .flags = GRANT_MARKS});
+    meta_on_replicas(g->m, &(struct meta_replicas){.wanted = two_replicas, .spread = spread_further});
+    ck_ok(rec_block_id_append(&blocks, &(struct rec_block_id){file, 0}));
+    ck_ok(SEND(g, copy_begin, wire_list_of(&blocks, 1)));
+    ck_assert(g->q.answer.copy_begin.waiting == 1 && !g->q.answer.copy_begin.plans.count);
+    ck_assert_int_eq(meta_session_owns(g->m, owner), META_OWNS_AWAITED);
+    ck_ok(rig_inner(g, META_OP_end_session, owner));
+    ck_ok(SEND(g, copy_begin, wire_list_of(&blocks, 1)));
+    ck_assert_uint_eq(g->q.answer.copy_begin.plans.count, 1);
     rig_fini(g);
 }
 

@@ -19,10 +19,16 @@ static enum mutant {
     end_ignores_marks,
     min_epoch_of_grant,
     copy_not_synced,
+    copy_empties_replica,
     renewal_keeps_epoch,
     overwrite_not_said, /* these are the writer's */
     answer_before_mark,
     renewal_before_commit,
+    fsync_without_mark,
+    yield_keeps_grants,
+    interrupted_served, /* these are the worker's */
+    sync_ignores_boot,
+    sums_keep_epoch,
     MUTANTS
 } mutant;
 #define REPLICA_MUTANT(name) (mutant == (name))
@@ -34,6 +40,7 @@ static enum mutant {
 #include "worker/copy/copy_block.c"
 // NOLINTEND(bugprone-suspicious-include)
 
+#include "meta/master/master_ack.h"
 #include "tests/unit/meta/replica_world.h"
 
 #define STEPS 300
@@ -195,7 +202,7 @@ static void writer_sync(struct world *w)
         failed |= (unsigned)(r < 0) << id;
         flags |= r == -CV_WRITES_LOST ? STALE_REBOOTED : 0;
     }
-    if (failed && !mark(w, failed, named, flags))
+    if (failed && mutant != fsync_without_mark && !mark(w, failed, named, flags))
         return;
     memset(w->writer.boots, 0, sizeof(w->writer.boots));
     for (uint32_t k = 0; k < BLOCKS; k++) {
@@ -209,7 +216,7 @@ static void writer_yield(struct world *w)
     writer_commit(w);
     ck_ok(SEND(&w->rig, write_turn, .inode = w->inode));
     w->writer.has_turn = false;
-    for (uint32_t k = 0; k < BLOCKS; k++)
+    for (uint32_t k = 0; k < BLOCKS && mutant != yield_keeps_grants; k++)
         w->writer.blocks[k] = (struct granted){.unsynced = w->writer.blocks[k].unsynced};
 }
 
@@ -273,6 +280,7 @@ static void copy_one(struct world *w, uint32_t k)
     struct buf list cleanup(buf_fini) = {0}, plans cleanup(buf_fini) = {0};
     struct rec_copy_plan plan;
     struct copy_outcome o;
+    const uint32_t replicas = row_of(w, k).replica_count;
     ck_ok(rec_block_id_append(&list, &(struct rec_block_id){w->inode, k}));
     ck_ok(SEND(&w->rig, copy_begin, .blocks = wire_list_of(&list, 1)));
     struct wire_list answer = w->rig.q.answer.copy_begin.plans;
@@ -281,6 +289,7 @@ static void copy_one(struct world *w, uint32_t k)
     ck_ok(buf_append(&plans, answer.p, answer.bytes));
     answer = wire_list_of(&plans, 1);
     ck_assert(wire_list_next(rec_copy_plan_desc(), &answer, &plan));
+    require(w, row_of(w, k).replica_count == replicas, "only the end of a copy takes a replica away");
     copy_block_sync(copy_block_write(&(struct copy_peers){ask_worker, w}, &plan, &o));
     while (!w->calm && pick(w, 3))
         step(w);
@@ -444,9 +453,75 @@ TEST(another_first_replica_of_an_unsettled_row_is_a_change_of_the_file)
     }
 }
 
+TEST(a_commit_that_says_so_unsettles_the_row)
+{
+    struct world world, *w = &world;
+    written_row(w, false);
+    w->writer.blocks[0].dirty = w->writer.blocks[0].failed = true;
+    writer_commit(w);
+    ck_assert_uint_eq(row_of(w, 0).flags, EXTENT_UNSETTLED);
+    world_fini(w);
+}
+
+TEST(a_flag_and_a_mark_wait_for_a_majority_in_every_mode_and_for_who_has_the_file_open)
+{
+    for (int marks = 0; marks < 2; marks++) {
+        struct world world, *w = &world;
+        const struct meta_extent row = written_row(w, false);
+        const uint64_t named[BLOCKS] = {row.version};
+        const struct rec_op_head writer = w->rig.head;
+        rig_open_session(&w->rig, 0);
+        leases_renew(&w->leases, w->rig.head.session, LISTENS_FILES, w, 1);
+        ck_ok(SEND(&w->rig, open, .inode = w->inode, .flags = O_RDONLY));
+        w->rig.head = writer;
+        w->rig.sequence = 1000;
+        if (marks)
+            ck_assert(mark(w, 1u << row.replicas[1], named, 0));
+        else
+            ck_ok(SEND(&w->rig, write_grant, .inode = w->inode, .handle = w->writer.handle, .count = 1,
+                       .flags = GRANT_MARKS | GRANT_OVERWRITE));
+        ck_assert_int_eq(master_ack_mode(&w->rig.q, ACK_APPLIED, true), ACK_QUORUM);
+        ck_assert(!leases_settled(&w->leases, &w->rig.q.ticket, 1));
+        ck_assert_uint_eq(row_of(w, 0).epoch, row.epoch);
+        world_fini(w);
+    }
+}
+
+static uint8_t verdict(struct world *w, uint64_t worker, uint64_t epoch)
+{
+    struct buf list cleanup(buf_fini) = {0};
+    ck_ok(rec_held_block_append(&list, &(struct rec_held_block){w->inode, 0, epoch, epoch}));
+    ck_ok(SEND(&w->rig, blocks_check, .worker = worker, .blocks = wire_list_of(&list, 1)));
+    return (uint8_t)w->rig.q.answer.blocks_check.verdicts.p[0];
+}
+
+TEST(a_sweep_keeps_a_stale_replica_and_the_target_of_a_copy)
+{
+    struct world world, *w = &world;
+    struct buf list cleanup(buf_fini) = {0};
+    const struct meta_extent row = written_row(w, false);
+    const uint64_t named[BLOCKS] = {row.version};
+    ck_assert(mark(w, 1u << row.replicas[1], named, 0));
+    writer_close(w);
+    w->rig.wall_ns += 2 * 3600 * 1000000000ull; /* young files are not judged */
+    ck_ok(rec_block_id_append(&list, &(struct rec_block_id){w->inode, 0}));
+    ck_ok(SEND(&w->rig, copy_begin, .blocks = wire_list_of(&list, 1)));
+    ck_assert_uint_eq(verdict(w, row.replicas[1], row.epoch), BLOCK_KEEP);
+    ck_assert_uint_eq(verdict(w, WORKERS, row_of(w, 0).epoch), BLOCK_KEEP);
+    ck_assert_uint_eq(verdict(w, WORKERS, row.epoch), BLOCK_DROP);
+    world_fini(w);
+}
+
 TEST_TIMEOUT(each_mutant_is_caught, 300)
 {
-    for (mutant = SOUND + 1; mutant < MUTANTS; mutant++)
-        for (uint64_t seed = 1; !simulate(seed); seed++)
-            ck_assert_msg(seed < 5000, "mutant %d lives", mutant);
+    for (enum mutant m = SOUND + 1; m < MUTANTS; m++) {
+        const char *broken;
+        uint64_t seed = 1;
+        for (mutant = m; !(broken = simulate(seed)); seed++)
+            ck_assert_msg(seed < 5000, "mutant %d lives", m);
+        if (getenv("UNIT_VERBOSE"))
+            fprintf(stderr, "mutant %d, seed %llu: %s\n", m, (unsigned long long)seed, broken);
+        mutant = SOUND;
+        ck_assert_msg(!simulate(seed), "seed %llu fails without a mutant", (unsigned long long)seed);
+    }
 }

@@ -318,6 +318,84 @@ TEST(a_replayed_step_counts_for_nothing)
     ck_assert_str_eq(play(replayed_report, 1, ATTACHMENT_FS), "'a' differs");
 }
 
+/* Blocks begin on worker 901, and the repair gives worker 1, which uploads, a second replica. */
+static uint32_t two_replicas(void *arg)
+{
+    return 2;
+}
+
+static void spread_to_uploader(void *arg, struct meta_spread *s)
+{
+    if (s->count < s->wanted)
+        s->workers[s->count++] = 1;
+}
+
+static void repair(struct world *w, uint64_t inode)
+{
+    struct buf list cleanup(buf_fini) = {0};
+    uint8_t equal[16];
+    put_le64(equal, 901);
+    put_le64(equal + 8, 1);
+    meta_on_replicas(w->rig.m, &(struct meta_replicas){.wanted = two_replicas, .spread = spread_to_uploader});
+    ck_ok(rec_block_id_append(&list, &(struct rec_block_id){inode, 0}));
+    DO(w, copy_begin, wire_list_of(&list, 1));
+    list.n = 0;
+    rec_for_each (copy_plan, plan, &ANSWER(w, copy_begin).plans)
+        ck_ok(rec_copy_result_append(&list,
+                                     &(struct rec_copy_result){inode, 0, plan.block.version, 1, key_of(equal, 16)}));
+    DO(w, copy_end, wire_list_of(&list, list.n > 0));
+    EXPECT(w, ANSWER(w, copy_end).done == 1, "no repair");
+}
+
+/* The upload that has begun ends. Returns what becomes cache after it. */
+static struct rec_saved_block finish_upload(struct world *w)
+{
+    struct rec_saved_block saved = {0};
+    EXPECT(w, w->tasks->phase == GIVEN, "no upload");
+    while (w->tasks->phase != FREE)
+        task_advance(w, w->tasks);
+    for (int round = 0; round < 100 && !saved.inode; round++) {
+        pass_time(w, 300);
+        worker_take(w, 1);
+        EXPECT(w, w->tasks->phase == FREE, "the file is uploaded again");
+        rec_for_each (saved_block, b, &ANSWER(w, writeback_take).saved)
+            saved = b;
+    }
+    EXPECT(w, saved.inode, "the file stays unsaved");
+    return saved;
+}
+
+static void repair_during_upload(struct world *w)
+{
+    user_save(w, "a", 1);
+    pass_time(w, 1500);
+    worker_take(w, 1);
+    repair(w, find(w->names, "a")->inode);
+    const struct rec_saved_block saved = finish_upload(w);
+    EXPECT(w, saved.length == BLOCK && saved.holders.n == 16, "equal replicas do not become cache");
+}
+
+TEST(an_upload_goes_on_through_a_repair_and_both_replicas_become_cache)
+{
+    ck_assert_str_eq(play(repair_during_upload, 1, ATTACHMENT_FS), "");
+}
+
+static void upload_of_unsettled(struct world *w)
+{
+    user_save(w, "a", 1);
+    repair(w, find(w->names, "a")->inode);
+    user_save(w, "a", 1); /* this writer does not say whether it overwrites */
+    pass_time(w, 1500);
+    worker_take(w, 1);
+    const struct rec_saved_block saved = finish_upload(w);
+    EXPECT(w, !saved.length && !saved.holders.n, "replicas that may differ become cache");
+}
+
+TEST(replicas_that_may_differ_do_not_become_cache)
+{
+    ck_assert_str_eq(play(upload_of_unsettled, 1, ATTACHMENT_FS), "");
+}
+
 /* The old leader's DELETE of "a" is still on the way when the same content returns to "a". */
 static void late_delete(struct world *w)
 {
