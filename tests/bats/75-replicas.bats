@@ -46,8 +46,11 @@ count() { holders "$1" | wc -w; }
     cmp expected "$M/f"
     until_ok 20 health_has REPLICAS_MISSING
     c top --once jobs | grep repair
+    until_ok 20 eval '(($(master_metric curvine_master_repair_short_blocks) > 0))'
     c local up
     repaired # although the file is open
+    until_ok 20 eval '(($(worker_metric curvine_worker_repaired_blocks_total) > 0))'
+    (($(worker_metric curvine_worker_repair_bytes_total) >= 2097152))
     until_ok 20 c health
     dd if=in/5000 of=expected conv=notrunc status=none
     dd if=in/5000 of="$M/f" conv=notrunc,fsync status=none

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv scrub: flipped bits in each kind of file of a worker are healed from a replica or the bucket, or else named.
-# run-bats: 25 s, long
+# run-bats: 30 s, long
 load lib
 load replicas
 
@@ -94,6 +94,34 @@ with_files() {
     [ "$(scrub)" = 2 ]
     all_is_there
     c fsck --bucket
+}
+
+flip_middle() {
+    python3 -c 'import pathlib, sys
+path = pathlib.Path(sys.argv[1])
+data = bytearray(path.read_bytes())
+data[len(data) // 2] ^= 1
+path.write_bytes(data)' "$1"
+}
+
+@test "a flipped bit in a worker's own small files loses nothing, and one in its identity is named" {
+    local name
+    cluster 1
+    make_files
+    c fs put --sync -r in :/in
+    scrub
+    for name in index.mark scrub; do
+        c local down
+        flip_middle "$(dir_of 1)/$name"
+        c local up
+        all_is_there
+    done
+    [ "$(scrub)" = 0 ]
+    c local down
+    flip_middle "$(dir_of 1)/identity"
+    run ! timeout 30 cv-worker -c "$CLUSTER/curvine.yaml"
+    has "$(dir_of 1)"
+    has CV_BAD_CHECKSUM
 }
 
 @test "cv top shows a pass, and that it is paused" {
