@@ -120,7 +120,8 @@ path.write_bytes(data)' "$1"
     c local down
     flip_middle "$(dir_of 1)/identity"
     run ! timeout 30 cv-worker -c "$CLUSTER/curvine.yaml"
-    has "$(dir_of 1)"
+    has "the file 'identity' of data directory '$(dir_of 1)' is damaged"
+    has "cv node remove"
     has CV_BAD_CHECKSUM
 }
 

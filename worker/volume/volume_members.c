@@ -20,6 +20,8 @@
 #define STABLE_NS    (3600 * NS_PER_S) /* in service for so long: the pause begins anew */
 #define OWN_FILE_MAX (1u << 20)
 #define REPLACE_HINT "to replace it, take it out of worker.dirs, reload, and put it back"
+#define DAMAGED_HINT                                                                                                   \
+    " is damaged. Restore that file, or give the worker up: cv node remove HOST, then format a new directory"
 
 /* What the worker keeps in its home besides the list of exports. */
 static const char *const own_files[] = {"incarnation", "settings", "access"};
@@ -451,8 +453,9 @@ static int learn_identity(struct worker_volumes *v, const struct worker_dir *dir
             int r = (dirs[i].kind == BLOCK_MEM) == memory ? block_store_identity(dirs[i].path, &v->identity) : 1;
             if (r == 0)
                 return 0;
-            if (r < 0 && r != -CV_NOT_FORMATTED)
-                first = first ?: log_error(r, "data directory '%s'", dirs[i].path);
+            if (r < 0 && r != -CV_NOT_FORMATTED && !first)
+                first = log_error(r, "the file 'identity' of data directory '%s'%s", dirs[i].path,
+                                  r == -CV_BAD_CHECKSUM ? DAMAGED_HINT : "");
         }
     return first
                ?: log_error(-CV_NOT_FORMATTED, "data directory '%s' (cv cluster init formats it, or cv-worker format)",
