@@ -37,11 +37,14 @@ master_pid() { lab_run a systemctl show -P MainPID cv-master; }
     [[ $output == *"did you mean"* ]]
     [ "$(master_pid)" = "$pid" ]
     printf 'curvine_config: {master: {cache_bytes: 64MiB}}\nstaleness: 5m\n' > "$SITE/group_vars/masters.yml"
+    printf 'curvine_replicas: 3\ncurvine_rack: "rack-{{ inventory_hostname }}"\n' > "$SITE/group_vars/all/copies.yml"
     inventory masters=a,b journals=j workers=a,b,j,client clients=client
     play site
     [[ $output == *"changed: [a] => (item=/data)"* ]]
     [ "$(master_pid)" != "$pid" ]
     [ "$(nodes worker)" = "a:8997 b:8997 client:8997 j:8997" ]
+    lab_run a grep -x '  replicas: 3' /etc/curvine/curvine.yaml
+    lab_run client grep -x '  rack: rack-client' /etc/curvine/curvine.yaml
 }
 
 @test "a host is lost for good: a host of another name gets its vote, and its worker is removed" {
