@@ -46,7 +46,6 @@ static inline struct rec_layout rig_layout(struct rig *g, struct rig_file *f, ui
                                .base_bytes = f->base_bytes,
                                .block_shift = RIG_SHIFT,
                                .replicas = (uint8_t)g->replicas,
-                               .marks = g->marks,
                                .first_block = first,
                                .extents = wire_list_of(list, n),
                                .flags = (g->shared ? LAYOUT_SHARED : 0) | (g->counts ? LAYOUT_COUNTED : 0),

@@ -363,7 +363,9 @@ static int fsync_after_renewal(bool copied)
     rig.marks = true;
     rig.workers[0].boot = rig.workers[1].boot = 1;
     struct curvine *cv = rig_client(&rig);
+    rig.refuses_marks = true; /* so both replicas stay */
     struct curvine_file *f = with_a_late_write(cv);
+    rig.refuses_marks = false;
     const uint64_t version = rig.files[0].rows[0].version;
     ck_ok(rig_flush(cv, f));
     if (copied)
