@@ -34,7 +34,7 @@ load tiers
 
 @test "bad directories are refused with their line, and bad parameters with what is allowed" {
     up
-    local line config=$CLUSTER/curvine.yaml
+    local line time config=$CLUSTER/curvine.yaml
     line=$(grep -n '^  dirs:' "$config" | cut -d: -f1)
     run -1 c load --tier MEM -r :/
     has "the workers have only SSD"
@@ -61,4 +61,9 @@ load tiers
     run -2 cv-worker -c "$config" --check-config
     has "curvine.yaml:$line: worker.dirs: a directory is given twice"
     write_dirs "$CLUSTER/worker"
+    for time in 0s 1s 2h; do
+        run -2 cv-worker -c "$config" -s worker.disk_timeout_ms=$time --check-config
+        has "worker.disk_timeout_ms"
+    done
+    cv-worker -c "$config" -s worker.disk_timeout_ms=5m --check-config
 }

@@ -4,8 +4,8 @@
  * and takes one file thread after the other. So where a worker has several volumes, a thread of each reads its file 'identity' from
  * the disk once a second, and watches the probes of the others.
  *
- * A volume hangs if another one answers HANG_PROBES times during a single probe of its own. No clock is involved, so a host that was
- * suspended, or a controller that stalls all disks, fails none.
+ * A volume hangs if another one answers, during a single probe of its own, as often as worker.disk_timeout_ms has seconds. No clock is
+ * involved, so a host that was suspended, or a controller that stalls all disks, fails none.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -17,7 +17,6 @@
 #include "worker/block/block_io.h"
 #include "worker/volume/volume.h"
 
-#define HANG_PROBES  20
 #define DIRECT_BYTES 4096
 
 struct volume_probe {
@@ -78,9 +77,9 @@ static void watch(struct volume_probe *p, struct volume *other)
     uint64_t steps = other->probe_steps;
     seen->probes = steps == seen->steps && steps % 2 ? seen->probes + 1 : 0;
     seen->steps = steps;
-    if (seen->probes < HANG_PROBES || !volume_hold(other))
+    if ((uint64_t)seen->probes * VOLUME_PROBE_MS < other->all->o.options->disk_timeout_ms || !volume_hold(other))
         return;
-    block_store_fail(other->store, -ETIMEDOUT, "its disk does not answer");
+    block_store_fail(other->store, -ETIMEDOUT, "its disk has not answered within worker.disk_timeout_ms");
     (void)volume_is_out(other); /* that takes it out */
     volume_unhold(other);
 }

@@ -168,6 +168,25 @@ TEST(a_disk_that_hangs_leaves_service_and_returns_when_it_answers)
     close_volumes();
 }
 
+TEST(a_slow_disk_stays_in_service_until_its_timeout)
+{
+    start(TWO);
+    t.options.disk_timeout_ms = 3600000;
+    ck_ok(mkfifo(path_of("fifo"), 0600));
+    ck_ok(link(path_of("fifo"), path_of("s/fifo")));
+    move_dir("s/fifo", "s/identity");
+    t.v->probe_ms = 5;
+    UNTIL(volume_named("s")->probe_steps % 2);
+    const uint64_t steps = volume_named("h")->probe_steps;
+    UNTIL(volume_named("h")->probe_steps > steps + 120); /* 60 probes */
+    ck_assert_int_eq(state_of("s"), VOLUME_SERVING);
+    t.options.disk_timeout_ms = 50000;
+    UNTIL(state_of("s") == VOLUME_FAILED);
+    ck_ok(unlink(path_of("s/identity")));
+    ck_ok(close(open(path_of("fifo"), O_WRONLY)));
+    close_volumes();
+}
+
 TEST(an_empty_mount_point_is_not_formatted_but_empty_memory_is)
 {
     const char *all = "[MEM:64MiB]m " TWO;

@@ -66,6 +66,7 @@ static inline void format_first(const char *words)
     uint64_t worker;
     log_set_level(LOG_LEVEL_ERROR);
     t.options.index_cache_bytes = 8 * MIB;
+    t.options.disk_timeout_ms = 20000;
     t.policies[0].attachment = BUCKET;
     t.policies[1] = (struct volume_policy){SCRATCH, true, {.tiers = 1 << TIER_MEM | 1 << TIER_SSD}};
     name_dirs(words);
