@@ -165,15 +165,21 @@ void worker_request_work(struct worker_request *q, int (*work)(struct worker_req
 
 /* ---- the back loop ---------------------------------------------------------------------------------------------- */
 
+/* Other requests have other flags. */
+static uint32_t purpose_of(const struct worker_request *q)
+{
+    return q->op == WORKER_OP_block_fill || q->op == WORKER_OP_block_read ? q->flags & (BLOCK_LOAD | BLOCK_PIN) : 0;
+}
+
 static void note_fetch(const struct worker_request *q)
 {
     const struct worker_peer *peer = rpc_peer_user(q->rpc->peer);
     const struct block_key key = worker_block_key(&q->block);
-    enum fetch_cause cause = q->change               ? FETCH_WRITE
-                             : q->wait.pin           ? FETCH_PIN
-                             : q->flags & BLOCK_LOAD ? FETCH_LOAD
-                             : q->wait.ahead         ? FETCH_AHEAD
-                                                     : FETCH_READ;
+    enum fetch_cause cause = q->change                   ? FETCH_WRITE
+                             : purpose_of(q) & BLOCK_PIN ? FETCH_PIN
+                             : purpose_of(q)             ? FETCH_LOAD
+                             : q->wait.ahead             ? FETCH_AHEAD
+                                                         : FETCH_READ;
     worker_history_note(q->net->core->history, &key, cause, peer ? peer->client : "", q->wait.peer);
 }
 
@@ -205,6 +211,7 @@ void worker_request_fetch(struct worker_request *q, bool ahead, void (*back)(str
         .host_copy = q->flags & BLOCK_HOST_COPY && !q->change,
         .as_owner =
             q->op == WORKER_OP_block_read && !(q->flags & BLOCK_HOST_COPY) && rpc_peer_role(q->rpc->peer) == RPC_WORKER,
+        .purpose = purpose_of(q),
         .tiers = (uint8_t)worker_request_tiers(q),
         .deadline_ns = q->rpc->deadline_ns,
         .hops = &q->hops,

@@ -12,6 +12,15 @@ MiB=1048576
 
 is_clean() { cvc why --blocks "$1" >why.txt && ! grep 'written by a client' why.txt; }
 
+# NAME WORDS N: on each of N hosts, cv why gives this reason for every block
+all_say() {
+    local n
+    for n in $(seq "$3"); do
+        cv_on "$n" why --blocks ":/b/$1" --json | tee why.json
+        jq -e --arg words "$2" '(.blocks | length) > 0 and all(.blocks[]; tostring | contains($words))' why.json
+    done
+}
+
 @test "16 hosts read a cold object at once: it is fetched once, and no worker sends more than three times its size" {
     BLOCK=64MiB found 16
     object model $((16 * MiB))
@@ -109,6 +118,7 @@ is_clean() { cvc why --blocks "$1" >why.txt && ! grep 'written by a client' why.
     cvc load --check :/b/model --json | jq -e --argjson bytes $((12 * MiB)) '.[0].cached == $bytes'
     cvc load --everywhere -r :/b --json | jq -se --argjson bytes $((30 * MiB + 5000)) 'last.bytes == $bytes'
     cvc verify --everywhere -r :/b
+    all_say model 'by cv load' 4
     [ "$(fetched)" = $((30 * MiB + 5000)) ]
     [ "$(total host_copy_bytes)" = 0 ]
     cvc auth add reader --role read-only --file reader.key
@@ -168,6 +178,7 @@ is_clean() { cvc why --blocks "$1" >why.txt && ! grep 'written by a client' why.
     found 3
     object model $((10 * MiB))
     cvc pin --everywhere :/b/model
+    all_say model 'by cv pin' 3
     cvc free :/b/model || true
     cvc verify --quick --everywhere :/b/model
     [ "$(fetched)" = $((10 * MiB)) ]

@@ -176,6 +176,7 @@ static void flight_go(struct flight *f)
         needed |= w->ahead ? 0 : w->left;
         kind.pin |= !w->ahead && w->pin;
         kind.tiers |= w->tiers;
+        kind.purpose |= w->purpose;
         kind.load &= w->ahead || w->load;
         kind.host_copy &= w->host_copy && !w->load;
         deadline_ns = max(deadline_ns, w->ahead ? 0 : w->deadline_ns);

@@ -22,6 +22,7 @@ struct fill_wait {
     bool load;            /* a job asks: it waits while other fetches take half of the cache */
     bool host_copy;       /* BLOCK_HOST_COPY */
     bool as_owner;        /* another worker takes this one for the block's owner */
+    uint32_t purpose;     /* BLOCK_LOAD, BLOCK_PIN: a peer that is read from hears them, only for cv why */
     uint8_t tiers;        /* the set that a load asks for */
     uint64_t deadline_ns; /* of the asker */
     /* Not to be cached: only n bytes of the block from offset, into this memory. */

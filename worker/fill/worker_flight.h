@@ -48,6 +48,7 @@ struct run_kind {
     bool ahead, pin, load; /* load: only jobs wait for it */
     bool host_copy;        /* it counts as one */
     uint8_t tiers;
+    uint32_t purpose; /* as in struct fill_wait */
 };
 
 struct run {

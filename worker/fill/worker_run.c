@@ -323,7 +323,7 @@ static void pull(struct run *r, uint64_t left)
         .block = &r->flight->block,
         .left = left,
         .bytes = r->bytes,
-        .flags = r->kind.ahead ? BLOCK_AHEAD : 0,
+        .flags = r->kind.ahead ? BLOCK_AHEAD : r->kind.purpose,
         .deadline_ns = now + max(r->source.kind == SOURCE_OWNER ? time_ns : time_ns / 2, PULL_MS * NS_PER_MS),
         .arrived = on_chunk,
         .ended = pulled,
