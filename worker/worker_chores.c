@@ -201,36 +201,44 @@ static void sweep_over(struct worker_chores *c)
     page_over(c, false);
 }
 
-static int take_route(struct worker_chores *c, const struct block_info *b, struct worker_route **ret)
+static int take_route(struct worker_volumes *v, const struct block_info *b, struct worker_route **ret)
 {
     const struct rec_block block = {.inode = b->inode, .index = b->index};
-    return worker_route_take(c->core->volumes, &block, ROUTE_LOOK, true, ret);
+    return worker_route_take(v, &block, ROUTE_LOOK, true, ret);
 }
 
-static int outdate(struct worker_chores *c, const struct block_info *b)
+static int outdate(struct worker_volumes *v, const struct block_info *b)
 {
     struct worker_route *route cleanup(worker_route_release_p) = NULL;
-    int r = take_route(c, b, &route);
+    int r = take_route(v, b, &route);
     return r < 0 ? r : block_write_outdate(worker_route_store(route), b->inode, b->index, b->version + 1);
 }
 
-static int inspect_file(struct worker_chores *c, const struct block_info *b)
+static int inspect_file(struct worker_volumes *v, void *arg)
 {
+    const struct block_info *b = arg;
     struct worker_route *route cleanup(worker_route_release_p) = NULL;
-    int r = take_route(c, b, &route);
+    int r = take_route(v, b, &route);
     return r < 0 ? r : block_inspect_file(worker_route_store(route), b->inode, b->index);
 }
 
-static int carry_out(struct worker_chores *c, const struct block_info *b, enum block_verdict verdict)
+struct judged {
+    struct block_info block;
+    enum block_verdict verdict;
+};
+
+static int carry_out(struct worker_volumes *v, void *arg)
 {
+    const struct judged *j = arg;
+    const struct block_info *b = &j->block;
     struct block_key key = {.inode = b->inode, .index = b->index, .version = b->version};
-    if (verdict == BLOCK_DROP)
-        return worker_volumes_forget(c->core->volumes, &key, b->epoch);
-    if (verdict == BLOCK_SAVED)
-        return b->dirty ? outdate(c, b) : 0;
-    if (verdict != BLOCK_GIVEN_UP || b->lost)
+    if (j->verdict == BLOCK_DROP)
+        return worker_volumes_forget(v, &key, b->epoch);
+    if (j->verdict == BLOCK_SAVED)
+        return b->dirty ? outdate(v, b) : 0;
+    if (j->verdict != BLOCK_GIVEN_UP || b->lost)
         return -CV_BUSY; /* not now, or nothing more */
-    int r = worker_volumes_give_up(c->core->volumes, &key, b->epoch);
+    int r = worker_volumes_give_up(v, &key, b->epoch);
     if (r == 0)
         log_warn(0,
                  "block %" PRIu32 " of inode %" PRIu64
@@ -241,10 +249,11 @@ static int carry_out(struct worker_chores *c, const struct block_info *b, enum b
 }
 
 /* Files disappear while a worker is stopped, so its first sweep looks for each of them. */
-static void look_for_loss(struct worker_chores *c, const struct block_info *b, enum block_verdict verdict)
+static void look_for_loss(struct worker_chores *c, struct block_info *b, enum block_verdict verdict)
 {
     bool looks = verdict == BLOCK_KEEP && b->dirty && !c->swept;
-    if (b->lost || verdict == BLOCK_GIVEN_UP || (looks && inspect_file(c, b) == -CV_DATA_DAMAGED))
+    if (b->lost || verdict == BLOCK_GIVEN_UP ||
+        (looks && worker_volumes_work(c->core->volumes, inspect_file, b, sizeof(*b)) == -CV_DATA_DAMAGED))
         worker_lost_note(&c->core->lost, (struct rec_lost_block){b->inode, b->index, b->version});
 }
 
@@ -257,7 +266,8 @@ static int drop_work(void *arg)
         look_for_loss(c, &c->page[i], verdict);
         if (verdict == BLOCK_KEEP || (c->for_room && verdict != BLOCK_SAVED))
             continue;
-        int r = carry_out(c, &c->page[i], verdict);
+        struct judged j = {c->page[i], verdict};
+        int r = worker_volumes_work(c->core->volumes, carry_out, &j, sizeof(j));
         if (r < 0 && r != -ESTALE && r != -CV_BUSY)
             return r;
         c->unfinished |= r == -CV_BUSY && verdict == BLOCK_GIVEN_UP && !c->page[i].lost;
@@ -295,7 +305,7 @@ static int page_work(void *arg)
 {
     struct worker_chores *c = arg;
     for (;;) {
-        int n = worker_volumes_list(c->core->volumes, &c->cursor, c->page, PAGE), written = 0;
+        int n = worker_volumes_walk(c->core->volumes, &c->cursor, c->page, PAGE), written = 0;
         if (n <= 0 || !c->for_room)
             return n;
         for (int i = 0; i < n; i++)

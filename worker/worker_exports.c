@@ -16,6 +16,7 @@
 
 #include "base/bound.h"
 #include "base/bytes.h"
+#include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/log.h"
@@ -44,9 +45,9 @@ struct worker_exports {
     uint32_t count, capacity;
     struct holder *holders; /* by session */
     uint32_t holder_count, holder_capacity;
-    uint32_t exporting;
-    uint32_t releasing; /* these wait for exporting to be 0: no new exports begin */
-    uint64_t records;   /* in the file */
+    struct list exporting; /* worker_exporter.link */
+    uint32_t releasing;    /* these wait for those: no new exports begin */
+    uint64_t records;      /* in the file */
     int dir_fd, fd;
     _Atomic uint64_t number; /* not guarded */
 };
@@ -224,6 +225,7 @@ int worker_exports_open(const char *dir, struct worker_volumes *volumes, struct 
         return -ENOMEM;
     x->volumes = volumes;
     x->fd = -1;
+    list_init(&x->exporting);
     pthread_mutex_init(&x->lock, NULL);
     pthread_cond_init(&x->quiet, NULL);
     x->dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -261,13 +263,22 @@ uint64_t worker_exports_number(struct worker_exports *x)
     return atomic_fetch_add(&x->number, 1) + 1;
 }
 
-void worker_exports_begin(struct worker_exports *x)
+void worker_exports_begin(struct worker_exports *x, struct worker_exporter *who)
 {
     pthread_mutex_lock(&x->lock);
     while (x->releasing)
         pthread_cond_wait(&x->quiet, &x->lock);
-    x->exporting++;
+    list_push_back(&x->exporting, &who->link);
     pthread_mutex_unlock(&x->lock);
+}
+
+/* One at a volume that has left service may never end, and no file is released there. Lock held. */
+static bool is_exporting(struct worker_exports *x)
+{
+    list_for_each (e, &x->exporting)
+        if (!worker_route_failed(list_entry(e, struct worker_exporter, link)->route))
+            return true;
+    return false;
 }
 
 /* Those of the files that nobody holds may be punched and reused again. Lock held; let go while the store works, since network
@@ -276,8 +287,10 @@ static int free_files(struct worker_exports *x, const uint64_t *files, uint32_t 
 {
     int r = 0;
     x->releasing++;
-    while (x->exporting)
-        pthread_cond_wait(&x->quiet, &x->lock);
+    while (is_exporting(x)) {
+        const struct timespec until = ns_to_timespec(clock_read(CLOCK_MONOTONIC) + NS_PER_S);
+        pthread_cond_clockwait(&x->quiet, &x->lock, CLOCK_MONOTONIC, &until);
+    }
     for (uint32_t i = 0; r == 0 && i < n; i++) {
         if (anyone_has(x, files[i]))
             continue;
@@ -290,15 +303,16 @@ static int free_files(struct worker_exports *x, const uint64_t *files, uint32_t 
     return r;
 }
 
-int worker_exports_end(struct worker_exports *x, uint64_t session, uint64_t order, uint64_t file_id, bool given)
+int worker_exports_end(struct worker_exports *x, struct worker_exporter *who, uint64_t session, uint64_t order,
+                       uint64_t file_id, bool given)
 {
     struct held h = {.file = file_id, .session = session, .order = order};
     pthread_mutex_lock(&x->lock);
     int r = file_id && given ? insert(x, h) : 0;
     if (r == 1 && (r = record(x, h, true)) < 0)
         erase(x, place(x, h));
-    assert(x->exporting > 0);
-    if (--x->exporting == 0)
+    list_remove(&who->link);
+    if (x->releasing && !is_exporting(x))
         pthread_cond_broadcast(&x->quiet);
     if (file_id && (!given || r < 0)) {
         int e = free_files(x, &file_id, 1);

@@ -14,6 +14,7 @@
  */
 #pragma once
 
+#include "base/list.h"
 #include "base/text.h"
 #include "worker/worker_volumes.h"
 
@@ -33,11 +34,16 @@ int worker_exports_sweep(struct worker_exports *x);
 uint64_t worker_exports_number(struct worker_exports *x);
 
 /* Around block_export(): while anyone is between begin and end no file is released. */
-void worker_exports_begin(struct worker_exports *x);
+struct worker_exporter {
+    const struct worker_route *route;
+    struct list link; /* private */
+};
+void worker_exports_begin(struct worker_exports *x, struct worker_exporter *who);
 /* file_id 0: nothing was exported. given: the session gets the descriptor by its call `order`; otherwise it goes nowhere. BLOCKING.
  * Errors, and then the descriptor must not be given out: -CV_CANCELLED the session said that this call has ended; -CV_NO_SPACE
  * too many files are held. */
-int worker_exports_end(struct worker_exports *x, uint64_t session, uint64_t order, uint64_t file_id, bool given);
+int worker_exports_end(struct worker_exports *x, struct worker_exporter *who, uint64_t session, uint64_t order,
+                       uint64_t file_id, bool given);
 
 /* Does this session hold this file? */
 bool worker_exports_has(struct worker_exports *x, uint64_t session, uint64_t file_id);

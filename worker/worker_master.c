@@ -18,6 +18,12 @@
 
 enum state { SEEKING, KNOWN, STOPPING };
 
+struct drops {
+    uint64_t done; /* the sequence up to which they are done */
+    uint32_t count;
+    struct rec_worker_drop all[];
+};
+
 struct worker_master {
     struct worker_master_options o;
     struct loop *loop;
@@ -36,9 +42,8 @@ struct worker_master {
 
     /* Removals being carried out: one lot at a time. */
     struct io_op drop_op;
-    struct rec_worker_drop *drops;
-    uint32_t drop_count;
-    uint64_t drop_done, dropped;
+    struct drops *drops;
+    uint64_t dropped;
     uint32_t drop_lot, lot; /* lots of an earlier leader count for nothing */
 
     void (*stopped)(void *arg);
@@ -241,15 +246,14 @@ static void seek(struct worker_master *m)
 
 /* ---- removals --------------------------------------------------------------------------------------------------- */
 
-/* On a file thread. In order; what is in use now is told again with the next heartbeat, and so is all after it. */
-static int drop_work(void *arg)
+/* In order; what is in use now is told again with the next heartbeat, and so is all after it. */
+static int drop_all(struct worker_volumes *v, void *arg)
 {
-    struct worker_master *m = arg;
-    struct worker_volumes *v = m->o.core->volumes;
+    struct drops *lot = arg;
     uint64_t done = 0;
     int r = 0;
-    for (uint32_t i = 0; r >= 0 && i < m->drop_count; i++) {
-        const struct rec_worker_drop *d = &m->drops[i];
+    for (uint32_t i = 0; r >= 0 && i < lot->count; i++) {
+        const struct rec_worker_drop *d = &lot->all[i];
         r = d->saved                 ? worker_volumes_outdate(v, d->inode, d->saved)
             : d->epoch == UINT64_MAX ? worker_volumes_remove(v, d->inode, BLOCK_REMOVE_DELETED)
                                      : worker_volumes_truncate(v, d->inode, d->size, d->epoch);
@@ -258,8 +262,16 @@ static int drop_work(void *arg)
     int synced = worker_volumes_sync_index(v);
     if (synced < 0)
         return synced;
-    m->drop_done = done;
+    lot->done = done;
     return r;
+}
+
+/* On a file thread. */
+static int drop_work(void *arg)
+{
+    struct worker_master *m = arg;
+    return worker_volumes_work(m->o.core->volumes, drop_all, m->drops,
+                               sizeof(*m->drops) + m->drops->count * sizeof(m->drops->all[0]));
 }
 
 static void drops_done(struct io_op *op, int result)
@@ -267,10 +279,10 @@ static void drops_done(struct io_op *op, int result)
     struct worker_master *m = container_of(op, struct worker_master, drop_op);
     uint64_t before = m->dropped;
     if (m->lot == m->drop_lot)
-        m->dropped = max(m->dropped, m->drop_done);
-    WORKER_COUNT(m->o.metrics, drops, m->dropped - before < m->drop_count ? m->dropped - before : m->drop_count);
+        m->dropped = max(m->dropped, m->drops->done);
+    WORKER_COUNT(m->o.metrics, drops, min(m->dropped - before, (uint64_t)m->drops->count));
     if (result < 0 && result != -CV_BUSY && result != -CV_STOPPING)
-        log_warn(result, "remove the blocks of inode %llu, retrying", (unsigned long long)m->drops[0].inode);
+        log_warn(result, "remove the blocks of inode %llu, retrying", (unsigned long long)m->drops->all[0].inode);
     free(m->drops);
     m->drops = NULL;
     if (m->stopped && !m->open)
@@ -282,15 +294,13 @@ static void take_drops(struct worker_master *m, const struct wire_list *list)
     if (m->drops || !list->count)
         return;
     uint32_t capacity = min(list->count, (uint32_t)DROPS_MAX);
-    m->drops = calloc(capacity, sizeof(*m->drops));
+    m->drops = calloc(1, sizeof(*m->drops) + capacity * sizeof(m->drops->all[0]));
     if (!m->drops)
         return;
-    m->drop_count = 0;
     rec_for_each (worker_drop, d, list) {
-        if (d.sequence > m->dropped && m->drop_count < capacity)
-            m->drops[m->drop_count++] = d;
+        if (d.sequence > m->dropped && m->drops->count < capacity)
+            m->drops->all[m->drops->count++] = d;
     }
-    m->drop_done = 0;
     m->drop_lot = m->lot;
     io_work(m->loop, &m->drop_op, drop_work, m, drops_done);
 }

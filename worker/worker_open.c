@@ -75,14 +75,15 @@ static int hold_file(struct worker_request *q)
 static int export_file(struct worker_request *q)
 {
     struct worker_core *c = q->net->core;
-    worker_exports_begin(c->exports);
+    struct worker_exporter who = {q->route};
+    worker_exports_begin(c->exports, &who);
     int r = block_export(q->store, &q->read, &q->export);
     uint64_t file = r == 0 ? q->export.file_id : 0;
     if (r == 0)
         r = look(q);
     if (r == 0 && q->presence.file_id != file)
         r = -CV_BUSY; /* replaced meanwhile: once more */
-    int e = worker_exports_end(c->exports, q->session, q->order, file, r == 0);
+    int e = worker_exports_end(c->exports, &who, q->session, q->order, file, r == 0);
     return r < 0 ? r : e;
 }
 

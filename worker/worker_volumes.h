@@ -72,6 +72,23 @@ void worker_volumes_reload(struct worker_volumes *v);
 /* Could the volumes have this worker.cache_bytes? Returns 0, or -CV_CONFIG_BAD with the reason in why. */
 int worker_volumes_fit(struct worker_volumes *v, uint64_t cache_bytes, char *why, size_t why_size);
 
+/* ---- for threads that serve all volumes: a disk that hangs must not keep them ---- */
+
+/* Run work on a file thread, with a copy of the size bytes at arg, and copy them back. If a volume leaves service and the work does not
+ * end, it runs again from the start, while the first run may go on at any time. So it must bear repeating, and must not reach the caller's
+ * memory through a pointer. With one volume in service this is a plain call. BLOCKING. Errors: those of work; -ENOMEM. */
+int worker_volumes_work(struct worker_volumes *v, int (*work)(struct worker_volumes *v, void *arg), void *arg,
+                        size_t size);
+
+/* worker_volumes_list() in that way. */
+int worker_volumes_walk(struct worker_volumes *v, struct block_cursor *cursor, struct block_info *out, int max);
+
+/* Replace a small file in the home in that way; name is a literal. BLOCKING. Errors: -CV_STOPPING the home has left service. */
+int worker_volumes_write_home(struct worker_volumes *v, const char *name, const void *p, size_t n);
+
+/* Is only one volume in service? Fast. */
+bool worker_volumes_lone(const struct worker_volumes *v);
+
 /* ---- one block ---- */
 
 enum route_use {

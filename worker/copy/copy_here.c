@@ -23,6 +23,8 @@ static bool write_whole(struct worker_core *c, const struct msg_block_write *m, 
 bool copy_here(struct worker_core *c, uint16_t type, const void *message, const void *data, uint32_t n,
                struct buf *answer)
 {
+    if (!worker_volumes_lone(c->volumes)) /* a disk may hang while others work, and only a request has a deadline */
+        return false;
     if (type == MSG_block_write)
         return write_whole(c, message, data, n, answer);
     if (type == MSG_block_sync) {

@@ -60,19 +60,16 @@ static void load(struct worker_scrub *s)
     s->since_ns = max(s->since_ns, s->state.finished_ns);
 }
 
-/* Not synced: if it is lost, some data is checked twice. */
+/* If that fails, some data is checked twice. */
 static void save(struct worker_scrub *s)
 {
-    char path[PATH_MAX + 16], temporary[PATH_MAX + 16];
+    char line[256];
     const struct rec_scrub_state *t = &s->state;
-    FILE *f = fopen(path_of(s, "scrub.new", temporary), "we");
+    int n = snprintf(line, sizeof(line),
+                     "%d %u %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu32 "\n", FORMAT,
+                     t->running, t->asked_ns, t->checked, t->damaged, t->finished_ns, s->cursor.inode, s->cursor.index);
     s->saved_ns = clock_ns();
-    if (!f)
-        return;
-    fprintf(f, "%d %u %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu32 "\n", FORMAT, t->running,
-            t->asked_ns, t->checked, t->damaged, t->finished_ns, s->cursor.inode, s->cursor.index);
-    if (fclose(f) != 0 || rename(temporary, path_of(s, "scrub", path)) < 0)
-        (void)remove(temporary);
+    (void)worker_volumes_write_home(s->core->volumes, "scrub", line, (size_t)n);
 }
 
 /* ---- one block -------------------------------------------------------------------------------------------------------------- */
@@ -82,18 +79,23 @@ static uint64_t rate(void *arg)
     return ((const struct worker_scrub *)arg)->core->options->scrub_rate;
 }
 
+struct chunk {
+    struct block_key key;
+    uint32_t index;
+};
+
 /* Returns the bytes that it has read. The route is held for one chunk, so the block may move in between. */
-static int check_chunk(struct worker_scrub *s, const struct block_info *b, uint32_t chunk)
+static int check_chunk(struct worker_volumes *v, void *arg)
 {
+    const struct chunk *c = arg;
     struct worker_route *route cleanup(worker_route_release_p) = NULL;
-    const struct block_key key = {.inode = b->inode, .index = b->index, .version = b->version};
-    int r = worker_route_take(s->core->volumes, &(struct rec_block){.inode = b->inode, .index = b->index}, ROUTE_LOOK,
-                              true, &route);
+    int r = worker_route_take(v, &(struct rec_block){.inode = c->key.inode, .index = c->key.index}, ROUTE_LOOK, true,
+                              &route);
     if (r < 0)
         return 0;
-    r = block_inspect(worker_route_store(route), &key, chunk);
+    r = block_inspect(worker_route_store(route), &c->key, c->index);
     if (r == -ENODATA || r == -CV_DATA_DAMAGED)
-        (void)block_read_verify(worker_route_store(route), &key, chunk); /* drops it, or stops serving it */
+        (void)block_read_verify(worker_route_store(route), &c->key, c->index); /* drops it, or stops serving it */
     return r;
 }
 
@@ -102,7 +104,8 @@ static void check_block(struct worker_scrub *s, const struct block_info *b)
     bool lost = b->lost;
     for (uint32_t chunk = 0; (uint64_t)chunk * BLOCK_CHUNK_BYTES < b->length && !s->thread.stopping; chunk++) {
         uint64_t began_ns = clock_ns();
-        int r = check_chunk(s, b, chunk);
+        struct chunk c = {{.inode = b->inode, .index = b->index, .version = b->version}, chunk};
+        int r = worker_volumes_work(s->core->volumes, check_chunk, &c, sizeof(c));
         bool damaged = r == -ENODATA || r == -CV_DATA_DAMAGED;
         uint64_t bytes = r > 0 ? (uint64_t)r : 0;
         lost |= r == -CV_DATA_DAMAGED;
@@ -161,7 +164,7 @@ static void *run(void *arg)
             n = 0;
             continue;
         }
-        n = worker_volumes_list(s->core->volumes, &s->cursor, &b, 1);
+        n = worker_volumes_walk(s->core->volumes, &s->cursor, &b, 1);
         if (n > 0)
             check_block(s, &b);
         else if (n == 0)

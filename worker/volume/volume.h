@@ -12,6 +12,7 @@
  *   volume_route.c         the table of routes
  *   volume_place.c         which volume has a block, and which gets it
  *   volume_roster.c        the file that lists the volumes
+ *   volume_work.c          calls that the caller can give up when a disk hangs
  *   volume_set.c           holding a volume; what a failed one has lost; policies
  *   volume_maintenance.c   the two threads of each volume
  *
@@ -36,6 +37,7 @@
 #define VOLUME_ROUTE_SHARDS  16
 #define VOLUME_ROUTE_BUCKETS 4096 /* of each */
 #define VOLUME_FIRST_ID      1
+#define VOLUME_COPY_COUNTS   1024
 
 /* Levels of a volume, in per cent of its capacity. Its store evicts from 96 on. */
 #define VOLUME_FILL_LEVEL 80 /* fetched data goes to a slower tier from here */
@@ -79,6 +81,9 @@ struct volume {
     /* volume_probe.c */
     struct volume_probe *probe;
     _Atomic uint64_t probe_steps; /* odd while a probe waits for the disk */
+
+    /* volume_work.c */
+    _Atomic int stuck; /* calls of volume_work() that were given up and have not ended */
 
     /* volume_trim.c */
     pthread_mutex_t trim_lock; /* guards the next two */
@@ -133,8 +138,11 @@ struct worker_volumes {
     _Atomic uint64_t promoted, demoted, trimmed, expired;
 
     struct route_shard shards[VOLUME_ROUTE_SHARDS];
-    pthread_rwlock_t
-        changing; /* read: a call changes an inode in each volume. A move waits for those that began before its copy ended */
+    _Atomic uint32_t copies[VOLUME_COPY_COUNTS]; /* volume_copies_of() */
+
+    /* volume_work.c */
+    struct loop *loop; /* between start and stop */
+    _Atomic int stuck; /* all work that was given up and has not ended */
 
     pthread_mutex_t lock; /* guards states of volumes and all below; never held across I/O */
     pthread_cond_t wake;
@@ -164,6 +172,12 @@ static inline bool volume_in_service(const struct volume *vol)
     return state == VOLUME_SERVING || state == VOLUME_LEAVING;
 }
 
+/* Rises when a move has copied a block of the inode, before it looks at the source again. Inodes share these counts. */
+static inline _Atomic uint32_t *volume_copies_of(struct worker_volumes *v, uint64_t inode)
+{
+    return &v->copies[inode % VOLUME_COPY_COUNTS];
+}
+
 /* ---- volume_members.c; the opener or the service thread, BLOCKING ---- */
 
 /* Can these be directories of this worker? Any thread. Logs. */
@@ -189,6 +203,12 @@ void volume_members_tune(struct worker_volumes *v);
 
 int volume_probe_start(struct volume *vol);
 void volume_probe_stop(struct volume *vol); /* fine if it does not run */
+
+/* It is out of service, and a call on its disk has not returned. Any thread. */
+bool volume_hangs(const struct volume *vol);
+
+/* Does the disk of a failed volume answer within two seconds, be it with an error? BLOCKING. */
+bool volume_answers(struct volume *vol);
 
 /* ---- volume_balance.c; the service thread, vol held, BLOCKING ---- */
 
@@ -307,6 +327,18 @@ int volume_roster_load(struct worker_volumes *v, const struct worker_dir *dirs, 
 
 /* Write it to every open volume. Returns the error of `probe`, which may be NULL; others that fail leave service. */
 int volume_roster_save(struct worker_volumes *v, const struct volume *probe);
+
+/* Replace a small file in its directory, by volume_work(). name is a literal. */
+int volume_write_file(struct volume *vol, const char *name, const void *p, size_t n);
+
+/* ---- volume_work.c ---- */
+
+int volume_work_start(struct worker_volumes *v);
+void volume_work_stop(struct worker_volumes *v); /* waits for work that is stuck; fine if it was not started */
+
+/* As worker_volumes_work(), for work that uses no other volume. The caller holds vol, or is the service thread. It does not run again.
+ * Errors: -CV_STOPPING the volume is out of service, and the work is stuck. */
+int volume_work(struct volume *vol, int (*work)(struct volume *vol, void *arg), void *arg, size_t size);
 
 /* ---- volume_set.c ---- */
 

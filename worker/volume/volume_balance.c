@@ -2,8 +2,10 @@
 /*
  * Chooses the blocks that move. Hot ones go up while the faster tier has room. Cold ones go down to make that room, and when a volume is
  * above its high level. Pinned blocks stay in their tier. A leaving volume gives away all that it can.
+ * Only look() and flush() wait for disks, and neither stays with one that hangs.
  */
 #include <errno.h>
+#include <stddef.h>
 #include <stdio.h>
 
 #include "base/clock.h"
@@ -26,9 +28,68 @@ struct batch {
     int error;        /* the last one that will not pass by itself */
 };
 
+struct seen {
+    struct block_info info;
+    struct block_usage use;
+    bool has_use; /* it was looked up, and found */
+    bool left;    /* it has moved away */
+};
+
+struct page {
+    struct block_cursor after;
+    int max;
+    bool written_too; /* the use of written blocks is wanted */
+    bool leaving;     /* that of all blocks, and whether they have left */
+    struct seen blocks[PAGE];
+};
+
+static int look_work(struct volume *vol, void *arg)
+{
+    struct page *p = arg;
+    struct block_info list[PAGE];
+    struct block_found found;
+    int n = block_store_list(vol->store, &p->after, list, p->max);
+    for (int i = 0; i < n; i++) {
+        const struct block_info *b = &list[i];
+        struct seen *s = &p->blocks[i];
+        bool wanted =
+            p->leaving ? b->dirty || !vol->abandoned : !b->pinned && !b->lost && (!b->dirty || p->written_too);
+        *s = (struct seen){*b};
+        s->left =
+            p->leaving && block_move_find(vol->store, b->inode, b->index, &found) == 0 && found.role == BLOCK_LEFT;
+        s->has_use = wanted && !s->left && block_store_usage(vol->store, b->inode, b->index, &s->use) == 0;
+    }
+    return n;
+}
+
+/* Returns the number of blocks. */
+static int look(struct volume *vol, struct block_cursor after, int max, struct page *p)
+{
+    p->after = after;
+    p->max = max;
+    return volume_work(vol, look_work, p, offsetof(struct page, blocks) + (size_t)max * sizeof(p->blocks[0]));
+}
+
+/* It may outlive the caller's holds. */
+static int move_work(struct worker_volumes *v, void *arg)
+{
+    struct batch *b = arg;
+    unsigned count = 0;
+    if (!volume_hold(b->from))
+        return 0;
+    while (count < b->count && volume_hold(b->moves[count].to))
+        count++;
+    volume_move(b->from, b->moves, count);
+    while (count)
+        volume_unhold(b->moves[--count].to);
+    volume_unhold(b->from);
+    return 0;
+}
+
 static void flush(struct batch *b)
 {
-    volume_move(b->from, b->moves, b->count);
+    if (b->count)
+        (void)worker_volumes_work(b->from->all, move_work, b, sizeof(*b));
     for (unsigned i = 0; i < b->count; i++) {
         int r = b->moves[i].result;
         b->moved |= r == 0;
@@ -43,7 +104,7 @@ static void flush(struct batch *b)
 /* Takes over the hold of `to`. */
 static void add(struct batch *b, uint64_t inode, uint32_t index, uint64_t bytes, struct volume *to, bool urgent)
 {
-    b->moves[b->count++] = (struct volume_move){inode, index, to, urgent};
+    b->moves[b->count++] = (struct volume_move){inode, index, to, urgent, .result = -CV_BUSY};
     b->bytes += bytes;
     b->planned += bytes;
     if (b->count == VOLUME_MOVES_MAX || b->bytes >= BATCH_BYTES)
@@ -70,12 +131,12 @@ static bool is_full_of_written(struct volume *vol)
     return volume_room(vol) < volume_capacity(vol) / 100 * (100 - VOLUME_FILL_LEVEL);
 }
 
-static void consider_down(struct batch *batch, const struct block_info *b, bool written_too)
+static void consider_down(struct batch *batch, const struct seen *seen)
 {
     struct volume *vol = batch->from;
-    struct block_usage use;
-    if (b->pinned || b->lost || (b->dirty && !written_too) ||
-        block_store_usage(vol->store, b->inode, b->index, &use) < 0 || use.exported || use.writing)
+    const struct block_info *b = &seen->info;
+    const struct block_usage use = seen->use;
+    if (!seen->has_use || use.exported || use.writing)
         return;
     if (use.warm && vol->cools)
         block_store_set_heat(vol->store, b->inode, b->index, BLOCK_HEAT_COOLER);
@@ -92,15 +153,13 @@ static void consider_down(struct batch *batch, const struct block_info *b, bool 
 static bool demote(struct volume *vol, uint64_t bytes, bool pressed)
 {
     struct batch batch = {.from = vol};
-    struct block_info page[PAGE];
-    bool written_too = vol->all->all_allowed && is_full_of_written(vol);
+    struct page page = {.written_too = vol->all->all_allowed && is_full_of_written(vol)};
     bytes = min(bytes, STEP_BYTES);
     for (int pages = 0; pages < STEP_PAGES && batch.planned < bytes && clock_ns() >= vol->down.not_before_ns; pages++) {
-        struct block_cursor next = vol->down.cursor;
-        int n = block_store_list(vol->store, &next, page, PAGE);
+        int n = look(vol, vol->down.cursor, PAGE, &page);
         for (int i = 0; i < n && batch.planned < bytes; i++) {
-            consider_down(&batch, &page[i], written_too);
-            vol->down.cursor = (struct block_cursor){page[i].inode, page[i].index, true};
+            consider_down(&batch, &page.blocks[i]);
+            vol->down.cursor = (struct block_cursor){page.blocks[i].info.inode, page.blocks[i].info.index, true};
         }
         if (n > 0)
             continue;
@@ -130,11 +189,11 @@ static bool make_room_above(struct volume *to, uint64_t bytes)
 static void consider_up(struct batch *batch, const struct block_key *key)
 {
     struct volume *vol = batch->from;
-    struct block_info b;
-    struct block_usage use;
-    if (block_store_list(vol->store, &(struct block_cursor){key->inode, key->index}, &b, 1) != 1 ||
-        b.inode != key->inode || b.index != key->index || b.pinned || b.dirty ||
-        block_store_usage(vol->store, b.inode, b.index, &use) < 0)
+    struct page page = {0};
+    int n = look(vol, (struct block_cursor){key->inode, key->index}, 1, &page);
+    const struct block_info b = page.blocks[0].info;
+    const struct block_usage use = page.blocks[0].use;
+    if (n != 1 || b.inode != key->inode || b.index != key->index || !page.blocks[0].has_use)
         return;
     const struct volume_wish w = wish_for(vol, &b, use.bytes);
     for (enum tier t = TIER_MEM; t < vol->tier; t++) {
@@ -172,18 +231,17 @@ bool volume_balance(struct volume *vol)
 /* ---- out ---- */
 
 /* Clean data goes along if there is free room for it. */
-static void consider_out(struct batch *batch, const struct block_info *b)
+static void consider_out(struct batch *batch, const struct seen *seen)
 {
     struct volume *vol = batch->from;
-    struct block_found found;
-    struct block_usage use = {0};
-    if (block_move_find(vol->store, b->inode, b->index, &found) == 0 && found.role == BLOCK_LEFT)
+    const struct block_info *b = &seen->info;
+    const struct block_usage use = seen->use;
+    if (seen->left)
         return;
     bool must = b->dirty || (b->pinned && !vol->abandoned);
     vol->left_over += must;
     if (!must && vol->abandoned)
         return;
-    (void)block_store_usage(vol->store, b->inode, b->index, &use);
     struct volume_wish w = wish_for(vol, b, use.bytes + batch->bytes);
     struct volume *to =
         must ? volume_choose(vol->all, &w, 1u << vol->tier) ?: volume_choose(vol->all, &w, TIER_SET_DISKS)
@@ -227,14 +285,13 @@ static enum volume_leaving end_walk(struct volume *vol)
 enum volume_leaving volume_empty(struct volume *vol)
 {
     struct batch batch = {.from = vol};
-    struct block_info page[PAGE];
+    struct page page = {.leaving = true};
     int n = 1;
     for (int pages = 0; n > 0 && pages < STEP_PAGES && batch.planned < STEP_BYTES; pages++) {
-        struct block_cursor next = vol->out.cursor;
-        n = block_store_list(vol->store, &next, page, PAGE);
+        n = look(vol, vol->out.cursor, PAGE, &page);
         for (int i = 0; i < n && batch.planned < STEP_BYTES; i++) {
-            consider_out(&batch, &page[i]);
-            vol->out.cursor = (struct block_cursor){page[i].inode, page[i].index, true};
+            consider_out(&batch, &page.blocks[i]);
+            vol->out.cursor = (struct block_cursor){page.blocks[i].info.inode, page.blocks[i].info.index, true};
         }
     }
     flush(&batch);

@@ -39,26 +39,28 @@ static int call_one(struct block_store *s, const struct call *c)
     return -EINVAL;
 }
 
-/* The first error counts; -ESTALE only if every volume says so. */
+/* The first error counts; -ESTALE only if every volume says so.
+ * A block that moves can escape a change: that passes the target before the copy is there, and the source after the move has checked it.
+ * So a change goes round again if a copy has ended meanwhile. Then it finds both. */
 static int call_all(struct worker_volumes *v, const struct call *c)
 {
     bool changes = c->what != CALL_SYNC && c->what != CALL_SYNC_INDEX, done = false;
     int r = 0, stale = 0;
-    if (changes)
-        pthread_rwlock_rdlock(&v->changing);
-    volume_for_each (vol, v) {
-        if (!volume_hold(vol))
-            continue;
-        int e = call_one(vol->store, c);
-        done |= e == 0;
-        if (e == -ESTALE)
-            stale = e;
-        else if (e < 0 && r == 0 && !volume_is_out(vol))
-            r = e;
-        volume_unhold(vol);
-    }
-    if (changes)
-        pthread_rwlock_unlock(&v->changing);
+    uint32_t copies;
+    do {
+        copies = *volume_copies_of(v, c->key.inode);
+        volume_for_each (vol, v) {
+            if (!volume_hold(vol))
+                continue;
+            int e = call_one(vol->store, c);
+            done |= e == 0;
+            if (e == -ESTALE)
+                stale = e;
+            else if (e < 0 && r == 0 && !volume_is_out(vol))
+                r = e;
+            volume_unhold(vol);
+        }
+    } while (changes && r == 0 && copies != *volume_copies_of(v, c->key.inode));
     return r < 0 || done ? r : stale;
 }
 
@@ -176,6 +178,33 @@ int worker_volumes_list(struct worker_volumes *v, struct block_cursor *cursor, s
     return n;
 }
 
+struct listing {
+    struct block_cursor cursor;
+    int max;
+    struct block_info blocks[];
+};
+
+static int list_work(struct worker_volumes *v, void *arg)
+{
+    struct listing *l = arg;
+    return worker_volumes_list(v, &l->cursor, l->blocks, l->max);
+}
+
+int worker_volumes_walk(struct worker_volumes *v, struct block_cursor *cursor, struct block_info *out, int max)
+{
+    const size_t size = sizeof(struct listing) + (size_t)max * sizeof(*out);
+    struct listing *l cleanup(freep) = malloc(size);
+    if (!l)
+        return -ENOMEM;
+    *l = (struct listing){*cursor, max};
+    int n = worker_volumes_work(v, list_work, l, size);
+    if (n > 0) {
+        *cursor = l->cursor;
+        memcpy(out, l->blocks, (size_t)n * sizeof(*out));
+    }
+    return n;
+}
+
 /* ---- exported files: the id names the volume ---- */
 
 static uint32_t directory_of(uint64_t file_id)
@@ -198,18 +227,38 @@ static struct volume *hold_from(struct worker_volumes *v, uint32_t id)
     return found;
 }
 
+static int release_work(struct volume *vol, void *file_id)
+{
+    return block_export_release(vol->store, *(uint64_t *)file_id);
+}
+
 int worker_volumes_export_release(struct worker_volumes *v, uint64_t file_id)
 {
     struct volume *vol cleanup(volume_unholdp) = hold_from(v, directory_of(file_id));
-    int r = vol && max(vol->id, 1u) == directory_of(file_id) ? block_export_release(vol->store, file_id) : 0;
+    int r = vol && max(vol->id, 1u) == directory_of(file_id) ? volume_work(vol, release_work, &file_id, sizeof(file_id))
+                                                             : 0;
     return r < 0 && volume_is_out(vol) ? 0 : r;
+}
+
+struct left_files {
+    uint64_t after, ids[64];
+    int max;
+};
+
+static int left_work(struct volume *vol, void *arg)
+{
+    struct left_files *l = arg;
+    return block_export_left(vol->store, l->after, l->ids, l->max);
 }
 
 int worker_volumes_export_left(struct worker_volumes *v, uint64_t after, uint64_t *out, int max)
 {
+    struct left_files l = {after, .max = min(max, (int)array_size(l.ids))};
     for (uint32_t id = directory_of(after);;) {
         struct volume *vol cleanup(volume_unholdp) = hold_from(v, id);
-        int r = vol ? block_export_left(vol->store, after, out, max) : 0;
+        int r = vol ? volume_work(vol, left_work, &l, sizeof(l)) : 0;
+        if (r > 0)
+            memcpy(out, l.ids, (size_t)r * sizeof(*out));
         if (!vol || r > 0 || (r < 0 && !volume_is_out(vol)))
             return r;
         id = max(vol->id, id) + 1;

@@ -15,16 +15,17 @@
 #include "worker/block/block_io.h"
 #include "worker/volume/volume.h"
 
-#define PAUSE_MIN_MS 5000ull /* before a failed volume is tried again; it doubles */
-#define PAUSE_MAX_MS 600000ull
-#define STABLE_NS    (3600 * NS_PER_S) /* in service for so long: the pause begins anew */
-#define OWN_FILE_MAX (1u << 20)
-#define REPLACE_HINT "to replace it, take it out of worker.dirs, reload, and put it back"
+#define PAUSE_MIN_MS  5000ull /* before a failed volume is tried again; it doubles */
+#define PAUSE_MAX_MS  600000ull
+#define STABLE_NS     (3600 * NS_PER_S) /* in service for so long: the pause begins anew */
+#define USERS_WAIT_MS 1000              /* for the last users of an empty volume */
+#define OWN_FILE_MAX  (1u << 20)
+#define REPLACE_HINT  "to replace it, take it out of worker.dirs, reload, and put it back"
 #define DAMAGED_HINT                                                                                                   \
     " is damaged. Restore that file, or give the worker up: cv node remove HOST, then format a new directory"
 
 /* What the worker keeps in its home besides the list of exports. */
-static const char *const own_files[] = {"incarnation", "settings", "access"};
+static const char *const own_files[] = {"incarnation", "settings", "access", "scrub"};
 
 /* ---- checking ---- */
 
@@ -47,6 +48,17 @@ static bool is_known_path(struct worker_volumes *v, const char *path)
         known |= vol->state != VOLUME_UNUSED && vol->has_served && strcmp(vol->path, path) == 0;
     pthread_mutex_unlock(&v->lock);
     return known;
+}
+
+/* Then nobody may look into it. */
+static bool is_hanging_path(struct worker_volumes *v, const char *path)
+{
+    bool hangs = false;
+    pthread_mutex_lock(&v->lock);
+    volume_for_each (vol, v)
+        hangs |= volume_hangs(vol) && strcmp(vol->path, path) == 0;
+    pthread_mutex_unlock(&v->lock);
+    return hangs;
 }
 
 static int check_new(const char *path, const char *origin)
@@ -85,6 +97,8 @@ int volume_members_check(struct worker_volumes *v, const struct worker_dir *dirs
         const char *path = dirs[i].path;
         struct block_identity_options id;
         struct uuid cluster;
+        if (is_hanging_path(v, path))
+            continue;
         int r = block_store_identity(path, &id);
         if (r < 0) { /* one that was ours may be away */
             r = is_known_path(v, path)   ? 0
@@ -270,16 +284,29 @@ static int try_open(struct volume *vol)
 
 /* ---- the home ---- */
 
-static void copy_own_file(const char *from, const char *to, const char *name)
+struct own_file {
+    const char *name;
+    size_t n;
+    char bytes[OWN_FILE_MAX];
+};
+
+static int read_own_file(struct volume *vol, void *arg)
 {
-    int from_dir cleanup(closep) = -1, to_dir cleanup(closep) = -1, fd cleanup(closep) = -1;
-    void *data cleanup(freep) = malloc(OWN_FILE_MAX);
-    size_t n = 0;
-    int r = data ? block_io_open(AT_FDCWD, from, O_RDONLY | O_DIRECTORY, &from_dir) : -ENOMEM;
-    r = r ?: block_io_open(from_dir, name, O_RDONLY, &fd) ?: block_io_read(fd, data, OWN_FILE_MAX, 0, &n);
-    r = r ?: block_io_open(AT_FDCWD, to, O_RDONLY | O_DIRECTORY, &to_dir) ?: block_io_replace(to_dir, name, data, n);
+    struct own_file *f = arg;
+    int dir cleanup(closep) = -1, fd cleanup(closep) = -1;
+    int r = block_io_open(AT_FDCWD, vol->path, O_RDONLY | O_DIRECTORY, &dir);
+    return r ?: block_io_open(dir, f->name, O_RDONLY, &fd) ?: block_io_read(fd, f->bytes, sizeof(f->bytes), 0, &f->n);
+}
+
+static void copy_own_file(struct volume *from, struct volume *to, const char *name)
+{
+    struct own_file *f cleanup(freep) = calloc(1, sizeof(*f));
+    if (f)
+        f->name = name;
+    int r = f ? volume_work(from, read_own_file, f, sizeof(*f)) : -ENOMEM;
+    r = r ?: volume_write_file(to, name, f->bytes, f->n);
     if (r < 0 && r != -ENOENT)
-        log_warn(r, "copy the file '%s' from '%s' to '%s'", name, from, to);
+        log_warn(r, "copy the file '%s' from '%s' to '%s'", name, from->path, to->path);
 }
 
 static unsigned rank_as_home(const struct volume *vol)
@@ -297,7 +324,7 @@ static void choose_home(struct worker_volumes *v)
     if (best == old)
         return;
     for (size_t i = 0; old && old->state != VOLUME_UNUSED && i < array_size(own_files); i++)
-        copy_own_file(old->path, best->path, own_files[i]);
+        copy_own_file(old, best, own_files[i]);
     pthread_mutex_lock(&v->lock);
     v->home = best;
     pthread_mutex_unlock(&v->lock);
@@ -378,7 +405,8 @@ static void name_all(struct worker_volumes *v, const struct worker_dir *dirs, ui
     for (int by_path = 0; by_path < 2; by_path++)
         for (uint32_t i = 0; i < count; i++) {
             struct block_identity_options id = {0};
-            if (done[i] || (!by_path && block_store_identity(dirs[i].path, &id) < 0))
+            if (done[i] ||
+                (!by_path && (is_hanging_path(v, dirs[i].path) || block_store_identity(dirs[i].path, &id) < 0)))
                 continue;
             struct volume *vol = by_path ? find_path(v, dirs[i].path) : find_id(v, id.directory_id);
             vol = vol ?: volume_add(v, dirs[i].path, id.directory_id, (enum tier)dirs[i].kind, false);
@@ -417,7 +445,7 @@ static int open_due(struct worker_volumes *v)
     for (int fresh = 0; fresh < 2; fresh++)
         volume_for_each (vol, v) {
             if (vol->state != VOLUME_FAILED || vol->store || (vol->id == 0) != fresh ||
-                (vol->named && clock_ns() < vol->retry_ns))
+                (vol->named && clock_ns() < vol->retry_ns) || (vol->id && !volume_answers(vol)))
                 continue;
             int r = try_open(vol);
             if (r == -CV_LOCKED && !v->running)
@@ -488,6 +516,12 @@ int volume_members_open(struct worker_volumes *v, const struct worker_dir *dirs,
     return 0;
 }
 
+static int close_work(struct volume *vol, void *arg)
+{
+    close_store(vol);
+    return 0;
+}
+
 void volume_members_tend(struct worker_volumes *v)
 {
     volume_for_each (vol, v) {
@@ -495,7 +529,7 @@ void volume_members_tend(struct worker_volumes *v)
             volume_unhold(vol);
         if (vol->state != VOLUME_FAILED || !vol->store || vol->users)
             continue;
-        close_store(vol);
+        (void)volume_work(vol, close_work, NULL, 0);
         vol->boot = 0;
         vol->pause_ms = clock_ns() > vol->opened_ns + STABLE_NS ? 0 : vol->pause_ms;
         pause_before_retry(vol);
@@ -525,14 +559,15 @@ static bool has_written(struct volume *vol)
 void volume_members_retire(struct volume *vol)
 {
     struct worker_volumes *v = vol->all;
-    if (v->lone)
+    int ms = 0;
+    if (v->lone || (v->stuck && vol->users))
         return;
     volume_set_state(vol, VOLUME_UNUSED, NULL);
-    while (vol->users)
+    while (vol->users && ++ms < USERS_WAIT_MS) /* one may be stuck on another disk */
         usleep(1000);
     if (vol->state != VOLUME_UNUSED) /* it has failed */
         return;
-    if (has_written(vol)) { /* a writer that had chosen it was slower than two walks */
+    if (ms == USERS_WAIT_MS || has_written(vol)) { /* a writer that had chosen it was slower than two walks */
         vol->unused = false;
         return volume_set_state(vol, VOLUME_LEAVING, NULL);
     }

@@ -111,18 +111,6 @@ static int sync_target(const struct step *steps, unsigned count, const struct vo
     return needed ? block_copy_sync(to->store) : 0;
 }
 
-/* A removal that passed the target before the copy was there has passed the source when this returns. Later ones find both. */
-static int wait_for_changes(struct worker_volumes *v)
-{
-    struct timespec until;
-    clock_gettime(CLOCK_REALTIME, &until);
-    until.tv_sec += URGENT_WAIT_MS / 1000;
-    if (pthread_rwlock_timedwrlock(&v->changing, &until) != 0)
-        return -CV_BUSY;
-    pthread_rwlock_unlock(&v->changing);
-    return 0;
-}
-
 static int check_same(struct volume *vol, const struct step *s)
 {
     struct block_copy_plan now;
@@ -168,7 +156,7 @@ static void drop_source(struct volume *from, struct step *s)
 void volume_move(struct volume *from, struct volume_move *moves, unsigned count)
 {
     struct step steps[VOLUME_MOVES_MAX], *const end = steps + count;
-    bool any = false, written = false;
+    bool written = false;
     assert(count <= VOLUME_MOVES_MAX);
     for (struct step *s = steps; s < end; s++) {
         *s = (struct step){.move = &moves[s - steps]};
@@ -176,12 +164,12 @@ void volume_move(struct volume *from, struct volume_move *moves, unsigned count)
         int r = s->move->result = begin(from, s);
         if (r == 0 && (r = copy(from, s)) < 0)
             abandon(s, r);
-        any |= r == 0;
+        if (r == 0)
+            ++*volume_copies_of(from->all, s->move->inode);
     }
     int r = 0;
     volume_for_each (to, from->all)
         r = r ?: sync_target(steps, count, to);
-    r = r ?: any ? wait_for_changes(from->all) : 0;
     for (struct step *s = steps; s < end; s++) {
         int e = s->route ? r ?: let_source_go(from, s) : 0;
         s->touched &= !s->written || !block_store_failed(from->store); /* then nobody knows whether it has left */
@@ -218,15 +206,26 @@ static void tidy_one(struct volume *vol, const struct block_moving *b)
     route_end_move(route->route, NULL);
 }
 
-bool volume_move_tidy(struct volume *vol)
+/* Returns 1 if there was nothing to tidy. */
+static int tidy_work(struct worker_volumes *v, void *slot)
 {
+    struct volume *vol = &v->volumes[*(ptrdiff_t *)slot];
     struct block_cursor cursor = {0};
     struct block_moving page[PAGE];
     int n;
+    if (!volume_hold(vol))
+        return 0;
     while ((n = block_move_list(vol->store, &cursor, page, PAGE)) > 0)
         for (int i = 0; i < n; i++)
             tidy_one(vol, &page[i]);
+    volume_unhold(vol);
     return n == 0 && !cursor.started;
+}
+
+bool volume_move_tidy(struct volume *vol)
+{
+    ptrdiff_t slot = vol - vol->all->volumes;
+    return worker_volumes_work(vol->all, tidy_work, &slot, sizeof(slot)) == 1;
 }
 
 /* ---- for requests ---- */

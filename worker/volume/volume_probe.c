@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 
 #include "base/clock.h"
+#include "base/error.h"
 #include "io/loop_health.h"
 #include "worker/block/block_io.h"
 #include "worker/volume/volume.h"
@@ -45,12 +46,14 @@ static bool rest(struct volume_probe *p)
 }
 
 /* Not every file system takes O_DIRECT, and the process may be out of descriptors: those are no failures of the disk. */
-static int read_identity(const struct volume *vol)
+static int read_identity(struct volume *vol, void *arg)
 {
     char path[WORKER_PATH_MAX + 16];
     _Alignas(DIRECT_BYTES) char page[DIRECT_BYTES];
     struct stat st;
+    pthread_mutex_lock(&vol->all->lock);
     snprintf(path, sizeof(path), "%s/identity", vol->path);
+    pthread_mutex_unlock(&vol->all->lock);
     if (stat(path, &st) < 0)
         return errno == ENOMEM ? 0 : -errno;
     int fd cleanup(closep) = open(path, O_RDONLY | O_DIRECT | O_CLOEXEC);
@@ -63,7 +66,7 @@ static bool probe(struct volume *vol)
     if (vol->all->lone || !volume_hold(vol))
         return false;
     vol->probe_steps++;
-    int r = read_identity(vol);
+    int r = read_identity(vol, NULL);
     vol->probe_steps++;
     if (r < 0)
         block_store_fail(vol->store, r, "looking for its file 'identity'");
@@ -84,9 +87,14 @@ static void watch(struct volume_probe *p, struct volume *other)
     volume_unhold(other);
 }
 
-static bool is_out_and_hangs(const struct volume *vol)
+bool volume_hangs(const struct volume *vol)
 {
-    return vol->state == VOLUME_FAILED && vol->probe_steps % 2;
+    return vol->state == VOLUME_FAILED && (vol->probe_steps % 2 || vol->stuck);
+}
+
+bool volume_answers(struct volume *vol)
+{
+    return volume_work(vol, read_identity, NULL, 0) != -CV_STOPPING;
 }
 
 static void *run(void *arg)
@@ -97,7 +105,7 @@ static void *run(void *arg)
         volume_for_each (other, p->volume->all) {
             if (watches)
                 watch(p, other);
-            if (is_out_and_hangs(other)) /* each time: work for it that was queued takes the new threads, too */
+            if (volume_hangs(other)) /* each time: work for it that was queued takes the new threads, too */
                 loops_replace_busy_threads();
         }
     }

@@ -125,14 +125,48 @@ static int encode(struct worker_volumes *v, struct buf *out)
     return buf_append(out, crc, sizeof(crc));
 }
 
+struct small_file {
+    const char *name; /* a literal */
+    size_t n;
+    char bytes[];
+};
+
 /* Not into an empty mount point. */
-static int write_roster(const struct volume *vol, const struct buf *roster)
+static int replace(const struct volume *vol, const char *name, const void *p, size_t n)
 {
     int fd cleanup(closep) = -1;
     int r = block_io_open(AT_FDCWD, vol->path, O_RDONLY | O_DIRECTORY, &fd);
     if (r == 0 && faccessat(fd, "identity", F_OK, 0) < 0)
         r = -errno;
-    return r ?: block_io_replace(fd, VOLUME_ROSTER_NAME, roster->p, roster->n);
+    return r ?: block_io_replace(fd, name, p, n);
+}
+
+static int replace_work(struct volume *vol, void *arg)
+{
+    const struct small_file *f = arg;
+    return replace(vol, f->name, f->bytes, f->n);
+}
+
+int volume_write_file(struct volume *vol, const char *name, const void *p, size_t n)
+{
+    struct small_file *f cleanup(freep) = malloc(sizeof(*f) + n);
+    if (!f)
+        return -ENOMEM;
+    *f = (struct small_file){name, n};
+    memcpy(f->bytes, p, n);
+    return volume_work(vol, replace_work, f, sizeof(*f) + n);
+}
+
+int worker_volumes_write_home(struct worker_volumes *v, const char *name, const void *p, size_t n)
+{
+    pthread_mutex_lock(&v->lock);
+    struct volume *home = v->home;
+    pthread_mutex_unlock(&v->lock);
+    if (!volume_hold(home))
+        return -CV_STOPPING;
+    int r = volume_write_file(home, name, p, n);
+    volume_unhold(home);
+    return r;
 }
 
 int volume_roster_save(struct worker_volumes *v, const struct volume *probe)
@@ -148,12 +182,12 @@ int volume_roster_save(struct worker_volumes *v, const struct volume *probe)
     v->sequence = max(v->sequence + 1, clock_wall_ns()); /* also above that of a volume that is away */
     int r = encode(v, &roster);
     if (r == 0 && probe)
-        r = write_roster(probe, &roster);
+        r = replace(probe, VOLUME_ROSTER_NAME, roster.p, roster.n);
     volume_for_each (vol, v) {
-        if (!roster.n || vol == probe || !vol->store || block_store_failed(vol->store))
+        if (!roster.n || vol == probe || !volume_in_service(vol) || block_store_failed(vol->store))
             continue;
-        int e = write_roster(vol, &roster);
-        if (e == -ENOSPC || e == -EDQUOT || e == -EMFILE || e == -ENFILE)
+        int e = volume_write_file(vol, VOLUME_ROSTER_NAME, roster.p, roster.n);
+        if (e == -ENOSPC || e == -EDQUOT || e == -EMFILE || e == -ENFILE || e == -ENOMEM)
             log_warn(e, "write '%s/" VOLUME_ROSTER_NAME "'", vol->path);
         else if (e < 0)
             block_store_fail(vol->store, e, "writing its file '" VOLUME_ROSTER_NAME "'");

@@ -258,7 +258,9 @@ static int try_take(struct route_shard *s, struct asker *a, bool may_block, stru
         return take_lone(s, a, ret) ? 0 : may_block ? find_route(s, a, ret) : -CV_NOT_PREPARED;
     if (r->finding)
         return -EINPROGRESS;
-    if (r->users ? !r->moving && volume_is_out(r->volume) : !revive(a, r)) {
+    if (r->users ? volume_is_out(r->volume) : !revive(a, r)) {
+        if (r->moving) /* the move may be stuck, and whoever joins it would be, too */
+            return may_block ? -CV_BUSY : -CV_NOT_PREPARED;
         unlist(s, r);
         return -EAGAIN;
     }

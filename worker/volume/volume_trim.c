@@ -115,7 +115,7 @@ static void expire(struct volume *vol, uint64_t shortest_ms)
     }
 }
 
-void volume_trim(struct volume *vol)
+static int trim_work(struct volume *vol, void *arg)
 {
     struct buf copy cleanup(buf_fini) = {0};
     uint64_t shortest_ms = UINT64_MAX;
@@ -134,4 +134,10 @@ void volume_trim(struct volume *vol)
     }
     if (shortest_ms != UINT64_MAX)
         expire(vol, shortest_ms);
+    return 0;
+}
+
+void volume_trim(struct volume *vol)
+{
+    (void)volume_work(vol, trim_work, NULL, 0);
 }

@@ -126,17 +126,12 @@ static void wake(struct worker_volumes *v)
 static struct worker_volumes *make(const struct worker_volumes_options *o)
 {
     struct worker_volumes *v = calloc(1, sizeof(*v));
-    pthread_rwlockattr_t writers_first;
     if (!v)
         return NULL;
     v->o = *o;
     v->probe_ms = VOLUME_PROBE_MS;
     pthread_mutex_init(&v->lock, NULL);
     pthread_cond_init(&v->wake, NULL);
-    pthread_rwlockattr_init(&writers_first);
-    pthread_rwlockattr_setkind_np(&writers_first, PTHREAD_RWLOCK_PREFER_WRITER_NONRECURSIVE_NP);
-    pthread_rwlock_init(&v->changing, &writers_first);
-    pthread_rwlockattr_destroy(&writers_first);
     for (struct volume *vol = v->volumes; vol < v->volumes + WORKER_VOLUMES_MAX; vol++) {
         vol->all = v;
         pthread_mutex_init(&vol->trim_lock, NULL);
@@ -173,7 +168,6 @@ struct worker_volumes *worker_volumes_free(struct worker_volumes *v)
     block_generations_free(v->generations);
     for (struct volume *vol = v->volumes; vol < v->volumes + WORKER_VOLUMES_MAX; vol++)
         pthread_mutex_destroy(&vol->trim_lock);
-    pthread_rwlock_destroy(&v->changing);
     pthread_cond_destroy(&v->wake);
     pthread_mutex_destroy(&v->lock);
     buf_fini(&v->losses);
@@ -185,7 +179,7 @@ struct worker_volumes *worker_volumes_free(struct worker_volumes *v)
 
 int worker_volumes_start(struct worker_volumes *v)
 {
-    int r = 0;
+    int r = volume_work_start(v);
     volume_members_tune(v);
     volume_for_each (vol, v)
         r = r ?: vol->store ? volume_maintenance_start(vol) ?: volume_probe_start(vol) : 0;
@@ -200,13 +194,14 @@ int worker_volumes_start(struct worker_volumes *v)
 void worker_volumes_stop(struct worker_volumes *v)
 {
     if (!atomic_exchange(&v->running, false))
-        return;
+        return volume_work_stop(v);
     pthread_mutex_lock(&v->lock);
     wake(v);
     pthread_mutex_unlock(&v->lock);
     pthread_join(v->thread, NULL);
     if (v->failures != v->saved_failures || v->all_allowed != v->saved_allowed)
         (void)volume_roster_save(v, NULL);
+    volume_work_stop(v);
     volume_for_each (vol, v)
         if (vol->maintenance) {
             volume_probe_stop(vol);

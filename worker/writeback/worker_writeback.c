@@ -42,17 +42,30 @@ static void go_on(struct taker *k);
 
 /* ---- blocks that the store has now --------------------------------------------------------------------------------- */
 
+struct rebasing {
+    struct saved_blocks *saved;
+    struct rec_saved_block block;
+};
+
+static int rebase(struct worker_volumes *v, void *arg)
+{
+    const struct rebasing *b = arg;
+    const struct rec_block block = {.inode = b->block.inode, .index = b->block.index};
+    struct worker_route *route cleanup(worker_route_release_p) = NULL;
+    int r = worker_route_wait(v, &block, ROUTE_LOOK, 0, &route);
+    if (r == 0)
+        saved_blocks_rebase(b->saved, worker_route_store(route), &b->block);
+    return r;
+}
+
 /* A block that fails here only loses its place in the cache: the leader tells all workers of it, too. */
 static int clean_work(void *arg)
 {
     struct taker *k = arg;
+    const struct worker_core *core = k->writeback->o.core;
     const struct rec_saved_block *b = (const void *)k->cleaning.p;
-    for (size_t n = k->cleaning.n / sizeof(*b); n > 0; n--, b++) {
-        const struct rec_block block = {.inode = b->inode, .index = b->index};
-        struct worker_route *route cleanup(worker_route_release_p) = NULL;
-        if (worker_route_wait(k->writeback->o.core->volumes, &block, ROUTE_LOOK, 0, &route) == 0)
-            saved_blocks_rebase(k->writeback->o.core->saved, worker_route_store(route), b);
-    }
+    for (size_t n = k->cleaning.n / sizeof(*b); n > 0; n--, b++)
+        (void)worker_volumes_work(core->volumes, rebase, &(struct rebasing){core->saved, *b}, sizeof(struct rebasing));
     return 0;
 }
 

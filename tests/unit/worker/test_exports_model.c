@@ -130,6 +130,11 @@ int worker_volumes_export_left(struct worker_volumes *v, uint64_t after, uint64_
     return block_export_left(m.store, after, out, max);
 }
 
+bool worker_route_failed(const struct worker_route *r)
+{
+    return false;
+}
+
 bool worker_route_may_move(const struct worker_route *r)
 {
     return false;

@@ -463,6 +463,39 @@ static int remove_at_link(enum block_io_op op)
     return 0;
 }
 
+static int move_after_looks(enum block_io_op op)
+{
+    if (op == BLOCK_IO_INDEX_READ && calls_left-- == 0) {
+        block_io_hook = NULL;
+        const struct rec_block b = written_block(1, BUCKET);
+        ck_ok(move_to(&b, "s", "h"));
+    }
+    return 0;
+}
+
+static int count_looks(enum block_io_op op)
+{
+    calls_left += op == BLOCK_IO_INDEX_READ;
+    return 0;
+}
+
+/* The removal has passed the target when the block moves, and has not reached the source. */
+TEST(a_block_that_moves_does_not_escape_a_change_of_its_inode)
+{
+    const char *dirs = "[HDD:64MiB]h [SSD:64MiB]s";
+    format_first(dirs);
+    ck_ok(try_open(dirs));
+    worker_volumes_allow_all(t.v);
+    fetch(1, MIB);
+    block_io_hook = count_looks;
+    ck_ok(block_store_remove(volume_named("h")->store, 1, BLOCK_REMOVE_CLEAN));
+    block_io_hook = move_after_looks;
+    ck_ok(worker_volumes_remove(t.v, 1, BLOCK_REMOVE_CLEAN));
+    ck_assert(!block_io_hook);
+    ck_assert_uint_eq(used_of("s") + used_of("h"), 0);
+    close_volumes();
+}
+
 TEST(a_block_that_is_removed_from_its_source_during_the_copy_does_not_live_on)
 {
     struct rec_block b = written_block(1, BUCKET);

@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A disk that hangs: the next call of one kind does not return before hang_end(). The test then fails the volume, as a probe would. */
+#pragma once
+
+#include <pthread.h>
+#include <semaphore.h>
+
+#include "base/clock.h"
+#include "tests/unit/unit.h"
+#include "worker/block/block_io.h"
+#include "worker/volume/volume.h"
+
+static struct {
+    _Atomic int op;       /* BLOCK_IO_OPS: none */
+    _Atomic int passes;   /* so many of them go well first */
+    _Atomic unsigned has; /* threads that hang */
+    sem_t end;
+} hang;
+
+/* The threads of one volume may hang, and nothing has to go on without them. */
+static inline int hang_hook(enum block_io_op op)
+{
+    char name[16] = "";
+    int wanted = (int)op;
+    pthread_getname_np(pthread_self(), name, sizeof(name));
+    if (hang.op != wanted || strcmp(name, "maintenance") == 0 || strcmp(name, "flow") == 0 || hang.passes-- > 0 ||
+        !atomic_compare_exchange_strong(&hang.op, &wanted, BLOCK_IO_OPS))
+        return 0;
+    hang.has++;
+    while (sem_wait(&hang.end) < 0)
+        ;
+    return 0;
+}
+
+/* Before any store is used. */
+static inline void hang_init(void)
+{
+    hang.op = BLOCK_IO_OPS;
+    sem_init(&hang.end, 0, 0);
+    block_io_hook = hang_hook;
+}
+
+/* The service thread takes a whole turn, so that it has no roster left to write. */
+static inline void hang_settle(struct worker_volumes *v)
+{
+    for (int turn = 0; turn < 3; turn++) {
+        pthread_mutex_lock(&v->lock);
+        v->woken = true;
+        pthread_cond_signal(&v->wake);
+        pthread_mutex_unlock(&v->lock);
+        until(!__atomic_load_n(&v->woken, __ATOMIC_RELAXED));
+    }
+}
+
+static inline void hang_at(enum block_io_op op, int passes)
+{
+    hang.passes = passes;
+    hang.op = (int)op;
+}
+
+static inline void hang_take_out(struct volume *vol)
+{
+    vol->all->probe_ms = 20;
+    ck_assert(volume_hold(vol));
+    block_store_fail(vol->store, -ETIMEDOUT, "a test");
+    ck_assert(volume_is_out(vol));
+    volume_unhold(vol);
+}
+
+static inline void hang_end(void)
+{
+    for (; hang.has; hang.has--)
+        sem_post(&hang.end);
+}

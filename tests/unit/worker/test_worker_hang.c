@@ -1,0 +1,139 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A worker with two disks, one of which hangs. RocksDB inside, so not for the thread sanitizer. */
+#include "tests/unit/worker/worker_test.h"
+
+#include "tests/unit/worker/hang_test.h"
+#include "worker/copy/copy_here.h"
+#include "worker/worker_core.h"
+
+static struct rig g;
+static struct peer p;
+static struct worker_core *core;
+static struct volume *first; /* it gets what is new, and will hang */
+
+static void begin(void)
+{
+    char dirs[2][600];
+    hang_init();
+    rig_begin(&g, "64MiB", "  disk_timeout_ms: 2s\n");
+    core = (struct worker_core *)(uintptr_t)worker_core_of(g.worker);
+    first = &core->volumes->volumes[0];
+    snprintf(dirs[0], sizeof(dirs[0]), "[SSD:64MiB]%s", g.dir);
+    snprintf(dirs[1], sizeof(dirs[1]), "[HDD:64MiB]%s/second", unit_tempdir());
+    ck_ok(worker_volumes_set_dirs(core->volumes, &(struct option_list){(char *[]){dirs[0], dirs[1]}, 2}, NULL));
+    worker_volumes_allow_all(core->volumes);
+    until(core->volumes->tiers == TIER_SET_DISKS && core->registered);
+    hang_settle(core->volumes);
+    peer_begin(&p, g.socket, SESSION);
+}
+
+static void end(void)
+{
+    hang_end();
+    peer_end(&p);
+    rig_end(&g);
+}
+
+static struct rec_block cache(uint64_t inode, enum tier tier)
+{
+    const struct rec_block b = clean_block(inode, 0, 2 * MIB);
+    struct msg_block_fill_answer a;
+    ufs_file(&g, inode, BASE, 2 * MIB);
+    ck_ok(fill(&p, &b, 0, 2, BLOCK_LOAD | 1u << tier << BLOCK_TIERS_SHIFT, &a));
+    until(!first[0].routes && !first[1].routes); /* the fill has ended */
+    return b;
+}
+
+static void tell_deletion(uint64_t sequence, uint64_t inode)
+{
+    g.master.has_drop = false;
+    uint32_t beats = g.master.beats;
+    until(g.master.beats > beats + 1);
+    g.master.drop = (struct rec_worker_drop){.sequence = sequence, .inode = inode, .epoch = UINT64_MAX};
+    g.master.has_drop = true;
+}
+
+static bool ask_for_sweep(void)
+{
+    core->drops_missed = true;
+    return true;
+}
+
+TEST(deletions_go_on)
+{
+    begin();
+    cache(1, TIER_SSD);
+    cache(2, TIER_HDD);
+    hang_at(BLOCK_IO_UNLINK, 0);
+    tell_deletion(1, 1);
+    until(hang.has);
+    hang_take_out(first);
+    until(g.master.dropped == 1);
+    tell_deletion(2, 2);
+    until(g.master.dropped == 2);
+    ck_assert_uint_eq(presence(&p, 2).blocks, 0);
+    end();
+}
+
+/* The block moves up, so its copy is being filled in the first volume when the second one hangs. */
+TEST(deletions_pass_a_file_that_a_stuck_move_has_in_hand)
+{
+    begin();
+    const struct rec_block b = cache(1, TIER_HDD);
+    hang_at(BLOCK_IO_WRITE, 0);
+    until(get_checked(&p, &b, 0, 2 * MIB, BASE) > 0 && hang.has);
+    hang_take_out(first + 1);
+    tell_deletion(1, 1);
+    until(g.master.dropped == 1);
+    g.master.orphan = 1;
+    hang_end();
+    until(ask_for_sweep() && rig_metric(&g, "used_bytes") == 0);
+    end();
+}
+
+TEST(sweeps_go_on)
+{
+    begin();
+    cache(1, TIER_SSD);
+    cache(2, TIER_HDD);
+    hang_at(BLOCK_IO_INDEX_WRITE, 0);
+    g.master.orphan = 1;
+    until(ask_for_sweep() && hang.has);
+    hang_take_out(first);
+    g.master.orphan = 2;
+    until(ask_for_sweep() && presence(&p, 2).blocks == 0);
+    end();
+}
+
+/* A release waits for the exports that are under way, and new exports wait for the release. */
+TEST(descriptors_are_given_out_and_taken_back_beside_a_stuck_export)
+{
+    struct pending stuck;
+    begin();
+    const struct rec_block a = cache(1, TIER_SSD), b = cache(2, TIER_HDD);
+    hang_at(BLOCK_IO_INDEX_WRITE, 0);
+    ask_begin(&p, &stuck, MSG_block_open, msg_block_open_desc(), &(struct msg_block_open){.block = a}, NULL, 0);
+    until(hang.has);
+    hang_take_out(first);
+    for (int i = 0; i < 2; i++) {
+        struct opened o = open_block(&p, &b, 0);
+        ck_ok(o.result);
+        close_fd(o.fd);
+        ck_ok(release_file(&p, o.m.file));
+    }
+    hang_end();
+    struct answer late = ask_end(&stuck);
+    answer_free(&late);
+    end();
+}
+
+TEST(a_repair_sends_requests_to_its_own_worker_while_another_disk_could_serve)
+{
+    struct buf answer cleanup(buf_fini) = {0};
+    const struct msg_block_sums m = {written_block(1, 10, 100), .target = 1};
+    begin();
+    ck_assert(!copy_here(core, MSG_block_sums, &m, NULL, 0, &answer));
+    hang_take_out(first);
+    ck_assert(copy_here(core, MSG_block_sums, &m, NULL, 0, &answer));
+    end();
+}
