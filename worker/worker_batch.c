@@ -10,8 +10,6 @@
 #include "base/error.h"
 #include "worker/worker_net.h"
 
-#define STUCK_MS 10000 /* of one batch */
-
 /* Neighbours that go to the same volume share a call. */
 static int work_on_all(void *arg)
 {
@@ -64,7 +62,8 @@ static void start(struct loop_hook *hook)
 /* A batch on a disk that hangs may never end, and the other volumes still work. So those behind it go the usual way. */
 static void pass_stuck_batch(struct worker_batch *b, uint64_t now_ns)
 {
-    if (!b->count || now_ns < b->requests[0]->hops.last_ns + STUCK_MS * NS_PER_MS)
+    const struct worker_request *first = b->count ? b->requests[0] : NULL;
+    if (!first || now_ns < first->hops.last_ns + first->net->core->options->disk_timeout_ms / 2 * NS_PER_MS)
         return;
     for (struct list *e; (e = list_pop_front(&b->waiting));) {
         struct worker_request *q = list_entry(e, struct worker_request, link);

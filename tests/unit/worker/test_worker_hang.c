@@ -137,3 +137,46 @@ TEST(a_repair_sends_requests_to_its_own_worker_while_another_disk_could_serve)
     ck_assert(copy_here(core, MSG_block_sums, &m, NULL, 0, &answer));
     end();
 }
+
+static void write_small(struct pending *w, uint64_t inode)
+{
+    static const char data[] = "a small file";
+    const struct msg_block_write m = {
+        .block = written_block(inode, 10, 0), .crc = crc32c(0, data, sizeof(data)), .whole = 1};
+    ask_begin(&p, w, MSG_block_write, msg_block_write_desc(), &m, data, sizeof(data));
+}
+
+static bool is_answered(struct pending *w)
+{
+    int value;
+    return sem_getvalue(&w->done, &value) == 0 && value > 0;
+}
+
+/* Each new file looks whether the batch is stuck. One comes with each heartbeat. */
+TEST(small_files_pass_a_batch_that_is_stuck)
+{
+    static struct pending writes[500];
+    uint32_t count = 0;
+    begin();
+    g.master.bundles = true;
+    until(core->bundles);
+    hang_at(BLOCK_IO_WRITE, 0);
+    write_small(&writes[count++], 1);
+    until(hang.has);
+    hang_take_out(first);
+    do {
+        uint32_t beats = g.master.beats;
+        ck_assert_uint_lt(count, array_size(writes));
+        write_small(&writes[count], 1 + count);
+        count++;
+        until(g.master.beats > beats);
+    } while (!is_answered(&writes[1]));
+    ck_assert(!is_answered(&writes[0]));
+    hang_end();
+    for (uint32_t i = 0; i < count; i++) {
+        struct answer a = ask_end(&writes[i]);
+        ck_assert_msg(i == 0 || a.result == 0, "file %u: %s", i, cv_error_name(a.result));
+        answer_free(&a);
+    }
+    end();
+}
