@@ -72,6 +72,23 @@ TEST(readers_of_another_host_share_the_memory_and_fetch_nothing_twice)
     rig_stop(&rig);
 }
 
+/* The window on this host grows to 128 MiB, whose sixteenth would be a whole block of the rig. */
+TEST(a_reader_of_another_host_has_the_owner_fetch_in_sixteenths_of_its_window)
+{
+    enum { RANGES = 96, RANGE = 1 << 20 };
+    struct curvine *cv;
+    ck_assert_int_eq(bounds_lower("client_ahead_remote=16777216"), 0);
+    rig_start(&rig, 1, 1, false);
+    with_base((uint64_t)RANGES * RANGE);
+    ck_ok(curvine_open(&(struct curvine_options){.masters = rig.address, .timeout_ms = 10000, .memory_bytes = 16 << 20},
+                       &cv));
+    struct curvine_file *f = rig_open_file(cv, 0, O_RDONLY);
+    for (uint64_t i = 0; i < RANGES; i++)
+        expect_base(f, 0, i * RANGE, RANGE, RANGE);
+    ck_assert_int_ge(rig.workers[0].count[MSG_block_fill & 0x3f], RANGES * 3 / 4);
+    end_file(cv, f);
+}
+
 /* ---- threads, and workers that break connections ----------------------------------------------------------------------------- */
 
 #define PLAYERS 4
