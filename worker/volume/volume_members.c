@@ -562,6 +562,10 @@ void volume_members_retire(struct volume *vol)
     int ms = 0;
     if (v->lone || (v->stuck && vol->users))
         return;
+    if (vol->routes || has_written(vol)) { /* asked in service first: an fsync passes an unused volume by */
+        vol->unused = false;
+        return;
+    }
     volume_set_state(vol, VOLUME_UNUSED, NULL);
     while (vol->users && ++ms < USERS_WAIT_MS) /* one may be stuck on another disk */
         usleep(1000);
