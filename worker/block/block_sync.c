@@ -3,6 +3,7 @@
 
 #include "base/bytes.h"
 #include "base/hash.h"
+#include "base/log.h"
 #include "worker/block/block_commit.h"
 #include "worker/block/block_durable.h"
 #include "worker/block/block_file.h"
@@ -150,15 +151,29 @@ int block_store_sync_most(struct block_store *s)
     return move_mark(s, false);
 }
 
+/* A syncfs reports a failure only once. So this one counts as a shared sync (block_group.c), and after a failure none proves anything. */
 void block_sync_inherited(struct block_store *s)
 {
     pthread_mutex_lock(&s->lock);
     bool due = s->unloaded.inherited && s->has_neighbours; /* the only volume never leaves service */
     pthread_mutex_unlock(&s->lock);
-    if (!due || block_io_sync_all(s->dir.fd) < 0)
+    if (!due)
         return;
+    const bool reports = block_io_sync_all_works(s->dir.fd);
     pthread_mutex_lock(&s->lock);
-    s->unloaded.inherited = false;
+    due = !s->group_busy && (s->group_works || !reports);
+    s->group_busy |= due;
+    pthread_mutex_unlock(&s->lock);
+    if (!due)
+        return;
+    int r = block_io_sync_all(s->dir.fd);
+    if (r < 0 && reports)
+        log_warn(r, "sync the file system of the data directory: syncing each file by itself from now on");
+    pthread_mutex_lock(&s->lock);
+    s->unloaded.inherited = r < 0;
+    s->group_works &= r == 0;
+    s->group_busy = false;
+    pthread_cond_broadcast(&s->changed);
     pthread_mutex_unlock(&s->lock);
 }
 

@@ -6,6 +6,7 @@
 #include <sys/resource.h>
 
 #include "tests/unit/block/block_test.h"
+#include "worker/block/block_sync.h"
 
 static int write_one(struct block_store *s, uint64_t inode)
 {
@@ -185,6 +186,19 @@ TEST(after_a_shared_sync_has_failed_each_file_is_asked)
     ck_ok(block_store_sync(s));
     ck_assert_uint_eq(status_of(s).file_syncs, MANY);
     ck_assert(!s->group_works);
+    block_store_free(s);
+}
+
+TEST(the_sync_for_an_earlier_process_hides_no_failure_from_a_shared_sync)
+{
+    struct block_store *s = with_many_files();
+    s->unloaded.inherited = s->has_neighbours = true;
+    block_io_hook = disturb_first_sync;
+    block_sync_inherited(s);
+    ck_ok(block_store_sync(s));
+    ck_assert_uint_eq(status_of(s).file_syncs, MANY);
+    block_sync_inherited(s);
+    ck_assert(s->unloaded.inherited == block_io_sync_all_works(s->dir.fd));
     block_store_free(s);
 }
 
