@@ -370,6 +370,8 @@ static int sync_file(struct block_store *s, struct block_file *f, bool always)
         r = sync_folder(s, f->type == BLOCK_FILE_BACKING ? f->id & 0xff : shared, folder, named);
         if (r == 0 && written)
             r = sync_folder(s, BLOCK_FOLDER_WRITTEN, "written", named);
+        if (block_io_lost(r)) /* the next process does not know that the name is new */
+            return block_store_fail_sync(s, r, "sync of a folder");
     }
     if (r < 0)
         return block_store_fail(s, r, "sync of a data file");

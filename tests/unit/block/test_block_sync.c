@@ -94,6 +94,24 @@ TEST(an_fsync_beside_one_that_fails_does_not_succeed)
     block_store_free(s);
 }
 
+static int fail_folders(enum block_io_op op)
+{
+    return op == BLOCK_IO_SYNC_DIR ? -EIO : 0;
+}
+
+TEST(a_restart_does_not_hide_that_the_sync_of_a_folder_has_failed)
+{
+    struct block_store *s = test_new(64 * MIB);
+    const uint64_t boot = block_store_boot(s);
+    ck_ok(write_one(s, 1));
+    block_io_hook = fail_folders;
+    ck_error(block_write_sync(s, 1), -EIO);
+    block_io_hook = NULL;
+    s = test_reopen(s, 64 * MIB);
+    ck_assert_uint_ne(block_store_boot(s), boot);
+    block_store_free(s);
+}
+
 static int count_syncs(enum block_io_op op)
 {
     failed.syncs += op == BLOCK_IO_SYNC || op == BLOCK_IO_INDEX_SYNC || op == BLOCK_IO_SYNC_DIR;
