@@ -9,8 +9,7 @@
 #include "base/clock.h"
 #include "worker/fill/recent_blocks.h"
 
-#define REBASE_LOCKS 16
-#define TELL_NS      (60 * NS_PER_S)
+#define TELL_NS (60 * NS_PER_S)
 
 struct saved {
     struct recent_block block;
@@ -22,8 +21,9 @@ struct saved {
 
 struct saved_blocks {
     const struct worker_core *core;
-    pthread_mutex_t rebasing[REBASE_LOCKS]; /* by block; taken before lock */
-    pthread_mutex_t lock;
+    pthread_mutex_t lock; /* guards all below */
+    pthread_cond_t rebased;
+    struct list rebases; /* that are under way */
     struct recent_blocks blocks;
 };
 
@@ -84,19 +84,42 @@ unsigned saved_blocks_holders(struct saved_blocks *s, const struct block_key *ke
 
 /* ---- from written to cached ---- */
 
+struct rebase {
+    struct list link;
+    const struct block_store *store;
+    uint64_t inode;
+    uint32_t index;
+};
+
+/* One on a disk that hangs never ends, so it must not hold up other stores. Lock held. */
+static bool is_under_way(struct saved_blocks *s, const struct rebase *r)
+{
+    list_for_each (e, &s->rebases) {
+        const struct rebase *other = list_entry(e, struct rebase, link);
+        if (other->store == r->store && other->inode == r->inode && other->index == r->index)
+            return true;
+    }
+    return false;
+}
+
 /* A block that fails here only loses its place in the cache. */
 void saved_blocks_rebase(struct saved_blocks *s, struct block_store *store, const struct rec_saved_block *b)
 {
     const struct block_key written = {.inode = b->inode, .index = b->index, .version = b->version}, key = clean_key(b);
-    pthread_mutex_t *rebasing = &s->rebasing[(b->inode + b->index) % REBASE_LOCKS];
-    pthread_mutex_lock(rebasing);
+    struct rebase r = {.store = store, .inode = b->inode, .index = b->index};
+    pthread_mutex_lock(&s->lock);
+    while (is_under_way(s, &r))
+        pthread_cond_wait(&s->rebased, &s->lock);
+    list_push_back(&s->rebases, &r.link);
+    pthread_mutex_unlock(&s->lock);
     (void)block_write_rebase(store, &written, b->epoch, b->length, b->base_version);
     pthread_mutex_lock(&s->lock);
     struct saved *saved = recent_blocks_find(&s->blocks, &key);
     if (saved)
         saved->to_adopt = false;
+    list_remove(&r.link);
+    pthread_cond_broadcast(&s->rebased);
     pthread_mutex_unlock(&s->lock);
-    pthread_mutex_unlock(rebasing);
 }
 
 void saved_blocks_adopt(struct saved_blocks *s, struct block_store *store, const struct block_key *key)
@@ -170,8 +193,8 @@ int saved_blocks_new(const struct worker_core *core, struct saved_blocks **ret)
     }
     s->core = core;
     pthread_mutex_init(&s->lock, NULL);
-    for (unsigned i = 0; i < REBASE_LOCKS; i++)
-        pthread_mutex_init(&s->rebasing[i], NULL);
+    pthread_cond_init(&s->rebased, NULL);
+    list_init(&s->rebases);
     *ret = s;
     return 0;
 }
@@ -182,8 +205,7 @@ struct saved_blocks *saved_blocks_free(struct saved_blocks *s)
         return NULL;
     recent_blocks_fini(&s->blocks);
     pthread_mutex_destroy(&s->lock);
-    for (unsigned i = 0; i < REBASE_LOCKS; i++)
-        pthread_mutex_destroy(&s->rebasing[i]);
+    pthread_cond_destroy(&s->rebased);
     free(s);
     return NULL;
 }

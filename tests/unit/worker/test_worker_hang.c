@@ -4,6 +4,7 @@
 
 #include "tests/unit/worker/hang_test.h"
 #include "worker/copy/copy_here.h"
+#include "worker/fill/saved_blocks.h"
 #include "worker/worker_core.h"
 
 static struct rig g;
@@ -102,6 +103,35 @@ TEST(sweeps_go_on)
     hang_take_out(first);
     g.master.orphan = 2;
     until(ask_for_sweep() && presence(&p, 2).blocks == 0);
+    end();
+}
+
+static void *rebase_in(void *volume)
+{
+    struct volume *vol = volume;
+    saved_blocks_rebase(core->saved, vol->store, &(struct rec_saved_block){1, 0, 10, 10, 2 * MIB, 11});
+    volume_unhold(vol);
+    return NULL;
+}
+
+/* The clean-up after an upload runs again when it was given up, and the route of the block leads to the other volume then. */
+TEST(a_saved_block_is_rebased_beside_a_rebase_that_is_stuck)
+{
+    pthread_t stuck;
+    begin();
+    const struct rec_block b = written_block(1, 10, 0);
+    ck_ok(put(&p, &b, 0, MIB, 10));
+    ck_ok(put(&p, &b, MIB, MIB, 10));
+    hang_at(BLOCK_IO_INDEX_WRITE, 0);
+    ck_assert(volume_hold(first));
+    ck_ok(-pthread_create(&stuck, NULL, rebase_in, first));
+    until(hang.has);
+    hang_take_out(first);
+    ck_assert(volume_hold(first + 1));
+    rebase_in(first + 1);
+    ck_assert_int_eq(pthread_tryjoin_np(stuck, NULL), EBUSY);
+    hang_end();
+    pthread_join(stuck, NULL);
     end();
 }
 
