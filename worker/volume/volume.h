@@ -340,6 +340,9 @@ void volume_work_stop(struct worker_volumes *v); /* waits for work that is stuck
  * Errors: -CV_STOPPING the volume is out of service, and the work is stuck. */
 int volume_work(struct volume *vol, int (*work)(struct volume *vol, void *arg), void *arg, size_t size);
 
+/* Does this thread run work that its caller has given up? */
+bool volume_work_is_given_up(void);
+
 /* ---- volume_set.c ---- */
 
 /* Keep its store open. false: it is not in service; one whose store has failed is taken out here. */

@@ -41,7 +41,8 @@ static int call_one(struct block_store *s, const struct call *c)
 
 /* The first error counts; -ESTALE only if every volume says so.
  * A block that moves can escape a change: that passes the target before the copy is there, and the source after the move has checked it.
- * So a change goes round again if a copy has ended meanwhile. Then it finds both. */
+ * So a change goes round again if a copy has ended meanwhile. Then it finds both.
+ * Work that was given up stops: another run has made its changes, and the volumes may have newer blocks by now. */
 static int call_all(struct worker_volumes *v, const struct call *c)
 {
     bool changes = c->what != CALL_SYNC && c->what != CALL_SYNC_INDEX, done = false;
@@ -50,6 +51,8 @@ static int call_all(struct worker_volumes *v, const struct call *c)
     do {
         copies = *volume_copies_of(v, c->key.inode);
         volume_for_each (vol, v) {
+            if (volume_work_is_given_up())
+                return -CV_STOPPING;
             if (!volume_hold(vol))
                 continue;
             int e = call_one(vol->store, c);

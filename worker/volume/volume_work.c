@@ -24,15 +24,16 @@ struct work {
     struct io_op op;
     _Atomic unsigned refs; /* of the caller and the loop */
 
-    pthread_mutex_t lock; /* guards the next three */
+    pthread_mutex_t lock; /* guards the next four */
     pthread_cond_t end;
-    bool ended, given_up;
+    bool ended;
+    _Atomic bool given_up; /* the work reads it without the lock */
     int result;
 
     _Alignas(max_align_t) char arg[];
 };
 
-static _Thread_local bool is_working;
+static _Thread_local const struct work *current; /* what this thread runs */
 
 static void work_unref(struct work *w)
 {
@@ -56,8 +57,9 @@ static void count_stuck(struct work *w, int change)
 static int run(void *arg)
 {
     struct work *w = arg;
-    is_working = true;
+    current = w;
     int r = w->volume ? w->on_one(w->volume, w->arg) : w->on_all(w->all, w->arg);
+    current = NULL;
     volume_unholdp(&w->volume);
     pthread_mutex_lock(&w->lock);
     w->result = r;
@@ -66,6 +68,11 @@ static int run(void *arg)
     pthread_mutex_unlock(&w->lock);
     pthread_cond_signal(&w->end);
     return 0;
+}
+
+bool volume_work_is_given_up(void)
+{
+    return current && current->given_up;
 }
 
 static void done(struct io_op *op, int result)
@@ -126,7 +133,7 @@ int worker_volumes_work(struct worker_volumes *v, int (*work)(struct worker_volu
                         size_t size)
 {
     int r;
-    if (!v->loop || is_working || v->lone)
+    if (!v->loop || current || v->lone)
         return work(v, arg);
     while (!try_work(&(struct work){v, .on_all = work}, arg, size, &r))
         ;
@@ -136,7 +143,7 @@ int worker_volumes_work(struct worker_volumes *v, int (*work)(struct worker_volu
 int volume_work(struct volume *vol, int (*work)(struct volume *vol, void *arg), void *arg, size_t size)
 {
     int r = -CV_STOPPING;
-    if (!vol->all->loop || is_working || vol->all->lone == vol)
+    if (!vol->all->loop || current || vol->all->lone == vol)
         return work(vol, arg);
     if (!vol->stuck)
         (void)try_work(&(struct work){vol->all, vol, .on_one = work}, arg, size, &r);

@@ -76,6 +76,26 @@ TEST(deletions_go_on)
     end();
 }
 
+TEST(a_truncation_that_was_given_up_spares_what_was_cached_since)
+{
+    begin();
+    cache(1, TIER_SSD);
+    hang_at(BLOCK_IO_INDEX_WRITE, 0);
+    g.master.drop = (struct rec_worker_drop){.sequence = 1, .inode = 1, .epoch = 10};
+    g.master.has_drop = true;
+    until(hang.has);
+    hang_take_out(first);
+    until(g.master.dropped == 1);
+    struct msg_block_fill_answer a;
+    const struct rec_block b = clean_block(1, 0, 2 * MIB);
+    ck_ok(fill(&p, &b, 0, 2, BLOCK_PIN, &a));
+    until(!first[1].routes);
+    hang_end();
+    until(!core->volumes->stuck);
+    ck_assert_uint_eq(presence(&p, 1).blocks, 1);
+    end();
+}
+
 /* The block moves up, so its copy is being filled in the first volume when the second one hangs. */
 TEST(deletions_pass_a_file_that_a_stuck_move_has_in_hand)
 {
