@@ -444,7 +444,7 @@ static int open_due(struct worker_volumes *v)
     int first = 0;
     for (int fresh = 0; fresh < 2; fresh++)
         volume_for_each (vol, v) {
-            if (vol->state != VOLUME_FAILED || vol->store || (vol->id == 0) != fresh ||
+            if (vol->state != VOLUME_FAILED || vol->stuck || vol->store || (vol->id == 0) != fresh ||
                 (vol->named && clock_ns() < vol->retry_ns) || (vol->id && !volume_answers(vol)))
                 continue;
             int r = try_open(vol);
@@ -527,7 +527,7 @@ void volume_members_tend(struct worker_volumes *v)
     volume_for_each (vol, v) {
         if (volume_hold(vol)) /* that notices a failure */
             volume_unhold(vol);
-        if (vol->state != VOLUME_FAILED || !vol->store || vol->users)
+        if (vol->state != VOLUME_FAILED || vol->users || !vol->store) /* users first: one may be closing it */
             continue;
         (void)volume_work(vol, close_work, NULL, 0);
         vol->boot = 0;
