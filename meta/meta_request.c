@@ -249,6 +249,16 @@ static int fetch_clusters(const struct meta_base *base, struct meta_request *q, 
     return r;
 }
 
+/* Who looks a name up wants its inode next. If the name needed the disk, so will the inode: one trip to a thread gets both. */
+static void need_inode_of(struct meta_request *q, const struct meta_need *n)
+{
+    uint8_t key[META_KEY_MAX];
+    struct meta_dentry d;
+    if ((q->type == MSG_lookup || q->type == MSG_walk) && n->table == META_TABLE_dentry && !n->scan && !n->absent &&
+        meta_dentry_decode(key_of(q->store.p + n->value_at, n->value_n), &d) == 0)
+        (void)need_row(&(struct run){.q = q}, META_TABLE_inode, key_of(key, meta_key_inode(d.child, key)));
+}
+
 int meta_fetch(const struct meta_base *base, struct meta_request *q, bool memory)
 {
     int missing = q->need_count >= CLUSTER_NEEDS_MIN ? fetch_clusters(base, q, memory) : 0;
@@ -263,6 +273,8 @@ int meta_fetch(const struct meta_base *base, struct meta_request *q, bool memory
             missing = r;
         else if (r < 0)
             return r;
+        else if (!memory)
+            need_inode_of(q, n);
     }
     return missing;
 }

@@ -39,7 +39,7 @@ struct master_store {
     char *path;
     rocksdb_t *db;
     rocksdb_column_family_handle_t *families[META_FAMILY_COUNT];
-    rocksdb_options_t *options;
+    rocksdb_options_t *options, *inode_options;
     rocksdb_cache_t *cache;
     rocksdb_readoptions_t *read_cached, *read_blocking, *read_persisted;
     rocksdb_writeoptions_t *write_options;
@@ -138,6 +138,8 @@ struct master_store *master_store_free(struct master_store *s)
     close_database(s);
     if (s->options)
         rocksdb_options_destroy(s->options);
+    if (s->inode_options)
+        rocksdb_options_destroy(s->inode_options);
     rocksdb_readoptions_t *reads[] = {s->read_cached, s->read_blocking, s->read_persisted};
     for (size_t i = 0; i < array_size(reads); i++)
         if (reads[i])
@@ -161,6 +163,9 @@ static int open_database(const char *path, uint64_t cache_bytes, enum open_mode 
     if (cache_bytes)
         s->cache = rocks_cache_new(cache_bytes);
     s->options = options_new(s->cache);
+    /* An inode that is asked for is nearly always there. So a filter for the last level, where most are, would only fill the cache. */
+    s->inode_options = options_new(s->cache);
+    rocksdb_options_set_optimize_filters_for_hits(s->inode_options, 1);
     if (mode == OPEN_CREATE) {
         rocksdb_options_set_create_if_missing(s->options, 1);
         rocksdb_options_set_create_missing_column_families(s->options, 1);
@@ -174,7 +179,7 @@ static int open_database(const char *path, uint64_t cache_bytes, enum open_mode 
 
     const rocksdb_options_t *each[META_FAMILY_COUNT];
     for (int i = 0; i < META_FAMILY_COUNT; i++)
-        each[i] = s->options;
+        each[i] = i == META_FAMILY_inode ? s->inode_options : s->options;
     char *error = NULL;
     if (mode == OPEN_READ)
         s->db = rocksdb_open_for_read_only_column_families(s->options, path, META_FAMILY_COUNT, family_names, each,
