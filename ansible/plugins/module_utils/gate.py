@@ -14,7 +14,7 @@ def check_health(host: Host, ignore: list[str]) -> None:
     problems = [p for p in host.cv('health') if p['code'] not in ignore and p.get('state') != 'NOTICE']
     if problems:
         raise Failed('the cluster is not healthy: ' + '; '.join(f"{p['code']}: {p['problem']} ({p['action']})" for p in problems))
-    if 'JOURNAL_DOWN' not in ignore:
+    if not {'JOURNAL_DOWN', 'MASTER_DOWN', 'MASTER_BEHIND'} & set(ignore):
         host.cv('raft', 'wait-caught-up', '--timeout', '10s')
 
 
