@@ -3,6 +3,7 @@
 #include "tests/unit/meta/meta_rig.h"
 
 #include <dirent.h>
+#include <malloc.h>
 
 /* --- arena ------------------------------------------------------------------------------------------------------------------ */
 
@@ -66,6 +67,22 @@ TEST(meta_arena_keeps_its_limit_and_passes_slabs_from_one_size_to_another)
     ck_assert_uint_ne(arena_alloc(&a, 4096, 2), 0);
     ck_assert_uint_eq(a.slab_count, 2);
     arena_fini(&a);
+}
+
+/* Aligning them in the heap leaves gaps as large as they are, and other allocations touch those one after the other. */
+TEST(meta_pages_lie_outside_the_heap)
+{
+    enum { HUGE_PAGE = 2 << 20 };
+    struct pages p = {0};
+    const struct mallinfo2 before = mallinfo2();
+    for (int i = 0; i < 16; i++) {
+        uint8_t *page = pages_take(&p, HUGE_PAGE);
+        ck_assert(page && (uintptr_t)page % HUGE_PAGE == 0);
+        page[0] = page[HUGE_PAGE - 1] = 1;
+    }
+    const struct mallinfo2 after = mallinfo2();
+    ck_assert_uint_lt(after.arena + after.hblkhd, before.arena + before.hblkhd + HUGE_PAGE);
+    pages_fini(&p);
 }
 
 /* --- tree ------------------------------------------------------------------------------------------------------------------- */
