@@ -43,8 +43,8 @@ void rocks_table_set(rocksdb_options_t *o, rocksdb_cache_t *cache)
         rocksdb_block_based_options_set_block_cache(t, cache);
         rocksdb_block_based_options_set_cache_index_and_filter_blocks(t, 1);
         rocksdb_block_based_options_set_cache_index_and_filter_blocks_with_high_priority(t, 1);
+        /* Not the parts of the first level: a file that moves down unchanged would keep them pinned for good. */
         rocksdb_block_based_options_set_pin_top_level_index_and_filter(t, 1);
-        rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(t, 1);
     }
     rocksdb_options_set_block_based_table_factory(o, t);
     rocksdb_block_based_options_destroy(t);

@@ -122,6 +122,32 @@ TEST(the_whole_filter_of_an_older_file_stays_in_the_cache)
 }
 #endif
 
+/* Files with ascending keys overlap nothing, so RocksDB moves them down as they are. */
+TEST(files_that_have_left_the_first_level_do_not_hold_the_cache)
+{
+    enum { FILES = 20, EACH = 20000 };
+    char *error = NULL;
+    rocksdb_options_t *o = rocksdb_options_create();
+    rocksdb_cache_t *cache = rocks_cache_new(8 << 20);
+    rocksdb_writeoptions_t *how = rocksdb_writeoptions_create();
+    rocksdb_flushoptions_t *flush = rocksdb_flushoptions_create();
+    rocks_table_set(o, cache);
+    open_db(o);
+    for (uint64_t i = 1; i <= FILES * EACH && !error; i++) {
+        uint8_t key[8];
+        put_be64(key, i);
+        rocksdb_put(db, how, (char *)key, sizeof(key), "", 0, &error);
+        if (i % EACH == 0 && !error)
+            rocksdb_flush(db, flush, &error);
+    }
+    ck_assert_pstr_eq(error, NULL);
+    ck_assert_uint_lt(rocksdb_cache_get_pinned_usage(cache), FILES * EACH / 4); /* a filter takes 1.25 bytes a key */
+    rocksdb_close(db);
+    rocksdb_flushoptions_destroy(flush);
+    rocksdb_writeoptions_destroy(how);
+    rocksdb_cache_destroy(cache);
+}
+
 /* Returns the error that ended it. No row is left out. */
 static int scan(rocksdb_readoptions_t *how, uint64_t from, uint64_t rows)
 {
