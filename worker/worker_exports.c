@@ -3,6 +3,8 @@
  * Two arrays with binary search: which session holds which file, by (file, session), tens of thousands at most; and the
  * last release of each session. A release waits for exports under way, which are short: one of them may be of the same
  * file and not in the table yet.
+ *
+ * One thread at a time writes the file, without the lock. If its disk hangs, the home changes, and the others go on with a new file.
  */
 #include "worker/worker_exports.h"
 
@@ -21,6 +23,7 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/search.h"
+#include "worker/block/block_io.h"
 
 #define RECORD      24    /* u64 session, u64 file, u32 added, u32 crc */
 #define REWRITE_MIN 65536 /* records in the file before it is written anew */
@@ -39,16 +42,23 @@ struct holder {
 
 struct worker_exports {
     struct worker_volumes *volumes;
-    pthread_mutex_t lock; /* guards all below; held across writes of the file, which are small */
-    pthread_cond_t quiet;
+    pthread_mutex_t lock; /* guards all below; never held across I/O, since loops take it */
+    pthread_cond_t quiet, written;
     struct held *held; /* by file and session */
     uint32_t count, capacity;
     struct holder *holders; /* by session */
     uint32_t holder_count, holder_capacity;
     struct list exporting; /* worker_exporter.link */
     uint32_t releasing;    /* these wait for those: no new exports begin */
-    uint64_t records;      /* in the file */
-    int dir_fd, fd;
+
+    char dir[WORKER_PATH_MAX];
+    uint64_t moves;     /* how often dir has changed */
+    bool writing;       /* a thread does, and has taken fd */
+    int fd;             /* else -1: dir has no file yet */
+    uint64_t records;   /* in the file */
+    struct buf changes; /* records to append */
+    bool whole;         /* the file and those make the table; else it must be written anew */
+
     _Atomic uint64_t number; /* not guarded */
 };
 
@@ -147,43 +157,114 @@ static void make_record(struct held h, bool added, uint8_t out[RECORD])
     put_le32(out + 20, crc32c(0, out, 20));
 }
 
-static int write_new(struct worker_exports *x)
-{
-    int fd cleanup(closep) = openat(x->dir_fd, "exports.new", O_RDWR | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC, 0600);
-    if (fd < 0)
-        return -errno;
-    uint8_t *out cleanup(freep) = malloc((size_t)x->count * RECORD + 1);
-    if (!out)
-        return -ENOMEM;
-    for (uint32_t i = 0; i < x->count; i++)
-        make_record(x->held[i], true, out + (size_t)i * RECORD);
-    ssize_t n = write(fd, out, (size_t)x->count * RECORD);
-    if (n != (ssize_t)x->count * RECORD)
-        return n < 0 ? -errno : -EIO;
-    if (renameat(x->dir_fd, "exports.new", x->dir_fd, "exports") < 0)
-        return -errno;
-    close_fd(x->fd);
-    x->fd = take_fd(fd);
-    x->records = x->count;
-    return 0;
-}
-
-/* Lock held. A record that cannot be written: the descriptor is not given out, or stays charged after a restart. */
-static int record(struct worker_exports *x, struct held h, bool added)
+/* Lock held. */
+static void note(struct worker_exports *x, struct held h, bool added)
 {
     uint8_t out[RECORD];
     make_record(h, added, out);
-    if (x->records > REWRITE_MIN && x->records > 4ull * x->count && write_new(x) == 0)
-        return 0;
-    ssize_t n = write(x->fd, out, RECORD);
-    x->records++;
-    return n == RECORD ? 0 : n < 0 ? -errno : -EIO;
+    x->whole = x->whole && buf_append(&x->changes, out, RECORD) == 0;
+}
+
+/* Lock held. NULL: no memory. */
+static uint8_t *all_records(const struct worker_exports *x)
+{
+    uint8_t *out = malloc((size_t)x->count * RECORD + 1);
+    for (uint32_t i = 0; out && i < x->count; i++)
+        make_record(x->held[i], true, out + (size_t)i * RECORD);
+    return out;
+}
+
+/* Replaces *old_fd. */
+static int write_new(const char *dir, const uint8_t *records, uint32_t count, int *old_fd)
+{
+    int dir_fd cleanup(closep) = -1, fd cleanup(closep) = -1;
+    int r = block_io_open(AT_FDCWD, dir, O_RDONLY | O_DIRECTORY, &dir_fd);
+    r = r ?: block_io_open(dir_fd, "exports.new", O_WRONLY | O_CREAT | O_TRUNC, &fd);
+    r = r ?: block_io_write(fd, records, (size_t)count * RECORD, 0);
+    if (r < 0)
+        return r;
+    if (renameat(dir_fd, "exports.new", dir_fd, "exports") < 0)
+        return -errno;
+    close_fd(*old_fd);
+    *old_fd = take_fd(fd);
+    return 0;
+}
+
+static void *close_thread(void *arg)
+{
+    close_fd((int)(intptr_t)arg);
+    return NULL;
+}
+
+/* Also a close may wait for a disk that hangs. */
+static void close_aside(int fd)
+{
+    pthread_t thread;
+    if (fd >= 0 && pthread_create(&thread, NULL, close_thread, (void *)(intptr_t)fd) == 0)
+        pthread_detach(thread);
+    else
+        close_fd(fd);
+}
+
+/* Lock held; let go meanwhile. */
+static void wait_for_file(struct worker_exports *x)
+{
+    while (x->writing)
+        pthread_cond_wait(&x->written, &x->lock);
+}
+
+/* Bring the file up to date. Lock held since wait_for_file(); let go meanwhile.
+ * Errors: -CV_BUSY the home has changed, and other threads may have saved and used the changes. */
+static int save(struct worker_exports *x)
+{
+    assert(!x->writing);
+    const bool whole = x->whole, anew = !whole || (x->records > REWRITE_MIN && x->records > 4ull * x->count);
+    const uint64_t moves = x->moves, records = x->records;
+    const uint32_t count = x->count;
+    uint8_t *all cleanup(freep) = anew ? all_records(x) : NULL;
+    char *dir cleanup(freep) = anew ? strdup(x->dir) : NULL;
+    struct buf changes cleanup(buf_fini) = x->changes;
+    int fd = take_fd(x->fd);
+    x->changes = (struct buf){0};
+    x->writing = x->whole = true;
+
+    pthread_mutex_unlock(&x->lock);
+    int r = all && dir ? write_new(dir, all, count, &fd) : -ENOMEM;
+    const bool appends = r < 0 && whole;
+    if (appends)
+        r = block_io_write(fd, changes.p, changes.n, records * RECORD);
+    pthread_mutex_lock(&x->lock);
+
+    if (moves != x->moves) {
+        x->whole = false; /* if the home has come back, we may have replaced a newer file */
+        close_aside(fd);
+        return -CV_BUSY;
+    }
+    x->fd = fd;
+    x->records = appends ? records + changes.n / RECORD : count;
+    x->whole &= r == 0;
+    x->writing = false;
+    pthread_cond_broadcast(&x->written);
+    return r;
+}
+
+static int save_anew(void *arg)
+{
+    struct worker_exports *x = arg;
+    pthread_mutex_lock(&x->lock);
+    wait_for_file(x);
+    x->whole = false;
+    int r = save(x);
+    pthread_mutex_unlock(&x->lock);
+    return r;
 }
 
 /* A torn record ends it. */
 static int read_old(struct worker_exports *x)
 {
-    int fd cleanup(closep) = openat(x->dir_fd, "exports", O_RDONLY | O_CLOEXEC);
+    char path[WORKER_PATH_MAX + 16];
+    snprintf(path, sizeof(path), "%s/exports", x->dir);
+    int fd cleanup(closep) = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return errno == ENOENT ? 0 : -errno;
     uint8_t in[RECORD];
@@ -228,12 +309,9 @@ int worker_exports_open(const char *dir, struct worker_volumes *volumes, struct 
     list_init(&x->exporting);
     pthread_mutex_init(&x->lock, NULL);
     pthread_cond_init(&x->quiet, NULL);
-    x->dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int r = x->dir_fd < 0 ? -errno : read_old(x);
-    if (r == 0)
-        r = write_new(x);
-    if (r == 0)
-        r = release_unknown(x);
+    pthread_cond_init(&x->written, NULL);
+    snprintf(x->dir, sizeof(x->dir), "%s", dir);
+    int r = read_old(x) ?: save_anew(x) ?: release_unknown(x);
     if (r < 0) {
         worker_exports_free(x);
         return log_error(r, "open the list of exported files in '%s'", dir);
@@ -247,9 +325,10 @@ struct worker_exports *worker_exports_free(struct worker_exports *x)
     if (!x)
         return NULL;
     close_fd(x->fd);
-    close_fd(x->dir_fd);
+    buf_fini(&x->changes);
     pthread_mutex_destroy(&x->lock);
     pthread_cond_destroy(&x->quiet);
+    pthread_cond_destroy(&x->written);
     free(x->held);
     free(x->holders);
     free(x);
@@ -268,17 +347,29 @@ void worker_exports_begin(struct worker_exports *x, struct worker_exporter *who)
     pthread_mutex_lock(&x->lock);
     while (x->releasing)
         pthread_cond_wait(&x->quiet, &x->lock);
+    who->file = 0;
     list_push_back(&x->exporting, &who->link);
     pthread_mutex_unlock(&x->lock);
 }
 
-/* One at a volume that has left service may never end, and no file is released there. Lock held. */
+/* Is one under way whose file is not known? One at a volume that has left service may never end, and no file is released there. Lock held. */
 static bool is_exporting(struct worker_exports *x)
 {
-    list_for_each (e, &x->exporting)
-        if (!worker_route_failed(list_entry(e, struct worker_exporter, link)->route))
+    list_for_each (e, &x->exporting) {
+        const struct worker_exporter *who = list_entry(e, struct worker_exporter, link);
+        if (!who->file && !worker_route_failed(who->route))
             return true;
+    }
     return false;
+}
+
+/* Lock held. */
+static bool is_wanted(struct worker_exports *x, uint64_t file)
+{
+    list_for_each (e, &x->exporting)
+        if (list_entry(e, struct worker_exporter, link)->file == file)
+            return true;
+    return anyone_has(x, file);
 }
 
 /* Those of the files that nobody holds may be punched and reused again. Lock held; let go while the store works, since network
@@ -292,7 +383,7 @@ static int free_files(struct worker_exports *x, const uint64_t *files, uint32_t 
         pthread_cond_clockwait(&x->quiet, &x->lock, CLOCK_MONOTONIC, &until);
     }
     for (uint32_t i = 0; r == 0 && i < n; i++) {
-        if (anyone_has(x, files[i]))
+        if (is_wanted(x, files[i]))
             continue;
         pthread_mutex_unlock(&x->lock);
         r = worker_volumes_export_release(x->volumes, files[i]);
@@ -303,17 +394,33 @@ static int free_files(struct worker_exports *x, const uint64_t *files, uint32_t 
     return r;
 }
 
+/* Enter it in the table and the file. Lock held since wait_for_file(); let go meanwhile. */
+static int give(struct worker_exports *x, struct held h)
+{
+    const int added = insert(x, h);
+    if (added < 0 || (!added && x->fd >= 0))
+        return added;
+    note(x, h, true);
+    int r = save(x);
+    uint32_t i = place(x, h);
+    if (r < 0 && r != -CV_BUSY && added && is_at(x, i, h))
+        erase(x, i);
+    return r;
+}
+
 int worker_exports_end(struct worker_exports *x, struct worker_exporter *who, uint64_t session, uint64_t order,
                        uint64_t file_id, bool given)
 {
     struct held h = {.file = file_id, .session = session, .order = order};
     pthread_mutex_lock(&x->lock);
-    int r = file_id && given ? insert(x, h) : 0;
-    if (r == 1 && (r = record(x, h, true)) < 0)
-        erase(x, place(x, h));
-    list_remove(&who->link);
-    if (x->releasing && !is_exporting(x))
+    const bool gives = file_id && given;
+    who->file = file_id; /* releases need not wait with us for the disk */
+    if (x->releasing)
         pthread_cond_broadcast(&x->quiet);
+    if (gives)
+        wait_for_file(x);
+    list_remove(&who->link);
+    int r = gives ? give(x, h) : 0;
     if (file_id && (!given || r < 0)) {
         int e = free_files(x, &file_id, 1);
         r = r < 0 ? r : e;
@@ -356,15 +463,16 @@ bool worker_exports_count_whole(struct worker_exports *x, uint64_t session, uint
 struct batch {
     uint64_t files[BATCH];
     uint32_t n;
+    bool any; /* in this batch or an earlier one */
 };
 
 static int take_back(struct worker_exports *x, uint32_t at, struct batch *b)
 {
     struct held h = x->held[at];
     erase(x, at);
-    if (record(x, h, false) < 0)
-        log_warn(0, "cannot record that a client has closed a file: its space comes back after the next restart");
+    note(x, h, false);
     b->files[b->n++] = h.file;
+    b->any = true;
     if (b->n < BATCH)
         return 0;
     b->n = 0;
@@ -408,6 +516,15 @@ static int take_back_files(struct worker_exports *x, uint64_t session, const str
     return r;
 }
 
+/* Lock held; let go meanwhile. */
+static void save_releases(struct worker_exports *x)
+{
+    wait_for_file(x);
+    int r = x->changes.n || !x->whole ? save(x) : 0;
+    if (r < 0 && r != -CV_BUSY)
+        log_warn(r, "record in '%s' that a client has closed files", x->dir);
+}
+
 int worker_exports_release(struct worker_exports *x, uint64_t session, const struct worker_release *what)
 {
     size_t n = what->others ? what->held.n / 8 : 0;
@@ -428,10 +545,13 @@ int worker_exports_release(struct worker_exports *x, uint64_t session, const str
     if (r == 0 && what->others)
         r = take_back_others(x, session, what->order, still_held, n, &b);
     int last = b.n ? free_files(x, b.files, b.n) : 0;
+    if (b.any)
+        save_releases(x);
     pthread_mutex_unlock(&x->lock);
     return r < 0 ? r : last;
 }
 
+/* The records wait for the next writer, so a disk that hangs does not keep this thread. A restarted worker asks about the session again. */
 int worker_exports_session_ended(struct worker_exports *x, uint64_t session)
 {
     struct batch b = {.n = 0};
@@ -450,25 +570,23 @@ int worker_exports_session_ended(struct worker_exports *x, uint64_t session)
     return r < 0 ? r : last;
 }
 
-/* The old file may be on a disk that has failed. */
-static int move_file(struct worker_exports *x, const char *dir)
+/* The old file may be on a disk that has failed, and its writer may never return. Lock held. */
+static void move_file(struct worker_exports *x, const char *dir)
 {
-    int other cleanup(closep) = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (other < 0)
-        return -errno;
-    const int old = x->dir_fd;
-    x->dir_fd = other;
-    int r = write_new(x);
-    other = r < 0 ? other : old;
-    x->dir_fd = r < 0 ? old : x->dir_fd;
-    return r;
+    snprintf(x->dir, sizeof(x->dir), "%s", dir);
+    close_aside(take_fd(x->fd));
+    x->moves++;
+    x->writing = x->whole = false;
+    pthread_cond_broadcast(&x->written);
 }
 
 int worker_exports_review(struct worker_exports *x, const char *dir)
 {
     pthread_mutex_lock(&x->lock);
-    int r = move_file(x, dir);
+    if (strcmp(dir, x->dir) != 0)
+        move_file(x, dir);
     pthread_mutex_unlock(&x->lock);
+    int r = worker_volumes_work_at_home(x->volumes, save_anew, x);
     return r < 0 ? r : worker_exports_sweep(x);
 }
 

@@ -24,7 +24,7 @@ struct worker_exports;
 int worker_exports_open(const char *dir, struct worker_volumes *volumes, struct worker_exports **ret);
 struct worker_exports *worker_exports_free(struct worker_exports *x);
 
-/* Volumes have come or gone: keep the list in dir from now on, and release what was closed while its volume was away. BLOCKING. */
+/* Volumes have come or gone: keep the list in dir, the home, from now on, and release what was closed while its volume was away. BLOCKING. */
 int worker_exports_review(struct worker_exports *x, const char *dir);
 
 /* Free the unlinked files that no session holds. A store misses the release of a file that is not in its memory. BLOCKING. */
@@ -36,12 +36,15 @@ uint64_t worker_exports_number(struct worker_exports *x);
 /* Around block_export(): while anyone is between begin and end no file is released. */
 struct worker_exporter {
     const struct worker_route *route;
-    struct list link; /* private */
+
+    /* Private. */
+    struct list link;
+    uint64_t file; /* 0: not known yet */
 };
 void worker_exports_begin(struct worker_exports *x, struct worker_exporter *who);
 /* file_id 0: nothing was exported. given: the session gets the descriptor by its call `order`; otherwise it goes nowhere. BLOCKING.
  * Errors, and then the descriptor must not be given out: -CV_CANCELLED the session said that this call has ended; -CV_NO_SPACE
- * too many files are held. */
+ * too many files are held; -CV_BUSY the list has moved meanwhile: once more. */
 int worker_exports_end(struct worker_exports *x, struct worker_exporter *who, uint64_t session, uint64_t order,
                        uint64_t file_id, bool given);
 

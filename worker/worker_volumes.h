@@ -86,6 +86,10 @@ int worker_volumes_walk(struct worker_volumes *v, struct block_cursor *cursor, s
 /* Replace a small file in the home in that way; name is a literal. BLOCKING. Errors: -CV_STOPPING the home has left service. */
 int worker_volumes_write_home(struct worker_volumes *v, const char *name, const void *p, size_t n);
 
+/* Run work that uses only the home on a file thread, once. arg must live until worker_volumes_stop(). BLOCKING.
+ * Errors: those of work; -CV_STOPPING the home has left service, and the work may go on at any time. */
+int worker_volumes_work_at_home(struct worker_volumes *v, int (*work)(void *arg), void *arg);
+
 /* Is only one volume in service? Fast. */
 bool worker_volumes_lone(const struct worker_volumes *v);
 

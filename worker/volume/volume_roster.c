@@ -157,16 +157,37 @@ int volume_write_file(struct volume *vol, const char *name, const void *p, size_
     return volume_work(vol, replace_work, f, sizeof(*f) + n);
 }
 
-int worker_volumes_write_home(struct worker_volumes *v, const char *name, const void *p, size_t n)
+/* NULL: it has left service. */
+static struct volume *hold_home(struct worker_volumes *v)
 {
     pthread_mutex_lock(&v->lock);
     struct volume *home = v->home;
     pthread_mutex_unlock(&v->lock);
-    if (!volume_hold(home))
-        return -CV_STOPPING;
-    int r = volume_write_file(home, name, p, n);
-    volume_unhold(home);
-    return r;
+    return volume_hold(home) ? home : NULL;
+}
+
+int worker_volumes_write_home(struct worker_volumes *v, const char *name, const void *p, size_t n)
+{
+    struct volume *home cleanup(volume_unholdp) = hold_home(v);
+    return home ? volume_write_file(home, name, p, n) : -CV_STOPPING;
+}
+
+struct home_work {
+    int (*work)(void *arg);
+    void *arg;
+};
+
+static int run_home_work(struct volume *vol, void *arg)
+{
+    const struct home_work *w = arg;
+    return w->work(w->arg);
+}
+
+int worker_volumes_work_at_home(struct worker_volumes *v, int (*work)(void *arg), void *arg)
+{
+    struct volume *home cleanup(volume_unholdp) = hold_home(v);
+    struct home_work w = {work, arg};
+    return home ? volume_work(home, run_home_work, &w, sizeof(w)) : -CV_STOPPING;
 }
 
 int volume_roster_save(struct worker_volumes *v, const struct volume *probe)

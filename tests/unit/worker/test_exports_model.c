@@ -130,6 +130,11 @@ int worker_volumes_export_left(struct worker_volumes *v, uint64_t after, uint64_
     return block_export_left(m.store, after, out, max);
 }
 
+int worker_volumes_work_at_home(struct worker_volumes *v, int (*work)(void *arg), void *arg)
+{
+    return work(arg);
+}
+
 bool worker_route_failed(const struct worker_route *r)
 {
     return false;

@@ -6,6 +6,7 @@
 #include "worker/copy/copy_here.h"
 #include "worker/fill/saved_blocks.h"
 #include "worker/worker_core.h"
+#include "worker/worker_exports.h"
 
 static struct rig g;
 static struct peer p;
@@ -176,6 +177,114 @@ TEST(descriptors_are_given_out_and_taken_back_beside_a_stuck_export)
     answer_free(&late);
     end();
 }
+
+/* ---- the file 'exports', which lies in the first volume ---- */
+
+static uint64_t open_file(const struct rec_block *b)
+{
+    struct opened o = open_block(&p, b, 0);
+    ck_ok(o.result);
+    close_fd(o.fd);
+    return o.m.file;
+}
+
+/* Would a worker that starts now know that the session holds the file? It reads a copy. */
+static bool is_recorded(const char *dir, uint64_t file)
+{
+    char path[WORKER_PATH_MAX + 16], records[4096];
+    struct worker_exports *x;
+    snprintf(path, sizeof(path), "%s/exports", dir);
+    int from cleanup(closep) = open(path, O_RDONLY);
+    ssize_t n = read(from, records, sizeof(records));
+    ck_assert_int_ge(n, 0);
+    snprintf(path, sizeof(path), "%s/exports", unit_tempdir());
+    int to cleanup(closep) = open(path, O_WRONLY | O_CREAT | O_TRUNC, 0600);
+    ck_assert_int_eq(write(to, records, (size_t)n), n);
+    ck_ok(worker_exports_open(unit_tempdir(), core->volumes, &x));
+    bool has = worker_exports_has(x, SESSION, file);
+    worker_exports_free(x);
+    return has;
+}
+
+TEST(descriptors_are_given_out_and_recorded_beside_a_stuck_record)
+{
+    struct pending stuck;
+    struct msg_block_open_answer late;
+    begin();
+    const struct rec_block a = cache(1, TIER_HDD), b = cache(2, TIER_HDD), c = cache(3, TIER_HDD);
+    const uint64_t before = open_file(&a);
+    hang_at(BLOCK_IO_WRITE, 0);
+    const struct msg_block_open m = {.block = b, .order = 1000}; /* the release below does not end it */
+    ask_begin(&p, &stuck, MSG_block_open, msg_block_open_desc(), &m, NULL, 0);
+    until(hang.has);
+    ck_assert(worker_exports_has(core->exports, SESSION, before)); /* as the loops ask */
+    hang_take_out(first);
+    const uint64_t after = open_file(&c);
+    ck_assert(is_recorded(first[1].path, before));
+    ck_assert(is_recorded(first[1].path, after));
+    ck_ok(release_file(&p, before));
+    ck_assert(!is_recorded(first[1].path, before));
+    hang_end();
+    struct answer answer = ask_end(&stuck);
+    ck_ok(answer.result);
+    ck_ok(msg_block_open_answer_decode(answer.body, answer.body_n, &late));
+    ck_assert(is_recorded(first[1].path, late.file));
+    answer_free(&answer);
+    end();
+}
+
+/* One piece of work at a time does that for the whole worker. */
+TEST(ended_sessions_are_released_without_a_write)
+{
+    begin();
+    const struct rec_block a = cache(1, TIER_HDD), b = cache(2, TIER_HDD);
+    const uint64_t file = open_file(&a);
+    hang_at(BLOCK_IO_WRITE, 0);
+    ck_ok(worker_exports_session_ended(core->exports, SESSION));
+    hang_at(BLOCK_IO_OPS, 0);
+    open_file(&b);
+    ck_assert(!is_recorded(g.dir, file));
+    end();
+}
+
+/* The thread that moves the file must not stay in the old home. */
+TEST(the_record_leaves_a_home_that_hangs_while_it_is_written_anew)
+{
+    begin();
+    const struct rec_block a = cache(1, TIER_HDD), b = cache(2, TIER_HDD);
+    const uint64_t before = open_file(&a);
+    hang_at(BLOCK_IO_WRITE, 2); /* after the two rosters */
+    core->volumes->generation++;
+    until(hang.has);
+    hang_take_out(first);
+    open_file(&b);
+    ck_assert(is_recorded(first[1].path, before));
+    end();
+}
+
+static int fail_writes(enum block_io_op op)
+{
+    return op == BLOCK_IO_WRITE ? -ENOSPC : 0;
+}
+
+TEST(no_descriptor_is_given_out_without_its_record)
+{
+    begin();
+    const struct rec_block a = cache(1, TIER_HDD), b = cache(2, TIER_HDD), c = cache(3, TIER_HDD);
+    const uint64_t held = open_file(&a), closed = open_file(&b);
+    block_io_hook = fail_writes;
+    ck_ok(release_file(&p, closed));
+    ck_assert_int_eq(open_block(&p, &c, 0).result, -ENOSPC);
+    ck_assert_uint_eq(worker_exports_count(core->exports), 1);
+    open_file(&a);
+    block_io_hook = hang_hook;
+    ck_assert(is_recorded(g.dir, open_file(&c)));
+    ck_assert(is_recorded(g.dir, held));
+    ck_assert(!is_recorded(g.dir, closed));
+    end();
+}
+
+/* ---- repairs and small files ---- */
 
 TEST(a_repair_sends_requests_to_its_own_worker_while_another_disk_could_serve)
 {
