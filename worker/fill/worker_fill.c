@@ -13,6 +13,7 @@
 
 #define GET_MS_MIN 1000   /* a range gets at least this long, also for impatient askers */
 #define GET_MS_MAX 120000 /* and at most */
+#define WATCH_MS   500    /* with several volumes: how often started runs are looked at */
 #define PACE_MS    20     /* under fill_rate: how often waiting ranges are looked at */
 #define PACE_PARTS 4      /* and a range, or a burst, has at most this part of a second's bytes */
 
@@ -273,9 +274,26 @@ static bool rate_allows(struct worker_fill *f)
     return false;
 }
 
+static void watch_soon(struct worker_fill *f)
+{
+    if (!list_empty(&f->started) && !loop_timer_running(&f->watch))
+        loop_timer_start(f->loop, &f->watch, loop_now(f->loop) + WATCH_MS * NS_PER_MS);
+}
+
+static void watch_fired(struct loop_timer *timer)
+{
+    struct worker_fill *f = container_of(timer, struct worker_fill, watch);
+    list_for_each_safe (e, &f->started)
+        run_give_up_if_stuck(list_entry(e, struct run, link));
+    watch_soon(f);
+}
+
 static void start(struct worker_fill *f, struct run *r)
 {
     list_remove(&r->link);
+    list_push_back(&f->started, &r->link);
+    if (!worker_volumes_lone(f->o.core->volumes))
+        watch_soon(f);
     list_remove(&r->of_flight);
     r->flight->active++;
     f->active += !r->source.worker;
@@ -408,8 +426,10 @@ int worker_fill_new(struct loop *loop, const struct worker_fill_options *o, stru
     list_init(&f->needed);
     list_init(&f->ahead);
     list_init(&f->pulls);
+    list_init(&f->started);
     list_init(&f->directs);
     loop_timer_init(&f->pace, pace_fired);
+    loop_timer_init(&f->watch, watch_fired);
     int r = worker_origins_new(o->master, o->metrics, &f->origins);
     if (r < 0) {
         worker_fill_free(f);
@@ -423,6 +443,7 @@ void fill_stopped_when_quiet(struct worker_fill *f)
 {
     if (!f->stopping || f->flight_count || f->directs_active || !list_empty(&f->directs) || !f->stopped)
         return;
+    loop_timer_stop(f->loop, &f->watch);
     void (*stopped)(void *) = take(f->stopped);
     stopped(f->stopped_arg);
 }

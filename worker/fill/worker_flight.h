@@ -14,6 +14,9 @@
  * A run from a peer that fails ends without an error, and the flight makes new runs from the next source. Such runs take no slot: a
  * peer may need one of ours to answer.
  *
+ * A run that waits for a file thread when its volume has left service is given up, since that disk may hang. Its slot and chunks go to
+ * new runs at once, and it ends whenever the thread returns. The loop writes the pieces itself, because a GET cannot be paused.
+ *
  * worker_fill.c has flights and the queue, worker_run.c runs, worker_direct.c directs. All on the back loop; what blocks in
  * the store runs on its file threads.
  */
@@ -52,23 +55,23 @@ struct run_kind {
 };
 
 struct run {
-    struct list link;      /* of the queue */
+    struct list link;      /* of the queue; then of fill->started */
     struct list of_flight; /* of flight->queued */
     struct flight *flight;
     uint32_t first, count;
     struct run_kind kind;
     struct block_source source;
-    bool source_failed;
+    bool source_failed, given_up;
     uint64_t deadline_ns;
 
-    struct worker_route *route; /* as long as the fill */
-    struct block_fill *fill;    /* NULL: not begun, or ended */
-    uint64_t mine;              /* chunks to be fetched */
-    uint64_t got, sealed;       /* of them: all bytes written; readable */
-    uint64_t ready;             /* being sealed now: a file thread's */
-    uint32_t bytes;             /* of the block that the source has to give */
-    uint32_t at, until;         /* of the get under way */
-    char *buffer;               /* what has come and is not written yet; NULL: there was no need */
+    _Atomic(struct worker_route *) route; /* as long as the fill; a file thread sets it */
+    struct block_fill *fill;              /* NULL: not begun, or ended */
+    uint64_t mine;                        /* chunks to be fetched */
+    uint64_t got, sealed;                 /* of them: all bytes written; readable */
+    uint64_t ready;                       /* being sealed now: a file thread's */
+    uint32_t bytes;                       /* of the block that the source has to give */
+    uint32_t at, until;                   /* of the get under way */
+    char *buffer;                         /* what has come and is not written yet; NULL: there was no need */
     struct block_pull pull;
     uint64_t missed; /* as the peer says, since chunks were last sealed */
     struct attachment_wait attachment_wait;
@@ -87,12 +90,13 @@ struct worker_fill {
     uint32_t flight_count;
     struct list needed, ahead;       /* runs queued */
     struct list pulls;               /* runs queued that a peer gives */
+    struct list started;             /* runs, but those that were given up */
     struct list directs;             /* queued */
     uint32_t active, directs_active; /* slots in use */
     uint64_t active_bytes;           /* of the runs */
     double owed_bytes;               /* fill_rate: started, and not yet paid for by time as of owed_ns */
     uint64_t owed_ns;
-    struct loop_timer pace;
+    struct loop_timer pace, watch;
     bool stopping;
     void (*stopped)(void *arg);
     void *stopped_arg;
@@ -116,6 +120,7 @@ void fill_stopped_when_quiet(struct worker_fill *f);
 
 /* --- worker_run.c --- */
 void run_start(struct run *r);
+void run_give_up_if_stuck(struct run *r);
 
 /* --- worker_direct.c --- */
 int direct_new(struct worker_fill *f, struct fill_wait *w);

@@ -50,7 +50,9 @@ static int begin_work(void *arg)
                                 .file_bytes = b->file_bytes,
                                 .attachment = b->attachment};
     const struct worker_core *core = r->flight->fill->o.core;
-    int e = worker_route_wait(core->volumes, b, ROUTE_READ, r->kind.tiers, &r->route);
+    struct worker_route *route = NULL;
+    int e = worker_route_wait(core->volumes, b, ROUTE_READ, r->kind.tiers, &route);
+    r->route = route;
     if (e == 0 && !b->epoch)
         saved_blocks_adopt(core->saved, worker_route_store(r->route), &key);
     if (e == 0 && !b->epoch && r->kind.host_copy)
@@ -88,24 +90,45 @@ static int end_work(void *arg)
 
 /* ---- the end ---------------------------------------------------------------------------------------------------- */
 
-static void run_over(struct run *r)
+/* Its slot and its chunks are free for others. The flight may be freed. */
+static void step_aside(struct run *r)
 {
     struct flight *f = r->flight;
     struct worker_fill *fill = f->fill;
-    uint64_t chunks = run_chunks(r);
-    assert(f->active && (fill->active || r->source.worker) && !r->working && !r->getting && !r->fill);
+    assert(f->active && (fill->active || r->source.worker) && !r->getting);
     if (r->result < 0) {
         WORKER_COUNT(fill->o.metrics, fill_failures, 1);
-        flight_fail(f, chunks & ~r->sealed, r->result);
+        flight_fail(f, run_chunks(r) & ~r->sealed, r->result);
     }
+    list_remove(&r->link);
     f->active--;
     fill->active -= !r->source.worker;
     fill->active_bytes -= run_bytes(r);
+    flight_run_ended(f, run_chunks(r));
+    fill_start_some(fill);
+}
+
+static void run_over(struct run *r)
+{
+    assert(!r->working && !r->getting && !r->fill);
     worker_route_release(r->route);
+    if (r->given_up)
+        flight_run_ended(r->flight, 0);
+    else
+        step_aside(r);
     free(r->buffer);
     free(r);
-    flight_run_ended(f, chunks);
-    fill_start_some(fill);
+}
+
+/* A source that is still giving is ended by its next piece, or by its deadline. */
+void run_give_up_if_stuck(struct run *r)
+{
+    struct worker_route *route = r->route;
+    if (!r->working || r->getting || !route || !worker_route_failed(route))
+        return;
+    r->given_up = true;
+    r->flight->runs++; /* the file thread uses the flight, so it stays */
+    step_aside(r);
 }
 
 static void end_done(struct io_op *op, int result)
@@ -113,6 +136,12 @@ static void end_done(struct io_op *op, int result)
     struct run *r = container_of(op, struct run, io);
     r->working = false;
     run_over(r);
+}
+
+static void run_end(struct run *r)
+{
+    r->working = true;
+    io_work(r->flight->fill->loop, &r->io, end_work, r, end_done);
 }
 
 /* ---- sealing ---------------------------------------------------------------------------------------------------- */
@@ -130,6 +159,8 @@ static uint32_t chunk_bytes(const struct run *r, uint64_t chunks)
 static void seal_done(struct io_op *op, int result)
 {
     struct run *r = container_of(op, struct run, io);
+    if (r->given_up)
+        return run_end(r);
     r->working = false;
     r->sealed |= r->ready;
     uint64_t fetched = r->source.worker ? 0 : chunk_bytes(r, r->ready);
@@ -153,6 +184,12 @@ static void seal_some(struct run *r)
 
 /* ---- getting ---------------------------------------------------------------------------------------------------- */
 
+/* On a disk that hangs this would stop the loop. */
+static int write_bytes(struct run *r, uint32_t at, const void *p, uint32_t n)
+{
+    return worker_route_failed(r->route) ? -CV_STOPPING : block_fill_write(r->fill, at, p, n);
+}
+
 /* Stores deliver small pieces at odd offsets. Write whole multiples of WRITE_BYTES, and the end of the GET. */
 static int write_piece(struct run *r, const char *p, uint32_t n)
 {
@@ -161,12 +198,12 @@ static int write_piece(struct run *r, const char *p, uint32_t n)
         int e = 0;
         if (!buffered && whole) {
             step = whole;
-            e = block_fill_write(r->fill, at, p, step);
+            e = write_bytes(r, at, p, step);
         } else if (r->buffer || (r->buffer = malloc(WRITE_BYTES))) {
             step = min(n, WRITE_BYTES - buffered);
             memcpy(r->buffer + buffered, p, step);
             if (buffered + step == WRITE_BYTES || at + step == r->until)
-                e = block_fill_write(r->fill, at - buffered, r->buffer, buffered + step);
+                e = write_bytes(r, at - buffered, r->buffer, buffered + step);
         } else {
             return -ENOMEM;
         }
@@ -281,7 +318,7 @@ static int on_chunk(struct block_pull *p, uint32_t chunk, const void *data, uint
 {
     struct run *r = container_of(p, struct run, pull);
     if (r->result == 0 && n)
-        run_fail(r, write_error(block_fill_write(r->fill, chunk * BLOCK_CHUNK_BYTES, data, n)));
+        run_fail(r, write_error(write_bytes(r, chunk * BLOCK_CHUNK_BYTES, data, n)));
     if (r->result < 0)
         return r->result;
     WORKER_COUNT(r->flight->fill->o.metrics, peer_bytes, n);
@@ -346,14 +383,15 @@ static void go_on(struct run *r)
     } else if (r->result == 0 && left && !r->source_failed) {
         (r->source.worker ? pull : get_next)(r, left);
     } else {
-        r->working = true;
-        io_work(r->flight->fill->loop, &r->io, end_work, r, end_done);
+        run_end(r);
     }
 }
 
 static void begun(struct io_op *op, int result)
 {
     struct run *r = container_of(op, struct run, io);
+    if (r->given_up)
+        return run_end(r);
     r->working = false;
     switch (result) {
     case 0:

@@ -2,6 +2,7 @@
 /* A worker with two disks, one of which hangs. RocksDB inside, so not for the thread sanitizer. */
 #include "tests/unit/worker/worker_test.h"
 
+#include "io/loop_health.h"
 #include "tests/unit/worker/hang_test.h"
 #include "worker/copy/copy_here.h"
 #include "worker/fill/saved_blocks.h"
@@ -17,7 +18,7 @@ static void begin(void)
 {
     char dirs[2][600];
     hang_init();
-    rig_begin(&g, "64MiB", "  disk_timeout_ms: 2s\n");
+    rig_begin(&g, "64MiB", "  disk_timeout_ms: 2s\n  fill_parallel_total: 1\n");
     core = (struct worker_core *)(uintptr_t)worker_core_of(g.worker);
     first = &core->volumes->volumes[0];
     snprintf(dirs[0], sizeof(dirs[0]), "[SSD:64MiB]%s", g.dir);
@@ -281,6 +282,97 @@ TEST(no_descriptor_is_given_out_without_its_record)
     ck_assert(is_recorded(g.dir, open_file(&c)));
     ck_assert(is_recorded(g.dir, held));
     ck_assert(!is_recorded(g.dir, closed));
+    end();
+}
+
+/* ---- fetches; the worker has one slot for them ---- */
+
+static struct rec_block read_cold(struct pending *reading, uint64_t inode)
+{
+    const struct msg_block_read m = {.block = clean_block(inode, 0, MIB), .length = MIB};
+    ufs_file(&g, inode, BASE, MIB);
+    ask_begin(&p, reading, MSG_block_read, msg_block_read_desc(), &m, NULL, 0);
+    return m.block;
+}
+
+static void expect_content(struct pending *reading, uint64_t inode)
+{
+    struct answer a = ask_end(reading);
+    ck_ok(a.result);
+    ck_assert_uint_eq(a.data_n, MIB);
+    ck_pattern(inode, BASE, 0, a.data, MIB);
+    answer_free(&a);
+}
+
+/* A fetch of one chunk writes to the index when it begins, seals and ends. */
+static void fetch_beside_a_stuck_one(int index_writes)
+{
+    struct pending stuck, next;
+    begin();
+    hang_at(BLOCK_IO_INDEX_WRITE, index_writes);
+    const struct rec_block b = read_cold(&stuck, 1);
+    until(hang.has);
+    read_cold(&next, 2);
+    hang_take_out(first);
+    expect_content(&stuck, 1);
+    expect_content(&next, 2);
+    ck_assert_int_eq(get_checked(&p, &b, 0, MIB, BASE), MIB);
+    ck_assert_uint_eq(presence(&p, 1).blocks, 1);
+    hang_end();
+    until(!first->routes);
+    end();
+}
+
+TEST(a_fetch_that_is_stuck_at_its_beginning_is_made_again)
+{
+    fetch_beside_a_stuck_one(0);
+}
+
+TEST(a_fetch_that_is_stuck_in_sealing_is_made_again)
+{
+    fetch_beside_a_stuck_one(1);
+}
+
+TEST(a_fetch_that_is_stuck_at_its_end_is_made_again)
+{
+    fetch_beside_a_stuck_one(2);
+}
+
+TEST(a_fetch_writes_no_more_to_a_volume_that_has_left_service)
+{
+    struct pending filling;
+    const struct msg_block_fill m = {.block = clean_block(1, 0, TEST_BLOCK), .count = TEST_BLOCK / MIB};
+    begin();
+    ufs_file(&g, 1, BASE, TEST_BLOCK);
+    hang_at(BLOCK_IO_WRITE, 0);
+    ask_begin(&p, &filling, MSG_block_fill, msg_block_fill_desc(), &m, NULL, 0);
+    until(hang.has);
+    hang_take_out(first);
+    hang_end();
+    struct answer a = ask_end(&filling);
+    answer_free(&a);
+    ck_assert_uint_eq((uint64_t)rig_metric(&g, "fill_bytes_total"), MIB); /* the piece that hung */
+    end();
+}
+
+/* The limit that docs/operating/tiers.md states. */
+TEST(a_write_of_fetched_data_that_hangs_is_named_and_stops_no_read_of_cached_data)
+{
+    struct pending stuck;
+    char which[32] = "";
+    begin();
+    const struct rec_block b = cache(1, TIER_HDD);
+    hang_at(BLOCK_IO_WRITE, 0);
+    read_cold(&stuck, 2);
+    until(hang.has);
+    hang_take_out(first);
+    until(loops_healthy(100, which, sizeof(which)) == -ETIMEDOUT && strcmp(which, "back") == 0);
+    ck_assert_int_eq(get_checked(&p, &b, 0, 2 * MIB, BASE), 2 * MIB);
+    open_file(&b);
+    const uint32_t beats = g.master.beats;
+    hang_end();
+    expect_content(&stuck, 2);
+    until(g.master.beats > beats + 1);
     end();
 }
 
