@@ -32,7 +32,11 @@ static void flight_free_when_idle(struct flight *f)
     if (!list_empty(&f->waits) || f->runs || f->asking || f->going || f->holds || f->sources.state == SOURCES_FINDING)
         return;
     assert(!f->taken && !f->active && list_empty(&f->queued));
-    *place(f->fill, &f->block) = f->hash_next;
+    struct flight **p = place(f->fill, &f->block);
+    if (*p == f) /* also if it has to stay: its origin and sources grow old */
+        *p = f->hash_next;
+    if (f->given_up)
+        return;
     f->fill->flight_count--;
     struct worker_fill *fill = f->fill;
     free(f->origin.key);
@@ -220,6 +224,13 @@ void flight_run_ended(struct flight *f, uint64_t chunks)
     f->runs--;
     if (!list_empty(&f->waits))
         flight_go(f); /* came while it ended, or it left something */
+    flight_free_when_idle(f);
+}
+
+void flight_given_up_ended(struct flight *f)
+{
+    assert(f->given_up);
+    f->given_up--;
     flight_free_when_idle(f);
 }
 

@@ -36,6 +36,7 @@ struct flight {
     struct list queued;    /* runs not started: run.of_flight */
     uint64_t taken;        /* chunks of runs, queued or active */
     uint32_t active, runs; /* started; all */
+    uint32_t given_up;     /* further runs, whose file threads still use it */
     bool asking, known;    /* the origin */
     bool going;            /* go is posted */
     uint32_t holds;        /* callers that go on using it */
@@ -112,7 +113,8 @@ void flight_settle(struct flight *f, uint64_t chunks, struct fill_cost cost);
 void flight_fail(struct flight *f, uint64_t chunks, int error);
 /* A run is over and freed: its chunks may be taken again. */
 void flight_run_ended(struct flight *f, uint64_t chunks);
-uint32_t run_bytes(const struct run *r); /* that it fetches at most */
+void flight_given_up_ended(struct flight *f); /* a run that was given up is over */
+uint32_t run_bytes(const struct run *r);      /* that it fetches at most */
 /* A slot is free, or something is queued. */
 void fill_start_some(struct worker_fill *f);
 void fill_wait_end(struct fill_wait *w, int result);

@@ -113,7 +113,7 @@ static void run_over(struct run *r)
     assert(!r->working && !r->getting && !r->fill);
     worker_route_release(r->route);
     if (r->given_up)
-        flight_run_ended(r->flight, 0);
+        flight_given_up_ended(r->flight);
     else
         step_aside(r);
     free(r->buffer);
@@ -127,7 +127,7 @@ void run_give_up_if_stuck(struct run *r)
     if (!r->working || r->getting || !route || !worker_route_failed(route))
         return;
     r->given_up = true;
-    r->flight->runs++; /* the file thread uses the flight, so it stays */
+    r->flight->given_up++;
     step_aside(r);
 }
 

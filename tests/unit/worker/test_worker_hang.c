@@ -338,6 +338,25 @@ TEST(a_fetch_that_is_stuck_at_its_end_is_made_again)
     fetch_beside_a_stuck_one(2);
 }
 
+/* The master names another object for the same version. */
+TEST(a_fetch_that_was_given_up_keeps_no_old_origin_alive)
+{
+    struct pending stuck;
+    const struct msg_block_read m = {.block = clean_block(1, 0, 2 * MIB), .length = MIB};
+    begin();
+    ufs_file(&g, 1, BASE, 2 * MIB);
+    hang_at(BLOCK_IO_INDEX_WRITE, 0);
+    ask_begin(&p, &stuck, MSG_block_read, msg_block_read_desc(), &m, NULL, 0);
+    until(hang.has);
+    hang_take_out(first);
+    expect_content(&stuck, 1);
+    until(!first[1].routes);
+    ufs_file(&g, 1, BASE, 2 * MIB);
+    ck_assert_int_eq(get_checked(&p, &m.block, MIB, MIB, BASE), -CV_STALE_IDENTITY);
+    ck_assert_int_eq(get_checked(&p, &m.block, MIB, MIB, BASE), MIB);
+    end();
+}
+
 TEST(a_fetch_writes_no_more_to_a_volume_that_has_left_service)
 {
     struct pending filling;
