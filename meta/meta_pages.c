@@ -21,10 +21,11 @@ static uint8_t *chunk_map(void)
         return NULL;
     /* The upper end, so that chunks lie side by side and share one mapping. */
     const size_t after = (uintptr_t)wide % CHUNK_BYTES, before = CHUNK_BYTES - after;
-    munmap(wide, before);
+    uint8_t *chunk = wide + before;
     if (after)
-        munmap(wide + before + CHUNK_BYTES, after);
-    return wide + before;
+        munmap(chunk + CHUNK_BYTES, after);
+    munmap(chunk - before, before);
+    return chunk;
 }
 
 void *pages_take(struct pages *p, size_t n)
