@@ -30,7 +30,7 @@ TEST(meta_life_a_cold_start_fetches_what_a_request_needs_and_keeps_it)
     ck_assert_int_eq(SEND(&g, walk, .start = META_ROOT, .path = TEXT("a/b/f")), 0);
     ck_assert_uint_eq(g.q.answer.walk.attr.inode, f);
     ck_assert_uint_eq(g.store.gets - gets, 6); /* three names, three inodes; the root is here */
-    ck_assert_uint_eq(g.rounds, 6);
+    ck_assert_uint_eq(g.rounds, 3);            /* each inode comes with its name */
     ck_assert_int_eq(SEND(&g, walk, .start = META_ROOT, .path = TEXT("a/b/f")), 0);
     ck_assert_uint_eq(g.rounds, 0);
     ck_assert_int_eq(SEND(&g, mkdir, .parent = b, .name = TEXT("new")), 0); /* its absence has to be seen */
