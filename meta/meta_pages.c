@@ -25,6 +25,7 @@ static uint8_t *chunk_map(void)
     if (after)
         munmap(chunk + CHUNK_BYTES, after);
     munmap(chunk - before, before);
+    /* cppcheck-suppress deallocret ; only the edges are unmapped */
     return chunk;
 }
 
