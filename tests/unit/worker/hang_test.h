@@ -40,6 +40,14 @@ static inline void hang_init(void)
     block_io_hook = hang_hook;
 }
 
+static inline bool hang_is_woken(struct worker_volumes *v)
+{
+    pthread_mutex_lock(&v->lock);
+    bool woken = v->woken;
+    pthread_mutex_unlock(&v->lock);
+    return woken;
+}
+
 /* The service thread takes a whole turn, so that it has no roster left to write. */
 static inline void hang_settle(struct worker_volumes *v)
 {
@@ -48,7 +56,7 @@ static inline void hang_settle(struct worker_volumes *v)
         v->woken = true;
         pthread_cond_signal(&v->wake);
         pthread_mutex_unlock(&v->lock);
-        until(!__atomic_load_n(&v->woken, __ATOMIC_RELAXED));
+        until(!hang_is_woken(v));
     }
 }
 
