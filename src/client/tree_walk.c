@@ -6,25 +6,32 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "base/text.h"
+#include "base/cleanup.h"
 #include "client/client_listing.h"
 
+/*
+ * The master sorts the directory "a" before the file "a.txt", but the path "a/x" comes after it. So TREE_BY_PATH holds a directory back
+ * until the next name is greater than its own with a '/'. Each held name is a prefix of those held after it, so they form a stack.
+ */
+struct held_directory {
+    struct curvine_attr attr;
+    uint32_t name_n;
+};
+
 /* A directory under way. */
-struct level {
-    struct level *up;
+struct tree_level {
+    struct tree_level *up;
     struct tree_entry self; /* its path and name may have moved */
     size_t path_n;
     struct client_listing listing;
-};
-
-struct walker {
-    const struct tree_walk *how;
-    struct level *level;
-    struct buf path; /* with a final zero after n */
+    const struct curvine_dirent *next; /* listed, and neither visited nor held */
+    bool ended;                        /* the listing has no more */
+    struct buf held;                   /* struct held_directory */
+    char held_name[CLIENT_NAME_SIZE];
 };
 
 /* The path is its first n bytes, and the name. */
-static int set_path(struct walker *w, size_t n, struct curvine_text name)
+static int set_path(struct tree_walker *w, size_t n, struct curvine_text name)
 {
     w->path.n = n;
     int r = n > 1 && name.n ? buf_append(&w->path, "/", 1) : 0;
@@ -34,77 +41,129 @@ static int set_path(struct walker *w, size_t n, struct curvine_text name)
     return r;
 }
 
-static int tell(const struct walker *w, struct tree_entry e)
+static void cut_path(struct tree_walker *w, size_t n)
+{
+    w->path.n = n;
+    w->path.p[n] = '\0';
+}
+
+static int tell(const struct tree_walker *w, struct tree_entry e)
 {
     e.path = (const char *)w->path.p;
     e.name.p = e.path + w->path.n - e.name.n;
-    return w->how->each(&e, w->how->arg);
+    return w->how.each(&e, w->how.arg);
 }
 
-static int visit(struct walker *w, struct tree_entry e)
+static int visit(struct tree_walker *w, struct tree_entry e)
 {
-    const struct tree_walk *how = w->how;
+    const struct tree_walk *how = &w->how;
     const bool descends = S_ISDIR(e.attr.mode) && e.depth < how->depth_max;
-    int r = how->order == TREE_BEFORE || !descends ? tell(w, e) : 0;
+    int r = how->order != TREE_AFTER || !descends ? tell(w, e) : 0;
     if (r != 0 || !descends)
         return r == TREE_SKIP ? 0 : r;
-    struct level *l = malloc(sizeof(*l));
+    struct tree_level *l = malloc(sizeof(*l));
     if (!l)
         return -ENOMEM;
-    l->up = w->level;
-    l->self = e;
-    l->path_n = w->path.n;
-    l->listing = (struct client_listing){.cv = how->cv, .caller = how->caller, .inode = e.attr.inode};
+    *l = (struct tree_level){
+        .up = w->level,
+        .self = e,
+        .path_n = w->path.n,
+        .listing = {.cv = how->cv, .caller = how->caller, .inode = e.attr.inode, .page_max = how->page_max},
+    };
     w->level = l;
     return 0;
 }
 
-static struct tree_entry ascend(struct walker *w)
+static int visit_name(struct tree_walker *w, struct curvine_text name, const struct curvine_attr *attr)
 {
-    struct level *l = w->level;
-    const struct tree_entry self = l->self;
+    const struct tree_level *l = w->level;
+    const struct tree_entry e = {.depth = l->self.depth + 1, .parent = l->self.attr.inode, .name = name, .attr = *attr};
+    int r = set_path(w, l->path_n, name);
+    return r < 0 ? r : visit(w, e);
+}
+
+/* Takes the last held directory off the stack, unless the next name comes before what is in it. */
+static const struct held_directory *take_due(struct tree_level *l)
+{
+    if (!l->held.n)
+        return NULL;
+    const struct held_directory *h = (const struct held_directory *)(l->held.p + l->held.n) - 1;
+    const struct curvine_text name = l->next ? l->next->name : (struct curvine_text){0};
+    if (name.n > h->name_n && memcmp(name.p, l->held_name, h->name_n) == 0 && (unsigned char)name.p[h->name_n] < '/')
+        return NULL;
+    l->held.n -= sizeof(*h);
+    return h;
+}
+
+static int hold(struct tree_level *l, const struct curvine_dirent *e)
+{
+    memcpy(l->held_name, e->name.p, e->name.n);
+    return buf_append(&l->held, &(struct held_directory){e->attr, e->name.n}, sizeof(struct held_directory));
+}
+
+void tree_walker_leave(struct tree_walker *w)
+{
+    struct tree_level *l = w->level;
+    cut_path(w, l->path_n);
     w->level = l->up;
     client_listing_fini(&l->listing);
+    buf_fini(&l->held);
     free(l);
-    return self;
 }
 
-static int step(struct walker *w)
+int tree_walker_step(struct tree_walker *w)
 {
-    struct level *l = w->level;
-    const int found = client_listing_next(&l->listing);
-    const struct curvine_dirent *e = l->listing.entry;
-    int r = set_path(w, l->path_n, found > 0 ? e->name : (struct curvine_text){0});
-    if (r < 0 || (found < 0 && !tree_is_gone(found)))
-        return r < 0 ? r : found;
-    if (found > 0)
-        return visit(w,
-                     (struct tree_entry){
-                         .depth = l->self.depth + 1, .parent = l->self.attr.inode, .name = e->name, .attr = e->attr});
-    const struct tree_entry self = ascend(w);
-    return w->how->order == TREE_AFTER ? tell(w, self) : 0;
+    struct tree_level *l = w->level;
+    if (!l->next && !l->ended) {
+        const int found = client_listing_next(&l->listing);
+        if (found < 0 && !tree_is_gone(found)) {
+            cut_path(w, l->path_n);
+            return found;
+        }
+        l->ended = found <= 0;
+        l->next = l->ended ? NULL : l->listing.entry;
+    }
+    const struct held_directory *due = take_due(l);
+    if (due)
+        return visit_name(w, (struct curvine_text){l->held_name, due->name_n}, &due->attr);
+    const struct curvine_dirent *e = take(l->next);
+    if (e)
+        return w->how.order == TREE_BY_PATH && S_ISDIR(e->attr.mode) ? hold(l, e) : visit_name(w, e->name, &e->attr);
+    const struct tree_entry self = l->self;
+    tree_walker_leave(w);
+    return w->how.order == TREE_AFTER ? tell(w, self) : 0;
 }
 
-int tree_walk_run(const struct tree_walk *how, const char *path, char *error_path, size_t size)
+int tree_walker_start(struct tree_walker *w, const struct tree_walk *how, const char *path)
 {
-    struct walker w = {.how = how};
     struct curvine_request top = {.op = CURVINE_GETATTR, .caller = how->caller, .path = path};
     uint32_t n = (uint32_t)strlen(path);
     while (n > 1 && path[n - 1] == '/')
         n--;
     const char *slash = memrchr(path, '/', n);
     const struct curvine_text name = {.n = slash ? (uint32_t)(path + n - slash - 1) : n};
+    w->how = *how;
     int r = how->top ? 0 : curvine_run(how->cv, &top);
-    r = r ? r : set_path(&w, 0, (struct curvine_text){path, n});
-    r = r ? r : visit(&w, (struct tree_entry){.name = name, .attr = how->top ? *how->top : top.attr});
+    r = r ? r : set_path(w, 0, (struct curvine_text){path, n});
+    return r ? r : visit(w, (struct tree_entry){.name = name, .attr = how->top ? *how->top : top.attr});
+}
+
+void tree_walker_fini(struct tree_walker *w)
+{
+    while (w->level)
+        tree_walker_leave(w);
+    buf_fini(&w->path);
+}
+
+int tree_walk_run(const struct tree_walk *how, const char *path, char *error_path, size_t size)
+{
+    struct tree_walker w cleanup(tree_walker_fini) = {0};
+    int r = tree_walker_start(&w, how, path);
     while (r == 0 && w.level)
-        r = step(&w);
+        r = tree_walker_step(&w);
     if (size && r < 0 && w.path.n)
         snprintf(error_path, size, "%.*s", (int)w.path.n, (const char *)w.path.p);
     else if (size)
         snprintf(error_path, size, "%s", r < 0 ? path : "");
-    while (w.level)
-        ascend(&w);
-    buf_fini(&w.path);
     return r;
 }

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdbool.h>
 
+#include "base/text.h"
 #include "client/curvine.h"
 
 struct tree_entry {
@@ -15,9 +16,13 @@ struct tree_entry {
     struct curvine_attr attr;
 };
 
-enum tree_order { TREE_BEFORE, TREE_AFTER }; /* a directory before or after what is in it */
+enum tree_order {
+    TREE_BEFORE,  /* a directory before what is in it */
+    TREE_AFTER,   /* after it */
+    TREE_BY_PATH, /* before it, and all paths in bytewise order, as a bucket lists its keys: "a.txt", "a", "a/x" */
+};
 
-#define TREE_SKIP 1 /* from each(), with TREE_BEFORE: leave out what is in this directory */
+#define TREE_SKIP 1 /* from each(), except with TREE_AFTER: leave out what is in this directory */
 
 /* The error says that somebody else removed the name, or the directory it was looked for in. */
 static inline bool tree_is_gone(int r)
@@ -33,11 +38,26 @@ struct tree_walk {
     int (*each)(const struct tree_entry *entry, void *arg);
     void *arg;
     const struct curvine_attr *top; /* of where the walk begins; NULL: its path is looked up */
+    uint32_t page_max;              /* see client_listing.h */
 };
 
 /* Call each() for path and everything below it; negative results of each() end the walk. What disappears meanwhile is
  * left out. Errors: of each(), of listing; error_path says where, unless its size is 0. */
 int tree_walk_run(const struct tree_walk *how, const char *path, char *error_path, size_t size);
+
+/* The same walk in steps. All zero before the start. tree_walker_fini() is due in every case. */
+struct tree_walker {
+    struct tree_walk how;
+    struct tree_level *level; /* the deepest directory under way; NULL: the walk has ended */
+    struct buf path;          /* of the last entry or error, with a final zero after n */
+};
+
+/* Both call each() once at most. A step that could not list may be repeated. Errors: as tree_walk_run(). */
+int tree_walker_start(struct tree_walker *w, const struct tree_walk *how, const char *path);
+int tree_walker_step(struct tree_walker *w);
+/* Give up the rest of the deepest directory. w->path becomes its path. */
+void tree_walker_leave(struct tree_walker *w);
+void tree_walker_fini(struct tree_walker *w);
 
 /* client_tree.c: curvine_remove_tree() and curvine_tree_size(), with flags for the way to path (enum curvine_path_flag). */
 struct tree_size {

@@ -7,116 +7,60 @@
 #include "base/bound.h"
 #include "base/error.h"
 #include "client/client_thread.h"
-#include "wire/meta_flags.h"
 
-#define NAME_SIZE  256
 #define LIST_TRIES 20 /* the master goes on listing a huge directory of a bucket after our deadline */
 
 /* ---- the namespace ------------------------------------------------------------------------------------------------------------ */
 
-/*
- * The master sorts the directory "a" before the file "a.txt", but the path "a/x" comes after it. So a directory is held back until
- * the next name is greater than its own with a '/'. Each held name is a prefix of those held after it, so they form a stack.
- */
-struct job_walk_level {
-    struct job_walk_level *parent;
-    uint64_t inode;
-    size_t path_n; /* of its path in walk.name, with the final '/' */
-    struct curvine_request page;
-    uint32_t at;
-    char held_name[NAME_SIZE];
-    struct {
-        uint64_t inode;
-        uint32_t name_n;
-    } held[NAME_SIZE];
-    unsigned held_count;
-};
-
-static int level_push(struct job_walk *w, uint64_t inode)
+/* The walk calls its top "/". Below it, a directory's name ends with a '/'. Returns whether it fits. */
+static bool set_name(struct job_walk *w, const char *path, bool directory)
 {
-    struct job_walk_level *l = calloc(1, sizeof(*l));
-    if (!l)
-        return -ENOMEM;
-    l->parent = w->level;
-    l->inode = inode;
-    l->path_n = strlen(w->name);
-    w->level = l;
-    return 0;
+    return (size_t)snprintf(w->name, sizeof(w->name), "%s%s", path + 1, directory && path[1] ? "/" : "") <
+           sizeof(w->name);
 }
 
-static void level_pop(struct job_walk *w)
+static bool is_passed(const struct job_walk *w)
 {
-    struct job_walk_level *l = w->level;
-    w->level = l->parent;
-    curvine_request_free(&l->page);
-    free(l);
+    return strncmp(w->name, w->after, strlen(w->name)) < 0 || strcmp(w->name, w->after) == 0;
 }
 
-static int level_read(struct job_walk *w, struct job_walk_level *l)
+static int take_entry(const struct tree_entry *e, void *arg)
 {
-    struct curvine_request before = l->page;
-    int r = -CV_DEADLINE;
-    for (unsigned i = 0; (r == -CV_DEADLINE || r == -CV_SESSION_ENDED) && i < LIST_TRIES; i++) {
-        l->page = (struct curvine_request){
-            .op = CURVINE_READDIR, .inode = l->inode, .flags = READDIR_ATTR, .max = (uint32_t)bound(job_page)};
-        if (l->at)
-            l->page.name = before.entries[l->at - 1].name;
-        r = curvine_run(w->end->cv, &l->page);
-    }
-    curvine_request_free(&before);
-    l->at = 0;
-    l->page.end |= !l->page.entry_count;
-    return r == -ENOENT || r == -ESTALE ? 0 : r;
+    struct job_walk *w = arg;
+    const bool directory = S_ISDIR(e->attr.mode), fits = set_name(w, e->path, directory);
+    if (directory && e->depth && (is_passed(w) || job_excludes_directory(w->spec, w->name)))
+        return TREE_SKIP;
+    w->entry = job_entry_of_attr(&e->attr);
+    w->found = fits ? !directory : -ENAMETOOLONG;
+    return fits ? 0 : TREE_SKIP;
 }
 
-static int set_name(struct job_walk *w, const char *p, uint32_t n, const char *end)
+static int namespace_start(struct job_walk *w, uint64_t inode)
 {
-    const size_t at = w->level->path_n, size = sizeof(w->name) - at;
-    return n < NAME_SIZE && (size_t)snprintf(w->name + at, size, "%.*s%s", (int)n, p, end) < size ? 0 : -ENAMETOOLONG;
-}
-
-static bool precedes_held(const struct job_walk_level *l, struct curvine_text name)
-{
-    const uint32_t n = l->held[l->held_count - 1].name_n;
-    return name.n > n && memcmp(name.p, l->held_name, n) == 0 && (unsigned char)name.p[n] < '/';
-}
-
-static int enter_held(struct job_walk *w, struct job_walk_level *l)
-{
-    l->held_count--;
-    int r = set_name(w, l->held_name, l->held[l->held_count].name_n, "/");
-    const bool passed = strncmp(w->name, w->after, strlen(w->name)) < 0 || strcmp(w->name, w->after) == 0;
-    if (passed || job_excludes_directory(w->spec, w->name))
-        return 0;
-    return r ? r : level_push(w, l->held[l->held_count].inode);
+    const struct tree_walk how = {
+        .cv = w->end->cv,
+        .order = TREE_BY_PATH,
+        .depth_max = UINT32_MAX,
+        .each = take_entry,
+        .arg = w,
+        .top = &(struct curvine_attr){.inode = inode, .mode = S_IFDIR},
+        .page_max = (uint32_t)bound(job_page),
+    };
+    return tree_walker_start(&w->tree, &how, "/");
 }
 
 /* Returns 1 if it has found a name. */
-static int namespace_step(struct job_walk *w, struct job_walk_level *l)
+static int namespace_step(struct job_walk *w)
 {
-    const struct curvine_dirent *e = l->at < l->page.entry_count ? &l->page.entries[l->at] : NULL;
-    w->name[l->path_n] = '\0';
-    if (!e && !l->page.end) {
-        int r = level_read(w, l);
-        if (r < 0)
-            level_pop(w);
-        return r;
-    }
-    if (l->held_count && !(e && precedes_held(l, e->name)))
-        return enter_held(w, l);
-    if (!e) {
-        level_pop(w);
-        return 0;
-    }
-    l->at++;
-    int r = set_name(w, e->name.p, e->name.n, "");
-    w->entry = job_entry_of_attr(&e->attr);
-    if (r < 0 || w->entry.type != UFS_DIRECTORY)
-        return r < 0 ? r : 1;
-    memcpy(l->held_name, e->name.p, e->name.n);
-    l->held[l->held_count].inode = e->inode;
-    l->held[l->held_count++].name_n = e->name.n;
-    return 0;
+    int r = -CV_DEADLINE;
+    w->found = 0;
+    for (unsigned i = 0; (r == -CV_DEADLINE || r == -CV_SESSION_ENDED) && i < LIST_TRIES; i++)
+        r = tree_walker_step(&w->tree);
+    if (r == 0)
+        return w->found;
+    tree_walker_leave(&w->tree);
+    set_name(w, (const char *)w->tree.path.p, true);
+    return r;
 }
 
 /* ---- a store -------------------------------------------------------------------------------------------------------------------- */
@@ -169,7 +113,7 @@ int job_walk_init(struct job_walk *w, const struct job_end *end, const struct re
     const char *slash = *name ? "/" : "";
     *w = (struct job_walk){.end = end, .spec = spec, .after = after, .more = end->ufs != NULL};
     if (!end->ufs)
-        return level_push(w, inode);
+        return namespace_start(w, inode);
     if (strlen(name) + 1 + strlen(after) >= JOB_PATH_SIZE)
         return -ENAMETOOLONG;
     snprintf(w->prefix, sizeof(w->prefix), "%s%s", name, slash);
@@ -180,17 +124,16 @@ int job_walk_init(struct job_walk *w, const struct job_end *end, const struct re
 
 void job_walk_fini(struct job_walk *w)
 {
-    while (w->level)
-        level_pop(w);
+    tree_walker_fini(&w->tree);
     buf_fini(&w->page);
 }
 
 int job_walk_next(struct job_walk *w)
 {
-    while (w->level || w->more || w->page_at < w->page.n) {
+    while (w->tree.level || w->more || w->page_at < w->page.n) {
         if (client_thread.give_up && *client_thread.give_up)
             return -ECANCELED;
-        int r = w->level ? namespace_step(w, w->level) : store_step(w);
+        int r = w->tree.level ? namespace_step(w) : store_step(w);
         if (r < 0 || (r > 0 && strcmp(w->name, w->after) > 0 && job_wants_name(w->spec, w->name)))
             return r;
     }

@@ -6,6 +6,7 @@
  */
 #pragma once
 
+#include "client/tree_walk.h"
 #include "job/job_end.h"
 
 struct job_walk {
@@ -18,7 +19,8 @@ struct job_walk {
     const struct job_end *end;
     const struct rec_job_spec *spec;
     const char *after;
-    struct job_walk_level *level;                        /* namespace: the deepest open directory */
+    struct tree_walker tree;                             /* namespace */
+    int found;                                           /* what its last step gives job_walk_next() */
     char prefix[JOB_PATH_SIZE], last_key[JOB_PATH_SIZE]; /* store */
     struct buf page;
     size_t page_at;

@@ -153,3 +153,19 @@ begin_upload() {
     [ "$(open_uploads)" = 0 ]
     [ ! -e "$s3_data/bucket/cancelled/large" ]
 }
+
+@test "the namespace is walked in the order of a bucket's keys; a path that is too long fails alone" {
+    CV_TEST_BOUNDS=job_page=2 cluster_up
+    mkdir -p src/{a,a-b,a-b-c,a-b.d,a0,é}/{x,x.y} src/a-empty
+    touch src/{a,a-b,a-b-c,a-b.d,a0,é}/{x/1,x.y/1,x-z} src/a{-b-a,-b.txt,.txt,é}
+    c copy "file://$PWD/src" :/tree
+    run -0 c copy :/tree "file://$PWD/src" --delete
+    has "0 copied (0 B), 22 unchanged"
+    deep=$(printf '/%0250d' {1..10})
+    c fs mkdir -p ":/tree/a/x$deep" ":/half$deep"
+    c fs touch ":/half$deep/1"
+    c fs mv :/half ":/tree/a/x$deep"
+    id=$(c load -r --detach :/tree)
+    run -1 c jobs watch "$id"
+    [ "$(job "$id" '[.files, .failures[].error]')" = '[22,"ENAMETOOLONG"]' ]
+}
