@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# The memory of a mount. tests/unit/fuse/test_cvfs.c has the budget of its requests.
+# The memory of a mount. tests/unit/fuse/test_cvfs_channel.c has the budget of its requests.
 # run-bats: 16 s, mounts
 load lib
 load own-cluster
