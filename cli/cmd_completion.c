@@ -36,10 +36,22 @@ static size_t first_word(const struct cli_command *c)
     return strcspn(c->name, " ");
 }
 
+static bool same_family(const struct cli_command *a, const struct cli_command *b)
+{
+    return first_word(a) == first_word(b) && memcmp(a->name, b->name, first_word(a)) == 0;
+}
+
+/* The command that is only the first word of this one; NULL: there is none. */
+static const struct cli_command *first_word_alone(const struct cli_command *family)
+{
+    for_each_command(c) if (same_family(c, family) && !c->name[first_word(c)]) return c;
+    return NULL;
+}
+
 static bool seen_before(const struct cli_command *c)
 {
     for (const struct cli_command *before = cli_commands; before < c; before++)
-        if (first_word(before) == first_word(c) && memcmp(before->name, c->name, first_word(c)) == 0)
+        if (same_family(before, c))
             return true;
     return false;
 }
@@ -56,125 +68,176 @@ static int second_words(const struct cli_command *family, struct buf *out)
     size_t n = first_word(family);
     for_each_command(c)
     {
-        bool ours = first_word(c) == n && memcmp(c->name, family->name, n) == 0 && c->name[n];
-        if (ours && buf_printf(out, " %s", c->name + n + 1) < 0)
+        if (same_family(c, family) && c->name[n] && buf_printf(out, " %s", c->name + n + 1) < 0)
             return -ENOMEM;
     }
     return 0;
 }
 
+/* ---- bash and zsh: the first two words that are no options decide what is offered ---- */
+
 /* The branches of a family: each of its commands of two words, then its first word alone, which may be a command too. */
-static int bash_family(const struct cli_command *family, struct buf *out)
+static int case_family(const struct cli_command *family, struct buf *out)
 {
-    size_t n = first_word(family);
-    const char *options = "";
+    const struct cli_command *alone = first_word_alone(family);
     int r = 0;
     for_each_command(c)
     {
-        if (first_word(c) != n || memcmp(c->name, family->name, n) != 0)
+        if (!same_family(c, family) || c == alone)
             continue;
-        if (!c->name[n]) {
-            options = c->options;
-            continue;
-        }
-        r = r < 0 ? r : buf_printf(out, "    '%s') words+='", c->name);
+        r = r < 0 ? r : buf_printf(out, "    '%s') offers+='", c->name);
         r = r < 0 ? r : long_options(c->options, "--", out);
         r = r < 0 ? r : buf_printf(out, "' ;;\n");
     }
-    r = r < 0 ? r : buf_printf(out, "    '%.*s '*) words+='", (int)n, family->name);
-    r = r < 0 ? r : long_options(options, "--", out);
-    r = r < 0 ? r : buf_printf(out, "'; [ -n \"${typed[1]}\" ] || words+='");
+    r = r < 0 ? r : buf_printf(out, "    '%.*s '*) offers+='", (int)first_word(family), family->name);
+    r = r < 0 || !alone ? r : long_options(alone->options, "--", out);
+    r = r < 0 ? r : buf_printf(out, "'; [ -n \"$second\" ] || offers+='");
     r = r < 0 ? r : second_words(family, out);
     return r < 0 ? r : buf_printf(out, "' ;;\n");
 }
 
-/* bash: the first two words that are no options decide; then options of the command, local files, or names after ":/" asked of
- * the cluster. zsh takes the same script through bashcompinit. bash makes words of their own of '=' and ':'. */
-static int bash(struct buf *out)
+/* Lines for both shells. They turn `before`, the words between cv and the current one, into `offers`. bash makes words of '=' and ':'. */
+static int find_offers(struct buf *out)
 {
     int r =
         buf_printf(out,
-                   "# Completion of cv, made by: cv completion bash\n"
-                   "_cv() {\n"
-                   "    local cur=${COMP_WORDS[COMP_CWORD]} i value= words='%s'\n"
-                   "    local -a typed=()\n"
-                   "    if declare -F _get_comp_words_by_ref >/dev/null; then\n"
-                   "        local words_ cword_\n"
-                   "        _get_comp_words_by_ref -n : cur\n"
-                   "    fi\n"
-                   "    for ((i = 1; i < COMP_CWORD; i++)); do\n"
-                   "        case ${COMP_WORDS[i]} in\n"
+                   "    local word value= first= second= offers='%s'\n"
+                   "    for word in \"${before[@]}\"; do\n"
+                   "        case $word in\n"
                    "        -c | -o | --config | --set | --cluster | --dir | --output | --timeout | [=:]) value=1 ;;\n"
                    "        -*) ;;\n"
-                   "        *) [ -n \"$value\" ] || typed+=(\"${COMP_WORDS[i]}\"); value= ;;\n"
+                   "        *)\n"
+                   "            [ -n \"$value$second\" ] || { second=${first:+$word}; first=${first:-$word}; }\n"
+                   "            value= ;;\n"
                    "        esac\n"
                    "    done\n"
-                   "    case \"$value${typed[0]} ${typed[1]}\" in\n"
-                   "    ' ') words+='",
+                   "    case \"$value$first $second\" in\n"
+                   "    ' ') offers+='",
                    global_words);
     r = r < 0 ? r : first_words(out);
     r = r < 0 ? r : buf_printf(out, "' ;;\n");
     for_each_command(c)
     {
-        r = r < 0 || seen_before(c) ? r : bash_family(c, out);
+        r = r < 0 || seen_before(c) ? r : case_family(c, out);
     }
-    return r < 0 ? r
-                 : buf_printf(
-                       out,
-                       "    esac\n"
-                       "    case $cur in\n"
-                       "    :/*)\n"
-                       "        local dir=${cur%%/*}/ name IFS=$'\\n'\n"
-                       "        COMPREPLY=()\n"
-                       "        while read -r name; do\n"
-                       "            [[ $dir$name == \"$cur\"* ]] && COMPREPLY+=(\"$dir$name\")\n"
-                       "        done < <(timeout 2 cv fs ls \"$dir\" --json 2>/dev/null |\n"
-                       "            sed -n 's/.*\"name\": *\"\\([^\"]*\\)\".*/\\1/p')\n"
-                       "        declare -F __ltrim_colon_completions >/dev/null && __ltrim_colon_completions \"$cur\"\n"
-                       "        compopt -o nospace ;;\n"
-                       "    -*) mapfile -t COMPREPLY < <(compgen -W \"$(printf '%%s\\n' $words | grep -- ^-)\" -- "
-                       "\"$cur\") ;;\n"
-                       "    *)\n"
-                       "        mapfile -t COMPREPLY < <(compgen -W \"$(printf '%%s\\n' $words | grep -v -- ^-)\" -- "
-                       "\"$cur\")\n"
-                       "        [ ${#COMPREPLY[@]} -gt 0 ] || compopt -o default ;;\n"
-                       "    esac\n"
-                       "}\n"
-                       "complete -F _cv cv\n");
+    return r < 0 ? r : buf_printf(out, "    esac\n");
 }
 
+static int script(const char *head, const char *tail, struct buf *out)
+{
+    int r = buf_printf(out, "%s", head);
+    r = r < 0 ? r : find_offers(out);
+    return r < 0 ? r : buf_printf(out, "%s", tail);
+}
+
+static int bash(struct buf *out)
+{
+    static const char head[] = "# Completion of cv, made by: cv completion bash\n"
+                               "_cv() {\n"
+                               "    local cur=${COMP_WORDS[COMP_CWORD]} before=(\"${COMP_WORDS[@]:1:COMP_CWORD-1}\")\n"
+                               "    declare -F _get_comp_words_by_ref >/dev/null && _get_comp_words_by_ref -n : cur\n";
+    static const char tail[] =
+        "    case $cur in\n"
+        "    :/*)\n"
+        "        local dir=${cur%/*}/ name\n"
+        "        COMPREPLY=()\n"
+        "        while IFS= read -r name; do\n"
+        "            printf -v name %q \"$name\"\n"
+        "            [[ $dir$name == \"$cur\"* ]] && COMPREPLY+=(\"$dir$name\")\n"
+        "        done < <(timeout 2 cv fs ls -1 \"${dir//\\\\/}\" 2>/dev/null)\n"
+        "        declare -F __ltrim_colon_completions >/dev/null && __ltrim_colon_completions \"$cur\"\n"
+        "        compopt -o nospace ;;\n"
+        "    -*) mapfile -t COMPREPLY < <(compgen -W \"$(printf '%s\\n' $offers | grep -- ^-)\" -- \"$cur\") ;;\n"
+        "    *)\n"
+        "        mapfile -t COMPREPLY < <(compgen -W \"$(printf '%s\\n' $offers | grep -v -- ^-)\" -- \"$cur\")\n"
+        "        [ ${#COMPREPLY[@]} -gt 0 ] || compopt -o default ;;\n"
+        "    esac\n"
+        "}\n"
+        "complete -F _cv cv\n";
+    return script(head, tail, out);
+}
+
+/* The file works as _cv in $fpath, where zsh runs it at the first Tab, and through `source`. */
 static int zsh(struct buf *out)
 {
-    int r = buf_printf(out, "#compdef cv\nautoload -Uz +X bashcompinit && bashcompinit\n");
-    return r < 0 ? r : bash(out);
+    static const char head[] = "#compdef cv\n"
+                               "# Completion of cv, made by: cv completion zsh\n"
+                               "_cv() {\n"
+                               "    local -a before=(${words[2,CURRENT-1]})\n";
+    static const char tail[] = "    case $PREFIX in\n"
+                               "    :/*)\n"
+                               "        local dir=${(Q)PREFIX%/*}/\n"
+                               "        compset -P '*/'\n"
+                               "        compadd -S '' -- ${(f)\"$(timeout 2 cv fs ls -1 $dir 2>/dev/null)\"} ;;\n"
+                               "    -*) compadd -- ${(M)${=offers}:#-*} ;;\n"
+                               "    *) compadd -- ${${=offers}:#-*} || _files ;;\n"
+                               "    esac\n"
+                               "}\n"
+                               "if [ \"$funcstack[1]\" = _cv ]; then _cv \"$@\"; else compdef _cv cv; fi\n";
+    return script(head, tail, out);
 }
 
-static int fish_command(const struct cli_command *c, struct buf *out)
+/* ---- fish: a rule for each word, which holds after the same two words ---- */
+
+static int fish_word(const struct cli_command *c, struct buf *out)
 {
-    int n = (int)first_word(c), r = 0;
-    const char *last = c->name[n] ? c->name + n + 1 : c->name;
-    if (c->name[n] && !seen_before(c))
-        r = buf_printf(out, "complete -c cv -n __fish_use_subcommand -f -a %.*s\n", n, c->name);
-    if (r == 0 && c->name[n])
-        r = buf_printf(out, "complete -c cv -n '__fish_seen_subcommand_from %.*s' -a %s -d \"%s\"\n", n, c->name, last,
-                       c->summary);
-    else if (r == 0)
-        r = buf_printf(out, "complete -c cv -n __fish_use_subcommand -f -a %s -d \"%s\"\n", c->name, c->summary);
-    r = r < 0 ? r
-              : buf_printf(out,
-                           "complete -c cv -n '__fish_seen_subcommand_from %.*s; and __fish_seen_subcommand_from %s'",
-                           n, c->name, last);
+    const int n = (int)first_word(c);
+    const bool alone = first_word_alone(c);
+    if (!c->name[n])
+        return buf_printf(out, "complete -c cv -n \"__cv_after ' '\" -f -a %s -d \"%s\"\n", c->name, c->summary);
+    int r =
+        alone || seen_before(c) ? 0 : buf_printf(out, "complete -c cv -n \"__cv_after ' '\" -f -a %.*s\n", n, c->name);
+    return r < 0 ? r
+                 : buf_printf(out, "complete -c cv -n \"__cv_after '%.*s '\"%s -a %s -d \"%s\"\n", n, c->name,
+                              alone ? "" : " -f", c->name + n + 1, c->summary);
+}
+
+static int fish_options(const struct cli_command *c, struct buf *out)
+{
+    const bool alone = !c->name[first_word(c)];
+    int r = buf_printf(out, "complete -c cv -n \"__cv_after '%s%s'", c->name, alone ? " *" : "");
+    for_each_command(other)
+    {
+        if (r == 0 && alone && other != c && same_family(other, c))
+            r = buf_printf(out, " '%s'", other->name);
+    }
+    r = r < 0 ? r : buf_printf(out, "\" -l help");
     r = r < 0 ? r : long_options(c->options, "-l ", out);
-    r = r < 0 ? r : listed_options(global_words, "-l ", out);
     return r < 0 ? r : buf_printf(out, "\n");
 }
 
 static int fish(struct buf *out)
 {
-    int r = buf_printf(out, "# Completion of cv, made by: cv completion fish\n");
+    static const char head[] =
+        "# Completion of cv, made by: cv completion fish\n"
+        "function __cv_after --description 'the first two words match a pattern, and are none of the other arguments'\n"
+        "    set -l value\n"
+        "    set -l typed\n"
+        "    for word in (commandline -opc)[2..-1]\n"
+        "        if contains -- $word -c -o --config --set --cluster --dir --output --timeout\n"
+        "            set value 1\n"
+        "        else if not string match -q -- '-*' $word\n"
+        "            set -q value[1]; or set -a typed $word\n"
+        "            set value\n"
+        "        end\n"
+        "    end\n"
+        "    set typed \"$value$typed[1] $typed[2]\"\n"
+        "    string match -q -- $argv[1] $typed; and not contains -- $typed $argv[2..-1]\n"
+        "end\n"
+        "function __cv_paths\n"
+        "    set -l dir (commandline -ct | string unescape | string replace -r '[^/]*$' '')\n"
+        "    set -l dirs (timeout 2 cv fs find $dir --depth 1 --type d 2>/dev/null); or return\n"
+        "    printf '%s\\n' $dirs[2..-1]/\n"
+        "    timeout 2 cv fs find $dir --depth 1 --type fl 2>/dev/null\n"
+        "end\n"
+        "complete -c cv -n 'string match -q -- \":/*\" (commandline -ct)' -f -a '(__cv_paths)'\n";
+    int r = buf_printf(out, "%scomplete -c cv", head);
+    r = r < 0 ? r : listed_options(global_words, "-l ", out);
+    r = r < 0 ? r : buf_printf(out, "\n");
     for_each_command(c)
     {
-        r = r < 0 ? r : fish_command(c, out);
+        r = r < 0 ? r : fish_word(c, out);
+        r = r < 0 ? r : fish_options(c, out);
     }
     return r;
 }

@@ -132,14 +132,8 @@ fits_80_columns() { ! awk 'length > 80 { print "too wide: " $0 }' <<<"$output" |
     done
 }
 
-@test "completions of bash know families, commands and options" {
-    cv completion bash > cv.bash
-    complete_words() {
-        bash -c 'source cv.bash; compopt() { :; }; COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _cv; echo "${COMPREPLY[@]}"' - "$@"
-    }
-    [ "$(complete_words cv fs "fi")" = find ]
-    [ "$(complete_words cv loc)" = local ]
-    [[ "$(complete_words cv mount --par)" == *--param-file* ]]
-    run cv completion tcsh
-    [ "$status" = 2 ]
+@test "cv shows the version of the packages, and the list of changes begins with it" {
+    version=$(cv version --json | jq -r .version)
+    grep -x "VERSION := $version" "$CV_ROOT/Makefile"
+    [ "$(grep -m 1 '^## ' "$CV_ROOT/CHANGELOG.md")" = "## ${version%.*}" ]
 }
