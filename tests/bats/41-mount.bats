@@ -107,6 +107,10 @@ teardown() {
     [ -d mnt/b ]
     run -0 c mount -o json
     [ "$(jq -r '.[] | select(.where == "'"$BATS_TEST_TMPDIR"'/mnt") | [.kind, .path, .state] | join(" ")' <<<"$output")" = "mounted :/a ok" ]
+    run -4 cv --cluster unix:another.sock --timeout 300ms mount
+    has "$BATS_TEST_TMPDIR/mnt"
+    run -0 cv help mount
+    has "mounts of any cluster"
     run -0 cv local status --dir "$CLUSTER"
     has "cv-fuse $BATS_TEST_TMPDIR/mnt"
     run -1 c mount :/a mnt
