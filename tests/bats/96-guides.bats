@@ -75,3 +75,19 @@ page.md:8: cv-master has no --fast
 page.md:8: there is no command cv sync flash
 END
 }
+
+@test "the lint of links names a missing page, a missing heading and a page that is not listed" {
+    mkdir docs
+    printf '%s\n' '# All pages' '[fine](#all-pages) [file](none.md) [heading](#none)' >docs/README.md
+    gone=$(printf 'docs/%s.md' gone) # the lint reads this file, too
+    echo "$gone" >docs/Apart.md
+    git init -q
+    git add docs
+    run -1 "$CV_ROOT/tests/check-links"
+    diff - <(echo "$output") <<END
+docs/README.md: none.md leads nowhere
+docs/README.md: #none leads nowhere
+docs/Apart.md: there is no $gone
+docs/README.md does not list docs/Apart.md
+END
+}

@@ -17,6 +17,21 @@ keys_file() {
     (umask 077 && printf '%s\n' "${s3_params[@]}" addressing=path | grep '=' | grep -v ^region >keys)
 }
 
+@test "the README: one command to mount, and three masters" {
+    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
+    s3_start bucket
+    echo one | s3_put bucket one -
+    HOME=$(mktemp -d "$CV_TMP"/cv-guide-XXXXXX)
+    export AWS_ENDPOINT_URL=$s3_endpoint AWS_REGION=$s3_region AWS_ACCESS_KEY_ID=$s3_access AWS_SECRET_ACCESS_KEY=$s3_secret
+    unset CURVINE_LOCAL
+    CLUSTER=$HOME/.curvine
+    run -0 typed ../README '/^alias/,/cv local down$/!d; /^alias/d'
+    grep -x one <<<"$output"
+    CLUSTER=$HOME/three
+    run -0 typed ../README '/~\/three/!d'
+    has "+ kill -9"
+}
+
 @test "buckets: the daemons get keys from a process, and an attachment gets new ones" {
     export AWS_CONFIG_FILE=$PWD/.aws/config
     begin
