@@ -2,7 +2,7 @@
 # CONTRIBUTING.md says what to run after which kind of change.
 long_parts := bats-long accept power lab kubernetes hdfs gateway python-long java rust fuzz sim soak soak-bytes
 .PHONY: check check-build check-long servers
-check: deps servers ## what a change must pass: layers, unit tests, simulator, most bats files (about 10 minutes on two cores)
+check: deps servers ## what a change must pass: layers, unit tests, simulator, most bats files (about 14 minutes on two cores, after the build)
 	@tests/run-steps check check-build layers circles unit sim-check bats-quick
 
 check-build: all tools bench-build unit-build sim-build
