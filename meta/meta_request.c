@@ -216,16 +216,18 @@ static bool cluster_row(void *arg, struct text key, struct text value)
     return c->at < c->end && !c->error;
 }
 
-/* The range ends with the bytes that its ids share. After a removal its inodes may be gone, and millions that follow. */
+/* A range ends only with its prefix. After a removal its inodes may be gone, and millions that follow. So the ids of a cluster differ only
+ * in their last byte. */
+static bool is_near(uint64_t id, uint64_t next)
+{
+    return next - id <= CLUSTER_GAP_MAX && next >> 8 == id >> 8;
+}
+
 static int fetch_cluster(const struct meta_base *base, struct cluster *c, bool memory)
 {
     uint8_t from[META_KEY_MAX];
     const uint32_t n = meta_key_inode(c->at->id, from);
-    uint32_t prefix_n = n;
-    for (uint64_t differing = c->at->id ^ c->end[-1].id; differing; differing >>= 8)
-        prefix_n--;
-    int r =
-        base->scan(base->context, META_FAMILY_inode, key_of(from, prefix_n), key_of(from, n), memory, cluster_row, c);
+    int r = base->scan(base->context, META_FAMILY_inode, key_of(from, n - 1), key_of(from, n), memory, cluster_row, c);
     return r ? r : c->error;
 }
 
@@ -241,7 +243,7 @@ static int fetch_clusters(const struct meta_base *base, struct meta_request *q, 
             all[count++] = (struct wanted_inode){get_be64(q->store.p + n->key_at), n};
     qsort(all, count, sizeof(*all), compare_wanted);
     for (uint32_t first = 0, end = 1; r == 0 && first < count; first = end++) {
-        while (end < count && all[end].id - all[end - 1].id <= CLUSTER_GAP_MAX)
+        while (end < count && is_near(all[end - 1].id, all[end].id))
             end++;
         if (end - first >= CLUSTER_NEEDS_MIN)
             r = fetch_cluster(base, &(struct cluster){q, all + first, all + end, 0}, memory);
