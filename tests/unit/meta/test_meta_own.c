@@ -116,6 +116,104 @@ TEST(a_repair_waits_until_the_directory_is_given_back)
     rig_fini(g);
 }
 
+static unsigned all_serve(void *arg, uint64_t worker)
+{
+    return META_WORKER_IN | META_WORKER_UP | META_WORKER_REPAIRS;
+}
+
+static void count_note(void *arg, uint64_t inode)
+{
+    ++*(unsigned *)arg;
+}
+
+static void report(uint64_t worker, enum replica_cause cause, struct rec_lost_block block)
+{
+    struct buf list cleanup(buf_fini) = {0};
+    ck_ok(rec_lost_block_append(&list, &block));
+    ck_ok(SEND(g, replica_report, worker, cause, wire_list_of(&list, 1)));
+}
+
+/* What its audit is told to look for. */
+static uint32_t blocks_expected_at(uint64_t worker)
+{
+    ck_ok(SEND(g, replica_list, worker));
+    rec_for_each (block, b, &g->q.answer.replica_list.blocks)
+        ck_assert(b.valid_length && !b.unsettled);
+    return g->q.answer.replica_list.blocks.count;
+}
+
+/* Returns the first block of the first file, which the leader does not know yet. */
+static struct rec_lost_block claim_with_replicas(uint64_t own, unsigned *notes)
+{
+    ck_assert(claims(own));
+    meta_on_replicas(g->m,
+                     &(struct meta_replicas){two_replicas, two_replicas, all_serve, spread_further, count_note, notes});
+    return (struct rec_lost_block){answer->terms.ids_from, 0, answer->terms.epoch};
+}
+
+/* The workers 901 and 902 have got it. */
+static void log_written(uint64_t own, struct rec_lost_block b)
+{
+    struct buf lengths cleanup(buf_fini) = {0};
+    uint8_t workers[16];
+    put_le64(workers, 901);
+    put_le64(workers + 8, 902);
+    ck_ok(rec_written_length_append(&lengths, &(struct rec_written_length){0, b.version, b.version, 5000}));
+    log_change((struct rec_change){1, MSG_mknod, .inode = b.inode},
+               &(struct msg_mknod){.head.uid = USER, .parent = own, .name = TEXT("f"), .mode = S_IFREG | 0644});
+    log_change((struct rec_change){2, MSG_write_grant, .replicas = key_of(workers, sizeof(workers))},
+               &(struct msg_write_grant){.head.uid = USER, .inode = b.inode, .count = 1, .flags = GRANT_MARKS});
+    log_change((struct rec_change){3, MSG_write_commit},
+               &(struct msg_write_commit){.head.uid = USER,
+                                          .inode = b.inode,
+                                          .valid = COMMIT_SIZE | COMMIT_MTIME | COMMIT_LENGTHS,
+                                          .size = 5000,
+                                          .lengths = wire_list_of(&lengths, 1)});
+}
+
+/* The owner reads by a layout of its own, so a replica must not become stale without it. */
+TEST(a_report_about_an_own_directory_calls_it_back_for_the_repair_and_marks_nothing_stale)
+{
+    for (enum replica_cause cause = REPLICA_INTERRUPTED; cause <= REPLICA_MISSING; cause++) {
+        struct buf blocks cleanup(buf_fini) = {0};
+        unsigned notes = 0;
+        rig_init(g, NULL);
+        const uint64_t own = users_dir("own"), owner = g->head.session;
+        const struct rec_lost_block b = claim_with_replicas(own, &notes);
+        log_written(own, b);
+        ck_ok(rec_block_id_append(&blocks, &(struct rec_block_id){b.inode, 0}));
+        ck_ok(SEND(g, copy_begin, wire_list_of(&blocks, 1)));
+        ck_assert(!notes && meta_session_owns(g->m, owner) == META_OWNS);
+
+        report(902, cause, b);
+        ck_assert(notes == 1 && blocks_expected_at(902) == 1);
+        ck_ok(SEND(g, copy_begin, wire_list_of(&blocks, 1)));
+        ck_assert(g->q.answer.copy_begin.waiting == 1 && !g->q.answer.copy_begin.plans.count);
+        ck_assert_int_eq(meta_session_owns(g->m, owner), META_OWNS_AWAITED);
+        ck_ok(rig_inner(g, META_OP_end_session, owner));
+        ck_ok(SEND(g, copy_begin, wire_list_of(&blocks, 1)));
+        ck_assert_uint_eq(g->q.answer.copy_begin.plans.count, 1);
+        report(902, cause, b);
+        ck_assert_uint_eq(blocks_expected_at(902), cause != REPLICA_MISSING);
+        rig_fini(g);
+    }
+}
+
+TEST(a_report_that_comes_before_the_log_is_left_to_the_next_audit)
+{
+    unsigned notes = 0;
+    rig_init(g, NULL);
+    const uint64_t own = users_dir("own");
+    const struct rec_lost_block b = claim_with_replicas(own, &notes);
+    report(902, REPLICA_INTERRUPTED, b);
+    ck_assert(!notes && !blocks_expected_at(902));
+    log_written(own, b);
+    ck_assert_uint_eq(blocks_expected_at(902), 1);
+    report(902, REPLICA_MISSING, b);
+    ck_assert_uint_eq(notes, 1);
+    rig_fini(g);
+}
+
 TEST(a_change_outside_its_directories_ids_or_user_ends_the_session)
 {
     for (int fault = 0; fault < 3; fault++) {
