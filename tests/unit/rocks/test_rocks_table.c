@@ -3,13 +3,12 @@
 #include "rocks/rocks_table.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/bytes.h"
 #include "rocks/rocks_error.h"
-#include "tests/unit/unit.h"
+#include "tests/unit/rocks/bytes_read.h"
 
 /* The keys are the even numbers. Their filters take 375 KB. */
 enum { ROWS = 300000, LOOKS = 1000, TINY_CACHE = 128 << 10, BLOCK_BYTES = 4096 };
@@ -53,19 +52,6 @@ static void fill(rocksdb_options_t *o, uint64_t rows, uint64_t cache_bytes)
     rocksdb_compact_range(db, NULL, 0, NULL, 0);
     rocksdb_close(db);
     open_db(our_options(cache_bytes));
-}
-
-/* Bytes that this thread has read, without those of this file. */
-static uint64_t bytes_read(void)
-{
-    static uint64_t own;
-    char text[512] = "";
-    int fd = open("/proc/thread-self/io", O_RDONLY);
-    ssize_t n = read(fd, text, sizeof(text) - 1);
-    ck_assert(n > 0 && close(fd) == 0 && strncmp(text, "rchar: ", 7) == 0);
-    uint64_t all = strtoull(text + 7, NULL, 10) - own;
-    own += (uint64_t)n;
-    return all;
 }
 
 static uint64_t scattered(uint64_t i)
