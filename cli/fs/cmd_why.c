@@ -17,6 +17,7 @@
 #include "cli/cluster_view.h"
 #include "cli/connect.h"
 #include "cli/cluster/health.h"
+#include "cli/repair.h"
 #include "client/client_ask.h"
 #include "client/tree_walk.h"
 #include "wire/data_flags.h"
@@ -82,7 +83,7 @@ struct why {
     uint32_t attachment; /* id; 0: not known */
     struct out *blocks;  /* of one file, each by itself; NULL: it is a directory */
     uint64_t block_count;
-    bool all_blocks;
+    bool all_blocks, has_written;
 };
 
 /* ---- blocks ---------------------------------------------------------------------------------------------------------------- */
@@ -269,6 +270,7 @@ static int add_block(const struct block_place *b, void *arg)
     int r = ask(y, b, &w, &s);
     y->seen += length;
     if (b->written) {
+        y->has_written = true;
         r = ask_others(y, b, r, &w, &s);
         enum way way = way_of_written(y, w, r, &s);
         count(y, w, way, length);
@@ -545,6 +547,8 @@ static int show(struct why *y, const char *path, const struct curvine_attr *attr
     int status = cli_print(y->cli, o);
     if (y->block_count > BLOCKS_SHOWN && !y->all_blocks)
         cli_say(y->cli, "the other %llu blocks: add --blocks\n", (unsigned long long)y->block_count - BLOCKS_SHOWN);
+    if (y->has_written && !directory && y->cli->form < OUT_AS_JSON)
+        cli_say_short_of(y->cli, y->cv, attr->inode);
     return status == CLI_OK && slowest >= WAY_SILENT ? CLI_DEGRADED : status;
 }
 

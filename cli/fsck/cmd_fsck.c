@@ -5,6 +5,7 @@
 #include "base/error.h"
 #include "cli/connect.h"
 #include "cli/fsck/fsck.h"
+#include "cli/repair.h"
 #include "client/client_ask.h"
 
 #define PATH_SIZE    4400
@@ -85,7 +86,10 @@ static int run(struct fsck *k)
     r = fsck_lost_update(k);
     if (r < 0)
         cli_say(k->cli, "cv fsck: cannot update the lost files that cv health shows: %s\n", cv_error_text(r));
-    return fsck_report(k);
+    int status = fsck_report(k);
+    if (k->cli->form < OUT_AS_JSON)
+        cli_say_short(k->cli, k->cv);
+    return status;
 }
 
 /* Returns -1 to go on, or the status to exit with. */
