@@ -20,6 +20,7 @@
  *   block_use.c                                         heat, and what was evicted lately
  *   block_state.c, block_file.c, block_group.c          blocks and files in memory
  *   block_space.c, block_commit.c                       the account of space; batches, numbers, failure
+ *   block_generations.c                                 the table by which clients hear of changes
  *   block_heal.c, block_index.c, block_dir.c, block_io.c
  *
  * One mutex (lock) guards everything in struct block_store and below. It is never held across I/O or an index call. A

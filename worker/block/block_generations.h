@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The table of generations that clients of this host map. block_trust.c says what it is for; block_store.h has its functions. */
+#pragma once
+
+#include <stdatomic.h>
+
+#include "worker/block/block_store.h"
+
+struct block_generations {
+    _Atomic uint32_t *words;
+    int fd;
+};
