@@ -25,7 +25,11 @@ int block_store_fail(struct block_store *s, int r, const char *what)
 
 int block_store_fail_sync(struct block_store *s, int r, const char *what)
 {
+    pthread_mutex_lock(&s->lock);
+    s->sync_failed = true;
+    pthread_mutex_unlock(&s->lock);
     block_store_fail(s, r, what);
+    block_generations_change_all(s->generations); /* readers with descriptors ask again */
     block_dir_note_failed_sync(&s->dir);
     return r;
 }

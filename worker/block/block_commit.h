@@ -7,8 +7,8 @@
 /* -CV_STOPPING when the directory left service. */
 int block_store_check(struct block_store *s);
 
-/* block_store_fail() for a sync. The kernel has dropped what it could not write, and will not say so again. So the next open has
- * another block_store_boot(). BLOCKING. */
+/* block_store_fail() for a sync. The kernel has dropped what it could not write, and will not say so again. So that gives errors
+ * from now on, and the next open acts as after a power cut. BLOCKING. */
 int block_store_fail_sync(struct block_store *s, int r, const char *what);
 
 /* Judge an error of an index call: damage is remembered for the next open. Returns r. */

@@ -75,10 +75,10 @@ struct block_store {
     struct block_dir dir;
     struct block_index *index;
     struct block_store_options options;
-    uint64_t boot;         /* hash of the boot id, not 0 */
-    uint8_t boot_id[16];   /* the kernel's, mixed with block_dir_remount_id() */
-    uint64_t disk_boot;    /* as boot, but it also changes when the file system is mounted again */
-    uint64_t writers_boot; /* as disk_boot, but it also changes after a failed sync */
+    uint64_t boot;       /* hash of the boot id, not 0 */
+    uint8_t boot_id[16]; /* the kernel's, mixed with block_dir_remount_id() and block_dir_failed_sync_id() */
+    uint64_t
+        disk_boot; /* as boot, but it also changes when the file system is mounted again, and after a failed sync */
 
     pthread_mutex_t evict_lock; /* one eviction at a time; held across I/O */
     pthread_mutex_t mark_lock;  /* one sync of everything at a time; held across I/O */
@@ -166,6 +166,7 @@ struct block_store {
     uint64_t folder_synced[BLOCK_FOLDERS]; /* names up to this one are on disk */
     uint64_t group_names;                  /* names when block_group.c looked last */
     bool group_works, group_busy;
+    bool sync_failed;                /* what was not on disk before may turn into zeros at any time */
     _Atomic int failed;              /* set under the lock */
     struct block_store_status stats; /* counters only */
 };

@@ -11,6 +11,20 @@
 #include "worker/block/block_trust.h"
 #include "worker/block/block_use.h"
 
+/* After a failed sync, that includes what the next start will find torn. A bundle has its CRCs. Lock held. */
+static struct block_stretches torn_of(const struct block_store *s, const struct block *b)
+{
+    struct block_stretches torn = b->torn;
+    if (!s->sync_failed || b->packed || !block_dirty(b))
+        return torn;
+    block_stretches_force(&torn, b->durable, b->length);
+    for (int i = 0; i < BLOCK_STRETCHES; i++) {
+        block_stretches_force(&torn, b->filled.at[i].from, b->filled.at[i].to);
+        block_stretches_force(&torn, b->mended.at[i].from, b->mended.at[i].to);
+    }
+    return torn;
+}
+
 int block_presence(struct block_store *s, uint64_t inode, uint32_t index, struct block_presence *ret)
 {
     int r = 0;
@@ -21,12 +35,13 @@ int block_presence(struct block_store *s, uint64_t inode, uint32_t index, struct
     } else if (!b->exists && !b->filling) {
         r = b->lost ? -CV_DATA_DAMAGED : -ENODATA;
     } else {
+        const struct block_stretches torn = torn_of(s, b);
         *ret = (struct block_presence){
             .version = b->version,
             .file_id = b->file ? b->file->id : 0,
             .length = b->length,
-            .readable = ((b->present & ~b->damaged) | block_zero_chunks(b)) & ~block_stretches_chunks(&b->torn),
-            .torn = block_stretches_chunks(&b->torn),
+            .readable = ((b->present & ~b->damaged) | block_zero_chunks(b)) & ~block_stretches_chunks(&torn),
+            .torn = block_stretches_chunks(&torn),
             .sealed = b->present & ~b->open & ~b->damaged,
             .open = b->open,
             .checked = b->checked & b->present & ~b->open & ~b->damaged,
@@ -88,13 +103,15 @@ static enum verdict judge(const struct block *b, uint32_t chunk, uint64_t zeros,
 }
 
 /* Bytes from offset that may be read now; 0 with *ret_why. */
-static uint32_t readable(const struct block *b, uint32_t offset, uint32_t length, unsigned flags, enum verdict *ret_why)
+static uint32_t readable(const struct block_store *s, const struct block *b, uint32_t offset, uint32_t length,
+                         unsigned flags, enum verdict *ret_why)
 {
     uint64_t zeros = block_zero_chunks(b);
     uint32_t end = offset + min(length, b->length - offset), at = offset;
+    const struct block_stretches all_torn = torn_of(s, b);
     struct block_stretch torn;
     *ret_why = READ_OK;
-    if (block_stretches_find(&b->torn, offset, end, &torn)) {
+    if (block_stretches_find(&all_torn, offset, end, &torn)) {
         *ret_why = READ_DAMAGED;
         end = torn.from;
     }
@@ -123,7 +140,7 @@ static int find(struct block_store *s, const struct block_key *key, uint32_t off
     if (offset >= b->length)
         return 0;
     enum verdict why;
-    uint32_t n = readable(b, offset, length, flags, &why);
+    uint32_t n = readable(s, b, offset, length, flags, &why);
     if (n == 0 && why != READ_OK)
         return why == READ_ABSENT ? -ENODATA : why == READ_DAMAGED ? -CV_DATA_DAMAGED : -CV_NOT_PREPARED;
     if (!b->file) /* nothing but zeros, and no file to read them from yet */

@@ -408,7 +408,7 @@ struct block_store *block_store_free(struct block_store *s)
 
 uint64_t block_store_boot(const struct block_store *s)
 {
-    return s->writers_boot; /* set at open, before there are other threads */
+    return s->disk_boot; /* set at open, before there are other threads */
 }
 
 uint64_t block_store_changes(struct block_store *s)

@@ -177,16 +177,17 @@ void block_sync_inherited(struct block_store *s)
     pthread_mutex_unlock(&s->lock);
 }
 
-/* Another boot: what was not synced in the last one is in doubt. A file system that has failed and was mounted again has lost as much. */
+/* Another boot: what was not synced in the last one is in doubt. A file system that has failed and was mounted again has lost as much,
+ * and so may one that has failed a sync. */
 int block_sync_look_at_boot(struct block_store *s)
 {
     int r = block_io_read_boot_id(s->boot_id);
     if (r < 0)
         return r;
     s->boot = hash_bytes(1, s->boot_id, 16) | BLOCK_EXPORT_ENDS;
-    put_le64(s->boot_id, get_le64(s->boot_id) ^ block_dir_remount_id(&s->dir, s->boot));
+    put_le64(s->boot_id,
+             get_le64(s->boot_id) ^ block_dir_remount_id(&s->dir, s->boot) ^ block_dir_failed_sync_id(&s->dir));
     s->disk_boot = hash_bytes(1, s->boot_id, 16) | 1;
-    s->writers_boot = s->disk_boot ^ block_dir_failed_sync_id(&s->dir) << 1;
     if (memcmp(s->row.boot_id, s->boot_id, 16) == 0) {
         s->unloaded.inherited = s->dir.identity.version >= BLOCK_FORMAT_BUNDLES;
         return 0;

@@ -348,6 +348,9 @@ TEST_TIMEOUT(no_acknowledged_file_is_lost_by_a_kill_an_io_error_or_a_full_disk, 
             _exit(0);
         }
         ck_assert_int_eq(unit_wait(child), 0);
+        char note[300];
+        snprintf(note, sizeof(note), "%s/sync.failed", test_dir());
+        ck_ok(block_io_unlink(AT_FDCWD, note)); /* a sync that fails here drops no page, so all has to be there */
         s = test_open(CAPACITY);
         check_world(w, s);
     }

@@ -661,6 +661,8 @@ static bool trouble_at(int n, int error)
     int status = unit_wait(child);
     bool killed = WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL;
     ck_assert_msg(killed || (WIFEXITED(status) && WEXITSTATUS(status) >= 2), "call %d: child status %x", n, status);
+    snprintf(command, sizeof(command), "%s/sync.failed", test_dir());
+    ck_ok(block_io_unlink(AT_FDCWD, command)); /* a sync that fails here drops no page, so all has to be there */
     struct block_store *s = test_open(WORLD_CAPACITY);
     world_check(w, s);
     ck_assert_int_eq(status_of(s).failed, 0);

@@ -164,6 +164,51 @@ TEST(a_file_system_that_was_mounted_again_counts_as_a_power_cut)
     block_io_mount_id = 0;
 }
 
+static int fail_syncs(enum block_io_op op)
+{
+    return op == BLOCK_IO_SYNC ? -EIO : 0;
+}
+
+static void check_only_synced_is_served(struct block_store *s)
+{
+    ck_ok(good(s, 1, 0, 100 * KIB));
+    ck_ok(good(s, 1, MIB, MIB + 4096));
+    ck_assert(damaged(s, 1, 200 * KIB, 204 * KIB));
+    ck_assert(damaged(s, 1, MIB + 4096, 3 * MIB));
+    ck_assert_uint_eq(presence_of(s, INODE, 0).readable, 0); /* nor by descriptor */
+}
+
+/* The kernel drops the pages that it could not write, so they read as zeros. */
+TEST(what_a_failed_sync_has_dropped_is_damaged_at_once_and_after_a_restart_never_zeros)
+{
+    new_store();
+    struct block_store *s = reboot(0);
+    ck_ok(contact(s, 1, 0));
+    ck_ok(put_as(s, 1, 0, 100 * KIB));
+    ck_ok(put_as(s, 1, MIB, 4096));
+    ck_ok(block_write_sync(s, INODE));
+    ck_ok(put_as(s, 1, 200 * KIB, 4096));
+    ck_ok(put_as(s, 1, MIB + 4096, 2 * MIB - 4096));
+    const uint32_t generation = presence_of(s, INODE, 0).generation;
+    block_io_hook = fail_syncs;
+    ck_error(block_write_sync(s, INODE), -EIO);
+    block_io_hook = NULL;
+    ck_ok(block_io_punch(block_find(s, INODE, 0)->file->fd, 200 * KIB, 4096));
+    ck_ok(block_io_punch(block_find(s, INODE, 0)->file->fd, MIB + 4096, MIB));
+    ck_assert_uint_ne(presence_of(s, INODE, 0).generation, generation);
+    check_only_synced_is_served(s);
+    s = test_reopen(s, 64 * MIB);
+    ck_ok(contact(s, 1, 3 * MIB));
+    check_only_synced_is_served(s);
+
+    ck_ok(put_as(s, 1, MIB + 4096, 3 * MIB - 4096)); /* the note stays, and a later kill loses nothing */
+    s->failed = -EIO;                                /* closes without syncing */
+    s = test_reopen(s, 64 * MIB);
+    ck_ok(contact(s, 1, 4 * MIB));
+    ck_ok(good(s, 1, 3 * MIB, 4 * MIB));
+    block_store_free(s);
+}
+
 TEST(a_stop_before_a_reboot_loses_nothing)
 {
     new_store();

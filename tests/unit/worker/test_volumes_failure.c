@@ -92,11 +92,15 @@ TEST(a_sync_that_fails_is_not_confirmed_by_the_other_volumes_and_the_last_volume
     ck_error(worker_volumes_write_sync(t.v, 1), -CV_WRITES_LOST);
     block_io_hook = NULL;
     ck_ok(append(&next, MIB, NULL));
+    ck_ok(worker_volumes_write_sync(t.v, 2));
+    const struct rec_block synced = next;
+    ck_ok(append(&next, MIB, NULL));
     block_io_hook = fail_syncs;
     ck_error(worker_volumes_write_sync(t.v, 2), -EIO);
     block_io_hook = NULL;
     ck_assert(state_of("s") == VOLUME_FAILED && state_of("h") == VOLUME_SERVING);
-    ck_ok(read_block(&next));
+    ck_ok(read_block(&synced));
+    ck_error(read_block(&next), -CV_DATA_DAMAGED);
     worker_volumes_status(t.v, &status);
     ck_error(status.failed, -EIO);
     close_volumes();
