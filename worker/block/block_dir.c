@@ -10,9 +10,9 @@
 #include <sys/file.h>
 #include <sys/stat.h>
 
-#include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/hash.h"
 #include "base/log.h"
 #include "conf/dir_lock.h"
 #include "worker/block/block_io.h"
@@ -211,23 +211,43 @@ int block_dir_open(const char *path, const uint8_t cluster[16], uint64_t worker_
     return r;
 }
 
-uint64_t block_dir_remount_id(const struct block_dir *d, uint64_t boot)
+static uint32_t mounted_crc(const struct block_mounted *m)
 {
-    uint64_t now = block_io_read_mount_id(d->fd);
-    uint8_t first[16];
+    return crc32c(0, m, offsetof(struct block_mounted, crc));
+}
+
+/* Errors: -ENOENT; -CV_BAD_CHECKSUM it is damaged. */
+static int read_mounted(int dir_fd, struct block_mounted *m)
+{
     int fd cleanup(closep) = -1;
     size_t n = 0;
-    if (!now)
-        return 0;
-    if (block_io_open(d->fd, "mounted", O_RDONLY, &fd) == 0 && block_io_read(fd, first, sizeof(first), 0, &n) == 0 &&
-        n == sizeof(first) && get_le64(first) == boot)
-        return get_le64(first + 8) == now ? 0 : now;
-    put_le64(first, boot);
-    put_le64(first + 8, now);
-    int r = block_io_replace(d->fd, "mounted", first, sizeof(first));
+    int r = block_io_open(dir_fd, "mounted", O_RDONLY, &fd) ?: block_io_read(fd, m, sizeof(*m), 0, &n);
+    if (r < 0)
+        return block_io_lost(r) ? -CV_BAD_CHECKSUM : r;
+    bool intact = n == offsetof(struct block_mounted, version) || (n == sizeof(*m) && m->crc == mounted_crc(m));
+    return intact ? 0 : -CV_BAD_CHECKSUM;
+}
+
+int block_dir_remount_id(const struct block_dir *d, const char *path, uint64_t boot, uint64_t *ret)
+{
+    const uint64_t now = block_io_read_mount_id(d->fd);
+    struct block_mounted found = {0}, first = {boot, now, BLOCK_MOUNTED_VERSION};
+    int r = now ? read_mounted(d->fd, &found) : 0;
+    if (r == -CV_BAD_CHECKSUM) {
+        log_warn(r, "'%s/mounted' is damaged; written data that was not synced counts as lost", path);
+        first.mount = 0;
+    } else if (r < 0 && r != -ENOENT) {
+        return r;
+    } else if (found.boot == boot) {
+        first.mount = found.mount;
+    }
+    first.crc = mounted_crc(&first);
+    r = now && memcmp(&first, &found, sizeof(first)) != 0 ? block_io_replace(d->fd, "mounted", &first, sizeof(first))
+                                                          : 0;
     if (r < 0) /* a full disk must not stop the start */
         log_warn(
             r, "cannot write the file 'mounted'; if this file system fails, reboot the host before the worker starts");
+    *ret = first.mount == now ? 0 : now;
     return 0;
 }
 

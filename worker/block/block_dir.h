@@ -46,8 +46,9 @@ int block_dir_each_written(const struct block_dir *dir,
 /* The same for each bundle, the newest first. */
 int block_dir_each_bundle(const struct block_dir *dir, int (*visit)(void *arg, uint64_t id), void *arg);
 
-/* 0 as long as the file system is mounted as it was at the first call in this boot. After that, another number for each mount. */
-uint64_t block_dir_remount_id(const struct block_dir *d, uint64_t boot);
+/* 0 as long as the file system is mounted as it was at the first call in this boot. After that, or if the note of that call is damaged,
+ * another number for each mount. path is for the log. */
+int block_dir_remount_id(const struct block_dir *d, const char *path, uint64_t boot, uint64_t *ret);
 
 /* The id is 0 until a sync has failed, and another number after each note. It is the time of an empty file, which needs no sync itself:
  * it matters only until the host boots again. */

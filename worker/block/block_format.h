@@ -12,6 +12,8 @@
  *                             kept when the index cannot be read any more
  *   DIR/index/                RocksDB
  *   DIR/index.mark            sequence number the index has reached on disk (struct block_index_mark)
+ *   DIR/mounted               the mount of the file system that the first start of a boot found (struct block_mounted)
+ *   DIR/sync.failed           empty in format 1; its time of modification is that of the last failed sync
  *
  * Integers are little-endian, in keys big-endian, so that RocksDB's bytewise order is the numeric order. A row is one
  * of the packed structs below; its last field is the CRC32C of the key followed by the row without that field.
@@ -58,6 +60,16 @@ struct block_index_mark {
     uint8_t zero[40];
 } __attribute__((packed));
 static_assert(sizeof(struct block_index_mark) == 64, "disk format");
+
+/* Format 1 ends before `version`, and its readers look no further. */
+#define BLOCK_MOUNTED_VERSION 2
+struct block_mounted {
+    uint64_t boot;  /* hash of the boot id */
+    uint64_t mount; /* block_io_read_mount_id(); 0: not known */
+    uint32_t version;
+    uint32_t crc; /* of all before */
+} __attribute__((packed));
+static_assert(sizeof(struct block_mounted) == 24, "disk format");
 
 #define BLOCK_SEGMENT_ALIGN 64u /* entries begin at multiples of it */
 

@@ -185,8 +185,11 @@ int block_sync_look_at_boot(struct block_store *s)
     if (r < 0)
         return r;
     s->boot = hash_bytes(1, s->boot_id, 16) | BLOCK_EXPORT_ENDS;
-    put_le64(s->boot_id,
-             get_le64(s->boot_id) ^ block_dir_remount_id(&s->dir, s->boot) ^ block_dir_failed_sync_id(&s->dir));
+    uint64_t remount;
+    r = block_dir_remount_id(&s->dir, s->options.dirs[0].path, s->boot, &remount);
+    if (r < 0)
+        return r;
+    put_le64(s->boot_id, get_le64(s->boot_id) ^ remount ^ block_dir_failed_sync_id(&s->dir));
     s->disk_boot = hash_bytes(1, s->boot_id, 16) | 1;
     if (memcmp(s->row.boot_id, s->boot_id, 16) == 0) {
         s->unloaded.inherited = s->dir.identity.version >= BLOCK_FORMAT_BUNDLES;

@@ -164,6 +164,68 @@ TEST(a_file_system_that_was_mounted_again_counts_as_a_power_cut)
     block_io_mount_id = 0;
 }
 
+static int open_mounted(void)
+{
+    char path[300];
+    snprintf(path, sizeof(path), "%s/mounted", test_dir());
+    return open(path, O_RDWR);
+}
+
+/* With this bit the note would be of another boot, or name the new mount. */
+static void remount_with_flipped_bit(off_t at)
+{
+    uint8_t byte;
+    block_io_mount_id = 2;
+    new_store();
+    struct block_store *s = reboot(0);
+    const uint64_t before = block_store_boot(s);
+    block_store_free(s);
+    in_child(0, some_synced_more_not);
+    int fd cleanup(closep) = open_mounted();
+    ck_assert_int_eq(pread(fd, &byte, 1, at), 1);
+    byte ^= 1;
+    ck_assert_int_eq(pwrite(fd, &byte, 1, at), 1);
+    block_io_mount_id = 3;
+    s = reboot(0);
+    const uint64_t after = block_store_boot(s);
+    ck_assert_uint_ne(after, before);
+    ck_ok(contact(s, 1, 100 * KIB + MIB));
+    ck_ok(good(s, 1, 0, 100 * KIB));
+    ck_assert(damaged(s, 1, 100 * KIB, 100 * KIB + MIB));
+    s = test_reopen(s, 64 * MIB);
+    ck_assert_uint_eq(block_store_boot(s), after);
+    block_store_free(s);
+    block_io_mount_id = 0;
+}
+
+TEST(a_flipped_bit_in_the_noted_boot_does_not_hide_a_new_mount)
+{
+    remount_with_flipped_bit(offsetof(struct block_mounted, boot));
+}
+
+TEST(a_flipped_bit_in_the_noted_mount_does_not_hide_a_new_mount)
+{
+    remount_with_flipped_bit(offsetof(struct block_mounted, mount));
+}
+
+TEST(a_note_of_the_mount_in_format_1_counts)
+{
+    block_io_mount_id = 1;
+    new_store();
+    in_child(0, some_synced_more_not);
+    for (uint64_t mount = 1; mount <= 2; mount++) {
+        int fd cleanup(closep) = open_mounted();
+        ck_ok(ftruncate(fd, offsetof(struct block_mounted, version)));
+        block_io_mount_id = mount;
+        struct block_store *s = reboot(0);
+        ck_assert((block_store_boot(s) == s->boot) == (mount == 1));
+        ck_ok(contact(s, 1, 100 * KIB + MIB));
+        ck_ok(good(s, 1, 0, 100 * KIB + MIB));
+        block_store_free(s);
+    }
+    block_io_mount_id = 0;
+}
+
 static int fail_syncs(enum block_io_op op)
 {
     return op == BLOCK_IO_SYNC ? -EIO : 0;
