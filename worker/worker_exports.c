@@ -23,6 +23,8 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/search.h"
+#include "wire/tier.h"
+#include "worker/block/block_export.h"
 #include "worker/block/block_io.h"
 
 #define RECORD      24    /* u64 session, u64 file, u32 added, u32 crc */
@@ -259,27 +261,96 @@ static int save_anew(void *arg)
     return r;
 }
 
-/* A torn record ends it. */
-static int read_old(struct worker_exports *x)
+/* ---- at start ---- */
+
+/* What the last process has left. It may have died before the file had followed the home, or the home has changed with this start. So
+ * the files of all volumes count. An outdated one only keeps files charged until their sessions end. */
+struct heritage {
+    char dirs[WORKER_VOLUMES_MAX + 1][WORKER_PATH_MAX]; /* the home first */
+    uint32_t count;
+    bool found, damaged;
+};
+
+static void add_dir(void *arg, const struct rec_volume *v)
 {
-    char path[WORKER_PATH_MAX + 16];
-    snprintf(path, sizeof(path), "%s/exports", x->dir);
-    int fd cleanup(closep) = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return errno == ENOENT ? 0 : -errno;
+    struct heritage *h = arg;
+    if (!text_equal(v->state, TEXT(VOLUME_STATE_FAILED)) && !text_equal(v->path, text_of(h->dirs[0])))
+        snprintf(h->dirs[h->count++], WORKER_PATH_MAX, TEXT_FMT, TEXT_ARG(v->path));
+}
+
+/* Into an empty table. A torn record ends it. Errors: -CV_BAD_CHECKSUM damaged records were passed over. */
+static int read_records(int fd, struct worker_exports *table)
+{
     uint8_t in[RECORD];
-    while (read(fd, in, RECORD) == RECORD && get_le32(in + 20) == crc32c(0, in, 20)) {
+    ssize_t n;
+    int damage = 0;
+    while ((n = read(fd, in, RECORD)) == RECORD) {
         struct held h = {.session = get_le64(in), .file = get_le64(in + 8)};
-        uint32_t i = place(x, h);
+        uint32_t i = place(table, h);
         int r = 0;
-        if (get_le32(in + 16))
-            r = insert(x, h);
-        else if (is_at(x, i, h))
-            erase(x, i);
+        if (get_le32(in + 20) != crc32c(0, in, 20))
+            damage = -CV_BAD_CHECKSUM;
+        else if (get_le32(in + 16))
+            r = insert(table, h);
+        else if (is_at(table, i, h))
+            erase(table, i);
         if (r < 0)
             return r;
     }
-    return 0;
+    return n < 0 ? -errno : damage;
+}
+
+static void read_old(struct worker_exports *x, struct heritage *h, const char *dir)
+{
+    char path[WORKER_PATH_MAX + 16];
+    struct worker_exports one = {0};
+    snprintf(path, sizeof(path), "%s/exports", dir);
+    int fd cleanup(closep) = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0 && errno == ENOENT)
+        return;
+    int r = fd < 0 ? -errno : read_records(fd, &one);
+    for (uint32_t i = 0; i < one.count; i++) {
+        int e = insert(x, one.held[i]);
+        r = e < 0 ? e : r;
+    }
+    free(one.held);
+    free(one.holders);
+    h->found = true;
+    h->damaged |= r < 0;
+    if (r < 0)
+        log_warn(r, "read '%s'; writing it anew", path);
+}
+
+/* A store that has failed changes no file. */
+static int protect_all(struct block_store *s, void *arg)
+{
+    int n = block_export_all_until_boot(s);
+    if (n > 0)
+        log_warn(
+            0,
+            "it is not known which clients have %d files open: they are evicted only as a whole until the host boots",
+            n);
+    return n < 0 && !block_store_failed(s) ? n : 0;
+}
+
+/* If a holder is not known, the release by another one must not let the store punch the file. */
+static int inherit(struct worker_exports *x)
+{
+    char path[WORKER_PATH_MAX + 16];
+    struct heritage *h cleanup(freep) = calloc(1, sizeof(*h));
+    if (!h)
+        return -ENOMEM;
+    snprintf(h->dirs[h->count++], WORKER_PATH_MAX, "%s", x->dir);
+    worker_volumes_describe(x->volumes, add_dir, h);
+    for (uint32_t i = 0; i < h->count; i++)
+        read_old(x, h, h->dirs[i]);
+    int r = h->damaged || !h->found ? worker_volumes_each(x->volumes, protect_all, NULL) : 0;
+    r = r ?: save_anew(x);
+    for (uint32_t i = 1; r == 0 && i < h->count; i++) {
+        snprintf(path, sizeof(path), "%s/exports", h->dirs[i]);
+        (void)unlink(path);
+    }
+    return r;
 }
 
 /* Unlinked files that stay charged although nobody is known to hold them. */
@@ -311,7 +382,7 @@ int worker_exports_open(const char *dir, struct worker_volumes *volumes, struct 
     pthread_cond_init(&x->quiet, NULL);
     pthread_cond_init(&x->written, NULL);
     snprintf(x->dir, sizeof(x->dir), "%s", dir);
-    int r = read_old(x) ?: save_anew(x) ?: release_unknown(x);
+    int r = inherit(x) ?: release_unknown(x);
     if (r < 0) {
         worker_exports_free(x);
         return log_error(r, "open the list of exported files in '%s'", dir);

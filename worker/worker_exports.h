@@ -20,7 +20,7 @@
 
 struct worker_exports;
 
-/* dir: the data directory. Reads what was held before; what nobody holds any more is released. BLOCKING. */
+/* dir: the home. Reads what was held before, in any volume; what nobody holds any more is released. BLOCKING. */
 int worker_exports_open(const char *dir, struct worker_volumes *volumes, struct worker_exports **ret);
 struct worker_exports *worker_exports_free(struct worker_exports *x);
 

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Descriptors for clients of this host. An exported file is only unlinked, and stays charged until they are closed. */
+#include "worker/block/block_export.h"
+
 #include <fcntl.h>
 #include <stdio.h>
 
@@ -84,6 +86,43 @@ int block_export_until_boot(struct block_store *s, uint64_t file_id)
     pthread_mutex_unlock(&s->lock);
     block_file_unhold(s, f);
     return r;
+}
+
+/* Returns 1 if the descriptors of the file in this row are out. */
+static int row_until_boot(struct block_store *s, struct block_iter *i, const struct block_row_key *key)
+{
+    const bool backing = key->p[0] == BLOCK_ROW_FILE;
+    struct block_row_file file = {0};
+    struct block_row_segment segment = {0};
+    struct block_file *f;
+    int r = backing ? block_iter_row(i, &file, sizeof(file)) : block_iter_row(i, &segment, sizeof(segment));
+    if (r < 0 || (backing ? file.exported : segment.exported) != s->boot)
+        return r;
+    r = block_file_hold(s, backing ? BLOCK_FILE_BACKING : BLOCK_FILE_SEGMENT, get_be64(key->p + 1), &f);
+    if (r < 0)
+        return r;
+    r = block_export_until_boot(s, f->id);
+    block_file_unhold(s, f);
+    return r == -ENODATA ? 0 : r ?: 1;
+}
+
+static int kind_until_boot(struct block_store *s, enum block_row_kind kind, int *count)
+{
+    struct block_row_key prefix = block_key_plain(kind), key;
+    struct block_iter *i cleanup(block_iter_free_p) = NULL;
+    int r = block_iter_new(s->index, &prefix, NULL, &i);
+    while (r >= 0 && (r = block_iter_next(i, &key)) == 1) {
+        r = row_until_boot(s, i, &key);
+        *count += r == 1;
+    }
+    return r;
+}
+
+int block_export_all_until_boot(struct block_store *s)
+{
+    int count = 0;
+    int r = kind_until_boot(s, BLOCK_ROW_FILE, &count) ?: kind_until_boot(s, BLOCK_ROW_SEGMENT, &count);
+    return r < 0 ? block_store_index_error(s, r) : count;
 }
 
 uint64_t block_export_whole_max(struct block_store *s)

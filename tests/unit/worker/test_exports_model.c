@@ -120,6 +120,10 @@ int worker_volumes_each(struct worker_volumes *v, int (*visit)(struct block_stor
     return 0; /* no power is cut here */
 }
 
+void worker_volumes_describe(struct worker_volumes *v, void (*visit)(void *, const struct rec_volume *), void *arg)
+{
+}
+
 int worker_volumes_export_release(struct worker_volumes *v, uint64_t file_id)
 {
     return block_export_release(m.store, file_id);

@@ -189,21 +189,20 @@ static uint64_t open_file(const struct rec_block *b)
     return o.m.file;
 }
 
-/* Would a worker that starts now know that the session holds the file? It reads a copy. */
+/* Does the last record of the file in this directory say that the session holds it? */
 static bool is_recorded(const char *dir, uint64_t file)
 {
-    char path[WORKER_PATH_MAX + 16], records[4096];
-    struct worker_exports *x;
+    char path[WORKER_PATH_MAX + 16];
+    uint8_t record[24];
+    bool has = false;
     snprintf(path, sizeof(path), "%s/exports", dir);
-    int from cleanup(closep) = open(path, O_RDONLY);
-    ssize_t n = read(from, records, sizeof(records));
-    ck_assert_int_ge(n, 0);
-    snprintf(path, sizeof(path), "%s/exports", unit_tempdir());
-    int to cleanup(closep) = open(path, O_WRONLY | O_CREAT | O_TRUNC, 0600);
-    ck_assert_int_eq(write(to, records, (size_t)n), n);
-    ck_ok(worker_exports_open(unit_tempdir(), core->volumes, &x));
-    bool has = worker_exports_has(x, SESSION, file);
-    worker_exports_free(x);
+    int fd cleanup(closep) = open(path, O_RDONLY);
+    ck_assert_int_ge(fd, 0);
+    while (read(fd, record, sizeof(record)) == sizeof(record)) {
+        ck_assert_uint_eq(get_le32(record + 20), crc32c(0, record, 20));
+        if (get_le64(record) == SESSION && get_le64(record + 8) == file)
+            has = get_le32(record + 16);
+    }
     return has;
 }
 

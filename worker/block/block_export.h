@@ -1,0 +1,8 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* For a worker that does not know who has its descriptors. The rest of exporting is in block_store.h. */
+#pragma once
+
+#include "worker/block/block_store.h"
+
+/* block_export_until_boot() for every file whose descriptors are out. It reads the rows of all files. Returns how many those are. BLOCKING. */
+int block_export_all_until_boot(struct block_store *s);
