@@ -70,6 +70,7 @@ struct volume {
     _Atomic uint64_t size;          /* as worker.dirs says */
     _Atomic uint64_t full_until_ns; /* a write has found no room */
     _Atomic bool abandoned;         /* leaving, and its clean data no longer counts */
+    _Atomic bool closing;           /* leaving and empty: it takes no written data, whatever the others are */
 
     /* volume_maintenance.c */
     struct volume_maintenance *maintenance;

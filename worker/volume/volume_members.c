@@ -555,25 +555,37 @@ static bool has_written(struct volume *vol)
     return n < 0;
 }
 
+/* false: one stays; it may be stuck on another disk. */
+static bool await_users(const struct volume *vol)
+{
+    int ms = 0;
+    while (vol->users && ++ms < USERS_WAIT_MS)
+        usleep(1000);
+    return ms < USERS_WAIT_MS;
+}
+
+/* A writer that had chosen it may be slower than two walks. Reads, writes and fsyncs pass an unused volume by, so it stays in service
+ * until it is empty and no writer can come. Returns whether it is unused, and nobody holds it. */
+static bool leave_service(struct volume *vol)
+{
+    vol->closing = true;
+    if (await_users(vol) && !has_written(vol))
+        volume_set_state(vol, VOLUME_UNUSED, NULL); /* not if it has failed */
+    if (vol->state == VOLUME_UNUSED && !await_users(vol))
+        volume_set_state(vol, VOLUME_LEAVING, NULL);
+    vol->closing = false;
+    return vol->state == VOLUME_UNUSED;
+}
+
 /* The roster forgets it before it is erased. */
 void volume_members_retire(struct volume *vol)
 {
     struct worker_volumes *v = vol->all;
-    int ms = 0;
     if (v->lone || (v->stuck && vol->users))
         return;
-    if (vol->routes || has_written(vol)) { /* asked in service first: an fsync passes an unused volume by */
+    if (vol->routes || has_written(vol) || !leave_service(vol)) {
         vol->unused = false;
         return;
-    }
-    volume_set_state(vol, VOLUME_UNUSED, NULL);
-    while (vol->users && ++ms < USERS_WAIT_MS) /* one may be stuck on another disk */
-        usleep(1000);
-    if (vol->state != VOLUME_UNUSED) /* it has failed */
-        return;
-    if (ms == USERS_WAIT_MS || has_written(vol)) { /* a writer that had chosen it was slower than two walks */
-        vol->unused = false;
-        return volume_set_state(vol, VOLUME_LEAVING, NULL);
     }
     close_store(vol);
     settle(v);

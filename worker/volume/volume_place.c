@@ -42,7 +42,7 @@ static bool has_disks(const struct worker_volumes *v)
 static bool has_first(const struct worker_volumes *v)
 {
     for (uint32_t i = 0; i < v->count; i++)
-        if (v->volumes[i].state != VOLUME_UNUSED && v->volumes[i].id == VOLUME_FIRST_ID)
+        if (v->volumes[i].state != VOLUME_UNUSED && !v->volumes[i].closing && v->volumes[i].id == VOLUME_FIRST_ID)
             return true;
     return false;
 }
@@ -58,6 +58,8 @@ static bool has_serving(const struct worker_volumes *v)
 bool volume_takes_written(const struct volume *vol, const struct volume_policy *p)
 {
     const struct worker_volumes *v = vol->all;
+    if (vol->closing)
+        return false;
     if (!v->all_allowed && has_first(v)) /* a worker of an earlier release would look only there */
         return vol->id == VOLUME_FIRST_ID;
     if (vol->state != VOLUME_SERVING && has_serving(v))

@@ -277,6 +277,65 @@ TEST(a_directory_that_was_taken_out_while_the_worker_was_stopped_is_emptied_too)
     check_left(written, array_size(written));
 }
 
+static void *retire(void *vol)
+{
+    volume_members_retire(vol);
+    return NULL;
+}
+
+/* No thread of the volumes runs. Returns the first one, empty and held; another thread waits for its users, to erase it. */
+static struct volume *hold_while_it_leaves(bool all_allowed, pthread_t *ret)
+{
+    format_first(TWO);
+    ck_ok(try_open(TWO));
+    t.v->all_allowed = all_allowed;
+    struct volume *s = volume_named("s");
+    volume_set_state(s, VOLUME_LEAVING, NULL);
+    ck_assert(volume_hold(s));
+    ck_ok(-pthread_create(ret, NULL, retire, s));
+    until(s->closing);
+    return s;
+}
+
+/* The first piece of a block had chosen the volume before it began to leave. */
+TEST(a_late_write_keeps_a_leaving_volume_and_the_next_piece_and_the_fsync_find_it)
+{
+    struct rec_block b = written_block(1, BUCKET);
+    struct block_grant g = grant_of(1, 0, b.version, b.epoch, 0);
+    char piece[4096];
+    pthread_t thread;
+    struct volume *s = hold_while_it_leaves(true, &thread);
+    g.place.block_bytes = b.block_bytes;
+    pattern(&g.key, 0, piece, sizeof(piece));
+    ck_ok(block_write_begin(s->store, &g));
+    ck_ok(block_write(s->store, &g.key, g.epoch, 0, piece, sizeof(piece)));
+    pattern(&g.key, sizeof(piece), piece, sizeof(piece));
+    ck_ok(write_at(&b, sizeof(piece), piece, sizeof(piece), NULL)); /* sent before the first was acknowledged */
+    ck_ok(read_block(&b));
+    ck_ok(worker_volumes_write_sync(t.v, 1));
+    ck_assert_uint_eq(status_of(s->store).file_syncs, 1);
+    volume_unhold(s);
+    pthread_join(thread, NULL);
+    ck_assert_int_eq(state_of("s"), VOLUME_LEAVING);
+    ck_ok(read_block(&b));
+    close_volumes();
+}
+
+/* Below feature level 7 the first volume takes all written data, also while it leaves. */
+TEST(no_write_chooses_a_volume_that_is_about_to_be_erased)
+{
+    struct rec_block b = written_block(1, BUCKET);
+    pthread_t thread;
+    struct volume *s = hold_while_it_leaves(false, &thread);
+    ck_ok(append(&b, 5000, NULL));
+    const bool in_time = s->closing; /* the thread waits only for a second */
+    volume_unhold(s);
+    pthread_join(thread, NULL);
+    ck_assert(!in_time || is_in(1, "h"));
+    ck_ok(read_block(&b));
+    close_volumes();
+}
+
 static bool reason_has(const char *name, const char *words)
 {
     const struct volume *vol = volume_named(name);
