@@ -97,7 +97,7 @@ static bool wait_for(struct work *w, uint32_t failures)
         while (!w->ended && pthread_cond_clockwait(&w->end, &w->lock, CLOCK_MONOTONIC, &until) == 0)
             ;
         w->given_up = last && !w->ended;
-        last = w->volume ? !volume_in_service(w->volume) : w->all->failures != failures;
+        last = w->volume ? w->volume->state == VOLUME_FAILED : w->all->failures != failures;
     }
     bool ended = w->ended;
     count_stuck(w, !ended);

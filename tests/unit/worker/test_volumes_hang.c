@@ -98,6 +98,28 @@ TEST(a_second_disk_hangs_while_the_failure_of_the_first_is_recorded)
     end();
 }
 
+/* A leaving volume is unused while it waits for its last users, and returns if they stay. */
+static int outlast_unused(struct volume *vol, void *arg)
+{
+    volume_set_state(vol, VOLUME_UNUSED, NULL);
+    const struct volume *other = volume_named("h");
+    const uint64_t steps = other->probe_steps;
+    while (other->probe_steps < steps + 20) /* ten times the wait between two looks of the caller */
+        usleep(1000);
+    volume_set_state(vol, VOLUME_SERVING, NULL);
+    return 7;
+}
+
+TEST(slow_work_on_a_volume_that_has_not_failed_is_not_given_up)
+{
+    begin();
+    struct volume *vol = volume_named("i");
+    ck_assert(volume_hold(vol));
+    ck_assert_int_eq(volume_work(vol, outlast_unused, NULL, 0), 7);
+    volume_unhold(vol);
+    end();
+}
+
 /* Opening a FIFO that nobody writes waits as a dead disk does. */
 static void hang_file(const char *name)
 {
