@@ -64,16 +64,30 @@ static int enter_volumes(struct worker_volumes *v, const struct buf *roster, uin
     return 0;
 }
 
+/* Without any roster, an empty directory may be the mount point of a disk with written data. */
+static int refuse_empty_disks(const struct worker_dir *dirs, uint32_t count)
+{
+    struct block_identity_options id;
+    for (uint32_t i = 0; i < count; i++)
+        if (dirs[i].kind != BLOCK_MEM && block_store_identity(dirs[i].path, &id) == -CV_NOT_FORMATTED)
+            return log_error(-CV_BAD_CHECKSUM,
+                             "the file '" VOLUME_ROSTER_NAME "' is damaged, so it is not known whether '%s' had data. "
+                             "Mount its file system, or start once without it in worker.dirs",
+                             dirs[i].path);
+    return 0;
+}
+
 int volume_roster_load(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count, uint32_t *ret_home)
 {
     struct buf newest cleanup(buf_fini) = {0}, next cleanup(buf_fini) = {0};
     struct volume_roster_head head = {0};
+    int r;
     for (uint32_t i = 0; i < count; i++) {
         struct volume_roster_head its = {0};
         struct block_identity_options id;
         if (block_store_identity(dirs[i].path, &id) < 0 || id.worker_id != v->identity.worker_id)
             continue;
-        int r = read_roster(dirs[i].path, &next, &its);
+        r = read_roster(dirs[i].path, &next, &its);
         if (r == -CV_FORMAT_TOO_NEW || r == -ENOMEM)
             return log_error(r, "read '%s/" VOLUME_ROSTER_NAME "'", dirs[i].path);
         if (r < 0 && r != -ENOENT)
@@ -86,12 +100,15 @@ int volume_roster_load(struct worker_volumes *v, const struct worker_dir *dirs, 
             head = its;
         }
     }
+    r = v->has_roster && !head.sequence ? refuse_empty_disks(dirs, count) : 0;
+    if (r < 0)
+        return r;
     v->sequence = head.sequence;
     v->next_boot = head.boot;
     v->next_id = head.next_id;
     v->all_allowed = v->saved_allowed = head.all_allowed;
     *ret_home = head.home;
-    int r = enter_volumes(v, &newest, head.count);
+    r = enter_volumes(v, &newest, head.count);
     return r < 0 ? log_error(r, "read the file '" VOLUME_ROSTER_NAME "' of the data directories") : 0;
 }
 

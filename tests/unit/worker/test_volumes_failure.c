@@ -416,6 +416,20 @@ TEST(a_damaged_roster_is_written_anew)
     close_volumes();
 }
 
+TEST(an_empty_mount_point_is_not_taken_for_a_new_disk_when_no_roster_can_be_read)
+{
+    start(TWO);
+    const struct rec_block changed = overwrite(1);
+    close_volumes();
+    move_dir("s", "unplugged");
+    ck_assert_int_eq(truncate(path_of("h/volumes"), 60), 0);
+    ck_error(try_open(TWO), -CV_BAD_CHECKSUM);
+    move_dir("unplugged", "s");
+    restart(TWO " [MEM:64MiB]m");
+    ck_ok(read_block(&changed));
+    close_volumes();
+}
+
 /* ---- in the middle of a move ---- */
 
 #define KILLED 42
