@@ -176,6 +176,9 @@ static int identify(struct volume *vol, const char **ret_why)
         vol->boot = 0;
     } else if (r == -CV_NOT_FORMATTED) {
         *ret_why = "its data is not there. Mount its file system; " REPLACE_HINT;
+    } else if (r == -CV_BAD_CHECKSUM || r == -CV_BAD_FORMAT) {
+        *ret_why =
+            "its file 'identity' is damaged. Restore that file, or take the directory out of worker.dirs and reload";
     } else if (r == 0 && (id.worker_id != v->identity.worker_id ||
                           (id.directory_id != vol->id && (vol->id || find_id(v, id.directory_id))))) {
         *ret_why = "another data directory is in its place";
