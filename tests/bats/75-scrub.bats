@@ -109,8 +109,10 @@ path.write_bytes(data)' "$1"
     cluster 1
     make_files
     c fs put --sync -r in :/in
+    c config set worker.scrub_rate=1GiB
+    until_ok 20 test -s "$(dir_of 1)/settings"
     scrub
-    for name in index.mark scrub; do
+    for name in index.mark scrub settings access; do
         c local down
         flip_middle "$(dir_of 1)/$name"
         c local up
@@ -123,6 +125,20 @@ path.write_bytes(data)' "$1"
     has "the file 'identity' of data directory '$(dir_of 1)' is damaged"
     has "cv node remove"
     has CV_BAD_CHECKSUM
+}
+
+@test "a flipped bit in the times of the scrub's file stops no scrub" {
+    cluster 1
+    make_files
+    c mount "file://$PWD/in" :/in
+    c load -r :/in
+    scrub
+    c local down
+    sed -i 's/ 1\([0-9]\{18\}\)/ 3\1/g' "$(dir_of 1)/scrub"
+    flip 1 in/5000003
+    c local up
+    grep "scrub': it has a time in the future" "$CLUSTER/log/worker.log"
+    [ "$(scrub)" = 1 ]
 }
 
 @test "cv top shows a pass, and that it is paused" {

@@ -55,6 +55,10 @@ static void load(struct worker_scrub *s)
         v[i] = strtoull(at, &at, 10);
     if (!has_line || v[0] != FORMAT || *at != '\n')
         return;
+    if (max(v[2], v[5]) > clock_wall_ns()) { /* no pass would begin until then */
+        log_warn(0, "ignoring '%s': it has a time in the future", path);
+        return;
+    }
     s->state = (struct rec_scrub_state){v[1] != 0, v[2], v[3], v[4], v[5]};
     s->cursor = (struct block_cursor){.inode = v[6], .index = (uint32_t)v[7]};
     s->since_ns = max(s->since_ns, s->state.finished_ns);
