@@ -5,39 +5,62 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/cleanup.h"
+#include "base/hash.h"
+#include "base/log.h"
 
-#define NAME "incarnation"
+#define NAME       "incarnation"
+#define TEXT_BYTES (UUID_STRING + 32)
+#define CRC_BYTES  9
 
-/* "0f8fad5b-d9cb-469f-a165-70867728950e 2" */
+/* "0f8fad5b-d9cb-469f-a165-70867728950e 2", and the CRC32C of that line in a second one. Format 1 has only the first, and its readers
+ * look no further. Returns the length. */
+static int format(const struct rpc_heard *heard, char text[TEXT_BYTES])
+{
+    char id[UUID_STRING];
+    int n = snprintf(text, TEXT_BYTES, "%s %u\n", uuid_format(heard->cluster, id), heard->incarnation);
+    return n + snprintf(text + n, TEXT_BYTES - (size_t)n, "%08x\n", crc32c(0, text, (size_t)n));
+}
+
+static bool parse(const char text[TEXT_BYTES], ssize_t n, struct rpc_heard *heard)
+{
+    char id[UUID_STRING] = "", intact[TEXT_BYTES];
+    memcpy(id, text, UUID_STRING - 1);
+    if (uuid_parse(id, &heard->cluster) < 0)
+        return false;
+    heard->incarnation = (uint32_t)strtoul(text + UUID_STRING, NULL, 10);
+    const int all = format(heard, intact);
+    return (n == all || n == all - CRC_BYTES) && memcmp(text, intact, (size_t)n) == 0;
+}
+
+/* A number that damage has raised would stop every master that is told of it. */
 struct rpc_heard rpc_heard_read(const char *dir)
 {
     struct rpc_heard none = {.incarnation = 0}, heard;
-    char text[UUID_STRING + 16] = "", *end;
+    char text[TEXT_BYTES] = "";
     int dir_fd cleanup(closep) = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int fd cleanup(closep) = dir_fd < 0 ? -1 : openat(dir_fd, NAME, O_RDONLY | O_CLOEXEC);
-    if (fd < 0 || read(fd, text, sizeof(text) - 1) < UUID_STRING + 1 || text[UUID_STRING - 1] != ' ')
+    if (fd < 0)
         return none;
-    text[UUID_STRING - 1] = '\0';
-    unsigned long n = strtoul(text + UUID_STRING, &end, 10);
-    if (uuid_parse(text, &heard.cluster) < 0 || *end != '\n' || n > UINT32_MAX)
-        return none;
-    heard.incarnation = (uint32_t)n;
-    return heard;
+    if (parse(text, read(fd, text, sizeof(text) - 1), &heard))
+        return heard;
+    log_warn(0, "ignoring '%s/" NAME "': it is damaged", dir);
+    return none;
 }
 
 int rpc_heard_write(const char *dir, const struct rpc_heard *heard)
 {
-    char text[UUID_STRING + 16], id[UUID_STRING];
+    char text[TEXT_BYTES];
     int dir_fd cleanup(closep) = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (dir_fd < 0)
         return -errno;
     int fd cleanup(closep) = openat(dir_fd, NAME ".new", O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
     if (fd < 0)
         return -errno;
-    int n = snprintf(text, sizeof(text), "%s %u\n", uuid_format(heard->cluster, id), heard->incarnation);
+    int n = format(heard, text);
     if (write(fd, text, (size_t)n) != n)
         return -EIO;
     return fsync(fd) < 0 || renameat(dir_fd, NAME ".new", dir_fd, NAME) < 0 || fsync(dir_fd) < 0 ? -errno : 0;

@@ -3,6 +3,7 @@
 #include "tests/unit/unit.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -477,4 +478,23 @@ TEST(what_was_heard_is_kept_in_a_directory)
     snprintf(path, sizeof(path), "%s/incarnation", dir);
     ck_assert_int_eq(truncate(path, 20), 0);
     ck_assert_uint_eq(rpc_heard_read(dir).incarnation, 0);
+}
+
+TEST(no_flipped_bit_makes_another_incarnation_and_a_note_without_checksum_counts)
+{
+    const char *dir = unit_tempdir();
+    char path[300], text[100];
+    log_set_level(LOG_LEVEL_ERROR);
+    ck_ok(rpc_heard_write(dir, &(struct rpc_heard){cluster, 2}));
+    snprintf(path, sizeof(path), "%s/incarnation", dir);
+    int fd cleanup(closep) = open(path, O_RDWR);
+    const ssize_t n = read(fd, text, sizeof(text));
+    for (ssize_t bit = 0; bit < 8 * n; bit++) {
+        const char flipped = (char)(text[bit / 8] ^ 1 << bit % 8);
+        ck_assert_int_eq(pwrite(fd, &flipped, 1, bit / 8), 1);
+        ck_assert_uint_eq(rpc_heard_read(dir).incarnation, 0);
+        ck_assert_int_eq(pwrite(fd, text, (size_t)n, 0), n);
+    }
+    ck_ok(ftruncate(fd, UUID_STRING + 2));
+    ck_assert_uint_eq(rpc_heard_read(dir).incarnation, 2);
 }
