@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
-# A stored cluster of feature level 7 whose worker has two volumes (tests/compat/make-level7-tiers).
-# run-bats: 4 s
+# A stored cluster of feature level 7 whose worker has two volumes (tests/compat/make-level7-tiers), and one with a
+# worker's small files (tests/compat/make-notes).
+# run-bats: 6 s
 load lib
 load ../compat/cluster
 
@@ -33,4 +34,15 @@ open_with() { # DIR...
     until_ok 20 grep "hdd' is given up" worker.log
     run ! c fs cat :/scratch/spilled
     down
+}
+
+@test "the small files of a worker are read, and none counts as damaged" {
+    tar --no-same-owner -xf "$BATS_TEST_DIRNAME/../compat/notes.tar.xz"
+    ls worker/{mounted,sync.failed,exports,incarnation}
+    config
+    up
+    c fs cat :/before | cmp - <(seq 100000)
+    c fs cat :/after | cmp - <(seq 200000)
+    down
+    run ! grep -E "damaged|anew" worker.log journal.log
 }
