@@ -12,6 +12,7 @@
 
 #include "base/error.h"
 #include "client/client_ask.h"
+#include "client/client_stamp.h"
 #include "fuse/cvfs_copy.h"
 #include "fuse/cvfs_internal.h"
 #include "fuse/cvfs_splice.h"
@@ -33,9 +34,10 @@ static int64_t read_at_once(struct cvfs_request *r, struct curvine_file *file, u
                             bool *ret_sent)
 {
     struct curvine_piece pieces[PIECES_MAX];
+    struct client_stamp stamps[PIECES_MAX];
     unsigned n = 0;
     void *pin = NULL;
-    int64_t got = curvine_read_pieces(file, offset, length, pieces, PIECES_MAX, &n, &pin);
+    int64_t got = client_read_pieces(file, offset, length, pieces, stamps, PIECES_MAX, &n, &pin);
     if (got < 0)
         return -EAGAIN;
     if (n > 1 || (n && (pieces->fd >= 0 || pieces->n > CVFS_DATA_AT)))
@@ -43,12 +45,12 @@ static int64_t read_at_once(struct cvfs_request *r, struct curvine_file *file, u
     /* Shorter than asked means the end of the file to the kernel. */
     bool good = got == length || offset + (uint64_t)got >= curvine_file_size(file);
     bool splices = good && n == 1 && cvfs_splice_fits(pieces);
-    *ret_sent = splices && cvfs_splice_answer(r->fs->config.fd, r->in->unique, pieces);
+    *ret_sent = splices && cvfs_splice_answer(r->fs->config.fd, r->in->unique, pieces, stamps[0]);
     if (splices)
         client_piece_touched(r->fs->client, pin, pieces);
     uint8_t *to = r->slot + CVFS_DATA_AT;
     for (unsigned i = 0; good && !*ret_sent && i < n; to += pieces[i++].n)
-        good = cvfs_copy(to, &pieces[i]) == 0;
+        good = cvfs_copy(to, &pieces[i]) == 0 && client_stamp_holds(stamps[i]);
     curvine_pieces_done(file, pin); /* uses only the pin: after an answer the file may be closed */
     return good ? got : -EAGAIN;
 }

@@ -40,7 +40,7 @@ bool cvfs_splice_fits(const struct curvine_piece *p)
     return p->n >= PIECE_MIN && p->n <= CVFS_SPLICE_MAX && p->fd >= 0 && p->p;
 }
 
-bool cvfs_splice_answer(int device, uint64_t unique, const struct curvine_piece *p)
+bool cvfs_splice_answer(int device, uint64_t unique, const struct curvine_piece *p, struct client_stamp stamp)
 {
     if (!has_pipe(device))
         return false;
@@ -48,7 +48,7 @@ bool cvfs_splice_answer(int device, uint64_t unique, const struct curvine_piece 
     loff_t from = (loff_t)p->fd_offset;
     bool sent = write(ends[IN], &head, sizeof(head)) == (ssize_t)sizeof(head) &&
                 splice(p->fd, &from, ends[IN], NULL, p->n, 0) == (ssize_t)p->n && !cvfs_copy_finds_hole(p) &&
-                splice(ends[OUT], NULL, device, NULL, head.len, 0) == (ssize_t)head.len;
+                client_stamp_holds(stamp) && splice(ends[OUT], NULL, device, NULL, head.len, 0) == (ssize_t)head.len;
     if (!sent)
         cvfs_splice_close(); /* with what is left in it */
     return sent;

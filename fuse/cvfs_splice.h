@@ -7,6 +7,7 @@
 
 #include <stdbool.h>
 
+#include "client/client_stamp.h"
 #include "client/curvine.h"
 
 #define CVFS_SPLICE_MAX                                                                                                \
@@ -15,7 +16,7 @@
 bool cvfs_splice_fits(const struct curvine_piece *piece);
 
 /* Answer request `unique` on the FUSE device with a piece that fits. False: the caller has to answer, by copying. */
-bool cvfs_splice_answer(int device, uint64_t unique, const struct curvine_piece *piece);
+bool cvfs_splice_answer(int device, uint64_t unique, const struct curvine_piece *piece, struct client_stamp stamp);
 
 /* Close this thread's pipe, if it has one. */
 void cvfs_splice_close(void);

@@ -10,6 +10,7 @@
 #include "base/error.h"
 #include "base/hole.h"
 #include "client/client_ask.h"
+#include "client/client_stamp.h"
 #include "client/content/client_content.h"
 
 static const uint8_t zeros[CLIENT_IO_MAX];
@@ -102,8 +103,15 @@ static struct curvine_piece piece_of(const struct client_seg *s, bool by_descrip
     }
 }
 
+static struct client_stamp stamp_of(const struct client_seg *s)
+{
+    return s->kind == SEG_FILE ? (struct client_stamp){s->local->trust.word, s->local->trust.generation}
+                               : (struct client_stamp){0};
+}
+
 static int64_t read_pieces(struct curvine_file *f, uint64_t offset, uint32_t length, struct curvine_piece *pieces,
-                           unsigned limit, unsigned *ret_count, void **ret_pin, bool by_descriptor)
+                           struct client_stamp *stamps, unsigned limit, unsigned *ret_count, void **ret_pin,
+                           bool by_descriptor)
 {
     struct client_inode *in = f->inode;
     if (client_is_inherited(f->cv))
@@ -131,6 +139,8 @@ static int64_t read_pieces(struct curvine_file *f, uint64_t offset, uint32_t len
             r = -EAGAIN;
         else if (s.kind != SEG_ZEROS)
             r = add_pin(&pin, &s);
+        if (r == 0 && stamps)
+            stamps[count] = stamp_of(&s);
         if (r == 0)
             pieces[count++] = piece_of(&s, by_descriptor);
         at += s.n;
@@ -151,7 +161,13 @@ static int64_t read_pieces(struct curvine_file *f, uint64_t offset, uint32_t len
 int64_t curvine_read_pieces(struct curvine_file *file, uint64_t offset, uint32_t length, struct curvine_piece *pieces,
                             unsigned limit, unsigned *ret_count, void **ret_pin)
 {
-    return read_pieces(file, offset, length, pieces, limit, ret_count, ret_pin, false);
+    return read_pieces(file, offset, length, pieces, NULL, limit, ret_count, ret_pin, false);
+}
+
+int64_t client_read_pieces(struct curvine_file *file, uint64_t offset, uint32_t length, struct curvine_piece *pieces,
+                           struct client_stamp *stamps, unsigned limit, unsigned *ret_count, void **ret_pin)
+{
+    return read_pieces(file, offset, length, pieces, stamps, limit, ret_count, ret_pin, false);
 }
 
 /* Errors: -EAGAIN: not all of it can be read here, so CURVINE_READ has to find it elsewhere. */
@@ -176,9 +192,10 @@ int64_t curvine_pread_nowait(struct curvine_file *f, void *buffer, size_t size, 
     uint8_t *p = buffer;
     uint32_t n = (uint32_t)min(size, (size_t)CLIENT_READ_MAX);
     struct curvine_piece pieces[16];
+    struct client_stamp stamps[array_size(pieces)];
     unsigned count;
     void *pin;
-    int64_t got = read_pieces(f, offset, n, pieces, array_size(pieces), &count, &pin, true);
+    int64_t got = read_pieces(f, offset, n, pieces, stamps, array_size(pieces), &count, &pin, true);
     if (got <= 0)
         return got;
     int r = 0;
@@ -187,6 +204,8 @@ int64_t curvine_pread_nowait(struct curvine_file *f, void *buffer, size_t size, 
             memcpy(p, pieces[i].p, pieces[i].n);
         else
             r = read_descriptor(pieces[i].fd, p, pieces[i].n, pieces[i].fd_offset);
+        if (!client_stamp_holds(stamps[i]))
+            r = -EAGAIN;
         p += pieces[i].n;
     }
     curvine_pieces_done(f, pin);

@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/hole.h"
+#include "client/client_stamp.h"
 #include "client/content/client_content.h"
 
 #define LAYOUTS_MAX 8 /* under which one READ begins anew: they moved on */
@@ -21,7 +22,8 @@ struct part {
     struct client_fetch fetch;
     struct io_op op;
     struct client_io *io;
-    struct client_map *map;
+    struct client_map *map; /* NULL: it never was in a file of this host */
+    struct client_stamp stamp;
     uint8_t *p;
     uint32_t n, block;
     uint64_t at;
@@ -41,23 +43,59 @@ static void part_ended(struct part *p, int result)
         read_go(io);
 }
 
+static void part_advance(struct part *p, uint32_t n)
+{
+    p->p += n;
+    p->n -= n;
+    p->at += n;
+}
+
+static void fetch_rest(struct part *p);
+
 static void on_part_fetched(struct client_fetch *f, int result)
 {
-    part_ended(f->user, result);
+    struct part *p = f->user;
+    part_advance(p, f->n);
+    if (result == 0 && p->n)
+        fetch_rest(p);
+    else
+        part_ended(p, result);
+}
+
+static void fetch_part(struct part *p, uint32_t offset)
+{
+    p->fetch = (struct client_fetch){.offset = offset,
+                                     .n = min(p->n, CLIENT_IO_MAX),
+                                     .buffer = p->p,
+                                     .deadline_ns = p->io->deadline_ns,
+                                     .done = on_part_fetched,
+                                     .user = p};
+    list_push_back(&p->io->subs, &p->fetch.link);
+    client_fetch_start(&p->fetch, p->io->inode, p->block);
+}
+
+/* The block's generation changed while its file was read. Most changes are harmless, so only this part is read again, by messages. */
+static void fetch_rest(struct part *p)
+{
+    struct client_io *io = p->io;
+    if (!io->error && !io->expired && client_layout_ready(io->inode, p->block))
+        return fetch_part(p, (uint32_t)(p->at - p->map->fd_offset));
+    io->position = min(io->position, io->request->offset + (uint64_t)(p->p - (uint8_t *)io->request->buffer));
+    part_ended(p, 0); /* read_go() ends, or goes on from there with a new layout */
 }
 
 static void on_part_read(struct io_op *op, int result)
 {
     struct part *p = container_of(op, struct part, op);
+    if (!client_stamp_holds(p->stamp))
+        return fetch_rest(p);
     bool has_holes = client_extent_find(p->io->inode, p->block); /* only written blocks may */
     if (result <= 0 || (!has_holes && hole_was_read(p->map->backing->fd, p->at, p->p, (uint32_t)result))) {
         client_block_distrust(p->io->inode, p->block);
         part_ended(p, -ENODATA); /* read_end() begins anew */
         return;
     }
-    p->p += result;
-    p->n -= (uint32_t)result;
-    p->at += (uint64_t)result;
+    part_advance(p, (uint32_t)result);
     if (p->n)
         io_read(p->io->cv->loop, &p->op, p->map->backing->fd, p->p, p->n, p->at, on_part_read);
     else
@@ -83,6 +121,7 @@ static int read_file(struct client_io *io, const struct client_seg *s)
         return -ENOMEM;
     atomic_fetch_add(&s->map->refs, 1);
     p->map = s->map;
+    p->stamp = (struct client_stamp){s->local->trust.word, s->local->trust.generation};
     p->block = s->block;
     p->at = s->at;
     io_read(io->cv->loop, &p->op, s->map->backing->fd, p->p, p->n, p->at, on_part_read);
@@ -94,14 +133,8 @@ static int read_remote(struct client_io *io, const struct client_seg *s)
     struct part *p = part_new(io, min(s->n, CLIENT_IO_MAX));
     if (!p)
         return -ENOMEM;
-    p->fetch = (struct client_fetch){.offset = s->offset,
-                                     .n = p->n,
-                                     .buffer = p->p,
-                                     .deadline_ns = io->deadline_ns,
-                                     .done = on_part_fetched,
-                                     .user = p};
-    list_push_back(&io->subs, &p->fetch.link);
-    client_fetch_start(&p->fetch, io->inode, s->block);
+    p->block = s->block;
+    fetch_part(p, s->offset);
     return 0;
 }
 

@@ -82,6 +82,10 @@ static inline void rig_stop(struct rig *g)
         rpc_server_free(g->workers[i].server);
         for (unsigned k = 0; k < RIG_FILES; k++)
             close(g->workers[i].fds[k]);
+        if (g->workers[i].generations) {
+            munmap((void *)g->workers[i].generations, BLOCK_GENERATIONS_BYTES);
+            close(g->workers[i].generations_fd);
+        }
     }
     loop_free(g->loop);
 }

@@ -85,6 +85,18 @@ static inline void rig_read(struct rig_worker *w, struct rpc_request *q)
     rpc_answer_data(q, 0, 0, msg_block_read_answer_desc(), &a, &(struct iovec){bytes, n}, 1);
 }
 
+/* Before the first block_open. */
+static inline void rig_give_generations(struct rig_worker *w)
+{
+    w->generations_fd = memfd_create("rig", MFD_CLOEXEC);
+    ck_assert_int_eq(ftruncate(w->generations_fd, BLOCK_GENERATIONS_BYTES), 0);
+    _Atomic uint32_t *words =
+        mmap(NULL, BLOCK_GENERATIONS_BYTES, PROT_READ | PROT_WRITE, MAP_SHARED, w->generations_fd, 0);
+    ck_assert(words != MAP_FAILED);
+    words[0] = 1;
+    w->generations = words;
+}
+
 static inline void rig_open(struct rig_worker *w, struct rpc_request *q)
 {
     struct msg_block_open m;
@@ -104,10 +116,16 @@ static inline void rig_open(struct rig_worker *w, struct rpc_request *q)
         .length = m.block.valid_length,
         .readable = b->readable,
     };
-    if (m.have == a.file)
+    bool both = w->generations && m.flags & BLOCK_GENERATIONS_WANTED;
+    const int fds[] = {w->fds[m.block.inode - RIG_FIRST_INODE], both ? w->generations_fd : -1};
+    if (w->generations) {
+        a.generation = w->generations[0];
+        a.watch = b->readable;
+    }
+    if (m.have == a.file && !both)
         rpc_answer(q, 0, 0, msg_block_open_answer_desc(), &a);
     else
-        rpc_answer_fds(q, 0, msg_block_open_answer_desc(), &a, &w->fds[m.block.inode - RIG_FIRST_INODE], 1, NULL);
+        rpc_answer_fds(q, 0, msg_block_open_answer_desc(), &a, fds, both ? 2 : 1, NULL);
 }
 
 static inline void rig_memory(struct rig_worker *w, struct rpc_request *q)

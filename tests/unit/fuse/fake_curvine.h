@@ -16,6 +16,7 @@
 #include "client/client_own.h"
 #include "client/client_provisional.h"
 #include "client/client_resume.h"
+#include "client/client_stamp.h"
 #include "client/curvine.h"
 #include "wire/meta_flags.h"
 
@@ -29,6 +30,7 @@ static struct fake_curvine {
     /* Fill the results and return true to answer at once. */
     bool (*answer)(struct curvine_request *q);
     int64_t (*pieces)(uint64_t offset, uint32_t length, struct curvine_piece *pieces, unsigned *ret_count);
+    _Atomic uint32_t generation; /* pieces are stamped with 0 */
     uint64_t file_size;
     _Atomic unsigned uncommitted;
     _Atomic uint64_t accessed_count, accessed_sum; /* of the inodes that MSG_accessed named */
@@ -183,11 +185,13 @@ bool client_file_unseen(const struct curvine_file *file)
     return false;
 }
 
-int64_t curvine_read_pieces(struct curvine_file *file, uint64_t offset, uint32_t length, struct curvine_piece *pieces,
-                            unsigned max, unsigned *ret_count, void **ret_pin)
+int64_t client_read_pieces(struct curvine_file *file, uint64_t offset, uint32_t length, struct curvine_piece *pieces,
+                           struct client_stamp *stamps, unsigned limit, unsigned *ret_count, void **ret_pin)
 {
     int64_t r = fake.pieces ? fake.pieces(offset, length, pieces, ret_count) : -EAGAIN;
     if (r >= 0) {
+        for (unsigned i = 0; i < *ret_count; i++)
+            stamps[i] = (struct client_stamp){.word = &fake.generation};
         fake.pins++;
         *ret_pin = &fake;
     }

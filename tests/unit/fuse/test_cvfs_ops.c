@@ -242,6 +242,24 @@ TEST(reads_are_answered_from_mapped_pieces)
     free(mapped);
 }
 
+TEST(pieces_whose_generation_has_changed_are_read_elsewhere)
+{
+    mapped = calloc(1, 100);
+    fake.answer = reads_sevens;
+    fake.pieces = give_pieces;
+    fake.file_size = 60100;
+    fake.generation = 2;
+    start_rig();
+    struct fuse_read_in in = {.fh = open_file(O_RDONLY), .size = 65536};
+    ask(FUSE_READ, 1234, &in, sizeof(in), NULL, 0);
+    ck_assert_uint_eq(next_reply(), 65536);
+    ck_assert_uint_eq(reply.bytes[0], 7);
+    stop_rig();
+    ck_assert_uint_eq(fake.pins, 0);
+    fake.generation = 0;
+    free(mapped);
+}
+
 /* To the kernel an answer that it cannot copy is one, and ends the request with EIO. So nothing is answered from a mapping: its
  * file may be cut, to nothing or within the page, before or while it is read. */
 TEST(a_mapped_file_that_is_cut_is_read_elsewhere)

@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A worker may punch a block whose file we have open: a replica that is not needed, or a block that went to another disk. It changes the
+ * block's generation first (content/client_trust.c). So a reader notes the generation, reads, and looks at it again. Any thread.
+ */
+#pragma once
+
+#include <stdatomic.h>
+#include <stdbool.h>
+
+#include "client/curvine.h"
+
+/* Good until the handle is closed. */
+struct client_stamp {
+    const _Atomic uint32_t *word; /* NULL: nothing takes these bytes away */
+    uint32_t generation;
+};
+
+/* After the read. False: the bytes may not be the content. */
+static inline bool client_stamp_holds(struct client_stamp s)
+{
+    return !s.word || *s.word == s.generation;
+}
+
+/* As curvine_read_pieces(), with a stamp for each piece. */
+int64_t client_read_pieces(struct curvine_file *file, uint64_t offset, uint32_t length, struct curvine_piece *pieces,
+                           struct client_stamp *stamps, unsigned limit, unsigned *ret_count, void **ret_pin);
