@@ -16,6 +16,7 @@
  *
  * A run that waits for a file thread when its volume has left service is given up, since that disk may hang. Its slot and chunks go to
  * new runs at once, and it ends whenever the thread returns. The loop writes the pieces itself, because a GET cannot be paused.
+ * A run whose thread may be in any volume is given up when one leaves.
  *
  * worker_fill.c has flights and the queue, worker_run.c runs, worker_direct.c directs. All on the back loop; what blocks in
  * the store runs on its file threads.
@@ -64,6 +65,8 @@ struct run {
     struct block_source source;
     bool source_failed, given_up;
     uint64_t deadline_ns;
+    uint64_t changes;   /* of the volumes, when it started */
+    _Atomic bool roams; /* its thread may be in any volume. Who takes this back decides: it goes on, or is given up */
 
     _Atomic(struct worker_route *) route; /* as long as the fill; a file thread sets it */
     struct block_fill *fill;              /* NULL: not begun, or ended */

@@ -5,6 +5,7 @@
  * was (file://) has its chunks sealed only then, so nobody reads a mix of two objects.
  */
 #include <errno.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -51,12 +52,15 @@ static int begin_work(void *arg)
                                 .attachment = b->attachment};
     const struct worker_core *core = r->flight->fill->o.core;
     struct worker_route *route = NULL;
+    r->roams = true;
     int e = worker_route_wait(core->volumes, b, ROUTE_READ, r->kind.tiers, &route);
     r->route = route;
     if (e == 0 && !b->epoch)
         saved_blocks_adopt(core->saved, worker_route_store(r->route), &key);
     if (e == 0 && !b->epoch && r->kind.host_copy)
         e = host_copies_admit(core->host_copies, b, run_chunks(r));
+    if (!atomic_exchange(&r->roams, false))
+        return -CV_STOPPING;
     if (e == 0 && !b->epoch && !r->kind.pin)
         e = worker_route_admit(r->route, b->attachment, run_bytes(r));
     if (e == 0)
@@ -124,7 +128,10 @@ static void run_over(struct run *r)
 void run_give_up_if_stuck(struct run *r)
 {
     struct worker_route *route = r->route;
-    if (!r->working || r->getting || !route || !worker_route_failed(route))
+    if (!r->working || r->getting)
+        return;
+    bool changed = r->changes != worker_volumes_changes(r->flight->fill->o.core->volumes);
+    if (!(changed && atomic_exchange(&r->roams, false)) && !(route && worker_route_failed(route)))
         return;
     r->given_up = true;
     r->flight->given_up++;
@@ -415,6 +422,7 @@ static void begun(struct io_op *op, int result)
 void run_start(struct run *r)
 {
     r->attachment_wait.done = with_ufs;
+    r->changes = worker_volumes_changes(r->flight->fill->o.core->volumes);
     r->working = true;
     io_work(r->flight->fill->loop, &r->io, begin_work, r, begun);
 }

@@ -2,10 +2,13 @@
 /* A worker with two disks, one of which hangs. RocksDB inside, so not for the thread sanitizer. */
 #include "tests/unit/worker/worker_test.h"
 
+#include "base/bound.h"
 #include "io/loop_health.h"
 #include "tests/unit/worker/hang_test.h"
 #include "worker/copy/copy_here.h"
+#include "worker/fill/host_copies.h"
 #include "worker/fill/saved_blocks.h"
+#include "worker/fill/worker_flight.h"
 #include "worker/worker_core.h"
 #include "worker/worker_exports.h"
 
@@ -353,6 +356,72 @@ TEST(a_fetch_that_was_given_up_keeps_no_old_origin_alive)
     ufs_file(&g, 1, BASE, 2 * MIB);
     ck_assert_int_eq(get_checked(&p, &m.block, MIB, MIB, BASE), -CV_STALE_IDENTITY);
     ck_assert_int_eq(get_checked(&p, &m.block, MIB, MIB, BASE), MIB);
+    end();
+}
+
+/* All of a block that is not cached. */
+static void fill_cold(struct pending *filling, uint64_t inode, uint32_t flags)
+{
+    const struct msg_block_fill m = {
+        .block = clean_block(inode, 0, TEST_BLOCK), .count = TEST_BLOCK / MIB, .flags = flags};
+    ufs_file(&g, inode, BASE, TEST_BLOCK);
+    ask_begin(&p, filling, MSG_block_fill, msg_block_fill_desc(), &m, NULL, 0);
+}
+
+static void expect_cached(struct pending *filling, uint64_t inode)
+{
+    const struct rec_block b = clean_block(inode, 0, TEST_BLOCK);
+    struct answer a = ask_end(filling);
+    ck_ok(a.result);
+    answer_free(&a);
+    const double gets = rig_metric(&g, "fill_gets_total");
+    for (uint32_t at = 0; at < TEST_BLOCK; at += MIB)
+        ck_assert_int_eq(get_checked(&p, &b, at, MIB, BASE), MIB);
+    ck_assert(rig_metric(&g, "fill_gets_total") == gets);
+    ck_assert_uint_eq(presence(&p, inode).blocks, 1);
+}
+
+/* The request looks for its block, too, before the fetch has a slot. */
+static int hang_with_a_slot(enum block_io_op op)
+{
+    return core->fill->active ? hang_hook(op) : 0;
+}
+
+/* The block itself waits for that disk: its route is being found. */
+TEST(a_fetch_that_is_stuck_in_a_look_up_leaves_its_slot)
+{
+    struct pending stuck, next;
+    begin();
+    block_io_hook = hang_with_a_slot;
+    hang_at(BLOCK_IO_INDEX_READ, 0);
+    read_cold(&stuck, 1);
+    until(hang.has);
+    read_cold(&next, 2);
+    hang_take_out(first);
+    expect_content(&next, 2);
+    block_io_hook = hang_hook;
+    hang_end();
+    expect_content(&stuck, 1);
+    until(!core->fill->flight_count);
+    end();
+}
+
+/* The host has room for one copy. The old one lies in the first volume, and the new one goes to the second. */
+TEST(a_fetch_that_is_stuck_in_dropping_a_copy_of_another_volume_is_made_again)
+{
+    struct pending stuck;
+    ck_ok(bounds_lower("worker_host_copies=1"));
+    begin();
+    const struct rec_block old = cache(1, TIER_SSD);
+    ck_ok(host_copies_admit(core->host_copies, &old, 3));
+    hang_at(BLOCK_IO_INDEX_WRITE, 0);
+    fill_cold(&stuck, 2, BLOCK_HOST_COPY | 1u << TIER_HDD << BLOCK_TIERS_SHIFT);
+    until(hang.has);
+    hang_take_out(first);
+    expect_cached(&stuck, 2);
+    hang_end();
+    until(!core->fill->flight_count);
+    ck_assert_uint_eq(host_copies_bytes(core->host_copies), TEST_BLOCK);
     end();
 }
 
