@@ -2,7 +2,7 @@
 /*
  * A disk that was unplugged or unmounted says nothing while its files are open and nobody writes. One that hangs says nothing at all,
  * and takes one file thread after the other. So where a worker has several volumes, a thread of each reads its file 'identity' from
- * the disk once a second, and watches the probes of the others.
+ * the disk once a second, writes a page, and watches the probes of the others.
  *
  * A volume hangs if another one answers, during a single probe of its own, as often as worker.disk_timeout_ms has seconds. No clock is
  * involved, so a host that was suspended, or a controller that stalls all disks, fails none.
@@ -22,6 +22,7 @@
 
 struct volume_probe {
     struct volume *volume;
+    int fd; /* of write_page() */
     struct {
         uint64_t steps;
         uint32_t probes; /* of ours since then */
@@ -46,7 +47,7 @@ static bool rest(struct volume_probe *p)
 }
 
 /* Not every file system takes O_DIRECT, and the process may be out of descriptors: those are no failures of the disk. */
-static int read_identity(struct volume *vol, void *arg)
+static int read_identity(struct volume *vol)
 {
     char path[WORKER_PATH_MAX + 16];
     _Alignas(DIRECT_BYTES) char page[DIRECT_BYTES];
@@ -60,16 +61,35 @@ static int read_identity(struct volume *vol, void *arg)
     return (fd < 0 || read(fd, page, sizeof(page)) < 0) && block_io_lost(-errno) ? -errno : 0;
 }
 
-/* Returns whether the disk has answered, and well. */
-static bool probe(struct volume *vol)
+/* The file has no name, so nothing stays behind; *fd is -1 until it exists. O_DIRECT reaches the disk without a sync, which would
+ * flush the disk's cache and wait for the data of others. A full disk has not failed, nor has a file system without O_TMPFILE. */
+static int write_page(struct volume *vol, int *fd)
 {
+    char path[WORKER_PATH_MAX];
+    _Alignas(DIRECT_BYTES) const char page[DIRECT_BYTES] = "probe";
+    if (*fd < 0) {
+        pthread_mutex_lock(&vol->all->lock);
+        snprintf(path, sizeof(path), "%s", vol->path);
+        pthread_mutex_unlock(&vol->all->lock);
+        *fd = open(path, O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
+        if (*fd >= 0)
+            (void)fcntl(*fd, F_SETFL, O_DIRECT);
+    }
+    int r = *fd < 0 || pwrite(*fd, page, sizeof(page), 0) < 0 ? -errno : 0;
+    return block_io_lost(r) || r == -EROFS ? r : 0;
+}
+
+/* Returns whether the disk has answered, and well. */
+static bool probe(struct volume_probe *p)
+{
+    struct volume *vol = p->volume;
     if (vol->all->lone || !volume_hold(vol))
         return false;
     vol->probe_steps++;
-    int r = read_identity(vol, NULL);
+    int unread = read_identity(vol), r = unread ?: write_page(vol, &p->fd);
     vol->probe_steps++;
     if (r < 0)
-        block_store_fail(vol->store, r, "looking for its file 'identity'");
+        block_store_fail(vol->store, r, unread ? "looking for its file 'identity'" : "a test write");
     volume_unhold(vol);
     return r == 0;
 }
@@ -92,16 +112,22 @@ bool volume_hangs(const struct volume *vol)
     return vol->state == VOLUME_FAILED && (vol->probe_steps % 2 || vol->stuck);
 }
 
+static int answer_work(struct volume *vol, void *arg)
+{
+    int fd cleanup(closep) = -1;
+    return read_identity(vol) ?: vol->all->running ? write_page(vol, &fd) : 0;
+}
+
 bool volume_answers(struct volume *vol)
 {
-    return volume_work(vol, read_identity, NULL, 0) != -CV_STOPPING;
+    return volume_work(vol, answer_work, NULL, 0) != -CV_STOPPING;
 }
 
 static void *run(void *arg)
 {
     struct volume_probe *p = arg;
     while (rest(p)) {
-        bool watches = probe(p->volume) && p->volume->tier != TIER_MEM; /* memory says nothing about a controller */
+        bool watches = probe(p) && p->volume->tier != TIER_MEM; /* memory says nothing about a controller */
         volume_for_each (other, p->volume->all) {
             if (watches)
                 watch(p, other);
@@ -114,6 +140,7 @@ static void *run(void *arg)
 
 static void probe_free(struct volume_probe *p)
 {
+    close_fd(p->fd);
     pthread_cond_destroy(&p->stop);
     pthread_mutex_destroy(&p->lock);
     free(p);
@@ -125,6 +152,7 @@ int volume_probe_start(struct volume *vol)
     if (!p)
         return -ENOMEM;
     p->volume = vol;
+    p->fd = -1;
     pthread_mutex_init(&p->lock, NULL);
     pthread_cond_init(&p->stop, NULL);
     int r = -pthread_create(&p->thread, NULL, run, p);
