@@ -39,6 +39,7 @@ struct worker_master {
     struct rpc_leader_calls calls;
     char host[65], boot[UUID_STRING];
     struct reporter reporter;
+    _Atomic uint32_t heard; /* the incarnation to be noted; a file thread reads it */
 
     /* Removals being carried out: one lot at a time. */
     struct io_op drop_op;
@@ -110,13 +111,23 @@ static void on_missed(const char *address, int error, const char *reason, void *
         complain(m, error, address);
 }
 
-/* Kept beside the data: a worker that starts anew, and meets the masters that were given up first, knows better. */
+static int note_heard(void *arg)
+{
+    const struct worker_master *m = arg;
+    char home[WORKER_PATH_MAX];
+    worker_volumes_home(m->o.core->volumes, home);
+    return rpc_heard_write(home, &(struct rpc_heard){m->o.core->cluster, m->heard});
+}
+
+/* Kept beside the data: a worker that starts anew, and meets the masters that were given up first, knows better.
+ * It has to be on the disk before we register, so the loop waits; for a disk that hangs only until that leaves service. */
 static void on_heard(const struct rpc_heard *heard, void *user)
 {
     struct worker_master *m = user;
     char home[WORKER_PATH_MAX];
     worker_volumes_home(m->o.core->volumes, home);
-    int r = rpc_heard_write(home, heard);
+    m->heard = heard->incarnation;
+    int r = worker_volumes_work_at_home(m->o.core->volumes, note_heard, m);
     if (r < 0)
         log_warn(r, "note in '%s' that the cluster continues as incarnation %u", home, heard->incarnation);
 }

@@ -463,6 +463,32 @@ TEST(a_write_of_fetched_data_that_hangs_is_named_and_stops_no_read_of_cached_dat
     end();
 }
 
+static void expect_heartbeats(void)
+{
+    const uint32_t beats = g.master.beats;
+    until(g.master.beats > beats + 2);
+}
+
+/* Opening a FIFO that nobody reads waits as a dead disk does. */
+TEST(heartbeats_go_on_beside_a_note_of_the_incarnation_that_is_stuck)
+{
+    char path[WORKER_PATH_MAX];
+    begin();
+    snprintf(path, sizeof(path), "%s/incarnation.new", g.dir);
+    ck_ok(mkfifo(path, 0600));
+    g.master.leads_in = 2;
+    g.master.refuse = -CV_NOT_LEADER;
+    until(!core->registered);
+    g.master.refuse = 0;
+    char which[32] = "";
+    until(loops_healthy(100, which, sizeof(which)) == -ETIMEDOUT && strcmp(which, "back") == 0);
+    hang_take_out(first);
+    expect_heartbeats();
+    int reader cleanup(closep) = open(path, O_RDONLY | O_NONBLOCK);
+    until(!core->volumes->stuck);
+    end();
+}
+
 /* ---- repairs and small files ---- */
 
 TEST(a_repair_sends_requests_to_its_own_worker_while_another_disk_could_serve)

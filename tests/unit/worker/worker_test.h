@@ -49,6 +49,7 @@ struct fake_master {
     _Atomic bool has_drop;
     _Atomic uint64_t orphan, given_up;     /* inodes: of blocks_check */
     _Atomic uint32_t incarnation, checked; /* told at registering; by heartbeats */
+    _Atomic uint32_t leads_in;             /* the incarnation told to who looks for the leader */
     _Atomic uint64_t truncated_base;       /* added to the version of origins */
 };
 
@@ -131,7 +132,7 @@ static inline void master_request(struct rpc_request *q, void *user)
 {
     struct fake_master *m = user;
     if (q->header.type == MSG_leader) {
-        const struct msg_leader_answer a = {.serving = !m->refuse};
+        const struct msg_leader_answer a = {.serving = !m->refuse, .incarnation = m->leads_in};
         rpc_answer(q, 0, 0, msg_leader_answer_desc(), &a);
         return;
     }
