@@ -16,6 +16,7 @@
  *      file threads of the loops (rows from disk), RocksDB's (flush, compaction), one of the HTTP port
  */
 #include <getopt.h>
+#include <malloc.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -215,6 +216,8 @@ static int rejoin(const struct config *config, int count, char **arguments)
 int main(int argc, char **argv)
 {
     crash_report_init("cv-master");
+    /* Readers and compactions take turns at filling the block cache. With an arena for each thread, each would keep a cache's worth. */
+    mallopt(M_ARENA_MAX, 1);
     struct daemon *d cleanup(daemon_free_p) = NULL;
     int status = daemon_new(&program, argc, argv, &d);
     if (!d)

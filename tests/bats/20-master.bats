@@ -312,3 +312,14 @@ kill_loop() {
     until_ok 60 ready
     [ "$(metric inodes)" = "$files" ]
 }
+
+# Else each keeps the blocks of the cache that it has once loaded. What that costs shows in tests/bench/figures-scale.
+@test "the master's threads share one heap" {
+    configure
+    format
+    run_both
+    # The GNU C library gives each further heap 64 MiB of addresses, of which the unused part is not accessible.
+    awk '/^[0-9a-f]+-/ { reserved = $2 == "---p" } reserved && $1 == "Size:" && $2 > 32768 && $2 < 65536' \
+        "/proc/${started[master]}/smaps" > heaps
+    [ "$(wc -l < heaps)" = 0 ]
+}
