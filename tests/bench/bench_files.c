@@ -4,26 +4,29 @@
  *
  *      bench_files [MILLIONS]        10
  *
- * After a tenth of the files, and after all: files stored a second, the time to open the store, random reads a second after that,
- * memory and disk. Then the time to evict a tenth. Rates are medians of 5 rounds of one thread.
+ * After a tenth of the files, and after all: files stored a second, the time to open the store, memory and disk. Then random reads of
+ * files that nobody has read yet, first from the disk and then with all of the store in the kernel's cache. At last the time to evict a
+ * tenth. Rates are medians of 5 rounds of one thread.
  */
 #include <errno.h>
+#include <fcntl.h>
 #include <ftw.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/resource.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/log.h"
 #include "worker/block/block_store.h"
 
-enum { ROUNDS = 5, FILE_BYTES = 400, READS = 50000, SYNC_EVERY = 20000 };
+enum { ROUNDS = 5, FILE_BYTES = 400, READS = 20000, DISK_READS = 2000, SYNC_EVERY = 20000 };
 #define SHUFFLE 2654435761ull /* a prime above all counts */
 
 static const struct block_identity_options identity = {.cluster = "bench of  files", .worker_id = 1, .kind = BLOCK_SSD};
 static char dir[] = "/var/tmp/bench-files-XXXXXX";
 static struct block_store *store;
-static uint64_t stored, disk_bytes, index_bytes;
+static uint64_t stored, files_read, disk_bytes, index_bytes;
 
 static void must(int r, const char *what)
 {
@@ -75,17 +78,57 @@ static double store_until(uint64_t count)
     return (double)(stored - before) / seconds_since(began_ns);
 }
 
-static double read_some(uint64_t first)
+static double read_some(unsigned count)
 {
     const uint64_t began_ns = clock_ns();
-    for (uint64_t i = first; i < first + READS; i++) {
-        const struct block_key key = {.inode = 1 + i * SHUFFLE % stored, .version = 1};
+    for (unsigned i = 0; i < count; i++) {
+        const struct block_key key = {.inode = 1 + files_read++ * SHUFFLE % stored, .version = 1};
         uint64_t content[FILE_BYTES / 8];
         must(block_read(store, &key, 0, content, FILE_BYTES), "read");
         if (content[0] != key.inode)
             log_fatal(-EIO, "another file's content");
     }
-    return READS / seconds_since(began_ns);
+    return count / seconds_since(began_ns);
+}
+
+/* A compaction may delete a file meanwhile, here and below. */
+static int uncache(const char *path, const struct stat *st, int type, struct FTW *where)
+{
+    int fd = type == FTW_F ? open(path, O_RDONLY) : -1;
+    if (fd >= 0) {
+        must(fdatasync(fd) < 0 ? -errno : -posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED), path);
+        close(fd);
+    }
+    return 0;
+}
+
+static int cache(const char *path, const struct stat *st, int type, struct FTW *where)
+{
+    static char buffer[1 << 20];
+    int fd = type == FTW_F ? open(path, O_RDONLY) : -1;
+    if (fd >= 0) {
+        while (read(fd, buffer, sizeof(buffer)) > 0)
+            continue;
+        close(fd);
+    }
+    return 0;
+}
+
+static uint64_t bytes_from_disk(void)
+{
+    struct rusage usage;
+    getrusage(RUSAGE_SELF, &usage);
+    return (uint64_t)usage.ru_inblock * 512;
+}
+
+static void measure_reads(const char *from, unsigned count)
+{
+    double reads[ROUNDS];
+    const uint64_t before = bytes_from_disk();
+    for (int i = 0; i < ROUNDS; i++)
+        reads[i] = read_some(count);
+    printf("%15s %6.0f reads/s from %s; the disk gave %llu bytes for each\n", "", median(reads), from,
+           (bytes_from_disk() - before) / ROUNDS / count + 0ull);
 }
 
 static int add_size(const char *path, const struct stat *st, int type, struct FTW *where)
@@ -102,7 +145,7 @@ static int remove_entry(const char *path, const struct stat *st, int type, struc
 
 static void measure(uint64_t count, uint64_t round_files)
 {
-    double stores[ROUNDS], reads[ROUNDS];
+    double stores[ROUNDS];
     struct rusage usage;
     (void)store_until(count - ROUNDS * round_files);
     for (int i = 0; i < ROUNDS; i++)
@@ -111,15 +154,16 @@ static void measure(uint64_t count, uint64_t round_files)
     const uint64_t began_ns = clock_ns();
     open_store();
     const double open_ms = seconds_since(began_ns) * 1000;
-    for (int i = 0; i < ROUNDS; i++)
-        reads[i] = read_some((uint64_t)i * READS);
     disk_bytes = index_bytes = 0;
     nftw(dir, add_size, 16, FTW_PHYS);
+    printf("%9llu files: %6.0f stored/s, open %3.0f ms, disk %llu bytes a file (index %llu)\n", stored + 0ull,
+           median(stores), open_ms, disk_bytes / stored + 0ull, index_bytes / stored + 0ull);
+    nftw(dir, uncache, 16, FTW_PHYS);
+    measure_reads("the disk", DISK_READS);
+    nftw(dir, cache, 16, FTW_PHYS);
+    measure_reads("the kernel's cache", READS);
     getrusage(RUSAGE_SELF, &usage);
-    printf("%9llu files: %6.0f stored/s, open %3.0f ms, %6.0f cold reads/s, most RSS %ld MiB, disk %llu bytes a file "
-           "(index %llu)\n",
-           stored + 0ull, median(stores), open_ms, median(reads), usage.ru_maxrss >> 10, disk_bytes / stored + 0ull,
-           index_bytes / stored + 0ull);
+    printf("%15s most RSS %ld MiB\n", "", usage.ru_maxrss >> 10);
     fflush(stdout);
 }
 
