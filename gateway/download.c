@@ -2,6 +2,7 @@
 #include "gateway/download.h"
 
 #include <errno.h>
+#include <unistd.h>
 
 #define SENDFILE_MIN (128u << 10) /* below it a copy is cheaper than the descriptor and the pin */
 #define PIECES_MIN   (17u << 20)  /* it costs the connection, which clients keep for their ranges of 8 or 16 MiB */
@@ -17,15 +18,17 @@ int64_t download_read(const struct download *d, uint64_t at, void *p, size_t n, 
 static bool find_piece(struct download *d, uint64_t at, uint32_t n)
 {
     struct curvine_piece piece;
+    struct client_stamp stamp;
     unsigned count;
     void *pin;
-    int64_t got = curvine_read_pieces(d->file, d->offset + at, n, &piece, 1, &count, &pin);
+    int64_t got = client_read_pieces(d->file, d->offset + at, n, &piece, &stamp, 1, &count, &pin);
     if (got != (int64_t)n || piece.fd < 0) {
         curvine_pieces_done(d->file, got < 0 ? NULL : pin);
         return false;
     }
     curvine_pieces_done(d->file, d->pin);
     d->piece = piece;
+    d->stamp = stamp;
     d->pin = pin;
     return true;
 }
@@ -34,11 +37,23 @@ static bool find_piece(struct download *d, uint64_t at, uint32_t n)
 bool download_find_piece(struct download *d, uint64_t at)
 {
     const uint64_t n = min(PIECE_BYTES - (d->offset + at) % PIECE_BYTES, d->length - at);
+    if (d->piece.n && client_stamp_holds(d->stamp))
+        return true;
     if (find_piece(d, at, 1) && find_piece(d, at, (uint32_t)n))
         return true;
     curvine_pieces_done(d->file, take(d->pin));
     d->piece.n = 0;
     return false;
+}
+
+/* Generations also change for other reasons, so the file decides. */
+bool download_advance(struct download *d, uint32_t n)
+{
+    const off_t from = (off_t)d->piece.fd_offset;
+    const bool good = client_stamp_holds(d->stamp) || lseek(d->piece.fd, from, SEEK_HOLE) >= from + n;
+    d->piece.fd_offset += n;
+    d->piece.n = good ? d->piece.n - n : 0;
+    return good;
 }
 
 int download_init(struct download *d, struct curvine_file *file, uint64_t offset, uint64_t length, bool may_sendfile)
@@ -50,10 +65,12 @@ int download_init(struct download *d, struct curvine_file *file, uint64_t offset
         download_fini(d);
         return got == -ENODATA ? -ESTALE : (int)got;
     }
-    if (may_sendfile && length >= PIECES_MIN)
-        d->way = find_piece(d, 0, 1) ? DOWNLOAD_PIECES : DOWNLOAD_COPY;
-    else if (may_sendfile && length >= SENDFILE_MIN)
-        d->way = find_piece(d, 0, (uint32_t)length) ? DOWNLOAD_ONE_FILE : DOWNLOAD_COPY;
+    if (!may_sendfile || length < SENDFILE_MIN || !find_piece(d, 0, 1))
+        return 0;
+    if (length >= PIECES_MIN)
+        d->way = DOWNLOAD_PIECES;
+    else if (!d->stamp.replica && find_piece(d, 0, (uint32_t)length) && !d->stamp.replica)
+        d->way = DOWNLOAD_ONE_FILE;
     return 0;
 }
 

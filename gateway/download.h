@@ -2,14 +2,17 @@
 /*
  * A range of a file as the body of an answer. The kernel sends what lies in files of a local worker. The rest is copied a buffer
  * at a time, so a slow client holds one buffer.
+ *
+ * A worker may punch a replica while we send it (client/client_stamp.h). So an answer must not be complete before we have looked again.
  */
 #pragma once
 
+#include "client/client_stamp.h"
 #include "gateway/files.h"
 
 enum download_way {
     DOWNLOAD_COPY,
-    DOWNLOAD_ONE_FILE, /* `piece` is all of it */
+    DOWNLOAD_ONE_FILE, /* `piece` is all of it, and no replica */
     DOWNLOAD_PIECES,   /* it is long, and `piece` is its beginning */
 };
 
@@ -20,6 +23,7 @@ struct download {
     enum download_way way;
     void *pin; /* keeps the worker from using the file of `piece` for other content */
     struct curvine_piece piece;
+    struct client_stamp stamp;
 };
 
 /* Takes the file. It reads the first bytes, so that most errors come before the status. may_sendfile: not with TLS. Waits. */
@@ -27,7 +31,10 @@ int download_init(struct download *d, struct curvine_file *file, uint64_t offset
 /* Waits if it has a file. */
 void download_fini(struct download *d);
 
-/* Set piece and pin to some bytes from position `at` of the range on. False: no local file has them now. Never waits. */
+/* Keep the rest of the piece, or set piece and pin to some bytes from position `at` of the range on. False: no local file has them now.
+ * Never waits. */
 bool download_find_piece(struct download *d, uint64_t at);
+/* The first n bytes of the piece have been read. False: they may have been zeros in place of the content. */
+bool download_advance(struct download *d, uint32_t n);
 /* Up to n bytes from position `at` of the range. Errors: -EAGAIN only with waiting; -ENODATA the file has become shorter. */
 int64_t download_read(const struct download *d, uint64_t at, void *p, size_t n, bool may_wait);

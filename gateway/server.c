@@ -219,23 +219,25 @@ static ssize_t read_download(void *arg, uint64_t at, char *p, size_t n)
     return call_helper(v, run_fetch) ? 0 : MHD_CONTENT_READER_END_WITH_ERROR;
 }
 
-/* As much as the socket takes at once, and as local files have. */
+/* As much as the socket takes at once, and as local files have. Never the last byte: without it, a client knows that we have failed. */
 static int send_local_pieces(struct visit *v)
 {
     struct download *d = &v->x.download;
-    for (int turn = 0; turn < TURN_PIECES && v->position < d->length; turn++) {
-        if (!d->piece.n && !download_find_piece(d, v->position))
+    for (int turn = 0; turn < TURN_PIECES && v->position + 1 < d->length; turn++) {
+        if (!download_find_piece(d, v->position))
             return 0;
         if (d->pin)
             loan_add(peer_of(v->connection)->loan, take(d->pin), v->position + d->piece.n);
         off_t offset = (off_t)d->piece.fd_offset;
-        ssize_t sent = sendfile(socket_of(v->connection), d->piece.fd, &offset, d->piece.n);
+        const size_t n = (size_t)min((uint64_t)d->piece.n, d->length - 1 - v->position);
+        ssize_t sent = sendfile(socket_of(v->connection), d->piece.fd, &offset, n);
         if (sent <= 0)
             return sent == 0 ? -ENODATA : errno == EAGAIN || errno == EINTR ? 0 : -errno;
         counter_add_shared(&v->x.gateway->counts->sendfile_bytes, (uint64_t)sent);
         v->position += (uint64_t)sent;
-        d->piece.fd_offset += (uint64_t)sent;
-        if ((d->piece.n -= (uint32_t)sent))
+        if (!download_advance(d, (uint32_t)sent))
+            return -ESTALE;
+        if (d->piece.n)
             return 0;
     }
     return 0;
@@ -258,16 +260,14 @@ static ssize_t send_pieces(void *arg, uint64_t counted, char *p, size_t n)
     }
     if (v->position == d->length)
         return MHD_CONTENT_READER_END_OF_STREAM;
-    if (!d->piece.n && (v->fetched || !download_find_piece(d, v->position))) {
-        ssize_t got = read_download(v, v->position, p, n);
-        v->position += (uint64_t)max(got, (ssize_t)0);
-        return got;
+    ssize_t got = 1;
+    if (v->fetched || !download_find_piece(d, v->position) ||
+        pread(d->piece.fd, p, 1, (off_t)d->piece.fd_offset) != 1 || !download_advance(d, 1)) {
+        d->piece.n = 0;
+        got = read_download(v, v->position, p, n);
     }
-    if (pread(d->piece.fd, p, 1, (off_t)d->piece.fd_offset++) != 1)
-        return MHD_CONTENT_READER_END_WITH_ERROR;
-    d->piece.n--;
-    v->position++;
-    return 1;
+    v->position += (uint64_t)max(got, (ssize_t)0);
+    return got;
 }
 
 static ssize_t read_produced(void *arg, uint64_t at, char *p, size_t n)

@@ -105,7 +105,8 @@ static struct curvine_piece piece_of(const struct client_seg *s, bool by_descrip
 
 static struct client_stamp stamp_of(const struct client_seg *s)
 {
-    return s->kind == SEG_FILE ? (struct client_stamp){s->local->trust.word, s->local->trust.generation}
+    const struct client_block *b = s->local;
+    return s->kind == SEG_FILE ? (struct client_stamp){b->trust.word, b->trust.generation, b->epoch != 0}
                                : (struct client_stamp){0};
 }
 

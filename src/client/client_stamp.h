@@ -14,6 +14,7 @@
 struct client_stamp {
     const _Atomic uint32_t *word; /* NULL: nothing takes these bytes away */
     uint32_t generation;
+    bool replica; /* written data, which may be dropped at any time. Who cannot look again must not read it in place */
 };
 
 /* After the read. False: the bytes may not be the content. */

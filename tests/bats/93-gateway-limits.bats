@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv-gateway with clients that hold memory, and with requests that meet each other.
-# run-bats: 18 s
+# run-bats: 24 s
 load lib
 load gateway
 
@@ -16,6 +16,18 @@ load gateway
     up
     c fs mkdir :/b
     TOKEN=$(c auth token local-s3) cases blocks
+}
+
+@test "the kernel sends a small object of a bucket" {
+    up
+    mkdir store
+    cases cached store
+}
+
+@test "slow clients get no zeros when the worker punches what is being sent" {
+    up
+    c fs mkdir :/b
+    cases punched "$CLUSTER/worker"
 }
 
 @test "a directory that is PUT while its last key is deleted stays" {
