@@ -7,6 +7,7 @@ load lib
 c() { cv --dir "$BATS_TEST_TMPDIR/c" "$@" 3>&-; }
 volume() { { c fs df --volumes --json || true; } | jq -r ".[] | select(.tier == \"$1\") | .$2"; }
 is() { [ "$(volume "$1" state)" = "$2" ]; }
+has_data() { (($(volume SSD used) > 8 << 20)); }
 
 eval "frozen_$(declare -f teardown)"
 teardown() {
@@ -32,4 +33,19 @@ setup_disks() {
     is HDD serving
     fsfreeze -u a
     until_ok 60 is SSD serving
+}
+
+@test "a read ends well when the disk that takes its data freezes" {
+    setup_disks
+    mkdir bucket
+    head -c 200M /dev/urandom >bucket/f
+    c mount "file://$PWD/bucket" :/b
+    c fs cat :/b/f >got &
+    local reader=$!
+    until_ok 20 has_data
+    fsfreeze -f a
+    wait "$reader"
+    cmp got bucket/f
+    is SSD failed
+    is HDD serving
 }

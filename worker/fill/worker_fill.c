@@ -434,6 +434,7 @@ int worker_fill_new(struct loop *loop, const struct worker_fill_options *o, stru
         return -ENOMEM;
     f->loop = loop;
     f->o = *o;
+    f->backlog_max = BACKLOG_CHUNKS;
     list_init(&f->needed);
     list_init(&f->ahead);
     list_init(&f->pulls);
@@ -487,6 +488,8 @@ struct worker_fill *worker_fill_free(struct worker_fill *f)
     if (!f)
         return NULL;
     worker_origins_free(f->origins);
+    while (f->spare_count)
+        free(f->spare[--f->spare_count]);
     free(f);
     return NULL;
 }

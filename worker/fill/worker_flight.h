@@ -15,11 +15,11 @@
  * peer may need one of ours to answer.
  *
  * A run that waits for a file thread when its volume has left service is given up, since that disk may hang. Its slot and chunks go to
- * new runs at once, and it ends whenever the thread returns. The loop writes the pieces itself, because a GET cannot be paused.
- * A run whose thread may be in any volume is given up when one leaves.
+ * new runs at once, and it ends whenever the thread returns. So where another disk could take over, the thread that seals a chunk also
+ * writes it. Elsewhere the loop writes the pieces itself, which saves a copy. A run that is in any volume when one leaves is given up, too.
  *
- * worker_fill.c has flights and the queue, worker_run.c runs, worker_direct.c directs. All on the back loop; what blocks in
- * the store runs on its file threads.
+ * worker_fill.c has flights and the queue, worker_run.c runs, run_backlog.c their unwritten chunks, worker_direct.c directs. All on the
+ * back loop; what blocks in the store runs on its file threads.
  */
 #pragma once
 
@@ -28,6 +28,8 @@
 #include "worker/fill/worker_origin.h"
 
 #define FLIGHT_BUCKETS 4096
+#define BACKLOG_CHUNKS 64
+#define SPARE_CHUNKS   32 /* new memory costs more page faults than the copy takes */
 
 struct flight {
     struct flight *hash_next;
@@ -84,6 +86,12 @@ struct run {
     bool getting, working; /* getting: from its source, or the master is told that its object changed */
     struct io_op io;
     int result, seal_result;
+
+    bool defers;                /* a file thread writes: the following are in use, and not buffer */
+    uint64_t whole;             /* chunks of the backlog */
+    uint64_t handed;            /* of them: a file thread's */
+    _Atomic uint64_t unwritten; /* of those: it still has to write them */
+    char *chunks[64];
 };
 
 struct worker_fill {
@@ -101,6 +109,10 @@ struct worker_fill {
     double owed_bytes;               /* fill_rate: started, and not yet paid for by time as of owed_ns */
     uint64_t owed_ns;
     struct loop_timer pace, watch;
+    uint32_t backlog, backlog_max; /* whole chunks in memory, of started runs; from so many on the loop waits */
+    uint64_t hurry_until_ns;       /* but not before this */
+    char *spare[SPARE_CHUNKS];
+    uint32_t spare_count;
     bool stopping;
     void (*stopped)(void *arg);
     void *stopped_arg;
@@ -126,6 +138,13 @@ void fill_stopped_when_quiet(struct worker_fill *f);
 /* --- worker_run.c --- */
 void run_start(struct run *r);
 void run_give_up_if_stuck(struct run *r);
+
+/* --- run_backlog.c --- */
+uint32_t run_chunk_length(const struct run *r, uint32_t chunk);         /* that the source has to give */
+int backlog_add(struct run *r, uint32_t at, const char *p, uint32_t n); /* in order within a chunk. Errors: -ENOMEM */
+void backlog_forget(struct run *r); /* its chunks count no more, but a file thread may use their memory */
+void backlog_release(struct run *r, uint64_t chunks);
+void backlog_wait(struct worker_fill *f); /* after a chunk was added; it may block for half a second */
 
 /* --- worker_direct.c --- */
 int direct_new(struct worker_fill *f, struct fill_wait *w);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One run, a stretch of a block that is fetched: begin (file thread), GETs of what the store does not have or a pull from a peer, sealing of
- * chunks (file thread, beside the GET), end (file thread). A store that tells only after the last byte which object it
+ * One run, a stretch of a block that is fetched: begin (file thread), GETs of what the store does not have or a pull from a peer, writing and
+ * sealing of chunks (file thread, beside the GET), end (file thread). A store that tells only after the last byte which object it
  * was (file://) has its chunks sealed only then, so nobody reads a mix of two objects.
  */
 #include <errno.h>
@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "worker/fill/host_copies.h"
 #include "worker/fill/worker_flight.h"
+#include "worker/worker_probe.h"
 
 /* A range that was asked for late, because others were before it, is not given up before it can be here: who wanted it asks
  * again, and would find a slow store at its beginning each time. Half of the time a reader has. */
@@ -37,6 +38,18 @@ static void run_fail(struct run *r, int error)
 {
     if (r->result == 0)
         r->result = error;
+}
+
+/* The disk of a volume that has left service may hang. */
+static int write_bytes(struct run *r, uint32_t at, const void *p, uint32_t n)
+{
+    return worker_route_failed(r->route) ? -CV_STOPPING : block_fill_write(r->fill, at, p, n);
+}
+
+/* What the store cannot take is served without it. */
+static int write_error(int e)
+{
+    return e == -ENOSPC || e == -EIO || e == -CV_STOPPING ? -CV_NO_SPACE : e;
 }
 
 /* ---- file threads ----------------------------------------------------------------------------------------------- */
@@ -66,18 +79,27 @@ static int begin_work(void *arg)
     if (e == 0)
         e = block_fill_begin(worker_route_store(r->route), &key, &place, r->first, r->count,
                              r->kind.pin ? BLOCK_FILL_PINNED : 0, &r->fill, &r->mine);
-    if (e == 0)
+    if (e == 0) {
         r->bytes = block_fill_bytes(r->fill);
+        r->defers = worker_route_is_watched(r->route);
+    }
     return e;
 }
 
 static int seal_work(void *arg)
 {
     struct run *r = arg;
-    for (uint64_t left = r->ready; left; left &= left - 1) {
+    for (uint64_t left = r->handed | r->ready; left; left &= left - 1) {
         uint32_t chunk = (uint32_t)__builtin_ctzll(left);
-        int e = block_fill_seal(r->fill, chunk, NULL);
+        int e = 0;
+        if (r->handed >> chunk & 1) {
+            e = write_error(write_bytes(r, chunk * BLOCK_CHUNK_BYTES, r->chunks[chunk], run_chunk_length(r, chunk)));
+            r->unwritten &= ~(1ull << chunk);
+        }
+        if (e == 0 && r->ready >> chunk & 1)
+            e = block_fill_seal(r->fill, chunk, NULL);
         if (e < 0) {
+            r->unwritten = 0;
             r->ready &= (1ull << chunk) - 1; /* those before it are sealed */
             return e;
         }
@@ -116,6 +138,7 @@ static void run_over(struct run *r)
 {
     assert(!r->working && !r->getting && !r->fill);
     worker_route_release(r->route);
+    backlog_release(r, r->mine);
     if (r->given_up)
         flight_given_up_ended(r->flight);
     else
@@ -135,6 +158,7 @@ void run_give_up_if_stuck(struct run *r)
         return;
     r->given_up = true;
     r->flight->given_up++;
+    backlog_forget(r);
     step_aside(r);
 }
 
@@ -156,10 +180,8 @@ static void run_end(struct run *r)
 static uint32_t chunk_bytes(const struct run *r, uint64_t chunks)
 {
     uint32_t sum = 0;
-    for (; chunks; chunks &= chunks - 1) {
-        uint32_t start = (uint32_t)__builtin_ctzll(chunks) * BLOCK_CHUNK_BYTES;
-        sum += start < r->bytes ? min(r->bytes - start, BLOCK_CHUNK_BYTES) : 0;
-    }
+    for (; chunks; chunks &= chunks - 1)
+        sum += run_chunk_length(r, (uint32_t)__builtin_ctzll(chunks));
     return sum;
 }
 
@@ -169,6 +191,7 @@ static void seal_done(struct io_op *op, int result)
     if (r->given_up)
         return run_end(r);
     r->working = false;
+    backlog_release(r, r->handed);
     r->sealed |= r->ready;
     uint64_t fetched = r->source.worker ? 0 : chunk_bytes(r, r->ready);
     flight_settle(r->flight, r->ready, (struct fill_cost){fetched, fetched + r->missed, r->source.worker});
@@ -182,8 +205,14 @@ static void seal_done(struct io_op *op, int result)
     go_on(r);
 }
 
+static bool has_disk_work(const struct run *r)
+{
+    return r->got & ~r->sealed || (r->whole && r->result == 0);
+}
+
 static void seal_some(struct run *r)
 {
+    r->unwritten = r->handed = r->whole;
     r->ready = r->got & ~r->sealed;
     r->working = true;
     io_work(r->flight->fill->loop, &r->io, seal_work, r, seal_done);
@@ -191,10 +220,10 @@ static void seal_some(struct run *r)
 
 /* ---- getting ---------------------------------------------------------------------------------------------------- */
 
-/* On a disk that hangs this would stop the loop. */
-static int write_bytes(struct run *r, uint32_t at, const void *p, uint32_t n)
+/* A volume that has left service ends the source, so that the run can be given up. */
+static int defer_bytes(struct run *r, uint32_t at, const void *p, uint32_t n)
 {
-    return worker_route_failed(r->route) ? -CV_STOPPING : block_fill_write(r->fill, at, p, n);
+    return worker_route_failed(r->route) ? -CV_STOPPING : backlog_add(r, at, p, n);
 }
 
 /* Stores deliver small pieces at odd offsets. Write whole multiples of WRITE_BYTES, and the end of the GET. */
@@ -220,12 +249,6 @@ static int write_piece(struct run *r, const char *p, uint32_t n)
     return 0;
 }
 
-/* What the store cannot take is served without it. */
-static int write_error(int e)
-{
-    return e == -ENOSPC || e == -EIO || e == -CV_STOPPING ? -CV_NO_SPACE : e;
-}
-
 static int on_piece(struct ufs_op *op, const void *p, size_t n)
 {
     struct run *r = container_of(op, struct run, op);
@@ -234,20 +257,22 @@ static int on_piece(struct ufs_op *op, const void *p, size_t n)
         return r->result;
     if (n > r->until - r->at)
         return -CV_STALE_IDENTITY;
-    int e = write_error(write_piece(r, p, (uint32_t)n));
+    int e = write_error(r->defers ? defer_bytes(r, r->at, p, (uint32_t)n) : write_piece(r, p, (uint32_t)n));
     if (e < 0)
         return e;
     uint32_t before = r->at / BLOCK_CHUNK_BYTES;
     r->at += (uint32_t)n;
     WORKER_COUNT(f->o.metrics, fill_bytes, n);
     f->o.core->filled_bytes += n;
-    if (!r->flight->early)
+    if (!r->flight->early && r->at == r->until) /* one trip to a thread will write and seal the rest */
         return 0;
     uint32_t now = r->at == r->until ? (r->at + BLOCK_CHUNK_BYTES - 1) / BLOCK_CHUNK_BYTES : r->at / BLOCK_CHUNK_BYTES;
-    for (uint32_t c = before; c < now; c++)
+    for (uint32_t c = before; r->flight->early && c < now; c++)
         r->got |= 1ull << c;
-    if (!r->working && r->got & ~r->sealed)
+    if (!r->working && has_disk_work(r))
         seal_some(r);
+    if (r->defers && now > before)
+        backlog_wait(f);
     return 0;
 }
 
@@ -325,7 +350,7 @@ static int on_chunk(struct block_pull *p, uint32_t chunk, const void *data, uint
 {
     struct run *r = container_of(p, struct run, pull);
     if (r->result == 0 && n)
-        run_fail(r, write_error(write_bytes(r, chunk * BLOCK_CHUNK_BYTES, data, n)));
+        run_fail(r, write_error((r->defers ? defer_bytes : write_bytes)(r, chunk * BLOCK_CHUNK_BYTES, data, n)));
     if (r->result < 0)
         return r->result;
     WORKER_COUNT(r->flight->fill->o.metrics, peer_bytes, n);
@@ -333,6 +358,8 @@ static int on_chunk(struct block_pull *p, uint32_t chunk, const void *data, uint
     r->got |= 1ull << chunk;
     if (!r->working)
         seal_some(r);
+    if (r->defers)
+        backlog_wait(r->flight->fill);
     return 0;
 }
 
@@ -382,10 +409,10 @@ static void pull(struct run *r, uint64_t left)
 
 static void go_on(struct run *r)
 {
-    if (r->working || r->getting)
+    if (r->working || (r->getting && !has_disk_work(r)))
         return;
     uint64_t left = r->mine & ~r->got;
-    if (r->got & ~r->sealed) {
+    if (has_disk_work(r)) {
         seal_some(r);
     } else if (r->result == 0 && left && !r->source_failed) {
         (r->source.worker ? pull : get_next)(r, left);

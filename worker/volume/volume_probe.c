@@ -17,6 +17,7 @@
 #include "io/loop_health.h"
 #include "worker/block/block_io.h"
 #include "worker/volume/volume.h"
+#include "worker/worker_probe.h"
 
 #define DIRECT_BYTES 4096
 
@@ -123,11 +124,26 @@ bool volume_answers(struct volume *vol)
     return volume_work(vol, answer_work, NULL, 0) != -CV_STOPPING;
 }
 
+/* Memory does not hang, and says nothing about a controller. */
+static bool is_disk(const struct volume *vol)
+{
+    return vol->tier != TIER_MEM;
+}
+
+bool worker_route_is_watched(const struct worker_route *r)
+{
+    const struct volume *vol = r->route->volume;
+    volume_for_each (other, vol->all)
+        if (other != vol && volume_in_service(other) && is_disk(other))
+            return is_disk(vol);
+    return false;
+}
+
 static void *run(void *arg)
 {
     struct volume_probe *p = arg;
     while (rest(p)) {
-        bool watches = probe(p) && p->volume->tier != TIER_MEM; /* memory says nothing about a controller */
+        bool watches = probe(p) && is_disk(p->volume);
         volume_for_each (other, p->volume->all) {
             if (watches)
                 watch(p, other);

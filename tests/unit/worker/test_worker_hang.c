@@ -17,11 +17,12 @@ static struct peer p;
 static struct worker_core *core;
 static struct volume *first; /* it gets what is new, and will hang */
 
-static void begin(void)
+static void begin_with_slots(unsigned slots)
 {
-    char dirs[2][600];
+    char dirs[2][600], options[80];
     hang_init();
-    rig_begin(&g, "64MiB", "  disk_timeout_ms: 2s\n  fill_parallel_total: 1\n");
+    snprintf(options, sizeof(options), "  disk_timeout_ms: 2s\n  fill_parallel_total: %u\n", slots);
+    rig_begin(&g, "64MiB", options);
     core = (struct worker_core *)(uintptr_t)worker_core_of(g.worker);
     first = &core->volumes->volumes[0];
     snprintf(dirs[0], sizeof(dirs[0]), "[SSD:64MiB]%s", g.dir);
@@ -31,6 +32,11 @@ static void begin(void)
     until(core->volumes->tiers == TIER_SET_DISKS && core->registered);
     hang_settle(core->volumes);
     peer_begin(&p, g.socket, SESSION);
+}
+
+static void begin(void)
+{
+    begin_with_slots(1);
 }
 
 static void end(void)
@@ -359,6 +365,14 @@ TEST(a_fetch_that_was_given_up_keeps_no_old_origin_alive)
     end();
 }
 
+static _Atomic unsigned disk_writes;
+
+static int count_writes(enum block_io_op op)
+{
+    disk_writes += op == BLOCK_IO_WRITE;
+    return hang_hook(op);
+}
+
 /* All of a block that is not cached. */
 static void fill_cold(struct pending *filling, uint64_t inode, uint32_t flags)
 {
@@ -379,6 +393,53 @@ static void expect_cached(struct pending *filling, uint64_t inode)
         ck_assert_int_eq(get_checked(&p, &b, at, MIB, BASE), MIB);
     ck_assert(rig_metric(&g, "fill_gets_total") == gets);
     ck_assert_uint_eq(presence(&p, inode).blocks, 1);
+}
+
+static void expect_heartbeats(void)
+{
+    const uint32_t beats = g.master.beats;
+    until(g.master.beats > beats + 2);
+}
+
+TEST(a_fetch_that_is_stuck_in_a_write_stops_nothing_and_is_made_again)
+{
+    struct pending stuck, other;
+    begin_with_slots(2);
+    hang_at(BLOCK_IO_WRITE, 0);
+    fill_cold(&stuck, 1, 0);
+    until(hang.has);
+    expect_heartbeats();
+    fill_cold(&other, 2, 1u << TIER_HDD << BLOCK_TIERS_SHIFT);
+    expect_cached(&other, 2);
+    until(core->filled_bytes == 2 * TEST_BLOCK && !first[1].routes);
+    hang_take_out(first);
+    expect_cached(&stuck, 1);
+    until(!first[1].routes && !core->fill->backlog);
+
+    hang_settle(core->volumes);
+    block_io_hook = count_writes;
+    hang_end();
+    until(!first->routes);
+    ck_assert_uint_eq(disk_writes, 0); /* none of the chunks that waited goes to the failed volume */
+    end();
+}
+
+TEST(a_source_waits_for_a_slow_disk_but_not_for_long)
+{
+    struct pending stuck;
+    begin();
+    core->fill->backlog_max = 1;
+    hang_at(BLOCK_IO_WRITE, 0);
+    fill_cold(&stuck, 1, 0);
+    until(core->filled_bytes > MIB);
+    ck_assert_uint_ne(core->fill->hurry_until_ns, 0);
+    until(core->filled_bytes == TEST_BLOCK && hang.has);
+    expect_heartbeats();
+    hang_end();
+    expect_cached(&stuck, 1);
+    ck_assert_uint_eq(core->filled_bytes, TEST_BLOCK);
+    ck_assert_uint_eq(core->fill->backlog, 0);
+    end();
 }
 
 /* The request looks for its block, too, before the fetch has a slot. */
@@ -425,48 +486,45 @@ TEST(a_fetch_that_is_stuck_in_dropping_a_copy_of_another_volume_is_made_again)
     end();
 }
 
-TEST(a_fetch_writes_no_more_to_a_volume_that_has_left_service)
+static int fail_second_write(enum block_io_op op)
+{
+    return op == BLOCK_IO_WRITE && ++disk_writes == 2 ? -ENOSPC : 0;
+}
+
+TEST(a_chunk_that_a_thread_could_not_write_is_not_served)
 {
     struct pending filling;
-    const struct msg_block_fill m = {.block = clean_block(1, 0, TEST_BLOCK), .count = TEST_BLOCK / MIB};
+    const struct rec_block b = clean_block(1, 0, TEST_BLOCK);
     begin();
-    ufs_file(&g, 1, BASE, TEST_BLOCK);
-    hang_at(BLOCK_IO_WRITE, 0);
-    ask_begin(&p, &filling, MSG_block_fill, msg_block_fill_desc(), &m, NULL, 0);
-    until(hang.has);
-    hang_take_out(first);
-    hang_end();
+    block_io_hook = fail_second_write;
+    fill_cold(&filling, 1, 0);
     struct answer a = ask_end(&filling);
+    ck_error(a.result, -CV_NO_SPACE);
     answer_free(&a);
-    ck_assert_uint_eq((uint64_t)rig_metric(&g, "fill_bytes_total"), MIB); /* the piece that hung */
+    for (uint32_t at = 0; at < TEST_BLOCK; at += MIB)
+        ck_assert_int_eq(get_checked(&p, &b, at, MIB, BASE), MIB);
+    until(!first[0].routes && !first[1].routes && !core->fill->backlog);
     end();
 }
 
-/* The limit that docs/operating/tiers.md states. */
-TEST(a_write_of_fetched_data_that_hangs_is_named_and_stops_no_read_of_cached_data)
+/* The limit that docs/operating/tiers.md states. No disk could take over, so the master has to hear that the worker is down. */
+TEST(a_write_of_fetched_data_that_hangs_on_the_last_disk_is_named_and_stops_no_read_of_cached_data)
 {
     struct pending stuck;
     char which[32] = "";
     begin();
-    const struct rec_block b = cache(1, TIER_HDD);
+    const struct rec_block b = cache(1, TIER_SSD);
+    first[1].tier = TIER_MEM;
     hang_at(BLOCK_IO_WRITE, 0);
     read_cold(&stuck, 2);
     until(hang.has);
-    hang_take_out(first);
     until(loops_healthy(100, which, sizeof(which)) == -ETIMEDOUT && strcmp(which, "back") == 0);
     ck_assert_int_eq(get_checked(&p, &b, 0, 2 * MIB, BASE), 2 * MIB);
     open_file(&b);
-    const uint32_t beats = g.master.beats;
     hang_end();
     expect_content(&stuck, 2);
-    until(g.master.beats > beats + 1);
+    expect_heartbeats();
     end();
-}
-
-static void expect_heartbeats(void)
-{
-    const uint32_t beats = g.master.beats;
-    until(g.master.beats > beats + 2);
 }
 
 /* Opening a FIFO that nobody reads waits as a dead disk does. */
