@@ -78,9 +78,11 @@ static void fetch_part(struct part *p, uint32_t offset)
 static void fetch_rest(struct part *p)
 {
     struct client_io *io = p->io;
-    if (!io->error && !io->expired && client_layout_ready(io->inode, p->block))
+    const uint64_t position = io->request->offset + (uint64_t)(p->p - (uint8_t *)io->request->buffer);
+    const bool cut = position + p->n > io->inode->layout.size; /* a fetch would fill up with zeros */
+    if (!io->error && !io->expired && !cut && client_layout_ready(io->inode, p->block))
         return fetch_part(p, (uint32_t)(p->at - p->map->fd_offset));
-    io->position = min(io->position, io->request->offset + (uint64_t)(p->p - (uint8_t *)io->request->buffer));
+    io->position = min(io->position, position);
     part_ended(p, 0); /* read_go() ends, or goes on from there with a new layout */
 }
 
