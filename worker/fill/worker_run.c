@@ -308,7 +308,7 @@ static void got(struct ufs_op *op)
     }
     if (e < 0)
         run_fail(r, e == -ECANCELED ? -CV_UFS_FAILED : e);
-    else
+    else if (r->result == 0) /* after a failed write, chunks that came are not on the disk */
         for (uint32_t c = r->first; c < r->first + r->count; c++)
             if (r->mine >> c & 1 && c * BLOCK_CHUNK_BYTES < r->until)
                 r->got |= 1ull << c;
