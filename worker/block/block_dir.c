@@ -237,7 +237,7 @@ int block_dir_remount_id(const struct block_dir *d, const char *path, uint64_t b
         log_warn(r, "'%s/mounted' is damaged; written data that was not synced counts as lost", path);
         first.mount = 0;
     } else if (r < 0 && r != -ENOENT) {
-        return r;
+        return log_error(r, "read '%s/mounted'", path);
     } else if (found.boot == boot) {
         first.mount = found.mount;
     }
