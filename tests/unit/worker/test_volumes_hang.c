@@ -104,8 +104,7 @@ static int outlast_unused(struct volume *vol, void *arg)
     volume_set_state(vol, VOLUME_UNUSED, NULL);
     const struct volume *other = volume_named("h");
     const uint64_t steps = other->probe_steps;
-    while (other->probe_steps < steps + 20) /* ten times the wait between two looks of the caller */
-        usleep(1000);
+    until(other->probe_steps >= steps + 20); /* ten times the wait between two looks of the caller */
     volume_set_state(vol, VOLUME_SERVING, NULL);
     return 7;
 }
