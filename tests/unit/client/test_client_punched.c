@@ -64,10 +64,10 @@ static int64_t read_on_the_loop(void)
 }
 
 /* One block with two replicas, and the descriptor of the first. */
-static void begin(void)
+static void begin_with(bool marks)
 {
     rig_start(&rig, 2, 2, true);
-    rig.marks = true;
+    rig.marks = marks;
     for (unsigned i = 0; i < 2; i++)
         rig_give_generations(&rig.workers[i]);
     cv = rig_client(&rig);
@@ -80,6 +80,11 @@ static void begin(void)
     f = rig_open_file(cv, 0, O_RDONLY);
     expect_content(read_on_the_loop());
     ck_assert_int_eq(reads_of(first) + reads_of(second), 0);
+}
+
+static void begin(void)
+{
+    begin_with(true);
 }
 
 TEST(a_pread_takes_another_replica_when_its_own_is_punched_meanwhile)
@@ -108,6 +113,28 @@ TEST(a_new_generation_alone_costs_one_read_by_messages)
         expect_content(read_on_the_loop());
         ck_assert_int_eq(reads_of(first), 2);
     }
+    end_file(cv, f);
+}
+
+/* The first half is being read again when the cut comes. With marks, that would begin anew for the new epoch. */
+TEST(a_read_ends_at_a_cut_that_comes_while_it_is_read_again)
+{
+    const uint32_t size = RIG_BLOCK - 1000;
+    begin_with(false);
+    struct flush reading = {
+        .q = {.op = CURVINE_READ, .file = f, .length = RIG_BLOCK, .buffer = got, .done = on_flushed}};
+    sem_init(&reading.done, 0, 0);
+    for (unsigned i = 0; i < 2; i++) {
+        rig.workers[i].error[MSG_block_read & 0x3f] = -CV_BUSY;
+        rig.workers[i].trouble[MSG_block_read & 0x3f] = 1000;
+    }
+    meanwhile = change_generation;
+    curvine_submit(cv, &reading.q);
+    until(reads_of(first) > 0);
+    ck_ok(rig_truncate_file(cv, 0, size));
+    first->trouble[MSG_block_read & 0x3f] = 0;
+    ck_assert_int_eq(flush_end(&reading), size);
+    ck_assert_uint_eq(first_difference(got, content, size), size);
     end_file(cv, f);
 }
 
