@@ -7,6 +7,7 @@
 #include "worker/block/block_room.h"
 #include "worker/block/block_space.h"
 #include "worker/block/block_state.h"
+#include "worker/block/block_trust.h"
 
 struct block_change block_change_none(const struct block *b)
 {
@@ -146,6 +147,8 @@ static void install(struct block_store *s, struct block *b, const struct block_c
 {
     assert(x->epoch >= b->epoch || !b->exists); /* a fence never moves back */
     b->cuts += x->length < b->length;
+    if (x->cutting) /* a client with an old layout must not read the hole by its descriptor */
+        block_trust_announce(s, b);
     b->watched |= x->watch;
     b->durable = min(x->durable, x->length);
     if (x->retorn)

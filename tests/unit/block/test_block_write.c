@@ -171,7 +171,9 @@ TEST(block_write_cuts_to_the_valid_length_and_what_follows_is_zeros)
     struct block_grant g = grant_of(5, 0, 2, 1, MIB + 1000);
     g.base_version = 1;
     g.base_length = 4 * MIB;
+    const uint32_t generation = presence_of(s, 5, 0).generation;
     ck_ok(block_write_begin(s, &g));
+    ck_assert_uint_ne(presence_of(s, 5, 0).generation, generation); /* readers by descriptor hear of the cut */
     ck_ok(check_as(s, k, base, 0, MIB + 1000));
     char got[4096], zeros[4096] = {0};
     ck_assert_int_eq(block_read(s, &k, MIB + 1000, got, 100), 0);
