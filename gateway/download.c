@@ -69,7 +69,7 @@ int download_init(struct download *d, struct curvine_file *file, uint64_t offset
         return 0;
     if (length >= PIECES_MIN)
         d->way = DOWNLOAD_PIECES;
-    else if (!d->stamp.replica && find_piece(d, 0, (uint32_t)length) && !d->stamp.replica)
+    else if (!d->stamp.may_be_punched && find_piece(d, 0, (uint32_t)length) && !d->stamp.may_be_punched)
         d->way = DOWNLOAD_ONE_FILE;
     return 0;
 }

@@ -3,7 +3,7 @@
  * A range of a file as the body of an answer. The kernel sends what lies in files of a local worker. The rest is copied a buffer
  * at a time, so a slow client holds one buffer.
  *
- * A worker may punch a replica while we send it (client/client_stamp.h). So an answer must not be complete before we have looked again.
+ * A worker may punch a block while we send it (client/client_stamp.h). So an answer must not be complete before we have looked again.
  */
 #pragma once
 
@@ -12,7 +12,7 @@
 
 enum download_way {
     DOWNLOAD_COPY,
-    DOWNLOAD_ONE_FILE, /* `piece` is all of it, and no replica */
+    DOWNLOAD_ONE_FILE, /* `piece` is all of it, and cannot be punched */
     DOWNLOAD_PIECES,   /* it is long, and `piece` is its beginning */
 };
 

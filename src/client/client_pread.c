@@ -13,6 +13,8 @@
 #include "client/client_stamp.h"
 #include "client/content/client_content.h"
 
+#define COPY_MAX (64u << 20) /* of one curvine_read_pieces() */
+
 static const uint8_t zeros[CLIENT_IO_MAX];
 
 /* What pieces borrow from. A single one is the pin itself, told by its lowest bits. */
@@ -103,13 +105,20 @@ static struct curvine_piece piece_of(const struct client_seg *s, bool by_descrip
     }
 }
 
+/* An object that changes in its store becomes another inode. So an open file of a read-only attachment keeps its blocks. */
+static bool may_be_punched(const struct client_seg *s)
+{
+    return s->kind == SEG_FILE && (s->local->epoch || !(s->local->inode->layout.flags & LAYOUT_READ_ONLY));
+}
+
 static struct client_stamp stamp_of(const struct client_seg *s)
 {
     const struct client_block *b = s->local;
-    return s->kind == SEG_FILE ? (struct client_stamp){b->trust.word, b->trust.generation, b->epoch != 0}
+    return s->kind == SEG_FILE ? (struct client_stamp){b->trust.word, b->trust.generation, may_be_punched(s)}
                                : (struct client_stamp){0};
 }
 
+/* stamps NULL: the caller cannot look again. Errors: -EXDEV it would have to. */
 static int64_t read_pieces(struct curvine_file *f, uint64_t offset, uint32_t length, struct curvine_piece *pieces,
                            struct client_stamp *stamps, unsigned limit, unsigned *ret_count, void **ret_pin,
                            bool by_descriptor)
@@ -135,8 +144,10 @@ static int64_t read_pieces(struct curvine_file *f, uint64_t offset, uint32_t len
         r = -EAGAIN;
     for (uint64_t at = offset; r == 0 && at < end;) {
         struct client_seg s = client_plan(in, at, end - at);
-        if (s.kind == SEG_MISS || s.kind == SEG_CUT || count == limit ||
-            (s.kind == SEG_FILE && !client_trust_stayed(&s, now_ns)))
+        if (!stamps && count < limit && may_be_punched(&s))
+            r = -EXDEV;
+        else if (s.kind == SEG_MISS || s.kind == SEG_CUT || count == limit ||
+                 (s.kind == SEG_FILE && !client_trust_stayed(&s, now_ns)))
             r = -EAGAIN;
         else if (s.kind != SEG_ZEROS)
             r = add_pin(&pin, &s);
@@ -149,7 +160,7 @@ static int64_t read_pieces(struct curvine_file *f, uint64_t offset, uint32_t len
     pthread_rwlock_unlock(&in->lock);
     if (r < 0) {
         curvine_pieces_done(f, pin);
-        return -EAGAIN;
+        return r == -EXDEV ? r : -EAGAIN;
     }
     if (client_ahead_note(f, offset, end))
         client_ahead_post(f);
@@ -159,10 +170,27 @@ static int64_t read_pieces(struct curvine_file *f, uint64_t offset, uint32_t len
     return (int64_t)(end - offset);
 }
 
+static int64_t copy_to_piece(struct curvine_file *f, uint64_t offset, uint32_t length, struct curvine_piece *piece,
+                             unsigned *ret_count, void **ret_pin)
+{
+    const uint64_t size = curvine_file_size(f), n = offset < size ? min((uint64_t)length, size - offset) : 0;
+    struct client_bytes *copy = n <= COPY_MAX ? client_bytes_new((uint32_t)n) : NULL;
+    int64_t got = copy ? curvine_pread_nowait(f, copy->p, n, offset) : -EAGAIN;
+    if (got <= 0) { /* 0: it was cut just now */
+        client_bytes_unref(copy);
+        return -EAGAIN;
+    }
+    *piece = (struct curvine_piece){.p = copy->p, .fd = -1, .n = (uint32_t)got};
+    *ret_count = 1;
+    *ret_pin = (void *)((uintptr_t)copy | PIN_BYTES);
+    return got;
+}
+
 int64_t curvine_read_pieces(struct curvine_file *file, uint64_t offset, uint32_t length, struct curvine_piece *pieces,
                             unsigned limit, unsigned *ret_count, void **ret_pin)
 {
-    return read_pieces(file, offset, length, pieces, NULL, limit, ret_count, ret_pin, false);
+    int64_t got = read_pieces(file, offset, length, pieces, NULL, limit, ret_count, ret_pin, false);
+    return got == -EXDEV ? copy_to_piece(file, offset, length, pieces, ret_count, ret_pin) : got;
 }
 
 int64_t client_read_pieces(struct curvine_file *file, uint64_t offset, uint32_t length, struct curvine_piece *pieces,

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A worker may punch a block whose file we have open: a replica that is not needed, or a block that went to another disk. It changes the
- * block's generation first (content/client_trust.c). So a reader notes the generation, reads, and looks at it again. Any thread.
+ * A worker may punch a block whose file we have open: a replica that is not needed, a block that went to another disk, or the part after a
+ * cut. It changes the block's generation first (content/client_trust.c). So a reader notes the generation, reads, and looks at it again.
+ * Any thread.
  */
 #pragma once
 
@@ -14,7 +15,7 @@
 struct client_stamp {
     const _Atomic uint32_t *word; /* NULL: nothing takes these bytes away */
     uint32_t generation;
-    bool replica; /* written data, which may be dropped at any time. Who cannot look again must not read it in place */
+    bool may_be_punched; /* then who cannot look again must not read it in place */
 };
 
 /* After the read. False: the bytes may not be the content. */
@@ -23,6 +24,6 @@ static inline bool client_stamp_holds(struct client_stamp s)
     return !s.word || *s.word == s.generation;
 }
 
-/* As curvine_read_pieces(), with a stamp for each piece. */
+/* As curvine_read_pieces(), but all in place, with a stamp for each piece. */
 int64_t client_read_pieces(struct curvine_file *file, uint64_t offset, uint32_t length, struct curvine_piece *pieces,
                            struct client_stamp *stamps, unsigned limit, unsigned *ret_count, void **ret_pin);

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv-gateway with clients that hold memory, and with requests that meet each other.
-# run-bats: 24 s
+# run-bats: 26 s
 load lib
 load gateway
 
@@ -28,6 +28,12 @@ load gateway
     up
     c fs mkdir :/b
     cases punched "$CLUSTER/worker"
+}
+
+@test "a slow client gets no zeros when a cached object is cut" {
+    up
+    mkdir store
+    cases cached_cut store "$CLUSTER/worker"
 }
 
 @test "a directory that is PUT while its last key is deleted stays" {

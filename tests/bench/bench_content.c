@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What content costs through libcurvine on one host: warm reads by copy (curvine_pread) and in place (curvine_read_pieces, each
- * piece then copied once, as a reply is), held against pread of a plain file with the same bytes in the same run, in turns;
+ * What content costs through libcurvine on one host: warm reads by copy (curvine_pread) and by curvine_read_pieces (which copies
+ * written data; each piece then copied once, as a reply is), held against pread of a plain file with the same bytes in the same run, in turns;
  * and writes of 128 KiB held against pwrite. Ratios above 1 are faster than the plain file.
  *
  *      bench_content [masters]        without: a cluster of its own by "cv local up" in a new directory

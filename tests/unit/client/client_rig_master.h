@@ -48,7 +48,8 @@ static inline struct rec_layout rig_layout(struct rig *g, struct rig_file *f, ui
                                .replicas = (uint8_t)g->replicas,
                                .first_block = first,
                                .extents = wire_list_of(list, n),
-                               .flags = (g->shared ? LAYOUT_SHARED : 0) | (g->counts ? LAYOUT_COUNTED : 0),
+                               .flags = (g->shared ? LAYOUT_SHARED : 0) | (g->counts ? LAYOUT_COUNTED : 0) |
+                                        (g->read_only ? LAYOUT_READ_ONLY : 0),
                                .inline_data = {(const char *)f->inline_data, f->inline_n},
                                .marks = g->marks};
 }

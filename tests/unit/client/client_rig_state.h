@@ -127,7 +127,7 @@ struct rig {
     unsigned deaf_count;
     int held_error;                /* of its answer: it is not executed then */
     _Atomic uint64_t handles_from; /* older handles are those of another leader */
-    bool shared;
+    bool shared, read_only;
     bool marks; /* feature level 7, for two replicas */
     _Atomic bool refuses_marks;
     _Atomic uint32_t mark_flags;  /* of the last replica_stale */

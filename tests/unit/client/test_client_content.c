@@ -65,6 +65,7 @@ TEST(reading_one_byte_does_not_fetch_the_file)
 TEST(pieces_show_content_where_it_lies)
 {
     rig_start(&rig, 1, 1, true);
+    rig.read_only = true;
     with_base(2 * RIG_BLOCK);
     rig.files[0].size = 3 * RIG_BLOCK;
     struct curvine *cv = rig_client(&rig);

@@ -153,3 +153,76 @@ TEST(the_stamp_of_a_piece_does_not_hold_again_when_the_block_is_opened_again)
     curvine_pieces_done(f, pin);
     end_file(cv, f);
 }
+
+/* ---- curvine_read_pieces(): its callers cannot look again ---- */
+
+static struct curvine_piece hold_piece(uint32_t offset, uint32_t length, uint32_t expected, void **ret_pin)
+{
+    struct curvine_piece piece;
+    unsigned count;
+    int64_t n;
+    until((n = curvine_read_pieces(f, offset, length, &piece, 1, &count, ret_pin)) != -EAGAIN ||
+          read_on_the_loop() < 0);
+    ck_assert_int_eq(n, expected);
+    ck_assert_uint_eq(count, 1);
+    ck_assert_uint_eq(piece.n, expected);
+    return piece;
+}
+
+static void expect_piece_outlives_punch(void)
+{
+    void *pin;
+    const struct curvine_piece piece = hold_piece(100, UINT32_MAX, RIG_BLOCK - 100, &pin);
+    drop_replica();
+    ck_assert_uint_eq(first_difference(piece.p, content + 100, piece.n), piece.n);
+    ck_assert_int_eq(piece.fd, -1);
+    curvine_pieces_done(f, pin);
+    end_file(cv, f);
+}
+
+static void begin_cached(bool read_only)
+{
+    rig_start(&rig, 1, 1, true);
+    rig.read_only = read_only;
+    first = rig.workers;
+    rig_give_generations(first);
+    with_base(RIG_BLOCK);
+    rig_base_fill(content, RIG_FIRST_INODE, 0, RIG_BLOCK);
+    cv = rig_client(&rig);
+    f = rig_open_file(cv, 0, O_RDONLY);
+}
+
+TEST(a_piece_of_a_replica_keeps_its_bytes_when_the_replica_is_punched)
+{
+    begin();
+    expect_piece_outlives_punch();
+}
+
+TEST(so_does_a_piece_of_a_cached_file_that_may_be_written)
+{
+    begin_cached(false);
+    expect_piece_outlives_punch();
+}
+
+TEST(a_piece_that_is_punched_while_it_is_copied_is_not_given)
+{
+    struct curvine_piece piece;
+    unsigned count;
+    void *pin;
+    begin();
+    meanwhile = drop_replica;
+    ck_assert_int_eq(curvine_read_pieces(f, 0, RIG_BLOCK, &piece, 1, &count, &pin), -EAGAIN);
+    meanwhile = NULL;
+    end_file(cv, f);
+}
+
+TEST(a_piece_of_a_read_only_attachment_is_no_copy)
+{
+    void *pin;
+    begin_cached(true);
+    const struct curvine_piece piece = hold_piece(100, 5000, 5000, &pin);
+    ck_assert_int_eq(pread(piece.fd, got, piece.n, (off_t)piece.fd_offset), piece.n);
+    ck_assert_uint_eq(first_difference(got, content + 100, piece.n), piece.n);
+    curvine_pieces_done(f, pin);
+    end_file(cv, f);
+}
