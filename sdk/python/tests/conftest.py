@@ -37,10 +37,9 @@ class Cluster:
     @contextlib.contextmanager
     def stopped(self, daemon):
         pids = self.pids(daemon)
-        assert pids
+        environment = {**os.environ, "CURVINE_LOCAL": str(self.directory), "PATH": f"{BIN}:{os.environ['PATH']}"}
         try:
-            for pid in pids:
-                os.kill(pid, signal.SIGSTOP)
+            subprocess.run([ROOT / "tests/sdk/signal-daemon", "STOP", daemon], check=True, env=environment, timeout=90)
             yield
         finally:
             for pid in pids:

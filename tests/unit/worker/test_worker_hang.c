@@ -543,6 +543,7 @@ TEST(heartbeats_go_on_beside_a_note_of_the_incarnation_that_is_stuck)
     hang_take_out(first);
     expect_heartbeats();
     int reader cleanup(closep) = open(path, O_RDONLY | O_NONBLOCK);
+    ck_assert_int_ge(reader, 0);
     until(!core->volumes->stuck);
     end();
 }
