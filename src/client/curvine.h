@@ -378,8 +378,8 @@ struct curvine_piece {
 };
 
 /* Like CURVINE_READ, for content on this host: fills up to max pieces and returns the bytes they cover, 0 at the end of the
- * file. Never waits. Call curvine_pieces_done() with *ret_pin after the last use of the pieces. Errors: -EAGAIN: use
- * CURVINE_READ. */
+ * file. Never waits for a server. Outside of read-only attachments it may copy, and so wait for a disk. Call
+ * curvine_pieces_done() with *ret_pin after the last use of the pieces. Errors: -EAGAIN: use CURVINE_READ. */
 int64_t curvine_read_pieces(struct curvine_file *file, uint64_t offset, uint32_t length, struct curvine_piece *pieces,
                             unsigned max, unsigned *ret_count, void **ret_pin);
 void curvine_pieces_done(struct curvine_file *file, void *pin);
