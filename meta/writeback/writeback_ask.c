@@ -30,6 +30,14 @@ static int hurry(struct writeback_item *t, uint32_t marks)
     return 0;
 }
 
+/* An upload has used up MARK_URGENT, and has not done the job: the file or one of its replicas changed. Nothing else would happen before
+ * the last close, which may be what waits. */
+static bool needs_another_upload(const struct writeback_item *t)
+{
+    return !t->row.step && !t->row.error && !(t->inode.writeback_flags & MARK_URGENT) &&
+           (writeback_is_unsaved(t) || t->inode.writeback_flags & MARK_SPILLS);
+}
+
 int op_writeback_wait(struct run *u)
 {
     const struct msg_writeback_wait *msg = &u->q->message.writeback_wait;
@@ -44,16 +52,19 @@ int op_writeback_wait(struct run *u)
     const struct meta_writeback_tally tally = writeback_tally(u, t.inode.attachment);
     u->q->hold_ms = 0;
     a->progress = tally.uploaded + tally.copied + tally.deleted + tally.sent_bytes;
-    a->done = !t.inode.writeback_due_ns || t.inode.writeback_flags & MARK_SAVED;
+    a->hurried_ns = msg->flags & WRITEBACK_HURRY ? u->now_ns : msg->hurried_ns;
+    a->done = !t.inode.writeback_due_ns || t.inode.writeback_flags & MARK_SAVED ||
+              (msg->hurried_ns && t.inode.writeback_since_ns > msg->hurried_ns);
     if (a->done)
         return 0;
     r = writeback_item_see(&t, u, msg->inode);
     if (r < 0)
         return r;
     a->progress += t.row.done_bytes;
-    if (msg->flags & WRITEBACK_HURRY)
+    bool paused = writeback_paused(u, &tally);
+    if (msg->flags & WRITEBACK_HURRY || (!paused && needs_another_upload(&t)))
         return hurry(&t, MARK_URGENT);
-    a->error = writeback_paused(u, &tally) ? CV_SYNC_PAUSED : t.row.error;
+    a->error = paused ? CV_SYNC_PAUSED : t.row.error;
     u->q->hold_ms = a->error ? 0 : META_HOLD_MS;
     r = t.row.error && t.row.message.n && is_callers(&t) ? buf_append(&u->q->data, t.row.message.p, t.row.message.n)
                                                          : 0;

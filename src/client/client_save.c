@@ -16,7 +16,7 @@ struct saving {
     struct curvine_request *request;
     void (*done)(struct curvine_request *);
     void *user;
-    uint64_t inode, progress, deadline_ns;
+    uint64_t inode, progress, hurried_ns, deadline_ns;
     bool asking, cancelled;
 };
 
@@ -56,7 +56,7 @@ static void answered(struct client_master_call *call, int result);
 
 static void ask(struct saving *s, uint32_t flags)
 {
-    const struct msg_writeback_wait m = {{.uid = geteuid(), .gid = getegid()}, s->inode, flags};
+    const struct msg_writeback_wait m = {{.uid = geteuid(), .gid = getegid()}, s->inode, flags, s->hurried_ns};
     s->asking = true;
     s->call = (struct client_master_call){0};
     client_master_call(s->cv, &s->call, MSG_writeback_wait, false, true, msg_writeback_wait_desc(), &m, s->deadline_ns,
@@ -77,6 +77,7 @@ static void answered(struct client_master_call *call, int result)
     if (a.progress != s->progress)
         renew_deadline(s);
     s->progress = a.progress;
+    s->hurried_ns = a.hurried_ns;
     if (clock_ns() >= s->deadline_ns)
         return finish(s, -CV_DEADLINE);
     ask(s, 0);

@@ -20,6 +20,7 @@ static int export_begin(void *pass, struct job_item *item)
             return r;
         if (a.error)
             return job_run_note(p->run, item, -(int)a.error, TEXT_FMT, TEXT_ARG(a.message));
+        m.hurried_ns = a.hurried_ns;
     }
     return -ECANCELED;
 }

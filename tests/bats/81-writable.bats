@@ -109,6 +109,22 @@ assert open("s3.data/data/synced").read() == "x"'
     has "Stale file handle"
 }
 
+@test "a close does not wait for another host that goes on writing" {
+    up
+    mkdir store m2
+    c mount --rw "file://$PWD/store" :/s
+    c mount :/s m
+    c mount :/s m2
+    head -c 32M /dev/zero >m/log
+    start writer python3 -c 'import os; f = os.open("m2/log", os.O_WRONLY)
+while True: os.pwrite(f, b"theirs", 100); os.fsync(f)'
+    until_ok 20 count_is pending 1
+    echo ours | timeout 60 dd of=m/log conv=notrunc status=none
+    [ "$(head -n 1 store/log)" = ours ]
+    alive writer
+    stop writer KILL
+}
+
 @test "an overloaded master slows closes down and fails none" {
     CV_TEST_BOUNDS=master_queue=1 up
     mkdir store

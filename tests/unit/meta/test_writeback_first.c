@@ -188,3 +188,71 @@ STORY(a_large_directory_is_not_renamed_and_an_old_client_is_told_to_retry)
     w->rig.head.flags = 0;
     EXPECT(w, user_rename(w, "a", "c", false) == -CV_BUSY, "it would not understand");
 }
+
+/* --- a close or an fsync waits for the bucket ----------------------------------------------------------------------- */
+
+static bool is_saved(struct world *w, const struct thing *t, uint64_t hurried_ns)
+{
+    DO(w, writeback_wait, .inode = t->inode, .hurried_ns = hurried_ns);
+    EXPECT(w, !ANSWER(w, writeback_wait).error, "it has failed");
+    return ANSWER(w, writeback_wait).done;
+}
+
+static uint64_t hurry(struct world *w, const struct thing *t)
+{
+    DO(w, writeback_wait, .inode = t->inode, .flags = WRITEBACK_HURRY);
+    uint64_t hurried_ns = ANSWER(w, writeback_wait).hurried_ns;
+    pass_time(w, 1);
+    return hurried_ns;
+}
+
+static void end_upload_after_a_write(struct world *w, struct thing *t)
+{
+    user_write(w, t, 1);
+    EXPECT(w, w->tasks[0].phase == GIVEN, "no upload has begun");
+    while (w->tasks[0].phase != FREE)
+        task_advance(w, &w->tasks[0]);
+    pass_time(w, 1);
+}
+
+STORY(a_close_does_not_wait_for_what_others_write_during_its_upload)
+{
+    struct thing *t = user_open(w, "log");
+    user_write(w, t, 0);
+    const uint64_t hurried_ns = hurry(w, t);
+    worker_take(w, 1);
+    EXPECT(w, !is_saved(w, t, hurried_ns), "it did not wait for the upload");
+    end_upload_after_a_write(w, t);
+    EXPECT(w, is_saved(w, t, hurried_ns), "it still waits");
+    EXPECT(w, find(w->bucket, "log")->blocks[0] == t->blocks[0], "the bucket lacks its write");
+}
+
+STORY(a_close_is_not_content_with_an_upload_that_began_before_its_write)
+{
+    struct thing *t = user_open(w, "log");
+    user_write(w, t, 0);
+    hurry(w, t);
+    worker_take(w, 1);
+    user_write(w, t, 0);
+    const uint64_t hurried_ns = hurry(w, t);
+    end_upload_after_a_write(w, t);
+    EXPECT(w, !is_saved(w, t, hurried_ns), "it took the older upload for its own");
+    work(w);
+    work(w);
+    EXPECT(w, is_saved(w, t, hurried_ns), "it still waits");
+    EXPECT(w, find(w->bucket, "log")->blocks[0] == t->blocks[0], "the bucket lacks its write");
+}
+
+STORY(an_older_client_gets_another_upload_if_the_file_changed_during_the_first)
+{
+    struct thing *t = user_open(w, "log");
+    user_write(w, t, 0);
+    hurry(w, t);
+    worker_take(w, 1);
+    end_upload_after_a_write(w, t);
+    EXPECT(w, !is_saved(w, t, 0), "it cannot say what it waits for");
+    work(w);
+    work(w);
+    EXPECT(w, is_saved(w, t, 0), "it waits for its own close");
+    EXPECT(w, tally(w).uploaded == 2, "%llu uploads", (unsigned long long)tally(w).uploaded);
+}
