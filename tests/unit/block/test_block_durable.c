@@ -208,6 +208,32 @@ TEST(a_flipped_bit_in_the_noted_mount_does_not_hide_a_new_mount)
     remount_with_flipped_bit(offsetof(struct block_mounted, mount));
 }
 
+static char logged[1024];
+
+static void keep_line(enum log_level level, const char *line)
+{
+    snprintf(logged, sizeof(logged), "%s", line);
+}
+
+TEST(a_note_of_the_mount_that_cannot_be_read_is_named)
+{
+    char path[300];
+    struct block_store *s = NULL;
+    const struct block_store_options o = test_options(64 * MIB);
+    block_io_mount_id = 1;
+    new_store();
+    snprintf(path, sizeof(path), "%s/mounted", test_dir());
+    ck_ok(unlink(path));
+    ck_ok(mkdir(path, 0700));
+    log_set_sink(keep_line);
+    ck_assert_int_eq(block_store_open(&o, &s), -EISDIR);
+    log_set_sink(NULL);
+    ck_assert_msg(strstr(logged, path), "the log says: %s", logged);
+    ck_ok(rmdir(path));
+    block_store_free(reboot(0));
+    block_io_mount_id = 0;
+}
+
 TEST(a_note_of_the_mount_in_format_1_counts)
 {
     block_io_mount_id = 1;

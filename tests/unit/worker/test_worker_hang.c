@@ -507,6 +507,52 @@ TEST(a_chunk_that_a_thread_could_not_write_is_not_served)
     end();
 }
 
+static _Atomic bool holds_check, check_waits;
+
+/* In place of the C library's. A file:// store checks its file after the last byte, and the GET cannot be cancelled meanwhile. */
+int fstat(int fd, struct stat *ret)
+{
+    int r = fstatat(fd, "", ret, AT_EMPTY_PATH);
+    while (holds_check && r == 0 && ret->st_size == TEST_BLOCK && core->filled_bytes == TEST_BLOCK) {
+        check_waits = true;
+        usleep(1000);
+    }
+    return r;
+}
+
+static int fail_second_write_late(enum block_io_op op)
+{
+    int r = fail_second_write(op);
+    while (r < 0 && !check_waits)
+        usleep(1000);
+    return r;
+}
+
+static int result_of_run(void *arg)
+{
+    return list_entry(core->fill->started.next, struct run, link)->result;
+}
+
+TEST(no_chunk_is_sealed_when_a_get_ends_well_after_a_write_has_failed)
+{
+    struct pending filling;
+    const struct rec_block b = clean_block(1, 0, TEST_BLOCK);
+    begin();
+    holds_check = true;
+    block_io_hook = fail_second_write_late;
+    fill_cold(&filling, 1, 0);
+    until(check_waits && loop_call(core->back, result_of_run, NULL) == -CV_NO_SPACE);
+    holds_check = false;
+    struct answer a = ask_end(&filling);
+    ck_error(a.result, -CV_NO_SPACE);
+    answer_free(&a);
+    ck_assert_uint_eq(presence(&p, 1).blocks, 0);
+    for (uint32_t at = 0; at < TEST_BLOCK; at += MIB)
+        ck_assert_int_eq(get_checked(&p, &b, at, MIB, BASE), MIB);
+    until(!first[0].routes && !first[1].routes && !core->fill->backlog);
+    end();
+}
+
 /* The limit that docs/operating/tiers.md states. No disk could take over, so the master has to hear that the worker is down. */
 TEST(a_write_of_fetched_data_that_hangs_on_the_last_disk_is_named_and_stops_no_read_of_cached_data)
 {
