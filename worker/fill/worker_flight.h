@@ -12,7 +12,7 @@
  *                 └────────────────────────────────── chunks are readable ◄────────────────────┘
  *
  * A run from a peer that fails ends without an error, and the flight makes new runs from the next source. Such runs take no slot: a
- * peer may need one of ours to answer.
+ * peer may need one of ours to answer. A run whose volume has left service ends without an error, too.
  *
  * A run that waits for a file thread when its volume has left service is given up, since that disk may hang. Its slot and chunks go to
  * new runs at once, and it ends whenever the thread returns. So where another disk could take over, the thread that seals a chunk also

@@ -46,10 +46,12 @@ static int write_bytes(struct run *r, uint32_t at, const void *p, uint32_t n)
     return worker_route_failed(r->route) ? -CV_STOPPING : block_fill_write(r->fill, at, p, n);
 }
 
-/* What the store cannot take is served without it. */
-static int write_error(int e)
+/* What the store cannot take is served without it. A disk may fail with any error. */
+static int store_error(const struct run *r, int e)
 {
-    return e == -ENOSPC || e == -EIO || e == -CV_STOPPING ? -CV_NO_SPACE : e;
+    bool refused =
+        e == -ENOSPC || e == -EIO || e == -CV_STOPPING || (e < 0 && block_store_failed(worker_route_store(r->route)));
+    return refused ? -CV_NO_SPACE : e;
 }
 
 /* ---- file threads ----------------------------------------------------------------------------------------------- */
@@ -83,7 +85,7 @@ static int begin_work(void *arg)
         r->bytes = block_fill_bytes(r->fill);
         r->defers = worker_route_is_watched(r->route);
     }
-    return e;
+    return route ? store_error(r, e) : e;
 }
 
 static int seal_work(void *arg)
@@ -93,7 +95,7 @@ static int seal_work(void *arg)
         uint32_t chunk = (uint32_t)__builtin_ctzll(left);
         int e = 0;
         if (r->handed >> chunk & 1) {
-            e = write_error(write_bytes(r, chunk * BLOCK_CHUNK_BYTES, r->chunks[chunk], run_chunk_length(r, chunk)));
+            e = write_bytes(r, chunk * BLOCK_CHUNK_BYTES, r->chunks[chunk], run_chunk_length(r, chunk));
             r->unwritten &= ~(1ull << chunk);
         }
         if (e == 0 && r->ready >> chunk & 1)
@@ -101,7 +103,7 @@ static int seal_work(void *arg)
         if (e < 0) {
             r->unwritten = 0;
             r->ready &= (1ull << chunk) - 1; /* those before it are sealed */
-            return e;
+            return store_error(r, e);
         }
     }
     return 0;
@@ -115,6 +117,13 @@ static int end_work(void *arg)
 }
 
 /* ---- the end ---------------------------------------------------------------------------------------------------- */
+
+/* Those who wait go on waiting, so the flight makes new runs in another volume. */
+static void forget_error_if_volume_failed(struct run *r)
+{
+    if (r->result < 0 && r->route && worker_route_failed(r->route) && !r->flight->fill->stopping)
+        r->result = 0;
+}
 
 /* Its slot and its chunks are free for others. The flight may be freed. */
 static void step_aside(struct run *r)
@@ -137,6 +146,7 @@ static void step_aside(struct run *r)
 static void run_over(struct run *r)
 {
     assert(!r->working && !r->getting && !r->fill);
+    forget_error_if_volume_failed(r);
     worker_route_release(r->route);
     backlog_release(r, r->mine);
     if (r->given_up)
@@ -159,6 +169,7 @@ void run_give_up_if_stuck(struct run *r)
     r->given_up = true;
     r->flight->given_up++;
     backlog_forget(r);
+    forget_error_if_volume_failed(r);
     step_aside(r);
 }
 
@@ -197,7 +208,7 @@ static void seal_done(struct io_op *op, int result)
     flight_settle(r->flight, r->ready, (struct fill_cost){fetched, fetched + r->missed, r->source.worker});
     r->missed = 0;
     if (result < 0) {
-        run_fail(r, result == -ENOSPC || result == -CV_STOPPING ? -CV_NO_SPACE : result);
+        run_fail(r, result);
         r->got = r->sealed; /* no more */
         if (r->getting && !r->source.worker)
             ufs_cancel(&r->op);
@@ -257,7 +268,7 @@ static int on_piece(struct ufs_op *op, const void *p, size_t n)
         return r->result;
     if (n > r->until - r->at)
         return -CV_STALE_IDENTITY;
-    int e = write_error(r->defers ? defer_bytes(r, r->at, p, (uint32_t)n) : write_piece(r, p, (uint32_t)n));
+    int e = store_error(r, r->defers ? defer_bytes(r, r->at, p, (uint32_t)n) : write_piece(r, p, (uint32_t)n));
     if (e < 0)
         return e;
     uint32_t before = r->at / BLOCK_CHUNK_BYTES;
@@ -350,7 +361,7 @@ static int on_chunk(struct block_pull *p, uint32_t chunk, const void *data, uint
 {
     struct run *r = container_of(p, struct run, pull);
     if (r->result == 0 && n)
-        run_fail(r, write_error((r->defers ? defer_bytes : write_bytes)(r, chunk * BLOCK_CHUNK_BYTES, data, n)));
+        run_fail(r, store_error(r, (r->defers ? defer_bytes : write_bytes)(r, chunk * BLOCK_CHUNK_BYTES, data, n)));
     if (r->result < 0)
         return r->result;
     WORKER_COUNT(r->flight->fill->o.metrics, peer_bytes, n);

@@ -13,6 +13,7 @@
 static struct {
     _Atomic int op;       /* BLOCK_IO_OPS: none */
     _Atomic int passes;   /* so many of them go well first */
+    _Atomic int error;    /* the call fails with this, in place of hanging */
     _Atomic unsigned has; /* threads that hang */
     sem_t end;
 } hang;
@@ -26,6 +27,8 @@ static inline int hang_hook(enum block_io_op op)
     if (hang.op != wanted || strcmp(name, "maintenance") == 0 || strcmp(name, "flow") == 0 || hang.passes-- > 0 ||
         !atomic_compare_exchange_strong(&hang.op, &wanted, BLOCK_IO_OPS))
         return 0;
+    if (hang.error)
+        return hang.error;
     hang.has++;
     while (sem_wait(&hang.end) < 0)
         ;

@@ -41,6 +41,7 @@ static void begin(void)
 
 static void end(void)
 {
+    block_io_hook = hang_hook; /* others look into the worker */
     hang_end();
     peer_end(&p);
     rig_end(&g);
@@ -550,6 +551,110 @@ TEST(no_chunk_is_sealed_when_a_get_ends_well_after_a_write_has_failed)
     for (uint32_t at = 0; at < TEST_BLOCK; at += MIB)
         ck_assert_int_eq(get_checked(&p, &b, at, MIB, BASE), MIB);
     until(!first[0].routes && !first[1].routes && !core->fill->backlog);
+    end();
+}
+
+static void fail_at(enum block_io_op op, int passes, int error)
+{
+    hang.error = error;
+    block_io_hook = hang_with_a_slot;
+    hang_at(op, passes);
+}
+
+static void load_into_a_disk_that_fails(enum block_io_op op, int passes)
+{
+    struct pending filling;
+    begin();
+    fail_at(op, passes, -EIO);
+    fill_cold(&filling, 1, BLOCK_LOAD);
+    expect_cached(&filling, 1);
+    ck_assert_uint_eq(core->volumes->failures, 1);
+    end();
+}
+
+TEST(a_load_goes_on_in_another_volume_when_its_beginning_fails)
+{
+    load_into_a_disk_that_fails(BLOCK_IO_INDEX_WRITE, 0);
+}
+
+TEST(a_load_goes_on_in_another_volume_when_a_write_fails)
+{
+    load_into_a_disk_that_fails(BLOCK_IO_WRITE, 1);
+}
+
+TEST(a_load_goes_on_in_another_volume_when_sealing_fails)
+{
+    load_into_a_disk_that_fails(BLOCK_IO_INDEX_WRITE, 2);
+}
+
+TEST(a_load_goes_on_in_another_volume_when_the_first_leaves_service_during_the_get)
+{
+    struct pending filling;
+    begin();
+    core->fill->backlog_max = 1; /* so the source waits */
+    hang_at(BLOCK_IO_WRITE, 0);
+    fill_cold(&filling, 1, BLOCK_LOAD);
+    until(hang.has);
+    hang_take_out(first);
+    expect_cached(&filling, 1);
+    end();
+}
+
+static void read_through_the_last_disk_that_fails(enum block_io_op op, int passes, int error)
+{
+    struct pending reading;
+    hang_init();
+    rig_begin(&g, "64MiB", "");
+    core = (struct worker_core *)(uintptr_t)worker_core_of(g.worker);
+    peer_begin(&p, g.socket, SESSION);
+    fail_at(op, passes, error);
+    read_cold(&reading, 1);
+    expect_content(&reading, 1);
+    ck_assert_int_eq(block_store_failed(core->volumes->volumes[0].store), error);
+    end();
+}
+
+TEST(a_reader_gets_its_bytes_when_the_last_disk_fails_in_sealing)
+{
+    read_through_the_last_disk_that_fails(BLOCK_IO_INDEX_WRITE, 2, -EIO);
+}
+
+TEST(a_reader_gets_its_bytes_when_the_last_disk_is_read_only_at_the_beginning)
+{
+    read_through_the_last_disk_that_fails(BLOCK_IO_INDEX_WRITE, 0, -EROFS);
+}
+
+TEST(a_reader_gets_its_bytes_when_the_last_disk_is_read_only_at_a_write)
+{
+    read_through_the_last_disk_that_fails(BLOCK_IO_WRITE, 0, -EROFS);
+}
+
+static void *stop_worker(void *arg)
+{
+    rig_stop(&g);
+    return NULL;
+}
+
+static int is_stopping(void *arg)
+{
+    return core->fill->stopping;
+}
+
+TEST(the_stop_waits_for_a_thread_that_still_writes_the_backlog)
+{
+    struct pending stuck;
+    pthread_t thread;
+    begin();
+    hang_at(BLOCK_IO_WRITE, 0);
+    fill_cold(&stuck, 1, 0);
+    until(core->filled_bytes == TEST_BLOCK && hang.has);
+    hang_take_out(first);
+    expect_cached(&stuck, 1);
+    ck_ok(-pthread_create(&thread, NULL, stop_worker, NULL));
+    until(loop_call(core->back, is_stopping, NULL));
+    ck_assert_int_eq(pthread_tryjoin_np(thread, NULL), EBUSY);
+    hang_end();
+    pthread_join(thread, NULL);
     end();
 }
 
