@@ -71,6 +71,7 @@ struct volume {
     _Atomic uint64_t full_until_ns; /* a write has found no room */
     _Atomic bool abandoned;         /* leaving, and its clean data no longer counts */
     _Atomic bool closing;           /* leaving and empty: it takes no written data, whatever the others are */
+    _Atomic bool erasing;           /* unused, but a file thread still closes and erases it */
 
     /* volume_maintenance.c */
     struct volume_maintenance *maintenance;
@@ -338,7 +339,7 @@ int volume_work_start(struct worker_volumes *v);
 void volume_work_stop(struct worker_volumes *v); /* waits for work that is stuck; fine if it was not started */
 
 /* As worker_volumes_work(), for work that uses no other volume. The caller holds vol, or is the service thread. It does not run again.
- * Errors: -CV_STOPPING the volume is out of service, and the work is stuck. */
+ * Errors: -CV_STOPPING the volume has failed or is being erased, and the work has not ended. */
 int volume_work(struct volume *vol, int (*work)(struct volume *vol, void *arg), void *arg, size_t size);
 
 /* Does this thread run work that its caller has given up? */

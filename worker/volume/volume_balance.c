@@ -253,17 +253,20 @@ static void consider_out(struct batch *batch, const struct seen *seen)
         batch->error = b->dirty && !vol->all->all_allowed ? -CV_LEVEL_TOO_LOW : -CV_NO_SPACE;
 }
 
+/* One that has failed meanwhile keeps that reason. */
 static void say_why_it_stays(struct volume *vol)
 {
-    char reason[sizeof(vol->reason)] = "";
     const char *why = vol->leave_error == -CV_NO_SPACE ? "the others have no room for its written or pinned data"
                       : vol->leave_error == -CV_LEVEL_TOO_LOW
                           ? "written data moves from feature level 7 on (cv upgrade status)"
                       : vol->leave_error == -CV_DATA_DAMAGED ? "it has damaged files (cv fsck names them)"
                                                              : cv_error_text(vol->leave_error);
-    if (vol->leave_error)
-        snprintf(reason, sizeof(reason), "it cannot leave: %s", why);
-    volume_set_reason(vol, reason);
+    pthread_mutex_lock(&vol->all->lock);
+    if (vol->state == VOLUME_LEAVING && vol->leave_error)
+        snprintf(vol->reason, sizeof(vol->reason), "it cannot leave: %s", why);
+    else if (vol->state == VOLUME_LEAVING)
+        vol->reason[0] = '\0';
+    pthread_mutex_unlock(&vol->all->lock);
 }
 
 /* Once a walk finds nothing that must move, clean data is abandoned. Then the routes to it end, and one more walk has to find nothing. */

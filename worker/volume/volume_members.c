@@ -56,7 +56,7 @@ static bool is_hanging_path(struct worker_volumes *v, const char *path)
     bool hangs = false;
     pthread_mutex_lock(&v->lock);
     volume_for_each (vol, v)
-        hangs |= volume_hangs(vol) && strcmp(vol->path, path) == 0;
+        hangs |= (volume_hangs(vol) || vol->erasing) && strcmp(vol->path, path) == 0;
     pthread_mutex_unlock(&v->lock);
     return hangs;
 }
@@ -441,6 +441,17 @@ static uint32_t count_volumes(const struct worker_volumes *v)
     return count;
 }
 
+/* Its directory has left, and was named again before it was empty. */
+static bool waits_for_erasing(struct volume *vol)
+{
+    volume_for_each (old, vol->all)
+        if (old->erasing && (old->id == vol->id || strcmp(old->path, vol->path) == 0)) {
+            volume_set_reason(vol, "it has left, and is still being erased");
+            return true;
+        }
+    return false;
+}
+
 /* Those with data come first. Returns the first error; -CV_LOCKED at once. */
 static int open_due(struct worker_volumes *v)
 {
@@ -448,7 +459,8 @@ static int open_due(struct worker_volumes *v)
     for (int fresh = 0; fresh < 2; fresh++)
         volume_for_each (vol, v) {
             if (vol->state != VOLUME_FAILED || vol->stuck || vol->store || (vol->id == 0) != fresh ||
-                (vol->named && clock_ns() < vol->retry_ns) || (vol->id && !volume_answers(vol)))
+                (vol->named && clock_ns() < vol->retry_ns) || waits_for_erasing(vol) ||
+                (vol->id && !volume_answers(vol)))
                 continue;
             int r = try_open(vol);
             if (r == -CV_LOCKED && !v->running)
@@ -544,7 +556,7 @@ void volume_members_tend(struct worker_volumes *v)
         (void)volume_roster_save(v, NULL);
 }
 
-static bool has_written(struct volume *vol)
+static int find_written(struct volume *vol, void *arg)
 {
     struct block_cursor cursor = {0};
     struct block_info page[256];
@@ -554,8 +566,14 @@ static bool has_written(struct volume *vol)
         for (int i = 0; i < n; i++)
             if (page[i].dirty &&
                 (block_move_find(vol->store, page[i].inode, page[i].index, &found) < 0 || found.role != BLOCK_LEFT))
-                return true;
-    return n < 0;
+                return 1;
+    return n;
+}
+
+/* Also if that is not known. */
+static bool has_written(struct volume *vol)
+{
+    return volume_work(vol, find_written, NULL, 0) != 0;
 }
 
 /* false: one stays; it may be stuck on another disk. */
@@ -580,6 +598,22 @@ static bool leave_service(struct volume *vol)
     return vol->state == VOLUME_UNUSED;
 }
 
+static int erase_work(struct volume *vol, void *arg)
+{
+    int fd cleanup(closep) = -1;
+    close_store(vol);
+    int r = block_store_erase(vol->path) ?: block_io_open(AT_FDCWD, vol->path, O_RDONLY | O_DIRECTORY, &fd);
+    r = r ?: block_io_unlink(fd, VOLUME_ROSTER_NAME) ?: block_io_unlink(fd, "exports");
+    for (size_t i = 0; r == 0 && i < array_size(own_files); i++)
+        r = block_io_unlink(fd, own_files[i]);
+    if (r < 0)
+        log_warn(r, "volume '%s' has left; remove what is in it by hand", vol->path);
+    else
+        log_info("volume '%s' has left, and is empty", vol->path);
+    vol->erasing = false;
+    return 0;
+}
+
 /* The roster forgets it before it is erased. */
 void volume_members_retire(struct volume *vol)
 {
@@ -590,17 +624,13 @@ void volume_members_retire(struct volume *vol)
         vol->unused = false;
         return;
     }
-    close_store(vol);
+    vol->erasing = true;
     settle(v);
-    int fd cleanup(closep) = -1;
-    int r = block_store_erase(vol->path) ?: block_io_open(AT_FDCWD, vol->path, O_RDONLY | O_DIRECTORY, &fd);
-    r = r ?: block_io_unlink(fd, VOLUME_ROSTER_NAME) ?: block_io_unlink(fd, "exports");
-    for (size_t i = 0; r == 0 && i < array_size(own_files); i++)
-        r = block_io_unlink(fd, own_files[i]);
-    if (r < 0)
-        log_warn(r, "volume '%s' has left; remove what is in it by hand", vol->path);
-    else
-        log_info("volume '%s' has left, and is empty", vol->path);
+    int r = volume_work(vol, erase_work, NULL, 0);
+    if (r == -ENOMEM) /* it has not begun */
+        (void)erase_work(vol, NULL);
+    else if (r < 0)
+        log_info("volume '%s' has left, and is still being erased", vol->path);
 }
 
 void volume_members_close_all(struct worker_volumes *v)

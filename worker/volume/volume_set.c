@@ -65,7 +65,7 @@ void volume_set_state(struct volume *vol, enum volume_state state, const char *r
 struct volume *volume_add(struct worker_volumes *v, const char *path, uint32_t id, enum tier tier, bool has_served)
 {
     struct volume *vol = v->volumes;
-    while (vol < v->volumes + WORKER_VOLUMES_MAX && vol->state != VOLUME_UNUSED)
+    while (vol < v->volumes + WORKER_VOLUMES_MAX && (vol->state != VOLUME_UNUSED || vol->erasing))
         vol++;
     if (vol == v->volumes + WORKER_VOLUMES_MAX)
         return NULL;

@@ -88,7 +88,8 @@ static void submit(struct loop_job *job)
 
 /* ---- on the caller ---- */
 
-/* After a failure the work still has the time between two probes. Returns whether it has ended. */
+/* After a failure the work still has the time between two probes. No probe watches a volume that is being erased.
+ * Returns whether it has ended. */
 static bool wait_for(struct work *w, uint32_t failures)
 {
     pthread_mutex_lock(&w->lock);
@@ -97,7 +98,7 @@ static bool wait_for(struct work *w, uint32_t failures)
         while (!w->ended && pthread_cond_clockwait(&w->end, &w->lock, CLOCK_MONOTONIC, &until) == 0)
             ;
         w->given_up = last && !w->ended;
-        last = w->volume ? w->volume->state == VOLUME_FAILED : w->all->failures != failures;
+        last = w->volume ? w->volume->state == VOLUME_FAILED || w->volume->erasing : w->all->failures != failures;
     }
     bool ended = w->ended;
     count_stuck(w, !ended);

@@ -2,9 +2,12 @@
 /* The service thread is inside a call on a disk that hangs; the other volumes go on. RocksDB inside, so not for the thread sanitizer. */
 #include "tests/unit/worker/volumes_test.h"
 
+#include <sys/statvfs.h>
+
 #include "tests/unit/worker/hang_test.h"
 
-#define THREE "[SSD:64MiB]s [HDD:64MiB]h [HDD:64MiB]i"
+#define TWO   "[SSD:64MiB]s [HDD:64MiB]h"
+#define THREE TWO " [HDD:64MiB]i"
 
 static void begin(void)
 {
@@ -96,6 +99,101 @@ TEST(a_second_disk_hangs_while_the_failure_of_the_first_is_recorded)
     hang_take_out(volume_named("h"));
     check_service_goes_on();
     end();
+}
+
+/* ---- the volume i leaves, and hangs ---- */
+
+static struct volume *leaving;
+
+static void count_failed(void *count, const struct rec_volume *v)
+{
+    *(int *)count +=
+        text_equal(v->state, TEXT(VOLUME_STATE_FAILED)) && text_equal(v->reason, text_of(cv_error_text(-ETIMEDOUT)));
+}
+
+/* An administrator unmounts a disk that is gone from the list. */
+TEST(a_leaving_volume_that_hangs_in_a_move_stays_listed_and_leaves_later)
+{
+    struct rec_block b = written_block(1, BUCKET);
+    int failed = 0;
+    begin();
+    leaving = volume_named("i");
+    ck_ok(append(&b, MIB, NULL));
+    ck_ok(move_to(&b, "s", "i"));
+    hang_at(BLOCK_IO_READ, 0);
+    volume_set_state(leaving, VOLUME_LEAVING, NULL);
+    UNTIL(hang.has);
+    hang_take_out(leaving);
+    hang_settle(t.v);
+    worker_volumes_describe(t.v, count_failed, &failed);
+    ck_assert_int_eq(failed, 1);
+    reload(TWO);
+    hang_settle(t.v);
+    hang_end();
+    UNTIL(leaving->state == VOLUME_UNUSED);
+    ck_ok(read_block(&b));
+    end();
+}
+
+static int hang_while_closing(enum block_io_op op)
+{
+    return leaving->closing ? hang_hook(op) : 0;
+}
+
+TEST(a_leaving_volume_hangs_in_the_last_look_for_written_data)
+{
+    begin();
+    leaving = volume_named("i");
+    block_io_hook = hang_while_closing;
+    hang_at(BLOCK_IO_INDEX_READ, 0);
+    reload(TWO);
+    UNTIL(hang.has);
+    hang_take_out(leaving);
+    reload(TWO " [MEM:64MiB]m");
+    UNTIL(state_of("m") == VOLUME_SERVING);
+    hang_end();
+    UNTIL(state_of("i") == VOLUME_UNUSED);
+    end();
+}
+
+static int hang_when_unused(enum block_io_op op)
+{
+    return leaving->state == VOLUME_UNUSED ? hang_hook(op) : 0;
+}
+
+/* The directory is named again meanwhile: it must not get data before the erasing has ended. */
+static void hang_after_leaving(enum block_io_op op)
+{
+    begin();
+    leaving = volume_named("i");
+    const uint32_t id = leaving->id;
+    fetch_to(1, "i");
+    block_io_hook = hang_when_unused;
+    hang_at(op, 0);
+    reload(TWO);
+    UNTIL(hang.has);
+    check_service_goes_on();
+    hang_settle(t.v);
+    ck_assert_int_eq(state_of("i"), VOLUME_FAILED);
+    hang_end();
+    UNTIL(state_of("i") == VOLUME_SERVING);
+    ck_assert_uint_ne(volume_named("i")->id, id);
+    fetch_to(2, "i");
+    block_io_hook = hang_hook;
+    restart(THREE " [MEM:64MiB]m");
+    ck_assert(is_in(2, "i"));
+    ck_ok(read_clean(2, MIB));
+    end();
+}
+
+TEST(a_volume_that_has_left_hangs_while_it_is_closed)
+{
+    hang_after_leaving(BLOCK_IO_INDEX_SYNC);
+}
+
+TEST(a_volume_that_has_left_hangs_while_it_is_erased)
+{
+    hang_after_leaving(BLOCK_IO_UNLINK);
 }
 
 /* A leaving volume is unused while it waits for its last users, and returns if they stay. */
