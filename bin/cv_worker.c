@@ -57,6 +57,11 @@ static void home_of(void *arg, char *out, size_t size)
     snprintf(out, size, "%s", home);
 }
 
+static int replace_at_home(void *arg, const char *name, const void *p, size_t n)
+{
+    return worker_volumes_write_home(worker_core_of(arg)->volumes, name, p, n);
+}
+
 static int fits(void *arg, const struct config *config, char *why, size_t why_size)
 {
     return worker_options_fit(arg, config_options(config, worker), why, why_size);
@@ -137,6 +142,7 @@ static int run(struct daemon *d, struct worker *w)
     struct settings settings cleanup(settings_fini);
     settings_init(&settings, d);
     settings.dir = home_of;
+    settings.replace = replace_at_home;
     settings.fits = fits;
     settings.arg = w;
     settings_load(&settings); /* before a cache that was enlarged evicts down to the size in the file */

@@ -125,7 +125,7 @@ int settings_change(struct settings *s, struct text encoded)
     if (r <= 0 || !s->dir)
         return min(r, 0);
     s->dir(s->arg, dir, sizeof(dir));
-    r = write_copy(dir, encoded);
+    r = s->replace ? s->replace(s->arg, COPY_NAME, encoded.p ?: "", encoded.n) : write_copy(dir, encoded);
     if (r < 0)
         log_warn(r, "keep a copy of the settings in '%s'; they are in effect", dir);
     return 0;

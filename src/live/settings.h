@@ -17,6 +17,8 @@ struct settings {
     /* Set these before the first use, or leave them zero. */
     /* The directory where a copy is kept, for a start while no leader answers. */
     void (*dir)(void *arg, char *out, size_t size);
+    /* Replaces a file in that directory, for a daemon that goes on when its disk hangs. name is a literal. */
+    int (*replace)(void *arg, const char *name, const void *p, size_t n);
     /* What only the daemon can check. Returns 0, or a negative code with the reason in why. */
     int (*fits)(void *arg, const struct config *config, char *why, size_t why_size);
     void *arg;

@@ -237,6 +237,11 @@ void worker_volumes_reload(struct worker_volumes *v)
     volume_members_tune(v);
 }
 
+static int size_work(struct volume *vol, void *fs)
+{
+    return statvfs(vol->path, fs) < 0 ? -errno : 0;
+}
+
 /* Each volume gets its part of cache_bytes. */
 int worker_volumes_fit(struct worker_volumes *v, uint64_t cache_bytes, char *why, size_t why_size)
 {
@@ -245,11 +250,11 @@ int worker_volumes_fit(struct worker_volumes *v, uint64_t cache_bytes, char *why
     volume_for_each (vol, v)
         sum += vol->state == VOLUME_SERVING ? vol->size : 0;
     volume_for_each (vol, v) {
-        struct statvfs fs;
+        struct statvfs fs = {0};
         if (!cache_bytes || vol->state != VOLUME_SERVING || !volume_hold(vol))
             continue;
         least = max(least, (uint64_t)((unsigned __int128)block_store_size_min(vol->store) * sum / vol->size));
-        if (statvfs(vol->path, &fs) == 0)
+        if (volume_work(vol, size_work, &fs, sizeof(fs)) == 0)
             most =
                 (uint64_t)min((unsigned __int128)most, (unsigned __int128)fs.f_blocks * fs.f_frsize * sum / vol->size);
         volume_unhold(vol);

@@ -217,6 +217,41 @@ TEST(slow_work_on_a_volume_that_has_not_failed_is_not_given_up)
     end();
 }
 
+static _Atomic bool size_hangs;
+
+/* In place of the C library's. */
+int statvfs(const char *path, struct statvfs *ret)
+{
+    int fd cleanup(closep) = open(path, O_PATH);
+    if (atomic_exchange(&size_hangs, false)) {
+        hang.has++;
+        while (sem_wait(&hang.end) < 0)
+            ;
+    }
+    return fd < 0 ? -1 : fstatvfs(fd, ret);
+}
+
+static void *check_setting(void *result)
+{
+    char why[200];
+    *(int *)result = worker_volumes_fit(t.v, 192 * MIB, why, sizeof(why));
+    return NULL;
+}
+
+TEST(the_check_of_a_setting_passes_a_disk_that_does_not_tell_its_size)
+{
+    pthread_t thread;
+    int result = -1;
+    begin();
+    size_hangs = true;
+    ck_ok(-pthread_create(&thread, NULL, check_setting, &result));
+    until(hang.has);
+    hang_take_out(volume_named("s"));
+    until(pthread_tryjoin_np(thread, NULL) == 0);
+    ck_ok(result);
+    end();
+}
+
 /* Opening a FIFO that nobody writes waits as a dead disk does. */
 static void hang_file(const char *name)
 {
