@@ -9,6 +9,10 @@
  * Pieces that overlap are sent one after the other, so that replicas agree. Space that is allocated or given back is a
  * piece without data (client_holes.c). If a worker is gone or full and the block is still empty, the next grant moves it.
  *
+ * A piece tells the worker what was acknowledged when it set out, so the worker can tell a lost block from a new one. That is why the
+ * first piece of a block goes alone: a slow one would begin the block anew after a volume has failed with the others. And the first
+ * contact under a new epoch cuts off the rest, so a piece that is acknowledged only after we have that epoch goes again.
+ *
  * A replica that fails while another has the piece is marked stale, and the piece is sent again to those that are left. Replicas differ
  * while a piece is on its way, and for good if we die then. That is invisible beyond the committed length. Below it the master has to
  * know first: a grant says that we overwrite, and a commit that it covers a piece that has not ended well.
@@ -73,7 +77,7 @@ struct client_piece {
 
 static void piece_end(struct client_piece *p, int result);
 
-/* What waits for the grant that failed. */
+/* What waits for the grant that failed. It had the deadline of one piece; others that have time left ask again. */
 static void fail_ungranted(struct client_inode *in, uint32_t first, uint32_t count, int result)
 {
     for (bool again = true; again;) {
@@ -81,7 +85,8 @@ static void fail_ungranted(struct client_inode *in, uint32_t first, uint32_t cou
         list_for_each (e, &in->writer.pieces) {
             struct client_piece *p = list_entry(e, struct client_piece, link);
             const struct client_extent *x = client_extent_find(in, p->block);
-            if (p->state == PIECE_NEW && p->block - first < count && !(x && x->granted)) {
+            bool has_time = result == -CV_DEADLINE && clock_ns() < p->deadline_ns && in->cv->state != CLIENT_CLOSING;
+            if (p->state == PIECE_NEW && p->block - first < count && !(x && x->granted) && !has_time) {
                 piece_end(p, result);
                 again = true;
                 break;
@@ -359,11 +364,13 @@ static void on_piece_timer(struct loop_timer *timer)
     struct client_piece *p = container_of(timer, struct client_piece, timer);
     if (p->state == PIECE_SENT)
         return watch_piece(p);
+    struct client_inode *in = p->in;
     p->state = PIECE_NEW;
+    client_inode_ref(in);
     if (clock_ns() >= p->deadline_ns)
         piece_end(p, p->result ? p->result : -CV_DEADLINE);
-    else
-        client_pieces_send(p->in);
+    client_pieces_send(in);
+    client_inode_unref(in);
 }
 
 /* That are on their way with it. */
@@ -423,6 +430,8 @@ static void piece_answered(struct client_piece *p)
     c->write_bytes -= data_bytes(p);
     struct client_extent *e = client_extent_find(in, p->block);
     bool same = e && e->version == p->version && e->epoch == p->epoch;
+    if (p->result == 0 && e && !same)
+        p->result = -CV_STALE_EPOCH;
     p->syncing = p->result == 0 && !p->io && !p->syncing && in->writer.inline_told;
     loop_timer_stop(in->cv->loop, &p->timer);
     if (p->syncing || (p->result < 0 && leaves_replicas(p, e))) {
@@ -618,13 +627,21 @@ static void send_piece(struct client_piece *p, struct client_extent *e)
     }
 }
 
-static bool overlaps_earlier(const struct client_inode *in, const struct client_piece *p)
+/* Would a worker that lacks the block see from a request that it has lost it? e may be NULL. */
+static bool shows_past(const struct client_inode *in, const struct client_extent *e)
 {
+    return e && e->valid && (e->min_epoch || e->valid > client_base_length(in, e->block));
+}
+
+static bool waits_for_earlier(const struct client_piece *p, const struct client_extent *x)
+{
+    const struct client_inode *in = p->in;
+    const bool alone = !shows_past(in, x);
     list_for_each (e, &in->writer.pieces) {
         const struct client_piece *q = list_entry(e, struct client_piece, link);
         if (q == p)
             return false;
-        if (q->block == p->block && q->offset < p->offset + p->n && p->offset < q->offset + q->n)
+        if (q->block == p->block && (alone || (q->offset < p->offset + p->n && p->offset < q->offset + q->n)))
             return true;
     }
     return false;
@@ -666,9 +683,11 @@ void client_pieces_send(struct client_inode *in)
         return;
     list_for_each_safe (e, &in->writer.pieces) {
         struct client_piece *p = list_entry(e, struct client_piece, link);
-        if (p->state != PIECE_NEW || overlaps_earlier(in, p))
+        if (p->state != PIECE_NEW)
             continue;
         struct client_extent *x = client_extent_find(in, p->block);
+        if (waits_for_earlier(p, x))
+            continue;
         if (x && in->layout.marks && x->replica_count > 1 && !x->unsettled && overwrites(p, x)) {
             x->granted = false;
             x->overwrites = true;

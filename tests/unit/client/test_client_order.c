@@ -1,0 +1,177 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A piece tells its worker what was acknowledged when it set out. A piece that is slow must not make the worker drop what came since. */
+#include "client/client_internal.h"
+#include "tests/unit/client/client_data.h"
+
+#define PART   100000u
+#define WRITES (MSG_block_write & 0x3f)
+
+static uint8_t part[PART];
+static struct curvine *cv;
+static struct curvine_file *f;
+
+struct write {
+    struct curvine_request q;
+    struct client_waiter waiter;
+};
+
+static void begin(uint64_t base_bytes)
+{
+    memset(part, 0x5a, PART);
+    rig_start(&rig, 1, 1, false);
+    rig.marks = true;
+    if (base_bytes)
+        with_base(base_bytes);
+    cv = rig_client(&rig);
+    f = rig_open_file(cv, 0, O_RDWR);
+}
+
+/* timeout_ms 0: the default. */
+static void write_begin(struct write *w, uint64_t offset, uint32_t timeout_ms)
+{
+    w->q = (struct curvine_request){.op = CURVINE_WRITE,
+                                    .file = f,
+                                    .offset = offset,
+                                    .value = {(const char *)part, PART},
+                                    .timeout_ms = timeout_ms};
+    client_run_start(cv, &w->q, &w->waiter);
+}
+
+static int write_end(struct write *w)
+{
+    return client_run_wait(&w->q, &w->waiter);
+}
+
+/* It stays in the first worker until release(). */
+static void write_slowly(struct write *w, uint64_t offset)
+{
+    rig.workers[0].hold_write = true;
+    write_begin(w, offset, 0);
+    wait_held_by(&rig.workers[0].held_write);
+}
+
+static void release(void)
+{
+    loop_call(rig.loop, rig_write_go, &rig.workers[0]);
+}
+
+static void expect_part(uint64_t offset)
+{
+    static uint8_t back[PART];
+    ck_assert_int_eq(curvine_pread(f, back, PART, offset), PART);
+    ck_assert_uint_eq(first_difference(back, part, PART), PART);
+}
+
+static int lose_volume(void *arg)
+{
+    rig.workers[0].blocks[0][0] = (struct rig_block){0};
+    return 0;
+}
+
+static void lose_block_under_first_piece(uint64_t base_bytes)
+{
+    struct write slow, quick;
+    begin(base_bytes);
+    write_slowly(&slow, PART);
+    write_begin(&quick, 0, 300);
+    const bool acknowledged = write_end(&quick) == PART;
+    loop_call(rig.loop, lose_volume, NULL);
+    release();
+    ck_assert_int_eq(write_end(&slow), PART);
+    if (acknowledged)
+        expect_part(0);
+    expect_part(PART);
+    end_file(cv, f);
+}
+
+TEST(a_slow_first_piece_leaves_no_zeros_in_place_of_another_when_a_volume_fails)
+{
+    lose_block_under_first_piece(0);
+}
+
+TEST(nor_the_bytes_of_the_bucket)
+{
+    lose_block_under_first_piece(RIG_BLOCK);
+}
+
+TEST(only_the_pieces_of_the_same_block_wait_for_its_first_and_then_they_go_together)
+{
+    struct write first, second;
+    begin(0);
+    write_slowly(&first, 0);
+    write_begin(&second, PART, 0);
+    ck_assert_int_eq(curvine_pwrite(f, part, PART, RIG_BLOCK), PART);
+    ck_assert_int_eq(rig.workers[0].count[WRITES], 2);
+    rig.workers[0].hold_write = true;
+    release();
+    ck_assert_int_eq(write_end(&first), PART);
+    wait_held_by(&rig.workers[0].held_write);
+    ck_assert_int_eq(curvine_pwrite(f, part, PART, 2L * PART), PART);
+    release();
+    ck_assert_int_eq(write_end(&second), PART);
+    end_file(cv, f);
+}
+
+static void give_up_first_piece(_Atomic int *refusals)
+{
+    struct write first, second;
+    begin(0);
+    rig.workers[0].error[WRITES] = -CV_BUSY;
+    *refusals = 1000;
+    write_begin(&first, 0, 300);
+    write_begin(&second, PART, 0);
+    ck_assert_int_lt(write_end(&first), 0);
+    *refusals = 0;
+    ck_assert_int_eq(write_end(&second), PART);
+    end_file(cv, f);
+}
+
+TEST(a_piece_goes_when_the_one_before_it_has_given_up_on_the_master)
+{
+    give_up_first_piece(&rig.refuse_grants);
+}
+
+TEST(or_on_the_worker)
+{
+    give_up_first_piece(&rig.workers[0].trouble[WRITES]);
+}
+
+static int forget_grant(void *arg)
+{
+    rig.files[0].rows[0].granted_to = 0;
+    return 0;
+}
+
+/* Stores the data of the held write. Its answer is still to come. */
+static int store_held(void *arg)
+{
+    ck_assert_int_eq(pwrite(rig.workers[0].fds[0], part, PART, PART), PART);
+    return 0;
+}
+
+static int answer_held(void *arg)
+{
+    rpc_answer(atomic_exchange(&rig.workers[0].held_write, NULL), 0, 0, msg_block_write_answer_desc(),
+               &(struct msg_block_write_answer){0});
+    return 0;
+}
+
+/* A new leader does not know our grant, and gives another epoch. The first contact under it cuts the block to what was acknowledged. */
+TEST(a_piece_that_is_acknowledged_after_a_new_epoch_has_cut_it_off_goes_again)
+{
+    struct write slow;
+    begin(0);
+    ck_assert_int_eq(curvine_pwrite(f, part, PART, 0), PART);
+    write_slowly(&slow, PART);
+    loop_call(rig.loop, store_held, NULL);
+    loop_call(rig.loop, forget_grant, NULL);
+    rig.workers[0].error[WRITES] = -CV_BUSY; /* so that it asks for a grant */
+    rig.workers[0].trouble[WRITES] = 1;
+    ck_assert_int_eq(curvine_pwrite(f, part, PART, 2L * PART), PART);
+    loop_call(rig.loop, answer_held, NULL);
+    ck_assert_int_eq(write_end(&slow), PART);
+    ck_ok(curvine_fsync(f));
+    for (uint64_t i = 0; i < 3; i++)
+        expect_part(i * PART);
+    end_file(cv, f);
+}
