@@ -159,6 +159,9 @@ int worker_volumes_give_up(struct worker_volumes *v, const struct block_key *key
 /* Stands for the memory that holds the inode's unsynced writes: it changes when they may be lost. Not 0. Fast. */
 uint64_t worker_volumes_boot(struct worker_volumes *v, uint64_t inode);
 
+/* How long the block was, under this epoch, in a volume that has failed; 0: not known. The volume may return with less. Fast. */
+uint32_t worker_volumes_length_at_failure(struct worker_volumes *v, const struct rec_block *b);
+
 /* ---- everything ---- */
 
 int worker_volumes_list(struct worker_volumes *v, struct block_cursor *cursor, struct block_info *out, int max);

@@ -42,8 +42,16 @@ static int spill(struct worker_request *q, int r, uint32_t bytes)
     return r ?: -CV_BUSY;
 }
 
+/* More may have been acknowledged since the request set out. If a volume has lost that, it must be torn, not become a hole. */
+static void learn_length(struct worker_request *q)
+{
+    uint32_t length = worker_volumes_length_at_failure(q->net->core->volumes, &q->block);
+    q->block.valid_length = max(q->block.valid_length, min(length, q->offset));
+}
+
 static int change_work(struct worker_request *q)
 {
+    learn_length(q);
     int r = q->change(q);
     /* The file may have been uploaded to make room for this. Only an upload gives a base a version above 1. */
     if (r == -CV_NO_SPACE && q->block.base_version > 1 &&

@@ -98,13 +98,13 @@ int block_move_drop(struct block_store *s, uint64_t inode, uint32_t index, bool 
     return r < 0 ? r : block_move_set_role(s, inode, index, BLOCK_HOME);
 }
 
-bool block_move_each_written(struct block_store *s, void (*visit)(void *, uint64_t, uint32_t, uint64_t), void *arg)
+bool block_move_each_written(struct block_store *s, block_written_visit *visit, void *arg)
 {
     pthread_mutex_lock(&s->lock);
     list_for_each (e, &s->lru) {
         const struct block *b = list_entry(e, struct block, lru);
         if (!b->loading && block_dirty(b))
-            visit(arg, b->inode, b->index, b->epoch);
+            visit(arg, b->inode, b->index, b->epoch, b->length);
     }
     bool all =
         s->unloaded.round <= s->rounds.ended && s->unloaded.open == s->unloaded.open_sealed && !s->unloaded.inherited;

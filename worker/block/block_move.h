@@ -40,5 +40,5 @@ int block_move_drop(struct block_store *s, uint64_t inode, uint32_t index, bool 
 
 /* Visit the written blocks that are in memory. Returns whether these include all that are not synced or not sealed. Fast; visit runs
  * under the store's lock. */
-bool block_move_each_written(struct block_store *s,
-                             void (*visit)(void *arg, uint64_t inode, uint32_t index, uint64_t epoch), void *arg);
+typedef void block_written_visit(void *arg, uint64_t inode, uint32_t index, uint64_t epoch, uint32_t length);
+bool block_move_each_written(struct block_store *s, block_written_visit *visit, void *arg);

@@ -66,6 +66,8 @@ static void ask_sums(struct copy *c, struct part *p)
     p->missing = a.missing || (p->blind && p == c->target);
     if ((r < 0 && !p->blind) || (p->missing && p != c->target))
         fail(c, p, r < 0 ? r : -CV_DATA_DAMAGED);
+    if (r == 0 && !p->missing && p == c->target) /* as in change() */
+        p->block.min_epoch = p->block.version;
     for (uint32_t k = 0; r == 0 && !p->missing && k < c->chunks; k++)
         p->sums[k] = get_le64(a.sums.p + 8ul * k);
 }
@@ -99,8 +101,10 @@ static int read_piece(struct copy *c, uint32_t at, uint32_t n)
     return r < 0 || c->data.n != n ? fail(c, p, r < 0 ? r : -CV_DATA_DAMAGED) : 0;
 }
 
-/* block_write and block_space have the same answer. */
-static int change(struct copy *c, struct part *p, uint16_t type, const void *message, const void *data, uint32_t n)
+/* block_write and block_space have the same answer. Later requests name what is acknowledged, up to end: a worker whose volume fails
+ * then refuses them, and does not begin the block anew in another. */
+static int change(struct copy *c, struct part *p, uint16_t type, const void *message, const void *data, uint32_t n,
+                  uint32_t end)
 {
     struct msg_block_write_answer a;
     int r = ask(c, p, type, message, data, n);
@@ -110,6 +114,8 @@ static int change(struct copy *c, struct part *p, uint16_t type, const void *mes
         return fail(c, p, r);
     p->boot = p->written ? p->boot : a.boot;
     p->written = true;
+    p->block.valid_length = max(p->block.valid_length, end);
+    p->block.min_epoch = p->block.version;
     c->outcome->copied_bytes += n;
     return 0;
 }
@@ -123,7 +129,7 @@ static int write_piece(struct copy *c, struct part *p, uint32_t at)
                                           .crc = crc32c(0, c->data.p, n),
                                           .whole =
                                               p->missing && !b->index && n == b->valid_length && n == b->file_bytes};
-    return change(c, p, MSG_block_write, &write, c->data.p, n);
+    return change(c, p, MSG_block_write, &write, c->data.p, n, at + n);
 }
 
 /* Errors: -CV_DATA_DAMAGED no source has it; others: the source has failed. */
@@ -171,7 +177,7 @@ static int copy_gap(struct copy *c, const struct part *source, uint32_t at, uint
 {
     const struct msg_block_space space = {
         .block = c->target->block, .offset = at, .length = end - at, .how = BLOCK_ALLOCATE};
-    int r = c->plan->holes ? 0 : change(c, c->target, MSG_block_space, &space, NULL, 0);
+    int r = c->plan->holes ? 0 : change(c, c->target, MSG_block_space, &space, NULL, 0, end);
     if (r == 0 && source->blind)
         r = copy_data(c, at, end, true);
     return r == 0 && end == c->plan->block.valid_length ? copy_data(c, end - 1, end, false) : r;

@@ -109,7 +109,7 @@ struct volume {
 /* A written block that was in the memory of a volume when it failed. */
 struct volume_loss {
     uint64_t inode, epoch;
-    uint32_t index, failure; /* failure: counts from 1 */
+    uint32_t index, length, failure; /* failure: counts from 1 */
 };
 
 struct route_shard {

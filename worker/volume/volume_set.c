@@ -88,10 +88,10 @@ struct volume *volume_add(struct worker_volumes *v, const char *path, uint32_t i
 
 /* ---- failing ---- */
 
-static void note_loss(void *arg, uint64_t inode, uint32_t index, uint64_t epoch)
+static void note_loss(void *arg, uint64_t inode, uint32_t index, uint64_t epoch, uint32_t length)
 {
     struct worker_volumes *v = arg;
-    const struct volume_loss loss = {inode, epoch, index, v->failures};
+    const struct volume_loss loss = {inode, epoch, index, length, v->failures};
     if (buf_append(&v->losses, &loss, sizeof(loss)) < 0)
         v->lost_all = v->failures;
 }
@@ -213,6 +213,21 @@ bool volume_may_have_lost(struct worker_volumes *v, const struct rec_block *b)
         lost |= losses[i].index == b->index && losses[i].epoch >= b->epoch;
     pthread_mutex_unlock(&v->lock);
     return lost;
+}
+
+uint32_t worker_volumes_length_at_failure(struct worker_volumes *v, const struct rec_block *b)
+{
+    uint32_t length = 0;
+    size_t count;
+    if (!v->failures)
+        return 0;
+    pthread_mutex_lock(&v->lock);
+    const struct volume_loss *losses = losses_of(v, b->inode, &count);
+    for (size_t i = 0; i < count; i++)
+        if (losses[i].index == b->index && losses[i].epoch == b->epoch)
+            length = max(length, losses[i].length);
+    pthread_mutex_unlock(&v->lock);
+    return length;
 }
 
 uint64_t worker_volumes_boot(struct worker_volumes *v, uint64_t inode)
