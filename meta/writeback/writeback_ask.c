@@ -38,6 +38,13 @@ static bool needs_another_upload(const struct writeback_item *t)
            (writeback_is_unsaved(t) || t->inode.writeback_flags & MARK_SPILLS);
 }
 
+/* A removed file has nothing to save, and its object may stay until the file that has its name is closed. Only in mode cache does a
+ * removal wait for the store. */
+static bool is_moot(const struct run *u, const struct meta_inode *i)
+{
+    return !i->nlink && !is_cached(u, i->attachment);
+}
+
 int op_writeback_wait(struct run *u)
 {
     const struct msg_writeback_wait *msg = &u->q->message.writeback_wait;
@@ -53,7 +60,7 @@ int op_writeback_wait(struct run *u)
     u->q->hold_ms = 0;
     a->progress = tally.uploaded + tally.copied + tally.deleted + tally.sent_bytes;
     a->hurried_ns = msg->flags & WRITEBACK_HURRY ? u->now_ns : msg->hurried_ns;
-    a->done = !t.inode.writeback_due_ns || t.inode.writeback_flags & MARK_SAVED ||
+    a->done = !t.inode.writeback_due_ns || t.inode.writeback_flags & MARK_SAVED || is_moot(u, &t.inode) ||
               (msg->hurried_ns && t.inode.writeback_since_ns > msg->hurried_ns);
     if (a->done)
         return 0;

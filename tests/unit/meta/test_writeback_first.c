@@ -256,3 +256,24 @@ STORY(an_older_client_gets_another_upload_if_the_file_changed_during_the_first)
     EXPECT(w, is_saved(w, t, 0), "it waits for its own close");
     EXPECT(w, tally(w).uploaded == 2, "%llu uploads", (unsigned long long)tally(w).uploaded);
 }
+
+/* The object stays until the new file overwrites it, which is after the last close of that one. */
+static void fsync_of_a_replaced_file(struct world *w)
+{
+    struct thing *t = user_open(w, "log");
+    user_write(w, t, 0);
+    hurry(w, t);
+    work(w);
+    work(w);
+    const struct thing old = *t;
+    user_remove(w, t);
+    user_write(w, user_open(w, "log"), 0);
+    const uint64_t hurried_ns = hurry(w, &old);
+    work_for(w, 3000);
+    EXPECT(w, is_saved(w, &old, hurried_ns), "it waits for the close of the new file");
+}
+
+TEST(an_fsync_of_a_removed_file_does_not_wait_for_the_one_that_has_its_name)
+{
+    ck_assert_str_eq(play(fsync_of_a_replaced_file, 1, ATTACHMENT_FS), "");
+}
