@@ -54,7 +54,7 @@ enum writeback_mark {
     MARK_SPREADING = 16,   /* a directory with a row in LANE_MOVE */
     MARK_CARRIED = 32,     /* a directory above it was renamed */
     MARK_SAVED = 64,       /* nothing differs, but it is still open for writing */
-    MARK_URGENT = 128,     /* somebody waits for it */
+    MARK_URGENT = 128,     /* somebody waits for it, or a change has ended an overdue upload */
     MARK_OVERWRITE = 256,  /* cv sync retry --overwrite */
     MARK_TOO_DEEP = 512,   /* a directory that keeps its key, since a key below it is too long to record */
     MARK_FULL = 1 << 24,   /* its writer holds still until it is uploaded: writeback_room.c */
@@ -241,6 +241,8 @@ struct writeback_plan {
 struct writeback_order;
 /* Changes nothing. */
 int writeback_decide(struct writeback_item *t, const struct writeback_order *order, struct writeback_plan *ret);
+/* Has it reached max_dirty_age, or has `cv sync flush --open` asked for it? Then writers no longer hold it back. */
+bool writeback_is_overdue(const struct writeback_item *t);
 /* Can it be uploaded to its staging key now? Its object would become its spare. */
 bool writeback_may_stage(struct writeback_item *t);
 /* Is it open for writing, or the file that has replaced it? 1 or 0. */

@@ -118,8 +118,9 @@ static uint64_t not_written(struct writeback_item *t, const struct msg_writeback
     bool at_once = !msg->error || renamed || moot || (conflict && may_overwrite && !t->row.overwrites);
     t->row.conflict |= conflict;
     bool only_moved = t->row.step == WRITEBACK_COPY && !writeback_changes(&t->inode);
-    t->inode.writeback_flags |= (only_moved || t->inode.writeback_flags & MARK_SAME ? 0 : MARK_ATTRIBUTES) |
-                                (at_once && t->row.while_open ? MARK_URGENT : 0);
+    bool urgent = at_once && (t->row.while_open || (content_moved(t) && writeback_is_overdue(t)));
+    t->inode.writeback_flags |=
+        (only_moved || t->inode.writeback_flags & MARK_SAME ? 0 : MARK_ATTRIBUTES) | (urgent ? MARK_URGENT : 0);
     step_end(t);
     return at_once ? writeback_item_front(t) : note_error(t, msg);
 }

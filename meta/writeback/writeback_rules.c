@@ -228,14 +228,18 @@ static int decide_removed(struct writeback_item *t, struct writeback_plan *p)
     return r < 0 ? r : r ? act(p, ACTION_WAIT) : delete_spare(t, p, t->at.key);
 }
 
-static bool waits_for_close(const struct writeback_item *t)
+bool writeback_is_overdue(const struct writeback_item *t)
 {
     const struct meta_inode *i = &t->inode;
+    return i->writeback_since_ns <= writeback_tally(t->u, i->attachment).save_open_ns ||
+           t->u->now_ns >= i->writeback_since_ns + t->attachment->writeback.max_dirty_age_ms * WRITEBACK_MS;
+}
+
+static bool waits_for_close(const struct writeback_item *t)
+{
     /* An early upload loses nothing, so it waits only for the clients that live. */
-    bool open = writeback_has_writers(t->u, i) || (handles_unknown(t) && notice_inheriting(t->u));
-    return open && !(i->writeback_flags & MARK_URGENT) &&
-           i->writeback_since_ns > writeback_tally(t->u, i->attachment).save_open_ns &&
-           t->u->now_ns < i->writeback_since_ns + t->attachment->writeback.max_dirty_age_ms * WRITEBACK_MS;
+    bool open = writeback_has_writers(t->u, &t->inode) || (handles_unknown(t) && notice_inheriting(t->u));
+    return open && !(t->inode.writeback_flags & MARK_URGENT) && !writeback_is_overdue(t);
 }
 
 bool writeback_may_stage(struct writeback_item *t)

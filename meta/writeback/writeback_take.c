@@ -89,7 +89,9 @@ static void step_begin(struct take *k)
     t->row.key = k->plan.key;
     t->row.begun_ns = k->u->now_ns;
     t->row.stamp = writeback_stamp(i);
-    t->row.while_open = k->plan.step == WRITEBACK_UPLOAD && writeback_has_writers(k->u, i);
+    /* A file that is closed and changed again faster than it uploads would never arrive. */
+    bool pressing = i->writeback_flags & MARK_URGENT && writeback_is_overdue(t);
+    t->row.while_open = k->plan.step == WRITEBACK_UPLOAD && (pressing || writeback_has_writers(k->u, i));
     t->row.gate_ns = uploads_large(k) ? i->writeback_since_ns : 0;
     if (!(i->writeback_flags & MARK_ATTRIBUTES) && k->u->m->level >= META_LEVEL_MARKS)
         i->writeback_flags |= MARK_CHANGES;

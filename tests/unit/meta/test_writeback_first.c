@@ -3,14 +3,6 @@
 #include "base/bound.h"
 #include "tests/unit/meta/writeback_world.h"
 
-#define STORY(name)                                                                                                    \
-    static void name##_story(struct world *w);                                                                         \
-    TEST(name)                                                                                                         \
-    {                                                                                                                  \
-        ck_assert_str_eq(play(name##_story, 1, ATTACHMENT_CACHE), "");                                                 \
-    }                                                                                                                  \
-    static void name##_story(struct world *w)
-
 static const char *const old_keys[] = {"a", "b", "e/", "x/", "x/a", "x/y/", "x/y/a"};
 static const struct call all_kinds[] = {{MKDIR, "z/"}, {REMOVE, "z/"},       {RENAME, "a", "c"},  {RENAME, "c", "b"},
                                         {REMOVE, "b"}, {RENAME, "x/", "z/"}, {RENAME, "z/", "e/"}};
@@ -28,14 +20,6 @@ static void check_all(struct world *w)
         check_name_is_as_expected(w, *key);
     check_equal(w);
     check_no_rows(w);
-}
-
-static void work_for(struct world *w, uint32_t ms)
-{
-    for (; ms; ms -= 100) {
-        work(w);
-        pass_time(w, 100);
-    }
 }
 
 static bool refuses_all(struct world *w, const struct task *t)
@@ -187,93 +171,4 @@ STORY(a_large_directory_is_not_renamed_and_an_old_client_is_told_to_retry)
     EXPECT(w, user_waits(w, (struct call){RENAME, "x/", "z/"}) == 0, "64 names did not move");
     w->rig.head.flags = 0;
     EXPECT(w, user_rename(w, "a", "c", false) == -CV_BUSY, "it would not understand");
-}
-
-/* --- a close or an fsync waits for the bucket ----------------------------------------------------------------------- */
-
-static bool is_saved(struct world *w, const struct thing *t, uint64_t hurried_ns)
-{
-    DO(w, writeback_wait, .inode = t->inode, .hurried_ns = hurried_ns);
-    EXPECT(w, !ANSWER(w, writeback_wait).error, "it has failed");
-    return ANSWER(w, writeback_wait).done;
-}
-
-static uint64_t hurry(struct world *w, const struct thing *t)
-{
-    DO(w, writeback_wait, .inode = t->inode, .flags = WRITEBACK_HURRY);
-    uint64_t hurried_ns = ANSWER(w, writeback_wait).hurried_ns;
-    pass_time(w, 1);
-    return hurried_ns;
-}
-
-static void end_upload_after_a_write(struct world *w, struct thing *t)
-{
-    user_write(w, t, 1);
-    EXPECT(w, w->tasks[0].phase == GIVEN, "no upload has begun");
-    while (w->tasks[0].phase != FREE)
-        task_advance(w, &w->tasks[0]);
-    pass_time(w, 1);
-}
-
-STORY(a_close_does_not_wait_for_what_others_write_during_its_upload)
-{
-    struct thing *t = user_open(w, "log");
-    user_write(w, t, 0);
-    const uint64_t hurried_ns = hurry(w, t);
-    worker_take(w, 1);
-    EXPECT(w, !is_saved(w, t, hurried_ns), "it did not wait for the upload");
-    end_upload_after_a_write(w, t);
-    EXPECT(w, is_saved(w, t, hurried_ns), "it still waits");
-    EXPECT(w, find(w->bucket, "log")->blocks[0] == t->blocks[0], "the bucket lacks its write");
-}
-
-STORY(a_close_is_not_content_with_an_upload_that_began_before_its_write)
-{
-    struct thing *t = user_open(w, "log");
-    user_write(w, t, 0);
-    hurry(w, t);
-    worker_take(w, 1);
-    user_write(w, t, 0);
-    const uint64_t hurried_ns = hurry(w, t);
-    end_upload_after_a_write(w, t);
-    EXPECT(w, !is_saved(w, t, hurried_ns), "it took the older upload for its own");
-    work(w);
-    work(w);
-    EXPECT(w, is_saved(w, t, hurried_ns), "it still waits");
-    EXPECT(w, find(w->bucket, "log")->blocks[0] == t->blocks[0], "the bucket lacks its write");
-}
-
-STORY(an_older_client_gets_another_upload_if_the_file_changed_during_the_first)
-{
-    struct thing *t = user_open(w, "log");
-    user_write(w, t, 0);
-    hurry(w, t);
-    worker_take(w, 1);
-    end_upload_after_a_write(w, t);
-    EXPECT(w, !is_saved(w, t, 0), "it cannot say what it waits for");
-    work(w);
-    work(w);
-    EXPECT(w, is_saved(w, t, 0), "it waits for its own close");
-    EXPECT(w, tally(w).uploaded == 2, "%llu uploads", (unsigned long long)tally(w).uploaded);
-}
-
-/* The object stays until the new file overwrites it, which is after the last close of that one. */
-static void fsync_of_a_replaced_file(struct world *w)
-{
-    struct thing *t = user_open(w, "log");
-    user_write(w, t, 0);
-    hurry(w, t);
-    work(w);
-    work(w);
-    const struct thing old = *t;
-    user_remove(w, t);
-    user_write(w, user_open(w, "log"), 0);
-    const uint64_t hurried_ns = hurry(w, &old);
-    work_for(w, 3000);
-    EXPECT(w, is_saved(w, &old, hurried_ns), "it waits for the close of the new file");
-}
-
-TEST(an_fsync_of_a_removed_file_does_not_wait_for_the_one_that_has_its_name)
-{
-    ck_assert_str_eq(play(fsync_of_a_replaced_file, 1, ATTACHMENT_FS), "");
 }

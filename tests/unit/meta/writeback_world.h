@@ -228,7 +228,7 @@ static uint64_t parent_of(struct world *w, const char *key)
 }
 
 /* What was in the bucket before it was attached. */
-static void preload(struct world *w, const char *key)
+static inline void preload(struct world *w, const char *key)
 {
     struct thing t = {.mode = key[strlen(key) - 1] == '/' ? S_IFDIR | 0755 : S_IFREG | 0644};
     strcpy(t.key, key);
@@ -496,6 +496,14 @@ static void work(struct world *w)
             task_advance(w, t);
 }
 
+static inline void work_for(struct world *w, uint32_t ms)
+{
+    for (; ms; ms -= 100) {
+        work(w);
+        pass_time(w, 100);
+    }
+}
+
 static void settle(struct world *w)
 {
     for (int round = 0; pass_time(w, 300), tally(w).pending || round < 15; round++) {
@@ -505,7 +513,7 @@ static void settle(struct world *w)
 }
 
 /* Asks until the call has ended. */
-static int user_waits(struct world *w, struct call c)
+static inline int user_waits(struct world *w, struct call c)
 {
     int r;
     for (int round = 0; is_again(r = user_calls(w, &c)); round++) {
@@ -531,14 +539,14 @@ static struct meta_writeback_row row_of(struct world *w, uint64_t inode)
 }
 
 /* A listing neither brings a name back nor takes one away. */
-static void check_name_is_as_expected(struct world *w, const char *key)
+static inline void check_name_is_as_expected(struct world *w, const char *key)
 {
     int r = ASK(w, walk, .start = w->root, .path = text_of(key));
     EXPECT(w, r == (find(w->names, key) ? 0 : -ENOENT), "'%.96s' is %s", key, r ? "lost" : "back");
 }
 
 /* Each block is written here, or is in the object that the master names. */
-static void check_readable(struct world *w, const struct thing *t)
+static inline void check_readable(struct world *w, const struct thing *t)
 {
     char key[KEY], etag[24];
     bool here[2] = {!t->blocks[0], !t->blocks[1]};
@@ -573,7 +581,7 @@ static void check_equal(struct world *w)
         EXPECT(w, find(w->names, o->key), "the bucket still has '%.96s'", o->key);
 }
 
-static void check_no_rows(struct world *w)
+static inline void check_no_rows(struct world *w)
 {
     pass_time(w, 0);
     rig_flush(&w->rig);
@@ -595,3 +603,12 @@ static const char *play(void (*story)(struct world *), uint64_t seed, uint8_t mo
     world_free(w);
     return why;
 }
+
+/* A test with --rw. */
+#define STORY(name)                                                                                                    \
+    static void name##_story(struct world *w);                                                                         \
+    TEST(name)                                                                                                         \
+    {                                                                                                                  \
+        ck_assert_str_eq(play(name##_story, 1, ATTACHMENT_CACHE), "");                                                 \
+    }                                                                                                                  \
+    static void name##_story(struct world *w)
