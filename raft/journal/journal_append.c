@@ -329,8 +329,13 @@ int journal_store_compact(struct journal_store *s, uint64_t first)
         return -EINVAL;
     if (first <= t->first)
         return 0;
+    /* A table file that has both this deletion and the newest entries overlaps all other files, and RocksDB would rewrite the whole
+     * log for it. So the deletion gets a file of its own, by a flush before it and one after it. */
+    const bool own_file = journal_db_flush_pays(&s->db, s->dir_fd);
     struct journal_entry_head head;
     int r = read_head(s, first - 1, &head);
+    if (r == 0 && own_file)
+        r = journal_db_flush_log(&s->db);
     if (r < 0)
         return r;
     /* From 0, not from the old first: deleting files may take away an older range deletion while a file that it
@@ -343,6 +348,8 @@ int journal_store_compact(struct journal_store *s, uint64_t first)
     trim_tables(s);
     /* Deleting files is not undone by a crash, so `first` must be on disk before. */
     r = journal_store_sync(s, clock_ns());
+    if (r == 0 && own_file)
+        r = journal_db_flush_log(&s->db);
     if (r < 0)
         return r;
     uint8_t start[8] = {0}, end[8];

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/statvfs.h>
 
 #include "base/cleanup.h"
 #include "base/error.h"
@@ -221,4 +222,21 @@ uint64_t journal_db_log_bytes(const struct journal_db *d)
     (void)rocksdb_property_int_cf(d->db, d->family[JOURNAL_LOG], "rocksdb.live-sst-files-size", &files);
     (void)rocksdb_property_int_cf(d->db, d->family[JOURNAL_LOG], "rocksdb.cur-size-all-mem-tables", &memory);
     return files + memory;
+}
+
+bool journal_db_flush_pays(const struct journal_db *d, int dir_fd)
+{
+    const uint64_t memtable_bytes = rocksdb_options_get_write_buffer_size(d->options[JOURNAL_LOG]);
+    struct statvfs fs;
+    return journal_db_log_bytes(d) > 2 * memtable_bytes && fstatvfs(dir_fd, &fs) == 0 &&
+           (uint64_t)fs.f_bavail * fs.f_frsize > 4 * memtable_bytes;
+}
+
+int journal_db_flush_log(const struct journal_db *d)
+{
+    char *error = NULL;
+    rocksdb_flushoptions_t *how = rocksdb_flushoptions_create();
+    rocksdb_flush_cf(d->db, how, d->family[JOURNAL_LOG], &error);
+    rocksdb_flushoptions_destroy(how);
+    return journal_db_error(error, "flush", NULL);
 }

@@ -8,6 +8,7 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -53,6 +54,12 @@ int journal_db_get(const struct journal_db *d, enum journal_family family, const
 
 /* Bytes on disk and in memtables of the family log, about. Any thread. */
 uint64_t journal_db_log_bytes(const struct journal_db *d);
+
+/* Is a flush much cheaper than to rewrite the log, and has the file system of dir_fd ample room for it? */
+bool journal_db_flush_pays(const struct journal_db *d, int dir_fd);
+
+/* Write the entries in memory to a table file, and wait for that. Errors: -ENOSPC; -EIO. */
+int journal_db_flush_log(const struct journal_db *d);
 
 /* Tests: change the options after ours are set. NULL otherwise. */
 extern void (*journal_db_tamper)(rocksdb_options_t *options);

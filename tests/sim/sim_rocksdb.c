@@ -361,3 +361,13 @@ uint64_t journal_db_log_bytes(const struct journal_db *d)
 {
     return 0;
 }
+
+bool journal_db_flush_pays(const struct journal_db *d, int dir_fd)
+{
+    return false;
+}
+
+int journal_db_flush_log(const struct journal_db *d)
+{
+    return 0;
+}
