@@ -18,6 +18,7 @@
 #include "meta/master/import/master_import_core.h"
 #include "meta/master/master_lost.h"
 #include "meta/master/master_metrics.h"
+#include "meta/master/master_opener.h"
 #include "meta/master/master_attachments.h"
 #include "meta/master/repair/master_repair.h"
 #include "meta/master/scribe/master_scribe.h"
@@ -38,6 +39,7 @@ struct master {
     struct master_dir dir;
     struct master_store *store;
     struct master_core core;
+    struct master_opener *opener;
     struct master_sessions *sessions;
     struct master_roster *roster;
     struct master_audit *audit;
@@ -266,6 +268,9 @@ int master_start(struct master *m)
     r = top_start(m->top);
     if (r < 0)
         return log_error(r, "start the thread for cv top");
+    r = master_opener_start(&m->core, &m->opener);
+    if (r < 0)
+        return log_error(r, "start the thread that opens the files of the database");
     r = master_server_start(m->server);
     if (r < 0)
         return r;
@@ -288,6 +293,7 @@ int master_wait_ready(struct master *m, uint32_t timeout_ms)
 
 void master_stop(struct master *m)
 {
+    m->opener = master_opener_stop(m->opener);
     master_repair_stop(m->repair);
     master_lost_stop(m->lost);
     if (m->started) {

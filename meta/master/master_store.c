@@ -33,7 +33,11 @@ enum { INFO_LOG_WARN = 2 }; /* rocksdb::InfoLogLevel */
 
 #define MEMTABLE_BYTES    (1ull << 30) /* never reached: a batch is far smaller and flushed at once */
 #define FIRST_LEVEL_BYTES (16u << 20)  /* about four flushes */
-#define GRANT_KINDS       2            /* meta_format.h: of inodes and sessions, of attachments */
+#define MANIFEST_BYTES                                                                                                 \
+    (32u << 20) /* a start reads it; it grows with each flush, and needs about 100 bytes for each file */
+#define OPEN_FILES_MAX  (1 << 20) /* with any limit but -1, a start opens only the first few files */
+#define OPENED_AT_START 16        /* so many: kInitialLoadLimit in RocksDB's version_builder.cc */
+#define GRANT_KINDS     2         /* meta_format.h: of inodes and sessions, of attachments */
 
 struct master_store {
     char *path;
@@ -76,7 +80,7 @@ static rocksdb_options_t *options_new(rocksdb_cache_t *cache)
     rocksdb_options_set_paranoid_checks(o, 1);
     rocksdb_options_set_write_buffer_size(o, MEMTABLE_BYTES);
     rocksdb_options_set_max_background_jobs(o, 2);
-    rocksdb_options_set_max_open_files(o, -1); /* "in memory" must never need to open a file */
+    rocksdb_options_set_max_manifest_file_size(o, MANIFEST_BYTES);
     rocksdb_options_set_skip_stats_update_on_db_open(o, 1);
     rocksdb_options_set_avoid_unnecessary_blocking_io(o, 1); /* readers do not delete old files */
     rocksdb_options_set_level_compaction_dynamic_level_bytes(o, 1);
@@ -153,7 +157,8 @@ struct master_store *master_store_free(struct master_store *s)
     return NULL;
 }
 
-enum open_mode { OPEN_WRITE, OPEN_CREATE, OPEN_READ };
+/* Only OPEN_SERVE leaves files for later. The others open all, and so refuse a database with one that cannot be opened. */
+enum open_mode { OPEN_SERVE, OPEN_WRITE, OPEN_CREATE, OPEN_READ };
 
 static int open_database(const char *path, uint64_t cache_bytes, enum open_mode mode, struct master_store **ret)
 {
@@ -166,6 +171,7 @@ static int open_database(const char *path, uint64_t cache_bytes, enum open_mode 
     /* An inode that is asked for is nearly always there. So a filter for the last level, where most are, would only fill the cache. */
     s->inode_options = options_new(s->cache);
     rocksdb_options_set_optimize_filters_for_hits(s->inode_options, 1);
+    rocksdb_options_set_max_open_files(s->options, mode == OPEN_SERVE ? OPEN_FILES_MAX : -1);
     if (mode == OPEN_CREATE) {
         rocksdb_options_set_create_if_missing(s->options, 1);
         rocksdb_options_set_create_missing_column_families(s->options, 1);
@@ -281,7 +287,7 @@ int master_store_open(const struct master_store_options *options, struct uuid cl
     if (access(options->path, F_OK) < 0)
         return errno == ENOENT ? -CV_NOT_FORMATTED : -errno;
     struct master_store *s cleanup(master_store_free_p) = NULL;
-    int r = open_database(options->path, options->cache_bytes, OPEN_WRITE, &s);
+    int r = open_database(options->path, options->cache_bytes, OPEN_SERVE, &s);
     if (r < 0)
         return r;
     r = check_identity(s, cluster);
@@ -416,7 +422,16 @@ static int get_value(struct master_store *s, rocksdb_readoptions_t *how, enum me
 
 int master_store_try(struct master_store *s, enum meta_family family, struct text key, struct master_value *ret)
 {
-    return get_value(s, s->read_cached, family, key, ret);
+    struct master_value v = {0};
+    int r = get_value(s, s->read_cached, family, key, &v);
+    if (r < 0)
+        return r;
+    if (v.text.n == 0) { /* it may stand for a file that is not open: see rocks_table.c */
+        master_value_release(&v);
+        return -EAGAIN;
+    }
+    *ret = v;
+    return 0;
 }
 
 int master_store_get(struct master_store *s, enum meta_family family, struct text key, struct master_value *ret)
@@ -496,6 +511,36 @@ struct text master_iter_value(const struct master_iter *it)
     size_t n;
     const char *p = rocksdb_iter_value(inner(it), &n);
     return (struct text){p, (uint32_t)n};
+}
+
+/* RocksDB has no call that opens one file. A seek opens the one of each level that may have the key. */
+static int open_file(struct master_store *s, const rocksdb_livefiles_t *files, int index)
+{
+    int family = 0;
+    while (strcmp(family_names[family], rocksdb_livefiles_column_family_name(files, index)) != 0) {
+        family++;
+        assert(family < META_FAMILY_COUNT);
+    }
+    size_t n;
+    const char *p = rocksdb_livefiles_smallestkey(files, index, &n);
+    const struct text key = {p, (uint32_t)n};
+    struct master_iter *it cleanup(master_iter_free_p) = NULL;
+    int r = master_iter_new(s, (enum meta_family)family, key, false, &it);
+    if (r < 0)
+        return r;
+    (void)master_iter_seek(it, key);
+    return master_iter_error(it);
+}
+
+int master_store_open_files(struct master_store *s, bool (*go_on)(void *arg), void *arg)
+{
+    const rocksdb_livefiles_t *files = rocksdb_livefiles(s->db);
+    const int count = rocksdb_livefiles_count(files);
+    int r = 0;
+    for (int i = 0; count > OPENED_AT_START && i < count && r == 0 && go_on(arg); i++)
+        r = open_file(s, files, i);
+    rocksdb_livefiles_destroy(files);
+    return r;
 }
 
 /* ---- writing ---------------------------------------------------------------------------------------------------- */

@@ -34,11 +34,15 @@ struct master_store_options {
 /* Make an empty database at path for a cluster, replacing what is there. */
 int master_store_create(const char *path, struct uuid cluster);
 
-/* Open what master_store_create() made. Free with master_store_free().
+/* Open what master_store_create() made. Free with master_store_free(). It checks the size of each file, but opens only a few: reads
+ * and master_store_open_files() open the others.
  * Errors: -CV_NOT_FORMATTED; -CV_WRONG_CLUSTER; -CV_FORMAT_TOO_NEW; -CV_BAD_FORMAT; -CV_LOCKED; -CV_BAD_CHECKSUM. */
 int master_store_open(const struct master_store_options *options, struct uuid cluster, struct master_store **ret);
 struct master_store *master_store_free(struct master_store *s);
 DEFINE_CLEANUP(struct master_store *, master_store_free)
+
+/* Any thread; blocks. Open the files that are not open yet, while go_on() says so. Errors: -CV_BAD_CHECKSUM, -EIO; -ENOMEM. */
+int master_store_open_files(struct master_store *s, bool (*go_on)(void *arg), void *arg);
 
 /* --- snapshots: may block, any thread --- */
 
@@ -66,8 +70,8 @@ struct master_value {
 };
 void master_value_release(struct master_value *v);
 
-/* The value of a key, if finding out needs no disk. Errors: -ENOENT there is none; -EAGAIN only the disk knows;
- * -CV_BAD_CHECKSUM. */
+/* The value of a key, if finding out needs no disk. Errors: -ENOENT there is none; -EAGAIN only the disk knows, or it is
+ * empty; -CV_BAD_CHECKSUM. */
 int master_store_try(struct master_store *s, enum meta_family family, struct text key, struct master_value *ret);
 
 /* The value of a key; may block. Errors: -ENOENT; -CV_BAD_CHECKSUM, -EIO. */

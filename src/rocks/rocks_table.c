@@ -6,7 +6,7 @@
  *
  *  - Iterators of 7.7 to 8.5.0 (Debian 12 has 7.8.3) end early when they look for range deletions. So all reads ignore those: see below.
  *  - Before 9.1, a read from memory of a file that is not open gives an empty value (https://github.com/facebook/rocksdb/pull/12443). So
- *    the master and the worker's index keep all files open.
+ *    the worker's index keeps all files open, and the master believes no empty value from memory.
  */
 #include "rocks/rocks_table.h"
 
