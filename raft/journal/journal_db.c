@@ -40,6 +40,7 @@ static void tune(rocksdb_options_t *o, enum journal_family family, uint64_t memt
 {
     rocksdb_options_set_max_background_jobs(o, 2);
     rocksdb_options_set_max_open_files(o, 256);
+    rocksdb_options_set_max_manifest_file_size(o, 1 << 20); /* a start reads it, and it grows with each flush */
     rocksdb_options_set_keep_log_file_num(o, 3);
     rocksdb_options_set_max_log_file_size(o, 4 << 20);
     rocksdb_options_set_info_log_level(o, 2); /* warnings; ours are in the journal's own log */
