@@ -14,6 +14,7 @@ enum {
     BLOCK_BYTES = 64 << 10,         /* entries are large: a block an entry or two */
     SMALL_MEMTABLE_BYTES = 4 << 20, /* families default and conf: small rows, overwritten */
     MEMTABLES = 2,                  /* one filling, one being written out */
+    SLOWDOWN_FILES = 64,            /* in the first level */
 };
 
 void (*journal_db_tamper)(rocksdb_options_t *options);
@@ -54,7 +55,7 @@ static void tune(rocksdb_options_t *o, enum journal_family family, uint64_t memt
     rocksdb_options_set_write_buffer_size(o, family == JOURNAL_LOG ? memtable_bytes : SMALL_MEMTABLE_BYTES);
     rocksdb_options_set_max_write_buffer_number(o, MEMTABLES);
     rocksdb_options_set_target_file_size_base(o, 64 << 20);
-    rocksdb_options_set_level0_slowdown_writes_trigger(o, 64);
+    rocksdb_options_set_level0_slowdown_writes_trigger(o, SLOWDOWN_FILES);
     rocksdb_options_set_level0_stop_writes_trigger(o, 128);
     rocksdb_block_based_table_options_t *table = rocksdb_block_based_options_create();
     rocksdb_block_based_options_set_block_size(table, BLOCK_BYTES);
@@ -225,11 +226,20 @@ uint64_t journal_db_log_bytes(const struct journal_db *d)
     return files + memory;
 }
 
+/* Where a write would only be slowed down, a flush waits until the compaction has ended. */
+static bool flush_may_stall(const struct journal_db *d)
+{
+    char *files = rocksdb_property_value_cf(d->db, d->family[JOURNAL_LOG], "rocksdb.num-files-at-level0");
+    const bool many = !files || strtoul(files, NULL, 10) >= SLOWDOWN_FILES / 2;
+    rocksdb_free(files);
+    return many;
+}
+
 bool journal_db_flush_pays(const struct journal_db *d, int dir_fd)
 {
     const uint64_t memtable_bytes = rocksdb_options_get_write_buffer_size(d->options[JOURNAL_LOG]);
     struct statvfs fs;
-    return journal_db_log_bytes(d) > 2 * memtable_bytes && fstatvfs(dir_fd, &fs) == 0 &&
+    return journal_db_log_bytes(d) > 2 * memtable_bytes && !flush_may_stall(d) && fstatvfs(dir_fd, &fs) == 0 &&
            (uint64_t)fs.f_bavail * fs.f_frsize > 4 * memtable_bytes;
 }
 

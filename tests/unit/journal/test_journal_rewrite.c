@@ -54,3 +54,29 @@ TEST_TIMEOUT(starts_after_a_deletion_do_not_rewrite_the_entries_that_stay, 120)
     ck_assert_uint_eq(journal_store_state(s)->first, ENTRIES / 10);
     check_whole(s);
 }
+
+static void append_files(struct journal_store *s, int count)
+{
+    for (int i = 0; i < count; i++) {
+        append(s, 2, 4, ENTRY_BYTES);
+        ck_ok(journal_db_flush_log(journal_store_db(s)));
+    }
+}
+
+TEST_TIMEOUT(a_deletion_does_not_flush_while_files_wait_for_a_long_compaction, 60)
+{
+    const struct journal_store_options options = {.memtable_bytes = MEMTABLE_BYTES};
+    struct journal_store *s cleanup(journal_store_free_p) = NULL;
+    format_log(test_dir("journal"));
+    ck_ok(journal_store_open(test_dir("journal"), &options, NULL, &s));
+    const struct journal_db *d = journal_store_db(s);
+    int dir_fd cleanup(closep) = open(test_dir("journal"), O_DIRECTORY | O_RDONLY);
+    const char *const name = "disable_auto_compactions", *const value = "true";
+    char *error = NULL;
+    rocksdb_set_options_cf(d->db, d->family[JOURNAL_LOG], 1, &name, &value, &error);
+    ck_assert_ptr_null(error);
+    append_files(s, 16);
+    ck_assert(journal_db_flush_pays(d, dir_fd));
+    append_files(s, 24);
+    ck_assert(!journal_db_flush_pays(d, dir_fd));
+}
