@@ -15,10 +15,10 @@
 /* A while longer than the journal takes to find another one, LINK_HAND_OVER_MS there. */
 #define HAND_OVER_NS (5 * NS_PER_S)
 
-/* "Only the disk knows" is the core's "not prepared". */
+/* "Only the disk knows" is the core's "not prepared". A file that cannot be opened for lack of descriptors is not damaged. */
 static int base_error(int r)
 {
-    return r == -EAGAIN ? -CV_NOT_PREPARED : r;
+    return r == -EAGAIN ? -CV_NOT_PREPARED : r == -EMFILE ? -CV_BUSY : r;
 }
 
 static int base_get(void *context, enum meta_family family, struct text key, bool memory, struct buf *value)

@@ -41,7 +41,7 @@ int master_store_open(const struct master_store_options *options, struct uuid cl
 struct master_store *master_store_free(struct master_store *s);
 DEFINE_CLEANUP(struct master_store *, master_store_free)
 
-/* Any thread; blocks. Open the files that are not open yet, while go_on() says so. Errors: -CV_BAD_CHECKSUM, -EIO; -ENOMEM. */
+/* Any thread; blocks. Open the files that are not open yet, while go_on() says so. Errors: -CV_BAD_CHECKSUM, -EIO; -EMFILE, -ENOMEM. */
 int master_store_open_files(struct master_store *s, bool (*go_on)(void *arg), void *arg);
 
 /* --- snapshots: may block, any thread --- */
@@ -74,7 +74,7 @@ void master_value_release(struct master_value *v);
  * empty; -CV_BAD_CHECKSUM. */
 int master_store_try(struct master_store *s, enum meta_family family, struct text key, struct master_value *ret);
 
-/* The value of a key; may block. Errors: -ENOENT; -CV_BAD_CHECKSUM, -EIO. */
+/* The value of a key; may block. Errors: -ENOENT; -CV_BAD_CHECKSUM, -EIO; -EMFILE. */
 int master_store_get(struct master_store *s, enum meta_family family, struct text key, struct master_value *ret);
 
 /* Rows of a family in order of their keys, as of its making, up to the last whose key begins with prefix. memory: only what needs no

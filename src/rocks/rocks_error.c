@@ -40,6 +40,9 @@ int rocks_error(const char *text)
     if (begins(text, "Invalid argument: ") && (ends(text, ": does not exist (create_if_missing is false)") ||
                                                ends(text, ": does not exist (open for read only)")))
         return -CV_NOT_FORMATTED;
+    if (begins(text, "IO error: ") &&
+        (ends(text, ": Too many open files") || ends(text, ": Too many open files in system")))
+        return -EMFILE;
     for (size_t i = 0; i < array_size(known); i++)
         if (begins(text, known[i].start))
             return known[i].code;

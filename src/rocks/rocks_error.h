@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Turns errors of RocksDB into codes. Its C interface gives them as text only: the kind first, then details with paths,
- * in which an administrator's names may look like anything. So only the beginning and one known end are compared.
+ * in which an administrator's names may look like anything. So only the beginning and a few known ends are compared.
  */
 #pragma once
 
@@ -10,6 +10,7 @@
  *   -CV_LOCKED         another process has the database open, or this one has
  *   -CV_NOT_FORMATTED  there is no database, and none is to be made
  *   -ENOSPC            the disk is full
+ *   -EMFILE            the process or the host has too many files open
  *   -ENOENT            no such row
  *   -EAGAIN            not in memory, and the caller did not want to wait for the disk
  *   -EINVAL            an argument or option that RocksDB refuses

@@ -41,7 +41,7 @@ static int take_error(char *text, const char *what)
         r = -CV_NO_SPACE;
     else if (r == -CV_NOT_FORMATTED)
         r = -ENOENT;
-    else if (r == -EINVAL || r == -ENOTSUP)
+    else if (r == -EINVAL || r == -ENOTSUP || r == -EMFILE)
         r = -EIO;
     if (r != -CV_NOT_PREPARED)
         log_debug("block index: %s: %s", what, text);

@@ -4,6 +4,7 @@
 
 #include <fcntl.h>
 #include <glob.h>
+#include <sys/resource.h>
 
 #include "meta/master/master_store.h"
 
@@ -126,6 +127,23 @@ TEST_TIMEOUT(a_row_of_a_file_that_is_not_open_is_neither_absent_nor_empty, 60)
         ck_assert(text_equal(v.text, TEXT("row")));
         master_value_release(&v);
     }
+    master_store_free(s);
+    cluster_fini(&k);
+}
+
+TEST_TIMEOUT(a_file_that_gets_no_descriptor_is_not_damaged, 60)
+{
+    struct cluster k;
+    struct master_store *s;
+    struct rlimit before;
+    make_files(&k, MANY);
+    ck_ok(open_store(&s));
+    ck_ok(getrlimit(RLIMIT_NOFILE, &before));
+    ck_ok(setrlimit(RLIMIT_NOFILE, &(struct rlimit){0, before.rlim_max}));
+    const int r = master_store_open_files(s, always, NULL);
+    ck_ok(setrlimit(RLIMIT_NOFILE, &before));
+    ck_error(r, -EMFILE);
+    ck_ok(master_store_open_files(s, always, NULL));
     master_store_free(s);
     cluster_fini(&k);
 }

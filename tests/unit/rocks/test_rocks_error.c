@@ -29,6 +29,8 @@ TEST(a_path_decides_nothing_about_an_error)
          -CV_BAD_CHECKSUM},
         {"Invalid argument: /lock/CURRENT: does not exist (create_if_missing is false)", -CV_NOT_FORMATTED},
         {"Invalid argument: /does not exist/CURRENT: bad", -EINVAL},
+        {"IO error: While open a file for random read: /a/000005.sst: Too many open files", -EMFILE},
+        {"IO error: While open a file for random read: /a/000005.sst: Too many open files in system", -EMFILE},
         {"Result incomplete: ", -EAGAIN},
         {"Not implemented: /lock", -ENOTSUP},
     };
