@@ -89,8 +89,10 @@ static void step_begin(struct take *k)
     t->row.key = k->plan.key;
     t->row.begun_ns = k->u->now_ns;
     t->row.stamp = writeback_stamp(i);
-    /* A file that is closed and changed again faster than it uploads would never arrive. */
-    bool pressing = i->writeback_flags & MARK_URGENT && writeback_is_overdue(t);
+    /* A file that is closed and changed again faster than it uploads would never arrive. But the new content of a marker must wait
+     * for the files that it names. */
+    bool pressing = i->writeback_flags & MARK_URGENT && writeback_is_overdue(t) &&
+                    !attachment_writeback_is_marker(&t->attachment->writeback, i->writeback_name);
     t->row.while_open = k->plan.step == WRITEBACK_UPLOAD && (pressing || writeback_has_writers(k->u, i));
     t->row.gate_ns = uploads_large(k) ? i->writeback_since_ns : 0;
     if (!(i->writeback_flags & MARK_ATTRIBUTES) && k->u->m->level >= META_LEVEL_MARKS)

@@ -90,13 +90,13 @@ TEST(an_fsync_of_a_removed_file_does_not_wait_for_the_one_that_has_its_name)
 }
 
 /* Each upload begins while the file is closed, and meets the next change. Returns whether the worker may go on with it. */
-static bool upload_outlives_a_change(struct world *w)
+static bool upload_outlives_a_change(struct world *w, const char *name)
 {
     struct task *t = w->tasks;
     pass_time(w, 1500);
     worker_take(w, 1);
     EXPECT(w, t->phase == GIVEN, "no upload has begun");
-    user_save(w, "log", 1);
+    user_save(w, name, 1);
     struct msg_writeback_report read = t->report;
     read.outcome = WRITEBACK_READ;
     EXPECT(w, ask(w, MSG_writeback_report, &read) == 0, "the read was refused");
@@ -112,7 +112,7 @@ static void appends_without_end(struct world *w)
 {
     user_save(w, "log", 1);
     const uint64_t overdue_ns = w->rig.wall_ns + 8000 * WRITEBACK_MS;
-    for (unsigned late = 0; !upload_outlives_a_change(w);) {
+    for (unsigned late = 0; !upload_outlives_a_change(w, "log");) {
         late += w->rig.wall_ns >= overdue_ns;
         EXPECT(w, late < 2, "a second overdue upload was ended");
     }
@@ -125,4 +125,18 @@ static void appends_without_end(struct world *w)
 TEST(a_file_that_changes_faster_than_it_uploads_arrives_after_max_dirty_age)
 {
     ck_assert_str_eq(play(appends_without_end, 1, ATTACHMENT_FS), "");
+}
+
+static void marker_without_end(struct world *w)
+{
+    user_save(w, "latest", 1);
+    for (const uint64_t end_ns = w->rig.wall_ns + 16000 * WRITEBACK_MS; w->rig.wall_ns < end_ns;)
+        EXPECT(w, !upload_outlives_a_change(w, "latest"), "its new content went out without a look at older files");
+    settle(w);
+    check_equal(w);
+}
+
+TEST(a_change_ends_the_upload_of_a_closed_marker_also_after_max_dirty_age)
+{
+    ck_assert_str_eq(play(marker_without_end, 1, ATTACHMENT_FS), "");
 }
