@@ -22,6 +22,21 @@ static struct peer p;
 static struct worker_volumes *volumes;
 static struct volume *first; /* it gets what is new, and will fail */
 
+/* Not worker_volumes_stop(): that frees the loop to which the worker's other threads still post work. */
+static void stop_threads_of_volumes(void)
+{
+    volumes->running = false;
+    pthread_mutex_lock(&volumes->lock);
+    volumes->woken = true;
+    pthread_cond_signal(&volumes->wake);
+    pthread_mutex_unlock(&volumes->lock);
+    pthread_join(volumes->thread, NULL);
+    volume_for_each (vol, volumes) {
+        volume_probe_stop(vol);
+        volume_maintenance_stop(vol);
+    }
+}
+
 static void begin(void)
 {
     char dirs[2][600];
@@ -34,7 +49,7 @@ static void begin(void)
     ck_ok(worker_volumes_set_dirs(volumes, &(struct option_list){(char *[]){dirs[0], dirs[1]}, 2}, NULL));
     worker_volumes_allow_all(volumes);
     until(volumes->tiers == TIER_SET_DISKS && worker_core_of(g.worker)->registered);
-    worker_volumes_stop(volumes);
+    stop_threads_of_volumes();
     peer_begin(&p, g.socket, SESSION);
 }
 
