@@ -514,9 +514,9 @@ static _Atomic bool holds_check, check_waits;
 int fstat(int fd, struct stat *ret)
 {
     int r = fstatat(fd, "", ret, AT_EMPTY_PATH);
-    while (holds_check && r == 0 && ret->st_size == TEST_BLOCK && core->filled_bytes == TEST_BLOCK) {
+    if (holds_check && r == 0 && ret->st_size == TEST_BLOCK && core->filled_bytes == TEST_BLOCK) {
         check_waits = true;
-        usleep(1000);
+        until(!holds_check);
     }
     return r;
 }
@@ -524,8 +524,8 @@ int fstat(int fd, struct stat *ret)
 static int fail_second_write_late(enum block_io_op op)
 {
     int r = fail_second_write(op);
-    while (r < 0 && !check_waits)
-        usleep(1000);
+    if (r < 0)
+        until(check_waits);
     return r;
 }
 
