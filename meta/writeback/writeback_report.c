@@ -114,7 +114,7 @@ static uint64_t not_written(struct writeback_item *t, const struct msg_writeback
     bool conflict = msg->error == CV_SYNC_CONFLICT;
     bool may_overwrite = t->attachment->writeback.last_wins || t->inode.writeback_flags & MARK_OVERWRITE;
     bool renamed = t->inode.writeback_moved_ns > t->row.begun_ns;
-    bool moot = writeback_intent_is_over(t->u, &t->row) || (conflict && writeback_is_leaving(t));
+    bool moot = writeback_intent_is_over(t->u, &t->row) || (conflict && (writeback_is_leaving(t) || !t->inode.nlink));
     bool at_once = !msg->error || renamed || moot || (conflict && may_overwrite && !t->row.overwrites);
     t->row.conflict |= conflict;
     bool only_moved = t->row.step == WRITEBACK_COPY && !writeback_changes(&t->inode);

@@ -140,3 +140,22 @@ TEST(a_change_ends_the_upload_of_a_closed_marker_also_after_max_dirty_age)
 {
     ck_assert_str_eq(play(marker_without_end, 1, ATTACHMENT_FS), "");
 }
+
+static void trashed_after_replacement(struct world *w)
+{
+    DO(w, trash_keep, .attachment = w->attachment, .keep_ms = 100000);
+    preload(w, "f");
+    inode_at(w, TEXT("f"));
+    find(w->bucket, "f")->blocks[0]++;
+    user_remove(w, find(w->names, "f"));
+    for (int n = 0; n < 50; n++) {
+        work_for(w, 100);
+        EXPECT(w, !tally(w).blocked, "a flush would fail");
+    }
+    EXPECT(w, !tally(w).pending && find(w->bucket, "f"), "the object was not spared");
+}
+
+TEST(a_removed_file_whose_object_another_program_replaced_is_never_blocked)
+{
+    ck_assert_str_eq(play(trashed_after_replacement, 1, ATTACHMENT_FS), "");
+}
