@@ -151,6 +151,11 @@ void writeback_forget_object(struct meta_inode *i);
 /* The last component of its key, as writeback_name keeps it. */
 struct text writeback_name_of(const struct meta_inode *i);
 
+/* The last change that its next step would bring to the store. The ctime of a clean file may be the store's. */
+uint64_t writeback_changed_ns(const struct meta_inode *i);
+/* *ret: the directory that is the scope of this marker; 0 if it is no marker. */
+int writeback_scope_see(struct run *u, const struct meta_inode *i, uint64_t *ret);
+
 /* --- writeback_lanes.c --- */
 struct writeback_place {
     uint64_t a, b;

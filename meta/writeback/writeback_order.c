@@ -3,7 +3,7 @@
  * Programs write an index or a marker after the data that it describes, and readers of the bucket rely on that order. So in mode fs
  *
  *      a small file   waits for the older large files in and below its directory
- *      a marker       waits for all older files there, also for blocked ones
+ *      a marker       waits for all older files in its scope (attachment_writeback.h), also for blocked ones
  *
  * Neither waits for a file that is open for writing. With --rw each close waits, which keeps the order by itself.
  *
@@ -13,22 +13,10 @@
 #include "meta/writeback/writeback_item.h"
 
 #include "base/bound.h"
+#include "meta/meta_own.h"
 
 #define GATES_MAX 256u
 #define PAGE_MAX  256u
-
-/* The last change that its next step would bring to the store. The ctime of a clean file may be the store's. */
-static uint64_t changed_ns(const struct meta_inode *i)
-{
-    uint64_t written_ns = i->flags & INODE_DIRTY ? (uint64_t)i->ctime_ns : 0;
-    return max(max(i->writeback_since_ns, i->writeback_moved_ns), written_ns);
-}
-
-static bool is_marker(const struct run *u, const struct meta_inode *i)
-{
-    return !S_ISDIR(i->mode) && attachment_writeback_is_marker(
-                                    &registry_find(&u->m->attachments, i->attachment)->writeback, i->writeback_name);
-}
 
 /* Keeps the first error that is no missing row, so that a loop can ask for all its rows at once. A damaged inode holds nobody back. */
 static int worse(int before, int r)
@@ -89,9 +77,11 @@ static int see_unbegun(struct run *u, uint64_t inode, struct writeback_order *o)
     struct meta_inode i;
     int r = see_inode(u, inode, &i);
     if (r < 0 || i.writeback_bytes < WRITEBACK_LARGE_BYTES || !i.nlink || i.writeback_flags & MARK_BLOCKED ||
-        writeback_has_writers(u, &i) || is_marker(u, &i))
+        writeback_has_writers(u, &i))
         return r;
-    return hold_above(u, o, &i, i.writeback_since_ns);
+    uint64_t scope;
+    r = writeback_scope_see(u, &i, &scope);
+    return r < 0 || scope ? r : hold_above(u, o, &i, i.writeback_since_ns);
 }
 
 /* A large upload that has begun has a gate. One that has not is due within WRITEBACK_DELAY_NS of the file's last change. */
@@ -124,7 +114,7 @@ static int small_waits(const struct writeback_item *t, const struct writeback_or
 {
     const struct meta_inode *i = &t->inode;
     bool overdue = t->u->now_ns >= i->writeback_since_ns + t->attachment->writeback.max_dirty_age_ms * WRITEBACK_MS;
-    uint64_t written_ns = overdue ? i->writeback_since_ns : changed_ns(i);
+    uint64_t written_ns = overdue ? i->writeback_since_ns : writeback_changed_ns(i);
     uint32_t n = hold_of(o, i->parent);
     const struct writeback_hold *both[] = {n < o->count ? &o->holds[n] : &o->everywhere, &o->everywhere};
     for (size_t k = 0; k < array_size(both); k++)
@@ -143,31 +133,49 @@ static int small_waits(const struct writeback_item *t, const struct writeback_or
 /* A marker that changes has to search again. */
 static uint64_t search_key(const struct meta_inode *marker)
 {
-    return hash_u64(marker->id ^ hash_u64(changed_ns(marker))) | 1;
+    return hash_u64(marker->id ^ hash_u64(writeback_changed_ns(marker))) | 1;
 }
 
-/* Among markers this is a total order, so that no two wait for each other. */
-static bool is_older(const struct run *u, const struct meta_inode *i, const struct meta_inode *marker)
+/* When a marker was written. The markers of one scope arrive in this order, which is total: no two wait for each other. */
+struct age {
+    uint64_t changed_ns;
+    int64_t ctime_ns;
+    uint64_t inode;
+};
+
+static struct age age_of(const struct meta_inode *i)
 {
-    if (!is_marker(u, i))
-        return i->writeback_since_ns <= changed_ns(marker);
-    if (changed_ns(i) != changed_ns(marker))
-        return changed_ns(i) < changed_ns(marker);
-    return i->ctime_ns != marker->ctime_ns ? i->ctime_ns < marker->ctime_ns : i->id < marker->id;
+    return (struct age){writeback_changed_ns(i), i->ctime_ns, i->id};
+}
+
+static bool is_older(struct age a, struct age b)
+{
+    if (a.changed_ns != b.changed_ns)
+        return a.changed_ns < b.changed_ns;
+    return a.ctime_ns != b.ctime_ns ? a.ctime_ns < b.ctime_ns : a.inode < b.inode;
+}
+
+/* The leader hears late of what a mount makes in an own directory. */
+static uint64_t unsaved_since_ns(const struct meta_inode *i)
+{
+    return i->own_session && !i->ufs_at.n ? min(i->writeback_since_ns, (uint64_t)i->btime_ns) : i->writeback_since_ns;
 }
 
 /* The kernel tells of a close a moment after close(2) has returned, so an open file counts for that long. Returns 1 or 0. */
-static int is_awaited(const struct writeback_item *t, uint64_t inode)
+static int is_awaited(const struct writeback_item *t, const struct meta_inode *scope, const struct meta_inode *i)
 {
-    struct meta_inode i;
-    int r = see_inode(t->u, inode, &i);
-    if (r < 0 || !i.nlink || !i.writeback_due_ns || i.writeback_flags & MARK_SAVED || !is_older(t->u, &i, &t->inode))
+    const struct age marker = age_of(&t->inode);
+    uint64_t its_scope;
+    if (!i->nlink || !i->writeback_due_ns || i->writeback_flags & MARK_SAVED || unsaved_since_ns(i) > marker.changed_ns)
+        return 0;
+    if (S_ISDIR(i->mode) && i->ufs_at.n && !(i->own_root == i->id && own_may_be_owned(t->u, i)))
+        return 0;
+    if (writeback_has_writers(t->u, i) && t->u->now_ns >= marker.changed_ns + WRITEBACK_DELAY_NS)
+        return 0;
+    int r = i->parent == scope->id ? 1 : is_above(t->u, scope->id, i);
+    if (r <= 0 || (r = writeback_scope_see(t->u, i, &its_scope)) < 0)
         return r;
-    if (S_ISDIR(i.mode) && i.ufs_at.n)
-        return 0;
-    if (writeback_has_writers(t->u, &i) && t->u->now_ns >= t->inode.writeback_since_ns + WRITEBACK_DELAY_NS)
-        return 0;
-    return i.parent == t->inode.parent ? 1 : is_above(t->u, t->inode.parent, &i);
+    return its_scope == scope->id ? is_older(age_of(i), marker) : its_scope != scope->parent;
 }
 
 /* All names of a directory that has at most PAGE_MAX. Returns how many. */
@@ -191,10 +199,12 @@ static int marker_waits(const struct writeback_item *t, struct writeback_plan *p
 {
     struct run *u = t->u;
     struct writeback_place page[PAGE_MAX];
-    struct meta_inode dir;
+    struct meta_inode dir, i;
     const struct writeback_place from = {0, fresh_at(&u->m->markers, search_key(&t->inode))};
     uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)PAGE_MAX), mark = see_mark(u);
-    int r = see_inode(u, t->inode.parent, &dir);
+    int r = writeback_scope_see(u, &t->inode, &dir.id);
+    if (r == 0)
+        r = see_inode(u, dir.id, &dir);
     if (r < 0)
         return r;
     bool by_name = dir.nlink == 2 && dir.entries <= most;
@@ -203,7 +213,9 @@ static int marker_waits(const struct writeback_item *t, struct writeback_plan *p
     r = min(count, 0);
     for (int n = 0; n < count && !p->awaited; n++) {
         see_release(u, mark);
-        int awaited = is_awaited(t, page[n].b);
+        int awaited = see_inode(u, page[n].b, &i);
+        if (awaited == 0)
+            awaited = is_awaited(t, &dir, &i);
         r = worse(r, awaited);
         p->awaited = awaited > 0 ? page[n].b : 0;
     }
@@ -227,7 +239,7 @@ int writeback_order_holds(const struct writeback_item *t, const struct writeback
     const struct meta_inode *i = &t->inode;
     if (S_ISDIR(i->mode) || is_cached(t->u, i->attachment))
         return 0;
-    if (is_marker(t->u, i))
+    if (attachment_key_is_marker(&t->attachment->writeback, t->wanted, NULL))
         return marker_waits(t, p);
     return unsaved && i->size < WRITEBACK_LARGE_BYTES ? small_waits(t, order, p) : 0;
 }

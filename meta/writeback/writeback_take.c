@@ -92,7 +92,7 @@ static void step_begin(struct take *k)
     /* A file that is closed and changed again faster than it uploads would never arrive. But the new content of a marker must wait
      * for the files that it names. */
     bool pressing = i->writeback_flags & MARK_URGENT && writeback_is_overdue(t) &&
-                    !attachment_writeback_is_marker(&t->attachment->writeback, i->writeback_name);
+                    !attachment_key_is_marker(&t->attachment->writeback, t->wanted, NULL);
     t->row.while_open = k->plan.step == WRITEBACK_UPLOAD && (pressing || writeback_has_writers(k->u, i));
     t->row.gate_ns = uploads_large(k) ? i->writeback_since_ns : 0;
     if (!(i->writeback_flags & MARK_ATTRIBUTES) && k->u->m->level >= META_LEVEL_MARKS)

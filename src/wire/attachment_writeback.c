@@ -45,18 +45,61 @@ static bool take_patterns(struct text value, struct text *ret)
     return true;
 }
 
-bool attachment_writeback_is_marker(const struct attachment_writeback *m, struct text name)
+/* Table formats keep their commits in a directory beside the data. The first row that matches counts. */
+static const struct {
+    const char *directory, *pattern;
+} known_markers[] = {
+    {"_delta_log", "*"},                         /* Delta Lake */
+    {"_spark_metadata", "*"},                    /* Spark's streaming file sink */
+    {"_versions", "*"},                          /* Lance */
+    {"metadata", "*.metadata.json"},             /* Iceberg */
+    {"metadata", "version-hint.text"},           /* Iceberg without a catalog */
+    {NULL, "_latest.manifest"},                  /* older Lance */
+    {NULL, "_SUCCESS"},                          /* Spark, Hadoop */
+    {NULL, "latest"},                            /* DeepSpeed */
+    {NULL, "latest_checkpointed_iteration.txt"}, /* Megatron-LM */
+    {NULL, ".metadata"},                         /* PyTorch distributed checkpoints */
+    {NULL, "__*.metadata"},                      /* the same, one for each rank */
+    {NULL, "commit_success.txt"},                /* Orbax */
+    {NULL, "_CHECKPOINT_METADATA"},              /* Orbax */
+    {NULL, "trainer_state.json"},                /* Hugging Face Trainer */
+    {NULL, "*.index.json"},                      /* sharded Hugging Face models */
+};
+
+enum marker_scope attachment_marker_scope(const struct attachment_writeback *m, struct text directory, struct text name)
 {
     char pattern[NAME_MAX + 1], s[NAME_MAX + 1];
-    if (text_equal(name, TEXT("_SUCCESS")) || text_equal(name, TEXT("latest")))
-        return true;
-    if (!m->markers.n || !name.n || name.n > NAME_MAX)
-        return false;
+    if (!name.n || name.n > NAME_MAX)
+        return MARKER_NONE;
     *(char *)mempcpy(s, name.p, name.n) = '\0';
+    for (size_t i = 0; i < array_size(known_markers); i++) {
+        const char *in = known_markers[i].directory;
+        if ((!in || text_equal(directory, text_of(in))) && fnmatch(known_markers[i].pattern, s, 0) == 0)
+            return in ? MARKER_PARENT : MARKER_DIRECTORY;
+    }
     for (struct text left = m->markers; left.n;)
         if (next_pattern(&left, pattern) && fnmatch(pattern, s, 0) == 0)
-            return true;
-    return false;
+            return MARKER_DIRECTORY;
+    return MARKER_NONE;
+}
+
+/* Takes the last name off a key, and leaves the '/' before it. */
+static struct text take_last_name(struct text *key)
+{
+    const uint32_t end = key->n;
+    while (key->n && key->p[key->n - 1] != '/')
+        key->n--;
+    return end ? (struct text){key->p + key->n, end - key->n} : TEXT("");
+}
+
+bool attachment_key_is_marker(const struct attachment_writeback *m, struct text key, struct text *ret_scope)
+{
+    const struct text name = take_last_name(&key);
+    struct text above = {key.p, key.n ? key.n - 1 : 0};
+    const enum marker_scope scope = attachment_marker_scope(m, take_last_name(&above), name);
+    if (scope && ret_scope)
+        *ret_scope = scope == MARKER_PARENT ? above : key;
+    return scope != MARKER_NONE;
 }
 
 int attachment_writeback_set(struct attachment_writeback *m, struct text name, struct text value,

@@ -22,5 +22,10 @@ bool attachment_has_unsaved(const struct rec_writeback_attachment *a, struct tex
 /* Is the store of this URI a file system? In a bucket, a directory exists as long as keys lie below it. */
 bool attachment_has_directories(struct text uri);
 
-/* Does a file of this name tell readers that the older files in and below its directory are complete? */
-bool attachment_writeback_is_marker(const struct attachment_writeback *m, struct text name);
+/* A marker tells readers that the older files in its scope are complete. The scope is a directory and all below it. */
+enum marker_scope { MARKER_NONE, MARKER_DIRECTORY, MARKER_PARENT /* of its directory */ };
+/* directory: the name of the file's directory; empty at the top of the attachment. */
+enum marker_scope attachment_marker_scope(const struct attachment_writeback *m, struct text directory,
+                                          struct text name);
+/* Is this the key of a marker? *ret_scope (may be NULL): the prefix of the keys in its scope. */
+bool attachment_key_is_marker(const struct attachment_writeback *m, struct text key, struct text *ret_scope);

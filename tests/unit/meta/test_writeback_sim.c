@@ -609,6 +609,41 @@ TEST(a_marker_waits_for_all_older_files_there_except_open_ones)
     ck_assert_str_eq(play(marker_after_all, 1, ATTACHMENT_FS), "'x/_SUCCESS' came before older data");
 }
 
+static void commits_after_data(struct world *w)
+{
+    struct task slow = {0};
+    const char *const directories[] = {"t/",          "t/day/", "t/_delta_log/", "t/_versions/",
+                                       "t/metadata/", "u/",     "u/_delta_log/"};
+    const char *const commits[] = {
+        "t/_delta_log/1.json",         "t/_delta_log/2.json",          "t/_versions/1.manifest",
+        "t/metadata/v1.metadata.json", "t/metadata/version-hint.text", "t/.metadata",
+        "t/commit_success.txt",        "t/trainer_state.json",         "t/model.safetensors.index.json"};
+    const char *const others[] = {"u/_delta_log/1.json", "t/metadata/snap.avro", "t/metadata/latest",
+                                  "t/v1.metadata.json"};
+    each_of (key, directories)
+        user_mkdir(w, *key);
+    user_save(w, "t/_delta_log/0.json", 1);
+    user_save(w, "t/day/part", 1);
+    each_of (key, commits)
+        user_save(w, *key, 1);
+    each_of (key, others)
+        user_save(w, *key, 1);
+    work_except(w, "t/day/part", &slow);
+    expect_early(w, "t/_delta_log/0.json", true);
+    each_of (key, commits)
+        expect_early(w, *key, false);
+    each_of (key, others)
+        expect_early(w, *key, true);
+    end_slowly(w, &slow);
+}
+
+TEST(commit_files_wait_for_the_data_of_their_table_or_checkpoint_without_a_parameter)
+{
+    ck_assert_str_eq(play(commits_after_data, 1, ATTACHMENT_FS), "");
+    mutant = marker_first;
+    ck_assert_str_eq(play(commits_after_data, 1, ATTACHMENT_FS), "'t/_delta_log/1.json' came before older data");
+}
+
 static void replacement(struct world *w)
 {
     preload(w, "latest");
