@@ -178,8 +178,23 @@ bool handle_of(const struct session_table *t, uint64_t inode, uint64_t session, 
     return false;
 }
 
+/* Grants belong to the session and the inode, so they last until the session's last handle for writing is closed. */
+static void pass_grants_on(const struct session_table *t, const struct handle *h)
+{
+    for (struct link *l = link_table_find(&t->inodes, h->by_inode.key); l; l = link_table_next(l)) {
+        struct handle *heir = container_of(l, struct handle, by_inode);
+        if (heir == h || heir->session != h->session || !handle_writes(heir))
+            continue;
+        heir->granted = min(heir->granted ?: h->granted, h->granted);
+        heir->granted_to = max(heir->granted_to, h->granted_to);
+        return;
+    }
+}
+
 void handle_remove(struct session_table *t, struct handle *h)
 {
+    if (h->granted)
+        pass_grants_on(t, h);
     link_table_remove(&t->handles, &h->by_id);
     link_table_remove(&t->inodes, &h->by_inode);
     list_remove(&h->of_session);

@@ -159,6 +159,19 @@ TEST(meta_content_grant_again_to_the_same_session_changes_nothing)
     rig_fini(&g);
 }
 
+TEST(meta_content_grants_last_until_the_last_writer_of_the_session_closes)
+{
+    start();
+    const struct file one = create("f"), two = {one.inode, reopen(one.inode, O_WRONLY)};
+    const uint64_t epoch = granted(one, 2).epoch;
+    ck_ok(SEND(&g, close, .inode = one.inode, .handle = one.handle));
+    granted(two, 0);
+    ck_assert_uint_eq(granted(two, 2).epoch, epoch);
+    ck_ok(SEND(&g, close, .inode = two.inode, .handle = two.handle));
+    ck_assert_uint_gt(granted((struct file){one.inode, reopen(one.inode, O_WRONLY)}, 2).epoch, epoch);
+    rig_fini(&g);
+}
+
 static struct rec_extent granted_avoiding(struct file f, uint32_t block, uint64_t worker)
 {
     ck_ok(SEND(&g, write_grant, .inode = f.inode, .handle = f.handle, .first_block = block, .count = 1, .near = worker,
