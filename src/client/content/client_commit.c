@@ -227,7 +227,8 @@ void client_commit_start(struct client_inode *in, uint64_t closing)
     in->writer.commit_call = &c->call;
     client_inode_ref(in);
     in->writer.commit_generation = in->writer.dirty_generation;
-    if (c->recount || in->writer.gather.count)
+    const uint64_t size = client_size_to_commit(in);
+    if (c->recount || in->writer.gather.count || size < in->layout.size)
         client_dirty(in); /* another commit follows */
     in->layout.told_bytes = in->layout.fresh_bytes;
     c->call.user = c;
@@ -236,7 +237,7 @@ void client_commit_start(struct client_inode *in, uint64_t closing)
         .inode = in->inode,
         .handle = closing ? closing : in->writer.grant_handle,
         .valid = COMMIT_SIZE | COMMIT_MTIME,
-        .size = in->layout.size,
+        .size = size,
         .mtime_ns = in->layout.times.mtime_ns,
         .atime_ns = in->layout.times.atime_ns,
         .known_mtime_ns = in->layout.times.told_mtime_ns,

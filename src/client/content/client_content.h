@@ -24,7 +24,7 @@
  *   state:
  *      client_writer.c    what we wrote                        client_times.c     when we wrote it
  *      client_io.c        waiting and ending of operations     client_track.c     open files, for a successor
- *      client_inode.c     identity, lock, references
+ *      client_inode.c     identity, lock, references           client_size.c      how writes raise the size
  *
  * Everything belongs to the loop, unless it says "any thread".
  */
@@ -185,6 +185,8 @@ struct client_io {
     uint64_t deadline_ns;
     uint64_t position, end;  /* READ: next byte to look at, end of what is read; WRITE: of what is written */
     uint64_t sequence;       /* order of writes and those that wait for them */
+    uint64_t ordered_size;   /* WRITE: the file's size without the writes that were submitted after it */
+    uint64_t reached;        /* WRITE: the highest end of its acknowledged pieces */
     uint64_t generation;     /* FLUSH...: committed when the inode's is there */
     uint32_t outstanding;    /* parts in flight */
     uint32_t crc, crc_bytes; /* gathered: of all its data */
@@ -253,6 +255,7 @@ struct client_extent *client_extent_from(const struct client_inode *in,
 bool client_extent_taken(const struct client_inode *in, const struct client_extent *e, const struct rec_extent *r,
                          bool granted);
 int client_extent_put(struct client_inode *in, const struct rec_extent *e, bool granted);
+void client_extents_end_grants(struct client_inode *in); /* the next write of each block asks the master */
 bool client_extent_has(const struct client_extent *e, uint64_t worker);
 /* Under the lock, or on the loop. */
 bool client_extent_reads_from(const struct client_extent *e, uint64_t worker);
@@ -530,6 +533,11 @@ void client_truncates_next(struct client_inode *in);
 bool client_truncate_hold(struct client_call *call); /* it waits, or is under way already */
 void client_truncate_ended(struct client_call *call);
 void client_truncated(struct client_inode *in, const struct curvine_attr *attr, const struct rec_layout *l);
+
+/* ---- the size of a file that is being written ---- */
+void client_size_grow(struct client_io *io, uint64_t end); /* the workers have all of io that lies before `end` */
+uint64_t client_size_to_commit(const struct client_inode *in);
+void client_size_rewind(struct client_inode *in); /* unfinished writes send again what lies beyond the size */
 
 /* ---- gathered writes ---- */
 bool client_gather_takes(struct client_io *io);   /* true: the WRITE is copied, and may be answered */

@@ -40,6 +40,13 @@ static int extent_reserve(struct client_inode *in)
     return 0;
 }
 
+void client_extents_end_grants(struct client_inode *in)
+{
+    for (uint32_t i = 0; i < in->layout.extent_count; i++)
+        in->layout.extents[i].granted = false;
+    in->writer.grant_next = 0;
+}
+
 bool client_extent_has(const struct client_extent *e, uint64_t worker)
 {
     for (uint32_t k = 0; k < e->replica_count; k++)

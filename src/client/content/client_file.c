@@ -32,6 +32,16 @@ static int take_layout(struct client_inode *in, struct curvine_request *q, const
     return r;
 }
 
+static bool has_writer(const struct client_inode *in)
+{
+    list_for_each (e, &in->open_files) {
+        const struct curvine_file *f = list_entry(e, struct curvine_file, link);
+        if ((f->flags & O_ACCMODE) != O_RDONLY && !f->released)
+            return true;
+    }
+    return false;
+}
+
 int client_file_new(struct curvine *cv, struct curvine_request *q, const struct rec_layout *layout, uint64_t sent_ns)
 {
     q->file = NULL;
@@ -52,6 +62,8 @@ int client_file_new(struct curvine *cv, struct curvine_request *q, const struct 
         return r;
     }
     client_touch_earlier(in, layout);
+    if ((q->flags & O_ACCMODE) != O_RDONLY && !has_writer(in)) /* the master forgets them with the last writer */
+        client_extents_end_grants(in);
     bool overtaken = *client_noticed_ns(cv, in->inode) >= sent_ns;
     if (overtaken)
         client_layout_expire(in);

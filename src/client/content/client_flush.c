@@ -490,6 +490,7 @@ static void flush_go(struct client_io *io)
 
 void client_flush(struct client_io *io)
 {
+    io->request->file->released |= io->request->op == CURVINE_RELEASE;
     client_gather_flush(io);
     flush_go(io);
 }

@@ -128,10 +128,8 @@ static void allocate_end(struct client_io *io)
     if (io->error == -CV_UNKNOWN_MESSAGE) /* a worker of an older version */
         io->error = -EOPNOTSUPP;
     if (!io->error) {
-        pthread_rwlock_wrlock(&in->lock);
         if (grows(io))
-            in->layout.size = max((uint64_t)in->layout.size, io->end);
-        pthread_rwlock_unlock(&in->lock);
+            client_size_grow(io, io->end);
         client_times_written(io); /* also where there was nothing to do, as on other file systems */
         client_dirty(in);
     }

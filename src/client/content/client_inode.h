@@ -285,6 +285,7 @@ struct curvine_file {
     bool stale, reopening, refused;  /* client_reopen.c */
     bool locked, lock_lost;          /* a lock was taken through it; and ended with the session */
     bool append_only;                /* the inode was, when it was opened */
+    bool released;                   /* its RELEASE has begun */
     bool closing;                    /* its handle is being closed: not opened again, the file may be freed any time */
     bool closes_later;               /* RELEASE does not wait until the master has closed its handle */
     uint32_t errors_told;            /* of inode.error_count */

@@ -241,7 +241,21 @@ static bool is_on_its_way(const struct client_inode *in, uint32_t block)
     return false;
 }
 
-/* A writer that continues where the last grant ended gets more at a time. A block moves only when its old worker can no longer
+/* A writer that continues where the last grant ended gets more at a time, but no block that it is writing already: a new epoch would
+ * start from the committed length. */
+static uint32_t blocks_to_ask_for(const struct client_inode *in, uint32_t block)
+{
+    uint32_t most =
+        block && block == in->writer.grant_next ? min(in->writer.grant_count * 2, (uint32_t)GRANT_AHEAD) : 1;
+    for (uint32_t n = 1; n < most; n++) {
+        const struct client_extent *e = client_extent_find(in, block + n);
+        if (e && max(e->valid, e->sent) > e->committed)
+            return n;
+    }
+    return most;
+}
+
+/* A block moves only when its old worker can no longer
  * acknowledge anything. A grant may bring a new epoch, so one for overwriting or renewing waits likewise. */
 static void want_grant(struct client_inode *in, uint32_t block, bool overwrites, uint64_t deadline_ns)
 {
@@ -260,8 +274,7 @@ static void want_grant(struct client_inode *in, uint32_t block, bool overwrites,
     m->user = in;
     in->writer.grant_call = m;
     client_inode_ref(in);
-    in->writer.grant_count =
-        block && block == in->writer.grant_next ? min(in->writer.grant_count * 2, (uint32_t)GRANT_AHEAD) : 1;
+    in->writer.grant_count = blocks_to_ask_for(in, block);
     in->writer.grant_first = block;
     in->writer.grant_renews = e && e->renews;
     struct msg_write_grant q = {
@@ -300,6 +313,31 @@ static void converted(struct client_piece *p, int result)
     }
 }
 
+static uint64_t start_of(const struct client_piece *p)
+{
+    return ((uint64_t)p->block << p->in->layout.shift) + p->offset;
+}
+
+/* p is acknowledged. The size follows its write up to the first piece that is unfinished or has failed. */
+static void raise_size(const struct client_piece *p)
+{
+    struct client_io *io = p->io;
+    uint64_t end = io->position;
+    io->reached = max(io->reached, start_of(p) + p->n);
+    if (io->error)
+        return;
+    unsigned others = io->outstanding - 1;
+    for (const struct list *e = p->in->writer.pieces.next; others && e != &p->in->writer.pieces; e = e->next) {
+        const struct client_piece *q = list_entry(e, struct client_piece, link);
+        if (q == p || q->io != io)
+            continue;
+        end = min(end, start_of(q));
+        others--;
+    }
+    if (end > start_of(p))
+        client_size_grow(io, end);
+}
+
 static void piece_end(struct client_piece *p, int result)
 {
     struct client_inode *in = p->in;
@@ -318,10 +356,9 @@ static void piece_end(struct client_piece *p, int result)
             in->layout.fresh_bytes += min(max(e->valid, p->offset + p->n) - e->valid, p->n);
             e->valid = max(e->valid, p->offset + p->n);
         }
-        uint64_t end = ((uint64_t)p->block << in->layout.shift) + p->offset + p->n;
-        if (io && io->grows && end > in->layout.size)
-            in->layout.size = end;
         pthread_rwlock_unlock(&in->lock);
+        if (io && io->grows)
+            raise_size(p);
         if (io && !io->gathered)
             client_times_written(io);
         client_dirty(in);

@@ -136,9 +136,8 @@ static void spill(struct client_inode *in, uint64_t now)
         return client_commit_start(in, 0);
     if (w->commit_call || w->counting || w->reopening)
         return;
-    for (uint32_t i = 0; i < in->layout.extent_count; i++)
-        in->layout.extents[i].granted = false;
-    w->grant_next = 0;
+    client_extents_end_grants(in);
+    client_size_rewind(in);      /* the upload ends at the size */
     client_blocks_let_go_of(in); /* a worker frees nothing of a file that is open here */
     ask(in, ASKER_IDLE, now);
 }

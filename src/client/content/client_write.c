@@ -131,6 +131,8 @@ void client_write_ended(struct client_io *io)
 {
     struct client_inode *in = io->inode;
     if (!io->error && in->layout.flags & LAYOUT_SHARED && !io->state && client_inode_dirty(in)) {
+        if (client_size_to_commit(in) < min(io->end, (uint64_t)in->layout.size)) /* an earlier write is unfinished */
+            return client_io_wait(io, &in->writer.drain_waiting, client_write_ended);
         io->state = 1;
         client_commit_wait(io, 0, write_end);
         return;
@@ -181,6 +183,7 @@ static void write_go(struct client_io *io)
             return;
         }
         io->started = true;
+        io->ordered_size = in->layout.size;
     }
     if (!io->error && io->position < io->end)
         io->error = make_pieces(io);

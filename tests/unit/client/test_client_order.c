@@ -138,7 +138,8 @@ TEST(or_on_the_worker)
 
 static int forget_grant(void *arg)
 {
-    rig.files[0].rows[0].granted_to = 0;
+    for (unsigned i = 0; i < RIG_BLOCKS; i++)
+        rig.files[0].rows[i].granted_to = 0;
     return 0;
 }
 
@@ -173,5 +174,113 @@ TEST(a_piece_that_is_acknowledged_after_a_new_epoch_has_cut_it_off_goes_again)
     ck_ok(curvine_fsync(f));
     for (uint64_t i = 0; i < 3; i++)
         expect_part(i * PART);
+    end_file(cv, f);
+}
+
+/* The rig's workers are those of 0.3: a reader's first contact cuts the block. */
+TEST(a_grant_ahead_leaves_out_a_block_with_uncommitted_bytes)
+{
+    uint8_t byte;
+    begin(0);
+    ck_assert_int_eq(curvine_pwrite(f, part, PART, 2L * RIG_BLOCK), PART);
+    ck_ok(rig_flush(cv, f));
+    loop_call(rig.loop, forget_grant, NULL);
+    ck_assert_int_eq(curvine_pwrite(f, part, PART, 0), PART);
+    ck_assert_int_eq(curvine_pwrite(f, part, PART, 2L * RIG_BLOCK + PART), PART);
+    ck_assert_int_eq(curvine_pwrite(f, part, PART, RIG_BLOCK), PART);
+    struct curvine *other = rig_client(&rig);
+    ck_assert_int_eq(curvine_pread(rig_open_file(other, 0, O_RDONLY), &byte, 1, 2L * RIG_BLOCK), 1);
+    curvine_close(other);
+    ck_ok(curvine_fsync(f));
+    expect_part(2L * RIG_BLOCK + PART);
+    end_file(cv, f);
+}
+
+TEST(grants_end_with_the_last_writer_though_a_reader_stays)
+{
+    begin(0);
+    struct curvine_file *reader = rig_open_file(cv, 0, O_RDONLY);
+    ck_assert_int_eq(curvine_pwrite(f, part, PART, 0), PART);
+    ck_ok(curvine_file_close(f));
+    f = rig_open_file(cv, 0, O_RDWR);
+    ck_assert_int_eq(curvine_pwrite(f, part, PART, PART), PART);
+    ck_assert_int_eq(rig.asked[MSG_write_grant & 0xff], 2);
+    ck_ok(curvine_file_close(reader));
+    end_file(cv, f);
+}
+
+/* After rig.hold_commit was set. */
+static uint64_t size_of_timed_commit(void)
+{
+    wait_held();
+    loop_call(rig.loop, rig_commit_go, &rig);
+    return rig.files[0].size;
+}
+
+TEST(the_size_stops_before_a_slow_piece_of_a_write_that_crosses_blocks)
+{
+    const uint64_t size = RIG_BLOCK - PART / 2;
+    struct write slow;
+    begin(0);
+    ck_assert_int_eq(curvine_pwrite(f, part, PART, size - PART), PART);
+    ck_ok(rig_flush(cv, f));
+    rig.hold_commit = true;
+    write_slowly(&slow, size);
+    ck_assert_uint_eq(size_of_timed_commit(), size);
+    ck_assert_uint_eq(curvine_file_size(f), size);
+    release();
+    ck_assert_int_eq(write_end(&slow), PART);
+    ck_ok(rig_flush(cv, f));
+    ck_assert_uint_eq(rig.files[0].size, size + PART);
+    end_file(cv, f);
+}
+
+TEST(a_commit_leaves_out_a_write_that_has_overtaken_a_slow_one)
+{
+    struct write slow;
+    begin(0);
+    ck_assert_int_eq(curvine_pwrite(f, part, PART, 0), PART);
+    ck_ok(rig_flush(cv, f));
+    rig.hold_commit = true;
+    write_slowly(&slow, PART);
+    ck_assert_int_eq(curvine_pwrite(f, part, PART, 2L * PART), PART);
+    ck_assert_uint_eq(size_of_timed_commit(), PART);
+    release();
+    ck_assert_int_eq(write_end(&slow), PART);
+    ck_ok(rig_flush(cv, f));
+    ck_assert_uint_eq(rig.files[0].size, 3L * PART);
+    end_file(cv, f);
+}
+
+TEST(a_flush_commits_an_earlier_write_that_lies_beyond_a_later_slow_one)
+{
+    struct write far, slow;
+    struct flush flush;
+    begin(0);
+    write_slowly(&far, RIG_BLOCK);
+    struct rpc_request *held = atomic_exchange(&rig.workers[0].held_write, NULL);
+    flush_begin(&flush, cv, f);
+    write_slowly(&slow, 0);
+    held = atomic_exchange(&rig.workers[0].held_write, held);
+    release();
+    ck_assert_int_eq(write_end(&far), PART);
+    ck_ok(flush_end(&flush));
+    ck_assert_uint_eq(rig.files[0].size, RIG_BLOCK + PART);
+    rig.workers[0].held_write = held;
+    release();
+    ck_assert_int_eq(write_end(&slow), PART);
+    end_file(cv, f);
+}
+
+TEST(the_size_stops_before_a_piece_that_has_failed)
+{
+    const uint64_t size = RIG_BLOCK - PART / 2;
+    begin(0);
+    ck_assert_int_eq(curvine_pwrite(f, part, PART, size - PART), PART);
+    rig.workers[0].error[WRITES] = -EIO;
+    rig.workers[0].trouble[WRITES] = 1;
+    ck_assert_int_eq(curvine_pwrite(f, part, PART, size), -EIO);
+    ck_ok(rig_flush(cv, f));
+    ck_assert_uint_eq(rig.files[0].size, size);
     end_file(cv, f);
 }
