@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/error.h"
+#include "base/file.h"
 #include "cli/host.h"
 #include "io/net.h"
 
@@ -59,22 +60,17 @@ static const char *set_elsewhere(const struct config *config, const char *host_f
 
 static int write_file(const char *path, const char *address, const char *master_port)
 {
-    char new[4200];
-    snprintf(new, sizeof(new), "%s.new", path);
-    FILE *f = fopen(new, "we");
-    if (!f)
-        return -errno;
-    fprintf(f, "# Written by \"cv cluster init\", which changes it: cv cluster init --listen ADDRESS.\n"
-               "# curvine.yaml overrides it.\n");
+    struct buf b cleanup(buf_fini) = {0};
+    int r = buf_printf(&b, "# Written by \"cv cluster init\", which changes it: cv cluster init --listen ADDRESS.\n"
+                           "# curvine.yaml overrides it.\n");
     if (!is_wildcard(address) && !host_is_loopback(address)) /* then nobody listens on the loopback */
-        fprintf(f, "cluster:\n  masters: [\"%s%s%s:%s\"]\n", strchr(address, ':') ? "[" : "", address,
-                strchr(address, ':') ? "]" : "", master_port);
-    fprintf(f, "master:\n  listen: \"%s\"\nworker:\n  listen: \"%s\"\n", address, address);
+        r = r
+                ?: buf_printf(&b, "cluster:\n  masters: [\"%s%s%s:%s\"]\n", strchr(address, ':') ? "[" : "", address,
+                              strchr(address, ':') ? "]" : "", master_port);
+    r = r ?: buf_printf(&b, "master:\n  listen: \"%s\"\nworker:\n  listen: \"%s\"\n", address, address);
     if (!host_is_loopback(address)) /* a journal that votes alone opens no port; with others it must be reached */
-        fprintf(f, "journal:\n  listen: \"%s\"\n", address);
-    int r = ferror(f) || fchmod(fileno(f), 0644) < 0 || fflush(f) != 0 || fsync(fileno(f)) < 0 ? -EIO : 0;
-    fclose(f);
-    return r == 0 && rename(new, path) < 0 ? -errno : r;
+        r = r ?: buf_printf(&b, "journal:\n  listen: \"%s\"\n", address);
+    return r ?: file_replace(AT_FDCWD, path, &(struct file_content){b.p, b.n, 0644, .ignore_umask = true});
 }
 
 int host_listen(struct cli *cli, const char *address, bool asked)

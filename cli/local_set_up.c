@@ -18,6 +18,7 @@
 
 #include "auth/auth_file.h"
 #include "base/error.h"
+#include "base/file.h"
 #include "base/random.h"
 #include "base/uuid.h"
 #include "cli/local.h"
@@ -76,30 +77,18 @@ static unsigned free_port(void)
     return 0;
 }
 
-/* What dir's names are now they stay, also after a power cut. */
-static int sync_dir(const char *dir)
-{
-    int fd cleanup(closep) = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    return fd < 0 || fsync(fd) < 0 ? -errno : 0;
-}
+/* The text of a file, until end_file() stores it. */
+struct draft {
+    char *p;
+    size_t n;
+};
 
-/* A new file under another name: what is under its own is always whole. */
-static FILE *begin_file(const char *path)
+static int end_file(FILE *f, struct draft *d, const char *path)
 {
-    char temporary[LOCAL_DIR_MAX + 64];
-    snprintf(temporary, sizeof(temporary), "%s.tmp", path);
-    return fopen(temporary, "we");
-}
-
-static int end_file(FILE *f, const char *path, const char *dir)
-{
-    char temporary[LOCAL_DIR_MAX + 64];
-    snprintf(temporary, sizeof(temporary), "%s.tmp", path);
-    int r = ferror(f) || fflush(f) != 0 || fsync(fileno(f)) < 0 ? -EIO : 0;
-    fclose(f);
-    if (r == 0 && rename(temporary, path) < 0)
-        r = -errno;
-    return r < 0 ? r : sync_dir(dir);
+    bool failed = ferror(f);
+    int r = fclose(f) != 0 || failed ? -ENOMEM : file_replace(AT_FDCWD, path, &(struct file_content){d->p, d->n, 0666});
+    free(d->p);
+    return r;
 }
 
 /* A tenth of what is free, not more than a developer's machine has to spare. */
@@ -192,14 +181,15 @@ static int write_worker_config(const char *dir, unsigned worker, struct local_si
 {
     char path[PATH_SIZE];
     local_worker_config(dir, worker, path, sizeof(path));
-    FILE *f = begin_file(path);
+    struct draft d = {0};
+    FILE *f = open_memstream(&d.p, &d.n);
     if (!f)
         return -errno;
     fprintf(f, "# Worker %u of the cluster in this directory: see curvine.yaml.\n", worker);
     write_cluster(f, dir, 1, size.masters);
     fputc('\n', f);
     write_worker(f, dir, worker, size);
-    return end_file(f, path, dir);
+    return end_file(f, &d, path);
 }
 
 int local_add_gateway(struct cli *cli, const char *dir)
@@ -208,14 +198,15 @@ int local_add_gateway(struct cli *cli, const char *dir)
     local_gateway_config(dir, path, sizeof(path));
     if (access(path, F_OK) == 0)
         return CLI_OK;
-    FILE *f = begin_file(path);
+    struct draft d = {0};
+    FILE *f = open_memstream(&d.p, &d.n);
     if (!f)
         return cli_fail(cli, -errno, NULL, "write '%s'", path);
     fprintf(f, "# The gateway of the cluster in this directory. Without this file, the cluster has none.\n");
     write_cluster(f, dir, 1, local_masters(dir));
     fprintf(f, "\ngateway:\n  listen: 127.0.0.1:%u\n", free_port());
     fprintf(f, "  http_port: %u\n", free_port());
-    int r = end_file(f, path, dir);
+    int r = end_file(f, &d, path);
     return r < 0 ? cli_fail(cli, r, NULL, "write '%s'", path) : CLI_OK;
 }
 
@@ -224,13 +215,14 @@ static int write_config(const char *dir, unsigned node, struct local_size size)
     unsigned masters = size.masters;
     char path[PATH_SIZE];
     local_config(dir, node, path, sizeof(path));
-    FILE *f = begin_file(path);
+    struct draft d = {0};
+    FILE *f = open_memstream(&d.p, &d.n);
     if (!f)
         return -errno;
     if (node > 1) {
         fprintf(f, "# Journal and master %u of the cluster in this directory: see curvine.yaml.\n", node);
         write_node(f, dir, node, masters);
-        return end_file(f, path, dir);
+        return end_file(f, &d, path);
     }
     fprintf(
         f,
@@ -242,7 +234,7 @@ static int write_config(const char *dir, unsigned node, struct local_size size)
                 "# for the others. What they should agree on, change in all.\n");
     write_node(f, dir, node, masters);
     write_worker(f, dir, 1, size);
-    return end_file(f, path, dir);
+    return end_file(f, &d, path);
 }
 
 /* curvine.yaml last: when it is there, all are, and are the user's from then on. */
@@ -279,11 +271,9 @@ static int cluster_id(const char *dir, char id[UUID_STRING], bool *ret_again)
     if (*ret_again)
         return 0;
     uuid_format(uuid_new(), id);
-    f = begin_file(path);
-    if (!f)
-        return -errno;
-    fprintf(f, "%s\n", id);
-    return end_file(f, path, dir);
+    char line[UUID_STRING + 1];
+    snprintf(line, sizeof(line), "%s\n", id);
+    return file_replace(AT_FDCWD, path, &(struct file_content){line, strlen(line), 0666});
 }
 
 static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *ftw)
@@ -371,7 +361,7 @@ static int format_all(const struct set_up *s)
         r = format_node(s, node);
     for (unsigned worker = 1; r == 0 && worker <= local_workers(s->dir); worker++)
         r = format_worker(s, worker);
-    return r < 0 ? r : sync_dir(s->dir);
+    return r < 0 ? r : file_sync_dir(s->dir);
 }
 
 static int make_dirs(const char *dir, unsigned masters)
@@ -454,6 +444,6 @@ int local_set_up(struct cli *cli, const char *dir, struct local_size size)
         return cli_fail(cli, r, NULL, "format the data directories in '%s'", dir);
     snprintf(path, sizeof(path), "%s/cluster-id.new", dir);
     snprintf(done, sizeof(done), "%s/cluster-id", dir);
-    r = rename(path, done) < 0 ? -errno : sync_dir(dir); /* before a daemon runs: see remove_folder */
+    r = rename(path, done) < 0 ? -errno : file_sync_dir(dir); /* before a daemon runs: see remove_folder */
     return r < 0 ? cli_fail(cli, r, NULL, "write '%s'", done) : CLI_OK;
 }

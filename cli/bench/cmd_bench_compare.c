@@ -3,22 +3,12 @@
 #include <fcntl.h>
 
 #include "base/error.h"
+#include "base/file.h"
 #include "base/utf8.h"
 #include "cli/bench/bench.h"
 
 #define FILE_BYTES_MAX (1u << 20)
 #define NOISE_PERCENT  5.0 /* a difference below this, or below the spread of either run, counts as none */
-
-static int read_file(const char *path, struct buf *ret)
-{
-    int fd cleanup(closep) = open(path, O_RDONLY | O_CLOEXEC);
-    int r = fd < 0 ? -errno : buf_reserve(ret, FILE_BYTES_MAX);
-    for (ssize_t n; r == 0 && (n = read(fd, ret->p + ret->n, FILE_BYTES_MAX - ret->n)) != 0;) {
-        r = n < 0 ? -errno : 0;
-        ret->n += (size_t)max(n, 0);
-    }
-    return ret->n == FILE_BYTES_MAX ? -EFBIG : r;
-}
 
 static double number(const json_t *test, const char *name)
 {
@@ -48,7 +38,7 @@ static int load(struct cli *cli, const char *path, json_t **ret)
     struct buf bytes cleanup(buf_fini) = {0}, content cleanup(buf_fini) = {0};
     char why[128];
     uint32_t line;
-    int r = read_file(path, &bytes);
+    int r = file_read_whole(path, FILE_BYTES_MAX, &bytes);
     if (r == 0 && utf8_read(bytes.p, bytes.n, &content, &line, why, sizeof(why)) == 0)
         *ret = json_loadb((const char *)content.p, content.n, 0, NULL);
     if (r == 0 && !is_run(*ret))

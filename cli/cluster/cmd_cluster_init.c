@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/error.h"
+#include "base/file.h"
 #include "base/uuid.h"
 #include "cli/auth/cluster_key.h"
 #include "cli/host.h"
@@ -41,13 +42,9 @@ static int read_id(char id[UUID_STRING])
 
 static int write_id(const struct plan *p)
 {
-    FILE *f = fopen(ID_FILE ".new", "we");
-    if (!f)
-        return -errno;
-    fprintf(f, "%s\n", p->id);
-    int r = ferror(f) || fflush(f) != 0 || fsync(fileno(f)) < 0 ? -EIO : 0;
-    fclose(f);
-    return r == 0 && rename(ID_FILE ".new", ID_FILE) < 0 ? -errno : r;
+    char line[UUID_STRING + 1];
+    snprintf(line, sizeof(line), "%s\n", p->id);
+    return file_replace(AT_FDCWD, ID_FILE, &(struct file_content){line, strlen(line), 0666});
 }
 
 /* What was formatted here before, and for whom. */

@@ -4,13 +4,13 @@
 #include <search.h>
 
 #include "base/error.h"
+#include "base/file.h"
 #include "base/utf8.h"
 #include "cli/connect.h"
 #include "cli/jobs/job_order.h"
 #include "cli/mount/attachment_keys.h"
 
 #define LIST_BYTES_MAX (256u << 20)
-#define READ_BYTES     65536
 
 static void cut_slashes(char *path)
 {
@@ -38,19 +38,8 @@ static int namespace_path(struct job_order *o, const char *argument, char path[J
 
 static int read_whole(const char *file, struct buf *ret)
 {
-    int fd cleanup(closep) = strcmp(file, "-") == 0 ? dup(STDIN_FILENO) : open(file, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return -errno;
-    for (ssize_t n = 1; n > 0; ret->n += (size_t)n) {
-        int r = ret->n > LIST_BYTES_MAX ? -EFBIG : buf_reserve(ret, READ_BYTES);
-        if (r < 0)
-            return r;
-        n = read(fd, ret->p + ret->n, READ_BYTES);
-        if (n < 0)
-            return -errno;
-    }
-    ret->p[ret->n] = '\0';
-    return 0;
+    return strcmp(file, "-") == 0 ? file_read_fd(STDIN_FILENO, LIST_BYTES_MAX, ret)
+                                  : file_read_whole(file, LIST_BYTES_MAX, ret);
 }
 
 /* The entries, each ended by a zero. */

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/cleanup.h"
+#include "base/file.h"
 
 #define FILE_MAX (1u << 20)
 
@@ -76,21 +77,6 @@ static int to_utf8(struct buf *b)
     return r;
 }
 
-static int read_all(int fd, struct buf *ret)
-{
-    for (;;) {
-        int r = buf_reserve(ret, 4096);
-        if (r < 0)
-            return r;
-        ssize_t n = read(fd, ret->p + ret->n, 4096);
-        if (n <= 0)
-            return n < 0 ? -errno : 0;
-        ret->n += (size_t)n;
-        if (ret->n > FILE_MAX)
-            return -EFBIG;
-    }
-}
-
 int param_file_read(const char *file, struct buf *ret, char *why, size_t size)
 {
     struct stat st;
@@ -104,7 +90,7 @@ int param_file_read(const char *file, struct buf *ret, char *why, size_t size)
         snprintf(why, size, "others can read '%s', which may hold secrets: chmod 600 it first", file);
         return -EINVAL;
     }
-    int r = read_all(fd, ret);
+    int r = file_read_fd(fd, FILE_MAX, ret);
     r = r < 0 ? r : to_utf8(ret);
     if (r == 0 && ret->n && memchr(ret->p, 0, ret->n))
         r = -EILSEQ;

@@ -17,6 +17,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/file.h"
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/random.h"
@@ -66,15 +67,7 @@ static int ident_write(int dir_fd, struct uuid cluster)
         .created_ns = htole64(clock_wall_ns()),
     };
     id.crc = htole32(crc32c(0, &id, offsetof(struct master_ident, crc)));
-    int fd cleanup(closep) = openat(dir_fd, MASTER_FILE_IDENT NEW, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    if (fd < 0)
-        return -errno;
-    ssize_t n = write(fd, &id, sizeof(id));
-    if (n != sizeof(id))
-        return n < 0 ? -errno : -ENOSPC;
-    return fsync(fd) < 0 || renameat(dir_fd, MASTER_FILE_IDENT NEW, dir_fd, MASTER_FILE_IDENT) < 0 || fsync(dir_fd) < 0
-               ? -errno
-               : 0;
+    return file_replace(dir_fd, MASTER_FILE_IDENT, &(struct file_content){&id, sizeof(id), 0600});
 }
 
 /* Is there anything but what an interrupted format may leave behind? */
@@ -221,14 +214,7 @@ static int state_read(int dir_fd, char out[MASTER_STATE_MAX + 1])
 /* Replace a small file in one step. */
 static int file_write(int dir_fd, const char *name, const char *text, size_t n)
 {
-    char new_name[MASTER_STATE_MAX + 32];
-    snprintf(new_name, sizeof(new_name), "%s" NEW, name);
-    int fd cleanup(closep) = openat(dir_fd, new_name, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    if (fd < 0)
-        return -errno;
-    if (write(fd, text, n) != (ssize_t)n)
-        return -EIO;
-    return fsync(fd) < 0 || renameat(dir_fd, new_name, dir_fd, name) < 0 || fsync(dir_fd) < 0 ? -errno : 0;
+    return file_replace(dir_fd, name, &(struct file_content){text, n, 0600});
 }
 
 int master_dir_condemn(const char *path, const char *state, const char *why)

@@ -3,12 +3,12 @@
 
 #include <ctype.h>
 #include <fcntl.h>
-#include <libgen.h>
 #include <limits.h>
 #include <sys/stat.h>
 
 #include "base/cleanup.h"
 #include "base/error.h"
+#include "base/file.h"
 
 void auth_file_wipe(struct auth_file *f)
 {
@@ -73,32 +73,17 @@ int auth_file_read(const char *path, struct auth_file *ret)
     return r;
 }
 
-static int fill(int fd, struct text text, gid_t group)
-{
-    if (group != (gid_t)-1 && (fchown(fd, (uid_t)-1, group) < 0 || fchmod(fd, 0640) < 0))
-        return -errno;
-    ssize_t n = write(fd, text.p, text.n);
-    if (n != (ssize_t)text.n)
-        return n < 0 ? -errno : -ENOSPC;
-    return fsync(fd) < 0 ? -errno : 0;
-}
-
 int auth_file_write_text(const char *path, struct text text, gid_t group, bool replaces)
 {
-    char temporary[PATH_MAX];
-    if (snprintf(temporary, sizeof(temporary), "%s.XXXXXX", path) >= (int)sizeof(temporary))
-        return -ENAMETOOLONG;
-    int fd cleanup(closep) = mkostemp(temporary, O_CLOEXEC);
-    if (fd < 0)
-        return -errno;
-    int r = fill(fd, text, group);
-    if (r == 0 && (replaces ? rename(temporary, path) : link(temporary, path)) < 0)
-        r = -errno;
-    (void)unlink(temporary);
-    if (r < 0)
-        return r;
-    int dir cleanup(closep) = open(dirname(temporary), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    return dir < 0 || fsync(dir) < 0 ? -errno : 0;
+    bool for_group = group != (gid_t)-1;
+    const struct file_content content = {.p = text.p,
+                                         .n = text.n,
+                                         .mode = for_group ? 0640 : 0600,
+                                         .ignore_umask = for_group,
+                                         .group = for_group ? &group : NULL,
+                                         .shared_dir = true,
+                                         .exclusive = !replaces};
+    return file_replace(AT_FDCWD, path, &content);
 }
 
 int auth_file_write(const char *path, const struct auth_file *f, gid_t group, bool replaces)

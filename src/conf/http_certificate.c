@@ -10,6 +10,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/file.h"
 #include "base/log.h"
 
 #define PEM_MAX (1u << 20)
@@ -56,14 +57,7 @@ static bool is_same(const struct buf *a, const struct buf *b)
 static int read_file(const char *path, struct buf *out)
 {
     int fd cleanup(closep) = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    if (fd < 0 || buf_reserve(out, PEM_MAX + 1) < 0)
-        return fd < 0 ? -errno : -ENOMEM;
-    ssize_t n = read(fd, out->p, PEM_MAX);
-    if (n < 0)
-        return -errno;
-    out->p[n] = '\0';
-    out->n = (size_t)n;
-    return 0;
+    return fd < 0 ? -errno : file_read_fd(fd, PEM_MAX, out);
 }
 
 static int pem_read(const struct http_tls *files, struct pem *out)

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/error.h"
+#include "base/file.h"
 #include "base/log.h"
 #include "wire/record.h"
 
@@ -93,15 +94,7 @@ static int take_over(struct settings *s, struct text encoded)
 
 static int write_copy(const char *path, struct text encoded)
 {
-    int dir cleanup(closep) = open(path, O_DIRECTORY | O_CLOEXEC);
-    int fd cleanup(closep) =
-        dir < 0 ? -1 : openat(dir, COPY_NAME ".new", O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    if (fd < 0)
-        return -errno;
-    ssize_t n = encoded.n ? write(fd, encoded.p, encoded.n) : 0;
-    if (n != encoded.n)
-        return n < 0 ? -errno : -ENOSPC;
-    return fsync(fd) < 0 || renameat(dir, COPY_NAME ".new", dir, COPY_NAME) < 0 ? -errno : 0;
+    return file_replace_in(path, COPY_NAME, &(struct file_content){encoded.p, encoded.n, 0600});
 }
 
 void settings_load(struct settings *s)

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/cleanup.h"
+#include "base/file.h"
 #include "base/hash.h"
 #include "base/log.h"
 
@@ -54,14 +55,5 @@ struct rpc_heard rpc_heard_read(const char *dir)
 int rpc_heard_write(const char *dir, const struct rpc_heard *heard)
 {
     char text[TEXT_BYTES];
-    int dir_fd cleanup(closep) = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (dir_fd < 0)
-        return -errno;
-    int fd cleanup(closep) = openat(dir_fd, NAME ".new", O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
-    if (fd < 0)
-        return -errno;
-    int n = format(heard, text);
-    if (write(fd, text, (size_t)n) != n)
-        return -EIO;
-    return fsync(fd) < 0 || renameat(dir_fd, NAME ".new", dir_fd, NAME) < 0 || fsync(dir_fd) < 0 ? -errno : 0;
+    return file_replace_in(dir, NAME, &(struct file_content){text, (size_t)format(heard, text), 0644});
 }

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/error.h"
+#include "base/file.h"
 #include "base/hash.h"
 #include "wire/manifest.h"
 
@@ -181,21 +182,7 @@ int manifest_write(const char *dir, const struct manifest *m)
 {
     struct buf bytes cleanup(buf_fini) = {0};
     int r = manifest_encode(m, &bytes);
-    if (r < 0)
-        return r;
-    int dir_fd cleanup(closep) = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int fd cleanup(closep) = openat(dir_fd, MANIFEST_FILE ".new", O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    if (dir_fd < 0 || fd < 0)
-        return -errno;
-    for (size_t done = 0; done < bytes.n;) {
-        ssize_t n = write(fd, bytes.p + done, bytes.n - done);
-        if (n < 0 && errno != EINTR)
-            return -errno;
-        done += n > 0 ? (size_t)n : 0;
-    }
-    if (fsync(fd) < 0 || renameat(dir_fd, MANIFEST_FILE ".new", dir_fd, MANIFEST_FILE) < 0 || fsync(dir_fd) < 0)
-        return -errno;
-    return 0;
+    return r < 0 ? r : file_replace_in(dir, MANIFEST_FILE, &(struct file_content){bytes.p, bytes.n, 0600});
 }
 
 int manifest_check_prefix(const char *dir, const struct manifest_file *f, uint64_t *ret)

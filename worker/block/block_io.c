@@ -22,6 +22,7 @@
 #include "base/boot_id.h"
 #include "base/cleanup.h"
 #include "base/error.h"
+#include "base/file.h"
 
 int (*block_io_hook)(enum block_io_op op);
 const uint8_t *block_io_boot_id;
@@ -257,19 +258,11 @@ int block_io_link(int dir_fd, const char *from, const char *to)
 
 int block_io_replace(int dir_fd, const char *name, const void *p, size_t n)
 {
-    char beside[64];
-    snprintf(beside, sizeof(beside), "%s.new", name);
-    int fd cleanup(closep) = -1;
-    int r = block_io_open(dir_fd, beside, O_WRONLY | O_CREAT | O_TRUNC, &fd);
-    if (r == 0)
-        r = block_io_write(fd, p, n, 0);
-    if (r == 0)
-        r = block_io_sync(fd);
-    if (r < 0)
-        return r;
-    if (renameat(dir_fd, beside, dir_fd, name) < 0)
-        return -errno;
-    return block_io_sync_dir(dir_fd, ".");
+    /* Tests fail it at each step, also when the file has its new content. */
+    int r = min(block_io_check(BLOCK_IO_CREATE), 0) ?: min(block_io_check(BLOCK_IO_WRITE), 0);
+    r = r ?: min(block_io_check(BLOCK_IO_SYNC), 0);
+    r = r ?: file_replace(dir_fd, name, &(struct file_content){p, n, 0600});
+    return r ?: min(block_io_check(BLOCK_IO_SYNC_DIR), 0);
 }
 
 int block_io_remove_tree(int dir_fd, const char *name)

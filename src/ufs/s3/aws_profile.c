@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "base/cleanup.h"
+#include "base/file.h"
 #include "base/utf8.h"
 
 #define FILE_MAX (1u << 20)
@@ -220,13 +221,7 @@ static int read_all(const char *file, struct buf *ret)
         return -errno;
     if (!S_ISREG(st.st_mode))
         return 0; /* /dev/null is how people say "none" */
-    if (st.st_size > FILE_MAX)
-        return -EFBIG;
-    int r = buf_reserve(ret, (size_t)st.st_size + 1);
-    for (ssize_t n = 1; r == 0 && n > 0 && ret->n < (size_t)st.st_size; ret->n += (size_t)n)
-        if ((n = read(fd, ret->p + ret->n, (size_t)st.st_size - ret->n)) < 0)
-            return -errno;
-    return r;
+    return file_read_fd(fd, FILE_MAX, ret);
 }
 
 static int read_file(const char *file, const char *kind, struct aws_profile *p, char *why, size_t size)

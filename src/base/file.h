@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Small local files that are read whole and replaced whole. These calls wait for the disk. */
+#pragma once
+
+#include <fcntl.h>
+
+#include "base/text.h"
+
+/* Append the rest of fd to *ret, and a zero that ret->n does not count. A regular file needs one allocation, so it leaves no copy
+ * of a secret in freed memory. The caller frees *ret after an error, too. Errors: -EFBIG it has more than bytes_max. */
+int file_read_fd(int fd, size_t bytes_max, struct buf *ret);
+int file_read_whole(const char *path, size_t bytes_max, struct buf *ret);
+
+struct file_content {
+    const void *p;
+    size_t n;
+    mode_t mode;
+    bool ignore_umask;
+    const gid_t *group; /* NULL: the default */
+    bool shared_dir;    /* others create files in the directory, so the temporary name is random instead of NAME.new */
+    bool exclusive;     /* fail with -EEXIST if the file exists */
+};
+
+/* Give the file this content durably. After a crash at any moment it has the old content or the new one. As with openat(2), a
+ * relative path begins at dir_fd. */
+int file_replace(int dir_fd, const char *path, const struct file_content *content);
+int file_replace_in(const char *dir, const char *name, const struct file_content *content);
+
+/* Make the names in a directory durable. */
+int file_sync_dir(const char *dir);
