@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/rate.h"
 
 #define ASK_NS (10 * NS_PER_S)
 
@@ -67,11 +68,10 @@ bool copy_thread_rest(struct copy_thread *t, uint64_t until_ns, bool may_wake)
 
 void copy_thread_pace(struct copy_thread *t, uint64_t began_ns, uint64_t bytes, uint64_t (*rate)(void *arg), void *arg)
 {
-    for (uint64_t limit; (limit = rate(arg));) {
-        uint64_t now = clock_ns(), until_ns = began_ns + (uint64_t)((double)bytes / (double)limit * (double)NS_PER_S);
-        if (until_ns <= now || !copy_thread_rest(t, min(until_ns, now + NS_PER_S), false))
+    struct rate moved = {(double)bytes, began_ns};
+    for (uint64_t delay_ns; (delay_ns = rate_delay_ns(&moved, clock_ns(), rate(arg), 0));)
+        if (!copy_thread_rest(t, clock_ns() + min(delay_ns, NS_PER_S), false))
             return;
-    }
 }
 
 /* ---- the leader --------------------------------------------------------------------------------------------------------- */

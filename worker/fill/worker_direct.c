@@ -124,7 +124,7 @@ void direct_start(struct worker_fill *f)
 {
     struct direct *d = list_entry(list_pop_front(&f->directs), struct direct, link);
     f->directs_active++;
-    f->owed_bytes += d->wait->n;
+    rate_add(&f->rate, d->wait->n);
     if (f->stopping)
         direct_end(d, -CV_STOPPING);
     else if (d->wait->check)

@@ -271,14 +271,11 @@ static void pace_fired(struct loop_timer *timer)
     fill_start_some(container_of(timer, struct worker_fill, pace));
 }
 
-/* A leaky bucket. When it is full, the timer looks again. */
+/* If it does not, the timer looks again. */
 static bool rate_allows(struct worker_fill *f)
 {
     uint64_t now = loop_now(f->loop);
-    double rate = (double)f->o.core->options->fill_rate;
-    f->owed_bytes = rate > 0 ? max(f->owed_bytes - rate * (double)(now - f->owed_ns) / NS_PER_S, 0.0) : 0;
-    f->owed_ns = now;
-    if (f->owed_bytes <= rate / PACE_PARTS || f->stopping)
+    if (!rate_delay_ns(&f->rate, now, f->o.core->options->fill_rate, NS_PER_S / PACE_PARTS) || f->stopping)
         return true;
     if (!loop_timer_running(&f->pace))
         loop_timer_start(f->loop, &f->pace, now + PACE_MS * NS_PER_MS);
@@ -325,7 +322,7 @@ void fill_start_some(struct worker_fill *f)
             r = next_run(f, &f->ahead);
         if (!r || !rate_allows(f))
             return;
-        f->owed_bytes += run_bytes(r);
+        rate_add(&f->rate, run_bytes(r));
         start(f, r);
     }
 }

@@ -23,6 +23,7 @@
  */
 #pragma once
 
+#include "base/rate.h"
 #include "worker/fill/block_pull.h"
 #include "worker/fill/worker_fill.h"
 #include "worker/fill/worker_origin.h"
@@ -106,8 +107,7 @@ struct worker_fill {
     struct list directs;             /* queued */
     uint32_t active, directs_active; /* slots in use */
     uint64_t active_bytes;           /* of the runs */
-    double owed_bytes;               /* fill_rate: started, and not yet paid for by time as of owed_ns */
-    uint64_t owed_ns;
+    struct rate rate;                /* for fill_rate; a range counts when it starts */
     struct loop_timer pace, watch;
     uint32_t backlog, backlog_max; /* whole chunks in memory, of started runs; from so many on the loop waits */
     uint64_t hurry_until_ns;       /* but not before this */

@@ -3,21 +3,18 @@
 
 #include "base/clock.h"
 
-#define LOOK_NS (20 * NS_PER_MS)
-#define BURST_S 0.1
+#define LOOK_NS  (20 * NS_PER_MS)
+#define BURST_NS (100 * NS_PER_MS)
 
 static void let_go(struct loop_timer *timer)
 {
     struct writeback_pace *p = container_of(timer, struct writeback_pace, timer);
     uint64_t now = loop_now(p->loop);
-    double rate = (double)p->options->upload_rate;
-    p->owed_bytes = rate > 0 ? max(p->owed_bytes - rate * (double)(now - p->owed_ns) / NS_PER_S, 0.0) : 0;
-    p->owed_ns = now;
     list_for_each_safe (e, &p->waiting) {
         struct writeback_turn *turn = list_entry(e, struct writeback_turn, link);
-        if (!turn->at_once && p->owed_bytes > rate * BURST_S)
+        if (rate_delay_ns(&p->rate, now, p->options->upload_rate, BURST_NS) && !turn->at_once)
             continue;
-        p->owed_bytes += rate > 0 ? (double)turn->bytes : 0;
+        rate_add(&p->rate, turn->bytes);
         list_remove(&turn->link);
         turn->go(turn);
     }

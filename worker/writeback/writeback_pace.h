@@ -2,6 +2,7 @@
 /* Keeps the uploads of one worker within worker.upload_rate: a leaky bucket, first come, first served. Owner: the back loop. */
 #pragma once
 
+#include "base/rate.h"
 #include "io/loop.h"
 #include "worker/worker_options.h"
 
@@ -10,8 +11,7 @@ struct writeback_pace {
     const struct worker_options *options;
     struct loop_timer timer;
     struct list waiting;
-    double owed_bytes;
-    uint64_t owed_ns;
+    struct rate rate;
 };
 
 struct writeback_turn {

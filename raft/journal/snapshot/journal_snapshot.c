@@ -201,7 +201,7 @@ void journal_snapshots_set_rate(struct journal_snapshots *s, uint64_t rate)
     if (rate == s->options.rate)
         return;
     s->options.rate = rate;
-    s->rate_ns = 0; /* what waits by the old one goes now */
+    s->rate = (struct rate){0}; /* what waits by the old one goes now */
     list_for_each_safe (e, &s->bulks) {
         struct bulk *b = list_entry(e, struct bulk, link);
         if (loop_timer_running(&b->rate)) {

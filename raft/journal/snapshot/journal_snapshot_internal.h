@@ -12,6 +12,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/rate.h"
 #include "raft/journal/snapshot/journal_snapshot.h"
 #include "wire/manifest.h"
 
@@ -141,7 +142,7 @@ struct journal_snapshots {
     struct fetch fetch;
     struct loop_hook turn; /* what the driver told, outside of its step */
     struct loop_timer look;
-    uint64_t rate_ns;   /* when the next piece may leave */
+    struct rate rate;   /* of all receivers together */
     struct io_op sweep; /* removes what is not in use */
     void (*swept)(struct journal_snapshots *s);
     char *sweep_directory, *sweep_keep[4];

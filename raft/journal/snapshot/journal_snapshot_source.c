@@ -278,20 +278,16 @@ static void rate_fired(struct loop_timer *timer)
     next_piece(container_of(timer, struct bulk, rate));
 }
 
-/* The rate is of all receivers together. */
 static bool wait_for_rate(struct bulk *b)
 {
     struct journal_snapshots *s = b->s;
-    uint64_t now = clock_ns();
-    if (!s->options.rate)
-        return false;
-    if (now < s->rate_ns) {
+    uint64_t now = clock_ns(), delay_ns = rate_delay_ns(&s->rate, now, s->options.rate, NS_PER_S / 10);
+    if (delay_ns) {
         b->rate.fire = rate_fired;
-        loop_timer_start(s->options.loop, &b->rate, s->rate_ns);
+        loop_timer_start(s->options.loop, &b->rate, now + delay_ns);
         return true;
     }
-    s->rate_ns =
-        max(s->rate_ns, now - NS_PER_S / 10) + b->needs[b->head % BULK_WINDOW].length * NS_PER_S / s->options.rate;
+    rate_add(&s->rate, b->needs[b->head % BULK_WINDOW].length);
     return false;
 }
 

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A rate limit, as a leaky bucket: the owner adds the bytes that it moves, and asks how long to wait before it moves more.
+ * The limit is an argument, so an option may change it at any time. Idle time earns no credit. All zero is an empty bucket.
+ */
+#pragma once
+
+#include "base/cleanup.h"
+#include "base/clock.h"
+
+struct rate {
+    double bytes; /* in the bucket at at_ns */
+    uint64_t at_ns;
+};
+
+/* The time until the bucket holds no more than it leaks in burst_ns; 0: go on now. bytes_per_s 0 is no limit. */
+static inline uint64_t rate_delay_ns(struct rate *r, uint64_t now_ns, uint64_t bytes_per_s, uint64_t burst_ns)
+{
+    double leaked = (double)bytes_per_s * (double)(now_ns - min(r->at_ns, now_ns)) / NS_PER_S;
+    r->bytes = bytes_per_s ? max(r->bytes - leaked, 0.0) : 0;
+    r->at_ns = max(r->at_ns, now_ns);
+    uint64_t empty_in_ns = bytes_per_s ? (uint64_t)min(r->bytes * NS_PER_S / (double)bytes_per_s, 1e18) : 0;
+    return empty_in_ns - min(burst_ns, empty_in_ns);
+}
+
+static inline void rate_add(struct rate *r, uint64_t bytes)
+{
+    r->bytes += (double)bytes;
+}
