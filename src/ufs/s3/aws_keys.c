@@ -3,10 +3,10 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <jansson.h>
 #include <stdio.h>
 #include <time.h>
 
-#include "ufs/json_read.h"
 #include "ufs/s3/s3_list.h"
 
 void aws_keys_fini(struct aws_keys *k)
@@ -51,26 +51,43 @@ static int check(struct aws_keys *k, const char *expires, char *why, size_t size
     return -EINVAL;
 }
 
+/* Copy a member that is a string, and wipe jansson's copy. Returns false if it does not fit. */
+static bool take_member(const json_t *object, const char *name, char *out, size_t size)
+{
+    const char *value = json_string_value(json_object_get(object, name));
+    if (!value)
+        return true;
+    bool fits = (size_t)snprintf(out, size, "%s", value) < size;
+    explicit_bzero((void *)(uintptr_t)value, strlen(value));
+    return fits;
+}
+
 int aws_keys_of_json(struct text document, struct aws_keys *ret, char *why, size_t size)
 {
-    char code[64], text[200], expires[64];
+    char code[64] = "", text[200] = "", expires[64] = "";
     *ret = (struct aws_keys){0};
-    int r = json_read_text(document, "Code", code, sizeof(code));
-    if (r == -EINVAL) {
+    json_t *answer cleanup(json_decrefp) =
+        json_loadb(document.p, document.n, JSON_DISABLE_EOF_CHECK | JSON_DECODE_INT_AS_REAL, NULL);
+    if (!json_is_object(answer)) {
         snprintf(why, size, "the answer is no JSON object");
-        return r;
+        return -EINVAL;
     }
+    take_member(answer, "Code", code, sizeof(code));
     if (*code && strcmp(code, "Success") != 0) {
-        json_read_text(document, "Message", text, sizeof(text));
+        take_member(answer, "Message", text, sizeof(text));
         snprintf(why, size, "%s%s%s", code, *text ? ": " : "", text);
         return -EINVAL;
     }
-    json_read_text(document, "AccessKeyId", ret->access_key, sizeof(ret->access_key));
-    json_read_text(document, "SecretAccessKey", ret->secret_key, sizeof(ret->secret_key));
-    if (json_read_text(document, "SessionToken", ret->session_token, sizeof(ret->session_token)) == -ENOENT)
-        json_read_text(document, "Token", ret->session_token, sizeof(ret->session_token));
-    json_read_text(document, "Expiration", expires, sizeof(expires));
-    return check(ret, expires, why, size);
+    bool fits = take_member(answer, "AccessKeyId", ret->access_key, sizeof(ret->access_key));
+    fits &= take_member(answer, "SecretAccessKey", ret->secret_key, sizeof(ret->secret_key));
+    fits &= take_member(answer, "Token", ret->session_token, sizeof(ret->session_token));
+    fits &= take_member(answer, "SessionToken", ret->session_token, sizeof(ret->session_token));
+    take_member(answer, "Expiration", expires, sizeof(expires));
+    if (fits)
+        return check(ret, expires, why, size);
+    snprintf(why, size, "a key or the token in the answer is too long");
+    aws_keys_fini(ret);
+    return -EINVAL;
 }
 
 int aws_keys_of_xml(struct text document, struct aws_keys *ret, char *why, size_t size)

@@ -7,28 +7,18 @@
 #include "base/cleanup.h"
 #include "base/random.h"
 #include "ufs/s3/aws_keys.h"
-#include "ufs/json_read.h"
 
 static char why[300];
 
-TEST(texts_are_found_at_the_top_of_an_object_only)
+TEST(a_token_that_does_not_fit_is_refused)
 {
-    static const char text[] = " {\"a\" : 1, \"in\": {\"key\": \"no\", \"x\": [1, \"]\"]}, \"t\":true,\n"
-                               "\"key\" :\"a\\\"b\\\\c\\u0041\\/\\n\", \"n\": null, \"last\":\"z\"}";
-    char out[32];
-    ck_assert_int_eq(json_read_text(text_of(text), "key", out, sizeof(out)), 0);
-    ck_assert_str_eq(out, "a\"b\\cA/\n");
-    ck_assert_int_eq(json_read_text(text_of(text), "last", out, sizeof(out)), 0);
-    ck_assert_str_eq(out, "z");
-    ck_assert_int_eq(json_read_text(text_of(text), "x", out, sizeof(out)), -ENOENT);
-    ck_assert_int_eq(json_read_text(text_of(text), "a", out, sizeof(out)), -ENOENT); /* no text */
-    ck_assert_int_eq(json_read_text(text_of(text), "key", out, 4), -EINVAL);
-    ck_assert_str_eq(out, "");
-    ck_assert_int_eq(json_read_text(TEXT("{}"), "key", out, sizeof(out)), -ENOENT);
-    static const char *const bad[] = {"",         "[]",         "{",         "{\"a\"}",
-                                      "{\"a\":}", "{\"a\":\"b", "{\"a\":{}", "{\"a\":1 \"b\":2}"};
-    for (size_t i = 0; i < array_size(bad); i++)
-        ck_assert_int_eq(json_read_text(text_of(bad[i]), "key", out, sizeof(out)), -EINVAL);
+    struct aws_keys k;
+    char text[sizeof(k.session_token) + 100];
+    snprintf(text, sizeof(text), "{\"AccessKeyId\":\"A\",\"SecretAccessKey\":\"s\",\"Token\":\"%0*d\"}",
+             (int)sizeof(k.session_token), 0);
+    ck_assert_int_eq(aws_keys_of_json(text_of(text), &k, why, sizeof(why)), -EINVAL);
+    ck_assert_ptr_nonnull(strstr(why, "too long"));
+    ck_assert_str_eq(k.secret_key, "");
 }
 
 TEST(times_are_read_in_the_forms_that_services_write)
