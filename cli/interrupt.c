@@ -7,6 +7,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "base/thread.h"
 #include "cli/cli.h"
 
 #define PATIENCE_US 500000 /* for the command to end by itself */
@@ -50,11 +51,9 @@ void interrupt_catch(void (*tell)(void *arg), void *arg)
     pthread_mutex_unlock(&mutex);
     if (wake_fd >= 0)
         return;
-    pthread_t thread;
     wake_fd = eventfd(0, EFD_CLOEXEC);
-    if (wake_fd < 0 || pthread_create(&thread, NULL, watch, NULL) != 0)
+    if (wake_fd < 0 || thread_spawn("interrupt", 0, watch, NULL, NULL) < 0)
         return; /* then the signals kill */
-    pthread_detach(thread);
     const struct sigaction a = {.sa_handler = on_signal, .sa_flags = (int)SA_RESETHAND | SA_RESTART};
     sigaction(SIGINT, &a, NULL);
     sigaction(SIGTERM, &a, NULL);

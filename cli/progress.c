@@ -82,16 +82,11 @@ static void *ticker(void *arg)
 {
     struct progress *p = arg;
     uint64_t every = p->form == PROGRESS_LIVE ? LIVE_MS : LINES_MS;
-    pthread_mutex_lock(&p->mutex);
-    while (!p->stopping) {
-        uint64_t next = clock_read(CLOCK_MONOTONIC) + every * NS_PER_MS;
-        struct timespec until = {(time_t)(next / NS_PER_S), (long)(next % NS_PER_S)};
-        while (!p->stopping && pthread_cond_clockwait(&p->changed, &p->mutex, CLOCK_MONOTONIC, &until) == 0)
-            ;
-        if (!p->stopping)
-            show(p);
+    while (thread_sleep(&p->thread, clock_ns() + every * NS_PER_MS)) {
+        pthread_mutex_lock(&p->mutex);
+        show(p);
+        pthread_mutex_unlock(&p->mutex);
     }
-    pthread_mutex_unlock(&p->mutex);
     return NULL;
 }
 
@@ -261,25 +256,17 @@ void progress_start(struct progress *p, struct cli *cli, const char *verb, FILE 
     p->style.colour = terminal && !cli->no_colour && !(no_colour && *no_colour);
     p->began_ns = clock_ns();
     pthread_mutex_init(&p->mutex, NULL);
-    pthread_cond_init(&p->changed, NULL);
-    if (pthread_create(&p->thread, NULL, ticker, p) != 0)
-        p->stopping = true; /* then nothing is shown until the end */
+    p->thread = (struct thread){0};
+    (void)thread_start(&p->thread, "progress", ticker, p); /* without it, nothing is shown until the end */
     interrupt_catch(tell_interrupted, p);
 }
 
 void progress_stop(struct progress *p)
 {
     interrupt_told();
-    pthread_mutex_lock(&p->mutex);
-    bool runs = !p->stopping;
-    p->stopping = true;
-    pthread_cond_signal(&p->changed);
-    pthread_mutex_unlock(&p->mutex);
-    if (runs)
-        pthread_join(p->thread, NULL);
+    thread_join(&p->thread);
     clear_line(p);
     fflush(p->to);
-    pthread_cond_destroy(&p->changed);
     pthread_mutex_destroy(&p->mutex);
 }
 

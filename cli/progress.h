@@ -22,6 +22,7 @@
 #include <stdatomic.h>
 
 #include "base/text.h"
+#include "base/thread.h"
 #include "cli/cli.h"
 
 #define PROGRESS_SAMPLES  16 /* of bytes done, for the rate now: 4 s on a terminal */
@@ -67,10 +68,9 @@ struct progress {
     _Atomic bool counted;
     _Atomic bool unfinished; /* it ends before its time, as if it were interrupted */
     uint64_t began_ns;
-    pthread_t thread;
+    struct thread thread;
     pthread_mutex_t mutex; /* guards what follows, and to */
-    pthread_cond_t changed;
-    bool stopping, shown; /* shown: a live line stands on the terminal */
+    bool shown;            /* a live line stands on the terminal */
     uint64_t sample_ns[PROGRESS_SAMPLES], sample_bytes[PROGRESS_SAMPLES];
     unsigned samples;
 };

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/cleanup.h"
+#include "base/thread.h"
 
 /* Under the mutex. NULL: there is none. */
 static void *next_task(struct thread_pool *c)
@@ -55,7 +56,7 @@ int thread_pool_init(struct thread_pool *c, unsigned threads, void (*run)(void *
     pthread_cond_init(&c->work, NULL);
     pthread_cond_init(&c->not_full, NULL);
     threads = min(threads, (unsigned)THREAD_POOL_MAX);
-    while (c->n_threads < threads && pthread_create(&c->threads[c->n_threads], NULL, pool_thread, c) == 0)
+    while (c->n_threads < threads && thread_spawn("pool", 0, pool_thread, c, &c->threads[c->n_threads]) == 0)
         c->n_threads++;
     if (c->n_threads)
         return 0;

@@ -11,6 +11,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/log.h"
+#include "base/thread.h"
 #include "client/client_ask.h"
 #include "wire/meta_flags.h"
 #include "wire/message.h"
@@ -152,16 +153,13 @@ static void *atimes_main(void *arg)
     struct cvfs_atimes *a = arg;
     pthread_mutex_lock(&a->lock);
     while (!a->stopping || a->count) {
-        struct timespec until;
         if (!a->count) {
             pthread_cond_wait(&a->changed, &a->lock);
             continue;
         }
-        clock_gettime(CLOCK_REALTIME, &until);
-        until.tv_sec += TELL_AFTER_MS / 1000;
-        while (!a->stopping && !is_many(a))
-            if (pthread_cond_timedwait(&a->changed, &a->lock, &until) == ETIMEDOUT)
-                break;
+        uint64_t until_ns = clock_ns() + TELL_AFTER_MS * NS_PER_MS;
+        while (!a->stopping && !is_many(a) && thread_cond_wait(&a->changed, &a->lock, until_ns))
+            ;
         int r = 0;
         for (uint32_t position = 0; r == 0 && position < CVFS_ATIMES;)
             r = tell_some(a, &position);
@@ -182,10 +180,8 @@ int cvfs_atimes_start(struct cvfs_atimes *a, struct curvine *client, const struc
     if (!a->files)
         return 0;
     a->table = calloc(CVFS_ATIMES, sizeof(*a->table));
-    int r = a->table ? -pthread_create(&a->thread, NULL, atimes_main, a) : -ENOMEM;
+    int r = a->table ? thread_spawn("atimes", 0, atimes_main, a, &a->thread) : -ENOMEM;
     a->started = r == 0;
-    if (a->started)
-        pthread_setname_np(a->thread, "atimes");
     return r;
 }
 

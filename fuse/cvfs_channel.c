@@ -13,6 +13,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "base/thread.h"
 #include "fuse/cvfs_internal.h"
 #include "fuse/cvfs_splice.h"
 #include "io/loop.h"
@@ -106,16 +107,15 @@ int cvfs_channel_start(struct cvfs *fs)
     for (uint32_t i = 0; i < c->thread_count; i++) {
         struct cvfs_thread *t = &c->threads[i];
         char name[16];
+        snprintf(name, sizeof(name), "fuse%u", i);
         t->fs = fs;
-        int r = -pthread_create(&t->thread, NULL, thread_main, t);
+        int r = thread_spawn(name, 0, thread_main, t, &t->thread);
         if (r < 0) {
             if (i > 0)
                 break; /* fewer, then */
             return log_error(r, "start a thread");
         }
         t->started = true;
-        snprintf(name, sizeof(name), "fuse%u", i);
-        pthread_setname_np(t->thread, name);
     }
     return 0;
 }
@@ -147,18 +147,15 @@ void cvfs_channel_halt(struct cvfs *fs)
 void cvfs_channel_stop(struct cvfs *fs)
 {
     struct cvfs_channel *c = &fs->channel;
-    struct timespec until;
     cvfs_channel_halt(fs);
-    clock_gettime(CLOCK_REALTIME, &until);
-    until.tv_sec++;
+    uint64_t until_ns = clock_ns() + NS_PER_S;
     pthread_mutex_lock(&c->lock);
     while (c->idle_count < c->request_count)
-        if (pthread_cond_timedwait(&c->freed, &c->lock, &until) == ETIMEDOUT) {
+        if (!thread_cond_wait(&c->freed, &c->lock, until_ns)) {
             pthread_mutex_unlock(&c->lock);
             cvfs_cancel_all(fs);
             pthread_mutex_lock(&c->lock);
-            clock_gettime(CLOCK_REALTIME, &until);
-            until.tv_sec++;
+            until_ns = clock_ns() + NS_PER_S;
         }
     pthread_mutex_unlock(&c->lock);
 }

@@ -12,6 +12,7 @@
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "base/thread.h"
 #include "fuse/cvfs_internal.h"
 
 #define CANCEL_AFTER_MS 1000
@@ -175,11 +176,8 @@ void cvfs_cancel_all(struct cvfs *fs)
 int cvfs_interrupts_start(struct cvfs *fs)
 {
     struct cvfs_interrupts *s = &fs->interrupts;
-    int r = -pthread_create(&s->thread, NULL, interrupts_main, fs);
-    if (r == 0) {
-        s->started = true;
-        pthread_setname_np(s->thread, "interrupts");
-    }
+    int r = thread_spawn("interrupts", 0, interrupts_main, fs, &s->thread);
+    s->started = r == 0;
     return r;
 }
 

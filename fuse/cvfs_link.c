@@ -8,6 +8,7 @@
 
 #include "base/error.h"
 #include "base/log.h"
+#include "base/thread.h"
 #include "client/client_resume.h"
 #include "rpc/rpc_supervisor.h"
 
@@ -98,10 +99,8 @@ static void *link_main(void *arg)
 
 int cvfs_link_start(struct cvfs_link *l)
 {
-    int r = -pthread_create(&l->thread, NULL, link_main, l);
+    int r = thread_spawn("link", 0, link_main, l, &l->thread);
     l->started = r == 0;
-    if (l->started)
-        pthread_setname_np(l->thread, "link");
     return r;
 }
 

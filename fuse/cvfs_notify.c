@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/log.h"
+#include "base/thread.h"
 #include "fuse/cvfs_internal.h"
 
 #define ATTRIBUTES_ONLY (-1) /* as an offset */
@@ -159,11 +160,10 @@ int cvfs_notify_start(struct cvfs *fs)
     s->lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
     s->changed = (pthread_cond_t)PTHREAD_COND_INITIALIZER;
     list_init(&s->queue);
-    int r = -pthread_create(&s->thread, NULL, thread_main, fs);
+    int r = thread_spawn("notify", 0, thread_main, fs, &s->thread);
     if (r < 0)
         return r;
     s->started = true;
-    pthread_setname_np(s->thread, "notify");
     client_listen(fs->client, &s->listener);
     return 0;
 }

@@ -7,6 +7,7 @@
 #include <sys/socket.h>
 
 #include "base/cleanup.h"
+#include "base/thread.h"
 #include "rpc/rpc_supervisor.h"
 
 struct relay {
@@ -24,7 +25,6 @@ static void *relay_main(void *arg)
 {
     struct relay *r = arg;
     char packet[SUPERVISOR_RELAY_BYTES];
-    pthread_setname_np(pthread_self(), "relay");
     for (ssize_t n; (n = TEMP_FAILURE_RETRY(recv(r->socket_fd, packet, sizeof(packet), 0))) > 0;) {
         int32_t result = write(r->device_fd, packet, (size_t)n) < 0 ? -errno : 0;
         (void)send(r->socket_fd, &result, sizeof(result), MSG_NOSIGNAL);
@@ -35,17 +35,14 @@ static void *relay_main(void *arg)
 
 int cvfs_relay_start(int socket_fd, int device_fd)
 {
-    pthread_t thread;
     struct relay *r = malloc(sizeof(*r));
     if (!r) {
         close_fd(socket_fd);
         return -ENOMEM;
     }
     *r = (struct relay){socket_fd, fcntl(device_fd, F_DUPFD_CLOEXEC, 0)};
-    int error = r->device_fd < 0 ? -errno : -pthread_create(&thread, NULL, relay_main, r);
+    int error = r->device_fd < 0 ? -errno : thread_spawn("relay", 0, relay_main, r, NULL);
     if (error < 0)
         relay_free(r);
-    else
-        pthread_detach(thread);
     return error;
 }

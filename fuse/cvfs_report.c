@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/thread.h"
 #include "client/client_report.h"
 #include "fuse/cvfs_metrics.h"
 #include "rpc/rpc_supervisor.h"
@@ -57,7 +58,6 @@ static void answer(const struct cvfs_report *p, int fd)
 static void *serve(void *arg)
 {
     struct cvfs_report *p = arg;
-    pthread_setname_np(pthread_self(), "report");
     while (p->serving) {
         int fd = accept4(p->fd, NULL, NULL, SOCK_CLOEXEC);
         if (fd >= 0) {
@@ -82,7 +82,7 @@ static int start_serving(struct cvfs_report *p)
     if (p->fd < 0)
         return p->fd;
     p->serving = true;
-    int r = -pthread_create(&p->thread, NULL, serve, p);
+    int r = thread_spawn("report", 0, serve, p, &p->thread);
     p->serving = r == 0;
     return r;
 }

@@ -16,6 +16,7 @@
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/thread.h"
 #include "client/client_ask.h"
 #include "client/client_resume.h"
 #include "fuse/cvfs_internal.h"
@@ -127,11 +128,7 @@ static bool may_take(struct cvfs_channel *c)
     uint64_t now_ns = c->paused_by && c->writing_bytes >= c->budget_bytes / 4 ? clock_ns() : UINT64_MAX;
     if (now_ns >= c->paused_until_ns)
         return true;
-    struct timespec until;
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    uint64_t ns = (uint64_t)until.tv_nsec + (c->paused_until_ns - now_ns);
-    until = (struct timespec){until.tv_sec + (time_t)(ns / NS_PER_S), (long)(ns % NS_PER_S)};
-    pthread_cond_clockwait(&c->freed, &c->lock, CLOCK_MONOTONIC, &until);
+    thread_cond_wait(&c->freed, &c->lock, c->paused_until_ns);
     return false;
 }
 

@@ -7,6 +7,7 @@
 #include "auth/auth_rights.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/thread.h"
 #include "client/client_ask.h"
 #include "client/client_key.h"
 #include "client/cluster_map.h"
@@ -233,12 +234,9 @@ static int open_handle(struct account *a)
 
 int account_connect(struct account *a)
 {
-    struct timespec until;
     if (a->cv)
         return 0;
-    clock_gettime(CLOCK_REALTIME, &until);
-    until.tv_sec += FETCH_MS / 1000;
-    if (pthread_mutex_timedlock(&a->connecting, &until) != 0)
+    if (!thread_mutex_lock(&a->connecting, clock_ns() + FETCH_MS * NS_PER_MS))
         return -CV_UNREACHABLE;
     int r = a->cv ? 0 : a->gateway->stopping ? -CV_STOPPING : open_handle(a);
     pthread_mutex_unlock(&a->connecting);

@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "base/thread.h"
 #include "client/client_thread.h"
 #include "gateway/account.h"
 #include "gateway/helpers.h"
@@ -37,7 +38,6 @@ static void *keep_house(void *arg)
 {
     struct gateway *g = arg;
     char why[256];
-    pthread_setname_np(pthread_self(), "housekeeping");
     client_thread.give_up = &g->stopping;
     for (int before = 1; !g->stopping;) {
         int r = accounts_reach(g->accounts);
@@ -67,7 +67,7 @@ int gateway_start(const struct gateway_config *config, struct gateway **ret)
     g->helpers = helpers_new();
     g->accounts = accounts_new(g);
     int r = server_start(g, &g->server);
-    if (r == 0 && (r = -pthread_create(&g->housekeeper, NULL, keep_house, g)) < 0)
+    if (r == 0 && (r = thread_spawn("housekeeping", 0, keep_house, g, &g->housekeeper)) < 0)
         log_error(r, "start a thread");
     g->has_housekeeper = r == 0;
     if (r < 0) {

@@ -4,7 +4,9 @@
 #include <errno.h>
 #include <pthread.h>
 
+#include "base/clock.h"
 #include "base/log.h"
+#include "base/thread.h"
 #include "client/client_thread.h"
 #include "gateway/arena.h"
 
@@ -33,12 +35,9 @@ static void summon(struct helpers *h);
 /* Under the lock. NULL: the thread may end. */
 static struct helper_job *next_job(struct helpers *h, struct idler *self)
 {
-    for (int r = 0; list_empty(&h->jobs) && !h->stopping && r != ETIMEDOUT;) {
-        struct timespec until;
-        clock_gettime(CLOCK_MONOTONIC, &until);
-        until.tv_sec += IDLE_SECONDS;
+    for (bool woken = true; list_empty(&h->jobs) && !h->stopping && woken;) {
         list_push_front(&h->idle, &self->link);
-        r = pthread_cond_clockwait(&self->wake, &h->lock, CLOCK_MONOTONIC, &until);
+        woken = thread_cond_wait(&self->wake, &h->lock, clock_ns() + IDLE_SECONDS * NS_PER_S);
         list_remove(&self->link);
         h->summoned &= !self->summoned;
         self->summoned = false;
@@ -53,7 +52,6 @@ static void *help(void *arg)
     static const struct curvine_caller root = {0};
     struct helpers *h = arg;
     struct idler self = {.wake = PTHREAD_COND_INITIALIZER};
-    pthread_setname_np(pthread_self(), "helper");
     client_thread = (struct client_thread){.caller = &root, .give_up = &h->give_up};
     pthread_mutex_lock(&h->lock);
     h->summoned = false;
@@ -70,13 +68,7 @@ static void *help(void *arg)
 
 static void start_thread(struct helpers *h)
 {
-    pthread_attr_t attr;
-    pthread_t thread;
-    pthread_attr_init(&attr);
-    pthread_attr_setdetachstate(&attr, PTHREAD_CREATE_DETACHED);
-    pthread_attr_setstacksize(&attr, STACK_BYTES);
-    int r = -pthread_create(&thread, &attr, help, h);
-    pthread_attr_destroy(&attr);
+    int r = thread_spawn("helper", STACK_BYTES, help, h, NULL);
     if (r < 0 && !h->threads)
         log_fatal(r, "start a thread");
     h->threads += r == 0;

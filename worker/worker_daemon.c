@@ -227,8 +227,8 @@ static void beaten(void *arg, const struct msg_worker_heartbeat_answer *a)
     worker_chores_beat(w->chores);
     worker_jobs_wake(w->core.jobs);
     if (a->repairs)
-        copy_thread_wake(worker_repair_thread(w->repair));
-    copy_thread_wake(worker_audit_thread(w->audit));
+        thread_wake(&worker_repair_thread(w->repair)->base);
+    thread_wake(&worker_audit_thread(w->audit)->base);
     worker_scrub_order(w->scrub, &a->scrub);
 }
 
@@ -242,7 +242,7 @@ static void registered(void *arg, uint64_t map_version)
     struct worker *w = arg;
     fill_peers_see(w->core.peers, map_version);
     worker_chores_registered(w->chores);
-    copy_thread_wake(worker_audit_thread(w->audit));
+    thread_wake(&worker_audit_thread(w->audit)->base);
 }
 
 static int make_back(struct worker *w)
@@ -403,20 +403,20 @@ static int stop_back(void *arg)
     return 0;
 }
 
-static void each_copy_thread(struct worker *w, void (*visit)(struct copy_thread *t))
+static void each_copy_thread(struct worker *w, void (*visit)(struct thread *t))
 {
     if (!w->back_running)
         return;
-    visit(worker_scrub_thread(w->scrub));
-    visit(worker_audit_thread(w->audit));
-    visit(worker_repair_thread(w->repair));
+    visit(&worker_scrub_thread(w->scrub)->base);
+    visit(&worker_audit_thread(w->audit)->base);
+    visit(&worker_repair_thread(w->repair)->base);
 }
 
 void worker_stop(struct worker *w)
 {
     if (w->expiry)
         worker_expiry_stop(w->expiry);
-    each_copy_thread(w, copy_thread_stop);
+    each_copy_thread(w, thread_stop);
     if (w->back_running)
         worker_writeback_stop(w->writeback);
     if (w->running)
@@ -429,7 +429,7 @@ void worker_stop(struct worker *w)
         loop_call(w->back, stop_back, w);
         while (!w->back_stopped)
             usleep(1000);
-        each_copy_thread(w, copy_thread_join);
+        each_copy_thread(w, thread_join);
         worker_writeback_end(w->writeback);
     }
     if (w->running)

@@ -23,6 +23,7 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/search.h"
+#include "base/thread.h"
 #include "wire/tier.h"
 #include "worker/block/block_export.h"
 #include "worker/block/block_io.h"
@@ -201,10 +202,7 @@ static void *close_thread(void *arg)
 /* Also a close may wait for a disk that hangs. */
 static void close_aside(int fd)
 {
-    pthread_t thread;
-    if (fd >= 0 && pthread_create(&thread, NULL, close_thread, (void *)(intptr_t)fd) == 0)
-        pthread_detach(thread);
-    else
+    if (fd >= 0 && thread_spawn("close", 0, close_thread, (void *)(intptr_t)fd, NULL) < 0)
         close_fd(fd);
 }
 
@@ -450,8 +448,7 @@ static int free_files(struct worker_exports *x, const uint64_t *files, uint32_t 
     int r = 0;
     x->releasing++;
     while (is_exporting(x)) {
-        const struct timespec until = ns_to_timespec(clock_read(CLOCK_MONOTONIC) + NS_PER_S);
-        pthread_cond_clockwait(&x->quiet, &x->lock, CLOCK_MONOTONIC, &until);
+        thread_cond_wait(&x->quiet, &x->lock, clock_ns() + NS_PER_S);
     }
     for (uint32_t i = 0; r == 0 && i < n; i++) {
         if (is_wanted(x, files[i]))

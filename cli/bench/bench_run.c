@@ -10,6 +10,7 @@
 #include <stdatomic.h>
 
 #include "base/clock.h"
+#include "base/thread.h"
 #include "cli/bench/bench.h"
 
 #define STEP_BITS 6u
@@ -112,7 +113,7 @@ static int runner_start(struct runner *x, const struct bench_test *test, uint32_
     if (!x->t.buffer)
         return -ENOMEM;
     bench_fill(&x->t.prng, x->t.buffer, bytes);
-    int r = -pthread_create(&x->thread, NULL, run, x);
+    int r = thread_spawn("bench", 0, run, x, &x->thread);
     if (r < 0)
         free(x->t.buffer);
     return r;

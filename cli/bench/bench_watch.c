@@ -8,6 +8,7 @@
 #include <stdatomic.h>
 
 #include "base/clock.h"
+#include "base/thread.h"
 #include "cli/bench/bench.h"
 #include "cli/interrupt.h"
 
@@ -72,7 +73,7 @@ void bench_watch_start(struct cli *cli, const char *leftovers)
     watch.live = isatty(STDERR_FILENO) && term && strcmp(term, "dumb") != 0;
     watch.moved_ns = clock_ns();
     watch.deadline_ns = cli->timeout_ms ? clock_ns() + cli_timeout_ms(cli, 0) * NS_PER_MS : UINT64_MAX;
-    watch.running = pthread_create(&watch.thread, NULL, run, NULL) == 0;
+    watch.running = thread_spawn("watch", 0, run, NULL, &watch.thread) == 0;
     if (!watch.running)
         return; /* then the signals kill */
     alarm(0);   /* that of --timeout */

@@ -4,7 +4,9 @@
 #include <semaphore.h>
 #include <strings.h>
 
+#include "base/clock.h"
 #include "base/log.h"
+#include "base/thread.h"
 #include "ufs/ufs_url.h"
 
 #define PATIENCE_S 5
@@ -145,10 +147,7 @@ static void run_work(struct helper_job *job)
 
 static bool wait_a_while(struct patience *p)
 {
-    struct timespec until;
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_sec += PATIENCE_S;
-    return p->ended = p->ended || sem_clockwait(&p->done, CLOCK_MONOTONIC, &until) == 0;
+    return p->ended = p->ended || thread_sem_wait(&p->done, clock_ns() + PATIENCE_S * NS_PER_S);
 }
 
 static bool produce(struct exchange *x)

@@ -12,6 +12,7 @@
 #include "base/cleanup.h"
 #include "base/clock.h"
 #include "base/hash.h"
+#include "base/thread.h"
 #include "wire/frame.h"
 #include "wire/link.h"
 #include "wire/message.h"
@@ -20,11 +21,7 @@ struct master_health {
     struct net_address address;
     uint64_t master, beat;
     int fd; /* the thread's */
-    pthread_t thread;
-    bool running;
-    pthread_mutex_t lock; /* guards stop */
-    pthread_cond_t stopped;
-    bool stop;
+    struct thread thread;
 };
 
 /* One beat; a connection that does not take it at once is dropped: the next beat begins a new one. */
@@ -52,22 +49,9 @@ static void beat_once(struct master_health *h)
 static void *health_main(void *arg)
 {
     struct master_health *h = arg;
-    pthread_setname_np(pthread_self(), "health");
-    pthread_mutex_lock(&h->lock);
-    while (!h->stop) {
-        pthread_mutex_unlock(&h->lock);
+    do
         beat_once(h);
-        pthread_mutex_lock(&h->lock);
-        if (h->stop)
-            break;
-        struct timespec until;
-        clock_gettime(CLOCK_MONOTONIC, &until);
-        uint64_t ns = (uint64_t)until.tv_nsec + LINK_HEALTH_MS * NS_PER_MS;
-        until.tv_sec += (time_t)(ns / NS_PER_S);
-        until.tv_nsec = (long)(ns % NS_PER_S);
-        pthread_cond_timedwait(&h->stopped, &h->lock, &until);
-    }
-    pthread_mutex_unlock(&h->lock);
+    while (thread_sleep(&h->thread, clock_ns() + LINK_HEALTH_MS * NS_PER_MS));
     h->fd = close_fd(h->fd);
     return NULL;
 }
@@ -78,36 +62,20 @@ int master_health_new(const struct net_address *address, uint64_t master, struct
     if (!h)
         return -ENOMEM;
     *h = (struct master_health){.address = *address, .master = master, .fd = -1};
-    pthread_mutex_init(&h->lock, NULL);
-    pthread_condattr_t a;
-    pthread_condattr_init(&a);
-    pthread_condattr_setclock(&a, CLOCK_MONOTONIC);
-    pthread_cond_init(&h->stopped, &a);
-    pthread_condattr_destroy(&a);
     *ret = h;
     return 0;
 }
 
 int master_health_start(struct master_health *h)
 {
-    int r = -pthread_create(&h->thread, NULL, health_main, h);
-    h->running = r == 0;
-    return r;
+    return thread_start(&h->thread, "health", health_main, h);
 }
 
 struct master_health *master_health_free(struct master_health *h)
 {
     if (!h)
         return NULL;
-    if (h->running) {
-        pthread_mutex_lock(&h->lock);
-        h->stop = true;
-        pthread_cond_signal(&h->stopped);
-        pthread_mutex_unlock(&h->lock);
-        pthread_join(h->thread, NULL);
-    }
-    pthread_cond_destroy(&h->stopped);
-    pthread_mutex_destroy(&h->lock);
+    thread_join(&h->thread);
     free(h);
     return NULL;
 }

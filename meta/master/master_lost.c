@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/thread.h"
 #include "meta/master/master_records.h"
 #include "wire/check.h"
 
@@ -28,13 +29,10 @@ struct master_lost {
     struct master_records records;
     struct meta_request request;
     uint64_t reviewed; /* the inode that was looked at last */
-    pthread_t thread;
-    bool running;
-    _Atomic bool stopping;
+    struct thread thread;
 
     pthread_mutex_t lock; /* guards inbox */
-    pthread_cond_t stop;
-    struct buf inbox; /* struct news */
+    struct buf inbox;     /* struct news */
 };
 
 /* A copy of a record. */
@@ -105,7 +103,7 @@ static void forget(struct master_lost *l, const struct file *f)
 
 static int ask(struct master_lost *l, uint16_t type, const void *message)
 {
-    return l->stopping ? -CV_STOPPING : master_core_read(l->core, &l->request, type, message);
+    return l->thread.stopping ? -CV_STOPPING : master_core_read(l->core, &l->request, type, message);
 }
 
 static int see_inode(struct master_lost *l, uint64_t inode, struct rec_fsck_inode *ret)
@@ -246,14 +244,8 @@ static void tick(struct master_lost *l, const struct buf *inbox)
 static void *watch(void *arg)
 {
     struct master_lost *l = arg;
-    pthread_setname_np(pthread_self(), "lost");
-    while (!l->stopping) {
-        struct timespec until;
-        clock_gettime(CLOCK_MONOTONIC, &until);
-        until.tv_sec++;
+    while (thread_sleep(&l->thread, clock_ns() + NS_PER_S)) {
         pthread_mutex_lock(&l->lock);
-        if (!l->stopping)
-            pthread_cond_clockwait(&l->stop, &l->lock, CLOCK_MONOTONIC, &until);
         struct buf inbox = l->inbox;
         l->inbox = (struct buf){0};
         pthread_mutex_unlock(&l->lock);
@@ -342,7 +334,6 @@ int master_lost_new(struct master_core *core, struct master_lost **ret)
     l->core = core;
     meta_request_init(&l->request);
     pthread_mutex_init(&l->lock, NULL);
-    pthread_cond_init(&l->stop, NULL);
     *ret = l;
     return 0;
 }
@@ -351,21 +342,14 @@ int master_lost_start(struct master_lost *l, struct master_scribe *scribe, struc
 {
     int r = master_records_init(&l->records, scribe, loop);
     if (r == 0)
-        r = -pthread_create(&l->thread, NULL, watch, l);
-    l->running = r == 0;
+        r = thread_start(&l->thread, "lost", watch, l);
     return r;
 }
 
 void master_lost_stop(struct master_lost *l)
 {
-    if (!l || !l->running)
-        return;
-    pthread_mutex_lock(&l->lock);
-    l->stopping = true;
-    pthread_cond_signal(&l->stop);
-    pthread_mutex_unlock(&l->lock);
-    pthread_join(l->thread, NULL);
-    l->running = false;
+    if (l)
+        thread_join(&l->thread);
 }
 
 struct master_lost *master_lost_free(struct master_lost *l)
@@ -375,7 +359,6 @@ struct master_lost *master_lost_free(struct master_lost *l)
     master_lost_stop(l);
     meta_request_fini(&l->request);
     buf_fini(&l->inbox);
-    pthread_cond_destroy(&l->stop);
     pthread_mutex_destroy(&l->lock);
     free(l);
     return NULL;

@@ -2,36 +2,31 @@
 #include "meta/master/master_opener.h"
 
 #include <errno.h>
-#include <pthread.h>
-#include <semaphore.h>
 #include <stdlib.h>
 #include <time.h>
 
+#include "base/clock.h"
 #include "base/error.h"
+#include "base/thread.h"
 
 enum { DELAY_S = 1 }; /* the start has the disk and the cores first */
 
 struct master_opener {
     struct master_core *core;
-    pthread_t thread;
-    struct timespec begin;
-    sem_t stop;
+    struct thread thread;
+    uint64_t begin_ns;
 };
 
 /* Only the first call waits. */
 static bool go_on(void *arg)
 {
     struct master_opener *o = arg;
-    while (sem_clockwait(&o->stop, CLOCK_MONOTONIC, &o->begin) < 0)
-        if (errno != EINTR)
-            return true;
-    return false;
+    return thread_sleep(&o->thread, o->begin_ns);
 }
 
 static void *opener_main(void *arg)
 {
     struct master_opener *o = arg;
-    pthread_setname_np(pthread_self(), "opener");
     int r = master_store_open_files(o->core->store, go_on, o);
     if (r == -EIO || r == -CV_BAD_CHECKSUM)
         (void)master_core_damaged(o->core, r);
@@ -44,12 +39,9 @@ int master_opener_start(struct master_core *core, struct master_opener **ret)
     if (!o)
         return -ENOMEM;
     o->core = core;
-    clock_gettime(CLOCK_MONOTONIC, &o->begin);
-    o->begin.tv_sec += DELAY_S;
-    sem_init(&o->stop, 0, 0);
-    int r = -pthread_create(&o->thread, NULL, opener_main, o);
+    o->begin_ns = clock_ns() + DELAY_S * NS_PER_S;
+    int r = thread_start(&o->thread, "opener", opener_main, o);
     if (r < 0) {
-        sem_destroy(&o->stop);
         free(o);
         return r;
     }
@@ -61,9 +53,7 @@ struct master_opener *master_opener_stop(struct master_opener *o)
 {
     if (!o)
         return NULL;
-    sem_post(&o->stop);
-    pthread_join(o->thread, NULL);
-    sem_destroy(&o->stop);
+    thread_join(&o->thread);
     free(o);
     return NULL;
 }

@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "base/thread.h"
 
 enum { ROOM_BYTES = 16 << 20, ROOM_LOOK_S = 1 };
 
@@ -19,13 +20,8 @@ struct master_supervisor {
     struct master_config config; /* as given to the master: failed and install are ours */
     void (*failed)(void *arg, int error);
     void *arg;
-    pthread_t thread;
-    bool started;
-
-    pthread_mutex_t lock; /* guards the following */
-    pthread_cond_t changed;
-    bool again, stop;
-    bool no_room; /* not before there is some */
+    struct thread thread; /* waking it makes the master begin anew */
+    _Atomic bool no_room; /* it begins when its disk has room again */
 
     pthread_rwlock_t master_lock; /* guards master against the supervisor's thread replacing it */
     struct master *master;        /* NULL: none now */
@@ -41,19 +37,14 @@ static void has_failed(void *arg, int error)
 static void wants_install(void *arg)
 {
     struct master_supervisor *k = arg;
-    pthread_mutex_lock(&k->lock);
-    k->again = true;
-    pthread_cond_broadcast(&k->changed);
-    pthread_mutex_unlock(&k->lock);
+    thread_wake(&k->thread);
 }
 
 static void ran_out_of_room(void *arg)
 {
     struct master_supervisor *k = arg;
-    pthread_mutex_lock(&k->lock);
-    k->again = k->no_room = true;
-    pthread_cond_broadcast(&k->changed);
-    pthread_mutex_unlock(&k->lock);
+    k->no_room = true;
+    thread_wake(&k->thread);
 }
 
 /* A database that is opened writes a little, and must not fail at it: some builds of it abort. */
@@ -70,15 +61,8 @@ static void wait_for_room(struct master_supervisor *k)
     k->master = master_free(k->master);
     pthread_rwlock_unlock(&k->master_lock);
     log_warn(-ENOSPC, "the master waits for room in %s", k->config.options->dir);
-    pthread_mutex_lock(&k->lock);
-    do {
-        struct timespec until;
-        clock_gettime(CLOCK_MONOTONIC, &until);
-        until.tv_sec += ROOM_LOOK_S;
-        if (!k->stop)
-            pthread_cond_timedwait(&k->changed, &k->lock, &until);
-    } while (!k->stop && !has_room(k));
-    pthread_mutex_unlock(&k->lock);
+    while (thread_sleep(&k->thread, clock_ns() + ROOM_LOOK_S * NS_PER_S) && !has_room(k))
+        ;
 }
 
 /* Under the write lock. */
@@ -97,23 +81,12 @@ static int begin_anew(struct master_supervisor *k)
 static void *thread_main(void *arg)
 {
     struct master_supervisor *k = arg;
-    pthread_setname_np(pthread_self(), "supervisor");
-    pthread_mutex_lock(&k->lock);
-    while (!k->stop) {
-        if (!k->again) {
-            pthread_cond_wait(&k->changed, &k->lock);
-            continue;
-        }
-        bool wait = k->no_room;
-        k->again = false;
-        pthread_mutex_unlock(&k->lock);
-        if (wait)
+    while (thread_rest(&k->thread, UINT64_MAX)) {
+        if (k->no_room)
             wait_for_room(k);
-        pthread_mutex_lock(&k->lock);
-        if (k->stop)
+        if (k->thread.stopping)
             break;
         k->no_room = false;
-        pthread_mutex_unlock(&k->lock);
         pthread_rwlock_wrlock(&k->master_lock);
         int r = begin_anew(k);
         pthread_rwlock_unlock(&k->master_lock);
@@ -121,9 +94,7 @@ static void *thread_main(void *arg)
             ran_out_of_room(k);
         else if (r < 0)
             has_failed(k, r);
-        pthread_mutex_lock(&k->lock);
     }
-    pthread_mutex_unlock(&k->lock);
     return NULL;
 }
 
@@ -139,12 +110,6 @@ int master_supervisor_new(const struct master_config *config, struct master_supe
     k->config.install = wants_install;
     k->config.no_room = ran_out_of_room;
     k->config.arg = k;
-    pthread_mutex_init(&k->lock, NULL);
-    pthread_condattr_t a;
-    pthread_condattr_init(&a);
-    pthread_condattr_setclock(&a, CLOCK_MONOTONIC);
-    pthread_cond_init(&k->changed, &a);
-    pthread_condattr_destroy(&a);
     pthread_rwlock_init(&k->master_lock, NULL);
     int r = has_room(k) ? master_new(&k->config, &k->master) : -ENOSPC;
     if (r == -ENOSPC) {
@@ -166,16 +131,13 @@ struct master_supervisor *master_supervisor_free(struct master_supervisor *k)
     master_supervisor_stop(k);
     master_free(k->master);
     pthread_rwlock_destroy(&k->master_lock);
-    pthread_cond_destroy(&k->changed);
-    pthread_mutex_destroy(&k->lock);
     free(k);
     return NULL;
 }
 
 int master_supervisor_start(struct master_supervisor *k)
 {
-    int r = -pthread_create(&k->thread, NULL, thread_main, k);
-    k->started = r == 0;
+    int r = thread_start(&k->thread, "supervisor", thread_main, k);
     if (r < 0)
         return log_error(r, "start the supervisor thread");
     pthread_rwlock_rdlock(&k->master_lock);
@@ -186,27 +148,12 @@ int master_supervisor_start(struct master_supervisor *k)
 
 void master_supervisor_stop(struct master_supervisor *k)
 {
-    if (k->started) {
-        pthread_mutex_lock(&k->lock);
-        k->stop = true;
-        pthread_cond_broadcast(&k->changed);
-        pthread_mutex_unlock(&k->lock);
-        pthread_join(k->thread, NULL);
-        k->started = false;
-    }
+    thread_join(&k->thread);
     if (k->master)
         master_stop(k->master);
 }
 
 /* ---- questions ------------------------------------------------------------------------------------------------------ */
-
-static bool waits_for_room(struct master_supervisor *k)
-{
-    pthread_mutex_lock(&k->lock);
-    bool waits = k->no_room;
-    pthread_mutex_unlock(&k->lock);
-    return waits;
-}
 
 int master_supervisor_ready(struct master_supervisor *k, char *why, size_t why_size)
 {
@@ -216,7 +163,7 @@ int master_supervisor_ready(struct master_supervisor *k, char *why, size_t why_s
         r = master_ready(k->master, why, why_size);
     else
         snprintf(why, why_size, "%s",
-                 waits_for_room(k) ? "waiting for room on its disk" : "restarting with the state of another master");
+                 k->no_room ? "waiting for room on its disk" : "restarting with the state of another master");
     if (there)
         pthread_rwlock_unlock(&k->master_lock);
     return r;

@@ -8,6 +8,7 @@
 
 #include "base/error.h"
 #include "base/log.h"
+#include "base/thread.h"
 #include "meta/meta_redo.h"
 
 enum { TIDY_EVERY = 16 /* flushes */ };
@@ -113,7 +114,6 @@ static void write_and_flush(struct master_writer *w, struct meta_delta *d)
 static void *writer_main(void *arg)
 {
     struct master_writer *w = arg;
-    pthread_setname_np(pthread_self(), "writer");
     pthread_mutex_lock(&w->lock);
     while (!w->stop) {
         if (w->delta) {
@@ -140,7 +140,7 @@ int master_writer_new(struct loop *loop, struct master_store *store, const struc
     w->no_room_job.run = no_room_run;
     pthread_mutex_init(&w->lock, NULL);
     pthread_cond_init(&w->changed, NULL);
-    int r = -pthread_create(&w->thread, NULL, writer_main, w);
+    int r = thread_spawn("writer", 0, writer_main, w, &w->thread);
     if (r < 0) {
         free(w);
         return r;

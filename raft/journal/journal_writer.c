@@ -10,6 +10,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/queue.h"
+#include "base/thread.h"
 
 enum {
     GROUP_BYTES = 4 << 20, /* of one batch: bounds its memory; larger syncs gain nothing */
@@ -121,7 +122,6 @@ static uint64_t housekeeping(struct journal_writer *w)
 static void *writer_thread(void *arg)
 {
     struct journal_writer *w = arg;
-    pthread_setname_np(pthread_self(), "log-writer");
     struct list taken = LIST_INIT(taken);
     while (queue_take_all(&w->queue, &taken, housekeeping(w)))
         write_all(w, &taken);
@@ -146,7 +146,7 @@ int journal_writer_start(const struct journal_writer_options *options, struct jo
         return r;
     }
     queue_init(&w->queue, UINT32_MAX); /* bounded by the core: RAFT_WRITES_MAX */
-    r = -pthread_create(&w->thread, NULL, writer_thread, w);
+    r = thread_spawn("log-writer", 0, writer_thread, w, &w->thread);
     if (r < 0) {
         queue_fini(&w->queue);
         if (w->own_metrics)

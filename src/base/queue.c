@@ -6,15 +6,12 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/thread.h"
 
 void queue_init(struct queue *q, uint32_t limit)
 {
-    pthread_condattr_t attr;
-    pthread_condattr_init(&attr);
-    pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
     pthread_mutex_init(&q->lock, NULL);
-    pthread_cond_init(&q->filled, &attr);
-    pthread_condattr_destroy(&attr);
+    pthread_cond_init(&q->filled, NULL);
     list_init(&q->elements);
     q->count = 0;
     q->limit = limit;
@@ -71,9 +68,8 @@ bool queue_take_all(struct queue *q, struct list *out, uint64_t timeout_ns)
             while (q->sleeping)
                 pthread_cond_wait(&q->filled, &q->lock);
         } else {
-            uint64_t until = clock_read(CLOCK_MONOTONIC) + timeout_ns;
-            struct timespec t = {.tv_sec = (time_t)(until / NS_PER_S), .tv_nsec = (long)(until % NS_PER_S)};
-            while (q->sleeping && pthread_cond_timedwait(&q->filled, &q->lock, &t) != ETIMEDOUT)
+            uint64_t until_ns = clock_ns() + timeout_ns;
+            while (q->sleeping && thread_cond_wait(&q->filled, &q->lock, until_ns))
                 ;
             q->sleeping = false;
         }

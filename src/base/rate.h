@@ -27,3 +27,9 @@ static inline void rate_add(struct rate *r, uint64_t bytes)
 {
     r->bytes += (double)bytes;
 }
+
+/* These bytes were added, and then not moved. */
+static inline void rate_refund(struct rate *r, uint64_t bytes)
+{
+    r->bytes = max(r->bytes - (double)bytes, 0.0);
+}

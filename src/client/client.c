@@ -21,6 +21,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "base/thread.h"
 #include "client/client_ask.h"
 #include "client/client_open_cache.h"
 #include "client/client_resume.h"
@@ -471,18 +472,8 @@ static int start_here(void *arg)
 
 static int wait_until_open(struct curvine *cv)
 {
-    struct timespec until;
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_sec += cv->options.timeout_ms / 1000;
-    until.tv_nsec += (long)(cv->options.timeout_ms % 1000) * (long)NS_PER_MS;
-    if (until.tv_nsec >= (long)NS_PER_S) {
-        until.tv_sec++;
-        until.tv_nsec -= (long)NS_PER_S;
-    }
-    while (sem_clockwait(&cv->opened, CLOCK_MONOTONIC, &until) < 0)
-        if (errno == ETIMEDOUT)
-            return -CV_UNREACHABLE;
-    return cv->refusal;
+    return thread_sem_wait(&cv->opened, clock_ns() + cv->options.timeout_ms * NS_PER_MS) ? cv->refusal
+                                                                                         : -CV_UNREACHABLE;
 }
 
 static const char *own_name(void)

@@ -2,6 +2,7 @@
 #include "client/client_thread.h"
 
 #include "base/clock.h"
+#include "base/thread.h"
 #include "io/loop.h"
 
 #define LOOK_MS 100 /* between two looks at give_up */
@@ -33,8 +34,7 @@ void client_thread_wait(struct loop *loop, sem_t *ended, int (*cancel)(void *arg
 {
     const _Atomic bool *give_up = client_thread.give_up;
     while (give_up) {
-        struct timespec until = ns_to_timespec(clock_wall_ns() + LOOK_MS * NS_PER_MS);
-        if (sem_timedwait(ended, &until) == 0)
+        if (thread_sem_wait(ended, clock_ns() + LOOK_MS * NS_PER_MS))
             return;
         if (*give_up)
             loop_call(loop, cancel_unless_ended, &(struct giving_up){ended, cancel, arg});

@@ -17,6 +17,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "base/thread.h"
 #include "io/fork.h"
 #include "io/loop_internal.h"
 
@@ -127,7 +128,6 @@ struct loop *loop_free(struct loop *loop)
 static void *loop_thread_main(void *arg)
 {
     struct loop *loop = arg;
-    pthread_setname_np(pthread_self(), loop->name);
     loop->thread_result = loop_run(loop);
     loop_health_end(loop);
     return NULL;
@@ -137,7 +137,7 @@ int loop_start(struct loop *loop)
 {
     atomic_store(&loop->owner, NOBODY); /* not ours any more, not the thread's yet */
     loop_health_begin(loop);
-    int r = -pthread_create(&loop->thread, NULL, loop_thread_main, loop);
+    int r = thread_spawn(loop->name, 0, loop_thread_main, loop, &loop->thread);
     if (r < 0) {
         loop_health_end(loop);
         atomic_store(&loop->owner, pthread_self());

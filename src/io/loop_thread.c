@@ -15,6 +15,7 @@
 
 #include "base/error.h"
 #include "base/log.h"
+#include "base/thread.h"
 
 #ifdef SYS_cachestat
 #define SYS_CACHESTAT SYS_cachestat
@@ -123,7 +124,6 @@ static void *thread_main(void *arg)
 {
     struct loop *loop = arg;
     struct loop_threads *t = &loop->threads;
-    pthread_setname_np(pthread_self(), "cv-file");
     pthread_mutex_lock(&t->lock);
     for (;;) {
         struct list *e = list_pop_front(&t->waiting);
@@ -158,7 +158,7 @@ void io_to_thread(struct loop *loop, struct io_op *op)
     list_push_back(&t->waiting, &op->link);
     t->depth++;
     bool grow = t->depth > t->idle && t->count < t->limit;
-    if (grow && pthread_create(&t->thread[t->count], NULL, thread_main, loop) == 0)
+    if (grow && thread_spawn("cv-file", 0, thread_main, loop, &t->thread[t->count]) == 0)
         t->count++;
     bool alone = t->count == 0; /* not one thread could be started: slow is better than wrong */
     if (alone) {
@@ -183,7 +183,7 @@ void loop_threads_replace_busy(struct loop *loop)
         t->thread = more;
         t->limit = limit;
         for (uint32_t n = t->depth; n > t->idle && t->count < limit; n--)
-            t->count += pthread_create(&t->thread[t->count], NULL, thread_main, loop) == 0;
+            t->count += thread_spawn("cv-file", 0, thread_main, loop, &t->thread[t->count]) == 0;
     }
     pthread_mutex_unlock(&t->lock);
 }

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/error.h"
+#include "base/thread.h"
 #include "job/job_pass.h"
 #include "job/job_walk.h"
 
@@ -32,13 +33,7 @@ static void *look_up_some(void *arg)
 
 static int batch_run(struct job_pass *p, struct batch *b, int (*each)(struct job_pass *, const struct job_listed *))
 {
-    pthread_t threads[BATCH_THREADS];
-    unsigned started = 0;
-    while (started + 1 < min(b->count, BATCH_THREADS) && pthread_create(&threads[started], NULL, look_up_some, b) == 0)
-        started++;
-    look_up_some(b);
-    while (started)
-        pthread_join(threads[--started], NULL);
+    thread_run_parallel("look-up", min(b->count, BATCH_THREADS), look_up_some, b);
     int r = *b->as.give_up ? -ECANCELED : 0;
     for (unsigned i = 0; r == 0 && i < b->count; i++)
         r = each(p, &b->paths[i]);

@@ -8,6 +8,8 @@
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/rate.h"
+#include "base/thread.h"
 
 struct job_run {
     struct job_run_options o;
@@ -21,17 +23,11 @@ struct job_run {
     unsigned thread_count, idle;
     struct list window, fresh, parted; /* all items; those that have not begun; those with parts left to take */
     uint64_t window_count;
-    uint64_t paid_until_ns; /* by CLOCK_MONOTONIC: the limit lets nothing pass before */
+    struct rate rate;
     struct job_run_view view;
     struct buf notes;
     uint32_t new_notes, all_notes;
 };
-
-static void wait_until(struct job_run *run, pthread_cond_t *cond, uint64_t ns)
-{
-    const struct timespec until = ns_to_timespec(ns);
-    pthread_cond_clockwait(cond, &run->mutex, CLOCK_MONOTONIC, &until);
-}
 
 /* ---- items -------------------------------------------------------------------------------------------------------------------- */
 
@@ -168,7 +164,7 @@ static void call_thread(struct job_run *run)
     if (run->idle)
         pthread_cond_signal(&run->work);
     else if (run->thread_count < run->o.threads)
-        run->thread_count += pthread_create(&run->threads[run->thread_count], NULL, work, run) == 0;
+        run->thread_count += thread_spawn("job", 0, work, run, &run->threads[run->thread_count]) == 0;
 }
 
 static void work_on_part(struct job_run *run)
@@ -273,11 +269,6 @@ static void *walk(void *arg)
 
 /* ---- the bandwidth limit ---------------------------------------------------------------------------------------------------------- */
 
-static uint64_t cost_ns(const struct job_run *run, uint64_t bytes)
-{
-    return run->limit ? (uint64_t)((double)bytes * NS_PER_S / (double)run->limit) : 0;
-}
-
 uint64_t job_run_limit(const struct job_run *run)
 {
     return run->limit;
@@ -287,22 +278,24 @@ void job_run_set_limit(struct job_run *run, uint64_t bytes_per_second)
 {
     pthread_mutex_lock(&run->mutex);
     if (atomic_exchange(&run->limit, bytes_per_second) != bytes_per_second)
-        run->paid_until_ns = 0;
+        run->rate = (struct rate){0};
     pthread_cond_broadcast(&run->pace);
     pthread_mutex_unlock(&run->mutex);
 }
 
 int job_run_pace(struct job_run *run, uint64_t bytes, uint32_t wait_ms)
 {
-    uint64_t now = clock_read(CLOCK_MONOTONIC);
+    uint64_t now = clock_ns(), delay_ns;
     const uint64_t deadline = now + wait_ms * NS_PER_MS,
                    slack_ns = 20 * NS_PER_MS; /* a late wake-up costs no bandwidth */
     pthread_mutex_lock(&run->mutex);
-    for (; !run->stopped && now < min(run->paid_until_ns, deadline); now = clock_read(CLOCK_MONOTONIC))
-        wait_until(run, &run->pace, min(run->paid_until_ns, deadline));
-    int r = run->stopped ? -ECANCELED : now < run->paid_until_ns ? -EAGAIN : 0;
+    while ((delay_ns = rate_delay_ns(&run->rate, now, run->limit, slack_ns)) && !run->stopped && now < deadline) {
+        thread_cond_wait(&run->pace, &run->mutex, min(now + delay_ns, deadline));
+        now = clock_ns();
+    }
+    int r = run->stopped ? -ECANCELED : delay_ns ? -EAGAIN : 0;
     if (r == 0)
-        run->paid_until_ns = max(run->paid_until_ns, now - slack_ns) + cost_ns(run, bytes);
+        rate_add(&run->rate, bytes);
     pthread_mutex_unlock(&run->mutex);
     return r;
 }
@@ -312,7 +305,7 @@ void job_run_refund(struct job_run *run, uint64_t bytes)
     if (!bytes || !run->limit)
         return;
     pthread_mutex_lock(&run->mutex);
-    run->paid_until_ns -= min(run->paid_until_ns, cost_ns(run, bytes));
+    rate_refund(&run->rate, bytes);
     pthread_cond_broadcast(&run->pace);
     pthread_mutex_unlock(&run->mutex);
 }
@@ -348,7 +341,7 @@ int job_run_start(const struct job_run_options *o, struct job_run **ret)
     list_init(&run->fresh);
     list_init(&run->parted);
     *ret = run;
-    if (pthread_create(&run->walker, NULL, walk, run) == 0)
+    if (thread_spawn("job", 0, walk, run, &run->walker) == 0)
         return 0;
     free(take(*ret));
     return -EAGAIN;
@@ -385,10 +378,10 @@ struct job_run *job_run_free(struct job_run *run)
 
 bool job_run_wait(struct job_run *run, uint32_t ms)
 {
-    const uint64_t deadline = clock_read(CLOCK_MONOTONIC) + ms * NS_PER_MS;
+    const uint64_t deadline = clock_ns() + ms * NS_PER_MS;
     pthread_mutex_lock(&run->mutex);
-    while (!run->stopped && clock_read(CLOCK_MONOTONIC) < deadline)
-        wait_until(run, &run->over, deadline);
+    while (!run->stopped && clock_ns() < deadline)
+        thread_cond_wait(&run->over, &run->mutex, deadline);
     const bool over = run->stopped;
     pthread_mutex_unlock(&run->mutex);
     return over;

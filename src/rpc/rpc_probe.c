@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
+#include "base/thread.h"
 #include "io/net.h"
 #include "rpc/rpc_client.h"
 
@@ -165,7 +166,7 @@ int rpc_probe(const struct msg_net_probe *m, struct buf *answer)
         p->role = t.role;
         p->fd = -1;
         p->deadline_ns = clock_ns() + min(m->timeout_ms, TIMEOUT_MAX_MS) * NS_PER_MS;
-        p->runs = pthread_create(&p->thread, NULL, probe_main, p) == 0;
+        p->runs = thread_spawn("probe", 0, probe_main, p, &p->thread) == 0;
     }
     for (struct probe *p = probes; p < probes + n; p++) {
         if (p->runs)

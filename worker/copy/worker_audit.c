@@ -132,7 +132,7 @@ static uint64_t losses_of(const struct worker_audit *a)
 static void *run(void *arg)
 {
     struct worker_audit *a = arg;
-    for (uint64_t until_ns = UINT64_MAX; copy_thread_rest(&a->thread, until_ns, true);) {
+    for (uint64_t until_ns = UINT64_MAX; thread_rest(&a->thread.base, until_ns);) {
         uint64_t began_ns = clock_ns(), losses = losses_of(a);
         if (atomic_exchange(&a->asked, false) || losses != a->losses) {
             a->running = true;
@@ -157,7 +157,7 @@ int worker_audit_new(struct loop *back, struct worker_master *master, struct wor
     struct worker_audit *a = calloc(1, sizeof(*a));
     if (!a)
         return -ENOMEM;
-    copy_thread_init(&a->thread, back, master);
+    a->thread = (struct copy_thread){.loop = back, .master = master};
     a->core = core;
     a->asked = true;
     *ret = a;
@@ -166,7 +166,7 @@ int worker_audit_new(struct loop *back, struct worker_master *master, struct wor
 
 int worker_audit_start(struct worker_audit *a)
 {
-    return copy_thread_start(&a->thread, "audit", run, a);
+    return thread_start(&a->thread.base, "audit", run, a);
 }
 
 struct copy_thread *worker_audit_thread(struct worker_audit *a)
@@ -177,13 +177,11 @@ struct copy_thread *worker_audit_thread(struct worker_audit *a)
 void worker_audit_ask(struct worker_audit *a)
 {
     a->asked = true;
-    copy_thread_wake(&a->thread);
+    thread_wake(&a->thread.base);
 }
 
 struct worker_audit *worker_audit_free(struct worker_audit *a)
 {
-    if (a)
-        copy_thread_fini(&a->thread);
     free(a);
     return NULL;
 }

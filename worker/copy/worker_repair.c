@@ -48,7 +48,7 @@ static int ask_peer(void *arg, uint64_t worker, uint16_t type, const void *messa
                     struct buf *answer)
 {
     struct batch *b = arg;
-    if (b->repair->thread.stopping || worker == b->gone)
+    if (b->repair->thread.base.stopping || worker == b->gone)
         return worker == b->gone ? -CV_UNREACHABLE : -CV_STOPPING;
     if (worker == b->repair->core->worker && copy_here(b->repair->core, type, message, data, n, answer))
         return 0;
@@ -61,7 +61,7 @@ static int ask_peer(void *arg, uint64_t worker, uint16_t type, const void *messa
 static void *write_some(void *arg)
 {
     struct batch *b = arg;
-    client_thread.give_up = &b->repair->thread.stopping;
+    client_thread.give_up = &b->repair->thread.base.stopping;
     for (uint32_t i; (i = b->next++) < b->count;)
         b->copies[i] = copy_block_write(&b->peers, &b->plans[i], &b->outcomes[i]);
     return NULL;
@@ -70,7 +70,7 @@ static void *write_some(void *arg)
 static void *sync_some(void *arg)
 {
     struct batch *b = arg;
-    client_thread.give_up = &b->repair->thread.stopping;
+    client_thread.give_up = &b->repair->thread.base.stopping;
     for (uint32_t i; (i = b->next++) < b->count;)
         copy_block_sync(b->copies[i]);
     return NULL;
@@ -78,14 +78,8 @@ static void *sync_some(void *arg)
 
 static void run_threads(struct batch *b, void *(*run)(void *), uint32_t threads)
 {
-    pthread_t helpers[THREADS - 1];
-    uint32_t n = 0;
     b->next = 0;
-    while (n + 1 < min(b->count, threads) && pthread_create(&helpers[n], NULL, run, b) == 0)
-        n++;
-    run(b);
-    while (n)
-        pthread_join(helpers[--n], NULL);
+    thread_run_parallel("repair", min(b->count, threads), run, b);
 }
 
 /* Small files share a bundle, so the first sync serves them all. */
@@ -103,7 +97,7 @@ static void note_failure(struct worker_repair *r, const struct rec_block *block,
     char why[128];
     snprintf(why, sizeof(why), "worker %016" PRIx64 ": %s", o->worker, cv_error_text(o->error));
     const struct rec_repair_failure f = {block->inode, block->index, (uint32_t)-o->error, text_of(why), o->lost};
-    if (!r->failure_count && o->error != -CV_STALE_EPOCH && !r->thread.stopping)
+    if (!r->failure_count && o->error != -CV_STALE_EPOCH && !r->thread.base.stopping)
         log_warn(0, "cannot repair block %" PRIu32 " of inode %" PRIu64 ", retrying later: %s", block->index,
                  block->inode, why);
     r->failure_count += rec_repair_failure_append(&r->failures, &f) == 0;
@@ -120,7 +114,7 @@ static int begin(struct batch *b, const struct wire_list *blocks, struct buf *an
         if (r < 0 || (r = msg_copy_begin_answer_decode(answer->p, answer->n, &a)) < 0)
             return r;
     } while (!a.plans.count && a.waiting && clock_ns() < until_ns &&
-             copy_thread_rest(t, clock_ns() + TURN_AGAIN_NS, false));
+             thread_sleep(&t->base, clock_ns() + TURN_AGAIN_NS));
     rec_for_each (copy_plan, plan, &a.plans)
         if (b->count < REPLICA_BATCH_MAX)
             b->plans[b->count++] = plan;
@@ -198,15 +192,15 @@ static void *run(void *arg)
     struct worker_repair *r = arg;
     struct copy_thread *t = &r->thread;
     uint64_t worked_ns = 0;
-    client_thread.give_up = &t->stopping;
-    while (copy_thread_rest(t, r->cv ? worked_ns + LINGER_NS : UINT64_MAX, true)) {
+    client_thread.give_up = &t->base.stopping;
+    while (thread_rest(&t->base, r->cv ? worked_ns + LINGER_NS : UINT64_MAX)) {
         int n = 0;
-        for (int idle = 0; n >= 0 && idle < FOLLOWS && copy_thread_rest(t, idle ? clock_ns() + FOLLOW_NS : 0, false);) {
+        for (int idle = 0; n >= 0 && idle < FOLLOWS && thread_sleep(&t->base, idle ? clock_ns() + FOLLOW_NS : 0);) {
             n = take_and_run(r);
             idle = n > 0 ? 0 : idle + 1;
             worked_ns = n ? clock_ns() : worked_ns;
         }
-        if (n < 0 && !t->stopping)
+        if (n < 0 && !t->base.stopping)
             log_warn(n, "repair blocks, retrying later");
         if (r->cv && clock_ns() >= worked_ns + LINGER_NS)
             curvine_close(take(r->cv));
@@ -221,7 +215,7 @@ int worker_repair_new(struct loop *back, struct worker_master *master, struct wo
     struct worker_repair *r = calloc(1, sizeof(*r));
     if (!r)
         return -ENOMEM;
-    copy_thread_init(&r->thread, back, master);
+    r->thread = (struct copy_thread){.loop = back, .master = master};
     r->core = core;
     int e = job_session_masters(cluster, &r->masters);
     if (e < 0)
@@ -232,7 +226,7 @@ int worker_repair_new(struct loop *back, struct worker_master *master, struct wo
 
 int worker_repair_start(struct worker_repair *r)
 {
-    return copy_thread_start(&r->thread, "repair", run, r);
+    return thread_start(&r->thread.base, "repair", run, r);
 }
 
 struct copy_thread *worker_repair_thread(struct worker_repair *r)
@@ -244,7 +238,6 @@ struct worker_repair *worker_repair_free(struct worker_repair *r)
 {
     if (!r)
         return NULL;
-    copy_thread_fini(&r->thread);
     buf_fini(&r->masters);
     buf_fini(&r->failures);
     free(r);

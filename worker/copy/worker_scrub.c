@@ -106,7 +106,7 @@ static int check_chunk(struct worker_volumes *v, void *arg)
 static void check_block(struct worker_scrub *s, const struct block_info *b)
 {
     bool lost = b->lost;
-    for (uint32_t chunk = 0; (uint64_t)chunk * BLOCK_CHUNK_BYTES < b->length && !s->thread.stopping; chunk++) {
+    for (uint32_t chunk = 0; (uint64_t)chunk * BLOCK_CHUNK_BYTES < b->length && !s->thread.base.stopping; chunk++) {
         uint64_t began_ns = clock_ns();
         struct chunk c = {{.inode = b->inode, .index = b->index, .version = b->version}, chunk};
         int r = worker_volumes_work(s->core->volumes, check_chunk, &c, sizeof(c));
@@ -163,7 +163,7 @@ static void *run(void *arg)
 {
     struct worker_scrub *s = arg;
     struct block_info b;
-    for (int n = 0; copy_thread_rest(&s->thread, n > 0 ? 0 : UINT64_MAX, true);) {
+    for (int n = 0; thread_rest(&s->thread.base, n > 0 ? 0 : UINT64_MAX);) {
         if (!follow_order(s)) {
             n = 0;
             continue;
@@ -187,7 +187,7 @@ void worker_scrub_order(struct worker_scrub *s, const struct rec_scrub_order *or
     s->order = *order;
     s->ordered = true;
     pthread_mutex_unlock(&s->lock);
-    copy_thread_wake(&s->thread);
+    thread_wake(&s->thread.base);
 }
 
 struct rec_scrub_state worker_scrub_state(struct worker_scrub *s)
@@ -205,7 +205,6 @@ int worker_scrub_new(struct worker_core *core, struct worker_audit *audit, struc
     struct worker_scrub *s = calloc(1, sizeof(*s));
     if (!s)
         return -ENOMEM;
-    copy_thread_init(&s->thread, NULL, NULL); /* it asks the leader nothing */
     pthread_mutex_init(&s->lock, NULL);
     s->core = core;
     s->audit = audit;
@@ -216,7 +215,7 @@ int worker_scrub_new(struct worker_core *core, struct worker_audit *audit, struc
 
 int worker_scrub_start(struct worker_scrub *s)
 {
-    return copy_thread_start(&s->thread, "scrub", run, s);
+    return thread_start(&s->thread.base, "scrub", run, s);
 }
 
 struct copy_thread *worker_scrub_thread(struct worker_scrub *s)
@@ -228,7 +227,6 @@ struct worker_scrub *worker_scrub_free(struct worker_scrub *s)
 {
     if (!s)
         return NULL;
-    copy_thread_fini(&s->thread);
     pthread_mutex_destroy(&s->lock);
     free(s);
     return NULL;

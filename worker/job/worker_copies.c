@@ -6,6 +6,7 @@
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/thread.h"
 #include "client/client_thread.h"
 #include "job/job_drive.h"
 #include "worker/job/copy_task.h"
@@ -56,10 +57,9 @@ struct slot {
     struct copy_task task;
 };
 
-static int thread_start(void *(*run)(void *), void *arg)
+static int start_detached(void *(*run)(void *), void *arg)
 {
-    pthread_t thread;
-    return pthread_create(&thread, NULL, run, arg) == 0 ? -pthread_detach(thread) : -CV_BUSY;
+    return thread_spawn("copy", 0, run, arg, NULL) < 0 ? -CV_BUSY : 0;
 }
 
 /* ---- tasks ---------------------------------------------------------------------------------------------------------------------------- */
@@ -177,7 +177,7 @@ static int promise_thread(struct copy_job *j)
         j->idle--;
         return -pthread_cond_signal(&j->work);
     }
-    int r = thread_start(task_thread, j);
+    int r = start_detached(task_thread, j);
     j->threads += r == 0;
     return r;
 }
@@ -319,7 +319,7 @@ static struct copy_job *job_get(struct worker_copies *c, uint64_t id)
     *j = (struct copy_job){.all = c, .id = id, .used_ms = clock_ms(), .work = PTHREAD_COND_INITIALIZER};
     list_init(&j->fresh);
     list_init(&j->slots);
-    if (thread_start(job_thread, j) < 0) {
+    if (start_detached(job_thread, j) < 0) {
         free(j);
         return NULL;
     }

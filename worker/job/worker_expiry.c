@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "base/thread.h"
 #include "wire/meta_flags.h"
 #include "worker/job/job_session.h"
 
@@ -28,13 +29,10 @@ struct worker_expiry {
     struct buf masters;
     _Atomic uint64_t files;
     _Atomic uint32_t changes; /* of the targets: a walk ends, since its TTL may be longer now */
-    _Atomic bool stopping;
-    pthread_t thread;
-    pthread_mutex_t lock; /* guards all below */
-    pthread_cond_t wake;
-    struct buf targets; /* struct target */
-    struct buf roots;   /* inodes of all attachments: a walk does not enter another one */
-    bool started;
+    struct thread thread;     /* starts with the first target, under the lock */
+    pthread_mutex_t lock;     /* guards all below */
+    struct buf targets;       /* struct target */
+    struct buf roots;         /* inodes of all attachments: a walk does not enter another one */
 };
 
 /* ---- one walk ---- */
@@ -88,7 +86,7 @@ static int visit(const struct curvine_dirent *entry, void *arg)
 {
     struct walk *w = arg, below = *w;
     below.deleted = 0;
-    if (w->e->stopping || !w->e->core->expires || w->changes != w->e->changes)
+    if (w->e->thread.stopping || !w->e->core->expires || w->changes != w->e->changes)
         return -ECANCELED;
     if (S_ISDIR(entry->attr.mode)) {
         below.parent = entry->inode;
@@ -130,7 +128,7 @@ static void walk_due(struct worker_expiry *e, struct target due)
     uint64_t began_ns = clock_ns();
     pthread_mutex_unlock(&e->lock);
     int r = walk(e, &due, changes);
-    if (r < 0 && r != -ECANCELED && r != -ENOENT && !e->stopping)
+    if (r < 0 && r != -ECANCELED && r != -ENOENT && !e->thread.stopping)
         log_warn(r, "delete the expired files of attachment %u; trying again later", due.attachment);
     pthread_mutex_lock(&e->lock);
     struct target *t = find(e, due.attachment);
@@ -143,32 +141,23 @@ static void walk_due(struct worker_expiry *e, struct target due)
 static void *run(void *arg)
 {
     struct worker_expiry *e = arg;
-    pthread_mutex_lock(&e->lock);
-    while (!e->stopping) {
+    for (uint64_t until_ns = 0; thread_sleep(&e->thread, until_ns);) {
+        pthread_mutex_lock(&e->lock);
         const struct target *due = e->core->expires && e->core->registered ? find(e, 0) : NULL;
-        struct timespec until;
-        clock_gettime(CLOCK_MONOTONIC, &until);
-        until.tv_sec++;
+        until_ns = due ? 0 : clock_ns() + NS_PER_S;
         if (due)
             walk_due(e, *due);
-        else
-            pthread_cond_clockwait(&e->wake, &e->lock, CLOCK_MONOTONIC, &until);
+        pthread_mutex_unlock(&e->lock);
     }
-    pthread_mutex_unlock(&e->lock);
     return NULL;
 }
 
-static int start(struct worker_expiry *e)
+static void start(struct worker_expiry *e)
 {
-    pthread_attr_t attr;
-    pthread_attr_init(&attr);
-    pthread_attr_setstacksize(&attr, STACK_BYTES);
-    int r = -pthread_create(&e->thread, &attr, run, e);
-    pthread_attr_destroy(&attr);
+    e->thread.stack_bytes = STACK_BYTES;
+    int r = thread_start(&e->thread, "expiry", run, e);
     if (r < 0)
-        return log_error(r, "start the thread that deletes expired files");
-    pthread_setname_np(e->thread, "expiry");
-    return 0;
+        log_error(r, "start the thread that deletes expired files");
 }
 
 void worker_expiry_set(struct worker_expiry *e, const struct wire_list *attachments)
@@ -193,8 +182,8 @@ void worker_expiry_set(struct worker_expiry *e, const struct wire_list *attachme
     e->roots = roots;
     e->targets.n = r < 0 ? 0 : targets.n;
     e->changes += changed || r < 0;
-    if (e->targets.n && !e->started && !e->stopping)
-        e->started = start(e) == 0;
+    if (e->targets.n && !e->thread.stopping && !e->thread.running)
+        start(e);
     pthread_mutex_unlock(&e->lock);
 }
 
@@ -207,7 +196,6 @@ int worker_expiry_new(const struct worker_core *core, const struct cluster_optio
         return -ENOMEM;
     e->core = core;
     pthread_mutex_init(&e->lock, NULL);
-    pthread_cond_init(&e->wake, NULL);
     int r = 0;
     for (uint32_t i = 0; r == 0 && i < cluster->masters.n; i++)
         r = buf_printf(&e->masters, "%s%s", i ? "," : "", cluster->masters.items[i]);
@@ -222,20 +210,15 @@ int worker_expiry_new(const struct worker_core *core, const struct cluster_optio
 void worker_expiry_stop(struct worker_expiry *e)
 {
     pthread_mutex_lock(&e->lock);
-    bool runs = e->started;
-    e->stopping = true;
-    e->started = false;
-    pthread_cond_signal(&e->wake);
+    thread_stop(&e->thread);
     pthread_mutex_unlock(&e->lock);
-    if (runs)
-        pthread_join(e->thread, NULL);
+    thread_join(&e->thread);
 }
 
 struct worker_expiry *worker_expiry_free(struct worker_expiry *e)
 {
     if (!e)
         return NULL;
-    pthread_cond_destroy(&e->wake);
     pthread_mutex_destroy(&e->lock);
     buf_fini(&e->masters);
     buf_fini(&e->targets);

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "base/thread.h"
 #include "client/client_thread.h"
 #include "job/job_drive.h"
 #include "worker/job/job_session.h"
@@ -112,7 +113,7 @@ static void driven_start(struct worker_jobs *j, const struct rec_job *job)
     if (!d)
         return;
     *d = (struct driven){.all = j, .id = job->id, .version = job->version};
-    if (pthread_create(&d->thread, NULL, drive, d) != 0)
+    if (thread_spawn("job", 0, drive, d, &d->thread) != 0)
         return free(d);
     list_push_back(&j->driven, &d->link);
     j->driven_count++;

@@ -12,6 +12,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/text.h"
+#include "base/thread.h"
 #include "worker/volume/volume.h"
 
 #define COUNT_PAGES 16 /* of 256 blocks, a second */
@@ -21,24 +22,13 @@ struct volume_maintenance {
     struct block_cursor cursor; /* how far this pass has got */
     struct block_unevictable unevictable;
     uint64_t changes, taken_bytes; /* of the store and the volume, when the last pass began */
-    pthread_t thread, flow;
-    pthread_mutex_t lock; /* guards stopping */
-    pthread_cond_t stop;
-    bool stopping;
+    struct thread thread, flow;
 };
 
 /* Sleep a second. Returns false when it is time to stop. */
 static bool rest(struct volume_maintenance *k)
 {
-    struct timespec until;
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_sec++;
-    pthread_mutex_lock(&k->lock);
-    while (!k->stopping && pthread_cond_timedwait(&k->stop, &k->lock, &until) == 0)
-        ;
-    bool go_on = !k->stopping;
-    pthread_mutex_unlock(&k->lock);
-    return go_on;
+    return thread_sleep(&k->thread, clock_ns() + NS_PER_S);
 }
 
 /* A part of a pass; at its end the sums are published. */
@@ -93,32 +83,24 @@ static void *flow(void *arg)
 /* Both threads, or none. */
 static int start(struct volume_maintenance *k)
 {
-    int r = -pthread_create(&k->flow, NULL, flow, k);
+    int r = thread_start(&k->flow, "flow", flow, k);
     if (r < 0)
         return r;
-    pthread_setname_np(k->flow, "flow");
-    r = -pthread_create(&k->thread, NULL, run, k);
+    r = thread_start(&k->thread, "maintenance", run, k);
     if (r < 0) {
         block_store_flow_end(k->volume->store);
-        pthread_join(k->flow, NULL);
+        thread_join(&k->flow);
         return r;
     }
-    pthread_setname_np(k->thread, "maintenance");
     return 0;
 }
 
 int volume_maintenance_start(struct volume *vol)
 {
     struct volume_maintenance *k = calloc(1, sizeof(*k));
-    pthread_condattr_t attr;
     if (!k)
         return -ENOMEM;
     k->volume = vol;
-    pthread_mutex_init(&k->lock, NULL);
-    pthread_condattr_init(&attr);
-    pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
-    pthread_cond_init(&k->stop, &attr);
-    pthread_condattr_destroy(&attr);
     (void)count_unevictable(k); /* a small store has its figure when it registers; the thread reports errors */
     int r = start(k);
     if (r < 0) {
@@ -147,15 +129,10 @@ void volume_maintenance_stop(struct volume *vol)
     struct volume_maintenance *k = take(vol->maintenance);
     if (!k)
         return;
-    pthread_mutex_lock(&k->lock);
-    k->stopping = true;
-    pthread_cond_signal(&k->stop);
-    pthread_mutex_unlock(&k->lock);
+    thread_stop(&k->thread);
     block_store_flow_end(k->volume->store);
-    pthread_join(k->thread, NULL);
-    pthread_join(k->flow, NULL);
+    thread_join(&k->thread);
+    thread_join(&k->flow);
     (void)count_unevictable(k);
-    pthread_cond_destroy(&k->stop);
-    pthread_mutex_destroy(&k->lock);
     free(k);
 }

@@ -14,6 +14,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/thread.h"
 #include "io/loop_health.h"
 #include "worker/block/block_io.h"
 #include "worker/volume/volume.h"
@@ -28,23 +29,13 @@ struct volume_probe {
         uint64_t steps;
         uint32_t probes; /* of ours since then */
     } seen[WORKER_VOLUMES_MAX];
-    pthread_t thread;
-    pthread_mutex_t lock; /* guards stopping */
-    pthread_cond_t stop;
-    bool stopping;
+    struct thread thread;
 };
 
 /* Returns false when it is time to stop. */
 static bool rest(struct volume_probe *p)
 {
-    uint64_t until_ns = clock_read(CLOCK_MONOTONIC) + p->volume->all->probe_ms * NS_PER_MS;
-    const struct timespec until = {(time_t)(until_ns / NS_PER_S), (long)(until_ns % NS_PER_S)};
-    pthread_mutex_lock(&p->lock);
-    while (!p->stopping && pthread_cond_clockwait(&p->stop, &p->lock, CLOCK_MONOTONIC, &until) == 0)
-        ;
-    bool go_on = !p->stopping;
-    pthread_mutex_unlock(&p->lock);
-    return go_on;
+    return thread_sleep(&p->thread, clock_ns() + p->volume->all->probe_ms * NS_PER_MS);
 }
 
 /* Not every file system takes O_DIRECT, and the process may be out of descriptors: those are no failures of the disk. */
@@ -157,8 +148,6 @@ static void *run(void *arg)
 static void probe_free(struct volume_probe *p)
 {
     close_fd(p->fd);
-    pthread_cond_destroy(&p->stop);
-    pthread_mutex_destroy(&p->lock);
     free(p);
 }
 
@@ -169,14 +158,11 @@ int volume_probe_start(struct volume *vol)
         return -ENOMEM;
     p->volume = vol;
     p->fd = -1;
-    pthread_mutex_init(&p->lock, NULL);
-    pthread_cond_init(&p->stop, NULL);
-    int r = -pthread_create(&p->thread, NULL, run, p);
+    int r = thread_start(&p->thread, "probe", run, p);
     if (r < 0) {
         probe_free(p);
         return r;
     }
-    pthread_setname_np(p->thread, "probe");
     vol->probe = p;
     return 0;
 }
@@ -186,10 +172,6 @@ void volume_probe_stop(struct volume *vol)
     struct volume_probe *p = take(vol->probe);
     if (!p)
         return;
-    pthread_mutex_lock(&p->lock);
-    p->stopping = true;
-    pthread_cond_signal(&p->stop);
-    pthread_mutex_unlock(&p->lock);
-    pthread_join(p->thread, NULL);
+    thread_join(&p->thread);
     probe_free(p);
 }

@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
+#include "base/thread.h"
 #include "worker/volume/volume.h"
 
 #define GATE_WAIT_MS 100 /* then the request pauses, and leaves its thread to others */
@@ -105,13 +106,12 @@ static void leave(struct route_shard *s, struct route *r, bool writes)
 /* Returns false when the time is over. */
 static bool wait_until(struct route_shard *s, uint64_t until_ns)
 {
-    const struct timespec until = {(time_t)(until_ns / NS_PER_S), (long)(until_ns % NS_PER_S)};
-    return pthread_cond_clockwait(&s->changed, &s->lock, CLOCK_MONOTONIC, &until) != ETIMEDOUT;
+    return thread_cond_wait(&s->changed, &s->lock, until_ns);
 }
 
 static uint64_t in_ms(uint32_t ms)
 {
-    return clock_read(CLOCK_MONOTONIC) + ms * NS_PER_MS;
+    return clock_ns() + ms * NS_PER_MS;
 }
 
 /* ---- taking a route ---- */

@@ -10,6 +10,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/thread.h"
 #include "io/loop.h"
 #include "worker/volume/volume.h"
 
@@ -94,8 +95,8 @@ static bool wait_for(struct work *w, uint32_t failures)
 {
     pthread_mutex_lock(&w->lock);
     for (bool last = false; !w->ended && !w->given_up;) {
-        const struct timespec until = ns_to_timespec(clock_read(CLOCK_MONOTONIC) + w->all->probe_ms * NS_PER_MS);
-        while (!w->ended && pthread_cond_clockwait(&w->end, &w->lock, CLOCK_MONOTONIC, &until) == 0)
+        uint64_t until_ns = clock_ns() + w->all->probe_ms * NS_PER_MS;
+        while (!w->ended && thread_cond_wait(&w->end, &w->lock, until_ns))
             ;
         w->given_up = last && !w->ended;
         last = w->volume ? w->volume->state == VOLUME_FAILED || w->volume->erasing : w->all->failures != failures;

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "base/thread.h"
 #include "worker/volume/volume.h"
 
 static int parse_dirs(const struct option_list *list, struct buf *out)
@@ -103,10 +104,9 @@ static void *run(void *arg)
 {
     struct worker_volumes *v = arg;
     while (v->running) {
-        uint64_t pause_ns = serve(v), until_ns = clock_read(CLOCK_MONOTONIC) + pause_ns;
-        const struct timespec until = {(time_t)(until_ns / NS_PER_S), (long)(until_ns % NS_PER_S)};
+        uint64_t pause_ns = serve(v), until_ns = clock_ns() + pause_ns;
         pthread_mutex_lock(&v->lock);
-        while (!v->woken && pthread_cond_clockwait(&v->wake, &v->lock, CLOCK_MONOTONIC, &until) == 0)
+        while (!v->woken && thread_cond_wait(&v->wake, &v->lock, until_ns))
             ;
         v->woken = false;
         pthread_mutex_unlock(&v->lock);
@@ -184,10 +184,8 @@ int worker_volumes_start(struct worker_volumes *v)
     volume_for_each (vol, v)
         r = r ?: vol->store ? volume_maintenance_start(vol) ?: volume_probe_start(vol) : 0;
     v->running = r == 0;
-    r = r ?: -pthread_create(&v->thread, NULL, run, v);
+    r = r ?: thread_spawn("volumes", 0, run, v, &v->thread);
     v->running = r == 0;
-    if (r == 0)
-        pthread_setname_np(v->thread, "volumes");
     return r;
 }
 

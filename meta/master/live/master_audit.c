@@ -13,6 +13,7 @@
 #include "base/cleanup.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/thread.h"
 #include "meta/master/master_format.h"
 #include "wire/frame.h"
 
@@ -115,7 +116,6 @@ static void flush(struct master_audit *a, enum audit_file file)
 static void *run(void *arg)
 {
     struct master_audit *a = arg;
-    pthread_setname_np(pthread_self(), "audit");
     for (bool last = false; !last;) {
         pthread_mutex_lock(&a->lock);
         while (!a->stopping && !a->queues[AUDIT_CHANGES].count && !a->queues[AUDIT_REFUSED].count)
@@ -197,7 +197,7 @@ int master_audit_start(const struct master_options *options, struct master_audit
     pthread_mutex_init(&a->files_lock, NULL);
     pthread_mutex_init(&a->lock, NULL);
     pthread_cond_init(&a->changed, NULL);
-    int r = -pthread_create(&a->thread, NULL, run, a);
+    int r = thread_spawn("audit", 0, run, a, &a->thread);
     if (r == 0)
         *ret = take(a);
     return r;

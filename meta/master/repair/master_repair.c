@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/hash.h"
+#include "base/thread.h"
 #include "meta/master/master_lost.h"
 #include "meta/master/master_workers.h"
 #include "meta/master/repair/repair_queue.h"
@@ -32,9 +33,7 @@ struct master_repair {
     const struct master_options *options;
     struct master_workers *workers;
     struct master_lost *lost;
-    pthread_t thread;
-    bool running;
-    _Atomic bool stopping;
+    struct thread thread;
 
     /* The thread's. */
     struct meta_request request;
@@ -43,7 +42,6 @@ struct master_repair {
     uint64_t rest_inode; /* the first file that found no room; 0: none */
 
     pthread_mutex_t lock; /* guards all below; taken under the core's */
-    pthread_cond_t wake;
     struct repair_queue queue;
     struct repair_count rest, evicted; /* of files that are not in the queue */
     uint64_t scan_ns;                  /* when the next whole scan is due; UINT64_MAX: none is */
@@ -121,7 +119,7 @@ static struct wishes wishes_of(struct master_repair *r)
 static int scan_page(struct master_repair *r, struct rec_block_id *at, bool one_file)
 {
     const struct msg_repair_scan m = {.inode = at->inode, .index = at->index, .one_file = one_file};
-    int e = r->stopping ? -CV_STOPPING : master_core_read(r->core, &r->request, MSG_repair_scan, &m);
+    int e = r->thread.stopping ? -CV_STOPPING : master_core_read(r->core, &r->request, MSG_repair_scan, &m);
     if (e == 0)
         *at = (struct rec_block_id){r->request.answer.repair_scan.inode, r->request.answer.repair_scan.index};
     return e;
@@ -262,17 +260,9 @@ static bool step(struct master_repair *r, uint64_t now)
 static void *run(void *arg)
 {
     struct master_repair *r = arg;
-    pthread_setname_np(pthread_self(), "repair");
-    while (!r->stopping) {
-        struct timespec until;
+    while (!r->thread.stopping) {
         uint64_t began = clock_ns(), rest_ns = step(r, began) ? min(clock_ns() - began, IDLE_NS) : IDLE_NS;
-        clock_gettime(CLOCK_MONOTONIC, &until);
-        rest_ns += (uint64_t)until.tv_nsec;
-        until = (struct timespec){until.tv_sec + (time_t)(rest_ns / NS_PER_S), (long)(rest_ns % NS_PER_S)};
-        pthread_mutex_lock(&r->lock);
-        if (!r->stopping)
-            pthread_cond_clockwait(&r->wake, &r->lock, CLOCK_MONOTONIC, &until);
-        pthread_mutex_unlock(&r->lock);
+        thread_sleep(&r->thread, clock_ns() + rest_ns);
     }
     return NULL;
 }
@@ -404,15 +394,13 @@ int master_repair_start(struct master_core *core, const struct master_options *o
         .core = core, .options = options, .workers = workers, .lost = lost, .scan_ns = UINT64_MAX};
     meta_request_init(&r->request);
     pthread_mutex_init(&r->lock, NULL);
-    pthread_cond_init(&r->wake, NULL);
     int e = repair_queue_init(&r->queue);
     if (e == 0)
-        e = -pthread_create(&r->thread, NULL, run, r);
+        e = thread_start(&r->thread, "repair", run, r);
     if (e < 0) {
         master_repair_free(r);
         return e;
     }
-    r->running = true;
     master_core_write_lock(core);
     meta_on_replicas(core->meta, &(struct meta_replicas){on_wanted, on_hosts, on_state, on_spread, on_noted, r});
     master_core_unlock(core);
@@ -422,14 +410,8 @@ int master_repair_start(struct master_core *core, const struct master_options *o
 
 void master_repair_stop(struct master_repair *r)
 {
-    if (!r || !r->running)
-        return;
-    pthread_mutex_lock(&r->lock);
-    r->stopping = true;
-    pthread_cond_signal(&r->wake);
-    pthread_mutex_unlock(&r->lock);
-    pthread_join(r->thread, NULL);
-    r->running = false;
+    if (r)
+        thread_join(&r->thread);
 }
 
 struct master_repair *master_repair_free(struct master_repair *r)
@@ -439,7 +421,6 @@ struct master_repair *master_repair_free(struct master_repair *r)
     master_repair_stop(r);
     repair_queue_fini(&r->queue);
     meta_request_fini(&r->request);
-    pthread_cond_destroy(&r->wake);
     pthread_mutex_destroy(&r->lock);
     free(r);
     return NULL;

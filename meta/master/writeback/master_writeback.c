@@ -9,6 +9,7 @@
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/thread.h"
 #include "meta/master/master_metrics.h"
 #include "meta/master/writeback/sync_db.h"
 #include "wire/writeback_flags.h"
@@ -27,16 +28,14 @@ struct pass {
 struct master_writeback {
     struct master_core *core;
     char path[PATH_MAX];
-    pthread_t thread;
+    struct thread thread;
     struct sync_db *db; /* NULL: not open */
     int error;          /* of sync.db, as last logged */
     bool db_current;    /* it has the summary, and nothing is pending */
     struct meta_request request;
     struct pass passes[META_ATTACHMENTS_MAX]; /* in the order of the summary */
 
-    pthread_mutex_t lock; /* guards what follows */
-    pthread_cond_t stop;
-    bool stopping;
+    pthread_mutex_t lock;        /* guards what follows */
     struct buf reports, summary; /* lists of msg_writeback_report and of rec_writeback_attachment */
     uint32_t report_count, attachment_count;
 };
@@ -133,19 +132,13 @@ static void tick(struct master_writeback *m, struct wire_list reports)
 static void *watch(void *arg)
 {
     struct master_writeback *m = arg;
-    pthread_setname_np(pthread_self(), "sync");
     for (bool last = false; !last;) {
-        struct timespec until;
-        clock_gettime(CLOCK_MONOTONIC, &until);
-        until.tv_sec++;
+        last = !thread_sleep(&m->thread, clock_ns() + NS_PER_S);
         pthread_mutex_lock(&m->lock);
-        if (!m->stopping)
-            pthread_cond_clockwait(&m->stop, &m->lock, CLOCK_MONOTONIC, &until);
         struct buf bytes = m->reports;
         const struct wire_list reports = wire_list_of(&bytes, m->report_count);
         m->reports = (struct buf){0};
         m->report_count = 0;
-        last = m->stopping;
         pthread_mutex_unlock(&m->lock);
         tick(m, reports);
         buf_fini(&bytes);
@@ -162,8 +155,7 @@ int master_writeback_start(struct master_core *core, const char *dir, struct mas
     snprintf(m->path, sizeof(m->path), "%s/sync.db", dir);
     meta_request_init(&m->request);
     pthread_mutex_init(&m->lock, NULL);
-    pthread_cond_init(&m->stop, NULL);
-    int r = -pthread_create(&m->thread, NULL, watch, m);
+    int r = thread_start(&m->thread, "sync", watch, m);
     if (r < 0)
         free(m);
     else
@@ -175,11 +167,7 @@ struct master_writeback *master_writeback_stop(struct master_writeback *m)
 {
     if (!m)
         return NULL;
-    pthread_mutex_lock(&m->lock);
-    m->stopping = true;
-    pthread_cond_signal(&m->stop);
-    pthread_mutex_unlock(&m->lock);
-    pthread_join(m->thread, NULL);
+    thread_join(&m->thread);
     sync_db_free(m->db);
     meta_request_fini(&m->request);
     buf_fini(&m->reports);

@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Threads and timed waits. Every thread of the product starts here, and has a name that logs and top(1) show.
+ * Deadlines are times of clock_ns(), and UINT64_MAX is never. Setting the wall clock changes no wait.
+ */
+#pragma once
+
+#include <pthread.h>
+#include <semaphore.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+/* A background thread that works, rests, and ends on request. All zero is one that has not started. It needs no _fini. */
+struct thread {
+    size_t stack_bytes; /* set before the start; 0: the default */
+    pthread_t id;
+    bool running; /* started and not yet joined; only its owner reads this */
+    _Atomic bool stopping;
+    pthread_mutex_t lock; /* guards woken */
+    pthread_cond_t changed;
+    bool woken;
+};
+
+int thread_start(struct thread *t, const char *name, void *(*run)(void *arg), void *arg);
+/* Any thread: end its present or next thread_rest(). */
+void thread_wake(struct thread *t);
+/* Any thread: ask it to end. */
+void thread_stop(struct thread *t);
+/* Its owner: ask it to end, and wait until it has. It need not have started. */
+void thread_join(struct thread *t);
+
+/* On the thread: wait for the deadline. thread_wake() ends a rest, but not a sleep. Both return false when it must end. */
+bool thread_rest(struct thread *t, uint64_t until_ns);
+bool thread_sleep(struct thread *t, uint64_t until_ns);
+
+/* Start a thread that waits for something else, such as a queue or a socket. With ret NULL it is detached. */
+int thread_spawn(const char *name, size_t stack_bytes, void *(*run)(void *arg), void *arg, pthread_t *ret);
+
+/* Call run on up to count threads at once, of which the caller is one, and wait for all. */
+void thread_run_parallel(const char *name, unsigned count, void *(*run)(void *arg), void *arg);
+
+/* These return false if the time ran out. The first may also wake without a reason, as pthread_cond_wait() may. */
+bool thread_cond_wait(pthread_cond_t *cond, pthread_mutex_t *lock, uint64_t until_ns);
+bool thread_sem_wait(sem_t *sem, uint64_t until_ns);
+bool thread_mutex_lock(pthread_mutex_t *lock, uint64_t until_ns);
