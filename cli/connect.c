@@ -134,14 +134,6 @@ int cli_path(struct cli *cli, const char *argument, const char **ret)
     return cli_usage(cli, "'%s' is not a namespace path: expected e.g. :/data/x", argument);
 }
 
-int cli_connect_path(struct cli *cli, int argc, char **argv, const char **ret_path, struct curvine **ret)
-{
-    if (argc - optind != 1)
-        return cli_usage(cli, "expected one path");
-    int status = cli_path(cli, argv[optind], ret_path);
-    return status == CLI_OK ? cli_connect(cli, ret) : status;
-}
-
 int cli_connect_paths(struct cli *cli, char **argv, char ***ret_paths, struct curvine **ret)
 {
     static char everything[] = ":/";

@@ -20,8 +20,6 @@ struct worker_dir {
     uint64_t capacity_bytes; /* 0: what the file system has, less worker.reserve_bytes */
 };
 
-const char *worker_kind_name(enum block_kind kind); /* "SSD" */
-
 /* Errors: -EINVAL; -ENODEV an unknown tier; -ENAMETOOLONG. */
 int worker_dir_parse(const char *text, struct worker_dir *ret);
 

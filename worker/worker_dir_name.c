@@ -10,11 +10,6 @@
 
 #include "worker/worker_dir.h"
 
-const char *worker_kind_name(enum block_kind kind)
-{
-    return tier_name((enum tier)kind);
-}
-
 int worker_dir_parse(const char *text, struct worker_dir *ret)
 {
     struct worker_dir d = {.kind = BLOCK_SSD};

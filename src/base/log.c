@@ -46,21 +46,6 @@ enum log_level log_get_level(void)
     return (enum log_level)atomic_load_explicit(&current_level, memory_order_relaxed);
 }
 
-const char *log_level_name(enum log_level level)
-{
-    return levels[level].name;
-}
-
-int log_level_parse(const char *name, enum log_level *ret)
-{
-    for (size_t i = 0; i < array_size(levels); i++)
-        if (strcmp(levels[i].name, name) == 0) {
-            *ret = (enum log_level)i;
-            return 0;
-        }
-    return -EINVAL;
-}
-
 void log_set_name(const char *name)
 {
     program_name = name;

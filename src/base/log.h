@@ -13,10 +13,8 @@
 
 enum log_level { LOG_LEVEL_ERROR, LOG_LEVEL_WARN, LOG_LEVEL_INFO, LOG_LEVEL_DEBUG };
 
-void log_set_level(enum log_level level);                   /* any thread */
-enum log_level log_get_level(void);                         /* any thread */
-int log_level_parse(const char *name, enum log_level *ret); /* "error", "warn", "info", "debug"; -EINVAL otherwise */
-const char *log_level_name(enum log_level level);
+void log_set_level(enum log_level level); /* any thread */
+enum log_level log_get_level(void);       /* any thread */
 
 /* Name shown in each line, usually the program's; not copied. */
 void log_set_name(const char *name);

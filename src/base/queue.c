@@ -35,10 +35,10 @@ static void unlock_and_wake(struct queue *q)
         pthread_cond_signal(&q->filled);
 }
 
-static int push(struct queue *q, struct list *element, bool bounded)
+int queue_push(struct queue *q, struct list *element)
 {
     pthread_mutex_lock(&q->lock);
-    int r = q->closed ? -CV_STOPPING : bounded && q->count >= q->limit ? -CV_BUSY : 0;
+    int r = q->closed ? -CV_STOPPING : q->count >= q->limit ? -CV_BUSY : 0;
     if (r < 0) {
         pthread_mutex_unlock(&q->lock);
         return r;
@@ -47,16 +47,6 @@ static int push(struct queue *q, struct list *element, bool bounded)
     q->count++;
     unlock_and_wake(q);
     return 0;
-}
-
-int queue_push(struct queue *q, struct list *element)
-{
-    return push(q, element, true);
-}
-
-int queue_push_unbounded(struct queue *q, struct list *element)
-{
-    return push(q, element, false);
 }
 
 bool queue_take_all(struct queue *q, struct list *out, uint64_t timeout_ns)
@@ -81,23 +71,9 @@ bool queue_take_all(struct queue *q, struct list *out, uint64_t timeout_ns)
     return open;
 }
 
-void queue_wake(struct queue *q)
-{
-    pthread_mutex_lock(&q->lock);
-    unlock_and_wake(q);
-}
-
 void queue_close(struct queue *q)
 {
     pthread_mutex_lock(&q->lock);
     q->closed = true;
     unlock_and_wake(q);
-}
-
-uint32_t queue_depth(struct queue *q)
-{
-    pthread_mutex_lock(&q->lock);
-    uint32_t n = q->count;
-    pthread_mutex_unlock(&q->lock);
-    return n;
 }

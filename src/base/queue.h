@@ -30,18 +30,9 @@ void queue_fini(struct queue *q);
 /* Any thread. Errors: -CV_BUSY the queue is full; -CV_STOPPING it is closed. On error the element stays the caller's. */
 int queue_push(struct queue *q, struct list *element);
 
-/* Any thread; as queue_push, but above the limit too: for work that must not be refused (completions). */
-int queue_push_unbounded(struct queue *q, struct list *element);
-
 /* Consumer: move all elements to out; waits up to timeout_ns (UINT64_MAX: for ever) for the first.
  * Returns false when the queue is closed and empty. */
 bool queue_take_all(struct queue *q, struct list *out, uint64_t timeout_ns);
 
-/* Any thread: wake the consumer without an element (queue_take_all returns with out empty). */
-void queue_wake(struct queue *q);
-
 /* Any thread. */
 void queue_close(struct queue *q);
-
-/* Any thread: elements waiting now. */
-uint32_t queue_depth(struct queue *q);

@@ -51,10 +51,6 @@ struct client_original {
 };
 void client_file_copies(struct curvine_file *file, struct client_original original);
 
-/* From now on names below attachments are shown as their stores have them at that moment: each directory is listed again. Before the
- * first request. */
-void client_ask_stores(struct curvine *cv);
-
 /* From now on they are shown as they are known, however old that is, and no store is asked. While no request runs. */
 void client_ask_nobody(struct curvine *cv);
 

@@ -73,11 +73,6 @@ static void on_submitted(struct loop_job *job)
         client_call_go(&call->lead);
 }
 
-void client_ask_stores(struct curvine *cv)
-{
-    cv->head_flags |= OP_FRESH;
-}
-
 void client_ask_nobody(struct curvine *cv)
 {
     cv->head_flags |= OP_KNOWN;

@@ -170,11 +170,6 @@ void worker_origins_changed(struct worker_origins *o, const struct origin *was, 
                        clock_ns() + TELL_MS * NS_PER_MS);
 }
 
-uint32_t worker_origins_asking(const struct worker_origins *o)
-{
-    return o->asking;
-}
-
 int worker_origins_new(struct worker_master *master, struct worker_metrics *metrics, struct worker_origins **ret)
 {
     struct worker_origins *o = calloc(1, sizeof(*o));

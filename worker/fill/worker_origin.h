@@ -44,6 +44,3 @@ struct origin_tell {
     struct worker_origins *all;
 };
 void worker_origins_changed(struct worker_origins *o, const struct origin *was, struct origin_tell *t);
-
-/* Questions under way. */
-uint32_t worker_origins_asking(const struct worker_origins *o);
