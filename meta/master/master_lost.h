@@ -20,7 +20,7 @@ struct loop;
 
 /* Errors: -ENOMEM. */
 int master_lost_new(struct master_core *core, struct master_lost **ret);
-/* Before the scribe starts. loop: as for master_records_init(). Errors: of that, and of pthread_create(). */
+/* Before the scribe starts. loop: as for master_records_init(). Errors: of that, and of thread_start(). */
 int master_lost_start(struct master_lost *l, struct master_scribe *scribe, struct loop *loop);
 /* Before the scribe stops. NULL is fine, and so is a second call. */
 void master_lost_stop(struct master_lost *l);

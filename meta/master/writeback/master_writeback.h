@@ -9,7 +9,7 @@
 
 struct master_writeback;
 
-/* dir: where sync.db goes once an attachment writes back. Errors: -ENOMEM; those of pthread_create(). */
+/* dir: where sync.db goes once an attachment writes back. Errors: -ENOMEM; those of thread_start(). */
 int master_writeback_start(struct master_core *core, const char *dir, struct master_writeback **ret);
 struct master_writeback *master_writeback_stop(struct master_writeback *m); /* and free. NULL is fine */
 
