@@ -28,7 +28,7 @@ struct worker_origins {
     struct worker_metrics *metrics;
     struct entry *buckets[BUCKETS];
     struct list lru; /* oldest first */
-    uint32_t count, asking;
+    uint32_t count;
 };
 
 static struct entry **place(struct worker_origins *o, uint64_t inode)
@@ -98,7 +98,6 @@ static void answered(struct worker_call *call, int result, const struct rpc_fram
         w->done(w, r, &e->origin); /* may ask anew: then it waits in e->waiting, which asking prevents being sent */
     }
     e->asking = false;
-    o->asking--;
     for (struct list *l; (l = list_pop_front(&e->waiting));) { /* those that came from inside done() */
         struct origin_wait *w = list_entry(l, struct origin_wait, link);
         w->done(w, -CV_BUSY, NULL);
@@ -138,7 +137,6 @@ void worker_origins_get(struct worker_origins *o, uint64_t inode, uint64_t versi
     if (e->asking)
         return;
     e->asking = true;
-    o->asking++;
     e->call = (struct worker_call){.done = answered};
     WORKER_COUNT(o->metrics, origins, 1);
     struct msg_origin q = {.inode = inode};
@@ -152,7 +150,6 @@ static void master_looked(struct worker_call *call, int result, const struct rpc
     t->result = result == -EAGAIN ? -CV_BUSY : -CV_STALE_IDENTITY;
     if (result < 0 && result != -EAGAIN)
         log_warn(result, "the master could not check a changed object");
-    t->all->asking--;
     t->told(t);
 }
 
@@ -163,7 +160,6 @@ void worker_origins_changed(struct worker_origins *o, const struct origin *was, 
         forget(o, e);
     t->all = o;
     t->call = (struct worker_call){.done = master_looked};
-    o->asking++;
     struct msg_origin_changed q = {was->inode, was->version, text_of(was->key), text_of(was->identity.etag),
                                    was->identity.mtime_ns};
     worker_master_call(o->master, &t->call, MSG_origin_changed, msg_origin_changed_desc(), &q,
