@@ -66,6 +66,10 @@ soak-bytes: load-build ## the same and more failures for an hour, with other bou
 model: all tools ## random operations through two mounts and cv fs, held against a local directory, with kills in between (SEED=n)
 	@$(run_bats) --again tests/load/model.bats
 
+.PHONY: campaign
+campaign: all tools servers python-install ## writers and readers of the same files on several hosts, under faults; as root (SEED=1 SECONDS=60 FAULTS="kill-worker")
+	@CAMPAIGN_SECONDS=$(or $(SECONDS),60) FILE_SECONDS=$$(($(or $(SECONDS),60) + 600)) $(run_bats) tests/load/campaign.bats
+
 # These take the whole machine, and some take long.
 run_alone = JOBS=1 FILE_SECONDS=7200 $(run_bats) --again
 .PHONY: accept accept-short soak hdfs power
@@ -174,7 +178,7 @@ clang-all: ## clang builds the programs without a warning
 scripts = $(shell git grep -lIE '^\#!.*($(1))' -- . ':!*.md' ':!Makefile')
 lint-scripts:
 	@shellcheck --external-sources --severity=warning $(call scripts,bash|bats|/bin/sh) $(shell git ls-files '*.bash')
-	@flake8 $(call scripts,python3) tests/posix/*.py tests/gateway/*.py
+	@flake8 $(call scripts,python3) tests/posix/*.py tests/gateway/*.py tests/load/campaign
 	@mypy --strict --scripts-are-modules --no-error-summary --cache-dir $(O)/lint/mypy tests/run-bats tests/check-assertions \
 	    tests/check-links tests/check-commands tests/gateway/gateway_client.py tests/gateway/cases
 	@tests/check-assertions

@@ -4,7 +4,7 @@ py     := $(CURDIR)/build/python
 py_bin := $(py)/venv/bin
 
 ##@ Python
-.PHONY: python-wheel python-check python-test python-long lint-python
+.PHONY: python-wheel python-install python-check python-test python-long lint-python
 $(py)/venv/ready: sdk/python/requirements-dev.txt
 	$(Q)$(PYTHON) -c 'import ensurepip, os, sysconfig; os.stat(sysconfig.get_path("include") + "/Python.h")' 2> /dev/null || packaging/deps.sh all
 	$(Q)$(PYTHON) -m venv --clear $(@D)
@@ -22,8 +22,10 @@ python-check: ## install what is needed, build the wheel, and test it against a 
 	@packaging/deps.sh build
 	@$(MAKE) --no-print-directory $(if $(filter -j%,$(MAKEFLAGS)),,-j$$(nproc)) python-test
 
-python-test: python-wheel $(if $(CV_BIN),,$(programs))
+python-install: python-wheel
 	$(Q)$(py_bin)/pip install -q --disable-pip-version-check --no-deps --force-reinstall $(py)/dist/*.whl
+
+python-test: python-install $(if $(CV_BIN),,$(programs))
 	$(Q)cd $(py) && CV_BIN=$(abspath $(or $(CV_BIN),$(O)/bin)) $(py_bin)/python -B -m pytest -q -p no:cacheprovider $(CURDIR)/sdk/python/tests
 
 python-long: python-wheel $(if $(CV_BIN),,$(programs)) ## the package with PyTorch, transformers, LMCache, DuckDB and datasets, and its installation (2 GB)
@@ -33,3 +35,4 @@ python-long: python-wheel $(if $(CV_BIN),,$(programs)) ## the package with PyTor
 lint-python: $(py)/venv/ready ## flake8 and mypy find nothing in the Python package
 	$(Q)$(py_bin)/flake8 --extend-exclude=build --filename='*.py,*.pyi' --per-file-ignores='*.pyi:E301,E302,E305,E704' sdk/python
 	$(Q)cd sdk/python && $(py_bin)/mypy --strict --no-error-summary --cache-dir $(py)/mypy src/curvine examples/train.py
+	$(Q)cd sdk/python && MYPYPATH=src:../../tests/gateway $(py_bin)/mypy --strict --no-error-summary --cache-dir $(py)/mypy ../../tests/load/campaign

@@ -44,8 +44,8 @@ def sha256(data: bytes) -> str:
 
 
 class Client:
-    def __init__(self, key: str = "") -> None:
-        self.url = urllib.parse.urlsplit(os.environ["AWS_ENDPOINT_URL"])
+    def __init__(self, key: str = "", url: str = "") -> None:
+        self.url = urllib.parse.urlsplit(url or os.environ["AWS_ENDPOINT_URL"])
         self.id, self.secret = key.split(":") if key else (os.environ["AWS_ACCESS_KEY_ID"], os.environ["AWS_SECRET_ACCESS_KEY"])
         self.date = self.signature = ""
 

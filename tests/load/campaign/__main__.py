@@ -1,0 +1,141 @@
+"""The course of a run, and its verdict. It works in the current directory. Each finding is a line that begins with WRONG."""
+from __future__ import annotations
+
+import argparse
+import multiprocessing
+import random
+import re
+import sys
+import threading
+import time
+import traceback
+from multiprocessing.connection import Connection
+from typing import Any
+
+from . import faults
+from .cluster import Cluster, ask, cv, until
+from .history import Wrong, clock
+from .load import Load
+from .ways import Event
+
+GROWTH_SECONDS = 600  # a shorter run is still filling its caches at half time
+GROWTH_SLACK = {"MiB": 32, "descriptors": 64}  # beyond a quarter
+
+
+def serve(seed: int, orders: Connection, events: multiprocessing.SimpleQueue[Event | None]) -> None:
+    load = Load(seed, events.put)
+    while True:
+        order = orders.recv()
+        try:
+            orders.send(getattr(load, order)())
+        except Exception:
+            orders.send(Wrong(traceback.format_exc()))
+
+
+class Campaign:
+    def __init__(self, options: argparse.Namespace) -> None:
+        self.options, self.rng = options, random.Random(options.seed)
+        self.findings, self.longest_pause = 0, 0.0
+        self.events: multiprocessing.SimpleQueue[Event | None] = multiprocessing.SimpleQueue()
+        self.orders, theirs = multiprocessing.Pipe()
+        self.load = multiprocessing.get_context("fork").Process(target=serve, args=(options.seed, theirs, self.events))
+        self.load.start()
+        theirs.close()
+        self.cluster = Cluster(block_mib=(64, 1, 2)[options.seed % 3])
+        self.faults = faults.Faults(self.cluster, self.order, self.rng, longest=min(options.seconds / 12, 15))
+
+    def order(self, what: str) -> Any:
+        self.orders.send(what)
+        answer = self.orders.recv()
+        if isinstance(answer, Wrong):
+            raise answer
+        return answer
+
+    def find(self, text: str) -> None:
+        self.findings += 1
+        print("WRONG", text)
+
+    def judge(self) -> None:
+        said = set()  # one finding of a sort for each fault
+        while event := self.events.get():
+            seconds = event.ended - event.began
+            excusing = [fault for fault in self.faults.past if fault.excuses(event)]
+            if event.kind == "pause":
+                seconds -= sum(min(fault.ended, event.ended) - max(fault.began, event.began) for fault in excusing)
+                self.longest_pause = max(self.longest_pause, seconds)
+            if {"wrong": True, "error": not excusing, "pause": seconds > self.options.pause}[event.kind]:
+                sort = len(self.faults.past), re.sub(r"\d+", "", event.way + event.path + event.text.split("\n")[0])
+                if sort in said:
+                    continue
+                said.add(sort)
+                self.find(f"{clock(event.ended)} {event.kind} after {seconds:.1f} s, {event.way} {event.path}: {event.text}")
+
+    def suffer(self, seconds: float, deck: list[str]) -> None:
+        self.order("run")
+        deadline = time.time() + seconds
+        while time.time() < deadline:
+            time.sleep(self.rng.uniform(1, 3))
+            deck += [] if deck else self.rng.sample(self.options.faults, len(self.options.faults))
+            if deck:
+                self.faults.inject(deck.pop())
+        self.order("rest")
+        cv("sync", "flush", "--timeout", "120s")
+
+    def usage(self) -> dict[str, dict[str, int]]:
+        return {name: daemon.usage() for name, daemon in self.cluster.daemons.items() if daemon.kind != "store"}
+
+    def suffer_and_watch_growth(self) -> None:
+        deck: list[str] = []
+        self.suffer(self.options.seconds / 2, deck)
+        self.faults.spare_some()
+        before = self.usage()
+        self.suffer(self.options.seconds / 2, deck)
+        for name, now in self.usage().items():
+            for unit, slack in GROWTH_SLACK.items() if now["pid"] == before[name]["pid"] else ():
+                report = self.find if now[unit] > before[name][unit] * 1.25 + slack else print
+                report(f"{name} went from {before[name][unit]} to {now[unit]} {unit}")
+
+    def check_end(self) -> None:
+        counts = self.order("check_all")
+        print(", ".join(f"{n} {what}" for what, n in sorted(counts.items())))
+        if counts.get("checkpoints seen", 0) < max(self.options.seconds // 60, 2):
+            self.find("the bucket's checkpoint did not advance")
+        cv("fsck", ":/plain")
+        cv("fs", "rm", "-r", ":/plain")
+        if ask("trash", "list", ":/"):
+            cv("trash", "purge", ":/")
+        until("the workers free all written data", lambda: not ask("fs", "df")[-1]["only_here"])
+
+    def run(self) -> None:
+        judge = threading.Thread(target=self.judge, daemon=True)
+        judge.start()
+        try:
+            self.cluster.start_store()
+            self.order("fill_store")
+            self.cluster.start()
+            self.order("connect")
+            self.suffer_and_watch_growth() if self.options.seconds >= GROWTH_SECONDS else self.suffer(self.options.seconds, [])
+            self.check_end()
+        except Wrong as wrong:
+            self.find(f"{clock(time.time())} {wrong}")
+            self.cluster.describe()
+        finally:
+            self.events.put(None)
+            judge.join()
+            self.load.kill()
+            self.cluster.stop()
+        print(f"seed {self.options.seed}: {len(self.faults.past)} faults, {self.findings} findings, longest pause {self.longest_pause:.1f} s")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="campaign", description=__doc__)
+    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--seconds", type=int, default=60)
+    parser.add_argument("--pause", type=float, default=10, help="the seconds that a call may take")
+    parser.add_argument("--faults", nargs="*", choices=faults.ALL, default=faults.ALL)
+    campaign = Campaign(parser.parse_args())
+    campaign.run()
+    return min(campaign.findings, 1)
+
+
+sys.exit(main())

@@ -1,0 +1,139 @@
+"""The faults. Each one undoes itself, and says whose calls it may delay or fail. All other calls must go on."""
+from __future__ import annotations
+
+import dataclasses
+import math
+import os
+import random
+import shutil
+import signal
+import time
+from typing import Any, Callable
+
+from .cluster import HERE, MASTERS, MOUNTS, WORKERS, Cluster, Daemon, cv, peer_of, until, wire
+from .history import clock
+from .ways import Event
+
+DAEMONS = ("journal", "master", "worker", "mount", "gateway", "store")
+ALL = [*(f"{how}-{kind}" for how in ("kill", "freeze", "slow") for kind in DAEMONS),
+       "wipe-master", "wipe-worker", "cut-master", "cut-worker", "restart-mount", "transfer-journal", "drain-worker", "restore-master"]
+REPLACE_A_PROCESS = ("kill", "wipe", "restart")
+
+
+@dataclasses.dataclass
+class Fault:
+    name: str
+    began: float
+    ended: float = math.inf
+    victims: set[str] = dataclasses.field(default_factory=set)  # ways, and "store" for all that needs a bucket
+
+    def excuses(self, event: Event) -> bool:
+        needs_store = not event.path.startswith("plain")
+        return event.began < self.ended and event.ended > self.began and (event.way in self.victims or (needs_store and "store" in self.victims))
+
+
+class Faults:
+    def __init__(self, cluster: Cluster, order: Callable[[str], Any], rng: random.Random, longest: float) -> None:
+        self.cluster, self.order, self.rng, self.longest = cluster, order, rng, longest
+        self.past: list[Fault] = []
+        self.spared: set[int] = set()  # hosts whose processes stay, so that their growth shows
+
+    def inject(self, name: str) -> None:
+        how, kind = name.split("-")
+        daemons = [daemon for daemon in self.cluster.of_kind(kind) if how not in REPLACE_A_PROCESS or daemon.host not in self.spared]
+        if not daemons or (how == "restore" and self.spared):
+            return
+        daemon, leader = self.rng.choice(daemons), until("a master leads", self.cluster.leader)
+        if self.rng.random() < 0.8:
+            daemon = next((other for other in daemons if other.host == leader), daemon)
+        fault = Fault(f"{how} {daemon.name}{' (leader)' * (daemon.host == leader)}", time.time())
+        if how != "restart" and kind in ("mount", "gateway", "store"):
+            fault.victims = {daemon.name, kind}
+        if how == "cut":
+            fault.victims = {name for name, host in MOUNTS.items() if host == daemon.host}
+        self.past.append(fault)
+        print(clock(fault.began), fault.name)
+        getattr(self, how)(daemon, self.rng.uniform(0.5, self.longest))
+        print(clock(time.time()), "  undone")
+        self.cluster.wait_until_whole()
+        fault.ended = time.time()
+
+    def kill(self, daemon: Daemon, seconds: float) -> None:
+        if daemon.kind == "mount":
+            pid = daemon.pid
+            os.kill(pid, signal.SIGKILL)
+            until("the supervisor starts a daemon", lambda: daemon.pid != pid)
+            return
+        daemon.stop(signal.SIGTERM if daemon.kind == "store" else signal.SIGKILL)  # the S3 server does not survive a crash whole
+        time.sleep(seconds)
+        self.cluster.start_store() if daemon.kind == "store" else daemon.start()
+
+    def freeze(self, daemon: Daemon, seconds: float) -> None:
+        pid = daemon.pid
+        os.kill(pid, signal.SIGSTOP)
+        time.sleep(seconds)
+        os.kill(pid, signal.SIGCONT)
+
+    def slow(self, daemon: Daemon, seconds: float) -> None:
+        for _ in range(int(seconds * 4)):
+            self.freeze(daemon, 0.2)
+            time.sleep(0.05)
+
+    def cut(self, daemon: Daemon, seconds: float) -> None:
+        wire("cut", daemon.host, "all")
+        time.sleep(seconds)
+        wire("heal")
+
+    def restart(self, mount: Daemon, seconds: float) -> None:
+        cv("mount", "restart", f"mnt/{mount.name}", host=mount.host)
+
+    def transfer(self, journal: Daemon, seconds: float) -> None:
+        """The leadership goes away, and comes straight back."""
+        for node in [self.cluster.id_of("journal", host) for host in (journal.host % len(MASTERS) + 1, journal.host)]:
+            cv("raft", "transfer", node)
+
+    def drain(self, worker: Daemon, seconds: float) -> None:
+        node = self.cluster.id_of("worker", worker.host)
+        cv("node", "drain", node, "--wait", "90s")
+        cv("node", "resume", node)
+
+    def wipe(self, daemon: Daemon, seconds: float) -> None:
+        """The host loses its disks, and the administrator follows the manual."""
+        node = self.cluster.id_of("worker" if daemon.kind == "worker" else "journal", daemon.host)
+        daemon.stop()
+        if daemon.kind == "worker":
+            self.cluster.format(daemon)
+            daemon.start()
+            cv("node", "remove", node, "--wait", "90s")
+        else:
+            self.cluster.daemons[f"journal{daemon.host}"].stop()
+            self.cluster.join(daemon.host)
+            until("the node is replaced", lambda: [cv("raft", "replace", node, peer_of(daemon.host))])
+
+    def restore(self, master: Daemon, seconds: float) -> None:
+        """No file changes after the backup, but replicas move. So every file must survive the loss of all masters."""
+        cluster, backup = self.cluster, os.path.abspath("backup")
+        self.order("rest")
+        cv("sync", "flush", "--timeout", "120s")
+        for daemon in cluster.of_kind("mount", "gateway"):
+            daemon.stop(signal.SIGTERM)
+        cv("backup", backup, host=master.host)
+        self.drain(cluster.daemons[f"worker{self.rng.choice(WORKERS)}"], 0)
+        for daemon in cluster.of_kind("journal", "master"):
+            daemon.stop()
+            cluster.erase(daemon)
+        cluster.incarnation += 1
+        cv("restore", backup, "--incarnation", str(cluster.incarnation), "--self", peer_of(master.host), host=master.host)
+        shutil.rmtree(backup)
+        cluster.daemons[f"journal{master.host}"].start()
+        master.start()
+        for host in set(MASTERS) - {master.host}:
+            cluster.join(host)
+            until("the node is added", lambda: [cv("raft", "add", peer_of(host))])
+        cv("sync", "resume")
+        cluster.start_clients()
+        for step in ("connect", "check_all", "run"):
+            self.order(step)
+
+    def spare_some(self) -> None:
+        self.spared = {MASTERS[0], WORKERS[0], HERE}
