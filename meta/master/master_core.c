@@ -14,6 +14,7 @@
 
 /* A while longer than the journal takes to find another one, LINK_HAND_OVER_MS there. */
 #define HAND_OVER_NS (5 * NS_PER_S)
+#define DOUBT_NS     (500 * NS_PER_MS)
 
 /* "Only the disk knows" is the core's "not prepared". A file that cannot be opened for lack of descriptors is not damaged. */
 static int base_error(int r)
@@ -73,13 +74,20 @@ void master_core_set_leader(struct master_core *c, uint64_t leader, uint64_t ter
     master_core_unlock(c);
 }
 
+/* Our lease is over and the journal does not confirm us. It may be frozen, and then it cannot tell us that another master leads. */
+static bool is_in_doubt(const struct master_core *c)
+{
+    uint64_t asked_ns = c->asked_ns, now = clock_ns();
+    return now >= c->lease_until_ns && asked_ns > c->confirmed_ns && now - asked_ns >= DOUBT_NS;
+}
+
 void master_core_leader(struct master_core *c, char address[MASTER_ADDRESS_SIZE], struct msg_leader_answer *ret)
 {
     master_core_read_lock(c);
     memcpy(address, c->leader_address, MASTER_ADDRESS_SIZE);
     *ret = (struct msg_leader_answer){.node = c->leader, .term = c->leader_term, .address = text_of(address)};
     master_core_unlock(c);
-    ret->serving = master_core_leads(c);
+    ret->serving = master_core_leads(c) && !is_in_doubt(c);
     ret->incarnation = c->incarnation; /* last: it is known before anybody leads */
 }
 

@@ -91,7 +91,10 @@ static int refuse(const struct net_request *q, uint64_t now)
         return -CV_CANCELLED;
     if (q->rpc->deadline_ns < now)
         return -CV_DEADLINE;
-    return master_core_leads(q->net->core) ? 0 : -CV_NOT_LEADER;
+    if (!master_core_leads(q->net->core))
+        return -CV_NOT_LEADER;
+    /* A client of any release then looks for the leader, and reports its handles as after every failover. */
+    return master_peer_missed_failover(rpc_peer_user(q->rpc->peer), q->net->core->led_since_ns) ? -CV_NOT_LEADER : 0;
 }
 
 /* [R] */

@@ -114,6 +114,10 @@ struct master_asker {
     uint64_t received_ns;
 };
 
+/* The answer to MSG leader, as master_core_leader(). */
+void master_net_name_leader(struct master_net *n, const struct rpc_request *rpc, char address[MASTER_ADDRESS_SIZE],
+                            struct msg_leader_answer *ret);
+
 /* Keep the question. -ENOMEM; -CV_STOPPING: answer at once. */
 int master_net_wait_for_leader(struct master_net *n, struct rpc_request *rpc);
 void master_net_answer_askers(struct master_net *n, uint64_t before_ns); /* those that came before */
@@ -158,6 +162,11 @@ const char *master_peer_address(const struct master_peer *p);
 uint32_t master_peer_uid(const struct master_peer *p, uint32_t named);
 /* Its place on the roster. */
 struct roster_entry **master_peer_entry(struct master_peer *p);
+
+/* We have told the peer that we serve, in the leadership that began at led_since_ns. */
+void master_peer_note_leadership(struct master_peer *p, uint64_t led_since_ns);
+/* Has the leadership left and come back since then? We have forgotten the peer's handles, and it does not know that. */
+bool master_peer_missed_failover(const struct master_peer *p, uint64_t led_since_ns);
 
 /* May this peer speak for this caller? Errors: -EPERM. */
 int master_peer_check(const struct master_peer *p, const struct meta_caller *caller);

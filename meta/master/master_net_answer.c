@@ -498,6 +498,18 @@ bool net_anybody_waits(const struct master_net *n)
 
 /* ---- who leads? ----------------------------------------------------------------------------------------------- */
 
+void master_net_name_leader(struct master_net *n, const struct rpc_request *rpc, char address[MASTER_ADDRESS_SIZE],
+                            struct msg_leader_answer *ret)
+{
+    uint64_t led_since_ns = n->core->led_since_ns; /* first: one that is too old only costs another question */
+    master_core_leader(n->core, address, ret);
+    if (!ret->serving)
+        return;
+    master_peer_note_leadership(rpc_peer_user(rpc->peer), led_since_ns);
+    if (clock_ns() >= n->core->lease_until_ns) /* an idle master must notice a frozen journal, too */
+        master_scribe_confirm(n->scribe);
+}
+
 void master_net_answer_askers(struct master_net *n, uint64_t before_ns)
 {
     while (!list_empty(&n->askers)) {
@@ -509,7 +521,7 @@ void master_net_answer_askers(struct master_net *n, uint64_t before_ns)
             return;
         }
         list_remove(&a->link);
-        master_core_leader(n->core, address, &m);
+        master_net_name_leader(n, a->rpc, address, &m);
         master_net_count(n, MASTER_OP_leader, a->received_ns, 0, clock_ns());
         rpc_answer(a->rpc, 0, n->core->released_index, msg_leader_answer_desc(), &m);
         free(a);

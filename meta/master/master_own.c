@@ -96,7 +96,7 @@ static int own_seal_params(struct own *o)
 
 static int own_leader(struct own *o)
 {
-    master_core_leader(o->n->core, o->address, &o->answer.leader);
+    master_net_name_leader(o->n, o->rpc, o->address, &o->answer.leader);
     return 0;
 }
 

@@ -26,8 +26,9 @@ struct master_peer {
     char host[HOST_NAME_MAX + 1], address[NET_TEXT_MAX], program[64];
     uint32_t pid;
     struct roster_entry *entry;
-    uint64_t session;  /* that it opened last */
-    uint32_t restarts; /* as in its session_resume */
+    uint64_t session;    /* that it opened last */
+    uint32_t restarts;   /* as in its session_resume */
+    uint64_t leadership; /* see master_peer_note_leadership(); 0: none */
     uid_t uid;
     gid_t gid;
     uint32_t group_count;
@@ -154,6 +155,16 @@ const char *master_peer_address(const struct master_peer *p)
 uint32_t master_peer_uid(const struct master_peer *p, uint32_t named)
 {
     return p->trusted ? named : p->uid;
+}
+
+void master_peer_note_leadership(struct master_peer *p, uint64_t led_since_ns)
+{
+    p->leadership = led_since_ns;
+}
+
+bool master_peer_missed_failover(const struct master_peer *p, uint64_t led_since_ns)
+{
+    return p->leadership && p->leadership != led_since_ns;
 }
 
 struct roster_entry **master_peer_entry(struct master_peer *p)

@@ -226,10 +226,12 @@ static void on_renewed(struct rpc_call *call, int result, const struct rpc_frame
         cv->session_heard_ns = cv->renew_sent_ns;
         if (cv->state == CLIENT_OPEN && rpc_call_client(call) == current(cv))
             client_notices_renewed(cv, a.holder, cv->renew_sent_ns + a.lease_ms * NS_PER_MS);
-        if (a.generation != cv->generation) /* it may lead anew, and the connection has not ended */
+        if (a.generation != cv->generation) /* it may have undone provisional changes */
             client_replay(cv);
         client_acks_told(cv, a.acks_early, a.generation, cv->renew_sent_ns);
         client_resume_note_session(cv);
+        if (cv->content->tell_done)
+            client_reopen_some(cv);
         if (a.map_version && a.map_version != cv->content->map_version && cv->content->map_known)
             client_map_refresh(cv); /* a restarted master counts anew */
     }

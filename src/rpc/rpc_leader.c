@@ -33,6 +33,7 @@ struct seat {
     struct rpc_client *client;
     struct rpc_call ask;
     uint32_t incarnation; /* that it said last; 0: not known */
+    uint64_t term;        /* in which it last said that it serves */
     struct uuid cluster;
     bool met; /* it answered the question, or could not be reached */
 };
@@ -140,6 +141,13 @@ static void learn(struct rpc_leader *l, struct text address)
         log_info("asking the master at %s too", name);
 }
 
+/* Terms of different incarnations cannot be compared. */
+static bool is_deposed_by(const struct seat *s, const struct seat *other)
+{
+    return other && uuid_equal(s->cluster, other->cluster) && s->incarnation == other->incarnation &&
+           s->term < other->term;
+}
+
 static void on_asked(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct seat *s = container_of(call, struct seat, ask);
@@ -164,13 +172,16 @@ static void on_asked(struct rpc_call *call, int result, const struct rpc_frame *
         return;
     }
     if (l->state == KNOWN && l->current == s) {
-        if (result == 0 && !a.serving) {
+        if (result == 0 && (!a.serving || a.term != s->term)) {
             look(l);
             l->o.lost(-CV_NOT_LEADER, l->o.user);
         }
         return;
     }
     if (result == 0 && a.serving) {
+        s->term = a.term;
+        if (is_deposed_by(s, l->state == KNOWN ? l->current : l->candidate))
+            return choose(l);
         if (l->state == KNOWN) {
             l->o.lost(-CV_DEADLINE, l->o.user);
             known(l, s);

@@ -21,8 +21,8 @@
  * master has answered or cannot be reached, and asks all of them again now and then. While nobody can be reached who
  * has heard of a later incarnation, it cannot be known.
  *
- * In one incarnation at most one master serves at any time: its lease has run out before another can be elected. So a
- * master that says it serves is believed, and a silent one is left only for one that serves.
+ * A master whose journal is frozen says for a moment that it serves, though another one was elected. So the master in use is never
+ * left for one of an earlier term. A silent master is left only for one that serves.
  *
  * Owner: the loop. Callbacks run on the loop, never from inside the calls below.
  */

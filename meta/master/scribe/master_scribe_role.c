@@ -167,6 +167,7 @@ void scribe_lead(struct master_scribe *s)
     s->purge_allowed = s->inner_failed = s->stalled = false;
     s->confirming = false;
     s->confirm_wanted = false;
+    s->core->asked_ns = 0;
     s->core->confirmed_ns = 0;
     s->expired_count = 0;
     s->last_expiry_ns = 0;

@@ -194,10 +194,14 @@ static bool tell(struct curvine *cv, struct curvine_file *f, struct reassertion 
 
 static void tell_done(struct curvine *cv);
 
-/* Another master leads by now? If this one could not be told, it waits until the session's time would be over. */
+/* The leader holds up other work until it has this message. After any other error, the next leader is told. */
 static void on_told(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
-    tell_done(container_of(call, struct curvine, told_call));
+    struct curvine *cv = container_of(call, struct curvine, told_call);
+    if (result == -CV_DEADLINE || result == -CV_BUSY || result == -CV_REPLAY_FIRST)
+        cv->content->tell_done = true; /* with the next renewal */
+    else
+        tell_done(cv);
 }
 
 /* The master may forget what has no name and is not among those. At once: what is sent next comes after it. */

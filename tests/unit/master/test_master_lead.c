@@ -150,6 +150,36 @@ static struct asked *ask_renew(struct caller *c)
     return ask(c, MSG_session_renew, &(struct msg_session_renew){.session = c->session});
 }
 
+TEST(lead_that_comes_straight_back_makes_its_clients_reconnect)
+{
+    struct cluster k;
+    cluster_init(&k);
+    cluster_start(&k);
+    ck_assert(finish_who_leads(ask_who_leads(&k, 0)));
+    ck_assert_int_eq(finish(ask_renew(k.c)), 0);
+    fake_journal_follow(k.journal);
+    until(finish(ask(k.c, MSG_workers, &(struct msg_workers){0})) == -CV_NOT_LEADER);
+    fake_journal_lead(k.journal);
+    until(finish(ask(k.c, MSG_workers, &(struct msg_workers){0})) == 0);
+    ck_assert_int_eq(finish(ask_renew(k.c)), -CV_NOT_LEADER);
+    ck_assert(finish_who_leads(ask_who_leads(&k, 0)));
+    ck_assert_int_eq(finish(ask_renew(k.c)), 0);
+    cluster_fini(&k);
+}
+
+TEST(lead_is_not_claimed_while_the_journal_is_frozen)
+{
+    struct cluster k;
+    cluster_init(&k);
+    cluster_start(&k);
+    fake_journal_hold_reads(k.journal, true);
+    fake_journal_lease(k.journal, 0);
+    until(!finish_who_leads(ask_who_leads(&k, 0)));
+    fake_journal_hold_reads(k.journal, false);
+    until(finish_who_leads(ask_who_leads(&k, 0)));
+    cluster_fini(&k);
+}
+
 /* Without a lease a majority is asked: it costs a round, nothing else. */
 TEST(lead_without_a_lease_answers_when_a_majority_has_confirmed_it)
 {

@@ -24,6 +24,7 @@ struct master {
     _Atomic bool stopped;
     _Atomic bool serves, silent; /* silent: answers nothing, like a stopped process */
     _Atomic int asked;
+    _Atomic uint64_t term;
     const char *names;             /* whom it names as the leader; NULL: nobody */
     uint32_t incarnation, learned; /* in its HELLO; in its answers */
     _Atomic uint32_t heard;        /* the latest incarnation that who asked had heard of */
@@ -50,7 +51,7 @@ static void on_request(struct rpc_request *q, void *user)
 {
     struct master *m = user;
     const struct msg_leader_answer a = {
-        .serving = m->serves, .address = text_of(m->names ? m->names : ""), .incarnation = m->learned};
+        .serving = m->serves, .term = m->term, .address = text_of(m->names ? m->names : ""), .incarnation = m->learned};
     struct msg_leader asked;
     if (q->header.type == MSG_leader)
         m->asked++;
@@ -289,6 +290,30 @@ TEST(a_master_that_is_watched_is_left_without_being_asked_for_anything)
     ck_assert(comes_true(is_found, 0));
     lead(1);
     ck_assert(comes_true(is_found, 1));
+    ck_assert_int_eq(t.losts, 1);
+    end();
+}
+
+TEST(a_master_of_an_earlier_term_is_not_believed)
+{
+    t.masters[0].term = 1;
+    t.masters[1].term = 2;
+    begin(1);
+    ck_assert(comes_true(is_found, 1));
+    t.masters[0].serves = true;
+    int asked = t.masters[0].asked;
+    until(t.masters[0].asked >= asked + 2);
+    ck_assert_int_eq(t.losts, 0);
+    end();
+}
+
+TEST(a_watched_master_that_leads_in_a_new_term_is_found_again)
+{
+    t.watch = true;
+    begin(0);
+    ck_assert(comes_true(is_found, 0));
+    t.masters[0].term = 3;
+    until(t.founds == 2);
     ck_assert_int_eq(t.losts, 1);
     end();
 }
