@@ -182,6 +182,7 @@ union meta_answer {
     struct msg_link_answer link;
     struct msg_unlink_answer unlink;
     struct msg_unlink_same_answer unlink_same;
+    struct msg_remove_check_answer remove_check;
     struct msg_rmdir_answer rmdir;
     struct msg_remove_below_answer remove_below;
     struct msg_rename_answer rename;

@@ -20,6 +20,7 @@ enum meta_once { META_FREE, META_ONCE, META_ONCE_MAYBE, META_ONCE_ADMIN, META_HE
     OP(readdir,           READ,   FREE)           \
     OP(getattr,           READ,   FREE)           \
     OP(access,            READ,   FREE)           \
+    OP(remove_check,      READ,   FREE)           \
     OP(statfs,            READ,   FREE)           \
     OP(getxattr,          READ,   FREE)           \
     OP(listxattr,         READ,   FREE)           \

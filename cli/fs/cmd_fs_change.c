@@ -111,6 +111,7 @@ int cmd_fs_touch(struct cli *cli, int argc, char **argv)
 
 struct rm {
     bool recursive, force;
+    char **unchecked; /* arguments */
     struct fan fan;
     _Atomic uint64_t removed;
     uint64_t shown_ns; /* progress on a terminal, twice a second */
@@ -202,19 +203,37 @@ static bool ends_in_dots(const char *path)
     return (length == 1 || length == 2) && strncmp(name + 1, "..", length) == 0;
 }
 
-static int rm_one(struct cli *cli, struct curvine *cv, const char *path, void *arg)
+static int rm_status(struct cli *cli, const struct rm *rm, int r, const char *path)
 {
-    struct rm *rm = arg;
+    if (r == -EISDIR)
+        return cli_fail(cli, r, "for a directory and everything in it: cv fs rm -r", "remove :%s", path);
+    if (r == -EBUSY)
+        return cli_fail(cli, r, "cv mount lists the attachments, and cv umount detaches one",
+                        "remove :%s, which is or contains an attachment", path);
+    return r < 0 && !(r == -ENOENT && rm->force) ? cli_fail_path(cli, r, "remove", path) : CLI_OK;
+}
+
+static int rm_check(struct cli *cli, struct curvine *cv, const char *path, const struct rm *rm)
+{
+    struct curvine_attr attr;
     if (strspn(path, "/") == strlen(path))
         return cli_usage(cli, "the root of the namespace cannot be removed; name what is in it");
     if (ends_in_dots(path)) /* the name itself could not go, but everything below it would */
         return cli_usage(cli, "':%s' ends in '.' or '..': name what is to be removed", path);
-    if (rm->recursive)
-        return rm_tree(cli, cv, path, rm);
-    int r = curvine_unlink(cv, path);
-    if (r == -EISDIR)
-        return cli_fail(cli, r, "for a directory and everything in it: cv fs rm -r", "remove :%s", path);
-    return r < 0 && !(r == -ENOENT && rm->force) ? cli_fail_path(cli, r, "remove", path) : CLI_OK;
+    int r = tree_check_removal(cv, NULL, path, 0, &attr);
+    return rm_status(cli, rm, r == 0 && S_ISDIR(attr.mode) && !rm->recursive ? -EISDIR : r, path);
+}
+
+/* All arguments are checked before the first is removed. */
+static int rm_one(struct cli *cli, struct curvine *cv, const char *path, void *arg)
+{
+    struct rm *rm = arg;
+    for (; *rm->unchecked; rm->unchecked++) {
+        int status = rm_check(cli, cv, *rm->unchecked + 1, rm);
+        if (status != CLI_OK)
+            return status;
+    }
+    return rm->recursive ? rm_tree(cli, cv, path, rm) : rm_status(cli, rm, curvine_unlink(cv, path), path);
 }
 
 int cmd_fs_rm(struct cli *cli, int argc, char **argv)
@@ -231,6 +250,7 @@ int cmd_fs_rm(struct cli *cli, int argc, char **argv)
         }
     if (optind == argc)
         return cli_usage(cli, "remove what?");
+    rm.unchecked = argv + optind;
     interrupt_catch(tell_removed, &rm);
     int status = each_path(cli, argv + optind, rm_one, &rm);
     interrupt_told();

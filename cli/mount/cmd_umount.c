@@ -254,6 +254,22 @@ static int remove_attachment(struct cli *cli, struct curvine *cv, const struct r
     return r < 0 ? cli_fail(cli, r, NULL, "detach :%s", path) : CLI_OK;
 }
 
+/* The trash is purged last, when nothing else stands in the way of detaching. */
+static int save_all(struct cli *cli, struct curvine *cv, const struct rec_attachment *attachment, const char *argument)
+{
+    /* No attachment has the id 0, so this only checks the caller's rights. */
+    const struct msg_attachment_remove none = {.head = cli_head()};
+    struct buf body cleanup(buf_fini) = {0};
+    int r = client_ask(cv, MSG_attachment_remove, msg_attachment_remove_desc(), &none, 0, &body);
+    if (r < 0 && r != -ENOENT && r != -CV_OUTSIDE_SUBTREE)
+        return cli_fail(cli, r, NULL, "detach %s", argument);
+    int status = sync_flush(cli, argument, true);
+    if (status != CLI_OK || attachment->mode != ATTACHMENT_FS)
+        return status;
+    status = trash_empty(cli, argument);
+    return status == CLI_OK ? sync_flush(cli, argument, true) : status;
+}
+
 static int detach(struct cli *cli, const char *argument, bool force, bool yes, bool wait)
 {
     const char *path = argument + 1;
@@ -276,10 +292,7 @@ static int detach(struct cli *cli, const char *argument, bool force, bool yes, b
             fprintf(stderr, "nothing was changed\n");
             return CLI_FAILED;
         }
-        if (wait && m.flags & ATTACHMENT_WRITEBACK && m.mode == ATTACHMENT_FS &&
-            (status = trash_empty(cli, argument)) != CLI_OK)
-            return status;
-        if (wait && m.flags & ATTACHMENT_WRITEBACK && (status = sync_flush(cli, argument, true)) != CLI_OK)
+        if (wait && m.flags & ATTACHMENT_WRITEBACK && (status = save_all(cli, cv, &m, argument)) != CLI_OK)
             return status;
         status = remove_attachment(cli, cv, &m, path, force);
         if (status == CLI_OK && cli->form < OUT_AS_JSON)

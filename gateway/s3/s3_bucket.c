@@ -3,6 +3,7 @@
 #include <arpa/inet.h>
 
 #include "base/error.h"
+#include "client/tree_walk.h"
 #include "gateway/s3/s3_operations.h"
 #include "gateway/s3/s3_payload.h"
 #include "gateway/s3/s3_staging.h"
@@ -93,8 +94,9 @@ static void show_nothing(struct walk *w, const char *key, const struct curvine_a
 {
 }
 
-/* What is no object goes with the bucket: uploads, implicit directories, and what a crash has left. Anything else stops it. */
-static int remove_leftovers(struct call *c, const char *path, uint64_t inode)
+/* What is no object goes with the bucket: uploads, implicit directories, and what a crash has left. Anything else stops it.
+ * dry: only look for that. */
+static int remove_leftovers(struct call *c, const char *path, uint64_t inode, bool dry)
 {
     struct client_listing d cleanup(client_listing_fini) = {
         .cv = c->cv, .inode = inode, .flags = FILES_LIST_TAGS, .page_max = 16};
@@ -102,20 +104,33 @@ static int remove_leftovers(struct call *c, const char *path, uint64_t inode)
     while ((r == 0 || r == -ENOENT) && (r = client_listing_next(&d)) > 0) {
         const char *below = arena_printf(c->arena, "%s/%s", path, d.name);
         r = 0;
-        if (equals(d.name, STAGING_NAME))
+        const bool staging = equals(d.name, STAGING_NAME),
+                   temporary = files_name_is_temporary(d.name) && S_ISREG(d.attr->mode);
+        if (dry && (staging || temporary))
+            continue;
+        if (staging)
             staging_tidy(c->x->account, path, true);
-        else if (files_name_is_temporary(d.name) && S_ISREG(d.attr->mode))
+        else if (temporary)
             r = files_do(c->cv, .op = CURVINE_UNLINK, .path = below);
         else if (S_ISDIR(d.attr->mode) && equals(d.tag, TAG_IMPLICIT) &&
                  strlen(below) <= strlen(c->at.bucket_path) + KEY_MAX)
-            r = remove_leftovers(c, below, d.attr->inode);
+            r = remove_leftovers(c, below, d.attr->inode, dry);
         else
             r = -ENOTEMPTY;
     }
-    if (r == 0)
+    if (r == 0 && !dry)
         r = inode == c->at.bucket_attr.inode ? files_do(c->cv, .op = CURVINE_RMDIR, .path = path)
                                              : directory_prune(c->cv, path);
     return r == -CV_CONFLICT ? -ENOTEMPTY : r;
+}
+
+static int remove_empty_bucket(struct call *c)
+{
+    struct curvine_attr attr;
+    int r = tree_check_removal(c->cv, NULL, c->at.bucket_path, CURVINE_NO_SYMLINKS, &attr);
+    if (r == 0)
+        r = remove_leftovers(c, c->at.bucket_path, c->at.bucket_attr.inode, true);
+    return r < 0 ? r : remove_leftovers(c, c->at.bucket_path, c->at.bucket_attr.inode, false);
 }
 
 int s3_delete_bucket(struct call *c)
@@ -123,13 +138,13 @@ int s3_delete_bucket(struct call *c)
     struct walk w = {.call = c, .prefix = "", .delimiter = "", .after = "", .limit = 1, .show = show_nothing};
     int r = files_do(c->cv, .op = CURVINE_RMDIR, .path = c->at.bucket_path);
     if (r == -ENOTEMPTY && (r = walk_bucket(&w)) == 0)
-        r = w.count ? -ENOTEMPTY : remove_leftovers(c, c->at.bucket_path, c->at.bucket_attr.inode);
+        r = w.count ? -ENOTEMPTY : remove_empty_bucket(c);
     if (r == -ENOTEMPTY)
         return refuse(c, BucketNotEmpty, "%s",
                       w.count ? "the bucket has objects"
                               : "the directory has names that are no objects, such as symlinks");
     if (r == -EBUSY)
-        return refuse(c, InvalidBucketState, "an attachment begins here; detach it with: cv umount :%s",
+        return refuse(c, InvalidBucketState, "an attachment begins at or below :%s; detach it with cv umount",
                       c->at.bucket_path);
     if (r == 0)
         r = files_sync(c->cv, 0);

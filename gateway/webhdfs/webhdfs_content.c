@@ -2,6 +2,7 @@
 /* Reading and writing. A created file appears whole when its request ends; what is appended shows as it comes. */
 #include <fcntl.h>
 
+#include "client/tree_walk.h"
 #include "gateway/webhdfs/webhdfs_call.h"
 
 static int open_file(struct web_call *c, const char *path, uint32_t flags, struct curvine_file **ret,
@@ -119,6 +120,8 @@ int web_concat(struct web_call *c)
         const char *path = "";
         if ((r = web_path(c, name, &path)) == 0 && (!*name || equals(path, c->path) || fields_get(&sources, path)))
             r = web_throw(c, 400, JAVA_ARGUMENT, "sources must name other files, each once");
+        if (r == 0) /* afterwards the target has their bytes, and a repetition would append them again */
+            r = tree_check_removal(c->cv, NULL, path, CURVINE_NO_SYMLINKS, &(struct curvine_attr){0});
         fields_add(&sources, &c->x->arena, path, name);
     }
     if (r < 0 || (r = files_open_unnamed(c->cv, c->path, attr.mode & 01777, 0, &c->file)) < 0)

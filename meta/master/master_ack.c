@@ -22,6 +22,7 @@ bool master_ack_is_strict(const struct meta_request *q)
     case MSG_readdir:
     case MSG_getattr:
     case MSG_access:
+    case MSG_remove_check:
     case MSG_statfs:
     case MSG_getxattr:
     case MSG_listxattr:

@@ -43,19 +43,24 @@ static int check_implicit(struct run *u, const struct meta_inode *i)
     return r < 0 ? r : text_equal(tag, TEXT(TAG_IMPLICIT)) ? 0 : -CV_CONFLICT;
 }
 
+static int see_name_to_remove(struct run *u, uint64_t parent, struct text name, struct meta_inode *dir,
+                              struct meta_inode *i)
+{
+    int r = see_directory(u, parent, dir);
+    if (r == 0 && read_only(u, dir->attachment))
+        r = -CV_READ_ONLY_MOUNT;
+    if (r == 0)
+        r = see_old_name(u, dir, name, i);
+    return r == 0 && i->attachment != dir->attachment ? -EBUSY : r; /* an attachment begins there */
+}
+
 /* same: the condition, or NULL. */
 static int removing(struct run *u, uint64_t parent, struct text name, bool is_dir, const struct msg_unlink_same *same,
                     struct rec_attr *attr, struct rec_attr *parent_attr)
 {
     struct meta_inode dir, i;
     char key[META_ORIGIN_KEY_MAX];
-    int r = see_directory(u, parent, &dir);
-    if (r == 0 && read_only(u, dir.attachment))
-        r = -CV_READ_ONLY_MOUNT;
-    if (r == 0)
-        r = see_old_name(u, &dir, name, &i);
-    if (r == 0 && i.attachment != dir.attachment)
-        r = -EBUSY;     /* an attachment begins there */
+    int r = see_name_to_remove(u, parent, name, &dir, &i);
     if (r == 0 && same) /* the caller has named the inode, so it knows its type */
         is_dir = S_ISDIR(i.mode);
     if (r == 0)
@@ -103,6 +108,23 @@ int op_rmdir(struct run *u)
     const struct msg_rmdir *msg = &u->q->message.rmdir;
     struct msg_rmdir_answer *a = &u->q->answer.rmdir;
     return removing(u, msg->parent, msg->name, true, NULL, &a->attr, &a->parent);
+}
+
+int op_remove_check(struct run *u)
+{
+    const struct msg_remove_check *msg = &u->q->message.remove_check;
+    struct meta_inode dir, i;
+    int r = see_name_to_remove(u, msg->parent, msg->name, &dir, &i);
+    if (r == 0)
+        r = may_delete(&u->q->caller, &dir, &i, S_ISDIR(i.mode));
+    if (r == 0 && i.entries)
+        r = may(&u->q->caller, &i, MAY_WRITE | MAY_EXEC);
+    if (r == 0 && i.entries &&
+        !i.attachment) /* whoever removes the directory around a bucket does not mean to empty the bucket */
+        r = is_above_attachment(u, i.id);
+    if (r == 0)
+        attr_fill(u, &u->q->answer.remove_check.attr, &i);
+    return r > 0 ? -EBUSY : r;
 }
 
 /* --- all below a directory --- */

@@ -328,7 +328,7 @@ static void (*const starts[CURVINE_OP_COUNT])(struct path_call *p) = {
     [CURVINE_CREATE] = start_open,           [CURVINE_OPEN] = start_open,
     [CURVINE_FSYNC] = start_on_inode,        [CURVINE_GET] = start_get,
     [CURVINE_PUBLISH] = start_publish,       [CURVINE_UNLINK_SAME] = start_removing,
-    [CURVINE_REMOVE_BELOW] = start_on_inode,
+    [CURVINE_REMOVE_BELOW] = start_on_inode, [CURVINE_REMOVE_CHECK] = start_removing,
 };
 
 int path_submit(struct curvine *cv, struct curvine_request *q, bool may_end)

@@ -90,6 +90,8 @@ ENCODE(rmdir, .parent = q->inode, .name = in(q->name))
 DECODE_GONE(rmdir)
 ENCODE(remove_below, .inode = q->inode)
 DECODE(remove_below, q->offset = m.removed, q->end = m.end)
+ENCODE(remove_check, .parent = q->inode, .name = in(q->name))
+DECODE(remove_check, attr_out(&m.attr, &q->attr))
 ENCODE(rename, .parent = q->inode, .name = in(q->name), .new_parent = q->inode2, .new_name = in(q->value),
        .flags = q->flags, .if_inode = q->if_inode, .if_version = q->if_version)
 DECODE(rename, attr_out(&m.attr, &q->attr); attr_out(&m.parent, &q->parent); attr_out(&m.new_parent, &q->parent2);
@@ -168,6 +170,7 @@ static const struct client_op ops[CURVINE_OP_COUNT] = {
     CHANGE(CURVINE_UNLINK_SAME, unlink_same),
     CHANGE(CURVINE_RMDIR, rmdir),
     CHANGE(CURVINE_REMOVE_BELOW, remove_below),
+    READ(CURVINE_REMOVE_CHECK, remove_check),
     CHANGE(CURVINE_RENAME, rename),
     READ(CURVINE_READLINK, readlink),
     READ(CURVINE_READDIR, readdir),

@@ -61,8 +61,7 @@ static int remove_name(const struct tree_entry *entry, void *arg)
     return r == -ENOENT ? 0 : r;
 }
 
-/* Whoever removes the directory around a bucket does not mean to empty the bucket. Nothing above an attachment can be renamed, so its
- * path is true. */
+/* For masters without MSG remove_check. Nothing above an attachment can be renamed, so its path is true. */
 static int check_attachments(struct curvine *cv, uint64_t top)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -91,6 +90,22 @@ static int check_attachments(struct curvine *cv, uint64_t top)
     return 0;
 }
 
+int tree_check_removal(struct curvine *cv, const struct curvine_caller *caller, const char *path, uint64_t path_flags,
+                       struct curvine_attr *ret)
+{
+    struct curvine_request q = {.op = CURVINE_REMOVE_CHECK, .caller = caller, .path = path, .path_flags = path_flags};
+    int r = curvine_run(cv, &q);
+    if (r == -CV_UNKNOWN_MESSAGE) {
+        q = (struct curvine_request){.op = CURVINE_GETATTR, .caller = caller, .path = path, .path_flags = path_flags};
+        r = curvine_run(cv, &q);
+        if (r == 0 && S_ISDIR(q.attr.mode))
+            r = check_attachments(cv, q.attr.inode);
+    }
+    if (r == 0)
+        *ret = q.attr;
+    return r;
+}
+
 int tree_remove_below(struct curvine *cv, const struct curvine_caller *caller, uint64_t directory,
                       void (*removed)(uint64_t names, void *arg), void *arg)
 {
@@ -115,7 +130,7 @@ static int run_on(struct curvine *cv, const struct curvine_request *at, enum cur
 /* The inode that was checked is the one that is emptied, whatever becomes of its path meanwhile. */
 int tree_remove(struct curvine *cv, const struct curvine_caller *caller, const char *path, uint64_t path_flags)
 {
-    struct curvine_request top = {.op = CURVINE_GETATTR, .caller = caller, .path = path, .path_flags = path_flags};
+    struct curvine_request top = {.caller = caller, .path = path, .path_flags = path_flags};
     struct tree_walk how = {cv, caller, TREE_AFTER, UINT32_MAX, remove_name, &how, &top.attr};
     /* The short way refuses what may not be removed, before anything below it is. */
     int r = run_on(cv, &top, CURVINE_RMDIR);
@@ -123,9 +138,7 @@ int tree_remove(struct curvine *cv, const struct curvine_caller *caller, const c
         return run_on(cv, &top, CURVINE_UNLINK);
     if (r != -ENOTEMPTY)
         return r;
-    r = curvine_run(cv, &top);
-    if (r == 0)
-        r = check_attachments(cv, top.attr.inode);
+    r = tree_check_removal(cv, caller, path, path_flags, &top.attr);
     if (r == 0)
         r = tree_remove_below(cv, caller, top.attr.inode, NULL, NULL);
     if (r == 0)

@@ -202,6 +202,10 @@ enum curvine_op {
      * again); without a path also offset (how many). After an error, remove the rest name by name: that tells which name has the error, and it also works where
      * this does not (-EOPNOTSUPP below cv mount --rw; -ELOOP deeper than 128 levels; -CV_UNKNOWN_MESSAGE the master is too old). */
     CURVINE_REMOVE_BELOW,
+    /* May this name be removed with all below it? It changes nothing, and does not check the permissions of deeper directories.
+     * inode, name -> attr. Errors: those of UNLINK and RMDIR; -EBUSY an attachment begins at or below it; -CV_UNKNOWN_MESSAGE the
+     * master is too old. */
+    CURVINE_REMOVE_CHECK,
     CURVINE_OP_COUNT
 };
 

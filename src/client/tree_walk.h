@@ -74,6 +74,10 @@ static inline int tree_walk(struct curvine *cv, const char *path, enum tree_orde
     return tree_walk_run(&(struct tree_walk){cv, NULL, order, depth_max, each, arg}, path, error_path, size);
 }
 
+/* CURVINE_REMOVE_CHECK, with masters of any release. Whoever removes several names calls it first. */
+int tree_check_removal(struct curvine *cv, const struct curvine_caller *caller, const char *path, uint64_t path_flags,
+                       struct curvine_attr *ret);
+
 /* Have the master remove all below a directory. removed() hears of each step, and may be NULL. Returns 1 when the directory is empty,
  * and 0 if the rest has to be removed name by name. Errors: -CV_DEADLINE, -ECANCELED. */
 int tree_remove_below(struct curvine *cv, const struct curvine_caller *caller, uint64_t directory,

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 import asyncio
+import errno
 import random
 
 import fsspec
@@ -7,6 +8,8 @@ import pandas
 import pyarrow.parquet
 import pytest
 from fsspec.tests import abstract
+
+import curvine
 
 DATA = random.Random(1).randbytes(300_000)
 
@@ -65,6 +68,28 @@ def test_mv_renames(home, cvfs):
     cvfs.mv(f"{home}/d", f"{home}/new/e", recursive=True)
     assert cvfs.find(home) == [f"{home}/new/e/f"]
     assert cvfs.info(f"{home}/new/e/f")["ino"] == inode
+
+
+def test_rm_removes_nothing_around_an_attachment(home, cvfs, tmp_path):
+    (tmp_path / "object").write_bytes(b"x")
+    cvfs.pipe({f"{home}/a": b"x", f"{home}/z": b"x"})
+    curvine.attach(f"file://{tmp_path}", f"{home}/store", rw=True)
+    for path, maxdepth in [(home, None), (home, 2), (f"{home}/*", None), (f"{home}/store", None)]:
+        with pytest.raises(OSError) as refusal:
+            cvfs.rm(path, recursive=True, maxdepth=maxdepth)
+        assert refusal.value.errno == errno.EBUSY
+    assert cvfs.find(home) == [f"{home}/a", f"{home}/store/object", f"{home}/z"]
+
+
+def test_mv_removes_only_what_it_has_copied(home, cvfs):
+    cvfs.pipe({f"{home}/d/f": b"x", f"{home}/d/deep/g": b"y"})
+    with pytest.raises(OSError, match="must differ"):
+        cvfs.mv([f"{home}/d/f"], f"{home}/d/")
+    cvfs.mv(f"{home}/d/", f"{home}/e/", recursive=True, maxdepth=1)
+    assert cvfs.find(home) == [f"{home}/d/deep/g", f"{home}/e/f"]
+    cvfs.mv(f"{home}/d/*", f"{home}/e/", recursive=True)
+    assert cvfs.find(home) == [f"{home}/e/deep/g", f"{home}/e/f"]
+    assert cvfs.ls(f"{home}/d") == []
 
 
 def test_transaction(home, cvfs):

@@ -22,6 +22,7 @@ FSYNC: int
 GET: int
 PUBLISH: int
 REMOVE_BELOW: int
+REMOVE_CHECK: int
 FOLLOW: int
 PARENTS: int
 UNNAMED: int

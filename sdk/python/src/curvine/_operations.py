@@ -140,14 +140,42 @@ def _remove_below(handle: Handle, path: str) -> Operation[bool]:
     return True
 
 
-def remove(handle: Handle, path: str, recursive: bool) -> Operation[None]:
-    """Never follows a symlink. Without recursive, a directory must be empty."""
+def _check_name(path: str) -> None:
     if path == "/" or path.rpartition("/")[2] in (".", ".."):
         raise error(errno.EINVAL, path)
+
+
+def check_removal(handle: Handle, paths: list[str]) -> Operation[None]:
+    """Raise what removing these trees would raise, as far as the master knows that beforehand."""
+    for path in paths:
+        _check_name(path)
+        try:
+            yield Request(handle, native.REMOVE_CHECK, path)
+        except OSError as refusal:
+            if refusal.errno != errno.ENOSYS:  # an older master
+                raise
+
+
+def remove_all(handle: Handle, paths: list[str], recursive: bool) -> Operation[None]:
+    """Check all, then remove them from the last to the first."""
+    if recursive or len(paths) > 1:
+        yield from check_removal(handle, paths)
+    for path in reversed(paths):
+        yield from remove(handle, path, recursive)
+
+
+def remove(handle: Handle, path: str, recursive: bool) -> Operation[None]:
+    """Never follows a symlink, and never enters an attachment. Without recursive, a directory must be empty."""
+    _check_name(path)
     if (yield from kind(handle, path, follow=False)) != "directory":
         yield Request(handle, native.UNLINK, path)
         return
-    if recursive and not (yield from _remove_below(handle, path)):
+    try:
+        return (yield from rmdir(handle, path))
+    except OSError as refusal:
+        if not recursive or refusal.errno != errno.ENOTEMPTY:
+            raise
+    if not (yield from _remove_below(handle, path)):
         for name, a in (yield from _entries(handle, path)):
             if stat.S_ISDIR(a.mode):
                 yield from remove(handle, name, True)

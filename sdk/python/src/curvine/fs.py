@@ -153,13 +153,14 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
 
     def rm(self, path: Any, recursive: bool = False, maxdepth: int | None = None) -> None:
         limited = maxdepth is not None
-        for name in reversed(self.expand_path(path, recursive=recursive and limited, maxdepth=maxdepth)):
-            wait(operations.remove(*self._at(name), recursive and not limited))
+        names = self.expand_path(path, recursive=recursive and limited, maxdepth=maxdepth)
+        wait(operations.remove_all(self.client._handle(), self._strip_protocol(names), recursive and not limited))
 
     async def _rm(self, path: Any, recursive: bool = False, batch_size: int | None = None, maxdepth: int | None = None, **kwargs: Any) -> None:
         limited = maxdepth is not None
-        for name in reversed(await self._expand_path(path, recursive=recursive and limited, maxdepth=maxdepth)):
-            await in_loop(operations.remove(*await self._at_async(name), recursive and not limited))
+        names = await self._expand_path(path, recursive=recursive and limited, maxdepth=maxdepth)
+        handle, _ = await self._at_async("/")
+        await in_loop(operations.remove_all(handle, self._strip_protocol(names), recursive and not limited))
 
     def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **kwargs: Any) -> None:
         """One name is renamed at once. Patterns, lists and moves between attachments copy, then remove."""
@@ -173,7 +174,26 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
             except OSError as error:
                 if error.errno != errno.EXDEV:
                     raise
-        super().mv(path1, path2, recursive, maxdepth, **kwargs)
+        if path1 != path2:
+            self._move_by_copy(path1, path2, recursive, maxdepth)
+
+    def _move_by_copy(self, path1: Any, path2: Any, recursive: bool, maxdepth: int | None) -> None:
+        """Removes only what it has copied. The form in fsspec also removes what lies below maxdepth, and copies that landed on a source."""
+        plan = _CopyPlan(client=self.client)
+        plan.pairs = []
+        plan.copy(path1, path2, recursive=recursive, maxdepth=maxdepth)
+        sources = {source for source, _ in plan.pairs}
+        if len(sources | {target for _, target in plan.pairs}) < len(sources) + len(plan.pairs):
+            raise OSError(errno.EINVAL, "the targets of a move must differ from each other and from its sources", str(path2))
+        wait(operations.check_removal(self.client._handle(), sorted(sources)))
+        for source, target in plan.pairs:
+            self.cp_file(source, target)
+        for source in sorted(sources, reverse=True):
+            try:
+                self.rm_file(source)
+            except OSError as error:
+                if error.errno != errno.ENOTEMPTY or maxdepth is None:
+                    raise
 
     # ---- content
 
@@ -229,3 +249,13 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
 
     async def _get_file(self, rpath: str, lpath: str, callback: Any = DEFAULT_CALLBACK, **kwargs: Any) -> None:
         await in_loop(operations.download(*await self._at_async(rpath), lpath, callback))
+
+
+class _CopyPlan(CurvineFileSystem):
+    """Notes which name fsspec's copy() would copy to which."""
+
+    cachable = False
+    pairs: list[tuple[str, str]]
+
+    def cp_file(self, path1: str, path2: str, **kwargs: Any) -> None:
+        self.pairs.append((self._strip_protocol(path1), self._strip_protocol(path2)))

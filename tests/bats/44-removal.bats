@@ -1,0 +1,38 @@
+#!/usr/bin/env bats
+# A destructive command checks what it can before it deletes anything.
+# run-bats: 5 s
+load lib
+load own-cluster
+
+@test "cv fs rm removes nothing if a path has an attachment in it, is missing, or is read-only" {
+    up
+    mkdir store other
+    echo kept | tee store/object >other/object
+    c fs mkdir :/top
+    c fs touch :/first :/top/a
+    c mount --rw "file://$PWD/store" :/top/data
+    c mount "file://$PWD/other" :/ro
+    for path in :/top :/top/data; do
+        run -1 c fs rm -r :/first $path
+        has "contains an attachment"
+    done
+    run -1 c fs rm :/first :/missing
+    run -1 c fs rm :/first :/ro/object
+    run -2 c fs rm -r :/first :/
+    [ -e store/object ]
+    c fs rm :/first :/top/a :/top/data/object
+    [ ! -e store/object ]
+}
+
+@test "cv umount --wait keeps the trash if it cannot save the rest" {
+    up
+    mkdir store
+    echo kept >store/object
+    c mount --mode fs "file://$PWD/store" :/s
+    c sync pause :/s
+    c fs rm :/s/object
+    c fs touch :/s/unsaved
+    run -1 c umount --wait -y :/s
+    c trash restore :/s/object
+    [ "$(c fs cat :/s/object)" = kept ]
+}
