@@ -327,10 +327,11 @@ struct handle *write_handle(const struct run *u, uint64_t handle, uint64_t inode
     return ours && handle_writes(h) ? h : NULL;
 }
 
-int writer_describe(const struct handle *h, struct buf *out)
+int writer_describe(const struct meta *m, const struct handle *h, const struct meta_extent *row, struct buf *out)
 {
     struct meta_session_row who;
-    if (!h || meta_session_decode(key_of(h->session->row, h->session->row_n), &who) < 0)
+    const struct session *s = h ? h->session : session_find(&m->sessions, row->writer);
+    if (!s || meta_session_decode(key_of(s->row, s->row_n), &who) < 0)
         return buf_printf(out, "a client that has not reached the new leader yet");
     return buf_printf(out, TEXT_FMT " (pid %u) on " TEXT_FMT, TEXT_ARG(who.program), who.pid, TEXT_ARG(who.host));
 }

@@ -108,6 +108,7 @@ static inline struct row *open_batch_row(const struct open_batch *o, uint32_t i)
 
 /* What the leader is doing about the trash: meta_trash.h. */
 struct trash_state {
+    bool spared;                           /* making room has passed over files that a silent session may have open */
     uint64_t now_ns;                       /* of the last tick */
     uint64_t next_ns, attachments_version; /* the next pass begins then, or when attachments have changed */
     uint32_t attachment;                   /* where the pass is; 0: none is under way */
@@ -174,7 +175,8 @@ struct meta {
     uint32_t attachment_next, attachment_limit; /* the next attachment's id; as it is committed */
 
     bool leading, purge_allowed;
-    bool full; /* meta_set_full() */
+    uint64_t inherited_ids; /* earlier leaders gave out the ids below this */
+    bool full;              /* meta_set_full() */
     uint32_t epoch;
     uint64_t purge_ring[PURGE_RING]; /* orphans that became purgeable */
     uint32_t purge_first, purge_count;
@@ -205,6 +207,12 @@ struct meta {
     } replays;
     struct last_change last_changes[LAST_CHANGES];
 };
+
+/* May a session have this inode open, and not have told this leader? Only until silent sessions time out. */
+static inline bool may_be_open_unseen(const struct meta *m, uint64_t inode)
+{
+    return m->leading && !m->purge_allowed && m->sessions.untold && inode < m->inherited_ids;
+}
 
 /* A request being run. */
 struct run {
@@ -588,7 +596,7 @@ void content_changed(struct run *u, struct meta_inode *i);
 struct handle *write_handle(const struct run *u, uint64_t handle, uint64_t inode);
 void close_handle(struct run *u, struct handle *h);
 /* Whose handle it is, in words. NULL: one that this leader does not know yet. Errors: -ENOMEM. */
-int writer_describe(const struct handle *h, struct buf *out);
+int writer_describe(const struct meta *m, const struct handle *h, const struct meta_extent *row, struct buf *out);
 /* Answers of repetitions; u->result says what was done. */
 int open_again(struct run *u, uint32_t flags);
 int write_grant_again(struct run *u);

@@ -68,8 +68,9 @@
 #define META_LEVEL_REPLICAS    7 /* version 3 of an extent row, the redo kind replicas, the parameters replicas and copy */
 #define META_LEVEL_PROVISIONAL 8 /* the slot row of provisional changes */
 #define META_LEVEL_QUOTAS      8 /* the tables quota and quota_walk, META_HAS_QUOTA of an inode row, the redo kind quota */
-#define META_LEVEL_ID_MAPS     9 /* keys with SQUASH_UNMAPPED and an id map */
-#define META_LEVEL_TRASH_OPEN  9 /* an orphan row for a file in the trash, while that counts in a quota */
+#define META_LEVEL_WRITERS     10 /* version 4 of an extent row */
+#define META_LEVEL_ID_MAPS     9  /* keys with SQUASH_UNMAPPED and an id map */
+#define META_LEVEL_TRASH_OPEN  9  /* an orphan row for a file in the trash, while that counts in a quota */
 
 #define META_NAME_MAX        255
 #define META_TARGET_MAX      4095
@@ -204,7 +205,7 @@ enum extent_flag {
 
 #define META_REPLICAS_MAX 8
 #define META_STALE_MAX    3
-#define META_EXTENT_MAX   144 /* bytes of an encoded extent row */
+#define META_EXTENT_MAX   154 /* bytes of an encoded extent row */
 #define META_STATE_SIZE   65
 
 // clang-format off

@@ -217,7 +217,7 @@ void meta_lead(struct meta *m, uint32_t epoch)
     m->quotas.walk_from = 0;
     session_forget_told(&m->sessions);
     session_each(&m->sessions, expect_locks, &m->locks);
-    m->next_id = m->id_asked = max(m->id_limit, (uint64_t)META_FIRST_ID);
+    m->inherited_ids = m->next_id = m->id_asked = max(m->id_limit, (uint64_t)META_FIRST_ID);
     m->id_limit = max(m->id_limit, m->next_id);
 }
 
@@ -229,7 +229,8 @@ void meta_set_full(struct meta *m, bool full)
 void meta_allow_purge(struct meta *m)
 {
     m->purge_allowed = m->purge_scan = true;
-    m->purge_cursor = 0;
+    m->purge_cursor = m->trash.blocks_from_ns = 0;
+    m->trash.spared = false;
 }
 
 bool meta_all_told(const struct meta *m)
@@ -237,18 +238,29 @@ bool meta_all_told(const struct meta *m)
     return m->sessions.untold == 0;
 }
 
+bool meta_session_has_told(const struct meta *m, uint64_t session)
+{
+    const struct session *s = session_find(&m->sessions, session);
+    return !s || s->told || !m->leading || m->purge_allowed;
+}
+
+/* While sessions are silent, only files that were made under this leader are purged. The walk finds the others later. */
 static bool next_purge(struct meta *m, struct meta_request *q)
 {
-    if (!m->purge_allowed)
+    if (!m->purge_allowed && !m->sessions.untold)
         return false;
-    if (m->purge_count) {
-        meta_request_inner(q, META_OP_purge, m->purge_ring[m->purge_first++ % PURGE_RING]);
+    while (m->purge_count) {
+        uint64_t inode = m->purge_ring[m->purge_first++ % PURGE_RING];
         m->purge_count--;
+        if (may_be_open_unseen(m, inode))
+            continue;
+        meta_request_inner(q, META_OP_purge, inode);
         return true;
     }
-    if (!m->purge_scan && !m->trash.wanted_bytes && !m->trash.attachment)
+    bool walks = m->purge_allowed && m->purge_scan, expires = m->purge_allowed && m->trash.attachment;
+    if (!walks && !expires && !m->trash.wanted_bytes)
         return false;
-    meta_request_inner(q, m->purge_scan ? META_OP_purge : META_OP_trash, 0);
+    meta_request_inner(q, walks ? META_OP_purge : META_OP_trash, 0);
     return true;
 }
 

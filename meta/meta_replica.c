@@ -130,6 +130,12 @@ bool extent_is_unchecked(const struct meta *m, const struct meta_extent *row)
     return false;
 }
 
+bool extent_has_unseen_writer(const struct meta *m, uint64_t inode, const struct meta_extent *row)
+{
+    const struct session *s = session_find(&m->sessions, row->writer);
+    return may_be_open_unseen(m, inode) && (!row->writer || (s && !s->told));
+}
+
 /* --- repair ----------------------------------------------------------------------------------------------------------------- */
 
 /* A worker that is out stays in the row until another one replaces it: it may come back with all it had. */

@@ -50,6 +50,9 @@ void extent_mark_stale(const struct meta *m, struct meta_extent *row, uint64_t w
  * know. So its version stays until each of its workers has asked about all it holds. */
 bool extent_is_unchecked(const struct meta *m, const struct meta_extent *row);
 
+/* May a session that this leader has not heard from have written to the block, and not committed that? */
+bool extent_has_unseen_writer(const struct meta *m, uint64_t inode, const struct meta_extent *row);
+
 /* What is to be done about a row. */
 struct repair_need {
     bool copies;   /* it lacks a replica that stays */

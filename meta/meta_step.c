@@ -311,9 +311,7 @@ void put_orphan(struct run *u, struct meta_inode *i, bool held)
 int drop_link(struct run *u, struct meta_inode *i)
 {
     struct meta *m = u->m;
-    /* Until the period of re-assertion is over somebody may hold it who has not told us yet. */
-    bool directory = S_ISDIR(i->mode),
-         held = handle_any(&m->sessions, i->id) || (m->leading && !m->purge_allowed && m->sessions.untold);
+    bool directory = S_ISDIR(i->mode), held = handle_any(&m->sessions, i->id) || may_be_open_unseen(m, i->id);
     i->ctime_ns = inode_time(u);
     i->nlink = directory ? 0 : i->nlink - 1;
     if (i->nlink) {

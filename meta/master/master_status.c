@@ -104,6 +104,43 @@ static uint32_t add_mutes(const struct master_status *s, struct buf *list)
     return n;
 }
 
+struct silent {
+    const struct meta *meta;
+    struct buf *list; /* NULL: only count */
+    uint32_t count, named;
+};
+
+static bool see_silent(void *arg, uint64_t session, const struct meta_session_row *row, uint32_t handles)
+{
+    enum { NAMED_MAX = 10 };
+    struct silent *s = arg;
+    char who[160];
+    if (meta_session_has_told(s->meta, session) || ++s->count > NAMED_MAX || !s->list)
+        return true;
+    snprintf(who, sizeof(who), TEXT_FMT " (pid %u) on " TEXT_FMT, TEXT_ARG(row->program), row->pid,
+             TEXT_ARG(row->host));
+    s->named += add_node(
+        s->list,
+        &(struct rec_node_info){
+            .role = TEXT("problem"),
+            .state = TEXT("CLIENT_SILENT"),
+            .address = text_of(who),
+            .detail = TEXT("if it runs, look at its network; the leader waits for master.session_timeout_ms at most")});
+    return true;
+}
+
+/* Clients that live report to a new leader within a lease. */
+static struct silent find_silent(const struct master_status *s, struct buf *list)
+{
+    struct silent silent = {.list = list};
+    master_core_read_lock(s->core);
+    silent.meta = s->core->meta;
+    if (!meta_all_told(silent.meta) && clock_ns() > s->core->led_since_ns + 2 * s->options->lease_ms * NS_PER_MS)
+        meta_sessions(silent.meta, see_silent, &silent);
+    master_core_unlock(s->core);
+    return silent;
+}
+
 static uint32_t add_nodes(const struct master_status *s, const struct master_scribe_status *scribe, struct buf *list)
 {
     return add_self(s, scribe, list) + add_journal(s, scribe, list) +
@@ -120,6 +157,7 @@ void master_status_answer(void *arg, struct msg_cluster_status_answer *ret, stru
     master_scribe_get_status(s->scribe, &scribe);
     read_stats(s, &meta);
     uint32_t nodes = add_nodes(s, &scribe, texts);
+    nodes += find_silent(s, texts).named;
     nodes += add_mutes(s, texts);
     *ret = (struct msg_cluster_status_answer){
         .cluster = uuid_bytes(&s->cluster),
@@ -213,6 +251,7 @@ void master_status_gauges(void *arg, void *gauges)
     g->orphans = (int64_t)meta.state.orphans;
     g->file_bytes = (int64_t)meta.state.bytes;
     g->sessions = (int64_t)meta.sessions;
+    g->sessions_silent = find_silent(s, NULL).count;
     g->handles = (int64_t)meta.handles;
     g->tree_bytes = (int64_t)meta.tree_bytes;
     g->tree_budget_bytes = (int64_t)meta.tree_budget;

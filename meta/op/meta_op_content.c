@@ -219,6 +219,7 @@ static void grant_put_row(struct grant *g, uint32_t k)
         row->version = g->inode.epoch;
     }
     extent_flag(g->u->m, row, grant_flags(g, k));
+    row->writer = g->u->m->level >= META_LEVEL_WRITERS ? g->u->q->caller.session : 0;
     for (uint32_t w = 0; w < row->replica_count; w++) /* an empty block may have moved to one */
         extent_forget_stale(row, row->replicas[w]);
     if (!g->blocks[k].ours) {

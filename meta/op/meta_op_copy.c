@@ -73,17 +73,18 @@ static enum repair_state state_of(const struct run *u, const struct meta_inode *
         return REPAIR_DUE;
     bool lacks = p->target && (n->flags & REPAIR_SHORT || replicas_written(u->m, i) > row->replica_count);
     bool urgent = lacks || (n->drops && (p->target || !n->copies)) || row->flags & EXTENT_SUSPECT;
-    return urgent && !u->m->sessions.untold && !deaf_writer(u, i->id) ? REPAIR_DUE : REPAIR_WRITER;
+    return urgent && !extent_has_unseen_writer(u->m, i->id, row) && !deaf_writer(u, i->id) ? REPAIR_DUE : REPAIR_WRITER;
 }
 
-/* Returns whether there is something to do, or to say. A new leader knows the open files only when all sessions have told it. */
+/* Returns whether there is something to do, or to say. */
 static bool plan_row(const struct run *u, const struct meta_inode *i, uint32_t index, const struct meta_extent *row,
                      struct plan *p)
 {
     const struct meta *m = u->m;
     if (!extent_needs_repair(m, i, row, &p->need) && (p->need.source_count || !row->valid_length))
         return false;
-    if ((m->sessions.untold && !REPLICA_MUTANT(new_leader_copies)) || handle_writer(&m->sessions, i->id, 0))
+    if ((extent_has_unseen_writer(m, i->id, row) && !REPLICA_MUTANT(new_leader_copies)) ||
+        handle_writer(&m->sessions, i->id, 0))
         p->need.flags |= REPAIR_OPEN;
     p->target = p->need.copies ? choose_target(m, i->id, index, row, &p->need) : 0;
     p->state = state_of(u, i, row, p);
@@ -111,7 +112,7 @@ static int list_if_needy(struct run *u, uint64_t inode, uint32_t index, const st
     if (r < 0 || !plan_row(u, &i, index, row, &p))
         return r == -ENOENT ? 0 : r;
     if (p.state == REPAIR_WRITER)
-        r = writer_describe(deaf_writer(u, inode) ?: handle_writer(&u->m->sessions, inode, 0), &writer);
+        r = writer_describe(u->m, deaf_writer(u, inode) ?: handle_writer(&u->m->sessions, inode, 0), row, &writer);
     const struct rec_repair_row out = {.inode = inode,
                                        .index = index,
                                        .length = row->valid_length,

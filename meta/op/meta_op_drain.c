@@ -136,9 +136,9 @@ static bool may_be_written(const struct meta *m, uint64_t inode)
     return m->sessions.untold || handle_writer(&m->sessions, inode, 0);
 }
 
-static int name_writer(struct run *u, uint64_t inode)
+static int name_writer(struct run *u, const struct move *m)
 {
-    int r = writer_describe(handle_writer(&u->m->sessions, inode, 0), &u->q->data);
+    int r = writer_describe(u->m, handle_writer(&u->m->sessions, m->inode.id, 0), &m->row, &u->q->data);
     u->q->answer.move_begin.writer = key_of(u->q->data.p, (uint32_t)u->q->data.n);
     return r;
 }
@@ -165,7 +165,7 @@ int op_move_begin(struct run *u)
     if (r < 0 || u->dry)
         return r;
     if (may_be_written(u->m, msg->inode))
-        return name_writer(u, msg->inode);
+        return name_writer(u, &m);
     a->to = choose_target(u->m, &m);
     if (!a->to)
         return -ENOSPC;

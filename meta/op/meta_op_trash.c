@@ -224,9 +224,11 @@ static int page_release(struct run *u, const struct page *p, uint64_t *bytes, ui
             i = (struct meta_inode){.attachment = p->attachment, .trashed_ns = e->removed_ns};
             r = 0;
         }
-        if (r == 0 && (!bytes || i.flags & INODE_HAS_EXTENTS || handle_any(&u->m->sessions, i.id)))
+        bool spared = r == 0 && bytes && may_be_open_unseen(u->m, e->row.inode); /* its blocks would stay anyway */
+        u->m->trash.spared |= spared;
+        if (r == 0 && !spared && (!bytes || i.flags & INODE_HAS_EXTENTS || handle_any(&u->m->sessions, i.id)))
             r = release(u, e, &i);
-        if (r == 0 && bytes && i.flags & INODE_HAS_EXTENTS)
+        if (r == 0 && !spared && bytes && i.flags & INODE_HAS_EXTENTS)
             *bytes -= min(*bytes, content_allocated(&i));
         if (r == 0)
             *from_ns = e->removed_ns + 1;
@@ -279,7 +281,7 @@ int op_trash_room(struct run *u)
     int r = page_see(u, TRASH_WITH_BLOCKS, t->blocks_from_ns, false, &p);
     if (r < 0 || u->dry)
         return r;
-    if (p.count) {
+    if (p.count || t->spared) {
         t->wanted_bytes = max(t->wanted_bytes, u->q->message.trash_room.bytes);
         t->room_until_ns = u->now_ns + ROOM_NS;
     }

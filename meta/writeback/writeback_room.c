@@ -42,7 +42,7 @@ static bool may_spill(const struct run *u, const struct meta_inode *i)
 {
     const struct meta_writeback_tally tally = writeback_tally(u, i->attachment);
     bool alone = write_handle(u, u->q->message.writeback_room.handle, i->id) &&
-                 !handle_shared(&u->m->sessions, i->id, u->q->caller.session) && !u->m->sessions.untold;
+                 !handle_shared(&u->m->sessions, i->id, u->q->caller.session) && !may_be_open_unseen(u->m, i->id);
     return u->m->level >= META_LEVEL_MARKS && alone && i->nlink && i->writeback_due_ns &&
            writeback_is_on(u, i->attachment) && !writeback_paused(u, &tally) && i->size >= WRITEBACK_LARGE_BYTES &&
            (i->flags & (INODE_HAS_EXTENTS | INODE_HAS_INLINE)) == INODE_HAS_EXTENTS;

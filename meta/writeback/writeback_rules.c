@@ -43,7 +43,7 @@ static int begin(struct writeback_plan *p, enum writeback_step step, struct text
 /* A new leader does not know the open files yet. After a client has died, that lasts until its session ends. */
 static bool handles_unknown(const struct writeback_item *t)
 {
-    return !S_ISDIR(t->inode.mode) && !t->u->m->purge_allowed && t->u->m->sessions.untold;
+    return !S_ISDIR(t->inode.mode) && may_be_open_unseen(t->u->m, t->inode.id);
 }
 
 static bool may_be_written(const struct writeback_item *t)
@@ -219,8 +219,8 @@ static int decide_removed(struct writeback_item *t, struct writeback_plan *p)
         return act(p, ACTION_FINISH);
     if (is_read(t->u, &t->inode))
         return t->inode.trashed_ns ? decide_trashed(t, p) : wait_or_make_way(t, p, ACTION_KEEP);
-    if (t->inode.base_bytes && handles_unknown(t))
-        return wait_or_make_way(t, p, ACTION_WAIT);
+    if (t->inode.base_bytes && handles_unknown(t)) /* nobody waits for a staged object: the purge queues it again */
+        return wait_or_make_way(t, p, is_staged(t) ? ACTION_KEEP : ACTION_WAIT);
     struct meta_inode heir;
     int r = see_heir(t, &heir);
     if (r == 0)

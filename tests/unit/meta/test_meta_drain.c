@@ -118,3 +118,25 @@ TEST(a_removal_needs_a_drain_an_administrator_and_the_feature_level)
     ck_assert_int_eq(SEND(&g, worker_duty, .worker = OLD, .duty = WORKER_DRAINING), -CV_LEVEL_TOO_LOW);
     rig_fini(&g);
 }
+
+static uint64_t purged_next(void)
+{
+    meta_request_reset(&g.q);
+    return meta_next_inner(g.m, &g.q) && meta_request_is_purge(&g.q) ? g.q.arg : 0;
+}
+
+TEST(a_silent_session_keeps_only_files_that_are_older_than_the_leader)
+{
+    start(0);
+    rig_commit(&g);
+    rig_crash(&g, g.log_count);
+    ck_ok(SEND(&g, unlink, .parent = META_ROOT, .name = TEXT("f")));
+    inode = make_file(&g, META_ROOT, "new");
+    write_and_close();
+    ck_ok(SEND(&g, unlink, .parent = META_ROOT, .name = TEXT("new")));
+    rig_commit(&g);
+    ck_assert(!meta_all_told(g.m));
+    ck_assert_uint_eq(purged_next(), inode);
+    ck_assert_uint_eq(purged_next(), 0);
+    rig_fini(&g);
+}

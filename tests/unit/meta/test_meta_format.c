@@ -303,7 +303,7 @@ TEST(meta_format_extent_with_holes_is_of_another_version)
         ck_assert_int_eq(decode_extent(bytes(row, n)), -CV_BAD_FORMAT);
     row[14] = 0xad; /* more holes than content */
     ck_assert_int_eq(decode_extent(bytes(row, sizeof(holes))), -CV_BAD_FORMAT);
-    row[0] = 4;
+    row[0] = 5;
     ck_assert_int_eq(decode_extent(bytes(row, sizeof(holes))), -CV_FORMAT_TOO_NEW);
 }
 
