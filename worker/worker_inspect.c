@@ -81,6 +81,7 @@ static int disk_work(struct worker_request *q)
         note(q, DAMAGE_DATA_MISSING, all);
     if (only_here && p->length < b->valid_length)
         note(q, DAMAGE_DATA_MISSING, worker_chunks(p->length, b->valid_length - p->length));
+    q->inspected.misplaced = p->dirty && worker_route_misplaces(q->route, b->attachment);
     note(q, DAMAGE_DATA_MISSING, p->torn & all);
     note(q, DAMAGE_DATA_CORRUPT, p->damaged & all);
     q->missing = q->flags & INSPECT_STORE && !b->epoch ? p->sealed & all : 0;

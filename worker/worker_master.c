@@ -371,6 +371,7 @@ static void beat(struct worker_master *m)
         .written_bytes = c->written_bytes,
         .checked = c->checked,
         .wall_ns = clock_wall_ns(),
+        .misplaced_bytes = worker_volumes_misplaced_bytes(c->volumes),
         .report = worker_report_next(c, &s, &m->reporter),
         .lost = worker_lost_next(&c->lost, &lost),
         .scrub = m->o.scrub ? m->o.scrub(m->o.arg) : (struct rec_scrub_state){0},

@@ -117,6 +117,10 @@ int worker_route_wait(struct worker_volumes *v, const struct rec_block *b, enum 
 struct block_store *worker_route_store(const struct worker_route *r);
 enum tier worker_route_tier(const struct worker_route *r);
 
+/* Does it lead to memory, while written data of the attachment belongs on a disk? And how much written data lies so? */
+bool worker_route_misplaces(const struct worker_route *r, uint32_t attachment);
+uint64_t worker_volumes_misplaced_bytes(struct worker_volumes *v);
+
 /* Has its volume left service? Then the same work may succeed on a new route. */
 bool worker_route_failed(const struct worker_route *r);
 

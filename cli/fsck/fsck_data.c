@@ -120,6 +120,12 @@ static int inspect(struct task *t, struct msg_block_inspect_answer *a)
     if (r < 0 && !has_changed(k, &t->at.row.inode))
         fsck_found(k, t->at, "worker " TEXT_FMT ": %s", TEXT_ARG(k->pass.map.workers[t->worker].address),
                    cv_error_text(r));
+    if (r == 0 && a->misplaced) {
+        struct fsck_finding f = t->at;
+        f.row.damage = DAMAGE_REPLICA_IN_MEMORY;
+        fsck_found(k, f, "worker " TEXT_FMT " needs a disk with room in worker.dirs",
+                   TEXT_ARG(k->pass.map.workers[t->worker].address));
+    }
     k->pass.checked_bytes += a->checked;
     k->pass.compared_bytes += a->compared;
     progress_add(&k->pass.progress, 0, a->checked);

@@ -194,6 +194,7 @@ static void worker_gauges(const struct master_status *s, struct master_gauges *g
     g->workers_clock_skewed = w.symptoms.clock_skewed;
     g->workers_other_version = w.symptoms.other_version;
     g->worker_unreachable_bytes = (int64_t)w.symptoms.unreachable_bytes;
+    g->worker_misplaced_bytes = (int64_t)w.symptoms.misplaced_bytes;
     g->worker_capacity_bytes = (int64_t)w.capacity;
     g->worker_used_bytes = (int64_t)w.used;
     g->worker_dirty_bytes = (int64_t)w.dirty;

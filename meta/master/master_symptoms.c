@@ -17,6 +17,7 @@ void master_symptoms_hear(struct master_symptoms *s, const struct msg_worker_hea
     if (errors != s->errors)
         s->error_ns = now_ns;
     s->errors = errors;
+    s->misplaced_bytes = m->misplaced_bytes;
     s->ahead_ms[s->beats++ % SYMPTOM_CLOCK_SAMPLES] =
         m->wall_ns ? (int64_t)(m->wall_ns - clock_wall_ns()) / (int64_t)NS_PER_MS : 0;
 }
@@ -46,6 +47,7 @@ void master_symptoms_count(const struct master_symptoms *s, const struct rec_nod
         counts->unreachable_bytes += worker->dirty;
         return;
     }
+    counts->misplaced_bytes += s->misplaced_bytes;
     counts->trouble += worker->detail.n > 0;
     counts->disk_errors += s->errors && now_ns < s->error_ns + ERRORS_FOR_NS;
     counts->nearly_full += worker->capacity && worker->dirty > worker->capacity / 100 * FULL_PERCENT;
@@ -74,7 +76,7 @@ uint32_t master_symptoms_list(const struct master_symptoms *s, const struct rec_
                               uint64_t now_ns, struct buf *list)
 {
     struct master_symptom_counts has = {0};
-    char dirty[24], capacity[24];
+    char dirty[24], capacity[24], misplaced[24];
     int64_t ahead_ms = clock_ahead_ms(s);
     uint32_t n = 0;
     master_symptoms_count(s, worker, up, now_ns, &has);
@@ -83,6 +85,10 @@ uint32_t master_symptoms_list(const struct master_symptoms *s, const struct rec_
     if (has.unreachable_bytes)
         n += add(list, worker, "DATA_UNREACHABLE", "start it: it has the only copy of %s; which files: cv fsck --quick",
                  dirty);
+    if (has.misplaced_bytes)
+        n += add(list, worker, "DATA_IN_MEMORY",
+                 "do not reboot its host: %s need a disk with room in worker.dirs; which files: cv fsck --quick",
+                 format_size(has.misplaced_bytes, misplaced, sizeof(misplaced)));
     if (has.disk_errors)
         n += add(list, worker, "DISK_ERRORS", "look at the disk (errors: %" PRIu64 "): dmesg, smartctl; then: cv fsck",
                  s->errors);

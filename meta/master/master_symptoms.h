@@ -13,13 +13,14 @@
 struct master_symptoms {
     int64_t ahead_ms[SYMPTOM_CLOCK_SAMPLES]; /* its clock less ours, by the last heartbeats */
     uint32_t beats;
+    uint64_t misplaced_bytes;
     uint64_t errors, error_ns; /* damaged chunks and lost blocks; when that number last grew */
 };
 
 /* Of all workers: how many have each symptom. */
 struct master_symptom_counts {
     uint32_t trouble, disk_errors, nearly_full, clock_skewed, other_version;
-    uint64_t unreachable_bytes;
+    uint64_t unreachable_bytes, misplaced_bytes;
 };
 
 void master_symptoms_hear(struct master_symptoms *s, const struct msg_worker_heartbeat *m, uint64_t now_ns);

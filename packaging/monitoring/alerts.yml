@@ -125,6 +125,13 @@ groups:
         annotations:
           summary: a worker's disk returns damaged data
           description: Run "cv health" for the action, and "cv health explain DISK_ERRORS" for the cause.
+      - alert: CurvineDataInMemory
+        expr: max by (cluster) (curvine_master_worker_misplaced_bytes and curvine_master_leading == 1) > 0
+        for: 1m
+        labels: {severity: warning, code: DATA_IN_MEMORY}
+        annotations:
+          summary: written data is in memory instead of on a disk
+          description: Run "cv health" for the action, and "cv health explain DATA_IN_MEMORY" for the cause.
       - alert: CurvineWorkerNearlyFull
         expr: max by (cluster) (curvine_master_workers_nearly_full and curvine_master_leading == 1) > 0
         for: 5m
@@ -201,6 +208,13 @@ groups:
         annotations:
           summary: two voters, the loss of either stops all changes
           description: Run "cv health" for the action, and "cv health explain TWO_VOTERS" for the cause.
+      - alert: CurvineClientSilent
+        expr: max by (cluster) (curvine_master_sessions_silent and curvine_master_leading == 1) > 0
+        for: 2m
+        labels: {severity: info, code: CLIENT_SILENT}
+        annotations:
+          summary: a client has not reached the new leader
+          description: Run "cv health" for the action, and "cv health explain CLIENT_SILENT" for the cause.
       - alert: CurvineVersionsDiffer
         expr: count by (cluster) (count by (cluster, version) (curvine_build_info{job!="curvine-fuse"})) > 1
         for: 1d

@@ -67,3 +67,32 @@ load tiers
     done
     cv-worker -c "$config" -s worker.disk_timeout_ms=5m --check-config
 }
+
+@test "while the only disk is swapped, memory takes no written data; what it has is reported, and moves to the new disk" {
+    up --capacity 64MiB
+    local memory="[MEM:32MiB]$CLUSTER/mem" name
+    set_dirs "$memory" "[SSD:64MiB]$CLUSTER/worker"
+    until_ok 20 is MEM serving
+    random_files 3M large
+    random_files 9K small
+    c mount --mode scratch --tier MEM :/s
+    c fs put bucket/large bucket/small :/s
+    lies_in :/s/large MEM
+    c fsck --quick
+    set_dirs "$memory"
+    until_ok 20 eval 'c health | grep "WORKER_TROUBLE.*only memory is left"'
+    c local down
+    up
+    run ! c --timeout 2s fs put bucket/large :/refused
+    c mount update :/s --tier SSD
+    until_ok 20 eval 'c health | grep DATA_IN_MEMORY'
+    run ! c fsck --quick
+    has REPLICA_IN_MEMORY
+
+    set_dirs "$memory" "[SSD:64MiB]$CLUSTER/worker"
+    until_ok 30 c health
+    c local down
+    rm -r "$CLUSTER"/mem/*
+    up
+    for name in large small; do c fs cat :/s/$name | cmp - bucket/$name; done
+}

@@ -80,6 +80,9 @@ struct volume {
     _Atomic uint64_t unevictable_offset; /* plus taken_bytes: about what cannot be evicted */
     _Atomic bool counted;                /* those are known */
 
+    /* volume_balance.c */
+    _Atomic uint64_t misplaced_bytes; /* written data in memory that belongs on a disk, by the last walk */
+
     /* volume_probe.c */
     struct volume_probe *probe;
     _Atomic uint64_t probe_steps; /* odd while a probe waits for the disk */
@@ -97,7 +100,8 @@ struct volume {
     bool named;            /* in worker.dirs */
     uint64_t boot;         /* of its store, as the roster has it; 0: it is known to be away */
     uint64_t retry_ns, pause_ms, opened_ns;
-    struct volume_walk down, out, expiry;
+    struct volume_walk down, out, expiry, rescue;
+    uint64_t rescue_bytes; /* misplaced, in this walk so far */
     uint64_t cooled_ns;
     bool demoted;       /* this walk down has found something */
     bool unused;        /* no route led here when this walk out began */
@@ -135,6 +139,7 @@ struct worker_volumes {
     _Atomic uint32_t generation;   /* rises when the set changes: remembered routes are void */
     _Atomic uint32_t failures;     /* since the start */
     _Atomic bool all_allowed;      /* worker_volumes_allow_all() */
+    _Atomic bool had_disk;         /* some volume is or was one */
     _Atomic bool has_shares;       /* some policy has one */
     _Atomic uint32_t probe_ms;     /* between two probes of a volume */
     _Atomic uint64_t promoted, demoted, trimmed, expired;
@@ -172,6 +177,12 @@ static inline bool volume_in_service(const struct volume *vol)
 {
     enum volume_state state = vol->state;
     return state == VOLUME_SERVING || state == VOLUME_LEAVING;
+}
+
+/* Its last disk was taken out of worker.dirs. */
+static inline bool volume_set_lacks_disk(const struct worker_volumes *v)
+{
+    return v->had_disk && !(v->tiers & TIER_SET_DISKS) && !v->missing;
 }
 
 /* Rises when a move has copied a block of the inode, before it looks at the source again. Inodes share these counts. */
@@ -214,7 +225,7 @@ bool volume_answers(struct volume *vol);
 
 /* ---- volume_balance.c; the service thread, vol held, BLOCKING ---- */
 
-/* One step of moving hot data up and cold data down. Returns whether there is more to do. */
+/* One step of moving hot data up, cold data down, and written data out of memory. Returns whether there is more to do. */
 bool volume_balance(struct volume *vol);
 
 /* One step of emptying a leaving volume. */
@@ -308,6 +319,9 @@ uint64_t volume_capacity(struct volume *vol); /* held */
 int64_t volume_below(struct volume *vol, unsigned percent);
 
 bool volume_takes_written(const struct volume *vol, const struct volume_policy *p);
+
+/* Is this memory, while written data of the attachment belongs on a disk? false while the attachment is not known. */
+bool volume_misplaces(const struct volume *vol, uint32_t attachment);
 
 /* The fastest volume of these tiers that has room for the wish when it evicts. Held; NULL: none. */
 struct volume *volume_choose(struct worker_volumes *v, const struct volume_wish *w, unsigned tiers);

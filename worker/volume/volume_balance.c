@@ -2,6 +2,7 @@
 /*
  * Chooses the blocks that move. Hot ones go up while the faster tier has room. Cold ones go down to make that room, and when a volume is
  * above its high level. Pinned blocks stay in their tier. A leaving volume gives away all that it can.
+ * Written data leaves memory, unless its scratch space names that tier.
  * Only look() and flush() wait for disks, and neither stays with one that hangs.
  */
 #include <errno.h>
@@ -218,11 +219,49 @@ static bool promote(struct volume *vol)
     return batch.moved;
 }
 
+/* ---- out of memory ---- */
+
+static void consider_rescue(struct batch *batch, const struct seen *seen)
+{
+    struct volume *vol = batch->from;
+    const struct block_info *b = &seen->info;
+    if (!b->dirty || b->lost || seen->left || !volume_misplaces(vol, b->attachment))
+        return;
+    vol->rescue_bytes += b->length;
+    const struct volume_wish w = wish_for(vol, b, seen->use.bytes + batch->bytes);
+    struct volume *to = volume_choose(vol->all, &w, TIER_SET_DISKS);
+    if (to)
+        add(batch, b->inode, b->index, seen->use.bytes, to, true);
+}
+
+/* Written data is misplaced if the worker had no disk, or if its scratch space no longer names MEM. Returns whether any has moved. */
+static bool rescue(struct volume *vol)
+{
+    struct batch batch = {.from = vol};
+    struct page page = {.leaving = true};
+    int n = vol->tier == TIER_MEM && vol->dirty_bytes;
+    for (int pages = 0; n > 0 && pages < STEP_PAGES && batch.planned < STEP_BYTES; pages++) {
+        n = look(vol, vol->rescue.cursor, PAGE, &page);
+        for (int i = 0; i < n && batch.planned < STEP_BYTES; i++) {
+            consider_rescue(&batch, &page.blocks[i]);
+            vol->rescue.cursor = (struct block_cursor){page.blocks[i].info.inode, page.blocks[i].info.index, true};
+        }
+    }
+    if (n == 0 || vol->rescue_bytes > vol->misplaced_bytes)
+        vol->misplaced_bytes = vol->rescue_bytes;
+    if (n == 0) {
+        vol->rescue = (struct volume_walk){0};
+        vol->rescue_bytes = 0;
+    }
+    flush(&batch);
+    return batch.moved;
+}
+
 bool volume_balance(struct volume *vol)
 {
-    bool moved = false;
+    bool moved = rescue(vol);
     if (slower_tiers(vol) && volume_below(vol, VOLUME_HIGH_LEVEL) < 0)
-        moved = demote(vol, (uint64_t)-volume_below(vol, VOLUME_LOW_LEVEL), true);
+        moved |= demote(vol, (uint64_t)-volume_below(vol, VOLUME_LOW_LEVEL), true);
     if (vol->all->tiers & ((1u << vol->tier) - 1))
         moved |= promote(vol);
     return moved;

@@ -337,6 +337,14 @@ bool worker_volumes_dirty(struct worker_volumes *v, uint64_t *ret)
     return known;
 }
 
+uint64_t worker_volumes_misplaced_bytes(struct worker_volumes *v)
+{
+    uint64_t bytes = 0;
+    volume_for_each (vol, v)
+        bytes += volume_in_service(vol) ? vol->misplaced_bytes : 0;
+    return bytes;
+}
+
 void worker_volumes_describe(struct worker_volumes *v, void (*visit)(void *, const struct rec_volume *), void *arg)
 {
     pthread_mutex_lock(&v->lock);
@@ -360,6 +368,8 @@ void worker_volumes_describe(struct worker_volumes *v, void (*visit)(void *, con
             .counted = vol->counted,
         };
         one.dirty = vol->dirty_bytes;
+        if (!one.reason.n && volume_set_lacks_disk(v)) /* with a reason, the master sends no written data here */
+            one.reason = TEXT("only memory is left, which takes no written data: add a disk to worker.dirs");
         visit(arg, &one);
     }
     pthread_mutex_unlock(&v->lock);

@@ -21,7 +21,8 @@ struct volume_roster_head {
     uint32_t next_id;    /* of a directory */
     uint32_t home;       /* id of the one with the worker's own files */
     uint8_t all_allowed; /* written data may lie in any of them */
-    uint8_t zero[7];
+    uint8_t had_disk;    /* so memory takes no written data, even when it is all that is left */
+    uint8_t zero[6];
 } __attribute__((packed));
 static_assert(sizeof(struct volume_roster_head) == 48, "disk format");
 

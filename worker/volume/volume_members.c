@@ -239,8 +239,8 @@ static int open_store(struct volume *vol)
     v->next_boot = v->next_boot ?: v->has_roster && !v->boot ? random_u64() | 1 : vol->boot;
     vol->counted = false;
     vol->full_until_ns = 0;
-    vol->trim = vol->down = vol->out = vol->expiry = (struct volume_walk){0};
-    vol->left_over = 0;
+    vol->trim = vol->down = vol->out = vol->expiry = vol->rescue = (struct volume_walk){0};
+    vol->left_over = vol->rescue_bytes = vol->misplaced_bytes = 0;
     vol->unused = false;
     vol->opened_ns = vol->cooled_ns = clock_ns();
     return 0;

@@ -34,9 +34,16 @@ uint64_t volume_capacity(struct volume *vol)
 
 /* ---- choosing ---- */
 
-static bool has_disks(const struct worker_volumes *v)
+static bool writes_in_memory(const struct volume_policy *p)
 {
-    return v->tiers & TIER_SET_DISKS || v->missing;
+    return p->scratch && p->cache.tiers >> TIER_MEM & 1;
+}
+
+bool volume_misplaces(const struct volume *vol, uint32_t attachment)
+{
+    struct volume_policy p;
+    return vol->tier == TIER_MEM && (volume_policy_of(vol->all, attachment, &p) || !attachment) &&
+           !writes_in_memory(&p);
 }
 
 static bool has_first(const struct worker_volumes *v)
@@ -64,7 +71,7 @@ bool volume_takes_written(const struct volume *vol, const struct volume_policy *
         return vol->id == VOLUME_FIRST_ID;
     if (vol->state != VOLUME_SERVING && has_serving(v))
         return false;
-    return vol->tier != TIER_MEM || !has_disks(v) || (p->scratch && p->cache.tiers >> TIER_MEM & 1);
+    return vol->tier != TIER_MEM || !v->had_disk || writes_in_memory(p);
 }
 
 enum need {

@@ -107,6 +107,7 @@ int volume_roster_load(struct worker_volumes *v, const struct worker_dir *dirs, 
     v->next_boot = head.boot;
     v->next_id = head.next_id;
     v->all_allowed = v->saved_allowed = head.all_allowed;
+    v->had_disk = head.had_disk;
     *ret_home = head.home;
     r = enter_volumes(v, &newest, head.count);
     return r < 0 ? log_error(r, "read the file '" VOLUME_ROSTER_NAME "' of the data directories") : 0;
@@ -124,6 +125,7 @@ static int encode(struct worker_volumes *v, struct buf *out)
         .next_id = v->next_id,
         .home = v->home ? v->home->id : 0,
         .all_allowed = v->saved_allowed,
+        .had_disk = v->had_disk,
     };
     uint8_t crc[4];
     int r = buf_append(out, &head, sizeof(head));

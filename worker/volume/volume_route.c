@@ -360,6 +360,11 @@ struct block_store *worker_route_store(const struct worker_route *r)
     return r->route->volume->store;
 }
 
+bool worker_route_misplaces(const struct worker_route *r, uint32_t attachment)
+{
+    return volume_misplaces(r->route->volume, attachment);
+}
+
 enum tier worker_route_tier(const struct worker_route *r)
 {
     return r->route->volume->tier;

@@ -31,6 +31,8 @@ static void set_state(struct volume *vol, enum volume_state state)
     }
     bool joins = state == VOLUME_SERVING || state == VOLUME_LEAVING;
     vol->has_served |= joins;
+    if (missing || tiers & TIER_SET_DISKS)
+        v->had_disk = true;
     v->plain = false; /* the service thread looks again */
     if (joins)
         v->lone = lone;
@@ -73,7 +75,7 @@ struct volume *volume_add(struct worker_volumes *v, const char *path, uint32_t i
     pthread_mutex_lock(&v->lock);
     snprintf(vol->path, sizeof(vol->path), "%s", path);
     vol->reason[0] = '\0';
-    vol->dirty_bytes = 0;
+    vol->dirty_bytes = vol->misplaced_bytes = 0;
     vol->counted = false;
     vol->id = id;
     vol->has_served = has_served;

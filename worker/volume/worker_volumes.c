@@ -44,7 +44,7 @@ static void note_plain(struct worker_volumes *v, uint32_t generation)
     pthread_mutex_lock(&v->lock);
     volume_for_each (vol, v)
         count += vol->state != VOLUME_UNUSED;
-    v->plain = count == 1 && v->lone && generation == v->generation;
+    v->plain = count == 1 && v->lone && !volume_set_lacks_disk(v) && generation == v->generation;
     pthread_mutex_unlock(&v->lock);
 }
 
