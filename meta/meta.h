@@ -551,7 +551,8 @@ void meta_on_place(struct meta *m,
                                      uint64_t *ret),
                    void *arg);
 /* In a later incarnation: whether a worker has asked about all it holds since that began (blocks_check). A block written
- * before is granted anew only then: until then -CV_NO_SPACE. Called as place() is, with its argument. [W] */
+ * before is granted anew only then: until then -CV_NO_SPACE. Worker 0 stands for all that are up.
+ * Called as place() is, with its argument. [W] */
 void meta_on_checked(struct meta *m, bool (*checked)(void *arg, uint64_t worker));
 
 /* What the daemon knows of workers, for further replicas and their repair (meta_replica.h). These run on any thread under the

@@ -66,6 +66,7 @@ enum meta_once { META_FREE, META_ONCE, META_ONCE_MAYBE, META_ONCE_ADMIN, META_HE
     OP(move_begin,        SCRIBE, ONCE_ADMIN)     \
     OP(move_end,          SCRIBE, ONCE_ADMIN)     \
     OP(replica_stale,     SCRIBE, FREE)           \
+    OP(replica_found,     SCRIBE, HEADLESS)       \
     OP(replica_report,    SCRIBE, HEADLESS)       \
     OP(replica_list,      READ,   HEADLESS)       \
     OP(replica_accept,    SCRIBE, ONCE_ADMIN)     \

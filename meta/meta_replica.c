@@ -130,6 +130,11 @@ bool extent_is_unchecked(const struct meta *m, const struct meta_extent *row)
     return false;
 }
 
+bool replicas_may_be_found(const struct meta *m)
+{
+    return m->incarnation > 1 && m->checked && !m->checked(m->place_arg, 0);
+}
+
 bool extent_has_unseen_writer(const struct meta *m, uint64_t inode, const struct meta_extent *row)
 {
     const struct session *s = session_find(&m->sessions, row->writer);

@@ -8,6 +8,7 @@
  *      suspect     a worker has reported damage. Damage gives errors, never wrong bytes, so readers need not know
  *
  * Under one epoch the list of replicas in sync only shrinks. Only a copy (op/meta_op_copy.c) adds to it, or clears a flag.
+ * After a restore, workers also report the copies that were made since the backup (op/meta_op_replica.c).
  */
 #pragma once
 
@@ -49,6 +50,9 @@ void extent_mark_stale(const struct meta *m, struct meta_extent *row, uint64_t w
 /* A worker may hold newer bytes of this block from a part of the log that was given up. Only the row as it is tells them from what we
  * know. So its version stays until each of its workers has asked about all it holds. */
 bool extent_is_unchecked(const struct meta *m, const struct meta_extent *row);
+
+/* After a restore, may a worker that is up still report replicas that the rows do not name (MSG replica_found)? */
+bool replicas_may_be_found(const struct meta *m);
 
 /* May a session that this leader has not heard from have written to the block, and not committed that? */
 bool extent_has_unseen_writer(const struct meta *m, uint64_t inode, const struct meta_extent *row);

@@ -10,6 +10,8 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "wire/data_flags.h"
+#include "wire/replica.h"
+#include "worker/block/block_lineage.h"
 #include "worker/worker_exports.h"
 
 #define SESSIONS_EVERY 4   /* heartbeats */
@@ -18,7 +20,7 @@
 #define SHORT_BYTES    (128ull << 20) /* with less room, or less than SHORT_SHARE of the cache, writers may be waiting */
 #define SHORT_SHARE    16
 #define ROOM_REST      4 /* times as long as a sweep for room took */
-#define PAGE           512
+#define PAGE           ((int)REPLICAS_FOUND_MAX)
 #define ASK_MS         10000
 
 struct worker_chores {
@@ -38,11 +40,13 @@ struct worker_chores {
     struct io_op blocks_op;
     struct block_cursor cursor;
     struct block_info page[PAGE];
+    struct rec_lineage lineages[PAGE];
     uint8_t verdicts[PAGE];
     int found;
     uint32_t dropped, given_up;
     bool sweeping, asking_blocks;
     uint32_t sweeping_in;           /* incarnation the sweep began in */
+    uint32_t page_in;               /* and this page: the verdicts of a later one would lack the lineages */
     bool hurries;                   /* it looks for deleted files, whose space writers may need */
     bool for_room;                  /* it only looks for written blocks that another worker has uploaded */
     uint32_t began_beat, room_beat; /* when it began; no sweep for room begins before */
@@ -293,7 +297,7 @@ static void blocks_answered(struct worker_call *call, int result, const struct r
     struct msg_blocks_check_answer a;
     if (result == 0)
         result = msg_blocks_check_answer_decode(f->body, f->header.body_len, &a);
-    if (result < 0 || a.verdicts.n != (uint32_t)c->found || c->stopped) {
+    if (result < 0 || a.verdicts.n != (uint32_t)c->found || c->stopped || c->page_in != c->core->incarnation) {
         page_over(c, false);
         return;
     }
@@ -301,9 +305,22 @@ static void blocks_answered(struct worker_call *call, int result, const struct r
     io_work(c->loop, &c->blocks_op, drop_work, c, drop_done);
 }
 
-static int page_work(void *arg)
+struct traced {
+    struct block_info block;
+    struct rec_lineage lineage;
+};
+
+static int read_lineage(struct worker_volumes *v, void *arg)
 {
-    struct worker_chores *c = arg;
+    struct traced *t = arg;
+    const struct block_key key = {.inode = t->block.inode, .index = t->block.index, .version = t->block.version};
+    struct worker_route *route cleanup(worker_route_release_p) = NULL;
+    int r = take_route(v, &t->block, &route);
+    return r < 0 ? r : block_lineage_get(worker_route_store(route), &key, &t->lineage);
+}
+
+static int list_page(struct worker_chores *c)
+{
     for (;;) {
         int n = worker_volumes_walk(c->core->volumes, &c->cursor, c->page, PAGE), written = 0;
         if (n <= 0 || !c->for_room)
@@ -316,22 +333,27 @@ static int page_work(void *arg)
     }
 }
 
-static void page_done(struct io_op *op, int result)
+static int page_work(void *arg)
 {
-    struct worker_chores *c = container_of(op, struct worker_chores, blocks_op);
+    struct worker_chores *c = arg;
+    int n = list_page(c);
+    for (int i = 0; i < n; i++) {
+        struct traced t = {c->page[i]};
+        bool earlier = t.block.dirty && !t.block.lost && t.block.version / INCARNATION_STEP + 1 < c->page_in;
+        int r = earlier ? worker_volumes_work(c->core->volumes, read_lineage, &t, sizeof(t)) : 0;
+        if (r < 0 && r != -CV_DATA_DAMAGED)
+            return r;
+        c->lineages[i] = t.lineage;
+    }
+    return n;
+}
+
+static void ask_verdicts(struct worker_chores *c)
+{
     struct msg_blocks_check q = {.worker = c->core->worker};
     struct buf list = {0};
-    c->found = result;
-    if (result == 0 && !c->stopped) {
-        sweep_over(c);
-        return;
-    }
-    if (result < 0 || c->stopped) {
-        page_over(c, false);
-        return;
-    }
     uint32_t n = 0;
-    for (int i = 0; i < result; i++) {
+    for (int i = 0; i < c->found; i++) {
         const struct block_info *b = &c->page[i];
         struct rec_held_block one = {.inode = b->inode, .index = b->index, .version = b->version, .epoch = b->epoch};
         n += rec_held_block_append(&list, &one) == 0;
@@ -343,8 +365,52 @@ static void page_done(struct io_op *op, int result)
     buf_fini(&list);
 }
 
+static void offer_answered(struct worker_call *call, int result, const struct rpc_frame *f)
+{
+    struct worker_chores *c = container_of(call, struct worker_chores, blocks_call);
+    if (c->stopped || (result < 0 && result != -CV_UNKNOWN_MESSAGE))
+        page_over(c, false);
+    else
+        ask_verdicts(c);
+}
+
+/* Restored masters learn first which blocks were only repaired since the backup. They would give those up otherwise. */
+static void offer_repaired(struct worker_chores *c)
+{
+    struct buf list cleanup(buf_fini) = {0};
+    uint32_t n = 0;
+    for (int i = 0; i < c->found; i++) {
+        const struct block_info *b = &c->page[i];
+        const struct rec_found_replica one = {b->inode, b->index, b->version, b->epoch, b->length, c->lineages[i]};
+        if (!one.lineage.since)
+            continue;
+        if (rec_found_replica_append(&list, &one) < 0)
+            return page_over(c, false);
+        n++;
+    }
+    if (!n)
+        return ask_verdicts(c);
+    const struct msg_replica_found q = {c->core->worker, wire_list_of(&list, n)};
+    c->blocks_call.done = offer_answered;
+    worker_master_call(c->master, &c->blocks_call, MSG_replica_found, msg_replica_found_desc(), &q,
+                       clock_ns() + ASK_MS * NS_PER_MS);
+}
+
+static void page_done(struct io_op *op, int result)
+{
+    struct worker_chores *c = container_of(op, struct worker_chores, blocks_op);
+    c->found = result;
+    if (result < 0 || c->stopped)
+        page_over(c, false);
+    else if (result == 0)
+        sweep_over(c);
+    else
+        offer_repaired(c);
+}
+
 static void next_page(struct worker_chores *c)
 {
+    c->page_in = c->core->incarnation;
     c->asking_blocks = true;
     io_work(c->loop, &c->blocks_op, page_work, c, page_done);
 }

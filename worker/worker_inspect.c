@@ -60,6 +60,15 @@ static int read_chunks(struct worker_request *q)
     return 0;
 }
 
+/* It was written in a part of the journal that was given up, or it is an old copy. Reads of it fail. */
+static bool is_unusable(const struct worker_request *q)
+{
+    const struct rec_block *b = &q->block;
+    struct block_info info;
+    int n = block_store_list(q->store, &(struct block_cursor){.inode = b->inode, .index = b->index}, &info, 1);
+    return n == 1 && info.inode == b->inode && info.index == b->index && (info.lost || info.version < b->min_epoch);
+}
+
 static int disk_work(struct worker_request *q)
 {
     struct block_store *s = q->store;
@@ -77,6 +86,12 @@ static int disk_work(struct worker_request *q)
         return r == -ENODATA || r == -CV_DATA_DAMAGED ? 0 : r;
     if (!b->epoch && (p->dirty || p->version != b->version)) /* nobody reads that by this layout */
         return 0;
+    if (b->epoch && is_unusable(q)) {
+        note(q, DAMAGE_DATA_MISSING, all);
+        return 0;
+    }
+    if (p->dirty && p->version > b->version) /* it has just changed, or a restored master has not judged it yet */
+        return -CV_STALE_EPOCH;
     if (b->epoch && !(q->flags & INSPECT_CHECKSUMS) && block_inspect_file(s, b->inode, b->index) == -CV_DATA_DAMAGED)
         note(q, DAMAGE_DATA_MISSING, all);
     if (only_here && p->length < b->valid_length)

@@ -17,6 +17,7 @@
     OP(block_memory)                                                                                                   \
     OP(block_space)                                                                                                    \
     OP(block_holes)                                                                                                    \
+    OP(block_lineage)                                                                                                  \
     OP(block_sums)                                                                                                     \
     OP(block_keep)                                                                                                     \
     OP(block_feed)                                                                                                     \

@@ -44,6 +44,7 @@ static void serve(struct rpc_request *rpc, void *user)
     case WORKER_OP_block_space: return worker_space_begin(q);
     case WORKER_OP_block_holes: return worker_holes_begin(q);
     case WORKER_OP_block_sums: return worker_sums_begin(q);
+    case WORKER_OP_block_lineage: return worker_lineage_begin(q);
     case WORKER_OP_block_keep: return worker_keep_begin(q);
     case WORKER_OP_block_feed: return worker_feed_begin(q);
     case WORKER_OP_blocks_saved: return worker_saved_begin(q);

@@ -109,6 +109,7 @@ struct worker_request {
     struct block_export export;
     struct block_presence presence;
     struct msg_block_inspect_answer inspected;
+    struct rec_lineage lineage;
     struct fill_wait wait;
     uint64_t fetched, missed;
     uint8_t *buffer; /* of rpc_buffer_new() */

@@ -478,6 +478,7 @@ static int begin(struct net_request *q)
     case MASTER_OP_origin_changed:
     case MASTER_OP_writeback_take:
     case MASTER_OP_writeback_report:
+    case MASTER_OP_replica_found:
     case MASTER_OP_replica_report:
     case MASTER_OP_replica_list:
     case MASTER_OP_copy_begin:

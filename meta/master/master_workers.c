@@ -323,6 +323,8 @@ bool master_workers_checked(struct master_workers *w, uint64_t worker, uint32_t 
     pthread_mutex_lock(&w->lock);
     const struct worker *k = find(w, worker);
     bool is = !k || !k->in || k->checked >= incarnation;
+    for (uint32_t i = 0; !worker && is && i < w->count; i++)
+        is = !w->list[i]->up || w->list[i]->checked >= incarnation;
     pthread_mutex_unlock(&w->lock);
     return is;
 }

@@ -65,7 +65,8 @@ static enum repair_state state_of(const struct run *u, const struct meta_inode *
     const struct repair_need *n = &p->need;
     if (!n->source_count && row->valid_length)
         return REPAIR_UNREACHABLE;
-    if (n->awaits || extent_is_unchecked(u->m, row))
+    if (n->awaits || extent_is_unchecked(u->m, row) ||
+        (row->version < incarnation_base(u->m->incarnation) && replicas_may_be_found(u->m)))
         return REPAIR_WORKER;
     if (n->copies && !p->target && !n->compares)
         return REPAIR_NO_ROOM;

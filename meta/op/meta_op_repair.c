@@ -10,6 +10,7 @@
 
 #include "meta/meta_fsck.h"
 #include "meta/meta_quota.h"
+#include "meta/meta_replica.h"
 #include "meta/op/meta_op.h"
 #include "meta/writeback/writeback_fsck.h"
 
@@ -333,7 +334,8 @@ static int repair(struct repair *p)
     case DAMAGE_DATA_CORRUPT:
     case DAMAGE_DATA_MISSING:
         return put_if(p,
-                      same && named && S_ISREG(p->inode.mode) && p->inode.nlink && !has_ufs(p->u, p->inode.attachment),
+                      same && named && S_ISREG(p->inode.mode) && p->inode.nlink &&
+                          !has_ufs(p->u, p->inode.attachment) && !replicas_may_be_found(p->u->m),
                       delete_file);
     default: return -EINVAL;
     }

@@ -225,6 +225,88 @@ int op_replica_report(struct run *u)
     return r < 0 ? r : take_reports(u, true);
 }
 
+/* --- after a restore ------------------------------------------------------------------------------------------------------- */
+
+/* Between `until` and the replica's incarnation lie the versions that an earlier restore gave up. */
+static bool has_content_of(const struct rec_found_replica *f, uint64_t version)
+{
+    bool given_up =
+        f->lineage.until && version > f->lineage.until && version / INCARNATION_STEP != f->version / INCARNATION_STEP;
+    return f->lineage.since && f->lineage.since <= version && version <= f->version && !given_up;
+}
+
+/* Returns whether the row has changed. Version and epoch stay below those of this incarnation, so the row counts as unsettled. */
+static bool adopt(const struct meta *m, uint64_t worker, const struct rec_found_replica *f, struct meta_extent *row)
+{
+    const uint64_t base = incarnation_base(m->incarnation);
+    const bool named = extent_held_by(row, worker);
+    if (f->epoch >= base || !row->valid_length || f->length < row->valid_length)
+        return false;
+    if (row->version >= base) { /* it comes late, and may have missed a write: keep it for cv fsck --accept-stale */
+        if (named || workers_have(row->stale, row->stale_count, worker) || !has_content_of(f, row->min_epoch))
+            return false;
+        extent_add_stale(m, row, worker);
+        return true;
+    }
+    if (!has_content_of(f, row->version) || (named && f->version == row->version && f->epoch <= row->epoch))
+        return false;
+    if (!named && (row->replica_count == META_REPLICAS_MAX || meta_worker_duty(m, worker) != WORKER_SERVING))
+        return false;
+    extent_forget_stale(row, worker);
+    if (!named)
+        row->replicas[row->replica_count++] = worker;
+    row->version = f->version;
+    row->epoch = max(row->epoch, f->epoch);
+    return true;
+}
+
+static int take_found(struct run *u, const struct rec_found_replica *f, bool put)
+{
+    const uint64_t worker = u->q->message.replica_found.worker;
+    struct meta_inode i;
+    struct meta_extent row;
+    int r = extent_see(u, f->inode, f->index, &row);
+    if (r < 0 || !adopt(u->m, worker, f, &row))
+        return r == -ENOENT ? 0 : r;
+    r = see_inode(u, f->inode, &i);
+    if (r < 0 || !put)
+        return r == -ENOENT ? 0 : r;
+    notice_inode(u, &i);
+    extent_put(u, i.id, f->index, &row);
+    put_op(u, REDO_replicas, i.id, 1, worker);
+    noted(u, i.id);
+    return 0;
+}
+
+static int take_all_found(struct run *u, bool put)
+{
+    int missing = 0;
+    rec_for_each (found_replica, f, &u->q->message.replica_found.replicas) {
+        see_release(u, 0);
+        int r = take_found(u, &f, put);
+        if (r < 0 && r != -CV_NOT_PREPARED)
+            return r;
+        missing = r < 0 ? r : missing;
+    }
+    return missing;
+}
+
+int op_replica_found(struct run *u)
+{
+    const uint32_t count = u->q->message.replica_found.replicas.count;
+    if (!replicas_are_tracked(u->m))
+        return 0;
+    int r = count > REPLICAS_FOUND_MAX ? -EINVAL : take_all_found(u, false);
+    if (r < 0 || u->dry)
+        return r;
+    r = put_reserve(u, count, (uint64_t)count * EXTENT_BYTES);
+    if (r == 0)
+        r = put_reserve_ops(u, count);
+    return r < 0 ? r : take_all_found(u, true);
+}
+
+/* --- what a worker should have --------------------------------------------------------------------------------------------- */
+
 struct listing {
     uint32_t count;
 };

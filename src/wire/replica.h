@@ -8,9 +8,10 @@
 #define REPLICA_MUTANT(name) false /* tests/unit/meta/test_replica_sim.c breaks one rule at a time */
 #endif
 
-#define REPLICAS_MAX      3u /* that a user may ask for */
-#define REPLICA_BATCH_MAX 256u
-#define STALE_ROWS_TOLD   1024u
+#define REPLICAS_MAX       3u /* that a user may ask for */
+#define REPLICA_BATCH_MAX  256u
+#define REPLICAS_FOUND_MAX 512u
+#define STALE_ROWS_TOLD    1024u
 
 /* write_grant.flags */
 enum grant_flag {

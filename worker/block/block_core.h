@@ -5,6 +5,7 @@
  *   block_store.c                                       format, open, close
  *   block_maintain.c                                    the work of each second
  *   block_saved.c, block_copy.c                         after an upload; copies from another store
+ *   block_lineage.c                                     which versions of a block had the same content
  *   block_move.c                                        both ends of a move between volumes
  *   block_list.c, block_remove.c, block_export.c        lists; removal and pins; descriptors for clients
  *   block_holes.c, block_write.c, block_grant.c         fallocate; writes; first contact, sealing

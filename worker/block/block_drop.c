@@ -110,6 +110,9 @@ static void put_drop(struct block_store *s, struct block_batch *batch, struct bl
     block_put_writing_end(batch, b);
     struct block_row_key key = block_key_block(BLOCK_ROW_TORN, b->inode, b->index);
     block_batch_delete(batch, &key);
+    key = block_key_block(BLOCK_ROW_LINEAGE, b->inode, b->index);
+    if (b->epoch)
+        block_batch_delete(batch, &key);
     key = block_key_block(BLOCK_ROW_BLOCK, b->inode, b->index);
     if (b->epoch && !forget) {
         struct block copy = *b;

@@ -120,6 +120,7 @@ enum block_row_kind {
     BLOCK_ROW_WRITING = 'w',  /* inode be64, block be32                 struct block_row_writing */
     BLOCK_ROW_TORN = 't',     /* inode be64, block be32                 struct block_row_torn */
     BLOCK_ROW_ROLE = 'r',     /* inode be64, block be32                 struct block_row_role */
+    BLOCK_ROW_LINEAGE = 'l',  /* inode be64, block be32                 struct block_row_lineage */
     BLOCK_ROW_GARBAGE = 'g',  /* bundle id be64, offset be32            struct block_row_garbage */
     /* Sums: a bare u64 changed by RocksDB's uint64add merge, in the batch whose rows change it. */
     BLOCK_ROW_USED = 'u',       /* directory id be32: bytes charged */
@@ -294,6 +295,14 @@ struct block_row_role {
     uint32_t crc;
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_role) == 10, "disk format");
+
+/* See block_lineage.h. It counts only while the block has block_version, so releases that do not know it may leave it behind. */
+struct block_row_lineage {
+    uint8_t version;
+    uint64_t block_version, since, until;
+    uint32_t crc;
+} __attribute__((packed));
+static_assert(sizeof(struct block_row_lineage) == 29, "disk format");
 
 /* Pages of a bundle that are to be punched. A new bundle has one of no bytes at offset 0, until nothing is added any more. */
 struct block_row_garbage {

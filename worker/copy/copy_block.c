@@ -23,6 +23,7 @@ struct part {
     bool blind; /* an earlier release, which has no sums */
     bool written;
     uint64_t boot; /* at the first write: the sync fails if its host has restarted since */
+    struct rec_lineage lineage;
     uint64_t sums[CHUNKS_MAX];
 };
 
@@ -32,7 +33,8 @@ struct copy {
     struct copy_outcome *outcome;
     struct part parts[COPY_WORKERS_MAX], *target; /* the sources come first */
     uint32_t sources, count, chunks;
-    bool broken, whole; /* a source has failed half way; each chunk has a source */
+    bool broken, whole;         /* a source has failed half way; each chunk has a source */
+    struct rec_lineage lineage; /* that all sources share */
     struct buf answer, data;
 };
 
@@ -63,6 +65,7 @@ static void ask_sums(struct copy *c, struct part *p)
         r = msg_block_sums_answer_decode(c->answer.p, c->answer.n, &a);
     if (r == 0 && !a.missing && a.sums.n != 8 * c->chunks)
         r = -CV_BAD_MESSAGE;
+    p->lineage = a.lineage;
     p->missing = a.missing || (p->blind && p == c->target);
     if ((r < 0 && !p->blind) || (p->missing && p != c->target))
         fail(c, p, r < 0 ? r : -CV_DATA_DAMAGED);
@@ -70,6 +73,27 @@ static void ask_sums(struct copy *c, struct part *p)
         p->block.min_epoch = p->block.version;
     for (uint32_t k = 0; r == 0 && !p->missing && k < c->chunks; k++)
         p->sums[k] = get_le64(a.sums.p + 8ul * k);
+}
+
+/* A source of an earlier release has no lineage. */
+static void share_lineage(struct copy *c)
+{
+    for (const struct part *p = c->parts; p < c->parts + c->sources; p++) {
+        if (!p->ok)
+            continue;
+        c->lineage.since = max(c->lineage.since, p->lineage.since ?: c->plan->block.version);
+        if (p->lineage.until)
+            c->lineage.until = min(c->lineage.until ?: UINT64_MAX, p->lineage.until);
+    }
+}
+
+static int tell_lineage(struct copy *c, struct part *p)
+{
+    if (c->lineage.since == (p->lineage.since ?: c->plan->block.version))
+        return 0;
+    p->lineage = c->lineage;
+    int r = ask(c, p, MSG_block_lineage, &(struct msg_block_lineage){p->block, c->lineage}, NULL, 0);
+    return r < 0 && r != -CV_UNKNOWN_MESSAGE ? fail(c, p, r) : 0;
 }
 
 static struct part *source_of(struct copy *c, uint32_t chunk)
@@ -146,6 +170,8 @@ static int mend_chunk(struct copy *c, uint32_t chunk)
         if (!is_read && read_piece(c, at, min(CHUNK_BYTES, c->plan->block.valid_length - at)) < 0)
             return -EIO;
         is_read = true;
+        if (p != c->target && tell_lineage(c, p) < 0) /* it may get younger bytes than it had */
+            continue;
         if (write_piece(c, p, at) == 0)
             p->sums[chunk] = source->sums[chunk];
     }
@@ -233,6 +259,7 @@ static void make_equal(struct copy *c)
 {
     for (struct part *p = c->parts; p < c->parts + c->count; p++)
         ask_sums(c, p);
+    share_lineage(c);
     for (uint32_t k = 0; k < c->chunks && !c->broken; k++) {
         int r = mend_chunk(c, k);
         c->broken = r < 0 && r != -CV_DATA_DAMAGED;
@@ -290,6 +317,8 @@ void copy_block_sync(struct copy *c)
     struct copy_outcome *o = c->outcome;
     if (!c->broken)
         sync_parts(c);
+    if (c->whole && c->chunks && c->target && c->target->ok)
+        (void)tell_lineage(c, c->target);
     o->lost = !c->broken && !c->whole && all_have_answered(c);
     if (!c->whole && (!o->error || o->lost)) {
         o->error = -CV_DATA_DAMAGED;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "worker/copy/copy_here.h"
 
+#include "worker/block/block_lineage.h"
 #include "worker/copy/copy_sums.h"
 #include "worker/worker_net.h"
 
@@ -20,6 +21,14 @@ static bool write_whole(struct worker_core *c, const struct msg_block_write *m, 
                                          answer) == 0;
 }
 
+static bool put_lineage(struct worker_core *c, const struct msg_block_lineage *m)
+{
+    struct worker_route *route cleanup(worker_route_release_p) = NULL;
+    const struct block_key key = worker_block_key(&m->block);
+    return worker_route_take(c->volumes, &m->block, ROUTE_LOOK, true, &route) == 0 &&
+           block_lineage_put(worker_route_store(route), &key, m->lineage) == 0;
+}
+
 bool copy_here(struct worker_core *c, uint16_t type, const void *message, const void *data, uint32_t n,
                struct buf *answer)
 {
@@ -27,6 +36,8 @@ bool copy_here(struct worker_core *c, uint16_t type, const void *message, const 
         return false;
     if (type == MSG_block_write)
         return write_whole(c, message, data, n, answer);
+    if (type == MSG_block_lineage)
+        return put_lineage(c, message);
     if (type == MSG_block_sync) {
         const struct msg_block_sync *m = message;
         return m->boot && worker_volumes_confirm(c->volumes, m->inode, m->boot) ==

@@ -8,6 +8,7 @@
 #include "base/hash.h"
 #include "wire/replica.h"
 #include "worker/block/block_copy.h"
+#include "worker/block/block_lineage.h"
 #include "worker/worker_net.h"
 
 /* Does a target have written data of the block that can be mended? What cannot is deleted. Returns 1 or 0. */
@@ -64,13 +65,26 @@ static int sum_chunks(struct worker_request *q)
     return r;
 }
 
+/* Before the block takes the new version. A target gets its lineage when it is complete. */
+static int extend_lineage(struct worker_request *q)
+{
+    const struct block_key key = worker_block_key(&q->block);
+    return q->flags || q->lineage.since ? 0 : block_lineage_extend(q->store, &key, &q->lineage);
+}
+
+static int put_lineage(struct worker_request *q)
+{
+    const struct block_key key = worker_block_key(&q->block);
+    return q->lineage.since ? block_lineage_put(q->store, &key, q->lineage) : 0;
+}
+
 /* Errors: -ENOENT there is no such replica here. */
 static int sums_work(struct worker_request *q)
 {
     int r = q->flags ? has_old_replica(q->store, &q->block) : 1;
     if (r <= 0)
         return r < 0 ? r : -ENOENT;
-    r = worker_block_contact(q->store, &q->block);
+    r = extend_lineage(q) ?: worker_block_contact(q->store, &q->block) ?: put_lineage(q);
     if (r == 0)
         r = block_write_sync(q->store, q->block.inode);
     if (r < 0)
@@ -80,7 +94,8 @@ static int sums_work(struct worker_request *q)
 
 static void summed(struct worker_request *q, int r)
 {
-    const struct msg_block_sums_answer a = {{(const char *)q->out.p, r == 0 ? (uint32_t)q->out.n : 0}, r == -ENOENT};
+    const struct msg_block_sums_answer a = {
+        {(const char *)q->out.p, r == 0 ? (uint32_t)q->out.n : 0}, r == -ENOENT, q->lineage};
     worker_request_end(q, a.missing ? 0 : r, msg_block_sums_answer_desc(), &a);
 }
 
@@ -89,11 +104,13 @@ static void summed(struct worker_request *q, int r)
 static void bundled_work(struct worker_request *const *requests, unsigned count, int *results)
 {
     struct block_renewal files[WORKER_BATCH_MAX];
-    for (unsigned i = 0; i < count; i++)
+    for (unsigned i = 0; i < count; i++) {
         files[i] = (struct block_renewal){worker_block_grant(&requests[i]->block), requests[i]->block.min_epoch};
+        results[i] = extend_lineage(requests[i]);
+    }
     block_copy_renew(requests[0]->store, files, count);
     for (unsigned i = 0; i < count; i++)
-        results[i] = files[i].done ? sum_chunks(requests[i]) : -EAGAIN;
+        results[i] = files[i].done && !results[i] ? put_lineage(requests[i]) ?: sum_chunks(requests[i]) : -EAGAIN;
 }
 
 /* The usual way knows what an error means. */
@@ -121,4 +138,22 @@ void worker_sums_begin(struct worker_request *q)
         worker_batch_add(&q->net->sums, q, bundled_work, bundled_summed);
     else
         worker_request_work(q, sums_work, summed);
+}
+
+/* ---- block_lineage ---- */
+
+static void lineage_noted(struct worker_request *q, int r)
+{
+    worker_request_end(q, r, NULL, NULL);
+}
+
+void worker_lineage_begin(struct worker_request *q)
+{
+    struct msg_block_lineage m;
+    int r = msg_block_lineage_decode(q->rpc->body, q->rpc->header.body_len, &m);
+    q->block = m.block;
+    q->lineage = m.lineage;
+    if (r < 0 || (r = worker_block_check(q)) < 0)
+        return worker_request_end(q, r, NULL, NULL);
+    worker_request_work(q, put_lineage, lineage_noted);
 }

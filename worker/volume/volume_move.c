@@ -20,6 +20,7 @@
 #include "base/error.h"
 #include "worker/block/block_copy.h"
 #include "worker/block/block_interrupted.h"
+#include "worker/block/block_lineage.h"
 #include "worker/volume/volume.h"
 
 #define WAIT_MS        100 /* for the users of a block */
@@ -100,7 +101,8 @@ static int copy(struct volume *from, struct step *s)
         return r;
     s->touched = true;
     r = s->written ? block_move_set_role(m->to->store, m->inode, m->index, BLOCK_ARRIVING) : 0;
-    return r ?: block_copy_between(from->store, m->to->store, &s->plan);
+    r = r ?: block_copy_between(from->store, m->to->store, &s->plan);
+    return r == 0 && s->written ? block_lineage_copy(from->store, m->to->store, &s->plan.grant.key) : r;
 }
 
 static int sync_target(const struct step *steps, unsigned count, const struct volume *to)
