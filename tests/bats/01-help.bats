@@ -135,5 +135,5 @@ fits_80_columns() { ! awk 'length > 80 { print "too wide: " $0 }' <<<"$output" |
 @test "cv shows the version of the packages, and the list of changes begins with it" {
     version=$(cv version --json | jq -r .version)
     grep -x "VERSION := $version" "$CV_ROOT/Makefile"
-    [ "$(grep -m 1 '^## ' "$CV_ROOT/CHANGELOG.md")" = "## ${version%.*}" ]
+    [ "$(grep -m 1 '^## [0-9]' "$CV_ROOT/CHANGELOG.md")" = "## ${version%.*}" ]
 }
