@@ -213,15 +213,17 @@ static void has_ended(void *arg, int error)
 
 static int make_file_system(struct serving *s)
 {
-    const struct cvfs_config config = {.options = s->o,
-                                       .metrics = daemon_metrics(s->d),
-                                       .state = s->state,
-                                       .client = s->link.client,
-                                       .fd = cvfs_mount_fd(s->link.mount),
-                                       .relay_fd = cvfs_link_relay(&s->link),
-                                       .ended = has_ended,
-                                       .arg = s};
-    int r = config.relay_fd < 0 ? config.relay_fd : cvfs_new(&config, &s->link.fs);
+    struct cvfs_config config = {.options = s->o,
+                                 .metrics = daemon_metrics(s->d),
+                                 .state = s->state,
+                                 .client = s->link.client,
+                                 .fd = cvfs_mount_fd(s->link.mount),
+                                 .ended = has_ended,
+                                 .arg = s};
+    for (size_t i = 0; i < array_size(config.relay_fds); i++)
+        config.relay_fds[i] = cvfs_link_relay(&s->link);
+    int r = min(config.relay_fds[0], config.relay_fds[1]);
+    r = r < 0 ? r : cvfs_new(&config, &s->link.fs);
     return r < 0 ? log_error(r, "start") : 0;
 }
 

@@ -10,14 +10,16 @@
  *      cvfs_ops_*.c      the handlers: names, inodes, files, reading, directories, locks
  *      cvfs_interrupt.c  requests whose caller was interrupted or killed
  *      cvfs_splice.c     answers from the pages of a worker's file
- *      cvfs_notify.c     what other hosts have changed: the kernel forgets it
+ *      cvfs_notify.c     what other hosts have changed
  *      cvfs_waiter.c     requests that wait outside the slots
  *      cvfs_reply.c      answers; attributes as the kernel has them
+ *      cvfs_forget.c     makes the kernel forget names, attributes and pages
  *      cvfs_request.c    requests: taken, handed to the library, given back
  *      cvfs_readers.c    how many threads read
  *      cvfs_rows.c       open files and listings in the state file
  *      cvfs_handle.c     open files and directories by number
  *      cvfs_node.c       what is known of inodes that are or were open: may the kernel keep its pages?
+ *      cvfs_eof.c        the end of an open file in the kernel's page cache
  *      cvfs_plain.c      inodes without extended attributes
  *      cvfs_atime.c      access times: what was read, told to the master later
  *      cvfs_dir.c        an open directory: pages, cookies
@@ -320,7 +322,8 @@ static inline uint64_t cvfs_node_of(struct cvfs *fs, uint64_t inode, bool shown)
 
 void cvfs_reply_error(struct cvfs_request *r, int code); /* 0: success without data; else negative, any of ours */
 void cvfs_reply_data(struct cvfs_request *r, const void *p, size_t n); /* p must be readable: see cvfs_ops_read.c */
-void cvfs_reply_none(struct cvfs_request *r);                          /* it needs no answer, or has one */
+void cvfs_reply_short_read(struct cvfs_request *r, uint64_t inode, const void *p, uint32_t n); /* cvfs_eof.h */
+void cvfs_reply_none(struct cvfs_request *r); /* it needs no answer, or has one */
 void cvfs_reply_entry(struct cvfs_request *r, const struct curvine_attr *attr);
 void cvfs_reply_attr(struct cvfs_request *r, const struct curvine_attr *attr);
 void cvfs_reply_statx(struct cvfs_request *r, const struct curvine_attr *attr);

@@ -8,6 +8,7 @@
 
 #include "base/bound.h"
 #include "base/cleanup.h"
+#include "base/clock.h"
 #include "base/hash.h"
 #include "client/curvine.h"
 
@@ -15,7 +16,9 @@
 
 struct cvfs_node {
     struct cvfs_node *next;
+    struct cvfs_eof *eof; /* while it has readers, unless it is read-only */
     uint64_t inode, version;
+    uint64_t readers_version; /* when the first of its present readers opened it */
     uint32_t mode, opens, readers;
     uint32_t both;   /* of the opens: for reading and writing, as a shared mapping needs it */
     int32_t backing; /* while it is open and has chosen */
@@ -45,6 +48,7 @@ void cvfs_nodes_fini(struct cvfs_nodes *n)
         for (uint32_t b = 0; b < s->bucket_count; b++)
             for (struct cvfs_node *node = s->buckets[b], *next; node; node = next) {
                 next = node->next;
+                free(node->eof);
                 free(node);
             }
         free(s->buckets);
@@ -127,9 +131,16 @@ int cvfs_node_open(struct cvfs_nodes *n, const struct curvine_attr *attr, uint32
 {
     struct cvfs_node_shard *s = shard_lock(n, attr->inode);
     struct cvfs_node *node = find_or_add(s, attr->inode);
+    bool first_reader = node && !node->eof && (flags & O_ACCMODE) != O_WRONLY && !(attr->flags & CURVINE_READ_ONLY);
+    if (first_reader && !(node->eof = malloc(sizeof(*node->eof))))
+        node = NULL;
     if (node) {
         bool changed_unseen = node->both && !both(flags) && attr->blocks < attr->size / 512;
         *ret_keep = node->version && node->version == attr->version && !changed_unseen;
+        if (first_reader)
+            cvfs_eof_init(node->eof, attr->size, *ret_keep);
+        if (!node->readers)
+            node->readers_version = attr->version;
         node->version = attr->version;
         node->mode = attr->mode;
         if (node->opens++ == 0)
@@ -171,6 +182,8 @@ int32_t cvfs_node_close(struct cvfs_nodes *n, uint64_t inode, uint32_t flags)
     assert(*at && (*at)->opens > 0);
     (*at)->both -= both(flags);
     (*at)->readers -= (flags & O_ACCMODE) != O_WRONLY;
+    if (!(*at)->readers)
+        free(take((*at)->eof));
     if (--(*at)->opens == 0) {
         unused = (*at)->backing;
         (*at)->backing = 0;
@@ -220,7 +233,7 @@ bool cvfs_node_changed(struct cvfs_nodes *n, uint64_t inode, uint64_t version)
 {
     struct cvfs_node_shard *s = shard_lock(n, inode);
     struct cvfs_node *node = *find(s, inode);
-    bool outdated = node && node->readers && node->version != version;
+    bool outdated = node && node->readers && (node->version != version || node->readers_version != version);
     pthread_mutex_unlock(&s->lock);
     return outdated;
 }
@@ -252,4 +265,41 @@ uint32_t cvfs_node_mode(struct cvfs_nodes *n, uint64_t inode)
     uint32_t mode = node && node->opens ? node->mode : 0;
     pthread_mutex_unlock(&s->lock);
     return mode;
+}
+
+struct cvfs_eof *cvfs_node_lock(struct cvfs_nodes *n, uint64_t inode)
+{
+    struct cvfs_node *node = *find(shard_lock(n, inode), inode);
+    return node ? node->eof : NULL;
+}
+
+void cvfs_node_unlock(struct cvfs_nodes *n, uint64_t inode)
+{
+    pthread_mutex_unlock(&shard_of(n, inode)->lock);
+}
+
+void cvfs_node_wrote(struct cvfs_nodes *n, uint64_t inode, uint64_t end)
+{
+    struct cvfs_eof *e = cvfs_node_lock(n, inode);
+    if (e)
+        cvfs_eof_wrote(e, end);
+    cvfs_node_unlock(n, inode);
+}
+
+void cvfs_node_truncating(struct cvfs_nodes *n, uint64_t inode)
+{
+    struct cvfs_eof *e = cvfs_node_lock(n, inode);
+    if (e)
+        e->truncating = true;
+    cvfs_node_unlock(n, inode);
+}
+
+void cvfs_node_truncated(struct cvfs_nodes *n, uint64_t inode, const struct curvine_attr *attr)
+{
+    struct cvfs_eof *e = cvfs_node_lock(n, inode);
+    if (e)
+        e->truncating = false;
+    if (e && attr)
+        cvfs_eof_truncated(e, attr->size, clock_ns());
+    cvfs_node_unlock(n, inode);
 }

@@ -3,6 +3,7 @@
  * What is known of inodes that are open here, or were and the kernel still has them:
  *
  *  - the version of the content at the last open: when it has not changed, the kernel keeps the pages it has;
+ *  - where the kernel believes the file to end, while it is open for reading;
  *  - the mode: whether a write has set-id bits to clear.
  *
  * An entry may go at any time without harm while the inode is not open: the kernel then drops its pages at the next open.
@@ -16,6 +17,8 @@
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdint.h>
+
+#include "fuse/cvfs_eof.h"
 
 #define CVFS_NODE_SHARDS     16u
 #define CVFS_NODE_LIFE_SHIFT 48 /* inode numbers have no higher bits */
@@ -70,3 +73,14 @@ void cvfs_node_see(struct cvfs_nodes *n, const struct curvine_attr *attr);
 
 /* The mode as last seen of an open inode; 0: not open. */
 uint32_t cvfs_node_mode(struct cvfs_nodes *n, uint64_t inode);
+
+/* The end of a file that is open for reading, or NULL. Unlock in either case. */
+struct cvfs_eof *cvfs_node_lock(struct cvfs_nodes *n, uint64_t inode);
+void cvfs_node_unlock(struct cvfs_nodes *n, uint64_t inode);
+
+/* This host has written or allocated up to `end`. */
+void cvfs_node_wrote(struct cvfs_nodes *n, uint64_t inode, uint64_t end);
+
+/* Around a truncation by this host. attr: its result; NULL: it has failed. */
+void cvfs_node_truncating(struct cvfs_nodes *n, uint64_t inode);
+void cvfs_node_truncated(struct cvfs_nodes *n, uint64_t inode, const struct curvine_attr *attr);

@@ -112,6 +112,7 @@ static int handle_for(struct cvfs_request *r, uint32_t flags, int whole_fd, stru
         return error;
     h->inode = r->q.attr.inode;
     h->flags = flags;
+    h->read_only = r->q.attr.flags & CURVINE_READ_ONLY;
     error = cvfs_node_open(&fs->nodes, &r->q.attr, flags, &keep);
     if (error == 0 && fs->features & CVFS_PASSTHROUGH)
         error = choose_backing(fs, h, whole_fd);
@@ -212,6 +213,8 @@ static bool may_pass(struct cvfs_request *r)
 
 static void opened(struct cvfs_request *r)
 {
+    if (r->scratch & O_TRUNC)
+        cvfs_node_truncated(&r->fs->nodes, r->q.inode, r->q.result < 0 ? NULL : &r->q.attr);
     if (r->q.result < 0)
         return cvfs_reply_error(r, r->q.result);
     if (!may_pass(r))
@@ -230,6 +233,8 @@ void cvfs_op_open(struct cvfs_request *r)
         return cvfs_reply_error(r, -ETXTBSY); /* before anything is cut off */
     r->q.flags = in->flags & ~(uint32_t)(O_CREAT | O_EXCL | O_NOCTTY);
     r->scratch = in->flags;
+    if (in->flags & O_TRUNC)
+        cvfs_node_truncating(&r->fs->nodes, r->q.inode);
     cvfs_submit(r, opened);
 }
 
@@ -352,6 +357,7 @@ static void reply_written(struct cvfs_request *r)
 {
     const struct fuse_write_out out = {.size = (uint32_t)r->scratch};
     struct cvfs_waiters *waiters = r->slot ? NULL : &r->fs->waiters;
+    cvfs_node_wrote(&r->fs->nodes, r->q.inode, r->q.offset + r->scratch);
     cvfs_waiter_reply(r, 0, &out, sizeof(out));
     if (waiters)
         waiters->writes--;
@@ -362,8 +368,9 @@ void cvfs_write_drop_pages(struct cvfs_request *w)
     const union cvfs_waiter_arg *arg = w->arg;
     w->fs->waiters.writes++;
     w->q.inode = cvfs_inode_of(w->fs, w->in->nodeid);
+    w->q.offset = arg->written.offset;
     w->scratch = arg->written.bytes;
-    cvfs_notify_drop(w, arg->written.offset, reply_written);
+    cvfs_forget_pages(w, arg->written.offset, reply_written);
 }
 
 /* r->scratch bytes are written. After a write around the pages, a reader of this host may have old ones, or zeros where the new bytes are. */
@@ -374,7 +381,7 @@ static void answer_written(struct cvfs_request *r)
                    cvfs_node_appended(&r->fs->nodes, r->q.inode);
     if (r->q.result < 0) {
         if (is_read)
-            cvfs_notify_missed(r->fs, r->q.inode);
+            cvfs_forget_content(r->fs, r->q.inode);
         return cvfs_reply_error(r, r->q.result);
     }
     cvfs_add(r->fs, write_bytes, r->scratch);
@@ -383,7 +390,7 @@ static void answer_written(struct cvfs_request *r)
     struct cvfs_request *w =
         cvfs_waiter_new(r, &(union cvfs_waiter_arg){.written = {r->q.offset, (uint32_t)r->scratch}});
     if (!w)
-        return cvfs_notify_drop(r, r->q.offset, reply_written);
+        return cvfs_forget_pages(r, r->q.offset, reply_written);
     cvfs_write_drop_pages(w);
     cvfs_request_end(r);
 }

@@ -67,6 +67,8 @@ void cvfs_op_statx(struct cvfs_request *r)
 
 static void changed_attr(struct cvfs_request *r)
 {
+    if (r->q.valid & CURVINE_SET_SIZE)
+        cvfs_node_truncated(&r->fs->nodes, r->q.inode, r->q.result < 0 ? NULL : &r->q.attr);
     if (r->q.result == 0)
         cvfs_touch(r->fs, r->q.attr.inode);
     if (r->q.result == 0 && r->q.valid & CURVINE_SET_ATIME)
@@ -90,6 +92,8 @@ void cvfs_op_setattr(struct cvfs_request *r)
     r->q.mtime_ns = ns_of_timespec((int64_t)in->mtime, in->mtimensec);
     if (in->valid & CVFS_FATTR_FH)
         r->q.file = file_of(r, in->fh);
+    if (r->q.valid & CURVINE_SET_SIZE)
+        cvfs_node_truncating(&r->fs->nodes, r->q.inode);
     cvfs_submit(r, changed_attr);
 }
 

@@ -37,7 +37,7 @@ static void drop_pages(struct cvfs_request *r, bool changed)
     waits->q.created = changed;
     r->fs->locks.dropping += changed;
     cvfs_touch(r->fs, r->q.inode);
-    cvfs_notify_drop(waits, changed ? 0 : NO_PAGES, dropped);
+    cvfs_forget_pages(waits, changed ? 0 : NO_PAGES, dropped);
     if (w)
         cvfs_request_end(r);
 }

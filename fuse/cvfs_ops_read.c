@@ -19,6 +19,21 @@
 
 #define PIECES_MAX 64
 
+/* Would the kernel pad the answer with zeros that a change could uncover? A read around the page cache names a lock owner. */
+static bool is_padded(const struct cvfs_request *r, uint64_t got)
+{
+    const struct fuse_read_in *in = r->arg;
+    return got < in->size && !(in->read_flags & FUSE_READ_LOCKOWNER) && !r->handle->read_only;
+}
+
+static void answer(struct cvfs_request *r, uint32_t got)
+{
+    if (is_padded(r, got))
+        cvfs_reply_short_read(r, r->handle->inode, r->slot + CVFS_DATA_AT, got);
+    else
+        cvfs_reply_data(r, r->slot + CVFS_DATA_AT, got);
+}
+
 static void read_done(struct cvfs_request *r)
 {
     if (r->q.result < 0) {
@@ -26,7 +41,7 @@ static void read_done(struct cvfs_request *r)
         return;
     }
     cvfs_add(r->fs, read_bytes, (uint64_t)r->q.result);
-    cvfs_reply_data(r, r->q.buffer, (size_t)r->q.result);
+    answer(r, (uint32_t)r->q.result);
 }
 
 /* Into the slot, or to the kernel (*ret_sent). Returns the bytes, or -EAGAIN: the library has to be asked. */
@@ -44,7 +59,7 @@ static int64_t read_at_once(struct cvfs_request *r, struct curvine_file *file, u
         cvfs_readers_call(&r->fs->channel.readers, r->start_ns);
     /* Shorter than asked means the end of the file to the kernel. */
     bool good = got == length || offset + (uint64_t)got >= curvine_file_size(file);
-    bool splices = good && n == 1 && cvfs_splice_fits(pieces);
+    bool splices = good && n == 1 && !is_padded(r, (uint64_t)got) && cvfs_splice_fits(pieces);
     *ret_sent = splices && cvfs_splice_answer(r->fs->config.fd, r->in->unique, pieces, stamps[0]);
     if (splices)
         client_piece_touched(r->fs->client, pin, pieces);
@@ -78,7 +93,7 @@ void cvfs_op_read(struct cvfs_request *r)
         if (sent)
             cvfs_reply_none(r);
         else
-            cvfs_reply_data(r, r->slot + CVFS_DATA_AT, (size_t)got);
+            answer(r, (uint32_t)got);
         return;
     }
     r->q.op = CURVINE_READ;

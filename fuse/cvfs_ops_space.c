@@ -21,8 +21,10 @@ static struct cvfs_handle *begin(struct cvfs_request *r, enum curvine_op op, uin
 
 static void allocated(struct cvfs_request *r)
 {
-    if (r->q.result == 0)
+    if (r->q.result == 0) {
         cvfs_touch(r->fs, r->q.inode);
+        cvfs_node_wrote(&r->fs->nodes, r->q.inode, curvine_file_size(r->q.file));
+    }
     cvfs_reply_error(r, r->q.result);
 }
 

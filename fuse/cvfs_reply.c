@@ -126,6 +126,17 @@ void cvfs_reply_data(struct cvfs_request *r, const void *p, size_t n)
     finish(r, failed == -ENOENT ? 0 : failed);
 }
 
+/* The kernel repeats a refused read-ahead by itself. Programs repeat a read after EINTR. */
+void cvfs_reply_short_read(struct cvfs_request *r, uint64_t inode, const void *p, uint32_t n)
+{
+    const struct fuse_read_in *in = r->arg;
+    struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, inode);
+    bool safe = !e || cvfs_eof_short_read(e, in->offset, in->size, n, clock_ns());
+    int failed = send_answer(r, safe ? 0 : -EINTR, p, safe ? n : 0);
+    cvfs_node_unlock(&r->fs->nodes, inode);
+    finish(r, failed == -ENOENT ? 0 : failed);
+}
+
 void cvfs_reply_none(struct cvfs_request *r)
 {
     finish(r, 0);
@@ -137,6 +148,7 @@ void cvfs_fill_attr(struct cvfs *fs, const struct curvine_attr *attr, struct fus
 {
     struct timespec atime = ns_to_timespec(cvfs_atime_of(&fs->atimes, attr)), mtime = ns_to_timespec(attr->mtime_ns),
                     ctime = ns_to_timespec(attr->ctime_ns);
+    cvfs_forget_padding(fs, attr);
     *out = (struct fuse_attr){
         .ino = attr->inode,
         .size = attr->size,
@@ -164,6 +176,7 @@ static struct statx_timestamp statx_time(uint64_t ns)
 
 static void fill_statx(struct cvfs *fs, const struct curvine_attr *attr, struct statx *out)
 {
+    cvfs_forget_padding(fs, attr);
     *out = (struct statx){
         .stx_mask = STATX_BASIC_STATS | STATX_BTIME,
         .stx_blksize = 4096,

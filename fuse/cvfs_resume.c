@@ -97,8 +97,11 @@ static int restore_file(struct cvfs *fs, struct cvfs_handle_row *row, struct cvf
     if (row->file.writes_lost)
         log_warn(-CV_DAEMON_CRASHED, "inode %llu", (unsigned long long)row->inode);
     h->around_pages = row->around_pages;
+    h->read_only = row->file.attr_flags & CURVINE_READ_ONLY;
     h->backing = row->backing;
-    r = cvfs_node_open(&fs->nodes, &(struct curvine_attr){.inode = row->inode, .mode = row->mode}, row->flags, &keep);
+    r = cvfs_node_open(&fs->nodes,
+                       &(struct curvine_attr){.inode = row->inode, .mode = row->mode, .flags = row->file.attr_flags},
+                       row->flags, &keep);
     if (r == 0)
         (void)cvfs_node_choose(&fs->nodes, row->inode, row->backing, row->backing != 0);
     return r;
@@ -135,7 +138,7 @@ static void forget_open_files(struct cvfs *fs)
     for (uint32_t i = 0; i < fs->state->handles_used; i++) {
         const struct cvfs_handle_row *row = &fs->state->handles[i];
         if (row->generation & 1 && !S_ISDIR(row->mode) && !(row->file.attr_flags & CURVINE_READ_ONLY))
-            cvfs_notify_missed(fs, row->inode);
+            cvfs_forget_content(fs, row->inode);
     }
 }
 

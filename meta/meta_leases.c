@@ -75,8 +75,12 @@ uint64_t leases_renew(struct leases *t, uint64_t session, enum listens listens, 
     struct lease_holder *h = holder_get(t, session);
     if (!h)
         return 0;
-    if (h->line != line || now_ns >= h->until_ns) { /* either way the client has stopped using what it had */
-        h->number = h->told = h->seen = ++t->stamp;
+    if (h->line != line || now_ns >= h->until_ns) {
+        /* A mount's kernel still has pages of open files. The mount checks those, and then acknowledges its new number. */
+        bool checks =
+            listens == LISTENS_LEASES && now_ns >= h->shown_until_ns && (h->inherited || now_ns < h->until_ns);
+        h->number = h->told = ++t->stamp;
+        h->seen = checks ? h->seen : h->number;
         h->queue.n = h->queued = 0;
         h->line = line;
     }
@@ -107,13 +111,21 @@ void leases_inherit(struct leases *t, uint64_t session)
         h->inherited = true;
 }
 
+static void end_inheritance(struct leases *t, struct lease_holder *h)
+{
+    if (!h->came_back || h->seen < h->number)
+        return;
+    t->inherited -= h->inherited;
+    h->inherited = false;
+}
+
 void leases_came_back(struct leases *t, uint64_t session)
 {
     struct lease_holder *h = leases_holder(t, session);
     if (!h)
         return;
-    t->inherited -= h->inherited;
-    h->inherited = false;
+    h->came_back = true;
+    end_inheritance(t, h);
 }
 
 bool leases_inheriting(const struct leases *t, uint64_t now_ns)
@@ -326,9 +338,10 @@ void leases_wait_for_all(struct leases *t, struct lease_change *c)
     }
 }
 
-void leases_seen(struct lease_holder *h, uint64_t stamp)
+void leases_seen(struct leases *t, struct lease_holder *h, uint64_t stamp)
 {
     h->seen = max(h->seen, min(stamp, h->told));
+    end_inheritance(t, h);
 }
 
 /* A holder without leases has nothing to show once its connection is lost: it asks for its files again. */

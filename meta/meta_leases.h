@@ -48,6 +48,7 @@ struct lease_holder {
     uint64_t told, awaited, seen; /* stamps of the last notice queued, waited for, and acknowledged */
     uint8_t listens;              /* enum listens */
     bool inherited;               /* it may hold leases of the leader before */
+    bool came_back;               /* and has told us its open files */
     struct buf queue;             /* rec_notice */
     uint32_t queued;
     void *line; /* the owner's name for its connection; NULL: lost */
@@ -102,6 +103,6 @@ void leases_tell(struct leases *t, struct lease_change *c, uint64_t session);
 /* Wait for everybody whom an earlier change waits for. */
 void leases_wait_for_all(struct leases *t, struct lease_change *c);
 
-void leases_seen(struct lease_holder *h, uint64_t stamp);
+void leases_seen(struct leases *t, struct lease_holder *h, uint64_t stamp);
 /* May the answer leave? */
 bool leases_settled(const struct leases *t, struct lease_ticket *ticket, uint64_t now_ns);

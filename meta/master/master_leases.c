@@ -179,7 +179,7 @@ void lease_line_seen(struct lease_line *line, uint64_t stamp)
     pthread_mutex_lock(&l->lock);
     struct lease_holder *h = holder_of(line);
     if (h)
-        leases_seen(h, stamp);
+        leases_seen(&l->table, h, stamp);
     wake_waiting(l);
     pthread_mutex_unlock(&l->lock);
 }

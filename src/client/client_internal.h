@@ -123,8 +123,9 @@ struct client_own_ops {
 
 /* Notices that are not acknowledged yet. */
 struct client_unseen {
-    uint64_t stamp;          /* of the last; 0: there are none */
-    uint64_t work, since_ns; /* what the listener has to finish; when the first came */
+    uint64_t stamp;               /* of the last; 0: there are none */
+    uint64_t since_ns;            /* when the first came */
+    uint64_t work[LISTEN_QUEUES]; /* what the listener has to finish */
 };
 
 /* client_notices.c */
@@ -134,6 +135,8 @@ struct client_notices {
     uint64_t holder;   /* 0: we hear none now */
     uint64_t until_ns; /* changes wait for us until then */
     struct client_listener *listener;
+    uint32_t checks;      /* open files whose version the leader has to confirm (layout.missed) */
+    uint64_t checks_work; /* what the listener has to finish for those that had changed */
     struct client_unseen older, newer;
     struct loop_timer timer;
 };

@@ -4,11 +4,16 @@
 
 #include "client/client_view.h"
 
+/* The work for a NOTICE_NAME is numbered apart from that for other notices. */
+enum { LISTEN_NAMES, LISTEN_PAGES, LISTEN_QUEUES };
+
 struct client_listener {
     /* Another session has changed something that an answer showed us. NOTICE_ALL: notices were missed. Runs on the library's thread
      * and must not block. Returns 0, or the number of the work that it has left to another thread. */
     uint64_t (*changed)(struct client_listener *l, const struct rec_notice *n);
-    _Atomic uint64_t finished; /* that work is done up to this number: the maker of the change waits for it */
+    _Atomic uint64_t
+        finished[LISTEN_QUEUES]; /* that work is done up to this number: the maker of the change waits for it */
+    _Atomic uint64_t dropping, dropping_since_ns; /* the inode whose pages the kernel is dropping now, or 0 */
 };
 
 /* Take leases from now on, if the cluster gives any. l NULL: stop; nothing uses the former listener afterwards. */

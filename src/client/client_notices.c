@@ -4,14 +4,19 @@
  * for the listener, because the kernel behind it has caches, too.
  *
  * The kernel may need a lock for that which one of our own requests holds. That request may wait for the acknowledgement of a host that
- * waits for ours. So we wait only briefly while changes of ours are under way.
+ * waits for ours. So while changes of ours are under way, we wait only briefly for names, and for the pages of a file that we write.
+ *
+ * After notices were missed, the acknowledgement also waits until the version of each open file is checked.
  */
+#include <fcntl.h>
+
 #include "base/clock.h"
 #include "client/client_open_cache.h"
 #include "client/content/client_content.h"
 
 #define LOOK_MIN_NS          50000ull
 #define PATIENCE_MS          1000
+#define PATIENCE_PAGES_MS    3000 /* a READ holds its pages while it fails over to another replica */
 #define PATIENCE_CHANGING_MS 5
 
 static void acknowledge(struct curvine *cv, uint64_t stamp)
@@ -30,6 +35,31 @@ static bool is_changing(const struct curvine *cv)
     return cv->content->writes > 0;
 }
 
+static bool may_block_the_drop(struct curvine *cv, uint64_t now)
+{
+    const struct client_listener *l = cv->notices.listener;
+    const struct client_inode *in = client_inode_find(cv, l->dropping);
+    if (!in || now < l->dropping_since_ns + PATIENCE_CHANGING_MS * NS_PER_MS)
+        return false;
+    list_for_each (e, &in->open_files)
+        if ((list_entry(e, struct curvine_file, link)->flags & O_ACCMODE) != O_RDONLY)
+            return is_changing(cv);
+    return false;
+}
+
+static bool waits_for_listener(struct curvine *cv, const struct client_unseen *u, uint64_t now)
+{
+    const struct client_notices *s = &cv->notices;
+    uint64_t waited_ms = (now - u->since_ns) / NS_PER_MS;
+    if (s->listener->finished[LISTEN_NAMES] < u->work[LISTEN_NAMES] &&
+        waited_ms < (is_changing(cv) ? PATIENCE_CHANGING_MS : PATIENCE_MS))
+        return true;
+    if (s->checks && waited_ms < PATIENCE_MS)
+        return true;
+    return s->listener->finished[LISTEN_PAGES] < max(u->work[LISTEN_PAGES], s->checks_work) &&
+           waited_ms < PATIENCE_PAGES_MS && !may_block_the_drop(cv, now);
+}
+
 static void acknowledge_finished(struct loop_timer *timer)
 {
     struct curvine *cv = container_of(timer, struct curvine, notices.timer);
@@ -40,8 +70,7 @@ static void acknowledge_finished(struct loop_timer *timer)
             s->newer = (struct client_unseen){0};
         }
         uint64_t waited = now - s->older.since_ns;
-        if (s->listener && s->listener->finished < s->older.work &&
-            waited < (is_changing(cv) ? PATIENCE_CHANGING_MS : PATIENCE_MS) * NS_PER_MS)
+        if (s->listener && waits_for_listener(cv, &s->older, now))
             return loop_timer_start(cv->loop, &s->timer, now + max(waited / 2, LOOK_MIN_NS));
         acknowledge(cv, s->older.stamp);
     }
@@ -65,8 +94,10 @@ static void take_notice(struct curvine *cv, const struct rec_notice *n, uint64_t
     if (n->kind == NOTICE_TURN)
         return;
     uint64_t work = s->listener ? s->listener->changed(s->listener, n) : 0;
-    s->newer = (struct client_unseen){
-        .stamp = n->stamp, .work = max(s->newer.work, work), .since_ns = s->newer.stamp ? s->newer.since_ns : now};
+    uint64_t *awaited = &s->newer.work[n->kind == NOTICE_NAME ? LISTEN_NAMES : LISTEN_PAGES];
+    *awaited = max(*awaited, work);
+    s->newer.since_ns = s->newer.stamp ? s->newer.since_ns : now;
+    s->newer.stamp = n->stamp;
 }
 
 void client_notices_lost(struct curvine *cv)
@@ -87,10 +118,15 @@ static void become_holder(struct curvine *cv, uint64_t holder)
         return;
     client_notices_lost(cv);
     cv->notices.holder = holder;
-    if (!holder || !cv->notices.missed)
+    if (!holder)
         return;
-    take_notice(cv, &(struct rec_notice){.kind = NOTICE_ALL}, clock_ns());
-    acknowledge(cv, UINT64_MAX); /* we know nothing that any notice so far could outdate */
+    if (cv->notices.missed)
+        take_notice(cv, &(struct rec_notice){.kind = NOTICE_ALL}, clock_ns());
+    if (!cv->notices.missed && !cv->notices.listener)
+        return;
+    /* A holder's number is the stamp at which its notices begin. Earlier changes wait for this acknowledgement. */
+    cv->notices.newer = (struct client_unseen){.stamp = holder, .since_ns = clock_ns()};
+    acknowledge_finished(&cv->notices.timer);
 }
 
 void client_notices_renewed(struct curvine *cv, uint64_t holder, uint64_t until_ns)

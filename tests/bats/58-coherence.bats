@@ -55,6 +55,11 @@ asked() {
     exec 7<&-
 }
 
+@test "readers get no zeros while a file is emptied and filled again and again" {
+    second_up
+    hosts rewrite "${ROUNDS:-40}"
+}
+
 @test "two mounts that keep one file open append to it" {
     second_up
     exec 7>>"$W/l" 8>>"$B/l"
@@ -106,7 +111,7 @@ asked() {
 # Until the supervisor's thread waits in the kernel for a request that the daemon has not answered.
 until_relay_waits() {
     local tries stat
-    stat=$(grep -l '(relay)' /proc/"$other"/task/*/stat | tail -n 1)
+    stat=$(grep -l '(relay)' /proc/"$other"/task/*/stat | sort -V | tail -n 2 | head -n 1) # for names; the last is for pages
     for ((tries = 0; tries < 100000; tries++)); do
         [[ $(<"$stat") != *'(relay) D'* ]] || return 0
     done
@@ -122,7 +127,7 @@ until_relay_waits() {
     kill -9 "$daemon"
     until_ok 10 gone "$daemon"
     timeout $((20 * ${CV_PATIENCE:-1})) mkdir "$B/served-again"
-    until_ok 10 eval '[ "$(grep -l "(relay)" /proc/"$other"/task/*/stat | wc -l)" = 1 ]'
+    until_ok 10 eval '[ "$(grep -l "(relay)" /proc/"$other"/task/*/stat | wc -l)" = 2 ]'
     until_relay_waits
     kill -9 "$other"
     kill "$load" 2>/dev/null || true # it may have ended by the error

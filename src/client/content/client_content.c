@@ -148,6 +148,7 @@ static void reopened(struct client_inode *in)
 
 static void release(struct client_inode *in)
 {
+    client_layout_set_missed(in, false);
     client_chunks_free(in);
     client_blocks_free(in);
 }
@@ -163,8 +164,10 @@ static void missed_notices(struct curvine *cv)
     for (size_t i = 0; i < array_size(cv->content->inodes); i++)
         list_for_each (e, &cv->content->inodes[i]) {
             struct client_inode *in = list_entry(e, struct client_inode, link);
-            in->layout.missed = cv->notices.listener != NULL;
+            client_layout_set_missed(in, cv->notices.listener != NULL);
             client_layout_expire(in);
+            if (in->layout.missed)
+                client_layout_want(in, 0, UINT64_MAX);
             client_turn_end(in);
         }
 }
@@ -179,6 +182,8 @@ void client_content_notice(struct curvine *cv, const struct rec_notice *n)
     struct client_inode *in = client_inode_find(cv, n->inode);
     if (n->kind == NOTICE_INODE && in) {
         in->layout.noticed_ns = now;
+        if (in->layout.call && cv->notices.listener) /* its answer may be older, and fill the kernel's pages again */
+            client_layout_set_missed(in, true);
         client_layout_expire(in);
     } else if (n->kind == NOTICE_TURN &&
                (in = client_inode_get(cv, n->inode))) { /* also of a handle whose answer we lack */

@@ -265,6 +265,11 @@ void client_extents_drop(struct client_inode *in, const struct rec_layout *l, ui
 void client_extents_drop_saved(struct client_inode *in);           /* those that are older than the base */
 bool client_layout_ready(struct client_inode *in, uint32_t block); /* known, and not too old */
 void client_layout_want(struct client_inode *in, uint32_t block, uint64_t deadline_ns);
+static inline void client_layout_set_missed(struct client_inode *in, bool missed)
+{
+    in->cv->notices.checks += missed - in->layout.missed;
+    in->layout.missed = missed;
+}
 static inline void client_layout_expire(struct client_inode *in)
 {
     in->layout.until_ns = 0;

@@ -106,6 +106,16 @@ bool client_layout_ready(struct client_inode *in, uint32_t block)
     return clock_ns() < in->layout.until_ns && (!in->layout.next_known || block < in->layout.known_end);
 }
 
+/* The listener hears of a change whose notice was missed, or has overtaken an earlier answer. */
+static void check_version(struct client_inode *in, uint64_t version, uint64_t sent_ns)
+{
+    struct client_notices *s = &in->cv->notices;
+    const struct rec_notice n = {.kind = NOTICE_INODE, .inode = in->inode, .version = version};
+    if (s->listener && version != in->layout.version)
+        s->checks_work = max(s->checks_work, s->listener->changed(s->listener, &n));
+    client_layout_set_missed(in, in->layout.noticed_ns >= sent_ns);
+}
+
 static void on_layout(struct client_master_call *m, int result)
 {
     struct client_inode *in = m->user;
@@ -121,11 +131,8 @@ static void on_layout(struct client_master_call *m, int result)
             .ctime_ns = a.attr.ctime_ns,
             .version = a.attr.version,
         };
-        struct client_listener *listener = in->cv->notices.listener;
-        if (in->layout.missed && listener && attr.version != in->layout.version)
-            listener->changed(listener,
-                              &(struct rec_notice){.kind = NOTICE_INODE, .inode = in->inode, .version = attr.version});
-        in->layout.missed = false;
+        if (in->layout.missed)
+            check_version(in, attr.version, sent_ns);
         result = client_layout_apply(in, &a.layout, false);
         if (result == 0)
             client_attr_apply(in, &attr, a.lease_ms, sent_ns);
@@ -134,7 +141,8 @@ static void on_layout(struct client_master_call *m, int result)
     client_master_call_fini(m);
     free(m);
     in->layout.call = NULL;
-    in->layout.missed &= result == 0 || client_worker_error(result);
+    if (result < 0 && !client_worker_error(result))
+        client_layout_set_missed(in, false);
     bool alone = result < 0 && client_worker_error(result) && in->layout.until_ns; /* what is cached stays readable */
     if (alone)
         in->layout.until_ns = clock_ns() + ALONE_MS * NS_PER_MS;
@@ -144,6 +152,8 @@ static void on_layout(struct client_master_call *m, int result)
         client_io_wake(&in->layout.waiting);
     if (in->layout.noticed_ns >= sent_ns) /* good for those who waited, so that a busy writer cannot starve them */
         client_layout_expire(in);
+    if (result == 0 && in->layout.missed)
+        client_layout_want(in, 0, UINT64_MAX);
     client_inode_unref(in);
 }
 

@@ -125,6 +125,8 @@ static void receive(struct host *h)
     const struct frame *f = &h->queue[h->head++ % QUEUE];
     if (f->kind != ANSWER && f->holder != h->holder && w.mutant != VIEW_RETAINED_BY_NEW_HOLDER)
         client_view_reset(h->view, w.now_ns);
+    if (f->kind != ANSWER && f->holder != h->holder && holder_of(h))
+        leases_seen(&w.table, holder_of(h), f->holder);
     if (f->kind != ANSWER)
         h->holder = f->holder;
     if (f->kind == RENEWED) {
@@ -132,7 +134,7 @@ static void receive(struct host *h)
     } else if (f->kind == NOTICE) {
         client_view_notice(h->view, &f->notice, w.now_ns);
         if (holder_of(h))
-            leases_seen(holder_of(h), f->notice.stamp);
+            leases_seen(&w.table, holder_of(h), f->notice.stamp);
     } else {
         const struct view_source from = {w.mutant == ANSWER_WITHOUT_STAMP ? UINT64_MAX : f->stamp, f->asked_ns,
                                          w.now_ns};
@@ -299,6 +301,35 @@ TEST(each_mutant_is_caught)
     for (enum mutant m = SOUND + 1; m < MUTANTS; m++)
         for (uint64_t seed = 1; run(seed, m) == 0; seed++)
             ck_assert_msg(seed < SEEDS, "mutant %d lives", m);
+}
+
+static void send_nothing(struct lease_holder *h, bool urgent)
+{
+}
+
+TEST(a_change_waits_until_a_mount_that_missed_its_notice_has_checked_its_open_files)
+{
+    for (int new_leader = 0; new_leader < 2; new_leader++) {
+        struct leases t;
+        struct lease_ticket ticket = {0};
+        struct lease_change c = {.notice = {.kind = NOTICE_INODE, .inode = 7}, .ticket = &ticket, .now_ns = 1};
+        char lines[2];
+        ck_ok(leases_init(&t, LEASE_MS, send_nothing));
+        leases_reset(&t, 1);
+        if (new_leader)
+            leases_inherit(&t, 1);
+        else
+            leases_renew(&t, 1, LISTENS_LEASES, &lines[0], 1);
+        leases_changed(&t, &c, 0);
+        leases_tell(&t, &c, 1);
+        uint64_t number = leases_renew(&t, 1, LISTENS_LEASES, &lines[1], 2);
+        leases_came_back(&t, 1);
+        ck_assert(!leases_settled(&t, &ticket, 2));
+        leases_seen(&t, leases_holder(&t, 1), number);
+        ck_assert(leases_settled(&t, &ticket, 2));
+        buf_fini(&ticket.called);
+        leases_fini(&t);
+    }
 }
 
 TEST(a_directory_is_complete_until_one_of_its_names_loses_its_place)

@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The end of one open file in the kernel's page cache. The kernel pads a short answer to a READ with zeros, and only its idea of the
+ * file's size hides them from programs. When another host changes the size, that can fail in two ways (fs/fuse/file.c and inode.c):
+ *
+ *  1. A short answer lowers the kernel's size, unless the inode's attributes were updated or invalidated after the READ was made
+ *     (fuse_read_update_size). So a READ that must lower the size is answered only if it is known to be newer than all that.
+ *     Otherwise it is refused, and the kernel asks again for the pages that a program needs.
+ *  2. New attributes raise the size before the kernel drops its pages (fuse_change_attributes). So they must not pass the padding.
+ *
+ * A READ keeps its pages locked. So it is newer than a finished drop of all pages, and newer than a refused READ of the same pages.
+ * This is only the bookkeeping. The lock of the file's node guards it (cvfs_node.h).
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define CVFS_EOF_NONE   UINT64_MAX
+#define CVFS_EOF_RANGES 4
+
+struct cvfs_eof {
+    uint64_t size_max;           /* the kernel's size is at most this */
+    uint64_t padded;             /* the kernel may have padding from this offset on, or CVFS_EOF_NONE */
+    uint64_t padded_before_drop; /* the same for the padding that the running drop removes */
+    uint64_t
+        quiet_until_ns; /* a reader must wake up to lower the size, so nothing may be invalidated before this time */
+    uint64_t lowering_until_ns; /* size_max is lowered, but the kernel may not have followed before this time */
+    bool has_refused;           /* since the last drop of all pages began. Only a repeated READ is synchronous */
+    bool drop_queued;           /* for the padding */
+    bool dropping, truncating;  /* the kernel updates the attributes at an unknown moment of these */
+    /* A READ is safe if it ends at or after safe_from, or is within a refused range and ends at or after that range's. */
+    uint64_t safe_from;
+    struct cvfs_refused_read {
+        uint64_t offset, end, safe_from;
+    } refused[CVFS_EOF_RANGES];
+    uint8_t next_refused;
+};
+
+/* The file's first descriptor is opened. keeps_pages: the kernel still has the pages of earlier ones. */
+void cvfs_eof_init(struct cvfs_eof *e, uint64_t size, bool keeps_pages);
+
+/* The kernel is about to get attributes with this size. Returns false if they would uncover padding. */
+bool cvfs_eof_tell(struct cvfs_eof *e, uint64_t size);
+
+/* The kernel's attributes are about to be invalidated. */
+void cvfs_eof_invalidated(struct cvfs_eof *e);
+
+/* This host has written or allocated up to `end`, or has set the size. The kernel follows that by itself. */
+void cvfs_eof_wrote(struct cvfs_eof *e, uint64_t end);
+void cvfs_eof_truncated(struct cvfs_eof *e, uint64_t size, uint64_t now_ns);
+
+/* Around a drop of the pages from this offset on. Returns where it has to begin, to include the padding. */
+uint64_t cvfs_eof_drop_begin(struct cvfs_eof *e, uint64_t offset);
+void cvfs_eof_drop_end(struct cvfs_eof *e);
+
+/* A READ of pages has found fewer bytes than it asked for. True: answer it before unlocking. False: refuse it. */
+bool cvfs_eof_short_read(struct cvfs_eof *e, uint64_t offset, uint32_t asked, uint32_t got, uint64_t now_ns);

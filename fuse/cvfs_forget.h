@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Makes the kernel forget attributes, names and pages. Attributes go at once. For a name the kernel takes the directory's lock, and for
+ * content the lock of each page. Requests in flight hold those, so threads that serve no request do it, through the supervisor
+ * (cvfs_relay.h). Names and pages have a queue each, so that a locked directory keeps no old content readable.
+ */
+#pragma once
+
+#include "base/list.h"
+#include "base/thread.h"
+#include "client/client_listen.h"
+
+struct cvfs;
+struct cvfs_request;
+
+struct cvfs_forget_queue {
+    struct cvfs *fs;
+    struct thread thread;
+    pthread_mutex_t lock; /* guards the next two */
+    struct list work;
+    uint64_t queued; /* so far */
+};
+
+int cvfs_forget_start(struct cvfs *fs);
+void cvfs_forget_stop(struct cvfs *fs); /* while the channel still serves: a thread may wait for a request */
+
+/* Any thread. These return the number of the work that they have queued (client_listener.finished), or 0. */
+uint64_t cvfs_forget_name(struct cvfs *fs, uint64_t directory, struct text name);
+uint64_t cvfs_forget_attributes(struct cvfs *fs, uint64_t inode);
+uint64_t cvfs_forget_content(struct cvfs *fs, uint64_t inode); /* and the attributes */
+
+/* Drop the pages of the request's inode from this offset on; then(r) follows. r must hold no page. */
+void cvfs_forget_pages(struct cvfs_request *r, uint64_t offset, void (*then)(struct cvfs_request *r));
+
+/* An answer is about to carry these attributes. If they would uncover padding (cvfs_eof.h), the kernel is made to ignore them. */
+void cvfs_forget_padding(struct cvfs *fs, const struct curvine_attr *attr);

@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "tests/unit/unit.h"
+
+#include "fuse/cvfs_eof.h"
+
+#define PAGE ((uint32_t)getpagesize())
+#define MIB  (1u << 20)
+
+static struct cvfs_eof e;
+
+static bool is_answered(uint64_t offset, uint32_t asked, uint32_t got)
+{
+    return cvfs_eof_short_read(&e, offset, asked, got, 1);
+}
+
+TEST(a_read_of_the_end_that_the_kernel_knows_is_always_answered)
+{
+    cvfs_eof_init(&e, MIB + 5, false);
+    cvfs_eof_drop_begin(&e, 0);
+    ck_assert(is_answered(0, MIB + PAGE, MIB + 5));
+    ck_assert_uint_eq(e.quiet_until_ns, 0);
+}
+
+TEST(a_read_lowers_the_size_only_after_the_drop)
+{
+    cvfs_eof_init(&e, MIB, false);
+    cvfs_eof_drop_begin(&e, 0);
+    ck_assert(!is_answered(0, MIB, 5));
+    ck_assert(!is_answered(0, PAGE, 5));
+    cvfs_eof_drop_end(&e);
+    ck_assert(is_answered(0, MIB, 5));
+}
+
+TEST(a_read_that_another_has_overtaken_is_answered_when_the_kernel_repeats_it)
+{
+    cvfs_eof_init(&e, MIB, false);
+    ck_assert(is_answered(MIB / 2, MIB / 2, 0));
+    ck_assert(!is_answered(0, MIB / 2, 5));
+    cvfs_eof_invalidated(&e);
+    ck_assert(!is_answered(0, PAGE, 5));
+    ck_assert(is_answered(0, PAGE, 5));
+    ck_assert_uint_gt(e.quiet_until_ns, 1);
+    ck_assert(!is_answered(PAGE, PAGE, 0)); /* it would make the kernel ignore the answer before */
+}
+
+TEST(the_size_does_not_pass_padding_until_that_is_dropped_or_written)
+{
+    cvfs_eof_init(&e, 5, false);
+    ck_assert(is_answered(0, PAGE, 5));
+    ck_assert(cvfs_eof_tell(&e, 5));
+    ck_assert(!cvfs_eof_tell(&e, 6));
+    cvfs_eof_wrote(&e, 6);
+    ck_assert(cvfs_eof_tell(&e, 6));
+    cvfs_eof_drop_begin(&e, 0);
+    ck_assert(!cvfs_eof_tell(&e, 7));
+    cvfs_eof_drop_end(&e);
+    ck_assert(cvfs_eof_tell(&e, 7));
+}
