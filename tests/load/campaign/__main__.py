@@ -63,7 +63,7 @@ class Campaign:
             if event.kind == "pause":
                 seconds -= sum(min(fault.ended, event.ended) - max(fault.began, event.began) for fault in excusing)
                 self.longest_pause = max(self.longest_pause, seconds)
-            if {"wrong": True, "error": not excusing, "pause": seconds > self.options.pause}[event.kind]:
+            if seconds > self.options.pause if event.kind == "pause" else not excusing:
                 sort = len(self.faults.past), re.sub(r"\d+", "", event.way + event.path + event.text.split("\n")[0])
                 if sort in said:
                     continue

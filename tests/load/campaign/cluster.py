@@ -109,7 +109,8 @@ class Cluster:
         fuse = os.path.join(os.environ.get("CLIENT_BIN", ""), "cv-fuse")
         daemons += [Daemon("mount", host, [fuse, "-c", config_of(host), ":/", f"mnt/{name}"]) for name, host in MOUNTS.items()]
         daemons += [Daemon("store", HERE, ["versitygw", "--port", STORE_URL.removeprefix("http://"), "--access", "access", "--secret", "secret",
-                                           "--region", "any-region", "--keep-alive", "posix", "--sidecar", os.path.abspath("store/meta"), "store/data"])]
+                                           "--region", "any-region", "--keep-alive",
+                                           "posix", "--sidecar", os.path.abspath("store/meta"), "store/data"])]
         self.daemons = {daemon.name: daemon for daemon in daemons}
         for host in (*MASTERS, *WORKERS, HERE):
             self.configure(host, block_mib)

@@ -17,6 +17,7 @@ from .ways import Event
 DAEMONS = ("journal", "master", "worker", "mount", "gateway", "store")
 ALL = [*(f"{how}-{kind}" for how in ("kill", "freeze", "slow") for kind in DAEMONS),
        "wipe-master", "wipe-worker", "cut-master", "cut-worker", "restart-mount", "transfer-journal", "drain-worker", "restore-master"]
+RECOVERY_SECONDS = 1
 REPLACE_A_PROCESS = ("kill", "wipe", "restart")
 
 
@@ -28,8 +29,10 @@ class Fault:
     victims: set[str] = dataclasses.field(default_factory=set)  # ways, and "store" for all that needs a bucket
 
     def excuses(self, event: Event) -> bool:
-        needs_store = not event.path.startswith("plain")
-        return event.began < self.ended and event.ended > self.began and (event.way in self.victims or (needs_store and "store" in self.victims))
+        if event.kind == "old":  # a mount that has lost its lease serves its cache
+            return self.began < event.ended < self.ended and self.name.startswith(("freeze mount", "cut")) and event.way in self.victims
+        is_victim = event.way in self.victims or ("store" in self.victims and not event.path.startswith("plain"))
+        return event.kind != "wrong" and is_victim and event.began < self.ended and event.ended > self.began
 
 
 class Faults:
@@ -56,7 +59,7 @@ class Faults:
         getattr(self, how)(daemon, self.rng.uniform(0.5, self.longest))
         print(clock(time.time()), "  undone")
         self.cluster.wait_until_whole()
-        fault.ended = time.time()
+        fault.ended = time.time() + RECOVERY_SECONDS
 
     def kill(self, daemon: Daemon, seconds: float) -> None:
         if daemon.kind == "mount":

@@ -25,6 +25,14 @@ class Wrong(Exception):
     """The product broke a promise."""
 
 
+class Old(Wrong):
+    """It showed what the file had before the last acknowledged change."""
+
+
+class EarlyEnd(Old):
+    pass
+
+
 def clock(at: float) -> str:
     return time.strftime("%H:%M:%S", time.gmtime(at)) + f".{int(at % 1 * 1000):03}"
 
@@ -100,8 +108,9 @@ class History:
         latest = max((write for _, write in found), default=0)
         states = self.states[oldest:newest + 1]
         why = self.misfit(found, states)
+        sort = Old if why and not self.misfit(found, self.states) else Wrong
         if not why and len(data) < min(asked, (min(map(len, states)) - first) * RECORD):
-            why = f"an early end, at byte {first * RECORD + len(data)}"
+            sort, why = EarlyEnd, f"an early end, at byte {first * RECORD + len(data)}"
         if not why and promise != Promise.FRESH and data and not self.failed:
             before = self.states[max(latest - 1, 0)]
             why = self.misfit(found, [before, self.states[latest]]) and self.misfit(found, self.states[latest:latest + 2])
@@ -110,5 +119,5 @@ class History:
             if latest not in self.closed or len(data) != len(self.states[latest]) * RECORD or self.misfit(found, [self.states[latest]]):
                 why = f"a state that nobody closed: {len(data)} bytes up to write {latest}"
         if why:
-            raise Wrong("\n    ".join([f"{why}; states {oldest} to {newest} are allowed", *self.steps[max(oldest - 1, newest - 7, 1):newest + 1]]))
+            raise sort("\n    ".join([f"{why}; states {oldest} to {newest} are allowed", *self.steps[max(oldest - 1, newest - 7, 1):newest + 1]]))
         return latest

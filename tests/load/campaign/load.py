@@ -17,7 +17,7 @@ import traceback
 from typing import Callable, Iterator
 
 from . import cluster
-from .history import RECORD, History, Promise, Wrong
+from .history import RECORD, EarlyEnd, History, Old, Promise, Wrong
 from .ways import S3, Event, Mount, Python, Way
 from .writers import KINDS, RECORDS_MAX, Kind, copy
 
@@ -57,7 +57,7 @@ class Load:
         try:
             yield
         except Wrong as wrong:
-            self.report(Event("wrong", way.name, path, began, time.time(), str(wrong)))
+            self.report(Event("old" if isinstance(wrong, Old) else "wrong", way.name, path, began, time.time(), str(wrong)))
         except OSError as error:
             if not expected(error):
                 self.report(Event("error", way.name, path, began, time.time(), str(error.strerror)))
@@ -114,6 +114,17 @@ class Load:
     def files(self) -> list[File]:
         return [file for file in [*self.active.copy().values(), *self.kept.copy()] if file.history.acknowledged]
 
+    def check_mount(self, read: Callable[[], bytes], history: History, promise: Promise, first: int = 0, asked: int = 1 << 40) -> None:
+        """The kernel keeps its old size if a change arrives while it asks for the new one (coherence.md). That must not last."""
+        oldest = history.acknowledged
+        for _ in range(3):
+            try:
+                history.check(read(), oldest, promise, first, asked)
+                return
+            except EarlyEnd:
+                self.counts["reads repeated after an early end"] += 1
+        history.check(read(), oldest, promise, first, asked)
+
     def read_whole(self, way: Way, file: File) -> None:
         history, oldest, is_mount = file.history, file.history.acknowledged, isinstance(way, Mount)
 
@@ -125,7 +136,10 @@ class Load:
             return may_fail and history.begun > oldest and error.errno in (errno.ESTALE, errno.EAGAIN)
 
         with self.attempt(way, history.path, expected):
-            history.check(way.get(history.path), oldest, file.kind.by_mount if is_mount else file.kind.by_stream)
+            if is_mount:
+                self.check_mount(lambda: way.get(history.path), history, file.kind.by_mount)
+            else:
+                history.check(way.get(history.path), oldest, file.kind.by_stream)
             self.counts[f"reads by {way.name}"] += 1
 
     def read_some(self, way: Way, rng: random.Random) -> None:
@@ -140,12 +154,10 @@ class Load:
         history = file.history
         with self.attempt(mount, history.path, lambda error: history.removed), mount.open(history.path, "rb") as descriptor:
             while time.time() < until and file in self.active.copy().values() and not self.resting.wait(0.1):
-                oldest = history.acknowledged
-                first = rng.choice([rng.randint(0, len(history.states[-1])), max(len(history.states[oldest]) - 20, 0)])
+                first = rng.choice([rng.randint(0, len(history.states[-1])), max(len(history.states[history.acknowledged]) - 20, 0)])
                 asked = rng.choice([1, 30, 400]) * RECORD
                 with mount.call("pread", history.path):
-                    data = os.pread(descriptor.fileno(), asked, first * RECORD)
-                history.check(data, oldest, Promise.FRESH, first, asked)
+                    self.check_mount(lambda: os.pread(descriptor.fileno(), asked, first * RECORD), history, Promise.FRESH, first, asked)
                 self.counts["reads of followers"] += 1
 
     # ---- the bucket
@@ -224,7 +236,8 @@ class Load:
         jobs += [functools.partial(self.follow, mount) for mount in self.mounts * 3]
         self.resting.clear()
         self.seed += 1 << 32
-        self.threads = [threading.Thread(target=self.repeat, args=(job, random.Random(f"{self.seed} {i}")), daemon=True) for i, job in enumerate(jobs)]
+        self.threads = [threading.Thread(target=self.repeat, args=(job, random.Random(f"{self.seed} {i}")), daemon=True)
+                        for i, job in enumerate(jobs)]
         for thread in self.threads:
             thread.start()
 

@@ -20,7 +20,7 @@ SLOW_SECONDS = 1.0
 @dataclasses.dataclass
 class Event:
     """Something that the load has met. The judge knows the faults, and decides whether it is a finding."""
-    kind: str  # "wrong", "error" or "pause"
+    kind: str  # "wrong", "old", "error" or "pause"
     way: str
     path: str
     began: float
