@@ -254,6 +254,12 @@ struct meta_unlisted {
     bool known;         /* what is here is only old: it can be shown when the under file system does not answer */
 };
 
+/* A listing that a request has relied on, and that is in the last fifth of its max_staleness. */
+struct meta_expiring {
+    uint64_t directory; /* 0: none */
+    uint64_t listed_ns, staleness_ns;
+};
+
 /* A row, or a range of rows, that was not in memory. Private to the core. */
 struct meta_need {
     uint8_t table;
@@ -296,6 +302,7 @@ struct meta_request {
     uint32_t hold_ms;    /* the answer says "nothing yet": hold it back so long, or until META_EFFECT_WRITEBACK */
     uint32_t prepares;   /* how often it went back to be prepared; for metrics */
     struct meta_unlisted unlisted; /* after -CV_NOT_LISTED */
+    struct meta_expiring expiring;
     const struct meta_changes
         *changes; /* yours to set, of MSG compare: what the listing that was asked for has found */
     union meta_answer answer;

@@ -92,6 +92,8 @@ static bool is_old(struct run *u, const struct meta_inode *dir, uint64_t child, 
     if (!as_of || allowed == UINT64_MAX || shows_known(u))
         return false;
     uint64_t at = fresh_at(&u->m->listed, dir->id);
+    if (at && at + allowed >= as_of && at + allowed - as_of < allowed / 5)
+        u->q->expiring = (struct meta_expiring){dir->id, at, allowed};
     if (child)
         at = max(at, fresh_at(&u->m->looked, child));
     bool old = !at || at + allowed < as_of;

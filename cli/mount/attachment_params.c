@@ -13,6 +13,7 @@
 #include "ufs/ufs_write.h"
 #include "wire/attachment_writeback.h"
 #include "wire/attachment_owner.h"
+#include "wire/attachment_prefetch.h"
 #include "wire/attachment_staleness.h"
 #include "wire/replica.h"
 #include "wire/store_usage.h"
@@ -130,6 +131,10 @@ int attachment_params_add(struct attachment_params *p, const char *scheme, const
     if (text_equal(name, TEXT(ATTACHMENT_STALENESS)) && equals[1] && parse_staleness_ms(text_of(equals + 1), &ms) < 0) {
         snprintf(why, size, ATTACHMENT_STALENESS "=%s: expected a duration such as 60s or 5m, 0 (always ask) or never",
                  equals + 1);
+        return -EINVAL;
+    }
+    if (attachment_prefetch_is_bad(name, text_of(equals + 1))) {
+        snprintf(why, size, "%s: expected yes or no", setting);
         return -EINVAL;
     }
     const char *expected;

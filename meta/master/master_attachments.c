@@ -3,6 +3,7 @@
 
 #include <errno.h>
 
+#include "wire/attachment_prefetch.h"
 #include "wire/meta_flags.h"
 #include "wire/tier.h"
 
@@ -45,7 +46,7 @@ static int copy(struct buf *texts, struct text *t)
  * attachment that has them. */
 static bool is_needed(struct text param, bool for_worker)
 {
-    if (text_equal(param, TEXT("attributes"))) /* only the master's listings follow it */
+    if (text_equal(param, TEXT("attributes")) || text_equal(param, TEXT(ATTACHMENT_PREFETCH))) /* for listings */
         return !for_worker;
     if (attachment_is_cache_param(param)) /* only the volumes follow these */
         return for_worker;

@@ -129,6 +129,10 @@ static int run_one(struct net_request *q, uint64_t now)
     q->view = atomic_load_explicit(&c->view, memory_order_relaxed);
     bool reads = q->base.meta.op_class == META_READ;
     r = reads ? meta_read(c->meta, &q->base.meta) : meta_prepare(c->meta, &q->base.meta);
+    if (r == 0 && q->base.meta.expiring.directory && !c->refuses_new)
+        master_import_used(q->net->o->import, &q->base.meta.expiring, q->base.term);
+    if (q->op == MASTER_OP_compare)
+        master_import_forget(q->net->o->import);
     if (r == 0)
         return reads ? 0 : EXECUTE;
     if (r == -CV_OWNED)
@@ -189,6 +193,8 @@ static void list_names(struct net_request *q, uint64_t now)
         .prefix = q->base.meta.unlisted.key,
         .name = q->base.meta.unlisted.name,
         .oldest_ns = q->base.meta.unlisted.oldest_ns,
+        .staleness_ns = q->base.meta.unlisted.oldest_ns ? q->received_ns - q->base.meta.unlisted.oldest_ns : UINT64_MAX,
+        .term = q->base.term,
         .known = q->base.meta.unlisted.known,
         .deadline_ns = q->rpc->deadline_ns,
         .cancelled = &q->rpc->cancelled,

@@ -13,6 +13,7 @@
 #include "meta/master/master_left_out.h"
 #include "ufs/ufs_write.h"
 #include "wire/meta_flags.h"
+#include "wire/attachment_prefetch.h"
 #include "wire/attachment_writeback.h"
 
 #define CHECK_NS   (15 * NS_PER_S) /* a preflight takes at most */
@@ -26,6 +27,7 @@ struct attachment {
     bool doubted;      /* its store refuses the keys; the job renew finds out whether there are others */
     bool closed;
     bool restores; /* see master_ufs_restores() */
+    enum master_ufs_guess guess;
     struct master_ufs *of;
     struct loop_job renew;
     uint64_t failed_ns;       /* 0: it answers */
@@ -382,9 +384,20 @@ static bool restores(const struct rec_attachment *row)
     return !writeback.no_attributes;
 }
 
+static enum master_ufs_guess guess_of(const struct rec_attachment *row)
+{
+    bool off = row->mode != ATTACHMENT_CACHE || row->flags & ATTACHMENT_WRITABLE, heads = restores(row);
+    rec_for_each (attachment_param, p, &row->params) {
+        off |= attachment_prefetch_is_off(p.name, p.value);
+        heads |= text_equal(p.name, TEXT("times")) && text_equal(p.value, TEXT("metadata"));
+    }
+    return off ? GUESS_NOTHING : heads ? GUESS_LISTED : GUESS_ALL;
+}
+
 static int open_attachment(struct master_ufs *u, struct attachment *m, const struct rec_attachment *row)
 {
     m->restores = restores(row);
+    m->guess = guess_of(row);
     char message[sizeof(m->failing)] = "the attachment's parameters are damaged";
     struct ufs *ufs = NULL;
     int r = open_ufs(u, m, row, &ufs, message, sizeof(message));
@@ -403,6 +416,7 @@ static int open_attachment(struct master_ufs *u, struct attachment *m, const str
 static void renew(struct master_ufs *u, struct attachment *m, const struct rec_attachment *row)
 {
     struct ufs *old = m->ufs;
+    m->guess = guess_of(row);
     if (!old ||
         (row->params.bytes == m->params.n && (!m->params.n || memcmp(row->params.p, m->params.p, m->params.n) == 0)))
         return;
@@ -492,6 +506,12 @@ bool master_ufs_restores(struct master_ufs *u, uint32_t id)
 {
     const struct attachment *m = find(u, id);
     return m && m->restores;
+}
+
+enum master_ufs_guess master_ufs_guess(struct master_ufs *u, uint32_t id)
+{
+    const struct attachment *m = find(u, id);
+    return !m || !m->ufs || m->failed_ns || ufs_abilities(m->ufs) & UFS_HAS_TREE ? GUESS_NOTHING : m->guess;
 }
 
 void master_ufs_note(struct master_ufs *u, uint32_t id, int result, const char *message)

@@ -9,6 +9,7 @@
 #include "meta/meta_trash.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
+#include "wire/attachment_prefetch.h"
 #include "wire/attachment_staleness.h"
 #include "wire/tier.h"
 #include "wire/store_usage.h"
@@ -99,6 +100,8 @@ static int check_param(const struct run *u, struct text name, bool with_writebac
             needed = META_LEVEL_PARAMS;
     if (attachment_is_cache_param(name))
         needed = META_LEVEL_TIERS;
+    if (text_equal(name, TEXT(ATTACHMENT_PREFETCH)))
+        needed = META_LEVEL_PREFETCH;
     return u->m->level < needed ? -CV_LEVEL_TOO_LOW : 0;
 }
 
@@ -120,7 +123,7 @@ static int pack_params(const struct run *u, const struct wire_list *params, uint
         uint64_t ms;
         if (text_equal(e.name, TEXT(ATTACHMENT_STALENESS)) && parse_staleness_ms(e.value, &ms) < 0)
             return -EINVAL;
-        if (attachment_owner_set(&row_owner, e.name, e.value) < 0 ||
+        if (attachment_owner_set(&row_owner, e.name, e.value) < 0 || attachment_prefetch_is_bad(e.name, e.value) ||
             attachment_replicas_set(&(struct attachment_replicas){0}, e.name, e.value) < 0 ||
             store_prices_set(&(struct store_prices){0}, e.name, e.value) < 0)
             return -EINVAL;

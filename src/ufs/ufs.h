@@ -64,6 +64,12 @@ struct ufs_param {
     const char *name, *value; /* e.g. "endpoint", "http://127.0.0.1:9000": see ufs_params.def */
 };
 
+/* In a bucket, a key may be an object and a directory. Each takes a request to find. */
+enum ufs_seek { UFS_SEEK_ANY, UFS_SEEK_OBJECT, UFS_SEEK_DIRECTORY };
+
+/* Who gets a connection first. */
+enum ufs_priority { UFS_URGENT, UFS_AHEAD, UFS_BULK, UFS_PRIORITIES };
+
 struct ufs_op {
     struct ufs *ufs;
     void (*done)(struct ufs_op *op);
@@ -71,7 +77,11 @@ struct ufs_op {
     uint32_t answer_ms;   /* a request that was sent may take so long, also after the deadline: for what is kept, and
                            * wanted by whoever asks next. 0: it ends with the deadline */
     bool attributes; /* a listing also gives xattrs, and in a bucket modes, owners, times and symlinks: a HEAD each */
+    bool one_page;   /* a listing of a bucket ends after the first answer that has entries */
+    enum ufs_seek seek;         /* stat in a bucket */
+    enum ufs_priority priority; /* the caller may change it while the operation runs */
     /* Results. */
+    bool unordered; /* flat list: the store did not sort a page, so a later page may have earlier keys */
     int result;
     char message[400];      /* why, when result < 0; ufs_check: a remark for who attaches it, or "" */
     struct ufs_entry entry; /* stat, get, put: of the object; key unset */

@@ -177,7 +177,7 @@ void ufs_begin(struct ufs *u, struct ufs_op *op, void (*done)(struct ufs_op *))
     op->message[0] = '\0';
     op->entry = (struct ufs_entry){0};
     op->bytes = 0;
-    op->more = false;
+    op->more = op->unordered = false;
     op->state = NULL;
     op->target = NULL;
     op->change = NULL;

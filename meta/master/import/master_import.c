@@ -13,9 +13,10 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/hash.h"
+#include "meta/meta.h"
 
-#define LOOKS_MAX  8u    /* single names of one directory within a second; then it is listed ... */
-#define LOOKS_PAGE 1000u /* ... and one more for so many names it had: a listing is a request for each 1000 names */
+#define RENEW_USES 4u /* of an expiring listing: fewer may be one command */
 #define TICK_NS    (50 * NS_PER_MS)
 #define KNOWN_NS   (5 * NS_PER_S) /* who has an old answer waits so long for a new one */
 
@@ -34,6 +35,7 @@ int master_import_new(struct master_ufs *ufs, const struct master_import_sink *s
     list_init(&m->idle);
     list_init(&m->queued);
     list_init(&m->waits);
+    import_flat_init(&m->flat);
     loop_timer_init(&m->tick, tick_fired);
     *ret = m;
     return 0;
@@ -46,6 +48,7 @@ struct master_import *master_import_free(struct master_import *m)
     assert(m->active == 0 && m->waiting == 0);
     for (struct list *e; (e = list_pop_front(&m->idle));)
         import_directory_free(list_entry(e, struct import_directory, idle));
+    import_flat_fini(&m->flat);
     free(m);
     return NULL;
 }
@@ -75,16 +78,6 @@ void master_import_swept(struct master_import_sweep *s, int error)
     import_listing_swept(s->of->listing, error);
 }
 
-/* So many single names that all of them are better asked for at once? */
-static bool many_looks(struct import_directory *d, uint64_t now)
-{
-    if (now - d->window_ns > NS_PER_S) {
-        d->window_ns = now;
-        d->window_looks = 0;
-    }
-    return ++d->window_looks > LOOKS_MAX + d->names / LOOKS_PAGE;
-}
-
 /* The store is down, or keeps somebody waiting for long already: who has an old answer takes that. Now and then the store is
  * tried meanwhile, and nobody waits for it: when it answers again, it is asked as before. */
 static bool is_slow(struct import_directory *d, const struct master_import_wait *w, uint64_t now)
@@ -95,7 +88,28 @@ static bool is_slow(struct import_directory *d, const struct master_import_wait 
         import_listing_next(d->import);
     }
     return failed_ns || import_looking_since(d, w->name, since) ||
-           (d->listing && d->listing->asked_ns && d->listing->asked_ns < since);
+           (d->listing && d->listing->needed_ns && d->listing->needed_ns < since);
+}
+
+static int follow_plan(struct import_directory *d, const struct import_plan *plan, uint64_t oldest_ns, uint64_t now)
+{
+    if (d->listing) {
+        assert(!plan->flat && !plan->guess);
+        if (d->listing->guess)
+            d->listing->needed_ns = now;
+        d->listing->guess = false;
+        return 0;
+    }
+    int r = import_listing_start(d);
+    if (r < 0) {
+        flat_page_free(plan->flat);
+        return r;
+    }
+    d->listing->guess = plan->guess;
+    d->listing->flat = plan->flat;
+    d->listing->from_flat = plan->from_flat;
+    d->listing->oldest_ns = oldest_ns;
+    return 0;
 }
 
 /* The directory's place is known: let w wait for what it wants. */
@@ -107,16 +121,19 @@ static void admit(struct import_directory *d, struct master_import_wait *w, uint
         import_wait_end(w, -CV_UFS_FAILED);
         return import_idle(d);
     }
-    if (w->name.n && !many_looks(d, now))
-        return import_look_for(d, w);
-    int r = d->listing ? 0 : import_listing_start(d);
-    if (r < 0) {
+    struct master_import *m = d->import;
+    const struct import_plan plan = import_plan(d, w, now);
+    int r = plan.lists ? follow_plan(d, &plan, w->oldest_ns, now) : 0;
+    if (r < 0 || w->uses) {
         import_wait_end(w, r);
-        return import_idle(d);
+        import_idle(d);
+    } else if (plan.waits) {
+        w->of_listing = true;
+        list_push_back(&d->waits, &w->link);
+    } else {
+        import_look_for(d, w);
     }
-    w->of_listing = true;
-    list_push_back(&d->waits, &w->link);
-    import_listing_next(d->import);
+    import_listing_next(m);
 }
 
 void master_import_placed(struct master_import_place *p, int error)
@@ -154,6 +171,10 @@ static void ask_run(struct loop_job *job)
         return import_wait_end(w, r);
     if (atomic_load(&m->waiting) > bound(master_import_waiting))
         return import_wait_end(w, -CV_BUSY);
+    if (w->term > m->term) { /* another leader may have been told of changes */
+        m->term = w->term;
+        master_import_forget(m);
+    }
     struct import_directory *d = import_find_or_add(m, w->directory, w->look_only);
     if (!d)
         return import_wait_end(w, -ENOMEM);
@@ -183,6 +204,53 @@ void master_import_want(struct master_import *m, struct master_import_wait *w)
     loop_post(m->loop, &w->ask);
 }
 
+static void renewal_over(struct loop_job *job)
+{
+    struct master_import_wait *w = container_of(job, struct master_import_wait, job);
+    atomic_fetch_sub(&w->import->active, 1);
+    free(w);
+}
+
+/* Threads may lose each other's counts. That only delays the renewal. */
+static uint32_t count_use(struct master_import *m, const struct meta_expiring *listing)
+{
+    const uint64_t hash = hash_u64(hash_u64(listing->directory) + listing->listed_ns);
+    _Atomic uint64_t *slot = &m->uses[hash % array_size(m->uses)];
+    uint64_t value = atomic_load_explicit(slot, memory_order_relaxed);
+    value = (value >> 32 == hash >> 32 ? value : hash >> 32 << 32) + 1;
+    atomic_store_explicit(slot, value, memory_order_relaxed);
+    return (uint32_t)value;
+}
+
+void master_import_used(struct master_import *m, const struct meta_expiring *listing, uint64_t term)
+{
+    const uint32_t uses = count_use(m, listing);
+    if (uses < RENEW_USES || uses & (uses - 1)) /* the thread ufs hears when the count has doubled */
+        return;
+    atomic_fetch_add(&m->active, 1);
+    struct master_import_wait *w = m->stopping ? NULL : malloc(sizeof(*w));
+    if (!w) {
+        atomic_fetch_sub(&m->active, 1);
+        return;
+    }
+    *w = (struct master_import_wait){
+        .directory = listing->directory,
+        .oldest_ns = listing->listed_ns + listing->staleness_ns / 2,
+        .staleness_ns = listing->staleness_ns,
+        .term = term,
+        .deadline_ns = UINT64_MAX,
+        .loop = m->loop,
+        .job.run = renewal_over,
+        .uses = uses,
+    };
+    master_import_want(m, w);
+}
+
+void master_import_forget(struct master_import *m)
+{
+    m->forgotten_ns = clock_ns();
+}
+
 /* Those whose time is up, and those who wait for one name while a long listing continues. */
 static void tick_fired(struct loop_timer *timer)
 {
@@ -198,9 +266,7 @@ static void tick_fired(struct loop_timer *timer)
             master_ufs_note_slow(m->ufs, d->attachment);
             import_wait_end(w, -CV_UFS_FAILED);
         } else if (w->name.n && w->of_listing && now - w->began_ns > NS_PER_S) {
-            w->of_listing = false;
-            list_remove(&w->link);
-            import_look_for(d, w);
+            import_look_instead(d, w);
         }
     }
     if (!list_empty(&m->waits))
@@ -219,7 +285,7 @@ static int stop_on_loop(void *arg)
         list_for_each_safe (e, &m->buckets[i]) {
             struct import_directory *d = list_entry(e, struct import_directory, link);
             list_for_each (k, &d->looks)
-                ufs_cancel(&list_entry(k, struct import_look, link)->op);
+                import_look_cancel(list_entry(k, struct import_look, link));
             if (d->listing)
                 import_listing_fail(d->listing, -ECANCELED);
         }

@@ -3,7 +3,7 @@
  * Brings names of under file systems into the namespace. A request that meets a directory with unknown names waits
  * here. The under file system is asked, its answer becomes ordinary batches, and the request is tried again.
  *
- *      one name    asked for by itself (ufs_stat), unless the directory was asked for LOOKS_MAX names within a second
+ *      one name    asked for by itself (ufs_stat), until a listing is cheaper (master_import_plan.c)
  *      directory   listed page by page; names go in batches of at most IMPORT_NAMES to the sink, one listing batch at a
  *                  time and with a pause as long as it took: half of the scribe's time is left to others. A page is read
  *                  while the one before it is imported, and not before: memory is two pages a listing
@@ -120,6 +120,8 @@ struct master_import_wait {
     uint64_t directory;
     struct text name;             /* of one name; empty: all of them. Stays in place until done */
     uint64_t oldest_ns;           /* an answer will do that was asked for at this time, or later */
+    uint64_t staleness_ns;        /* how long an answer serves later requests, too */
+    uint64_t term;                /* of our leadership; 0: not said */
     bool known;                   /* there is an old answer */
     struct meta_changes *changes; /* of a directory: what is otherwise there is added; NULL: nobody wants to know */
     bool look_only;               /* with changes: leave what is here as it is */
@@ -138,6 +140,7 @@ struct master_import_wait {
     struct loop_job ask;
     uint64_t began_ns;
     bool of_listing;
+    uint32_t uses; /* not 0: nobody waits. So many requests have used a listing that expires soon */
 };
 
 int master_import_new(struct master_ufs *ufs, const struct master_import_sink *sink, struct master_import **ret);
@@ -146,6 +149,13 @@ DEFINE_CLEANUP(struct master_import *, master_import_free)
 
 /* Any thread: give it away until its job runs. */
 void master_import_want(struct master_import *m, struct master_import_wait *w);
+
+/* Any thread: a request has used a listing that expires soon. Enough of them renew it, so that no request has to wait. */
+struct meta_expiring;
+void master_import_used(struct master_import *m, const struct meta_expiring *listing, uint64_t term);
+
+/* Any thread: a store may have changed. Use no keys that were fetched ahead until now. */
+void master_import_forget(struct master_import *m);
 
 /* Not on the loop: all waiting requests are answered, nothing new begins. What is with the sink must come back. */
 void master_import_stop(struct master_import *m);

@@ -21,7 +21,8 @@ void import_bookmark_resume(struct listing *l)
 {
     const struct master_import_sink *sink = &l->of->import->sink;
     struct rec_bookmark b;
-    if (!sink->recall || l->of->look_only || !sink->recall(sink->arg, l->of->inode, &b, &l->after))
+    if (!sink->recall || l->of->look_only || l->guess || l->flat || l->from_flat ||
+        !sink->recall(sink->arg, l->of->inode, &b, &l->after))
         return;
     uint64_t age_ns = clock_wall_ns() - b.began_ns;
     if (may_resume(l, age_ns)) {
@@ -39,7 +40,8 @@ void import_bookmark_offer(struct listing *l)
     if (l->seen.count < l->mark_names + bound(master_bookmark_names) || l->mark_key.n ||
         l->left_out.counts[STORE_LEFT_OUT])
         return;
-    if (l->of->import->sink.mark && !l->of->look_only && buf_append(&l->mark_key, l->after.p, l->after.n) == 0)
+    if (l->of->import->sink.mark && !l->of->look_only && !l->guess &&
+        buf_append(&l->mark_key, l->after.p, l->after.n) == 0)
         l->mark_names = l->seen.count;
 }
 

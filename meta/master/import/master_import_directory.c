@@ -107,6 +107,13 @@ struct text import_prefix_of(const struct import_directory *d)
     return (struct text){(const char *)d->prefix.p, (uint32_t)d->prefix.n};
 }
 
+const struct flat_page *import_flat_page_of(const struct import_directory *d, uint64_t oldest_ns)
+{
+    const uint64_t forgotten_ns = d->import->forgotten_ns;
+    return import_flat_find(&d->import->flat, d->attachment, import_prefix_of(d), max(oldest_ns, forgotten_ns),
+                            clock_ns());
+}
+
 /* ---- batches -------------------------------------------------------------------------------------------------- */
 
 struct master_import_batch *import_batch_new(struct import_directory *d, uint32_t capacity, uint64_t asked_ns)

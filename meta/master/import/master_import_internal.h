@@ -6,8 +6,11 @@
  * line calls those below it:
  *
  *      master_import.c            where requests arrive, and what is done for each
- *      master_import_listing.c    all names of a directory        master_import_look.c  single names
+ *      master_import_plan.c       a look-up or a listing?
+ *      master_import_listing.c    all names of a directory
+ *      master_import_look.c       single names
  *      master_import_directory.c  directories, waiting requests, batches
+ *      master_import_flat.c       keys of many directories, fetched ahead
  *      master_import_seen.c       the names that a listing had
  */
 #pragma once
@@ -15,11 +18,13 @@
 #include <stdatomic.h>
 
 #include "meta/master/import/master_import.h"
+#include "meta/master/import/master_import_flat.h"
 #include "meta/master/import/master_import_names.h"
 #include "meta/master/import/master_import_seen.h"
 #include "meta/meta_changes.h"
 
-#define IMPORT_BUCKETS 4096u
+#define IMPORT_BUCKETS   4096u
+#define IMPORT_PAGE_KEYS 1000u /* that a bucket lists for one request */
 
 struct listing {
     struct import_directory *of;
@@ -28,6 +33,11 @@ struct listing {
     uint64_t asked_ns, page_ns;          /* when the first and the last page were asked for; 0: not yet */
     bool begun, asking, more, importing; /* importing: a batch is with the sink, or the sweep */
     bool progress;                       /* this page has brought something */
+    bool guess;                          /* nobody needs all names: it goes on while its directory has credit */
+    uint64_t needed_ns;                  /* since when it runs, and is no guess; or 0 */
+    struct flat_page *flat;              /* to be asked for first */
+    bool from_flat;                      /* a flat page may have its keys */
+    uint64_t oldest_ns;                  /* such a page must not be older */
     bool failed;
     int error;
     struct buf after; /* last key seen */
@@ -51,11 +61,13 @@ struct import_look {
     struct import_directory *of;
     struct list link, waits;
     struct ufs_op op;
+    struct ufs_op below;  /* in a bucket, beside op: do keys lie below the name? */
+    uint32_t questions;   /* of these two: still running */
     struct buf name, key; /* key: below the attachment's URI */
     uint64_t asked_ns;
-    bool known;          /* somebody has an old answer: if it is gone there, it goes here */
-    bool asking, beside; /* beside: there is a directory of that name too */
-    bool other;          /* what was found has another name */
+    bool known;  /* somebody has an old answer: if it is gone there, it goes here */
+    bool beside; /* there is a directory of that name too */
+    bool other;  /* what was found has another name */
     struct ufs_entry found;
     struct buf extra; /* what found borrows: a symlink's target, or xattrs */
 };
@@ -73,8 +85,11 @@ struct import_directory {
     struct list looks;
     struct list waits; /* for the listing */
     struct listing *listing;
-    uint64_t names;     /* of the last listing */
-    uint64_t window_ns; /* when counting began */
+    uint64_t names;             /* it has at least so many */
+    bool listed;                /* exactly so many, at its last listing */
+    uint64_t credit, period_ns; /* pages that guesses may ask for; since when it was gathered */
+    uint64_t last_name;         /* hash of the last one that was looked up */
+    uint64_t window_ns;         /* when counting began */
     uint32_t window_looks;
 };
 
@@ -88,10 +103,22 @@ struct master_import {
     struct list waits;            /* all */
     uint32_t idle_count, running; /* listings begun */
     struct loop_timer tick;
+    struct import_flat flat;
+    uint64_t term;
+    _Atomic uint64_t forgotten_ns;         /* older flat pages do not count */
+    _Atomic uint64_t uses[IMPORT_BUCKETS]; /* of expiring listings: a hash in the high half, a count in the low one */
     _Atomic bool stopping;
     _Atomic uint32_t active; /* looks and listings */
     _Atomic uint64_t looks, listings, listings_failed, names, names_skipped, waiting;
 };
+
+/* --- master_import_plan.c */
+struct import_plan {
+    bool lists, waits;     /* a listing is to run; the request waits for it */
+    bool guess, from_flat; /* these three: as in struct listing */
+    struct flat_page *flat;
+};
+struct import_plan import_plan(struct import_directory *d, const struct master_import_wait *w, uint64_t now);
 
 /* --- master_import_bookmark.c */
 /* Before the first page: go on where an earlier listing stopped, if that one is recent enough for all who wait. */
@@ -110,6 +137,7 @@ void import_idle(struct import_directory *d);
 void import_directory_free(struct import_directory *d);
 /* What keys of its names begin with, below the attachment's URI. */
 struct text import_prefix_of(const struct import_directory *d);
+const struct flat_page *import_flat_page_of(const struct import_directory *d, uint64_t oldest_ns); /* NULL: none */
 
 void import_wait_end(struct master_import_wait *w, int result);
 void import_waits_end(struct list *waits, int result);
@@ -139,6 +167,8 @@ void import_listing_swept(struct listing *l, int error);
 /* --- master_import_look.c */
 /* Let w wait for its name alone. */
 void import_look_for(struct import_directory *d, struct master_import_wait *w);
+void import_look_instead(struct import_directory *d, struct master_import_wait *w); /* of waiting for the listing */
+void import_look_cancel(struct import_look *k);
 void import_look_imported(struct import_look *k, int error);
 /* Does somebody wait for this name since then, or longer? */
 bool import_looking_since(const struct import_directory *d, struct text name, uint64_t since_ns);

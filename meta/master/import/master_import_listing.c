@@ -20,12 +20,14 @@
 #define READY_LOW    (PAGE_KEYS / 2) /* names not imported yet, below which the next page is asked for */
 #define PAUSE_MAX_NS (50 * NS_PER_MS)
 #define LIST_NS      (15 * NS_PER_S) /* without a new name; a page that brought some is asked for again */
+#define FLAT_NS      (2 * NS_PER_S)  /* for a flat page; then the directory is listed alone */
 
 static void listing_pump(struct listing *l);
 
 static void listing_free(struct listing *l)
 {
     import_names_fini(&l->names);
+    flat_page_free(l->flat);
     import_seen_fini(&l->seen);
     import_batch_free(l->filling);
     for (struct list *e; (e = list_pop_front(&l->ready));)
@@ -43,6 +45,7 @@ void import_listing_next(struct master_import *m)
         struct listing *l = list_entry(list_pop_front(&m->queued), struct listing, link);
         l->begun = true;
         l->asked_ns = clock_ns();
+        l->needed_ns = l->guess ? 0 : l->asked_ns;
         list_for_each (e, &l->of->waits)
             l->tells |= list_entry(e, struct master_import_wait, link)->changes != NULL;
         import_bookmark_resume(l);
@@ -84,15 +87,27 @@ static void note_left_out(struct listing *l)
                              name);
 }
 
+/* A guess takes longer than a look-up, or has failed. */
+static void release_waits(struct listing *l)
+{
+    assert(l->guess);
+    while (!list_empty(&l->of->waits))
+        import_look_instead(l->of, list_entry(l->of->waits.next, struct master_import_wait, link));
+}
+
 /* It is over, with the first error it met. */
 static void listing_end(struct listing *l)
 {
     struct import_directory *d = l->of;
     struct master_import *m = d->import;
     int error = l->error;
-    d->names = l->names_before + l->seen.count;
-    if (error == 0)
+    d->listed = error == 0 && !l->more;
+    d->names = max(l->names_before + l->seen.count, d->listed ? 0 : d->names);
+    d->credit = d->period_ns = 0;
+    if (d->listed)
         note_left_out(l);
+    else if (l->guess)
+        release_waits(l);
     answer_waits(l, error);
     loop_timer_stop(m->loop, &l->pause);
     list_remove(&l->link);
@@ -207,7 +222,53 @@ static void listing_page_done(struct ufs_op *op)
         r = listing_last(l);
     if (r < 0 || l->failed)
         return import_listing_fail(l, r);
+    if (l->guess && l->more) {
+        d->names = max(d->names, (uint64_t)IMPORT_PAGE_KEYS);
+        release_waits(l);
+    }
     listing_pump(l);
+}
+
+static int flat_each(struct ufs_op *op, const struct ufs_entry *e)
+{
+    return flat_page_add(container_of(op, struct listing, op)->flat, e);
+}
+
+/* A failure says nothing of the directory: a policy may forbid listings of the tree above it. */
+static void flat_done(struct ufs_op *op)
+{
+    struct listing *l = container_of(op, struct listing, op);
+    l->asking = false;
+    l->flat->last = !op->more;
+    l->from_flat = op->result == 0 && !op->unordered;
+    l->oldest_ns = l->flat->asked_ns;
+    if (l->from_flat)
+        import_flat_keep(&l->of->import->flat, take(l->flat));
+    l->flat = flat_page_free(l->flat);
+    if (l->failed || op->result == -ECANCELED)
+        return import_listing_fail(l, op->result);
+    listing_pump(l);
+}
+
+static void flat_ask(struct listing *l, struct ufs *u)
+{
+    const struct text after = import_text(&l->flat->after);
+    l->flat->asked_ns = clock_ns();
+    l->op = (struct ufs_op){.deadline_ns = l->flat->asked_ns + FLAT_NS, .one_page = true};
+    ufs_list(u, &l->op, (struct text){after.p, l->flat->tree_n}, after, IMPORT_PAGE_KEYS, true, flat_each, flat_done);
+}
+
+/* If a flat page has the directory, the listing is as old as that page. */
+static int flat_take(struct listing *l)
+{
+    const struct flat_page *p = import_flat_page_of(l->of, l->oldest_ns);
+    l->from_flat = false;
+    if (!p)
+        return 0;
+    l->more = false;
+    l->asked_ns = l->page_ns = p->asked_ns;
+    int r = flat_page_list(p, import_prefix_of(l->of), &l->op, listing_each);
+    return r < 0 ? r : listing_last(l);
 }
 
 static int listing_ask(struct listing *l)
@@ -218,6 +279,12 @@ static int listing_ask(struct listing *l)
     if (r < 0)
         return r;
     l->asking = true;
+    if (l->flat) {
+        flat_ask(l, u);
+        return 0;
+    }
+    d->credit -= l->guess;
+    l->op.one_page = l->guess;
     l->more = l->progress = false;
     l->page_ns = clock_ns();
     l->op.deadline_ns = l->page_ns + LIST_NS;
@@ -231,11 +298,14 @@ static int listing_ask(struct listing *l)
 static void listing_pump(struct listing *l)
 {
     struct list *e;
-    if (l->more && !l->asking && l->ready_names <= READY_LOW) {
-        int r = listing_ask(l);
-        if (r < 0)
-            return import_listing_fail(l, r);
-    }
+    const bool may_ask = !l->guess || l->flat || l->of->credit;
+    int r = l->from_flat ? flat_take(l) : 0;
+    if (r == 0 && may_ask && l->more && !l->asking && l->ready_names <= READY_LOW)
+        r = listing_ask(l);
+    if (r < 0)
+        return import_listing_fail(l, r);
+    if (!may_ask && l->more && !l->asking && !l->importing && list_empty(&l->ready))
+        return listing_end(l);
     if (l->importing || loop_timer_running(&l->pause) || !(e = list_pop_front(&l->ready)))
         return;
     struct master_import_batch *b = list_entry(e, struct master_import_batch, link);

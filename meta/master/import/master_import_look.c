@@ -88,6 +88,7 @@ static int look_remove(struct import_look *k)
     }
     b->look = k;
     k->other = true;
+    k->of->import->forgotten_ns = clock_ns(); /* a flat page may still have it */
     import_batch_seal(b);
     import_batch_give(b);
     return 0;
@@ -113,8 +114,7 @@ static void look_listed(struct ufs_op *op)
 {
     struct import_look *k = container_of(op, struct import_look, op);
     int r = import_said(op->result);
-    k->asking = false;
-    if (r == 0 && k->key.n == 0) { /* of a directory without a name, its directory was not asked for */
+    if (r == 0) {
         r = k->beside ? 0 : -ENOENT;
         k->found.type = UFS_DIRECTORY;
         k->beside = false;
@@ -122,7 +122,7 @@ static void look_listed(struct ufs_op *op)
     look_go_on(k, r);
 }
 
-/* Of an object store: may there be objects below what is an object? */
+/* The empty name in the root: are there keys that begin with a slash? */
 static int look_for_directory(struct import_look *k)
 {
     struct ufs *u;
@@ -131,7 +131,6 @@ static int look_for_directory(struct import_look *k)
         r = master_ufs_of(k->of->import->ufs, k->of->attachment, &u);
     if (r < 0)
         return r;
-    k->asking = true;
     ufs_list(u, &k->op, (struct text){(const char *)k->key.p, (uint32_t)k->key.n}, (struct text){0}, 1, false, look_any,
              look_listed);
     k->key.n--; /* the call has made its own copy */
@@ -139,14 +138,6 @@ static int look_for_directory(struct import_look *k)
 }
 
 /* ---- what the metadata of an object or of a directory's marker records ---- */
-
-static void look_has_object(struct import_look *k, int r)
-{
-    if (r == 0 && k->found.type != UFS_DIRECTORY)
-        r = look_for_directory(k);
-    if (!k->asking)
-        look_go_on(k, r);
-}
 
 static int look_take_target(struct ufs_op *op, const void *p, size_t n)
 {
@@ -162,12 +153,11 @@ static int look_forgive(int r)
 static void look_target_read(struct ufs_op *op)
 {
     struct import_look *k = container_of(op, struct import_look, op);
-    k->asking = false;
     if (op->result == 0 && !memchr(k->extra.p, 0, k->extra.n)) {
         k->found.type = UFS_SYMLINK;
         k->found.target = (struct text){(const char *)k->extra.p, (uint32_t)k->extra.n};
     }
-    look_has_object(k, look_forgive(op->result));
+    look_go_on(k, look_forgive(op->result));
 }
 
 static void look_described(struct ufs_op *op)
@@ -176,20 +166,19 @@ static void look_described(struct ufs_op *op)
     struct ufs *u;
     const uint64_t size = k->found.identity.size;
     int r = look_forgive(op->result);
-    k->asking = op->attributes = false;
+    op->attributes = false;
     if (op->result < 0)
-        return look_has_object(k, r);
+        return look_go_on(k, r);
     ufs_entry_restore(&k->found, &op->entry.metadata);
     if (S_ISLNK(k->found.mode) && size && size < PATH_MAX) {
         r = master_ufs_of(k->of->import->ufs, k->of->attachment, &u);
-        k->asking = r == 0;
-        if (k->asking)
+        if (r == 0)
             return ufs_get(u, op, (struct text){(const char *)k->key.p, (uint32_t)k->key.n}, &k->found.identity, 0,
                            size, look_take_target, look_target_read);
     } else if (op->entry.xattrs.n && (r = buf_append(&k->extra, op->entry.xattrs.p, op->entry.xattrs.n)) == 0) {
         k->found.xattrs = (struct text){(const char *)k->extra.p, (uint32_t)k->extra.n};
     }
-    look_has_object(k, r);
+    look_go_on(k, r);
 }
 
 static int look_describe(struct import_look *k)
@@ -200,7 +189,7 @@ static int look_describe(struct import_look *k)
     if (r < 0)
         return r;
     k->key.n--;
-    k->asking = k->op.attributes = true;
+    k->op.attributes = true;
     ufs_stat(u, &k->op, (struct text){(const char *)k->key.p, (uint32_t)k->key.n + (k->found.type == UFS_DIRECTORY)},
              look_described);
     return 0;
@@ -208,21 +197,43 @@ static int look_describe(struct import_look *k)
 
 /* ---- one name ---- */
 
-static void look_statted(struct ufs_op *op)
+/* In a bucket, the questions for an object and for a directory travel at the same time. Returns what they say together. */
+static int look_join(struct import_look *k)
 {
-    struct import_look *k = container_of(op, struct import_look, op);
+    const int object = import_said(k->op.result), directory = import_said(k->below.result);
+    k->beside = object == 0 && directory == 0;
+    if (object == -ENOENT) {
+        k->found = k->below.entry;
+        return directory;
+    }
+    return object < 0 || directory == -ENOENT ? object : directory;
+}
+
+static void look_answered(struct import_look *k)
+{
     struct import_directory *d = k->of;
-    k->asking = false;
-    master_ufs_note(d->import->ufs, d->attachment, op->result, op->message);
-    k->found = op->entry;
-    int r = import_said(op->result);
-    if (r < 0 || ufs_abilities(op->ufs) & UFS_HAS_TREE)
-        return look_go_on(k, r);
+    if (--k->questions)
+        return;
+    const bool in_bucket = k->op.seek == UFS_SEEK_OBJECT;
+    const struct ufs_op *telling = in_bucket && k->op.result == -ENOENT ? &k->below : &k->op;
+    master_ufs_note(d->import->ufs, d->attachment, telling->result, telling->message);
+    k->found = k->op.entry;
+    int r = in_bucket ? look_join(k) : import_said(k->op.result);
     bool recorded = k->found.type == UFS_DIRECTORY || k->found.metadata.mode || k->found.metadata.mtime_ns;
-    if (!recorded || !master_ufs_restores(d->import->ufs, d->attachment))
-        look_has_object(k, 0);
+    if (r < 0 || !in_bucket || !recorded || !master_ufs_restores(d->import->ufs, d->attachment))
+        look_go_on(k, r);
     else if ((r = look_describe(k)) < 0)
         look_end(k, r);
+}
+
+static void look_statted(struct ufs_op *op)
+{
+    look_answered(container_of(op, struct import_look, op));
+}
+
+static void look_below_statted(struct ufs_op *op)
+{
+    look_answered(container_of(op, struct import_look, below));
 }
 
 /* The key a name stands for, after the prefix. Errors: -ENOENT: there can be none. */
@@ -247,9 +258,14 @@ static int look_ask(struct import_look *k)
         r = master_ufs_of(d->import->ufs, d->attachment, &u);
     if (r < 0)
         return r;
-    k->asking = true;
-    k->op.attributes = ufs_abilities(u) & UFS_HAS_TREE && master_ufs_restores(d->import->ufs, d->attachment);
-    ufs_stat(u, &k->op, (struct text){(const char *)k->key.p, (uint32_t)k->key.n}, look_statted);
+    const bool in_bucket = !(ufs_abilities(u) & UFS_HAS_TREE);
+    k->op.attributes = !in_bucket && master_ufs_restores(d->import->ufs, d->attachment);
+    k->op.seek = in_bucket ? UFS_SEEK_OBJECT : UFS_SEEK_ANY;
+    k->below = (struct ufs_op){.deadline_ns = k->op.deadline_ns, .seek = UFS_SEEK_DIRECTORY};
+    k->questions = 1 + in_bucket;
+    ufs_stat(u, &k->op, import_text(&k->key), look_statted);
+    if (in_bucket)
+        ufs_stat(u, &k->below, import_text(&k->key), look_below_statted);
     return 0;
 }
 
@@ -295,4 +311,18 @@ void import_look_for(struct import_directory *d, struct master_import_wait *w)
     int r = look_ask(k);
     if (r < 0)
         look_end(k, r);
+}
+
+void import_look_instead(struct import_directory *d, struct master_import_wait *w)
+{
+    assert(w->name.n && w->of_listing);
+    w->of_listing = false;
+    list_remove(&w->link);
+    import_look_for(d, w);
+}
+
+void import_look_cancel(struct import_look *k)
+{
+    ufs_cancel(&k->op);
+    ufs_cancel(&k->below);
 }

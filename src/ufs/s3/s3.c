@@ -26,7 +26,11 @@ static void s3_stat(struct ufs *u, struct ufs_op *op, struct text key)
 {
     /* HEAD of the bucket's root would ask for something else. */
     bool root = key.n == 0;
-    s3_job_send(s3_job_new(op, root ? S3_CHECK : S3_STAT, key));
+    struct s3_job *j = s3_job_new(op, root ? S3_CHECK : S3_STAT, key);
+    if (!root && op->seek == UFS_SEEK_DIRECTORY)
+        s3_job_seek_directory(j);
+    else
+        s3_job_send(j);
     if (root)
         op->entry.type = UFS_DIRECTORY;
 }

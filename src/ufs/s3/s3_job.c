@@ -279,13 +279,9 @@ static int found_range(struct s3_job *j)
     return 0;
 }
 
-static int list_behind_stat(struct s3_job *j)
+int s3_job_seek_directory(struct s3_job *j)
 {
-    char *key = realloc(j->key, j->key_n + 2);
-    if (!key)
-        return -ENOMEM;
-    memcpy(key + j->key_n, "/", 2);
-    j->key = key;
+    memcpy(j->key + j->key_n, "/", 2);
     j->key_n++;
     j->kind = S3_STAT_LIST;
     j->attempts = 0;
@@ -367,8 +363,8 @@ static int on_failure(struct s3_job *j, const char *code)
     case 404:
         if (strcmp(code, "NoSuchBucket") == 0 || s3_kind_of(j)->verb == UFS_LIST)
             return -CV_UFS_FAILED;
-        if (j->kind == S3_STAT && !j->op->attributes)
-            return list_behind_stat(j);
+        if (j->kind == S3_STAT && !j->op->attributes && j->op->seek == UFS_SEEK_ANY)
+            return s3_job_seek_directory(j);
         return *j->if_match ? -CV_STALE_IDENTITY : -ENOENT;
     case 304:
     case 409:
@@ -494,7 +490,7 @@ struct s3_job *s3_job_new(struct ufs_op *op, enum s3_kind kind, struct text key)
 {
     struct s3_job *j = calloc(1, sizeof(*j));
     size_t prefix_n = strlen(op->ufs->prefix);
-    if (!j || !(j->key = malloc(prefix_n + key.n + 1)))
+    if (!j || !(j->key = malloc(prefix_n + key.n + sizeof("/"))))
         log_fatal(-ENOMEM, "start an operation on %s", op->ufs->uri);
     memcpy(j->key, op->ufs->prefix, prefix_n);
     if (key.n)

@@ -121,6 +121,8 @@ static inline struct s3 *s3_of(const struct s3_job *j)
 struct s3_job *s3_job_new(struct ufs_op *op, enum s3_kind kind, struct text key);
 /* Build and send what it wants next; the operation ends when that has come to its end. */
 void s3_job_send(struct s3_job *j);
+/* A stat goes on with the question whether keys lie below its key. Returns 1. */
+int s3_job_seek_directory(struct s3_job *j);
 /* End the operation; nothing of it is in flight. The job is gone. */
 void s3_job_end(struct s3_job *j, int result);
 

@@ -15,6 +15,7 @@
 #define ENTRIES_MAX 10000 /* servers give 1000; what gives more than this is not S3 */
 
 struct s3_page {
+    bool unordered;
     XML_Parser parser;
     struct s3_page_entry *entries;
     size_t count, capacity;
@@ -231,10 +232,11 @@ int s3_page_end(struct s3_page *p, const struct s3_page_entry **ret, size_t *ret
         if (p->url_encoded)
             e->key_n = url_decode_form(e->key, e->key_n);
         e->entry.key = (struct text){e->key, (uint32_t)e->key_n};
+        p->unordered |= i && by_key(e - 1, e) > 0;
     }
     if (p->url_encoded)
         p->marker[url_decode_form(p->marker, strlen(p->marker))] = '\0';
-    if (p->count)
+    if (p->unordered)
         qsort(p->entries, p->count, sizeof(*p->entries), by_key);
     return 0;
 }
@@ -255,6 +257,7 @@ struct s3_page_rest s3_page_rest(const struct s3_page *p)
         .more = p->truncated || (*p->token && !p->whole),
         .first_version = p->has_marker && !p->has_count && !*p->token,
         .marker = p->marker,
+        .unordered = p->unordered,
     };
 }
 

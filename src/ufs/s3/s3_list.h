@@ -37,6 +37,7 @@ struct s3_page_rest {
     bool more;          /* there are some */
     bool first_version; /* this is an answer of the first version of the API */
     const char *marker; /* they begin after this key; "": it does not say. Borrowed */
+    bool unordered;     /* its own entries had to be sorted */
 };
 struct s3_page_rest s3_page_rest(const struct s3_page *p);
 

@@ -129,10 +129,14 @@ int s3_take_page(struct s3_job *j)
         j->op->entry = (struct ufs_entry){.type = UFS_DIRECTORY};
         return 0;
     }
+    j->op->unordered |= j->recursive && rest.unordered;
     r = j->kind == S3_LIST ? give(j, entries, count) : 0;
     if (r)
         return r < 0 ? r : 0;
     if (!rest.more)
         return j->kind == S3_STAT_LIST ? -ENOENT : 0;
+    j->op->more = j->given && (j->op->one_page || j->given == j->max);
+    if (j->op->more)
+        return 0;
     return go_behind(j, token, count ? entries[count - 1].entry.key : (struct text){0});
 }

@@ -1,0 +1,191 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "meta/master/import/master_import_flat.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/bound.h"
+#include "base/clock.h"
+
+#define KEEP_NS      (60 * NS_PER_S) /* pages and credit */
+#define PAGE_PRICE   8u
+#define FOUND_CREDIT 4u
+#define CREDIT_MAX   (4 * PAGE_PRICE)
+
+struct flat_object {
+    uint32_t key_at, key_n;
+    struct ufs_identity identity;
+};
+
+/* ---- one page ---- */
+
+static size_t count_of(const struct flat_page *p)
+{
+    return p->objects.n / sizeof(struct flat_object);
+}
+
+static const struct flat_object *object_at(const struct flat_page *p, size_t i)
+{
+    return (const struct flat_object *)p->objects.p + i;
+}
+
+static struct text key_at(const struct flat_page *p, size_t i)
+{
+    return (struct text){(const char *)p->keys.p + object_at(p, i)->key_at, object_at(p, i)->key_n};
+}
+
+static bool is_below(struct text key, struct text prefix)
+{
+    return key.n >= prefix.n && (!prefix.n || memcmp(key.p, prefix.p, prefix.n) == 0);
+}
+
+static size_t first_from(const struct flat_page *p, struct text key)
+{
+    size_t low = 0, high = count_of(p);
+    while (low < high) {
+        size_t middle = (low + high) / 2;
+        if (text_compare(key_at(p, middle), key) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+/* A directory without a key in the page is newer than the page. */
+static bool has_directory(const struct flat_page *p, struct text prefix)
+{
+    if (text_compare(prefix, import_text(&p->after)) <= 0)
+        return false;
+    size_t first = first_from(p, prefix);
+    return first < count_of(p) && is_below(key_at(p, first), prefix) &&
+           (p->last || !is_below(key_at(p, count_of(p) - 1), prefix));
+}
+
+/* '.' comes just before '/', so the page begins with the directory's first key, or very few keys earlier. */
+static struct flat_page *flat_page_new(uint32_t attachment, struct text prefix, uint32_t tree_n)
+{
+    struct flat_page *p = calloc(1, sizeof(*p));
+    if (!p || buf_printf(&p->after, "%.*s.~", (int)prefix.n - 1, prefix.p) < 0)
+        return flat_page_free(p);
+    p->attachment = attachment;
+    p->tree_n = tree_n;
+    return p;
+}
+
+struct flat_page *flat_page_free(struct flat_page *p)
+{
+    if (!p)
+        return NULL;
+    buf_fini(&p->after);
+    buf_fini(&p->objects);
+    buf_fini(&p->keys);
+    free(p);
+    return NULL;
+}
+
+int flat_page_add(struct flat_page *p, const struct ufs_entry *e)
+{
+    const struct flat_object o = {(uint32_t)p->keys.n, e->key.n, e->identity};
+    int r = buf_append(&p->keys, e->key.p, e->key.n);
+    return r < 0 ? r : buf_append(&p->objects, &o, sizeof(o));
+}
+
+int flat_page_list(const struct flat_page *p, struct text prefix, struct ufs_op *op,
+                   int (*each)(struct ufs_op *, const struct ufs_entry *))
+{
+    struct text given = TEXT("");
+    int r = 0;
+    for (size_t i = first_from(p, prefix); r == 0 && i < count_of(p) && is_below(key_at(p, i), prefix); i++) {
+        struct ufs_entry e = {.key = key_at(p, i), .type = UFS_FILE, .identity = object_at(p, i)->identity};
+        const char *slash = memchr(e.key.p + prefix.n, '/', e.key.n - prefix.n);
+        if (slash)
+            e = (struct ufs_entry){.key = {e.key.p, (uint32_t)(slash + 1 - e.key.p)}, .type = UFS_DIRECTORY};
+        bool is_marker = e.key.n == prefix.n && !e.identity.size;
+        if (!is_marker && !text_equal(e.key, given))
+            r = each(op, &e);
+        given = e.key;
+    }
+    return r;
+}
+
+/* ---- all pages ---- */
+
+void import_flat_init(struct import_flat *f)
+{
+    *f = (struct import_flat){0};
+    list_init(&f->pages);
+}
+
+static void drop_oldest(struct import_flat *f)
+{
+    struct flat_page *p = list_entry(f->pages.prev, struct flat_page, link);
+    list_remove(&p->link);
+    f->page_count--;
+    flat_page_free(p);
+}
+
+void import_flat_fini(struct import_flat *f)
+{
+    for (struct list *e; (e = list_pop_front(&f->pages));)
+        flat_page_free(list_entry(e, struct flat_page, link));
+    for (size_t i = 0; i < array_size(f->accounts); i++)
+        buf_fini(&f->accounts[i].previous);
+}
+
+void import_flat_keep(struct import_flat *f, struct flat_page *p)
+{
+    list_push_front(&f->pages, &p->link);
+    if (++f->page_count > bound(master_flat_pages))
+        drop_oldest(f);
+}
+
+const struct flat_page *import_flat_find(const struct import_flat *f, uint32_t attachment, struct text prefix,
+                                         uint64_t oldest_ns, uint64_t now)
+{
+    list_for_each (e, &f->pages) {
+        const struct flat_page *p = list_entry(e, struct flat_page, link);
+        if (p->attachment == attachment && p->asked_ns >= oldest_ns && p->asked_ns + KEEP_NS > now &&
+            has_directory(p, prefix))
+            return p;
+    }
+    return NULL;
+}
+
+/* ---- credit ---- */
+
+static struct flat_account *account_of(struct import_flat *f, uint32_t attachment, uint64_t now)
+{
+    struct flat_account *a = &f->accounts[attachment % array_size(f->accounts)];
+    if (a->attachment != attachment || a->visited_ns + KEEP_NS < now)
+        a->previous.n = a->credit = 0;
+    a->attachment = attachment;
+    a->visited_ns = now;
+    return a;
+}
+
+/* The length of the nearest directory above prefix that holds other, too. */
+static uint32_t common_tree(struct text prefix, struct text other)
+{
+    uint32_t n = 0;
+    for (uint32_t i = 0; i + 1 < prefix.n && i < other.n && prefix.p[i] == other.p[i]; i++)
+        if (prefix.p[i] == '/')
+            n = i + 1;
+    return n;
+}
+
+struct flat_page *import_flat_visit(struct import_flat *f, uint32_t attachment, struct text prefix, bool found,
+                                    uint64_t now)
+{
+    struct flat_account *a = account_of(f, attachment, now);
+    const bool descends = is_below(prefix, import_text(&a->previous)); /* one path is no walk, however deep it is */
+    a->credit = min(a->credit + (found ? FOUND_CREDIT : !descends), CREDIT_MAX);
+    if (found || !prefix.n)
+        return NULL;
+    const uint32_t tree_n = common_tree(prefix, import_text(&a->previous));
+    a->previous.n = 0;
+    if (buf_append(&a->previous, prefix.p, prefix.n) < 0 || a->credit < PAGE_PRICE)
+        return NULL;
+    a->credit -= PAGE_PRICE;
+    return flat_page_new(attachment, prefix, tree_n);
+}

@@ -1,0 +1,59 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Pages of flat listings. A bucket lists 1,000 keys of many directories for the price of one directory. So when programs visit many
+ * directories, a listing asks for a flat page that begins at its directory. The page stays here for a minute, and answers for every
+ * directory whose keys it has completely. Names enter the namespace only when somebody wants their directory.
+ *
+ * An attachment pays for pages with credit: eight visited directories buy one, and so do two that a page has answered for.
+ *
+ * No I/O. Prefixes are keys of directories, with a final '/'. Owner: the thread ufs.
+ */
+#pragma once
+
+#include "base/list.h"
+#include "ufs/ufs.h"
+
+static inline struct text import_text(const struct buf *b)
+{
+    return (struct text){(const char *)b->p, (uint32_t)b->n};
+}
+
+struct flat_page {
+    struct list link;
+    uint32_t attachment;
+    uint64_t asked_ns;
+    struct buf after; /* it has the keys after this one */
+    uint32_t tree_n;  /* that share so many bytes with it */
+    bool last;        /* all of them; otherwise up to its last key */
+    struct buf objects, keys;
+};
+
+struct flat_account {
+    uint32_t attachment, credit;
+    uint64_t visited_ns;
+    struct buf previous; /* the last directory that no page had */
+};
+
+struct import_flat {
+    struct list pages; /* the newest first */
+    uint32_t page_count;
+    struct flat_account accounts[16];
+};
+
+void import_flat_init(struct import_flat *f);
+void import_flat_fini(struct import_flat *f);
+
+/* A page that has all keys of the directory, and was asked for at oldest_ns or later; or NULL. */
+const struct flat_page *import_flat_find(const struct import_flat *f, uint32_t attachment, struct text prefix,
+                                         uint64_t oldest_ns, uint64_t now);
+/* A program has come to this directory; found: a page has it. Returns an empty page to be asked for, or NULL. */
+struct flat_page *import_flat_visit(struct import_flat *f, uint32_t attachment, struct text prefix, bool found,
+                                    uint64_t now);
+/* Takes over a filled page. */
+void import_flat_keep(struct import_flat *f, struct flat_page *p);
+
+struct flat_page *flat_page_free(struct flat_page *p);
+int flat_page_add(struct flat_page *p, const struct ufs_entry *e); /* in the order of keys. Errors: -ENOMEM */
+/* Gives what ufs_list() would give for the directory. Errors: those of each. */
+int flat_page_list(const struct flat_page *p, struct text prefix, struct ufs_op *op,
+                   int (*each)(struct ufs_op *, const struct ufs_entry *));

@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Chooses between a look-up, a directory's listing and a flat listing, by what has been spent so far.
+ *
+ * A look-up in a bucket takes two requests, and gives its directory a credit of two pages. When the credit covers the pages that the
+ * directory is expected to have, a *guess* lists it. A guess ends when the credit is used up, and the next one waits for twice as much.
+ * So guesses at most double the requests (the ski rental rule: Karlin et al., "Competitive snoopy caching", 1988). A request for one name
+ * waits for one page at most.
+ *
+ * Where the price of a page is not known, or its answer serves only one request, a burst of look-ups begins a whole listing.
+ */
+#include "base/bound.h"
+#include "base/clock.h"
+#include "base/hash.h"
+#include "meta/master/import/master_import_internal.h"
+
+#define BURST_LOOKS  8u /* within a second; one more for each page of the directory */
+#define LOOK_CREDIT  2u
+#define FIRST_CREDIT (3 * LOOK_CREDIT) /* for a directory of unknown size */
+
+static bool is_burst(struct import_directory *d, uint64_t now)
+{
+    if (now - d->window_ns > NS_PER_S) {
+        d->window_ns = now;
+        d->window_looks = 0;
+    }
+    return ++d->window_looks > BURST_LOOKS + d->names / IMPORT_PAGE_KEYS;
+}
+
+static enum master_ufs_guess guess_of(const struct import_directory *d, const struct master_import_wait *w)
+{
+    enum master_ufs_guess guess =
+        w->staleness_ns < NS_PER_S ? GUESS_NOTHING : master_ufs_guess(d->import->ufs, d->attachment);
+    return guess == GUESS_LISTED && !d->listed ? GUESS_NOTHING : guess;
+}
+
+static uint64_t price_of(const struct import_directory *d)
+{
+    uint64_t pages = d->names / IMPORT_PAGE_KEYS + 1;
+    return d->listed ? pages : max(2 * pages, (uint64_t)FIRST_CREDIT);
+}
+
+/* Credit lasts as long as the answers that it was paid for. Returns whether a new period begins. */
+static bool open_period(struct import_directory *d, const struct master_import_wait *w, uint64_t now)
+{
+    if (d->period_ns && (now - d->period_ns <= w->staleness_ns || d->listing))
+        return false;
+    d->period_ns = now;
+    d->credit = d->last_name = 0;
+    return true;
+}
+
+/* A program that polls for one name has no use for the others. */
+static void add_credit(struct import_directory *d, const struct master_import_wait *w, bool burst)
+{
+    uint64_t name = w->name.n ? hash_bytes(0, w->name.p, w->name.n) : 0;
+    if (name && (name != d->last_name || burst))
+        d->credit += LOOK_CREDIT;
+    d->last_name = name;
+    d->credit = max(d->credit, (uint64_t)w->uses * LOOK_CREDIT);
+}
+
+/* Guesses leave a quarter of the listings to those who need one. */
+static bool has_room(const struct master_import *m)
+{
+    return m->running < bound(master_listings) - bound(master_listings) / 4;
+}
+
+struct import_plan import_plan(struct import_directory *d, const struct master_import_wait *w, uint64_t now)
+{
+    struct master_import *m = d->import;
+    const bool needs_all = !w->name.n && !w->uses, burst = w->name.n && is_burst(d, now);
+    const enum master_ufs_guess guess = guess_of(d, w);
+    if (guess == GUESS_NOTHING)
+        return (struct import_plan){.lists = needs_all || burst, .waits = needs_all || burst};
+
+    const bool arrives = open_period(d, w, now) || !w->name.n, is_small = d->names < IMPORT_PAGE_KEYS;
+    struct import_plan plan = {.lists = needs_all, .waits = needs_all, .guess = !needs_all};
+    add_credit(d, w, burst);
+    if (d->listing) {
+        plan.waits |= w->name.n && is_small && (d->listed || d->listing->guess) && d->listing->asked_ns >= w->oldest_ns;
+        return plan;
+    }
+    if (plan.guess && !has_room(m))
+        return plan;
+    if (guess == GUESS_ALL && is_small) {
+        plan.from_flat = import_flat_page_of(d, w->oldest_ns) != NULL;
+        if (arrives)
+            plan.flat = import_flat_visit(&m->flat, d->attachment, import_prefix_of(d), plan.from_flat, now);
+    }
+    plan.lists |= plan.from_flat || plan.flat || d->credit >= price_of(d);
+    plan.waits |= plan.lists && w->name.n && is_small;
+    return plan;
+}

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The attachment parameter prefetch: may we fetch names and files that nobody has asked for yet? */
+#pragma once
+
+#include "base/text.h"
+
+#define ATTACHMENT_PREFETCH "prefetch"
+
+/* Both take any parameter. */
+static inline bool attachment_prefetch_is_off(struct text name, struct text value)
+{
+    return text_equal(name, TEXT(ATTACHMENT_PREFETCH)) && text_equal(value, TEXT("no"));
+}
+
+static inline bool attachment_prefetch_is_bad(struct text name, struct text value)
+{
+    return text_equal(name, TEXT(ATTACHMENT_PREFETCH)) && value.n && !text_equal(value, TEXT("yes")) &&
+           !text_equal(value, TEXT("no"));
+}

@@ -1,0 +1,67 @@
+# A cluster before a bucket whose requests are counted by tests/s3/far: `load distant` after `load lib` and `load s3`.
+
+setup_file() {
+    s3_install
+}
+
+teardown() {
+    rm -f shut
+    cv local down --force --dir c 3>&- || true
+    end_started
+}
+
+c() {
+    cv --dir c "$@"
+}
+
+far_start() { # [OPTION...]
+    local port
+    s3_start data
+    port=$(free_port)
+    start far "$CV_ROOT/tests/s3/far" --listen "$port" --to "$s3_port" --ms 0 --mib 10000 "$@"
+    until_ok 20 grep -q ready far.log
+    s3_params[1]=endpoint=http://127.0.0.1:$port
+    count_anew
+}
+
+# Objects TOP/dNNN/fNNNN that begin with their key. Prints the keys.
+objects() { # TOP DIRECTORIES FILES [BYTES]
+    python3 - "$s3_data/data" "$@" <<'END'
+import os, sys
+root, top, directories, files, size = (sys.argv[1:] + ["0"])[:5]
+for d in range(int(directories)):
+    os.makedirs(f"{root}/{top}/d{d:03}")
+    for key in (f"{top}/d{d:03}/f{f:04}" for f in range(int(files))):
+        with open(f"{root}/{key}", "w") as f:
+            f.write(key + "\n")
+            f.truncate(int(size) or None)
+        print(key)
+END
+}
+
+attach() { # [OPTION...]
+    cv local up --dir c --capacity "${capacity:-1GiB}" 3>&-
+    c mount s3://data :/s "${s3_params[@]}" "$@"
+    count_anew
+}
+
+count_anew() {
+    wc -l <far.log >counted
+}
+
+requests() { # [VERBS]
+    tail -n +$(($(<counted) + 1)) far.log | grep -cE "^(${1:-[A-Z]+}) " || true
+}
+
+at_most() { # COUNT [VERBS]
+    echo "$(requests "${2:-}") requests ${2:-}, $1 are allowed"
+    [ "$(requests "${2:-}")" -le "$1" ]
+}
+
+at_least() { # COUNT [VERBS]
+    [ "$(requests "${2:-}")" -ge "$1" ]
+}
+
+shuffled() {
+    python3 -c 'import random, sys; lines = list(sys.stdin); random.Random(1).shuffle(lines); print(end="".join(lines))'
+}
