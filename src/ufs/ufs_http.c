@@ -28,7 +28,8 @@ struct ufs_http {
     CURLM *multi;
     struct loop_timer timer;
     struct list requests, waiting; /* with libcurl, and on their way to done; for a connection */
-    unsigned connections, travelling;
+    struct ufs_line line;
+    unsigned travelling, turns;
     char *ca_file; /* NULL: the system's */
     bool insecure;
     char no_proxy[4096];
@@ -159,7 +160,7 @@ int ufs_http_new(struct loop *loop, const struct ufs_http_options *o, struct ufs
         return -ENOMEM;
     }
     h->loop = loop;
-    h->connections = o->connections;
+    ufs_line_init(&h->line, o->connections);
     h->insecure = o->insecure;
     ufs_http_no_proxy(h->no_proxy, sizeof(h->no_proxy));
     list_init(&h->requests);
@@ -169,9 +170,14 @@ int ufs_http_new(struct loop *loop, const struct ufs_http_options *o, struct ufs
     curl_multi_setopt(h->multi, CURLMOPT_SOCKETDATA, h);
     curl_multi_setopt(h->multi, CURLMOPT_TIMERFUNCTION, timer_function);
     curl_multi_setopt(h->multi, CURLMOPT_TIMERDATA, h);
-    curl_multi_setopt(h->multi, CURLMOPT_MAXCONNECTS, (long)o->connections);
+    curl_multi_setopt(h->multi, CURLMOPT_MAXCONNECTS, (long)h->line.most);
     *ret = h;
     return 0;
+}
+
+unsigned ufs_http_limit(const struct ufs_http *h)
+{
+    return h->line.limit;
 }
 
 void ufs_http_close(struct ufs_http *h, void (*closed)(void *arg), void *arg)
@@ -231,6 +237,9 @@ static size_t on_header(char *line, size_t size, size_t count, void *user)
         q->etag[0] = '\0';
         q->mtime_ns = 0;
         q->length = q->range_start = q->range_total = -1;
+        if (!q->connected)
+            ufs_line_answered(&q->http->line, q->kind, clock_ns() - q->sent_ns);
+        loop_timer_stop(q->http->loop, &q->timer);
         q->connected = true;
     } else if (header_value(line, n, "etag", &v)) {
         q->weak_etag = v.n > 2 && v.p[0] == 'W' && v.p[1] == '/';
@@ -337,6 +346,14 @@ static int on_rewind(void *user, curl_off_t offset, int origin)
 
 static void send_waiting(struct ufs_http *h);
 
+static void tell_line(struct ufs_http *h, const struct ufs_http_request *q)
+{
+    if (store_outcome_of(q->status) == OUTCOME_THROTTLED)
+        ufs_line_slow_down(&h->line, q->sent_ns, h->travelling, clock_ns());
+    else if (q->result == 0 && q->status < 500)
+        ufs_line_done(&h->line, q->sent_ns, q->sent + q->received, !list_empty(&h->waiting), clock_ns());
+}
+
 static void end_request(struct ufs_http_request *q, int result)
 {
     struct ufs_http *h = q->http;
@@ -349,6 +366,7 @@ static void end_request(struct ufs_http_request *q, int result)
     if (q->reading)
         ufs_body_cancel(q->body);
     if (q->travels) {
+        tell_line(h, q);
         q->travels = false;
         h->travelling--;
         curl_multi_remove_handle(h->multi, q->easy);
@@ -505,19 +523,67 @@ static void no_connection(struct loop_timer *timer)
 {
     struct ufs_http_request *q = container_of(timer, struct ufs_http_request, timer);
     snprintf(q->error, sizeof(q->error), "no connection was free until the deadline (connections=%u)",
-             q->http->connections);
+             q->http->line.limit);
     end_request(q, -CV_DEADLINE);
+}
+
+static void send_again(struct loop_timer *timer)
+{
+    struct ufs_http_request *q = container_of(timer, struct ufs_http_request, timer);
+    struct ufs_http *h = q->http;
+    const uint64_t now = clock_ns(), late_ns = ufs_line_late_ns(&h->line, q->kind);
+    assert(q->travels && !q->connected && !q->body);
+    if (q->cancelled || (q->deadline_ns && q->deadline_ns < now + late_ns))
+        return;
+    if (now < q->sent_ns + late_ns || !ufs_line_take_resend(&h->line)) /* all answers may have become slower */
+        return loop_timer_start(h->loop, timer, now + late_ns);
+    curl_multi_remove_handle(h->multi, q->easy); /* closes its connection */
+    if (q->deadline_ns)
+        curl_easy_setopt(q->easy, CURLOPT_TIMEOUT_MS, time_left(q));
+    q->resent = true;
+    q->sent_ns = now;
+    if (curl_multi_add_handle(h->multi, q->easy) != CURLM_OK)
+        end_request(q, -ENOMEM);
+}
+
+static void watch_answer(struct ufs_http_request *q)
+{
+    const uint64_t late_ns = ufs_line_late_ns(&q->http->line, q->kind);
+    loop_timer_init(&q->timer, send_again);
+    if (late_ns)
+        loop_timer_start(q->http->loop, &q->timer, q->sent_ns + late_ns);
+}
+
+static enum ufs_priority priority_of(const struct ufs_http_request *q)
+{
+    return q->priority ? *q->priority : UFS_URGENT;
+}
+
+/* The search is short: only a worker's few hundred ranges are not urgent. */
+static struct ufs_http_request *next_waiting(struct ufs_http *h)
+{
+    struct ufs_http_request *best = list_entry(h->waiting.next, struct ufs_http_request, link);
+    if (++h->turns % LINE_FAIR_TURN == 0)
+        return best;
+    for (struct list *e = best->link.next; e != &h->waiting && priority_of(best) != UFS_URGENT; e = e->next) {
+        struct ufs_http_request *q = list_entry(e, struct ufs_http_request, link);
+        if (priority_of(q) < priority_of(best))
+            best = q;
+    }
+    return best;
 }
 
 static void send_waiting(struct ufs_http *h)
 {
-    while (h->travelling < h->connections && !list_empty(&h->waiting)) {
-        struct ufs_http_request *q = list_entry(list_pop_front(&h->waiting), struct ufs_http_request, link);
+    while (h->travelling < h->line.limit && !list_empty(&h->waiting)) {
+        struct ufs_http_request *q = next_waiting(h);
+        list_remove(&q->link);
         loop_timer_stop(h->loop, &q->timer);
         list_push_back(&h->requests, &q->link);
         if (set_up(q) && curl_multi_add_handle(h->multi, q->easy) == CURLM_OK) {
             q->travels = true;
-            q->began_ns = clock_ns();
+            q->began_ns = q->sent_ns = clock_ns();
+            watch_answer(q);
             h->travelling++;
         } else {
             q->result = -ENOMEM;
@@ -533,7 +599,7 @@ void ufs_http_start(struct ufs_http *h, struct ufs_http_request *q)
     assert_on_loop(h->loop);
     q->http = h;
     q->result = q->status = 0;
-    q->untrusted = q->weak_etag = false;
+    q->untrusted = q->weak_etag = q->resent = false;
     q->date_s = 0;
     q->connected = q->reading = q->paused = q->finished = q->cancelled = q->travels = false;
     q->error[0] = q->etag[0] = q->region[0] = '\0';

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * HTTP requests on an event loop: libcurl's multi interface driven by the loop's watches and timers, connections kept and
- * reused. One attempt a request: retries and meaning belong to the caller. Owner: the loop.
+ * reused. Retries and meaning belong to the caller. Owner: the loop.
  */
 #pragma once
 
@@ -10,12 +10,13 @@
 
 #include "base/text.h"
 #include "ufs/ufs_body.h"
+#include "ufs/ufs_line.h"
 
 struct ufs_http; /* a pool of connections */
 
 struct ufs_http_options {
-    /* So many requests travel at once, each on a connection. Others wait here for their turn, first come first served, and not in
-     * libcurl: there the time for connecting runs while a request waits (since 8.8). */
+    /* At most so many requests travel at once, each on a connection; 0: as many as the line rewards (ufs_line.h). Others wait here, by
+     * priority, and not in libcurl: there the time for connecting runs while a request waits (since 8.8). */
     unsigned connections;
     const char *ca_file; /* certificates to trust instead of the system's; "": those */
     bool insecure;       /* do not verify the server's certificate */
@@ -27,6 +28,8 @@ int ufs_http_new(struct loop *loop, const struct ufs_http_options *o, struct ufs
 /* Hosts that are reached without a proxy, as libcurl takes them: those of the environment (no_proxy, else NO_PROXY), and this one.
  * out: large enough for all of it; what does not fit is left out. */
 void ufs_http_no_proxy(char *out, size_t size);
+
+unsigned ufs_http_limit(const struct ufs_http *h); /* of requests in flight, now */
 
 /* No request may be running; closed runs on the loop when the last socket is gone. */
 void ufs_http_close(struct ufs_http *h, void (*closed)(void *arg), void *arg);
@@ -47,7 +50,9 @@ struct ufs_http_request {
     uint32_t answer_ms; /* once it has a connection it may take so long, also after the deadline */
     bool once;          /* libcurl must not repeat it, as it does when a reused connection is dead */
     bool slow;          /* the server may work for minutes before it answers */
-    struct ufs_body *body; /* of PUT and POST; NULL: an empty one */
+    enum line_kind kind; /* unless LINE_ONCE: if its answer is late, it is given up and sent on another connection */
+    const enum ufs_priority *priority; /* it may change while the request waits. NULL: urgent */
+    struct ufs_body *body;             /* of PUT and POST; NULL: an empty one */
     /* Each header of the answer; may be NULL. */
     void (*header)(struct ufs_http_request *q, struct text name, struct text value);
     /* A piece of the body of a successful (2xx) answer; a negative result ends the request with it. */
@@ -58,6 +63,7 @@ struct ufs_http_request {
     int result;        /* 0: there was an answer (any status); -ECANCELED; what piece() returned; -CV_UNREACHABLE */
     int status;        /* HTTP status */
     bool connected;    /* the server was reached */
+    bool resent;       /* it was sent twice */
     char error[160];   /* result != 0: what went wrong */
     char etag[72];     /* without quotes */
     bool weak_etag;    /* the body may be another form of the content, such as an unpacked one */
@@ -80,8 +86,9 @@ struct ufs_http_request {
     char detail[256]; /* libcurl's words on a failure */
     bool reading, paused, finished;
     bool travels;            /* libcurl has it */
-    struct loop_timer timer; /* while it waits for a connection */
-    bool cancelled;          /* job is on its way: the request must not end before it arrives */
+    struct loop_timer timer; /* while it waits for a connection, or for the answer */
+    uint64_t sent_ns;
+    bool cancelled; /* job is on its way: the request must not end before it arrives */
     struct loop_job job;
     struct list link;
 };

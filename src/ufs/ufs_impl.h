@@ -59,10 +59,11 @@ struct ufs {
         char *value;
     } params[UFS_PARAMS_MAX];
     unsigned param_count;
-    char *root;          /* the URI without "scheme://", with a final '/' */
-    unsigned abilities;  /* enum ufs_ability; open sets it */
-    unsigned enforced;   /* UFS_ENFORCES_ */
-    uint64_t part_bytes; /* the least size of a part */
+    char *root;                  /* the URI without "scheme://", with a final '/' */
+    unsigned abilities;          /* enum ufs_ability; open sets it */
+    unsigned enforced;           /* UFS_ENFORCES_ */
+    uint64_t part_bytes;         /* the least size of a part */
+    const struct ufs_http *pool; /* NULL: the store is not reached by HTTP */
     struct ufs_counters counters;
     struct list running; /* struct ufs_op.link */
     unsigned busy;       /* see ufs_busy() */

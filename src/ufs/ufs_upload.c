@@ -12,13 +12,15 @@
 
 #include <stdio.h>
 
+#include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "base/random.h"
+#include "ufs/ufs_http.h"
 #include "ufs/ufs_impl.h"
 
-#define PARALLEL       4
+#define PARALLEL       4u /* parts that each upload may send, whatever the others do */
 #define PARALLEL_MAX   64u
 #define PART_UNIT      (1ull << 20)
 #define WHOLE_COPY_MAX (256ull << 20) /* above it, parts in parallel are faster */
@@ -238,9 +240,25 @@ static struct ufs_part *next_part(struct ufs_upload_run *run)
 
 static void on_part(struct ufs_op *op);
 
+/* The uploads to a store share half of its connections. Returns how many parts this one may have in flight. */
+static unsigned parts_allowed(const struct ufs_upload_run *run)
+{
+    const struct ufs *u = ufs_newest(run->op.ufs);
+    if (run->up->parallel || !u->pool)
+        return run->up->parallel ?: PARALLEL;
+    unsigned left = min(ufs_http_limit(u->pool) / 2, (unsigned)bound(ufs_parts));
+    list_for_each (e, &u->running) {
+        const struct ufs_op *op = list_entry(e, struct ufs_op, link);
+        if (op->done == on_finished && op != &run->op)
+            left -= min(left, ((const struct ufs_upload_run *)op->state)->busy);
+    }
+    return max(left, PARALLEL);
+}
+
 static void send_parts(struct ufs_upload_run *run)
 {
-    for (struct lane *l = run->lanes; l < run->lanes + run->lane_count; l++) {
+    const unsigned allowed = parts_allowed(run);
+    for (struct lane *l = run->lanes; l < run->lanes + run->lane_count && run->busy < allowed; l++) {
         if (l->part || !(l->part = next_part(run)))
             continue;
         run->busy++;
@@ -422,7 +440,7 @@ static void cancel(struct ufs_op *op)
 void ufs_upload_start(struct ufs *u, struct ufs_upload *up, void (*done)(struct ufs_upload *up))
 {
     assert(up->source || up->base.identity || !up->size || up->attributes.target.n);
-    unsigned lanes = up->size <= u->part_bytes ? 1 : up->parallel ? min(up->parallel, PARALLEL_MAX) : PARALLEL;
+    unsigned lanes = up->size <= u->part_bytes ? 1 : up->parallel ? min(up->parallel, PARALLEL_MAX) : PARALLEL_MAX;
     struct ufs_upload_run *run = calloc(1, sizeof(*run) + lanes * sizeof(struct lane));
     if (!run)
         log_fatal(-ENOMEM, "upload to %s", u->uri);

@@ -28,7 +28,7 @@ struct ufs_upload {
     struct text previous;      /* see ufs_write.h */
     /* Is this range the same in base? NULL: every range is. */
     bool (*unchanged)(struct ufs_upload *up, uint64_t offset, uint64_t n);
-    unsigned parallel;    /* parts at once; 0: 4 */
+    unsigned parallel;    /* parts at once; 0: 4, and more while all uploads use less than half of the connections */
     uint32_t patience_ms; /* for each request with its retries; 0: eight attempts */
 
     /* Resuming. Given an id, the uploader keeps the parts that the store has: the caller promises that content and size are the

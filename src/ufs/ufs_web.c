@@ -30,11 +30,11 @@ int web_parse_flag(const struct ufs *u, const char *name, bool *ret, char *messa
     return -EINVAL;
 }
 
-int web_open(const struct ufs *u, struct ufs_http **ret, char *message, size_t size)
+int web_open(struct ufs *u, struct ufs_http **ret, char *message, size_t size)
 {
     struct ufs_http_options o = {.connections = (unsigned)strtoul(ufs_param(u, "connections"), NULL, 10),
                                  .ca_file = ufs_param(u, "ca_file")};
-    if (o.connections < 1 || o.connections > 512) {
+    if ((o.connections < 1 && *ufs_param(u, "connections")) || o.connections > 512) {
         snprintf(message, size, "connections '%s': expected 1 to 512", ufs_param(u, "connections"));
         return -EINVAL;
     }
@@ -44,12 +44,19 @@ int web_open(const struct ufs *u, struct ufs_http **ret, char *message, size_t s
         return -EINVAL;
     }
     int r = web_parse_flag(u, "insecure", &o.insecure, message, size);
-    return r < 0 ? r : ufs_http_new(u->loop, &o, ret);
+    r = r < 0 ? r : ufs_http_new(u->loop, &o, ret);
+    if (r == 0)
+        u->pool = *ret;
+    return r;
 }
 
 void web_count(struct ufs *u, enum ufs_verb verb, const struct ufs_http_request *q)
 {
     u->counters.bytes_out += q->sent;
+    u->counters.requests[verb] += q->resent;
+    u->counters.retries += q->resent;
+    if (q->resent)
+        ufs_meter_count(u->uri, &(struct ufs_metered){verb, OUTCOME_NO_ANSWER, .began_ns = clock_ns()});
     if (q->began_ns)
         ufs_meter_count(u->uri,
                         &(struct ufs_metered){verb, store_outcome_of(q->status), q->received, q->sent, q->began_ns});
@@ -168,8 +175,11 @@ void web_job_send(struct web_job *j)
 {
     ufs_catch_up(j->op);
     j->url.n = j->redirects = 0;
-    j->http = (struct ufs_http_request){
-        .deadline_ns = j->op->deadline_ns, .answer_ms = j->op->answer_ms, .piece = on_piece, .done = on_answer};
+    j->http = (struct ufs_http_request){.deadline_ns = j->op->deadline_ns,
+                                        .answer_ms = j->op->answer_ms,
+                                        .priority = &j->op->priority,
+                                        .piece = on_piece,
+                                        .done = on_answer};
     start(j, j->kind->build(j));
 }
 

@@ -7,7 +7,7 @@
 #include "ufs/ufs_url.h"
 
 /* From the parameters connections, ca_file and insecure. Errors: -EINVAL with a message; -ENOMEM. */
-int web_open(const struct ufs *u, struct ufs_http **ret, char *message, size_t size);
+int web_open(struct ufs *u, struct ufs_http **ret, char *message, size_t size);
 
 /* Count a request that has ended. */
 void web_count(struct ufs *u, enum ufs_verb verb, const struct ufs_http_request *q);

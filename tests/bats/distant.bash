@@ -65,3 +65,11 @@ at_least() { # COUNT [VERBS]
 shuffled() {
     python3 -c 'import random, sys; lines = list(sys.stdin); random.Random(1).shuffle(lines); print(end="".join(lines))'
 }
+
+worker_count() { # COUNTER
+    CLUSTER=c worker_metric "curvine_worker_$1_total"
+}
+
+worker_counts() { # COUNTER VALUE
+    [ "$(worker_count "$1")" = "$2" ]
+}

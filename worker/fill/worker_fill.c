@@ -9,6 +9,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/slow.h"
+#include "ufs/ufs_line.h"
 #include "worker/fill/worker_flight.h"
 
 #define GET_MS_MIN 1000   /* a range gets at least this long, also for impatient askers */
@@ -105,7 +106,7 @@ static void add_run(struct flight *f, uint32_t first, uint32_t count, struct run
     f->taken |= chunks;
     f->runs++;
     list_push_back(&f->queued, &r->of_flight);
-    list_push_back(r->source.worker ? &f->fill->pulls : kind.ahead ? &f->fill->ahead : &f->fill->needed, &r->link);
+    list_push_back(r->source.worker ? &f->fill->pulls : &f->fill->queues[run_priority(kind)], &r->link);
 }
 
 /* Runs of chunks that are not taken: neighbours with one source together, up to the size of a range. */
@@ -129,23 +130,31 @@ static bool make_runs(struct flight *f, uint64_t wanted, struct run_kind kind, u
     return true;
 }
 
-/* Somebody needs now what was only ahead, or a reader what was only loaded. */
+/* A run is as urgent as the most urgent request that waits for it. Returns whether w has made it more urgent. */
+static bool hurry(struct run *r, const struct fill_wait *w)
+{
+    const struct run_kind wish = {.ahead = w->ahead, .load = w->load};
+    if (!(bits_run(r->first, r->count) & w->left) || run_priority(wish) >= run_priority(r->kind))
+        return false;
+    r->kind.ahead = w->ahead;
+    r->kind.load = false;
+    r->op.priority = run_priority(r->kind);
+    return true;
+}
+
 static void promote(struct flight *f, const struct fill_wait *w)
 {
-    list_for_each_safe (e, &f->queued) {
+    list_for_each (e, &f->started)
+        hurry(list_entry(e, struct run, of_flight), w);
+    list_for_each (e, &f->queued) {
         struct run *r = list_entry(e, struct run, of_flight);
-        uint64_t its = bits_run(r->first, r->count);
-        if (!(its & w->left))
+        if (!hurry(r, w))
             continue;
-        r->kind.load &= w->load;
-        if (!r->kind.ahead)
-            continue;
-        r->kind.ahead = false;
         list_remove(&r->link);
         if (r->source.worker)
             list_push_front(&f->fill->pulls, &r->link);
         else
-            list_push_back(&f->fill->needed, &r->link);
+            list_push_back(&f->fill->queues[run_priority(r->kind)], &r->link);
     }
 }
 
@@ -266,6 +275,18 @@ static struct run *next_run(struct worker_fill *f, struct list *queue)
     return NULL;
 }
 
+/* The last eighth of the slots is for readers that wait. Now and then the order is reversed, so that they starve no load. */
+static struct run *next_by_priority(struct worker_fill *f, uint32_t slots)
+{
+    if (f->active + f->directs_active >= slots - slots / 8 && list_empty(&f->queues[UFS_URGENT]))
+        return NULL;
+    const bool reversed = f->turns % LINE_FAIR_TURN == LINE_FAIR_TURN - 1;
+    struct run *r = NULL;
+    for (unsigned i = 0; !r && i < UFS_PRIORITIES; i++)
+        r = next_run(f, &f->queues[reversed ? UFS_PRIORITIES - 1 - i : i]);
+    return r;
+}
+
 static void pace_fired(struct loop_timer *timer)
 {
     fill_start_some(container_of(timer, struct worker_fill, pace));
@@ -303,6 +324,7 @@ static void start(struct worker_fill *f, struct run *r)
     if (!worker_volumes_lone(f->o.core->volumes))
         watch_soon(f);
     list_remove(&r->of_flight);
+    list_push_back(&r->flight->started, &r->of_flight);
     r->flight->active++;
     f->active += !r->source.worker;
     f->active_bytes += run_bytes(r);
@@ -317,11 +339,10 @@ void fill_start_some(struct worker_fill *f)
     while (!list_empty(&f->directs) && f->active + f->directs_active < most && rate_allows(f))
         direct_start(f);
     while (f->active + f->directs_active < most) {
-        struct run *r = next_run(f, &f->needed);
-        if (!r)
-            r = next_run(f, &f->ahead);
+        struct run *r = next_by_priority(f, most);
         if (!r || !rate_allows(f))
             return;
+        f->turns++;
         rate_add(&f->rate, run_bytes(r));
         start(f, r);
     }
@@ -370,6 +391,7 @@ static struct flight *flight_get(struct worker_fill *f, const struct fill_wait *
     n->sources = (struct block_sources){f->o.core, &n->block, w->host_copy, with_sources};
     list_init(&n->waits);
     list_init(&n->queued);
+    list_init(&n->started);
     f->flight_count++;
     *p = n;
     return n;
@@ -406,8 +428,7 @@ static void want(struct loop_job *job)
     if (w->left & n->taken)
         WORKER_COUNT(f->o.metrics, fill_joins, 1);
     list_push_back(&n->waits, &w->link);
-    if (!w->ahead)
-        promote(n, w);
+    promote(n, w);
     if (n->known)
         flight_go_soon(n);
     else
@@ -432,8 +453,8 @@ int worker_fill_new(struct loop *loop, const struct worker_fill_options *o, stru
     f->loop = loop;
     f->o = *o;
     f->backlog_max = BACKLOG_CHUNKS;
-    list_init(&f->needed);
-    list_init(&f->ahead);
+    for (size_t i = 0; i < array_size(f->queues); i++)
+        list_init(&f->queues[i]);
     list_init(&f->pulls);
     list_init(&f->started);
     list_init(&f->directs);
@@ -466,7 +487,7 @@ void worker_fill_stop(struct worker_fill *f, void (*stopped)(void *arg), void *a
     loop_timer_stop(f->loop, &f->pace);
     while (!list_empty(&f->directs))
         direct_start(f);
-    struct list *queues[] = {&f->pulls, &f->needed, &f->ahead};
+    struct list *queues[] = {&f->pulls, &f->queues[UFS_URGENT], &f->queues[UFS_AHEAD], &f->queues[UFS_BULK]};
     for (size_t i = 0; i < array_size(queues); i++)
         for (struct list *e; (e = list_pop_front(queues[i]));) {
             struct run *r = list_entry(e, struct run, link);

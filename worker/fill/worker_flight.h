@@ -7,8 +7,8 @@
  *      direct   a range fetched into memory for one asker, not cached
  *
  *      want ──► flight ──sources, origin──► runs queued ──slot──► begin ──► get ──► seal ... seal ──► end
- *               waits     peers    master   needed before         thread   pieces   thread     │     thread
- *                 ▲                         ahead                          written             │
+ *               waits     peers    master   readers, ahead,       thread   pieces   thread     │     thread
+ *                 ▲                         loads                          written             │
  *                 └────────────────────────────────── chunks are readable ◄────────────────────┘
  *
  * A run from a peer that fails ends without an error, and the flight makes new runs from the next source. Such runs take no slot: a
@@ -38,6 +38,7 @@ struct flight {
     struct rec_block block;
     struct list waits;     /* fill_wait.link */
     struct list queued;    /* runs not started: run.of_flight */
+    struct list started;   /* the others, likewise */
     uint64_t taken;        /* chunks of runs, queued or active */
     uint32_t active, runs; /* started; all */
     uint32_t given_up;     /* further runs, whose file threads still use it */
@@ -59,9 +60,15 @@ struct run_kind {
     uint32_t purpose; /* as in struct fill_wait */
 };
 
+/* It orders the wait for a slot, and then for a connection. */
+static inline enum ufs_priority run_priority(struct run_kind kind)
+{
+    return kind.load ? UFS_BULK : kind.ahead ? UFS_AHEAD : UFS_URGENT;
+}
+
 struct run {
     struct list link;      /* of the queue; then of fill->started */
-    struct list of_flight; /* of flight->queued */
+    struct list of_flight; /* of flight->queued, then of flight->started */
     struct flight *flight;
     uint32_t first, count;
     struct run_kind kind;
@@ -101,13 +108,14 @@ struct worker_fill {
     struct worker_origins *origins;
     struct flight *flights[FLIGHT_BUCKETS];
     uint32_t flight_count;
-    struct list needed, ahead;       /* runs queued */
-    struct list pulls;               /* runs queued that a peer gives */
-    struct list started;             /* runs, but those that were given up */
-    struct list directs;             /* queued */
-    uint32_t active, directs_active; /* slots in use */
-    uint64_t active_bytes;           /* of the runs */
-    struct rate rate;                /* for fill_rate; a range counts when it starts */
+    struct list queues[UFS_PRIORITIES]; /* runs for the under file system */
+    uint32_t turns;                     /* that were started from these */
+    struct list pulls;                  /* runs queued that a peer gives */
+    struct list started;                /* runs, but those that were given up */
+    struct list directs;                /* queued */
+    uint32_t active, directs_active;    /* slots in use */
+    uint64_t active_bytes;              /* of the runs */
+    struct rate rate;                   /* for fill_rate; a range counts when it starts */
     struct loop_timer pace, watch;
     uint32_t backlog, backlog_max; /* whole chunks in memory, of started runs; from so many on the loop waits */
     uint64_t hurry_until_ns;       /* but not before this */

@@ -136,6 +136,7 @@ static void step_aside(struct run *r)
         flight_fail(f, run_chunks(r) & ~r->sealed, r->result);
     }
     list_remove(&r->link);
+    list_remove(&r->of_flight);
     f->active--;
     fill->active -= !r->source.worker;
     fill->active_bytes -= run_bytes(r);
@@ -338,7 +339,7 @@ static void with_ufs(struct attachment_wait *w, int result, struct ufs *u, bool 
     }
     f->early = early;
     WORKER_COUNT(f->fill->o.metrics, fill_gets, 1);
-    r->op = (struct ufs_op){.deadline_ns = r->deadline_ns, .answer_ms = ANSWER_MS};
+    r->op = (struct ufs_op){.deadline_ns = r->deadline_ns, .answer_ms = ANSWER_MS, .priority = run_priority(r->kind)};
     uint64_t from = (uint64_t)f->block.index * f->block.block_bytes + r->at;
     ufs_get(u, &r->op, text_of(f->origin.key), &f->origin.identity, from, r->until - r->at, on_piece, got);
 }

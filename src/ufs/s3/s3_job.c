@@ -219,6 +219,8 @@ void s3_job_send(struct s3_job *j)
     }
     q->deadline_ns = j->op->deadline_ns;
     q->answer_ms = j->op->answer_ms;
+    q->priority = &j->op->priority;
+    q->kind = j->call ? LINE_ONCE : j->kind == S3_LIST ? LINE_LISTING : LINE_OBJECT;
     u->counters.requests[s3_kind_of(j)->verb]++;
     j->in_flight = true;
     j->range_seen = j->misfit = false;

@@ -1,0 +1,114 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ufs/ufs_line.h"
+
+#include "base/cleanup.h"
+#include "base/clock.h"
+
+#define LIMIT_FIRST     32u
+#define LIMIT_MOST      256u
+#define LIMIT_LEAST     4u /* after SlowDown: a stalled request must not stop all others */
+#define RECOVER_ANSWERS 8u /* for one more connection */
+#define REST_ROUNDS     16u
+#define GAIN_LEAST      1.25
+#define REQUEST_BYTES   (256u << 10)   /* a request counts as so many bytes */
+#define SLOW_NS         (2 * NS_PER_S) /* longer requests could miss their deadlines in a trial */
+
+#define RESEND_PRICE 20u
+#define CREDIT_MAX   (16 * RESEND_PRICE)
+#define LATE_NS      (100 * NS_PER_MS) /* at least */
+#define NEAR_NS      (10 * NS_PER_MS)
+#define NEAR_LATE_NS                                                                                                   \
+    (3 * NS_PER_S) /* a near store that answers late waits for its disks, and a second request does, too */
+
+void ufs_line_init(struct ufs_line *l, unsigned connections)
+{
+    *l = (struct ufs_line){
+        .first = connections ?: LIMIT_FIRST, .most = connections ?: LIMIT_MOST, .least_delay_ns = UINT64_MAX};
+    l->limit = l->first;
+    l->credit = 1; /* the late request counts, too */
+}
+
+/* ---- the limit ---- */
+
+static void begin_round(struct ufs_line *l, uint64_t now)
+{
+    l->round = (typeof(l->round)){.began_ns = now};
+}
+
+static void judge_round(struct ufs_line *l, bool crowded)
+{
+    const double rate = (double)l->limit * (double)l->round.bytes / (double)(l->round.spent_ns + 1);
+    const unsigned before = l->before;
+    l->before = 0;
+    if (before && rate < l->rate_before * GAIN_LEAST) {
+        l->limit = before;
+        l->rest = REST_ROUNDS;
+    } else if (l->round.spent_ns / l->round.answers > SLOW_NS) {
+        l->limit = max(l->limit / 2, l->first);
+    } else if (l->rest) {
+        l->rest--;
+    } else if (crowded && l->limit < l->most) {
+        l->before = l->limit;
+        l->rate_before = rate;
+        l->limit = min(2 * l->limit, l->most);
+    }
+}
+
+void ufs_line_done(struct ufs_line *l, uint64_t began_ns, uint64_t bytes, bool crowded, uint64_t now)
+{
+    const bool recovers = l->limit < l->first;
+    if (began_ns < l->round.began_ns || !(crowded || recovers || l->before))
+        return;
+    l->round.answers++;
+    l->round.bytes += bytes + REQUEST_BYTES;
+    l->round.spent_ns += now - began_ns;
+    if (recovers && l->round.answers == RECOVER_ANSWERS) {
+        l->limit++;
+        begin_round(l, l->round.began_ns);
+    } else if (!recovers && l->round.answers >= l->limit / 2) {
+        judge_round(l, crowded);
+        begin_round(l, now);
+    }
+}
+
+void ufs_line_slow_down(struct ufs_line *l, uint64_t began_ns, unsigned in_flight, uint64_t now)
+{
+    l->credit = 0;
+    if (began_ns < l->cut_ns)
+        return;
+    l->limit = max(min(l->limit, in_flight) / 2, min(LIMIT_LEAST, l->most));
+    l->before = 0;
+    l->rest = REST_ROUNDS;
+    l->cut_ns = now;
+    begin_round(l, now);
+}
+
+/* ---- late answers: the estimate of RFC 6298 ---- */
+
+void ufs_line_answered(struct ufs_line *l, enum line_kind kind, uint64_t delay_ns)
+{
+    struct line_delay *d = &l->delays[kind];
+    if (kind == LINE_ONCE)
+        return;
+    l->credit = min(l->credit + 1, CREDIT_MAX);
+    l->least_delay_ns = min(l->least_delay_ns, delay_ns);
+    if (!d->mean_ns)
+        *d = (struct line_delay){delay_ns, delay_ns / 2};
+    d->deviation_ns = (3 * d->deviation_ns + max(d->mean_ns, delay_ns) - min(d->mean_ns, delay_ns)) / 4;
+    d->mean_ns = (7 * d->mean_ns + delay_ns) / 8;
+}
+
+uint64_t ufs_line_late_ns(const struct ufs_line *l, enum line_kind kind)
+{
+    const struct line_delay *d = &l->delays[kind];
+    const uint64_t least_ns = l->least_delay_ns < NEAR_NS ? NEAR_LATE_NS : LATE_NS;
+    return d->mean_ns ? max(3 * d->mean_ns + 4 * d->deviation_ns, least_ns) : 0;
+}
+
+bool ufs_line_take_resend(struct ufs_line *l)
+{
+    if (l->credit < RESEND_PRICE)
+        return false;
+    l->credit -= RESEND_PRICE;
+    return true;
+}

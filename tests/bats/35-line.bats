@@ -1,0 +1,52 @@
+#!/usr/bin/env bats
+# The order and number of requests on the line to a bucket, counted before its server.
+# run-bats: 15 s
+load lib
+load s3
+load distant
+
+@test "a waiting reader passes the ranges of a load" {
+    far_start --gate "GET /data/" shut
+    objects set 1 30 >keys
+    objects urgent 1 1 >key
+    attach --param connections=1
+    touch shut
+    c load -r --detach :/s/set
+    until_ok 20 worker_counts fill_gets 30
+    start reader cv --dir c fs cat ":/s/$(<key)"
+    until_ok 20 worker_counts fill_gets 31
+    rm shut
+    until_ok 20 at_least 31 GET
+    grep -m3 ^GET far.log | grep urgent
+}
+
+@test "SlowDown lowers the requests in flight" {
+    far_start --ms 50 --most 8
+    objects set 1 300 >keys
+    attach
+    c load -r :/s/set
+    at_most 370 GET
+}
+
+@test "a late GET is sent again, and the reader does not wait for the first" {
+    far_start --ms 15 --stall "GET /data/" --stall-seconds 1000
+    objects set 1 30 >keys
+    attach --param prefetch=no
+    sed 's|^|:/s/|' keys | xargs cv --dir c fs cat | diff - keys
+    [ "$(grep -c '^GET .*/f0019$' far.log)" -ge 2 ]
+    at_most 32 GET
+    worker_counts fill_failures 0
+}
+
+@test "the parts of one upload take half of the connections" {
+    far_start --gate partNumber= shut
+    attach --mode fs --param connections=12 --param part_size=5MiB
+    head -c 36M /dev/urandom >file
+    touch shut
+    c fs put file :/s/
+    until_ok 20 at_least 6 PUT
+    at_most 6 PUT
+    rm shut
+    c sync flush :/s
+    cmp file "$s3_data/data/file"
+}
