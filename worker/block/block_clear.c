@@ -52,6 +52,10 @@ static uint64_t staying_bytes(struct clearing *c, uint64_t *ret_warm)
 static int meet_hand(struct clearing *c)
 {
     uint64_t warm;
+    pthread_mutex_lock(&c->s->lock);
+    list_for_each (e, &c->file->blocks)
+        block_use_cool_if_idle(c->s, list_entry(e, struct block, of_file));
+    pthread_mutex_unlock(&c->s->lock);
     bool passes = staying_bytes(c, &warm) > c->length / 4 * 3;
     c->cools = block_cooling_pass(&c->s->cooling, warm);
     pthread_mutex_lock(&c->s->lock);

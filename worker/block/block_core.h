@@ -100,9 +100,10 @@ struct block_store {
     uint64_t block_count, file_count;
     struct list hot;            /* blocks that were read again twice */
     struct block_ghost *ghosts; /* block_mask + 1 */
-    uint32_t now_s;             /* wall clock at the last maintenance */
-    struct list opened;         /* blocks with open chunks: to be sealed when writing has paused */
-    uint32_t opened_count;      /* at the last maintenance, up to what that looks at */
+    struct block_loop loop;
+    uint32_t now_s;        /* wall clock at the last maintenance */
+    struct list opened;    /* blocks with open chunks: to be sealed when writing has paused */
+    uint32_t opened_count; /* at the last maintenance, up to what that looks at */
 
     /* Of the mark (block_sync.c). A round that is awaited syncs the index in any case. */
     struct {

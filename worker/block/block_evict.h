@@ -7,6 +7,11 @@
  * passes through that tenth. The store remembers what it has evicted lately: such a chunk returns at 1, and is warm at its first
  * read. These are the three queues of S3-FIFO (Yang et al., SOSP 2023), without a queue in memory. Chunks of a block that is not
  * in memory count as 0.
+ *
+ * Epochs over more data than the store holds would defeat that: each chunk returns, and displaces one that is needed as soon. So when
+ * most fetched chunks are returning ones, the store is in a *loop*, and keeps the warm part that it has. A chunk then returns warm only
+ * if there is room, or if it returns early. Room comes from warm blocks that have been idle for longer than chunks take to return, as in
+ * LIRS (Jiang and Zhang, SIGMETRICS 2002). Time is counted in evicted data.
  */
 #pragma once
 
@@ -63,6 +68,7 @@ struct block_cooling {
     uint64_t warm, cold; /* bytes that the hand has passed, and freed, in this round */
     uint32_t share;      /* of BLOCK_COOLING_ALL: warm blocks that it cools */
     uint32_t owed;
+    bool in_vain; /* the last round has freed nothing */
 };
 
 /* The hand passes so many warm bytes. Does it cool them? */
@@ -77,10 +83,51 @@ static inline bool block_cooling_pass(struct block_cooling *c, uint64_t bytes)
     return due;
 }
 
-/* The hand is at the beginning again. The less it has freed, the more it cools. */
-static inline void block_cooling_round(struct block_cooling *c)
+/* ---- loops ---- */
+
+#define BLOCK_LOOP_CAPACITIES 4u /* a chunk counts as returning until so much was evicted after it */
+
+struct block_loop {
+    double returning; /* share of the last fetches, about an eighth of the store */
+    double longest;   /* time between two uses of a returning chunk; it fades */
+    uint64_t room;    /* bytes that may return warm in this round */
+    bool measured;    /* the hand has ended a round, so room is known */
+};
+
+static inline bool block_loop_is_on(const struct block_loop *l)
+{
+    return l->returning > 0.5;
+}
+
+/* So large a part of the store was fetched. away: since the last use of returning chunks. */
+static inline void block_loop_note(struct block_loop *l, double part, bool returns, uint32_t away)
+{
+    l->returning += (returns - l->returning) * part / (part + 1.0 / 8);
+    l->longest /= 1 + part;
+    if (returns && away > l->longest)
+        l->longest = away;
+}
+
+/* In a loop: may these bytes return warm? */
+static inline bool block_loop_admit(struct block_loop *l, uint64_t bytes, uint32_t away)
+{
+    bool fits = bytes <= l->room;
+    l->room -= fits ? bytes : 0;
+    return fits || !l->measured || away < l->longest / 8;
+}
+
+/* The hand is at the beginning again. The less it has freed, the more it cools; in a loop only as much as is missing. */
+static inline void block_cooling_round(struct block_cooling *c, struct block_loop *l)
 {
     uint64_t aim = (c->warm + c->cold) / 100 * BLOCK_COLD_PERCENT;
-    c->share = c->cold >= aim ? 0 : BLOCK_COOLING_ALL - (uint32_t)(c->cold * BLOCK_COOLING_ALL / aim);
+    if (c->cold >= aim)
+        c->share = 0;
+    else if (block_loop_is_on(l) && (c->cold || !c->in_vain))
+        c->share = (uint32_t)((aim - c->cold) * BLOCK_COOLING_ALL / c->warm);
+    else
+        c->share = BLOCK_COOLING_ALL - (uint32_t)(c->cold * BLOCK_COOLING_ALL / aim);
+    l->room = c->cold > aim ? (c->cold - aim) / 2 : 0;
+    l->measured = true;
+    c->in_vain = !c->cold;
     c->warm = c->cold = 0;
 }

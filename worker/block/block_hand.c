@@ -21,7 +21,7 @@
 
 #define BATCH_FILES 32 /* whole files that share one synced batch */
 #define BATCH_STEPS 64 /* and then at the latest: whoever wants one of them waits */
-#define ROUNDS_MAX  7  /* one is a part, one finds no cold chunk, two cool a chunk at 3, and the next takes it */
+#define ROUNDS_MAX  8  /* one is a part, two find no cold chunk, two cool a chunk at 3, and the next takes it */
 
 struct pass {
     struct block_freed freed;
@@ -66,6 +66,7 @@ static uint64_t lower(struct block_store *s, struct pass *p, struct block *b, ui
     uint64_t cold = block_heat_cold(&b->heat, chunks), clean = block_clean_chunks(b);
     if (block_cooling_pass(&s->cooling, block_charge(b, clean & chunks & ~cold)))
         block_heat_cool(&b->heat, chunks);
+    block_use_cool_if_idle(s, b);
     p->lowered |= (clean & ~cold) != 0;
     p->in_use |= clean != 0;
     return cold;
@@ -256,7 +257,9 @@ static int step(struct block_store *s, struct pass *p)
     s->hand_inode = s->hand_segment = s->hand_index = 0;
     r = flush(s, p); /* the hand must not come to a file that is in the batch */
     count_freed(s, p);
-    block_cooling_round(&s->cooling);
+    pthread_mutex_lock(&s->lock);
+    block_cooling_round(&s->cooling, &s->loop);
+    pthread_mutex_unlock(&s->lock);
     begin_round(p);
     return r;
 }

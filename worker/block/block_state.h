@@ -33,9 +33,10 @@ struct block {
     uint32_t next_offset;          /* where the last read ended */
     struct {
         uint8_t chunk;
-        uint16_t units; /* that were read */
-    } passes[4];        /* of readers through chunks: block_use.c */
-    uint32_t used_s;    /* when it was last fetched or read; 0: not since it is in memory */
+        uint16_t units;  /* that were read */
+    } passes[4];         /* of readers through chunks: block_use.c */
+    uint32_t used_s;     /* when it was last fetched or read; 0: not since it is in memory */
+    uint32_t used_stamp; /* the same, in units that the store had evicted */
     uint32_t refs, readers, writers;
     uint32_t calm; /* looks for calm blocks (seal_calm()) since the last write */
     uint8_t shift; /* bundled: as in its row */

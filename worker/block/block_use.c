@@ -7,12 +7,18 @@
 
 #define HOT_LOOKS 4096 /* blocks that one block_store_take_hot() looks at */
 
+static uint32_t stamp_of(const struct block_store *s)
+{
+    return (uint32_t)(s->stats.evicted_bytes / BLOCK_UNIT_BYTES);
+}
+
 /* ---- reads ---- */
 
 static void count(struct block_store *s, struct block *b, uint64_t chunks)
 {
     block_heat_read(&b->heat, chunks & b->present);
     b->recent = true;
+    b->used_stamp = stamp_of(s);
     b->used_s = s->now_s;
     if (block_heat_hot(&b->heat) & chunks && list_empty(&b->of_hot))
         list_push_back(&s->hot, &b->of_hot);
@@ -64,11 +70,6 @@ static struct block_ghost *ghost_of(const struct block_store *s, const struct bl
     return &s->ghosts[hash & s->block_mask];
 }
 
-static uint32_t stamp_of(const struct block_store *s)
-{
-    return (uint32_t)(s->stats.evicted_bytes / BLOCK_UNIT_BYTES);
-}
-
 /* A chunk is remembered until as much as the store holds was evicted after it. */
 static uint64_t remembered(const struct block_store *s, const struct block_ghost *g, uint32_t tag)
 {
@@ -79,7 +80,7 @@ void block_use_evicted(struct block_store *s, const struct block *b, uint64_t ch
 {
     uint32_t tag;
     struct block_ghost *g = ghost_of(s, b, &tag);
-    *g = (struct block_ghost){tag, stamp_of(s), remembered(s, g, tag) | chunks};
+    *g = (struct block_ghost){tag, stamp_of(s), b->used_stamp, remembered(s, g, tag) | chunks};
 }
 
 void block_use_filled(struct block_store *s, struct block *b, uint64_t chunks)
@@ -87,9 +88,24 @@ void block_use_filled(struct block_store *s, struct block *b, uint64_t chunks)
     uint32_t tag;
     const struct block_ghost *g = ghost_of(s, b, &tag);
     block_heat_reset(&b->heat, chunks);
-    b->heat.low |= chunks & remembered(s, g, tag);
+    const uint64_t bytes = min((uint64_t)__builtin_popcountll(chunks) * BLOCK_CHUNK_BYTES, (uint64_t)b->length);
+    const uint32_t away = stamp_of(s) - g->used_stamp;
+    const bool returns = g->tag == tag && g->chunks & chunks &&
+                         stamp_of(s) - g->stamp <= BLOCK_LOOP_CAPACITIES * (s->capacity / BLOCK_UNIT_BYTES);
+    block_loop_note(&s->loop, (double)bytes / (double)(s->capacity + 1), returns, away);
+    if (!block_loop_is_on(&s->loop))
+        b->heat.low |= chunks & remembered(s, g, tag);
+    else if (returns && block_loop_admit(&s->loop, bytes, away))
+        b->heat.low |= chunks & g->chunks;
+    b->used_stamp = stamp_of(s);
     b->used_s = s->now_s;
     memset(b->passes, 0, sizeof(b->passes));
+}
+
+void block_use_cool_if_idle(const struct block_store *s, struct block *b)
+{
+    if (block_loop_is_on(&s->loop) && stamp_of(s) - b->used_stamp > s->loop.longest)
+        b->heat = (struct block_heat){.low = b->heat.low | b->heat.high};
 }
 
 /* ---- for who moves blocks between stores ---- */

@@ -5,8 +5,9 @@
 #include "worker/block/block_state.h"
 
 struct block_ghost {
-    uint32_t tag;   /* of inode and index */
-    uint32_t stamp; /* evicted units, when these went */
+    uint32_t tag;        /* of inode and index */
+    uint32_t stamp;      /* evicted units, when these went */
+    uint32_t used_stamp; /* and when their block was last used */
     uint64_t chunks;
 };
 
@@ -18,3 +19,6 @@ void block_use_evicted(struct block_store *s, const struct block *b, uint64_t ch
 
 /* These chunks are being fetched. */
 void block_use_filled(struct block_store *s, struct block *b, uint64_t chunks);
+
+/* The hand meets a block. In a loop, one that has fallen out of use becomes cold. */
+void block_use_cool_if_idle(const struct block_store *s, struct block *b);

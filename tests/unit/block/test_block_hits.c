@@ -121,18 +121,24 @@ static uint32_t next_object(const struct trace *t, struct prng *random, uint32_t
     return first + (uint32_t)prng_below(random, among);
 }
 
+static struct block_store *store_of(uint32_t slots)
+{
+    struct block_store_options o = test_options(slots * BYTES + SEGMENT);
+    struct block_store *s;
+    o.segment_bytes = SEGMENT;
+    block_store_free(test_new(64 * MIB));
+    ck_ok(block_store_open(&o, &s));
+    return s;
+}
+
 static void compare(const struct trace *t)
 {
     static struct s3fifo s3fifo;
     static struct queue lru;
     const uint64_t seed = getenv("SEED") ? strtoull(getenv("SEED"), NULL, 0) : 1;
     struct prng random = {seed};
-    struct block_store_options o = test_options(SLOTS * BYTES + SEGMENT);
-    struct block_store *s;
+    struct block_store *s = store_of(SLOTS);
     unsigned ours = 0, theirs = 0, lru_hits = 0;
-    o.segment_bytes = SEGMENT;
-    block_store_free(test_new(64 * MIB));
-    ck_ok(block_store_open(&o, &s));
     for (uint32_t i = 0; i < REQUESTS; i++) {
         uint32_t object = next_object(t, &random, i);
         ours += store_read(s, object, t->packed);
@@ -165,6 +171,58 @@ TEST_TIMEOUT(so_does_a_skewed_hot_set_of_twice_the_cache, 120)
 TEST_TIMEOUT(so_do_small_files_in_segments, 120)
 {
     compare(&(struct trace){"small files", SLOTS * 7 / 10, .packed = true});
+}
+
+/* Reads each of the objects once an epoch, in a new order. Returns the per cent of hits. */
+static uint32_t epochs(struct block_store *s, uint32_t rounds, uint32_t first, uint32_t count, bool packed)
+{
+    static struct prng random = {1};
+    uint32_t order[OBJECTS] = {0}, hits = 0;
+    for (uint32_t round = 0; round < rounds; round++) {
+        for (uint32_t i = 0; i < count; i++) {
+            uint32_t other = (uint32_t)prng_below(&random, i + 1);
+            order[i] = order[other];
+            order[other] = first + i;
+        }
+        for (uint32_t i = 0; i < count; i++)
+            hits += store_read(s, order[i], packed);
+    }
+    if (getenv("UNIT_VERBOSE"))
+        fprintf(stderr, "%u epochs over %u objects: %u hits\n", rounds, count, hits);
+    return 100 * hits / (rounds * count);
+}
+
+static void keeps_a_stable_part(bool packed)
+{
+    struct block_store *s = store_of(400);
+    epochs(s, 3, 0, 600, packed);
+    ck_assert_uint_ge(epochs(s, 4, 0, 600, packed), 60); /* 67 is the limit */
+    epochs(s, 3, 1000, 320, packed);
+    ck_assert_uint_ge(epochs(s, 1, 1000, 320, packed), 95);
+    block_store_free(s);
+}
+
+TEST_TIMEOUT(epochs_over_too_much_data_keep_a_stable_part_until_a_new_data_set_comes, 120)
+{
+    keeps_a_stable_part(false);
+}
+
+TEST_TIMEOUT(so_do_epochs_over_small_files_in_segments, 120)
+{
+    keeps_a_stable_part(true);
+}
+
+TEST_TIMEOUT(a_hot_set_enters_and_stays_beside_a_loop, 120)
+{
+    struct block_store *s = store_of(SLOTS);
+    uint32_t hits = 0;
+    epochs(s, 4, 0, 2 * SLOTS, false);
+    for (uint32_t i = 0; i < 2000; i++) {
+        store_read(s, i % (2 * SLOTS), false);
+        hits += store_read(s, 1000 + i % 50, false) && i >= 1000;
+    }
+    ck_assert_uint_ge(hits, 950);
+    block_store_free(s);
 }
 
 static uint64_t warm_chunks(struct block_store *s, uint64_t inode)
