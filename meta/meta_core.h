@@ -14,7 +14,7 @@
  *      meta_quota.c      what quotas allow
  *      writeback/        writing changes back to an attachment's store (writeback/writeback.h)
  *      meta_content.c    layouts, sizes                    meta_origin.c   keys of under file systems
- *      meta_replica.c    replicas of written blocks
+ *      meta_replica.c    replicas of written blocks        meta_pause.c    the leader takes the writers' turn
  *      meta_attachment.c what attachments allow            meta_access.c   permissions
  *      meta_acl.c        access control lists
  *      meta_own.c        whose own an inode is
@@ -117,7 +117,7 @@ struct trash_state {
     uint64_t room_until_ns;                /* until then, workers may still be deleting what was released */
 };
 
-#define COPY_HOLDS              64
+#define PAUSES_MAX              64
 #define PURGE_RING              1024
 #define WRITEBACK_CHANGED_SLOTS 4096
 
@@ -193,9 +193,10 @@ struct meta {
     bool (*checked)(void *arg, uint64_t worker); /* NULL: none has to */
     void *place_arg;
     struct meta_replicas replicas; /* all NULL: no repair */
-    struct copy_hold {
+    struct pause {
         uint64_t inode, until_ns;
-    } copy_holds[COPY_HOLDS]; /* files whose writers get no turn while a block is copied */
+        unsigned reasons;
+    } pauses[PAUSES_MAX]; /* files whose writers get no turn: meta_pause.h */
     struct meta_lease_lock leases;
     uint64_t turn_tickets;               /* given to writers that queue */
     _Atomic uint64_t no_claims_until_ns; /* a request waits for all own directories */

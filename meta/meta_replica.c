@@ -175,11 +175,3 @@ void extent_note(const struct run *u, const struct meta_inode *i, const struct m
     if (u->m->replicas.noted && !REPLICA_MUTANT(rows_not_noted) && extent_needs_repair(u->m, i, row, &need))
         u->m->replicas.noted(u->m->replicas.arg, i->id);
 }
-
-bool copy_holds(const struct run *u, uint64_t inode)
-{
-    for (const struct copy_hold *h = u->m->copy_holds; h < u->m->copy_holds + COPY_HOLDS; h++)
-        if (h->inode == inode)
-            return u->now_ns < h->until_ns;
-    return false;
-}

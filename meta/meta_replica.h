@@ -73,6 +73,3 @@ bool extent_needs_repair(const struct meta *m, const struct meta_inode *i, const
                          struct repair_need *ret);
 /* The row was put: tell the daemon if it needs repair. */
 void extent_note(const struct run *u, const struct meta_inode *i, const struct meta_extent *row);
-
-/* Does a copy keep the writers of this file from their turn? */
-bool copy_holds(const struct run *u, uint64_t inode);

@@ -97,6 +97,15 @@ int session_slot(struct session *s, uint32_t slot, struct slot **ret);
 /* The slot if it was ever used, else NULL. */
 const struct slot *session_slot_peek(const struct session *s, uint32_t slot);
 
+static inline struct handle *handle_of_inode_link(struct link *l)
+{
+    return l ? container_of(l, struct handle, by_inode) : NULL;
+}
+/* All handles of an inode. The body may not remove any. */
+#define handle_for_each(h, table, inode)                                                                               \
+    for (struct handle *h = handle_of_inode_link(link_table_find(&(table)->inodes, inode)); h;                         \
+         h = handle_of_inode_link(link_table_next(&h->by_inode)))
+
 /* Errors: -ENOMEM; -ENFILE. */
 int handle_add(struct session_table *t, struct session *s, uint64_t handle, uint64_t inode, uint32_t flags,
                struct handle **ret);

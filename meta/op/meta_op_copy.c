@@ -10,16 +10,14 @@
  * outdated copy, and the leader keeps no state of one.
  *
  * A writer may have acknowledged bytes that the row does not count yet, and the first contact under a new version would cut them off.
- * So a copy first takes the turn from the file's writers, who commit before they yield. They wait for HOLD_NS at most.
+ * So a copy first pauses the file's writers (meta_pause.h).
  */
 #include "base/bound.h"
 #include "meta/meta_own.h"
+#include "meta/meta_pause.h"
 #include "meta/meta_replica.h"
 #include "meta/op/meta_op.h"
 #include "meta/writeback/writeback.h"
-
-#define HOLD_NS 2500000000ull
-#define REST_NS 250000000ull /* the writers' share, between two holds */
 
 /* --- what can be done now ---------------------------------------------------------------------------------------------------- */
 
@@ -32,12 +30,7 @@ struct plan {
 /* A writer that cannot be asked to yield. */
 static const struct handle *deaf_writer(const struct run *u, uint64_t inode)
 {
-    for (struct link *l = link_table_find(&u->m->sessions.inodes, inode); l; l = link_table_next(l)) {
-        const struct handle *h = container_of(l, struct handle, by_inode);
-        if (handle_writes(h) && !h->yielded && notice_hearing(u, h->session->link.key) != HEARS_NOW)
-            return h;
-    }
-    return NULL;
+    return active_writer(u, inode, HEARS_NEVER) ?: active_writer(u, inode, HEARS_NO_MORE);
 }
 
 static uint64_t choose_target(const struct meta *m, uint64_t inode, uint32_t index, const struct meta_extent *row,
@@ -182,39 +175,12 @@ static int copied_put(struct run *u, struct copied *c, bool new_version)
 
 /* --- the beginning ---------------------------------------------------------------------------------------------------------------- */
 
-static struct copy_hold *hold_of(struct meta *m, uint64_t inode)
-{
-    for (struct copy_hold *h = m->copy_holds; h < m->copy_holds + COPY_HOLDS; h++)
-        if (h->inode == inode)
-            return h;
-    return NULL;
-}
-
-/* Returns whether the file is held. */
-static bool hold(struct run *u, uint64_t inode)
-{
-    struct copy_hold *h = hold_of(u->m, inode);
-    for (struct copy_hold *other = u->m->copy_holds; !h && other < u->m->copy_holds + COPY_HOLDS; other++)
-        if (other->until_ns + REST_NS <= u->now_ns)
-            h = other;
-    if (h && h->until_ns + REST_NS <= u->now_ns)
-        *h = (struct copy_hold){inode, u->now_ns + HOLD_NS};
-    return copy_holds(u, inode);
-}
-
 /* Returns whether all writers have yielded. Those that have not are called. */
 static bool take_turn(struct run *u, uint64_t inode)
 {
-    if (!hold(u, inode))
+    if (!pause_begin(u, inode, PAUSE_COPY))
         return false;
-    bool all = true;
-    for (struct link *l = link_table_find(&u->m->sessions.inodes, inode); l; l = link_table_next(l)) {
-        const struct handle *h = container_of(l, struct handle, by_inode);
-        if (!handle_writes(h) || h->yielded)
-            continue;
-        notice_turn(u, inode, h->session->link.key, true);
-        all = false;
-    }
+    bool all = !active_writer(u, inode, HEARS_NOW) && !deaf_writer(u, inode);
     return all || REPLICA_MUTANT(copy_ignores_writers);
 }
 
@@ -344,9 +310,7 @@ int op_copy_end(struct run *u)
     if (r < 0 || u->dry)
         return r;
     rec_for_each (copy_result, b, results) {
-        struct copy_hold *h = hold_of(u->m, b.inode);
-        if (h)
-            h->until_ns = min(h->until_ns, u->now_ns);
+        pause_end(u, b.inode, PAUSE_COPY);
         if (r == 0 && copied_see(u, b.inode, b.index, &c) == 0)
             r = end_one(u, &c, &b);
     }

@@ -5,11 +5,11 @@
  *
  * A handle for writing may have the turn from its opening until its session yields. So a sole writer never asks, and a new leader
  * needs no record. A session that stopped renewing loses its turn, and the master refuses what it commits later. Clients of
- * version 0.1 hear no notices and take no turns. A copy of a block takes a turn, too (meta_op_copy.c).
+ * version 0.1 hear no notices and take no turns. The leader takes turns, too (meta_pause.h).
  */
 #include <errno.h>
 
-#include "meta/meta_replica.h"
+#include "meta/meta_pause.h"
 #include "meta/op/meta_op.h"
 
 static void yield(struct handle *h, uint64_t ticket)
@@ -59,7 +59,7 @@ int op_write_turn(struct run *u)
     }
     if (msg->want && queue.ticket == UINT64_MAX)
         return -EBADF;
-    if (queue.held || notice_inheriting(u) || copy_holds(u, msg->inode))
+    if (queue.held || notice_inheriting(u) || pause_is_on(u, msg->inode))
         return 0;
     if (queue.first && (!msg->want || queue.first->turn_ticket < queue.ticket)) {
         notice_turn(u, msg->inode, queue.first->session->link.key, false);

@@ -330,7 +330,7 @@ static void step(struct world *w)
     else if (what < 15)
         worker_step(w, 1 + pick(w, WORKERS));
     else if (what < 17)
-        w->rig.wall_ns += pick(w, 2) ? HOLD_NS : REST_NS;
+        w->rig.wall_ns += pick(w, 2) ? PAUSE_NS : REST_NS;
     else if (what < 19)
         trouble(w, 1 + pick(w, WORKERS));
     else if (!pick(w, 4))

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The leader pauses the writers of a file by taking their turn (op/meta_op_turn.c). They commit before they yield, so the rows then
+ * describe all that workers have. A copy of a block and the start of an upload both need that. A pause ends by itself after 2.5 s.
+ */
+#pragma once
+
+#include "meta/meta_core.h"
+
+#define PAUSE_NS 2500000000ull
+#define REST_NS  250000000ull /* the writers' share, between two pauses */
+
+enum pause_reason { PAUSE_COPY = 1, PAUSE_UPLOAD = 2 };
+
+/* Call the writers that have not yielded. Returns whether the file is paused; it is not while its writers get their share of time. */
+bool pause_begin(struct run *u, uint64_t inode, enum pause_reason why);
+void pause_end(struct run *u, uint64_t inode, enum pause_reason why);
+bool pause_is_on(const struct run *u, uint64_t inode);
+uint64_t pause_age_ns(const struct run *u, uint64_t inode); /* while it is on */
+
+/* A handle that may write without asking for the turn, and whose session hears notices in this way. NULL: there is none. */
+const struct handle *active_writer(const struct run *u, uint64_t inode, enum hearing hearing);
