@@ -41,7 +41,10 @@ void layout_head(const struct run *u, const struct meta_inode *i, bool writer, s
     };
     if (read_only(u, i->attachment))
         ret->flags |= LAYOUT_READ_ONLY;
-    if (writer && (handle_shared(&u->m->sessions, i->id, u->q->caller.session) || notice_inheriting(u)))
+    /* A client may still have grants from an earlier open. It gives them up when it asks for the turn. */
+    bool meets_upload =
+        (u->q->type == MSG_open || u->q->type == MSG_create) && writeback_is_busy(i) && i->flags & INODE_HAS_EXTENTS;
+    if (writer && (meets_upload || handle_shared(&u->m->sessions, i->id, u->q->caller.session) || notice_inheriting(u)))
         ret->flags |= LAYOUT_SHARED;
     if (i->flags & INODE_COUNTED)
         ret->flags |= LAYOUT_COUNTED;
@@ -240,10 +243,13 @@ static int cut_rows(struct run *u, const struct meta_inode *i, struct cut *c, bo
     return r == -ENODATA ? 0 : r;
 }
 
-int cut_see(struct run *u, const struct meta_inode *i, uint64_t size, struct cut *ret)
+int cut_see(struct run *u, struct meta_inode *i, uint64_t size, struct cut *ret)
 {
     *ret = (struct cut){.size = size, .boundary = (uint32_t)min(size >> block_shift_of(i), (uint64_t)UINT32_MAX)};
-    int r = see_capability(u, i);
+    int r = writeback_admit_cut(u, i, size);
+    if (r < 0)
+        return r;
+    r = see_capability(u, i);
     ret->capability = r == 0;
     if (r < 0 && r != -ENOENT)
         return r;
@@ -271,7 +277,7 @@ static void cut_inline(struct run *u, struct meta_inode *i, const struct cut *c)
             key_of(value, (uint32_t)c->size + 1));
 }
 
-void cut_put(struct run *u, struct meta_inode *i, struct cut *c)
+void cut_put(struct run *u, struct meta_inode *i, struct cut *c, uint64_t handle)
 {
     uint32_t inside = (uint32_t)(c->size & ((1ull << block_shift_of(i)) - 1));
     /* Workers cut the blocks up to the epoch in the log. An own file without blocks will still write under its present one. */
@@ -301,6 +307,8 @@ void cut_put(struct run *u, struct meta_inode *i, struct cut *c)
     i->base_bytes = min(i->base_bytes, c->size);
     content_changed(u, i);
     writeback_written(u, i);
+    if (!c->size)
+        writeback_truncated(u, i, handle);
     writeback_failed(u, i, false); /* whoever sets the size knows what the file has */
     if (c->capability)
         put_no_capability(u, i);

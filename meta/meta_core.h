@@ -117,6 +117,19 @@ struct trash_state {
     uint64_t room_until_ns;                /* until then, workers may still be deleting what was released */
 };
 
+struct block_range {
+    uint64_t first, end;
+};
+
+/* Changes of one file that wait for its upload: writeback/writeback_hold.c. */
+struct hold_wait {
+    uint64_t inode, ticket; /* ticket 0: the upload has not begun */
+    struct block_range wanted, copied;
+    uint64_t since_ns, asked_ns;              /* the first and the last question of a change; since_ns 0: none waits */
+    uint64_t heard_ns, progress_ns, progress; /* of the worker */
+};
+
+#define HOLD_WAITS_MAX          1024
 #define PAUSES_MAX              64
 #define PURGE_RING              1024
 #define WRITEBACK_CHANGED_SLOTS 4096
@@ -197,6 +210,7 @@ struct meta {
         uint64_t inode, until_ns;
         unsigned reasons;
     } pauses[PAUSES_MAX]; /* files whose writers get no turn: meta_pause.h */
+    struct hold_wait hold_waits[HOLD_WAITS_MAX];
     struct meta_lease_lock leases;
     uint64_t turn_tickets;               /* given to writers that queue */
     _Atomic uint64_t no_claims_until_ns; /* a request waits for all own directories */
@@ -587,9 +601,10 @@ struct cut {
     struct text inlined;
 };
 #define CUT_ROWS_MAX 65536u
-int cut_see(struct run *u, const struct meta_inode *i, uint64_t size, struct cut *ret); /* -EFBIG: too many rows go */
+/* Errors: -EFBIG too many rows go; those of writeback_admit_cut(). */
+int cut_see(struct run *u, struct meta_inode *i, uint64_t size, struct cut *ret);
 int cut_reserve(struct run *u, const struct cut *c, uint32_t rows, uint64_t bytes);
-void cut_put(struct run *u, struct meta_inode *i, struct cut *c);
+void cut_put(struct run *u, struct meta_inode *i, struct cut *c, uint64_t handle); /* handle 0: by path */
 
 /* Content is not what the under file system has; the version counts up, set-id bits go, times are set. */
 void content_changed(struct run *u, struct meta_inode *i);

@@ -69,6 +69,7 @@
 #define META_LEVEL_PROVISIONAL 8 /* the slot row of provisional changes */
 #define META_LEVEL_QUOTAS      8 /* the tables quota and quota_walk, META_HAS_QUOTA of an inode row, the redo kind quota */
 #define META_LEVEL_WRITERS     10 /* version 4 of an extent row */
+#define META_LEVEL_HOLDS       10 /* META_HAS_HOLD of a writeback row */
 #define META_LEVEL_ID_MAPS     9  /* keys with SQUASH_UNMAPPED and an id map */
 #define META_LEVEL_TRASH_OPEN  9  /* an orphan row for a file in the trash, while that counts in a quota */
 #define META_LEVEL_PREFETCH    10 /* the attachment parameter prefetch */
@@ -191,7 +192,7 @@ struct meta_charge {
 #define META_QUOTA_MAX      128
 #define META_QUOTA_WALK_MAX 272
 
-#define META_WRITEBACK_MAX 8576 /* bytes of an encoded writeback row */
+#define META_WRITEBACK_MAX 8592 /* bytes of an encoded writeback row */
 #define META_TALLY_MAX     192
 #define META_UPLOAD_ID_MAX 1023
 #define META_MESSAGE_MAX   400

@@ -96,9 +96,11 @@ int meta_reassert(struct meta *m, uint64_t session, uint64_t inode, uint64_t han
     if (handle_find(&m->sessions, handle))
         return -EEXIST;
     int r = handle_add(&m->sessions, s, handle, inode, flags, &h);
-    if (r == 0)
-        h->orphan = true; /* perhaps; whether it is one, purging will see */
-    return r;
+    if (r < 0)
+        return r;
+    h->orphan = true; /* perhaps; whether it is one, purging will see */
+    h->inherited = true;
+    return 0;
 }
 
 /* --- attachments and workers -------------------------------------------------------------------------------------- */

@@ -26,10 +26,11 @@ struct slot {
 struct session {
     struct link link; /* key: id */
     bool now_open, committed_open;
-    bool uses_locks; /* as committed */
-    bool replays;    /* it may have provisional changes that were undone, and has not sent them again yet */
-    bool told;       /* this leader knows all its handles */
-    uint32_t batch;  /* low bits; of the last opening or closing */
+    bool uses_locks;   /* as committed */
+    bool replays;      /* it may have provisional changes that were undone, and has not sent them again yet */
+    bool told;         /* this leader knows all its handles */
+    bool keeps_grants; /* an older client, which uses its grants again after it has yielded */
+    uint32_t batch;    /* low bits; of the last opening or closing */
     uint32_t slot_count, handle_count;
     uint32_t restarts;     /* of its mount's daemon, as far as this leader knows (meta_op_resume.c) */
     struct slot **slots;   /* each made at first use. After slot_count of them come SESSION_EXTRA_SLOTS */
@@ -56,7 +57,9 @@ struct handle {
     uint64_t granted;     /* extent rows with this epoch or a later one were made for this session; 0: none */
     uint64_t granted_to;  /* the last epoch given through this handle */
     uint64_t turn_ticket; /* its place in the queue of writers; 0: it does not wait (meta_op_turn.c) */
+    uint64_t emptied_ns;  /* when it began to rewrite the file (writeback/writeback_hold.c); 0: it did not */
     uint32_t flags;       /* of open(2) */
+    bool inherited;       /* an earlier leader opened it */
     bool yielded;         /* it must not write before it gets the turn */
     bool made;            /* it came with the create of a newborn file (meta_provisional.h), from this leader */
     bool orphan;          /* its inode lost its last name while open */

@@ -275,6 +275,15 @@ static int grant_answer(struct grant *g)
     return 0;
 }
 
+/* Writers of other sessions wait for the turn meanwhile, and their deadlines do not move. */
+static int grant_await_upload(struct grant *g, const struct msg_write_grant *msg)
+{
+    struct run *u = g->u;
+    const struct block_range blocks = {g->blocks[0].block, (uint64_t)msg->first_block + msg->count};
+    bool patient = msg->flags & GRANT_WAITS && !handle_shared(&u->m->sessions, msg->inode, u->q->caller.session);
+    return writeback_admit_blocks(u, &g->inode, blocks, patient);
+}
+
 int op_write_grant(struct run *u)
 {
     const struct msg_write_grant *msg = &u->q->message.write_grant;
@@ -289,11 +298,15 @@ int op_write_grant(struct run *u)
         return -CV_STALE_EPOCH;
     if ((r = quota_check_grant(u, &g.inode, msg)) < 0)
         return r;
+    if ((r = grant_await_upload(&g, msg)) < 0)
+        return r;
     r = writeback_pushes_back(u, &g.inode);
     if (r < 0 || u->dry)
         return r;
     if (r && own_may_refuse(u, &g.inode))
         return -CV_TOO_MUCH_UNSAVED;
+    if (h && !was_answered(u))
+        h->session->keeps_grants = !(msg->flags & GRANT_MARKS) || !replicas_are_tracked(u->m);
     uint64_t from = handle_granted(&u->m->sessions, msg->inode, u->q->caller.session);
     for (uint32_t k = 0; k < g.count; k++) {
         g.blocks[k].ours =
@@ -531,6 +544,8 @@ int op_write_commit(struct run *u)
     if (msg->valid & all && read_only(u, i.attachment))
         return -CV_READ_ONLY_MOUNT;
     r = commit_see(u, &i, msg);
+    if (r == 0)
+        r = writeback_admit_commit(u, &i, msg);
     if (r < 0)
         return r;
     int capability = msg->valid & all ? see_capability(u, &i) : -ENOENT;

@@ -334,6 +334,7 @@ static int accept_stale(struct run *u, struct copied *c, uint64_t worker)
     c->row.min_epoch = 0;
     c->row.version = c->row.epoch = c->inode.epoch = next_epoch(u, &c->inode);
     c->inode.change++;
+    writeback_hold_drop(&c->inode);
     extent_put(u, c->inode.id, c->index, &c->row);
     put_inode(u, &c->inode);
     put_op(u, REDO_fence, c->inode.id, 1, c->inode.epoch);

@@ -255,7 +255,7 @@ int op_setattr(struct run *u)
             return r;
         const uint32_t old_mode = i.mode;
         if (v & SETATTR_SIZE)
-            cut_put(u, &i, &cut);
+            cut_put(u, &i, &cut, msg->handle);
         if (v & (SETATTR_UID | SETATTR_GID))
             set_owner(u, msg, &i);
         if (v & SETATTR_MODE)

@@ -46,8 +46,7 @@ static int check_open(const struct run *u, const struct meta_inode *i, uint32_t 
 }
 
 /* What opening changes: with O_TRUNC the content, otherwise nothing. */
-static int see_opening(struct run *u, const struct meta_inode *i, uint32_t flags, struct cut *cut,
-                       struct rec_layout *layout)
+static int see_opening(struct run *u, struct meta_inode *i, uint32_t flags, struct cut *cut, struct rec_layout *layout)
 {
     int r = S_ISREG(i->mode) ? writeback_see_doomed(u, i) : 0;
     if (r < 0)
@@ -91,7 +90,7 @@ static int open_existing(struct run *u, struct meta_inode *i, uint32_t flags, st
         r = handle_new(u, i, flags, handle);
     if (r < 0 || !truncate)
         return r;
-    cut_put(u, i, cut);
+    cut_put(u, i, cut, *handle);
     put_inode(u, i);
     layout_head(u, i, (flags & O_ACCMODE) != O_RDONLY, layout);
     return 0;

@@ -11,6 +11,7 @@
 
 #include "meta/meta_pause.h"
 #include "meta/op/meta_op.h"
+#include "meta/writeback/writeback.h"
 
 static void yield(struct handle *h, uint64_t ticket)
 {
@@ -39,12 +40,29 @@ static void see_other(const struct run *u, struct handle *h, struct queue *queue
         queue->first = h;
 }
 
+/* A client that keeps its grants may change any block once it has the turn. Errors: -CV_STORE_WORKS it waits for an upload. */
+static int await_upload(struct run *u, uint64_t inode)
+{
+    struct meta_inode i;
+    if (!session_find(&u->m->sessions, u->q->caller.session)->keeps_grants)
+        return 0;
+    int r = see_inode(u, inode, &i);
+    if (r == 0)
+        r = writeback_admit_blocks(u, &i, (struct block_range){0, UINT64_MAX}, false);
+    if (r <= 0 || (r = put_reserve(u, 1, PUT_INODE_BYTES)) < 0)
+        return r == -ENOENT ? 0 : r;
+    i.epoch = next_epoch(u, &i); /* spoils the upload */
+    put_inode_unseen(u, &i);
+    put_op(u, REDO_writeback, i.id, 0, 0);
+    return 0;
+}
+
 int op_write_turn(struct run *u)
 {
     const struct msg_write_turn *msg = &u->q->message.write_turn;
     struct msg_write_turn_answer *a = &u->q->answer.write_turn;
     if (u->dry)
-        return 0;
+        return await_upload(u, msg->inode);
     uint64_t session = u->q->caller.session;
     struct link *handles = link_table_find(&u->m->sessions.inodes, msg->inode);
     struct queue queue = {.ticket = UINT64_MAX};
@@ -65,6 +83,9 @@ int op_write_turn(struct run *u)
         notice_turn(u, msg->inode, queue.first->session->link.key, false);
         return 0;
     }
+    int r = msg->want ? await_upload(u, msg->inode) : 0;
+    if (r < 0)
+        return r == -CV_STORE_WORKS ? 0 : r;
     a->granted = msg->want && notice_hearing(u, session) == HEARS_NOW;
     a->wanted = queue.first != NULL;
     for (struct link *l = handles; l && a->granted; l = link_table_next(l)) {

@@ -43,6 +43,16 @@ int writeback_first_rename(struct run *u, struct meta_inode *i, const struct met
 /* Errors: -CV_STORE_FIRST such a change is about to remove it, so nobody may open it or make a name in it. */
 int writeback_see_doomed(struct run *u, const struct meta_inode *i);
 
+/* An upload may be reading the file (writeback_hold.c). Call these before a change of content, also in the dry run. They may change *i,
+ * which the caller puts with its change. Errors: -CV_STORE_WORKS ask again; those of see_*. */
+int writeback_admit_cut(struct run *u, struct meta_inode *i, uint64_t size);
+int writeback_admit_commit(struct run *u, struct meta_inode *i, const struct msg_write_commit *msg);
+/* patient: the client waits while there is progress. Returns 1 if the change spoils an upload. */
+int writeback_admit_blocks(struct run *u, struct meta_inode *i, struct block_range blocks, bool patient);
+void writeback_hold_drop(struct meta_inode *i); /* for any other change of content */
+/* The caller has emptied the file through this handle. Call it after writeback_written(). */
+void writeback_truncated(struct run *u, struct meta_inode *i, uint64_t handle);
+
 /* An orphan is due to be purged. Returns 1 if its object has to be deleted first: then write-back asks for the purge again. */
 int writeback_keeps_orphan(struct run *u, struct meta_inode *i);
 /* The prefix of the rows that a detached attachment has left, to be purged with this orphan. 0: there are none. */

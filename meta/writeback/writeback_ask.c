@@ -69,7 +69,13 @@ int op_writeback_wait(struct run *u)
         return r;
     a->progress += t.row.done_bytes;
     bool paused = writeback_paused(u, &tally);
-    if (msg->flags & WRITEBACK_HURRY || (!paused && needs_another_upload(&t)))
+    if (!t.row.step && writeback_is_rewritten(&t))
+        a->progress += t.inode.change;
+    bool first = msg->flags & WRITEBACK_HURRY;
+    bool as_it_is = (first || !paused) && writeback_ends_rewrite(&t, first, msg->hurried_ns);
+    if (as_it_is)
+        t.inode.writeback_flags &= ~(uint32_t)MARK_TRUNCATED;
+    if (first || as_it_is || (!paused && needs_another_upload(&t)))
         return hurry(&t, MARK_URGENT);
     a->error = paused ? CV_SYNC_PAUSED : t.row.error;
     u->q->hold_ms = a->error ? 0 : META_HOLD_MS;

@@ -68,22 +68,33 @@ static int see_xattrs(struct writeback_item *t, struct buf *list, struct wire_li
     return r == -ENODATA ? 0 : r;
 }
 
-static int see_upload(struct writeback_item *t, struct rec_writeback_task *task, struct buf *written)
+/* The inline row may be shorter than the file. */
+static int see_whole_content(struct writeback_item *t, struct rec_writeback_task *task, char bytes[INLINE_MAX])
+{
+    struct text inlined;
+    int r = inline_see(t->u, &t->inode, &inlined);
+    if (r < 0)
+        return r;
+    memset(bytes, 0, t->inode.size);
+    if (inlined.n)
+        memcpy(bytes, inlined.p, inlined.n);
+    task->data = (struct text){bytes, (uint32_t)t->inode.size};
+    task->flags |= WRITEBACK_INLINE;
+    return 0;
+}
+
+static int see_blocks(struct writeback_item *t, struct rec_writeback_task *task, struct buf *written)
 {
     const struct meta_inode *i = &t->inode;
-    task->size = i->size;
-    if (i->base_bytes && !(task->flags & WRITEBACK_OVERWRITE)) {
-        int r = each_extent(t, written, set_written);
-        task->base = t->at;
-        task->block_shift = (uint8_t)block_shift_of(i);
-        task->base_bytes = min(i->base_bytes, (uint64_t)WRITTEN_BLOCKS_MAX << task->block_shift);
-        task->written = key_of(written->p, (uint32_t)written->n);
-        return min(r, 0);
-    }
-    int r = inline_see(t->u, i, &task->data);
-    if (r == 0 && task->data.n == i->size)
-        task->flags |= WRITEBACK_INLINE;
-    return r;
+    task->block_shift = (uint8_t)block_shift_of(i);
+    task->flags |= i->writeback_flags & MARK_HELD ? WRITEBACK_HELD : 0;
+    if (!i->base_bytes || task->flags & WRITEBACK_OVERWRITE)
+        return 0;
+    int r = each_extent(t, written, set_written);
+    task->base = t->at;
+    task->base_bytes = min(i->base_bytes, (uint64_t)WRITTEN_BLOCKS_MAX << task->block_shift);
+    task->written = key_of(written->p, (uint32_t)written->n);
+    return min(r, 0);
 }
 
 /* An inode that yields its key must be able to keep it, so its readers get a real copy. */
@@ -100,6 +111,7 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
 {
     const struct meta_inode *i = &t->inode;
     struct buf xattrs cleanup(buf_fini) = {0}, written cleanup(buf_fini) = {0};
+    char content[INLINE_MAX];
     bool writes = task->step != WRITEBACK_DELETE && !(task->flags & WRITEBACK_CHECK);
     task->mode = i->mode;
     task->uid = i->uid;
@@ -114,7 +126,8 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
         task->base = t->at;
         task->size = t->at.size;
     } else if (r == 0 && writes && S_ISREG(i->mode)) {
-        r = see_upload(t, task, &written);
+        task->size = i->size;
+        r = writeback_fits_task(i) ? see_whole_content(t, task, content) : see_blocks(t, task, &written);
     }
     return r < 0 ? r : rec_writeback_task_append(list, task);
 }

@@ -187,7 +187,7 @@ void writeback_item_put(struct writeback_item *t, uint64_t due_ns, bool news)
 {
     struct meta_inode *i = &t->inode;
     i->writeback_due_ns = due_ns;
-    i->writeback_flags &= ~(uint32_t)(MARK_BUSY | MARK_BLOCKED | MARK_INTENT);
+    i->writeback_flags &= ~(uint32_t)(MARK_BUSY | MARK_BLOCKED | MARK_INTENT | (t->row.step ? 0 : MARK_HELD));
     if (due_ns) {
         i->writeback_flags |=
             (t->row.step ? MARK_BUSY : 0) | (t->row.error ? MARK_BLOCKED : 0) | (t->row.intent ? MARK_INTENT : 0);
@@ -212,6 +212,13 @@ void writeback_item_hurry(struct writeback_item *t)
     t->row.error = 0;
     writeback_item_put(
         t, t->row.running ? t->inode.writeback_due_ns : max(writeback_item_front(t), t->row.fence_until_ns), true);
+}
+
+bool writeback_is_overdue(const struct writeback_item *t)
+{
+    const struct meta_inode *i = &t->inode;
+    return i->writeback_since_ns <= writeback_tally(t->u, i->attachment).save_open_ns ||
+           t->u->now_ns >= i->writeback_since_ns + t->attachment->writeback.max_dirty_age_ms * WRITEBACK_MS;
 }
 
 void writeback_item_forget_errors(struct writeback_item *t)

@@ -8,6 +8,7 @@
  *      writeback_intent.c   begins and ends intents     writeback_tree.c    looks below a directory with an intent
  *      writeback_rules.c    which step is next
  *      writeback_clash.c    files and directories in each other's way     writeback_order.c   small files and markers wait
+ *      writeback_hold.c     an upload sends one state of its file
  *      writeback_hooks.c    writeback.h                 writeback_fsck.c    what cv fsck asks
  *      writeback_item.c     a queued inode with its keys
  *      writeback_lanes.c    rows
@@ -30,6 +31,9 @@
 #ifndef WRITEBACK_MUTANT
 #define WRITEBACK_MUTANT(name) false
 #endif
+#ifndef HOLD_MUTANT
+#define HOLD_MUTANT(name) false /* the same for test_writeback_hold.c */
+#endif
 
 /* Keys of the table writeback: 'm', attachment be32, lane u8, a be64, b be64. */
 enum writeback_lane {
@@ -47,19 +51,21 @@ enum writeback_lane {
 
 /* writeback_flags of an inode row */
 enum writeback_mark {
-    MARK_ATTRIBUTES = 1,   /* the object has other ones */
-    MARK_BUSY = 2,         /* its row has a step */
-    MARK_BLOCKED = 4,      /* its row has an error */
-    MARK_IN_THE_WAY = 8,   /* another inode waits for one of its keys */
-    MARK_SPREADING = 16,   /* a directory with a row in LANE_MOVE */
-    MARK_CARRIED = 32,     /* a directory above it was renamed */
-    MARK_SAVED = 64,       /* nothing differs, but it is still open for writing */
-    MARK_URGENT = 128,     /* somebody waits for it, or a change has ended an overdue upload */
-    MARK_OVERWRITE = 256,  /* cv sync retry --overwrite */
-    MARK_TOO_DEEP = 512,   /* a directory that keeps its key, since a key below it is too long to record */
-    MARK_FULL = 1 << 24,   /* its writer holds still until it is uploaded: writeback_room.c */
-    MARK_SPILLS = 1 << 25, /* that has happened since it was opened */
-    MARK_FAILED = 1 << 26, /* a write to it failed */
+    MARK_ATTRIBUTES = 1,      /* the object has other ones */
+    MARK_BUSY = 2,            /* its row has a step */
+    MARK_BLOCKED = 4,         /* its row has an error */
+    MARK_IN_THE_WAY = 8,      /* another inode waits for one of its keys */
+    MARK_SPREADING = 16,      /* a directory with a row in LANE_MOVE */
+    MARK_CARRIED = 32,        /* a directory above it was renamed */
+    MARK_SAVED = 64,          /* nothing differs, but it is still open for writing */
+    MARK_URGENT = 128,        /* somebody waits for it */
+    MARK_OVERWRITE = 256,     /* cv sync retry --overwrite */
+    MARK_TOO_DEEP = 512,      /* a directory that keeps its key, since a key below it is too long to record */
+    MARK_FULL = 1 << 24,      /* its writer holds still until it is uploaded: writeback_room.c */
+    MARK_SPILLS = 1 << 25,    /* that has happened since it was opened */
+    MARK_FAILED = 1 << 26,    /* a write to it failed */
+    MARK_HELD = 1 << 27,      /* its upload holds a state: writeback_hold.c */
+    MARK_TRUNCATED = 1 << 16, /* a handle has emptied it, and may still be writing */
     /* With writeback_goes_first() only. */
     MARK_INTENT = 1024,  /* its row has one */
     MARK_SAME = 2048,    /* its step writes nothing that its object lacks */
@@ -117,7 +123,15 @@ struct rec_writeback_object writeback_item_spare(const struct writeback_item *t)
 void writeback_item_set_spare(struct writeback_item *t, struct rec_writeback_object o);
 void writeback_item_set_object(struct writeback_item *t, struct rec_writeback_object o);
 void writeback_item_put_gate(struct writeback_item *t);
+/* Has it reached max_dirty_age, or has `cv sync flush --open` asked for it? Then writers no longer hold it back. */
+bool writeback_is_overdue(const struct writeback_item *t);
 
+/* Does its content go to the worker within the task? */
+static inline bool writeback_fits_task(const struct meta_inode *i)
+{
+    return i->size <= INLINE_MAX && !i->base_bytes &&
+           (i->flags & INODE_HAS_INLINE || !(i->flags & INODE_HAS_EXTENTS) || !i->size);
+}
 /* Grows with every change of content. */
 static inline uint64_t writeback_stamp(const struct meta_inode *i)
 {
@@ -214,6 +228,29 @@ void writeback_mark(struct run *u, struct meta_inode *i, uint32_t marks);
 /* Its path has changed at this time. Its ufs_at is a whole key, or empty. */
 void writeback_displace(struct run *u, struct meta_inode *i, uint64_t moved_ns);
 
+/* --- writeback_hold.c --- */
+enum writeback_writers {
+    WRITERS_STILL,  /* an upload may begin */
+    WRITERS_ACTIVE, /* they have to be paused first */
+    WRITERS_SILENT, /* one may be writing, and does not answer */
+};
+enum writeback_writers writeback_writers_see(const struct writeback_item *t);
+/* Is an upload that begins now worth holding? Otherwise the next change spoils it, which costs the writer nothing. */
+bool writeback_state_is_needed(const struct writeback_item *t);
+/* An attempt to upload a regular file begins. Puts no row. */
+void writeback_hold_begin(struct writeback_item *t, bool needed);
+/* Take from the worker's report what it has copied, and answer with what changes wait for. */
+void writeback_hold_report(const struct writeback_item *t);
+/* Is the file as it was when its step began? */
+bool writeback_upload_is_current(const struct writeback_item *t);
+bool writeback_upload_is_spoiled(const struct writeback_item *t);
+/* Has a program emptied it, and not closed it yet? */
+bool writeback_is_rewritten(const struct writeback_item *t);
+/* The item is postponed. If a rewrite is the reason, the next one waits for the upload. */
+void writeback_await_rewrite(const struct writeback_item *t);
+/* A close or fsync asks for the upload. Does it get the file as it is now? first: with WRITEBACK_HURRY. */
+bool writeback_ends_rewrite(const struct writeback_item *t, bool first, uint64_t hurried_ns);
+
 /* --- writeback_rules.c --- */
 enum writeback_action {
     ACTION_WAIT,     /* until due_ns */
@@ -246,8 +283,6 @@ struct writeback_plan {
 struct writeback_order;
 /* Changes nothing. */
 int writeback_decide(struct writeback_item *t, const struct writeback_order *order, struct writeback_plan *ret);
-/* Has it reached max_dirty_age, or has `cv sync flush --open` asked for it? Then writers no longer hold it back. */
-bool writeback_is_overdue(const struct writeback_item *t);
 /* Can it be uploaded to its staging key now? Its object would become its spare. */
 bool writeback_may_stage(struct writeback_item *t);
 /* Is it open for writing, or the file that has replaced it? 1 or 0. */

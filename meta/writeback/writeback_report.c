@@ -11,8 +11,7 @@
 static bool content_moved(const struct writeback_item *t)
 {
     return t->row.step == WRITEBACK_UPLOAD && S_ISREG(t->inode.mode) &&
-           (!t->inode.nlink || writeback_is_leaving(t) ||
-            (t->row.stamp != writeback_stamp(&t->inode) && !t->row.while_open));
+           (!t->inode.nlink || writeback_is_leaving(t) || writeback_upload_is_spoiled(t));
 }
 
 static void step_end(struct writeback_item *t)
@@ -118,9 +117,7 @@ static uint64_t not_written(struct writeback_item *t, const struct msg_writeback
     bool at_once = !msg->error || renamed || moot || (conflict && may_overwrite && !t->row.overwrites);
     t->row.conflict |= conflict;
     bool only_moved = t->row.step == WRITEBACK_COPY && !writeback_changes(&t->inode);
-    bool urgent = at_once && (t->row.while_open || (content_moved(t) && writeback_is_overdue(t)));
-    t->inode.writeback_flags |=
-        (only_moved || t->inode.writeback_flags & MARK_SAME ? 0 : MARK_ATTRIBUTES) | (urgent ? MARK_URGENT : 0);
+    t->inode.writeback_flags |= only_moved || t->inode.writeback_flags & MARK_SAME ? 0 : MARK_ATTRIBUTES;
     step_end(t);
     return at_once ? writeback_item_front(t) : note_error(t, msg);
 }
@@ -176,6 +173,7 @@ int op_writeback_report(struct run *u)
     if (!t.row.step || (t.row.ticket != msg->ticket && !WRITEBACK_MUTANT(old_step)))
         return -ESTALE;
     u->q->answer.writeback_report.changed = content_moved(&t);
+    writeback_hold_report(&t);
     if (u->dry || msg->outcome == WRITEBACK_READ)
         return 0;
     r = writeback_item_reserve(u, 0);

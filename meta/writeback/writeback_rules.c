@@ -228,18 +228,11 @@ static int decide_removed(struct writeback_item *t, struct writeback_plan *p)
     return r < 0 ? r : r ? act(p, ACTION_WAIT) : delete_spare(t, p, t->at.key);
 }
 
-bool writeback_is_overdue(const struct writeback_item *t)
-{
-    const struct meta_inode *i = &t->inode;
-    return i->writeback_since_ns <= writeback_tally(t->u, i->attachment).save_open_ns ||
-           t->u->now_ns >= i->writeback_since_ns + t->attachment->writeback.max_dirty_age_ms * WRITEBACK_MS;
-}
-
 static bool waits_for_close(const struct writeback_item *t)
 {
     /* An early upload loses nothing, so it waits only for the clients that live. */
     bool open = writeback_has_writers(t->u, &t->inode) || (handles_unknown(t) && notice_inheriting(t->u));
-    return open && !(t->inode.writeback_flags & MARK_URGENT) && !writeback_is_overdue(t);
+    return (open && !(t->inode.writeback_flags & MARK_URGENT) && !writeback_is_overdue(t)) || writeback_is_rewritten(t);
 }
 
 bool writeback_may_stage(struct writeback_item *t)
@@ -338,7 +331,7 @@ static int decide_unfinished(struct writeback_item *t, struct writeback_plan *p)
     p->step = row->step;
     p->key = row->key;
     bool same_place = text_equal(row->key, t->wanted) || text_equal(row->key, writeback_item_staging(t));
-    bool same_content = row->stamp == writeback_stamp(&t->inode) && !row->while_open;
+    bool same_content = writeback_upload_is_current(t);
     bool overruled = row->step == WRITEBACK_COPY && t->inode.writeback_flags & MARK_OVERWRITE;
     bool stays = row->intent ? !over && !writeback_is_leaving(t) : t->inode.nlink > 0;
     bool wanted = row->step == WRITEBACK_DELETE || (stays && same_place && same_content && !overruled);

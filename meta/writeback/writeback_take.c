@@ -7,10 +7,12 @@
  */
 #include "meta/op/meta_op.h"
 #include "meta/meta_own.h"
+#include "meta/meta_pause.h"
 #include "meta/meta_trash.h"
 #include "meta/writeback/writeback_item.h"
 
-#define GIVE_BACK_MS 50u /* between looks at an inode that a mount still has as its own */
+#define GIVE_BACK_MS 50u  /* between looks at an inode that a mount still has as its own */
+#define YIELD_MS     100u /* at most between looks at writers that have not yielded */
 #define ANSWER_BYTES (256u << 10)
 #define ASKING_NS    (3000 * WRITEBACK_MS)  /* a worker that asked since then will take its own files */
 #define TOO_LONG_NS  (60000 * WRITEBACK_MS) /* between looks at a path that is too long */
@@ -40,10 +42,14 @@ static bool overwrites_partner(const struct writeback_item *t)
     return t->row.intent == INTENT_MOVE && t->row.partner;
 }
 
+static bool uploads_content(const struct take *k)
+{
+    return k->plan.step == WRITEBACK_UPLOAD && k->plan.action != ACTION_CHECK && S_ISREG(k->item.inode.mode);
+}
+
 static bool uploads_large(const struct take *k)
 {
-    return k->plan.step == WRITEBACK_UPLOAD && k->plan.action != ACTION_CHECK &&
-           k->item.inode.size >= WRITEBACK_LARGE_BYTES;
+    return uploads_content(k) && k->item.inode.size >= WRITEBACK_LARGE_BYTES;
 }
 
 /* Is it better left to the worker that has the data? 1 or 0. */
@@ -89,11 +95,6 @@ static void step_begin(struct take *k)
     t->row.key = k->plan.key;
     t->row.begun_ns = k->u->now_ns;
     t->row.stamp = writeback_stamp(i);
-    /* A file that is closed and changed again faster than it uploads would never arrive. But the new content of a marker must wait
-     * for the files that it names. */
-    bool pressing = i->writeback_flags & MARK_URGENT && writeback_is_overdue(t) &&
-                    !attachment_key_is_marker(&t->attachment->writeback, t->wanted, NULL);
-    t->row.while_open = k->plan.step == WRITEBACK_UPLOAD && (pressing || writeback_has_writers(k->u, i));
     t->row.gate_ns = uploads_large(k) ? i->writeback_since_ns : 0;
     if (!(i->writeback_flags & MARK_ATTRIBUTES) && k->u->m->level >= META_LEVEL_MARKS)
         i->writeback_flags |= MARK_CHANGES;
@@ -103,6 +104,8 @@ static void step_begin(struct take *k)
         i->writeback_flags &= ~(uint32_t)MARK_EMPTIED; /* this step has more to write */
     if (k->plan.step != WRITEBACK_DELETE)
         i->writeback_flags = (i->writeback_flags & ~(uint32_t)(MARK_ATTRIBUTES | MARK_SAME)) | (same ? MARK_SAME : 0);
+    if (k->plan.step == WRITEBACK_UPLOAD && !writeback_is_rewritten(t))
+        i->writeback_flags &= ~(uint32_t)MARK_TRUNCATED;
     if (k->plan.step == WRITEBACK_UPLOAD)
         i->writeback_flags &= ~(uint32_t)(MARK_URGENT | MARK_FULL);
 }
@@ -134,6 +137,23 @@ static int step_describe(struct take *k)
     return writeback_task_append(t, &task, &k->u->q->data);
 }
 
+/* Most writers yield within a millisecond, so the worker asks again soon at first. */
+static int await_writers(struct take *k, enum writeback_writers writers)
+{
+    struct run *u = k->u;
+    const uint64_t inode = k->item.inode.id;
+    if (k->put && writers == WRITERS_SILENT && !notice_inheriting(u)) {
+        writeback_item_put(&k->item, u->now_ns + WRITEBACK_DELAY_NS, false);
+        return HANDLED;
+    }
+    uint64_t again_ms = YIELD_MS;
+    if (k->put && writers == WRITERS_ACTIVE && pause_begin(u, inode, PAUSE_UPLOAD))
+        again_ms = min(again_ms, 1 + pause_age_ns(u, inode) / WRITEBACK_MS / 2);
+    u->q->hold_ms = min(u->q->hold_ms, (uint32_t)again_ms);
+    k->upload_passed |= uploads_large(k) && notice_inheriting(u);
+    return PASSED;
+}
+
 static int give_step(struct take *k)
 {
     struct writeback_item *t = &k->item;
@@ -146,8 +166,16 @@ static int give_step(struct take *k)
     k->upload_passed |= large && r > 0;
     if (r != 0)
         return r < 0 ? r : PASSED;
+    const enum writeback_writers writers = uploads_content(k) ? writeback_writers_see(t) : WRITERS_STILL;
+    if (writers != WRITERS_STILL)
+        return await_writers(k, writers);
+    const bool needed = t->inode.writeback_flags & MARK_HELD || writeback_state_is_needed(t);
     if (k->plan.action == ACTION_BEGIN)
         step_begin(k);
+    if (uploads_content(k))
+        writeback_hold_begin(t, needed);
+    else
+        writeback_hold_drop(&t->inode);
     t->row.ticket = k->u->now_ns;
     t->row.worker = k->msg->worker;
     t->row.running = true;
@@ -159,6 +187,9 @@ static int give_step(struct take *k)
     k->large += large;
     if (!k->put)
         return HANDLED;
+    if (uploads_content(k) && !t->row.unchecked)
+        handle_end_grants(&k->u->m->sessions, t->inode.id, 0);
+    pause_end(k->u, t->inode.id, PAUSE_UPLOAD);
     put_holder(k);
     writeback_claim(k->u, &t->inode, t->row.key);
     writeback_item_put_gate(t);
@@ -231,6 +262,7 @@ static void postpone(struct take *k)
     default:
         if (k->plan.steps_aside) /* it has left its old key, so no directory has to wait for it */
             t->inode.writeback_moved_ns = 0;
+        writeback_await_rewrite(t);
         writeback_order_note(t, &k->plan);
         put_holder(k);
         return writeback_item_put(t, k->plan.due_ns, false);
@@ -262,6 +294,8 @@ static int take_one(struct take *k, uint64_t inode)
         writeback_item_forget_errors(&k->item);
     if (k->plan.step)
         return give_step(k);
+    if (k->put)
+        pause_end(k->u, inode, PAUSE_UPLOAD);
     if (k->plan.action == ACTION_FINISH)
         return finish(k);
     if (!k->put)

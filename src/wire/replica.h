@@ -19,6 +19,7 @@ enum grant_flag {
     GRANT_OVERWRITE = 2, /* it is about to change bytes of first_block that it or others wrote before */
     GRANT_RENEW = 4,     /* first_block gets a new epoch, so that workers refuse a write that is still on its way */
     GRANT_QUOTAS = 64,   /* it keeps to layout.size_limit. Others get no block that begins beyond a quota */
+    GRANT_WAITS = 128,   /* the deadlines of its writes count from the last CV_STORE_WORKS */
 };
 
 /* replica_stale.flags */

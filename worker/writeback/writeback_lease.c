@@ -12,6 +12,8 @@
 #define REPORT_NS      (60 * NS_PER_S)
 #define RENEW_MAX_MS   2000u
 #define REQUEST_NS     (30 * NS_PER_S)
+#define WATCH_NS       (100 * NS_PER_MS)
+#define WATCH_BUSY_NS  (20 * NS_PER_MS) /* while changes come */
 #define PARTS_A_REPORT 256u
 
 /* ---- the store ----------------------------------------------------------------------------------------------------- */
@@ -78,6 +80,9 @@ static void tell(struct task *t, struct worker_call *call, uint8_t outcome)
         .parts_done = up->parts_done,
         .part_list = outcome != WRITEBACK_READ && up->upload_id[0] ? next_parts(t, &parts) : (struct wire_list){0},
         .took_ms = (clock_ns() - t->began_ns) / NS_PER_MS,
+        .read_bytes = t->shadow.read_bytes,
+        .copied_first = t->shadow.copied_first,
+        .copied_end = t->shadow.copied_end,
     };
     call->patient = true; /* a lost report would fail a close, or hold the object for a fence */
     worker_master_call(t->tasks->o->master, call, MSG_writeback_report, msg_writeback_report_desc(), &m,
@@ -87,7 +92,7 @@ static void tell(struct task *t, struct worker_call *call, uint8_t outcome)
 static void free_when_quiet(struct task *t)
 {
     struct writeback_tasks *tasks = t->tasks;
-    if (!t->reported || t->renewing)
+    if (!t->reported || t->renewing || t->watching)
         return;
     list_remove(&t->link);
     buf_fini(&t->bytes);
@@ -174,14 +179,21 @@ void task_note(struct task *t, int error, const char *message)
     snprintf(t->message, sizeof(t->message), "%s", t->error ? message : "");
 }
 
-void task_end(struct task *t, enum writeback_outcome outcome)
+static void close_file(struct writeback_shadow *s)
 {
-    t->outcome = (uint8_t)outcome;
+    struct task *t = container_of(s, struct task, shadow);
     t->file_request = (struct writeback_request){{.op = CURVINE_RELEASE, .file = t->file}, report};
     if (t->file)
         writeback_reader_submit(t->tasks->reader, &t->file_request);
     else
         report(&t->file_request);
+}
+
+void task_end(struct task *t, enum writeback_outcome outcome)
+{
+    t->outcome = (uint8_t)outcome;
+    loop_timer_stop(t->tasks->o->loop, &t->watch_timer);
+    writeback_shadow_stop(&t->shadow, close_file);
 }
 
 void task_fail(struct task *t, int error, const char *message)
@@ -190,10 +202,74 @@ void task_fail(struct task *t, int error, const char *message)
     task_end(t, WRITEBACK_FAILED);
 }
 
+/* ---- the hold ------------------------------------------------------------------------------------------------------ */
+
+bool task_is_unchanged(struct ufs_upload *up, uint64_t offset, uint64_t n)
+{
+    const struct rec_writeback_task *w = &container_of(up, struct task, upload)->what;
+    if (!n || offset + n > w->base_bytes)
+        return false;
+    for (uint64_t b = offset >> w->block_shift; b <= (offset + n - 1) >> w->block_shift; b++)
+        if (b / 8 < w->written.n && (uint8_t)w->written.p[b / 8] >> b % 8 & 1)
+            return false;
+    return true;
+}
+
+static bool store_has_part(struct task *t, uint64_t index)
+{
+    const struct ufs_part *parts = (const void *)t->parts.p;
+    const uint64_t offset = index * t->part_bytes;
+    for (size_t n = 0; n < t->parts.n / sizeof(*parts); n++)
+        if (parts[n].number == index + 1)
+            return true;
+    return t->copies_parts && task_is_unchanged(&t->upload, offset, min(t->part_bytes, t->what.size - offset));
+}
+
+/* A wrong "no" only ends the upload. */
+static bool will_read(struct writeback_shadow *s, uint64_t offset, uint64_t n)
+{
+    struct task *t = container_of(s, struct task, shadow);
+    for (uint64_t part = offset / t->part_bytes; part <= (offset + n - 1) / t->part_bytes; part++)
+        if (!store_has_part(t, part))
+            return true;
+    return false;
+}
+
+static void watched(struct worker_call *call, int result, const struct rpc_frame *f)
+{
+    struct task *t = container_of(call, struct task, watch);
+    struct msg_writeback_report_answer a = {0};
+    t->watching = false;
+    if (t->outcome)
+        return free_when_quiet(t);
+    if (result == 0)
+        result = msg_writeback_report_answer_decode(f->body, f->header.body_len, &a);
+    loop_timer_start(t->tasks->o->loop, &t->watch_timer, clock_ns() + (a.wanted_end ? WATCH_BUSY_NS : WATCH_NS));
+    if (result == 0 && !a.changed)
+        writeback_shadow_want(&t->shadow, a.wanted_first, a.wanted_end);
+}
+
+static void watch(struct loop_timer *timer)
+{
+    struct task *t = container_of(timer, struct task, watch_timer);
+    if (t->watching)
+        return;
+    t->watching = true;
+    t->watch = (struct worker_call){.done = watched};
+    tell(t, &t->watch, WRITEBACK_READ);
+}
+
+static void blocks_copied(struct writeback_shadow *s)
+{
+    struct task *t = container_of(s, struct task, shadow);
+    loop_timer_start(t->tasks->o->loop, &t->watch_timer, clock_ns());
+}
+
 /* ---- the content --------------------------------------------------------------------------------------------------- */
 
 struct reading {
-    struct writeback_request request;
+    struct shadow_read read;
+    int result;
     struct writeback_turn turn;
     struct worker_call call;
     struct task *task;
@@ -206,13 +282,13 @@ static void read_checked(struct worker_call *call, int result, const struct rpc_
     struct task *t = x->task;
     struct ufs_read *rd = x->rd;
     struct msg_writeback_report_answer a = {0};
-    int got = x->request.request.result;
+    int got = x->result;
     free(x);
     if (result == 0)
         result = msg_writeback_report_answer_decode(f->body, f->header.body_len, &a);
-    t->changed |= a.changed || (got >= 0 && (size_t)got != rd->n);
+    t->changed |= a.changed || got == -ESTALE;
     if (result == 0)
-        result = t->changed ? -ECANCELED : min(got, 0);
+        result = t->changed ? -ECANCELED : got;
     if (result < 0)
         snprintf(rd->message, sizeof(rd->message), "cannot read the file: %s; see cv why PATH", cv_error_text(result));
     t->read_failed |= result < 0;
@@ -220,9 +296,10 @@ static void read_checked(struct worker_call *call, int result, const struct rpc_
     rd->done(rd, result);
 }
 
-static void read_done(struct writeback_request *q)
+static void read_done(struct shadow_read *read, int result)
 {
-    struct reading *x = container_of(q, struct reading, request);
+    struct reading *x = container_of(read, struct reading, read);
+    x->result = result;
     x->call.done = read_checked;
     tell(x->task, &x->call, WRITEBACK_READ);
 }
@@ -233,7 +310,7 @@ static void read_now(struct writeback_turn *turn)
     struct ufs_read *rd = x->rd;
     rd->cancel = NULL;
     if (turn->bytes)
-        return writeback_reader_submit(x->task->tasks->reader, &x->request);
+        return writeback_shadow_read(&x->task->shadow, &x->read);
     free(x);
     rd->done(rd, -ECANCELED);
 }
@@ -252,18 +329,31 @@ static void source_read(struct ufs_source *source, struct ufs_read *rd)
     struct reading *x = malloc(sizeof(*x));
     if (!x)
         return rd->done(rd, -ENOMEM);
-    *x = (struct reading){.task = t, .rd = rd, .request.done = read_done};
-    x->request.request = (struct curvine_request){
-        .op = CURVINE_READ, .file = t->file, .offset = rd->offset, .length = (uint32_t)rd->n, .buffer = rd->p};
+    *x = (struct reading){.task = t, .rd = rd, .read = {rd->offset, rd->n, rd->p, read_done}};
+    t->copies_parts = t->copies_parts && !store_has_part(t, rd->offset / t->part_bytes); /* it has refused to */
     x->turn = (struct writeback_turn){.bytes = rd->n, .at_once = rd->offset % t->part_bytes != 0, .go = read_now};
     rd->state = x;
     rd->cancel = read_cancel;
     writeback_pace_wait(t->tasks->pace, &x->turn);
 }
 
-void task_lease_start(struct task *t, uint64_t asked_ns)
+void task_source_start(struct task *t)
 {
     t->source.read = source_read;
+    t->shadow = (struct writeback_shadow){.reader = t->tasks->reader,
+                                          .live = t->file,
+                                          .inode = t->what.inode,
+                                          .size = t->what.size,
+                                          .block_shift = t->what.block_shift,
+                                          .will_read = will_read,
+                                          .copied = blocks_copied};
+    if (t->what.flags & WRITEBACK_HELD)
+        loop_timer_start(t->tasks->o->loop, &t->watch_timer, clock_ns() + WATCH_BUSY_NS);
+}
+
+void task_lease_start(struct task *t, uint64_t asked_ns)
+{
+    loop_timer_init(&t->watch_timer, watch);
     loop_timer_init(&t->renew_timer, renew_fired);
     loop_timer_init(&t->lease_timer, lease_ended);
     lease_from(t, asked_ns);

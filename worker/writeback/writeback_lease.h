@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A task and the leader. The task renews its lease while it runs, and cancels its requests when the lease ends. After each read it
- * asks whether the file is still the same, so that no mix of two contents is uploaded. Owner: the back loop.
+ * asks whether a change has spoiled the upload. While it holds a state, it also asks which blocks writers wait for.
+ * Owner: the back loop.
  */
 #pragma once
 
 #include "ufs/ufs_upload.h"
 #include "wire/writeback_flags.h"
+#include "worker/writeback/writeback_shadow.h"
 #include "worker/writeback/writeback_task.h"
 
 #define XATTRS_MAX 64
@@ -26,13 +28,15 @@ struct task {
     struct ufs_memory_source memory;
     struct writeback_request file_request;
     struct curvine_file *file;
-    struct worker_call renewal, report;
-    struct loop_timer renew_timer, lease_timer;
+    struct writeback_shadow shadow;
+    struct worker_call renewal, report, watch;
+    struct loop_timer renew_timer, lease_timer, watch_timer;
     uint64_t began_ns, renewal_ns, lease_until_ns;
-    bool in_op, in_upload, renewing, cancelled, reporting, reported, large;
-    bool looked;      /* at the key, just now */
-    bool moves;       /* the store renames the previous object, or changes it in place: no byte is copied */
-    bool read_failed; /* then the last request was not sent, unless it was the only one and has read before */
+    bool in_op, in_upload, renewing, watching, cancelled, reporting, reported, large;
+    bool copies_parts; /* the store takes unchanged parts from the base */
+    bool looked;       /* at the key, just now */
+    bool moves;        /* the store renames the previous object, or changes it in place: no byte is copied */
+    bool read_failed;  /* then the last request was not sent, unless it was the only one and has read before */
     bool read_some, changed;
     struct buf parts;  /* struct ufs_part: those that are done */
     size_t parts_told; /* reports go round and round them, so that a new leader learns all */
@@ -50,7 +54,11 @@ struct task {
 void task_with_store(struct task *t, void (*next)(struct task *, struct ufs *));
 struct task *task_op_ended(struct ufs_op *op);
 
-/* Also sets up t->source. */
+/* Set up t->source, which reads t->file. */
+void task_source_start(struct task *t);
+/* Has the base object these bytes? */
+bool task_is_unchanged(struct ufs_upload *up, uint64_t offset, uint64_t n);
+
 void task_lease_start(struct task *t, uint64_t asked_ns);
 void task_renew(struct task *t);
 void task_cancel(struct task *t);

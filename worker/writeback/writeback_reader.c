@@ -20,12 +20,17 @@ static void request_done(struct curvine_request *request)
     loop_post(q->reader->loop, &q->job);
 }
 
+static bool moves_content(const struct writeback_request *q)
+{
+    return q->request.op == CURVINE_READ || q->request.op == CURVINE_WRITE;
+}
+
 static void start(struct writeback_reader *r, struct writeback_request *q)
 {
     static const struct curvine_caller root = {0};
     q->request.caller = &root;
     q->request.done = request_done;
-    q->request.timeout_ms = q->request.op == CURVINE_READ ? READ_MS : CALL_MS;
+    q->request.timeout_ms = moves_content(q) ? READ_MS : CALL_MS;
     list_push_back(&r->running, &q->link);
     curvine_submit(r->cv, &q->request);
 }
@@ -67,13 +72,16 @@ void writeback_reader_submit(struct writeback_reader *r, struct writeback_reques
         io_work(r->loop, &r->opening, open_work, r, opened);
 }
 
+void writeback_reader_cancel(struct writeback_request *q)
+{
+    if (moves_content(q))
+        curvine_cancel(q->reader->cv, &q->request);
+}
+
 void writeback_reader_cancel_reads(struct writeback_reader *r)
 {
-    list_for_each (e, &r->running) {
-        struct writeback_request *q = list_entry(e, struct writeback_request, link);
-        if (q->request.op == CURVINE_READ)
-            curvine_cancel(r->cv, &q->request);
-    }
+    list_for_each (e, &r->running)
+        writeback_reader_cancel(list_entry(e, struct writeback_request, link));
 }
 
 void writeback_reader_init(struct writeback_reader *r, struct loop *loop, const struct cluster_options *cluster)

@@ -31,4 +31,6 @@ struct writeback_request {
 void writeback_reader_init(struct writeback_reader *r, struct loop *loop, const struct cluster_options *cluster);
 void writeback_reader_fini(struct writeback_reader *r); /* blocks; no request may run */
 void writeback_reader_submit(struct writeback_reader *r, struct writeback_request *q);
+/* End a read or a write early. Other requests run on, so that no file stays open. */
+void writeback_reader_cancel(struct writeback_request *q);
 void writeback_reader_cancel_reads(struct writeback_reader *r);

@@ -32,17 +32,6 @@ static void give_up(struct task *t, int error, const char *message)
     task_sweep_and_end(t, WRITEBACK_NOT_DONE);
 }
 
-static bool is_unchanged(struct ufs_upload *up, uint64_t offset, uint64_t n)
-{
-    const struct rec_writeback_task *w = &container_of(up, struct task, upload)->what;
-    if (!n || offset + n > w->base_bytes)
-        return false;
-    for (uint64_t b = offset >> w->block_shift; b <= (offset + n - 1) >> w->block_shift; b++)
-        if (b / 8 < w->written.n && (uint8_t)w->written.p[b / 8] >> b % 8 & 1)
-            return false;
-    return true;
-}
-
 /* ---- writing ------------------------------------------------------------------------------------------------------- */
 
 static void look(struct task *t, struct ufs *u);
@@ -153,7 +142,7 @@ static void write_file(struct task *t, struct ufs *u)
         up->base = (struct ufs_from){.key = t->what.base.key, .identity = &t->base};
     if (t->what.step == WRITEBACK_UPLOAD) {
         up->source = t->file ? &t->source : ufs_memory_source_init(&t->memory, t->what.data.p);
-        up->unchanged = is_unchanged;
+        up->unchanged = task_is_unchanged;
     }
     t->in_upload = true;
     ufs_upload_start(u, up, uploaded);
@@ -182,6 +171,7 @@ static void opened(struct writeback_request *q)
     if (q->request.result < 0)
         return task_fail(t, q->request.result, "the worker cannot open the file");
     t->file = q->request.file;
+    task_source_start(t);
     task_with_store(t, write_file);
 }
 
@@ -413,6 +403,7 @@ static void begin(struct task *t, struct ufs *u)
     t->moves = !bucket && !directory && t->what.flags & WRITEBACK_MAY_MOVE &&
                (is_renamed(t) || !(t->what.flags & WRITEBACK_OVERWRITE));
     t->part_bytes = ufs_upload_part_bytes(u, t->what.size);
+    t->copies_parts = ufs_abilities(u) & UFS_CAN_COPY_PARTS;
     t->may_have_strays = !bad && t->what.flags & WRITEBACK_AGAIN && t->what.size > t->part_bytes;
     if (!bad && directory && t->what.flags & WRITEBACK_IF_MISSING) /* with its '/', the key is the marker itself */
         return ufs_stat(u, &t->op, text_of(t->key), directory_seen);

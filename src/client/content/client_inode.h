@@ -198,6 +198,7 @@ struct client_writer {
     bool grant_renews;                             /* it has GRANT_RENEW */
     bool commit_after_grant;                       /* a commit was refused for what that grant may explain */
     uint64_t grant_handle;
+    uint64_t grant_deadline_ns; /* of grant_call, as last seen */
     struct client_master_call *grant_call;
     struct client_touched {
         uint64_t worker, boot; /* of the first write that is not synced; 0: not known */

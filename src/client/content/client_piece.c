@@ -273,6 +273,7 @@ static void want_grant(struct client_inode *in, uint32_t block, bool overwrites,
         return;
     m->user = in;
     in->writer.grant_call = m;
+    in->writer.grant_deadline_ns = deadline_ns;
     client_inode_ref(in);
     in->writer.grant_count = blocks_to_ask_for(in, block);
     in->writer.grant_first = block;
@@ -284,7 +285,7 @@ static void want_grant(struct client_inode *in, uint32_t block, bool overwrites,
         .count = in->writer.grant_count,
         .near = client_near_worker(in->cv),
         .avoid = e ? avoid : suspect_worker(in),
-        .flags = GRANT_MARKS | GRANT_QUOTAS | (overwrites || (e && e->overwrites) ? GRANT_OVERWRITE : 0) |
+        .flags = GRANT_MARKS | GRANT_QUOTAS | GRANT_WAITS | (overwrites || (e && e->overwrites) ? GRANT_OVERWRITE : 0) |
                  (in->writer.grant_renews ? GRANT_RENEW : 0),
     };
     m->q.offset = q.handle;

@@ -142,9 +142,20 @@ static void spill(struct client_inode *in, uint64_t now)
     ask(in, ASKER_IDLE, now);
 }
 
+/* A grant waits for an upload that reads its block. Its deadline moves while that makes progress, and the writes follow. */
+static void follow_grant(struct client_inode *in, uint64_t now)
+{
+    const uint64_t deadline_ns = in->writer.grant_call ? call_of(&in->writer.grant_call->q)->lead.deadline_ns : 0;
+    if (deadline_ns <= in->writer.grant_deadline_ns)
+        return;
+    in->writer.grant_deadline_ns = deadline_ns;
+    extend_deadlines(in, now);
+}
+
 void client_uploads_tick(struct client_inode *in, uint64_t now)
 {
     struct client_full *f = &in->writer.full;
+    follow_grant(in, now);
     if (f->asking)
         return;
     if (f->spilling && list_empty(&in->writer.pieces))

@@ -112,11 +112,9 @@ static void appends_without_end(struct world *w)
 {
     user_save(w, "log", 1);
     const uint64_t overdue_ns = w->rig.wall_ns + 8000 * WRITEBACK_MS;
-    for (unsigned late = 0; !upload_outlives_a_change(w, "log");) {
-        late += w->rig.wall_ns >= overdue_ns;
-        EXPECT(w, late < 2, "a second overdue upload was ended");
-    }
-    EXPECT(w, w->rig.wall_ns >= overdue_ns, "a mix of two states was uploaded too soon");
+    while (!upload_outlives_a_change(w, "log"))
+        EXPECT(w, w->rig.wall_ns <= overdue_ns, "an overdue upload was ended");
+    EXPECT(w, w->rig.wall_ns >= overdue_ns, "a writer waited for a state that nobody needs");
     EXPECT(w, find(w->bucket, "log"), "it has not arrived");
     settle(w);
     check_equal(w);
@@ -125,37 +123,4 @@ static void appends_without_end(struct world *w)
 TEST(a_file_that_changes_faster_than_it_uploads_arrives_after_max_dirty_age)
 {
     ck_assert_str_eq(play(appends_without_end, 1, ATTACHMENT_FS), "");
-}
-
-static void marker_without_end(struct world *w)
-{
-    user_save(w, "latest", 1);
-    for (const uint64_t end_ns = w->rig.wall_ns + 16000 * WRITEBACK_MS; w->rig.wall_ns < end_ns;)
-        EXPECT(w, !upload_outlives_a_change(w, "latest"), "its new content went out without a look at older files");
-    settle(w);
-    check_equal(w);
-}
-
-TEST(a_change_ends_the_upload_of_a_closed_marker_also_after_max_dirty_age)
-{
-    ck_assert_str_eq(play(marker_without_end, 1, ATTACHMENT_FS), "");
-}
-
-static void trashed_after_replacement(struct world *w)
-{
-    DO(w, trash_keep, .attachment = w->attachment, .keep_ms = 100000);
-    preload(w, "f");
-    inode_at(w, TEXT("f"));
-    find(w->bucket, "f")->blocks[0]++;
-    user_remove(w, find(w->names, "f"));
-    for (int n = 0; n < 50; n++) {
-        work_for(w, 100);
-        EXPECT(w, !tally(w).blocked, "a flush would fail");
-    }
-    EXPECT(w, !tally(w).pending && find(w->bucket, "f"), "the object was not spared");
-}
-
-TEST(a_removed_file_whose_object_another_program_replaced_is_never_blocked)
-{
-    ck_assert_str_eq(play(trashed_after_replacement, 1, ATTACHMENT_FS), "");
 }

@@ -168,6 +168,18 @@ static struct meta_writeback_tally tally(const struct world *w)
     return writeback_tally(&(struct run){.m = w->rig.m}, w->attachment);
 }
 
+static struct meta_writeback_row row_of(struct world *w, uint64_t inode)
+{
+    struct meta_writeback_row row = {0};
+    struct run u = {.m = w->rig.m, .q = &w->rig.q, .dry = true};
+    meta_request_reset(u.q);
+    need_check(u.m, u.q);
+    while (writeback_row_see(&u, &(struct meta_inode){.id = inode, .attachment = w->attachment}, &row) ==
+           -CV_NOT_PREPARED)
+        ck_ok(meta_fetch(&w->rig.base, u.q, false));
+    return row;
+}
+
 static bool goes_first(const struct world *w)
 {
     return writeback_goes_first(&(struct run){.m = w->rig.m}, w->attachment);
@@ -268,11 +280,22 @@ static struct thing *user_open(struct world *w, const char *key)
     return t;
 }
 
+/* Tasks here have their content from the start, so their worker lets any block go. In test_writeback_hold.c they read it. */
+static int user_gets_grant(struct world *w, const struct thing *t, uint32_t block)
+{
+    int r;
+    while ((r = ASK(w, write_grant, .inode = t->inode, .handle = t->handle, .first_block = block, .count = 1)) ==
+           -CV_STORE_WORKS)
+        DO(w, writeback_report, .worker = 1, .inode = t->inode, .ticket = row_of(w, t->inode).ticket,
+           .outcome = WRITEBACK_READ, .copied_end = UINT64_MAX);
+    return r;
+}
+
 static void user_write(struct world *w, struct thing *t, uint32_t block)
 {
     uint8_t bytes[64];
     struct buf lengths = {bytes, 0, sizeof(bytes)};
-    DO(w, write_grant, .inode = t->inode, .handle = t->handle, .first_block = block, .count = 1);
+    EXPECT(w, user_gets_grant(w, t, block) == 0, "write_grant: %s", cv_error_name(w->rig.q.error));
     rec_for_each (extent, e, &ANSWER(w, write_grant).layout.extents)
         rec_written_length_append(&lengths, &(struct rec_written_length){block, e.version, e.epoch, BLOCK});
     t->blocks[block] = ++w->next_block;
@@ -504,7 +527,7 @@ static inline void work_for(struct world *w, uint32_t ms)
     }
 }
 
-static void settle(struct world *w)
+static inline void settle(struct world *w)
 {
     for (int round = 0; pass_time(w, 300), tally(w).pending || round < 15; round++) {
         EXPECT(w, round < 3000, "the queue does not drain");
@@ -525,18 +548,6 @@ static inline int user_waits(struct world *w, struct call c)
 }
 
 /* --- what must hold ------------------------------------------------------------------------------------------------- */
-
-static struct meta_writeback_row row_of(struct world *w, uint64_t inode)
-{
-    struct meta_writeback_row row = {0};
-    struct run u = {.m = w->rig.m, .q = &w->rig.q, .dry = true};
-    meta_request_reset(u.q);
-    need_check(u.m, u.q);
-    while (writeback_row_see(&u, &(struct meta_inode){.id = inode, .attachment = w->attachment}, &row) ==
-           -CV_NOT_PREPARED)
-        ck_ok(meta_fetch(&w->rig.base, u.q, false));
-    return row;
-}
 
 /* A listing neither brings a name back nor takes one away. */
 static inline void check_name_is_as_expected(struct world *w, const char *key)
@@ -566,7 +577,7 @@ static inline void check_readable(struct world *w, const struct thing *t)
         EXPECT(w, here[b] || o->blocks[b] == t->blocks[b], "'%.96s' reads other bytes", t->key);
 }
 
-static void check_equal(struct world *w)
+static inline void check_equal(struct world *w)
 {
     const struct meta_writeback_tally n = tally(w);
     EXPECT(w, !n.queued && !n.pending && !n.pending_bytes && !n.blocked && !n.moving && !n.spreading,

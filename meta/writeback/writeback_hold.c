@@ -1,0 +1,300 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * An upload sends one state of its file, or nothing.
+ *
+ *      1. It begins only while no writer can change a block without asking: writers have yielded, and their grants have ended. It waits
+ *         for a silent writer until that has lost its turn or its session.
+ *      2. A later change *spoils* it. The worker asks after each read, and gives a spoiled upload up.
+ *      3. If somebody needs the state, the upload *holds* it instead. A grant or cut of a held block then waits until the worker has a
+ *         copy (worker/writeback/writeback_shadow.h). If the worker has no room for one, the change waits for the end of the upload.
+ *      4. A change that cannot wait, or that waits for a worker without progress, drops the hold.
+ *      5. A file that was emptied is *being rewritten* until that handle closes, and no upload begins. If an upload has waited for
+ *         that, the next truncation waits for the upload to begin. Otherwise a loop of cp would never let it.
+ *
+ * MARK_HELD says that all changes since the start of the upload have obeyed rule 3. What the worker has copied is only in the leader's
+ * memory: a new leader asks again.
+ */
+#include "base/bound.h"
+#include "meta/meta_pause.h"
+#include "meta/writeback/writeback_item.h"
+
+#define SILENCE_NS  (3000 * WRITEBACK_MS)  /* a worker or a client that has not asked for so long is gone */
+#define PATIENCE_NS (10000 * WRITEBACK_MS) /* well below a client's default deadline */
+#define IDLE_NS     (5000 * WRITEBACK_MS)  /* a program that has not written for so long is not in the middle of a cp */
+
+/* --- changes that wait ---------------------------------------------------------------------------------------------- */
+
+static struct hold_wait *wait_find(const struct run *u, uint64_t inode, uint64_t ticket)
+{
+    for (struct hold_wait *w = u->m->hold_waits; w < u->m->hold_waits + HOLD_WAITS_MAX; w++)
+        if (w->inode == inode && w->ticket == ticket && u->now_ns < w->asked_ns + SILENCE_NS)
+            return w;
+    return NULL;
+}
+
+/* NULL: all entries are in use. */
+static struct hold_wait *wait_get(const struct run *u, uint64_t inode, uint64_t ticket)
+{
+    struct hold_wait *w = wait_find(u, inode, ticket);
+    const uint64_t most = min(bound(writeback_hold_waits), (uint64_t)HOLD_WAITS_MAX);
+    for (struct hold_wait *old = u->m->hold_waits; !w && old < u->m->hold_waits + most; old++)
+        if (!old->inode || old->inode == inode || u->now_ns >= old->asked_ns + SILENCE_NS) {
+            w = old;
+            *w = (struct hold_wait){.inode = inode, .ticket = ticket};
+        }
+    if (w)
+        w->asked_ns = u->now_ns;
+    return w;
+}
+
+static void wait_begin(const struct run *u, struct hold_wait *w)
+{
+    if (!w->since_ns)
+        w->since_ns = w->heard_ns = w->progress_ns = u->now_ns;
+}
+
+static bool may_wait(const struct run *u, const struct meta_inode *i)
+{
+    const struct meta_writeback_tally tally = writeback_tally(u, i->attachment);
+    return !was_answered(u) && !writeback_paused(u, &tally);
+}
+
+/* --- rule 5 --------------------------------------------------------------------------------------------------------- */
+
+void writeback_truncated(struct run *u, struct meta_inode *i, uint64_t handle)
+{
+    struct handle *emptier = write_handle(u, handle, i->id);
+    if (!emptier || !i->writeback_due_ns)
+        return;
+    handle_for_each (h, &u->m->sessions, i->id)
+        if (h != emptier || !(i->writeback_flags & MARK_TRUNCATED))
+            h->emptied_ns = 0;
+    emptier->emptied_ns = emptier->emptied_ns ?: u->now_ns;
+    i->writeback_flags |= MARK_TRUNCATED;
+}
+
+static bool is_idle(const struct run *u, const struct meta_inode *i)
+{
+    return (int64_t)(u->now_ns - IDLE_NS) >= i->ctime_ns;
+}
+
+/* Any handle of an earlier leader may be the one that emptied the file. */
+static uint64_t emptied_at(const struct run *u, const struct handle *h)
+{
+    return h->emptied_ns ?: h->inherited && handle_writes(h) ? u->m->inherited_ns : 0;
+}
+
+bool writeback_is_rewritten(const struct writeback_item *t)
+{
+    const struct run *u = t->u;
+    const struct meta_inode *i = &t->inode;
+    uint64_t emptied_ns = 0;
+    if (!(i->writeback_flags & MARK_TRUNCATED) || HOLD_MUTANT(uploads_emptied))
+        return false;
+    if (notice_inheriting(u))
+        return true;
+    handle_for_each (h, &u->m->sessions, i->id)
+        emptied_ns = max(emptied_ns, emptied_at(u, h));
+    if (emptied_ns <= writeback_tally(u, i->attachment).save_open_ns)
+        return false;
+    return u->now_ns < emptied_ns + t->attachment->writeback.max_dirty_age_ms * WRITEBACK_MS ||
+           (!i->size && !is_idle(u, i));
+}
+
+static bool caller_has_emptied(const struct run *u, uint64_t inode)
+{
+    bool any = false;
+    handle_for_each (h, &u->m->sessions, inode) {
+        if (!handle_writes(h) || h->session->link.key != u->q->caller.session)
+            continue;
+        if (!emptied_at(u, h))
+            return false;
+        any = true;
+    }
+    return any;
+}
+
+/* If another program has just emptied the file, the caller waits for that program's close. But not for ever: it may keep the file open. */
+bool writeback_ends_rewrite(const struct writeback_item *t, bool first, uint64_t hurried_ns)
+{
+    const struct run *u = t->u;
+    if (first)
+        return t->inode.size || caller_has_emptied(u, t->inode.id) || HOLD_MUTANT(any_close_saves);
+    return !t->row.step && !t->row.error && u->now_ns >= hurried_ns + IDLE_NS && is_idle(u, &t->inode) &&
+           writeback_is_rewritten(t);
+}
+
+void writeback_await_rewrite(const struct writeback_item *t)
+{
+    struct hold_wait *w =
+        !t->row.step && writeback_is_rewritten(t) && writeback_is_overdue(t) ? wait_get(t->u, t->inode.id, 0) : NULL;
+    if (w)
+        w->since_ns = 0;
+}
+
+static int admit_emptying(struct run *u, const struct meta_inode *i)
+{
+    struct writeback_item t;
+    bool awaited = i->writeback_flags & MARK_URGENT || wait_find(u, i->id, 0);
+    if (!awaited || !i->nlink || i->writeback_flags & MARK_BLOCKED || !may_wait(u, i) ||
+        HOLD_MUTANT(truncation_overtakes))
+        return 0;
+    int r = writeback_item_see(&t, u, i->id);
+    if (r < 0 || u->dry)
+        return r == -CV_NOT_PREPARED ? r : 0;
+    struct hold_wait *w = writeback_is_unsaved(&t) && !writeback_is_rewritten(&t) ? wait_get(u, i->id, 0) : NULL;
+    if (!w)
+        return 0;
+    wait_begin(u, w);
+    return u->now_ns < w->since_ns + SILENCE_NS ? -CV_STORE_WORKS : 0;
+}
+
+/* --- rules 1 and 2 -------------------------------------------------------------------------------------------------- */
+
+bool writeback_state_is_needed(const struct writeback_item *t)
+{
+    return t->inode.writeback_flags & (MARK_URGENT | MARK_FULL) || is_cached(t->u, t->inode.attachment) ||
+           writeback_is_overdue(t);
+}
+
+enum writeback_writers writeback_writers_see(const struct writeback_item *t)
+{
+    const struct run *u = t->u;
+    const struct meta_inode *i = &t->inode;
+    if (!(i->flags & INODE_HAS_EXTENTS) || writeback_fits_task(i))
+        return WRITERS_STILL;
+    if (notice_inheriting(u) || (active_writer(u, i->id, HEARS_NO_MORE) && !HOLD_MUTANT(ignores_silent)))
+        return WRITERS_SILENT;
+    /* A writer that spills cannot yield before its write has found room. It has given up its grants instead. */
+    bool spills = i->writeback_flags & MARK_FULL && !handle_others_granted(&u->m->sessions, i->id, 0);
+    return spills || !active_writer(u, i->id, HEARS_NOW) || HOLD_MUTANT(ignores_writers) ? WRITERS_STILL
+                                                                                         : WRITERS_ACTIVE;
+}
+
+void writeback_hold_begin(struct writeback_item *t, bool needed)
+{
+    struct meta_inode *i = &t->inode;
+    assert(t->row.step == WRITEBACK_UPLOAD && t->row.stamp == writeback_stamp(i));
+    struct hold_wait *truncation = needed ? wait_find(t->u, i->id, 0) : NULL;
+    if (truncation)
+        *truncation = (struct hold_wait){0};
+    bool deaf = i->flags & INODE_HAS_EXTENTS && active_writer(t->u, i->id, HEARS_NEVER);
+    t->row.unchecked = writeback_fits_task(i);
+    bool held = t->row.unchecked || (needed && !deaf && !HOLD_MUTANT(never_holds));
+    i->writeback_flags = (i->writeback_flags & ~(uint32_t)MARK_HELD) | (held ? MARK_HELD : 0);
+    t->row.hold_epoch = held && t->u->m->level >= META_LEVEL_HOLDS ? i->epoch + 1 : 0;
+}
+
+/* Below META_LEVEL_HOLDS, the leader before may have been one that ignores the mark. */
+static bool is_held(const struct run *u, const struct meta_inode *i, const struct meta_writeback_row *row)
+{
+    return i->writeback_flags & MARK_HELD && (row->hold_epoch || row->ticket > u->m->inherited_ns);
+}
+
+bool writeback_upload_is_current(const struct writeback_item *t)
+{
+    bool of_older_leader =
+        t->row.unchecked && !writeback_fits_task(&t->inode); /* which let writers keep their grants */
+    return t->row.stamp == writeback_stamp(&t->inode) && !of_older_leader;
+}
+
+bool writeback_upload_is_spoiled(const struct writeback_item *t)
+{
+    return !writeback_upload_is_current(t) && !is_held(t->u, &t->inode, &t->row);
+}
+
+/* --- rules 3 and 4 -------------------------------------------------------------------------------------------------- */
+
+void writeback_hold_drop(struct meta_inode *i)
+{
+    if (!HOLD_MUTANT(drop_is_forgotten))
+        i->writeback_flags &= ~(uint32_t)MARK_HELD;
+}
+
+static bool covers(struct block_range outer, struct block_range inner)
+{
+    return outer.first <= inner.first && inner.end <= outer.end;
+}
+
+static bool has_hope(const struct run *u, const struct hold_wait *w, bool patient)
+{
+    return HOLD_MUTANT(waits_for_ever) ||
+           (u->now_ns < w->heard_ns + SILENCE_NS && u->now_ns < (patient ? w->progress_ns : w->since_ns) + PATIENCE_NS);
+}
+
+/* The row of an upload that reads the file. Returns 1 if there is one. */
+static int reading_upload_see(struct run *u, const struct meta_inode *i, struct meta_writeback_row *row)
+{
+    if (!writeback_is_busy(i) || !writeback_is_on(u, i->attachment))
+        return 0;
+    int r = writeback_row_see(u, i, row);
+    if (r < 0)
+        return r == -CV_BAD_FORMAT ? 0 : r; /* then no report of the upload is accepted */
+    return row->step == WRITEBACK_UPLOAD && !row->unchecked;
+}
+
+int writeback_admit_blocks(struct run *u, struct meta_inode *i, struct block_range blocks, bool patient)
+{
+    struct meta_writeback_row row;
+    /* The held state has no blocks after the end, or the cut that removed them has waited for their copy. */
+    blocks.end = min(blocks.end, i->size ? ((i->size - 1) >> block_shift_of(i)) + 1 : 0);
+    int r = blocks.first < blocks.end ? reading_upload_see(u, i, &row) : 0;
+    if (r <= 0 || u->dry)
+        return min(r, 0);
+    struct hold_wait *w = is_held(u, i, &row) && row.running ? wait_get(u, i->id, row.ticket) : NULL;
+    if (w && (covers(w->copied, blocks) || HOLD_MUTANT(change_does_not_wait))) {
+        w->since_ns = 0;
+        return 0;
+    }
+    if (w)
+        wait_begin(u, w);
+    if (!w || !may_wait(u, i) || !has_hope(u, w, patient)) {
+        writeback_hold_drop(i);
+        return 1;
+    }
+    w->wanted = blocks;
+    return -CV_STORE_WORKS;
+}
+
+int writeback_admit_cut(struct run *u, struct meta_inode *i, uint64_t size)
+{
+    if (size >= i->size || !i->writeback_due_ns || !writeback_is_on(u, i->attachment))
+        return 0;
+    if (!writeback_is_busy(i))
+        return size ? 0 : admit_emptying(u, i);
+    const struct block_range blocks = {size >> block_shift_of(i), UINT64_MAX};
+    int r = writeback_admit_blocks(u, i, blocks, u->q->message.head.flags & OP_PATIENT);
+    return min(r, 0);
+}
+
+int writeback_admit_commit(struct run *u, struct meta_inode *i, const struct msg_write_commit *msg)
+{
+    struct meta_writeback_row row;
+    int r = i->writeback_flags & MARK_HELD ? reading_upload_see(u, i, &row) : 0;
+    if (r <= 0)
+        return r;
+    rec_for_each (written_length, w, &msg->lengths)
+        if (w.epoch < row.hold_epoch && !HOLD_MUTANT(old_grant_passes))
+            writeback_hold_drop(i);
+    /* A smaller file without blocks went with the task, or a cut has waited for its copy. */
+    if (msg->valid & COMMIT_INLINE && !writeback_fits_task(i))
+        writeback_hold_drop(i);
+    return 0;
+}
+
+void writeback_hold_report(const struct writeback_item *t)
+{
+    const struct run *u = t->u;
+    const struct msg_writeback_report *msg = &u->q->message.writeback_report;
+    struct hold_wait *w =
+        !u->dry && t->inode.writeback_flags & MARK_HELD ? wait_find(u, t->inode.id, msg->ticket) : NULL;
+    if (!w)
+        return;
+    const uint64_t progress = msg->done_bytes + msg->read_bytes;
+    w->heard_ns = u->now_ns;
+    w->progress_ns = progress > w->progress ? u->now_ns : w->progress_ns;
+    w->progress = max(w->progress, progress);
+    w->copied = (struct block_range){msg->copied_first, msg->copied_end};
+    u->q->answer.writeback_report.wanted_first = w->wanted.first;
+    u->q->answer.writeback_report.wanted_end = w->wanted.end;
+}

@@ -1,0 +1,207 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "worker/writeback/writeback_shadow.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/log.h"
+#include "wire/meta_flags.h"
+
+#define CHUNK_BYTES (4u << 20)
+
+#ifndef SHADOW_MUTANT
+#define SHADOW_MUTANT(name) false /* deliberate bugs of tests/unit/worker/test_writeback_shadow.c */
+#endif
+
+enum shadow_state { LIVE, COPIED, SKIPPED };
+
+static uint64_t block_count(const struct writeback_shadow *s)
+{
+    return s->size ? ((s->size - 1) >> s->block_shift) + 1 : 0;
+}
+
+static uint64_t block_end(const struct writeback_shadow *s, uint64_t offset)
+{
+    return min(((offset >> s->block_shift) + 1) << s->block_shift, s->size);
+}
+
+static enum shadow_state state_at(const struct writeback_shadow *s, uint64_t offset)
+{
+    assert(offset < s->size);
+    return s->states ? s->states[offset >> s->block_shift] : LIVE;
+}
+
+/* ---- reading ------------------------------------------------------------------------------------------------------- */
+
+/* How many of n bytes are in the state of the first. */
+static uint64_t run_length(const struct writeback_shadow *s, uint64_t offset, uint64_t n)
+{
+    uint64_t end = s->states ? offset : offset + n;
+    while (end < offset + n && state_at(s, end) == state_at(s, offset))
+        end = block_end(s, end);
+    return min(end - offset, n);
+}
+
+/* A block that was copied during the read may have changed during the read, too. */
+static void piece_read(struct writeback_request *q)
+{
+    struct shadow_read *rd = container_of(q, struct shadow_read, request);
+    struct writeback_shadow *s = rd->shadow;
+    const uint32_t n = q->request.length;
+    const bool was_live = q->request.file == s->live;
+    if (was_live && (state_at(s, rd->offset) != LIVE || run_length(s, rd->offset, n) < n) &&
+        !SHADOW_MUTANT(trusts_live_read))
+        return writeback_shadow_read(s, rd);
+    if (q->request.result != (int)n)
+        return rd->done(rd, was_live && q->request.result < 0 ? q->request.result : -ESTALE);
+    s->read_bytes += n;
+    rd->offset += n;
+    rd->p += n;
+    rd->n -= n;
+    if (rd->n)
+        writeback_shadow_read(s, rd);
+    else
+        rd->done(rd, 0);
+}
+
+void writeback_shadow_read(struct writeback_shadow *s, struct shadow_read *rd)
+{
+    assert(!s->stopped && rd->n && rd->offset + rd->n <= s->size);
+    const enum shadow_state state = state_at(s, rd->offset);
+    if (state == SKIPPED)
+        return rd->done(rd, -ESTALE);
+    rd->shadow = s;
+    rd->request = (struct writeback_request){{.op = CURVINE_READ,
+                                              .file = state == LIVE ? s->live : s->file,
+                                              .offset = rd->offset,
+                                              .length = (uint32_t)run_length(s, rd->offset, rd->n),
+                                              .buffer = rd->p},
+                                             piece_read};
+    assert(rd->request.request.file);
+    writeback_reader_submit(s->reader, &rd->request);
+}
+
+/* ---- copying ------------------------------------------------------------------------------------------------------- */
+
+static void request_ended(struct writeback_request *q);
+
+static void submit(struct writeback_shadow *s, const struct curvine_request *request)
+{
+    assert(!s->busy);
+    s->busy = true;
+    s->request = (struct writeback_request){*request, request_ended};
+    writeback_reader_submit(s->reader, &s->request);
+}
+
+static void copy_failed(struct writeback_shadow *s, int error)
+{
+    s->failed = true;
+    log_warn(error, "cannot copy blocks of inode %" PRIu64 " for its upload, so changes of that file wait", s->inode);
+}
+
+/* The leader hears of the neighbours, too, so that their changes need not ask. */
+static void tell_copied(struct writeback_shadow *s)
+{
+    const uint64_t count = block_count(s);
+    uint64_t first = s->wanted_first, end = first;
+    while (first && s->states[first - 1] != LIVE)
+        first--;
+    while (end < count && s->states[end] != LIVE)
+        end++;
+    assert(end >= s->wanted_end);
+    s->copied_first = first;
+    s->copied_end = end < count ? end : UINT64_MAX;
+    free(take(s->chunk));
+    s->copied(s);
+}
+
+static void copy_next(struct writeback_shadow *s)
+{
+    const uint64_t end = min(s->wanted_end << s->block_shift, s->size);
+    for (; s->at < end; s->at = block_end(s, s->at)) {
+        const uint64_t block = s->at >> s->block_shift, start = block << s->block_shift;
+        if (s->states[block] == LIVE && !s->will_read(s, start, block_end(s, start) - start))
+            s->states[block] = SKIPPED;
+        if (s->states[block] == LIVE)
+            break;
+    }
+    if (s->at >= end)
+        return tell_copied(s);
+    if (!s->file)
+        return submit(
+            s, &(struct curvine_request){
+                   .op = CURVINE_CREATE, .inode = CURVINE_ROOT, .mode = 0600, .flags = O_RDWR | O_EXCL | OPEN_UNNAMED});
+    if (!s->chunk && !(s->chunk = malloc(CHUNK_BYTES)))
+        return copy_failed(s, -ENOMEM);
+    const uint32_t n = (uint32_t)min(block_end(s, s->at) - s->at, (uint64_t)CHUNK_BYTES);
+    submit(s, &(struct curvine_request){
+                  .op = CURVINE_READ, .file = s->live, .offset = s->at, .length = n, .buffer = s->chunk});
+}
+
+/* Of a chunk of zeros only the last byte is written: holes take no room. */
+static void write_chunk(struct writeback_shadow *s, uint32_t n)
+{
+    const uint32_t skip = !s->chunk[0] && memcmp(s->chunk, s->chunk + 1, n - 1) == 0 ? n - 1 : 0;
+    s->read_bytes += n;
+    s->at += skip;
+    submit(s, &(struct curvine_request){.op = CURVINE_WRITE,
+                                        .file = s->file,
+                                        .offset = s->at,
+                                        .value = {(const char *)s->chunk + skip, n - skip}});
+}
+
+static void chunk_written(struct writeback_shadow *s, uint32_t n)
+{
+    assert(state_at(s, s->at) == LIVE);
+    if (s->at + n == block_end(s, s->at) || SHADOW_MUTANT(copied_too_soon))
+        s->states[s->at >> s->block_shift] = COPIED;
+    s->at += n;
+    copy_next(s);
+}
+
+static void request_ended(struct writeback_request *q)
+{
+    struct writeback_shadow *s = container_of(q, struct writeback_shadow, request);
+    const struct curvine_request *c = &q->request;
+    s->busy = false;
+    if (c->op == CURVINE_CREATE && c->result >= 0)
+        s->file = c->file;
+    if (s->stopped)
+        writeback_shadow_stop(s, s->stopped);
+    else if (c->op == CURVINE_CREATE && s->file)
+        copy_next(s);
+    else if (c->op == CURVINE_READ && c->result == (int)c->length)
+        write_chunk(s, c->length);
+    else if (c->op == CURVINE_WRITE && c->result == (int)c->value.n)
+        chunk_written(s, (uint32_t)c->result);
+    else
+        copy_failed(s, c->result < 0 ? c->result : -ESTALE);
+}
+
+void writeback_shadow_want(struct writeback_shadow *s, uint64_t first, uint64_t end)
+{
+    if (s->busy || s->failed || s->stopped || first >= end || (s->copied_first <= first && end <= s->copied_end))
+        return;
+    if (!s->states && !(s->states = calloc(block_count(s) + 1, 1)))
+        return copy_failed(s, -ENOMEM);
+    s->wanted_first = min(first, block_count(s));
+    s->wanted_end = min(end, block_count(s));
+    s->at = s->wanted_first << s->block_shift;
+    copy_next(s);
+}
+
+void writeback_shadow_stop(struct writeback_shadow *s, void (*stopped)(struct writeback_shadow *s))
+{
+    s->stopped = stopped;
+    if (s->busy)
+        return writeback_reader_cancel(&s->request);
+    if (s->file)
+        return submit(s, &(struct curvine_request){.op = CURVINE_RELEASE, .file = take(s->file)});
+    free(take(s->states));
+    free(take(s->chunk));
+    stopped(s);
+}
