@@ -82,13 +82,14 @@ def test_rm_removes_nothing_around_an_attachment(home, cvfs, tmp_path):
 
 
 def test_mv_removes_only_what_it_has_copied(home, cvfs):
-    cvfs.pipe({f"{home}/d/f": b"x", f"{home}/d/deep/g": b"y"})
+    cvfs.pipe({f"{home}/d/f": b"x", f"{home}/d/h": b"z", f"{home}/d/deep/g": b"y"})
     with pytest.raises(OSError, match="must differ"):
         cvfs.mv([f"{home}/d/f"], f"{home}/d/")
     cvfs.mv(f"{home}/d/", f"{home}/e/", recursive=True, maxdepth=1)
-    assert cvfs.find(home) == [f"{home}/d/deep/g", f"{home}/e/f"]
+    assert cvfs.find(home) == [f"{home}/d/deep/g", f"{home}/e/f", f"{home}/e/h"]
+    cvfs.pipe(f"{home}/d/f", b"new")
     cvfs.mv(f"{home}/d/*", f"{home}/e/", recursive=True)
-    assert cvfs.find(home) == [f"{home}/e/deep/g", f"{home}/e/f"]
+    assert cvfs.find(home) == [f"{home}/e/deep/g", f"{home}/e/f", f"{home}/e/h"]
     assert cvfs.ls(f"{home}/d") == []
 
 
