@@ -78,10 +78,29 @@ static bool has_changed(struct fsck *k, const struct rec_fsck_inode *i)
     return r < 0 || now.inode.stamp != i->stamp;
 }
 
+/* Each attempt to repair a lost block changes the file's stamp. Does the block still name the same bytes at this worker? */
+static bool is_same_block(const struct task *t)
+{
+    const struct rec_block *b = &t->at.block;
+    const struct msg_layout ask = {.head = cli_head(), .inode = b->inode, .first_block = b->index, .count = 1};
+    struct buf body cleanup(buf_fini) = {0};
+    struct msg_layout_answer a;
+    struct rec_extent e;
+    if (!b->min_epoch || client_ask(t->k->cv, MSG_layout, msg_layout_desc(), &ask, 0, &body) < 0 ||
+        msg_layout_answer_decode(body.p, body.n, &a) < 0 || !a.attr.nlink ||
+        !wire_list_next(rec_extent_desc(), &a.layout.extents, &e))
+        return false;
+    bool named = false;
+    for (uint32_t at = 0; at + 8 <= e.replicas.n; at += 8)
+        named |= get_le64(e.replicas.p + at) == t->at.worker;
+    return named && e.replicas.n / 8 <= max(t->replica_count, 1u) && e.block == b->index &&
+           e.min_epoch == b->min_epoch && e.valid_length == b->valid_length;
+}
+
 static void found_damage(struct task *t, const struct msg_block_inspect_answer *a, struct text address)
 {
     const struct rec_block *b = &t->at.block;
-    if (a->damage == DAMAGE_DATA_MISSING && has_changed(t->k, &t->at.row.inode))
+    if (a->damage == DAMAGE_DATA_MISSING && has_changed(t->k, &t->at.row.inode) && !is_same_block(t))
         return;
     t->at.row.damage = t->has_spare ? DAMAGE_REPLICA_DAMAGED : a->damage;
     fsck_found(t->k, t->at, "%d MiB from byte %" PRIu64 ", worker " TEXT_FMT, __builtin_popcountll(a->chunks),

@@ -31,7 +31,7 @@ restore() {
         restore
         until_ok 30 c fsck :/in
         all_is_there
-        until_ok 30 eval 'c fsck --quick :/changed | grep "write these files again"'
+        until_ok 30 eval 'c fsck --quick :/changed | grep DATA_MISSING'
         run ! c --timeout 3s fs cat :/changed
     done
 }
