@@ -4,6 +4,9 @@
 
 #include <fcntl.h>
 
+#include "wire/data_flags.h"
+#include "wire/meta_flags.h"
+
 enum { OLD = 901, NEW = 902 };
 
 static struct rig g;
@@ -116,6 +119,47 @@ TEST(a_removal_needs_a_drain_an_administrator_and_the_feature_level)
     rig_fini(&g);
     start(META_LEVEL_DRAIN - 1);
     ck_assert_int_eq(SEND(&g, worker_duty, .worker = OLD, .duty = WORKER_DRAINING), -CV_LEVEL_TOO_LOW);
+    rig_fini(&g);
+}
+
+static struct rec_extent first_extent(void)
+{
+    struct rec_extent e;
+    ck_ok(SEND(&g, layout, .inode = inode));
+    ck_assert(wire_list_next(rec_extent_desc(), &g.q.answer.layout.layout.extents, &e));
+    return e;
+}
+
+/* Returns whether the row has taken it. */
+static bool offer(uint64_t version, uint32_t length, struct rec_lineage lineage)
+{
+    struct buf list cleanup(buf_fini) = {0};
+    ck_ok(rec_found_replica_append(&list, &(struct rec_found_replica){inode, 0, version, version, length, lineage}));
+    ck_ok(SEND(&g, replica_found, NEW, wire_list_of(&list, 1)));
+    return first_extent().replicas.n == 2 * sizeof(uint64_t);
+}
+
+TEST(a_restored_row_takes_only_a_replica_with_its_content)
+{
+    struct buf lengths cleanup(buf_fini) = {0};
+    start(0);
+    const uint64_t handle = open_to_write();
+    ck_ok(SEND(&g, write_grant, .inode = inode, .handle = handle, .count = 1));
+    const uint64_t v = first_extent().version;
+    ck_assert_uint_gt(v, 1);
+    ck_ok(rec_written_length_append(&lengths,
+                                    &(struct rec_written_length){.version = v, .epoch = v, .valid_length = 100}));
+    ck_ok(SEND(&g, write_commit, .inode = inode, .handle = handle, .valid = COMMIT_LENGTHS | COMMIT_SIZE | COMMIT_CLOSE,
+               .size = 100, .lengths = wire_list_of(&lengths, 1)));
+    ck_assert(!offer(v + 2, 100, (struct rec_lineage){v})); /* no restore */
+    ck_ok(rig_inner(&g, META_OP_incarnation, 3));
+    ck_assert(!offer(v + 2, 100, (struct rec_lineage){0}));                           /* an unfinished copy */
+    ck_assert(!offer(v + 2, 100, (struct rec_lineage){v + 1}));                       /* written since */
+    ck_assert(!offer(v + 2, 99, (struct rec_lineage){v}));                            /* cut since */
+    ck_assert(!offer(v - 1, 100, (struct rec_lineage){v - 1}));                       /* stale */
+    ck_assert(!offer(INCARNATION_STEP + 1, 100, (struct rec_lineage){v - 1, v - 1})); /* of an older backup */
+    ck_assert(offer(v + 2, 100, (struct rec_lineage){v}));
+    ck_assert_uint_eq(first_extent().version, v + 2);
     rig_fini(&g);
 }
 
