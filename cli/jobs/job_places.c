@@ -252,6 +252,24 @@ static struct rec_job_end stored_at(const struct wire_list *attachments, struct 
     return e;
 }
 
+/* Does the attachment begin below the destination, in no directory that is excluded? */
+static bool is_reached(const struct job_order *o, const struct rec_attachment *m)
+{
+    const struct text top = o->spec.to.place;
+    const uint32_t from = top.n > 1 ? top.n + 1 : 1;
+    char below[JOB_PATH_SIZE];
+    if (m->path.n <= from || !is_inside(m->path, top))
+        return false;
+    for (uint32_t end = from; end <= m->path.n; end++) {
+        if (end < m->path.n && m->path.p[end] != '/')
+            continue;
+        snprintf(below, sizeof(below), "%.*s/", (int)(end - from), m->path.p + from);
+        if (job_excludes_directory(&o->spec, below))
+            return false;
+    }
+    return true;
+}
+
 int job_places_check(struct job_order *o, struct curvine *cv)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -266,6 +284,12 @@ int job_places_check(struct job_order *o, struct curvine *cv)
                              to = stored_at(&list.attachments, o->spec.to, to_uri);
     if (overlap(o, &o->spec.from, &o->spec.to) || overlap(o, &from, &to))
         return cli_usage(o->cli, "%s: one lies inside the other; choose a destination beside the source", o->title);
+    rec_for_each (attachment, m, &list.attachments)
+        if (o->job.flags & JOB_DELETE && !o->list_file && is_reached(o, &m))
+            return cli_usage(o->cli,
+                             "--delete would remove files of the attachment :" TEXT_FMT
+                             "; --exclude it, or name it as the destination",
+                             TEXT_ARG(m.path));
     return CLI_OK;
 }
 

@@ -36,3 +36,17 @@ load own-cluster
     c trash restore :/s/object
     [ "$(c fs cat :/s/object)" = kept ]
 }
+
+@test "cv copy --delete does not empty an attachment below its destination" {
+    up
+    mkdir store
+    echo kept >store/object
+    c fs mkdir :/from :/to
+    c fs touch :/from/new :/to/old
+    c mount --rw "file://$PWD/store" :/to/data
+    run -2 c copy --delete :/from :/to
+    has "the attachment :/to/data"
+    c copy --delete --exclude 'data/*' :/from :/to
+    run -1 c fs stat :/to/old
+    [ -e store/object ]
+}
