@@ -60,6 +60,8 @@ struct master_core {
     _Atomic uint32_t later;          /* a later one that somebody has heard of, for which ours was given up; 0: none */
     _Atomic bool left;               /* and our journal has left for it: we serve no more */
 
+    _Atomic uint64_t repair_wants_bytes; /* of room, for missing replicas; written by the repair */
+
     /* [R] [W] Where clients find `leader`, as the journal knows it; empty: not known. In which term. */
     char leader_address[MASTER_ADDRESS_SIZE];
     uint64_t leader_term;

@@ -104,3 +104,24 @@ count() { holders "$1" | wc -w; }
     all_is_there :/s/in
     c fsck
 }
+
+@test "the trash gives way to a replica that finds no room" {
+    cluster 2
+    c local down
+    sed -i 's/256MiB/32MiB/' "$CLUSTER/worker-2.yaml"
+    c local up
+    c mount --mode scratch :/s
+    c mount --mode scratch --replicas 1 :/one
+    head -c 28M /dev/urandom >removed
+    head -c 8M /dev/urandom >kept
+    c node drain "$(id_of 2)"
+    c fs put kept :/one/kept
+    c node resume "$(id_of 2)"
+    c fs put removed :/s/removed
+    c fs rm :/s/removed
+    c trash list | grep removed
+    c mount update :/one --replicas 2
+    until_ok 20 eval '[ "$(c fs blocks :/one/kept --json | jq "map(select(.length > 0 and .state != \"stale\")) | length")" = 8 ]'
+    kill_worker 1
+    c fs cat :/one/kept | cmp - kept
+}

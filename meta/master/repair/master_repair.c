@@ -38,6 +38,7 @@ struct master_repair {
     /* The thread's. */
     struct meta_request request;
     struct pass pass;
+    uint64_t room_ns;    /* when it last summed up the room that it lacks */
     uint64_t signature;  /* of all that decides what needs repair */
     uint64_t rest_inode; /* the first file that found no room; 0: none */
 
@@ -228,6 +229,7 @@ static void see_changes(struct master_repair *r, uint64_t now)
     pthread_mutex_lock(&r->lock);
     if (!term) {
         repair_queue_clear(&r->queue);
+        r->core->repair_wants_bytes = 0;
         r->pass.running = false;
     }
     repair_queue_retry(&r->queue, is_up, r, now);
@@ -250,6 +252,10 @@ static bool step(struct master_repair *r, uint64_t now)
     pthread_mutex_lock(&r->lock);
     if (!r->pass.running)
         pass_begin(r, now);
+    if (now >= r->room_ns + NS_PER_S) {
+        r->room_ns = now;
+        r->core->repair_wants_bytes = repair_queue_room_wanted(&r->queue);
+    }
     pthread_mutex_unlock(&r->lock);
     if (r->pass.running)
         pass_step(r);

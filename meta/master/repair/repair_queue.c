@@ -235,6 +235,17 @@ void repair_queue_retry(struct repair_queue *q, bool (*is_up)(void *arg, uint64_
     }
 }
 
+uint64_t repair_queue_room_wanted(const struct repair_queue *q)
+{
+    uint64_t bytes = 0;
+    list_for_each (e, &q->all) {
+        const struct file *f = list_entry(e, struct file, of_all);
+        if (f->count.short_blocks && (f->error == -ENOSPC || f->error == -CV_NO_SPACE))
+            bytes += f->count.bytes;
+    }
+    return bytes;
+}
+
 void repair_queue_evict(struct repair_queue *q, struct repair_count *left)
 {
     list_for_each_safe (e, &q->all) {

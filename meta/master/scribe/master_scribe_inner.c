@@ -148,7 +148,8 @@ static bool look_at_session(void *arg, uint64_t session, const struct meta_sessi
     return s->expired_count < SCRIBE_EXPIRE_MAX;
 }
 
-/* The trash gives way before writers have to wait for it. */
+/* The trash gives way before writers have to wait for it, and to missing replicas. Those also lack room while a worker is down, which no
+ * purge would mend. */
 static void trash_tick(struct master_scribe *s, uint64_t now)
 {
     enum { FREE_SHARE = 10 };
@@ -156,8 +157,9 @@ static void trash_tick(struct master_scribe *s, uint64_t now)
     if (s->o.workers)
         master_workers_get_stats(s->o.workers, now, &w);
     uint64_t wanted = w.awaited_bytes ? 0 : w.capacity / FREE_SHARE;
+    uint64_t for_repair = w.symptoms.nearly_full ? s->core->repair_wants_bytes : 0;
     master_core_write_lock(s->core);
-    meta_trash_tick(s->core->meta, clock_wall_ns(), wanted - min(wanted, w.room));
+    meta_trash_tick(s->core->meta, clock_wall_ns(), max(wanted - min(wanted, w.room), for_repair));
     master_core_unlock(s->core);
 }
 
