@@ -71,6 +71,8 @@ int op_writeback_wait(struct run *u)
     bool paused = writeback_paused(u, &tally);
     if (!t.row.step && writeback_is_rewritten(&t))
         a->progress += t.inode.change;
+    if (writeback_is_fenced(&t) || (!t.row.running && writeback_writers_see(&t) == WRITERS_SILENT))
+        a->progress += u->now_ns / WRITEBACK_MS; /* a fence and a silent session end by themselves */
     bool first = msg->flags & WRITEBACK_HURRY;
     bool as_it_is = (first || !paused) && writeback_ends_rewrite(&t, first, msg->hurried_ns);
     if (as_it_is)

@@ -111,12 +111,6 @@ static void put_refused(struct writeback_item *t, uint64_t wish)
     writeback_item_hurry(t);
 }
 
-/* This wait ends by itself, so it does not count towards the caller's deadline. */
-static bool is_fenced(const struct writeback_item *t)
-{
-    return t->row.step && t->u->now_ns < t->row.fence_until_ns;
-}
-
 /* If the store keeps an intent from being withdrawn, one waiting change has it tried again and takes the outcome. */
 static int wait_for_rival(struct change *c)
 {
@@ -128,7 +122,7 @@ static int wait_for_rival(struct change *c)
     }
     if (!t->row.wish || c->u->now_ns > t->row.until_ns)
         put_refused(t, c->wish);
-    return is_fenced(t) ? -CV_STORE_WORKS : -CV_STORE_FIRST;
+    return writeback_is_fenced(t) ? -CV_STORE_WORKS : -CV_STORE_FIRST;
 }
 
 /* Begins or renews its intent. Returns whether the store has made progress since the last renewal. */
@@ -142,7 +136,7 @@ static bool pursue(struct change *c, struct writeback_item *t, enum writeback_in
     t->row.progress = hash_bytes(0, state, sizeof(state));
     if (has_intent(t)) {
         writeback_item_put(t, t->inode.writeback_due_ns, false);
-        return t->row.progress != before || is_fenced(t);
+        return t->row.progress != before || writeback_is_fenced(t);
     }
     t->row.intent = (uint8_t)intent;
     t->row.wish = c->wish;

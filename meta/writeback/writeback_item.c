@@ -5,7 +5,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#define ITEM_ROWS 16u
+#define RENEWAL_NS (3000 * WRITEBACK_MS) /* a worker that lives renews its lease sooner */
+#define ITEM_ROWS  16u
 
 /* --- keys ----------------------------------------------------------------------------------------------------------- */
 
@@ -212,6 +213,14 @@ void writeback_item_hurry(struct writeback_item *t)
     t->row.error = 0;
     writeback_item_put(
         t, t->row.running ? t->inode.writeback_due_ns : max(writeback_item_front(t), t->row.fence_until_ns), true);
+}
+
+bool writeback_is_fenced(const struct writeback_item *t)
+{
+    const uint64_t now = t->u->now_ns, lease_end_ns = t->inode.writeback_due_ns;
+    bool silent = t->row.running && now < lease_end_ns &&
+                  lease_end_ns + RENEWAL_NS < now + t->attachment->writeback.fence_ms * WRITEBACK_MS;
+    return t->row.step && (silent || now < t->row.fence_until_ns);
 }
 
 bool writeback_is_overdue(const struct writeback_item *t)

@@ -123,6 +123,8 @@ struct rec_writeback_object writeback_item_spare(const struct writeback_item *t)
 void writeback_item_set_spare(struct writeback_item *t, struct rec_writeback_object o);
 void writeback_item_set_object(struct writeback_item *t, struct rec_writeback_object o);
 void writeback_item_put_gate(struct writeback_item *t);
+/* Does it wait for the lease of a silent worker, or for the fence after a step? That ends by itself, so callers' deadlines do not count. */
+bool writeback_is_fenced(const struct writeback_item *t);
 /* Has it reached max_dirty_age, or has `cv sync flush --open` asked for it? Then writers no longer hold it back. */
 bool writeback_is_overdue(const struct writeback_item *t);
 

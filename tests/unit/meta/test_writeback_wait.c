@@ -124,3 +124,23 @@ TEST(a_file_that_changes_faster_than_it_uploads_arrives_after_max_dirty_age)
 {
     ck_assert_str_eq(play(appends_without_end, 1, ATTACHMENT_FS), "");
 }
+
+/* A client's deadline counts from the last change of `progress`. */
+STORY(a_close_keeps_waiting_while_a_dead_worker_is_fenced)
+{
+    struct thing *t = user_open(w, "log");
+    user_write(w, t, 0);
+    const uint64_t hurried_ns = hurry(w, t);
+    registry_find(&w->rig.m->attachments, w->attachment)->writeback.fence_ms = 30000;
+    worker_take(w, 1);
+    w->tasks[0].phase = FREE;
+    uint64_t progress = 0, seconds = 0;
+    for (unsigned still = 0; !is_saved(w, t, hurried_ns); seconds++) {
+        still = ANSWER(w, writeback_wait).progress == progress ? still + 1 : 0;
+        progress = ANSWER(w, writeback_wait).progress;
+        EXPECT(w, still < 6 && seconds < 70, "the close has timed out");
+        pass_time(w, 1000);
+        work(w);
+    }
+    EXPECT(w, seconds >= 60, "the fence was cut short");
+}
