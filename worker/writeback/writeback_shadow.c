@@ -11,7 +11,9 @@
 #include "base/log.h"
 #include "wire/meta_flags.h"
 
+#ifndef CHUNK_BYTES
 #define CHUNK_BYTES (4u << 20)
+#endif
 
 #ifndef SHADOW_MUTANT
 #define SHADOW_MUTANT(name) false /* deliberate bugs of tests/unit/worker/test_writeback_shadow.c */
