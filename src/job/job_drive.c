@@ -9,6 +9,8 @@
  */
 #include "job/job_drive.h"
 
+#include <assert.h>
+
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/random.h"
@@ -59,6 +61,7 @@ static int hear_user(struct drive *d)
 /* job: that of d->record or of d->now. */
 static int put(struct drive *d, struct rec_job *job, uint32_t page, struct text content)
 {
+    assert(job == &d->record->job || job == &d->now.job);
     for (;;) {
         job->version = d->record->job.version;
         int r = job_record_put(d->driver->cv, job, page, content);
@@ -73,6 +76,7 @@ static int put(struct drive *d, struct rec_job *job, uint32_t page, struct text 
 /* The pages go first. Their notes count once the record with their cursor is stored. */
 static int store_notes(struct drive *d)
 {
+    assert(d->first_note % JOB_PAGE_NOTE_COUNT == 0);
     struct rec_job_note note;
     while (d->now.job.notes < d->first_note + d->note_count) {
         const uint32_t count = min(d->note_count, JOB_PAGE_NOTE_COUNT);
@@ -157,6 +161,7 @@ static const struct job_steps *steps_of(const struct rec_job *job)
 
 static int pass_start(struct drive *d, struct job_pass *p)
 {
+    assert(!p->run && d->now.job.state == JOB_RUNNING);
     const struct job_steps *steps = steps_of(&p->began.job);
     const bool first = p->began.job.pass == JOB_PASS_WORK;
     unsigned up = 0;
@@ -186,6 +191,7 @@ static int pass_start(struct drive *d, struct job_pass *p)
 /* The pass has run to its end: the job ends, or another pass follows. */
 static void pass_ended(struct rec_job *job, enum job_pass_kind next)
 {
+    assert(job->state == JOB_RUNNING);
     if (job->pass != JOB_PASS_WORK) {
         job->missing = job->settled.failed - min(job->settled.failed, job->now.failed);
         job->now.moved_bytes += job->settled.moved_bytes;
@@ -292,6 +298,7 @@ int job_drive(const struct job_driver *driver, struct job_record *record, const 
     }
     if (r == 0) {
         now->state = now->state == JOB_CANCELLING ? JOB_CANCELLED : now->state;
+        assert(now->state != JOB_RUNNING);
         now->ended_ns = job_has_ended(now) ? clock_wall_ns() : 0;
         now->driver = 0;
         r = checkpoint(&d);

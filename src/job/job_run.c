@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "job/job_run.h"
 
+#include <assert.h>
 #include <pthread.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -72,6 +73,7 @@ static void resize(struct job_run *run, struct job_item *item, uint64_t bytes)
 
 static void count(struct job_run *run, struct job_item *item, const struct rec_job_tally *more)
 {
+    assert(!item->ended);
     tally_add(&item->tally, more);
     tally_add(&run->view.now, more);
     resize(run, item, max(item->bytes, item->tally.bytes));
@@ -116,6 +118,8 @@ static struct rec_job_note note_of(const struct job_item *item)
 
 static void settle(struct job_run *run, struct job_item *item)
 {
+    assert(item->tally.bytes == (item->error ? 0 : item->bytes));
+    assert(item->ended && run->window_count);
     tally_add(&run->view.settled, &item->tally);
     run->view.cursor_path = item->path_number + !*item->below;
     snprintf(run->view.cursor_name, sizeof(run->view.cursor_name), "%s", item->below);
@@ -133,6 +137,7 @@ static void settle(struct job_run *run, struct job_item *item)
 /* The tally counts whole files: all bytes of one that is done, none of one that failed. */
 static void item_end(struct job_run *run, struct job_item *item)
 {
+    assert(!item->ended && item->parts_ended == item->parts_taken);
     struct rec_job_tally last = {.files = item->is_file, .bytes = item->bytes - item->tally.bytes};
     if (run->stopped) /* its error may come from the stop */
         return;
@@ -159,6 +164,7 @@ static void *work(void *arg);
 /* Threads start when there is work for them, so that a job of one file costs one. */
 static void call_thread(struct job_run *run)
 {
+    assert(run->idle <= run->thread_count && run->thread_count <= JOB_THREADS_MAX);
     if (run->stopped || (list_empty(&run->fresh) && list_empty(&run->parted)))
         return;
     if (run->idle)
@@ -170,6 +176,7 @@ static void call_thread(struct job_run *run)
 static void work_on_part(struct job_run *run)
 {
     struct job_item *item = list_entry(run->parted.next, struct job_item, queue);
+    assert(item->parts_ended <= item->parts_taken && item->parts_taken < item->parts);
     const uint32_t number = item->parts_taken++;
     if (item->parts_taken == item->parts)
         list_remove(&item->queue);
@@ -186,6 +193,7 @@ static void work_on_part(struct job_run *run)
 
 static void work_on_fresh(struct job_run *run)
 {
+    assert(!list_empty(&run->fresh) && list_empty(&run->parted));
     const struct job_steps *steps = run->o.steps;
     struct job_item *items[JOB_BATCH_MAX];
     unsigned n = 0;
@@ -369,6 +377,7 @@ struct job_run *job_run_free(struct job_run *run)
     pthread_join(run->walker, NULL);
     for (unsigned i = 0; i < run->thread_count; i++)
         pthread_join(run->threads[i], NULL);
+    assert(!run->idle && list_empty(&run->window) == !run->window_count);
     list_for_each_safe (e, &run->window)
         item_free(list_entry(e, struct job_item, link));
     buf_fini(&run->notes);

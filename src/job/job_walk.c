@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "job/job_walk.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <sys/stat.h>
 
@@ -88,6 +89,7 @@ static int store_step(struct job_walk *w)
 {
     char after[JOB_PATH_SIZE];
     if (w->page_at < w->page.n) {
+        assert(w->page.n - w->page_at > sizeof(w->entry));
         memcpy(&w->entry, w->page.p + w->page_at, sizeof(w->entry));
         w->page_at += sizeof(w->entry);
         w->page_at += (size_t)snprintf(w->name, sizeof(w->name), "%s", (char *)w->page.p + w->page_at) + 1;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "worker/copy/copy_block.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -40,6 +41,7 @@ struct copy {
 
 static int fail(struct copy *c, struct part *p, int error)
 {
+    assert(error < 0);
     p->ok = false;
     if (!c->outcome->error) {
         c->outcome->error = error;
@@ -98,6 +100,7 @@ static int tell_lineage(struct copy *c, struct part *p)
 
 static struct part *source_of(struct copy *c, uint32_t chunk)
 {
+    assert(chunk < c->chunks);
     for (struct part *p = c->parts; p < c->parts + c->sources; p++)
         if (p->ok && p->sums[chunk] != SUM_DAMAGED)
             return p;
@@ -116,6 +119,7 @@ static bool differs(const struct copy *c, const struct part *p, const struct par
 /* Within one chunk, into c->data. */
 static int read_piece(struct copy *c, uint32_t at, uint32_t n)
 {
+    assert(n && at % CHUNK_BYTES + n <= CHUNK_BYTES && at + n <= c->plan->block.valid_length);
     struct part *p = source_of(c, at / CHUNK_BYTES);
     if (!p)
         return -CV_DATA_DAMAGED;
@@ -130,6 +134,7 @@ static int read_piece(struct copy *c, uint32_t at, uint32_t n)
 static int change(struct copy *c, struct part *p, uint16_t type, const void *message, const void *data, uint32_t n,
                   uint32_t end)
 {
+    assert(p->ok && p->block.version == c->plan->block.version && end <= c->plan->block.valid_length);
     struct msg_block_write_answer a;
     int r = ask(c, p, type, message, data, n);
     if (r == 0)
@@ -201,6 +206,7 @@ static int copy_data(struct copy *c, uint32_t at, uint32_t end, bool gap)
  * is read unless sums have shown that. The last byte gives the copy its length. */
 static int copy_gap(struct copy *c, const struct part *source, uint32_t at, uint32_t end)
 {
+    assert(at < end && source != c->target);
     const struct msg_block_space space = {
         .block = c->target->block, .offset = at, .length = end - at, .how = BLOCK_ALLOCATE};
     int r = c->plan->holes ? 0 : change(c, c->target, MSG_block_space, &space, NULL, 0, end);
@@ -229,6 +235,7 @@ static int find_data(struct copy *c, struct part *source, uint32_t at, struct ms
 /* The sources are equal by now. With length 0, the first write cuts off whatever the target had of the block. */
 static void copy_whole(struct copy *c)
 {
+    assert(c->whole && !c->broken && c->target->missing && !c->target->written);
     struct msg_block_holes_answer next = {0};
     struct part *source = source_of(c, 0);
     int r = source ? 0 : -CV_DATA_DAMAGED;
@@ -240,6 +247,7 @@ static void copy_whole(struct copy *c)
         if (r == 0)
             r = copy_data(c, next.data, next.hole, false);
     }
+    assert(r != 0 || c->target->block.valid_length == c->plan->block.valid_length);
     c->target->ok = r == 0;
 }
 
@@ -271,6 +279,7 @@ static void make_equal(struct copy *c)
 
 static void add_part(struct copy *c, uint64_t worker)
 {
+    assert(c->count < COPY_WORKERS_MAX);
     c->parts[c->count++] = (struct part){.worker = worker, .block = c->plan->block, .ok = true};
 }
 
@@ -326,6 +335,7 @@ void copy_block_sync(struct copy *c)
     }
     for (const struct part *p = c->parts; c->whole && p < c->parts + c->count; p++)
         if (p->ok) {
+            assert(!c->broken && !o->lost && (!p->missing || p->written));
             put_le64(o->equal + o->equal_bytes, p->worker);
             o->equal_bytes += 8;
         }

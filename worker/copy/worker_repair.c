@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "worker/copy/worker_repair.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -78,6 +79,7 @@ static void *sync_some(void *arg)
 
 static void run_threads(struct batch *b, void *(*run)(void *), uint32_t threads)
 {
+    assert(threads <= THREADS && b->count <= REPLICA_BATCH_MAX);
     b->next = 0;
     thread_run_parallel("repair", min(b->count, threads), run, b);
 }
@@ -131,6 +133,7 @@ static int end(struct batch *b)
     for (uint32_t i = 0; i < b->count; i++) {
         const struct rec_block *block = &b->plans[i].block;
         const struct copy_outcome *o = &b->outcomes[i];
+        assert(!o->lost || (o->error && !o->equal_bytes));
         const struct rec_copy_result result = {
             block->inode, block->index, block->version, b->plans[i].replicas, {(const char *)o->equal, o->equal_bytes}};
         count += rec_copy_result_append(&results, &result) == 0;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "worker/job/copy_reader.h"
 
+#include <assert.h>
 #include <fcntl.h>
 #include <stdio.h>
 
@@ -95,6 +96,7 @@ static void reading_cancel(struct ufs_read *read)
 static void source_read(struct ufs_source *source, struct ufs_read *read)
 {
     struct copy_reader *r = container_of(source, struct copy_reader, source);
+    assert(read->offset + read->n <= r->entry.identity.size);
     struct reading *g = malloc(sizeof(*g));
     if (!g)
         return read->done(read, -ENOMEM);
@@ -131,6 +133,7 @@ static int piece_cancel(void *arg)
 
 static struct copy_piece *piece_take(struct copy_reader *r)
 {
+    assert(r->taken < r->asked && r->asked - r->taken <= COPY_PIECES);
     struct copy_piece *p = &r->pieces[r->taken++ % COPY_PIECES];
     client_thread_wait(r->end->loop, &p->ended, piece_cancel, p);
     sem_destroy(&p->ended);
@@ -158,6 +161,7 @@ int copy_reader_next(struct copy_reader *r, const void **ret)
         snprintf(r->task->why, sizeof(r->task->why), "%s", p->read.message);
         return p->result;
     }
+    assert(p->read.offset == (r->taken - 1) * COPY_PIECE_BYTES);
     *ret = p->read.p;
     return (int)p->read.n;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "worker/job/copy_task.h"
 
+#include <assert.h>
 #include <fcntl.h>
 #include <openssl/evp.h>
 #include <stdio.h>
@@ -144,6 +145,7 @@ static bool is_between_buckets(const struct copy_task *t)
 /* source NULL: the store copies by itself. */
 static int upload(struct copy_task *t, struct ufs_source *source)
 {
+    assert(t->ends->to.ufs && !(t->flags & JOB_DRY_RUN) && (source || t->ends->server_side));
     const struct job_entry *e = &t->from;
     const bool owners = t->flags & JOB_PRESERVE;
     struct buf description cleanup(buf_fini) = {0};
@@ -227,6 +229,7 @@ static int write_content(struct copy_task *t, struct curvine_file *file)
             return written < 0 ? (int)written : -EIO;
         t->moved_bytes = t->bytes += (uint64_t)r;
     }
+    assert(r != 0 || t->bytes == t->from.identity.size);
     r = r ? r : md5_check(t, md5);
     return r ? r : curvine_fsync(file);
 }
@@ -251,6 +254,7 @@ static int set_attributes(struct copy_task *t, uint64_t inode)
 
 static int to_namespace(struct copy_task *t)
 {
+    assert(!t->ends->to.ufs && !(t->flags & JOB_DRY_RUN));
     struct curvine *cv = t->ends->to.cv;
     char path[JOB_PATH_SIZE], temporary[JOB_PATH_SIZE + 32];
     struct curvine_file *file = NULL;

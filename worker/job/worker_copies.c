@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "worker/job/worker_copies.h"
 
+#include <assert.h>
 #include <stdio.h>
 
 #include "base/bound.h"
@@ -66,6 +67,7 @@ static int start_detached(void *(*run)(void *), void *arg)
 
 static void slot_free(struct slot *s)
 {
+    assert(s->ended && !s->asker.answer && s->job->all->slot_count);
     s->job->all->slot_count--;
     s->job->used_ms = clock_ms();
     list_remove(&s->link);
@@ -108,6 +110,7 @@ static void slot_cancel(struct slot *s, bool abort)
 
 static int slot_work(struct slot *s)
 {
+    assert(s->job->opened && !s->job->error);
     struct copy_task *t = &s->task;
     char why[JOB_WHY_SIZE];
     client_thread = (struct client_thread){.caller = &s->job->caller, .give_up = &t->cancelled};
@@ -128,6 +131,7 @@ static int slot_work(struct slot *s)
 /* Holds the mutex, except while the task runs. */
 static void slot_run(struct slot *s)
 {
+    assert(!s->ended && !s->job->over);
     struct copy_job *j = s->job;
     struct worker_copies *c = j->all;
     const uint64_t memory = min(copy_task_memory(&s->task), bound(worker_copy_bytes));
@@ -139,6 +143,7 @@ static void slot_run(struct slot *s)
         pthread_mutex_unlock(&c->mutex);
         r = slot_work(s);
         pthread_mutex_lock(&c->mutex);
+        assert(c->memory_bytes >= memory);
         c->memory_bytes -= memory;
         pthread_cond_broadcast(&c->changed);
     } else if (j->opened) {
@@ -173,6 +178,7 @@ static void *task_thread(void *arg)
 
 static int promise_thread(struct copy_job *j)
 {
+    assert(!j->over && j->idle <= j->threads);
     if (j->idle) {
         j->idle--;
         return -pthread_cond_signal(&j->work);
@@ -284,6 +290,7 @@ static void *job_thread(void *arg)
         pthread_mutex_lock(&c->mutex);
     }
     list_remove(&j->link);
+    assert(list_empty(&j->fresh));
     j->over = true;
     pthread_cond_broadcast(&j->work);
     while (j->threads)
@@ -341,6 +348,7 @@ void worker_copies_ask(struct worker_copies *c, const struct msg_copy_task *m, s
     if (s) {
         if (!s->ended)
             slot_answer(s); /* an earlier driver */
+        assert(!s->asker.answer);
         s->asker = asker;
         s->asked_ms = clock_ms();
         s->task.allowed = m->allowed;
@@ -390,6 +398,7 @@ void worker_copies_stop(struct worker_copies *c)
 
 struct worker_copies *worker_copies_free(struct worker_copies *c)
 {
+    assert(!c || (!c->job_threads && !c->slot_count && !c->memory_bytes));
     free(c);
     return NULL;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "worker/job/worker_jobs.h"
 
+#include <assert.h>
 #include <pthread.h>
 
 #include "base/bound.h"
@@ -148,6 +149,7 @@ static void on_listed(struct worker_call *call, int result, const struct rpc_fra
     struct worker_jobs *j = container_of(call, struct worker_jobs, call);
     struct msg_job_list_answer a = {0};
     struct buf sightings = {0};
+    assert(j->listing);
     j->listing = false;
     if (j->stopping)
         return;
@@ -229,6 +231,7 @@ struct worker_jobs *worker_jobs_free(struct worker_jobs *j)
 {
     if (!j)
         return NULL;
+    assert(!j->driven_count && list_empty(&j->driven));
     worker_copies_free(j->copies);
     buf_fini(&j->masters);
     buf_fini(&j->sightings);

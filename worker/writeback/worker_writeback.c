@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "worker/writeback/worker_writeback.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <unistd.h>
 
@@ -78,6 +79,7 @@ static void cleaned(struct io_op *op, int result)
 
 static void clean_some(struct taker *k)
 {
+    assert(k->saved.n && !k->cleaning.n);
     const struct buf empty = k->cleaning;
     k->cleaning = k->saved;
     k->saved = empty;
@@ -118,6 +120,7 @@ static void answered(struct worker_call *call, int result, const struct rpc_fram
 
 static void ask(struct taker *k)
 {
+    assert(!k->asking && !k->detached);
     const struct worker_writeback_options *o = &k->writeback->o;
     const struct msg_writeback_take m = {
         .worker = o->core->worker,
@@ -152,6 +155,7 @@ static void go_on(struct taker *k)
             ask_when_due(k);
     } else if (!k->asking && !k->cleaning.n && list_empty(&k->tasks.all)) {
         loop_timer_stop(k->writeback->o.loop, &k->pause);
+        assert(!k->tasks.count && !k->tasks.large);
         list_remove(&k->link);
         buf_fini(&k->saved);
         buf_fini(&k->cleaning);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "worker/writeback/writeback_lease.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 #include <sys/stat.h>
@@ -31,6 +32,7 @@ static void got_store(struct attachment_wait *w, int result, struct ufs *u, bool
 
 void task_with_store(struct task *t, void (*next)(struct task *, struct ufs *))
 {
+    assert(!t->ending && !t->in_upload);
     t->next = next;
     t->attachment_wait.done = got_store;
     worker_attachments_get(t->tasks->o->attachments, t->tasks->attachment, &t->attachment_wait);
@@ -94,6 +96,7 @@ static void free_when_quiet(struct task *t)
     struct writeback_tasks *tasks = t->tasks;
     if (!t->reported || t->renewing || t->watching)
         return;
+    assert(!t->shadow.file && !loop_timer_running(&t->watch_timer) && !loop_timer_running(&t->lease_timer));
     list_remove(&t->link);
     buf_fini(&t->bytes);
     buf_fini(&t->parts);
@@ -164,6 +167,7 @@ static void report(struct writeback_request *q)
     struct task *t = container_of(q, struct task, file_request);
     loop_timer_stop(t->tasks->o->loop, &t->renew_timer);
     loop_timer_stop(t->tasks->o->loop, &t->lease_timer);
+    assert(!t->reporting && t->tasks->count && t->tasks->large >= (t->large ? 1u : 0u));
     t->tasks->count--;
     t->tasks->large -= t->large;
     t->reporting = true;
@@ -191,7 +195,9 @@ static void close_file(struct writeback_shadow *s)
 
 void task_end(struct task *t, enum writeback_outcome outcome)
 {
+    assert(!t->ending && outcome >= WRITEBACK_DONE && !t->in_upload);
     t->outcome = (uint8_t)outcome;
+    t->ending = true;
     loop_timer_stop(t->tasks->o->loop, &t->watch_timer);
     writeback_shadow_stop(&t->shadow, close_file);
 }
@@ -240,7 +246,7 @@ static void watched(struct worker_call *call, int result, const struct rpc_frame
     struct task *t = container_of(call, struct task, watch);
     struct msg_writeback_report_answer a = {0};
     t->watching = false;
-    if (t->outcome)
+    if (t->ending)
         return free_when_quiet(t);
     if (result == 0)
         result = msg_writeback_report_answer_decode(f->body, f->header.body_len, &a);
@@ -326,6 +332,7 @@ static void read_cancel(struct ufs_read *rd)
 static void source_read(struct ufs_source *source, struct ufs_read *rd)
 {
     struct task *t = container_of(source, struct task, source);
+    assert(t->in_upload && t->file);
     struct reading *x = malloc(sizeof(*x));
     if (!x)
         return rd->done(rd, -ENOMEM);
@@ -339,6 +346,7 @@ static void source_read(struct ufs_source *source, struct ufs_read *rd)
 
 void task_source_start(struct task *t)
 {
+    assert(t->part_bytes && !t->shadow.live);
     t->source.read = source_read;
     t->shadow = (struct writeback_shadow){.reader = t->tasks->reader,
                                           .live = t->file,

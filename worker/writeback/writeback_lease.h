@@ -32,7 +32,7 @@ struct task {
     struct worker_call renewal, report, watch;
     struct loop_timer renew_timer, lease_timer, watch_timer;
     uint64_t began_ns, renewal_ns, lease_until_ns;
-    bool in_op, in_upload, renewing, watching, cancelled, reporting, reported, large;
+    bool in_op, in_upload, renewing, watching, cancelled, ending, reporting, reported, large;
     bool copies_parts; /* the store takes unchanged parts from the base */
     bool looked;       /* at the key, just now */
     bool moves;        /* the store renames the previous object, or changes it in place: no byte is copied */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "worker/writeback/writeback_reader.h"
 
+#include <assert.h>
 #include <errno.h>
 
 #define CALL_MS 10000
@@ -94,5 +95,6 @@ void writeback_reader_init(struct writeback_reader *r, struct loop *loop, const 
 
 void writeback_reader_fini(struct writeback_reader *r)
 {
+    assert(list_empty(&r->waiting) && list_empty(&r->running));
     curvine_close(take(r->cv));
 }

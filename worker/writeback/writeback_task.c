@@ -6,6 +6,7 @@
  *      (if need be)    |   (if there is one)    (if need be)                (if not done)
  *                      +-> rename --> set attributes --> report             (the content is the same, and the store can rename)
  */
+#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 #include <sys/stat.h>
@@ -81,6 +82,7 @@ static void op_written(struct ufs_op *op)
 static void uploaded(struct ufs_upload *up)
 {
     struct task *t = container_of(up, struct task, upload);
+    assert(t->in_upload && !t->ending);
     t->in_upload = t->in_op = false;
     written(t, up->result, up->message);
 }
@@ -144,6 +146,7 @@ static void write_file(struct task *t, struct ufs *u)
         up->source = t->file ? &t->source : ufs_memory_source_init(&t->memory, t->what.data.p);
         up->unchanged = task_is_unchanged;
     }
+    assert(!t->in_upload && S_ISREG(t->what.mode) && t->what.step != WRITEBACK_DELETE);
     t->in_upload = true;
     ufs_upload_start(u, up, uploaded);
 }
@@ -249,6 +252,7 @@ static void renamed(struct ufs_op *op)
 /* What another program has written moves with its file, but not to a staging key: there nobody would find it. */
 static void rename_previous(struct task *t, struct ufs *u)
 {
+    assert(t->moves && is_renamed(t));
     bool stages = strncmp(t->key, WRITEBACK_STAGING, strlen(WRITEBACK_STAGING)) == 0;
     const struct ufs_write w = {
         UFS_WRITE_RENAME, text_of(t->key), &t->expect,
