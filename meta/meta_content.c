@@ -308,7 +308,7 @@ void cut_put(struct run *u, struct meta_inode *i, struct cut *c, uint64_t handle
     content_changed(u, i);
     writeback_written(u, i);
     if (!c->size)
-        writeback_truncated(u, i, handle);
+        writeback_truncated(u, i, write_handle(u, handle, i->id));
     writeback_failed(u, i, false); /* whoever sets the size knows what the file has */
     if (c->capability)
         put_no_capability(u, i);

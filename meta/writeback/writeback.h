@@ -50,8 +50,8 @@ int writeback_admit_commit(struct run *u, struct meta_inode *i, const struct msg
 /* patient: the client waits while there is progress. Returns 1 if the change spoils an upload. */
 int writeback_admit_blocks(struct run *u, struct meta_inode *i, struct block_range blocks, bool patient);
 void writeback_hold_drop(struct meta_inode *i); /* for any other change of content */
-/* The caller has emptied the file through this handle. Call it after writeback_written(). */
-void writeback_truncated(struct run *u, struct meta_inode *i, uint64_t handle);
+/* The caller has emptied the file through this handle, or by path (NULL). Call it after writeback_written(). */
+void writeback_truncated(struct run *u, struct meta_inode *i, struct handle *emptier);
 
 /* An orphan is due to be purged. Returns 1 if its object has to be deleted first: then write-back asks for the purge again. */
 int writeback_keeps_orphan(struct run *u, struct meta_inode *i);

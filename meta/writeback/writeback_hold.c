@@ -61,9 +61,8 @@ static bool may_wait(const struct run *u, const struct meta_inode *i)
 
 /* --- rule 5 --------------------------------------------------------------------------------------------------------- */
 
-void writeback_truncated(struct run *u, struct meta_inode *i, uint64_t handle)
+void writeback_truncated(struct run *u, struct meta_inode *i, struct handle *emptier)
 {
-    struct handle *emptier = write_handle(u, handle, i->id);
     if (!emptier || !i->writeback_due_ns)
         return;
     handle_for_each (h, &u->m->sessions, i->id)
