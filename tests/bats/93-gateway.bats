@@ -15,6 +15,12 @@ bucket() {
     until_ok 20 eval "c top --once mounts | grep 'cv-gateway ${AWS_ACCESS_KEY_ID:0:10}'"
 }
 
+@test "a DeleteBucket that is refused keeps the uploads" {
+    bucket
+    c fs ln -s nowhere :/b/link
+    cases refused_removal
+}
+
 @test "listings have S3's order, whatever the prefix, delimiter, start and page" {
     bucket
     cases listing
