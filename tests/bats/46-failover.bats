@@ -34,5 +34,7 @@ load own-cluster
     c fs rm :/rw/a
     [ ! -e store/a ]
     c node drain --wait 30s "$(c fs blocks :/f --json | jq -r '.[0].worker')"
-    until_ok 20 eval "c health | grep 'CLIENT_SILENT.*(pid $dead)'"
+    until_ok 20 eval "c health | grep '(pid $dead)'"
+    run c health
+    has CLIENT_SILENT
 }

@@ -85,7 +85,7 @@ load tiers
     up
     run ! c --timeout 2s fs put bucket/large :/refused
     c mount update :/s --tier SSD
-    until_ok 20 eval 'c health | grep DATA_IN_MEMORY'
+    until_ok 20 eval 'run -3 c health && has DATA_IN_MEMORY'
     run ! c fsck --quick
     has REPLICA_IN_MEMORY
 
