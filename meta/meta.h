@@ -211,6 +211,7 @@ union meta_answer {
     struct msg_writeback_status_answer writeback_status;
     struct msg_writeback_list_answer writeback_list;
     struct msg_origin_answer origin;
+    struct msg_siblings_answer siblings;
     struct msg_capability_answer capability; /* what it says of the key is the daemon's to fill in */
     struct msg_job_put_answer job_put;
     struct msg_job_list_answer job_list;

@@ -100,6 +100,7 @@ enum meta_once { META_FREE, META_ONCE, META_ONCE_MAYBE, META_ONCE_ADMIN, META_HE
     OP(session_open,      SCRIBE, HEADLESS)       \
     OP(session_close,     SCRIBE, HEADLESS)       \
     OP(origin,            READ,   HEADLESS)       \
+    OP(siblings,          READ,   HEADLESS)       \
     OP(capability,        READ,   HEADLESS)       \
     OP(blocks_check,      READ,   HEADLESS)
 // clang-format on

@@ -24,6 +24,8 @@ int worker_block_check(struct worker_request *q)
               b->valid_length <= b->block_bytes && (b->base_length == 0 || b->base_version) &&
               (b->epoch == 0 || b->version > b->base_version) && (b->epoch || b->version == b->base_version);
     q->content = b->epoch ? b->valid_length : b->base_length;
+    if (ok && (q->op == WORKER_OP_block_read || q->op == WORKER_OP_block_open || q->op == WORKER_OP_block_open_whole))
+        worker_fill_used(q->net->core->fill, b);
     return !ok ? -EINVAL : b->unsettled ? worker_check_interrupted(q->net->core, b->inode) : 0;
 }
 

@@ -482,6 +482,7 @@ static int begin(struct net_request *q)
         break;
     case MASTER_OP_origin:
     case MASTER_OP_origin_changed:
+    case MASTER_OP_siblings:
     case MASTER_OP_writeback_take:
     case MASTER_OP_writeback_report:
     case MASTER_OP_replica_found:

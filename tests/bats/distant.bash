@@ -40,7 +40,7 @@ END
 }
 
 attach() { # [OPTION...]
-    cv local up --dir c --capacity "${capacity:-1GiB}" 3>&-
+    cv local up --dir c --capacity "${capacity:-1GiB}" --workers "${workers:-1}" 3>&-
     c mount s3://data :/s "${s3_params[@]}" "$@"
     count_anew
 }

@@ -10,6 +10,7 @@
 #include "base/hash.h"
 #include "base/slow.h"
 #include "ufs/ufs_line.h"
+#include "worker/fill/fill_prefetch.h"
 #include "worker/fill/worker_flight.h"
 
 #define GET_MS_MIN 1000   /* a range gets at least this long, also for impatient askers */
@@ -350,6 +351,12 @@ void fill_start_some(struct worker_fill *f)
 
 /* ---- where it comes from ---------------------------------------------------------------------------------------- */
 
+static bool began_with_reader(const struct flight *f)
+{
+    const struct fill_wait *w = list_empty(&f->waits) ? NULL : list_entry(f->waits.next, struct fill_wait, link);
+    return w && !w->guess && !w->load && !w->purpose;
+}
+
 static void with_origin(struct origin_wait *w, int result, const struct origin *o)
 {
     struct flight *f = container_of(w, struct flight, origin_wait);
@@ -361,6 +368,8 @@ static void with_origin(struct origin_wait *w, int result, const struct origin *
         result = f->origin.key ? 0 : -ENOMEM;
     }
     f->known = result == 0;
+    if (f->known && began_with_reader(f))
+        fill_prefetch_missed(f->fill->prefetch, &f->block, &f->origin);
     if (result < 0)
         flight_fail(f, ~block_sources_chunks(&f->sources), result);
     else
@@ -415,6 +424,10 @@ static void want(struct loop_job *job)
         fill_start_some(f);
         return;
     }
+    if (w->guess && *place(f, &w->block))
+        return fill_wait_end(w, 0);
+    if (w->guess && f->flight_count >= bound(worker_flights) / 2)
+        return fill_wait_end(w, -CV_BUSY);
     struct flight *n = flight_get(f, w);
     if (!n || !w->left) {
         fill_wait_end(w, n ? 0 : -CV_BUSY);
@@ -443,6 +456,11 @@ void worker_fill_want(struct worker_fill *f, struct fill_wait *w)
     loop_post(f->loop, &w->job);
 }
 
+void worker_fill_used(struct worker_fill *f, const struct rec_block *b)
+{
+    fill_prefetch_used(f->prefetch, b);
+}
+
 /* ---- life ------------------------------------------------------------------------------------------------------- */
 
 int worker_fill_new(struct loop *loop, const struct worker_fill_options *o, struct worker_fill **ret)
@@ -461,6 +479,9 @@ int worker_fill_new(struct loop *loop, const struct worker_fill_options *o, stru
     loop_timer_init(&f->pace, pace_fired);
     loop_timer_init(&f->watch, watch_fired);
     int r = worker_origins_new(o->master, o->metrics, &f->origins);
+    if (r == 0)
+        r = fill_prefetch_new(&(struct fill_prefetch_options){loop, *o, f, worker_fill_want, fill_stopped_when_quiet},
+                              &f->prefetch);
     if (r < 0) {
         worker_fill_free(f);
         return r;
@@ -471,7 +492,8 @@ int worker_fill_new(struct loop *loop, const struct worker_fill_options *o, stru
 
 void fill_stopped_when_quiet(struct worker_fill *f)
 {
-    if (!f->stopping || f->flight_count || f->directs_active || !list_empty(&f->directs) || !f->stopped)
+    if (!f->stopping || f->flight_count || f->directs_active || !list_empty(&f->directs) ||
+        !fill_prefetch_is_quiet(f->prefetch) || !f->stopped)
         return;
     loop_timer_stop(f->loop, &f->watch);
     void (*stopped)(void *) = take(f->stopped);
@@ -484,6 +506,7 @@ void worker_fill_stop(struct worker_fill *f, void (*stopped)(void *arg), void *a
     f->stopping = true;
     f->stopped = stopped;
     f->stopped_arg = arg;
+    fill_prefetch_stop(f->prefetch);
     loop_timer_stop(f->loop, &f->pace);
     while (!list_empty(&f->directs))
         direct_start(f);
@@ -505,6 +528,7 @@ struct worker_fill *worker_fill_free(struct worker_fill *f)
 {
     if (!f)
         return NULL;
+    fill_prefetch_free(f->prefetch);
     worker_origins_free(f->origins);
     while (f->spare_count)
         free(f->spare[--f->spare_count]);

@@ -18,6 +18,7 @@ struct fill_wait {
     struct rec_block block;
     uint64_t chunks;      /* wanted: bit c stands for chunk c */
     bool ahead;           /* nobody needs them yet: fetched after those that are needed */
+    bool guess;           /* nobody has asked for its file: it ends at once if the block is being fetched */
     bool pin;             /* keep them */
     bool load;            /* a job asks: it waits while other fetches take half of the cache */
     bool host_copy;       /* BLOCK_HOST_COPY */
@@ -69,3 +70,4 @@ struct worker_fill *worker_fill_free(struct worker_fill *f);
 
 /* Any thread. */
 void worker_fill_want(struct worker_fill *f, struct fill_wait *w);
+void worker_fill_used(struct worker_fill *f, const struct rec_block *b); /* a reader asks for it, cached or not */

@@ -106,6 +106,7 @@ struct worker_fill {
     struct loop *loop;
     struct worker_fill_options o;
     struct worker_origins *origins;
+    struct fill_prefetch *prefetch;
     struct flight *flights[FLIGHT_BUCKETS];
     uint32_t flight_count;
     struct list queues[UFS_PRIORITIES]; /* runs for the under file system */

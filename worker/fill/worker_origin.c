@@ -75,6 +75,7 @@ static int take_answer(struct entry *e, const struct rpc_frame *f)
     *o = (struct origin){
         .inode = o->inode,
         .version = a.version,
+        .parent = a.parent,
         .base_bytes = a.base_bytes,
         .attachment = a.attachment,
         .identity = {.mtime_ns = a.mtime_ns, .size = a.size},

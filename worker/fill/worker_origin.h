@@ -11,7 +11,7 @@
 struct worker_origins;
 
 struct origin {
-    uint64_t inode, version;
+    uint64_t inode, version, parent;
     uint64_t base_bytes;
     uint32_t attachment;
     struct ufs_identity identity;

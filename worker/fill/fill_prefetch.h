@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Read-ahead across small files. Each worker watches which of its own files are read, asks the master for the next files of their
+ * directory, and fetches those that it owns. So every kind of client gains, and the workers need not agree on anything.
+ *
+ *      in order    a reader misses one of the next files: a window opens, and grows with each guess that is read
+ *      any order   a sixteenth of a directory was read: the rest follows, while the cache has free room
+ *
+ * Guesses are paid with credit. A file that is read for the first time earns its bytes and its request, and a guess that is read
+ * also returns its price. So a program causes at most twice what it would cause alone.
+ *
+ * Owner: the back loop, but for fill_prefetch_used().
+ */
+#pragma once
+
+#include "worker/fill/worker_fill.h"
+#include "worker/fill/worker_origin.h"
+
+struct fill_prefetch;
+
+struct fill_prefetch_options {
+    struct loop *loop;
+    struct worker_fill_options worker;
+    struct worker_fill *fill;
+    void (*want)(struct worker_fill *fill, struct fill_wait *w);
+    void (*ended)(struct worker_fill *fill); /* after the stop: it may be quiet now */
+};
+
+int fill_prefetch_new(const struct fill_prefetch_options *o, struct fill_prefetch **ret); /* Errors: -ENOMEM */
+void fill_prefetch_stop(struct fill_prefetch *p);
+bool fill_prefetch_is_quiet(const struct fill_prefetch *p);
+struct fill_prefetch *fill_prefetch_free(struct fill_prefetch *p);
+
+/* A reader waits for this block from the under file system. */
+void fill_prefetch_missed(struct fill_prefetch *p, const struct rec_block *b, const struct origin *origin);
+/* Any thread, without a lock: a reader asks for this block. */
+void fill_prefetch_used(struct fill_prefetch *p, const struct rec_block *b);
