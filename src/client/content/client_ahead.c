@@ -46,21 +46,25 @@ static uint64_t range_bytes(uint64_t window)
     return min(max(window / RANGES, (uint64_t)CLIENT_FILL_BYTES), (uint64_t)RANGE_MAX);
 }
 
-/* Several threads may read one file: then the pattern is a guess, and any guess is fine. */
+/* Several threads may read one file: then began and next may belong to different ones. So only bytes that were read widen the window. */
 bool client_ahead_note(struct curvine_file *f, uint64_t offset, uint64_t end)
 {
     uint64_t next = get(&f->next), window = get(&f->window), began = get(&f->began);
     bool sequential = offset == next || (window && offset < next + window && offset + window > next);
     if (!sequential || atomic_load_explicit(&f->random, memory_order_relaxed)) {
         set(&f->began, offset);
+        set(&f->earned, end - offset);
         set(&f->next, end);
         set(&f->ahead, end);
         set(&f->ahead_of_owners, end);
         set(&f->window, 0);
         return false;
     }
+    uint64_t skipped = (offset - min(offset, next)) / CLIENT_FILL_BYTES * CLIENT_FILL_BYTES / 2,
+             earned = get(&f->earned);
     next = max(end, next);
-    uint64_t read = next > began ? next - began : 0;
+    uint64_t read = min(earned - min(earned, skipped) + (end - offset), next - min(next, began));
+    set(&f->earned, read);
     uint64_t most = min(max(read * AHEAD_RATIO, (uint64_t)AHEAD_FIRST), bound(client_ahead_local));
     window = min(max(window * 2, (uint64_t)AHEAD_FIRST), most);
     set(&f->next, next);

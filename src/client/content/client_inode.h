@@ -278,6 +278,7 @@ struct curvine_file {
     struct list link; /* inode.open_files */
     /* read-ahead: where a sequential reader began, its next byte; how far; asked for up to */
     _Atomic uint64_t began, next, window, ahead;
+    _Atomic uint64_t earned; /* bytes that it has read since then, less half of the chunks that it has skipped */
     _Atomic uint64_t ahead_of_owners; /* up to here the owners were asked to fetch */
     uint64_t reader_second;           /* in which it is counted: client_readers; 0: in none */
     _Atomic bool ahead_posted;
