@@ -396,6 +396,8 @@ static void fill_block(struct client_block *b, uint64_t missing)
         call_failed(b, 0);
         return;
     }
+    /* Only neighbours: readers far apart do not want what lies between them. The others go on by messages. */
+    missing &= ~(b->need + (missing & -missing));
     unsigned first = (unsigned)__builtin_ctzll(missing), last = 63u - (unsigned)__builtin_clzll(missing);
     struct msg_block_fill m = {.first = first,
                                .count = last - first + 1,
