@@ -390,6 +390,7 @@ struct meta_import {
     /* Names that are otherwise here are noted in changes (NULL: nobody wants to know); with look_only nothing else happens to them. */
     struct meta_changes *changes;
     bool look_only;
+    bool guess; /* nobody has asked for this listing */
 
     uint32_t created, replaced, removed; /* results */
     bool more_here;                      /* with complete: names are here that the listing did not have: sweep */

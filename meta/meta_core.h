@@ -184,6 +184,7 @@ struct meta {
         writeback_changed_ns[WRITEBACK_CHANGED_SLOTS]; /* the last report; see writeback_changed_at() */
     struct record_set records[RECORD_KINDS_MAX];
     struct fresh listed, looked; /* directories that were listed whole; names that were seen there */
+    struct fresh guessed;        /* directories whose listing nobody had asked for */
     struct fresh markers;        /* how far in the queue a marker has found no older file: see writeback_order.c */
     uint32_t attachment_next, attachment_limit; /* the next attachment's id; as it is committed */
 

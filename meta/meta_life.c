@@ -140,6 +140,8 @@ int meta_new(const struct meta_options *o, const struct meta_base *base, struct 
     if (r == 0)
         r = fresh_init(&m->looked, m->options.fresh_slots);
     if (r == 0)
+        r = fresh_init(&m->guessed, m->options.fresh_slots);
+    if (r == 0)
         r = fresh_init(&m->markers, MARKER_SLOTS);
     if (r == 0)
         r = load(m, base);
@@ -171,6 +173,7 @@ struct meta *meta_free(struct meta *m)
     quotas_fini(&m->quotas);
     fresh_fini(&m->listed);
     fresh_fini(&m->looked);
+    fresh_fini(&m->guessed);
     fresh_fini(&m->markers);
     tree_fini(&m->tree);
     free(m);

@@ -129,12 +129,24 @@ static bool is_listed(const struct run *u, const struct meta_inode *dir)
     return shows_known(u) || !(dir->flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN));
 }
 
+/* A listing that nobody had asked for confirms names, and denies none: our guess must not hide an object that was put after it. */
+static bool is_guessed(const struct run *u, const struct meta_inode *dir)
+{
+    return u->q->as_of_ns && !shows_known(u) && fresh_at(&u->m->guessed, dir->id);
+}
+
 /* A name is not among our rows: -ENOENT, or -CV_NOT_LISTED if the under file system may have it. */
 static int not_here(struct run *u, const struct meta_inode *dir, struct text name)
 {
     uint64_t oldest = 0;
-    if (!dir->nlink || !has_ufs(u, dir->attachment) || (!is_old(u, dir, 0, &oldest) && is_listed(u, dir)))
+    if (!dir->nlink || !has_ufs(u, dir->attachment))
         return -ENOENT;
+    if (!is_old(u, dir, 0, &oldest) && is_listed(u, dir)) {
+        if (!is_guessed(u, dir))
+            return -ENOENT;
+        oldest = u->q->as_of_ns;
+        u->lease_cut_ms = u->m->options.lease_ms;
+    }
     return was_asked(u->q, dir->id, name) ? -ENOENT : ask(u, dir, name, oldest, is_listed(u, dir));
 }
 
@@ -148,20 +160,27 @@ static int still_here(struct run *u, const struct meta_inode *dir, struct text n
     return r == -ENOENT ? 0 : r;
 }
 
-int see_listed(struct run *u, const struct meta_inode *dir, bool first)
+static int see_all_names(struct run *u, const struct meta_inode *dir, bool first, bool guess_will_do)
 {
     uint64_t oldest = 0;
-    if (!dir->nlink || !has_ufs(u, dir->attachment) || ((!is_old(u, dir, 0, &oldest) || !first) && is_listed(u, dir)) ||
-        was_asked(u->q, dir->id, (struct text){NULL, 0}))
+    if (!dir->nlink || !has_ufs(u, dir->attachment))
+        return 0;
+    const bool doubtful = is_old(u, dir, 0, &oldest) || (!guess_will_do && is_guessed(u, dir));
+    if ((!(doubtful && first) && is_listed(u, dir)) || was_asked(u->q, dir->id, (struct text){NULL, 0}))
         return 0;
     int r = ask(u, dir, (struct text){NULL, 0}, oldest, is_listed(u, dir));
     return r == -ENOENT ? 0 : r;
 }
 
+int see_listed(struct run *u, const struct meta_inode *dir, bool first)
+{
+    return see_all_names(u, dir, first, false);
+}
+
 int see_dated(struct run *u, const struct meta_inode *i)
 {
     bool is_cheap = S_ISDIR(i->mode) && i->entries < META_IMPORT_NAMES && is_listed(u, i);
-    return is_cheap && is_cached(u, i->attachment) ? see_listed(u, i, true) : 0;
+    return is_cheap && is_cached(u, i->attachment) ? see_all_names(u, i, true, true) : 0;
 }
 
 int see_compared(struct run *u, const struct meta_inode *dir, bool known_only)

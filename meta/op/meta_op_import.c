@@ -315,6 +315,17 @@ static void import_put(struct import *m)
     }
 }
 
+/* A guess that renews a listing in time counts as that listing. */
+static void note_guess(const struct import *m)
+{
+    const struct meta_import *w = m->what;
+    const uint64_t before_ns = fresh_at(&m->u->m->listed, w->directory);
+    if (!w->guess)
+        fresh_forget(&m->u->m->guessed, w->directory);
+    else if (!before_ns || w->asked_ns - before_ns > max_staleness_ns(m->u, m->dir.attachment))
+        fresh_note(&m->u->m->guessed, w->directory, w->asked_ns);
+}
+
 /* What was found there as it is here needs no row, but is known to be so. */
 static void import_note(const struct import *m)
 {
@@ -322,6 +333,8 @@ static void import_note(const struct import *m)
     for (uint32_t k = 0; k < w->count; k++)
         if (m->children[k] && (m->actions[k] <= KEEP || m->actions[k] == OWN) && !w->names[k].gone)
             fresh_note(&m->u->m->looked, m->children[k], w->asked_ns);
+    if (w->complete)
+        note_guess(m);
     if (w->complete && !w->more_here)
         fresh_note(&m->u->m->listed, w->directory, w->asked_ns);
 }

@@ -44,6 +44,21 @@ stat_all() {
     has "expected yes or no"
 }
 
+@test "a listing that nobody asked for hides no new object" {
+    far_start
+    attach
+    for n in 1 2 3 4 5 6; do
+        echo $n | s3_put data $n -
+        [ "$(c fs cat :/s/$n)" = $n ]
+    done
+    echo new | s3_put data new -
+    run -0 c fs ls :/s
+    has new
+    count_anew
+    run -1 c fs stat :/s/missing
+    at_most 0
+}
+
 @test "keys that were fetched ahead hide nothing after cv refresh" {
     far_start
     objects set 20 1 >keys

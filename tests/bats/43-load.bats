@@ -184,7 +184,7 @@ refused() {
     # By listing, and each by itself before anything was listed.
     c mount s3://odd :/odd --param endpoint="$s3_endpoint"
     c fs get -r :/odd all
-    c mount s3://odd :/single --param endpoint="$s3_endpoint" --param prefetch=no
+    c mount s3://odd :/single --param endpoint="$s3_endpoint"
     for i in "${!keys[@]}"; do
         [ "$i" -ge $listed ] || [ "$(cat "all/${names[i]}")" = "of ${keys[i]}" ]
         [ "$(c fs cat ":/single/${names[i]}")" = "of ${keys[i]}" ]

@@ -50,6 +50,7 @@ struct master_import_batch {
     uint64_t directory;
     uint64_t asked_ns; /* when the store was asked for them; with complete: when the listing began */
     bool complete;     /* after these the directory has no other names: it has `total` */
+    bool guess;        /* nobody has asked for its listing */
     uint64_t total;
     bool more_here;               /* result, with complete: there are others here, to be swept */
     struct meta_changes *changes; /* what they change is noted there; NULL: nobody wants to know */

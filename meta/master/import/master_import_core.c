@@ -156,6 +156,7 @@ static void take_names(struct importing *x, const struct master_import_batch *b)
                                    .names = x->names,
                                    .count = b->count,
                                    .complete = b->complete,
+                                   .guess = b->guess,
                                    .total = b->total,
                                    .changes = b->changes,
                                    .look_only = b->look_only};

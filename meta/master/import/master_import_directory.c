@@ -109,7 +109,7 @@ struct text import_prefix_of(const struct import_directory *d)
 
 const struct flat_page *import_flat_page_of(const struct import_directory *d, uint64_t oldest_ns)
 {
-    const uint64_t forgotten_ns = d->import->forgotten_ns;
+    const uint64_t forgotten_ns = max((uint64_t)d->import->forgotten_ns, d->removed_ns);
     return import_flat_find(&d->import->flat, d->attachment, import_prefix_of(d), max(oldest_ns, forgotten_ns),
                             clock_ns());
 }

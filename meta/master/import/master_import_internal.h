@@ -88,6 +88,7 @@ struct import_directory {
     uint64_t names;             /* it has at least so many */
     bool listed;                /* exactly so many, at its last listing */
     uint64_t credit, period_ns; /* pages that guesses may ask for; since when it was gathered */
+    uint64_t removed_ns;        /* when a name was found to be gone: older flat pages may still have it */
     uint64_t last_name;         /* hash of the last one that was looked up */
     uint64_t window_ns;         /* when counting began */
     uint32_t window_looks;

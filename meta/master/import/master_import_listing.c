@@ -87,12 +87,15 @@ static void note_left_out(struct listing *l)
                              name);
 }
 
-/* A guess takes longer than a look-up, or has failed. */
-static void release_waits(struct listing *l)
+/* A guess answers only when it is whole, and only for names that it has. */
+static void release_waits(struct listing *l, bool whole)
 {
     assert(l->guess);
-    while (!list_empty(&l->of->waits))
-        import_look_instead(l->of, list_entry(l->of->waits.next, struct master_import_wait, link));
+    list_for_each_safe (e, &l->of->waits) {
+        struct master_import_wait *w = list_entry(e, struct master_import_wait, link);
+        if (!whole || !import_seen_has(&l->seen, w->name))
+            import_look_instead(l->of, w);
+    }
 }
 
 /* It is over, with the first error it met. */
@@ -106,8 +109,8 @@ static void listing_end(struct listing *l)
     d->credit = d->period_ns = 0;
     if (d->listed)
         note_left_out(l);
-    else if (l->guess)
-        release_waits(l);
+    if (l->guess)
+        release_waits(l, d->listed);
     answer_waits(l, error);
     loop_timer_stop(m->loop, &l->pause);
     list_remove(&l->link);
@@ -224,7 +227,7 @@ static void listing_page_done(struct ufs_op *op)
         return import_listing_fail(l, r);
     if (l->guess && l->more) {
         d->names = max(d->names, (uint64_t)IMPORT_PAGE_KEYS);
-        release_waits(l);
+        release_waits(l, false);
     }
     listing_pump(l);
 }
@@ -309,6 +312,7 @@ static void listing_pump(struct listing *l)
     if (l->importing || loop_timer_running(&l->pause) || !(e = list_pop_front(&l->ready)))
         return;
     struct master_import_batch *b = list_entry(e, struct master_import_batch, link);
+    b->guess = l->guess;
     b->changes = l->tells ? &l->changes : NULL;
     l->importing = true;
     import_batch_give(b);

@@ -88,7 +88,7 @@ static int look_remove(struct import_look *k)
     }
     b->look = k;
     k->other = true;
-    k->of->import->forgotten_ns = clock_ns(); /* a flat page may still have it */
+    k->of->removed_ns = clock_ns();
     import_batch_seal(b);
     import_batch_give(b);
     return 0;

@@ -32,7 +32,7 @@ struct world {
     struct late {
         struct meta_import what;
         struct meta_import_name names[TOP];
-        char texts[TOP][8];
+        char texts[TOP][12];
         uint64_t total;
         bool listing, there[TOP];
         const char *prefix;
