@@ -28,7 +28,9 @@
 #include "wire/meta_flags.h"
 #include "wire/replica.h"
 
-#define RIG_SHIFT       21
+#ifndef RIG_SHIFT
+#define RIG_SHIFT 21
+#endif
 #define RIG_BLOCK       (1u << RIG_SHIFT)
 #define RIG_FILL        (1u << 20)
 #define RIG_BLOCKS      1200 /* more than one commit can name */

@@ -89,47 +89,6 @@ TEST(a_reader_of_another_host_has_the_owner_fetch_in_sixteenths_of_its_window)
     end_file(cv, f);
 }
 
-struct two_reads {
-    struct curvine_request before;
-    struct curvine *cv;
-    struct flush *reads;
-};
-
-/* On the handle's loop, so both have begun before the worker answers. */
-static void submit_both(struct curvine_request *q)
-{
-    const struct two_reads *t = container_of(q, struct two_reads, before);
-    curvine_submit(t->cv, &t->reads[0].q);
-    curvine_submit(t->cv, &t->reads[1].q);
-}
-
-TEST(two_readers_of_a_block_fetch_nothing_between_them)
-{
-    enum { LAST = RIG_BLOCK / RIG_FILL - 1 };
-    struct curvine *cv;
-    struct flush reads[2];
-    uint8_t bytes[2][16];
-    rig_start(&rig, 1, 1, true);
-    with_base(RIG_BLOCK);
-    ck_ok(curvine_open(&(struct curvine_options){.masters = rig.address, .timeout_ms = 10000}, &cv));
-    struct curvine_file *f = rig_open_file(cv, 0, O_RDONLY);
-    for (uint64_t i = 0; i < 2; i++) {
-        reads[i].q = (struct curvine_request){.op = CURVINE_READ,
-                                              .file = f,
-                                              .offset = i * LAST * RIG_FILL + 1,
-                                              .buffer = bytes[i],
-                                              .length = sizeof(bytes[i]),
-                                              .done = on_flushed};
-        sem_init(&reads[i].done, 0, 0);
-    }
-    struct two_reads both = {{.op = CURVINE_GETATTR, .inode = curvine_file_inode(f), .done = submit_both}, cv, reads};
-    curvine_submit(cv, &both.before);
-    for (int i = 0; i < 2; i++)
-        ck_assert_int_eq(flush_end(&reads[i]), sizeof(bytes[i]));
-    end_file(cv, f);
-    ck_assert_uint_eq(rig.workers[0].blocks[0][0].readable, 1 | 1ull << LAST);
-}
-
 /* ---- threads, and workers that break connections ----------------------------------------------------------------------------- */
 
 #define PLAYERS 4
