@@ -3,6 +3,7 @@
 #include <errno.h>
 
 #include "base/error.h"
+#include "worker/fill/fill_prefetch.h"
 #include "worker/block/block_interrupted.h"
 #include "worker/worker_net.h"
 
@@ -25,7 +26,7 @@ int worker_block_check(struct worker_request *q)
               (b->epoch == 0 || b->version > b->base_version) && (b->epoch || b->version == b->base_version);
     q->content = b->epoch ? b->valid_length : b->base_length;
     if (ok && (q->op == WORKER_OP_block_read || q->op == WORKER_OP_block_open || q->op == WORKER_OP_block_open_whole))
-        worker_fill_used(q->net->core->fill, b);
+        fill_prefetch_used(worker_fill_prefetch(q->net->core->fill), b);
     return !ok ? -EINVAL : b->unsettled ? worker_check_interrupted(q->net->core, b->inode) : 0;
 }
 

@@ -149,6 +149,8 @@ void worker_request_work(struct worker_request *q, int (*work)(struct worker_req
 
 /* Have q->missing fetched, then back on the loop with the result. */
 void worker_request_fetch(struct worker_request *q, bool ahead, void (*back)(struct worker_request *, int));
+/* For its answer, once: bytes that came from the under file system for it, or for a guess that it is the first to read. */
+uint64_t worker_request_missed(const struct worker_request *q);
 
 /* Answer, count, forget. desc NULL or error < 0: no body. */
 void worker_request_end(struct worker_request *q, int error, const struct wire_desc *desc, const void *record);

@@ -8,6 +8,7 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
+#include "worker/fill/fill_prefetch.h"
 #include "worker/worker_exports.h"
 #include "worker/worker_net.h"
 
@@ -129,6 +130,10 @@ static int open_work(struct worker_request *q)
         r = hold_verified_file(q);
     if (r < 0)
         return r;
+    if (fill_prefetch_has_charge(worker_fill_prefetch(q->net->core->fill), &q->block)) {
+        block_read_end(q->store, &q->read);
+        return -ENODATA; /* the client then sends block_fill, whose answer says what was fetched */
+    }
     uint64_t fd_offset = q->read.fd_offset; /* in a segment the block is one chunk, and the read begins with it */
     r = q->confined && q->presence.packed ? -EOPNOTSUPP : export_file(q); /* a segment holds the data of others, too */
     block_read_end(q->store, &q->read);

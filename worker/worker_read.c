@@ -62,7 +62,7 @@ static void buffer_sent(struct rpc_release *release)
 /* q->buffer has it all. */
 static void answer_buffer(struct worker_request *q)
 {
-    struct msg_block_read_answer a = {.length = q->length, .crc = q->buffer_crc, .missed = q->missed};
+    struct msg_block_read_answer a = {.length = q->length, .crc = q->buffer_crc, .missed = worker_request_missed(q)};
     count_sent(q, q->length, false);
     q->release.run = buffer_sent;
     rpc_answer_lent(q->rpc, 0, msg_block_read_answer_desc(), &a, q->buffer, q->length, &q->release);
@@ -70,7 +70,8 @@ static void answer_buffer(struct worker_request *q)
 
 static void answer_small(struct worker_request *q, const void *p)
 {
-    struct msg_block_read_answer a = {.length = q->length, .crc = crc32c(0, p, q->length), .missed = q->missed};
+    struct msg_block_read_answer a = {
+        .length = q->length, .crc = crc32c(0, p, q->length), .missed = worker_request_missed(q)};
     struct iovec v = {(void *)(uintptr_t)p, q->length};
     count_sent(q, q->length, false);
     rpc_answer_data(q->rpc, 0, 0, msg_block_read_answer_desc(), &a, &v, 1);
@@ -104,8 +105,10 @@ static int gather_crcs(const struct worker_request *q, bool may_block, uint8_t *
 
 static void answer_file(struct worker_request *q, const uint8_t *crcs, uint32_t n)
 {
-    struct msg_block_read_answer a = {
-        .length = q->length, .flags = BLOCK_CRC_UNITS, .crcs = {(const char *)crcs, 4 * n}, .missed = q->missed};
+    struct msg_block_read_answer a = {.length = q->length,
+                                      .flags = BLOCK_CRC_UNITS,
+                                      .crcs = {(const char *)crcs, 4 * n},
+                                      .missed = worker_request_missed(q)};
     count_sent(q, q->length, true);
     q->release =
         (struct rpc_release){.run = file_sent, .or_zeros = true}; /* the reader finds them, and has us verify */

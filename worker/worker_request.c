@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "rpc/rpc_buffer.h"
+#include "worker/fill/fill_prefetch.h"
 #include "worker/worker_net.h"
 
 #define AGAIN_MS     5 /* pause when something was busy, longer each time */
@@ -191,6 +192,12 @@ static void fetch_done(struct fill_wait *w)
     if (w->fetched || w->peer)
         note_fetch(q);
     q->back(q, w->result);
+}
+
+uint64_t worker_request_missed(const struct worker_request *q)
+{
+    const uint32_t guessed = fill_prefetch_take_charge(worker_fill_prefetch(q->net->core->fill), &q->block);
+    return q->missed || q->flags & BLOCK_LOAD ? q->missed : guessed;
 }
 
 void worker_request_fetch(struct worker_request *q, bool ahead, void (*back)(struct worker_request *, int))

@@ -298,7 +298,7 @@ static void answer_fill(struct worker_request *q)
 {
     struct block_presence p = {0};
     int r = block_presence(q->store, q->block.inode, q->block.index, &p);
-    struct msg_block_fill_answer a = {.filled = q->fetched, .missed = q->missed};
+    struct msg_block_fill_answer a = {.filled = q->fetched, .missed = worker_request_missed(q)};
     if (r == 0 && p.version == q->block.version) {
         a.readable = p.readable & (p.checked | p.open | ~p.sealed);
         a.length = min(p.length, q->content);

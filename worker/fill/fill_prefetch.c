@@ -52,6 +52,7 @@ struct directory {
 /* A guess that nobody has read. Whoever sets inode to 0 accounts for it. */
 struct mark {
     _Atomic uint64_t inode, directory;
+    _Atomic uint64_t charged; /* the inode again, until a reader has heard that it was fetched */
 };
 
 struct guess {
@@ -402,6 +403,26 @@ void fill_prefetch_used(struct fill_prefetch *p, const struct rec_block *b)
     *h = (struct hit){{.run = hit_run}, p, m->directory, b->attachment, (uint32_t)b->file_bytes};
     p->busy++;
     loop_post(p->o.loop, &h->job);
+}
+
+/* ---- who hears of the fetch ---- */
+
+void fill_prefetch_charge(struct fill_prefetch *p, const struct rec_block *b)
+{
+    mark_of(p, b->inode)->charged = b->inode;
+}
+
+bool fill_prefetch_has_charge(const struct fill_prefetch *p, const struct rec_block *b)
+{
+    return is_small(b) && mark_of(p, b->inode)->charged == b->inode;
+}
+
+uint32_t fill_prefetch_take_charge(struct fill_prefetch *p, const struct rec_block *b)
+{
+    uint64_t inode = b->inode;
+    return fill_prefetch_has_charge(p, b) && atomic_compare_exchange_strong(&mark_of(p, inode)->charged, &inode, 0)
+               ? b->base_length
+               : 0;
 }
 
 /* ---- life ---- */

@@ -35,3 +35,8 @@ struct fill_prefetch *fill_prefetch_free(struct fill_prefetch *p);
 void fill_prefetch_missed(struct fill_prefetch *p, const struct rec_block *b, const struct origin *origin);
 /* Any thread, without a lock: a reader asks for this block. */
 void fill_prefetch_used(struct fill_prefetch *p, const struct rec_block *b);
+
+/* Clients count the bytes that came from a bucket for them. A guess has no client, so its first reader is charged. Any thread. */
+void fill_prefetch_charge(struct fill_prefetch *p, const struct rec_block *b); /* its GET begins */
+bool fill_prefetch_has_charge(const struct fill_prefetch *p, const struct rec_block *b);
+uint32_t fill_prefetch_take_charge(struct fill_prefetch *p, const struct rec_block *b); /* bytes */

@@ -456,9 +456,9 @@ void worker_fill_want(struct worker_fill *f, struct fill_wait *w)
     loop_post(f->loop, &w->job);
 }
 
-void worker_fill_used(struct worker_fill *f, const struct rec_block *b)
+struct fill_prefetch *worker_fill_prefetch(const struct worker_fill *f)
 {
-    fill_prefetch_used(f->prefetch, b);
+    return f->prefetch;
 }
 
 /* ---- life ------------------------------------------------------------------------------------------------------- */

@@ -70,4 +70,4 @@ struct worker_fill *worker_fill_free(struct worker_fill *f);
 
 /* Any thread. */
 void worker_fill_want(struct worker_fill *f, struct fill_wait *w);
-void worker_fill_used(struct worker_fill *f, const struct rec_block *b); /* a reader asks for it, cached or not */
+struct fill_prefetch *worker_fill_prefetch(const struct worker_fill *f);

@@ -13,6 +13,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "worker/fill/fill_prefetch.h"
 #include "worker/fill/host_copies.h"
 #include "worker/fill/worker_flight.h"
 #include "worker/worker_probe.h"
@@ -338,6 +339,8 @@ static void with_ufs(struct attachment_wait *w, int result, struct ufs *u, bool 
         return;
     }
     f->early = early;
+    if (!list_empty(&f->waits) && list_entry(f->waits.next, struct fill_wait, link)->guess)
+        fill_prefetch_charge(f->fill->prefetch, &f->block);
     WORKER_COUNT(f->fill->o.metrics, fill_gets, 1);
     r->op = (struct ufs_op){.deadline_ns = r->deadline_ns, .answer_ms = ANSWER_MS, .priority = run_priority(r->kind)};
     uint64_t from = (uint64_t)f->block.index * f->block.block_bytes + r->at;

@@ -26,7 +26,7 @@ def test_files_of_a_bucket_are_read_in_order_cold_and_warm(bucket, home):
     objects = {f"{d}/{i:02}.bin": bytes([i]) * size for d in "ab" for i, size in enumerate([0, 1, 5000, 65536, 65537, 300_000] * 4)}
     for key, data in {**objects, "a/notes.txt": b"no sample"}.items():
         bucket.put(key, data)
-    curvine.attach(bucket.url, f"{home}/data", params={**bucket.params, "prefetch": "no"})  # guessed files are hits
+    curvine.attach(bucket.url, f"{home}/data", params=bucket.params)
     client = curvine.Client()
     files = _samples.Files(client, f"cv:/{home}/data", "*.bin")
     ratios = []
