@@ -49,6 +49,8 @@
 #define META_LEVEL_STORES  4 /* schemes besides file and s3, and parameters for writing and costs */
 #define META_LEVEL_INTENTS                                                                                             \
     5 /* META_HAS_INTENT of a writeback row, the lanes with path keys, the parameter "attributes" */
+#define META_LEVEL_ROUNDS                                                                                              \
+    10 /* META_HAS_ROUND of a writeback row, version 2 of a tally, the lanes and marks of rounds */
 #define META_LEVEL_HOLES  3
 #define META_LEVEL_DRAIN  4 /* version 2 of a worker row */
 #define META_LEVEL_PARAMS 3 /* parameters of attachments that version 0.1 has not */
@@ -192,10 +194,11 @@ struct meta_charge {
 #define META_QUOTA_MAX      128
 #define META_QUOTA_WALK_MAX 272
 
-#define META_WRITEBACK_MAX 8592 /* bytes of an encoded writeback row */
-#define META_TALLY_MAX     192
-#define META_UPLOAD_ID_MAX 1023
-#define META_MESSAGE_MAX   400
+#define META_WRITEBACK_MAX      8608 /* bytes of an encoded writeback row */
+#define META_TALLY_MAX          256
+#define META_WRITEBACK_PAST_MAX 288
+#define META_UPLOAD_ID_MAX      1023
+#define META_MESSAGE_MAX        400
 
 /* flags of an extent row */
 enum extent_flag {

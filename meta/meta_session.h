@@ -58,6 +58,7 @@ struct handle {
     uint64_t granted_to;  /* the last epoch given through this handle */
     uint64_t turn_ticket; /* its place in the queue of writers; 0: it does not wait (meta_op_turn.c) */
     uint64_t emptied_ns;  /* when it began to rewrite the file (writeback/writeback_hold.c); 0: it did not */
+    uint64_t reopened_ns; /* when it opened a closed file with content for writing; 0: it did not */
     uint32_t flags;       /* of open(2) */
     bool inherited;       /* an earlier leader opened it */
     bool yielded;         /* it must not write before it gets the turn */

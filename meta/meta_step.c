@@ -41,7 +41,7 @@ static bool is_gone(const struct run *u, const struct meta_inode *i)
     if (!(i->flags & INODE_ORPHAN) || i->entries || handle_any(&u->m->sessions, i->id))
         return false;
     const struct session *s = session_find(&u->m->sessions, u->q->caller.session);
-    return s && s->told;
+    return s && s->told && !writeback_may_open_removed(s, i);
 }
 
 int see_target(struct run *u, uint64_t id, struct meta_inode *ret)

@@ -71,11 +71,13 @@ static int handle_new(struct run *u, const struct meta_inode *i, uint32_t flags,
     while (handle_find(t, number));
     if (u->logged)
         number = own_handle(u->logged->inode, 0);
+    const bool reopens = mask_of(flags) & MAY_WRITE && i->size && i->writeback_due_ns && !handle_shared(t, i->id, 0);
     int r = handle_add(t, s, number, i->id, flags, &h);
     if (r < 0)
         return u->logged && r == -ENFILE ? 0 : r;
     h->orphan = i->flags & INODE_ORPHAN;
     h->made = u->may_provide;
+    h->reopened_ns = reopens ? u->now_ns : 0;
     *ret = u->result.handle = number;
     return 0;
 }

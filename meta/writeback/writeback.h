@@ -13,9 +13,9 @@
 #include "meta/meta_core.h"
 #include "wire/writeback_flags.h"
 
-/* What put_reserve() adds for the calls below: two inodes with five rows each, their directory with two, and the tally. */
-#define WRITEBACK_HOOK_ROWS  13u
-#define WRITEBACK_HOOK_BYTES 2816u
+/* What put_reserve() adds for the calls below: two inodes with six rows each, their directory with two, and the tally. */
+#define WRITEBACK_HOOK_ROWS  18u
+#define WRITEBACK_HOOK_BYTES 5120u
 
 /* Does the attachment write back? */
 bool writeback_is_on(const struct run *u, uint32_t attachment);
@@ -55,6 +55,10 @@ void writeback_truncated(struct run *u, struct meta_inode *i, struct handle *emp
 
 /* An orphan is due to be purged. Returns 1 if its object has to be deleted first: then write-back asks for the purge again. */
 int writeback_keeps_orphan(struct run *u, struct meta_inode *i);
+/* May this session open a removed file that nobody has open? Only a worker may, while a round has to upload the file. */
+bool writeback_may_open_removed(const struct session *s, const struct meta_inode *i);
+/* Is a round about to begin? Then no mount may claim a directory. */
+bool writeback_is_cutting(const struct run *u, uint32_t attachment);
 /* The prefix of the rows that a detached attachment has left, to be purged with this orphan. 0: there are none. */
 uint32_t writeback_leftovers(const struct run *u, const struct meta_inode *i, uint8_t key[META_KEY_MAX]);
 

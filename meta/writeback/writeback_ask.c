@@ -60,7 +60,7 @@ int op_writeback_wait(struct run *u)
     u->q->hold_ms = 0;
     a->progress = tally.uploaded + tally.copied + tally.deleted + tally.sent_bytes;
     a->hurried_ns = msg->flags & WRITEBACK_HURRY ? u->now_ns : msg->hurried_ns;
-    a->done = !t.inode.writeback_due_ns || t.inode.writeback_flags & MARK_SAVED || is_moot(u, &t.inode) ||
+    a->done = !writeback_is_lacking(&t.inode) || is_moot(u, &t.inode) ||
               (msg->hurried_ns && t.inode.writeback_since_ns > msg->hurried_ns);
     if (a->done)
         return 0;
@@ -146,7 +146,7 @@ static int see_awaited(struct writeback_item *t, const struct writeback_order *o
         return r == -CV_NOT_PREPARED ? r : 0;
     r = writeback_item_see(awaited, t->u, plan.awaited);
     e->awaited = plan.awaited;
-    e->awaited_key = r == 0 && is_callers(awaited) ? awaited->path : TEXT("");
+    e->awaited_key = r == 0 && is_callers(awaited) ? awaited->wanted : TEXT("");
     return r == -CV_NOT_PREPARED ? r : 0;
 }
 
@@ -164,7 +164,7 @@ static int list_one(struct run *u, uint64_t inode, const struct writeback_order 
     struct rec_writeback_entry e = {
         .inode = inode,
         .state = state_of(&t, open),
-        .removed = !t.inode.nlink && !t.row.intent,
+        .removed = !writeback_has_name(&t.inode) && !t.row.intent,
         .bytes = t.inode.writeback_bytes,
         .done_bytes = min(t.row.done_bytes, t.inode.writeback_bytes),
         .since_ns = t.inode.writeback_since_ns,

@@ -6,7 +6,7 @@
  * So a worker that meets this base_version knows that its written block is no longer needed, even if nobody told it.
  */
 #include "meta/meta_replica.h"
-#include "meta/writeback/writeback_item.h"
+#include "meta/writeback/writeback_round.h"
 
 #define XATTRS_BYTES       8192u /* more than any bucket takes */
 #define XATTRS_PAGE        64u
@@ -103,7 +103,11 @@ static void see_previous(const struct writeback_item *t, struct rec_writeback_ta
     bool new_content = task->step == WRITEBACK_UPLOAD && writeback_is_unsaved(t);
     task->previous = t->at;
     task->changed = writeback_changes(&t->inode) | (new_content ? WRITEBACK_SET_TIME : 0);
-    if (!new_content && t->row.intent != INTENT_YIELD && t->u->m->level >= META_LEVEL_MARKS)
+    const struct meta_inode *i = &t->inode;
+    /* Its key stays until the file that has replaced it overwrites that. */
+    const bool replaced = !writeback_has_name(i) && !i->trashed_ns &&
+                          (i->writeback_flags & (MARK_IN_THE_WAY | MARK_CLASHES)) == MARK_IN_THE_WAY;
+    if (!new_content && t->row.intent != INTENT_YIELD && !replaced && t->u->m->level >= META_LEVEL_MARKS)
         task->flags |= WRITEBACK_MAY_MOVE;
 }
 
@@ -125,6 +129,10 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
     if (r == 0 && writes && task->step == WRITEBACK_COPY) {
         task->base = t->at;
         task->size = t->at.size;
+    } else if (r == 0 && writes && writeback_member_sends_copy(t)) {
+        r = writeback_member_copy_see(t, &task->data);
+        task->size = task->data.n;
+        task->flags |= WRITEBACK_INLINE;
     } else if (r == 0 && writes && S_ISREG(i->mode)) {
         task->size = i->size;
         r = writeback_fits_task(i) ? see_whole_content(t, task, content) : see_blocks(t, task, &written);
@@ -144,9 +152,9 @@ int writeback_content_home(struct writeback_item *t, uint64_t *ret)
 /* --- from written to clean ------------------------------------------------------------------------------------------ */
 
 /* Inline content stays where it is: reading it costs no request. */
-static bool gets_base(const struct meta_inode *i)
+static bool gets_base(const struct writeback_item *t)
 {
-    return i->nlink && i->flags & INODE_DIRTY && !(i->flags & INODE_HAS_INLINE);
+    return t->at.key.n && t->inode.flags & INODE_DIRTY && !(t->inode.flags & INODE_HAS_INLINE);
 }
 
 /* The replicas that have the uploaded bytes become cache. The worker that is told passes that on. The target of a copy has the
@@ -174,14 +182,14 @@ static int add_saved(const struct writeback_item *t, uint32_t block, const struc
 
 int writeback_clean_see(struct writeback_item *t, struct buf *list)
 {
-    return gets_base(&t->inode) ? each_extent(t, list, add_saved) : 0;
+    return gets_base(t) ? each_extent(t, list, add_saved) : 0;
 }
 
 void writeback_clean_put(struct writeback_item *t, struct wire_list blocks)
 {
     struct meta_inode *i = &t->inode;
     uint8_t key[META_KEY_MAX];
-    if (gets_base(i)) {
+    if (gets_base(t)) {
         rec_for_each (saved_block, b, &blocks)
             put_no_row(t->u, META_TABLE_extent, key_of(key, meta_key_extent(i->id, b.index, key)));
         i->base_version = next_epoch(t->u, i);
@@ -191,6 +199,6 @@ void writeback_clean_put(struct writeback_item *t, struct wire_list blocks)
         notice_inode(t->u, i);
         put_op(t->u, REDO_clean, i->id, blocks.count, i->base_version);
     }
-    if (i->nlink)
+    if (t->at.key.n)
         i->flags &= ~(uint32_t)INODE_DIRTY;
 }

@@ -58,7 +58,7 @@ int writeback_fsck_requeue(struct run *u, struct meta_inode *i)
     if (r < 0 || u->dry || (r = writeback_item_reserve(u, 0)) < 0)
         return r;
     if (missing & 1 << LANE_ITEM) {
-        i->writeback_flags &= ~(uint32_t)(MARK_BUSY | MARK_BLOCKED | MARK_INTENT);
+        i->writeback_flags &= ~(uint32_t)(MARK_BUSY | MARK_BLOCKED | MARK_INTENT | MARK_ROUND);
         put_row(u, META_TABLE_writeback, key_in(LANE_ITEM, i, key),
                 key_of(value, meta_writeback_encode(&(struct meta_writeback_row){0}, value)));
     }

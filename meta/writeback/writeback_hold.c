@@ -125,8 +125,10 @@ bool writeback_ends_rewrite(const struct writeback_item *t, bool first, uint64_t
 
 void writeback_await_rewrite(const struct writeback_item *t)
 {
-    struct hold_wait *w =
-        !t->row.step && writeback_is_rewritten(t) && writeback_is_overdue(t) ? wait_get(t->u, t->inode.id, 0) : NULL;
+    struct hold_wait *w = !t->row.step && writeback_is_rewritten(t) &&
+                                  (writeback_is_overdue(t) || (writeback_is_member(&t->inode) && !t->row.round_copied))
+                              ? wait_get(t->u, t->inode.id, 0)
+                              : NULL;
     if (w)
         w->since_ns = 0;
 }
@@ -152,7 +154,7 @@ static int admit_emptying(struct run *u, const struct meta_inode *i)
 
 bool writeback_state_is_needed(const struct writeback_item *t)
 {
-    return t->inode.writeback_flags & (MARK_URGENT | MARK_FULL) || is_cached(t->u, t->inode.attachment) ||
+    return t->inode.writeback_flags & (MARK_URGENT | MARK_FULL | MARK_ROUND) || is_cached(t->u, t->inode.attachment) ||
            writeback_is_overdue(t);
 }
 

@@ -2,7 +2,7 @@
 /* What other operations tell write-back and ask of it (writeback.h). */
 #include <fcntl.h>
 
-#include "meta/writeback/writeback_item.h"
+#include "meta/writeback/writeback_round.h"
 #include "wire/meta_flags.h"
 
 #define UPLOADING_NS (10000 * WRITEBACK_MS) /* since a worker last reported progress */
@@ -35,7 +35,9 @@ static void queue(struct run *u, struct meta_inode *i, uint32_t marks)
         i->writeback_due_ns =
             u->now_ns + (marks & MARK_CARRIED && is_cached(u, i->attachment) ? 0 : WRITEBACK_DELAY_NS);
     i->writeback_name = writeback_name_of(i);
-    i->writeback_flags = (i->writeback_flags & ~(uint32_t)MARK_SAVED) | marks;
+    i->writeback_flags = (i->writeback_flags & ~(uint32_t)(MARK_SAVED | MARK_PLACED)) | marks;
+    if (u->logged && writeback_tally(u, i->attachment).round_state == ROUND_CUTTING) /* it may be older than the cut */
+        writeback_round_spoil(u, i->attachment);
 }
 
 void writeback_mark(struct run *u, struct meta_inode *i, uint32_t marks)
@@ -125,14 +127,25 @@ int writeback_see_leaving(struct run *u, struct meta_inode *i, char key[META_ORI
     return writeback_has_place(u, i) ? origin_pin(u, i, key) : 0;
 }
 
+/* A job that removes its files before they arrive needs rounds, too, or the store would never get any. */
+static bool leaving_needs_round(const struct run *u, const struct meta_inode *i, bool removed)
+{
+    const bool was_due = i->writeback_due_ns && i->writeback_since_ns + WRITEBACK_DELAY_NS < u->now_ns;
+    return i->nlink && (i->ufs_at.n || (removed && (was_due || i->writeback_bytes >= WRITEBACK_LARGE_BYTES)));
+}
+
 void writeback_left(struct run *u, struct meta_inode *i, struct text new_name)
 {
     if (!writeback_has_place(u, i))
         return;
     const struct meta_inode before = *i;
+    if (writeback_has_rounds(u, i->attachment))
+        writeback_past_note(u, i, !new_name.n);
+    if (leaving_needs_round(u, i, !new_name.n))
+        writeback_round_want(u, i->attachment, u->now_ns + WRITEBACK_DELAY_NS);
     if (new_name.n) {
         i->writeback_name = new_name;
-    } else {
+    } else if (!writeback_is_member(i) || WRITEBACK_MUTANT(kept_not_counted)) {
         i->writeback_bytes = 0;
         writeback_account(u, &before, i);
     }
@@ -153,13 +166,43 @@ int writeback_see_doomed(struct run *u, const struct meta_inode *i)
 
 /* --- orphans and attachments -------------------------------------------------------------------------------------- */
 
+bool writeback_may_open_removed(const struct session *s, const struct meta_inode *i)
+{
+    struct meta_session_row who;
+    return writeback_is_member(i) && meta_session_decode(key_of(s->row, s->row_n), &who) == 0 &&
+           text_equal(who.program, TEXT(WRITEBACK_PROGRAM));
+}
+
+bool writeback_is_cutting(const struct run *u, uint32_t attachment)
+{
+    const struct meta_writeback_tally tally = writeback_tally(u, attachment);
+    const bool due =
+        tally.round_wanted_ns && max(tally.round_wanted_ns, tally.round_rest_ns) <= u->now_ns + WRITEBACK_DELAY_NS / 4;
+    return !writeback_paused(u, &tally) &&
+           (tally.round_state == ROUND_CUTTING || (due && tally.round_state != ROUND_SENDING));
+}
+
+/* An inode that has waited for long is looked at rarely, and a writer may need the room of its blocks. Returns 1. */
+static int look_soon(struct run *u, struct meta_inode *i)
+{
+    const struct meta_inode before = *i;
+    if (u->dry || !(i->flags & INODE_HAS_EXTENTS) || i->writeback_flags & (MARK_BUSY | MARK_BLOCKED | MARK_ROUND) ||
+        i->writeback_due_ns <= u->now_ns + WRITEBACK_DELAY_NS || put_reserve(u, 1, PUT_INODE_BYTES) < 0)
+        return 1;
+    i->writeback_due_ns = u->now_ns;
+    writeback_account(u, &before, i);
+    put_inode_unseen(u, i);
+    put_op(u, REDO_writeback, i->id, 0, 0);
+    return 1;
+}
+
 int writeback_keeps_orphan(struct run *u, struct meta_inode *i)
 {
     uint64_t holder;
     if (!writeback_has_place(u, i) || (!i->writeback_due_ns && (!i->ufs_at.n || i->ufs_at.p[0] != '/')))
         return 0;
     if (i->writeback_due_ns)
-        return 1;
+        return look_soon(u, i);
     /* Only what a user removed has a claim. A listing drops inodes, too, and must not delete anything by that. */
     struct writeback_place claim = writeback_claim_place(writeback_object_of(i).key, S_ISDIR(i->mode));
     int r = writeback_number_see(u, i->attachment, LANE_CLAIM, claim, &holder);

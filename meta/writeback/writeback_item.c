@@ -5,55 +5,12 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "meta/writeback/writeback_round.h"
+
 #define RENEWAL_NS (3000 * WRITEBACK_MS) /* a worker that lives renews its lease sooner */
-#define ITEM_ROWS  16u
+#define ITEM_ROWS  32u
 
 /* --- keys ----------------------------------------------------------------------------------------------------------- */
-
-struct rec_writeback_object writeback_object_of(const struct meta_inode *i)
-{
-    if (!i->ufs_at.n)
-        return (struct rec_writeback_object){0};
-    return (struct rec_writeback_object){
-        {i->ufs_at.p + 1, i->ufs_at.n - 1}, i->ufs_etag, i->ufs_length, i->ufs_mtime_ns};
-}
-
-void writeback_forget_object(struct meta_inode *i)
-{
-    i->ufs_at = i->ufs_etag = (struct text){0};
-    i->ufs_length = i->ufs_mtime_ns = 0;
-}
-
-struct text writeback_name_of(const struct meta_inode *i)
-{
-    if (i->writeback_name.n || !i->ufs_at.n)
-        return i->writeback_name;
-    const char *slash = memrchr(i->ufs_at.p, '/', i->ufs_at.n), *end = i->ufs_at.p + i->ufs_at.n;
-    if (!slash)
-        return i->ufs_at;
-    return slash + 1 == end ? TEXT("/") : (struct text){slash + 1, (uint32_t)(end - slash - 1)};
-}
-
-uint64_t writeback_changed_ns(const struct meta_inode *i)
-{
-    uint64_t written_ns = i->flags & INODE_DIRTY ? (uint64_t)i->ctime_ns : 0;
-    return max(max(i->writeback_since_ns, i->writeback_moved_ns), written_ns);
-}
-
-int writeback_scope_see(struct run *u, const struct meta_inode *i, uint64_t *ret)
-{
-    const struct registry_row *k = registry_find(&u->m->attachments, i->attachment);
-    const uint32_t mark = see_mark(u);
-    struct meta_inode dir = {0};
-    int r = i->parent == k->attachment.inode ? 0 : see_inode(u, i->parent, &dir);
-    if (r < 0)
-        return r;
-    const enum marker_scope scope =
-        attachment_marker_scope(&k->writeback, writeback_name_of(&dir), writeback_name_of(i));
-    see_release(u, mark);
-    *ret = !scope || S_ISDIR(i->mode) ? 0 : scope == MARKER_PARENT ? dir.parent : i->parent;
-    return 0;
-}
 
 static int see_row_bytes(struct run *u, const struct meta_inode *i, struct text *ret)
 {
@@ -83,8 +40,9 @@ void writeback_restamp(struct run *u, const struct meta_inode *before, const str
     struct meta_writeback_row row;
     uint64_t was = writeback_stamp(before);
     if (!after->writeback_due_ns || writeback_row_see(u, after, &row) < 0 ||
-        (row.stamp != was && row.saved_stamp != was))
+        (row.stamp != was && row.saved_stamp != was && row.round_stamp != was))
         return;
+    row.round_stamp = row.round_stamp == was ? writeback_stamp(after) : row.round_stamp;
     row.stamp = row.stamp == was ? writeback_stamp(after) : row.stamp;
     row.saved_stamp = row.saved_stamp == was ? writeback_stamp(after) : row.saved_stamp;
     put_row(u, META_TABLE_writeback,
@@ -93,25 +51,29 @@ void writeback_restamp(struct run *u, const struct meta_inode *before, const str
 }
 
 /* The key of its path, put together on the way up. A directory above it that intends to move counts as moved. */
-static int see_path(struct writeback_item *t)
+static int see_path(struct writeback_item *t, bool at_cut, char bytes[META_UFS_AT_MAX], struct text *ret)
 {
     struct meta_inode n = t->inode;
     struct meta_writeback_row above = {0};
-    uint32_t end = sizeof(t->path_bytes) - 1, at = end, mark = see_mark(t->u);
+    uint32_t end = META_UFS_AT_MAX - 1, at = end, mark = see_mark(t->u);
+    *ret = (struct text){0};
     for (bool slash = false; n.id != t->attachment->attachment.inode; slash = true) {
+        int r = at_cut ? writeback_past_see(t->u, &n) : 0;
+        if (r < 0)
+            return r;
         struct text name = above.intent == INTENT_MOVE ? above.new_key : writeback_name_of(&n);
         name.n = text_equal(name, TEXT("/")) ? 0 : name.n;
         if (at < name.n + slash)
             return 0;
         if (slash)
-            t->path_bytes[--at] = '/';
+            bytes[--at] = '/';
         at -= name.n;
         if (name.n)
-            memcpy(t->path_bytes + at, name.p, name.n);
+            memcpy(bytes + at, name.p, name.n);
         see_release(t->u, mark);
         if (above.intent == INTENT_MOVE)
             break;
-        int r = see_inode(t->u, n.parent, &n);
+        r = see_inode(t->u, n.parent, &n);
         if (r == 0 && n.writeback_flags & MARK_INTENT)
             r = writeback_row_see(t->u, &n, &above);
         if (r < 0)
@@ -119,8 +81,13 @@ static int see_path(struct writeback_item *t)
         t->below_intent = above.intent;
         t->below_queued |= n.writeback_due_ns != 0;
     }
-    t->path = (struct text){t->path_bytes + at, end - at};
+    *ret = (struct text){bytes + at, end - at};
     return 0;
+}
+
+int writeback_item_path_at_cut(struct writeback_item *t, char bytes[META_UFS_AT_MAX], struct text *ret)
+{
+    return see_path(t, true, bytes, ret);
 }
 
 struct text writeback_item_staging(struct writeback_item *t)
@@ -157,13 +124,15 @@ static int see_item(struct writeback_item *t, struct run *u, uint64_t inode, boo
         return -ENOENT;
     t->before = t->inode;
     r = t->inode.writeback_due_ns ? see_item_row(t) : 0;
+    t->stage_before = t->row.round_stage;
     if (r == 0)
         r = origin_pin(u, &t->inode, t->at_bytes);
     if (r < 0)
         return r == -ENAMETOOLONG ? 0 : r;
     t->at = writeback_object_of(&t->inode);
-    r = t->inode.nlink ? see_path(t) : 0;
-    t->wanted = t->row.intent ? t->row.new_key : t->path;
+    r = t->inode.nlink ? see_path(t, false, t->path_bytes, &t->path) : 0;
+    t->wanted = t->row.intent ? t->row.new_key : writeback_is_member(&t->inode) ? t->row.round_key : t->path;
+    t->below_queued |= writeback_member_has_moved(t);
     return r;
 }
 
@@ -180,7 +149,7 @@ int writeback_item_see_any(struct writeback_item *t, struct run *u, uint64_t ino
 int writeback_item_reserve(struct run *u, uint32_t rows)
 {
     return put_reserve(u, ITEM_ROWS + rows,
-                       2 * PUT_INODE_BYTES + META_WRITEBACK_MAX + ITEM_ROWS * (META_KEY_MAX + META_TALLY_MAX) +
+                       2 * (PUT_INODE_BYTES + META_WRITEBACK_MAX) + ITEM_ROWS * (META_KEY_MAX + META_TALLY_MAX) +
                            16ull * rows);
 }
 
@@ -188,6 +157,8 @@ void writeback_item_put(struct writeback_item *t, uint64_t due_ns, bool news)
 {
     struct meta_inode *i = &t->inode;
     i->writeback_due_ns = due_ns;
+    if (writeback_has_rounds(t->u, i->attachment))
+        writeback_member_put(t);
     i->writeback_flags &= ~(uint32_t)(MARK_BUSY | MARK_BLOCKED | MARK_INTENT | (t->row.step ? 0 : MARK_HELD));
     if (due_ns) {
         i->writeback_flags |=

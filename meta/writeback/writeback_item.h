@@ -4,6 +4,7 @@
  *
  *      writeback_first.c    changes of names that go to the store first                 writeback_room.c    writers in a full cache
  *      writeback_take.c     gives steps to workers      writeback_report.c  records their outcomes      writeback_ask.c  users' questions
+ *      writeback_round.c    begins and ends rounds (writeback_round.h)
  *      writeback_spread.c   renamed directories         writeback_content.c what a task reads; written blocks become clean
  *      writeback_intent.c   begins and ends intents     writeback_tree.c    looks below a directory with an intent
  *      writeback_rules.c    which step is next
@@ -11,6 +12,8 @@
  *      writeback_hold.c     an upload sends one state of its file
  *      writeback_hooks.c    writeback.h                 writeback_fsck.c    what cv fsck asks
  *      writeback_item.c     a queued inode with its keys
+ *      writeback_member.c   a member of a round         writeback_past.c    names that are gone
+ *      writeback_inode.c    what an inode row tells
  *      writeback_lanes.c    rows
  *
  * An inode owns up to three keys of the store: that of its object (ufs_at), a *spare* whose content nobody needs, and the key of its
@@ -27,7 +30,7 @@
 #define WRITEBACK_GATE_ATTEMPTS                                                                                        \
     5 /* an upload that failed so often holds back only markers, and what was renamed with it */
 
-/* Deliberate bugs, which only tests/unit/meta/test_writeback_sim.c switches on. */
+/* Deliberate bugs, which only the simulations in tests/unit/meta switch on. */
 #ifndef WRITEBACK_MUTANT
 #define WRITEBACK_MUTANT(name) false
 #endif
@@ -45,6 +48,11 @@ enum writeback_lane {
     /* With writeback_goes_first() only. Before a and b, a *path key* has a be32 hash for each directory above the store's key. */
     LANE_BELOW,  /* the same as LANE_CLAIM */
     LANE_TARGET, /* two hashes of a key: the inode whose INTENT_MOVE leads there */
+    /* While a round runs. */
+    LANE_MEMBER = 16, /* stage and time of the last change, inode */
+    LANE_RESERVED,    /* two hashes of a key: the member that is to write it */
+    LANE_COPY,        /* 0, inode: a marker's bytes of the cut */
+    LANE_PAST,        /* 0, inode: its name of the cut */
 };
 #define WRITEBACK_ATTACHMENT_PREFIX 5u
 #define WRITEBACK_LANE_PREFIX       6u
@@ -76,6 +84,10 @@ enum writeback_mark {
     MARK_CLASHES = 32768,        /* its key is in the way of a file or directory, or has others below it */
     MARK_CHANGES = 1 << 17,      /* the next bits are valid */
     MARK_CHANGE_BITS = 63 << 18, /* enum writeback_change: all that was set since the inode was queued */
+    /* With writeback_has_rounds() only. */
+    MARK_PLACED = 1 << 28,   /* the store has it under its name, and only its spare is left */
+    MARK_ROUND = 1 << 29,    /* it is a member of the round, and has not arrived */
+    MARK_REOPENED = 1 << 30, /* it was closed and opened again, and the store lacks the closed state */
 };
 #define MARK_CHANGES_SHIFT 18
 
@@ -93,10 +105,11 @@ struct writeback_item {
     struct meta_inode inode, before;
     struct meta_writeback_row row;
     struct rec_writeback_object at; /* its object */
-    struct text path;   /* the key that its path stands for; empty: it has no name, or the path is too long */
-    struct text wanted; /* path, or the new_key of its intent */
-    bool below_intent;  /* a directory above it has one */
-    bool below_queued;  /* a directory above it may not be in the store yet */
+    struct text path;     /* the key that its path stands for; empty: it has no name, or the path is too long */
+    struct text wanted;   /* path, the new_key of its intent, or a member's key of the cut */
+    uint8_t stage_before; /* its place in LANE_MEMBER */
+    bool below_intent;    /* a directory above it has one */
+    bool below_queued;    /* a directory above it may not be in the store yet */
     uint8_t row_bytes[META_WRITEBACK_MAX];
     char at_bytes[META_ORIGIN_KEY_MAX], path_bytes[META_UFS_AT_MAX], new_at[META_UFS_AT_MAX], staging[64];
 };
@@ -105,6 +118,8 @@ struct writeback_item {
 int writeback_item_see(struct writeback_item *t, struct run *u, uint64_t inode);
 /* The same for one that need not be queued. */
 int writeback_item_see_any(struct writeback_item *t, struct run *u, uint64_t inode);
+/* While a round is cut: the key that its path stood for at the cut. */
+int writeback_item_path_at_cut(struct writeback_item *t, char bytes[META_UFS_AT_MAX], struct text *ret);
 int writeback_row_see(struct run *u, const struct meta_inode *i,
                       struct meta_writeback_row *ret); /* texts last until the next see_* */
 /* Reserve memory for one item, its claims, one other inode, and `rows` more removals. */
@@ -161,6 +176,35 @@ static inline bool writeback_is_leaving(const struct writeback_item *t)
 {
     return t->row.intent == INTENT_REMOVE || t->row.intent == INTENT_YIELD;
 }
+static inline bool writeback_is_member(const struct meta_inode *i)
+{
+    return i->writeback_flags & MARK_ROUND;
+}
+/* A removed member keeps its name as far as the store is concerned. */
+static inline bool writeback_has_name(const struct meta_inode *i)
+{
+    return i->nlink || writeback_is_member(i);
+}
+/* May the store lack it, or have it in another state or place? */
+static inline bool writeback_is_lacking(const struct meta_inode *i)
+{
+    return i->writeback_due_ns && !(i->writeback_flags & (MARK_SAVED | MARK_PLACED));
+}
+static inline bool writeback_key_begins(struct text key, struct text prefix)
+{
+    return !prefix.n || (key.n >= prefix.n && memcmp(key.p, prefix.p, prefix.n) == 0);
+}
+static inline bool writeback_is_staging_key(struct text key)
+{
+    return writeback_key_begins(key, TEXT(WRITEBACK_STAGING));
+}
+static inline bool writeback_item_is_marker(const struct writeback_item *t, struct text key)
+{
+    return !S_ISDIR(t->inode.mode) && !writeback_is_staging_key(key) &&
+           attachment_key_is_marker(&t->attachment->writeback, key, NULL);
+}
+
+/* --- writeback_inode.c --- */
 /* The object of an inode whose ufs_at is a whole key. */
 struct rec_writeback_object writeback_object_of(const struct meta_inode *i);
 void writeback_forget_object(struct meta_inode *i);
@@ -267,6 +311,7 @@ enum writeback_action {
     ACTION_DROP,     /* forget the unfinished delete in the row */
     ACTION_WITHDRAW, /* its intent is over */
     ACTION_UNTRASH,  /* the trash cannot hold its object */
+    ACTION_CLEAN,    /* it waits to lose a key, and its written blocks become cache meanwhile */
     ACTION_FINISH,
 };
 struct writeback_plan {
@@ -279,12 +324,16 @@ struct writeback_plan {
     bool inherit;             /* the holder's object becomes our spare. Otherwise the holder is asked to make way */
     bool clashes;             /* with the holder, or with its own object: see writeback_clash.c */
     bool steps_aside;         /* it makes way unasked while it waits */
-    uint64_t awaited;         /* an older inode that has to arrive first; 0: none is known */
-    uint64_t searched;        /* of a marker: it waits for no inode with a lower number */
+    bool yields;              /* its path is the key of a member */
+    bool wants_round;
+    uint8_t stage;     /* enum round_stage: a member that waits moves there; 0: it stays */
+    uint64_t awaited;  /* an older inode that has to arrive first; 0: none is known */
+    uint64_t searched; /* of a marker: it waits for no inode with a lower number */
 };
 struct writeback_order;
 /* Changes nothing. */
 int writeback_decide(struct writeback_item *t, const struct writeback_order *order, struct writeback_plan *ret);
+bool writeback_waits_for_close(const struct writeback_item *t);
 /* Can it be uploaded to its staging key now? Its object would become its spare. */
 bool writeback_may_stage(struct writeback_item *t);
 /* Is it open for writing, or the file that has replaced it? 1 or 0. */

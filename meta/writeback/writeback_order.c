@@ -5,12 +5,13 @@
  *      a small file   waits for the older large files in and below its directory
  *      a marker       waits for all older files in its scope (attachment_writeback.h), also for blocked ones
  *
- * Neither waits for a file that is open for writing. With --rw each close waits, which keeps the order by itself.
+ * Neither waits for a file that was never closed. A member of a round waits for other members, as they were at the cut.
+ * With --rw each close waits, which keeps the order by itself.
  *
  * Small files are many, so they share one table of the large ones. Markers are few, and each searches the queue a page at a time.
  * Neither needs a row: a new leader begins these searches again.
  */
-#include "meta/writeback/writeback_item.h"
+#include "meta/writeback/writeback_round.h"
 
 #include "base/bound.h"
 #include "meta/meta_own.h"
@@ -68,7 +69,7 @@ static int see_gate(struct run *u, uint32_t attachment, struct writeback_place g
     int r = see_inode(u, gate.b, &i);
     if (r == 0)
         r = writeback_number_see(u, attachment, LANE_GATE, gate, &attempts);
-    return r < 0 || !i.nlink || attempts >= WRITEBACK_GATE_ATTEMPTS ? r : hold_above(u, o, &i, gate.a);
+    return r < 0 || !writeback_has_name(&i) || attempts >= WRITEBACK_GATE_ATTEMPTS ? r : hold_above(u, o, &i, gate.a);
 }
 
 /* A large marker waits for the small files, so they do not wait for it. */
@@ -115,10 +116,18 @@ static int small_waits(const struct writeback_item *t, const struct writeback_or
     const struct meta_inode *i = &t->inode;
     bool overdue = t->u->now_ns >= i->writeback_since_ns + t->attachment->writeback.max_dirty_age_ms * WRITEBACK_MS;
     uint64_t written_ns = overdue ? i->writeback_since_ns : writeback_changed_ns(i);
+    if (writeback_is_member(i))
+        written_ns = min(written_ns, t->row.round_changed_ns);
     uint32_t n = hold_of(o, i->parent);
     const struct writeback_hold *both[] = {n < o->count ? &o->holds[n] : &o->everywhere, &o->everywhere};
     for (size_t k = 0; k < array_size(both); k++)
         if (both[k]->inode && both[k]->inode != i->id && both[k]->since_ns <= written_ns) {
+            struct meta_inode large;
+            int r = see_inode(t->u, both[k]->inode, &large);
+            if (r < 0 && r != -ENOENT)
+                return r;
+            if (r < 0 || (writeback_is_member(i) && !writeback_is_member(&large) && !writeback_is_busy(&large)))
+                continue; /* that file may wait for the round */
             p->awaited = both[k]->inode;
             return 1;
         }
@@ -130,10 +139,13 @@ static int small_waits(const struct writeback_item *t, const struct writeback_or
 
 /* --- markers -------------------------------------------------------------------------------------------------------- */
 
-/* A marker that changes has to search again. */
-static uint64_t search_key(const struct meta_inode *marker)
+/* A marker that changes has to search again, and so does one that joins or leaves a round. */
+static uint64_t search_key(const struct writeback_item *t)
 {
-    return hash_u64(marker->id ^ hash_u64(writeback_changed_ns(marker))) | 1;
+    const struct meta_inode *i = &t->inode;
+    const uint64_t time_ns =
+        writeback_is_member(i) ? writeback_tally(t->u, i->attachment).round_cut_ns : writeback_changed_ns(i);
+    return hash_u64(i->id ^ hash_u64(time_ns)) | 1;
 }
 
 /* When a marker was written. The markers of one scope arrive in this order, which is total: no two wait for each other. */
@@ -166,16 +178,34 @@ static int is_awaited(const struct writeback_item *t, const struct meta_inode *s
 {
     const struct age marker = age_of(&t->inode);
     uint64_t its_scope;
-    if (!i->nlink || !i->writeback_due_ns || i->writeback_flags & MARK_SAVED || unsaved_since_ns(i) > marker.changed_ns)
+    if (!i->nlink || !writeback_is_lacking(i) || unsaved_since_ns(i) > marker.changed_ns)
         return 0;
     if (S_ISDIR(i->mode) && i->ufs_at.n && !(i->own_root == i->id && own_may_be_owned(t->u, i)))
         return 0;
-    if (writeback_has_writers(t->u, i) && t->u->now_ns >= marker.changed_ns + WRITEBACK_DELAY_NS)
+    if (writeback_is_unfinished(t->u, i) && t->u->now_ns >= marker.changed_ns + WRITEBACK_DELAY_NS)
         return 0;
     int r = i->parent == scope->id ? 1 : is_above(t->u, scope->id, i);
     if (r <= 0 || (r = writeback_scope_see(t->u, i, &its_scope)) < 0)
         return r;
     return its_scope == scope->id ? is_older(age_of(i), marker) : its_scope != scope->parent;
+}
+
+/* The same among the members of a round. */
+static int is_awaited_in_round(const struct writeback_item *t, const struct meta_inode *i)
+{
+    const struct attachment_writeback *params = &t->attachment->writeback;
+    const struct age marker = {t->row.round_changed_ns, t->row.round_ctime_ns, t->inode.id};
+    struct meta_writeback_row row;
+    struct text scope, its_scope;
+    if (!writeback_is_member(i) || unsaved_since_ns(i) > marker.changed_ns)
+        return 0;
+    int r = writeback_row_see(t->u, i, &row);
+    if (r < 0 || !attachment_key_is_marker(params, t->wanted, &scope) ||
+        (row.round_key.n && !writeback_key_begins(row.round_key, scope)))
+        return r;
+    if (S_ISDIR(i->mode) || !attachment_key_is_marker(params, row.round_key, &its_scope) || its_scope.n > scope.n)
+        return 1;
+    return its_scope.n == scope.n && is_older((struct age){row.round_changed_ns, row.round_ctime_ns, i->id}, marker);
 }
 
 /* All names of a directory that has at most PAGE_MAX. Returns how many. */
@@ -199,15 +229,23 @@ static int marker_waits(const struct writeback_item *t, struct writeback_plan *p
 {
     struct run *u = t->u;
     struct writeback_place page[PAGE_MAX];
-    struct meta_inode dir, i;
-    const struct writeback_place from = {0, fresh_at(&u->m->markers, search_key(&t->inode))};
+    struct meta_inode dir = {0}, i;
+    const bool member = writeback_is_member(&t->inode);
+    const struct writeback_place from = {0, fresh_at(&u->m->markers, search_key(t))};
     uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)PAGE_MAX), mark = see_mark(u);
-    int r = writeback_scope_see(u, &t->inode, &dir.id);
-    if (r == 0)
+    int r = writeback_member_has_moved(t) ? 0 : writeback_scope_see(u, &t->inode, &dir.id);
+    if (r == 0 && dir.id)
         r = see_inode(u, dir.id, &dir);
     if (r < 0)
         return r;
-    bool by_name = dir.nlink == 2 && dir.entries <= most;
+    const struct meta_writeback_tally tally = writeback_tally(u, t->inode.attachment);
+    if (!member && writeback_has_rounds(u, t->inode.attachment) &&
+        writeback_past_is_doubtful(u, dir.id, writeback_changed_ns(&t->inode))) {
+        p->awaited = tally.round_first == t->inode.id ? 0 : tally.round_first;
+        return 1;
+    }
+    bool by_name = dir.nlink == 2 && dir.entries <= most &&
+                   (!member || (dir.id == t->row.round_parent && (uint64_t)dir.ctime_ns <= tally.round_cut_ns));
     int count = by_name ? see_children(u, dir.id, page)
                         : writeback_lane_see(u, t->inode.attachment, LANE_ITEM, from, most, page);
     r = min(count, 0);
@@ -215,7 +253,7 @@ static int marker_waits(const struct writeback_item *t, struct writeback_plan *p
         see_release(u, mark);
         int awaited = see_inode(u, page[n].b, &i);
         if (awaited == 0)
-            awaited = is_awaited(t, &dir, &i);
+            awaited = member ? is_awaited_in_round(t, &i) : is_awaited(t, &dir, &i);
         r = worse(r, awaited);
         p->awaited = awaited > 0 ? page[n].b : 0;
     }
@@ -230,7 +268,7 @@ static int marker_waits(const struct writeback_item *t, struct writeback_plan *p
 void writeback_order_note(const struct writeback_item *t, const struct writeback_plan *p)
 {
     if (p->searched)
-        fresh_note(&t->u->m->markers, search_key(&t->inode), p->searched);
+        fresh_note(&t->u->m->markers, search_key(t), p->searched);
 }
 
 int writeback_order_holds(const struct writeback_item *t, const struct writeback_order *order, bool unsaved,
@@ -239,7 +277,10 @@ int writeback_order_holds(const struct writeback_item *t, const struct writeback
     const struct meta_inode *i = &t->inode;
     if (S_ISDIR(i->mode) || is_cached(t->u, i->attachment))
         return 0;
-    if (attachment_key_is_marker(&t->attachment->writeback, t->wanted, NULL))
-        return marker_waits(t, p);
-    return unsaved && i->size < WRITEBACK_LARGE_BYTES ? small_waits(t, order, p) : 0;
+    if (writeback_item_is_marker(t, t->wanted)) {
+        int r = marker_waits(t, p);
+        p->wants_round = r > 0 && !writeback_is_member(i) && (p->awaited || !p->searched);
+        return r;
+    }
+    return unsaved && i->size < WRITEBACK_LARGE_BYTES && !writeback_member_has_moved(t) ? small_waits(t, order, p) : 0;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Records what a worker says about its step. The inode then returns to the head of the queue, or waits to be tried again. */
 #include "meta/op/meta_op.h"
-#include "meta/writeback/writeback_item.h"
+#include "meta/writeback/writeback_round.h"
 
 #define RETRY_FIRST_NS     (1000 * WRITEBACK_MS)
 #define RETRY_DOUBLINGS    6u
@@ -10,8 +10,10 @@
 
 static bool content_moved(const struct writeback_item *t)
 {
+    if (writeback_member_sends_copy(t) && t->row.stamp == t->row.round_stamp)
+        return false;
     return t->row.step == WRITEBACK_UPLOAD && S_ISREG(t->inode.mode) &&
-           (!t->inode.nlink || writeback_is_leaving(t) || writeback_upload_is_spoiled(t));
+           (!writeback_has_name(&t->inode) || writeback_is_leaving(t) || writeback_upload_is_spoiled(t));
 }
 
 static void step_end(struct writeback_item *t)
@@ -49,11 +51,14 @@ static void object_written(struct writeback_item *t, struct rec_writeback_object
     if (t->row.step != WRITEBACK_UPLOAD)
         return;
     t->row.saved_stamp = WRITEBACK_MUTANT(clean_too_soon) ? writeback_stamp(i) : t->row.stamp;
+    i->writeback_flags &= ~(uint32_t)(t->row.stamp == writeback_stamp(i) || writeback_is_member(i) ? MARK_REOPENED : 0);
     if (t->row.stamp == writeback_stamp(i)) {
         i->writeback_bytes = 0;
-    } else if (!t->row.spare_key.n && text_equal(object.key, t->wanted)) {
-        i->writeback_since_ns = t->row.begun_ns; /* all older changes have arrived */
-        i->writeback_moved_ns = 0;
+    } else if (!t->row.spare_key.n && text_equal(object.key, t->wanted) && !writeback_member_has_moved(t)) {
+        const struct meta_writeback_tally tally = writeback_tally(t->u, i->attachment);
+        /* All older changes have arrived. */
+        i->writeback_since_ns = t->row.round_copied ? min(t->row.begun_ns, tally.round_cut_ns) : t->row.begun_ns;
+        i->writeback_moved_ns = tally.round_state == ROUND_CUTTING ? i->writeback_moved_ns : 0;
     }
 }
 

@@ -7,8 +7,8 @@
  *      3. A step writes only a key that the inode owns or that nobody claims. Inodes that wait for each other use a staging key.
  *         A file and a directory of one name also wait for each other (writeback_clash.c).
  *      4. After a worker has gone silent, nothing happens to the inode's keys until the attachment's `fence` is over.
- *      5. A rename or removal waits for large uploads of older content. So a checkpoint arrives before its name does, and before
- *         the previous checkpoint is deleted.
+ *      5. A rename waits for large uploads of older content, so a checkpoint arrives before its name does. In mode fs a removal
+ *         waits for a round (writeback_round.h).
  *      6. With an intent, the inode wants the keys that it would want after that change of its name. Unlike rule 2, this may cost
  *         its object. So an open file first gets a copy under a staging key, and nobody opens a doomed one.
  *      7. A small file waits for the older large files in and below its directory, and a marker for all older files there
@@ -19,7 +19,7 @@
  * Workers ask the leader for work, and get one step (upload, copy or delete) under a lease. Each step is conditional on the recorded identity
  * of the object. It leaves a tag in the object's metadata, which tells a later attempt whether the step happened.
  */
-#include "meta/writeback/writeback_item.h"
+#include "meta/writeback/writeback_round.h"
 
 #define WAIT_MIN_NS (50 * WRITEBACK_MS)
 #define WAIT_MAX_NS (10000 * WRITEBACK_MS)
@@ -69,13 +69,13 @@ static int is_gated(const struct writeback_item *t, struct writeback_plan *p)
     struct writeback_place gates[GATES_MAX];
     if (!i->writeback_moved_ns || is_cached(t->u, i->attachment) || WRITEBACK_MUTANT(name_first))
         return 0;
-    if (i->writeback_due_ns <
-        i->writeback_moved_ns + WRITEBACK_DELAY_NS) { /* older content may be behind it in the queue */
-        p->due_ns = max(i->writeback_moved_ns + WRITEBACK_DELAY_NS, t->u->now_ns);
+    const uint64_t moved_ns = writeback_is_member(i) ? t->row.round_changed_ns : i->writeback_moved_ns;
+    if (i->writeback_due_ns < moved_ns + WRITEBACK_DELAY_NS) { /* older content may be behind it in the queue */
+        p->due_ns = max(moved_ns + WRITEBACK_DELAY_NS, t->u->now_ns);
         return 1;
     }
     int n = writeback_lane_see(t->u, i->attachment, LANE_GATE, (struct writeback_place){0}, GATES_MAX, gates);
-    for (int k = 0; k < n && gates[k].a < i->writeback_moved_ns; k++) {
+    for (int k = 0; k < n && gates[k].a < moved_ns; k++) {
         struct meta_inode other;
         uint64_t attempts;
         uint32_t mark = see_mark(t->u);
@@ -95,6 +95,51 @@ static int is_gated(const struct writeback_item *t, struct writeback_plan *p)
     return min(n, 0);
 }
 
+/* Returns 1. */
+static int await_round(const struct writeback_item *t, struct writeback_plan *p)
+{
+    const struct meta_writeback_tally tally = writeback_tally(t->u, t->inode.attachment);
+    p->wants_round = !tally.round_state || (!t->row.round_stage && t->inode.writeback_moved_ns > tally.round_cut_ns);
+    p->awaited = tally.round_first == t->inode.id ? 0 : tally.round_first;
+    return 1;
+}
+
+/* Must the store keep this key, which the inode has left, until a round is whole? */
+static bool must_keep(const struct writeback_item *t, struct text key)
+{
+    const struct meta_inode *i = &t->inode;
+    const uint32_t in_the_way = S_ISDIR(i->mode) ? MARK_CLASHES | MARK_IN_THE_WAY : MARK_CLASHES;
+    if (!writeback_has_rounds(t->u, i->attachment) || writeback_is_staging_key(key) || WRITEBACK_MUTANT(removal_first))
+        return false;
+    if (i->writeback_flags & in_the_way && !WRITEBACK_MUTANT(clash_waits))
+        return false;
+    if (t->row.round_removes && (text_equal(key, t->row.round_key) || text_equal(t->at.key, t->row.round_key))) {
+        const bool may_return = !i->nlink && t->u->now_ns < writeback_past_removed_ns(t->u, i) + WRITEBACK_DELAY_NS;
+        return may_return || !writeback_round_has_reached(t, STAGE_UNMARK);
+    }
+    return i->writeback_moved_ns > writeback_tally(t->u, i->attachment).whole_ns;
+}
+
+/* Does the object of a removed inode have to stay yet? Returns 1 or 0. */
+static int removal_waits(const struct writeback_item *t, struct writeback_plan *p)
+{
+    if (t->u->m->level < META_LEVEL_ROUNDS)
+        return is_gated(t, p);
+    return must_keep(t, t->at.key) ? await_round(t, p) : 0;
+}
+
+/* A doubtful marker, or a rename that loses the old key at once. Returns 1 or 0. */
+static int is_late(const struct writeback_item *t, struct writeback_plan *p)
+{
+    const bool marker =
+        writeback_is_member(&t->inode) && t->row.round_stage == STAGE_LATE && writeback_item_is_marker(t, t->wanted);
+    const bool moves = writeback_has_rounds(t->u, t->inode.attachment) && writeback_moves_object(t);
+    if (!(marker || moves) || (writeback_is_member(&t->inode) && writeback_round_has_reached(t, STAGE_LATE)))
+        return 0;
+    p->stage = t->row.round_stage == STAGE_FILES ? STAGE_LATE : 0;
+    return await_round(t, p);
+}
+
 /* Rule 3: does another inode need the wanted key? Returns 1 or 0. */
 static int is_taken(const struct writeback_item *t, struct writeback_plan *p)
 {
@@ -112,10 +157,20 @@ static int is_taken(const struct writeback_item *t, struct writeback_plan *p)
     if (r < 0)
         return r == -ENOENT ? 0 : r;
     bool needed = directory ? h->writeback_flags & MARK_TOO_DEEP
-                            : h->nlink || is_read(t->u, h) || (h->base_bytes && handles_unknown(t));
+                            : writeback_has_name(h) || is_read(t->u, h) || (h->base_bytes && handles_unknown(t));
     needed |= (h->writeback_flags & MARK_INTENT) != 0;
     p->inherit = (!needed || WRITEBACK_MUTANT(key_in_use)) && !writeback_is_busy(h) &&
                  text_equal(writeback_object_of(h).key, t->wanted);
+    if (p->inherit || !h->writeback_due_ns || !writeback_has_rounds(t->u, h->attachment))
+        return !p->inherit;
+    /* A spare that waits for a round is overwritten, so that the key is never missing. */
+    struct meta_writeback_row row;
+    r = writeback_row_see(t->u, h, &row);
+    if (r < 0 || !text_equal(row.spare_key, t->wanted))
+        return r < 0 ? r : 1;
+    p->inherit = !row.step;
+    p->awaited = p->inherit ? 0 : h->id;
+    p->holder.id = p->inherit ? h->id : 0;
     return !p->inherit;
 }
 
@@ -123,13 +178,16 @@ static int is_taken(const struct writeback_item *t, struct writeback_plan *p)
 static int lacks_directory(const struct writeback_item *t, struct writeback_plan *p)
 {
     struct writeback_item above;
-    if (!t->below_queued || t->inode.parent == t->attachment->attachment.inode ||
-        is_cached(t->u, t->inode.attachment) || !attachment_has_directories(t->attachment->attachment.uri) ||
-        WRITEBACK_MUTANT(name_before_directory))
+    const bool member = writeback_is_member(&t->inode);
+    const uint64_t parent = member ? t->row.round_parent : t->inode.parent;
+    if (!t->below_queued || parent == t->attachment->attachment.inode || is_cached(t->u, t->inode.attachment) ||
+        !attachment_has_directories(t->attachment->attachment.uri) || WRITEBACK_MUTANT(name_before_directory))
         return 0;
-    int r = writeback_item_see_any(&above, t->u, t->inode.parent);
-    if (r < 0 || above.inode.writeback_flags & (MARK_BLOCKED | MARK_TOO_DEEP) || text_equal(above.at.key, above.wanted))
-        return r;
+    int r = writeback_item_see_any(&above, t->u, parent);
+    if (r < 0 || above.inode.writeback_flags & (MARK_BLOCKED | MARK_TOO_DEEP))
+        return r == -ENOENT ? 0 : r;
+    if (member ? !writeback_is_member(&above.inode) : text_equal(above.at.key, above.path))
+        return 0;
     p->awaited = above.inode.id;
     return 1;
 }
@@ -138,8 +196,12 @@ static int lacks_directory(const struct writeback_item *t, struct writeback_plan
 static int wait_or_make_way(struct writeback_item *t, struct writeback_plan *p, enum writeback_action waiting)
 {
     bool asked = (t->inode.writeback_flags & MARK_IN_THE_WAY || p->steps_aside) && !S_ISDIR(t->inode.mode);
-    if (!asked || !t->at.key.n || text_equal(t->at.key, t->wanted) || is_staged(t) || t->row.spare_key.n)
+    if (!asked || !t->at.key.n || (text_equal(t->at.key, t->wanted) && !p->yields) || is_staged(t))
         return act(p, waiting);
+    if (t->row.spare_key.n) { /* it can have only one */
+        const bool needed = text_equal(t->row.spare_key, t->wanted) && !p->yields;
+        return needed ? act(p, waiting) : begin(p, WRITEBACK_DELETE, t->row.spare_key);
+    }
     return begin(p, S_ISLNK(t->inode.mode) ? WRITEBACK_UPLOAD : WRITEBACK_COPY, writeback_item_staging(t));
 }
 
@@ -172,7 +234,7 @@ static int delete_spare(const struct writeback_item *t, struct writeback_plan *p
 }
 
 /* A file that took over the name will overwrite the object, so that the key is never missing. Returns 1 or 0. */
-static int see_heir(const struct writeback_item *t, struct meta_inode *heir)
+static int see_heir(const struct writeback_item *t, struct text key, struct meta_inode *heir)
 {
     struct meta_inode parent;
     struct meta_dentry d;
@@ -184,7 +246,11 @@ static int see_heir(const struct writeback_item *t, struct meta_inode *heir)
         r = see_inode(t->u, d.child, heir);
     if (r < 0)
         return r == -ENOENT ? 0 : r;
-    return !S_ISDIR(heir->mode) && heir->writeback_due_ns && !(heir->writeback_flags & MARK_SAVED);
+    if (S_ISDIR(heir->mode) || !writeback_is_lacking(heir))
+        return 0;
+    struct writeback_item named; /* the name may stand for another key by now */
+    r = writeback_item_see(&named, t->u, heir->id);
+    return r < 0 ? r : text_equal(named.path, key) || is_cached(t->u, heir->attachment);
 }
 
 int writeback_is_open(const struct writeback_item *t)
@@ -192,19 +258,19 @@ int writeback_is_open(const struct writeback_item *t)
     struct meta_inode heir = {0};
     if (t->inode.nlink)
         return writeback_has_writers(t->u, &t->inode);
-    int r = t->at.key.n && !is_read(t->u, &t->inode) && !t->row.intent ? see_heir(t, &heir) : 0;
+    int r = t->at.key.n && !is_read(t->u, &t->inode) && !t->row.intent ? see_heir(t, t->at.key, &heir) : 0;
     return r <= 0 ? r : writeback_has_writers(t->u, &heir);
 }
 
-/* The trash needs the object, and readers of the bucket must not find the name: it moves to a staging key. If that fails again and
+/* The trash or a reader needs the object, and readers of the bucket must not find the name: it moves to a staging key. If that fails again and
  * again, it stays where it is. An archived object can never move, so it is deleted as without a trash. */
 static int decide_trashed(struct writeback_item *t, struct writeback_plan *p)
 {
-    if (t->row.error == CV_ARCHIVED && !is_staged(t) && !(t->inode.flags & INODE_DIRTY))
+    if (t->row.error == CV_ARCHIVED && t->inode.trashed_ns && !is_staged(t) && !(t->inode.flags & INODE_DIRTY))
         return act(p, ACTION_UNTRASH);
     if (is_staged(t) || t->row.conflict || t->row.attempts >= WRITEBACK_GATE_ATTEMPTS)
         return wait_or_make_way(t, p, ACTION_KEEP);
-    int r = is_gated(t, p);
+    int r = removal_waits(t, p);
     return r < 0 ? r : r ? wait_or_make_way(t, p, ACTION_WAIT) : begin(p, WRITEBACK_COPY, writeback_item_staging(t));
 }
 
@@ -217,27 +283,44 @@ static int decide_removed(struct writeback_item *t, struct writeback_plan *p)
     }
     if (!t->at.key.n)
         return act(p, ACTION_FINISH);
-    if (is_read(t->u, &t->inode))
-        return t->inode.trashed_ns ? decide_trashed(t, p) : wait_or_make_way(t, p, ACTION_KEEP);
-    if (t->inode.base_bytes && handles_unknown(t)) /* nobody waits for a staged object: the purge queues it again */
-        return wait_or_make_way(t, p, is_staged(t) ? ACTION_KEEP : ACTION_WAIT);
+    const bool read = is_read(t->u, &t->inode), maybe_read = t->inode.base_bytes && handles_unknown(t);
+    if ((read && t->inode.trashed_ns) || ((read || maybe_read) && writeback_has_rounds(t->u, t->inode.attachment) &&
+                                          writeback_item_is_marker(t, t->at.key)))
+        return decide_trashed(t, p);
+    if (read || maybe_read) /* nobody waits for a staged object: the purge queues it again */
+        return wait_or_make_way(t, p, read || is_staged(t) ? ACTION_KEEP : ACTION_WAIT);
     struct meta_inode heir;
-    int r = see_heir(t, &heir);
+    int r = see_heir(t, t->at.key, &heir);
     if (r == 0)
-        r = is_gated(t, p);
+        r = removal_waits(t, p);
     return r < 0 ? r : r ? act(p, ACTION_WAIT) : delete_spare(t, p, t->at.key);
 }
 
-static bool waits_for_close(const struct writeback_item *t)
+bool writeback_waits_for_close(const struct writeback_item *t)
 {
     /* An early upload loses nothing, so it waits only for the clients that live. */
     bool open = writeback_has_writers(t->u, &t->inode) || (handles_unknown(t) && notice_inheriting(t->u));
     return (open && !(t->inode.writeback_flags & MARK_URGENT) && !writeback_is_overdue(t)) || writeback_is_rewritten(t);
 }
 
+/* A member was closed once, and the round needs it. */
+static bool goes_while_open(const struct writeback_item *t)
+{
+    return writeback_is_member(&t->inode) && !t->row.round_open &&
+           (writeback_member_sends_copy(t) || !writeback_is_rewritten(t));
+}
+
 bool writeback_may_stage(struct writeback_item *t)
 {
     return !t->row.intent && (!t->row.spare_key.n || is_staged(t));
+}
+
+/* A directory that has left its key since the cut may still get members there. */
+static bool members_need_holder(const struct writeback_item *t, const struct writeback_plan *p)
+{
+    const struct meta_writeback_tally tally = writeback_tally(t->u, t->inode.attachment);
+    return S_ISDIR(p->holder.mode) && !writeback_is_member(&t->inode) && tally.round_state &&
+           p->holder.writeback_moved_ns > tally.round_cut_ns;
 }
 
 static int decide_named(struct writeback_item *t, const struct writeback_order *order, struct writeback_plan *p)
@@ -252,7 +335,7 @@ static int decide_named(struct writeback_item *t, const struct writeback_order *
         return begin(p, WRITEBACK_UPLOAD, writeback_item_staging(t));
     bool spilled = i->writeback_flags & MARK_SPILLS && is_staged(t); /* that object is only its beginning */
     awaited &= !spilled || t->row.intent || t->below_intent;
-    if ((unsaved || spilled) && !awaited && !full && waits_for_close(t)) {
+    if ((unsaved || spilled) && !awaited && !full && !goes_while_open(t) && writeback_waits_for_close(t)) {
         p->due_ns = t->u->now_ns + WRITEBACK_DELAY_NS;
         return wait_or_make_way(t, p, ACTION_WAIT);
     }
@@ -261,7 +344,9 @@ static int decide_named(struct writeback_item *t, const struct writeback_order *
     bool large = unsaved && i->size >= WRITEBACK_LARGE_BYTES, owns = placed || t->row.spare_key.n || t->row.partner;
     if (large && !owns && i->writeback_flags & MARK_CARRIED && !is_staged(t) && !is_cached(t->u, i->attachment))
         return begin(p, WRITEBACK_UPLOAD, writeback_item_staging(t)); /* the directory's files appear together */
-    int r = large || placed ? 0 : is_gated(t, p);
+    int r = is_late(t, p);
+    if (r == 0 && !large && !placed)
+        r = is_gated(t, p);
     if (r == 0 && (unsaved || !placed) && !WRITEBACK_MUTANT(marker_first))
         r = writeback_order_holds(t, order, unsaved, p);
     if (r == 0 && !placed)
@@ -270,6 +355,8 @@ static int decide_named(struct writeback_item *t, const struct writeback_order *
         r = is_taken(t, p);
     if (r == 0 && !owns && !p->inherit)
         r = writeback_clash_see(t, p);
+    if (r > 0 && members_need_holder(t, p))
+        p->holder.id = 0;
     if (r != 0)
         return r < 0 ? r : wait_or_make_way(t, p, ACTION_WAIT);
     p->unsaved = unsaved;
@@ -313,6 +400,12 @@ static int decide_intent_over(struct writeback_item *t, struct writeback_plan *p
     return r < 0 && r != -ENOENT ? r : act(p, row.partner == t->inode.id ? ACTION_WAIT : ACTION_WITHDRAW);
 }
 
+/* A stuck member that the user has changed or moved only waits for the end of the round. */
+static bool has_given_up(const struct writeback_item *t)
+{
+    return t->row.round_stage == STAGE_STUCK && (writeback_member_has_moved(t) || writeback_member_is_outdated(t));
+}
+
 /* Rules 1 and 4. */
 static int decide_unfinished(struct writeback_item *t, struct writeback_plan *p)
 {
@@ -333,7 +426,7 @@ static int decide_unfinished(struct writeback_item *t, struct writeback_plan *p)
     bool same_place = text_equal(row->key, t->wanted) || text_equal(row->key, writeback_item_staging(t));
     bool same_content = writeback_upload_is_current(t);
     bool overruled = row->step == WRITEBACK_COPY && t->inode.writeback_flags & MARK_OVERWRITE;
-    bool stays = row->intent ? !over && !writeback_is_leaving(t) : t->inode.nlink > 0;
+    bool stays = row->intent ? !over && !writeback_is_leaving(t) : writeback_has_name(&t->inode) && !has_given_up(t);
     bool wanted = row->step == WRITEBACK_DELETE || (stays && same_place && same_content && !overruled);
     return act(p, wanted ? ACTION_REPEAT : ACTION_CHECK);
 }
@@ -343,7 +436,123 @@ static bool needs_spare(struct writeback_item *t)
 {
     uint32_t marks = t->inode.writeback_flags;
     bool refused = marks & MARK_FAILED && (marks & MARK_SPILLS || writeback_is_unsaved(t));
-    return refused && t->inode.nlink && !writeback_is_leaving(t) && is_staged(t) && !(marks & MARK_IN_THE_WAY);
+    return refused && writeback_has_name(&t->inode) && !writeback_is_leaving(t) && is_staged(t) &&
+           !(marks & MARK_IN_THE_WAY);
+}
+
+/* Its spare waits for a round. But it can have only one, so that one goes early if its object has to move again. */
+static int decide_with_spare(struct writeback_item *t, const struct writeback_order *order, struct writeback_plan *p)
+{
+    const struct meta_inode *i = &t->inode;
+    const bool placed = t->wanted.n && text_equal(t->at.key, t->wanted);
+    if ((writeback_is_member(i) && !placed) || (i->nlink && i->writeback_flags & MARK_FULL))
+        return delete_spare(t, p, t->row.spare_key);
+    if (placed && (writeback_is_unsaved(t) || i->writeback_flags & MARK_ATTRIBUTES)) {
+        int r = decide_named(t, order, p);
+        p->wants_round |= !t->row.round_stage;
+        return r;
+    }
+    await_round(t, p);
+    const bool object_needed = i->nlink || i->base_bytes;
+    return object_needed ? wait_or_make_way(t, p, ACTION_WAIT) : act(p, ACTION_WAIT);
+}
+
+/* A member is to write its key first. */
+static int decide_yielding(struct writeback_item *t, struct writeback_plan *p)
+{
+    const bool full = t->inode.writeback_flags & MARK_FULL && writeback_is_unsaved(t);
+    p->yields = true;
+    if (full && writeback_may_stage(t))
+        return begin(p, WRITEBACK_UPLOAD, writeback_item_staging(t));
+    if (t->row.spare_key.n && (full || t->inode.writeback_flags & MARK_CLASHES))
+        return delete_spare(t, p, t->row.spare_key);
+    return wait_or_make_way(t, p, ACTION_WAIT);
+}
+
+static int decide(struct writeback_item *t, const struct writeback_order *order, struct writeback_plan *p)
+{
+    if (t->row.step)
+        return decide_unfinished(t, p);
+    if (writeback_intent_is_over(t->u, &t->row))
+        return decide_intent_over(t, p);
+    if (t->row.intent && writeback_intent_is_met(t))
+        return act(p, ACTION_WAIT);
+    if (writeback_member_stage(t) != t->row.round_stage) {
+        p->due_ns = t->u->now_ns;
+        return act(p, ACTION_WAIT);
+    }
+    struct meta_inode heir;
+    int r = t->row.round_removes && !t->inode.nlink && writeback_round_has_reached(t, STAGE_UNMARK)
+                ? see_heir(t, t->row.round_key, &heir)
+                : 0;
+    if (r != 0) { /* the marker is back */
+        p->stage = STAGE_STUCK;
+        return r < 0 ? r : act(p, ACTION_WAIT);
+    }
+    const bool stale_spare = t->row.spare_key.n && !text_equal(t->row.spare_key, t->wanted) && !needs_spare(t);
+    if (stale_spare && !must_keep(t, t->row.spare_key))
+        return delete_spare(t, p, t->row.spare_key);
+    r = t->wanted.n ? writeback_member_see_rival(t, &p->awaited) : 0;
+    if (r < 0 || p->awaited || has_given_up(t))
+        return r < 0 ? r : decide_yielding(t, p);
+    if (stale_spare)
+        return decide_with_spare(t, order, p);
+    if (writeback_is_leaving(t))
+        return decide_leaving(t, p);
+    if (!writeback_has_name(&t->inode) && !t->row.intent)
+        return decide_removed(t, p);
+    bool stuck = t->inode.writeback_flags & MARK_TOO_DEEP && !text_equal(t->at.key, t->wanted);
+    return !t->wanted.n || stuck ? act(p, ACTION_BLOCK) : decide_named(t, order, p);
+}
+
+/* A member that waits for a later or stuck inode must not keep the round from getting there. */
+static int follow_awaited(const struct writeback_item *t, struct writeback_plan *p)
+{
+    struct writeback_item other;
+    const uint64_t inode = p->holder.id ? p->holder.id : p->awaited;
+    int r = inode ? writeback_item_see(&other, t->u, inode) : -ENOENT;
+    if (r < 0)
+        return r == -ENOENT ? 0 : r;
+    const bool member = writeback_is_member(&other.inode);
+    const bool stays = p->holder.id && !member && S_ISDIR(other.inode.mode) && text_equal(other.at.key, other.path);
+    const uint8_t stage = stays || writeback_is_stuck(&other.row) ? STAGE_STUCK : member ? other.row.round_stage : 0;
+    if (stage > t->row.round_stage && stage > p->stage)
+        p->stage = stage;
+    return 0;
+}
+
+/* The trash keeps its blocks: it gives them up when the cache is full. */
+static bool has_needless_blocks(const struct writeback_item *t)
+{
+    const struct meta_inode *i = &t->inode;
+    return writeback_has_rounds(t->u, i->attachment) && !t->row.step && !t->row.error && !writeback_is_unsaved(t) &&
+           (i->flags & (INODE_DIRTY | INODE_HAS_EXTENTS | INODE_HAS_INLINE)) == (INODE_DIRTY | INODE_HAS_EXTENTS) &&
+           !i->trashed_ns && (!i->nlink || t->row.spare_key.n) && !may_be_written(t) && !WRITEBACK_MUTANT(blocks_kept);
+}
+
+static void assert_rules(struct writeback_item *t, const struct writeback_plan *p)
+{
+    const struct meta_inode *i = &t->inode;
+    const bool member = writeback_is_member(i);
+    assert(!member || (t->row.round_stage && !t->row.round_removes && !t->row.intent));
+    assert(!member || (p->action != ACTION_FINISH && p->action != ACTION_KEEP && p->action != ACTION_SAVED));
+    if (p->action == ACTION_FINISH) {
+        assert(!t->row.step && !t->row.spare_key.n);
+        assert(i->nlink ? !writeback_is_unsaved(t) && text_equal(t->at.key, t->wanted) : !t->at.key.n);
+    }
+    if (p->action != ACTION_BEGIN)
+        return;
+    assert(!t->row.step && p->key.n);
+    if (p->step != WRITEBACK_DELETE) {
+        assert(text_equal(p->key, t->wanted) || text_equal(p->key, writeback_item_staging(t)));
+        assert(!t->row.spare_key.n || text_equal(p->key, t->row.spare_key) || text_equal(p->key, t->at.key));
+        assert(writeback_is_staging_key(p->key) || !writeback_member_is_outdated(t) || writeback_member_sends_copy(t));
+    } else if (t->row.spare_key.n) {
+        assert(text_equal(p->key, t->row.spare_key));
+    } else {
+        assert(text_equal(p->key, t->at.key));
+        assert(t->row.intent || (!writeback_has_name(i) && !is_read(t->u, i) && !must_keep(t, p->key)));
+    }
 }
 
 int writeback_decide(struct writeback_item *t, const struct writeback_order *order, struct writeback_plan *ret)
@@ -351,18 +560,12 @@ int writeback_decide(struct writeback_item *t, const struct writeback_order *ord
     uint64_t now = t->u->now_ns, pause = (now - min(now, t->inode.writeback_since_ns)) / WAIT_SHARE;
     pause = min(pause, (uint64_t)WAIT_MAX_NS);
     *ret = (struct writeback_plan){.due_ns = now + max(pause, (uint64_t)WAIT_MIN_NS)};
-    if (t->row.step)
-        return decide_unfinished(t, ret);
-    if (writeback_intent_is_over(t->u, &t->row))
-        return decide_intent_over(t, ret);
-    if (t->row.intent && writeback_intent_is_met(t))
-        return act(ret, ACTION_WAIT);
-    if (t->row.spare_key.n && !text_equal(t->row.spare_key, t->wanted) && !needs_spare(t))
-        return delete_spare(t, ret, t->row.spare_key);
-    if (writeback_is_leaving(t))
-        return decide_leaving(t, ret);
-    if (!t->inode.nlink && !t->row.intent)
-        return decide_removed(t, ret);
-    bool stuck = t->inode.writeback_flags & MARK_TOO_DEEP && !text_equal(t->at.key, t->wanted);
-    return !t->wanted.n || stuck ? act(ret, ACTION_BLOCK) : decide_named(t, order, ret);
+    int r = decide(t, order, ret);
+    if (r == 0 && ret->action == ACTION_WAIT && writeback_is_member(&t->inode))
+        r = follow_awaited(t, ret);
+    else if (r == 0 && ret->action == ACTION_WAIT && has_needless_blocks(t))
+        r = act(ret, ACTION_CLEAN);
+    if (r == 0)
+        assert_rules(t, ret);
+    return r;
 }

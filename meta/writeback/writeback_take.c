@@ -9,7 +9,7 @@
 #include "meta/meta_own.h"
 #include "meta/meta_pause.h"
 #include "meta/meta_trash.h"
-#include "meta/writeback/writeback_item.h"
+#include "meta/writeback/writeback_round.h"
 
 #define GIVE_BACK_MS 50u  /* between looks at an inode that a mount still has as its own */
 #define YIELD_MS     100u /* at most between looks at writers that have not yielded */
@@ -44,7 +44,8 @@ static bool overwrites_partner(const struct writeback_item *t)
 
 static bool uploads_content(const struct take *k)
 {
-    return k->plan.step == WRITEBACK_UPLOAD && k->plan.action != ACTION_CHECK && S_ISREG(k->item.inode.mode);
+    return k->plan.step == WRITEBACK_UPLOAD && k->plan.action != ACTION_CHECK && S_ISREG(k->item.inode.mode) &&
+           !writeback_member_sends_copy(&k->item);
 }
 
 static bool uploads_large(const struct take *k)
@@ -61,11 +62,37 @@ static int is_anothers(struct take *k)
     return r < 0 ? r : w && w->hint_ns + ASKING_NS > k->u->now_ns;
 }
 
+/* With rounds, the holder's row changes, too. No intent needs k->partner then. */
+static bool inherits_in_rounds(const struct take *k)
+{
+    return k->plan.inherit && writeback_has_rounds(k->u, k->item.inode.attachment);
+}
+
+static void put_disinherited(struct take *k)
+{
+    struct writeback_item *h = &k->partner;
+    const bool marker_is_back = h->row.round_removes && !writeback_is_member(&k->item.inode);
+    if (marker_is_back && !WRITEBACK_MUTANT(return_ignored))
+        writeback_round_spoil(k->u, h->inode.attachment);
+    writeback_mark(k->u, &h->inode, 0);
+    h->before = h->inode;
+    if (text_equal(h->row.spare_key, k->plan.key)) {
+        writeback_item_set_spare(h, (struct rec_writeback_object){0});
+    } else {
+        writeback_forget_object(&h->inode);
+        h->at = (struct rec_writeback_object){0};
+    }
+    h->inode.writeback_flags &= ~(uint32_t)(MARK_IN_THE_WAY | MARK_CLASHES);
+    writeback_item_put(h, h->inode.writeback_due_ns, false);
+}
+
 static void put_holder(struct take *k)
 {
     struct meta_inode *h = &k->plan.holder;
     if (!h->id)
         return;
+    if (inherits_in_rounds(k))
+        return put_disinherited(k);
     /* A directory that is in the way of another one may stay in the store. One that clashes may not. */
     uint32_t marks = !k->plan.clashes   ? MARK_IN_THE_WAY
                      : S_ISDIR(h->mode) ? MARK_CLASHES
@@ -83,7 +110,9 @@ static void step_begin(struct take *k)
 {
     struct writeback_item *t = &k->item;
     struct meta_inode *i = &t->inode;
-    if (k->plan.inherit)
+    if (inherits_in_rounds(k))
+        writeback_item_set_spare(t, writeback_item_object_at(&k->partner, k->plan.key));
+    else if (k->plan.inherit)
         writeback_item_set_spare(t, writeback_object_of(&k->plan.holder));
     if (k->plan.step == WRITEBACK_DELETE && !t->row.spare_key.n && t->row.intent) {
         t->row.doomed = true;
@@ -94,7 +123,8 @@ static void step_begin(struct take *k)
     t->row.step = k->plan.step;
     t->row.key = k->plan.key;
     t->row.begun_ns = k->u->now_ns;
-    t->row.stamp = writeback_stamp(i);
+    t->row.unchecked = writeback_member_sends_copy(t);
+    t->row.stamp = t->row.unchecked ? t->row.round_stamp : writeback_stamp(i);
     t->row.gate_ns = uploads_large(k) ? i->writeback_since_ns : 0;
     if (!(i->writeback_flags & MARK_ATTRIBUTES) && k->u->m->level >= META_LEVEL_MARKS)
         i->writeback_flags |= MARK_CHANGES;
@@ -215,6 +245,10 @@ static int finish(struct take *k)
     if (n && blocks.n < ANSWER_BYTES && buf_append(&k->saved, blocks.p, blocks.n) == 0)
         k->saved_count += (uint32_t)n;
     writeback_clean_put(t, wire_list_of(&blocks, (uint32_t)n));
+    if (k->plan.action == ACTION_CLEAN) {
+        writeback_item_put(t, k->u->now_ns + 1, true);
+        return HANDLED;
+    }
     if (t->at.key.n)
         writeback_unclaim(k->u, &t->inode, t->at.key);
     if (t->inode.writeback_flags & MARK_DOUBTED) {
@@ -260,7 +294,12 @@ static void postpone(struct take *k)
         return writeback_item_hurry(t);
     case ACTION_KEEP: return writeback_item_put(t, 0, true);
     default:
-        if (k->plan.steps_aside) /* it has left its old key, so no directory has to wait for it */
+        if (k->plan.wants_round)
+            writeback_round_want(k->u, t->inode.attachment, now);
+        if (k->plan.stage)
+            t->row.round_stage = k->plan.stage;
+        if (k->plan.steps_aside &&
+            !writeback_member_has_moved(t)) /* it has left its old key, so no directory has to wait for it */
             t->inode.writeback_moved_ns = 0;
         writeback_await_rewrite(t);
         writeback_order_note(t, &k->plan);
@@ -286,6 +325,8 @@ static int take_one(struct take *k, uint64_t inode)
         r = writeback_decide(&k->item, &k->order, &k->plan);
     if (r == 0 && overwrites_partner(&k->item))
         r = writeback_item_see(&k->partner, k->u, k->item.row.partner);
+    if (r == 0 && inherits_in_rounds(k))
+        r = writeback_item_see_any(&k->partner, k->u, k->plan.holder.id);
     if (r == 0 && k->put)
         r = writeback_item_reserve(k->u, 0);
     if (r < 0)
@@ -296,7 +337,7 @@ static int take_one(struct take *k, uint64_t inode)
         return give_step(k);
     if (k->put)
         pause_end(k->u, inode, PAUSE_UPLOAD);
-    if (k->plan.action == ACTION_FINISH)
+    if (k->plan.action == ACTION_FINISH || k->plan.action == ACTION_CLEAN)
         return finish(k);
     if (!k->put)
         return HANDLED;
@@ -413,6 +454,16 @@ static int release_lost(struct run *u, const struct msg_writeback_take *msg)
     return missing;
 }
 
+static int advance(struct run *u, const struct msg_writeback_take *msg)
+{
+    int r = writeback_round_advance(u, msg->attachment);
+    if (r >= 0 && u->dry && has_open_needs(u->q)) /* that the scribe has found */
+        return -CV_NOT_PREPARED;
+    if (r != 0)
+        return min(r, 0);
+    return writeback_tally(u, msg->attachment).spreading ? writeback_spread(u, msg->attachment) : take_due(u, msg);
+}
+
 int op_writeback_take(struct run *u)
 {
     const struct msg_writeback_take *msg = &u->q->message.writeback_take;
@@ -424,11 +475,11 @@ int op_writeback_take(struct run *u)
         worker->hint_ns = u->now_ns;
     u->q->hold_ms = META_HOLD_MS;
     u->q->answer.writeback_take.time_ns = u->now_ns;
-    if (!tally.queued || writeback_paused(u, &tally))
+    if ((!tally.queued && !tally.round_state && !tally.round_wanted_ns) || writeback_paused(u, &tally))
         return 0;
     int r = release_lost(u, msg);
     if (r == 0 && !u->q->changed)
-        r = tally.spreading ? writeback_spread(u, msg->attachment) : take_due(u, msg);
+        r = advance(u, msg);
     if (u->q->changed)
         u->q->hold_ms = 0;
     return u->q->changed ? 0 : r;

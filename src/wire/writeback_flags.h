@@ -6,6 +6,7 @@
 
 #define WRITEBACK_LARGE_BYTES (4u << 20)          /* later renames and removals wait for the upload of such a file */
 #define WRITEBACK_STAGING     ".curvine-staging-" /* keys of objects that wait for their place begin so */
+#define WRITEBACK_PROGRAM     "cv-worker sync"    /* of the session in which a worker reads what it uploads */
 
 enum writeback_step { WRITEBACK_UPLOAD = 1, WRITEBACK_COPY, WRITEBACK_DELETE };
 

@@ -55,7 +55,7 @@ health_has() {
     s3_get data medium | cmp - large
 }
 
-@test "an object of another program is neither overwritten nor deleted, and blocks nothing else" {
+@test "an object of another program is neither overwritten nor deleted, and blocks no other upload" {
     s3_start data
     for key in changed removed; do echo old | s3_put data "$key" -; done
     attach --mode fs
@@ -70,7 +70,6 @@ health_has() {
     has "sync retry --overwrite"
     for key in changed removed "new'"; do [ "$(s3_get data "$key")" = theirs ]; done
     until_ok 10 s3_get data other
-    until_ok 10 count_is spared 1
     until_ok 10 health_has UNSAVED_BLOCKED
     run -1 c umount -y :/s
     has "--wait"
@@ -84,6 +83,8 @@ health_has() {
     mv "m/new'" m/mine
     saved
     [ "$(s3_get data changed; s3_get data mine; s3_get data "new'")" = $'ours\nours\ntheirs' ]
+    count_is spared 1
+    [ "$(s3_get data removed)" = theirs ]
     until_ok 10 sql_is "select count(*) from objects" 0
 }
 

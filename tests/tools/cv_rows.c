@@ -101,7 +101,10 @@ static int show_row(enum meta_table table, struct text key, struct text value)
     case META_TABLE_worker: return show_worker(value);
     case META_TABLE_record: return show_record(value);
     case META_TABLE_tally: return show_writeback_tally(value);
-    case META_TABLE_writeback: return key.p[WRITEBACK_ATTACHMENT_PREFIX] == LANE_ITEM ? show_writeback(value) : 0;
+    case META_TABLE_writeback:
+        if (key.p[WRITEBACK_ATTACHMENT_PREFIX] == LANE_PAST)
+            return show_writeback_past(value);
+        return key.p[WRITEBACK_ATTACHMENT_PREFIX] == LANE_ITEM ? show_writeback(value) : 0;
     case META_TABLE_state: return show_state(value);
     case META_TABLE_orphan: return show_number(value, meta_u64_decode, meta_u64_encode);
     case META_TABLE_grant: return show_number(value, meta_limit_decode, meta_limit_encode);

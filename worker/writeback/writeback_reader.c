@@ -4,6 +4,8 @@
 #include <assert.h>
 #include <errno.h>
 
+#include "wire/writeback_flags.h"
+
 #define CALL_MS 10000
 #define READ_MS 60000
 
@@ -44,7 +46,8 @@ static int open_work(void *arg)
     int e = 0;
     for (uint32_t i = 0; i < r->cluster->masters.n && e == 0; i++)
         e = buf_printf(&masters, "%s%s", i ? "," : "", r->cluster->masters.items[i]);
-    const struct curvine_options o = {.masters = (char *)masters.p, .timeout_ms = CALL_MS, .program = "cv-worker sync"};
+    const struct curvine_options o = {
+        .masters = (char *)masters.p, .timeout_ms = CALL_MS, .program = WRITEBACK_PROGRAM};
     return e < 0 ? e : curvine_open(&o, &r->cv);
 }
 

@@ -3,22 +3,7 @@
  * The write-back rules in a seeded simulation (writeback_world.h). This file compiles the real rules with their mutants, and each mutant
  * must be caught. WRITEBACK_SEEDS=n runs more seeds, from WRITEBACK_SEED on.
  */
-static enum {
-    NONE,
-    old_step,
-    key_in_use,
-    no_fence,
-    clean_too_soon,
-    name_first,
-    marker_first,
-    no_staging,
-    name_before_directory,
-    taken_for_lost
-} mutant;
-#define WRITEBACK_MUTANT(name) (mutant == (name))
-#include "meta/writeback/writeback_report.c" // NOLINT(bugprone-suspicious-include)
-#include "meta/writeback/writeback_rules.c"  // NOLINT(bugprone-suspicious-include)
-#include "meta/writeback/writeback_take.c"   // NOLINT(bugprone-suspicious-include)
+#include "tests/unit/meta/writeback_mutants.h"
 
 #include "base/bound.h"
 #include "tests/unit/meta/writeback_world.h"
@@ -77,7 +62,9 @@ static void user_acts(struct world *w, bool keeps_open)
     } else if (!directory && (t = user_open(w, key))) {
         if (roll(w, 4) == 0) {
             t->blocks[1] = t->blocks[roll(w, 2)] = 0;
-            DO(w, setattr, .inode = t->inode, .valid = SETATTR_SIZE, .size = size_of(t));
+            while (is_again(ASK(w, setattr, .inode = t->inode, .valid = SETATTR_SIZE, .size = size_of(t))))
+                pass_time(w, 1000); /* until the upload has lost its hold */
+            EXPECT(w, !w->rig.q.error, "setattr: %s", cv_error_name(w->rig.q.error));
         }
         for (uint32_t n = roll(w, 3); n > 0; n--)
             user_write(w, t, t->blocks[0] ? roll(w, 2) : 0);
@@ -403,8 +390,10 @@ static void late_delete(struct world *w)
     preload(w, "a");
     user_rename(w, "a", "b", false);
     pass_time(w, 1500);
-    work(w);
-    worker_take(w, 1);
+    for (int n = 0; n < 10 && !find(w->bucket, "b"); n++)
+        work(w);
+    for (int n = 0; n < 10 && t->phase == FREE; n++)
+        worker_take(w, 1);
     EXPECT(w, t->phase == GIVEN && t->report.step == WRITEBACK_DELETE, "no delete");
     task_send(w, t);
     t->orphaned = true;

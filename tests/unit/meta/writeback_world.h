@@ -50,6 +50,7 @@ struct world {
     uint32_t attachment, next_block;
     uint64_t root, answered_ns;
     struct thing bucket[THINGS], names[THINGS];
+    struct thing removed[4 * THINGS]; /* the latest first: a round may still upload them */
     struct task tasks[TASKS], old_reports[TASKS];
     struct call calls[3];
     bool renames;                                           /* the store does, like a directory */
@@ -317,6 +318,13 @@ static inline void user_save(struct world *w, const char *key, uint32_t blocks)
     user_close(w, t);
 }
 
+static void forget_name(struct world *w, struct thing *t)
+{
+    t->key[0] = '\0';
+    memmove(w->removed + 1, w->removed, sizeof(w->removed) - sizeof(*t));
+    w->removed[0] = *t;
+}
+
 static int user_remove(struct world *w, struct thing *t)
 {
     uint64_t parent = parent_of(w, t->key);
@@ -324,7 +332,7 @@ static int user_remove(struct world *w, struct thing *t)
                              : ASK(w, unlink, .parent = parent, .name = last_name(t->key));
     EXPECT(w, r == 0 || r == -ENOTEMPTY || is_again(r) || r == -EACCES, "remove %.96s: %s", t->key, cv_error_name(r));
     if (r == 0)
-        t->key[0] = '\0';
+        forget_name(w, t);
     return r;
 }
 
@@ -343,7 +351,7 @@ static int user_rename(struct world *w, const char *from, const char *to, bool e
         else if (begins(was.key, to) && exchange)
             strcpy(stpcpy(t->key, from), was.key + strlen(to));
         else if (begins(was.key, to))
-            t->key[0] = '\0';
+            forget_name(w, t);
     }
     return 0;
 }
@@ -395,14 +403,26 @@ static void worker_take(struct world *w, uint32_t slots)
         t->object.file = w->renames ? ++w->next_block : 0;
         string(t->base_key, given.base.key);
         string(t->base_etag, given.base.etag);
+        each_of (n, w->removed)
+            if (n->inode == given.inode) {
+                memcpy(t->object.blocks, n->blocks, sizeof(n->blocks));
+                break;
+            }
         each_of (n, w->names)
             if (n->inode == given.inode)
                 memcpy(t->object.blocks, n->blocks, sizeof(n->blocks));
+        if (given.flags & WRITEBACK_INLINE) {
+            t->object.blocks[0] = given.data.n ? get_le32(given.data.p) : 0;
+            t->object.blocks[1] = 0;
+        }
     }
 }
 
 static void task_answered(struct task *t, uint8_t outcome, uint32_t error)
 {
+    if (getenv("WRITEBACK_TRACE"))
+        fprintf(stderr, "%" PRIu64 " step %d flags %x '%s' from '%s' expects %s: outcome %d error %u\n",
+                t->report.inode, t->report.step, t->flags, t->object.key, t->previous_key, t->expect, outcome, error);
     t->phase = t->orphaned ? FREE : ANSWERED;
     t->report.outcome = outcome;
     t->report.error = error;
@@ -602,6 +622,36 @@ static inline void check_no_rows(struct world *w)
     EXPECT(w, !w->rig.m->now.orphans, "an orphan is left");
 }
 
+/* With WRITEBACK_SHOW=1, a story that fails shows the queue and the bucket. WRITEBACK_TRACE=1 shows all steps. */
+static void show(struct world *w)
+{
+    static struct writeback_item t;
+    struct run u = {.m = w->rig.m, .q = &w->rig.q, .dry = true};
+    fprintf(stderr, "%s; round in state %d, at inode %" PRIu64 "\n", w->why, tally(w).round_state,
+            tally(w).round_first);
+    for (uint64_t from = 0; ASK(w, writeback_list, .attachment = w->attachment, .from = from, .reasons = true) == 0;) {
+        struct rec_writeback_entry first = {0};
+        rec_for_each (writeback_entry, e, &ANSWER(w, writeback_list).entries)
+            first = first.inode ? first : e;
+        if (!first.inode)
+            break;
+        while (writeback_item_see(&t, &u, first.inode) == -CV_NOT_PREPARED)
+            ck_ok(meta_fetch(&w->rig.base, u.q, false));
+        char keys[4][KEY];
+        fprintf(stderr,
+                "%" PRIu64
+                " path '%s' wanted '%s' at '%s' spare '%s' marks %x stage %d step %d error %u awaits %" PRIu64 "\n",
+                first.inode, string(keys[0], t.path), string(keys[1], t.wanted), string(keys[2], t.at.key),
+                string(keys[3], t.row.spare_key), t.inode.writeback_flags, t.row.round_stage, t.row.step, t.row.error,
+                first.awaited);
+        from = first.inode + 1;
+    }
+    each_of (o, w->bucket)
+        if (o->key[0])
+            fprintf(stderr, "%s=%u ", o->key, o->blocks[0]);
+    fputc('\n', stderr);
+}
+
 /* Returns what went wrong, or "". */
 static const char *play(void (*story)(struct world *), uint64_t seed, uint8_t mode)
 {
@@ -611,6 +661,8 @@ static const char *play(void (*story)(struct world *), uint64_t seed, uint8_t mo
     if (setjmp(w->broken) == 0)
         story(w);
     strcpy(why, w->why);
+    if (*why && getenv("WRITEBACK_SHOW"))
+        show(w);
     world_free(w);
     return why;
 }

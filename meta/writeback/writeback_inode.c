@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What write-back can tell from the row of an inode. */
+#include "meta/writeback/writeback_item.h"
+
+struct rec_writeback_object writeback_object_of(const struct meta_inode *i)
+{
+    if (!i->ufs_at.n)
+        return (struct rec_writeback_object){0};
+    return (struct rec_writeback_object){
+        {i->ufs_at.p + 1, i->ufs_at.n - 1}, i->ufs_etag, i->ufs_length, i->ufs_mtime_ns};
+}
+
+void writeback_forget_object(struct meta_inode *i)
+{
+    i->ufs_at = i->ufs_etag = (struct text){0};
+    i->ufs_length = i->ufs_mtime_ns = 0;
+}
+
+struct text writeback_name_of(const struct meta_inode *i)
+{
+    if (i->writeback_name.n || !i->ufs_at.n)
+        return i->writeback_name;
+    const char *slash = memrchr(i->ufs_at.p, '/', i->ufs_at.n), *end = i->ufs_at.p + i->ufs_at.n;
+    if (!slash)
+        return i->ufs_at;
+    return slash + 1 == end ? TEXT("/") : (struct text){slash + 1, (uint32_t)(end - slash - 1)};
+}
+
+uint64_t writeback_changed_ns(const struct meta_inode *i)
+{
+    uint64_t written_ns = i->flags & INODE_DIRTY ? (uint64_t)i->ctime_ns : 0;
+    return max(max(i->writeback_since_ns, i->writeback_moved_ns), written_ns);
+}
+
+int writeback_scope_see(struct run *u, const struct meta_inode *i, uint64_t *ret)
+{
+    const struct registry_row *k = registry_find(&u->m->attachments, i->attachment);
+    const uint32_t mark = see_mark(u);
+    struct meta_inode dir = {0};
+    int r = i->parent == k->attachment.inode ? 0 : see_inode(u, i->parent, &dir);
+    if (r < 0)
+        return r;
+    const enum marker_scope scope =
+        attachment_marker_scope(&k->writeback, writeback_name_of(&dir), writeback_name_of(i));
+    see_release(u, mark);
+    *ret = !scope || S_ISDIR(i->mode) ? 0 : scope == MARKER_PARENT ? dir.parent : i->parent;
+    return 0;
+}

@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What rounds must know about names that are gone (writeback_round.h). Names of the cut are rows. The times of removals lie in a hash
+ * table in memory. A collision or a new leader only makes them seem later, and then a marker waits longer.
+ */
+#include "meta/writeback/writeback_round.h"
+
+static uint64_t *slot_of(const struct run *u, uint64_t directory, struct text name)
+{
+    return &u->m->writeback_removed_ns[hash_bytes(hash_u64(directory), name.p, name.n) % WRITEBACK_CHANGED_SLOTS];
+}
+
+static uint64_t removed_ns(const struct run *u, uint64_t directory, struct text name)
+{
+    const uint64_t unknown_ns = max(u->m->inherited_ns, u->m->writeback_removed_anywhere_ns);
+    return max(*slot_of(u, directory, name), unknown_ns);
+}
+
+bool writeback_past_is_doubtful(const struct run *u, uint64_t scope, uint64_t written_ns)
+{
+    return removed_ns(u, scope, TEXT("")) > written_ns && !WRITEBACK_MUTANT(never_doubtful);
+}
+
+uint64_t writeback_past_removed_ns(const struct run *u, const struct meta_inode *i)
+{
+    return removed_ns(u, i->parent, i->writeback_name);
+}
+
+/* The removal cannot fail any more, so a directory that is not in memory stands for all. */
+static void note_removal(struct run *u, const struct meta_inode *i)
+{
+    const uint64_t top = registry_find(&u->m->attachments, i->attachment)->attachment.inode;
+    struct meta_inode dir = *i;
+    uint64_t scope;
+    int r = writeback_scope_see(u, i, &scope);
+    if (r == 0 && scope)
+        *slot_of(u, i->parent, writeback_name_of(i)) = u->now_ns;
+    const bool lacking = writeback_is_lacking(i) || writeback_tally(u, i->attachment).spreading;
+    for (uint32_t mark = see_mark(u); r == 0 && lacking && dir.id != top && dir.id != META_ROOT; see_release(u, mark)) {
+        *slot_of(u, dir.parent, TEXT("")) = u->now_ns;
+        r = see_inode(u, dir.parent, &dir);
+    }
+    if (r < 0)
+        u->m->writeback_removed_anywhere_ns = u->now_ns;
+}
+
+static struct text past_key(const struct meta_inode *i, uint8_t key[META_KEY_MAX])
+{
+    return writeback_key(i->attachment, LANE_PAST, (struct writeback_place){0, i->id}, key);
+}
+
+/* What comes back from the trash had no name. */
+static void put_past(struct run *u, const struct meta_inode *i)
+{
+    uint8_t key[META_KEY_MAX], value[META_WRITEBACK_PAST_MAX];
+    const struct meta_writeback_past_row row = {.named = i->nlink && u->q->type != MSG_trash_restore,
+                                                .parent = i->parent,
+                                                .moved_ns = i->writeback_moved_ns,
+                                                .ctime_ns = i->ctime_ns,
+                                                .name = writeback_name_of(i)};
+    put_row(u, META_TABLE_writeback, past_key(i, key), key_of(value, meta_writeback_past_encode(&row, value)));
+}
+
+void writeback_past_note(struct run *u, const struct meta_inode *i, bool removed)
+{
+    struct meta_writeback_tally tally = writeback_tally(u, i->attachment);
+    const bool cutting = tally.round_state == ROUND_CUTTING;
+    const bool matters = S_ISDIR(i->mode) || (i->writeback_due_ns && i->writeback_since_ns <= tally.round_cut_ns);
+    if (removed && i->nlink && !S_ISDIR(i->mode))
+        note_removal(u, i);
+    if (cutting && matters && i->writeback_moved_ns <= tally.round_cut_ns && !WRITEBACK_MUTANT(past_forgotten))
+        put_past(u, i);
+    if (tally.round_state && (matters || writeback_is_member(i)) && !tally.round_moved) {
+        tally.round_moved = true;
+        writeback_tally_put(u, i->attachment, &tally);
+    }
+}
+
+int writeback_past_see(struct run *u, struct meta_inode *i)
+{
+    uint8_t key[META_KEY_MAX];
+    struct meta_writeback_past_row row;
+    struct text value;
+    if (!i->writeback_moved_ns || i->writeback_moved_ns <= writeback_tally(u, i->attachment).round_cut_ns)
+        return 0;
+    int r = see_row(u, META_TABLE_writeback, past_key(i, key), &value);
+    if (r == 0)
+        r = meta_writeback_past_decode(value, &row);
+    if (r < 0)
+        return r == -ENOENT ? 0 : r;
+    i->nlink = row.named;
+    i->parent = row.parent;
+    i->writeback_moved_ns = row.moved_ns;
+    i->ctime_ns = row.ctime_ns;
+    i->writeback_name = row.name;
+    return 0;
+}

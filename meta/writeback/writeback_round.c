@@ -1,0 +1,284 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Takes the round of an attachment from state to state (writeback_round.h), whenever a worker asks for work. A page that stops halfway
+ * is done again.
+ */
+#include "meta/writeback/writeback_round.h"
+
+#include "base/bound.h"
+#include "meta/meta_own.h"
+
+#define PAGE_MAX 128u
+#define INODE_REST_NS                                                                                                  \
+    (WRITEBACK_MS / 10) /* after a round, for each queued inode: cuts take a small share of the time */
+#define GIVE_BACK_NS (100 * WRITEBACK_MS)
+#define FROM_BITS    20 /* requests that overtake each other still begin their scans at the same key */
+
+struct page {
+    struct run *u;
+    uint32_t attachment;
+    struct writeback_place places[PAGE_MAX];
+    int count;
+    bool last, put;
+};
+
+static int page_see(struct page *p, enum writeback_lane lane, struct writeback_place from)
+{
+    const uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)PAGE_MAX);
+    p->count = writeback_lane_see(p->u, p->attachment, lane, from, most, p->places);
+    p->last = p->count < (int)most;
+    return min(p->count, 0);
+}
+
+/* Calls each() twice for each inode: to find the rows that are not in memory, and then with p->put. It skips damaged inodes.
+ * Afterwards the caller may put the tally and remove the page's rows. */
+static int page_visit(struct page *p, int (*each)(struct page *, struct writeback_item *))
+{
+    struct writeback_item t;
+    int missing = 0;
+    for (int put = 0; put < 2 && !missing; put++)
+        for (int n = 0; n < p->count && each; n++) {
+            p->put = put;
+            see_release(p->u, 0);
+            int r = writeback_item_see(&t, p->u, p->places[n].b);
+            if (r == 0 && put)
+                r = writeback_item_reserve(p->u, INLINE_MAX / 16);
+            if (r == 0)
+                r = each(p, &t);
+            if (r == -CV_NOT_PREPARED)
+                missing = r;
+            else if (r < 0 && r != -ENOENT && r != -CV_BAD_FORMAT)
+                return r;
+        }
+    return missing ? missing : writeback_item_reserve(p->u, 2 * PAGE_MAX);
+}
+
+static int put_tally(const struct page *p, const struct meta_writeback_tally *tally)
+{
+    writeback_tally_put(p->u, p->attachment, tally);
+    put_op(p->u, REDO_writeback, 0, 0, 0);
+    return 0;
+}
+
+static int enter(const struct page *p, struct meta_writeback_tally *tally, enum round_state state)
+{
+    tally->round_state = (uint8_t)state;
+    tally->round_from = 0;
+    return put_tally(p, tally);
+}
+
+/* A pause after a failure, a lease and a fence stay as they are. */
+static int wake(struct page *p, struct writeback_item *t)
+{
+    if (p->put && !t->row.step && !t->row.error && t->inode.writeback_due_ns > writeback_item_front(t))
+        writeback_item_put(t, writeback_item_front(t), false);
+    return 0;
+}
+
+/* --- cutting -------------------------------------------------------------------------------------------------------- */
+
+/* Renamed directories must be spread, and a new leader must know the open files. */
+static int begin_cut(struct page *p)
+{
+    struct run *u = p->u;
+    struct meta_writeback_tally tally = writeback_tally(u, p->attachment);
+    const uint64_t due_ns = max(tally.round_wanted_ns, tally.round_rest_ns);
+    if (!tally.round_wanted_ns || tally.spreading || notice_inheriting(u))
+        return 0;
+    if (due_ns > u->now_ns && tally.queued) {
+        u->q->hold_ms = (uint32_t)min((uint64_t)u->q->hold_ms, (due_ns - u->now_ns) / WRITEBACK_MS + 1);
+        return 0;
+    }
+    int r = put_reserve(u, 1, META_TALLY_MAX);
+    if (r < 0)
+        return r;
+    tally.round_cut_ns = u->now_ns;
+    tally.round_wanted_ns = 0;
+    return enter(p, &tally, tally.queued ? ROUND_CUTTING : ROUND_IDLE);
+}
+
+static int join_if_removed_marker(struct page *p, struct writeback_item *t, bool named)
+{
+    const struct text keys[] = {t->row.spare_key, t->at.key, t->row.key};
+    for (size_t n = 0; n < (named ? 1 : array_size(keys)) && p->put && !WRITEBACK_MUTANT(marker_removed_last); n++)
+        if (writeback_item_is_marker(t, keys[n])) {
+            t->row.round_stage = STAGE_UNMARK;
+            t->row.round_removes = true;
+            t->row.round_key = keys[n];
+            writeback_item_put(t, t->inode.writeback_due_ns, false);
+            break;
+        }
+    return 0;
+}
+
+static int join_as_marker(struct page *p, struct writeback_item *t, const struct meta_inode *then)
+{
+    const struct meta_inode *i = &t->inode;
+    const uint64_t cut_ns = writeback_tally(p->u, p->attachment).round_cut_ns;
+    struct meta_inode dir = {0};
+    struct text scope, bytes;
+    attachment_key_is_marker(&t->attachment->writeback, t->wanted, &scope);
+    const bool higher = memchr(t->wanted.p + scope.n, '/', t->wanted.n - scope.n);
+    int r = higher ? see_inode(p->u, then->parent, &dir) : 0;
+    if (r == 0)
+        r = writeback_past_see(p->u, &dir);
+    if (r == 0)
+        r = inline_see(p->u, i, &bytes);
+    if (r < 0 || !p->put)
+        return r;
+    if (writeback_past_is_doubtful(p->u, higher ? dir.parent : then->parent, t->row.round_changed_ns))
+        t->row.round_stage = STAGE_LATE;
+    t->row.round_open = writeback_waits_for_close(t);
+    const bool written_since =
+        i->flags & INODE_DIRTY && (uint64_t)i->mtime_ns > cut_ns && (uint64_t)i->mtime_ns < p->u->now_ns;
+    if (written_since || (t->row.round_changed_ns > cut_ns && p->u->now_ns > cut_ns)) {
+        t->row.round_stage = STAGE_STUCK;
+        t->row.round_stamp = UINT64_MAX; /* its state of the cut is lost */
+    } else if (S_ISREG(i->mode) && writeback_fits_task(i) && bytes.n == i->size &&
+               !(i->writeback_flags & MARK_FAILED)) {
+        writeback_member_copy_put(t, bytes);
+    }
+    return 0;
+}
+
+static int join(struct page *p, struct writeback_item *t)
+{
+    struct meta_inode *i = &t->inode, then = *i;
+    char key[META_UFS_AT_MAX];
+    if (t->row.round_stage || i->writeback_flags & MARK_SAVED ||
+        i->writeback_since_ns > writeback_tally(p->u, p->attachment).round_cut_ns)
+        return 0;
+    int r = WRITEBACK_MUTANT(log_not_awaited) ? 0 : own_see(p->u, i);
+    if (r == -CV_OWNED && p->put)
+        writeback_round_spoil(p->u, p->attachment);
+    if (r == 0)
+        r = writeback_past_see(p->u, &then);
+    if (r == 0 && then.nlink)
+        r = writeback_item_path_at_cut(t, key, &t->wanted);
+    if (r < 0)
+        return r == -CV_OWNED ? 0 : r;
+    const bool leaves_key = t->row.step && t->row.step != WRITEBACK_DELETE && !text_equal(t->row.key, t->wanted);
+    if (!then.nlink || (text_equal(t->at.key, t->wanted) && !writeback_is_unsaved(t) && !leaves_key))
+        return join_if_removed_marker(p, t, then.nlink);
+    t->row.round_stage = writeback_moves_object(t) ? STAGE_LATE : STAGE_FILES;
+    t->row.round_key = t->wanted;
+    t->row.round_parent = then.parent;
+    t->row.round_stamp = writeback_stamp(i);
+    t->row.round_changed_ns = writeback_changed_ns(&then);
+    t->row.round_ctime_ns = then.ctime_ns;
+    t->row.round_open = writeback_is_unfinished(p->u, i);
+    r = writeback_item_is_marker(t, t->wanted) ? join_as_marker(p, t, &then) : 0;
+    if (r < 0 || !p->put)
+        return r;
+    i->writeback_flags |= MARK_ROUND;
+    if (!i->nlink && S_ISREG(i->mode) && writeback_is_unsaved(t))
+        i->writeback_bytes = i->size;
+    writeback_item_put(t, i->writeback_due_ns, false);
+    return 0;
+}
+
+static int cut_page(struct page *p)
+{
+    int r = page_see(p, LANE_ITEM, (struct writeback_place){0, writeback_tally(p->u, p->attachment).round_from});
+    if (r < 0 || (r = page_visit(p, join)) < 0)
+        return r;
+    struct meta_writeback_tally tally = writeback_tally(p->u, p->attachment);
+    if (!p->last) {
+        tally.round_from = p->places[p->count - 1].b + 1;
+        return put_tally(p, &tally);
+    }
+    if (tally.round_spoiled)
+        tally.round_wanted_ns = p->u->now_ns + GIVE_BACK_NS;
+    return enter(p, &tally, tally.round_spoiled ? ROUND_ENDING : ROUND_SENDING);
+}
+
+/* --- sending -------------------------------------------------------------------------------------------------------- */
+
+/* Has damage taken the inode or the row of this member? It would hold the round for ever. Returns 1 or 0. */
+static int is_stray(struct run *u, struct writeback_place place)
+{
+    struct writeback_item t;
+    int r = writeback_item_see(&t, u, place.b);
+    return r == 0 ? t.row.round_stage != place.a >> STAGE_SHIFT : r == -ENOENT || r == -CV_BAD_FORMAT ? 1 : r;
+}
+
+/* Members that have waited for long look rarely. So this wakes the first one, and a whole page at a new stage. */
+static int follow_members(struct page *p)
+{
+    struct meta_writeback_tally tally = writeback_tally(p->u, p->attachment);
+    int r = page_see(p, LANE_MEMBER, (struct writeback_place){tally.round_from, 0});
+    const struct writeback_place first = p->count > 0 ? p->places[0] : (struct writeback_place){0};
+    if (r < 0 || (first.b && (r = is_stray(p->u, first)) < 0))
+        return r;
+    const uint64_t stage = first.a >> STAGE_SHIFT, stage_before = tally.round_from >> STAGE_SHIFT;
+    const bool fails = r || stage == STAGE_STUCK || (tally.round_spoiled && (!stage || stage == STAGE_UNMARK));
+    if (!fails && stage && stage == stage_before && first.b == tally.round_first)
+        return 0;
+    if (stage == stage_before || stage == STAGE_FILES)
+        p->count = min(p->count, 1);
+    r = page_visit(p, fails || (!stage_before && stage == STAGE_FILES) ? NULL : wake);
+    if (r < 0)
+        return r;
+    tally = writeback_tally(p->u, p->attachment);
+    tally.round_first = first.b;
+    tally.round_from = first.a >> FROM_BITS << FROM_BITS;
+    if (!fails && !stage)
+        tally.whole_ns = tally.round_cut_ns;
+    return fails || !stage ? enter(p, &tally, ROUND_ENDING) : put_tally(p, &tally);
+}
+
+/* --- ending --------------------------------------------------------------------------------------------------------- */
+
+static int dismiss(struct page *p, struct writeback_item *t)
+{
+    const struct meta_writeback_tally tally = writeback_tally(p->u, p->attachment);
+    assert(tally.whole_ns < tally.round_cut_ns); /* a whole round has no member left */
+    t->row.round_stage = STAGE_NONE;
+    if (p->put)
+        writeback_item_put(t, t->inode.writeback_due_ns, false);
+    return 0;
+}
+
+static int end_page(struct page *p)
+{
+    int r = 0;
+    for (enum writeback_lane lane = LANE_MEMBER; lane <= LANE_PAST; lane++) {
+        r = page_see(p, lane, (struct writeback_place){0});
+        if (r < 0 || (r = page_visit(p, lane == LANE_MEMBER ? dismiss : NULL)) < 0)
+            return r;
+        for (int n = 0; n < p->count; n++)
+            writeback_lane_remove(p->u, p->attachment, lane, p->places[n]);
+        if (p->count)
+            put_op(p->u, REDO_writeback, 0, 0, 0);
+        if (!p->last)
+            return 0;
+    }
+    struct meta_writeback_tally tally = writeback_tally(p->u, p->attachment);
+    tally.round_rest_ns = p->u->now_ns + tally.queued * INODE_REST_NS;
+    tally.round_spoiled = tally.round_moved = false;
+    return enter(p, &tally, ROUND_IDLE);
+}
+
+/* --- all of it ------------------------------------------------------------------------------------------------------ */
+
+int writeback_round_advance(struct run *u, uint32_t attachment)
+{
+    static int (*const steps[])(struct page *) = {[ROUND_IDLE] = begin_cut,
+                                                  [ROUND_CUTTING] = cut_page,
+                                                  [ROUND_SENDING] = follow_members,
+                                                  [ROUND_ENDING] = end_page};
+    struct page p = {.u = u, .attachment = attachment};
+    struct meta_writeback_tally tally = writeback_tally(u, attachment);
+    if (u->dry) /* only the scribe knows the time */
+        return tally.round_state == ROUND_SENDING
+                   ? page_see(&p, LANE_MEMBER, (struct writeback_place){tally.round_from, 0})
+                   : tally.round_state != ROUND_IDLE;
+    for (size_t state = tally.round_state; state < array_size(steps) && state == tally.round_state; state++) {
+        int r = steps[state](&p);
+        see_release(u, 0);
+        if (r < 0)
+            return r;
+        tally = writeback_tally(u, attachment);
+    }
+    return tally.round_state == ROUND_CUTTING || tally.round_state == ROUND_ENDING;
+}

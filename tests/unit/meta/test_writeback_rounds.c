@@ -1,0 +1,582 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Rounds (meta/writeback/writeback_round.h) in the world of writeback_world.h: a seeded job that outruns the line, and a schedule for
+ * each rule. WRITEBACK_SEEDS=n runs more seeds, from WRITEBACK_SEED on.
+ */
+#include "tests/unit/meta/writeback_mutants.h"
+
+#include <fnmatch.h>
+
+#include "base/bound.h"
+#include "tests/unit/meta/writeback_world.h"
+
+#define TICK_MS 250
+
+static const char *slow; /* steps on keys that match this pattern do not end */
+
+static uint32_t roll(struct world *w, uint32_t n)
+{
+    return prng_below(&w->prng, n);
+}
+
+static bool has(struct world *w, const char *key)
+{
+    return find(w->bucket, key);
+}
+
+static void rm(struct world *w, const char *key)
+{
+    EXPECT(w, find(w->names, key) && user_remove(w, find(w->names, key)) == 0, "cannot remove '%s'", key);
+}
+
+static void mv(struct world *w, const char *from, const char *to)
+{
+    EXPECT(w, user_rename(w, from, to, false) == 0, "cannot rename '%s'", from);
+}
+
+/* As with O_TRUNC. */
+static struct thing *begin_echo(struct world *w, const char *key)
+{
+    struct thing *t = user_open(w, key);
+    if (!t->blocks[0])
+        return t;
+    user_close(w, t);
+    while (is_again(ASK(w, open, .inode = t->inode, .flags = O_RDWR | O_TRUNC)))
+        pass_time(w, TICK_MS);
+    t->handle = ANSWER(w, open).handle;
+    t->blocks[0] = 0;
+    return t;
+}
+
+static void end_echo(struct world *w, struct thing *t, uint32_t number)
+{
+    uint8_t bytes[4];
+    put_le32(bytes, number);
+    DO(w, write_commit, .inode = t->inode, .handle = t->handle, .valid = COMMIT_INLINE,
+       .inline_data = key_of(bytes, 4));
+    t->blocks[0] = number;
+    user_close(w, t);
+}
+
+static void echo(struct world *w, const char *key, uint32_t number)
+{
+    end_echo(w, begin_echo(w, key), number);
+}
+
+/* --- what must hold after each request to the bucket ---------------------------------------------------------------- */
+
+/* How the job commits a checkpoint N, which has the shards N/a and N/b. */
+static enum style {
+    IN_PLACE,  /* it overwrites "latest": DeepSpeed */
+    RENAMED,   /* it renames a file over "latest" */
+    RECREATED, /* it removes "latest" first: Iceberg's version hint */
+    INSIDE,    /* it renames a file to N/.metadata: PyTorch */
+    DIRECTORY, /* it renames the directory, and renames the old one before it empties that: Orbax */
+    ONE_FILE,  /* it has only one file, and renames the next over it */
+    STYLES
+} style;
+static uint32_t resumable; /* the newest checkpoint that the bucket has had */
+
+static const char *key_in(char out[KEY], uint32_t step, const char *rest)
+{
+    snprintf(out, KEY, "%u%s", step, rest);
+    return out;
+}
+#define AT(step, rest) key_in((char[KEY]){0}, step, rest)
+
+static void check_resumable(struct world *w)
+{
+    const struct thing *latest = find(w->bucket, style == ONE_FILE ? "model" : "latest");
+    uint32_t step = latest ? latest->blocks[0] : 0;
+    each_of (o, w->bucket) {
+        char *rest;
+        const uint32_t n = o->key[0] ? (uint32_t)strtoul(o->key, &rest, 10) : 0;
+        if (n > step && strcmp(rest, "/.metadata") == 0)
+            step = n;
+    }
+    EXPECT(w, step >= resumable, "the bucket has lost its marker");
+    EXPECT(w, !step || style == ONE_FILE || (has(w, AT(step, "/a")) && has(w, AT(step, "/b"))),
+           "the checkpoint is not whole");
+    resumable = step;
+}
+
+/* --- the line ------------------------------------------------------------------------------------------------------- */
+
+static void renew(struct world *w, struct task *t)
+{
+    struct msg_writeback_report m = t->report;
+    m.outcome = WRITEBACK_RUNNING;
+    t->lease_ns = w->rig.wall_ns + FENCE_NS;
+    if (ask(w, MSG_writeback_report, &m) < 0)
+        t->phase = FREE;
+    else if (ANSWER(w, writeback_report).changed)
+        task_answered(t, WRITEBACK_NOT_DONE, 0);
+}
+
+/* A large upload ends with a chance of one in `odds`. */
+static void tick(struct world *w, uint32_t odds)
+{
+    for (int n = 0; n < 3 && (!n || w->rig.q.changed); n++)
+        worker_take(w, TASKS);
+    for (uint32_t n = 0, from = roll(w, 8); n < TASKS; n++) {
+        struct task *t = &w->tasks[(from + n) % TASKS];
+        const bool uploads = t->phase == GIVEN && t->report.step == WRITEBACK_UPLOAD && !(t->flags & WRITEBACK_CHECK);
+        if (uploads)
+            renew(w, t);
+        if (t->phase == GIVEN &&
+            ((slow && fnmatch(slow, t->object.key, 0) == 0) || (uploads && t->object.blocks[1] && roll(w, odds))))
+            continue;
+        if (t->phase == FREE)
+            continue;
+        while (t->phase != FREE)
+            task_advance(w, t);
+        check_resumable(w);
+    }
+    pass_time(w, TICK_MS);
+}
+
+static void run_for(struct world *w, uint32_t seconds)
+{
+    for (uint32_t n = 0; n < seconds * 1000 / TICK_MS; n++)
+        tick(w, 1);
+}
+
+static void change_leader(struct world *w)
+{
+    SEND(&w->rig, writeback_take, .worker = 1, .attachment = w->attachment, .slots = 8, .slots_large = 8);
+    if (roll(w, 2))
+        rig_commit(&w->rig);
+    rig_crash(&w->rig, w->rig.committed);
+    each_of (t, w->names)
+        if (t->handle)
+            meta_reassert(w->rig.m, w->rig.head.session, t->inode, t->handle, O_RDWR);
+    DO(w, reassert, .done = true);
+    meta_allow_purge(w->rig.m);
+}
+
+static void drain(struct world *w)
+{
+    slow = NULL;
+    w->refuses = NULL;
+    for (int n = 0; tally(w).queued || tally(w).round_state; n++) {
+        EXPECT(w, n < 2000, "the queue does not drain");
+        tick(w, 1);
+    }
+    check_equal(w);
+    check_no_rows(w);
+}
+
+static const char *play_anew(void (*story)(struct world *), uint64_t seed)
+{
+    slow = NULL;
+    resumable = 0;
+    return play(story, seed, ATTACHMENT_FS);
+}
+
+/* --- a job that outruns the line ------------------------------------------------------------------------------------ */
+
+static void meanwhile(struct world *w)
+{
+    const uint32_t what = roll(w, 200);
+    if (what == 0)
+        change_leader(w);
+    else if (what == 1 && w->tasks[0].phase == GIVEN) /* its worker dies */
+        w->tasks[0].phase = FREE;
+    else if (what < 10)
+        rig_flush(&w->rig);
+    else if (what < 70)
+        tick(w, 40);
+    meta_trash_tick(w->rig.m, w->rig.wall_ns, what < 20 ? UINT32_MAX : 0);
+}
+
+static void job_saves(struct world *w, uint32_t step)
+{
+    const bool aside = style == DIRECTORY;
+    user_mkdir(w, AT(step, aside ? ".tmp/" : "/"));
+    user_save(w, AT(step, aside ? ".tmp/a" : "/a"), 2);
+    meanwhile(w);
+    user_save(w, AT(step, aside ? ".tmp/b" : "/b"), 1 + roll(w, 2));
+    meanwhile(w);
+    if (style == RECREATED && step > 1) {
+        rm(w, "latest");
+        meanwhile(w);
+    }
+    struct thing *t = begin_echo(w, aside                                 ? AT(step, ".tmp/.metadata")
+                                    : style == RENAMED || style == INSIDE ? "tmp"
+                                                                          : "latest");
+    meanwhile(w);
+    end_echo(w, t, step);
+    meanwhile(w);
+    if (aside)
+        mv(w, AT(step, ".tmp/"), AT(step, "/"));
+    else if (style == RENAMED || style == INSIDE)
+        mv(w, "tmp", style == INSIDE ? AT(step, "/.metadata") : "latest");
+}
+
+static void job_removes(struct world *w, uint32_t step)
+{
+    const char *const names[] = {"a", "b", ".metadata"};
+    char dir[KEY], key[2 * KEY];
+    key_in(dir, step, style == DIRECTORY ? ".old/" : "/");
+    if (style == DIRECTORY)
+        mv(w, AT(step, "/"), dir);
+    for (uint32_t n = 0, from = roll(w, 3); n < 3; n++) {
+        meanwhile(w);
+        snprintf(key, sizeof(key), "%s%s", dir, names[(from + n) % 3]);
+        if (find(w->names, key))
+            rm(w, key);
+    }
+    rm(w, dir);
+}
+
+static void rotation(struct world *w)
+{
+    w->renames = attachment_has_directories(text_of(world_uri));
+    w->rig.evict_chance = 8;
+    DO(w, trash_keep, .attachment = w->attachment, .keep_ms = roll(w, 2) * 5000ull);
+    for (uint32_t step = 1, advances = 0; advances < 3; step++) {
+        const uint32_t before = resumable;
+        EXPECT(w, step < 300, "the bucket does not advance");
+        if (style == ONE_FILE) {
+            user_save(w, "tmp", 2);
+            meanwhile(w);
+            mv(w, "tmp", "model");
+        } else {
+            job_saves(w, step);
+        }
+        if (style != ONE_FILE && step > 1)
+            job_removes(w, step - 1);
+        for (int n = 0; n < 12; n++)
+            meanwhile(w);
+        advances += resumable > before;
+        EXPECT(w, tally(w).pending_bytes < 13 * BLOCK,
+               "more is unsaved than the two checkpoints of a cut and the newest");
+    }
+    DO(w, trash_keep, .attachment = w->attachment, .keep_ms = 0);
+    for (int n = 0; n < 2; n++) {
+        meta_trash_tick(w->rig.m, w->rig.wall_ns, 0);
+        pass_time(w, 1);
+    }
+    drain(w);
+}
+
+/* The seed also chooses the style, the store and the size of pages. */
+TEST_TIMEOUT(the_bucket_always_has_a_whole_checkpoint_and_advances_behind_a_job_that_outruns_the_line, 120)
+{
+    const uint64_t first = strtoull(getenv("WRITEBACK_SEED") ?: "1", NULL, 10),
+                   count = strtoull(getenv("WRITEBACK_SEEDS") ?: "12", NULL, 10);
+    for (uint64_t seed = first; seed < first + count; seed++) {
+        style = seed % STYLES;
+        world_uri = seed / STYLES % 2 ? "file:///b" : "s3://b";
+        bounds_lower(seed % 5 ? "writeback_page=256" : "writeback_page=8");
+        const char *why = play_anew(rotation, seed);
+        ck_assert_msg(!*why, "WRITEBACK_SEED=%" PRIu64 ": %s", seed, why);
+    }
+}
+
+/* --- schedules ------------------------------------------------------------------------------------------------------ */
+
+/* The story passes, and fails with each of the mutants. */
+#define SCHEDULE(name, ...)                                                                                            \
+    static void name##_story(struct world *w);                                                                         \
+    TEST(name)                                                                                                         \
+    {                                                                                                                  \
+        const typeof(mutant) mutants[] = {__VA_ARGS__};                                                                \
+        ck_assert_str_eq(play_anew(name##_story, 1), "");                                                              \
+        each_of (m, mutants) {                                                                                         \
+            mutant = *m;                                                                                               \
+            ck_assert_msg(*play_anew(name##_story, 1), "mutant %d of " #__VA_ARGS__ " lives", (int)(m - mutants));     \
+        }                                                                                                              \
+    }                                                                                                                  \
+    static void name##_story(struct world *w)
+
+static void shards(struct world *w, uint32_t step)
+{
+    user_mkdir(w, AT(step, "/"));
+    user_save(w, AT(step, "/a"), 2);
+    user_save(w, AT(step, "/b"), 2);
+}
+
+static void rm_shards(struct world *w, uint32_t step)
+{
+    rm(w, AT(step, "/a"));
+    rm(w, AT(step, "/b"));
+    rm(w, AT(step, "/"));
+}
+
+static void rotate(struct world *w, uint32_t step)
+{
+    shards(w, step);
+    echo(w, "latest", step);
+    if (step > 1)
+        rm_shards(w, step - 1);
+    else
+        drain(w);
+}
+
+SCHEDULE(a_checkpoint_that_is_removed_after_the_cut_arrives_with_its_marker, removed_left_out, newest_marker,
+         removal_first, kept_not_counted, blocks_kept)
+{
+    rotate(w, 1);
+    slow = "?/b";
+    rotate(w, 2);
+    run_for(w, 3);
+    const uint64_t shard = find(w->names, "2/b")->inode;
+    rotate(w, 3);
+    EXPECT(w, tally(w).pending_bytes >= 6 * BLOCK, "the removed shard does not count as unsaved");
+    run_for(w, 3);
+    change_leader(w);
+    EXPECT(w, ASK(w, open, .inode = shard) == -ESTALE, "a user opens the removed shard");
+    change_leader(w);
+    slow = "3/b";
+    run_for(w, 10);
+    EXPECT(w, resumable == 2 && !has(w, "1/a"), "the bucket has not advanced");
+    rig_crash(&w->rig, w->rig.committed); /* a new leader shows removed files */
+    DO(w, layout, .inode = shard);
+    EXPECT(w, !ANSWER(w, layout).layout.extents.count, "the uploaded shard keeps its room");
+    meta_allow_purge(w->rig.m);
+    drain(w);
+}
+
+SCHEDULE(a_removal_follows_a_younger_marker, removal_first)
+{
+    rotate(w, 1);
+    rotate(w, 2);
+    rotate(w, 3);
+    slow = "latest";
+    run_for(w, 5);
+    drain(w);
+}
+
+SCHEDULE(a_removed_marker_goes_before_its_data, marker_removed_last)
+{
+    preload(w, "part");
+    preload(w, "_SUCCESS");
+    rm(w, "part");
+    rm(w, "_SUCCESS");
+    slow = "_SUCCESS";
+    run_for(w, 5);
+    EXPECT(w, has(w, "part"), "the data went first");
+    drain(w);
+}
+
+SCHEDULE(a_cut_inside_the_rewrite_of_a_marker_allows_no_removal, open_marker_left_out)
+{
+    rotate(w, 1);
+    rotate(w, 2);
+    shards(w, 3);
+    struct thing *t = begin_echo(w, "latest");
+    run_for(w, 5);
+    end_echo(w, t, 3);
+    drain(w);
+}
+
+SCHEDULE(a_marker_that_was_missing_at_the_cut_and_is_back_allows_no_removal, return_ignored)
+{
+    user_mkdir(w, "x/");
+    user_save(w, "x/old", 1);
+    echo(w, "x/latest", 1);
+    drain(w);
+    user_save(w, "x/new", 1);
+    user_save(w, "x.huge", 2);
+    rm(w, "x/old");
+    rm(w, "x/latest");
+    slow = "x.huge";
+    run_for(w, 3);
+    echo(w, "x/latest", 2);
+    slow = "x*";
+    run_for(w, 3);
+    slow = "x/latest";
+    run_for(w, 4);
+    EXPECT(w, has(w, "x/old"), "the bucket's marker names a deleted file");
+    drain(w);
+}
+
+SCHEDULE(an_open_log_holds_nobody_back_and_a_reopened_file_joins, open_awaited, reopened_left_out)
+{
+    rotate(w, 1);
+    struct thing *log = user_open(w, "log");
+    user_write(w, log, 0);
+    rotate(w, 2);
+    struct thing *shard = user_open(w, "2/b");
+    run_for(w, 6);
+    EXPECT(w, resumable == 2 && !has(w, "1/a") && !has(w, "log"), "the round waits for a close");
+    user_close(w, log);
+    user_close(w, shard);
+    drain(w);
+}
+
+SCHEDULE(a_cut_waits_for_a_close_that_is_on_its_way, close_not_awaited)
+{
+    preload(w, "old");
+    rm(w, "old");
+    user_mkdir(w, "1/");
+    user_save(w, "1/a", 1);
+    struct thing *shard = user_open(w, "1/b");
+    user_write(w, shard, 0);
+    pass_time(w, 1500);
+    echo(w, "latest", 1);
+    slow = "1/b";
+    tick(w, 1);
+    user_close(w, shard);
+    run_for(w, 4);
+    drain(w);
+}
+
+static int send_log(struct world *w, struct msg_changes m)
+{
+    const struct rec_op_head head = w->rig.head;
+    m.session = head.session;
+    w->rig.head = (struct rec_op_head){0};
+    int r = ask(w, MSG_changes, &m);
+    w->rig.head = head;
+    return r;
+}
+
+SCHEDULE(a_cut_waits_until_own_directories_are_given_back, log_not_awaited)
+{
+    uint8_t body_bytes[256], log_bytes[512];
+    struct buf body = {body_bytes, 0, sizeof(body_bytes)}, log = {log_bytes, 0, sizeof(log_bytes)};
+    preload(w, "old");
+    user_mkdir(w, "own/");
+    drain(w);
+    const uint64_t own = inode_at(w, TEXT("own"));
+    EXPECT(w, send_log(w, (struct msg_changes){.claim = own}) == 0 && ANSWER(w, changes).claimed.inode, "no claim");
+    echo(w, "_SUCCESS", 1);
+    rm(w, "old");
+    run_for(w, 4);
+    EXPECT(w, has(w, "old") && !has(w, "_SUCCESS"), "the mount may have older files");
+    ck_ok(msg_give_back_encode(&(struct msg_give_back){.inode = own}, &body));
+    ck_ok(rec_change_append(&log, &(struct rec_change){1, MSG_give_back, key_of(body.p, (uint32_t)body.n)}));
+    ck_ok(send_log(w, (struct msg_changes){.changes = wire_list_of(&log, 1)}));
+    drain(w);
+}
+
+SCHEDULE(later_files_pass_a_slow_round_but_follow_it_on_their_key, key_not_reserved)
+{
+    user_mkdir(w, "x/");
+    user_save(w, "x/huge", 2);
+    echo(w, "x/_SUCCESS", 1);
+    slow = "x/huge";
+    run_for(w, 3);
+    mv(w, "x/", "z/");
+    user_mkdir(w, "y/");
+    user_save(w, "y/part", 2);
+    echo(w, "y/_SUCCESS", 1);
+    rm(w, "z/huge");
+    rm(w, "z/_SUCCESS");
+    rm(w, "z/");
+    user_mkdir(w, "x/");
+    echo(w, "x/_SUCCESS", 2);
+    run_for(w, 4);
+    EXPECT(w, has(w, "y/_SUCCESS"), "another directory waits for the round");
+    EXPECT(w, !has(w, "x/_SUCCESS"), "a later file took the key of a member");
+    drain(w);
+}
+
+static bool refuses_shard(struct world *w, const struct task *t)
+{
+    return strcmp(t->object.key, "2/b") == 0;
+}
+
+SCHEDULE(a_refused_shard_holds_back_its_marker_and_all_removals_until_the_job_removes_it, stuck_has_arrived)
+{
+    rotate(w, 1);
+    w->refuses = refuses_shard;
+    rotate(w, 2);
+    user_mkdir(w, "y/");
+    user_save(w, "y/part", 2);
+    echo(w, "y/_SUCCESS", 1);
+    run_for(w, 40);
+    EXPECT(w, resumable == 1 && has(w, "y/_SUCCESS"), "another directory waits for the shard");
+    rotate(w, 3);
+    run_for(w, 20);
+    EXPECT(w, resumable == 3 && !has(w, "1/a"), "the removed shard still blocks");
+    drain(w);
+}
+
+SCHEDULE(a_directory_makes_way_for_a_file_without_a_round, clash_waits)
+{
+    preload(w, "x/");
+    preload(w, "x/f");
+    user_save(w, "huge", 2);
+    slow = "huge";
+    rm(w, "x/f");
+    rm(w, "x/");
+    user_save(w, "x", 2);
+    run_for(w, 6);
+    EXPECT(w, has(w, "x") && !has(w, "x/f"), "the file waits for the round");
+    drain(w);
+}
+
+SCHEDULE(the_marker_of_a_half_removed_checkpoint_is_never_the_newest, never_doubtful)
+{
+    for (uint32_t step = 1; step <= 2; step++) {
+        shards(w, step);
+        echo(w, AT(step, "/.metadata"), step);
+    }
+    rm(w, "1/a");
+    slow = "2/b";
+    run_for(w, 5);
+    drain(w);
+}
+
+SCHEDULE(what_is_removed_or_renamed_while_the_queue_is_searched_still_joins, past_forgotten)
+{
+    bounds_lower("writeback_page=2");
+    rotate(w, 1);
+    rotate(w, 2);
+    pass_time(w, 1500);
+    worker_take(w, TASKS);
+    EXPECT(w, tally(w).round_state == ROUND_CUTTING, "the search has ended");
+    rm(w, "2/a");
+    mv(w, "2/", "old/");
+    change_leader(w);
+    while (tally(w).round_state == ROUND_CUTTING)
+        worker_take(w, TASKS);
+    shards(w, 3);
+    echo(w, "latest", 3);
+    slow = "3/b";
+    run_for(w, 20);
+    EXPECT(w, resumable == 2, "the bucket has not advanced");
+    drain(w);
+}
+
+static void moved_aside(struct world *w)
+{
+    w->renames = true;
+    shards(w, 1);
+    echo(w, "1/.metadata", 1);
+    drain(w);
+    shards(w, 2);
+    echo(w, "2/.metadata", 2);
+    mv(w, "1/", "old/");
+    slow = "2/.metadata";
+    run_for(w, 6);
+    drain(w);
+}
+
+TEST(in_a_file_system_an_old_checkpoint_is_renamed_after_the_new_one_has_its_marker)
+{
+    world_uri = "file:///b";
+    ck_assert_str_eq(play_anew(moved_aside, 1), "");
+    mutant = move_at_once;
+    ck_assert_str_eq(play_anew(moved_aside, 1), "the checkpoint is not whole");
+}
+
+static void before_upgrade(struct world *w)
+{
+    rotate(w, 1);
+    shards(w, 2);
+    rm(w, "latest");
+    resumable = 0;
+    settle(w);
+    check_equal(w);
+    EXPECT(w, !tally(w).round_cut_ns && !tally(w).round_wanted_ns, "an older master cannot read the tally");
+}
+
+TEST(rounds_wait_for_their_feature_level)
+{
+    world_level = META_LEVEL_ROUNDS - 1;
+    ck_assert_str_eq(play_anew(before_upgrade, 1), "");
+}

@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Compiles the real rules of write-back into a test, with a switch for their deliberate bugs. Include it first. */
+#pragma once
+
+static enum {
+    NONE,
+    blocks_kept,
+    clash_waits,
+    clean_too_soon,
+    close_not_awaited,
+    kept_not_counted,
+    key_in_use,
+    key_not_reserved,
+    log_not_awaited,
+    marker_first,
+    marker_removed_last,
+    move_at_once,
+    name_before_directory,
+    name_first,
+    never_doubtful,
+    newest_marker,
+    no_fence,
+    no_staging,
+    old_step,
+    open_awaited,
+    open_marker_left_out,
+    past_forgotten,
+    removal_first,
+    removed_left_out,
+    reopened_left_out,
+    return_ignored,
+    stuck_has_arrived,
+    taken_for_lost,
+} mutant;
+#define WRITEBACK_MUTANT(name) (mutant == (name))
+#include "meta/writeback/writeback_hooks.c"  // NOLINT(bugprone-suspicious-include)
+#include "meta/writeback/writeback_member.c" // NOLINT(bugprone-suspicious-include)
+#include "meta/writeback/writeback_past.c"   // NOLINT(bugprone-suspicious-include)
+#include "meta/writeback/writeback_report.c" // NOLINT(bugprone-suspicious-include)
+#include "meta/writeback/writeback_round.c"  // NOLINT(bugprone-suspicious-include)
+#include "meta/writeback/writeback_rules.c"  // NOLINT(bugprone-suspicious-include)
+#include "meta/writeback/writeback_take.c"   // NOLINT(bugprone-suspicious-include)
