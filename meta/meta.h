@@ -539,6 +539,7 @@ enum meta_effect_kind {
     META_EFFECT_ORPHANED,   /* inode lost its last name */
     META_EFFECT_SAVED,      /* the store has its written blocks; a: its new base_version */
     META_EFFECT_WRITEBACK,  /* write-back has work, or has finished some */
+    META_EFFECT_FENCED,     /* workers are to refuse writes under the epochs from a to epoch */
     META_EFFECT_SESSION_OPENED,
     META_EFFECT_SESSION_CLOSED, /* session */
     META_EFFECT_ATTACHMENTS,    /* one came or went: inode; its id in a */

@@ -366,6 +366,8 @@ void row_committed(struct meta *m, const struct row *r);
 void row_loaded(struct meta *m, const struct row *r);
 /* What slots remember without a row was the last leader's alone. */
 void slots_forget_all(struct meta *m);
+/* End the grants of h's session on h's inode. Each worker refuses writes under them after its next heartbeat. */
+void grants_fence(struct meta *m, const struct handle *h);
 /* An orphan nobody holds open any more. */
 void purge_wanted(struct meta *m, uint64_t inode);
 

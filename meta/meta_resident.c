@@ -61,6 +61,27 @@ void slots_forget_all(struct meta *m)
     session_each(&m->sessions, slots_forget, m);
 }
 
+/* Workers need not wait for a commit: a writer that they refuse only has to ask for a new grant. */
+void grants_fence(struct meta *m, const struct handle *h)
+{
+    struct meta_fence f = {.inode = h->by_inode.key, .from = UINT64_MAX};
+    for (struct link *l = link_table_find(&m->sessions.inodes, f.inode); l; l = link_table_next(l)) {
+        struct handle *own = container_of(l, struct handle, by_inode);
+        if (own->session != h->session || !own->granted)
+            continue;
+        f.from = min(f.from, own->granted);
+        f.to = max(f.to, own->granted_to);
+        own->granted = 0;
+    }
+    if (!f.to)
+        return;
+    if (buf_append(&m->fences, &f, sizeof(f)) < 0)
+        log_warn(-ENOMEM, "take back what an ended session may write");
+    if (m->effect)
+        m->effect(m->effect_arg,
+                  &(struct meta_effect){.kind = META_EFFECT_FENCED, .inode = f.inode, .a = f.from, .epoch = f.to});
+}
+
 static void session_close_handles(struct meta *m, struct session *s)
 {
     locker_end(&m->locks, s->link.key);
@@ -68,9 +89,8 @@ static void session_close_handles(struct meta *m, struct session *s)
         struct handle *h = list_entry(s->handles.next, struct handle, of_session);
         uint64_t inode = h->by_inode.key;
         bool orphan = h->orphan;
-        const struct meta_fence f = {inode, h->granted, h->granted_to};
-        if (f.from && m->leading && buf_append(&m->fences, &f, sizeof(f)) < 0)
-            log_warn(-ENOMEM, "take back what an ended session may write");
+        if (h->granted && m->leading)
+            grants_fence(m, h);
         handle_remove(&m->sessions, h);
         if (orphan)
             purge_wanted(m, inode);

@@ -9,6 +9,7 @@
 #include "base/cleanup.h"
 #include "base/error.h"
 #include "wire/meta_flags.h"
+#include "wire/replica.h"
 
 /* --- sessions -------------------------------------------------------------------------------------------------------- */
 
@@ -193,7 +194,7 @@ static void pass_grants_on(const struct session_table *t, const struct handle *h
 
 void handle_remove(struct session_table *t, struct handle *h)
 {
-    if (h->granted)
+    if (h->granted && !REPLICA_MUTANT(grants_end_with_handle))
         pass_grants_on(t, h);
     link_table_remove(&t->handles, &h->by_id);
     link_table_remove(&t->inodes, &h->by_inode);

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Compares what a request says about a block with what the store has. */
+#include <assert.h>
 #include <errno.h>
 
 #include "base/error.h"
 #include "worker/fill/fill_prefetch.h"
 #include "worker/block/block_interrupted.h"
+#include "worker/worker_compare.h"
 #include "worker/worker_net.h"
 
 static int has_interrupted(struct block_store *s, void *inode)
@@ -24,6 +26,7 @@ int worker_block_check(struct worker_request *q)
               (b->block_bytes & (b->block_bytes - 1)) == 0 && b->base_length <= b->block_bytes &&
               b->valid_length <= b->block_bytes && (b->base_length == 0 || b->base_version) &&
               (b->epoch == 0 || b->version > b->base_version) && (b->epoch || b->version == b->base_version);
+    q->asked = *b;
     q->content = b->epoch ? b->valid_length : b->base_length;
     if (ok && (q->op == WORKER_OP_block_read || q->op == WORKER_OP_block_open || q->op == WORKER_OP_block_open_whole))
         fill_prefetch_used(worker_fill_prefetch(q->net->core->fill), b);
@@ -49,19 +52,69 @@ struct block_grant worker_block_grant(const struct rec_block *b)
     };
 }
 
-/* Bytes after the base, and writes under min_epoch, were acknowledged by us: they are here, or they are lost. Never zeros, and never
- * older bytes. Errors: -ENODATA nothing of the block is here, or only an older copy. */
-static int check_written(struct block_store *s, const struct rec_block *b)
+/* Only an upload gives a base a version above 1. What was written before it is cache now. */
+static int note_upload(struct block_store *s, const struct rec_block *b)
+{
+    return b->base_version > 1 ? block_write_outdate(s, b->inode, b->index, b->base_version) : 0;
+}
+
+/* Errors: -ENODATA nothing of the block is here. */
+static int find_held(struct block_store *s, const struct rec_block *b, struct worker_held *ret)
 {
     struct block_presence p = {0};
     int r = block_prepare(s, b->inode, b->index);
     while (r == 0 && (r = block_presence(s, b->inode, b->index, &p)) == -CV_NOT_PREPARED)
         r = block_prepare(s, b->inode, b->index); /* left memory meanwhile */
+    if (r == 0)
+        *ret = (struct worker_held){p.version, p.epoch, p.length, p.dirty};
+    return r;
+}
+
+/* ---- readers ---- */
+
+int worker_block_resolve(struct worker_request *q, uint32_t needed)
+{
+    struct rec_block *b = &q->block;
+    struct worker_held held = {0};
+    *b = q->asked;
+    int r = note_upload(q->store, b);
+    if (r < 0 || !b->epoch)
+        return r;
+    r = find_held(q->store, b, &held);
+    if (r < 0 && r != -ENODATA)
+        return r;
+    switch (worker_compare(&held, b, needed)) {
+    case HELD_NEWER: return -CV_STALE_EPOCH;
+    case HELD_LESS: return -CV_DATA_DAMAGED;
+    case HELD_CONTENT: b->version = held.version; break;
+    case HELD_BASE:
+        b->version = b->base_version;
+        b->epoch = 0;
+        break;
+    }
+    return 0;
+}
+
+uint64_t worker_block_readable(const struct worker_request *q, const struct block_presence *p)
+{
+    uint64_t readable = p->readable & (p->checked | p->open | ~p->sealed);
+    bool lacks_end = q->block.epoch && p->length < q->content; /* in the file that would look like a hole */
+    return lacks_end ? readable & bits_run(0, p->length / BLOCK_CHUNK_BYTES) : readable;
+}
+
+/* ---- writers ---- */
+
+/* A block that is too short passes: the contact tears its end. Errors: -ENODATA nothing of it is here, or only an older copy. */
+static int check_written(struct block_store *s, const struct rec_block *b)
+{
+    struct worker_held held = {0};
+    int r = find_held(s, b, &held);
     if (r < 0)
         return r;
-    if (!p.dirty && p.version >= b->version) /* uploaded since the asker got its layout */
-        return -CV_STALE_EPOCH;
-    return !p.dirty ? -CV_DATA_DAMAGED : p.version < b->min_epoch ? -ENODATA : 0;
+    enum worker_verdict verdict = worker_compare(&held, b, 0);
+    if (verdict == HELD_LESS)
+        return held.written ? -ENODATA : -CV_DATA_DAMAGED;
+    return verdict == HELD_NEWER ? -CV_STALE_EPOCH : 0;
 }
 
 /* A lost block is being written anew. It begins empty, so the contact with its length finds all of it torn. */
@@ -79,11 +132,10 @@ int worker_block_contact(struct block_store *s, const struct rec_block *b)
 
 int worker_block_contact_to_write(struct block_store *s, const struct rec_block *b, uint32_t first_bytes)
 {
-    /* Only an upload gives a base a version above 1. */
-    int r = b->base_version > 1 ? block_write_outdate(s, b->inode, b->index, b->base_version) : 0;
-    if (r < 0 || b->epoch == 0)
-        return r;
-    r = b->valid_length > b->base_length || (b->min_epoch && b->valid_length) ? check_written(s, b) : 0;
+    assert(b->epoch);
+    int r = note_upload(s, b);
+    if (r == 0 && worker_was_written(b))
+        r = check_written(s, b);
     if (r == -ENODATA) /* if there are other replicas, the writer is to go on with those */
         r = first_bytes && !b->unsettled ? begin_empty(s, b) : -CV_DATA_DAMAGED;
     if (r < 0)
@@ -92,6 +144,8 @@ int worker_block_contact_to_write(struct block_store *s, const struct rec_block 
     g.first_bytes = first_bytes;
     return block_write_begin(s, &g);
 }
+
+/* ---- content of the base ---- */
 
 int worker_block_missing(struct block_store *s, const struct rec_block *b, uint64_t chunks, uint64_t *ret)
 {

@@ -5,6 +5,7 @@
 #include <stdint.h>
 
 #include "base/uuid.h"
+#include "worker/worker_fences.h"
 #include "worker/worker_lost.h"
 #include "worker/worker_metrics.h"
 #include "worker/worker_options.h"
@@ -22,6 +23,7 @@ struct worker_core {
     struct worker_volumes *volumes;  /* any thread */
     struct worker_exports *exports;  /* any thread */
     struct worker_history *history;  /* any thread */
+    struct worker_fences *fences;    /* any thread */
     struct worker_lost lost;         /* any thread */
     struct worker_fill *fill;        /* worker_fill_want(): any thread */
     struct fill_peers *peers;        /* back loop */

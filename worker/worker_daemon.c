@@ -211,6 +211,7 @@ static int open_volumes(struct worker *w)
     worker_volumes_home(c->volumes, home);
     r = worker_history_new(&c->history) ?: worker_expiry_new(c, w->config.cluster, &w->expiry);
     r = r ?: host_copies_new(c, &c->host_copies) ?: reader_trees_new(&c->trees) ?: saved_blocks_new(c, &c->saved);
+    r = r ?: worker_fences_new(&c->fences);
     return r < 0 ? r : worker_exports_open(home, c->volumes, &c->exports);
 }
 
@@ -479,6 +480,7 @@ struct worker *worker_free(struct worker *w)
     reader_trees_free(w->core.trees);
     saved_blocks_free(w->core.saved);
     worker_lost_fini(&w->core.lost);
+    worker_fences_free(w->core.fences);
     worker_exports_free(w->core.exports);
     worker_volumes_free(w->core.volumes);
     free(w);

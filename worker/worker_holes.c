@@ -49,8 +49,6 @@ void worker_space_begin(struct worker_request *q)
         r = -EINVAL;
     if (r == 0 && (m.how < BLOCK_ALLOCATE || m.how > BLOCK_ZERO))
         r = -EOPNOTSUPP;
-    if (r == 0 && worker_is_of_former_life(q))
-        r = -CV_STALE_EPOCH;
     if (r < 0)
         return end(q, r);
     worker_change(q, space_work, space_changed);
@@ -60,9 +58,11 @@ void worker_space_begin(struct worker_request *q)
 
 static int holes_work(struct worker_request *q)
 {
-    struct block_key key = worker_block_key(&q->block);
     struct msg_block_holes_answer a = {0};
-    int r = worker_block_contact(q->store, &q->block);
+    int r = worker_block_resolve(q, q->content);
+    struct block_key key = worker_block_key(&q->block);
+    if (r == 0 && !q->block.epoch)
+        r = -EOPNOTSUPP;
     if (r == 0)
         r = block_space_find(q->store, &key, q->block.valid_length, q->offset, &a.data, &a.hole,
                              q->count ? &a.holes : NULL);

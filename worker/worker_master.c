@@ -265,7 +265,8 @@ static int drop_all(struct worker_volumes *v, void *arg)
     int r = 0;
     for (uint32_t i = 0; r >= 0 && i < lot->count; i++) {
         const struct rec_worker_drop *d = &lot->all[i];
-        r = d->saved                 ? worker_volumes_outdate(v, d->inode, d->saved)
+        r = d->fenced_to             ? 0
+            : d->saved               ? worker_volumes_outdate(v, d->inode, d->saved)
             : d->epoch == UINT64_MAX ? worker_volumes_remove(v, d->inode, BLOCK_REMOVE_DELETED)
                                      : worker_volumes_truncate(v, d->inode, d->size, d->epoch);
         done = r < 0 ? done : d->sequence;
@@ -302,6 +303,9 @@ static void drops_done(struct io_op *op, int result)
 
 static void take_drops(struct worker_master *m, const struct wire_list *list)
 {
+    rec_for_each (worker_drop, d, list) /* fences do not wait for the disks */
+        if (d.fenced_to && worker_fences_add(m->o.core->fences, d.inode, d.fenced_from, d.fenced_to) < 0)
+            return;
     if (m->drops || !list->count)
         return;
     uint32_t capacity = min(list->count, (uint32_t)DROPS_MAX);

@@ -88,13 +88,15 @@ struct worker_request {
     uint32_t tries, pauses;
 
     /* From the message. */
-    struct rec_block block;
-    uint32_t content; /* bytes of the block that are content */
+    struct rec_block asked;
+    struct rec_block block; /* the same, or after worker_block_resolve() the version that is read for it */
+    uint32_t content;       /* bytes of the block that are content */
     uint32_t offset, length, flags;
     uint32_t first, count; /* fill */
     uint64_t session;      /* of the connection */
     uint64_t have, gone;   /* open */
     uint64_t order;        /* open, release: worker_exports.h */
+    uint64_t boot;         /* write */
     uint32_t crc;          /* write */
     const uint8_t *data;   /* write: after the message, or in shared memory */
     struct worker_memory *memory;
@@ -164,16 +166,21 @@ void worker_request_done(struct worker_request *q, int error);
 /* Nobody waits any more, or nobody will when it is done. */
 bool worker_request_dead(const struct worker_request *q);
 
-/* Check the block of a request and set q->content. Errors: -EINVAL; of an unsettled block, those of the next. */
+/* Check the block of a request and set q->asked and q->content. Errors: -EINVAL; of an unsettled block, those of the next. */
 int worker_block_check(struct worker_request *q);
 /* Errors: -CV_NOT_OWNER a power cut may have taken writes to the inode, and the leader has not heard yet: use the other replicas. */
 int worker_check_interrupted(struct worker_core *c, uint64_t inode);
-/* Under a grant of an earlier incarnation: all sessions of that have ended, whoever still writes has not heard. */
-bool worker_is_of_former_life(const struct worker_request *q);
 struct block_key worker_block_key(const struct rec_block *b);
 struct block_grant worker_block_grant(const struct rec_block *b);
 
-/* First contact under the block's epoch, if there was none; nothing for blocks never written. On a file thread.
+/* For a reader of the first `needed` bytes: set q->block to the version that has the content of q->asked. That may be an older one, or the
+ * base, if nothing was written since. It changes no block. On a file thread.
+ * Errors: -CV_DATA_DAMAGED the content should be here and is not; -CV_STALE_EPOCH the reader's layout is old. */
+int worker_block_resolve(struct worker_request *q, uint32_t needed);
+/* The chunks that a client of this host may read in place. */
+uint64_t worker_block_readable(const struct worker_request *q, const struct block_presence *p);
+
+/* For writers and repairs: first contact under the block's epoch, if there was none. It cuts the block to valid_length. On a file thread.
  * Errors: -CV_DATA_DAMAGED its content should be here and is not; -CV_STALE_EPOCH; -CV_BUSY; -CV_NO_SPACE. */
 int worker_block_contact(struct block_store *s, const struct rec_block *b);
 int worker_block_contact_to_write(struct block_store *s, const struct rec_block *b,

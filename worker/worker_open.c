@@ -19,7 +19,7 @@ static void describe(const struct worker_request *q, uint64_t file, uint64_t fd_
 {
     const struct block_presence *p = &q->presence;
     uint32_t length = min(p->length, q->content);
-    uint64_t readable = p->readable & (p->checked | p->open | ~p->sealed);
+    uint64_t readable = worker_block_readable(q, p);
     *ret = (struct msg_block_open_answer){.file = file,
                                           .fd_offset = fd_offset,
                                           .length = length,
@@ -125,7 +125,9 @@ static bool may_give(const struct worker_request *q)
 static int open_work(struct worker_request *q)
 {
     q->export.fd = close_fd(q->export.fd);
-    int r = may_give(q) ? worker_block_contact(q->store, &q->block) : -EOPNOTSUPP;
+    int r = may_give(q) ? worker_block_resolve(q, 0) : -EOPNOTSUPP;
+    if (r == 0 && q->asked.epoch && !q->block.epoch) /* the first write may put the block into another file */
+        r = -EOPNOTSUPP;
     if (r == 0)
         r = hold_verified_file(q);
     if (r < 0)
@@ -185,13 +187,12 @@ static void opened(struct worker_request *q, int r)
     rpc_answer_fds(q->rpc, 0, msg_block_open_answer_desc(), &a, fds, both ? 2 : 1, &q->release);
 }
 
-/* A written block that is shorter than its asker says has lost its end in a power cut. The contact has to note that first. */
 static bool is_open_already(struct worker_request *q)
 {
     const struct block_presence *p = &q->presence;
     return q->have && !q->gone && !(q->flags & BLOCK_GENERATIONS_WANTED) && worker_request_route(q, false) == 0 &&
            may_give(q) && look(q) == 0 && !unwatched(q) && p->file_id == q->have && !p->packed &&
-           p->length >= q->block.valid_length && worker_exports_has(q->net->core->exports, q->session, q->have);
+           worker_exports_has(q->net->core->exports, q->session, q->have);
 }
 
 int worker_open_allowed(const struct worker_request *q)

@@ -218,7 +218,8 @@ static int overlay_work(struct worker_request *q)
         at = r > 0 ? at + (uint32_t)r : end; /* one that ends early does so before what is damaged */
     }
     q->buffer_crc = crc32c(0, q->buffer, q->length);
-    return 0;
+    /* If a writer has brought a new version meanwhile, written chunks looked absent. */
+    return q->block.epoch ? worker_block_missing_prepared(q->store, &q->block, 0, &q->missing) : 0;
 }
 
 static void direct_done(struct worker_request *q, int r)
@@ -270,12 +271,12 @@ static void filled(struct worker_request *q, int r)
 
 /* ---- finding it ------------------------------------------------------------------------------------------------- */
 
-/* On a file thread: contact, load, verify; then what is still missing. */
+/* On a file thread: resolve, load, verify; then what is still missing. */
 static int find_work(struct worker_request *q)
 {
+    int r = worker_block_resolve(q, q->offset + q->length);
     struct block_key key = worker_block_key(&q->block);
     uint64_t chunks = worker_chunks(q->offset, q->length);
-    int r = worker_block_contact(q->store, &q->block);
     if (q->flags & BLOCK_VERIFY)
         for (uint64_t left = chunks; r == 0 && left; left &= left - 1) {
             r = block_read_verify(q->store, &key, (uint32_t)__builtin_ctzll(left));
@@ -322,7 +323,7 @@ static void read_on(struct worker_request *q)
             : block_read_begin(q->store, &key, q->offset, q->length,
                                (units ? BLOCK_READ_UNCHECKED : 0) | (q->counted ? BLOCK_READ_UNCOUNTED : 0), &q->read);
     q->counted |= r == 0;
-    if (r == -ENODATA && q->block.epoch == 0) { /* the common miss */
+    if (r == -ENODATA && q->asked.epoch == 0) { /* the common miss */
         r = worker_block_missing(q->store, &q->block, worker_chunks(q->offset, q->length), &q->missing);
         if (r == 0 && q->missing)
             return go_on(q, 0);
@@ -334,7 +335,7 @@ static void read_on(struct worker_request *q)
         return fail(q, r);
     if (q->read.length == q->length)
         return units ? send_units(q) : copy(q);
-    /* Why no more? Not readable yet, longer than what is here (contact says what became of the rest), or torn. */
+    /* Why no more? Not readable yet, longer than what is here, or torn. */
     uint32_t at = q->offset + q->read.length;
     end_read(q);
     r = block_read_begin(q->store, &key, at, 1, BLOCK_READ_UNCHECKED | BLOCK_READ_UNCOUNTED, &q->read);

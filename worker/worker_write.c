@@ -42,15 +42,35 @@ static int spill(struct worker_request *q, int r, uint32_t bytes)
     return r ?: -CV_BUSY;
 }
 
-/* More may have been acknowledged since the request set out. If a volume has lost that, it must be torn, not become a hole. */
+/* For requests that name no boot. More may have been acknowledged since they set out. If a volume has lost that, it must be torn. */
 static void learn_length(struct worker_request *q)
 {
     uint32_t length = worker_volumes_length_at_failure(q->net->core->volumes, &q->block);
     q->block.valid_length = max(q->block.valid_length, min(length, q->offset));
 }
 
+/* The writer's session has ended, and it has not heard. So have all sessions of an earlier incarnation. */
+static bool is_fenced(const struct worker_request *q)
+{
+    const struct worker_core *c = q->net->core;
+    uint32_t incarnation = c->incarnation;
+    return (incarnation > 1 && q->block.epoch < (incarnation - 1ull) * INCARNATION_STEP) ||
+           worker_fences_has(c->fences, q->block.inode, q->block.epoch);
+}
+
+/* A volume has failed since the write set out. Only the writer knows whether the gap before it is a hole. */
+static bool may_hide_loss(const struct worker_request *q)
+{
+    return q->boot && q->offset > q->asked.valid_length &&
+           q->boot != worker_volumes_boot(q->net->core->volumes, q->block.inode);
+}
+
 static int change_work(struct worker_request *q)
 {
+    if (is_fenced(q))
+        return -CV_STALE_EPOCH;
+    if (may_hide_loss(q))
+        return -CV_WRITES_LOST;
     learn_length(q);
     int r = q->change(q);
     /* The file may have been uploaded to make room for this. Only an upload gives a base a version above 1. */
@@ -177,12 +197,6 @@ static int find_data(struct worker_request *q, const struct msg_block_write *m)
     return 0;
 }
 
-bool worker_is_of_former_life(const struct worker_request *q)
-{
-    uint32_t incarnation = q->net->core->incarnation;
-    return incarnation > 1 && q->block.epoch < (incarnation - 1ull) * INCARNATION_STEP;
-}
-
 void worker_write_begin(struct worker_request *q)
 {
     struct msg_block_write m;
@@ -191,6 +205,7 @@ void worker_write_begin(struct worker_request *q)
         q->block = m.block;
         q->offset = m.offset;
         q->crc = m.crc;
+        q->boot = m.boot;
         r = find_data(q, &m);
     }
     if (r == 0)
@@ -198,11 +213,9 @@ void worker_write_begin(struct worker_request *q)
     if (r == 0 && (q->block.epoch == 0 || q->length == 0 || q->offset >= q->block.block_bytes ||
                    q->length > q->block.block_bytes - q->offset))
         r = -EINVAL;
-    if (r == 0 && worker_is_of_former_life(q))
-        r = -CV_STALE_EPOCH;
     if (r < 0)
         return end(q, r);
-    if (!m.whole || q->offset || q->length > BLOCK_PACKED_MAX || !q->net->core->bundles)
+    if (!m.whole || q->offset || q->length > BLOCK_PACKED_MAX || !q->net->core->bundles || is_fenced(q))
         worker_change(q, write_work, written);
     else if (crc32c(0, q->data, q->length) != q->crc)
         end(q, -CV_BAD_CHECKSUM);
@@ -241,6 +254,14 @@ void worker_memory_begin(struct worker_request *q)
 
 /* ---- to the disk ------------------------------------------------------------------------------------------------ */
 
+static int confirm_block(struct worker_volumes *v, uint64_t inode, const struct rec_synced_block *b)
+{
+    struct worker_route *route cleanup(worker_route_release_p) = NULL;
+    const struct block_key key = {.inode = inode, .index = b->index, .version = b->version};
+    int r = worker_route_take(v, &(struct rec_block){.inode = inode, .index = b->index}, ROUTE_LOOK, true, &route);
+    return r < 0 ? r : block_write_confirm(worker_route_store(route), &key, b->from, b->length);
+}
+
 static int sync_work(struct worker_request *q)
 {
     struct worker_volumes *volumes = q->net->core->volumes;
@@ -248,7 +269,12 @@ static int sync_work(struct worker_request *q)
     int r = msg_block_sync_decode(q->rpc->body, q->rpc->header.body_len, &m);
     if (r == 0 && m.replicated)
         r = worker_check_interrupted(q->net->core, m.inode);
-    return r ?: worker_volumes_confirm(volumes, m.inode, m.boot);
+    r = r ?: worker_volumes_confirm(volumes, m.inode, m.boot);
+    if (r < 0)
+        return r;
+    rec_for_each (synced_block, b, &m.blocks)
+        r = r ?: confirm_block(volumes, m.inode, &b);
+    return r;
 }
 
 void worker_sync_begin(struct worker_request *q)
@@ -269,10 +295,10 @@ static uint64_t fill_chunks(const struct worker_request *q)
 /* Verify what is here; what is missing then is to be fetched. */
 static int fill_work(struct worker_request *q)
 {
+    int r = worker_block_resolve(q, 0);
     struct block_key key = worker_block_key(&q->block);
     uint64_t chunks = fill_chunks(q);
     q->missing = 0;
-    int r = worker_block_contact(q->store, &q->block);
     if (r < 0 || !chunks)
         return r;
     uint32_t first = (uint32_t)__builtin_ctzll(chunks) * BLOCK_CHUNK_BYTES;
@@ -300,7 +326,7 @@ static void answer_fill(struct worker_request *q)
     int r = block_presence(q->store, q->block.inode, q->block.index, &p);
     struct msg_block_fill_answer a = {.filled = q->fetched, .missed = worker_request_missed(q)};
     if (r == 0 && p.version == q->block.version) {
-        a.readable = p.readable & (p.checked | p.open | ~p.sealed);
+        a.readable = worker_block_readable(q, &p);
         a.length = min(p.length, q->content);
     }
     worker_request_end(q, 0, msg_block_fill_answer_desc(), &a);

@@ -394,6 +394,13 @@ void master_workers_saved(struct master_workers *w, uint64_t inode, uint64_t bas
     push_to_all(w, (struct rec_worker_drop){.inode = inode, .size = INT64_MAX, .saved = base_version});
 }
 
+/* So is this. */
+void master_workers_fence(struct master_workers *w, uint64_t inode, uint64_t from_epoch, uint64_t to_epoch)
+{
+    push_to_all(w, (struct rec_worker_drop){
+                       .inode = inode, .size = INT64_MAX, .fenced_from = from_epoch, .fenced_to = to_epoch});
+}
+
 /* ---- heartbeats --------------------------------------------------------------------------------------------------------- */
 
 /* It compares the times of files with its own clock. */

@@ -82,6 +82,7 @@ uint64_t master_workers_version(struct master_workers *w, uint64_t now_ns);
 void master_workers_drop(struct master_workers *w, uint64_t inode, uint64_t size, uint64_t epoch);
 /* Committed: the store has the written blocks of the inode that are older than base_version. */
 void master_workers_saved(struct master_workers *w, uint64_t inode, uint64_t base_version);
+void master_workers_fence(struct master_workers *w, uint64_t inode, uint64_t from_epoch, uint64_t to_epoch);
 
 /* Up to max workers for a block, best first: those that are in and up and have room; near (if it is one of them) before
  * the others. Returns how many, 0: nobody takes data, or fewer than max do and another one is awaited. */

@@ -231,7 +231,7 @@ static void grant_put_row(struct grant *g, uint32_t k)
     extent_note(g->u, &g->inode, row);
 }
 
-static void grant_put(struct grant *g, struct handle *h, uint64_t from)
+static void grant_put(struct grant *g)
 {
     struct run *u = g->u;
     struct meta_inode *i = &g->inode;
@@ -248,10 +248,6 @@ static void grant_put(struct grant *g, struct handle *h, uint64_t from)
     put_inode(u, i);
     put_op(u, REDO_write_grant, i->id, u->q->message.write_grant.first_block, i->epoch);
     handle_end_grants(&u->m->sessions, i->id, u->q->caller.session);
-    if (!h)
-        return;
-    h->granted = from ? from : i->epoch;
-    h->granted_to = i->epoch;
 }
 
 static int grant_answer(struct grant *g)
@@ -319,7 +315,11 @@ int op_write_grant(struct run *u)
             r = put_reserve(u, g.fresh + 1, PUT_INODE_BYTES + (uint64_t)g.fresh * EXTENT_BYTES);
         if (r < 0)
             return r;
-        grant_put(&g, h, from);
+        grant_put(&g);
+    }
+    if (h) { /* also if no row has changed: the end of a copy may have given one of them a later epoch */
+        h->granted = from ?: g.inode.epoch;
+        h->granted_to = g.inode.epoch;
     }
     u->result.inode = msg->inode;
     u->result.other = g.inode.epoch;
@@ -368,7 +368,7 @@ static int fence_rows(struct run *u, const struct meta_inode *i, bool put, uint3
     return r == -ENODATA ? 0 : r;
 }
 
-/* What it still writes is refused from the first contact of anybody else on. */
+/* The new epoch refuses what it still commits. Workers of 0.3, which know no fences, learn it from readers. */
 int inner_fence(struct run *u)
 {
     struct meta_inode i;

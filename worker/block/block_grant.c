@@ -90,7 +90,7 @@ static struct block_change plan_begin(const struct block *b, const struct block_
         x.gone = whole < 64 ? ~0ull << whole & b->present : 0;
         x.base_length = min(x.base_length, length);
         x.opened = block_change_short_tail(b, length); /* what is left of this chunk no longer matches its CRC */
-        if ((b->open | x.opened) & ~x.gone) /* allocate nothing ahead: a reader may bring the cut to a full store */
+        if ((b->open | x.opened) & ~x.gone)            /* allocate nothing ahead: a cut must work in a full store */
             x.allocated = (length + BLOCK_PAGE - 1) / BLOCK_PAGE * BLOCK_PAGE;
     } else if (length > b->length) {
         if (!x.all_clean) { /* acknowledged by us, committed, and gone with the power */
@@ -151,7 +151,7 @@ static bool builds_on_missing_file(struct block_store *s, const struct block *b,
     return missing && g->place.length > g->base_length;
 }
 
-/* The content stays where it is. Readers bring new epochs too, and they must not need room. */
+/* The content stays where it is. Repairs bring new epochs too, and they must not need room. */
 static int renew_bundled(struct block_store *s, struct block *b, const struct block_grant *g)
 {
     const struct block after = {
@@ -225,6 +225,25 @@ int block_write_begin(struct block_store *s, const struct block_grant *g)
     r = begin(s, b, g);
     block_give_back(s, b);
     return r;
+}
+
+int block_write_cut(struct block_store *s, uint64_t inode, uint32_t index, uint64_t epoch, uint32_t length)
+{
+    struct block *b;
+    int r = block_take(s, inode, index, &b);
+    if (r < 0)
+        return r;
+    pthread_mutex_lock(&s->lock);
+    bool cuts = b->exists && block_dirty(b) && !b->packed && b->file && !b->file->missing && b->length > length &&
+                b->epoch < epoch && b->epoch / INCARNATION_STEP == epoch / INCARNATION_STEP;
+    const struct block_grant g = {.key = {.inode = inode, .index = index, .version = b->version},
+                                  .epoch = epoch,
+                                  .place = {.block_bytes = cuts ? 1u << b->file->shift : 0, .length = length},
+                                  .base_version = b->base_version};
+    pthread_mutex_unlock(&s->lock);
+    r = cuts ? begin(s, b, &g) : 0;
+    block_give_back(s, b);
+    return r == -CV_NO_SPACE || r == -CV_DATA_DAMAGED ? 0 : r; /* nobody reads the rest, and the next writer cuts it */
 }
 
 /* ---- CRCs for what was written ---- */
@@ -319,7 +338,8 @@ static int seal_chunks(struct block_store *s, struct block *b)
     return 0;
 }
 
-/* Claim the block of this version and epoch, with no writer in it. Errors: -CV_STALE_EPOCH, -ENODATA. */
+/* Claim the block of this version, with no writer in it. An epoch under which nobody wrote may not have reached us.
+ * Errors: -CV_STALE_EPOCH, -ENODATA. */
 static int take_written(struct block_store *s, const struct block_key *key, uint64_t epoch, struct block **ret)
 {
     struct block *b;
@@ -329,10 +349,10 @@ static int take_written(struct block_store *s, const struct block_key *key, uint
     pthread_mutex_lock(&s->lock);
     while (b->writers)
         pthread_cond_wait(&s->changed, &s->lock);
-    r = b->lost                                                      ? -CV_DATA_DAMAGED
-        : !b->exists                                                 ? -ENODATA
-        : b->version != key->version || (epoch && b->epoch != epoch) ? -CV_STALE_EPOCH
-                                                                     : 0;
+    r = b->lost                                                     ? -CV_DATA_DAMAGED
+        : !b->exists                                                ? -ENODATA
+        : b->version != key->version || (epoch && b->epoch > epoch) ? -CV_STALE_EPOCH
+                                                                    : 0;
     pthread_mutex_unlock(&s->lock);
     if (r < 0)
         block_give_back(s, b);

@@ -38,6 +38,7 @@ int block_presence(struct block_store *s, uint64_t inode, uint32_t index, struct
         const struct block_stretches torn = torn_of(s, b);
         *ret = (struct block_presence){
             .version = b->version,
+            .epoch = b->epoch,
             .file_id = b->file ? b->file->id : 0,
             .length = b->length,
             .readable = ((b->present & ~b->damaged) | block_zero_chunks(b)) & ~block_stretches_chunks(&torn),

@@ -152,6 +152,9 @@ int block_store_truncate(struct block_store *s, uint64_t inode, uint64_t size, u
     struct cut c = {.size = size, .epoch = epoch, .shift = f->exists ? f->shift : 26};
     bool lost = f->exists && f->lost;
     r = lost ? 0 : each_block(s, inode, cut_block, &c);
+    const uint32_t inside = (uint32_t)(size & ((1u << c.shift) - 1));
+    if (r == 0 && f->exists && !lost && inside && size >> c.shift <= UINT32_MAX)
+        r = block_write_cut(s, inode, (uint32_t)(size >> c.shift), epoch, inside);
     block_file_unhold(s, f);
     return lost && size == 0 ? block_store_remove(s, inode, BLOCK_REMOVE_ALL) : r;
 }

@@ -194,8 +194,8 @@ enum block_remove_what { BLOCK_REMOVE_ALL, BLOCK_REMOVE_CLEAN, BLOCK_REMOVE_DELE
 int block_store_remove(struct block_store *s, uint64_t inode, enum block_remove_what what);
 
 /* The inode was cut to size under this epoch (committed): forget its blocks that begin at or after size, written data
- * too, unless they were granted anew since (a higher epoch). The block the end lies in is left alone: what comes with its
- * next contact cuts it. Descriptors that are out see zeros. BLOCKING. Errors: -CV_BUSY as block_store_remove(), or being read. */
+ * too, unless they were granted anew since (a higher epoch). A written block in which the end lies
+ * is cut there. Descriptors that are out see zeros. BLOCKING. Errors: -CV_BUSY as block_store_remove(), or being read. */
 int block_store_truncate(struct block_store *s, uint64_t inode, uint64_t size, uint64_t epoch);
 
 /* Forget one block, written data too, if it still is what it was said to be. BLOCKING. Errors: -ESTALE it is not;
@@ -240,7 +240,7 @@ int block_store_usage(struct block_store *s, uint64_t inode, uint32_t index,
 
 /* Bit c of each word stands for chunk c of the block. In an exported file only damage takes bits from readable. */
 struct block_presence {
-    uint64_t version;
+    uint64_t version, epoch;
     uint64_t file_id;  /* of its file; a different one later means the file was replaced. 0: none */
     uint32_t length;   /* bytes of the block known here */
     uint64_t readable; /* sealed or open, or known to be zeros: bytes are at their place */
@@ -471,6 +471,13 @@ int block_space_find(struct block_store *s, const struct block_key *key, uint32_
 /* Everything written to this inode so far survives a power cut when this returns 0. Errors: -CV_BUSY it was cut again and again
  * meanwhile: ask again. BLOCKING. */
 int block_write_sync(struct block_store *s, uint64_t inode);
+
+/* Does the store have bytes [from, length) of the block, in key's version or a later one? BLOCKING. Errors: -ENODATA no. */
+int block_write_confirm(struct block_store *s, const struct block_key *key, uint32_t from, uint32_t length);
+
+/* The master has cut the block to this length under this epoch. Does nothing unless it is written, longer, and of an older epoch.
+ * BLOCKING. Errors: -CV_BUSY. */
+int block_write_cut(struct block_store *s, uint64_t inode, uint32_t index, uint64_t epoch, uint32_t length);
 
 /* Give the open chunks of a block their CRCs (before an upload, or when writing paused): synced first. BLOCKING.
  * Errors: -CV_STALE_EPOCH the block moved on; -CV_BUSY it is being written. */

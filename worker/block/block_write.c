@@ -210,3 +210,18 @@ int block_write_sync(struct block_store *s, uint64_t inode)
     block_file_unhold(s, f);
     return r == 0 && has_rows ? block_store_sync_index(s) : r;
 }
+
+int block_write_confirm(struct block_store *s, const struct block_key *key, uint32_t from, uint32_t length)
+{
+    struct block *b;
+    struct block_stretch torn;
+    int r = block_hold(s, key->inode, key->index, &b);
+    if (r < 0)
+        return r;
+    pthread_mutex_lock(&s->lock);
+    bool has = b->exists && !b->lost && b->version >= key->version && b->length >= length &&
+               !(from < length && block_stretches_find(&b->torn, from, length, &torn));
+    block_unhold_locked(s, b);
+    pthread_mutex_unlock(&s->lock);
+    return has ? 0 : -ENODATA;
+}

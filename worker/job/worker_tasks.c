@@ -76,8 +76,8 @@ static int verify_work(struct worker_request *q)
     const struct block_key key = worker_block_key(&q->block);
     if (r == 0)
         saved_blocks_adopt(q->net->core->saved, q->store, &key);
-    r = r ? r : worker_block_contact(q->store, &q->block);
-    r = r ? r : worker_block_missing_prepared(q->store, &q->block, chunks, &a.missing);
+    r = r ? r : worker_block_resolve(q, min((m.first + m.count) * BLOCK_CHUNK_BYTES, q->content));
+    r = r || !chunks ? r : worker_block_missing_prepared(q->store, &q->block, chunks, &a.missing);
     r = r ? r : verify_chunks(q, chunks, m.deep, &a);
     return r ? r : msg_block_verify_answer_encode(&a, &q->out);
 }

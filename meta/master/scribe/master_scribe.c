@@ -176,6 +176,8 @@ static void on_effect(void *arg, const struct meta_effect *e)
         master_workers_drop(s->o.workers, e->inode, e->a, e->epoch);
     else if (e->kind == META_EFFECT_SAVED && s->o.workers)
         master_workers_saved(s->o.workers, e->inode, e->a);
+    else if (e->kind == META_EFFECT_FENCED && s->o.workers)
+        master_workers_fence(s->o.workers, e->inode, e->a, e->epoch);
     else if (e->kind == META_EFFECT_WRITEBACK)
         s->core->writeback_news++;
     else if (e->kind == META_EFFECT_WORKERS && s->o.workers)

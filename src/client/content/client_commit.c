@@ -69,6 +69,7 @@ static void take_commit(struct commit *c, const struct msg_write_commit_answer *
         struct client_extent *e = client_extent_find(in, c->lengths[i].block);
         if (e && e->version == c->lengths[i].version && e->epoch == c->lengths[i].epoch) {
             e->committed = max(e->committed, c->lengths[i].valid_length);
+            e->valid = max(e->valid, e->committed);
             e->counted = false;
             e->unsettled |= c->lengths[i].unsettled && e->replica_count > 1;
             e->failed &= !c->lengths[i].unsettled;

@@ -124,6 +124,8 @@ void client_io_start(struct curvine *cv, struct curvine_request *q)
 
 static void advance(struct client_inode *in)
 {
+    client_writer_check(in);
+    client_pieces_check(in);
     client_inode_ref(in);
     if (in->writer.noted_dirty && !client_inode_uncommitted(in))
         client_files_note(in);

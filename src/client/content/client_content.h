@@ -256,6 +256,8 @@ bool client_extent_taken(const struct client_inode *in, const struct client_exte
                          bool granted);
 int client_extent_put(struct client_inode *in, const struct rec_extent *e, bool granted);
 void client_extents_end_grants(struct client_inode *in); /* the next write of each block asks the master */
+/* Would a worker that lacks the block see from a request that it has lost it? e may be NULL. */
+bool client_extent_shows_past(const struct client_inode *in, const struct client_extent *e);
 bool client_extent_has(const struct client_extent *e, uint64_t worker);
 /* Under the lock, or on the loop. */
 bool client_extent_reads_from(const struct client_extent *e, uint64_t worker);
@@ -505,6 +507,7 @@ int client_piece_of_data(struct client_io *io, uint64_t at, const uint8_t *data,
 int client_piece_of_space(struct client_io *io, uint64_t at, uint64_t n, enum block_space how, uint32_t *ret);
 void client_pieces_send(struct client_inode *in);
 void client_pieces_cancel(struct client_io *io);
+void client_pieces_check(const struct client_inode *in); /* asserts what holds between two steps */
 bool client_pieces_under_way(const struct client_inode *in);
 /* Would a commit of e cover a write that some replicas may have and others not? */
 bool client_pieces_unsettle(const struct client_inode *in, const struct client_extent *e);
@@ -523,6 +526,7 @@ struct client_touched *client_touched_find(struct client_inode *in, uint64_t wor
 int client_touch(struct client_inode *in, uint64_t worker, uint64_t boot, enum client_unsynced why);
 /* The file was opened with this layout. fsync covers what any descriptor wrote before, as `cp a b; sync b` expects. */
 void client_touch_earlier(struct client_inode *in, const struct rec_layout *l);
+void client_writer_check(const struct client_inode *in);                /* asserts what holds between two steps */
 bool client_write_idle(const struct client_inode *in, uint64_t before); /* nothing submitted before is in flight */
 void client_convert(struct client_inode *in, uint64_t deadline_ns);     /* the inline content goes to block 0 */
 void client_flush(struct client_io *io);                                /* FLUSH, FSYNC, RELEASE */

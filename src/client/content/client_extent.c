@@ -55,6 +55,11 @@ bool client_extent_has(const struct client_extent *e, uint64_t worker)
     return false;
 }
 
+bool client_extent_shows_past(const struct client_inode *in, const struct client_extent *e)
+{
+    return e && e->valid && (e->min_epoch || e->valid > client_base_length(in, e->block));
+}
+
 bool client_extent_reads_from(const struct client_extent *e, uint64_t worker)
 {
     return e->unsettled ? e->replicas[0] == worker : client_extent_has(e, worker);

@@ -6,6 +6,9 @@
  *      FSYNC     drain -> block_sync at all workers with written data -> commit -> a majority of the masters has it
  *      RELEASE   drain -> commit that closes the handle, or close
  *
+ * A sync names the blocks that we wrote, and a worker that has less refuses. A truncation, an upload or a repair may explain that. So
+ * the writes count as lost only if a fresh layout has the same epochs.
+ *
  * Workers that do not confirm a sync are marked stale. If the master refuses that, since some block has no other replica, they are
  * asked again until the deadline.
  */
@@ -16,11 +19,13 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/hash.h"
 #include "client/client_open_cache.h"
 #include "client/content/client_content.h"
 
 #define SYNC_AGAIN_MS 50
-#define MARK_MS       4000 /* longer than a lease; the worker may be back before a master is */
+#define NAMED_MAX     16384 /* blocks in one message */
+#define MARK_MS       4000  /* longer than a lease; the worker may be back before a master is */
 
 enum flush_state { FLUSH_DRAIN, FLUSH_SYNC, FLUSH_COMMIT, FLUSH_COMMITTED, FLUSH_DURABLE, FLUSH_CLOSE };
 
@@ -35,6 +40,9 @@ struct client_sync {
         struct loop_timer timer;
         struct client_sync *sync;
         uint64_t worker, boot, sent_ns;
+        uint32_t first, end;     /* the message names the blocks between these */
+        bool more;               /* another one follows */
+        uint64_t named, refused; /* hashes of their epochs, and of those that the worker refused; 0: none */
         enum client_unsynced why;
         int result;
     } calls[];
@@ -47,7 +55,7 @@ static void sync_finish(struct client_sync *y)
 {
     struct client_io *io = y->io;
     struct client_inode *in = y->in;
-    bool all = true;
+    bool all = true, retried = false;
     for (unsigned i = 0; i < y->count; i++) {
         const struct sync_call *s = &y->calls[i];
         struct client_touched *t = client_touched_find(in, s->worker);
@@ -60,11 +68,15 @@ static void sync_finish(struct client_sync *y)
             client_error(in, s->result);
             continue;
         }
+        retried = true;
         t->boot = s->boot ?: t->boot; /* still to be done, also if more was written meanwhile */
         t->unsynced = max(t->unsynced, s->why);
     }
-    for (uint32_t i = 0; all && i < in->layout.extent_count; i++)
-        in->layout.extents[i].syncing = 0;
+    for (uint32_t i = 0; !retried && i < in->layout.extent_count; i++) {
+        struct client_extent *e = &in->layout.extents[i];
+        e->syncing = 0;
+        e->synced_length = all ? e->synced_length : e->valid; /* a loss is reported once */
+    }
     in->writer.inherited &= !all;
     free(y);
     in->writer.sync = NULL;
@@ -147,12 +159,32 @@ static void sync_ended(struct client_sync *y)
         sync_finish(y);
 }
 
+/* The worker has less than we named. Returns whether it is asked again after the master. */
+static bool doubts_refusal(struct sync_call *s)
+{
+    struct client_inode *in = s->sync->in;
+    if (s->refused == s->named || !may_try_again(s, -CV_BUSY))
+        return false;
+    s->refused = s->named;
+    in->layout.generation++;
+    client_layout_expire(in);
+    try_again(s, 0);
+    return true;
+}
+
 static void on_sync(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct sync_call *s = container_of(call, struct sync_call, rpc);
     const struct client_sync *y = s->sync;
     loop_timer_stop(y->in->cv->loop, &s->timer);
     result = result == -CV_CANCELLED ? -CV_UNREACHABLE : result; /* for its silence */
+    if (result == -ENODATA && doubts_refusal(s))
+        return;
+    result = result == -ENODATA ? -CV_WRITES_LOST : result;
+    if (result == 0 && f && s->more) {
+        s->first = s->end;
+        return try_again(s, 0);
+    }
     bool patient = result == -CV_BUSY && clock_ns() < y->began_ns + CLIENT_WRITE_SILENT_MS * NS_PER_MS;
     if (may_try_again(s, result) && (patient || !y->in->layout.marks))
         return try_again(s, SYNC_AGAIN_MS);
@@ -182,6 +214,27 @@ static bool is_excused(const struct sync_call *s, const struct client_worker *w)
     return !w->in || (s->why == UNSYNCED_PERHAPS && !w->up);
 }
 
+/* Returns their number. Errors: -ENOMEM. */
+static int name_blocks(struct sync_call *s, struct buf *list)
+{
+    const struct client_inode *in = s->sync->in;
+    const struct client_extent *e = client_extent_from(in, s->first);
+    int count = 0;
+    s->named = 0;
+    for (; e && e < in->layout.extents + in->layout.extent_count && count < NAMED_MAX; e++) {
+        if (!e->syncing || !client_extent_has(e, s->worker) || !client_extent_shows_past(in, e))
+            continue;
+        if (rec_synced_block_append(list,
+                                    &(struct rec_synced_block){e->block, e->min_epoch, e->synced_length, e->valid}) < 0)
+            return -ENOMEM;
+        s->named = hash_u64(s->named + e->epoch) | 1;
+        s->end = e->block + 1;
+        count++;
+    }
+    s->more = count == NAMED_MAX;
+    return count;
+}
+
 static void sync_send(struct sync_call *s)
 {
     struct client_inode *in = s->sync->in;
@@ -191,7 +244,15 @@ static void sync_send(struct sync_call *s)
     struct rpc_client *conn = w ? client_worker_conn(w, false) : NULL;
     if (!conn)
         return on_sync(&s->rpc, -CV_NO_WORKER, NULL);
-    struct msg_block_sync m = {.inode = in->inode, .boot = s->boot, .replicated = in->layout.replicated};
+    if (s->refused && !client_layout_ready(in, s->end - 1) && may_try_again(s, -CV_BUSY)) {
+        client_layout_want(in, s->end - 1, s->sync->deadline_ns);
+        return try_again(s, SYNC_AGAIN_MS);
+    }
+    struct buf blocks cleanup(buf_fini) = {0};
+    int count = name_blocks(s, &blocks);
+    if (count < 0)
+        return on_sync(&s->rpc, count, NULL);
+    const struct msg_block_sync m = {in->inode, s->boot, in->layout.replicated, wire_list_of(&blocks, (uint32_t)count)};
     uint64_t until_ns = s->sync->deadline_ns;
     s->rpc.done = on_sync;
     s->sent_ns = clock_ns();

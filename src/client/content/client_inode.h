@@ -27,7 +27,8 @@ struct client_extent {
     bool overwrites; /* the next grant is to say that they will */
     bool renews; /* the next grant is to bring a new epoch, since `late` may have a write of the bytes that come next */
     bool failed; /* a piece of ours has ended with an error, and the master does not know that they may */
-    uint32_t holes, sent; /* bytes below valid that are not allocated; what was sent ends there */
+    uint32_t holes, sent;   /* bytes below valid that are not allocated; what was sent ends there */
+    uint32_t synced_length; /* what follows it was added since the last fsync */
     uint64_t version, epoch;
     uint64_t min_epoch; /* the version of the last write that is known to have been acknowledged */
     uint64_t unsynced,
@@ -202,6 +203,7 @@ struct client_writer {
     struct client_master_call *grant_call;
     struct client_touched {
         uint64_t worker, boot; /* of the first write that is not synced; 0: not known */
+        uint64_t last_boot;    /* of the latest write */
         enum client_unsynced unsynced;
     } * touched; /* every worker known to have written data of the file */
     unsigned touched_count;

@@ -351,6 +351,7 @@ static void piece_end(struct client_piece *p, int result)
         pthread_rwlock_wrlock(&in->lock);
         if (e && e->version == p->version) {
             e->min_epoch = p->version;
+            e->synced_length = e->unsynced || e->syncing ? min(e->synced_length, e->valid) : e->valid;
             e->unsynced = e->unsynced ?: p->version;
         }
         if (e && p->how != BLOCK_PUNCH) {
@@ -546,6 +547,11 @@ static void on_sent(struct rpc_call *call, int result, const struct rpc_frame *f
     if (!f && result != -CV_UNREACHABLE && result != -CV_BUSY) /* those were never sent */
         note_late(s);
     result = result_of(p, result);
+    struct client_touched *t = result == -CV_WRITES_LOST ? client_touched_find(p->in, s->replica) : NULL;
+    if (t) { /* it goes again, with the length that is acknowledged by then */
+        t->last_boot = 0;
+        result = -CV_BUSY;
+    }
     client_shared_give_back(&s->slot, f != NULL);
     if (!f && p->io && p->io->slot)
         p->io->slot->unanswered = true;
@@ -585,14 +591,18 @@ static int send_to(struct client_piece *p, struct piece_send *s, struct client_w
     struct rpc_client *conn = w ? client_worker_conn(w, false) : NULL;
     if (!conn)
         return -CV_NO_WORKER;
-    struct msg_block_write m = {.offset = p->offset, .whole = p->io && p->io->whole};
+    const struct client_touched *t = client_touched_find(p->in, w->id);
+    struct msg_block_write m = {.offset = p->offset, .whole = p->io && p->io->whole, .boot = t ? t->last_boot : 0};
     client_block_desc(p->in, p->block, &m.block);
     s->piece = p;
     s->boot = s->worker == w ? s->boot : 0;
     s->worker = w;
     s->rpc.done = p->syncing ? on_synced : on_sent;
     if (p->syncing) {
-        const struct msg_block_sync sync = {.inode = p->in->inode, .boot = s->boot};
+        struct buf named cleanup(buf_fini) = {0};
+        if (rec_synced_block_append(&named, &(struct rec_synced_block){.version = p->version, .length = p->n}) < 0)
+            return -ENOMEM;
+        const struct msg_block_sync sync = {.inode = p->in->inode, .boot = s->boot, .blocks = wire_list_of(&named, 1)};
         p->outstanding++;
         rpc_client_call(conn, &s->rpc, MSG_block_sync, msg_block_sync_desc(), &sync, deadline_ns);
         return 0;
@@ -626,6 +636,7 @@ static void send_piece(struct client_piece *p, struct client_extent *e)
 {
     struct client_inode *in = p->in;
     struct curvine *cv = in->cv;
+    assert(p->state == PIECE_NEW && e->granted && !e->renews);
     p->state = PIECE_SENT;
     p->syncing &= p->epoch == e->epoch; /* a new grant starts with an empty block */
     p->version = e->version;
@@ -665,16 +676,10 @@ static void send_piece(struct client_piece *p, struct client_extent *e)
     }
 }
 
-/* Would a worker that lacks the block see from a request that it has lost it? e may be NULL. */
-static bool shows_past(const struct client_inode *in, const struct client_extent *e)
-{
-    return e && e->valid && (e->min_epoch || e->valid > client_base_length(in, e->block));
-}
-
 static bool waits_for_earlier(const struct client_piece *p, const struct client_extent *x)
 {
     const struct client_inode *in = p->in;
-    const bool alone = !shows_past(in, x);
+    const bool alone = !client_extent_shows_past(in, x);
     list_for_each (e, &in->writer.pieces) {
         const struct client_piece *q = list_entry(e, struct client_piece, link);
         if (q == p)
@@ -744,6 +749,17 @@ void client_pieces_send(struct client_inode *in)
             return;
         }
         send_piece(p, x);
+    }
+}
+
+void client_pieces_check(const struct client_inode *in)
+{
+    list_for_each (k, &in->writer.pieces) {
+        const struct client_piece *p = list_entry(k, struct client_piece, link);
+        const struct client_extent *e = client_extent_find(in, p->block);
+        assert(p->io ? p->io->started && p->io->outstanding : in->writer.converting);
+        assert(p->state == PIECE_SENT || !p->outstanding);
+        assert(!e || (e->committed <= e->valid && (e->ours || !e->granted)));
     }
 }
 

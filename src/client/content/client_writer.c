@@ -23,6 +23,23 @@ void client_dirty(struct client_inode *in)
         client_files_note(in);
 }
 
+void client_writer_check(const struct client_inode *in)
+{
+    const struct client_writer *w = &in->writer;
+    uint64_t sequence = 0;
+    unsigned gathered = 0;
+    assert(w->committed_generation <= w->dirty_generation && w->commit_generation <= w->dirty_generation);
+    list_for_each (e, &w->writes) {
+        const struct client_io *io = list_entry(e, struct client_io, order);
+        assert(sequence <= io->sequence && io->sequence < w->sequence);
+        assert(!io->started || (io->position <= io->end && io->reached <= io->end));
+        assert(!io->gathered || !gathered || !io->outstanding); /* only the first buffer is on its way */
+        sequence = io->sequence;
+        gathered += io->gathered;
+    }
+    assert(gathered == w->gather.count);
+}
+
 bool client_write_idle(const struct client_inode *in, uint64_t before)
 {
     if (in->writer.converting)
@@ -86,6 +103,7 @@ int client_touch(struct client_inode *in, uint64_t worker, uint64_t boot, enum c
     }
     if (!t->unsynced || !t->boot)
         t->boot = boot;
+    t->last_boot = boot ?: t->last_boot;
     t->unsynced = max(t->unsynced, why);
     return 0;
 }

@@ -194,6 +194,9 @@ static inline void rig_sync(struct rig_worker *w, struct rpc_request *q)
         return;
     }
     ck_assert_int_eq(msg_block_sync_decode(q->body, q->header.body_len, &m), 0);
+    rec_for_each (synced_block, b, &m.blocks)
+        if (w->blocks[m.inode - RIG_FIRST_INODE][b.index].version < b.version)
+            return rpc_answer(q, -ENODATA, 0, NULL, NULL);
     rpc_answer(q, m.boot && m.boot != atomic_load(&w->boot) ? -CV_WRITES_LOST : 0, 0, NULL, NULL);
 }
 

@@ -284,3 +284,37 @@ TEST(the_size_stops_before_a_piece_that_has_failed)
     ck_assert_uint_eq(rig.files[0].size, size);
     end_file(cv, f);
 }
+
+TEST(fsync_fails_once_if_the_worker_has_lost_a_block)
+{
+    begin(0);
+    ck_assert_int_eq(curvine_pwrite(f, part, PART, 0), PART);
+    loop_call(rig.loop, lose_volume, NULL);
+    ck_assert_int_eq(curvine_fsync(f), -CV_WRITES_LOST);
+    ck_assert_int_eq(curvine_pwrite(f, part, PART, RIG_BLOCK), PART);
+    ck_ok(curvine_fsync(f));
+    end_file(cv, f);
+}
+
+TEST(but_not_if_another_client_has_truncated_it_away)
+{
+    begin(0);
+    ck_assert_int_eq(curvine_pwrite(f, part, PART, 0), PART);
+    ck_ok(rig_flush(cv, f));
+    struct curvine *other = rig_client(&rig);
+    ck_ok(rig_truncate_file(other, 0, 0));
+    curvine_close(other);
+    loop_call(rig.loop, lose_volume, NULL);
+    ck_ok(curvine_fsync(f));
+    end_file(cv, f);
+}
+
+TEST(a_piece_that_is_refused_for_its_boot_goes_again)
+{
+    begin(0);
+    ck_assert_int_eq(curvine_pwrite(f, part, PART, 0), PART);
+    rig.workers[0].error[WRITES] = -CV_WRITES_LOST;
+    rig.workers[0].trouble[WRITES] = 1;
+    ck_assert_int_eq(curvine_pwrite(f, part, PART, 2L * PART), PART);
+    end_file(cv, f);
+}

@@ -12,6 +12,7 @@
 
 #include "meta/meta_leases.h"
 #include "tests/unit/meta/meta_rig.h"
+#include "worker/worker_compare.h"
 
 #define WORKERS 4
 #define BLOCKS  2
@@ -50,6 +51,7 @@ struct writer {
     uint64_t handle, boots[WORKERS + 1];
     uint64_t late[BLOCKS][WORKERS + 1]; /* the version under which that worker has not answered a write */
     bool has_turn;
+    bool outlived_leader; /* which knew its grants */
     struct granted blocks[BLOCKS];
 };
 
@@ -63,6 +65,8 @@ struct world {
     uint32_t wanted, values, copying;
     bool may_be[BLOCKS][BYTES][256]; /* the last value that was acknowledged, and all that have failed since */
     bool forfeit[BLOCKS], noted, untold, calm;
+    uint64_t fenced_from, fenced_to; /* the last fence that the workers got */
+    bool wide;                       /* WIDE_SEEDS */
     const char *broken;
 };
 
@@ -150,10 +154,20 @@ static void leases_due(struct lease_holder *h, bool urgent)
 {
 }
 
+static void on_effect(void *arg, const struct meta_effect *e)
+{
+    struct world *w = arg;
+    if (e->kind != META_EFFECT_FENCED || REPLICA_MUTANT(fence_not_told))
+        return;
+    w->fenced_from = e->a;
+    w->fenced_to = e->epoch;
+}
+
 static void lead(struct world *w)
 {
     leases_reset(&w->leases, 1);
     meta_on_leases(w->rig.m, &(struct meta_lease_lock){leases_lock, leases_unlock, &w->leases});
+    meta_on_effect(w->rig.m, on_effect, w);
     meta_on_place(w->rig.m, on_place, w);
     meta_on_replicas(w->rig.m, &(struct meta_replicas){on_wanted, NULL, on_state, on_spread, on_noted, w});
     w->noted = true; /* it scans */
@@ -164,7 +178,7 @@ static void failover(struct world *w)
     rig_commit(&w->rig);
     rig_crash(&w->rig, w->rig.log_count);
     lead(w);
-    w->untold = true;
+    w->untold = w->writer.outlived_leader = true;
 }
 
 static void world_init(struct world *w, uint64_t seed)
@@ -216,10 +230,26 @@ static struct rec_block block_of(const struct world *w, uint32_t k, const struct
 
 /* ---- workers ---- */
 
-/* A new version cuts off what the row does not count. */
+static bool is_interrupted(const struct worker *k, const struct rec_block *b)
+{
+    return b->unsettled && (k->interrupted[0] || k->interrupted[1]) && !REPLICA_MUTANT(interrupted_served);
+}
+
+/* What a reader with this row gets. */
+static int worker_read(const struct worker *k, const struct rec_block *b)
+{
+    const struct image *i = &k->now[b->index];
+    const struct worker_held held = {i->version, i->version, i->length, i->version != 0};
+    if (is_interrupted(k, b))
+        return -CV_NOT_OWNER;
+    const enum worker_verdict verdict = worker_compare(&held, b, b->valid_length);
+    return verdict == HELD_NEWER ? -CV_STALE_EPOCH : verdict == HELD_LESS || i->torn ? -CV_DATA_DAMAGED : 0;
+}
+
+/* A new version cuts off what the request does not count. */
 static int contact(const struct worker *k, const struct rec_block *b, struct image *i)
 {
-    if (b->unsettled && (k->interrupted[0] || k->interrupted[1]) && !REPLICA_MUTANT(interrupted_served))
+    if (is_interrupted(k, b))
         return -CV_NOT_OWNER;
     if (b->version < i->version)
         return -CV_STALE_EPOCH;
@@ -248,6 +278,8 @@ static int worker_write(struct world *w, uint64_t id, const struct write *m)
 {
     struct worker *k = worker_of(w, id);
     struct image *i = &k->now[m->block.index];
+    if (w->fenced_from <= m->block.epoch && m->block.epoch <= w->fenced_to)
+        return -CV_STALE_EPOCH;
     int r = touch(k, &m->block);
     if (r < 0 || i->torn || m->at > i->length) /* the model has no holes */
         return r < 0 ? r : -CV_DATA_DAMAGED;
@@ -291,12 +323,11 @@ static int worker_answer(struct world *w, uint64_t id, uint16_t type, const void
         return answer_sums(w, id, message, answer);
     const struct rec_block *b = message; /* both begin with it */
     struct image *i = &k->now[b->index];
+    if (type == MSG_block_read)
+        return worker_read(k, b) ?: buf_append(answer, i->bytes, b->valid_length);
     int r = touch(k, b);
     if (r < 0)
         return r;
-    if (type == MSG_block_read)
-        return i->torn || i->length < b->valid_length ? -CV_DATA_DAMAGED
-                                                      : buf_append(answer, i->bytes, b->valid_length);
     ck_assert_uint_eq(type, MSG_block_write);
     *i = (struct image){.version = i->version, .length = max(i->length, n)};
     memcpy(i->bytes, data, n);
@@ -365,6 +396,12 @@ static void cut_power(struct world *w, struct worker *k)
     k->boot++;
 }
 
+static void lose_block(struct worker *k, uint32_t b)
+{
+    k->now[b] = k->disk[b] = (struct image){0};
+    k->missing[b] = k->behind[b] = true;
+}
+
 static void trouble(struct world *w, uint64_t id)
 {
     struct worker *k = worker_of(w, id);
@@ -376,8 +413,7 @@ static void trouble(struct world *w, uint64_t id)
     } else if (what == 4) {
         k->drains = !k->drains;
     } else if (what == 5 && k->now[b].version && has_witness(w, b, id, false)) {
-        k->now[b] = k->disk[b] = (struct image){0};
-        k->missing[b] = k->behind[b] = true;
+        lose_block(k, b);
     }
     w->noted |= what < 2 || what == 4;
 }
@@ -399,19 +435,13 @@ static void byte_acknowledged(struct world *w, uint32_t k, uint32_t at, uint8_t 
     w->may_be[k][at][value] = true;
 }
 
-/* What a reader with this row would get. It changes nothing. */
-static int peek(struct world *w, uint64_t id, const struct rec_block *b, struct image *i)
-{
-    int r = contact(worker_of(w, id), b, i);
-    return r < 0 ? r : i->torn || i->length < b->valid_length ? -CV_DATA_DAMAGED : 0;
-}
-
 static void check_image(struct world *w, uint32_t k, const struct image *i, uint32_t length, const char *what)
 {
     for (uint32_t at = 0; at < length && !w->forfeit[k]; at++)
         require(w, w->may_be[k][at][i->bytes[at]], what);
 }
 
+/* A reader asks each replica. */
 static void check_reads(struct world *w)
 {
     for (uint32_t k = 0; k < BLOCKS; k++) {
@@ -420,13 +450,15 @@ static void check_reads(struct world *w)
         require(w, !row.version || row.replica_count, "a block has a replica");
         w->forfeit[k] |= !has_witness(w, k, 0, false);
         for (uint32_t n = 0; n < row.replica_count && row.valid_length; n++) {
-            const struct worker *worker = worker_of(w, row.replicas[n]);
-            struct image i = worker->now[k];
-            int r = peek(w, row.replicas[n], &b, &i);
+            struct worker *worker = worker_of(w, row.replicas[n]);
+            if (REPLICA_MUTANT(read_makes_contact))
+                touch(worker, &b);
+            int r = worker_read(worker, &b);
             require(w, r != -CV_DATA_DAMAGED || worker->behind[k] || w->forfeit[k],
                     "a replica that has not failed can be read");
             if (r == 0)
-                check_image(w, k, &i, row.valid_length, "a read shows the last write that was acknowledged");
+                check_image(w, k, &worker->now[k], row.valid_length,
+                            "a read shows the last write that was acknowledged");
         }
     }
 }
@@ -464,10 +496,8 @@ static void check_all_there(struct world *w)
     for (uint32_t k = 0; k < BLOCKS; k++) {
         const struct meta_extent row = row_of(w, k);
         const struct rec_block b = block_of(w, k, &row);
-        for (uint32_t n = 0; n < row.replica_count && row.valid_length && !w->forfeit[k]; n++) {
-            struct image i = worker_of(w, row.replicas[n])->now[k];
-            require(w, peek(w, row.replicas[n], &b, &i) == 0, "in the end each replica can be read");
-        }
+        for (uint32_t n = 0; n < row.replica_count && row.valid_length && !w->forfeit[k]; n++)
+            require(w, worker_read(worker_of(w, row.replicas[n]), &b) == 0, "in the end each replica can be read");
     }
 }
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Replicas in a seeded simulation (replica_world.h): writers overwrite, append, sync, yield and die; requests get lost or come late;
+ * Replicas in a seeded simulation (replica_world.h): writers overwrite, append, sync, yield and die; readers follow each step;
+ * requests get lost or come late;
  * workers go down, drain, lose their power or a block; the leader changes; and a copy runs through all of that. This file compiles the
  * leader's rules and the worker's copy with their mutants, and each mutant must be caught. REPLICA_SEEDS=n runs more seeds;
  * REPLICA_TRACE=seed prints the state after each step.
@@ -29,11 +30,18 @@ static enum mutant {
     interrupted_served, /* these are the worker's */
     sync_ignores_boot,
     sums_keep_epoch,
+    grants_end_with_handle, /* these need WIDE_SEEDS */
+    fence_not_told,
+    sync_names_nothing,
+    read_makes_contact,
+    read_ignores_version,
+    read_ignores_length,
     MUTANTS
 } mutant;
 #define REPLICA_MUTANT(name) (mutant == (name))
 // NOLINTBEGIN(bugprone-suspicious-include)
 #include "meta/meta_replica.c"
+#include "meta/meta_session.c"
 #include "meta/op/meta_op_content.c"
 #include "meta/op/meta_op_copy.c"
 #include "meta/op/meta_op_replica.c"
@@ -45,6 +53,9 @@ static enum mutant {
 
 #define STEPS 300
 #define SEEDS 400
+/* From here on, writers also change descriptors, ask ahead and outlive their session, and replicas shrink. That makes the races of a
+ * copy too rare, so the lower seeds do without. */
+#define WIDE_SEEDS 1000000
 
 /* ---- the writer, as src/client/content does it ---- */
 
@@ -105,15 +116,21 @@ static bool writer_grant(struct world *w, uint32_t k, bool overwrites)
              .flags = GRANT_MARKS | (overwrites && mutant != overwrite_not_said ? GRANT_OVERWRITE : 0) |
                       (renews ? GRANT_RENEW : 0)) < 0)
         return false;
+    bool carries = false;
     rec_for_each (extent, e, &w->rig.q.answer.write_grant.layout.extents)
-        if (e.block == k && e.before && e.before == g->block.epoch && g->unsynced == g->block.version)
-            g->unsynced = e.version;
+        carries |= e.block == k && e.before && e.before == g->block.epoch;
     const struct meta_extent row = row_of(w, k);
-    if (renews) /* it carries its writes over. They bring the committed length to the workers, as a reader would */
+    if (carries && g->unsynced == g->block.version)
+        g->unsynced = row.version;
+    if (renews) /* it carries its writes over. They bring the committed length to the workers, as readers do with workers of 0.3 */
         memset(w->writer.late[k], 0, sizeof(w->writer.late[k]));
-    else if (g->block.version != row.version)
+    else if (g->block.version != row.version && !carries)
         *g = (struct granted){.length = row.valid_length, .unsynced = g->unsynced};
     g->block = block_of(w, k, &row);
+    if (!renews) {
+        g->block.valid_length = g->length;
+        g->block.min_epoch = max(row.min_epoch, g->min_epoch);
+    }
     g->count = row.replica_count;
     memcpy(g->replicas, row.replicas, sizeof(g->replicas));
     return true;
@@ -183,12 +200,45 @@ static void writer_write(struct world *w, bool dies)
     byte_acknowledged(w, k, at, m.value);
 }
 
+/* A replica silently loses its last byte, or falls back to an older version. Returns its worker; 0: none did. */
+static uint64_t spoil_replica(struct world *w, uint32_t k)
+{
+    const struct granted *g = &w->writer.blocks[k];
+    const uint64_t id = g->unsynced && g->min_epoch > 1 ? g->replicas[pick(w, g->count)] : 0;
+    if (!id || !has_witness(w, k, id, false))
+        return 0;
+    struct worker *worker = worker_of(w, id);
+    struct image *i = &worker->now[k];
+    i->bytes[g->length - 1] = 0;
+    if (pick(w, 2))
+        i->length = min(i->length, g->length - 1);
+    else
+        i->version = min(i->version, g->min_epoch - 1);
+    worker->behind[k] = true;
+    check_reads(w);
+    return id;
+}
+
+static int sync_named(struct world *w, uint64_t id)
+{
+    int r = worker_sync(w, id, w->writer.boots[id], true);
+    for (uint32_t k = 0; r == 0 && k < BLOCKS && mutant != sync_names_nothing; k++) {
+        const struct granted *g = &w->writer.blocks[k];
+        const struct image *i = &worker_of(w, id)->now[k];
+        if (g->unsynced && workers_have(g->replicas, g->count, id) &&
+            (i->version < g->min_epoch || i->length < g->length))
+            r = -CV_WRITES_LOST;
+    }
+    return r;
+}
+
 static void writer_sync(struct world *w)
 {
     uint64_t named[BLOCKS];
     unsigned asked = 0, failed = 0;
     uint8_t flags = STALE_UNSYNCED;
     writer_commit(w);
+    const uint64_t spoiled = !w->wide || pick(w, 4) ? 0 : spoil_replica(w, 0);
     for (uint32_t k = 0; k < BLOCKS; k++) {
         const struct meta_extent row = row_of(w, k);
         named[k] = w->writer.blocks[k].unsynced;
@@ -196,11 +246,13 @@ static void writer_sync(struct world *w)
             asked |= 1u << row.replicas[i];
     }
     for (uint64_t id = 1; id <= WORKERS; id++) {
-        int r = !(asked >> id & 1) ? 0
-                : reaches(w, id)   ? worker_sync(w, id, w->writer.boots[id], true)
-                                   : -CV_UNREACHABLE;
+        int r = !(asked >> id & 1) ? 0 : reaches(w, id) ? sync_named(w, id) : -CV_UNREACHABLE;
         failed |= (unsigned)(r < 0) << id;
         flags |= r == -CV_WRITES_LOST ? STALE_REBOOTED : 0;
+    }
+    if (spoiled) {
+        require(w, (failed | ~asked) >> spoiled & 1, "a replica that has less refuses the sync");
+        lose_block(worker_of(w, spoiled), 0);
     }
     if (failed && mutant != fsync_without_mark && !mark(w, failed, named, flags))
         return;
@@ -226,9 +278,32 @@ static void writer_close(struct world *w)
     w->writer = (struct writer){0};
 }
 
+static void writer_change_descriptor(struct world *w)
+{
+    const uint64_t first = w->writer.handle;
+    ck_ok(SEND(&w->rig, open, .inode = w->inode, .flags = O_RDWR));
+    w->writer.handle = w->rig.q.answer.open.handle;
+    ck_ok(SEND(&w->rig, close, .inode = w->inode, .handle = first));
+}
+
+/* It is stopped until its session has ended, and then overwrites a byte. No reader may see that. */
+static void writer_outlive_session(struct world *w)
+{
+    const struct granted g = w->writer.blocks[pick(w, BLOCKS)];
+    ck_ok(rig_inner(&w->rig, META_OP_end_session, w->rig.head.session));
+    rig_commit(&w->rig);
+    for (meta_request_reset(&w->rig.q); meta_next_inner(w->rig.m, &w->rig.q); meta_request_reset(&w->rig.q))
+        ck_ok(rig_run(&w->rig, &w->rig.q));
+    for (uint32_t i = 0; i < g.count; i++)
+        worker_write(w, g.replicas[i], &(struct write){g.block, 0, (uint8_t)++w->values});
+    rig_open_session(&w->rig, 0);
+    leases_renew(&w->leases, w->rig.head.session, LISTENS_FILES, w, 1);
+    w->writer = (struct writer){0};
+}
+
 static void writer_step(struct world *w)
 {
-    uint32_t what = pick(w, 16);
+    uint32_t what = pick(w, w->wide ? 19 : 16);
     writer_reassert(w);
     if (!w->writer.handle)
         return writer_open(w);
@@ -247,6 +322,12 @@ static void writer_step(struct world *w)
         writer_sync(w);
     } else if (what < 9) {
         writer_commit(w);
+    } else if (what == 16) {
+        writer_change_descriptor(w);
+    } else if (what == 17) {
+        writer_grant(w, pick(w, BLOCKS), false); /* as for a write that is still to come */
+    } else if (what == 18 && !w->writer.outlived_leader && !pick(w, 2)) {
+        writer_outlive_session(w);
     } else {
         writer_write(w, false);
     }
@@ -344,6 +425,7 @@ static const char *simulate(uint64_t seed)
 {
     struct world world, *w = &world;
     world_init(w, seed);
+    w->wide = seed >= WIDE_SEEDS;
     tracing = !mutant && getenv("REPLICA_TRACE") && strtoull(getenv("REPLICA_TRACE"), NULL, 10) == seed;
     for (int i = 0; i < STEPS && !w->broken; i++)
         step(w);
@@ -369,7 +451,8 @@ TEST_TIMEOUT(no_replica_shows_old_bytes_and_all_is_repaired, 300)
 {
     const char *more = getenv("REPLICA_SEEDS");
     uint64_t seeds = more ? strtoull(more, NULL, 10) : SEEDS;
-    for (uint64_t seed = 1; seed <= seeds; seed++) {
+    for (uint64_t n = 1; n <= seeds + seeds / 2; n++) {
+        const uint64_t seed = n <= seeds ? n : WIDE_SEEDS + n - seeds;
         const char *broken = simulate(seed);
         ck_assert_msg(!broken, "seed %llu: %s", (unsigned long long)seed, broken);
     }
@@ -516,9 +599,9 @@ TEST_TIMEOUT(each_mutant_is_caught, 300)
 {
     for (enum mutant m = SOUND + 1; m < MUTANTS; m++) {
         const char *broken;
-        uint64_t seed = 1;
+        uint64_t seed = m < grants_end_with_handle ? 1 : WIDE_SEEDS;
         for (mutant = m; !(broken = simulate(seed)); seed++)
-            ck_assert_msg(seed < 5000, "mutant %d lives", m);
+            ck_assert_msg(seed % WIDE_SEEDS < 5000, "mutant %d lives", m);
         if (getenv("UNIT_VERBOSE"))
             fprintf(stderr, "mutant %d, seed %llu: %s\n", m, (unsigned long long)seed, broken);
         mutant = SOUND;
