@@ -2,7 +2,6 @@
 #include "gateway/download.h"
 
 #include <errno.h>
-#include <unistd.h>
 
 #define SENDFILE_MIN (128u << 10) /* below it a copy is cheaper than the descriptor and the pin */
 #define PIECES_MIN   (17u << 20)  /* it costs the connection, which clients keep for their ranges of 8 or 16 MiB */
@@ -22,7 +21,7 @@ static bool find_piece(struct download *d, uint64_t at, uint32_t n)
     unsigned count;
     void *pin;
     int64_t got = client_read_pieces(d->file, d->offset + at, n, &piece, &stamp, 1, &count, &pin);
-    if (got != (int64_t)n || piece.fd < 0) {
+    if (got != (int64_t)n || piece.fd < 0 || stamp.may_be_punched) {
         curvine_pieces_done(d->file, got < 0 ? NULL : pin);
         return false;
     }
@@ -46,14 +45,10 @@ bool download_find_piece(struct download *d, uint64_t at)
     return false;
 }
 
-/* Generations also change for other reasons, so the file decides. */
-bool download_advance(struct download *d, uint32_t n)
+void download_advance(struct download *d, uint32_t n)
 {
-    const off_t from = (off_t)d->piece.fd_offset;
-    const bool good = client_stamp_holds(d->stamp) || lseek(d->piece.fd, from, SEEK_HOLE) >= from + n;
     d->piece.fd_offset += n;
-    d->piece.n = good ? d->piece.n - n : 0;
-    return good;
+    d->piece.n -= n;
 }
 
 int download_init(struct download *d, struct curvine_file *file, uint64_t offset, uint64_t length, bool may_sendfile)
@@ -69,7 +64,7 @@ int download_init(struct download *d, struct curvine_file *file, uint64_t offset
         return 0;
     if (length >= PIECES_MIN)
         d->way = DOWNLOAD_PIECES;
-    else if (!d->stamp.may_be_punched && find_piece(d, 0, (uint32_t)length) && !d->stamp.may_be_punched)
+    else if (find_piece(d, 0, (uint32_t)length))
         d->way = DOWNLOAD_ONE_FILE;
     return 0;
 }

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A range of a file as the body of an answer. The kernel sends what lies in files of a local worker. The rest is copied a buffer
- * at a time, so a slow client holds one buffer.
- *
- * A worker may punch a block while we send it (client/client_stamp.h). So an answer must not be complete before we have looked again.
+ * A range of a file as the body of an answer. In a read-only attachment, the kernel sends what lies in files of a local worker. Other
+ * pages could still change in the socket. So the rest is copied a buffer at a time, and a slow client holds one buffer.
  */
 #pragma once
 
@@ -12,7 +10,7 @@
 
 enum download_way {
     DOWNLOAD_COPY,
-    DOWNLOAD_ONE_FILE, /* `piece` is all of it, and cannot be punched */
+    DOWNLOAD_ONE_FILE, /* `piece` is all of it */
     DOWNLOAD_PIECES,   /* it is long, and `piece` is its beginning */
 };
 
@@ -34,7 +32,7 @@ void download_fini(struct download *d);
 /* Keep the rest of the piece, or set piece and pin to some bytes from position `at` of the range on. False: no local file has them now.
  * Never waits. */
 bool download_find_piece(struct download *d, uint64_t at);
-/* The first n bytes of the piece have been read. False: they may have been zeros in place of the content. */
-bool download_advance(struct download *d, uint32_t n);
+/* The first n bytes of the piece have been read. */
+void download_advance(struct download *d, uint32_t n);
 /* Up to n bytes from position `at` of the range. Errors: -EAGAIN only with waiting; -ENODATA the file has become shorter. */
 int64_t download_read(const struct download *d, uint64_t at, void *p, size_t n, bool may_wait);

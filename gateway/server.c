@@ -235,8 +235,7 @@ static int send_local_pieces(struct visit *v)
             return sent == 0 ? -ENODATA : errno == EAGAIN || errno == EINTR ? 0 : -errno;
         counter_add_shared(&v->x.gateway->counts->sendfile_bytes, (uint64_t)sent);
         v->position += (uint64_t)sent;
-        if (!download_advance(d, (uint32_t)sent))
-            return -ESTALE;
+        download_advance(d, (uint32_t)sent);
         if (d->piece.n)
             return 0;
     }
@@ -262,9 +261,11 @@ static ssize_t send_pieces(void *arg, uint64_t counted, char *p, size_t n)
         return MHD_CONTENT_READER_END_OF_STREAM;
     ssize_t got = 1;
     if (v->fetched || !download_find_piece(d, v->position) ||
-        pread(d->piece.fd, p, 1, (off_t)d->piece.fd_offset) != 1 || !download_advance(d, 1)) {
+        pread(d->piece.fd, p, 1, (off_t)d->piece.fd_offset) != 1) {
         d->piece.n = 0;
         got = read_download(v, v->position, p, n);
+    } else {
+        download_advance(d, 1);
     }
     v->position += (uint64_t)max(got, (ssize_t)0);
     return got;

@@ -13,6 +13,7 @@
  * How much space a file takes is asked with every stat(2), so the inode row has the sum of its extent rows, and who changes
  * one of them changes the sum. A file that was first written before level 3 has no sum: it says its size.
  */
+#include "meta/meta_overwrite.h"
 #include "meta/meta_replica.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
@@ -36,6 +37,7 @@ void layout_head(const struct run *u, const struct meta_inode *i, bool writer, s
         .block_shift = (uint8_t)block_shift_of(i),
         .replicas = (uint8_t)replicas_wanted(u->m, i),
         .marks = replicas_are_tracked(u->m),
+        .overwrites = overwrite_shown(u, i),
         .size_limit = content_size_limit(u->m, i),
         .attachment = i->attachment,
     };
@@ -302,6 +304,8 @@ void cut_put(struct run *u, struct meta_inode *i, struct cut *c, uint64_t handle
             i->flags &= ~(uint32_t)(INODE_HAS_EXTENTS | INODE_COUNTED);
         handle_end_grants(&u->m->sessions, i->id, 0);
     }
+    if (c->size < i->size)
+        overwrite_count(u, i);
     u->m->now.bytes += c->size - i->size;
     i->size = c->size;
     i->base_bytes = min(i->base_bytes, c->size);

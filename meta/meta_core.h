@@ -14,6 +14,7 @@
  *      meta_quota.c      what quotas allow
  *      writeback/        writing changes back to an attachment's store (writeback/writeback.h)
  *      meta_content.c    layouts, sizes                    meta_origin.c   keys of under file systems
+ *      meta_overwrite.c  changes of existing bytes
  *      meta_replica.c    replicas of written blocks        meta_pause.c    the leader takes the writers' turn
  *      meta_attachment.c what attachments allow            meta_access.c   permissions
  *      meta_acl.c        access control lists

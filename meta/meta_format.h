@@ -75,6 +75,7 @@
 #define META_LEVEL_ID_MAPS     9  /* keys with SQUASH_UNMAPPED and an id map */
 #define META_LEVEL_TRASH_OPEN  9  /* an orphan row for a file in the trash, while that counts in a quota */
 #define META_LEVEL_PREFETCH    10 /* the attachment parameter prefetch */
+#define META_LEVEL_OVERWRITES  10 /* META_HAS_OVERWRITES of an inode row */
 
 #define META_NAME_MAX        255
 #define META_TARGET_MAX      4095

@@ -283,7 +283,7 @@ void leases_tell(struct leases *t, struct lease_change *c, uint64_t session)
     if (!h || h->told == c->notice.stamp)
         return;
     h->told = c->notice.stamp;
-    c->notice.own = session == c->session && c->notice.kind != NOTICE_GIVE_BACK;
+    c->notice.own = session == c->session && c->notice.kind != NOTICE_GIVE_BACK && c->notice.kind != NOTICE_TURN;
     if (h->line)
         enqueue(t, h, &c->notice);
     if (!c->notice.own && c->notice.kind != NOTICE_TURN && c->notice.kind != NOTICE_GIVE_BACK)

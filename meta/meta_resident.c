@@ -120,6 +120,7 @@ int meta_reassert(struct meta *m, uint64_t session, uint64_t inode, uint64_t han
         return r;
     h->orphan = true; /* perhaps; whether it is one, purging will see */
     h->inherited = true;
+    h->overwrites = handle_writes(h); /* the leader before may have allowed it */
     return 0;
 }
 

@@ -186,7 +186,8 @@ static void pass_grants_on(const struct session_table *t, const struct handle *h
         struct handle *heir = container_of(l, struct handle, by_inode);
         if (heir == h || heir->session != h->session || !handle_writes(heir))
             continue;
-        heir->granted = min(heir->granted ?: h->granted, h->granted);
+        heir->overwrites |= h->overwrites;
+        heir->granted = min(heir->granted ?: h->granted, h->granted ?: heir->granted);
         heir->granted_to = max(heir->granted_to, h->granted_to);
         return;
     }
@@ -194,7 +195,7 @@ static void pass_grants_on(const struct session_table *t, const struct handle *h
 
 void handle_remove(struct session_table *t, struct handle *h)
 {
-    if (h->granted && !REPLICA_MUTANT(grants_end_with_handle))
+    if ((h->granted || h->overwrites) && !REPLICA_MUTANT(grants_end_with_handle))
         pass_grants_on(t, h);
     link_table_remove(&t->handles, &h->by_id);
     link_table_remove(&t->inodes, &h->by_inode);

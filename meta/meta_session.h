@@ -62,6 +62,7 @@ struct handle {
     uint32_t flags;       /* of open(2) */
     bool inherited;       /* an earlier leader opened it */
     bool yielded;         /* it must not write before it gets the turn */
+    bool overwrites;      /* its session may change existing bytes without asking (meta_overwrite.h) */
     bool made;            /* it came with the create of a newborn file (meta_provisional.h), from this leader */
     bool orphan;          /* its inode lost its last name while open */
     bool unclaimed;       /* a former daemon of the mount had it, and the present one has not reasserted it */

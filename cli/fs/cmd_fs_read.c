@@ -72,7 +72,7 @@ int cmd_fs_cat(struct cli *cli, int argc, char **argv)
         status = cli_connect(cli, &cv);
     for (int i = optind; status == CLI_OK && i < argc; i++) {
         struct curvine_file *file cleanup(file_closep) = NULL;
-        int r = curvine_file_open(cv, argv[i] + 1, O_RDONLY, 0, &file);
+        int r = curvine_file_open(cv, argv[i] + 1, O_RDONLY | CURVINE_ONE_STATE, 0, &file);
         if (r == 0)
             r = copy_out(file, 0, UINT64_MAX);
         if (r == -EPIPE)

@@ -98,7 +98,7 @@ static int temporary_name(const char *path, char **ret)
 static int open_source(struct copier *c, struct side *s)
 {
     if (s->place == COPY_CLUSTER)
-        return curvine_file_open(c->cv, s->path, O_RDONLY, 0, &s->file);
+        return curvine_file_open(c->cv, s->path, O_RDONLY | CURVINE_ONE_STATE, 0, &s->file);
     s->fd = open(s->path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
     return s->fd < 0 ? -errno : 0;
 }
@@ -298,6 +298,8 @@ static int open_file(struct copier *c, struct file *f)
     int r = open_source(c, &f->from);
     if (r < 0)
         return fail(f, r, "open", NULL);
+    if (f->from.file) /* it may have changed since it was listed */
+        f->size = curvine_file_size(f->from.file);
     if (f->from.fd >= 0) /* a pattern of its own is better than the kernel's guess */
         posix_fadvise(f->from.fd, 0, 0, POSIX_FADV_SEQUENTIAL);
     r = open_target(c, f);

@@ -210,7 +210,7 @@ static int look(struct call *c, const struct place *at, bool open, struct object
         if (r == -ENOENT || r == -ENOTDIR || (r == 0 && !(at->directory ? S_ISDIR(o.attr.mode) : S_ISREG(o.attr.mode))))
             return -ENOENT;
         if (r == 0 && open && !at->directory)
-            r = files_open(c->cv, at->path, O_RDONLY, &o.file, &o.attr);
+            r = files_open(c->cv, at->path, O_RDONLY | CURVINE_ONE_STATE, &o.file, &o.attr);
         if (r == 0 && (r = describe(c, at, &o)) == 0)
             *ret = o;
         else

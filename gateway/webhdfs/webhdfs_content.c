@@ -40,7 +40,7 @@ int web_open_file(struct web_call *c)
     uint64_t offset = 0, length = INT64_MAX;
     int r = web_number(c, "offset", 10, INT64_MAX, &offset);
     if (r < 0 || (r = web_number(c, "length", 10, INT64_MAX, &length)) < 0 ||
-        (r = open_file(c, c->path, O_RDONLY, &c->file, &attr)) < 0)
+        (r = open_file(c, c->path, O_RDONLY | CURVINE_ONE_STATE, &c->file, &attr)) < 0)
         return r;
     if (web_flag(c, "noredirect", false) && !web_flag(c, "data", false))
         return redirect(c);
@@ -103,7 +103,7 @@ int web_append(struct web_call *c)
 static int copy_to_end(struct web_call *c, const char *path)
 {
     struct curvine_file *from cleanup(files_close_p) = NULL;
-    int64_t r = open_file(c, path, O_RDONLY, &from, &(struct curvine_attr){0});
+    int64_t r = open_file(c, path, O_RDONLY | CURVINE_ONE_STATE, &from, &(struct curvine_attr){0});
     if (r == 0 && (r = curvine_copy_range(from, 0, c->file, c->offset, 0)) > 0)
         c->offset += (uint64_t)r;
     return (int)min(r, (int64_t)0);
@@ -177,7 +177,7 @@ int web_locations(struct web_call *c)
     uint64_t offset = 0, length = 0;
     int r = web_number(c, "offset", 10, INT64_MAX, &offset);
     if (r < 0 || (r = web_number(c, "length", 10, INT64_MAX, &length)) < 0 ||
-        (r = open_file(c, c->path, O_RDONLY, &c->file, &attr)) < 0)
+        (r = open_file(c, c->path, O_RDONLY | CURVINE_ONE_STATE, &c->file, &attr)) < 0)
         return r;
     put(&c->x->body, "{\"BlockLocations\":{\"BlockLocation\":[");
     r = curvine_hosts(c->file, offset, length, put_location, c);

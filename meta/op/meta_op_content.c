@@ -9,6 +9,7 @@
  * refuse older ones.
  */
 #include "meta/op/meta_op.h"
+#include "meta/meta_overwrite.h"
 #include "meta/meta_own.h"
 #include "meta/meta_quota.h"
 #include "meta/meta_replica.h"
@@ -235,7 +236,9 @@ static void grant_put(struct grant *g)
 {
     struct run *u = g->u;
     struct meta_inode *i = &g->inode;
-    if (!was_answered(u) && !u->provisional) /* such a file has its epoch from birth */
+    if (overwrite_by_grant(u, i, &u->q->message.write_grant))
+        overwrite_count(u, i);
+    if (g->fresh && !was_answered(u) && !u->provisional) /* such a file has its epoch from birth */
         i->epoch = next_epoch(u, i);
     for (uint32_t k = 0; k < g->count; k++)
         if (!g->blocks[k].ours || grant_unsettles(g, k))
@@ -309,7 +312,7 @@ int op_write_grant(struct run *u)
             !grant_move(&g, k, msg) && !grant_renews(&g, k) && g.blocks[k].old && from && g.blocks[k].row.epoch >= from;
         g.fresh += !g.blocks[k].ours || grant_unsettles(&g, k);
     }
-    if (g.fresh) {
+    if (g.fresh || overwrite_by_grant(u, &g.inode, msg)) {
         r = grant_unchecked(&g) ? -CV_NO_SPACE : grant_place(&g, msg);
         if (r == 0)
             r = put_reserve(u, g.fresh + 1, PUT_INODE_BYTES + (uint64_t)g.fresh * EXTENT_BYTES);
@@ -320,6 +323,7 @@ int op_write_grant(struct run *u)
     if (h) { /* also if no row has changed: the end of a copy may have given one of them a later epoch */
         h->granted = from ?: g.inode.epoch;
         h->granted_to = g.inode.epoch;
+        h->overwrites |= overwrite_is_granted(msg);
     }
     u->result.inode = msg->inode;
     u->result.other = g.inode.epoch;
@@ -543,11 +547,15 @@ int op_write_commit(struct run *u)
         return -CV_STALE_EPOCH;
     if (msg->valid & all && read_only(u, i.attachment))
         return -CV_READ_ONLY_MOUNT;
+    struct text inlined = {0};
     r = commit_see(u, &i, msg);
+    if (r == 0 && msg->valid & COMMIT_INLINE)
+        r = inline_see(u, &i, &inlined);
     if (r == 0)
         r = writeback_admit_commit(u, &i, msg);
     if (r < 0)
         return r;
+    const bool overwrites = msg->valid & COMMIT_INLINE && overwrite_by_inline(&i, inlined, msg->inline_data);
     int capability = msg->valid & all ? see_capability(u, &i) : -ENOENT;
     if (capability < 0 && capability != -ENOENT)
         return capability;
@@ -559,6 +567,8 @@ int op_write_commit(struct run *u)
                             (uint64_t)msg->lengths.count * EXTENT_BYTES);
         if (r < 0)
             return r;
+        if (overwrites)
+            overwrite_count(u, &i);
         commit_put(u, &i, msg, capability == 0);
     }
     if (h && msg->valid & COMMIT_CLOSE)

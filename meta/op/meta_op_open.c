@@ -9,6 +9,7 @@
 #include "meta/meta_quota.h"
 #include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
+#include "meta/meta_overwrite.h"
 #include "meta/meta_own.h"
 #include "meta/meta_provisional.h"
 #include "meta/writeback/writeback.h"
@@ -76,6 +77,7 @@ static int handle_new(struct run *u, const struct meta_inode *i, uint32_t flags,
     if (r < 0)
         return u->logged && r == -ENFILE ? 0 : r;
     h->orphan = i->flags & INODE_ORPHAN;
+    h->overwrites = u->logged && handle_writes(h); /* nothing is announced in an own directory */
     h->made = u->may_provide;
     h->reopened_ns = reopens ? u->now_ns : 0;
     *ret = u->result.handle = number;
@@ -113,7 +115,9 @@ int op_open(struct run *u)
         r = writeback_delays_open(u, i.attachment, msg->flags);
     if (r != 0 || u->dry)
         return r > 0 ? -CV_TOO_MUCH_UNSAVED : r;
-    r = open_existing(u, &i, msg->flags, &cut, &a->handle, &a->layout);
+    r = msg->flags & OPEN_ONE_STATE ? overwrite_stop(u, &i) : 0;
+    if (r == 0)
+        r = open_existing(u, &i, msg->flags, &cut, &a->handle, &a->layout);
     if (r < 0)
         return r;
     u->result.inode = i.id;

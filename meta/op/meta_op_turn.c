@@ -16,6 +16,7 @@
 static void yield(struct handle *h, uint64_t ticket)
 {
     h->yielded = true;
+    h->overwrites = false;
     h->turn_ticket = ticket;
 }
 

@@ -131,8 +131,8 @@ static void on_first_byte(struct path_call *p, int result)
 static void on_opened(struct path_call *p, int result)
 {
     struct curvine_request *q = p->request, read = {.op = CURVINE_READ, .file = p->step.file};
-    if (result < 0)
-        return end_or_look_again(p, result);
+    if (result < 0) /* a busy writer has been waited for already */
+        return result == -CV_FILE_CHANGED ? path_end(p, result) : end_or_look_again(p, result);
     p->file = p->step.file;
     q->attr = p->step.attr;
     q->parent = p->step.parent;
@@ -156,7 +156,8 @@ static void on_opened(struct path_call *p, int result)
 
 static void file_found(struct path_call *p, int result)
 {
-    uint32_t flags = p->request->op == CURVINE_GET ? O_RDONLY : p->request->flags & ~(uint32_t)(O_CREAT | O_EXCL);
+    uint32_t flags = p->request->op == CURVINE_GET ? O_RDONLY | CURVINE_ONE_STATE
+                                                   : p->request->flags & ~(uint32_t)(O_CREAT | O_EXCL);
     if (result < 0 || S_ISLNK(p->attr.mode))
         return path_end(p, result < 0 ? result : -ELOOP);
     path_step(p, &(struct curvine_request){.op = CURVINE_OPEN, .inode = p->attr.inode, .flags = flags}, on_opened);

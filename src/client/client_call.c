@@ -21,6 +21,7 @@
 #define NO_SLOT     UINT32_MAX
 #define BUSY_MIN_MS 2
 #define BUSY_MAX_MS 200
+#define YIELD_TRIES 25 /* about 4 s: longer than the lease of a silent writer */
 
 static void start(struct client_call *call);
 
@@ -101,7 +102,7 @@ void client_call_finish(struct client_call *call, int result)
 
 static void pause_call(struct client_call *call)
 {
-    uint32_t pause_ms = min(BUSY_MIN_MS << min(call->retries, 8u), BUSY_MAX_MS);
+    uint32_t pause_ms = min(BUSY_MIN_MS << min((uint32_t)call->retries, 8u), BUSY_MAX_MS);
     call->retries++;
     rpc_leader_call_pause(&call->lead, &call->cv->pausing, pause_ms);
 }
@@ -178,6 +179,11 @@ void client_call_ended(struct rpc_leader_call *lead, int result, const struct rp
         return;
     case -CV_STORE_WORKS:
     case -CV_STORE_FIRST: wait_for_store(call, result == -CV_STORE_WORKS); return;
+    case -CV_FILE_CHANGED: /* an open waits for writers to yield */
+        if (call->yields++ == YIELD_TRIES)
+            return client_call_answer(call, result, f);
+        pause_call(call);
+        return;
     case -CV_REPLAY_FIRST:
         cv->session_ops->replay(cv);
         pause_call(call);

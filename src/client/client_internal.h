@@ -82,7 +82,7 @@ struct client_call {
     bool provisional;  /* it asks for a provisional answer, and counts in client_provisional.asking */
     bool passed;       /* no own directory answers it, */
     uint64_t after;    /* and it is sent when this change of their log is committed */
-    uint32_t retries;
+    uint32_t retries : 24, yields : 8;
     uint32_t uid, gid;       /* of its caller */
     uint64_t groups;         /* a hash of the supplementary ones */
     struct lease_mark lease; /* of its answer */
@@ -130,10 +130,10 @@ struct client_unseen {
 
 /* client_notices.c */
 struct client_notices {
-    bool offered;      /* the leader sends them */
-    bool missed;       /* we were another holder before */
-    uint64_t holder;   /* 0: we hear none now */
-    uint64_t until_ns; /* changes wait for us until then */
+    bool offered;              /* the leader sends them */
+    bool missed;               /* we were another holder before */
+    uint64_t holder;           /* 0: we hear none now */
+    _Atomic uint64_t until_ns; /* changes wait for us until then. Any thread */
     struct client_listener *listener;
     uint32_t checks;      /* open files whose version the leader has to confirm (layout.missed) */
     uint64_t checks_work; /* what the listener has to finish for those that had changed */

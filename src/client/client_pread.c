@@ -158,6 +158,7 @@ static int64_t read_pieces(struct curvine_file *f, uint64_t offset, uint32_t len
         at += s.n;
     }
     pthread_rwlock_unlock(&in->lock);
+    r = r ?: client_state_check(f);
     if (r < 0) {
         curvine_pieces_done(f, pin);
         return r == -EXDEV ? r : -EAGAIN;
@@ -238,6 +239,7 @@ int64_t curvine_pread_nowait(struct curvine_file *f, void *buffer, size_t size, 
         p += pieces[i].n;
     }
     curvine_pieces_done(f, pin);
+    r = r ?: client_state_check(f);
     return r < 0 ? r : got;
 }
 

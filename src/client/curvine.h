@@ -261,6 +261,10 @@ enum curvine_how {
 /* As lseek(2), with its numbers. Space that was reserved and never written may count as either. */
 enum curvine_whence { CURVINE_SEEK_DATA = 3, CURVINE_SEEK_HOLE = 4 };
 
+/* A flag of OPEN, with O_RDONLY. All reads give one state of the file, and what is appended to it. After an overwrite or a
+ * truncation they fail with CV_FILE_CHANGED (ESTALE). GET always reads like this. */
+enum curvine_open_flag { CURVINE_ONE_STATE = 0x10000000 };
+
 /* Where a WRITE goes. The kernel needs the last two: mmap write-back uses its own offset, even on an O_APPEND file, and
  * fcntl(2) can change O_APPEND of an open file. */
 enum curvine_where {

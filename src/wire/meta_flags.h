@@ -21,6 +21,8 @@ enum op_flag {
 #define OPEN_EXEC 0x20u
 /* create.flags, with an empty name: the file has none until it is linked. O_TMPFILE without its O_DIRECTORY. */
 #define OPEN_UNNAMED 0x400000u
+/* open.flags: CURVINE_ONE_STATE. -CV_FILE_CHANGED: a writer may still overwrite, and was told to yield: ask again. */
+#define OPEN_ONE_STATE 0x10000000u
 /* rename.flags, beside those of renameat2(2). */
 #define RENAME_IF_SAME 0x10000u
 

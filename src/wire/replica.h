@@ -18,6 +18,8 @@ enum grant_flag {
     GRANT_MARKS = 1,     /* the writer marks replicas stale and rows unsettled. Others get one replica of a new block */
     GRANT_OVERWRITE = 2, /* it is about to change bytes of first_block that it or others wrote before */
     GRANT_RENEW = 4,     /* first_block gets a new epoch, so that workers refuse a write that is still on its way */
+    GRANT_ANNOUNCES = 8, /* it changes no byte below the size without GRANT_IN_PLACE */
+    GRANT_IN_PLACE = 16, /* it will change such bytes, in any block that it has, until it yields its turn */
     GRANT_QUOTAS = 64,   /* it keeps to layout.size_limit. Others get no block that begins beyond a quota */
     GRANT_WAITS = 128,   /* the deadlines of its writes count from the last CV_STORE_WORKS */
 };

@@ -35,6 +35,17 @@ each() {
     CV_LOOP=epoll each fork 3
 }
 
+@test "a reader of one state fails after an overwrite or a cut, but not after an append or a rename" {
+    each one-state 0 3
+}
+
+@test "cv fs cat fails if the file is cut while it reads" {
+    head -c 20M /dev/urandom >big
+    c fs put big :/cut
+    { c fs cat :/cut 2>said || true; } | { head -c 1 && c fs truncate --size 1 :/cut && cat; } >/dev/null
+    grep 'overwritten or truncated' said
+}
+
 @test "without addresses the library finds the cluster where cv finds it" {
     run -0 cv --version
     version=$output

@@ -709,6 +709,71 @@ static void case_version(void)
     printf("cv %s\n", curvine_version());
 }
 
+static struct curvine_file *opened(struct curvine *handle, const char *name, int flags)
+{
+    struct curvine_file *f = NULL;
+    OK(curvine_file_open(handle, at(name), flags, 0644, &f));
+    return f;
+}
+
+static struct curvine_file *reader_that_finds(char first)
+{
+    struct curvine_file *f = opened(cv, "f", O_RDONLY | CURVINE_ONE_STATE);
+    char byte = 0;
+    IS(curvine_pread(f, &byte, 1, 0), 1);
+    IS(byte, first);
+    return f;
+}
+
+static void close_changed(struct curvine_file *f)
+{
+    char byte;
+    IS(curvine_pread(f, &byte, 1, 1), -CV_FILE_CHANGED);
+    IS(curvine_pread(f, &byte, 1, 100ull * MIB), -CV_FILE_CHANGED);
+    IS(RUN(.op = CURVINE_SEEK, .file = f, .flags = CURVINE_SEEK_DATA), -CV_FILE_CHANGED);
+    OK(curvine_file_close(f));
+}
+
+static void change_under_readers(struct curvine *writer, uint32_t size)
+{
+    char byte = 0;
+    put(writer, at("f"), content, size);
+    struct curvine_file *r = reader_that_finds(content[0]), *w = opened(writer, "f", O_RDWR);
+    IS(curvine_pwrite(w, "a", 1, size), 1);
+    OK(curvine_fsync(w));
+    IS(curvine_pread(r, &byte, 1, size), 1);
+    for (const char *next = "xyz"; *next; next++) { /* each open takes the writer's permission away again */
+        IS(curvine_pwrite(w, next, 1, 0), 1);
+        if (size < INLINE_MAX) /* inline content changes with its commit */
+            OK(curvine_fsync(w));
+        close_changed(r);
+        r = reader_that_finds(*next);
+    }
+    IS(curvine_pwrite(w, "w", 1, 0), 1);
+    IS(curvine_pwrite(w, content, MIB, size + 1), MIB); /* moves inline content to a block */
+    close_changed(r);
+    OK(curvine_file_close(w));
+
+    r = reader_that_finds('w');
+    put(writer, at("f"), "t", 1);
+    close_changed(r);
+
+    r = reader_that_finds('t');
+    put(writer, at("next"), content, size);
+    OK(curvine_run(writer, &(struct curvine_request){.op = CURVINE_RENAME, .path = at("next"), .path2 = at("f")}));
+    IS(curvine_pread(r, &byte, 1, 0), 1);
+    IS(byte, 't');
+    OK(curvine_file_close(r));
+}
+
+static void case_one_state(void)
+{
+    struct curvine *other = open_handle(0);
+    for (unsigned i = 0; i < 4; i++)
+        change_under_readers(i & 1 ? cv : other, i & 2 ? 100 : MIB);
+    curvine_close(other);
+}
+
 int main(int argc, char **argv)
 {
     static const struct {
@@ -729,6 +794,7 @@ int main(int argc, char **argv)
         {"no-trash", case_no_trash},
         {"tags", case_tags},
         {"copy", case_copy},
+        {"one-state", case_one_state},
         {"log", case_log},
         {"no-condition", case_no_condition},
         {"advice", case_advice},

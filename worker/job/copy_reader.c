@@ -53,14 +53,15 @@ static void file_looked_at(struct loop_job *job)
     reading_end(g, g->request.result < 0 ? g->request.result : same ? 0 : -CV_SOURCE_CHANGED);
 }
 
-/* The namespace has no conditional read: a look at the file after each read stands for it. */
+/* The open file keeps to one state. A look after each read shows that this is the state that was listed. */
 static void file_read(struct loop_job *job)
 {
     struct reading *g = container_of(job, struct reading, back);
     if (g->request.result == (int)g->read->n)
         submit(g, (struct curvine_request){.op = CURVINE_GETATTR, .inode = g->reader->entry.inode}, file_looked_at);
     else
-        reading_end(g, g->request.result < 0 ? g->request.result : -CV_SOURCE_CHANGED);
+        reading_end(g, g->request.result < 0 && g->request.result != -CV_FILE_CHANGED ? g->request.result
+                                                                                      : -CV_SOURCE_CHANGED);
 }
 
 static void reading_go(struct loop_timer *timer)
@@ -169,7 +170,7 @@ int copy_reader_next(struct copy_reader *r, const void **ret)
 int copy_reader_open(struct copy_reader *r, struct copy_task *task, const struct job_end *end,
                      const struct job_entry *entry)
 {
-    struct curvine_request q = {.op = CURVINE_OPEN, .inode = entry->inode, .flags = O_RDONLY};
+    struct curvine_request q = {.op = CURVINE_OPEN, .inode = entry->inode, .flags = O_RDONLY | CURVINE_ONE_STATE};
     *r = (struct copy_reader){
         .source.read = source_read, .task = task, .end = end, .caller = client_thread.caller, .entry = *entry};
     if (end->ufs)

@@ -143,6 +143,8 @@ static void advance(struct client_inode *in)
 static void reopened(struct client_inode *in)
 {
     client_inode_ref(in);
+    client_overwrites_noticed(in); /* the leader could not tell us so far */
+    in->overwrites.ours = OVERWRITE_NO;
     client_pieces_send(in);
     advance(in);
     client_inode_unref(in);
@@ -168,6 +170,7 @@ static void missed_notices(struct curvine *cv)
             struct client_inode *in = list_entry(e, struct client_inode, link);
             client_layout_set_missed(in, cv->notices.listener != NULL);
             client_layout_expire(in);
+            client_overwrites_noticed(in);
             if (in->layout.missed)
                 client_layout_want(in, 0, UINT64_MAX);
             client_turn_end(in);
@@ -184,6 +187,7 @@ void client_content_notice(struct curvine *cv, const struct rec_notice *n)
     struct client_inode *in = client_inode_find(cv, n->inode);
     if (n->kind == NOTICE_INODE && in) {
         in->layout.noticed_ns = now;
+        client_overwrites_noticed(in);
         if (in->layout.call && cv->notices.listener) /* its answer may be older, and fill the kernel's pages again */
             client_layout_set_missed(in, true);
         client_layout_expire(in);

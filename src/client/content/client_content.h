@@ -14,6 +14,7 @@
  *      client_commit.c    telling the master what we wrote     client_ahead.c     read-ahead
  *      client_piece.c     grants; writes on their way          client_plan.c      where the next bytes are
  *      client_count.c     counting holes                       client_reopen.c    handles for a new leader
+ *      client_state.c     readers of one state
  *      client_layout.c    what the master said                 client_copy.c      does this host keep a copy?
  *   where bytes come from:
  *      client_fetch.c     other hosts                          client_block.c     this host, by descriptor
@@ -186,6 +187,7 @@ struct client_io {
     uint64_t position, end;  /* READ: next byte to look at, end of what is read; WRITE: of what is written */
     uint64_t sequence;       /* order of writes and those that wait for them */
     uint64_t ordered_size;   /* WRITE: the file's size without the writes that were submitted after it */
+    uint64_t read_ns;        /* READ, SEEK: when it had its result */
     uint64_t reached;        /* WRITE: the highest end of its acknowledged pieces */
     uint64_t generation;     /* FLUSH...: committed when the inode's is there */
     uint32_t outstanding;    /* parts in flight */
@@ -195,6 +197,7 @@ struct client_io {
     bool expired;
     bool started;  /* READ: its end is fixed; WRITE, ALLOCATE: it has its place, and truncations wait for it */
     bool grows;    /* WRITE: each of its pieces ends where the file ends, or beyond */
+    bool in_place; /* WRITE, ALLOCATE: it changes bytes below the size */
     bool gathered; /* WRITE: its writer has the answer already, and request is NULL */
     bool whole;    /* WRITE: it is probably all of the file */
     bool exact;    /* READ: nothing with it that was not asked for: some of that is damaged */
@@ -430,6 +433,15 @@ void client_ahead_job(struct loop_job *job);
 void client_advise(struct client_io *io);
 /* On the loop: begin to fetch what is not there of the window from here on. */
 void client_ahead_run(struct curvine_file *f, uint64_t from);
+
+/* ---- readers of one state ---- */
+void client_state_open(struct curvine_file *f, const struct rec_layout *l);
+/* After bytes were copied. Any thread. Errors: -CV_FILE_CHANGED; -EAGAIN only the master can tell. */
+int client_state_check(const struct curvine_file *f);
+void client_state_finish(struct client_io *io, int result); /* client_io_finish() after that check */
+/* Before the layout is used. sent_ns: when it was asked for; 0: it brings no lease. */
+void client_overwrites_told(struct client_inode *in, const struct rec_layout *l, uint64_t sent_ns);
+void client_overwrites_noticed(struct client_inode *in);
 
 /* ---- whether what a worker of this host has verified is still good ---- */
 

@@ -45,6 +45,7 @@ void client_extents_end_grants(struct client_inode *in)
     for (uint32_t i = 0; i < in->layout.extent_count; i++)
         in->layout.extents[i].granted = false;
     in->writer.grant_next = 0;
+    in->overwrites.ours = OVERWRITE_NO;
 }
 
 bool client_extent_has(const struct client_extent *e, uint64_t worker)

@@ -55,6 +55,8 @@ int client_file_new(struct curvine *cv, struct curvine_request *q, const struct 
             client_inode_unref(in);
         return -ENOMEM;
     }
+    bool overtaken = *client_noticed_ns(cv, in->inode) >= sent_ns;
+    client_overwrites_told(in, layout, overtaken ? 0 : sent_ns);
     int r = take_layout(in, q, layout, sent_ns);
     if (r < 0) {
         free(f);
@@ -64,7 +66,6 @@ int client_file_new(struct curvine *cv, struct curvine_request *q, const struct 
     client_touch_earlier(in, layout);
     if ((q->flags & O_ACCMODE) != O_RDONLY && !has_writer(in)) /* the master forgets them with the last writer */
         client_extents_end_grants(in);
-    bool overtaken = *client_noticed_ns(cv, in->inode) >= sent_ns;
     if (overtaken)
         client_layout_expire(in);
     if (overtaken || layout->flags & LAYOUT_SHARED)
@@ -80,6 +81,7 @@ int client_file_new(struct curvine *cv, struct curvine_request *q, const struct 
     if (in->writer.closed_handle == f->handle) /* own files use their numbers again */
         in->writer.closed_handle = 0;
     f->flags = (int)q->flags;
+    client_state_open(f, layout);
     f->saves = (struct client_saves){.flags = q->attr.flags, .emptied = q->created || q->flags & O_TRUNC};
     f->ahead_job.run = client_ahead_job;
     f->errors_told = in->writer.error_count - (in->writer.error_count && !in->writer.error_told);
@@ -247,5 +249,6 @@ uint64_t curvine_file_inode(const struct curvine_file *file)
 
 uint64_t curvine_file_size(const struct curvine_file *file)
 {
-    return client_size(file->inode);
+    return max(client_size(file->inode),
+               file->state.checked ? file->state.size : 0); /* a cut is an error, not the end */
 }

@@ -78,6 +78,7 @@ static bool allocate_begin(struct client_io *io)
     else if (client_write_converts(io))
         return false;
     io->started = true;
+    io->in_place = how != BLOCK_ALLOCATE && io->position < in->layout.size;
     return true;
 }
 
@@ -213,7 +214,7 @@ static void seek_end(struct client_io *io, int result, uint64_t offset)
         result = q->flags == CURVINE_SEEK_DATA ? -ENXIO : 0;
     if (result == 0)
         q->offset = min(offset, size);
-    client_io_finish(io, result);
+    client_state_finish(io, result);
 }
 
 /* [io->position, end) is data, or is none. True: that was asked for, and it is told. */

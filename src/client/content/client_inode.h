@@ -135,6 +135,17 @@ struct client_layout {
     struct list waiting;
 };
 
+/* client_state.c. Any thread reads the atomic fields. */
+struct client_overwrites {
+    _Atomic uint64_t told;     /* the highest rec_layout.overwrites */
+    _Atomic uint64_t here;     /* those of this client that the master counts only afterwards */
+    _Atomic uint64_t until_ns; /* so long a notice comes before `told` is outdated */
+    uint64_t asked_ns;         /* `told` was true at this time or later */
+    uint64_t noticed_ns;
+    enum { OVERWRITE_NO, OVERWRITE_WANTED, OVERWRITE_ASKED, OVERWRITE_ALLOWED } ours;
+    bool inlined; /* we have overwritten inline content, and not committed it */
+};
+
 /* client_turn.c */
 struct client_turn {
     uint64_t end;           /* writes with a lower sequence may go; UINT64_MAX: all */
@@ -266,6 +277,7 @@ struct client_inode {
 
     struct client_layout layout;
     struct client_writer writer;
+    struct client_overwrites overwrites;
 
     struct client_block **blocks; /* by index */
     uint32_t block_count, block_capacity;
@@ -296,6 +308,10 @@ struct curvine_file {
     int gather_error;                /* why gathered writes were lost: later ones would leave zeros in their place */
     struct client_original original; /* of a copy; zeros: it is none */
     struct client_saves saves;
+    struct client_opened {
+        bool checked; /* CURVINE_ONE_STATE, of a file that can change */
+        uint64_t told, here, size;
+    } state; /* at the open */
     struct loop_job ahead_job;
     struct resume_file *row; /* for a successor; may be NULL */
     bool writes_lost;        /* with the predecessor. Set before any request has the file */

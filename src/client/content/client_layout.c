@@ -101,6 +101,22 @@ void client_attr_apply(struct client_inode *in, const struct curvine_attr *attr,
     pthread_rwlock_unlock(&in->lock);
 }
 
+void client_overwrites_told(struct client_inode *in, const struct rec_layout *l, uint64_t sent_ns)
+{
+    struct client_overwrites *o = &in->overwrites;
+    o->told = max((uint64_t)o->told, l->overwrites);
+    o->asked_ns = max(o->asked_ns, sent_ns);
+    /* A leader sends notices only for the handles that it knows. */
+    if (sent_ns > o->noticed_ns && in->cv->notices.holder && !in->writer.reopening)
+        o->until_ns = sent_ns + in->cv->lease_ms * NS_PER_MS;
+}
+
+void client_overwrites_noticed(struct client_inode *in)
+{
+    in->overwrites.until_ns = 0;
+    in->overwrites.noticed_ns = clock_ns();
+}
+
 bool client_layout_ready(struct client_inode *in, uint32_t block)
 {
     return clock_ns() < in->layout.until_ns && (!in->layout.next_known || block < in->layout.known_end);
@@ -123,6 +139,8 @@ static void on_layout(struct client_master_call *m, int result)
     uint64_t sent_ns = m->q.offset;
     if (result == 0)
         result = msg_layout_answer_decode(m->answer.p, m->answer.n, &a);
+    if (result == 0)
+        client_overwrites_told(in, &a.layout, sent_ns);
     if (result == 0 && in->layout.asked_generation == in->layout.generation) {
         struct curvine_attr attr = {
             .size = a.attr.size,

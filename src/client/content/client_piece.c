@@ -141,6 +141,7 @@ static void carry_unsynced(struct client_extent *e, const struct rec_extent *r)
 static int take_grant(struct client_inode *in, const struct msg_write_grant_answer *a)
 {
     int r = 0;
+    client_overwrites_told(in, &a->layout, 0);
     pthread_rwlock_wrlock(&in->lock);
     if (a->layout.block_shift && in->layout.extent_count == 0)
         in->layout.shift = a->layout.block_shift;
@@ -187,6 +188,8 @@ static void on_grant(struct client_master_call *m, int result)
         result = take_grant(in, &a);
     if (result == 0)
         client_attr_learn_from(m, &a.attr);
+    if (in->overwrites.ours == OVERWRITE_ASKED)
+        in->overwrites.ours = result == 0 ? OVERWRITE_ALLOWED : OVERWRITE_NO;
     struct client_extent *renewed = client_extent_find(in, in->writer.grant_first);
     if (result == 0 && renewed && in->writer.grant_renews) { /* an older master keeps the epoch */
         renewed->renews = false;
@@ -285,9 +288,14 @@ static void want_grant(struct client_inode *in, uint32_t block, bool overwrites,
         .count = in->writer.grant_count,
         .near = client_near_worker(in->cv),
         .avoid = e ? avoid : suspect_worker(in),
-        .flags = GRANT_MARKS | GRANT_QUOTAS | GRANT_WAITS | (overwrites || (e && e->overwrites) ? GRANT_OVERWRITE : 0) |
+        .flags = GRANT_MARKS | GRANT_ANNOUNCES | GRANT_QUOTAS | GRANT_WAITS |
+                 (overwrites || (e && e->overwrites) ? GRANT_OVERWRITE : 0) |
                  (in->writer.grant_renews ? GRANT_RENEW : 0),
     };
+    if (in->overwrites.ours == OVERWRITE_WANTED) {
+        in->overwrites.ours = OVERWRITE_ASKED;
+        q.flags |= GRANT_IN_PLACE;
+    }
     m->q.offset = q.handle;
     client_head(in, &q.head);
     client_master_call(in->cv, m, MSG_write_grant, true, false, msg_write_grant_desc(), &q, deadline_ns, on_grant);
@@ -696,6 +704,14 @@ static bool overwrites(const struct client_piece *p, const struct client_extent 
     return !p->sent_ns && p->offset < (x ? max(x->valid, x->sent) : client_base_length(p->in, p->block));
 }
 
+/* Readers of one state have to hear of it first: client_state.c. */
+static bool needs_announcing(const struct client_piece *p)
+{
+    const struct client_inode *in = p->in;
+    const bool in_place = p->io ? p->io->in_place : in->overwrites.inlined && in->writer.inline_dirty;
+    return in_place && in->overwrites.told && in->overwrites.ours != OVERWRITE_ALLOWED;
+}
+
 bool client_pieces_unsettle(const struct client_inode *in, const struct client_extent *e)
 {
     if (!in->layout.marks || e->replica_count == 1 || e->unsettled)
@@ -737,7 +753,10 @@ void client_pieces_send(struct client_inode *in)
         }
         if (x && x->late && (x->late == UINT64_MAX || client_extent_has(x, x->late)) && overwrites(p, x))
             x->renews = true;
-        if (x && x->renews)
+        const bool announces = needs_announcing(p);
+        if (announces && in->overwrites.ours == OVERWRITE_NO)
+            in->overwrites.ours = OVERWRITE_WANTED;
+        if (x && (x->renews || announces))
             x->granted = false;
         if (!x || !x->granted) {
             want_grant(in, p->block, !x && overwrites(p, NULL), p->deadline_ns);

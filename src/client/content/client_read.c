@@ -211,7 +211,7 @@ static void read_end(struct client_io *io)
         read_go(io);
         return;
     }
-    client_io_finish(io, io->error ? io->error : (int)(io->end - q->offset));
+    client_state_finish(io, io->error ? io->error : (int)(io->end - q->offset));
 }
 
 static void read_go(struct client_io *io)

@@ -94,7 +94,7 @@ static void reopen(struct curvine_file *f)
     o->file = f;
     f->reopening = true;
     in->cv->content->reopens++;
-    const int once = O_CREAT | O_EXCL | O_TRUNC;
+    const int once = O_CREAT | O_EXCL | O_TRUNC | CURVINE_ONE_STATE;
     struct msg_open q = {.inode = in->inode, .flags = (uint32_t)(f->flags & ~once)};
     client_head(in, &q.head);
     if (!in->cv->content->as_self)
@@ -147,7 +147,7 @@ static void reassert(struct reassertion *t)
     struct buf list = {0};
     for (uint32_t i = 0; i < t->count; i++) {
         struct curvine_file *f = t->files[i];
-        const int once = O_CREAT | O_EXCL | O_TRUNC;
+        const int once = O_CREAT | O_EXCL | O_TRUNC | CURVINE_ONE_STATE;
         struct rec_held_handle h = {
             .handle = f->handle, .inode = f->inode->inode, .flags = (uint32_t)(f->flags & ~once)};
         (void)rec_held_handle_append(&list, &h); /* without memory: a bad message, and they are opened again */

@@ -60,6 +60,7 @@ void client_truncated(struct client_inode *in, const struct curvine_attr *attr, 
     if (attr->size <= in->layout.size) /* what was lost is cut off */
         list_for_each (e, &in->open_files)
             list_entry(e, struct curvine_file, link)->gather_error = 0;
+    in->overwrites.here += attr->size < client_size(in);
     in->layout.generation++;
     in->writer.inline_dirty = false;
     in->writer.failure = 0;

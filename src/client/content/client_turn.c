@@ -80,6 +80,7 @@ void client_turn_advance(struct client_inode *in)
         .head = {.uid = geteuid(), .gid = getegid()}, .inode = in->inode, .want = !list_empty(&turn->waiting)};
     client_inode_ref(in);
     m->user = in;
+    in->overwrites.ours = OVERWRITE_NO;
     turn->asking = true;
     turn->due = turn->sync_due = false;
     turn->sync_until_ns = 0;

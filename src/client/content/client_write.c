@@ -184,6 +184,7 @@ static void write_go(struct client_io *io)
         }
         io->started = true;
         io->ordered_size = in->layout.size;
+        io->in_place = io->position < in->layout.size;
     }
     if (!io->error && io->position < io->end)
         io->error = make_pieces(io);
@@ -198,6 +199,9 @@ void client_write_begin(struct client_io *io, void (*go)(struct client_io *))
     io->cv->content->writes++;
     if (!client_inode_dirty(in) && clock_ns() >= io->cv->notices.until_ns) /* we may have lost the turn unawares */
         client_turn_end(in);
+    if (in->overwrites.ours == OVERWRITE_ALLOWED &&
+        clock_ns() >= io->cv->notices.until_ns) /* readers do not wait for us */
+        in->overwrites.ours = OVERWRITE_NO;
     io->sequence = in->writer.sequence++;
     list_push_back(&in->writer.writes, &io->order);
     go(io);

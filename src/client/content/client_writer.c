@@ -129,6 +129,8 @@ int client_write_inline(struct client_io *io, uint64_t at, const void *data, uin
     struct client_bytes *b = client_bytes_new((uint32_t)max(at + n, (uint64_t)(old ? old->n : 0)));
     if (!b)
         return -ENOMEM;
+    in->overwrites.here += at < in->layout.size;
+    in->overwrites.inlined = at < in->layout.size || (in->overwrites.inlined && in->writer.inline_dirty);
     if (old)
         memcpy(b->p, old->p, old->n);
     if (data)

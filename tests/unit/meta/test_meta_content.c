@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Layouts, grants, commits and sizes: what rows they leave, and who is refused. */
 #include "tests/unit/meta/meta_rig.h"
+#include "wire/replica.h"
 
 #include <fcntl.h>
 
@@ -170,6 +171,32 @@ TEST(meta_content_grants_last_until_the_last_writer_of_the_session_closes)
     ck_ok(SEND(&g, close, .inode = two.inode, .handle = two.handle));
     ck_assert_uint_gt(granted((struct file){one.inode, reopen(one.inode, O_WRONLY)}, 2).epoch, epoch);
     rig_fini(&g);
+}
+
+static uint64_t overwrites_after_grant(struct file f, uint32_t block, uint8_t flags)
+{
+    ck_ok(
+        SEND(&g, write_grant, .inode = f.inode, .handle = f.handle, .first_block = block, .count = 1, .flags = flags));
+    settle();
+    return layout(f.inode, 0, 0)->overwrites;
+}
+
+TEST(meta_content_counts_overwrites_and_cuts_from_their_level_on)
+{
+    for (uint64_t counts = 0; counts < 2; counts++) {
+        start_at(counts ? 0 : META_LEVEL_OVERWRITES - 1);
+        const struct file f = create("f");
+        const struct rec_extent e = granted(f, 0);
+        ck_ok(commit(f, &e, 100, 100));
+        ck_ok(truncate_to(f, 200));
+        ck_assert_uint_eq(overwrites_after_grant(f, 0, GRANT_ANNOUNCES), counts);
+        ck_assert_uint_eq(overwrites_after_grant(f, 0, GRANT_ANNOUNCES | GRANT_IN_PLACE), 2 * counts);
+        ck_assert_uint_eq(overwrites_after_grant(f, 1, 0), 2 * counts); /* a client of 0.3 */
+        ck_assert_uint_eq(overwrites_after_grant(f, 0, 0), 3 * counts);
+        ck_ok(truncate_to(f, 199));
+        ck_assert_uint_eq(layout(f.inode, 0, 0)->overwrites, 4 * counts);
+        rig_fini(&g);
+    }
 }
 
 static struct rec_extent granted_avoiding(struct file f, uint32_t block, uint64_t worker)

@@ -46,7 +46,7 @@ class RawFile(io.RawIOBase):
     _file: native.File | None = None
 
     def __init__(self, path: Path, mode: str = "rb", *, client: Client | None = None, publish: bool = False,
-                 parents: bool = False) -> None:
+                 parents: bool = False, one_state: bool = False) -> None:
         letter, plus = _parse(mode)
         if publish and letter not in "wx":
             raise ValueError(f"publish needs a new file, with mode w or x, not {mode!r}")
@@ -55,11 +55,13 @@ class RawFile(io.RawIOBase):
         self._client = client or _client.default
         self._reads, self._writes = letter == "r" or plus, letter != "r" or plus
         self._unpublished = publish
+        self._one_state = one_state
+        self._read_flags = os.O_RDONLY | native.ONE_STATE * one_state
         self._error: OSError | None = None
         self._pid, self._lock = os.getpid(), threading.RLock()
         self._handle = self._client._handle()
 
-        flags = FLAGS[letter] | (os.O_RDWR if plus else os.O_WRONLY if self._writes else os.O_RDONLY)
+        flags = FLAGS[letter] | (os.O_RDWR if plus else os.O_WRONLY if self._writes else self._read_flags)
         if publish:
             there = wait(operations.kind(self._handle, self.name, follow=False))  # refuse before the work is done
             if there == "directory" or (there and letter == "x"):
@@ -230,7 +232,7 @@ class RawFile(io.RawIOBase):
             if self._writes:
                 raise OSError(errno.EBADF, "this file was opened for writing before fork() and belongs to the parent", self.name)
             self._handle = self._client._handle()
-            self._file = self._run(Request(self._handle, native.OPEN, inode=self._inode, flags=os.O_RDONLY)).file
+            self._file = self._run(Request(self._handle, native.OPEN, inode=self._inode, flags=self._read_flags)).file
             self._lock, self._pid = threading.RLock(), os.getpid()
         return self._file
 
@@ -292,11 +294,11 @@ def _exit(self: _Layer, kind: type[BaseException] | None, *rest: Any) -> None:
 def _reduce(file: io.IOBase, raw: RawFile, buffering: int) -> tuple[Any, ...]:
     if raw._writes:
         raise TypeError(f"cannot pickle {raw.name}: it is open for writing")
-    return _reopen, (raw._client, raw.name, buffering, file.tell())
+    return _reopen, (raw._client, raw.name, buffering, file.tell(), raw._one_state)
 
 
-def _reopen(client: Client, path: str, buffering: int, position: int) -> Any:
-    file = open(path, "rb", buffering, client=client)
+def _reopen(client: Client, path: str, buffering: int, position: int, one_state: bool = False) -> Any:
+    file = open(path, "rb", buffering, client=client, one_state=one_state)
     file.seek(position)
     return file
 
@@ -332,28 +334,32 @@ def buffered(raw: RawFile, size: int = BUFFER_SIZE) -> Any:
 
 @overload
 def open(path: Path, mode: "OpenTextMode" = ..., buffering: int = ..., encoding: str | None = ..., errors: str | None = ...,
-         newline: str | None = ..., *, client: Client | None = ..., publish: bool = ..., parents: bool = ...) -> Text:
+         newline: str | None = ..., *, client: Client | None = ..., publish: bool = ..., parents: bool = ...,
+         one_state: bool = ...) -> Text:
     ...
 
 
 @overload
 def open(path: Path, mode: "OpenBinaryMode", buffering: Literal[0], *, client: Client | None = ..., publish: bool = ...,
-         parents: bool = ...) -> RawFile:
+         parents: bool = ..., one_state: bool = ...) -> RawFile:
     ...
 
 
 @overload
 def open(path: Path, mode: str, buffering: int = ..., encoding: str | None = ..., errors: str | None = ...,
-         newline: str | None = ..., *, client: Client | None = ..., publish: bool = ..., parents: bool = ...) -> Any:
+         newline: str | None = ..., *, client: Client | None = ..., publish: bool = ..., parents: bool = ...,
+         one_state: bool = ...) -> Any:
     ...
 
 
 def open(path: Path, mode: str = "r", buffering: int = -1, encoding: str | None = None, errors: str | None = None,
-         newline: str | None = None, *, client: Client | None = None, publish: bool = False, parents: bool = False) -> Any:
+         newline: str | None = None, *, client: Client | None = None, publish: bool = False, parents: bool = False,
+         one_state: bool = False) -> Any:
     """Open a file of the cluster, like the built-in open().
 
     publish: the file appears whole when it is closed, and not at all after an exception in its with block.
     parents: make the missing directories above a new file.
+    one_state: with mode r, reads raise ESTALE after somebody has overwritten or truncated the file.
     """
     _parse(mode)
     if "b" in mode and (encoding, errors, newline) != (None, None, None):
@@ -362,7 +368,7 @@ def open(path: Path, mode: str = "r", buffering: int = -1, encoding: str | None 
         if buffering == 0:
             raise ValueError("text cannot be unbuffered")
         io.TextIOWrapper(io.BytesIO(), encoding, errors, newline)  # refuse bad arguments before the file is truncated
-    raw = RawFile(path, mode, client=client, publish=publish, parents=parents)
+    raw = RawFile(path, mode, client=client, publish=publish, parents=parents, one_state=one_state)
     if buffering == 0:
         return raw
     buffer = buffered(raw, buffering if buffering > 1 else BUFFER_SIZE)

@@ -27,6 +27,7 @@ FOLLOW: int
 PARENTS: int
 UNNAMED: int
 NO_TRASH: int
+ONE_STATE: int
 ALWAYS: int
 IF_ABSENT: int
 SET_SIZE: int

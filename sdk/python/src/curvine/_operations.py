@@ -211,7 +211,7 @@ def _closing(handle: Handle, file: File, operation: Operation[T]) -> Operation[T
 
 
 def _reading(handle: Handle, path: str, use: Callable[[File], Operation[T]]) -> Operation[T]:
-    file = (yield from ask(Request(handle, native.OPEN, path, flags=os.O_RDONLY))).file
+    file = (yield from ask(Request(handle, native.OPEN, path, flags=os.O_RDONLY | native.ONE_STATE))).file
     return (yield from _closing(handle, file, use(file)))
 
 

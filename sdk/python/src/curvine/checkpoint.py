@@ -32,7 +32,7 @@ class _Files(FileSystemBase):  # type: ignore[misc]
 
     @contextmanager
     def create_stream(self, path: Path, mode: str) -> Iterator[Any]:
-        with _file.open(path, mode, client=self.client, publish="w" in mode) as file:
+        with _file.open(path, mode, client=self.client, publish="w" in mode, one_state=True) as file:
             yield file
 
     def concat_path(self, path: Path, suffix: str) -> str:

@@ -200,7 +200,7 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
     def _open(self, path: str, mode: str = "rb", block_size: int | None = None, autocommit: bool = True, **kwargs: Any) -> Any:
         if not autocommit and "r" not in mode:
             return _TransactionFile(path, mode, client=self.client, publish=True, parents=True)
-        return _file.open(path, mode, client=self.client, parents=True)
+        return _file.open(path, mode, client=self.client, parents=True, one_state=True)
 
     def cat_file(self, path: str, start: int | None = None, end: int | None = None, **kwargs: Any) -> bytes:
         return wait(operations.cat(*self._at(path), start, end))

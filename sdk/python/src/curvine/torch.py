@@ -118,5 +118,5 @@ def save(obj: object, path: _file.Path, *, client: Client | None = None, **optio
 
 def load(path: _file.Path, *, client: Client | None = None, **options: Any) -> Any:
     """torch.load()."""
-    with _file.open(path, "rb", client=client) as file:
+    with _file.open(path, "rb", client=client, one_state=True) as file:
         return torch.load(file, **options)

@@ -113,6 +113,7 @@ constants! {
     CURVINE_PARENTS: u64 = 4;
     CURVINE_UNNAMED: u64 = 8;
     CURVINE_NO_TRASH: u64 = 16;
+    CURVINE_ONE_STATE: c_int = 0x1000_0000;
 
     CURVINE_LOCK_WAIT: u32 = 1;
     CURVINE_LOCK_TEST: u32 = 2;

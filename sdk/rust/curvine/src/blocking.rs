@@ -60,7 +60,7 @@ impl Client {
 
     /// Opens a file for reading.
     pub fn open(&self, path: impl AsRef<Path>) -> io::Result<File> {
-        self.open_with(path, OpenOptions::new())
+        self.open_with(path, OpenOptions::new().one_state())
     }
 
     /// Makes a file, or empties the one that is there.

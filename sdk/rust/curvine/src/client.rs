@@ -67,9 +67,9 @@ impl Client {
         Ok(self.request(sys::CURVINE_GETATTR, "find", path.as_ref(), 0)?.run(self.wait).await?.metadata)
     }
 
-    /// Opens a file for reading.
+    /// Opens a file for reading [one state](OpenOptions::one_state) of it.
     pub async fn open(&self, path: impl AsRef<Path>) -> io::Result<File> {
-        self.open_with(path, OpenOptions::new()).await
+        self.open_with(path, OpenOptions::new().one_state()).await
     }
 
     /// Makes a file, or empties the one that is there.

@@ -37,6 +37,11 @@ impl OpenOptions {
         Self::default()
     }
 
+    /// For reading only: after somebody has overwritten or truncated the file, reads fail with `ESTALE`.
+    pub fn one_state(self) -> Self {
+        Self { flags: self.flags | sys::CURVINE_ONE_STATE, ..self }
+    }
+
     fn writing(self, flags: c_int) -> Self {
         Self { flags: self.flags | libc::O_RDWR | flags, ..self }
     }

@@ -27,6 +27,7 @@
 
 /* Request.java has the same numbers. */
 _Static_assert(O_WRONLY == 1 && O_EXCL == 0200 && O_TRUNC == 01000 && O_APPEND == 02000, "flags of open");
+_Static_assert(CURVINE_ONE_STATE == 0x10000000, "our flag of open");
 
 /* ---- arrays ---- */
 

@@ -257,7 +257,9 @@ public class CurvineFileSystem extends FileSystem {
                 return new FSDataInputStream(new CurvineInputStream(name, statistics, content));
             }
         }
-        Request open = namespace.on("open", name, new Request(Request.OPEN));
+        Request open = new Request(Request.OPEN);
+        open.flags = Request.ONE_STATE;
+        namespace.on("open", name, open);
         return new FSDataInputStream(new CurvineInputStream(name, statistics, namespace.fileOf(open, name), open.attributes.size));
     }
 

@@ -35,6 +35,7 @@ final class Request {
     static final int O_EXCL = 0200;
     static final int O_TRUNC = 01000;
     static final int O_APPEND = 02000;
+    static final int ONE_STATE = 0x10000000;
     static final int RENAME_NOREPLACE = 1;
     static final int WITH_ATTRIBUTES = 1;
     static final int XATTR_CREATE = 1;

@@ -1,0 +1,59 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "meta/meta_overwrite.h"
+
+#include "wire/replica.h"
+
+static bool is_counted(const struct run *u)
+{
+    return u->m->level >= META_LEVEL_OVERWRITES;
+}
+
+void overwrite_count(const struct run *u, struct meta_inode *i)
+{
+    i->overwrites += is_counted(u);
+}
+
+uint64_t overwrite_shown(const struct run *u, const struct meta_inode *i)
+{
+    return is_counted(u) ? i->overwrites + 1 : 0;
+}
+
+/* Writers of 0.3 and before announce nothing. */
+bool overwrite_is_granted(const struct msg_write_grant *msg)
+{
+    return msg->flags & GRANT_IN_PLACE || !(msg->flags & GRANT_ANNOUNCES);
+}
+
+bool overwrite_by_grant(const struct run *u, const struct meta_inode *i, const struct msg_write_grant *msg)
+{
+    if (!is_counted(u) || !overwrite_is_granted(msg))
+        return false;
+    return msg->flags & GRANT_IN_PLACE || i->flags & INODE_HAS_INLINE ||
+           (uint64_t)msg->first_block << block_shift_of(i) < i->size;
+}
+
+bool overwrite_by_inline(const struct meta_inode *i, struct text before, struct text after)
+{
+    for (uint32_t at = 0; at < i->size && at < max(before.n, after.n); at++)
+        if ((at < before.n ? before.p[at] : 0) != (at < after.n ? after.p[at] : 0))
+            return true;
+    return false;
+}
+
+/* A writer whose lease has run out announces its next overwrite by itself. */
+int overwrite_stop(const struct run *u, const struct meta_inode *i)
+{
+    int r = 0;
+    if (!is_counted(u) || !(i->flags & INODE_HAS_EXTENTS))
+        return 0;
+    if (notice_inheriting(u))
+        return -CV_BUSY;
+    for (struct link *l = link_table_find(&u->m->sessions.inodes, i->id); l; l = link_table_next(l)) {
+        const struct handle *h = container_of(l, struct handle, by_inode);
+        if (!h->overwrites || h->yielded || notice_hearing(u, h->session->link.key) != HEARS_NOW)
+            continue;
+        notice_turn(u, i->id, h->session->link.key, false);
+        r = -CV_FILE_CHANGED;
+    }
+    return r;
+}

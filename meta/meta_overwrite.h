@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A reader can take one state of a file, as with If-Match on S3. The inode counts the changes of existing bytes, before they happen. The
+ * reader copies bytes, and delivers them only if the count is still that of its open (client/content/client_state.c).
+ *
+ * A writer announces only the first overwrite of its turn. So such an open first makes these writers yield. Appends, repairs, uploads
+ * and changes of names do not count.
+ */
+#pragma once
+
+#include "meta/meta_core.h"
+
+/* The caller puts the inode. */
+void overwrite_count(const struct run *u, struct meta_inode *i);
+/* For a layout. */
+uint64_t overwrite_shown(const struct run *u, const struct meta_inode *i);
+
+/* Does the grant let its writer overwrite from now on? Does it count? */
+bool overwrite_is_granted(const struct msg_write_grant *msg);
+bool overwrite_by_grant(const struct run *u, const struct meta_inode *i, const struct msg_write_grant *msg);
+/* Does new inline content change a byte below the size? */
+bool overwrite_by_inline(const struct meta_inode *i, struct text before, struct text after);
+
+/* Before an open with OPEN_ONE_STATE. Errors: -CV_FILE_CHANGED writers were told to yield; -CV_BUSY we do not know the writers yet. */
+int overwrite_stop(const struct run *u, const struct meta_inode *i);
