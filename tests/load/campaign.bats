@@ -6,7 +6,6 @@
 #   CAMPAIGN_SECONDS   from 600 on, it also watches memory and descriptors
 #   FAULTS             only these, such as "kill-worker restart-mount", or "none"
 #   PAUSE              the seconds that a call may take: an election, a lease and a failed replica, on a busy machine
-#   CLIENT_BIN         the mounts run these programs, such as those of a release
 #   CV_PYTHON          a Python that has our package
 load ../bats/lib
 load ../bats/s3

@@ -106,8 +106,7 @@ class Cluster:
         self.incarnation = 1
         places = [(kind, host) for host in MASTERS for kind in ("journal", "master")] + [("worker", host) for host in WORKERS] + [("gateway", HERE)]
         daemons = [Daemon(kind, host, [f"cv-{kind}", "--config", config_of(host)]) for kind, host in places]
-        fuse = os.path.join(os.environ.get("CLIENT_BIN", ""), "cv-fuse")
-        daemons += [Daemon("mount", host, [fuse, "-c", config_of(host), ":/", f"mnt/{name}"]) for name, host in MOUNTS.items()]
+        daemons += [Daemon("mount", host, ["cv-fuse", "-c", config_of(host), ":/", f"mnt/{name}"]) for name, host in MOUNTS.items()]
         daemons += [Daemon("store", HERE, ["versitygw", "--port", STORE_URL.removeprefix("http://"), "--access", "access", "--secret", "secret",
                                            "--region", "any-region", "--keep-alive",
                                            "posix", "--sidecar", os.path.abspath("store/meta"), "store/data"])]

@@ -10,7 +10,7 @@ import signal
 import time
 from typing import Any, Callable
 
-from .cluster import HERE, MASTERS, MOUNTS, WORKERS, Cluster, Daemon, cv, peer_of, until, wire
+from .cluster import HERE, MASTERS, MOUNTS, WORKERS, Cluster, Daemon, cv, peer_of, run, until, wire
 from .history import clock
 from .ways import Event
 
@@ -88,7 +88,7 @@ class Faults:
         wire("heal")
 
     def restart(self, mount: Daemon, seconds: float) -> None:
-        cv("mount", "restart", f"mnt/{mount.name}", host=mount.host)
+        run("nsenter", "--target", str(mount.pid), "--mount", "--net", "cv", "mount", "restart", os.path.abspath(f"mnt/{mount.name}"))
 
     def transfer(self, journal: Daemon, seconds: float) -> None:
         """The leadership goes away, and comes straight back."""
