@@ -1,5 +1,5 @@
 # run-bats: 95 s, once
-# What a release stored opens whole with the programs of today, is written on, and stays so: tests/compat/make made it.
+# What a release stored opens whole with the programs of today, is written on, and stays so: tests/compat/make-0.1 made it.
 load lib
 load ../compat/cluster
 
@@ -46,7 +46,7 @@ rows_same() {
 }
 
 @test "a cluster of the first release that was stopped opens whole, also what was loaded from a store that is gone" {
-    open_stored first-stopped
+    open_stored 0.1-stopped
     rows_same rows 100
     is_whole
     goes_on
@@ -62,7 +62,7 @@ rows_same() {
 }
 
 @test "a cluster of the first release that was killed while it was written to opens with all it had acknowledged" {
-    open_stored first-killed
+    open_stored 0.1-killed
     is_whole
     goes_on
     down
@@ -71,7 +71,7 @@ rows_same() {
 
 @test "a worker keeps block store format 1 until the upgrade is finished" {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
-    open_stored first-stopped
+    open_stored 0.1-stopped
     [ "$(id -u)" = 0 ] || own_root "unix:$PWD/run/master.sock"
     mkdir a
     CV_TEST_BOUNDS=client_gather_bytes=2097152 start a cv-fuse -c curvine.yaml :/ "$PWD/a"
@@ -95,7 +95,7 @@ rows_same() {
 
 @test "locks count on one mount until the upgrade is finished, and then on all" {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
-    open_stored first-stopped
+    open_stored 0.1-stopped
     [ "$(id -u)" = 0 ] || own_root "unix:$PWD/run/master.sock"
     local name
     for name in a b; do
@@ -116,7 +116,7 @@ rows_same() {
 }
 
 @test "below feature level 4 load and free work without a job" {
-    open_stored first-stopped
+    open_stored 0.1-stopped
     run -0 c load -r :/bucket
     has "load: 4 files"
     c free -r :/bucket

@@ -1,15 +1,15 @@
 #!/usr/bin/env bats
-# What the second release stored and offered is still there: tests/compat/make-second made the files.
-# run-bats: 12 s, mounts, once, defaults
+# What the releases 0.2 and 0.3 stored and offered is still there: tests/compat/make-release made the files.
+# run-bats: 20 s, mounts, once, defaults
 load lib
 load ../compat/cluster
 
 COMPAT=$CV_ROOT/tests/compat
 
-# opens_whole HOW NAME...: the cluster that was stopped or killed, with the files of these names.
+# opens_whole CLUSTER NAME...: a stored cluster, with the files of these names.
 opens_whole() {
     local name n
-    tar --no-same-owner -xf "$COMPAT/second-$1.tar.xz"
+    tar --no-same-owner -xf "$COMPAT/$1.tar.xz"
     cp -r master stored
     "$CV_TOOLS/cv-rows" stored/rows $CLUSTER >rows.txt
     grep -q '^writeback ' rows.txt
@@ -18,7 +18,7 @@ opens_whole() {
     config
     up
     describe | comparable >found
-    comparable <"$COMPAT/second-$1.manifest" | diff - found
+    comparable <"$COMPAT/$1.manifest" | diff - found
     for name in "${@:2}"; do
         for n in 11000 12000 13000; do c fs cat ":/$name/$n" | cmp - <(seq $n | head -c $n); done
         [ ! -e "mirrored/unsaved-$name" ]
@@ -42,25 +42,46 @@ in_history() { sqlite3 -readonly master/sync.db 'select key from history' | grep
 settings() { c config list --json | jq -r 'map(.key + "=" + .value) | sort | join(" ")'; }
 
 @test "a stopped cluster opens with its unsaved files, sync.db, bundles, trash and settings" {
-    opens_whole stopped stopped
+    opens_whole 0.2-stopped stopped
     [ "$(settings)" = worker.fill_parallel=3 ]
 }
 
 @test "so does one that was killed" {
-    opens_whole killed stopped killed
+    opens_whole 0.2-killed stopped killed
     [ "$(settings)" = "log.slow_ms=5s worker.fill_parallel=3" ]
 }
 
+has_rotated() {
+    [ "$(id -u)" = 0 ] || return 0
+    [ "$(cat mirrored/latest mirrored/new-name | xargs)" = "step2 renamed" ]
+    seq 3000 | cmp - mirrored/step2/shard
+    [ -z "$(find mirrored -name step1 -o -name old-name -o -name '*.tmp')" ]
+}
+
+@test "a stopped cluster of 0.3 opens, and finishes its rotation of checkpoints" {
+    opens_whole 0.3-stopped stopped
+    has_rotated
+}
+
+@test "so does a killed one of 0.3" {
+    opens_whole 0.3-killed stopped killed
+    has_rotated
+}
+
 @test "a configuration that sets every option is accepted" {
-    [ "$(grep -c '^  ' "$COMPAT/second.yaml")" = "$(grep -c '^option ' "$COMPAT/second-interface.txt")" ]
-    cv config check "$COMPAT/second.yaml"
-    for program in cv-journal cv-master cv-worker cv-fuse; do $program -c "$COMPAT/second.yaml" --check-config; done
+    for release in "$COMPAT"/{0.2,0.3}; do
+        [ "$(grep -c '^  ' "$release.yaml")" = "$(grep -c '^option ' "$release-interface.txt")" ]
+        cv config check "$release.yaml"
+        for program in cv-journal cv-master cv-worker cv-fuse; do $program -c "$release.yaml" --check-config; done
+    done
 }
 
 @test "options and their defaults, commands, flags, metrics and their operations are all there" {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     FUSE_PORT=$(free_port) "$COMPAT/interface" "$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)/c" >today.txt 3>&-
-    run -0 env LC_ALL=C comm -23 "$COMPAT/second-interface.txt" today.txt
+    run -0 env LC_ALL=C comm -23 "$COMPAT/0.3-interface.txt" today.txt
+    [ -z "$output" ]
+    run -0 env LC_ALL=C comm -23 "$COMPAT/0.2-interface.txt" today.txt
     # Three limits are higher. master.replicas is 0, which means 1 in the clusters of that release.
     [ "$(cut -d' ' -f2 <<<"$output" | xargs)" = "master.connections_max master.replicas master.sessions_max worker.connections_max" ]
 }
