@@ -19,6 +19,7 @@ MASTERS, WORKERS, HERE = (1, 2, 3), (4, 5, 6, 7), 8  # the load, the gateway and
 MOUNTS = {"mount4": 4, "mount5": 5, "mount8": HERE}
 ID = "0f8fad5b-d9cb-469f-a165-70867728950e"
 STORE_URL, STORE_KEY, GATEWAY_URL = f"http://10.77.0.{HERE}:7070", "access:secret", "http://127.0.0.1:7071"
+FENCE = "--param=fence=3s"  # the objects of a dead uploader wait twice as long
 SSD_MIB, MEM_MIB = 128, 32
 CACHE_MIB = len(WORKERS) * (SSD_MIB + MEM_MIB)
 T = TypeVar("T")
@@ -106,7 +107,7 @@ class Cluster:
         self.incarnation = 1
         places = [(kind, host) for host in MASTERS for kind in ("journal", "master")] + [("worker", host) for host in WORKERS] + [("gateway", HERE)]
         daemons = [Daemon(kind, host, [f"cv-{kind}", "--config", config_of(host)]) for kind, host in places]
-        daemons += [Daemon("mount", host, ["cv-fuse", "-c", config_of(host), ":/", f"mnt/{name}"]) for name, host in MOUNTS.items()]
+        daemons += [Daemon("mount", host, ["cv-fuse", "-c", config_of(host), ":/", os.path.abspath(f"mnt/{name}")]) for name, host in MOUNTS.items()]
         daemons += [Daemon("store", HERE, ["versitygw", "--port", STORE_URL.removeprefix("http://"), "--access", "access", "--secret", "secret",
                                            "--region", "any-region", "--keep-alive",
                                            "posix", "--sidecar", os.path.abspath("store/meta"), "store/data"])]
@@ -165,7 +166,7 @@ class Cluster:
         cv("auth", "add", "load", "--role", "read-write", "--file", "load.key")
         cv("fs", "mkdir", ":/plain")
         keys = [f"--param={p}" for p in (f"endpoint={STORE_URL}", "region=any-region", "access_key=access", "secret_key=secret")]
-        for name, mode in (("behind", ["--mode", "fs"]), ("through", ["--rw"]), ("cold", [])):
+        for name, mode in (("behind", ["--mode", "fs", FENCE]), ("through", ["--rw", FENCE]), ("cold", [])):
             cv("mount", f"s3://{name}", f":/{name}", *mode, *keys)
         self.start_clients()
 
