@@ -60,7 +60,7 @@ pkgs       := $(sort $(filter-out $(if $(rocks),rocksdb),$(foreach m,$(modules),
 pkg_cflags = $(if $(1),$(shell pkg-config --cflags $(1) | sed 's/-I/-isystem /g'))
 pkg_libs   = $(if $(1),$(shell pkg-config --libs $(1)))
 # Asked for once, when something is built: "make help" and "make deps" work on a machine that has nothing yet.
-needs_pkgs := $(if $(filter-out help deps quickstart check check-long servers format clean deb rpm lab lab-deps lab-smoke fresh python-check lint-python java-check java-deps rust-check rust-deps go-deps cv-kube image kubernetes kubernetes-check lint-kubernetes,$(or $(MAKECMDGOALS),all)),yes)
+needs_pkgs := $(if $(filter-out help deps quickstart check check-long long-status servers format clean deb rpm lab lab-deps lab-smoke fresh python-check lint-python java-check java-deps rust-check rust-deps go-deps cv-kube image kubernetes kubernetes-check lint-kubernetes,$(or $(MAKECMDGOALS),all)),yes)
 # (the Check library: for unit tests only. libmicrohttpd has the flags of GnuTLS)
 all_cflags := $(if $(needs_pkgs),$(if $(ROCKSDB),-isystem $(ROCKSDB)/include) $(call pkg_cflags,$(filter-out gnutls,$(pkgs)) $(shell pkg-config --exists check && echo check)))
 all_libs   := $(if $(needs_pkgs),$(if $(ROCKSDB),-L$(ROCKSDB)/lib -Wl$(comma)-rpath$(comma)$(ROCKSDB)/lib) $(if $(rocks),-lrocksdb) $(call pkg_libs,$(pkgs)) -lstdc++)

@@ -1,15 +1,19 @@
 ##@ Checking
 # CONTRIBUTING.md says what to run after which kind of change.
-long_parts := bats-long accept power lab kubernetes hdfs gateway python-long java rust fuzz sim soak soak-bytes
-.PHONY: check check-build check-long servers
+long_parts := bats-long accept power lab kubernetes hdfs gateway python-long java rust fuzz sim soak soak-bytes campaign-long
+.PHONY: check check-build check-long long-status servers
 check: deps servers ## what a change must pass: layers, unit tests, simulator, most bats files (about 14 minutes on two cores, after the build)
 	@tests/run-steps check check-build layers circles unit sim-check bats-quick
 
 check-build: all tools bench-build unit-build sim-build
 
-check-long: deps servers ## all other tests, for hours and as root (T="bats-long accept": these parts; also power lab kubernetes hdfs gateway python-long java rust fuzz sim soak soak-bytes)
+check-long: deps servers ## all other tests, for hours and as root (T="bats-long accept": these parts; also power lab kubernetes hdfs gateway python-long java rust fuzz sim soak soak-bytes campaign-long)
 	$(if $(filter-out $(long_parts),$(T)),$(error no part $(filter-out $(long_parts),$(T)); there are $(long_parts)))
-	@tests/run-steps check-long check-build $(or $(T),$(long_parts))
+	@CV_PASSED=$(passed) tests/run-steps check-long check-build $(or $(T),$(long_parts))
+
+passed := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/curvine-tests/passed
+long-status: ## when and at which commit each part of check-long last passed on this machine, the oldest first
+	@for part in $(long_parts); do printf '%-14s %s\n' $$part "$$(cat $(passed)/$$part 2> /dev/null || echo '(never)')"; done | LC_ALL=C sort -b -k 2
 
 # Servers of others that tests run. They are compiled or fetched once, which no file's time limit should pay.
 servers:
@@ -66,7 +70,9 @@ soak-bytes: load-build ## the same and more failures for an hour, with other bou
 model: all tools ## random operations through two mounts and cv fs, held against a local directory, with kills in between (SEED=n)
 	@$(run_bats) --again tests/load/model.bats
 
-.PHONY: campaign
+.PHONY: campaign campaign-long
+campaign-long:
+	@$(MAKE) --no-print-directory campaign SECONDS=$(or $(SECONDS),1200)
 campaign: all tools servers python-install ## writers and readers of the same files on several hosts, under faults; as root (SEED=1 SECONDS=60 FAULTS="kill-worker")
 	@CAMPAIGN_SECONDS=$(or $(SECONDS),60) FILE_SECONDS=$$(($(or $(SECONDS),60) + 600)) $(run_bats) tests/load/campaign.bats
 
