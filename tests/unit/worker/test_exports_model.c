@@ -11,6 +11,7 @@
 #include "tests/unit/block/block_test.h"
 
 #include "client/content/client_holds.h"
+#include "worker/fill/fill_prefetch.h"
 #include "worker/worker_exports.h"
 #include "worker/worker_net.h"
 
@@ -113,7 +114,21 @@ static void call_free(struct call *c)
     free(c);
 }
 
-/* ---- in place of the volumes, worker_request.c and the rpc server ---- */
+/* ---- in place of the volumes, fetches, worker_request.c and the rpc server ---- */
+
+struct fill_prefetch *worker_fill_prefetch(const struct worker_fill *f)
+{
+    return NULL;
+}
+
+bool fill_prefetch_has_charge(const struct fill_prefetch *p, const struct rec_block *b)
+{
+    return false;
+}
+
+void fill_prefetch_used(struct fill_prefetch *p, const struct rec_block *b)
+{
+}
 
 int worker_volumes_each(struct worker_volumes *v, int (*visit)(struct block_store *s, void *arg), void *arg)
 {
