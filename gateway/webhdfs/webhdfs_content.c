@@ -177,7 +177,7 @@ int web_locations(struct web_call *c)
     uint64_t offset = 0, length = 0;
     int r = web_number(c, "offset", 10, INT64_MAX, &offset);
     if (r < 0 || (r = web_number(c, "length", 10, INT64_MAX, &length)) < 0 ||
-        (r = open_file(c, c->path, O_RDONLY | CURVINE_ONE_STATE, &c->file, &attr)) < 0)
+        (r = open_file(c, c->path, O_RDONLY, &c->file, &attr)) < 0)
         return r;
     put(&c->x->body, "{\"BlockLocations\":{\"BlockLocation\":[");
     r = curvine_hosts(c->file, offset, length, put_location, c);
