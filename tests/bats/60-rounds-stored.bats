@@ -1,0 +1,21 @@
+#!/usr/bin/env bats
+# A stored cluster of feature level 10 opens, and its round of write-back goes on: tests/compat/make-level10 made it.
+# run-bats: 10 s, once
+load lib
+load ../compat/cluster
+
+@test "a round with a held upload ends, and a drained file is whole" {
+    needs_root "the stored files are root's"
+    tar --no-same-owner -xf "$BATS_TEST_DIRNAME/../compat/level10.tar.xz"
+    mkdir bucket
+    [ "$(cat mirrored/latest)" = step1 ]
+    config
+    sed -i 's/^master:$/&\n  session_timeout_ms: 5s/' curvine.yaml # the uploader is gone
+    up
+    c fs cat :/moved | cmp - <(seq 30000)
+    c config set worker.upload_rate=0
+    c sync flush --timeout 60s
+    [ "$(cat mirrored/latest)" = step2 ]
+    head -c 20M <(yes shard2) | cmp - mirrored/step2
+    [ "$(cat mirrored/step1)" = shard1 ] # an unpacked file counts as written by another program, so its removal spares it
+}
