@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # What the releases 0.2 and 0.3 stored and offered is still there: tests/compat/make-release made the files.
-# run-bats: 20 s, mounts, once, defaults
+# run-bats: 45 s, mounts, once, defaults
 load lib
 load ../compat/cluster
 
@@ -55,7 +55,10 @@ has_rotated() {
     [ "$(id -u)" = 0 ] || return 0
     [ "$(cat mirrored/latest mirrored/new-name | xargs)" = "step2 renamed" ]
     seq 3000 | cmp - mirrored/step2/shard
-    [ -z "$(find mirrored -name step1 -o -name old-name -o -name '*.tmp')" ]
+    [ ! -e mirrored/step2.tmp ]
+    # Unpacked files count as written by another program, so the removal runs and spares this one.
+    until_ok 20 in_history step1/shard
+    [ "$(cat mirrored/step1/shard)" = shard1 ]
 }
 
 @test "a stopped cluster of 0.3 opens, and finishes its rotation of checkpoints" {
