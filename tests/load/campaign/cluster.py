@@ -200,5 +200,5 @@ class Cluster:
         until("the gateway answers", lambda: run("curl", "-s", GATEWAY_URL))
 
     def describe(self) -> None:
-        for command in ("health", "fs df", "scrub status", "sync status --files"):
+        for command in ("health", "fs df", "scrub status", "sync status --files", "fsck"):
             subprocess.run(["cv", "-c", config_of(HERE), "--timeout", "10s", *command.split()], stdin=subprocess.DEVNULL)
