@@ -103,7 +103,8 @@ struct cvfs_request {
     uint64_t start_ns;
     struct hops hops;
     struct cvfs_handle *handle;
-    struct list link; /* waiting in a directory */
+    struct list link; /* waiting in a directory, or for a write */
+    struct cvfs_page_write write;
     uint8_t first;    /* byte of a file that is being opened */
     uint64_t scratch; /* the handler's: flags of an OPEN, offset of a READDIR, ... */
     uint64_t asked_ns;

@@ -33,6 +33,7 @@ int cvfs_nodes_init(struct cvfs_nodes *n)
     for (uint32_t i = 0; i < CVFS_NODE_SHARDS; i++) {
         struct cvfs_node_shard *s = &n->shards[i];
         pthread_mutex_init(&s->lock, NULL);
+        list_init(&s->writes);
         s->buckets = calloc(BUCKETS_MIN, sizeof(struct cvfs_node *));
         s->bucket_count = s->buckets ? BUCKETS_MIN : 0;
         if (!s->buckets)
@@ -302,4 +303,42 @@ void cvfs_node_truncated(struct cvfs_nodes *n, uint64_t inode, const struct curv
     if (e && attr)
         cvfs_eof_truncated(e, attr->size, clock_ns());
     cvfs_node_unlock(n, inode);
+}
+
+void cvfs_node_write_begin(struct cvfs_nodes *n, struct cvfs_page_write *w)
+{
+    list_init(&w->link);
+    list_init(&w->reads);
+    struct cvfs_node_shard *s = shard_lock(n, w->inode);
+    list_push_back(&s->writes, &w->link);
+    s->write_count++;
+    pthread_mutex_unlock(&s->lock);
+}
+
+void cvfs_node_write_end(struct cvfs_nodes *n, struct cvfs_page_write *w)
+{
+    struct cvfs_node_shard *s = shard_lock(n, w->inode);
+    list_remove(&w->link);
+    s->write_count--;
+    pthread_mutex_unlock(&s->lock);
+}
+
+/* The kernel sends one such write of a file at a time. */
+bool cvfs_node_read_waits(struct cvfs_nodes *n, uint64_t inode, uint64_t offset, uint64_t end, struct list *read)
+{
+    bool waits = false;
+    if (!shard_of(n, inode)->write_count)
+        return false;
+    struct cvfs_node_shard *s = shard_lock(n, inode);
+    list_for_each (e, &s->writes) {
+        struct cvfs_page_write *w = list_entry(e, struct cvfs_page_write, link);
+        waits = w->inode == inode && w->offset < end && offset < w->end;
+        if (waits) {
+            list_init(read);
+            list_push_back(&w->reads, read);
+            break;
+        }
+    }
+    pthread_mutex_unlock(&s->lock);
+    return waits;
 }

@@ -18,6 +18,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/list.h"
 #include "fuse/cvfs_eof.h"
 
 #define CVFS_NODE_SHARDS     16u
@@ -34,6 +35,8 @@ struct cvfs_nodes {
         struct cvfs_node **buckets;
         uint32_t bucket_count, count, idle;
         _Atomic uint32_t removed; /* entries of directories */
+        struct list writes;       /* struct cvfs_page_write */
+        _Atomic uint32_t write_count;
     } shards[CVFS_NODE_SHARDS];
 };
 
@@ -84,3 +87,14 @@ void cvfs_node_wrote(struct cvfs_nodes *n, uint64_t inode, uint64_t end);
 /* Around a truncation by this host. attr: its result; NULL: it has failed. */
 void cvfs_node_truncating(struct cvfs_nodes *n, uint64_t inode);
 void cvfs_node_truncated(struct cvfs_nodes *n, uint64_t inode, const struct curvine_attr *attr);
+
+/* The kernel changes a page and unlocks it before it sends the WRITE. If the page is dropped and read again meanwhile, the old bytes
+ * would stay in the page cache. So such a READ waits for the write. */
+struct cvfs_page_write {
+    struct list link, reads;
+    uint64_t inode, offset, end;
+};
+void cvfs_node_write_begin(struct cvfs_nodes *n, struct cvfs_page_write *w);
+void cvfs_node_write_end(struct cvfs_nodes *n, struct cvfs_page_write *w); /* then w->reads are the caller's */
+/* True: `read` was put among the reads of a write that overlaps it. */
+bool cvfs_node_read_waits(struct cvfs_nodes *n, uint64_t inode, uint64_t offset, uint64_t end, struct list *read);

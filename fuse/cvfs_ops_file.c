@@ -425,6 +425,18 @@ static void written(struct cvfs_request *r)
     cvfs_submit(r, answer_written);
 }
 
+static void written_through_pages(struct cvfs_request *r)
+{
+    cvfs_node_write_end(&r->fs->nodes, &r->write);
+    for (struct list *e; (e = list_pop_front(&r->write.reads));) {
+        struct cvfs_request *read = list_entry(e, struct cvfs_request, link);
+        atomic_fetch_add(&read->refs, 1); /* of whoever dispatches it */
+        read->then(read);
+        cvfs_request_unref(read);
+    }
+    written(r);
+}
+
 static void write_now(struct cvfs_request *r)
 {
     const struct fuse_write_in *in = r->arg;
@@ -434,7 +446,11 @@ static void write_now(struct cvfs_request *r)
     r->q.value = (struct curvine_text){r->b.p, in->size};
     r->q.flags =
         in->flags & O_APPEND && !(in->write_flags & CVFS_WRITE_CACHE) ? CURVINE_WRITE_AT_END : CURVINE_WRITE_AT_OFFSET;
-    cvfs_submit(r, written);
+    if (r->handle->around_pages || in->flags & O_DIRECT || in->write_flags & CVFS_WRITE_CACHE)
+        return cvfs_submit(r, written);
+    r->write = (struct cvfs_page_write){.inode = r->q.inode, .offset = in->offset, .end = in->offset + in->size};
+    cvfs_node_write_begin(&r->fs->nodes, &r->write);
+    cvfs_submit(r, written_through_pages);
 }
 
 /* Set-id bits are gone: now the content. */

@@ -44,6 +44,18 @@ static void read_done(struct cvfs_request *r)
     answer(r, (uint32_t)r->q.result);
 }
 
+static void read_by_library(struct cvfs_request *r)
+{
+    const struct fuse_read_in *in = r->arg;
+    r->q.op = CURVINE_READ;
+    r->q.inode = cvfs_inode_of(r->fs, r->in->nodeid);
+    r->q.file = r->handle->file;
+    r->q.offset = in->offset;
+    r->q.length = in->size;
+    r->q.buffer = r->slot + CVFS_DATA_AT;
+    cvfs_submit(r, read_done);
+}
+
 /* Into the slot, or to the kernel (*ret_sent). Returns the bytes, or -EAGAIN: the library has to be asked. */
 static int64_t read_at_once(struct cvfs_request *r, struct curvine_file *file, uint64_t offset, uint32_t length,
                             bool *ret_sent)
@@ -84,6 +96,10 @@ void cvfs_op_read(struct cvfs_request *r)
         atomic_store_explicit(&h->moves_atime, r->fs->atimes.strict, memory_order_relaxed);
         cvfs_atime_note(&r->fs->atimes, h->inode);
     }
+    r->answer_bytes = in->size;
+    r->then = read_by_library;
+    if (cvfs_node_read_waits(&r->fs->nodes, h->inode, in->offset, in->offset + in->size, &r->link))
+        return;
     bool sent = false;
     int64_t got = read_at_once(r, h->file, in->offset, in->size, &sent);
     r->answer_bytes = sent ? 0 : in->size;
@@ -96,11 +112,5 @@ void cvfs_op_read(struct cvfs_request *r)
             answer(r, (uint32_t)got);
         return;
     }
-    r->q.op = CURVINE_READ;
-    r->q.inode = cvfs_inode_of(r->fs, r->in->nodeid);
-    r->q.file = h->file;
-    r->q.offset = in->offset;
-    r->q.length = in->size;
-    r->q.buffer = r->slot + CVFS_DATA_AT;
-    cvfs_submit(r, read_done);
+    read_by_library(r);
 }

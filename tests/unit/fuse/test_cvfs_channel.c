@@ -62,6 +62,30 @@ static bool keeps_writes_waiting(struct curvine_request *q)
     return q->op != CURVINE_WRITE && knows_file(q);
 }
 
+static bool reads_beside_waiting_writes(struct curvine_request *q)
+{
+    q->result = q->op == CURVINE_READ ? (int)q->length : 0;
+    return q->op == CURVINE_READ || keeps_writes_waiting(q);
+}
+
+TEST(a_read_of_pages_waits_for_a_write_to_them)
+{
+    fake.answer = reads_beside_waiting_writes;
+    start_rig();
+    const struct fuse_write_in w = {.fh = open_file(O_RDWR), .offset = 10, .size = 3};
+    ask(FUSE_WRITE, 1234, &w, sizeof(w), "new", 3);
+    struct curvine_request *write = fake_next();
+    const struct fuse_read_in same = {.fh = w.fh, .size = 4096}, other = {.fh = w.fh, .offset = 4096, .size = 8192};
+    ask(FUSE_READ, 1234, &same, sizeof(same), NULL, 0);
+    ask(FUSE_READ, 1234, &other, sizeof(other), NULL, 0);
+    ck_assert_uint_eq(next_reply(), other.size);
+    ck_assert(quiet());
+    fake_end(write, 3);
+    size_t bytes = next_reply();
+    ck_assert_uint_eq(bytes + next_reply(), same.size + sizeof(struct fuse_write_out));
+    stop_rig();
+}
+
 static uint64_t slots_memory(void)
 {
     const struct cvfs_channel *c = &rig.fs->channel;
