@@ -107,7 +107,8 @@ void client_notices_lost(struct curvine *cv)
         client_view_reset(client_view_of(cv), clock_ns());
     client_open_cache_drop(cv, 0);
     s->missed |= s->holder != 0;
-    s->holder = s->until_ns = 0;
+    s->holder = 0;
+    s->until_ns = 0;
     s->older = s->newer = (struct client_unseen){0};
     loop_timer_stop(cv->loop, &s->timer);
 }

@@ -55,5 +55,6 @@ struct rpc_heard rpc_heard_read(const char *dir)
 int rpc_heard_write(const char *dir, const struct rpc_heard *heard)
 {
     char text[TEXT_BYTES];
-    return file_replace_in(dir, NAME, &(struct file_content){text, (size_t)format(heard, text), 0644});
+    size_t n = (size_t)format(heard, text);
+    return file_replace_in(dir, NAME, &(struct file_content){text, n, 0644});
 }

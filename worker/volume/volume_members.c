@@ -240,7 +240,9 @@ static int open_store(struct volume *vol)
     vol->counted = false;
     vol->full_until_ns = 0;
     vol->trim = vol->down = vol->out = vol->expiry = vol->rescue = (struct volume_walk){0};
-    vol->left_over = vol->rescue_bytes = vol->misplaced_bytes = 0;
+    vol->left_over = 0;
+    vol->rescue_bytes = 0;
+    vol->misplaced_bytes = 0;
     vol->unused = false;
     vol->opened_ns = vol->cooled_ns = clock_ns();
     return 0;
