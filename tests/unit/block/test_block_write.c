@@ -182,10 +182,55 @@ TEST(block_write_over_a_base_that_is_not_here_never_shows_zeros)
     ck_assert_int_lt(write_pattern(s, k, 1, 0, 20000), 0);
     check_no_zeros();
     disk_error = 0;
+    ck_ok(block_store_maintain(s)); /* finds that the disk has room again */
     ck_ok(write_pattern(s, k, 1, 0, 20000));
     block_io_hook = NULL;
     ck_ok(check_as(s, k, k, 0, 20000));
     block_store_free(s);
+}
+
+static int writes_left;
+
+static int dies_at_a_write(enum block_io_op op)
+{
+    if (op == BLOCK_IO_WRITE && writes_left-- == 0)
+        _exit(0);
+    return 0;
+}
+
+static void die_while_replacing_a_base(int writes)
+{
+    struct block_grant g = grant_of(5, 0, 2, 1, 2 * MIB);
+    g.base_version = 1;
+    g.base_length = 2 * MIB;
+    pid_t child = fork();
+    if (child == 0) {
+        struct block_store *s = test_open(64 * MIB);
+        ck_ok(block_write_begin(s, &g));
+        writes_left = writes;
+        block_io_hook = dies_at_a_write;
+        ck_ok(write_pattern(s, g.key, 1, 0, 2 * MIB));
+        _exit(1);
+    }
+    int status;
+    ck_assert_int_eq(waitpid(child, &status, 0), child);
+    ck_assert_int_eq(status, 0);
+}
+
+TEST(block_write_that_is_killed_over_a_base_leaves_the_base_or_its_own_bytes)
+{
+    block_store_free(test_new(64 * MIB));
+    for (int writes = 0; writes < 3; writes++) {
+        die_while_replacing_a_base(writes);
+        struct block_store *s = test_open(64 * MIB);
+        const struct block_key k = key_of(5, 0, 2);
+        ck_assert_uint_eq(presence_of(s, 5, 0).readable, writes < 2 ? 0 : 3);
+        if (writes < 2)
+            ck_assert_uint_eq(test_disk_bytes(), 0);
+        else
+            ck_ok(check_as(s, k, k, 0, 2 * MIB));
+        block_store_free(s);
+    }
 }
 
 TEST(block_write_of_a_packed_file_unpacks_it)

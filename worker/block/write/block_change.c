@@ -221,21 +221,34 @@ void block_change_leave_writers(struct block_store *s, struct block_file *f)
     pthread_mutex_unlock(&s->lock);
 }
 
-/* What cannot be written is torn, until the write itself succeeds. */
-static void write_replaced(struct block_store *s, struct block *b, const struct block_change *x)
+/* Their bytes come before their rows, as in a fill. After an error or a kill, they are still absent or damaged. */
+static int write_replaced(struct block_store *s, struct block *b, const struct block_change *x,
+                          struct block_batch *batch)
 {
-    for (uint64_t left = x->replaced; left; left &= left - 1) {
-        const uint32_t from = (uint32_t)__builtin_ctzll(left) * BLOCK_CHUNK_BYTES;
-        const uint32_t to = min(min(from + BLOCK_CHUNK_BYTES, x->data_end), x->length);
-        assert(from >= x->data_offset);
-        if (from >= to ||
-            block_io_write(b->file->fd, x->data + (from - x->data_offset), to - from, block_place_of(b, from)) == 0)
-            continue;
-        pthread_mutex_lock(&s->lock);
-        block_stretches_force(&b->torn, from, to);
-        b->unsaved = true;
-        pthread_mutex_unlock(&s->lock);
+    pthread_mutex_lock(&s->lock);
+    const uint64_t absent = x->replaced & ~b->present;
+    const bool is_filled = b->filling;
+    pthread_mutex_unlock(&s->lock);
+    block_drop_put_pending(batch, b, BLOCK_CUT_NONE);
+    int r = block_store_commit(s, batch, false);
+    block_batch_clear(batch);
+    for (uint64_t left = x->replaced; r == 0 && left; left &= left - 1) {
+        const uint32_t chunk = (uint32_t)__builtin_ctzll(left), from = chunk * BLOCK_CHUNK_BYTES;
+        /* A later fill counts on zeros after the base. */
+        const uint32_t to = min(from + BLOCK_CHUNK_BYTES, absent >> chunk & 1 ? x->base_length : x->length);
+        if (from < min(to, x->data_end)) {
+            assert(from >= x->data_offset);
+            r = block_io_write(b->file->fd, x->data + (from - x->data_offset), min(to, x->data_end) - from,
+                               block_place_of(b, from));
+        }
+        if (r < 0) {
+            (void)block_drop_punch(s, b->file, b->index, absent);
+            (void)block_space_write_error(s, r);
+        }
     }
+    if (!is_filled)
+        block_drop_put_settled(batch, b);
+    return r;
 }
 
 int block_change(struct block_store *s, struct block *b, struct block_change *x)
@@ -248,9 +261,10 @@ int block_change(struct block_store *s, struct block *b, struct block_change *x)
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
     /* Made first: a cut that stays pending would be done again at the next start, to what is written after it by then. */
     struct block_batch *settled cleanup(block_batch_free_p) = batch && x->cutting ? block_batch_new() : NULL;
-    if (!batch || (x->cutting && !settled)) {
+    r = !batch || (x->cutting && !settled) ? -ENOMEM : x->replaced ? write_replaced(s, b, x, batch) : 0;
+    if (r < 0) {
         block_change_unreserve(s, x);
-        return -ENOMEM;
+        return r;
     }
     bool first = !b->watched && (x->watch || x->opened), moved = memcmp(&x->filled, &b->filled, sizeof(x->filled)) != 0;
     x->watch = first || moved;
@@ -260,8 +274,6 @@ int block_change(struct block_store *s, struct block *b, struct block_change *x)
     pthread_mutex_unlock(&s->lock);
     if (block_batch_count(batch))
         r = block_store_commit(s, batch, x->sync && !x->no_past);
-    if (r == 0)
-        write_replaced(s, b, x);
     pthread_mutex_lock(&s->lock);
     if (delta > 0 && r == 0)
         block_space_take(s, (uint64_t)delta, BLOCK_SPACE_WRITTEN);
