@@ -409,7 +409,8 @@ int block_file_create(struct block_store *s, struct block_file *f, uint64_t id, 
     f->exported = 0;
     f->exists = true;
     block_file_named(s, f);
-    f->written = f->lost = f->missing = false;
+    f->written = f->missing = false;
+    f->lost = false;
     opened(s, f, fd);
     f->users++;
     pthread_mutex_unlock(&s->lock);

@@ -31,13 +31,14 @@ struct block_file {
     bool flows;                  /* that thread takes what is written */
     bool loading, busy;
     bool syncing; /* one thread has asked fd whether all is on disk */
-    bool exists;  /* has its row (or will have it with the batch being made) */
     bool fresh;   /* it may have a name that is not on disk */
     bool written; /* has, or should have, its second name */
     bool linked;  /* we made sure of it */
-    bool lost;    /* as on disk */
     bool missing; /* the index knows it, the file system does not */
     bool retired; /* unlinked, no longer in the table */
+    /* Without the lock or the claim, these only say whether a closer look is needed. */
+    _Atomic bool exists; /* has its row (or will have it with the batch being made) */
+    _Atomic bool lost;   /* as on disk */
 };
 
 /* The backing file of an inode, or a segment, from memory or its row; exists says whether there is one. Lock not
