@@ -43,7 +43,8 @@ struct cvfs_handle_row {
     _Atomic uint32_t place; /* of a directory: 1 + the half of cvfs_state.places that counts; 0: none */
     uint64_t inode;
     int32_t backing; /* the kernel's id of the file that it reads by itself; 0: none */
-    uint8_t around_pages, unused[3];
+    uint8_t around_pages, unused;
+    _Atomic int16_t append_error; /* for the next append: see cvfs_write_fail(). Earlier daemons leave it zero */
     struct resume_file file;
 };
 

@@ -232,9 +232,9 @@ void cvfs_submit_parent(struct cvfs_request *r, void (*then)(struct cvfs_request
 
 /* The request has opened this handle. Call it before the answer; of a file, on the library's thread. */
 void cvfs_row_open(struct cvfs_request *r, uint64_t number, const struct cvfs_handle *h, uint32_t mode);
-/* The number means nothing from now on. */
 void cvfs_row_forget_backing(struct cvfs *fs, uint64_t number); /* before its id is closed, and used again */
-void cvfs_row_close(struct cvfs *fs, uint64_t number);
+int cvfs_row_swap_append_error(struct cvfs *fs, uint64_t number, int code); /* returns the one before */
+void cvfs_row_close(struct cvfs *fs, uint64_t number);                      /* the number means nothing from now on */
 /* Changes whenever the file gets uncommitted writes, and when they are committed. Never 0. */
 uint32_t cvfs_row_mark(const struct cvfs *fs, uint64_t number);
 

@@ -24,6 +24,7 @@ void cvfs_row_open(struct cvfs_request *r, uint64_t number, const struct cvfs_ha
     row->inode = h->inode;
     row->around_pages = h->around_pages;
     row->backing = h->backing;
+    atomic_store_explicit(&row->append_error, 0, memory_order_relaxed);
     atomic_store_explicit(&row->place, 0, memory_order_relaxed);
     if (h->file)
         client_file_track(h->file, &row->file, number);
@@ -33,6 +34,12 @@ void cvfs_row_open(struct cvfs_request *r, uint64_t number, const struct cvfs_ha
 void cvfs_row_forget_backing(struct cvfs *fs, uint64_t number)
 {
     row_of(fs, number)->backing = 0;
+}
+
+int cvfs_row_swap_append_error(struct cvfs *fs, uint64_t number, int code)
+{
+    assert(code <= 0 && code >= INT16_MIN);
+    return atomic_exchange(&row_of(fs, number)->append_error, (int16_t)code);
 }
 
 uint32_t cvfs_row_mark(const struct cvfs *fs, uint64_t number)

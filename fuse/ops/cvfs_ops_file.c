@@ -414,7 +414,7 @@ void cvfs_write_fail(struct cvfs_request *r, int code)
                                                           error == EPERM || error == ESTALE);
     struct cvfs_handle *h = cvfs_is_append(r) && !was_refused ? cvfs_handle_get(&r->fs->handles, in->fh) : NULL;
     if (h && error != ECANCELED) /* then its caller is dead */
-        h->append_error = code;
+        (void)cvfs_row_swap_append_error(r->fs, in->fh, code);
     cvfs_reply_error(r, code);
 }
 
@@ -569,7 +569,7 @@ void cvfs_op_write(struct cvfs_request *r)
         return;
     }
     begin(r, CURVINE_WRITE);
-    const int earlier = cvfs_is_append(r) ? atomic_exchange(&h->append_error, 0) : 0;
+    const int earlier = cvfs_is_append(r) ? cvfs_row_swap_append_error(r->fs, in->fh, 0) : 0;
     if (earlier)
         return cvfs_reply_error(r, earlier);
     uint32_t mode = in->write_flags & CVFS_WRITE_KILL_SUIDGID ? cvfs_node_mode(&r->fs->nodes, h->inode) : 0;

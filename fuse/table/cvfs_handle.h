@@ -27,7 +27,6 @@ struct cvfs_handle {
     bool read_only;                    /* its file never changes */
     bool around_pages;                 /* it bypasses the page cache, though the program did not ask for that */
     _Atomic bool moves_atime;          /* the next read does */
-    _Atomic int append_error;          /* for the next append: see cvfs_write_fail() */
     struct curvine_file *_Atomic file; /* of a file; NULL from its RELEASE on */
     struct cvfs_dir *dir;              /* of a directory */
 };
