@@ -4,6 +4,7 @@
  *
  * Each folder includes only those below it, and has a header that lists its files:
  *
+ *      urls/        reading by the URLs of stores: curvine_urls.h
  *      api/         the handle, its session, and the calls of curvine.h
  *      lock/        file locks
  *      content/     open files: dispatch, the tick
@@ -227,6 +228,7 @@ struct curvine {
 
     struct client_content *content;       /* client_files.h */
     struct client_locks *locks;           /* lock/client_locks.h */
+    struct client_small *small;           /* api/client_small.h; may be NULL */
     struct client_open_cache *open_cache; /* client_open_cache.h; may be NULL */
     struct client_report *report;
 };
