@@ -184,6 +184,7 @@ union meta_answer {
     struct msg_publish_answer publish;
     struct msg_unlink_same_answer unlink_same;
     struct msg_remove_check_answer remove_check;
+    struct msg_object_list_answer object_list;
     struct msg_rmdir_answer rmdir;
     struct msg_remove_below_answer remove_below;
     struct msg_rename_answer rename;
@@ -264,6 +265,7 @@ struct meta_described {
     struct text etag, record; /* no record: it has not been asked */
     uint64_t mtime_ns;
     uint32_t storage_class;
+    const struct msg_object_list_answer *page; /* for MSG object_list; NULL: it has not been asked */
 };
 
 /* A listing that a request has relied on, and that is in the last fifth of its max_staleness. */

@@ -33,6 +33,7 @@ enum meta_once { META_FREE, META_ONCE, META_ONCE_MAYBE, META_ONCE_ADMIN, META_HE
     OP(publish,           SCRIBE, ONCE)           \
     OP(object_describe,   SCRIBE, ONCE_ADMIN)     \
     OP(object_tag,        SCRIBE, ONCE_ADMIN)     \
+    OP(object_list,       READ,   FREE)           \
     OP(unlink,            SCRIBE, ONCE)           \
     OP(unlink_same,       SCRIBE, ONCE)           \
     OP(rmdir,             SCRIBE, ONCE)           \

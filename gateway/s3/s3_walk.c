@@ -24,7 +24,7 @@ static int walk_directory(struct walk *w, const struct curvine_attr *attr, const
 
 static int show(struct walk *w, const struct curvine_attr *attr, const char *tag)
 {
-    if (strcmp(w->key, w->after) <= 0 || (!attr && strcmp(w->key, w->last) == 0))
+    if (strcmp(w->key, w->after) <= 0 || strcmp(w->key, w->last) <= 0)
         return 0;
     if ((w->truncated = w->count == w->limit))
         return ENOUGH;
@@ -214,7 +214,7 @@ static int gather_odd(struct level *l, uint64_t directory, const char *start)
 }
 
 /* The directory's own key comes first. Without a tag it is an object only if it turns out to be empty. */
-static int walk_directory(struct walk *w, const struct curvine_attr *attr, const char *tag, size_t at)
+static int walk_names(struct walk *w, const struct curvine_attr *attr, const char *tag, size_t at)
 {
     struct level l = {.w = w, .at = at};
     struct client_listing d cleanup(client_listing_fini) = {.cv = w->call->cv,
@@ -250,6 +250,56 @@ static int walk_directory(struct walk *w, const struct curvine_attr *attr, const
     buf_fini(&l.odd);
     w->key[at] = '\0';
     return r == 0 && more == 0 && may_be_object && !*tag ? show(w, attr, tag) : r;
+}
+
+/* The keys below w->key as the bucket lists them. Errors: -ENODATA there are none; those of flat_seek(). */
+static int walk_flat(struct walk *w, const struct curvine_attr *attr, size_t at)
+{
+    struct flat *f = &w->flat;
+    char *key = w->key + w->flat_at;
+    const bool resumes = begins(w->after, w->key);
+    bool any = resumes;
+    int r = flat_seek(f, resumes ? w->after + w->flat_at : key);
+    for (; r > 0 && strncmp(f->key, key, at - w->flat_at) == 0; r = flat_seek(f, key)) {
+        if (w->flat_at + strlen(f->key) > KEY_MAX)
+            return -EOPNOTSUPP;
+        memcpy(key, f->key, strlen(f->key) + 1);
+        f->attr.uid = attr->uid;
+        any = true;
+        if (is_utf8(key) && show(w, &f->attr, f->tag) == ENOUGH)
+            return ENOUGH;
+        /* The next key would cost a further page. */
+        if ((w->truncated = w->count == w->limit && !f->rest.count && !f->is_last_page))
+            return ENOUGH;
+    }
+    return r < 0 ? r : any ? 0 : -ENODATA;
+}
+
+/* After a failure the names take over, and show() leaves out what was shown. */
+static int walk_unlisted(struct walk *w, const struct curvine_attr *attr, const char *tag, size_t at)
+{
+    int r = at && strlen(w->prefix) <= at && *tag && !equals(tag, TAG_IMPLICIT) ? show(w, attr, tag) : 0;
+    if (r == 0)
+        r = walk_flat(w, attr, at);
+    w->key[at] = '\0';
+    w->flat_failed = r < 0 && r != -ENODATA;
+    return r < 0 ? walk_names(w, attr, tag, at) : r;
+}
+
+static int walk_directory(struct walk *w, const struct curvine_attr *attr, const char *tag, size_t at)
+{
+    const uint32_t needed = CURVINE_BUCKET_FIRST | ATTR_PUBLISHES | ATTR_IN_BUCKET;
+    if (*w->delimiter || w->flat_failed || (attr->flags & needed) != needed)
+        return walk_names(w, attr, tag, at);
+    const bool is_top = !w->flat.directory;
+    if (is_top) {
+        w->flat = (struct flat){w->call->cv, attr->inode, strlen(w->prefix) > at ? w->prefix + at : ""};
+        w->flat_at = at;
+    }
+    int r = (attr->flags & ATTR_UNLISTED ? walk_unlisted : walk_names)(w, attr, tag, at);
+    if (is_top)
+        flat_fini(&w->flat);
+    return r;
 }
 
 int walk_bucket(struct walk *w)

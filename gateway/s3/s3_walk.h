@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "gateway/s3/s3_object.h"
+#include "gateway/s3/s3_flat.h"
 
 /* Set the first fields and zero the rest. */
 struct walk {
@@ -20,6 +20,9 @@ struct walk {
     bool truncated;
     char last[KEY_MAX + 1];                 /* that was shown */
     char key[KEY_MAX + FILES_NAME_MAX + 2]; /* that is looked at */
+    struct flat flat;                       /* of the highest directory with --rw that the walk is in */
+    size_t flat_at;                         /* the length of that directory's key */
+    bool flat_failed;
 };
 
 int walk_bucket(struct walk *w);

@@ -7,10 +7,12 @@
 #include <stdio.h>
 
 #include "meta/op/meta_op.h"
-#include "meta/writeback/writeback.h"
+#include "meta/writeback/writeback_item.h"
 #include "wire/object_record.h"
 
 #define FACTS_SIZE 128
+
+static_assert(ATTR_UNLISTED == INODE_LISTING_UNKNOWN, "attr_fill() passes it on");
 
 /* --- showing --- */
 
@@ -160,4 +162,22 @@ int op_object_tag(struct run *u)
         if (msg->tags.p[n] <= ' ')
             return -EINVAL;
     return describe(u, msg->inode, MAY_WRITE);
+}
+
+/* Only an import learns the permissions of directories, so this serves root alone. */
+int op_object_list(struct run *u)
+{
+    struct meta_inode dir;
+    const struct msg_object_list *msg = &u->q->message.object_list;
+    int r = max(msg->prefix.n, msg->after.n) < META_UFS_AT_MAX ? see_directory(u, msg->inode, &dir) : -ENAMETOOLONG;
+    if (r < 0)
+        return r;
+    if (!is_root(&u->q->caller) || !dir.nlink || !writeback_judges(u, dir.attachment) ||
+        !origin_is_bucket(u, dir.attachment) || writeback_keeps_parents(u, dir.attachment) ||
+        writeback_has_intent(&dir) || writeback_tally(u, dir.attachment).spreading)
+        return -EOPNOTSUPP;
+    if (!u->q->described.page)
+        return ask_bucket(u, &dir);
+    u->q->answer.object_list = *u->q->described.page;
+    return 0;
 }

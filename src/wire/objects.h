@@ -31,6 +31,7 @@
 
 /* --- from feature level 12 on --- */
 
+#define ATTR_UNLISTED  64u         /* attr.flags: no name of this directory has been imported */
 #define ATTR_PUBLISHES 0x04000000u /* attr.flags: its attachment writes back, and takes MSG publish */
 #define ATTR_IN_BUCKET 0x02000000u /* and its store has objects with headers, and no real directories */
 
@@ -47,7 +48,7 @@ enum key_condition {
     KEY_ANY,
     KEY_ABSENT,
     KEY_SAME,
-    KEY_NOT_FOUND, /* KEY_ABSENT, but where the store cannot judge that, a look just before will do */
+    KEY_NOT_FOUND, /* KEY_ABSENT, but where the store cannot judge that, a look may do: worker/writeback/writeback_condition.c */
 };
 
 /* publish.flags */

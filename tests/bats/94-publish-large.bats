@@ -102,3 +102,12 @@ each_file_is_somewhere() {
     run ! c fs stat :/data/old
     [ "$(c fs cat :/data/new/b/c/000007)" = old/b/c/000007 ]
 }
+
+@test "with --rw, a flat listing takes a request for each page" {
+    s3_start_any data
+    s3_fill data many/ 1000
+    for key in t/{1..12}/f t/1-x t/5/d/e; do s3_put data "$key" /dev/null; done
+    s3_proxy --count 0 --status 503
+    attach --rw --param prefetch=no --param max_staleness=1h
+    attached flat
+}

@@ -23,6 +23,7 @@ bool master_ack_is_strict(const struct meta_request *q)
     case MSG_getattr:
     case MSG_access:
     case MSG_remove_check:
+    case MSG_object_list:
     case MSG_statfs:
     case MSG_getxattr:
     case MSG_listxattr:

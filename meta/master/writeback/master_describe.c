@@ -8,8 +8,10 @@
 #include "base/clock.h"
 #include "ufs/ufs_write.h"
 #include "wire/object_record.h"
+#include "wire/writeback_flags.h"
 
-#define ASK_NS (3 * NS_PER_S) /* a GET of cached bytes waits for this */
+#define ASK_NS    (3 * NS_PER_S) /* a GET of cached bytes waits for this */
+#define PAGE_KEYS 1000u
 
 struct master_describe {
     struct master_ufs *ufs;
@@ -19,7 +21,8 @@ struct master_describe {
     int *result;
     struct ufs_op op;
     struct ufs_identity identity;
-    struct buf lines, record; /* lines: what goes to the store, or comes from it */
+    struct buf lines, record;           /* lines: what goes to the store, or comes from it */
+    struct msg_object_list_answer page; /* its objects lie in record */
 };
 
 static struct text text_in(const struct buf *b)
@@ -86,10 +89,60 @@ static void look(struct ufs_op *op)
         ufs_stat(u, op, d->request->unlisted.key, seen);
 }
 
+/* ---- a page of keys ---- */
+
+static int take_object(struct ufs_op *op, const struct ufs_entry *e)
+{
+    struct master_describe *d = container_of(op, struct master_describe, op);
+    const struct text directory = d->request->unlisted.key, staging = TEXT(WRITEBACK_STAGING);
+    const uint32_t above = directory.n ? directory.n + 1 : 0;
+    if (e->key.n <= above || (e->key.n > staging.n && memcmp(e->key.p, staging.p, staging.n) == 0))
+        return 0;
+    const struct rec_listed_object o = {.key = {e->key.p + above, e->key.n - above},
+                                        .etag = text_of(e->identity.etag),
+                                        .size = e->identity.size,
+                                        .mtime_ns = e->identity.mtime_ns,
+                                        .storage_class = object_class_number(e->storage_class)};
+    d->page.objects.count++;
+    return rec_listed_object_append(&d->record, &o);
+}
+
+static void listed(struct ufs_op *op)
+{
+    struct master_describe *d = container_of(op, struct master_describe, op);
+    d->page = (struct msg_object_list_answer){wire_list_of(&d->record, d->page.objects.count), op->more};
+    d->request->described.page = &d->page;
+    finish(d, op->result ?: op->unordered ? -EOPNOTSUPP : 0);
+}
+
+static int key_below(struct text directory, struct text rest, struct buf *out)
+{
+    return min(buf_printf(out, TEXT_FMT "%s" TEXT_FMT, TEXT_ARG(directory), directory.n ? "/" : "", TEXT_ARG(rest)), 0);
+}
+
+/* An import that needs no HEADs lists flat by itself, and keeps the names. */
+static void list(struct master_describe *d)
+{
+    const struct meta_request *q = d->request;
+    struct buf prefix cleanup(buf_fini) = {0}, after cleanup(buf_fini) = {0};
+    int r = key_below(q->unlisted.key, q->message.object_list.prefix, &prefix);
+    struct ufs *u = next_step(d, r ?: key_below(q->unlisted.key, q->message.object_list.after, &after));
+    if (!u)
+        return;
+    if (!master_ufs_restores(d->ufs, q->unlisted.attachment))
+        return finish(d, -EOPNOTSUPP);
+    d->op.one_page = true;
+    ufs_list(u, &d->op, text_in(&prefix), text_in(&after), PAGE_KEYS, true, take_object, listed);
+}
+
+/* ---- life ---- */
+
 static void begin(struct loop_job *job)
 {
     struct master_describe *d = container_of(job, struct master_describe, job);
     const struct meta_request *q = d->request;
+    if (q->type == MSG_object_list)
+        return list(d);
     if (q->type != MSG_object_tag)
         return look(&d->op);
     struct ufs *u = next_step(

@@ -88,7 +88,8 @@ static int give(struct bucket_job *j, const struct bucket_page_entry *entries, s
     const char *behind = j->token && *j->token ? j->from : j->after;
     for (size_t i = 0; i < count; i++) {
         struct ufs_entry e = entries[i].entry;
-        bool itself = e.key.n == j->key_n && memcmp(e.key.p, j->key, j->key_n) == 0;
+        bool itself =
+            e.key.n == j->key_n && memcmp(e.key.p, j->key, j->key_n) == 0 && (!j->key_n || j->key[j->key_n - 1] == '/');
         if (e.key.n < prefix_n || (itself && (e.identity.size == 0 || e.key.n == prefix_n)))
             continue; /* the marker of the directory itself, or the root */
         if (ufs_is_hidden(e.key))

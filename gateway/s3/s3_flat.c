@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "gateway/s3/s3_flat.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "client/client_ask.h"
+#include "client/client_thread.h"
+
+static int fetch_page(struct flat *f, const char *after)
+{
+    const struct msg_object_list question = {client_thread_head(), f->directory, text_of(f->prefix), text_of(after)};
+    struct msg_object_list_answer answer;
+    buf_fini(&f->page);
+    int r = client_ask(f->cv, MSG_object_list, message_desc(MSG_object_list), &question, 0, &f->page);
+    if (r < 0 || (r = msg_object_list_answer_decode(f->page.p, f->page.n, &answer)) < 0)
+        return r;
+    f->rest = answer.objects;
+    f->is_last_page = !answer.more;
+    return answer.more && !answer.objects.count ? -EOPNOTSUPP : 0;
+}
+
+/* If the store's ETags are not of S3's form, an object needs an inode to get one. */
+static int take_object(struct flat *f, const struct rec_listed_object *o)
+{
+    snprintf(f->key, sizeof(f->key), TEXT_FMT, TEXT_ARG(o->key));
+    snprintf(f->tag, sizeof(f->tag), FACTS_MARK "%" PRIu64 " %" PRIu32 " 1 " TEXT_FMT, o->mtime_ns, o->storage_class,
+             TEXT_ARG(o->etag));
+    f->attr = (struct curvine_attr){.mode = S_IFREG, .size = o->size};
+    const struct tag tag = tag_of(&f->attr, f->tag);
+    return strlen(f->key) == o->key.n && text_equal(o->etag, text_of(tag.etag)) ? 0 : -EOPNOTSUPP;
+}
+
+int flat_seek(struct flat *f, const char *after)
+{
+    int r = 0;
+    while (r == 0 && strcmp(f->key, after) <= 0) {
+        struct rec_listed_object o;
+        if (wire_list_next(rec_listed_object_desc(), &f->rest, &o))
+            r = take_object(f, &o);
+        else if (f->is_last_page)
+            return 0;
+        else
+            r = fetch_page(f, after);
+    }
+    return r < 0 ? r : 1;
+}
+
+void flat_fini(struct flat *f)
+{
+    buf_fini(&f->page);
+    *f = (struct flat){0};
+}
