@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "meta/master/import/master_import_flat.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/bound.h"
 #include "base/clock.h"
+#include "wire/object_record.h"
 
 #define KEEP_NS      (60 * NS_PER_S) /* pages and credit */
 #define TOP_NS       NS_PER_S        /* other pages wait so long for one from the top of a tree */
@@ -20,6 +22,7 @@ struct flat_object {
     uint32_t mode, uid, gid;
     uint64_t mtime_ns;
     struct ufs_identity identity;
+    uint32_t storage_class;
 };
 
 /* ---- one page ---- */
@@ -43,15 +46,17 @@ static struct ufs_entry entry_at(const struct flat_page *p, size_t i)
 {
     const struct flat_object *o = object_at(p, i);
     const struct text key = key_at(p, i);
-    return (struct ufs_entry){.key = key,
-                              .type = p->described ? o->type : UFS_FILE,
-                              .identity = o->identity,
-                              .mtime_ns = o->mtime_ns,
-                              .mode = o->mode,
-                              .uid = o->uid,
-                              .gid = o->gid,
-                              .target = {key.p + key.n, o->target_n},
-                              .xattrs = {key.p + key.n + o->target_n, o->xattrs_n}};
+    struct ufs_entry e = {.key = key,
+                          .type = p->described ? o->type : UFS_FILE,
+                          .identity = o->identity,
+                          .mtime_ns = o->mtime_ns,
+                          .mode = o->mode,
+                          .uid = o->uid,
+                          .gid = o->gid,
+                          .target = {key.p + key.n, o->target_n},
+                          .xattrs = {key.p + key.n + o->target_n, o->xattrs_n}};
+    snprintf(e.storage_class, sizeof(e.storage_class), "%s", object_class_name(o->storage_class));
+    return e;
 }
 
 static bool is_below(struct text key, struct text prefix)
@@ -108,9 +113,17 @@ struct flat_page *flat_page_free(struct flat_page *p)
 
 int flat_page_add(struct flat_page *p, const struct ufs_entry *e)
 {
-    const struct flat_object o = {
-        (uint32_t)p->keys.n, e->key.n,   e->target.n, e->xattrs.n, e->type, e->mode, e->uid, e->gid,
-        e->mtime_ns,         e->identity};
+    const struct flat_object o = {(uint32_t)p->keys.n,
+                                  e->key.n,
+                                  e->target.n,
+                                  e->xattrs.n,
+                                  e->type,
+                                  e->mode,
+                                  e->uid,
+                                  e->gid,
+                                  e->mtime_ns,
+                                  e->identity,
+                                  object_class_number(e->storage_class)};
     int r = buf_append(&p->keys, e->key.p, e->key.n);
     r = r ?: buf_append(&p->keys, e->target.p, e->target.n);
     r = r ?: buf_append(&p->keys, e->xattrs.p, e->xattrs.n);
