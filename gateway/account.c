@@ -323,7 +323,9 @@ static void remember(struct account *a, const struct curvine_attr *attr, const c
 
 int account_record(struct account *a, const struct curvine_attr *attr, struct arena *arena, char **ret)
 {
-    char *text = S_ISDIR(attr->mode) && !(attr->flags & CURVINE_HAS_XATTR) ? arena_copy(arena, TEXT("")) : NULL;
+    char *text = S_ISDIR(attr->mode) && !(attr->flags & (CURVINE_HAS_XATTR | ATTR_IN_BUCKET))
+                     ? arena_copy(arena, TEXT(""))
+                     : NULL;
     pthread_mutex_lock(&a->records_lock);
     const struct cached_record *c = a->records[attr->inode % ACCOUNT_RECORDS];
     if (!text && c && c->inode == attr->inode && c->version == attr->version && c->ctime_ns == attr->ctime_ns &&

@@ -154,6 +154,24 @@ static bool has_new_facts(const struct import *m, const struct meta_import_name 
            writeback_is_settled(m->u, i, m->what->asked_ns);
 }
 
+/* The ufs_etag of a directory tells whether it has an object. One with a mode is a file system's, and the gateway does not list it. */
+static struct text marker_of(const struct import *m, const struct meta_import_name *n)
+{
+    const uint32_t attachment = m->dir.attachment;
+    if (n->mode && origin_is_bucket(m->u, attachment))
+        return TEXT("+");
+    const bool counts =
+        writeback_attr_flags(m->u, attachment) & ATTR_IN_BUCKET && !writeback_keeps_parents(m->u, attachment);
+    return counts && n->etag.n ? TEXT(TAG_MARKED) : TEXT("");
+}
+
+static bool has_new_marker(const struct import *m, const struct meta_import_name *n, const struct meta_inode *i)
+{
+    return S_ISDIR(i->mode) && i->ufs_at.n && !m->truth &&
+           text_equal(i->ufs_etag, TEXT(TAG_MARKED)) != text_equal(marker_of(m, n), TEXT(TAG_MARKED)) &&
+           writeback_is_settled(m->u, i, m->what->asked_ns);
+}
+
 static int import_judge(struct import *m, uint32_t k)
 {
     const struct meta_import_name *n = &m->what->names[k];
@@ -170,7 +188,7 @@ static int import_judge(struct import *m, uint32_t k)
     else if (!(i.flags & INODE_LOCAL_ATTRS) && !m->truth && writeback_is_settled(m->u, &i, m->what->asked_ns) &&
              take_owner(m, n, &i))
         m->actions[k] = OWN;
-    if (same && m->actions[k] == LEAVE && has_new_facts(m, n, &i))
+    if (same && m->actions[k] == LEAVE && (has_new_facts(m, n, &i) || has_new_marker(m, n, &i)))
         m->actions[k] = OWN;
     m->bytes += m->actions[k] == OWN ? inode_text_bytes(&i) : 0;
     r = !same && may_go(m, &i) ? reserved_see(m->u, &i) : 1;
@@ -258,8 +276,8 @@ static void import_make(struct import *m, const struct meta_import_name *n)
         i.ufs_length = n->size;
         i.ufs_etag = etag_of(n);
         i.ufs_flags = u->m->level >= META_LEVEL_PUBLISH ? n->storage_class : 0;
-    } else if (n->mode && origin_is_bucket(u, i.attachment)) {
-        i.ufs_etag = TEXT("+"); /* its mode shows that it has an object, whose ETag no listing tells */
+    } else {
+        i.ufs_etag = marker_of(m, n);
     }
     put_inode(u, &i);
     fresh_note(&u->m->looked, i.id, m->what->asked_ns);
@@ -297,6 +315,8 @@ static void import_own(struct import *m, const struct meta_import_name *n, uint6
     uint32_t mark = see_mark(m->u);
     int r = see_inode(m->u, child, &i);
     assert(r == 0);
+    if (has_new_marker(m, n, &i))
+        i.ufs_etag = marker_of(m, n);
     if (has_new_facts(m, n, &i)) {
         i.ufs_flags = n->storage_class;
         i.ufs_mtime_ns = i.ufs_mtime_ns ?: n->mtime_ns;

@@ -43,7 +43,7 @@ static int see_shown(struct run *u, const struct meta_inode *i, struct text *tag
     *tag = record.n ? (struct text){record.p, n} : i->ufs_etag;
     *rest = (struct text){record.p + n, record.n - n};
     format_facts(u, i, saved, record.n, facts);
-    return record.n || saved ? 0 : -ENODATA;
+    return record.n || saved || text_equal(*tag, TEXT(TAG_MARKED)) ? 0 : -ENODATA;
 }
 
 int object_record_show(struct run *u, const struct meta_inode *i, struct buf *out)

@@ -11,6 +11,8 @@
 
 /* The tag of a directory that a gateway has made for the keys below it. */
 #define TAG_IMPLICIT "-"
+/* The tag of a directory for which another program has written the object "dir/". */
+#define TAG_MARKED "/"
 /* op_head.flags of an rmdir, beside enum op_flag: -CV_CONFLICT unless the directory has that tag. An older master ignores it. */
 #define OP_IF_IMPLICIT (1u << 28)
 /* Of an unlink_same: -CV_CONFLICT if the file is open. With either flag, also if the directory has a quota or a key. */

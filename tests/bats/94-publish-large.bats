@@ -111,3 +111,19 @@ each_file_is_somewhere() {
     attach --rw --param prefetch=no --param max_staleness=1h
     attached flat
 }
+
+keeps_markers() { # OPTION...
+    s3_xattrs=1 s3_start data
+    for key in a/ b/ {a,b,c,d}/f; do s3_put data "$key" /dev/null; done
+    attach "$@"
+    [ "$1" = --rw ] || c trash keep :/data 0
+    attached foreign_markers
+}
+
+@test "with --rw, another program's dir/ stays until it is deleted" {
+    keeps_markers --rw
+}
+
+@test "in mode fs, another program's dir/ stays until it is deleted" {
+    keeps_markers --mode fs
+}

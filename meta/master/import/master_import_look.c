@@ -170,6 +170,8 @@ static void look_described(struct ufs_op *op)
     if (op->result < 0)
         return look_go_on(k, r);
     ufs_entry_restore(&k->found, &op->entry.metadata);
+    if (k->found.type == UFS_DIRECTORY && !op->entry.identity.size) /* it has a marker */
+        memcpy(k->found.identity.etag, op->entry.identity.etag, sizeof(k->found.identity.etag));
     if (S_ISLNK(k->found.mode) && size && size < PATH_MAX) {
         r = master_ufs_of(k->of->import->ufs, k->of->attachment, &u);
         if (r == 0)

@@ -143,6 +143,8 @@ static void answered(struct ufs_op *op)
     if (r < 0)
         return head_end(h, r);
     show(h->run, h->entry, op->entry.metadata);
+    if (e->entry.type == UFS_DIRECTORY && !op->entry.identity.size) /* it has a marker */
+        memcpy(e->entry.identity.etag, op->entry.identity.etag, sizeof(e->entry.identity.etag));
     if (op->attributes && S_ISLNK(op->entry.metadata.mode) && size && size < PATH_MAX)
         return ufs_get(u, op, key_of(u, e), &e->entry.identity, 0, size, take_target, target_read);
     if (xattrs.n && (r = buf_append(&e->extra, xattrs.p, xattrs.n)) == 0)
