@@ -229,7 +229,7 @@ enum curvine_condition {
     /* The name still has if_inode and if_version, as in its curvine_attr. Errors: -EINVAL the master is too old. */
     CURVINE_IF_SAME = 2,
     /* Below cv mount --rw the bucket judges the two above, or they give -CV_NO_CONDITIONS. This one is CURVINE_IF_ABSENT, but such a
-     * bucket is only looked at just before. */
+     * bucket is only looked at just before, if the file is the output of a job or the attachment has exclusive=look. */
     CURVINE_IF_NOT_FOUND = 3,
 };
 

@@ -87,6 +87,7 @@ static void lane_send(struct lane *l, enum ufs_write_kind kind, void (*done)(str
         .kind = kind,
         .key = up->key,
         .expect = up->expect,
+        .atomic = up->atomic,
         .tag = run->tag,
         .attributes = up->attributes,
         .previous = up->previous,
@@ -490,6 +491,12 @@ static void on_whole(struct ufs_op *op)
     on_completed(op);
 }
 
+static void on_probed(struct ufs_op *op)
+{
+    if (!gives_up(run_of(op), op->result, op->message))
+        send_bytes(run_of(op));
+}
+
 static void send_bytes(struct ufs_upload_run *run)
 {
     struct ufs_upload *up = run->up;
@@ -497,6 +504,8 @@ static void send_bytes(struct ufs_upload_run *run)
         lane_send(run->lanes, UFS_WRITE_PUT, on_whole);
         return;
     }
+    if (up->atomic && up->expect && !ufs_guards_parts(ufs_newest(run->op.ufs), up->expect))
+        return lane_send(run->lanes, UFS_WRITE_PROBE, on_probed);
     up->parts = max((uint32_t)((up->size + run->part_bytes - 1) / run->part_bytes), 1u);
     run->parts = calloc(up->parts, sizeof(*run->parts));
     if (!run->parts) {

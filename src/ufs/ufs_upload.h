@@ -21,6 +21,7 @@ struct ufs_upload {
     struct text key;
     uint64_t size;
     const struct ufs_identity *expect;
+    bool atomic;  /* see ufs_write.h */
     uint64_t tag; /* 0: a random one. Give the same one to resume */
     struct ufs_attributes attributes;
     struct ufs_source *source; /* all bytes, unchanged ones too; NULL: those of base */

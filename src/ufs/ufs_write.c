@@ -30,6 +30,12 @@ struct probe {
     unsigned at, enforced;
     bool cancelled, written;
     char key[sizeof(UFS_HIDDEN) + 32];
+    /* Of an upload in parts. */
+    const struct ufs_identity *expect;
+    int result;
+    struct ufs_memory_source memory;
+    struct ufs_part part;
+    char upload_id[UFS_UPLOAD_ID_MAX];
 };
 
 static bool has_conditions(const struct ufs *u)
@@ -51,9 +57,10 @@ static void probe_end(struct probe *p, int result)
         snprintf(op->message, sizeof(op->message),
                  "the service does not enforce conditional writes: Curvine looks before each write, and misses only a "
                  "change in that moment, which is lost unless the bucket has versioning%s",
-                 ufs_abilities(op->ufs) & (UFS_GUARDS_ABSENT | UFS_IS_STRICT)
+                 ufs_abilities(op->ufs) & (UFS_GUARDS_ABSENT | UFS_MAY_LOOK)
                      ? ""
-                     : ". If others commit to tables here, give --param exclusive=strict");
+                     : ". With --rw, exclusive renames are refused: if no other program commits here, give --param "
+                       "exclusive=look");
     if (result == 0 && op->ufs->only_creates && !op->ufs->keeps_versions && !*ufs_param(op->ufs, "conditions")) {
         snprintf(
             op->message, sizeof(op->message),
@@ -66,14 +73,19 @@ static void probe_end(struct probe *p, int result)
     ufs_finish(op, result);
 }
 
+static void probe_send(struct probe *p, const struct ufs_write *w, void (*done)(struct ufs_op *))
+{
+    ufs_catch_up(p->op);
+    p->step.deadline_ns = p->op->deadline_ns;
+    ufs_change_start(p->op->ufs, &p->step, w, true, done);
+}
+
 static void probe_stepped(struct ufs_op *step);
 
 static void probe_step(struct probe *p)
 {
     const struct ufs_write w = {.kind = steps[p->at].kind, .key = text_of(p->key), .expect = steps[p->at].expect};
-    ufs_catch_up(p->op);
-    p->step.deadline_ns = p->op->deadline_ns;
-    ufs_change_start(p->op->ufs, &p->step, &w, true, probe_stepped);
+    probe_send(p, &w, probe_stepped);
 }
 
 static void probe_stepped(struct ufs_op *step)
@@ -91,6 +103,64 @@ static void probe_stepped(struct ufs_op *step)
     p->at = has_conditions(p->op->ufs) || !steps[p->at + 1].tests ? p->at + 1 : last;
     probe_step(p);
 }
+
+/* ---- some stores judge the condition of a PUT, and ignore it at the end of an upload in parts ---- */
+
+static const enum ufs_write_kind parts_steps[] = {UFS_WRITE_PUT,      UFS_WRITE_BEGIN, UFS_WRITE_PART,
+                                                  UFS_WRITE_COMPLETE, UFS_WRITE_ABORT, UFS_WRITE_DELETE};
+enum { PARTS_CLEANING = 4 };
+
+static unsigned guard_of_parts(const struct ufs_identity *expect)
+{
+    return ufs_is_absent(expect) ? UFS_GUARDS_PARTS_ABSENT : UFS_GUARDS_PARTS_MATCH;
+}
+
+bool ufs_guards_parts(const struct ufs *u, const struct ufs_identity *expect)
+{
+    return u->only_creates || u->abilities & (UFS_GUARDS_COPY | UFS_CAN_RENAME | guard_of_parts(expect));
+}
+
+static void parts_stepped(struct ufs_op *step);
+
+static void parts_step(struct probe *p)
+{
+    const struct ufs_write w = {.kind = parts_steps[p->at],
+                                .key = text_of(p->key),
+                                .expect = parts_steps[p->at] == UFS_WRITE_COMPLETE ? p->expect : NULL,
+                                .source = ufs_memory_source_init(&p->memory, "x"),
+                                .size = 1,
+                                .upload_id = text_of(p->upload_id),
+                                .ret_upload_id = p->upload_id,
+                                .number = 1,
+                                .parts = &p->part,
+                                .part_count = 1};
+    probe_send(p, &w, parts_stepped);
+}
+
+static void parts_stepped(struct ufs_op *step)
+{
+    struct probe *p = container_of(step, struct probe, step);
+    struct ufs_op *op = p->op;
+    int r = step->result;
+    if (parts_steps[p->at] == UFS_WRITE_PART)
+        memcpy(p->part.etag, step->entry.identity.etag, sizeof(p->part.etag));
+    if (parts_steps[p->at] == UFS_WRITE_COMPLETE)
+        r = r == -CV_STALE_IDENTITY ? 0 : r == 0 || r == -EOPNOTSUPP ? -CV_NO_CONDITIONS : r;
+    if (p->at++ < PARTS_CLEANING && r < 0) {
+        p->result = r;
+        p->at = PARTS_CLEANING;
+        memcpy(op->message, step->message, sizeof(op->message));
+    }
+    if (!p->cancelled && p->at < array_size(parts_steps))
+        return parts_step(p);
+    r = p->cancelled ? -ECANCELED : p->result;
+    if (r == 0)
+        op->ufs->abilities |= guard_of_parts(p->expect);
+    free(p);
+    ufs_finish(op, r);
+}
+
+/* ---- beginning ---- */
 
 static void probe_cancel(struct ufs_op *op)
 {
@@ -114,14 +184,20 @@ void ufs_write(struct ufs *u, struct ufs_op *op, const struct ufs_write *w, void
     p->op = op;
     p->enforced = u->only_creates ? UFS_ENFORCES_CREATE : UFS_ENFORCES_PUT | UFS_ENFORCES_DELETE;
     snprintf(p->key, sizeof(p->key), UFS_HIDDEN "probe-%016" PRIx64, random_u64());
-    probe_step(op->state);
+    if (!w->expect)
+        return probe_step(op->state);
+    p->expect = ufs_is_absent(w->expect) ? &ufs_absent : &another;
+    p->part = (struct ufs_part){.number = 1, .size = 1};
+    parts_step(op->state);
 }
 
 unsigned ufs_abilities(const struct ufs *u)
 {
     const bool puts = has_conditions(u) && u->enforced & UFS_ENFORCES_PUT;
     const bool creates = puts || u->enforced & UFS_ENFORCES_CREATE || u->abilities & UFS_CAN_RENAME;
-    return u->abilities | (puts ? UFS_GUARDS_MATCH : 0) | (creates ? UFS_GUARDS_ABSENT : 0);
+    const bool deletes = has_conditions(u) && u->enforced & UFS_ENFORCES_DELETE;
+    return u->abilities | (deletes ? UFS_GUARDS_DELETE : 0) | (puts ? UFS_GUARDS_MATCH : 0) |
+           (creates ? UFS_GUARDS_ABSENT : 0);
 }
 
 bool ufs_same_store(const struct ufs *to, const struct ufs *from)

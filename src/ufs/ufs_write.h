@@ -8,7 +8,8 @@
  *
  * Conditions. `expect` says what the key must hold: NULL anything, &ufs_absent nothing, else that object. Otherwise the result is
  * -CV_STALE_IDENTITY and nothing changes. Where a store is not known to enforce a condition, we look at the key first: then only
- * a change between the two requests goes unnoticed. An ETag without size and time is enough.
+ * a change between the two requests goes unnoticed. An ETag without size and time is enough. With `atomic` that
+ * look will not do: if the store turns out not to judge the condition, the result is -CV_NO_CONDITIONS.
  *
  * Lost answers. The store keeps the write's `tag` with the object. A write whose condition fails because the key already holds
  * its tag and size has succeeded. So a caller that gives the same tag may repeat a write after a crash. After a failure other
@@ -82,7 +83,8 @@ enum ufs_write_kind {
     UFS_WRITE_TAGS, /* key, attributes.description: its x-amz-tagging replaces the tags. The identity stays. -ENOENT */
     UFS_WRITE_FINISH, /* key, tag, size -> ; does the rest of the write with that tag, whose entry is `unfinished` */
     UFS_WRITE_APPEND, /* key, expect (needed), source, size -> ; the source's bytes from expect->size on. Not atomic */
-    UFS_WRITE_PROBE, /* may we write and delete? Makes and removes an object that listings hide; op->message may remark */
+    UFS_WRITE_PROBE, /* may we write and delete? Makes and removes an object that listings hide; op->message may remark.
+                      * With expect: does the store judge such a condition at COMPLETE? Else -CV_NO_CONDITIONS */
     /* Uploads in parts. -CV_UPLOAD_GONE: the store does not know upload_id. */
     UFS_WRITE_BEGIN,        /* key, tag, attributes, ret_upload_id */
     UFS_WRITE_PART,         /* key, upload_id, number, source, offset, size; op->entry.identity.etag is the part's */
@@ -108,6 +110,7 @@ struct ufs_write {
     struct text key;
     const struct ufs_identity *expect;
     uint64_t tag; /* names this content with these attributes, and no other; 0: a random one */
+    bool atomic;
     struct ufs_attributes attributes;
     struct ufs_source *source;
     uint64_t offset, size; /* offset: in the object and in the source */
@@ -140,9 +143,14 @@ enum ufs_ability {
     UFS_GUARDS_MATCH = 512,  /* or if it expects another one */
     UFS_GUARDS_COPY = 1024,  /* both, also if the write is a copy */
     UFS_CAN_TAG = 2048,
-    UFS_IS_STRICT = 1 << 15, /* exclusive=strict: a look at the key is no substitute for UFS_GUARDS_ABSENT */
+    UFS_MAY_LOOK = 1 << 15, /* exclusive=look: a look at the key is a substitute for UFS_GUARDS_ABSENT */
+    UFS_GUARDS_DELETE = 1 << 16,
+    UFS_GUARDS_PARTS_ABSENT = 1 << 17, /* known to hold at COMPLETE, too */
+    UFS_GUARDS_PARTS_MATCH = 1 << 18,
 };
 unsigned ufs_abilities(const struct ufs *u);
+/* Is the store known to judge this condition at COMPLETE? UFS_WRITE_PROBE finds out. */
+bool ufs_guards_parts(const struct ufs *u, const struct ufs_identity *expect);
 
 /* Can `to` copy objects of `from` by itself? */
 bool ufs_same_store(const struct ufs *to, const struct ufs *from);

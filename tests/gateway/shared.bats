@@ -115,19 +115,60 @@ loses_race() {
     loses_race
 }
 
-@test "a store without conditions refuses a link, and with exclusive=strict an exclusive rename" {
-    s3_start_any data strict
+@test "a store without conditions refuses what may be a commit, and takes mv and the output of jobs" {
+    s3_start_any data alone
     s3_proxy --count 9999 --ignore-conditions
     attach --rw
-    c mount s3://strict :/strict --rw "${s3_params[@]}" --param exclusive=strict
     mount_data
     echo ours >m/temporary
     attached commit_by link commit ENOTSUP
-    attached commit_by rename commit ok
-    c fs put m/commit :/strict/a
-    run ! c fs mv -n :/strict/a :/strict/b
+    attached commit_by rename commit ENOTSUP
+    attached delete_if_same temporary 501
+    run ! c fs mv -n :/data/temporary :/data/commit
     [[ $output == *"does not enforce this condition"* ]]
-    c fs mv :/strict/a :/strict/b
+    grep -q exclusive=look "$CLUSTER"/log/worker*.log
+    attached commit_by rename part-0-123e4567-e89b-12d3-a456-426614174000.csv ok
+    mv m/part-* m/moved
+    mkdir m/_temporary
+    c fs mv -n :/data/moved :/data/_temporary/part-0
+    c fs mv -n :/data/_temporary/part-0 :/data/part-0
+    [ "$(s3_get data part-0)" = ours ]
+    c mount s3://alone :/alone --rw "${s3_params[@]}" --param exclusive=look
+    c fs put m/part-0 :/alone/a
+    c fs mv -n :/alone/a :/alone/commit
+}
+
+judges_only_puts() { # ignore|refuse
+    s3_start_any data
+    s3_proxy --method POST --count 9999 "--$1-conditions"
+    attach --rw --param conditions=put --param part_size=5MiB
+    mount_data
+    seq 1000000 | tee ours >m/temporary
+    attached commit_by rename commit ENOTSUP
+    attached commit_by link commit ENOTSUP
+    attached complete_if_absent commit NotImplemented
+    mv m/temporary m/moved
+    s3_get data moved | cmp - ours
+    rm m/moved
+    attached commit 200
+}
+
+@test "a store that ignores the condition of a completion gets no commit in parts" {
+    judges_only_puts ignore
+}
+
+@test "a store that refuses the condition of a completion gets no commit in parts" {
+    judges_only_puts refuse
+}
+
+@test "a 501 refuses one commit, and the next one still has its condition" {
+    s3_start data
+    s3_proxy --method PUT --path commit --status 501 --code NotImplemented --headers
+    attach --rw
+    attached commit 501
+    attached commit 200
+    [ "$(sed -n '/^PUT .data.commit/,$p' proxy.log | grep -c 'PUT if-none-match')" = 2 ]
+    attached delete_if_same commit 204
 }
 
 @test "Delta loses no commit through the gateway" {

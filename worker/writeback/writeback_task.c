@@ -17,6 +17,7 @@
 #include "base/utf8.h"
 #include "wire/object_record.h"
 #include "wire/objects.h"
+#include "worker/writeback/writeback_condition.h"
 #include "worker/writeback/writeback_lease.h"
 
 #define BUCKET_KEY_MAX    1024
@@ -77,7 +78,7 @@ static void written(struct task *t, int r, const char *message)
         return task_end(t, WRITEBACK_NOT_DONE);
     }
     if ((unsent && (t->changed || t->what.flags & WRITEBACK_OVERWRITE)) ||
-        (refused && t->what.flags & WRITEBACK_CHECK) || r == -CV_ARCHIVED)
+        (refused && t->what.flags & WRITEBACK_CHECK) || r == -CV_ARCHIVED || r == -CV_NO_CONDITIONS)
         return give_up(t, r, message);
     if (!t->read_failed && r == -CV_STALE_IDENTITY && has_condition(t)) /* ufs_write() has looked for our tag */
         return give_up(t, -CV_CONFLICT, "");
@@ -199,6 +200,7 @@ static void write_other(struct task *t, struct ufs *u)
                                                  : UFS_WRITE_PUT,
         .key = text_of(t->key),
         .expect = directory ? NULL : expected(t),
+        .atomic = t->upload.atomic,
         .tag = t->what.tag,
         .attributes = attributes_of(t),
         .previous = t->what.previous.key,
@@ -294,7 +296,7 @@ static void rename_previous(struct task *t, struct ufs *u)
     assert(t->moves && is_renamed(t));
     bool stages = strncmp(t->key, WRITEBACK_STAGING, strlen(WRITEBACK_STAGING)) == 0;
     const struct ufs_write w = {
-        UFS_WRITE_RENAME, text_of(t->key), &t->expect,
+        UFS_WRITE_RENAME, text_of(t->key), &t->expect, .atomic = t->upload.atomic,
         .from = {.key = t->what.previous.key, .identity = &t->previous, .may_be_written = !stages}};
     ufs_write(u, &t->op, &w, renamed);
 }
@@ -493,14 +495,6 @@ static void take_upload_id(struct task *t, struct text id)
     snprintf(t->upload.upload_id, sizeof(t->upload.upload_id), TEXT_FMT, TEXT_ARG(id));
 }
 
-static bool can_judge(const struct task *t, const struct ufs *u)
-{
-    const bool may_look = t->what.condition == KEY_NOT_FOUND && !(ufs_abilities(u) & UFS_IS_STRICT);
-    const bool needed = has_condition(t) && !may_look && t->what.step != WRITEBACK_DELETE;
-    return !needed || t->what.flags & WRITEBACK_CHECK ||
-           ufs_abilities(u) & (t->what.expect.key.n ? UFS_GUARDS_MATCH : UFS_GUARDS_ABSENT);
-}
-
 /* With the client's own parts, the store computes the ETag that the client was given. But a PUT that has spilled is copied by parts. */
 static int take_record(struct task *t)
 {
@@ -586,10 +580,13 @@ static void begin(struct task *t, struct ufs *u)
     }
     if (changes_segments(t))
         return begin_segments(t, u);
-    int r = !can_judge(t, u) ? -CV_NO_CONDITIONS : t->what.record.n ? take_record(t) : 0;
+    const char *why = writeback_condition_refusal(&t->what, ufs_abilities(u));
+    t->upload.atomic = writeback_condition_is_atomic(&t->what, ufs_abilities(u));
+    int r = why ? -CV_NO_CONDITIONS : t->what.record.n ? take_record(t) : 0;
     if (r < 0) {
         t->in_op = false;
-        return t->what.flags & WRITEBACK_AGAIN ? task_fail(t, r, cv_error_text(r)) : give_up(t, r, cv_error_text(r));
+        why = why ?: cv_error_text(r);
+        return t->what.flags & WRITEBACK_AGAIN ? task_fail(t, r, why) : give_up(t, r, why);
     }
     guard_copy(t, u);
     t->copies_parts = ufs_abilities(u) & UFS_CAN_COPY_PARTS;

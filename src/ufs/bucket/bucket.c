@@ -101,9 +101,9 @@ static int take_exclusive(struct ufs *u, char *message, size_t size)
     const char *usual;
     if (!ufs_param_row(u->ops->scheme, "exclusive", &usual) || strcmp(ufs_param(u, "exclusive"), usual) == 0)
         return 0;
-    if (strcmp(ufs_param(u, "exclusive"), "strict") != 0)
+    if (strcmp(ufs_param(u, "exclusive"), "look") != 0)
         return ufs_refuse(message, size, "exclusive '%s': expected look or strict", ufs_param(u, "exclusive"));
-    u->abilities |= UFS_IS_STRICT;
+    u->abilities |= UFS_MAY_LOOK;
     return 0;
 }
 

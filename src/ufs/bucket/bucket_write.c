@@ -91,9 +91,17 @@ static bool can_send_condition(const struct bucket_write *x)
 {
     const struct ufs_write *w = x->w;
     const struct bucket *s = bucket_of(x->job);
-    if (!w->expect || s->refuses_conditions & 1u << w->kind)
+    if (!w->expect || x->omits_condition || s->refuses_conditions & 1u << w->kind)
         return false;
     return ufs_is_absent(w->expect) ? w->kind != UFS_WRITE_DELETE : *w->expect->etag != '\0';
+}
+
+/* With UFS_ENFORCES_CREATE the dialect has a header of its own. */
+static bool lacks_guard(const struct bucket_write *x)
+{
+    const struct ufs_write *w = x->w;
+    return w->atomic && w->expect && !x->is_written && !x->sends_condition &&
+           !(ufs_is_absent(w->expect) && x->job->op->ufs->enforced & UFS_ENFORCES_CREATE);
 }
 
 static void attempt(struct bucket_job *j);
@@ -125,7 +133,7 @@ static void send_write(struct bucket_write *x)
     x->sends_condition = can_send_condition(x);
     if (x->body.has_md5)
         EVP_EncodeBlock((unsigned char *)x->md5, x->body.md5, UFS_MD5_BYTES);
-    int r = x->job->dialect->request(x);
+    int r = lacks_guard(x) ? -CV_NO_CONDITIONS : x->job->dialect->request(x);
     if (r == BUCKET_SEND)
         bucket_job_send(x->job);
     else
@@ -279,8 +287,8 @@ static void on_refused(struct bucket_write *x, int r)
         x->trims = true;
         attempt(j);
     } else if (r == -EOPNOTSUPP && x->sends_condition && !blind && !j->dialect->has_conditions) {
-        bucket_of(j)->refuses_conditions |= 1u << x->w->kind;
-        attempt(j);
+        x->omits_condition = true;
+        x->w->atomic ? end(x, -CV_NO_CONDITIONS) : attempt(j);
     } else if (may_be_done && (x->has & CONDITION) && !blind) {
         look_after(x, r);
     } else {
@@ -317,6 +325,7 @@ static void on_written(struct bucket_job *j)
         j->op->entry.tag = x->w->tag;
         bucket_of(j)->needs_md5 |= bucket_meta_hides_md5(&j->seen);
         bucket_of(j)->bare_etags |= x->tries_bare_etag;
+        bucket_of(j)->refuses_conditions |= (unsigned)x->omits_condition << x->w->kind;
     }
     r = j->dialect->written(x, r);
     if (r < 0) {

@@ -33,7 +33,8 @@ struct bucket_write {
     char start[2]; /* of the body */
     unsigned damaged, follow_ups;
     bool trims;
-    int verdict; /* the result, unless the last HEAD knows better */
+    bool omits_condition; /* after a 501, which may have had another cause */
+    int verdict;          /* the result, unless the last HEAD knows better */
 };
 
 static inline struct bucket_write *bucket_write_of(const struct bucket_job *j)

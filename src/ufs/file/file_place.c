@@ -127,6 +127,14 @@ int file_copy_range(struct file_write *x, int from, uint64_t offset, uint64_t n)
     return 0;
 }
 
+/* NFS knows no flags of a rename, but its links are exclusive. */
+static int move_by_link(struct file_write *x, int dir, const char *name)
+{
+    if (linkat(dir, name, x->parent, x->name, 0) < 0)
+        return errno == EPERM || errno == EOPNOTSUPP ? -CV_NO_CONDITIONS : -errno;
+    return unlinkat(dir, name, 0) < 0 ? -errno : 0;
+}
+
 int file_move_in(struct file_write *x, int dir, const char *name)
 {
     unsigned flags = x->w->expect && ufs_is_absent(x->w->expect) ? RENAME_NOREPLACE : 0;
@@ -135,11 +143,13 @@ int file_move_in(struct file_write *x, int dir, const char *name)
         return r;
     if (fstatat(dir, name, &x->st, AT_SYMLINK_NOFOLLOW) < 0)
         return -errno;
-    r = renameat2(dir, name, x->parent, x->name, flags);
-    if (r < 0 && errno == EINVAL && flags) /* NFS knows no flags */
-        r = renameat(dir, name, x->parent, x->name);
+    r = renameat2(dir, name, x->parent, x->name, flags) < 0 ? -errno : 0;
+    if (r == -EINVAL && flags && x->w->atomic)
+        r = move_by_link(x, dir, name);
+    else if (r == -EINVAL && flags)
+        r = renameat(dir, name, x->parent, x->name) < 0 ? -errno : 0;
     if (r < 0)
-        return errno == EEXIST && flags ? -CV_STALE_IDENTITY : -errno;
+        return r == -EEXIST && flags ? -CV_STALE_IDENTITY : r;
     return fsync(x->parent) < 0 ? -errno : FILE_DONE;
 }
 

@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Hadoop creates and renames every file exclusively, also where no two writers compete for a name. Such steps need no help from the
+ * store. Any other exclusive step may be a commit.
+ */
+#include "worker/writeback/writeback_condition.h"
+
+#include <fnmatch.h>
+#include <limits.h>
+#include <stdio.h>
+
+#include "ufs/ufs_write.h"
+#include "wire/objects.h"
+#include "wire/writeback_flags.h"
+
+#define HEX4 "[0-9a-f][0-9a-f][0-9a-f][0-9a-f]"
+#define UUID "*" HEX4 HEX4 "-" HEX4 "-" HEX4 "-" HEX4 "-" HEX4 HEX4 HEX4 "*"
+
+/* Where Hadoop's committers and copy tools keep their output. They mean to replace its final name. */
+static const char *const scratch_keys[] = {"*/_temporary/*",  "*/.spark-staging-*", "*/.hive-staging*",
+                                           "*/.distcp.tmp.*", "*._COPYING_",        NULL};
+static const char *const unique_names[] = {"/part-" UUID, UUID ".parquet", UUID ".orc", UUID ".avro", NULL};
+
+static bool matches(const char *const *patterns, struct text key, bool only_name)
+{
+    char path[PATH_MAX];
+    snprintf(path, sizeof(path), "/" TEXT_FMT, TEXT_ARG(key));
+    while (*patterns && fnmatch(*patterns, only_name ? strrchr(path, '/') : path, 0) != 0)
+        patterns++;
+    return *patterns;
+}
+
+static bool has_no_rival(const struct rec_writeback_task *w)
+{
+    return matches(scratch_keys, w->key, false) || matches(unique_names, w->key, true) ||
+           (w->previous.key.n && matches(scratch_keys, w->previous.key, false));
+}
+
+bool writeback_condition_is_atomic(const struct rec_writeback_task *w, unsigned abilities)
+{
+    if (w->step == WRITEBACK_DELETE)
+        return w->condition == KEY_SAME;
+    return w->condition == KEY_NOT_FOUND ? !(abilities & UFS_MAY_LOOK) && !has_no_rival(w) : w->condition > KEY_ANY;
+}
+
+const char *writeback_condition_refusal(const struct rec_writeback_task *w, unsigned abilities)
+{
+    const unsigned needed = w->step == WRITEBACK_DELETE ? UFS_GUARDS_DELETE
+                            : w->expect.key.n           ? UFS_GUARDS_MATCH
+                                                        : UFS_GUARDS_ABSENT;
+    if (abilities & needed || w->flags & WRITEBACK_CHECK || !writeback_condition_is_atomic(w, abilities))
+        return NULL;
+    return w->condition == KEY_NOT_FOUND ? "the store cannot make a key exclusively: if no other program commits "
+                                           "there, give cv mount update --param exclusive=look"
+                                         : "the store does not enforce this condition of a write";
+}

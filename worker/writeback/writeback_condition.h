@@ -1,0 +1,10 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Who judges the condition of a step: the store, or a look at the key just before. abilities: ufs_abilities(). */
+#pragma once
+
+#include "wire/message.h"
+
+/* Could a look let this step overwrite another program's commit? */
+bool writeback_condition_is_atomic(const struct rec_writeback_task *w, unsigned abilities);
+/* Why the store cannot run the step, and what helps; NULL: it can. */
+const char *writeback_condition_refusal(const struct rec_writeback_task *w, unsigned abilities);
