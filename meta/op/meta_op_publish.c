@@ -264,12 +264,26 @@ static void leave_staging(struct publishing *p)
     quota_follow(p->u, &p->draft, &p->dir);
 }
 
+/* In mode fs the upload comes later. Without `put`, this only has the row fetched. */
+static int note_inheritance(struct publishing *p, bool put)
+{
+    struct meta_writeback_row row;
+    if (!(p->msg->flags & PUBLISH_KEEPS) || !p->replaced.id || !p->draft.writeback_due_ns || goes_first(p))
+        return 0;
+    int r = writeback_row_see(p->u, &p->draft, &row);
+    row.inherits = true;
+    if (r == 0 && put)
+        writeback_row_put(p->u, &p->draft, &row);
+    return r;
+}
+
 static void put_published(struct publishing *p)
 {
     struct run *u = p->u;
     struct meta_inode *i = &p->draft;
     put_directories(p);
-    put_reserve_surely(u, 8 + DROP_LINK_ROWS + TRASH_ROWS, TRASH_BYTES + 5 * PUT_INODE_BYTES + 4 * PUT_NAME_BYTES);
+    put_reserve_surely(u, 9 + DROP_LINK_ROWS + TRASH_ROWS,
+                       TRASH_BYTES + META_WRITEBACK_MAX + 5 * PUT_INODE_BYTES + 4 * PUT_NAME_BYTES);
     if (p->replaced.id) {
         writeback_left(u, &p->replaced, TEXT(""));
         const int left = trash_drop_replaced(u, &p->replaced, p->dir.id, p->rest);
@@ -279,6 +293,7 @@ static void put_published(struct publishing *p)
     i->nlink = 1;
     i->ctime_ns = inode_time(u);
     writeback_made(u, i, component_of(p, p->rest));
+    (void)note_inheritance(p, true);
     directory_changed(u, &p->dir, !p->replaced.id, 0);
     put_inode(u, i);
     put_inode(u, &p->dir);
@@ -367,7 +382,7 @@ static int name_draft(struct publishing *p)
 {
     struct run *u = p->u;
     uint64_t bytes = 0;
-    int r = check_place(p);
+    int r = check_place(p) ?: note_inheritance(p, false);
     const int xattrs = r < 0 ? r : copy_xattrs(p, model_of(p), &bytes, false);
     if (xattrs < 0)
         return xattrs;

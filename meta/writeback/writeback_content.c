@@ -124,6 +124,22 @@ static uint64_t early_size(const struct writeback_item *t)
     return min(t->inode.size, t->row.done_bytes + growths * bound(writeback_early_bytes));
 }
 
+/* A published file inherits from the object that it replaces. A PUT names all metadata itself, and inherits only the rights. */
+static int see_replaced(struct writeback_item *t, struct rec_writeback_task *task)
+{
+    const bool is_first = !t->inode.writeback_moved_ns && (!t->at.key.n || writeback_is_staging_key(t->at.key));
+    if (!t->row.inherits || !task->expect.key.n || writeback_is_staging_key(task->key) || !(t->row.intent || is_first))
+        return 0;
+    task->previous = task->expect;
+    task->flags &= ~(uint32_t)WRITEBACK_MAY_MOVE;
+    if (task->record.n)
+        return 0;
+    struct text record = {0};
+    int r = origin_record_see(t->u, &t->inode, &record);
+    task->changed = WRITEBACK_SET_ALL | (record.n ? WRITEBACK_REMOVED_XATTR : 0);
+    return r;
+}
+
 /* A copy that only moves the object or changes its owner keeps what the store has. */
 static int see_record(struct writeback_item *t, struct rec_writeback_task *task)
 {
@@ -134,14 +150,7 @@ static int see_record(struct writeback_item *t, struct rec_writeback_task *task)
     int r = is_news && applies ? origin_record_see(t->u, i, &task->record) : 0;
     if (task->record.n)
         task->changed = writeback_changes(i); /* a PUT's content brings no time with it */
-    struct text record = task->record; /* a PUT replaces all metadata, also in a store that cannot hold the new ones */
-    if (r == 0 && t->row.inherits && !origin_is_bucket(t->u, i->attachment))
-        r = origin_record_see(t->u, i, &record);
-    if (t->row.inherits && !record.n && task->expect.key.n && !(task->flags & WRITEBACK_MAY_MOVE)) {
-        task->previous = task->expect;
-        task->changed = WRITEBACK_SET_ALL;
-    }
-    return r;
+    return r < 0 ? r : see_replaced(t, task);
 }
 
 int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *task, struct buf *list)

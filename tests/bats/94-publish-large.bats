@@ -127,3 +127,17 @@ keeps_markers() { # OPTION...
 @test "in mode fs, another program's dir/ stays until it is deleted" {
     keeps_markers --mode fs
 }
+
+@test "a PUT keeps the ACL of the file that it replaces in a directory" {
+    up
+    for mode in --rw --mode=fs; do
+        mkdir "store$mode"
+        echo old >"store$mode/f"
+        setfacl -m u:1234:r "store$mode/f"
+        c mount "$mode" "file://$PWD/store$mode" :/data
+        S3_ACCESS=a S3_SECRET=b S3_ENDPOINT='' S3_REGION='' attached put f new
+        c umount --wait :/data
+        [ "$(cat "store$mode/f")" = new ]
+        getfacl -n "store$mode/f" | grep user:1234:r
+    done
+}

@@ -65,3 +65,22 @@ teardown() { end_cloud_test; }
     c sync flush
     [ "$(for key in fs/touched fs/plain rw/plain; do store attributes $key; done | cut -d' ' -f4 | paste -sd' ')" = "1000000000000 0 0" ]
 }
+
+@test "a PUT and a copy keep the ACL of the blob that they replace" {
+    cloud hns
+    serve
+    # shellcheck disable=SC2034
+    sas=$(sdk sas rw)
+    for key in {later,first}/{small,large,copy}; do store put "$key" other && restrict "$key"; done
+    c mount --mode fs "$uri/later" :/later "${params[@]}" --param part_size=5MiB
+    c mount --rw "$uri/first" :/first "${params[@]}" --param part_size=5MiB
+    for bucket in later first; do
+        for file in small large; do answers 200 PUT $file -T $file; done
+        answers 200 PUT new -T small
+        answers 200 PUT copy -H "x-amz-copy-source: $bucket/new"
+        c sync flush
+        holds $bucket/copy small
+        for key in small large copy; do is_restricted $bucket/$key; done
+        run ! is_restricted $bucket/new
+    done
+}

@@ -219,6 +219,7 @@ const struct bucket_dialect azure_dialect = {
     .request = azure_request,
     .written = azure_written,
     .follows_up = azure_follows_up,
+    .is_of_access = azure_is_of_access,
     .names = {tiers},
     .metadata = {.bytes = 8192, .rfc3339 = true},
     .tags_query = "comp=tags",

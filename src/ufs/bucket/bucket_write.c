@@ -57,6 +57,7 @@ static void release(struct bucket_call *call)
     buf_fini(&x->names);
     buf_fini(&x->description.lines);
     buf_fini(&x->inherited.lines);
+    buf_fini(&x->replaced.lines);
     free(x->from_bucket);
     free(x);
 }
@@ -119,6 +120,9 @@ static void describe(struct bucket_write *x)
     bucket_meta_write(&x->description, c, &x->inherited, &rules);
     bucket_protection_write(&x->description, c, &dialect->names, &x->inherited, x->origin,
                             x->w->kind == UFS_WRITE_COPY && dialect->copies_tags);
+    for (const char *line = NULL; (line = bucket_headers_next(&x->replaced, line));)
+        if (dialect->is_of_access(line))
+            bucket_headers_add(&x->description, "%s", line);
 }
 
 static void send_write(struct bucket_write *x)
@@ -494,6 +498,18 @@ static void on_previous_seen(struct bucket_job *j)
         get_acl(x);
 }
 
+static void on_replaced_seen(struct bucket_job *j)
+{
+    struct bucket_write *x = bucket_write_of(j);
+    if (head_failed(j))
+        return;
+    if (j->http.status != 404) {
+        x->replaced = j->seen;
+        j->seen = (struct bucket_headers){0};
+    }
+    on_inherited(x);
+}
+
 static void inherit(struct bucket_write *x)
 {
     const struct ufs_write *w = x->w;
@@ -508,6 +524,8 @@ static void inherit(struct bucket_write *x)
         return bucket_job_end_later(x->job, -EINVAL);
     }
     x->origin = !given.n ? BUCKET_NEW : w->attributes.foreign ? BUCKET_OTHER_SERVICE : BUCKET_GIVEN;
+    if (x->origin == BUCKET_GIVEN && w->previous.n && x->job->dialect->is_of_access && bucket_of(x->job)->has_folders)
+        return head(x, !text_equal(w->previous, w->key), on_replaced_seen);
     on_inherited(x);
 }
 

@@ -30,7 +30,8 @@ struct bucket_write {
     struct ufs_body body;
     struct ufs_memory_source memory;
     struct bucket_headers inherited;
-    char start[2]; /* of the body */
+    struct bucket_headers replaced; /* the previous object of one that its writer has described */
+    char start[2];                  /* of the body */
     unsigned damaged, follow_ups;
     bool trims;
     bool omits_condition; /* after a 501, which may have had another cause */
