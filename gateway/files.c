@@ -4,15 +4,9 @@
 #include <errno.h>
 #include <fcntl.h>
 
-#include "base/clock.h"
 #include "base/error.h"
-#include "client/client_ask.h"
 #include "client/client_thread.h"
 #include "wire/objects.h"
-#include "wire/writeback_flags.h"
-
-#define SPILL_LOOK_MS  50u
-#define SPILL_STALL_MS 30000u
 
 bool files_name_is_reserved(struct text name)
 {
@@ -129,25 +123,6 @@ int files_pwrite(struct curvine_file *file, const void *p, size_t n, uint64_t of
         done += (size_t)r;
     }
     return 0;
-}
-
-/* The masters upload a file whose writer says that it holds still (meta/writeback/writeback_room.c). */
-int files_spill(struct curvine *cv, uint64_t inode, uint64_t handle)
-{
-    const struct msg_writeback_room question = {client_thread_head(), inode, handle, ASKER_IDLE};
-    for (uint64_t progress = 0, until_ms = clock_ms() + SPILL_STALL_MS; clock_ms() < until_ms;) {
-        struct buf body cleanup(buf_fini) = {0};
-        struct msg_writeback_room_answer answer;
-        int r = client_ask(cv, MSG_writeback_room, message_desc(MSG_writeback_room), &question, 0, &body);
-        if (r < 0 || (r = msg_writeback_room_answer_decode(body.p, body.n, &answer)) < 0 ||
-            answer.outlook != OUTLOOK_OWN)
-            return r;
-        if (answer.progress != progress)
-            until_ms = clock_ms() + SPILL_STALL_MS;
-        progress = answer.progress;
-        nanosleep(&(struct timespec){.tv_nsec = SPILL_LOOK_MS * NS_PER_MS}, NULL);
-    }
-    return -CV_DEADLINE;
 }
 
 void files_close_p(struct curvine_file **file)

@@ -43,8 +43,6 @@ int files_open_unnamed(struct curvine *cv, const char *path, uint32_t mode, uint
 int files_open_replacement(struct curvine *cv, const char *path, uint64_t replaces, uint32_t mode, uint32_t umask,
                            struct curvine_file **ret);
 int files_pwrite(struct curvine_file *file, const void *p, size_t n, uint64_t offset);
-/* Move the content of a synced draft to its store, if uploads run. Nobody may write it any more. */
-int files_spill(struct curvine *cv, uint64_t inode, uint64_t handle);
 void files_close_p(struct curvine_file **file);
 /* All changes of names and attributes so far survive the loss of the leader. */
 int files_sync(struct curvine *cv, uint64_t directory);

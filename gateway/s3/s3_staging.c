@@ -229,9 +229,7 @@ int upload_find(struct call *c, struct upload *ret)
 
 struct writing_part {
     const char *own_path, *slot_path;
-    uint64_t slot;   /* its inode; 0: the part gets a file of its own */
-    uint64_t handle; /* of that file */
-    bool spills;     /* that file waits in the store */
+    uint64_t slot; /* its inode; 0: the part gets a file of its own */
 };
 
 /* After a failed close, writes may still arrive. Then the slot stays taken. */
@@ -267,26 +265,29 @@ static int take_slot(struct call *c, const struct upload *u, uint32_t number, st
     return 0;
 }
 
-/* Is there a data file for parts of another length? */
-static bool has_other_length(struct call *c, const struct upload *u)
+/*
+ * A data file that spills is stored with its holes. So a last part of another length gets none, and no part does once the upload has
+ * three lengths. An empty data file records a length.
+ */
+static bool suits_data_file(struct call *c, const struct upload *u, uint32_t number)
 {
-    struct client_listing d cleanup(client_listing_fini) = {.cv = c->cv, .inode = u->attr.inode, .name = "data"};
-    while (client_listing_next(&d) > 0)
-        if (begins(d.name, "data-") && strtoull(d.name + strlen("data-"), NULL, 10) != c->payload.length)
-            return true;
+    struct client_listing d cleanup(client_listing_fini) = {
+        .cv = c->cv, .inode = u->attr.inode, .name = "data", .page_max = 4};
+    unsigned others = 0;
+    bool is_in_use = false, may_be_last = false;
+    while (u->attr.flags & ATTR_PUBLISHES && others < 2 && client_listing_next(&d) > 0 && begins(d.name, "data-")) {
+        const uint64_t length = strtoull(d.name + strlen("data-"), NULL, 10);
+        others += length != c->payload.length;
+        if (length == c->payload.length)
+            is_in_use = d.attr->size;
+        else
+            may_be_last = d.attr->size && d.attr->size < number * length;
+    }
+    if (others != 1 || is_in_use || !may_be_last)
+        return others < 2;
+    (void)files_do(c->cv, .op = CURVINE_MKNOD, .path = upload_data_path(c, u, c->payload.length),
+                   .mode = S_IFREG | 0666, .umask = c->x->gateway->umask);
     return false;
-}
-
-/* Only an open file spills when the cache is full, and unequal parts lie in many closed ones. So they spill once it is half full. */
-static bool must_spill(struct call *c, const struct upload *u, uint32_t number)
-{
-    struct curvine_request room = {.op = CURVINE_STATFS};
-    if (!(u->attr.flags & ATTR_PUBLISHES) || c->payload.length < PART_BYTES_MIN || files_run(c->cv, &room) < 0)
-        return false;
-    const uint64_t so_far = number * min(c->payload.length, (uint64_t)PART_BYTES_MAX); /* the workers report late */
-    if (room.statfs.free_bytes > room.statfs.total_bytes / 2 && so_far < room.statfs.total_bytes / 2)
-        return false;
-    return c->payload.length == LENGTH_UNKNOWN || has_other_length(c, u);
 }
 
 int part_begin(struct call *c, const struct upload *u, uint32_t number)
@@ -295,14 +296,10 @@ int part_begin(struct call *c, const struct upload *u, uint32_t number)
     const uint64_t length = c->payload.length;
     w->own_path = arena_printf(c->arena, "%s/%05u.part", u->path, number);
     w->slot_path = arena_printf(c->arena, "%s/%05u.slot", u->path, number);
-    w->spills = must_spill(c, u, number);
-    int r = !w->spills && length >= PART_BYTES_MIN && length != LENGTH_UNKNOWN ? take_slot(c, u, number, w) : 0;
-    struct curvine_request own = {
-        .op = CURVINE_CREATE, .path = w->own_path, .path_flags = CURVINE_UNNAMED, .flags = O_RDWR, .mode = 0600};
-    if (r == 0 && !w->slot && (r = files_run(c->cv, &own)) == 0) {
-        c->payload.file = own.file;
-        w->handle = own.handle;
-    }
+    const bool wants_slot = length >= PART_BYTES_MIN && length != LENGTH_UNKNOWN && suits_data_file(c, u, number);
+    int r = wants_slot ? take_slot(c, u, number, w) : 0;
+    if (r == 0 && !w->slot)
+        r = files_open_unnamed(c->cv, w->own_path, 0600, 0, &c->payload.file);
     return files_is_missing(r) ? no_upload(c) : r;
 }
 
@@ -324,8 +321,6 @@ static int end_in_own_file(struct call *c, const struct writing_part *w, const s
 {
     struct curvine_file *file cleanup(files_close_p) = take(c->payload.file);
     int r = curvine_fsync(file);
-    if (r == 0 && w->spills)
-        r = files_spill(c->cv, curvine_file_inode(file), w->handle);
     if (r < 0 || (r = record_put(c->cv, curvine_file_inode(file), record, 0)) < 0)
         return r;
     return files_do(c->cv, .op = CURVINE_PUBLISH, .file = file, .path = w->own_path);

@@ -5,7 +5,7 @@
  *      HOME/.curvine-uploads/ID/    an upload. Its record has the key, and what the object is to get
  *          data-L                   sparse: part n of length L lies at (n - 1) * L
  *          00007.slot               empty: part 7 is being written into a data file; with a record: it is there
- *          00007.part               part 7 in a file of its own: it is small or spills, or its slot was taken. It counts before the slot
+ *          00007.part               part 7 in a file of its own: it is small or of another length, or its slot was taken. It counts before the slot
  *                                   With --rw it may be empty, and name a range of another object, which the bucket will copy
  *          sealed                   somebody completes the upload: no more slots are taken
  *      HOME/.curvine-uploads/gone-ID/    completed or aborted, and being removed

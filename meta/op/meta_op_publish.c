@@ -259,6 +259,7 @@ static void leave_staging(struct publishing *p)
     directory_changed(p->u, &p->staging, -1, 0);
     put_name(p->u, p->staging.id, p->msg->old_name, 0, 0);
     put_inode(p->u, &p->staging);
+    writeback_note_staged(p->u, &p->draft, false);
     p->draft.flags &= ~(uint32_t)INODE_STAGED;
     p->draft.parent = p->dir.id;
     quota_follow(p->u, &p->draft, &p->dir);

@@ -50,8 +50,26 @@ void writeback_mark(struct run *u, struct meta_inode *i, uint32_t marks)
     writeback_account(u, &before, i);
 }
 
+static bool is_large_and_staged(const struct run *u, const struct meta_inode *i)
+{
+    return i->flags & INODE_STAGED && S_ISREG(i->mode) && i->size >= WRITEBACK_LARGE_BYTES && i->attachment &&
+           u->m->level >= META_LEVEL_PUBLISH;
+}
+
+void writeback_note_staged(struct run *u, const struct meta_inode *i, bool has_blocks)
+{
+    const struct writeback_place place = {0, i->id};
+    if (!is_large_and_staged(u, i) || !i->nlink || !writeback_is_on(u, i->attachment))
+        return;
+    if (has_blocks)
+        writeback_number_put(u, i->attachment, LANE_STAGED, place, 0);
+    else
+        writeback_lane_remove(u, i->attachment, LANE_STAGED, place);
+}
+
 void writeback_made(struct run *u, struct meta_inode *i, struct text name)
 {
+    writeback_note_staged(u, i, true);
     if (!name.n || !writeback_has_place(u, i))
         return;
     const struct meta_inode before = *i;
@@ -64,6 +82,7 @@ void writeback_made(struct run *u, struct meta_inode *i, struct text name)
 
 void writeback_written(struct run *u, struct meta_inode *i)
 {
+    writeback_note_staged(u, i, true);
     const bool spills =
         i->writeback_flags & MARK_SPILLS && writeback_is_on(u, i->attachment) && writeback_is_draft(u, i);
     if (!spills && (!i->nlink || !writeback_has_place(u, i)))
@@ -159,6 +178,7 @@ static bool leaving_needs_round(const struct run *u, const struct meta_inode *i,
 
 void writeback_left(struct run *u, struct meta_inode *i, struct text new_name)
 {
+    writeback_note_staged(u, i, new_name.n);
     if (i->flags & INODE_STAGED && i->ufs_at.n && writeback_is_on(u, i->attachment)) /* it has spilled */
         writeback_mark(u, i, 0);
     if (!writeback_has_place(u, i))
@@ -323,7 +343,7 @@ int writeback_keeps_orphan(struct run *u, struct meta_inode *i)
 
 uint32_t writeback_leftovers(const struct run *u, const struct meta_inode *i, uint8_t key[META_KEY_MAX])
 {
-    bool may_have_rows = i->writeback_due_ns || (i->ufs_at.n && i->ufs_at.p[0] == '/');
+    bool may_have_rows = i->writeback_due_ns || (i->ufs_at.n && i->ufs_at.p[0] == '/') || is_large_and_staged(u, i);
     if (!may_have_rows || has_ufs(u, i->attachment))
         return 0;
     writeback_key(i->attachment, LANE_ITEM, (struct writeback_place){0}, key);

@@ -49,8 +49,9 @@ enum writeback_lane {
     LANE_CLAIM, /* two hashes of a key: the inode that claims it */
     LANE_GATE,  /* since, inode: a large upload has begun; its failed attempts */
     /* With writeback_goes_first() only. Before a and b, a *path key* has a be32 hash for each directory above the store's key. */
-    LANE_BELOW,  /* the same as LANE_CLAIM */
-    LANE_TARGET, /* two hashes of a key: the inode whose INTENT_MOVE leads there */
+    LANE_BELOW,       /* the same as LANE_CLAIM */
+    LANE_TARGET,      /* two hashes of a key: the inode whose INTENT_MOVE leads there */
+    LANE_STAGED = 12, /* 0, inode: a staged file that may have written blocks. In all modes, from level 12 on */
     /* While a round runs. */
     LANE_MEMBER = 16, /* stage and time of the last change, inode */
     LANE_RESERVED,    /* two hashes of a key: the member that is to write it */
@@ -301,6 +302,8 @@ struct writeback_backlog {
     uint64_t done_bytes; /* by the steps that run, that of the one inode too */
 };
 int writeback_backlog_see(struct run *u, uint32_t attachment, uint64_t but, struct writeback_backlog *ret);
+/* Add or remove its row in LANE_STAGED, if it is a staged file that could spill. */
+void writeback_note_staged(struct run *u, const struct meta_inode *i, bool has_blocks);
 bool writeback_has_place(const struct run *u, const struct meta_inode *i);
 void writeback_mark(struct run *u, struct meta_inode *i, uint32_t marks);
 /* Its path has changed at this time. Its ufs_at is a whole key, or empty. */

@@ -9,12 +9,16 @@
  *      WILLING --> OWN     IDLE --> MARK_FULL --> upload --> IDLE --> extent rows go --> SPILLED
  *
  * The rows go only within a request of the idle writer. At any other time workers may have bytes that it has not committed.
+ *
+ * The parts of multipart uploads lie in staged files, which are closed between requests. Those spill first, for any writer.
  */
 #include "meta/meta_move.h"
 #include "meta/meta_handlers.h"
 #include "meta/writeback/writeback_item.h"
 
-#define LITTLE_SHARE 16 /* the writer does not wait for uploads that are so much smaller than its own file */
+#define LITTLE_SHARE      16  /* the writer does not wait for uploads that are so much smaller than its own file */
+#define STAGED_SEEN_MAX   64u /* of an attachment, for one question */
+#define STAGED_SPILLS_MAX 4u
 
 static int see_others(struct run *u, uint64_t inode, struct writeback_backlog *sum)
 {
@@ -106,6 +110,62 @@ static int spill(struct run *u, uint64_t inode, bool idle)
     return !saved ? ask_for_upload(&t) : granted ? 0 : make_clean(&t, wire_list_of(&blocks, (uint32_t)n));
 }
 
+/* --- staged files of others --- */
+
+struct staged {
+    uint64_t asker;
+    bool put;
+    uint32_t spilling, pending; /* closed files; those that will make room in another way */
+};
+
+static int spill_staged_file(struct run *u, uint32_t attachment, struct writeback_place place, struct staged *s)
+{
+    struct writeback_item t;
+    struct meta_inode i;
+    int r = see_inode(u, place.b, &i);
+    if (r < 0 && r != -ENOENT)
+        return r;
+    const uint32_t needed = INODE_STAGED | INODE_HAS_EXTENTS;
+    if (r < 0 || !i.nlink || (i.flags & (needed | INODE_HAS_INLINE)) != needed) {
+        if (s->put && writeback_item_reserve(u, 0) == 0) {
+            writeback_lane_remove(u, attachment, LANE_STAGED, place);
+            put_op(u, REDO_writeback, place.b, 0, 0);
+        }
+        s->pending++; /* its room is about to be free, or other rows follow */
+        return 0;
+    }
+    if (i.id == s->asker || i.writeback_flags & MARK_BLOCKED)
+        return 0;
+    if (writeback_has_writers(u, &i) || writeback_has_intent(&i)) {
+        s->pending++;
+        return 0;
+    }
+    r = writeback_item_see_any(&t, u, i.id);
+    s->spilling++;
+    return r == 0 && s->put && writeback_is_unsaved(&t) ? ask_for_upload(&t) : r;
+}
+
+static int spill_staged(struct run *u, struct staged *s)
+{
+    int failure = 0;
+    for (uint32_t n = 0; n < u->m->attachments.count; n++) {
+        const uint32_t attachment = (uint32_t)u->m->attachments.rows[n]->id, mark = see_mark(u);
+        struct writeback_place files[STAGED_SEEN_MAX];
+        if (!writeback_is_on(u, attachment) || writeback_is_paused(u, attachment))
+            continue;
+        int count = writeback_lane_see(u, attachment, LANE_STAGED, (struct writeback_place){0}, STAGED_SEEN_MAX, files);
+        failure = failure ?: min(count, 0);
+        for (int k = 0; k < count && s->spilling < STAGED_SPILLS_MAX; k++) {
+            int r = spill_staged_file(u, attachment, files[k], s);
+            failure = failure ?: r == -CV_BAD_FORMAT ? 0 : r;
+            see_release(u, mark);
+        }
+    }
+    return failure;
+}
+
+/* --- the question --- */
+
 int op_writeback_room(struct run *u)
 {
     const struct msg_writeback_room *msg = &u->q->message.writeback_room;
@@ -116,8 +176,19 @@ int op_writeback_room(struct run *u)
         r = see_others(u, i.id, &others);
     if (r == 0 && (r = move_ask(u, &i, msg)) > 0)
         u->q->answer.writeback_room.outlook = (uint8_t)r;
-    if (r != 0 || msg->asker == ASKER_WAITS || msg->asker == ASKER_MOVES || !may_spill(u, &i))
+    if (r != 0 || msg->asker == ASKER_MOVES)
         return min(r, 0);
-    bool idle = msg->asker == ASKER_IDLE;
-    return idle || others.coming < i.size / LITTLE_SHARE ? spill(u, i.id, idle) : 0;
+    if (msg->asker == ASKER_IDLE)
+        return may_spill(u, &i) ? spill(u, i.id, true) : 0;
+    if (others.coming > i.size / LITTLE_SHARE)
+        return 0;
+    struct staged seen = {.asker = i.id};
+    r = spill_staged(u, &seen);
+    if (seen.spilling || seen.pending)
+        u->q->answer.writeback_room.outlook = OUTLOOK_OTHERS;
+    if (r == 0 && !seen.spilling && msg->asker == ASKER_WILLING && may_spill(u, &i))
+        r = spill(u, i.id, false);
+    if (r == 0 && !u->dry) /* the next question does what this leaves */
+        (void)spill_staged(u, &(struct staged){.asker = i.id, .put = true});
+    return r;
 }

@@ -328,10 +328,15 @@ static int decide_trashed(struct writeback_item *t, struct writeback_plan *p)
 static int decide_removed(struct writeback_item *t, struct writeback_plan *p)
 {
     const uint32_t marks = t->inode.writeback_flags;
-    const bool spills = marks & MARK_SPILLS && writeback_is_draft(t->u, &t->inode) && (!t->at.key.n || is_staged(t)) &&
-                        writeback_has_writers(t->u, &t->inode);
-    if (spills && marks & MARK_FULL && writeback_is_unsaved(t))
+    const bool began = marks & MARK_SPILLS && writeback_is_draft(t->u, &t->inode) && (!t->at.key.n || is_staged(t));
+    const bool spills = began && writeback_has_writers(t->u, &t->inode);
+    const bool is_closed = began && !spills && t->inode.nlink && t->inode.flags & INODE_HAS_EXTENTS;
+    if ((spills || is_closed) && marks & MARK_FULL && writeback_is_unsaved(t))
         return begin(p, WRITEBACK_UPLOAD, writeback_item_staging(t));
+    if (is_closed && !writeback_is_unsaved(t) && (t->inode.flags & (INODE_DIRTY | INODE_HAS_INLINE)) == INODE_DIRTY) {
+        int written = may_be_written(t);
+        return written < 0 ? written : act(p, written ? ACTION_WAIT : ACTION_CLEAN);
+    }
     const bool keeps_mark =
         spills || (marks & MARK_FAILED && (marks & MARK_SAVED || writeback_is_draft(t->u, &t->inode)));
     if (keeps_mark && (handles_unknown(t) || handle_any(&t->u->m->sessions, t->inode.id))) { /* it may get a name */

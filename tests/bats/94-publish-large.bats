@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# Objects that are larger than the cache, and the rename of a large directory. FILES=100000 makes that larger.
+# The slower cases of 94-publish.bats, such as objects that are larger than the cache. FILES=100000 makes the renamed directory larger.
 # run-bats: 200 s, long, mounts
 load lib
 load s3
@@ -50,6 +50,23 @@ outgrows_cache() { # HOW OPTION...
 
 @test "in mode fs, a multipart upload is larger than the cache" {
     outgrows_cache parts --mode fs
+}
+
+crowds_cache() { # OPTION...
+    s3_start data
+    up --capacity 96MiB
+    attach "$@"
+    attached crowded
+    until_ok 60 has_files . = 3
+    c fsck
+}
+
+@test "with --rw, waiting uploads make room for other parts" {
+    crowds_cache --rw
+}
+
+@test "in mode fs, waiting uploads make room for other parts" {
+    crowds_cache --mode fs
 }
 
 @test "an object grows beyond the cache at a linear cost, while the worker and the master die" {
