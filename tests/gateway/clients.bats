@@ -2,6 +2,7 @@
 # Clients of others against cv-gateway, and Samba over a mount. `make gateway` runs this.
 # run-bats: 120 s, mounts
 load ../bats/lib
+load ../bats/s3
 load ../bats/gateway
 
 setup_file() {
@@ -149,6 +150,18 @@ hadoop() {
     has_tree :/data/copy
     hadoop org.apache.hadoop.fs.FsShell -rm -r "$web/data/tree"
     [ "$(c fs ls -1 :/data)" = copy ]
+}
+
+@test "a Spark commit with --rw takes no more requests than directly" {
+    s3_xattrs=1 s3_start data plain
+    prepare
+    c fs rm -r :/data
+    s3_proxy --count 0 --status 503
+    attach --rw --param max_staleness=1h # or a slow machine would add listings
+    PROXY=$s3_proxy_endpoint CURVINE_LOCAL=$CLUSTER SPARK_LOCAL_IP=127.0.0.1 spark-submit --master 'local[2]' --conf spark.ui.enabled=false \
+        --driver-class-path "$CLIENTS/jars/*:$CV_ROOT/sdk/java/target/*" --driver-java-options "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC" \
+        "$BATS_TEST_DIRNAME/spark_cost.py" >counts.log 2>spark.log 3>&-
+    sed -n 's/^requests:/#/p' counts.log >&3
 }
 
 @test "Spark with s3a" {
