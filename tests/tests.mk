@@ -109,7 +109,7 @@ clouds-model: all tools servers ## the model check on those stores
 	@$(run_alone) tests/clouds/model.bats
 
 .PHONY: gateway
-gateway: all tools ## cv-gateway with the suites and clients of others; as root (T=suite: one file)
+gateway: all tools $(if $(filter suite,$(T)),,java-jar python-wheel) ## cv-gateway with the suites and clients of others; as root (T=suite: one file)
 	packaging/deps.sh gateway
 	@$(run_alone) $(or $(T:%=tests/gateway/%.bats),tests/gateway/*.bats)
 

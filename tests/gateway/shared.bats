@@ -6,10 +6,9 @@ load ../bats/s3
 load ../bats/gateway
 
 setup_file() {
-    local tools
     s3_install
     tools=$("$BATS_TEST_DIRNAME/install-tables")
-    export PATH=$tools/python/bin:$tools/minio/bin:$PATH AWS_EC2_METADATA_DISABLED=true
+    export tools PATH=$tools/python/bin:$tools/minio/bin:$PATH AWS_EC2_METADATA_DISABLED=true
 }
 
 minio_start() { # BUCKET...
@@ -31,7 +30,7 @@ commits() { # TABLE WAY
     minio_start data
     attach --rw --param fence=3s
     [ "$2" != mount ] || mount_data
-    PYTHONDONTWRITEBYTECODE='' python "$BATS_TEST_DIRNAME/tables.py" "$@" 3>&-
+    CURVINE_LOCAL=$CLUSTER PYTHONDONTWRITEBYTECODE='' PYTHONPYCACHEPREFIX=$tools/pycache python "$BATS_TEST_DIRNAME/tables.py" "$@" 3>&-
 }
 
 programs_link() { # OPTION...
@@ -189,6 +188,21 @@ judges_only_puts() { # ignore|refuse
 
 @test "Iceberg loses no commit through the gateway" {
     commits iceberg gateway
+}
+
+@test "Iceberg loses no commit through the mount" {
+    commits iceberg mount
+}
+
+@test "Iceberg loses no commit through fsspec" {
+    python -m zipfile -e "$CV_ROOT"/build/python/dist/*.whl site
+    PYTHONPATH=$PWD/site commits iceberg fsspec
+}
+
+@test "Delta loses no commit through the jar" {
+    export CLASSPATH=".:$tools/delta/*:$CV_ROOT/sdk/java/target/*"
+    javac -proc:none -d . "$BATS_TEST_DIRNAME/DeltaTable.java"
+    commits delta jar
 }
 
 @test "git, cp -l, uv and tables link with --rw" {

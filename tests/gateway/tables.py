@@ -1,6 +1,6 @@
 """Two committers append to one table: one through Curvine, one directly. The first is killed now and then, and so are daemons.
 
-    tables.py delta|lance|iceberg gateway|mount
+    tables.py delta|lance|iceberg gateway|mount; tables.py delta jar; tables.py iceberg fsspec
 
 Each acknowledged commit must be in the table once, read either way. $COMMITS (100) and $SEED (1) choose the run.
 """
@@ -12,6 +12,7 @@ import sys
 import time
 
 import pyarrow
+import pyarrow.parquet
 
 KIND, WAY = sys.argv[1:3]
 COMMITS = int(os.environ.get("COMMITS", "100"))
@@ -37,6 +38,26 @@ class Delta(Table):
         return deltalake.DeltaTable(self.url, storage_options=self.options).to_pyarrow_table()
 
 
+class DeltaInJava:
+    def __init__(self):
+        self.java = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", "java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "DeltaTable"],
+                                     stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+
+    def run(self, *words):
+        print(*words, file=self.java.stdin, flush=True)
+        answer = self.java.stdout.readline()
+        assert answer == "ok\n", answer
+
+    def append(self, rows):
+        name = f"{rows['id'][0]}.parquet"
+        pyarrow.parquet.write_table(rows, name)
+        self.run("add", name)
+
+    def read(self):
+        self.run("fetch", "fetched")
+        return pyarrow.parquet.read_table("fetched")
+
+
 class Lance(Table):
     def append(self, rows):
         import lance
@@ -53,7 +74,9 @@ class Iceberg(Table):
         from pyiceberg.catalog.sql import SqlCatalog
         super().__init__(way)
         pyarrow.fs.resolve_s3_region = lambda bucket: environment["S3_REGION"]  # it would ask Amazon
-        self.catalog = SqlCatalog("c", uri="sqlite:///catalog.db", warehouse=self.url, **{
+        root = {"mount": os.path.abspath("m"), "fsspec": "cv://data"}.get(way)
+        access = {"py-io-impl": "iceberg_io.TranslatingIO", "root": root} if root else {}
+        self.catalog = SqlCatalog("c", uri="sqlite:///catalog.db", warehouse="s3://data/table", **access, **{
             "s3.endpoint": self.endpoint, "s3.access-key-id": self.id, "s3.secret-access-key": self.secret, "s3.region": environment["S3_REGION"]})
 
     def append(self, rows):
@@ -66,6 +89,10 @@ class Iceberg(Table):
         return self.catalog.load_table("n.t").scan().to_arrow()
 
 
+def table_by(way):
+    return DeltaInJava() if way == "jar" else {"delta": Delta, "lance": Lance, "iceberg": Iceberg}[KIND](way)
+
+
 def acknowledged(way):
     with open(f"{way}.commits", "a+") as file:
         file.seek(0)
@@ -74,7 +101,7 @@ def acknowledged(way):
 
 def commit(way, number):
     """The direct one keeps pace with the other, so that they compete to the end."""
-    table = TABLE(way)
+    table = table_by(way)
     while len(acknowledged(way)) < COMMITS // 2:
         if len(acknowledged(way)) > len(acknowledged(WAY)):
             time.sleep(0.01)
@@ -105,7 +132,7 @@ def main():
             time.sleep(0.02)
 
     committers, victims = [], ["committer", "cv-worker", "cv-master", "cv-gateway" if WAY == "gateway" else "committer"]
-    TABLE("direct").append(pyarrow.table({"id": [0]}))
+    table_by("direct").append(pyarrow.table({"id": [0]}))
     cv("refresh", ":/data")
     try:
         start("direct")
@@ -129,7 +156,7 @@ def main():
             committer.wait()
     cv("refresh", ":/data")
     for way in "direct", WAY:
-        found = TABLE(way).read()["id"].to_pylist()
+        found = table_by(way).read()["id"].to_pylist()
         wrong = [number for number in acknowledged("direct") + acknowledged(WAY) if found.count(number) != 1]
         assert not wrong, f"read by the way {way}, the table does not have these commits once: {wrong}"
 
@@ -138,6 +165,5 @@ environment = dict(os.environ)
 for variable in environment:  # the libraries would prefer these to their options
     if variable.startswith("AWS_") and variable != "AWS_EC2_METADATA_DISABLED":
         del os.environ[variable]
-TABLE = {"delta": Delta, "lance": Lance, "iceberg": Iceberg}[KIND]
 commit(sys.argv[3], int(sys.argv[4])) if sys.argv[3:] else main()
 os._exit(0)  # Arrow's threads may abort the interpreter's own exit
