@@ -326,6 +326,8 @@ int put_new_node(struct run *u, struct meta_inode *parent, const struct new_node
     ret->ufs_etag = n->prefix.n ? TEXT(TAG_IMPLICIT) : TEXT(""); /* it is known to have no object */
     if (!n->prefix.n)
         writeback_made(u, ret, n->name);
+    else if (fresh_at(&u->m->listed, parent->id) && !fresh_at(&u->m->guessed, parent->id))
+        fresh_note(&u->m->listed, ret->id, fresh_at(&u->m->listed, parent->id)); /* no key was below it then */
     put_inode(u, ret);
     if (directory)
         tree_set_complete(&u->m->tree, ret->id, true);

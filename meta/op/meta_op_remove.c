@@ -31,10 +31,10 @@ static int put_removal(struct run *u, struct meta_inode *dir, struct text name, 
         is_managed(u, dir))
         writeback_emptied(u, dir);
     put_inode(u, dir);
-    if (only_here)
-        fresh_forget(&u->m->listed, dir->id); /* the bucket may have an object for it after all */
-    else
+    if (!only_here)
         writeback_left(u, i, TEXT(""));
+    else if (!text_equal(i->ufs_etag, TEXT(TAG_IMPLICIT)))
+        fresh_forget(&u->m->listed, dir->id); /* the bucket may have an object for it after all */
     int left = trash_drop_link(u, i, dir->id, name);
     put_op(u, is_dir ? REDO_rmdir : REDO_unlink, i->id, dir->id, (uint64_t)left);
     return 0;
