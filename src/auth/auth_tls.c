@@ -15,6 +15,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/log.h"
+#include "base/old_glibc.h"
 
 #define DAY_S    (24l * 3600)
 #define WARN_NS  (30 * DAY_S * NS_PER_S) /* before the end; or the last quarter of a shorter life */

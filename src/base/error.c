@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/cleanup.h"
+#include "base/old_glibc.h"
 
 static const struct {
     int code, errno_value;

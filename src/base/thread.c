@@ -7,6 +7,7 @@
 
 #include "base/cleanup.h"
 #include "base/clock.h"
+#include "base/old_glibc.h"
 
 #define LOOK_NS                                                                                                        \
     (60 * NS_PER_S) /* a wait does not count the time of a suspended host, so a long one reads the clock again */
