@@ -24,6 +24,7 @@
 #include "base/thread.h"
 #include "client/api/client_api.h"
 #include "client/client_ask.h"
+#include "client/api/client_small.h"
 #include "client/core/client_open_cache.h"
 #include "client/client_resume.h"
 #include "client/content/client_content.h"
@@ -454,6 +455,7 @@ void curvine_close(struct curvine *cv)
     client_locks_fini(cv);
     client_content_fini(cv);
     client_open_cache_fini(cv);
+    client_small_fini(cv);
     client_features_fini(cv);
     client_report_free(cv->report);
     loop_free(cv->loop);

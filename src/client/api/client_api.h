@@ -10,6 +10,7 @@
  *      client_wait.c       curvine_run()
  *      client_request.c    curvine_submit()                    client_queue.c   completion queues
  *      client_by_path.c    requests by path: client_steps.h    client_walk.c    ".", ".." and symlinks
+ *      client_ticket.c     opens without the master            client_small.c   small files in memory
  *      client_own.c        own directories: own/own.h
  *      client_submit.c     requests by inode
  *      client_resume.c     continuing a session                client_repeat.c  changes of the predecessor

@@ -8,7 +8,9 @@
 #include "base/error.h"
 #include "client/api/client_api.h"
 #include "client/client_ask.h"
+#include "client/api/client_small.h"
 #include "client/api/client_steps.h"
+#include "client/api/client_ticket.h"
 #include "client/content/client_content.h"
 #include "wire/meta_flags.h"
 
@@ -142,6 +144,40 @@ static void on_first_byte(struct path_call *p, int result)
     result == -CV_STALE_IDENTITY ? close_with(p, result) : hand_over(p);
 }
 
+static struct curvine_ticket *ticket_of(const struct curvine_request *q)
+{
+    return q->flags & CURVINE_WITH_TICKET && q->value.n == sizeof(struct curvine_ticket) ? (void *)(uintptr_t)q->value.p
+                                                                                         : NULL;
+}
+
+static void read_for_get(struct path_call *p, path_then *then)
+{
+    const struct curvine_request *q = p->request;
+    path_step(p,
+              &(struct curvine_request){
+                  .op = CURVINE_READ, .file = p->file, .offset = q->offset, .length = q->length, .buffer = q->buffer},
+              then);
+}
+
+static void on_got(struct path_call *p, int result)
+{
+    if (result > 0)
+        client_small_keep(p->file, p->request, (uint32_t)result);
+    close_with(p, result);
+}
+
+static void get_opened(struct path_call *p)
+{
+    void *ticket = ticket_of(p->request);
+    if (ticket) {
+        const struct curvine_ticket made = client_ticket_of(p->file, p->caller.uid);
+        memcpy(ticket, &made, sizeof(made));
+    }
+    p->file->closes_later = true;
+    const int kept = client_small_read(p->file, p->request);
+    kept < 0 ? read_for_get(p, on_got) : close_with(p, kept);
+}
+
 static void on_opened(struct path_call *p, int result)
 {
     struct curvine_request *q = p->request, read = {.op = CURVINE_READ, .file = p->step.file};
@@ -154,13 +190,8 @@ static void on_opened(struct path_call *p, int result)
     q->handle = p->step.handle;
     if (!p->file)
         return close_with(p, S_ISDIR(q->attr.mode) ? -EISDIR : -ENOTSUP);
-    if (q->op == CURVINE_GET) {
-        p->file->closes_later = true;
-        read.offset = q->offset;
-        read.length = q->length;
-        read.buffer = q->buffer;
-        return path_step(p, &read, close_with);
-    }
+    if (q->op == CURVINE_GET)
+        return get_opened(p);
     if ((q->flags & O_ACCMODE) != O_RDONLY || !client_file_unseen(p->file))
         return hand_over(p);
     read.length = 1;
@@ -216,9 +247,29 @@ static void start_open(struct path_call *p)
         open_existing(p);
 }
 
+/* Unless time has run out, the name decides what a failure means. */
+static void on_read_by_ticket(struct path_call *p, int result)
+{
+    const bool counts = result >= 0 ? client_ticket_holds(p->file, p->request->attr.version) : result == -CV_DEADLINE;
+    close_with(p, counts ? result : -ESTALE);
+}
+
+static void get_by_ticket(struct loop_job *job)
+{
+    struct path_call *p = container_of(job, struct path_call, end_job);
+    p->may_end = true;
+    p->file = client_ticket_open(p->cv, &p->caller, ticket_of(p->request), p->caller.uid, &p->request->attr);
+    p->file ? read_for_get(p, on_read_by_ticket) : open_existing(p);
+}
+
 static void start_get(struct path_call *p)
 {
-    p->request->length > CLIENT_READ_MAX ? path_end(p, -EINVAL) : open_existing(p);
+    if (p->request->length > CLIENT_READ_MAX)
+        return path_end(p, -EINVAL);
+    if (!ticket_of(p->request))
+        return open_existing(p);
+    p->end_job.run = get_by_ticket;
+    loop_post(p->cv->loop, &p->end_job);
 }
 
 /* ---- the table ---- */

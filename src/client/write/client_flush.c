@@ -436,7 +436,7 @@ static bool close_handle(struct client_io *io)
 {
     struct client_inode *in = io->inode;
     uint64_t handle = io->request->file->handle;
-    if ((in->writer->closed_handle == handle && handle) || client_open_cache_close(io->cv, in->inode, handle))
+    if (!handle || in->writer->closed_handle == handle || client_open_cache_close(io->cv, in->inode, handle))
         return false;
     if (io->request->file->closes_later) {
         client_handle_back(io->cv, in->inode, handle);

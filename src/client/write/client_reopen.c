@@ -240,7 +240,7 @@ void client_reopen_some(struct curvine *cv)
 
 void client_reopen_one(struct curvine_file *f)
 {
-    if (f->stale || f->reopening || f->closing)
+    if (f->stale || f->reopening || f->closing || !f->handle) /* none: it was opened by a ticket */
         return;
     f->stale = true;
     f->refused = false;
