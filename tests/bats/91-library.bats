@@ -46,9 +46,9 @@ C
     done
 }
 
-@test "both libraries export what curvine.h declares, and nothing else" {
+@test "both libraries export what the headers declare, and nothing else" {
     installed
-    grep -oE '\bcurvine_[a-z_]+\(' root/usr/include/curvine.h | tr -d '(' | grep -vx curvine_open_now | sort -u > declared
+    grep -hoE '\bcurvine_[a-z_]+\(' root/usr/include/curvine{,_urls}.h | tr -d '(' | grep -vx curvine_open_now | sort -u > declared
     [ "$(wc -l < declared)" -gt 30 ]
     nm -g --defined-only root/usr/lib/libcurvine.a | awk 'NF == 3 { print $3 }' | sort | diff declared -
     nm -D --defined-only root/usr/lib/libcurvine.so.0 | awk '$2 != "A" { sub("@.*", "", $3); print $3 }' | sort | diff declared -

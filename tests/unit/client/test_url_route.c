@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <errno.h>
+
+#include "base/cleanup.h"
+#include "client/url_route.h"
+#include "tests/unit/unit.h"
+#include "wire/meta_flags.h"
+
+TEST(a_url_finds_the_attachment_that_covers_it)
+{
+    static const char *const attached[][2] = {
+        {"/scratch", ""},
+        {"/all", "s3://lake"},
+        {"/t", "s3://lake/tables/"},
+        {"/fs", "s3://lake/out"},
+        {"/deep", "s3://lake/out/deep"},
+        {"/az", "abfss://box@acme.dfs.core.windows.net/a"},
+        {"/h", "webhdfs://one:9870,two:9870/w"},
+        {"/g", "gs://lake"},
+    };
+    static const struct {
+        const char *url;
+        int route;
+        const char *path;
+    } cases[] = {
+        {"s3a://lake/x", CURVINE_ROUTE_CACHE, "/all/x"},
+        {"s3://lake", CURVINE_ROUTE_CACHE, "/all"},
+        {"s3://lake/tables/", CURVINE_ROUTE_CACHE, "/t"},
+        {"s3://lake/tables/a b/%41", CURVINE_ROUTE_CACHE, "/t/a b/%41"},
+        {"s3://lake/tables2", CURVINE_ROUTE_CACHE, "/all/tables2"},
+        {"s3://lake/out/deep/x", CURVINE_ROUTE_PATH, "/fs/deep/x"},
+        {"s3://lake/out/../x", -EINVAL},
+        {"s3://lake/tables/../x"},
+        {"s3://lake//x"},
+        {"s3://lake/%~x"},
+        {"s3://lakes/x"},
+        {"oss://lake/x"},
+        {"lake/x"},
+        {""},
+        {"gcs://lake/x", CURVINE_ROUTE_CACHE, "/g/x"},
+        {"az://box/a/x", CURVINE_ROUTE_CACHE, "/az/x"},
+        {"wasbs://box@acme.blob.core.windows.net/a/x", CURVINE_ROUTE_CACHE, "/az/x"},
+        {"abfs://box@other.dfs.core.windows.net/a/x"},
+        {"hdfs://two:8020/w/x", CURVINE_ROUTE_CACHE, "/h/x"},
+        {"hdfs://three/w/x"},
+    };
+    struct buf rows = {0};
+    for (size_t i = 0; i < array_size(attached); i++) {
+        const struct rec_attachment a = {.path = text_of(attached[i][0]),
+                                         .uri = text_of(attached[i][1]),
+                                         .flags = ATTACHMENT_WRITEBACK,
+                                         .mode = strcmp(attached[i][0], "/fs") == 0 ? ATTACHMENT_FS : ATTACHMENT_CACHE};
+        ck_assert_int_eq(rec_attachment_append(&rows, &a), 0);
+    }
+    const struct wire_list list = wire_list_of(&rows, array_size(attached));
+    for (size_t i = 0; i < array_size(cases); i++) {
+        struct curvine_place place = {0};
+        ck_assert_msg(url_route(&list, cases[i].url, &place) == cases[i].route, "%s", cases[i].url);
+        ck_assert_str_eq(place.path, cases[i].path ?: "");
+    }
+    buf_fini(&rows);
+}
+
+TEST(a_list_names_whole_directories)
+{
+    ck_assert_int_eq(url_is_listed("gs://b,s3://a/t/", "s3a://a/t/x"), 1);
+    ck_assert_int_eq(url_is_listed("gs://b,s3://a/t", "s3://a/t2"), 0);
+    ck_assert_int_eq(url_is_listed("all", "s3://a"), 1);
+    ck_assert_int_eq(url_is_listed("none", "s3://a"), 0);
+    ck_assert_int_eq(url_is_listed("s3://a,yes", "s3://a"), -EINVAL);
+}
