@@ -17,6 +17,7 @@
 #include "client/client_ask.h"
 #include "client/client_options.h"
 #include "client/cluster_map.h"
+#include "client/url_route.h"
 #include "conf/common_options.h"
 
 #define CONNECT_MS 10000
@@ -173,6 +174,25 @@ static int if_below(const struct host_mount *m, void *arg)
     return 0;
 }
 
+/* The master is asked once, also for a long list of URLs. */
+static int path_of_url(struct cli *cli, const char *url, char *out, size_t size)
+{
+    static struct buf body;
+    static struct msg_attachment_list_answer list;
+    struct curvine *cv cleanup(curvine_closep) = NULL;
+    struct curvine_place place;
+    const int status = body.n ? CLI_OK : cli_connect(cli, &cv);
+    if (status != CLI_OK)
+        return status;
+    const int r = cv ? cli_attachment_list(cv, &body, &list) : 0;
+    if (r < 0)
+        return cli_fail(cli, r, NULL, "list what is attached");
+    if (url_route(&list.attachments, url, &place) <= CURVINE_ROUTE_STORE)
+        return cli_usage(cli, "no attachment has '%s' (cv mount lists them); attach it first: cv mount URL :/PATH",
+                         url);
+    return snprintf(out, size, "%s", place.path) < (int)size ? CLI_OK : cli_fail(cli, -ENAMETOOLONG, NULL, "%s", url);
+}
+
 int cli_any_path(struct cli *cli, const char *argument, char *out, size_t size)
 {
     char path[PATH_MAX];
@@ -183,6 +203,8 @@ int cli_any_path(struct cli *cli, const char *argument, char *out, size_t size)
             return cli_fail(cli, -ENAMETOOLONG, NULL, "%s", argument);
         return status;
     }
+    if (strncmp(argument + strcspn(argument, ":/"), "://", strlen("://")) == 0)
+        return path_of_url(cli, argument, out, size);
     int r = mounts_absolute(argument, path, sizeof(path));
     if (r < 0)
         return cli_fail(cli, r, NULL, "'%s'", argument);

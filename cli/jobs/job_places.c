@@ -26,14 +26,6 @@ static int add_path(struct job_order *o, char *path)
     return r < 0 ? cli_fail(o->cli, r, NULL, "path number %u", o->paths.count + 1) : CLI_OK;
 }
 
-static int namespace_path(struct job_order *o, const char *argument, char path[JOB_PATH_SIZE])
-{
-    if (argument[0] != ':' && strstr(argument, "://"))
-        return cli_usage(o->cli,
-                         "expected a path such as :/data, not a URI; cv mount lists where buckets are attached");
-    return cli_any_path(o->cli, argument, path, JOB_PATH_SIZE);
-}
-
 /* ---- lists ---------------------------------------------------------------------------------------------------------------------------- */
 
 static int read_whole(const char *file, struct buf *ret)
@@ -91,7 +83,7 @@ static int local_entry(struct job_order *o, struct list_reader *l, const char *e
     const struct text directory = {entry, (uint32_t)(name - entry)};
     if (l->inside[0] && text_equal(directory, text_of(l->local)))
         return join(o, l->inside, name, path);
-    int status = namespace_path(o, entry, path);
+    int status = cli_any_path(o->cli, entry, path, JOB_PATH_SIZE);
     const char *inside_name = status == CLI_OK ? strrchr(path, '/') + 1 : "";
     if (*name && strcmp(inside_name, name) == 0) {
         snprintf(l->local, sizeof(l->local), TEXT_FMT, TEXT_ARG(directory));
@@ -191,7 +183,8 @@ static int read_store(struct job_order *o, struct job_order_end *e, const char *
 
 static int read_end(struct job_order *o, struct job_order_end *e, const char *argument, struct rec_job_end *ret)
 {
-    int status = is_uri(argument) ? read_store(o, e, argument, &ret->params) : namespace_path(o, argument, e->place);
+    int status = is_uri(argument) ? read_store(o, e, argument, &ret->params)
+                                  : cli_any_path(o->cli, argument, e->place, JOB_PATH_SIZE);
     if (status != CLI_OK && !is_uri(argument) && argument[0] != ':')
         cli_say(o->cli, "  files of this host: cv fs put, cv fs get; a directory that all workers see: file:///DIR\n");
     cut_slashes(e->place);
@@ -304,7 +297,7 @@ static int read_paths(struct job_order *o)
     if (o->list_file && o->arguments[0] && o->arguments[1])
         return cli_usage(o->cli, "with --files-from give at most one path: the directory of the list's relative paths");
     for (char **a = o->arguments; status == CLI_OK && *a; a++) {
-        status = namespace_path(o, *a, path);
+        status = cli_any_path(o->cli, *a, path, JOB_PATH_SIZE);
         if (status == CLI_OK && !o->list_file)
             status = add_path(o, path);
     }
