@@ -14,9 +14,9 @@ use crate::{CurvineStore, IN_FLIGHT, STORE, attributes, generic, object_meta, on
 /// Up to this, one request opens, reads and closes. The library's thread copies then, so more is read on the caller's.
 const SMALL_BYTES: u64 = 64 << 10;
 /// Of a stream. Collecting a range of several chunks costs a copy.
-const CHUNK_BYTES: u64 = 16 << 20;
+pub(crate) const CHUNK_BYTES: u64 = 16 << 20;
 
-fn within(range: Option<&GetRange>, size: u64) -> Result<Range<u64>> {
+pub(crate) fn within(range: Option<&GetRange>, size: u64) -> Result<Range<u64>> {
     range.map_or(Ok(0..size), |range| range.as_range(size).map_err(|error| Error::Generic { store: STORE, source: error.into() }))
 }
 

@@ -16,6 +16,7 @@
 #![forbid(unsafe_code)]
 
 mod attributes;
+mod cached;
 mod get;
 mod list;
 mod settings;
@@ -37,6 +38,7 @@ use object_store::{
     PutMultipartOptions, PutOptions, PutPayload, PutResult, RenameOptions, RenameTargetMode, Result,
 };
 
+pub use crate::cached::CachedStore;
 use crate::upload::Upload;
 
 const STORE: &str = "Curvine";
@@ -49,13 +51,15 @@ pub struct CurvineStore {
     client: Client,
     /// With a slash at its end.
     root: String,
+    /// So many bytes at the start of each key stand for the root.
+    prefix_length: usize,
 }
 
 impl CurvineStore {
     /// The store of all below `root`, which need not exist yet. Symlinks may lead out of it.
     pub fn new(client: Client, root: &str) -> Result<Self> {
         let root = Path::parse(root)?;
-        Ok(Self { client, root: format!("/{}", list::as_prefix(Some(&root))) })
+        Ok(Self { client, root: format!("/{}", list::as_prefix(Some(&root))), prefix_length: 0 })
     }
 
     /// For counters, and for calls that a store lacks.
@@ -64,7 +68,7 @@ impl CurvineStore {
     }
 
     fn path_of(&self, key: impl AsRef<str>) -> String {
-        format!("{}{}", self.root, key.as_ref())
+        format!("{}{}", self.root, key.as_ref().get(self.prefix_length..).unwrap_or(""))
     }
 
     async fn open(&self, location: &Path) -> Result<File> {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-//! The declarations of `curvine.h`, which documents them. Most programs want the safe crate `curvine`.
+//! The declarations of `curvine.h` and `curvine_urls.h`, which document them. Most programs want the safe crate `curvine`.
 #![allow(non_camel_case_types, missing_docs)]
 
 use std::ffi::{c_char, c_int, c_uint, c_void};
@@ -38,7 +38,7 @@ macro_rules! structs {
             let mut claims = Vec::new();
             $(
                 let name = stringify!($name);
-                let grows = name == "curvine_options" || name == "curvine_counters";
+                let grows = name == "curvine_options" || name.ends_with("_counters");
                 claims.push(format!("sizeof(struct {name}) {} {}", if grows { ">=" } else { "==" }, size_of::<$name>()));
                 $(
                     let field = stringify!($field).trim_start_matches("r#");
@@ -52,6 +52,10 @@ macro_rules! structs {
 }
 
 constants! {
+    CURVINE_ROUTE_STORE: c_int = 0;
+    CURVINE_ROUTE_CACHE: c_int = 1;
+    CURVINE_ROUTE_PATH: c_int = 2;
+
     CURVINE_LOOKUP: u32 = 1;
     CURVINE_WALK: u32 = 2;
     CURVINE_GETATTR: u32 = 3;
@@ -117,6 +121,7 @@ constants! {
     CURVINE_KEEP_RIGHTS: u64 = 32;
     CURVINE_PREFIXES: u64 = 64;
     CURVINE_LINK_COPY: u64 = 128;
+    CURVINE_KEEP_SMALL: u32 = 0x4000_0000;
     CURVINE_ONE_STATE: c_int = 0x1000_0000;
 
     CURVINE_LOCK_WAIT: u32 = 1;
@@ -164,8 +169,29 @@ pub struct curvine([u8; 0]);
 pub struct curvine_file([u8; 0]);
 #[repr(C)]
 pub struct curvine_queue([u8; 0]);
+#[repr(C)]
+pub struct curvine_urls([u8; 0]);
+#[repr(C)]
+pub struct curvine_object([u8; 0]);
 
 structs! {
+    curvine_place {
+        top_length: u32,
+        path: [c_char; 4096],
+    }
+    curvine_identity {
+        tags: *const c_char,
+        size: u64,
+        mtime_ns: u64,
+        ticket: *mut c_void,
+    }
+    curvine_url_counters {
+        read_bytes: u64,
+        missed_bytes: u64,
+        master_requests: u64,
+        fallbacks: u64,
+        mismatches: u64,
+    }
     curvine_options {
         masters: *const c_char,
         timeout_ms: u32,
@@ -317,6 +343,25 @@ unsafe extern "C" {
     pub fn curvine_copy_range(from: *mut curvine_file, from_offset: u64, to: *mut curvine_file, to_offset: u64, n: u64) -> i64;
     pub fn curvine_hosts(file: *mut curvine_file, offset: u64, n: u64, each: each_block, arg: *mut c_void) -> c_int;
 
+    pub fn curvine_urls_open(
+        options: *const curvine_options,
+        size: usize,
+        fallback_urls: *const c_char,
+        ret: *mut *mut curvine_urls,
+    ) -> c_int;
+    pub fn curvine_urls_close(urls: *mut curvine_urls);
+    pub fn curvine_urls_route(urls: *mut curvine_urls, url: *const c_char, ret: *mut curvine_place) -> c_int;
+    pub fn curvine_urls_get_counters(urls: *mut curvine_urls, ret: *mut curvine_url_counters, size: usize) -> c_int;
+    pub fn curvine_object_open(
+        urls: *mut curvine_urls,
+        caller: *const curvine_caller,
+        path: *const c_char,
+        identity: *const curvine_identity,
+        ret: *mut *mut curvine_object,
+    ) -> c_int;
+    pub fn curvine_object_pread(object: *mut curvine_object, p: *mut c_void, n: usize, offset: u64) -> i64;
+    pub fn curvine_object_close(object: *mut curvine_object);
+
     pub fn curvine_remove_tree(cv: *mut curvine, caller: *const curvine_caller, path: *const c_char) -> c_int;
     pub fn curvine_tree_size(
         cv: *mut curvine,
@@ -338,7 +383,7 @@ mod tests {
         let root = concat!(env!("CARGO_MANIFEST_DIR"), "/../../..");
         let mut compiler = Command::new("cc")
             .args([format!("-I{root}/src/client"), format!("-I{root}/build/include")])
-            .args(["-fsyntax-only", "-include", "curvine.h", "-include", "curvine_error.h", "-xc", "-"])
+            .args(["-fsyntax-only", "-include", "curvine_urls.h", "-include", "curvine_error.h", "-xc", "-"])
             .stdin(Stdio::piped())
             .spawn()
             .unwrap();

@@ -101,7 +101,8 @@ impl Client {
             let file = self.open(path).await?;
             return Ok((file.read_range(offset, length).await?, file.metadata()));
         }
-        let request = self.request(sys::CURVINE_GET, "read", path.as_ref(), 0)?.reading(Vec::new(), offset, length as u32)?;
+        let mut request = self.request(sys::CURVINE_GET, "read", path.as_ref(), 0)?.reading(Vec::new(), offset, length as u32)?;
+        request.raw.flags = sys::CURVINE_KEEP_SMALL;
         let mut reply = request.run(self.wait).await?;
         reply.buffer.shrink_to_fit();
         Ok((reply.buffer, reply.metadata))

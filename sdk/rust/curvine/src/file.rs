@@ -338,6 +338,10 @@ impl File {
 
     /// Cuts the file, or extends it with a hole.
     pub async fn set_len(&self, size: u64) -> io::Result<()> {
+        if !self.open().writable {
+            let message = format!("cannot set the size of {}: it is not open for writing", self.open().path.display());
+            return Err(Error::with_message(-libc::EINVAL, message).into());
+        }
         let mut request = self.request(sys::CURVINE_SETATTR, "set the size of");
         (request.raw.valid, request.raw.size) = (sys::CURVINE_SET_SIZE, size);
         request.run(self.wait).await.map(drop)

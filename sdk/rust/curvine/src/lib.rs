@@ -24,6 +24,7 @@ mod oneshot;
 mod options;
 mod request;
 mod session;
+pub mod urls;
 
 pub use client::{Client, ReadDir};
 pub use error::Error;

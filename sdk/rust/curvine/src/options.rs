@@ -15,6 +15,7 @@ pub struct Options {
     pub(crate) key: Option<String>,
     pub(crate) key_file: Option<PathBuf>,
     pub(crate) timeout: Duration,
+    pub(crate) fallback_after: Duration,
     pub(crate) memory_bytes: u64,
     pub(crate) cache_names: bool,
     pub(crate) user: Option<(u32, u32, Vec<u32>)>,
@@ -28,6 +29,7 @@ impl Default for Options {
             key: None,
             key_file: None,
             timeout: Duration::from_secs(30),
+            fallback_after: Duration::from_millis(1800),
             memory_bytes: 128 << 20,
             cache_names: true,
             user: None,
@@ -75,6 +77,12 @@ impl Options {
     /// The deadline of each request, 30 s by default. A request moves up to 16 MiB.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
+        self
+    }
+
+    /// How long a read by [a store's URL](crate::urls) waits for a silent cluster, 1.8 s by default.
+    pub fn fallback_after(mut self, patience: Duration) -> Self {
+        self.fallback_after = patience;
         self
     }
 

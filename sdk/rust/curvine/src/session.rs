@@ -57,7 +57,7 @@ unsafe extern "C" fn on_log(level: u32, line: *const c_char) {
     }
 }
 
-fn process_user() -> (u32, u32, Vec<u32>) {
+pub(crate) fn process_user() -> (u32, u32, Vec<u32>) {
     // SAFETY: getgroups writes no more than it is told to.
     unsafe {
         let mut groups = vec![0; libc::getgroups(0, ptr::null_mut()).max(0) as usize];
@@ -88,37 +88,43 @@ fn failure_to_open(options: &Options, code: i32, reasons: &[String]) -> Error {
     Error::with_message(code, format!("cannot connect to {cluster}: {why}"))
 }
 
+/// Calls `open` with the options as the library takes them.
+pub(crate) fn with_raw(options: &Options, open: impl FnOnce(&sys::curvine_options) -> i32) -> io::Result<()> {
+    static LOG: Once = Once::new();
+    // SAFETY: on_log may run on any thread.
+    LOG.call_once(|| unsafe { sys::curvine_set_log(sys::CURVINE_LOG_INFO, Some(on_log)) });
+    if options.timeout.is_zero() {
+        return Err(Error::with_message(-libc::EINVAL, "the timeout must be above zero".into()).into());
+    }
+    let pointer = |text: &Option<CString>| text.as_deref().map_or(ptr::null(), CStr::as_ptr);
+    let masters = options.masters.as_ref().map(c_string).transpose()?;
+    let config = options.config.as_ref().map(c_string).transpose()?;
+    let key = options.key.as_ref().map(|key| CString::new(key.as_str())).transpose()?; // its error does not show it
+    let key_file = options.key_file.as_ref().map(c_string).transpose()?;
+    let raw = sys::curvine_options {
+        masters: pointer(&masters),
+        config: pointer(&config),
+        key: pointer(&key),
+        key_file: pointer(&key_file),
+        timeout_ms: options.timeout.as_millis().clamp(1, i32::MAX as u128) as u32,
+        memory_bytes: options.memory_bytes,
+        features: sys::CURVINE_GATHER_WRITES | if options.cache_names { sys::CURVINE_CACHE_NAMES } else { 0 },
+        ..Default::default()
+    };
+    REASONS.set(Some(Vec::new()));
+    let result = open(&raw);
+    let reasons = REASONS.take().unwrap_or_default();
+    if result < 0 {
+        return Err(failure_to_open(options, result, &reasons).into());
+    }
+    Ok(())
+}
+
 impl Session {
     pub(crate) fn open(options: &Options) -> io::Result<Arc<Self>> {
-        static LOG: Once = Once::new();
-        // SAFETY: on_log may run on any thread.
-        LOG.call_once(|| unsafe { sys::curvine_set_log(sys::CURVINE_LOG_INFO, Some(on_log)) });
-        if options.timeout.is_zero() {
-            return Err(Error::with_message(-libc::EINVAL, "the timeout must be above zero".into()).into());
-        }
-        let pointer = |text: &Option<CString>| text.as_deref().map_or(ptr::null(), CStr::as_ptr);
-        let masters = options.masters.as_ref().map(c_string).transpose()?;
-        let config = options.config.as_ref().map(c_string).transpose()?;
-        let key = options.key.as_ref().map(|key| CString::new(key.as_str())).transpose()?; // its error does not show it
-        let key_file = options.key_file.as_ref().map(c_string).transpose()?;
-        let raw = sys::curvine_options {
-            masters: pointer(&masters),
-            config: pointer(&config),
-            key: pointer(&key),
-            key_file: pointer(&key_file),
-            timeout_ms: options.timeout.as_millis().clamp(1, i32::MAX as u128) as u32,
-            memory_bytes: options.memory_bytes,
-            features: sys::CURVINE_GATHER_WRITES | if options.cache_names { sys::CURVINE_CACHE_NAMES } else { 0 },
-            ..Default::default()
-        };
         let mut cv = ptr::null_mut();
-        REASONS.set(Some(Vec::new()));
         // SAFETY: the texts outlive the call.
-        let result = unsafe { sys::curvine_open_sized(&raw, size_of_val(&raw), &mut cv) };
-        let reasons = REASONS.take().unwrap_or_default();
-        if result < 0 {
-            return Err(failure_to_open(options, result, &reasons).into());
-        }
+        with_raw(options, |raw| unsafe { sys::curvine_open_sized(raw, size_of_val(raw), &mut cv) })?;
         let (uid, gid, groups) = options.user.clone().unwrap_or_else(process_user);
         let caller =
             sys::curvine_caller { uid, gid, pid: std::process::id(), group_count: groups.len() as u32, groups: groups.as_ptr() };
