@@ -74,7 +74,8 @@ struct worker_request {
     struct rpc_request *rpc;
     struct worker_net *net;
     enum worker_op op;
-    bool confined; /* its sender may not read every file */
+    bool confined;    /* its sender may not read every file */
+    uint64_t subtree; /* of its sender's key, or 0 */
     uint64_t started_ns;
     struct hops hops;
     struct list link; /* spare, or waiting for its batch */
