@@ -28,6 +28,7 @@
 #include "conf/data_dirs.h"
 #include "rocks/rocks_abort.h"
 #include "ufs/ufs.h"
+#include "worker/conf/worker_clone.h"
 #include "worker/core/worker_core.h"
 #include "worker/worker_daemon.h"
 #include "worker/conf/worker_dir.h"
@@ -82,7 +83,7 @@ static const struct daemon_program program = {
     .sections = curvine_sections,
     .own = own_sections,
     .healthy = is_healthy,
-    .arguments = "[format --cluster UUID [--dir DIR] | whose [--dir DIR] | rejoin]",
+    .arguments = "[format --cluster UUID [--dir DIR] | whose [--dir DIR] | rejoin [--force] | adopt]",
     .ready = is_ready,
     .status = status_page,
     .reload = reload,
@@ -92,8 +93,8 @@ static const struct daemon_program program = {
 
 static int usage(void)
 {
-    fprintf(stderr,
-            "usage: cv-worker [OPTIONS] [format --cluster UUID [--dir [KIND:SIZE]DIR] | whose [--dir DIR] | rejoin]\n");
+    fprintf(stderr, "usage: cv-worker [OPTIONS] [format --cluster UUID [--dir [KIND:SIZE]DIR] | whose [--dir DIR] | "
+                    "rejoin [--force] | adopt]\n");
     return DAEMON_USAGE;
 }
 
@@ -143,18 +144,24 @@ static int format(const struct config *config, int count, char **arguments)
     return DAEMON_OK;
 }
 
-/* Give a clone its own id, and print that. */
-static int rejoin(const struct worker_options *o)
+/* rejoin or adopt. Prints the id that the worker has then. */
+static int settle_identity(const struct worker_options *o, char **arguments)
 {
+    const bool rejoins = strcmp(arguments[0], "rejoin") == 0;
+    const bool force = rejoins && arguments[1] && strcmp(arguments[1], "--force") == 0;
     uint64_t worker = 0;
-    int r = worker_dirs_rejoin(o, &worker);
+    if (arguments[1 + force])
+        return usage();
+    int r = rejoins ? worker_clone_rejoin(o, force, &worker) : worker_clone_adopt(o, &worker);
     if (r == 0)
         printf("%016llx\n", (unsigned long long)worker);
     else
-        fprintf(stderr, "cv-worker: cannot rejoin: %s\n",
-                r == -EPERM       ? "no leader has refused this worker as a clone, so its data may be the only copy"
-                : r == -CV_LOCKED ? "it runs; stop it first (systemctl stop cv-worker)"
-                                  : cv_error_text(r));
+        fprintf(stderr, "cv-worker: cannot %s: %s\n", arguments[0],
+                r == -EPERM ? "no leader has heard another worker with this id, so its data may be the only copy"
+                : r == -CV_CONFLICT ? "these disks have served on a host with this name, so they may be the original; "
+                                      "if they are, stop the copy and run cv-worker adopt here; if not, add --force"
+                : r == -CV_LOCKED   ? "it runs; stop it first (systemctl stop cv-worker)"
+                                    : cv_error_text(r));
     return r < 0 ? DAEMON_FAILED : DAEMON_OK;
 }
 
@@ -197,8 +204,8 @@ int main(int argc, char **argv)
     const struct worker_options *o = config_options(daemon_config(d), worker);
     char **arguments = daemon_arguments(d);
     rocks_abort_explain("the index of blocks", "a directory of worker.dirs", "start again after the repair");
-    if (arguments[0] && strcmp(arguments[0], "rejoin") == 0)
-        return arguments[1] ? usage() : rejoin(o);
+    if (arguments[0] && (strcmp(arguments[0], "rejoin") == 0 || strcmp(arguments[0], "adopt") == 0))
+        return settle_identity(o, arguments);
     if (arguments[0])
         return format(daemon_config(d), (int)(argv + argc - arguments), arguments);
 

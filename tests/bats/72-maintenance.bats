@@ -38,6 +38,10 @@ load advice
     until_ok 30 c node ok-to-stop "$(id_of "$two")"
     mend WORKER_OUT
     healthy
+    c config set master.worker_out_ms=1h
+    kill_worker "$two"
+    obey REPLICAS_DOWN start c local up
+    healthy
     c fs cat :/f | cmp - f
 }
 
@@ -59,11 +63,15 @@ load advice
     address=$(nodes_of journal address | head -1)
     c raft set-addr "${voters[0]}" "localhost:${address#*:}"
     [ "$(c raft status --json | grep -c '": "localhost:')" -ge 2 ]
-    for pair in cv-master-2:MASTER_DOWN cv-journal-2:JOURNAL_DOWN cv-journal-3:MASTER_NO_JOURNAL; do
-        kill_daemon ${pair%:*}
-        mend ${pair#*:}
-        healthy
-    done
+    kill_daemon cv-master-2
+    mend MASTER_DOWN
+    healthy
+    kill_daemon cv-journal-2
+    mend JOURNAL_DOWN
+    healthy
+    kill_daemon cv-journal-3
+    mend MASTER_NO_JOURNAL
+    healthy
 }
 
 twin() {
@@ -99,6 +107,36 @@ twin() {
     start twin twin
     until_ok 20 eval '[ "$(nodes_of worker state | xargs)" = "up up" ]'
     healthy
+}
+
+@test "a copy that starts while the original is down is not believed, and neither is emptied by mistake" {
+    cluster 1 'worker_down_ms: 3s'
+    c local down
+    cp -a "$CLUSTER/worker" "$CLUSTER/image"
+    c local up
+    make_files
+    c fs put --sync -r in :/
+    kill_worker 1
+    start twin twin
+    obey WORKER_CLONED "cv-worker adopt" stop twin
+    [ "$(nodes_of worker state)" = down ]
+    run -1 twin rejoin
+    has "may be the only copy"
+
+    # The wrong choice: now the original comes second.
+    run -0 twin adopt
+    start twin twin
+    until_ok 30 eval '[ "$(nodes_of worker state)" = up ]'
+    start original cv-worker -c "$CLUSTER/curvine.yaml"
+    until_ok 30 test -e "$CLUSTER/worker/clone"
+    stop original
+    run -1 cv-worker -c "$CLUSTER/curvine.yaml" rejoin
+    has "may be the original"
+    stop twin
+    cv-worker -c "$CLUSTER/curvine.yaml" adopt
+    c local up
+    until_ok 30 eval 'c fs df --json | jq -ne "input[0] | .state == \"up\" and .host != \"twin\""'
+    all_is_there
 }
 
 @test "a reinstalled worker's old id is removed as advised" {

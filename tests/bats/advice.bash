@@ -2,6 +2,7 @@
 #
 #   raised CODE   wait until cv health has the code; its first problem goes to problem.json
 #   mend CODE     that, and type the command that ends its advice
+#   obey CODE WORDS CMD...   the same for advice in words: CMD does what they say
 #   healthy       wait until cv health has no code
 
 first_of() { { c health --json || true; } | tee /dev/stderr | jq -ne --arg code "$1" '[input[] | select(.code == $code)][0]'; }
@@ -16,6 +17,12 @@ mend() {
     advice=$(jq -r .action problem.json | sed -n 's/ starts what is down.*//; s/.*[:;] \(cv .*\)/\1/p')
     echo "$1: ${advice:?has no command}"
     eval "$advice" 3>&- 7>&- 8>&-
+}
+
+obey() {
+    raised "$1"
+    jq -r .action problem.json | tee /dev/stderr | grep -F -- "$2"
+    "${@:3}"
 }
 
 local_cluster() {

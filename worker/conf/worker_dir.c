@@ -2,8 +2,6 @@
 #include "worker/conf/worker_dir.h"
 
 #include <errno.h>
-#include <fcntl.h>
-#include <ftw.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,7 +13,6 @@
 #include "base/log.h"
 #include "base/random.h"
 #include "conf/data_dirs.h"
-#include "conf/dir_lock.h"
 
 /* The first disk may be new, or not mounted. Formatting it would make a second worker beside the others. */
 static const char *first_formatted(const struct option_list *dirs)
@@ -60,51 +57,4 @@ static uint64_t default_capacity(const char *path, uint64_t reserve)
 uint64_t worker_dir_capacity(const struct worker_dir *d, const struct worker_options *o)
 {
     return d->capacity_bytes ?: default_capacity(d->path, o->reserve_bytes);
-}
-
-/* ---- clones ---- */
-
-bool worker_dir_is_clone(const char *path)
-{
-    int fd cleanup(closep) = open(path, O_PATH | O_CLOEXEC);
-    return fd >= 0 && faccessat(fd, WORKER_CLONE_FILE, F_OK, 0) == 0;
-}
-
-static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *at)
-{
-    return at->level == 0 || strstr(path, "/lost+found") ? 0 : remove(path);
-}
-
-/* Only a directory with the clone's id. */
-static int empty_dir(const char *path, uint64_t worker)
-{
-    struct block_identity_options id;
-    int lock_fd cleanup(closep) = -1;
-    pid_t holder;
-    char *real cleanup(freep) = realpath(path, NULL);
-    if (!real || block_store_identity(real, &id) < 0 || id.worker_id != worker)
-        return 0;
-    int r = dir_lock(real, &lock_fd, &holder);
-    return r == 0 && nftw(real, remove_entry, 16, FTW_DEPTH | FTW_PHYS) < 0 ? -errno : r;
-}
-
-int worker_dirs_rejoin(const struct worker_options *o, uint64_t *ret_worker)
-{
-    struct block_identity_options id;
-    struct worker_dir first;
-    struct uuid cluster;
-    const char *home = NULL;
-    for (uint32_t i = 0; i < o->dirs.n; i++)
-        if (worker_dir_is_clone(data_dir_path(o->dirs.items[i])))
-            home = data_dir_path(o->dirs.items[i]);
-    int r = home ? block_store_identity(home, &id) : -EPERM;
-    if (r < 0)
-        return r;
-    memcpy(cluster.b, id.cluster, UUID_SIZE);
-    for (uint32_t i = 0; r == 0 && i < o->dirs.n; i++)
-        if (data_dir_path(o->dirs.items[i]) != home)
-            r = empty_dir(data_dir_path(o->dirs.items[i]), id.worker_id);
-    r = r ?: empty_dir(home, id.worker_id);
-    r = r ?: worker_dir_choose(o, NULL, &first);
-    return r ?: worker_dir_format(&first, cluster, ret_worker);
 }

@@ -35,11 +35,3 @@ int worker_dir_format(const struct worker_dir *d, struct uuid cluster, uint64_t 
 
 /* The size in its name, or else what its file system allows. */
 uint64_t worker_dir_capacity(const struct worker_dir *d, const struct worker_options *o);
-
-/* The leader has refused this worker as a clone. The file keeps it out, also while the original is down. */
-#define WORKER_CLONE_FILE "clone"
-bool worker_dir_is_clone(const char *path);
-
-/* Empty all directories of a clone that is stopped, and make them a new worker of the same cluster.
- * Errors: -EPERM it is no clone; -CV_LOCKED it runs; errno. */
-int worker_dirs_rejoin(const struct worker_options *o, uint64_t *ret_worker);

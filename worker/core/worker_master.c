@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "worker/conf/worker_clone.h"
 #include "worker/core/worker_report.h"
 
 #define BUSY_PAUSE_MS   20
@@ -29,7 +30,7 @@ struct worker_master {
     struct loop *loop;
     struct rpc_leader *leader;
     bool open;
-    bool cloned; /* see WORKER_CLONE_FILE */
+    bool cloned, foreign, host_noted; /* see worker_clone.h */
     enum state state;
     uint32_t pause_ms;       /* before the next attempt to register with who leads */
     int last_error;          /* logged already */
@@ -184,14 +185,26 @@ static void see_attachments(struct worker_master *m, uint64_t version, bool alwa
         m->o.attachments_changed(m->o.arg, version);
 }
 
-static void explain_clone(struct worker_master *m, const char *home)
+static void explain_refusal(const struct worker_master *m)
 {
-    m->cloned = true;
-    log_error(-CV_WORKER_CLONED,
-              "this worker stays out of the cluster. If it is the copy, stop it and run 'cv-worker rejoin', which "
-              "empties it and gives it its own id. If it is the original, stop both, delete '%s/" WORKER_CLONE_FILE
-              "', and start this one",
-              home);
+    log_error(0,
+              "this worker stays out of the cluster: %s. If it is a copy, wait until the original runs, then stop this "
+              "one and run "
+              "'cv-worker rejoin', which empties it and gives it its own id. If it is the original, stop it and any "
+              "copy, and run 'cv-worker adopt' here",
+              m->cloned ? "another one has its id" : "its disks last served on a host with another name");
+}
+
+static void note_host(struct worker_master *m)
+{
+    char home[WORKER_PATH_MAX], text[WORKER_HOST_SIZE];
+    worker_volumes_home(m->o.core->volumes, home);
+    worker_host_describe(m->o.core->options, home, text);
+    int r = worker_volumes_write_home(m->o.core->volumes, WORKER_HOST_FILE, text, strlen(text));
+    if (r < 0)
+        log_warn(r, "write '%s/" WORKER_HOST_FILE "'", home);
+    m->host_noted = true;
+    m->foreign = false;
 }
 
 static void note_clone(struct worker_master *m)
@@ -201,7 +214,8 @@ static void note_clone(struct worker_master *m)
     int r = worker_volumes_write_home(m->o.core->volumes, WORKER_CLONE_FILE, "\n", 1);
     if (r < 0)
         log_warn(r, "write '%s/" WORKER_CLONE_FILE "'", home);
-    explain_clone(m, home);
+    m->cloned = true;
+    explain_refusal(m);
 }
 
 /* It leads no more: look for another. It leads, and does not want us: ask again later. */
@@ -235,6 +249,8 @@ static void on_registered(struct rpc_call *call, int result, const struct rpc_fr
         refused(m, result);
         return;
     }
+    if (!m->host_noted)
+        note_host(m);
     m->state = KNOWN;
     m->pause_ms = PAUSE_MIN_MS;
     m->last_error = 0;
@@ -269,6 +285,7 @@ static void seek(struct worker_master *m)
         .rack = text_of(m->o.core->options->rack),
         .repairs = 1,
         .cloned = m->cloned,
+        .foreign = m->foreign,
         .boot = text_of(m->boot),
         .version = text_of(CV_VERSION),
         .started_ns = m->started_ns,
@@ -480,8 +497,10 @@ int worker_master_new(struct loop *loop, const struct worker_master_options *o, 
     gethostname(m->host, sizeof(m->host) - 1);
     char home[WORKER_PATH_MAX];
     worker_volumes_home(o->core->volumes, home);
-    if (worker_dir_is_clone(home))
-        explain_clone(m, home);
+    m->cloned = worker_is_clone(home);
+    m->foreign = worker_host_compare(o->core->options, home) == WORKER_HOST_FOREIGN;
+    if (m->cloned || m->foreign)
+        explain_refusal(m);
     const struct option_list *masters = &o->cluster->masters;
     struct rpc_leader_options lo = {
         .default_port = MASTER_PORT,

@@ -25,7 +25,7 @@
     " is damaged. Restore that file, or give the worker up: cv node remove HOST, then format a new directory"
 
 /* What the worker keeps in its home besides the list of exports. */
-static const char *const own_files[] = {"incarnation", "settings", "access", "scrub"};
+static const char *const own_files[] = {"incarnation", "settings", "access", "scrub", "host", "clone"};
 
 /* ---- checking ---- */
 

@@ -60,7 +60,7 @@ void master_symptoms_count(const struct master_symptoms *s, const struct rec_nod
 static __attribute__((format(printf, 4, 5))) uint32_t add(struct buf *list, const struct rec_node_info *worker,
                                                           const char *code, const char *format, ...)
 {
-    char detail[256];
+    char detail[512];
     va_list args;
     va_start(args, format);
     vsnprintf(detail, sizeof(detail), format, args);
@@ -93,11 +93,16 @@ uint32_t master_symptoms_list(const struct master_symptoms *s, const struct rec_
                  format_size(has.misplaced_bytes, misplaced, sizeof(misplaced)));
     if (has.cloned)
         n += add(list, worker, "WORKER_CLONED",
-                 "the one at %s is refused; if that is the copy, there: systemctl stop cv-worker; runuser -u curvine "
-                 "-- cv-worker rejoin; systemctl start cv-worker",
-                 s->rival.address);
+                 "the one at %s is refused; %s, there: systemctl stop cv-worker; runuser -u curvine -- cv-worker %s; "
+                 "systemctl start cv-worker",
+                 s->rival.address,
+                 up ? "if that is the copy"
+                    : "if it is a copy, start the original; if the host was renamed or its disks were moved",
+                 up ? "rejoin" : "adopt");
     if (has.disk_errors)
-        n += add(list, worker, "DISK_ERRORS", "look at the disk (errors: %" PRIu64 "): dmesg, smartctl; then: cv fsck",
+        n += add(list, worker, "DISK_ERRORS",
+                 "look at the disk (errors: %" PRIu64
+                 "): dmesg, smartctl; then: cv fsck; this ends after an hour, or there: systemctl restart cv-worker",
                  s->errors);
     if (has.nearly_full)
         n += add(list, worker, "WORKER_NEARLY_FULL", "%s of %s cannot be evicted: delete files, or add a worker", dirty,

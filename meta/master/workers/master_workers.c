@@ -269,7 +269,7 @@ static void take_dirs(struct worker *k, const struct wire_list *dirs)
 }
 
 /* Is it a second process under the id of one that runs? A worker that has rebooted or moved looks the same, until the first process
- * is heard of again, or is not. */
+ * is heard of again, or is not. Foreign disks wait for that without end: they may lack what was written since the copy. */
 static int check_clone(const struct master_workers *w, struct worker *k, const struct msg_worker_register *m,
                        uint64_t now_ns)
 {
@@ -279,20 +279,22 @@ static int check_clone(const struct master_workers *w, struct worker *k, const s
     const bool restarted =
         same_host && text_equal(m->boot, text_of(k->boot)) && text_equal(m->socket, text_of(k->socket));
     const uint64_t silent_ms = same_host ? REBOOT_BEATS * w->o->worker_heartbeat_ms : w->o->worker_down_ms;
-    if (!m->cloned && (!k->registered || m->started_ns == k->started_ns || restarted ||
-                       now_ns >= k->heard_ns + silent_ms * NS_PER_MS))
+    if (!m->cloned && !m->foreign &&
+        (!k->registered || m->started_ns == k->started_ns || restarted ||
+         now_ns >= k->heard_ns + silent_ms * NS_PER_MS))
         return 0;
     if (!m->cloned && rival->started_ns != m->started_ns &&
         now_ns >= rival->asked_ns + w->o->worker_down_ms * NS_PER_MS) {
         rival->started_ns = m->started_ns;
         rival->asked_ns = now_ns;
     }
-    if (!m->cloned &&
-        (rival->started_ns != m->started_ns || k->heard_ns <= rival->asked_ns + w->o->worker_heartbeat_ms * NS_PER_MS))
-        return -CV_BUSY;
-    rival->refused_ns = now_ns;
-    SET(rival, m, address);
-    return -CV_WORKER_CLONED;
+    const bool proven = m->cloned || (rival->started_ns == m->started_ns &&
+                                      k->heard_ns > rival->asked_ns + w->o->worker_heartbeat_ms * NS_PER_MS);
+    if (proven || (m->foreign && !k->up)) {
+        rival->refused_ns = now_ns;
+        SET(rival, m, address);
+    }
+    return proven ? -CV_WORKER_CLONED : -CV_BUSY;
 }
 
 static int register_one(struct master_workers *w, const struct msg_worker_register *m, uint64_t now_ns)
