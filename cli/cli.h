@@ -130,6 +130,9 @@ const char *cli_typed(struct cli *cli, const char *text);
 /* Say something on stderr, with the commands in it as cli_typed() has them. */
 void cli_say(struct cli *cli, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
+/* Read the answer to a question that was asked on a terminal. */
+bool cli_reads_yes(void);
+
 /* Print o in the form asked for and free it. Returns CLI_OK, or reports and returns CLI_FAILED. */
 int cli_print(struct cli *cli, struct out *o);
 

@@ -32,6 +32,12 @@ void cli_say(struct cli *cli, const char *format, ...)
     va_end(args);
 }
 
+bool cli_reads_yes(void)
+{
+    char answer[16];
+    return fgets(answer, sizeof(answer), stdin) && (answer[0] == 'y' || answer[0] == 'Y');
+}
+
 const char *cli_hint(struct cli *cli, int r)
 {
     char dir[PATH_MAX];

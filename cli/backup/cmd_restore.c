@@ -63,7 +63,7 @@ struct identity {
 struct restore {
     struct cli *cli;
     bool dry_run, without_keys;
-    const char *self, *revoke; /* names with commas, or "all" */
+    const char *self, *revoke; /* names with commas, "all" or "none" */
     struct backup_place place;
     char name[BACKUP_NAME_SIZE], newest[BACKUP_NAME_SIZE]; /* in a series */
     char from[BACKUP_PATH_SIZE];                           /* a local directory */
@@ -245,7 +245,8 @@ static void look_at_newest(struct restore *x)
 /* Sort the keys into those that stay and those that end. */
 static int settle_keys(struct restore *x)
 {
-    char *list cleanup(freep) = strdup(x->revoke ?: "");
+    char *list cleanup(freep) = strdup(
+        x->revoke && (strcmp(x->revoke, "none") != 0 || json_object_get(x->facts.keys, "none")) ? x->revoke : "");
     const char *name;
     json_t *id;
     int r = list ? 0 : -ENOMEM;
@@ -291,12 +292,21 @@ static void say_what_is_undone(const struct restore *x)
                 x->facts.inodes, x->later_name, x->later.inodes, x->later.entry - min(x->facts.entry, x->later.entry));
     if (x->ended.n)
         cli_say(x->cli, "These keys were revoked or rotated since, and stay out: %s\n", words_of(&x->ended));
+}
+
+/* A revocation after the last backup is known nowhere, so only a person can tell. Returns whether to go on. */
+static bool say_who_gets_in(const struct restore *x)
+{
     if (x->valid.n)
         cli_say(x->cli,
                 "These keys will be valid, even if you have revoked one lately (--revoke NAME leaves it out): %s\n",
                 words_of(&x->valid));
     if (x->access <= ACCESS_OPEN)
         cli_say(x->cli, "The cluster was open then. If you have closed it since, run cv auth close again.\n");
+    if (!x->valid.n || x->revoke || x->dry_run || !isatty(STDIN_FILENO) || !isatty(STDERR_FILENO))
+        return true;
+    cli_say(x->cli, "Restore with these keys? [y/N] ");
+    return cli_reads_yes();
 }
 
 /* Completes *id. A worker of the backup's cluster on this host decides for that id: a host serves one cluster. */
@@ -419,6 +429,8 @@ int cmd_restore(struct cli *cli, int argc, char **argv)
         return status;
     if (cli->form < OUT_AS_JSON)
         say_what_is_undone(&x);
+    if ((cli->form < OUT_AS_JSON || !x.dry_run) && !say_who_gets_in(&x))
+        return cli_fail(cli, -ECANCELED, "--revoke NAMES leaves keys out; nothing was changed", "restore");
     int r = x.dry_run ? 0 : found_node(&x);
     if (r == -ECHILD) {
         fprintf(stderr,

@@ -214,15 +214,12 @@ static int tell_mounted(const struct host_mount *m, void *arg)
 
 static int ask_user(const char *path, struct text uri)
 {
-    char answer[16];
     mounts_each(tell_mounted, (void *)(uintptr_t)path);
     fprintf(stderr,
             "Detach :%s (" TEXT_FMT ")? Its names disappear on all hosts. Nothing is deleted in the bucket or\n"
             "directory itself. [y/N] ",
             path, TEXT_ARG(uri));
-    if (!fgets(answer, sizeof(answer), stdin))
-        return false;
-    return answer[0] == 'y' || answer[0] == 'Y';
+    return cli_reads_yes();
 }
 
 static int remove_attachment(struct cli *cli, struct curvine *cv, const struct rec_attachment *attachment,

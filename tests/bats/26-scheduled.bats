@@ -23,7 +23,7 @@ lose_masters() {
     mkdir -p old/{"$prefix"-2020{01,02,03}{10..28}-{01,02}0000.000Z,curvine-0000000g-20190101-000000.000Z,notes}
     for dir in old/*; do touch "$dir/MANIFEST.cv"; done
     mkdir "old/$prefix-20200329-000000.000Z" # was cut short
-    mv old saved
+    obey BACKUP_OVERDUE "No such file" mv old saved
     healthy
     c health | grep 'last good backup: .* ago'
     [ "$(find saved -name "$prefix-2020*" | sort | sed 's/.*-2020//; s/0000.000Z//' | xargs)" = \
@@ -60,7 +60,10 @@ lose_masters() {
     has "the key kept needs the cluster key $(grep -o '^CV.\{6\}' old.key)"
     mv old.key "$CLUSTER/cluster.key"
     run -2 c restore "$first" --revoke typo
-    run -0 c restore "$first" --revoke doubted
+    run -1 script -qec "cv --dir $CLUSTER restore $first" /dev/null <<<n
+    has "Restore with these keys?"
+    [ ! -e "$CLUSTER/master" ]
+    run -0 c restore "$first" --revoke doubted --json
     has "leaves it out): kept"
     c local up
     CURVINE_KEY_FILE=kept.key c fs ls
