@@ -29,17 +29,17 @@ int reserved_see(struct run *u, const struct meta_inode *dir)
     struct rec_key key;
     uint32_t looks = 0;
     int r = 0;
-    if (!S_ISDIR(dir->mode) || quota_on(u->m, dir))
+    if (!S_ISDIR(dir->mode) || quota_on(u->m, dir) || (has_directories && quotas->count > LOOKS_MAX))
         return S_ISDIR(dir->mode);
     for (struct rec_record k = {0}; meta_record_next(u->m, RECORD_KEY, k.key, &k);) {
         if (rec_key_decode(k.value.p, k.value.n, &key) < 0 || !key.subtree)
             continue;
-        if (key.subtree == dir->id)
+        if (key.subtree == dir->id || (has_directories && ++looks > LOOKS_MAX))
             return 1;
-        if (has_directories && looks++ < LOOKS_MAX)
+        if (has_directories)
             r = holds(u, dir, key.subtree, r);
     }
-    for (uint32_t k = 0; has_directories && quotas->count && quotas->count <= LOOKS_MAX && k <= quotas->mask; k++)
+    for (uint32_t k = 0; has_directories && quotas->count && k <= quotas->mask; k++)
         for (struct link *l = quotas->buckets[k]; l; l = l->next) {
             const uint64_t directory = container_of(l, struct quota, link)->now.directory;
             r = directory ? holds(u, dir, directory, r) : r;

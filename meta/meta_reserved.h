@@ -4,5 +4,6 @@
 
 #include "meta/meta_core.h"
 
-/* Is it reserved, or above one that is? 1 or 0. Errors: of see_inode(). */
+/* Is it reserved, or above one that is? 1 or 0. With too many keys or quotas to look at, every directory that has a subdirectory
+ * may be: such a tree is tidied from the bottom up. Errors: of see_inode(). */
 int reserved_see(struct run *u, const struct meta_inode *dir);

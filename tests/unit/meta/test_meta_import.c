@@ -757,3 +757,24 @@ TEST(meta_import_what_was_given_up_is_known_until_workers_have_asked)
     ck_assert_int_eq(SEND(&g, write_grant, .inode = f, .handle = h, .first_block = 1, .count = 1), 0);
     rig_fini(&g);
 }
+
+TEST(meta_import_keeps_the_parents_of_a_quota_however_many_quotas_there_are)
+{
+    uint64_t top = start(ATTACHMENT_WRITABLE);
+    for (int i = 0; i < 1100; i++) {
+        char name[16];
+        snprintf(name, sizeof(name), "q%d", i);
+        ck_ok(SEND(&g, mkdir, .parent = META_ROOT, .name = text_of(name), .mode = 0755));
+        const uint64_t inode = inode_of(META_ROOT, name);
+        ck_ok(SEND(&g, quota_set, .inode = inode));
+    }
+    ck_ok(import_one(top, dir("plain")));
+    ck_ok(import_one(top, dir("above")));
+    const uint64_t above = inode_of(top, "above");
+    ck_ok(import_one(above, dir("team")));
+    const uint64_t team = inode_of(above, "team");
+    ck_ok(SEND(&g, quota_set, .inode = team));
+    ck_assert_uint_eq(sweep(top, (const char *[]){NULL}), 1);
+    ck_assert_uint_eq(inode_of(top, "above"), above);
+    rig_fini(&g);
+}
