@@ -32,6 +32,7 @@ static void serve(struct rpc_request *rpc, void *user)
     q->op = op;
     q->session = peer->session;
     q->confined = !worker_gate_sees_all(peer->gate);
+    q->subtree = worker_gate_subtree(peer->gate);
     switch (op) {
     case WORKER_OP_block_read: return worker_read_begin(q);
     case WORKER_OP_block_open: return worker_open_begin(q);

@@ -31,19 +31,16 @@ static bool is_within(struct text path, struct text top)
     return path.n >= top.n && memcmp(path.p, top.p, top.n) == 0 && (path.n == top.n || path.p[top.n] == '/');
 }
 
-/* Requests are counted by attachment, so they are not known of a part of one. */
-static void add_requests(const struct teams *t, struct text path)
+/* Of the attachments in the team's directory. */
+static uint64_t requests_within(const struct teams *t, struct text path)
 {
     uint64_t requests = 0;
-    bool shares = false;
     rec_for_each (attachment_cost, a, &t->costs.attachments) {
         const union store_usage usage = store_usage_unpack(a.usage);
         if (is_within(a.path, path))
             requests += store_usage_requests(&usage, UFS_VERBS, OUTCOMES);
-        else
-            shares |= is_within(path, a.path);
     }
-    out_number_if(t->out, !shares, requests);
+    return requests;
 }
 
 static int ask_traffic(const struct teams *t, uint64_t subtree, struct rec_traffic *ret)
@@ -81,7 +78,7 @@ static int add_team(const struct teams *t, const struct rec_key *keys, uint32_t 
     out_number(t->out, traffic.read);
     out_number(t->out, traffic.written);
     out_number(t->out, traffic.fetched);
-    add_requests(t, text_of(path + 1));
+    out_number(t->out, traffic.requests + requests_within(t, text_of(path + 1)));
     return 0;
 }
 

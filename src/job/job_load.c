@@ -11,7 +11,6 @@
 #define BLOCK_MS         300000 /* one block from a slow store */
 #define CHUNK            (1u << 20)
 #define STEPS_PER_SECOND 8          /* under a limit a block is fetched in steps */
-#define PINNED_PERCENT   80         /* of the cache at most: reads and writes need the rest */
 #define LARGE_BYTES      (4u << 20) /* fewer of such blocks fill the line, and more would wait past their deadlines */
 #define TRIES            3
 
@@ -187,7 +186,6 @@ static int load_part(void *pass, struct job_item *item, uint32_t number)
 static int admit_pin(struct job_pass *p, struct job_item *item)
 {
     uint64_t more = 0;
-    char size[24];
     for (uint32_t i = 0; i < item->parts; i++) {
         const struct part part = part_of(p, item, i);
         if (part.begin == part.end)
@@ -200,14 +198,7 @@ static int admit_pin(struct job_pass *p, struct job_item *item)
             return r;
         more += a.pinned ? 0 : part.end;
     }
-    pthread_mutex_lock(&p->mutex);
-    const bool fits = more <= p->pin_room;
-    p->pin_room -= fits ? more : 0;
-    pthread_mutex_unlock(&p->mutex);
-    return fits ? 0
-                : job_run_note(p->run, item, -CV_NO_SPACE,
-                               "another %s would pin over %d%% of the cache: cv unpin makes room",
-                               format_size(more, size, sizeof(size)), PINNED_PERCENT);
+    return job_pin_admit(p, item, more);
 }
 
 static int load_begin(void *pass, struct job_item *item)
@@ -222,12 +213,10 @@ static int load_walk(void *pass)
 {
     struct job_pass *p = pass;
     struct job_cache_look before, after;
-    int r = job_workers_look(p, p->began.job.kind == JOB_PIN, &before);
+    int r = p->began.job.kind == JOB_PIN ? job_pin_look(p, &before) : job_workers_look(p, false, &before);
     if (r < 0)
         return r;
-    const uint64_t pin_limit = before.room_bytes / 100 * PINNED_PERCENT;
     pthread_mutex_lock(&p->mutex);
-    p->pin_room = pin_limit - min(pin_limit, before.pinned_bytes);
     p->lanes_open = p->threads;
     p->evictions = p->members ? p->evictions : before.evictions;
     p->members = p->members ? p->members : before.members;

@@ -4,7 +4,7 @@
  *
  *      job_drive.c     passes, checkpoints, and what cv jobs asks for
  *      job_load.c      load, pin, verify       job_free.c  free, unpin       job_copy.c  copy       job_export.c  export
- *      job_listed.c    from the listed paths to items
+ *      job_listed.c    from the listed paths to items                        job_pin.c   the room for pins
  *      job_workers.c   asking workers that may be lost                       job_walk.c  trees in the order of keys
  *      job_run.c       the window and its threads                            job_end.c   the namespace or a store
  *      job_record.c    what the masters keep                                 job_paths.c lists, filters, ranges
@@ -38,6 +38,7 @@ struct job_pass {
     unsigned lanes_open, lanes_used, lanes_good;
     unsigned large_lanes;        /* that are free for large blocks */
     uint64_t pin_room;           /* bytes that may still be pinned */
+    bool of_team;                /* its key is for a subtree */
     uint64_t members, evictions; /* job_workers_look() at the first start of the pass; 0: not known yet */
 
     /* Copy. */
@@ -107,5 +108,13 @@ int job_workers_ask_all(struct job_pass *p, struct job_call *c,
 /* If members and evictions are the same at two times, the cache has lost nothing in between. Neither is ever 0. */
 struct job_cache_look {
     uint64_t members, evictions, pinned_bytes, room_bytes;
+    uint64_t subtree; /* of the job's key, or 0 */
 };
 int job_workers_look(struct job_pass *p, bool pins, struct job_cache_look *ret);
+
+/* --- job_pin.c ------------------------------------------------------------------------------------------------------------------ */
+
+/* Before the first item: job_workers_look(), and find out how much the job may pin. */
+int job_pin_look(struct job_pass *p, struct job_cache_look *ret);
+/* Take so many bytes of that room. Errors: -CV_NO_SPACE, with a note. */
+int job_pin_admit(struct job_pass *p, struct job_item *item, uint64_t bytes);

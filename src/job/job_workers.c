@@ -148,6 +148,7 @@ static void add_look(uint64_t worker, const void *answer, void *arg)
     sum->members += hash_u64(worker ^ a->life);
     sum->evictions += a->evicted_bytes;
     sum->pinned_bytes += a->pinned_bytes;
+    sum->subtree = a->subtree ?: sum->subtree;
 }
 
 int job_workers_look(struct job_pass *p, bool pins, struct job_cache_look *ret)

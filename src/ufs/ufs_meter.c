@@ -6,6 +6,9 @@
 #include "base/bound.h"
 #include "base/cleanup.h"
 #include "base/clock.h"
+#include "base/hash.h"
+
+#define CHAINS 1024
 
 struct meter {
     struct meter *next;
@@ -40,6 +43,7 @@ void ufs_meter_count(const char *uri, const struct ufs_metered *request)
         m->usage.waited_us += waited_us;
     }
     pthread_mutex_unlock(&lock);
+    ufs_meter_add_directory(&(struct rec_directory_usage){text_of(uri), text_of(request->key ?: ""), 1});
 }
 
 void ufs_meter_drain(void (*each)(void *arg, struct text uri, const union store_usage *usage), void *arg)
@@ -52,4 +56,72 @@ void ufs_meter_drain(void (*each)(void *arg, struct text uri, const union store_
         each(arg, text_of(m->uri), &m->usage);
         free(m);
     }
+}
+
+/* ---- directories ---- */
+
+struct directory {
+    struct directory *next;
+    struct rec_directory_usage usage;
+    char texts[];
+};
+
+static struct directories {
+    struct directory *chains[CHAINS];
+    uint64_t bytes;
+} directories;
+
+static struct text first_directories(struct text key, uint32_t levels)
+{
+    struct text part = {key.p, 0};
+    for (uint32_t i = 0; i < key.n && levels; i++)
+        if (key.p[i] == '/') {
+            part.n = i + 1;
+            levels--;
+        }
+    return part;
+}
+
+static bool add_within(struct rec_directory_usage u, uint64_t bytes_max)
+{
+    const size_t bytes = sizeof(struct directory) + u.uri.n + u.directory.n;
+    struct directory **at = &directories.chains[hash_bytes(u.uri.n, u.directory.p, u.directory.n) % CHAINS];
+    while (*at && !(text_equal((*at)->usage.directory, u.directory) && text_equal((*at)->usage.uri, u.uri)))
+        at = &(*at)->next;
+    if (!*at && directories.bytes + bytes <= bytes_max && (*at = calloc(1, bytes))) {
+        (*at)->usage.uri = (struct text){memcpy((*at)->texts, u.uri.p, u.uri.n), u.uri.n};
+        (*at)->usage.directory =
+            (struct text){memcpy((*at)->texts + u.uri.n, u.directory.p, u.directory.n), u.directory.n};
+        directories.bytes += bytes;
+    }
+    if (*at)
+        (*at)->usage.requests += u.requests;
+    return *at;
+}
+
+void ufs_meter_add_directory(const struct rec_directory_usage *usage)
+{
+    static const uint32_t levels[] = {8, 4, 2, 1}; /* each may fill one more part of the bound */
+    struct rec_directory_usage u = *usage;
+    pthread_mutex_lock(&lock);
+    for (size_t i = 0; i < array_size(levels); i++) {
+        u.directory = first_directories(u.directory, levels[i]);
+        if (!u.uri.n || !u.directory.n || add_within(u, bound(ufs_meter_bytes) * (i + 1) / array_size(levels)))
+            break;
+    }
+    pthread_mutex_unlock(&lock);
+}
+
+void ufs_meter_drain_directories(void (*each)(void *arg, const struct rec_directory_usage *usage), void *arg)
+{
+    pthread_mutex_lock(&lock);
+    const struct directories all = directories;
+    directories = (struct directories){0};
+    pthread_mutex_unlock(&lock);
+    for (size_t i = 0; i < CHAINS; i++)
+        for (struct directory *d = all.chains[i], *next; d; d = next) {
+            next = d->next;
+            each(arg, &d->usage);
+            free(d);
+        }
 }

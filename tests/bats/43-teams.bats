@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A team does its job inside its subtree, takes nothing from others, and loses nothing to tidying.
-# run-bats: 25 s, long, mounts
+# run-bats: 45 s, long, mounts
 load lib
 load replicas
 load advice
@@ -30,6 +30,15 @@ team() { CURVINE_KEY_FILE=$PWD/team.key c "$@"; }
     team fs cat :/all/ours/f | cmp - f
     until_ok 20 eval 'c fs du --teams --json | tee teams /dev/stderr | jq -ne "input[1] | [.bytes, .read, .written | . / 1024 | floor] == [1024, 1024, 1024]"'
     jq -e '.[0].requests > 0 and .[1].keys == "team"' teams
+
+    requests() { c fs du --teams --json | jq --arg keys "$1" '.[] | select(.keys == $keys).requests'; }
+    until_ok 20 eval '(($(requests team) > 0))'
+    c auth add busy --subtree :/all/theirs
+    for n in {1..40}; do echo $n >"small$n"; done
+    c fs put small* :/all/theirs
+    c sync flush
+    until_ok 20 eval '(($(requests busy) >= 40))'
+    (($(requests team) < 40))
 }
 
 @test "it leaves jobs for others, undoes its pins, and a new key of its name sees none of that" {
@@ -49,6 +58,40 @@ team() { CURVINE_KEY_FILE=$PWD/team.key c "$@"; }
     c auth revoke team
     c auth add team --subtree :/data/b --file team.key
     [ "$(team jobs list --json | jq length)" = 0 ]
+}
+
+@test "its slow jobs hold up nobody else's" {
+    CV_TEST_BOUNDS=worker_jobs=2,worker_copy_tasks=4 local_cluster
+    mkdir -p store/{a/in,b}
+    truncate -s 1G store/a/in/{1..6}
+    head -c 1M /dev/urandom >store/b/f
+    c mount --rw "file://$PWD/store" :/data
+    c auth add team --subtree :/data/a --file team.key
+    for n in 1 2 3; do team copy --detach --limit 64KiB :/data/a/in :/data/a/out$n; done
+    running() { [ "$(team jobs list --json | jq '[.[] | select(.state == "running")] | length')" = "$1" ]; }
+    until_ok 20 running 2
+    c copy --timeout 2m :/data/b :/copy
+    c fs cat :/copy/f | cmp - store/b/f
+    until_ok 20 running 2
+}
+
+@test "it pins half of what the others have left, however often it asks" {
+    local_cluster
+    mkdir -p store/{a/deep,b}
+    truncate -s 40M store/{a/deep,b}/{1..3}
+    c mount "file://$PWD/store" :/data
+    c auth add team --subtree :/data/a --file team.key
+    c auth add other --subtree :/data/b --file other.key
+    for n in 1 2 3; do
+        team pin --detach --limit 64MiB :/data/a/deep/$n
+        until_ok 20 eval '! c jobs list | grep waiting'
+    done
+    until_ok 40 eval '[ "$(c jobs list --json | jq -r "[.[].state] | sort[]" | xargs)" = "done done failed" ]'
+    run -1 team pin -r :/data/a
+    has "other teams have left"
+    CURVINE_KEY_FILE=other.key c pin :/data/b/1
+    team unpin -r :/data/a
+    team pin :/data/a/deep/3
 }
 
 @test "its key outlasts a prefix that is deleted and written again" {

@@ -7,8 +7,8 @@
 /* All zero at first. */
 struct worker_usage {
     struct worker_call call;
-    struct buf stores; /* the report that has no answer yet */
-    uint32_t count;
+    struct buf stores, directories; /* the report that has no answer yet */
+    uint32_t count, directory_count;
     uint64_t id;
     bool sending;
 };

@@ -34,6 +34,9 @@ struct copy_job {
     struct worker_copies *all;
     uint64_t id, used_ms;
     bool opened, closing;
+    struct copy_use {
+        uint64_t slots, bytes;
+    } use;
     struct thread_pool pool; /* with a thread for each slot */
     /* Set before opened. */
     int error;
@@ -41,6 +44,7 @@ struct copy_job {
     struct curvine *cv;
     struct curvine_caller caller;
     uint32_t flags;
+    uint64_t holder;
     struct job_ends ends;
 };
 
@@ -58,10 +62,26 @@ struct slot {
 
 /* ---- tasks ---------------------------------------------------------------------------------------------------------------------------- */
 
+/* What all jobs of its key use. That counts twice against a bound, so a key takes at most half of what the others have left.
+ * Jobs whose key is not known yet count as of one key. */
+static struct copy_use use_of_key(const struct copy_job *j)
+{
+    struct copy_use sum = {0};
+    list_for_each (e, &j->all->jobs) {
+        const struct copy_job *other = list_entry(e, struct copy_job, link);
+        if (other->opened == j->opened && (!j->opened || (j->holder && other->holder == j->holder))) {
+            sum.slots += other->use.slots;
+            sum.bytes += other->use.bytes;
+        }
+    }
+    return sum;
+}
+
 static void slot_free(struct slot *s)
 {
     assert(s->ended && !s->asker.answer && s->job->all->slot_count);
     s->job->all->slot_count--;
+    s->job->use.slots--;
     s->job->used_ms = clock_ms();
     list_remove(&s->link);
     free(s);
@@ -128,16 +148,19 @@ static void slot_run(struct slot *s)
     struct copy_job *j = s->job;
     struct worker_copies *c = j->all;
     const uint64_t memory = min(copy_task_memory(&s->task), bound(worker_copy_bytes));
-    while (!s->task.cancelled && (!j->opened || c->memory_bytes + memory > bound(worker_copy_bytes)))
+    while (!s->task.cancelled &&
+           (!j->opened || c->memory_bytes + use_of_key(j).bytes + memory > bound(worker_copy_bytes)))
         pthread_cond_wait(&c->changed, &c->mutex);
     int r = s->task.cancelled ? -ECANCELED : j->error;
     if (r == 0) {
         c->memory_bytes += memory;
+        j->use.bytes += memory;
         pthread_mutex_unlock(&c->mutex);
         r = slot_work(s);
         pthread_mutex_lock(&c->mutex);
         assert(c->memory_bytes >= memory);
         c->memory_bytes -= memory;
+        j->use.bytes -= memory;
         pthread_cond_broadcast(&c->changed);
     } else if (j->opened) {
         memcpy(s->task.why, j->why, sizeof(j->why));
@@ -162,7 +185,7 @@ static void task_run(struct thread_task *task)
 static int slot_new(struct copy_job *j, const struct msg_copy_task *m, struct slot **ret)
 {
     const struct rec_job_file *f = &m->from;
-    if (j->all->slot_count >= bound(worker_copy_tasks))
+    if (j->all->slot_count + use_of_key(j).slots >= bound(worker_copy_tasks))
         return -CV_BUSY;
     struct slot *s cleanup(freep) = malloc(sizeof(*s));
     if (!s)
@@ -188,6 +211,7 @@ static int slot_new(struct copy_job *j, const struct msg_copy_task *m, struct sl
     thread_pool_post(&j->pool, &s->run, task_run);
     list_push_back(&j->slots, &s->link);
     j->all->slot_count++;
+    j->use.slots++;
     *ret = take(s);
     return 0;
 }
@@ -225,6 +249,7 @@ static int job_open(struct copy_job *j)
     r = r ? r : job_session_confine(j->all->masters, &record.job, &j->cv);
     j->caller = (struct curvine_caller){.uid = record.job.uid, .gid = record.job.gid, .pid = (uint32_t)getpid()};
     j->flags = record.job.flags;
+    j->holder = record.job.holder;
     return r ? r : job_ends_open(&j->ends, j->cv, &record.job, &spec, j->why);
 }
 

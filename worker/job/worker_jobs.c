@@ -14,14 +14,15 @@
 #include "worker/job/job_session.h"
 
 #define LIST_MS     2000
+#define YIELD_MS    1000 /* a job waits so long for a worker with a free place */
 #define HANDOVER_MS 2000 /* then a worker that stops no longer waits for the masters */
 
 struct driven {
     struct list link;
     struct worker_jobs *all;
-    uint64_t id, version;
+    uint64_t id, version, owner;
     pthread_t thread;
-    _Atomic bool ended;
+    _Atomic bool ended, yields; /* yields: it gives its place to another owner's job */
 };
 
 /* Since when we see a job at this version. */
@@ -48,8 +49,8 @@ struct worker_jobs {
 
 static enum job_wish on_tick(void *arg, const struct rec_job *now)
 {
-    const struct worker_jobs *j = arg;
-    return j->stopping ? JOB_HAND_OVER : JOB_GO_ON;
+    const struct driven *d = arg;
+    return d->all->stopping || d->yields ? JOB_HAND_OVER : JOB_GO_ON;
 }
 
 /* Nobody could drive it again. */
@@ -80,7 +81,7 @@ static int claim_and_drive(struct driven *d, struct curvine **cv)
         return r == -CV_KEY_REVOKED || r == -CV_KEY_EXPIRED ? end_without_key(*cv, job, r) : r;
     log_info("job %llu (%s): %s", (unsigned long long)d->id, job_kind_name(job->kind),
              orphan ? "taking over from a silent driver" : "driving it");
-    r = job_drive(&(struct job_driver){.cv = *cv, .tick = on_tick, .arg = d->all}, &record, NULL);
+    r = job_drive(&(struct job_driver){.cv = *cv, .tick = on_tick, .arg = d}, &record, NULL);
     if (r == 0)
         log_info("job %llu: %s, with %llu files done and %llu failed", (unsigned long long)d->id,
                  job_state_name(job->state), (unsigned long long)job->now.files, (unsigned long long)job->now.failed);
@@ -105,19 +106,57 @@ static void *drive(void *arg)
 
 /* ---- on the loop ---------------------------------------------------------------------------------------------------------------------- */
 
-static void driven_start(struct worker_jobs *j, const struct rec_job *job)
+/* Its key, or else its user. */
+static uint64_t owner_of(const struct rec_job *job)
+{
+    return job->holder ?: job->uid;
+}
+
+static unsigned places_of(struct worker_jobs *j, uint64_t owner)
+{
+    unsigned count = 0;
+    list_for_each (e, &j->driven)
+        count += list_entry(e, struct driven, link)->owner == owner;
+    return count;
+}
+
+static bool is_driven(struct worker_jobs *j, uint64_t id)
 {
     list_for_each (e, &j->driven)
-        if (list_entry(e, struct driven, link)->id == job->id)
-            return;
-    struct driven *d = j->driven_count < bound(worker_jobs) ? malloc(sizeof(*d)) : NULL;
+        if (list_entry(e, struct driven, link)->id == id)
+            return true;
+    return false;
+}
+
+static bool driven_start(struct worker_jobs *j, const struct rec_job *job)
+{
+    struct driven *d cleanup(freep) = j->driven_count < bound(worker_jobs) ? malloc(sizeof(*d)) : NULL;
     if (!d)
-        return;
-    *d = (struct driven){.all = j, .id = job->id, .version = job->version};
+        return false;
+    *d = (struct driven){.all = j, .id = job->id, .version = job->version, .owner = owner_of(job)};
     if (thread_spawn("job", 0, drive, d, &d->thread) != 0)
-        return free(d);
-    list_push_back(&j->driven, &d->link);
+        return false;
+    list_push_back(&j->driven, &take(d)->link);
     j->driven_count++;
+    return true;
+}
+
+/* The owner with the most places hands over its newest job, unless that would leave it fewer than this owner. */
+static void make_place(struct worker_jobs *j, uint64_t owner)
+{
+    struct driven *chosen = NULL;
+    unsigned most = places_of(j, owner) + 2;
+    list_for_each (e, &j->driven) {
+        struct driven *d = list_entry(e, struct driven, link);
+        if (d->yields)
+            return;
+        if (places_of(j, d->owner) >= most) {
+            most = places_of(j, d->owner);
+            chosen = d;
+        }
+    }
+    if (chosen)
+        chosen->yields = true;
 }
 
 static void reap(struct worker_jobs *j)
@@ -143,6 +182,33 @@ static struct sighting sighting_of(const struct worker_jobs *j, const struct rec
     return (struct sighting){job->id, job->version, clock_ms()};
 }
 
+static uint64_t waited_ms(const struct worker_jobs *j, const struct rec_job *job)
+{
+    const uint64_t since_ms = sighting_of(j, job).since_ms;
+    return clock_ms() - since_ms;
+}
+
+/* The oldest job of the owner with the fewest places. Its id is 0 if none waits. */
+static struct rec_job next_to_drive(struct worker_jobs *j, const struct wire_list *jobs)
+{
+    struct rec_job next = {0};
+    rec_for_each (job, job, jobs)
+        if (job.kind < JOB_KINDS && (!job.driver || waited_ms(j, &job) >= JOB_LEASE_MS) && !is_driven(j, job.id) &&
+            (!next.id || places_of(j, owner_of(&job)) < places_of(j, owner_of(&next))))
+            next = job;
+    return next;
+}
+
+static void fill_places(struct worker_jobs *j, const struct wire_list *jobs)
+{
+    struct rec_job next;
+    do
+        next = next_to_drive(j, jobs);
+    while (next.id && driven_start(j, &next));
+    if (next.id && waited_ms(j, &next) >= YIELD_MS)
+        make_place(j, owner_of(&next));
+}
+
 /* After a failure the sightings begin anew: a driver could not reach the masters either. */
 static void on_listed(struct worker_call *call, int result, const struct rpc_frame *f)
 {
@@ -159,11 +225,10 @@ static void on_listed(struct worker_call *call, int result, const struct rpc_fra
     rec_for_each (job, job, &a.jobs) {
         const struct sighting s = sighting_of(j, &job);
         (void)buf_append(&sightings, &s, sizeof(s));
-        if (job.kind < JOB_KINDS && (!job.driver || clock_ms() - s.since_ms >= JOB_LEASE_MS))
-            driven_start(j, &job);
     }
     buf_fini(&j->sightings);
     j->sightings = sightings;
+    fill_places(j, &a.jobs);
     if (j->list_again)
         worker_jobs_wake(j);
 }

@@ -23,7 +23,8 @@ static int look_work(struct worker_request *q)
     struct block_info blocks[LIST_BLOCKS];
     struct msg_cache_look m;
     worker_volumes_status(volumes, &status);
-    struct msg_cache_look_answer a = {.life = q->net->core->life, .evicted_bytes = status.evicted_bytes};
+    struct msg_cache_look_answer a = {
+        .life = q->net->core->life, .evicted_bytes = status.evicted_bytes, .subtree = q->subtree};
     int r = msg_cache_look_decode(q->rpc->body, q->rpc->header.body_len, &m);
     while (m.pins && (r = worker_volumes_list(volumes, &cursor, blocks, LIST_BLOCKS)) > 0)
         for (int i = 0; i < r; i++)

@@ -305,6 +305,11 @@ bool worker_gate_sees_all(const struct worker_gate *g)
     return !g || g->every_file;
 }
 
+uint64_t worker_gate_subtree(const struct worker_gate *g)
+{
+    return g ? g->who.subtree : 0;
+}
+
 /* ---- life ---- */
 
 int worker_gate_admit(struct auth_principal *p, void *user)

@@ -139,6 +139,9 @@ void master_costs_report(struct master_costs *c, const struct msg_usage_report *
         if (*seen != report->id)
             book(c, store.uri, &usage);
     }
+    rec_for_each (directory_usage, directory, &report->directories)
+        if (*seen != report->id)
+            ufs_meter_add_directory(&directory);
     *seen = report->id;
     leave(c);
 }
@@ -261,12 +264,14 @@ static bool is_over(const struct master_cost *cost)
 static void add_problem(void *arg, const struct master_cost *cost)
 {
     struct collected *to = arg;
-    char path[META_PATH_MAX + 2], detail[128];
+    char path[META_PATH_MAX + 2], detail[META_PATH_MAX + 200];
     if (!is_over(cost))
         return;
     snprintf(path, sizeof(path), ":" TEXT_FMT, TEXT_ARG(cost->path));
-    snprintf(detail, sizeof(detail), "%.2f of %.2f this month; see: cv cost",
-             (double)store_cost(&cost->prices, &cost->usage) / MONEY_UNIT, (double)cost->prices.budget / MONEY_UNIT);
+    snprintf(detail, sizeof(detail),
+             "%.2f of %.2f this month; see cv cost, or raise it: cv mount update '%s' --param budget=%llu",
+             (double)store_cost(&cost->prices, &cost->usage) / MONEY_UNIT, (double)cost->prices.budget / MONEY_UNIT,
+             strchr(path, '\'') ? "PATH" : path, store_cost(&cost->prices, &cost->usage) / MONEY_UNIT * 3ull / 2 + 1);
     const struct rec_node_info node = {.node = cost->attachment,
                                        .role = TEXT("problem"),
                                        .state = TEXT("OVER_BUDGET"),

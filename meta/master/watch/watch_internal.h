@@ -5,6 +5,7 @@
  *      watch_limits.c     keys, quotas and tables
  *      watch_backup.c     the schedule of backups
  *      watch_traffic.c    what teams read and write
+ *      watch_requests.c   what stores are asked for them
  *      watch_findings.c   the result of one look
  */
 #pragma once
@@ -74,6 +75,10 @@ void watch_nodes(struct master_watch *w, struct findings *f);
 void watch_limits(struct master_watch *w, struct findings *f);
 void watch_backup(struct master_watch *w, struct findings *f);
 void watch_traffic(struct master_watch *w, struct findings *f);
+
+/* Take the requests that were counted by directory. Call each() once for every team in a part of an attachment that had some. */
+void watch_requests(struct master_watch *w,
+                    void (*each)(struct master_watch *w, uint64_t subtree, struct rec_traffic more));
 
 /* Any thread: add the nodes that are in maintenance now. */
 void watch_absences(struct master_watch *w, struct findings *f);

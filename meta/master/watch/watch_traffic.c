@@ -31,6 +31,16 @@ static void add(struct rec_traffic *to, struct rec_traffic more)
     to->read += more.read;
     to->written += more.written;
     to->fetched += more.fetched;
+    to->requests += more.requests;
+}
+
+static void count_for(struct master_watch *w, uint64_t subtree, struct rec_traffic more)
+{
+    pthread_mutex_lock(&w->lock);
+    struct team *t = team_of(&w->teams, subtree);
+    if (t)
+        add(&t->more, more);
+    pthread_mutex_unlock(&w->lock);
 }
 
 void master_watch_traffic(struct master_watch *w, uint64_t subtree, struct text report)
@@ -39,11 +49,8 @@ void master_watch_traffic(struct master_watch *w, uint64_t subtree, struct text 
         return;
     const struct row self = row_first(report, ROW_SELF);
     const struct rec_traffic more = {0, row_number(self, F_read), row_number(self, F_write), row_number(self, F_fetch)};
-    pthread_mutex_lock(&w->lock);
-    struct team *t = more.read || more.written || more.fetched ? team_of(&w->teams, subtree) : NULL;
-    if (t)
-        add(&t->more, more);
-    pthread_mutex_unlock(&w->lock);
+    if (more.read || more.written || more.fetched)
+        count_for(w, subtree, more);
 }
 
 static bool is_of_month(const struct rec_record *r, uint32_t month, struct rec_traffic *ret)
@@ -72,6 +79,7 @@ void watch_traffic(struct master_watch *w, struct findings *f)
 {
     const uint32_t month = store_month_of(clock_wall_ns());
     struct rec_traffic old;
+    watch_requests(w, count_for);
     pthread_mutex_lock(&w->lock);
     struct buf teams cleanup(buf_fini) = w->teams;
     w->teams = (struct buf){0};

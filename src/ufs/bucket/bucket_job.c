@@ -425,7 +425,7 @@ static void on_answer(struct ufs_http_request *q)
 {
     struct bucket_job *j = container_of(q, struct bucket_job, http);
     j->in_flight = false;
-    web_count(j->op->ufs, bucket_kind_of(j)->verb, q);
+    web_count(j->op->ufs, bucket_kind_of(j)->verb, j->key + strnlen(j->key, strlen(j->op->ufs->prefix)), q);
     if (j->cancelled)
         return bucket_job_end(j, -ECANCELED);
     if (j->dialect->answered(j))

@@ -49,6 +49,7 @@ void file_job_end(struct file_job *j, const char *what, int result)
     if (result < 0 && result != -ECANCELED && !op->message[0])
         snprintf(op->message, sizeof(op->message), "%s '%s' in %s: %s", what, j->key ? j->key : "", op->ufs->uri,
                  cv_error_text(result));
+    j->request.key = j->key;
     j->request.downloaded = op->bytes;
     file_request_end(op->ufs, &j->request, result);
     job_free(j);

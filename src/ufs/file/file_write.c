@@ -240,6 +240,7 @@ static void end(struct file_write *x, int result)
 {
     struct ufs_op *op = x->op;
     op->ufs->counters.bytes_out += x->request.uploaded;
+    x->request.key = x->w->key.p;
     file_request_end(op->ufs, &x->request, result);
     result = give_found(x, result);
     if (result == 0) {

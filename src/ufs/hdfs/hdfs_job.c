@@ -205,6 +205,7 @@ void *hdfs_job_new(struct ufs_op *op, struct text key, size_t size)
     if (!j || !(j->key = strndup(key.n ? key.p : "", key.n - (key.n && key.p[key.n - 1] == '/'))))
         log_fatal(-ENOMEM, "ask %s", op->ufs->uri);
     web_job_init(&j->web, op, &kind);
+    j->web.key = j->key;
     return j;
 }
 

@@ -126,6 +126,7 @@ static struct http_job *job_new(struct ufs_op *op, struct text key)
     if (key.n)
         memcpy(j->key, key.p, key.n);
     web_job_init(&j->web, op, &kind);
+    j->web.key = j->key;
     return j;
 }
 

@@ -50,16 +50,16 @@ int web_open(struct ufs *u, struct ufs_http **ret, char *message, size_t size)
     return r;
 }
 
-void web_count(struct ufs *u, enum ufs_verb verb, const struct ufs_http_request *q)
+void web_count(struct ufs *u, enum ufs_verb verb, const char *key, const struct ufs_http_request *q)
 {
     u->counters.bytes_out += q->sent;
     u->counters.requests[verb] += q->resent;
     u->counters.retries += q->resent;
     if (q->resent)
-        ufs_meter_count(u->uri, &(struct ufs_metered){verb, OUTCOME_NO_ANSWER, .began_ns = clock_ns()});
+        ufs_meter_count(u->uri, &(struct ufs_metered){verb, OUTCOME_NO_ANSWER, .began_ns = clock_ns(), key});
     if (q->began_ns)
-        ufs_meter_count(u->uri,
-                        &(struct ufs_metered){verb, store_outcome_of(q->status), q->received, q->sent, q->began_ns});
+        ufs_meter_count(
+            u->uri, &(struct ufs_metered){verb, store_outcome_of(q->status), q->received, q->sent, q->began_ns, key});
 }
 
 bool web_is_passing(const struct ufs_http_request *q)
@@ -156,7 +156,7 @@ static void on_answer(struct ufs_http_request *q)
 {
     struct web_job *j = container_of(q, struct web_job, http);
     j->in_flight = false;
-    web_count(j->op->ufs, j->verb, q);
+    web_count(j->op->ufs, j->verb, j->key, q);
     if (j->cancelled) {
         web_job_end(j, -ECANCELED);
     } else if (may_follow(j)) {

@@ -11,7 +11,7 @@
 int web_open(struct ufs *u, struct ufs_http **ret, char *message, size_t size);
 
 /* Count a request that has ended. */
-void web_count(struct ufs *u, enum ufs_verb verb, const struct ufs_http_request *q);
+void web_count(struct ufs *u, enum ufs_verb verb, const char *key, const struct ufs_http_request *q);
 
 /* Did the request fail in a way that may pass? */
 bool web_is_passing(const struct ufs_http_request *q);
@@ -35,6 +35,7 @@ struct web_job {
     struct ufs_op *op;
     const struct web_kind *kind;
     enum ufs_verb verb;
+    const char *key; /* for which its requests are counted */
     int (*piece)(struct web_job *j, const void *p, size_t n);
     void (*again)(struct web_job *j); /* runs in place of a plain retry; may be NULL */
     struct ufs_http_request http;

@@ -54,3 +54,23 @@ TEST(the_meter_is_bounded_and_tells_each_request_once)
     ufs_meter_drain(add_up, &sum);
     ck_assert_uint_eq(store_usage_requests(&sum, UFS_PUT, OUTCOMES), 3);
 }
+
+static void add_team(void *sum, const struct rec_directory_usage *u)
+{
+    ck_assert_mem_eq(u->directory.p, "teams/red/", strlen("teams/red/"));
+    *(uint64_t *)sum += u->requests;
+}
+
+TEST(directories_beyond_the_bound_count_for_one_above)
+{
+    uint64_t sum = 0;
+    char key[40];
+    ck_assert_int_eq(bounds_lower("ufs_meter_bytes=1024"), 0);
+    for (int i = 0; i < 500; i++) {
+        snprintf(key, sizeof(key), "teams/red/%d/file", i);
+        ufs_meter_count("s3://b", &(struct ufs_metered){.key = key});
+    }
+    ufs_meter_drain_directories(add_team, &sum);
+    ufs_meter_drain_directories(add_team, &sum);
+    ck_assert_uint_eq(sum, 500);
+}

@@ -1,0 +1,114 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The room for pins. A team may pin half of what the others have left. Workers do not know whose a pin is, so its tree is walked. */
+#include <sys/stat.h>
+
+#include "base/bytes.h"
+#include "base/error.h"
+#include "client/tree_walk.h"
+#include "job/job_pass.h"
+#include "wire/data_flags.h"
+#include "wire/meta_flags.h"
+
+#define PINNED_PERCENT 80 /* of the cache at most: reads and writes need the rest */
+#define TURN_MS        200
+
+struct pin_count {
+    struct job_pass *pass;
+    uint64_t bytes;
+    uint32_t count;
+    uint8_t inodes[JOB_BATCH_MAX][sizeof(uint64_t)];
+};
+
+static void add_pinned(uint64_t worker, const void *answer, void *arg)
+{
+    const struct msg_presence_answer *a = answer;
+    struct pin_count *c = arg;
+    rec_for_each (presence, file, &a->inodes)
+        c->bytes += file.flags & BLOCK_PINNED ? file.cached_bytes - file.dirty_bytes : 0;
+}
+
+static int count_batch(struct pin_count *c)
+{
+    const struct msg_presence m = {{(const char *)c->inodes, c->count * (uint32_t)sizeof(*c->inodes)}};
+    struct msg_presence_answer answer;
+    struct job_call call cleanup(job_call_fini) = {MSG_presence, &m, &answer};
+    c->count = 0;
+    return m.inodes.n ? job_workers_ask_all(c->pass, &call, add_pinned, c) : 0;
+}
+
+static int count_file(const struct tree_entry *e, void *arg)
+{
+    struct pin_count *c = arg;
+    if (S_ISREG(e->attr.mode) && e->attr.size)
+        put_le64(c->inodes[c->count++], e->attr.inode);
+    return c->count == array_size(c->inodes) ? count_batch(c) : 0;
+}
+
+/* It asks no store: a name that is not known yet has no pin. */
+static int count_pinned(struct job_pass *p, uint64_t subtree, uint64_t *ret)
+{
+    static const struct curvine_caller root; /* as far as the key allows */
+    const struct client_thread before = client_thread;
+    const struct curvine_attr top = {.inode = subtree, .mode = S_IFDIR};
+    struct pin_count c = {p};
+    client_thread.head_flags = OP_KNOWN;
+    int r =
+        tree_walk_run(&(struct tree_walk){p->cv, &root, TREE_BEFORE, UINT32_MAX, count_file, &c, &top}, "/", NULL, 0);
+    client_thread = before;
+    r = r ?: count_batch(&c);
+    if (r == 0)
+        *ret = c.bytes;
+    return r;
+}
+
+static int find_earlier(const struct rec_job *job, void *arg)
+{
+    const struct job_pass *p = arg;
+    return job->kind == JOB_PIN && job->state == JOB_RUNNING && job->id < p->began.job.id ? -EALREADY : 0;
+}
+
+/* Jobs that run at once would each take the whole room. A key for a subtree lists only its own. */
+static int await_turn(struct job_pass *p)
+{
+    int r;
+    while ((r = job_record_each(p->cv, find_earlier, p)) == -EALREADY) {
+        if (*client_thread.give_up)
+            return -ECANCELED;
+        usleep(TURN_MS * 1000);
+    }
+    return r;
+}
+
+int job_pin_look(struct job_pass *p, struct job_cache_look *ret)
+{
+    int r = job_workers_look(p, false, ret);
+    if (r == 0 && ret->subtree)
+        r = await_turn(p);
+    if (r < 0 || (r = job_workers_look(p, true, ret)) < 0)
+        return r;
+    const uint64_t limit = ret->room_bytes / 100 * PINNED_PERCENT, room = limit - min(limit, ret->pinned_bytes);
+    uint64_t own = ret->pinned_bytes; /* if the key may not walk all of its tree */
+    if (ret->subtree && own && (r = count_pinned(p, ret->subtree, &own)) < 0 && r != -EACCES)
+        return r;
+    p->of_team = ret->subtree;
+    p->pin_room = p->of_team ? (room - min(room, own)) / 2 : room;
+    return 0;
+}
+
+int job_pin_admit(struct job_pass *p, struct job_item *item, uint64_t bytes)
+{
+    char size[24];
+    pthread_mutex_lock(&p->mutex);
+    const bool fits = bytes <= p->pin_room;
+    p->pin_room -= fits ? bytes : 0;
+    pthread_mutex_unlock(&p->mutex);
+    if (fits)
+        return 0;
+    format_size(bytes, size, sizeof(size));
+    if (p->of_team)
+        return job_run_note(
+            p->run, item, -CV_NO_SPACE,
+            "another %s would pin over half of the room that other teams have left: cv unpin makes room", size);
+    return job_run_note(p->run, item, -CV_NO_SPACE, "another %s would pin over %d%% of the cache: cv unpin makes room",
+                        size, PINNED_PERCENT);
+}
