@@ -22,9 +22,18 @@ struct writing {
 
 /* ---- PUT ---- */
 
+/* The leader purges a closed file only in the background. Until then its bytes would fill the quota for the next PUT. */
+static void give_room_back(struct call *c)
+{
+    enum { INSUFFICIENT_STORAGE = 507 };
+    if (c->payload.file && c->x->status == INSUFFICIENT_STORAGE)
+        (void)files_do(c->cv, .op = CURVINE_SETATTR, .file = c->payload.file, .valid = CURVINE_SET_SIZE);
+}
+
 static int open_target(struct call *c)
 {
     const struct writing *w = c->state;
+    c->undo = give_room_back;
     return c->at.directory ? 0
                            : files_open_replacement(c->cv, c->at.path, w->condition.inode, 0666, c->x->gateway->umask,
                                                     &c->payload.file);

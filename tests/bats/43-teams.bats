@@ -65,12 +65,13 @@ team() { CURVINE_KEY_FILE=$PWD/team.key c "$@"; }
     mkdir -p store/{a/in,b}
     truncate -s 1G store/a/in/{1..6}
     head -c 1M /dev/urandom >store/b/f
-    c mount --rw "file://$PWD/store" :/data
-    c auth add team --subtree :/data/a --file team.key
-    for n in 1 2 3; do team copy --detach --limit 64KiB :/data/a/in :/data/a/out$n; done
+    c fs mkdir :/team
+    c mount "file://$PWD/store" :/team/data
+    c auth add team --subtree :/team --file team.key
+    for n in 1 2 3; do team copy --detach --limit 64KiB :/team/data/a/in :/team/out$n; done
     running() { [ "$(team jobs list --json | jq '[.[] | select(.state == "running")] | length')" = "$1" ]; }
     until_ok 20 running 2
-    c copy --timeout 2m :/data/b :/copy
+    c copy --timeout 2m :/team/data/b :/copy
     c fs cat :/copy/f | cmp - store/b/f
     until_ok 20 running 2
 }
@@ -142,11 +143,17 @@ team() { CURVINE_KEY_FILE=$PWD/team.key c "$@"; }
 @test "the gateway prunes no directory that has a quota or a key" {
     local_cluster --gateway
     eval "$(cat exports)"
-    s3() { curl -sf --aws-sigv4 aws:amz:us-east-1:s3 -u "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" -H x-amz-content-sha256:UNSIGNED-PAYLOAD -X "$1" "$AWS_ENDPOINT_URL/$2" -d ''; }
+    s3() { curl -sf --aws-sigv4 aws:amz:us-east-1:s3 -u "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" -H x-amz-content-sha256:UNSIGNED-PAYLOAD -X "$1" "$AWS_ENDPOINT_URL/$2" --data-binary "${3:-}"; }
     s3 PUT teams
     for name in a b c; do s3 PUT teams/$name/f; done
     c quota set :/teams/a --bytes 1MiB
     c auth add team --subtree :/teams/b
     for name in a b c; do s3 DELETE teams/$name/f; done
     [ "$(c fs ls -1 :/teams | xargs)" = "a b" ]
+    head -c 8M /dev/zero >large
+    for _ in 1 2 3; do # a refused PUT leaves its room free
+        run ! s3 PUT teams/a/large @large
+        s3 PUT teams/a/f
+        s3 DELETE teams/a/f
+    done
 }
