@@ -37,4 +37,4 @@ lint-java: java-deps ## javac -Xlint, Checkstyle and clang-tidy find nothing in 
 	$(Q)flake8 tests/sdk/*.py
 
 java: all java-jar ## the jar outside the checkout, and Spark; fetches pyspark
-	@$(run_alone) tests/sdk/java.bats
+	@$(run_alone) tests/sdk/java.bats tests/sdk/unchanged.bats

@@ -5,34 +5,7 @@
 load ../bats/lib
 load ../bats/s3
 load bucket
-
-VERSION=$(sed -n 's/^VERSION := //p' "$CV_ROOT/Makefile")
-JAR=$CV_ROOT/sdk/java/target/curvine-hadoop-$VERSION.jar
-SPARK=$CV_ROOT/build/java/pyspark-4.3.0
-
-setup_file() {
-    s3_install
-    [ -e "$SPARK/ready" ] || {
-        /usr/bin/python3 -m venv --clear "$SPARK"
-        "$SPARK/bin/pip" install -q --disable-pip-version-check --no-compile "pyspark==${SPARK##*-}"
-        touch "$SPARK/ready"
-    }
-}
-
-# With a repository of its own: the user's gets no jar from a test.
-maven() {
-    MAKEFLAGS='' mvn -B -q -Dmaven.repo.local="$CV_ROOT/build/java/repository" "$@"
-}
-
-class_path_of() { # GROUP:ARTIFACT:VERSION...
-    {
-        echo '<project><modelVersion>4.0.0</modelVersion><groupId>a</groupId><artifactId>b</artifactId><version>1</version><dependencies>'
-        printf '%s\n' "$@" | sed -E 's|(.*):(.*):(.*)|<dependency><groupId>\1</groupId><artifactId>\2</artifactId><version>\3</version></dependency>|'
-        echo '</dependencies></project>'
-    } >pom.xml
-    maven dependency:build-classpath -Dmdep.outputFile=class-path >&2
-    cat class-path
-}
+load spark
 
 counts_lines() { # CLASS-PATH
     javac --release 8 -Xlint:all,-options -Werror -cp "$1" -d . "$CV_ROOT/sdk/java/examples/Lines.java"

@@ -5,7 +5,7 @@
  * Texts are arrays of UTF-8, because JNI's own strings encode some characters differently. Paths and names end in a zero.
  * No array is pinned: a call may wait for the cluster, and the garbage collector would wait with it.
  */
-#include <curvine.h>
+#include <curvine_urls.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
@@ -198,6 +198,7 @@ NATIVE(jint, run, jlong cv, jintArray ids, jobject request)
     q.name = copy_bytes(env, &c, GET(Object, name));
     q.value = copy_bytes(env, &c, GET(Object, value));
     if (q.op == CURVINE_GET) {
+        q.flags = CURVINE_KEEP_SMALL;
         q.length = (uint32_t)q.size;
         q.buffer = copies_add(&c, q.length);
     }
@@ -225,16 +226,24 @@ static void on_log(enum curvine_log_level level, const char *line)
         fprintf(stderr, "libcurvine: %s\n", line);
 }
 
+static struct curvine_options copy_options(JNIEnv *env, struct copies *c, const jbyteArray texts[4], jint timeout_ms,
+                                           jlong memory_bytes, jint features)
+{
+    struct curvine_options options = {
+        .timeout_ms = (uint32_t)timeout_ms, .memory_bytes = (uint64_t)memory_bytes, .features = (uint64_t)features};
+    options.masters = copy_bytes(env, c, texts[0]).p;
+    options.config = copy_bytes(env, c, texts[1]).p;
+    options.key = copy_bytes(env, c, texts[2]).p;
+    options.key_file = copy_bytes(env, c, texts[3]).p;
+    return options;
+}
+
 NATIVE(jint, open, jbyteArray masters, jbyteArray config, jbyteArray key, jbyteArray key_file, jint timeout_ms,
        jlong memory_bytes, jint features, jlongArray ret, jobjectArray ret_why)
 {
     struct copies c = {.count = 0};
-    struct curvine_options options = {
-        .timeout_ms = (uint32_t)timeout_ms, .memory_bytes = (uint64_t)memory_bytes, .features = (uint64_t)features};
-    options.masters = copy_bytes(env, &c, masters).p;
-    options.config = copy_bytes(env, &c, config).p;
-    options.key = copy_bytes(env, &c, key).p;
-    options.key_file = copy_bytes(env, &c, key_file).p;
+    const struct curvine_options options =
+        copy_options(env, &c, (jbyteArray[]){masters, config, key, key_file}, timeout_ms, memory_bytes, features);
     struct curvine *cv = NULL;
     char lines[WHY_BYTES] = "";
     curvine_set_log(CURVINE_LOG_WARN, on_log);
@@ -363,6 +372,114 @@ NATIVE(jint, hosts, jlong file, jlong offset, jlong n, jobject blocks)
     struct blocks b = {env, blocks, JNI(GetMethodID, blocks_class, "addBlock", "(JJ)V")};
     b.add_host = b.add_block ? JNI(GetMethodID, blocks_class, "addHost", "([B)V") : NULL;
     return b.add_host ? curvine_hosts(POINTER(file), (uint64_t)offset, (uint64_t)n, on_block, &b) : -EINVAL;
+}
+
+/* ---- attachments, and their URLs ---- */
+
+struct paths {
+    JNIEnv *env;
+    jobject list;
+    jmethodID add;
+};
+
+static int on_attachment(const char *path, const char *url, void *arg)
+{
+    const struct paths *p = arg;
+    JNIEnv *env = p->env;
+    jbyteArray text = new_bytes(env, path, strlen(path));
+    if (text)
+        JNI(CallBooleanMethod, p->list, p->add, text);
+    if ((*env)->ExceptionCheck(env))
+        return -ENOMEM;
+    JNI(DeleteLocalRef, text);
+    return 0;
+}
+
+NATIVE(jint, attachments, jlong cv, jobject list)
+{
+    struct paths p = {env, list, JNI(GetMethodID, JNI(GetObjectClass, list), "add", "(Ljava/lang/Object;)Z")};
+    return p.add ? curvine_attachments(POINTER(cv), on_attachment, &p) : -EINVAL;
+}
+
+NATIVE(jint, openUrls, jbyteArray masters, jbyteArray config, jbyteArray key, jbyteArray key_file, jint timeout_ms,
+       jlong memory_bytes, jint features, jbyteArray fallback_urls, jlongArray ret)
+{
+    struct copies c = {.count = 0};
+    const struct curvine_options options =
+        copy_options(env, &c, (jbyteArray[]){masters, config, key, key_file}, timeout_ms, memory_bytes, features);
+    const char *fallback = copy_bytes(env, &c, fallback_urls).p;
+    struct curvine_urls *urls = NULL;
+    curvine_set_log(CURVINE_LOG_WARN, on_log);
+    int r = c.failed ? -ENOMEM : curvine_urls_open(&options, sizeof(options), fallback, &urls);
+    copies_fini(&c);
+    JNI(SetLongArrayRegion, ret, 0, 1, &(jlong){(jlong)(uintptr_t)urls});
+    return r;
+}
+
+NATIVE(void, closeUrls, jlong urls)
+{
+    curvine_urls_close(POINTER(urls));
+}
+
+NATIVE(jint, urlCounters, jlong urls, jlongArray ret)
+{
+    struct curvine_url_counters counters;
+    int r = curvine_urls_get_counters(POINTER(urls), &counters, sizeof(counters));
+    if (r >= 0)
+        JNI(SetLongArrayRegion, ret, 0, JNI(GetArrayLength, ret), (const jlong *)&counters);
+    return r;
+}
+
+NATIVE(jint, route, jlong urls, jbyteArray url, jobjectArray ret)
+{
+    struct copies c = {.count = 0};
+    struct curvine_place place;
+    const char *text = copy_bytes(env, &c, url).p;
+    int r = c.failed ? -ENOMEM : curvine_urls_route(POINTER(urls), text, &place);
+    copies_fini(&c);
+    for (int i = 0; r > 0 && i < 2; i++) {
+        const char *rest = place.path + place.top_length;
+        jbyteArray part = i ? new_bytes(env, rest, strlen(rest)) : new_bytes(env, place.path, place.top_length);
+        if (!part)
+            return -ENOMEM;
+        JNI(SetObjectArrayElement, ret, i, part);
+    }
+    return r;
+}
+
+NATIVE(jint, openObject, jlong urls, jintArray ids, jbyteArray path, jbyteArray tags, jlong size, jlong mtime_ns,
+       jlongArray ret)
+{
+    struct copies c = {.count = 0};
+    const struct curvine_caller caller = copy_caller(env, &c, ids);
+    const struct curvine_identity identity = {copy_bytes(env, &c, tags).p, (uint64_t)size, (uint64_t)mtime_ns};
+    const char *text = copy_bytes(env, &c, path).p;
+    struct curvine_object *object = NULL;
+    int r = c.failed ? -ENOMEM : curvine_object_open(POINTER(urls), &caller, text, &identity, &object);
+    copies_fini(&c);
+    JNI(SetLongArrayRegion, ret, 0, 1, &(jlong){(jlong)(uintptr_t)object});
+    return r;
+}
+
+NATIVE(jint, readObject, jlong object, jlong offset, jobject buffer, jbyteArray array, jint from, jint length)
+{
+    if (buffer) {
+        char *direct = JNI(GetDirectBufferAddress, buffer);
+        return direct ? (jint)curvine_object_pread(POINTER(object), direct + from, (size_t)length, (uint64_t)offset)
+                      : -EINVAL;
+    }
+    size_t n = (size_t)(length < COPY_BYTES_MAX ? length : COPY_BYTES_MAX);
+    jbyte *p = malloc(n);
+    jint r = p ? (jint)curvine_object_pread(POINTER(object), p, n, (uint64_t)offset) : -ENOMEM;
+    if (r > 0)
+        JNI(SetByteArrayRegion, array, from, r, p);
+    free(p);
+    return r;
+}
+
+NATIVE(void, closeObject, jlong object)
+{
+    curvine_object_close(POINTER(object));
 }
 
 /* ---- the host's users and groups ---- */

@@ -3,14 +3,17 @@ package io.curvine;
 
 import java.io.FileNotFoundException;
 import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.net.URI;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.Collection;
 import java.util.EnumSet;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.NoSuchElementException;
 import java.util.concurrent.TimeUnit;
 
 import org.apache.hadoop.HadoopIllegalArgumentException;
@@ -25,12 +28,15 @@ import org.apache.hadoop.fs.FileAlreadyExistsException;
 import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.FsStatus;
+import org.apache.hadoop.fs.LocatedFileStatus;
 import org.apache.hadoop.fs.Options;
 import org.apache.hadoop.fs.Path;
+import org.apache.hadoop.fs.PathFilter;
 import org.apache.hadoop.fs.RemoteIterator;
 import org.apache.hadoop.fs.XAttrSetFlag;
 import org.apache.hadoop.fs.permission.FsAction;
 import org.apache.hadoop.fs.permission.FsPermission;
+import org.apache.hadoop.security.AccessControlException;
 import org.apache.hadoop.util.Progressable;
 
 /**
@@ -45,6 +51,7 @@ public class CurvineFileSystem extends FileSystem {
     private static final long BLOCK_BYTES = 64L << 20;
     /** The masters store files up to this length themselves. */
     private static final long INLINE_BYTES = 4096;
+    private static final String TRASH = ".Trash-";
     private static final long NS_PER_MS = 1_000_000;
     /** The fields of struct curvine_counters. */
     private static final String[] COUNTERS = {"read_bytes", "written_bytes", "missed_bytes", "network_bytes", "name_hits",
@@ -61,13 +68,18 @@ public class CurvineFileSystem extends FileSystem {
 
     @Override
     public void initialize(URI name, Configuration conf) throws IOException {
+        initialize(name, conf, null);
+    }
+
+    /** user: null for Hadoop's current one. */
+    void initialize(URI name, Configuration conf, int[] user) throws IOException {
         super.initialize(name, conf);
         setConf(conf);
         uri = URI.create(name.getScheme() + "://" + (name.getRawAuthority() == null ? "/" : name.getRawAuthority()));
         workingDirectory = getHomeDirectory();
         Settings settings = new Settings(name, conf);
         Native.load();
-        int[] caller = Users.caller(settings.fallbackUser);
+        int[] caller = user == null ? Users.caller(settings.fallbackUser) : user;
         namespace = new Namespace(Session.of(settings), caller);
     }
 
@@ -91,9 +103,13 @@ public class CurvineFileSystem extends FileSystem {
     public Map<String, Long> getCounters() throws IOException {
         long[] values = new long[COUNTERS.length];
         Errors.check(namespace.session.call(cv -> Native.counters(cv, values)), "count for", uri);
+        return named(COUNTERS, values);
+    }
+
+    static Map<String, Long> named(String[] names, long[] values) {
         Map<String, Long> counters = new LinkedHashMap<>();
         for (int i = 0; i < values.length; i++) {
-            counters.put(COUNTERS[i], values[i]);
+            counters.put(names[i], values[i]);
         }
         return counters;
     }
@@ -143,7 +159,11 @@ public class CurvineFileSystem extends FileSystem {
         }
     }
 
-    private String absolute(Path path) {
+    Path shown(String path) {
+        return new Path(uri.getScheme(), uri.getAuthority(), path);
+    }
+
+    String absolute(Path path) {
         checkPath(path);
         String text = fixRelativePart(path).toUri().getPath();
         if (text.isEmpty()) {
@@ -169,7 +189,7 @@ public class CurvineFileSystem extends FileSystem {
         return new FileStatus(isDirectory ? 0 : found.size, isDirectory, isDirectory ? 0 : 1, isDirectory ? 0 : BLOCK_BYTES,
                 Math.floorDiv(found.mtimeNs, NS_PER_MS), Math.floorDiv(found.atimeNs, NS_PER_MS),
                 new FsPermission((short) (found.mode & 01777)), users.name(false, found.uid), users.name(true, found.gid),
-                new Path(uri.getScheme(), uri.getAuthority(), path));
+                shown(path));
     }
 
     @Override
@@ -190,6 +210,33 @@ public class CurvineFileSystem extends FileSystem {
             all.add(listing.next());
         }
         return all.toArray(new FileStatus[0]);
+    }
+
+    @Override
+    public RemoteIterator<LocatedFileStatus> listLocatedStatus(Path path, PathFilter filter) throws IOException {
+        RemoteIterator<FileStatus> listing = listStatusIterator(path);
+        return new RemoteIterator<LocatedFileStatus>() {
+            private FileStatus next;
+
+            @Override
+            public boolean hasNext() throws IOException {
+                while (next == null && listing.hasNext()) {
+                    FileStatus status = listing.next();
+                    next = filter.accept(status.getPath()) ? status : null;
+                }
+                return next != null;
+            }
+
+            @Override
+            public LocatedFileStatus next() throws IOException {
+                if (!hasNext()) {
+                    throw new NoSuchElementException("no more entries in " + path);
+                }
+                LocatedFileStatus located = new LocatedStatus(CurvineFileSystem.this, next);
+                next = null;
+                return located;
+            }
+        };
     }
 
     @Override
@@ -232,7 +279,11 @@ public class CurvineFileSystem extends FileSystem {
             // By inode: opening by path would fetch the first bytes from the bucket.
             Request open = new Request(Request.OPEN);
             open.inode = namespace.stat(name).inode;
-            Errors.checkFound(namespace.run(open), "locate", name);
+            int result = namespace.run(open);
+            if (result == Errors.EACCES) { // hosts are only a hint
+                return blocks.upTo(start + count);
+            }
+            Errors.checkFound(result, "locate", name);
             if (open.file == 0) {
                 throw new FileNotFoundException("cannot locate " + name + ": it is no file");
             }
@@ -455,6 +506,53 @@ public class CurvineFileSystem extends FileSystem {
         }
         Errors.check(result, "delete", name);
         return true;
+    }
+
+    // ---- Hadoop's trash. No rename leaves an attachment, so each has its own. ----
+
+    private List<String> attachments() {
+        List<byte[]> paths = new ArrayList<>();
+        List<String> texts = new ArrayList<>();
+        try {
+            Errors.check(namespace.session.call(cv -> Native.attachments(cv, paths)), "list the attachments of", uri);
+        } catch (IOException e) {
+            throw new UncheckedIOException(e);
+        }
+        paths.forEach(path -> texts.add(Native.text(path)));
+        return texts;
+    }
+
+    private String trashName() {
+        return TRASH + users.name(false, namespace.caller[0]);
+    }
+
+    @Override
+    public Path getTrashRoot(Path path) {
+        for (String top : attachments()) {
+            if (path != null && absolute(path).startsWith(top + "/")) {
+                return shown(Namespace.childOf(top, trashName()));
+            }
+        }
+        return super.getTrashRoot(path);
+    }
+
+    @Override
+    public Collection<FileStatus> getTrashRoots(boolean allUsers) {
+        List<FileStatus> roots = new ArrayList<>(super.getTrashRoots(allUsers));
+        for (String top : attachments()) {
+            try {
+                if (allUsers) {
+                    roots.addAll(Arrays.asList(listStatus(shown(top), entry -> entry.getName().startsWith(TRASH))));
+                } else {
+                    roots.add(getFileStatus(shown(Namespace.childOf(top, trashName()))));
+                }
+            } catch (FileNotFoundException | AccessControlException e) {
+                // This user has no trash there.
+            } catch (IOException e) {
+                throw new UncheckedIOException(e);
+            }
+        }
+        return roots;
     }
 
     // ---- attributes ----

@@ -36,7 +36,7 @@ final class CurvineInputStream extends FSInputStream
     private final String path;
     private final FileSystem.Statistics statistics;
     /** One of these two is null. */
-    private final OpenFile file;
+    private final Content file;
     private final byte[] whole;
     private volatile boolean closed;
 
@@ -46,7 +46,7 @@ final class CurvineInputStream extends FSInputStream
     private long bufferStart;
     private long bufferEnd;
 
-    CurvineInputStream(String path, FileSystem.Statistics statistics, OpenFile file, long length) {
+    CurvineInputStream(String path, FileSystem.Statistics statistics, Content file, long length) {
         this.path = path;
         this.statistics = statistics;
         this.file = file;
@@ -234,9 +234,7 @@ final class CurvineInputStream extends FSInputStream
     public void setReadahead(Long bytes) throws IOException {
         checkOpen();
         if (file != null) {
-            Request request = new Request(Request.ADVISE);
-            request.flags = bytes != null && bytes == 0 ? Request.ADVISE_RANDOM : Request.ADVISE_NORMAL;
-            file.run("set the read-ahead of", request);
+            file.setReadAhead(bytes == null || bytes != 0);
         }
     }
 

@@ -76,8 +76,8 @@ final class Errors {
             case ETIMEDOUT:
                 return new SocketTimeoutException(message);
             case EXDEV:
-                return new IOException(message + ". A rename stays within one attachment, and below cv mount --rw it moves up to"
-                        + " 1,000 names: copy instead");
+                return new IOException(message + ". A rename stays within one attachment, and"
+                        + " a directory enters a quota only if it has its own: copy instead");
             default:
                 return new IOException(message);
         }

@@ -7,6 +7,7 @@ import java.util.function.BiFunction;
 
 import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.RemoteIterator;
+import org.apache.hadoop.security.AccessControlException;
 
 /** The entries of a directory in the order of their bytes, a page at a time. A file lists itself. Symlinks are followed. */
 final class Listing implements RemoteIterator<FileStatus> {
@@ -47,13 +48,22 @@ final class Listing implements RemoteIterator<FileStatus> {
         return result;
     }
 
+    /** Null if it leads nowhere, or where this user may not go. */
+    private Attributes follow(String symlink) throws IOException {
+        try {
+            return namespace.find(symlink);
+        } catch (AccessControlException e) {
+            return null;
+        }
+    }
+
     @Override
     public boolean hasNext() throws IOException {
         while (next == null) {
             if (taken < page.length) {
                 Attributes entry = page[taken];
                 String child = Namespace.childOf(path, Native.text(entry.name));
-                Attributes found = entry.isSymlink() ? namespace.find(child) : entry;
+                Attributes found = entry.isSymlink() ? follow(child) : entry;
                 next = found == null ? null : describe.apply(child, found);
                 taken++;
             } else if (isLastPage) {

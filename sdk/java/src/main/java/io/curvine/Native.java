@@ -5,6 +5,7 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
+import java.util.List;
 
 /** The calls of libcurvine, by way of native.c. A negative result is an error code: see {@link Errors}. */
 final class Native {
@@ -74,6 +75,25 @@ final class Native {
     static native int release(long file);
 
     static native int hosts(long file, long offset, long length, Blocks blocks);
+
+    static native int attachments(long handle, List<byte[]> paths);
+
+    static native int openUrls(byte[] masters, byte[] config, byte[] key, byte[] keyFile, int timeoutMs, long memoryBytes,
+            int features, byte[] fallbackUrls, long[] urls);
+
+    static native void closeUrls(long urls);
+
+    static native int urlCounters(long urls, long[] counters);
+
+    /** Fills in the attachment's directory, and the rest of the path. */
+    static native int route(long urls, byte[] url, byte[][] parts);
+
+    static native int openObject(long urls, int[] caller, byte[] path, byte[] tags, long size, long mtimeNs, long[] object);
+
+    /** Into a direct buffer, or else into the array. */
+    static native int readObject(long object, long offset, ByteBuffer buffer, byte[] array, int from, int length);
+
+    static native void closeObject(long object);
 
     static native byte[] strerror(int code);
 

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.curvine;
 
-import java.io.Closeable;
 import java.io.IOException;
 import java.lang.ref.PhantomReference;
 import java.lang.ref.Reference;
@@ -17,7 +16,7 @@ import org.apache.hadoop.fs.FSExceptionMessages;
  * A struct curvine_file. Any thread; one may close it while others read. If a program forgets a file that it reads, a later open
  * closes it. Files that are written are never forgotten: {@link Session#writers}.
  */
-final class OpenFile implements Closeable {
+final class OpenFile implements Content {
     private static final ReferenceQueue<Gate> FORGOTTEN = new ReferenceQueue<>();
     private static final Set<Handle> HANDLES = ConcurrentHashMap.newKeySet();
 
@@ -67,8 +66,15 @@ final class OpenFile implements Closeable {
         });
     }
 
-    /** Reads up to length bytes to the position of the buffer, which stays. Returns 0 at the end of the file. */
-    int read(long offset, ByteBuffer to, int length) throws IOException {
+    @Override
+    public void setReadAhead(boolean on) throws IOException {
+        Request request = new Request(Request.ADVISE);
+        request.flags = on ? Request.ADVISE_NORMAL : Request.ADVISE_RANDOM;
+        run("set the read-ahead of", request);
+    }
+
+    @Override
+    public int read(long offset, ByteBuffer to, int length) throws IOException {
         if (to.isDirect()) {
             return call("read", file -> Native.readDirect(file, offset, to, to.position(), length));
         }

@@ -10,6 +10,7 @@ import java.util.TreeSet;
 import java.util.concurrent.ConcurrentHashMap;
 
 import org.apache.hadoop.conf.Configuration;
+import org.apache.hadoop.security.ProviderUtils;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -18,7 +19,8 @@ final class Settings {
     private static final Logger LOG = LoggerFactory.getLogger(CurvineFileSystem.class);
     private static final String PREFIX = "fs.cv.";
     private static final List<String> KEYS = Arrays.asList("impl", "impl.disable.cache", "master_addrs", "config", "key", "key_file",
-            "rpc_timeout_ms", "memory_bytes", "cache_names", "own_directories", "fallback_user");
+            "rpc_timeout_ms", "memory_bytes", "cache_names", "own_directories", "fallback_user", "secret", "fallback_after_ms",
+            "fallback_urls", "connector");
     private static final Set<String> REPORTED = ConcurrentHashMap.newKeySet();
 
     // enum curvine_feature
@@ -31,6 +33,8 @@ final class Settings {
     final String key;
     final String keyFile;
     final int timeoutMs;
+    final int fallbackMs;
+    final String fallbackUrls;
     final long memoryBytes;
     final int features;
     final boolean closesAtExit;
@@ -41,9 +45,11 @@ final class Settings {
         String named = keys.own("master_addrs");
         config = keys.own("config");
         masters = named == null && config == null && keys.cluster != null ? addressIn(uri) : named;
-        key = keys.secret("key");
+        key = keys.secret();
         keyFile = keys.text("key_file");
         timeoutMs = (int) keys.number("rpc_timeout_ms", 30_000, Integer.MAX_VALUE);
+        fallbackMs = (int) keys.number("fallback_after_ms", 1800, Integer.MAX_VALUE);
+        fallbackUrls = keys.text("fallback_urls");
         memoryBytes = keys.number("memory_bytes", 128L << 20, Long.MAX_VALUE);
         features = GATHER_WRITES | (keys.flag("cache_names", true) ? CACHE_NAMES : 0)
                 | (keys.flag("own_directories", false) ? OWN_DIRECTORIES : 0);
@@ -83,7 +89,7 @@ final class Settings {
     }
 
     private List<Object> ofSession() {
-        return Arrays.asList(masters, config, key, keyFile, timeoutMs, memoryBytes, features, closesAtExit);
+        return Arrays.asList(masters, config, key, keyFile, timeoutMs, fallbackMs, fallbackUrls, memoryBytes, features, closesAtExit);
     }
 
     @Override
@@ -128,13 +134,19 @@ final class Settings {
             return value(name(key));
         }
 
-        /** Also from Hadoop's credential providers. */
-        String secret(String key) throws IOException {
-            char[] secret = conf.getPassword(ownName(key));
-            if (secret == null && cluster != null) {
-                secret = conf.getPassword(PREFIX + key);
+        /** Also from Hadoop's credential providers, except those that need this file system. */
+        String secret() throws IOException {
+            Configuration usable = ProviderUtils.excludeIncompatibleCredentialProviders(conf, CurvineFileSystem.class);
+            for (String name : Arrays.asList(ownName("secret"), ownName("key"), PREFIX + "secret", PREFIX + "key")) {
+                if (name.endsWith(".key") && value(name) != null && REPORTED.add(name)) {
+                    LOG.warn("Hadoop and Spark show {} in their pages and logs: name it {}", name, name.replaceAll("key$", "secret"));
+                }
+                char[] secret = usable.getPassword(name);
+                if (secret != null) {
+                    return secret.length == 0 ? null : new String(secret).trim();
+                }
             }
-            return secret == null || secret.length == 0 ? null : new String(secret).trim();
+            return null;
         }
 
         long number(String key, long usual, long max) throws IOException {

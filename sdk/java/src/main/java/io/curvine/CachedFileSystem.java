@@ -1,0 +1,223 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.curvine;
+
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.net.URI;
+import java.util.EnumSet;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+
+import org.apache.hadoop.conf.Configuration;
+import org.apache.hadoop.fs.BlockLocation;
+import org.apache.hadoop.fs.ContentSummary;
+import org.apache.hadoop.fs.CreateFlag;
+import org.apache.hadoop.fs.FSDataInputStream;
+import org.apache.hadoop.fs.FSDataOutputStream;
+import org.apache.hadoop.fs.FSDataOutputStreamBuilder;
+import org.apache.hadoop.fs.FileStatus;
+import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.FilterFileSystem;
+import org.apache.hadoop.fs.FutureDataInputStreamBuilder;
+import org.apache.hadoop.fs.LocatedFileStatus;
+import org.apache.hadoop.fs.Options;
+import org.apache.hadoop.fs.Path;
+import org.apache.hadoop.fs.RemoteIterator;
+import org.apache.hadoop.fs.impl.OpenFileParameters;
+import org.apache.hadoop.fs.permission.FsPermission;
+import org.apache.hadoop.util.LambdaUtils;
+import org.apache.hadoop.util.Progressable;
+import org.apache.hadoop.util.ReflectionUtils;
+
+/**
+ * A store's usual connector, with reads through the cache: name this class in {@code fs.SCHEME.impl}. For S3A there is
+ * CachedS3AFileSystem. docs/guides/unchanged.md is the manual.
+ */
+public class CachedFileSystem extends FilterFileSystem {
+    private Urls urls;
+
+    /** Hadoop calls this, and then {@link #initialize}. */
+    public CachedFileSystem() {
+    }
+
+    @Override
+    public void initialize(URI name, Configuration conf) throws IOException {
+        Configuration defaults = new Configuration(false);
+        defaults.setClassLoader(conf.getClassLoader());
+        defaults.addResource("core-default.xml");
+        Class<? extends FileSystem> usual = conf.getClass("fs.cv." + name.getScheme() + ".connector", null, FileSystem.class);
+        if (usual == null) {
+            usual = getFileSystemClass(name.getScheme(), defaults);
+        }
+        fs = ReflectionUtils.newInstance(usual, conf);
+        fs.initialize(name, conf);
+        super.initialize(name, conf);
+        urls = new Urls(this, statistics, conf);
+    }
+
+    @Override
+    public String getScheme() {
+        return getUri().getScheme();
+    }
+
+    /** What this JVM has read by URLs with these settings. docs/guides/unchanged.md explains the numbers. */
+    public Map<String, Long> getCounters() throws IOException {
+        return urls.counters();
+    }
+
+    @Override
+    public void close() throws IOException {
+        try {
+            super.close();
+        } finally {
+            if (urls != null) {
+                urls.close();
+            }
+        }
+    }
+
+    @Override
+    public FSDataInputStream open(Path path, int bufferSize) throws IOException {
+        return urls.open(path, null, file -> super.open(file, bufferSize));
+    }
+
+    @Override
+    public FutureDataInputStreamBuilder openFile(Path path) throws IOException {
+        return urls.isAttached(path) ? createDataInputStreamBuilder(this, path) : super.openFile(path);
+    }
+
+    @Override
+    protected CompletableFuture<FSDataInputStream> openFileWithOptions(Path path, OpenFileParameters parameters) {
+        return LambdaUtils.eval(new CompletableFuture<>(), () -> urls.open(path, parameters.getStatus(), fs::open));
+    }
+
+    // ---- what mode fs takes from the connector ----
+
+    private FileSystem at(Path path) throws IOException {
+        FileSystem own = urls.own(path);
+        return own == null ? fs : own;
+    }
+
+    @Override
+    public BlockLocation[] getFileBlockLocations(FileStatus status, long start, long length) throws IOException {
+        return status == null ? null : at(status.getPath()).getFileBlockLocations(status, start, length);
+    }
+
+    @Override
+    public boolean rename(Path source, Path target) throws IOException {
+        FileSystem own = urls.ownOfBoth(source, target);
+        return own == null ? super.rename(source, target) : own.rename(source, target);
+    }
+
+    @Override
+    public FSDataOutputStreamBuilder<?, ?> createFile(Path path) {
+        try {
+            return urls.own(path) == null ? super.createFile(path) : createDataOutputStreamBuilder(this, path).create().overwrite(true);
+        } catch (IOException e) {
+            throw new UncheckedIOException(e);
+        }
+    }
+
+    @Override
+    public FileStatus getFileStatus(Path path) throws IOException {
+        return at(path).getFileStatus(path);
+    }
+
+    @Override
+    public FileStatus[] listStatus(Path path) throws IOException {
+        return at(path).listStatus(path);
+    }
+
+    @Override
+    public RemoteIterator<FileStatus> listStatusIterator(Path path) throws IOException {
+        return at(path).listStatusIterator(path);
+    }
+
+    @Override
+    public RemoteIterator<LocatedFileStatus> listLocatedStatus(Path path) throws IOException {
+        return at(path).listLocatedStatus(path);
+    }
+
+    @Override
+    public RemoteIterator<LocatedFileStatus> listFiles(Path path, boolean recursive) throws IOException {
+        return at(path).listFiles(path, recursive);
+    }
+
+    @Override
+    public ContentSummary getContentSummary(Path path) throws IOException {
+        return at(path).getContentSummary(path);
+    }
+
+    @Override
+    public FSDataOutputStream create(Path path, FsPermission permission, boolean overwrite, int bufferSize,
+            short replication, long blockSize, Progressable progress) throws IOException {
+        return at(path).create(path, permission, overwrite, bufferSize, replication, blockSize, progress);
+    }
+
+    @Override
+    public FSDataOutputStream createNonRecursive(Path path, FsPermission permission, EnumSet<CreateFlag> flags, int bufferSize,
+            short replication, long blockSize, Progressable progress) throws IOException {
+        return at(path).createNonRecursive(path, permission, flags, bufferSize, replication, blockSize, progress);
+    }
+
+    @Override
+    public FSDataOutputStream append(Path path, int bufferSize, Progressable progress) throws IOException {
+        return at(path).append(path, bufferSize, progress);
+    }
+
+    @Override
+    public boolean mkdirs(Path path, FsPermission permission) throws IOException {
+        return at(path).mkdirs(path, permission);
+    }
+
+    @Override
+    public boolean delete(Path path, boolean recursive) throws IOException {
+        return at(path).delete(path, recursive);
+    }
+
+    @Override
+    public FSDataOutputStream create(Path path, FsPermission permission, EnumSet<CreateFlag> flags, int bufferSize,
+            short replication, long blockSize, Progressable progress, Options.ChecksumOpt checksum) throws IOException {
+        return at(path).create(path, permission, flags, bufferSize, replication, blockSize, progress, checksum);
+    }
+
+    @Override
+    public boolean mkdirs(Path path) throws IOException {
+        return at(path).mkdirs(path);
+    }
+
+    @Override
+    public boolean truncate(Path path, long length) throws IOException {
+        return at(path).truncate(path, length);
+    }
+
+    @Override
+    public void setPermission(Path path, FsPermission permission) throws IOException {
+        at(path).setPermission(path, permission);
+    }
+
+    @Override
+    public void setOwner(Path path, String user, String group) throws IOException {
+        at(path).setOwner(path, user, group);
+    }
+
+    @Override
+    public void setTimes(Path path, long mtimeMs, long atimeMs) throws IOException {
+        at(path).setTimes(path, mtimeMs, atimeMs);
+    }
+
+    @Override
+    public void copyFromLocalFile(boolean moves, Path source, Path path) throws IOException {
+        at(path).copyFromLocalFile(moves, source, path);
+    }
+
+    @Override
+    public void copyFromLocalFile(boolean moves, boolean overwrite, Path source, Path path) throws IOException {
+        at(path).copyFromLocalFile(moves, overwrite, source, path);
+    }
+
+    @Override
+    public void copyToLocalFile(boolean moves, Path path, Path target) throws IOException {
+        at(path).copyToLocalFile(moves, path, target);
+    }
+}

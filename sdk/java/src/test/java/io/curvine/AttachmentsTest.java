@@ -1,0 +1,141 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.curvine;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import java.io.IOException;
+import java.io.OutputStream;
+import java.net.URI;
+import java.nio.file.Files;
+
+import org.apache.hadoop.conf.ConfigRedactor;
+import org.apache.hadoop.fs.FSDataInputStream;
+import org.apache.hadoop.fs.FileContext;
+import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.LocatedFileStatus;
+import org.apache.hadoop.fs.Path;
+import org.apache.hadoop.fs.RawLocalFileSystem;
+import org.apache.hadoop.fs.RemoteIterator;
+import org.apache.hadoop.fs.Trash;
+import org.junit.After;
+import org.junit.Rule;
+import org.junit.Test;
+import org.junit.rules.TemporaryFolder;
+
+/** A local directory is the store, and Hadoop's local file system its usual connector. tests/sdk/unchanged.bats runs S3A. */
+public class AttachmentsTest extends InDirectory {
+    private static final byte[] DATA = noise(1 << 20);
+
+    @Rule
+    public final TemporaryFolder store = new TemporaryFolder();
+
+    private void attach(String mode) throws Exception {
+        Files.write(store.newFile("a").toPath(), DATA);
+        Files.write(store.newFile("b").toPath(), DATA);
+        Cluster.run("cv", "mount", "--mode", mode, "file://" + store.getRoot(), ":" + home + "/s");
+    }
+
+    @After
+    public void detach() throws Exception {
+        Cluster.run("cv", "umount", "-y", "--force", ":" + home + "/s");
+    }
+
+    private Path url(String name) {
+        return new Path("file://" + store.getRoot() + "/" + name);
+    }
+
+    /** Each time gets a session of its own, which knows the new attachment. */
+    private static CachedFileSystem cached(int fallbackMs) throws IOException {
+        return (CachedFileSystem) FileSystem.newInstance(URI.create("file:///"), Cluster.conf("fs.cv.fallback_after_ms", "" + fallbackMs,
+                "fs.file.impl", CachedFileSystem.class.getName(), "fs.cv.file.connector", RawLocalFileSystem.class.getName()));
+    }
+
+    @Test
+    public void aJobReadsFromTheCacheWhatItHasJustWritten() throws Exception {
+        attach("cache");
+        CachedFileSystem cached = cached(60_000);
+        assertThat(get(cached, url("a"))).isEqualTo(DATA);
+        for (int turn = 0; turn < 3; turn++) {
+            try (OutputStream out = cached.create(url("new"))) {
+                out.write(turn);
+            }
+            cached.rename(url("new"), url("a"));
+            try (FSDataInputStream in = cached.openFile(url("a")).build().get()) {
+                assertThat(in.read()).isEqualTo(turn);
+            }
+        }
+        assertThat(cached.getCounters()).containsEntry("read_bytes", DATA.length + 3L).containsEntry("fallbacks", 0L);
+    }
+
+    @Test
+    public void readsGoOnFromTheSameObjectWhileNoWorkerAnswers() throws Exception {
+        attach("cache");
+        CachedFileSystem cached = cached(1000);
+        while (cached.getCounters().get("read_bytes") == 0) {
+            get(cached, url("a"));
+        }
+        try (FSDataInputStream replaced = cached.open(url("a"))) {
+            Cluster.run("signal-daemon", "STOP", "cv-worker");
+            assertThat(get(cached, url("b"))).isEqualTo(DATA);
+            Files.write(store.getRoot().toPath().resolve("a"), noise(2 << 20));
+            assertThatThrownBy(replaced::read).hasMessageContaining("has changed since it was opened");
+        } finally {
+            Cluster.run("signal-daemon", "CONT", "cv-worker");
+        }
+        assertThat(cached.getCounters().get("fallbacks")).isPositive();
+        for (long before = cached.getCounters().get("read_bytes"); cached.getCounters().get("read_bytes") < before + DATA.length;) {
+            assertThat(get(cached, url("b"))).isEqualTo(DATA);
+        }
+    }
+
+    @Test
+    public void modeFsShowsWhatTheStoreLacks() throws Exception {
+        attach("fs");
+        Cluster.run("cv", "sync", "pause", ":" + home + "/s");
+        put("s/a", noise(7));
+        try (CachedFileSystem cached = cached(60_001)) {
+            cached.createFile(url("d/x")).recursive().build().close();
+            assertThat(cached.rename(url("d"), url("e"))).isTrue();
+            assertThat(cached.listFiles(url("e"), true).next().getPath().toString()).isEqualTo(url("e/x").toString());
+            assertThat(get(cached, url("a"))).isEqualTo(noise(7));
+            cached.getConf().set("fs.AbstractFileSystem.file.impl", CachedAbstractFileSystem.class.getName());
+            assertThat(FileContext.getFileContext(cached.getUri(), cached.getConf()).getFileStatus(url("a")).getLen()).isEqualTo(7);
+        }
+        assertThat(store.getRoot().list()).containsOnly("a", "b");
+    }
+
+    @Test
+    public void hadoopsTrashWorks() throws Exception {
+        attach("fs");
+        Trash trash = new Trash(fs, Cluster.conf("fs.trash.interval", "60"));
+        assertThat(trash.moveToTrash(at("s/a"))).isTrue();
+        Path kept = Path.mergePaths(trash.getCurrentTrashDir(at("s/a")), at("s/a"));
+        assertThat(get(fs, kept)).isEqualTo(DATA);
+        trash.expungeImmediately();
+        assertThat(fs.exists(kept)).isFalse();
+    }
+
+    @Test
+    public void aListingWithLocationsOpensNoFile() throws Exception {
+        attach("fs");
+        for (int i = 0; i < 30; i++) {
+            put("s/" + i, noise(10_000));
+        }
+        try (CurvineFileSystem apart = Cluster.connect("fs.cv.memory_bytes", "33m")) {
+            for (RemoteIterator<LocatedFileStatus> files = apart.listFiles(at("s"), true); files.hasNext();) {
+                assertThat(files.next().getBlockLocations()).hasSize(1);
+                fs.delete(at("s/b"), false);
+            }
+            assertThat(apart.getCounters().get("master_requests")).isLessThan(15);
+        }
+    }
+
+    @Test
+    public void aSecretIsRedactedAndAKeystoreMayLieInCurvine() throws Exception {
+        attach("fs");
+        assertThat(new ConfigRedactor(Cluster.conf()).redact("fs.cv.secret", "hush")).doesNotContain("hush");
+        assertThat(new Settings(Cluster.ROOT, Cluster.conf("fs.cv.secret", "hush")).key).isEqualTo("hush");
+        Cluster.connect("hadoop.security.credential.provider.path", "jceks://cv" + home + "/s/keys.jceks").close();
+    }
+}
