@@ -3,13 +3,16 @@
 import os
 import re
 import subprocess
+import sys
 from pathlib import Path
 
 from setuptools import Extension, setup
 from setuptools.command.build_ext import build_ext
 
 ROOT = Path(__file__).resolve().parents[2]
-LIBRARY = "build/lib/libcurvine.a"
+GIVEN = os.environ.get("CURVINE_LIB_DIR")  # with a libcurvine.a that is built already
+LIBRARY = f"{GIVEN or 'build/lib'}/libcurvine.a"
+STABLE_ABI = sys.version_info >= (3, 11)  # see native.c
 if not (ROOT / "src/client/curvine.h").exists():
     raise SystemExit("curvine: build this package inside a clone of Curvine: pip install ./sdk/python")
 
@@ -21,20 +24,21 @@ def field(file, pattern):
 class BuildWithLibrary(build_ext):
     def run(self):
         jobs = [] if "MAKELEVEL" in os.environ else [f"-j{len(os.sched_getaffinity(0))}"]
-        if subprocess.run(["make", "-C", ROOT, *jobs, LIBRARY]).returncode:
+        if not GIVEN and subprocess.run(["make", "-C", ROOT, *jobs, LIBRARY]).returncode:
             raise SystemExit(f"curvine: libcurvine did not build. To install what it needs: make -C {ROOT} deps")
         super().run()
+        self.copy_file("src/curvine-urls.pth", self.build_lib)
 
 
 setup(
     version=field("Makefile", r"^VERSION := (\S+)"),
     cmdclass={"build_ext": BuildWithLibrary},
-    options={"bdist_wheel": {"py_limited_api": "cp311"}},
+    options={"bdist_wheel": {"py_limited_api": "cp310"} if STABLE_ABI else {}},
     ext_modules=[
         Extension(
             "curvine._native",
             ["src/native.c"],
-            py_limited_api=True,
+            py_limited_api=STABLE_ABI,
             include_dirs=[str(ROOT / "src/client")],
             depends=[str(ROOT / LIBRARY)],
             extra_objects=[str(ROOT / LIBRARY)],

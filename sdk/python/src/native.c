@@ -7,10 +7,15 @@
  * References keep memory in place: a request in flight holds itself, its buffer, its queue and its file; a file holds its handle.
  * The interpreter lock guards all fields here.
  */
+#include <patchlevel.h>
+/* Of the stable ABI of 3.11 we use only buffers. Python 3.10 has the same ones, but its limited headers hide them. */
+#if PY_VERSION_HEX >= 0x030b0000
 #define Py_LIMITED_API 0x030b0000
+#endif
+#define PY_SSIZE_T_CLEAN
 #include <Python.h>
 
-#include <curvine.h>
+#include <curvine_urls.h>
 #include <errno.h>
 #include <stdbool.h>
 #include <stdlib.h>
@@ -61,7 +66,7 @@ struct request {
     struct curvine_request q;
 };
 
-static PyTypeObject *handle_type, *file_type, *queue_type, *request_type;
+static PyTypeObject *handle_type, *file_type, *queue_type, *request_type, *urls_type, *object_type;
 static struct curvine_queue *idle_queues[IDLE_QUEUES_MAX];
 static unsigned idle_count;
 
@@ -91,14 +96,17 @@ static PyObject *fail(int code)
 
 /* ---- Handle ---- */
 
+static bool parse_options(PyObject *args, struct curvine_options *o)
+{
+    return PyArg_ParseTuple(args, "zzIKKzz", &o->masters, &o->config, &o->timeout_ms, &o->memory_bytes, &o->features,
+                            &o->key, &o->key_file);
+}
+
 static PyObject *handle_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
 {
     struct curvine_options o = {0};
-    unsigned long long memory, features;
-    if (!PyArg_ParseTuple(args, "zzIKK", &o.masters, &o.config, &o.timeout_ms, &memory, &features))
+    if (!parse_options(args, &o))
         return NULL;
-    o.memory_bytes = memory;
-    o.features = features;
     struct handle *h = (struct handle *)PyType_GenericAlloc(type, 0);
     if (!h)
         return NULL;
@@ -222,22 +230,29 @@ static PyType_Slot file_slots[] = {{Py_tp_dealloc, file_free}, {Py_tp_methods, f
 
 /* ---- Request ---- */
 
-static int set_caller(struct request *r)
+/* Free ret->groups. */
+static int find_caller(struct curvine_caller *ret)
 {
     int n = getgroups(0, NULL);
     gid_t *groups = calloc((size_t)n + 1, sizeof(*groups));
     if (!groups)
         return -ENOMEM;
     n = getgroups(n + 1, groups);
-    r->caller = (struct curvine_caller){geteuid(), getegid(), (uint32_t)getpid(), (uint32_t)Py_MAX(n, 0), groups};
-    r->q.caller = &r->caller;
+    *ret = (struct curvine_caller){geteuid(), getegid(), (uint32_t)getpid(), (uint32_t)Py_MAX(n, 0), groups};
     return 0;
 }
 
+/* With CURVINE_WITH_TICKET, the buffer is the ticket. */
 static bool set_content(struct request *r, PyObject *buffer)
 {
     struct curvine_request *q = &r->q;
-    if (buffer) {
+    const bool is_ticket = buffer && q->op == CURVINE_GET && q->flags & CURVINE_WITH_TICKET;
+    if (is_ticket) {
+        if (PyObject_GetBuffer(buffer, &r->view, PyBUF_WRITABLE) < 0)
+            return false;
+        q->value = (struct curvine_text){r->view.buf, (uint32_t)r->view.len};
+    }
+    if (buffer && !is_ticket) {
         if (PyObject_GetBuffer(buffer, &r->view, q->op == CURVINE_WRITE ? PyBUF_SIMPLE : PyBUF_WRITABLE) < 0)
             return false;
         uint32_t n = (uint32_t)Py_MIN(r->view.len, INT32_MAX);
@@ -280,10 +295,11 @@ static PyObject *request_new(PyTypeObject *type, PyObject *args, PyObject *keywo
     q->path2 = r->path2 ? PyBytes_AsString(r->path2) : NULL;
     if (r->name)
         q->name = (struct curvine_text){PyBytes_AsString(r->name), (uint32_t)PyBytes_Size(r->name)};
-    if (q->op != CURVINE_READ && q->op != CURVINE_WRITE && set_caller(r) < 0) {
+    if (q->op != CURVINE_READ && q->op != CURVINE_WRITE && find_caller(&r->caller) < 0) {
         Py_DECREF(r);
         return PyErr_NoMemory();
     }
+    q->caller = r->caller.groups ? &r->caller : NULL;
     return &r->base;
 }
 
@@ -530,6 +546,113 @@ static PyMethodDef queue_methods[] = {
 static PyType_Slot queue_slots[] = {
     {Py_tp_new, queue_new}, {Py_tp_dealloc, queue_free}, {Py_tp_methods, queue_methods}, {0}};
 
+/* ---- Urls and Object. Their calls wait in the library, where no signal ends them. ---- */
+
+struct urls {
+    PyObject base;
+    struct curvine_urls *urls;
+};
+
+struct object {
+    PyObject base;
+    PyObject *urls;
+    Py_buffer ticket;
+    struct curvine_object *object;
+};
+
+static PyObject *urls_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
+{
+    struct curvine_options o = {0};
+    struct urls *u = parse_options(args, &o) ? (struct urls *)PyType_GenericAlloc(type, 0) : NULL;
+    int r = u ? curvine_urls_open(&o, sizeof(o), NULL, &u->urls) : 0;
+    if (r == 0)
+        return (PyObject *)u;
+    Py_DECREF(u);
+    return fail(r);
+}
+
+static void urls_free(struct urls *u)
+{
+    WITHOUT_LOCK(curvine_urls_close(u->urls));
+    object_free(u);
+}
+
+static PyObject *urls_route(PyObject *self, PyObject *args)
+{
+    struct curvine_place place;
+    const char *url;
+    int r;
+    if (!PyArg_ParseTuple(args, "s", &url))
+        return NULL;
+    WITHOUT_LOCK(r = curvine_urls_route(((struct urls *)self)->urls, url, &place));
+    return r < 0 ? fail(r) : Py_BuildValue("is", r, r == CURVINE_ROUTE_STORE ? "" : place.path);
+}
+
+static PyObject *urls_open(PyObject *self, PyObject *args)
+{
+    struct curvine_identity id;
+    struct curvine_caller caller = {0};
+    const char *path;
+    struct object *o = (struct object *)PyType_GenericAlloc(object_type, 0);
+    if (!o)
+        return NULL;
+    o->urls = Py_NewRef(self);
+    if (!PyArg_ParseTuple(args, "ssKK|w*", &path, &id.tags, &id.size, &id.mtime_ns, &o->ticket)) {
+        Py_DECREF(o);
+        return NULL;
+    }
+    id.ticket = o->ticket.len == sizeof(*id.ticket) ? o->ticket.buf : NULL;
+    int r = find_caller(&caller) ?: curvine_object_open(((struct urls *)self)->urls, &caller, path, &id, &o->object);
+    free((void *)caller.groups);
+    if (r == 0)
+        return &o->base;
+    Py_DECREF(o);
+    return fail(r);
+}
+
+static PyObject *urls_counters(PyObject *self, PyObject *unused)
+{
+    struct curvine_url_counters c;
+    int r;
+    WITHOUT_LOCK(r = curvine_urls_get_counters(((struct urls *)self)->urls, &c, sizeof(c)));
+    return r < 0 ? fail(r)
+                 : Py_BuildValue("KKKKK", c.read_bytes, c.missed_bytes, c.master_requests, c.fallbacks, c.mismatches);
+}
+
+static void object_close(struct object *o)
+{
+    curvine_object_close(o->object);
+    PyBuffer_Release(&o->ticket);
+    Py_DECREF(o->urls);
+    object_free(o);
+}
+
+/* The range lies within the object. */
+static PyObject *object_read(PyObject *self, PyObject *args)
+{
+    unsigned long long offset;
+    Py_ssize_t n;
+    int64_t got;
+    PyObject *bytes = PyArg_ParseTuple(args, "Kn", &offset, &n) ? PyBytes_FromStringAndSize(NULL, n) : NULL;
+    if (!bytes)
+        return NULL;
+    char *p = PyBytes_AsString(bytes);
+    WITHOUT_LOCK(got = curvine_object_pread(((struct object *)self)->object, p, (size_t)n, offset));
+    if (got == n)
+        return bytes;
+    Py_DECREF(bytes);
+    return got == -EREMOTE ? Py_NewRef(Py_None) : fail(got < 0 ? (int)got : -EINVAL);
+}
+
+static PyMethodDef urls_methods[] = {{"route", urls_route, METH_VARARGS},
+                                     {"open", urls_open, METH_VARARGS},
+                                     {"counters", urls_counters, METH_NOARGS},
+                                     {0}};
+static PyType_Slot urls_slots[] = {
+    {Py_tp_new, urls_new}, {Py_tp_dealloc, urls_free}, {Py_tp_methods, urls_methods}, {0}};
+static PyMethodDef object_methods[] = {{"read", object_read, METH_VARARGS}, {0}};
+static PyType_Slot object_slots[] = {{Py_tp_dealloc, object_close}, {Py_tp_methods, object_methods}, {0}};
+
 /* ---- the module ---- */
 
 static struct {
@@ -538,6 +661,9 @@ static struct {
 } types[] = {
     {&handle_type, {"curvine._native.Handle", sizeof(struct handle), 0, 0, handle_slots}},
     {&file_type, {"curvine._native.File", sizeof(struct file), 0, Py_TPFLAGS_DISALLOW_INSTANTIATION, file_slots}},
+    {&urls_type, {"curvine._native.Urls", sizeof(struct urls), 0, 0, urls_slots}},
+    {&object_type,
+     {"curvine._native.Object", sizeof(struct object), 0, Py_TPFLAGS_DISALLOW_INSTANTIATION, object_slots}},
     {&queue_type, {"curvine._native.Queue", sizeof(struct queue), 0, 0, queue_slots}},
     {&request_type, {"curvine._native.Request", sizeof(struct request), 0, 0, request_slots}},
 };
@@ -552,7 +678,8 @@ static const struct {
     {NAMED(READ)},        {NAMED(WRITE)},     {NAMED(FSYNC)},        {NAMED(GET)},          {NAMED(PUBLISH)},
     {NAMED(KEEP_RIGHTS)}, {NAMED(PREFIXES)},  {NAMED(FOLLOW)},       {NAMED(PARENTS)},      {NAMED(UNNAMED)},
     {NAMED(ALWAYS)},      {NAMED(IF_ABSENT)}, {NAMED(SET_SIZE)},     {NAMED(CACHE_NAMES)},  {NAMED(GATHER_WRITES)},
-    {NAMED(NO_TRASH)},    {NAMED(ONE_STATE)}, {NAMED(REMOVE_BELOW)}, {NAMED(REMOVE_CHECK)},
+    {NAMED(NO_TRASH)},    {NAMED(ONE_STATE)}, {NAMED(REMOVE_BELOW)}, {NAMED(REMOVE_CHECK)}, {NAMED(WITH_TICKET)},
+    {NAMED(KEEP_SMALL)},
 };
 
 static PyModuleDef definition = {PyModuleDef_HEAD_INIT, .m_name = "curvine._native", .m_size = -1};

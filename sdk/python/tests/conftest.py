@@ -57,6 +57,7 @@ class Bucket:
         self.url, self.directory = f"s3://{self.name}", top / self.name
         self.params = {"endpoint": endpoint, "region": "r", "access_key": "access", "secret_key": "secret"}
         self.environment = dict(zip(["AWS_ENDPOINT_URL", "AWS_REGION", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"], self.params.values()))
+        self.options = {"endpoint_url": endpoint, "key": "access", "secret": "secret", "client_kwargs": {"region_name": "r"}}  # of s3fs
         self.directory.mkdir()
 
     def put(self, key, data):
@@ -85,7 +86,8 @@ def s3_server(tmp_path_factory):
 
 
 @pytest.fixture
-def bucket(s3_server):
+def bucket(s3_server, monkeypatch, tmp_path_factory):
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path_factory.mktemp("cache")))  # for the saved attachments
     return Bucket(*s3_server)
 
 
@@ -109,6 +111,7 @@ def cluster():
     cluster = Cluster(f"{top}/c")
     os.environ["PATH"] = f"{BIN}:{os.environ['PATH']}"
     os.environ.pop("CURVINE_MASTERS", None)
+    os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
     os.environ["CURVINE_CONFIG"] = f"{cluster.directory}/curvine.yaml"
     try:
         cluster.cv("local", "up", "--masters", "3", "--capacity", "1GiB")

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 import asyncio
 import errno
+import os
 import random
 import subprocess
 import sys
@@ -142,3 +143,31 @@ def test_asynchronous(home, tmp_path):
         with pytest.raises(FileNotFoundError):
             await fs._info(home)
     asyncio.run(main())
+
+
+@pytest.mark.parametrize("cache_names", [False, True])
+def test_a_small_file_comes_from_memory_until_it_changes(home, cache_names):
+    client, path, data = curvine.Client(cache_names=cache_names, memory_bytes=1 << 20), f"{home}/a", bytearray(60_000)
+    fs = fsspec.filesystem("cv", client=client)
+
+    def fetched():
+        before = fs.counters()
+        assert fs.cat_file(path) == data and fs.cat_file(path, 1, 9) == data[1:9]
+        return fs.counters().since(before).network_bytes
+
+    fsspec.filesystem("cv").pipe({f"{home}/{name}": data for name in "abcdefghijk"})
+    assert fetched() and fetched() and not fetched()
+    for name in "bcdefghijk" * 2:
+        fs.cat_file(f"{home}/{name}")
+    assert fetched() and not fetched()
+    for writer in None, client:
+        with curvine.open(path, "r+b", 0, client=writer) as file:
+            for at in 0, 5, len(data):
+                data[at:at + 2] = os.urandom(2)
+                file.seek(at)
+                file.write(data[at:at + 2])
+                if not writer:
+                    file.fsync()
+                fetched()
+        fetched()
+    client.close()

@@ -4,9 +4,11 @@ import itertools
 from collections import Counter
 
 import pytest
+import s3fs
 
 import curvine
 from curvine import _samples
+from curvine._url_samples import Objects
 
 
 @pytest.mark.parametrize("remainder", ["pad", "drop", "keep"])
@@ -57,3 +59,34 @@ def test_files_that_changed_since_the_listing(home, cvfs):
         list(files.read(client, [1, 0, 2], 4))
     with pytest.raises(FileNotFoundError, match=r"no file below .* matches \*.jpg"):
         _samples.Files(client, home, "*.jpg")
+
+
+@pytest.mark.parametrize("source, mode", [("directory", "cache"), ("list", "fs"), ("url", "cache"), ("url", "fs")])
+def test_a_warm_sample_asks_the_master_nothing(bucket, cluster, home, source, mode):
+    contents = [bytes([i]) * (1 + i * 2000) for i in range(100)]
+    store = s3fs.S3FileSystem(**bucket.options)
+    store.pipe({f"{bucket.name}/{i:02}": data for i, data in enumerate(contents)})
+    curvine.attach(bucket.url, f"{home}/b", mode=mode, params=bucket.params)
+    first, other = (curvine.Client(fallback_after=60) for _ in range(2))
+    paths = f"{home}/b" if source == "directory" else [f"{home}/b/{i:02}" for i in range(100)]
+    files = Objects(first, bucket.url, "*", bucket.options) if source == "url" else _samples.Files(first, paths, "*")
+    tickets = memoryview(bytearray(100 * _samples.TICKET_BYTES))
+
+    def epoch(client):
+        return [sample.data for sample in files.read(client, range(100), 8, tickets)]
+
+    assert epoch(first) == epoch(other) == contents
+    assert first.counters().master_requests >= 200 and other.counters().master_requests < 30  # those of a new session
+    tickets[8] ^= 1
+    contents[1] = b"new"
+    if mode == "fs":
+        with curvine.open(f"{home}/b/01", "wb") as file:
+            file.write(b"new")
+        cluster.cv("sync", "flush", f":{home}/b")
+    else:
+        store.pipe(f"{bucket.name}/01", b"new")
+    cluster.cv("free", "-r", f":{home}/b")
+    other.close()
+    assert epoch(other) == contents
+    first.close()
+    other.close()

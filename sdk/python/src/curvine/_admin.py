@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from . import _client
 from ._client import Client
-from ._operations import absolute
+from ._operations import absolute, is_url_of_store
 
 ERRORS: dict[int, type[Exception]] = {2: ValueError, 4: ConnectionError}  # by the exit status of cv
 
@@ -21,11 +21,20 @@ class CacheShare(NamedTuple):
 
 
 def _cv(client: Client | None, *words: str) -> subprocess.CompletedProcess[str]:
-    masters, config, *_ = (client or _client.default)._settings
+    settings = (client or _client.default)._settings
+    masters, config, environment = settings.masters, settings.config, dict(os.environ)
+    if settings.key or settings.key_file:
+        environment = {name: value for name, value in environment.items() if name not in ("CURVINE_KEY", "CURVINE_KEY_FILE")}
+        environment |= {"CURVINE_KEY": settings.key} if settings.key else {"CURVINE_KEY_FILE": str(settings.key_file)}
     if not masters and not config:
         masters = os.environ.get("CURVINE_MASTERS")
     cluster = ["--cluster", masters] if masters else ["--config", config] if config else []
-    return subprocess.run(["cv", "--json", *cluster, *words], stdin=subprocess.DEVNULL, capture_output=True, text=True, errors="replace")
+    return subprocess.run(["cv", "--json", *cluster, *words], stdin=subprocess.DEVNULL, capture_output=True, text=True, errors="replace",
+                          env=environment)
+
+
+def _place(path: str) -> str:
+    return path if is_url_of_store(path) else ":" + absolute(path)
 
 
 def _check(done: subprocess.CompletedProcess[str]) -> None:
@@ -50,12 +59,12 @@ def attach(url: str, path: str, *, mode: str = "cache", rw: bool = False, params
 
 def load(path: str, *, client: Client | None = None) -> None:
     """Fetch a file, or all below a directory, into the cache, and wait for it."""
-    _check(_cv(client, "load", "-r", ":" + absolute(path)))
+    _check(_cv(client, "load", "-r", _place(path)))
 
 
 def cache_share(path: str, *, client: Client | None = None) -> CacheShare:
     """How much of a file, or of all below a directory, is in the cache."""
-    done = _cv(client, "load", "-r", "--check", ":" + absolute(path))
+    done = _cv(client, "load", "-r", "--check", _place(path))
     _check(done)
     row = json.loads(done.stdout)[0]
     return CacheShare(row["files"], row["bytes"], row["cached"])

@@ -30,43 +30,88 @@ class Counters(NamedTuple):
         return Counters(*(now - then for now, then in zip(self, earlier)))
 
 
+class UrlCounters(NamedTuple):
+    """What one client has read in this process by the URLs of stores."""
+
+    read_bytes: int = 0  # from the cache
+    missed_bytes: int = 0
+    master_requests: int = 0
+    fallbacks: int = 0  # calls that went to the store because the cluster failed
+    mismatches: int = 0  # objects that the cluster does not see as the connector does
+
+
+class Settings(NamedTuple):
+    masters: str | None
+    config: str | None
+    timeout: float
+    memory_bytes: int
+    cache_names: bool
+    key: str | None
+    key_file: str | None
+    fallback_after: float
+
+    def __repr__(self) -> str:
+        return f"Settings(masters={self.masters!r}, config={self.config!r}, ...)"
+
+    def of_library(self, timeout: float) -> tuple[str | None, str | None, int, int, int, str | None, str | None]:
+        features = native.GATHER_WRITES | (native.CACHE_NAMES if self.cache_names else 0)
+        return self.masters, self.config, round(timeout * 1000), self.memory_bytes, features, self.key, self.key_file
+
+
 class Client:
     """Connects at its first use in each process. Threads may share it. A pickle holds only its settings.
 
     Without masters and config it finds the cluster as cv does. timeout is the deadline of each request, in seconds.
+    key (ID:SECRET) or key_file replace the key that cv finds. A read by a store's URL goes to the store after fallback_after seconds.
     """
 
     _session: Future[native.Handle] | None
+    _url_handle: native.Urls | None
 
     def __init__(self, masters: str | None = None, config: str | os.PathLike[str] | None = None, timeout: float = 30,
-                 memory_bytes: int = 128 << 20, cache_names: bool = False) -> None:
-        if not 0.001 <= timeout <= 1_000_000:
-            raise ValueError(f"timeout must be between 0.001 and 1000000 seconds, not {timeout}")
+                 memory_bytes: int = 128 << 20, cache_names: bool = False, key: str | None = None,
+                 key_file: str | os.PathLike[str] | None = None, fallback_after: float = 1.8) -> None:
+        for name, seconds in ("timeout", timeout), ("fallback_after", fallback_after):
+            if not 0.001 <= seconds <= 1_000_000:
+                raise ValueError(f"{name} must be between 0.001 and 1000000 seconds, not {seconds}")
+        if "" in (key, key_file) or None not in (key, key_file):
+            raise ValueError("give either key or key_file, and not an empty one")
         if not 0 < memory_bytes < 1 << 63:
             raise ValueError(f"memory_bytes must be a positive number of bytes, not {memory_bytes}")
-        self._settings = (masters, None if config is None else os.path.abspath(config), timeout, memory_bytes, cache_names)
+        self._settings = Settings(masters, None if config is None else os.path.abspath(config), timeout, memory_bytes, cache_names,
+                                  key, None if key_file is None else os.path.abspath(key_file), fallback_after)
         self._forget()
         _clients.add(self)
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return Client, self._settings
+        return Client, tuple(self._settings)
 
     def counters(self) -> Counters:
         session = self._session
-        if session is None or not session.done() or session.exception():
-            return Counters()
-        return Counters(*session.result().counters())
+        own = Counters(*session.result().counters()) if session and session.done() and not session.exception() else Counters()
+        urls = self.url_counters()
+        return own._replace(read_bytes=own.read_bytes + urls.read_bytes, missed_bytes=own.missed_bytes + urls.missed_bytes,
+                            master_requests=own.master_requests + urls.master_requests, errors=own.errors + urls.fallbacks)
+
+    def url_counters(self) -> UrlCounters:
+        urls = self._url_handle
+        return UrlCounters(*urls.counters()) if urls else UrlCounters()
 
     def close(self) -> None:
         """End the session as soon as its files are closed. A later use opens a new one."""
-        self._session = None
+        self._session = self._url_handle = None
 
     def _forget(self) -> None:
         self._lock = threading.RLock()
-        self._session = None
+        self._session = self._url_handle = None
 
     def _handle(self) -> native.Handle:
         return self._connect().result()
+
+    def _urls(self) -> native.Urls:
+        with self._lock:
+            self._url_handle = urls = self._url_handle or native.Urls(*self._settings.of_library(self._settings.fallback_after))
+            return urls
 
     def _connect(self) -> Future[native.Handle]:
         """Nothing can interrupt curvine_open(), so a thread of its own waits for it."""
@@ -80,10 +125,9 @@ class Client:
             return session
 
     def _open(self, session: Future[native.Handle]) -> None:
-        masters, config, timeout, memory_bytes, cache_names = self._settings
-        features = native.GATHER_WRITES | (native.CACHE_NAMES if cache_names else 0)
+        masters, config, timeout, *_ = self._settings
         try:
-            session.set_result(native.Handle(masters, config, round(timeout * 1000), memory_bytes, features))
+            session.set_result(native.Handle(*self._settings.of_library(timeout)))
         except OSError as error:
             where = masters or config or os.environ.get("CURVINE_MASTERS") or "the cluster that cv uses (see: cv cluster status)"
             session.set_exception(type(error)(error.errno, f"connect to {where}: {error.strerror}"))

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-from typing import Self
-
 from _typeshed import ReadableBuffer, WriteableBuffer
+from typing_extensions import Self
 
 _Attr = tuple[int, int, int, int, int, int, int, int]
 
@@ -35,9 +34,12 @@ IF_ABSENT: int
 SET_SIZE: int
 CACHE_NAMES: int
 GATHER_WRITES: int
+KEEP_SMALL: int
+WITH_TICKET: int
 
 class Handle:
-    def __new__(cls, masters: str | None, config: str | None, timeout_ms: int, memory_bytes: int, features: int, /) -> Self: ...
+    def __new__(cls, masters: str | None, config: str | None, timeout_ms: int, memory_bytes: int, features: int, key: str | None,
+                key_file: str | None, /) -> Self: ...
     def counters(self) -> tuple[int, int, int, int, int, int, int, int]: ...
 
 class File:
@@ -65,3 +67,13 @@ class Queue:
     def fileno(self) -> int: ...
     def submit(self, request: Request, /) -> None: ...
     def take(self, wait: bool, /) -> list[Request]: ...
+
+class Object:
+    def read(self, offset: int, length: int, /) -> bytes | None: ...
+
+class Urls:
+    def __new__(cls, masters: str | None, config: str | None, timeout_ms: int, memory_bytes: int, features: int, key: str | None,
+                key_file: str | None, /) -> Self: ...
+    def route(self, url: str, /) -> tuple[int, str]: ...
+    def open(self, path: str, tags: str, size: int, mtime_ns: int, ticket: WriteableBuffer = ..., /) -> Object: ...
+    def counters(self) -> tuple[int, int, int, int, int]: ...

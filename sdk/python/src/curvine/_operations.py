@@ -14,6 +14,7 @@ T = TypeVar("T")
 Info = dict[str, Any]
 PROTOCOLS = ("curvine", "cv")
 CHUNK = 16 << 20  # the most that one request moves: each has its own deadline
+TICKET_MAX = 256 << 20  # but a ticket serves only one request
 SMALL = 64 << 10  # a whole file up to this size takes one request
 
 
@@ -26,6 +27,11 @@ class Attr(NamedTuple):
     version: int
     mtime_ns: int
     btime_ns: int
+
+
+def is_url_of_store(path: str | bytes | os.PathLike[str]) -> bool:
+    scheme, found, _ = os.fsdecode(path).partition("://")
+    return bool(found) and scheme.isalnum() and scheme not in PROTOCOLS
 
 
 def absolute(path: str | bytes | os.PathLike[str]) -> str:
@@ -265,7 +271,8 @@ def _write(handle: Handle, file: File, offset: int, data: bytes | memoryview) ->
     return offset
 
 
-def cat(handle: Handle, path: str, start: int | None, end: int | None, expected: int = SMALL) -> Operation[bytes]:
+def cat(handle: Handle, path: str, start: int | None, end: int | None, expected: int = SMALL,
+        ticket: memoryview | None = None) -> Operation[bytes]:
     """start and end count as in a slice. Without end, up to the expected number of bytes take one request."""
     def read_range(file: File) -> Operation[bytes]:
         parts: list[bytes] = []
@@ -275,11 +282,15 @@ def cat(handle: Handle, path: str, start: int | None, end: int | None, expected:
 
     offset = start or 0
     length = max(expected, 1) if end is None else end - offset
-    if 0 <= offset < 1 << 62 and 0 < length <= CHUNK:
-        request = yield from ask(Request(handle, native.GET, path, offset=offset, length=length))
+    if 0 <= offset < 1 << 62 and 0 < length <= (TICKET_MAX if ticket else CHUNK):
+        request = (Request(handle, native.GET, path, offset=offset, length=length, flags=native.WITH_TICKET, buffer=ticket) if ticket else
+                   Request(handle, native.GET, path, offset=offset, length=length, flags=native.KEEP_SMALL))
+        yield request
         data = request.data()
         if end is not None or len(data) < length or Attr(*request.attr()).size == offset + length:
             return data
+        if ticket and expected == SMALL and Attr(*request.attr()).size > SMALL:
+            return (yield from cat(handle, path, start, end, Attr(*request.attr()).size, ticket))
     return (yield from _reading(handle, path, read_range))
 
 

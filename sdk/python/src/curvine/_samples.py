@@ -1,18 +1,21 @@
 # SPDX-License-Identifier: Apache-2.0
 """The files of a dataset: which there are, whose they are, and reading them ahead. It needs no PyTorch."""
 import os
+import tarfile
 from array import array
 from collections.abc import Generator, Iterable, Iterator, Sequence
 from contextlib import closing
 from fnmatch import fnmatchcase
-from typing import Literal, NamedTuple
+from typing import Any, Literal, NamedTuple
 
-from . import _operations as operations
+from . import _file, _operations as operations
 from ._client import Client
 from ._drive import in_order, wait
 
 Remainder = Literal["pad", "drop", "keep"]
 AHEAD_BYTES = 8 << 20
+TICKET_BYTES = 48  # of a struct curvine_ticket
+NO_TICKETS = memoryview(bytearray())
 
 
 class Sample(NamedTuple):
@@ -20,11 +23,31 @@ class Sample(NamedTuple):
     data: bytes
 
 
-class Files:
-    """Paths and sizes in three arrays. Forked processes share their pages, which the reference counts of a list would dirty."""
+def ticket_at(tickets: memoryview, index: int) -> memoryview:
+    return tickets[index * TICKET_BYTES:(index + 1) * TICKET_BYTES]
 
+
+class Texts:
+    """A list in two arrays. Forked processes share their pages, which the reference counts of a list would dirty."""
+
+    def __init__(self) -> None:
+        self.letters, self.ends = bytearray(), array("Q")
+
+    def append(self, text: str) -> None:
+        self.letters += os.fsencode(text)
+        self.ends.append(len(self.letters))
+
+    def __len__(self) -> int:
+        return len(self.ends)
+
+    def __getitem__(self, index: int) -> str:
+        index = range(len(self))[index]
+        return os.fsdecode(bytes(self.letters[self.ends[index - 1] if index else 0:self.ends[index]]))
+
+
+class Files:
     def __init__(self, client: Client, source: str | os.PathLike[str] | Iterable[str], pattern: str) -> None:
-        self.names, self.ends, self.sizes = bytearray(), array("Q"), array("Q")
+        self.names, self.sizes, self.largest = Texts(), array("Q"), 0
         if isinstance(source, (str, os.PathLike)):
             def add_if_matching(path: str, size: int) -> None:
                 if fnmatchcase(os.path.basename(path), pattern):
@@ -32,35 +55,48 @@ class Files:
 
             top = operations.absolute(source)
             wait(operations.files_below(client._handle(), top, add_if_matching))
-            if not self.ends:
+            if not self.sizes:
                 raise FileNotFoundError(f"no file below {top} matches {pattern}")
         else:
             for path in source:
                 self.add(operations.absolute(path), operations.SMALL)
-        self.largest = max(self.sizes, default=0)
 
     def add(self, path: str, size: int) -> None:
-        self.names += os.fsencode(path)
-        self.ends.append(len(self.names))
+        self.names.append(path)
         self.sizes.append(size)
+        self.largest = max(self.largest, size)
 
     def __len__(self) -> int:
-        return len(self.ends)
+        return len(self.sizes)
 
     def path(self, index: int) -> str:
-        index = range(len(self))[index]
-        return os.fsdecode(bytes(self.names[self.ends[index - 1] if index else 0:self.ends[index]]))
+        return self.names[index]
 
-    def read(self, client: Client, indexes: Sequence[int], ahead: int) -> Generator[Sample, None, None]:
-        """In order. At most ahead files are on their way, and fewer if they are large."""
+    def open(self, client: Client, index: int) -> Any:
+        return _file.open(self.path(index), "rb", client=client, one_state=True)
+
+    def width(self, ahead: int) -> int:
+        """At most ahead files are on their way, and fewer if they are large."""
+        return max(min(ahead, AHEAD_BYTES // max(self.largest, 1)), min(ahead, 2))
+
+    def read(self, client: Client, indexes: Sequence[int], ahead: int, tickets: memoryview = NO_TICKETS) -> Generator[Sample, None, None]:
+        """In order. tickets has room for one for each file, and spares later reads the master."""
         handle = client._handle()
-        width = max(min(ahead, AHEAD_BYTES // max(self.largest, 1)), min(ahead, 2))
-        reads = (operations.cat(handle, self.path(i), None, None, self.sizes[i]) for i in indexes)
-        with closing(in_order(reads, width)) as results:
+        reads = (operations.cat(handle, self.path(i), None, None, self.sizes[i], ticket_at(tickets, i)) for i in indexes)
+        with closing(in_order(reads, self.width(ahead))) as results:
             for index, data in zip(indexes, results):
                 if isinstance(data, Exception):
                     raise data
                 yield Sample(self.path(index), data)
+
+
+def untar(file: Any) -> Iterator[Sample]:
+    """The files of a tar archive, which may be compressed, in one pass."""
+    with tarfile.open(fileobj=file, mode="r|*") as archive:
+        while member := archive.next():
+            if member.isfile() and (content := archive.extractfile(member)):
+                yield Sample(member.name, content.read())
+            archive.members.clear()  # type: ignore[attr-defined]
 
 
 def count_for_rank(total: int, rank: int, world_size: int, remainder: Remainder) -> int:

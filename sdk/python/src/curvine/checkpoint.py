@@ -69,9 +69,12 @@ class Writer(FileSystemWriter):  # type: ignore[misc]
         self._earlier: list[str] = []
 
     def prepare_global_plan(self, plans: list[Any]) -> Any:
-        mine = "__" if self.use_collectives else f"__{self.rank}_"
+        collective = getattr(self, "use_collectives", True)  # older versions of PyTorch know no other way
+        mine = "__" if collective else f"__{self.rank}_"
         names = wait(operations.ls(self.fs.client._handle(), self.path, detail=False))
         self._earlier = [name for name in names if os.path.basename(name).startswith(mine) and name.endswith(".distcp")]
+        if not collective:  # load() would prefer the metadata of a collective save, whose files go
+            self._earlier.insert(0, f"{self.path}/.metadata")
         return super().prepare_global_plan(plans)
 
     def write_data(self, plan: Any, planner: Any) -> Any:

@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from datetime import datetime, timezone
 from glob import has_magic
 from typing import Any
+from warnings import warn
 
 from fsspec.asyn import AsyncFileSystem, get_loop
 from fsspec.callbacks import DEFAULT_CALLBACK
@@ -21,7 +22,8 @@ from ._native import Handle
 from ._operations import Info
 
 BATCH_SIZE = 64
-SETTINGS = ("masters", "config", "timeout", "memory_bytes", "cache_names")
+SETTINGS = _client.Settings._fields
+OPTIONS_OF_FSSPEC = ("loop", "use_listings_cache", "listings_expiry_time", "max_paths")
 
 
 def _raise_unless_missing(error: OSError) -> None:
@@ -76,6 +78,12 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
     def __init__(self, config_path: str | None = None, write_chunk_size: int | None = None, write_chunk_num: int | None = None, *,
                  client: Client | None = None, asynchronous: bool = False, batch_size: int | None = None, **options: Any) -> None:
         settings = {name: options.pop(name) for name in SETTINGS if name in options}
+        if not options.pop("auto_mkdir", True):
+            raise ValueError("auto_mkdir cannot be turned off: writing makes missing directories")
+        if unknown := sorted(options.keys() - set(OPTIONS_OF_FSSPEC)):
+            raise TypeError(f"cv:// has no option {', '.join(unknown)}: it has client, batch_size, {', '.join(SETTINGS)}")
+        if (write_chunk_size, write_chunk_num) != (None, None):
+            warn("write_chunk_size and write_chunk_num have no effect: memory_bytes limits writes", stacklevel=3)
         if config_path is not None:
             settings["config"] = config_path
         if client and settings:
@@ -144,7 +152,7 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
         return super().walk(path, maxdepth, topdown, on_error, **kwargs)
 
     def _walk(self, path: str, maxdepth: int | None = None, topdown: bool = True, on_error: Any = _raise_unless_missing, **kwargs: Any) -> Any:
-        return super()._walk(path, maxdepth, topdown, on_error, **kwargs)
+        return super()._walk(path, maxdepth, topdown=topdown, on_error=on_error, **kwargs)
 
     def created(self, path: str) -> datetime:
         return datetime.fromtimestamp(self.info(path)["created"], timezone.utc)
@@ -220,6 +228,8 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
     # ---- content
 
     def _open(self, path: str, mode: str = "rb", block_size: int | None = None, autocommit: bool = True, **kwargs: Any) -> Any:
+        if misplaced := sorted(kwargs.keys() & {"client", *SETTINGS}):
+            raise TypeError(f"{', '.join(misplaced)}: give that to the file system, not to open()")
         if not autocommit and "r" not in mode:
             return _TransactionFile(path, mode, client=self.client, publish=True, parents=True)
         if "x" in mode or ("w" in mode and wait(operations.kind(*self._at(path), follow=False)) != "link"):

@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+import inspect
 import os
 import signal
 
@@ -96,3 +97,21 @@ def test_two_ranks_write_what_one_reads(home, cvfs, tmp_path):
     dcp.load(into, storage_reader=Reader(home))
     assert into["w"].equal(torch.arange(100_000.0) * 2)
     assert len(cvfs.ls(home)) == 3
+
+
+@pytest.mark.skipif("use_collectives" not in inspect.signature(dcp.save).parameters, reason="this PyTorch has no such save")
+def test_saves_with_and_without_collectives_replace_each_other(home):
+    for value, collective in enumerate([True, False, True]):
+        dcp.save(state(value), storage_writer=Writer(home), use_collectives=collective)
+        assert loaded(Reader(home)) == [value]
+
+
+def test_torch_save_and_load_take_the_url_of_a_bucket(home, bucket):
+    curvine.attach(bucket.url, f"{home}/b", params=bucket.params)
+    url, options = f"{bucket.url}/model.pt", {"client": curvine.Client(fallback_after=60), "storage_options": bucket.options}
+    curvine.torch.save(state(1), url, **options)
+    with pytest.raises(Exception, match="pickle|local"):
+        curvine.torch.save({**state(2), "bad": lambda: 0}, url, **options)
+    assert curvine.torch.load(url, **options)["d"].unique().tolist() == [1]
+    assert options["client"].url_counters().read_bytes > 4_000_000
+    options["client"].close()

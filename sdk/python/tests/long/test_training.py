@@ -1,18 +1,24 @@
 # SPDX-License-Identifier: Apache-2.0
+import io
+import itertools
 import operator
 import os
 import random
 import re
 import subprocess
 import sys
+import tarfile
+import tracemalloc
 from pathlib import Path
 
 import pytest
+import s3fs
 import torch
 from torch.utils.data import DataLoader, DistributedSampler
+from torchdata.stateful_dataloader import StatefulDataLoader
 
 import curvine
-from curvine.torch import IterableDataset, MapDataset
+from curvine.torch import IterableDataset, MapDataset, untar
 
 COUNT = 101
 data_of = operator.attrgetter("data")
@@ -72,6 +78,73 @@ def test_leader_killed_in_an_epoch(cluster, home, samples):
     cluster.kill_leader()
     assert sorted([*first, *epoch(batches)]) == samples
     cluster.cv("local", "up")
+
+
+def test_the_whole_cluster_stops_in_an_epoch(cluster, home, bucket):
+    contents = [b"%04d" % i * 1500 for i in range(COUNT)]
+    s3fs.S3FileSystem(**bucket.options).pipe({f"{bucket.name}/{i:04}": data for i, data in enumerate(contents)})
+    curvine.attach(bucket.url, f"{home}/b", params=bucket.params)
+    dataset = IterableDataset(bucket.url, data_of, ahead=2, shuffle=True, storage_options=bucket.options)
+    loader = DataLoader(dataset, batch_size=4, num_workers=2)
+    batches = iter(loader)
+    first = next(batches)
+    cluster.cv("local", "down", "--force")
+    try:
+        assert sorted([*first, *epoch(batches)]) == contents
+        assert sorted(epoch(loader)) == contents  # with processes that have never reached the cluster
+    finally:
+        cluster.cv("local", "up")
+    assert dataset.counters().read_bytes > 0 and dataset.counters().errors > 0
+
+
+@pytest.mark.parametrize("recheck", [False, True])
+def test_new_loader_processes_ask_the_master_nothing_for_warm_samples(home, bucket, recheck):
+    for i in range(300):
+        bucket.put(str(i), bytes(5000))
+    curvine.attach(bucket.url, f"{home}/b", params=bucket.params)
+    dataset = MapDataset(f"{home}/b", data_of, recheck=recheck)
+    loader = DataLoader(dataset, batch_size=10, shuffle=True, num_workers=2)
+    epoch(loader)
+    before = dataset.counters()
+    assert epoch(loader) == [bytes(5000)] * 300
+    assert (dataset.counters().since(before).master_requests > 30) == recheck
+
+
+def write_shard(path, contents):
+    with curvine.open(path, "wb", parents=True) as file, tarfile.open(fileobj=file, mode="w") as archive:
+        for number, data in enumerate(contents):
+            member = tarfile.TarInfo(str(number))
+            member.size = len(data)
+            archive.addfile(member, io.BytesIO(data))
+
+
+@pytest.mark.parametrize("workers", [0, 2])
+@pytest.mark.parametrize("unpack", [None, untar])
+def test_an_epoch_resumes(home, samples, workers, unpack):
+    for shard in range(4):
+        write_shard(f"{home}/{shard}.tar", samples[shard::4])
+
+    def loader(seed=0):
+        dataset = IterableDataset(home, data_of, pattern="*.tar" if unpack else "????", shuffle=True, seed=seed, unpack=unpack)
+        dataset.set_epoch(3)
+        return StatefulDataLoader(dataset, batch_size=4, num_workers=workers)
+
+    first, second = loader(), loader()
+    begun = epoch(itertools.islice(first, 15))
+    second.load_state_dict(first.state_dict())
+    assert begun + epoch(second) == epoch(loader())
+    assert sorted(epoch(second)) == samples
+    with pytest.raises(ValueError, match="other seed"):
+        loader(1).dataset.load_state_dict(loader().dataset.state_dict())
+
+
+def test_a_shard_is_never_in_memory(home):
+    write_shard(f"{home}/large.tar", [bytes(1 << 20)] * 100)
+    dataset = IterableDataset(home, data_of, unpack=untar)
+    tracemalloc.start()
+    total, (_, peak) = sum(map(len, dataset)), tracemalloc.get_traced_memory()
+    tracemalloc.stop()
+    assert total == 100 << 20 and peak < 10 << 20
 
 
 def test_a_loader_process_takes_less_than_30_mib(home, cvfs, python):

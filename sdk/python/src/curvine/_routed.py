@@ -1,0 +1,108 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Makes the methods of a connector act on the cluster's own path where an attachment has mode fs."""
+import asyncio
+import functools
+import inspect
+import shutil
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Any
+
+from ._operations import CHUNK
+from .fs import CurvineFileSystem
+
+# Where each has its path. fsspec builds its other methods from these.
+METHODS = dict.fromkeys(("info", "ls", "find", "exists", "isdir", "isfile", "modified", "created", "checksum", "mkdir", "makedirs", "rmdir",
+                         "rm", "rm_file", "touch", "cat_file", "pipe_file", "get_file", "cp_file", "mv_file"), 0) | {"put_file": 1}
+
+
+def _renamed(value: Any, ours: str, theirs: str) -> Any:
+    """The result of info, ls or find, with the connector's names."""
+    if isinstance(value, str):
+        return theirs + value.removeprefix(ours)
+    if isinstance(value, list):
+        return [_renamed(item, ours, theirs) for item in value]
+    if "name" in value:
+        return value | {"name": _renamed(value["name"], ours, theirs)}
+    return {_renamed(name, ours, theirs): _renamed(info, ours, theirs) for name, info in value.items()}
+
+
+@contextmanager
+def written_whole(fs: Any, path: str) -> Iterator[Any]:
+    """A plain open() of a connector would store what was written before an exception."""
+    file = fs._open(fs._strip_protocol(path), "wb", autocommit=False)
+    try:
+        with file:
+            yield file
+    except BaseException:
+        file.discard()
+        raise
+    file.commit()
+
+
+def _copy(fs: Any, source: str, target: str, moves: bool) -> None:
+    if fs.isdir(source):
+        return
+    with fs.open(source, "rb") as reader, written_whole(fs, target) as writer:
+        shutil.copyfileobj(reader, writer, CHUNK)
+    if moves and fs._strip_protocol(source) != fs._strip_protocol(target):
+        fs.rm_file(source)
+
+
+def refuse_conditions(path: str, options: dict[str, Any]) -> None:
+    """The cluster has neither the versions nor the ETags of the store."""
+    for name, value in options.items():
+        if value and (name.startswith(("If", "if_")) or name in ("version_id", "generation")):
+            raise NotImplementedError(f"{path} is attached in mode fs, which has no {name}")
+
+
+def _blocking(fs: Any) -> Any:
+    return type(fs)(*fs.storage_args, **fs.storage_options | {"asynchronous": False}) if getattr(fs, "asynchronous", False) else fs
+
+
+def _work(fs: Any, name: str, call: inspect.BoundArguments) -> Callable[[], Any] | None:
+    """What to do in place of the connector's method; None: nothing."""
+    call.apply_defaults()
+    given = list(call.arguments.items())[1:]
+    count = 2 if name in ("pipe_file", "put_file", "get_file", "cp_file", "mv_file") else 1
+    leading, options = [value for _, value in given[:count]], dict(given[count:]) | call.kwargs
+    path = leading[METHODS[name]]
+    if name in ("cp_file", "mv_file"):
+        return (lambda: _copy(_blocking(fs), path, leading[1], name == "mv_file")) if any(map(fs._own_path, leading)) else None
+    if name in ("mkdir", "makedirs"):  # in a bucket they never fail for a directory that is there
+        name, options = "makedirs", {"exist_ok": True}
+    method = getattr(CurvineFileSystem, name)
+    if isinstance(path, (list, tuple, set)):
+        return (lambda: [_blocking(fs).rm(one, options.get("recursive")) for one in path]) if any(map(fs._own_path, path)) else None
+    if not (ours := fs._own_path(path)):
+        return None
+    leading[METHODS[name]] = ours
+    refuse_conditions(path, options)
+    if options.get("overwrite") is False:  # of adlfs
+        options["mode"] = "create"
+    known = inspect.signature(method).parameters.keys() - {"kwargs"}
+
+    def work() -> Any:
+        result = method(fs._own_files(), *leading, **{n: v for n, v in options.items() if n in known and v is not None})
+        if name == "find" and options.get("prefix"):
+            found = [one for one in result if one.startswith(f"{ours}/{options['prefix']}")]
+            result = {one: result[one] for one in found} if isinstance(result, dict) else found
+        return _renamed(result, ours, fs._strip_protocol(path).rstrip("/")) if name in ("info", "ls", "find") else result
+    return work
+
+
+def routed(name: str, usual: Any, blocking: bool) -> Any:
+    """usual is the connector's form of the method name."""
+    signature = inspect.signature(usual)
+
+    @functools.wraps(usual)
+    def method(fs: Any, *args: Any, **kwargs: Any) -> Any:
+        work = _work(fs, name, signature.bind(fs, *args, **kwargs))
+        return work() if work else usual(fs, *args, **kwargs)
+
+    @functools.wraps(usual)
+    async def coroutine(fs: Any, *args: Any, **kwargs: Any) -> Any:
+        work = _work(fs, name, signature.bind(fs, *args, **kwargs))
+        return await (asyncio.to_thread(work) if work else usual(fs, *args, **kwargs))
+
+    return method if blocking else coroutine

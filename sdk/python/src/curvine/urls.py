@@ -1,0 +1,208 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Makes fsspec read the URLs of stores through the cache: install("s3"), or CURVINE_URLS=s3 in the environment.
+
+The file system of such a scheme is a subclass of its usual connector. That still lists, writes, and says which object a URL names.
+"""
+import asyncio
+import functools
+import inspect
+import os
+import sys
+import threading
+from contextlib import suppress
+from typing import Any
+
+import fsspec
+from fsspec.registry import known_implementations
+from fsspec.spec import AbstractBufferedFile, AbstractFileSystem
+
+from . import _client, _objects, _routed
+from ._client import Client, UrlCounters
+from ._operations import CHUNK, Info
+from .fs import CurvineFileSystem
+
+__all__ = ["counters", "install"]
+
+SCHEMES = (("s3", "s3a"), ("gs", "gcs"), ("az", "abfs", "abfss"), ("oss",), ("cos", "cosn"), ("webhdfs",))
+LINE_BYTES = 16 << 10  # readline() reads so much at a time
+
+_installed: set[tuple[str, ...]] = set()
+_making = threading.RLock()
+_reader = _client.default
+_trusts_listings = False
+
+
+def install(*schemes: str, client: Client | None = None, trust_listings: bool = False) -> None:
+    """For file systems that are made from now on. Without schemes: s3.
+
+    Each open asks the store which object is there. With trust_listings, a listing that the connector has cached will do.
+    """
+    global _reader, _trusts_listings
+    families = [_family(scheme.strip()) for scheme in schemes or ("s3",)]
+    _reader, _trusts_listings = client or _client.default, trust_listings
+    _installed.update(families)
+    AbstractFileSystem.__new__ = staticmethod(_new)
+    for family in families:
+        name = _known_name(family)
+        if name in fsspec.registry or known_implementations[name]["class"].partition(".")[0] in sys.modules:
+            fsspec.get_filesystem_class(name).clear_instance_cache()
+
+
+def _new(kind: Any, /, *args: Any, **options: Any) -> Any:
+    """Makes our subclass in place of a usual connector. Many programs name that class, and never ask fsspec's registry."""
+    protocols = kind.protocol if isinstance(kind.protocol, (tuple, list)) else [kind.protocol]
+    for family in _installed:
+        with suppress(ImportError):
+            if set(protocols) & set(family) and kind is fsspec.get_filesystem_class(_known_name(family)):
+                return object.__new__(__getattr__(family[0]))
+    return object.__new__(kind)
+
+
+def counters() -> UrlCounters:
+    return _reader.url_counters()
+
+
+def _family(scheme: str) -> tuple[str, ...]:
+    for family in SCHEMES:
+        if scheme in family:
+            return family
+    raise ValueError(f"cannot read {scheme}:// through the cache: expected one of {', '.join(family[0] for family in SCHEMES)}")
+
+
+def _known_name(family: tuple[str, ...]) -> str:
+    for name in family:
+        if name in fsspec.registry or name in known_implementations:
+            return name
+    raise ValueError(f"fsspec has no connector for {family[0]}://")
+
+
+def _is_plain(info: Info) -> bool:
+    """Google unpacks an object with this encoding for its readers."""
+    return bool(info["type"] == "file" and info.get("contentEncoding") != "gzip")
+
+
+class _Cached:
+    """Comes before the connector's class."""
+
+    _scheme: str
+
+    def __init__(self, *args: Any, curvine_client: Client | None = None, **options: Any) -> None:
+        self._given_client = curvine_client
+        super().__init__(*args, **options)
+
+    @property
+    def _curvine(self) -> Client:
+        return self._given_client or _reader
+
+    def _route(self: Any, path: str) -> tuple[int, str]:
+        name = self._strip_protocol(path)
+        if self._scheme == "webhdfs":
+            name = self.url.split("/")[2] + name
+        elif self._scheme == "az" and self.account_name:
+            container, _, key = name.lstrip("/").partition("/")
+            name = f"{container}@{self.account_name}/{key}"
+        route: tuple[int, str] = self._curvine._urls().route(f"{self._scheme}://{name.lstrip('/')}")
+        return route
+
+    def _own_path(self, path: str) -> str | None:
+        route, ours = self._route(path)
+        return ours if route == _objects.PATH else None
+
+    def _own_files(self) -> CurvineFileSystem:
+        return CurvineFileSystem(client=self._curvine)
+
+    def _cached_path(self: Any, path: str, options: dict[str, Any]) -> str | None:
+        """The cache has no older versions."""
+        route, ours = self._route(path)
+        if route != _objects.CACHE or options.get("version_id") or options.get("generation") or "?versionid=" in ours.lower():
+            return None
+        if not _trusts_listings:
+            self._forget(path)
+        return str(ours)
+
+    def _forget(self: Any, path: str) -> None:
+        self.invalidate_cache(path)
+        self.invalidate_cache(self._parent(path))
+
+    def _look(self: Any, path: str) -> Info:
+        self._forget(path)
+        return dict(self.info(path))
+
+    def _open(self, path: str, mode: str = "rb", *args: Any, **options: Any) -> Any:
+        if ours := self._own_path(path):
+            _routed.refuse_conditions(path, options)
+            return self._own_files()._open(ours, mode, autocommit=options.get("autocommit", True))
+        cached = mode == "rb" and self._cached_path(path, options)
+        file = super()._open(path, mode, *args, **options)  # type: ignore[misc]
+        if cached and isinstance(file, AbstractBufferedFile) and _is_plain(file.details):
+            file.cache = _objects.FileCache(self._curvine, cached, _objects.identity_of(file.details), file.cache, lambda: self._look(path))
+            file.blocksize = LINE_BYTES
+        return file
+
+    async def open_async(self, path: str, *args: Any, **options: Any) -> Any:
+        if self._own_path(path):
+            raise NotImplementedError(f"{path} is attached in mode fs, which has no open_async: use open or _cat_file")
+        return await super().open_async(path, *args, **options)  # type: ignore[misc]
+
+
+def _download(client: Client, path: str, info: Info, local: str, callback: Any) -> bool:
+    identity = _objects.identity_of(info)
+    source = client._urls().open(path, *identity)
+    callback.set_size(identity.size)
+    os.makedirs(os.path.dirname(local) or ".", exist_ok=True)
+    with open(local, "wb") as target:
+        for start in range(0, identity.size, CHUNK):
+            if (data := source.read(start, min(CHUNK, identity.size - start))) is None:
+                callback.absolute_update(0)
+                return False
+            callback.relative_update(target.write(data))
+    return True
+
+
+def _through_cache(usual: Any, downloads: bool) -> Any:
+    """_cat_file() or _get_file(), which open no file. The connector repeats all of a call that the cache could not finish."""
+    signature = inspect.signature(usual)
+
+    @functools.wraps(usual)
+    async def method(fs: Any, *args: Any, **kwargs: Any) -> Any:
+        given = signature.bind(fs, *args, **kwargs).arguments | kwargs
+        _, path, *rest = given.values()
+        if (cached := fs._cached_path(path, given)) and _is_plain(info := await fs._info(path)):
+            if not downloads:
+                identity = _objects.identity_of(info)
+                data = await asyncio.to_thread(_objects.read, fs._curvine, cached, identity, given.get("start"), given.get("end"))
+                if data is not None:
+                    return data
+            elif isinstance(rest[0], str) and not os.path.isdir(rest[0]):
+                if await asyncio.to_thread(_download, fs._curvine, cached, info, rest[0], given.get("callback") or fsspec.Callback()):
+                    return None
+        return await usual(fs, *args, **kwargs)
+    return method
+
+
+def _subclass(scheme: str, usual: Any) -> Any:
+    members: dict[str, Any] = {"_scheme": scheme, "__module__": __name__}
+    for name in _routed.METHODS:
+        method, coroutine = getattr(usual, name, None), getattr(usual, "_" + name, None)
+        if is_async := inspect.iscoroutinefunction(coroutine):
+            inner = _through_cache(coroutine, name == "get_file") if name in ("cat_file", "get_file") else coroutine
+            members["_" + name] = _routed.routed(name, inner, blocking=False)
+        if method and not (is_async and method is getattr(AbstractFileSystem, name, None)):  # else fsspec derives it from the coroutine
+            members[name] = _routed.routed(name, method, blocking=True)
+    return type(usual)(scheme, (_Cached, usual), members)
+
+
+def __getattr__(scheme: str) -> Any:
+    """curvine.urls.s3 and its like are made at their first use, also by pickle. So no connector is imported in vain."""
+    if all(scheme != family[0] for family in SCHEMES):
+        raise AttributeError(f"module {__name__!r} has no attribute {scheme!r}")
+    with _making:
+        if scheme not in globals():
+            globals()[scheme] = _subclass(scheme, fsspec.get_filesystem_class(_known_name(_family(scheme))))
+        return globals()[scheme]
+
+
+def file_system(url: str, client: Client | None, options: dict[str, Any]) -> Any:
+    """That of one URL, whether or not its scheme is installed."""
+    kind = __getattr__(_family(url.partition("://")[0])[0])
+    return kind(**kind._get_kwargs_from_urls(url) | options, curvine_client=client)

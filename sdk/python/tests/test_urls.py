@@ -1,0 +1,191 @@
+# SPDX-License-Identifier: Apache-2.0
+"""s3:// through the cache, and from the bucket while the cluster is down."""
+import json
+import os
+import pickle
+import random
+import time
+
+import fsspec
+import pytest
+import s3fs
+
+import curvine
+from curvine import urls
+from curvine._url_samples import Objects
+
+DATA = random.Random(1).randbytes(3 << 20)
+
+
+@pytest.fixture
+def attached(bucket, home):
+    """attached(**settings) gives a file system. The bucket has in/a, which is attached, and out/a."""
+    direct(bucket).pipe({f"{bucket.name}/{name}/a": DATA for name in ("in", "out")})
+    curvine.attach(f"{bucket.url}/in", f"{home}/in", params=bucket.params | {"max_staleness": "never"})
+    clients = []
+
+    def make(**settings):
+        clients.append(curvine.Client(**{"fallback_after": 60} | settings))
+        return urls.file_system(bucket.url, clients[-1], bucket.options)
+    yield make
+    for client in clients:
+        client.close()
+
+
+def direct(bucket):
+    return s3fs.S3FileSystem(**bucket.options, use_listings_cache=False)
+
+
+def counted(fs):
+    return fs._curvine.url_counters()
+
+
+def until_cached(fs, read):
+    deadline, before = time.monotonic() + 60, counted(fs).read_bytes
+    while True:
+        fallbacks = counted(fs).fallbacks
+        read()
+        if counted(fs).read_bytes > before and counted(fs).fallbacks == fallbacks:
+            return
+        assert time.monotonic() < deadline
+        time.sleep(0.05)
+
+
+def test_what_is_attached_comes_from_the_cache(attached, bucket, tmp_path):
+    fs, url = attached(), f"{bucket.url}/in/a"
+    assert fs.cat(f"{bucket.url}/out/a") == DATA and counted(fs).read_bytes == 0
+    assert fs.cat(url) == fs.open(url).read() == DATA
+    assert fs.cat_file(url, start=-5) == DATA[-5:]
+    fs.get(url, str(tmp_path / "a"))
+    assert (tmp_path / "a").read_bytes() == DATA
+    assert counted(fs)._replace(master_requests=0, missed_bytes=0) == (3 * len(DATA) + 5, 0, 0, 0, 0)
+    assert pickle.loads(pickle.dumps(fs)).cat(url) == DATA
+    assert curvine.cache_share(url).cached_bytes == len(DATA)
+    with pytest.raises(FileNotFoundError):
+        fs.cat(url + "b")
+
+
+def test_cv_takes_the_urls(attached, bucket, cluster):
+    url = f"s3a://{bucket.name}/in/a"
+    cluster.cv("load", url)
+    assert curvine.cache_share(url).cached_bytes == len(DATA)
+    assert "/in/a" in cluster.cv("why", url)
+    cluster.cv("free", url)
+    assert curvine.cache_share(url).cached_bytes == 0
+    with pytest.raises(ValueError, match="no attachment has"):
+        curvine.load(f"{bucket.url}/out")
+
+
+def test_one_variable_is_enough(attached, bucket, python, monkeypatch):
+    monkeypatch.setenv("CURVINE_URLS", "s3")
+    code = "import fsspec, json, sys; f = fsspec.open(sys.argv[1], **json.loads(sys.argv[2])); print(type(f.fs), len(f.open().read()))"
+    assert python(code, f"{bucket.url}/in/a", json.dumps(bucket.options)).stdout == f"<class 'curvine.urls.s3'> {len(DATA)}\n"
+    assert python("import s3fs; print(type(s3fs.S3FileSystem(anon=True)))").stdout == "<class 'curvine.urls.s3'>\n"
+
+
+@pytest.mark.parametrize("cache_names", [False, True])
+def test_a_job_reads_what_any_of_its_processes_has_just_written(attached, bucket, cache_names):
+    fs = attached(cache_names=cache_names)
+    for turn, writer in enumerate([fs, direct(bucket)] * 2):
+        for url in f"{bucket.url}/in/a", f"{bucket.url}/in/new{turn}/b":
+            fs.ls(f"{bucket.url}/in")
+            writer.pipe(url, b"%d" % turn)
+            assert fs.cat(url) == fs.open(url).read() == b"%d" % turn
+    assert (counted(fs).read_bytes, counted(fs).mismatches) == (16, 0)
+
+
+@pytest.mark.parametrize("daemon", ["cv-master", "cv-worker"])
+def test_reads_go_on_while_the_cluster_is_silent(attached, bucket, cluster, daemon):
+    fs = attached(fallback_after=1)
+    fs.pipe({f"{bucket.url}/in/{name}": DATA for name in "bc"})
+    until_cached(fs, lambda: fs.cat(f"{bucket.url}/in/a"))
+    same, replaced = (fs.open(f"{bucket.url}/in/{name}", cache_type="none") for name in "ac")
+    assert same.read(10) == replaced.read(10) == DATA[:10]
+    fs.pipe(f"{bucket.url}/in/c", DATA[::-1])
+    until_cached(fs, lambda: fs.cat(f"{bucket.url}/in/a"))
+    with cluster.stopped(daemon):
+        before = counted(fs)
+        assert fs.cat(f"{bucket.url}/in/b") == DATA
+        assert same.read(10) == DATA[10:20]
+        assert counted(fs).fallbacks == before.fallbacks + 2
+        with pytest.raises(OSError):
+            replaced.read(10)
+        assert attached(fallback_after=0.2).cat(f"{bucket.url}/in/b") == DATA
+    until_cached(fs, lambda: same.read(10))
+    assert DATA[same.tell():] == same.read()
+
+
+def test_a_refusal_is_no_reason_to_fall_back(attached, bucket, cluster, cvfs, home, tmp_path):
+    cvfs.mkdir(f"{home}/ours")
+    key = tmp_path / "key"
+    cluster.cv("auth", "add", home[1:20], "--role", "read-only", "--as", "1234:1234", "--file", key)
+    curvine.attach(f"{bucket.url}/out", f"{home}/closed", params=bucket.params | {"umask": "077"})
+    assert attached(key_file=key).cat(f"{bucket.url}/in/a") == DATA
+    with pytest.raises(PermissionError):
+        attached(key_file=key).cat(f"{bucket.url}/out/a")
+    for option in {"key_file": key}, {"key": key.read_text().split()[-1]}:
+        with pytest.raises(OSError):
+            fsspec.filesystem("cv", skip_instance_cache=True, **option).rmdir(f"{home}/ours")
+    assert cvfs.isdir(f"{home}/ours")
+    with pytest.raises(TypeError, match="no option keyfile"):
+        fsspec.filesystem("cv", keyfile=key)
+
+
+def test_mode_fs_shows_unsaved_data_and_never_falls_back(attached, bucket, cluster, cvfs, home):
+    curvine.attach(f"{bucket.url}/out", f"{home}/out", mode="fs", params=bucket.params)
+    cluster.cv("sync", "pause", f":{home}/out")
+    fs, top = attached(), f"{bucket.name}/out"
+    cvfs.pipe(f"{home}/out/a", b"newer")
+    with fs.open(f"{top}/d/b", "wb") as file:
+        file.write(b"ours")
+    fs.copy(f"{top}/a", f"{bucket.name}/in/copy")
+    fs.mv(f"{top}/d/b", f"{top}/d/c")
+    assert fs.cat(f"{top}/a") == fs.cat(f"{bucket.name}/in/copy") == b"newer"
+    assert fs.ls(top) == [f"{top}/a", f"{top}/d"] and fs.glob(f"{top}/*/*") == [f"{top}/d/c"]
+    assert fs.find(top, prefix="d") == [f"{top}/d/c"]
+    with pytest.raises(NotImplementedError, match="IfMatch"):
+        fs.pipe_file(f"{top}/a", b"", IfMatch="1")
+    assert fs.exists(f"{top}/d/c") and fs.size(f"{top}/d/c") == 4 and os.listdir(bucket.directory / "out") == ["a"]
+    with cluster.stopped("cv-master"), pytest.raises((ConnectionError, TimeoutError)):
+        attached(fallback_after=0.2, timeout=0.2).cat(f"{top}/a")
+    cluster.cv("sync", "resume", f":{home}/out")
+    cluster.cv("umount", "-y", "--wait", f":{home}/out")
+
+
+def test_a_job_that_starts_during_an_outage_reads_the_bucket_only_where_the_mode_is_not_fs(attached, bucket, cluster, home, monkeypatch):
+    def readable():
+        fs, names = attached(fallback_after=0.01, timeout=0.01), []
+        for name in "in", "out":
+            try:
+                assert fs.cat(f"{bucket.url}/{name}/a") == DATA
+                names.append(name)
+            except ConnectionError as error:
+                assert "CURVINE_FALLBACK_URLS" in str(error)
+        fs._curvine.close()
+        return names
+
+    with cluster.stopped("cv-master"):
+        assert readable() == []
+        with monkeypatch.context() as patch:
+            patch.setenv("CURVINE_FALLBACK_URLS", f"{bucket.url}/in")
+            assert readable() == ["in"]
+    running = attached()
+    running.cat(f"{bucket.url}/in/a")
+    with cluster.stopped("cv-master"):
+        assert readable() == ["in", "out"]
+    running._curvine.close()
+    curvine.attach(f"{bucket.url}/out", f"{home}/out", mode="fs", params=bucket.params)
+    with cluster.stopped("cv-master"):
+        assert readable() == ["in"]
+        monkeypatch.setenv("CURVINE_FALLBACK_URLS", "none")
+        assert readable() == []
+
+
+def test_samples_of_a_listing_cost_the_store_nothing(attached, bucket):
+    fs = attached()
+    samples = [(f"{bucket.url}/in/s/{n:02}", b"%d" % n) for n in range(20)]
+    fs.pipe(dict(samples))
+    objects = Objects(fs._curvine, f"{bucket.url}/in/s", "*", bucket.options)
+    assert list(objects.read(fs._curvine, range(20), 4)) == samples
+    fs.rm(f"{bucket.url}/in/s", recursive=True)
+    assert list(objects.read(fs._curvine, range(20), 4)) == samples
