@@ -73,7 +73,7 @@ mount_large() {
 @test "a random read does not wait for its chunk" {
     mount_large
     stop far
-    start slow "$CV_ROOT/tests/s3/far" --listen "${s3_params[1]##*:}" --to "$s3_port" --ms 15 --mib 0.004 # a chunk takes minutes
+    start slow "$CV_TOOLS/cv-far" --listen "${s3_params[1]##*:}" --to "$s3_port" --ms 15 --mib 0.004 # a chunk takes minutes
     until_ok 20 grep -q ready slow.log
     read_page 2000
     worker_counts direct_bytes 4096

@@ -1,4 +1,4 @@
-# A cluster before a bucket whose requests are counted by tests/s3/far: `load distant` after `load lib` and `load s3`.
+# A cluster before a bucket whose requests are counted by cv-far: `load distant` after `load lib` and `load s3`.
 
 setup_file() {
     s3_install
@@ -19,7 +19,7 @@ far_start() { # [OPTION...]
     local port
     s3_start data
     port=$(free_port)
-    start far "$CV_ROOT/tests/s3/far" --listen "$port" --to "$s3_port" --ms 0 --mib 10000 "$@"
+    start far "$CV_TOOLS/cv-far" --listen "$port" --to "$s3_port" --ms 0 --mib 10000 "$@"
     until_ok 20 grep -q ready far.log
     s3_params[1]=endpoint=http://127.0.0.1:$port
     count_anew

@@ -30,11 +30,11 @@ use() { # CLOUD
     mapfile -t params < <(sed 's/^/--param=/' "$1.params")
 }
 
-# The cloud is reached through tests/s3/far.
+# The cloud is reached through cv-far.
 move_away() { # NAME OPTION...
     local far
     far=$(free_port)
-    start "$1-far" "$CV_ROOT/tests/s3/far" --listen "$far" --to "$port" "${@:2}"
+    start "$1-far" "$CV_TOOLS/cv-far" --listen "$far" --to "$port" "${@:2}"
     until_ok 20 grep -q ready "$1-far.log"
     sed -i "s/:$port/:$far/" "$1.params"
 }
