@@ -197,9 +197,9 @@ static void keeps_a_stable_part(bool packed)
 {
     struct block_store *s = store_of(400);
     epochs(s, 1, 0, 600, packed);
-    ck_assert_uint_ge(epochs(s, 1, 0, 600, packed), 58);
+    ck_assert_uint_ge(epochs(s, 1, 0, 600, packed), 60);
     epochs(s, 1, 0, 600, packed);
-    ck_assert_uint_ge(epochs(s, 4, 0, 600, packed), 60); /* 67 is the limit */
+    ck_assert_uint_ge(epochs(s, 4, 0, 600, packed), 63); /* 67 is the limit */
     epochs(s, 3, 1000, 320, packed);
     ck_assert_uint_ge(epochs(s, 1, 1000, 320, packed), 95);
     block_store_free(s);

@@ -61,7 +61,7 @@ static int meet_hand(struct clearing *c)
     pthread_mutex_lock(&c->s->lock);
     if (passes && c->cools)
         list_for_each (e, &c->file->blocks)
-            block_heat_cool(&list_entry(e, struct block, of_file)->heat, 1);
+            block_cooling_apply(&c->s->loop, &list_entry(e, struct block, of_file)->heat, 1);
     pthread_mutex_unlock(&c->s->lock);
     return passes ? -CV_BUSY : 0;
 }

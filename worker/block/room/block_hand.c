@@ -67,7 +67,7 @@ static uint64_t lower(struct block_store *s, struct pass *p, struct block *b, ui
 {
     uint64_t cold = block_heat_cold(&b->heat, chunks), clean = block_clean_chunks(b);
     if (block_cooling_pass(&s->cooling, block_charge(b, clean & chunks & ~cold)))
-        (block_loop_is_on(&s->loop) ? block_heat_make_cold : block_heat_cool)(&b->heat, chunks);
+        block_cooling_apply(&s->loop, &b->heat, chunks);
     block_use_cool_if_idle(s, b);
     p->lowered |= (clean & ~cold) != 0;
     p->in_use |= clean != 0;
@@ -328,13 +328,21 @@ static bool knows_better(struct block_store *s, uint64_t need, uint64_t clean_ne
            (s->vain == -CV_NO_SPACE || clock_ns() < s->vain_until_ns);
 }
 
+/* So much more is freed, so that not every fill has to evict. In a loop, free room costs hits. */
+static uint64_t margin_of(struct block_store *s)
+{
+    pthread_mutex_lock(&s->lock);
+    const unsigned part = block_loop_is_on(&s->loop) ? 256 : 64;
+    pthread_mutex_unlock(&s->lock);
+    return min(s->options.dirs[0].capacity_bytes / part, 64ull << 20);
+}
+
 int block_hand_make_room(struct block_store *s, uint64_t bytes)
 {
     struct pass *p cleanup(freep) = block_io_alloc(sizeof(*p));
     if (!p)
         return -ENOMEM;
-    const uint64_t margin =
-        min(s->options.dirs[0].capacity_bytes / 64, 64ull << 20); /* so that not every fill comes here */
+    const uint64_t margin = margin_of(s);
     while (!thread_mutex_lock(&s->evict_lock, clock_ns() + LOOK_MS * NS_PER_MS))
         if (!block_space_missing(s, bytes + margin))
             return 0;

@@ -129,18 +129,27 @@ static inline bool block_loop_admit(struct block_loop *l, uint64_t bytes, uint32
     return fits || away < l->longest / 8;
 }
 
-/* The hand is at the beginning again. The less it has freed, the more it cools; in a loop only as much as is missing.
- * There each exchange costs a hit, so small differences change nothing. */
+/* The hand cools these chunks. In a loop it cools so few that the next round must be able to take them. */
+static inline void block_cooling_apply(const struct block_loop *l, struct block_heat *h, uint64_t chunks)
+{
+    (block_loop_is_on(l) ? block_heat_make_cold : block_heat_cool)(h, chunks);
+}
+
+/* The hand is at the beginning again. The less it has freed, the more it cools; in a loop only half of what is missing.
+ * There each exchange costs a hit. So small differences change nothing, and a round that has cooled waits for what the next one frees. */
 static inline void block_cooling_round(struct block_cooling *c, struct block_loop *l)
 {
-    uint64_t aim = (c->warm + c->cold) / 100 * (block_loop_is_on(l) ? BLOCK_LOOP_COLD_PERCENT : BLOCK_COLD_PERCENT);
-    if (c->cold >= (block_loop_is_on(l) ? aim / 2 : aim))
+    const bool loops = block_loop_is_on(l);
+    uint64_t aim = (c->warm + c->cold) / 100 * (loops ? BLOCK_LOOP_COLD_PERCENT : BLOCK_COLD_PERCENT);
+    if (c->cold >= (loops ? aim / 2 : aim) || (loops && c->share && c->in_vain <= 2))
         c->share = 0;
-    else if (block_loop_is_on(l) && (c->cold || c->in_vain < 2))
-        c->share = (uint32_t)((aim - c->cold) * BLOCK_COOLING_ALL / c->warm);
+    else if (loops && (c->cold || c->in_vain < 2))
+        c->share = (uint32_t)((aim - c->cold) / 2 * BLOCK_COOLING_ALL / c->warm);
     else
         c->share = BLOCK_COOLING_ALL - (uint32_t)(c->cold * BLOCK_COOLING_ALL / aim);
-    l->room = c->cold > aim ? (c->cold - aim) / 2 : 0;
+    if (loops && c->share && !c->cold)
+        c->owed = BLOCK_COOLING_ALL - 1; /* at least one block, however few there are */
+    l->room = c->cold > 2 * aim ? c->cold / 2 - aim : 0;
     c->in_vain = c->cold ? 0 : c->in_vain + 1;
     c->warm = c->cold = 0;
 }
