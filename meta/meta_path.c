@@ -61,3 +61,10 @@ struct text meta_path(const struct meta *m, uint64_t inode, char *buffer, uint32
     *ret_whole = named && i.id == META_ROOT;
     return (struct text){p, (uint32_t)(buffer + size - p)};
 }
+
+uint64_t meta_path_unlisted(const struct meta *m, uint64_t parent, struct text name)
+{
+    struct meta_inode i;
+    const struct name *n = tree_name(&m->tree, parent, name, (uint32_t)hash_bytes(parent, name.p, name.n));
+    return n && name_child(n) && resident(&m->tree, name_child(n), &i) && i.flags & INODE_LISTING_UNKNOWN ? i.id : 0;
+}

@@ -11,3 +11,6 @@
  * A name that is not found stands as "<inode 123>", and then *ret_whole is false. Empty: the inode is not in memory, or deleted. [R] */
 struct text meta_path(const struct meta *m, uint64_t inode, char *buffer, uint32_t size, uint32_t *budget,
                       bool *ret_whole);
+
+/* The subdirectory of this name, if it is in memory and none of its names were imported yet; or 0. [R] */
+uint64_t meta_path_unlisted(const struct meta *m, uint64_t parent, struct text name);

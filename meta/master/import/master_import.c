@@ -117,6 +117,43 @@ static int follow_plan(struct import_directory *d, const struct import_plan *pla
     return 0;
 }
 
+static void suggestion_over(struct loop_job *job)
+{
+    struct master_import_wait *w = container_of(job, struct master_import_wait, job);
+    atomic_fetch_sub(&w->import->active, 1);
+    free(w);
+}
+
+/* Offers a listing that nobody waits for to the plan. Any thread. */
+static void suggest(struct master_import *m, uint64_t directory, uint64_t oldest_ns, uint64_t staleness_ns,
+                    uint64_t term, uint32_t uses)
+{
+    atomic_fetch_add(&m->active, 1);
+    struct master_import_wait *w = m->stopping ? NULL : malloc(sizeof(*w));
+    if (!w) {
+        atomic_fetch_sub(&m->active, 1);
+        return;
+    }
+    *w = (struct master_import_wait){
+        .directory = directory,
+        .oldest_ns = oldest_ns,
+        .staleness_ns = staleness_ns,
+        .term = term,
+        .deadline_ns = UINT64_MAX,
+        .loop = m->loop,
+        .job.run = suggestion_over,
+        .uses = uses,
+    };
+    master_import_want(m, w);
+}
+
+static void import_ahead(const struct import_directory *d, const struct master_import_wait *w)
+{
+    uint64_t next[IMPORT_AHEAD_MAX];
+    for (unsigned i = 0, count = import_walk_next(d, w->oldest_ns, next); i < count; i++)
+        suggest(d->import, next[i], w->oldest_ns, w->staleness_ns, w->term, IMPORT_USES_AHEAD);
+}
+
 /* The directory's place is known: let w wait for what it wants. */
 static void admit(struct import_directory *d, struct master_import_wait *w, uint64_t now)
 {
@@ -129,6 +166,8 @@ static void admit(struct import_directory *d, struct master_import_wait *w, uint
     struct master_import *m = d->import;
     const struct import_plan plan = import_plan(d, w, now);
     int r = plan.lists ? follow_plan(d, &plan, w->oldest_ns, now) : 0;
+    if (plan.from_flat && !plan.guess && !w->changes)
+        import_ahead(d, w);
     if (r < 0 || w->uses) {
         import_wait_end(w, r);
         import_idle(d);
@@ -217,13 +256,6 @@ void master_import_want(struct master_import *m, struct master_import_wait *w)
     loop_post(m->loop, &w->ask);
 }
 
-static void renewal_over(struct loop_job *job)
-{
-    struct master_import_wait *w = container_of(job, struct master_import_wait, job);
-    atomic_fetch_sub(&w->import->active, 1);
-    free(w);
-}
-
 /* Threads may lose each other's counts. That only delays the renewal. */
 static uint32_t count_use(struct master_import *m, const struct meta_expiring *listing)
 {
@@ -240,23 +272,7 @@ void master_import_used(struct master_import *m, const struct meta_expiring *lis
     const uint32_t uses = count_use(m, listing);
     if (uses < RENEW_USES || uses & (uses - 1)) /* the thread ufs hears when the count has doubled */
         return;
-    atomic_fetch_add(&m->active, 1);
-    struct master_import_wait *w = m->stopping ? NULL : malloc(sizeof(*w));
-    if (!w) {
-        atomic_fetch_sub(&m->active, 1);
-        return;
-    }
-    *w = (struct master_import_wait){
-        .directory = listing->directory,
-        .oldest_ns = listing->listed_ns + listing->staleness_ns / 2,
-        .staleness_ns = listing->staleness_ns,
-        .term = term,
-        .deadline_ns = UINT64_MAX,
-        .loop = m->loop,
-        .job.run = renewal_over,
-        .uses = uses,
-    };
-    master_import_want(m, w);
+    suggest(m, listing->directory, listing->listed_ns + listing->staleness_ns / 2, listing->staleness_ns, term, uses);
 }
 
 void master_import_forget(struct master_import *m)

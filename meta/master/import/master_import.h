@@ -111,6 +111,8 @@ struct master_import_sink {
     /* Keep a listing's bookmark (names 0: forget it), and find it again; its key goes into `key`. Nobody answers these. May be NULL. */
     void (*mark)(void *arg, const struct rec_bookmark *b);
     bool (*recall)(void *arg, uint64_t directory, struct rec_bookmark *ret, struct buf *key);
+    /* The inode of a subdirectory that has no names yet, or 0. It answers at once. May be NULL. */
+    uint64_t (*unlisted)(void *arg, uint64_t parent, struct text name);
 };
 void master_import_done(struct master_import_batch *b, int error);
 void master_import_swept(struct master_import_sweep *s, int error);

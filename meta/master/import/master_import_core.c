@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "meta/master/core/master_request.h"
 #include "meta/master/records/master_records.h"
+#include "meta/meta_path.h"
 
 #define RETRY_NS  (10 * NS_PER_MS)
 #define RETRY_MAX 1000 /* of a scribe with a full queue */
@@ -335,6 +336,15 @@ static void core_place(void *arg, struct master_import_place *p)
     loop_post(c->loop, &p->job);
 }
 
+static uint64_t core_unlisted(void *arg, uint64_t parent, struct text name)
+{
+    struct master_import_core *c = arg;
+    master_core_read_lock(c->core);
+    const uint64_t inode = meta_path_unlisted(c->core->meta, parent, name);
+    master_core_unlock(c->core);
+    return inode;
+}
+
 /* ---- life ------------------------------------------------------------------------------------------------------------------- */
 
 int master_import_core_new(struct master_core *core, struct master_scribe *scribe, struct loop *loop,
@@ -364,5 +374,5 @@ struct master_import_core *master_import_core_free(struct master_import_core *c)
 
 struct master_import_sink master_import_core_sink(struct master_import_core *c)
 {
-    return (struct master_import_sink){c, core_import, core_place, core_sweep, core_mark, core_recall};
+    return (struct master_import_sink){c, core_import, core_place, core_sweep, core_mark, core_recall, core_unlisted};
 }

@@ -2,7 +2,7 @@
 /*
  * Pages of flat listings. A bucket lists 1,000 keys of many directories for the price of one directory. So when programs visit many
  * directories, a listing asks for a flat page that begins at its directory. The page stays here for a minute, and answers for every
- * directory whose keys it has completely. Names enter the namespace only when somebody wants their directory.
+ * directory whose keys it has completely. Names enter the namespace only when somebody wants their directory, or is about to.
  *
  * If the visits are shuffled, one page begins at the top of their tree instead: that may be all of it.
  *

@@ -24,8 +24,9 @@
 #include "meta/master/import/master_import_seen.h"
 #include "meta/meta_changes.h"
 
-#define IMPORT_BUCKETS   4096u
-#define IMPORT_PAGE_KEYS 1000u /* that a bucket lists for one request */
+#define IMPORT_BUCKETS    4096u
+#define IMPORT_USES_AHEAD 1u    /* of a directory that a walker will come to: that pays for no request */
+#define IMPORT_PAGE_KEYS  1000u /* that a bucket lists for one request */
 
 struct listing {
     struct import_directory *of;
@@ -101,11 +102,12 @@ struct import_directory {
 /* A listed directory with many subdirectories. */
 struct import_walk {
     uint32_t attachment;
-    uint64_t used_ns;
+    uint64_t inode, used_ns;
     struct buf children; /* their keys, each with a final zero */
     struct walk_place {
         uint32_t offset, number;
     } at, ahead;        /* the next one to be visited, and to be asked for */
+    uint32_t imported;  /* children before this number may have been imported ahead */
     uint32_t steps;     /* visits in order */
     uint32_t keys_each; /* below a child, as far as we have seen */
 };
@@ -196,6 +198,9 @@ void import_walk_note(struct listing *l, const struct ufs_entry *e);
 void import_walk_listed(struct listing *l);
 /* A program wants all names of the directory. */
 void import_walk_visit(struct import_directory *d, uint64_t oldest_ns, uint64_t now);
+/* After that visit: the inodes of the next directories that are worth importing with it. Returns their number. */
+#define IMPORT_AHEAD_MAX 8u
+unsigned import_walk_next(const struct import_directory *d, uint64_t oldest_ns, uint64_t ret[IMPORT_AHEAD_MAX]);
 /* Is a flat page on its way that should have them? */
 bool import_walk_brings(const struct import_directory *d, uint64_t oldest_ns);
 void import_walk_stop(struct master_import *m);

@@ -87,7 +87,7 @@ struct import_plan import_plan(struct import_directory *d, const struct master_i
         import_walk_visit(d, w->oldest_ns, now);
     if (is_small || needs_all) {
         plan.from_flat = import_flat_page_of(d, w->oldest_ns) || (needs_all && import_walk_brings(d, w->oldest_ns));
-        if (guess == GUESS_ALL && arrives && is_small)
+        if (guess == GUESS_ALL && arrives && is_small && w->uses != IMPORT_USES_AHEAD)
             plan.flat = import_flat_visit(&m->flat, d->attachment, import_prefix_of(d), plan.from_flat, now);
     }
     plan.lists |= plan.from_flat || plan.flat || d->credit >= price_of(d);

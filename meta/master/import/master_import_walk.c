@@ -7,6 +7,9 @@
  * Where each object costs a HEAD for its metadata, a span is the ordinary listing of one small subdirectory.
  *
  * A walk begins with two spans. Later it is at most as many directories ahead as it has visited.
+ *
+ * Each import waits for the journal. So the next small directories that a page has are imported together, as guesses. The walker's own
+ * listing then changes no row.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -22,7 +25,8 @@
 #define SPAN_KEYS          (IMPORT_PAGE_KEYS * 9 / 10)
 #define CHILD_KEYS_MAX     (7 * IMPORT_PAGE_KEYS) /* a larger subdirectory may get a walk of its own */
 #define DESCRIBED_KEYS_MAX 100u                   /* the HEADs of a larger one fill the line alone */
-#define SPAN_NS            (3 * NS_PER_S)         /* then its directories are listed alone */
+#define AHEAD_KEYS_MAX     (IMPORT_NAMES / IMPORT_AHEAD_MAX)
+#define SPAN_NS            (3 * NS_PER_S) /* then its directories are listed alone */
 
 struct span {
     struct list link;
@@ -207,6 +211,27 @@ void import_walk_visit(struct import_directory *d, uint64_t oldest_ns, uint64_t 
         list_ahead(d->import, w, oldest_ns);
 }
 
+unsigned import_walk_next(const struct import_directory *d, uint64_t oldest_ns, uint64_t ret[IMPORT_AHEAD_MAX])
+{
+    struct master_import *m = d->import;
+    const struct text parent = parent_of(import_prefix_of(d));
+    struct import_walk *w = d->prefix.n ? walk_of(m, d->attachment, parent) : NULL;
+    if (!w || w->steps < IMPORT_AHEAD_MAX || w->at.number <= w->imported || w->keys_each > AHEAD_KEYS_MAX ||
+        !m->sink.unlisted || master_ufs_is_writable(m->ufs, d->attachment))
+        return 0;
+    unsigned count = 0;
+    oldest_ns = max(oldest_ns, import_flat_oldest_ns(m, d->attachment));
+    for (struct walk_place p = w->at; p.number < w->at.number + IMPORT_AHEAD_MAX && child_at(w, p.offset).n;) {
+        const struct text child = advance(w, &p), name = {child.p + parent.n, child.n - parent.n - 1};
+        if (!import_flat_find(&m->flat, d->attachment, child, oldest_ns, w->used_ns))
+            break;
+        ret[count] = m->sink.unlisted(m->sink.arg, w->inode, name);
+        count += ret[count] != 0;
+        w->imported = p.number;
+    }
+    return count;
+}
+
 void import_walk_note(struct listing *l, const struct ufs_entry *e)
 {
     if (e->type != UFS_DIRECTORY || l->guess || l->children.n > CHILDREN_BYTES_MAX ||
@@ -231,6 +256,7 @@ void import_walk_listed(struct listing *l)
         oldest = w->used_ns < oldest->used_ns ? w : oldest;
     w = walk_of(m, d->attachment, import_prefix_of(d)) ?: oldest;
     buf_fini(&w->children);
-    *w = (struct import_walk){.attachment = d->attachment, .children = l->children, .used_ns = clock_ns()};
+    *w = (struct import_walk){
+        .attachment = d->attachment, .inode = d->inode, .children = l->children, .used_ns = clock_ns()};
     l->children = (struct buf){0};
 }
