@@ -120,3 +120,33 @@ put_after_page() { # OPTION...
     at_most 20 'HEAD|LIST'
     until_ok 20 eval 'c top --once --json workers | jq -e ".workers[0] | .guessed_bytes > .wasted_bytes and .wasted_bytes > 0"'
 }
+
+@test "a walk imports the next directories together, which costs no request and hides no new object" {
+    far_start
+    objects set 40 10 >keys
+    attach --param max_staleness=never
+    c fs ls :/s/set :/s/set/d00{0..7} >/dev/null
+    until_ok 20 eval '[ "$(CLUSTER=c master_metric curvine_master_inodes)" -ge $((40 + 16 * 10)) ]'
+    [ "$(grep -c 'prefix=set%2Fd01' far.log)" = 0 ]
+    echo theirs | s3_put data set/d012/new -
+    [ "$(c fs cat :/s/set/d012/new)" = theirs ]
+}
+
+@test "a stream keeps its descriptor when a read comes while an earlier one waits for the bucket" {
+    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
+    far_start --ms 200
+    head -c 3M /dev/urandom >"$s3_data/data/large"
+    attach --param connections=1
+    mkdir mnt
+    c mount :/s "$PWD/mnt" 3>&-
+    python3 - "$s3_data/data/large" <<'END'
+import concurrent.futures, os, sys, time
+fd, original, size = os.open("mnt/large", os.O_DIRECT), os.open(sys.argv[1], os.O_RDONLY), 256 << 10
+def is_right(number, delay=0):
+    time.sleep(delay)  # any order has to pass
+    return os.pread(fd, size, number * size) == os.pread(original, size, number * size)
+assert all(map(is_right, range(4)))
+assert all(concurrent.futures.ThreadPoolExecutor(2).map(is_right, (7, 8), (0, 0.05)))
+END
+    worker_counts read_bytes 0
+}

@@ -85,9 +85,10 @@ struct client_block {
     uint64_t verify_until_ns; /* its file did not have what it should: workers look at it before they answer */
 
     /* filling and opening, one call at a time; and some for what is ahead of readers */
-    uint64_t need; /* chunks somebody waits for */
+    uint64_t need;   /* chunks somebody waits for */
+    uint64_t filled; /* those that the worker was asked to fetch */
     struct list waiting;
-    bool busy, filled;
+    bool busy;
     int error;
     struct client_local_call call;
     uint64_t deadline_ns;

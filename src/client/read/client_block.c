@@ -193,8 +193,8 @@ struct client_worker *client_block_local(struct client_inode *in, uint32_t index
 static void call_ended(struct client_block *b, int error)
 {
     struct client_inode *in = b->inode;
-    b->busy = b->filled = false;
-    b->need = 0;
+    b->busy = false;
+    b->need = b->filled = 0;
     if (error < 0)
         list_for_each (e, &b->waiting)
             list_entry(e, struct client_io, link)->error = error;
@@ -361,7 +361,6 @@ void client_blocks_let_go_of(struct client_inode *in)
 static void on_filled(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct client_block *b = container_of(call, struct client_block, call.rpc);
-    b->filled = true;
     client_report_filled(b->inode->cv, b->inode->inode, f);
     if (result == -EAGAIN) {
         list_for_each (e, &b->waiting) {
@@ -394,6 +393,7 @@ static void fill_block(struct client_block *b, uint64_t missing)
     }
     /* Only neighbours: readers far apart do not want what lies between them. The others go on by messages. */
     missing &= ~(b->need + (missing & -missing));
+    b->filled = missing;
     unsigned first = (unsigned)__builtin_ctzll(missing), last = 63u - (unsigned)__builtin_clzll(missing);
     struct msg_block_fill m = {.first = first,
                                .count = last - first + 1,
@@ -403,6 +403,26 @@ static void fill_block(struct client_block *b, uint64_t missing)
     client_block_desc(b->inode, b->index, &m.block);
     b->call.rpc.done = on_filled;
     rpc_client_call(conn, &b->call.rpc, MSG_block_fill, msg_block_fill_desc(), &m, attempt_deadline(b->deadline_ns));
+}
+
+/* Read-ahead has asked for the chunks of such reads, so they lose nothing if they wait one after the other. */
+static bool all_read_in_sequence(const struct client_block *b)
+{
+    list_for_each (e, &b->waiting)
+        if (!list_entry(e, struct client_io, link)->request->file->window)
+            return false;
+    return true;
+}
+
+/* The fill has served earlier reads. It does not count as an attempt of those that came later. */
+static void wake_for_next_fill(struct client_block *b)
+{
+    list_for_each (e, &b->waiting) {
+        struct client_io *io = list_entry(e, struct client_io, link);
+        const uint64_t chunk = io->position % client_block_bytes(b->inode) / CLIENT_FILL_BYTES;
+        io->turns -= io->turns && !(b->filled >> chunk & 1);
+    }
+    call_ended(b, 0);
 }
 
 static void on_opened(struct rpc_call *call, int result, const struct rpc_frame *f)
@@ -417,10 +437,12 @@ static void on_opened(struct rpc_call *call, int result, const struct rpc_frame 
         call_failed(b, result);
     else if (!missing)
         call_ended(b, 0);
-    else if (b->filled) /* gone again: the disk is too small for it */
-        call_failed(b, 0);
-    else
+    else if (!b->filled)
         fill_block(b, missing);
+    else if (!(missing & b->filled) && all_read_in_sequence(b))
+        wake_for_next_fill(b);
+    else /* gone again, since the disk is too small; or the readers are far apart */
+        call_failed(b, 0);
 }
 
 static void open_block(struct client_block *b)
@@ -439,7 +461,6 @@ void client_block_need(struct client_block *b, struct client_worker *w, uint64_t
         return;
     b->busy = true;
     client_inode_ref(b->inode);
-    b->filled = false;
     b->call.worker = w;
     b->deadline_ns = io->deadline_ns;
     open_block(b);
