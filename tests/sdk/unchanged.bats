@@ -45,7 +45,7 @@ spark() { # PASSES SETTING...
     fetch_jars
     export XDG_CACHE_HOME=$PWD
     port=$(free_port) far=http://127.0.0.1:$port
-    start far "$CV_ROOT/tests/s3/far" --listen "$port" --to "$s3_port" --ms 30
+    start far "$CV_TOOLS/cv-far" --listen "$port" --to "$s3_port" --ms 30
     until_ok 20 grep -q ready far.log
     cv local up --capacity 8GiB 3>&-
     cv mount s3://data/tpch :/tpch "${s3_params[@]}" --param endpoint="$far"
