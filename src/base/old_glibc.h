@@ -6,8 +6,13 @@
 #pragma once
 
 #include <string.h>
+#include <sys/syscall.h>
 
 #include "base/clock.h"
+
+#if !defined(SYS_epoll_pwait2) && (defined(__x86_64__) || defined(__aarch64__))
+#define SYS_epoll_pwait2 441
+#endif
 
 #if !__GLIBC_PREREQ(2, 30)
 static inline struct timespec *wall_time_of(clockid_t clock, const struct timespec *until, struct timespec *ret)

@@ -9,6 +9,7 @@
  * A descriptor that is only polled (a library's) is registered while the poll waits and not a moment longer, since its
  * owner may close it without telling us. Late events of a descriptor number used again are told by their generation.
  */
+#include "base/old_glibc.h"
 #include "io/loop_internal.h"
 
 #include <errno.h>
