@@ -13,8 +13,20 @@ hostDir: /var/lib/curvine-kubernetes
 key:
   # A Secret with the item cluster.key. Default: the chart makes one.
   existingSecret: ""
-  # Of a key that the chart makes: closed, or tls.
+  # closed, or tls. An upgrade can turn TLS on; only "cv auth close --no-tls" turns it off.
   access: closed
+
+# Your own certificate for the daemons. TLS also works without one.
+tls:
+  # A Secret with tls.crt, tls.key and ca.crt, for *.curvine-master.NAMESPACE.svc.cluster.local and *.NAMESPACE.pod.cluster.local.
+  secret: ""
+  # All pods check it. In a cluster that runs, roll the Secret out with false first.
+  verify: true
+  # Metrics and probes use HTTPS.
+  metrics: false
+
+# A ResourceQuota that lets the namespace use the system's priority classes, as GKE demands.
+priorityQuota: true
 
 # HOST:PORT of each master of a cluster that runs elsewhere. The chart then runs no masters, and needs key.existingSecret.
 externalMasters: []
@@ -33,6 +45,7 @@ stores:
   serviceAccountAnnotations: {}
   podLabels: {}
   # As in a container and a pod.
+  env: []
   envFrom: []
   volumes: []
   volumeMounts: []
@@ -47,6 +60,8 @@ masters:
   # With a memory limit, the namespace takes half of it.
   resources: {requests: {cpu: 100m, memory: 512Mi}}
   journalResources: {requests: {cpu: 100m, memory: 256Mi}}
+  priorityClassName: system-cluster-critical
+  podAnnotations: {}
   nodeSelector: {}
   tolerations: []
   # Default: on different nodes where that is possible.
@@ -58,7 +73,14 @@ workers:
   # To take one away, set "leaving: true" until it is gone from "cv fs df --volumes".
   tiers:
     - {tier: SSD, path: /var/lib/curvine-kubernetes, size: 20GiB}
+  # A drain waits until the node's written data is elsewhere. Autoscalers do not remove such nodes by themselves.
+  holdNodes: true
+  # A label of the nodes, such as topology.kubernetes.io/zone. Replicas then go to nodes that differ in it.
+  rackLabel: ""
+  # Needed if hosts outside of Kubernetes use these workers, as with externalMasters.
   hostNetwork: false
+  priorityClassName: system-node-critical
+  podAnnotations: {}
   minReadySeconds: 10
   resources: {requests: {cpu: 100m, memory: 512Mi}}
   nodeSelector: {}
@@ -72,6 +94,7 @@ nodes:
   resources: {requests: {cpu: 100m, memory: 256Mi}}
   # Default: an upgrade leaves the supervisors' image as it is, because their end would end the mounts.
   supervisorImage: ""
+  podAnnotations: {}
   priorityClassName: system-node-critical
   nodeSelector: {}
   tolerations:
@@ -85,6 +108,8 @@ driver:
 # It makes, expands and deletes volumes. Helm's hooks run where it does.
 controller:
   resources: {requests: {cpu: 10m, memory: 64Mi}}
+  priorityClassName: system-cluster-critical
+  podAnnotations: {}
   nodeSelector: {}
   tolerations: []
   affinity: {}
@@ -99,6 +124,10 @@ gateway:
   enabled: false
   replicas: 2
   serviceType: ClusterIP
+  # A Secret with tls.crt and tls.key: the gateways then speak HTTPS.
+  tlsSecret: ""
+  priorityClassName: ""
+  podAnnotations: {}
   resources: {requests: {cpu: 100m, memory: 256Mi}}
   nodeSelector: {}
   tolerations: []

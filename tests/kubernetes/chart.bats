@@ -23,7 +23,7 @@ ask() { jq -cr "$1" "$BATS_TEST_TMPDIR/all.json"; }
 @test "the daemons accept its configuration" {
     render --set "$ALL" --set config.master.sessions_max=2000000 \
         --set-json 'workers.tiers=[{"tier":"MEM","path":"/dev/shm","size":"1GiB"},{"tier":"HDD","path":"/a"},{"tier":"SSD","path":"/b","leaving":true}]'
-    ask '.[] | select(.kind == "ConfigMap") | .data["curvine.yaml"]' > "$BATS_TEST_TMPDIR/curvine.yaml"
+    ask '.[] | select(.metadata.name == "curvine-config") | .data["curvine.yaml"]' > "$BATS_TEST_TMPDIR/curvine.yaml"
     run -0 "$CV_BIN/cv" -c "$BATS_TEST_TMPDIR/curvine.yaml" config show worker.dirs --json
     [ "$(jq -c '.[0].value' <<< "$output")" = '["[MEM:1GiB]/tiers/dev/shm","[HDD]/tiers/a"]' ]
 }
@@ -59,4 +59,16 @@ ask() { jq -cr "$1" "$BATS_TEST_TMPDIR/all.json"; }
     render --set "$ALL,masters.count=1"
     [ "$(ask '.[] | select(.kind == "ThinRuntimeProfile") | [.metadata.name] + .spec.fuse.command | join(" ")')" = \
         "curvine-profile cv-kube fluid --masters=curvine-master-0.curvine-master.ns.svc.cluster.local:8995" ]
+}
+
+@test "certificates, annotations, variables and pull secrets reach their pods" {
+    render --set "$ALL,key.access=tls,tls.secret=own,tls.metrics=true,gateway.tlsSecret=web,workers.rackLabel=zone" \
+        --set 'workers.podAnnotations.a=b,stores.env[0].name=PROXY,stores.env[0].value=p,image.pullSecrets[0].name=pull'
+    having() { ask "[.[] | select(tostring | contains(\"$1\")) | .metadata.name | ltrimstr(\"curvine-\")] | sort | join(\" \")"; }
+    [ "$(having HTTPS)" = "gateway master mount worker" ]
+    [ "$(having PROXY)" = "master worker" ]
+    [ "$(having gateway.crt)" = gateway ]
+    [ "$(ask '.[] | select(.spec.template.metadata.annotations.a) | .metadata.name')" = curvine-worker ]
+    [ "$(ask '.[].spec.fuse.imagePullSecrets[]?.name')" = pull ]
+    run -1 helm template curvine "$CHART" --set tls.secret=own
 }

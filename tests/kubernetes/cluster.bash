@@ -10,7 +10,7 @@ pod_of() { k get pod -l "app.kubernetes.io/component=$1" -o jsonpath='{.items[*]
 
 # until_ok COMMAND...: for up to two minutes.
 until_ok() {
-    local end=$((SECONDS + 120))
+    local end=$((SECONDS + 120 * ${CV_PATIENCE:-1}))
     until "$@" > "$BATS_TEST_TMPDIR/last" 2>&1; do
         [ $SECONDS -lt $end ] || { echo "gave up on: $*"; cat "$BATS_TEST_TMPDIR/last"; return 1; }
         sleep 1

@@ -10,6 +10,8 @@
 {{- define "curvine.hostDir" -}}{{ .Values.hostDir }}/{{ include "curvine.instance" . }}{{- end }}
 {{- define "curvine.cacheName" -}}{{ include "curvine.instance" . }}_cache{{- end }}
 {{- define "curvine.secret" -}}{{ .Values.key.existingSecret | default (printf "%s-key" (include "curvine.name" .)) }}{{- end }}
+{{- define "curvine.labelSelector" -}}app.kubernetes.io/name=curvine,app.kubernetes.io/instance={{ .Release.Name }}{{- end }}
+{{- define "curvine.scheme" -}}{{ if (.Values.tls).metrics }}HTTPS{{ else }}HTTP{{ end }}{{- end }}
 {{- define "curvine.tag" -}}{{ .Values.image.tag | default .Chart.AppVersion }}{{- end }}
 {{- define "curvine.image" -}}{{ .Values.image.repository }}:{{ include "curvine.tag" . }}{{- end }}
 {{- define "curvine.domain" -}}{{ include "curvine.name" . }}-master.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}{{- end }}
@@ -40,6 +42,14 @@
   "master" (dict "dir" "/var/lib/curvine/master" "port" 8995 "http_listen" "0.0.0.0" "http_port" 9001)
   "worker" (dict "dirs" $dirs "port" 8997 "http_listen" "0.0.0.0" "http_port" 9002)
   "fuse" (dict "allow_other" true "http_listen" "0.0.0.0" "http_port" 9005) -}}
+{{- if (.Values.tls).secret -}}
+{{- if ne .Values.key.access "tls" }}{{ fail "tls.secret needs key.access=tls" }}{{ end -}}
+{{- $_ := merge $ours.cluster (dict "tls_cert" "/etc/curvine/tls.crt" "tls_key" "/etc/curvine/tls.key") -}}
+{{- $_ = set $ours.cluster "http_tls" (not (empty .Values.tls.metrics)) -}}
+{{- if .Values.tls.verify }}{{ $_ = set $ours.cluster "tls_ca" "/etc/curvine/ca.crt" }}{{ end -}}
+{{- else if (.Values.tls).metrics -}}
+{{- fail "tls.metrics needs tls.secret" -}}
+{{- end -}}
 {{- range $section, $options := $ours -}}
 {{- range $option, $_ := $options -}}
 {{- if hasKey (get $.Values.config $section | default dict) $option -}}
@@ -71,6 +81,10 @@ labels: {{- include "curvine.selector" . | nindent 2 }}
   {{- end }}
 annotations:
   checksum/config: {{ include "curvine.config" (first .) | sha256sum }}
+  {{- $section := get (dict "master" "masters" "worker" "workers" "mount" "nodes" "driver" "nodes") (last .) | default (last .) }}
+  {{- with (index (first .).Values $section).podAnnotations }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
 {{- end }}
 
 {{/* What all pods have. Takes (list $ VALUES-OF-THE-COMPONENT). */}}
@@ -124,15 +138,23 @@ securityContext: {privileged: true}
     sources:
       - configMap: {name: {{ include "curvine.name" . }}-config}
       - secret: {name: {{ include "curvine.secret" . | quote }}, items: [{key: cluster.key, path: cluster.key}]}
+      {{- with (.Values.tls).secret }}
+      - secret: {name: {{ quote . }}}
+      {{- end }}
 {{- end }}
 
-{{/* Takes the name of a port. A start may take an hour: a long log, or masters that are not there yet. */}}
+{{/* These take (list $ PORT). Port 9010 is cv-kube's own. */}}
+{{- define "curvine.probePort" -}}
+port: {{ last . }}, scheme: {{ ternary "HTTP" (include "curvine.scheme" (first .)) (eq (last .) "9010") }}
+{{- end }}
+
+{{/* A start may take an hour: a long log, or masters that are not there yet. */}}
 {{- define "curvine.liveness" -}}
-startupProbe: {httpGet: {path: /healthz, port: {{ . }}}, periodSeconds: 1, timeoutSeconds: 5, failureThreshold: 3600}
-livenessProbe: {httpGet: {path: /healthz, port: {{ . }}}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 3}
+startupProbe: {httpGet: {path: /healthz, {{ include "curvine.probePort" . }}}, periodSeconds: 1, timeoutSeconds: 5, failureThreshold: 3600}
+livenessProbe: {httpGet: {path: /healthz, {{ include "curvine.probePort" . }}}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 3}
 {{- end }}
 
 {{- define "curvine.probes" -}}
 {{ include "curvine.liveness" . }}
-readinessProbe: {httpGet: {path: /readyz, port: {{ . }}}, periodSeconds: 2, timeoutSeconds: 5}
+readinessProbe: {httpGet: {path: /readyz, {{ include "curvine.probePort" . }}}, periodSeconds: 2, timeoutSeconds: 5}
 {{- end }}

@@ -1,5 +1,9 @@
 {{- $name := include "curvine.name" . }}
 {{- $me := list $ "controller" }}
+{{- $release := dict "Name" $name "Selector" (include "curvine.labelSelector" .) }}
+{{- if and .Values.workers.enabled .Values.workers.holdNodes }}
+{{- $_ := set $release "Guard" (include "curvine.guard" . | fromYaml) }}
+{{- end }}
 apiVersion: storage.k8s.io/v1
 kind: CSIDriver
 metadata:
@@ -40,7 +44,8 @@ spec:
           # The masters check cv's calls against its user, and only root may delete everybody's files.
           securityContext: {runAsUser: 0, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           command: [cv-kube, provision, --driver={{ .Values.driver.name }}, "--health=:9010"]
-          {{- include "curvine.probes" "9010" | nindent 10 }}
+          env: [{name: RELEASE, value: {{ toJson $release | toJson }}}]
+          {{- include "curvine.probes" (list $ "9010") | nindent 10 }}
           resources: {{ toJson .Values.controller.resources }}
           volumeMounts: [{name: config, mountPath: /etc/curvine}]
       volumes: {{- include "curvine.configVolume" . | nindent 8 }}
@@ -59,6 +64,7 @@ rules:
   - {apiGroups: [""], resources: [persistentvolumeclaims/status], verbs: [patch]}
   - {apiGroups: [""], resources: [events], verbs: [get, create, patch]}
   - {apiGroups: [storage.k8s.io], resources: [storageclasses], verbs: [get]}
+  - {apiGroups: [""], resources: [nodes], verbs: [list]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -72,6 +78,10 @@ kind: Role
 metadata: {{- include "curvine.metadata" $me | nindent 2 }}
 rules:
   - {apiGroups: [""], resources: [secrets], verbs: [get]}
+  - {apiGroups: [""], resources: [pods], verbs: [list, delete{{ if $release.Guard }}, create{{ end }}]}
+  - {apiGroups: [""], resources: [configmaps], verbs: [get, patch], resourceNames: [{{ $name }}-drains]}
+  - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get], resourceNames: [{{ $name }}-guard]}
+  - {apiGroups: [apps], resources: [statefulsets], verbs: [get, patch], resourceNames: [{{ $name }}-master]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -9,6 +9,9 @@ spec:
     image: {{ quote .Values.image.repository }}
     imageTag: {{ include "curvine.tag" . | quote }}
     imagePullPolicy: {{ .Values.image.pullPolicy }}
+    {{- with .Values.image.pullSecrets }}
+    imagePullSecrets: {{ toJson . }}
+    {{- end }}
     networkMode: ContainerNetwork
     command: [cv-kube, fluid, "--masters={{ include "curvine.masters" . }}"]
     volumeMounts: [{name: curvine-run, mountPath: /run/curvine}]

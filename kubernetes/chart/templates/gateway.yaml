@@ -24,17 +24,32 @@ spec:
         - name: gateway
           {{- include "curvine.container" . | nindent 10 }}
           command: [cv-gateway, --set, "gateway.listen=0.0.0.0:9900", --set, gateway.http_listen=0.0.0.0, --set, gateway.http_port=9006]
-          args: [--set, gateway.group={{ include "curvine.name" . }}-gateway]
+          args:
+            - --set=gateway.group={{ include "curvine.name" . }}-gateway
+            {{- if .Values.gateway.tlsSecret }}
+            - --set=gateway.tls_cert=/etc/curvine/gateway.crt
+            - --set=gateway.tls_key=/etc/curvine/gateway.key
+            {{- end }}
           env: [{name: CURVINE_KEY_FILE, value: /key/client.key}]
           ports: [{name: gateway, containerPort: 9900}, {name: gateway-http, containerPort: 9006}]
-          {{- include "curvine.probes" "gateway-http" | nindent 10 }}
+          {{- include "curvine.probes" (list $ "gateway-http") | nindent 10 }}
           # The Service stops sending new connections meanwhile.
           lifecycle: {preStop: {exec: {command: [sleep, "3"]}}}
           resources: {{ toJson .Values.gateway.resources }}
           volumeMounts: [{name: public, mountPath: /etc/curvine}, {name: key, mountPath: /key, readOnly: true}]
       volumes:
         {{- include "curvine.configVolume" . | nindent 8 }}
-        - {name: public, configMap: {name: {{ include "curvine.name" . }}-config}}
+        - name: public
+          projected:
+            defaultMode: 288 # 0440
+            sources:
+              - configMap: {name: {{ include "curvine.name" . }}-config}
+              {{- with (.Values.tls).secret }}
+              - secret: {name: {{ quote . }}{{ if not $.Values.tls.metrics }}, items: [{key: ca.crt, path: ca.crt}]{{ end }}}
+              {{- end }}
+              {{- with .Values.gateway.tlsSecret }}
+              - secret: {name: {{ quote . }}, items: [{key: tls.crt, path: gateway.crt}, {key: tls.key, path: gateway.key}]}
+              {{- end }}
         - {name: key, emptyDir: {medium: Memory}}
 ---
 apiVersion: v1

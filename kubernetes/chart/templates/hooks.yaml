@@ -41,7 +41,8 @@ annotations:
 {{- $name := include "curvine.name" . }}
 {{- $release := dict
   "Name" $name
-  "Selector" (printf "app.kubernetes.io/name=curvine,app.kubernetes.io/instance=%s" .Release.Name)
+  "Selector" (include "curvine.labelSelector" .)
+  "Upgrade" .Release.IsUpgrade
   "Driver" .Values.driver.name
   "Config" (include "curvine.config" .)
   "Secret" (include "curvine.secret" .)
@@ -56,7 +57,8 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   {{- include "curvine.metadata" $me | nindent 2 }}
-  {{- include "curvine.hook" (list $events 1) | nindent 2 }}
+  {{- /* Helm prints the log of a job that has failed. Argo CD can show it only while the job is there. */}}
+  {{- include "curvine.hook" (list $events 1) | trimSuffix (ternary ",hook-failed" "" (and $.Release.IsInstall (ne $command "uninstall"))) | nindent 2 }}
     helm.sh/hook-output-log-policy: hook-succeeded,hook-failed
 spec:
   backoffLimit: 0
@@ -64,7 +66,7 @@ spec:
     metadata:
       labels: {{- include "curvine.selector" $me | nindent 8 }}
     spec:
-      {{- include "curvine.pod" (list $ $.Values.controller) | nindent 6 }}
+      {{- include "curvine.pod" (list $ (omit $.Values.controller "priorityClassName")) | nindent 6 }}
       restartPolicy: Never
       serviceAccountName: {{ $name }}-{{ $command }}
       containers:
@@ -73,6 +75,10 @@ spec:
           securityContext: {runAsUser: 0, runAsGroup: 8995, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           command: [cv-kube, {{ $command }}]
           env: [{name: RELEASE, value: {{ toJson $release | toJson }}}]
+          {{- with ($.Values.tls).secret }}
+          volumeMounts: [{name: authority, mountPath: /etc/curvine}]
+      volumes: [{name: authority, secret: {secretName: {{ quote . }}, items: [{key: ca.crt, path: ca.crt}]}}]
+          {{- end }}
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -97,7 +103,7 @@ rules:
   - {apiGroups: [""], resources: [secrets], verbs: [create]}
   - {apiGroups: [""], resources: [secrets], verbs: [get], resourceNames: [{{ quote $release.Secret }}]}
   - {apiGroups: [""], resources: [configmaps], verbs: [get], resourceNames: [{{ $name }}-state]}
-  - {apiGroups: [apps], resources: [statefulsets], verbs: [get], resourceNames: [{{ $name }}-master]}
+  - {apiGroups: [apps], resources: [statefulsets], verbs: [get, patch], resourceNames: [{{ $name }}-master]}
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

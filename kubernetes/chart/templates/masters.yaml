@@ -60,7 +60,7 @@ spec:
           restartPolicy: Always
           command: [cv-journal]
           ports: [{name: journal, containerPort: 8996}, {name: journal-http, containerPort: 9004}]
-          {{- include "curvine.probes" "9004" | nindent 10 }}
+          {{- include "curvine.probes" (list $ "9004") | nindent 10 }}
           resources: {{ toJson .Values.masters.journalResources }}
           volumeMounts: {{ $mounts }}
       containers:
@@ -68,8 +68,11 @@ spec:
           {{- include "curvine.container" . | nindent 10 }}
           command: [cv-master]
           ports: [{name: master, containerPort: 8995}, {name: master-http, containerPort: 9001}]
-          {{- include "curvine.probes" "master-http" | nindent 10 }}
+          {{- include "curvine.probes" (list $ "master-http") | nindent 10 }}
           resources: {{ toJson .Values.masters.resources }}
+          {{- with (.Values.stores).env }}
+          env: {{ toJson . }}
+          {{- end }}
           {{- with (.Values.stores).envFrom }}
           envFrom: {{ toJson . }}
           {{- end }}
@@ -78,7 +81,7 @@ spec:
         - name: join
           {{- include "curvine.container" . | nindent 10 }}
           command: [cv-kube, join, --pod=$(POD), --domain={{ include "curvine.domain" . }}, "--health=:9010"]
-          env: [{name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}]
+          env: [{name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}, {name: HTTP_SCHEME, value: {{ include "curvine.scheme" . }}}]
           readinessProbe: {httpGet: {path: /readyz, port: 9010}, periodSeconds: 2, timeoutSeconds: 5}
           resources: {requests: {cpu: 1m, memory: 16Mi}}
           volumeMounts: {{ $mounts }}

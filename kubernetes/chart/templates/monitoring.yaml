@@ -30,6 +30,10 @@ spec:
     {{- range $daemon, $port := $ports }}
     - port: {{ $daemon }}
       interval: {{ $.Values.serviceMonitor.interval }}
+      {{- if ($.Values.tls).metrics }}
+      scheme: https
+      tlsConfig: {serverName: any.{{ include "curvine.domain" $ }}, ca: {secret: {name: {{ quote $.Values.tls.secret }}, key: ca.crt}}}
+      {{- end }}
       relabelings:
         - {targetLabel: job, replacement: curvine-{{ $daemon }}}
         - {targetLabel: cluster, replacement: {{ quote $.Release.Name }}}

@@ -64,7 +64,7 @@ spec:
           {{- include "curvine.privilegedContainer" . | nindent 10 }}
           command: [cv-kube, serve, --dir=/mount]
           ports: [{name: fuse-http, containerPort: 9005}]
-          {{- include "curvine.probes" "fuse-http" | nindent 10 }}
+          {{- include "curvine.probes" (list $ "fuse-http") | nindent 10 }}
           resources: {{ toJson .Values.nodes.resources }}
           volumeMounts:
             - {name: config, mountPath: /etc/curvine}
@@ -93,7 +93,7 @@ spec:
           {{- include "curvine.privilegedContainer" . | nindent 10 }}
           command: [cv-kube, driver, --driver={{ .Values.driver.name }}, --node=$(NODE), --socket=/registry/{{ .Values.driver.name }}.sock, --root=/mount/root, "--health=:9010"]
           env: [{name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}]
-          {{- include "curvine.probes" "9010" | nindent 10 }}
+          {{- include "curvine.probes" (list $ "9010") | nindent 10 }}
           resources: {requests: {cpu: 10m, memory: 64Mi}}
           volumeMounts:
             - {name: config, mountPath: /etc/curvine}

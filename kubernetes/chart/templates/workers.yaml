@@ -9,6 +9,21 @@ volumeMounts:
 {{- if .Values.workers.enabled }}
 {{- $me := list $ "worker" }}
 {{ include "curvine.storeAccount" $me }}
+{{- if .Values.workers.rackLabel }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ include "curvine.instance" . }}-worker
+rules: [{apiGroups: [""], resources: [nodes], verbs: [get]}]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ include "curvine.instance" . }}-worker
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ include "curvine.instance" . }}-worker}
+subjects: [{kind: ServiceAccount, name: {{ include "curvine.name" . }}-worker, namespace: {{ quote .Release.Namespace }}}]
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: DaemonSet
@@ -24,7 +39,7 @@ spec:
       {{- include "curvine.pod" (list $ .Values.workers) | nindent 6 }}
       {{- include "curvine.asUser" . | nindent 6 }}
       serviceAccountName: {{ include "curvine.name" . }}-worker
-      automountServiceAccountToken: false
+      automountServiceAccountToken: {{ not (empty .Values.workers.rackLabel) }}
       terminationGracePeriodSeconds: 90
       {{- if .Values.workers.hostNetwork }}
       hostNetwork: true
@@ -36,6 +51,13 @@ spec:
           securityContext: {runAsUser: 0, allowPrivilegeEscalation: false, capabilities: {drop: [ALL], add: [CHOWN]}}
           command: [cv-kube, own, /run/curvine{{ range .Values.workers.tiers }}, /tiers{{ .path }}{{ end }}]
           {{- include "curvine.workerMounts" . | nindent 10 }}
+        {{- if .Values.workers.rackLabel }}
+        - name: rack
+          {{- include "curvine.container" . | nindent 10 }}
+          command: [cv-kube, node-label, --node=$(NODE), {{ quote .Values.workers.rackLabel }}, /run/curvine/rack]
+          env: [{name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}]
+          {{- include "curvine.workerMounts" . | nindent 10 }}
+        {{- end }}
         - name: prepare
           {{- include "curvine.container" . | nindent 10 }}
           command: [cv-kube, prepare-worker]
@@ -43,12 +65,22 @@ spec:
       containers:
         - name: worker
           {{- include "curvine.container" . | nindent 10 }}
-          command: [cv-worker, --set, worker.advertise=$(POD_IP), --set, worker.host=$(NODE)]
+          command:
+            - bash
+            - -c
+            - exec cv-worker --set worker.host=$NODE
+              {{- /* A certificate cannot list the addresses of pods, but it can cover their names. */}}
+              --set worker.advertise={{ if (.Values.tls).secret }}${POD_IP//./-}.{{ .Release.Namespace }}.pod.{{ .Values.clusterDomain }}{{ else }}$POD_IP{{ end }}
+              {{- if .Values.workers.rackLabel }} --set "worker.rack=$$(cat /run/curvine/rack)"{{ end }}
           env:
+            {{- range (.Values.stores).env }}
+            - {{ toJson . }}
+            {{- end }}
+            - {name: HTTP_SCHEME, value: {{ include "curvine.scheme" . }}}
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
           ports: [{name: worker, containerPort: 8997}, {name: worker-http, containerPort: 9002}]
-          {{- include "curvine.liveness" "worker-http" | nindent 10 }}
+          {{- include "curvine.liveness" (list $ "worker-http") | nindent 10 }}
           readinessProbe: {exec: {command: [cv-kube, worker-ready]}, periodSeconds: 5, timeoutSeconds: 5}
           resources: {{ toJson .Values.workers.resources }}
           {{- include "curvine.workerMounts" . | nindent 10 }}

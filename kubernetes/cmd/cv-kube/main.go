@@ -22,6 +22,7 @@ import (
 	"curvine/kubernetes/internal/driver"
 	"curvine/kubernetes/internal/fluid"
 	"curvine/kubernetes/internal/hook"
+	"curvine/kubernetes/internal/keeper"
 	"curvine/kubernetes/internal/pod"
 	"curvine/kubernetes/internal/provisioner"
 )
@@ -45,7 +46,16 @@ var commands = []struct {
 	run        func(context.Context) error
 }{
 	{"driver", "serve CSI at --socket, and register with the kubelet", runDriver},
-	{"provision", "make, expand and delete volumes for claims", runProvisioner},
+	{"provision", "make, expand and delete volumes for claims; hold nodes that have written data", runProvisioner},
+	{"guard", "do nothing, until the node may go", func(ctx context.Context) error {
+		<-ctx.Done()
+		return nil
+	}},
+	{"node-label", "write this label of --node to this file", func(ctx context.Context) error {
+		return withAPI(ctx, func(ctx context.Context, client *api.Client) error {
+			return pod.NodeLabel(ctx, client, *node, flags.Arg(0), flags.Arg(1))
+		})
+	}},
 	{"supervise", "hold the node's mount in --dir; arguments go to cv-fuse", func(ctx context.Context) error {
 		return pod.Supervise(ctx, *dir, flags.Args())
 	}},
@@ -117,6 +127,13 @@ func runProvisioner(ctx context.Context) error {
 		p := provisioner.New(client, &driver.Driver{Name: *name, Version: version})
 		if err := serveHealth(p.Ready); err != nil {
 			return err
+		}
+		if release := os.Getenv("RELEASE"); release != "" {
+			var k keeper.Keeper
+			if err := json.Unmarshal([]byte(release), &k); err != nil {
+				return fmt.Errorf("read $RELEASE: %w", err)
+			}
+			go k.Run(ctx, client)
 		}
 		p.Run(ctx)
 		return nil

@@ -12,6 +12,7 @@ import (
 
 	"curvine/kubernetes/internal/api"
 	"curvine/kubernetes/internal/cv"
+	"curvine/kubernetes/internal/keeper"
 )
 
 const keyFile = "cluster.key"
@@ -26,6 +27,7 @@ type Release struct {
 	OwnSecret bool   // the hooks make and delete it
 	Access    string // closed or tls
 	Masters   int    // 0: the cluster runs elsewhere
+	Upgrade   bool   // by Helm itself. Argo CD only renders the chart
 	Wiper     api.Object
 
 	api *api.Client
@@ -101,12 +103,32 @@ func (r *Release) BeforeRollout(ctx context.Context, client *api.Client) error {
 	if err = cv.Wait(ctx, "--timeout", "30s", "raft", "wait-caught-up"); err == nil {
 		err = cv.Ask(ctx, &raft, "raft", "status")
 	}
+	if err != nil && !r.Upgrade && set.Spec.Replicas <= r.Masters {
+		log.Printf("not all masters are well: %v. The sick ones restart first, and the others when all are well", err)
+		return keeper.HoldRollout(ctx, client, r.apps("statefulsets/"+r.Name+"-master"))
+	}
 	if err != nil {
 		return fmt.Errorf("not all masters are well, so a restart could stop the cluster: %w. To upgrade anyway, add --no-hooks", err)
 	}
 	if len(raft.Members) > r.Masters && set.Spec.Replicas > r.Masters {
 		return fmt.Errorf("the cluster has %d masters, and the values say %d: first take the last ones out with cv raft remove",
 			len(raft.Members), r.Masters)
+	}
+	return r.encrypt(ctx)
+}
+
+// encrypt turns TLS on in a cluster that runs. It never turns it off: an administrator may have turned it on.
+func (r *Release) encrypt(ctx context.Context) error {
+	var status struct{ Access string }
+	if r.Access != "tls" {
+		return nil
+	}
+	if err := cv.Ask(ctx, &status, "cluster", "status"); err != nil || status.Access == r.Access {
+		return err
+	}
+	log.Print("turning TLS on")
+	if err := cv.Wait(ctx, "auth", "close", "--tls"); cv.Status(err) != cv.Degraded {
+		return err
 	}
 	return nil
 }

@@ -4,7 +4,9 @@
 package pod
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"curvine/kubernetes/internal/api"
 	"curvine/kubernetes/internal/cv"
 )
 
@@ -52,8 +55,9 @@ func tool(ctx context.Context, program string, args ...string) error {
 
 // statusOf reads the status page of a daemon in this pod.
 func statusOf(port int, status any) error {
-	client := http.Client{Timeout: 3 * time.Second}
-	response, err := client.Get(fmt.Sprintf("http://127.0.0.1:%d/status", port))
+	// Its certificate is not for the loopback.
+	client := http.Client{Timeout: 3 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+	response, err := client.Get(fmt.Sprintf("%s://127.0.0.1:%d/status", strings.ToLower(cmp.Or(os.Getenv("HTTP_SCHEME"), "http")), port))
 	if err != nil {
 		return err
 	}
@@ -81,6 +85,15 @@ func PrepareWorker(ctx context.Context) error {
 		return err
 	}
 	return tool(ctx, "cv-worker", "format", "--cluster", raft.Cluster)
+}
+
+// NodeLabel writes a label of a node to a file. It is empty if the node lacks the label.
+func NodeLabel(ctx context.Context, client *api.Client, name, label, file string) error {
+	var node struct{ Metadata api.Meta }
+	if err := until(ctx, "read the node", func() error { return client.Get(ctx, "/api/v1/nodes/"+name, &node) }); err != nil {
+		return err
+	}
+	return os.WriteFile(file, []byte(node.Metadata.Labels[label]), 0o644)
 }
 
 // WorkerReady is the health gate of a worker: it has a volume in service, and the leader knows it.

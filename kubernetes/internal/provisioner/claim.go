@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
@@ -34,10 +35,12 @@ func (p *Provisioner) isOurs(c *api.Claim) bool {
 
 func (p *Provisioner) needsVolume(c *api.Claim) bool { return p.isOurs(c) && c.Spec.VolumeName == "" }
 
+// A claim that was bound to an existing volume names no provisioner. Then expand() goes by the volume's driver.
 func (p *Provisioner) needsRoom(c *api.Claim) bool {
 	wanted, err := api.Bytes(c.Spec.Resources.Requests.Storage)
 	has, _ := api.Bytes(c.Status.Capacity.Storage)
-	return p.isOurs(c) && c.Status.Phase == "Bound" && (err != nil || wanted > has)
+	mayBeOurs := p.isOurs(c) || (c.Metadata.Annotations[askedFor] == "" && c.Metadata.DeletionTimestamp == "")
+	return mayBeOurs && c.Status.Phase == "Bound" && (err != nil || wanted > has)
 }
 
 func (p *Provisioner) settleClaim(ctx context.Context, path string) error {
@@ -80,6 +83,14 @@ func (p *Provisioner) secretOf(ctx context.Context, class *api.Class) (map[strin
 	return values, nil
 }
 
+// The kubelet tells the driver only the first access mode of a volume.
+func writableFirst(modes []string) []string {
+	if len(modes) > 1 && modes[0] == "ReadOnlyMany" {
+		return slices.Concat(modes[1:], modes[:1])
+	}
+	return modes
+}
+
 func (p *Provisioner) provision(ctx context.Context, c *api.Claim) error {
 	name := "pvc-" + c.Metadata.UID
 	if err := p.api.Get(ctx, api.Volumes+"/"+name, nil); !api.NotFound(err) {
@@ -118,7 +129,7 @@ func (p *Provisioner) provision(ctx context.Context, c *api.Claim) error {
 	err = p.api.Create(ctx, api.Volumes, api.Object{
 		"metadata": api.Object{"name": name, "annotations": api.Object{provisionedBy: p.driver.Name}, "finalizers": []string{api.Finalizer}},
 		"spec": api.Object{
-			"accessModes": c.Spec.AccessModes, "capacity": api.Object{"storage": c.Spec.Resources.Requests.Storage},
+			"accessModes": writableFirst(c.Spec.AccessModes), "capacity": api.Object{"storage": c.Spec.Resources.Requests.Storage},
 			"storageClassName": className, "persistentVolumeReclaimPolicy": class.ReclaimPolicy, "mountOptions": class.MountOptions,
 			"claimRef": api.Object{"apiVersion": "v1", "kind": claimKind, "namespace": c.Metadata.Namespace, "name": c.Metadata.Name, "uid": c.Metadata.UID},
 			"csi":      api.Object{"driver": p.driver.Name, "volumeHandle": made.GetVolume().GetVolumeId()},
