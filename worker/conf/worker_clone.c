@@ -15,6 +15,8 @@
 #include "conf/data_dirs.h"
 #include "conf/dir_lock.h"
 
+#define LOOPBACK "localhost"
+
 static const char *path_in(const char *dir, const char *name, char out[PATH_MAX])
 {
     snprintf(out, PATH_MAX, "%.*s/%s", WORKER_PATH_MAX, dir, name);
@@ -24,7 +26,7 @@ static const char *path_in(const char *dir, const char *name, char out[PATH_MAX]
 /* On the loopback it serves a cluster of one machine, such as a laptop, whose name may follow the network. */
 void worker_host_describe(const struct worker_options *o, const char *home, char out[WORKER_HOST_SIZE])
 {
-    char name[HOST_NAME_MAX + 1] = "localhost", boot[UUID_STRING];
+    char name[HOST_NAME_MAX + 1] = LOOPBACK, boot[UUID_STRING];
     struct stat st = {0};
     if (strcmp(o->listen, "127.0.0.1") != 0)
         gethostname(name, sizeof(name) - 1);
@@ -43,6 +45,9 @@ enum worker_host worker_host_compare(const struct worker_options *o, const char 
         return WORKER_HOST_UNKNOWN;
     worker_host_describe(o, home, now);
     const char *then = (const char *)file.p;
+    if (!*o->host &&
+        (strncmp(then, LOOPBACK "\n", sizeof(LOOPBACK)) == 0 || strncmp(now, LOOPBACK "\n", sizeof(LOOPBACK)) == 0))
+        return WORKER_HOST_SAME; /* only worker.listen may have changed */
     const size_t name_n = strcspn(now, "\n");
     return strncmp(then, now, name_n + 1) == 0 || strcmp(strchrnul(then, '\n'), now + name_n) == 0
                ? WORKER_HOST_SAME
