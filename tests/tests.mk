@@ -1,13 +1,13 @@
 ##@ Checking
 # CONTRIBUTING.md says what to run after which kind of change.
-long_parts := bats-long accept power lab kubernetes hdfs clouds clouds-model gateway python-long java rust fuzz sim soak soak-bytes campaign-long campaign-threads
+long_parts := bats-long accept power lab kubernetes hdfs clouds clouds-model gateway python-long sdk-versions java rust fuzz sim soak soak-bytes campaign-long campaign-threads
 .PHONY: check check-build check-long long-status servers
 check: deps servers ## what a change must pass: layers, unit tests, simulator, most bats files (about 14 minutes on two cores, after the build)
 	@tests/run-steps check check-build layers circles unit sim-check bats-quick
 
 check-build: all tools bench-build unit-build sim-build
 
-check-long: deps servers ## all other tests, for hours and as root (T="bats-long accept": these parts; also power lab kubernetes hdfs clouds clouds-model gateway python-long java rust fuzz sim soak soak-bytes campaign-long campaign-threads)
+check-long: deps servers ## all other tests, for hours and as root (T="bats-long accept": these parts; also power lab kubernetes hdfs clouds clouds-model gateway python-long sdk-versions java rust fuzz sim soak soak-bytes campaign-long campaign-threads)
 	$(if $(filter-out $(long_parts),$(T)),$(error no part $(filter-out $(long_parts),$(T)); there are $(long_parts)))
 	@CV_PASSED=$(passed) tests/run-steps check-long check-build $(or $(T),$(long_parts))
 

@@ -4,7 +4,7 @@ py     := $(CURDIR)/build/python
 py_bin := $(py)/venv/bin
 
 ##@ Python
-.PHONY: python-wheel python-install python-check python-test python-long lint-python
+.PHONY: python-wheel python-install python-check python-test python-long sdk-portable sdk-versions lint-python
 $(py)/venv/ready: sdk/python/requirements-dev.txt
 	$(Q)$(PYTHON) -c 'import ensurepip, os, sysconfig; os.stat(sysconfig.get_path("include") + "/Python.h")' 2> /dev/null || packaging/deps.sh all
 	$(Q)$(PYTHON) -m venv --clear $(@D)
@@ -31,6 +31,12 @@ python-test: python-install $(if $(CV_BIN),,$(programs))
 python-long: python-wheel $(if $(CV_BIN),,$(programs)) ## the package with PyTorch, transformers, LMCache, DuckDB and datasets, and its installation (2 GB)
 	$(Q)cd $(py) && python=$$($(CURDIR)/sdk/python/tests/long/install $(py)/dist/*.whl) && \
 	    CV_BIN=$(abspath $(or $(CV_BIN),$(O)/bin)) $$python -B -m pytest -q -p no:cacheprovider -o faulthandler_timeout=900 $(CURDIR)/sdk/python/tests/long
+
+sdk-portable: $(py)/venv/ready java-jar ## a wheel and a jar for glibc 2.28, into build/portable/dist; needs micromamba
+	+$(Q)sdk/portable
+
+sdk-versions: sdk-portable $(if $(CV_BIN),,$(programs)) ## those two with glibc 2.28, and the wheel with the oldest versions that it supports
+	@$(run_alone) tests/sdk/versions.bats
 
 lint-python: $(py)/venv/ready ## flake8 and mypy find nothing in the Python package
 	$(Q)$(py_bin)/flake8 --extend-exclude=build --filename='*.py,*.pyi' --per-file-ignores='*.pyi:E301,E302,E305,E704' sdk/python

@@ -15,10 +15,11 @@ from fsspec.tests import abstract
 import curvine
 
 DATA = random.Random(1).randbytes(300_000)
+NEWER_SUITES = (abstract.AbstractOpenTests, abstract.AbstractPipeTests) if fsspec.__version__ >= "2025" else ()
 
 
 class TestSuiteOfFsspec(abstract.AbstractFixtures, abstract.AbstractCopyTests, abstract.AbstractGetTests, abstract.AbstractPutTests,
-                        abstract.AbstractOpenTests, abstract.AbstractPipeTests):
+                        *NEWER_SUITES):
     @pytest.fixture
     def fs(self, cvfs):
         return cvfs

@@ -272,7 +272,7 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
 
     def put_file(self, lpath: str, rpath: str, callback: Any = DEFAULT_CALLBACK, mode: str = "overwrite", **kwargs: Any) -> None:
         if self._intrans:
-            super().put_file(lpath, rpath, callback, mode, **kwargs)
+            super().put_file(lpath, rpath, callback, **kwargs | ({} if mode == "overwrite" else {"mode": mode}))  # new in fsspec 2024.12
         else:
             handle, path = self._at(rpath)
             wait(operations.upload(handle, lpath, path, mode == "create", callback))
