@@ -67,7 +67,7 @@ def test_a_warm_sample_asks_the_master_nothing(bucket, cluster, home, source, mo
     store = s3fs.S3FileSystem(**bucket.options)
     store.pipe({f"{bucket.name}/{i:02}": data for i, data in enumerate(contents)})
     curvine.attach(bucket.url, f"{home}/b", mode=mode, params=bucket.params)
-    first, other = (curvine.Client(fallback_after=60) for _ in range(2))
+    first, other = (curvine.Client(fallback_after=60, cache_names=False) for _ in range(2))
     paths = f"{home}/b" if source == "directory" else [f"{home}/b/{i:02}" for i in range(100)]
     files = Objects(first, bucket.url, "*", bucket.options) if source == "url" else _samples.Files(first, paths, "*")
     tickets = memoryview(bytearray(100 * _samples.TICKET_BYTES))

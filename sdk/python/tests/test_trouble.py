@@ -63,7 +63,7 @@ def test_no_cluster(tmp_path):
 
 
 def test_masters_that_hang(cluster, home):
-    patient, hasty = (fsspec.filesystem("cv", timeout=seconds) for seconds in (3600, 3))
+    patient, hasty = (fsspec.filesystem("cv", timeout=seconds, cache_names=False) for seconds in (3600, 3))
     assert patient.exists(home) and hasty.exists(home)
     with cluster.stopped("cv-master"):
         with ctrl_c():

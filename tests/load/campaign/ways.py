@@ -108,8 +108,8 @@ class Mount(Files):
 
 class Python(Files):
     def connect(self, config: str) -> None:
-        self.client = curvine.Client(config=config)
-        self.fs = curvine.fs.CurvineFileSystem(config, skip_instance_cache=True)
+        self.client = curvine.Client(config=config, cache_names=False)
+        self.fs = curvine.fs.CurvineFileSystem(config, cache_names=False, skip_instance_cache=True)
 
     def open_raw(self, path: str, mode: str) -> Any:
         return curvine.open("/" + path, mode, buffering=0, client=self.client)

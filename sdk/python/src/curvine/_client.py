@@ -69,7 +69,7 @@ class Client:
     _url_handle: native.Urls | None
 
     def __init__(self, masters: str | None = None, config: str | os.PathLike[str] | None = None, timeout: float = 30,
-                 memory_bytes: int = 128 << 20, cache_names: bool = False, key: str | None = None,
+                 memory_bytes: int = 128 << 20, cache_names: bool = True, key: str | None = None,
                  key_file: str | os.PathLike[str] | None = None, fallback_after: float = 1.8) -> None:
         for name, seconds in ("timeout", timeout), ("fallback_after", fallback_after):
             if not 0.001 <= seconds <= 1_000_000:

@@ -58,7 +58,7 @@ def test_small_files(bucket, home, mounted, cvfs):
     curvine.load(f"{home}/b")
     point = mounted(f"{home}/b")
     s3 = fsspec.filesystem("s3", endpoint_url=bucket.params["endpoint"], key="access", secret="secret", client_kwargs={"region_name": "r"})
-    caching = fsspec.filesystem("cv", cache_names=True)
+    asking = fsspec.filesystem("cv", cache_names=False)
 
     def one_by_one(fs, top):
         for name in names:
@@ -70,4 +70,4 @@ def test_small_files(bucket, home, mounted, cvfs):
     for title, way in (("one by one", one_by_one), ("all at once", all_at_once)):
         compare(f"files of 16 KiB by fsspec, {title}", "files/s", len(names), {
             "the mount": lambda: way(fsspec.filesystem("file"), point), "s3fs": lambda: way(s3, bucket.name),
-            "curvine": lambda: way(cvfs, f"{home}/b"), "curvine, cache_names": lambda: way(caching, f"{home}/b")})
+            "curvine": lambda: way(cvfs, f"{home}/b"), "curvine, no cache_names": lambda: way(asking, f"{home}/b")})

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Cached files of a bucket with cache_names, which the other SDKs and the gateway have by default."""
+"""Cached files of a bucket with cache_names, which the SDKs and the gateway have by default."""
 import time
 
 import fsspec
