@@ -101,9 +101,9 @@ hdfs: all tools ## HDFS against Hadoop's own NameNodes, DataNode and HttpFS; nee
 	@$(run_alone) tests/hdfs/*.bats
 
 .PHONY: clouds clouds-model
-clouds: all tools servers ## Azure, Google and Alibaba against Azurite, fake-gcs-server and the makers' SDKs; needs npm and go
+clouds: all tools servers python-wheel ## Azure, Google and Alibaba against Azurite, fake-gcs-server and the makers' SDKs; needs npm and go
 	@tests/clouds/install > /dev/null
-	@$(run_alone) $(addprefix tests/clouds/,stores.bats credentials.bats cluster.bats publish.bats)
+	@$(run_alone) $(addprefix tests/clouds/,stores.bats credentials.bats cluster.bats publish.bats connectors.bats)
 clouds-model: all tools servers ## the model check on those stores
 	@tests/clouds/install > /dev/null
 	@$(run_alone) tests/clouds/model.bats

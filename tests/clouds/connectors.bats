@@ -1,0 +1,29 @@
+#!/usr/bin/env bats
+# gs:// and az:// through the cache, with fsspec's usual connectors. It needs the wheel of "make python-wheel".
+# run-bats: 60 s
+
+load ../bats/lib
+load clouds
+
+setup_file() {
+    local pip=("$CLOUDS/connectors/bin/pip" install -q --disable-pip-version-check --no-compile)
+    [ -d "$CLOUDS/connectors" ] || python3 -m venv "$CLOUDS/connectors"
+    "${pip[@]}" adlfs==2026.8.0 gcsfs==2026.12.0 azure-storage-blob==12.26.0 # Azurite lacks the newest version of the API
+    "${pip[@]}" --no-deps --force-reinstall "$CV_ROOT"/build/python/dist/*.whl
+}
+
+teardown() { end_cloud_test; }
+
+keeps_its_urls() { # EMULATOR
+    cloud "$1"
+    cv local up --dir c --capacity 256MiB 3>&-
+    c mount "$uri/in" :/in --rw "${params[@]}"
+    c mount "$uri/out" :/out --mode fs "${params[@]}"
+    c sync pause :/out
+    # gcsfs would ask Google for the kind of the bucket.
+    GCSFS_EXPERIMENTAL_ZB_HNS_SUPPORT=false CURVINE_LOCAL=$PWD/c CURVINE_CONFIG=$PWD/c/curvine.yaml XDG_CACHE_HOME=$PWD \
+        "${PYTHON[@]/sdks\/bin/connectors/bin}" mocks.connector "$uri" "$endpoint" 3>&-
+}
+
+@test "gcsfs reads through the cache, and without it" { keeps_its_urls fake-gcs; }
+@test "adlfs reads through the cache, and without it" { keeps_its_urls azurite; }

@@ -1,0 +1,38 @@
+"""A job that keeps its URLs: connector URL ENDPOINT. URL/in is attached in mode cache, URL/out in mode fs. It stops the cluster."""
+import random
+import subprocess
+import sys
+
+import curvine.urls
+import fsspec
+
+from . import ACCOUNT, ACCOUNT_KEY
+
+url, endpoint = sys.argv[1:]
+scheme = url.partition(":")[0]
+OPTIONS = {"gs": {"token": "anon", "project": "p", "endpoint_url": endpoint},
+           "az": {"connection_string": f"DefaultEndpointsProtocol=http;AccountName={ACCOUNT};AccountKey={ACCOUNT_KEY};BlobEndpoint={endpoint}"}}
+
+direct = fsspec.filesystem(scheme, **OPTIONS[scheme])
+curvine.urls.install(scheme, client=curvine.Client(fallback_after=8))
+fs = fsspec.filesystem(scheme, **OPTIONS[scheme])
+for turn, writer in enumerate([fs, direct]):
+    data = random.Random(turn).randbytes(200_000)
+    for name in "in/a", "in/b", "other":
+        writer.pipe_file(f"{url}/{name}", data)
+    assert fs.cat(f"{url}/in/a") == fs.open(f"{url}/in/a").read() == fs.cat_file(f"{url}/other") == data
+    assert fs.cat_file(f"{url}/in/a", 5, 10) == data[5:10]
+    fs.ls(f"{url}/in")
+assert curvine.urls.counters().read_bytes == 2 * (2 * len(data) + 5), curvine.urls.counters()
+
+fs.pipe(f"{url}/out/d/a", b"unsaved")
+assert fs.cat(f"{url}/out/d/a") == fs.open(f"{url}/out/d/a").read() == b"unsaved" and not direct.exists(f"{url}/out/d/a")
+assert fs.ls(f"{url}/out/d") == fs.find(f"{url}/out") == fs.glob(f"{url}/out/*/*") == ["data/out/d/a"]
+fs.rm(f"{url}/out/d", recursive=True)
+assert not fs.exists(f"{url}/out/d/a")
+
+with fs.open(f"{url}/in/a") as file:
+    start = file.read(10)
+    subprocess.run(["cv", "local", "down", "--force"], check=True)
+    assert fs.cat(f"{url}/in/b") == start + file.read() == data
+assert curvine.urls.counters().fallbacks == 2, curvine.urls.counters()
