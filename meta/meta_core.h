@@ -4,16 +4,12 @@
  *
  * Each line calls those below it, never above:
  *
- *      meta_life.c       built from the base, leading and following, figures
- *      meta_execute.c    running a request, slots          meta_request.c  requests: made, decoded, fetched
+ *      run/              the life of the namespace; requests are made, decoded, fetched and run
  *      op/meta_op.c      the table of operations           op/meta_op_*.c  what they do
- *      meta_trash.c      removed inodes that are kept for a while
- *      meta_step.c       steps that operations share       meta_fsck.c     what is wrong with a row
- *      meta_provisional.c changes that are answered before the journal has them
- *      meta_subtree.c    what a key may reach
- *      meta_quota.c      what quotas allow
- *      writeback/        writing changes back to an attachment's store (writeback/writeback.h)
- *      meta_content.c    layouts, sizes                    meta_origin.c   keys of under file systems
+ *      writeback/task/   the queue of write-back becomes tasks for workers
+ *      step/             what operations share: names, content, quotas, the trash, provisional changes, checks of rows
+ *      writeback/        the queue of changes for an attachment's store (writeback/writeback.h)
+ *      meta_subtree.c    what a key may reach              meta_origin.c   keys of under file systems
  *      meta_overwrite.c  changes of existing bytes
  *      meta_replica.c    replicas of written blocks        meta_pause.c    the leader takes the writers' turn
  *      meta_attachment.c what attachments allow            meta_access.c   permissions
@@ -370,6 +366,12 @@ void put_grant(struct run *u);
 void open_reset(struct meta *m, uint64_t number);
 void open_fini(struct open_batch *o);
 
+/* What put_reserve() adds for the calls of writeback/writeback.h: two inodes with six rows each, their directory with two, the tally, and a row for
+ * each of the nearest directories above. */
+#define WRITEBACK_DOUBT_ROWS 8u
+#define WRITEBACK_HOOK_ROWS  (18u + WRITEBACK_DOUBT_ROWS)
+#define WRITEBACK_HOOK_BYTES 6656u
+
 /* --- what a row means for what is always in memory: sessions, slots, grants, attachments, workers (meta_resident.c) --- */
 
 /* What stands in the layers for the key of r, or nothing (top NULL): adjust what is always in memory. */
@@ -459,33 +461,11 @@ int may_delete(const struct meta_caller *c, const struct meta_inode *parent, con
 
 /* --- small helpers of the operations ------------------------------------------------------------------------------ */
 
-int check_name(struct text name); /* -ENOENT empty, -EINVAL ".", "..", '/' or zero in it, -ENAMETOOLONG */
-void lease_cover(const struct run *u, const struct meta_inode *i); /* ask for the lease on what the answer shows */
-void attr_fill(const struct run *u, struct rec_attr *a, const struct meta_inode *i);
-/* See a directory for something in it: -ESTALE there is no such inode, -ENOTDIR. */
-int see_directory(struct run *u, uint64_t id, struct meta_inode *ret);
-/* See an inode a message names: -ESTALE there is none. */
-int see_target(struct run *u, uint64_t id, struct meta_inode *ret);
 static inline struct text key_of(const uint8_t *key, uint32_t n)
 {
     return (struct text){(const char *)key, n};
 }
 
-/* A name about to be made: the directory, searched and writable, without it. -EEXIST, -EACCES ... in Linux's order. */
-int see_new_name(struct run *u, uint64_t parent, struct text name, struct meta_inode *ret);
-/* A name that is there, with its inode: -ENOENT. Only searching the directory is checked. */
-int see_old_name(struct run *u, const struct meta_inode *parent, struct text name, struct meta_inode *ret);
-
-/* Before names of a directory are shown: -CV_NOT_LISTED it may have others than are here. first: it is a new listing, not the
- * next page of one. */
-int see_listed(struct run *u, const struct meta_inode *dir, bool first);
-/* -CV_NOT_LISTED until the store has been asked for this one name since the request came. */
-int see_afresh(struct run *u, const struct meta_inode *dir, struct text name);
-/* Its times are to be shown. Those of a directory follow its names, so one that was listed is listed again, if one request does it. */
-int see_dated(struct run *u, const struct meta_inode *i);
-/* 0 once the whole directory has been asked for, -CV_NOT_LISTED before. -ENODATA: it has no under file system; -ENOENT: it has no place
- * there, or, with known_only, was never listed. */
-int see_compared(struct run *u, const struct meta_inode *dir, bool known_only);
 /* What an answer about a name is good for. */
 static inline uint32_t lease_ms(const struct run *u)
 {
@@ -502,22 +482,6 @@ bool origin_is_bucket(const struct run *u, uint32_t attachment);
 int origin_record_see(struct run *u, const struct meta_inode *i, struct text *ret);
 /* It will have another place here: ufs_at becomes its whole key (in `key`, which must stay). */
 int origin_pin(struct run *u, struct meta_inode *i, char key[META_ORIGIN_KEY_MAX]);
-
-/* A new inode under a name; the directory row is put too. With an empty name the directory stays as it is. */
-struct new_node {
-    struct text name, target;
-    uint32_t mode;   /* with type; umask taken off */
-    uint32_t masked; /* the bits that the umask took */
-    uint64_t rdev;
-    struct text prefix; /* a directory that gets no object: its ufs_at, as if a listing had shown it */
-};
-#define NEW_NODE_ROWS 3
-int put_new_node(struct run *u, struct meta_inode *parent, const struct new_node *n, struct meta_inode *ret);
-/* Will it be INODE_STAGED? */
-bool new_node_is_staged(const struct run *u, const struct meta_inode *parent, const struct new_node *n);
-
-/* A directory lost or gained a name. */
-void directory_changed(struct run *u, struct meta_inode *d, int entries, int links);
 
 /* Is `ancestor` on the way from `below` (included) up to the root? 1 or 0. */
 int is_above(struct run *u, uint64_t ancestor, const struct meta_inode *below);
@@ -540,20 +504,13 @@ void attachment_written(struct run *u, uint32_t attachment);
 /* Is it, or a directory below it, where an attachment begins? 1 or 0. */
 int is_above_attachment(struct run *u, uint64_t directory);
 
-/* One name of the inode is gone; puts its row, or what remains of it. Returns the `extra` of REDO_unlink. Reserve:
- * DROP_LINK_ROWS. */
-#define DROP_LINK_ROWS 2
+/* What drop_link() returns. */
 enum {
     LINK_LEFT = 0,
     LINK_GONE = 1,
     LINK_ORPHAN = 2,
     LINK_NEVER = 3
 }; /* NEVER: gone, and no worker has a block of it */
-int drop_link(struct run *u, struct meta_inode *i);
-/* An inode without a name waits to be purged. held: somebody may have it open. Reserve: DROP_LINK_ROWS. */
-void put_orphan(struct run *u, struct meta_inode *i, bool held);
-/* An orphan gets a name in parent. Takes one row; the inode's row and the name are the caller's. */
-void orphan_adopt(struct run *u, struct meta_inode *i, const struct meta_inode *parent);
 
 #define META_NLINK_MAX 0x7fffffffu
 
@@ -563,7 +520,7 @@ uint32_t mode_after_write(const struct meta_caller *c, const struct meta_inode *
 int see_capability(struct run *u, const struct meta_inode *i);
 void put_no_capability(struct run *u, struct meta_inode *i);
 
-/* --- content (meta_content.c) --------------------------------------------------------------------------------------- */
+/* --- content -------------------------------------------------------------------------------------------------------- */
 
 #define FILE_BYTES_MAX ((1ull << 63) - 1)
 #define EXTENTS_OPEN   64u   /* extents in the answer of an open */
@@ -573,8 +530,6 @@ static inline uint32_t block_shift_of(const struct meta_inode *i)
 {
     return i->block_shift ? i->block_shift : META_BLOCK_SHIFT;
 }
-/* Bytes of the block that are base content. */
-uint32_t base_length_of(const struct meta_inode *i, uint32_t block);
 /* The epoch of the next grant or cut: above all before, and above base_version, since it becomes a version. */
 static inline uint64_t next_epoch(const struct run *u, const struct meta_inode *i)
 {
@@ -582,11 +537,6 @@ static inline uint64_t next_epoch(const struct run *u, const struct meta_inode *
     return max(newest, incarnation_base(u->m->incarnation)) + 1;
 }
 
-/* All of a layout but extents and inline data. writer: it goes to the caller's session for writing. */
-void layout_head(const struct run *u, const struct meta_inode *i, bool writer, struct rec_layout *ret);
-/* The layout from a block on, with at most `most` extents; looks at rows, so it may be -CV_NOT_PREPARED. */
-int layout_see(struct run *u, const struct meta_inode *i, uint32_t first, uint32_t most, bool writer,
-               struct rec_layout *ret);
 /* Bytes of a file that take space somewhere: what stat(2) calls blocks. */
 static inline uint64_t content_allocated(const struct meta_inode *i)
 {
@@ -595,52 +545,7 @@ static inline uint64_t content_allocated(const struct meta_inode *i)
         return i->allocated + inlined;
     return i->flags & INODE_HAS_EXTENTS ? i->size : max(inlined, min(i->base_bytes, i->size));
 }
-/* An unnamed file that will replace another may exceed its quotas by that one's bytes. The second: how much it may still grow then. */
-uint64_t content_credit(const struct meta *m, const struct meta_inode *i);
-uint64_t content_room_on_credit(const struct meta *m, const struct meta_inode *i);
-uint64_t content_size_limit(const struct meta *m, const struct meta_inode *i); /* layout.size_limit */
-/* The inode gets its first extent row; one of its rows takes more or less space. */
-void content_count(const struct run *u, struct meta_inode *i);
-void content_recount(struct meta_inode *i, const struct meta_extent *before, const struct meta_extent *after);
-int extent_see(struct run *u, uint64_t inode, uint32_t block, struct meta_extent *ret); /* -ENOENT */
-void extent_put(struct run *u, uint64_t inode, uint32_t block, const struct meta_extent *e);
-#define EXTENT_BYTES (META_EXTENT_MAX + 32) /* to reserve for an extent row */
-/* Into the answer's data. */
-int extent_append(struct run *u, uint32_t block, const struct meta_extent *e, uint64_t before);
-/* Call each() for up to `most` extent rows from *at on: of all files, or of that one. Then *at is where the next page begins; inode 0:
- * there is none. Where each() says -CV_NOT_PREPARED it goes on, so that all that is missing is fetched at once. */
-int extents_page(struct run *u, struct rec_block_id *at, bool one_file, uint32_t most,
-                 int (*each)(struct run *u, uint64_t inode, uint32_t index, const struct meta_extent *row, void *arg),
-                 void *arg);
-/* As messages to workers name it. */
-struct rec_block extent_block(const struct meta *m, const struct meta_inode *i, uint32_t block,
-                              const struct meta_extent *e);
-/* The inline row's bytes; empty when there are none. */
-int inline_see(struct run *u, const struct meta_inode *i, struct text *ret);
-void inline_drop(struct run *u, struct meta_inode *i);
 
-/* Setting the size. First see what it takes away, then reserve for it, then put (all but the inode's row). */
-struct cut {
-    uint64_t size;
-    uint32_t rows, boundary; /* extent rows after the new end; the block it lies in */
-    bool capability, has_boundary;
-    struct meta_extent extent; /* has_boundary: its row */
-    uint64_t allocated;        /* by the rows that go */
-    struct text inlined;
-};
-#define CUT_ROWS_MAX 65536u
-/* Errors: -EFBIG too many rows go; those of writeback_admit_cut(). */
-int cut_see(struct run *u, struct meta_inode *i, uint64_t size, struct cut *ret);
-int cut_reserve(struct run *u, const struct cut *c, uint32_t rows, uint64_t bytes);
-void cut_put(struct run *u, struct meta_inode *i, struct cut *c, uint64_t handle); /* handle 0: by path */
-
-/* Content is not what the under file system has; the version counts up, set-id bits go, times are set. */
-void content_changed(struct run *u, struct meta_inode *i);
-/* The caller's handle on the inode that may write, or NULL. */
-struct handle *write_handle(const struct run *u, uint64_t handle, uint64_t inode);
-void close_handle(struct run *u, struct handle *h);
-/* Whose handle it is, in words. NULL: one that this leader does not know yet. Errors: -ENOMEM. */
-int writer_describe(const struct meta *m, const struct handle *h, const struct meta_extent *row, struct buf *out);
 /* Answers of repetitions; u->result says what was done. */
 int open_again(struct run *u, uint32_t flags);
 int write_grant_again(struct run *u);

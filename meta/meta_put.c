@@ -9,7 +9,6 @@
 #include "base/bound.h"
 #include "base/log.h"
 #include "meta/meta_core.h"
-#include "meta/writeback/writeback.h"
 
 /* --- memory of the open batch ----------------------------------------------------------------------------------------- */
 

@@ -7,8 +7,9 @@
 
 #include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
+#include "meta/step/meta_step.h"
 #include "wire/replica.h"
-#include "meta/meta_trash.h"
+#include "meta/step/meta_trash.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 #include "wire/attachment_prefetch.h"

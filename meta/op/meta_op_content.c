@@ -11,8 +11,10 @@
 #include "meta/op/meta_op.h"
 #include "meta/meta_overwrite.h"
 #include "meta/meta_own.h"
-#include "meta/meta_quota.h"
+#include "meta/step/meta_quota.h"
 #include "meta/meta_replica.h"
+#include "meta/step/meta_content.h"
+#include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 

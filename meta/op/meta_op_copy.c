@@ -13,11 +13,12 @@
  * So a copy first pauses the file's writers (meta_pause.h).
  */
 #include "base/bound.h"
-#include "meta/meta_move.h"
+#include "meta/step/meta_move.h"
 #include "meta/meta_own.h"
 #include "meta/meta_pause.h"
 #include "meta/meta_replica.h"
 #include "meta/op/meta_op.h"
+#include "meta/step/meta_content.h"
 #include "meta/writeback/writeback.h"
 
 /* --- what can be done now ---------------------------------------------------------------------------------------------------- */

@@ -19,6 +19,7 @@
 #include "base/bound.h"
 #include "meta/meta_replica.h"
 #include "meta/op/meta_op.h"
+#include "meta/step/meta_content.h"
 #include "wire/meta_flags.h"
 
 #define EXTENT_KEY_BYTES 12

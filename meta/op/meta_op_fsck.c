@@ -3,7 +3,7 @@
 #include <dirent.h>
 
 #include "base/bound.h"
-#include "meta/meta_fsck.h"
+#include "meta/step/meta_fsck.h"
 #include "meta/op/meta_op.h"
 
 #define TREE_NAMES_MAX 4096u /* the tree has them in no order, so each page looks at all */

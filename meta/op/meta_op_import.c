@@ -19,9 +19,10 @@
 
 #include "base/xattr_list.h"
 #include "meta/meta_changes.h"
-#include "meta/meta_quota.h"
+#include "meta/step/meta_quota.h"
 #include "meta/meta_reserved.h"
 #include "meta/op/meta_op.h"
+#include "meta/step/meta_step.h"
 #include "meta/writeback/writeback_item.h"
 #include "wire/store_time.h"
 

@@ -4,8 +4,9 @@
  */
 #include <errno.h>
 
-#include "meta/meta_quota.h"
+#include "meta/step/meta_quota.h"
 #include "meta/op/meta_op.h"
+#include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
 
 #define PURGE_ROWS  1000u

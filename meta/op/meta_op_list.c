@@ -8,6 +8,7 @@
 #include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/meta_own.h"
+#include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
 #include "wire/frame.h"
 #include "wire/meta_flags.h"

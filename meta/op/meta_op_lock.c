@@ -2,6 +2,7 @@
 /* The messages about file locks. Only locks_tell writes to the log; the rules are in src/lock. */
 #include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
+#include "meta/step/meta_step.h"
 
 #define SESSION_BYTES 1024
 #define LISTED_MAX    1000u /* entries in an answer */

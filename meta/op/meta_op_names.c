@@ -2,9 +2,11 @@
 /* Names: looking up and making. Removing and renaming have their own files. */
 #include <dirent.h>
 
-#include "meta/meta_quota.h"
+#include "meta/step/meta_quota.h"
 #include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
+#include "meta/step/meta_step.h"
+#include "meta/writeback/task/writeback_first.h"
 #include "meta/writeback/writeback.h"
 #include "wire/objects.h"
 

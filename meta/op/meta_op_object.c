@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "meta/op/meta_op.h"
+#include "meta/step/meta_step.h"
 #include "meta/writeback/writeback_item.h"
 #include "wire/object_record.h"
 

@@ -6,12 +6,15 @@
 #include <dirent.h>
 #include <fcntl.h>
 
-#include "meta/meta_quota.h"
+#include "meta/step/meta_quota.h"
 #include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/meta_overwrite.h"
 #include "meta/meta_own.h"
-#include "meta/meta_provisional.h"
+#include "meta/step/meta_content.h"
+#include "meta/step/meta_provisional.h"
+#include "meta/step/meta_step.h"
+#include "meta/writeback/task/writeback_first.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 

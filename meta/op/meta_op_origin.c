@@ -5,8 +5,9 @@
  */
 #include "meta/op/meta_op.h"
 #include "meta/meta_own.h"
-#include "meta/meta_provisional.h"
+#include "meta/step/meta_provisional.h"
 #include "meta/meta_replica.h"
+#include "meta/step/meta_content.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 

@@ -6,10 +6,12 @@
  */
 #include <dirent.h>
 
-#include "meta/meta_quota.h"
+#include "meta/step/meta_quota.h"
 #include "meta/meta_subtree.h"
-#include "meta/meta_trash.h"
+#include "meta/step/meta_trash.h"
 #include "meta/op/meta_op.h"
+#include "meta/step/meta_step.h"
+#include "meta/writeback/task/writeback_first.h"
 #include "meta/writeback/writeback_item.h"
 
 #define XATTRS_PAGE    64u

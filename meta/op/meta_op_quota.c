@@ -2,9 +2,11 @@
 /* Operations on quotas, and the walk that gives names the quota of their directory (meta_quota.h). */
 #include "base/bound.h"
 #include "meta/meta_own.h"
-#include "meta/meta_quota.h"
+#include "meta/step/meta_quota.h"
 #include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
+#include "meta/step/meta_content.h"
+#include "meta/step/meta_step.h"
 
 #define WALK_NAMES_MAX 256u
 

@@ -7,8 +7,10 @@
 #include "meta/meta_own.h"
 #include "meta/meta_subtree.h"
 #include "meta/meta_reserved.h"
-#include "meta/meta_trash.h"
+#include "meta/step/meta_trash.h"
 #include "meta/op/meta_op.h"
+#include "meta/step/meta_step.h"
+#include "meta/writeback/task/writeback_first.h"
 #include "meta/writeback/writeback.h"
 #include "wire/objects.h"
 

@@ -6,10 +6,12 @@
  */
 #include <dirent.h>
 
-#include "meta/meta_quota.h"
+#include "meta/step/meta_quota.h"
 #include "meta/op/meta_op.h"
+#include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
-#include "meta/meta_trash.h"
+#include "meta/step/meta_trash.h"
+#include "meta/writeback/task/writeback_first.h"
 #include "wire/meta_flags.h"
 
 enum { NOREPLACE = 1, EXCHANGE = 2, WHITEOUT = 4 };

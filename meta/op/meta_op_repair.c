@@ -8,10 +8,12 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "meta/meta_fsck.h"
-#include "meta/meta_quota.h"
+#include "meta/step/meta_fsck.h"
+#include "meta/step/meta_quota.h"
 #include "meta/meta_replica.h"
 #include "meta/op/meta_op.h"
+#include "meta/step/meta_content.h"
+#include "meta/step/meta_step.h"
 #include "meta/writeback/writeback_fsck.h"
 
 #define STRAY_ROWS_MAX 4000u /* of one table in one request */

@@ -8,7 +8,7 @@
 #include <errno.h>
 
 #include "base/error.h"
-#include "meta/meta_provisional.h"
+#include "meta/step/meta_provisional.h"
 #include "meta/meta_replica.h"
 #include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"

@@ -7,6 +7,8 @@
 #include "meta/meta_own.h"
 #include "meta/meta_replica.h"
 #include "meta/op/meta_op.h"
+#include "meta/step/meta_content.h"
+#include "meta/step/meta_step.h"
 
 /* Readers of an unsettled row get the bytes of its first replica. With another one the content may be another: an upload begins anew. */
 static void announce(struct run *u, struct meta_inode *i, bool first_has_changed)

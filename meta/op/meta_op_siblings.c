@@ -3,6 +3,7 @@
 #include <dirent.h>
 
 #include "meta/op/meta_op.h"
+#include "meta/step/meta_content.h"
 
 #define PAGE_NAMES 128u
 

@@ -2,10 +2,11 @@
 /* Operations on the trash: listing, restoring, and the three ways out of it: a user's purge, age, and a full cache. */
 #include <dirent.h>
 
-#include "meta/meta_quota.h"
+#include "meta/step/meta_quota.h"
 #include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
-#include "meta/meta_trash.h"
+#include "meta/step/meta_step.h"
+#include "meta/step/meta_trash.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 

@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "meta/meta_acl.h"
 #include "meta/op/meta_op.h"
+#include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 #include "wire/objects.h"

@@ -14,12 +14,6 @@
 #include "wire/objects.h"
 #include "wire/writeback_flags.h"
 
-/* What put_reserve() adds for the calls below: two inodes with six rows each, their directory with two, the tally, and a row for
- * each of the nearest directories above. */
-#define WRITEBACK_DOUBT_ROWS 8u
-#define WRITEBACK_HOOK_ROWS  (18u + WRITEBACK_DOUBT_ROWS)
-#define WRITEBACK_HOOK_BYTES 6656u
-
 /* Does the attachment write back? */
 bool writeback_is_on(const struct run *u, uint32_t attachment);
 uint32_t writeback_attr_flags(const struct run *u, uint32_t attachment); /* ATTR_CLOSE_SAVES, ATTR_FSYNC_SAVES */
@@ -35,41 +29,14 @@ void writeback_emptied(struct run *u, struct meta_inode *dir); /* a name has lef
 int writeback_see_leaving(struct run *u, struct meta_inode *i, char key[META_ORIGIN_KEY_MAX]);
 void writeback_left(struct run *u, struct meta_inode *i, struct text new_name);
 
-/* Do changes of names go to the attachment's store first (writeback_first.c)? Then an operation calls one of the next three after its checks.
- * With 0, the store has the change, the inodes are up to date, and the operation's own put_reserve() will succeed.
- * Errors: -CV_STORE_FIRST and -CV_STORE_WORKS ask again; the store's refusal; -CV_SYNC_PAUSED; that of a condition. */
+/* Do changes of names go to the attachment's store first (task/writeback_first.h)? */
 bool writeback_goes_first(const struct run *u, uint32_t attachment);
-int writeback_first_make(struct run *u, struct meta_inode *dir, const struct new_node *n,
-                         struct meta_inode *ret); /* as put_new_node() */
-int writeback_first_remove(struct run *u, struct meta_inode *i, enum key_condition condition);
-int writeback_first_rename(struct run *u, struct meta_inode *i, const struct meta_inode *dir, struct text name,
-                           struct meta_inode *replaced, bool exclusive);
-
 /* Does the store judge the conditions of such changes, too? */
 bool writeback_judges(const struct run *u, uint32_t attachment);
 static inline int key_condition_error(enum key_condition c)
 {
     return c == KEY_ABSENT || c == KEY_NOT_FOUND ? -EEXIST : -CV_CONFLICT;
 }
-
-/* A file without a key that is to get one: op/meta_op_publish.c. */
-struct writeback_draft {
-    struct meta_inode *inode, *replaced; /* inode->id 0: a copy that is not made yet. replaced may be NULL */
-    const struct meta_inode *dir;
-    struct text name, key;           /* the next name in dir on its way, and all of its key below dir */
-    const struct meta_inode *source; /* of a copy inside the store, or NULL */
-    enum key_condition condition;
-    bool holds;    /* the names here meet the condition */
-    bool inherits; /* the headers of the replaced object */
-    bool complete; /* the caller has put the inode as it is to be stored */
-};
-/* As the three above. Returns 1 if the upload can begin: then complete the draft, and call again. */
-int writeback_first_publish(struct run *u, const struct writeback_draft *d);
-/* The copy that this request has made before, if there is one. */
-int writeback_first_see_copy(struct run *u, const struct meta_inode *dir, struct text key, struct meta_inode *ret);
-/* Before a name is made only here. Errors: -CV_STORE_FIRST and -CV_STORE_WORKS another inode is on its way there. */
-int writeback_first_admit_name(struct run *u, const struct meta_inode *dir, struct text name);
-int writeback_first_fills(struct run *u, const struct meta_inode *dir); /* is one on its way below it? 1 or 0 */
 bool writeback_has_intent(const struct meta_inode *i);
 /* Errors: -CV_STORE_FIRST such a change is about to remove it, so nobody may open it or make a name in it. */
 int writeback_see_doomed(struct run *u, const struct meta_inode *i);

@@ -2,14 +2,17 @@
 /*
  * Inside write-back. Each line calls those below it:
  *
+ *    in task/:
  *      writeback_first.c    changes of names that go to the store first                 writeback_room.c    writers in a full cache
  *      writeback_take.c     gives steps to workers      writeback_report.c  records their outcomes      writeback_ask.c  users' questions
  *      writeback_round.c    begins and ends rounds (writeback_round.h)
  *      writeback_spread.c   renamed directories
- *      writeback_intent.c   begins and ends intents     writeback_tree.c    looks below a directory with an intent
+ *      writeback_tree.c     looks below a directory with an intent
  *      writeback_early.c    uploads that begin before the close
  *      writeback_rules.c    which step is next
  *      writeback_content.c  what a task reads; written blocks become clean
+ *    here, below meta/step:
+ *      writeback_intent.c   begins and ends intents
  *      writeback_clash.c    files and directories in each other's way     writeback_order.c   small files and markers wait
  *      writeback_hold.c     an upload sends one state of its file
  *      writeback_hooks.c    writeback.h                 writeback_fsck.c    what cv fsck asks
@@ -332,7 +335,7 @@ void writeback_await_rewrite(const struct writeback_item *t);
 /* A close or fsync asks for the upload. Does it get the file as it is now? */
 bool writeback_ends_rewrite(const struct writeback_item *t, const struct msg_writeback_wait *msg);
 
-/* --- writeback_rules.c --- */
+/* --- what is next for an item --- */
 enum writeback_action {
     ACTION_WAIT,     /* until due_ns */
     ACTION_FENCE,    /* the worker's lease is over: wait until its requests have died out */
@@ -367,23 +370,6 @@ struct writeback_plan {
     uint64_t awaited;  /* an older inode that has to arrive first; 0: none is known */
     uint64_t searched; /* of a marker: it waits for no inode with a lower number */
 };
-struct writeback_order;
-/* Changes nothing. */
-int writeback_decide(struct writeback_item *t, const struct writeback_order *order, struct writeback_plan *ret);
-bool writeback_waits_for_close(const struct writeback_item *t);
-/* Can it be uploaded to its staging key now? Its object would become its spare. */
-bool writeback_may_stage(struct writeback_item *t);
-/* Is it open for writing, or the file that has replaced it? 1 or 0. */
-int writeback_is_open(const struct writeback_item *t);
-/* Has the store done all that its intent asks for? This does not look below a directory. */
-bool writeback_intent_is_met(struct writeback_item *t);
-
-/* --- writeback_early.c --- */
-/* In place of writeback_decide(), for a worker that knows early steps. may_send: it has a slot for one. */
-int writeback_early_decide(struct writeback_item *t, const struct writeback_order *order, bool may_send,
-                           struct writeback_plan *ret);
-bool writeback_early_is_wasted(const struct writeback_item *t);
-void writeback_early_adopt(struct writeback_item *t); /* puts no row */
 
 /* --- writeback_order.c --- */
 #define WRITEBACK_HOLDS_MAX 256u
@@ -415,26 +401,3 @@ bool writeback_clash_sees_all(const struct writeback_item *t);
 void writeback_intent_begin(struct writeback_item *t);  /* the row has it */
 void writeback_intent_fulfil(struct writeback_item *t); /* the name changes in the same request */
 void writeback_intent_withdraw(struct writeback_item *t, struct writeback_item *partner);
-
-/* --- writeback_tree.c --- */
-struct writeback_tree {
-    bool locked;    /* before the rename: a name below it has an intent */
-    bool lags;      /* during it: some object is not at its wanted key alone */
-    uint32_t error; /* of a name that lags */
-    uint64_t progress;
-};
-int writeback_tree_see(const struct writeback_item *directory, struct writeback_tree *ret);
-
-/* --- writeback_content.c --- */
-/* Complete a task with content and attributes, and append it to the list. Changes nothing. */
-int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *task, struct buf *list);
-/* The worker that has the start of a large file; 0: anybody will do. */
-int writeback_content_home(struct writeback_item *t, uint64_t *ret);
-/* May a session that has not told this leader its open files be writing it? 1 or 0. */
-int writeback_content_has_unseen_writer(struct writeback_item *t);
-/* The store has all of the file. See appends a saved_block for each extent row and returns how many; put removes these rows. */
-int writeback_clean_see(struct writeback_item *t, struct buf *list);
-void writeback_clean_put(struct writeback_item *t, struct wire_list blocks);
-
-/* --- writeback_spread.c --- */
-int writeback_spread(struct run *u, uint32_t attachment);

@@ -39,10 +39,6 @@ enum round_stage {
 };
 #define STAGE_SHIFT 60 /* in a place of LANE_MEMBER */
 
-/* --- writeback_round.c --- */
-/* Begin, continue or end the round. Returns 1 if no step may begin now, or 0. */
-int writeback_round_advance(struct run *u, uint32_t attachment);
-
 /* --- writeback_member.c --- */
 bool writeback_has_rounds(const struct run *u, uint32_t attachment);
 /* Ask for a cut at this time or soon after. Puts the tally. */

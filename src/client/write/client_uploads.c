@@ -3,11 +3,11 @@
  * A write has found no room. It waits while the master says that uploads will make some, and its deadline counts from their last
  * progress. The piece keeps trying meanwhile (client_piece.c); the tick asks the master.
  *
- * If only the upload of this file can make room, the file *spills* (meta/writeback/writeback_room.c):
+ * If only the upload of this file can make room, the file *spills* (meta/writeback/task/writeback_room.c):
  *
  *      hold the pieces --> commit --> give up the grants --> ask until the blocks are cache --> send the pieces under new grants
  *
- * If another worker has room, the same steps move the block there (meta/meta_move.h).
+ * If another worker has room, the same steps move the block there (meta/step/meta_move.h).
  */
 #include <stdlib.h>
 

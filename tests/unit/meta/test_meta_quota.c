@@ -5,7 +5,7 @@
 #include <fcntl.h>
 
 #include "base/bound.h"
-#include "meta/meta_quota.h"
+#include "meta/step/meta_quota.h"
 
 static struct rig g;
 

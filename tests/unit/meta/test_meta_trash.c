@@ -4,7 +4,7 @@
 
 #include <fcntl.h>
 
-#include "meta/meta_trash.h"
+#include "meta/step/meta_trash.h"
 
 #define KEEP_MS 16000
 #define KEEP_NS (KEEP_MS * NS_PER_MS)

@@ -16,6 +16,7 @@
  * An attempt that reports no parts asks for no more attempts. Errors are left to the ordinary upload.
  */
 #include "base/bound.h"
+#include "meta/writeback/task/writeback_task.h"
 #include "meta/writeback/writeback_round.h"
 
 #define GATES_MAX 32u /* with so many large uploads, no early one begins: the rules look at a limited number of gates */

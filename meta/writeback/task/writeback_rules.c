@@ -20,6 +20,7 @@
  * Workers ask the leader for work, and get one step (upload, copy or delete) under a lease. Each step is conditional on the recorded identity
  * of the object. It leaves a tag in the object's metadata, which tells a later attempt whether the step happened.
  */
+#include "meta/writeback/task/writeback_task.h"
 #include "meta/writeback/writeback_round.h"
 
 #define WAIT_MIN_NS (50 * WRITEBACK_MS)

@@ -4,6 +4,8 @@
  * claims it and is queued. The claims are not complete meanwhile. So in mode fs no step begins, and with --rw none of a
  * renamed inode.
  */
+#include "meta/step/meta_step.h"
+#include "meta/writeback/task/writeback_task.h"
 #include "meta/writeback/writeback_item.h"
 
 #include "base/bound.h"

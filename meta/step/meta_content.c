@@ -15,6 +15,7 @@
  */
 #include "meta/meta_overwrite.h"
 #include "meta/meta_replica.h"
+#include "meta/step/meta_content.h"
 #include "meta/writeback/writeback.h"
 #include "wire/attachment_prefetch.h"
 #include "wire/meta_flags.h"

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "meta/meta_trash.h"
+#include "meta/step/meta_trash.h"
 
-#include "meta/meta_quota.h"
+#include "meta/step/meta_quota.h"
+#include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 

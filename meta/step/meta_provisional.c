@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "meta/meta_provisional.h"
+#include "meta/step/meta_provisional.h"
 
 #include <errno.h>
 #include <fcntl.h>

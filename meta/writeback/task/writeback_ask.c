@@ -6,6 +6,7 @@
 #include "meta/meta_pause.h"
 #include "meta/meta_subtree.h"
 #include "meta/meta_handlers.h"
+#include "meta/writeback/task/writeback_task.h"
 #include "meta/writeback/writeback_item.h"
 
 #include "base/bound.h"

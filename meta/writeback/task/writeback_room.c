@@ -12,8 +12,11 @@
  *
  * The parts of multipart uploads lie in staged files, which are closed between requests. Those spill first, for any writer.
  */
-#include "meta/meta_move.h"
+#include "meta/step/meta_move.h"
 #include "meta/meta_handlers.h"
+#include "meta/step/meta_content.h"
+#include "meta/step/meta_step.h"
+#include "meta/writeback/task/writeback_task.h"
 #include "meta/writeback/writeback_item.h"
 
 #define LITTLE_SHARE      16  /* the writer does not wait for uploads that are so much smaller than its own file */

@@ -17,6 +17,9 @@
 #include <dirent.h>
 
 #include "meta/meta_pause.h"
+#include "meta/step/meta_step.h"
+#include "meta/writeback/task/writeback_first.h"
+#include "meta/writeback/task/writeback_task.h"
 #include "meta/writeback/writeback_item.h"
 
 #define INTENT_NS    (10000 * WRITEBACK_MS) /* outlasts a failover */

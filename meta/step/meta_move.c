@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "meta/meta_move.h"
+#include "meta/step/meta_move.h"
 
 #include "meta/meta_replica.h"
+#include "meta/step/meta_content.h"
 #include "wire/writeback_flags.h"
 
 #define FORGOTTEN_NS 5000000000ull /* since its writer last asked */

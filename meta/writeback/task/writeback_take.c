@@ -8,7 +8,9 @@
 #include "meta/meta_handlers.h"
 #include "meta/meta_own.h"
 #include "meta/meta_pause.h"
-#include "meta/meta_trash.h"
+#include "meta/step/meta_step.h"
+#include "meta/step/meta_trash.h"
+#include "meta/writeback/task/writeback_task.h"
 #include "meta/writeback/writeback_round.h"
 
 #define GIVE_BACK_MS 50u   /* between looks at an inode that a mount still has as its own */

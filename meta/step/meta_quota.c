@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "meta/meta_quota.h"
+#include "meta/step/meta_quota.h"
 
 #include "meta/meta_own.h"
+#include "meta/step/meta_content.h"
 
 /* A client that asks before it writes gets no block only this far beyond twice the limit: its writes are answered already. */
 #define GRANT_SLACK_BYTES (1ull << 30)

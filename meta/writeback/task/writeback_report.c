@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Records what a worker says about its step. The inode then returns to the head of the queue, or waits to be tried again. */
 #include "meta/meta_handlers.h"
+#include "meta/writeback/task/writeback_task.h"
 #include "meta/writeback/writeback_round.h"
 
 #define RETRY_FIRST_NS     (1000 * WRITEBACK_MS)

@@ -7,6 +7,8 @@
  */
 #include "base/bound.h"
 #include "meta/meta_replica.h"
+#include "meta/step/meta_content.h"
+#include "meta/writeback/task/writeback_task.h"
 #include "meta/writeback/writeback_round.h"
 
 #define XATTRS_BYTES       8192u /* more than any bucket takes */

@@ -14,9 +14,11 @@
  */
 #include "meta/meta_own.h"
 
-#include "meta/meta_provisional.h"
-#include "meta/meta_quota.h"
+#include "meta/step/meta_provisional.h"
+#include "meta/step/meta_quota.h"
 #include "meta/meta_subtree.h"
+#include "meta/step/meta_content.h"
+#include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 

@@ -3,6 +3,8 @@
  * May the rename of a directory go to the store, and how far is it? Each name below it claims its old key until that is deleted. So the
  * first claims below the old key tell, however large the directory is. Changes nothing.
  */
+#include "meta/step/meta_step.h"
+#include "meta/writeback/task/writeback_task.h"
 #include "meta/writeback/writeback_item.h"
 
 #define LAGGING_MAX 64u /* names that one look asks for their errors and progress */

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "meta/meta_fsck.h"
+#include "meta/step/meta_fsck.h"
 
 #include <dirent.h>
 
 #include "meta/meta_job.h"
-#include "meta/meta_trash.h"
+#include "meta/step/meta_content.h"
+#include "meta/step/meta_trash.h"
 #include "meta/writeback/writeback_fsck.h"
 
 #define RECORD_PREFIX 2 /* bytes before the key of a record: its table and its kind */

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Steps that operations share. */
+#pragma once
+
+#include "meta/meta_core.h"
+
+int check_name(struct text name); /* -ENOENT empty, -EINVAL ".", "..", '/' or zero in it, -ENAMETOOLONG */
+void lease_cover(const struct run *u, const struct meta_inode *i); /* ask for the lease on what the answer shows */
+void attr_fill(const struct run *u, struct rec_attr *a, const struct meta_inode *i);
+/* See a directory for something in it: -ESTALE there is no such inode, -ENOTDIR. */
+int see_directory(struct run *u, uint64_t id, struct meta_inode *ret);
+/* See an inode a message names: -ESTALE there is none. */
+int see_target(struct run *u, uint64_t id, struct meta_inode *ret);
+/* A name about to be made: the directory, searched and writable, without it. -EEXIST, -EACCES ... in Linux's order. */
+int see_new_name(struct run *u, uint64_t parent, struct text name, struct meta_inode *ret);
+/* A name that is there, with its inode: -ENOENT. Only searching the directory is checked. */
+int see_old_name(struct run *u, const struct meta_inode *parent, struct text name, struct meta_inode *ret);
+/* Before names of a directory are shown: -CV_NOT_LISTED it may have others than are here. first: it is a new listing, not the
+ * next page of one. */
+int see_listed(struct run *u, const struct meta_inode *dir, bool first);
+/* -CV_NOT_LISTED until the store has been asked for this one name since the request came. */
+int see_afresh(struct run *u, const struct meta_inode *dir, struct text name);
+/* Its times are to be shown. Those of a directory follow its names, so one that was listed is listed again, if one request does it. */
+int see_dated(struct run *u, const struct meta_inode *i);
+/* 0 once the whole directory has been asked for, -CV_NOT_LISTED before. -ENODATA: it has no under file system; -ENOENT: it has no place
+ * there, or, with known_only, was never listed. */
+int see_compared(struct run *u, const struct meta_inode *dir, bool known_only);
+/* A directory lost or gained a name. */
+void directory_changed(struct run *u, struct meta_inode *d, int entries, int links);
+
+/* A new inode under a name; the directory row is put too. With an empty name the directory stays as it is. */
+struct new_node {
+    struct text name, target;
+    uint32_t mode;   /* with type; umask taken off */
+    uint32_t masked; /* the bits that the umask took */
+    uint64_t rdev;
+    struct text prefix; /* a directory that gets no object: its ufs_at, as if a listing had shown it */
+};
+#define NEW_NODE_ROWS 3
+int put_new_node(struct run *u, struct meta_inode *parent, const struct new_node *n, struct meta_inode *ret);
+/* Will it be INODE_STAGED? */
+bool new_node_is_staged(const struct run *u, const struct meta_inode *parent, const struct new_node *n);
+
+/* One name of the inode is gone; puts its row, or what remains of it. Returns the `extra` of REDO_unlink. Reserve:
+ * DROP_LINK_ROWS. */
+#define DROP_LINK_ROWS 2
+int drop_link(struct run *u, struct meta_inode *i);
+/* An inode without a name waits to be purged. held: somebody may have it open. Reserve: DROP_LINK_ROWS. */
+void put_orphan(struct run *u, struct meta_inode *i, bool held);
+/* An orphan gets a name in parent. Takes one row; the inode's row and the name are the caller's. */
+void orphan_adopt(struct run *u, struct meta_inode *i, const struct meta_inode *parent);
