@@ -50,7 +50,7 @@ san: san-build ## unit tests and simulator under the address and undefined sanit
 
 run_bats = CV_BIN=$(abspath $(O))/bin tests/run-bats
 .PHONY: bats bats-quick bats-long
-bats: all tools bench-build servers ## the programs from outside, a few files at a time (T=10-config: one file; T="10-config 20-*": several)
+bats: all tools bench-build servers ## the programs from outside, a few files at a time (T=cli/config: one file; T="cli/config mount/*": several)
 	@$(run_bats) $(T:%=tests/bats/%.bats)
 bats-quick bats-long: all tools bench-build
 	@$(run_bats) --again --$(@:bats-%=%)

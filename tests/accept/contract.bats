@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# What every command of cv promises, beyond tests/bats/79-contract.bats: its own deadline, and Ctrl-C.
+# What every command of cv promises, beyond tests/bats/cli/contract.bats: its own deadline, and Ctrl-C.
 load ../bats/lib
 load ../bats/live
 load ../bats/contract

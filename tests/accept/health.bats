@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# What takes too long for tests/bats/73-fsck.bats: written data gets its checksums after half a minute.
+# What takes too long for tests/bats/health/fsck.bats: written data gets its checksums after half a minute.
 load ../bats/lib
 
 teardown() {

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# Several journals as one cluster, the longer part of tests/bats/22-journal-peers.bats: all killed at once, a follower that
+# Several journals as one cluster, the longer part of tests/bats/masters/journal-peers.bats: all killed at once, a follower that
 # sleeps while more is written than memory holds, voters that keep the log only, a full disk. KILLS: how often.
 
 load ../bats/lib

@@ -19,7 +19,7 @@
 # CV_TMP is a directory for clusters. Its name is short enough for unix sockets, and tests/run-bats puts it in memory.
 
 bats_require_minimum_version 1.5.0
-CV_ROOT=$(cd "$BATS_TEST_DIRNAME/../.." && pwd)
+CV_ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 : "${CV_BIN:=$CV_ROOT/build/bin}"
 : "${CV_TOOLS:=${CV_BIN%/bin}/tools}"
 CV_TMP=${CV_BATS_RUN:-/tmp}

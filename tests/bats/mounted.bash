@@ -6,7 +6,7 @@
 #   $TOOLS     build/tools
 
 setup_file() {
-    PATH=${CV_BIN:-$(cd "$BATS_TEST_DIRNAME/../.." && pwd)/build/bin}:$PATH
+    PATH=${CV_BIN:-$CV_ROOT/build/bin}:$PATH
     [ -z "$(no_fuse)" ] || return 0
     CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
     export CLUSTER MNT=$CLUSTER/mnt
@@ -23,7 +23,7 @@ setup_file() {
 }
 
 teardown_file() {
-    PATH=${CV_BIN:-$(cd "$BATS_TEST_DIRNAME/../.." && pwd)/build/bin}:$PATH
+    PATH=${CV_BIN:-$CV_ROOT/build/bin}:$PATH
     [ -n "${CLUSTER:-}" ] || return 0
     kill "$(cat "$CLUSTER/fuse.pid")" 2>/dev/null || true
     cv local down --dir "$CLUSTER" 3>&- || true

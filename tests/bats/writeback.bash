@@ -23,7 +23,7 @@ up() { # [OPTION...]
 attach() { # OPTION...
     [ -d c ] || up
     c mount s3://data :/s "${s3_params[@]}" "$@"
-    [[ $* != *"--mode fs"* ]] || c trash keep :/s 0 # these tests count keys; 57-trash.bats has the trash
+    [[ $* != *"--mode fs"* ]] || c trash keep :/s 0 # these tests count keys; mount/trash.bats has the trash
     c mount :/s m
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Many writers and readers at once, for tests/bench/figures-mount and tests/bats/65-memory.bats.
+ * Many writers and readers at once, for tests/bench/figures-mount and tests/bats/mount/memory.bats.
  *
  *     cv-many DIR FILES THREADS [PID...]
  *

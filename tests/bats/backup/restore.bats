@@ -1,0 +1,104 @@
+#!/usr/bin/env bats
+# cv restore after the loss of all masters: workers that survived keep their data, and no bucket is written unasked.
+# run-bats: 20 s
+load ../lib
+load ../own-cluster
+
+lose_masters() {
+    c local down
+    rm -r "$CLUSTER/journal" "$CLUSTER/master"
+    mkdir "$CLUSTER/journal" "$CLUSTER/master"
+}
+
+@test "after a failed start, a restore keeps what the worker holds, and never gives younger bytes for a file" {
+    up --capacity 256MiB
+    for name in old changed younger; do head -c 3M /dev/urandom >$name; done
+    c fs put old :/old
+    c fs put old :/changed
+    c backup b
+    host m
+    dd if=changed of="$CLUSTER/m/changed" bs=1M conv=notrunc,fsync
+    stop m
+    c fs put younger :/younger
+    lose_masters
+    run -2 cv-journal -c "$CLUSTER/curvine.yaml"
+    run -2 cv-master -c "$CLUSTER/curvine.yaml"
+    c restore b --json | jq -e '.cluster == .of_cluster and .incarnation == 2'
+    up
+    c fs cat :/old | cmp - old
+    run ! c fs stat :/younger
+    until_ok 20 eval 'c health | grep "DATA_LOST.*:/changed"'
+    run ! c --timeout 5s fs get :/changed got
+    c fs put younger :/new
+    c fs cat :/new | cmp - younger
+
+    lose_masters # the worker remembers incarnation 2
+    run -2 c restore b --incarnation 2
+    has "expected 3 to"
+    c restore b --json | jq -e '.incarnation == 3'
+    up
+    c fs cat :/old | cmp - old
+}
+
+@test "of the files that are open during the backup, a restore names the overwritten ones and keeps a log" {
+    up --capacity 256MiB
+    host m
+    python3 - "$CLUSTER" <<'EOF'
+import os, subprocess, sys
+files = {name: os.open(f"{sys.argv[1]}/m/{name}", os.O_RDWR | os.O_CREAT) for name in ("log", "early", "late")}
+def write(name, offset, data):
+    os.pwrite(files[name], data * 100000, offset)
+    os.fsync(files[name])
+for name in *files, "early":
+    write(name, 0, b"a")
+subprocess.run(["cv", "--dir", sys.argv[1], "backup", "b"], check=True)
+for name in files:
+    write(name, 100000 if name == "log" else 50000, b"b")
+EOF
+    stop m
+    lose_masters
+    c restore b
+    up
+    until_ok 20 eval '[ "$(c fsck --quick | grep -Eo ":/(early|late|log)" | sort -u | xargs)" = ":/early :/late" ]'
+    c fs cat :/log | cmp - <(head -c 100000 /dev/zero | tr '\0' a)
+}
+
+@test "the id of a cluster that runs is refused; a new id leaves it alone" {
+    up --capacity 256MiB
+    c backup b
+    elsewhere=(--set master.dir="$PWD/m" --set journal.dir="$PWD/j" --set worker.dirs="$PWD/w")
+    run -1 c restore --keep-id b "${elsewhere[@]}"
+    has "restore under the same id while the master"
+    [ ! -e m ]
+    c restore b "${elsewhere[@]}" --json | jq -e '.cluster != .of_cluster'
+    run -0 cv help backup
+    has "contains the keys"
+}
+
+@test "under a new id, too, write-back waits for cv sync resume" {
+    up --capacity 256MiB
+    mkdir store
+    c mount "file://$PWD/store" :/s --mode fs
+    c backup b
+    lose_masters
+    rm -r "$CLUSTER/worker"
+    id=$(c restore b --json | jq -r .cluster)
+    cv-worker -c "$CLUSTER/curvine.yaml" format --cluster "$id"
+    up
+    [ "$(c sync status --json | jq -r '.[0].state')" = restored ]
+    c sync resume :/s
+    echo hello | c fs put - :/s/f
+    c sync flush
+    [ "$(cat store/f)" = hello ]
+}
+
+@test "root restores into directories of the services' user" {
+    needs_root "to give directories away"
+    up --capacity 256MiB
+    c backup b
+    lose_masters
+    chmod 755 "$CLUSTER"
+    chown 65534:65534 "$CLUSTER/journal" "$CLUSTER/master"
+    c restore b
+    [ -z "$(find "$CLUSTER/journal" "$CLUSTER/master" ! -uid 65534)" ]
+}

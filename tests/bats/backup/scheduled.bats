@@ -1,0 +1,97 @@
+#!/usr/bin/env bats
+# Backups on a schedule, and what a restore says and checks.
+# run-bats: 20 s, long
+load ../lib
+load ../replicas
+load ../advice
+
+newest() { printf '%s\n' saved/* | tail -1; }
+
+lose_masters() {
+    c local down
+    rm -r "$CLUSTER"/{master,journal}
+}
+
+@test "the leader backs up, thins out, and says when it cannot" {
+    local_cluster
+    run -2 c backup --every 1h relative
+    run -2 c backup --every 5 /x
+    run -3 c backup --every 1h --keep 2 "$PWD/saved"
+    has "No such file"
+    raised BACKUP_OVERDUE
+    prefix=curvine-$(c raft status --json | jq -r '.cluster[:8]')
+    mkdir -p old/{"$prefix"-2020{01,02,03}{10..28}-{01,02}0000.000Z,curvine-0000000g-20190101-000000.000Z,notes}
+    for dir in old/*; do touch "$dir/MANIFEST.cv"; done
+    mkdir "old/$prefix-20200329-000000.000Z" # was cut short
+    obey BACKUP_OVERDUE "No such file" mv old saved
+    healthy
+    c health | grep 'last good backup: .* ago'
+    [ "$(find saved -name "$prefix-2020*" | sort | sed 's/.*-2020//; s/0000.000Z//' | xargs)" = \
+        "0213-01 0220-01 0227-01 0310-01 0312-01 0319-01 0323-01 0324-01 0325-01 0326-01 0327-01 0328-01 0328-02" ]
+    rm -r saved/{notes,curvine-0000000g-*}
+
+    c backup --every 1s "$PWD/saved"
+    kill_daemon cv-master
+    c local up
+    before=$(c backup --status --json | jq .last_good)
+    until_ok 30 eval '[ "$(c backup --status --json | jq .last_good)" != "$before" ]'
+    c backup --every never
+    run -0 c restore --dry-run saved
+    has "the backup is good"
+    has "the running cluster has"
+}
+
+@test "a restore keeps out a key that was revoked later, and wants the cluster key of its time" {
+    local_cluster
+    mkdir saved
+    for name in fired doubted; do c auth add $name --file $name.key; done
+    c auth add kept --file kept.key
+    c backup --every 1d "$PWD/saved"
+    first=$(newest)
+    c auth revoke fired
+    until_ok 30 eval 'cv-master describe "$(newest)" | jq -ne "input.keys | length == 2"'
+    run -0 c restore -n "$first"
+    has "stay out: fired"
+    lose_masters
+
+    mv "$CLUSTER/cluster.key" old.key
+    c auth init --closed
+    run -1 c restore "$first"
+    has "the key kept needs the cluster key $(grep -o '^CV.\{6\}' old.key)"
+    mv old.key "$CLUSTER/cluster.key"
+    run -2 c restore "$first" --revoke typo
+    run -1 script -qec "cv --dir $CLUSTER restore $first" /dev/null <<<n
+    has "Restore with these keys?"
+    [ ! -e "$CLUSTER/master" ]
+    run -0 c restore "$first" --revoke doubted --json
+    has "leaves it out): kept"
+    c local up
+    CURVINE_KEY_FILE=kept.key c fs ls
+    for name in fired doubted; do
+        CURVINE_KEY_FILE=$name.key run ! c fs ls
+        has CV_KEY_REVOKED
+    done
+}
+
+@test "into a bucket, and back" {
+    servers=$("$CV_ROOT/tests/s3/install")
+    port=$(free_port)
+    mkdir -p s3/safe tags
+    start s3 "$servers/versitygw" --port "127.0.0.1:$port" --access AK --secret very-secret posix --sidecar "$PWD/tags" "$PWD/s3"
+    until_ok 20 curl -s "127.0.0.1:$port"
+    params=(-p "endpoint=http://127.0.0.1:$port" -p access_key=AK -p secret_key=very-secret)
+    local_cluster
+    make_files
+    c fs put -r in :/
+    c backup s3://safe/once "${params[@]}"
+    run -1 c backup s3://safe/once "${params[@]}"
+    c restore -n s3://safe/once "${params[@]}"
+    c backup --every 1d --keep 1 s3://safe/series "${params[@]}"
+    for _ in 1 2 3; do c backup --scheduled; done
+    [ "$(find s3/safe/series -name CURRENT | wc -l)" -le 3 ] # two, unless a day has just begun
+    run -1 grep -r very-secret s3 "$CLUSTER/journal"
+    lose_masters
+    c restore s3://safe/series "${params[@]}"
+    c local up
+    all_is_there
+}

@@ -1,0 +1,40 @@
+#!/usr/bin/env bats
+# What a mount uses at each feature level. tests/compat/make-level8-provisional made the stored cluster.
+# run-bats: 8 s, once, mounts
+load ../lib
+load ../../compat/cluster
+
+@test "stored provisional changes are there, and others go on though their mount never comes back" {
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/level8-provisional.tar.xz"
+    config
+    up
+    [ "$(c fs ls -1 :/d)" = file ]
+    c fs cat :/d/file | cmp - <(seq 30000)
+    echo new | c fs put - :/d/gone
+    c fsck
+}
+
+@test "at level 6 every change waits for the journal, and cv why promises no passthrough" {
+    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
+    config
+    sed -i 's/^master:$/&\n  feature_level_max: 6/' curvine.yaml
+    mkdir worker mnt bucket
+    cv-journal format --config curvine.yaml --cluster $CLUSTER --single --self 127.0.0.1:8996
+    cv-master --config curvine.yaml format --cluster $CLUSTER
+    cv-worker --config curvine.yaml format --cluster $CLUSTER
+    up
+    seq 300000 >bucket/file
+    c mount "file://$PWD/bucket" :/b
+    c load :/b/file
+    run c why :/b/file
+    has "needs feature level 7"
+    start fuse cv-fuse -c curvine.yaml -s fuse.http_port=0 :/ "$PWD/mnt"
+    until_ok 20 mountpoint mnt
+    c fs put bucket/file :/put
+    cp bucket/file mnt/copied
+    c fs cat :/put :/copied | cmp - <(cat bucket/file bucket/file)
+    kill -STOP "${started[journal]}"
+    run -124 timeout 0.5 rm mnt/copied
+    kill -CONT "${started[journal]}"
+    stop fuse
+}

@@ -1,0 +1,59 @@
+#!/usr/bin/env bats
+# The programs of the last release work beside today's: its clients at today's feature level, and its daemons during an upgrade.
+# run-bats: 60 s, long, mounts, once
+load ../lib
+load ../replicas
+
+setup_file() {
+    OLD=$("$CV_ROOT/tests/compat/build-release" 3>&-)
+    export OLD
+}
+
+old() { PATH=$OLD:$PATH "$@"; }
+
+attach_and_mount() {
+    mkdir behind through old new
+    old c mount --mode fs "file://$PWD/behind" :/behind
+    old c mount --rw "file://$PWD/through" :/through
+    old c fs mkdir :/plain
+    old c mount :/ old
+    c mount :/ new
+}
+
+# Each mount writes, and the other one reads too. Then the stores must have the same files.
+both_write() { # NAME
+    local place
+    for place in plain behind through; do
+        "$CV_TOOLS/cv-bytes" -n -t 2 -j 3 -e "new/$place/$1-old" write "old/$place/$1-old" 8 3000000
+        "$CV_TOOLS/cv-bytes" -n -t 2 -j 3 -e "old/$place/$1-new" write "new/$place/$1-new" 8 3000000
+    done
+    old c sync flush --timeout 60s
+    for place in {behind,through}/"$1"-{old,new}; do diff -r "$place" "new/$place"; done
+}
+
+upgrade() { # DAEMON
+    local pid
+    pid=$(c local status --json | jq --arg name "cv-$1" '.[] | select(.daemon == $name).pid')
+    kill "$pid"
+    tail --pid="$pid" -s 0.02 -f /dev/null
+    c local up
+}
+
+@test "a cluster is upgraded daemon by daemon, and its old mount and cv work at each step" {
+    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
+    old cluster 2
+    attach_and_mount
+    upgrade worker-2
+    both_write worker
+    upgrade journal
+    upgrade master
+    both_write master
+    upgrade worker
+    until_ok 20 c upgrade finish
+    c upgrade status --json | jq -ne "input.feature_level == $TOP_LEVEL"
+    both_write finished
+    make_files
+    old c fs put -r in :/through/in
+    old all_is_there :/through/in
+    c fsck
+}

@@ -1,0 +1,90 @@
+#!/usr/bin/env bats
+# What the releases 0.2 and 0.3 stored and offered is still there: tests/compat/make-release made the files.
+# run-bats: 45 s, mounts, once, defaults
+load ../lib
+load ../../compat/cluster
+
+COMPAT=$CV_ROOT/tests/compat
+
+# opens_whole CLUSTER NAME...: a stored cluster, with the files of these names.
+opens_whole() {
+    local name n
+    tar --no-same-owner -xf "$COMPAT/$1.tar.xz"
+    cp -r master stored
+    "$CV_TOOLS/cv-rows" stored/rows $CLUSTER >rows.txt
+    grep -q '^writeback ' rows.txt
+    [ "$(sqlite3 stored/sync.db 'pragma user_version')" = 2 ]
+    [ -n "$(find worker/bundles -type f)" ]
+    config
+    up
+    describe | comparable >found
+    comparable <"$COMPAT/$1.manifest" | diff - found
+    for name in "${@:2}"; do
+        for n in 11000 12000 13000; do c fs cat ":/$name/$n" | cmp - <(seq $n | head -c $n); done
+        [ ! -e "mirrored/unsaved-$name" ]
+    done
+    [ "$(id -u)" = 0 ] || return 0
+    c upgrade finish
+    c sync resume :/back
+    c sync flush
+    for name in "${@:2}"; do
+        seq 2000 | cmp - "mirrored/unsaved-$name"
+        until_ok 20 in_history "unsaved-$name"
+        [ "$(date +%Y)" -lt 2036 ] || continue # a trash keeps for ten years at most
+        c trash restore ":/scratch/trashed-$name"
+        [ "$(c fs cat ":/scratch/trashed-$name")" = "$name" ]
+    done
+    in_history saved # sync.db was continued, not replaced
+    c fsck
+}
+
+in_history() { sqlite3 -readonly master/sync.db 'select key from history' | grep -x "$1"; }
+settings() { c config list --json | jq -r 'map(.key + "=" + .value) | sort | join(" ")'; }
+
+@test "a stopped cluster opens with its unsaved files, sync.db, bundles, trash and settings" {
+    opens_whole 0.2-stopped stopped
+    [ "$(settings)" = worker.fill_parallel=3 ]
+}
+
+@test "so does one that was killed" {
+    opens_whole 0.2-killed stopped killed
+    [ "$(settings)" = "log.slow_ms=5s worker.fill_parallel=3" ]
+}
+
+has_rotated() {
+    [ "$(id -u)" = 0 ] || return 0
+    [ "$(cat mirrored/latest mirrored/new-name | xargs)" = "step2 renamed" ]
+    seq 3000 | cmp - mirrored/step2/shard
+    [ ! -e mirrored/step2.tmp ]
+    # Unpacked files count as written by another program, so the removal runs and spares this one.
+    until_ok 20 in_history step1/shard
+    [ "$(cat mirrored/step1/shard)" = shard1 ]
+}
+
+@test "a stopped cluster of 0.3 opens, and finishes its rotation of checkpoints" {
+    opens_whole 0.3-stopped stopped
+    has_rotated
+}
+
+@test "so does a killed one of 0.3" {
+    opens_whole 0.3-killed stopped killed
+    has_rotated
+}
+
+@test "a configuration that sets every option is accepted" {
+    for release in "$COMPAT"/{0.2,0.3}; do
+        [ "$(grep -c '^  ' "$release.yaml")" = "$(grep -c '^option ' "$release-interface.txt")" ]
+        cv config check "$release.yaml"
+        for program in cv-journal cv-master cv-worker cv-fuse; do $program -c "$release.yaml" --check-config; done
+    done
+}
+
+@test "options and their defaults, commands, flags, metrics and their operations are all there" {
+    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
+    FUSE_PORT=$(free_port) "$COMPAT/interface" "$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)/c" >today.txt 3>&-
+    run -0 env LC_ALL=C comm -23 "$COMPAT/0.3-interface.txt" today.txt
+    [ "$output" = "option worker.fill_parallel_total = 128" ] # now 0, which means 128 or more
+    run -0 env LC_ALL=C comm -23 "$COMPAT/0.2-interface.txt" today.txt
+    # Four limits are higher. master.replicas is 0, which means 1 in the clusters of that release.
+    [ "$(cut -d' ' -f2 <<<"$output" | xargs)" = "master.connections_max master.replicas master.sessions_max worker.connections_max worker.fill_parallel_total" ]
+}

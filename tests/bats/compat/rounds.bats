@@ -1,0 +1,33 @@
+#!/usr/bin/env bats
+# A stored cluster of feature level 10 to 12 opens, and its round of write-back goes on: tests/compat/make-round made it.
+# run-bats: 20 s, once
+load ../lib
+load ../../compat/cluster
+
+round_ends() {
+    needs_root "the stored files are root's"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/level$1.tar.xz"
+    mkdir bucket
+    [ "$(cat mirrored/latest)" = step1 ]
+    config
+    sed -i 's/^master:$/&\n  session_timeout_ms: 5s/' curvine.yaml # the uploader is gone
+    up
+    c fs cat :/moved | cmp - <(seq 30000)
+    c config set worker.upload_rate=0
+    c sync flush --timeout 60s
+    [ "$(cat mirrored/latest)" = step2 ]
+    head -c 20M <(yes shard2) | cmp - mirrored/step2
+    [ "$(cat mirrored/step1)" = shard1 ] # an unpacked file counts as written by another program, so its removal spares it
+}
+
+@test "level 10: a round with a held upload ends, and a drained file is whole" {
+    round_ends 10
+}
+
+@test "level 11: a round with a held upload ends, and a drained file is whole" {
+    round_ends 11
+}
+
+@test "level 12: a round with a held upload ends, and a drained file is whole" {
+    round_ends 12
+}

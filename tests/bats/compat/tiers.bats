@@ -1,0 +1,48 @@
+#!/usr/bin/env bats
+# A stored cluster of feature level 7 whose worker has two volumes (tests/compat/make-level7-tiers), and one with a
+# worker's small files (tests/compat/make-notes).
+# run-bats: 6 s
+load ../lib
+load ../../compat/cluster
+
+setup() {
+    cd "$BATS_TEST_TMPDIR"
+    declare -gA started=()
+    command -v xz >/dev/null || skip "needs xz"
+}
+
+open_with() { # DIR...
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/level7-tiers.tar.xz"
+    config
+    sed -i "s|^  dirs:.*|  dirs: [$(printf '"%s", ' "$@" | sed 's/, $//')]|" curvine.yaml
+}
+
+@test "the copy that has left does not count, and the parameters are there" {
+    open_with "[SSD:16MiB]$PWD/worker" "[HDD:64MiB]$PWD/hdd"
+    up
+    c fs cat :/scratch/spilled | cmp - <(printf changed && head -c $(((20 << 20) - 7)) /dev/zero)
+    until_ok 20 eval '[ -z "$(ls worker/written)" ]'
+    run -0 c mount --json
+    has cache_share
+    has 3650d
+    down
+}
+
+@test "without its second directory the worker does not serve the outdated copy" {
+    open_with "[SSD:16MiB]$PWD/worker"
+    up
+    until_ok 20 grep "hdd' is given up" worker.log
+    run ! c fs cat :/scratch/spilled
+    down
+}
+
+@test "the small files of a worker are read, and none counts as damaged" {
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/notes.tar.xz"
+    ls worker/{mounted,sync.failed,exports,incarnation}
+    config
+    up
+    c fs cat :/before | cmp - <(seq 100000)
+    c fs cat :/after | cmp - <(seq 200000)
+    down
+    run ! grep -E "damaged|anew" worker.log journal.log
+}

@@ -1,0 +1,62 @@
+#!/usr/bin/env bats
+# Whole objects go to a bucket that others write, too.
+# run-bats: 15 s, mounts
+load ../lib
+load ../s3
+load ../gateway
+
+setup_file() {
+    s3_install
+}
+
+@test "the bucket judges conditions, links and exclusive renames, also with last-wins" {
+    s3_start data
+    attach --rw --conflict last-wins
+    attached conditions
+    mount_data
+    attached exclusive
+    attached rights
+}
+
+@test "a refused PUT leaves nothing" {
+    s3_start data
+    s3_proxy --method PUT --path locked/ --count 9999 --status 403 --code AccessDenied
+    attach --rw
+    attached refused
+    until_ok 30 nothing_is_pending
+}
+
+@test "a commit whose answer is lost succeeds" {
+    s3_start data
+    s3_proxy --method PUT --path commit --lose
+    attach --rw
+    attached commit 200
+}
+
+@test "a store that ignores conditions gets none" {
+    s3_start_any data
+    s3_proxy --count 9999 --ignore-conditions
+    attach --rw
+    attached commit 501
+}
+
+@test "a PUT is one PUT, parts are stored once, and the store makes copies" {
+    s3_start data
+    s3_proxy --count 0 --status 503
+    attach --rw
+    attached cost
+}
+
+@test "in mode fs an ETag outlasts the upload, and headers arrive" {
+    s3_start data
+    attach --mode fs
+    attached etag
+}
+
+@test "class, encryption and odd keys are the same from both sides" {
+    s3_begin
+    start s3 "$CV_ROOT/tests/s3/picky" --listen "$s3_port"
+    until_ok 20 grep -q ready s3.log
+    attach --rw
+    attached storage
+}

@@ -1,0 +1,72 @@
+#!/usr/bin/env bats
+# cv-gateway, through a client of our own. Suites and clients of others: tests/gateway.
+# run-bats: 20 s
+load ../lib
+load ../gateway
+
+bucket() {
+    up
+    c fs mkdir :/b
+}
+
+@test "an object is a file, a write to the file ends its record, and cv top shows the gateway" {
+    bucket
+    cases objects
+    until_ok 20 eval "c top --once mounts | grep 'cv-gateway ${AWS_ACCESS_KEY_ID:0:10}'"
+}
+
+@test "a DeleteBucket that is refused keeps the uploads" {
+    bucket
+    c fs ln -s nowhere :/b/link
+    cases refused_removal
+}
+
+@test "listings have S3's order, whatever the prefix, delimiter, start and page" {
+    bucket
+    cases listing
+}
+
+@test "bad input gets S3's error and leaves nothing, and no key or symlink leaves its bucket" {
+    bucket
+    cases bad_input
+}
+
+@test "equal parts are completed without a copy, and uploads expire" {
+    bucket
+    cases multipart
+    c fs rm -r :/b
+    c fs mkdir :/b
+    c config set gateway.upload_expiry_ms=2s
+    cases expiry
+}
+
+@test "the masters enforce each key, also in an open cluster, and the gateway's own key only fetches secrets" {
+    bucket
+    c auth add gateway --role gateway --file gateway.key
+    c auth open
+    CURVINE_KEY_FILE=$PWD/gateway.key set_gateway hash_etags false
+    until_ok 20 eval 'c config set gateway.keys_max=9 | grep "in effect in 1 of 1"'
+    cases rights
+    run -0 curl -s "$AWS_ENDPOINT_URL/b/x"
+    has AccessDenied
+}
+
+@test "a gateway with the wrong kind of key is not ready, and says why" {
+    bucket
+    CURVINE_KEY_FILE=$CLUSTER/s3.key set_gateway threads 1
+    until_ok 20 eval "curl -s ${METRICS%/*}/readyz | grep -- '--role gateway'"
+}
+
+@test "1,000 silent connections take less than 64 MiB and delay nobody; a slow reader gets what was deleted meanwhile" {
+    bucket
+    cases slow_clients "$(pid_of gateway)"
+}
+
+@test "WebHDFS needs a token, and works over TLS" {
+    bucket
+    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout both.pem -out cert.pem -subj /CN=gateway \
+        -addext subjectAltName=IP:127.0.0.1
+    cat cert.pem >>both.pem
+    set_gateway tls_cert "$PWD/both.pem"
+    TOKEN=$(c auth token local-s3) AWS_ENDPOINT_URL=${AWS_ENDPOINT_URL/http/https} AWS_CA_BUNDLE=cert.pem cases webhdfs
+}

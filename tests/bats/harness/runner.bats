@@ -1,0 +1,111 @@
+#!/usr/bin/env bats
+# tests/run-bats: what it runs, what it runs again, and what it counts as a failure.
+# run-bats: 10 s
+load ../lib
+
+# (In a here-document, bats would take a test for one of this file.)
+write_tests() { # FILE TEST...
+    printf '@test %s\n' "${@:2}" >"$1"
+}
+
+run_bats() {
+    env -u BATS_RUN_TMPDIR -u CV_SKIPS CV_FLAKY="$PWD/flaky" HERE="$PWD" ${skips:+CV_SKIPS=$skips} "$CV_ROOT/tests/run-bats" "$@" 3>&-
+}
+
+# A file that counts its runs. COMMAND runs the first time only.
+first_time() { # COMMAND
+    write_tests inner.bats '"steady" { true; }' \
+        "\"moody\" {"$'\n''echo >>"$HERE/runs"; [ "$(wc -l <"$HERE/runs")" = 1 ] || return 0'$'\n'"$1"$'\n}'
+    : >runs
+}
+
+@test "a file that passes its second run is named as flaky, in the last line" {
+    first_time false
+    run -0 run_bats --again inner.bats
+    [ "${lines[-1]}" = "flaky: inner.bats: moody" ]
+    [ "$(cat flaky)" = "flaky: inner.bats: moody" ]
+    has "bats: 2 passed, 0 failed"
+    first_time false
+    run -1 run_bats inner.bats
+    [ "$(wc -l <runs)" = 1 ]
+}
+
+@test "a file that fails twice has failed" {
+    write_tests inner.bats '"bad" { echo >>"$HERE/runs"; false; }'
+    run -1 run_bats --again inner.bats
+    [ "$(wc -l <runs)" = 2 ]
+    has "FAIL  inner.bats: bad"
+    lacks flaky:
+}
+
+@test "wrong bytes, lost data and a sanitizer report get no second run" {
+    local command
+    for command in 'cmp <(echo a) <(echo b)' 'cmp -s <(echo ab) <(printf a)' '[ "$(cat /dev/null)" = written ]' \
+        'echo "ERROR: ""AddressSanitizer: heap-use-after-free"; false'; do
+        first_time "$command"
+        run -1 run_bats --again inner.bats
+        has "inner.bats is not run again"
+        [ "$(wc -l <runs)" = 1 ]
+    done
+    first_time false
+    sed -i '1i # run-bats: once' inner.bats
+    run -1 run_bats --again inner.bats
+    has "not run again: it checks data"
+}
+
+@test "a crash fails the file at once, although no test noticed it" {
+    cat >fault.c <<'END'
+#include <stdlib.h>
+int puts(const char *s) { return getenv("ABORT") ? (abort(), 0) : *(volatile int *)8; }
+int fflush(void *f) { return puts(""); }
+END
+    cc -w -shared -fPIC -fno-builtin fault.c -o fault.so
+    first_time "ulimit -c 0; LD_PRELOAD=$PWD/fault.so $CV_BIN/cv version || ABORT=1 LD_PRELOAD=$PWD/fault.so $CV_BIN/cv version || true"
+    run -1 run_bats --again inner.bats
+    has "ok 2 moody"
+    has "crash: cv crashed: SIGSEGV"
+    has "crash: cv crashed: SIGABRT"
+    has "not run again: a crash"
+}
+
+@test "a skip that is not listed fails where skips are strict" {
+    write_tests inner.bats '"lazy" { skip "no wish"; }'
+    run -0 run_bats inner.bats
+    has "bats: 0 passed, 0 failed, 1 skipped"
+    skips=fail run -1 run_bats --again inner.bats
+    has "unexpected skip: lazy: no wish"
+    write_tests raft-members.bats '"listed" { skip "in tests/accept/members.bats"; }'
+    skips=fail run -0 run_bats raft-members.bats
+}
+
+@test "each file is either quick or long" {
+    write_tests quick.bats '"the quick one" { true; }'
+    write_tests long.bats '"the long one" { true; }'
+    echo '# run-bats: 40 s, long' >>long.bats
+    run -0 run_bats --quick quick.bats long.bats
+    has "ok 1 the quick one"
+    lacks "the long one"
+    run -0 run_bats --long quick.bats long.bats
+    has "ok 1 the long one"
+    lacks "the quick one"
+}
+
+@test "a file that leaves a process behind has failed, and the process is ended" {
+    write_tests inner.bats '"passes" { sleep 1234 </dev/null >/dev/null 2>&1 3>&- & echo $! >"$HERE/pid"; }'
+    run -1 run_bats inner.bats
+    has "ok 1 passes"
+    has "left behind: process $(cat pid), sleep 1234"
+    until_ok 5 bash -c "! kill -0 $(cat pid)"
+}
+
+@test "the summary has each failed test with its place and its cause, and no other" {
+    write_tests two.bats '"good" { true; }' '"bad" { seq 100; echo the cause; false; }'
+    run -1 run_bats two.bats
+    run -0 "$CV_ROOT/tests/failures" <<<"$output"$'\ntest_x.c:7:F:name:name:0: wrong'
+    has "not ok 2 bad"
+    has "two.bats, line 2"
+    has "the cause"
+    has "test_x.c:7"
+    lacks good
+    [ "${#lines[@]}" -lt 20 ]
+}

@@ -1,0 +1,36 @@
+#!/usr/bin/env bats
+# Jobs outlast their terminal, their worker and the leader. tests/bench/figures-jobs does the same with 100,000 objects.
+# run-bats: 15 s, long
+load ../lib
+load ../jobs
+
+@test "a load and a copy lose the terminal, the leader and a worker at once, and end with exact counters" {
+    cluster_up --masters 3
+    make_files
+    c mount "file://$PWD/src" :/d
+    copy=$(c copy "file://$PWD/src" "file://$PWD/dst" -T 1 --limit 10KiB --detach)
+    until_ok 20 job_is "$copy" '.files == 33' # the first worker drives it
+    worker_up second
+    until_ok 20 workers_are 2
+    load=$((copy + 1))
+    start load cv --dir "$CLUSTER" load -r -T 1 --limit 10KiB :/d
+    until_ok 20 job_is "$load" '.files == 32'
+
+    kill -STOP "${started[load]}"
+    kill -9 "$(pid_of worker)"
+    kill_leader
+    until_ok 30 c jobs limit "$copy" "$load" off
+    for id in "$copy" "$load"; do
+        [ "$(counts jobs watch "$id")" = "[$files,$bytes,0]" ]
+        [ "$(job "$id" '[.state, .files_total, .bytes_total]')" = "[\"done\",$files,$bytes]" ]
+    done
+    diff -r src dst
+    c verify -r :/d # also what the lost worker had
+
+    # The old driver wakes up, changes nothing, and reports the end.
+    before=$(job "$load" .)
+    stop load CONT
+    [ "$stopped" = 0 ]
+    grep "load: $files files" load.log
+    [ "$(job "$load" .)" = "$before" ]
+}

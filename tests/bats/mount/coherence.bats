@@ -1,0 +1,193 @@
+#!/usr/bin/env bats
+# Two mounts show one file system: leases, notices, and turns of writers. The second one keeps what it may, like the first.
+# run-bats: 25 s
+load ../lib
+load ../mounted
+
+# The test's directory through a second mount: $B. Its cv-fuse: $other.
+second_up() {
+    other_up -s fuse.attr_timeout_ms=60s -s fuse.entry_timeout_ms=60s -s fuse.negative_timeout_ms=60s
+    B=$OTHER/${W##*/} other=$(cat "$BATS_TEST_TMPDIR/other.pid")
+}
+
+teardown() {
+    [ -n "${other:-}" ] || return 0
+    signal_mount CONT "$other" 2>/dev/null || true
+    umount -l "$OTHER"
+    kill "$other" 2>/dev/null || true
+    until_ok 20 gone "$other"
+    rmdir "$OTHER"
+}
+
+hosts() {
+    "$CV_ROOT/tests/tools/many-hosts" "$@" "$W" "$B" 2>"$BATS_TEST_TMPDIR/hosts.log" ||
+        ! tail -n 20 "$BATS_TEST_TMPDIR/hosts.log" "$BATS_TEST_TMPDIR/other.log" "$CLUSTER/fuse.log"
+}
+
+asked() {
+    master_metric "curvine_master_op_seconds_count{op=\"$1\"}" | grep . || echo 0
+}
+
+@test "a change shows on the other mount as soon as its call has returned" {
+    echo "SEED=${SEED:=1}"
+    second_up
+    hosts steps 300 "$SEED"
+}
+
+@test "the same with the least bounds in the second mount" {
+    CV_TEST_BOUNDS=client_view_inodes=3,client_view_names=4 second_up
+    hosts steps 150 2
+}
+
+@test "a file that is opened again and again costs few requests, and each open finds the true content" {
+    CV_TEST_BOUNDS=client_cached_opens=2 second_up
+    echo 0 | tee "$W"/{f,g,h}
+    before=$(asked open) began=$SECONDS
+    python3 -c 'import sys; [open(sys.argv[1]).close() for _ in range(1000)]' "$B/f"
+    [ $(($(asked open) - before)) -lt $((500 + 50 * (SECONDS - began))) ]
+    for n in 1 2 3 4 5; do
+        echo $n | tee "$W"/{f,g} "$B/h"
+        [ "$(cat "$B"/{h,h,h,f,f,f,g,g,g} | uniq)" = $n ]
+    done
+    exec 7<"$B/f"
+    rm "$W/f"
+    [ "$(cat <&7)" = 5 ]
+    exec 7<&-
+}
+
+@test "readers get no zeros while a file is emptied and filled again and again" {
+    second_up
+    hosts rewrite "${ROUNDS:-40}"
+}
+
+@test "a read never ends before what another host has synced" {
+    second_up
+    hosts grow "${ROUNDS:-400}"
+}
+
+@test "two mounts that keep one file open append to it" {
+    second_up
+    exec 7>>"$W/l" 8>>"$B/l"
+    echo one >&7
+    echo two >&8
+    echo three >&7
+    exec 7>&- 8>&-
+    [ "$(cat "$W/l" "$B/l" | xargs)" = "one two three one two three" ]
+}
+
+@test "records that two mounts append at once stay whole and in order, also for readers" {
+    second_up
+    hosts append 150
+}
+
+@test "two mounts write different bytes of the same pages" {
+    second_up
+    hosts stripes 60
+}
+
+@test "two mounts that change the same names do not wait for each other's leases to run out" {
+    second_up
+    local before=$(master_metric curvine_master_leases_run_out_total)
+    hosts churn 60
+    [ "$(master_metric curvine_master_leases_run_out_total)" -eq "$before" ]
+}
+
+@test "a suspended mount holds others up once, loses its turn, and shows the truth when it wakes" {
+    second_up
+    exec 8>>"$B/l"
+    echo one >&8
+    sync "$B/l"
+    [ ! -e "$B/new" ]
+    local before=$(master_metric curvine_master_leases_run_out_total)
+    local daemon=$(daemon_of "$other")
+    # Builtins only: a child that closes descriptor 8 would wait for the suspended mount.
+    kill -STOP "$other" "$daemon"
+    : >new
+    echo two >>l
+    : >newer
+    kill -CONT "$daemon" "$other"
+    [ -e "$B/new" ]
+    echo three >&8
+    exec 8>&-
+    [ "$(xargs <l)" = "one two three" ]
+    [ "$(master_metric curvine_master_leases_run_out_total)" -le $((before + 1)) ]
+}
+
+# Until the supervisor's thread waits in the kernel for a request that the daemon has not answered.
+until_relay_waits() {
+    local tries stat
+    stat=$(grep -l '(relay)' /proc/"$other"/task/*/stat | sort -V | tail -n 12 | head -n 1) # for names; the others are for pages
+    for ((tries = 0; tries < 100000; tries++)); do
+        [[ $(<"$stat") != *'(relay) D'* ]] || return 0
+    done
+    return 1
+}
+
+@test "a daemon or a supervisor that is killed while the kernel makes it wait for a directory does not hang" {
+    second_up
+    "$CV_ROOT/tests/tools/many-hosts" churn 1000000 "$W" "$B" 2>/dev/null 3>&- &
+    local load=$! daemon
+    daemon=$(daemon_of "$other")
+    until_relay_waits
+    kill -9 "$daemon"
+    until_ok 10 gone "$daemon"
+    timeout $((20 * ${CV_PATIENCE:-1})) mkdir "$B/served-again"
+    until_ok 10 eval '[ "$(grep -l "(relay)" /proc/"$other"/task/*/stat | wc -l)" = 12 ]'
+    until_relay_waits
+    kill -9 "$other"
+    kill "$load" 2>/dev/null || true # it may have ended by the error
+    until_ok 10 gone "$other"
+    until_ok 20 gone "$load"
+}
+
+@test "unpacking asks the master for no missing name, and times travel with the content" {
+    mkdir "$BATS_TEST_TMPDIR/tree"
+    (cd "$BATS_TEST_TMPDIR/tree" && seq 100 | split -l 1 && touch -d @1000 ./*)
+    local lookups=$(asked lookup) changes=$(asked setattr)
+    tar c -C "$BATS_TEST_TMPDIR" tree | tar x --no-same-owner --no-same-permissions
+    [ $(($(asked lookup) - lookups)) -lt 50 ]
+    [ $(($(asked setattr) - changes)) -lt 50 ]
+    second_up
+    [ "$(stat -c %Y "$B"/tree/* | uniq -c | xargs)" = "100 1000" ]
+}
+
+has_events() {
+    [ "$(wc -l <"$BATS_TEST_TMPDIR/events")" -ge "$1" ]
+}
+
+@test "cv fs watch shows what a mount changes, and ends when its directory is gone" {
+    mkdir -p top/old/{1..50}
+    timeout $((120 * ${CV_PATIENCE:-1})) cv --dir "$CLUSTER" fs watch -r --json top >"$BATS_TEST_TMPDIR/events" 2>"$BATS_TEST_TMPDIR/said" 3>&- &
+    local watcher=$! step events=0 listed
+    until_ok 20 grep -q 'watching 52 names' "$BATS_TEST_TMPDIR/said"
+    listed=$(asked readdir)
+    for step in 'mkdir top/d' ': >top/d/f' 'echo x >>top/d/f' 'chmod 600 top/d/f' 'mv top/d/f away' 'rmdir top/d'; do
+        eval "$step"
+        until_ok 20 has_events $((++events))
+    done
+    # Notices brought these. It also lists everything now and then, but that would have taken 50 requests for each step.
+    [ $(($(asked readdir) - listed)) -lt $((5 * 50)) ]
+    rmdir top/old/*
+    until_ok 20 has_events $((events += 50))
+    for step in top/old top; do
+        rmdir $step
+        until_ok 20 has_events $((++events))
+    done
+    wait "$watcher"
+    run -0 jq -r 'select(.path | contains("/old/") | not) | .event + .path' "$BATS_TEST_TMPDIR/events"
+    [ "$(xargs <<<"${output//:\/${W##*/}\/top/}")" = "created/d created/d/f modified/d/f attributes/d/f deleted/d/f deleted/d deleted/old deleted" ]
+    run -1 cv --dir "$CLUSTER" fs watch :/nowhere
+    has "No such file"
+}
+
+@test "names of a long listing are looked at in any order without the master, and still show changes" {
+    "$CV_TOOLS/cv-names" "unix:$CLUSTER/run/master.sock" "/${W##*/}/many" 5000
+    second_up
+    local lookups=$(asked lookup)
+    [ "$(ls -U "$B/many" | sort -r | (cd "$B/many" && xargs stat -c %s) | uniq -c | xargs)" = "5000 0" ]
+    [ $(($(asked lookup) - lookups)) -lt 2500 ]
+    echo more >many/name-0001999
+    rm many/name-0002999
+    [ "$(stat -c %s "$B/many/name-0001999")" = 5 ]
+    [ ! -e "$B/many/name-0002999" ]
+}

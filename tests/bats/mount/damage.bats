@@ -1,0 +1,145 @@
+#!/usr/bin/env bats
+# cv-fuse: what is cached becomes unreadable under the mount. While a good copy exists, nobody sees an error or a wrong byte.
+# run-bats: 25 s, disk
+load ../lib
+load ../mounted
+
+teardown() {
+    cd /
+    [ -n "${DISK:-}" ] || return 0
+    umount "$DISK/mnt" 2>/dev/null || true
+    cv local down --dir "$DISK" 3>&- || true
+    umount "$DISK/worker/files" 2>/dev/null || true
+    [ -z "${LOOP:-}" ] || losetup -d "$LOOP"
+}
+
+# A bucket with two files, attached at /bucket; the worker packs the small one with others.
+attach_bucket() { # DIR of the cluster
+    BUCKET=$BATS_TEST_TMPDIR/bucket
+    mkdir "$BUCKET"
+    random_file "$BUCKET/large" 20000000
+    random_file "$BUCKET/small" 100000
+    cv --dir "$1" mount "file://$BUCKET" ":/bucket-$BATS_TEST_NUMBER"
+}
+
+# Through the page cache and around it.
+read_equal() { # DIR
+    local f
+    for f in large small; do
+        dd if="$1/$f" iflag=nocache count=0 status=none
+        dd if="$1/$f" bs=256k iflag=direct status=none | cmp - "$BUCKET/$f"
+        cmp "$1/$f" "$BUCKET/$f"
+    done
+}
+
+@test "a cached file that is cut is read from the bucket" {
+    local length file
+    attach_bucket "$CLUSTER"
+    read_equal "$MNT/bucket-$BATS_TEST_NUMBER"
+    for length in 0 10000000 4100100; do # nothing is left; to a page's end; within one
+        while read -r file; do
+            truncate -s $((length < $(stat -c %s "$file") ? length : 5000)) "$file"
+        done < <(find "$CLUSTER/worker/files" "$CLUSTER/worker/segments" -type f -size +0)
+        [ $length = 0 ] || cv --dir "$CLUSTER" fs cat ":/bucket-$BATS_TEST_NUMBER/large" | cmp - "$BUCKET/large"
+        read_equal "$MNT/bucket-$BATS_TEST_NUMBER"
+    done
+}
+
+@test "a cached file that is cut and then filled further on gives no zeros" {
+    local file size
+    attach_bucket "$CLUSTER"
+    read_equal "$MNT/bucket-$BATS_TEST_NUMBER"
+    while read -r file; do
+        size=$(stat -c %s "$file")
+        fallocate --punch-hole --offset 3000005 --length $((size / 2)) "$file"
+    done < <(find "$CLUSTER/worker/files" -type f -size +10M)
+    [ -n "$size" ]
+    read_equal "$MNT/bucket-$BATS_TEST_NUMBER"
+}
+
+@test "a cached file that is cut while it is read is read from the bucket" {
+    attach_bucket "$CLUSTER"
+    read_equal "$MNT/bucket-$BATS_TEST_NUMBER"
+    python3 - "$MNT/bucket-$BATS_TEST_NUMBER/large" "$BUCKET/large" "$CLUSTER/worker/files" <<'PY'
+import mmap, os, sys, threading, time
+cached, good, store = sys.argv[1], open(sys.argv[2], "rb").read(), sys.argv[3]
+reads, over, failures = [0], threading.Event(), []
+def reader():
+    fd = os.open(cached, os.O_RDONLY | os.O_DIRECT)
+    n = 256 << 10
+    buffer = mmap.mmap(-1, n)
+    while not over.is_set():
+        for at in range(0, len(good), n):
+            try:
+                got = os.preadv(fd, [buffer], at)
+            except OSError as e:
+                failures.append((at, e))
+                return
+            if buffer[:got] != good[at:at + n]:
+                failures.append((at, "wrong bytes"))
+                return
+            reads[0] += 1
+thread = threading.Thread(target=reader)
+thread.start()
+for cut in range(10):
+    seen, until = reads[0], time.monotonic() + 30
+    while reads[0] < seen + 100 and not failures: # it reads what is mapped again
+        assert time.monotonic() < until, "the reader does not go on"
+        time.sleep(0.01)
+    for folder, _, files in os.walk(store):
+        for name in files:
+            path = os.path.join(folder, name)
+            if os.path.getsize(path) > 1000000:
+                os.truncate(path, 1000000 * cut + 5)
+over.set()
+thread.join()
+assert not failures, failures
+PY
+}
+
+@test "bad sectors under a cached file: it is read from the bucket" {
+    needs_root "loop devices"
+    needs mkfs.ext4
+    local file end
+    DISK=$BATS_TEST_TMPDIR/c
+    cv local up --dir "$DISK" 3>&-
+    cv local down --dir "$DISK" 3>&-
+    mkdir "$DISK/mnt"
+    truncate -s 300M "$DISK/image"
+    mkfs.ext4 -q -b 4096 -O ^has_journal -E lazy_itable_init=0 -d "$DISK/worker/files" "$DISK/image"
+    LOOP=$(losetup --direct-io=on -f --show "$DISK/image" 2>/dev/null) || skip "needs loop devices with direct I/O"
+    mount "$LOOP" "$DISK/worker/files" # the worker's index stays on a good disk
+    cv local up --dir "$DISK" 3>&-
+    start fuse cv-fuse -c "$DISK/curvine.yaml" :/ "$DISK/mnt"
+    until_ok 20 grep -q ': ready$' fuse.log
+    attach_bucket "$DISK"
+    read_equal "$DISK/mnt/bucket-$BATS_TEST_NUMBER"
+    sync -f "$DISK/worker/files"
+    # The device has no sectors from the middle of the file on: reading them is an I/O error.
+    file=$(find "$DISK/worker/files" -type f -size +10M)
+    end=$(filefrag -v "$file" | awk '$1 == "0:" { print $4 + 2000 }')
+    truncate -s $((end * 4096)) "$DISK/image"
+    echo 3 >/proc/sys/vm/drop_caches
+    run -1 bash -c 'cat "$1" >/dev/null' - "$file"
+    read_equal "$DISK/mnt/bucket-$BATS_TEST_NUMBER"
+    grep -q "damaged" "$DISK"/log/*worker*
+}
+
+# The new worker has the address of the old one and numbers its files from 1, too: what is open here has the numbers of other files there.
+@test "the directory of a worker is lost and formatted anew while files are open" {
+    local i fd pid bucket=$BATS_TEST_TMPDIR/bucket here=$MNT/bucket-$BATS_TEST_NUMBER
+    mkdir "$bucket"
+    for i in {01..30}; do random_file "$bucket/$i" 200000; done
+    cv --dir "$CLUSTER" mount "file://$bucket" ":/bucket-$BATS_TEST_NUMBER"
+    for i in {01..15}; do
+        exec {fd}<"$here/$i"
+        cmp "/dev/fd/$fd" "$bucket/$i"
+    done
+    pid=$(pgrep -f "cv-worker .*$CLUSTER/")
+    kill -9 "$pid"
+    until_ok 10 gone "$pid"
+    rm -r "$CLUSTER"/worker/*
+    cv-worker --config "$CLUSTER/curvine.yaml" format --cluster "$(cat "$CLUSTER/cluster-id")"
+    cv local up --dir "$CLUSTER" 3>&-
+    for i in {30..16} {01..15}; do cmp "$here/$i" "$bucket/$i"; done
+}

@@ -1,0 +1,62 @@
+#!/usr/bin/env bats
+# Many mounts of a cluster with three masters, while leaders die. MOUNTS=10 for more of them.
+# run-bats: 10 s
+load ../lib
+
+c() {
+    cv --dir "$CLUSTER" "$@" 3>&-
+}
+
+setup() {
+    local why=$(no_fuse) i
+    [ -z "$why" ] || skip "$why"
+    cd "$BATS_TEST_TMPDIR"
+    declare -gA started=()
+    CLUSTER=$(mktemp -d "$CV_TMP"/cv-many-XXXXXX) mounts=()
+    [[ $BATS_TEST_DESCRIPTION != *shared-hot* ]] || export CV_TEST_BOUNDS=meta_lease_holders=2
+    c local up --masters 3 --capacity 256MiB
+    for ((i = 0; i < ${MOUNTS:-4}; i++)); do
+        mkdir "m$i"
+        c mount :/ "m$i"
+        mounts+=("$PWD/m$i")
+    done
+}
+
+teardown() {
+    [ -n "${CLUSTER:-}" ] || return 0
+    [ -n "$BATS_TEST_COMPLETED" ] || tail -n 8 "$CLUSTER"/log/* || true
+    c local down --force || true
+    end_started
+    rm -rf "$CLUSTER"
+}
+
+kill_leader() {
+    local n
+    n=$(c node list -o json | jq -ne '[input[] | select(.role == "master").state] | index("leading")') || return
+    kill -9 "$(c local status -o json | jq "[.[] | select(.daemon | startswith(\"cv-master\"))][$n].pid")"
+}
+
+has_grown() {
+    [ "$(stat -c %s m0/log)" -gt "$1" ]
+}
+
+@test "appends of many mounts survive the death of the leader, and the next leader keeps them coherent" {
+    "$CV_ROOT/tests/tools/many-hosts" append 100 "${mounts[@]}" 3>&- &
+    local load=$!
+    until_ok 60 has_grown 5000
+    until_ok 20 kill_leader
+    wait "$load"
+    mkdir m0/later
+    run -0 "$CV_ROOT/tests/tools/many-hosts" steps 60 3 "${mounts[@]/%//later}"
+}
+
+@test "in a shared-hot directory an open still finds all of a file" {
+    local i mount
+    for i in $(seq 20); do
+        echo "$i" >>m0/f
+        for mount in "${mounts[@]}"; do
+            [ "$(tail -n 1 "$mount/f")" = "$i" ]
+            [ -s "$mount/f" ] # the kernel keeps this size
+        done
+    done
+}

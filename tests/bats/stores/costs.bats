@@ -1,0 +1,83 @@
+#!/usr/bin/env bats
+# What a cluster asks of its stores: cv cost, budgets, and listings that go on after a restart.
+# run-bats: 15 s
+
+load ../lib
+load ../s3
+
+setup_file() {
+    s3_install
+}
+
+teardown() {
+    cv local down --force --dir c 3>&- || true
+    end_started
+}
+
+c() { cv --dir c --timeout "$((30 * ${CV_PATIENCE:-1}))s" "$@"; }
+up() { cv local up --dir c "$@" 3>&-; }
+cost_is() { c cost :/s --json | jq -ne "input | $1"; }
+
+@test "cv cost counts what the store saw, keeps it over a restart, and a budget warns" {
+    s3_start data
+    head -c 100000 /dev/urandom | s3_put data file -
+    s3_proxy --method GET --path /file --status 503 --count 2
+    up --capacity 1GiB
+    c mount s3://data :/s --param endpoint="$s3_proxy_endpoint" "${s3_params[@]:2}"
+    run -1 c fs stat :/s/none
+    c fs cat :/s/file >got
+    until_ok 20 cost_is '.verbs[0] | .verb == "GET" and .ok == 1 and .throttled == 2'
+    cost_is ".verbs[1] | .missing >= 1 and .ok + .missing == $(grep -c ^HEAD proxy.log)"
+    cost_is '.downloaded >= 100000 and .downloaded < 110000 and .cost == null'
+    run -2 c mount update :/s --param prices=get:0,5
+    has "cv help cost"
+    c mount update :/s --param prices=get:2500 --param budget=2
+    cv local down --dir c
+    up
+    cost_is '.cost == 2.5 and .budget == 2'
+    run -3 c health
+    has OVER_BUDGET
+    has "an attachment has cost more than its budget"
+    has "2.50 of 2.00"
+    c mount update :/s --param budget=3
+    run c health
+    [[ $output != *OVER_BUDGET* ]]
+    c cost --last-month --json | jq -e '.[0].requests == 0'
+    run -1 c cost :/nowhere
+    c umount --yes :/s
+    c mount s3://data :/s "${s3_params[@]}"
+    cost_is '.throttled == 0'
+}
+
+has_imported() { [ "$(c cluster status --json | jq '.. | .inodes? // empty' | head -n 1)" -gt "$1" ]; }
+
+# The store holds back the keys from 21000 on, until the cluster has restarted. There is one bookmark, and names after it.
+interrupt_listing() { # STALENESS KEYS-AFTERWARDS
+    port=$(free_port)
+    start many "$CV_ROOT/tests/s3/many" "$port" 22000 21000 go
+    until_ok 20 grep -q ready many.log
+    CV_TEST_BOUNDS=master_bookmark_names=12000 up --capacity 1GiB
+    c mount s3://data :/s -p endpoint="http://127.0.0.1:$port" -p max_staleness="$1"
+    start ls cv --dir c --timeout 10m fs ls -1 :/s
+    until_ok 60 has_imported 17000
+    stop ls KILL
+    cv local down --force --dir c
+    echo "$2" >go
+    up
+    : >many.log
+    c fs ls -1 :/s | diff - <(seq -f %08g 0 $(($2 - 1)))
+}
+
+@test "a listing goes on at its bookmark after a restart" {
+    interrupt_listing 1h 22000
+    run ! grep -x 'from 0' many.log
+}
+
+@test "a listing starts over when keys have gone meanwhile" {
+    interrupt_listing 1h 1500
+}
+
+@test "a listing does not use a bookmark that is older than max_staleness" {
+    interrupt_listing 0 1500
+    [ "$(head -n 1 many.log)" = "from 0" ]
+}

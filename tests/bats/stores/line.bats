@@ -1,0 +1,118 @@
+#!/usr/bin/env bats
+# The order and number of requests on the line to a bucket, counted before its server.
+# run-bats: 15 s, mounts
+load ../lib
+load ../s3
+load ../distant
+
+@test "a waiting reader passes the ranges of a load" {
+    far_start --gate "GET /data/" shut
+    objects set 1 30 >keys
+    objects urgent 1 1 >key
+    attach --param connections=1
+    touch shut
+    c load -r --detach :/s/set
+    until_ok 20 worker_counts fill_gets 2 # one is ready for the connection; the others stay in the queue
+    start reader cv --dir c fs cat ":/s/$(<key)"
+    until_ok 20 worker_counts fill_gets 3
+    rm shut
+    until_ok 20 at_least 31 GET
+    grep -m3 ^GET far.log | grep urgent
+}
+
+@test "SlowDown lowers the requests in flight" {
+    far_start --ms 50 --most 8
+    objects set 1 300 >keys
+    attach
+    c load -r :/s/set
+    at_most 370 GET
+}
+
+@test "a late GET is sent again, and the reader does not wait for the first" {
+    far_start --ms 15 --stall "GET /data/" --stall-seconds 1000
+    objects set 1 30 >keys
+    attach --param prefetch=no
+    sed 's|^|:/s/|' keys | xargs cv --dir c fs cat | diff - keys
+    [ "$(grep -c '^GET .*/f0019$' far.log)" -ge 2 ]
+    at_most 32 GET
+    worker_counts fill_failures 0
+}
+
+@test "the parts of one upload take half of the connections that a user allows" {
+    far_start --gate partNumber= shut
+    attach --mode fs --param connections=12 --param part_size=5MiB
+    head -c 36M /dev/urandom >file
+    touch shut
+    c fs put file :/s/
+    until_ok 20 at_least 6 PUT
+    at_most 6 PUT
+    rm shut
+    c sync flush :/s
+    cmp file "$s3_data/data/file"
+}
+
+read_page() { # NUMBER
+    dd if=mnt/large bs=4k skip="$1" count=1 status=none | cmp - <(dd if="$s3_data/data/large" bs=4k skip="$1" count=1 status=none)
+}
+
+another_page_is_cached() {
+    count_anew
+    read_page $((1800 + 8 * (RANDOM % 20))) && at_most 0 GET
+}
+
+mount_large() {
+    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
+    far_start --ms 15
+    head -c 16M /dev/urandom >"$s3_data/data/large"
+    attach --param prefetch=no
+    mkdir mnt
+    c mount :/s "$PWD/mnt" 3>&-
+    : <mnt/large # it reads the first chunk, and the worker learns the distance
+}
+
+@test "a random read does not wait for its chunk" {
+    mount_large
+    stop far
+    start slow "$CV_TOOLS/cv-far" --listen "${s3_params[1]##*:}" --to "$s3_port" --ms 15 --mib 0.004 # a chunk takes minutes
+    until_ok 20 grep -q ready slow.log
+    read_page 2000
+    worker_counts direct_bytes 4096
+    worker_counts fill_bytes $((1 << 20))
+}
+
+@test "the chunk of a random read is cached" {
+    mount_large
+    read_page 2000
+    until_ok 20 worker_counts fill_bytes $((2 << 20))
+    until_ok 20 another_page_is_cached
+    [ "$(CLUSTER=c worker_metric 'curvine_loop_busy_seconds_total{loop="store0"}')" ]
+    until_ok 20 eval 'c top --once --json workers | grep -q "back [0-9]*%"'
+}
+
+master_asked() { # OPERATION
+    CLUSTER=c master_metric "curvine_master_op_seconds_count{op=\"$1\"}"
+}
+
+@test "a second epoch asks neither master nor worker, and a replaced object still shows" {
+    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
+    far_start
+    objects set 1 40 1000 >keys
+    attach
+    mkdir mnt
+    c mount :/s "$PWD/mnt" 3>&-
+    counts() { echo "$(master_asked open) $(master_asked close) $(worker_count read_bytes)"; }
+    epoch() { (cd mnt && xargs cat) <keys | tr -d '\0' | diff - keys; }
+    is_free() { # a slow machine may lose the lease
+        local before
+        before=$(counts) && epoch && [ "$(counts)" = "$before" ]
+    }
+    epoch
+    [ "$(master_asked open)" -ge 40 ]
+    until_ok 20 is_free
+    exec 7<mnt/set/d000/f0000
+    echo new | s3_put data set/d000/f0000 -
+    c refresh :/s/set/d000
+    until_ok 10 grep -q new mnt/set/d000/f0000
+    [ "$(head -1 <&7)" = set/d000/f0000 ]
+    exec 7<&-
+}

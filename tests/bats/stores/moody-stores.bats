@@ -1,0 +1,47 @@
+#!/usr/bin/env bats
+# Buckets change all the time behind services that are slow, odd and unreliable (tests/s3/moody). Two mounts never show anything older
+# than they may, a mix of two versions, or an error.
+# run-bats: 30 s, long, mounts
+load ../lib
+load ../s3
+
+setup_file() {
+    s3_install
+}
+
+teardown() {
+    cv local down --force --dir c 3>&- || true
+    end_started
+}
+
+# changes START FORM STALENESS: START is s3_start or s3_start_any.
+changes() {
+    local port=$(free_port)
+    echo "SEED=${SEED:=1}"
+    "$1" data
+    start moody "$CV_ROOT/tests/s3/moody" --listen "$port" --listing "$2" --seed "$SEED"
+    until_ok 20 grep -q ready moody.log
+    s3_params[1]=endpoint=http://127.0.0.1:$port
+    cv local up --dir c --capacity 1GiB 3>&-
+    cv --dir c mount s3://data :/s "${s3_params[@]}" --param "max_staleness=$3"
+    mkdir m n
+    cv --dir c mount :/s m 3>&-
+    cv --dir c mount :/s n 3>&-
+    run -0 "$CV_ROOT/tests/s3/changer" data m n --staleness "${3%s}" --slack $((3 * ${CV_PATIENCE:-1})) --seconds "${CV_SECONDS:-5}" --seed "$SEED"
+}
+
+@test "versitygw, listings without tokens" {
+    changes s3_start no-token 1s
+}
+
+@test "versitygw, the first version of the API" {
+    changes s3_start first 0
+}
+
+@test "gofakes3, empty pages" {
+    changes s3_start_any empty 0
+}
+
+@test "gofakes3, short pages" {
+    changes s3_start_any second 1s
+}

@@ -1,0 +1,95 @@
+#!/usr/bin/env bats
+# A cache that is full of data which is nowhere else: what is said, and that deleting helps at once.
+# run-bats: 20 s, mounts
+
+load ../lib
+
+setup() {
+    why=$(no_fuse)
+    [ -z "$why" ] || skip "$why"
+    CLUSTER=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
+    mkdir "$CLUSTER/mnt"
+    cv local up --dir "$CLUSTER" --capacity 128MiB 3>&-
+    cv --dir "$CLUSTER" mount :/ "$CLUSTER/mnt" 3>&-
+    cd "$CLUSTER/mnt"
+}
+
+teardown() {
+    cd /
+    [ -z "${CLUSTER:-}" ] || cv local down --force --dir "$CLUSTER" 3>&- || true
+    rm -rf --one-file-system "${CLUSTER:-}"
+    [ -z "${DISK:-}" ] || umount "$DISK"
+}
+
+is_full() {
+    [ "$(df --output=avail -B 1M . | tail -n 1)" -le 40 ]
+}
+
+nearly_full() {
+    cv --dir "$CLUSTER" cluster status | grep "a disk is nearly full"
+}
+
+@test "on a full cache a file that is deleted makes room for the next at once" {
+    head -c 40M /dev/urandom > "$CLUSTER/file"
+    cp "$CLUSTER/file" one
+    cp "$CLUSTER/file" two
+    until_ok 10 is_full
+    head -c 60M /dev/urandom > "$CLUSTER/large"
+    run ! cp "$CLUSTER/large" three
+    has "No space left on device"
+    run -1 cv --dir "$CLUSTER" fs put "$CLUSTER/large" :/four
+    has "cv --dir $CLUSTER fs df"
+    for _ in 1 2 3; do
+        rm -f one two three
+        cp "$CLUSTER/large" one
+        cmp "$CLUSTER/large" one
+        cp "$CLUSTER/file" two
+    done
+}
+
+takes_no_clients() {
+    local status=0
+    cv --dir "$CLUSTER" --timeout 2s fs mkdir :/x 2>"$BATS_TEST_TMPDIR/said" || status=$?
+    cat "$BATS_TEST_TMPDIR/said"
+    [ $status = 4 ] && grep -q "takes no clients now" "$BATS_TEST_TMPDIR/said"
+}
+
+# It fails if a daemon writes just then.
+take_the_rest() {
+    fallocate -l "$(df --output=avail -B 1 "$DISK" | tail -n 1)" "$DISK/other"
+}
+
+@test "a master whose disk is full is not called absent, and works again when there is room" {
+    needs_root "to have a small disk"
+    cd /
+    cv local down --dir "$CLUSTER"
+    DISK=$BATS_TEST_TMPDIR/disk
+    mkdir "$DISK"
+    mount -t tmpfs -o size=900M tmpfs "$DISK"
+    rm -rf "$CLUSTER"
+    mkdir "$DISK/c"
+    ln -s "$DISK/c" "$CLUSTER" # a short name for its sockets
+    cv local up --dir "$CLUSTER" --capacity 64MiB 3>&-
+    cv --dir "$CLUSTER" fs mkdir :/before
+    until_ok 10 take_the_rest
+    until_ok 10 nearly_full
+    run -0 answer_of 20 takes_no_clients # before that it takes new names, or refuses them with ENOSPC
+    has "cv --dir $CLUSTER cluster status"
+    lacks "local up"
+    rm "$DISK/other"
+    until_ok 20 cv --dir "$CLUSTER" --timeout 2s fs mkdir -p :/after
+    cv --dir "$CLUSTER" fs stat :/before
+    cv local down --dir "$CLUSTER"
+}
+
+@test "deleted files give their room back when the master has forgotten their removals" {
+    cd /
+    cv local down --dir "$CLUSTER"
+    CV_TEST_BOUNDS=master_drops=1 cv local up --dir "$CLUSTER" 3>&-
+    cv --dir "$CLUSTER" mount :/ "$CLUSTER/mnt" 3>&-
+    head -c 200K /dev/urandom | tee "$CLUSTER"/mnt/{a,b}{1..10} >/dev/null
+    rm "$CLUSTER"/mnt/b* # the worker's check at its start may find these, and is past the others then
+    until_ok 10 eval '[ "$(ls "$CLUSTER/worker/written" | wc -l)" = 10 ]'
+    rm "$CLUSTER"/mnt/a*
+    until_ok 10 eval '[ -z "$(ls "$CLUSTER/worker/written")" ]'
+}

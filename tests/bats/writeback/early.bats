@@ -1,0 +1,133 @@
+#!/usr/bin/env bats
+# A large file that grows sends parts before its close, and still arrives as one state or not at all.
+# run-bats: 30 s, long, mounts
+load ../lib
+load ../s3
+load ../distant
+
+teardown() {
+    exec 7>&-
+    cv local down --force --dir c 3>&- || true
+    end_started
+}
+
+parts_sent() {
+    [ "$(grep -c '^PUT .*partNumber=' far.log)" = "$1" ]
+}
+
+# Leaves m/file open in a process that writes what descriptor 7 gets. The bucket then has three parts.
+begin() { # OPTION...
+    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
+    mkdir m again
+    far_start
+    CV_TEST_BOUNDS=writeback_early_bytes=5242880 attach --param part_size=5MiB --param fence=2s "$@"
+    c mount :/s m 3>&-
+    head -c 27M /dev/urandom >file
+    mkfifo pipe
+    dd if=pipe of=m/file bs=1M status=none 3>&- &
+    writer=$!
+    exec 7>pipe
+    head -c 16M file >&7
+    until_ok 30 has_parts 3
+    [ ! -e "$s3_data/data/file" ]
+}
+
+has_parts() {
+    [ "$(find "$s3_data/data" -path '*/multipart/*' -type f -name '[0-9]' | wc -l)" = "$1" ]
+}
+
+finish() { # [KEY]
+    tail -c +$(((16 << 20) + 1)) file >&7
+    exec 7>&-
+    wait "$writer"
+    c sync flush :/s
+    cmp file "$s3_data/data/${1:-file}" || { echo "wrong bytes" && false; }
+    has_parts 0
+    [ "$(grep -cE "^(POST .*uploadId=|PUT [0-9]+ /data/${1:-file}$)" far.log)" = 1 ] # each would make a version
+}
+
+worker_is_back() {
+    cv local up --dir c 3>&- 7>&- && worker_count fill_gets
+}
+
+overwrite() { # OFFSET
+    for f in file m/file; do echo header | dd of=$f bs=1 seek="$1" conv=notrunc status=none; done
+}
+
+@test "each part travels once, and other files do not wait for the close" {
+    begin --mode fs
+    echo small >m/small
+    until_ok 20 test -e "$s3_data/data/small"
+    c sync flush :/s
+    finish
+    parts_sent 6
+}
+
+@test "attributes that are set meanwhile arrive with the only version of the object" {
+    begin --mode fs
+    until_ok 20 eval '[ "$(stat -c %s m/file)" = $((16 << 20)) ]'
+    chmod 600 m/file
+    touch -d 2020-02-02 m/file
+    truncate -s 16M file
+    finish
+    c mount s3://data :/again "${s3_params[@]}" --param attributes=metadata
+    c mount :/again again 3>&-
+    [ "$(stat -c '%a %Y' again/file)" = "$(stat -c '%a %Y' m/file)" ]
+}
+
+@test "with --rw, the close sends only the rest" {
+    begin --rw
+    finish
+    parts_sent 6
+}
+
+@test "a part that was overwritten travels again, also after kill -9 of the worker" {
+    begin --mode fs
+    overwrite 6000000
+    sync m/file
+    end_process "$(cv local status --dir c --json | jq -r '.[] | select(.daemon == "cv-worker") | .pid')"
+    until_ok 30 worker_is_back
+    finish
+    [ "$(grep -c '^PUT .*partNumber=1&' far.log) $(grep -c '^PUT .*partNumber=2&' far.log)" = "1 2" ]
+}
+
+@test "a renamed file leaves nothing under its old name" {
+    begin --mode fs
+    mv m/file m/other
+    finish other
+    [ ! -e "$s3_data/data/file" ]
+}
+
+@test "the parts of a removed file are deleted" {
+    begin --mode fs
+    rm m/file
+    until_ok 20 has_parts 0
+    [ ! -e "$s3_data/data/file" ]
+}
+
+@test "an object that another program puts meanwhile stays" {
+    begin --mode fs
+    echo theirs | s3_put data file -
+    exec 7>&-
+    wait "$writer"
+    run ! c sync flush :/s
+    [ "$(cat "$s3_data/data/file")" = theirs ]
+    until_ok 20 has_parts 0
+}
+
+@test "cp -p sends each part once" {
+    begin --mode fs
+    mkfifo source
+    cp -p source m/copy 3>&- 7>&- &
+    local copier=$!
+    {
+        cat file
+        until_ok 20 eval '[ "$(c --json fs stat :/s/copy | jq "..|.size? // empty")" = $((27 << 20)) ]'
+        echo later >m/later
+        until_ok 20 test -e "$s3_data/data/later"
+    } >source
+    wait "$copier"
+    c sync flush :/s
+    cmp file "$s3_data/data/copy"
+    [ "$(grep -c '^PUT .*/copy?.*partNumber=' far.log)" = 6 ]
+}

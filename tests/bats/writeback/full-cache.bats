@@ -1,0 +1,180 @@
+#!/usr/bin/env bats
+# Writers in a cache that is full of unsaved data.
+# run-bats: 100 s, mounts, long
+load ../lib
+load ../s3
+load ../writeback
+
+random_mib() { # FILE MIB
+    head -c "$2M" /dev/urandom >"$1"
+}
+
+attach_store() { # OPTION...
+    mkdir store
+    c mount "file://$PWD/store" :/s "$@"
+    c mount :/s m
+}
+
+second_worker() {
+    mkdir second
+    awk '/^[a-z]/ { keep = /^cluster:/ } keep' c/curvine.yaml >second.yaml
+    printf '%s\n' worker: "  dirs: [\"[SSD:64MiB]$PWD/second\"]" "  listen: 127.0.0.1" "  port: $(free_port)" "  http_port: 0" \
+        "  reserve_bytes: 1MiB" "  socket: $PWD/c/run/second.sock" >>second.yaml
+    cv-worker --config second.yaml format --cluster "$(cat c/cluster-id)"
+    start second cv-worker --config second.yaml
+    until_ok 20 grep -q 'registered with' second.log
+}
+
+master_is_down() {
+    [ -z "$(pid_of master)" ]
+}
+
+is_blocked() { # NAME
+    c sync errors | grep "$1" | grep -q "a write to this file failed"
+}
+
+@test "a writer waits for the upload of another file, longer than its deadline" {
+    capacity=64MiB up
+    s3_start data
+    attach --mode fs --param part_size=5MiB
+    c config set worker.upload_rate=3MiB fuse.deadline_ms=6s
+    random_mib first 28
+    random_mib second 44
+    cp first m/first
+    cp second m/second
+    [ "$(count uploaded)" = 1 ] # its own file did not have to go early
+    c config set worker.upload_rate=0
+    saved
+    s3_get data second | cmp - second
+}
+
+@test "a file larger than the cache is written, and replaces its object in one step" {
+    capacity=64MiB up
+    s3_start data
+    attach --mode fs
+    echo old >m/f
+    saved
+    random_mib good 150
+    exec 7<>m/f
+    dd if=good bs=1000000 status=none >&7
+    [ "$(s3_get data f)" = old ]
+    cmp good m/f
+    exec 7>&-
+    saved
+    until_ok 10 keys_are f
+    s3_get data f | cmp - good
+}
+
+@test "with --rw, on two workers: files larger than the cache are written side by side" {
+    local first
+    capacity=64MiB up
+    second_worker
+    attach_store --rw
+    random_mib good 140
+    mkdir m/d
+    cp good m/d/a &
+    first=$!
+    c fs put good :/s/b
+    wait $first
+    cmp good store/d/a
+    cmp good store/b
+    saved
+    [ "$(cd store && find . -type f | sort | xargs)" = "./b ./d/a" ]
+}
+
+@test "a block moves when its worker is full and another has room" {
+    capacity=64MiB up
+    c mount --mode scratch --replicas 1 :/s
+    c mount :/s m
+    random_mib good 40
+    cp good m/a
+    head -c 5M good >m/b
+    second_worker
+    dd if=good of=m/b bs=1M skip=5 seek=5 conv=notrunc,fsync status=none
+    c fs cat :/s/b | cmp - good
+    run ! dd if=/dev/zero of=m/c bs=1M count=60 conv=fsync
+    has "No space left"
+    c fs cat :/s/a | cmp - good
+}
+
+@test "a large file that stays open makes no other writer wait" {
+    capacity=64MiB up
+    attach_store --mode fs --param max_dirty=8MiB
+    exec 7>m/large
+    head -c 40M /dev/zero >&7
+    until_ok 10 count_is pending_bytes $((40 << 20))
+    random_mib small 1
+    for i in 1 2; do
+        timeout 5 cv --dir c fs put small :/s/$i 3>&- # a wait would end 10 s after the last upload
+        until_ok 10 test -e store/$i
+    done
+    exec 7>&-
+}
+
+@test "a file whose write failed stays out of the bucket until it is mended, or the user lets it go" {
+    local name
+    capacity=64MiB up
+    attach_store --mode fs
+    echo old | tee m/again m/as-is m/mended
+    saved
+    c sync pause
+    random_mib good 70
+    run ! cp good m/as-is
+    has "No space left"
+    run ! cp good m/again
+    exec 7<>m/mended
+    run ! dd if=good bs=1M count=1 status=none of=/dev/fd/7 conv=notrunc
+    c sync resume
+    until_ok 20 is_blocked as-is
+    until_ok 20 is_blocked again
+    c sync retry
+    run ! c sync flush
+    [ "$(cat store/again store/as-is)" = $'old\nold' ]
+
+    c sync retry --overwrite :/s/as-is
+    until_ok 20 cmp -s m/as-is store/as-is
+    dd if=good bs=1M count=1 status=none >&7
+    exec 7>&-
+    echo new >m/again
+    until_ok 20 count_is pending 0
+    for name in again mended; do
+        cmp m/$name store/$name
+    done
+}
+
+@test "a file that has spilled can be renamed, removed or left unfinished, also across a restart of the master" {
+    local name
+    capacity=64MiB up
+    attach_store --mode fs
+    c trash keep :/s 0
+    echo old | tee m/moved m/removed m/failed
+    saved
+    random_mib good 70
+    for name in moved removed failed; do
+        exec 7>>m/$name
+        cat good >&7
+        [ "$(cat store/$name)" = old ]
+        case $name in
+        moved)
+            mv m/moved m/new
+            kill -9 "$(pid_of master)"
+            until_ok 10 master_is_down
+            cv local up --dir c 3>&- 7>&-
+            echo end >&7
+            ;;
+        removed) rm m/removed ;;
+        failed)
+            c sync pause
+            run ! dd if=good bs=1M status=none of=m/failed oflag=append conv=notrunc
+            c sync resume
+            ;;
+        esac
+        exec 7>&-
+    done
+    until_ok 20 is_blocked failed
+    [ "$(cat store/failed)" = old ]
+    rm m/failed
+    until_ok 30 count_is pending 0
+    [ "$(ls -A store)" = new ]
+    { echo old; cat good; echo end; } | cmp - store/new
+}

@@ -1,0 +1,249 @@
+#!/usr/bin/env bats
+# A change takes from an object only what the user asked for, and services are taken as they are. The bucket is tests/s3/picky.
+# run-bats: 30 s, mounts, long
+
+load ../lib
+load ../s3
+load ../stores
+load ../writeback
+
+picky() { # NAME [OPTION...]
+    local port
+    port=$(free_port)
+    start "$1" "$CV_ROOT/tests/s3/picky" --listen "$port" "${@:2}"
+    until_ok 20 grep -q ready "$1.log"
+    s3_port=$port bucket=http://127.0.0.1:$port/data uri=s3://data
+    s3_params=(--param endpoint="http://127.0.0.1:$port" --param access_key=K --param secret_key=S)
+    params=("${s3_params[@]}")
+}
+
+plant() { # KEY FILE [HEADER...]
+    local header headers=()
+    for header in "${@:3}"; do headers+=(-H "$header"); done
+    curl -sSf -X PUT --data-binary "@$2" "${headers[@]}" "$bucket/$1"
+}
+
+header() { curl -sSfI "$bucket/$1" | tr -d '\r' | sed -n "s/^$2: //p"; }
+
+# All that is not ours to change.
+foreign() {
+    curl -sSfI "$bucket/$1" | grep -vE '^(etag|content-length|x-amz-meta-(cv-write|mtime|mode|uid|gid)):' | sort
+    curl -sSf "$bucket/$1?tagging" "$bucket/$1?acl"
+}
+
+PROTECTED=('x-amz-server-side-encryption: aws:kms' 'x-amz-server-side-encryption-aws-kms-key-id: payroll' 'x-amz-storage-class: STANDARD_IA'
+    'content-type: text/x-own' 'cache-control: no-store' 'expires: 0' 'x-amz-meta-team: web' 'x-amz-meta-empty;' 'x-amz-tagging: a=b%20%26c&d='
+    'x-amz-grant-read: id="bob", uri="http://groups/all"' 'x-amz-grant-full-control: id="owner"')
+
+@test "mv, touch, chmod, an append, a rewrite and cv copy keep encryption, class, ACL, tags and headers" {
+    picky s3
+    samples
+    for key in moved touched appended rewritten dir/; do plant $key "$([ $key = dir/ ] && echo /dev/null || echo small)" "${PROTECTED[@]}"; done
+    plant large large "${PROTECTED[@]}"
+    plant full small "x-amz-meta-notes: $(printf %02040d 0)"
+    foreign moved >before
+    grep -q bob before
+    attach --rw --param part_size=5MiB
+    mv m/moved m/moved2
+    mv m/full m/full2
+    touch m/touched
+    echo more >>m/appended
+    echo more >>m/large
+    echo new >m/rewritten
+    chmod 700 m/dir
+    mv m/dir m/dir2
+    saved
+    c copy s3://data/moved2 s3://data/copy/ "${s3_params[@]}"
+    for key in moved2 touched appended large rewritten dir2/ copy/moved2; do foreign $key | diff before -; done
+    [ "$(header full2 x-amz-meta-notes)" = "$(printf %02040d 0)" ]
+    [ -z "$(header moved2 x-amz-meta-mode)" ]
+    [ "$(header dir2/ x-amz-meta-mode)" = 040700 ]
+
+    chmod 600 m/full2
+    until_ok 20 count_is blocked 1
+    run -3 c sync errors
+    has "no room for more metadata"
+}
+
+@test "a copy to another service keeps headers and tags, and never decrypts without being told" {
+    picky first
+    samples
+    plant from/a small "${PROTECTED[@]}"
+    from=("${s3_params[@]/#--param/--from-param}")
+    picky second
+    up
+    run ! c copy s3://data/from s3://data/to "${from[@]}" "${s3_params[@]/#--param/--to-param}"
+    has "encrypted with a KMS key"
+    [ -z "$(store --recursive list)" ]
+    c copy s3://data/from s3://data/to "${from[@]}" "${s3_params[@]/#--param/--to-param}" --to-param encryption_key=theirs
+    run -0 foreign to/a
+    for kept in "key-id: theirs" text/x-own no-store "team: web" "b &amp;c"; do has "$kept"; done
+}
+
+@test "new objects get a content type, and the encryption, class, ACL and tags that a bucket demands" {
+    picky s3 --demand x-amz-request-payer=requester --demand x-amz-server-side-encryption=aws:kms --demand x-amz-acl=private \
+        --demand x-amz-server-side-encryption-aws-kms-key-id=k --demand x-amz-storage-class=ONEZONE_IA --demand 'x-amz-tagging=a=b%20c&d='
+    samples
+    refused AccessDenied put a small
+    for bad in encryption=rot13 'encryption_key=a b' storage_class=GLACIER acl=open tags=a requester_pays=maybe; do
+        refused "${bad%=*} '${bad#*=}': expected" --param="$bad" check
+    done
+    params+=(--param requester_pays=yes --param encryption_key=k --param acl=private --param storage_class=ONEZONE_IA --param 'tags=a=b c,d=')
+    store probe
+    store put large large
+    holds large large
+    picky plain
+    store put Page.HTML small
+    store put page.tmp small
+    store --base="$(identity page.tmp):page.tmp" copy page.json
+    [ "$(header Page.HTML content-type) $(header page.tmp content-type) $(header page.json content-type)" = \
+        "text/html application/octet-stream application/json" ]
+}
+
+@test "an object that is stored with gzip is read as stored, or not at all" {
+    seq 100000 | gzip >rows.gz
+    for how in honest always; do
+        picky $how --unpack $how
+        plant rows rows.gz 'content-encoding: gzip'
+        whole=(--identity="$(stat -c %s rows.gz):$(md5sum <rows.gz | cut -c-32)" --length="$(stat -c %s rows.gz)")
+        if [ $how = honest ]; then
+            store "${whole[@]}" get rows | cmp - rows.gz
+            holds rows rows.gz
+            store --base="$(identity rows):rows" copy twin
+            holds twin rows.gz
+        else
+            refused "may unpack it" "${whole[@]}" get rows
+            lacks 1000
+        fi
+    done
+}
+
+@test "conditions without quotes, a race at the end of an upload, and parts that need their MD5" {
+    picky s3 --bare-etags --race --locked
+    samples
+    CV_TEST_BOUNDS=least store --identity=none put large large
+    holds large large
+    grep -q ' 409$' s3.log
+    run -0 curl -s "$bucket?uploads"
+    lacks UploadId
+    check_conditions
+    params+=(--param conditions=put+delete)
+    check_conditions
+}
+
+@test "an archived object: a load says why it fails, rm deletes it, and a rename can be taken back" {
+    picky s3
+    samples
+    for key in removed renamed; do plant $key large 'x-amz-storage-class: GLACIER'; done
+    up
+    c mount s3://data :/s "${s3_params[@]}" --mode fs
+    c mount :/s m
+    run ! c load :/s/removed
+    has "the object is archived"
+    rm m/removed
+    mv m/renamed m/other
+    until_ok 20 sh -c 'cv --dir c sync errors | grep -q :/s/other'
+    mv m/other m/renamed
+    c sync retry :/s
+    until_ok 20 count_is pending 0
+    [ "$(store list | cut -d' ' -f4)" = renamed ]
+    run -0 c trash ls :/s
+    lacks removed
+    c fsck
+}
+
+@test "a refused attachment leaves no test object, or says so" {
+    picky s3
+    up
+    s3_proxy --method DELETE --count 1000 --status 403 --code AccessDenied
+    run -1 c mount s3://data :/s --rw "${s3_params[@]:2}" --param endpoint="$s3_proxy_endpoint"
+    has "nothing was changed"
+    run ! grep ^PUT s3.log
+}
+
+@test "what s3fs wrote is read as it means it, also by name and read-only, and mv leaves it so" {
+    picky s3
+    printf target >text
+    plant target text 'x-amz-meta-mode: 33152' 'x-amz-meta-mtime: 1700000000' 'x-amz-meta-xattr: %7B%22user.a%22%3A%22eA%3D%3D%22%7D'
+    plant link text 'x-amz-meta-mode: 41471'
+    plant sticky/ /dev/null 'x-amz-meta-mode: 41777'
+    attach --param attributes=metadata
+    [ "$(readlink m/link) $(stat -c '%a %Y' m/target) $(stat -c %a m/sticky)" = "target 600 1700000000 1777" ]
+    [ "$(getfattr --only-values -n user.a m/target)" = x ]
+    c mount s3://data :/plain "${s3_params[@]}" --rw --param attributes=none
+    c fs mv :/plain/link :/plain/link2
+    c fs mv :/plain/target :/plain/target2
+    [ "$(header link2 x-amz-meta-mode) $(header target2 x-amz-meta-mode)" = "41471 33152" ]
+    [ -n "$(header target2 x-amz-meta-xattr)" ]
+}
+
+odd_attributes() { # DIRECTORY
+    (cd "$1" && stat -c '%n %a %.9Y' -- * && getfattr -d -e hex -- *)
+}
+
+check_round_trip() { # ARGUMENT... of cv mount
+    up
+    c mount --mode fs "$@" :/s
+    c mount :/s m
+    for time in 0 -1.25 1 5000000000.5; do touch -d "@$time" "m/at$time"; done
+    touch m/names
+    for name in 'a:b,c' 'q\"x' gone; do setfattr -n "user.$name" -v 0x00ff m/names; done
+    [ "$(id -u)" != 0 ] || chmod 0 m/at1
+    saved
+    setfattr -x user.gone m/names
+    odd_attributes m >before
+    c umount m
+    c umount --wait -y :/s
+    c mount --rw "$@" :/s
+    c mount :/s m
+    odd_attributes m | diff before -
+}
+
+@test "odd times, modes and names of attributes come back from a bucket" {
+    picky s3
+    check_round_trip s3://data "${s3_params[@]}"
+}
+
+@test "and from a directory" {
+    mkdir store
+    check_round_trip "file://$PWD/store"
+}
+
+# The user 1234 may read, the group may not.
+ACL=0x0200000001000600ffffffff02000400d204000004000000ffffffff10000400ffffffff20000000ffffffff
+
+@test "in a directory, mv is a rename, attributes are set in place, and a new content keeps the ACL" {
+    mkdir -p store/d
+    for name in log edited d/f; do echo before >store/$name; done
+    touch store/empty
+    for name in log edited empty d; do
+        setfattr -n system.posix_acl_access -v $ACL store/$name
+        setfattr -n user.theirs -v 1 store/$name
+    done
+    chmod u+x store/d
+    rights() { for name in "$@"; do stat -c '%a %u' "store/$name" && getfattr -d -m 'theirs|acl' "store/$name" | tail -n +2; done; }
+    rights log edited empty d >before
+    inodes=$(stat -c %i store/{log,empty,d/f})
+    up
+    c mount --rw "file://$PWD/store" :/s --param umask=0 --param gid=77
+    c mount :/s m
+    ls -lR m
+    exec 7>>store/log
+    echo unseen >&7
+    mv m/log m/log.1
+    mv m/empty m/empty.1
+    mv m/d m/e
+    touch -d @1000 m/empty.1
+    chmod 600 m/e/f
+    echo more >>m/edited
+    saved
+    echo after >&7
+    exec 7>&-
+    [ "$(xargs <store/log.1)" = "before unseen after" ]
+    [ "$(stat -c %i store/{log.1,empty.1,e/f})" = "$inodes" ]
+    [ "$(stat -c %Y store/empty.1) $(stat -c '%a %g' store/e/f)" = "1000 600 $(id -g)" ]
+    rights log.1 edited empty.1 e | diff before -
+    [ "$(cat m/e/f)" = before ]
+    c sync :/s
+    until_ok 20 grep -q after m/log.1
+}
