@@ -83,7 +83,7 @@ struct bucket_dialect {
     int (*written)(struct bucket_write *x, int result);
     /* A HEAD has found the key as the write leaves it. true: further requests are due. May be NULL. */
     bool (*follows_up)(struct bucket_write *x);
-    /* With has_folders: does this header of a HEAD hold the rights of a file? May be NULL. */
+    /* Does this header of a HEAD hold the rights of a file? May be NULL. */
     bool (*is_of_access)(const char *line);
 
     size_t key_bytes_max; /* 0: the service names that cause itself */

@@ -524,7 +524,7 @@ static void inherit(struct bucket_write *x)
         return bucket_job_end_later(x->job, -EINVAL);
     }
     x->origin = !given.n ? BUCKET_NEW : w->attributes.foreign ? BUCKET_OTHER_SERVICE : BUCKET_GIVEN;
-    if (x->origin == BUCKET_GIVEN && w->previous.n && x->job->dialect->is_of_access && bucket_of(x->job)->has_folders)
+    if (x->origin == BUCKET_GIVEN && w->previous.n && x->job->dialect->is_of_access)
         return head(x, !text_equal(w->previous, w->key), on_replaced_seen);
     on_inherited(x);
 }
