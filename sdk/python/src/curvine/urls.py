@@ -12,7 +12,7 @@ import threading
 from contextlib import suppress
 from typing import Any
 
-import fsspec
+import fsspec.asyn
 from fsspec.registry import known_implementations
 from fsspec.spec import AbstractBufferedFile, AbstractFileSystem
 
@@ -30,6 +30,9 @@ _installed: set[tuple[str, ...]] = set()
 _making = threading.RLock()
 _reader = _client.default
 _trusts_listings = False
+
+if not hasattr(fsspec.asyn, "reset_after_fork"):  # with an older fsspec, a forked loader would wait for its parent's event loop
+    os.register_at_fork(after_in_child=fsspec.asyn.reset_lock)
 
 
 def install(*schemes: str, client: Client | None = None, trust_listings: bool = False) -> None:
