@@ -83,11 +83,11 @@ class MapDataset(_Dataset, torch.utils.data.Dataset):  # type: ignore[misc]
     An item is transform(Sample(path, data)). A DataLoader fetches the files of a batch at once, up to ahead of them.
     A DistributedSampler divides them among ranks.
 
-    Later epochs may get an object of a bucket as the first one read it. With recheck, each read looks the file up again.
+    Each read looks its file up. With recheck=False only the first does, so later epochs may get an object that has changed since.
     """
 
     def __init__(self, source: Source, transform: Callable[[Sample], Any] | None = None, *, pattern: str = "*", ahead: int = 32,
-                 client: Client | None = None, storage_options: dict[str, Any] | None = None, recheck: bool = False) -> None:
+                 client: Client | None = None, storage_options: dict[str, Any] | None = None, recheck: bool = True) -> None:
         super().__init__(source, transform, pattern, ahead, client, storage_options, recheck)
 
     def __len__(self) -> int:
@@ -111,7 +111,7 @@ class IterableDataset(_Dataset, torch.utils.data.IterableDataset):  # type: igno
 
     def __init__(self, source: Source, transform: Callable[[Sample], Any] | None = None, *, pattern: str = "*", ahead: int = 32,
                  shuffle: bool = False, seed: int = 0, rank: int | None = None, world_size: int | None = None, remainder: Remainder = "pad",
-                 client: Client | None = None, storage_options: dict[str, Any] | None = None, recheck: bool = False,
+                 client: Client | None = None, storage_options: dict[str, Any] | None = None, recheck: bool = True,
                  unpack: Callable[[Any], Iterable[Any]] | None = None) -> None:
         grouped = torch.distributed.is_available() and torch.distributed.is_initialized()
         if rank is None:
