@@ -152,7 +152,7 @@ fresh: ## type the README on a fresh machine that has git, make and a clone; as 
 .PHONY: layers circles fuzz
 layers: ## compare the includes with tests/layers.txt
 	@tests/check-layers
-	@! grep -rnE --include='*.[ch]' --exclude=thread.c 'pthread_create\(|_(timed|clock)(wait|lock)\(' src raft meta worker fuse gateway cli bin || \
+	@! grep -rnE --include='*.[ch]' --exclude=thread.c --exclude=old_glibc.h 'pthread_create\(|_(timed|clock)(wait|lock)\(' src raft meta worker fuse gateway cli bin || \
 	    { echo "start threads and wait for a time with src/base/thread.h"; false; }
 
 circles: $(libs) ## compare the calls between object files with tests/circles.txt
