@@ -68,6 +68,7 @@ mount_large() {
     mkdir mnt
     c mount :/s "$PWD/mnt" 3>&-
     : <mnt/large # it reads the first chunk, and the worker learns the distance
+    until_ok 20 worker_counts fill_bytes $((1 << 20))
 }
 
 @test "a random read does not wait for its chunk" {
