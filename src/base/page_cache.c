@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/cleanup.h"
+#include "base/file_view.h"
 
 #define STEP_PAGES   256
 #define UID_UNMAPPED 65534 /* how a user namespace shows an owner over whom its root has no power */
@@ -84,6 +85,9 @@ static bool mincore_has(const void *mapped, size_t n)
 
 static bool map_and_ask(int fd, uint64_t offset, size_t n)
 {
+    const char *view = file_view_get(fd, offset + n);
+    if (view)
+        return mincore_has(view + offset, n);
     size_t skew = offset % (uint64_t)getpagesize();
     char *p = mmap(NULL, skew + n, PROT_READ, MAP_SHARED, fd, (off_t)(offset - skew));
     if (p == MAP_FAILED)

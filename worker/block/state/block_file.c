@@ -4,6 +4,7 @@
 
 #include <fcntl.h>
 
+#include "base/file_view.h"
 #include "base/hash.h"
 #include "base/log.h"
 #include "worker/block/state/block_commit.h"
@@ -76,7 +77,7 @@ void block_files_bury(struct block_store *s)
     pthread_mutex_unlock(&s->lock);
     for (struct block_file *next; f; f = next) {
         next = f->hash_next;
-        close_fd(f->fd);
+        file_view_close(f->fd);
         pthread_mutex_lock(&s->lock);
         pool_release(&s->file_pool, f);
         pthread_mutex_unlock(&s->lock);
@@ -234,7 +235,7 @@ static void close_some(struct block_store *s)
         pthread_mutex_lock(&s->lock);
         int fd = spare_descriptor(s, &f);
         pthread_mutex_unlock(&s->lock);
-        close_fd(fd);
+        file_view_close(fd);
         if (f) {
             block_group_sync(s);
             int r = block_file_sync_changes(s, f);
@@ -250,6 +251,7 @@ static void close_some(struct block_store *s)
 static void opened(struct block_store *s, struct block_file *f, int fd)
 {
     f->fd = fd;
+    file_view_allow(fd);
     list_push_back(&s->open_files, &f->open);
     s->open_count++;
     s->stats.file_opens++;

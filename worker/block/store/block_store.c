@@ -12,6 +12,7 @@
 #include "base/bound.h"
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/file_view.h"
 #include "worker/block/state/block_commit.h"
 #include "worker/block/room/block_drop.h"
 #include "worker/block/write/block_durable.h"
@@ -370,9 +371,9 @@ static void free_tables(struct block_store *s)
     }
     for (uint32_t i = 0; s->files && i <= s->file_mask; i++)
         for (struct block_file *f = s->files[i]; f; f = f->hash_next)
-            f->fd = close_fd(f->fd);
+            f->fd = file_view_close(f->fd);
     for (struct block_file *f = s->graveyard; f; f = f->hash_next)
-        f->fd = close_fd(f->fd);
+        f->fd = file_view_close(f->fd);
     free(s->blocks);
     free(s->files);
     free(s->ghosts);
