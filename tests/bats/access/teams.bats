@@ -157,3 +157,18 @@ team() { CURVINE_KEY_FILE=$PWD/team.key c "$@"; }
         s3 DELETE teams/a/f
     done
 }
+
+@test "it reads three times the cache, and its neighbour can still cache and write" {
+    local_cluster
+    mkdir -p store/{a,b}
+    truncate -s 32M store/a/{1..24}
+    head -c 32M /dev/urandom >store/b/f
+    c mount "file://$PWD/store" :/data
+    c auth add team --role read-only --subtree :/data/a --file team.key
+    team fs cat :/data/a/{1..24} >/dev/null
+    c load -r --check --json :/data/a | jq -ne 'input[0] | .cached > 134217728 and .cached <= 268435456'
+    c load :/data/b/f
+    c load --check --json :/data/b/f | jq -ne 'input[0] | .cached == 33554432'
+    for n in 1 2 3 4; do c fs put --sync store/b/f :/written$n; done
+    c fs cat :/written1 | cmp - store/b/f
+}

@@ -46,3 +46,17 @@ open_with() { # DIR...
     down
     run ! grep -E "damaged|anew" worker.log journal.log
 }
+
+@test "a worker knows from its stored files where it has served, and that it met a clone" {
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/host.tar.xz"
+    config
+    run -1 cv-worker -c curvine.yaml --set worker.host=first rejoin
+    has "may be the original"
+    rm worker/clone
+    start moved cv-worker -c curvine.yaml --set worker.host=second
+    until_ok 20 grep "last served on a host with another name" moved.log
+    stop moved
+    sed -i 's/^worker:$/&\n  host: first/' curvine.yaml
+    up
+    c fs cat :/file | cmp - <(seq 100000)
+}

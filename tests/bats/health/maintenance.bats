@@ -111,11 +111,19 @@ twin() {
 
 @test "a copy that starts while the original is down is not believed, and neither is emptied by mistake" {
     cluster 1 'worker_down_ms: 3s'
+    make_files
+    c fs put --sync -r in :/
     c local down
     cp -a "$CLUSTER/worker" "$CLUSTER/image"
     c local up
-    make_files
-    c fs put --sync -r in :/
+    mkdir mnt
+    c mount :/ mnt 3>&-
+    for dir in in mnt/in; do
+        seq 100000 | dd of=$dir/new conv=fsync
+        echo overwritten | dd of=$dir/2097152 conv=notrunc,fsync
+        echo appended | dd of=$dir/70001 oflag=append conv=notrunc,fsync
+    done
+    c umount mnt
     kill_worker 1
     start twin twin
     obey WORKER_CLONED "cv-worker adopt" stop twin
@@ -127,6 +135,14 @@ twin() {
     run -0 twin adopt
     start twin twin
     until_ok 30 eval '[ "$(nodes_of worker state)" = up ]'
+    c mount :/ mnt 3>&-
+    for name in new 2097152 70001; do # the copy neither serves nor changes what it has missed
+        run -1 c fs cat :/in/$name
+        has CV_DATA_DAMAGED
+        run -1 dd if=in/$name of=mnt/in/$name bs=100 skip=1 seek=1 count=1 conv=notrunc,fsync
+        run -1 c fs cat :/in/$name
+    done
+    c umount --force mnt
     start original cv-worker -c "$CLUSTER/curvine.yaml"
     until_ok 30 test -e "$CLUSTER/worker/clone"
     stop original
