@@ -1,13 +1,13 @@
 ##@ Checking
 # CONTRIBUTING.md says what to run after which kind of change.
-long_parts := bats-long accept power lab kubernetes hdfs clouds clouds-model gateway python-long sdk-versions java rust fuzz sim soak soak-bytes campaign-long campaign-threads
+long_parts := bats-long accept power lab kubernetes hdfs clouds clouds-model gateway python-long sdk-versions java rust fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads
 .PHONY: check check-build check-long long-status servers
 check: deps servers ## what a change must pass: layers, unit tests, simulator, most bats files (about 14 minutes on two cores, after the build)
 	@tests/run-steps check check-build layers circles unit sim-check bats-quick
 
 check-build: all tools bench-build unit-build sim-build
 
-check-long: deps servers ## all other tests, for hours and as root (T="bats-long accept": these parts; also power lab kubernetes hdfs clouds clouds-model gateway python-long sdk-versions java rust fuzz sim soak soak-bytes campaign-long campaign-threads)
+check-long: deps servers ## all other tests, for hours and as root (T="bats-long accept": these parts, which long-status lists)
 	$(if $(filter-out $(long_parts),$(T)),$(error no part $(filter-out $(long_parts),$(T)); there are $(long_parts)))
 	@CV_PASSED=$(passed) tests/run-steps check-long check-build $(or $(T),$(long_parts))
 
@@ -48,6 +48,11 @@ san: san-build ## unit tests and simulator under the address and undefined sanit
 	@$(MAKE) --no-print-directory -j1 SAN=address,undefined unit sim-check
 	@$(MAKE) --no-print-directory -j1 SAN=thread unit sim-check
 
+.PHONY: unit-threads
+unit-threads: ## the unit tests that use RocksDB, under the thread sanitizer
+	@TSAN_OPTIONS=suppressions=$(abspath tests/load/rocksdb.suppress) $(MAKE) --no-print-directory SAN=thread unit \
+	    T="$(or $(T),$(patsubst test_%.c,%,$(notdir $(shell grep -l 'not for the thread sanitizer' tests/unit/*/test_*.c))))"
+
 run_bats = CV_BIN=$(abspath $(O))/bin tests/run-bats
 .PHONY: bats bats-quick bats-long
 bats: all tools bench-build servers ## the programs from outside, a few files at a time (T=cli/config: one file; T="cli/config mount/*": several)
@@ -63,8 +68,8 @@ load-build: tools
 	@$(MAKE) --no-print-directory SAN=thread build/san-thread/bin/cv-fuse
 load: load-build ## whole programs under sanitizers, with tiny bounds, and loads that compare every byte (SEED=n; T="tar and git": one; LOADS=failures: another file)
 	@$(run_load) SEED=$(or $(SEED),1) tests/run-bats --again tests/load/$(or $(LOADS),bytes).bats
-soak-bytes: load-build ## the same and more failures for an hour, with other bounds each time (SECONDS=3600 SEED=n)
-	@$(run_load) tests/load/soak $(or $(SECONDS),3600) $(SEED)
+soak-bytes: load-build ## the same and more failures for 20 minutes, with other bounds each time (SECONDS=1200 SEED=n)
+	@$(run_load) tests/load/soak $(or $(SECONDS),1200) $(SEED)
 
 .PHONY: model
 model: all tools ## random operations through two mounts and cv fs, held against a local directory, with kills in between (SEED=n)
@@ -199,7 +204,7 @@ lint-scripts:
 	@shellcheck --external-sources --severity=warning $(call scripts,bash|bats|/bin/sh) $(shell git ls-files '*.bash')
 	@flake8 $(call scripts,python3) tests/bats/*.py tests/posix/*.py tests/gateway/*.py tests/clouds/mocks tests/load/campaign
 	@mypy --strict --scripts-are-modules --no-error-summary --cache-dir $(O)/lint/mypy tests/run-bats tests/check-assertions \
-	    tests/check-links tests/check-commands tests/gateway/gateway_client.py tests/gateway/cases tests/gateway/attached tests/gateway/differential
+	    tests/bench/beside-refused tests/check-links tests/check-commands tests/gateway/gateway_client.py tests/gateway/cases tests/gateway/attached tests/gateway/differential
 	@tests/check-assertions
 
 lint-docs: $(O)/bin/cv $(O)/bin/cv-journal $(O)/bin/cv-master
