@@ -83,10 +83,11 @@ put_after_page() { # OPTION...
     wait $!
     [ "$(requests GET)" = 1 ]
     c fs stat :/s/set/d000/f000{1..9} >/dev/null
-    number=1100
+    seq 1100 9 1499 >unread
     takes_only_a_get() {
         count_anew
-        c fs cat :/s/set/d000/f$((number += 9)) && [ "$(requests) $(requests GET)" = "1 1" ]
+        sed -i 1d unread
+        c fs cat ":/s/set/d000/f$(head -n 1 unread)" && [ "$(requests) $(requests GET)" = "1 1" ]
     }
     until_ok 20 takes_only_a_get
 }
