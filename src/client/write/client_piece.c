@@ -417,12 +417,13 @@ static bool may_find_room_elsewhere(struct client_piece *p)
     return e && !e->valid && p->in->cv->content->worker_count > e->replica_count && p->full_tries++ < FULL_TRIES;
 }
 
-/* The master may move the block with its content. */
+/* The master may move the block with its content, also to a worker that is not on our map yet. */
 static bool awaits_room(struct client_piece *p, uint64_t worker)
 {
     struct client_full *f = &p->in->writer->full;
-    if (!f->spilling && p->in->cv->content->worker_count > p->send_count) {
-        f->worker = worker;
+    const struct client_content *c = p->in->cv->content;
+    if (!f->spilling) {
+        f->worker = c->worker_count > p->send_count || clock_ns() >= c->room.no_uploads_until_ns ? worker : 0;
         f->block = p->block;
     }
     return awaits_uploads(p) || client_room_comes(p->in->cv);

@@ -29,6 +29,7 @@ struct question {
     struct client_master_call call;
     struct client_inode *in;
     bool idle;
+    bool premature; /* the master may not know yet that the file is large enough to spill */
 };
 
 static void extend_io(struct client_io *io, uint64_t now)
@@ -112,6 +113,8 @@ static void on_answer(struct client_master_call *m, int result)
         result = msg_writeback_room_answer_decode(m->answer.p, m->answer.n, &a);
     f->asking = false;
     take_outlook(in, &a, now);
+    if (x->premature && a.outlook == OUTLOOK_PAST)
+        f->hope_ns = now + GRACE_NS;
     f->answered_ns = f->asked_ns;
     bool impatient = a.outlook == OUTLOOK_OTHERS && now > f->since_ns + PATIENCE_NS;
     if (!x->idle && a.outlook == OUTLOOK_MOVE) {
@@ -144,6 +147,7 @@ static void ask(struct client_inode *in, enum writeback_asker asker, uint64_t no
     x->call.user = x;
     x->in = in;
     x->idle = asker >= ASKER_IDLE;
+    x->premature = asker == ASKER_WILLING && in->layout.fresh_bytes && in->layout.size >= WRITEBACK_LARGE_BYTES;
     in->writer->full.asking = true;
     in->writer->full.asked_ns = now;
     client_inode_ref(in);

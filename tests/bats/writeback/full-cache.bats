@@ -65,6 +65,15 @@ is_blocked() { # NAME
     s3_get data f | cmp - good
 }
 
+@test "a file that fills the cache before its first commit goes on" {
+    capacity=64MiB up
+    attach_store --rw
+    random_mib good 45
+    c fs put good :/filler
+    dd if=good of=m/f bs=1M conv=fsync status=none
+    cmp good store/f
+}
+
 @test "with --rw, on two workers: files larger than the cache are written side by side" {
     local first
     capacity=64MiB up
