@@ -2,6 +2,7 @@
 #include "cli/cluster/cluster_look.h"
 
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -146,45 +147,80 @@ static bool is_outside(const struct cluster_look *l, const struct master_says *m
     return v->leader && m->journal.error == 0 && m->journal.node && !raft_view_find(v, m->journal.node);
 }
 
+#define JOURNAL_ADDRESS_SIZE 300
+
+/* Where the journal beside this master listens, unless it has another port. */
+static const char *journal_address(const struct master_says *m, char out[JOURNAL_ADDRESS_SIZE])
+{
+    const char *colon = strrchr(m->address, ':');
+    char host[HOST_NAME_MAX + 1] = "";
+    gethostname(host, sizeof(host) - 1);
+    if (strncmp(m->address, "unix:", 5) == 0)
+        snprintf(out, JOURNAL_ADDRESS_SIZE, "%s:8996", host);
+    else
+        snprintf(out, JOURNAL_ADDRESS_SIZE, "%.*s:8996", colon ? min((int)(colon - m->address), 255) : 255, m->address);
+    return out;
+}
+
 /* cv-journal force-new-cluster was here, and the hosts that were given up for lost serve again. */
 static void found_two(struct cluster_look *l)
 {
     const struct master_says *leader = l->view.leader, *other = l->view.given_up;
-    char detail[600];
+    char detail[600], journal[JOURNAL_ADDRESS_SIZE];
     snprintf(detail, sizeof(detail), ": incarnation %" PRIu32 " at %s counts, %" PRIu32 " at %s was given up",
              leader->answer.incarnation, leader->address, other->answer.incarnation, other->address);
     cluster_problem_add(
         l, HEALTH_TWO_CLUSTERS, text_of(other->address), detail,
         "on each host of the one given up: systemctl stop cv-master cv-journal; cv-journal rejoin --incarnation "
-        "%" PRIu32 "; cv-master rejoin; systemctl start cv-journal cv-master; then here: cv raft add HOST:8996",
-        leader->answer.incarnation);
+        "%" PRIu32 "; cv-master rejoin; systemctl start cv-journal cv-master; then here: cv raft add %s",
+        leader->answer.incarnation, journal_address(other, journal));
 }
 
 static void found_left(struct cluster_look *l, const struct master_says *m)
 {
+    char journal[JOURNAL_ADDRESS_SIZE];
     found(
         l, HEALTH_MASTER_LEFT_BEHIND, text_of(m->address),
         "on the host of %s: systemctl stop cv-master cv-journal; cv-journal rejoin; cv-master rejoin; systemctl start "
-        "cv-journal cv-master; then here: cv raft add HOST:8996",
-        m->address);
+        "cv-journal cv-master; then here: cv raft add %s",
+        m->address, journal_address(m, journal));
 }
 
 static void found_outside(struct cluster_look *l, const struct master_says *m)
 {
-    char incarnation[40] = "";
+    char incarnation[40] = "", journal[JOURNAL_ADDRESS_SIZE];
     if (l->view.voters.incarnation > 1)
         snprintf(incarnation, sizeof(incarnation), " --incarnation %" PRIu32, l->view.voters.incarnation);
     found(l, HEALTH_MASTER_NOT_MEMBER, text_of(m->address),
-          "cv node list shows it outside; cv raft add HOST:PORT if it waits for that; if it was removed: first "
-          "cv-journal "
-          "rejoin%s and cv-master rejoin there, or take it out of cluster.masters",
-          incarnation);
+          "take %s out of cluster.masters, or add it: cv raft add %s; if it was a member before, first stop it and run "
+          "cv-journal rejoin%s and cv-master rejoin there",
+          m->address, journal_address(m, journal), incarnation);
+}
+
+/* Without it, the others must still have a majority and a master. */
+static void found_damaged(struct cluster_look *l, const struct master_says *m, struct text address)
+{
+    const struct raft_view *v = &l->view.voters;
+    const struct raft_view_member *k = raft_view_find(v, m->journal.node);
+    if (k && v->leader && v->leader != k->id && raft_view_voters(v, false) >= 3)
+        found(l, HEALTH_MASTER_DAMAGED, text_of(m->address),
+              "look at the disk on the host of " TEXT_FMT
+              " (dmesg); if all other masters are healthy, there: systemctl stop cv-master cv-journal; cv-journal "
+              "rejoin; cv-master rejoin; "
+              "systemctl start cv-journal cv-master; then here: cv raft replace %016" PRIx64 " %s",
+              TEXT_ARG(address), k->id, k->address);
+    else
+        found(l, HEALTH_MASTER_DAMAGED, text_of(m->address), "look at the disk on the host of " TEXT_FMT " (dmesg); %s",
+              TEXT_ARG(address),
+              v->count > 1 ? "keep its data until two other voters are healthy and one of them leads"
+                           : "no other master has these names, so see: cv help restore");
 }
 
 /* If every voter's master has answered, this one is no member: after a restore, or a removal. */
 static void found_master_down(struct cluster_look *l, const struct master_says *m)
 {
     const struct raft_view *v = &l->view.voters;
+    char journal[JOURNAL_ADDRESS_SIZE];
     bool is_member = !v->leader || voter_of(l, m);
     for (uint32_t i = 0; i < v->count; i++)
         is_member |= !v->members[i].answered && !v->members[i].journal_only;
@@ -193,9 +229,9 @@ static void found_master_down(struct cluster_look *l, const struct master_says *
     found(l, HEALTH_MASTER_DOWN, text_of(m->address),
           "%s is no member: take it out of cluster.masters, or there, with empty directories: runuser -u curvine -- "
           "cv-journal join --cluster %s --incarnation %" PRIu32
-          "; runuser -u curvine -- cv-master format --cluster %s; systemctl start cv-journal cv-master; then here: cv "
-          "raft add HOST:8996",
-          m->address, v->cluster, max(v->incarnation, 1u), v->cluster);
+          "; runuser -u curvine -- cv-master format --cluster %s; systemctl enable --now curvine.target cv-journal "
+          "cv-master; then here: cv raft add %s",
+          m->address, v->cluster, max(v->incarnation, 1u), v->cluster, journal_address(m, journal));
 }
 
 static void add_master(struct cluster_look *l, const struct master_says *m)
@@ -227,9 +263,7 @@ static void add_master(struct cluster_look *l, const struct master_says *m)
         found(l, HEALTH_DISK_NEARLY_FULL, text_of(m->address), "make room on the host of " TEXT_FMT ": " TEXT_FMT,
               TEXT_ARG(n.address), TEXT_ARG(n.detail));
     else if (text_equal(n.state, TEXT("damaged")))
-        found(l, HEALTH_MASTER_DAMAGED, text_of(m->address),
-              "look at the disk on the host of " TEXT_FMT " (dmesg), then as for a node that lost it: cv raft replace",
-              TEXT_ARG(n.address));
+        found_damaged(l, m, n.address);
     else if (behind > bound(health_lag))
         found(l, HEALTH_MASTER_BEHIND, text_of(m->address), "it catches up by itself; watch: cv node list");
     add_node(l, &n, text_of(m->address), m->answer.term, behind, well);
@@ -344,8 +378,9 @@ static void add_others(struct cluster_look *l, const struct master_says *m, stru
         else if (!well)
             found_node_down(l, &n);
         else if (n.detail.n)
-            found(l, HEALTH_WORKER_TROUBLE, n.address, "on " TEXT_FMT ": " TEXT_FMT, TEXT_ARG(n.address),
-                  TEXT_ARG(n.detail));
+            found(l, HEALTH_WORKER_TROUBLE, n.address,
+                  "on " TEXT_FMT ": " TEXT_FMT "; repair or replace that disk, then there: systemctl restart cv-worker",
+                  TEXT_ARG(n.address), TEXT_ARG(n.detail));
         if (well && has_expired(l, m, n.node)) {
             n.state = TEXT("expired");
             well = false;

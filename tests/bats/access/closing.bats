@@ -164,7 +164,7 @@ sign() { # NAME DAYS ADDRESS
         -startdate "$(date -ud '-300 days' +%Y%m%d%H%M%SZ)" -enddate "$(date -ud '+10 days' +%Y%m%d%H%M%SZ)"
     cat old.pem old.private >node.pem
     raised CERTIFICATE_EXPIRES "about to expire" cluster.tls_cert
-    sign node.pem 365 127.0.0.1
+    obey CERTIFICATE_EXPIRES cluster.tls_cert sign node.pem 365 127.0.0.1
     until_ok 20 cvc health
 }
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
-# Every health code is provoked with real daemons; cv cluster status shows it, and a mute hides it.
-# run-bats: 35 s, long
+# Every health code is provoked with real daemons, and its advice ends it; cv cluster status shows it, and a mute hides it.
+# run-bats: 70 s, long
 load ../lib
 load ../masters
 load ../health
@@ -50,6 +50,8 @@ master_with() {
     find n1/worker/files -type f -exec truncate -s 100 {} +
     until_ok 20 cvc fsck --repair -y
     raised DISK_ERRORS "a worker's disk returns damaged data" smartctl
+    mend DISK_ERRORS
+    healthy
     head -c 56M /dev/zero | tr '\0' x | cvc fs put - :/big
     raised WORKER_NEARLY_FULL "nearly full of unsaved data" "of 64.0 MiB cannot be evicted"
     stop w
@@ -67,6 +69,11 @@ master_with() {
     lacks leading
     [ "$(cvc cluster status -x --json | jq -r '.nodes[].role')" = worker ]
 
+    obey DATA_UNREACHABLE "start it" mend WORKER_DOWN
+    obey WORKER_NEARLY_FULL "delete files" cvc fs rm :/big
+    healthy
+    stop w
+
     master_with master.worker_out_ms=5s
     raised WORKER_OUT "a worker is out" "systemctl start cv-worker"
     master_with master.worker_down_ms=1m
@@ -76,10 +83,19 @@ master_with() {
     start w odd_host ODD_CLOCK=1000 ./cv-worker --config n1/node.yaml
     raised VERSIONS_DIFFER "daemons run different versions: $version and 9" "upgrade status"
     raised CLOCK_SKEW "the clocks of two hosts differ" "1000 s ahead of the leader"
+    obey VERSIONS_DIFFER "upgrade status" stop w
+    start w odd_host ODD_CLOCK=1000 cv-worker --config n1/node.yaml
+    obey CLOCK_SKEW "set-ntp true" stop w
+    start w cv-worker --config n1/node.yaml
+    healthy
     mv n1/worker/written n1/worker/elsewhere
     touch n1/worker/written
     run -1 cvc --timeout 20s fs put src/f :/more
     raised WORKER_TROUBLE "a worker has trouble" "$PWD/n1/worker"
+    rm n1/worker/written
+    mv n1/worker/elsewhere n1/worker/written
+    mend WORKER_TROUBLE
+    healthy
 }
 
 @test "one master: an upgrade, a bucket, its disk, its database and its journal" {
@@ -94,18 +110,23 @@ master_with() {
     until_ok 20 cvc health # a notice
     run -1 cvc health mute BUCKET_SILENT
     has "upgrade finish"
-    cvc upgrade finish
+    mend UPGRADE_UNFINISHED
     healthy
     rmdir src
     run -1 cvc fs ls :/s
     raised BUCKET_SILENT "a bucket does not answer: that of :/s" "$PWD/src"
+    mkdir src
+    until_ok 30 mend BUCKET_SILENT
+    healthy
     master_with master.disk_reserve_bytes=16TiB
     raised DISK_NEARLY_FULL "a disk is nearly full" "make room"
+    obey DISK_NEARLY_FULL "make room" master_with master.disk_reserve_bytes=1MiB
+    healthy
     stop m1
     LC_ALL=C sed -i s/Qneedle/Xneedle/ $(grep -l Qneedlewithoutrepeat n1/master/rows/*.sst)
     start_master_of 1
     until_ok 30 eval 'cvc --timeout 1s fs stat :/Qneedlewithoutrepeat; grep "read the metadata database" m1.log'
-    raised MASTER_DAMAGED "cannot read all of its database" dmesg
+    raised MASTER_DAMAGED "cannot read all of its database" "help restore"
     stop m1
     stop j1
     start_master_of 1
@@ -121,8 +142,40 @@ master_with() {
     echo ours | cvc fs put - :/s/f
     raised UNSAVED_OLD "changes have waited too long for their bucket: :/s" cv
     echo theirs >src/f
+    obey UNSAVED_OLD "sync status" run cvc sync status
     start w cv-worker --config n1/node.yaml
     raised UNSAVED_BLOCKED "changes cannot be saved to their bucket: :/s" cv
+    obey UNSAVED_BLOCKED "sync errors" run -3 cvc sync errors
+    has "rename or remove your file"
+    cvc fs mv :/s/f :/s/mine
+    healthy
+}
+
+@test "a damaged master is replaced, and one that was removed comes back" {
+    found 3
+    for n in 1 2 3; do start_node $n; done
+    own
+    cvc fs mkdir :/Qneedlewithoutrepeat
+    until_ok 30 raft transfer "127.0.0.1:${jport[3]}"
+    cvc fs stat :/Qneedlewithoutrepeat
+    stop m3
+    LC_ALL=C sed -i s/Qneedle/Xneedle/ $(grep -l Qneedlewithoutrepeat n3/master/rows/*.sst)
+    mend MASTER_DOWN 3
+    until_ok 30 eval 'raft transfer --timeout 3s "127.0.0.1:${jport[3]}"; cvc fs stat :/Qneedlewithoutrepeat; grep "read the metadata database" m3.log'
+    raised MASTER_DAMAGED "" "raft replace"
+    mend MASTER_DAMAGED 3
+    healthy
+    cvc fs stat :/Qneedlewithoutrepeat
+
+    for code in "mend MASTER_DOWN" "mend MASTER_NOT_MEMBER" "mend TWO_VOTERS"; do
+        raft remove --force "$(id_of 3)"
+        kill_node 3
+        rm -r n3/journal n3/master
+        raised MASTER_DOWN "" "is no member"
+        [[ $code == *DOWN ]] || { join 3 && start_node 3; }
+        $code 3
+        healthy
+    done
 }
 
 hang_disk() {
@@ -162,16 +215,21 @@ hung_node_has() { # CODE PROBLEM ACTION
     start_master_of 3
     hang_disk
     until_ok 30 hung_node_has JOURNAL_BEHIND "a voter lags behind the leader" "127.0.0.1:${jport[3]} lacks"
+    advice_for JOURNAL_BEHIND | grep "by itself"
     CV_TEST_BOUNDS=health_lag=10 raised MASTER_BEHIND "a master applies more slowly" "catches up by itself"
+    CV_TEST_BOUNDS=health_lag=10 obey MASTER_BEHIND "by itself" rm slow
+    CV_TEST_BOUNDS=health_lag=10 healthy
 
-    id=$(id_of 3)
     kill_node 3
     rm -r n3/journal n3/master
     join 3
     start_node 3
     raised JOURNAL_NOT_VOTING "a journal does not vote" "raft status"
     raised MASTER_NOT_MEMBER "a master's journal is no member" "raft add"
-    raft remove "$id"
+    obey JOURNAL_NOT_VOTING "raft status" run -3 raft status
+    type_advice 3 "cv $(grep -om1 'raft replace .*' <<<"$output")"
+    healthy
+    raft remove --force "$(id_of 3)"
     raised TWO_VOTERS "the loss of either stops all changes" "raft add"
 }
 
@@ -187,9 +245,9 @@ hung_node_has() { # CODE PROBLEM ACTION
     done
 }
 
-@test "each code has a test that provokes it, and is in the manual" {
+@test "each code has a test that provokes it and follows its advice, and is in the manual" {
     for code in $(cv health explain --json | jq -r '.[].code'); do
-        grep -lE "(raised|has|mend) $code" "$CV_ROOT"/tests/bats/*/*.bats
+        grep -lE "(mend|obey|advice_for) $code" "$CV_ROOT"/tests/bats/*/*.bats
         grep -c "$code" "$CV_ROOT/docs/operating/health.md"
     done
 }

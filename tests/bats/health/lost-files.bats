@@ -2,6 +2,7 @@
 # Files that have lost data stay in cv health, by path, until somebody deals with them.
 # run-bats: 35 s, long
 load ../lib
+load ../advice
 load ../own-cluster
 
 lost() { { c health --json || true; } | jq -r '[.[] | select(.code == "DATA_LOST").subject] | sort | join(", ")'; }
@@ -40,8 +41,8 @@ file_of() { grep -rl "marked-$1" "$CLUSTER/worker/files"; }
     cp b "$CLUSTER/m/s/moved/er/b" # the same inode, cut and written again
     until_ok 20 lost_are ":/s/moved/er/a, :/s/moved/er/c"
     cmp b "$CLUSTER/m/s/moved/er/b"
-    c fs rm :/s/moved/er/a :/s/moved/er/c
-    until_ok 20 c health
+    obey DATA_LOST "delete it" c fs rm :/s/moved/er/a :/s/moved/er/c
+    healthy
 }
 
 @test "what a reader finds outlasts the worker and the leader; cv fsck takes off the list what it has read whole" {

@@ -35,8 +35,7 @@ state_of() { c auth list --json | jq -r --arg name "$1" '.[] | select(.name == $
     healthy
     c fs mkdir -p :/many/{1..58}
     for n in {1..58}; do c quota set :/many/$n; done
-    raised TABLE_NEARLY_FULL
-    for n in {1..10}; do c quota remove :/many/$n; done
+    obey TABLE_NEARLY_FULL "remove some" eval 'for n in {1..10}; do c quota remove :/many/$n; done'
     healthy
 }
 
@@ -87,7 +86,7 @@ certify() { # NAME DAYS
             "${far[@]}" fs get -r :/$dir $name-$dir
             diff -r in $name-$dir
         done
-        certify $name 900
+        obey CERTIFICATE_EXPIRED tls_cert certify $name 900
         healthy
     done
     certify curvine -1
@@ -107,10 +106,11 @@ certify() { # NAME DAYS
     healthy
     until_ok 40 cmp f lake/f
     c fs put f :/f
-    for pair in cv-worker:WORKER_DOWN cv-journal:NO_LEADER; do
-        kill_daemon ${pair%:*}
-        mend ${pair#*:}
-        healthy
-    done
+    kill_daemon cv-worker
+    mend WORKER_DOWN
+    healthy
+    kill_daemon cv-journal
+    mend NO_LEADER
+    healthy
     c fs cat :/f | cmp - f
 }

@@ -2,6 +2,7 @@
 # A failover costs a pause and no error.
 # run-bats: 20 s, mounts
 load ../lib
+load ../advice
 load ../own-cluster
 
 @test "writes go on while the journal of the leader is frozen" {
@@ -35,6 +36,6 @@ load ../own-cluster
     [ ! -e store/a ]
     c node drain --wait 30s "$(c fs blocks :/f --json | jq -r '.[0].worker')"
     until_ok 20 eval "c health | grep '(pid $dead)'"
-    run c health
-    has CLIENT_SILENT
+    mend CLIENT_SILENT
+    healthy
 }

@@ -81,6 +81,7 @@ left_behind() {
     until_ok 20 cv --cluster "127.0.0.1:${mport[2]},127.0.0.1:${mport[3]}" fs mkdir :/given-up
     until_ok 10 two_serve
     raised TWO_CLUSTERS "two clusters serve" "cv-journal rejoin"
+    advice_for TWO_CLUSTERS >advice
     grep "incarnation 2 at 127.0.0.1:${mport[1]} counts" said
     grep "cv-journal rejoin --incarnation 2" said
     [ "$(raft_json | jq .incarnation)" = 2 ]
@@ -100,12 +101,9 @@ left_behind() {
     until_ok 10 both_left
     run ! cv --timeout 3s --cluster "127.0.0.1:${mport[2]},127.0.0.1:${mport[3]}" fs mkdir :/still
     has "the cluster continues without the masters at 127.0.0.1:${mport[2]}"
-    # As the status says.
-    stop_node 2
-    cv-journal rejoin -c n2/node.yaml --yes $CLUSTER
-    cv-master --config n2/node.yaml rejoin --yes $CLUSTER
-    start_node 2
-    raft add "127.0.0.1:${jport[2]}" --clients "127.0.0.1:${mport[2]}" --timeout $((30 * ${CV_PATIENCE:-1}))s
+    type_advice 2 "$(cat advice)"
+    mend MASTER_LEFT_BEHIND 3
+    healthy
     [ "$(raft_json | jq .incarnation)" = 2 ]
 }
 

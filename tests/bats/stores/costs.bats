@@ -3,6 +3,7 @@
 # run-bats: 15 s
 
 load ../lib
+load ../advice
 load ../s3
 
 setup_file() {
@@ -39,9 +40,8 @@ cost_is() { c cost :/s --json | jq -ne "input | $1"; }
     has OVER_BUDGET
     has "an attachment has cost more than its budget"
     has "2.50 of 2.00"
-    c mount update :/s --param budget=3
-    run c health
-    [[ $output != *OVER_BUDGET* ]]
+    mend OVER_BUDGET
+    healthy
     c cost --last-month --json | jq -e '.[0].requests == 0'
     run -1 c cost :/nowhere
     c umount --yes :/s

@@ -2,6 +2,7 @@
 # Replicas of written data: a worker that fails costs no error, and the workers repair by themselves.
 # run-bats: 30 s, mounts
 load ../lib
+load ../advice
 load ../replicas
 
 mounted() {
@@ -47,7 +48,7 @@ count() { holders "$1" | wc -w; }
     until_ok 20 health_has REPLICAS_MISSING
     c top --once jobs | grep repair
     until_ok 20 eval '(($(master_metric curvine_master_repair_short_blocks) > 0))'
-    c local up
+    obey REPLICAS_MISSING "start the workers" c local up
     repaired # although the file is open
     until_ok 20 eval '(($(worker_metric curvine_worker_repaired_blocks_total) > 0))'
     (($(worker_metric curvine_worker_repair_bytes_total) >= 2097152))
@@ -79,8 +80,7 @@ count() { holders "$1" | wc -w; }
     c mount --mode scratch --replicas 3 :/s
     c fs put -r in :/s/in
     [ "$(holders :/s/in/5000003)" = "1 2" ]
-    until_ok 20 health_has TOO_FEW_HOSTS
-    c node resume "$(jq -r .node removed.json)"
+    obey TOO_FEW_HOSTS "add a worker" c node resume "$(jq -r .node removed.json)"
     until_ok 30 eval 'is_repaired && [ "$(holders :/s/in/5000003)" = "1 2 3" ]'
     until_ok 20 c health
     kill_worker 1

@@ -2,6 +2,7 @@
 # Directories join and leave a running worker; scratch spills; bad directories and parameters are refused.
 # run-bats: 12 s
 load ../lib
+load ../advice
 load ../own-cluster
 load ../tiers
 
@@ -89,8 +90,8 @@ load ../tiers
     run ! c fsck --quick
     has REPLICA_IN_MEMORY
 
-    set_dirs "$memory" "[SSD:64MiB]$CLUSTER/worker"
-    until_ok 30 c health
+    obey DATA_IN_MEMORY "a disk with room in worker.dirs" set_dirs "$memory" "[SSD:64MiB]$CLUSTER/worker"
+    healthy
     c local down
     rm -r "$CLUSTER"/mem/*
     up
