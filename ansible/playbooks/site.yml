@@ -71,6 +71,11 @@
         name: curvine.cluster.master
         tasks_from: buckets
 
+    - name: Set up the teams
+      ansible.builtin.import_role:
+        name: curvine.cluster.master
+        tasks_from: teams
+
 - name: Apply a new configuration, one host at a time
   hosts: masters:journals:workers
   become: true
@@ -89,6 +94,12 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
+    - name: Give clients the keys of their teams
+      ansible.builtin.import_role:
+        name: curvine.cluster.client
+        tasks_from: keys
+      when: "'clients' in group_names"
+
     - name: Wait for the cluster
       ansible.builtin.import_role:
         name: curvine.cluster.common

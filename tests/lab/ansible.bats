@@ -10,27 +10,6 @@ teardown_file() { lab_down; }
 setup() { lab_steps; }
 teardown() { lab_end_test; }
 
-# fio writes, syncs and verifies in rounds, each in new files, until fio_stop. Any error ends it.
-fio_start() {
-    lab_sh client 'rm -f stop; : > rounds; systemd-run -q --unit verify --working-directory /root sh -ec "$1"' '
-        until [ -e stop ]; do
-            fio --name=load --directory=/mnt/my-scratch --nrfiles=6 --size=12m --bs=64k --rw=randwrite --rate=2m --fsync=16 \
-                --verify=crc32c --verify_fatal=1 --direct=1 --unlink=1 --output=fio.log
-            echo >> rounds
-        done'
-    lab_until 60 lab_sh client 'test -s rounds'
-}
-
-fio_stop() {
-    lab_sh client 'systemctl is-active verify; touch stop'
-    lab_until 120 lab_sh client '! systemctl is-active verify'
-    lab_sh client 'cat fio.log; ! systemctl is-failed verify'
-    echo "# fio verified $(lab_sh client 'wc -l < rounds') rounds without an error" >&3
-}
-
-# Without the mount's caches.
-stored_is_whole() { lab_sh client 'rm -rf copy; cv fs get -r :/scratch/stored copy; diff -r stored copy'; }
-
 @test "one run gives three masters, three workers and a client with a bucket mounted" {
     inventory masters=a,b,c workers=a,b,w clients=client
     play site -vvv

@@ -16,6 +16,7 @@ author: The Curvine authors
 options:
   path: {description: The directory on this host., type: path, required: true}
   source: {description: The path in the namespace., type: str, default: /}
+  key_file: {description: Another key than that of the host., type: path}
   options: {description: Options of the section C(fuse) for this mount alone., type: dict, default: {}}
   state:
     description: C(refreshed) mounts an idle mount again if it runs an old program, and replaces the daemon of a busy one.
@@ -29,10 +30,11 @@ def quoted(text: str) -> str:
     return '"' + text.replace('\\', '\\\\').replace('"', '\\"') + '"'
 
 
-def environment(source: str, options: dict) -> str:
+def environment(source: str, options: dict, key_file: str) -> str:
     def plain(value: Any) -> Any:
         return ','.join(value) if isinstance(value, list) else str(value).lower() if isinstance(value, bool) else value
     sets = ' '.join(f'--set fuse.{name}={plain(value)}' for name, value in sorted(options.items()))
+    sets += f' --set cluster.key_file={key_file}' if key_file else ''
     return f"# Ansible manages this file.\nSOURCE={quoted(':' + source.lstrip(':'))}\nOPTIONS={quoted(sets)}\n"
 
 
@@ -89,12 +91,12 @@ class Mount:
         return True
 
 
-def ensure(host: Host, path: str, source: str, options: dict, state: str) -> dict:
+def ensure(host: Host, path: str, source: str, options: dict, key_file: str, state: str) -> dict:
     mount = Mount(host, path)
     if state == 'refreshed':
         return {'changed': mount.refresh()}
     wanted = state == 'present'
-    settings = environment(source, options) if wanted else ''
+    settings = environment(source, options, key_file) if wanted else ''
     changed = (mount.settings, mount.runs, mount.enabled) != (settings, wanted, wanted)
     if changed and not host.check_mode:
         if wanted:
@@ -108,6 +110,7 @@ if __name__ == '__main__':
     run_module(AnsibleModule({
         'path': {'type': 'path', 'required': True},
         'source': {'default': '/'},
+        'key_file': {'type': 'path', 'no_log': False},
         'options': {'type': 'dict', 'default': {}},
         'state': {'default': 'present', 'choices': ['present', 'absent', 'refreshed']},
     }, supports_check_mode=True), ensure)

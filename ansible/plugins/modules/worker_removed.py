@@ -17,6 +17,7 @@ options:
     description: Its host was replaced. Remove only workers that are down; a new one at the address stays.
     type: bool
     default: false
+  reinstalled: {description: 'With I(replaced), only if a new worker runs at the address.', type: bool, default: false}
   own: {description: The worker is the one of this host., type: bool, default: false}
   wait: {description: Seconds to wait for files that are open for writing., type: int, default: 600}
 '''
@@ -31,18 +32,22 @@ def remove_one(host: Host, node: dict, lose_data: bool, wait: int) -> dict:
     return host.cv('node', 'remove', node['node'], '--wait', f'{wait}s', *force, *(['--dry-run'] if host.check_mode else []))
 
 
-def workers_at(host: Host, address: str) -> list[dict]:
+def workers_at(host: Host, address: str, needs_leader: bool = True) -> list[dict]:
     nodes = host.cv('node', 'list')
-    if not any(n['role'] == 'master' and n['state'] == 'leading' for n in nodes):
+    if needs_leader and not any(n['role'] == 'master' and n['state'] == 'leading' for n in nodes):
         raise Failed('no master leads, so nobody knows what the worker keeps: cv cluster status')
     return [n for n in nodes if n['role'] == 'worker' and n['address'] == address]
 
 
-def dead_workers_at(host: Host, address: str, own: bool) -> list[dict]:
+def dead_workers_at(host: Host, address: str, own: bool, reinstalled: bool) -> list[dict]:
     """A worker whose disk survived looks dead until it has registered; a new leader takes a dead one for up at first."""
     if own:
         gate.check_own_worker(host)
-    found = workers_at(host, address)
+    found = workers_at(host, address, needs_leader=not reinstalled)
+    if reinstalled and (len(found) < 2 or all(n['state'] in ('down', 'out') for n in found)):
+        return []
+    if reinstalled and sum(n['state'] == 'up' for n in found) > 1:
+        raise Failed(f'the leader does not know yet which worker runs at {address}')
     if any(n['state'] == 'up' and n['up'] is None for n in found):
         raise Failed(f'the leader does not know yet whether the worker {address} runs')
     return [n for n in found if n['state'] in ('down', 'out')]
@@ -58,9 +63,9 @@ def remove_dead(host: Host, node: dict, lose_data: bool, wait: int) -> dict:
                      'Bring its disk back, or give that data up: run this again with -e curvine_lose_data=true') from error
 
 
-def remove(host: Host, address: str, lose_data: bool, replaced: bool, own: bool, wait: int) -> dict:
+def remove(host: Host, address: str, lose_data: bool, replaced: bool, reinstalled: bool, own: bool, wait: int) -> dict:
     if replaced:
-        dead = retry(wait, lambda: dead_workers_at(host, address, own))
+        dead = retry(wait, lambda: dead_workers_at(host, address, own, reinstalled))
         return {'changed': bool(dead), 'workers': [remove_dead(host, node, lose_data, wait) for node in dead]}
     found = workers_at(host, address)
     if not found and own and host.cluster_of('worker'):
@@ -74,6 +79,7 @@ if __name__ == '__main__':
         'address': {'required': True},
         'lose_data': {'type': 'bool', 'default': False},
         'replaced': {'type': 'bool', 'default': False},
+        'reinstalled': {'type': 'bool', 'default': False},
         'own': {'type': 'bool', 'default': False},
         'wait': {'type': 'int', 'default': 600},
     }, supports_check_mode=True), remove)

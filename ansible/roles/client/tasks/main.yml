@@ -3,6 +3,7 @@
   curvine.cluster.mount:
     path: "{{ item.path }}"
     source: "{{ item.source | default(omit) }}"
+    key_file: "{{ omit if item.team is not defined else '/etc/curvine/' ~ ('client' if item.team == curvine_client_team else 'team-' ~ item.team) ~ '.key' }}"
     options: "{{ item.options | default(omit) }}"
     state: "{{ item.state | default(omit) }}"
   loop: "{{ curvine_mounts }}"

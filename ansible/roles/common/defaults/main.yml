@@ -14,6 +14,10 @@ curvine_rack: ""
 curvine_metrics_listen: 127.0.0.1
 curvine_access: ""
 curvine_client_key_group: root
+curvine_teams: []
+curvine_client_team: ""
+curvine_certificates: {}
+curvine_maintenance: 1h
 curvine_config: {}
 curvine_host_config: {}
 curvine_buckets: []
@@ -23,7 +27,7 @@ curvine_mounts: []
 curvine_gateway_listen: 127.0.0.1:9900
 curvine_samba: ""
 curvine_timeout: 600
-curvine_health_ignore: [OVER_BUDGET, DATA_LOST, UNSAVED_PAUSED]
+curvine_health_ignore: [OVER_BUDGET, DATA_LOST, UNSAVED_PAUSED, GATEWAY_DOWN, BACKUP_OVERDUE]
 curvine_upgrade_finish: false
 curvine_upgrade_remount: false
 curvine_lose_data: false

@@ -23,6 +23,7 @@
         group: "{{ curvine_client_key_group }}"
         mode: "0640"
       no_log: true
+      when: curvine_client_team | length == 0
 
     - name: Take away a cluster key that no daemon needs any more
       ansible.builtin.file:

@@ -13,6 +13,17 @@
   ansible.builtin.include_tasks: install.yml
   when: _curvine_parts is not subset(curvine_host.packages)
 
+- name: Copy the certificates
+  ansible.builtin.copy:
+    src: "{{ curvine_certificates[item.key] }}"
+    dest: /etc/curvine/{{ item.key }}.pem
+    owner: root
+    group: curvine
+    mode: "{{ '0644' if item.key == 'ca' else '0640' }}"
+  loop: "{{ _curvine_certificates }}"
+  diff: false
+  when: not ansible_check_mode or curvine_host.packages | length > 0
+
 - name: Write the configuration
   ansible.builtin.template:
     src: curvine.yaml.j2

@@ -22,6 +22,14 @@ _curvine_replicas: "{{ {'master': {'replicas': curvine_replicas | int}} if curvi
 _curvine_rack: "{{ {'worker': {'rack': curvine_rack}} if curvine_rack else {} }}"
 _curvine_gateway: >-
   {{ {'gateway': {'listen': curvine_gateway_listen, 'http_listen': curvine_metrics_listen}} if 'gateways' in group_names else {} }}
+_curvine_certificate_uses:
+  - {key: ca, here: true, option: {cluster: {tls_ca: /etc/curvine/ca.pem}}}
+  - {key: cert, here: "{{ _curvine_services | length > 0 }}", option: {cluster: {tls_cert: /etc/curvine/cert.pem}}}
+  - {key: key, here: "{{ _curvine_services | length > 0 }}", option: {cluster: {tls_key: /etc/curvine/key.pem}}}
+  - {key: gateway_cert, here: "{{ 'gateways' in group_names }}", option: {gateway: {tls_cert: /etc/curvine/gateway_cert.pem}}}
+  - {key: gateway_key, here: "{{ 'gateways' in group_names }}", option: {gateway: {tls_key: /etc/curvine/gateway_key.pem}}}
+_curvine_certificates: "{{ _curvine_certificate_uses | selectattr('here') | selectattr('key', 'in', curvine_certificates) | list }}"
+_curvine_tls: "{{ _curvine_certificates | map(attribute='option') | list | combine(recursive=true) }}"
 _curvine_settings:
   cluster:
     masters: "{{ groups.masters | curvine.cluster.addresses(hostvars, curvine_master_port) }}"

@@ -5,3 +5,13 @@
     tasks_from: service
   vars:
     curvine_service: worker
+
+- name: Remove the worker that this host had before it was reinstalled
+  curvine.cluster.worker_removed:
+    address: "{{ curvine_address }}:{{ curvine_worker_port }}"
+    replaced: true
+    reinstalled: true
+    own: "{{ 'worker' not in curvine_host.clusters }}"
+    lose_data: "{{ curvine_lose_data }}"
+    wait: "{{ curvine_timeout }}"
+  when: not ansible_check_mode and not curvine_cluster.founds and curvine_dead is not defined
