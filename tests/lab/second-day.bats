@@ -20,12 +20,17 @@ still_works() {
     stored_is_whole
 }
 
-@test "a cluster with two replicas and a team" {
+@test "a cluster with two replicas, certificates and a team" {
     inventory masters=node1,node2,node3 workers=node2,node3,w clients=client
     sed -i 's|"\[SSD.*curvine"|&, "[SSD:2GiB]/srv/disk2/curvine"|' "$SITE/group_vars/all/curvine.yml"
     echo 'curvine_teams: [{name: red, path: /scratch/red, quota: {bytes: 1.5G}}]' >> "$SITE/group_vars/all/curvine.yml"
+    sed -i 's|^curvine_mounts: \[|&{path: /mnt/red, source: /scratch/red, team: red}, |' "$SITE/group_vars/all/curvine.yml"
+    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout "$SITE/key" -out "$SITE/cert" -subj /CN=lab -days 900 \
+        -addext subjectAltName=DNS:node1,DNS:node2,DNS:node3,DNS:w,DNS:renamed
+    echo "{curvine_access: tls, curvine_certificates: {ca: $SITE/cert, cert: $SITE/cert, key: $SITE/key}}" > "$SITE/group_vars/all/tls.yml"
     play site
-    lab_run node1 cv fs du --teams | grep red
+    lab_sh client 'grep tls_ca /etc/curvine/curvine.yaml; df -h /mnt/red | grep 1.5G; head -c 1M /dev/urandom > /mnt/red/f'
+    lab_until 60 eval "lab_run node1 cv fs du --teams --json | jq -ne 'input[0].written > 0'"
     lab_sh client 'mkdir stored; for i in $(seq 20); do head -c 300000 /dev/urandom > stored/$i; done; cv fs put --sync -r stored :/scratch'
     fio_start
 }
@@ -42,16 +47,6 @@ still_works() {
 @test "backups go to a bucket from whichever master leads" {
     typed "Backups on a schedule" 1 "s|s3://backups|s3://lab|; s|^|AWS_ENDPOINT_URL=$S3_ENDPOINT AWS_REGION=$S3_REGION \
         AWS_ACCESS_KEY_ID=$S3_ACCESS AWS_SECRET_ACCESS_KEY=$S3_SECRET |"
-    still_works
-}
-
-@test "a master gets another address" {
-    id=$(lab_run node1 cv node list --json | jq -r '.[] | select(.address == "node3:8996").node')
-    for name in "$(lab_ip node3)" node3; do
-        lab_run node1 cv raft set-addr "$id" "$name:8996"
-        lab_until 60 lab_run node1 cv raft transfer "$id"
-        stored_is_whole
-    done
     still_works
 }
 
@@ -82,5 +77,50 @@ still_works() {
     play site
     still_works
     [ "$(nodes worker)" = "node2:8997 node3:8997 w:8997" ]
+}
+
+@test "all masters are lost: the backup is restored, and the cluster grows back" {
+    typed "Backup and restore"
+    lab_run client systemctl is-active verify
+    for host in node1 node2 node3; do
+        lab_sh $host 'systemctl stop cv-master cv-journal; rm -r /var/lib/curvine/master/* /var/lib/curvine/journal/*'
+    done
+    typed "Backup and restore" 2 '/if this host has one/d'
+    lab_sh client 'systemctl stop verify; systemctl reset-failed'
+    lab_until 120 lab_sh client 'rm -f /mnt/my-scratch/load.*; touch /mnt/my-scratch/restored'
+    lab_until 120 stored_is_whole
+    fio_start
+    play site
+    still_works
+    [ "$(nodes master)" = "node1:8995 node2:8995 node3:8995" ]
+}
+
+# The commands that cv health gives for another host.
+type_there() { # CODE HOST
+    lab_type "$2" "$(lab_run node1 cv health --json | jq -r --arg code "$1" '.[] | select(.code == $code).action' | sed 's/.* there: //; s/; /\n/g')"
+}
+
+@test "a host with a master and a worker is renamed" {
+    id=$(lab_run node1 cv node list --json | jq -r '.[] | select(.address == "node3:8996").node')
+    for host in $(lab_hosts); do lab_run "$host" sed -i s/node3/renamed/ /etc/{hosts,hostname,curvine/curvine.yaml}; done
+    lab_reboot node3
+    lab_run node1 cv raft set-addr "$id" renamed:8996
+    raised "WORKER_CLONED.*adopt"
+    type_there WORKER_CLONED node3
+    lab_until 60 lab_run node1 cv raft transfer "$id"
+    still_works
+}
+
+@test "a clone of a worker is refused, and gets its own id" {
+    lab_run w systemctl stop cv-worker
+    lab_run w tar -cS /srv/disk{1,2} /etc/systemd/system/cv-worker.service.d | lab_run node1 tar -xC /
+    lab_run w systemctl start cv-worker
+    lab_packages node1
+    lab_sh node1 'apt-get install ./packages/curvine-worker_*.deb; systemctl daemon-reload; systemctl start --no-block cv-worker'
+    raised "WORKER_CLONED.*rejoin"
+    lab_until 30 lab_sh node1 'journalctl -u cv-worker | grep CV_WORKER_CLONED'
+    type_there WORKER_CLONED node1
+    lab_until 60 eval '[ "$(nodes worker)" = "node1:8997 node2:8997 renamed:8997 w:8997" ]'
+    still_works
     fio_stop
 }
