@@ -45,6 +45,16 @@ func makeMountPoint(dir string) error {
 
 // Supervise holds the node's mount until ctx ends, and leaves no dead mount behind.
 func Supervise(ctx context.Context, dir string, options []string) error {
+	// cv-fuse also ends when its first daemon finds no master. Kubernetes would wait up to five minutes with the restart.
+	for ctx.Err() == nil {
+		if err := superviseOnce(ctx, dir, options); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func superviseOnce(ctx context.Context, dir string, options []string) error {
 	if err := makeMountPoint(dir); err != nil {
 		return err
 	}
