@@ -17,6 +17,7 @@
 #include "wire/attachment_writeback.h"
 
 #define CHECK_NS   (15 * NS_PER_S) /* a preflight takes at most */
+#define RECHECK_NS (5 * NS_PER_S)  /* after a failure, if nobody else asks the store */
 #define PARAMS_MAX 32
 
 struct attachment {
@@ -31,6 +32,8 @@ struct attachment {
     bool writable;
     struct master_ufs *of;
     struct loop_job renew;
+    struct loop_timer recheck;
+    bool rechecking;
     uint64_t failed_ns;       /* 0: it answers */
     char failing[400];        /* under the lock */
     struct left_out left_out; /* under the lock */
@@ -129,6 +132,7 @@ static void add_counters(struct ufs_counters *to, const struct ufs_counters *c)
 
 static void close_attachment(struct master_ufs *u, struct attachment *m)
 {
+    loop_timer_stop(u->loop, &m->recheck);
     pthread_mutex_lock(&u->lock);
     if (m->ufs)
         add_counters(&u->closed, ufs_counters(m->ufs));
@@ -336,6 +340,42 @@ void master_ufs_attachments_changed(struct master_ufs *u)
     atomic_store(&u->attachments_changed, true);
 }
 
+/* It may outlive its attachment. */
+struct recheck {
+    struct ufs_op op;
+    struct master_ufs *u;
+    uint32_t id;
+    bool may_be_empty;
+};
+
+/* A failure keeps the message that a user's request got. */
+static void recheck_done(struct ufs_op *op)
+{
+    struct recheck *c cleanup(freep) = container_of(op, struct recheck, op);
+    struct attachment *m = find(c->u, c->id);
+    if (m)
+        m->rechecking = false;
+    if (op->result == 0 || (op->result == -ENOENT && c->may_be_empty))
+        master_ufs_note(c->u, c->id, 0, "");
+}
+
+static void on_recheck(struct loop_timer *timer)
+{
+    struct attachment *m = container_of(timer, struct attachment, recheck);
+    struct master_ufs *u = m->of;
+    const uint32_t id = m->id;
+    struct ufs *ufs;
+    loop_timer_start(u->loop, timer, clock_ns() + RECHECK_NS);
+    if (m->rechecking || master_ufs_of(u, id, &ufs) < 0) /* that frees m if it was detached */
+        return;
+    struct recheck *c = malloc(sizeof(*c));
+    if (!c)
+        return;
+    *c = (struct recheck){{.deadline_ns = clock_ns() + CHECK_NS}, u, id, !(ufs_abilities(ufs) & UFS_CAN_RENAME)};
+    find(u, id)->rechecking = true;
+    ufs_check(ufs, &c->op, recheck_done);
+}
+
 static int find_or_add(struct master_ufs *u, uint32_t id, struct attachment **ret)
 {
     *ret = find(u, id);
@@ -346,6 +386,7 @@ static int find_or_add(struct master_ufs *u, uint32_t id, struct attachment **re
         return -ENOMEM;
     m->id = id;
     left_out_init(&m->left_out);
+    loop_timer_init(&m->recheck, on_recheck);
     m->of = u;
     pthread_mutex_lock(&u->lock);
     list_push_back(&u->attachments, &m->link);
@@ -530,6 +571,10 @@ void master_ufs_note(struct master_ufs *u, uint32_t id, int result, const char *
         return;
     bool was = m->failing[0];
     m->failed_ns = result < 0 ? clock_ns() : 0;
+    if (result < 0)
+        loop_timer_start(u->loop, &m->recheck, m->failed_ns + RECHECK_NS);
+    else
+        loop_timer_stop(u->loop, &m->recheck);
     pthread_mutex_lock(&u->lock);
     snprintf(m->failing, sizeof(m->failing), "%s", result < 0 ? message : "");
     pthread_mutex_unlock(&u->lock);

@@ -115,9 +115,8 @@ master_with() {
     rmdir src
     run -1 cvc fs ls :/s
     raised BUCKET_SILENT "a bucket does not answer: that of :/s" "$PWD/src"
-    mkdir src
-    until_ok 30 mend BUCKET_SILENT
-    healthy
+    obey BUCKET_SILENT "$PWD/src" mkdir src
+    healthy # although nobody uses the bucket
     master_with master.disk_reserve_bytes=16TiB
     raised DISK_NEARLY_FULL "a disk is nearly full" "make room"
     obey DISK_NEARLY_FULL "make room" master_with master.disk_reserve_bytes=1MiB
