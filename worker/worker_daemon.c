@@ -430,10 +430,10 @@ void worker_stop(struct worker *w)
     if (w->expiry)
         worker_expiry_stop(w->expiry);
     each_copy_thread(w, thread_stop);
+    if (w->running) /* first: a copy into a bucket waits for write-back */
+        worker_jobs_stop(w->core.jobs);
     if (w->back_running)
         worker_writeback_stop(w->writeback);
-    if (w->running)
-        worker_jobs_stop(w->core.jobs);
     if (w->running)
         worker_server_stop(w->server, STOP_GRACE_MS);
     if (w->running)

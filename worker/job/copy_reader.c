@@ -181,9 +181,12 @@ int copy_reader_open(struct copy_reader *r, struct copy_task *task, const struct
     return e == 0 && !r->file ? -CV_SOURCE_CHANGED : e;
 }
 
-int copy_file_close(struct curvine_file *file)
+int copy_file_close(const struct copy_task *task, struct curvine_file *file)
 {
-    const _Atomic bool *give_up = take(client_thread.give_up);
+    if (!file)
+        return 0;
+    const _Atomic bool *give_up = client_thread.give_up;
+    client_thread.give_up = task->out_of_time;
     int r = curvine_file_close(file);
     client_thread.give_up = give_up;
     return r;
@@ -197,5 +200,5 @@ void copy_reader_close(struct copy_reader *r)
         piece_take(r);
     for (unsigned i = 0; i < COPY_PIECES; i++)
         free(r->pieces[i].read.p);
-    copy_file_close(r->file);
+    copy_file_close(r->task, r->file);
 }

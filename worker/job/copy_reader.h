@@ -35,5 +35,5 @@ void copy_reader_close(struct copy_reader *r);
 /* The next piece, valid until the next call. Returns its bytes, or 0 at the end. */
 int copy_reader_next(struct copy_reader *r, const void **ret);
 
-/* curvine_file_close(), also on a thread that has given up. */
-int copy_file_close(struct curvine_file *file);
+/* curvine_file_close(), also for a task that is cancelled. */
+int copy_file_close(const struct copy_task *task, struct curvine_file *file);

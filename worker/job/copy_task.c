@@ -306,15 +306,15 @@ static int to_namespace(struct copy_task *t)
     r = create(t, temporary, &file);
     uint64_t inode = r == 0 ? curvine_file_inode(file) : 0, there;
     r = r ? r : write_content(t, file);
-    const int closed = copy_file_close(file);
-    r = r ? r : closed;
+    r = r ? r : copy_file_close(t, take(file));
     r = r ? r : set_attributes(t, inode);
     r = r ? r : curvine_rename(cv, temporary, path, 0);
     if (r == 0)
         return 0;
-    client_thread.give_up = NULL;
+    client_thread.give_up = t->out_of_time;
     if (curvine_resolve(cv, temporary, 0, &there, NULL) == 0 && (!inode || there == inode))
         (void)curvine_unlink(cv, temporary);
+    (void)copy_file_close(t, file); /* only now, or a bucket would get the fragment */
     if (!t->why[0])
         snprintf(t->why, sizeof(t->why), "copy to :%.300s: %.150s", path, cv_error_text(r));
     return r;

@@ -27,6 +27,7 @@ struct copy_task {
 
     /* Any thread. The counters are those of copy_task and its answer. */
     _Atomic bool cancelled;
+    const _Atomic bool *out_of_time; /* even to tidy up: the worker stops */
     _Atomic uint64_t allowed, wanted, bytes, moved_bytes, server_bytes;
     pthread_mutex_t *mutex; /* guards upload */
     char upload[UFS_UPLOAD_ID_MAX];

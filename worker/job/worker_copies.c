@@ -17,11 +17,12 @@
 #define TICK_MS   50
 #define ANSWER_MS 400                /* a driver hears of a task's progress this often */
 #define ORPHAN_MS (4 * JOB_LEASE_MS) /* a task that nobody has asked about for so long is cancelled */
+#define TIDY_MS   2000               /* then a worker that stops leaves its temporary files to the next worker */
 #define IDLE_MS   5000               /* then the ends of a job without tasks are closed */
 
 struct worker_copies {
     const char *masters;
-    _Atomic bool stopping;
+    _Atomic bool stopping, out_of_time;
     pthread_mutex_t mutex; /* guards what follows, and the jobs and their slots */
     pthread_cond_t changed;
     struct list jobs;
@@ -197,6 +198,7 @@ static int slot_new(struct copy_job *j, const struct msg_copy_task *m, struct sl
                  .action = m->action,
                  .tag = m->tag,
                  .mutex = &j->all->mutex,
+                 .out_of_time = &j->all->out_of_time,
                  .from = {.type = UFS_FILE,
                           .identity = {.size = f->size, .mtime_ns = f->changed_ns},
                           .inode = f->inode,
@@ -381,6 +383,9 @@ void worker_copies_stop(struct worker_copies *c)
 {
     pthread_mutex_lock(&c->mutex);
     c->stopping = true;
+    for (const uint64_t until_ns = clock_ns() + TIDY_MS * NS_PER_MS; c->job_threads && clock_ns() < until_ns;)
+        (void)thread_cond_wait(&c->changed, &c->mutex, until_ns);
+    c->out_of_time = true;
     while (c->job_threads)
         pthread_cond_wait(&c->changed, &c->mutex);
     pthread_mutex_unlock(&c->mutex);

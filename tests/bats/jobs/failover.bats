@@ -1,7 +1,8 @@
 #!/usr/bin/env bats
 # Jobs outlast their terminal, their worker and the leader. tests/bench/figures-jobs does the same with 100,000 objects.
-# run-bats: 15 s, long
+# run-bats: 25 s, long
 load ../lib
+load ../s3
 load ../jobs
 
 @test "a load and a copy lose the terminal, the leader and a worker at once, and end with exact counters" {
@@ -33,4 +34,31 @@ load ../jobs
     [ "$stopped" = 0 ]
     grep "load: $files files" load.log
     [ "$(job "$load" .)" = "$before" ]
+}
+
+has_fragment() { c fs ls :/out --json | jq -ne 'any(input[]; .size > 0)'; }
+
+@test "a worker stops in the middle of a copy into --rw, also while the bucket hangs" {
+    s3_install
+    s3_start out
+    cluster_up
+    mkdir src
+    head -c 100M /dev/urandom >src/large
+    c mount --rw s3://out :/out "${s3_params[@]}"
+    copy=$(c copy "file://$PWD/src" :/out --limit 2MiB --detach)
+    for signal in CONT STOP; do
+        until_ok 60 has_fragment
+        worker=$(pid_of worker)
+        kill -$signal "${started[s3]}"
+        kill "$worker"
+        until_ok 25 eval '[ -z "$(pid_of worker)" ]' # a call that waits for its deadline takes 30 s
+        kill -CONT "${started[s3]}"
+        c local up 3>&-
+    done
+    c jobs limit "$copy" off
+    c jobs watch "$copy"
+    c verify :/out --against "file://$PWD/src"
+    c copy s3://out "file://$PWD/back" "${s3_params[@]}"
+    diff -r src back
+    [ "$(c fs ls :/out --json | jq length)" = 1 ]
 }
