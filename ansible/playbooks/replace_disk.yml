@@ -7,12 +7,11 @@
   any_errors_fatal: true
   vars:
     directory: "{{ (curvine_disk | default('')).partition(':')[2] }}"
-    others: "{{ curvine_worker_dirs | reject('match', '[^/]*' ~ (directory | regex_escape) ~ '$') | list }}"
   tasks:
-    - name: Load the variables
+    - name: Look at the host
       ansible.builtin.import_role:
         name: curvine.cluster.common
-        tasks_from: variables
+        tasks_from: look
 
     - name: Look at the directory
       ansible.builtin.find:
@@ -27,8 +26,9 @@
         fail_msg: Mount the new, empty disk, and name its entry of curvine_worker_dirs with -e curvine_disk=HOST:DIRECTORY.
         quiet: true
 
+    # If no other directory has the worker's id, site makes a new worker and removes the old one.
     - name: Run the worker once without it
-      when: others | length > 0
+      when: "'worker' in curvine_host.clusters"
       block:
         - name: Take it out of the configuration
           ansible.builtin.lineinfile:

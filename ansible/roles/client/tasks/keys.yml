@@ -2,7 +2,10 @@
 - name: Fetch the keys of this host's teams
   ansible.builtin.command:
     argv: [cv, auth, show, "{{ item }}"]
-  loop: "{{ (curvine_mounts | selectattr('team', 'defined') | map(attribute='team') | list + [curvine_client_team]) | select | unique | list }}"
+  loop: "{{ (mounts | selectattr('team', 'defined') | map(attribute='team') | list + [curvine_client_team]) | select | unique | list }}"
+  vars:
+    absent: "{{ curvine_mounts | selectattr('state', 'defined') | selectattr('state', 'eq', 'absent') | list }}"
+    mounts: "{{ curvine_mounts | reject('in', absent) | list }}"
   delegate_to: "{{ _curvine_key_host }}"
   changed_when: false
   no_log: true

@@ -23,7 +23,7 @@
         group: "{{ curvine_client_key_group }}"
         mode: "0640"
       no_log: true
-      when: curvine_client_team | length == 0
+      when: curvine_client_team | length == 0 or 'clients' not in group_names
 
     - name: Take away a cluster key that no daemon needs any more
       ansible.builtin.file:
