@@ -5,7 +5,7 @@ kube  := $(CURDIR)/build/kubernetes
 go    := cd kubernetes && CGO_ENABLED=0 GOFLAGS="$$(go env GOFLAGS) -trimpath"
 
 ##@ Kubernetes
-.PHONY: go-deps cv-kube image kubernetes-check kubernetes-test lint-kubernetes kubernetes
+.PHONY: go-deps cv-kube image kubernetes-check kubernetes-test lint-kubernetes kubernetes kubernetes-nodes
 go-deps:
 	@cd kubernetes && go list -m > /dev/null || { echo "this needs Go 1.26 or later, which most distributions lack" >&2; exit 1; }
 
@@ -34,4 +34,8 @@ lint-kubernetes: go-deps ## helm lint, go vet and golangci-lint find nothing
 
 kubernetes: cv-kube ## start a real Kubernetes, and type docs/operating/kubernetes.md there; as root (DEBS=DIR: with these packages)
 	packaging/deps.sh kubernetes
-	tests/kubernetes/run $(DEBS)
+	tests/kubernetes/run cluster $(DEBS)
+
+kubernetes-nodes: cv-kube ## the same with three nodes and TLS, each drained and replaced
+	packaging/deps.sh kubernetes
+	tests/kubernetes/run nodes $(DEBS)

@@ -5,7 +5,7 @@ bats_require_minimum_version 1.5.0
 load lab
 load ansible
 
-setup_file() { ansible_begin a b j client; }
+setup_file() { LAB_NEXT='' ansible_begin a b j client; }
 teardown_file() { lab_down; }
 setup() { lab_steps; }
 teardown() { lab_end_test; }

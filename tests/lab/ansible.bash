@@ -12,7 +12,7 @@ PACKAGES=$LAB_SOURCE/build/deb-$LAB_RELEASE
 export LAB_TREE=managed ANSIBLE_HOME=$SITE/home ANSIBLE_CONFIG=$SITE/ansible.cfg
 
 ansible_begin() {
-    LAB_NEXT='' lab_begin "${@/%/=$LAB_RELEASE}"
+    lab_begin "${@/%/=$LAB_RELEASE}"
     [ ! -s "$BATS_FILE_TMPDIR/missing" ] || return 0
     lab_s3 lab
     mkdir -p "$SITE/group_vars/all"

@@ -10,7 +10,19 @@ teardown_file() { lab_down; }
 setup() { lab_steps; }
 teardown() { lab_end_test; }
 
-typed() { lab_type node1 "$(lab_doc "$@")"; }
+typed() {
+    local lines
+    lines=$(lab_doc "$@")
+    lab_type node1 "$lines"
+}
+
+# Type the command that begins with WORDS in the table of routine jobs.
+routine() { # WORDS SED
+    local line
+    line=$(sed -n '/^## Routine jobs/,/^## /p' "$LAB_SOURCE/docs/operating/operations.md" | grep -om1 "$1[^\`]*")
+    lab_type node1 "$(sed "$2" <<< "$line")"
+}
+
 healthy() { lab_until 120 lab_sh node1 'cv health; cv health | grep -qx OK'; }
 raised() { lab_until 90 lab_sh node1 'cv health | grep "$1"' "$1"; }
 
@@ -23,6 +35,8 @@ still_works() {
 @test "a cluster with two replicas, certificates and a team" {
     inventory masters=node1,node2,node3 workers=node2,node3,w clients=client
     sed -i 's|"\[SSD.*curvine"|&, "[SSD:2GiB]/srv/disk2/curvine"|' "$SITE/group_vars/all/curvine.yml"
+    mkdir "$SITE/host_vars"
+    echo 'curvine_worker_dirs: ["[MEM:128MiB]/dev/shm/curvine", "[SSD:2GiB]/srv/disk1/curvine"]' > "$SITE/host_vars/w.yml"
     echo 'curvine_teams: [{name: red, path: /scratch/red, quota: {bytes: 1.5G}}]' >> "$SITE/group_vars/all/curvine.yml"
     sed -i 's|^curvine_mounts: \[|&{path: /mnt/red, source: /scratch/red, team: red}, |' "$SITE/group_vars/all/curvine.yml"
     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout "$SITE/key" -out "$SITE/cert" -subj /CN=lab -days 900 \
@@ -53,7 +67,7 @@ still_works() {
 @test "a client that holds a lock is evicted" {
     lab_sh node2 'mkdir /mnt/other; cv mount :/scratch /mnt/other; systemd-run -q --unit holder flock /mnt/other/lock sleep infinity'
     lab_until 30 lab_sh node1 'cv fs locks :/scratch/lock | grep holds'
-    lab_run node1 cv node evict node2:/mnt/other
+    routine "cv node evict" "s|HOST:MOUNT_POINT|node2:/mnt/other|"
     lab_run client flock -n /mnt/my-scratch/lock true
     lab_sh node2 'systemctl stop holder; cv umount /mnt/other'
     still_works
@@ -64,17 +78,32 @@ still_works() {
     still_works
 }
 
-@test "a disk is replaced" {
-    lab_run w mv /srv/disk2 /srv/dead
+new_disk() { # HOST MOUNT_POINT
+    lab_sh "$1" 'mkdir /srv/new; mount --bind /srv/new "$1"' "$2"
     raised WORKER_TROUBLE
-    play replace_disk -e curvine_disk=w:/srv/disk2/curvine
+}
+
+@test "one of two disks is replaced by hand" {
+    new_disk node2 /srv/disk2
+    lab_sh node2 'sed -i.both /disk2/d /etc/curvine/curvine.yaml; systemctl reload cv-worker'
+    lab_until 60 lab_sh node2 'journalctl -u cv-worker | grep "is given up"'
+    lab_sh node2 'install -d -o curvine /srv/disk2/curvine; cd /etc/curvine; mv curvine.yaml.both curvine.yaml; systemctl reload cv-worker'
+    lab_until 60 lab_run node2 cv-worker whose --dir /srv/disk2/curvine
     still_works
+    lab_until 120 lab_run node1 cv fsck --quick
+}
+
+@test "the playbook replaces the only disk beside a MEM tier" {
+    new_disk w /srv/disk1
+    play replace_disk -e curvine_disk=w:/srv/disk1/curvine --limit node1,w
+    still_works
+    lab_until 120 lab_run node1 cv fsck --quick
 }
 
 @test "a reinstalled worker comes back" {
     lab_destroy w
     raised WORKER_DOWN
-    play site
+    play site --limit node1,w
     still_works
     [ "$(nodes worker)" = "node2:8997 node3:8997 w:8997" ]
 }
@@ -90,7 +119,7 @@ still_works() {
     lab_until 120 lab_sh client 'rm -f /mnt/my-scratch/load.*; touch /mnt/my-scratch/restored'
     lab_until 120 stored_is_whole
     fio_start
-    play site
+    play site --limit masters
     still_works
     [ "$(nodes master)" = "node1:8995 node2:8995 node3:8995" ]
 }
@@ -104,7 +133,7 @@ type_there() { # CODE HOST
     id=$(lab_run node1 cv node list --json | jq -r '.[] | select(.address == "node3:8996").node')
     for host in $(lab_hosts); do lab_run "$host" sed -i s/node3/renamed/ /etc/{hosts,hostname,curvine/curvine.yaml}; done
     lab_reboot node3
-    lab_run node1 cv raft set-addr "$id" renamed:8996
+    routine "cv raft set-addr" "s/NODE/$id/; s/NEW/renamed/"
     raised "WORKER_CLONED.*adopt"
     type_there WORKER_CLONED node3
     lab_until 60 lab_run node1 cv raft transfer "$id"
@@ -112,9 +141,9 @@ type_there() { # CODE HOST
 }
 
 @test "a clone of a worker is refused, and gets its own id" {
-    lab_run w systemctl stop cv-worker
-    lab_run w tar -cS /srv/disk{1,2} /etc/systemd/system/cv-worker.service.d | lab_run node1 tar -xC /
-    lab_run w systemctl start cv-worker
+    lab_run node2 systemctl stop cv-worker
+    lab_run node2 tar -cS /srv/disk{1,2} /etc/systemd/system/cv-worker.service.d | lab_run node1 tar -xC /
+    lab_run node2 systemctl start cv-worker
     lab_packages node1
     lab_sh node1 'apt-get install ./packages/curvine-worker_*.deb; systemctl daemon-reload; systemctl start --no-block cv-worker'
     raised "WORKER_CLONED.*rejoin"
