@@ -154,7 +154,7 @@ master_with() {
     found 3
     for n in 1 2 3; do start_node $n; done
     own
-    cvc fs mkdir :/Qneedlewithoutrepeat
+    cvc fs mkdir :/{P{1..500},Qneedlewithoutrepeat,R{1..500}} # away from the rows that a start reads
     until_ok 30 raft transfer "127.0.0.1:${jport[3]}"
     cvc fs stat :/Qneedlewithoutrepeat
     stop m3
