@@ -95,8 +95,8 @@ static void give_up(struct journal_snapshots *s, int error)
         loop_timer_start(s->options.loop, &f->timer, f->progress_ns);
         return;
     }
-    log_warn(error, "the snapshot at entry %" PRIu64 " cannot be fetched: asking the leader for another",
-             f->offer.index);
+    log_warn(error, "the snapshot at entry %" PRIu64 " cannot be fetched%s: asking the leader for another",
+             f->offer.index, snapshots_advice(error));
     end(s);
     if (!f->again)
         (void)journal_driver_snapshot_failed(s->driver, 0);

@@ -10,6 +10,8 @@
  */
 #pragma once
 
+#include <errno.h>
+
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/rate.h"
@@ -216,3 +218,9 @@ int files_finish(const char *directory, const char *staging, const char *target,
 int files_read(const char *path, uint64_t offset, uint8_t *p, uint32_t n, uint32_t *ret_crc);
 /* Remove what a receiver or source left in a master's directory, except the names in keep (NULLs are skipped). */
 void files_sweep(const char *directory, char *const *keep, uint32_t count, uint64_t lease_s);
+
+/* What to add to a log line about the master's directory. */
+static inline const char *snapshots_advice(int error)
+{
+    return error == -EROFS ? " (the unit cv-journal needs master.dir in ReadWritePaths=)" : "";
+}

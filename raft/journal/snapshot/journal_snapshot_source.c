@@ -116,7 +116,7 @@ static void completed(struct io_op *op, int result)
     source->state = result < 0 ? SOURCE_NONE : SOURCE_READY;
     source->used_ns = clock_ns();
     if (result < 0 && result != -ENOENT)
-        log_error(result, "the checkpoint in %s", source->path);
+        log_error(result, "the checkpoint in %s%s", source->path, snapshots_advice(result));
     else if (result == 0)
         log_info("%s a checkpoint at entry %" PRIu64 " to give: %" PRIu64 " bytes in %u files",
                  source->adopt_index ? "found" : "have", source->manifest.index, manifest_bytes(&source->manifest),

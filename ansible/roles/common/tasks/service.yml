@@ -6,7 +6,7 @@
     cluster: "{{ curvine_cluster.id }}"
 
 - name: Open the sandbox for a data directory elsewhere
-  when: _curvine_dirs[curvine_service] != ['/var/lib/curvine/' ~ curvine_service]
+  when: _curvine_dirs[curvine_service] != ['/var/lib/curvine/' ~ curvine_service] or (curvine_service == 'journal' and _curvine_snapshots_elsewhere)
   block:
     - name: Make the drop-in directory of cv-{{ curvine_service }}
       ansible.builtin.file:

@@ -10,6 +10,15 @@
     timeout: "{{ curvine_timeout }}"
   when: "'journal' not in curvine_host.clusters"
 
+- name: Make the directory of the master, so that the sandbox of the journal can open it
+  ansible.builtin.file:
+    path: "{{ curvine_master_dir }}"
+    state: directory
+    owner: curvine
+    group: curvine
+    mode: "0700"
+  when: _curvine_snapshots_elsewhere and 'master' not in curvine_host.clusters and not ansible_check_mode
+
 - name: Run the journal
   ansible.builtin.import_role:
     name: curvine.cluster.common
