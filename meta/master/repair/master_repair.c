@@ -11,6 +11,7 @@
 #include "base/thread.h"
 #include "meta/master/records/master_lost.h"
 #include "meta/master/workers/master_workers.h"
+#include "meta/master/core/master_path.h"
 #include "meta/master/repair/repair_queue.h"
 #include "meta/meta_record.h"
 #include "wire/replica.h"
@@ -126,6 +127,17 @@ static int scan_page(struct master_repair *r, struct rec_block_id *at, bool one_
     return e;
 }
 
+/* Its owner has deleted it, as cv health advises for a lost file. It must not keep the cluster degraded from the trash. */
+static bool is_lost_and_removed(struct master_repair *r, uint64_t inode)
+{
+    struct rec_repair_failure failure;
+    struct rec_fsck_inode i;
+    pthread_mutex_lock(&r->lock);
+    const bool lost = repair_queue_failure(&r->queue, inode, &failure) && failure.error == CV_DATA_DAMAGED;
+    pthread_mutex_unlock(&r->lock);
+    return lost && master_path_inode(r->core, &r->request, inode, &i) == 0 && !i.nlink;
+}
+
 static void look_at(struct master_repair *r, uint64_t inode)
 {
     const struct wire_list *page = &r->request.answer.repair_scan.rows;
@@ -139,8 +151,11 @@ static void look_at(struct master_repair *r, uint64_t inode)
             break;
     }
     const struct wire_list all = wire_list_of(&rows, count);
+    const bool given_up = is_lost_and_removed(r, inode);
     pthread_mutex_lock(&r->lock);
     repair_queue_looked(&r->queue, inode, e < 0 ? NULL : &all, clock_ns());
+    if (given_up)
+        repair_queue_not_short(&r->queue, inode);
     pthread_mutex_unlock(&r->lock);
 }
 

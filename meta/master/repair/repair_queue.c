@@ -210,6 +210,13 @@ void repair_queue_looked(struct repair_queue *q, uint64_t inode, const struct wi
     f->due_ns = min(f->due_ns, now_ns + pause_ns(f));
 }
 
+void repair_queue_not_short(struct repair_queue *q, uint64_t inode)
+{
+    struct file *f = file_find(q, inode);
+    if (f)
+        file_count(q, f, (struct repair_count){f->count.blocks, f->count.bytes, 0});
+}
+
 static void each_runner(struct repair_queue *q, bool (*stays)(void *arg, uint64_t worker), void *arg)
 {
     for (uint32_t i = 0; q->runners.buckets && i <= q->runners.mask; i++)

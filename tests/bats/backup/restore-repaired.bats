@@ -35,3 +35,23 @@ restore() {
         run ! c --timeout 3s fs cat :/changed
     done
 }
+
+@test "a file that the restore has lost is deleted, and degrades nothing from the trash" {
+    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
+    cluster 2
+    c mount --mode scratch :/s
+    head -c 1M /dev/urandom | c fs put --sync - :/s/f
+    c backup b
+    mkdir "$CLUSTER/m"
+    c mount :/ "$CLUSTER/m"
+    dd if=/dev/urandom of="$CLUSTER/m/s/f" count=1 conv=notrunc,fsync
+    c umount "$CLUSTER/m"
+    restore
+    for n in 1 2; do until_ok 30 grep "were asked about in incarnation 2" "$CLUSTER/log/$(name_of $n).log"; done
+    kill_worker 2
+    c local up
+    until_ok 30 eval 'c health | grep REPLICAS_MISSING'
+    c fs rm :/s/f
+    c trash list | grep /s/f
+    until_ok 70 c health
+}
