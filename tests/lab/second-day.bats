@@ -36,6 +36,7 @@ still_works() {
     inventory masters=node1,node2,node3 workers=node2,node3,w clients=client
     sed -i 's|"\[SSD.*curvine"|&, "[SSD:2GiB]/srv/disk2/curvine"|' "$SITE/group_vars/all/curvine.yml"
     mkdir "$SITE/host_vars"
+    echo 'curvine_master_dir: /srv/names/master' > "$SITE/host_vars/node3.yml"
     echo 'curvine_worker_dirs: ["[MEM:128MiB]/dev/shm/curvine", "[SSD:2GiB]/srv/disk1/curvine"]' > "$SITE/host_vars/w.yml"
     echo 'curvine_teams: [{name: red, path: /scratch/red, quota: {bytes: 1.5G}}]' >> "$SITE/group_vars/all/curvine.yml"
     sed -i 's|^curvine_mounts: \[|&{path: /mnt/red, source: /scratch/red, team: red}, |' "$SITE/group_vars/all/curvine.yml"
@@ -112,7 +113,7 @@ new_disk() { # HOST MOUNT_POINT
     typed "Backup and restore"
     lab_run client systemctl is-active verify
     for host in node1 node2 node3; do
-        lab_sh $host 'systemctl stop cv-master cv-journal; rm -r /var/lib/curvine/master/* /var/lib/curvine/journal/*'
+        lab_sh $host 'systemctl stop cv-master cv-journal; rm -rf /srv/names/master/* /var/lib/curvine/master/* /var/lib/curvine/journal/*'
     done
     typed "Backup and restore" 2 '/if this host has one/d'
     lab_sh client 'systemctl stop verify; systemctl reset-failed'
@@ -129,9 +130,10 @@ type_there() { # CODE HOST
     lab_type "$2" "$(lab_run node1 cv health --json | jq -r --arg code "$1" '.[] | select(.code == $code).action' | sed 's/.* there: //; s/; /\n/g')"
 }
 
-@test "a host with a master and a worker is renamed" {
+@test "a host with a master and a worker is renamed, and its disks move" {
     id=$(lab_run node1 cv node list --json | jq -r '.[] | select(.address == "node3:8996").node')
     for host in $(lab_hosts); do lab_run "$host" sed -i s/node3/renamed/ /etc/{hosts,hostname,curvine/curvine.yaml}; done
+    lab_sh node3 'systemctl stop cv-worker; for disk in /srv/disk?; do mv $disk $disk.old; cp -a $disk.old $disk; done'
     lab_reboot node3
     routine "cv raft set-addr" "s/NODE/$id/; s/NEW/renamed/"
     raised "WORKER_CLONED.*adopt"
