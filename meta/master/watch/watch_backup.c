@@ -156,21 +156,24 @@ void watch_backup(struct master_watch *w, struct findings *f)
 {
     const struct schedule s = schedule_of(w->o.core);
     const struct backup_run *b = &w->backup;
-    const uint64_t now_ns = clock_wall_ns(), age_ns = now_ns - min(s.last.began_ns ?: s.revision, now_ns);
     if (b->made.plan_revision != s.revision)
         watch_backup_cancel(w);
     if (!s.revision)
         return;
-    if (b->pid)
+    const bool ran = b->pid;
+    if (ran)
         follow(w);
-    else if (clock_ns() >= b->again_ns && (s.stamp != s.last.stamp || age_ns >= s.every_ns || s.last.began_ns > now_ns))
+    /* The record of a success comes a moment later. */
+    const uint64_t good_ns = (b->pid || b->failures ? 0 : b->made.began_ns) ?: s.last.began_ns;
+    const uint64_t now_ns = clock_wall_ns(), age_ns = now_ns - min(good_ns ?: s.revision, now_ns);
+    if (!ran && clock_ns() >= b->again_ns &&
+        (s.stamp != s.last.stamp || age_ns >= s.every_ns || s.last.began_ns > now_ns))
         begin(w, &s);
-    f->backup_age_seconds = s.last.began_ns ? (int64_t)(age_ns / NS_PER_S) + 1 : 0;
+    f->backup_age_seconds = good_ns ? (int64_t)(age_ns / NS_PER_S) + 1 : 0;
     f->backup_overdue = b->failures || age_ns > 2 * s.every_ns + GRACE_NS;
     const char *state = b->failures ? "failed" : s.last.plan_revision == s.revision ? "good" : "running";
-    findings_add(
-        f, &(struct rec_node_info){
-               .node = s.revision, .role = TEXT("backup"), .state = text_of(state), .started_ns = s.last.began_ns});
+    findings_add(f, &(struct rec_node_info){
+                        .node = s.revision, .role = TEXT("backup"), .state = text_of(state), .started_ns = good_ns});
     if (b->failures)
         findings_problem(f, "BACKUP_OVERDUE", TEXT("the last attempt failed"),
                          "%s; mend that, and the leader tries again", b->failure);
