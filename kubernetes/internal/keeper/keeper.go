@@ -32,8 +32,11 @@ type condition struct{ Type, Status string }
 
 type pod struct {
 	Metadata api.Meta
-	Spec     struct{ NodeName string }
-	Status   struct {
+	Spec     struct {
+		NodeName   string
+		Containers []api.Object
+	}
+	Status struct {
 		Phase      string
 		Conditions []condition
 	}

@@ -22,6 +22,9 @@ import (
 // On a node that will come back with its disks: how long it may be away. Its data then stays there.
 const maintenanceNote = "curvine/maintenance"
 
+// On a guard: the image that we gave it. A webhook may have rewritten the one in its spec.
+const imageNote = "curvine/image"
+
 // Autoscalers taint a node instead of cordoning it.
 var leavingTaints = []string{"ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted", "karpenter.sh/disruption"}
 
@@ -130,6 +133,8 @@ func (k *Keeper) nextStep(h *host) func(context.Context, *host) error {
 		return k.release
 	case h.drained != nil && !leaves:
 		return k.finish
+	case h.guard != nil && h.guard.Metadata.Annotations[imageNote] != k.guardImage():
+		return k.upgradeGuard
 	}
 	return nil
 }
@@ -138,8 +143,26 @@ func (k *Keeper) addGuard(ctx context.Context, h *host) error {
 	metadata, spec := maps.Clone(k.Guard["metadata"].(api.Object)), maps.Clone(k.Guard["spec"].(api.Object))
 	metadata["name"] = fmt.Sprintf("%s-guard-%.6x", k.Name, sha256.Sum256([]byte(h.name)))
 	metadata["ownerReferences"] = h.owner
+	metadata["annotations"] = api.Object{imageNote: k.guardImage()}
 	spec["nodeName"] = h.name
 	return k.api.Create(ctx, k.core("pods"), api.Object{"metadata": metadata, "spec": spec})
+}
+
+func (k *Keeper) guardImage() string {
+	return k.Guard["spec"].(api.Object)["containers"].([]any)[0].(api.Object)["image"].(string)
+}
+
+// upgradeGuard changes the pod in place, so the node is never without one.
+func (k *Keeper) upgradeGuard(ctx context.Context, h *host) error {
+	for _, container := range h.guard.Spec.Containers {
+		if container["name"] == "guard" {
+			container["image"] = k.guardImage()
+		}
+	}
+	return k.api.Patch(ctx, k.core("pods/"+h.guard.Metadata.Name), api.Object{
+		"metadata": api.Object{"annotations": api.Object{imageNote: k.guardImage()}},
+		"spec":     api.Object{"containers": h.guard.Spec.Containers},
+	})
 }
 
 func (k *Keeper) deleteGuard(ctx context.Context, h *host) error {
