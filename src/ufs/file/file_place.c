@@ -127,11 +127,20 @@ int file_copy_range(struct file_write *x, int from, uint64_t offset, uint64_t n)
     return 0;
 }
 
+/* An NFS server that lost its answer to a link refuses the repetition. x->st: the file that was linked. */
+static bool is_linked(const struct file_write *x)
+{
+    struct stat st;
+    return fstatat(x->parent, x->name, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_dev == x->st.st_dev &&
+           st.st_ino == x->st.st_ino;
+}
+
 /* NFS knows no flags of a rename, but its links are exclusive. */
 static int move_by_link(struct file_write *x, int dir, const char *name)
 {
-    if (linkat(dir, name, x->parent, x->name, 0) < 0)
-        return errno == EPERM || errno == EOPNOTSUPP ? -CV_NO_CONDITIONS : -errno;
+    int r = linkat(dir, name, x->parent, x->name, 0) < 0 ? -errno : 0;
+    if (r < 0 && !(r == -EEXIST && is_linked(x)))
+        return r == -EPERM || r == -EOPNOTSUPP || r == -ENOSYS ? -CV_NO_CONDITIONS : r;
     return unlinkat(dir, name, 0) < 0 ? -errno : 0;
 }
 
@@ -144,9 +153,9 @@ int file_move_in(struct file_write *x, int dir, const char *name)
     if (fstatat(dir, name, &x->st, AT_SYMLINK_NOFOLLOW) < 0)
         return -errno;
     r = renameat2(dir, name, x->parent, x->name, flags) < 0 ? -errno : 0;
-    if (r == -EINVAL && flags && x->w->atomic)
-        r = move_by_link(x, dir, name);
-    else if (r == -EINVAL && flags)
+    if (r == -EINVAL && flags) /* a plain rename stays one step, so that a crash cannot leave both names */
+        r = x->w->atomic || x->w->kind != UFS_WRITE_RENAME ? move_by_link(x, dir, name) : -CV_NO_CONDITIONS;
+    if (r == -CV_NO_CONDITIONS && !x->w->atomic)
         r = renameat(dir, name, x->parent, x->name) < 0 ? -errno : 0;
     if (r < 0)
         return r == -EEXIST && flags ? -CV_STALE_IDENTITY : r;
