@@ -79,7 +79,8 @@ static void leave_staging(struct writeback_item *t)
 void writeback_intent_withdraw(struct writeback_item *t, struct writeback_item *partner)
 {
     struct meta_inode *i = &t->inode;
-    if (t->row.intent == INTENT_MOVE && (partner || t->row.condition) && text_equal(t->at.key, t->row.new_key))
+    const bool commits = t->row.condition && !S_ISDIR(i->mode);
+    if (t->row.intent == INTENT_MOVE && (partner || commits) && text_equal(t->at.key, t->row.new_key))
         leave_new_key(t, partner ? &partner->inode : NULL);
     else if (t->row.intent == INTENT_YIELD && i->writeback_flags & MARK_TWIN && t->row.partner &&
              text_equal(t->at.key, writeback_item_staging(t)))

@@ -79,6 +79,7 @@ static int see_path(struct writeback_item *t, bool at_cut, char bytes[META_UFS_A
         if (r < 0)
             return r == -ENOENT ? -CV_BAD_FORMAT : r;
         t->below_intent = above.intent;
+        t->below_exclusive = above.intent == INTENT_MOVE && above.condition;
         t->below_queued |= n.writeback_due_ns != 0;
         t->below_spreading |= (n.writeback_flags & MARK_SPREADING) != 0;
     }
@@ -115,7 +116,7 @@ static int see_item(struct writeback_item *t, struct run *u, uint64_t inode, boo
     t->u = u;
     t->wanted = t->path = (struct text){0};
     t->row = (struct meta_writeback_row){0};
-    t->below_intent = t->below_queued = t->below_spreading = false;
+    t->below_intent = t->below_exclusive = t->below_queued = t->below_spreading = false;
     t->at = (struct rec_writeback_object){0};
     int r = see_inode(u, inode, &t->inode);
     if (r < 0)

@@ -118,6 +118,7 @@ struct writeback_item {
     struct text wanted;   /* path, the new_key of its intent, or a member's key of the cut */
     uint8_t stage_before; /* its place in LANE_MEMBER */
     bool below_intent;    /* a directory above it has one */
+    bool below_exclusive; /* and that is an exclusive rename */
     bool below_spreading; /* a directory above it has not queued all its names */
     bool below_queued;    /* a directory above it may not be in the store yet */
     uint8_t row_bytes[META_WRITEBACK_MAX];
@@ -189,6 +190,11 @@ static inline bool writeback_has_writers(const struct run *u, const struct meta_
 static inline bool writeback_intent_is_over(const struct run *u, const struct meta_writeback_row *row)
 {
     return row->intent && (row->refused || u->now_ns > row->until_ns);
+}
+/* A condition counts for more than --conflict last-wins. */
+static inline bool writeback_may_overwrite(const struct writeback_item *t)
+{
+    return !t->row.condition && !t->below_exclusive;
 }
 static inline bool writeback_is_leaving(const struct writeback_item *t)
 {

@@ -21,6 +21,7 @@ enum writeback_task_flag {
     WRITEBACK_IF_MISSING = 16, /* the expected object is as good as a new one */
     WRITEBACK_MAY_MOVE = 32, /* the previous object has the content, and its key is not needed: a store may rename it */
     WRITEBACK_HELD = 64,     /* changes of the file wait until the worker has copied their blocks */
+    WRITEBACK_CARRIED = 128, /* with --rw, its directory moves, and that replaces no object */
     WRITEBACK_SEGMENTS = 1 << 20, /* it spills: a staged object that is new consists of segments (ufs/ufs_segments.h) */
 };
 

@@ -10,6 +10,7 @@
 #include <stdio.h>
 
 #include "ufs/ufs_write.h"
+#include "wire/attachment_writeback.h"
 #include "wire/objects.h"
 #include "wire/writeback_flags.h"
 
@@ -30,17 +31,37 @@ static bool matches(const char *const *patterns, struct text key, bool only_name
     return *patterns;
 }
 
-static bool has_no_rival(const struct rec_writeback_task *w)
+/* The markers of tables lie in a directory below their scope. */
+static bool is_table_commit(struct text key)
 {
-    return matches(scratch_keys, w->key, false) || matches(unique_names, w->key, true) ||
-           (w->previous.key.n && matches(scratch_keys, w->previous.key, false));
+    struct text scope;
+    return attachment_key_is_marker(&ATTACHMENT_WRITEBACK_DEFAULTS, key, &scope) &&
+           memchr(key.p + scope.n, '/', key.n - scope.n);
+}
+
+static bool has_no_rival(struct text key)
+{
+    return !is_table_commit(key) && (matches(scratch_keys, key, false) || matches(unique_names, key, true));
+}
+
+static bool is_job_output(const struct rec_writeback_task *w)
+{
+    return has_no_rival(w->key) ||
+           (w->previous.key.n && !is_table_commit(w->key) && matches(scratch_keys, w->previous.key, false));
+}
+
+bool writeback_condition_guards_copy(const struct rec_writeback_task *w, unsigned abilities)
+{
+    if (w->flags & WRITEBACK_CARRIED)
+        return !(abilities & UFS_MAY_LOOK) && !has_no_rival(w->key);
+    return w->condition > KEY_ANY;
 }
 
 bool writeback_condition_is_atomic(const struct rec_writeback_task *w, unsigned abilities)
 {
     if (w->step == WRITEBACK_DELETE)
         return w->condition == KEY_SAME;
-    return w->condition == KEY_NOT_FOUND ? !(abilities & UFS_MAY_LOOK) && !has_no_rival(w) : w->condition > KEY_ANY;
+    return w->condition == KEY_NOT_FOUND ? !(abilities & UFS_MAY_LOOK) && !is_job_output(w) : w->condition > KEY_ANY;
 }
 
 const char *writeback_condition_refusal(const struct rec_writeback_task *w, unsigned abilities)

@@ -6,5 +6,7 @@
 
 /* Could a look let this step overwrite another program's commit? */
 bool writeback_condition_is_atomic(const struct rec_writeback_task *w, unsigned abilities);
+/* Is it worth more than one request to have the store judge the copy of this step? */
+bool writeback_condition_guards_copy(const struct rec_writeback_task *w, unsigned abilities);
 /* Why the store cannot run the step, and what helps; NULL: it can. */
 const char *writeback_condition_refusal(const struct rec_writeback_task *w, unsigned abilities);

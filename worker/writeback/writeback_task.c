@@ -520,7 +520,7 @@ static void guard_copy(struct task *t, const struct ufs *u)
 {
     const struct rec_writeback_task *w = &t->what;
     const unsigned abilities = ufs_abilities(u);
-    if (!has_condition(t) || (w->step != WRITEBACK_COPY && !w->base.key.n) ||
+    if (!writeback_condition_guards_copy(w, abilities) || (w->step != WRITEBACK_COPY && !w->base.key.n) ||
         ufs_segment_bytes(w->base.key, &t->base) ||
         (abilities & (UFS_GUARDS_ABSENT | UFS_GUARDS_COPY | UFS_CAN_RENAME)) != UFS_GUARDS_ABSENT)
         return;

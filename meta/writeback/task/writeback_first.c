@@ -13,6 +13,7 @@
  * A new directory or symlink waits as an inode without a name.
  *
  * An intent may have a condition, which the store judges. If another object has won, it is imported before the caller hears of that.
+ * The condition of a directory applies to each file below it.
  */
 #include <dirent.h>
 
@@ -251,6 +252,8 @@ static int admit(struct change *c)
         c->coming->row.condition = KEY_AS_KNOWN;
     put_refused(c->coming, 0);
     put_refused(c->leaving, 0);
+    if (error == CV_CONFLICT && c->condition == KEY_NOT_FOUND) /* a file below the directory has lost */
+        return -EEXIST;
     if (error == CV_SYNC_CONFLICT && c->draft && c->draft->source)
         return -CV_SOURCE_CHANGED;
     return error == CV_SYNC_CONFLICT && !c->key.n && c->condition == KEY_SAME ? -CV_CONFLICT : refusal(error);
@@ -358,7 +361,7 @@ int writeback_first_rename(struct run *u, struct meta_inode *i, const struct met
     struct change c = {.u = u, .attachment = i->attachment, .coming = c.items};
     uint64_t heading;
     c.leaving = replaced && writeback_has_place(u, replaced) ? &c.items[1] : NULL;
-    c.condition = exclusive && S_ISREG(i->mode) && writeback_judges(u, i->attachment) ? KEY_NOT_FOUND : KEY_AS_KNOWN;
+    c.condition = exclusive && !S_ISLNK(i->mode) && writeback_judges(u, i->attachment) ? KEY_NOT_FOUND : KEY_AS_KNOWN;
     c.fails_here = exclusive && replaced;
     int r = see_new_key(&c, dir, name, i->id, &heading);
     if (r == 0)

@@ -128,8 +128,8 @@ static uint64_t not_written(struct writeback_item *t, const struct msg_writeback
     bool renamed = t->inode.writeback_moved_ns > t->row.begun_ns;
     bool moot = writeback_intent_is_over(t->u, &t->row) ||
                 (conflict && (writeback_is_leaving(t) || (!t->inode.nlink && !t->row.publishes)));
-    bool at_once =
-        !msg->error || renamed || moot || (conflict && may_overwrite && !t->row.overwrites && !t->row.condition);
+    bool at_once = !msg->error || renamed || moot ||
+                   (conflict && may_overwrite && !t->row.overwrites && writeback_may_overwrite(t));
     t->row.conflict |= conflict;
     bool only_moved = t->row.step == WRITEBACK_COPY && !writeback_changes(&t->inode);
     t->inode.writeback_flags |= only_moved || t->inode.writeback_flags & MARK_SAME ? 0 : MARK_ATTRIBUTES;

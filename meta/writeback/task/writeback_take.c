@@ -144,11 +144,28 @@ static void step_begin(struct take *k)
         i->writeback_flags &= ~(uint32_t)(MARK_URGENT | MARK_FULL);
 }
 
+/* Does the step bring a file to a free key, because a directory above it moves there or back? */
+static bool is_carried(const struct writeback_item *t)
+{
+    return t->inode.writeback_flags & MARK_CARRIED && !t->row.intent && !S_ISDIR(t->inode.mode) &&
+           t->row.step != WRITEBACK_DELETE && writeback_judges(t->u, t->inode.attachment) &&
+           text_equal(t->row.key, t->path) && !writeback_item_object_at(t, t->row.key).key.n;
+}
+
+static enum key_condition step_condition(const struct writeback_item *t)
+{
+    if (t->below_exclusive && is_carried(t))
+        return KEY_NOT_FOUND;
+    if (t->row.intent != INTENT_MOVE)
+        return text_equal(t->row.key, t->path) ? t->row.condition : KEY_AS_KNOWN;
+    return text_equal(t->row.key, t->row.new_key) && !S_ISDIR(t->inode.mode) ? t->row.condition : KEY_AS_KNOWN;
+}
+
 static int step_describe(struct take *k)
 {
     struct writeback_item *t = &k->item;
-    t->row.overwrites = !t->row.condition && (t->inode.writeback_flags & MARK_OVERWRITE ||
-                                              (t->attachment->writeback.last_wins && t->row.conflict));
+    t->row.overwrites = writeback_may_overwrite(t) && (t->inode.writeback_flags & MARK_OVERWRITE ||
+                                                       (t->attachment->writeback.last_wins && t->row.conflict));
     struct rec_writeback_task task = {
         .inode = t->inode.id,
         .ticket = t->row.ticket,
@@ -165,8 +182,8 @@ static int step_describe(struct take *k)
     task.expect = writeback_item_object_at(t, task.key);
     if (!task.expect.key.n && overwrites_partner(t))
         task.expect = writeback_item_object_at(&k->partner, task.key);
-    if (t->row.condition && text_equal(task.key, t->row.intent == INTENT_MOVE ? t->row.new_key : t->path))
-        task.condition = t->row.condition;
+    task.condition = (uint8_t)step_condition(t);
+    task.flags |= is_carried(t) ? WRITEBACK_CARRIED : 0;
     if (task.condition == KEY_ABSENT || task.condition == KEY_NOT_FOUND)
         task.expect = (struct rec_writeback_object){0};
     bool has_twin = t->inode.writeback_flags & MARK_TWIN && t->inode.writeback_flags & MARK_SAME;
