@@ -266,6 +266,13 @@ struct meta_described {
     uint64_t mtime_ns;
     uint32_t storage_class;
     const struct msg_object_list_answer *page; /* for MSG object_list; NULL: it has not been asked */
+    /* Unless the caller is root: the directories that the page tells about, each before those below it. */
+    const struct meta_page_directory {
+        struct text path;        /* below the listed one, with a final '/' */
+        uint32_t depth, name_at; /* 1 for a child of the listed one; where its name begins in path */
+        uint32_t mode, uid, gid; /* of its marker; mode 0: it has none */
+    } * directories;
+    uint32_t directory_count;
 };
 
 /* A listing that a request has relied on, and that is in the last fifth of its max_staleness. */

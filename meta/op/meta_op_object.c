@@ -8,10 +8,12 @@
 
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"
+#include "meta/writeback/task/writeback_first.h"
 #include "meta/writeback/writeback_item.h"
 #include "wire/object_record.h"
 
-#define FACTS_SIZE 128
+#define FACTS_SIZE     128
+#define PAGE_DEPTH_MAX 64
 
 static_assert(ATTR_UNLISTED == INODE_LISTING_UNKNOWN, "attr_fill() passes it on");
 
@@ -165,7 +167,60 @@ int op_object_tag(struct run *u)
     return describe(u, msg->inode, MAY_WRITE);
 }
 
-/* Only an import learns the permissions of directories, so this serves root alone. */
+/* --- pages of keys --- */
+
+struct page_level {
+    uint64_t inode; /* 0: it is not imported */
+    uint32_t uid, gid;
+};
+
+/* The directory as it is here, or else as an import would make it. */
+static int see_page_directory(struct run *u, const struct attachment_owner *o, const struct page_level *parent,
+                              const struct meta_page_directory *d, struct meta_inode *ret)
+{
+    const struct text name = {d->path.p + d->name_at, d->path.n - d->name_at - 1};
+    struct meta_dentry found;
+    if (check_name(name) < 0 || writeback_key_begins(name, TEXT("%~"))) /* it may be here under an escaped name */
+        return -EOPNOTSUPP;
+    int r = parent->inode ? see_name(u, parent->inode, name, &found) : -ENOENT;
+    if (r != -ENOENT)
+        return r < 0 ? r : see_inode(u, found.child, ret);
+    *ret = (struct meta_inode){.mode = S_IFDIR | attachment_owner_mode(o, d->mode, true),
+                               .uid = o->has_uid ? o->uid
+                                      : d->mode  ? d->uid
+                                                 : parent->uid,
+                               .gid = o->has_gid ? o->gid
+                                      : d->mode  ? d->gid
+                                                 : parent->gid};
+    return 0;
+}
+
+/* A caller gets a page only if it may read all its directories. It keeps going without a row, so that all are fetched at once. */
+static int may_see_page(struct run *u, const struct meta_inode *top)
+{
+    const struct meta_described *page = &u->q->described;
+    const struct attachment_owner *owner = &registry_find(&u->m->attachments, top->attachment)->owner;
+    struct page_level levels[PAGE_DEPTH_MAX] = {{top->id, top->uid, top->gid}};
+    int missing = 0;
+    if (may(&u->q->caller, top, MAY_READ | MAY_EXEC) < 0)
+        return -EOPNOTSUPP;
+    for (uint32_t n = 0, mark = see_mark(u); n < page->directory_count; n++) {
+        const struct meta_page_directory *d = &page->directories[n];
+        struct meta_inode i = {0};
+        int r = d->depth < PAGE_DEPTH_MAX ? see_page_directory(u, owner, &levels[d->depth - 1], d, &i) : -EOPNOTSUPP;
+        if (r == -CV_NOT_PREPARED)
+            missing = r;
+        else if (r < 0 || (!missing && (!S_ISDIR(i.mode) || may(&u->q->caller, &i, MAY_READ | MAY_EXEC) < 0)))
+            return -EOPNOTSUPP;
+        levels[d->depth] = (struct page_level){r < 0 ? 0 : i.id, i.uid, i.gid};
+        see_release(u, mark);
+    }
+    if (missing)
+        return missing;
+    int r = writeback_first_fills(u, top); /* a directory that moves may get its marker after its files */
+    return r > 0 ? -EOPNOTSUPP : r;
+}
+
 int op_object_list(struct run *u)
 {
     struct meta_inode dir;
@@ -173,10 +228,12 @@ int op_object_list(struct run *u)
     int r = max(msg->prefix.n, msg->after.n) < META_UFS_AT_MAX ? see_directory(u, msg->inode, &dir) : -ENAMETOOLONG;
     if (r < 0)
         return r;
-    if (!is_root(&u->q->caller) || !dir.nlink || !writeback_judges(u, dir.attachment) ||
-        !origin_is_bucket(u, dir.attachment) || writeback_keeps_parents(u, dir.attachment) ||
-        writeback_has_intent(&dir) || writeback_tally(u, dir.attachment).spreading)
+    if (!dir.nlink || !writeback_judges(u, dir.attachment) || !origin_is_bucket(u, dir.attachment) ||
+        writeback_keeps_parents(u, dir.attachment) || writeback_has_intent(&dir) ||
+        writeback_tally(u, dir.attachment).spreading)
         return -EOPNOTSUPP;
+    if (!is_root(&u->q->caller) && (r = may_see_page(u, &dir)) < 0)
+        return r;
     if (!u->q->described.page)
         return ask_bucket(u, &dir);
     u->q->answer.object_list = *u->q->described.page;

@@ -84,3 +84,31 @@ teardown() { end_cloud_test; }
         run ! is_restricted $bucket/new
     done
 }
+
+lists_without_heads() { # CLOUD
+    local bucket=data before
+    shown() { (cd m/data && find t -printf '%p %M %U:%G %l\n' -type f -printf '%p %T@\n' | sort && getfattr -d t/d/39 t/d/39/f); }
+    cloud "$1"
+    serve
+    c mount --rw "$uri" :/data "${params[@]}"
+    mkdir -p m/data/t/d/{10..39}
+    echo x | tee m/data/t/d/{10..39}/{f,g} >/dev/null
+    mkdir -m 2750 m/data/t/d/38/private
+    ln -s f m/data/t/d/39/link
+    chown 12:34 m/data/t/d/{38/private,39/f}
+    chmod 600 m/data/t/d/39/f
+    setfattr -n user.a -v b m/data/t/d/39{,/f}
+    shown >written
+    c umount --wait :/data
+    c mount --rw "$uri" :/data "${params[@]}" --param max_staleness=1h
+    before=$(wc -l <"$1.log")
+    answers 200 GET ''
+    [ "$(grep -o '/[fg]</Key>' body | wc -l)" = 60 ]
+    tail -n +$((before + 1)) "$1.log" >listing.log
+    run -1 grep -E '(/|%2F)[fg][ ?]' listing.log
+    shown | diff written -
+}
+
+@test "Azure's listings give the attributes of objects" { lists_without_heads az; }
+@test "the listings of a hierarchical namespace do" { lists_without_heads hns; }
+@test "Google's listings do" { lists_without_heads gs; }

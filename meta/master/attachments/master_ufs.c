@@ -426,9 +426,9 @@ static bool restores(const struct rec_attachment *row)
     return !writeback.no_attributes;
 }
 
-static enum master_ufs_guess guess_of(const struct rec_attachment *row)
+static enum master_ufs_guess guess_of(const struct rec_attachment *row, const struct ufs *ufs)
 {
-    bool off = false, heads = restores(row);
+    bool off = false, heads = restores(row) && !(ufs && ufs_abilities(ufs) & UFS_LISTS_METADATA);
     rec_for_each (attachment_param, p, &row->params) {
         off |= attachment_prefetch_is_off(p.name, p.value);
         heads |= text_equal(p.name, TEXT("times")) && text_equal(p.value, TEXT("metadata"));
@@ -439,11 +439,11 @@ static enum master_ufs_guess guess_of(const struct rec_attachment *row)
 static int open_attachment(struct master_ufs *u, struct attachment *m, const struct rec_attachment *row)
 {
     m->restores = restores(row);
-    m->guess = guess_of(row);
     m->writable = row->mode != ATTACHMENT_CACHE || row->flags & ATTACHMENT_WRITABLE;
     char message[sizeof(m->failing)] = "the attachment's parameters are damaged";
     struct ufs *ufs = NULL;
     int r = open_ufs(u, m, row, &ufs, message, sizeof(message));
+    m->guess = guess_of(row, ufs);
     pthread_mutex_lock(&u->lock);
     m->ufs = ufs;
     pthread_mutex_unlock(&u->lock);
@@ -459,7 +459,7 @@ static int open_attachment(struct master_ufs *u, struct attachment *m, const str
 static void renew(struct master_ufs *u, struct attachment *m, const struct rec_attachment *row)
 {
     struct ufs *old = m->ufs;
-    m->guess = guess_of(row);
+    m->guess = guess_of(row, old);
     m->writable = row->mode != ATTACHMENT_CACHE || row->flags & ATTACHMENT_WRITABLE;
     if (!old ||
         (row->params.bytes == m->params.n && (!m->params.n || memcmp(row->params.p, m->params.p, m->params.n) == 0)))

@@ -122,7 +122,9 @@ const struct flat_page *import_flat_page_of(const struct import_directory *d, ui
     const struct flat_page *p = import_flat_find(&d->import->flat, d->attachment, import_prefix_of(d),
                                                  max(oldest_ns, forgotten_ns), clock_ns());
     /* The attachment's parameters may have changed since. */
-    return p && p->described == (master_ufs_guess(d->import->ufs, d->attachment) == GUESS_LISTED) ? p : NULL;
+    if (!p || p->restores != master_ufs_restores(d->import->ufs, d->attachment))
+        return NULL;
+    return p->described == (master_ufs_guess(d->import->ufs, d->attachment) == GUESS_LISTED) ? p : NULL;
 }
 
 /* ---- batches -------------------------------------------------------------------------------------------------- */

@@ -47,7 +47,7 @@ static struct ufs_entry entry_at(const struct flat_page *p, size_t i)
     const struct flat_object *o = object_at(p, i);
     const struct text key = key_at(p, i);
     struct ufs_entry e = {.key = key,
-                          .type = p->described ? o->type : UFS_FILE,
+                          .type = p->described || o->type == UFS_SYMLINK ? o->type : UFS_FILE,
                           .identity = o->identity,
                           .mtime_ns = o->mtime_ns,
                           .mode = o->mode,
@@ -130,6 +130,18 @@ int flat_page_add(struct flat_page *p, const struct ufs_entry *e)
     return r < 0 ? r : buf_append(&p->objects, &o, sizeof(o));
 }
 
+/* first: the first object below the directory. If that is its marker, it has the attributes. */
+static struct ufs_entry directory_of(const struct flat_page *p, struct ufs_entry first, uint32_t key_n)
+{
+    if (!p->restores || first.key.n != key_n)
+        return (struct ufs_entry){.key = {first.key.p, key_n}, .type = UFS_DIRECTORY};
+    first.type = UFS_DIRECTORY;
+    first.identity.mtime_ns = 0;
+    if (first.identity.size)
+        first.identity = (struct ufs_identity){0};
+    return first;
+}
+
 int flat_page_list(const struct flat_page *p, struct text prefix, struct ufs_op *op,
                    int (*each)(struct ufs_op *, const struct ufs_entry *))
 {
@@ -139,7 +151,7 @@ int flat_page_list(const struct flat_page *p, struct text prefix, struct ufs_op 
         struct ufs_entry e = entry_at(p, i);
         const char *slash = memchr(e.key.p + prefix.n, '/', e.key.n - prefix.n);
         if (slash && !p->described)
-            e = (struct ufs_entry){.key = {e.key.p, (uint32_t)(slash + 1 - e.key.p)}, .type = UFS_DIRECTORY};
+            e = directory_of(p, e, (uint32_t)(slash + 1 - e.key.p));
         bool is_marker = e.key.n == prefix.n && !e.identity.size;
         if (!is_marker && !text_equal(e.key, given))
             r = each(op, &e);

@@ -28,6 +28,7 @@ struct flat_page {
     uint32_t tree_n;  /* that share so many bytes with it */
     bool last;        /* all of them; otherwise up to its last key */
     bool described;   /* it has only the entries of its first directory, with their metadata */
+    bool restores;    /* it was listed with attributes */
     struct buf objects, keys;
 };
 

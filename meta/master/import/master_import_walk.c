@@ -95,7 +95,9 @@ static int span_ask(struct span *s)
         return r;
     s->pages_left--;
     s->op = (struct ufs_op){.deadline_ns = s->page->asked_ns + SPAN_NS, .one_page = true};
-    s->op.attributes = s->page->described && master_ufs_restores(s->import->ufs, s->page->attachment);
+    if (!s->key.n)
+        s->page->restores = master_ufs_restores(s->import->ufs, s->page->attachment);
+    s->op.attributes = s->page->restores;
     if (s->page->described)
         ufs_list(u, &s->op, import_text(&s->last), TEXT(""), DESCRIBED_KEYS_MAX, false, span_each, span_answered);
     else

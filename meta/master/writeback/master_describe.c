@@ -2,6 +2,9 @@
 /*
  *      set the tags --> HEAD --> get the tags
  *      (object_tag)              (if it has some)
+ *
+ *      LIST --> HEAD the markers of the page's directories
+ *               (unless the caller is root)
  */
 #include "meta/master/writeback/master_describe.h"
 
@@ -10,8 +13,16 @@
 #include "wire/object_record.h"
 #include "wire/writeback_flags.h"
 
-#define ASK_NS    (3 * NS_PER_S) /* a GET of cached bytes waits for this */
-#define PAGE_KEYS 1000u
+#define ASK_NS          (3 * NS_PER_S) /* a GET of cached bytes waits for this */
+#define PAGE_KEYS       1000u
+#define DIRECTORIES_MAX (8 * PAGE_KEYS)
+#define HEADS_MAX       32u /* at a time */
+
+struct marker_head {
+    struct ufs_op op;
+    struct master_describe *of;
+    struct meta_page_directory *directory;
+};
 
 struct master_describe {
     struct master_ufs *ufs;
@@ -23,6 +34,11 @@ struct master_describe {
     struct ufs_identity identity;
     struct buf lines, record;           /* lines: what goes to the store, or comes from it */
     struct msg_object_list_answer page; /* its objects lie in record */
+    struct buf directories;             /* struct meta_page_directory */
+    struct buf marked;                  /* uint32_t: the indexes of those that wait for a HEAD */
+    struct marker_head *heads;
+    uint32_t heads_running;
+    int heads_result;
 };
 
 static struct text text_in(const struct buf *b)
@@ -89,6 +105,94 @@ static void look(struct ufs_op *op)
         ufs_stat(u, op, d->request->unlisted.key, seen);
 }
 
+/* ---- the permissions of a page's directories ---- */
+
+static int key_below(struct text directory, struct text rest, struct buf *out)
+{
+    return min(buf_printf(out, TEXT_FMT "%s" TEXT_FMT, TEXT_ARG(directory), directory.n ? "/" : "", TEXT_ARG(rest)), 0);
+}
+
+/* Adds those above `key` that are not above the key before it. A page has their markers, unless it begins among their keys. */
+static int add_directories(struct master_describe *d, struct text before, struct text key, bool is_start)
+{
+    uint32_t *count = &d->request->described.directory_count;
+    struct meta_page_directory one = {.path.p = key.p};
+    bool is_new = false;
+    int r = 0;
+    for (uint32_t at = 0; r == 0 && at < key.n; at++) {
+        is_new |= at >= before.n || before.p[at] != key.p[at];
+        if (key.p[at] != '/')
+            continue;
+        one.name_at = one.path.n;
+        one.path.n = at + 1;
+        one.depth++;
+        if (!is_new)
+            continue;
+        if (is_start || one.path.n == key.n)
+            r = buf_append(&d->marked, count, sizeof(*count));
+        r = r ?: ++*count > DIRECTORIES_MAX ? -EOPNOTSUPP : buf_append(&d->directories, &one, sizeof(one));
+    }
+    return r;
+}
+
+static void marker_seen(struct ufs_op *op);
+
+static void ask_next_marker(struct marker_head *h)
+{
+    struct master_describe *d = h->of;
+    const struct meta_unlisted *top = &d->request->unlisted;
+    struct buf key cleanup(buf_fini) = {0};
+    struct ufs *u = NULL;
+    uint32_t index;
+    if (!d->marked.n || d->heads_result < 0)
+        return;
+    d->marked.n -= sizeof(index);
+    memcpy(&index, d->marked.p + d->marked.n, sizeof(index));
+    h->directory = (struct meta_page_directory *)d->directories.p + index;
+    d->heads_result = key_below(top->key, h->directory->path, &key) ?: master_ufs_of(d->ufs, top->attachment, &u);
+    if (d->heads_result < 0)
+        return;
+    h->op = (struct ufs_op){.deadline_ns = clock_ns() + ASK_NS, .seek = UFS_SEEK_OBJECT};
+    d->heads_running++;
+    ufs_stat(u, &h->op, text_in(&key), marker_seen);
+}
+
+static void marker_seen(struct ufs_op *op)
+{
+    struct marker_head *h = container_of(op, struct marker_head, op);
+    struct master_describe *d = h->of;
+    if (op->result == 0) {
+        h->directory->mode = op->entry.metadata.mode;
+        h->directory->uid = op->entry.metadata.uid;
+        h->directory->gid = op->entry.metadata.gid;
+    } else if (op->result != -ENOENT) {
+        d->heads_result = op->result;
+    }
+    ask_next_marker(h);
+    if (--d->heads_running == 0)
+        finish(d, d->heads_result);
+}
+
+static void ask_markers(struct master_describe *d)
+{
+    const struct msg_object_list *msg = &d->request->message.object_list;
+    struct text before = text_compare(msg->after, msg->prefix) > 0 ? msg->after : msg->prefix;
+    int r = add_directories(d, TEXT(""), before, true);
+    rec_for_each (listed_object, o, &d->page.objects) {
+        r = r ?: add_directories(d, before, o.key, false);
+        before = o.key;
+    }
+    d->request->described.directories = (const struct meta_page_directory *)d->directories.p;
+    if (r < 0 || !(d->heads = calloc(HEADS_MAX, sizeof(*d->heads))))
+        return finish(d, r ?: -ENOMEM);
+    for (uint32_t n = 0; n < HEADS_MAX; n++) {
+        d->heads[n].of = d;
+        ask_next_marker(&d->heads[n]);
+    }
+    if (!d->heads_running)
+        finish(d, d->heads_result);
+}
+
 /* ---- a page of keys ---- */
 
 static int take_object(struct ufs_op *op, const struct ufs_entry *e)
@@ -112,12 +216,8 @@ static void listed(struct ufs_op *op)
     struct master_describe *d = container_of(op, struct master_describe, op);
     d->page = (struct msg_object_list_answer){wire_list_of(&d->record, d->page.objects.count), op->more};
     d->request->described.page = &d->page;
-    finish(d, op->result ?: op->unordered ? -EOPNOTSUPP : 0);
-}
-
-static int key_below(struct text directory, struct text rest, struct buf *out)
-{
-    return min(buf_printf(out, TEXT_FMT "%s" TEXT_FMT, TEXT_ARG(directory), directory.n ? "/" : "", TEXT_ARG(rest)), 0);
+    int r = op->result ?: op->unordered ? -EOPNOTSUPP : 0;
+    r < 0 || d->request->caller.uid == 0 ? finish(d, r) : ask_markers(d);
 }
 
 /* An import that needs no HEADs lists flat by itself, and keeps the names. */
@@ -129,7 +229,7 @@ static void list(struct master_describe *d)
     struct ufs *u = next_step(d, r ?: key_below(q->unlisted.key, q->message.object_list.after, &after));
     if (!u)
         return;
-    if (!master_ufs_restores(d->ufs, q->unlisted.attachment))
+    if (!master_ufs_restores(d->ufs, q->unlisted.attachment) || ufs_abilities(u) & UFS_LISTS_METADATA)
         return finish(d, -EOPNOTSUPP);
     d->op.one_page = true;
     ufs_list(u, &d->op, text_in(&prefix), text_in(&after), PAGE_KEYS, true, take_object, listed);
@@ -171,6 +271,9 @@ struct master_describe *master_describe_free(struct master_describe *d)
     if (d) {
         buf_fini(&d->lines);
         buf_fini(&d->record);
+        buf_fini(&d->directories);
+        buf_fini(&d->marked);
+        free(d->heads);
     }
     free(d);
     return NULL;

@@ -227,4 +227,5 @@ const struct bucket_dialect azure_dialect = {
     .has_conditions = true,
     .describes_at_end = true,
     .lists_start_key = true,
+    .lists_metadata = true,
 };

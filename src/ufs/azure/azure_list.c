@@ -24,6 +24,7 @@ struct reader {
     struct bucket_page *page;
     struct ufs_entry entry;
     struct buf name, greatest; /* of this entry, and of all */
+    struct bucket_headers metadata;
     bool recursive, folder, hierarchical, any_folder;
 };
 
@@ -46,6 +47,8 @@ static void take_property(struct reader *rd, const char *name, const struct xml_
         rd->folder |= strcmp(e->value, "directory") == 0;
     } else if (strcasecmp(name, "Metadata/" AZURE_FOLDER) == 0) {
         rd->folder |= strcasecmp(e->value, "true") == 0;
+    } else if (ufs_begins(name, "Metadata/")) {
+        bucket_meta_note_entry(&rd->metadata, text_of(name + strlen("Metadata/")), text_of(e->value));
     }
 }
 
@@ -66,6 +69,9 @@ static int take_entry(struct reader *rd, bool prefix)
     if (prefix || (folder && !rd->recursive))
         rd->entry = (struct ufs_entry){.type = UFS_DIRECTORY};
     int r = bucket_page_add(rd->page, ufs_string(&rd->name), &rd->entry);
+    if (r == 0 && rd->entry.type == UFS_FILE)
+        bucket_page_describe(rd->page, &rd->metadata);
+    bucket_headers_clear(&rd->metadata);
     rd->entry = (struct ufs_entry){0};
     rd->name.n = 0;
     rd->folder = false;
@@ -91,7 +97,7 @@ static void drop_folders(struct bucket_page *p, struct text beyond)
     for (size_t i = 0; i < p->count; i++) {
         const struct text key = p->entries[i].entry.key;
         if ((n && text_equal(key, p->entries[n - 1].entry.key)) || (beyond.n && text_compare(key, beyond) > 0))
-            free(p->entries[i].key);
+            bucket_page_entry_fini(&p->entries[i]);
         else
             p->entries[n++] = p->entries[i];
     }
@@ -108,6 +114,7 @@ int azure_read_page(struct bucket_job *j, struct text document, struct bucket_pa
     p->more = p->token.n;
     bucket_page_sort(p);
     drop_folders(p, in_order && p->more ? ufs_text(&rd.greatest) : TEXT(""));
+    buf_fini(&rd.metadata.lines);
     buf_fini(&rd.name);
     buf_fini(&rd.greatest);
     const bool partial = p->more || j->from;

@@ -141,6 +141,8 @@ int bucket_open(struct ufs *u, const struct bucket_dialect *dialect, struct text
         return r;
     if (u->enforced & UFS_ENFORCES_PUT && (dialect->has_conditions || b->place.aws))
         u->abilities |= UFS_GUARDS_COPY;
+    if (dialect->lists_metadata)
+        u->abilities |= UFS_LISTS_METADATA;
     if (dialect->tags_query)
         u->abilities |= UFS_CAN_TAG;
     u->impl = take(b);

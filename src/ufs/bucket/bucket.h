@@ -95,6 +95,7 @@ struct bucket_dialect {
     bool describes_at_end;                 /* an upload in parts gets its description when it is completed */
     bool has_first_version;                /* of listings */
     bool lists_start_key;                  /* a listing begins with the key that it was given, not after it */
+    bool lists_metadata;                   /* read_page() calls bucket_page_describe() */
     bool has_generations;                  /* j->generation identifies an object, not the ETag */
 };
 

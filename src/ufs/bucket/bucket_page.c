@@ -2,17 +2,23 @@
 #include "ufs/bucket/bucket_page.h"
 
 #include <stdio.h>
+#include <sys/stat.h>
 
 #include "base/error.h"
+#include "ufs/bucket/bucket_meta.h"
 
 #define ENTRIES_MAX 16384 /* services give 1000 */
 
+void bucket_page_entry_fini(struct bucket_page_entry *e)
+{
+    free(e->key);
+    buf_fini(&e->extra);
+}
+
 void bucket_page_fini(struct bucket_page *p)
 {
-    for (size_t i = 0; i < p->count; i++) {
-        free(p->entries[i].key);
-        buf_fini(&p->entries[i].extra);
-    }
+    for (size_t i = 0; i < p->count; i++)
+        bucket_page_entry_fini(&p->entries[i]);
     free(p->entries);
     buf_fini(&p->token);
     buf_fini(&p->marker);
@@ -36,6 +42,19 @@ int bucket_page_add(struct bucket_page *p, const char *key, const struct ufs_ent
         return -ENOMEM;
     p->entries[p->count++] = (struct bucket_page_entry){.key = copy, .key_n = strlen(key), .entry = *entry};
     return 0;
+}
+
+/* A symlink still needs requests for its target. */
+void bucket_page_describe(struct bucket_page *p, const struct bucket_headers *seen)
+{
+    struct bucket_page_entry *e = &p->entries[p->count - 1];
+    struct ufs_entry found;
+    bucket_meta_read(seen, &found);
+    e->described = !seen->incomplete && !S_ISLNK(found.metadata.mode);
+    if (!e->described)
+        return;
+    e->entry.metadata = found.metadata;
+    bucket_meta_read_xattrs(seen, &e->extra);
 }
 
 static int by_key(const void *a, const void *b)

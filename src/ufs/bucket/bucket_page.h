@@ -2,6 +2,7 @@
 /* One page of a listing. Services give objects and common prefixes one kind after the other, so a page is collected and sorted. */
 #pragma once
 
+#include "ufs/bucket/bucket_headers.h"
 #include "ufs/ufs.h"
 
 struct bucket_page_entry {
@@ -9,6 +10,7 @@ struct bucket_page_entry {
     size_t key_n;
     struct buf extra;       /* target or xattrs */
     struct ufs_entry entry; /* borrows from above, once the page is sorted */
+    bool described;         /* the listing gave entry.metadata and the xattrs */
 };
 
 /* All zero is an empty one. */
@@ -23,10 +25,13 @@ struct bucket_page {
     int error;          /* the metadata of an entry could not be read */
 };
 
+void bucket_page_entry_fini(struct bucket_page_entry *e);
 void bucket_page_fini(struct bucket_page *p);
 
 /* Copies key. Errors: -CV_BAD_MESSAGE more entries than any service gives; -ENOMEM. */
 int bucket_page_add(struct bucket_page *p, const char *key, const struct ufs_entry *entry);
+/* Give the last entry the metadata that the listing has for it. */
+void bucket_page_describe(struct bucket_page *p, const struct bucket_headers *seen);
 void bucket_page_sort(struct bucket_page *p);
 
 /* Without its quotes. */

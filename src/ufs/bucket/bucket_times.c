@@ -96,10 +96,15 @@ static struct bucket_page_entry *entry_of(struct ufs_op *op)
 
 static void show(struct bucket_times_run *run, size_t entry, struct ufs_metadata metadata)
 {
-    struct ufs_entry *e = &run->job->page.entries[entry].entry;
-    e->mtime_ns = metadata.mtime_ns;
-    if (run->job->op->attributes)
-        ufs_entry_restore(e, &metadata);
+    struct bucket_page_entry *e = &run->job->page.entries[entry];
+    e->entry.mtime_ns = metadata.mtime_ns;
+    if (!run->job->op->attributes)
+        return;
+    ufs_entry_restore(&e->entry, &metadata);
+    if (e->key_n && e->key[e->key_n - 1] == '/' && !e->entry.identity.size) /* a marker keeps its set-ID bits */
+        e->entry.mode = metadata.mode;
+    if (e->described)
+        e->entry.xattrs = (struct text){(const char *)e->extra.p, (uint32_t)e->extra.n};
 }
 
 /* A time may be missing. Missing permissions would open a private file to everybody, so the listing fails. */
@@ -175,7 +180,9 @@ static bool ask_some(struct bucket_times_run *run)
     for (; run->next < run->count && run->running < HEADS_MAX && !u->closing; run->next++) {
         const struct bucket_page_entry *e = &run->entries[run->next];
         const struct bucket_time *t = find(&bucket_of(run->job)->times, hash_of(e));
-        if (t)
+        if (e->described)
+            show(run, run->next, e->entry.metadata);
+        else if (t)
             show(run, run->next, t->metadata);
         else if ((e->entry.type == UFS_FILE || run->job->op->attributes) && e->key_n > strlen(u->prefix))
             ask(run, u, run->next);
@@ -196,9 +203,14 @@ static void go_on(struct bucket_times_run *run)
     done(j);
 }
 
+bool bucket_times_are_wanted(const struct bucket_job *j)
+{
+    return bucket_of(j)->times.wanted || j->op->attributes;
+}
+
 bool bucket_times_ask(struct bucket_job *j, void (*done)(struct bucket_job *j))
 {
-    if (!(bucket_of(j)->times.wanted || j->op->attributes) || j->timed)
+    if (!bucket_times_are_wanted(j) || j->timed)
         return false;
     struct bucket_times_run *run = calloc(1, sizeof(*run));
     if (!run) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Times of objects as rclone and s3fs keep them (x-amz-meta-mtime). Listings do not have them, so each object is asked for once by HEAD,
+ * Times of objects as rclone and s3fs keep them (x-amz-meta-mtime). S3's listings lack them, so each object is asked for once by HEAD,
  * some at a time, before its page is given on. An object that did not change since is not asked for again.
  * With op->attributes the answers also give modes, owners and xattrs, and a symlink costs a GET for its target. Owner: the loop of the ufs.
  */
@@ -20,6 +20,7 @@ struct bucket_times {
 
 void bucket_times_fini(struct bucket_times *t);
 
+bool bucket_times_are_wanted(const struct bucket_job *j);
 /* Are times missing for the page of j? Then they are asked for, and done() is called later. */
 bool bucket_times_ask(struct bucket_job *j, void (*done)(struct bucket_job *j));
 /* Ask for no more: j is called soon. */

@@ -9,13 +9,15 @@
 
 /* ---- requests ---- */
 
+#define LISTED "kind,nextPageToken,prefixes,items(name,size,generation,updated,storageClass"
+
 static void list_query(const struct bucket_job *j, struct buf *query)
 {
     ufs_print_field(query, "prefix", j->key);
     ufs_print_field(query, "delimiter", j->recursive ? NULL : "/");
     ufs_print_field(query, "startOffset", j->from);
     ufs_print_field(query, "pageToken", j->token);
-    ufs_print_field(query, "fields", "kind,nextPageToken,prefixes,items(name,size,generation,updated,storageClass)");
+    ufs_print_field(query, "fields", bucket_times_are_wanted(j) ? LISTED ",metadata)" : LISTED ")");
     ufs_print(query, "&maxResults=%u&prettyPrint=false", bucket_page_keys(j));
 }
 
@@ -198,5 +200,6 @@ const struct bucket_dialect google_dialect = {
     .has_conditions = true,
     .describes_at_end = true,
     .lists_start_key = true,
+    .lists_metadata = true,
     .has_generations = true,
 };

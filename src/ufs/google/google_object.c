@@ -112,6 +112,11 @@ int google_read_page(struct bucket_job *j, struct text document, struct bucket_p
         const struct ufs_entry e = google_entry(json_array_get(items, i));
         const char *name = keys_member(json_array_get(items, i), "name");
         r = *name && *e.identity.etag ? bucket_page_add(p, name, &e) : -CV_BAD_MESSAGE;
+        struct bucket_headers seen = {0};
+        describe_metadata(json_object_get(json_array_get(items, i), "metadata"), &seen);
+        if (r == 0)
+            bucket_page_describe(p, &seen);
+        buf_fini(&seen.lines);
     }
     for (size_t i = 0; r == 0 && i < json_array_size(prefixes); i++) {
         const char *name = json_string_value(json_array_get(prefixes, i));

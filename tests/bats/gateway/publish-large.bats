@@ -129,6 +129,22 @@ each_file_is_somewhere() {
     attached flat
 }
 
+@test "with --rw, a flat listing shows storage classes" {
+    s3_begin
+    start s3 "$CV_ROOT/tests/s3/picky" --listen "$s3_port"
+    until_ok 20 grep -q ready s3.log
+    s3_proxy --count 0 --status 503
+    attach --rw --param prefetch=no --param max_staleness=1h
+    attached flat_classes
+}
+
+@test "with --rw, a user's flat listing looks only at markers, and shows no private directory" {
+    s3_xattrs=1 s3_start data
+    s3_proxy --count 0 --status 503
+    attach --rw --param prefetch=no --param max_staleness=1h
+    attached flat_as_user "$(c auth add user --as 4321:4321)"
+}
+
 keeps_markers() { # OPTION...
     s3_xattrs=1 s3_start data
     for key in a/ b/ {a,b,c,d}/f; do s3_put data "$key" /dev/null; done
