@@ -1,6 +1,6 @@
 ##@ Checking
 # CONTRIBUTING.md says what to run after which kind of change.
-long_parts := bats-long accept power lab lab-packages lab-services lab-ansible lab-second-day kubernetes kubernetes-nodes hdfs clouds clouds-model gateway python-long sdk-versions java rust fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads
+long_parts := bats-long accept power lab lab-packages lab-services lab-ansible lab-second-day kubernetes kubernetes-nodes hdfs clouds clouds-model gateway tables python-long sdk-versions java rust fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads
 .PHONY: check check-build check-long long-status servers
 check: deps servers ## what a change must pass: layers, unit tests, simulator, most bats files (about 14 minutes on two cores, after the build)
 	@tests/run-steps check check-build layers circles unit sim-check bats-quick
@@ -113,10 +113,17 @@ clouds-model: all tools servers ## the model check on those stores
 	@tests/clouds/install > /dev/null
 	@$(run_alone) tests/clouds/model.bats
 
-.PHONY: gateway
-gateway: all tools $(if $(filter suite,$(T)),,java-jar python-wheel) ## cv-gateway with the suites and clients of others; as root (T=suite: one file)
+.PHONY: gateway tables
+gateway: all tools $(if $(filter clients,$(or $(T),clients)),java-jar) ## cv-gateway with the suites and clients of others; as root (T=suite: one file)
 	packaging/deps.sh gateway
-	@$(run_alone) $(or $(T:%=tests/gateway/%.bats),tests/gateway/*.bats)
+	@$(run_alone) $(patsubst %,tests/gateway/%.bats,$(or $(T),clients shared suite))
+tables: all tools java-jar python-wheel lance-commits ## Delta, Iceberg and Lance with a second committer and kills; as root
+	@$(run_alone) tests/gateway/tables.bats
+
+.PHONY: lance-commits
+lance-commits: rust-deps $$(rust_needs)
+	packaging/deps.sh tables
+	$(Q)$(cargo_env) cargo build -q --manifest-path tests/gateway/lance-commits/Cargo.toml
 
 # The same daemons without fsync must fail there, or the tests show nothing. Only the sources that name the macro are compiled again.
 all_src    := $(foreach m,$(modules),$($(m)_src))

@@ -156,7 +156,7 @@ hadoop() {
     s3_xattrs=1 s3_start data plain
     prepare
     c fs rm -r :/data
-    s3_proxy --count 0 --status 503
+    s3_proxy --count 0 --headers
     attach --rw --param max_staleness=1h # or a slow machine would add listings
     PROXY=$s3_proxy_endpoint CURVINE_LOCAL=$CLUSTER SPARK_LOCAL_IP=127.0.0.1 spark-submit --master 'local[2]' --conf spark.ui.enabled=false \
         --driver-class-path "$CLIENTS/jars/*:$CV_ROOT/sdk/java/target/*" --driver-java-options "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC" \

@@ -4,33 +4,11 @@
 load ../bats/lib
 load ../bats/s3
 load ../bats/gateway
-
-setup_file() {
-    s3_install
-    tools=$("$BATS_TEST_DIRNAME/install-tables")
-    export tools PATH=$tools/python/bin:$tools/minio/bin:$PATH AWS_EC2_METADATA_DISABLED=true
-}
-
-minio_start() { # BUCKET...
-    local bucket
-    s3_begin
-    MINIO_ROOT_USER=$s3_access MINIO_ROOT_PASSWORD=$s3_secret MINIO_SITE_REGION=$s3_region MINIO_BROWSER=off MINIO_UPDATE=off \
-        start s3 minio server --quiet --certs-dir certs --address "127.0.0.1:$s3_port" minio
-    for bucket; do
-        until_ok 60 "$CV_ROOT/tests/s3/s3-client" bucket "$bucket"
-    done
-}
+load tables
 
 differential() {
     attach --rw
     "$BATS_TEST_DIRNAME/differential" "${SEED:-1}" "${STEPS:-1000}" "$@" >steps.log 3>&-
-}
-
-commits() { # TABLE WAY
-    minio_start data
-    attach --rw --param fence=3s
-    [ "$2" != mount ] || mount_data
-    CURVINE_LOCAL=$CLUSTER PYTHONDONTWRITEBYTECODE='' PYTHONPYCACHEPREFIX=$tools/pycache python "$BATS_TEST_DIRNAME/tables.py" "$@" 3>&-
 }
 
 programs_link() { # OPTION...
@@ -114,10 +92,76 @@ loses_race() {
     loses_race
 }
 
+# The other writer comes between the worker's last look and the request that makes new/b.
+directory_loses_race() { # WAY OUTCOME OPTION...
+    echo winner >winner
+    echo ours >ours
+    for key in a b; do s3_put data temporary/$key ours; done
+    s3_proxy --method PUT --path new/b --then "$CV_ROOT/tests/s3/s3-client put data new/b winner"
+    attach --rw "${@:3}"
+    mount_data
+    attached commit_by "$1" new "$2"
+    until_ok 60 nothing_is_pending
+    s3_get data new/b | cmp - winner
+    run ! s3_get data new/a
+    seq 1000000 | tee large >m/temporary/large
+    attached commit_by "$1" next ok
+    for key in a b large; do s3_get data next/$key; done | cmp - <(cat ours ours large)
+}
+
+@test "the exclusive rename of a directory loses a race on MinIO, also with last-wins" {
+    minio_start data
+    directory_loses_race rename EEXIST --conflict last-wins
+}
+
+@test "the plain rename of a directory loses a race on versitygw" {
+    s3_xattrs=1 s3_start data
+    directory_loses_race replace EIO
+}
+
+@test "a directory without RENAME_NOREPLACE keeps the file of a rival" {
+    gcc -shared -fPIC -o odd.so "$CV_ROOT/tests/tools/odd_renames.c"
+    LD_PRELOAD=$PWD/odd.so up
+    export S3_ACCESS=a S3_SECRET=b S3_ENDPOINT='' S3_REGION=''
+    mkdir store
+    c mount --rw "file://$PWD/store" :/data
+    mount_data
+    for way in link rename; do
+        for name in free resent; do
+            echo ours >m/temporary
+            attached commit_by $way raced-$name-$way EEXIST
+            attached commit_by $way $name-$way ok
+            [ "$(cat store/{raced-,}$name-$way)" = $'winner\nours' ]
+        done
+    done
+    [ ! -e store/temporary ]
+    run ! dd of=m/raced conv=excl <<<ours
+    [ "$(cat store/raced)" = winner ]
+}
+
+@test "a store without conditions is attached only with consent, and takes no commit in a directory or from a job" {
+    s3_start_any data
+    s3_proxy --count 9999 --ignore-conditions
+    run ! attach --rw
+    [[ $output == *O_EXCL*"--param conditions=none"* ]]
+    # shellcheck disable=SC1091
+    . ./exports
+    attach --rw --param conditions=none
+    mount_data
+    mkdir -p m/temporary m/_temporary/task m/_delta_log
+    echo ours | tee m/temporary/f m/_temporary/task/f m/_delta_log/old >m/_temporary/0.json
+    attached commit_by rename commit ENOTSUP
+    mv m/temporary m/moved
+    c fs mv -n :/data/_temporary/task :/data/day=1
+    for key in moved/f day=1/f; do [ "$(s3_get data $key)" = ours ]; done
+    run ! c fs mv -n :/data/_temporary/0.json :/data/_delta_log/0.json
+    [[ $output == *"does not enforce this condition"* ]]
+}
+
 @test "a store without conditions refuses what may be a commit, and takes mv and the output of jobs" {
     s3_start_any data alone
     s3_proxy --count 9999 --ignore-conditions
-    attach --rw
+    attach --rw --param conditions=none
     mount_data
     echo ours >m/temporary
     attached commit_by link commit ENOTSUP
@@ -168,41 +212,6 @@ judges_only_puts() { # ignore|refuse
     attached commit 200
     [ "$(sed -n '/^PUT .data.commit/,$p' proxy.log | grep -c 'PUT if-none-match')" = 2 ]
     attached delete_if_same commit 204
-}
-
-@test "Delta loses no commit through the gateway" {
-    commits delta gateway
-}
-
-@test "Delta loses no commit through the mount" {
-    commits delta mount
-}
-
-@test "Lance loses no commit through the gateway" {
-    commits lance gateway
-}
-
-@test "Lance loses no commit through the mount" {
-    commits lance mount
-}
-
-@test "Iceberg loses no commit through the gateway" {
-    commits iceberg gateway
-}
-
-@test "Iceberg loses no commit through the mount" {
-    commits iceberg mount
-}
-
-@test "Iceberg loses no commit through fsspec" {
-    python -m zipfile -e "$CV_ROOT"/build/python/dist/*.whl site
-    PYTHONPATH=$PWD/site commits iceberg fsspec
-}
-
-@test "Delta loses no commit through the jar" {
-    export CLASSPATH=".:$tools/delta/*:$CV_ROOT/sdk/java/target/*"
-    javac -proc:none -d . "$BATS_TEST_DIRNAME/DeltaTable.java"
-    commits delta jar
 }
 
 @test "git, cp -l, uv and tables link with --rw" {

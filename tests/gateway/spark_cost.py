@@ -17,7 +17,10 @@ with open("proxy.log") as log:
         for way, url in ("direct", "s3a://plain/t"), ("gateway", "s3a://data/gateway"), ("jar", "cv:///data/jar"):
             log.read()
             rows.write.mode("overwrite").option("partitionOverwriteMode", mode).partitionBy("day").csv(url)
-            requests = re.findall(r"[A-Z]+ /\S*", log.read())
+            requests = re.findall(r"[A-Z]+ /\S*", text := log.read())
+            if way == "direct":  # so the output of jobs needs no condition from us either
+                copies = [headers for headers in re.findall(r"(?:  PUT .*\n)+", text) if "x-amz-copy-source:" in headers]
+                assert copies and not any("if-none-match:" in headers for headers in copies), "S3A renames exclusively"
             counts[way] = len(requests)
             print(job, way, *requests, sep="\n  ", flush=True)
         print("requests:", job, counts, flush=True)

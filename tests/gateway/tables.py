@@ -1,6 +1,6 @@
 """Two committers append to one table: one through Curvine, one directly. The first is killed now and then, and so are daemons.
 
-    tables.py delta|lance|iceberg gateway|mount; tables.py delta jar; tables.py iceberg fsspec
+    tables.py delta|lance|iceberg gateway|mount; tables.py delta jar; tables.py iceberg fsspec; tables.py lance rust
 
 Each acknowledged commit must be in the table once, read either way. $COMMITS (100) and $SEED (1) choose the run.
 """
@@ -38,15 +38,33 @@ class Delta(Table):
         return deltalake.DeltaTable(self.url, storage_options=self.options).to_pyarrow_table()
 
 
-class DeltaInJava:
+class Program:
     def __init__(self):
-        self.java = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", "java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "DeltaTable"],
-                                     stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self.child = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *self.command], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
     def run(self, *words):
-        print(*words, file=self.java.stdin, flush=True)
-        answer = self.java.stdout.readline()
+        print(*words, file=self.child.stdin, flush=True)
+        answer = self.child.stdout.readline()
         assert answer == "ok\n", answer
+
+
+class LanceInRust(Program):
+    command = ["lance-commits"]
+
+    def append(self, rows):
+        import lance
+        name = f"{rows['id'][0]}.lance"
+        lance.write_dataset(rows, name)
+        self.run("add", name)
+
+    def read(self):
+        import lance
+        self.run("fetch", "fetched")
+        return lance.dataset("fetched/table").to_table()
+
+
+class DeltaInJava(Program):
+    command = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "DeltaTable"]
 
     def append(self, rows):
         name = f"{rows['id'][0]}.parquet"
@@ -90,7 +108,8 @@ class Iceberg(Table):
 
 
 def table_by(way):
-    return DeltaInJava() if way == "jar" else {"delta": Delta, "lance": Lance, "iceberg": Iceberg}[KIND](way)
+    program = {"jar": DeltaInJava, "rust": LanceInRust}.get(way)
+    return program() if program else {"delta": Delta, "lance": Lance, "iceberg": Iceberg}[KIND](way)
 
 
 def acknowledged(way):
