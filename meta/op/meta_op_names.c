@@ -101,6 +101,8 @@ int op_walk(struct run *u)
         r = subtree_check_step(u, i.id, name);
         if (r == 0)
             r = see_old_name(u, &i, name, &next);
+        if (r == -ENOENT && msg->head.flags & OP_ASK_STORE && !(i.flags & INODE_STAGED))
+            r = see_afresh(u, &i, name) ?: r;
         if (r == 0) {
             a->parent = i.id;
             i = next;

@@ -2,6 +2,7 @@
 #include "client/api/client_steps.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -196,8 +197,26 @@ static void on_made(struct path_call *p, int result)
     walk_on(p);
 }
 
+/* A catalog or a manifest may name a file that another program has only just written to the bucket. */
+static bool asks_store(const struct path_call *p)
+{
+    return p->request->op == CURVINE_GET || (p->request->op == CURVINE_OPEN && !(p->request->flags & O_CREAT));
+}
+
+static void on_asked(struct path_call *p, int result)
+{
+    p->head_flags &= ~OP_ASK_STORE;
+    result < 0 ? p->found(p, result) : on_looked(p, 0);
+}
+
 static void on_missing(struct path_call *p)
 {
+    if (asks_store(p) && p->attr.inode &&
+        (p->attr.flags & (CURVINE_BUCKET_FIRST | ATTR_STAGED)) == CURVINE_BUCKET_FIRST) {
+        const struct curvine_request look = on_name(p, CURVINE_LOOKUP);
+        p->head_flags |= OP_ASK_STORE;
+        return path_step(p, &look, on_asked);
+    }
     if (!(p->walk.flags & CURVINE_PARENTS) || !p->attr.inode || !client_walk_is_given(&p->walk, unwalked(p)))
         return p->found(p, -ENOENT);
     struct curvine_request make = on_name(p, CURVINE_MKDIR);
@@ -225,6 +244,7 @@ static void on_target(struct path_call *p, int result)
 
 static void on_walked(struct path_call *p, int result)
 {
+    p->head_flags &= asks_store(p) ? ~OP_ASK_STORE : ~0u;
     if (result == -ENOENT && p->walk.flags & CURVINE_PARENTS) { /* find out which name is missing */
         p->by_names = true;
         return walk_on(p);
@@ -238,6 +258,7 @@ static void walk_on(struct path_call *p)
 {
     if (!p->by_names) {
         const struct curvine_text path = {(const char *)p->walk.done.p, (uint32_t)p->walk.done.n};
+        p->head_flags |= asks_store(p) ? OP_ASK_STORE : 0;
         return path_step(p, &(struct curvine_request){.op = CURVINE_WALK, .inode = CURVINE_ROOT, .name = path},
                          on_walked);
     }
