@@ -59,7 +59,8 @@ static void probe_end(struct probe *p, int result)
                  "change in that moment, which is lost unless the bucket has versioning%s",
                  ufs_abilities(op->ufs) & (UFS_GUARDS_ABSENT | UFS_MAY_LOOK)
                      ? ""
-                     : ". With --rw, exclusive renames are refused: if no other program commits here, give --param "
+                     : ". That includes O_EXCL. With --rw, exclusive renames are refused: if no other program commits "
+                       "here, give --param "
                        "exclusive=look");
     if (result == 0 && op->ufs->only_creates && !op->ufs->keeps_versions && !*ufs_param(op->ufs, "conditions")) {
         snprintf(

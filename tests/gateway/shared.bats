@@ -139,14 +139,12 @@ directory_loses_race() { # WAY OUTCOME OPTION...
     [ "$(cat store/raced)" = winner ]
 }
 
-@test "a store without conditions is attached only with consent, and takes no commit in a directory or from a job" {
+@test "a store without conditions gets a warning, and takes no commit in a directory or from a job" {
     s3_start_any data
     s3_proxy --count 9999 --ignore-conditions
-    run ! attach --rw
-    [[ $output == *O_EXCL*"--param conditions=none"* ]]
-    # shellcheck disable=SC1091
-    . ./exports
-    attach --rw --param conditions=none
+    up
+    run -0 attach --rw
+    [[ $output == *O_EXCL* ]]
     mount_data
     mkdir -p m/temporary m/_temporary/task m/_delta_log
     echo ours | tee m/temporary/f m/_temporary/task/f m/_delta_log/old >m/_temporary/0.json
@@ -161,7 +159,7 @@ directory_loses_race() { # WAY OUTCOME OPTION...
 @test "a store without conditions refuses what may be a commit, and takes mv and the output of jobs" {
     s3_start_any data alone
     s3_proxy --count 9999 --ignore-conditions
-    attach --rw --param conditions=none
+    attach --rw
     mount_data
     echo ours >m/temporary
     attached commit_by link commit ENOTSUP
