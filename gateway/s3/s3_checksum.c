@@ -12,6 +12,7 @@
 #include "base/hash.h"
 #include "gateway/arena.h"
 #include "ufs/s3/s3_sign.h"
+#include "ufs/ufs_text.h"
 
 #define KIND(name, lower, bytes, polynomial)                                                                           \
     [CHECKSUM_##name] = {#name, "x-amz-checksum-" lower, "Checksum" #name, bytes, polynomial}
@@ -62,7 +63,7 @@ static void make_tables(void)
             crc64_table[row][byte] = crc;
         }
     for (enum checksum_kind kind = CHECKSUM_MD5; kind <= CHECKSUM_SHA512; kind++)
-        digests[kind] = EVP_MD_fetch(NULL, checksum_infos[kind].name, "-fips");
+        digests[kind] = kind == CHECKSUM_MD5 ? ufs_md5() : EVP_MD_fetch(NULL, checksum_infos[kind].name, "-fips");
 }
 
 static uint64_t crc64(uint64_t crc, const uint8_t *p, size_t n)

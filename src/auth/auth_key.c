@@ -164,25 +164,78 @@ bool auth_key_check(const struct auth_key *k, const char *purpose, struct text m
 
 /* ---- sealing ---- */
 
-/* n bytes from `from` to `to`. tag is written when it encrypts, and checked when it does not. */
-static int siv(const struct auth_key *k, bool encrypts, struct text name, const uint8_t *from, int n, uint8_t *to,
-               uint8_t tag[SIV_TAG_SIZE])
+/* FIPS modules have the two parts of AES-SIV, CMAC and CTR, but not the whole. So it is put together here, as RFC 5297 says. */
+
+static bool cmac(const uint8_t key[AUTH_PROOF_SIZE], const void *p, size_t n, uint8_t ret[SIV_TAG_SIZE])
 {
-    uint8_t key[2 * AUTH_PROOF_SIZE];
-    int done;
+    return EVP_Q_mac(NULL, "CMAC", NULL, "AES-256-CBC", NULL, key, AUTH_PROOF_SIZE, p, n, ret, SIV_TAG_SIZE, NULL);
+}
+
+static void double_block(uint8_t block[SIV_TAG_SIZE])
+{
+    const int carry = block[0] >> 7;
+    for (int i = 0; i < SIV_TAG_SIZE; i++)
+        block[i] = (uint8_t)(block[i] << 1 ^ (i + 1 < SIV_TAG_SIZE ? block[i + 1] >> 7 : -carry & 0x87));
+}
+
+static void xor_block(uint8_t to[SIV_TAG_SIZE], const uint8_t with[SIV_TAG_SIZE])
+{
+    for (int i = 0; i < SIV_TAG_SIZE; i++)
+        to[i] ^= with[i];
+}
+
+/* S2V of the name and the clear text (section 2.4). */
+static int siv_tag(const struct auth_key *k, struct text name, const void *clear, size_t n, uint8_t ret[SIV_TAG_SIZE])
+{
+    static const uint8_t zeros[SIV_TAG_SIZE];
+    const size_t padded_n = max(n, sizeof(zeros));
+    uint8_t key[AUTH_PROOF_SIZE], sum[SIV_TAG_SIZE] = {0}, of_name[SIV_TAG_SIZE] = {0};
+    uint8_t *padded cleanup(freep) = calloc(1, padded_n);
+    if (!padded)
+        return -ENOMEM;
+    memcpy(padded, clear, n);
     auth_key_prove(k, "seal", TEXT("authenticate"), key);
-    auth_key_prove(k, "seal", TEXT("encrypt"), key + AUTH_PROOF_SIZE);
-    EVP_CIPHER *cipher = EVP_CIPHER_fetch(NULL, "AES-256-SIV", NULL);
-    EVP_CIPHER_CTX *c = EVP_CIPHER_CTX_new();
-    bool good = cipher && c && EVP_CipherInit_ex(c, cipher, NULL, key, NULL, encrypts) == 1 &&
-                (encrypts || EVP_CIPHER_CTX_ctrl(c, EVP_CTRL_AEAD_SET_TAG, SIV_TAG_SIZE, tag) == 1) &&
-                EVP_CipherUpdate(c, NULL, &done, (const uint8_t *)name.p, (int)name.n) == 1 &&
-                EVP_CipherUpdate(c, to, &done, from, n) == 1 && EVP_CipherFinal_ex(c, to + done, &done) == 1 &&
-                (!encrypts || EVP_CIPHER_CTX_ctrl(c, EVP_CTRL_AEAD_GET_TAG, SIV_TAG_SIZE, tag) == 1);
-    int r = good ? 0 : !cipher ? -ENOTSUP : c && !encrypts ? -CV_KEY_WRONG : -ENOMEM;
-    EVP_CIPHER_CTX_free(c);
-    EVP_CIPHER_free(cipher);
+    bool good = cmac(key, zeros, sizeof(zeros), sum) && cmac(key, name.p, name.n, of_name);
+    double_block(sum);
+    xor_block(sum, of_name);
+    if (n < padded_n) {
+        double_block(sum);
+        padded[n] = 0x80;
+    }
+    xor_block(padded + padded_n - SIV_TAG_SIZE, sum);
+    good = good && cmac(key, padded, padded_n, ret);
+    explicit_bzero(padded, padded_n);
     explicit_bzero(key, sizeof(key));
+    return good ? 0 : -ENOTSUP;
+}
+
+/* Encrypts or decrypts (section 2.5). */
+static int siv_crypt(const struct auth_key *k, const uint8_t tag[SIV_TAG_SIZE], const void *from, int n, uint8_t *to)
+{
+    uint8_t key[AUTH_PROOF_SIZE], counter[SIV_TAG_SIZE];
+    memcpy(counter, tag, sizeof(counter));
+    counter[8] &= 0x7f;
+    counter[12] &= 0x7f;
+    auth_key_prove(k, "seal", TEXT("encrypt"), key);
+    EVP_CIPHER_CTX *c = EVP_CIPHER_CTX_new();
+    int done;
+    bool good = c && EVP_EncryptInit_ex(c, EVP_aes_256_ctr(), NULL, key, counter) == 1 &&
+                EVP_EncryptUpdate(c, to, &done, from, n) == 1;
+    EVP_CIPHER_CTX_free(c);
+    explicit_bzero(key, sizeof(key));
+    return good ? 0 : -ENOTSUP;
+}
+
+/* raw: the tag and n more bytes. */
+static int siv_open(const struct auth_key *k, struct text name, const uint8_t *raw, int n, uint8_t *clear)
+{
+    uint8_t right[SIV_TAG_SIZE];
+    int r = siv_crypt(k, raw, raw + SIV_TAG_SIZE, n, clear);
+    r = r ? r : siv_tag(k, name, clear, (size_t)n, right);
+    if (r == 0 && CRYPTO_memcmp(raw, right, sizeof(right)) != 0)
+        r = -CV_KEY_WRONG;
+    if (r < 0)
+        explicit_bzero(clear, (size_t)n);
     return r;
 }
 
@@ -191,7 +244,8 @@ int auth_key_seal(const struct auth_key *k, struct text name, struct text clear,
     assert(name.n && clear.n && clear.n <= SEALED_MAX);
     int n = SIV_TAG_SIZE + (int)clear.n;
     uint8_t *raw cleanup(freep) = malloc((size_t)n);
-    int r = raw ? siv(k, true, name, (const uint8_t *)clear.p, (int)clear.n, raw + SIV_TAG_SIZE, raw) : -ENOMEM;
+    int r = raw ? siv_tag(k, name, clear.p, clear.n, raw) : -ENOMEM;
+    r = r ? r : siv_crypt(k, raw, clear.p, (int)clear.n, raw + SIV_TAG_SIZE);
     r = r ? r : buf_printf(out, SEALED "%.6s:", k->id + ISSUER_AT);
     r = r ? r : buf_reserve(out, ((size_t)n + 2) / 3 * 4 + 1);
     if (r == 0)
@@ -215,7 +269,7 @@ int auth_key_unseal(const struct auth_key *k, struct text name, struct text seal
         return -ENOMEM;
     int n = EVP_DecodeBlock(raw, (const uint8_t *)sealed.p + SEALED_HEAD, (int)(sealed.n - SEALED_HEAD));
     n -= SIV_TAG_SIZE + (sealed.p[sealed.n - 1] == '=') + (sealed.p[sealed.n - 2] == '=');
-    int r = n > 0 ? siv(k, false, name, raw + SIV_TAG_SIZE, n, out->p + out->n, raw) : -CV_KEY_WRONG;
+    int r = n > 0 ? siv_open(k, name, raw, n, out->p + out->n) : -CV_KEY_WRONG;
     if (r == 0)
         out->n += (size_t)n;
     return r;

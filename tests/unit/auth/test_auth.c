@@ -2,6 +2,7 @@
 #include "tests/unit/unit.h"
 
 #include <limits.h>
+#include <openssl/evp.h>
 #include <sys/stat.h>
 
 #include "auth/auth_refusal.h"
@@ -129,6 +130,30 @@ TEST(only_the_same_key_and_name_unseal_an_unchanged_text)
     sealed.p[40] = sealed.p[40] == 'A' ? 'B' : 'A';
     for (; sealed.n; sealed.n--)
         ck_error(auth_key_unseal(&k, TEXT("secret_key"), in(&sealed), &clear), -CV_KEY_WRONG);
+}
+
+TEST(sealing_gives_the_bytes_of_openssls_aes_siv)
+{
+    EVP_CIPHER *cipher = EVP_CIPHER_fetch(NULL, "AES-256-SIV", "-fips");
+    uint8_t key[2 * AUTH_PROOF_SIZE], clear[600], raw[16 + sizeof(clear)], base64[2 * sizeof(raw)];
+    for (int n = 1, done; n <= (int)sizeof(clear); n++) {
+        struct buf sealed cleanup(buf_fini) = {0};
+        const struct text name = {"a name that takes more than two blocks", 1 + (uint32_t)n % 37};
+        struct auth_key k = {.id = "CV123456", .secret = {(uint8_t)n}};
+        clear[n - 1] = (uint8_t)(n * 151);
+        auth_key_prove(&k, "seal", TEXT("authenticate"), key);
+        auth_key_prove(&k, "seal", TEXT("encrypt"), key + AUTH_PROOF_SIZE);
+        EVP_CIPHER_CTX *c = EVP_CIPHER_CTX_new();
+        ck_assert(EVP_EncryptInit_ex(c, cipher, NULL, key, NULL) &&
+                  EVP_EncryptUpdate(c, NULL, &done, (const uint8_t *)name.p, (int)name.n) &&
+                  EVP_EncryptUpdate(c, raw + 16, &done, clear, n) &&
+                  EVP_CIPHER_CTX_ctrl(c, EVP_CTRL_AEAD_GET_TAG, 16, raw));
+        EVP_CIPHER_CTX_free(c);
+        EVP_EncodeBlock(base64, raw, 16 + n);
+        ck_ok(auth_key_seal(&k, name, (struct text){(const char *)clear, (uint32_t)n}, &sealed));
+        ck_assert_str_eq((char *)sealed.p + strlen("sealed:123456:"), (char *)base64);
+    }
+    EVP_CIPHER_free(cipher);
 }
 
 /* From tests/compat/level7-keys.tar.xz. */
