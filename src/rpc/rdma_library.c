@@ -18,12 +18,20 @@ static char load_failure[RDMA_REASON_MAX];
 
 /* The library takes its settings only from the environment. The user's own come first, and so win. */
 static char settings[][40] = {
-    "IPATH_NO_BACKTRACE=1",                                    /* two of its dependencies would take over signals */
-    "HFI_NO_BACKTRACE=1",           "FI_MR_CACHE_MAX_COUNT=0", /* a cached key stays valid after it was closed */
-    "FI_MR_CACHE_MONITOR=disabled",                            /* it would patch mmap() */
-    "FI_OFI_RXM_BUFFER_SIZE=256",                              /* we send no messages, and their buffers are pinned */
-    "FI_OFI_RXM_MSG_RX_SIZE=16",    "FI_OFI_RXM_MSG_TX_SIZE=32",
-    "FI_UNIVERSE_SIZE=256", /* sizes the completion queue, which devices limit */
+    /* Two of its dependencies would take over signals. */
+    "IPATH_NO_BACKTRACE=1",
+    "HFI_NO_BACKTRACE=1",
+    /* A cached key stays valid after it was closed, and the monitor would patch mmap(). */
+    "FI_MR_CACHE_MAX_COUNT=0",
+    "FI_MR_CACHE_MONITOR=disabled",
+    /* We send no messages, and their buffers are pinned. */
+    "FI_OFI_RXM_BUFFER_SIZE=256",
+    "FI_OFI_RXM_MSG_RX_SIZE=16",
+    "FI_OFI_RXM_MSG_TX_SIZE=32",
+    /* Without a shared receive queue, it crashes if it closes a connection on which its own flow control message has just arrived. */
+    "FI_OFI_RXM_USE_SRX=1",
+    /* This sizes the completion queue, which devices limit. */
+    "FI_UNIVERSE_SIZE=256",
 };
 
 /* setenv() may free the array while another thread reads it. This one is never freed. */
