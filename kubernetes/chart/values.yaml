@@ -31,6 +31,9 @@ priorityQuota: true
 # HOST:PORT of each master of a cluster that runs elsewhere. The chart then runs no masters, and needs key.existingSecret.
 externalMasters: []
 
+# verbs or efa: large transfers go by RDMA. Workers and mounts then use the host's network, and the workers' containers are privileged.
+rdma: ""
+
 # Sections of curvine.yaml ("cv config sample"). The chart sets addresses, ports and directories.
 config:
   # Programs outwait the restart of a pod.

@@ -36,6 +36,16 @@ ask() { jq -cr "$1" "$BATS_TEST_TMPDIR/all.json"; }
     done
 }
 
+@test "with rdma, workers and mounts use the host's network, and the worker may only pin memory" {
+    render --set rdma=verbs
+    [ "$(ask '[.[] | select(.spec.template.spec.hostNetwork) | .metadata.name] | sort | join(" ")')" = "curvine-mount curvine-worker" ]
+    [ "$(ask '.[] | select(.metadata.name == "curvine-mount") | .spec.updateStrategy.rollingUpdate.maxSurge')" = 0 ]
+    command=$(ask '.[] | select(.kind == "DaemonSet" and .metadata.name == "curvine-worker") | .spec.template.spec.containers[0].command[2]')
+    [[ $command == *" cv-worker "*" --set worker.rdma=verbs "* ]]
+    setpriv --reuid 8995 --inh-caps +ipc_lock true || return 0
+    [ "$(bash -c "${command%% cv-worker *} grep -E '^(Uid|CapPrm)' /proc/self/status" | cut -f 2 | xargs)" = "8995 0000000000004000" ]
+}
+
 @test "a cluster that runs elsewhere gets only the driver" {
     run -1 helm template curvine "$CHART" --set 'externalMasters={a:8995}'
     [[ $output == *"needs key.existingSecret"* ]]

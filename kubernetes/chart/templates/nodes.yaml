@@ -48,7 +48,12 @@ apiVersion: apps/v1
 kind: DaemonSet
 metadata: {{- include "curvine.metadata" $me | nindent 2 }}
 spec:
+  {{- if .Values.rdma }}
+  # Two pods cannot share a port of the host. Programs wait until the next daemon is there.
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {maxSurge: 0, maxUnavailable: 1}}
+  {{- else }}
   updateStrategy: {type: RollingUpdate, rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}
+  {{- end }}
   selector:
     matchLabels: {{- include "curvine.selector" $me | nindent 6 }}
   template:
@@ -56,6 +61,10 @@ spec:
     spec:
       {{- include "curvine.pod" (list $ .Values.nodes) | nindent 6 }}
       automountServiceAccountToken: false
+      {{- if .Values.rdma }}
+      hostNetwork: true
+      dnsPolicy: ClusterFirstWithHostNet
+      {{- end }}
       # The kernel names callers by pid, and the daemon reads their groups, such as fsGroup, from /proc.
       hostPID: true
       terminationGracePeriodSeconds: 120

@@ -41,7 +41,7 @@ spec:
       serviceAccountName: {{ include "curvine.name" . }}-worker
       automountServiceAccountToken: {{ not (empty .Values.workers.rackLabel) }}
       terminationGracePeriodSeconds: 90
-      {{- if .Values.workers.hostNetwork }}
+      {{- if or .Values.workers.hostNetwork .Values.rdma }}
       hostNetwork: true
       dnsPolicy: ClusterFirstWithHostNet
       {{- end }}
@@ -64,11 +64,20 @@ spec:
           {{- include "curvine.workerMounts" . | nindent 10 }}
       containers:
         - name: worker
+          {{- if .Values.rdma }}
+          {{- include "curvine.anyContainer" . | nindent 10 }}
+          # A privileged container gets the devices. The worker then keeps only the right to pin memory.
+          securityContext: {privileged: true, runAsUser: 0}
+          {{- else }}
           {{- include "curvine.container" . | nindent 10 }}
+          {{- end }}
           command:
             - bash
             - -c
-            - exec cv-worker --set worker.host=$NODE
+            - exec
+              {{- if .Values.rdma }} setpriv --reuid 8995 --no-new-privs --inh-caps +ipc_lock --ambient-caps +ipc_lock env HOME=/var/lib/curvine{{ end }}
+              cv-worker --set worker.host=$NODE
+              {{- with .Values.rdma }} --set worker.rdma={{ . }}{{ end }}
               {{- /* A certificate cannot list the addresses of pods, but it can cover their names. */}}
               --set worker.advertise={{ if (.Values.tls).secret }}${POD_IP//./-}.{{ .Release.Namespace }}.pod.{{ .Values.clusterDomain }}{{ else }}$POD_IP{{ end }}
               {{- if .Values.workers.rackLabel }} --set "worker.rack=$$(cat /run/curvine/rack)"{{ end }}

@@ -11,6 +11,7 @@ curvine_journal_dir: /var/lib/curvine/journal
 curvine_worker_dirs: [/var/lib/curvine/worker]
 curvine_replicas: 0
 curvine_rack: ""
+curvine_rdma: ""
 curvine_metrics_listen: 127.0.0.1
 curvine_access: ""
 curvine_client_key_group: root

@@ -39,3 +39,7 @@
     name: curvine.target
     enabled: true
   when: not ansible_check_mode or curvine_host.packages | length > 0
+
+- name: Prepare for RDMA
+  ansible.builtin.include_tasks: rdma.yml
+  when: curvine_rdma | length > 0

@@ -39,4 +39,5 @@
     - /etc/systemd/system/cv-master.service.d
     - /etc/systemd/system/cv-gateway.service.d
     - /etc/systemd/system/cv-worker.service.d
+    - /etc/systemd/system/cv-fuse@.service.d
     - "{{ _curvine_package_cache }}"

@@ -50,3 +50,5 @@ _curvine_settings:
     http_listen: "{{ curvine_metrics_listen }}"
   fuse:
     http_listen: "{{ curvine_metrics_listen }}"
+_curvine_rdma: "{{ {'worker': {'rdma': curvine_rdma}} if curvine_rdma else {} }}"
+_curvine_rdma_units: [cv-worker, cv-fuse@, cv-gateway]
