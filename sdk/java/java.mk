@@ -36,5 +36,5 @@ lint-java: java-deps ## javac -Xlint, Checkstyle and clang-tidy find nothing in 
 	$(Q)MAKEFLAGS= $(mvn) -Dmaven.compiler.failOnWarning test-compile checkstyle:check
 	$(Q)flake8 tests/sdk/*.py
 
-java: all tools java-jar ## the jar outside the checkout, and Spark; fetches pyspark
-	@$(run_alone) tests/sdk/java.bats tests/sdk/unchanged.bats
+java: all tools java-jar python-install ## the jar outside the checkout, and Spark; fetches pyspark
+	@$(run_alone) tests/sdk/java.bats tests/sdk/unchanged.bats tests/sdk/rdma.bats

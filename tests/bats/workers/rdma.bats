@@ -3,18 +3,8 @@
 # run-bats: 15 s, mounts
 load ../lib
 load ../own-cluster
+load ../rdma
 
-with_rdma() { # PROVIDER [OPTION OF cv local up...]
-    needs_root "another boot id"
-    printf 'worker:\n  rdma: %s\n' "$1" >"$CLUSTER/host.yaml"
-    cat /proc/sys/kernel/random/uuid >boot
-    head -c 8M /dev/urandom >large
-    up "${@:2}"
-}
-
-elsewhere=(unshare --mount sh -c 'mount --bind boot /proc/sys/kernel/random/boot_id && exec "$@"' -)
-far() { "${elsewhere[@]}" cv --dir "$CLUSTER" "$@"; }
-count() { worker_metric "curvine_rpc_$1_total"; }
 says() { [[ $(far "${@:2}") = *"$1"* ]]; }
 top_says() { c top workers --json -n 1 | grep -qF "$1"; }
 
