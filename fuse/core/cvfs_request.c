@@ -244,7 +244,7 @@ static void submit(struct cvfs_request *r, void (*then)(struct cvfs_request *r),
     uint64_t now = clock_ns(), spent_ms = (now - r->start_ns) / NS_PER_MS, deadline_ms = fs->options->deadline_ms;
     bool first = !r->q.done;
     hops_note(&r->hops, HOP_self, now);
-    if (first)
+    if (first || r->as_root)
         fill_caller(r);
     r->q.caller = &r->caller;
     /* A write may have waited for room beyond the deadline. If its sync failed for that, the program would append the bytes again. */

@@ -36,3 +36,10 @@ void cvfs_write_drop_pages(struct cvfs_request *w); /* a waiter that is a WRITE 
 
 /* As cvfs_reply_error(), for a request that may be an append and may have taken place. */
 void cvfs_write_fail(struct cvfs_request *r, int code);
+
+/* What a write by others than root takes away: set-uid, and set-gid where it means anything (group may execute). */
+static inline uint32_t cvfs_without_setid(uint32_t mode)
+{
+    mode &= ~(uint32_t)S_ISUID;
+    return mode & S_IXGRP ? mode & ~(uint32_t)S_ISGID : mode;
+}

@@ -532,13 +532,6 @@ static void bits_cleared(struct cvfs_request *r)
     write_now(r);
 }
 
-/* What a write by others than root takes away: set-uid, and set-gid where it means anything (group may execute). */
-static uint32_t without_setid(uint32_t mode)
-{
-    mode &= ~(uint32_t)S_ISUID;
-    return mode & S_IXGRP ? mode & ~(uint32_t)S_ISGID : mode;
-}
-
 /* The mode as it is, not as it was when the file was opened: its owner may have taken away more than these bits since. */
 static void mode_known(struct cvfs_request *r)
 {
@@ -548,13 +541,13 @@ static void mode_known(struct cvfs_request *r)
     }
     uint32_t mode = r->q.attr.mode;
     cvfs_node_see(&r->fs->nodes, &r->q.attr);
-    if (mode == without_setid(mode)) {
+    if (mode == cvfs_without_setid(mode)) {
         write_now(r);
         return;
     }
     r->q.op = CURVINE_SETATTR;
     r->q.valid = CURVINE_SET_MODE;
-    r->q.mode = without_setid(mode) & 07777;
+    r->q.mode = cvfs_without_setid(mode) & 07777;
     cvfs_submit(r, bits_cleared);
 }
 
@@ -573,7 +566,7 @@ void cvfs_op_write(struct cvfs_request *r)
     if (earlier)
         return cvfs_reply_error(r, earlier);
     uint32_t mode = in->write_flags & CVFS_WRITE_KILL_SUIDGID ? cvfs_node_mode(&r->fs->nodes, h->inode) : 0;
-    if (mode == without_setid(mode)) {
+    if (mode == cvfs_without_setid(mode)) {
         write_now(r);
         return;
     }

@@ -89,13 +89,13 @@ static void changed_attr(struct cvfs_request *r)
 }
 
 /* The bits of valid are FUSE's own; clearing set-id bits when a size changes is the master's. */
-void cvfs_op_setattr(struct cvfs_request *r)
+static void set_attr(struct cvfs_request *r, uint32_t valid, void (*done)(struct cvfs_request *))
 {
     const struct fuse_setattr_in *in = r->arg;
     const uint32_t known = CURVINE_SET_MODE | CURVINE_SET_UID | CURVINE_SET_GID | CURVINE_SET_SIZE | CURVINE_SET_ATIME |
                            CURVINE_SET_MTIME | CURVINE_SET_ATIME_NOW | CURVINE_SET_MTIME_NOW;
     begin(r, CURVINE_SETATTR);
-    r->q.valid = in->valid & known;
+    r->q.valid = valid & known;
     r->q.mode = in->mode;
     r->q.uid = in->uid;
     r->q.gid = in->gid;
@@ -106,7 +106,36 @@ void cvfs_op_setattr(struct cvfs_request *r)
         r->q.file = file_of(r, in->fh);
     if (r->q.valid & CURVINE_SET_SIZE)
         cvfs_node_truncating(&r->fs->nodes, r->q.inode);
-    cvfs_submit(r, changed_attr);
+    cvfs_submit(r, done);
+}
+
+/* A commit or another writer may have cleared them meanwhile. */
+static void retry_if_clears_setid(struct cvfs_request *r)
+{
+    const struct fuse_setattr_in *in = r->arg;
+    const uint32_t mode = r->q.attr.mode;
+    if (r->q.result < 0 || !S_ISREG(mode) || in->mode != cvfs_without_setid(mode))
+        return cvfs_reply_error(r, -EPERM);
+    r->as_root = r->q.valid == CURVINE_SET_MODE;
+    if (!r->as_root && !(in->valid & CURVINE_SET_SIZE))
+        return cvfs_reply_error(r, -EPERM);
+    set_attr(r, r->as_root ? CURVINE_SET_MODE : in->valid & ~(uint32_t)CURVINE_SET_MODE, changed_attr);
+}
+
+/* Before Linux 5.11, the kernel clears set-id bits by a chmod in the name of the writer, who need not own the file. */
+static void tried_attr(struct cvfs_request *r)
+{
+    if (r->q.result != -EPERM || !(r->q.valid & CURVINE_SET_MODE) || r->fs->features & CVFS_HANDLE_KILLPRIV_V2)
+        return changed_attr(r);
+    if (r->q.valid & CURVINE_SET_SIZE)
+        cvfs_node_truncated(&r->fs->nodes, r->q.inode, NULL);
+    begin(r, CURVINE_GETATTR);
+    cvfs_submit(r, retry_if_clears_setid);
+}
+
+void cvfs_op_setattr(struct cvfs_request *r)
+{
+    set_attr(r, ((const struct fuse_setattr_in *)r->arg)->valid, tried_attr);
 }
 
 void cvfs_op_access(struct cvfs_request *r)
