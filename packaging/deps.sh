@@ -1,5 +1,5 @@
 #!/bin/sh
-# Install what packaging/deps.list names, with apt or dnf. Usage: deps.sh build|all|java|gateway|tables|lab|lab-all|kubernetes
+# Install what packaging/deps.list names, with apt or dnf. Usage: deps.sh build|all|java|gateway|tables|lab|lab-all|kubernetes|kernels
 # "build" leaves out what only tests and checks need; "lab" is what booting hosts takes besides, "lab-all" all of "make lab". Does nothing (and needs no root) when all is there.
 set -eu
 list=$(dirname "$0")/deps.list
@@ -12,7 +12,8 @@ tables) kinds='tables' ;;
 lab) kinds='lab' ;;
 lab-all) kinds='lab|pack' ;;
 kubernetes) kinds='lab|kube' ;;
-*) echo "usage: $0 build|all|java|gateway|tables|lab|lab-all|kubernetes" >&2; exit 2 ;;
+kernels) kinds='guest' ;;
+*) echo "usage: $0 build|all|java|gateway|tables|lab|lab-all|kubernetes|kernels" >&2; exit 2 ;;
 esac
 
 if command -v apt-get >/dev/null 2>&1; then column=2

@@ -1,6 +1,6 @@
 ##@ Checking
 # CONTRIBUTING.md says what to run after which kind of change.
-long_parts := bats-long accept power lab lab-packages lab-services lab-ansible lab-second-day kubernetes kubernetes-nodes hdfs clouds clouds-model gateway tables python-long sdk-versions java rust fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads
+long_parts := bats-long accept power lab lab-packages lab-services lab-ansible lab-second-day lab-rpm kernels kubernetes kubernetes-nodes hdfs clouds clouds-model gateway tables python-long sdk-versions java rust fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads
 .PHONY: check check-build check-long long-status servers
 check: deps servers ## what a change must pass: layers, unit tests, simulator, most bats files (about 14 minutes on two cores, after the build)
 	@tests/run-steps check check-build layers circles unit sim-check bats-quick
@@ -113,6 +113,11 @@ clouds-model: all tools servers ## the model check on those stores
 	@tests/clouds/install > /dev/null
 	@$(run_alone) tests/clouds/model.bats
 
+.PHONY: kernels
+kernels: all tools servers python-install $(O)/test/test_rdma ## Linux 5.10, 6.1 and 6.12, arm64, pages of 64 KiB and Soft-RoCE under emulation, and FIPS mode (FILTER=arm64: one)
+	packaging/deps.sh kernels
+	@JOBS=2 FILE_SECONDS=7200 $(run_bats) tests/kernels/*.bats
+
 .PHONY: gateway tables
 gateway: all tools $(if $(filter clients,$(or $(T),clients)),java-jar) ## cv-gateway with the suites and clients of others; as root (T=suite: one file)
 	packaging/deps.sh gateway
@@ -149,7 +154,7 @@ $(O)/nosync/bin/cv-%: $(O)/obj/bin/cv_%.o $(O)/nosync/all.a
 	$(Q)$(CC) $(ldflags) $(LDFLAGS) $^ $(all_libs) -o $@
 
 # Packages are built in trees of their releases; the first time makes those (minutes, and needs the mirror of apt).
-.PHONY: lab lab-packages lab-services lab-ansible lab-second-day lab-smoke lab-deps
+.PHONY: lab lab-packages lab-services lab-ansible lab-second-day lab-rpm lab-smoke lab-deps
 lab-deps: ## install what the lab needs (debootstrap, systemd-nspawn, rpm)
 	packaging/deps.sh lab-all
 lab: lab-deps ## boot real hosts, install the packages just built, and show what administrators see; as root (T=one-host: one file of tests/lab)
@@ -159,9 +164,11 @@ lab-packages: lab-deps ## the same for the content and the upgrade of packages
 lab-services: lab-deps ## the same for the units, on Debian 12 and 13
 	tests/lab/run one-host services
 lab-ansible: lab-deps ## the same for the playbooks
-	tests/lab/run ansible ansible-voter
+	tests/lab/run ansible ansible-voter ansible-rdma
 lab-second-day: lab-deps ## the same for maintenance, new disks and a restore, under load
 	tests/lab/run second-day
+lab-rpm: lab-deps ## the same for the rpm packages
+	@$(run_alone) tests/lab/rpm.bats
 lab-smoke: ## the same with one host; says why where it cannot
 	tests/lab/run smoke
 .PHONY: fresh

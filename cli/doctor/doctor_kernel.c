@@ -31,6 +31,7 @@ static void say_what_lacks(struct doctor *d)
     } features[] = {
         {5, 14, "a mount refuses FALLOC_FL_ZERO_RANGE"},
         {5, 16, "each close of a file costs a request to the mount"},
+        {6, 1, "a mount refuses O_TMPFILE"},
         {6, 6, "a descriptor with O_APPEND has no shared mappings, and O_DIRECT writes to one file go one at a time"},
         {6, 9, "fuse.passthrough has no effect, so first reads pass through the mount's daemon"},
     };

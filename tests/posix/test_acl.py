@@ -95,7 +95,7 @@ def a_default_acl_is_inherited_and_replaces_the_umask():
     has_acl("d/moved", None)
     has_acl("d/sub", default)
     has_acl("d/sub", default, DEFAULT)
-    for path in ("d/sub/f", "fifo", os.open(".", os.O_TMPFILE | os.O_RDWR, 0o666)):
+    for path in ("d/sub/f", "fifo"):
         has_acl(path, "u::6 u:5:7 g::5 m::6 o::4")
         same(mode_of(path), 0o664)
     same(os.lstat("link").st_mode & 0o777, 0o777)
@@ -105,6 +105,15 @@ def a_default_acl_is_inherited_and_replaces_the_umask():
     os.removexattr(".", DEFAULT)
     make("masked", mode=0o666)
     same((mode_of("plain"), mode_of("masked")), (0o660, 0o600))
+
+
+@case
+def a_tmpfile_inherits_too():
+    os.umask(0o077)
+    set_acl(".", "u::7 u:5:7 g::5 m::7 o::5", DEFAULT)
+    fd = os.open(".", os.O_TMPFILE | os.O_RDWR, 0o666)
+    has_acl(fd, "u::6 u:5:7 g::5 m::6 o::4")
+    same(mode_of(fd), 0o664)
 
 
 @case
