@@ -6,11 +6,11 @@ load ../bats/s3
 load ../bats/gateway
 load tables
 
-commits() { # TABLE WAY
+commits() { # TABLE WAY OPTION...
     minio_start data
-    attach --rw --param fence=3s
+    attach --rw --param fence=3s "${@:3}"
     [ "$2" != mount ] || mount_data
-    CURVINE_LOCAL=$CLUSTER PYTHONDONTWRITEBYTECODE='' PYTHONPYCACHEPREFIX=$tools/pycache python "$BATS_TEST_DIRNAME/tables.py" "$@" 3>&-
+    CURVINE_LOCAL=$CLUSTER PYTHONDONTWRITEBYTECODE='' PYTHONPYCACHEPREFIX=$tools/pycache python "$BATS_TEST_DIRNAME/tables.py" "$1" "$2" 3>&-
 }
 
 @test "Delta loses no commit through the gateway" {
@@ -34,7 +34,7 @@ commits() { # TABLE WAY
 }
 
 @test "Iceberg loses no commit through the mount" {
-    commits iceberg mount
+    commits iceberg mount --param max_staleness=1s
 }
 
 @test "Iceberg loses no commit through fsspec" {
