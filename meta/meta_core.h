@@ -18,6 +18,7 @@
  *      meta_batch.c      closing, committing, undoing, applying batches
  *      meta_put.c        rows into the open batch
  *      meta_notice.c     who holds a lease, and hears      meta_leases.c   the table of leases
+ *      meta_watch.c      many directories under one lease
  *      meta_resident.c   what rows mean for what is always in memory
  *      meta_usage.c      the sums of quotas
  *      meta_scan.c       ranges through the layers         meta_see.c      single rows through the layers

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/bound.h"
+#include "base/cleanup.h"
 #include "base/clock.h"
 #include "base/search.h"
 #include "meta/meta_leases.h"
@@ -382,6 +383,7 @@ void leases_reset(struct leases *t, uint64_t now_ns)
         holder_free(t, list_entry(e, struct lease_holder, of_all));
     list_for_each_safe (e, &t->by_age)
         lease_free(t, list_entry(e, struct lease, of_age));
+    free(take(t->watches));
     t->inherited = 0;
     t->inherited_until_ns = now_ns + t->session_ns;
 }

@@ -65,6 +65,7 @@ struct leases {
     uint64_t bytes;
     uint32_t inherited;
     uint64_t inherited_until_ns;
+    struct watches *watches; /* meta_watch.h: one allocation; may be NULL */
 };
 
 /* Errors: -ENOMEM. */

@@ -2,7 +2,7 @@
 /* Tells the table of leases what answers show and what operations change. */
 #include <sys/stat.h>
 
-#include "meta/meta_core.h"
+#include "meta/meta_watch.h"
 
 void meta_on_leases(struct meta *m, const struct meta_lease_lock *lock)
 {
@@ -72,20 +72,27 @@ void notice_inode(const struct run *u, const struct meta_inode *i)
         if (opener != c.session)
             leases_tell(t, &c, opener);
     }
+    watch_inode_changed(t, &c, i);
     unlock(u);
 }
 
 void notice_name(const struct run *u, uint64_t directory, struct text name)
 {
     struct lease_change c = {.notice = {.kind = NOTICE_NAME, .inode = directory, .name = name}};
-    if (!u->logged && change_begin(u, &c, lease_on_names(directory)))
-        unlock(u);
+    struct leases *t = u->logged ? NULL : change_begin(u, &c, lease_on_names(directory));
+    if (!t)
+        return;
+    watch_name_changed(t, &c, directory, name);
+    unlock(u);
 }
 
 void notice_all(const struct run *u)
 {
-    if (change_begin(u, &(struct lease_change){.notice.kind = NOTICE_ALL}, 0))
-        unlock(u);
+    struct leases *t = change_begin(u, &(struct lease_change){.notice.kind = NOTICE_ALL}, 0);
+    if (!t)
+        return;
+    watch_all_changed(t, u->q->type == MSG_fsck_repair);
+    unlock(u);
 }
 
 void notice_repeated(const struct run *u)

@@ -14,6 +14,7 @@
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 #include "wire/objects.h"
+#include "wire/watch.h"
 
 /* --- seeing ------------------------------------------------------------------------------------------------------------- */
 
@@ -403,7 +404,8 @@ void lease_cover(const struct run *u, const struct meta_inode *i)
     struct lease_ticket *ticket = &u->q->ticket;
     if (ticket->refused)
         return;
-    ticket->refused = u->q->replayed || (S_ISDIR(i->mode) && may(&u->q->caller, i, MAY_READ) < 0);
+    ticket->refused = u->q->replayed || (u->q->op->has_head && u->q->message.head.flags & OP_WATCH) ||
+                      (S_ISDIR(i->mode) && may(&u->q->caller, i, MAY_READ) < 0);
     ticket->mark.of_store |= max_staleness_ns(u, i->attachment) != UINT64_MAX;
     notice_shown(u, i);
 }

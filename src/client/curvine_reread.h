@@ -13,16 +13,19 @@
  * A ticket says where the cache has an object of an attachment. With it, any process of the same user reads that file again without a
  * request to the master. The workers still check its key.
  *
- * It gives the object as it was at the first read, for as long as the cache has that, even if the file has changed. So it suits the epochs
- * of one training run. A ticket that is empty, torn or outdated costs an ordinary read, which fills it anew.
- *
- * It is all zero at first, and may lie in shared memory.
+ * A ticket that is empty, torn or outdated costs an ordinary read, which fills it anew. It is all zero at first, and may lie in shared memory.
  */
 struct curvine_ticket {
-    uint64_t opaque[6];
+    uint64_t opaque[8];
 };
 
-/* value is the ticket of this path. The library writes to it until done. If it was valid, attr has only inode, size, version and type. */
+/*
+ * value is the ticket of this path, and name that of its directory, which all files in it share. The library writes to both until done.
+ * If they were valid, attr has only inode, size, version and type.
+ *
+ * Such a read is as fresh as any other. With CURVINE_CACHE_NAMES, one request renews a directory's ticket for all processes.
+ * Without a name, nothing is checked: it gives the object of the first read for as long as the cache has that.
+ */
 #define CURVINE_WITH_TICKET 0x20000000
 
 #endif

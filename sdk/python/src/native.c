@@ -61,7 +61,7 @@ struct request {
     struct queue *queue; /* while in flight, unless run() waits for it */
     PyObject *path, *path2, *name;
     PyObject *bytes; /* what a read without a buffer fills */
-    Py_buffer view;
+    Py_buffer view, directory_ticket;
     struct curvine_caller caller;
     struct curvine_request q;
 };
@@ -272,18 +272,20 @@ static bool set_content(struct request *r, PyObject *buffer)
 
 static PyObject *request_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
 {
-    static char *names[] = {"handle", "op",  "path",  "path2",  "name", "file",       "buffer", "flags", "mode",
-                            "umask",  "max", "valid", "length", "size", "path_flags", "offset", "inode", NULL};
+    static char *names[] = {"handle", "op",    "path",       "path2",  "name",  "file",
+                            "buffer", "flags", "mode",       "umask",  "max",   "valid",
+                            "length", "size",  "path_flags", "offset", "inode", "directory_ticket",
+                            NULL};
     struct request *r = (struct request *)PyType_GenericAlloc(type, 0);
     if (!r)
         return NULL;
     struct curvine_request *q = &r->q;
     PyObject *handle, *file = NULL, *buffer = NULL;
-    if (!PyArg_ParseTupleAndKeywords(args, keywords, "O!I|O&$O&O&O!OIIIIIIKKKK", names, handle_type, &handle, &q->op,
+    if (!PyArg_ParseTupleAndKeywords(args, keywords, "O!I|O&$O&O&O!OIIIIIIKKKKw*", names, handle_type, &handle, &q->op,
                                      PyUnicode_FSConverter, &r->path, PyUnicode_FSConverter, &r->path2,
                                      PyUnicode_FSConverter, &r->name, file_type, &file, &buffer, &q->flags, &q->mode,
                                      &q->umask, &q->max, &q->valid, &q->length, &q->size, &q->path_flags, &q->offset,
-                                     &q->inode) ||
+                                     &q->inode, &r->directory_ticket) ||
         !set_content(r, buffer)) {
         Py_DECREF(r);
         return NULL;
@@ -293,6 +295,7 @@ static PyObject *request_new(PyTypeObject *type, PyObject *args, PyObject *keywo
     q->user = r;
     q->path = r->path ? PyBytes_AsString(r->path) : NULL;
     q->path2 = r->path2 ? PyBytes_AsString(r->path2) : NULL;
+    q->name = (struct curvine_text){r->directory_ticket.buf, (uint32_t)r->directory_ticket.len};
     if (r->name)
         q->name = (struct curvine_text){PyBytes_AsString(r->name), (uint32_t)PyBytes_Size(r->name)};
     if (q->op != CURVINE_READ && q->op != CURVINE_WRITE && find_caller(&r->caller) < 0) {
@@ -307,6 +310,7 @@ static void request_free(struct request *r)
 {
     curvine_request_free(&r->q);
     PyBuffer_Release(&r->view);
+    PyBuffer_Release(&r->directory_ticket);
     free((void *)r->caller.groups);
     Py_XDECREF(r->path);
     Py_XDECREF(r->path2);

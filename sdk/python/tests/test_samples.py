@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What the datasets do without PyTorch. long/test_training.py has the rest."""
 import itertools
+import time
 from collections import Counter
 
 import pytest
@@ -70,7 +71,7 @@ def test_a_warm_sample_asks_the_master_nothing(bucket, cluster, home, source, mo
     first, other = (curvine.Client(fallback_after=60, cache_names=False) for _ in range(2))
     paths = f"{home}/b" if source == "directory" else [f"{home}/b/{i:02}" for i in range(100)]
     files = Objects(first, bucket.url, "*", bucket.options) if source == "url" else _samples.Files(first, paths, "*")
-    tickets = memoryview(bytearray(100 * _samples.TICKET_BYTES))
+    tickets = memoryview(bytearray(files.ticket_bytes(recheck=False)))
 
     def epoch(client):
         return [sample.data for sample in files.read(client, range(100), 8, tickets)]
@@ -90,3 +91,112 @@ def test_a_warm_sample_asks_the_master_nothing(bucket, cluster, home, source, mo
     assert epoch(other) == contents
     first.close()
     other.close()
+
+
+class Epochs:
+    """Reads as a dataset does by default."""
+
+    def __init__(self, files, **settings):
+        self.files, self.client = files, curvine.Client(fallback_after=60, **settings)
+        self.tickets = memoryview(bytearray(files.ticket_bytes(recheck=True)))
+
+    def read(self):
+        return [sample.data for sample in self.files.read(self.client, range(len(self.files)), 1, self.tickets)]
+
+    def cost(self):
+        before = self.client.counters()
+        self.read()
+        return self.client.counters().since(before).master_requests
+
+    def warm(self):
+        """A slow machine may lose a lease."""
+        assert any(self.cost() == 0 for _ in range(20))
+
+
+def attach_samples(bucket, home, count, mode="cache", **params):
+    s3fs.S3FileSystem(**bucket.options).pipe({f"{bucket.name}/d/{i // 2:02}/{i % 2}": b"old" for i in range(count)})
+    curvine.attach(bucket.url, f"{home}/b", mode=mode, params=bucket.params | params)
+    return _samples.Files(curvine.Client(cache_names=False), f"{home}/b/d", "*")
+
+
+@pytest.mark.parametrize("by_url, mode", itertools.product([False, True], ["cache", "fs"]))
+def test_checked_samples_cost_a_new_process_no_request_for_each_directory(bucket, cluster, cvfs, home, by_url, mode):
+    files = attach_samples(bucket, home, 60, mode, max_staleness="1h")
+    if by_url:
+        files = Objects(curvine.Client(), [path.replace(f"{home}/b", bucket.url) for path in files.names], "*", bucket.options)
+    epochs = Epochs(files)
+    assert epochs.cost() >= 120
+    epochs.client.close()
+    cvfs.pipe(f"{home}/b/checkpoint" if mode == "fs" else f"{home}/checkpoint", b"no sample")
+    cluster.cv("refresh", f":{home}/b/d")
+    assert epochs.cost() < 15
+    epochs.warm()
+    if mode == "fs":
+        cvfs.pipe(f"{home}/b/d/00/0", b"new")
+    else:
+        s3fs.S3FileSystem(**bucket.options).pipe(f"{bucket.name}/d/00/0", b"new")
+        if not by_url:
+            cluster.cv("refresh", f":{home}/b/d/00")
+    assert epochs.read() == [b"new"] + [b"old"] * 59
+    epochs.client.close()
+
+
+@pytest.mark.parametrize("listens", [True, False])
+def test_a_warm_sample_shows_each_change_at_once(bucket, cluster, cvfs, home, tmp_path, listens):
+    files, top = attach_samples(bucket, home, 4, "fs"), f"{home}/b/d"
+    cluster.cv("auth", "add", home[1:20], "--role", "read-only", "--as", "1234:1234", "--subtree", f":{home}", "--file", tmp_path / "key")
+    cluster.cv("sync", "pause", f":{home}/b")
+    epochs = Epochs(files, key_file=tmp_path / "key")
+
+    def warm():
+        epochs.warm()
+        if not listens:
+            epochs.client.close()
+
+    for path in home, top, f"{top}/01", f"{top}/01/1":
+        warm()
+        cluster.cv("fs", "chmod", "700", f":{path}")
+        with pytest.raises(PermissionError):
+            epochs.read()
+        cluster.cv("fs", "chmod", "755", f":{path}")
+    for path in top, f"{top}/01", f"{top}/01/1":
+        warm()
+        cvfs.mv(path, path + "x")
+        with pytest.raises(FileNotFoundError):
+            epochs.read()
+        cvfs.mv(path + "x", path)
+    warm()
+    with curvine.open(f"{top}/01/1", "r+b") as file:
+        file.write(b"O")
+    assert epochs.read() == [b"old"] * 3 + [b"Old"]
+    epochs.client.close()
+    cluster.cv("umount", "-y", "--force", f":{home}/b")
+
+
+def test_a_warm_sample_shows_changes_of_its_own_client_and_under_a_new_leader(bucket, cluster, cvfs, home):
+    epochs = Epochs(attach_samples(bucket, home, 4, "fs"))
+    epochs.warm()
+    cluster.kill_leader()
+    cluster.cv("local", "up")
+    cvfs.mv(f"{home}/b/d/00", f"{home}/b/away")
+    with pytest.raises(FileNotFoundError):
+        epochs.read()
+    cvfs.mv(f"{home}/b/away", f"{home}/b/d/00")
+    cluster.cv("sync", "flush", f":{home}/b")
+    epochs.warm()
+    with curvine.open(f"{home}/b/d/01/0", "wb", client=epochs.client, publish=True) as file:
+        file.write(b"new")
+    assert epochs.read() == [b"old", b"old", b"new", b"old"]
+    epochs.client.close()
+
+
+def test_max_staleness_holds_for_warm_samples(bucket, cluster, home):
+    epochs = Epochs(attach_samples(bucket, home, 2, max_staleness="1h"))
+    epochs.warm()
+    cluster.cv("mount", "update", f":{home}/b", "--param", "max_staleness=2s")
+    s3fs.S3FileSystem(**bucket.options).pipe(f"{bucket.name}/d/00/1", b"new")
+    due = time.monotonic() + 2
+    while time.monotonic() < due:
+        assert epochs.read()[0] == b"old"
+    assert epochs.read() == [b"old", b"new"]
+    epochs.client.close()

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "base/error.h"
+#include "base/hash.h"
 #include "client/api/client_api.h"
 #include "client/client_ask.h"
 #include "client/api/client_small.h"
@@ -144,10 +145,24 @@ static void on_first_byte(struct path_call *p, int result)
     result == -CV_STALE_IDENTITY ? close_with(p, result) : hand_over(p);
 }
 
-static struct curvine_ticket *ticket_of(const struct curvine_request *q)
+/* field: the request's value or name. Other processes may write to it, so work on a copy. */
+static void *ticket_in(const struct curvine_request *q, struct curvine_text field)
 {
-    return q->flags & CURVINE_WITH_TICKET && q->value.n == sizeof(struct curvine_ticket) ? (void *)(uintptr_t)q->value.p
-                                                                                         : NULL;
+    return q->flags & CURVINE_WITH_TICKET && field.n == sizeof(struct curvine_ticket) ? (void *)(uintptr_t)field.p
+                                                                                      : NULL;
+}
+
+static void put_ticket(void *to, struct curvine_ticket ticket)
+{
+    memcpy(to, &ticket, sizeof(ticket));
+}
+
+/* The caller, and the path of the directory. */
+static uint64_t salt_of(const struct path_call *p)
+{
+    const struct curvine_caller *c = &p->caller;
+    const uint64_t who = hash_bytes((uint64_t)c->uid << 32 | c->gid, c->groups, c->group_count * sizeof(*c->groups));
+    return hash_bytes(who, p->path, (size_t)((strrchr(p->path, '/') ?: p->path) - p->path));
 }
 
 static void read_for_get(struct path_call *p, path_then *then)
@@ -168,11 +183,9 @@ static void on_got(struct path_call *p, int result)
 
 static void get_opened(struct path_call *p)
 {
-    void *ticket = ticket_of(p->request);
-    if (ticket) {
-        const struct curvine_ticket made = client_ticket_of(p->file, p->caller.uid);
-        memcpy(ticket, &made, sizeof(made));
-    }
+    void *ticket = ticket_in(p->request, p->request->value);
+    if (ticket)
+        put_ticket(ticket, client_ticket_of(p->file, salt_of(p), p->request->attr.ctime_ns, p->directory_state));
     p->file->closes_later = true;
     const int kept = client_small_read(p->file, p->request);
     kept < 0 ? read_for_get(p, on_got) : close_with(p, kept);
@@ -208,9 +221,15 @@ static void file_found(struct path_call *p, int result)
     path_step(p, &(struct curvine_request){.op = CURVINE_OPEN, .inode = p->attr.inode, .flags = flags}, on_opened);
 }
 
+static void find_file(struct path_call *p, path_then *found)
+{
+    path_find(p, p->path, p->request->flags & O_NOFOLLOW ? 0 : CURVINE_FOLLOW, found);
+}
+
 static void open_existing(struct path_call *p)
 {
-    path_find(p, p->path, p->request->flags & O_NOFOLLOW ? 0 : CURVINE_FOLLOW, file_found);
+    p->directory_state = 0;
+    find_file(p, file_found);
 }
 
 static void on_created(struct path_call *p, int result)
@@ -254,19 +273,54 @@ static void on_read_by_ticket(struct path_call *p, int result)
     close_with(p, counts ? result : -ESTALE);
 }
 
+static bool read_by_ticket(struct path_call *p, const struct curvine_ticket *ticket)
+{
+    p->file = client_ticket_open(p->cv, &p->caller, ticket, salt_of(p), &p->request->attr);
+    if (!p->file)
+        return false;
+    read_for_get(p, on_read_by_ticket);
+    return true;
+}
+
+/* A watch covers one walk, and a path with a symlink or ".." takes several. */
+static void on_watched(struct path_call *p, int result)
+{
+    const struct curvine_request *q = p->request;
+    struct curvine_ticket ticket;
+    if (result < 0)
+        return path_end(p, result);
+    const bool is_whole = S_ISREG(p->attr.mode) && !p->walk.symlinks && !strstr(p->path, "/../");
+    const struct wire_watch w = wire_watch_decode(p->step.data.p, is_whole ? p->step.data.n : 0);
+    p->directory_state = w.directory_state;
+    if (w.attachment_state)
+        put_ticket(ticket_in(q, q->name), client_ticket_watch(p->cv, &w, call_of(&p->step)->sent_ns, salt_of(p)));
+    memcpy(&ticket, q->value.p, sizeof(ticket));
+    if (!client_ticket_renew(p->cv, &ticket, salt_of(p), &p->attr, w.directory_state))
+        return file_found(p, 0);
+    put_ticket(ticket_in(q, q->value), ticket);
+    if (!read_by_ticket(p, &ticket))
+        file_found(p, 0);
+}
+
 static void get_by_ticket(struct loop_job *job)
 {
     struct path_call *p = container_of(job, struct path_call, end_job);
+    const struct curvine_request *q = p->request;
+    const void *directory = ticket_in(q, q->name);
+    struct curvine_ticket ticket;
+    memcpy(&ticket, q->value.p, sizeof(ticket));
     p->may_end = true;
-    p->file = client_ticket_open(p->cv, &p->caller, ticket_of(p->request), p->caller.uid, &p->request->attr);
-    p->file ? read_for_get(p, on_read_by_ticket) : open_existing(p);
+    if ((!directory || client_ticket_is_watched(p->cv, &ticket, directory, salt_of(p))) && read_by_ticket(p, &ticket))
+        return;
+    p->head_flags |= directory ? OP_WATCH : 0;
+    find_file(p, directory ? on_watched : file_found);
 }
 
 static void start_get(struct path_call *p)
 {
     if (p->request->length > CLIENT_READ_MAX)
         return path_end(p, -EINVAL);
-    if (!ticket_of(p->request))
+    if (!ticket_in(p->request, p->request->value))
         return open_existing(p);
     p->end_job.run = get_by_ticket;
     loop_post(p->cv->loop, &p->end_job);

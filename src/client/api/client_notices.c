@@ -66,6 +66,7 @@ static void acknowledge_finished(struct loop_timer *timer)
 static void take_notice(struct curvine *cv, const struct rec_notice *n, uint64_t now)
 {
     struct client_notices *s = &cv->notices;
+    s->heard_ns = now;
     if (n->kind == NOTICE_GIVE_BACK) {
         if (cv->own_ops)
             cv->own_ops->called(cv, n->inode);
@@ -94,6 +95,7 @@ void client_notices_lost(struct curvine *cv)
         client_view_reset(client_view_of(cv), clock_ns());
     client_open_cache_drop(cv, 0);
     s->missed |= s->holder != 0;
+    s->heard_ns = clock_ns();
     s->holder = 0;
     s->until_ns = 0;
     s->older = s->newer = (struct client_unseen){0};

@@ -10,6 +10,7 @@
 
 #include "base/error.h"
 #include "wire/objects.h"
+#include "wire/watch.h"
 
 /* ---- the call ---- */
 
@@ -289,7 +290,7 @@ static void find(struct path_call *p, struct text path, uint64_t flags, path_the
 {
     int r = client_walk_begin(&p->walk, path, flags | (p->request->path_flags & CURVINE_NO_SYMLINKS));
     p->found = found;
-    p->by_names = client_view_of(p->cv);
+    p->by_names = client_view_of(p->cv) && !(p->head_flags & OP_WATCH);
     if (go_on(p, r < 0 ? r : 1))
         walk_on(p);
 }

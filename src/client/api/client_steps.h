@@ -39,6 +39,7 @@ struct path_call {
     struct curvine_file *file;
     int result;
     unsigned looks;
+    uint64_t directory_state; /* for a ticket */
     struct link_copy *copy;
     path_then *placed; /* after path_find_place() */
     char temporary[40];

@@ -8,10 +8,21 @@
 #include "base/hash.h"
 #include "client/content/client_content.h"
 
+#define TERM_NS (LEASE_TERM_MS * NS_PER_MS)
+
+/* That of a directory has no inode. */
 struct ticket {
-    uint64_t inode, size, version, base_version;
-    uint32_t attachment;
-    uint16_t block_shift, flags;
+    uint64_t inode, directory_state;
+    union {
+        struct {
+            uint64_t size, version, base_version, ctime_ns;
+            uint32_t attachment;
+            uint16_t block_shift, flags;
+        };
+        struct {
+            uint64_t attachment_state, until_ns;
+        };
+    };
     uint64_t seal;
 };
 static_assert(sizeof(struct ticket) == sizeof(struct curvine_ticket), "it has no padding");
@@ -24,23 +35,92 @@ static uint64_t seal_of(const struct curvine *cv, uint64_t salt, const struct ti
     return hash_bytes(seed, t, offsetof(struct ticket, seal));
 }
 
+static struct curvine_ticket seal(const struct curvine *cv, uint64_t salt, struct ticket *t)
+{
+    struct curvine_ticket ticket;
+    t->seal = seal_of(cv, salt, t);
+    memcpy(&ticket, t, sizeof(ticket));
+    return ticket;
+}
+
+static bool unseal(const struct curvine *cv, uint64_t salt, const struct curvine_ticket *ticket, struct ticket *ret)
+{
+    memcpy(ret, ticket, sizeof(*ret));
+    return ret->seal == seal_of(cv, salt, ret);
+}
+
 static bool is_object(const struct client_inode *in)
 {
     return in->layout.size && in->layout.base_bytes == in->layout.size && !in->layout.extent_count &&
            !in->layout.next_known && !in->layout.inline_data && !client_inode_dirty(in);
 }
 
-struct curvine_ticket client_ticket_of(const struct curvine_file *f, uint64_t salt)
+struct curvine_ticket client_ticket_of(const struct curvine_file *f, uint64_t salt, uint64_t ctime_ns,
+                                       uint64_t directory_state)
 {
     const struct client_layout *l = &f->inode->layout;
-    struct ticket t = {f->inode->inode, l->size,  l->version,        l->base_version,
-                       l->attachment,   l->shift, (uint16_t)l->flags};
-    struct curvine_ticket ticket = {0};
+    struct ticket t = {.inode = f->inode->inode,
+                       .directory_state = directory_state,
+                       .size = l->size,
+                       .version = l->version,
+                       .base_version = l->base_version,
+                       .ctime_ns = ctime_ns,
+                       .attachment = l->attachment,
+                       .block_shift = l->shift,
+                       .flags = (uint16_t)l->flags};
     assert_on_loop(f->cv->loop);
-    t.seal = seal_of(f->cv, salt, &t);
-    if (is_object(f->inode))
-        memcpy(&ticket, &t, sizeof(t));
-    return ticket;
+    return is_object(f->inode) ? seal(f->cv, salt, &t) : (struct curvine_ticket){0};
+}
+
+/* The lease with this state, or else the oldest. */
+static struct client_watch *lease_for(struct curvine *cv, uint64_t state)
+{
+    struct client_watch *oldest = cv->watches;
+    for (struct client_watch *w = cv->watches; w < cv->watches + array_size(cv->watches); w++) {
+        if (w->state == state)
+            return w;
+        oldest = w->asked_ns < oldest->asked_ns ? w : oldest;
+    }
+    return oldest;
+}
+
+bool client_ticket_is_watched(struct curvine *cv, const struct curvine_ticket *ticket,
+                              const struct curvine_ticket *directory, uint64_t salt)
+{
+    struct ticket t, d;
+    if (!unseal(cv, salt, ticket, &t) || !unseal(cv, salt, directory, &d) || t.directory_state != d.directory_state)
+        return false;
+    struct client_watch *w = lease_for(cv, d.attachment_state);
+    const uint64_t now_ns = clock_ns(), age_ns = now_ns - w->asked_ns;
+    if (w->state != d.attachment_state || w->asked_ns <= cv->notices.heard_ns || now_ns >= cv->notices.until_ns)
+        return false;
+    if (age_ns > TERM_NS / 5 * 4 && !w->renewing) { /* this read renews the lease, while the others go on */
+        w->renewing = true;
+        return false;
+    }
+    return age_ns < TERM_NS && w->leader_ns + age_ns < d.until_ns;
+}
+
+struct curvine_ticket client_ticket_watch(struct curvine *cv, const struct wire_watch *w, uint64_t asked_ns,
+                                          uint64_t salt)
+{
+    struct ticket d = {.directory_state = w->directory_state};
+    d.attachment_state = w->attachment_state;
+    d.until_ns = w->until_ns;
+    *lease_for(cv, w->attachment_state) = (struct client_watch){w->attachment_state, asked_ns, w->now_ns};
+    return seal(cv, salt, &d);
+}
+
+bool client_ticket_renew(const struct curvine *cv, struct curvine_ticket *ticket, uint64_t salt,
+                         const struct curvine_attr *found, uint64_t directory_state)
+{
+    struct ticket t;
+    if (!unseal(cv, salt, ticket, &t) || t.inode != found->inode || t.version != found->version ||
+        t.size != found->size || t.ctime_ns != found->ctime_ns)
+        return false;
+    t.directory_state = directory_state;
+    *ticket = seal(cv, salt, &t);
+    return true;
 }
 
 bool client_ticket_holds(const struct curvine_file *f, uint64_t version)
@@ -54,8 +134,7 @@ struct curvine_file *client_ticket_open(struct curvine *cv, const struct curvine
 {
     struct ticket t;
     assert_on_loop(cv->loop);
-    memcpy(&t, ticket, sizeof(t));
-    if (!t.inode || t.seal != seal_of(cv, salt, &t))
+    if (!unseal(cv, salt, ticket, &t) || !t.inode)
         return NULL;
     if (client_inode_find(cv, t.inode)) /* its open files must not get an old layout */
         return NULL;

@@ -9,9 +9,21 @@
 
 #include "client/curvine.h"
 #include "client/curvine_reread.h"
+#include "wire/watch.h"
 
-/* It is empty unless all content is that of an object in a store. */
-struct curvine_ticket client_ticket_of(const struct curvine_file *f, uint64_t salt);
+/* It is empty unless all content is that of an object in a store. The last two are for the checks below, or 0. */
+struct curvine_ticket client_ticket_of(const struct curvine_file *f, uint64_t salt, uint64_t ctime_ns,
+                                       uint64_t directory_state);
+
+/* Does a watch (wire/watch.h) prove that its path still leads to this file, and that nothing of it has changed? */
+bool client_ticket_is_watched(struct curvine *cv, const struct curvine_ticket *ticket,
+                              const struct curvine_ticket *directory, uint64_t salt);
+/* A walk that was sent at asked_ns has brought a watch with a lease. Returns the ticket of its directory. */
+struct curvine_ticket client_ticket_watch(struct curvine *cv, const struct wire_watch *w, uint64_t asked_ns,
+                                          uint64_t salt);
+/* A walk has found this file. False: the ticket is not of it as it is now. */
+bool client_ticket_renew(const struct curvine *cv, struct curvine_ticket *ticket, uint64_t salt,
+                         const struct curvine_attr *found, uint64_t directory_state);
 
 /* NULL: the ticket is not valid. */
 struct curvine_file *client_ticket_open(struct curvine *cv, const struct curvine_caller *caller,

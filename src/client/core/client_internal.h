@@ -137,7 +137,15 @@ struct client_notices {
     uint32_t checks;      /* open files whose version the leader has to confirm (layout.missed) */
     uint64_t checks_work; /* what the listener has to finish for those that had changed */
     struct client_unseen older, newer;
+    uint64_t heard_ns; /* when the last came, or some were lost */
     struct loop_timer timer;
+};
+
+/* client_ticket.c: the lease for the watches of one attachment (wire/watch.h). */
+struct client_watch {
+    uint64_t state, asked_ns;
+    uint64_t leader_ns; /* the leader's clock showed no more than this at asked_ns */
+    bool renewing;
 };
 
 /* client_resume.c */
@@ -206,6 +214,7 @@ struct curvine {
     struct client_provisional provisional;
     struct client_resume resume;
     struct client_notices notices;
+    struct client_watch watches[16];
     struct client_view *view; /* NULL: it caches no names */
     _Atomic uint64_t name_hits, name_misses, master_requests;
 

@@ -161,7 +161,7 @@ static int open_by_ticket(void *object)
 static int fill_ticket(void *object)
 {
     struct curvine_object *o = object;
-    *o->identity.ticket = client_ticket_of(o->file, salt_of(o));
+    *o->identity.ticket = client_ticket_of(o->file, salt_of(o), 0, 0);
     return 0;
 }
 

@@ -51,7 +51,8 @@ class File:
 class Request:
     def __new__(cls, handle: Handle, op: int, path: str = ..., *, path2: str = ..., name: str = ..., file: File = ...,
                 buffer: ReadableBuffer = ..., flags: int = ..., mode: int = ..., umask: int = ..., max: int = ..., valid: int = ...,
-                length: int = ..., size: int = ..., path_flags: int = ..., offset: int = ..., inode: int = ...) -> Self: ...
+                length: int = ..., size: int = ..., path_flags: int = ..., offset: int = ..., inode: int = ...,
+                directory_ticket: memoryview = ...) -> Self: ...
     @property
     def file(self) -> File: ...
     @property

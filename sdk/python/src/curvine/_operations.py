@@ -29,6 +29,13 @@ class Attr(NamedTuple):
     btime_ns: int
 
 
+class Ticket(NamedTuple):
+    """See curvine_reread.h. If that of the directory has no bytes, nothing is checked."""
+
+    file: memoryview
+    directory: memoryview
+
+
 def is_url_of_store(path: str | bytes | os.PathLike[str]) -> bool:
     scheme, found, _ = os.fsdecode(path).partition("://")
     return bool(found) and scheme.isalnum() and scheme not in PROTOCOLS
@@ -272,7 +279,7 @@ def _write(handle: Handle, file: File, offset: int, data: bytes | memoryview) ->
 
 
 def cat(handle: Handle, path: str, start: int | None, end: int | None, expected: int = SMALL,
-        ticket: memoryview | None = None) -> Operation[bytes]:
+        ticket: Ticket | None = None) -> Operation[bytes]:
     """start and end count as in a slice. Without end, up to the expected number of bytes take one request."""
     def read_range(file: File) -> Operation[bytes]:
         parts: list[bytes] = []
@@ -283,7 +290,8 @@ def cat(handle: Handle, path: str, start: int | None, end: int | None, expected:
     offset = start or 0
     length = max(expected, 1) if end is None else end - offset
     if 0 <= offset < 1 << 62 and 0 < length <= (TICKET_MAX if ticket else CHUNK):
-        request = (Request(handle, native.GET, path, offset=offset, length=length, flags=native.WITH_TICKET, buffer=ticket) if ticket else
+        request = (Request(handle, native.GET, path, offset=offset, length=length, flags=native.WITH_TICKET, buffer=ticket.file,
+                           directory_ticket=ticket.directory) if ticket else
                    Request(handle, native.GET, path, offset=offset, length=length, flags=native.KEEP_SMALL))
         yield request
         data = request.data()

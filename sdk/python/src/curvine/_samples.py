@@ -14,17 +14,13 @@ from ._drive import in_order, wait
 
 Remainder = Literal["pad", "drop", "keep"]
 AHEAD_BYTES = 8 << 20
-TICKET_BYTES = 48  # of a struct curvine_ticket
+TICKET_BYTES = 64  # of a struct curvine_ticket
 NO_TICKETS = memoryview(bytearray())
 
 
 class Sample(NamedTuple):
     path: str
     data: bytes
-
-
-def ticket_at(tickets: memoryview, index: int) -> memoryview:
-    return tickets[index * TICKET_BYTES:(index + 1) * TICKET_BYTES]
 
 
 class Texts:
@@ -48,6 +44,8 @@ class Texts:
 class Files:
     def __init__(self, client: Client, source: str | os.PathLike[str] | Iterable[str], pattern: str) -> None:
         self.names, self.sizes, self.largest = Texts(), array("Q"), 0
+        self.parents = array("I")  # for each file, the number of its directory
+        self.directories: dict[str, int] = {}
         if isinstance(source, (str, os.PathLike)):
             def add_if_matching(path: str, size: int) -> None:
                 if fnmatchcase(os.path.basename(path), pattern):
@@ -64,6 +62,7 @@ class Files:
     def add(self, path: str, size: int) -> None:
         self.names.append(path)
         self.sizes.append(size)
+        self.parents.append(self.directories.setdefault(path.rpartition("/")[0], len(self.directories)))
         self.largest = max(self.largest, size)
 
     def __len__(self) -> int:
@@ -71,6 +70,14 @@ class Files:
 
     def path(self, index: int) -> str:
         return self.names[index]
+
+    def ticket_bytes(self, recheck: bool) -> int:
+        """The tickets of the directories follow those of the files."""
+        return (len(self) + len(self.directories) * recheck) * TICKET_BYTES
+
+    def ticket(self, tickets: memoryview, index: int) -> operations.Ticket | None:
+        file, directory = index * TICKET_BYTES, (len(self) + self.parents[index]) * TICKET_BYTES
+        return operations.Ticket(tickets[file:file + TICKET_BYTES], tickets[directory:directory + TICKET_BYTES]) if tickets else None
 
     def open(self, client: Client, index: int) -> Any:
         return _file.open(self.path(index), "rb", client=client, one_state=True)
@@ -80,9 +87,9 @@ class Files:
         return max(min(ahead, AHEAD_BYTES // max(self.largest, 1)), min(ahead, 2))
 
     def read(self, client: Client, indexes: Sequence[int], ahead: int, tickets: memoryview = NO_TICKETS) -> Generator[Sample, None, None]:
-        """In order. tickets has room for one for each file, and spares later reads the master."""
+        """In order. tickets has ticket_bytes(), and spares later reads the master."""
         handle = client._handle()
-        reads = (operations.cat(handle, self.path(i), None, None, self.sizes[i], ticket_at(tickets, i)) for i in indexes)
+        reads = (operations.cat(handle, self.path(i), None, None, self.sizes[i], self.ticket(tickets, i)) for i in indexes)
         with closing(in_order(reads, self.width(ahead))) as results:
             for index, data in zip(indexes, results):
                 if isinstance(data, Exception):

@@ -10,7 +10,7 @@ from typing import Any
 from . import _objects, _operations as operations, urls
 from ._client import Client
 from ._drive import wait
-from ._samples import NO_TICKETS, Files, Sample, Texts, ticket_at
+from ._samples import NO_TICKETS, Files, Sample, Texts
 
 
 class Objects(Files):
@@ -45,14 +45,14 @@ class Objects(Files):
         mtime_ns, _, tags = self.identities[index].partition(" ")
         return _objects.Identity(tags, self.sizes[index], int(mtime_ns))
 
-    def _fetch(self, fs: Any, index: int, ticket: memoryview) -> Sample:
+    def _fetch(self, fs: Any, index: int, ticket: operations.Ticket | None) -> Sample:
         url, data = self.path(index), None
         route, path = fs._route(url)
         if route == _objects.PATH:
             data = wait(operations.cat(fs._curvine._handle(), path, None, None, self.sizes[index], ticket))
         elif route == _objects.CACHE:
             identity = self._identity(fs, index)
-            data = fs._curvine._urls().open(path, *identity, ticket).read(0, identity.size)
+            data = fs._curvine._urls().open(path, *identity, ticket.file if ticket else NO_TICKETS).read(0, identity.size)
         return Sample(url, fs.cat_file(url) if data is None else data)
 
     def read(self, client: Client, indexes: Sequence[int], ahead: int, tickets: memoryview = NO_TICKETS) -> Generator[Sample, None, None]:
@@ -64,7 +64,7 @@ class Objects(Files):
                 bucket = tuple(self.path(index).split("/", 3)[:3])
                 if bucket not in connectors:  # fsspec would make one for each thread
                     connectors[bucket] = self._connector(client, index)
-                running.append(pool.submit(self._fetch, connectors[bucket], index, ticket_at(tickets, index)))
+                running.append(pool.submit(self._fetch, connectors[bucket], index, self.ticket(tickets, index)))
                 if len(running) == width:
                     yield running.popleft().result()
             while running:

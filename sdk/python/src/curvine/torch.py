@@ -38,14 +38,14 @@ class _Dataset:
                  storage_options: dict[str, Any] | None, recheck: bool) -> None:
         if ahead < 1:
             raise ValueError(f"ahead must be positive, not {ahead}")
-        self._client = client or Client(memory_bytes=LOADER_MEMORY, cache_names=False)  # an epoch reads each name once
+        self._client = client or Client(memory_bytes=LOADER_MEMORY, cache_names=recheck)  # checking tickets needs its leases
         names = os.fspath(source) if isinstance(source, (str, os.PathLike)) else list(source)
         of_store = _is_of_store(names if isinstance(names, str) else next(iter(names), ""), storage_options)
         self._files = Objects(self._client, names, pattern, storage_options or {}) if of_store else Files(self._client, names, pattern)
         if recheck and isinstance(self._files, Objects):
             self._files.identities = _samples.Texts()
         self._transform, self._ahead = transform, ahead
-        self._tickets = torch.zeros(0 if recheck else len(self._files) * _samples.TICKET_BYTES, dtype=torch.uint8)
+        self._tickets = torch.zeros(self._files.ticket_bytes(recheck), dtype=torch.uint8)
         try:
             self._tickets.share_memory_()
         except RuntimeError as error:
@@ -83,7 +83,7 @@ class MapDataset(_Dataset, torch.utils.data.Dataset):  # type: ignore[misc]
     An item is transform(Sample(path, data)). A DataLoader fetches the files of a batch at once, up to ahead of them.
     A DistributedSampler divides them among ranks.
 
-    Each read looks its file up. With recheck=False only the first does, so later epochs may get an object that has changed since.
+    Each read is as fresh as an open(). With recheck=False only the first is, so later epochs may get an object that has changed since.
     """
 
     def __init__(self, source: Source, transform: Callable[[Sample], Any] | None = None, *, pattern: str = "*", ahead: int = 32,

@@ -100,14 +100,14 @@ def test_the_whole_cluster_stops_in_an_epoch(cluster, home, bucket):
 @pytest.mark.parametrize("recheck", [False, True])
 def test_new_loader_processes_ask_the_master_nothing_for_warm_samples(home, bucket, recheck):
     for i in range(300):
-        bucket.put(str(i), bytes(5000))
-    curvine.attach(bucket.url, f"{home}/b", params=bucket.params)
-    dataset = MapDataset(f"{home}/b", data_of, recheck=recheck)
+        bucket.put(f"{i % 60}/{i}", bytes(5000))
+    curvine.attach(bucket.url, f"{home}/b", params=bucket.params | {"max_staleness": "1h"})
+    dataset = MapDataset(f"{home}/b", data_of, ahead=2, recheck=recheck)
     loader = DataLoader(dataset, batch_size=10, shuffle=True, num_workers=2)
     epoch(loader)
     before = dataset.counters()
     assert epoch(loader) == [bytes(5000)] * 300
-    assert (dataset.counters().since(before).master_requests > 30) == recheck
+    assert dataset.counters().since(before).master_requests <= 30  # those of new sessions
 
 
 def write_shard(path, contents):
