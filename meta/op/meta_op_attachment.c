@@ -11,6 +11,7 @@
 #include "wire/replica.h"
 #include "meta/step/meta_trash.h"
 #include "meta/writeback/writeback.h"
+#include "wire/hidden_url.h"
 #include "wire/meta_flags.h"
 #include "wire/attachment_prefetch.h"
 #include "wire/attachment_staleness.h"
@@ -388,6 +389,25 @@ static int list_attachment(struct buf *to, struct buf *params, const struct meta
     return r < 0 ? r : rec_attachment_append(to, &rec);
 }
 
+static int list_hidden(struct buf *to, struct buf *params, const struct meta_attachment_row *row)
+{
+    struct buf uri cleanup(buf_fini) = {0}, account cleanup(buf_fini) = {0};
+    struct text left = row->params, name, value;
+    int r = url_hide(row->uri, &uri);
+    while (r == 0 && meta_param_next(&left, &name, &value))
+        if (text_equal(name, TEXT("account")))
+            r = url_hide(value, &account);
+    params->n = 0;
+    if (r == 0 && account.n)
+        r = rec_attachment_param_append(
+            params, &(struct rec_attachment_param){TEXT("account"), key_of(account.p, (uint32_t)account.n)});
+    const struct rec_attachment rec = {.uri = key_of(uri.p, (uint32_t)uri.n),
+                                       .mode = ATTACHMENT_FS,
+                                       .flags = ATTACHMENT_WRITEBACK,
+                                       .params = wire_list_of(params, account.n > 0)};
+    return r < 0 ? r : rec_attachment_append(to, &rec);
+}
+
 int op_attachment_list(struct run *u)
 {
     struct msg_attachment_list_answer *a = &u->q->answer.attachment_list;
@@ -399,9 +419,12 @@ int op_attachment_list(struct run *u)
         see_depend(u, k->rows[i]->batch);
         int shown = k->rows[i]->now ? subtree_meets(u, k->rows[i]->attachment.inode) : 0;
         r = min(shown, 0);
-        if (shown < 1)
+        const struct meta_attachment_row *row = &k->rows[i]->attachment;
+        const bool hidden = !shown && k->rows[i]->now && u->q->message.head.flags & OP_WITH_HIDDEN &&
+                            row->mode == ATTACHMENT_FS && row->flags & ATTACHMENT_WRITEBACK;
+        if (shown < 1 && !hidden)
             continue;
-        r = list_attachment(&u->q->data, &params, &k->rows[i]->attachment);
+        r = hidden ? list_hidden(&u->q->data, &params, row) : list_attachment(&u->q->data, &params, row);
         n++;
     }
     a->attachments = wire_list_of(&u->q->data, n);

@@ -6,7 +6,7 @@ jdk          = $(or $(JAVA_HOME),$(patsubst %/bin/javac,%,$(realpath $(shell com
 jni_cflags   = -Isrc/client -isystem $(jdk)/include -isystem $(jdk)/include/linux -Wno-missing-prototypes
 
 ##@ Java
-.PHONY: java-deps java-native java-jar java-check java-test lint-java java
+.PHONY: java-deps java-native java-jar java-check java-test lint-java java tpch
 java-deps:
 	@command -v mvn > /dev/null && command -v javac > /dev/null || packaging/deps.sh java
 
@@ -37,4 +37,7 @@ lint-java: java-deps ## javac -Xlint, Checkstyle and clang-tidy find nothing in 
 	$(Q)flake8 tests/sdk/*.py
 
 java: all tools java-jar python-install ## the jar outside the checkout, and Spark; fetches pyspark
-	@$(run_alone) tests/sdk/java.bats tests/sdk/unchanged.bats tests/sdk/rdma.bats
+	@$(run_alone) tests/sdk/java.bats tests/sdk/rdma.bats
+
+tpch: all tools java-jar ## TPC-H on Spark by s3a://: directly, cold, warm, and while the cluster is killed
+	@$(run_alone) tests/sdk/unchanged.bats

@@ -4,7 +4,7 @@ rust_needs := build/lib/libcurvine.a build/lib/curvine.pc build/include/curvine_
 crates     := --manifest-path sdk/rust/Cargo.toml
 
 ##@ Rust
-.PHONY: rust-deps rust-crates rust-check rust-test lint-rust rust
+.PHONY: rust-deps rust-crates rust-check rust-test lint-rust rust datafusion
 rust-deps:
 	@$(cargo_env) cargo --version 2> /dev/null | awk -F '[ .]' '$$2 * 1000 + $$3 >= 1090 { ok = 1 } END { exit !ok }' || \
 	    { echo "this needs Rust 1.90 or later, which most distributions lack: install it with rustup" >&2; exit 1; }
@@ -21,11 +21,14 @@ rust-test: $(rust_needs) $(if $(CV_BIN),,$(programs))
 	$(Q)$(cargo_env) cargo test -q $(crates) --no-run
 	$(Q)$(cargo_env) tests/sdk/with-cluster 3 cargo test -q $(crates) --no-fail-fast $(T)
 
-# Clippy sees the DataFusion example when "make rust" builds it.
+# Clippy sees the DataFusion example when "make datafusion" builds it.
 lint-rust: rust-deps $(rust_needs) ## rustfmt, clippy and rustdoc find nothing in the crates
 	$(Q)$(cargo_env) cargo fmt --check --all --manifest-path sdk/rust/datafusion-example/Cargo.toml
 	$(Q)$(cargo_env) cargo clippy -q $(crates) --all-targets -- -D warnings
 	$(Q)$(cargo_env) RUSTDOCFLAGS='-D warnings' cargo doc -q $(crates) --no-deps
 
-rust: all rust-crates ## the crates outside the checkout, and DataFusion (Rust 1.95)
+rust: all rust-crates ## the crates outside the checkout, and before an S3 server
 	@$(cargo_env) $(run_alone) tests/sdk/rust.bats
+
+datafusion: all rust-deps ## the store in DataFusion (Rust 1.95)
+	@$(cargo_env) $(run_alone) tests/sdk/datafusion.bats

@@ -23,7 +23,7 @@ struct curvine_object;
 
 /* Connects in the background. options may be NULL. Their timeout_ms is how long a call waits for a silent cluster; 0: 1800.
  * fallback_urls says what is never attached in mode fs, for as long as the cluster has not said it: "all", "none", or URLs with commas
- * between. NULL: $CURVINE_FALLBACK_URLS, or else what an earlier process has seen attached in mode cache. Errors: -EINVAL it is none of these. */
+ * between. NULL: $CURVINE_FALLBACK_URLS, or else none. Errors: -EINVAL it is none of these. */
 int curvine_urls_open(const struct curvine_options *options, size_t options_size, const char *fallback_urls,
                       struct curvine_urls **ret);
 void curvine_urls_close(struct curvine_urls *urls); /* after its objects; NULL is fine */
@@ -42,8 +42,14 @@ struct curvine_place {
 
 /* Returns an enum curvine_route, and fills *ret unless that is STORE. The URL is not percent-encoded; "" only waits for the first answer.
  * Errors: those of curvine_open() that waiting does not mend, such as a refused key; -EINVAL in mode fs, the key is no path;
- * -CV_MODE_UNKNOWN the cluster has not answered in the first 15 timeouts, and fallback_urls lacks the URL. */
+ * -CV_MODE_UNKNOWN the cluster has not answered yet, and fallback_urls lacks the URL; -CV_OUTSIDE_SUBTREE it is attached in mode fs
+ * where the key does not reach. */
 int curvine_urls_route(struct curvine_urls *urls, const char *url, struct curvine_place *ret);
+
+/* After a route other than PATH: the attachments in mode fs below this URL, of which the store may show an old state or nothing.
+ * *ret has, for each, the next name on the way to it and a slash; only the slash if the key does not reach it. Free it with free().
+ * Errors: -ENOMEM. */
+int curvine_urls_below(struct curvine_urls *urls, const char *url, char **ret);
 
 /* An object as the connector has seen it. */
 struct curvine_identity {

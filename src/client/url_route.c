@@ -7,6 +7,8 @@
 #include <strings.h>
 
 #include "base/cleanup.h"
+#include "base/error.h"
+#include "wire/hidden_url.h"
 #include "wire/meta_flags.h"
 
 struct url {
@@ -45,6 +47,9 @@ static bool parse(struct text text, struct url *ret)
     for (size_t i = 0; i < array_size(aliases); i++)
         if (same_word(ret->scheme, text_of(aliases[i][0])))
             ret->scheme = text_of(aliases[i][1]);
+    struct text host = ret->authority;
+    if (same_word(ret->scheme, TEXT("oss"))) /* BUCKET.ENDPOINT: its buckets have no dots */
+        ret->authority = split(&host, '.');
     return true;
 }
 
@@ -71,16 +76,60 @@ static bool names_host(struct text hosts, struct text theirs)
     return false;
 }
 
-static bool covers(const struct rec_attachment *a, const struct url *top, const struct url *u)
+static bool same_store(const struct rec_attachment *a, const struct url *top, const struct url *u)
 {
-    const uint32_t n = top->key.n;
-    if (!same_word(top->scheme, u->scheme) || u->key.n < n || memcmp(u->key.p, top->key.p, n) != 0 ||
-        (n && u->key.n > n && u->key.p[n] != '/'))
+    if (!same_word(top->scheme, u->scheme))
         return false;
     if (same_word(u->scheme, TEXT("az")))
         return same_container(a, top->authority, u->authority);
     return same_word(u->scheme, TEXT("hdfs")) ? names_host(top->authority, u->authority)
                                               : text_equal(top->authority, u->authority);
+}
+
+static bool is_within(struct text key, struct text top)
+{
+    return key.n >= top.n && memcmp(key.p, top.p, top.n) == 0 && (!top.n || key.n == top.n || key.p[top.n] == '/');
+}
+
+/* What follows the first n bytes and their slash. */
+static struct text rest_of(struct text key, uint32_t n)
+{
+    const uint32_t skipped = min(n + (n > 0), key.n);
+    return (struct text){key.p + skipped, key.n - skipped};
+}
+
+static bool covers(const struct rec_attachment *a, const struct url *top, const struct url *u)
+{
+    return is_within(u->key, top->key) && same_store(a, top, u);
+}
+
+static bool has_mode_fs(const struct rec_attachment *a)
+{
+    return a->mode == ATTACHMENT_FS && a->flags & ATTACHMENT_WRITEBACK;
+}
+
+/* A URL, and its form for the attachments that the key does not reach. That is made when the first needs it. */
+struct asked {
+    const char *text;
+    struct url plain, hidden;
+    struct buf hidden_text;
+};
+
+static void asked_fini(struct asked *u)
+{
+    buf_fini(&u->hidden_text);
+}
+
+/* NULL: no memory. */
+static const struct url *form_for(struct asked *u, const struct rec_attachment *a)
+{
+    if (a->path.n)
+        return &u->plain;
+    if (!u->hidden_text.n &&
+        (url_hide(text_of(u->text), &u->hidden_text) < 0 ||
+         !parse((struct text){(const char *)u->hidden_text.p, (uint32_t)u->hidden_text.n}, &u->hidden)))
+        return NULL;
+    return &u->hidden;
 }
 
 /* Other keys have escaped names in the namespace (ufs/ufs_escape.h). */
@@ -97,31 +146,60 @@ static bool is_path(struct text key)
 
 int url_route(const struct wire_list *attachments, const char *url, struct curvine_place *ret)
 {
-    struct url u, top;
+    struct asked asked cleanup(asked_fini) = {url};
+    struct url top;
     struct text directory = {0};
     uint32_t longest = 0;
+    bool hidden = false;
     int route = CURVINE_ROUTE_STORE;
-    if (!parse(text_of(url), &u))
+    if (!parse(text_of(url), &asked.plain))
         return route;
     rec_for_each (attachment, a, attachments) {
-        const int its =
-            a.mode == ATTACHMENT_FS && a.flags & ATTACHMENT_WRITEBACK ? CURVINE_ROUTE_PATH : CURVINE_ROUTE_CACHE;
-        if (!parse(a.uri, &top) || !covers(&a, &top, &u) || its < route || (its == route && top.key.n <= longest))
+        const int its = has_mode_fs(&a) ? CURVINE_ROUTE_PATH : CURVINE_ROUTE_CACHE;
+        const struct url *u = form_for(&asked, &a);
+        if (!u)
+            return -ENOMEM;
+        if (!parse(a.uri, &top) || !covers(&a, &top, u))
+            continue;
+        hidden |= !a.path.n;
+        if (!a.path.n || its < route || (its == route && top.key.n <= longest))
             continue;
         route = its;
         directory = a.path;
         longest = top.key.n;
     }
+    if (hidden && route != CURVINE_ROUTE_PATH)
+        return -CV_OUTSIDE_SUBTREE;
     if (route == CURVINE_ROUTE_STORE)
         return route;
-    const uint32_t skipped = min(longest + (longest > 0), u.key.n);
-    const struct text rest = {u.key.p + skipped, u.key.n - skipped};
+    const struct text rest = rest_of(asked.plain.key, longest);
     if (!is_path(rest) || (size_t)directory.n + 1 + rest.n >= sizeof(ret->path))
         return route == CURVINE_ROUTE_PATH ? -EINVAL : CURVINE_ROUTE_STORE;
     snprintf(ret->path, sizeof(ret->path), TEXT_FMT "%s" TEXT_FMT, TEXT_ARG(directory), rest.n ? "/" : "",
              TEXT_ARG(rest));
     ret->top_length = directory.n;
     return route;
+}
+
+int url_below(const struct wire_list *attachments, const char *url, struct buf *names)
+{
+    struct asked asked cleanup(asked_fini) = {url};
+    struct url top;
+    if (!parse(text_of(url), &asked.plain))
+        return 0;
+    rec_for_each (attachment, a, attachments) {
+        const struct url *u = form_for(&asked, &a);
+        if (!u)
+            return -ENOMEM;
+        if (!has_mode_fs(&a) || !parse(a.uri, &top) || top.key.n == u->key.n || !is_within(top.key, u->key) ||
+            !same_store(&a, &top, u))
+            continue;
+        struct text rest = a.path.n ? rest_of(top.key, u->key.n) : TEXT("");
+        const struct text name = split(&rest, '/');
+        if (buf_printf(names, TEXT_FMT "/", TEXT_ARG(name)) < 0)
+            return -ENOMEM;
+    }
+    return 0;
 }
 
 int url_is_listed(const char *list, const char *url)

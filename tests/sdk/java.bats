@@ -44,6 +44,34 @@ counts_lines() { # CLASS-PATH
     counts_lines "$(class_path_of "io.curvine:curvine-hadoop:$VERSION" org.apache.hadoop:hadoop-client-runtime:3.4.1)"
 }
 
+s3a_of() { # HADOOP-VERSION
+    echo ".:$JAR:$(class_path_of org.apache.hadoop:hadoop-{aws,client-runtime}:"$1" org.apache.commons:commons-lang3:3.17.0)"
+}
+
+@test "S3A shows mode fs from above, also on the Hadoop of Spark 3.5, and deletes in bulk there" {
+    local java=(java -Dfs.cv.fallback_after_ms=60000 -Dfs.s3a.{impl=io.curvine.CachedS3AFileSystem,path.style.access=true}
+        -Dfs.s3a.{endpoint="$s3_endpoint",endpoint.region="$s3_region",access.key="$s3_access",secret.key="$s3_secret"}
+        -Dfs.s3a.aws.credentials.provider=org.apache.hadoop.fs.s3a.SimpleAWSCredentialsProvider)
+    old=$(s3a_of 3.3.4) new=$(s3a_of 3.5.0)
+    export AWS_EC2_METADATA_DISABLED=true XDG_CACHE_HOME=$PWD
+    cv mount --mode fs s3://data/new/out :/out "${s3_params[@]}"
+    cv sync pause :/out
+    cv fs put pom.xml :/out/unsaved
+    javac -proc:none -cp "$new" -d . "$BATS_TEST_DIRNAME/ModeFs.java"
+    shows_it() {
+        run -0 "${java[@]}" -cp "$1" ModeFs "${@:2}"
+        has "found s3a://data/new/out/unsaved"
+        has "listed s3a://data/new/out"
+        has "below /new is attached in mode fs"
+    }
+    shows_it "$old"
+    shows_it "$new" s3a://data/{a.csv,new/out/unsaved}
+    has "failed []"
+    run -0 cv fs ls :/out
+    lacks unsaved
+    run ! s3_get data a.csv
+}
+
 @test "Spark finds the file system by itself if the jar is on its class path" {
     echo 'from pyspark.sql import SparkSession
 print("lines:", SparkSession.builder.getOrCreate().read.text("cv:///data").count())' >count.py

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# The crates as users meet them: outside the checkout, and in DataFusion. `make rust` packs them and runs this.
+# The crates as users meet them: outside the checkout, and before S3. `make rust` packs them and runs this.
 # run-bats: 600 s
 
 load ../bats/lib
@@ -8,10 +8,13 @@ load bucket
 
 VERSION=$(sed -n 's/^VERSION := //p' "$CV_ROOT/Makefile")
 
-# Clippy runs as the compiler of the example itself, which spares a second pass over DataFusion.
+cached_test() {
+    cargo test -q --manifest-path "$CV_ROOT/sdk/rust/Cargo.toml" -p curvine-object-store --features test-s3 --test cached "$@" 3>&-
+}
+
 setup_file() {
     s3_install
-    RUSTC_WORKSPACE_WRAPPER=clippy-driver CLIPPY_ARGS=-Dwarnings cargo build -q --manifest-path "$CV_ROOT/sdk/rust/datafusion-example/Cargo.toml"
+    cached_test --no-run
 }
 
 new_project() {
@@ -53,21 +56,7 @@ counts_lines() {
     lacks libcurvine
 }
 
-a_request_waits() {
-    ss -Htn state established "sport = :$s3_port" | grep -v '^0 '
-}
-
-@test "DataFusion writes and reads Parquet, and outlives the leader" {
-    # The job cannot end while the bucket is stopped. It has begun when a request waits there.
-    cv fs ls :/data
-    kill -STOP "${started[s3]}"
-    start job "$CARGO_TARGET_DIR/debug/datafusion-example" cv:///data/ cv:///results/table/
-    until_ok 20 a_request_waits
-    alive job
-    signal-daemon KILL leader
-    kill -CONT "${started[s3]}"
-    wait "${started[job]}" || { cat job.log; false; }
-    grep -E "\| 201000 +\| $((201000 * 201001 / 2)) \|" job.log
-    run -0 cv fs ls :/results/table
-    has .parquet
+@test "the store reads s3:// through the cache, and from the bucket while no worker answers" {
+    cv umount -y :/data
+    XDG_CACHE_HOME=$PWD S3_PARAMS=${s3_params[*]} cached_test
 }

@@ -592,6 +592,18 @@ static PyObject *urls_route(PyObject *self, PyObject *args)
     return r < 0 ? fail(r) : Py_BuildValue("is", r, r == CURVINE_ROUTE_STORE ? "" : place.path);
 }
 
+static PyObject *urls_below(PyObject *self, PyObject *args)
+{
+    const char *url;
+    char *names = NULL;
+    if (!PyArg_ParseTuple(args, "s", &url))
+        return NULL;
+    const int r = curvine_urls_below(((struct urls *)self)->urls, url, &names);
+    PyObject *text = r < 0 ? fail(r) : PyUnicode_DecodeFSDefault(names);
+    free(names);
+    return text;
+}
+
 static PyObject *urls_open(PyObject *self, PyObject *args)
 {
     struct curvine_identity id;
@@ -649,6 +661,7 @@ static PyObject *object_read(PyObject *self, PyObject *args)
 }
 
 static PyMethodDef urls_methods[] = {{"route", urls_route, METH_VARARGS},
+                                     {"below", urls_below, METH_VARARGS},
                                      {"open", urls_open, METH_VARARGS},
                                      {"counters", urls_counters, METH_NOARGS},
                                      {0}};

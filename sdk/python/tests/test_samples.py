@@ -119,7 +119,7 @@ def attach_samples(bucket, home, count, mode="cache", **params):
     return _samples.Files(curvine.Client(cache_names=False), f"{home}/b/d", "*")
 
 
-@pytest.mark.parametrize("by_url, mode", itertools.product([False, True], ["cache", "fs"]))
+@pytest.mark.parametrize("by_url, mode", list(itertools.product([False, True], ["cache", "fs"])))
 def test_checked_samples_cost_a_new_process_no_request_for_each_directory(bucket, cluster, cvfs, home, by_url, mode):
     files = attach_samples(bucket, home, 60, mode, max_staleness="1h")
     if by_url:

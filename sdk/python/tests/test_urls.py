@@ -78,6 +78,7 @@ def test_cv_takes_the_urls(attached, bucket, cluster):
 
 def test_one_variable_is_enough(attached, bucket, python, monkeypatch):
     monkeypatch.setenv("CURVINE_URLS", "s3")
+    attached().ls(bucket.url)  # the child knows the attachments, however slowly it connects
     code = "import fsspec, json, sys; f = fsspec.open(sys.argv[1], **json.loads(sys.argv[2])); print(type(f.fs), len(f.open().read()))"
     assert python(code, f"{bucket.url}/in/a", json.dumps(bucket.options)).stdout == f"<class 'curvine.urls.s3'> {len(DATA)}\n"
     assert python("import s3fs; print(type(s3fs.S3FileSystem(anon=True)))").stdout == "<class 'curvine.urls.s3'>\n"
@@ -96,6 +97,7 @@ def test_a_job_reads_what_any_of_its_processes_has_just_written(attached, bucket
 
 @pytest.mark.parametrize("daemon", ["cv-master", "cv-worker"])
 def test_reads_go_on_while_the_cluster_is_silent(attached, bucket, cluster, daemon):
+    attached().ls(bucket.url)  # the next one knows the attachments, however slowly it connects
     fs = attached(fallback_after=1)
     fs.pipe({f"{bucket.url}/in/{name}": DATA for name in "bc"})
     until_cached(fs, lambda: fs.cat(f"{bucket.url}/in/a"))
@@ -176,9 +178,41 @@ def test_a_job_that_starts_during_an_outage_reads_the_bucket_only_where_the_mode
     running._curvine.close()
     curvine.attach(f"{bucket.url}/out", f"{home}/out", mode="fs", params=bucket.params)
     with cluster.stopped("cv-master"):
-        assert readable() == ["in"]
-        monkeypatch.setenv("CURVINE_FALLBACK_URLS", "none")
-        assert readable() == []
+        assert readable() == []  # "in" might have been attached anew, too
+
+
+def test_a_running_job_sees_mode_fs_as_soon_as_it_is_attached(attached, bucket, cluster, cvfs, home):
+    fs = attached()
+    for name in "out", "in":
+        assert fs.cat(f"{bucket.url}/{name}/a") == DATA
+        if name == "in":
+            cluster.cv("umount", "-y", f":{home}/in")
+        curvine.attach(f"{bucket.url}/{name}", f"{home}/{name}", mode="fs", params=bucket.params)
+        cluster.cv("sync", "pause", f":{home}/{name}")
+        cvfs.pipe(f"{home}/{name}/a", b"newer")
+        assert fs.cat(f"{bucket.url}/{name}/a") == b"newer"
+        cluster.cv("umount", "-y", "--force", f":{home}/{name}")
+
+
+def test_mode_fs_shows_from_above_and_is_refused_to_a_key_for_another_subtree(attached, bucket, cluster, cvfs, home, tmp_path):
+    top = bucket.name
+    curvine.attach(f"{bucket.url}/new/fs", f"{home}/fs", mode="fs", params=bucket.params)
+    cluster.cv("sync", "pause", f":{home}/fs")
+    cvfs.pipe(f"{home}/fs/a", b"unsaved")
+    fs = attached()
+    assert fs.ls(top) == [f"{top}/in", f"{top}/new", f"{top}/out"] and fs.isdir(f"{top}/new")
+    assert fs.find(top) == fs.glob(f"{top}/**/a") == [f"{top}/in/a", f"{top}/new/fs/a", f"{top}/out/a"]
+    for path in top, f"{top}/n*", [f"{top}/in", f"{top}/new"]:
+        with pytest.raises(OSError, match="attached in mode fs"):
+            fs.rm(path, recursive=True)
+    cluster.cv("auth", "add", home[1:20], "--role", "read-only", "--subtree", f":{home}/in", "--file", tmp_path / "key")
+    tenant = attached(key_file=tmp_path / "key")
+    assert tenant.cat(f"{top}/in/a") == tenant.cat(f"{top}/out/a") == DATA
+    with pytest.raises(PermissionError, match="subtree"):
+        tenant.cat(f"{top}/new/fs/a")
+    with pytest.raises(OSError, match="attached in mode fs"):
+        tenant.find(top)
+    cluster.cv("umount", "-y", "--force", f":{home}/fs")
 
 
 def test_samples_of_a_listing_cost_the_store_nothing(attached, bucket):

@@ -129,8 +129,9 @@ bool client_open_cache_take(struct client_call *call)
 void client_open_cache_add(const struct client_call *call, const struct rpc_frame *f)
 {
     const struct curvine_request *q = call->request;
-    struct client_open_cache *k =
-        call->lease.stamp && !(q->flags & (O_ACCMODE | O_TRUNC)) ? open_cache_of(call->cv) : NULL;
+    struct client_open_cache *k = call->lease.stamp && client_view_of(call->cv) && !(q->flags & (O_ACCMODE | O_TRUNC))
+                                      ? open_cache_of(call->cv)
+                                      : NULL;
     if (!k)
         return;
     struct recent_open *last = &k->recent[q->inode % RECENT];

@@ -9,14 +9,15 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "client/api/client_api.h"
 #include "client/client_ask.h"
 #include "client/client_thread.h"
 #include "client/url_route.h"
+#include "wire/hidden_url.h"
 
-#define PATIENCE_MS       1800
-#define REFRESH_MS        10000
-#define RETRY_MS          500
-#define UNKNOWN_PATIENCES 15 /* a call that cannot fall back waits so many times as long */
+#define PATIENCE_MS 1800
+#define REFRESH_MS  10000
+#define RETRY_MS    500
 
 bool urls_is_outage(int error)
 {
@@ -52,9 +53,10 @@ void urls_note_outage(struct curvine_urls *u, int error, const char *path, uint6
 
 /* ---- the attachments ---- */
 
-static int ask_list(struct curvine *cv, struct buf *body, struct msg_attachment_list_answer *ret)
+static int ask_list(struct curvine *cv, uint32_t flags, struct buf *body, struct msg_attachment_list_answer *ret)
 {
-    const struct msg_attachment_list m = {.head = client_thread_head()};
+    struct msg_attachment_list m = {.head = client_thread_head()};
+    m.head.flags |= flags;
     int r = client_ask(cv, MSG_attachment_list, msg_attachment_list_desc(), &m, 0, body);
     return r < 0 ? r : msg_attachment_list_answer_decode(body->p, body->n, ret);
 }
@@ -63,7 +65,7 @@ int curvine_attachments(struct curvine *cv, int (*each)(const char *path, const 
 {
     struct buf body cleanup(buf_fini) = {0};
     struct msg_attachment_list_answer list;
-    int r = ask_list(cv, &body, &list);
+    int r = ask_list(cv, 0, &body, &list);
     if (r < 0)
         return r;
     rec_for_each (attachment, a, &list.attachments) {
@@ -76,11 +78,12 @@ int curvine_attachments(struct curvine *cv, int (*each)(const char *path, const 
     return 0;
 }
 
-static int refresh_list(struct curvine_urls *u)
+static int fetch_list(struct curvine_urls *u)
 {
     struct buf body cleanup(buf_fini) = {0};
     struct msg_attachment_list_answer list;
-    int r = ask_list(u->cv, &body, &list);
+    const uint64_t notices = u->notices;
+    int r = ask_list(u->cv, OP_WITH_HIDDEN, &body, &list);
     if (r < 0)
         return r;
     urls_saved_update(&u->saved, &body);
@@ -91,7 +94,38 @@ static int refresh_list(struct curvine_urls *u)
     u->knowledge = URLS_ALL;
     pthread_mutex_unlock(&u->lock);
     body = old;
+    u->listener.finished[LISTEN_PAGES] = notices;
     return 0;
+}
+
+/* Without a lease we may have missed a notice. During an outage the last list has to do. */
+static bool is_doubtful(const struct curvine_urls *u)
+{
+    const struct curvine *cv = u->cv;
+    if (cv && clock_ns() < cv->notices.until_ns)
+        return u->notices != u->listener.finished[LISTEN_PAGES];
+    return cv && !u->trouble;
+}
+
+static int refresh_list(struct curvine_urls *u, bool always)
+{
+    pthread_mutex_lock(&u->refreshing);
+    const int r = always || is_doubtful(u) ? fetch_list(u) : 0;
+    if (r < 0 && !u->watcher.stopping) /* before the next caller gets the lock, or it would wait too */
+        urls_note_outage(u, r, "", 0);
+    pthread_mutex_unlock(&u->refreshing);
+    return r;
+}
+
+/* One without a stamp says that we have reconnected. No change needs to wait for that. */
+static uint64_t on_notice(struct client_listener *l, const struct rec_notice *n)
+{
+    struct curvine_urls *u = container_of(l, struct curvine_urls, listener);
+    if (n->kind != NOTICE_ALL)
+        return 0;
+    const uint64_t number = ++u->notices;
+    thread_wake(&u->watcher);
+    return n->stamp ? number : 0;
 }
 
 /* ---- the watcher ---- */
@@ -113,8 +147,10 @@ static int look(struct curvine_urls *u)
     int r = cv ? 0 : curvine_open(&u->options, &cv);
     if (r < 0)
         return r;
+    if (!u->cv)
+        client_listen(cv, &u->listener);
     u->cv = cv;
-    r = refresh_list(u);
+    r = refresh_list(u, true);
     if (r < 0 || !u->trouble || (r = repeat_failed_read(u)) < 0 || u->watcher.stopping)
         return r;
     u->trouble = 0;
@@ -163,6 +199,8 @@ int curvine_urls_open(const struct curvine_options *options, size_t options_size
                                .pid = getpid(),
                                .opened_ns = clock_ns(),
                                .match_count = bound(client_url_matches),
+                               .listener.changed = on_notice,
+                               .refreshing = PTHREAD_MUTEX_INITIALIZER,
                                .lock = PTHREAD_MUTEX_INITIALIZER,
                                .changed = PTHREAD_COND_INITIALIZER};
     if (options)
@@ -220,7 +258,7 @@ static int find_route(struct curvine_urls *u, const char *url, struct curvine_pl
         return trouble;
     if (!*url)
         return route;
-    if (u->fallback_urls ? !url_is_listed(u->fallback_urls, url) : route == CURVINE_ROUTE_STORE)
+    if (!u->fallback_urls || !url_is_listed(u->fallback_urls, url))
         return -CV_MODE_UNKNOWN;
     u->fallbacks += route == CURVINE_ROUTE_STORE;
     return route;
@@ -229,7 +267,6 @@ static int find_route(struct curvine_urls *u, const char *url, struct curvine_pl
 int curvine_urls_route(struct curvine_urls *u, const char *url, struct curvine_place *ret)
 {
     const uint64_t patience_ns = u->options.timeout_ms * NS_PER_MS;
-    int r;
     if (u->pid != getpid())
         return -CV_FORKED;
     pthread_mutex_lock(&u->lock);
@@ -239,13 +276,26 @@ int curvine_urls_route(struct curvine_urls *u, const char *url, struct curvine_p
     pthread_mutex_unlock(&u->lock);
     if (!tried)
         urls_note_outage(u, -CV_DEADLINE, "", 0);
+    else if (is_doubtful(u))
+        (void)refresh_list(u, false);
     pthread_mutex_lock(&u->lock);
-    do
-        r = find_route(u, url, ret);
-    while (r == -CV_MODE_UNKNOWN &&
-           thread_cond_wait(&u->changed, &u->lock, u->opened_ns + UNKNOWN_PATIENCES * patience_ns));
+    const int r = find_route(u, url, ret);
     pthread_mutex_unlock(&u->lock);
     return r;
+}
+
+int curvine_urls_below(struct curvine_urls *u, const char *url, char **ret)
+{
+    struct buf names cleanup(buf_fini) = {0};
+    if (u->pid != getpid())
+        return -CV_FORKED;
+    pthread_mutex_lock(&u->lock);
+    int r = u->knowledge ? url_below(&u->list.attachments, url, &names) : 0;
+    pthread_mutex_unlock(&u->lock);
+    if (r < 0 || (r = buf_append(&names, "", 1)) < 0)
+        return r;
+    *ret = (char *)take(names.p);
+    return 0;
 }
 
 int curvine_urls_get_counters(struct curvine_urls *u, struct curvine_url_counters *ret, size_t size)

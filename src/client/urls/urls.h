@@ -11,13 +11,14 @@
 #include <stdatomic.h>
 
 #include "base/thread.h"
+#include "client/client_listen.h"
 #include "client/curvine_urls.h"
 #include "wire/message.h"
 
 /* How much a list of attachments says. */
 enum urls_knowledge {
     URLS_NOTHING,
-    URLS_EARLIER, /* a process that has ended left it: more may have been attached since */
+    URLS_EARLIER, /* a process that has ended left it: it only says where not to use the store */
     URLS_ALL,     /* it is from the cluster, or from a process that still runs */
 };
 
@@ -34,7 +35,7 @@ void urls_saved_fini(struct urls_saved *s);
 struct curvine_urls {
     struct curvine_options options; /* with copies of its texts */
     const char *fallback_urls;      /* a copy; may be NULL */
-    struct urls_saved saved;        /* the watcher's */
+    struct urls_saved saved;        /* under refreshing */
     pid_t pid;
     uint64_t opened_ns;
     struct thread watcher;
@@ -43,6 +44,11 @@ struct curvine_urls {
     _Atomic uint64_t fallbacks, mismatches;
     _Atomic uint64_t *matches; /* hashes of files, each with the identity that it is known to have */
     size_t match_count;
+
+    /* A new attachment in mode fs sends NOTICE_ALL, and waits until we have the list again. */
+    struct client_listener listener;
+    _Atomic uint64_t notices; /* so far. listener.finished has their number when the list was asked for */
+    pthread_mutex_t refreshing;
 
     pthread_mutex_t lock; /* guards the rest */
     pthread_cond_t changed;

@@ -1,11 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Makes the methods of a connector act on the cluster's own path where an attachment has mode fs."""
 import asyncio
+import errno
 import functools
 import inspect
 import shutil
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from glob import has_magic
+from itertools import takewhile
 from typing import Any
 
 from ._operations import CHUNK
@@ -60,6 +63,47 @@ def _blocking(fs: Any) -> Any:
     return type(fs)(*fs.storage_args, **fs.storage_options | {"asynchronous": False}) if getattr(fs, "asynchronous", False) else fs
 
 
+def _above(fs: Any, name: str, path: str, options: dict[str, Any]) -> Callable[[], Any] | None:
+    """For a directory above attachments in mode fs. The store may lack the names that lead to them, and has an old state of their trees."""
+    if name == "rm" and has_magic(path := fs._strip_protocol(path)):
+        path = "/".join(takewhile(lambda part: not has_magic(part), path.split("/")))
+    if name not in ("info", "ls", "find", "exists", "isdir", "rm", "rmdir") or not (names := fs._names_to_own(path)):
+        return None
+    top = fs._strip_protocol(path).rstrip("/")
+    if name == "find" and options.get("prefix") and not any(one.startswith(options["prefix"].split("/")[0]) or not one for one in names):
+        return None
+    if name in ("rm", "rmdir") or (name == "find" and "" in names):
+        raise OSError(errno.EBUSY, "a directory below is attached in mode fs: name the directories one by one", path)
+
+    def directory(at: str) -> dict[str, Any]:
+        return {"name": at, "type": "directory", "size": 0}
+
+    def entries() -> dict[str, Any]:
+        found = {f"{top}/{one}": directory(f"{top}/{one}") for one in names if one}
+        with suppress(FileNotFoundError):
+            found |= {info["name"].rstrip("/"): info for info in _blocking(fs)._ls_of_store(top)}
+        return {at: info for at, info in sorted(found.items()) if at != top}
+
+    def find() -> Any:
+        depth, withdirs = options.get("maxdepth"), bool(options.get("withdirs"))
+        found = {top: directory(top)} if withdirs else {}
+        for at, info in entries().items():
+            if info["type"] != "directory" or withdirs:
+                found[at] = info
+            if info["type"] == "directory" and depth != 1:
+                deeper = {"maxdepth": depth and depth - 1, "withdirs": withdirs, "detail": True}
+                here = _above(fs, name, at, deeper)  # through fsspec, each level would hold a thread of a small pool
+                found |= here() if here else _blocking(fs).find(at, **deeper)
+        found = {at: found[at] for at in sorted(found) if f"{at}/".startswith(f"{top}/{options.get('prefix') or ''}")}
+        return found if options.get("detail") else list(found)
+
+    if not any(names):
+        return None
+    if name == "ls":
+        return lambda: list(entries().values() if options.get("detail") else entries())
+    return find if name == "find" else lambda: directory(top) if name == "info" else True
+
+
 def _work(fs: Any, name: str, call: inspect.BoundArguments) -> Callable[[], Any] | None:
     """What to do in place of the connector's method; None: nothing."""
     call.apply_defaults()
@@ -73,9 +117,12 @@ def _work(fs: Any, name: str, call: inspect.BoundArguments) -> Callable[[], Any]
         name, options = "makedirs", {"exist_ok": True}
     method = getattr(CurvineFileSystem, name)
     if isinstance(path, (list, tuple, set)):
+        for one in path:
+            if not fs._own_path(one):
+                _above(fs, name, one, options)  # refuse before anything is removed
         return (lambda: [_blocking(fs).rm(one, options.get("recursive")) for one in path]) if any(map(fs._own_path, path)) else None
     if not (ours := fs._own_path(path)):
-        return None
+        return _above(fs, name, path, options)
     leading[METHODS[name]] = ours
     refuse_conditions(path, options)
     if options.get("overwrite") is False:  # of adlfs

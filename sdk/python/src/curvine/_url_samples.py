@@ -18,6 +18,7 @@ class Objects(Files):
         self.options, self.identities = options, Texts()
         super().__init__(client, [], pattern)
         if not isinstance(source, str):
+            client._urls().route("")  # loaders that start during an outage get the attachments from this process
             for url in source:
                 self.add(url, operations.SMALL)
             return

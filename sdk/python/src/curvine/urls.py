@@ -97,15 +97,26 @@ class _Cached:
     def _curvine(self) -> Client:
         return self._given_client or _reader
 
-    def _route(self: Any, path: str) -> tuple[int, str]:
+    def _store_url(self: Any, path: str) -> str:
         name = self._strip_protocol(path)
         if self._scheme == "webhdfs":
             name = self.url.split("/")[2] + name
         elif self._scheme == "az" and self.account_name:
             container, _, key = name.lstrip("/").partition("/")
             name = f"{container}@{self.account_name}/{key}"
-        route: tuple[int, str] = self._curvine._urls().route(f"{self._scheme}://{name.lstrip('/')}")
-        return route
+        return f"{self._scheme}://{name.lstrip('/')}"
+
+    def _route(self, path: str) -> tuple[int, str]:
+        return self._curvine._urls().route(self._store_url(path))
+
+    def _names_to_own(self, path: str) -> set[str]:
+        """The names in this directory that lead to attachments in mode fs; "" for those that the key does not reach."""
+        return set(self._curvine._urls().below(self._store_url(path)).split("/")[:-1])
+
+    def _ls_of_store(self: Any, path: str) -> Any:
+        usual: Any = super()
+        self.invalidate_cache(path)
+        return fsspec.asyn.sync(self.loop, usual._ls, path, detail=True) if self.async_impl else usual.ls(path, detail=True)
 
     def _own_path(self, path: str) -> str | None:
         route, ours = self._route(path)

@@ -80,6 +80,10 @@ impl CachedStore {
         self.urls.route(&format!("{}/{key}", self.url)).map_err(|error| translate(key, error))
     }
 
+    fn below(&self, key: &Path) -> Result<Vec<String>> {
+        self.urls.below(&format!("{}/{key}", self.url)).map_err(|error| translate(key, error))
+    }
+
     fn top_in_mode_fs(&self, key: &Path) -> Result<Option<String>> {
         Ok(if let Route::Path { top, .. } = self.route(key)? { Some(top) } else { None })
     }
@@ -113,7 +117,14 @@ impl CachedStore {
     fn list_after(&self, prefix: Option<&Path>, offset: Option<Path>) -> BoxStream<'static, Result<ObjectMeta>> {
         let (this, prefix) = (self.clone(), prefix.cloned());
         let listing = async move {
-            this.at(&prefix.clone().unwrap_or_default()).await.map(|store| match offset {
+            let top = prefix.clone().unwrap_or_default();
+            let store = this.at(&top).await?;
+            if !this.below(&top)?.is_empty() {
+                let text =
+                    format!("a directory below {}/{top} is attached in mode fs: name the directories one by one", this.url);
+                return Err(Error::NotSupported { source: text.into() });
+            }
+            Ok(match offset {
                 Some(offset) => store.list_with_offset(prefix.as_ref(), &offset),
                 None => store.list(prefix.as_ref()),
             })
@@ -199,7 +210,15 @@ impl ObjectStore for CachedStore {
     }
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
-        self.at(&prefix.cloned().unwrap_or_default()).await?.list_with_delimiter(prefix).await
+        let top = prefix.cloned().unwrap_or_default();
+        let mut result = self.at(&top).await?.list_with_delimiter(prefix).await?;
+        for name in self.below(&top)?.iter().filter(|name| !name.is_empty()) {
+            let directory = Path::parse(format!("{top}/{name}"))?;
+            if !result.common_prefixes.contains(&directory) {
+                result.common_prefixes.insert(result.common_prefixes.partition_point(|other| *other < directory), directory);
+            }
+        }
+        Ok(result)
     }
 
     async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> Result<()> {

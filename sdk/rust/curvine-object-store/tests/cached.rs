@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-//! A local directory is the bucket. This is one test, since it stops the worker.
+//! The bucket is a local directory, or that of tests/sdk/rust.bats. This is one test, since it stops the worker.
 #[path = "../../curvine/tests/common/mod.rs"]
 mod common;
 
@@ -9,8 +9,30 @@ use common::{Finally, home, noise, run};
 use curvine::{Client, Options};
 use curvine_object_store::CachedStore;
 use futures_util::TryStreamExt;
-use object_store::local::LocalFileSystem;
 use object_store::{Error, ObjectStore, ObjectStoreExt};
+
+/// Its URL, its usual store, and the options of `cv mount`.
+#[cfg(not(feature = "test-s3"))]
+fn bucket() -> (String, impl ObjectStore, String) {
+    let top = format!("{}-bucket", std::env::var("CURVINE_LOCAL").unwrap());
+    for mode in ["cache", "fs"] {
+        std::fs::create_dir_all(format!("{top}/{mode}")).unwrap();
+    }
+    (format!("file://{top}"), object_store::local::LocalFileSystem::new_with_prefix(&top).unwrap(), String::new())
+}
+
+#[cfg(feature = "test-s3")]
+fn bucket() -> (String, impl ObjectStore, String) {
+    let given = |name| std::env::var(format!("S3_{name}")).unwrap();
+    let usual = object_store::aws::AmazonS3Builder::new()
+        .with_bucket_name("data")
+        .with_allow_http(true)
+        .with_endpoint(given("ENDPOINT"))
+        .with_region(given("REGION"))
+        .with_access_key_id(given("ACCESS"))
+        .with_secret_access_key(given("SECRET"));
+    ("s3://data".into(), usual.build().unwrap(), given("PARAMS"))
+}
 
 async fn content(store: &CachedStore, key: &str) -> Vec<u8> {
     store.get(&key.into()).await.unwrap().bytes().await.unwrap().into()
@@ -26,14 +48,15 @@ async fn until_cached(store: &CachedStore, key: &str) {
 #[tokio::test]
 async fn reads_come_from_the_cache_or_else_from_the_same_object() {
     let (home, data) = (home(), noise(1 << 20));
-    let top = format!("{}-bucket", std::env::var("CURVINE_LOCAL").unwrap());
+    let (url, usual, params) = bucket();
+    usual.put(&"cache/a".into(), "older".into()).await.unwrap();
     for mode in ["cache", "fs"] {
-        std::fs::create_dir_all(format!("{top}/{mode}")).unwrap();
-        run(&["cv", "mount", "--mode", mode, &format!("file://{top}/{mode}"), &format!(":{home}-{mode}")]);
+        let (from, to) = (format!("{url}/{mode}"), format!(":{home}-{mode}"));
+        run(&["cv", "mount", "--mode", mode, &from, &to].into_iter().chain(params.split_whitespace()).collect::<Vec<_>>());
     }
     let open = async |seconds| {
         let options = Options::new().fallback_after(Duration::from_secs(seconds));
-        CachedStore::new(LocalFileSystem::new_with_prefix(&top).unwrap(), &format!("file://{top}"), options).await.unwrap()
+        CachedStore::new(bucket().1, &url, options).await.unwrap()
     };
     let store = open(60).await;
     run(&["cv", "sync", "pause", &format!(":{home}-fs")]);
@@ -49,7 +72,9 @@ async fn reads_come_from_the_cache_or_else_from_the_same_object() {
     store.rename(&"other".into(), &"fs/e".into()).await.unwrap();
     let keys: Vec<_> = store.list(Some(&"fs".into())).map_ok(|meta| meta.location.to_string()).try_collect().await.unwrap();
     assert_eq!(keys, ["fs/d/a", "fs/e"]);
-    assert_eq!(std::fs::read_dir(format!("{top}/fs")).unwrap().count(), 0);
+    assert_eq!(usual.list(Some(&"fs".into())).try_next().await.unwrap(), None);
+    assert_eq!(store.list_with_delimiter(None).await.unwrap().common_prefixes, ["cache".into(), "fs".into()]);
+    assert!(store.list(None).try_next().await.unwrap_err().to_string().contains("attached in mode fs"));
     let reading = Client::connect().await.unwrap().open(format!("{home}-fs/e")).await.unwrap();
     assert_eq!(reading.set_len(0).await.unwrap_err().kind(), std::io::ErrorKind::InvalidInput);
     reading.close().await.unwrap();

@@ -66,7 +66,7 @@ impl Urls {
         Wait::Async.call(work).await
     }
 
-    /// The URL is not percent-encoded. This blocks only if the cluster has never answered, and the URL may not fall back.
+    /// The URL is not percent-encoded. This blocks only if the attachments may just have changed, or an outage begins.
     pub fn route(&self, url: &str) -> io::Result<Route> {
         let mut place = sys::curvine_place::default();
         // SAFETY: the handle is open. The path has a zero at its end, before and after the call.
@@ -80,6 +80,21 @@ impl Urls {
             sys::CURVINE_ROUTE_CACHE => Ok(Route::Cache(path.into())),
             sys::CURVINE_ROUTE_PATH => Ok(Route::Path { top: top.into(), rest: rest.trim_start_matches('/').into() }),
             code => Err(Error::new(code, "ask the cache for", url).into()),
+        }
+    }
+
+    /// For each attachment in mode `fs` below the URL, the next name on the way to it. It is empty if the key does not reach there.
+    pub fn below(&self, url: &str) -> io::Result<Vec<String>> {
+        let mut text = ptr::null_mut();
+        // SAFETY: the handle is open. After a success the text is ours, and has a zero at its end.
+        unsafe {
+            let code = sys::curvine_urls_below(self.raw, c_string(url)?.as_ptr(), &mut text);
+            if code < 0 {
+                return Err(Error::new(code, "ask the cache for", url).into());
+            }
+            let names = CStr::from_ptr(text).to_string_lossy().split_terminator('/').map(String::from).collect();
+            libc::free(text.cast());
+            Ok(names)
         }
     }
 

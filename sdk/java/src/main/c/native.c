@@ -447,6 +447,20 @@ NATIVE(jint, route, jlong urls, jbyteArray url, jobjectArray ret)
     return r;
 }
 
+NATIVE(jint, below, jlong urls, jbyteArray url, jobjectArray ret)
+{
+    struct copies c = {.count = 0};
+    const char *text = copy_bytes(env, &c, url).p;
+    char *names = NULL;
+    int r = c.failed ? -ENOMEM : curvine_urls_below(POINTER(urls), text, &names);
+    copies_fini(&c);
+    jbyteArray array = r < 0 ? NULL : new_bytes(env, names, strlen(names));
+    if (array)
+        JNI(SetObjectArrayElement, ret, 0, array);
+    free(names);
+    return r;
+}
+
 NATIVE(jint, openObject, jlong urls, jintArray ids, jbyteArray path, jbyteArray tags, jlong size, jlong mtime_ns,
        jlongArray ret)
 {

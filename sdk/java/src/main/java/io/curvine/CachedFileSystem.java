@@ -2,7 +2,6 @@
 package io.curvine;
 
 import java.io.IOException;
-import java.io.UncheckedIOException;
 import java.net.URI;
 import java.util.EnumSet;
 import java.util.Map;
@@ -105,47 +104,42 @@ public class CachedFileSystem extends FilterFileSystem {
 
     @Override
     public boolean rename(Path source, Path target) throws IOException {
-        FileSystem own = urls.ownOfBoth(source, target);
-        return own == null ? super.rename(source, target) : own.rename(source, target);
+        return urls.rename(source, target, () -> super.rename(source, target));
     }
 
     @Override
     public FSDataOutputStreamBuilder<?, ?> createFile(Path path) {
-        try {
-            return urls.own(path) == null ? super.createFile(path) : createDataOutputStreamBuilder(this, path).create().overwrite(true);
-        } catch (IOException e) {
-            throw new UncheckedIOException(e);
-        }
+        return urls.isOwn(path) ? createDataOutputStreamBuilder(this, path).create().overwrite(true) : super.createFile(path);
     }
 
     @Override
     public FileStatus getFileStatus(Path path) throws IOException {
-        return at(path).getFileStatus(path);
+        return urls.status(path, () -> fs.getFileStatus(path));
     }
 
     @Override
     public FileStatus[] listStatus(Path path) throws IOException {
-        return at(path).listStatus(path);
+        return urls.list(path, () -> fs.listStatus(path));
     }
 
     @Override
     public RemoteIterator<FileStatus> listStatusIterator(Path path) throws IOException {
-        return at(path).listStatusIterator(path);
+        return urls.iterate(path, () -> fs.listStatusIterator(path));
     }
 
     @Override
     public RemoteIterator<LocatedFileStatus> listLocatedStatus(Path path) throws IOException {
-        return at(path).listLocatedStatus(path);
+        return urls.locate(path, any -> true, () -> fs.listLocatedStatus(path));
     }
 
     @Override
     public RemoteIterator<LocatedFileStatus> listFiles(Path path, boolean recursive) throws IOException {
-        return at(path).listFiles(path, recursive);
+        return urls.listFiles(path, recursive, () -> fs.listFiles(path, recursive));
     }
 
     @Override
     public ContentSummary getContentSummary(Path path) throws IOException {
-        return at(path).getContentSummary(path);
+        return urls.routeTree(path, own -> own.getContentSummary(path), () -> fs.getContentSummary(path));
     }
 
     @Override
@@ -172,7 +166,7 @@ public class CachedFileSystem extends FilterFileSystem {
 
     @Override
     public boolean delete(Path path, boolean recursive) throws IOException {
-        return at(path).delete(path, recursive);
+        return urls.routeTree(path, own -> own.delete(path, recursive), () -> fs.delete(path, recursive));
     }
 
     @Override

@@ -2,20 +2,19 @@
 package io.curvine;
 
 import java.io.IOException;
-import java.io.UncheckedIOException;
 import java.net.URI;
 import java.util.EnumSet;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 
 import org.apache.hadoop.conf.Configuration;
+import org.apache.hadoop.fs.BulkDelete;
 import org.apache.hadoop.fs.ContentSummary;
 import org.apache.hadoop.fs.CreateFlag;
 import org.apache.hadoop.fs.FSDataInputStream;
 import org.apache.hadoop.fs.FSDataOutputStream;
 import org.apache.hadoop.fs.FSDataOutputStreamBuilder;
 import org.apache.hadoop.fs.FileStatus;
-import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.FileUtil;
 import org.apache.hadoop.fs.LocatedFileStatus;
 import org.apache.hadoop.fs.Path;
@@ -76,103 +75,83 @@ public class CachedS3AFileSystem extends S3AFileSystem {
 
     // ---- what mode fs takes from the connector ----
 
-    /** The magic committer would find none of its uploads there, and commit nothing. */
-    private CurvineFileSystem own(Path path) throws IOException {
-        CurvineFileSystem own = urls.own(path);
-        if (own != null && path.toString().contains("/__magic")) {
-            throw new IOException(path + " is in an attachment in mode fs, where renames are atomic: set fs.s3a.committer.name=file");
-        }
-        return own;
-    }
-
     @Override
     public boolean rename(Path source, Path target) throws IOException {
-        FileSystem own = urls.ownOfBoth(source, target);
-        return own == null ? super.rename(source, target) : own.rename(source, target);
+        return urls.rename(source, target, () -> super.rename(source, target));
     }
 
     @Override
     public FSDataOutputStreamBuilder<?, ?> createFile(Path path) {
-        try {
-            return urls.own(path) == null ? super.createFile(path) : createDataOutputStreamBuilder(this, path).create().overwrite(true);
-        } catch (IOException e) {
-            throw new UncheckedIOException(e);
-        }
+        return urls.isOwn(path) ? createDataOutputStreamBuilder(this, path).create().overwrite(true) : super.createFile(path);
     }
 
     @Override
     public FileStatus getFileStatus(Path path) throws IOException {
-        CurvineFileSystem own = own(path);
-        return own == null ? super.getFileStatus(path) : own.getFileStatus(path);
+        return urls.status(path, () -> super.getFileStatus(path));
     }
 
     @Override
     public FileStatus[] listStatus(Path path) throws IOException {
-        CurvineFileSystem own = own(path);
-        return own == null ? super.listStatus(path) : own.listStatus(path);
+        return urls.list(path, () -> super.listStatus(path));
     }
 
     @Override
     public RemoteIterator<FileStatus> listStatusIterator(Path path) throws IOException {
-        CurvineFileSystem own = own(path);
-        return own == null ? super.listStatusIterator(path) : own.listStatusIterator(path);
+        return urls.iterate(path, () -> super.listStatusIterator(path));
     }
 
     @Override
     public RemoteIterator<LocatedFileStatus> listLocatedStatus(Path path, PathFilter filter) throws IOException {
-        CurvineFileSystem own = own(path);
-        return own == null ? super.listLocatedStatus(path, filter) : own.listLocatedStatus(path, filter);
+        return urls.locate(path, filter, () -> super.listLocatedStatus(path, filter));
     }
 
     @Override
     public RemoteIterator<LocatedFileStatus> listFiles(Path path, boolean recursive) throws IOException {
-        CurvineFileSystem own = own(path);
-        return own == null ? super.listFiles(path, recursive) : own.listFiles(path, recursive);
+        return urls.listFiles(path, recursive, () -> super.listFiles(path, recursive));
     }
 
     @Override
     public ContentSummary getContentSummary(Path path) throws IOException {
-        CurvineFileSystem own = own(path);
-        return own == null ? super.getContentSummary(path) : own.getContentSummary(path);
+        return urls.routeTree(path, own -> own.getContentSummary(path), () -> super.getContentSummary(path));
     }
 
     @Override
     public FSDataOutputStream create(Path path, FsPermission permission, boolean overwrite, int bufferSize,
             short replication, long blockSize, Progressable progress) throws IOException {
-        CurvineFileSystem own = own(path);
-        return own == null ? super.create(path, permission, overwrite, bufferSize, replication, blockSize, progress)
-                : own.create(path, permission, overwrite, bufferSize, replication, blockSize, progress);
+        return urls.route(path, own -> own.create(path, permission, overwrite, bufferSize, replication, blockSize, progress),
+                () -> super.create(path, permission, overwrite, bufferSize, replication, blockSize, progress));
     }
 
     @Override
     public FSDataOutputStream createNonRecursive(Path path, FsPermission permission, EnumSet<CreateFlag> flags, int bufferSize,
             short replication, long blockSize, Progressable progress) throws IOException {
-        CurvineFileSystem own = own(path);
-        return own == null ? super.createNonRecursive(path, permission, flags, bufferSize, replication, blockSize, progress)
-                : own.createNonRecursive(path, permission, flags, bufferSize, replication, blockSize, progress);
+        return urls.route(path, own -> own.createNonRecursive(path, permission, flags, bufferSize, replication, blockSize, progress),
+                () -> super.createNonRecursive(path, permission, flags, bufferSize, replication, blockSize, progress));
     }
 
     @Override
     public FSDataOutputStream append(Path path, int bufferSize, Progressable progress) throws IOException {
-        CurvineFileSystem own = own(path);
-        return own == null ? super.append(path, bufferSize, progress) : own.append(path, bufferSize, progress);
+        return urls.route(path, own -> own.append(path, bufferSize, progress), () -> super.append(path, bufferSize, progress));
     }
 
     @Override
     public boolean mkdirs(Path path, FsPermission permission) throws IOException {
-        CurvineFileSystem own = own(path);
-        return own == null ? super.mkdirs(path, permission) : own.mkdirs(path, permission);
+        return urls.route(path, own -> own.mkdirs(path, permission), () -> super.mkdirs(path, permission));
     }
 
     @Override
     public boolean delete(Path path, boolean recursive) throws IOException {
-        CurvineFileSystem own = own(path);
-        return own == null ? super.delete(path, recursive) : own.delete(path, recursive);
+        return urls.routeTree(path, own -> own.delete(path, recursive), () -> super.delete(path, recursive));
+    }
+
+    @Override
+    public BulkDelete createBulkDelete(Path path) throws IOException {
+        return RoutedBulkDelete.around(super.createBulkDelete(path), urls);
     }
 
     @Override
     public void copyFromLocalFile(boolean moves, boolean overwrite, Path source, Path path) throws IOException {
-        if (own(path) == null) {
+        if (urls.own(path) == null) {
             super.copyFromLocalFile(moves, overwrite, source, path);
         } else {
             FileUtil.copy(getLocal(getConf()), source, this, path, moves, overwrite, getConf());
@@ -181,21 +160,18 @@ public class CachedS3AFileSystem extends S3AFileSystem {
 
     @Override
     public boolean exists(Path path) throws IOException {
-        CurvineFileSystem own = own(path);
-        return own == null ? super.exists(path) : own.exists(path);
+        return urls.route(path, own -> own.exists(path), () -> urls.leadsToOwn(path) || super.exists(path));
     }
 
     @Override
     @SuppressWarnings("deprecation")
     public boolean isFile(Path path) throws IOException {
-        CurvineFileSystem own = own(path);
-        return own == null ? super.isFile(path) : own.isFile(path);
+        return urls.route(path, own -> own.isFile(path), () -> super.isFile(path));
     }
 
     @Override
     @SuppressWarnings("deprecation")
     public boolean isDirectory(Path path) throws IOException {
-        CurvineFileSystem own = own(path);
-        return own == null ? super.isDirectory(path) : own.isDirectory(path);
+        return urls.route(path, own -> own.isDirectory(path), () -> urls.leadsToOwn(path) || super.isDirectory(path));
     }
 }

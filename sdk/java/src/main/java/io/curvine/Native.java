@@ -88,6 +88,8 @@ final class Native {
     /** Fills in the attachment's directory, and the rest of the path. */
     static native int route(long urls, byte[] url, byte[][] parts);
 
+    static native int below(long urls, byte[] url, byte[][] names);
+
     static native int openObject(long urls, int[] caller, byte[] path, byte[] tags, long size, long mtimeNs, long[] object);
 
     /** Into a direct buffer, or else into the array. */

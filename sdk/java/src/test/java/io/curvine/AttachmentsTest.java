@@ -48,6 +48,7 @@ public class AttachmentsTest extends InDirectory {
     /** Each time gets a session of its own, which knows the new attachment. */
     private static CachedFileSystem cached(int fallbackMs) throws IOException {
         return (CachedFileSystem) FileSystem.newInstance(URI.create("file:///"), Cluster.conf("fs.cv.fallback_after_ms", "" + fallbackMs,
+                "fs.cv.fallback_urls", "all", // a slow start is no error
                 "fs.file.impl", CachedFileSystem.class.getName(), "fs.cv.file.connector", RawLocalFileSystem.class.getName()));
     }
 
@@ -103,6 +104,18 @@ public class AttachmentsTest extends InDirectory {
             assertThat(FileContext.getFileContext(cached.getUri(), cached.getConf()).getFileStatus(url("a")).getLen()).isEqualTo(7);
         }
         assertThat(store.getRoot().list()).containsOnly("a", "b");
+    }
+
+    @Test
+    public void aTreeThatContainsModeFsIsNotLeftToTheStore() throws Exception {
+        try (CachedFileSystem cached = cached(60_002)) {
+            assertThat(cached.mkdirs(url("top/in"))).isTrue();
+            Cluster.run("cv", "mount", "--mode", "fs", "file://" + store.getRoot() + "/top/in", ":" + home + "/s");
+            assertThat(cached.listStatus(url("top"))).hasSize(1);
+            assertThatThrownBy(() -> cached.listFiles(url("top"), true)).hasMessageContaining("attached in mode fs");
+            assertThatThrownBy(() -> cached.rename(url("top"), url("other"))).hasMessageContaining("attached in mode fs");
+            assertThatThrownBy(() -> cached.delete(url("top"), true)).hasMessageContaining("attached in mode fs");
+        }
     }
 
     @Test
