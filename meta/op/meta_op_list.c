@@ -8,9 +8,11 @@
 #include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/meta_own.h"
+#include "meta/step/meta_content.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
 #include "wire/frame.h"
+#include "wire/listed_layout.h"
 #include "wire/meta_flags.h"
 #include "wire/objects.h"
 
@@ -18,12 +20,31 @@
 #define ENTRIES_PAGE 1024u
 #define BYTES_MAX    (FRAME_BODY_MAX - 4096u)
 #define BYTES_PAGE   (256u << 10)
+#define EXTENTS_MAX  256u /* of a listed layout */
+#define SCANS_MAX    128u /* for the extents of one page */
 
 struct listing {
     struct run *u;
-    bool attrs, tags, missing, full;
+    bool attrs, tags, layouts, missing, full;
+    uint32_t scans;
     uint32_t count, entries_max, bytes_max, used; /* used: bytes the entries so far take */
 };
+
+/* layout_see() works in the answer's data, where the entries are. */
+static int see_layout(struct listing *l, const struct meta_inode *i, struct buf *out)
+{
+    struct meta_request *q = l->u->q;
+    const struct buf entries = q->data;
+    struct rec_layout layout = {0};
+    q->data = (struct buf){0};
+    l->scans += (i->flags & INODE_HAS_EXTENTS) != 0;
+    int r = layout_see(l->u, i, 0, EXTENTS_MAX, false, &layout);
+    if (r == 0 && !layout.next_block && !layout.inline_data.n)
+        r = wire_encode(rec_layout_desc(), &layout, out);
+    buf_fini(&q->data);
+    q->data = entries;
+    return r;
+}
 
 /* Add an entry; with its attributes, which may have to be fetched: then the rest of the page is gone through for what it
  * needs too. The name must not be touched afterwards: a need moves what it may lie in. */
@@ -32,7 +53,8 @@ static int list_entry_add(struct listing *l, struct text name, uint64_t child, u
     struct rec_dir_entry e = {.inode = child, .type = type, .name = name};
     struct meta_inode i;
     uint32_t bytes = 4 + (uint32_t)wire_size(rec_dir_entry_desc(), &e);
-    if (l->count == l->entries_max || l->used + bytes + (l->tags ? META_ETAG_MAX : 0) > l->bytes_max) {
+    if (l->count == l->entries_max || l->scans == SCANS_MAX ||
+        l->used + bytes + (l->tags ? META_ETAG_MAX : 0) > l->bytes_max) {
         l->full = true;
         return 0;
     }
@@ -40,6 +62,7 @@ static int list_entry_add(struct listing *l, struct text name, uint64_t child, u
     l->count++;
     if (l->attrs) {
         char copy[META_NAME_MAX], tag[META_ETAG_MAX];
+        struct buf layout cleanup(buf_fini) = {0};
         memcpy(copy, name.p, name.n);
         e.name.p = copy;
         int r = see_inode(l->u, child, &i);
@@ -51,6 +74,10 @@ static int list_entry_add(struct listing *l, struct text name, uint64_t child, u
             r = see_object_tag(l->u, &i, tag, &e.tag);
         else if (r == 0 && l->tags && S_ISREG(i.mode) && !(i.flags & INODE_DIRTY) && i.ufs_etag.n)
             e.tag = (struct text){memcpy(tag, i.ufs_etag.p, i.ufs_etag.n), i.ufs_etag.n};
+        if (r == 0 && l->layouts && S_ISREG(i.mode) && i.size >= LISTED_LAYOUT_FILE_BYTES)
+            r = see_layout(l, &i, &layout);
+        if (layout.n && l->used + layout.n <= BYTES_MAX)
+            e.tag = key_of(layout.p, (uint32_t)layout.n);
         l->used += e.tag.n;
         see_release(l->u, 0);
         if (r == -CV_NOT_PREPARED) {
@@ -120,6 +147,7 @@ int op_readdir(struct run *u)
         .u = u,
         .attrs = msg->flags & READDIR_ATTR,
         .tags = msg->flags & READDIR_TAGS && msg->flags & READDIR_ATTR,
+        .layouts = msg->flags & READDIR_LAYOUTS && !(msg->flags & READDIR_TAGS),
         .entries_max = msg->max_entries ? min(msg->max_entries, ENTRIES_MAX) : ENTRIES_PAGE,
         .bytes_max = msg->max_bytes ? min(msg->max_bytes, BYTES_MAX) : BYTES_PAGE,
     };

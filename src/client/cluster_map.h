@@ -38,6 +38,9 @@ struct block_place {
 bool cluster_has_replica(const struct block_place *b, uint64_t worker);
 int cluster_each_block(struct curvine *cv, const struct cluster_map *m, uint64_t inode,
                        int (*each)(const struct block_place *b, void *arg), void *arg);
+/* The same for the blocks that one layout covers. It asks nobody. */
+int cluster_layout_blocks(const struct cluster_map *m, const struct rec_attr *attr, const struct rec_layout *layout,
+                          int (*each)(const struct block_place *b, void *arg), void *arg);
 
 /* What all workers that are up hold of these inodes, added up: sums[i] is of inodes[i]. Up to PRESENCE_MAX at once.
  * Errors: of the first worker that does not answer. */

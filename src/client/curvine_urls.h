@@ -78,6 +78,14 @@ int curvine_urls_get_counters(struct curvine_urls *urls, struct curvine_url_coun
 /* Call each() for the attachments that this handle may see. Scratch space has an empty url. A negative result ends the call. */
 int curvine_attachments(struct curvine *cv, int (*each)(const char *path, const char *url, void *arg), void *arg);
 
+/* curvine_hosts() for the files of 16 MiB or more in a directory, whose names sort after `after` and up to `last`. It costs a request for each
+ * page. file() comes before the blocks of each. It leaves out files with very many written blocks, and an older master gives none. */
+int curvine_list_hosts(struct curvine *cv, const struct curvine_caller *caller, const char *directory,
+                       struct curvine_text after, struct curvine_text last,
+                       int (*file)(uint64_t inode, uint64_t size, void *arg),
+                       int (*each)(uint64_t offset, uint64_t n, const char *const *hosts, unsigned count, void *arg),
+                       void *arg);
+
 #ifdef __cplusplus
 }
 #endif

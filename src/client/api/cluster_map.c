@@ -84,7 +84,6 @@ static uint32_t share(uint64_t total, uint32_t index, uint32_t block_bytes)
 }
 
 struct blocks {
-    struct curvine *cv;
     const struct cluster_map *map;
     int (*each)(const struct block_place *b, void *arg);
     void *arg;
@@ -151,45 +150,41 @@ static int base_blocks(const struct blocks *b, uint32_t from, uint32_t to)
     return r;
 }
 
+int cluster_layout_blocks(const struct cluster_map *m, const struct rec_attr *attr, const struct rec_layout *layout,
+                          int (*each)(const struct block_place *b, void *arg), void *arg)
+{
+    if (layout->inline_data.n)
+        return 0;
+    if (layout->block_shift < 12 || layout->block_shift > 31)
+        return attr->size ? -CV_BAD_MESSAGE : 0;
+    const struct blocks b = {m, each, arg, attr->inode, *attr, *layout, 1u << layout->block_shift};
+    uint32_t next = layout->first_block;
+    rec_for_each (extent, e, &layout->extents) {
+        const struct block_place p = place_of(&b, e.block, &e);
+        const int r = base_blocks(&b, next, e.block) ?: each(&p, arg);
+        if (r < 0)
+            return r;
+        next = e.block + 1;
+    }
+    if (layout->next_block && layout->next_block < next)
+        return -CV_BAD_MESSAGE;
+    return base_blocks(&b, next, layout->next_block ?: UINT32_MAX);
+}
+
 int cluster_each_block(struct curvine *cv, const struct cluster_map *m, uint64_t inode,
                        int (*each)(const struct block_place *b, void *arg), void *arg)
 {
-    struct blocks b = {.cv = cv, .map = m, .each = each, .arg = arg, .inode = inode};
-    uint32_t next = 0;
-    for (;;) {
+    for (uint32_t next = 0;;) {
         struct buf body cleanup(buf_fini) = {0};
         struct msg_layout ask = {.head = client_thread_head(), .inode = inode, .first_block = next};
         struct msg_layout_answer answer;
         int r = client_ask(cv, MSG_layout, msg_layout_desc(), &ask, 0, &body);
-        if (r == 0)
-            r = msg_layout_answer_decode(body.p, body.n, &answer);
-        if (r < 0)
+        if (r < 0 || (r = msg_layout_answer_decode(body.p, body.n, &answer)) < 0)
             return r;
-        b.attr = answer.attr;
-        b.layout = answer.layout;
-        if (b.layout.inline_data.n)
-            return 0;
-        if (b.layout.block_shift < 12 || b.layout.block_shift > 31)
-            return b.attr.size ? -CV_BAD_MESSAGE : 0;
-        b.block_bytes = 1u << b.layout.block_shift;
-        rec_for_each (extent, e, &b.layout.extents) {
-            r = base_blocks(&b, next, e.block);
-            if (r == 0) {
-                struct block_place p = place_of(&b, e.block, &e);
-                r = each(&p, arg);
-            }
-            if (r < 0)
-                return r;
-            next = e.block + 1;
-        }
-        if (b.layout.next_block == 0)
-            return base_blocks(&b, next, UINT32_MAX);
-        if (b.layout.next_block < next)
-            return -CV_BAD_MESSAGE;
-        r = base_blocks(&b, next, b.layout.next_block);
-        if (r < 0)
+        r = cluster_layout_blocks(m, &answer.attr, &answer.layout, each, arg);
+        next = answer.layout.next_block;
+        if (r < 0 || !next)
             return r;
-        next = b.layout.next_block;
     }
 }
 

@@ -347,7 +347,7 @@ NATIVE(jint, release, jlong file)
 struct blocks {
     JNIEnv *env;
     jobject object;
-    jmethodID add_block, add_host;
+    jmethodID add_block, add_host, add_file;
 };
 
 static int on_block(uint64_t offset, uint64_t n, const char *const *hosts, unsigned count, void *arg)
@@ -366,12 +366,41 @@ static int on_block(uint64_t offset, uint64_t n, const char *const *hosts, unsig
     return (*env)->ExceptionCheck(env) ? -ENOMEM : 0;
 }
 
+/* add_host is NULL after a failure. */
+static struct blocks blocks_of(JNIEnv *env, jobject object)
+{
+    jclass class = JNI(GetObjectClass, object);
+    struct blocks b = {env, object, JNI(GetMethodID, class, "addBlock", "(JJ)V")};
+    b.add_host = b.add_block ? JNI(GetMethodID, class, "addHost", "([B)V") : NULL;
+    return b;
+}
+
 NATIVE(jint, hosts, jlong file, jlong offset, jlong n, jobject blocks)
 {
-    jclass blocks_class = JNI(GetObjectClass, blocks);
-    struct blocks b = {env, blocks, JNI(GetMethodID, blocks_class, "addBlock", "(JJ)V")};
-    b.add_host = b.add_block ? JNI(GetMethodID, blocks_class, "addHost", "([B)V") : NULL;
+    struct blocks b = blocks_of(env, blocks);
     return b.add_host ? curvine_hosts(POINTER(file), (uint64_t)offset, (uint64_t)n, on_block, &b) : -EINVAL;
+}
+
+static int on_file(uint64_t inode, uint64_t size, void *arg)
+{
+    const struct blocks *b = arg;
+    JNIEnv *env = b->env;
+    JNI(CallVoidMethod, b->object, b->add_file, (jlong)inode, (jlong)size);
+    return (*env)->ExceptionCheck(env) ? -ENOMEM : 0;
+}
+
+NATIVE(jint, listHosts, jlong cv, jintArray ids, jbyteArray path, jbyteArray after, jbyteArray last, jobject page)
+{
+    struct blocks b = blocks_of(env, page);
+    if (!b.add_host || !(b.add_file = JNI(GetMethodID, JNI(GetObjectClass, page), "addFile", "(JJ)V")))
+        return -EINVAL;
+    struct copies c = {.count = 0};
+    const struct curvine_caller caller = copy_caller(env, &c, ids);
+    const char *directory = copy_bytes(env, &c, path).p;
+    const struct curvine_text from = copy_bytes(env, &c, after), to = copy_bytes(env, &c, last);
+    int r = c.failed ? -ENOMEM : curvine_list_hosts(POINTER(cv), &caller, directory, from, to, on_file, on_block, &b);
+    copies_fini(&c);
+    return r;
 }
 
 /* ---- attachments, and their URLs ---- */

@@ -214,7 +214,7 @@ public class CurvineFileSystem extends FileSystem {
 
     @Override
     public RemoteIterator<LocatedFileStatus> listLocatedStatus(Path path, PathFilter filter) throws IOException {
-        RemoteIterator<FileStatus> listing = listStatusIterator(path);
+        Listing listing = new Listing(namespace, toRead(path), this::describe);
         return new RemoteIterator<LocatedFileStatus>() {
             private FileStatus next;
 
@@ -232,7 +232,7 @@ public class CurvineFileSystem extends FileSystem {
                 if (!hasNext()) {
                     throw new NoSuchElementException("no more entries in " + path);
                 }
-                LocatedFileStatus located = new LocatedStatus(CurvineFileSystem.this, next);
+                LocatedFileStatus located = listing.locate(CurvineFileSystem.this, next);
                 next = null;
                 return located;
             }

@@ -6,6 +6,7 @@ import java.util.NoSuchElementException;
 import java.util.function.BiFunction;
 
 import org.apache.hadoop.fs.FileStatus;
+import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.RemoteIterator;
 import org.apache.hadoop.security.AccessControlException;
 
@@ -17,6 +18,7 @@ final class Listing implements RemoteIterator<FileStatus> {
     private final String path;
     private final BiFunction<String, Attributes, FileStatus> describe;
     private Attributes[] page = new Attributes[0];
+    private PageHosts hosts;
     private int taken;
     private boolean isLastPage;
     private FileStatus next;
@@ -42,10 +44,16 @@ final class Listing implements RemoteIterator<FileStatus> {
         int result = namespace.run(request);
         if (result >= 0) {
             page = request.entries;
+            hosts = page.length == 0 ? null : new PageHosts(namespace, path, after, page[page.length - 1].name);
             taken = 0;
             isLastPage = request.end || page.length == 0;
         }
         return result;
+    }
+
+    /** status is what next() has just returned. */
+    LocatedStatus locate(FileSystem owner, FileStatus status) {
+        return new LocatedStatus(owner, status, hosts, hosts == null ? null : page[taken - 1]);
     }
 
     /** Null if it leads nowhere, or where this user may not go. */

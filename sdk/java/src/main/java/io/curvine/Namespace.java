@@ -183,4 +183,10 @@ final class Namespace {
         Errors.checkFound(session.call(cv -> Native.treeSize(cv, caller, name, sums)), "count", path);
         return sums;
     }
+
+    void listHosts(String path, byte[] after, byte[] last, PageHosts page) throws IOException {
+        checkOpen();
+        byte[] name = Native.string(path);
+        Errors.checkFound(session.call(cv -> Native.listHosts(cv, caller, name, after, last, page)), "locate", path);
+    }
 }

@@ -76,6 +76,8 @@ final class Native {
 
     static native int hosts(long file, long offset, long length, Blocks blocks);
 
+    static native int listHosts(long cv, int[] caller, byte[] path, byte[] after, byte[] last, PageHosts page);
+
     static native int attachments(long handle, List<byte[]> paths);
 
     static native int openUrls(byte[] masters, byte[] config, byte[] key, byte[] keyFile, int timeoutMs, long memoryBytes,

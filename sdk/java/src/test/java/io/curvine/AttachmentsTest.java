@@ -6,6 +6,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import java.io.IOException;
 import java.io.OutputStream;
+import java.io.RandomAccessFile;
 import java.net.URI;
 import java.nio.file.Files;
 
@@ -141,6 +142,28 @@ public class AttachmentsTest extends InDirectory {
                 fs.delete(at("s/b"), false);
             }
             assertThat(apart.getCounters().get("master_requests")).isLessThan(15);
+        }
+    }
+
+    @Test
+    public void theHostsOfLargeFilesComeByThePage() throws Exception {
+        for (int i = 0; i < 1100; i++) {
+            try (RandomAccessFile file = new RandomAccessFile(store.newFile("large" + i), "rw")) {
+                file.setLength(16 << 20);
+            }
+        }
+        attach("fs");
+        Cluster.run("cv", "sync", "pause", ":" + home + "/s");
+        for (int i = 0; i < 2; i++) {
+            put("s/large" + i, new byte[16 << 20]);
+        }
+        try (CurvineFileSystem apart = Cluster.connect("fs.cv.memory_bytes", "34m")) {
+            int hosts = 0;
+            for (RemoteIterator<LocatedFileStatus> files = apart.listFiles(at("s"), true); files.hasNext();) {
+                hosts += files.next().getBlockLocations()[0].getHosts().length;
+            }
+            assertThat(hosts).isEqualTo(1100);
+            assertThat(apart.getCounters().get("master_requests")).isLessThan(30);
         }
     }
 

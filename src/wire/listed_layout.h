@@ -1,0 +1,8 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+
+/* readdir.flags, with READDIR_ATTR and without READDIR_TAGS: the tag of a large file is its encoded layout, unless that has very many
+ * extents. Older masters ignore it. */
+#define READDIR_LAYOUTS 0x200u
+
+#define LISTED_LAYOUT_FILE_BYTES (16u << 20) /* LocatedStatus.java has the same */
