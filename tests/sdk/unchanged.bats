@@ -37,6 +37,10 @@ spark() { # PASSES SETTING...
         --driver-class-path "$JAR:$class_path" "${settings[@]/#/--conf=}" "$BATS_TEST_DIRNAME/tpch_job.py" "$queries" $1 &>>spark.log 3>&-
 }
 
+counted() { # PASS COUNTER
+    sed -n "s/^pass $1:.* $2=\([0-9]*\).*/\1/p" spark.log
+}
+
 @test "TPC-H gives the same results directly, through the cache, and while the cluster dies" {
     local cached=spark.hadoop.fs.s3a.impl=io.curvine.CachedS3AFileSystem port
     export CURVINE_LOCAL=$PWD/c CURVINE_CONFIG=$PWD/c/curvine.yaml PATH=$SPARK/bin:$BATS_TEST_DIRNAME:$PATH
@@ -48,7 +52,7 @@ spark() { # PASSES SETTING...
     start far "$CV_TOOLS/cv-far" --listen "$port" --to "$s3_port" --ms 30
     until_ok 20 grep -q ready far.log
     cv local up --capacity 8GiB 3>&-
-    cv mount s3://data/tpch :/tpch "${s3_params[@]}" --param endpoint="$far"
+    cv mount s3://data/tpch :/tpch "${s3_params[@]/#endpoint=*/endpoint=$far}"
     cv mount --mode fs s3://data/out :/out "${s3_params[@]}"
     cv mount --mode scratch :/spill
     mkdir spill
@@ -64,6 +68,9 @@ spark() { # PASSES SETTING...
     grep '^pass ' spark.log | tee "$CV_ROOT/build/java/tpch.txt" >&3
     [ -s direct.rows ]
     for pass in cold warm stopped; do diff direct.rows $pass.rows; done
-    grep -E '^pass warm.* read_bytes=[1-9].* missed_bytes=0 .* fallbacks=0 mismatches=0' spark.log
+    # No byte is fetched twice. But read-ahead counts as missed, and timing decides how far it gets into columns that no query reads.
+    (($(counted cold missed_bytes) + $(counted warm missed_bytes) <= $(cat tables/*.parquet | wc -c)))
+    (($(counted warm missed_bytes) * 100 < $(counted warm read_bytes)))
+    grep -E '^pass warm.* fallbacks=0 mismatches=0' spark.log
     grep -E '^pass stopped.* read_bytes=[1-9].* fallbacks=[1-9]' spark.log
 }
