@@ -115,6 +115,18 @@ def ls(handle: Handle, path: str, detail: bool) -> Operation[list[Any]]:
     return [_info(name, a) if detail else name for name, a in entries]
 
 
+def follow_links(handle: Handle, found: dict[str, Info]) -> Operation[dict[str, Info]]:
+    """Describes the symlinks that lead to files as those. pyarrow silently leaves all other types out of a table."""
+    for name in [name for name, one in found.items() if one.get("type") == "link"]:
+        try:
+            target = yield from info(handle, name)
+            found[name] = target | {"islink": True} if target["type"] == "file" else found[name]
+        except OSError as refusal:
+            if refusal.errno not in (errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.EACCES):
+                raise
+    return found
+
+
 def files_below(handle: Handle, path: str, each: Callable[[str, int], object]) -> Operation[None]:
     """Call each(path, size) for the regular files of a tree, sorted by name in each directory. Symlinks count if they lead to one."""
     for name, a in (yield from _entries(handle, path)):

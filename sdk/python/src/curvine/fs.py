@@ -154,6 +154,14 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
     def _walk(self, path: str, maxdepth: int | None = None, topdown: bool = True, on_error: Any = _raise_unless_missing, **kwargs: Any) -> Any:
         return super()._walk(path, maxdepth, topdown=topdown, on_error=on_error, **kwargs)
 
+    def find(self, path: str, maxdepth: int | None = None, withdirs: bool = False, detail: bool = False, **kwargs: Any) -> Any:
+        found = super().find(path, maxdepth, withdirs, detail, **kwargs)
+        return wait(operations.follow_links(self.client._handle(), found)) if detail else found
+
+    async def _find(self, path: str, maxdepth: int | None = None, withdirs: bool = False, detail: bool = False, **kwargs: Any) -> Any:
+        found = await super()._find(path, maxdepth, withdirs, detail=detail, **kwargs)
+        return await in_loop(operations.follow_links(self.client._handle(), found)) if detail else found
+
     def created(self, path: str) -> datetime:
         return datetime.fromtimestamp(self.info(path)["created"], timezone.utc)
 

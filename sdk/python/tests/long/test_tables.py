@@ -1,6 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 import datasets
 import duckdb
+import pandas
+
+
+def test_pandas_reads_the_symlinked_files_of_a_table(home, mounted):
+    pandas.DataFrame({"n": range(10)}).to_parquet(f"cv:/{home}/t/a.parquet")
+    top = mounted(f"{home}/t")
+    (top / "b.parquet").symlink_to("a.parquet")
+    (top / "dangling").symlink_to("nothing")
+    assert len(pandas.read_parquet(f"cv:/{home}/t")) == 20
 
 
 def test_duckdb(home, cvfs):
