@@ -20,7 +20,6 @@
 #include "base/log.h"
 #include "conf/common_options.h"
 #include "conf/daemon_internal.h"
-#include "conf/dir_lock.h"
 #include "conf/man.h"
 #include "conf/options_doc.h"
 
@@ -38,7 +37,6 @@ struct daemon *daemon_free(struct daemon *d)
     d->config = config_free(d->config);
     closep(&d->signal_fd);
     closep(&d->stop_fd);
-    closep(&d->lock_fd);
     pthread_mutex_destroy(&d->lock);
     free(d->sets);
     free(d);
@@ -227,7 +225,7 @@ int daemon_new(const struct daemon_program *program, int argc, char **argv, stru
     struct daemon *d cleanup(daemon_free_p) = calloc(1, sizeof(*d));
     if (!d)
         return DAEMON_FAILED;
-    *d = (struct daemon){.program = program, .signal_fd = -1, .stop_fd = -1, .lock_fd = -1};
+    *d = (struct daemon){.program = program, .signal_fd = -1, .stop_fd = -1};
     pthread_mutex_init(&d->lock, NULL);
     pthread_mutex_init(&d->change_lock, NULL);
     d->sets = calloc((size_t)argc + 1, sizeof(*d->sets));
@@ -306,17 +304,6 @@ const struct config *daemon_config(const struct daemon *d)
 struct metrics *daemon_metrics(const struct daemon *d)
 {
     return d->metrics;
-}
-
-int daemon_lock(struct daemon *d, const char *dir)
-{
-    pid_t holder = 0;
-    if (mkdir(dir, 0700) < 0 && errno != EEXIST)
-        return log_error(-errno, "make directory '%s'", dir);
-    int r = dir_lock(dir, &d->lock_fd, &holder);
-    if (r == -CV_LOCKED && holder)
-        return log_error(r, "directory '%s' is held by process %ld", dir, (long)holder);
-    return r < 0 ? log_error(r, "lock directory '%s'", dir) : 0;
 }
 
 static void reload(struct daemon *d)

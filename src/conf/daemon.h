@@ -9,7 +9,7 @@
  *         if (!d)
  *             return status;
  *         const struct worker_options *o = config_options(daemon_config(d), worker);
- *         if (daemon_lock(d, o->dir) < 0 || ...start the parts, which log why they cannot...)
+ *         if (...start the parts, which log why they cannot...)
  *             return DAEMON_FAILED;
  *         if (daemon_http(d, o->http_listen, o->http_port) < 0)
  *             return DAEMON_FAILED;
@@ -66,7 +66,7 @@ struct daemon_program {
  * which is reported), *ret stays NULL and the exit status is returned. */
 int daemon_new(const struct daemon_program *program, int argc, char **argv, struct daemon **ret);
 
-/* Stops the HTTP port and drops the lock. */
+/* Stops the HTTP port. */
 struct daemon *daemon_free(struct daemon *d);
 DEFINE_CLEANUP(struct daemon *, daemon_free)
 
@@ -98,10 +98,6 @@ void daemon_set_overlay(struct daemon *d, struct daemon_overlay *o);
 
 /* The registry its threads count in. */
 struct metrics *daemon_metrics(const struct daemon *d);
-
-/* Lock the data directory, made (mode 0700) if its parent exists, until daemon_free(). Logs, naming the pid that has it.
- * Errors: -CV_LOCKED, or errno. */
-int daemon_lock(struct daemon *d, const char *dir);
 
 /* Open the HTTP port with the pages /metrics /metrics.json /healthz /readyz /config /status; port 0: none. Logs errors. */
 int daemon_http(struct daemon *d, const char *listen, uint32_t port);

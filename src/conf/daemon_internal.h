@@ -23,7 +23,7 @@ struct daemon {
     struct http *http;
     bool https;
     struct http_page pages[DAEMON_PAGES];
-    int signal_fd, stop_fd, lock_fd;
+    int signal_fd, stop_fd;
     _Atomic bool failed; /* daemon_fail() was called */
 
     pthread_mutex_t change_lock; /* held for a change of options, before lock; guards files and overlay */

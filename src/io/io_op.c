@@ -75,14 +75,6 @@ void io_send(struct loop *loop, struct io_op *op, int fd, const void *p, size_t 
     io_submit(loop, op, IO_SEND, fd, done);
 }
 
-void io_sendv(struct loop *loop, struct io_op *op, int fd, const struct iovec *v, unsigned count,
-              void (*done)(struct io_op *, int))
-{
-    op->message = (struct msghdr){.msg_iov = (struct iovec *)v, .msg_iovlen = count};
-    op->arg = MSG_NOSIGNAL;
-    io_submit(loop, op, IO_SENDMSG, fd, done);
-}
-
 void io_recvmsg(struct loop *loop, struct io_op *op, int fd, struct msghdr *message, int flags,
                 void (*done)(struct io_op *, int))
 {
@@ -114,50 +106,13 @@ void io_poll(struct loop *loop, struct io_op *op, int fd, uint32_t events, void 
     io_submit(loop, op, IO_POLL, fd, done);
 }
 
-static void submit_file(struct loop *loop, struct io_op *op, enum io_kind kind, int fd, const void *p, uint64_t n,
-                        uint64_t offset, void (*done)(struct io_op *, int))
-{
-    op->p = (void *)p;
-    op->n = n;
-    op->offset = offset;
-    io_submit(loop, op, kind, fd, done);
-}
-
 void io_read(struct loop *loop, struct io_op *op, int fd, void *p, size_t n, uint64_t offset,
              void (*done)(struct io_op *, int))
 {
-    submit_file(loop, op, IO_READ, fd, p, min(n, (size_t)COUNT_MAX), offset, done);
-}
-
-void io_write(struct loop *loop, struct io_op *op, int fd, const void *p, size_t n, uint64_t offset,
-              void (*done)(struct io_op *, int))
-{
-    submit_file(loop, op, IO_WRITE, fd, p, min(n, (size_t)COUNT_MAX), offset, done);
-}
-
-void io_readv(struct loop *loop, struct io_op *op, int fd, const struct iovec *v, unsigned count, uint64_t offset,
-              void (*done)(struct io_op *, int))
-{
-    submit_file(loop, op, IO_READV, fd, v, count, offset, done);
-}
-
-void io_writev(struct loop *loop, struct io_op *op, int fd, const struct iovec *v, unsigned count, uint64_t offset,
-               void (*done)(struct io_op *, int))
-{
-    submit_file(loop, op, IO_WRITEV, fd, v, count, offset, done);
-}
-
-void io_fsync(struct loop *loop, struct io_op *op, int fd, bool data_only, void (*done)(struct io_op *, int))
-{
-    op->arg = data_only;
-    io_submit(loop, op, IO_FSYNC, fd, done);
-}
-
-void io_fallocate(struct loop *loop, struct io_op *op, int fd, int mode, uint64_t offset, uint64_t n,
-                  void (*done)(struct io_op *, int))
-{
-    op->arg = (uint32_t)mode;
-    submit_file(loop, op, IO_FALLOCATE, fd, NULL, n, offset, done);
+    op->p = p;
+    op->n = min(n, (size_t)COUNT_MAX);
+    op->offset = offset;
+    io_submit(loop, op, IO_READ, fd, done);
 }
 
 void io_work(struct loop *loop, struct io_op *op, int (*work)(void *arg), void *arg, void (*done)(struct io_op *, int))

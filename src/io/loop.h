@@ -187,13 +187,13 @@ struct io_op {
     int fd, result;
     uint8_t kind, state;
     bool cancelled;
-    uint32_t arg; /* events, message flags, fsync and fallocate modes */
+    uint32_t arg; /* events, or the flags of a message */
     union {
         struct {
             void *p; /* buffer, iovec, msghdr, address or argument */
             uint64_t n, offset;
         };
-        struct msghdr message; /* io_sendv, io_sendmsg */
+        struct msghdr message; /* io_sendmsg */
         struct {
             int (*work)(void *arg);
             void *work_arg;
@@ -223,8 +223,6 @@ void io_connect(struct loop *loop, struct io_op *op, int fd, const struct sockad
                 void (*done)(struct io_op *, int));
 void io_recv(struct loop *loop, struct io_op *op, int fd, void *p, size_t n, void (*done)(struct io_op *, int));
 void io_send(struct loop *loop, struct io_op *op, int fd, const void *p, size_t n, void (*done)(struct io_op *, int));
-void io_sendv(struct loop *loop, struct io_op *op, int fd, const struct iovec *v, unsigned count,
-              void (*done)(struct io_op *, int));
 
 /* With ancillary data (descriptors, see net.h). flags as for sendmsg(2); MSG_NOSIGNAL and MSG_CMSG_CLOEXEC are added. */
 void io_recvmsg(struct loop *loop, struct io_op *op, int fd, struct msghdr *message, int flags,
@@ -241,18 +239,9 @@ void io_sendfile(struct loop *loop, struct io_op *op, int socket_fd, int file_fd
  * Result: the ready events. */
 void io_poll(struct loop *loop, struct io_op *op, int fd, uint32_t events, void (*done)(struct io_op *, int));
 
-/* Files, at an offset. Counts may be short at the end of file and on errors. */
+/* Read a file at an offset. The count may be short at the end of the file and on errors. */
 void io_read(struct loop *loop, struct io_op *op, int fd, void *p, size_t n, uint64_t offset,
              void (*done)(struct io_op *, int));
-void io_write(struct loop *loop, struct io_op *op, int fd, const void *p, size_t n, uint64_t offset,
-              void (*done)(struct io_op *, int));
-void io_readv(struct loop *loop, struct io_op *op, int fd, const struct iovec *v, unsigned count, uint64_t offset,
-              void (*done)(struct io_op *, int));
-void io_writev(struct loop *loop, struct io_op *op, int fd, const struct iovec *v, unsigned count, uint64_t offset,
-               void (*done)(struct io_op *, int));
-void io_fsync(struct loop *loop, struct io_op *op, int fd, bool data_only, void (*done)(struct io_op *, int));
-void io_fallocate(struct loop *loop, struct io_op *op, int fd, int mode, uint64_t offset, uint64_t n,
-                  void (*done)(struct io_op *, int));
 
 /* Run work(arg) on a file thread; result: what it returned. For calls that may block and have no op of their own
  * (open, rename, statfs, getaddrinfo, database reads). Cancelling prevents it only while it has not begun. */

@@ -222,13 +222,8 @@ static void try_op(struct loop_epoll *e, struct io_op *op, struct fd_state *f)
 /* Reads the page cache can answer now, without a thread. */
 static bool try_cached_read(struct io_op *op)
 {
-    struct iovec one = {op->p, op->n};
-    struct iovec *v = op->kind == IO_READV ? op->p : &one;
-    size_t want = 0, count = op->kind == IO_READV ? op->n : 1;
-    for (size_t i = 0; i < count; i++)
-        want += v[i].iov_len;
-    ssize_t r = preadv2(op->fd, v, (int)count, (off_t)op->offset, RWF_NOWAIT);
-    if (r != 0 && (size_t)r != want)
+    ssize_t r = preadv2(op->fd, &(struct iovec){op->p, op->n}, 1, (off_t)op->offset, RWF_NOWAIT);
+    if (r != 0 && (size_t)r != op->n)
         return false;
     op->result = (int)r;
     return true;
@@ -239,13 +234,13 @@ static bool try_cached_read(struct io_op *op)
 static void epoll_submit(struct loop *loop, struct io_op *op)
 {
     struct loop_epoll *e = epoll_of(loop);
-    if (op->kind == IO_READ || op->kind == IO_READV) {
+    if (op->kind == IO_READ) {
         LOOP_COUNT(loop, enters, 1);
         if (try_cached_read(op))
             io_ready(loop, op, op->result);
         else
             io_to_thread(loop, op);
-    } else if (op->kind > IO_READV || op->kind == IO_WRITE) {
+    } else if (op->kind == IO_WORK) {
         io_to_thread(loop, op);
     } else {
         struct fd_state *f;

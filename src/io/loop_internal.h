@@ -29,11 +29,6 @@ enum io_kind {
     IO_SENDFILE,
     IO_POLL,
     IO_READ,
-    IO_WRITE,
-    IO_READV,
-    IO_WRITEV,
-    IO_FSYNC,
-    IO_FALLOCATE,
     IO_WORK,
 };
 

@@ -27,11 +27,6 @@ int io_call(struct io_op *op)
 {
     switch (op->kind) {
     case IO_READ: return restart(pread(op->fd, op->p, op->n, (off_t)op->offset));
-    case IO_WRITE: return restart(pwrite(op->fd, op->p, op->n, (off_t)op->offset));
-    case IO_READV: return restart(preadv(op->fd, op->p, (int)op->n, (off_t)op->offset));
-    case IO_WRITEV: return restart(pwritev(op->fd, op->p, (int)op->n, (off_t)op->offset));
-    case IO_FSYNC: return restart(op->arg ? fdatasync(op->fd) : fsync(op->fd));
-    case IO_FALLOCATE: return restart(fallocate(op->fd, (int)op->arg, (off_t)op->offset, (off_t)op->n));
     case IO_WORK: return op->work(op->work_arg);
     case IO_SENDFILE: {
         off_t offset = (off_t)op->file_offset;

@@ -64,11 +64,6 @@ static void prepare(struct io_uring_sqe *sqe, struct io_op *op)
     case IO_SENDMSG: io_uring_prep_sendmsg(sqe, op->fd, &op->message, op->arg); break;
     case IO_POLL: io_uring_prep_poll_add(sqe, op->fd, op->arg); break;
     case IO_READ: io_uring_prep_read(sqe, op->fd, op->p, (unsigned)op->n, op->offset); break;
-    case IO_WRITE: io_uring_prep_write(sqe, op->fd, op->p, (unsigned)op->n, op->offset); break;
-    case IO_READV: io_uring_prep_readv(sqe, op->fd, op->p, (unsigned)op->n, op->offset); break;
-    case IO_WRITEV: io_uring_prep_writev(sqe, op->fd, op->p, (unsigned)op->n, op->offset); break;
-    case IO_FSYNC: io_uring_prep_fsync(sqe, op->fd, op->arg ? IORING_FSYNC_DATASYNC : 0); break;
-    case IO_FALLOCATE: io_uring_prep_fallocate(sqe, op->fd, (int)op->arg, (off_t)op->offset, (off_t)op->n); break;
     default: assert(!"an op with an SQE");
     }
 }

@@ -345,12 +345,4 @@ TEST(one_process_at_a_time_holds_a_directory_and_the_other_learns_who)
     close(again);
     snprintf(path, sizeof(path), "%s/none", unit_tempdir());
     ck_assert_int_eq(dir_lock(path, &again, NULL), -ENOENT);
-
-    /* The daemon makes the directory, and lets go with daemon_free(). */
-    struct daemon *d = start(write_file("c.yaml", ""));
-    ck_assert_int_eq(daemon_lock(d, path), 0);
-    ck_assert_int_eq(dir_lock(path, &again, NULL), -CV_LOCKED);
-    daemon_free(d);
-    ck_assert_int_eq(dir_lock(path, &again, NULL), 0);
-    close(again);
 }

@@ -94,7 +94,8 @@ static void echo_server_got(struct io_op *op, int n)
     ck_assert_int_eq(n, 5);
     struct iovec v[2] = {{e->server_buf, 2}, {e->server_buf + 2, 3}};
     memcpy(e->server_buf + 32, v, sizeof(v)); /* must live until it is sent */
-    io_sendv(e->loop, &e->server_send, e->server_fd, (struct iovec *)(e->server_buf + 32), 2, echo_server_sent);
+    io_sendmsg(e->loop, &e->server_send, e->server_fd,
+               &(struct msghdr){.msg_iov = (struct iovec *)(e->server_buf + 32), .msg_iovlen = 2}, 0, echo_server_sent);
     if (e->rounds > 0)
         io_recv(e->loop, op, e->server_fd, e->server_buf, 32, echo_server_got);
 }
@@ -341,7 +342,6 @@ struct file_test {
     struct io_op op;
     int fd, step;
     char buf[64];
-    struct iovec v[2];
 };
 
 static int answer(void *arg)
@@ -354,51 +354,26 @@ static void file_next(struct io_op *op, int result)
     struct file_test *t = container_of(op, struct file_test, op);
     static int forty_one = 41;
     switch (t->step++) {
-    case 0: io_write(t->loop, op, t->fd, "0123456789", 10, 4096, file_next); break;
-    case 1:
-        ck_assert_int_eq(result, 10);
-        t->v[0] = (struct iovec){(void *)"ab", 2};
-        t->v[1] = (struct iovec){(void *)"cd", 2};
-        io_writev(t->loop, op, t->fd, t->v, 2, 4106, file_next);
-        break;
-    case 2:
-        ck_assert_int_eq(result, 4);
-        io_fsync(t->loop, op, t->fd, true, file_next);
-        break;
-    case 3:
-        ck_assert_int_eq(result, 0);
-        io_read(t->loop, op, t->fd, t->buf, sizeof(t->buf), 4100, file_next);
-        break;
-    case 4: /* short at the end of the file */
+    case 0: io_read(t->loop, op, t->fd, t->buf, sizeof(t->buf), 4100, file_next); break;
+    case 1: /* short at the end of the file */
         ck_assert_int_eq(result, 10);
         ck_assert_mem_eq(t->buf, "456789abcd", 10);
-        t->v[0] = (struct iovec){t->buf, 3};
-        t->v[1] = (struct iovec){t->buf + 32, 3};
-        io_readv(t->loop, op, t->fd, t->v, 2, 4096, file_next);
+        io_read(t->loop, op, t->fd, t->buf, 6, 4096, file_next);
         break;
-    case 5:
+    case 2:
         ck_assert_int_eq(result, 6);
-        ck_assert_mem_eq(t->buf, "012", 3);
-        ck_assert_mem_eq(t->buf + 32, "345", 3);
+        ck_assert_mem_eq(t->buf, "012345", 6);
         io_read(t->loop, op, t->fd, t->buf, sizeof(t->buf), 1 << 20, file_next);
         break;
-    case 6:
-        ck_assert_int_eq(result, 0); /* behind the end */
-        io_fallocate(t->loop, op, t->fd, 0, 0, 65536, file_next);
-        break;
-    case 7:
-        ck_assert_int_eq(result, 0);
-        io_fsync(t->loop, op, t->fd, false, file_next);
-        break;
-    case 8:
-        ck_assert_int_eq(result, 0);
+    case 3:
+        ck_assert_int_eq(result, 0); /* after the end */
         io_read(t->loop, op, -1, t->buf, sizeof(t->buf), 0, file_next);
         break;
-    case 9:
+    case 4:
         ck_assert_int_eq(result, -EBADF);
         io_work(t->loop, op, answer, &forty_one, file_next);
         break;
-    case 10:
+    case 5:
         ck_assert_int_eq(result, 42);
         loop_stop(t->loop);
         break;
@@ -406,18 +381,16 @@ static void file_next(struct io_op *op, int result)
     }
 }
 
-LOOP_TEST(io_reads_and_writes_files)
+LOOP_TEST(io_reads_files)
 {
     char path[256];
     snprintf(path, sizeof(path), "%s/file", unit_tempdir());
     struct file_test t = {.loop = loop, .fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600)};
     ck_assert_int_ge(t.fd, 0);
+    ck_assert_int_eq(pwrite(t.fd, "0123456789abcd", 14, 4096), 14);
     file_next(&t.op, 0);
     run_loop(loop);
-    ck_assert_int_eq(t.step, 11);
-    struct stat st;
-    ck_assert_int_eq(fstat(t.fd, &st), 0);
-    ck_assert_int_eq(st.st_size, 65536);
+    ck_assert_int_eq(t.step, 6);
     close(t.fd);
 }
 
@@ -562,7 +535,7 @@ static void with_ops_in_flight(struct loop *loop, struct probe p[8], int *left, 
     io_send(loop, &p[2].op, full[0], "x", 1, probe_done);
     io_accept(loop, &p[3].op, listener, probe_done);
     io_poll(loop, &p[4].op, pipe_fd[0], POLLIN, probe_done);
-    io_sendv(loop, &p[5].op, full[0], &w, 1, probe_done);
+    io_sendmsg(loop, &p[5].op, full[0], &(struct msghdr){.msg_iov = &w, .msg_iovlen = 1}, 0, probe_done);
     io_poll(loop, &p[6].op, in[0], POLLIN, probe_done);
     io_poll(loop, &p[7].op, full[0], POLLOUT, probe_done);
     begin(loop);
