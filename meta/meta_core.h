@@ -405,7 +405,7 @@ void notice_shown_by(const struct run *u, const struct meta_inode *i,
 bool notice_others_know(const struct run *u, uint64_t directory); /* another session may have a lease on its names */
 void notice_missed(const struct run *u, uint64_t session, uint32_t shown_ms); /* leases_missed() */
 void notice_came_back(const struct run *u);  /* the caller has told this leader its handles */
-bool notice_inheriting(const struct run *u); /* some mount has not */
+bool notice_inheriting(const struct run *u); /* some holder of leases has not */
 
 enum hearing { HEARS_NEVER, HEARS_NOW, HEARS_NO_MORE };
 enum hearing notice_hearing(const struct run *u, uint64_t session);

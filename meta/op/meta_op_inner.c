@@ -38,6 +38,7 @@ int op_session_open(struct run *u)
                                          .host = msg->host,
                                          .program = msg->program,
                                          .mount_point = msg->mount_point,
+                                         .caches = msg->caches && u->m->level >= META_LEVEL_PUBLISH,
                                          .holder = u->m->level >= META_LEVEL_KEYS ? u->q->rights.holder : 0};
     uint64_t id = id_take(u);
     put_row(u, META_TABLE_session, key_of(key, meta_key_id(META_TABLE_session, id, key)),

@@ -61,10 +61,10 @@ void master_leases_fini(struct master_leases *l)
     pthread_mutex_destroy(&l->lock);
 }
 
-/* Only mounts answer from leases. */
+/* Other sessions do not answer from leases. */
 static bool inherit(void *table, uint64_t session, const struct meta_session_row *row, uint32_t handles)
 {
-    if (row->mount_point.n)
+    if (row->mount_point.n || row->caches)
         leases_inherit(table, session);
     return true;
 }

@@ -197,6 +197,7 @@ static void open_session(struct curvine *cv)
         .pid = cv->pid,
         .program = text_of(cv->program),
         .mount_point = text_of(cv->mount_point ? cv->mount_point : ""),
+        .caches = cv->view && !cv->mount_point,
     };
     cv->session_call.done = on_session;
     cv->session_sent_ns = clock_ns();

@@ -335,6 +335,9 @@ TEST(meta_format_session_slot_and_numbers)
     ck_assert_int_eq(meta_session_decode(bytes(row, n), &s_back), 0);
     ck_assert(s_back.slots == 64 && s_back.pid == 12 && s_back.opened_ns == 99);
     ck_assert(text_equal(s_back.host, s.host) && text_equal(s_back.mount_point, s.mount_point));
+    static const uint8_t caching[] = {4, 64, 0, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 0, 0, 1}; /* as level 12 stores it */
+    ck_assert_int_eq(meta_session_decode(bytes(caching, sizeof(caching)), &s_back), 0);
+    ck_assert(s_back.caches && s_back.pid == 7 && !s_back.uses_locks && !s_back.holder);
     exact(row, n, decode_session, false);
 
     const struct meta_slot_row t = {1ull << 50, 0x130, 1, 5000, 1, 1ull << 33};
