@@ -70,3 +70,24 @@ bucket() {
     set_gateway tls_cert "$PWD/both.pem"
     TOKEN=$(c auth token local-s3) AWS_ENDPOINT_URL=${AWS_ENDPOINT_URL/http/https} AWS_CA_BUNDLE=cert.pem cases webhdfs
 }
+
+@test "a new leader answers no change until the gateway has dropped its cached names" {
+    printf 'master:\n  lease_ms: 20s\n' >timers.yaml
+    export CV_TEST_DEFAULTS=$PWD/timers.yaml
+    up
+    c fs mkdir :/bucket
+    echo old | c fs put - :/bucket/f
+    get() { curl -sS --aws-sigv4 "aws:amz:us-east-1:s3" -u "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" \
+        -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "$AWS_ENDPOINT_URL/bucket/f"; }
+    [ "$(get)" = old ]
+    gateway=$(pid_of gateway) master=$(pid_of master)
+    kill -STOP "$gateway"
+    kill -9 "$master"
+    tail --pid="$master" -s 0.05 -f /dev/null
+    start master cv-master -c "$CLUSTER/curvine.yaml"
+    until_ok 20 c fs stat :/bucket/f
+    run c fs mv --timeout 1s :/bucket/f :/bucket/g
+    kill -CONT "$gateway"
+    has CV_
+    c fs mkdir --timeout 12s :/bucket/long-before-the-lease-ends
+}
