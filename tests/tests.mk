@@ -49,9 +49,9 @@ san: san-build ## unit tests and simulator under the address and undefined sanit
 	@$(MAKE) --no-print-directory -j1 SAN=thread unit sim-check
 
 .PHONY: unit-threads
-unit-threads: ## the unit tests that use RocksDB, under the thread sanitizer
+unit-threads: ## the daemons' unit tests that use RocksDB, under the thread sanitizer
 	@TSAN_OPTIONS=suppressions=$(abspath tests/load/rocksdb.suppress) $(MAKE) --no-print-directory SAN=thread unit \
-	    T="$(or $(T),$(patsubst test_%.c,%,$(notdir $(shell grep -l 'not for the thread sanitizer' tests/unit/*/test_*.c))))"
+	    T="$(or $(T),$(patsubst test_%.c,%,$(notdir $(shell grep -l 'not for the thread sanitizer' tests/unit/{journal,master,worker}/test_*.c))))"
 
 run_bats = CV_BIN=$(abspath $(O))/bin tests/run-bats
 .PHONY: bats bats-quick bats-long
