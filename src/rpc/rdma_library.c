@@ -28,25 +28,29 @@ static char settings[][40] = {
     "FI_OFI_RXM_BUFFER_SIZE=256",
     "FI_OFI_RXM_MSG_RX_SIZE=16",
     "FI_OFI_RXM_MSG_TX_SIZE=32",
-    /* Without a shared receive queue, it crashes if it closes a connection on which its own flow control message has just arrived. */
-    "FI_OFI_RXM_USE_SRX=1",
     /* This sizes the completion queue, which devices limit. */
     "FI_UNIVERSE_SIZE=256",
 };
 
-/* setenv() may free the array while another thread reads it. This one is never freed. */
-static char **extended;
+/* Without a shared receive queue, the library crashes if it closes a connection on which its own flow control message has just arrived.
+ * It reads this setting for each endpoint, so this one stays in the environment. */
+#define SHARED_QUEUE "FI_OFI_RXM_USE_SRX"
+static char lasting[][40] = {SHARED_QUEUE "=1"};
 
-static void extend_environment(void)
+/* setenv() may free the array while another thread reads it. Ours are never freed. */
+static char **with_lasting, **extended;
+
+static void extend_environment(char more[][40], size_t count, char ***ret)
 {
     size_t n = 0;
     while (environ && environ[n])
         n++;
-    if (!(extended = calloc(n + array_size(settings) + 1, sizeof(char *))))
+    char **all = calloc(n + count + 1, sizeof(char *));
+    if (!all)
         return;
-    for (size_t i = 0; i < n + array_size(settings); i++)
-        extended[i] = i < n ? environ[i] : settings[i - n];
-    environ = extended;
+    for (size_t i = 0; i < n + count; i++)
+        all[i] = i < n ? environ[i] : more[i - n];
+    environ = *ret = all;
 }
 
 static void open_library(void)
@@ -67,10 +71,12 @@ static void load(void)
 {
     static const int signals[] = {SIGINT, SIGTERM, SIGSEGV, SIGBUS, SIGILL, SIGABRT};
     struct sigaction before[array_size(signals)], after;
+    if (!getenv(SHARED_QUEUE))
+        extend_environment(lasting, array_size(lasting), &with_lasting);
     char **own = environ;
     for (size_t i = 0; i < array_size(signals); i++)
         sigaction(signals[i], NULL, &before[i]);
-    extend_environment();
+    extend_environment(settings, array_size(settings), &extended);
     open_library();
     if (environ == extended)
         environ = own;

@@ -302,6 +302,7 @@ TEST(signals_and_environment_stay_and_a_child_leaves_the_library_alone)
     begin();
     sigaction(SIGSEGV, NULL, &after);
     ck_assert(before.sa_handler == after.sa_handler && !getenv("FI_UNIVERSE_SIZE"));
+    ck_assert_pstr_eq(getenv("FI_OFI_RXM_USE_SRX"), "1");
     struct rpc_request *q = start_held(0);
     const pid_t child = fork();
     if (!child)
