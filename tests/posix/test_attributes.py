@@ -9,6 +9,8 @@ from kit import ADA, BOB, STAFF, case, fails, make, mode_of, outcome, read, root
 from test_files import KEEP_SIZE, PUNCH_HOLE, allocate
 
 GETFLAGS, SETFLAGS, IMMUTABLE, APPEND = 0x80086601, 0x40086602, 0x10, 0x20
+if os.uname().machine.startswith("ppc"):  # its bits for the direction differ
+    GETFLAGS, SETFLAGS = 0x40086601, 0x80086602
 
 
 @root_case

@@ -1,4 +1,5 @@
 """flock(2), and the locks of fcntl(2). A call that succeeds returns None."""
+import errno
 import mmap
 import multiprocessing.connection
 import os
@@ -161,7 +162,7 @@ def one_in_a_circle_of_waiters_gets_edeadlk():
         same(party(lock, F_WRLCK, i, 1), None)
     for i, party in enumerate(ring):
         party.start(wait, F_WRLCK, (i + 1) % 3, 1)
-    for expected in ("EDEADLOCK", None, None):
+    for expected in (errno.errorcode[errno.EDEADLK], None, None):
         ready = multiprocessing.connection.wait([p.pipe for p in ring], kit.PATIENCE)
         party, = (p for p in ring if p.pipe in ready)
         same(party.result(), expected)
