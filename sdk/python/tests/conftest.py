@@ -46,7 +46,10 @@ class Cluster:
                 os.kill(pid, signal.SIGCONT)
 
     def kill_leader(self):
-        os.kill(self.leader(), signal.SIGKILL)
+        """Returns when it has ended: until then, cv local up would not start it again."""
+        pid = self.leader()
+        os.kill(pid, signal.SIGKILL)
+        subprocess.run(["tail", f"--pid={pid}", "-s", "0.02", "-f", "/dev/null"], check=True, timeout=90)
 
 
 class Bucket:
