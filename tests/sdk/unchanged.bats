@@ -68,7 +68,7 @@ counted() { # PASS COUNTER
     grep '^pass ' spark.log | tee "$CV_ROOT/build/java/tpch.txt" >&3
     [ -s direct.rows ]
     for pass in cold warm stopped; do diff direct.rows $pass.rows; done
-    # No byte is fetched twice. But read-ahead counts as missed, and timing decides how far it gets into columns that no query reads.
+    # Both passes together fetch no more than the tables. But read-ahead counts as missed, and timing decides how far it gets into columns that no query reads.
     (($(counted cold missed_bytes) + $(counted warm missed_bytes) <= $(cat tables/*.parquet | wc -c)))
     (($(counted warm missed_bytes) * 100 < $(counted warm read_bytes)))
     grep -E '^pass warm.* fallbacks=0 mismatches=0' spark.log
