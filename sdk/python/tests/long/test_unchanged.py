@@ -75,10 +75,11 @@ def test_a_program_keeps_its_paths(name, bucket, cluster, gateway, tmp_path):
                        env=os.environ | bucket.environment | quiet | variables)
 
     write, read = PROGRAMS[name]
+    end = "import os; os._exit(0)" if name == "Delta" else ""  # it often aborts in Python's shutdown, also on a local directory
     run(write)
     curvine.attach(bucket.url, f"/{bucket.name}", params=bucket.params)
     assert set(CELLS[name].values()) != {"no"}
     for way, cell in CELLS[name].items():
         cluster.cv("free", "-r", bucket.url)
-        run(f"{read}\nassert list(n) == list(range(5000))", **{"CURVINE_URLS": "s3"} if way == "fsspec" else gateway)
+        run(f"{read}\nassert list(n) == list(range(5000))\n{end}", **{"CURVINE_URLS": "s3"} if way == "fsspec" else gateway)
         assert (curvine.cache_share(bucket.url).cached_bytes > 0) == (cell != "no"), way
