@@ -59,7 +59,7 @@ static void make_base(void)
  * shown by tests/power. UNIT_FSYNC=1: as ever. */
 static int sync_call(long number, int fd)
 {
-    static int real = -1;
+    static _Atomic int real = -1;
     if (real < 0)
         real = getenv("UNIT_FSYNC") != NULL;
     return real || fcntl(fd, F_GETFD) < 0 ? (int)syscall(number, fd) : 0;
