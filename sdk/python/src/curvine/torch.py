@@ -2,10 +2,11 @@
 """PyTorch: datasets of files, and torch.save and torch.load. Distributed checkpoints are in curvine.checkpoint."""
 import ctypes
 import os
+import shutil
 import zlib
 from array import array
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from itertools import islice
 from typing import Any, get_args
 
@@ -33,6 +34,15 @@ def _is_of_store(path: _file.Path, storage_options: dict[str, Any] | None) -> bo
     return is_url_of_store(path)
 
 
+def _shared_tickets(size: int) -> Any:
+    """Loaders pass their batches through /dev/shm, too, and a container has little of it."""
+    with suppress(OSError, RuntimeError):
+        if size <= shutil.disk_usage("/dev/shm").free // 8:
+            return torch.zeros(size, dtype=torch.uint8).share_memory_()
+    _file.log.warning("each sample costs requests to the master, since /dev/shm has less than %d bytes free: enlarge it", 8 * size)
+    return torch.zeros(0, dtype=torch.uint8)
+
+
 class _Dataset:
     def __init__(self, source: Source, transform: Callable[[Sample], Any] | None, pattern: str, ahead: int, client: Client | None,
                  storage_options: dict[str, Any] | None, recheck: bool) -> None:
@@ -45,12 +55,7 @@ class _Dataset:
         if recheck and isinstance(self._files, Objects):
             self._files.identities = _samples.Texts()
         self._transform, self._ahead = transform, ahead
-        self._tickets = torch.zeros(self._files.ticket_bytes(recheck), dtype=torch.uint8)
-        try:
-            self._tickets.share_memory_()
-        except RuntimeError as error:
-            _file.log.warning("each sample costs requests to the master, since /dev/shm has no room for their tickets: %s", error)
-            self._tickets = torch.zeros(0, dtype=torch.uint8)
+        self._tickets = _shared_tickets(self._files.ticket_bytes(recheck))
         self._totals = torch.zeros(COUNTER_ROWS, len(Counters._fields), dtype=torch.int64).share_memory_()
 
     def path(self, index: int) -> str:
