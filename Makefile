@@ -102,6 +102,8 @@ $(O)/obj/%.o: %.c
 	$(call say,CC,$<)
 	$(Q)$(CCACHE) $(CC) $(flags) $(all_cflags) $(CFLAGS) $(anywhere) -fPIC -c $< -o $@
 
+$(call objs,$(shell grep -rls --include='*.c' CV_VERSION cli fuse gateway meta raft src tests worker)): Makefile
+
 $(O)/obj/%.o: %.cc
 	@mkdir -p $(@D)
 	$(call say,CXX,$<)
@@ -152,11 +154,12 @@ $(O)/include/curvine_error.h: src/client/curvine_error.h.in src/base/error.def
 	@sed -n 's|^CV_ERR(\([^,]*\), \([^,]*\), \([^,]*\), "\(.*\)")$$|    CV_\1 = \2, /* \3: \4 */|p' src/base/error.def | \
 	    sed -e '/@CODES@/ { r /dev/stdin' -e 'd }' $< > $@
 
-# Each time: PREFIX may be another one.
+# Each time: PREFIX may be another one. An unchanged file keeps its time, so that Cargo builds nothing again.
 .PHONY: FORCE
 $(O)/lib/curvine.pc: src/client/curvine.pc.in FORCE
 	@mkdir -p $(@D)
-	@sed -e 's|@PREFIX@|$(PREFIX)|; s|@VERSION@|$(VERSION)|; s|@LIBDIR@|$(LIBDIR)|' $< > $@
+	@sed -e 's|@PREFIX@|$(PREFIX)|; s|@VERSION@|$(VERSION)|; s|@LIBDIR@|$(LIBDIR)|' $< > $@.$$$$ && \
+	    if cmp -s $@.$$$$ $@; then rm $@.$$$$; else mv $@.$$$$ $@; fi
 
 # Programs that only tests use: tests/tools/cv_oracle.c becomes build/tools/cv-oracle, tests/bench/*.c build/bench/*.
 tools := $(patsubst tests/tools/cv_%.c,$(O)/tools/cv-%,$(wildcard tests/tools/cv_*.c))
