@@ -11,7 +11,8 @@ check-long: deps servers ## all other tests, for hours and as root (T="bats-long
 	$(if $(filter-out $(long_parts),$(T)),$(error no part $(filter-out $(long_parts),$(T)); there are $(long_parts)))
 	@CV_PASSED=$(passed) tests/run-steps check-long check-build $(or $(T),$(long_parts))
 
-passed := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/curvine-tests/passed
+test_cache := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/curvine-tests
+passed     := $(test_cache)/passed
 long-status: ## when and at which commit each part of check-long last passed on this machine, the oldest first
 	@for part in $(long_parts); do printf '%-14s %s\n' $$part "$$(cat $(passed)/$$part 2> /dev/null || echo '(never)')"; done | LC_ALL=C sort -b -k 2
 
@@ -32,6 +33,10 @@ unit_tests := $(if $(T),$(T:%=$(O)/test/test_%),$(patsubst %.c,$(O)/test/%,$(not
 unit-build: $(unit_tests)
 unit: unit-build ## unit tests (SAN=address,undefined or SAN=thread: under sanitizers; T="wire rpc": these files)
 	@tests/run-unit $(unit_tests)
+
+# mold links the many test programs several times as fast. The product keeps the system's linker.
+fast_linker := $(if $(needs_pkgs),$(shell $(CC) -fuse-ld=mold -Wl,--version &> /dev/null && echo -fuse-ld=mold))
+$(O)/test/% $(O)/tools/% $(O)/bench/%: private ldflags += $(fast_linker)
 
 $(O)/test/test_%: $$(call objs,$$(or $$(wildcard tests/unit/*/test_$$*.c),tests/unit/test_$$*.c)) $(O)/obj/tests/unit/unit.o $(libs)
 	@mkdir -p $(@D)
@@ -212,9 +217,9 @@ lint-tidy: $(patsubst %.c,$(O)/lint/%.tidy,$(lint_sources))
 lint-format:
 	@clang-format --dry-run -Werror $(format_files)
 lint-cppcheck:
-	@mkdir -p $(O)/lint/cppcheck
-	@cppcheck --quiet --std=c11 --enable=warning,performance,portability --inline-suppr --error-exitcode=1 -j 2 \
-	    --cppcheck-build-dir=$(O)/lint/cppcheck --suppressions-list=tests/cppcheck.suppress --library=posix --library=tests/cppcheck.cfg \
+	@mkdir -p $(test_cache)/cppcheck
+	@flock $(test_cache)/cppcheck cppcheck --quiet --std=c11 --enable=warning,performance,portability --inline-suppr --error-exitcode=1 -j 2 \
+	    --cppcheck-build-dir=$(test_cache)/cppcheck --suppressions-list=tests/cppcheck.suppress --library=posix --library=tests/cppcheck.cfg \
 	    -DCV_VERSION='""' -I. -Isrc $(lint_sources)
 
 clang-all: ## clang builds the programs without a warning
