@@ -1,6 +1,6 @@
 ##@ Checking
 # CONTRIBUTING.md says what to run after which kind of change.
-long_parts := bats-long accept power lab lab-packages lab-services lab-ansible lab-second-day lab-rpm kernels kubernetes kubernetes-nodes hdfs clouds clouds-model gateway tables python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads
+long_parts := bats-long accept accept-failover accept-faults accept-mounts power lab lab-packages lab-services lab-ansible lab-second-day lab-rpm kernels kubernetes kubernetes-nodes hdfs clouds clouds-model gateway tables python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads
 .PHONY: check check-build check-long long-status servers
 check: deps servers ## what a change must pass: layers, unit tests, simulator, most bats files (about 14 minutes on two cores, after the build)
 	@tests/run-steps check check-build layers circles unit sim-check bats-quick
@@ -92,9 +92,18 @@ campaign: all tools servers python-install ## writers and readers of the same fi
 
 # These take the whole machine, and some take long.
 run_alone = JOBS=1 FILE_SECONDS=7200 $(run_bats) --again
-.PHONY: accept accept-short soak hdfs power
-accept: all tools ## acceptance tests: kill loops with an oracle, failovers, a bucket (T=kill: one file; KILLS=30 FAILOVERS=100 OBJECTS=10000 LARGEST=1073741824 CUTS=10)
-	@KILLS=$(or $(KILLS),30) $(run_alone) $(or $(T:%=tests/accept/%.bats),tests/accept/*.bats)
+accept-failover_files := failover members peers snapshot
+accept-faults_files   := partitions disks
+accept-mounts_files   := hosts writeback
+accept_files          := $(filter-out $(accept-failover_files) $(accept-faults_files) $(accept-mounts_files),\
+    $(basename $(notdir $(wildcard tests/accept/*.bats))))
+.PHONY: accept accept-failover accept-faults accept-mounts accept-short soak hdfs power
+accept: ## acceptance tests: kill loops with an oracle, applications, a bucket (T=kill: any one file of tests/accept; KILLS=30 OBJECTS=10000 LARGEST=1073741824)
+accept-failover: ## the same for failovers, members and snapshots (FAILOVERS=100)
+accept-faults: ## the same for network partitions and failing disks (CUTS=10)
+accept-mounts: ## the same for many mounts and for write-back
+accept accept-failover accept-faults accept-mounts: all tools
+	@KILLS=$(or $(KILLS),30) $(run_alone) $(patsubst %,tests/accept/%.bats,$(or $(T),$($@_files)))
 
 accept-short: all tools ## a few minutes of them
 	@KILLS=$(or $(KILLS),6) OBJECTS=$(or $(OBJECTS),300) LARGEST=$(or $(LARGEST),70000000) FAILOVERS=$(or $(FAILOVERS),6) ROUNDS=2 SNAPSHOT_MB=200 \
@@ -195,13 +204,14 @@ circles: $(libs) ## compare the calls between object files with tests/circles.tx
 FUZZ_SECONDS ?= 10
 fuzz_names := $(patsubst tests/fuzz/fuzz_%.c,%,$(wildcard tests/fuzz/fuzz_*.c))
 fuzz: ## feed noise to the parsers, each for FUZZ_SECONDS=10 (T=config: one)
-	@$(MAKE) --no-print-directory CC=clang SAN=fuzzer-no-link,address,undefined O=build/fuzz \
+	@$(MAKE) --no-print-directory CC=clang SAN=address,undefined,fuzzer-no-link O=build/fuzz \
 	    $(patsubst %,build/fuzz/fuzz_%,$(or $(T),$(fuzz_names)))
 	@FUZZ_SECONDS=$(FUZZ_SECONDS) tests/run-fuzz build/fuzz $(or $(T),$(fuzz_names))
 
-$(O)/fuzz_%: $(O)/obj/tests/fuzz/fuzz_%.o $(libs)
+fuzz_libs := $(filter-out $(patsubst %,$(O)/lib/libcv_%.a,cli cvfs worker master job),$(libs))
+$(O)/fuzz_%: $(O)/obj/tests/fuzz/fuzz_%.o $(fuzz_libs)
 	$(call say,LD,$@)
-	$(Q)$(CC) -fsanitize=fuzzer $(ldflags) $(LDFLAGS) $< -Wl,--start-group $(libs) -Wl,--end-group $(all_libs) -o $@
+	$(Q)$(CC) -fsanitize=fuzzer $(ldflags) $(LDFLAGS) $< -Wl,--start-group $(fuzz_libs) -Wl,--end-group $(all_libs) -o $@
 
 ##@ Style
 # Headers are checked through the sources that include them. A source is looked at again when its object is built again.

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # cv raft on real journals with masters beside them: growing, replacing, removing, while files are made. The blocks of
 # docs/operating/operations.md are typed as they stand there (run_doc).
-# MEMBER_ROUNDS: kills while members change (0 here; "make accept" does it).
+# MEMBER_ROUNDS: kills while members change (0 here; "make accept-failover" does it).
 # run-bats: 85 s, long
 
 load ../lib
