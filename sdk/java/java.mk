@@ -19,8 +19,10 @@ $(java_native)/index: build/obj/sdk/java/src/main/c/native.o build/lib/libcurvin
 	@rm -rf build/java/native sdk/java/target/classes/META-INF/native
 	$(Q)sdk/java/link-native $(@D) "$$(sed -n 's/^Libs.private: //p' src/client/curvine.pc.in)" $(CC) $(LDFLAGS) $(filter %.o %.a,$^)
 
+# The jar of another version would hide this one on a class path with target/*.
 java-jar: java-deps ## the Hadoop file system, as sdk/java/target/curvine-hadoop-VERSION.jar
 	@$(MAKE) --no-print-directory java-native
+	@rm -f $(filter-out $(java_jar),$(wildcard sdk/java/target/curvine-hadoop-*.jar))
 	$(Q)MAKEFLAGS= $(mvn) -Dmaven.test.skip package
 
 java-check: java-deps ## install what is needed, and run Hadoop's contract tests and ours against a local cluster (CV_BIN: its programs)
