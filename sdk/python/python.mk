@@ -30,7 +30,8 @@ python-test: python-install $(if $(CV_BIN),,$(programs))
 
 python-long: python-wheel $(if $(CV_BIN),,$(programs)) ## the package with PyTorch, transformers, LMCache, DuckDB and datasets, and its installation (2 GB)
 	$(Q)cd $(py) && python=$$($(CURDIR)/sdk/python/tests/long/install $(py)/dist/*.whl) && \
-	    CV_BIN=$(abspath $(or $(CV_BIN),$(O)/bin)) $$python -B -m pytest -q -p no:cacheprovider -o faulthandler_timeout=900 $(CURDIR)/sdk/python/tests/long
+	    CV_BIN=$(abspath $(or $(CV_BIN),$(O)/bin)) PYTHONDONTWRITEBYTECODE= \
+	    $$python -m pytest -q -p no:cacheprovider -o faulthandler_timeout=900 $(CURDIR)/sdk/python/tests/long
 
 sdk-portable: $(py)/venv/ready java-jar ## a wheel and a jar for glibc 2.28, into build/portable/dist; needs micromamba
 	+$(Q)sdk/portable

@@ -19,7 +19,7 @@ prepare() {
     echo odd >"tree/d/a b+ü&<%41>"
     touch tree/empty
     HADOOP_TOKEN=$(c auth token local-s3 --gateway "${AWS_ENDPOINT_URL#*//}")
-    export HADOOP_TOKEN PATH=$CLIENTS/python/bin:$CLIENTS/conda:$PATH HOME=$PWD
+    export HADOOP_TOKEN PATH=$CLIENTS/python/bin:$CLIENTS/conda:$PATH HOME=$PWD PYTHONDONTWRITEBYTECODE='' PYTHONPYCACHEPREFIX=$CLIENTS/pycache
     web=webhdfs://${AWS_ENDPOINT_URL#*//}
 }
 

@@ -28,6 +28,6 @@ print(os.confstr("CS_GNU_LIBC_VERSION"), len(fs.cat("/a")))' "$PWD"/META-INF/nat
 }
 
 @test "the package's tests pass with Python 3.10, fsspec and s3fs 2024.9, datasets 3.2 and PyTorch 2.5" {
-    "$OLD/bin/python" -B -m pytest -q --tb=short -p no:cacheprovider -o faulthandler_timeout=900 \
+    PYTHONDONTWRITEBYTECODE='' "$OLD/bin/python" -m pytest -q --tb=short -p no:cacheprovider -o faulthandler_timeout=900 \
         "$CV_ROOT"/sdk/python/tests/{test_{files,fsspec,urls}.py,long/test_{tables,training,checkpoints}.py} 3>&-
 }
