@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "meta/master/workers/master_workers_internal.h"
+
+static const char *state_name(const struct worker *k)
+{
+    return !k->in ? "out" : k->up ? "up" : "down";
+}
+
+static struct rec_node_info node_of(const struct worker *k)
+{
+    return (struct rec_node_info){
+        .node = k->id,
+        .role = TEXT("worker"),
+        .address = text_of(k->address),
+        .state = text_of(state_name(k)),
+        .version = text_of(k->version),
+        .started_ns = k->started_ns,
+        .capacity = k->capacity,
+        .used = k->used,
+        .dirty = k->dirty,
+        .detail = text_of(k->trouble),
+        .draining = k->draining,
+        .uncounted = !k->counted,
+    };
+}
+
+/* What a worker that is down has written is out of reach, unless others have replicas of all of it. */
+static struct rec_node_info patient_of(struct master_workers *w, const struct worker *k)
+{
+    struct rec_node_info node = node_of(k);
+    workers_update_members(w);
+    if (!k->up && w->covered == w->hosts.signature)
+        node.dirty = 0;
+    return node;
+}
+
+uint32_t master_workers_nodes(struct master_workers *w, uint64_t now_ns, struct buf *list)
+{
+    uint32_t n = 0;
+    pthread_mutex_lock(&w->lock);
+    workers_refresh(w, now_ns);
+    for (uint32_t i = 0; i < w->count; i++) {
+        const struct worker *k = w->list[i];
+        const struct rec_node_info node = node_of(k), patient = patient_of(w, k);
+        n += rec_node_info_append(list, &node) == 0;
+        n += master_symptoms_list(&k->symptoms, &patient, k->up, now_ns, list);
+    }
+    pthread_mutex_unlock(&w->lock);
+    return n;
+}
+
+void master_workers_get_stats(struct master_workers *w, uint64_t now_ns, struct master_workers_stats *ret)
+{
+    pthread_mutex_lock(&w->lock);
+    workers_refresh(w, now_ns);
+    *ret = (struct master_workers_stats){.drops_queued = w->drops_queued};
+    for (uint32_t i = 0; i < w->count; i++) {
+        struct worker *k = w->list[i];
+        w->drops_lost += master_drops_skip_lost(&w->drops, &k->drops);
+        ret->out += !k->in;
+        ret->up += k->in && k->up;
+        ret->down += k->in && !k->up;
+        ret->down_on_purpose += k->in && !k->up && k->absent;
+        ret->uncounted += !k->counted;
+        ret->drops_waiting += w->drops.last - k->drops.done;
+        const struct rec_node_info node = patient_of(w, k);
+        master_symptoms_count(&k->symptoms, &node, k->up, now_ns, &ret->symptoms);
+        if (!k->up)
+            continue;
+        ret->capacity += k->capacity;
+        ret->used += k->used;
+        ret->dirty += k->dirty;
+        ret->room += worker_room(k);
+        ret->disk_capacity += k->disk_capacity ?: k->capacity;
+        ret->disk_room += worker_disk_room(k);
+        ret->disks_full += k->disk_dirty > k->disk_capacity / 5 * 4;
+        ret->awaited_bytes += worker_is_awaited(k) ? (uint64_t)k->weight << WEIGHT_SHIFT : 0;
+        ret->damaged_chunks += k->damaged_chunks;
+        ret->lost_blocks += k->lost_blocks;
+    }
+    ret->drops_lost = w->drops_lost;
+    pthread_mutex_unlock(&w->lock);
+}
+
+uint32_t master_workers_scrubs(struct master_workers *w, struct buf *list)
+{
+    uint32_t n = 0;
+    pthread_mutex_lock(&w->lock);
+    for (uint32_t i = 0; i < w->count; i++) {
+        const struct worker *k = w->list[i];
+        n += rec_scrub_worker_append(
+                 list, &(struct rec_scrub_worker){k->id, text_of(k->address), k->in && k->up, k->scrub}) == 0;
+    }
+    pthread_mutex_unlock(&w->lock);
+    return n;
+}
