@@ -4,7 +4,7 @@ rust_needs := build/lib/libcurvine.a build/lib/curvine.pc build/include/curvine_
 crates     := --manifest-path sdk/rust/Cargo.toml
 
 ##@ Rust
-.PHONY: rust-deps rust-crates rust-check rust-test lint-rust rust datafusion
+.PHONY: rust-deps rust-crates rust-check rust-build rust-test lint-rust rust datafusion
 rust-deps:
 	@$(cargo_env) cargo --version 2> /dev/null | awk -F '[ .]' '$$2 * 1000 + $$3 >= 1090 { ok = 1 } END { exit !ok }' || \
 	    { echo "this needs Rust 1.90 or later, which most distributions lack: install it with rustup" >&2; exit 1; }
@@ -17,8 +17,10 @@ rust-check: rust-deps ## install what is needed, and run object_store's tests an
 	@packaging/deps.sh build
 	@$(MAKE) --no-print-directory $(if $(filter -j%,$(MAKEFLAGS)),,-j$$(nproc)) rust-test
 
-rust-test: $(rust_needs) $(if $(CV_BIN),,$(programs))
+rust-build: rust-deps $(rust_needs)
 	$(Q)$(cargo_env) cargo test -q $(crates) --no-run
+
+rust-test: rust-build $(if $(CV_BIN),,$(programs))
 	$(Q)$(cargo_env) tests/sdk/with-cluster 3 cargo test -q $(crates) --no-fail-fast $(T)
 
 # Clippy sees the DataFusion example when "make datafusion" builds it.

@@ -1,0 +1,34 @@
+#!/usr/bin/env bats
+# tests/run-steps: no failure is lost, and only what passes is recorded.
+# run-bats: 1 s
+load ../lib
+
+steps() { # STEP...
+    mkdir -p tests
+    cp "$CV_ROOT"/tests/{run-steps,failures} tests
+    cat >Makefile <<'END'
+good: ; touch done
+bad bad-build: ; false
+send: ; timeout 60 sh -c 'chrt -p $$$$ >pipe'
+receive: ; timeout 60 cat pipe
+END
+    env -u CV_FLAKY -u MAKEFLAGS CV_PASSED="$PWD/passed" tests/run-steps test "$@"
+}
+
+@test "a step with & runs beside the next one, on idle cores" {
+    mkfifo pipe
+    run -0 steps 'send&' receive
+    has SCHED_IDLE
+}
+
+@test "its failure fails the run, whether or not a step waits for it" {
+    run -1 steps 'bad&' good
+    run -1 steps 'bad&' bad good
+    [ "$(grep -c '^false$' <<<"$output")" = 1 ]
+    [ "$(ls passed)" = good ]
+}
+
+@test "a failed build stops the run" {
+    run -1 steps 'bad-build&' bad-build good
+    [ ! -e "done" ]
+}
