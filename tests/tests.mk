@@ -1,15 +1,16 @@
 ##@ Checking
 # CONTRIBUTING.md says what to run after which kind of change.
 long_parts := bats-long accept accept-failover accept-faults accept-mounts power lab lab-packages lab-services lab-ansible lab-second-day lab-rpm kernels kubernetes kubernetes-nodes hdfs clouds clouds-model gateway tables python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads
-.PHONY: check check-build check-long long-status servers
+.PHONY: check programs-build check-build check-long long-status servers
 check: deps servers ## what a change must pass: layers, unit tests, simulator, most bats files (about 14 minutes on two cores, after the build)
 	@tests/run-steps check check-build layers circles unit sim-check bats-quick
 
-check-build: all tools bench-build unit-build sim-build
+programs-build: all tools
+check-build: programs-build bench-build unit-build sim-build
 
 check-long: deps servers ## all other tests, for hours and as root (T="bats-long accept": these parts, which long-status lists)
 	$(if $(filter-out $(long_parts),$(T)),$(error no part $(filter-out $(long_parts),$(T)); there are $(long_parts)))
-	@CV_PASSED=$(passed) tests/run-steps check-long check-build $(or $(T),$(long_parts))
+	@CV_PASSED=$(passed) tests/run-steps check-long programs-build $(or $(T),$(long_parts))
 
 test_cache := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/curvine-tests
 passed     := $(test_cache)/passed
