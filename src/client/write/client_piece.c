@@ -220,8 +220,10 @@ static void piece_end(struct client_piece *p, int result)
         in->writer->full.spilled = false;
         in->writer->full.moves = 0;
         in->writer->full.since_ns = in->writer->full.spilling ? in->writer->full.since_ns : 0;
-        if (e)
+        if (e) {
             e->written = in->pending.dirty_generation;
+            e->recount |= p->recounts; /* a commit may have counted them while it was under way */
+        }
     }
     list_remove(&p->link);
     loop_timer_stop(in->cv->loop, &p->timer);
@@ -562,6 +564,7 @@ static void send_piece(struct client_piece *p, struct client_extent *e)
     p->outstanding = 1;
     cv->content->write_bytes += data_bytes(p);
     client_holes_note(in, e, p->offset, p->n, p->how == BLOCK_PUNCH);
+    p->recounts |= e->recount;
     uint64_t now = clock_ns(), left = p->deadline_ns > now ? p->deadline_ns - now : 0;
     uint64_t until = min(p->deadline_ns, now + max(left / 2, NS_PER_S));
     p->sent_ns = now;

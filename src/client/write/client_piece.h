@@ -29,6 +29,7 @@ struct client_piece {
     bool early;            /* it was sent while it followed another */
     uint32_t stream_round; /* client_gather.round when it was sent */
     bool syncing;          /* the conversion's second round */
+    bool recounts;         /* it may change the block's holes */
     unsigned outstanding, rounds, full_tries, mark_tries, expiries, send_count;
     uint64_t first_sent_ns, sent_ns; /* 0: never */
     int result;

@@ -152,6 +152,28 @@ TEST(what_is_written_while_holes_are_counted_is_counted_again)
     end_file(cv, f);
 }
 
+TEST(a_write_that_a_count_of_holes_has_overtaken_is_counted_again)
+{
+    struct curvine *cv;
+    struct curvine_file *f = begin(&cv, 1);
+    static char data[8192];
+    struct flush w = {
+        .q = {.op = CURVINE_WRITE, .file = f, .offset = 1 << 20, .value = {data, sizeof(data)}, .done = on_flushed}};
+    sem_init(&w.done, 0, 0);
+    ck_assert_int_eq(curvine_pwrite(f, data, sizeof(data), 0), sizeof(data));
+    worker->hold_write = true;
+    curvine_submit(cv, &w.q);
+    wait_held_by(&worker->held_write);
+    ck_assert_int_eq(curvine_pwrite(f, data, sizeof(data), RIG_BLOCK), sizeof(data));
+    until(rig.told_holes == 1); /* the tick's commit found none */
+    worker->holes = 4096;
+    ck_assert_int_eq(loop_call(rig.loop, rig_write_go, worker), 0);
+    ck_assert_int_eq(flush_end(&w), sizeof(data));
+    ck_assert_int_eq(rig_flush(cv, f), 0);
+    ck_assert_uint_eq(rig.told_holes, 1 + 4097);
+    end_file(cv, f);
+}
+
 static uint64_t seek(struct curvine_file *f, enum curvine_whence whence, uint64_t at)
 {
     int r = curvine_seek(f, whence, &at);
