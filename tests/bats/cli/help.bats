@@ -36,20 +36,11 @@ fits_80_columns() { ! awk 'length > 80 { print "too wide: " $0 }' <<<"$output" |
     has "cv refresh --dry-run"
 }
 
-@test "every command has help with examples that name known commands" {
+# cli/contract.bats checks the help of each command.
+@test "the examples name known commands" {
     cv help -o json > commands.json
     jq -r '.[].command' commands.json > names
     [ -s names ]
-    while read -r name; do
-        # shellcheck disable=SC2086
-        run -0 cv help $name
-        has "Usage: cv $name"
-        has "Examples"
-        fits_80_columns
-        # shellcheck disable=SC2086
-        run -0 cv $name --help
-        has "Usage: cv $name"
-    done < names
     jq -r '.[].examples' commands.json | grep -oE '(^|\| |&& )cv [a-z]+( [a-z][a-z-]*)?' | sed 's/.*cv //' | sort -u > used
     while read -r used; do
         grep -qxF -e "$used" -e "${used% *}" names || { echo "example of unknown command: $used"; false; }
