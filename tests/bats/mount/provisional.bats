@@ -1,50 +1,11 @@
 #!/usr/bin/env bats
 # Provisional changes: a small file in an old directory waits for the journal once. A stopped journal shows what does not wait, and
 # killing it loses exactly those changes. tests/unit/meta/test_meta_provisional.c has the leader's rules.
-# run-bats: 22 s, alone
+# run-bats: 22 s
 load ../lib
 load ../own-cluster
+load ../provisional
 load ../restart
-
-FILES=40
-
-# A batch of provisional changes stays open for 5 s, so that a slow machine does not add entries.
-hosts_up() { # LEASE [OPTIONS OF cv local up]
-    up "${@:2}"
-    set_master lease_ms "$1\n  max_unreplicated_ms: 10s"
-    host a
-    host b
-    A=$CLUSTER/a B=$CLUSTER/b
-}
-
-make_tree() {
-    local n
-    mkdir -p tree/{x,y}
-    for n in $(seq $((FILES / 2))); do head -c $((n * n * 80)) /dev/urandom | tee "tree/x/$n" >"tree/y/$n"; done
-    chmod 755 tree/x/*
-    tar cf tree.tar tree
-}
-
-entries() { master_metric curvine_master_batches_total; }
-
-# The command adds at most one log entry, and so one sync, for each file. A few more are for its session and for pauses of the machine.
-once_a_file() {
-    local before
-    before=$(entries)
-    "$@"
-    echo "$(($(entries) - before)) entries for $FILES files"
-    [ $(($(entries) - before)) -le $((FILES + 6)) ]
-}
-
-write_files() { head -c 16384 tree.tar >small && for n in $(seq $FILES); do cp small "$1/$n"; done; }
-
-# The tree is there already, and is not the mount's own.
-unpack_again() { # DIR
-    tar xf tree.tar -C "$B/$1"
-    ls -R "$A/$1" >/dev/null
-    once_a_file tar xf tree.tar -C "$A/$1"
-    tar df tree.tar -C "$B/$1"
-}
 
 freeze_journal() { frozen=$(pid_of journal) && kill -STOP "$frozen"; }
 has_ended() { [ -z "$(pid_of "$1")" ]; }
@@ -86,36 +47,6 @@ is_replaced_file() {
     [ "$(stat -c %a "$B/d/old")" = 640 ]
     [ "$(ls "$B/d")" = old ]
     c fsck
-}
-
-@test "tar x over an old tree, new files, a default ACL and cv fs put cost one log entry a file" {
-    hosts_up 3s
-    make_tree
-    c fs mkdir :/plain :/acl :/put
-    unpack_again plain
-    once_a_file write_files "$A/plain"
-    setfacl -d -m u:1234:rw "$A/acl"
-    unpack_again acl
-    getfacl -n "$B/acl/tree/x/20" | grep user:1234
-    once_a_file c fs put -r --threads 1 tree :/put/
-    diff -r tree "$B/put/tree"
-    c fsck
-}
-
-@test "so they do with replicas, the trash and write-back" {
-    hosts_up 3s --workers 2
-    make_tree
-    mkdir bucket
-    c mount --mode scratch --replicas 2 --copy now :/twice
-    unpack_again twice
-    [ "$(c fs blocks :/twice/tree/x/20 --json | jq length)" = 2 ]
-    [ "$(c trash list :/twice --json | jq length)" = $FILES ]
-    c mount --mode fs "file://$PWD/bucket" :/fs
-    c sync pause :/fs
-    unpack_again fs
-    c sync resume :/fs
-    c sync flush
-    diff -r tree bucket/tree
 }
 
 @test "close and fsync wait for the journal, and so do other hosts and --names sync" {
