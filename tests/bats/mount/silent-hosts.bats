@@ -157,6 +157,7 @@ EOF
     host a -s fuse.direct_io=true
     reads_new_bytes_after_freeze "$(daemon_of "${started[a]}")" "${started[a]}"
     "$CV_TOOLS/cv-fsx" -n 300 "$CLUSTER/a/fsx"
+    [ "$(id -u)" = 0 ] || return 0
     install -m 6777 /dev/null "$CLUSTER/a/program"
     setfattr -n security.capability -v 0x0100000200200000000000000000000000000000 "$CLUSTER/a/program"
     setpriv --reuid 65534 --regid 65534 --clear-groups echo changed 1<>"$CLUSTER/a/program"
