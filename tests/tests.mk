@@ -21,6 +21,7 @@ long-status: ## when and at which commit each part of check-long last passed on 
 servers:
 	@tests/s3/install > /dev/null || echo "the tests that need an S3 server are skipped"
 	@tests/tools/install-promtool > /dev/null || echo "the tests that need promtool are skipped"
+	@tests/tools/install-jq || echo "the tests use the slower jq of this system"
 
 ##@ Tests
 # Debian's RocksDB is not built for the thread sanitizer: tests with it say so.
@@ -63,7 +64,7 @@ run_bats = CV_BIN=$(abspath $(O))/bin tests/run-bats
 .PHONY: bats bats-quick bats-long
 bats: all tools bench-build servers ## the programs from outside, a few files at a time (T=cli/config: one file; T="cli/config mount/*": several)
 	@$(run_bats) $(T:%=tests/bats/%.bats)
-bats-quick bats-long: all tools bench-build
+bats-quick bats-long: all tools bench-build servers
 	@$(run_bats) --again --$(@:bats-%=%)
 
 # The programs as sanitizers see them (the libraries are those of "make san"), and the loads by the ordinary build.

@@ -23,8 +23,11 @@ CV_ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 : "${CV_BIN:=$CV_ROOT/build/bin}"
 : "${CV_TOOLS:=${CV_BIN%/bin}/tools}"
 CV_TMP=${CV_BATS_RUN:-/tmp}
-# The distribution's Python, if there is one: the shim of a version manager takes five times as long to start.
-[ -d "${BATS_RUN_TMPDIR:?}/bin" ] || { mkdir "$BATS_RUN_TMPDIR/bin" && ln -s /usr/bin/python3 "$BATS_RUN_TMPDIR/bin"; }
+# Programs that start faster than those on the PATH may: Python without the shim of a version manager, and tests/tools/install-jq.
+if [ ! -d "${BATS_RUN_TMPDIR:?}/bin" ]; then
+    mkdir "$BATS_RUN_TMPDIR/bin"
+    ln -s /usr/bin/python3 "${XDG_CACHE_HOME:-${HOME:-}/.cache}/curvine-tests/jq/bin/jq" "$BATS_RUN_TMPDIR/bin"
+fi
 PATH=$CV_BIN:$BATS_RUN_TMPDIR/bin:$PATH
 # Nothing of who runs them: neither a cluster of theirs nor their buckets.
 unset CURVINE_CONFIG CURVINE_MASTERS CURVINE_KEY CURVINE_KEY_FILE NO_COLOR NOTIFY_SOCKET JOURNAL_STREAM "${!AWS_@}"

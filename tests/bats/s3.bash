@@ -34,7 +34,9 @@ s3_install() {
 }
 
 s3_bin() {
-    "$CV_ROOT/tests/s3/install" 3>&-
+    local known=$BATS_RUN_TMPDIR/s3.bin
+    [ -s "$known" ] || "$CV_ROOT/tests/s3/install" 3>&- >"$known" || return
+    echo "$(<"$known")"
 }
 
 s3_begin() {
