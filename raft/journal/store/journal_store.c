@@ -145,7 +145,8 @@ int journal_store_format(const char *dir, const struct journal_format *format, s
     int r = new_store(dir, &s);
     if (r < 0 || (r = lock(s, dir, why)) < 0)
         return r;
-    r = journal_db_open(s->log_dir, JOURNAL_DB_CREATE, 0, why, &s->db);
+    /* RocksDB allocates as much for its log as a memtable holds, and formatting writes only a few rows. */
+    r = journal_db_open(s->log_dir, JOURNAL_DB_CREATE, 1 << 20, why, &s->db);
     if (r < 0)
         return r;
     r = journal_state_load(&s->db, why, &s->state);

@@ -105,6 +105,8 @@ int block_index_open(const char *path, enum block_index_mode mode, uint64_t cach
     if (mode == BLOCK_INDEX_CREATE) {
         rocksdb_options_set_create_if_missing(x->options, 1);
         rocksdb_options_set_error_if_exists(x->options, 1);
+        /* Formatting writes few rows. With one family, this limits only what RocksDB allocates ahead for its log. */
+        rocksdb_options_set_max_total_wal_size(x->options, 1 << 20);
     }
     x->db = mode == BLOCK_INDEX_READ_ONLY ? rocksdb_open_for_read_only(x->options, path, 0, &error)
                                           : rocksdb_open(x->options, path, &error);
