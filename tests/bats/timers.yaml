@@ -3,3 +3,6 @@
 master:
   worker_heartbeat_ms: 250ms
   lease_ms: 1500ms
+# RocksDB allocates this much for its log at each start. In memory, the default takes longer than the rest of the start.
+journal:
+  memtable_bytes: 8MiB
