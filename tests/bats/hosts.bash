@@ -54,9 +54,10 @@ has_beaten() { (($(metric "$1" heartbeats_total) >= $2)); }
 
 # With two heartbeats each worker has the latest map, or has asked for it.
 settle() {
-    local n
+    local n beats=()
     for n in "${!wport[@]}"; do until_ok 60 grep -q 'registered with' "w$n.log"; done
-    for n in "${!wport[@]}"; do until_ok 20 has_beaten "$n" $(($(metric "$n" heartbeats_total) + 2)); done
+    for n in "${!wport[@]}"; do beats[n]=$(metric "$n" heartbeats_total); done
+    for n in "${!wport[@]}"; do until_ok 20 has_beaten "$n" $((beats[n] + 2)); done
 }
 
 add_worker() {
@@ -96,7 +97,7 @@ teardown() {
 cv_on() { on "$1" cv -c n1/node.yaml "${@:2}"; }
 reads() { cv_on "$1" fs cat ":/b/$2" | cmp - "$2"; }
 
-metric() { curl -sf "http://127.0.0.1:${wport[$1]}/metrics" | awk -v name="curvine_worker_$2" '$1 == name { n = $2 } END { printf "%d\n", n }'; }
+metric() { printf '%.0f\n' "0$(metric_at "${wport[$1]}" "curvine_worker_$2")"; }
 of_all() { local n; for n in "${!wport[@]}"; do metric "$n" "$1"; done; }
 total() { of_all "$1" | awk '{ sum += $1 } END { print sum }'; }
 most() { of_all "$1" | sort -n | tail -1; }

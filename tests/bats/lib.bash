@@ -19,7 +19,7 @@
 # CV_TMP is a directory for clusters. Its name is short enough for unix sockets, and tests/run-bats puts it in memory.
 
 bats_require_minimum_version 1.5.0
-CV_ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
+CV_ROOT=$(cd "${BASH_SOURCE[0]%/*}/../.." && pwd)
 : "${CV_BIN:=$CV_ROOT/build/bin}"
 : "${CV_TOOLS:=${CV_BIN%/bin}/tools}"
 CV_TMP=${CV_BATS_RUN:-/tmp}
@@ -35,6 +35,15 @@ unset "${!AZURE_@}" "${!GOOGLE_@}" "${!GCE_@}" "${!OSS_@}" "${!ALIBABA_@}" "${!I
 export LC_ALL=C.UTF-8 CURVINE_LOCAL=${BATS_RUN_TMPDIR:?}/no-cluster
 # Nor their keys; and no test asks the instance it may run on for its own.
 export AWS_SHARED_CREDENTIALS_FILE=/dev/null AWS_CONFIG_FILE=/dev/null AWS_EC2_METADATA_DISABLED=true CLOUDSDK_CONFIG=/nonexistent
+
+# bats records the stack before each command, to name the line that fails. That costs more than most commands. Skip it in subshells, whose
+# records bats never sees, in bats itself, and in this file: a failure here names the caller. With another bats this may change nothing.
+trace_less() {
+    local code untraced='[[ $BASH_SUBSHELL != 0 || $BASH_SOURCE = */bats-core/* || $BASH_SOURCE = */lib.bash ]]'
+    code=$(declare -f bats_setup_tracing) || return 0
+    eval "${code/bats_debug_trap/$untraced || bats_debug_trap}"
+}
+trace_less
 
 setup() {
     cd "$BATS_TEST_TMPDIR" || return 1
@@ -135,6 +144,10 @@ keep_answer() {
     "$@" >"$answer_file"
 }
 
+is_listening() { # PORT
+    true 2>/dev/null <"/dev/tcp/127.0.0.1/$1"
+}
+
 # In turn, from a file that all tests of this machine share: a port stays its test's own while nobody listens there, too.
 # Below those that "cv local up" takes (15000 to 31999) and that the kernel gives to outgoing connections (from 32768).
 free_port() {
@@ -144,7 +157,7 @@ free_port() {
     read -r port <"$file" || port=$((RANDOM % 5000))
     while :; do
         port=$(((port + 1) % 5000))
-        (: </dev/tcp/127.0.0.1/$((10000 + port))) 2>/dev/null || break
+        is_listening $((10000 + port)) || break
     done
     echo "$port" >"$file"
     exec {fd}>&-
@@ -203,8 +216,14 @@ master_metric() {
 metric_of() {
     local port
     port=$(awk -v section="$1:" '/^[a-z]/ { here = $1 == section } here && $1 == "http_port:" { print $2 }' "$CLUSTER/curvine.yaml")
-    curl -sf "http://127.0.0.1:$port/metrics" | awk -v name="$2" '$1 == name { print $2 }'
+    metric_at "$port" "$2"
 }
+
+# Prints nothing if nobody answers. Tests ask thousands of times, and curl takes ten times as long to start as awk.
+metric_at() ( # PORT NAME
+    trap '' PIPE
+    { printf 'GET /metrics HTTP/1.0\r\n\r\n' >&0 && exec awk -v name="$2" '$1 == name { print $2 }'; } 2>/dev/null <>"/dev/tcp/127.0.0.1/$1" || true
+)
 
 # cv of the local cluster in $CLUSTER, as a plain user. It needs root.
 as_nobody() {

@@ -9,11 +9,12 @@
 #   s3_start_any [BUCKET...]  gofakes3 instead: any key at all, no signature checked, gone when it stops
 #   s3_stop [SIGNAL]          end it (TERM); data of s3_start stays in $s3_data
 #   s3_restart                again on the same port with the same data
-#   s3_put BUCKET KEY FILE    by tests/s3/s3-client, which shares no code with ours ("-": standard input)
+#   s3_put BUCKET KEY FILE    by curl or tests/s3/s3-client, which share no code with ours ("-": standard input)
 #   s3_get BUCKET KEY         to standard output
 #   s3_delete BUCKET KEY
 #   s3_tree BUCKET DIR [PREFIX]     all files below DIR
 #   s3_fill BUCKET PREFIX COUNT     COUNT objects PREFIX000000... that contain their key
+#   s3_fill_empty BUCKET DIR COUNT  the same keys without content or ETag, and without a request for each (s3_start)
 #   s3_user NAME [NAME]  another pair of keys, NAME and of-NAME, that may do all; the second one's are taken back (s3_start)
 #   s3_fetched           the keys of objects that the server gave so far, one for each GET (s3_start)
 #   s3_requests METHOD        how many GET (also of listings), HEAD, PUT or DELETE the server answered so far (s3_start)
@@ -56,7 +57,7 @@ s3_start() {
     mkdir -p "$s3_data" s3.meta s3.users
     s3_restart
     for bucket in "${@:-bucket}"; do
-        "$CV_ROOT/tests/s3/s3-client" bucket "$bucket"
+        s3_curl "$bucket" -X PUT -H "Content-Length: 0"
     done
 }
 
@@ -67,16 +68,16 @@ s3_restart() {
     [ -z "${s3_xattrs:-}" ] || metadata=()
     start s3 "$(s3_bin)/versitygw" --port "127.0.0.1:$s3_port" --access "$s3_access" --secret "$s3_secret" \
         --region "$s3_region" --keep-alive --access-log "$PWD/s3.access" --iam-dir "$PWD/s3.users" posix "${metadata[@]}" "$s3_data"
-    until_ok 20 curl -s -o /dev/null "$s3_endpoint"
+    until_ok 20 is_listening "$s3_port"
 }
 
 s3_start_any() {
     local bucket
     s3_begin
     start s3 "$(s3_bin)/gofakes3" -host "127.0.0.1:$s3_port" -backend memory
-    until_ok 20 curl -s -o /dev/null "$s3_endpoint"
+    until_ok 20 is_listening "$s3_port"
     for bucket in "${@:-bucket}"; do
-        "$CV_ROOT/tests/s3/s3-client" bucket "$bucket"
+        s3_curl "$bucket" -X PUT -H "Content-Length: 0"
     done
 }
 
@@ -84,11 +85,33 @@ s3_stop() {
     stop s3 "${1:-TERM}"
 }
 
-s3_put() { "$CV_ROOT/tests/s3/s3-client" put "$@"; }
-s3_get() { "$CV_ROOT/tests/s3/s3-client" get "$@"; }
+s3_curl() { # PATH [OPTION...]
+    curl -fsS --noproxy '*' --max-time 300 --path-as-is --aws-sigv4 "aws:amz:${S3_REGION:-us-east-1}:s3" --user "$S3_ACCESS:$S3_SECRET" \
+        -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "${@:2}" "$S3_ENDPOINT/$1"
+}
+
+# curl starts in a seventh of the time of s3-client, but its versions differ in how they sign a key that needs encoding.
+s3_is_plain() { [[ $1 != *[^a-zA-Z0-9/._-]* && $1 != */ ]]; }
+
+s3_put() {
+    local file=$3
+    s3_is_plain "$2" || { "$CV_ROOT/tests/s3/s3-client" put "$@"; return; }
+    if [ ! -f "$file" ]; then # S3 needs the length first
+        file=$BATS_RUN_TMPDIR/s3.body.$BASHPID
+        cat "$3" >"$file" || return
+    fi
+    s3_curl "$1/$2" --globoff --upload-file "$file"
+}
+
+s3_get() { if s3_is_plain "$2"; then s3_curl "$1/$2"; else "$CV_ROOT/tests/s3/s3-client" get "$@"; fi; }
 s3_delete() { "$CV_ROOT/tests/s3/s3-client" delete "$@"; }
 s3_tree() { "$CV_ROOT/tests/s3/s3-client" tree "$@"; }
 s3_fill() { "$CV_ROOT/tests/s3/s3-client" fill "$@"; }
+
+s3_fill_empty() {
+    mkdir -p "$s3_data/$1/$2"
+    seq -f %06g 0 $(($3 - 1)) | env -C "$s3_data/$1/$2" xargs touch
+}
 
 s3_requests() {
     grep -c "| $1 |" s3.log || true

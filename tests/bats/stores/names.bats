@@ -56,7 +56,7 @@ names() { # DIRECTORY
 
 @test "a listing of many pages survives kill -9 of the master, and the store is not asked again" {
     s3_start bucket
-    s3_fill bucket many/ 3500
+    s3_fill_empty bucket many/ 3500
     put many/sub/deep
     cluster
     c mount s3://bucket :/data "${s3_params[@]}"

@@ -93,7 +93,7 @@ identity_of() { # URI KEY
 
 @test "listings of thousands of keys come in pages, in order, from any point" {
     s3_start data
-    s3_fill data big/ 3500
+    s3_fill_empty data big/ 3500
     s3_fill data bigger/ 3
     run -0 --separate-stderr ufs --counters s3://data list big/
     [ "${#lines[@]}" = 3500 ]
