@@ -47,6 +47,13 @@ fits_80_columns() { ! awk 'length > 80 { print "too wide: " $0 }' <<<"$output" |
     done < used
 }
 
+@test "cv starts without libcurl, and says so if a command needs it and cannot load it" {
+    touch libcurl.so.4
+    LD_LIBRARY_PATH=$PWD cv version
+    LD_LIBRARY_PATH=$PWD run -1 cv bench ufs s3://data --only store --param endpoint="http://127.0.0.1:$(free_port)" --param credentials=none
+    has "this command needs libcurl"
+}
+
 @test "a family of commands lists its members" {
     run -0 cv help config
     has "config explain"
