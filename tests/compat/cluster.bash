@@ -42,16 +42,16 @@ c() {
 }
 
 describe() {
-    local path type files=()
+    local path type files=() paths=()
     while IFS= read -r -d '' path && IFS= read -r -d '' type; do
-        c fs stat ":$path" -o json
+        paths+=(":$path")
         case $type in
         file) files+=(":$path") ;&
         directory) c fs xattr ":$path" -o json ;;
         *) echo '[]' ;; # a symlink would show those of its target
         esac
     done < <(c fs find :/ -o json | jq -j 'sort_by(.path)[] | .path + "\u0000" + .type + "\u0000"') >described.json
-    jq -c '. + {xattr: input}' described.json
+    c fs stat "${paths[@]}" -o json | jq -sc --slurpfile xattrs described.json 'flatten | to_entries[] | .value + {xattr: $xattrs[.key]}'
     jq -cn --arg sum "$(c fs cat "${files[@]}" | sha256sum | cut -d' ' -f1)" '{path: "all files, one behind another", bytes: $sum}'
 }
 
