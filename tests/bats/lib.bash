@@ -18,7 +18,7 @@
 # CV_BIN names the directory of the programs (build/bin), CV_TOOLS that of the tests' own (build/tools).
 # CV_TMP is a directory for clusters. Its name is short enough for unix sockets, and tests/run-bats puts it in memory.
 
-bats_require_minimum_version 1.5.0
+bats_require_minimum_version 1.8.0
 CV_ROOT=$(cd "${BASH_SOURCE[0]%/*}/../.." && pwd)
 : "${CV_BIN:=$CV_ROOT/build/bin}"
 : "${CV_TOOLS:=${CV_BIN%/bin}/tools}"

@@ -90,6 +90,17 @@ END
     lacks "the quick one"
 }
 
+@test "a test with the tag long runs only in the long part, and the rest of its file only in the quick part" {
+    write_tests both.bats '"the long one" { true; }' '"the quick one" { true; }'
+    sed -i '1i # bats test_tags=long' both.bats
+    run -0 run_bats --quick both.bats
+    has "ok 1 the quick one"
+    lacks "the long one"
+    run -0 run_bats --long both.bats
+    has "ok 1 the long one"
+    lacks "the quick one"
+}
+
 @test "a file that leaves a process behind has failed, and the process is ended" {
     write_tests inner.bats '"passes" { sleep 1234 </dev/null >/dev/null 2>&1 3>&- & echo $! >"$HERE/pid"; }'
     run -1 run_bats inner.bats

@@ -296,6 +296,7 @@ kill_loop() {
 }
 
 # How long that takes: tests/bench/figures-names.
+# bats test_tags=long
 @test "after kill -9 with many files the master answers, and has them all" {
     tools
     configure

@@ -149,6 +149,7 @@ hurt() { # OPTION...: of the proxy
     [ "$(keys)" = large ]
 }
 
+# bats test_tags=long
 @test "writes come through a storm of resets, 503s, cut, lost and doubled answers" {
     echo "SEED=${SEED:=1}"
     bucket

@@ -21,6 +21,7 @@ all_say() {
     done
 }
 
+# bats test_tags=long
 @test "16 hosts read a cold object at once: it is fetched once, and no worker sends more than three times its size" {
     BLOCK=64MiB found 16
     object model $((16 * MiB))
@@ -49,6 +50,7 @@ all_say() {
     [ "$(fetched)" = $((120 * MiB + 5017)) ]
 }
 
+# bats test_tags=long
 @test "after write-back nothing is fetched, with one replica or two" {
     ATTACH=(--mode fs --replicas 1)
     found 8
@@ -86,6 +88,7 @@ all_say() {
     [ "$(fetched)" = $((30 * MiB)) ]
 }
 
+# bats test_tags=long
 @test "host copies stay within their share, and a pass over more than that makes none" {
     CACHE=64MiB found 4
     object large $((80 * MiB))
@@ -128,6 +131,7 @@ all_say() {
     [ "$(fetched)" = $((30 * MiB + 5000)) ]
 }
 
+# bats test_tags=long
 @test "a mount with a key reads a host copy in the tier that was asked for, and passes it through" {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     TIER=HDD BLOCK=2MiB found 3 --closed
@@ -192,6 +196,7 @@ feeds() { metric "$1" 'op_seconds_count{op="block_feed"}'; }
 has_fed() { (($(feeds "$1") >= $2)); }
 
 # One of the two stands in for the owner. If that is the child, the parent asks it for the block that it expects from the parent.
+# bats test_tags=long
 @test "an owner dies while its tree waits: no two workers wait for each other" {
     BLOCK=64MiB found 3
     object model $((2 * MiB))
