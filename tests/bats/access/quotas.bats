@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Quotas through real mounts and cv. tests/unit/meta/test_meta_quota.c has the counting.
-# run-bats: 15 s
+# run-bats: 35 s
 load ../lib
 load ../own-cluster
 

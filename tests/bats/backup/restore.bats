@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv restore after the loss of all masters: workers that survived keep their data, and no bucket is written unasked.
-# run-bats: 20 s
+# run-bats: 40 s
 load ../lib
 load ../own-cluster
 

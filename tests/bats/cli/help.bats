@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # The command line itself: help, mistakes, exit statuses, forms of output.
-# run-bats: 30 s
+# run-bats: 10 s
 
 load ../lib
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv local and cv fs: a whole cluster in one directory, from outside.
-# run-bats: 40 s
+# run-bats: 55 s
 load ../lib
 
 # Unix sockets want short names: the cluster lives in a directory of its own below $CV_TMP.

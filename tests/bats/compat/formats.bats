@@ -1,4 +1,4 @@
-# run-bats: 95 s, once
+# run-bats: 45 s, once
 # What a release stored opens whole with the programs of today, is written on, and stays so: tests/compat/make-0.1 made it.
 load ../lib
 load ../../compat/cluster

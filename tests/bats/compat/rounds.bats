@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A stored cluster of feature level 10 to 12 opens, and its round of write-back goes on: tests/compat/make-round made it.
-# run-bats: 20 s, once
+# run-bats: 45 s, once
 load ../lib
 load ../../compat/cluster
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv-gateway on attached stores, and while processes die.
-# run-bats: 19 s
+# run-bats: 35 s
 load ../lib
 load ../gateway
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv-gateway with clients that hold memory, and with requests that meet each other.
-# run-bats: 26 s
+# run-bats: 55 s
 load ../lib
 load ../gateway
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv-gateway, through a client of our own. Suites and clients of others: tests/gateway.
-# run-bats: 20 s
+# run-bats: 65 s
 load ../lib
 load ../gateway
 

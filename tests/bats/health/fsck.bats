@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv fsck: each kind of damage is planted, found without a change, and repaired. (MEMORY_DIFFERS: test_meta_fsck.c.)
-# run-bats: 30 s
+# run-bats: 65 s
 load ../lib
 
 DIR=4 FILE=8 # types of names

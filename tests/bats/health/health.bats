@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv health: what is wrong with a cluster, by codes that stay, each with what to do about it.
-# run-bats: 15 s
+# run-bats: 30 s
 load ../lib
 
 teardown() {

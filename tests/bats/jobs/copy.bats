@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv copy, cv export and cv verify --against, between directories, the namespace and real S3 servers.
-# run-bats: 35 s
+# run-bats: 55 s
 load ../lib
 load ../s3
 load ../jobs

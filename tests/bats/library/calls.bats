@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # libcurvine as programs and SDKs use it, against one local cluster. tests/tools/cv_library.c has the cases.
-# run-bats: 15 s
+# run-bats: 30 s
 load ../lib
 load ../s3
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # make install: exactly what packaging/files.list says arrives below DESTDIR, and runs from there.
 
+# run-bats: 25 s
 load ../lib
 
 @test "install puts every listed file below DESTDIR and nothing else" {

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # The guides of docs/guides, typed as they stand against a real S3 server. Only /mnt lies elsewhere.
-# run-bats: 20 s
+# run-bats: 40 s
 load ../lib
 load ../s3
 load ../manual

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # cv-master with its cv-journal: directories, starting, stopping, what it says of itself, and kill loops under a load
 # whose every answer is held against an independent log (cv-oracle).
-# run-bats: 40 s
+# run-bats: 65 s
 
 load ../lib
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv local up --masters 3: three journals and three masters in one directory. Any one may die, and status says so.
-# run-bats: 20 s
+# run-bats: 50 s
 load ../lib
 
 setup() {

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Two mounts show one file system: leases, notices, and turns of writers. The second one keeps what it may, like the first.
-# run-bats: 25 s
+# run-bats: 70 s
 load ../lib
 load ../mounted
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv-fuse: what is cached becomes unreadable under the mount. While a good copy exists, nobody sees an error or a wrong byte.
-# run-bats: 25 s, disk
+# run-bats: 40 s, disk
 load ../lib
 load ../mounted
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv-fuse: content through a mount, by programs people use. One cluster and one mount for all tests.
-# run-bats: 65 s
+# run-bats: 90 s
 load ../lib
 load ../mounted
 

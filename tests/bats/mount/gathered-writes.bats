@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A mount gathers writes at the end of a file, and the worker keeps small files in bundles.
-# run-bats: 15 s
+# run-bats: 30 s
 load ../lib
 load ../own-cluster
 

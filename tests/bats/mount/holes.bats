@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv-fuse: what takes no space, what space is promised, and what df says of it.
-# run-bats: 15 s, disk
+# run-bats: 30 s, disk
 load ../lib
 load ../mounted
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # File locks between two mounts: the cases of tests/posix, and what failures do to locks.
-# run-bats: 30 s
+# run-bats: 45 s
 load ../lib
 load ../own-cluster
 

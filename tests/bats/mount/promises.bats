@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv-fuse: what POSIX and Linux promise of a file beyond its bytes: when a write is on disk, and its times.
-# run-bats: 30 s
+# run-bats: 45 s
 load ../lib
 load ../mounted
 

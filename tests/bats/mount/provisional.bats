@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # Provisional changes: a small file in an old directory waits for the journal once. A stopped journal shows what does not wait, and
 # killing it loses exactly those changes. tests/unit/meta/test_meta_provisional.c has the leader's rules.
-# run-bats: 22 s
+# run-bats: 50 s
 load ../lib
 load ../own-cluster
 load ../provisional

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A host whose lease has ended changes nothing and shows nothing old.
-# run-bats: 30 s
+# run-bats: 50 s
 load ../lib
 load ../own-cluster
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv trash: removed trees come back as they were, and the trash never stands in a writer's way.
-# run-bats: 20 s
+# run-bats: 40 s
 load ../lib
 load ../own-cluster
 

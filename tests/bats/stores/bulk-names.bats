@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # What names of a bucket cost, counted before its server.
-# run-bats: 15 s
+# run-bats: 65 s
 load ../lib
 load ../s3
 load ../distant

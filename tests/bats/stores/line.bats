@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # The order and number of requests on the line to a bucket, counted before its server.
-# run-bats: 15 s, mounts
+# run-bats: 35 s, mounts
 load ../lib
 load ../s3
 load ../distant

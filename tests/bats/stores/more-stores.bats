@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Other services and web servers, all on loopback. HDFS has tests/hdfs.
-# run-bats: 20 s
+# run-bats: 35 s
 
 load ../lib
 load ../s3

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Read-ahead across files, and what its guesses cost, counted before the bucket's server.
-# run-bats: 20 s
+# run-bats: 45 s
 load ../lib
 load ../s3
 load ../distant

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Writes of src/ufs, by cv-ufs: to a directory, to S3 servers written by others, and through a proxy that makes faults.
-# run-bats: 50 s
+# run-bats: 65 s
 
 load ../lib
 load ../s3

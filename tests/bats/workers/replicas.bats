@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Replicas of written data: a worker that fails costs no error, and the workers repair by themselves.
-# run-bats: 30 s, mounts
+# run-bats: 70 s, mounts
 load ../lib
 load ../advice
 load ../replicas

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # One of two workers dies, hangs or fills up before the master knows: new files go to the other one.
-# run-bats: 25 s
+# run-bats: 95 s
 load ../lib
 load ../own-cluster
 
