@@ -5,11 +5,10 @@
  */
 #pragma once
 
-#include <sys/syscall.h>
-
 #include "base/clock.h"
 #include "raft/journal/peer/journal_peer.h"
 #include "tests/unit/journal/journal_log.h"
+#include "tests/unit/test_clock.h"
 
 enum { NODES_MAX = 4, TICK_MS = 10, WAIT_MS = 30000 };
 
@@ -50,28 +49,18 @@ static bool is_writing(void)
     return false;
 }
 
-/* In place of the C library's. A pause of the common loop would look like a dead leader to all voters, and the loop even opens their
- * logs. So only the loop moves clock_ns(), and a pause counts as one tick. Answers also wait for the writers of the logs, so time
- * nearly stands still while one of those has work. */
-int clock_gettime(clockid_t id, struct timespec *ret)
+/* A pause of the common loop would look like a dead leader to all voters, and the loop even opens their logs. So only the loop moves
+ * the clock. Answers also wait for the writers of the logs, so time nearly stands still while one of those has work. */
+static void move_clock(void)
 {
-    static _Atomic uint64_t now_ns = 1000 * NS_PER_S;
-    static uint64_t seen_ns;
-    const int r = (int)syscall(SYS_clock_gettime, id, ret);
-    if (r < 0 || id != CLOCK_BOOTTIME)
-        return r;
-    if (moves_clock) {
-        const uint64_t real_ns = ns_of_timespec(ret->tv_sec, (uint32_t)ret->tv_nsec);
-        now_ns += min(real_ns - seen_ns, (uint64_t)(TICK_MS * NS_PER_MS)) / (is_writing() ? 50 : 1);
-        seen_ns = real_ns;
-    }
-    *ret = ns_to_timespec(now_ns);
-    return 0;
+    if (moves_clock)
+        test_clock_move_slowly(is_writing() ? 50 : 1);
 }
 
 static void take_clock(struct loop_job *job)
 {
     moves_clock = true;
+    test_clock.on_read = move_clock;
 }
 
 static void start_loop_and_clock(void)
@@ -96,6 +85,21 @@ static void node_stopped(void *arg)
 static int is_stopped(void *arg)
 {
     return ((struct node *)arg)->stopped;
+}
+
+static struct journal_view copied_view;
+
+static int copy_view(void *arg)
+{
+    copied_view = *journal_driver_view(((struct node *)arg)->driver);
+    return 0;
+}
+
+/* For the test's own thread. */
+static inline struct journal_view view_of(struct node *n)
+{
+    (void)loop_call(loop, copy_view, n);
+    return copied_view;
 }
 
 static void wait_until(int (*condition)(void *arg), void *arg, const char *what)

@@ -8,6 +8,7 @@
 #include "tests/link_client.h"
 #include "tests/unit/io/reserved_port.h"
 #include "tests/unit/journal/journal_log.h"
+#include "tests/unit/test_clock.h"
 
 enum { NODES = 2, WAIT_MS = 30000, ELECTION_MS = 1500 };
 
@@ -76,6 +77,7 @@ static void start_all(void)
 
 static void stop_all(void)
 {
+    test_clock.on_read = test_clock_move;
     for (int i = 0; i < NODES; i++) {
         link_client_close(&nodes[i].master);
         link_client_close(&nodes[i].health);
@@ -113,6 +115,7 @@ static void hear(struct node *n)
     n->lease_ns = max(n->lease_ns, c->role.lease_until_ns);
 }
 
+/* Time passes only here, after both masters have given a sign of life and the loops of both journals have turned. */
 static void hear_all(void)
 {
     static uint64_t beat;
@@ -120,7 +123,10 @@ static void hear_all(void)
     for (int i = 0; i < NODES; i++) {
         ck_assert_int_eq(link_client_send(&nodes[i].health, MSG_link_health, &m, NULL, 0), 0);
         hear(&nodes[i]);
+        struct buf status cleanup(buf_fini) = {0};
+        ck_ok(journal_status(nodes[i].journal, &status));
     }
+    test_clock_move();
 }
 
 /* One leads by a lease that lasts for most of what it may, the other has all there is. */

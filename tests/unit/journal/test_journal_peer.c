@@ -275,7 +275,7 @@ TEST(a_reset_of_every_connection_changes_neither_term_nor_leader)
 {
     start_all(LOOP_AUTO);
     struct node *l = wait_leader();
-    uint64_t term = journal_driver_view(l->driver)->term, last = 0;
+    uint64_t term = view_of(l).term, last = 0;
     for (int i = 0; i < 20; i++) {
         (void)loop_call(loop, break_connections, NULL);
         last = propose(l, 3, 1000);
@@ -287,7 +287,7 @@ TEST(a_reset_of_every_connection_changes_neither_term_nor_leader)
             usleep(1000);
         }
     }
-    ck_assert_uint_eq(journal_driver_view(l->driver)->term, term);
+    ck_assert_uint_eq(view_of(l).term, term);
     stop_all();
     compare_logs(last);
 }
@@ -442,7 +442,7 @@ TEST(what_is_no_hello_ends_the_connection_and_disturbs_nobody)
     start_all(LOOP_AUTO);
     struct node *l = wait_leader();
     static uint8_t junk[8192];
-    uint64_t term = journal_driver_view(l->driver)->term;
+    uint64_t term = view_of(l).term;
     int fd = raw_connect(l);
     memset(junk, 'G', sizeof(junk));
     ck_assert_int_eq(write(fd, junk, 100), 100);
@@ -468,7 +468,7 @@ TEST(what_is_no_hello_ends_the_connection_and_disturbs_nobody)
     for (size_t i = 0; i < PEER_NEW_MAX; i++)
         close(many[i]);
     wait_all(propose(l, 5, 100));
-    ck_assert_uint_eq(journal_driver_view(l->driver)->term, term);
+    ck_assert_uint_eq(view_of(l).term, term);
     stop_all();
 }
 
@@ -497,7 +497,7 @@ TEST(messages_that_no_member_sends_end_the_connection)
     struct node *l = wait_leader();
     struct node *f = &nodes[(l->at + 1) % 3];
     uint64_t other = 999, self = id_of(f->at); /* a follower cannot know that it is no member */
-    uint64_t term = journal_driver_view(l->driver)->term;
+    uint64_t term = view_of(l).term;
     struct raft_message vote = {.type = RAFT_MSG_VOTE, .from = 55, .to = self, .term = term, .vote = {.last_index = 1}};
 
     int fd = hello_as(f, other, PEER_CONTROL);
@@ -537,7 +537,7 @@ TEST(messages_that_no_member_sends_end_the_connection)
     ck_assert_int_eq(write(fd, head, sizeof(head)), sizeof(head)); /* refused by the header alone */
     raw_ends(fd);
     wait_all(propose(l, 5, 100));
-    ck_assert_uint_eq(journal_driver_view(l->driver)->term, term);
+    ck_assert_uint_eq(view_of(l).term, term);
     stop_all();
 }
 

@@ -12,6 +12,7 @@
 #include "rpc/rdma_library.h"
 #include "rpc/rpc_client.h"
 #include "rpc/rpc_server.h"
+#include "tests/unit/test_clock.h"
 #include "tests/unit/unit.h"
 
 #define MIB RDMA_BYTES_MAX
@@ -35,6 +36,21 @@ static struct transfer {
     enum kind { READ, READ_FILE, READ_HELD, WRITE } kind;
     uint8_t bytes[MIB];
 } transfers[6];
+
+static int do_nothing(void *arg)
+{
+    return 0;
+}
+
+/* A transfer has two seconds. So time passes only while both loops turn. */
+static void pass_time(void)
+{
+    loop_call(near, do_nothing, NULL);
+    loop_call(far, do_nothing, NULL);
+    test_clock_move();
+}
+
+#define run_until(condition) until((pass_time(), (condition)))
 
 static void ignore(struct rpc_release *release)
 {
@@ -90,13 +106,13 @@ static void start(unsigned i, enum kind kind)
 static struct rpc_request *start_held(unsigned i)
 {
     start(i, READ_HELD);
-    until(held);
+    run_until(held);
     return atomic_exchange(&held, NULL);
 }
 
 static void expect(unsigned i, int result)
 {
-    until(transfers[i].result != 1);
+    run_until(transfers[i].result != 1);
     ck_error(transfers[i].result, result);
     ck_assert(result || transfers[i].kind == WRITE || memcmp(transfers[i].bytes, content + i, MIB) == 0);
 }
@@ -124,7 +140,7 @@ static struct rpc_client *join(void)
     snprintf(address, sizeof(address), "%s:%u", getenv("RDMA_ADDRESS") ?: "127.0.0.1", rpc_server_port(server));
     ck_ok(rpc_client_new(
         near, &(struct rpc_client_options){address, .self = {RPC_CLIENT, .program = "test"}, .rdma = &budget}, &c));
-    until(loop_call(near, try_rdma, c) == 1);
+    run_until(loop_call(near, try_rdma, c) == 1);
     return c;
 }
 
@@ -168,6 +184,7 @@ static int stop_server(void *arg)
 
 static void end(void)
 {
+    test_clock.on_read = test_clock_move;
     loop_call(near, close_client, near);
     loop_call(far, stop_server, NULL);
     ck_ok(loop_join(near));
@@ -185,7 +202,7 @@ TEST(large_data_does_not_cross_the_socket)
     ck_assert_uint_eq(counter_get(&counts.rdma_bytes_out), 2 * MIB);
     ck_assert_uint_eq(counter_get(&counts.rdma_bytes_in), MIB);
     ck_assert_uint_lt(counter_get(&counts.bytes_in) + counter_get(&counts.bytes_out), 4096);
-    until(budget.used + service.budget.used == 0);
+    run_until(budget.used + service.budget.used == 0);
     end();
 }
 
@@ -196,7 +213,7 @@ TEST(beyond_either_budget_data_goes_by_tcp)
     move_each_kind();
     service.budget.limit = 8 * MIB;
     budget.limit = MIB - 1;
-    until(budget.used == 0);
+    run_until(budget.used == 0);
     move_each_kind();
     ck_assert_uint_eq(counter_get(&counts.rdma_bytes_out) + counter_get(&counts.rdma_bytes_in), 0);
     ck_assert_uint_eq(writes, 2);
@@ -220,7 +237,7 @@ TEST(a_cancelled_call_keeps_its_slot_until_the_late_write)
     loop_call(far, answer, next);
     loop_call(far, answer, late);
     expect(1, 0);
-    until(budget.used == 0);
+    run_until(budget.used == 0);
     ck_assert_uint_eq(counter_get(&counts.rdma_bytes_out), 2 * MIB);
     ck_assert_uint_eq(transfers[0].bytes[0], 0);
     end();
@@ -246,24 +263,25 @@ TEST(a_write_after_its_key_was_closed_harms_nobody_and_rdma_returns)
     const uint64_t receives = counter_get(&counts.receives);
     loop_call(far, deafen, late);
     ck_ok(loop_call(near, ping, NULL)); /* ends the receive that was under way */
-    until(counter_get(&counts.receives) > receives);
+    run_until(counter_get(&counts.receives) > receives);
     loop_call(near, close_client, NULL);
     expect(0, -CV_CLOSED);
     client = second;
     loop_call(far, answer, late);
     move_each_kind();
-    until(counter_get(&counts.rdma_failures) > 0);
+    run_until(counter_get(&counts.rdma_failures) > 0);
     ck_assert_uint_eq(transfers[0].bytes[0], 0);
     ck_assert_uint_eq(writes, 1);
     const uint64_t before = counter_get(&counts.rdma_bytes_in);
-    until(loop_call(near, try_rdma, client) == 1 && (move_each_kind(), counter_get(&counts.rdma_bytes_in) > before));
+    run_until(loop_call(near, try_rdma, client) == 1 &&
+              (move_each_kind(), counter_get(&counts.rdma_bytes_in) > before));
     end();
 }
 
 static int sleep_through_the_transfer(void *request)
 {
     loop_call(far, answer, request);
-    until(counter_get(&counts.rdma_failures) == 1);
+    until((test_clock_move(), counter_get(&counts.rdma_failures) == 1));
     return 0;
 }
 
@@ -273,11 +291,11 @@ TEST(a_transfer_that_runs_out_of_time_is_repeated_by_tcp)
         return;
     begin();
     loop_call(near, sleep_through_the_transfer, start_held(0));
-    until(held);
+    run_until(held);
     loop_call(far, answer, held);
     expect(0, 0);
     ck_assert_uint_eq(counter_get(&counts.rdma_bytes_out), 0);
-    until(loop_call(near, try_rdma, client) == 1);
+    run_until(loop_call(near, try_rdma, client) == 1);
     move_each_kind();
     ck_assert_uint_eq(counter_get(&counts.rdma_bytes_out), 2 * MIB);
     end();

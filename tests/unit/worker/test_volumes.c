@@ -6,8 +6,15 @@
 #include "tests/unit/worker/volumes_test.h"
 
 #include "base/random.h"
+#include "tests/unit/test_clock.h"
 
 #define THREE "[MEM:16MiB]m [SSD:16MiB]s [HDD:128MiB]h"
+
+/* Moves and their users wait for each other for a few seconds at most. */
+static void __attribute__((constructor)) skip_stalls(void)
+{
+    test_clock.on_read = test_clock_move;
+}
 
 TEST(the_only_directory_stays_as_it_is_and_becomes_the_first_volume)
 {
@@ -250,14 +257,18 @@ TEST(an_attachment_stays_within_its_share_and_evicts_only_its_own)
 TEST_TIMEOUT(a_ttl_drops_what_nobody_reads_and_nothing_written_or_pinned, 60)
 {
     struct rec_block written = written_block(4, BUCKET);
+    test_clock.wall_ns = clock_wall_ns();
     start("[SSD:64MiB]s");
     for (uint64_t inode = 1; inode <= 3; inode++)
         fetch(inode, MIB);
     ck_ok(append(&written, MIB, NULL));
     ck_ok(worker_volumes_pin(t.v, 3, true));
+    ck_ok(read_clean(2, MIB));
+    test_clock.on_read = NULL; /* time passes only while block 2 is being read */
     t.policies[0].cache.ttl_ms = 1000;
     ck_ok(worker_volumes_set_policies(t.v, t.policies, 2));
-    UNTIL(read_clean(2, MIB) == 0 && is_in(1, ""));
+    UNTIL((test_clock_move(), read_clean(2, MIB) == 0 && is_in(1, "")));
+    test_clock.on_read = test_clock_move;
     ck_ok(read_clean(3, MIB));
     ck_ok(read_block(&written));
     close_volumes();
