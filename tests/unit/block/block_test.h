@@ -18,6 +18,7 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/random.h"
+#include "tests/unit/test_bytes.h"
 #include "tests/unit/unit.h"
 #include "worker/block/disk/block_io.h"
 #include "worker/block/state/block_commit.h"
@@ -81,17 +82,9 @@ static inline struct block_shape place_of(uint32_t length, uint64_t file_bytes)
 }
 
 /* The byte at an offset of a block; cheap, and different everywhere. */
-__attribute__((no_sanitize("thread"))) static inline void pattern(const struct block_key *k, uint32_t offset, void *p,
-                                                                  uint32_t n)
+static inline void pattern(const struct block_key *k, uint32_t offset, void *p, uint32_t n)
 {
-    uint8_t *out = p;
-    for (uint32_t i = 0; i < n;) {
-        uint32_t at = offset + i, within = at % 8;
-        uint64_t word = hash_u64(k->inode * 0x100000001b3ull + k->version * 0x9e3779b97f4a7c15ull + k->index * 7919ull +
-                                 (at / 8) * 0xd6e8feb86659fd93ull);
-        for (; within < 8 && i < n; within++, i++)
-            out[i] = (uint8_t)(word >> (8 * within));
-    }
+    test_bytes(k->inode * 0x100000001b3ull + k->version * 0x9e3779b97f4a7c15ull + k->index * 7919ull, offset, p, n);
 }
 
 /* Fill the missing chunks of [first, first + count) with the pattern of pattern_key. */

@@ -2,6 +2,7 @@
 /* What the master and the workers of client_rig.h keep, and what tests set to make them misbehave. */
 #pragma once
 
+#include "tests/unit/test_bytes.h"
 #include "tests/unit/unit.h"
 
 #include <errno.h>
@@ -147,19 +148,7 @@ static inline bool rig_knows(const struct rig *g, uint64_t handle)
 }
 
 /* The content of the under file system. */
-static inline uint8_t rig_base(uint64_t inode, uint64_t offset)
+static inline void rig_base_fill(uint8_t *p, uint64_t inode, uint64_t offset, size_t n)
 {
-    return (uint8_t)hash_u64(inode * 1000003 + offset / 8 + 1) ^ (uint8_t)offset;
-}
-
-/* Many bytes of it. Byte by byte under a sanitizer, this was most of the tests' time. */
-static inline __attribute__((no_sanitize("address", "thread", "undefined"))) void
-rig_base_fill(uint8_t *p, uint64_t inode, uint64_t offset, size_t n)
-{
-    for (uint64_t end = offset + n; offset < end;) {
-        uint8_t first = rig_base(inode, offset & ~7ull);
-        do
-            *p++ = first ^ (offset & 7);
-        while (++offset < end && offset & 7);
-    }
+    test_bytes(inode, offset, p, n);
 }

@@ -13,6 +13,7 @@
 #include "base/hash.h"
 #include "base/random.h"
 #include "raft/journal/store/journal_store.h"
+#include "tests/unit/test_bytes.h"
 #include "tests/unit/unit.h"
 
 static const struct uuid test_cluster = {{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16}};
@@ -21,9 +22,7 @@ enum { TEST_NODE = 0x77, TEST_PAYLOAD_MAX = 70000 };
 
 static inline void make_entry(struct journal_entry *e, uint8_t *data, uint64_t index, uint64_t term, uint32_t size)
 {
-    struct prng p = {index * 31 + term};
-    for (uint32_t i = 0; i < size; i++)
-        data[i] = (uint8_t)prng_next(&p);
+    test_bytes(index * 31 + term, 0, data, size);
     *e = (struct journal_entry){.index = index,
                                 .term = term,
                                 .data = data,

@@ -396,7 +396,7 @@ TEST_TIMEOUT(master_serves_rows_that_are_not_in_memory, 120)
     k.options.memory_bytes = 1 << 20;
     k.options.cache_bytes = 64 << 10;
     k.options.flush_interval_ms = 20;
-    k.options.session_timeout_ms = 15000; /* until then a new leader keeps what lost its name */
+    k.options.session_timeout_ms = 600000;
     cluster_start(&k);
     each_name(&k, FILES, create_one, 0);
     each_name(&k, FILES, create_one, -EEXIST);
@@ -410,6 +410,8 @@ TEST_TIMEOUT(master_serves_rows_that_are_not_in_memory, 120)
     ck_assert_uint_gt(metric_of(&k, "fetches_total"), metric_of(&k, "fetches_blocking_total"));
     each_name(&k, FILES, unlink_one, 0);
     each_name(&k, FILES, lookup_one, -ENOENT);
+    struct msg_reassert nothing_open = {.head.session = k.c->session, .done = 1};
+    ck_ok(finish(ask(k.c, MSG_reassert, &nothing_open))); /* until then a new leader keeps what lost its name */
     until_within(40, inodes(k.c) == 1);
     printf("%llu fetched, %llu from disk, %llu executed before they were prepared\n",
            (unsigned long long)metric_of(&k, "fetches_total"),

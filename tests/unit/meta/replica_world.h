@@ -186,7 +186,7 @@ static void world_init(struct world *w, uint64_t seed)
     *w = (struct world){.prng = {seed}, .wanted = 2 + (uint32_t)(seed % 3 == 0)};
     for (uint64_t id = 1; id <= WORKERS; id++)
         worker_of(w, id)->boot = 1;
-    rig_init(&w->rig, NULL);
+    rig_init(&w->rig, &(struct meta_options){.fresh_slots = 64}); /* for buckets; each failover clears them */
     ck_ok(leases_init(&w->leases, 1000, leases_due));
     lead(w);
     leases_renew(&w->leases, w->rig.head.session, LISTENS_FILES, w, 1);

@@ -21,6 +21,7 @@
 #include "rpc/rpc_buffer.h"
 #include "rpc/rpc_client.h"
 #include "rpc/rpc_server.h"
+#include "tests/unit/test_bytes.h"
 #include "tests/unit/unit.h"
 #include "wire/data_flags.h"
 #include "worker/worker_daemon.h"
@@ -307,21 +308,24 @@ static inline double rig_metric(struct rig *g, const char *name)
 /* ---- content ---- */
 
 /* Byte i of version v of a file. */
-static inline uint8_t byte_of(uint64_t inode, uint64_t version, uint64_t at)
-{
-    return (uint8_t)(hash_u64(inode * 1000003 + version * 7919 + at / 8) >> (8 * (at % 8)));
-}
-
 static inline void pattern(uint64_t inode, uint64_t version, uint64_t at, uint8_t *p, uint32_t n)
 {
-    for (uint32_t i = 0; i < n; i++)
-        p[i] = byte_of(inode, version, at + i);
+    test_bytes(inode * 1000003 + version * 7919, at, p, n);
+}
+
+static inline uint8_t byte_of(uint64_t inode, uint64_t version, uint64_t at)
+{
+    uint8_t byte = 0;
+    pattern(inode, version, at, &byte, 1);
+    return byte;
 }
 
 static inline void ck_pattern(uint64_t inode, uint64_t version, uint64_t at, const uint8_t *p, uint32_t n)
 {
-    uint32_t i = 0;
-    while (i < n && p[i] == byte_of(inode, version, at + i))
+    uint8_t *want cleanup(freep) = malloc(n + 1);
+    pattern(inode, version, at, want, n);
+    uint32_t i = n && memcmp(p, want, n) != 0 ? 0 : n;
+    while (i < n && p[i] == want[i])
         i++;
     /* One assertion: Check writes a line of its own for each, also for those that hold. */
     ck_assert_msg(i == n, "byte %llu of inode %llu", (unsigned long long)(at + i), (unsigned long long)inode);
