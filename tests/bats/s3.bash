@@ -86,12 +86,12 @@ s3_stop() {
 }
 
 s3_curl() { # PATH [OPTION...]
-    curl -fsS --noproxy '*' --max-time 300 --path-as-is --aws-sigv4 "aws:amz:${S3_REGION:-us-east-1}:s3" --user "$S3_ACCESS:$S3_SECRET" \
+    curl -fsS --noproxy '*' --max-time 300 --aws-sigv4 "aws:amz:${S3_REGION:-us-east-1}:s3" --user "$S3_ACCESS:$S3_SECRET" \
         -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "${@:2}" "$S3_ENDPOINT/$1"
 }
 
-# curl starts in a seventh of the time of s3-client, but its versions differ in how they sign a key that needs encoding.
-s3_is_plain() { [[ $1 != *[^a-zA-Z0-9/._-]* && $1 != */ ]]; }
+# curl starts in a seventh of the time of s3-client. But it resolves dots in a path, and its versions sign encoded keys differently.
+s3_is_plain() { [[ $1 != *[^a-zA-Z0-9/._-]* && /$1/ != */[./]* ]]; }
 
 s3_put() {
     local file=$3
