@@ -1,6 +1,6 @@
 ##@ Checking
 # CONTRIBUTING.md says what to run after which kind of change.
-long_parts := bats-long accept accept-failover accept-faults accept-mounts power lab lab-packages lab-services lab-ansible lab-second-day lab-rpm kernels kubernetes kubernetes-nodes hdfs clouds clouds-model gateway tables python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads
+long_parts := bats-long accept accept-failover accept-faults accept-mounts upgrade power lab lab-packages lab-services lab-ansible lab-second-day lab-rpm kernels kubernetes kubernetes-nodes hdfs clouds clouds-model gateway tables python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads
 .PHONY: check programs-build check-build check-long long-status servers
 check: deps servers ## what a change must pass: layers, unit tests, simulator, most bats files (about 14 minutes on two cores, after the build)
 	@tests/run-steps check check-build layers circles unit sim-check bats-quick
@@ -113,6 +113,10 @@ accept-short: all tools ## a few minutes of them
 	@CUTS=2 FILTER='^(the leader.*both|clients|one way: a leader|fsync.*leader|the disk of the leader.s master|the disks of all)' \
 	    $(run_alone) tests/accept/partitions.bats tests/accept/disks.bats
 	@FILTER='^(git|tar|SQLite|fio)' $(run_alone) tests/accept/apps.bats
+
+.PHONY: upgrade
+upgrade: all tools servers ## a rolling upgrade from the last release under load, and the way back; as root (SEED=n)
+	@$(run_alone) tests/compat/rolling.bats
 
 soak: all ## a snapshot of 5 GB under load
 	@SNAPSHOT_MB=$(or $(SNAPSHOT_MB),5000) $(run_alone) tests/accept/snapshot.bats

@@ -155,7 +155,7 @@ active() { [ "$(lab_run host systemctl is-active "$1")" = active ]; }
     for unit in cv-journal cv-master cv-worker; do
         [ "$(lab_sh host '/proc/$(systemctl show -P MainPID $1)/exe --version' $unit | awk '{ print $2 }')" = "$old" ]
     done
-    for line in 2 3; do
+    for line in $(seq 2 "$(wc -l < "$BATS_TEST_TMPDIR/commands")"); do
         lab_type host "$(sed -n ${line}p "$BATS_TEST_TMPDIR/commands")"
         lab_until 30 lab_run host cv cluster status
     done
