@@ -12,7 +12,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 # Everything that packages are made of; what else is committed changes nothing in them.
-parts=(Makefile CHANGELOG.md LICENSE bin cli docs fuse gateway meta packaging raft src systemd worker)
+mapfile -t parts < <(grep -o 'docs/[^ ]*' packaging/files.list)
+parts+=(Makefile CHANGELOG.md LICENSE bin cli fuse gateway meta packaging raft src systemd worker)
 if [ "${1:-}" = --key ]; then
     git ls-tree HEAD "${parts[@]}" | sha256sum | cut -c1-16
     exit
@@ -78,7 +79,7 @@ build() {
     [ -z "$arch" ] || how+=("-a$arch")
     export DEB_BUILD_OPTIONS="parallel=$(nproc) nocheck"
     if [ -z "$release" ]; then
-        (cd "$at" && "${how[@]}") > "$log" 2>&1
+        (cd "$at" && env -u MAKEFLAGS "${how[@]}") > "$log" 2>&1
     else
         # Mounts of this step end with it.
         layer=$work/layer inside=$inside out=$work root=$root ccache=$ccache unshare --mount --propagation private bash -euc '
@@ -90,8 +91,9 @@ build() {
             mount --bind "$ccache" "$layer/root/ccache"
             at=$1
             shift
-            exec env -i PATH=/usr/lib/ccache:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF-8 CCACHE_DIR=/ccache \
+            exec env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF-8 CCACHE_DIR=/ccache \
                 ${CCACHE_DISABLE:+CCACHE_DISABLE=1} DEB_BUILD_OPTIONS="$DEB_BUILD_OPTIONS" \
+                ${DPKG_DEB_COMPRESSOR_LEVEL:+DPKG_DEB_COMPRESSOR_LEVEL=$DPKG_DEB_COMPRESSOR_LEVEL} \
                 chroot "$layer/root" sh -c "cd \"\$0\" && exec \"\$@\"" "$at" "$@"' - "$at" "${how[@]}" > "$log" 2>&1 < /dev/null
     fi || { tail -40 "$log"; echo "deb: failed, the whole log is $log" >&2; exit 1; }
 }
@@ -121,12 +123,11 @@ mv "$work"/*.deb "$out"
 if [ -n "${DEB_NEXT:-}" ]; then
     mkdir -p "$out/next"
     set_version "$DEB_NEXT"
-    (cd "$tree" && grep -rl --include='*.c' --include='*.h' CV_VERSION . | xargs touch)
     build "$out/next.log" "$at"
     mv "$work"/*.deb "$out/next"
 fi
 rm -rf "$work"
-if [ -z "$release" ] && command -v lintian > /dev/null; then
+if [ -z "$release${DEB_OUT:-}" ] && command -v lintian > /dev/null; then
     find "$out" -maxdepth 1 -name '*.deb' -not -name '*dbgsym*' -print0 | xargs -0 lintian --fail-on error,warning --allow-root
 fi
 ls -l "$out"/*.deb

@@ -7,16 +7,21 @@ load lab
 
 : "${LAB_RELEASE:=bookworm}"
 RELEASED=89304fb
-OLD=$LAB_SOURCE/build/released-$RELEASED
+OLD=${CV_LAB_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/curvine-lab}/deb-$RELEASED-$LAB_RELEASE
+
+# By that release's scripts, but in today's trees, which its shorter list of libraries would make again.
+build_released() {
+    local clone=$BATS_FILE_TMPDIR/released
+    git clone -q --no-checkout "$LAB_SOURCE" "$clone"
+    git -C "$clone" checkout -q $RELEASED
+    printf '#!/bin/bash\nexec %q "$@"\n' "$LAB_SOURCE/tests/lab/tree" > "$clone/tests/lab/tree"
+    "$clone/tests/lab/packages" "$LAB_RELEASE" > /dev/null 3>&-
+    mv -T "$clone/build/deb-$LAB_RELEASE" "$OLD"
+}
 
 setup_file() {
-    if lab_needs > /dev/null && [ ! -e "$OLD/build/deb-$LAB_RELEASE/key" ]; then
-        rm -rf "$OLD"
-        git clone -q --no-checkout "$LAB_SOURCE" "$OLD"
-        git -C "$OLD" checkout -q $RELEASED
-        "$OLD/tests/lab/packages" "$LAB_RELEASE" > /dev/null 3>&-
-    fi
-    LAB_NEXT='' lab_begin a="$LAB_RELEASE" b="$LAB_RELEASE" c="$LAB_RELEASE" client="$LAB_RELEASE"
+    if lab_needs > /dev/null && [ ! -d "$OLD" ]; then build_released; fi
+    lab_begin a="$LAB_RELEASE" b="$LAB_RELEASE" c="$LAB_RELEASE" client="$LAB_RELEASE"
 }
 teardown_file() { lab_down; }
 setup() { lab_steps; }
@@ -48,7 +53,7 @@ stop_load() { # MOUNT
 @test "three hosts of the release without keys serve a load" {
     local host id=
     for host in a b c client; do
-        lab_put $host /root/packages "$OLD/build/deb-$LAB_RELEASE"/*.deb
+        lab_put $host /root/packages "$OLD"/*.deb
         install $host
         lab_sh $host 'printf "cluster:\n  masters: [a:8995, b:8995, c:8995]\n" > /etc/curvine/curvine.yaml'
     done
@@ -75,13 +80,13 @@ stop_load() { # MOUNT
 @test "they are upgraded one after the other, and stay open" {
     local host
     for host in a b c; do
-        lab_packages $host next
+        lab_packages $host
         install $host
         lab_run $host systemctl restart cv-journal cv-master cv-worker
         lab_until 90 lab_run $host cv cluster status
         goes_on old
     done
-    lab_packages client next
+    lab_packages client
     install client
     lab_until 60 lab_run a cv upgrade finish
     lab_run a cv cluster status | grep 'no key is needed'

@@ -156,9 +156,9 @@ lab_in() {
 }
 
 lab_until() {
-    local deadline=$((SECONDS + $1)) last
+    local deadline=$((SECONDS + $1 * ${CV_PATIENCE:-1})) last
     shift
-    while ! last=$("$@" 2>&1 3>&-); do
+    while ! last=$(trap - DEBUG && "$@" 2>&1 3>&-); do
         if [ $SECONDS -ge $deadline ]; then
             printf 'not in time: %s\nlast output: %s\n' "$*" "$last" >&2
             return 1
@@ -261,7 +261,6 @@ lab_packages() {
 
 lab_reboot() {
     local before
-    before=$(lab_run "$1" cat /proc/sys/kernel/random/boot_id /proc/1/stat | md5sum)
     before=$(cat "$LAB/$1/pid")
     lab_run "$1" systemctl reboot
     lab_until 60 is_gone "$1" "$before"

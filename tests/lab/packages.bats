@@ -18,6 +18,7 @@ setup() {
     lab_begin_test
     cd "$LAB_SOURCE" || return 1
     debs=build/deb-$LAB_RELEASE
+    export DPKG_DEB_COMPRESSOR_LEVEL=0 # as in tests/lab/packages
 }
 
 # name hash, of all packages in a directory
@@ -96,11 +97,11 @@ in_tree() {
 
 @test "rpm: built twice, equal; each package has what files.list says" {
     command -v rpmbuild > /dev/null || skip "no rpmbuild: make lab-deps"
-    PATH=/usr/lib/ccache:$PATH packaging/rpm/build.sh
+    packaging/rpm/build.sh
     RPM_OUT=$BATS_TEST_TMPDIR/again packaging/rpm/build.sh
     diff <(sums build/rpm rpm) <(sums "$BATS_TEST_TMPDIR/again" rpm)
     for p in $(awk '!/^(#|$)/ { print $1 }' packaging/files.list | sort -u); do
-        rpm -qpl build/rpm/"${p/libcurvine-dev/libcurvine-devel}"-0*.rpm | grep -vE '^/etc/curvine$|^/usr/share/doc/[^/]*$|/licenses/|/.build-id' | sed 's/\.gz$//' | sort > "$BATS_TEST_TMPDIR/has"
+        rpm -qpl build/rpm/"${p/libcurvine-dev/libcurvine-devel}"-0*.rpm | grep -vE '^/(etc|usr/share)/curvine$|^/usr/share/doc/[^/]*$|/licenses/|/.build-id' | sed 's/\.gz$//' | sort > "$BATS_TEST_TMPDIR/has"
         diff <(listed "$p" lib64 | sed 's/\.gz$//') "$BATS_TEST_TMPDIR/has"
     done
     rpm -qpl build/rpm/curvine-debuginfo-*.rpm | grep '/usr/bin/cv-master.*\.debug$'
