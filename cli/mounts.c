@@ -60,9 +60,9 @@ static bool parse(char *line, struct host_mount *m)
     return true;
 }
 
-int mounts_each(int (*each)(const struct host_mount *m, void *arg), void *arg)
+static int each_in(const char *mountinfo, int (*each)(const struct host_mount *m, void *arg), void *arg)
 {
-    FILE *f = fopen("/proc/self/mountinfo", "re");
+    FILE *f = fopen(mountinfo, "re");
     char *line = NULL;
     size_t capacity = 0;
     struct host_mount m;
@@ -75,6 +75,11 @@ int mounts_each(int (*each)(const struct host_mount *m, void *arg), void *arg)
     free(line);
     fclose(f);
     return r;
+}
+
+int mounts_each(int (*each)(const struct host_mount *m, void *arg), void *arg)
+{
+    return each_in("/proc/self/mountinfo", each, arg);
 }
 
 struct wanted {
@@ -129,6 +134,16 @@ static bool names_point(pid_t pid, const char *argument, const char *point)
     return realpath(path, parent) && strlen(parent) == before && memcmp(parent, point, before) == 0;
 }
 
+/* A container may have a mount of its own at the same path. */
+static bool has_another_mount(pid_t pid, const char *point)
+{
+    char mountinfo[64];
+    struct host_mount theirs = {0}, here = {0};
+    snprintf(mountinfo, sizeof(mountinfo), "/proc/%d/mountinfo", (int)pid);
+    (void)each_in(mountinfo, is_wanted, &(struct wanted){point, &theirs, false});
+    return theirs.ours && (mounts_find(point, &here) < 0 || !here.ours || here.minor != theirs.minor);
+}
+
 static int is_server(pid_t pid, const char *const *argv, void *arg)
 {
     struct server *s = arg;
@@ -144,7 +159,7 @@ static int is_server(pid_t pid, const char *const *argv, void *arg)
             config = argv[i + 1];
     }
     uint64_t started = here ? process_started(pid) : 0;
-    if (!here || started < s->started)
+    if (!here || started < s->started || has_another_mount(pid, s->point))
         return true;
     s->pid = pid;
     s->started = started;
