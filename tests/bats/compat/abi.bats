@@ -41,25 +41,28 @@ teardown() {
     c++ -Wall -Wextra -Werror -fsyntax-only -I "$CV_ROOT/src/client" plus.cc
 }
 
-@test "every constant of the last release's curvine.h has its value" {
-    {
-        printf '%s\n' '#include "client/curvine.h"' '#include <stdio.h>' 'int main(void) {'
-        sed -nE 's/^(#define|   ) (CURVINE_[A-Z_0-9]+)( +[0-9=]|,).*/printf("\2 %lld\\n", (long long)\2);/p' "$ABI/0.3/client/curvine.h"
-        echo '}'
-    } >values.c
-    cc -I "$ABI/0.3" values.c -o before
-    cc -I "$CV_ROOT/src" values.c -o now
-    ./before >before.txt
-    grep -x 'CURVINE_IMMUTABLE 2048' before.txt
-    ./now | diff before.txt -
+@test "every constant of the last releases' headers has its value" {
+    for release in "$ABI"/{0.3,0.4}; do
+        {
+            (cd "$release" && printf '#include "%s"\n' client/*.h)
+            printf '%s\n' '#include <stdio.h>' 'int main(void) {'
+            sed -nE 's/^(#define|   ) (CURVINE_[A-Z_0-9]+)( +[0-9=]|,).*/printf("\2 %lld\\n", (long long)\2);/p' "$release"/client/*.h
+            echo '}'
+        } >values.c
+        cc -I "$release" values.c -o before
+        cc -I "$CV_ROOT/src" values.c -o now
+        ./before >before.txt
+        grep -x 'CURVINE_IMMUTABLE 2048' before.txt
+        ./now | diff before.txt -
+    done
 }
 
 @test "abidiff finds no change in the library's interface that a program could notice" {
     command -v abidiff || skip "no abidiff (make deps installs it)"
     [ "$(uname -m)" = x86_64 ] || skip "what is stored is of x86_64"
     mkdir headers
-    cp "$CV_ROOT/src/client/curvine.h" headers/
-    for release in 0.1 0.2 0.3; do
+    cp "$CV_ROOT"/src/client/curvine*.h headers/
+    for release in 0.1 0.2 0.3 0.4; do
         run -0 abidiff --headers-dir2 headers --drop-private-types --no-added-syms --suppressions "$ABI/may-change" \
             "$ABI/$release/libcurvine.abi" "$LIB/libcurvine.so.0"
         [ -z "$output" ] || has "0 Removed, 0 Changed"

@@ -10,6 +10,7 @@ load ../../compat/cluster
     up
     [ "$(c fs ls -1 :/d)" = file ]
     c fs cat :/d/file | cmp - <(seq 30000)
+    [ "$(id -u)" = 0 ] || return 0 # the directory is root's
     echo new | c fs put - :/d/gone
     c fsck
 }
