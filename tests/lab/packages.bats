@@ -71,7 +71,8 @@ in_tree() {
         dpkg-deb -x "$debs/${package}"_*.deb "$BATS_TEST_TMPDIR/$package"
         find "$BATS_TEST_TMPDIR/$package/usr/bin" "$BATS_TEST_TMPDIR/$package/usr/lib" -type f \( -name 'cv*' -o -name '*.so.0' \) \
             -exec objdump -p {} \; 2> /dev/null | awk '$1 == "NEEDED" { print $2 }' | grep -v '^ld-linux' | sort -u > "$BATS_TEST_TMPDIR/needed"
-        dpkg-deb -f "$debs/${package}"_*.deb Depends | tr ',' '\n' | awk '{ print $1 }' | grep -vx 'curvine-common\|fuse3' > "$BATS_TEST_TMPDIR/depends"
+        dpkg-deb -f "$debs/${package}"_*.deb Depends | tr ',' '\n' | grep -vxF ' libcurl4t64 | libcurl4' | # cv loads it with dlopen
+            awk '{ print $1 }' | grep -vx 'curvine-common\|fuse3' > "$BATS_TEST_TMPDIR/depends"
         [ -s "$BATS_TEST_TMPDIR/needed" ]
         # What each of them has of what is needed.
         : > "$BATS_TEST_TMPDIR/had"
