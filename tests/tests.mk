@@ -55,10 +55,13 @@ san: san-build ## unit tests and simulator under the address and undefined sanit
 	@$(MAKE) --no-print-directory -j1 SAN=address,undefined unit sim-check
 	@$(MAKE) --no-print-directory -j1 SAN=thread unit sim-check
 
+# RocksDB's idle threads never end: tests fork beside them, and need not wait for them at the exit. A child must keep their stacks
+# mapped (enlarge_stacks in tests/unit/unit.c).
 .PHONY: unit-threads
-unit-threads: ## the daemons' unit tests that use RocksDB, under the thread sanitizer
-	@TSAN_OPTIONS=suppressions=$(abspath tests/load/rocksdb.suppress) $(MAKE) --no-print-directory SAN=thread unit \
-	    T="$(or $(T),$(patsubst test_%.c,%,$(notdir $(shell grep -l 'not for the thread sanitizer' tests/unit/{journal,master,worker}/test_*.c))))"
+unit-threads: ## the unit tests that use RocksDB or libfabric, under the thread sanitizer
+	@TSAN_OPTIONS=suppressions=$(abspath tests/load/rocksdb.suppress):die_after_fork=0:atexit_sleep_ms=0 \
+	    GLIBC_TUNABLES=glibc.pthread.stack_cache_size=0x40000000 $(MAKE) --no-print-directory SAN=thread unit \
+	    T="$(or $(T),$(patsubst test_%.c,%,$(notdir $(shell grep -l 'not for the thread sanitizer' tests/unit/*/test_*.c))))"
 
 run_bats = CV_BIN=$(abspath $(O))/bin tests/run-bats
 .PHONY: bats bats-quick bats-long

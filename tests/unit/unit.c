@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
+#include <pthread.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -135,6 +136,25 @@ int unit_wait(pid_t child)
     ck_assert_msg(ended, "waiting for a child: %s", strerror(errno));
     return status;
 }
+
+#ifdef __SANITIZE_THREAD__
+/* RocksDB's threads outlive its databases. A child would reuse their stacks, and so their ids, which ends the thread sanitizer
+ * ("dup thread with used id"). So a child asks for larger stacks. */
+static void enlarge_stacks(void)
+{
+    pthread_attr_t attr;
+    size_t bytes;
+    if (pthread_getattr_default_np(&attr) || pthread_attr_getstacksize(&attr, &bytes) ||
+        pthread_attr_setstacksize(&attr, bytes + (1 << 20)) || pthread_setattr_default_np(&attr))
+        abort();
+    pthread_attr_destroy(&attr);
+}
+
+static void __attribute__((constructor)) watch_forks(void)
+{
+    pthread_atfork(NULL, NULL, enlarge_stacks);
+}
+#endif
 
 static uint64_t patience(void)
 {

@@ -100,10 +100,11 @@ struct volume {
     uint32_t trim_in_vain; /* attachment for which not_before_ns holds */
 
     /* The service thread's. */
-    struct worker_dir dir; /* as it was last named */
-    bool named;            /* in worker.dirs */
-    uint64_t boot;         /* of its store, as the roster has it; 0: it is known to be away */
-    uint64_t retry_ns, pause_ms, opened_ns;
+    struct worker_dir dir;     /* as it was last named */
+    bool named;                /* in worker.dirs */
+    uint64_t boot;             /* of its store, as the roster has it; 0: it is known to be away */
+    _Atomic uint64_t retry_ns; /* tests clear it */
+    uint64_t pause_ms, opened_ns;
     struct volume_walk down, out, expiry, rescue;
     uint64_t rescue_bytes; /* misplaced, in this walk so far */
     uint64_t cooled_ns;
@@ -175,7 +176,8 @@ struct worker_volumes {
     pthread_t thread;
     uint32_t next_id, saved_failures, seen_generation;
     uint64_t sequence, next_boot; /* of the roster */
-    bool has_roster, saved_allowed;
+    bool has_roster;
+    _Atomic bool saved_allowed; /* tests wait for it */
 };
 
 #define volume_for_each(vol, v) for (struct volume *vol = (v)->volumes; vol < (v)->volumes + (v)->count; vol++)

@@ -81,7 +81,7 @@ struct volume *volume_add(struct worker_volumes *v, const char *path, uint32_t i
     vol->has_served = has_served;
     vol->tier = tier;
     vol->named = false;
-    vol->boot = vol->retry_ns = vol->pause_ms = 0;
+    vol->retry_ns = vol->boot = vol->pause_ms = 0;
     v->count = max((uint32_t)v->count, (uint32_t)(vol - v->volumes) + 1);
     set_state(vol, VOLUME_FAILED);
     pthread_mutex_unlock(&v->lock);

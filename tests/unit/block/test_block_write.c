@@ -454,7 +454,7 @@ TEST(block_write_of_a_later_incarnation_is_given_no_zeros_for_what_was_cut)
     block_store_free(s);
 }
 
-static int flows, syncs;
+static _Atomic int flows, syncs;
 static int count_flows(enum block_io_op op)
 {
     flows += op == BLOCK_IO_FLOW;

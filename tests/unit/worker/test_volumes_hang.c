@@ -285,10 +285,10 @@ TEST(a_disk_that_has_failed_hangs_when_it_is_tried_again)
     begin();
     struct volume *s = volume_named("s");
     hang_take_out(s);
-    UNTIL(!s->store && !s->users);
+    UNTIL(is_closed(s));
     ck_ok(mkfifo(path_of("fifo"), 0600));
     hang_file("s/identity");
-    UNTIL((s->retry_ns = 0, volume_hangs(s)));
+    UNTIL((atomic_store(&s->retry_ns, 0), volume_hangs(s)));
     check_service_goes_on();
     end_with_fifo();
 }

@@ -45,7 +45,7 @@ static void check_returns(struct volume *s)
 {
     trouble = 0;
     t.v->probe_ms = VOLUME_PROBE_MS;
-    UNTIL((s->retry_ns = 0, s->state == VOLUME_SERVING));
+    UNTIL((atomic_store(&s->retry_ns, 0), s->state == VOLUME_SERVING));
     fetch(2, MIB);
     ck_assert(is_in(2, "s"));
     close_volumes();
@@ -94,10 +94,10 @@ TEST(a_failed_disk_whose_writes_hang_is_not_opened)
 {
     struct volume *s = begin();
     trouble = EIO;
-    UNTIL(s->state == VOLUME_FAILED && !s->store && !s->users);
+    UNTIL(s->state == VOLUME_FAILED && is_closed(s));
     trouble = HANGS;
     const unsigned before = troubled;
-    UNTIL((s->retry_ns = 0, troubled > before && volume_hangs(s)));
+    UNTIL((atomic_store(&s->retry_ns, 0), troubled > before && volume_hangs(s)));
     ck_assert_ptr_null(s->store);
     ck_ok(worker_volumes_set_dirs(t.v, name_dirs(TWO " [MEM:64MiB]m"), NULL));
     UNTIL(state_of("m") == VOLUME_SERVING);

@@ -36,6 +36,16 @@ static void begin_with(unsigned slots, const char *disk_timeout)
     peer_begin(&p, g.socket, SESSION);
 }
 
+static int count_fetches(void *arg)
+{
+    return (int)core->fill->fetch_count;
+}
+
+static int fetch_count(void)
+{
+    return loop_call(core->fill->loop, count_fetches, NULL);
+}
+
 static void begin(void)
 {
     begin_with(1, "1h");
@@ -423,7 +433,7 @@ TEST(a_fetch_that_is_stuck_in_a_write_stops_nothing_and_is_made_again)
     until(core->filled_bytes == TEST_BLOCK + UFS_PIECES_KEPT * MIB && !first[1].routes);
     hang_take_out(first);
     expect_cached(&stuck, 1);
-    until(!first[1].routes && core->fill->fetch_count == 1);
+    until(!first[1].routes && fetch_count() == 1);
 
     hang_settle(core->volumes);
     block_io_hook = count_writes;
@@ -448,8 +458,9 @@ TEST(a_source_pauses_for_a_slow_disk)
     end();
 }
 
-/* The request looks for its block, too, before the fetch has a slot. */
-static int hang_with_a_slot(enum block_io_op op)
+/* The request looks for its block, too, before the fetch has a slot. The count belongs to a loop, which a disk thread cannot
+ * wait for while it holds a lock of the store. So this reads it unguarded. */
+static __attribute__((no_sanitize("thread"))) int hang_with_a_slot(enum block_io_op op)
 {
     return core->fill->queue.active ? hang_hook(op) : 0;
 }
@@ -469,7 +480,7 @@ TEST(a_fetch_that_is_stuck_in_a_look_up_leaves_its_slot)
     block_io_hook = hang_hook;
     hang_end();
     expect_content(&stuck, 1);
-    until(!core->fill->fetch_count);
+    until(!fetch_count());
     end();
 }
 
@@ -487,7 +498,7 @@ TEST(a_fetch_that_is_stuck_in_dropping_a_copy_of_another_volume_is_made_again)
     hang_take_out(first);
     expect_cached(&stuck, 2);
     hang_end();
-    until(!core->fill->fetch_count);
+    until(!fetch_count());
     ck_assert_uint_eq(host_copies_bytes(core->host_copies), TEST_BLOCK);
     end();
 }
@@ -509,7 +520,7 @@ TEST(a_chunk_that_a_thread_could_not_write_is_not_served)
     answer_free(&a);
     for (uint32_t at = 0; at < TEST_BLOCK; at += MIB)
         ck_assert_int_eq(get_checked(&p, &b, at, MIB, BASE), MIB);
-    until(!first[0].routes && !first[1].routes && !core->fill->fetch_count);
+    until(!first[0].routes && !first[1].routes && !fetch_count());
     end();
 }
 
@@ -558,7 +569,7 @@ TEST(no_chunk_is_sealed_when_a_get_ends_well_after_a_write_has_failed)
     ck_assert_uint_eq(presence(&p, 1).blocks, 0);
     for (uint32_t at = 0; at < TEST_BLOCK; at += MIB)
         ck_assert_int_eq(get_checked(&p, &b, at, MIB, BASE), MIB);
-    until(!first[0].routes && !first[1].routes && !core->fill->fetch_count);
+    until(!first[0].routes && !first[1].routes && !fetch_count());
     end();
 }
 

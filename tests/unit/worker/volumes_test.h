@@ -122,6 +122,14 @@ static inline enum volume_state state_of(const char *name)
     return vol ? vol->state : VOLUME_UNUSED;
 }
 
+static inline bool is_closed(struct volume *vol)
+{
+    pthread_mutex_lock(&t.v->lock);
+    const bool closed = !vol->store && !vol->users;
+    pthread_mutex_unlock(&t.v->lock);
+    return closed;
+}
+
 /* The name of the directory that has block 0 of the inode. */
 static inline const char *where(uint64_t inode)
 {

@@ -162,7 +162,7 @@ static int get(struct block_index *x, const struct block_row_key *key, bool must
 
 int block_index_get(struct block_index *x, const struct block_row_key *key, bool must_not_block, void *row, size_t n)
 {
-    rocksdb_pinnableslice_t *v;
+    rocksdb_pinnableslice_t *v = NULL;
     int r = get(x, key, must_not_block, &v);
     if (r < 0)
         return r;
@@ -175,7 +175,7 @@ int block_index_get(struct block_index *x, const struct block_row_key *key, bool
 
 int block_index_get_sum(struct block_index *x, const struct block_row_key *key, uint64_t *ret)
 {
-    rocksdb_pinnableslice_t *v;
+    rocksdb_pinnableslice_t *v = NULL;
     int r = get(x, key, false, &v);
     if (r == -ENOENT) {
         *ret = 0;

@@ -26,7 +26,7 @@
 #include "base/error.h"
 #include "base/file.h"
 
-int (*block_io_hook)(enum block_io_op op);
+int (*_Atomic block_io_hook)(enum block_io_op op);
 const uint8_t *block_io_boot_id;
 uint64_t block_io_mount_id;
 

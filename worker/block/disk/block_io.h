@@ -36,7 +36,7 @@ enum block_io_op {
 
 /* Tests only, set before the store is used: called before each operation. Returns 0: continue; a negative code: fail with
  * it; BLOCK_IO_SKIP: pretend it was done (the sync that is not there). */
-extern int (*block_io_hook)(enum block_io_op op);
+extern int (*_Atomic block_io_hook)(enum block_io_op op);
 
 /* Tests only: the boot id to believe in instead of the kernel's. */
 extern const uint8_t *block_io_boot_id;
@@ -44,7 +44,8 @@ extern uint64_t block_io_mount_id; /* the same for block_io_read_mount_id() */
 
 static inline int block_io_check(enum block_io_op op)
 {
-    return block_io_hook ? block_io_hook(op) : 0;
+    int (*hook)(enum block_io_op) = block_io_hook;
+    return hook ? hook(op) : 0;
 }
 
 /* Does this error say that the bytes (or the file) are lost, and nothing about the others? */
