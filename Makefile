@@ -120,7 +120,8 @@ $(O)/lib/%.a:
 $(O)/bin/%: $(O)/obj/bin/$$(subst -,_,$$*).o $(libs)
 	@mkdir -p $(@D)
 	$(call say,LD,$@)
-	$(Q)$(CC) $(ldflags) $(LDFLAGS) $< -Wl,--start-group $(libs) -Wl,--end-group $(all_libs) -o $@
+	$(Q)$(CC) $(ldflags) $(LDFLAGS) $(filter %.o,$^) -Wl,--start-group $(libs) -Wl,--end-group $(all_libs) -o $@
+$(O)/bin/cv: $(call objs,src/ufs/ufs_curl_lazy.c)
 
 # libcurvine: shared (only curvine_* is visible, versioned) and static, with what it stands on.
 soname   := libcurvine.so.0

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "base/crash.h"
 #include "base/page_cache.h"
-#include "bin/lazy_curl.h"
 #include "bin/sections.h"
 #include "cli/cli.h"
 

@@ -2,10 +2,8 @@
 /*
  * The functions of libcurl for cv, which loads the library at the first call. Few commands talk to a store themselves, and loading
  * libcurl with its 26 libraries would add half to the time of a short command. The daemons link it as usual.
- * Only for cv.c. Any thread.
+ * So this file is not in the module's archive. Any thread.
  */
-#pragma once
-
 #define CURL_DISABLE_TYPECHECK
 #include <curl/curl.h>
 #include <dlfcn.h>
@@ -17,8 +15,9 @@
 
 static void *lazy_curl_find(void *_Atomic *found, const char *name)
 {
-    if (*found)
-        return *found;
+    void *known = atomic_load(found);
+    if (known)
+        return known;
     void *library = dlopen("libcurl.so.4", RTLD_LAZY | RTLD_LOCAL), *function = library ? dlsym(library, name) : NULL;
     if (!function) {
         fprintf(stderr, "cv: this command needs libcurl: %s\n", dlerror());
