@@ -15,7 +15,7 @@ build_released() {
     git clone -q --no-checkout "$LAB_SOURCE" "$clone"
     git -C "$clone" checkout -q $RELEASED
     printf '#!/bin/bash\nexec %q "$@"\n' "$LAB_SOURCE/tests/lab/tree" > "$clone/tests/lab/tree"
-    "$clone/tests/lab/packages" "$LAB_RELEASE" > /dev/null 3>&-
+    "$clone/packaging/deb/build.sh" "$LAB_RELEASE" > /dev/null 3>&-
     mv -T "$clone/build/deb-$LAB_RELEASE" "$OLD"
 }
 

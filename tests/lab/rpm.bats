@@ -9,9 +9,8 @@ setup_file() {
     lab_needs >"$BATS_FILE_TMPDIR/missing" || return 0
     if [ -z "${RPMS:-}" ]; then
         export RPMS=$BATS_FILE_TMPDIR/rpms
-        # Both are built in one place, so that the compiler's cache serves the second.
-        RPM_OUT=$RPMS/next "$LAB_SOURCE/packaging/rpm/build.sh"
-        mv "$RPMS/next" "$RPMS/first"
+        export CCACHE_NOHASHDIR=1 # the build directory is named after the version, and the cache should serve both
+        RPM_OUT=$RPMS/first "$LAB_SOURCE/packaging/rpm/build.sh"
         RPM_OUT=$RPMS/next RPM_VERSION=0.999.0 "$LAB_SOURCE/packaging/rpm/build.sh"
     fi
     LAB_TREE=rpm lab_up host=bookworm
