@@ -2,7 +2,7 @@
 # CONTRIBUTING.md says what to run after which kind of change.
 long_parts := bats-long accept accept-failover accept-faults accept-mounts upgrade power lab lab-packages lab-services lab-ansible lab-second-day lab-rpm kernels kubernetes kubernetes-nodes hdfs clouds clouds-model gateway tables python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads
 .PHONY: check programs-build check-build check-long long-status servers
-check: deps servers ## what a change must pass: layers, unit tests, simulator, most bats files (about 14 minutes on two cores, after the build)
+check: deps servers ## what a change must pass: layers, unit tests, simulator, most bats files (about 10 minutes on two cores, after the build)
 	@tests/run-steps check check-build layers circles unit sim-check bats-quick
 
 programs-build: all tools
