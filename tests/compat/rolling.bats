@@ -211,6 +211,14 @@ stop_loads() {
 nothing_is_staged() { ! find "$s3_data" -name '.curvine-staging-*' | grep .; }
 is_repaired() { c scrub status --json | jq -ne 'input | debug | .repair == "idle" and .short_blocks == 0'; }
 
+# Each start logs its version. A worker of 0.3 also reports damage if a block is removed during its repair.
+todays_workers_log_no_damage() {
+    awk -v today="$("$CV_BIN/cv-worker" --version | cut -d' ' -f2)," '
+        / cv-worker [^ ]+ configuration: / { counts = index($0, " " today); starts += counts > 0 }
+        counts && /is damaged|damaged chunks: [1-9]/ { print FILENAME ": " $0; found = 1 }
+        END { exit found || !starts }' worker?.log
+}
+
 @test "a rolling upgrade, the way back and the new feature level cost no byte and give no error" {
     needs_root "mount namespaces"
     s3_start behind through cold
@@ -252,6 +260,7 @@ is_repaired() { c scrub status --json | jq -ne 'input | debug | .repair == "idle
     until_ok 30 nothing_is_staged
     until_ok 60 is_repaired
     c fsck --bucket
+    todays_workers_log_no_damage
     c upgrade status --json | jq -ne 'input | debug | .hosts_left == []'
     sed 's|/proc/.*/mnt.||; s/^/# /' load-*.log >&3
 }

@@ -124,6 +124,39 @@ static int begin(struct batch *b, const struct wire_list *blocks, struct buf *an
     return 0;
 }
 
+/* Returns 1 if the leader's row is still that of the plan, else 0. */
+static int is_current(struct worker_repair *r, const struct rec_block *block)
+{
+    struct buf answer cleanup(buf_fini) = {0};
+    struct msg_layout_answer a;
+    const struct msg_layout m = {.inode = block->inode, .first_block = block->index, .count = 1};
+    int e = copy_thread_ask(&r->thread, MSG_layout, &m, &answer);
+    if (e < 0 || (e = msg_layout_answer_decode(answer.p, answer.n, &a)) < 0)
+        return e == -ESTALE ? 0 : e;
+    rec_for_each (extent, row, &a.layout.extents)
+        if (row.block == block->index && row.epoch == block->epoch)
+            return 1;
+    return 0;
+}
+
+/* A worker cannot tell a lost block from one that was removed, truncated, uploaded or written since the plan. The row changes before
+ * any worker acts on those, so damage counts only if the row is still the same. Call this before copy_end, which changes it too. */
+static void confirm_damage(struct batch *b)
+{
+    int current = 0;
+    for (uint32_t i = 0; i < b->count; i++) {
+        struct copy_outcome *o = &b->outcomes[i];
+        if (o->error != -CV_DATA_DAMAGED && o->error != -ENODATA)
+            continue;
+        if (current >= 0) /* wait for a silent leader only once */
+            current = is_current(b->repair, &b->plans[i].block);
+        if (current <= 0) {
+            o->error = current ?: -CV_STALE_EPOCH;
+            o->lost = false;
+        }
+    }
+}
+
 /* Also of those that failed: the writers of an open file wait for it. */
 static int end(struct batch *b)
 {
@@ -167,6 +200,7 @@ static int run_batch(struct worker_repair *r, const struct wire_list *blocks)
     if (e < 0 || !b->count)
         return e;
     copy_all(b);
+    confirm_damage(b);
     e = end(b);
     for (uint32_t i = 0; i < b->count; i++)
         bytes += b->plans[i].block.valid_length;

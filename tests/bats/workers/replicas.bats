@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Replicas of written data: a worker that fails costs no error, and the workers repair by themselves.
-# run-bats: 70 s, mounts
+# run-bats: 80 s, mounts
 load ../lib
 load ../advice
 load ../replicas
@@ -125,4 +125,46 @@ count() { holders "$1" | wc -w; }
     until_ok 20 eval '[ "$(c fs blocks :/one/kept --json | jq "map(select(.length > 0 and .state != \"stale\")) | length")" = 8 ]'
     kill_worker 1
     c fs cat :/one/kept | cmp - kept
+}
+
+copy_has_begun() { (($(master_metric 'curvine_master_op_seconds_count{op="copy_begin"}') > 0)); }
+
+# Worker 2 has its plan for a copy of :/s/f, and stands still until worker 1 has dropped the block.
+overtake_repair() { # CMD...
+    local source
+    cluster 3 'worker_down_ms: 5m' 'trash_ms: 0'
+    source=$(pid_of 1) runner=$(pid_of 2)
+    seq 100000 >f
+    for n in 2 3; do c node drain "$(id_of $n)"; done
+    c mount --mode scratch --replicas 1 :/s
+    c fs put --sync f :/s/f
+    c node resume "$(id_of 2)"
+    kill -STOP "$source"
+    c mount update :/s --replicas 2
+    until_ok 30 copy_has_begun
+    kill -STOP "$runner"
+    kill -CONT "$source"
+    "$@"
+    until_ok 30 eval '[ "$(worker_metric curvine_worker_used_bytes)" = 0 ]'
+}
+
+ends_without_damage() {
+    kill -CONT "$runner"
+    repaired
+    run -1 grep damaged "$CLUSTER"/log/*.log
+}
+
+@test "a file that is removed during its repair does not count as damaged" {
+    overtake_repair c fs rm :/s/f
+    ends_without_damage
+}
+
+@test "nor does one that is truncated and written again on another worker" {
+    overtake_repair c fs truncate --size 0 :/s/f
+    c node resume "$(id_of 3)"
+    for n in 1 2; do c node drain "$(id_of $n)"; done
+    mounted
+    dd if=f of="$M/s/f" bs=1M conv=notrunc,fsync status=none
+    ends_without_damage
+    [ "$(holders :/s/f)" = 3 ]
 }
