@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
-# A stored cluster of feature level 7 whose worker has two volumes (tests/compat/make-level7-tiers), and one with a
-# worker's small files (tests/compat/make-notes).
-# run-bats: 6 s
+# A stored cluster of feature level 7 whose worker has two volumes (tests/compat/make-level7-tiers), one with a
+# worker's small files (tests/compat/make-notes), and one with large pages (tests/compat/make-pages).
+# run-bats: 8 s
 load ../lib
 load ../../compat/cluster
 
@@ -59,4 +59,16 @@ open_with() { # DIR...
     sed -i 's/^worker:$/&\n  host: first/' curvine.yaml
     up
     c fs cat :/file | cmp - <(seq 100000)
+}
+
+uses_bytes() { c fs df --json | jq -ne --argjson bytes "$1" 'input[0].used | debug | . == $bytes'; }
+
+@test "a directory that was formatted with pages of 64 KiB frees as much as it has charged" {
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/pages.tar.xz"
+    config
+    up
+    c fs cat :/bucket/file | cmp - <(head -c $((1048576 + 6000)) <(yes pages))
+    until_ok 20 uses_bytes $((1048576 + 65536))
+    c free :/bucket/file
+    until_ok 20 uses_bytes 0
 }
