@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # More requests than the leader can answer.
-# run-bats: 150 s, long
+# run-bats: 150 s, long, alone
 load ../lib
 load ../masters
 load ../keys
