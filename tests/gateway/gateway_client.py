@@ -11,6 +11,7 @@ import xml.etree.ElementTree as ET
 from dataclasses import dataclass
 from typing import Optional
 
+TIMEOUT_S = 90 * int(os.environ.get("CV_PATIENCE", "1"))  # also for sending a whole body
 Fields = dict[str, str]
 
 
@@ -52,8 +53,9 @@ class Client:
 
     def connect(self) -> http.client.HTTPConnection:
         if self.url.scheme == "https":
-            return http.client.HTTPSConnection(self.url.netloc, timeout=90, context=ssl.create_default_context(cafile=os.environ["AWS_CA_BUNDLE"]))
-        return http.client.HTTPConnection(self.url.netloc, timeout=90)
+            context = ssl.create_default_context(cafile=os.environ["AWS_CA_BUNDLE"])
+            return http.client.HTTPSConnection(self.url.netloc, timeout=TIMEOUT_S, context=context)
+        return http.client.HTTPConnection(self.url.netloc, timeout=TIMEOUT_S)
 
     def sign(self, algorithm: str, *lines: str) -> str:
         scope, key = [self.date[:8], self.region, "s3", "aws4_request"], ("AWS4" + self.secret).encode()
