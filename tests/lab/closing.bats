@@ -15,6 +15,9 @@ build_released() {
     git clone -q --no-checkout "$LAB_SOURCE" "$clone"
     git -C "$clone" checkout -q $RELEASED
     printf '#!/bin/bash\nexec %q "$@"\n' "$LAB_SOURCE/tests/lab/tree" > "$clone/tests/lab/tree"
+    # On all cores and not optimised: the load is light, and compiling takes longer than the tests.
+    sed -i "s/\$(where) all/-j$(nproc) CFLAGS=-O0 &/" "$clone/packaging/deb/rules"
+    echo 'override_dh_dwz:' >> "$clone/packaging/deb/rules"
     "$clone/packaging/deb/build.sh" "$LAB_RELEASE" > /dev/null 3>&-
     mv -T "$clone/build/deb-$LAB_RELEASE" "$OLD"
 }
