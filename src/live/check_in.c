@@ -153,10 +153,12 @@ static int dial(struct check_in *c)
 {
     bool is_daemon =
         c->o.role == RPC_MASTER || c->o.role == RPC_JOURNAL || c->o.role == RPC_WORKER; /* no share holds it back */
+    /* A mount's daemon runs as cv-mountd. All its connections must give the name that users know. */
+    const char *program = c->o.role == RPC_FUSE ? "cv-fuse" : program_invocation_short_name;
     struct rpc_client_options o = {
         .address = c->at < c->masters.n ? c->masters.items[c->at] : c->hint,
         .default_port = MASTER_PORT,
-        .self = {.role = is_daemon ? c->o.role : RPC_CLIENT, .program = program_invocation_short_name},
+        .self = {.role = is_daemon ? c->o.role : RPC_CLIENT, .program = program},
         .state = on_state,
         .user = c,
     };
