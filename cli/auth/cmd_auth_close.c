@@ -146,6 +146,15 @@ static bool lags(const struct rec_process *p, void *mode)
     return is_daemon(p) && p->access != *(const enum access_mode *)mode;
 }
 
+/* The new mode may have ended the connection that a daemon checks in on. */
+static bool is_any_reconnecting(const struct roster *roster)
+{
+    for (const struct rec_process *p = roster->processes; p < roster->processes + roster->count; p++)
+        if (is_daemon(p) && p->state == PROCESS_UNHEARD)
+            return true;
+    return false;
+}
+
 static int set_mode(struct cli *cli, struct curvine *cv, enum access_mode mode)
 {
     struct roster roster cleanup(roster_fini) = {0};
@@ -155,7 +164,10 @@ static int set_mode(struct cli *cli, struct curvine *cv, enum access_mode mode)
     int r = cli_record_put(cv, put, NULL), status = CLI_OK;
     if (r < 0)
         return cli_fail(cli, r, auth_hint(r), "change the access to the cluster");
-    r = roster_wait(&roster, cv, clock_ns() + cli_timeout_ms(cli, 2 * OBEY_MS) / 2 * NS_PER_MS, lags, &mode);
+    uint64_t deadline_ns = clock_ns() + cli_timeout_ms(cli, 2 * OBEY_MS) / 2 * NS_PER_MS;
+    do
+        r = roster_wait(&roster, cv, deadline_ns, lags, &mode);
+    while (r == 0 && is_any_reconnecting(&roster) && clock_ns() < deadline_ns);
     if (r < 0)
         return cli_fail(cli, r, "cv cluster status", "it is decided; wait for the daemons");
     for (const struct rec_process *p = roster.processes; p < roster.processes + roster.count; p++)
