@@ -97,7 +97,7 @@ static inline int fill_as(struct block_store *s, const struct block_key *k, cons
     int r = block_fill_begin(s, k, place, first, count, flags, &f, &mine);
     if (r < 0)
         return r;
-    char *buffer cleanup(freep) = malloc(MIB);
+    char *buffer cleanup(freep) = malloc(min(MIB, fetched));
     for (uint32_t c = first; c < 64; c++) {
         if (!(mine >> c & 1))
             continue;

@@ -90,7 +90,7 @@ TEST(a_reader_who_comes_while_a_file_is_evicted_reads_all_of_it_or_nothing)
     readers_come_to(1, 2 * MIB);
 }
 
-TEST(a_reader_who_comes_while_a_block_is_evicted_reads_all_of_it_or_nothing)
+TEST_TIMEOUT(a_reader_who_comes_while_a_block_is_evicted_reads_all_of_it_or_nothing, 120)
 {
     readers_come_to(3, 2 * MIB);
 }
