@@ -71,6 +71,12 @@ bats: all tools bench-build servers ## the programs from outside, a few files at
 bats-quick bats-long: all tools bench-build servers
 	@$(run_bats) --again --$(@:bats-%=%)
 
+# Like the servers, they are compiled once, and outside the time limit of a file.
+.PHONY: released-programs
+bats-long: released-programs
+released-programs:
+	@tests/compat/build-release > /dev/null
+
 # The programs as sanitizers see them (the libraries are those of "make san"), and the loads by the ordinary build.
 run_load = CV_BIN=$(abspath build/san-address/bin) CV_TOOLS=$(abspath $(O)/tools) FILTER="$(T)"
 .PHONY: load soak-bytes load-build
