@@ -9,6 +9,7 @@
 #   DEB_VERSION   other than the Makefile's
 #   DEB_NEXT      a higher version: the same is built again as that, into OUT/next (to try upgrades)
 #   DEB_OUT       another directory than the above; DEB_BUILD_DIR another one than /build in the tree: packages must not depend on it
+#   DEB_CFLAGS_APPEND   as for dpkg-buildflags, also in a tree: "-O0 -g1" makes a quick build
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 # Everything that packages are made of; what else is committed changes nothing in them.
@@ -94,6 +95,7 @@ build() {
             exec env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF-8 CCACHE_DIR=/ccache \
                 ${CCACHE_DISABLE:+CCACHE_DISABLE=1} DEB_BUILD_OPTIONS="$DEB_BUILD_OPTIONS" \
                 ${DPKG_DEB_COMPRESSOR_LEVEL:+DPKG_DEB_COMPRESSOR_LEVEL=$DPKG_DEB_COMPRESSOR_LEVEL} \
+                ${DEB_CFLAGS_APPEND:+"DEB_CFLAGS_APPEND=$DEB_CFLAGS_APPEND"} \
                 chroot "$layer/root" sh -c "cd \"\$0\" && exec \"\$@\"" "$at" "$@"' - "$at" "${how[@]}" > "$log" 2>&1 < /dev/null
     fi || { tail -40 "$log"; echo "deb: failed, the whole log is $log" >&2; exit 1; }
 }
