@@ -415,16 +415,20 @@ TEST_TIMEOUT(block_world_is_as_the_oracle_says_without_any_trouble, 60)
     block_store_free(s);
 }
 
-/* A child works until it is killed, or exits by itself after some time; then all of it is checked. */
-static void kill_and_check(struct world *w, uint64_t microseconds)
+/* A child works until it is killed, or exits by itself after some time; then all of it is checked.
+ * The time until the kill begins when the world has seen so many operations. */
+static void kill_and_check(struct world *w, uint64_t operations, uint64_t microseconds)
 {
+    const uint64_t deadline_ns = unit_deadline_ns(30);
     pid_t child = unit_fork();
     if (child == 0) {
         struct block_store *s = test_open(WORLD_CAPACITY);
-        for (uint64_t until = clock_ns() + 5 * NS_PER_S; clock_ns() < until;)
+        while (clock_ns() < deadline_ns)
             world_step(w, s);
         _exit(0);
     }
+    while (__atomic_load_n(&w->operations, __ATOMIC_RELAXED) < operations && clock_ns() < deadline_ns)
+        usleep(1000);
     usleep((useconds_t)microseconds);
     kill(child, SIGKILL);
     int status = unit_wait(child);
@@ -439,9 +443,10 @@ TEST_TIMEOUT(block_world_survives_kills_at_random_times, 120)
     struct world *w = world_new(seed_of_run());
     struct prng random = {seed_of_run() * 77};
     block_store_free(test_new(WORLD_CAPACITY));
-    for (int i = 0; i < rounds_of_run(40) || (w->operations < 100 && i < 200); i++) /* a busy machine needs more */
-        kill_and_check(w, 20000 + prng_below(&random, 150000));
-    ck_assert_uint_ge(w->operations, 100);
+    for (int i = 0; i < rounds_of_run(40); i++)
+        kill_and_check(w, 0, 20000 + prng_below(&random, 150000));
+    while (w->operations < 100) /* on a slow machine, most children were killed while they opened the store */
+        kill_and_check(w, w->operations + 5, prng_below(&random, 150000));
 }
 
 /* A child begins to write `count` pages behind the end of an inode, and is killed when `done` bytes of them are in the file. */

@@ -412,7 +412,8 @@ TEST_TIMEOUT(master_serves_rows_that_are_not_in_memory, 120)
     each_name(&k, FILES, lookup_one, -ENOENT);
     struct msg_reassert nothing_open = {.head.session = k.c->session, .done = 1};
     ck_ok(finish(ask(k.c, MSG_reassert, &nothing_open))); /* until then a new leader keeps what lost its name */
-    until_within(40, inodes(k.c) == 1);
+    for (uint64_t left; (left = inodes(k.c)) != 1; usleep(20000))
+        until_within(40, inodes(k.c) < left);
     printf("%llu fetched, %llu from disk, %llu executed before they were prepared\n",
            (unsigned long long)metric_of(&k, "fetches_total"),
            (unsigned long long)metric_of(&k, "fetches_blocking_total"),
