@@ -146,6 +146,47 @@ TEST(a_kill_loses_nothing_that_was_acknowledged_and_the_next_mark_syncs_it)
     block_store_free(s);
 }
 
+#define HOLE_END (2 * MIB + 8 * KIB)
+
+static void cut_in_a_hole(struct block_store *s)
+{
+    ck_ok(contact(s, 1, 0));
+    ck_ok(put_as(s, 1, 0, 100 * KIB));
+    ck_ok(put_as(s, 1, 3 * MIB, 4 * KIB));
+    ck_ok(contact(s, 2, HOLE_END));
+}
+
+static void punch_the_last_chunk(struct block_store *s)
+{
+    struct block_key k = key_of(INODE, 0, 2);
+    ck_ok(contact(s, 2, 0));
+    ck_ok(put_as(s, 2, 0, 100 * KIB));
+    ck_ok(put_as(s, 2, 2 * MIB, 8 * KIB));
+    ck_ok(block_space_change(s, &k, 2, BLOCK_PUNCH, 2 * MIB, 8 * KIB));
+}
+
+static void ends_in_a_hole_after_a_kill(void (*part)(struct block_store *))
+{
+    new_store();
+    in_child(0, part);
+    struct block_store *s = reboot(0);
+    ck_ok(contact(s, 2, HOLE_END));
+    ck_ok(good(s, 2, 0, 100 * KIB));
+    ck_assert(zeros(s, 2, 100 * KIB, HOLE_END));
+    ck_ok(put_as(s, 2, MIB + 4 * KIB, 4 * KIB));
+    block_store_free(s);
+}
+
+TEST(a_kill_keeps_the_hole_that_a_cut_has_left_at_the_end)
+{
+    ends_in_a_hole_after_a_kill(cut_in_a_hole);
+}
+
+TEST(a_kill_keeps_the_hole_that_was_punched_at_the_end)
+{
+    ends_in_a_hole_after_a_kill(punch_the_last_chunk);
+}
+
 TEST(a_file_system_that_was_mounted_again_counts_as_a_power_cut)
 {
     block_io_mount_id = 1;

@@ -124,6 +124,20 @@ static bool follows_watched(struct block_store *s, const struct block *b)
     return follows;
 }
 
+/* After a kill, a block is as long as its row says, or as far as its open chunks reach. So a cut that ends in a hole has to save its length. */
+static int save_hole_at_end(struct block_store *s, const struct block *b, struct block_change *x)
+{
+    if (!x->cutting || x->length <= x->durable)
+        return 0;
+    pthread_mutex_lock(&s->lock);
+    const bool is_open = (b->open | x->opened) >> (block_chunk_count(x->length) - 1) & 1;
+    pthread_mutex_unlock(&s->lock);
+    if (is_open)
+        return 0;
+    x->durable = x->length;
+    return block_file_sync(s, x->file);
+}
+
 /* An empty block has no past to protect. Its rows need no sync if the next start finds its bytes without them. */
 static int begin_in_file(struct block_store *s, struct block *b, struct block_change *x)
 {
@@ -207,7 +221,11 @@ static int begin(struct block_store *s, struct block *b, const struct block_gran
         return r == -CV_BUSY && builds_on_missing_file(s, b, g) ? -CV_DATA_DAMAGED : r;
     }
     struct block_file *f = x.file;
-    r = begin_in_file(s, b, &x);
+    r = save_hole_at_end(s, b, &x);
+    if (r == 0)
+        r = begin_in_file(s, b, &x);
+    else
+        block_change_unreserve(s, &x);
     block_file_let_go(s, f);
     return r;
 }

@@ -69,6 +69,8 @@ static int give_chunks_back(struct block_store *s, struct block *b, uint64_t chu
     pthread_mutex_unlock(&s->lock);
     if (!x.gone)
         return 0;
+    x.row = x.durable < x.length; /* without its last chunk, only the row tells the next start how long the block is */
+    x.durable = x.length;
     int r = block_file_sync(s, b->file);
     return r < 0 ? r : block_change(s, b, &x);
 }
