@@ -225,9 +225,10 @@ fuzz: ## feed noise to the parsers, each for FUZZ_SECONDS=10 (T=config: one)
 	@FUZZ_SECONDS=$(FUZZ_SECONDS) tests/run-fuzz build/fuzz $(or $(T),$(fuzz_names))
 
 fuzz_libs := $(filter-out $(patsubst %,$(O)/lib/libcv_%.a,cli cvfs worker master job),$(libs))
+$(O)/fuzz_config: $(call objs,$(filter %_options.c worker/conf/%,$(master_src) $(worker_src) $(cvfs_src)))
 $(O)/fuzz_%: $(O)/obj/tests/fuzz/fuzz_%.o $(fuzz_libs)
 	$(call say,LD,$@)
-	$(Q)$(CC) -fsanitize=fuzzer $(ldflags) $(LDFLAGS) $< -Wl,--start-group $(fuzz_libs) -Wl,--end-group $(all_libs) -o $@
+	$(Q)$(CC) -fsanitize=fuzzer $(ldflags) $(LDFLAGS) $(filter %.o,$^) -Wl,--start-group $(fuzz_libs) -Wl,--end-group $(all_libs) -o $@
 
 ##@ Style
 # Headers are checked through the sources that include them. A source is looked at again when its object is built again.
