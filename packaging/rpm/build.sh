@@ -1,6 +1,5 @@
 #!/bin/sh
 # Build the rpm packages of what is committed (HEAD), into build/rpm (RPM_OUT: elsewhere). On Debian (for trying them) with its rpmbuild.
-# Arguments go to rpmbuild.
 set -eu
 cd "$(dirname "$0")/../.."
 command -v rpmbuild >/dev/null && { command -v dnf || command -v eu-strip; } >/dev/null || {
@@ -60,7 +59,7 @@ awk -v version="$version" -v requires="$requires" -v files="$files" -v debug="$d
     { print }' packaging/rpm/curvine.spec.in > "$out/SPECS/curvine.spec"
 rpmbuild -bb $nodeps --define "_topdir $out" --define "cv_libdir $libdir" --define "_libdir /usr/lib64" \
     --define "_buildhost localhost" --define "use_source_date_epoch_as_buildtime 1" --define "clamp_mtime_to_source_date_epoch 1" \
-    "$@" "$out/SPECS/curvine.spec" > "$out/build.log" 2>&1 ||
+    "$out/SPECS/curvine.spec" > "$out/build.log" 2>&1 ||
     { tail -40 "$out/build.log"; echo "rpm: failed, the whole log is $out/build.log" >&2; exit 1; }
 rm -rf "$tree" "$out/BUILD" "$out/BUILDROOT"
 find "$out/RPMS" -name '*.rpm' -exec mv {} "$out" \;

@@ -5,16 +5,13 @@
 bats_require_minimum_version 1.5.0
 load lab
 
-# Not optimised: these tests are about scripts and units, and packages.bats checks the usual build.
-build() { "$LAB_SOURCE/packaging/rpm/build.sh" --define 'optflags -O0 -g1'; }
-
 setup_file() {
     lab_needs >"$BATS_FILE_TMPDIR/missing" || return 0
     if [ -z "${RPMS:-}" ]; then
         export RPMS=$BATS_FILE_TMPDIR/rpms
         export CCACHE_NOHASHDIR=1 # the build directory is named after the version, and the cache should serve both
-        RPM_OUT=$RPMS/first build
-        RPM_OUT=$RPMS/next RPM_VERSION=0.999.0 build
+        RPM_OUT=$RPMS/first "$LAB_SOURCE/packaging/rpm/build.sh"
+        RPM_OUT=$RPMS/next RPM_VERSION=0.999.0 "$LAB_SOURCE/packaging/rpm/build.sh"
     fi
     LAB_TREE=rpm lab_up host=bookworm
 }
