@@ -36,9 +36,9 @@ unit-build: $(unit_tests)
 unit: unit-build ## unit tests (SAN=address,undefined or SAN=thread: under sanitizers; T="wire rpc": these files)
 	@tests/run-unit $(unit_tests)
 
-# mold links the many test programs several times as fast. The product keeps the system's linker.
-# mold 1.10 can put a gap into the RELRO segment, and such a program does not start.
-fast_linker := $(if $(needs_pkgs),$(shell $(CC) -fuse-ld=mold -Wl,--version &> /dev/null && echo -fuse-ld=mold -Wl,-z,norelro))
+# gold links the many test programs faster. The product keeps the system's linker.
+# mold 1.10 is faster still, but it can hang, or write a program that does not start.
+fast_linker := $(if $(needs_pkgs),$(shell $(CC) -fuse-ld=gold -Wl,--version &> /dev/null && echo -fuse-ld=gold))
 $(O)/test/% $(O)/tools/% $(O)/bench/%: private ldflags += $(fast_linker)
 
 $(O)/test/test_%: $$(call objs,$$(or $$(wildcard tests/unit/*/test_$$*.c),tests/unit/test_$$*.c)) $(O)/obj/tests/unit/unit.o $(libs)
