@@ -126,3 +126,53 @@ int writeback_clash_see_below(const struct writeback_item *t, struct text key, s
     }
     return missing;
 }
+
+/* --- the same, seen from below -------------------------------------------------------------------------------------- */
+
+/* Has a directory to give up this key for a clash, or has a file failed to write it? 1 or 0. */
+static int needs_emptying(const struct writeback_item *t, struct text key, bool directory)
+{
+    struct meta_inode i;
+    struct meta_writeback_row row;
+    uint64_t holder;
+    int r = see_claim(t, key, directory, &holder);
+    if (r < 0 || !holder || holder == t->inode.id)
+        return r;
+    r = see_inode(t->u, holder, &i);
+    if (r < 0 || !i.writeback_due_ns || !(i.writeback_flags & (directory ? MARK_CLASHES : MARK_BLOCKED)))
+        return r;
+    r = writeback_row_see(t->u, &i, &row);
+    if (r < 0)
+        return r;
+    if (!directory)
+        return row.step && row.step != WRITEBACK_DELETE && text_equal(row.key, key);
+    return !(i.writeback_flags & MARK_IN_THE_WAY) &&
+           (row.spare_key.n ? text_equal(row.spare_key, key) : !writeback_has_name(&i));
+}
+
+/* A window full of very deep keys must leave the request room for the rows that it cannot do without. */
+static int is_below_clash(const struct writeback_item *t, struct text key)
+{
+    const uint32_t mark = see_mark(t->u);
+    int missing = 0;
+    if (text_equal(key, t->wanted))
+        return 0;
+    for (uint32_t end = 1; end < key.n && t->u->q->need_count < META_NEEDS_MAX / 2; end++)
+        for (int directory = 0; directory < 2 && key.p[end] == '/'; directory++) {
+            int r = needs_emptying(t, (struct text){key.p, end}, directory);
+            see_release(t->u, mark);
+            if (r == -CV_NOT_PREPARED)
+                missing = r;
+            else if (r != 0 && r != -ENOENT && r != -CV_BAD_FORMAT)
+                return r;
+        }
+    return missing;
+}
+
+int writeback_clash_see_above(const struct writeback_item *t)
+{
+    const bool is_found_from_above = writeback_clash_sees_all(t) && !writeback_tally(t->u, t->inode.attachment).blocked;
+    if (is_found_from_above || t->inode.writeback_flags & (MARK_CLASHES | MARK_BLOCKED))
+        return 0;
+    return is_below_clash(t, t->row.spare_key) ?: is_below_clash(t, t->at.key);
+}

@@ -368,6 +368,7 @@ struct writeback_plan {
     struct meta_inode holder; /* claims the wanted key; id 0: nobody */
     bool inherit;             /* the holder's object becomes our spare. Otherwise the holder is asked to make way */
     bool clashes;             /* with the holder, or with its own object: see writeback_clash.c */
+    bool obstructs;           /* it has found itself in the way: writeback_clash_see_above() */
     bool steps_aside;         /* it makes way unasked while it waits */
     bool yields;              /* its path is the key of a member */
     bool early, adopts;       /* an attempt of an early step; that step becomes an ordinary upload */
@@ -402,6 +403,9 @@ int writeback_clash_see(struct writeback_item *t, struct writeback_plan *p);
 int writeback_clash_see_below(const struct writeback_item *t, struct text key, struct writeback_plan *p);
 /* Is the queue so short that this looks at all of it? */
 bool writeback_clash_sees_all(const struct writeback_item *t);
+/* Has the item an old key that such a search would miss, since the queue is long or the file has stopped searching? That key must not wait
+ * for a round, which waits for the file. 1 or 0. */
+int writeback_clash_see_above(const struct writeback_item *t);
 
 /* --- writeback_intent.c: each puts the item --- */
 void writeback_intent_begin(struct writeback_item *t);  /* the row has it */

@@ -599,6 +599,14 @@ static int follow_awaited(const struct writeback_item *t, struct writeback_plan 
     return 0;
 }
 
+static int note_obstruction(const struct writeback_item *t, struct writeback_plan *p)
+{
+    int r = writeback_has_rounds(t->u, t->inode.attachment) && !t->row.step ? writeback_clash_see_above(t) : 0;
+    p->obstructs = r > 0;
+    p->due_ns = p->obstructs ? t->u->now_ns : p->due_ns;
+    return min(r, 0);
+}
+
 /* The trash keeps its blocks: it gives them up when the cache is full. */
 static bool has_needless_blocks(const struct writeback_item *t)
 {
@@ -640,6 +648,8 @@ int writeback_decide(struct writeback_item *t, const struct writeback_order *ord
     pause = min(pause, (uint64_t)WAIT_MAX_NS);
     *ret = (struct writeback_plan){.due_ns = now + max(pause, (uint64_t)WAIT_MIN_NS)};
     int r = decide(t, order, ret);
+    if (r == 0 && ret->action == ACTION_WAIT)
+        r = note_obstruction(t, ret);
     if (r == 0 && ret->action == ACTION_WAIT && writeback_is_member(&t->inode))
         r = follow_awaited(t, ret);
     else if (r == 0 && ret->action == ACTION_WAIT && has_needless_blocks(t) && (r = may_be_written(t)) >= 0)

@@ -90,6 +90,12 @@ static void put_disinherited(struct take *k)
     writeback_item_put(h, h->inode.writeback_due_ns, false);
 }
 
+/* A directory that is in the way of another one may stay in the store. One that clashes may not. */
+static uint32_t clash_marks(const struct meta_inode *i)
+{
+    return S_ISDIR(i->mode) ? MARK_CLASHES : MARK_CLASHES | MARK_IN_THE_WAY;
+}
+
 static void put_holder(struct take *k)
 {
     struct meta_inode *h = &k->plan.holder;
@@ -97,10 +103,7 @@ static void put_holder(struct take *k)
         return;
     if (inherits_in_rounds(k))
         return put_disinherited(k);
-    /* A directory that is in the way of another one may stay in the store. One that clashes may not. */
-    uint32_t marks = !k->plan.clashes   ? MARK_IN_THE_WAY
-                     : S_ISDIR(h->mode) ? MARK_CLASHES
-                                        : MARK_CLASHES | MARK_IN_THE_WAY;
+    uint32_t marks = k->plan.clashes ? clash_marks(h) : MARK_IN_THE_WAY;
     writeback_mark(k->u, h, k->plan.inherit ? 0 : marks);
     if (k->plan.inherit)
         writeback_forget_object(h);
@@ -367,6 +370,8 @@ static void postpone(struct take *k)
     default:
         if (k->plan.wants_round)
             writeback_round_want(k->u, t->inode.attachment, now);
+        if (k->plan.obstructs)
+            t->inode.writeback_flags |= clash_marks(&t->inode);
         if (k->plan.stage)
             t->row.round_stage = k->plan.stage;
         if (k->plan.steps_aside &&

@@ -78,6 +78,35 @@ store_is() {
     until_ok 10 sql_is "select count(*) > 0, sum(not done and step != 'delete') from history" "1|0"
 }
 
+# The removals wait for the upload, and the store refuses that until some of them are done.
+replace_a_directory_after_many_removals() {
+    mkdir m/many
+    touch m/many/{1..200}
+    saved
+    mkdir -p m/out/deep
+    touch m/out/{f,deep/f}
+    saved
+    c sync pause
+    rm -r m/many m/out
+    echo new >m/out
+    c sync resume
+    until_ok 20 count_is pending 0
+}
+
+@test "a file takes a directory's name in a long queue of removals" {
+    attach_directory --mode fs
+    c trash keep :/s 0
+    replace_a_directory_after_many_removals
+    store_is out:f
+}
+
+@test "so it does in a bucket that cannot have both" {
+    s3_start data
+    attach --mode fs --param fence=1s
+    replace_a_directory_after_many_removals
+    keys_are out
+}
+
 @test "a removed file that is still open does not keep its directory in the store" {
     mkdir -p store/d
     seq 50000 | tee data >store/d/f
