@@ -22,6 +22,7 @@
 #include "meta/master/db/master_tidy.h"
 #include "rocks/rocks_error.h"
 #include "rocks/rocks_table.h"
+#include "rocks/rocks_torn.h"
 
 /* RocksDB's own: families by our enum. The small rows live in the family that every database has. */
 static const char *const family_names[META_FAMILY_COUNT] = {
@@ -191,8 +192,10 @@ static int open_database(const char *path, uint64_t cache_bytes, enum open_mode 
         s->db = rocksdb_open_for_read_only_column_families(s->options, path, META_FAMILY_COUNT, family_names, each,
                                                            s->families, 0, &error);
     else
-        s->db =
-            rocksdb_open_column_families(s->options, path, META_FAMILY_COUNT, family_names, each, s->families, &error);
+        do
+            s->db = rocksdb_open_column_families(s->options, path, META_FAMILY_COUNT, family_names, each, s->families,
+                                                 &error);
+        while (rocks_torn_remove(path, &error));
     int r = take_error(&error);
     if (r < 0)
         return r;

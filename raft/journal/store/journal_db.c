@@ -8,6 +8,7 @@
 #include "base/cleanup.h"
 #include "base/error.h"
 #include "rocks/rocks_error.h"
+#include "rocks/rocks_torn.h"
 
 enum {
     BLOCK_CACHE_BYTES = 8 << 20,    /* old entries are read once, in order */
@@ -135,6 +136,32 @@ static rocksdb_readoptions_t *scan_options(void)
     return o;
 }
 
+/* These two return RocksDB's error, or NULL. */
+static char *open_to_write(const char *dir, struct journal_db *d)
+{
+    char *error = NULL;
+    const rocksdb_options_t *const *options = (const rocksdb_options_t *const *)d->options;
+    do
+        d->db =
+            rocksdb_open_column_families(options[0], dir, JOURNAL_FAMILIES, family_names, options, d->family, &error);
+    while (rocks_torn_remove(dir, &error));
+    return error;
+}
+
+static char *open_to_read(const char *dir, struct journal_db *d)
+{
+    const rocksdb_options_t *const *options = (const rocksdb_options_t *const *)d->options;
+    for (bool again = false;; again = true) {
+        char *error = NULL;
+        d->db = rocksdb_open_for_read_only_column_families(options[0], dir, JOURNAL_FAMILIES, family_names, options,
+                                                           d->family, 0, &error);
+        if (!error || again || !rocks_torn_is_only_fault(dir))
+            return error;
+        rocksdb_free(error);
+        rocksdb_options_set_wal_recovery_mode(d->options[0], rocksdb_point_in_time_recovery);
+    }
+}
+
 int journal_db_open(const char *dir, enum journal_db_mode mode, uint64_t memtable_bytes, struct buf *why,
                     struct journal_db *ret)
 {
@@ -158,14 +185,7 @@ int journal_db_open(const char *dir, enum journal_db_mode mode, uint64_t memtabl
     d.scan_live = scan_options();
     rocksdb_readoptions_set_ignore_range_deletions(d.scan_live, 1);
 
-    char *error = NULL;
-    const rocksdb_options_t *const *options = (const rocksdb_options_t *const *)d.options;
-    if (mode == JOURNAL_DB_READ)
-        d.db = rocksdb_open_for_read_only_column_families(d.options[0], dir, JOURNAL_FAMILIES, family_names, options,
-                                                          d.family, 0, &error);
-    else
-        d.db =
-            rocksdb_open_column_families(d.options[0], dir, JOURNAL_FAMILIES, family_names, options, d.family, &error);
+    char *error = mode == JOURNAL_DB_READ ? open_to_read(dir, &d) : open_to_write(dir, &d);
     int r = journal_db_error(error, "open the log", why);
     if (r == 0 && mode != JOURNAL_DB_READ)
         r = verify(dir, &d, why);

@@ -11,6 +11,7 @@
 #include "base/log.h"
 #include "rocks/rocks_error.h"
 #include "rocks/rocks_table.h"
+#include "rocks/rocks_torn.h"
 #include "worker/block/disk/block_io.h"
 
 struct block_index {
@@ -108,8 +109,12 @@ int block_index_open(const char *path, enum block_index_mode mode, uint64_t cach
         /* Formatting writes few rows. With one family, this limits only what RocksDB allocates ahead for its log. */
         rocksdb_options_set_max_total_wal_size(x->options, 1 << 20);
     }
-    x->db = mode == BLOCK_INDEX_READ_ONLY ? rocksdb_open_for_read_only(x->options, path, 0, &error)
-                                          : rocksdb_open(x->options, path, &error);
+    if (mode == BLOCK_INDEX_READ_ONLY)
+        x->db = rocksdb_open_for_read_only(x->options, path, 0, &error);
+    else
+        do
+            x->db = rocksdb_open(x->options, path, &error);
+        while (rocks_torn_remove(path, &error));
     if (error)
         return take_error(error, "open");
     *ret = take(x);

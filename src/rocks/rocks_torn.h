@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The last append to RocksDB's write-ahead log or MANIFEST after a power cut.
+ *
+ * RocksDB accepts a file that ends in the middle of a record. But ext4 can store the new size before the data, and the missing sectors
+ * then read as zeros. RocksDB calls that corruption. We call a record torn if its first bad fragment touches a sector of zeros, and no
+ * record begins behind it. Anything else is damage. These calls read whole files, so they are for an open that has failed.
+ */
+#pragma once
+
+#include <stdbool.h>
+
+/* *error is what an open of dir for writing has set, or NULL. If it tells of corruption and a file has a torn record: remove the
+ * record durably, free and clear *error, and return true. The caller holds the directory's lock, and opens again. */
+bool rocks_torn_remove(const char *dir, char **error);
+
+/* Is a torn record the only fault of the write-ahead log? Then a reader, which changes no file, may stop at the first fault. */
+bool rocks_torn_is_only_fault(const char *dir);

@@ -1,0 +1,168 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* An append whose size reached the disk, but not all of its sectors. RocksDB: not for the thread sanitizer. */
+#include "tests/unit/journal/journal_log.h"
+
+#include "base/clock.h"
+#include "base/file.h"
+#include "meta/master/db/master_store.h"
+#include "worker/block/disk/block_index.h"
+
+enum { SECTOR = 512, PAGE = 4096, BLOCK = 32768 };
+
+static char wal[400];
+
+static uint64_t wal_size(const char *dir)
+{
+    return newest_file(dir, ".log", wal, sizeof(wal));
+}
+
+/* Entries 2 and 3 have these sizes. Returns where the record of entry 3 begins. */
+static uint64_t write_log(const char *dir, uint32_t second, uint32_t third, bool raise_mark)
+{
+    uint64_t due;
+    format_log(dir);
+    struct journal_store *s cleanup(journal_store_free_p) = open_log(dir);
+    append(s, 1, 1, second);
+    const uint64_t begin = wal_size(dir);
+    append(s, 1, 1, third);
+    if (raise_mark)
+        ck_ok(journal_store_idle(s, clock_ns() + NS_PER_S * 3600, &due));
+    return begin;
+}
+
+static void lose_bytes(const char *dir, uint64_t from, uint64_t to)
+{
+    static const uint8_t zeros[4 * BLOCK];
+    const size_t n = min(to, wal_size(dir)) - from;
+    int fd cleanup(closep) = open(wal, O_WRONLY);
+    ck_assert_int_eq(pwrite(fd, zeros, n, (off_t)from), (ssize_t)n);
+}
+
+static void expect_third_entry_gone(const char *dir)
+{
+    const uint64_t size = wal_size(dir);
+    struct journal_store *s = NULL;
+    ck_ok(journal_store_open(dir, &(struct journal_store_options){.read_only = true}, NULL, &s));
+    ck_assert_uint_eq(journal_store_state(s)->last, 2);
+    journal_store_free(s);
+    ck_assert_uint_eq(wal_size(dir), size);
+
+    s = open_log(dir);
+    ck_assert_uint_eq(journal_store_state(s)->last, 2);
+    append(s, 1, 1, 100);
+    check_whole(s);
+    journal_store_free(s);
+}
+
+static void expect_refused_and_unchanged(const char *dir)
+{
+    const uint64_t size = wal_size(dir);
+    const struct journal_store_options look = {.read_only = true, .no_check = true};
+    struct journal_store *s = NULL;
+    ck_error(journal_store_open(dir, &look, NULL, &s), -CV_LOG_DAMAGED);
+    open_log_expect(dir, -CV_LOG_DAMAGED, "Corruption");
+    ck_assert_uint_eq(wal_size(dir), size);
+}
+
+TEST_TIMEOUT(a_journal_opens_whichever_sectors_of_its_last_write_are_missing, 60)
+{
+    const uint64_t begin = write_log(test_dir("j"), 1000, TEST_PAYLOAD_MAX, false), end = wal_size(test_dir("j"));
+    const struct {
+        const char *name;
+        uint64_t from, to;
+    } cases[] = {
+        {"all-new-pages", PAGE, end},
+        {"the-first-page", begin, PAGE},
+        {"one-sector", PAGE, PAGE + SECTOR},
+        {"a-later-header", BLOCK, BLOCK + PAGE},
+        {"the-last-sector", end - end % SECTOR, end},
+        {"everything", begin, end},
+    };
+    for (size_t i = 0; i < array_size(cases); i++) {
+        const char *dir = test_dir(cases[i].name);
+        copy_dir(test_dir("j"), dir);
+        lose_bytes(dir, cases[i].from, cases[i].to);
+        expect_third_entry_gone(dir);
+    }
+}
+
+TEST_TIMEOUT(the_header_of_the_torn_record_may_cross_a_page_or_follow_padding, 60)
+{
+    const uint32_t overhead = (uint32_t)write_log(test_dir("j"), 20000, 1, false) - 20000;
+    ck_assert_uint_eq(write_log(test_dir("page"), 5 * PAGE - 5 - overhead, 9000, false), 5 * PAGE - 5);
+    lose_bytes(test_dir("page"), 5 * PAGE, UINT64_MAX);
+    expect_third_entry_gone(test_dir("page"));
+
+    ck_assert_uint_eq(write_log(test_dir("padding"), BLOCK - 3 - overhead, 9000, false), BLOCK - 3);
+    lose_bytes(test_dir("padding"), BLOCK + PAGE, UINT64_MAX);
+    expect_third_entry_gone(test_dir("padding"));
+}
+
+TEST(zeros_before_another_record_are_damage)
+{
+    write_log(test_dir("j"), 9000, 100, false);
+    lose_bytes(test_dir("j"), PAGE, 2 * PAGE);
+    expect_refused_and_unchanged(test_dir("j"));
+}
+
+TEST(a_flipped_byte_in_the_last_record_is_damage)
+{
+    flip_byte(wal, write_log(test_dir("j"), 100, 9000, false) + 5000);
+    expect_refused_and_unchanged(test_dir("j"));
+}
+
+TEST(zeros_in_a_last_record_that_was_on_disk_are_damage)
+{
+    write_log(test_dir("j"), 100, 9000, true);
+    lose_bytes(test_dir("j"), PAGE, UINT64_MAX);
+    for (int start = 0; start < 2; start++)
+        open_log_expect(test_dir("j"), -CV_LOG_DAMAGED, "acknowledged entries are lost");
+}
+
+/* Append a record of 1024 bytes of which only the header arrived. */
+static void tear_manifest(const char *dir)
+{
+    static const uint8_t record[7 + 1024] = {1, 2, 3, 4, 0, 4, 1};
+    struct buf name cleanup(buf_fini) = {0};
+    char path[400];
+    snprintf(path, sizeof(path), "%s/CURRENT", dir);
+    ck_ok(file_read_whole(path, 100, &name));
+    snprintf(path, sizeof(path), "%s/%.*s", dir, (int)name.n - 1, (const char *)name.p);
+    int fd cleanup(closep) = open(path, O_WRONLY | O_APPEND);
+    ck_assert_int_eq(write(fd, record, sizeof(record)), sizeof(record));
+}
+
+TEST(a_journal_opens_with_a_torn_manifest_and_a_torn_log)
+{
+    write_log(test_dir("j"), 100, 9000, false);
+    lose_bytes(test_dir("j"), PAGE, UINT64_MAX);
+    tear_manifest(test_dir("j/log"));
+    struct journal_store *s cleanup(journal_store_free_p) = open_log(test_dir("j"));
+    ck_assert_uint_eq(journal_store_state(s)->last, 2);
+    check_whole(s);
+}
+
+TEST(a_master_opens_with_a_torn_manifest)
+{
+    const struct master_store_options options = {.path = test_dir("rows"), .cache_bytes = 8 << 20};
+    struct master_store *s cleanup(master_store_free_p) = NULL;
+    ck_ok(master_store_create(options.path, test_cluster));
+    tear_manifest(options.path);
+    ck_ok(master_store_open(&options, test_cluster, &s));
+}
+
+TEST(the_index_of_a_worker_opens_with_a_torn_manifest)
+{
+    struct block_index *x cleanup(block_index_free_p) = NULL;
+    struct block_batch *b cleanup(block_batch_free_p) = block_batch_new();
+    const struct block_row_key key = {.p = {'u'}, .n = 1};
+    uint64_t sum = 0;
+    ck_ok(block_index_open(test_dir("index"), BLOCK_INDEX_CREATE, 8 << 20, &x));
+    block_batch_add(b, &key, 7);
+    ck_ok(block_index_write(x, b, true));
+    x = block_index_free(x);
+    tear_manifest(test_dir("index"));
+    ck_ok(block_index_open(test_dir("index"), BLOCK_INDEX_OPEN, 8 << 20, &x));
+    ck_ok(block_index_get_sum(x, &key, &sum));
+    ck_assert_uint_eq(sum, 7);
+}
