@@ -20,7 +20,15 @@
  * CRC32C of type and payload (le32), the payload's length (le16) and the type. */
 enum { BLOCK = 32768, HEADER = 7, LENGTH_AT = 4, TYPE_AT = 6, SECTOR = 512 };
 enum fragment_type { FRAGMENT_FULL = 1, FRAGMENT_FIRST, FRAGMENT_MIDDLE, FRAGMENT_LAST };
-enum finding { FOUND_WHOLE, FOUND_TORN, FOUND_OTHER };
+enum { RECORD_HEAD = 12, TAG_LOG_NUMBER = 2 };
+
+/* A file up to its first fault. All zero if it cannot be read, which RocksDB then reports. */
+struct scan {
+    size_t records_end;
+    bool whole, torn, zero_header;          /* what follows there: nothing, a torn record, a header of zeros */
+    uint64_t first_sequence, next_sequence; /* of a write-ahead log; 0 without a record */
+    uint64_t log_number;                    /* of a MANIFEST: older logs have been flushed */
+};
 
 static size_t block_end(const struct buf *file, size_t at)
 {
@@ -66,24 +74,61 @@ static bool record_follows(const struct buf *file, size_t at)
     return false;
 }
 
-/* *ret_whole: where the whole records end. */
-static enum finding examine(const char *path, size_t *ret_whole)
+/* A record of a write-ahead log begins with a sequence number (le64) and a count (le32). A record of a MANIFEST that tells of a flush
+ * begins with a tag and the log's number (varint). */
+static void note_record(struct scan *s, const uint8_t head[RECORD_HEAD])
+{
+    if (!s->first_sequence)
+        s->first_sequence = get_le64(head);
+    s->next_sequence = get_le64(head) + get_le32(head + 8);
+    if (head[0] != TAG_LOG_NUMBER)
+        return;
+    s->log_number = 0;
+    for (int i = 0; i < 9 && (i == 0 || head[i] & 0x80); i++)
+        s->log_number |= (uint64_t)(head[i + 1] & 0x7f) << 7 * i;
+}
+
+static struct scan scan_file(const char *path)
 {
     struct buf file cleanup(buf_fini) = {0};
-    *ret_whole = 0;
+    struct scan s = {0};
+    uint8_t head[RECORD_HEAD] = {0};
+    size_t at = 0, have = 0;
     if (file_read_whole(path, INT_MAX, &file) < 0)
-        return FOUND_OTHER;
-    for (size_t at = 0; at + HEADER <= file.n;) {
-        if (!is_valid(&file, at))
-            return touches_zero_sector(&file, at) && !record_follows(&file, at) ? FOUND_TORN : FOUND_OTHER;
+        return s;
+    while (at + HEADER <= file.n && is_valid(&file, at)) {
         const uint8_t type = file.p[at + TYPE_AT];
-        at = fragment_end(&file, at);
-        if (BLOCK - at % BLOCK < HEADER)
-            at = block_end(&file, at); /* padding */
-        if (type == FRAGMENT_FULL || type == FRAGMENT_LAST)
-            *ret_whole = at;
+        const size_t end = fragment_end(&file, at), n = min(RECORD_HEAD - have, end - at - HEADER);
+        memcpy(head + have, file.p + at + HEADER, n);
+        have += n;
+        const size_t rest = BLOCK - end % BLOCK;
+        at = rest < HEADER ? end + rest : end; /* padding */
+        if (type == FRAGMENT_FULL || type == FRAGMENT_LAST) {
+            note_record(&s, head);
+            s.records_end = at;
+            have = 0;
+        }
     }
-    return *ret_whole == file.n ? FOUND_WHOLE : FOUND_OTHER;
+    s.whole = s.records_end >= file.n;
+    if (at + HEADER <= file.n) {
+        s.torn = touches_zero_sector(&file, at) && !record_follows(&file, at);
+        s.zero_header = at == s.records_end && file.p[at + TYPE_AT] == 0 && fragment_end(&file, at) == at + HEADER;
+    }
+    return s;
+}
+
+/* ---- the files of a database ---- */
+
+struct logs {
+    struct dirent **names; /* the oldest first */
+    int count;
+};
+
+static void logs_fini(struct logs *l)
+{
+    for (int i = 0; i < l->count; i++)
+        free(l->names[i]);
+    free(l->names);
 }
 
 static int is_log(const struct dirent *e)
@@ -91,29 +136,28 @@ static int is_log(const struct dirent *e)
     return fnmatch("[0-9]*.log", e->d_name, 0) == 0;
 }
 
+static uint64_t number_of(const struct dirent *e)
+{
+    return strtoull(e->d_name, NULL, 10);
+}
+
 static int by_number(const struct dirent **a, const struct dirent **b)
 {
-    const uint64_t x = strtoull((*a)->d_name, NULL, 10), y = strtoull((*b)->d_name, NULL, 10);
+    const uint64_t x = number_of(*a), y = number_of(*b);
     return (x > y) - (x < y);
 }
 
-/* ret_older_whole may be NULL. */
-static bool find_newest_log(const char *dir, char path[PATH_MAX], bool *ret_older_whole)
+static struct logs list_logs(const char *dir)
 {
-    struct dirent **names = NULL;
-    const int n = scandir(dir, &names, is_log, by_number);
-    bool older_whole = true;
-    for (int i = 0; i < n; i++) {
-        size_t whole;
-        snprintf(path, PATH_MAX, "%s/%s", dir, names[i]->d_name);
-        if (ret_older_whole && i < n - 1)
-            older_whole &= examine(path, &whole) == FOUND_WHOLE;
-        free(names[i]);
-    }
-    free(names);
-    if (ret_older_whole)
-        *ret_older_whole = older_whole;
-    return n > 0;
+    struct logs l = {0};
+    l.count = max(scandir(dir, &l.names, is_log, by_number), 0);
+    return l;
+}
+
+static const char *log_path(const char *dir, const struct logs *l, int i, char path[PATH_MAX])
+{
+    snprintf(path, PATH_MAX, "%s/%s", dir, l->names[i]->d_name);
+    return path;
 }
 
 static bool find_manifest(const char *dir, char path[PATH_MAX])
@@ -127,17 +171,20 @@ static bool find_manifest(const char *dir, char path[PATH_MAX])
     return true;
 }
 
+/* ---- a torn record ---- */
+
 static bool remove_from(const char *path)
 {
-    size_t whole;
-    if (examine(path, &whole) != FOUND_TORN)
+    const struct scan s = scan_file(path);
+    if (!s.torn)
         return false;
     int fd cleanup(closep) = open(path, O_WRONLY | O_CLOEXEC);
-    if (fd < 0 || ftruncate(fd, (off_t)whole) < 0 || fsync(fd) < 0) {
+    if (fd < 0 || ftruncate(fd, (off_t)s.records_end) < 0 || fsync(fd) < 0) {
         log_error(-errno, "remove the unfinished write at the end of '%s'", path);
         return false;
     }
-    log_warn(0, "'%s' ended with an unfinished write, as after a power cut; it now ends at byte %zu", path, whole);
+    log_warn(0, "'%s' ended with an unfinished write, as after a power cut; it now ends at byte %zu", path,
+             s.records_end);
     return true;
 }
 
@@ -146,8 +193,9 @@ bool rocks_torn_remove(const char *dir, char **error)
     char path[PATH_MAX];
     if (!*error || rocks_error(*error) != -CV_BAD_CHECKSUM)
         return false;
-    const bool removed =
-        (find_manifest(dir, path) && remove_from(path)) || (find_newest_log(dir, path, NULL) && remove_from(path));
+    struct logs l cleanup(logs_fini) = list_logs(dir);
+    const bool removed = (find_manifest(dir, path) && remove_from(path)) ||
+                         (l.count > 0 && remove_from(log_path(dir, &l, l.count - 1, path)));
     if (removed)
         rocksdb_free(take(*error));
     return removed;
@@ -156,7 +204,37 @@ bool rocks_torn_remove(const char *dir, char **error)
 bool rocks_torn_is_only_fault(const char *dir)
 {
     char path[PATH_MAX];
-    size_t whole;
-    bool older_whole;
-    return find_newest_log(dir, path, &older_whole) && older_whole && examine(path, &whole) == FOUND_TORN;
+    struct logs l cleanup(logs_fini) = list_logs(dir);
+    for (int i = 0; i < l.count - 1; i++)
+        if (!scan_file(log_path(dir, &l, i, path)).whole)
+            return false;
+    return l.count > 0 && scan_file(log_path(dir, &l, l.count - 1, path)).torn;
+}
+
+/* ---- gaps ---- */
+
+static int write_bad_header(const char *path, size_t at)
+{
+    static const uint8_t header[HEADER] = {[TYPE_AT] = FRAGMENT_FULL};
+    int fd cleanup(closep) = open(path, O_WRONLY | O_CLOEXEC);
+    const ssize_t n = fd < 0 ? -1 : pwrite(fd, header, HEADER, (off_t)at);
+    return n == HEADER ? 0 : log_error(n < 0 ? -errno : -ENOSPC, "mark the lost records in '%s'", path);
+}
+
+int rocks_torn_mark_gaps(const char *dir)
+{
+    char path[PATH_MAX];
+    struct logs l cleanup(logs_fini) = list_logs(dir);
+    /* RocksDB 6 also reads files that were flushed and not yet deleted, and would stop at a mark there. */
+    const uint64_t oldest = l.count > 1 && find_manifest(dir, path) ? scan_file(path).log_number : 0;
+    uint64_t later = 0; /* the first sequence number of the newer files */
+    int r = 0;
+    for (int i = l.count - 1; i >= 0 && r == 0 && number_of(l.names[i]) >= oldest; i--) {
+        const struct scan s = scan_file(log_path(dir, &l, i, path));
+        if (s.zero_header || (s.whole && s.next_sequence < later))
+            r = write_bad_header(path, s.records_end);
+        if (s.first_sequence)
+            later = s.first_sequence;
+    }
+    return r;
 }

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The last append to RocksDB's write-ahead log or MANIFEST after a power cut.
+ * What a power cut leaves in RocksDB's write-ahead log and MANIFEST.
  *
  * RocksDB accepts a file that ends in the middle of a record. But ext4 can store the new size before the data, and the missing sectors
  * then read as zeros. RocksDB calls that corruption. We call a record torn if its first bad fragment touches a sector of zeros, and no
- * record begins behind it. Anything else is damage. These calls read whole files, so they are for an open that has failed.
+ * record begins behind it. Anything else is damage. These calls read whole files.
  */
 #pragma once
 
@@ -16,3 +16,8 @@ bool rocks_torn_remove(const char *dir, char **error);
 
 /* Is a torn record the only fault of the write-ahead log? Then a reader, which changes no file, may stop at the first fault. */
 bool rocks_torn_is_only_fault(const char *dir);
+
+/* For one family with unsynced writes, before an open in the mode "point in time". That mode stops at the first fault, but it passes over
+ * a header of zeros, and over whole records that are missing at the end of an older file. This writes a header with a wrong checksum
+ * in such places, so that no batch is applied behind a lost one. It changes no record. Errors: errno. */
+int rocks_torn_mark_gaps(const char *dir);

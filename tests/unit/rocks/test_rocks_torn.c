@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "base/file.h"
 #include "meta/master/db/master_store.h"
+#include "rocks/rocks_torn.h"
 #include "worker/block/disk/block_index.h"
 
 enum { SECTOR = 512, PAGE = 4096, BLOCK = 32768 };
@@ -151,18 +152,90 @@ TEST(a_master_opens_with_a_torn_manifest)
     ck_ok(master_store_open(&options, test_cluster, &s));
 }
 
-TEST(the_index_of_a_worker_opens_with_a_torn_manifest)
+/* ---- the index of a worker ---- */
+
+enum { RECORD = 32, BATCHES = 2 * BLOCK / RECORD };
+
+static const struct block_row_key counter = {.p = {'u', 'u'}, .n = 2};
+
+/* Each batch adds 1 to the counter. The index is the folder "log", where wal_size() looks. */
+static void write_index(enum block_index_mode mode)
 {
     struct block_index *x cleanup(block_index_free_p) = NULL;
     struct block_batch *b cleanup(block_batch_free_p) = block_batch_new();
-    const struct block_row_key key = {.p = {'u'}, .n = 1};
+    ck_ok(block_index_open(test_dir("log"), mode, 8 << 20, &x));
+    block_batch_add(b, &counter, 1);
+    for (int i = 0; i < BATCHES; i++)
+        ck_ok(block_index_write(x, b, false));
+}
+
+static void expect_batches(uint64_t count)
+{
+    struct block_index *x cleanup(block_index_free_p) = NULL;
     uint64_t sum = 0;
-    ck_ok(block_index_open(test_dir("index"), BLOCK_INDEX_CREATE, 8 << 20, &x));
-    block_batch_add(b, &key, 7);
-    ck_ok(block_index_write(x, b, true));
-    x = block_index_free(x);
-    tear_manifest(test_dir("index"));
-    ck_ok(block_index_open(test_dir("index"), BLOCK_INDEX_OPEN, 8 << 20, &x));
-    ck_ok(block_index_get_sum(x, &key, &sum));
-    ck_assert_uint_eq(sum, 7);
+    ck_ok(block_index_open(test_dir("log"), BLOCK_INDEX_OPEN, 8 << 20, &x));
+    ck_ok(block_index_get_sum(x, &counter, &sum));
+    ck_assert_uint_eq(sum, count);
+    ck_assert_uint_eq(block_index_sequence(x), count);
+}
+
+/* Move the second block to a newer file, and leave so many bytes of the first. */
+static void write_index_in_two_files(off_t left)
+{
+    struct buf all cleanup(buf_fini) = {0};
+    write_index(BLOCK_INDEX_CREATE);
+    ck_assert_uint_eq(wal_size(unit_tempdir()), 2 * BLOCK);
+    ck_ok(file_read_whole(wal, 2 * BLOCK, &all));
+    const struct file_content second = {.p = all.p + BLOCK, .n = BLOCK, .mode = 0600};
+    ck_ok(file_replace_in(test_dir("log"), "000100.log", &second));
+    ck_ok(truncate(wal, left));
+}
+
+TEST(an_index_opens_with_a_torn_manifest)
+{
+    write_index(BLOCK_INDEX_CREATE);
+    tear_manifest(test_dir("log"));
+    expect_batches(BATCHES);
+}
+
+TEST(an_index_applies_no_batch_behind_a_lost_page)
+{
+    write_index(BLOCK_INDEX_CREATE);
+    lose_bytes(unit_tempdir(), PAGE, 2 * PAGE);
+    expect_batches(PAGE / RECORD);
+}
+
+TEST(an_index_applies_no_batch_behind_the_lost_end_of_an_older_file)
+{
+    write_index_in_two_files(PAGE);
+    expect_batches(PAGE / RECORD);
+    write_index(BLOCK_INDEX_OPEN);
+    expect_batches(PAGE / RECORD + BATCHES);
+}
+
+TEST(an_index_applies_no_batch_behind_an_older_file_that_lost_everything)
+{
+    write_index_in_two_files(0);
+    expect_batches(0);
+}
+
+TEST(an_index_applies_all_batches_of_two_whole_files)
+{
+    write_index_in_two_files(BLOCK);
+    expect_batches(BATCHES);
+}
+
+TEST(a_gap_behind_a_file_that_was_flushed_but_not_deleted_costs_nothing)
+{
+    write_index(BLOCK_INDEX_CREATE);
+    ck_assert_uint_eq(wal_size(unit_tempdir()), 2 * BLOCK);
+    copy_dir(wal, test_dir("flushed"));
+    write_index(BLOCK_INDEX_OPEN);
+    write_index(BLOCK_INDEX_OPEN);
+    ck_ok(rename(test_dir("flushed"), wal));
+    struct stat st;
+    ck_ok(rocks_torn_mark_gaps(test_dir("log")));
+    ck_ok(stat(wal, &st));
+    ck_assert_int_eq(st.st_size, 2 * BLOCK);
+    expect_batches(3 * BATCHES);
 }

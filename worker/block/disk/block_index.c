@@ -93,6 +93,9 @@ static rocksdb_options_t *make_options(uint64_t cache_bytes, rocksdb_cache_t **r
 
 int block_index_open(const char *path, enum block_index_mode mode, uint64_t cache_bytes, struct block_index **ret)
 {
+    const int r = mode == BLOCK_INDEX_OPEN ? rocks_torn_mark_gaps(path) : 0;
+    if (r < 0)
+        return r == -ENOSPC ? -CV_NO_SPACE : -EIO;
     struct block_index *x cleanup(block_index_free_p) = block_io_alloc(sizeof(*x));
     if (!x)
         return -ENOMEM;
