@@ -189,7 +189,7 @@ lab-deps: ## install what the lab needs (debootstrap, systemd-nspawn, rpm)
 	packaging/deps.sh lab-all
 lab: lab-deps ## boot real hosts, install the packages just built, and show what administrators see; as root (T=one-host: one file of tests/lab)
 	tests/lab/run $(T)
-lab-packages: lab-deps ## the same for the content and the upgrade of packages
+lab-packages: lab-deps ## the same for the content of the deb packages, and whether they are reproducible
 	tests/lab/run packages
 lab-services: lab-deps ## the same for the units, on Debian 12 and 13
 	tests/lab/run one-host services

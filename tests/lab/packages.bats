@@ -1,9 +1,9 @@
 #!/usr/bin/env bats
-# The packages as files: reproducible, complete, with debug symbols, clean for lintian and rpmlint; rpm into a root of its own; for
-# arm64 where its libraries can be had.
+# The deb packages as files: reproducible, complete, with debug symbols, clean for lintian; for arm64 where its libraries can be had.
 
 bats_require_minimum_version 1.5.0
 load lab
+load packages
 
 : "${LAB_RELEASE:=bookworm}"
 
@@ -11,7 +11,8 @@ setup_file() {
     local missing
     missing=$(lab_needs) || { echo "$missing" > "$BATS_FILE_TMPDIR/missing"; return 0; }
     cd "$LAB_SOURCE" || return 1
-    tests/lab/packages "$LAB_RELEASE" > "$BATS_FILE_TMPDIR/packages" 3>&-
+    # Packages of an earlier commit would differ from the second build.
+    LAB_KEEP_PACKAGES='' tests/lab/packages "$LAB_RELEASE" > "$BATS_FILE_TMPDIR/packages" 3>&-
 }
 
 setup() {
@@ -19,20 +20,6 @@ setup() {
     cd "$LAB_SOURCE" || return 1
     debs=build/deb-$LAB_RELEASE
     export DPKG_DEB_COMPRESSOR_LEVEL=0 # as in tests/lab/packages
-}
-
-# name hash, of all packages in a directory
-sums() { (cd "$1" && sha256sum -- *."$2"); }
-# The files that files.list gives a package, as $2 (deb or rpm) places them.
-listed() { PREFIX=/usr LIBDIR=$2 SYSCONFDIR=/etc packaging/install.sh --list "$1" | sort; }
-# Runs CMD with / being an overlay over a tree, which is gone afterwards: in_tree TREE CMD...
-in_tree() {
-    mkdir -p "$BATS_TEST_TMPDIR/tree"/{upper,work,root}
-    unshare --mount --propagation private bash -euc 'mount -t overlay overlay -o "lowerdir=$1,upperdir=$2/upper,workdir=$2/work" "$2/root"
-        mount --bind /proc "$2/root/proc"
-        root=$2/root
-        shift 2
-        "$@" "$root"' - "$1" "$BATS_TEST_TMPDIR/tree" "${@:2}"
 }
 
 @test "deb: built twice, elsewhere and without a cache, the packages are equal" {
@@ -94,62 +81,4 @@ in_tree() {
     # What programs print of themselves is the same.
     dpkg-deb -x "$debs"/curvine-client_*.deb "$BATS_TEST_TMPDIR/y"
     diff -r "$BATS_TEST_TMPDIR/x/usr/share/man" "$BATS_TEST_TMPDIR/y/usr/share/man"
-}
-
-@test "rpm: built twice, equal; each package has what files.list says" {
-    command -v rpmbuild > /dev/null || skip "no rpmbuild: make lab-deps"
-    packaging/rpm/build.sh
-    RPM_OUT=$BATS_TEST_TMPDIR/again packaging/rpm/build.sh
-    diff <(sums build/rpm rpm) <(sums "$BATS_TEST_TMPDIR/again" rpm)
-    for p in $(awk '!/^(#|$)/ { print $1 }' packaging/files.list | sort -u); do
-        rpm -qpl build/rpm/"${p/libcurvine-dev/libcurvine-devel}"-0*.rpm | grep -vE '^/(etc|usr/share)/curvine$|^/usr/share/doc/[^/]*$|/licenses/|/.build-id' | sed 's/\.gz$//' | sort > "$BATS_TEST_TMPDIR/has"
-        diff <(listed "$p" lib64 | sed 's/\.gz$//') "$BATS_TEST_TMPDIR/has"
-    done
-    rpm -qpl build/rpm/curvine-debuginfo-*.rpm | grep '/usr/bin/cv-master.*\.debug$'
-    [ "$(rpm -qpc build/rpm/curvine-common-*.rpm)" = /etc/curvine/curvine.yaml ]
-    rpm -qp --qf '[%{FILENAMES} %{FILEFLAGS:fflags}\n]' build/rpm/curvine-common-*.rpm | grep -x '/etc/curvine/curvine.yaml cn'
-}
-
-@test "rpm: it asks for the libraries its programs are linked with, and for nothing that is not there" {
-    for program in cv-journal:journal cv-master:master cv-worker:worker cv-gateway:gateway cv:client; do
-        mkdir -p "$BATS_TEST_TMPDIR/x"
-        (cd "$BATS_TEST_TMPDIR/x" && rpm2cpio "$LAB_SOURCE"/build/rpm/curvine-"${program#*:}"-0*.rpm | cpio -idm --quiet)
-        rpm -qp --requires build/rpm/curvine-"${program#*:}"-0*.rpm > "$BATS_TEST_TMPDIR/requires"
-        objdump -p "$BATS_TEST_TMPDIR/x/usr/bin/${program%:*}" | awk '$1 == "NEEDED" { print $2 }' | while read -r library; do
-            grep -F "$library()" "$BATS_TEST_TMPDIR/requires" > /dev/null || { echo "$program: not asked for: $library"; exit 1; }
-        done
-    done
-}
-
-# rpm --root into a tree with a shell and systemd; what it would ask a distribution's rpm database for is checked above.
-install_erase() {
-    local root=$1 files
-    rpm --root "$root" --initdb
-    rpm --root "$root" -i --nodeps --noplugins build/rpm/curvine-*-0*.rpm build/rpm/libcurvine0-0*.rpm
-    chroot "$root" getent passwd curvine
-    [ "$(chroot "$root" stat -c %U /var/lib/curvine)" = curvine ]
-    chroot "$root" sh -c 'for p in cv cv-journal cv-master cv-worker cv-gateway; do test -x /usr/bin/$p; done'
-    [ ! -e "$root/etc/systemd/system/curvine.target.wants" ]
-    # A configuration that was changed stays, the new one comes beside it.
-    echo '# mine' >> "$root/etc/curvine/curvine.yaml"
-    rpm --root "$root" -e --nodeps --noplugins $(rpm --root "$root" -qa | grep -i curvine)
-    files=$(find "$root/usr" "$root/etc" -name '*curvine*' -o -name 'cv-*' -path '*systemd*')
-    echo "left: $files"
-    [ "$(grep -cv 'rpmsave$' <<< "$files")" -le 1 ]
-    grep -x '# mine' "$root/etc/curvine/curvine.yaml.rpmsave"
-}
-
-@test "rpm: installs and erases in a root of its own" {
-    command -v rpm > /dev/null || skip "no rpm: make lab-deps"
-    in_tree "$(tests/lab/tree host bookworm)" install_erase_here
-}
-
-install_erase_here() { install_erase "$@"; }
-export -f install_erase install_erase_here
-
-@test "rpm: rpmlint finds nothing that is not explained" {
-    command -v rpmlint > /dev/null || skip "no rpmlint: make lab-deps"
-    run rpmlint -c packaging/rpm/rpmlint.toml build/rpm/*.rpm
-    echo "$output"
-    [ "$status" = 0 ]
 }
