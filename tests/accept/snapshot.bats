@@ -7,13 +7,24 @@ load ../bats/snapshots
 
 : "${SNAPSHOT_MB:=200}"
 
+flush_every() {
+    local n
+    for n in 1 2 3; do
+        sed -i "s/flush_interval_ms: .*/flush_interval_ms: $1/" "n$n/curvine.yaml"
+        [ "$n" = "$lagging" ] || kill -HUP "${started[m$n]}"
+    done
+}
+
+# With five flushes a second, RocksDB would take half of the processor time.
 grow() {
     local i
     mkdir -p small
     head -c 20000000 /dev/urandom | split -b 4000 -a 4 - small/f # 5000 files that are kept in rows
+    flush_every 1m
     for ((i = 0; i < SNAPSHOT_MB / 20; i++)); do
-        cv fs put -r -T 32 small ":/grow$i" >/dev/null
+        cv fs put -r -T 64 small ":/grow$i" >/dev/null
     done
+    flush_every 200ms
 }
 
 fetched_at_least() {
