@@ -103,6 +103,11 @@ void raft_leader_tick(struct raft *r)
             p->caught_up = false;
         else if (r->now_ms - p->target_ms >= r->options.election_ms && p->match == r->log.last)
             p->caught_up = true;
+        /* No acknowledgement ends a round that has nothing to fetch. Without a new round, a peer that stalls now would stay near. */
+        if (p->caught_up && p->match >= p->target) {
+            p->target = r->log.last;
+            p->target_ms = r->now_ms;
+        }
     }
     if (r->now_ms >= r->heartbeat_ms) {
         if (r->peer_count && r->peers[r->peer_count - 1].leaving_ms)

@@ -287,6 +287,26 @@ TEST(raft_a_late_learner_of_an_idle_cluster_catches_up_too)
     cluster_stop(&c);
 }
 
+TEST(raft_a_learner_whose_disk_hangs_after_it_had_everything_is_not_promoted)
+{
+    cluster_start(&c, 3);
+    cluster_elect(&c, 1);
+    settle(&c);
+    join_node(&c, 4);
+    ck_assert_int_eq(change_conf(&c, 1, RAFT_ADD_LEARNER, learner(4)), 0);
+    run_ms(&c, 1500);
+    node_of(&c, 4)->disk_held = true;
+    propose(&c, 1);
+    run_ms(&c, 1500);
+    ck_assert_int_eq(change_conf(&c, 1, RAFT_PROMOTE, member(4)), -EAGAIN);
+    node_of(&c, 4)->disk_held = false;
+    run_ms(&c, 1500);
+    propose(&c, 1); /* the idle time before it does not count as a slow round */
+    settle(&c);
+    ck_assert_int_eq(change_conf(&c, 1, RAFT_PROMOTE, member(4)), 0);
+    cluster_stop(&c);
+}
+
 TEST(raft_changes_need_the_new_majority_to_answer)
 {
     cluster_start(&c, 3);
