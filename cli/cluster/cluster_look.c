@@ -294,6 +294,10 @@ static void add_journal(struct cluster_look *l, const struct raft_view_member *m
     else if (m->voter && m->followed && m->lag > bound(health_lag))
         found(l, HEALTH_JOURNAL_BEHIND, n.address,
               "%s lacks %" PRIu64 " entries and catches up by itself; watch: cv raft status", m->address, m->lag);
+    else if (!m->voter && m->followed && m->lag && !m->caught_up) /* one that needs a snapshot may lack few entries */
+        found(l, HEALTH_JOURNAL_BEHIND, n.address,
+              "the learner %s lacks %" PRIu64 " entries; if that lasts, look at its log; watch: cv raft status",
+              m->address, m->lag);
     uint64_t term = m->answered ? m->term : leads || (m->followed && !silent) ? v->term : UINT64_MAX;
     add_node(l, &n, n.address, term, m->followed ? m->lag : UINT64_MAX, known && !silent);
 }

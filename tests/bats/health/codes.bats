@@ -232,6 +232,21 @@ hung_node_has() { # CODE PROBLEM ACTION
     raised TWO_VOTERS "the loss of either stops all changes" "raft add"
 }
 
+@test "a learner that does not catch up is reported, however few entries it lacks" {
+    make_nodes 2
+    format_single 1
+    start_node 1
+    own
+    join 2
+    start j2 odd_host ODD_DISK="$PWD/slow" cv-journal --config n2/node.yaml --set journal.election_ms=60s
+    start_master_of 2
+    until_ok 30 raft add "127.0.0.1:${jport[2]}" --clients "127.0.0.1:${mport[2]}" --learner
+    raft wait-caught-up
+    hang_disk
+    obey JOURNAL_BEHIND "the learner 127.0.0.1:${jport[2]} lacks" rm slow
+    healthy
+}
+
 @test "a mute needs a code and a time" {
     make_nodes 1
     run -2 cvc health mute NO_SUCH
