@@ -8,7 +8,7 @@ cv() { k exec deploy/curvine-controller -- cv "$@"; }
 inside() { kubectl exec "$1" -- bash -euc "$2"; }
 pod_of() { k get pod -l "app.kubernetes.io/component=$1" -o jsonpath='{.items[*].metadata.name}'; }
 
-# until_ok COMMAND...: for up to two minutes.
+# until_ok COMMAND...: for up to two minutes, times CV_PATIENCE.
 until_ok() {
     local end=$((SECONDS + 120 * ${CV_PATIENCE:-1}))
     until "$@" > "$BATS_TEST_TMPDIR/last" 2>&1; do
