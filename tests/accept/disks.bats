@@ -42,6 +42,15 @@ fill() {
     fallocate -l "${free}M" "$dir/ballast"
 }
 
+# Waits for so many entries. Only a standstill fails: how many there are a second depends on the machine.
+commits_more() {
+    local count
+    progress_from
+    for ((count = 100; count <= $1; count += 100)); do
+        until_ok 10 goes_on $count
+    done
+}
+
 up_again() {
     local n=$1
     if gone "${started[j$n]}"; then
@@ -62,8 +71,7 @@ up_again() {
         mark "leader's disk: $rest MiB" heal
         fill "$NODES/n$old/journal" $rest
         until_ok 20 another_than "$old"
-        progress_from
-        until_ok 10 goes_on 500
+        commits_more 500
         mark "CONT room" heal
         rm "$NODES/n$old/journal/ballast"
         echo "# $rest MiB: $(gone "${started[j$old]}" && echo "it stopped" || echo "it stayed, without the lead")" >&3
@@ -85,8 +93,7 @@ up_again() {
         read -r a b < <(others "$old")
         mark "follower's disk: $rest MiB" heal
         fill "$NODES/n$a/journal" $rest
-        progress_from
-        until_ok 10 goes_on 2000
+        commits_more 2000
         [ "$(leader) $(term)" = "$before" ]
         mark "CONT room" heal
         rm "$NODES/n$a/journal/ballast"
@@ -131,8 +138,7 @@ cv_at() {
         mark "leader's master: $rest MiB" heal
         fill "$NODES/n$old/master" $rest
         until_ok 20 another_than "$old"
-        progress_from
-        until_ok 10 goes_on 500
+        commits_more 500
         mark "CONT room" heal
         rm "$NODES/n$old/master/ballast"
         alive "m$old"
@@ -159,8 +165,7 @@ cv_at() {
         [ -z "$before" ] || until_ok 10 works "$before"
         before=$old
     done
-    progress_from
-    until_ok 10 goes_on 500
+    commits_more 500
     echo "# 6 turns, $(($(term) - first)) terms" >&3
     [ $(($(term) - first)) -le 8 ]
     load_end
@@ -216,8 +221,7 @@ refuses_new() {
         mark "follower's master: $rest MiB" heal
         fill "$NODES/n$a/master" $rest
         until_ok 10 noticed "$a"
-        progress_from
-        until_ok 10 goes_on 2000
+        commits_more 2000
         [ "$(leader) $(term)" = "$before" ]
         run -3 cv_at cluster status
         echo "$output" >status.$rest
@@ -259,9 +263,10 @@ needle_in() {
     read -r a b < <(others "$old")
     stop "m$a"
     for file in $(needle_in "$a"); do
-        sed -i s/Qneedle/Xneedle/ "$file"
+        LC_ALL=C sed -i 0,/Qneedle/s//Xneedle/ "$file" # the row alone: with a damaged index, the master would not start
     done
-    start "m$a" cv-wire "$WIRE" exec "$a" cv-master --config "$NODES/n$a/node.yaml"
+    # A client must find the damage. Flushes would start a compaction, and a master stops if that fails.
+    start "m$a" cv-wire "$WIRE" exec "$a" cv-master --config "$NODES/n$a/node.yaml" --set master.flush_interval_ms=1h
     until_ok 20 works "$a"
     until_ok 20 leads_after_transfer "$a"
     load_begin
@@ -341,8 +346,7 @@ eio() {
     echo "# $2: $(tail -n 1 "j$n.log")" >&3
     grep -qE "error: .*: stopping.*$DISK_ERROR|RocksDB ended the process.* disk fails" "j$n.log"
     [ "$stopped" != 0 ]
-    progress_from
-    until_ok 10 goes_on 500
+    commits_more 500
     stop "m$n" || true
     replace_disk "$n" journal
     run cv-journal check -d "$NODES/n$n/journal/"
@@ -393,8 +397,7 @@ eio_master() {
     # Some builds of RocksDB end the process before anybody hears of the error.
     grep -qE "write the metadata database: stopping.*$DISK_ERROR|RocksDB ended the process.* disk fails" "m$n.log"
     [ "$stopped" != 0 ]
-    progress_from
-    until_ok 10 goes_on 500
+    commits_more 500
     alive "j$n" # its vote, and its copy of the log, are there
     replace_disk "$n" master
     start "m$n" cv-wire "$WIRE" exec "$n" cv-master --config "$NODES/n$n/node.yaml"

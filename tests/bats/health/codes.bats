@@ -122,7 +122,7 @@ master_with() {
     obey DISK_NEARLY_FULL "make room" master_with master.disk_reserve_bytes=1MiB
     healthy
     stop m1
-    LC_ALL=C sed -i s/Qneedle/Xneedle/ $(grep -l Qneedlewithoutrepeat n1/master/rows/*.sst)
+    LC_ALL=C sed -i 0,/Qneedle/s//Xneedle/ $(grep -l Qneedlewithoutrepeat n1/master/rows/*.sst)
     start_master_of 1
     until_ok 30 eval 'cvc --timeout 1s fs stat :/Qneedlewithoutrepeat; grep "read the metadata database" m1.log'
     raised MASTER_DAMAGED "cannot read all of its database" "help restore"
@@ -158,7 +158,7 @@ master_with() {
     until_ok 30 raft transfer "127.0.0.1:${jport[3]}"
     cvc fs stat :/Qneedlewithoutrepeat
     stop m3
-    LC_ALL=C sed -i s/Qneedle/Xneedle/ $(grep -l Qneedlewithoutrepeat n3/master/rows/*.sst)
+    LC_ALL=C sed -i 0,/Qneedle/s//Xneedle/ $(grep -l Qneedlewithoutrepeat n3/master/rows/*.sst)
     mend MASTER_DOWN 3
     until_ok 30 eval 'raft transfer --timeout 3s "127.0.0.1:${jport[3]}"; cvc fs stat :/Qneedlewithoutrepeat; grep "read the metadata database" m3.log'
     raised MASTER_DAMAGED "" "raft replace"
