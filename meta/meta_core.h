@@ -368,10 +368,11 @@ void open_reset(struct meta *m, uint64_t number);
 void open_fini(struct open_batch *o);
 
 /* What put_reserve() adds for the calls of writeback/writeback.h: two inodes with six rows each, their directory with two, the tally, and a row for
- * each of the nearest directories above. */
+ * each of the nearest directories above. Each of the two may also enter a key into the index. */
 #define WRITEBACK_DOUBT_ROWS 8u
-#define WRITEBACK_HOOK_ROWS  (18u + WRITEBACK_DOUBT_ROWS)
-#define WRITEBACK_HOOK_BYTES 6656u
+#define WRITEBACK_INDEX_ROWS 9u
+#define WRITEBACK_HOOK_ROWS  (18u + WRITEBACK_DOUBT_ROWS + 2 * WRITEBACK_INDEX_ROWS)
+#define WRITEBACK_HOOK_BYTES (6656u + 2 * WRITEBACK_INDEX_ROWS * PUT_NAME_BYTES)
 
 /* --- what a row means for what is always in memory: sessions, slots, grants, attachments, workers (meta_resident.c) --- */
 

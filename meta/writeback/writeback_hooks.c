@@ -2,6 +2,7 @@
 /* What other operations tell write-back and ask of it (writeback.h). */
 #include <fcntl.h>
 
+#include "meta/writeback/writeback_index.h"
 #include "meta/writeback/writeback_round.h"
 #include "wire/meta_flags.h"
 
@@ -48,6 +49,16 @@ void writeback_mark(struct run *u, struct meta_inode *i, uint32_t marks)
     const struct meta_inode before = *i;
     queue(u, i, marks);
     writeback_account(u, &before, i);
+}
+
+void writeback_wake(struct run *u, struct meta_inode *i, uint32_t marks)
+{
+    const struct meta_inode before = *i;
+    queue(u, i, marks);
+    if (!(i->writeback_flags & (MARK_BUSY | MARK_BLOCKED)))
+        i->writeback_due_ns = min(i->writeback_due_ns, u->now_ns);
+    writeback_account(u, &before, i);
+    put_inode_unseen(u, i);
 }
 
 static bool is_large_and_staged(const struct run *u, const struct meta_inode *i)
@@ -352,8 +363,11 @@ uint32_t writeback_leftovers(const struct run *u, const struct meta_inode *i, ui
 
 void writeback_attached(struct run *u, uint32_t attachment)
 {
-    if (writeback_is_on(u, attachment))
-        writeback_tally_put(u, attachment, &(struct meta_writeback_tally){.incarnation = u->m->incarnation});
+    if (!writeback_is_on(u, attachment))
+        return;
+    writeback_tally_put(u, attachment, &(struct meta_writeback_tally){.incarnation = u->m->incarnation});
+    if (writeback_has_index(u, attachment))
+        registry_find(&u->m->tallies, attachment)->indexed = INDEXED_ALL;
 }
 
 void writeback_detached(struct run *u, uint32_t attachment)

@@ -6,7 +6,7 @@
  *      writeback_first.c    changes of names that go to the store first                 writeback_room.c    writers in a full cache
  *      writeback_take.c     gives steps to workers      writeback_report.c  records their outcomes      writeback_ask.c  users' questions
  *      writeback_round.c    begins and ends rounds (writeback_round.h)
- *      writeback_spread.c   renamed directories
+ *      writeback_spread.c   renamed directories         writeback_reindex.c  completes the index of claims
  *      writeback_tree.c     looks below a directory with an intent
  *      writeback_early.c    uploads that begin before the close
  *      writeback_rules.c    which step is next
@@ -55,6 +55,7 @@ enum writeback_lane {
     LANE_BELOW,       /* the same as LANE_CLAIM */
     LANE_TARGET,      /* two hashes of a key: the inode whose INTENT_MOVE leads there */
     LANE_STAGED = 12, /* 0, inode: a staged file that may have written blocks. In all modes, from level 12 on */
+    LANE_INDEX,       /* in mode fs: writeback_index.h */
     /* While a round runs. */
     LANE_MEMBER = 16, /* stage and time of the last change, inode */
     LANE_RESERVED,    /* two hashes of a key: the member that is to write it */
@@ -315,6 +316,8 @@ int writeback_backlog_see(struct run *u, uint32_t attachment, uint64_t but, stru
 void writeback_note_staged(struct run *u, const struct meta_inode *i, bool has_blocks);
 bool writeback_has_place(const struct run *u, const struct meta_inode *i);
 void writeback_mark(struct run *u, struct meta_inode *i, uint32_t marks);
+/* Mark and put an inode. It is due at once, unless it has a step or an error. */
+void writeback_wake(struct run *u, struct meta_inode *i, uint32_t marks);
 /* Its path has changed at this time. Its ufs_at is a whole key, or empty. */
 void writeback_displace(struct run *u, struct meta_inode *i, uint64_t moved_ns);
 
@@ -350,6 +353,7 @@ enum writeback_action {
     ACTION_CHECK,    /* find out whether that step happened */
     ACTION_SAVED,    /* wait for the last close */
     ACTION_BLOCK,    /* the path is too long */
+    ACTION_OUTLAST,  /* the store keeps this directory, since an inode below it is blocked */
     ACTION_REFUSE,   /* a write to it failed */
     ACTION_KEEP,     /* it has no name, but somebody reads its object: it leaves the queue and keeps its claim */
     ACTION_DROP,     /* forget the unfinished delete in the row */
@@ -357,7 +361,17 @@ enum writeback_action {
     ACTION_UNTRASH,  /* the trash cannot hold its object */
     ACTION_CLEAN,    /* it waits to lose a key, and its written blocks become cache meanwhile */
     ACTION_SHED,     /* it needs a second spare: a new inode without a name takes the first one */
+    ACTION_INDEX,    /* it needs the index, which is not complete yet */
+    ACTION_UNINDEX,  /* it has found a row there that has no claim */
     ACTION_FINISH,
+};
+#define WRITEBACK_BELOW_MAX 64u
+/* What the first claims below a key have shown. */
+struct writeback_below {
+    uint64_t unasked[WRITEBACK_BELOW_MAX]; /* inodes that do not know yet that they are in the way */
+    uint32_t unasked_count, stale_n;
+    uint8_t stale[META_KEY_MAX]; /* the row for ACTION_UNINDEX */
+    bool blocked;                /* an inode there has an error */
 };
 struct writeback_plan {
     enum writeback_action action;
@@ -368,7 +382,6 @@ struct writeback_plan {
     struct meta_inode holder; /* claims the wanted key; id 0: nobody */
     bool inherit;             /* the holder's object becomes our spare. Otherwise the holder is asked to make way */
     bool clashes;             /* with the holder, or with its own object: see writeback_clash.c */
-    bool obstructs;           /* it has found itself in the way: writeback_clash_see_above() */
     bool steps_aside;         /* it makes way unasked while it waits */
     bool yields;              /* its path is the key of a member */
     bool early, adopts;       /* an attempt of an early step; that step becomes an ordinary upload */
@@ -376,6 +389,7 @@ struct writeback_plan {
     uint8_t stage;     /* enum round_stage: a member that waits moves there; 0: it stays */
     uint64_t awaited;  /* an older inode that has to arrive first; 0: none is known */
     uint64_t searched; /* of a marker: it waits for no inode with a lower number */
+    struct writeback_below below;
 };
 
 /* --- writeback_order.c --- */
@@ -399,13 +413,15 @@ void writeback_order_note(const struct writeback_item *t, const struct writeback
 /* --- writeback_clash.c: each returns 1 and fills the plan if the item has to wait, or 0 --- */
 /* Is the wanted key a directory's, if the item is a file? Is it, or a key above it, a file's, if a directory is needed there? */
 int writeback_clash_see(struct writeback_item *t, struct writeback_plan *p);
-/* Does another inode still have an object below this key of a directory? p NULL: one that will go by itself, without a close. */
-int writeback_clash_see_below(const struct writeback_item *t, struct text key, struct writeback_plan *p);
-/* Is the queue so short that this looks at all of it? */
-bool writeback_clash_sees_all(const struct writeback_item *t);
-/* Has the item an old key that such a search would miss, since the queue is long or the file has stopped searching? That key must not wait
- * for a round, which waits for the file. 1 or 0. */
-int writeback_clash_see_above(const struct writeback_item *t);
+/* Does another inode, which is not blocked, still claim a key below this one? Sets the action, too. asks: those keys have to go now.
+ * Otherwise only those count that will go by themselves, without a close. */
+int writeback_clash_see_below(const struct writeback_item *t, struct text key, bool asks, struct writeback_plan *p);
+
+/* A directory that is in the way of another one may stay in the store. One that clashes may not. */
+static inline uint32_t writeback_clash_marks(const struct meta_inode *i)
+{
+    return S_ISDIR(i->mode) ? MARK_CLASHES : MARK_CLASHES | MARK_IN_THE_WAY;
+}
 
 /* --- writeback_intent.c: each puts the item --- */
 void writeback_intent_begin(struct writeback_item *t);  /* the row has it */

@@ -2,6 +2,7 @@
 /* Records what a worker says about its step. The inode then returns to the head of the queue, or waits to be tried again. */
 #include "meta/meta_handlers.h"
 #include "meta/writeback/task/writeback_task.h"
+#include "meta/writeback/writeback_index.h"
 #include "meta/writeback/writeback_round.h"
 
 #define RETRY_FIRST_NS     (1000 * WRITEBACK_MS)
@@ -112,7 +113,7 @@ static uint64_t not_deleted(struct writeback_item *t, const struct msg_writeback
     }
     if (msg->error != ENOTEMPTY || !may_empty)
         return done(t, msg, tally); /* ours is gone, and what is there belongs to another program */
-    t->row.attempts += !tally->moving || writeback_clash_sees_all(t);
+    t->row.attempts += !tally->moving || writeback_has_index(t->u, t->inode.attachment);
     if (!writeback_goes_first(t->u, t->inode.attachment))
         t->inode.writeback_flags |= MARK_CLASHES;
     step_end(t);
@@ -180,6 +181,24 @@ static void record(struct writeback_item *t, const struct msg_writeback_report *
     writeback_item_put(t, due_ns, msg->outcome != WRITEBACK_RUNNING);
 }
 
+/* Does the directory above the deleted key wait to be empty, for a clash? 1 or 0. */
+static int see_emptied(const struct writeback_item *t, struct meta_inode *ret)
+{
+    const struct text key = t->row.key;
+    const bool clashes = t->row.step == WRITEBACK_DELETE && t->inode.writeback_flags & MARK_CLASHES;
+    const char *slash = clashes ? memrchr(key.p, '/', key.n) : NULL;
+    uint64_t holder;
+    if (!slash)
+        return 0;
+    const struct text above = {key.p, (uint32_t)(slash - key.p)};
+    int r = writeback_number_see(t->u, t->inode.attachment, LANE_CLAIM, writeback_claim_place(above, true), &holder);
+    if (r == 0)
+        r = holder && holder != t->inode.id ? see_inode(t->u, holder, ret) : -ENOENT;
+    if (r < 0)
+        return r == -ENOENT || r == -CV_BAD_FORMAT ? 0 : r;
+    return ret->writeback_flags & MARK_CLASHES && ret->writeback_due_ns > t->u->now_ns;
+}
+
 int op_writeback_report(struct run *u)
 {
     const struct msg_writeback_report *msg = &u->q->message.writeback_report;
@@ -192,6 +211,10 @@ int op_writeback_report(struct run *u)
         return r == -ENOENT ? -ESTALE : r;
     if (!t.row.step || (t.row.ticket != msg->ticket && !WRITEBACK_MUTANT(old_step)))
         return -ESTALE;
+    struct meta_inode above;
+    const int wakes = msg->outcome == WRITEBACK_DONE ? see_emptied(&t, &above) : 0;
+    if (wakes < 0)
+        return wakes;
     u->q->answer.writeback_report.changed = content_moved(&t);
     writeback_hold_report(&t);
     if (u->dry || msg->outcome == WRITEBACK_READ)
@@ -199,5 +222,7 @@ int op_writeback_report(struct run *u)
     r = writeback_item_reserve(u, 0);
     if (r == 0)
         record(&t, msg);
+    if (r == 0 && wakes)
+        writeback_wake(u, &above, 0);
     return r;
 }

@@ -47,10 +47,16 @@ static int page_visit(struct page *p, int (*each)(struct page *, struct writebac
                 r = writeback_item_reserve(p->u, INLINE_MAX / 16);
             if (r == 0)
                 r = each(p, &t);
-            if (r == -CV_NOT_PREPARED)
+            if (r == -CV_NOT_PREPARED && !writeback_may_read_ahead(p->u)) {
+                if (n == 0)
+                    return r;
+                p->count = n;
+                p->last = false;
+            } else if (r == -CV_NOT_PREPARED) {
                 missing = r;
-            else if (r < 0 && r != -ENOENT && r != -CV_BAD_FORMAT)
+            } else if (r < 0 && r != -ENOENT && r != -CV_BAD_FORMAT) {
                 return r;
+            }
         }
     return missing ? missing : writeback_item_reserve(p->u, 2 * PAGE_MAX);
 }

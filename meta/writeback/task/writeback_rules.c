@@ -21,6 +21,7 @@
  * of the object. It leaves a tag in the object's metadata, which tells a later attempt whether the step happened.
  */
 #include "meta/writeback/task/writeback_task.h"
+#include "meta/writeback/writeback_index.h"
 #include "meta/writeback/writeback_round.h"
 
 #define WAIT_MIN_NS (50 * WRITEBACK_MS)
@@ -235,13 +236,13 @@ static int wait_or_make_way(struct writeback_item *t, struct writeback_plan *p, 
 }
 
 /* Will keys below this one go soon? 1 or 0. */
-static int is_emptying(const struct writeback_item *t, struct text key)
+static int is_emptying(const struct writeback_item *t, struct text key, struct writeback_plan *p)
 {
     struct meta_inode first;
     if (!writeback_goes_first(t->u, t->inode.attachment) && !writeback_tally(t->u, t->inode.attachment).moving)
         return 0;
     if (!writeback_goes_first(t->u, t->inode.attachment))
-        return writeback_clash_sees_all(t) ? writeback_clash_see_below(t, key, NULL) : 1;
+        return writeback_has_index(t->u, t->inode.attachment) ? writeback_clash_see_below(t, key, false, p) : 1;
     int r = writeback_any_below(t->u, t->inode.attachment, LANE_BELOW, key, &first.id);
     if (r <= 0 || (r = see_inode(t->u, first.id, &first)) < 0)
         return r == -ENOENT ? 0 : r;
@@ -258,10 +259,12 @@ static int delete_spare(struct writeback_item *t, struct writeback_plan *p, stru
         return begin(p, WRITEBACK_DELETE, key);
     int r = 0;
     if (i->writeback_flags & MARK_CLASHES)
-        r = writeback_clash_see_below(t, key, p);
+        r = writeback_clash_see_below(t, key, true, p);
     else if (t->u->now_ns < i->writeback_moved_ns + EMPTYING_NS)
-        r = is_emptying(t, key);
-    return r < 0 ? r : r ? act(p, ACTION_WAIT) : begin(p, WRITEBACK_DELETE, key);
+        r = is_emptying(t, key, p);
+    if (r != 0)
+        return min(r, 0);
+    return p->below.blocked && t->row.attempts ? act(p, ACTION_OUTLAST) : begin(p, WRITEBACK_DELETE, key);
 }
 
 /* A file that took over the name will overwrite the object, so that the key is never missing. Returns 1 or 0. */
@@ -499,9 +502,9 @@ static int decide_unfinished(struct writeback_item *t, struct writeback_plan *p)
         return act(p, ACTION_DROP);
     /* Some buckets delete the marker of a directory that is not empty, and then refuse a file of its name. */
     bool failed_write = row->error && row->step != WRITEBACK_DELETE && !S_ISDIR(t->inode.mode);
-    int r = failed_write && row->attempts <= WRITEBACK_GATE_ATTEMPTS ? writeback_clash_see_below(t, row->key, p) : 0;
+    int r = failed_write ? writeback_clash_see_below(t, row->key, true, p) : 0;
     if (r != 0)
-        return r < 0 ? r : act(p, ACTION_WAIT);
+        return min(r, 0);
     p->step = row->step;
     p->key = row->key;
     bool same_place = text_equal(row->key, t->wanted) || text_equal(row->key, writeback_item_staging(t));
@@ -599,14 +602,6 @@ static int follow_awaited(const struct writeback_item *t, struct writeback_plan 
     return 0;
 }
 
-static int note_obstruction(const struct writeback_item *t, struct writeback_plan *p)
-{
-    int r = writeback_has_rounds(t->u, t->inode.attachment) && !t->row.step ? writeback_clash_see_above(t) : 0;
-    p->obstructs = r > 0;
-    p->due_ns = p->obstructs ? t->u->now_ns : p->due_ns;
-    return min(r, 0);
-}
-
 /* The trash keeps its blocks: it gives them up when the cache is full. */
 static bool has_needless_blocks(const struct writeback_item *t)
 {
@@ -648,8 +643,8 @@ int writeback_decide(struct writeback_item *t, const struct writeback_order *ord
     pause = min(pause, (uint64_t)WAIT_MAX_NS);
     *ret = (struct writeback_plan){.due_ns = now + max(pause, (uint64_t)WAIT_MIN_NS)};
     int r = decide(t, order, ret);
-    if (r == 0 && ret->action == ACTION_WAIT)
-        r = note_obstruction(t, ret);
+    if (ret->below.unasked_count && !S_ISDIR(t->inode.mode)) /* the deletes wake only a directory */
+        ret->due_ns = now + WAIT_MIN_NS;
     if (r == 0 && ret->action == ACTION_WAIT && writeback_is_member(&t->inode))
         r = follow_awaited(t, ret);
     else if (r == 0 && ret->action == ACTION_WAIT && has_needless_blocks(t) && (r = may_be_written(t)) >= 0)

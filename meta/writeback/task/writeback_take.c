@@ -23,7 +23,7 @@
 struct take {
     struct run *u;
     const struct msg_writeback_take *msg;
-    bool put;
+    bool put, indexed;                  /* indexed: this pass has had its page of writeback_reindex() */
     uint32_t tasks, large, saved_count; /* tasks lie in the request's data */
     uint32_t kept, kept_large;          /* slots for uploads whose writers are about to yield */
     struct buf saved;
@@ -90,12 +90,6 @@ static void put_disinherited(struct take *k)
     writeback_item_put(h, h->inode.writeback_due_ns, false);
 }
 
-/* A directory that is in the way of another one may stay in the store. One that clashes may not. */
-static uint32_t clash_marks(const struct meta_inode *i)
-{
-    return S_ISDIR(i->mode) ? MARK_CLASHES : MARK_CLASHES | MARK_IN_THE_WAY;
-}
-
 static void put_holder(struct take *k)
 {
     struct meta_inode *h = &k->plan.holder;
@@ -103,7 +97,9 @@ static void put_holder(struct take *k)
         return;
     if (inherits_in_rounds(k))
         return put_disinherited(k);
-    uint32_t marks = k->plan.clashes ? clash_marks(h) : MARK_IN_THE_WAY;
+    uint32_t marks = k->plan.clashes ? writeback_clash_marks(h) : MARK_IN_THE_WAY;
+    if (k->plan.clashes && !(h->writeback_flags & MARK_CLASHES))
+        return writeback_wake(k->u, h, marks);
     writeback_mark(k->u, h, k->plan.inherit ? 0 : marks);
     if (k->plan.inherit)
         writeback_forget_object(h);
@@ -335,6 +331,27 @@ static void shed_spare(struct writeback_item *t, struct writeback_item *heir)
     writeback_item_put(t, u->now_ns, false);
 }
 
+/* The item keeps its place in the queue, and the worker asks again at once. */
+static int reindex(struct take *k)
+{
+    int r = k->indexed ? 0 : writeback_reindex(k->u, k->item.inode.attachment, k->put);
+    k->indexed = true;
+    k->u->q->hold_ms = 0;
+    return r < 0 ? r : PASSED;
+}
+
+/* The next search finds those that this leaves out. */
+static void ask_below(struct take *k)
+{
+    const struct writeback_below *b = &k->plan.below;
+    for (uint32_t n = 0, mark = see_mark(k->u); n < b->unasked_count; n++) {
+        struct meta_inode i;
+        if (see_inode(k->u, b->unasked[n], &i) == 0 && put_reserve(k->u, 1, PUT_INODE_BYTES) == 0)
+            writeback_wake(k->u, &i, writeback_clash_marks(&i));
+        see_release(k->u, mark);
+    }
+}
+
 static void postpone(struct take *k)
 {
     struct writeback_item *t = &k->item;
@@ -353,6 +370,14 @@ static void postpone(struct take *k)
         t->row.error = ENAMETOOLONG;
         t->row.message = TEXT("the path is too long for a key: rename it, or a directory above it");
         return writeback_item_put(t, now + TOO_LONG_NS, true);
+    case ACTION_OUTLAST:
+        t->row.error = ENOTEMPTY;
+        t->row.message = TEXT("the store keeps this directory until the blocked files in it have left");
+        return writeback_item_put(t, max(k->plan.due_ns, now + WRITEBACK_DELAY_NS),
+                                  !(t->before.writeback_flags & MARK_BLOCKED));
+    case ACTION_UNINDEX:
+        put_no_row(k->u, META_TABLE_writeback, key_of(k->plan.below.stale, k->plan.below.stale_n));
+        return writeback_item_put(t, now, false);
     case ACTION_REFUSE:
         t->row.error = CV_WRITE_FAILED;
         t->row.message = TEXT("a write to this file failed, so it may be incomplete");
@@ -370,8 +395,6 @@ static void postpone(struct take *k)
     default:
         if (k->plan.wants_round)
             writeback_round_want(k->u, t->inode.attachment, now);
-        if (k->plan.obstructs)
-            t->inode.writeback_flags |= clash_marks(&t->inode);
         if (k->plan.stage)
             t->row.round_stage = k->plan.stage;
         if (k->plan.steps_aside &&
@@ -428,6 +451,10 @@ static int take_one(struct take *k, uint64_t inode)
         return r == -ENOENT || r == -CV_BAD_FORMAT ? PASSED : r; /* one damaged inode does not stop the others */
     if (k->item.row.error == CV_WRITE_FAILED)                    /* the plan says whether that still holds */
         writeback_item_forget_errors(&k->item);
+    if (k->item.row.error == ENOTEMPTY && !k->item.row.step && !is_cached(k->u, k->item.inode.attachment))
+        k->item.row.error = 0; /* the same for ACTION_OUTLAST */
+    if (k->plan.action == ACTION_INDEX)
+        return reindex(k);
     if (k->plan.step)
         return give_step(k);
     if (k->put)
@@ -437,6 +464,7 @@ static int take_one(struct take *k, uint64_t inode)
     if (!k->put)
         return HANDLED;
     postpone(k);
+    ask_below(k);
     if (k->item.inode.writeback_due_ns) /* it may be at the head of the queue again */
         k->left_ns = min(k->left_ns, k->item.inode.writeback_due_ns);
     return HANDLED;
@@ -445,15 +473,19 @@ static int take_one(struct take *k, uint64_t inode)
 static int take_all(struct take *k, const struct writeback_place *due, int count, bool put)
 {
     int missing = 0;
+    bool handled = false;
     k->put = put;
     k->tasks = k->large = 0;
-    k->upload_passed = false;
+    k->upload_passed = k->indexed = false;
     k->u->q->data.n = 0;
     for (int n = 0; n < count && due[n].a <= k->u->now_ns; n++) {
         int r = take_one(k, due[n].b);
         if (put && r != HANDLED)
             k->left_ns = min(k->left_ns, due[n].a);
-        if (r == -CV_NOT_PREPARED && !put)
+        if (r == -CV_NOT_PREPARED && handled && !writeback_may_read_ahead(k->u))
+            return missing;
+        handled |= r == HANDLED;
+        if (r == -CV_NOT_PREPARED && !put && writeback_may_read_ahead(k->u))
             missing = r;
         else if (r < 0 || r == FULL)
             return r < 0 ? r : missing;

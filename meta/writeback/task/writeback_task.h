@@ -48,3 +48,13 @@ int writeback_content_has_unseen_writer(struct writeback_item *t);
 /* The store has all of the file. See appends a saved_block for each extent row and returns how many; put removes these rows. */
 int writeback_clean_see(struct writeback_item *t, struct buf *list);
 void writeback_clean_put(struct writeback_item *t, struct wire_list blocks);
+
+/* A page of deep keys can need more rows than a request may read. So after half of those, only the first inode of the page reads on. */
+static inline bool writeback_may_read_ahead(const struct run *u)
+{
+    return u->q->need_count < META_NEEDS_MAX / 2;
+}
+
+/* --- writeback_reindex.c --- */
+/* See the rows of the next page. With `put`, enter its claims into the index. */
+int writeback_reindex(struct run *u, uint32_t attachment, bool put);

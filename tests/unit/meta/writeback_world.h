@@ -14,10 +14,12 @@
 
 #define SHIFT    21 /* two blocks make a large file */
 #define BLOCK    (1u << SHIFT)
-#define THINGS   256
 #define TASKS    32
-#define KEY      96
 #define FENCE_NS (2000 * WRITEBACK_MS)
+#ifndef THINGS
+#define THINGS 256
+#define KEY    96
+#endif
 
 /* An object, or a name as users expect it. An empty key: a free slot, or a removed file that is still open. */
 struct thing {
@@ -50,11 +52,12 @@ struct world {
     uint32_t attachment, next_block;
     uint64_t root, answered_ns;
     struct thing bucket[THINGS], names[THINGS];
-    struct thing removed[4 * THINGS]; /* the latest first: a round may still upload them */
+    struct thing removed[1024]; /* the latest first: a round may still upload them */
     struct task tasks[TASKS], old_reports[TASKS];
     struct call calls[3];
-    bool renames;                                           /* the store does, like a directory */
-    bool (*refuses)(struct world *w, const struct task *t); /* the bucket; NULL: it takes everything */
+    bool renames;                                             /* the store does, like a directory */
+    bool (*refuses)(struct world *w, const struct task *t);   /* the bucket; NULL: it takes everything */
+    uint32_t (*clash)(struct world *w, const struct task *t); /* its error; NULL: it can have "x" and "x/" */
     jmp_buf broken;
     char why[256];
 };
@@ -336,7 +339,11 @@ static int user_remove(struct world *w, struct thing *t)
     return r;
 }
 
-/* No name of a file begins with another name. */
+static bool is_at_or_below(const char *key, const char *name)
+{
+    return begins(key, name) && (!key[strlen(name)] || name[strlen(name) - 1] == '/');
+}
+
 static int user_rename(struct world *w, const char *from, const char *to, bool exchange)
 {
     uint64_t parent = parent_of(w, from), new_parent = parent_of(w, to);
@@ -346,11 +353,11 @@ static int user_rename(struct world *w, const char *from, const char *to, bool e
         return r;
     each_of (t, w->names) {
         const struct thing was = *t;
-        if (begins(was.key, from))
+        if (is_at_or_below(was.key, from))
             strcpy(stpcpy(t->key, to), was.key + strlen(from));
-        else if (begins(was.key, to) && exchange)
+        else if (is_at_or_below(was.key, to) && exchange)
             strcpy(stpcpy(t->key, from), was.key + strlen(to));
-        else if (begins(was.key, to))
+        else if (is_at_or_below(was.key, to))
             forget_name(w, t);
     }
     return 0;
@@ -479,6 +486,9 @@ static void task_arrive(struct world *w, struct task *t)
     char etag[24];
     bool expected = S_ISDIR(t->object.mode) || (deletes && !there) || strcmp(etag_of(there, etag), t->expect) == 0;
     struct thing *previous = t->flags & WRITEBACK_MAY_MOVE ? find(w->bucket, t->previous_key) : NULL;
+    const uint32_t error = w->clash ? w->clash(w, t) : 0;
+    if (error)
+        return task_answered(t, error == ENOTEMPTY ? WRITEBACK_NOT_DONE : WRITEBACK_FAILED, error);
     if (expected && is_previous(w, t, previous)) {
         if (there)
             there->key[0] = '\0';

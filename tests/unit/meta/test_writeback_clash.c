@@ -1,0 +1,387 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Files take the names of directories, in stores that cannot have both. WRITEBACK_SEEDS=n runs more seeds, from WRITEBACK_SEED on. */
+#define THINGS 640
+#define KEY    704
+#include "base/bound.h"
+#include "tests/unit/meta/writeback_acts.h"
+
+#define MANY 140 /* more than any page */
+
+static bool deletes_full_directories; /* their markers, as some buckets do */
+static uint32_t refusals;
+
+static uint32_t clash(struct world *w, const struct task *t)
+{
+    const char *key = t->object.key;
+    const size_t n = strlen(key);
+    const bool deletes = t->report.step == WRITEBACK_DELETE, directory = S_ISDIR(t->object.mode);
+    uint32_t error = 0;
+    each_of (o, w->bucket) {
+        if (o->key[0] != key[0])
+            continue;
+        if (deletes && directory && !deletes_full_directories && begins(o->key, key) && o->key[n])
+            error = ENOTEMPTY;
+        if (!deletes && !directory && begins(o->key, key) && o->key[n] == '/')
+            error = EISDIR;
+        if (!deletes && begins(key, o->key) && key[strlen(o->key)] == '/')
+            error = ENOTDIR;
+    }
+    refusals += error != 0;
+    return error;
+}
+
+static void play_in_both(void (*story)(struct world *), uint64_t seed)
+{
+    for (int kind = 0; kind < 2; kind++) {
+        deletes_full_directories = kind;
+        refusals = 0;
+        const char *why = play(story, seed, ATTACHMENT_FS);
+        ck_assert_msg(!*why, "WRITEBACK_SEED=%" PRIu64 ", store %d: %s", seed, kind, why);
+    }
+}
+
+#define CLASH(name)                                                                                                    \
+    static void name##_story(struct world *w);                                                                         \
+    TEST_TIMEOUT(name, 120)                                                                                            \
+    {                                                                                                                  \
+        play_in_both(name##_story, 1);                                                                                 \
+    }                                                                                                                  \
+    static void name##_story(struct world *w)
+
+static const char *join(const char *a, const char *b)
+{
+    static char key[KEY];
+    strcpy(stpcpy(key, a), b);
+    return key;
+}
+
+static void preload_many(struct world *w, const char *directory, int count, const char *suffix)
+{
+    char key[KEY];
+    w->clash = clash;
+    preload(w, directory);
+    for (int n = 0; n < count; n++) {
+        snprintf(key, sizeof(key), "%.680s%d%.2s", directory, n, suffix);
+        preload(w, key);
+    }
+}
+
+static void remove_tree(struct world *w, const char *directory)
+{
+    for (int n = THINGS - 1; n >= 0; n--)
+        if (begins(w->names[n].key, directory))
+            EXPECT(w, user_remove(w, &w->names[n]) == 0, "it is not removed");
+}
+
+static void await_key(struct world *w, const char *key)
+{
+    for (int n = 0; !find(w->bucket, key); n++) {
+        EXPECT(w, n < 600, "the file does not arrive");
+        work_for(w, 100);
+    }
+}
+
+static void drain(struct world *w)
+{
+    each_of (t, w->names)
+        if (t->handle)
+            user_close(w, t);
+    settle(w);
+    check_equal(w);
+    check_no_rows(w);
+}
+
+/* Leaders of version 0.3 neither add nor remove rows of the index. */
+static void lose_index(struct world *w)
+{
+    struct store *s = &w->rig.store;
+    size_t kept = 0;
+    rig_flush(&w->rig);
+    for (size_t n = 0; n < s->count; n++) {
+        const uint8_t *key = s->cells[n].key;
+        if (key[0] == META_FAMILY_queue && key[1] == 'm' && key[1 + WRITEBACK_ATTACHMENT_PREFIX] == LANE_INDEX)
+            free(s->cells[n].key);
+        else
+            s->cells[kept++] = s->cells[n];
+    }
+    s->count = kept;
+    fail_over(w);
+}
+
+CLASH(a_long_queue_of_directories_hides_no_key)
+{
+    preload_many(w, "a/", MANY, "/");
+    preload_many(w, "x/", 2, "/");
+    user_save(w, "slow", 2);
+    remove_tree(w, "a/");
+    remove_tree(w, "x/");
+    struct task slow = {0};
+    work_except(w, "slow", &slow);
+    for (int n = 0; n < 100; n++) { /* by then they are looked at rarely */
+        pass_time(w, 1000);
+        task_report(w, &slow);
+        work(w);
+        work(w);
+    }
+    user_save(w, "x", 2);
+    work_except(w, "slow", &slow);
+    EXPECT(w, find(w->bucket, "x") && !refusals, "the file has not arrived at once");
+    EXPECT(w, tally(w).deleted == 3, "other keys have not waited for the round");
+    end_slowly(w, &slow);
+}
+
+static void remove_open_files(struct world *w)
+{
+    preload_many(w, "a/", MANY, "");
+    preload_many(w, "x/", 2, "");
+    each_of (t, w->names)
+        if (S_ISREG(t->mode) && t->key[0])
+            user_remove(w, user_open(w, t->key));
+    settle(w);
+    remove_tree(w, "x/");
+}
+
+CLASH(many_removed_files_that_are_open_hide_no_key)
+{
+    remove_open_files(w);
+    work_for(w, 10000);
+    user_save(w, "x", 1);
+    await_key(w, "x");
+    EXPECT(w, refusals == 1 && tally(w).copied == 2, "%u refusals", refusals);
+    drain(w);
+}
+
+CLASH(the_keys_of_an_older_leader_are_found)
+{
+    preload_many(w, "x/y/", MANY, "/");
+    preload(w, "x/");
+    remove_tree(w, "x/y/");
+    work_for(w, 100);
+    remove_tree(w, "x/");
+    lose_index(w);
+    user_save(w, "x", 1);
+    await_key(w, "x");
+    EXPECT(w, !refusals, "%u refusals", refusals);
+    drain(w);
+}
+
+CLASH(so_are_those_of_its_open_files)
+{
+    remove_open_files(w);
+    lose_index(w);
+    user_save(w, "x", 1);
+    await_key(w, "x");
+    EXPECT(w, !refusals, "%u refusals", refusals);
+    drain(w);
+}
+
+CLASH(the_keys_that_it_has_deleted_are_in_nobodys_way)
+{
+    preload_many(w, "x/", MANY, "");
+    each_of (t, w->names)
+        if (S_ISREG(t->mode))
+            user_remove(w, t);
+    w->rig.m->level = META_LEVEL_INTENTS - 1; /* which leaves the index alone */
+    work_for(w, 5000);
+    w->rig.m->level = META_FEATURE_LEVEL;
+    remove_tree(w, "x/");
+    user_save(w, "x", 1);
+    drain(w);
+}
+
+CLASH(deep_keys_go_and_their_neighbours_wait_for_the_round)
+{
+    char deep[KEY] = "", x[KEY];
+    struct task slow = {0};
+    for (int n = 0; n < 70; n++)
+        preload(w, strcat(deep, "seventy/"));
+    preload_many(w, join(deep, "a/"), MANY, "");
+    preload_many(w, join(deep, "x/"), 2, "");
+    user_save(w, "huge", 2);
+    remove_tree(w, join(deep, "a/"));
+    remove_tree(w, join(deep, "x/"));
+    user_save(w, strcpy(x, join(deep, "x")), 2);
+    work_except(w, "huge", &slow);
+    EXPECT(w, find(w->bucket, x) && tally(w).deleted == 3 && !refusals, "%u refusals", refusals);
+    end_slowly(w, &slow);
+}
+
+TEST_TIMEOUT(a_key_is_found_below_a_name_of_any_length, 120)
+{
+    for (int length = 237; length <= 242; length++) { /* around the end of a row of the index */
+        char name[KEY] = "";
+        struct world *volatile w = world_new(1, ATTACHMENT_FS, ATTACHMENT_WRITEBACK);
+        memset(name, 'x', (size_t)length);
+        refusals = 0;
+        if (setjmp(w->broken) == 0) {
+            preload_many(w, join(name, "/"), 1, "");
+            user_open(w, join(name, "/0"));
+            remove_tree(w, name);
+            user_save(w, name, 1);
+            await_key(w, name);
+            drain(w);
+        }
+        ck_assert_str_eq(w->why, "");
+        ck_assert_uint_eq(refusals, 0);
+        world_free(w);
+    }
+}
+
+static bool refuses_deletes_of_files(struct world *w, const struct task *t)
+{
+    return t->report.step == WRITEBACK_DELETE && !S_ISDIR(t->object.mode);
+}
+
+CLASH(a_directory_outlasts_a_delete_below_it_that_fails_for_long)
+{
+    preload_many(w, "x/", 1, "");
+    w->refuses = refuses_deletes_of_files;
+    remove_tree(w, "x/");
+    user_save(w, "x", 1);
+    work_for(w, 100000);
+    w->refuses = NULL;
+    drain(w);
+}
+
+/* --- cost --- */
+
+static int job_keys;
+static bool job_is_deep;
+static struct cost {
+    uint64_t changes, reads, requests;
+} cost;
+
+static void replace_tree(struct world *w)
+{
+    char deep[KEY] = "x/";
+    preload_many(w, "x/", job_is_deep ? 0 : job_keys, "");
+    for (int n = 0; n < job_keys && job_is_deep; n++)
+        preload(w, strcat(deep, "d/"));
+    remove_tree(w, "x/");
+    user_save(w, "x", 1);
+    const uint64_t entries = w->rig.log_count, gets = w->rig.store.gets;
+    for (cost = (struct cost){0}; !find(w->bucket, "x"); cost.requests++) {
+        EXPECT(w, cost.requests < 3000, "the file does not arrive");
+        const uint64_t before = w->rig.log_count;
+        rig_flush(&w->rig);
+        work(w);
+        pass_time(w, before == w->rig.log_count ? 500 : 1);
+    }
+    cost.reads = w->rig.store.gets - gets;
+    for (uint64_t n = entries; n < w->rig.log_count; n++)
+        cost.changes += w->rig.log[n]->op_count;
+    EXPECT(w, !refusals && tally(w).deleted == job_keys + 1u, "%u refusals", refusals);
+}
+
+TEST_TIMEOUT(four_times_the_keys_cost_at_most_five_times_as_much, 120)
+{
+    for (int deep = 0; deep < 2; deep++) {
+        job_is_deep = deep;
+        job_keys = deep ? 70 : 150;
+        ck_assert_str_eq(play(replace_tree, 1, ATTACHMENT_FS), "");
+        const struct cost small = cost;
+        job_keys *= 4;
+        ck_assert_str_eq(play(replace_tree, 1, ATTACHMENT_FS), "");
+        ck_assert_uint_le(cost.requests, 5 * small.requests);
+        ck_assert_uint_le(cost.changes, 5 * small.changes);
+        ck_assert_uint_le(cost.reads, 5 * small.reads);
+    }
+}
+
+/* Each file looks at the claim of each directory above it. */
+static void rename_deep_files(struct world *w)
+{
+    char key[KEY], to[KEY];
+    for (int n = 0; n < 30; n++) {
+        char *end = key + sprintf(key, "x/%d/", n);
+        for (int depth = 0; depth < 300; depth++)
+            end = stpcpy(end, "d/");
+        strcpy(end, "f");
+        preload(w, key);
+    }
+    for (int n = 0; n < 30; n++) {
+        strcpy(key, w->names[n].key);
+        user_rename(w, key, strcpy(to, join(key, "g")), false);
+    }
+    DO(w, setattr, .inode = inode_at(w, TEXT("x")), .valid = SETATTR_MODE, .mode = 0700);
+    rig_flush(&w->rig);
+    rig_crash(&w->rig, w->rig.committed); /* no inode is in memory */
+    meta_allow_purge(w->rig.m);
+    pass_time(w, 2000);
+    await_key(w, to);
+}
+
+TEST_TIMEOUT(deep_keys_that_need_more_rows_than_one_request_may_read_arrive, 120)
+{
+    ck_assert_str_eq(play(rename_deep_files, 1, ATTACHMENT_FS), "");
+}
+
+/* --- at random --- */
+
+/* The key that has some name. If the name is free, one of the given kind. */
+static struct thing *some_name(struct world *w, bool directory, char key[KEY])
+{
+    const struct thing *in = &w->names[roll(w, 10)];
+    char *end = stpcpy(key, S_ISDIR(in->mode) && strlen(in->key) < 12 ? in->key : "");
+    end = stpcpy(end, (const char *[]){"a", "b", "latest"}[roll(w, 3)]);
+    struct thing *t = find(w->names, key) ?: find(w->names, join(key, "/"));
+    strcpy(end, (t ? S_ISDIR(t->mode) : directory) ? "/" : "");
+    return t;
+}
+
+static void user_acts(struct world *w)
+{
+    char key[KEY], to[KEY];
+    const bool directory = roll(w, 2);
+    struct thing *t = some_name(w, directory, key);
+    if (t && roll(w, 2)) {
+        if (!some_name(w, S_ISDIR(t->mode), to))
+            user_begins(w, RENAME, key, to);
+    } else if (t && (S_ISDIR(t->mode) || roll(w, 2))) {
+        while (find(w->names, key))
+            each_of (below, w->names)
+                if (is_at_or_below(below->key, key))
+                    user_remove(w, below);
+    } else if (!t && directory) {
+        user_mkdir(w, key);
+    } else {
+        t = user_open(w, key);
+        user_write(w, t, t->blocks[0] != 0);
+        if (roll(w, 4))
+            user_close(w, t);
+    }
+}
+
+static void random_life(struct world *w)
+{
+    w->clash = clash;
+    w->renames = !begins(world_uri, "s3:");
+    for (int step = 0; step < 600; step++) {
+        struct thing *t = &w->names[roll(w, 16)];
+        const uint32_t what = roll(w, 100);
+        if (what < 25)
+            user_acts(w);
+        else if (what < 35 && t->handle)
+            user_close(w, t);
+        else if (what < 75)
+            work(w);
+        else if (what < 99)
+            pass_time(w, roll(w, 900));
+        else
+            lose_index(w);
+        if (t->inode && (t->key[0] || t->handle))
+            check_readable(w, t);
+    }
+    drain(w);
+}
+
+TEST_TIMEOUT(the_store_ends_equal_to_the_namespace, 600)
+{
+    const uint64_t first = strtoull(getenv("WRITEBACK_SEED") ?: "1", NULL, 10),
+                   count = strtoull(getenv("WRITEBACK_SEEDS") ?: "4", NULL, 10);
+    for (uint64_t seed = first; seed < first + count; seed++) {
+        bounds_lower(seed & 1 ? "writeback_page=2" : "writeback_page=128");
+        world_uri = seed & 2 ? "file:///b" : "s3://b";
+        play_in_both(random_life, seed);
+    }
+}
