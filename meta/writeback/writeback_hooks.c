@@ -315,6 +315,12 @@ bool writeback_is_cutting(const struct run *u, uint32_t attachment)
            (tally.round_state == ROUND_CUTTING || (due && tally.round_state != ROUND_SENDING));
 }
 
+bool writeback_is_waste(const struct run *u, const struct meta_inode *i)
+{
+    return !i->nlink && !i->trashed_ns && i->flags & INODE_HAS_EXTENTS && writeback_has_rounds(u, i->attachment) &&
+           !writeback_is_member(i) && !handle_any(&u->m->sessions, i->id) && !is_kept_for_silent(u->m, i->id);
+}
+
 /* An inode that has waited for long is looked at rarely, and a writer may need the room of its blocks. Returns 1. */
 static int look_soon(struct run *u, struct meta_inode *i)
 {
@@ -401,6 +407,7 @@ static int backlog_count(struct run *u, uint64_t inode, bool counts, struct writ
         return r;
     b->done_bytes += row.done_bytes;
     bool open = writeback_has_writers(u, &i), blocked = i.writeback_flags & MARK_BLOCKED;
+    b->waste += !blocked && writeback_is_waste(u, &i);
     if (!counts || i.writeback_flags & MARK_SAVED || !(open || blocked))
         return 0;
     b->coming -= min(b->coming, i.writeback_bytes);

@@ -309,9 +309,12 @@ struct writeback_backlog {
     uint64_t coming;     /* will be cache soon */
     uint64_t open;       /* wait for their writers */
     uint64_t spilling;   /* of those: will be cache soon all the same */
+    uint64_t waste;      /* files, not bytes: writeback_is_waste() */
     uint64_t done_bytes; /* by the steps that run, that of the one inode too */
 };
 int writeback_backlog_see(struct run *u, uint32_t attachment, uint64_t but, struct writeback_backlog *ret);
+/* Is it a removed file with written blocks that no program and no round can read any more? */
+bool writeback_is_waste(const struct run *u, const struct meta_inode *i);
 /* Add or remove its row in LANE_STAGED, if it is a staged file that could spill. */
 void writeback_note_staged(struct run *u, const struct meta_inode *i, bool has_blocks);
 bool writeback_has_place(const struct run *u, const struct meta_inode *i);
@@ -361,6 +364,7 @@ enum writeback_action {
     ACTION_UNTRASH,  /* the trash cannot hold its object */
     ACTION_CLEAN,    /* it waits to lose a key, and its written blocks become cache meanwhile */
     ACTION_SHED,     /* it needs a second spare: a new inode without a name takes the first one */
+    ACTION_DISCARD,  /* nobody needs its written blocks: such an inode takes its object, so that it can be purged */
     ACTION_INDEX,    /* it needs the index, which is not complete yet */
     ACTION_UNINDEX,  /* it has found a row there that has no claim */
     ACTION_FINISH,

@@ -39,10 +39,11 @@ static int see_others(struct run *u, uint64_t inode, struct writeback_backlog *s
             return r;
         sum->coming += b.coming;
         sum->spilling += b.spilling;
-        a->progress += tally.uploaded + tally.sent_bytes + b.done_bytes;
+        sum->waste += b.waste;
+        a->progress += tally.uploaded + tally.sent_bytes + b.done_bytes + b.waste;
         a->outlook = OUTLOOK_PAST;
     }
-    a->outlook = sum->coming || sum->spilling ? OUTLOOK_OTHERS : a->outlook;
+    a->outlook = sum->coming || sum->spilling || sum->waste ? OUTLOOK_OTHERS : a->outlook;
     return 0;
 }
 

@@ -553,6 +553,14 @@ static int decide_yielding(struct writeback_item *t, struct writeback_plan *p)
     return wait_or_make_way(t, p, ACTION_WAIT);
 }
 
+/* Its keys may wait long for a round, or for the store. Blocks that the object has become cache instead: has_needless_blocks(). */
+static bool discards_blocks(const struct writeback_item *t)
+{
+    const bool has_keys = t->at.key.n || t->row.spare_key.n, maybe_read = t->inode.base_bytes && handles_unknown(t);
+    return has_keys && !maybe_read && writeback_is_unsaved(t) && writeback_is_waste(t->u, &t->inode) &&
+           !WRITEBACK_MUTANT(waste_kept);
+}
+
 static int decide(struct writeback_item *t, const struct writeback_order *order, struct writeback_plan *p)
 {
     if (t->row.step)
@@ -565,6 +573,8 @@ static int decide(struct writeback_item *t, const struct writeback_order *order,
         p->due_ns = t->u->now_ns;
         return act(p, ACTION_WAIT);
     }
+    if (discards_blocks(t))
+        return act(p, t->row.spare_key.n ? ACTION_SHED : ACTION_DISCARD);
     int r = t->row.round_removes && !clashes(t) && writeback_round_has_reached(t, STAGE_UNMARK) ? marker_is_back(t) : 0;
     if (r != 0) {
         p->stage = STAGE_STUCK;

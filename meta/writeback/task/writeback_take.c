@@ -390,6 +390,11 @@ static void postpone(struct take *k)
         put_orphan(k->u, &t->inode, handle_any(&k->u->m->sessions, t->inode.id));
         writeback_item_forget_errors(t);
         return writeback_item_hurry(t);
+    case ACTION_DISCARD:
+        writeback_item_set_spare(t, t->at);
+        writeback_forget_object(&t->inode);
+        t->at = (struct rec_writeback_object){0};
+        return shed_spare(t, &k->partner);
     case ACTION_SHED: return shed_spare(t, &k->partner);
     case ACTION_KEEP: return writeback_item_put(t, 0, true);
     default:
@@ -443,10 +448,11 @@ static int take_one(struct take *k, uint64_t inode)
         r = writeback_item_see(&k->partner, k->u, k->item.row.partner);
     if (r == 0 && inherits_in_rounds(k))
         r = writeback_item_see_any(&k->partner, k->u, k->plan.holder.id);
-    if (r == 0 && k->plan.action == ACTION_SHED && ids_left(k->u, 1) < 0)
+    const bool sheds = r == 0 && (k->plan.action == ACTION_SHED || k->plan.action == ACTION_DISCARD);
+    if (sheds && ids_left(k->u, 1) < 0)
         return PASSED;
     if (r == 0 && k->put)
-        r = writeback_item_reserve(k->u, k->plan.action == ACTION_SHED ? SHED_ROWS : 0);
+        r = writeback_item_reserve(k->u, sheds ? SHED_ROWS : 0);
     if (r < 0)
         return r == -ENOENT || r == -CV_BAD_FORMAT ? PASSED : r; /* one damaged inode does not stop the others */
     if (k->item.row.error == CV_WRITE_FAILED)                    /* the plan says whether that still holds */

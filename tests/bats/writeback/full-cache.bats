@@ -48,6 +48,25 @@ is_blocked() { # NAME
     s3_get data second | cmp - second
 }
 
+@test "a writer gets the room of a removed file whose key waits for a blocked upload" {
+    capacity=64MiB up
+    s3_start data
+    s3_proxy --method PUT --path /refused --count 100000 --status 403 --code AccessDenied
+    s3_params[1]=endpoint=$s3_proxy_endpoint
+    attach --mode fs
+    echo old >m/f
+    saved
+    echo 1 >m/refused
+    until_ok 20 count_is blocked 1
+    random_mib data 44
+    { cat data; rm m/f; } >>m/f
+    c fs put data :/scratch
+    [ "$(s3_get data f)" = old ]
+    rm m/refused
+    until_ok 60 count_is pending 0
+    keys_are ""
+}
+
 @test "a file larger than the cache is written, and replaces its object in one step" {
     capacity=64MiB up
     s3_start data

@@ -514,6 +514,26 @@ SCHEDULE(a_refused_shard_holds_back_its_marker_and_all_removals_until_the_job_re
     drain(w);
 }
 
+SCHEDULE(a_removed_file_gives_up_its_unsaved_blocks_while_its_key_waits, waste_kept)
+{
+    preload(w, "a");
+    user_save(w, "huge", 2);
+    slow = "huge";
+    struct thing *a = user_open(w, "a");
+    user_write(w, a, 0);
+    rm(w, "a");
+    run_for(w, 5);
+    check_readable(w, a);
+    const uint64_t inode = a->inode;
+    user_close(w, a);
+    run_for(w, 3);
+    rig_crash(&w->rig, w->rig.committed); /* a new leader shows removed files */
+    EXPECT(w, ASK(w, layout, .inode = inode) < 0, "it keeps its room");
+    EXPECT(w, has(w, "a"), "its key has not waited for the round");
+    meta_allow_purge(w->rig.m);
+    drain(w);
+}
+
 SCHEDULE(a_directory_makes_way_for_a_file_without_a_round, clash_waits)
 {
     preload(w, "x/");

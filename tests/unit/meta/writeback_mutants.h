@@ -40,6 +40,7 @@ static enum {
     silent_holds_all,
     stuck_has_arrived,
     taken_for_lost,
+    waste_kept,
 } mutant;
 #define WRITEBACK_MUTANT(name) (mutant == (name))
 #include "meta/writeback/task/writeback_content.c" // NOLINT(bugprone-suspicious-include)
