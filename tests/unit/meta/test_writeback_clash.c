@@ -335,13 +335,16 @@ static void user_acts(struct world *w)
     const bool directory = roll(w, 2);
     struct thing *t = some_name(w, directory, key);
     if (t && roll(w, 2)) {
-        if (!some_name(w, S_ISDIR(t->mode), to))
-            user_begins(w, RENAME, key, to);
-    } else if (t && (S_ISDIR(t->mode) || roll(w, 2))) {
+        const struct thing *other = some_name(w, S_ISDIR(t->mode), to);
+        if (!other || S_ISDIR(other->mode) == S_ISDIR(t->mode))
+            user_begins(w, other && roll(w, 2) ? EXCHANGE : RENAME, key, to);
+    } else if (t && roll(w, 3) == 0) {
         while (find(w->names, key))
             each_of (below, w->names)
                 if (is_at_or_below(below->key, key))
                     user_remove(w, below);
+    } else if (t && S_ISDIR(t->mode)) {
+        DO(w, setattr, .inode = inode_at(w, text_of(key)), .valid = SETATTR_MODE, .mode = t->mode);
     } else if (!t && directory) {
         user_mkdir(w, key);
     } else {
@@ -349,6 +352,19 @@ static void user_acts(struct world *w)
         user_write(w, t, t->blocks[0] != 0);
         if (roll(w, 4))
             user_close(w, t);
+    }
+}
+
+/* Nothing waits for a close, or for a timer of a minute. */
+static void catch_up(struct world *w)
+{
+    for (int n = 0; tally(w).pending; n++) {
+        EXPECT(w, n < 200, "the queue stands still");
+        for (uint64_t before = 0, turns = 0; before != w->rig.log_count && turns < 50; turns++) {
+            before = w->rig.log_count;
+            work(w);
+        }
+        pass_time(w, 200);
     }
 }
 
@@ -360,9 +376,14 @@ static void random_life(struct world *w)
         struct thing *t = &w->names[roll(w, 16)];
         const uint32_t what = roll(w, 100);
         if (what < 25)
-            user_acts(w);
+            for (uint32_t n = 1 + roll(w, 6); n > 0; n--)
+                user_acts(w);
         else if (what < 35 && t->handle)
             user_close(w, t);
+        else if (what < 45)
+            worker_take(w, 1 + roll(w, 4));
+        else if (what < 60)
+            task_advance(w, &w->tasks[roll(w, 4)]);
         else if (what < 75)
             work(w);
         else if (what < 99)
@@ -371,6 +392,8 @@ static void random_life(struct world *w)
             lose_index(w);
         if (t->inode && (t->key[0] || t->handle))
             check_readable(w, t);
+        if (step % 200 == 199)
+            catch_up(w);
     }
     drain(w);
 }
