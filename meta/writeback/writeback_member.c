@@ -110,12 +110,15 @@ static bool owns(const struct writeback_item *t, struct text key)
            (t->row.step && text_equal(t->row.key, key));
 }
 
-/* A marker that has its name back keeps its key. */
+/* A marker that has its name back keeps its key. So does one that has left the trash under another name: it moves in a later round. */
 static enum round_stage stage_of_removed(const struct writeback_item *t)
 {
     if (!owns(t, t->row.round_key))
         return STAGE_NONE;
-    return writeback_is_stuck(&t->row) || text_equal(t->path, t->row.round_key) ? STAGE_STUCK : t->row.round_stage;
+    const bool restored =
+        t->inode.nlink && text_equal(t->at.key, t->row.round_key) && !WRITEBACK_MUTANT(restored_awaited);
+    return restored || writeback_is_stuck(&t->row) || text_equal(t->path, t->row.round_key) ? STAGE_STUCK
+                                                                                            : t->row.round_stage;
 }
 
 static bool has_arrived(const struct writeback_item *t)

@@ -490,6 +490,13 @@ static bool has_given_up(const struct writeback_item *t)
     return t->row.round_stage == STAGE_STUCK && (writeback_member_has_moved(t) || writeback_member_is_outdated(t));
 }
 
+/* An earlier attempt may have renamed the object, and the next one would copy it. Only a check finds such a rename. */
+static bool may_have_moved(const struct writeback_item *t)
+{
+    return (t->row.step == WRITEBACK_COPY || !writeback_is_unsaved(t)) && writeback_keeps_old_key(t) &&
+           writeback_keeps_parents(t->u, t->inode.attachment) && !WRITEBACK_MUTANT(move_forgotten);
+}
+
 /* Rules 1 and 4. */
 static int decide_unfinished(struct writeback_item *t, struct writeback_plan *p)
 {
@@ -511,7 +518,8 @@ static int decide_unfinished(struct writeback_item *t, struct writeback_plan *p)
     bool same_content = writeback_upload_is_current(t);
     bool overruled = row->step == WRITEBACK_COPY && t->inode.writeback_flags & MARK_OVERWRITE;
     bool stays = row->intent ? !over && !writeback_is_leaving(t) : writeback_content_is_wanted(t) && !has_given_up(t);
-    bool wanted = row->step == WRITEBACK_DELETE || (stays && same_place && same_content && !overruled);
+    bool wanted =
+        row->step == WRITEBACK_DELETE || (stays && same_place && same_content && !overruled && !may_have_moved(t));
     return act(p, wanted ? ACTION_REPEAT : ACTION_CHECK);
 }
 
