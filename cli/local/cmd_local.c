@@ -121,7 +121,7 @@ int cmd_local_up(struct cli *cli, int argc, char **argv)
     uint64_t capacity = 0;
     unsigned masters = 0, workers = 0;
     bool gateway = false;
-    char dir[4096];
+    static char dir[4096]; /* cli->dir keeps it */
     for (int c; (c = cli_option(cli, argc, argv, "", options)) != -1;)
         switch (c) {
         case 'C':
@@ -212,7 +212,7 @@ int cmd_local_down(struct cli *cli, int argc, char **argv)
 {
     static const struct option options[] = {{"force", no_argument, NULL, 'f'}, {0}};
     enum unmount_how how = UNMOUNT_NORMAL;
-    char dir[4096];
+    static char dir[4096]; /* cli->dir keeps it */
     for (int c; (c = cli_option(cli, argc, argv, "f", options)) != -1;)
         switch (c) {
         case 'f': how = UNMOUNT_FORCE; break;
