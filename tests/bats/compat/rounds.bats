@@ -31,3 +31,15 @@ round_ends() {
 @test "level 12: a round with a held upload ends, and a drained file is whole" {
     round_ends 12
 }
+
+@test "the index of claims: a removed directory makes way for a file" { # tests/compat/make-claims
+    needs_root "the stored files are root's"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/claims.tar.xz"
+    mkdir bucket
+    [ "$(find mirrored/name -type d | wc -l)" = 3 ]
+    config
+    up
+    c sync flush --timeout 60s
+    [ -f mirrored/name ]
+    c fsck
+}
