@@ -4,6 +4,8 @@ java_jar    := sdk/java/target/curvine-hadoop-$(VERSION).jar
 java_native := build/java/native/META-INF/native/curvine-$(VERSION)-linux-$(firstword $(subst -, ,$(shell $(CC) -dumpmachine 2> /dev/null)))
 jdk          = $(or $(JAVA_HOME),$(patsubst %/bin/javac,%,$(realpath $(shell command -v javac))))
 jni_cflags   = -Isrc/client -isystem $(jdk)/include -isystem $(jdk)/include/linux -Wno-missing-prototypes
+# Maven ends before the optimising compiler of its JVM pays off.
+export MAVEN_OPTS ?= -XX:TieredStopAtLevel=1
 
 ##@ Java
 .PHONY: java-deps java-native java-jar java-check java-test lint-java java tpch
