@@ -364,7 +364,7 @@ enum writeback_action {
     ACTION_UNTRASH,  /* the trash cannot hold its object */
     ACTION_CLEAN,    /* it waits to lose a key, and its written blocks become cache meanwhile */
     ACTION_SHED,     /* it needs a second spare: a new inode without a name takes the first one */
-    ACTION_DISCARD,  /* nobody needs its written blocks: such an inode takes its object, so that it can be purged */
+    ACTION_DISCARD,  /* such an inode takes its object, whose content nobody needs */
     ACTION_INDEX,    /* it needs the index, which is not complete yet */
     ACTION_UNINDEX,  /* it has found a row there that has no claim */
     ACTION_FINISH,

@@ -111,6 +111,13 @@ static uint64_t not_deleted(struct writeback_item *t, const struct msg_writeback
         step_end(t);
         return note_error(t, msg);
     }
+    if (msg->error == ENOTEMPTY && t->inode.writeback_flags & MARK_IN_THE_WAY &&
+        writeback_has_rounds(t->u, t->inode.attachment)) {
+        /* The directory that has asked inherits the spare. If it is gone by now, the key still has an owner. */
+        t->inode.writeback_flags &= ~(uint32_t)MARK_IN_THE_WAY;
+        step_end(t);
+        return t->u->now_ns + NOT_EMPTY_NS;
+    }
     if (msg->error != ENOTEMPTY || !may_empty)
         return done(t, msg, tally); /* ours is gone, and what is there belongs to another program */
     t->row.attempts += !tally->moving || writeback_has_index(t->u, t->inode.attachment);

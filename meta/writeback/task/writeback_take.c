@@ -400,6 +400,8 @@ static void postpone(struct take *k)
     default:
         if (k->plan.wants_round)
             writeback_round_want(k->u, t->inode.attachment, now);
+        if (k->plan.wants_round && !t->row.step && !(t->row.conflict && t->inode.nlink))
+            t->row.error = 0; /* or it would be stuck in each round, and never get its next attempt */
         if (k->plan.stage)
             t->row.round_stage = k->plan.stage;
         if (k->plan.steps_aside &&

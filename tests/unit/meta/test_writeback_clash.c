@@ -243,6 +243,23 @@ CLASH(a_directory_outlasts_a_delete_below_it_that_fails_for_long)
     drain(w);
 }
 
+/* The round waits for the file, the file for x/, that for x/d/, and that for the end of the round. */
+CLASH(a_directory_that_is_stuck_in_a_round_gives_up_its_old_key)
+{
+    preload_many(w, "x/", 0, "");
+    preload(w, "x/d/");
+    preload(w, "y");
+    w->refuses = refuses_deletes_of_files;
+    user_remove(w, find(w->names, "y"));
+    user_rename(w, "x/d/", "y/", false);
+    remove_tree(w, "x/");
+    user_save(w, "x", 1);
+    work_for(w, 10000);
+    remove_tree(w, "y/");
+    w->refuses = NULL;
+    drain(w);
+}
+
 /* --- cost --- */
 
 static int job_keys;
@@ -368,6 +385,11 @@ static void catch_up(struct world *w)
     }
 }
 
+static bool refuses_some(struct world *w, const struct task *t)
+{
+    return !(t->flags & WRITEBACK_AGAIN) && roll(w, 6) == 0;
+}
+
 static void random_life(struct world *w)
 {
     w->clash = clash;
@@ -392,19 +414,35 @@ static void random_life(struct world *w)
             lose_index(w);
         if (t->inode && (t->key[0] || t->handle))
             check_readable(w, t);
+        w->refuses = step % 200 < 199 && step > 200 ? refuses_some : NULL;
         if (step % 200 == 199)
             catch_up(w);
     }
     drain(w);
 }
 
+static void live(uint64_t seed)
+{
+    bounds_lower(seed & 1 ? "writeback_page=2" : "writeback_page=128");
+    world_uri = seed & 2 ? "file:///b" : "s3://b";
+    play_in_both(random_life, seed);
+}
+
 TEST_TIMEOUT(the_store_ends_equal_to_the_namespace, 600)
 {
     const uint64_t first = strtoull(getenv("WRITEBACK_SEED") ?: "1", NULL, 10),
                    count = strtoull(getenv("WRITEBACK_SEEDS") ?: "4", NULL, 10);
-    for (uint64_t seed = first; seed < first + count; seed++) {
-        bounds_lower(seed & 1 ? "writeback_page=2" : "writeback_page=128");
-        world_uri = seed & 2 ? "file:///b" : "s3://b";
-        play_in_both(random_life, seed);
-    }
+    for (uint64_t seed = first; seed < first + count; seed++)
+        live(seed);
+}
+
+TEST_TIMEOUT(a_marker_whose_step_has_failed_is_not_stuck_in_all_later_rounds, 120)
+{
+    live(44);
+    live(100);
+}
+
+TEST_TIMEOUT(a_directory_that_makes_way_in_vain_is_deleted_all_the_same, 120)
+{
+    live(104);
 }
