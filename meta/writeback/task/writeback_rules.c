@@ -220,19 +220,22 @@ static int lacks_directory(const struct writeback_item *t, struct writeback_plan
     return 1;
 }
 
-/* A directory has no staging key. If it waits for the round, and a member may wait for its old key, it goes on without an object. */
-static bool abandons_key(const struct writeback_item *t)
+/* A directory has no staging key. If it waits for the round or for a blocked inode, which may both wait for its old key, it goes on
+ * without an object. */
+static bool abandons_key(const struct writeback_item *t, const struct writeback_plan *p)
 {
     const struct meta_inode *i = &t->inode;
-    return S_ISDIR(i->mode) && (i->writeback_flags & (MARK_CLASHES | MARK_TOO_DEEP)) == MARK_CLASHES && t->at.key.n &&
-           !text_equal(t->at.key, t->wanted) && writeback_tally(t->u, i->attachment).round_state &&
-           t->row.round_stage != STAGE_FILES;
+    if (!S_ISDIR(i->mode) || (i->writeback_flags & (MARK_CLASHES | MARK_TOO_DEEP)) != MARK_CLASHES || !t->at.key.n ||
+        text_equal(t->at.key, t->wanted) || !writeback_has_rounds(t->u, i->attachment))
+        return false;
+    return p->holder.writeback_flags & MARK_BLOCKED ||
+           (writeback_tally(t->u, i->attachment).round_state && t->row.round_stage != STAGE_FILES);
 }
 
 /* It cannot go where it belongs yet. If it is in another inode's way, it steps aside. */
 static int wait_or_make_way(struct writeback_item *t, struct writeback_plan *p, enum writeback_action waiting)
 {
-    if (abandons_key(t))
+    if (abandons_key(t, p))
         return act(p, t->row.spare_key.n ? ACTION_SHED : ACTION_DISCARD);
     bool asked = (t->inode.writeback_flags & MARK_IN_THE_WAY || p->steps_aside) && !S_ISDIR(t->inode.mode);
     if (!asked || !t->at.key.n || (text_equal(t->at.key, t->wanted) && !p->yields) || is_staged(t))

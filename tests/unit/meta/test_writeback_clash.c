@@ -260,6 +260,26 @@ CLASH(a_directory_that_is_stuck_in_a_round_gives_up_its_old_key)
     drain(w);
 }
 
+static bool refuses_x(struct world *w, const struct task *t)
+{
+    return strcmp(t->object.key, "x/") == 0;
+}
+
+/* Nothing claims x/, so the file begins its step. That fails, and a file with a step cannot move aside. */
+CLASH(a_file_changes_places_with_a_directory_that_has_no_object_yet)
+{
+    w->clash = clash;
+    w->refuses = refuses_x;
+    preload(w, "y");
+    user_mkdir(w, "x/");
+    user_mkdir(w, "x/d/");
+    await_key(w, "x/d/");
+    user_rename(w, "x/", "t/", false);
+    user_rename(w, "y", "x", false);
+    user_rename(w, "t/", "y/", false);
+    drain(w);
+}
+
 /* --- cost --- */
 
 static int job_keys;
