@@ -88,7 +88,9 @@ def save_shard(rank, home, meeting):
     mesh = init_device_mesh("cpu", (2,))
     for step in (1, 2):
         dcp.save({"w": distribute_tensor(torch.arange(100_000.0) * step, mesh, [Shard(0)])}, storage_writer=Writer(home))
-    torch.distributed.destroy_process_group()
+    torch.distributed.barrier()
+    # PyTorch 2.5 can hang when it destroys the group: it holds the GIL and joins Gloo's threads, which need the GIL to free tensors.
+    os._exit(0)
 
 
 def test_two_ranks_write_what_one_reads(home, cvfs, tmp_path):
