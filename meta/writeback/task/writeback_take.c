@@ -287,7 +287,8 @@ static int finish(struct take *k)
         fresh_forget(&k->u->m->listed, t->inode.id);
         fresh_forget(&k->u->m->looked, t->inode.id);
     }
-    if (!t->inode.nlink)
+    /* The purge of an open file fails, and then the master pauses all purges for a second. Its last close asks for one. */
+    if (!t->inode.nlink && (t->inode.trashed_ns || !handle_any(&k->u->m->sessions, t->inode.id)))
         purge_wanted(k->u->m, t->inode.id);
     writeback_item_put(t, 0, true);
     return HANDLED;

@@ -282,6 +282,15 @@ CLASH(a_file_changes_places_with_a_directory_that_has_no_object_yet)
 
 /* --- cost --- */
 
+CLASH(a_removed_file_is_not_purged_in_vain_while_it_is_open)
+{
+    user_remove(w, user_open(w, "f"));
+    pass_time(w, 2000);
+    work(w);
+    EXPECT(w, !tally(w).queued && !w->rig.m->purge_count, "a purge is going to fail");
+    drain(w);
+}
+
 static int job_keys;
 static bool job_is_deep;
 static struct cost {
