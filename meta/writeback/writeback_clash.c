@@ -39,6 +39,13 @@ static int see_rival(struct writeback_item *t, struct text key, bool directory, 
     return 1;
 }
 
+/* `mv a/b x; rmdir a; mv x a`: the object keeps the directory, even if that has no claim any more. */
+static bool is_below_itself(const struct writeback_item *t)
+{
+    const struct text at = t->at.key, key = t->wanted;
+    return !S_ISDIR(t->inode.mode) && at.n > key.n && at.p[key.n] == '/' && memcmp(at.p, key.p, key.n) == 0;
+}
+
 int writeback_clash_see(struct writeback_item *t, struct writeback_plan *p)
 {
     const struct text key = t->wanted;
@@ -53,7 +60,10 @@ int writeback_clash_see(struct writeback_item *t, struct writeback_plan *p)
             return missing ? missing : r;
         missing = r < 0 ? r : missing;
     }
-    return missing;
+    if (missing || !is_below_itself(t))
+        return missing;
+    p->clashes = p->steps_aside = true;
+    return 1;
 }
 
 /* --- below a directory that has to go ------------------------------------------------------------------------------- */

@@ -404,7 +404,12 @@ static void user_acts(struct world *w)
 /* Nothing waits for a close, or for a timer of a minute. */
 static void catch_up(struct world *w)
 {
+    uint64_t least = UINT64_MAX;
     for (int n = 0; tally(w).pending; n++) {
+        if (tally(w).pending < least) {
+            least = tally(w).pending;
+            n = 0;
+        }
         EXPECT(w, n < 200, "the queue stands still");
         for (uint64_t before = 0, turns = 0; before != w->rig.log_count && turns < 50; turns++) {
             before = w->rig.log_count;
@@ -474,4 +479,11 @@ TEST_TIMEOUT(a_marker_whose_step_has_failed_is_not_stuck_in_all_later_rounds, 12
 TEST_TIMEOUT(a_directory_that_makes_way_in_vain_is_deleted_all_the_same, 120)
 {
     live(104);
+}
+
+TEST_TIMEOUT(no_inode_waits_for_its_own_old_key, 120)
+{
+    live(700672);
+    live(701182);
+    live(701604);
 }
