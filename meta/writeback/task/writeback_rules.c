@@ -524,19 +524,19 @@ static int decide_unfinished(struct writeback_item *t, struct writeback_plan *p)
     if (row->step == WRITEBACK_DELETE && writeback_goes_first(t->u, t->inode.attachment) &&
         (over || text_equal(row->key, t->wanted)))
         return act(p, ACTION_DROP);
-    /* Some buckets delete the marker of a directory that is not empty, and then refuse a file of its name. */
-    bool failed_write = row->error && row->step != WRITEBACK_DELETE && !S_ISDIR(t->inode.mode);
-    int r = failed_write ? writeback_clash_see_below(t, row->key, true, p) : 0;
-    if (r != 0)
-        return min(r, 0);
-    p->step = row->step;
-    p->key = row->key;
     bool same_place = text_equal(row->key, t->wanted) || text_equal(row->key, writeback_item_staging(t));
     bool same_content = writeback_upload_is_current(t);
     bool overruled = row->step == WRITEBACK_COPY && t->inode.writeback_flags & MARK_OVERWRITE;
     bool stays = row->intent ? !over && !writeback_is_leaving(t) : writeback_content_is_wanted(t) && !has_given_up(t);
     bool wanted =
         row->step == WRITEBACK_DELETE || (stays && same_place && same_content && !overruled && !may_have_moved(t));
+    /* Some buckets delete the marker of a directory that is not empty, and then refuse a file of its name. */
+    bool failed_write = row->error && row->step != WRITEBACK_DELETE && !S_ISDIR(t->inode.mode);
+    int r = wanted && failed_write ? writeback_clash_see_below(t, row->key, true, p) : 0;
+    if (r != 0)
+        return min(r, 0);
+    p->step = row->step;
+    p->key = row->key;
     return act(p, wanted ? ACTION_REPEAT : ACTION_CHECK);
 }
 

@@ -487,3 +487,8 @@ TEST_TIMEOUT(no_inode_waits_for_its_own_old_key, 120)
     live(701182);
     live(701604);
 }
+
+TEST_TIMEOUT(a_refused_upload_that_nobody_needs_waits_for_no_key, 120)
+{
+    live(702516);
+}
