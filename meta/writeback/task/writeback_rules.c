@@ -144,9 +144,9 @@ static bool sheds_spare(struct writeback_item *t)
 {
     const struct text key = t->row.spare_key;
     const bool has_two = t->at.key.n && !is_staged(t) && !text_equal(t->at.key, t->wanted);
-    /* One old key of a directory may lie below the other, and no inode can wait for itself. */
+    /* A directory's spare waits for the keys below it. Those may wait for its next step, or include its other key. */
     const bool splits =
-        has_two && S_ISDIR(t->inode.mode) && clashes(t) && writeback_has_rounds(t->u, t->inode.attachment);
+        S_ISDIR(t->inode.mode) && !text_equal(t->at.key, t->wanted) && writeback_has_rounds(t->u, t->inode.attachment);
     return key.n && !text_equal(key, t->wanted) && (splits || (awaits_round(t, key) && (has_two || !clashes(t)))) &&
            !WRITEBACK_MUTANT(one_spare);
 }

@@ -486,6 +486,7 @@ TEST_TIMEOUT(no_inode_waits_for_its_own_old_key, 120)
     live(700672);
     live(701182);
     live(701604);
+    live(703438);
 }
 
 TEST_TIMEOUT(a_refused_upload_that_nobody_needs_waits_for_no_key, 120)
