@@ -8,7 +8,7 @@
  * other rate.
  *
  * The file, one line a mutant: name, scripted case, seeds, killed per 1000 by harm, killed per 1000 by any check (of
- * at most 1000 seeds). The same seeds are run again, so without changes the rates are exactly those.
+ * at most 1000 seeds). The same seeds are run again, so the verdict is repeatable.
  */
 #include "sim_run.h"
 
@@ -29,14 +29,20 @@ struct gate_line {
     double harm, any; /* per 1000 */
 };
 
-static uint64_t kills(uint64_t from, uint64_t to, bool harm_only)
+static struct run_totals hunt(uint64_t from, uint64_t to, bool harm_only, uint64_t kills_max)
 {
     static const char *const settings[] = {"harm_only=1", NULL};
-    struct run_options o = {.threads = 2, .quiet = true, .settings = harm_only ? (const char **)settings : NULL};
+    struct run_options o = {
+        .threads = 2, .quiet = true, .settings = harm_only ? (const char **)settings : NULL, .failures_max = kills_max};
     struct run_totals t;
     run_seeds(from, to, &o, &t);
     cpu_ns += t.cpu_ns;
-    return t.failed;
+    return t;
+}
+
+static uint64_t kills(uint64_t from, uint64_t to, bool harm_only)
+{
+    return hunt(from, to, harm_only, 0).failed;
 }
 
 /* Enough seeds to know the rate by harm, within reason. */
@@ -89,9 +95,10 @@ static bool rate_holds(const char *kind, double was, uint64_t seeds, bool harm_o
         seeds = (uint64_t)(KILLS_WANTED * 1000 / was) + 1;
         expected = was * (double)seeds / 1000;
     }
-    uint64_t killed = kills(1, seeds, harm_only);
-    bool holds = (double)killed >= expected / 2;
-    printf("  %s %6.1f, was %6.1f%s", kind, (double)killed * 1000 / (double)seeds, was, holds ? "" : " WEAKENED");
+    /* Once more than half of the expected kills are there, the other seeds cannot change the verdict. */
+    const struct run_totals t = hunt(1, seeds, harm_only, (uint64_t)(expected / 2) + 1);
+    bool holds = (double)t.failed >= expected / 2;
+    printf("  %s %6.1f, was %6.1f%s", kind, (double)t.failed * 1000 / (double)t.seeds, was, holds ? "" : " WEAKENED");
     return holds;
 }
 

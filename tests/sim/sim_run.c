@@ -84,7 +84,7 @@ static void account(struct job *job, const struct world *w)
     t->harm += !w->failure.rule;
     if (!t->first_failed || w->seed < t->first_failed)
         t->first_failed = w->seed;
-    job->stop = job->options->stop_at_first;
+    job->stop = job->options->failures_max && t->failed >= job->options->failures_max;
     if (!job->options->quiet)
         print_failure(w, job->options);
 }

@@ -12,7 +12,7 @@ struct run_options {
     uint32_t threads;
     uint32_t trace_lines; /* of a failing seed; UINT32_MAX: all */
     bool quiet;
-    bool stop_at_first;
+    uint64_t failures_max; /* no seed begins after so many have failed; 0: no limit */
 };
 
 /* Totals over seeds. */

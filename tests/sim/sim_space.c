@@ -42,7 +42,8 @@ struct space *space_new(struct world *w, uint32_t slot, const struct space_base 
     s->view.random = &s->random;
     s->base = space_base_of(&s->view);
     meta_request_init(&s->q);
-    const struct meta_options o = {.memory_bytes = 1 << 20, .whole_dir_names = 8, .id_grant = SPACE_GRANT, .slots = 4};
+    const struct meta_options o = {
+        .memory_bytes = 1 << 20, .whole_dir_names = 8, .id_grant = SPACE_GRANT, .slots = 4, .fresh_slots = 64};
     int r = meta_new(&o, &s->base, &s->meta);
     if (r < 0)
         fail_harm(w, "space", "n%u: the namespace does not start: %s", slot, cv_error_name(r));
