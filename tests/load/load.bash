@@ -55,12 +55,13 @@ END
 }
 
 # A fifth of the bounds are as always, the others anywhere from the least to twenty.
+# No pipe feeds the loop: a subshell would seed RANDOM anew.
 some_bounds() {
     RANDOM=$SEED
-    sed -nE 's/^BOUND\((\w+), *([^,]+), *([0-9]+),.*/\1 \3 \2/p' "$CV_ROOT/src/base/bound.def" | while read -r name least normal; do
+    while read -r name least normal; do
         value=$((least + (RANDOM % 2 ? RANDOM % 3 : RANDOM % 20)))
         [ $((RANDOM % 5)) = 0 ] || [ $value -gt $((normal)) ] || printf ',%s=%s' "$name" "$value"
-    done
+    done < <(sed -nE 's/^BOUND\((\w+), *([^,]+), *([0-9]+),.*/\1 \3 \2/p' "$CV_ROOT/src/base/bound.def")
 }
 
 load_begin() {
