@@ -1,6 +1,6 @@
 ##@ Checking
 # CONTRIBUTING.md says what to run after which kind of change.
-long_parts := bats-long accept accept-failover accept-faults accept-mounts upgrade power lab lab-packages lab-services lab-ansible lab-second-day lab-rpm kernels kubernetes kubernetes-nodes hdfs clouds clouds-model gateway tables python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads
+long_parts := bats-long accept accept-failover accept-faults accept-mounts upgrade power lab lab-packages lab-services lab-ansible lab-second-day lab-rpm kernels processors kubernetes kubernetes-nodes hdfs clouds clouds-model gateway tables python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads
 .PHONY: check programs-build check-build check-long long-status servers
 check: deps servers ## what a change must pass: layers, unit tests, simulator, most bats files (about 10 minutes on two cores, after the build)
 	@tests/run-steps check check-build layers circles unit sim-check bats-quick
@@ -143,10 +143,15 @@ clouds-model: all tools servers ## the model check on those stores
 	@tests/clouds/install > /dev/null
 	@$(run_alone) tests/clouds/model.bats
 
-.PHONY: kernels
-kernels: all tools servers python-install $(O)/test/test_rdma ## Linux 5.10, 6.1 and 6.12, arm64, pages of 64 KiB and Soft-RoCE under emulation, and FIPS mode (FILTER=arm64: one)
+# A guest takes one core and 2 GiB. Each has a file of its own, so that they run beside each other.
+run_guests = JOBS=$(or $(JOBS),2) FILE_SECONDS=7200 $(run_bats)
+.PHONY: kernels processors
+kernels: all tools servers python-install $(O)/test/test_rdma ## Linux 5.10, 6.1 and 6.12 and Soft-RoCE under emulation, and FIPS mode (FILTER=5.10: one)
 	packaging/deps.sh kernels
-	@JOBS=2 FILE_SECONDS=7200 $(run_bats) tests/kernels/*.bats
+	@$(run_guests) $(addprefix tests/kernels/,linux-*.bats rdma.bats fips.bats)
+processors: ## arm64, and ppc64el with pages of 64 KiB, under emulation (FILTER=arm64: one)
+	packaging/deps.sh kernels
+	@$(run_guests) $(addprefix tests/kernels/,arm64.bats ppc64el.bats)
 
 .PHONY: gateway tables
 gateway: all tools $(if $(filter clients,$(or $(T),clients)),java-jar) ## cv-gateway with the suites and clients of others; as root (T=suite: one file)
