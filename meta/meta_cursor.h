@@ -79,7 +79,8 @@ struct cursor {
 
 static inline struct cursor cursor_of(struct text t)
 {
-    return (struct cursor){(const uint8_t *)t.p, (const uint8_t *)t.p + t.n, 0};
+    const uint8_t *p = (const uint8_t *)(t.p ?: ""); /* C allows no arithmetic on NULL */
+    return (struct cursor){p, p + t.n, 0};
 }
 
 static inline void cursor_fail(struct cursor *c, int error)
