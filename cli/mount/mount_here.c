@@ -248,8 +248,9 @@ int mount_change(struct cli *cli, const struct host_mounting *m)
                         m->point);
     /* nosuid and nodev are what a FUSE mount has unless told otherwise; a remount would drop them. */
     snprintf(options, sizeof(options), "remount,nosuid,nodev,%s", m->options->kernel);
-    /* -i: not by way of mount.curvine, which would come here again */
-    const char *const argv[] = {"mount", "-i", "-o", options, point, NULL};
+    /* -i: not by way of mount.curvine, which would come here again. Since util-linux 2.39, mount prefers fsconfig(2),
+     * by which FUSE refuses the options that it has already. */
+    const char *const argv[] = {"env", "LIBMOUNT_FORCE_MOUNT2=always", "mount", "-i", "-o", options, point, NULL};
     r = process_run(argv);
     return r < 0 ? cli_fail(cli, r, NULL, "change the options of '%s'", point) : CLI_OK;
 }
