@@ -10,8 +10,10 @@ URL=nfs://127.0.0.1/export
 nfs() { timeout 20 nsenter --net --target "${started[nfs]}" "nfs-$1" "${@:2}"; }
 
 serve() {
+    local flusher= # Ganesha 6 wants a capability that a container may lack
+    [[ $(ganesha.nfsd -v) == *"= V"[345].* ]] || flusher='allow_set_io_flusher_fail = true;'
     cat >ganesha.conf <<CONF
-NFS_CORE_PARAM { Protocols = 3, 4; mount_path_pseudo = true; Enable_NLM = false; Enable_RQUOTA = false; Enable_UDP = false; }
+NFS_CORE_PARAM { Protocols = 3, 4; mount_path_pseudo = true; Enable_NLM = false; Enable_RQUOTA = false; Enable_UDP = false; $flusher }
 NFSV4 { Graceless = true; RecoveryRoot = /run; Only_Numeric_Owners = true; DomainName = test; }
 NFS_KRB5 { Active_krb5 = false; }
 EXPORT {
