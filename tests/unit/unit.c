@@ -45,10 +45,11 @@ static void remove_tempdir(void)
         nftw(tempdir, remove_entry, 16, FTW_DEPTH | FTW_PHYS);
 }
 
+/* Tests of allocated space need a disk, and Debian 13 keeps /tmp in memory. */
 static void make_base(void)
 {
     const char *tmp = getenv("TMPDIR");
-    snprintf(base, sizeof(base), "%s/cv-unit-XXXXXX", tmp && strlen(tmp) < 32 ? tmp : "/tmp");
+    snprintf(base, sizeof(base), "%s/cv-unit-XXXXXX", tmp && strlen(tmp) < 32 ? tmp : "/var/tmp");
     if (!mkdtemp(base) || chmod(base, 0711) < 0) { /* tests may let others into their own */
         perror(base);
         exit(1);
