@@ -283,8 +283,10 @@ TEST_TIMEOUT(worker_fetches_each_byte_once_for_many_readers, 60)
     struct peer peers[4];
     static struct pending asked[READERS][16];
     rig_begin(&g, "256MiB", "  fill_range_bytes: 1MiB\n");
-    for (int i = 0; i < 4; i++)
+    for (int i = 0; i < 4; i++) {
         peer_begin(&peers[i], i % 2 ? g.address : g.socket, 0);
+        peers[i].timeout_seconds = 200; /* the last answer comes after 511 MiB of others */
+    }
     ufs_file(&g, 5, BASE, 16 * MIB);
     for (int r = 0; r < READERS; r++)
         for (uint32_t i = 0; i < 16; i++) {

@@ -378,6 +378,7 @@ static inline struct rec_block written_block(uint64_t inode, uint64_t epoch, uin
 struct peer {
     struct loop *loop;
     struct rpc_client *client;
+    uint32_t timeout_seconds; /* of each call */
 };
 
 struct answer {
@@ -402,6 +403,7 @@ static inline int peer_make(void *arg)
 
 static inline void peer_begin(struct peer *p, const char *address, uint64_t session)
 {
+    p->timeout_seconds = 20;
     ck_ok(loop_new(&(struct loop_options){.name = "peer"}, &p->loop));
     ck_ok(loop_start(p->loop));
     ck_ok(loop_call(p->loop, peer_make, (void *[]){p, (void *)(uintptr_t)address, &session}));
@@ -457,7 +459,7 @@ static inline void pending_send(struct loop_job *job)
     struct pending *p = container_of(job, struct pending, job);
     p->call.done = pending_done;
     rpc_client_call_body(p->peer->client, &p->call, p->type, 0, p->body.p, (uint32_t)p->body.n, p->data, p->data_n,
-                         unit_deadline_ns(20));
+                         unit_deadline_ns(p->peer->timeout_seconds));
 }
 
 static inline void ask_begin(struct peer *peer, struct pending *p, uint16_t type, const struct wire_desc *desc,
