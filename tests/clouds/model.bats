@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# run-bats: 400 s, mounts, once
+# run-bats: 400 s, once
 # The model check of tests/load/model.bats on each cloud. The maker's SDK reads the bucket.
 load ../bats/lib
 load ../bats/s3

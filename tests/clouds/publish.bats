@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Whole objects go to each cloud, which others write, too.
-# run-bats: 90 s, mounts
+# run-bats: 90 s
 
 load ../bats/lib
 load ../bats/stores

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Clients of others against cv-gateway, and Samba over a mount. `make gateway` runs this.
-# run-bats: 120 s, mounts
+# run-bats: 120 s
 load ../bats/lib
 load ../bats/s3
 load ../bats/gateway

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Programs of others on a bucket that is also written directly. `make gateway T=shared` runs this; SEED and STEPS choose the random calls.
-# run-bats: 300 s, mounts
+# run-bats: 300 s
 load ../bats/lib
 load ../bats/s3
 load ../bats/gateway

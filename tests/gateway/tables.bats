@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Table formats with one committer through Curvine and one direct (tables.py). `make tables` runs this.
-# run-bats: 300 s, mounts
+# run-bats: 300 s
 load ../bats/lib
 load ../bats/s3
 load ../bats/gateway

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# run-bats: 150 s, mounts, once
+# run-bats: 150 s, once
 # The model check of tests/load/model.bats on HDFS.
 load ../bats/lib
 load ../bats/stores

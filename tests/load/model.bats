@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# run-bats: 120 s, long, mounts, once
+# run-bats: 120 s, long, once
 # Features crossed: tests/tools/model-twin works through two mounts, `cv fs` and the gateway, and a local directory says what is right. Between its
 # rounds daemons are killed, a worker is drained, volumes are replaced, and the store is attached anew. rclone reads the bucket.
 #

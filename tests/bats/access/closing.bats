@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Closing an open cluster while it works, TLS and certificates, and where the keys of buckets lie.
-# run-bats: 45 s, long, mounts
+# run-bats: 45 s, long
 load ../lib
 load ../masters
 load ../keys

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Keys that map the users and groups of their clients. The rules one by one: tests/unit/meta/test_meta_id_map.c.
-# run-bats: 4 s, mounts
+# run-bats: 4 s
 load ../lib
 load ../masters
 load ../keys

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Who may connect to a closed cluster, and what a key may do there. Replayed handshakes: tests/unit/rpc/test_handshake.c.
-# run-bats: 65 s, mounts
+# run-bats: 65 s
 load ../lib
 load ../masters
 load ../keys

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A team does its job inside its subtree, takes nothing from others, and loses nothing to tidying.
-# run-bats: 45 s, long, mounts
+# run-bats: 45 s, long
 load ../lib
 load ../replicas
 load ../advice

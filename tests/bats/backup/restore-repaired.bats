@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv restore of a backup that is older than some repairs.
-# run-bats: 35 s, mounts
+# run-bats: 35 s
 load ../lib
 load ../replicas
 

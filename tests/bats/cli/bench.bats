@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv bench: what it does and reports, and that it leaves nothing. No test looks at a speed.
-# run-bats: 15 s, long, mounts
+# run-bats: 15 s, long
 load ../lib
 load ../live
 load ../s3

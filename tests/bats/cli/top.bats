@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv top, cv stats and cv profile on running clusters: the figures are true, and dead nodes show.
-# run-bats: 35 s, mounts
+# run-bats: 35 s
 load ../lib
 load ../screen
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv why: the way a read from this host takes, and what makes it faster. What it recommends is typed, and helps.
-# run-bats: 45 s
+# run-bats: 45 s, unshare
 load ../lib
 
 setup_file() {

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # What a mount uses at each feature level. tests/compat/make-level8-provisional made the stored cluster.
-# run-bats: 8 s, once, mounts
+# run-bats: 8 s, once
 load ../lib
 load ../../compat/cluster
 

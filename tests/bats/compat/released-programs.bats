@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # The programs of the last release work beside today's: its clients at today's feature level, and its daemons during an upgrade.
-# run-bats: 60 s, long, mounts, once
+# run-bats: 60 s, long, once
 load ../lib
 load ../replicas
 

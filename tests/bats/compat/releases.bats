@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # What the releases from 0.2 on stored and offered is still there: tests/compat/make-release made the files.
-# run-bats: 70 s, mounts, once, defaults
+# run-bats: 70 s, once, defaults
 load ../lib
 load ../../compat/cluster
 

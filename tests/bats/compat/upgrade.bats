@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv upgrade with workers and mounts that are left behind. Masters that are: masters/acks.bats.
-# run-bats: 10 s, mounts
+# run-bats: 10 s
 load ../lib
 load ../masters
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # The slower cases of gateway/publish.bats, such as objects that are larger than the cache. FILES=100000 makes the renamed directory larger.
-# run-bats: 200 s, long, mounts
+# run-bats: 200 s, long
 load ../lib
 load ../s3
 load ../gateway

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Whole objects go to a bucket that others write, too.
-# run-bats: 45 s, mounts
+# run-bats: 45 s
 load ../lib
 load ../s3
 load ../gateway

@@ -101,6 +101,16 @@ END
     lacks "the quick one"
 }
 
+@test "where files share their mounts, one that makes mount namespaces waits for the others" {
+    mkdir bin
+    ln -s /bin/false bin/unshare
+    write_tests plain.bats '"plain" { echo plain >>"$HERE/order"; }'
+    write_tests apart.bats '"apart" { echo apart >>"$HERE/order"; }'
+    echo '# run-bats: 40 s, unshare' >>apart.bats
+    JOBS=1 PATH=$PWD/bin:$PATH run -0 run_bats apart.bats plain.bats
+    [ "$(xargs <order)" = "plain apart" ]
+}
+
 @test "a file that leaves a process behind has failed, and the process is ended" {
     write_tests inner.bats '"passes" { sleep 1234 </dev/null >/dev/null 2>&1 3>&- & echo $! >"$HERE/pid"; }'
     run -1 run_bats inner.bats

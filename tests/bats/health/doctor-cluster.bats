@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv doctor beyond this host: the network between nodes, rights at buckets, clocks. And cv support.
-# run-bats: 25 s, long
+# run-bats: 25 s, long, unshare
 load ../lib
 load ../health
 load ../s3

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv doctor: what a host lacks, each with what mends it. Each test plants faults and looks for their names.
-# run-bats: 20 s
+# run-bats: 20 s, unshare
 load ../lib
 load ../health
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # The audit log and the slow-operation log.
-# run-bats: 10 s, mounts
+# run-bats: 10 s
 load ../lib
 load ../live
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Stopping hosts, and the routine jobs: each is done as cv health advises.
-# run-bats: 70 s, long, mounts
+# run-bats: 70 s, long
 load ../lib
 load ../replicas
 load ../advice

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Metrics, alert rules and dashboards, held against a real cluster by promtool.
-# run-bats: 20 s, long, mounts
+# run-bats: 20 s, long
 load ../lib
 
 MONITORING=$CV_ROOT/packaging/monitoring

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv config set: options that change in a running cluster of three masters, a worker and a mount.
-# run-bats: 35 s, mounts
+# run-bats: 35 s
 load ../lib
 load ../live
 

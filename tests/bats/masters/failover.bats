@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A failover costs a pause and no error.
-# run-bats: 20 s, mounts
+# run-bats: 20 s
 load ../lib
 load ../advice
 load ../own-cluster

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Mounts at the same path in several mount namespaces.
-# run-bats: 3 s, mounts
+# run-bats: 3 s
 load ../lib
 load ../own-cluster
 

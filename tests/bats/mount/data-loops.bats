@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A mount on a host without a worker, so that its data loops move all content. tests/unit/client/test_client_loops.c has their counts.
-# run-bats: 50 s, long, mounts
+# run-bats: 50 s, long
 load ../lib
 load ../own-cluster
 load ../restart

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # The memory of a mount. tests/unit/fuse/test_cvfs_channel.c has the budget of its requests.
-# run-bats: 50 s, mounts
+# run-bats: 50 s
 load ../lib
 load ../own-cluster
 load ../restart

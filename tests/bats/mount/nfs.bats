@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A mount that a real NFS server exports. Server and client have a network, a /run and an rpcbind of their own, so they find no service of the host.
-# run-bats: 8 s, mounts
+# run-bats: 8 s
 load ../lib
 load ../own-cluster
 load ../restart

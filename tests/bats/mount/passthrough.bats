@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Files that the kernel reads from the worker's disk by itself.
-# run-bats: 14 s, mounts
+# run-bats: 14 s
 load ../lib
 load ../own-cluster
 load ../restart

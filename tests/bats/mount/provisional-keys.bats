@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Provisional changes of a mount whose key is confined to a subtree.
-# run-bats: 8 s, mounts
+# run-bats: 8 s
 load ../lib
 load ../masters
 load ../keys

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Containers whose filter refuses the system calls that it does not know.
-# run-bats: 8 s, mounts
+# run-bats: 8 s
 load ../lib
 load ../own-cluster
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # The daemon of a mount is restarted and killed many times, under programs that check everything.
-# run-bats: 240 s, long, mounts
+# run-bats: 240 s, long
 load ../lib
 load ../own-cluster
 load ../restart

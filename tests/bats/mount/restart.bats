@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # The daemon of a mount is replaced, or crashes, under its users.
-# run-bats: 70 s, mounts
+# run-bats: 70 s
 load ../lib
 load ../own-cluster
 load ../restart

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # What is attached gets other keys and parameters while it is used: by cv mount update, or by the same cv mount once more.
-# run-bats: 40 s, mounts
+# run-bats: 40 s
 #
 # CV_ROTATE_S=60 replaces keys for a minute instead of some seconds.
 load ../lib

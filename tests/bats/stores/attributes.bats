@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # What names of an attached store look like: owners, permissions, symlinks, times.
-# run-bats: 20 s, mounts
+# run-bats: 20 s
 load ../lib
 load ../s3
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Buckets and directories that change behind an attachment: what is new, other or gone there is seen here, no older than max_staleness.
-# run-bats: 80 s, long, mounts
+# run-bats: 80 s, long
 load ../lib
 load ../s3
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # How a bucket is reached (endpoint, region, certificates, proxies), and what is said when it refuses.
-# run-bats: 15 s, long, mounts
+# run-bats: 15 s, long
 load ../lib
 load ../s3
 : "${CV_TOOLS:=$CV_ROOT/build/tools}"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # Where the keys of s3:// come from, and when they are asked for again. What gives them is a stand-in on loopback
 # (tests/s3/key-giver), or a command; tests/s3/checker holds signatures and tokens against them.
-# run-bats: 50 s, long, mounts
+# run-bats: 50 s, long
 
 load ../lib
 load ../s3

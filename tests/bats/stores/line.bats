@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # The order and number of requests on the line to a bucket, counted before its server.
-# run-bats: 35 s, mounts
+# run-bats: 35 s
 load ../lib
 load ../s3
 load ../distant

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # Buckets change all the time behind services that are slow, odd and unreliable (tests/s3/moody). Two mounts never show anything older
 # than they may, a mix of two versions, or an error.
-# run-bats: 30 s, long, mounts
+# run-bats: 30 s, long
 load ../lib
 load ../s3
 

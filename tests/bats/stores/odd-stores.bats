@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Stores that are slow or speak an older S3, and what objects and directories say of themselves: through a whole cluster.
-# run-bats: 10 s, mounts
+# run-bats: 10 s
 load ../lib
 load ../s3
 

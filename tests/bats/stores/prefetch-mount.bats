@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Guesses for large files, and the bounds of guessing, through a mount. Bytes are counted before the bucket's server.
-# run-bats: 60 s, long, mounts
+# run-bats: 60 s, long
 load ../lib
 load ../s3
 load ../distant

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # What a distant bucket's shortcuts must keep: fresh names, right bytes, and their counts at the server.
-# run-bats: 40 s, long, mounts
+# run-bats: 40 s, long
 load ../lib
 load ../s3
 load ../distant

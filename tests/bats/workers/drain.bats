@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv node drain, remove and resume: a worker leaves, and every byte that was written to it stays readable.
-# run-bats: 75 s, mounts
+# run-bats: 75 s
 load ../lib
 
 # Each test has a cluster whose first worker, $OLD, gets all data. The master lists three rows a page.

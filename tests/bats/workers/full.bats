@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A cache that is full of data which is nowhere else: what is said, and that deleting helps at once.
-# run-bats: 20 s, mounts
+# run-bats: 20 s
 
 load ../lib
 

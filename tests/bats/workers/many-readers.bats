@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Cached data across hosts, counted at a real S3 server: one fetch for the whole cluster.
-# run-bats: 70 s, mounts
+# run-bats: 70 s, unshare
 load ../lib
 load ../masters
 load ../s3

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # No worker is up, or one that answers nothing: who reads and who loads hears it soon, and Ctrl-C ends every long command.
-# run-bats: 20 s, mounts
+# run-bats: 20 s
 load ../lib
 
 setup_file() {

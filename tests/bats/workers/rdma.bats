@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # RDMA in whole programs, with libfabric's provider tcp.
-# run-bats: 15 s, mounts
+# run-bats: 15 s
 load ../lib
 load ../own-cluster
 load ../rdma

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # The repair at its edges: the last replica in sync is lost, a rate limit, a closed cluster; and space that a restart must not keep.
-# run-bats: 25 s, long, mounts
+# run-bats: 25 s, long
 load ../lib
 load ../replicas
 

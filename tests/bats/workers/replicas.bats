@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Replicas of written data: a worker that fails costs no error, and the workers repair by themselves.
-# run-bats: 80 s, mounts
+# run-bats: 80 s
 load ../lib
 load ../advice
 load ../replicas

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # On a worker with two disks, file threads write what is fetched.
-# run-bats: 5 s, mounts
+# run-bats: 5 s, unshare
 load ../lib
 load ../masters
 load ../s3

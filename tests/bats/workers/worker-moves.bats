@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A worker comes back at another address while a mount of another host waits for it.
-# run-bats: 5 s, mounts
+# run-bats: 5 s
 load ../lib
 
 c() {

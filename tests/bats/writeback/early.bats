@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A large file that grows sends parts before its close, and still arrives as one state or not at all.
-# run-bats: 30 s, long, mounts
+# run-bats: 30 s, long
 load ../lib
 load ../s3
 load ../distant

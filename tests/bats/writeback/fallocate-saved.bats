@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # fallocate on files whose content is in a bucket.
-# run-bats: 11 s, mounts
+# run-bats: 11 s
 load ../lib
 load ../s3
 load ../writeback

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Writers in a cache that is full of unsaved data.
-# run-bats: 100 s, mounts, long
+# run-bats: 100 s, long
 load ../lib
 load ../s3
 load ../writeback

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Mode fs: the bucket follows the namespace, as other programs see it.
-# run-bats: 85 s, mounts
+# run-bats: 85 s
 load ../lib
 load ../s3
 load ../writeback

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# run-bats: 45 s, long, mounts
+# run-bats: 45 s, long
 # Where names and times cross write-back, listings and the trash. tests/load/model.bats looks for more of this kind.
 load ../lib
 load ../s3

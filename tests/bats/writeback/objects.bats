@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A change takes from an object only what the user asked for, and services are taken as they are. The bucket is tests/s3/picky.
-# run-bats: 30 s, mounts, long
+# run-bats: 30 s, long
 
 load ../lib
 load ../s3

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Mode fs: a job that rotates its checkpoints faster than they upload. tests/unit/meta/test_writeback_rounds.c has each rule.
-# run-bats: 30 s, mounts
+# run-bats: 30 s
 load ../lib
 load ../s3
 load ../writeback

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv mount --rw: a change is in the bucket when its system call returns.
-# run-bats: 60 s, mounts
+# run-bats: 60 s
 load ../lib
 load ../s3
 load ../writeback

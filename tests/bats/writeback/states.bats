@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A file changes while it is uploaded: each object is one state of it, and states keep arriving.
-# run-bats: 60 s, mounts
+# run-bats: 60 s
 load ../lib
 load ../s3
 load ../writeback
