@@ -19,6 +19,7 @@
 #include "base/crash.h"
 #include "base/error.h"
 #include "base/hash.h"
+#include "base/page_cache.h"
 #include "bin/healthy.h"
 #include "bin/keys.h"
 #include "bin/sections.h"
@@ -75,6 +76,7 @@ static void name_node(const struct gateway_options *o, char *out, size_t size)
 int main(int argc, char **argv)
 {
     crash_report_init("cv-gateway");
+    page_cache_ask_under_filter();
     struct daemon *d cleanup(daemon_free_p) = NULL;
     int status = daemon_new(&program, argc, argv, &d);
     if (!d)
