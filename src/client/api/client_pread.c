@@ -112,10 +112,10 @@ static bool may_be_punched(const struct client_seg *s)
     return s->kind == SEG_FILE && (s->local->epoch || !(s->local->inode->layout.flags & LAYOUT_READ_ONLY));
 }
 
-static struct client_stamp stamp_of(const struct client_seg *s)
+static struct client_stamp stamp_of(const struct client_seg *s, bool punched)
 {
     const struct client_block *b = s->local;
-    return s->kind == SEG_FILE ? (struct client_stamp){b->trust.word, b->trust.generation, may_be_punched(s)}
+    return s->kind == SEG_FILE ? (struct client_stamp){b->trust.word, b->trust.generation, punched}
                                : (struct client_stamp){0};
 }
 
@@ -145,7 +145,9 @@ static int64_t read_pieces(struct curvine_file *f, uint64_t offset, uint32_t len
         r = -EAGAIN;
     for (uint64_t at = offset; r == 0 && at < end;) {
         struct client_seg s = client_plan(in, at, end - at);
-        if (!stamps && count < limit && may_be_punched(&s))
+        const bool copies = by_descriptor || (s.kind == SEG_FILE && client_trust_needs_copy(&s));
+        const bool punched = copies || may_be_punched(&s);
+        if (!stamps && count < limit && punched)
             r = -EXDEV;
         else if (s.kind == SEG_MISS || s.kind == SEG_CUT || count == limit ||
                  (s.kind == SEG_FILE && !client_trust_stayed(&s, now_ns)))
@@ -153,9 +155,9 @@ static int64_t read_pieces(struct curvine_file *f, uint64_t offset, uint32_t len
         else if (s.kind != SEG_ZEROS)
             r = add_pin(&pin, &s);
         if (r == 0 && stamps)
-            stamps[count] = stamp_of(&s);
+            stamps[count] = stamp_of(&s, punched);
         if (r == 0)
-            pieces[count++] = piece_of(&s, by_descriptor);
+            pieces[count++] = piece_of(&s, copies);
         at += s.n;
     }
     pthread_rwlock_unlock(&in->lock);

@@ -3,7 +3,9 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <linux/magic.h>
 #include <stdlib.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "base/bound.h"
@@ -138,6 +140,8 @@ struct client_backing *client_opening_given(struct client_holds *h, struct clien
         b->order = max(b->order, o->order);
         b->telling = false; /* what is being said of it is older than this call */
         if (b->fd < 0 && *fd >= 0) {
+            struct statfs fs;
+            b->on_tmpfs = fstatfs(*fd, &fs) == 0 && fs.f_type == TMPFS_MAGIC;
             b->fd = take_fd(*fd);
             h->closed--;
             h->open_count++;

@@ -33,6 +33,7 @@ struct client_backing {
     _Atomic uint32_t refs; /* one is the table's */
     int fd;                /* -1: closed, and the worker was not told yet */
     bool telling;          /* closed: the release in flight names it */
+    bool on_tmpfs;         /* where a hole becomes a page of zeros if it is touched in a mapping */
     uint64_t file;         /* its id at the worker */
     uint64_t order;        /* of the newest call that gave it */
     struct client_holds *holds;

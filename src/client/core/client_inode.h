@@ -76,6 +76,7 @@ struct client_block {
         const _Atomic uint32_t *word; /* in the worker's table of generations; NULL: it has none */
         uint32_t generation;          /* readable holds while the word has this value */
         uint32_t end;                 /* of the bytes that the worker has */
+        bool shows_pages;             /* the kernel tells us which pages of the file it has */
         uint64_t watch;               /* chunks that are verified only while they stay in the page cache */
         uint64_t gone;                /* of them, found to have left: the worker is to be told */
         _Atomic uint32_t seen[64];    /* of each chunk: client_trust.c */

@@ -143,6 +143,8 @@ static inline bool client_trust_holds(const struct client_block *b)
 
 bool client_trust_stayed(const struct client_seg *s, uint64_t now_ns);
 void client_trust_lose(const struct client_seg *s); /* they have: the worker has to verify them */
+/* Must this SEG_FILE be copied by its descriptor? Only such a read finds a hole on tmpfs, and leaves it a hole. Under the lock. */
+bool client_trust_needs_copy(const struct client_seg *s);
 void client_trust_ask(struct client_block *b, const struct client_worker *w, struct msg_block_open *m);
 /* A block_open gave these descriptors. fd: the table's, or -1. Errors: -ENOMEM. */
 int client_trust_meet(struct client_worker *w, int fd, const struct client_map *map, const struct stat *file);

@@ -57,6 +57,15 @@ bool client_trust_stayed(const struct client_seg *s, uint64_t now_ns)
     return true;
 }
 
+bool client_trust_needs_copy(const struct client_seg *s)
+{
+    const struct client_map *m = s->map;
+    if (!m->backing->on_tmpfs)
+        return false;
+    return !s->local->trust.shows_pages ||
+           !page_cache_has(m->backing->fd, s->at, s->n, m->p ? m->p + (s->at - m->fd_offset) : NULL);
+}
+
 /* ---- on the loop ---- */
 
 void client_trust_lose(const struct client_seg *s)
@@ -93,6 +102,7 @@ void client_trust_take(struct client_block *b, const struct client_worker *w, co
     b->trust.word = known ? &w->generations[a->slot] : NULL;
     b->trust.generation = a->generation;
     b->trust.end = a->length;
+    b->trust.shows_pages = w->shows_pages;
     b->trust.watch = w->shows_pages ? a->watch : 0;
     b->readable &= ~b->trust.gone; /* found while this call was under way */
 }
