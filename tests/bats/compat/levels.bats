@@ -24,6 +24,7 @@ load ../../compat/cluster
     cv-master --config curvine.yaml format --cluster $CLUSTER
     cv-worker --config curvine.yaml format --cluster $CLUSTER
     up
+    own_root "unix:$PWD/run/master.sock"
     seq 300000 >bucket/file
     c mount "file://$PWD/bucket" :/b
     c load :/b/file
