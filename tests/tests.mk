@@ -71,6 +71,9 @@ bats: all tools bench-build servers ## the programs from outside, a few files at
 bats-quick bats-long: all tools bench-build servers
 	@$(run_bats) --again --$(@:bats-%=%)
 
+# Beside seven other files and a build, the longest ones take four times as long as alone.
+bats-long: export FILE_SECONDS ?= 1800
+
 # Like the servers, they are compiled once, and outside the time limit of a file.
 .PHONY: released-programs
 bats-long: released-programs
