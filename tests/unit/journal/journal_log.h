@@ -124,7 +124,7 @@ static inline uint64_t newest_file(const char *dir, const char *suffix, char *pa
     }
     closedir(d);
     ck_assert_msg(best[0], "no *%s in %s", suffix, folder);
-    snprintf(path, path_size, "%s/%s", folder, best);
+    ck_assert_int_lt(snprintf(path, path_size, "%s/%s", folder, best), (int)path_size);
     struct stat st;
     ck_assert_int_eq(stat(path, &st), 0);
     return (uint64_t)st.st_size;
