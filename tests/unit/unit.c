@@ -167,6 +167,17 @@ uint64_t unit_deadline_ns(uint64_t seconds)
     return clock_ns() + seconds * patience() * NS_PER_S;
 }
 
+/* A client would find the key of the user's own cluster, and then refuse the open servers of a test. */
+static void hide_own_cluster(void)
+{
+    unsetenv("CURVINE_CONFIG");
+    unsetenv("CURVINE_MASTERS");
+    unsetenv("CURVINE_KEY");
+    unsetenv("CURVINE_KEY_FILE");
+    setenv("CURVINE_LOCAL", "/nonexistent", 1);
+    setenv("XDG_CONFIG_HOME", "/nonexistent", 1);
+}
+
 int main(int argc, char **argv)
 {
     const char *program = strrchr(argv[0], '/') ? strrchr(argv[0], '/') + 1 : argv[0];
@@ -179,6 +190,7 @@ int main(int argc, char **argv)
     }
     SRunner *runner = srunner_create(suite);
     make_base();
+    hide_own_cluster();
     srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);
     if (!failed)
