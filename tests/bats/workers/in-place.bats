@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # The mount and the gateway pass on the pages of a worker's files without a copy. They must still notice holes and damage.
-# run-bats: 12 s, mounts, disk
+# run-bats: 12 s, disk
 load ../lib
 load ../gateway
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Bytes change in a worker's files. Readers on its host get the right ones or an error.
-# run-bats: 25 s, mounts, disk
+# run-bats: 25 s, disk
 load ../lib
 load ../s3
 load ../writeback
