@@ -158,10 +158,12 @@ c() {
     [ "$(jq length <<<"$output")" = 3000 ]
     [ "$(jq -r '.[0].name' <<<"$output")" = name-1-0001 ]
     requests() { master_metric "curvine_master_op_seconds_count{op=\"$1\"}"; }
+    # For other users than root, cv first lists the tree to check that they may remove all of it.
+    by_name() { requests unlink; [ "$(id -u)" != 0 ] || requests readdir; }
     local before
-    before=$(requests unlink; requests readdir)
+    before=$(by_name)
     c fs rm -r :/many
-    [ "$(requests unlink; requests readdir)" = "$before" ] # the master has removed them
+    [ "$(by_name)" = "$before" ] # the master has removed them
     [ "$(requests remove_below)" -ge 6 ]
     run -1 c fs stat :/many
 }
