@@ -65,7 +65,8 @@ static int own_root(struct cli *cli, struct curvine *cv)
     static const struct curvine_caller root = {0};
     struct curvine_attr attr;
     int r = geteuid() == 0 ? 0 : curvine_stat(cv, "/", 0, &attr);
-    if (geteuid() == 0 || (r == 0 && attr.uid != 0))
+    /* A key that may not look was issued by this cluster, so the namespace is not new. */
+    if (geteuid() == 0 || r == -CV_KEY_TOO_WEAK || (r == 0 && attr.uid != 0))
         return CLI_OK;
     struct curvine_request q = {.op = CURVINE_SETATTR,
                                 .caller = &root,
