@@ -58,5 +58,6 @@ setup_file() {
     start s3 "$CV_ROOT/tests/s3/picky" --listen "$s3_port"
     until_ok 20 grep -q ready s3.log
     attach --rw
-    attached storage
+    key=$(c auth add as-root) # only such a key may write "a//b"
+    AWS_ACCESS_KEY_ID=${key%%:*} AWS_SECRET_ACCESS_KEY=${key#*:} attached storage
 }
