@@ -46,6 +46,29 @@ def a_change_of_content_takes_set_id_bits_away():
 
 
 @root_case
+def set_id_bits_given_after_a_write_outlast_the_close():
+    for size in 1, 20000, 3 << 20:
+        make(f"f{size}", owner=ADA)
+        with user(ADA), open(f"f{size}", "wb", buffering=0) as f:
+            f.write(b"x" * size)
+            os.chmod(f.fileno(), 0o6755)
+            os.fsync(f)
+        os.utime(f"f{size}")  # the kernel may have cached the mode
+        same((mode_of(f"f{size}"), read(f"f{size}") == b"x" * size), (0o6755, True))
+
+
+@root_case
+def a_capability_given_after_a_write_outlasts_the_close():
+    net_raw = struct.pack("<5I", 0x02000001, 1 << 13, 0, 0, 0)
+    for size in 1, 20000, 3 << 20:
+        with open(f"f{size}", "wb", buffering=0) as f:
+            f.write(b"x" * size)
+            os.setxattr(f.fileno(), "security.capability", net_raw)
+            os.fsync(f)
+        same(os.getxattr(f"f{size}", "security.capability"), net_raw)
+
+
+@root_case
 def the_last_of_a_thousand_groups_counts():
     make("f", b"x", 0o040, owner=10**9 + 999)
     with user(ADA, *range(10**9, 10**9 + 1000)):

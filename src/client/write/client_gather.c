@@ -145,7 +145,8 @@ static bool cuts_them_off(const struct client_inode *in)
 {
     list_for_each (e, &in->writer->truncates) {
         const struct curvine_request *q = container_of(e, struct client_call, lead.link)->request;
-        if (q->op == CURVINE_SETATTR && q->size > in->layout.size)
+        bool shrinks = q->op == CURVINE_SETATTR && q->valid & CURVINE_SET_SIZE && q->size <= in->layout.size;
+        if (q->op != CURVINE_OPEN && !shrinks)
             return false;
     }
     return !list_empty(&in->writer->truncates);

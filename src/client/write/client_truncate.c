@@ -3,17 +3,34 @@
  * SETATTR of a size, and OPEN with O_TRUNC, of a file that is open here. New writes wait meanwhile.
  *
  *      drain -> commit -> the request itself -> the new layout
+ *
+ * A request that gives set-id bits or a capability waits in the same way: the commit of earlier writes would remove them.
  */
 #include <fcntl.h>
+#include <sys/stat.h>
 
 #include "client/write/client_writer.h"
+
+static bool truncates(const struct curvine_request *q)
+{
+    return (q->op == CURVINE_SETATTR && q->valid & CURVINE_SET_SIZE) || (q->op == CURVINE_OPEN && q->flags & O_TRUNC);
+}
+
+static bool gives_privilege(const struct client_call *call)
+{
+    const struct curvine_request *q = call->request;
+    struct msg_setxattr m;
+    if (q->op == CURVINE_SETXATTR) /* the caller may have freed q->name */
+        return msg_setxattr_decode(call->lead.body.p, call->lead.body.n, &m) == 0 &&
+               text_equal(m.name, TEXT("security.capability"));
+    return q->op == CURVINE_SETATTR && q->valid & CURVINE_SET_MODE && q->mode & (S_ISUID | S_ISGID);
+}
 
 bool client_truncate_hold(struct client_call *call)
 {
     struct curvine_request *q = call->request;
-    bool truncates = !call->answer && ((q->op == CURVINE_SETATTR && q->valid & CURVINE_SET_SIZE) ||
-                                       (q->op == CURVINE_OPEN && q->flags & O_TRUNC));
-    struct client_inode *in = truncates ? client_inode_find(call->cv, q->inode) : NULL;
+    bool waits = !call->answer && (truncates(q) || gives_privilege(call));
+    struct client_inode *in = waits ? client_inode_find(call->cv, q->inode) : NULL;
     if (!in)
         return false;
     call->ending = client_truncate_ended;

@@ -252,6 +252,19 @@ TEST(a_truncation_does_not_turn_unsent_bytes_into_zeros)
     end_file(cv, f);
 }
 
+TEST(set_id_bits_wait_for_unsent_bytes_and_do_not_drop_them)
+{
+    struct curvine_file *f = begin(O_RDWR, UINT32_MAX);
+    struct curvine_request set = {
+        .op = CURVINE_SETATTR, .file = f, .valid = CURVINE_SET_MODE, .mode = 04755, .timeout_ms = 200};
+    refuse_writes(-EIO);
+    ck_ok(put(f, 0, 10000));
+    ck_error(curvine_run(cv, &set), -CV_DEADLINE);
+    accept_writes(f);
+    expect(f, content, 10000);
+    end_file(cv, f);
+}
+
 /* A new leader, or a new session, does not know that we had lost our turn. */
 TEST(gathered_bytes_never_land_on_those_of_another_host_and_their_file_takes_no_more)
 {
