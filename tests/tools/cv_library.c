@@ -695,6 +695,46 @@ static void case_get_output(void)
     OK(n);
 }
 
+/* Compares the file's pieces with `content`. Returns whether any of them lay in a worker's file. */
+static bool compare_pieces(struct curvine_file *f)
+{
+    static char got[sizeof(content)];
+    struct curvine_piece pieces[16];
+    unsigned count = 0;
+    void *pin = NULL;
+    int64_t n;
+    const time_t deadline = time(NULL) + 60;
+    while ((n = curvine_read_pieces(f, 0, sizeof(content), pieces, 16, &count, &pin)) == -EAGAIN) {
+        TRUE(time(NULL) < deadline);
+        IS(RUN(.op = CURVINE_READ, .file = f, .length = sizeof(got), .buffer = got), sizeof(got));
+        OK(memcmp(got, content, sizeof(got)));
+    }
+    IS(n, sizeof(content));
+    bool in_place = false;
+    for (size_t i = 0, offset = 0; i < count; offset += pieces[i++].n) {
+        TRUE(pieces[i].p && memcmp(pieces[i].p, content + offset, pieces[i].n) == 0);
+        in_place |= pieces[i].fd >= 0;
+    }
+    curvine_pieces_done(f, pin);
+    return in_place;
+}
+
+/* The path is a file with the bytes of standard input. $WORKER_FILE caches it, and gets a hole between two reads.
+ * Prints how the first read was served. */
+static void case_punched_pieces(void)
+{
+    struct curvine_file *f = NULL;
+    IS(fread(content, 1, sizeof(content), stdin), sizeof(content));
+    OK(curvine_file_open(cv, top, O_RDONLY, 0, &f));
+    puts(compare_pieces(f) ? "in place" : "copied");
+    const int fd = open(getenv("WORKER_FILE") ?: "", O_WRONLY | O_CLOEXEC);
+    TRUE(fd >= 0);
+    OK(fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, 1500005, 100000));
+    OK(close(fd));
+    compare_pieces(f);
+    OK(curvine_file_close(f));
+}
+
 static void case_remove_for_good(void)
 {
     OK(RUN(.op = CURVINE_UNLINK, .path = top, .path_flags = CURVINE_NO_TRASH));
@@ -800,6 +840,7 @@ int main(int argc, char **argv)
         {"advice", case_advice},
         {"publish-input", case_publish_input},
         {"get-output", case_get_output},
+        {"punched-pieces", case_punched_pieces},
         {"remove-for-good", case_remove_for_good},
         {"version", case_version},
     };

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
-# The mount and the gateway pass on the pages of a worker's files without a copy. They must still notice holes and damage.
-# run-bats: 12 s, disk
+# The mount, the gateway and the library pass on the pages of a worker's files without a copy. They must still notice holes and damage.
+# run-bats: 15 s, disk
 load ../lib
 load ../gateway
 
@@ -16,7 +16,8 @@ get() {
         -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "$AWS_ENDPOINT_URL/b/x"
 }
 
-punch() { fallocate --punch-hole --offset 1500005 --length 100000 "$(find "$CLUSTER/worker/files" -type f -size +2M)"; }
+worker_file() { find "$CLUSTER/worker/files" -type f -size +2M; }
+punch() { fallocate --punch-hole --offset 1500005 --length 100000 "$(worker_file)"; }
 read_direct() { dd if="$1" bs=256k iflag=direct status=none; }
 worker_kib() { du -sk "$CLUSTER/worker/files" | cut -f1; }
 
@@ -53,6 +54,30 @@ worker_kib() { du -sk "$CLUSTER/worker/files" | cut -f1; }
     get | cmp - store/x
     punch
     get | cmp - store/x
+}
+
+load_on_tmpfs() {
+    up_on_tmpfs
+    mkdir store
+    head -c 3M /dev/urandom >store/x
+    c mount "file://$PWD/store" :/data
+    c load :/data/x
+}
+
+punched_pieces() { # [WRAPPER...]
+    CURVINE_CONFIG=$CLUSTER/curvine.yaml WORKER_FILE=$(worker_file) "$@" "$CV_TOOLS/cv-library" punched-pieces /data/x 0 <store/x
+}
+
+@test "tmpfs: curvine_read_pieces reads a cached file in place, and a hole in it gives no zeros" {
+    load_on_tmpfs
+    run -0 punched_pieces
+    has "in place"
+}
+
+@test "tmpfs: a program that may not ask the kernel gets copies as pieces, and no zeros" {
+    load_on_tmpfs
+    run -0 punched_pieces "$CV_TOOLS/cv-refuse" 1 fsopen
+    has copied
 }
 
 @test "a gateway under a filter of system calls notices data that rots on the disk" {
