@@ -67,3 +67,11 @@ has_ended() {
     end_started
     until_ok 3 has_ended "$(cat child)"
 }
+
+@test "the seed of a load repeats its bounds and options, and another seed gives others" {
+    load ../../load/load
+    for choose in some_bounds some_options; do
+        [ "$(SEED=7 $choose)" = "$(SEED=7 $choose)" ]
+        [ "$(SEED=7 $choose)" != "$(SEED=8 $choose)" ]
+    done
+}
