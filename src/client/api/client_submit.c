@@ -70,7 +70,7 @@ static void on_submitted(struct loop_job *job)
         client_gather_expect_close(client_inode_find(call->cv, call->request->inode));
     if (call->result < 0 || durable || client_attr_answer(call))
         client_call_finish(call, call->result);
-    else if (!client_truncate_hold(call) && !(call->request->op == CURVINE_OPEN && client_open_cache_take(call)))
+    else if (!client_barrier_hold(call) && !(call->request->op == CURVINE_OPEN && client_open_cache_take(call)))
         client_call_go(&call->lead);
 }
 

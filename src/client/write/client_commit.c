@@ -199,8 +199,8 @@ static void on_commit(struct client_master_call *m, int result)
     client_master_call_fini(m);
     free(c);
     wake_committed(in, result, result < 0 && !later);
-    if (result < 0 && later && !list_empty(&in->writer->truncates) && in->cv->state != CLIENT_CLOSING)
-        in->writer->dirty_since_ns = 0; /* a truncation waits for it until its deadline */
+    if (result < 0 && later && !list_empty(&in->writer->barriers) && in->cv->state != CLIENT_CLOSING)
+        in->writer->dirty_since_ns = 0; /* a barrier waits for it until its deadline */
     if (!later)
         client_pieces_send(in); /* a new epoch may have waited for it */
     in->ops->advance(in);

@@ -143,13 +143,13 @@ static void fail_waiting(struct list *where, int error)
 
 static bool cuts_them_off(const struct client_inode *in)
 {
-    list_for_each (e, &in->writer->truncates) {
+    list_for_each (e, &in->writer->barriers) {
         const struct curvine_request *q = container_of(e, struct client_call, lead.link)->request;
         bool shrinks = q->op == CURVINE_SETATTR && q->valid & CURVINE_SET_SIZE && q->size <= in->layout.size;
         if (q->op != CURVINE_OPEN && !shrinks)
             return false;
     }
-    return !list_empty(&in->writer->truncates);
+    return !list_empty(&in->writer->barriers);
 }
 
 /* The buffers stay, unless another host has taken the file, or they would hold up a release, a turn or their own truncation. */

@@ -110,7 +110,7 @@ bool client_write_waits(struct client_io *io)
         client_io_wait(io, &in->layout.waiting, io->go);
         return true;
     }
-    if (in->writer->truncating || !list_empty(&in->writer->truncates) || in->pending.converting) {
+    if (in->writer->barrier_call || !list_empty(&in->writer->barriers) || in->pending.converting) {
         client_io_wait(io, &in->writer->write_waiting, io->go);
         return true;
     }

@@ -56,9 +56,9 @@ void client_write(struct client_io *io);
 void client_pieces_send(struct client_inode *in);
 void client_pieces_cancel(struct client_io *io);
 
-/* ---- client_truncate.c ---- */
+/* ---- client_barrier.c ---- */
 
-bool client_truncate_hold(struct client_call *call); /* it waits, or is under way already */
+bool client_barrier_hold(struct client_call *call); /* it waits, or is under way already */
 void client_truncated(struct client_inode *in, const struct curvine_attr *attr, const struct rec_layout *l);
 
 /* ---- client_gather.c ---- */

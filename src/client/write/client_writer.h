@@ -5,7 +5,7 @@
  *      client_writer_life.c  beginning, end, and what moves a writer on
  *   one state machine a request:
  *      client_flush.c     FLUSH, FSYNC, RELEASE                client_holes.c     ALLOCATE, SEEK
- *      client_truncate.c  setting the size                     client_write.c     WRITE
+ *      client_barrier.c   setting size, privileges             client_write.c     WRITE
  *      client_attr.c      attributes of files being written
  *   what they share:
  *      client_uploads.c   waiting for uploads to make room     client_quota.c     how far a file may grow
@@ -114,8 +114,8 @@ struct client_writer {
     struct list drain_waiting;  /* client_io: until earlier writes are acknowledged */
     struct list commit_waiting; /* client_io */
     struct list sync_waiting;   /* client_io: until nobody else syncs */
-    struct list truncates;      /* client_call: until everything is written and committed */
-    struct client_call *truncating;
+    struct list barriers;       /* client_call: until everything is written and committed */
+    struct client_call *barrier_call;
     struct client_sync *sync; /* one at a time */
     bool noted_dirty;         /* in the rows of its files: client_track.c */
     uint64_t commit_generation, dirty_since_ns;
@@ -204,10 +204,10 @@ void client_uploads_tick(struct client_inode *in, uint64_t now_ns);
 void client_commit_wait(struct client_io *io, uint64_t closing, void (*resume)(struct client_io *));
 void client_commit_start(struct client_inode *in, uint64_t closing);
 
-/* ---- client_truncate.c ---- */
+/* ---- client_barrier.c ---- */
 
-void client_truncates_next(struct client_inode *in);
-void client_truncate_ended(struct client_call *call);
+void client_barriers_next(struct client_inode *in);
+void client_barrier_ended(struct client_call *call);
 
 /* ---- client_size.c ---- */
 

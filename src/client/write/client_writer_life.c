@@ -16,9 +16,8 @@ int client_writer_new(struct client_inode *in)
         return -ENOMEM;
     w->inode = in;
     w->turn.end = UINT64_MAX;
-    struct list *lists[] = {&w->turn.waiting, &w->quota.waiting, &w->pieces,        &w->gather.buffers,
-                            &w->waiter,       &w->write_waiting, &w->drain_waiting, &w->commit_waiting,
-                            &w->sync_waiting, &w->truncates};
+    struct list *lists[] = {&w->turn.waiting,  &w->quota.waiting, &w->pieces,         &w->gather.buffers, &w->waiter,
+                            &w->write_waiting, &w->drain_waiting, &w->commit_waiting, &w->sync_waiting,   &w->barriers};
     for (size_t i = 0; i < array_size(lists); i++)
         list_init(lists[i]);
     return 0;
@@ -98,10 +97,10 @@ void client_writer_advance(struct client_inode *in)
     client_io_wake(&in->writer->drain_waiting);
     if (!list_empty(&in->writer->commit_waiting))
         client_commit_start(in, 0);
-    client_truncates_next(in);
+    client_barriers_next(in);
     client_turn_advance(in);
     client_quota_advance(in);
-    if (!in->writer->truncating && list_empty(&in->writer->truncates) && !in->pending.converting)
+    if (!in->writer->barrier_call && list_empty(&in->writer->barriers) && !in->pending.converting)
         client_io_wake(&in->writer->write_waiting);
     client_inode_unref(in);
 }

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * SETATTR of a size, and OPEN with O_TRUNC, of a file that is open here. New writes wait meanwhile.
+ * A barrier is a request that waits until earlier writes to an open file are committed. New writes wait meanwhile.
  *
- *      drain -> commit -> the request itself -> the new layout
+ *      drain -> commit -> the request itself -> the new layout, after a truncation
  *
- * A request that gives set-id bits or a capability waits in the same way: the commit of earlier writes would remove them.
+ * SETATTR of a size and OPEN with O_TRUNC are barriers. So is a request that gives set-id bits or a capability: the commit
+ * of earlier writes would remove them.
  */
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -26,24 +27,24 @@ static bool gives_privilege(const struct client_call *call)
     return q->op == CURVINE_SETATTR && q->valid & CURVINE_SET_MODE && q->mode & (S_ISUID | S_ISGID);
 }
 
-bool client_truncate_hold(struct client_call *call)
+bool client_barrier_hold(struct client_call *call)
 {
     struct curvine_request *q = call->request;
     bool waits = !call->answer && (truncates(q) || gives_privilege(call));
     struct client_inode *in = waits ? client_inode_find(call->cv, q->inode) : NULL;
     if (!in)
         return false;
-    call->ending = client_truncate_ended;
+    call->ending = client_barrier_ended;
     client_inode_ref(in);
     client_gather_push(in);
-    rpc_leader_call_wait(&call->lead, &in->writer->truncates);
-    client_truncates_next(in);
+    rpc_leader_call_wait(&call->lead, &in->writer->barriers);
+    client_barriers_next(in);
     return true;
 }
 
-void client_truncates_next(struct client_inode *in)
+void client_barriers_next(struct client_inode *in)
 {
-    if (in->writer->truncating || list_empty(&in->writer->truncates) || !list_empty(&in->writer->pieces) ||
+    if (in->writer->barrier_call || list_empty(&in->writer->barriers) || !list_empty(&in->writer->pieces) ||
         in->pending.converting || in->pending.commit_call)
         return;
     list_for_each (e, &in->pending.writes) /* those that wait for us are not in the way */
@@ -54,19 +55,19 @@ void client_truncates_next(struct client_inode *in)
             client_commit_start(in, 0);
         return;
     }
-    in->writer->truncating = container_of(list_pop_front(&in->writer->truncates), struct client_call, lead.link);
-    client_call_go(&in->writer->truncating->lead);
+    in->writer->barrier_call = container_of(list_pop_front(&in->writer->barriers), struct client_call, lead.link);
+    client_call_go(&in->writer->barrier_call->lead);
 }
 
-void client_truncate_ended(struct client_call *call)
+void client_barrier_ended(struct client_call *call)
 {
     struct client_inode *in = client_inode_find(call->cv, call->request->inode);
     if (!in)
         return;
-    if (in->writer->truncating == call)
-        in->writer->truncating = NULL;
-    client_truncates_next(in);
-    if (!in->writer->truncating)
+    if (in->writer->barrier_call == call)
+        in->writer->barrier_call = NULL;
+    client_barriers_next(in);
+    if (!in->writer->barrier_call)
         client_io_wake(&in->writer->write_waiting);
     client_inode_unref(in);
 }
