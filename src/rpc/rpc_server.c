@@ -13,6 +13,7 @@
 
 #define PROBE_BODY_MAX 65536
 #define PROBE_MS       15000
+#define ACCEPT_BATCH   64
 
 /* ---- strangers ---- */
 
@@ -264,13 +265,29 @@ static void accept_again(struct loop_timer *timer)
         accept_next(l);
 }
 
+/* io_accept() brings one connection a turn, and a busy loop has few turns: a crowd would wait past its deadline. A full server
+ * keeps that pace, or newcomers would evict each other before they can greet. The next io_accept() reports any error. */
+static void accept_waiting(struct listener *l)
+{
+    struct rpc_server *s = l->server;
+    for (int i = 0; i < ACCEPT_BATCH && !s->stopping && rpc_server_connections(s) < rpc_server_connections_max(s);
+         i++) {
+        int fd = accept4(l->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+        if (fd < 0)
+            return;
+        distribute(s, fd);
+    }
+}
+
 static void on_accept(struct io_op *op, int result)
 {
     struct listener *l = container_of(op, struct listener, accept);
     struct rpc_server *s = l->server;
     l->accepting = false;
-    if (result >= 0)
+    if (result >= 0) {
         distribute(s, result);
+        accept_waiting(l);
+    }
     if (s->stopping) {
         rpc_server_end_when_quiet(s);
     } else if (result == -EMFILE || result == -ENFILE || result == -ENOBUFS || result == -ENOMEM) {

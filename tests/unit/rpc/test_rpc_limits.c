@@ -202,18 +202,24 @@ static void stand_still(struct loop_job *job)
     sem_wait(&may_go_on);
 }
 
-TEST_TIMEOUT(the_connections_of_a_busy_client_take_turns_with_many_requests_each, 60)
+/* Until may_go_on is posted. */
+static void hold_server(void)
 {
-    enum { CONNECTIONS = 32, EACH = 1000 };
     static struct loop_job job = {.run = stand_still};
-    int fds[CONNECTIONS];
-    begin(0);
-    for (int i = 0; i < CONNECTIONS; i++)
-        fds[i] = greet(0, RPC_CLIENT);
     sem_init(&stands, 0, 0);
     sem_init(&may_go_on, 0, 0);
     loop_post(loop, &job);
     sem_wait(&stands);
+}
+
+TEST_TIMEOUT(the_connections_of_a_busy_client_take_turns_with_many_requests_each, 60)
+{
+    enum { CONNECTIONS = 32, EACH = 1000 };
+    int fds[CONNECTIONS];
+    begin(0);
+    for (int i = 0; i < CONNECTIONS; i++)
+        fds[i] = greet(0, RPC_CLIENT);
+    hold_server();
     for (int i = 0; i < CONNECTIONS; i++)
         ask(fds[i], ANSWERED, EACH);
     close(fds[1]); /* it leaves the line */
@@ -222,4 +228,20 @@ TEST_TIMEOUT(the_connections_of_a_busy_client_take_turns_with_many_requests_each
         ck_assert(i / EACH == 1 || answer_of(fds[i / EACH]) == 0);
     end();
     ck_assert_uint_lt(counter_get(&metrics.sends), CONNECTIONS * 8);
+}
+
+TEST_TIMEOUT(waiting_connections_are_accepted_many_in_a_turn, 60)
+{
+    enum { CONNECTIONS = 120 };
+    struct loop_stats before, after;
+    begin(0);
+    hold_server();
+    for (int i = 0; i < CONNECTIONS; i++)
+        ck_assert_int_ge(dial(0), 0);
+    loop_get_stats(loop, &before);
+    sem_post(&may_go_on);
+    UNTIL(rpc_server_connections(server) == CONNECTIONS);
+    loop_get_stats(loop, &after);
+    end();
+    ck_assert_uint_lt(after.turns - before.turns, CONNECTIONS / 8);
 }
