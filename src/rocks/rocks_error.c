@@ -2,11 +2,14 @@
 #include "rocks/rocks_error.h"
 
 #include <errno.h>
-#include <stdbool.h>
+#include <limits.h>
+#include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/cleanup.h"
 #include "base/error.h"
+#include "base/log.h"
 
 static bool begins(const char *text, const char *start)
 {
@@ -47,4 +50,14 @@ int rocks_error(const char *text)
         if (begins(text, known[i].start))
             return known[i].code;
     return -EIO;
+}
+
+bool rocks_report_if_gone(const char *dir)
+{
+    char path[PATH_MAX];
+    snprintf(path, sizeof(path), "%s/CURRENT", dir);
+    if (access(path, F_OK) == 0 || errno != ENOENT)
+        return false;
+    log_error(0, "the database in '%s' is gone: its directory was deleted, moved or unmounted", dir);
+    return true;
 }

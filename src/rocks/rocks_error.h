@@ -5,6 +5,8 @@
  */
 #pragma once
 
+#include <stdbool.h>
+
 /* The code of an error text of RocksDB, which stays the caller's:
  *   -CV_BAD_CHECKSUM   damaged, or a file of the database is missing
  *   -CV_LOCKED         another process has the database open, or this one has
@@ -17,3 +19,6 @@
  *   -ENOTSUP           this RocksDB does not know how
  *   -EIO               anything else */
 int rocks_error(const char *text);
+
+/* After a failed write: whether the open database has vanished from dir, which RocksDB reports like damage. If so, logs that. */
+bool rocks_report_if_gone(const char *dir);

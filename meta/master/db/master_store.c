@@ -584,13 +584,21 @@ void master_batch_remove(struct master_store *s, struct master_batch *b, enum me
     rocksdb_writebatch_delete_cf(inner_batch(b), s->families[family], key.p, key.n);
 }
 
+static int take_write_error(const struct master_store *s, char **error)
+{
+    if (!*error || !rocks_report_if_gone(s->path))
+        return take_error(error);
+    rocksdb_free(take(*error));
+    return -EIO;
+}
+
 int master_store_write(struct master_store *s, struct master_batch *b, uint64_t applied)
 {
     assert(applied >= s->applied);
     uint64_t began = clock_ns();
     char *error = NULL;
     rocksdb_write(s->db, s->write_options, inner_batch(b), &error);
-    int r = take_error(&error);
+    int r = take_write_error(s, &error);
     if (r < 0)
         return r;
     s->applied = applied;
@@ -609,7 +617,7 @@ int master_store_flush(struct master_store *s)
 #else
     char *error = NULL;
     master_flush_all(s->db, s->path, s->families, META_FAMILY_COUNT, &error);
-    int r = take_error(&error);
+    int r = take_write_error(s, &error);
     if (r < 0)
         return r;
     /* Believe the files, not the call. */

@@ -12,8 +12,15 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "raft/journal/store/journal_store_internal.h"
+#include "rocks/rocks_error.h"
 
 enum { MARK_EVERY_NS = NS_PER_S };
+
+/* The result of a write to the database. A log that has vanished counts as a failed disk, not as damage. */
+static int write_result(const struct journal_store *s, int r)
+{
+    return r < 0 && rocks_report_if_gone(s->log_dir) ? -EIO : r;
+}
 
 /* ---- rows into the batch ---- */
 
@@ -301,7 +308,7 @@ int journal_store_sync(struct journal_store *s, uint64_t now_ns)
     }
     char *error = NULL;
     rocksdb_write(s->db.db, s->db.sync, s->batch, &error);
-    int r = journal_db_error(error, "write", NULL);
+    int r = write_result(s, journal_db_error(error, "write", NULL));
     if (r < 0)
         return r;
     rocksdb_writebatch_clear(s->batch);
@@ -335,7 +342,7 @@ int journal_store_compact(struct journal_store *s, uint64_t first)
     struct journal_entry_head head;
     int r = read_head(s, first - 1, &head);
     if (r == 0 && own_file)
-        r = journal_db_flush_log(&s->db);
+        r = write_result(s, journal_db_flush_log(&s->db));
     if (r < 0)
         return r;
     /* From 0, not from the old first: deleting files may take away an older range deletion while a file that it
@@ -349,7 +356,7 @@ int journal_store_compact(struct journal_store *s, uint64_t first)
     /* Deleting files is not undone by a crash, so `first` must be on disk before. */
     r = journal_store_sync(s, clock_ns());
     if (r == 0 && own_file)
-        r = journal_db_flush_log(&s->db);
+        r = write_result(s, journal_db_flush_log(&s->db));
     if (r < 0)
         return r;
     uint8_t start[8] = {0}, end[8];
@@ -357,5 +364,5 @@ int journal_store_compact(struct journal_store *s, uint64_t first)
     char *error = NULL;
     rocksdb_delete_file_in_range_cf(s->db.db, s->db.family[JOURNAL_LOG], (char *)start, sizeof(start), (char *)end,
                                     sizeof(end), &error);
-    return journal_db_error(error, "delete old files", NULL);
+    return write_result(s, journal_db_error(error, "delete old files", NULL));
 }
