@@ -13,7 +13,7 @@ is_active() { tail "$BATS_FILE_TMPDIR/cluster.log" && [ "$(grep ^active "$BATS_F
 
 activate() {
     echo "$1" >"$BATS_FILE_TMPDIR/active"
-    until_ok 40 is_active "$1"
+    until_ok 120 is_active "$1" # the first call waits for Hadoop to start
 }
 
 site() { # NAME=VALUE...

@@ -6,7 +6,15 @@ load ../bats/lib
 load ../bats/stores
 load hadoop
 
-setup_file() { secure_cluster; }
+# A NameNode loads its web classes at the first request. On a busy machine that takes longer than a client waits for a token.
+setup_file() {
+    secure_cluster
+    local -x KRB5_CONFIG=$PWD/krb5.conf KRB5_CLIENT_KTNAME=$PWD/etl.keytab KRB5CCNAME=MEMORY:
+    until_ok 60 answers "$ONE" urlString
+    until_ok 60 answers "$TWO" StandbyException
+}
+
+answers() { curl -sS --max-time 120 --negotiate -u : "http://localhost:$1/webhdfs/v1/?op=GETDELEGATIONTOKEN" | grep "$2"; }
 
 # With the variables of the packaged units.
 with_keytab() {
@@ -20,6 +28,8 @@ with_keytab() {
 }
 
 rest() { curl -sSf --negotiate -u : -X "$1" "http://localhost:$ONE/webhdfs/v1/?op=$2"; }
+
+keep_renewing() { while rest PUT "RENEWDELEGATIONTOKEN&token=$1"; do sleep 1; done; }
 
 @test "a keytab: conditions, resuming, renames, appends; a proxy user" {
     with_keytab
@@ -46,9 +56,11 @@ rest() { curl -sSf --negotiate -u : -X "$1" "http://localhost:$ONE/webhdfs/v1/?o
     with_keytab
     token=$(rest GET GETDELEGATIONTOKEN | jq -r .Token.urlString)
     params=(--param delegation_token="$token")
+    start renewer keep_renewing "$token"
     store --attributes=600:0:0:0 put large large
     rest PUT "RENEWDELEGATIONTOKEN&token=$token"
     holds large large
+    stop renewer KILL
     rest PUT "CANCELDELEGATIONTOKEN&token=$token"
     refused "get a new delegation_token" get large
     lacks "$token"
