@@ -45,6 +45,8 @@ static uint64_t on_changed(struct client_listener *l, const struct rec_notice *n
         return may_be_shown(fs, n->inode, n->name) ? cvfs_forget_name(fs, n->inode, n->name) : 0;
     fs->notify.heard_ns = clock_ns();
     cvfs_plain_set(&fs->plain, n->inode, 0);
+    if (n->inode == fs->root && fs->notify.root_is_new)
+        return 0;
     return cvfs_node_changed(&fs->nodes, n->inode, n->version, n->size) ? cvfs_forget_content(fs, n->inode)
                                                                         : cvfs_forget_attributes(fs, n->inode);
 }

@@ -12,6 +12,9 @@ struct cvfs_notify {
     struct cvfs_forget_queue queues[LISTEN_QUEUES];
     struct cvfs_forget_thread threads[CVFS_RELAYS];
     bool started;
+    /* The root of a new mount has mode 0 in the kernel, which ignores attributes that an invalidation has overtaken. It would then refuse
+     * the caller. So until a program has entered the root, we do not invalidate its attributes, and the kernel may not cache them. */
+    atomic_bool root_is_new;
     _Atomic uint64_t heard_ns;   /* of the last change of any inode */
     uint64_t all_shown_until_ms; /* the kernel may have any name from a predecessor */
     _Atomic uint32_t

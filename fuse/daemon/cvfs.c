@@ -113,6 +113,7 @@ static int start_parts(struct cvfs *fs)
 
 int cvfs_start(struct cvfs *fs)
 {
+    fs->notify.root_is_new = true;
     int r = cvfs_init_answer(fs);
     if (r == 0)
         r = start_parts(fs);

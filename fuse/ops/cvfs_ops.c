@@ -74,6 +74,12 @@ static bool may_be_repeated(const struct cvfs_request *r)
     return (!mark || mark == r->record->append_mark) && r->record->faults < CVFS_FAULTS_MAX;
 }
 
+/* After any other request, the kernel may cache something of the root. */
+static bool leaves_root_new(uint32_t opcode)
+{
+    return opcode == FUSE_GETATTR || opcode == FUSE_STATX || opcode == FUSE_STATFS || opcode == FUSE_INTERRUPT;
+}
+
 void cvfs_run(struct cvfs_request *r)
 {
     struct cvfs_record *record = r->record;
@@ -86,6 +92,8 @@ void cvfs_run(struct cvfs_request *r)
     } else if (!may_be_repeated(r)) {
         return cvfs_write_fail(r, -CV_DAEMON_CRASHED);
     }
+    if (r->fs->notify.root_is_new && !leaves_root_new(r->in->opcode))
+        r->fs->notify.root_is_new = false;
     r->op->run(r);
 }
 

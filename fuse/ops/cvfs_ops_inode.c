@@ -27,13 +27,27 @@ static struct curvine_file *file_of(struct cvfs_request *r, uint64_t number)
 
 /* ---- attributes ------------------------------------------------------------------------------------------------------------ */
 
+/* scratch: the kernel may not cache the answer. */
+static void begin_getattr(struct cvfs_request *r)
+{
+    begin(r, CURVINE_GETATTR);
+    r->scratch = r->q.inode == r->fs->root && r->fs->notify.root_is_new;
+}
+
+static void see_attr(struct cvfs_request *r)
+{
+    cvfs_node_see(&r->fs->nodes, &r->q.attr);
+    if (r->scratch)
+        r->q.lease_ms = 0;
+}
+
 static void got_attr(struct cvfs_request *r)
 {
     if (r->q.result < 0) {
         cvfs_reply_error(r, r->q.result);
         return;
     }
-    cvfs_node_see(&r->fs->nodes, &r->q.attr);
+    see_attr(r);
     cvfs_reply_attr(r, &r->q.attr);
 }
 
@@ -52,7 +66,7 @@ static void got_end(struct cvfs_request *r)
 void cvfs_op_getattr(struct cvfs_request *r)
 {
     const struct fuse_getattr_in *in = r->arg;
-    begin(r, CURVINE_GETATTR);
+    begin_getattr(r);
     if (in->getattr_flags & FUSE_GETATTR_FH)
         r->q.file = file_of(r, in->fh);
     cvfs_submit_or_view(r, r->q.file ? got_end : got_attr);
@@ -64,14 +78,14 @@ static void got_statx(struct cvfs_request *r)
         cvfs_reply_error(r, r->q.result);
         return;
     }
-    cvfs_node_see(&r->fs->nodes, &r->q.attr);
+    see_attr(r);
     cvfs_reply_statx(r, &r->q.attr);
 }
 
 void cvfs_op_statx(struct cvfs_request *r)
 {
     const struct cvfs_statx_in *in = r->arg;
-    begin(r, CURVINE_GETATTR);
+    begin_getattr(r);
     if (in->getattr_flags & FUSE_GETATTR_FH)
         r->q.file = file_of(r, in->fh);
     cvfs_submit_or_view(r, got_statx);

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Many mounts of a cluster with three masters, while leaders die. MOUNTS=10 for more of them.
-# run-bats: 10 s
+# run-bats: 15 s
 load ../lib
 
 c() {
@@ -58,5 +58,36 @@ has_grown() {
             [ "$(tail -n 1 "$mount/f")" = "$i" ]
             [ -s "$mount/f" ] # the kernel keeps this size
         done
+    done
+}
+
+change_root_forever() {
+    exec python3 -c '
+import os
+while True:
+    os.mkdir("m0/d")
+    os.rmdir("m0/d")'
+}
+
+@test "a new mount lets its first caller in while another mount changes the root" {
+    local i unprivileged=()
+    [ "$(id -u)" != 0 ] || unprivileged=(setpriv '--bounding-set=-dac_override,-dac_read_search')
+    start changer change_root_forever
+    until_ok 60 test -d m0/d
+    for i in $(seq 12); do
+        c umount m1
+        c mount :/ m1
+        "${unprivileged[@]}" env -C m1 true
+    done
+    alive changer
+    stop changer
+}
+
+@test "a mount shows a new mode of its root at once, before and after a program has entered it" {
+    local mode
+    for mode in 750 751 752 753 754; do
+        chmod $mode m0
+        [ "$(stat -c %a m1)" = $mode ]
+        [ $mode != 751 ] || ls m1
     done
 }
