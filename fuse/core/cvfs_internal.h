@@ -99,6 +99,7 @@ struct cvfs_request {
     } locked;         /* cvfs_locked.c */
     uint8_t first;    /* byte of a file that is being opened */
     uint64_t scratch; /* the handler's: flags of an OPEN, offset of a READDIR, ... */
+    bool uncached;    /* the kernel may not cache the attributes of the answer */
     uint64_t asked_ns;
     bool as_root; /* what the kernel would do for the caller, whatever he may do himself */
 

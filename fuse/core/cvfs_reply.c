@@ -252,7 +252,7 @@ void cvfs_reply_attr(struct cvfs_request *r, const struct curvine_attr *attr)
 {
     cvfs_note_plain(r->fs, attr, r->start_ns, r->q.lease_ms);
     struct fuse_attr_out out = {0};
-    set_valid(r->fs->options->attr_timeout_ms, r->q.lease_ms, &out.attr_valid, &out.attr_valid_nsec);
+    set_valid(r->fs->options->attr_timeout_ms, r->uncached ? 0 : r->q.lease_ms, &out.attr_valid, &out.attr_valid_nsec);
     cvfs_fill_attr(r->fs, attr, &out.attr);
     cvfs_reply_data(r, &out, sizeof(out));
 }
@@ -261,7 +261,7 @@ void cvfs_reply_statx(struct cvfs_request *r, const struct curvine_attr *attr)
 {
     cvfs_note_plain(r->fs, attr, r->start_ns, r->q.lease_ms);
     struct cvfs_statx_out out = {0};
-    set_valid(r->fs->options->attr_timeout_ms, r->q.lease_ms, &out.attr_valid, &out.attr_valid_nsec);
+    set_valid(r->fs->options->attr_timeout_ms, r->uncached ? 0 : r->q.lease_ms, &out.attr_valid, &out.attr_valid_nsec);
     fill_statx(r->fs, attr, &out.stat);
     cvfs_reply_data(r, &out, sizeof(out));
 }

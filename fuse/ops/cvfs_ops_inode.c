@@ -27,18 +27,10 @@ static struct curvine_file *file_of(struct cvfs_request *r, uint64_t number)
 
 /* ---- attributes ------------------------------------------------------------------------------------------------------------ */
 
-/* scratch: the kernel may not cache the answer. */
 static void begin_getattr(struct cvfs_request *r)
 {
     begin(r, CURVINE_GETATTR);
-    r->scratch = r->q.inode == r->fs->root && r->fs->notify.root_is_new;
-}
-
-static void see_attr(struct cvfs_request *r)
-{
-    cvfs_node_see(&r->fs->nodes, &r->q.attr);
-    if (r->scratch)
-        r->q.lease_ms = 0;
+    r->uncached = r->q.inode == r->fs->root && r->fs->notify.root_is_new;
 }
 
 static void got_attr(struct cvfs_request *r)
@@ -47,7 +39,7 @@ static void got_attr(struct cvfs_request *r)
         cvfs_reply_error(r, r->q.result);
         return;
     }
-    see_attr(r);
+    cvfs_node_see(&r->fs->nodes, &r->q.attr);
     cvfs_reply_attr(r, &r->q.attr);
 }
 
@@ -78,7 +70,7 @@ static void got_statx(struct cvfs_request *r)
         cvfs_reply_error(r, r->q.result);
         return;
     }
-    see_attr(r);
+    cvfs_node_see(&r->fs->nodes, &r->q.attr);
     cvfs_reply_statx(r, &r->q.attr);
 }
 
