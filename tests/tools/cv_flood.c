@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Loads the leader of a test's cluster. Prints the answers a second, how many were errors, and the answers of the connection that got
- * fewest. It begins to count when every connection has a session.
+ * fewest. It begins to count when every connection has a session. If a connection has no answer after SECONDS, it goes on until
+ * that one has, or until the others have got CONNECTIONS times DEPTH.
  *
  *      cv-flood read|write ADDRESS SECONDS CONNECTIONS DEPTH        DEPTH: requests that each connection keeps in flight
  *
@@ -34,7 +35,7 @@ struct connection {
 static struct loop *loop;
 static struct loop_timer tick;
 static struct connection *all;
-static uint64_t count, depth, opened, errors, seconds, seconds_left;
+static uint64_t count, depth, opened, errors, seconds, seconds_min;
 static bool writes;
 
 static void ask(struct request *q)
@@ -64,21 +65,23 @@ static void on_renewed(struct rpc_call *call, int result, const struct rpc_frame
     errors += result != 0;
 }
 
-static void finish(void)
+static void finish_if_decided(void)
 {
     uint64_t sum = 0, least = UINT64_MAX;
     for (const struct connection *c = all; c < all + count; c++) {
         sum += c->answers;
         least = min(least, c->answers);
     }
+    if (!least && !errors && sum < count * depth)
+        return;
     dprintf(STDOUT_FILENO, "%" PRIu64 " %" PRIu64 " %" PRIu64 "\n", sum / seconds, errors, least);
     _exit(0);
 }
 
 static void on_tick(struct loop_timer *timer)
 {
-    if (!--seconds_left)
-        finish();
+    if (++seconds >= seconds_min)
+        finish_if_decided();
     for (struct connection *c = all; c < all + count; c++)
         if (!rpc_call_busy(&c->session_call))
             rpc_client_call(c->client, &c->session_call, MSG_session_renew, msg_session_renew_desc(),
@@ -107,7 +110,7 @@ static void on_opened(struct rpc_call *call, int result, const struct rpc_frame 
 
 int main(int argc, char **argv)
 {
-    if (argc != 6 || !(seconds = seconds_left = strtoul(argv[3], NULL, 10)) || !(count = strtoul(argv[4], NULL, 10)) ||
+    if (argc != 6 || !(seconds_min = strtoul(argv[3], NULL, 10)) || !(count = strtoul(argv[4], NULL, 10)) ||
         !(depth = strtoul(argv[5], NULL, 10)))
         errx(2, "usage: cv-flood read|write ADDRESS SECONDS CONNECTIONS DEPTH");
     writes = strcmp(argv[1], "write") == 0;
