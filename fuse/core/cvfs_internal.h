@@ -15,6 +15,7 @@
  *      cvfs_notify.c     what other hosts have changed
  *      cvfs_waiter.c     requests that wait outside the slots
  *      cvfs_reply.c      answers; attributes as the kernel has them
+ *      cvfs_activity.c   counters; when inodes were changed and listed
  *      cvfs_forget.c     makes the kernel forget names, attributes and pages
  *      cvfs_request.c    requests: taken, handed to the library, given back
  *      cvfs_locked.c     the pages that requests keep locked
@@ -298,6 +299,8 @@ void cvfs_note_plain(struct cvfs *fs, const struct curvine_attr *attr, uint64_t 
 
 void cvfs_fill_attr(struct cvfs *fs, const struct curvine_attr *attr, struct fuse_attr *out);
 void cvfs_fill_entry(struct cvfs *fs, const struct curvine_attr *attr, uint32_t lease_ms, struct fuse_entry_out *out);
+
+/* ---- cvfs_activity.c ----------------------------------------------------------------------------------------------- */
 
 /* Something about inode changed through this mount. */
 void cvfs_touch(struct cvfs *fs, uint64_t inode);

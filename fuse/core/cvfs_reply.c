@@ -11,33 +11,11 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/hash.h"
 #include "base/log.h"
 #include "client/client_stamp.h"
 #include "fuse/core/cvfs_internal.h"
 
 /* ---- counting -------------------------------------------------------------------------------------------------------- */
-
-struct cvfs_metrics *cvfs_count(struct cvfs *fs)
-{
-    static _Thread_local uint64_t mine_of; /* cvfs.number */
-    static _Thread_local struct cvfs_metrics *mine;
-    if (mine_of == fs->number)
-        return mine;
-    struct cvfs_block *b = calloc(1, sizeof(*b));
-    mine_of = fs->number;
-    mine = NULL;
-    if (!b || !fs->config.metrics || metrics_block_new(fs->config.metrics, &cvfs_metric_set, &b->metrics) < 0) {
-        free(b);
-        return NULL;
-    }
-    mine = b->metrics;
-    pthread_mutex_lock(&fs->metrics_lock);
-    b->next = fs->blocks;
-    fs->blocks = b;
-    pthread_mutex_unlock(&fs->metrics_lock);
-    return mine;
-}
 
 static enum cvfs_op_number number_of(const struct cvfs_request *r)
 {
@@ -264,52 +242,4 @@ void cvfs_reply_statx(struct cvfs_request *r, const struct curvine_attr *attr)
     set_valid(r->fs->options->attr_timeout_ms, r->uncached ? 0 : r->q.lease_ms, &out.attr_valid, &out.attr_valid_nsec);
     fill_statx(r->fs, attr, &out.stat);
     cvfs_reply_data(r, &out, sizeof(out));
-}
-
-/* ---- what changed here ------------------------------------------------------------------------------------------------------- */
-
-void cvfs_touch(struct cvfs *fs, uint64_t inode)
-{
-    atomic_store_explicit(&fs->touched[hash_u64(inode) % CVFS_TOUCHED], clock_ns(), memory_order_release);
-}
-
-uint64_t cvfs_touched_ns(struct cvfs *fs, uint64_t inode)
-{
-    return atomic_load_explicit(&fs->touched[hash_u64(inode) % CVFS_TOUCHED], memory_order_acquire);
-}
-
-/* ---- how directories are used ------------------------------------------------------------------------------------------------ */
-
-#define LISTED_NS  (600 * NS_PER_S)
-#define SCANNED_NS (10 * NS_PER_S)
-
-static void note(_Atomic uint64_t *times, uint64_t inode)
-{
-    atomic_store_explicit(&times[hash_u64(inode) % CVFS_TOUCHED], clock_ns(), memory_order_relaxed);
-}
-
-static bool within(_Atomic uint64_t *times, uint64_t inode, uint64_t ns)
-{
-    uint64_t then = atomic_load_explicit(&times[hash_u64(inode) % CVFS_TOUCHED], memory_order_relaxed);
-    return then && clock_ns() - then < ns;
-}
-
-void cvfs_listed(struct cvfs *fs, uint64_t inode)
-{
-    note(fs->listed, inode);
-}
-
-void cvfs_scanned(struct cvfs *fs, uint64_t inode)
-{
-    note(fs->scanned, inode);
-}
-
-bool cvfs_was_listed(struct cvfs *fs, uint64_t inode)
-{
-    return within(fs->listed, inode, LISTED_NS);
-}
-
-bool cvfs_was_scanned(struct cvfs *fs, uint64_t inode)
-{
-    return within(fs->scanned, inode, SCANNED_NS);
 }
