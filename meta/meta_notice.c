@@ -2,6 +2,7 @@
 /* Tells the table of leases what answers show and what operations change. */
 #include <sys/stat.h>
 
+#include "meta/meta_acl.h"
 #include "meta/meta_watch.h"
 
 void meta_on_leases(struct meta *m, const struct meta_lease_lock *lock)
@@ -57,6 +58,14 @@ static void tell_one(const struct run *u, struct lease_change *c, uint64_t sessi
     unlock(u);
 }
 
+static bool changes_permissions(const struct meta_request *q)
+{
+    if (q->type == MSG_setattr)
+        return q->message.setattr.valid & (SETATTR_MODE | SETATTR_UID | SETATTR_GID);
+    return (q->type == MSG_setxattr && acl_kind_of(q->message.setxattr.name)) ||
+           (q->type == MSG_removexattr && acl_kind_of(q->message.removexattr.name));
+}
+
 void notice_inode(const struct run *u, const struct meta_inode *i)
 {
     struct lease_change c = {.notice = {.kind = NOTICE_INODE, .inode = i->id, .version = i->change, .size = i->size}};
@@ -64,6 +73,8 @@ void notice_inode(const struct run *u, const struct meta_inode *i)
         return;
     if (u->q->type == MSG_accessed) /* or a thousand readers of one data set would all call each other */
         return tell_one(u, &c, u->q->caller.session);
+    if (S_ISDIR(i->mode) && changes_permissions(u->q))
+        c.notice.name = TEXT("."); /* the mount must make sure that the kernel takes them: cvfs_notify.h */
     struct leases *t = change_begin(u, &c, lease_key(i));
     if (!t)
         return;

@@ -15,6 +15,9 @@
 #define RETRY_NS        (200 * NS_PER_MS) /* a partial drop can meet a page that was locked just then */
 #define READS_NS        NS_PER_S          /* well within a lease */
 
+/* The kernel does not say when it has taken an answer. It has taken one of these, unless as many callers wait at once. */
+#define UNCACHED_ANSWERS 256
+
 struct work {
     struct list link;
     uint64_t inode, offset, number;
@@ -37,8 +40,8 @@ static int relay(int fd, const struct iovec *iov, size_t count)
 }
 
 /* ENOENT: the kernel does not have it. */
-static void tell_kernel(const struct cvfs *fs, int code, void *what, size_t n, char *name, size_t name_bytes,
-                        int relay_fd)
+static int tell_kernel(const struct cvfs *fs, int code, void *what, size_t n, char *name, size_t name_bytes,
+                       int relay_fd)
 {
     struct fuse_out_header head = {.len = (uint32_t)(sizeof(head) + n + name_bytes), .error = code};
     const struct iovec iov[] = {{&head, sizeof(head)}, {what, n}, {name, name_bytes}};
@@ -49,13 +52,14 @@ static void tell_kernel(const struct cvfs *fs, int code, void *what, size_t n, c
         r = -errno;
     if (r < 0 && r != -ENOENT && !fs->channel.over)
         log_debug("the kernel refused a notification: %s", strerror(-r));
+    return r;
 }
 
 /* The node id of a file is its inode. For a directory, cvfs_node_of() takes the node's lock. Length 0: to the end. */
-static void forget_inode(struct cvfs *fs, uint64_t node, int64_t offset, uint64_t length, int relay_fd)
+static int forget_inode(struct cvfs *fs, uint64_t node, int64_t offset, uint64_t length, int relay_fd)
 {
     struct fuse_notify_inval_inode_out out = {.ino = node, .off = offset, .len = (int64_t)length};
-    tell_kernel(fs, FUSE_NOTIFY_INVAL_INODE, &out, sizeof(out), NULL, 0, relay_fd);
+    return tell_kernel(fs, FUSE_NOTIFY_INVAL_INODE, &out, sizeof(out), NULL, 0, relay_fd);
 }
 
 static void tell_size(const struct cvfs *fs, uint64_t inode, uint64_t size, int relay_fd)
@@ -326,6 +330,13 @@ uint64_t cvfs_forget_attributes(struct cvfs *fs, uint64_t inode)
     if (!e)
         forget_inode(fs, cvfs_node_of(fs, inode, false), ATTRIBUTES_ONLY, 0, 0);
     return later ? queue(fs, &(struct work){.inode = inode}, TEXT("")) : 0;
+}
+
+void cvfs_forget_permissions(struct cvfs *fs, uint64_t directory)
+{
+    cvfs_node_set_uncached(&fs->nodes, directory, UNCACHED_ANSWERS);
+    if (forget_inode(fs, cvfs_node_of(fs, directory, false), ATTRIBUTES_ONLY, 0, 0) < 0)
+        cvfs_node_set_uncached(&fs->nodes, directory, 0); /* no FORGET would free the entry */
 }
 
 uint64_t cvfs_forget_content(struct cvfs *fs, uint64_t inode)

@@ -41,6 +41,9 @@ uint64_t cvfs_forget_name(struct cvfs *fs, uint64_t directory, struct text name)
 uint64_t cvfs_forget_attributes(struct cvfs *fs, uint64_t inode);
 uint64_t cvfs_forget_content(struct cvfs *fs, uint64_t inode); /* and the attributes */
 
+/* The attributes of a directory, which is then uncached for a while (cvfs_notify.h). */
+void cvfs_forget_permissions(struct cvfs *fs, uint64_t directory);
+
 /* The file is being opened, and the kernel may have an older size. It must be about to drop the file's pages. */
 void cvfs_forget_size(struct cvfs *fs, uint64_t inode, uint64_t size);
 

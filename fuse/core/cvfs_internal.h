@@ -100,7 +100,6 @@ struct cvfs_request {
     } locked;         /* cvfs_locked.c */
     uint8_t first;    /* byte of a file that is being opened */
     uint64_t scratch; /* the handler's: flags of an OPEN, offset of a READDIR, ... */
-    bool uncached;    /* the kernel may not cache the attributes of the answer */
     uint64_t asked_ns;
     bool as_root; /* what the kernel would do for the caller, whatever he may do himself */
 
@@ -298,7 +297,8 @@ void cvfs_reply_statx(struct cvfs_request *r, const struct curvine_attr *attr);
 void cvfs_note_plain(struct cvfs *fs, const struct curvine_attr *attr, uint64_t asked_ns, uint32_t lease_ms);
 
 void cvfs_fill_attr(struct cvfs *fs, const struct curvine_attr *attr, struct fuse_attr *out);
-void cvfs_fill_entry(struct cvfs *fs, const struct curvine_attr *attr, uint32_t lease_ms, struct fuse_entry_out *out);
+void cvfs_fill_entry(struct cvfs *fs, const struct curvine_attr *attr, uint64_t asked_ns, uint32_t lease_ms,
+                     struct fuse_entry_out *out);
 
 /* ---- cvfs_activity.c ----------------------------------------------------------------------------------------------- */
 

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include <sys/stat.h>
+
 #include "base/clock.h"
 #include "base/hash.h"
 #include "fuse/core/cvfs_internal.h"
@@ -15,6 +17,20 @@ void cvfs_notify_opened(struct cvfs *fs, const struct curvine_attr *attr)
 bool cvfs_notify_heard_since(struct cvfs *fs, uint64_t inode, uint64_t since_ns)
 {
     return fs->notify.heard_ns >= since_ns && cvfs_touched_ns(fs, inode) >= since_ns;
+}
+
+static bool is_new_root(const struct cvfs *fs, uint64_t inode)
+{
+    return inode == fs->root && fs->notify.root_is_new;
+}
+
+bool cvfs_notify_may_cache(struct cvfs *fs, const struct curvine_attr *attr, uint64_t asked_ns)
+{
+    if (!S_ISDIR(attr->mode))
+        return true;
+    if (is_new_root(fs, attr->inode) || cvfs_node_is_uncached(&fs->nodes, attr->inode, true))
+        return false;
+    return !cvfs_notify_heard_since(fs, attr->inode, asked_ns); /* it may have been uncached then */
 }
 
 static _Atomic uint32_t *shown_until(struct cvfs *fs, uint64_t directory, const char *name, uint32_t n)
@@ -45,7 +61,11 @@ static uint64_t on_changed(struct client_listener *l, const struct rec_notice *n
         return may_be_shown(fs, n->inode, n->name) ? cvfs_forget_name(fs, n->inode, n->name) : 0;
     fs->notify.heard_ns = clock_ns();
     cvfs_plain_set(&fs->plain, n->inode, 0);
-    if (n->inode == fs->root && fs->notify.root_is_new)
+    if (is_new_root(fs, n->inode))
+        return 0;
+    if (text_equal(n->name, TEXT(".")))
+        cvfs_forget_permissions(fs, n->inode);
+    if (cvfs_node_is_uncached(&fs->nodes, n->inode, false))
         return 0;
     return cvfs_node_changed(&fs->nodes, n->inode, n->version, n->size) ? cvfs_forget_content(fs, n->inode)
                                                                         : cvfs_forget_attributes(fs, n->inode);

@@ -1,5 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Hears what other hosts have changed, and decides what the kernel must forget. */
+/*
+ * Hears what other hosts have changed, and decides what the kernel must forget.
+ *
+ * The kernel ignores attributes that an invalidation has overtaken, and then checks the caller against the permissions that it had before.
+ * So a directory is uncached while the kernel may lack its permissions: answers forbid caching its attributes, and changes of its
+ * times need no invalidation. That begins with a NOTICE_INODE that has the name ".". It also holds for the root of a new mount.
+ */
 #pragma once
 
 #include "fuse/core/cvfs_forget.h"
@@ -12,9 +18,7 @@ struct cvfs_notify {
     struct cvfs_forget_queue queues[LISTEN_QUEUES];
     struct cvfs_forget_thread threads[CVFS_RELAYS];
     bool started;
-    /* The root of a new mount has mode 0 in the kernel, which ignores attributes that an invalidation has overtaken. It would then refuse
-     * the caller. So until a program has entered the root, we do not invalidate its attributes, and the kernel may not cache them. */
-    atomic_bool root_is_new;
+    atomic_bool root_is_new;     /* no program has entered it, so the kernel may still have mode 0 */
     _Atomic uint64_t heard_ns;   /* of the last change of any inode */
     uint64_t all_shown_until_ms; /* the kernel may have any name from a predecessor */
     _Atomic uint32_t
@@ -34,3 +38,6 @@ void cvfs_notify_opened(struct cvfs *fs, const struct curvine_attr *attr);
 
 /* May another host's change of this inode have been announced since then? */
 bool cvfs_notify_heard_since(struct cvfs *fs, uint64_t inode, uint64_t since_ns);
+
+/* The kernel gets these attributes, which were asked for at that time. May it cache them? */
+bool cvfs_notify_may_cache(struct cvfs *fs, const struct curvine_attr *attr, uint64_t asked_ns);

@@ -203,11 +203,17 @@ static void set_valid(uint64_t most_ms, uint32_t lease_ms, uint64_t *seconds, ui
     *ns = (uint32_t)(ms % 1000 * NS_PER_MS);
 }
 
-void cvfs_fill_entry(struct cvfs *fs, const struct curvine_attr *attr, uint32_t lease_ms, struct fuse_entry_out *out)
+static uint64_t attr_timeout_ms(struct cvfs *fs, const struct curvine_attr *attr, uint64_t asked_ns)
+{
+    return cvfs_notify_may_cache(fs, attr, asked_ns) ? fs->options->attr_timeout_ms : 0;
+}
+
+void cvfs_fill_entry(struct cvfs *fs, const struct curvine_attr *attr, uint64_t asked_ns, uint32_t lease_ms,
+                     struct fuse_entry_out *out)
 {
     *out = (struct fuse_entry_out){.nodeid = cvfs_node_of(fs, attr->inode, true)};
     set_valid(fs->options->entry_timeout_ms, lease_ms, &out->entry_valid, &out->entry_valid_nsec);
-    set_valid(fs->options->attr_timeout_ms, lease_ms, &out->attr_valid, &out->attr_valid_nsec);
+    set_valid(attr_timeout_ms(fs, attr, asked_ns), lease_ms, &out->attr_valid, &out->attr_valid_nsec);
     cvfs_fill_attr(fs, attr, &out->attr);
 }
 
@@ -222,7 +228,7 @@ void cvfs_reply_entry(struct cvfs_request *r, const struct curvine_attr *attr)
 {
     cvfs_note_plain(r->fs, attr, r->start_ns, r->q.lease_ms);
     struct fuse_entry_out out;
-    cvfs_fill_entry(r->fs, attr, r->q.lease_ms, &out);
+    cvfs_fill_entry(r->fs, attr, r->start_ns, r->q.lease_ms, &out);
     cvfs_reply_data(r, &out, sizeof(out));
 }
 
@@ -230,7 +236,7 @@ void cvfs_reply_attr(struct cvfs_request *r, const struct curvine_attr *attr)
 {
     cvfs_note_plain(r->fs, attr, r->start_ns, r->q.lease_ms);
     struct fuse_attr_out out = {0};
-    set_valid(r->fs->options->attr_timeout_ms, r->uncached ? 0 : r->q.lease_ms, &out.attr_valid, &out.attr_valid_nsec);
+    set_valid(attr_timeout_ms(r->fs, attr, r->start_ns), r->q.lease_ms, &out.attr_valid, &out.attr_valid_nsec);
     cvfs_fill_attr(r->fs, attr, &out.attr);
     cvfs_reply_data(r, &out, sizeof(out));
 }
@@ -239,7 +245,7 @@ void cvfs_reply_statx(struct cvfs_request *r, const struct curvine_attr *attr)
 {
     cvfs_note_plain(r->fs, attr, r->start_ns, r->q.lease_ms);
     struct cvfs_statx_out out = {0};
-    set_valid(r->fs->options->attr_timeout_ms, r->uncached ? 0 : r->q.lease_ms, &out.attr_valid, &out.attr_valid_nsec);
+    set_valid(attr_timeout_ms(r->fs, attr, r->start_ns), r->q.lease_ms, &out.attr_valid, &out.attr_valid_nsec);
     fill_statx(r->fs, attr, &out.stat);
     cvfs_reply_data(r, &out, sizeof(out));
 }

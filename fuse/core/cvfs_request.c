@@ -110,7 +110,6 @@ static void prepare(struct cvfs_request *r)
     r->op = NULL;
     r->handle = NULL;
     r->scratch = 0;
-    r->uncached = false;
     r->answer_bytes = 0;
     r->as_root = false;
     atomic_store_explicit(&r->cancellable, false, memory_order_relaxed);

@@ -112,7 +112,7 @@ static bool add_entry(struct listing *l, const struct cvfs_dir *d, uint32_t i)
     if (good)
         cvfs_note_plain(fs, &e->attr, d->page.asked_ns, d->page.lease_ms);
     if (good)
-        cvfs_fill_entry(fs, &e->attr, d->page.lease_ms - (uint32_t)age_ms, &out);
+        cvfs_fill_entry(fs, &e->attr, d->page.asked_ns, d->page.lease_ms - (uint32_t)age_ms, &out);
     return add(l, (const char *)d->page.names.p + e->name_at, e->name_bytes, e->inode, e->type, d->cookie + 1 + i,
                good ? &out : NULL);
 }

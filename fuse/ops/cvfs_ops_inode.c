@@ -27,12 +27,6 @@ static struct curvine_file *file_of(struct cvfs_request *r, uint64_t number)
 
 /* ---- attributes ------------------------------------------------------------------------------------------------------------ */
 
-static void begin_getattr(struct cvfs_request *r)
-{
-    begin(r, CURVINE_GETATTR);
-    r->uncached = r->q.inode == r->fs->root && r->fs->notify.root_is_new;
-}
-
 static void got_attr(struct cvfs_request *r)
 {
     if (r->q.result < 0) {
@@ -58,7 +52,7 @@ static void got_end(struct cvfs_request *r)
 void cvfs_op_getattr(struct cvfs_request *r)
 {
     const struct fuse_getattr_in *in = r->arg;
-    begin_getattr(r);
+    begin(r, CURVINE_GETATTR);
     if (in->getattr_flags & FUSE_GETATTR_FH)
         r->q.file = file_of(r, in->fh);
     cvfs_submit_or_view(r, r->q.file ? got_end : got_attr);
@@ -77,7 +71,7 @@ static void got_statx(struct cvfs_request *r)
 void cvfs_op_statx(struct cvfs_request *r)
 {
     const struct cvfs_statx_in *in = r->arg;
-    begin_getattr(r);
+    begin(r, CURVINE_GETATTR);
     if (in->getattr_flags & FUSE_GETATTR_FH)
         r->q.file = file_of(r, in->fh);
     cvfs_submit_or_view(r, got_statx);

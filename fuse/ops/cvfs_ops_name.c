@@ -58,7 +58,7 @@ static bool answer_ahead(struct cvfs_request *r, const struct cvfs_ahead_answer 
     if (age_ms >= most_ms || cvfs_touched_ns(r->fs, a->attr.inode) >= a->asked_ns)
         return false;
     cvfs_note_plain(r->fs, &a->attr, a->asked_ns, a->lease_ms);
-    cvfs_fill_entry(r->fs, &a->attr, (uint32_t)(most_ms - age_ms), &out);
+    cvfs_fill_entry(r->fs, &a->attr, a->asked_ns, (uint32_t)(most_ms - age_ms), &out);
     cvfs_add(r->fs, lookups_ahead, 1);
     cvfs_reply_data(r, &out, sizeof(out));
     return true;
@@ -104,7 +104,7 @@ static void found_by_handle(struct cvfs_request *r)
         return cvfs_reply_error(r, r->q.result == -CV_UNKNOWN_MESSAGE ? -ESTALE : r->q.result);
     if (!attr->nlink || (attr->inode == CURVINE_ROOT && r->fs->root != CURVINE_ROOT)) /* it has left the mount */
         return cvfs_reply_error(r, -ESTALE);
-    cvfs_fill_entry(r->fs, attr, r->q.lease_ms, &out);
+    cvfs_fill_entry(r->fs, attr, r->start_ns, r->q.lease_ms, &out);
     if (r->a.n == 1)
         out.nodeid = r->in->nodeid;
     cvfs_reply_data(r, &out, sizeof(out));

@@ -28,6 +28,7 @@ struct cvfs_node {
     bool has_older_pages; /* perhaps: no open of this version is known to have dropped them */
     uint16_t life;        /* of a directory: how often it was removed here */
     bool is_back;         /* the kernel has seen a later life than the first */
+    uint16_t uncached;    /* of a directory: so many more answers with its attributes may not be cached */
 };
 
 int cvfs_nodes_init(struct cvfs_nodes *n)
@@ -124,6 +125,7 @@ static void drop(struct cvfs_node_shard *s, struct cvfs_node **at)
     s->count--;
     s->idle--;
     s->removed -= node->life != 0;
+    s->uncached -= node->uncached != 0;
     free(node);
 }
 
@@ -251,6 +253,38 @@ uint64_t cvfs_node_id(struct cvfs_nodes *n, uint64_t inode, bool shown)
         node->is_back = true;
     pthread_mutex_unlock(&s->lock);
     return inode | life << CVFS_NODE_LIFE_SHIFT;
+}
+
+/* Locked. */
+static void set_uncached(struct cvfs_node_shard *s, struct cvfs_node *node, uint16_t answers)
+{
+    s->uncached += answers != 0;
+    s->uncached -= node->uncached != 0;
+    node->uncached = answers;
+    if (!answers && !node->life && !node->opens)
+        drop(s, find(s, node->inode));
+}
+
+void cvfs_node_set_uncached(struct cvfs_nodes *n, uint64_t inode, uint16_t answers)
+{
+    struct cvfs_node_shard *s = shard_lock(n, inode);
+    struct cvfs_node *node = find_or_add(s, inode);
+    if (node)
+        set_uncached(s, node, answers);
+    pthread_mutex_unlock(&s->lock);
+}
+
+bool cvfs_node_is_uncached(struct cvfs_nodes *n, uint64_t inode, bool shown)
+{
+    if (!shard_of(n, inode)->uncached)
+        return false;
+    struct cvfs_node_shard *s = shard_lock(n, inode);
+    struct cvfs_node *node = *find(s, inode);
+    const bool uncached = node && node->uncached;
+    if (uncached && shown)
+        set_uncached(s, node, node->uncached - 1);
+    pthread_mutex_unlock(&s->lock);
+    return uncached;
 }
 
 void cvfs_node_forget(struct cvfs_nodes *n, uint64_t inode)

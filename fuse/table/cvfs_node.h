@@ -35,8 +35,8 @@ struct cvfs_nodes {
         pthread_cond_t raised;
         struct cvfs_node **buckets;
         uint32_t bucket_count, count, idle;
-        _Atomic uint32_t removed; /* entries of directories */
-        struct list writes;       /* struct cvfs_page_write */
+        _Atomic uint32_t removed, uncached; /* entries of directories */
+        struct list writes;                 /* struct cvfs_page_write */
         _Atomic uint32_t write_count;
     } shards[CVFS_NODE_SHARDS];
 };
@@ -68,6 +68,10 @@ void cvfs_node_removed(struct cvfs_nodes *n, uint64_t inode);
 
 /* The inode with its life. shown: the kernel gets this id in an entry. */
 uint64_t cvfs_node_id(struct cvfs_nodes *n, uint64_t inode, bool shown);
+
+/* The kernel may not cache the attributes of this directory from so many answers (cvfs_notify.h). shown: count one of them. */
+void cvfs_node_set_uncached(struct cvfs_nodes *n, uint64_t inode, uint16_t answers);
+bool cvfs_node_is_uncached(struct cvfs_nodes *n, uint64_t inode, bool shown);
 
 /* The kernel forgot the inode. */
 void cvfs_node_forget(struct cvfs_nodes *n, uint64_t inode);

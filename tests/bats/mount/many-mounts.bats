@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Many mounts of a cluster with three masters, while leaders die. MOUNTS=10 for more of them.
-# run-bats: 15 s
+# run-bats: 20 s
 load ../lib
 
 c() {
@@ -61,23 +61,28 @@ has_grown() {
     done
 }
 
-change_root_forever() {
+change_forever() { # DIRECTORY
     exec python3 -c '
-import os
+import contextlib, os, sys
 while True:
-    os.mkdir("m0/d")
-    os.rmdir("m0/d")'
+    for call in os.mkdir, os.rmdir:
+        with contextlib.suppress(PermissionError, FileExistsError, FileNotFoundError):
+            call(sys.argv[1])' "$1/d"
+}
+
+unprivileged() {
+    [ "$(id -u)" != 0 ] || set -- setpriv '--bounding-set=-dac_override,-dac_read_search' "$@"
+    "$@"
 }
 
 @test "a new mount lets its first caller in while another mount changes the root" {
-    local i unprivileged=()
-    [ "$(id -u)" != 0 ] || unprivileged=(setpriv '--bounding-set=-dac_override,-dac_read_search')
-    start changer change_root_forever
+    local i
+    start changer change_forever m0
     until_ok 60 test -d m0/d
     for i in $(seq 12); do
         c umount m1
         c mount :/ m1
-        "${unprivileged[@]}" env -C m1 true
+        unprivileged env -C m1 true
     done
     alive changer
     stop changer
@@ -90,4 +95,32 @@ while True:
         [ "$(stat -c %a m1)" = $mode ]
         [ $mode != 751 ] || ls m1
     done
+}
+
+@test "new permissions of a directory hold at once on other mounts while its names keep changing" {
+    local directory
+    mkdir m0/busy
+    for directory in . busy; do
+        start changer change_forever "m0/$directory"
+        until_ok 60 test -d "m0/$directory/d"
+        unprivileged python3 -c '
+import os, sys
+here, there = (os.open(path, os.O_RDONLY) for path in sys.argv[1:])
+for mode in [0o600, 0o700] * 100:
+    os.fchmod(here, mode)
+    assert os.access(".", os.F_OK, dir_fd=there) == (mode == 0o700), oct(mode)' {m0,m1}/"$directory"
+        alive changer
+        stop changer
+    done
+}
+
+@test "after a chmod, a directory shows each change, before and after the kernel caches it again" {
+    mkdir m0/d
+    python3 -c '
+import os
+there = os.open("m1/d", os.O_RDONLY)
+os.chmod("m0/d", 0o700)
+for time in range(400):
+    os.utime("m0/d", (time, time))
+    assert os.fstat(there).st_mtime == time'
 }

@@ -90,6 +90,27 @@ TEST(nodes_with_holes_that_may_be_mapped_are_read_anew)
     cvfs_nodes_fini(&n);
 }
 
+TEST(a_directory_is_uncached_for_its_answers_and_leaves_no_entry)
+{
+    static struct cvfs_nodes n;
+    ck_assert_int_eq(cvfs_nodes_init(&n), 0);
+    cvfs_node_removed(&n, 8);
+    for (uint64_t inode = 7; inode <= 8; inode++) {
+        cvfs_node_set_uncached(&n, inode, 1);
+        cvfs_node_set_uncached(&n, inode, 3);
+        for (int i = 0; i < 5; i++) {
+            ck_assert_int_eq(cvfs_node_is_uncached(&n, inode, false), i < 3);
+            ck_assert_int_eq(cvfs_node_is_uncached(&n, inode, true), i < 3);
+        }
+    }
+    ck_assert_uint_ne(cvfs_node_id(&n, 8, false), 8); /* it has kept its life */
+    cvfs_node_set_uncached(&n, 8, 3);
+    cvfs_node_forget(&n, 8);
+    for (unsigned i = 0; i < CVFS_NODE_SHARDS; i++)
+        ck_assert_uint_eq(n.shards[i].count + n.shards[i].uncached, 0);
+    cvfs_nodes_fini(&n);
+}
+
 TEST(nodes_remember_versions_until_forgotten)
 {
     static struct cvfs_nodes n;
