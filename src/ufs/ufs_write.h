@@ -54,7 +54,6 @@ struct ufs_attributes {
     unsigned xattr_count;
     unsigned unchanged;      /* enum ufs_attribute: nobody has set these, so those of the previous object count */
     bool removes_xattrs;     /* the previous object's "user.*" attributes that xattrs lacks do not stay */
-    bool knows_xattrs;       /* whoever removes has seen those of other programs, too */
     struct text description; /* of the new object, which then inherits only a file's rights. Borrowed until done */
     bool foreign; /* the description is from another service, whose classes, KMS keys and ACLs mean nothing here */
 };

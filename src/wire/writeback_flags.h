@@ -23,7 +23,6 @@ enum writeback_task_flag {
     WRITEBACK_HELD = 64,     /* changes of the file wait until the worker has copied their blocks */
     WRITEBACK_CARRIED = 128, /* with --rw, its directory moves, and that replaces no object */
     WRITEBACK_SEGMENTS = 1 << 20, /* it spills: a staged object that is new consists of segments (ufs/ufs_segments.h) */
-    WRITEBACK_KNOWS_XATTRS = 1 << 21, /* with WRITEBACK_REMOVED_XATTR: the attachment shows the store's xattrs */
 };
 
 /* What users have set. */

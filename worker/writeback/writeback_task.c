@@ -145,8 +145,7 @@ static struct ufs_attributes attributes_of(struct task *t)
                                .mtime_ns = store_time_of((int64_t)w->mtime_ns),
                                .xattrs = t->xattrs,
                                .unchanged = unchanged_attributes(w),
-                               .removes_xattrs = w->changed & WRITEBACK_REMOVED_XATTR,
-                               .knows_xattrs = w->flags & WRITEBACK_KNOWS_XATTRS};
+                               .removes_xattrs = w->changed & WRITEBACK_REMOVED_XATTR};
     if (S_ISLNK(w->mode))
         a.target = w->data;
     rec_for_each (writeback_xattr, x, &w->xattrs)

@@ -172,8 +172,6 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
         task->flags |= WRITEBACK_SEGMENTS;
     if (task->step != WRITEBACK_DELETE)
         see_previous(t, task);
-    if (task->changed & WRITEBACK_REMOVED_XATTR && !t->attachment->writeback.no_attributes)
-        task->flags |= WRITEBACK_KNOWS_XATTRS;
     if (S_ISDIR(i->mode) && writeback_keeps_parents(t->u, i->attachment))
         task->expect.etag = task->previous.etag = TEXT(""); /* it is more than a prefix, also if we only implied it */
     int r = task->step != WRITEBACK_DELETE && i->xattr_count ? see_xattrs(t, &xattrs, &task->xattrs) : 0;
