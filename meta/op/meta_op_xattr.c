@@ -10,6 +10,7 @@
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
+#include "meta/writeback/writeback_xattr.h"
 #include "wire/meta_flags.h"
 #include "wire/objects.h"
 
@@ -214,9 +215,11 @@ int op_setxattr(struct run *u)
         return -ENODATA;
     if (!has && i.xattr_name_bytes + msg->name.n + 1 > META_XATTR_MAX)
         return -ENOSPC;
-    if (u->dry)
-        return 0;
-    r = put_reserve(u, 2, PUT_INODE_BYTES + PUT_RECORD_BYTES(msg->value));
+    struct writeback_xattr_change change cleanup(writeback_xattr_change_fini) = {0};
+    r = object ? 0 : writeback_xattr_change_see(u, &i, msg->name, &change);
+    if (r < 0 || u->dry)
+        return r;
+    r = put_reserve(u, 3, PUT_INODE_BYTES + PUT_RECORD_BYTES(msg->value) + PUT_NAME_BYTES + change.row.n);
     if (r == 0)
         r = buf_reserve(&u->q->data, msg->value.n + 1);
     if (r < 0)
@@ -232,7 +235,7 @@ int op_setxattr(struct run *u)
                 key_of(u->q->data.p, (uint32_t)u->q->data.n));
         i.xattr_count += !has;
         i.xattr_name_bytes += has ? 0 : msg->name.n + 1;
-        writeback_attributes(u, &i, WRITEBACK_SET_XATTR);
+        writeback_xattr_change_put(u, &i, &change);
     }
     put_inode(u, &i);
     put_op(u, REDO_setxattr, i.id, 0, msg->value.n);
@@ -249,9 +252,12 @@ int op_removexattr(struct run *u)
     if (acl_kind_of(msg->name))
         return set_acl(u, msg->inode, acl_kind_of(msg->name), (struct text){0});
     int r = see_xattr(u, msg->inode, msg->name, true, &i, &old);
+    struct writeback_xattr_change change cleanup(writeback_xattr_change_fini) = {.removes = true};
+    if (r == 0 && !is_object(msg->name))
+        r = writeback_xattr_change_see(u, &i, msg->name, &change);
     if (r < 0 || u->dry)
         return r;
-    r = put_reserve(u, 2, PUT_INODE_BYTES + PUT_NAME_BYTES);
+    r = put_reserve(u, 3, PUT_INODE_BYTES + 2 * PUT_NAME_BYTES + change.row.n);
     if (r < 0)
         return r;
     put_no_row(u, META_TABLE_xattr, key_of(key, meta_key_xattr(i.id, msg->name, key)));
@@ -259,7 +265,7 @@ int op_removexattr(struct run *u)
     i.xattr_name_bytes -= msg->name.n + 1;
     i.ctime_ns = (int64_t)u->now_ns;
     if (!is_object(msg->name))
-        writeback_attributes(u, &i, WRITEBACK_SET_XATTR | WRITEBACK_REMOVED_XATTR);
+        writeback_xattr_change_put(u, &i, &change);
     put_inode(u, &i);
     put_op(u, REDO_removexattr, i.id, 0, 0);
     u->result.inode = i.id;

@@ -10,6 +10,7 @@
 
 #include "base/cleanup.h"
 #include "base/error.h"
+#include "base/xattr_changes.h"
 #include "ufs/ufs_text.h"
 
 static const struct {
@@ -97,7 +98,14 @@ bool ufs_keeps_xattr(const struct ufs_attributes *a, struct text name)
     for (unsigned i = 0; i < a->xattr_count; i++)
         if (text_equal(a->xattrs[i].name, name))
             return true;
-    return !a->removes_xattrs || !ufs_is_user_xattr(name);
+    return !a->removes_xattrs || !ufs_is_user_xattr(name) ||
+           (a->xattr_changes.n && !xattr_changes_have(a->xattr_changes, name));
+}
+
+bool ufs_sets_xattr(const struct ufs_attributes *a, struct text name)
+{
+    return !a->xattr_changes.n || xattr_changes_have(a->xattr_changes, name) ||
+           xattr_changes_have(a->xattr_changes, TEXT(""));
 }
 
 bool ufs_is_user_xattr(struct text name)

@@ -119,6 +119,8 @@ bool ufs_is_source(const struct ufs_from *from, const struct ufs_identity *found
 bool ufs_is_user_xattr(struct text name);
 /* Does an extended attribute of the previous object stay, with its old value or a new one? */
 bool ufs_keeps_xattr(const struct ufs_attributes *a, struct text name);
+/* Does this one of a->xattrs replace what the previous object has? */
+bool ufs_sets_xattr(const struct ufs_attributes *a, struct text name);
 /* Replace the unchanged mode and owners by those of the previous file, and drop unchanged xattrs: the store copies its own. */
 void ufs_inherit(struct ufs_attributes *a, const struct ufs_entry *previous);
 

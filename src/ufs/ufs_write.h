@@ -52,9 +52,10 @@ struct ufs_attributes {
     const struct ufs_xattr
         *xattrs; /* borrowed until done. Those that do not fit are left out, with a remark in op->message */
     unsigned xattr_count;
-    unsigned unchanged;      /* enum ufs_attribute: nobody has set these, so those of the previous object count */
-    bool removes_xattrs;     /* the previous object's "user.*" attributes that xattrs lacks do not stay */
-    struct text description; /* of the new object, which then inherits only a file's rights. Borrowed until done */
+    unsigned unchanged;        /* enum ufs_attribute: nobody has set these, so those of the previous object count */
+    bool removes_xattrs;       /* the previous object's "user.*" attributes that xattrs lacks do not stay */
+    struct text xattr_changes; /* unless empty, only these are set or removed there (base/xattr_changes.h). Borrowed */
+    struct text description;   /* of the new object, which then inherits only a file's rights. Borrowed until done */
     bool foreign; /* the description is from another service, whose classes, KMS keys and ACLs mean nothing here */
 };
 

@@ -201,3 +201,24 @@ check_all() {
     uri=webhdfs://127.0.0.1:$ONE refused "no NameNode is active" --deadline=5 check
     activate 0
 }
+
+@test "a removed extended attribute leaves HDFS, and those of other programs stay" {
+    at "127.0.0.1:$ONE"
+    names() { rest GET "$1?op=GETXATTRS&encoding=hex" | jq -r '[.XAttrs[].name] | sort | join(" ")'; }
+    for name in {shown,hidden}/{d,f}; do
+        if [[ $name = */d ]]; then rest PUT "$name?op=MKDIRS"; else rest PUT "$name?op=CREATE"; fi
+        rest PUT "$name?op=SETXATTR&xattr.name=user.theirs&xattr.value=0x01&flag=CREATE"
+    done
+    cv local up --dir c --capacity 1GiB 3>&-
+    mkdir m
+    cv --dir c mount :/ m 3>&-
+    cv --dir c mount --mode fs "$uri/shown" :/shown "${params[@]}"
+    cv --dir c mount --mode fs "$uri/hidden" :/hidden "${params[@]}" --param attributes=none
+    setfattr -n user.ours -v 1 m/{shown,hidden}/{d,f}
+    cv --dir c sync flush --timeout 2m
+    [ "$(names shown/d)" = "user.ours user.theirs" ]
+    for name in {shown,hidden}/{d,f}; do rest PUT "$name?op=SETXATTR&xattr.name=user.late&xattr.value=0x01&flag=CREATE"; done
+    setfattr -x user.ours m/{shown,hidden}/{d,f}
+    cv --dir c sync flush --timeout 2m
+    for name in {shown,hidden}/{d,f}; do [ "$(names "$name")" = "user.late user.theirs" ]; done
+}

@@ -15,6 +15,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/utf8.h"
+#include "base/xattr_changes.h"
 #include "wire/object_record.h"
 #include "wire/objects.h"
 #include "worker/writeback/writeback_condition.h"
@@ -127,9 +128,14 @@ static void part_arrived(struct ufs_upload *up, const struct ufs_part *part)
 }
 
 /* What overwrites another program's version of the file is ours in all respects. */
+static bool sets_all_attributes(const struct rec_writeback_task *w)
+{
+    return !w->previous.key.n || (w->flags & WRITEBACK_OVERWRITE && text_equal(w->key, w->previous.key));
+}
+
 static unsigned unchanged_attributes(const struct rec_writeback_task *w)
 {
-    if (!w->previous.key.n || (w->flags & WRITEBACK_OVERWRITE && text_equal(w->key, w->previous.key)))
+    if (sets_all_attributes(w))
         return 0;
     return (w->changed & WRITEBACK_SET_MODE ? 0 : UFS_MODE) | (w->changed & WRITEBACK_SET_UID ? 0 : UFS_UID) |
            (w->changed & WRITEBACK_SET_GID ? 0 : UFS_GID) | (w->changed & WRITEBACK_SET_TIME ? 0 : UFS_TIME) |
@@ -149,7 +155,9 @@ static struct ufs_attributes attributes_of(struct task *t)
     if (S_ISLNK(w->mode))
         a.target = w->data;
     rec_for_each (writeback_xattr, x, &w->xattrs)
-        if (a.xattr_count < XATTRS_MAX)
+        if (text_equal(x.name, TEXT(XATTR_CHANGES)))
+            a.xattr_changes = sets_all_attributes(w) ? TEXT("") : x.value;
+        else if (a.xattr_count < XATTRS_MAX)
             t->xattrs[a.xattr_count++] = (struct ufs_xattr){x.name, x.value};
     return a;
 }
@@ -159,6 +167,7 @@ static void describe(const struct task *t, struct ufs_attributes *a)
 {
     a->description = (struct text){(const char *)t->description.p, (uint32_t)t->description.n};
     a->unchanged = 0;
+    a->xattr_changes.n = 0;
     if (!(t->what.changed & WRITEBACK_SET_TIME))
         a->mtime_ns = 0;
 }

@@ -6,10 +6,12 @@
  * So a worker that meets this base_version knows that its written block is no longer needed, even if nobody told it.
  */
 #include "base/bound.h"
+#include "base/xattr_changes.h"
 #include "meta/meta_replica.h"
 #include "meta/step/meta_content.h"
 #include "meta/writeback/task/writeback_task.h"
 #include "meta/writeback/writeback_round.h"
+#include "meta/writeback/writeback_xattr.h"
 
 #define XATTRS_BYTES       8192u /* more than any bucket takes */
 #define FIRST_GROWTHS      4u
@@ -71,6 +73,18 @@ static int see_xattrs(struct writeback_item *t, struct buf *list, struct wire_li
     scan_fini(&s);
     *ret = wire_list_of(list, count);
     return r == -ENODATA ? 0 : r;
+}
+
+/* The names say how the inode differs from its own object, not from one that it replaces. */
+static int see_xattr_changes(struct writeback_item *t, struct rec_writeback_task *task, struct buf *list)
+{
+    struct rec_writeback_xattr x = {.name = TEXT(XATTR_CHANGES)};
+    if (!task->previous.key.n || !text_equal(task->previous.key, t->at.key))
+        return 0;
+    int r = writeback_xattr_changes_see(t->u, &t->inode, &x.value);
+    if (r == 0 && x.value.n && (r = rec_writeback_xattr_append(list, &x)) == 0)
+        task->xattrs = wire_list_of(list, task->xattrs.count + 1);
+    return r;
 }
 
 /* The inline row may be shorter than the file. */
@@ -177,6 +191,8 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
     int r = task->step != WRITEBACK_DELETE && i->xattr_count ? see_xattrs(t, &xattrs, &task->xattrs) : 0;
     if (r == 0 && writes)
         r = see_record(t, task);
+    if (r == 0)
+        r = see_xattr_changes(t, task, &xattrs);
     if (r == 0 && writes && task->step == WRITEBACK_COPY) {
         task->base =
             t->row.source_key.n ? (struct rec_writeback_object){t->row.source_key, t->row.source_etag, i->size} : t->at;

@@ -255,7 +255,7 @@ static void inherit_xattr(void *arg, const struct ufs_xattr *x)
     struct draft *d = arg;
     const struct ufs_attributes *a = &d->w->attributes;
     for (unsigned i = 0; i < a->xattr_count; i++)
-        if (text_equal(a->xattrs[i].name, x->name))
+        if (text_equal(a->xattrs[i].name, x->name) && ufs_sets_xattr(a, x->name))
             return;
     d->left_out += ufs_keeps_xattr(a, x->name) && !add_xattr(d, x, true);
 }
@@ -267,7 +267,8 @@ static void write_xattrs(struct draft *d)
         return;
     each_xattr(d->old, inherit_xattr, d);
     for (unsigned i = 0; i < a->xattr_count; i++)
-        d->left_out += !add_xattr(d, &a->xattrs[i], false);
+        if (!d->old->count || ufs_sets_xattr(a, a->xattrs[i].name))
+            d->left_out += !add_xattr(d, &a->xattrs[i], false);
     if (d->xattrs.n)
         bucket_headers_add(d->h, BUCKET_META "xattr: %%7B%.*s%%7D", (int)d->xattrs.n, (char *)d->xattrs.p);
 }

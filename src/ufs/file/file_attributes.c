@@ -21,11 +21,13 @@ void file_times_of(const struct ufs_attributes *a, struct timespec ret[2])
 }
 
 /* Only "user.": the others would grant rights on the store's host. */
-static void set_xattrs(struct file_write *x)
+static void set_xattrs(struct file_write *x, bool has_previous)
 {
     const struct ufs_attributes *a = &x->w->attributes;
     for (unsigned i = 0; i < a->xattr_count; i++) {
         char name[XATTR_NAME_MAX + 1];
+        if (has_previous && !ufs_sets_xattr(a, a->xattrs[i].name))
+            continue;
         snprintf(name, sizeof(name), TEXT_FMT, TEXT_ARG(a->xattrs[i].name));
         x->op->change->xattrs_left_out += !ufs_is_user_xattr(a->xattrs[i].name) ||
                                           fsetxattr(x->fd, name, a->xattrs[i].value.p, a->xattrs[i].value.n, 0) < 0;
@@ -95,7 +97,7 @@ int file_seal(struct file_write *x)
     int r = previous >= 0 ? file_each_xattr(previous, inherit_user_xattr, x) : previous == -ENOENT ? 0 : previous;
     file_times_of(a, times);
     futimens(x->fd, times);
-    set_xattrs(x);
+    set_xattrs(x, previous >= 0);
     if (x->w->kind != UFS_WRITE_MKDIR)
         file_set_tag(x->fd, x->w->tag);
     if (r == 0 && previous >= 0) {
@@ -125,7 +127,7 @@ int file_set_changed(struct file_write *x)
     int r = fstat(x->fd, &x->st) < 0 ? -errno : a->removes_xattrs ? file_each_xattr(x->fd, remove_if_unwanted, x) : 0;
     file_times_of(a, times);
     if (!(a->unchanged & UFS_XATTRS))
-        set_xattrs(x);
+        set_xattrs(x, true);
     if (!(a->unchanged & UFS_TIME))
         futimens(x->fd, times);
     if (r == 0 && a->mode)

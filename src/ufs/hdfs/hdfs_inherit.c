@@ -60,12 +60,12 @@ void hdfs_see_previous(struct hdfs_write *x)
 
 /* ---- passing on ---- */
 
-/* Listings do not show extended attributes, so a user can have removed only those of a file that we wrote. */
+/* Without the names that a user has removed, only a file that we wrote loses any. */
 static bool keeps(const struct hdfs_write *x, const char *name)
 {
     char tag[HDFS_NAME_BYTES];
     hdfs_xattr(x->xattrs, UFS_TAG_XATTR, tag, sizeof(tag));
-    return !*tag || ufs_keeps_xattr(&x->w->attributes, text_of(name));
+    return (!*tag && !x->w->attributes.xattr_changes.n) || ufs_keeps_xattr(&x->w->attributes, text_of(name));
 }
 
 static void on_xattr(struct hdfs_job *j, int r)

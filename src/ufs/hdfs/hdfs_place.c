@@ -144,6 +144,8 @@ static void on_xattr(struct hdfs_job *j, int r)
     x->op->change->xattrs_left_out += r < 0 && x->at > 0;
     while (j->web.http.result == 0 && x->at < a->xattr_count) {
         const struct ufs_xattr *next = &a->xattrs[x->at++];
+        if (x->previous && !ufs_sets_xattr(a, next->name))
+            continue;
         if (next->value.n <= HDFS_XATTR_BYTES && next->name.n > strlen("user.") &&
             memcmp(next->name.p, "user.", strlen("user.")) == 0)
             return hdfs_put_xattr(j, x->file, next, on_xattr);

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A stored cluster of feature level 10 to 12 opens, and its round of write-back goes on: tests/compat/make-round made it.
-# run-bats: 45 s, once
+# run-bats: 45 s, once, disk
 load ../lib
 load ../../compat/cluster
 
@@ -41,5 +41,17 @@ round_ends() {
     up
     c sync flush --timeout 60s
     [ -f mirrored/name ]
+    c fsck
+}
+
+@test "the names of changed extended attributes: only these change in the store" { # tests/compat/make-xattr-changes
+    needs_root "the stored files are root's"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/xattr-changes.tar.xz"
+    mkdir bucket
+    for name in gone late shared; do setfattr -n user.$name -v 2 mirrored/d; done
+    config
+    up
+    c sync flush --timeout 60s
+    [ "$(getfattr -d mirrored/d | sed -n 's/^user\.//p' | xargs)" = "late=2 new=1 shared=2" ]
     c fsck
 }

@@ -209,6 +209,20 @@ check_round_trip() { # ARGUMENT... of cv mount
     check_round_trip "file://$PWD/store"
 }
 
+@test "in a bucket, extended attributes that another program has set or removed stay so" {
+    plant_with() { plant f /dev/null "x-amz-meta-xattr: $(jq -rn "$1"' | with_entries(.key |= "user." + . | .value |= @base64) | @uri')"; }
+    picky s3
+    plant_with '{gone: 1, shared: 1, dropped: 1}'
+    attach --mode fs
+    getfattr -n user.dropped m/f
+    plant_with '{gone: 1, shared: 2, late: 2}'
+    setfattr -x user.gone m/f
+    setfattr -n user.new -v 1 m/f
+    saved
+    run printf %b "$(header f x-amz-meta-xattr | sed 's/%/\\x/g')"
+    [ "$(jq -cS 'map_values(@base64d)' <<<"$output")" = '{"user.late":"2","user.new":"1","user.shared":"2"}' ]
+}
+
 # The user 1234 may read, the group may not.
 ACL=0x0200000001000600ffffffff02000400d204000004000000ffffffff10000400ffffffff20000000ffffffff
 
