@@ -1,6 +1,6 @@
 ##@ Checking
 # CONTRIBUTING.md says what to run after which kind of change.
-long_parts := bats-long accept accept-failover accept-faults accept-mounts upgrade power lab lab-packages lab-services lab-ansible lab-second-day lab-rpm kernels processors kubernetes kubernetes-nodes hdfs clouds clouds-model gateway tables python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads
+long_parts := bats-long accept accept-failover accept-faults accept-mounts accept-history accept-bucket upgrade power lab lab-packages lab-one-host lab-services lab-ansible lab-second-day lab-rpm kernels processors kubernetes kubernetes-nodes hdfs clouds clouds-model gateway tables python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads
 .PHONY: check programs-build check-build check-long long-status servers
 check: deps servers ## what a change must pass: layers, unit tests, simulator, most bats files (about 10 minutes on two cores, after the build)
 	@tests/run-steps check check-build layers circles unit sim-check bats-quick
@@ -110,14 +110,18 @@ run_alone = JOBS=1 FILE_SECONDS=7200 $(run_bats) --again
 accept-failover_files := failover members peers snapshot
 accept-faults_files   := partitions disks
 accept-mounts_files   := hosts writeback
-accept_files          := $(filter-out $(accept-failover_files) $(accept-faults_files) $(accept-mounts_files),\
+accept-history_files  := history
+accept-bucket_files   := bucket
+accept_files          := $(filter-out $(foreach part,$(filter accept-%,$(long_parts)),$($(part)_files)),\
     $(basename $(notdir $(wildcard tests/accept/*.bats))))
-.PHONY: accept accept-failover accept-faults accept-mounts accept-short soak hdfs power
-accept: ## acceptance tests: kill loops with an oracle, applications, a bucket (T=kill: any one file of tests/accept; KILLS=30 OBJECTS=10000 LARGEST=1073741824)
+.PHONY: accept accept-failover accept-faults accept-mounts accept-history accept-bucket accept-short soak hdfs power
+accept: ## acceptance tests: kill loops with an oracle, applications (T=kill: any one file of tests/accept; KILLS=30)
 accept-failover: ## the same for failovers, members and snapshots (FAILOVERS=100)
 accept-faults: ## the same for network partitions and failing disks (CUTS=10)
 accept-mounts: ## the same for many mounts and for write-back
-accept accept-failover accept-faults accept-mounts: all tools
+accept-history: ## the same for a long history of write-back under failures (OPERATIONS=100000 SEED=1)
+accept-bucket: ## the same for reading a bucket (OBJECTS=10000 LARGEST=1073741824)
+accept accept-failover accept-faults accept-mounts accept-history accept-bucket: all tools
 	@KILLS=$(or $(KILLS),30) $(run_alone) $(patsubst %,tests/accept/%.bats,$(or $(T),$($@_files)))
 
 accept-short: all tools ## a few minutes of them
@@ -192,15 +196,17 @@ $(O)/nosync/bin/cv-%: $(O)/obj/bin/cv_%.o $(O)/nosync/all.a
 	$(Q)$(CC) $(ldflags) $(LDFLAGS) $^ $(all_libs) -o $@
 
 # Packages are built in trees of their releases; the first time makes those (minutes, and needs the mirror of apt).
-.PHONY: lab lab-packages lab-services lab-ansible lab-second-day lab-rpm lab-smoke lab-deps
+.PHONY: lab lab-packages lab-one-host lab-services lab-ansible lab-second-day lab-rpm lab-smoke lab-deps
 lab-deps: ## install what the lab needs (debootstrap, systemd-nspawn, rpm)
 	packaging/deps.sh lab-all
 lab: lab-deps ## boot real hosts, install the packages just built, and show what administrators see; as root (T=one-host: one file of tests/lab)
 	tests/lab/run $(T)
 lab-packages: lab-deps ## the same for the content of the deb packages, and whether they are reproducible
 	tests/lab/run packages
+lab-one-host: lab-deps ## the same for a cluster on one host
+	tests/lab/run one-host
 lab-services: lab-deps ## the same for the units, on Debian 12 and 13
-	tests/lab/run one-host services
+	tests/lab/run services
 lab-ansible: lab-deps ## the same for the playbooks
 	tests/lab/run ansible ansible-voter ansible-rdma
 lab-second-day: lab-deps ## the same for maintenance, new disks and a restore, under load
