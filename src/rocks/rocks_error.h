@@ -20,5 +20,5 @@
  *   -EIO               anything else */
 int rocks_error(const char *text);
 
-/* After a failed write: whether the open database has vanished from dir, which RocksDB reports like damage. If so, logs that. */
+/* Whether the open database has vanished from dir, which RocksDB reports like damage. If so, logs that. */
 bool rocks_report_if_gone(const char *dir);

@@ -292,6 +292,8 @@ size_t journal_store_batch_bytes(const struct journal_store *s)
 static int raise_mark(struct journal_store *s, uint64_t now_ns)
 {
     const struct journal_state *t = &s->state;
+    if (rocks_report_if_gone(s->log_dir)) /* writes into deleted files succeed */
+        return -EIO;
     s->marked_ns = now_ns;
     s->mark_late = false;
     return journal_mark_write(&s->mark, t->last, t->last_term, t->term, t->vote);
