@@ -12,7 +12,7 @@
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/task/writeback_first.h"
-#include "meta/writeback/writeback_item.h"
+#include "meta/writeback/writeback_xattr.h"
 
 #define XATTRS_PAGE    64u
 #define CONTENT_XATTRS "user.object." /* of the Rust store: they describe the old content */
@@ -20,6 +20,7 @@
 struct publishing {
     struct run *u;
     const struct msg_publish *msg;
+    struct writeback_xattr_change xattr_changes;        /* that come with the copied attributes */
     struct meta_inode draft, staging, source, replaced; /* id 0: there is none */
     struct meta_inode dir;                              /* the deepest on the way that exists */
     struct text rest;                                   /* the path from there */
@@ -164,14 +165,20 @@ static const struct meta_inode *model_of(const struct publishing *p)
     return wanted && (c->uid == i->uid || may(c, i, MAY_WRITE) == 0) ? i : NULL;
 }
 
-/* Returns how many rows. A draft that has a record or attributes of its own gets none. */
+/* A draft that has a record or attributes of its own gets none. */
+static bool takes_xattrs(const struct publishing *p, const struct meta_inode *model)
+{
+    return model && model->xattr_count && !p->draft.xattr_count && p->msg->inode;
+}
+
+/* Returns how many rows. */
 static int copy_xattrs(struct publishing *p, const struct meta_inode *model, uint64_t *bytes, bool put)
 {
     struct scan s;
     uint8_t key[META_KEY_MAX];
     struct text k, value;
     int count = 0;
-    if (!model || !model->xattr_count || p->draft.xattr_count || !p->msg->inode)
+    if (!takes_xattrs(p, model))
         return 0;
     const uint32_t name_at = meta_key_xattr(model->id, TEXT(""), key),
                    n = meta_key_xattr(model->id, TEXT("user."), key);
@@ -201,6 +208,7 @@ static void take_rights(struct publishing *p, const struct meta_inode *model)
         i->atime_ns = model->atime_ns;
     }
     copy_xattrs(p, model, &(uint64_t){0}, true);
+    writeback_xattr_change_put(p->u, i, &p->xattr_changes);
 }
 
 /* --- putting --- */
@@ -389,6 +397,10 @@ static int name_draft(struct publishing *p)
     const int xattrs = r < 0 ? r : copy_xattrs(p, model_of(p), &bytes, false);
     if (xattrs < 0)
         return xattrs;
+    if (model_of(p) == &p->replaced && takes_xattrs(p, &p->replaced) &&
+        (r = writeback_xattr_heir_see(u, &p->replaced, &p->xattr_changes)) < 0)
+        return r;
+    bytes += PUT_NAME_BYTES + p->xattr_changes.row.n;
     if (!u->dry && ((r = ids_left(u, p->missing + 1)) < 0 || (r = put_reserve_ops(u, 4 * PUBLISH_DEPTH_MAX)) < 0 ||
                     (r = put_reserve(u, (uint32_t)xattrs + 32,
                                      bytes + 12 * PUT_INODE_BYTES + PUT_RECORD_BYTES(p->msg->record))) < 0))
@@ -413,6 +425,7 @@ int publish(struct run *u, const struct msg_publish *msg, struct rec_attr *ret, 
         r = name_draft(&p);
     else if (r == 0) /* it has a name: perhaps this one */
         r = p.replaced.id != p.draft.id ? -EMLINK : key_condition_error(msg->condition) == -EEXIST ? -EEXIST : 0;
+    writeback_xattr_change_fini(&p.xattr_changes);
     if (r < 0 || u->dry)
         return r;
     u->result.inode = p.draft.id;

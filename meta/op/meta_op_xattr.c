@@ -216,7 +216,7 @@ int op_setxattr(struct run *u)
     if (!has && i.xattr_name_bytes + msg->name.n + 1 > META_XATTR_MAX)
         return -ENOSPC;
     struct writeback_xattr_change change cleanup(writeback_xattr_change_fini) = {0};
-    r = object ? 0 : writeback_xattr_change_see(u, &i, msg->name, &change);
+    r = object ? 0 : writeback_xattr_change_see(u, &i, msg->name, has ? &old : NULL, &msg->value, &change);
     if (r < 0 || u->dry)
         return r;
     r = put_reserve(u, 3, PUT_INODE_BYTES + PUT_RECORD_BYTES(msg->value) + PUT_NAME_BYTES + change.row.n);
@@ -236,6 +236,7 @@ int op_setxattr(struct run *u)
         i.xattr_count += !has;
         i.xattr_name_bytes += has ? 0 : msg->name.n + 1;
         writeback_xattr_change_put(u, &i, &change);
+        writeback_attributes(u, &i, WRITEBACK_SET_XATTR);
     }
     put_inode(u, &i);
     put_op(u, REDO_setxattr, i.id, 0, msg->value.n);
@@ -252,9 +253,9 @@ int op_removexattr(struct run *u)
     if (acl_kind_of(msg->name))
         return set_acl(u, msg->inode, acl_kind_of(msg->name), (struct text){0});
     int r = see_xattr(u, msg->inode, msg->name, true, &i, &old);
-    struct writeback_xattr_change change cleanup(writeback_xattr_change_fini) = {.removes = true};
+    struct writeback_xattr_change change cleanup(writeback_xattr_change_fini) = {0};
     if (r == 0 && !is_object(msg->name))
-        r = writeback_xattr_change_see(u, &i, msg->name, &change);
+        r = writeback_xattr_change_see(u, &i, msg->name, &old, NULL, &change);
     if (r < 0 || u->dry)
         return r;
     r = put_reserve(u, 3, PUT_INODE_BYTES + 2 * PUT_NAME_BYTES + change.row.n);
@@ -264,8 +265,9 @@ int op_removexattr(struct run *u)
     i.xattr_count--;
     i.xattr_name_bytes -= msg->name.n + 1;
     i.ctime_ns = (int64_t)u->now_ns;
+    writeback_xattr_change_put(u, &i, &change);
     if (!is_object(msg->name))
-        writeback_xattr_change_put(u, &i, &change);
+        writeback_attributes(u, &i, WRITEBACK_SET_XATTR | WRITEBACK_REMOVED_XATTR);
     put_inode(u, &i);
     put_op(u, REDO_removexattr, i.id, 0, 0);
     u->result.inode = i.id;

@@ -148,11 +148,16 @@ int writeback_item_see_any(struct writeback_item *t, struct run *u, uint64_t ino
     return see_item(t, u, inode, false);
 }
 
-int writeback_item_reserve(struct run *u, uint32_t rows)
+int writeback_item_reserve_bytes(struct run *u, uint32_t rows, uint64_t bytes)
 {
     return put_reserve(u, ITEM_ROWS + rows,
                        2 * (PUT_INODE_BYTES + META_WRITEBACK_MAX) + ITEM_ROWS * (META_KEY_MAX + META_TALLY_MAX) +
-                           16ull * rows);
+                           bytes);
+}
+
+int writeback_item_reserve(struct run *u, uint32_t rows)
+{
+    return writeback_item_reserve_bytes(u, rows, 16ull * rows);
 }
 
 void writeback_item_put(struct writeback_item *t, uint64_t due_ns, bool news)

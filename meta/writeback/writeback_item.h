@@ -136,6 +136,7 @@ int writeback_row_see(struct run *u, const struct meta_inode *i,
                       struct meta_writeback_row *ret); /* texts last until the next see_* */
 /* Reserve memory for one item, its claims, one other inode, and `rows` more removals. */
 int writeback_item_reserve(struct run *u, uint32_t rows);
+int writeback_item_reserve_bytes(struct run *u, uint32_t rows, uint64_t bytes);
 /* Put inode and row, to be looked at again at due_ns; 0: it leaves the queue. news: somebody may wait for this. */
 void writeback_item_put(struct writeback_item *t, uint64_t due_ns, bool news);
 /* Put it at the head of the queue without its error, but never past a lease or a fence. */

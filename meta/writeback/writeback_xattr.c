@@ -3,26 +3,31 @@
 
 #include <sys/stat.h>
 
+#include "base/bytes.h"
+#include "base/hash.h"
 #include "base/xattr_changes.h"
-#include "meta/writeback/writeback_item.h"
 
-#define SET_BYTES 8192u /* of names; further attributes that are set share the empty name */
+#define USER          TEXT("user.") /* the others mean something to this cluster alone */
+#define ANY_NAME      TEXT("")
+#define SCAN_PAGE     64u
+#define SCAN_BYTES    (1u << 20)
+#define CHANGED_BYTES (256u << 10) /* in a task */
+#define OTHER_BYTES   8192u        /* in a task, in case that the previous object is gone: more than any bucket takes */
 
-static int see_names(struct run *u, const struct meta_inode *i, struct text *ret)
-{
-    uint8_t key[META_KEY_MAX];
-    struct text row;
-    *ret = TEXT("");
-    if (!i->xattr_count)
-        return 0;
-    int r = see_row(u, META_TABLE_xattr, key_of(key, meta_key_xattr(i->id, TEXT(XATTR_CHANGES), key)), &row);
-    if (r < 0)
-        return r == -ENOENT ? 0 : r;
-    if (row.n < 2 || (uint8_t)row.p[0] != META_ROW_VERSION)
-        return row.n && (uint8_t)row.p[0] > META_ROW_VERSION ? -CV_FORMAT_TOO_NEW : -CV_BAD_FORMAT;
-    *ret = (struct text){row.p + 1, row.n - 1};
-    return 0;
-}
+/* --- the row --- */
+
+/* All masters demand META_ROW_VERSION in the first byte. In format 1 the names follow at once, and none begins with the byte FORMAT. */
+#define FORMAT 2
+enum { AT_FORMAT = 1, AT_INHERITED = 2, AT_DIGEST = 3, AT_STEP = 11, AT_SENT = 19, AT_NAMES = 23 };
+
+struct changes {
+    struct text names;   /* the latest change comes last */
+    uint64_t digest;     /* 0: not known */
+    uint64_t step_ns;    /* when the step began that ran at the latest change */
+    uint32_t sent_bytes; /* of the names that changed before that step */
+    bool inherited;      /* the other attributes are copies from the object that the inode replaces */
+    bool has_row, counts;
+};
 
 static bool has_unsaved_xattrs(const struct meta_inode *i)
 {
@@ -30,54 +35,302 @@ static bool has_unsaved_xattrs(const struct meta_inode *i)
            writeback_changes(i) & WRITEBACK_SET_XATTR;
 }
 
-int writeback_xattr_changes_see(struct run *u, const struct meta_inode *i, struct text *ret)
+static bool is_stored(const struct meta_inode *i)
 {
-    *ret = TEXT("");
-    return i->writeback_flags & MARK_CHANGES && has_unsaved_xattrs(i) ? see_names(u, i, ret) : 0;
+    return i->ufs_at.n && !writeback_is_staging_key(writeback_object_of(i).key);
 }
 
-int writeback_xattr_change_see(struct run *u, const struct meta_inode *i, struct text name,
-                               struct writeback_xattr_change *c)
+static int changes_decode(struct text row, struct changes *ret)
 {
-    struct text names;
-    if (u->m->level < META_LEVEL_PUBLISH || !i->nlink || !writeback_has_place(u, i))
+    if (row.n <= AT_FORMAT || row.p[0] != META_ROW_VERSION)
+        return row.n && (uint8_t)row.p[0] > META_ROW_VERSION ? -CV_FORMAT_TOO_NEW : -CV_BAD_FORMAT;
+    if (row.p[AT_FORMAT] != FORMAT) {
+        *ret = (struct changes){.names = {row.p + 1, row.n - 1}};
         return 0;
-    int r = see_names(u, i, &names);
-    c->had_row = names.n > 0;
-    const bool is_new_file = S_ISREG(i->mode) && i->writeback_due_ns && !i->ufs_at.n;
-    if (r < 0 || (is_new_file && !c->had_row && !c->removes))
+    }
+    if (row.n < AT_NAMES || get_le32(row.p + AT_SENT) > row.n - AT_NAMES)
+        return -CV_BAD_FORMAT;
+    *ret = (struct changes){.names = {row.p + AT_NAMES, row.n - AT_NAMES},
+                            .digest = get_le64(row.p + AT_DIGEST),
+                            .step_ns = get_le64(row.p + AT_STEP),
+                            .sent_bytes = get_le32(row.p + AT_SENT),
+                            .inherited = row.p[AT_INHERITED]};
+    return 0;
+}
+
+static int changes_encode(const struct changes *c, struct buf *row)
+{
+    uint8_t head[AT_NAMES] = {META_ROW_VERSION, FORMAT, c->inherited};
+    put_le64(head + AT_DIGEST, c->digest);
+    put_le64(head + AT_STEP, c->step_ns);
+    put_le32(head + AT_SENT, c->sent_bytes);
+    return buf_append(row, head, sizeof(head)) ?: buf_append(row, c->names.p, c->names.n);
+}
+
+/* A row can outlast the inode's marks, and then it does not count. */
+static int changes_see(struct run *u, const struct meta_inode *i, struct changes *c)
+{
+    uint8_t key[META_KEY_MAX];
+    struct text row;
+    int r = i->xattr_count
+                ? see_row(u, META_TABLE_xattr, key_of(key, meta_key_xattr(i->id, TEXT(XATTR_CHANGES), key)), &row)
+                : -ENOENT;
+    if (r != -ENOENT && (r < 0 || (r = changes_decode(row, c)) < 0))
         return r;
-    if (!has_unsaved_xattrs(i))
-        names = TEXT("");
-    else if (!c->had_row || !(i->writeback_flags & MARK_CHANGES)) /* nothing says which were set */
-        names = (struct text){"", 1};
-    if (!c->removes && names.n > SET_BYTES)
-        name = TEXT("");
-    if (xattr_changes_have(names, name))
-        return 0;
-    if (c->removes && names.n + name.n >= META_XATTR_MAX)
-        return -ENOSPC;
-    r = buf_reserve(&c->row, names.n + name.n + 2);
-    if (r < 0)
-        return r;
-    buf_append(&c->row, &(uint8_t){META_ROW_VERSION}, 1);
-    buf_append(&c->row, names.p, names.n);
-    buf_append(&c->row, name.p, name.n);
-    return buf_append(&c->row, "", 1);
+    if (r == 0 && (has_unsaved_xattrs(i) || (c->inherited && !is_stored(i))))
+        c->counts = true;
+    else
+        *c = (struct changes){.names = {"", has_unsaved_xattrs(i)}}; /* ANY_NAME, or none */
+    c->has_row = r == 0;
+    return 0;
 }
 
 void writeback_xattr_change_put(struct run *u, struct meta_inode *i, const struct writeback_xattr_change *c)
 {
-    uint8_t key[META_KEY_MAX];
+    uint8_t bytes[META_KEY_MAX];
+    const struct text key = key_of(bytes, meta_key_xattr(i->id, TEXT(XATTR_CHANGES), bytes));
     if (c->row.n) {
-        put_row(u, META_TABLE_xattr, key_of(key, meta_key_xattr(i->id, TEXT(XATTR_CHANGES), key)),
-                key_of(c->row.p, (uint32_t)c->row.n));
+        put_row(u, META_TABLE_xattr, key, key_of(c->row.p, (uint32_t)c->row.n));
         i->xattr_count += !c->had_row;
+    } else if (c->all_saved && c->had_row) {
+        put_no_row(u, META_TABLE_xattr, key);
+        i->xattr_count--;
     }
-    writeback_attributes(u, i, WRITEBACK_SET_XATTR | (c->removes ? WRITEBACK_REMOVED_XATTR : 0));
+    if (c->all_saved)
+        i->writeback_flags &= ~((uint32_t)(WRITEBACK_SET_XATTR | WRITEBACK_REMOVED_XATTR) << MARK_CHANGES_SHIFT);
 }
 
 void writeback_xattr_change_fini(struct writeback_xattr_change *c)
 {
     buf_fini(&c->row);
+}
+
+/* --- the attributes --- */
+
+/* Those of users, as far as SCAN_BYTES reach. */
+struct xattrs {
+    struct buf found; /* struct rec_writeback_xattr, sorted by name */
+    uint64_t digest;  /* 0: there are more */
+};
+
+static void xattrs_fini(struct xattrs *all)
+{
+    buf_fini(&all->found);
+}
+
+static uint64_t digest_of(struct text name, const struct text *value)
+{
+    return value ? hash_bytes(hash_bytes(0, name.p, name.n), value->p, value->n) << 1 : 0;
+}
+
+static int xattrs_see(struct run *u, const struct meta_inode *i, struct xattrs *all)
+{
+    struct scan s;
+    uint8_t key[META_KEY_MAX];
+    struct text k, row;
+    all->digest = 1;
+    if (!i->xattr_count)
+        return 0;
+    const uint32_t name_at = meta_key_xattr(i->id, TEXT(""), key), n = meta_key_xattr(i->id, USER, key);
+    int r = scan_init(&s, u, META_TABLE_xattr, key_of(key, n), n, SCAN_PAGE, false);
+    for (uint32_t bytes = 0; r == 0 && (r = scan_next(&s, &k, &row)) == 0 && bytes < SCAN_BYTES; bytes += row.n) {
+        if (!row.n)
+            continue;
+        const struct rec_writeback_xattr x = {{k.p + name_at, k.n - name_at}, {row.p + 1, row.n - 1}};
+        all->digest ^= digest_of(x.name, &x.value);
+        r = buf_append(&all->found, &x, sizeof(x));
+    }
+    scan_fini(&s);
+    all->digest = r == 0 ? 0 : all->digest;
+    return r == -ENODATA ? 0 : r;
+}
+
+/* --- changes --- */
+
+static int add_name(struct buf *names, struct text name)
+{
+    return buf_append(names, name.p, name.n) ?: buf_append(names, "", 1);
+}
+
+static int see_running_step(struct run *u, const struct meta_inode *i, struct changes *c)
+{
+    struct meta_writeback_row row = {0};
+    int r = i->writeback_flags & MARK_BUSY ? writeback_row_see(u, i, &row) : 0;
+    if (r == 0 && row.step && row.begun_ns != c->step_ns) {
+        c->step_ns = row.begun_ns;
+        c->sent_bytes = c->counts || !(i->writeback_flags & MARK_ATTRIBUTES) ? c->names.n : 0;
+    }
+    return r;
+}
+
+/* c->names then borrows from `names`. */
+static int move_to_end(struct changes *c, struct text name, struct buf *names)
+{
+    int r = 0;
+    for (struct text next; r == 0 && xattr_changes_next(&c->names, &next);)
+        if (!text_equal(next, name))
+            r = add_name(names, next);
+        else if (names->n < c->sent_bytes)
+            c->sent_bytes -= name.n + 1;
+    r = r ? r : add_name(names, name);
+    c->names = key_of(names->p, (uint32_t)names->n);
+    return r;
+}
+
+int writeback_xattr_change_see(struct run *u, const struct meta_inode *i, struct text name, const struct text *old,
+                               const struct text *value, struct writeback_xattr_change *change)
+{
+    struct xattrs all cleanup(xattrs_fini) = {0};
+    struct buf names cleanup(buf_fini) = {0};
+    struct changes c;
+    if (!i->nlink || !writeback_has_place(u, i))
+        return 0;
+    const bool is_new_file =
+        S_ISREG(i->mode) && i->writeback_due_ns && !i->ufs_at.n && !(i->writeback_flags & MARK_BUSY);
+    int r = changes_see(u, i, &c);
+    if (r < 0 || (is_new_file && !c.has_row && value)) /* its first upload sets all */
+        return r;
+    if ((r = see_running_step(u, i, &c)) < 0 || (!c.counts && (r = xattrs_see(u, i, &all)) < 0))
+        return r;
+    c.digest = c.counts ? c.digest : all.digest;
+    if (name.n > USER.n && memcmp(name.p, USER.p, USER.n) == 0) {
+        c.digest ^= c.digest ? digest_of(name, old) ^ digest_of(name, value) : 0;
+        r = move_to_end(&c, name, &names);
+    }
+    change->had_row = c.has_row;
+    return r < 0 ? r : c.names.n > META_XATTR_MAX + 1 ? -ENOSPC : changes_encode(&c, &change->row);
+}
+
+int writeback_xattr_heir_see(struct run *u, const struct meta_inode *replaced, struct writeback_xattr_change *change)
+{
+    struct changes c;
+    if (!writeback_has_place(u, replaced) || replaced->writeback_moved_ns) /* its key may hold another file */
+        return 0;
+    int r = changes_see(u, replaced, &c);
+    if (r < 0 || !(is_stored(replaced) || c.inherited))
+        return r;
+    return changes_encode(&(struct changes){.names = c.names, .inherited = true}, &change->row);
+}
+
+/* An inode can return to its previous object from a staging key, and while it has an intent. */
+int writeback_xattr_saved_see(const struct writeback_item *t, struct writeback_xattr_change *change)
+{
+    struct changes c;
+    if (t->row.step == WRITEBACK_DELETE || t->row.intent || writeback_is_staging_key(t->row.key))
+        return 0;
+    int r = changes_see(t->u, &t->inode, &c);
+    if (r < 0)
+        return r;
+    change->had_row = c.has_row;
+    change->all_saved = !(t->inode.writeback_flags & MARK_ATTRIBUTES);
+    if (change->all_saved || !c.counts)
+        return 0;
+    const uint32_t sent = c.step_ns == t->row.begun_ns ? c.sent_bytes : c.names.n;
+    const struct changes left = {.names = {c.names.p + sent, c.names.n - sent}, .digest = c.digest};
+    return changes_encode(&left, &change->row);
+}
+
+/* --- tasks --- */
+
+struct packing {
+    struct buf *list, names;
+    uint32_t count, left_out;
+    bool sets_all, removes;
+    bool knows_names; /* the worker does. One of 0.3 sets all that it gets, and can only remove all others. */
+};
+
+static void packing_fini(struct packing *p)
+{
+    buf_fini(&p->names);
+}
+
+/* A packed attribute loses its value, so that it is packed once. Returns whether it fits. */
+static int pack(struct packing *p, struct rec_writeback_xattr *x, size_t limit)
+{
+    const bool fits = p->list->n + x->value.n <= limit;
+    int r = fits ? rec_writeback_xattr_append(p->list, x) : 0;
+    p->count += fits;
+    x->value.p = NULL;
+    return r < 0 ? r : fits;
+}
+
+static int compare_name(const void *name, const void *x)
+{
+    return text_compare(*(const struct text *)name, ((const struct rec_writeback_xattr *)x)->name);
+}
+
+static int pack_changed(struct packing *p, const struct xattrs *all, struct text names)
+{
+    for (struct text name; xattr_changes_next(&names, &name);) {
+        struct rec_writeback_xattr *x =
+            all->found.n ? bsearch(&name, all->found.p, all->found.n / sizeof(*x), sizeof(*x), compare_name) : NULL;
+        if (!name.n || (x && !x->value.p))
+            continue;
+        int r = x ? pack(p, x, CHANGED_BYTES) : all->digest && p->knows_names;
+        p->left_out += r == 0;
+        p->removes |= !x && r > 0;
+        if (r < 0 || (r > 0 && (r = add_name(&p->names, name)) < 0))
+            return r;
+    }
+    return 0;
+}
+
+static int pack_others(struct packing *p, const struct xattrs *all)
+{
+    struct rec_writeback_xattr *x = (void *)all->found.p;
+    const size_t limit = p->sets_all ? CHANGED_BYTES : p->list->n + OTHER_BYTES;
+    for (size_t n = 0; n < all->found.n / sizeof(*x); n++) {
+        int r = x[n].value.p ? pack(p, &x[n], limit) : 1;
+        if (r < 0)
+            return r;
+        p->left_out += r == 0 && p->sets_all;
+    }
+    return 0;
+}
+
+/* The list's own name only keeps it from being empty. */
+static int pack_names(struct packing *p, bool replaces_all)
+{
+    int r = add_name(&p->names, p->sets_all ? ANY_NAME : TEXT(XATTR_CHANGES));
+    struct rec_writeback_xattr x = {TEXT(XATTR_CHANGES), key_of(p->names.p, replaces_all ? 0 : (uint32_t)p->names.n)};
+    return r < 0 ? r : pack(p, &x, SIZE_MAX);
+}
+
+/* Does the new object begin with the attributes that the names refer to? */
+static bool builds_on_previous(const struct writeback_item *t, const struct rec_writeback_task *task,
+                               const struct changes *c)
+{
+    if (!task->previous.key.n || task->record.n ||
+        (task->flags & WRITEBACK_OVERWRITE && text_equal(task->key, task->previous.key)))
+        return false;
+    return c->inherited || text_equal(task->previous.key, t->at.key);
+}
+
+int writeback_xattr_task_see(const struct writeback_item *t, struct rec_writeback_task *task, struct buf *list)
+{
+    struct packing p cleanup(packing_fini) = {.list = list, .knows_names = t->u->q->message.writeback_take.early};
+    struct xattrs all cleanup(xattrs_fini) = {0};
+    struct changes c;
+    struct meta_inode i = t->inode;
+    i.writeback_flags |= MARK_BUSY; /* as it will be put */
+    int r = changes_see(t->u, &i, &c);
+    if (r < 0 || (r = xattrs_see(t->u, &i, &all)) < 0)
+        return r;
+    const bool removes = task->changed & WRITEBACK_REMOVED_XATTR;
+    const bool is_put = removes && !task->record.n && !text_equal(task->previous.key, t->at.key);
+    const bool is_outdated = c.digest && all.digest && c.digest != all.digest;
+    p.sets_all = is_put || is_outdated || xattr_changes_have(c.names, ANY_NAME) || !builds_on_previous(t, task, &c);
+    p.left_out = removes && !is_put && (is_outdated || !c.counts); /* an older master has not said which */
+    r = pack_changed(&p, &all, c.names);
+    /* A worker of 0.2 inherits nothing from the previous object. */
+    if (r == 0 && (p.knows_names || p.sets_all || !c.counts || t->u->m->level < META_LEVEL_MARKS))
+        r = pack_others(&p, &all);
+    if (!p.knows_names)
+        task->changed &= (uint8_t)~WRITEBACK_REMOVED_XATTR;
+    else if (p.removes) /* no mark says so below META_LEVEL_MARKS, or if it was inherited */
+        task->changed |= WRITEBACK_SET_XATTR | WRITEBACK_REMOVED_XATTR;
+    if (r == 0 && p.knows_names && (i.xattr_count || removes))
+        r = pack_names(&p, is_put);
+    task->xattrs = wire_list_of(list, p.count);
+    return r < 0 ? r : (int)p.left_out;
 }

@@ -1,23 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Which extended attributes write-back has to set or remove (base/xattr_changes.h). It must leave all others alone, since other programs
- * may have set them in the store. The row counts only while the inode is marked with WRITEBACK_SET_XATTR; the next change begins it anew.
+ * may have set them in the store. A row beside the attributes has the names, until a step has brought them there.
+ *
+ * The row needs no feature level: older masters hide it, and delete it with its inode. But they change attributes without it. So it has
+ * a digest of the attributes. If that differs, or the row is missing, all attributes of the inode count as set.
  */
 #pragma once
 
-#include "meta/meta_core.h"
+#include "meta/writeback/writeback_item.h"
 
+/* What becomes of the row. The functions that see it return the errors of see_row(). */
 struct writeback_xattr_change {
     struct buf row; /* empty: nothing to put */
-    bool removes, had_row;
+    bool had_row, all_saved;
 };
 void writeback_xattr_change_fini(struct writeback_xattr_change *c);
-
-/* A user sets or removes this attribute. Errors: those of see_row(); -ENOSPC: too many removals wait for the store. */
-int writeback_xattr_change_see(struct run *u, const struct meta_inode *i, struct text name,
-                               struct writeback_xattr_change *c);
-/* Puts one row at most, and marks the inode, which the caller puts. */
+/* Puts one row at most. The caller puts the inode. */
 void writeback_xattr_change_put(struct run *u, struct meta_inode *i, const struct writeback_xattr_change *c);
 
-/* *ret is empty if no names are recorded. */
-int writeback_xattr_changes_see(struct run *u, const struct meta_inode *i, struct text *ret);
+/* A user changes an attribute from `old` to `value`; NULL: none. -ENOSPC: too many names wait for the store. */
+int writeback_xattr_change_see(struct run *u, const struct meta_inode *i, struct text name, const struct text *old,
+                               const struct text *value, struct writeback_xattr_change *c);
+/* For a draft that gets copies of the attributes of the file that it replaces. */
+int writeback_xattr_heir_see(struct run *u, const struct meta_inode *replaced, struct writeback_xattr_change *c);
+/* The item's step is done. */
+int writeback_xattr_saved_see(const struct writeback_item *t, struct writeback_xattr_change *c);
+
+/* Sets task->xattrs, which borrows from `list`. Returns how many changes the task cannot carry. */
+int writeback_xattr_task_see(const struct writeback_item *t, struct rec_writeback_task *task, struct buf *list);

@@ -2,6 +2,8 @@
 /*
  * The names of the extended attributes that users have set or removed, and that a store has yet to get. Each ends with a NUL.
  * An empty name says that any attribute that the inode has may have been set.
+ *
+ * In a task, a name is removed if the task has no value for it. An empty list there replaces all attributes of the previous object.
  */
 #pragma once
 
@@ -10,14 +12,21 @@
 /* The list is stored and sent like an attribute of this name, which users can neither see nor set. */
 #define XATTR_CHANGES "curvine.changes"
 
+/* Takes the first name off the list. */
+static inline bool xattr_changes_next(struct text *list, struct text *ret)
+{
+    const char *end = list->n ? memchr(list->p, 0, list->n) : NULL;
+    if (!end)
+        return false;
+    *ret = (struct text){list->p, (uint32_t)(end - list->p)};
+    *list = (struct text){end + 1, list->n - ret->n - 1};
+    return true;
+}
+
 static inline bool xattr_changes_have(struct text list, struct text name)
 {
-    for (uint32_t from = 0, at = 0; at < list.n; at++) {
-        if (list.p[at])
-            continue;
-        if (text_equal((struct text){list.p + from, at - from}, name))
+    for (struct text next; xattr_changes_next(&list, &next);)
+        if (text_equal(next, name))
             return true;
-        from = at + 1;
-    }
     return false;
 }

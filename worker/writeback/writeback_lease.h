@@ -13,7 +13,6 @@
 #include "worker/writeback/writeback_shadow.h"
 #include "worker/writeback/writeback_task.h"
 
-#define XATTRS_MAX 64
 #define STRAYS_MAX 64u /* open uploads that one task aborts */
 
 struct task {
@@ -22,7 +21,6 @@ struct task {
     struct buf bytes;
     struct rec_writeback_task what; /* borrows from bytes */
     struct ufs_identity expect, base, previous;
-    struct ufs_xattr xattrs[XATTRS_MAX];
     struct attachment_wait attachment_wait;
     void (*next)(struct task *t, struct ufs *u);
     struct ufs_op op;
@@ -61,6 +59,7 @@ struct task {
     uint8_t outcome;
     int error;
     char key[4096 + 2], message[400];
+    struct ufs_xattr xattrs[]; /* as many as what.xattrs */
 };
 
 /* next() starts one operation, whose done function calls task_op_ended(). */

@@ -128,14 +128,9 @@ static void part_arrived(struct ufs_upload *up, const struct ufs_part *part)
 }
 
 /* What overwrites another program's version of the file is ours in all respects. */
-static bool sets_all_attributes(const struct rec_writeback_task *w)
-{
-    return !w->previous.key.n || (w->flags & WRITEBACK_OVERWRITE && text_equal(w->key, w->previous.key));
-}
-
 static unsigned unchanged_attributes(const struct rec_writeback_task *w)
 {
-    if (sets_all_attributes(w))
+    if (!w->previous.key.n || (w->flags & WRITEBACK_OVERWRITE && text_equal(w->key, w->previous.key)))
         return 0;
     return (w->changed & WRITEBACK_SET_MODE ? 0 : UFS_MODE) | (w->changed & WRITEBACK_SET_UID ? 0 : UFS_UID) |
            (w->changed & WRITEBACK_SET_GID ? 0 : UFS_GID) | (w->changed & WRITEBACK_SET_TIME ? 0 : UFS_TIME) |
@@ -150,15 +145,21 @@ static struct ufs_attributes attributes_of(struct task *t)
                                .gid = w->gid,
                                .mtime_ns = store_time_of((int64_t)w->mtime_ns),
                                .xattrs = t->xattrs,
-                               .unchanged = unchanged_attributes(w),
-                               .removes_xattrs = w->changed & WRITEBACK_REMOVED_XATTR};
+                               .unchanged = unchanged_attributes(w)};
     if (S_ISLNK(w->mode))
         a.target = w->data;
     rec_for_each (writeback_xattr, x, &w->xattrs)
-        if (text_equal(x.name, TEXT(XATTR_CHANGES)))
-            a.xattr_changes = sets_all_attributes(w) ? TEXT("") : x.value;
-        else if (a.xattr_count < XATTRS_MAX)
+        if (text_equal(x.name, TEXT(XATTR_CHANGES))) {
+            a.xattr_changes = x.value;
+            a.removes_xattrs = w->changed & WRITEBACK_REMOVED_XATTR;
+        } else if (a.xattr_count < w->xattrs.count) {
             t->xattrs[a.xattr_count++] = (struct ufs_xattr){x.name, x.value};
+        }
+    if (w->changed & WRITEBACK_REMOVED_XATTR && !a.removes_xattrs)
+        log_warn(0,
+                 "write back inode %llu: a removed extended attribute stays in the store, since a master of 0.3 does "
+                 "not name it",
+                 (unsigned long long)w->inode);
     return a;
 }
 
@@ -167,7 +168,6 @@ static void describe(const struct task *t, struct ufs_attributes *a)
 {
     a->description = (struct text){(const char *)t->description.p, (uint32_t)t->description.n};
     a->unchanged = 0;
-    a->xattr_changes.n = 0;
     if (!(t->what.changed & WRITEBACK_SET_TIME))
         a->mtime_ns = 0;
 }
@@ -619,7 +619,7 @@ static void begin(struct task *t, struct ufs *u)
 
 int writeback_task_start(struct writeback_tasks *tasks, const struct rec_writeback_task *what, uint64_t asked_ns)
 {
-    struct task *t = calloc(1, sizeof(*t));
+    struct task *t = calloc(1, sizeof(*t) + what->xattrs.count * sizeof(t->xattrs[0]));
     int r = t ? rec_writeback_task_encode(what, &t->bytes) : -ENOMEM;
     if (r < 0) {
         free(t);

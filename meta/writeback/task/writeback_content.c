@@ -6,17 +6,14 @@
  * So a worker that meets this base_version knows that its written block is no longer needed, even if nobody told it.
  */
 #include "base/bound.h"
-#include "base/xattr_changes.h"
 #include "meta/meta_replica.h"
 #include "meta/step/meta_content.h"
 #include "meta/writeback/task/writeback_task.h"
 #include "meta/writeback/writeback_round.h"
 #include "meta/writeback/writeback_xattr.h"
 
-#define XATTRS_BYTES       8192u /* more than any bucket takes */
 #define FIRST_GROWTHS      4u
 #define LATER_GROWTHS      16u
-#define XATTRS_PAGE        64u
 #define WRITTEN_BLOCKS_MAX (1u << 17) /* 8 TiB; the base after them counts as changed */
 
 /* Call each() for the extent rows. Returns how many there are. */
@@ -52,39 +49,6 @@ static int set_written(const struct writeback_item *t, uint32_t block, const str
             return -ENOMEM;
     bits->p[block / 8] |= (uint8_t)(1u << block % 8);
     return 0;
-}
-
-/* Only those of users: the others mean something to this cluster alone. */
-static int see_xattrs(struct writeback_item *t, struct buf *list, struct wire_list *ret)
-{
-    struct scan s;
-    uint8_t key[META_KEY_MAX];
-    struct text k, value;
-    uint32_t count = 0, name_at = meta_key_xattr(t->inode.id, (struct text){0}, key);
-    struct text prefix = key_of(key, meta_key_xattr(t->inode.id, TEXT("user."), key));
-    int r = scan_init(&s, t->u, META_TABLE_xattr, prefix, prefix.n, XATTRS_PAGE, false);
-    for (uint32_t seen = 0; r == 0 && seen < XATTRS_PAGE && (r = scan_next(&s, &k, &value)) == 0; seen++) {
-        if (!value.n || list->n + value.n > XATTRS_BYTES)
-            continue;
-        const struct rec_writeback_xattr x = {{k.p + name_at, k.n - name_at}, {value.p + 1, value.n - 1}};
-        r = rec_writeback_xattr_append(list, &x);
-        count++;
-    }
-    scan_fini(&s);
-    *ret = wire_list_of(list, count);
-    return r == -ENODATA ? 0 : r;
-}
-
-/* The names say how the inode differs from its own object, not from one that it replaces. */
-static int see_xattr_changes(struct writeback_item *t, struct rec_writeback_task *task, struct buf *list)
-{
-    struct rec_writeback_xattr x = {.name = TEXT(XATTR_CHANGES)};
-    if (!task->previous.key.n || !text_equal(task->previous.key, t->at.key))
-        return 0;
-    int r = writeback_xattr_changes_see(t->u, &t->inode, &x.value);
-    if (r == 0 && x.value.n && (r = rec_writeback_xattr_append(list, &x)) == 0)
-        task->xattrs = wire_list_of(list, task->xattrs.count + 1);
-    return r;
 }
 
 /* The inline row may be shorter than the file. */
@@ -188,11 +152,9 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
         see_previous(t, task);
     if (S_ISDIR(i->mode) && writeback_keeps_parents(t->u, i->attachment))
         task->expect.etag = task->previous.etag = TEXT(""); /* it is more than a prefix, also if we only implied it */
-    int r = task->step != WRITEBACK_DELETE && i->xattr_count ? see_xattrs(t, &xattrs, &task->xattrs) : 0;
-    if (r == 0 && writes)
-        r = see_record(t, task);
-    if (r == 0)
-        r = see_xattr_changes(t, task, &xattrs);
+    int r = writes ? see_record(t, task) : 0;
+    const int left_out = r == 0 && task->step != WRITEBACK_DELETE ? writeback_xattr_task_see(t, task, &xattrs) : r;
+    r = min(left_out, 0);
     if (r == 0 && writes && task->step == WRITEBACK_COPY) {
         task->base =
             t->row.source_key.n ? (struct rec_writeback_object){t->row.source_key, t->row.source_etag, i->size} : t->at;
@@ -205,7 +167,7 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
         task->size = task->flags & WRITEBACK_EARLY ? early_size(t) : i->size;
         r = writeback_fits_task(i) ? see_whole_content(t, task, content) : see_blocks(t, task, &written);
     }
-    return r < 0 ? r : rec_writeback_task_append(list, task);
+    return r < 0 ? r : rec_writeback_task_append(list, task) ?: left_out;
 }
 
 int writeback_content_home(struct writeback_item *t, uint64_t *ret)

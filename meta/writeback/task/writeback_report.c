@@ -4,6 +4,7 @@
 #include "meta/writeback/task/writeback_task.h"
 #include "meta/writeback/writeback_index.h"
 #include "meta/writeback/writeback_round.h"
+#include "meta/writeback/writeback_xattr.h"
 
 #define RETRY_FIRST_NS     (1000 * WRITEBACK_MS)
 #define RETRY_DOUBLINGS    6u
@@ -222,14 +223,19 @@ int op_writeback_report(struct run *u)
     const int wakes = msg->outcome == WRITEBACK_DONE ? see_emptied(&t, &above) : 0;
     if (wakes < 0)
         return wakes;
+    struct writeback_xattr_change xattrs cleanup(writeback_xattr_change_fini) = {0};
+    if (msg->outcome == WRITEBACK_DONE && (r = writeback_xattr_saved_see(&t, &xattrs)) < 0)
+        return r;
     u->q->answer.writeback_report.changed = content_moved(&t);
     writeback_hold_report(&t);
     if (u->dry || msg->outcome == WRITEBACK_READ)
         return 0;
-    r = writeback_item_reserve(u, 0);
-    if (r == 0)
-        record(&t, msg);
-    if (r == 0 && wakes)
+    r = writeback_item_reserve_bytes(u, 1, PUT_NAME_BYTES + xattrs.row.n);
+    if (r < 0)
+        return r;
+    writeback_xattr_change_put(u, &t.inode, &xattrs);
+    record(&t, msg);
+    if (wakes)
         writeback_wake(u, &above, 0);
     return r;
 }

@@ -5,6 +5,7 @@
  * Plans depend on the time, which only the scribe has. So the scribe goes through the inodes twice: first to find all rows that are
  * not in memory, then to change them. Each inode is changed whole or not at all.
  */
+#include "base/log.h"
 #include "meta/meta_handlers.h"
 #include "meta/meta_own.h"
 #include "meta/meta_pause.h"
@@ -188,7 +189,13 @@ static int step_describe(struct take *k)
     bool has_twin = t->inode.writeback_flags & MARK_TWIN && t->inode.writeback_flags & MARK_SAME;
     if (task.step != WRITEBACK_DELETE && (has_twin || t->inode.writeback_flags & MARK_EMPTIED))
         task.flags |= WRITEBACK_IF_MISSING;
-    return writeback_task_append(t, &task, &k->u->q->data);
+    const int left_out = writeback_task_append(t, &task, &k->u->q->data);
+    if (left_out > 0 && k->put)
+        log_warn(0,
+                 "write back inode %llu: the store does not get %d of the changes of extended attributes: "
+                 "they are too large, or a master or worker of 0.3 has handled a removal",
+                 (unsigned long long)task.inode, left_out);
+    return min(left_out, 0);
 }
 
 /* Most writers yield within a millisecond, so the worker asks again soon at first. */

@@ -39,7 +39,8 @@ int writeback_is_open(const struct writeback_item *t);
 bool writeback_intent_is_met(struct writeback_item *t);
 
 /* --- writeback_content.c --- */
-/* Complete a task with content and attributes, and append it to the list. Changes nothing. */
+/* Complete a task with content and attributes, and append it to the list. Changes nothing.
+ * Returns how many changes of extended attributes it leaves out. */
 int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *task, struct buf *list);
 /* The worker that has the start of a large file; 0: anybody will do. */
 int writeback_content_home(struct writeback_item *t, uint64_t *ret);

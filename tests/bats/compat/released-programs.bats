@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # The programs of the last release work beside today's: its clients at today's feature level, and its daemons during an upgrade.
-# run-bats: 60 s, long, once
+# run-bats: 80 s, long, once, disk
 load ../lib
 load ../replicas
 
@@ -56,4 +56,42 @@ upgrade() { # DAEMON
     old c fs put -r in :/through/in
     old all_is_there :/through/in
     c fsck
+}
+
+check_xattrs() { # DAEMON that is upgraded first, the other one, the value of user.shared in between
+    stored() { c sync flush --timeout 60s >&2 && getfattr -d behind/d | sed -n 's/^user\.//p' | xargs; }
+    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
+    old cluster 1
+    attach_and_mount
+    mkdir old/behind/d
+    for name in a b shared; do setfattr -n user.$name -v 1 old/behind/d; done
+    [ "$(stored)" = "a=1 b=1 shared=1" ]
+    for name in shared theirs; do setfattr -n user.$name -v 2 behind/d; done
+    upgrade "$1"
+    setfattr -x user.a old/behind/d
+    setfattr -n user.c -v 1 old/behind/d
+    [ "$(stored)" = "a=1 b=1 c=1 shared=$3 theirs=2" ]
+    upgrade "$2"
+    setfattr -x user.b old/behind/d
+    [ "$(stored)" = "a=1 c=1 shared=$3 theirs=2" ]
+
+    # The way back and forth, with changes that wait.
+    c sync pause :/behind
+    setfattr -n user.d -v 1 old/behind/d
+    old upgrade master
+    setfattr -n user.e -v 1 old/behind/d
+    run -0 getfattr -m - old/behind/d
+    lacks curvine
+    old c fsck
+    upgrade master
+    c sync resume :/behind
+    [ "$(stored)" = "a=1 c=1 d=1 e=1 shared=1 theirs=2" ]
+}
+
+@test "a new master keeps an old worker from the extended attributes of other programs" {
+    check_xattrs master worker 2
+}
+
+@test "a new worker removes no extended attribute that an old master does not name" {
+    check_xattrs worker master 1
 }

@@ -44,9 +44,9 @@ round_ends() {
     c fsck
 }
 
-@test "the names of changed extended attributes: only these change in the store" { # tests/compat/make-xattr-changes
+only_named_xattrs_change() { # ARCHIVE of tests/compat/make-xattr-changes
     needs_root "the stored files are root's"
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/xattr-changes.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/$1.tar.xz"
     mkdir bucket
     for name in gone late shared; do setfattr -n user.$name -v 2 mirrored/d; done
     config
@@ -54,4 +54,12 @@ round_ends() {
     c sync flush --timeout 60s
     [ "$(getfattr -d mirrored/d | sed -n 's/^user\.//p' | xargs)" = "late=2 new=1 shared=2" ]
     c fsck
+}
+
+@test "the names of changed extended attributes: only these change in the store" {
+    only_named_xattrs_change xattr-changes
+}
+
+@test "also in format 2" {
+    only_named_xattrs_change xattr-changes-2
 }

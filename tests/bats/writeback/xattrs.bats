@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Write-back changes only the extended attributes that a user has set or removed.
-# run-bats: 15 s, disk
+# run-bats: 35 s, disk
 
 load ../lib
 load ../s3
@@ -20,7 +20,7 @@ check_directory() { # OPTION... of cv mount
     mkdir -p store/d
     echo one | tee store/{f,appended}
     setfattr -n user.early -v 1 store/*
-    up
+    [ -d c ] || up
     c mount "$@" "file://$PWD/store" :/s
     c mount :/s m
     for name in gone shared dropped; do setfattr -n user.$name -v 1 m/*; done
@@ -40,6 +40,18 @@ check_directory() { # OPTION... of cv mount
     setfattr -x user.new m/*
     saved
     all_have 'early=1 gone=2 late=2 shared=2'
+
+    # Neither many names nor a rename make it write the others.
+    python3 -c '
+import os
+for n in range(40):
+    os.setxattr("m/f", f"user.{n:0250}", b"")
+    os.removexattr("m/f", f"user.{n:0250}")'
+    setfattr -n user.last -v 1 m/*
+    for name in "${names[@]}"; do mv "m/$name" "m/$name.2"; done
+    names=("${names[@]/%/.2}")
+    saved
+    all_have 'early=1 gone=2 last=1 late=2 shared=2'
     run getfattr -m - m/*
     lacks curvine
     c fsck
@@ -53,7 +65,27 @@ check_directory() { # OPTION... of cv mount
     check_directory --rw --param attributes=none
 }
 
-@test "too many removals that wait for the store are refused, until it has them" {
+@test "also before cv upgrade finish" {
+    sed 's/^master:$/&\n  feature_level_max: 9/' "$CV_TEST_DEFAULTS" >defaults.yaml
+    CV_TEST_DEFAULTS=$PWD/defaults.yaml up
+    c upgrade status --json | jq -ne 'input.feature_level == 9'
+    check_directory --mode fs
+}
+
+@test "a file with many attributes gets them all, and a removal takes only one" {
+    mkdir store
+    touch store/f
+    up
+    c mount --mode fs "file://$PWD/store" :/s
+    c mount :/s m
+    for n in {10..89}; do setfattr -n "user.$n" -v 1 m/f; done
+    setfattr -x user.10 m/f
+    saved
+    names=(f)
+    all_have "$(echo {11..89}=1)"
+}
+
+@test "too many changes that wait for the store are refused, until it has them" {
     mkdir store
     up
     c mount --mode fs "file://$PWD/store" :/s
@@ -69,6 +101,7 @@ for n in range(300):
     has 'No space left'
     c sync resume :/s
     saved
+    setfattr -n "user.$(printf %0250d 255)" m/f
     setfattr -x "user.$(printf %0250d 255)" m/f
     saved
     names=(f)

@@ -1,0 +1,189 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Which extended attributes a task changes, in the simulation of writeback_world.h. */
+#include "base/xattr_changes.h"
+#include "tests/unit/meta/writeback_world.h"
+#include "wire/meta_flags.h"
+#include "wire/objects.h"
+
+static uint64_t file;
+
+static void set(struct world *w, const char *name)
+{
+    DO(w, setxattr, .inode = file, .name = text_of(name), .value = TEXT("1"));
+}
+
+static void unset(struct world *w, const char *name)
+{
+    DO(w, removexattr, .inode = file, .name = text_of(name));
+}
+
+/* The store has the file, with user.a and user.b. */
+static void begin(struct world *w)
+{
+    preload(w, "f");
+    file = inode_at(w, TEXT("f"));
+    set(w, "user.a");
+    set(w, "user.b");
+    settle(w);
+}
+
+static void print_effect(const struct rec_writeback_task *t, struct buf *out)
+{
+    struct text names = {0};
+    rec_for_each (writeback_xattr, x, &t->xattrs)
+        names = text_equal(x.name, TEXT(XATTR_CHANGES)) ? x.value : names;
+    for (char name[] = "user.a"; name[5] <= 'z'; name[5]++) {
+        const bool named = !names.n || xattr_changes_have(names, text_of(name));
+        bool sent = false;
+        rec_for_each (writeback_xattr, x, &t->xattrs)
+            sent |= text_equal(x.name, text_of(name));
+        if (sent ? t->changed & WRITEBACK_SET_XATTR && (named || xattr_changes_have(names, TEXT("")))
+                 : t->changed & WRITEBACK_REMOVED_XATTR && named)
+            buf_printf(out, "%c%c", sent ? '+' : '-', name[5]);
+    }
+}
+
+/* "+a-b": the tasks of the last answer set user.a and remove user.b. */
+static void expect_effect(struct world *w, const char *effect)
+{
+    struct buf out cleanup(buf_fini) = {0};
+    ck_assert(ANSWER(w, writeback_take).tasks.count);
+    rec_for_each (writeback_task, t, &ANSWER(w, writeback_take).tasks)
+        print_effect(&t, &out);
+    buf_append(&out, "", 1);
+    ck_assert_str_eq((char *)out.p, effect);
+}
+
+static void expect_task(struct world *w, const char *effect)
+{
+    for (int n = 0; n < 200 && w->tasks->phase == FREE; n++) {
+        pass_time(w, 100);
+        worker_take(w, 1);
+    }
+    expect_effect(w, effect);
+}
+
+static void end_task(struct world *w)
+{
+    while (w->tasks->phase != FREE)
+        task_advance(w, w->tasks);
+}
+
+STORY(what_has_arrived_is_not_repeated_while_the_file_stays_queued)
+{
+    begin(w);
+    unset(w, "user.a");
+    set(w, "user.c");
+    set(w, "user.d");
+    expect_task(w, "-a+c+d");
+    set(w, "user.c");
+    set(w, "user.e");
+    rig_crash(&w->rig, w->rig.committed);
+    end_task(w);
+    expect_task(w, "+c+e");
+    DO(w, setattr, .inode = file, .valid = SETATTR_MODE, .mode = 0600);
+    end_task(w);
+    expect_task(w, "");
+    end_task(w);
+    set(w, "user.f");
+    expect_task(w, "+f");
+}
+
+STORY(a_step_that_was_not_done_keeps_its_names)
+{
+    begin(w);
+    unset(w, "user.a");
+    expect_task(w, "-a");
+    set(w, "user.c");
+    task_answered(w->tasks, WRITEBACK_NOT_DONE, EIO);
+    end_task(w);
+    expect_task(w, "-a+c");
+}
+
+STORY(a_value_that_does_not_fit_the_task_is_no_removal)
+{
+    static const char large[60000];
+    begin(w);
+    unset(w, "user.a");
+    for (char name[] = "user.c"; name[5] <= 'g'; name[5]++)
+        DO(w, setxattr, .inode = file, .name = text_of(name), .value = {large, sizeof(large)});
+    expect_task(w, "-a+c+d+e+f");
+}
+
+STORY(a_change_by_an_older_master_is_noticed)
+{
+    uint8_t key[META_KEY_MAX];
+    begin(w);
+    set(w, "user.c");
+    rig_flush(&w->rig);
+    store_put(&w->rig.store, META_TABLE_xattr, key_of(key, meta_key_xattr(file, TEXT("user.a"), key)), TEXT("\1new"));
+    rig_crash(&w->rig, w->rig.committed);
+    unset(w, "user.b");
+    expect_task(w, "+a-b+c");
+}
+
+STORY(an_older_worker_gets_only_what_was_set)
+{
+    begin(w);
+    unset(w, "user.a");
+    set(w, "user.c");
+    pass_time(w, 5000);
+    DO(w, writeback_take, .worker = 1, .attachment = w->attachment, .slots = 1, .slots_large = 1);
+    expect_effect(w, "+c");
+    rec_for_each (writeback_task, t, &ANSWER(w, writeback_take).tasks)
+        ck_assert_uint_eq(t.xattrs.count, 1);
+}
+
+static void replace(struct world *w)
+{
+    begin(w);
+    if (!goes_first(w)) {
+        unset(w, "user.a");
+        set(w, "user.c");
+    }
+    DO(w, create, .parent = w->root, .mode = 0644, .flags = O_RDWR | OPEN_UNNAMED);
+    const struct msg_create_answer draft = ANSWER(w, create);
+    const struct msg_publish publish = {
+        .inode = draft.attr.inode, .parent = w->root, .name = TEXT("f"), .condition = KEY_ANY, .flags = PUBLISH_KEEPS};
+    for (int n = 0; n < 200; n++) {
+        struct msg_publish again = publish;
+        if ((n == 0 || goes_first(w)) && ask(w, MSG_publish, &again) == 0)
+            user_close(w, &(struct thing){.inode = draft.attr.inode, .handle = draft.handle});
+        pass_time(w, 100);
+        worker_take(w, 1);
+        if (w->tasks->phase == GIVEN && w->tasks->report.inode == draft.attr.inode &&
+            strcmp(w->tasks->object.key, "f") == 0)
+            break;
+        end_task(w);
+    }
+    expect_effect(w, goes_first(w) ? "" : "-a+c");
+}
+
+TEST(a_published_file_takes_over_only_the_changes_of_the_one_that_it_replaces)
+{
+    ck_assert_str_eq(play(replace, 1, ATTACHMENT_CACHE), "");
+    ck_assert_str_eq(play(replace, 1, ATTACHMENT_FS), "");
+}
+
+STORY(users_cannot_reach_the_row_and_it_ends_with_the_upload)
+{
+    begin(w);
+    unset(w, "user.a");
+    unset(w, "user.b");
+    ck_assert_int_eq(ASK(w, getxattr, .inode = file, .name = TEXT(XATTR_CHANGES)), -EOPNOTSUPP);
+    ck_assert_int_eq(ASK(w, setxattr, .inode = file, .name = TEXT(XATTR_CHANGES)), -EOPNOTSUPP);
+    ck_assert_int_eq(ASK(w, removexattr, .inode = file, .name = TEXT(XATTR_CHANGES)), -EOPNOTSUPP);
+    DO(w, listxattr, .inode = file);
+    ck_assert_uint_eq(ANSWER(w, listxattr).names.n, 0);
+    settle(w);
+    DO(w, getattr, .inode = file);
+    ck_assert(!(ANSWER(w, getattr).attr.flags & INODE_HAS_XATTR));
+}
+
+STORY(a_new_record_does_not_widen_a_removal)
+{
+    begin(w);
+    unset(w, "user.a");
+    DO(w, setxattr, .inode = file, .name = TEXT(OBJECT_XATTR), .value = TEXT("tag\n"));
+    expect_task(w, "-a+b");
+}
