@@ -136,8 +136,11 @@ static int describe(struct run *u, uint64_t inode, int mask)
     if (r < 0 || (r = may(&u->q->caller, &i, mask)) < 0 || (r = origin_record_see(u, &i, &old)) < 0 ||
         (r = writeback_is_saved(u, &i)) < 0)
         return r;
-    if (!r || !origin_is_bucket(u, i.attachment) || writeback_record_is_unsaved(&i))
+    if (!r || !origin_is_bucket(u, i.attachment))
         return -ENODATA;
+    /* After -ENODATA a gateway puts the tags into the record. A record with nothing else would cost the object its headers. */
+    if (writeback_record_is_unsaved(&i))
+        return mask & MAY_WRITE && !old.n ? -CV_BUSY : -ENODATA;
     if (mask & MAY_WRITE && (!writeback_is_on(u, i.attachment) || !i.nlink))
         return i.nlink ? -CV_READ_ONLY_MOUNT : -ESTALE;
     if (mask & MAY_WRITE && writeback_is_paused(u, i.attachment))

@@ -187,3 +187,13 @@ STORY(a_new_record_does_not_widen_a_removal)
     DO(w, setxattr, .inode = file, .name = TEXT(OBJECT_XATTR), .value = TEXT("tag\n"));
     expect_task(w, "-a+b");
 }
+
+STORY(tags_wait_for_a_step_if_the_headers_of_the_object_are_not_known)
+{
+    begin(w);
+    set(w, "user.c");
+    expect_task(w, "+c");
+    ck_assert_int_eq(SEND(&w->rig, object_tag, .inode = file, .tags = TEXT("a=b")), -CV_BUSY);
+    end_task(w);
+    ck_assert_int_eq(SEND(&w->rig, object_tag, .inode = file, .tags = TEXT("a=b")), -CV_NOT_LISTED);
+}
