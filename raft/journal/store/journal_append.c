@@ -5,21 +5,38 @@
  */
 #include <assert.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/cleanup.h"
 #include "base/error.h"
 #include "base/hash.h"
+#include "base/log.h"
 #include "raft/journal/store/journal_store_internal.h"
 #include "rocks/rocks_error.h"
 
 enum { MARK_EVERY_NS = NS_PER_S };
 
+/* Whether the next start would not find the log that we write. If so, logs that. A copy in its place would pass every check
+ * of a start, since it has a mark of its own. The mark is never renamed, and its inode number is not reused while it is open. */
+static bool report_if_gone(const struct journal_store *s)
+{
+    struct stat ours, named;
+    if (rocks_report_if_gone(s->log_dir))
+        return true;
+    if (fstat(s->mark.fd, &ours) < 0 || stat(s->mark_path, &named) < 0 ||
+        (ours.st_dev == named.st_dev && ours.st_ino == named.st_ino))
+        return false;
+    log_error(0, "'%s' or its directory was replaced while the journal ran: the copy may lack acknowledged entries",
+              s->mark_path);
+    return true;
+}
+
 /* The result of a write to the database. A log that has vanished counts as a failed disk, not as damage. */
 static int write_result(const struct journal_store *s, int r)
 {
-    return r < 0 && rocks_report_if_gone(s->log_dir) ? -EIO : r;
+    return r < 0 && report_if_gone(s) ? -EIO : r;
 }
 
 /* ---- rows into the batch ---- */
@@ -292,7 +309,7 @@ size_t journal_store_batch_bytes(const struct journal_store *s)
 static int raise_mark(struct journal_store *s, uint64_t now_ns)
 {
     const struct journal_state *t = &s->state;
-    if (rocks_report_if_gone(s->log_dir)) /* writes into deleted files succeed */
+    if (report_if_gone(s)) /* writes into deleted files succeed */
         return -EIO;
     s->marked_ns = now_ns;
     s->mark_late = false;

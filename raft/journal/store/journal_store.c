@@ -70,8 +70,11 @@ static int new_store(const char *dir, struct journal_store **ret)
     if (!s)
         return -ENOMEM;
     *s = STORE_NONE;
-    if (asprintf(&s->log_dir, "%s/" LOG_FOLDER, dir) < 0) {
+    if (asprintf(&s->log_dir, "%s/" LOG_FOLDER, dir) < 0)
         s->log_dir = NULL;
+    if (asprintf(&s->mark_path, "%s/" JOURNAL_MARK_FILE, dir) < 0)
+        s->mark_path = NULL;
+    if (!s->log_dir || !s->mark_path) {
         journal_store_free(s);
         return -ENOMEM;
     }
@@ -91,6 +94,7 @@ struct journal_store *journal_store_free(struct journal_store *s)
     closep(&s->lock_fd);
     closep(&s->dir_fd);
     free(s->log_dir);
+    free(s->mark_path);
     free(s);
     return NULL;
 }

@@ -8,6 +8,7 @@
 struct journal_store {
     int dir_fd, lock_fd;
     char *log_dir; /* of RocksDB */
+    char *mark_path;
     bool read_only;
     struct journal_db db;
     struct journal_mark_file mark;

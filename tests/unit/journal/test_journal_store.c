@@ -496,3 +496,30 @@ TEST(a_failed_write_is_reported_and_leaves_what_was_there)
     check_whole(s);
     s = journal_store_free(s);
 }
+
+TEST(a_write_fails_after_the_directory_was_replaced_by_its_copy)
+{
+    const char *dir = test_dir("j");
+    format_log(dir);
+    copy_dir(dir, test_dir("copy"));
+    struct journal_store *s cleanup(journal_store_free_p) = open_log(dir);
+    ck_assert_int_eq(rename(dir, test_dir("old")), 0);
+    ck_assert_int_eq(rename(test_dir("copy"), dir), 0);
+    ck_assert_int_eq(add_entries(s, 1, 1, 100), 0);
+    ck_assert_int_eq(journal_store_sync(s, NS_PER_S), -EIO);
+}
+
+TEST(a_log_behind_symlinks_is_not_taken_for_replaced)
+{
+    format_log(test_dir("j"));
+    format_log(test_dir("other"));
+    ck_assert_int_eq(rename(test_dir("j/log"), test_dir("other/moved")), 0);
+    ck_assert_int_eq(symlink("../other/moved", test_dir("j/log")), 0);
+    ck_assert_int_eq(symlink("j", test_dir("link")), 0);
+    struct journal_store *s cleanup(journal_store_free_p) = open_log(test_dir("link"));
+    append(s, 1, 10, 100);
+    ck_assert_int_eq(journal_store_compact(s, 5), 0);
+    ck_assert_int_eq(add_entries(s, 1, 1, 100), 0);
+    ck_assert_int_eq(journal_store_sync(s, clock_ns() + NS_PER_S), 0);
+    ck_assert_uint_eq(journal_store_mark(s)->index, 12);
+}
