@@ -45,7 +45,7 @@ static void bring_back(const char *name)
     ck_assert_int_eq(state_of(name), VOLUME_SERVING);
 }
 
-/* As worker_wholes.c. */
+/* As worker_whole.c. */
 static int try_whole(uint64_t inode, uint64_t *ret_boot)
 {
     struct worker_route *route cleanup(worker_route_release_p) = NULL;
