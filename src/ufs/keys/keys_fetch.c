@@ -11,7 +11,7 @@
 #include "base/utf8.h"
 #include "ufs/ufs_impl.h"
 
-#define SECRET_FILE_MAX 20000u /* a web identity's token is that long at most */
+#define SECRET_FILE_MAX 20002u /* the longest token of a web identity, and CR LF */
 #define JSON_FILE_MAX   (1u << 20)
 #define ATTEMPTS        4
 #define PAUSE_US        100000u /* doubled each time */
@@ -53,10 +53,8 @@ int keys_of_whom(int r, const char *who, char *why, size_t size)
 int keys_read_token(const char *file, struct buf *ret, char *why, size_t size)
 {
     int fd cleanup(closep) = open(file, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    int r = fd < 0 ? -errno : buf_reserve(ret, SECRET_FILE_MAX + 1);
-    ssize_t n = r < 0 ? 0 : read(fd, ret->p, SECRET_FILE_MAX);
-    if (n < 0)
-        r = -errno;
+    int r = fd < 0 ? -errno : file_read_fd(fd, SECRET_FILE_MAX, ret);
+    size_t n = ret->n;
     while (r == 0 && n > 0 && (ret->p[n - 1] == '\n' || ret->p[n - 1] == '\r' || ret->p[n - 1] == ' '))
         n--;
     if (r == 0 && n == 0)
@@ -66,7 +64,7 @@ int keys_read_token(const char *file, struct buf *ret, char *why, size_t size)
         return r;
     }
     ret->p[n] = '\0';
-    ret->n = (size_t)n;
+    ret->n = n;
     return 0;
 }
 

@@ -100,6 +100,9 @@ ROLE=arn:aws:iam::1:role/reader
     echo another >identity
     run -1 ufs s3://data stat x
     has "$giver: InvalidIdentityToken: not one of ours"
+    printf '%020100d' 0 >identity
+    run -1 ufs s3://data stat x
+    has "read the token file '$PWD/identity': File too large"
     rm identity
     run -1 ufs s3://data stat x
     has "read the token file '$PWD/identity': No such file"
