@@ -2,7 +2,7 @@
 /*
  * Gives a whole file its name in one step: always, if the name is absent, or if it still has the file that the caller knows. Until then the
  * file is a *draft*: open without a name, or staged. With --rw the bucket gets it first and judges the condition, so this runs again and
- * again until the bucket has answered (writeback/writeback_first.c). Elsewhere the master decides alone.
+ * again until the bucket has answered (writeback_first.c). Elsewhere the master decides alone.
  */
 #include <dirent.h>
 

@@ -49,7 +49,7 @@ enum option_type {
 enum option_form {
     OPTION_ANY,
     OPTION_HOST,    /* stored without the brackets of "[::1]" */
-    OPTION_ADDRESS, /* conf/address.h */
+    OPTION_ADDRESS, /* base/address.h */
     OPTION_PATH,
 };
 

@@ -18,7 +18,8 @@ enum listens {
 
 /* notice.kind */
 enum notice_kind {
-    NOTICE_INODE = 1,     /* attributes or layout of the inode changed; version: of its content now */
+    NOTICE_INODE = 1,     /* attributes or layout of the inode changed; version: of its content now;
+                           * name ".": it is a directory, and its mode, owner, group or ACL may have changed */
     NOTICE_NAME = 2,      /* this name in the directory `inode` was created, replaced or removed */
     NOTICE_ALL = 3,       /* anything may have changed: all leases have ended */
     NOTICE_TURN = 4,      /* another writer of the inode waits for our write_turn; version 1: a copy does */

@@ -69,13 +69,8 @@ static inline struct wire_list wire_list_of(const struct buf *b, uint32_t count)
 }
 
 /* Take the first record off the list. Returns false at the end and when what is left is malformed (then
- * list->count is still > 0: wire_list_bad tells). */
+ * list->count is still > 0). */
 bool wire_list_next(const struct wire_desc *d, struct wire_list *list, void *record);
-
-static inline bool wire_list_bad(const struct wire_list *rest)
-{
-    return rest->count > 0 || rest->bytes > 0;
-}
 
 /* For a log or a dump: "lookup{parent=1 name="a"}". Appends to b. */
 int wire_print(const struct wire_desc *d, const void *record, struct buf *b);
