@@ -344,7 +344,8 @@ static int ask_bucket(struct call *c, struct object *o, uint16_t type, const voi
 
 int object_sync_tags(struct call *c, struct object *o, const char *tags)
 {
-    if (!o->tag.saved)
+    const bool may_inherit = S_ISREG(o->attr.mode) && o->attr.flags & ATTR_IN_BUCKET && !*o->record.tag;
+    if (!o->tag.saved && !(tags && may_inherit))
         return -ENODATA;
     if (tags)
         return ask_bucket(c, o, MSG_object_tag,
@@ -422,6 +423,9 @@ int object_match(struct call *c, struct place *at, const char *header, struct ob
 int object_update(struct call *c, const struct object *o, const struct record *record)
 {
     int r = record_put(c->cv, o->attr.inode, record, *o->record.tag && S_ISREG(o->attr.mode) ? XATTR_REPLACE : 0);
+    if (r == -CV_DIRTY)
+        return refuse(c, ServiceUnavailable,
+                      "the bucket must get an earlier change of this object first: retry, or see cv sync status");
     return r == -ENODATA ? -ESTALE : r < 0 ? r : files_sync(c->cv, o->attr.inode);
 }
 

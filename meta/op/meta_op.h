@@ -11,6 +11,8 @@ int see_object_tag(struct run *u, const struct meta_inode *i, char tag[META_ETAG
 int object_record_show(struct run *u, const struct meta_inode *i, struct buf *out);
 /* Puts the row; the inode is the caller's. `had`: there is a row already. Reserve PUT_RECORD_BYTES(record). */
 void object_record_put(struct run *u, struct meta_inode *i, struct text record, bool had);
+/* A new record replaces all headers of the object. -CV_DIRTY: the caller cannot have known them. */
+int object_record_check(struct run *u, const struct meta_inode *i, struct text record);
 #define OBJECT_RECORD_MAX        (META_XATTR_MAX - sizeof(uint64_t))
 #define PUT_RECORD_BYTES(record) (PUT_NAME_BYTES + 16ull + (record).n)
 

@@ -88,6 +88,30 @@ void object_record_put(struct run *u, struct meta_inode *i, struct text record, 
     i->xattr_name_bytes += had ? 0 : sizeof(OBJECT_XATTR);
 }
 
+/* Would the file's next upload inherit the headers of an object? 1 or 0. */
+static int inherits_headers(struct run *u, const struct meta_inode *i)
+{
+    struct meta_writeback_row row = {0};
+    if (!S_ISREG(i->mode) || !i->nlink || !writeback_has_place(u, i) || !origin_is_bucket(u, i->attachment))
+        return 0;
+    int r = !i->ufs_at.n && i->writeback_due_ns ? writeback_row_see(u, i, &row) : 0;
+    return r < 0 ? r : i->ufs_at.n || row.inherits;
+}
+
+static bool has_tag(struct text record)
+{
+    return record.n && record.p[0] != '\n';
+}
+
+int object_record_check(struct run *u, const struct meta_inode *i, struct text record)
+{
+    struct text old;
+    int r = inherits_headers(u, i);
+    if (r <= 0 || (r = origin_record_see(u, i, &old)) < 0)
+        return r;
+    return !old.n || (has_tag(old) && !has_tag(record)) ? -CV_DIRTY : 0;
+}
+
 /* --- asking the bucket --- */
 
 static bool wants_tags(const struct meta_request *q)
@@ -127,6 +151,15 @@ static int take_description(struct run *u, struct meta_inode *i, struct text old
     return 0;
 }
 
+/* After -ENODATA a gateway puts the tags into the record, which object_record_check() may refuse. */
+static int await_upload(struct run *u, const struct meta_inode *i)
+{
+    int r = inherits_headers(u, i);
+    if (r <= 0)
+        return r ?: -ENODATA;
+    return i->writeback_flags & MARK_BLOCKED || writeback_is_paused(u, i->attachment) ? -ENODATA : -CV_BUSY;
+}
+
 static int describe(struct run *u, uint64_t inode, int mask)
 {
     uint8_t key[META_KEY_MAX];
@@ -137,10 +170,9 @@ static int describe(struct run *u, uint64_t inode, int mask)
         (r = writeback_is_saved(u, &i)) < 0)
         return r;
     if (!r || !origin_is_bucket(u, i.attachment))
-        return -ENODATA;
-    /* After -ENODATA a gateway puts the tags into the record. A record with nothing else would cost the object its headers. */
+        return mask & MAY_WRITE && !old.n ? await_upload(u, &i) : -ENODATA;
     if (writeback_record_is_unsaved(&i))
-        return mask & MAY_WRITE && !old.n ? -CV_BUSY : -ENODATA;
+        return mask & MAY_WRITE && !(old.n && i.writeback_flags & MARK_DESCRIBED) ? -CV_BUSY : -ENODATA;
     if (mask & MAY_WRITE && (!writeback_is_on(u, i.attachment) || !i.nlink))
         return i.nlink ? -CV_READ_ONLY_MOUNT : -ESTALE;
     if (mask & MAY_WRITE && writeback_is_paused(u, i.attachment))

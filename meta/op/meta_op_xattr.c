@@ -216,7 +216,8 @@ int op_setxattr(struct run *u)
     if (!has && i.xattr_name_bytes + msg->name.n + 1 > META_XATTR_MAX)
         return -ENOSPC;
     struct writeback_xattr_change change cleanup(writeback_xattr_change_fini) = {0};
-    r = object ? 0 : writeback_xattr_change_see(u, &i, msg->name, has ? &old : NULL, &msg->value, &change);
+    r = object ? object_record_check(u, &i, msg->value)
+               : writeback_xattr_change_see(u, &i, msg->name, has ? &old : NULL, &msg->value, &change);
     if (r < 0 || u->dry)
         return r;
     r = put_reserve(u, 3, PUT_INODE_BYTES + PUT_RECORD_BYTES(msg->value) + PUT_NAME_BYTES + change.row.n);

@@ -182,7 +182,16 @@ STORY(users_cannot_reach_the_row_and_it_ends_with_the_upload)
 
 STORY(a_new_record_does_not_widen_a_removal)
 {
-    begin(w);
+    DO(w, create, .parent = w->root, .name = TEXT("f"), .mode = 0644, .flags = O_RDWR);
+    file = ANSWER(w, create).attr.inode;
+    user_close(w, &(struct thing){.inode = file, .handle = ANSWER(w, create).handle});
+    DO(w, setxattr, .inode = file, .name = TEXT(OBJECT_XATTR), .value = TEXT("tag\n"));
+    set(w, "user.a");
+    set(w, "user.b");
+    expect_task(w, "+a+b");
+    end_task(w);
+    pass_time(w, 5000);
+    worker_take(w, 1);
     unset(w, "user.a");
     DO(w, setxattr, .inode = file, .name = TEXT(OBJECT_XATTR), .value = TEXT("tag\n"));
     expect_task(w, "-a+b");
