@@ -419,13 +419,18 @@ int object_match(struct call *c, struct place *at, const char *header, struct ob
     return r == 0 && !object_etag_in(c, ret, header) ? -CV_CONFLICT : r;
 }
 
+int object_refuse_unsaved(struct call *c)
+{
+    return refuse(c, ServiceUnavailable,
+                  "the bucket must get an earlier change of this object first: retry, or see cv sync status");
+}
+
 /* A record that has lapsed cannot be replaced, so an old ETag never gets onto new content. */
 int object_update(struct call *c, const struct object *o, const struct record *record)
 {
     int r = record_put(c->cv, o->attr.inode, record, *o->record.tag && S_ISREG(o->attr.mode) ? XATTR_REPLACE : 0);
     if (r == -CV_DIRTY)
-        return refuse(c, ServiceUnavailable,
-                      "the bucket must get an earlier change of this object first: retry, or see cv sync status");
+        return object_refuse_unsaved(c);
     return r == -ENODATA ? -ESTALE : r < 0 ? r : files_sync(c->cv, o->attr.inode);
 }
 

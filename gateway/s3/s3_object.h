@@ -90,6 +90,8 @@ const char *object_etag_in(struct call *c, const struct object *o, const char *h
 int object_match(struct call *c, struct place *at, const char *header, struct object *ret);
 /* Change the record of what was found. Errors: -ESTALE its content has changed since. */
 int object_update(struct call *c, const struct object *o, const struct record *record);
+/* For a request that needs headers which only the next upload will tell. */
+int object_refuse_unsaved(struct call *c);
 
 /* On what a new object may take its name. */
 struct condition {

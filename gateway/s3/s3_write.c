@@ -141,6 +141,25 @@ void s3_put_copied(struct buf *out, const char *etag, enum checksum_kind kind, c
         xml_put(out, checksum_infos[kind].element, checksum);
 }
 
+/* A copy must not bring back old extended attributes, nor replace its source's headers with less. */
+static int check_source_record(struct call *c, struct writing *w)
+{
+    struct object *o = w->source;
+    const struct fields *fields = &o->record.fields;
+    const bool same = equals(w->from.path, c->at.path);
+    if (!S_ISREG(o->attr.mode) || !(o->attr.flags & ATTR_IN_BUCKET))
+        return 0;
+    if (same && !w->new_metadata) {
+        int r = object_sync_tags(c, o, NULL);
+        if (r < 0 && r != -ENODATA && r != -CV_STALE_IDENTITY) /* the copy itself finds another object */
+            return r;
+        if (!fields->n && (o->tag.saved ? o->tag.undescribed : !*o->record.tag))
+            return object_refuse_unsaved(c);
+    }
+    const bool needs_xattrs = same || (!w->new_metadata && fields_get(fields, FIELD_XATTRS));
+    return needs_xattrs && fields_get(fields, FIELD_OLD_XATTRS) ? object_refuse_unsaved(c) : 0;
+}
+
 /* The new object's record, from the request and the source as the directives say. */
 static int plan_copy(struct call *c, struct writing *w, bool opens)
 {
@@ -149,7 +168,7 @@ static int plan_copy(struct call *c, struct writing *w, bool opens)
     w->record = (struct record){0};
     int r = record_of_request(c, &given);
     if (r < 0 || (w->new_tags && (r = s3_tags_of_request(c, &w->record)) < 0) ||
-        (r = s3_find_source(c, opens, &w->from, &w->source)) < 0)
+        (r = s3_find_source(c, opens, &w->from, &w->source)) < 0 || (r = check_source_record(c, w)) < 0)
         return r;
     fields_for_each (f, &given.fields)
         if (w->new_metadata || field_is_of_storage(f->name))

@@ -13,6 +13,8 @@ int object_record_show(struct run *u, const struct meta_inode *i, struct buf *ou
 void object_record_put(struct run *u, struct meta_inode *i, struct text record, bool had);
 /* A new record replaces all headers of the object. -CV_DIRTY: the caller cannot have known them. */
 int object_record_check(struct run *u, const struct meta_inode *i, struct text record);
+/* The record that it needs after a change of an extended attribute. `out` stays empty if there is none to put. */
+int object_record_outdate(struct run *u, const struct meta_inode *i, struct buf *out);
 #define OBJECT_RECORD_MAX        (META_XATTR_MAX - sizeof(uint64_t))
 #define PUT_RECORD_BYTES(record) (PUT_NAME_BYTES + 16ull + (record).n)
 

@@ -9,7 +9,7 @@
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/task/writeback_first.h"
-#include "meta/writeback/writeback_item.h"
+#include "meta/writeback/writeback_xattr.h"
 #include "wire/object_record.h"
 
 #define FACTS_SIZE     128
@@ -25,12 +25,18 @@ static bool lacks_time(const struct run *u, const struct meta_inode *i)
     return !i->ufs_mtime_ns && is_cached(u, i->attachment);
 }
 
-static void format_facts(struct run *u, const struct meta_inode *i, bool saved, bool has_record, char out[FACTS_SIZE])
+static bool has_old_xattrs(struct text record)
+{
+    return object_record_has(record, FIELD_OLD_XATTRS);
+}
+
+static void format_facts(struct run *u, const struct meta_inode *i, bool saved, struct text record,
+                         char out[FACTS_SIZE])
 {
     out[0] = '\0';
     if (saved && origin_is_bucket(u, i->attachment))
         snprintf(out, FACTS_SIZE, FACTS_MARK "%" PRIu64 " %" PRIu32 " %d " TEXT_FMT, i->ufs_mtime_ns, i->ufs_flags,
-                 !has_record || lacks_time(u, i), TEXT_ARG(i->ufs_etag));
+                 !record.n || has_old_xattrs(record) || lacks_time(u, i), TEXT_ARG(i->ufs_etag));
 }
 
 /* A saved file without a record shows the ETag of its object. */
@@ -45,7 +51,7 @@ static int see_shown(struct run *u, const struct meta_inode *i, struct text *tag
     const uint32_t n = end ? (uint32_t)(end - record.p) : record.n;
     *tag = record.n ? (struct text){record.p, n} : i->ufs_etag;
     *rest = (struct text){record.p + n, record.n - n};
-    format_facts(u, i, saved, record.n, facts);
+    format_facts(u, i, saved, record, facts);
     return record.n || saved || text_equal(*tag, TEXT(TAG_MARKED)) ? 0 : -ENODATA;
 }
 
@@ -109,7 +115,22 @@ int object_record_check(struct run *u, const struct meta_inode *i, struct text r
     int r = inherits_headers(u, i);
     if (r <= 0 || (r = origin_record_see(u, i, &old)) < 0)
         return r;
-    return !old.n || (has_tag(old) && !has_tag(record)) ? -CV_DIRTY : 0;
+    if (!old.n || (has_tag(old) && !has_tag(record)) || has_old_xattrs(old) != has_old_xattrs(record))
+        return -CV_DIRTY;
+    /* Write-back forgets the names of the changes once the old record is saved. */
+    r = has_old_xattrs(old) && !(i->writeback_flags & MARK_DESCRIBED) ? writeback_is_saved(u, i) : 0;
+    return r > 0 ? -CV_DIRTY : r;
+}
+
+int object_record_outdate(struct run *u, const struct meta_inode *i, struct buf *out)
+{
+    struct text old;
+    if (!S_ISREG(i->mode) || !writeback_has_place(u, i) || !origin_is_bucket(u, i->attachment))
+        return 0;
+    int r = origin_record_see(u, i, &old);
+    if (r < 0 || !old.n || has_old_xattrs(old))
+        return r;
+    return object_record_with_xattrs(old, old, true, out) ?: out->n > OBJECT_RECORD_MAX ? -ENOSPC : 0;
 }
 
 /* --- asking the bucket --- */
@@ -130,13 +151,17 @@ static int ask_bucket(struct run *u, const struct meta_inode *i)
     return -CV_NOT_LISTED;
 }
 
-/* A gateway's own record says more than the bucket does, so only its tags follow. Gateways notice a change by the ctime. */
+/* A gateway's own record says more than the bucket does, so only its tags and extended attributes follow.
+ * Gateways notice a change by the ctime. */
 static int take_description(struct run *u, struct meta_inode *i, struct text old, bool had)
 {
     const struct meta_described *d = &u->q->described;
-    struct buf merged cleanup(buf_fini) = {0};
-    int r = old.n ? object_record_with_tags(old, wants_tags(u->q) ? d->record : old, &merged) : 0;
-    const struct text record = old.n ? key_of(merged.p, (uint32_t)merged.n) : d->record;
+    struct buf tagged cleanup(buf_fini) = {0}, merged cleanup(buf_fini) = {0};
+    int r = old.n ? object_record_with_tags(old, wants_tags(u->q) ? d->record : old, &tagged) : 0;
+    if (r == 0)
+        r = object_record_with_xattrs(old.n ? key_of(tagged.p, (uint32_t)tagged.n) : d->record, d->record,
+                                      writeback_xattr_is_unsaved(i), &merged);
+    const struct text record = key_of(merged.p, (uint32_t)merged.n);
     if (r < 0 || (text_equal(record, old) && !lacks_time(u, i)))
         return r;
     r = record.n > OBJECT_RECORD_MAX ? -E2BIG : put_reserve(u, 2, PUT_INODE_BYTES + PUT_RECORD_BYTES(record));
@@ -177,7 +202,7 @@ static int describe(struct run *u, uint64_t inode, int mask)
         return i.nlink ? -CV_READ_ONLY_MOUNT : -ESTALE;
     if (mask & MAY_WRITE && writeback_is_paused(u, i.attachment))
         return -CV_SYNC_PAUSED;
-    if (old.n && !wants_tags(u->q) && !lacks_time(u, &i))
+    if (old.n && !wants_tags(u->q) && !lacks_time(u, &i) && (!has_old_xattrs(old) || writeback_xattr_is_unsaved(&i)))
         return 0;
     if (!u->q->described.record.n)
         return ask_bucket(u, &i);

@@ -185,6 +185,38 @@ int op_listxattr(struct run *u)
     return r == -ENODATA ? 0 : r;
 }
 
+/* The two rows that may change with an attribute. */
+struct change {
+    struct writeback_xattr_change names;
+    struct buf record;
+};
+
+static void change_fini(struct change *c)
+{
+    writeback_xattr_change_fini(&c->names);
+    buf_fini(&c->record);
+}
+
+static int change_see(struct run *u, const struct meta_inode *i, struct text name, const struct text *old,
+                      const struct text *value, struct change *c)
+{
+    return writeback_xattr_change_see(u, i, name, old, value, &c->names) ?: object_record_outdate(u, i, &c->record);
+}
+
+static uint64_t change_bytes(const struct change *c)
+{
+    return c->names.row.n + PUT_RECORD_BYTES(c->record);
+}
+
+static void change_put(struct run *u, struct meta_inode *i, const struct change *c)
+{
+    const uint32_t storage_class = i->ufs_flags; /* it may be newer than the record's */
+    writeback_xattr_change_put(u, i, &c->names);
+    if (c->record.n)
+        object_record_put(u, i, key_of(c->record.p, (uint32_t)c->record.n), true);
+    i->ufs_flags = storage_class;
+}
+
 int op_setxattr(struct run *u)
 {
     const struct msg_setxattr *msg = &u->q->message.setxattr;
@@ -215,12 +247,12 @@ int op_setxattr(struct run *u)
         return -ENODATA;
     if (!has && i.xattr_name_bytes + msg->name.n + 1 > META_XATTR_MAX)
         return -ENOSPC;
-    struct writeback_xattr_change change cleanup(writeback_xattr_change_fini) = {0};
+    struct change change cleanup(change_fini) = {0};
     r = object ? object_record_check(u, &i, msg->value)
-               : writeback_xattr_change_see(u, &i, msg->name, has ? &old : NULL, &msg->value, &change);
+               : change_see(u, &i, msg->name, has ? &old : NULL, &msg->value, &change);
     if (r < 0 || u->dry)
         return r;
-    r = put_reserve(u, 3, PUT_INODE_BYTES + PUT_RECORD_BYTES(msg->value) + PUT_NAME_BYTES + change.row.n);
+    r = put_reserve(u, 4, PUT_INODE_BYTES + PUT_RECORD_BYTES(msg->value) + PUT_NAME_BYTES + change_bytes(&change));
     if (r == 0)
         r = buf_reserve(&u->q->data, msg->value.n + 1);
     if (r < 0)
@@ -236,7 +268,7 @@ int op_setxattr(struct run *u)
                 key_of(u->q->data.p, (uint32_t)u->q->data.n));
         i.xattr_count += !has;
         i.xattr_name_bytes += has ? 0 : msg->name.n + 1;
-        writeback_xattr_change_put(u, &i, &change);
+        change_put(u, &i, &change);
         writeback_attributes(u, &i, WRITEBACK_SET_XATTR);
     }
     put_inode(u, &i);
@@ -254,19 +286,19 @@ int op_removexattr(struct run *u)
     if (acl_kind_of(msg->name))
         return set_acl(u, msg->inode, acl_kind_of(msg->name), (struct text){0});
     int r = see_xattr(u, msg->inode, msg->name, true, &i, &old);
-    struct writeback_xattr_change change cleanup(writeback_xattr_change_fini) = {0};
+    struct change change cleanup(change_fini) = {0};
     if (r == 0 && !is_object(msg->name))
-        r = writeback_xattr_change_see(u, &i, msg->name, &old, NULL, &change);
+        r = change_see(u, &i, msg->name, &old, NULL, &change);
     if (r < 0 || u->dry)
         return r;
-    r = put_reserve(u, 3, PUT_INODE_BYTES + 2 * PUT_NAME_BYTES + change.row.n);
+    r = put_reserve(u, 4, PUT_INODE_BYTES + 2 * PUT_NAME_BYTES + change_bytes(&change));
     if (r < 0)
         return r;
     put_no_row(u, META_TABLE_xattr, key_of(key, meta_key_xattr(i.id, msg->name, key)));
     i.xattr_count--;
     i.xattr_name_bytes -= msg->name.n + 1;
     i.ctime_ns = (int64_t)u->now_ns;
-    writeback_xattr_change_put(u, &i, &change);
+    change_put(u, &i, &change);
     if (!is_object(msg->name))
         writeback_attributes(u, &i, WRITEBACK_SET_XATTR | WRITEBACK_REMOVED_XATTR);
     put_inode(u, &i);

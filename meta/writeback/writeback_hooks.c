@@ -87,7 +87,9 @@ void writeback_made(struct run *u, struct meta_inode *i, struct text name)
     i->writeback_name = name;
     i->writeback_bytes = S_ISREG(i->mode) ? i->size : 0;
     i->flags |= INODE_LOCAL_ATTRS;
-    queue(u, i, 0);
+    /* What a draft has spilled lacks its record. */
+    const bool spilled = writeback_is_staging_key(writeback_object_of(i).key) || writeback_is_busy(i);
+    queue(u, i, spilled && i->xattr_count && origin_is_bucket(u, i->attachment) ? MARK_DESCRIBED : 0);
     writeback_account(u, &before, i);
 }
 

@@ -29,7 +29,7 @@ struct changes {
     bool has_row, counts;
 };
 
-static bool has_unsaved_xattrs(const struct meta_inode *i)
+bool writeback_xattr_is_unsaved(const struct meta_inode *i)
 {
     return i->writeback_flags & (MARK_CHANGES | MARK_ATTRIBUTES | MARK_BUSY) &&
            writeback_changes(i) & WRITEBACK_SET_XATTR;
@@ -77,10 +77,10 @@ static int changes_see(struct run *u, const struct meta_inode *i, struct changes
                 : -ENOENT;
     if (r != -ENOENT && (r < 0 || (r = changes_decode(row, c)) < 0))
         return r;
-    if (r == 0 && (has_unsaved_xattrs(i) || (c->inherited && !is_stored(i))))
+    if (r == 0 && (writeback_xattr_is_unsaved(i) || (c->inherited && !is_stored(i))))
         c->counts = true;
     else
-        *c = (struct changes){.names = {"", has_unsaved_xattrs(i)}}; /* ANY_NAME, or none */
+        *c = (struct changes){.names = {"", writeback_xattr_is_unsaved(i)}}; /* ANY_NAME, or none */
     c->has_row = r == 0;
     return 0;
 }
@@ -212,11 +212,13 @@ int writeback_xattr_heir_see(struct run *u, const struct meta_inode *replaced, s
     return changes_encode(&(struct changes){.names = c.names, .inherited = true}, &change->row);
 }
 
-/* An inode can return to its previous object from a staging key, and while it has an intent. */
+/* An inode can return to its previous object from a staging key, and while it has an intent. With a new record, each step begins
+ * from the attributes in that. */
 int writeback_xattr_saved_see(const struct writeback_item *t, struct writeback_xattr_change *change)
 {
     struct changes c;
-    if (t->row.step == WRITEBACK_DELETE || t->row.intent || writeback_is_staging_key(t->row.key))
+    if (t->row.step == WRITEBACK_DELETE || t->row.intent || writeback_is_staging_key(t->row.key) ||
+        t->inode.writeback_flags & MARK_DESCRIBED)
         return 0;
     int r = changes_see(t->u, &t->inode, &c);
     if (r < 0)
@@ -300,7 +302,7 @@ static int pack_names(struct packing *p, bool replaces_all)
 static bool builds_on_previous(const struct writeback_item *t, const struct rec_writeback_task *task,
                                const struct changes *c)
 {
-    if (!task->previous.key.n || task->record.n ||
+    if (!task->previous.key.n || (task->record.n && !is_stored(&t->inode)) ||
         (task->flags & WRITEBACK_OVERWRITE && text_equal(task->key, task->previous.key)))
         return false;
     return c->inherited || text_equal(task->previous.key, t->at.key);

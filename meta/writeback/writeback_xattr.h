@@ -10,6 +10,8 @@
 
 #include "meta/writeback/writeback_item.h"
 
+bool writeback_xattr_is_unsaved(const struct meta_inode *i);
+
 /* What becomes of the row. The functions that see it return the errors of see_row(). */
 struct writeback_xattr_change {
     struct buf row; /* empty: nothing to put */

@@ -192,13 +192,26 @@ int object_record_of_description(struct text description, struct text etag, stru
     return r;
 }
 
-int object_record_with_tags(struct text record, struct text other, struct buf *out)
+static int with_field(struct text record, const char *field, struct text wanted, struct buf *out)
 {
-    const struct text tags = field_of(other, FIELD_TAGS);
     const struct text tag = cut(&record, '\n');
     int r = min(buf_printf(out, TEXT_FMT "\n", TEXT_ARG(tag)), 0);
     for (struct text name, value; r == 0 && next_field(&record, &name, &value);)
-        if (!text_equal(name, TEXT(FIELD_TAGS)))
+        if (!text_equal(name, text_of(field)))
             r = add_line(out, name, ":", value);
-    return r == 0 && tags.n ? add_line(out, TEXT(FIELD_TAGS), ":", tags) : r;
+    return r == 0 && wanted.n ? add_line(out, text_of(field), ":", wanted) : r;
+}
+
+int object_record_with_tags(struct text record, struct text other, struct buf *out)
+{
+    return with_field(record, FIELD_TAGS, field_of(other, FIELD_TAGS), out);
+}
+
+int object_record_with_xattrs(struct text record, struct text other, bool are_old, struct buf *out)
+{
+    struct buf b cleanup(buf_fini) = {0};
+    int r = with_field(record, FIELD_XATTRS, field_of(other, FIELD_XATTRS), &b);
+    return r
+               ?: with_field((struct text){(const char *)b.p, (uint32_t)b.n}, FIELD_OLD_XATTRS,
+                             text_of(are_old ? "1" : ""), out);
 }

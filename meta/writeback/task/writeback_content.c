@@ -124,8 +124,11 @@ static int see_replaced(struct writeback_item *t, struct rec_writeback_task *tas
 static int see_record(struct writeback_item *t, struct rec_writeback_task *task)
 {
     const struct meta_inode *i = &t->inode;
+    const bool stepped_aside = (writeback_has_name(i) || i->trashed_ns) && !t->row.publishes;
     const bool is_news =
-        writeback_is_unsaved(t) || writeback_is_staging_key(t->at.key) || i->writeback_flags & MARK_DESCRIBED;
+        writeback_is_unsaved(t) ||
+        (writeback_is_staging_key(t->at.key) && (!stepped_aside || i->writeback_flags & MARK_SPILLS)) ||
+        i->writeback_flags & MARK_DESCRIBED;
     const bool applies = S_ISREG(i->mode) && origin_is_bucket(t->u, i->attachment) && !writeback_member_is_outdated(t);
     int r = is_news && applies ? origin_record_see(t->u, i, &task->record) : 0;
     if (task->record.n)

@@ -19,3 +19,15 @@ check() { # CASE OPTION...
 @test "tags for unsaved content do not cost the object its headers" {
     check unsaved_tags --mode fs
 }
+
+@test "a copy brings back no removed extended attribute, and no old value" {
+    check copied_xattrs --mode fs
+}
+
+@test "nor with --rw" {
+    check copied_xattrs --rw
+}
+
+@test "nor does a rename by way of a staging key" {
+    check swapped_xattrs --mode fs
+}

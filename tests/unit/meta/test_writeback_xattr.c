@@ -188,13 +188,15 @@ STORY(a_new_record_does_not_widen_a_removal)
     DO(w, setxattr, .inode = file, .name = TEXT(OBJECT_XATTR), .value = TEXT("tag\n"));
     set(w, "user.a");
     set(w, "user.b");
-    expect_task(w, "+a+b");
+    unset(w, "user.a");
+    expect_task(w, "-a+b");
+    set(w, "user.c");
+    end_task(w);
+    expect_task(w, "-a+b+c"); /* it begins from the same record */
     end_task(w);
     pass_time(w, 5000);
     worker_take(w, 1);
-    unset(w, "user.a");
-    DO(w, setxattr, .inode = file, .name = TEXT(OBJECT_XATTR), .value = TEXT("tag\n"));
-    expect_task(w, "-a+b");
+    ck_assert_int_eq(ASK(w, setxattr, .inode = file, .name = TEXT(OBJECT_XATTR), .value = TEXT("tag\n")), -CV_DIRTY);
 }
 
 STORY(tags_wait_for_a_step_if_the_headers_of_the_object_are_not_known)
