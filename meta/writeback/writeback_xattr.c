@@ -201,13 +201,31 @@ int writeback_xattr_change_see(struct run *u, const struct meta_inode *i, struct
     return r < 0 ? r : c.names.n > META_XATTR_MAX + 1 ? -ENOSPC : changes_encode(&c, &change->row);
 }
 
+static int await_store(const struct run *u, const struct meta_inode *i)
+{
+    if (writeback_is_paused(u, i->attachment))
+        return -CV_SYNC_PAUSED;
+    return i->writeback_flags & MARK_BLOCKED ? -CV_DIRTY : -CV_BUSY;
+}
+
+/* Has a rename left its object under another key? 1 or 0. */
+static int is_on_its_way(struct run *u, const struct meta_inode *i)
+{
+    struct writeback_item t;
+    int r = writeback_item_see_any(&t, u, i->id);
+    return r < 0 ? r : t.at.key.n && (i->writeback_moved_ns || t.below_spreading) && !text_equal(t.at.key, t.path);
+}
+
 int writeback_xattr_heir_see(struct run *u, const struct meta_inode *replaced, struct writeback_xattr_change *change)
 {
     struct changes c;
-    if (!writeback_has_place(u, replaced) || replaced->writeback_moved_ns) /* its key may hold another file */
+    if (!writeback_has_place(u, replaced))
         return 0;
-    int r = changes_see(u, replaced, &c);
-    if (r < 0 || !(is_stored(replaced) || c.inherited))
+    int r = writeback_goes_first(u, replaced->attachment) ? 0 : is_on_its_way(u, replaced);
+    if (r != 0)
+        return r < 0 ? r : await_store(u, replaced);
+    r = changes_see(u, replaced, &c);
+    if (r < 0 || !(is_stored(replaced) || (c.inherited && !replaced->writeback_moved_ns)))
         return r;
     return changes_encode(&(struct changes){.names = c.names, .inherited = true}, &change->row);
 }

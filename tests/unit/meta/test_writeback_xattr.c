@@ -134,6 +134,30 @@ STORY(an_older_worker_gets_only_what_was_set)
         ck_assert_uint_eq(t.xattrs.count, 1);
 }
 
+/* Until a worker has the task for the new content. */
+static void overwrite(struct world *w, const char *name)
+{
+    bool published = false;
+    DO(w, create, .parent = w->root, .mode = 0644, .flags = O_RDWR | OPEN_UNNAMED);
+    const struct msg_create_answer draft = ANSWER(w, create);
+    const struct msg_publish publish = {.inode = draft.attr.inode,
+                                        .parent = w->root,
+                                        .name = text_of(name),
+                                        .condition = KEY_ANY,
+                                        .flags = PUBLISH_KEEPS};
+    for (int n = 0; n < 200; n++) {
+        struct msg_publish again = publish;
+        if (!published && (published = ask(w, MSG_publish, &again) == 0))
+            user_close(w, &(struct thing){.inode = draft.attr.inode, .handle = draft.handle});
+        pass_time(w, 100);
+        worker_take(w, 1);
+        if (w->tasks->phase == GIVEN && w->tasks->report.inode == draft.attr.inode &&
+            strcmp(w->tasks->object.key, name) == 0)
+            break;
+        end_task(w);
+    }
+}
+
 static void replace(struct world *w)
 {
     begin(w);
@@ -141,21 +165,7 @@ static void replace(struct world *w)
         unset(w, "user.a");
         set(w, "user.c");
     }
-    DO(w, create, .parent = w->root, .mode = 0644, .flags = O_RDWR | OPEN_UNNAMED);
-    const struct msg_create_answer draft = ANSWER(w, create);
-    const struct msg_publish publish = {
-        .inode = draft.attr.inode, .parent = w->root, .name = TEXT("f"), .condition = KEY_ANY, .flags = PUBLISH_KEEPS};
-    for (int n = 0; n < 200; n++) {
-        struct msg_publish again = publish;
-        if ((n == 0 || goes_first(w)) && ask(w, MSG_publish, &again) == 0)
-            user_close(w, &(struct thing){.inode = draft.attr.inode, .handle = draft.handle});
-        pass_time(w, 100);
-        worker_take(w, 1);
-        if (w->tasks->phase == GIVEN && w->tasks->report.inode == draft.attr.inode &&
-            strcmp(w->tasks->object.key, "f") == 0)
-            break;
-        end_task(w);
-    }
+    overwrite(w, "f");
     expect_effect(w, goes_first(w) ? "" : "-a+c");
 }
 
@@ -163,6 +173,21 @@ TEST(a_published_file_takes_over_only_the_changes_of_the_one_that_it_replaces)
 {
     ck_assert_str_eq(play(replace, 1, ATTACHMENT_CACHE), "");
     ck_assert_str_eq(play(replace, 1, ATTACHMENT_FS), "");
+}
+
+static void rename_and_replace(struct world *w)
+{
+    begin(w);
+    DO(w, rename, .parent = w->root, .name = TEXT("f"), .new_parent = w->root, .new_name = TEXT("g"));
+    overwrite(w, "g");
+    expect_effect(w, "");
+    rec_for_each (writeback_task, t, &ANSWER(w, writeback_take).tasks)
+        ck_assert(text_equal(t.previous.key, TEXT("g")));
+}
+
+TEST(a_published_file_inherits_from_one_whose_rename_waits)
+{
+    ck_assert_str_eq(play(rename_and_replace, 1, ATTACHMENT_FS), "");
 }
 
 STORY(users_cannot_reach_the_row_and_it_ends_with_the_upload)
