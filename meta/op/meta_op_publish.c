@@ -15,6 +15,7 @@
 #include "meta/writeback/writeback_xattr.h"
 
 #define XATTRS_PAGE    64u
+#define XATTRS_BYTES   (4 * META_XATTR_MAX)
 #define CONTENT_XATTRS "user.object." /* of the Rust store: they describe the old content */
 
 struct publishing {
@@ -183,7 +184,7 @@ static int copy_xattrs(struct publishing *p, const struct meta_inode *model, uin
     const uint32_t name_at = meta_key_xattr(model->id, TEXT(""), key),
                    n = meta_key_xattr(model->id, TEXT("user."), key);
     int r = scan_init(&s, p->u, META_TABLE_xattr, key_of(key, n), n, XATTRS_PAGE, false);
-    for (; r == 0 && *bytes < 4 * META_XATTR_MAX && (r = scan_next(&s, &k, &value)) == 0; count++) {
+    for (; r == 0 && *bytes < XATTRS_BYTES && (r = scan_next(&s, &k, &value)) == 0; count++) {
         const struct text name = {k.p + name_at, k.n - name_at};
         *bytes += PUT_NAME_BYTES + value.n;
         if (!put || take_prefix(&(struct text){name.p, name.n}, TEXT(CONTENT_XATTRS)))
@@ -398,7 +399,7 @@ static int name_draft(struct publishing *p)
     if (xattrs < 0)
         return xattrs;
     if (model_of(p) == &p->replaced && takes_xattrs(p, &p->replaced) &&
-        (r = writeback_xattr_heir_see(u, &p->replaced, &p->xattr_changes)) < 0)
+        (r = writeback_xattr_heir_see(u, &p->replaced, bytes < XATTRS_BYTES, &p->xattr_changes)) < 0)
         return r;
     bytes += PUT_NAME_BYTES + p->xattr_changes.row.n;
     if (!u->dry && ((r = ids_left(u, p->missing + 1)) < 0 || (r = put_reserve_ops(u, 4 * PUBLISH_DEPTH_MAX)) < 0 ||

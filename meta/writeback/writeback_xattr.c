@@ -11,7 +11,8 @@
 #define ANY_NAME      TEXT("")
 #define SCAN_PAGE     64u
 #define SCAN_BYTES    (1u << 20)
-#define CHANGED_BYTES (256u << 10) /* in a task */
+#define CHANGED_BYTES (256u << 10) /* in a task, and so the limit for all attributes of an inode */
+#define FRAME_BYTES   16u          /* more than a task needs for an attribute, besides its name and value */
 #define OTHER_BYTES   8192u        /* in a task, in case that the previous object is gone: more than any bucket takes */
 
 /* --- the row --- */
@@ -111,6 +112,8 @@ void writeback_xattr_change_fini(struct writeback_xattr_change *c)
 struct xattrs {
     struct buf found; /* struct rec_writeback_xattr, sorted by name */
     uint64_t digest;  /* 0: there are more */
+    struct text last; /* name */
+    uint32_t bytes;   /* that they need in a task */
 };
 
 static void xattrs_fini(struct xattrs *all)
@@ -121,6 +124,16 @@ static void xattrs_fini(struct xattrs *all)
 static uint64_t digest_of(struct text name, const struct text *value)
 {
     return value ? hash_bytes(hash_bytes(0, name.p, name.n), value->p, value->n) << 1 : 0;
+}
+
+static uint32_t bytes_of(struct text name, const struct text *value)
+{
+    return value ? FRAME_BYTES + name.n + value->n : 0;
+}
+
+static bool xattrs_reach(const struct xattrs *all, struct text name)
+{
+    return all->digest || text_compare(name, all->last) <= 0;
 }
 
 static int xattrs_see(struct run *u, const struct meta_inode *i, struct xattrs *all)
@@ -138,6 +151,8 @@ static int xattrs_see(struct run *u, const struct meta_inode *i, struct xattrs *
             continue;
         const struct rec_writeback_xattr x = {{k.p + name_at, k.n - name_at}, {row.p + 1, row.n - 1}};
         all->digest ^= digest_of(x.name, &x.value);
+        all->bytes += bytes_of(x.name, &x.value);
+        all->last = x.name;
         r = buf_append(&all->found, &x, sizeof(x));
     }
     scan_fini(&s);
@@ -183,17 +198,24 @@ int writeback_xattr_change_see(struct run *u, const struct meta_inode *i, struct
     struct xattrs all cleanup(xattrs_fini) = {0};
     struct buf names cleanup(buf_fini) = {0};
     struct changes c;
-    if (!i->nlink || !writeback_has_place(u, i))
+    if (!writeback_has_place(u, i))
         return 0;
+    const bool of_user = name.n > USER.n && memcmp(name.p, USER.p, USER.n) == 0;
+    int r = xattrs_see(u, i, &all);
+    if (r == 0 && of_user &&
+        (value ? all.bytes - bytes_of(name, old) + bytes_of(name, value) > CHANGED_BYTES : !xattrs_reach(&all, name)))
+        return -ENOSPC;
+    if (r < 0 || !i->nlink)
+        return r;
     const bool is_new_file =
         S_ISREG(i->mode) && i->writeback_due_ns && !i->ufs_at.n && !(i->writeback_flags & MARK_BUSY);
-    int r = changes_see(u, i, &c);
+    r = changes_see(u, i, &c);
     if (r < 0 || (is_new_file && !c.has_row && value)) /* its first upload sets all */
         return r;
-    if ((r = see_running_step(u, i, &c)) < 0 || (!c.counts && (r = xattrs_see(u, i, &all)) < 0))
+    if ((r = see_running_step(u, i, &c)) < 0)
         return r;
     c.digest = c.counts ? c.digest : all.digest;
-    if (name.n > USER.n && memcmp(name.p, USER.p, USER.n) == 0) {
+    if (of_user) {
         c.digest ^= c.digest ? digest_of(name, old) ^ digest_of(name, value) : 0;
         r = move_to_end(&c, name, &names);
     }
@@ -216,13 +238,14 @@ static int is_on_its_way(struct run *u, const struct meta_inode *i)
     return r < 0 ? r : t.at.key.n && (i->writeback_moved_ns || t.below_spreading) && !text_equal(t.at.key, t.path);
 }
 
-int writeback_xattr_heir_see(struct run *u, const struct meta_inode *replaced, struct writeback_xattr_change *change)
+int writeback_xattr_heir_see(struct run *u, const struct meta_inode *replaced, bool gets_all,
+                             struct writeback_xattr_change *change)
 {
     struct changes c;
     if (!writeback_has_place(u, replaced))
         return 0;
     int r = writeback_goes_first(u, replaced->attachment) ? 0 : is_on_its_way(u, replaced);
-    if (r != 0)
+    if (r != 0 || (!gets_all && (writeback_xattr_is_unsaved(replaced) || !is_stored(replaced))))
         return r < 0 ? r : await_store(u, replaced);
     r = changes_see(u, replaced, &c);
     if (r < 0 || !(is_stored(replaced) || (c.inherited && !replaced->writeback_moved_ns)))
@@ -286,7 +309,7 @@ static int pack_changed(struct packing *p, const struct xattrs *all, struct text
             all->found.n ? bsearch(&name, all->found.p, all->found.n / sizeof(*x), sizeof(*x), compare_name) : NULL;
         if (!name.n || (x && !x->value.p))
             continue;
-        int r = x ? pack(p, x, CHANGED_BYTES) : all->digest && p->knows_names;
+        int r = x ? pack(p, x, CHANGED_BYTES) : xattrs_reach(all, name) && p->knows_names;
         p->left_out += r == 0;
         p->removes |= !x && r > 0;
         if (r < 0 || (r > 0 && (r = add_name(&p->names, name)) < 0))

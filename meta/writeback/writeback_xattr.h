@@ -21,12 +21,14 @@ void writeback_xattr_change_fini(struct writeback_xattr_change *c);
 /* Puts one row at most. The caller puts the inode. */
 void writeback_xattr_change_put(struct run *u, struct meta_inode *i, const struct writeback_xattr_change *c);
 
-/* A user changes an attribute from `old` to `value`; NULL: none. -ENOSPC: too many names wait for the store. */
+/* A user changes an attribute from `old` to `value`; NULL: none. -ENOSPC: a task could not carry the change. */
 int writeback_xattr_change_see(struct run *u, const struct meta_inode *i, struct text name, const struct text *old,
                                const struct text *value, struct writeback_xattr_change *c);
 /* For a draft that gets copies of the attributes of the file that it replaces. It inherits from the object at its own key.
- * Until that is there: -CV_BUSY, -CV_SYNC_PAUSED, or -CV_DIRTY if the file is blocked. */
-int writeback_xattr_heir_see(struct run *u, const struct meta_inode *replaced, struct writeback_xattr_change *c);
+ * Until that is there, with the attributes that the draft does not get:
+ * -CV_BUSY, -CV_SYNC_PAUSED, or -CV_DIRTY if the file is blocked. */
+int writeback_xattr_heir_see(struct run *u, const struct meta_inode *replaced, bool gets_all,
+                             struct writeback_xattr_change *c);
 /* The item's step is done. */
 int writeback_xattr_saved_see(const struct writeback_item *t, struct writeback_xattr_change *c);
 

@@ -100,14 +100,48 @@ STORY(a_step_that_was_not_done_keeps_its_names)
     expect_task(w, "-a+c");
 }
 
-STORY(a_value_that_does_not_fit_the_task_is_no_removal)
+static const char large[60000] = {META_ROW_VERSION};
+
+STORY(a_value_that_would_not_fit_the_task_is_refused)
 {
-    static const char large[60000];
     begin(w);
     unset(w, "user.a");
     for (char name[] = "user.c"; name[5] <= 'g'; name[5]++)
-        DO(w, setxattr, .inode = file, .name = text_of(name), .value = {large, sizeof(large)});
+        ck_assert_int_eq(ASK(w, setxattr, .inode = file, .name = text_of(name), .value = {large, sizeof(large)}),
+                         name[5] == 'g' ? -ENOSPC : 0);
+    DO(w, setxattr, .inode = file, .name = TEXT("user.c"), .value = {large, sizeof(large)});
     expect_task(w, "-a+c+d+e+f");
+}
+
+/* From user.c on, as an older master allows. */
+static void set_large(struct world *w, char last)
+{
+    uint8_t key[META_KEY_MAX];
+    for (char name[] = "user.c"; name[5] <= last; name[5]++)
+        set(w, name);
+    rig_flush(&w->rig);
+    for (char name[] = "user.c"; name[5] <= last; name[5]++)
+        store_put(&w->rig.store, META_TABLE_xattr, key_of(key, meta_key_xattr(file, text_of(name), key)),
+                  (struct text){large, sizeof(large)});
+    rig_crash(&w->rig, w->rig.committed);
+}
+
+STORY(a_value_that_does_not_fit_the_task_is_no_removal)
+{
+    begin(w);
+    unset(w, "user.a");
+    set_large(w, 'g');
+    expect_task(w, "-a+b+c+d+e+f");
+}
+
+STORY(with_too_many_attributes_a_removal_arrives_or_is_refused)
+{
+    begin(w);
+    set_large(w, 'z');
+    settle(w);
+    ck_assert_int_eq(ASK(w, removexattr, .inode = file, .name = TEXT("user.z")), -ENOSPC);
+    unset(w, "user.c");
+    expect_task(w, "-c");
 }
 
 STORY(a_change_by_an_older_master_is_noticed)
@@ -188,6 +222,19 @@ static void rename_and_replace(struct world *w)
 TEST(a_published_file_inherits_from_one_whose_rename_waits)
 {
     ck_assert_str_eq(play(rename_and_replace, 1, ATTACHMENT_FS), "");
+}
+
+STORY(an_attribute_that_a_published_file_has_no_room_for_is_no_removal)
+{
+    char name[16];
+    begin(w);
+    for (int n = 0; n < 1000; n++) {
+        snprintf(name, sizeof(name), "user.%d", n);
+        set(w, name);
+    }
+    set(w, "user.z");
+    overwrite(w, "f");
+    expect_effect(w, "");
 }
 
 STORY(users_cannot_reach_the_row_and_it_ends_with_the_upload)
