@@ -48,6 +48,10 @@ outgrows_cache() { # HOW OPTION...
     mib=160 outgrows_cache unequal --rw
 }
 
+@test "in mode fs, a PUT is larger than the cache" {
+    mib=160 outgrows_cache put --mode fs
+}
+
 @test "in mode fs, a multipart upload is larger than the cache" {
     outgrows_cache parts --mode fs
 }
