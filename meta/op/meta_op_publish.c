@@ -398,7 +398,7 @@ static int name_draft(struct publishing *p)
     const int xattrs = r < 0 ? r : copy_xattrs(p, model_of(p), &bytes, false);
     if (xattrs < 0)
         return xattrs;
-    if (model_of(p) == &p->replaced && takes_xattrs(p, &p->replaced) &&
+    if (model_of(p) == &p->replaced && !p->draft.xattr_count && p->msg->inode &&
         (r = writeback_xattr_heir_see(u, &p->replaced, bytes < XATTRS_BYTES, &p->xattr_changes)) < 0)
         return r;
     bytes += PUT_NAME_BYTES + p->xattr_changes.row.n;

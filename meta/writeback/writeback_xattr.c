@@ -248,7 +248,7 @@ int writeback_xattr_heir_see(struct run *u, const struct meta_inode *replaced, b
     if (r != 0 || (!gets_all && (writeback_xattr_is_unsaved(replaced) || !is_stored(replaced))))
         return r < 0 ? r : await_store(u, replaced);
     r = changes_see(u, replaced, &c);
-    if (r < 0 || !(is_stored(replaced) || (c.inherited && !replaced->writeback_moved_ns)))
+    if (r < 0 || !replaced->xattr_count || !(is_stored(replaced) || (c.inherited && !replaced->writeback_moved_ns)))
         return r;
     return changes_encode(&(struct changes){.names = c.names, .inherited = true}, &change->row);
 }

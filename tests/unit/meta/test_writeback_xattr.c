@@ -211,7 +211,6 @@ TEST(a_published_file_takes_over_only_the_changes_of_the_one_that_it_replaces)
 
 static void rename_and_replace(struct world *w)
 {
-    begin(w);
     DO(w, rename, .parent = w->root, .name = TEXT("f"), .new_parent = w->root, .new_name = TEXT("g"));
     overwrite(w, "g");
     expect_effect(w, "");
@@ -219,9 +218,22 @@ static void rename_and_replace(struct world *w)
         ck_assert(text_equal(t.previous.key, TEXT("g")));
 }
 
+static void rename_with_xattrs(struct world *w)
+{
+    begin(w);
+    rename_and_replace(w);
+}
+
+static void rename_without_xattrs(struct world *w)
+{
+    preload(w, "f");
+    rename_and_replace(w);
+}
+
 TEST(a_published_file_inherits_from_one_whose_rename_waits)
 {
-    ck_assert_str_eq(play(rename_and_replace, 1, ATTACHMENT_FS), "");
+    ck_assert_str_eq(play(rename_with_xattrs, 1, ATTACHMENT_FS), "");
+    ck_assert_str_eq(play(rename_without_xattrs, 1, ATTACHMENT_FS), "");
 }
 
 STORY(an_attribute_that_a_published_file_has_no_room_for_is_no_removal)
