@@ -12,6 +12,7 @@
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/task/writeback_first.h"
+#include "meta/writeback/writeback_overwrite.h"
 #include "meta/writeback/writeback_xattr.h"
 
 #define XATTRS_PAGE    64u
@@ -26,6 +27,7 @@ struct publishing {
     struct meta_inode dir;                              /* the deepest on the way that exists */
     struct text rest;                                   /* the path from there */
     uint32_t missing;                                   /* directories in that */
+    bool inherits_later;                                /* in mode fs */
     char replaced_at[META_ORIGIN_KEY_MAX], key[META_UFS_AT_MAX];
 };
 
@@ -276,26 +278,13 @@ static void leave_staging(struct publishing *p)
     quota_follow(p->u, &p->draft, &p->dir);
 }
 
-/* In mode fs the upload comes later. Without `put`, this only has the row fetched. */
-static int note_inheritance(struct publishing *p, bool put)
-{
-    struct meta_writeback_row row;
-    if (!(p->msg->flags & PUBLISH_KEEPS) || !p->replaced.id || !p->draft.writeback_due_ns || goes_first(p))
-        return 0;
-    int r = writeback_row_see(p->u, &p->draft, &row);
-    row.inherits = true;
-    if (r == 0 && put)
-        writeback_row_put(p->u, &p->draft, &row);
-    return r;
-}
-
 static void put_published(struct publishing *p)
 {
     struct run *u = p->u;
     struct meta_inode *i = &p->draft;
     put_directories(p);
-    put_reserve_surely(u, 9 + DROP_LINK_ROWS + TRASH_ROWS,
-                       TRASH_BYTES + META_WRITEBACK_MAX + 5 * PUT_INODE_BYTES + 4 * PUT_NAME_BYTES);
+    put_reserve_surely(u, 10 + DROP_LINK_ROWS + TRASH_ROWS,
+                       TRASH_BYTES + 2 * META_WRITEBACK_MAX + 5 * PUT_INODE_BYTES + 4 * PUT_NAME_BYTES);
     if (p->replaced.id) {
         writeback_left(u, &p->replaced, TEXT(""));
         const int left = trash_drop_replaced(u, &p->replaced, p->dir.id, p->rest);
@@ -305,7 +294,8 @@ static void put_published(struct publishing *p)
     i->nlink = 1;
     i->ctime_ns = inode_time(u);
     writeback_made(u, i, component_of(p, p->rest));
-    (void)note_inheritance(p, true);
+    if (p->inherits_later)
+        writeback_overwrite_put(u, &p->replaced, i);
     directory_changed(u, &p->dir, !p->replaced.id, 0);
     put_inode(u, i);
     put_inode(u, &p->dir);
@@ -394,7 +384,11 @@ static int name_draft(struct publishing *p)
 {
     struct run *u = p->u;
     uint64_t bytes = 0;
-    int r = check_place(p) ?: note_inheritance(p, false);
+    int r = check_place(p);
+    if (r == 0 && p->msg->flags & PUBLISH_KEEPS)
+        r = writeback_overwrite_see(u, &p->replaced, &p->draft);
+    p->inherits_later = r > 0;
+    r = min(r, 0);
     const int xattrs = r < 0 ? r : copy_xattrs(p, model_of(p), &bytes, false);
     if (xattrs < 0)
         return xattrs;

@@ -237,6 +237,8 @@ struct rec_writeback_object writeback_item_object_at(const struct writeback_item
 void writeback_item_set_spare(struct writeback_item *t, struct rec_writeback_object o)
 {
     t->inode.writeback_flags &= ~(uint32_t)MARK_TWIN;
+    if (t->row.predecessor == t->inode.id) /* it was to inherit from the former spare */
+        t->row.predecessor = 0;
     t->row.spare_key = o.key;
     t->row.spare_etag = o.etag;
     t->row.spare_size = o.size;

@@ -14,6 +14,7 @@
  *    here, below meta/step:
  *      writeback_intent.c   begins and ends intents
  *      writeback_clash.c    files and directories in each other's way     writeback_order.c   small files and markers wait
+ *      writeback_overwrite.c  a file inherits from the one that it has replaced
  *      writeback_hold.c     an upload sends one state of its file
  *      writeback_hooks.c    writeback.h                 writeback_fsck.c    what cv fsck asks
  *      writeback_item.c     a queued inode with its keys
@@ -86,9 +87,9 @@ enum writeback_mark {
     /* With writeback_goes_first() only. */
     MARK_INTENT = 1024,  /* its row has one */
     MARK_SAME = 2048,    /* its step writes nothing that its object lacks */
-    MARK_TWIN = 4096,    /* its spare equals its object, unless a failed delete has taken effect */
     MARK_DOUBTED = 8192, /* an intent was withdrawn: the store is to be listed again */
     /* In all modes. */
+    MARK_TWIN = 4096,            /* its spare equals its object, unless a failed delete has taken effect */
     MARK_EMPTIED = 16384,        /* a directory that a bucket may show only because of keys that go now */
     MARK_CLASHES = 32768,        /* its key is in the way of a file or directory, or has others below it */
     MARK_CHANGES = 1 << 17,      /* the next bits are valid */
@@ -366,6 +367,7 @@ enum writeback_action {
     ACTION_CLEAN,    /* it waits to lose a key, and its written blocks become cache meanwhile */
     ACTION_SHED,     /* it needs a second spare: a new inode without a name takes the first one */
     ACTION_DISCARD,  /* such an inode takes its object, whose content nobody needs */
+    ACTION_UNCHAIN,  /* it or its predecessor leaves a chain of overwrites */
     ACTION_INDEX,    /* it needs the index, which is not complete yet */
     ACTION_UNINDEX,  /* it has found a row there that has no claim */
     ACTION_FINISH,
@@ -391,9 +393,11 @@ struct writeback_plan {
     bool yields;              /* its path is the key of a member */
     bool early, adopts;       /* an attempt of an early step; that step becomes an ordinary upload */
     bool wants_round;
-    uint8_t stage;     /* enum round_stage: a member that waits moves there; 0: it stays */
-    uint64_t awaited;  /* an older inode that has to arrive first; 0: none is known */
-    uint64_t searched; /* of a marker: it waits for no inode with a lower number */
+    bool has_successor; /* writeback_overwrite.h */
+    uint64_t unchained; /* the inode of ACTION_UNCHAIN */
+    uint8_t stage;      /* enum round_stage: a member that waits moves there; 0: it stays */
+    uint64_t awaited;   /* an older inode that has to arrive first; 0: none is known */
+    uint64_t searched;  /* of a marker: it waits for no inode with a lower number */
     struct writeback_below below;
 };
 

@@ -230,12 +230,14 @@ static int await_store(const struct run *u, const struct meta_inode *i)
     return i->writeback_flags & MARK_BLOCKED ? -CV_DIRTY : -CV_BUSY;
 }
 
-/* Has a rename left its object under another key? 1 or 0. */
-static int is_on_its_way(struct run *u, const struct meta_inode *i)
+/* Has its object all attributes but the changed ones? What a new file has spilled need not. 1 or 0. */
+static int object_has_others(struct run *u, const struct meta_inode *i)
 {
-    struct writeback_item t;
-    int r = writeback_item_see_any(&t, u, i->id);
-    return r < 0 ? r : t.at.key.n && (i->writeback_moved_ns || t.below_spreading) && !text_equal(t.at.key, t.path);
+    struct meta_writeback_row row;
+    if (!i->ufs_at.n || is_stored(i) || !i->writeback_due_ns)
+        return is_stored(i);
+    int r = writeback_row_see(u, i, &row);
+    return r < 0 ? r : !row.predecessor && (row.spare_key.n || !(i->writeback_flags & MARK_SPILLS));
 }
 
 int writeback_xattr_heir_see(struct run *u, const struct meta_inode *replaced, bool gets_all,
@@ -244,11 +246,13 @@ int writeback_xattr_heir_see(struct run *u, const struct meta_inode *replaced, b
     struct changes c;
     if (!writeback_has_place(u, replaced))
         return 0;
-    int r = writeback_goes_first(u, replaced->attachment) ? 0 : is_on_its_way(u, replaced);
-    if (r != 0 || (!gets_all && (writeback_xattr_is_unsaved(replaced) || !is_stored(replaced))))
-        return r < 0 ? r : await_store(u, replaced);
-    r = changes_see(u, replaced, &c);
-    if (r < 0 || !replaced->xattr_count || !(is_stored(replaced) || (c.inherited && !replaced->writeback_moved_ns)))
+    if (!gets_all && (writeback_xattr_is_unsaved(replaced) || !is_stored(replaced)))
+        return await_store(u, replaced);
+    if (!replaced->xattr_count)
+        return 0;
+    const int has_others = object_has_others(u, replaced);
+    int r = has_others < 0 ? has_others : changes_see(u, replaced, &c);
+    if (r < 0 || !(has_others || c.inherited))
         return r;
     return changes_encode(&(struct changes){.names = c.names, .inherited = true}, &change->row);
 }

@@ -24,8 +24,7 @@ void writeback_xattr_change_put(struct run *u, struct meta_inode *i, const struc
 /* A user changes an attribute from `old` to `value`; NULL: none. -ENOSPC: a task could not carry the change. */
 int writeback_xattr_change_see(struct run *u, const struct meta_inode *i, struct text name, const struct text *old,
                                const struct text *value, struct writeback_xattr_change *c);
-/* For a draft that gets copies of the attributes of the file that it replaces. It inherits from the object at its own key.
- * Until that is there, with the attributes that the draft does not get:
+/* For a draft that gets copies of the attributes of the file that it replaces. Until the store has those that the draft does not get:
  * -CV_BUSY, -CV_SYNC_PAUSED, or -CV_DIRTY if the file is blocked. */
 int writeback_xattr_heir_see(struct run *u, const struct meta_inode *replaced, bool gets_all,
                              struct writeback_xattr_change *c);

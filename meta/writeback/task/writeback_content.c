@@ -9,6 +9,7 @@
 #include "meta/meta_replica.h"
 #include "meta/step/meta_content.h"
 #include "meta/writeback/task/writeback_task.h"
+#include "meta/writeback/writeback_overwrite.h"
 #include "meta/writeback/writeback_round.h"
 #include "meta/writeback/writeback_xattr.h"
 
@@ -104,18 +105,32 @@ static uint64_t early_size(const struct writeback_item *t)
     return min(t->inode.size, t->row.done_bytes + growths * bound(writeback_early_bytes));
 }
 
-/* A published file inherits from the object that it replaces. A PUT names all metadata itself, and inherits only the rights. */
-static int see_replaced(struct writeback_item *t, struct rec_writeback_task *task)
+/* The object that a published file replaces, if this task inherits from it. *ret may borrow from `predecessor`. */
+static int see_original(const struct writeback_item *t, const struct rec_writeback_task *task,
+                        struct writeback_item *predecessor, struct rec_writeback_object *ret)
 {
-    const bool is_first = !t->inode.writeback_moved_ns && (!t->at.key.n || writeback_is_staging_key(t->at.key));
-    if (!t->row.inherits || !task->expect.key.n || writeback_is_staging_key(task->key) || !(t->row.intent || is_first))
+    if (t->row.intent && t->row.inherits && !writeback_is_staging_key(task->key))
+        *ret = task->expect;
+    if (!t->row.predecessor || !writeback_step_inherits(&t->inode, task->step, task->key))
         return 0;
-    task->previous = task->expect;
+    int r = writeback_predecessor_see(t, predecessor);
+    *ret = writeback_original_of(r > 0 ? predecessor : t);
+    return min(r, 0);
+}
+
+/* A PUT names all metadata itself, and inherits only the rights. */
+static int see_replaced(struct writeback_item *t, struct rec_writeback_task *task, struct writeback_item *predecessor)
+{
+    struct rec_writeback_object original = {0};
+    int r = see_original(t, task, predecessor, &original);
+    if (r < 0 || !original.key.n)
+        return r;
+    task->previous = original;
     task->flags &= ~(uint32_t)WRITEBACK_MAY_MOVE;
     if (task->record.n)
         return 0;
     struct text record = {0};
-    int r = origin_record_see(t->u, &t->inode, &record);
+    r = origin_record_see(t->u, &t->inode, &record);
     task->changed = WRITEBACK_SET_ALL | (record.n ? WRITEBACK_REMOVED_XATTR : 0);
     return r;
 }
@@ -133,13 +148,14 @@ static int see_record(struct writeback_item *t, struct rec_writeback_task *task)
     int r = is_news && applies ? origin_record_see(t->u, i, &task->record) : 0;
     if (task->record.n)
         task->changed = writeback_changes(i); /* a PUT's content brings no time with it */
-    return r < 0 ? r : see_replaced(t, task);
+    return r;
 }
 
 int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *task, struct buf *list)
 {
     const struct meta_inode *i = &t->inode;
     struct buf xattrs cleanup(buf_fini) = {0}, written cleanup(buf_fini) = {0};
+    struct writeback_item predecessor;
     char content[INLINE_MAX];
     bool writes = task->step != WRITEBACK_DELETE && !(task->flags & WRITEBACK_CHECK);
     task->mode = i->mode;
@@ -156,6 +172,8 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
     if (S_ISDIR(i->mode) && writeback_keeps_parents(t->u, i->attachment))
         task->expect.etag = task->previous.etag = TEXT(""); /* it is more than a prefix, also if we only implied it */
     int r = writes ? see_record(t, task) : 0;
+    if (r == 0 && writes)
+        r = see_replaced(t, task, &predecessor);
     const int left_out = r == 0 && task->step != WRITEBACK_DELETE ? writeback_xattr_task_see(t, task, &xattrs) : r;
     r = min(left_out, 0);
     if (r == 0 && writes && task->step == WRITEBACK_COPY) {

@@ -85,7 +85,8 @@ static int decide_first(struct writeback_item *t, const struct writeback_order *
     struct writeback_place gates[GATES_MAX];
     struct writeback_plan closed;
     const uint32_t marks = t->inode.writeback_flags;
-    if (p->action != ACTION_WAIT || !only_grows(t) || t->row.round_stage || writeback_item_is_marker(t, t->wanted))
+    if (p->action != ACTION_WAIT || !only_grows(t) || t->row.round_stage || t->row.predecessor ||
+        writeback_item_is_marker(t, t->wanted))
         return 0;
     int r = awaits_attributes(t);
     if (r != 0)

@@ -3,6 +3,7 @@
 #include "meta/meta_handlers.h"
 #include "meta/writeback/task/writeback_task.h"
 #include "meta/writeback/writeback_index.h"
+#include "meta/writeback/writeback_overwrite.h"
 #include "meta/writeback/writeback_round.h"
 #include "meta/writeback/writeback_xattr.h"
 
@@ -47,10 +48,13 @@ static void object_written(struct writeback_item *t, struct rec_writeback_object
 {
     struct meta_inode *i = &t->inode;
     const bool of_cut = writeback_member_sends_staged(t);
+    const bool makes_way = t->row.successor && t->row.step == WRITEBACK_COPY && writeback_is_staging_key(t->row.key);
     object.key = t->row.key;
+    if (writeback_step_inherits(i, t->row.step, t->row.key))
+        t->row.predecessor = 0;
     if (!text_equal(t->at.key, object.key)) {
         writeback_item_set_spare(t, t->at); /* a former spare was at this key */
-        i->writeback_flags |= i->writeback_flags & MARK_SAME && t->at.key.n ? MARK_TWIN : 0;
+        i->writeback_flags |= (i->writeback_flags & MARK_SAME || makes_way) && t->at.key.n ? MARK_TWIN : 0;
     }
     writeback_item_set_object(t, object);
     i->writeback_flags &= ~(uint32_t)(MARK_OVERWRITE | MARK_EMPTIED);
@@ -140,6 +144,8 @@ static uint64_t not_written(struct writeback_item *t, const struct msg_writeback
     bool at_once = !msg->error || renamed || moot ||
                    (conflict && may_overwrite && !t->row.overwrites && writeback_may_overwrite(t));
     t->row.conflict |= conflict;
+    if (conflict && t->row.step == WRITEBACK_COPY && writeback_is_staging_key(t->row.key))
+        t->row.successor = 0; /* another program has replaced or deleted the original */
     bool only_moved = t->row.step == WRITEBACK_COPY && !writeback_changes(&t->inode);
     t->inode.writeback_flags |= only_moved || t->inode.writeback_flags & MARK_SAME ? 0 : MARK_ATTRIBUTES;
     step_end(t);

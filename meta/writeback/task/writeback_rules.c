@@ -16,12 +16,14 @@
  *         (writeback_order.c).
  *      8. In a store that has real directories, a name waits for its directory. Otherwise the store would make one that no inode
  *         owns: open to everybody, and never deleted.
+ *      9. The object of an overwritten file stays until the new one has inherited from it (writeback_overwrite.h).
  *
  * Workers ask the leader for work, and get one step (upload, copy or delete) under a lease. Each step is conditional on the recorded identity
  * of the object. It leaves a tag in the object's metadata, which tells a later attempt whether the step happened.
  */
 #include "meta/writeback/task/writeback_task.h"
 #include "meta/writeback/writeback_index.h"
+#include "meta/writeback/writeback_overwrite.h"
 #include "meta/writeback/writeback_round.h"
 
 #define WAIT_MIN_NS (50 * WRITEBACK_MS)
@@ -171,6 +173,22 @@ static int is_late(const struct writeback_item *t, struct writeback_plan *p)
     return await_round(t, p);
 }
 
+/* Rule 9: is another inode going to inherit from the holder's object at the wanted key? 1 or 0. */
+static int is_anothers_original(const struct writeback_item *t, const struct meta_inode *h)
+{
+    struct meta_writeback_row row;
+    struct writeback_successor next;
+    if (!h->writeback_due_ns || !writeback_has_rounds(t->u, h->attachment))
+        return 0;
+    int r = writeback_row_see(t->u, h, &row);
+    if (r < 0 || !text_equal(row.predecessor == h->id ? row.spare_key : writeback_object_of(h).key, t->wanted))
+        return r;
+    if (row.predecessor && writeback_has_name(h))
+        return 1;
+    r = writeback_successor_see(t->u, h->id, row.successor, &next);
+    return r < 0 ? r : next.id && next.id != t->inode.id;
+}
+
 /* Rule 3: does another inode need the wanted key? Returns 1 or 0. */
 static int is_taken(const struct writeback_item *t, struct writeback_plan *p)
 {
@@ -187,6 +205,8 @@ static int is_taken(const struct writeback_item *t, struct writeback_plan *p)
     r = see_inode(t->u, holder, &p->holder);
     if (r < 0)
         return r == -ENOENT ? 0 : r;
+    if ((r = is_anothers_original(t, h)) != 0)
+        return r;
     bool needed = directory ? h->writeback_flags & MARK_TOO_DEEP
                             : writeback_has_name(h) || is_read(t->u, h) || (h->base_bytes && handles_unknown(t));
     needed |= (h->writeback_flags & MARK_INTENT) != 0;
@@ -328,9 +348,13 @@ static int marker_is_back(const struct writeback_item *t)
 int writeback_is_open(const struct writeback_item *t)
 {
     struct meta_inode heir = {0};
+    struct writeback_successor next;
     if (t->inode.nlink || (writeback_is_draft(t->u, &t->inode) && !t->row.intent))
         return writeback_has_writers(t->u, &t->inode);
-    int r = t->at.key.n && !is_read(t->u, &t->inode) && !t->row.intent ? see_heir(t, t->at.key, &heir) : 0;
+    int r = writeback_successor_see(t->u, t->inode.id, t->row.successor, &next);
+    if (r < 0 || next.id)
+        return r < 0 ? r : next.is_open;
+    r = t->at.key.n && !is_read(t->u, &t->inode) && !t->row.intent ? see_heir(t, t->at.key, &heir) : 0;
     return r <= 0 ? r : writeback_has_writers(t->u, &heir);
 }
 
@@ -343,6 +367,16 @@ static int decide_trashed(struct writeback_item *t, struct writeback_plan *p)
     if (is_staged(t) || t->row.conflict || t->row.attempts >= WRITEBACK_GATE_ATTEMPTS)
         return wait_or_make_way(t, p, ACTION_KEEP);
     int r = removal_waits(t, p);
+    return r < 0 ? r : r ? wait_or_make_way(t, p, ACTION_WAIT) : begin(p, WRITEBACK_COPY, writeback_item_staging(t));
+}
+
+/* Rule 9. When its key is due to go, the object moves to a staging key. */
+static int decide_overwritten(struct writeback_item *t, struct writeback_plan *p)
+{
+    struct meta_inode heir;
+    if (writeback_is_staging_key(t->at.key))
+        return act(p, ACTION_WAIT);
+    int r = see_heir(t, t->at.key, &heir) ?: removal_waits(t, p);
     return r < 0 ? r : r ? wait_or_make_way(t, p, ACTION_WAIT) : begin(p, WRITEBACK_COPY, writeback_item_staging(t));
 }
 
@@ -366,6 +400,8 @@ static int decide_removed(struct writeback_item *t, struct writeback_plan *p)
     }
     if (!t->at.key.n)
         return act(p, ACTION_FINISH);
+    if (p->has_successor)
+        return decide_overwritten(t, p);
     const bool read = is_read(t->u, &t->inode), maybe_read = t->inode.base_bytes && handles_unknown(t);
     if ((read && t->inode.trashed_ns) || ((read || maybe_read) && writeback_has_rounds(t->u, t->inode.attachment) &&
                                           writeback_item_is_marker(t, t->at.key)))
@@ -562,7 +598,7 @@ static int decide_with_spare(struct writeback_item *t, const struct writeback_or
         return r;
     }
     await_round(t, p);
-    const bool object_needed = i->nlink || i->base_bytes;
+    const bool object_needed = i->nlink || i->base_bytes || p->has_successor;
     return object_needed ? wait_or_make_way(t, p, ACTION_WAIT) : act(p, ACTION_WAIT);
 }
 
@@ -621,6 +657,66 @@ static int decide(struct writeback_item *t, const struct writeback_order *order,
     return !t->wanted.n || stuck ? act(p, ACTION_BLOCK) : decide_named(t, order, p);
 }
 
+/* Rules 4 and 5 of writeback_overwrite.h. A staging key belongs to one inode for good. */
+static bool gives_original_away(const struct writeback_item *t, const struct writeback_successor *next)
+{
+    const struct meta_inode *i = &t->inode;
+    const bool restored = next->id && writeback_is_restored(t, next->is_member);
+    if (t->row.step || !(next->id || writeback_has_name(i)))
+        return false;
+    if (writeback_spare_is_original(t))
+        return restored || !text_equal(t->row.spare_key, t->wanted) ||
+               i->writeback_flags & (MARK_IN_THE_WAY | MARK_CLASHES | MARK_FULL);
+    return restored && !t->row.spare_key.n && !i->base_bytes && !writeback_is_staging_key(t->at.key);
+}
+
+static int wait_instead(struct writeback_plan *p, uint64_t awaited)
+{
+    *p = (struct writeback_plan){
+        .action = ACTION_WAIT, .due_ns = p->due_ns, .awaited = awaited, .has_successor = p->has_successor};
+    return 0;
+}
+
+/* Sets p->unchained, or *ret to the predecessor if the item cannot inherit from it yet. */
+static int look_at_predecessor(const struct writeback_item *t, struct writeback_plan *p, uint64_t *ret)
+{
+    struct writeback_item before;
+    const uint32_t mark = see_mark(t->u);
+    int r = writeback_predecessor_see(t, &before);
+    if (r > 0 && writeback_may_leave_chain(&before, writeback_is_member(&t->inode)))
+        p->unchained = before.inode.id;
+    else if (r > 0 &&
+             (!writeback_original_of(&before).key.n || (before.row.step && before.row.step != WRITEBACK_DELETE)))
+        *ret = before.inode.id;
+    see_release(t->u, mark);
+    return min(r, 0);
+}
+
+/* Rule 9. */
+static int decide_in_chain(struct writeback_item *t, const struct writeback_order *order, struct writeback_plan *p)
+{
+    struct writeback_successor next;
+    uint64_t unready = 0;
+    int r = writeback_successor_see(t->u, t->inode.id, t->row.successor, &next) ?: look_at_predecessor(t, p, &unready);
+    if (r < 0)
+        return r;
+    p->has_successor = next.id;
+    if (next.id && writeback_may_leave_chain(t, next.is_member))
+        p->unchained = t->inode.id;
+    if (p->unchained)
+        return act(p, ACTION_UNCHAIN);
+    if (gives_original_away(t, &next))
+        act(p, t->row.spare_key.n ? ACTION_SHED : ACTION_DISCARD);
+    else if ((r = decide(t, order, p)) < 0)
+        return r;
+    const bool moves =
+        (p->step && p->step != WRITEBACK_DELETE) || p->action == ACTION_SHED || p->action == ACTION_DISCARD;
+    if (next.inherits_now && moves)
+        return wait_instead(p, next.id);
+    const bool inherits = p->action != ACTION_CHECK && writeback_step_inherits(&t->inode, p->step, p->key);
+    return unready && (inherits || p->holder.id) ? wait_instead(p, unready) : 0;
+}
+
 /* A member that waits for a later or stuck inode must not keep the round from getting there. */
 static int follow_awaited(const struct writeback_item *t, struct writeback_plan *p)
 {
@@ -638,9 +734,11 @@ static int follow_awaited(const struct writeback_item *t, struct writeback_plan 
 }
 
 /* The trash keeps its blocks: it gives them up when the cache is full. */
-static bool has_needless_blocks(const struct writeback_item *t)
+static bool has_needless_blocks(const struct writeback_item *t, const struct writeback_plan *p)
 {
     const struct meta_inode *i = &t->inode;
+    if (i->nlink && p->has_successor) /* it is going to lose its object */
+        return false;
     return writeback_has_rounds(t->u, i->attachment) && !t->row.step && !t->row.error && !writeback_is_unsaved(t) &&
            (i->flags & (INODE_DIRTY | INODE_HAS_EXTENTS | INODE_HAS_INLINE)) == (INODE_DIRTY | INODE_HAS_EXTENTS) &&
            !i->trashed_ns && (!i->nlink || t->row.spare_key.n) && !WRITEBACK_MUTANT(blocks_kept);
@@ -667,7 +765,7 @@ static void assert_rules(struct writeback_item *t, const struct writeback_plan *
     } else if (t->row.spare_key.n) {
         assert(text_equal(p->key, t->row.spare_key));
     } else {
-        assert(text_equal(p->key, t->at.key));
+        assert(text_equal(p->key, t->at.key) && !p->has_successor);
         assert(t->row.intent || (!writeback_has_name(i) && !is_read(t->u, i) && !must_keep(t, p->key)));
     }
 }
@@ -677,12 +775,12 @@ int writeback_decide(struct writeback_item *t, const struct writeback_order *ord
     uint64_t now = t->u->now_ns, pause = (now - min(now, t->inode.writeback_since_ns)) / WAIT_SHARE;
     pause = min(pause, (uint64_t)WAIT_MAX_NS);
     *ret = (struct writeback_plan){.due_ns = now + max(pause, (uint64_t)WAIT_MIN_NS)};
-    int r = decide(t, order, ret);
+    int r = t->row.predecessor || t->row.successor ? decide_in_chain(t, order, ret) : decide(t, order, ret);
     if (ret->below.unasked_count && !S_ISDIR(t->inode.mode)) /* the deletes wake only a directory */
         ret->due_ns = now + WAIT_MIN_NS;
     if (r == 0 && ret->action == ACTION_WAIT && writeback_is_member(&t->inode))
         r = follow_awaited(t, ret);
-    else if (r == 0 && ret->action == ACTION_WAIT && has_needless_blocks(t) && (r = may_be_written(t)) >= 0)
+    else if (r == 0 && ret->action == ACTION_WAIT && has_needless_blocks(t, ret) && (r = may_be_written(t)) >= 0)
         r = r ? 0 : act(ret, ACTION_CLEAN);
     if (r == 0 && now < t->row.late_until_ns && ret->action != ACTION_REPEAT && ret->action != ACTION_FENCE &&
         !WRITEBACK_MUTANT(late_request_ignored))

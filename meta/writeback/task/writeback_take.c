@@ -12,6 +12,7 @@
 #include "meta/step/meta_step.h"
 #include "meta/step/meta_trash.h"
 #include "meta/writeback/task/writeback_task.h"
+#include "meta/writeback/writeback_overwrite.h"
 #include "meta/writeback/writeback_round.h"
 
 #define GIVE_BACK_MS 50u   /* between looks at an inode that a mount still has as its own */
@@ -118,6 +119,9 @@ static void step_begin(struct take *k)
         writeback_item_set_spare(t, writeback_item_object_at(&k->partner, k->plan.key));
     else if (k->plan.inherit)
         writeback_item_set_spare(t, writeback_object_of(&k->plan.holder));
+    if (inherits_in_rounds(k) && k->partner.inode.id == t->row.predecessor &&
+        writeback_is_original(&k->partner, k->plan.key))
+        t->row.predecessor = i->id;
     if (k->plan.step == WRITEBACK_DELETE && !t->row.spare_key.n && t->row.intent) {
         t->row.doomed = true;
     } else if (k->plan.step == WRITEBACK_DELETE && !t->row.spare_key.n) {
@@ -334,6 +338,11 @@ static void shed_spare(struct writeback_item *t, struct writeback_item *heir)
                                                 .round_removes = true};
         writeback_item_put(heir, u->now_ns, false);
     }
+    if (writeback_spare_is_original(t)) {
+        heir->row.successor = t->inode.id;
+        t->row.predecessor = i->id;
+        writeback_row_put(u, i, &heir->row);
+    }
     writeback_item_set_spare(t, (struct rec_writeback_object){0});
     t->inode.writeback_flags &= ~(uint32_t)(MARK_IN_THE_WAY | MARK_CLASHES); /* whoever waits marks the right one */
     writeback_item_put(t, u->now_ns, false);
@@ -346,6 +355,15 @@ static int reindex(struct take *k)
     k->indexed = true;
     k->u->q->hold_ms = 0;
     return r < 0 ? r : PASSED;
+}
+
+/* The same. */
+static int unchain(struct take *k)
+{
+    k->upload_passed |= k->item.inode.writeback_bytes >= WRITEBACK_LARGE_BYTES;
+    see_release(k->u, 0);
+    int r = writeback_leave_chain(k->u, k->plan.unchained, k->put);
+    return r < 0 && r != -ENOENT && r != -CV_BAD_FORMAT ? r : PASSED;
 }
 
 /* The next search finds those that this leaves out. */
@@ -402,6 +420,8 @@ static void postpone(struct take *k)
         writeback_item_set_spare(t, t->at);
         writeback_forget_object(&t->inode);
         t->at = (struct rec_writeback_object){0};
+        if (k->plan.has_successor && !t->row.predecessor)
+            t->row.predecessor = t->inode.id;
         return shed_spare(t, &k->partner);
     case ACTION_SHED: return shed_spare(t, &k->partner);
     case ACTION_KEEP: return writeback_item_put(t, 0, true);
@@ -471,6 +491,8 @@ static int take_one(struct take *k, uint64_t inode)
         k->item.row.error = 0; /* the same for ACTION_OUTLAST */
     if (k->plan.action == ACTION_INDEX)
         return reindex(k);
+    if (k->plan.action == ACTION_UNCHAIN)
+        return unchain(k);
     if (k->plan.step)
         return give_step(k);
     if (k->put)

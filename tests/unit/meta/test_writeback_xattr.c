@@ -215,7 +215,7 @@ static void rename_and_replace(struct world *w)
     overwrite(w, "g");
     expect_effect(w, "");
     rec_for_each (writeback_task, t, &ANSWER(w, writeback_take).tasks)
-        ck_assert(text_equal(t.previous.key, TEXT("g")));
+        ck_assert(text_equal(t.previous.key, TEXT("f")));
 }
 
 static void rename_with_xattrs(struct world *w)
@@ -291,4 +291,109 @@ STORY(tags_wait_for_a_step_if_the_headers_of_the_object_are_not_known)
     ck_assert_int_eq(SEND(&w->rig, object_tag, .inode = file, .tags = TEXT("a=b")), -CV_BUSY);
     end_task(w);
     ck_assert_int_eq(SEND(&w->rig, object_tag, .inode = file, .tags = TEXT("a=b")), -CV_NOT_LISTED);
+}
+
+static void publish_in(struct world *w, uint64_t dir)
+{
+    DO(w, create, .parent = dir, .mode = 0644, .flags = O_RDWR | OPEN_UNNAMED);
+    const struct msg_create_answer draft = ANSWER(w, create);
+    file = draft.attr.inode;
+    DO(w, publish, .inode = file, .parent = dir, .name = TEXT("f"), .condition = KEY_ANY, .flags = PUBLISH_KEEPS);
+    user_close(w, &(struct thing){.inode = file, .handle = draft.handle});
+}
+
+static void expect_previous(struct world *w, const char *key)
+{
+    for (int n = 0; n < 200; n++) {
+        pass_time(w, 100);
+        worker_take(w, 1);
+        rec_for_each (writeback_task, t, &ANSWER(w, writeback_take).tasks)
+            if (t.inode == file) {
+                ck_assert_msg(text_equal(t.previous.key, text_of(key)), "%.*s inherits from '%.*s'", (int)t.key.n,
+                              t.key.p, (int)t.previous.key.n, t.previous.key.p);
+                return;
+            }
+        end_task(w);
+    }
+    ck_abort_msg("no upload");
+}
+
+static void move(struct world *w, const char *from, const char *to)
+{
+    DO(w, rename, .parent = w->root, .name = text_of(from), .new_parent = w->root, .new_name = text_of(to));
+}
+
+static void stays(struct world *w)
+{
+    preload(w, "f");
+    publish_in(w, w->root);
+    expect_previous(w, "f");
+}
+
+static void moves(struct world *w)
+{
+    preload(w, "f");
+    publish_in(w, w->root);
+    move(w, "f", "g");
+    expect_previous(w, "f");
+}
+
+static void returns(struct world *w)
+{
+    preload(w, "f");
+    publish_in(w, w->root);
+    move(w, "f", "g");
+    move(w, "g", "f");
+    expect_previous(w, "f");
+}
+
+static void is_carried(struct world *w)
+{
+    DO(w, mkdir, .parent = w->root, .name = TEXT("d"), .mode = 0755);
+    const uint64_t dir = inode_at(w, TEXT("d"));
+    publish_in(w, dir);
+    for (int n = 0; n < 100; n++) {
+        pass_time(w, 100);
+        worker_take(w, 1);
+        end_task(w);
+    }
+    publish_in(w, dir);
+    move(w, "d", "e");
+    expect_previous(w, "d/f");
+}
+
+static void is_overwritten_often_while_paused(struct world *w)
+{
+    preload(w, "g");
+    DO(w, writeback_control, .attachment = w->attachment, .command = WRITEBACK_PAUSE);
+    move(w, "g", "f");
+    for (int n = 0; n < 300; n++)
+        publish_in(w, w->root);
+    DO(w, writeback_control, .attachment = w->attachment, .command = WRITEBACK_RESUME);
+    expect_previous(w, "g");
+}
+
+TEST(a_published_file_inherits_through_more_overwrites_than_a_request_looks_at)
+{
+    ck_assert_str_eq(play(is_overwritten_often_while_paused, 1, ATTACHMENT_FS), "");
+}
+
+TEST(a_published_file_inherits_if_it_stays)
+{
+    ck_assert_str_eq(play(stays, 1, ATTACHMENT_FS), "");
+}
+
+TEST(a_published_file_inherits_if_it_moves)
+{
+    ck_assert_str_eq(play(moves, 1, ATTACHMENT_FS), "");
+}
+
+TEST(a_published_file_inherits_if_it_returns)
+{
+    ck_assert_str_eq(play(returns, 1, ATTACHMENT_FS), "");
+}
+
+TEST(a_published_file_inherits_if_it_is_carried)
+{
+    ck_assert_str_eq(play(is_carried, 1, ATTACHMENT_FS), "");
 }

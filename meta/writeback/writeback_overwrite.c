@@ -1,0 +1,126 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "meta/writeback/writeback_overwrite.h"
+
+#include "meta/writeback/writeback_round.h"
+
+/* --- links --- */
+
+/* A damaged row has no links. */
+static int see_links(struct run *u, const struct meta_inode *i, struct meta_writeback_row *ret)
+{
+    int r = i->writeback_due_ns ? writeback_row_see(u, i, ret) : -ENOENT;
+    if (r < 0)
+        *ret = (struct meta_writeback_row){0};
+    return r == -ENOENT || r == -CV_BAD_FORMAT ? 0 : r;
+}
+
+int writeback_successor_see(struct run *u, uint64_t inode, uint64_t successor, struct writeback_successor *ret)
+{
+    struct meta_inode i;
+    struct meta_writeback_row row;
+    const uint32_t mark = see_mark(u);
+    *ret = (struct writeback_successor){0};
+    int r = successor ? see_inode(u, successor, &i) : -ENOENT;
+    if (r == 0)
+        r = see_links(u, &i, &row);
+    if (r == 0 && row.predecessor == inode && (writeback_has_name(&i) || row.successor))
+        *ret = (struct writeback_successor){.id = i.id,
+                                            .is_member = writeback_is_member(&i),
+                                            .is_open = i.nlink && writeback_has_writers(u, &i),
+                                            .inherits_now = writeback_step_inherits(&i, row.step, row.key) &&
+                                                            (row.running || u->now_ns < row.fence_until_ns)};
+    see_release(u, mark);
+    return r == -ENOENT || r == -CV_BAD_FORMAT ? 0 : r;
+}
+
+int writeback_predecessor_see(const struct writeback_item *t, struct writeback_item *ret)
+{
+    if (!t->row.predecessor || writeback_spare_is_original(t))
+        return 0;
+    int r = writeback_item_see(ret, t->u, t->row.predecessor);
+    return r == 0 ? ret->row.successor == t->inode.id : r == -ENOENT || r == -CV_BAD_FORMAT ? 0 : r;
+}
+
+int writeback_overwrite_see(struct run *u, const struct meta_inode *replaced, const struct meta_inode *draft)
+{
+    struct meta_writeback_row row;
+    struct writeback_successor earlier;
+    if (!S_ISREG(replaced->mode) || !writeback_has_rounds(u, replaced->attachment) || !writeback_has_place(u, replaced))
+        return 0;
+    int r = see_links(u, draft, &row);
+    if (r < 0 || (r = see_links(u, replaced, &row)) < 0 ||
+        (r = writeback_successor_see(u, replaced->id, row.successor, &earlier)) < 0)
+        return r;
+    return !earlier.id && (replaced->ufs_at.n || row.predecessor || row.step || writeback_is_member(replaced));
+}
+
+void writeback_overwrite_put(struct run *u, const struct meta_inode *replaced, const struct meta_inode *draft)
+{
+    struct meta_writeback_row row;
+    assert(replaced->writeback_due_ns && draft->writeback_due_ns);
+    if (writeback_row_see(u, replaced, &row) == 0) {
+        row.successor = draft->id;
+        writeback_row_put(u, replaced, &row);
+    }
+    if (writeback_row_see(u, draft, &row) == 0) {
+        row.predecessor = replaced->id;
+        writeback_row_put(u, draft, &row);
+    }
+}
+
+/* --- the original --- */
+
+struct rec_writeback_object writeback_original_of(const struct writeback_item *t)
+{
+    if (writeback_spare_is_original(t))
+        return writeback_item_spare(t);
+    return t->row.predecessor ? (struct rec_writeback_object){0} : t->at;
+}
+
+bool writeback_is_original(const struct writeback_item *t, struct text key)
+{
+    return text_equal(key, writeback_original_of(t).key) ||
+           (t->inode.writeback_flags & MARK_TWIN && text_equal(key, t->row.spare_key));
+}
+
+bool writeback_step_inherits(const struct meta_inode *i, uint8_t step, struct text key)
+{
+    return step && step != WRITEBACK_DELETE &&
+           !(writeback_is_staging_key(key) && (i->ufs_at.n || i->writeback_flags & MARK_SPILLS));
+}
+
+/* --- leaving --- */
+
+/* Two members had names at the same time. */
+bool writeback_is_restored(const struct writeback_item *t, bool successor_is_member)
+{
+    return t->inode.nlink || (writeback_is_member(&t->inode) && successor_is_member);
+}
+
+bool writeback_may_leave_chain(const struct writeback_item *t, bool successor_is_member)
+{
+    if (writeback_original_of(t).key.n || (t->row.step && t->row.step != WRITEBACK_DELETE))
+        return false;
+    return !writeback_is_member(&t->inode) || writeback_is_restored(t, successor_is_member);
+}
+
+int writeback_leave_chain(struct run *u, uint64_t inode, bool put)
+{
+    struct writeback_item before, t, after;
+    int r = writeback_item_see(&t, u, inode);
+    const int has_predecessor = r < 0 ? r : writeback_predecessor_see(&t, &before);
+    r = has_predecessor < 0 ? has_predecessor : writeback_item_see(&after, u, t.row.successor);
+    if (r < 0 || !put || (r = writeback_item_reserve_bytes(u, 1, META_WRITEBACK_MAX)) < 0)
+        return r;
+    assert(after.row.predecessor == inode);
+    if (has_predecessor) {
+        before.row.successor = after.inode.id;
+        writeback_row_put(u, &before.inode, &before.row);
+    }
+    after.row.predecessor = has_predecessor ? before.inode.id : 0;
+    writeback_row_put(u, &after.inode, &after.row);
+    t.row.predecessor = t.row.successor = 0;
+    writeback_row_put(u, &t.inode, &t.row);
+    put_op(u, REDO_writeback, inode, 0, 0);
+    return 0;
+}

@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * An SDK overwrites a file with a new inode (PUBLISH_KEEPS). The new object has to inherit the headers and attributes of the old one, and
+ * only the store knows those. In mode fs, both keys can change before the upload. So the rows of the two inodes name each other, as
+ * *predecessor* and *successor*. Further overwrites make a chain. A link counts only while both rows have it.
+ *
+ *      1. The first inode of a chain holds the *original*: the object to inherit from. That is not deleted, and only the successor may
+ *         overwrite it. It makes way for others under a staging key.
+ *      2. A step that inherits and a step that may move the original never run at the same time.
+ *      3. An inode leaves the chain if it has no original and will write no object for a round.
+ *      4. An inode that overwrites the original has it as its spare, and is its own predecessor. If it cannot keep that spare, a new inode
+ *         takes it and becomes the first of the chain.
+ *      5. An inode that returns from the trash leaves the original to its successor in the same way.
+ */
+#pragma once
+
+#include "meta/writeback/writeback_item.h"
+
+/* Has the draft something to inherit from the file that it replaces? 1 or 0. */
+int writeback_overwrite_see(struct run *u, const struct meta_inode *replaced, const struct meta_inode *draft);
+/* If so, once both are queued. Reserve two writeback rows. */
+void writeback_overwrite_put(struct run *u, const struct meta_inode *replaced, const struct meta_inode *draft);
+
+struct writeback_successor {
+    uint64_t id; /* 0: nobody is going to inherit */
+    bool is_member, is_open;
+    bool inherits_now; /* a worker may be looking at the original */
+};
+int writeback_successor_see(struct run *u, uint64_t inode, uint64_t successor, struct writeback_successor *ret);
+/* Has it one other than itself? 1 or 0. */
+int writeback_predecessor_see(const struct writeback_item *t, struct writeback_item *ret);
+
+static inline bool writeback_spare_is_original(const struct writeback_item *t)
+{
+    return t->row.predecessor == t->inode.id;
+}
+/* What its successor would inherit from. No key: nothing, or not yet. */
+struct rec_writeback_object writeback_original_of(const struct writeback_item *t);
+/* Is the item's object at this key that one, or the source of its copy? */
+bool writeback_is_original(const struct writeback_item *t, struct text key);
+/* Does this step of an inode with a predecessor inherit? A spill does not. */
+bool writeback_step_inherits(const struct meta_inode *i, uint8_t step, struct text key);
+
+/* Rule 5. */
+bool writeback_is_restored(const struct writeback_item *t, bool successor_is_member);
+/* Rule 3. */
+bool writeback_may_leave_chain(const struct writeback_item *t, bool successor_is_member);
+/* Without `put`, this only has the rows fetched. */
+int writeback_leave_chain(struct run *u, uint64_t inode, bool put);
