@@ -345,13 +345,13 @@ static int ask_bucket(struct call *c, struct object *o, uint16_t type, const voi
 int object_sync_tags(struct call *c, struct object *o, const char *tags)
 {
     const bool may_inherit = S_ISREG(o->attr.mode) && o->attr.flags & ATTR_IN_BUCKET && !*o->record.tag;
-    if (!o->tag.saved && !(tags && may_inherit))
+    if (!o->tag.saved && !may_inherit)
         return -ENODATA;
-    if (tags)
-        return ask_bucket(c, o, MSG_object_tag,
-                          &(struct msg_object_tag){client_thread_head(), o->attr.inode, text_of(tags)});
-    return ask_bucket(c, o, MSG_object_describe,
-                      &(struct msg_object_describe){client_thread_head(), o->attr.inode, true});
+    int r = tags ? ask_bucket(c, o, MSG_object_tag,
+                              &(struct msg_object_tag){client_thread_head(), o->attr.inode, text_of(tags)})
+                 : ask_bucket(c, o, MSG_object_describe,
+                              &(struct msg_object_describe){client_thread_head(), o->attr.inode, true});
+    return r == -CV_DIRTY || (r == -CV_DEADLINE && !o->tag.saved) ? object_refuse_unsaved(c) : r;
 }
 
 /* While the store is away, cached bytes are served without its headers. Errors: -ESTALE look again. */

@@ -82,7 +82,8 @@ int object_find(struct call *c, struct place *at, struct object *ret);
 int object_open(struct call *c, struct place *at, struct object *ret);
 /* Only what is here: no bucket is asked. */
 int object_peek(struct call *c, struct place *at, struct object *ret);
-/* Have the bucket asked for its tags, after it has been given these if they are not NULL. Errors: -ENODATA it is not saved there. */
+/* Have the bucket asked for its tags, after it has been given these if they are not NULL. Unsaved content that inherits
+ * from an object waits for its upload, or is refused. Errors: -ENODATA it is not saved there. */
 int object_sync_tags(struct call *c, struct object *o, const char *tags);
 /* The one that this header names, of all ETags that its content has had; NULL: none. */
 const char *object_etag_in(struct call *c, const struct object *o, const char *header);

@@ -88,6 +88,8 @@ static int find_and_ask(struct call *c, const char *tags, struct object *ret, in
         if (r < 0)
             return r;
         *ret_asked = object_sync_tags(c, ret, tags);
+        if (*ret_asked == -S3_REFUSED)
+            return -S3_REFUSED;
         if ((*ret_asked != -CV_STALE_IDENTITY && *ret_asked != -ESTALE) || tries == ASKS_MAX ||
             !(ret->attr.flags & CURVINE_BUCKET_FIRST))
             return 0;

@@ -141,7 +141,12 @@ void s3_put_copied(struct buf *out, const char *etag, enum checksum_kind kind, c
         xml_put(out, checksum_infos[kind].element, checksum);
 }
 
-/* A copy must not bring back old extended attributes, nor replace its source's headers with less. */
+static bool may_lack_headers(const struct object *o)
+{
+    return !o->record.fields.n && (o->tag.saved ? o->tag.undescribed : !*o->record.tag);
+}
+
+/* A copy must not bring back old extended attributes, nor lose headers or tags of its source. */
 static int check_source_record(struct call *c, struct writing *w)
 {
     struct object *o = w->source;
@@ -149,11 +154,12 @@ static int check_source_record(struct call *c, struct writing *w)
     const bool same = equals(w->from.path, c->at.path);
     if (!S_ISREG(o->attr.mode) || !(o->attr.flags & ATTR_IN_BUCKET))
         return 0;
-    if (same && !w->new_metadata) {
+    if (same ? !w->new_metadata : may_lack_headers(o) && !(w->new_metadata && w->new_tags)) {
         int r = object_sync_tags(c, o, NULL);
-        if (r < 0 && r != -ENODATA && r != -CV_STALE_IDENTITY) /* the copy itself finds another object */
+        const bool replaced = r == -CV_STALE_IDENTITY || (r == -ESTALE && !same); /* the copy itself finds that */
+        if (r < 0 && r != -ENODATA && !replaced)
             return r;
-        if (!fields->n && (o->tag.saved ? o->tag.undescribed : !*o->record.tag))
+        if (same && may_lack_headers(o))
             return object_refuse_unsaved(c);
     }
     const bool needs_xattrs = same || (!w->new_metadata && fields_get(fields, FIELD_XATTRS));

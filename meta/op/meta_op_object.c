@@ -176,13 +176,14 @@ static int take_description(struct run *u, struct meta_inode *i, struct text old
     return 0;
 }
 
-/* After -ENODATA a gateway puts the tags into the record, which object_record_check() may refuse. */
+/* For a file without a record, whose headers and tags only the bucket can tell. -ENODATA: it has none. -CV_BUSY: ask again.
+ * -CV_DIRTY: waiting does not help. */
 static int await_upload(struct run *u, const struct meta_inode *i)
 {
     int r = inherits_headers(u, i);
     if (r <= 0)
         return r ?: -ENODATA;
-    return i->writeback_flags & MARK_BLOCKED || writeback_is_paused(u, i->attachment) ? -ENODATA : -CV_BUSY;
+    return i->writeback_flags & MARK_BLOCKED || writeback_is_paused(u, i->attachment) ? -CV_DIRTY : -CV_BUSY;
 }
 
 static int describe(struct run *u, uint64_t inode, int mask)
@@ -194,10 +195,11 @@ static int describe(struct run *u, uint64_t inode, int mask)
     if (r < 0 || (r = may(&u->q->caller, &i, mask)) < 0 || (r = origin_record_see(u, &i, &old)) < 0 ||
         (r = writeback_is_saved(u, &i)) < 0)
         return r;
-    if (!r || !origin_is_bucket(u, i.attachment))
-        return mask & MAY_WRITE && !old.n ? await_upload(u, &i) : -ENODATA;
-    if (writeback_record_is_unsaved(&i))
-        return mask & MAY_WRITE && !(old.n && i.writeback_flags & MARK_DESCRIBED) ? -CV_BUSY : -ENODATA;
+    const bool saved = r && origin_is_bucket(u, i.attachment);
+    if (saved && writeback_record_is_unsaved(&i) && mask & MAY_WRITE)
+        return old.n && i.writeback_flags & MARK_DESCRIBED ? -ENODATA : -CV_BUSY;
+    if (!saved || writeback_record_is_unsaved(&i))
+        return wants_tags(u->q) && !old.n ? await_upload(u, &i) : -ENODATA;
     if (mask & MAY_WRITE && (!writeback_is_on(u, i.attachment) || !i.nlink))
         return i.nlink ? -CV_READ_ONLY_MOUNT : -ESTALE;
     if (mask & MAY_WRITE && writeback_is_paused(u, i.attachment))

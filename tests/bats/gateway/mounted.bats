@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A mount and the gateway change the same object of a bucket.
-# run-bats: 30 s
+# run-bats: 40 s
 load ../lib
 load ../s3
 load ../gateway
@@ -18,6 +18,21 @@ check() { # CASE OPTION...
 
 @test "tags for unsaved content do not cost the object its headers" {
     check unsaved_tags --mode fs
+}
+
+@test "a copy of unsaved content gets the headers and tags that its source inherits" {
+    check unsaved_source --mode fs
+}
+
+@test "while the bucket cannot tell the headers, cached bytes are served but not copied" {
+    s3_start data
+    echo old | s3_put data f -
+    attach --mode fs
+    c load :/data/f
+    s3_proxy --method HEAD --path data/f --count 9999 --status 403 --code AccessDenied
+    s3_params[1]=endpoint=$s3_proxy_endpoint
+    c mount update :/data "${s3_params[@]}"
+    attached undescribed_source
 }
 
 @test "a copy brings back no removed extended attribute, and no old value" {

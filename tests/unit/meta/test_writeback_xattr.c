@@ -289,6 +289,8 @@ STORY(tags_wait_for_a_step_if_the_headers_of_the_object_are_not_known)
     set(w, "user.c");
     expect_task(w, "+c");
     ck_assert_int_eq(SEND(&w->rig, object_tag, .inode = file, .tags = TEXT("a=b")), -CV_BUSY);
+    ck_assert_int_eq(SEND(&w->rig, object_describe, .inode = file, .tags = 1), -CV_BUSY);
+    ck_assert_int_eq(SEND(&w->rig, object_describe, .inode = file), -ENODATA); /* a GET does not wait */
     end_task(w);
     ck_assert_int_eq(SEND(&w->rig, object_tag, .inode = file, .tags = TEXT("a=b")), -CV_NOT_LISTED);
 }
