@@ -1,0 +1,21 @@
+# What make-old-xattrs shares with its test in tests/bats/compat/gateway.bats.
+
+# A bucket at $endpoint. Its object "f" has the extended attributes user.gone and user.kept.
+start_bucket() {
+    endpoint=http://127.0.0.1:$(free_port)
+    start s3 "$CV_ROOT/tests/s3/picky" --listen "${endpoint##*:}"
+    until_ok 20 grep -q ready s3.log
+    curl -fsS --noproxy '*' -X PUT -d old "$endpoint/data/f" -H 'x-amz-meta-team: web' \
+        -H "x-amz-meta-xattr: $(jq -rn '{"user.gone": "MQ==", "user.kept": "MQ=="} | @uri')"
+}
+
+start_gateway() {
+    address=127.0.0.1:$(free_port)
+    start gateway cv-gateway -c curvine.yaml -s "gateway.listen=$address" -s gateway.http_port=0
+    until_ok 20 grep ': ready$' gateway.log
+}
+
+ask_gateway() { # KEY [OPTION of curl...]
+    curl -sS --noproxy '*' --aws-sigv4 aws:amz:any:s3 --user "$(<mirrored/s3.key)" -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' \
+        "${@:2}" "http://$address/data/$1"
+}
