@@ -675,14 +675,28 @@ static void case_advice(void)
 
 /* ---- for model-twin: the directory is the path of a file ---- */
 
-static void case_publish_input(void)
+static struct curvine_file *draft_of_input(void)
 {
     struct curvine_file *f = NULL;
     uint64_t offset = 0;
     OK(curvine_file_open_unnamed(cv, top, 0644, &f));
     for (size_t n; (n = fread(content, 1, 300000, stdin)) > 0; offset += n)
         IS(curvine_pwrite(f, content, n, offset), n);
+    return f;
+}
+
+static void case_publish_input(void)
+{
+    struct curvine_file *f = draft_of_input();
     OK(curvine_publish(f, top, CURVINE_ALWAYS, NULL));
+    OK(curvine_file_close(f));
+}
+
+/* As the SDKs overwrite a file. */
+static void case_overwrite(void)
+{
+    struct curvine_file *f = draft_of_input();
+    OK(RUN(.op = CURVINE_PUBLISH, .file = f, .path = top, .path_flags = CURVINE_KEEP_RIGHTS));
     OK(curvine_file_close(f));
 }
 
@@ -839,6 +853,7 @@ int main(int argc, char **argv)
         {"no-condition", case_no_condition},
         {"advice", case_advice},
         {"publish-input", case_publish_input},
+        {"overwrite", case_overwrite},
         {"get-output", case_get_output},
         {"punched-pieces", case_punched_pieces},
         {"remove-for-good", case_remove_for_good},

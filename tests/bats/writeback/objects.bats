@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A change takes from an object only what the user asked for, and services are taken as they are. The bucket is tests/s3/picky.
-# run-bats: 30 s, long
+# run-bats: 60 s, long
 
 load ../lib
 load ../s3
@@ -221,6 +221,74 @@ check_round_trip() { # ARGUMENT... of cv mount
     saved
     run printf %b "$(header f x-amz-meta-xattr | sed 's/%/\\x/g')"
     [ "$(jq -cS 'map_values(@base64d)' <<<"$output")" = '{"user.late":"2","user.new":"1","user.shared":"2"}' ]
+}
+
+overwrite() { # PATH [CONTENT]
+    echo "${2:-new}" | CURVINE_CONFIG=c/curvine.yaml "$CV_TOOLS/cv-library" overwrite "$1" 0
+}
+
+# An overwrite that has to wait for the rename of its file is refused during a pause.
+overwrite_renamed() { # PATH
+    overwrite "$1" 2>refusal && return
+    grep -q 'write-back is paused' refusal && c sync resume ":/$top" >&2 && overwrite "$1"
+}
+
+# Changes DIRECTORY/d/f, and prints its last name.
+change_in_order() { # ORDER DIRECTORY
+    local d=$2/d
+    case $1 in
+    once) overwrite "$d/f" && echo d/f ;;
+    twice) overwrite "$d/f" between && overwrite "$d/f" && echo d/f ;;
+    then-rename) overwrite "$d/f" && c fs mv ":$d/f" ":$d/g" && echo d/g ;;
+    after-rename) c fs mv ":$d/f" ":$d/g" && overwrite_renamed "$d/g" && echo d/g ;;
+    then-rename-directory) overwrite "$d/f" && c fs mv ":$d" ":$2/e" && echo e/f ;;
+    then-there-and-back) overwrite "$d/f" && c fs mv ":$d/f" ":$d/g" && c fs mv ":$d/g" ":$d/f" && echo d/f ;;
+    after-there-and-back) c fs mv ":$d/f" ":$d/g" && c fs mv ":$d/g" ":$d/f" && overwrite_renamed "$d/f" && echo d/f ;;
+    esac
+}
+
+# Each order has a directory of its name in a bucket and in a file:// store. One difference shows all that went wrong.
+check_overwrites() { # ORDER...
+    local order top key
+    picky s3
+    for order in "$@"; do
+        mkdir -p "store/$order/d"
+        echo old >"store/$order/d/f"
+        plant "$order/d/f" "store/$order/d/f" "${PROTECTED[@]}"
+    done
+    foreign "$1/d/f" >before
+    grep -q bob before
+    up
+    c mount --mode fs s3://data :/bucket "${s3_params[@]}"
+    c mount --mode fs "file://$PWD/store" :/store
+    c fs find :/ >imported
+    setfattr -n user.theirs -v kept store/*/d/f
+    for top in bucket store; do
+        c trash keep :/$top 0
+        for order in "$@"; do
+            c sync pause :/$top
+            key=$(change_in_order "$order" "/$top/$order")
+            echo "$top/$order/$key new kept" >>wanted
+            c sync resume :/$top
+            c sync flush --timeout 60s
+        done
+    done >changes.log
+    for key in $(curl -sSf "$bucket?list-type=2" | grep -oP '<Key>\K[^<]*'); do
+        [ "$key" != then-rename-directory/e/ ] || continue # any renamed directory gets an object
+        echo "bucket/$key $(curl -sSf "$bucket/$key") $(foreign "$key" | cmp -s before - && echo kept)"
+    done >got
+    find store -type f -o -empty | while read -r key; do
+        echo "$key $(cat "$key") $(getfattr --only-values -n user.theirs "$key")"
+    done >>got
+    diff <(sort wanted) <(sort got)
+}
+
+@test "a published overwrite keeps the headers and extended attributes of other programs" {
+    check_overwrites once
+}
+
+@test "a published overwrite keeps them through renames and a second overwrite before its upload" {
+    check_overwrites twice then-rename after-rename then-rename-directory then-there-and-back after-there-and-back
 }
 
 # The user 1234 may read, the group may not.
