@@ -227,12 +227,6 @@ overwrite() { # PATH [CONTENT]
     echo "${2:-new}" | CURVINE_CONFIG=c/curvine.yaml "$CV_TOOLS/cv-library" overwrite "$1" 0
 }
 
-# An overwrite that has to wait for the rename of its file is refused during a pause.
-overwrite_renamed() { # PATH
-    overwrite "$1" 2>refusal && return
-    grep -q 'write-back is paused' refusal && c sync resume ":/$top" >&2 && overwrite "$1"
-}
-
 # Changes DIRECTORY/d/f, and prints its last name.
 change_in_order() { # ORDER DIRECTORY
     local d=$2/d
@@ -240,10 +234,11 @@ change_in_order() { # ORDER DIRECTORY
     once) overwrite "$d/f" && echo d/f ;;
     twice) overwrite "$d/f" between && overwrite "$d/f" && echo d/f ;;
     then-rename) overwrite "$d/f" && c fs mv ":$d/f" ":$d/g" && echo d/g ;;
-    after-rename) c fs mv ":$d/f" ":$d/g" && overwrite_renamed "$d/g" && echo d/g ;;
+    then-take-directory) overwrite "$d/f" && c fs mv ":$d/f" ":$2/x" && c fs rm -r ":$d" >&2 && c fs mv ":$2/x" ":$d" && echo d ;;
+    after-rename) c fs mv ":$d/f" ":$d/g" && overwrite "$d/g" && echo d/g ;;
     then-rename-directory) overwrite "$d/f" && c fs mv ":$d" ":$2/e" && echo e/f ;;
     then-there-and-back) overwrite "$d/f" && c fs mv ":$d/f" ":$d/g" && c fs mv ":$d/g" ":$d/f" && echo d/f ;;
-    after-there-and-back) c fs mv ":$d/f" ":$d/g" && c fs mv ":$d/g" ":$d/f" && overwrite_renamed "$d/f" && echo d/f ;;
+    after-there-and-back) c fs mv ":$d/f" ":$d/g" && c fs mv ":$d/g" ":$d/f" && overwrite "$d/f" && echo d/f ;;
     esac
 }
 
@@ -288,7 +283,7 @@ check_overwrites() { # ORDER...
 }
 
 @test "a published overwrite keeps them through renames and a second overwrite before its upload" {
-    check_overwrites twice then-rename after-rename then-rename-directory then-there-and-back after-there-and-back
+    check_overwrites twice then-rename then-take-directory after-rename then-rename-directory then-there-and-back after-there-and-back
 }
 
 # The user 1234 may read, the group may not.
