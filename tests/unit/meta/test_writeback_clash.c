@@ -4,6 +4,7 @@
 #define KEY    704
 #include "base/bound.h"
 #include "tests/unit/meta/writeback_acts.h"
+#include "tests/unit/meta/writeback_overwrites.h"
 
 #define MANY 140 /* more than any page */
 
@@ -83,9 +84,7 @@ static void await_key(struct world *w, const char *key)
 
 static void drain(struct world *w)
 {
-    each_of (t, w->names)
-        if (t->handle)
-            user_close(w, t);
+    close_all(w);
     settle(w);
     check_equal(w);
     check_no_rows(w);
@@ -380,7 +379,9 @@ static void user_acts(struct world *w)
     char key[KEY], to[KEY];
     const bool directory = roll(w, 2);
     struct thing *t = some_name(w, directory, key);
-    if (t && roll(w, 2)) {
+    if (overwrites && t && S_ISREG(t->mode) && roll(w, 2)) {
+        user_overwrites(w, key);
+    } else if (t && roll(w, 2)) {
         const struct thing *other = some_name(w, S_ISDIR(t->mode), to);
         if (!other || S_ISDIR(other->mode) == S_ISDIR(t->mode))
             user_begins(w, other && roll(w, 2) ? EXCHANGE : RENAME, key, to);
@@ -405,6 +406,9 @@ static void user_acts(struct world *w)
 static void catch_up(struct world *w)
 {
     uint64_t least = UINT64_MAX;
+    each_of (t, w->names)
+        if (t->handle && t->spills && !t->key[0]) /* it counts as pending until its close */
+            user_close(w, t);
     for (int n = 0; tally(w).pending; n++) {
         if (tally(w).pending < least) {
             least = tally(w).pending;
@@ -451,6 +455,8 @@ static void random_life(struct world *w)
         w->refuses = step % 200 < 199 && step > 200 ? refuses_some : NULL;
         if (step % 200 == 199)
             catch_up(w);
+        if (overwrites && step % 10 == 9)
+            label_objects(w);
     }
     drain(w);
 }
@@ -468,6 +474,25 @@ TEST_TIMEOUT(the_store_ends_equal_to_the_namespace, 600)
                    count = strtoull(getenv("WRITEBACK_SEEDS") ?: "4", NULL, 10);
     for (uint64_t seed = first; seed < first + count; seed++)
         live(seed);
+}
+
+static void life_with_overwrites(struct world *w)
+{
+    random_life(w);
+    check_fsck(w);
+}
+
+static const char *live_with_overwrites(uint64_t seed)
+{
+    world_uri = seed & 1 ? "s3://b" : "file:///b";
+    bounds_lower(seed & 2 ? "writeback_page=2" : "writeback_page=128");
+    deletes_full_directories = seed & 4;
+    return play(life_with_overwrites, seed, ATTACHMENT_FS);
+}
+
+TEST_TIMEOUT(overwrites_keep_the_lineage, 600)
+{
+    play_overwrites(live_with_overwrites, "6");
 }
 
 TEST_TIMEOUT(a_marker_whose_step_has_failed_is_not_stuck_in_all_later_rounds, 120)

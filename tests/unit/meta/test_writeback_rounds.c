@@ -8,16 +8,11 @@
 #include <fnmatch.h>
 
 #include "base/bound.h"
-#include "tests/unit/meta/writeback_world.h"
+#include "tests/unit/meta/writeback_overwrites.h"
 
 #define TICK_MS 250
 
 static const char *slow; /* steps on keys that match this pattern do not end */
-
-static uint32_t roll(struct world *w, uint32_t n)
-{
-    return prng_below(&w->prng, n);
-}
 
 static bool has(struct world *w, const char *key)
 {
@@ -50,11 +45,7 @@ static struct thing *begin_echo(struct world *w, const char *key)
 
 static void end_echo(struct world *w, struct thing *t, uint32_t number)
 {
-    uint8_t bytes[4];
-    put_le32(bytes, number);
-    DO(w, write_commit, .inode = t->inode, .handle = t->handle, .valid = COMMIT_INLINE,
-       .inline_data = key_of(bytes, 4));
-    t->blocks[0] = number;
+    user_write_inline(w, t, number);
     user_close(w, t);
 }
 
@@ -143,13 +134,14 @@ static void run_for(struct world *w, uint32_t seconds)
 
 static void change_leader(struct world *w)
 {
+    TRACE("failover");
     SEND(&w->rig, writeback_take, .worker = 1, .attachment = w->attachment, .slots = 8, .slots_large = 8);
     if (roll(w, 2))
         rig_commit(&w->rig);
     rig_crash(&w->rig, w->rig.committed);
     each_of (t, w->names)
         if (t->handle)
-            meta_reassert(w->rig.m, w->rig.head.session, t->inode, t->handle, O_RDWR);
+            meta_reassert(w->rig.m, w->rig.head.session, t->inode, t->handle, open_flags(t));
     DO(w, reassert, .done = true);
     meta_allow_purge(w->rig.m);
 }
@@ -241,11 +233,26 @@ static void job_removes(struct world *w, uint32_t step)
     rm(w, dir);
 }
 
-static void rotation(struct world *w)
+static void begin_rotation(struct world *w)
 {
     w->renames = attachment_has_directories(text_of(world_uri));
     w->rig.evict_chance = 8;
     DO(w, trash_keep, .attachment = w->attachment, .keep_ms = roll(w, 2) * 5000ull);
+}
+
+static void end_rotation(struct world *w)
+{
+    DO(w, trash_keep, .attachment = w->attachment, .keep_ms = 0);
+    for (int n = 0; n < 2; n++) {
+        meta_trash_tick(w->rig.m, w->rig.wall_ns, 0);
+        pass_time(w, 1);
+    }
+    drain(w);
+}
+
+static void rotation(struct world *w)
+{
+    begin_rotation(w);
     for (uint32_t step = 1, advances = 0; advances < 3; step++) {
         const uint32_t before = resumable;
         EXPECT(w, step < 300, "the bucket does not advance");
@@ -264,12 +271,7 @@ static void rotation(struct world *w)
         EXPECT(w, tally(w).pending_bytes < 13 * BLOCK,
                "more is unsaved than the two checkpoints of a cut and the newest");
     }
-    DO(w, trash_keep, .attachment = w->attachment, .keep_ms = 0);
-    for (int n = 0; n < 2; n++) {
-        meta_trash_tick(w->rig.m, w->rig.wall_ns, 0);
-        pass_time(w, 1);
-    }
-    drain(w);
+    end_rotation(w);
 }
 
 /* The seed also chooses the style, the store and the size of pages. */
@@ -289,6 +291,74 @@ TEST_TIMEOUT(the_bucket_always_has_a_whole_checkpoint_and_advances_behind_a_job_
         }
         ck_assert_msg(!*why, "WRITEBACK_SEED=%" PRIu64 ": %s", seed, why);
     }
+}
+
+static void job_publishes(struct world *w, struct thing *draft, const char *key)
+{
+    meanwhile(w);
+    label_objects(w);
+    user_publishes(w, draft, key, roll(w, 4) == 0);
+    if (roll(w, 2))
+        meanwhile(w);
+    close_all(w);
+    meanwhile(w);
+}
+
+/* The job overwrites its marker, and a file that it takes along from each checkpoint to the next. */
+static void job_overwrites(struct world *w, uint32_t step)
+{
+    if (style == ONE_FILE)
+        return job_publishes(w, draft_with(w, LARGE + roll(w, 2)), "model");
+    const bool aside = style == DIRECTORY;
+    const char *state = AT(step, aside ? ".tmp/state" : "/state");
+    user_mkdir(w, AT(step, aside ? ".tmp/" : "/"));
+    if (step > 1)
+        mv(w, AT(step - 1, "/state"), state);
+    for (uint32_t n = step > 1 ? roll(w, 3) : 1; n; n--)
+        job_publishes(w, draft_with(w, roll(w, CONTENTS)), state);
+    job_saves_shard(w, AT(step, aside ? ".tmp/a" : "/a"));
+    user_save(w, AT(step, aside ? ".tmp/b" : "/b"), 1);
+    struct thing *marker = draft_new(w);
+    user_write_inline(w, marker, step);
+    job_publishes(w, marker, style == IN_PLACE ? "latest" : AT(step, aside ? ".tmp/.metadata" : "/.metadata"));
+    if (aside)
+        mv(w, AT(step, ".tmp/"), AT(step, "/"));
+    if (step > 1)
+        job_removes(w, step - 1);
+}
+
+static void rotation_with_overwrites(struct world *w)
+{
+    begin_rotation(w);
+    job_overwrites(w, 1);
+    drain(w);
+    label_objects(w);
+    for (uint32_t step = 2, advances = 0; advances < 3; step++) {
+        const uint32_t before = resumable;
+        EXPECT(w, step < 300, "the bucket does not advance");
+        job_overwrites(w, step);
+        for (int n = 0; n < 12; n++)
+            meanwhile(w);
+        advances += resumable > before;
+        EXPECT(w, tally(w).pending_bytes < 25 * BLOCK, "overwritten files pile up");
+        check_fsck(w);
+    }
+    end_rotation(w);
+    check_fsck(w);
+}
+
+static const char *live_with_overwrites(uint64_t seed)
+{
+    world_uri = seed & 1 ? "s3://b" : "file:///b";
+    style = (const enum style[]){IN_PLACE, INSIDE, DIRECTORY, ONE_FILE}[seed / 2 % 4];
+    bounds_lower(seed % 5 ? "writeback_page=256" : "writeback_page=8");
+    bounds_lower(seed % 3 ? "writeback_early_bytes=67108864" : "writeback_early_bytes=2097152");
+    return play_anew(rotation_with_overwrites, seed);
+}
+
+TEST_TIMEOUT(overwrites_keep_the_lineage, 600)
+{
+    play_overwrites(live_with_overwrites, "8");
 }
 
 /* --- schedules ------------------------------------------------------------------------------------------------------ */

@@ -7,7 +7,7 @@
 
 #include "base/bound.h"
 #include "tests/unit/meta/writeback_acts.h"
-#include "wire/check.h"
+#include "tests/unit/meta/writeback_overwrites.h"
 
 #define STEPS     600
 #define NAMES_MAX 40
@@ -31,8 +31,16 @@ static void user_acts(struct world *w, bool keeps_open)
     struct thing *t = find(w->names, some_key(w, directory, key));
     uint32_t what = roll(w, 10);
     check_name_is_as_expected(w, key);
+    if (overwrites && t && !directory && roll(w, 2)) {
+        user_overwrites(w, key);
+        t = find(w->names, key);
+        if (roll(w, 2))
+            return;
+    }
     if (t && what < 4) {
         user_begins(w, what ? RENAME : EXCHANGE, key, some_key(w, directory, to));
+        if (overwrites && !directory && roll(w, 3) == 0)
+            user_overwrites(w, to);
     } else if (t && what < 6) {
         user_begins(w, REMOVE, key, "");
     } else if (t && what == 6) {
@@ -74,16 +82,6 @@ static void worker_acts(struct world *w, struct task *t)
     t->phase = t->phase == SENT ? SENT : FREE;
 }
 
-/* cv fsck raises no false alarm at any moment. */
-static void check_fsck(struct world *w)
-{
-    for (int range = FSCK_INODES; range < FSCK_RANGES; range++) {
-        DO(w, fsck_scan, .range = (uint8_t)range);
-        rec_for_each (fsck_row, row, &ANSWER(w, fsck_scan).rows)
-            EXPECT(w, !row.damage, "fsck finds damage %u", row.damage);
-    }
-}
-
 static void world_acts(struct world *w, bool keeps_open)
 {
     struct thing *t = &w->names[roll(w, 16)];
@@ -118,12 +116,12 @@ static void random_life(struct world *w)
     static const char *const old[] = {"a", "b", "x/", "x/a", "x/b", "x/y/", "x/y/a", "y/", "y/latest"};
     each_of (key, old)
         preload(w, *key);
+    if (overwrites)
+        label_objects(w);
     w->rig.evict_chance = 8;
     for (int step = 0; step < STEPS; step++)
         world_acts(w, true);
-    each_of (t, w->names)
-        if (t->handle)
-            user_close(w, t);
+    close_all(w);
     w->refuses = NULL;
     settle(w);
     check_equal(w);
@@ -211,6 +209,9 @@ static void user_restores(struct world *w, struct thing *removed)
 {
     char key[KEY];
     uint64_t removed_ns = 0, parent = parent_of(w, some_key(w, S_ISDIR(removed->mode), key));
+    each_of (t, w->names)
+        if (t->handle && t->inode == removed->inode)
+            user_close(w, t);
     DO(w, trash_list, .attachment = w->attachment);
     rec_for_each (trash_entry, e, &ANSWER(w, trash_list).entries)
         removed_ns = e.attr.inode == removed->inode ? e.removed_ns : removed_ns;
@@ -220,6 +221,10 @@ static void user_restores(struct world *w, struct thing *removed)
     each_of (t, w->names)
         t->inode = t->inode == removed->inode ? 0 : t->inode; /* workers must not find its old self */
     strcpy(removed->key, key);
+    TRACE("restore %" PRIu64 " as '%s'", removed->inode, key);
+    removed->handle = 0;
+    removed->keeps_key = false;
+    removed->was_trashed = true;
     removed->inode = S_ISDIR(removed->mode) ? 0 : removed->inode;
     add(w->names, removed);
     removed->inode = 0;
@@ -237,13 +242,20 @@ static void life_with_trash(struct world *w)
         if (what == 0 && t->key[0]) {
             *slot = *t;
             slot->inode = inode_at(w, text_of(t->key));
-            user_remove(w, t);
+            if (overwrites && S_ISREG(t->mode) && roll(w, 2)) {
+                label_objects(w);
+                slot->lineage = t->lineage;
+                user_overwrites(w, slot->key);
+            } else {
+                user_remove(w, t);
+            }
             slot->inode = t->key[0] ? 0 : slot->inode;
         } else if (what < 3 && slot->inode) {
             user_restores(w, slot);
         }
         meta_trash_tick(w->rig.m, w->rig.wall_ns, 0);
     }
+    close_all(w);
     DO(w, trash_keep, .attachment = w->attachment, .keep_ms = 0);
     pass_time(w, 0);
     meta_trash_tick(w->rig.m, w->rig.wall_ns, 0);
@@ -271,6 +283,41 @@ TEST_TIMEOUT(a_rename_without_an_answer_is_found_although_the_next_attempt_would
     ck_assert_str_eq(play(life_with_renames, 14, ATTACHMENT_FS), "");
     mutant = move_forgotten;
     ck_assert_str_ne(play(life_with_renames, 14, ATTACHMENT_FS), "");
+}
+
+static void (*overwritten_life)(struct world *) = random_life;
+static uint8_t overwritten_mode = ATTACHMENT_FS;
+
+static void life_with_overwrites(struct world *w)
+{
+    w->renames = attachment_has_directories(text_of(world_uri));
+    overwritten_life(w);
+    check_fsck(w);
+}
+
+static const char *live_with_overwrites(uint64_t seed)
+{
+    world_uri = seed & 1 ? "s3://b" : "file:///b";
+    bounds_lower(seed & 2 ? "writeback_page=2" : "writeback_page=128");
+    bounds_lower(seed & 4 ? "writeback_early_bytes=2097152" : "writeback_early_bytes=67108864");
+    return play(life_with_overwrites, seed, overwritten_mode);
+}
+
+TEST_TIMEOUT(overwrites_keep_the_lineage, 600)
+{
+    play_overwrites(live_with_overwrites, "8");
+}
+
+TEST_TIMEOUT(overwrites_keep_the_lineage_with_a_trash, 600)
+{
+    overwritten_life = life_with_trash;
+    play_overwrites(live_with_overwrites, "4");
+}
+
+TEST_TIMEOUT(overwrites_keep_the_lineage_if_the_store_goes_first, 600)
+{
+    overwritten_mode = ATTACHMENT_CACHE;
+    play_overwrites(live_with_overwrites, "2");
 }
 
 /* The report of an upload comes again while the next upload of that file has not begun. */

@@ -4,11 +4,6 @@
 
 #include "tests/unit/meta/writeback_world.h"
 
-static uint32_t roll(struct world *w, uint32_t n)
-{
-    return prng_below(&w->prng, n);
-}
-
 static void user_begins(struct world *w, enum call_kind kind, const char *key, const char *to)
 {
     struct call *c = &w->calls[roll(w, array_size(w->calls))];
@@ -27,11 +22,12 @@ static void fail_over(struct world *w)
     SEND(&w->rig, writeback_take, .worker = 1, .attachment = w->attachment, .slots = 8, .slots_large = 8);
     if (roll(w, 2)) /* the steps are committed, and their answer is lost */
         rig_commit(&w->rig);
+    TRACE("failover");
     rig_crash(&w->rig, w->rig.committed);
     work(w);
     each_of (t, w->names)
         if (t->handle)
-            meta_reassert(w->rig.m, w->rig.head.session, t->inode, t->handle, O_RDWR);
+            meta_reassert(w->rig.m, w->rig.head.session, t->inode, t->handle, open_flags(t));
     meta_allow_purge(w->rig.m);
 }
 

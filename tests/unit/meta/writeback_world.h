@@ -11,9 +11,11 @@
 
 #include "meta/writeback/writeback_item.h"
 #include "tests/unit/meta/meta_rig.h"
+#include "wire/check.h"
 
 #define SHIFT    21 /* two blocks make a large file */
 #define BLOCK    (1u << SHIFT)
+#define INLINED  (1u << 31) /* in a first block: the file has only these four bytes, in the master */
 #define TASKS    32
 #define FENCE_NS (2000 * WRITEBACK_MS)
 #ifndef THINGS
@@ -26,7 +28,12 @@ struct thing {
     char key[KEY]; /* of a directory: with a final '/' */
     uint32_t blocks[2], mode;
     uint64_t tag, inode, handle;
-    uint32_t file; /* in a store that renames: its number there */
+    uint32_t file;    /* in a store that renames: its number there */
+    uint32_t lineage; /* stands for the headers and extended attributes that only the store knows; 0: none */
+    bool in_segments; /* an object */
+    bool keeps_key;   /* a name that was saved and has not moved since: the store must always have its key */
+    bool was_trashed; /* the trash keeps an object only for its bytes, so the lineage may be gone */
+    bool is_draft, spills, only_reads;
 };
 
 enum phase { FREE, GIVEN, SENT, ANSWERED };
@@ -35,6 +42,7 @@ struct task {
     struct msg_writeback_report report;
     struct thing object;
     char expect[24], base_key[KEY], base_etag[24], previous_key[KEY], previous_etag[24];
+    char upload_id[32]; /* of an early upload: it ends with 1 + the lineage that it began with */
     uint32_t flags;
     uint64_t lease_ns;
     bool orphaned; /* its worker is dead, and its request is still on the way */
@@ -49,7 +57,7 @@ struct call {
 struct world {
     struct rig rig;
     struct prng prng;
-    uint32_t attachment, next_block;
+    uint32_t attachment, next_block, next_lineage;
     uint64_t root, answered_ns;
     struct thing bucket[THINGS], names[THINGS];
     struct thing removed[1024]; /* the latest first: a round may still upload them */
@@ -69,7 +77,13 @@ struct world {
             longjmp((w)->broken, 1);                                                                                   \
         }                                                                                                              \
     } while (0)
-#define each_of(x, array) for (typeof(&(array)[0]) x = (array); x < (array) + array_size(array); x++)
+#define TRACE(format, ...) (getenv("WRITEBACK_TRACE") ? (void)fprintf(stderr, format "\n", ##__VA_ARGS__) : (void)0)
+#define each_of(x, array)  for (typeof(&(array)[0]) x = (array); x < (array) + array_size(array); x++)
+
+static inline uint32_t roll(struct world *w, uint32_t n)
+{
+    return prng_below(&w->prng, n);
+}
 
 static struct thing *find(struct thing *all, const char *key)
 {
@@ -89,6 +103,8 @@ static struct thing *add(struct thing *all, const struct thing *what)
 
 static uint64_t size_of(const struct thing *t)
 {
+    if (t->blocks[0] & INLINED)
+        return sizeof(t->blocks[0]);
     return t->blocks[1] ? 2 * BLOCK : t->blocks[0] ? BLOCK : 0;
 }
 
@@ -266,12 +282,24 @@ static int user_mkdir(struct world *w, const char *key)
     return r;
 }
 
+static void pass_time(struct world *w, uint32_t ms);
+
+static void user_empties(struct world *w, struct thing *t)
+{
+    while (is_again(ASK(w, setattr, .inode = t->inode, .valid = SETATTR_SIZE)))
+        pass_time(w, 1000); /* until the upload has lost its hold */
+    EXPECT(w, !w->rig.q.error, "setattr: %s", cv_error_name(w->rig.q.error));
+    t->blocks[0] = t->blocks[1] = 0;
+}
+
 /* NULL: it has to wait for a change of names. */
 static struct thing *user_open(struct world *w, const char *key)
 {
     struct thing fresh = {.mode = S_IFREG | 0644};
     strcpy(fresh.key, key);
     struct thing *t = find(w->names, key);
+    if (t && t->blocks[0] & INLINED) /* writers here cannot move inline bytes to a block */
+        user_empties(w, t);
     if (t && t->handle)
         return t;
     int r = ASK(w, create, .parent = parent_of(w, key), .name = last_name(key), .mode = 0644, .flags = O_RDWR);
@@ -281,6 +309,7 @@ static struct thing *user_open(struct world *w, const char *key)
     t = t ?: add(w->names, &fresh);
     t->inode = ANSWER(w, create).attr.inode;
     t->handle = ANSWER(w, create).handle;
+    TRACE("open %" PRIu64 " '%s'", t->inode, key);
     return t;
 }
 
@@ -303,14 +332,38 @@ static void user_write(struct world *w, struct thing *t, uint32_t block)
     rec_for_each (extent, e, &ANSWER(w, write_grant).layout.extents)
         rec_written_length_append(&lengths, &(struct rec_written_length){block, e.version, e.epoch, BLOCK});
     t->blocks[block] = ++w->next_block;
+    TRACE("write %" PRIu64 " block %u: %x", t->inode, block, t->blocks[block]);
     DO(w, write_commit, .inode = t->inode, .handle = t->handle, .valid = COMMIT_SIZE | COMMIT_LENGTHS,
        .size = size_of(t), .lengths = wire_list_of(&lengths, 1));
+}
+
+static inline void user_write_inline(struct world *w, struct thing *t, uint32_t number)
+{
+    uint8_t bytes[4];
+    put_le32(bytes, number);
+    DO(w, write_commit, .inode = t->inode, .handle = t->handle, .valid = COMMIT_INLINE,
+       .inline_data = key_of(bytes, 4));
+    t->blocks[0] = number;
+}
+
+static inline uint32_t open_flags(const struct thing *t)
+{
+    return t->only_reads ? O_RDONLY : O_RDWR | (t->is_draft ? OPEN_UNNAMED : 0);
 }
 
 static void user_close(struct world *w, struct thing *t)
 {
     DO(w, close, .inode = t->inode, .handle = t->handle);
     t->handle = 0;
+    t->only_reads = false;
+    TRACE("close %" PRIu64, t->inode);
+}
+
+static inline void close_all(struct world *w)
+{
+    each_of (t, w->names)
+        if (t->handle)
+            user_close(w, t);
 }
 
 static inline void user_save(struct world *w, const char *key, uint32_t blocks)
@@ -334,6 +387,7 @@ static int user_remove(struct world *w, struct thing *t)
     int r = S_ISDIR(t->mode) ? ASK(w, rmdir, .parent = parent, .name = last_name(t->key))
                              : ASK(w, unlink, .parent = parent, .name = last_name(t->key));
     EXPECT(w, r == 0 || r == -ENOTEMPTY || is_again(r) || r == -EACCES, "remove %.96s: %s", t->key, cv_error_name(r));
+    TRACE("remove '%s': %d", t->key, r);
     if (r == 0)
         forget_name(w, t);
     return r;
@@ -351,8 +405,10 @@ static int user_rename(struct world *w, const char *from, const char *to, bool e
                 .new_name = last_name(to), .flags = exchange ? RENAME_EXCHANGE : 0);
     if (r < 0)
         return r;
+    TRACE("%s '%s' '%s'", exchange ? "swap" : "rename", from, to);
     each_of (t, w->names) {
         const struct thing was = *t;
+        t->keeps_key &= !is_at_or_below(was.key, from) && !is_at_or_below(was.key, to);
         if (is_at_or_below(was.key, from))
             strcpy(stpcpy(t->key, to), was.key + strlen(from));
         else if (is_at_or_below(was.key, to) && exchange)
@@ -410,6 +466,8 @@ static void worker_take(struct world *w, uint32_t slots)
         t->object.file = w->renames ? ++w->next_block : 0;
         string(t->base_key, given.base.key);
         string(t->base_etag, given.base.etag);
+        string(t->upload_id, given.upload_id);
+        TRACE("%" PRIu64 " step %d given: '%s'", given.inode, given.step, t->object.key);
         each_of (n, w->removed)
             if (n->inode == given.inode) {
                 memcpy(t->object.blocks, n->blocks, sizeof(n->blocks));
@@ -427,9 +485,9 @@ static void worker_take(struct world *w, uint32_t slots)
 
 static void task_answered(struct task *t, uint8_t outcome, uint32_t error)
 {
-    if (getenv("WRITEBACK_TRACE"))
-        fprintf(stderr, "%" PRIu64 " step %d flags %x '%s' from '%s' expects %s: outcome %d error %u\n",
-                t->report.inode, t->report.step, t->flags, t->object.key, t->previous_key, t->expect, outcome, error);
+    TRACE("%" PRIu64 " step %d flags %x '%s' from '%s' base '%s' expects %s: outcome %d error %u lineage %u",
+          t->report.inode, t->report.step, t->flags, t->object.key, t->previous_key, t->base_key, t->expect, outcome,
+          error, t->object.lineage);
     t->phase = t->orphaned ? FREE : ANSWERED;
     t->report.outcome = outcome;
     t->report.error = error;
@@ -439,7 +497,8 @@ static void task_answered(struct task *t, uint8_t outcome, uint32_t error)
 static bool is_previous(const struct world *w, const struct task *t, const struct thing *o)
 {
     char etag[24];
-    return w->renames && o && !S_ISDIR(t->object.mode) && strcmp(etag_of(o, etag), t->previous_etag) == 0;
+    return w->renames && o && !o->in_segments && !S_ISDIR(t->object.mode) &&
+           strcmp(etag_of(o, etag), t->previous_etag) == 0;
 }
 
 static void task_places(struct task *t, struct thing *o)
@@ -450,13 +509,36 @@ static void task_places(struct task *t, struct thing *o)
     task_answered(t, WRITEBACK_DONE, 0);
 }
 
+static const struct thing *object_at(struct world *w, const char *key)
+{
+    return *key ? find(w->bucket, key) : NULL;
+}
+
+/*
+ * As in ufs_write.h, a write inherits from whatever is at the previous key: no driver compares its identity. A bucket prefers a base
+ * that is one object, and fixes the headers when an upload begins. Segments have the lineage of the first one.
+ */
+static void task_inherits(struct world *w, struct task *t)
+{
+    const struct thing *there = object_at(w, t->object.key), *base = object_at(w, t->base_key);
+    const struct thing *from = base && !base->in_segments && !w->renames ? base : object_at(w, t->previous_key);
+    t->object.in_segments = *t->expect ? there && there->in_segments && t->report.step != WRITEBACK_COPY
+                                       : (t->flags & (WRITEBACK_SEGMENTS | WRITEBACK_INLINE)) == WRITEBACK_SEGMENTS;
+    if (t->object.in_segments && base && base == there && base->blocks[0] == t->object.blocks[0])
+        from = base;
+    t->object.lineage = from && S_ISREG(t->object.mode) ? from->lineage : 0;
+    if (begins(t->upload_id, WRITEBACK_EARLY_ID) && !w->renames && !t->object.in_segments)
+        t->object.lineage = (uint32_t)strtoul(t->upload_id + strlen(WRITEBACK_EARLY_ID), NULL, 10) - 1;
+}
+
 static void task_send(struct world *w, struct task *t)
 {
     struct thing *there = find(w->bucket, t->object.key);
     bool checks_rename = t->flags & WRITEBACK_CHECK && strcmp(t->object.key, t->previous_key) != 0;
     t->phase = SENT;
+    task_inherits(w, t);
     if (t->flags & WRITEBACK_EARLY) {
-        t->report.upload_id = TEXT(WRITEBACK_EARLY_ID "1");
+        snprintf(t->upload_id, sizeof(t->upload_id), WRITEBACK_EARLY_ID "%u", 1 + t->object.lineage);
         t->report.parts = 1;
         t->report.done_bytes = size_of(&t->object);
         task_answered(t, WRITEBACK_FAILED, 0);
@@ -479,6 +561,13 @@ static void task_send(struct world *w, struct task *t)
     }
 }
 
+static void check_key_may_go(struct world *w, const struct task *t, const char *key)
+{
+    const struct thing *name = find(w->names, key);
+    EXPECT(w, !name || !name->keeps_key, "'%.96s' goes missing by step %d of %" PRIu64, key, t->report.step,
+           t->report.inode);
+}
+
 static void task_arrive(struct world *w, struct task *t)
 {
     struct thing *there = find(w->bucket, t->object.key), *base = find(w->bucket, t->base_key);
@@ -490,6 +579,8 @@ static void task_arrive(struct world *w, struct task *t)
     if (error)
         return task_answered(t, error == ENOTEMPTY ? WRITEBACK_NOT_DONE : WRITEBACK_FAILED, error);
     if (expected && is_previous(w, t, previous)) {
+        if (previous != there)
+            check_key_may_go(w, t, previous->key);
         if (there)
             there->key[0] = '\0';
         return task_places(t, previous);
@@ -498,6 +589,8 @@ static void task_arrive(struct world *w, struct task *t)
         return task_answered(t, WRITEBACK_NOT_DONE, CV_SYNC_CONFLICT);
     if (copies && base)
         memcpy(t->object.blocks, base->blocks, sizeof(base->blocks));
+    if (deletes)
+        check_key_may_go(w, t, t->object.key);
     if (!deletes)
         add(w->bucket, &t->object);
     else if (there)
@@ -509,6 +602,8 @@ static void task_report(struct world *w, const struct task *t)
 {
     char etag[24];
     struct msg_writeback_report m = t->report;
+    if (t->flags & WRITEBACK_EARLY && m.parts && !m.upload_id.n)
+        m.upload_id = text_of(t->upload_id);
     m.object = (struct rec_writeback_object){.etag = text_of(etag_of(&t->object, etag)), .size = size_of(&t->object)};
     int r = ask(w, MSG_writeback_report, &m);
     EXPECT(w, r == 0 || r == -ESTALE, "report: %s", cv_error_name(r));
@@ -595,7 +690,7 @@ static inline void check_name_is_as_expected(struct world *w, const char *key)
 static inline void check_readable(struct world *w, const struct thing *t)
 {
     char key[KEY], etag[24];
-    bool here[2] = {!t->blocks[0], !t->blocks[1]};
+    bool here[2] = {!t->blocks[0] || t->blocks[0] & INLINED, !t->blocks[1]};
     DO(w, layout, .inode = t->inode);
     rec_for_each (extent, e, &ANSWER(w, layout).layout.extents)
         here[e.block] = true;
@@ -612,6 +707,22 @@ static inline void check_readable(struct world *w, const struct thing *t)
         EXPECT(w, here[b] || o->blocks[b] == t->blocks[b], "'%.96s' reads other bytes", t->key);
 }
 
+/* cv fsck raises no false alarm at any moment. */
+static inline void check_fsck(struct world *w)
+{
+    for (int range = FSCK_INODES; range < FSCK_RANGES; range++) {
+        DO(w, fsck_scan, .range = (uint8_t)range);
+        rec_for_each (fsck_row, row, &ANSWER(w, fsck_scan).rows)
+            EXPECT(w, !row.damage, "fsck finds damage %u", row.damage);
+    }
+}
+
+static inline void check_lineage(struct world *w, const struct thing *t, const struct thing *o)
+{
+    EXPECT(w, o->lineage == t->lineage || (t->was_trashed && !o->lineage),
+           "'%.96s' (%" PRIu64 ") has lineage %u, not %u", t->key, t->inode, o->lineage, t->lineage);
+}
+
 static inline void check_equal(struct world *w)
 {
     const struct meta_writeback_tally n = tally(w);
@@ -622,6 +733,7 @@ static inline void check_equal(struct world *w)
         EXPECT(w, o, "the bucket lacks '%.96s'", t->key);
         EXPECT(w, o->mode == t->mode && memcmp(o->blocks, t->blocks, sizeof(o->blocks)) == 0, "'%.96s' differs",
                t->key);
+        check_lineage(w, t, o);
     }
     each_of (o, w->bucket)
         EXPECT(w, find(w->names, o->key), "the bucket still has '%.96s'", o->key);
@@ -663,7 +775,7 @@ static void show(struct world *w)
     }
     each_of (o, w->bucket)
         if (o->key[0])
-            fprintf(stderr, "%s=%u ", o->key, o->blocks[0]);
+            fprintf(stderr, "%s=%u(lineage %u) ", o->key, o->blocks[0], o->lineage);
     fputc('\n', stderr);
 }
 
