@@ -346,6 +346,32 @@ static void look_at_base(struct task *t, struct ufs *u)
     ufs_stat(u, &t->op, t->what.base.key, base_seen);
 }
 
+/* Another program's object under the file's old name lends it nothing, least of all its ACL. */
+static void old_key_seen(struct ufs_op *op)
+{
+    struct task *t = task_op_ended(op);
+    const struct ufs_identity *found = &op->entry.identity;
+    if (op->result < 0 && op->result != -ENOENT && !is_impossible(op->result))
+        return task_fail(t, op->result, op->message);
+    if (op->result < 0 || !(ufs_identity_equal(found, &t->previous) ||
+                            (ufs_abilities(op->ufs) & UFS_CAN_RENAME && ufs_same_file(found, &t->previous))))
+        t->what.previous.key = TEXT("");
+    open_and_write(t);
+}
+
+static void look_at_old_key(struct task *t, struct ufs *u)
+{
+    ufs_stat(u, &t->op, t->what.previous.key, old_key_seen);
+}
+
+/* The write itself checks its key and its base. */
+static bool inherits_unchecked(const struct task *t)
+{
+    const struct text old = t->what.previous.key, staging = TEXT(WRITEBACK_STAGING);
+    return S_ISREG(t->what.mode) && old.n && is_renamed(t) && !text_equal(old, t->what.base.key) &&
+           !(old.n > staging.n && memcmp(old.p, staging.p, staging.n) == 0);
+}
+
 /* While a step runs, readers wait for an object that has changed. So our own read would not report a changed base. */
 static void proceed(struct task *t)
 {
@@ -355,6 +381,8 @@ static void proceed(struct task *t)
         placed(t);
     else if (t->what.step == WRITEBACK_UPLOAD && t->what.base.key.n && !ufs_segment_bytes(t->what.base.key, &t->base))
         task_with_store(t, look_at_base);
+    else if (inherits_unchecked(t))
+        task_with_store(t, look_at_old_key);
     else
         open_and_write(t);
 }
@@ -490,7 +518,7 @@ static void begin_early(struct task *t, const struct ufs *u)
     t->began_early = true;
     t->what.size -= t->what.size % t->part_bytes;
     if (t->what.size && t->part_bytes == ufs_upload_part_bytes(u, 0))
-        open_and_write(t);
+        proceed(t);
     else
         task_end(t, WRITEBACK_FAILED);
 }
