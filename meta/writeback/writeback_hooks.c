@@ -90,6 +90,8 @@ void writeback_made(struct run *u, struct meta_inode *i, struct text name)
     /* What a draft has spilled lacks its record. */
     const bool spilled = writeback_is_staging_key(writeback_object_of(i).key) || writeback_is_busy(i);
     queue(u, i, spilled && i->xattr_count && origin_is_bucket(u, i->attachment) ? MARK_DESCRIBED : 0);
+    if (writeback_has_rounds(u, i->attachment) && !WRITEBACK_MUTANT(draft_joins))
+        i->writeback_since_ns = u->now_ns; /* a draft may have been queued at a cut, when another file had this name */
     writeback_account(u, &before, i);
 }
 

@@ -86,9 +86,9 @@ enum writeback_mark {
     MARK_TRUNCATED = 1 << 16, /* a handle has emptied it, and may still be writing */
     /* With writeback_goes_first() only. */
     MARK_INTENT = 1024,  /* its row has one */
-    MARK_SAME = 2048,    /* its step writes nothing that its object lacks */
     MARK_DOUBTED = 8192, /* an intent was withdrawn: the store is to be listed again */
     /* In all modes. */
+    MARK_SAME = 2048,            /* its step writes nothing that its object lacks */
     MARK_TWIN = 4096,            /* its spare equals its object, unless a failed delete has taken effect */
     MARK_EMPTIED = 16384,        /* a directory that a bucket may show only because of keys that go now */
     MARK_CLASHES = 32768,        /* its key is in the way of a file or directory, or has others below it */

@@ -180,6 +180,15 @@ static enum writeback_state state_of(const struct writeback_item *t, bool open)
     return open ? WRITEBACK_OPEN : WRITEBACK_WAITING;
 }
 
+static struct text key_to_show(const struct writeback_item *t)
+{
+    const struct text keys[] = {t->wanted, t->at.key, t->row.spare_key, t->row.key};
+    for (size_t n = 0; n < array_size(keys); n++)
+        if (keys[n].n)
+            return keys[n];
+    return t->inode.writeback_name;
+}
+
 /* The older inode that it waits for. The key is borrowed from `awaited`. */
 static int see_awaited(struct writeback_item *t, const struct writeback_order *order, struct writeback_item *awaited,
                        struct rec_writeback_entry *e)
@@ -193,7 +202,7 @@ static int see_awaited(struct writeback_item *t, const struct writeback_order *o
     r = writeback_item_see(awaited, t->u, plan.awaited);
     e->awaited = plan.awaited;
     r = r ?: subtree_check_inode(t->u, plan.awaited);
-    e->awaited_key = r == 0 && is_callers(awaited) ? awaited->wanted : TEXT("");
+    e->awaited_key = r == 0 && is_callers(awaited) ? key_to_show(awaited) : TEXT("");
     return r == -CV_NOT_PREPARED ? r : 0;
 }
 
@@ -227,9 +236,7 @@ static int list_one(struct run *u, uint64_t inode, const struct writeback_order 
         .parts_done = t.row.parts_done,
     };
     if (own == 0 && is_callers(&t)) {
-        const struct text names[] = {t.path, t.wanted, t.at.key, t.row.spare_key, t.row.key, t.inode.writeback_name};
-        for (size_t n = 0; n < array_size(names) && !e.key.n; n++)
-            e.key = names[n];
+        e.key = t.path.n ? t.path : key_to_show(&t);
         e.message = t.row.message;
         e.upload_id = t.row.upload_id;
     }

@@ -93,7 +93,8 @@ static void see_previous(const struct writeback_item *t, struct rec_writeback_ta
     /* Its key stays until the file that has replaced it overwrites that. */
     const bool replaced = !writeback_has_name(i) && !i->trashed_ns &&
                           (i->writeback_flags & (MARK_IN_THE_WAY | MARK_CLASHES)) == MARK_IN_THE_WAY;
-    if (!new_content && t->row.intent != INTENT_YIELD && !t->row.publishes && !replaced &&
+    const bool overwritten = t->row.successor && (!writeback_has_name(i) || i->writeback_flags & MARK_SAME);
+    if (!new_content && t->row.intent != INTENT_YIELD && !t->row.publishes && !replaced && !overwritten &&
         t->u->m->level >= META_LEVEL_MARKS && !writeback_keeps_old_key(t))
         task->flags |= WRITEBACK_MAY_MOVE;
 }

@@ -48,13 +48,12 @@ static void object_written(struct writeback_item *t, struct rec_writeback_object
 {
     struct meta_inode *i = &t->inode;
     const bool of_cut = writeback_member_sends_staged(t);
-    const bool makes_way = t->row.successor && t->row.step == WRITEBACK_COPY && writeback_is_staging_key(t->row.key);
     object.key = t->row.key;
     if (writeback_step_inherits(i, t->row.step, t->row.key))
         t->row.predecessor = 0;
     if (!text_equal(t->at.key, object.key)) {
         writeback_item_set_spare(t, t->at); /* a former spare was at this key */
-        i->writeback_flags |= (i->writeback_flags & MARK_SAME || makes_way) && t->at.key.n ? MARK_TWIN : 0;
+        i->writeback_flags |= i->writeback_flags & MARK_SAME && t->at.key.n ? MARK_TWIN : 0;
     }
     writeback_item_set_object(t, object);
     i->writeback_flags &= ~(uint32_t)(MARK_OVERWRITE | MARK_EMPTIED);
@@ -97,6 +96,11 @@ static uint64_t done(struct writeback_item *t, const struct msg_writeback_report
     return writeback_item_front(t);
 }
 
+static uint64_t retry_time(const struct writeback_item *t)
+{
+    return t->u->now_ns + (RETRY_FIRST_NS << min(t->row.attempts - 1, RETRY_DOUBLINGS));
+}
+
 /* Returns when to try again. */
 static uint64_t note_error(struct writeback_item *t, const struct msg_writeback_report *msg)
 {
@@ -104,8 +108,8 @@ static uint64_t note_error(struct writeback_item *t, const struct msg_writeback_
         return writeback_item_front(t);
     t->row.error = msg->error;
     t->row.message = (struct text){msg->message.p, min(msg->message.n, (uint32_t)META_MESSAGE_MAX)};
-    uint32_t failed_before = t->row.attempts++;
-    return t->u->now_ns + (RETRY_FIRST_NS << min(failed_before, RETRY_DOUBLINGS));
+    t->row.attempts++;
+    return retry_time(t);
 }
 
 static uint64_t not_deleted(struct writeback_item *t, const struct msg_writeback_report *msg,
@@ -144,11 +148,14 @@ static uint64_t not_written(struct writeback_item *t, const struct msg_writeback
     bool at_once = !msg->error || renamed || moot ||
                    (conflict && may_overwrite && !t->row.overwrites && writeback_may_overwrite(t));
     t->row.conflict |= conflict;
-    if (conflict && t->row.step == WRITEBACK_COPY && writeback_is_staging_key(t->row.key))
+    const bool makes_way = t->row.step == WRITEBACK_COPY && writeback_is_staging_key(t->row.key);
+    if (conflict && makes_way)
         t->row.successor = 0; /* another program has replaced or deleted the original */
     bool only_moved = t->row.step == WRITEBACK_COPY && !writeback_changes(&t->inode);
     t->inode.writeback_flags |= only_moved || t->inode.writeback_flags & MARK_SAME ? 0 : MARK_ATTRIBUTES;
     step_end(t);
+    if (makes_way && t->row.successor && t->row.attempts && !msg->error)
+        return retry_time(t); /* the successor can inherit only between two steps */
     return at_once ? writeback_item_front(t) : note_error(t, msg);
 }
 

@@ -182,7 +182,8 @@ static int join(struct page *p, struct writeback_item *t)
 {
     struct meta_inode *i = &t->inode, then = *i;
     char key[META_UFS_AT_MAX];
-    if (t->row.round_stage || i->writeback_flags & MARK_SAVED ||
+    const bool staged = i->flags & INODE_STAGED && !WRITEBACK_MUTANT(staged_joins); /* its path is no key */
+    if (staged || t->row.round_stage || i->writeback_flags & MARK_SAVED ||
         i->writeback_since_ns > writeback_tally(p->u, p->attachment).round_cut_ns)
         return 0;
     int r = WRITEBACK_MUTANT(log_not_awaited) ? 0 : own_see(p->u, i);

@@ -310,7 +310,13 @@ static int see_heir(const struct writeback_item *t, struct text key, struct meta
     struct meta_inode parent;
     struct meta_dentry d;
     bool goes = S_ISDIR(t->inode.mode) || writeback_is_staging_key(key) || t->inode.writeback_flags & MARK_CLASHES;
-    int r = goes ? -ENOENT : see_inode(t->u, t->inode.parent, &parent);
+    struct writeback_item named;
+    int r = goes || !t->row.successor ? -ENOENT : writeback_item_see(&named, t->u, t->row.successor);
+    if (r == -CV_NOT_PREPARED)
+        return r;
+    if (r == 0 && text_equal(named.path, key) && writeback_is_lacking(&named.inode))
+        return see_inode(t->u, named.inode.id, heir) ?: 1;
+    r = goes ? -ENOENT : see_inode(t->u, t->inode.parent, &parent);
     if (r == 0)
         r = see_name(t->u, parent.id, t->inode.writeback_name, &d);
     if (r == 0)
@@ -319,9 +325,17 @@ static int see_heir(const struct writeback_item *t, struct text key, struct meta
         return r == -ENOENT ? 0 : r;
     if (S_ISDIR(heir->mode) || !writeback_is_lacking(heir))
         return 0;
-    struct writeback_item named; /* the name may stand for another key by now */
-    r = writeback_item_see(&named, t->u, heir->id);
+    r = writeback_item_see(&named, t->u, heir->id); /* the name may stand for another key by now */
     return r < 0 ? r : text_equal(named.path, key) || is_cached(t->u, heir->attachment);
+}
+
+/* The same for the key that a replaced file has left for its readers' sake. */
+static int see_heir_of_spare(const struct writeback_item *t, struct meta_inode *heir)
+{
+    const bool made_way = t->row.spare_key.n && !writeback_has_name(&t->inode) && writeback_is_staging_key(t->at.key);
+    return made_way && !WRITEBACK_MUTANT(heir_not_awaited) && writeback_has_rounds(t->u, t->inode.attachment)
+               ? see_heir(t, t->row.spare_key, heir)
+               : 0;
 }
 
 /* Has another file the path of the marker that this inode was? 1 or 0. */
@@ -355,6 +369,7 @@ int writeback_is_open(const struct writeback_item *t)
     if (r < 0 || next.id)
         return r < 0 ? r : next.is_open;
     r = t->at.key.n && !is_read(t->u, &t->inode) && !t->row.intent ? see_heir(t, t->at.key, &heir) : 0;
+    r = r ?: see_heir_of_spare(t, &heir);
     return r <= 0 ? r : writeback_has_writers(t->u, &heir);
 }
 
@@ -374,6 +389,7 @@ static int decide_trashed(struct writeback_item *t, struct writeback_plan *p)
 static int decide_overwritten(struct writeback_item *t, struct writeback_plan *p)
 {
     struct meta_inode heir;
+    p->awaited = t->row.successor;
     if (writeback_is_staging_key(t->at.key))
         return act(p, ACTION_WAIT);
     int r = see_heir(t, t->at.key, &heir) ?: removal_waits(t, p);
@@ -495,7 +511,7 @@ static int decide_named(struct writeback_item *t, const struct writeback_order *
     if (writeback_member_sends_staged(t) || t->row.source_key.n)
         return begin(p, WRITEBACK_COPY, t->wanted);
     p->unsaved = unsaved;
-    bool at_hand = !i->base_bytes && !(i->flags & INODE_HAS_EXTENTS);
+    bool at_hand = !i->base_bytes && (!(i->flags & INODE_HAS_EXTENTS) || t->row.error == CV_ARCHIVED);
     return begin(p, unsaved || at_hand || i->writeback_flags & MARK_OVERWRITE ? WRITEBACK_UPLOAD : WRITEBACK_COPY,
                  t->wanted);
 }
@@ -642,8 +658,10 @@ static int decide(struct writeback_item *t, const struct writeback_order *order,
         return r < 0 ? r : act(p, ACTION_WAIT);
     }
     const bool stale_spare = t->row.spare_key.n && !text_equal(t->row.spare_key, t->wanted) && !needs_spare(t);
-    if (stale_spare && !must_keep(t, t->row.spare_key))
-        return delete_spare(t, p, t->row.spare_key);
+    if (stale_spare && !must_keep(t, t->row.spare_key)) {
+        r = see_heir_of_spare(t, &(struct meta_inode){0});
+        return r < 0 ? r : r ? act(p, ACTION_WAIT) : delete_spare(t, p, t->row.spare_key);
+    }
     r = t->wanted.n ? writeback_member_see_rival(t, &p->awaited) : 0;
     if (r < 0 || p->awaited || has_given_up(t))
         return r < 0 ? r : decide_yielding(t, p);

@@ -136,8 +136,9 @@ static void step_begin(struct take *k)
     t->row.gate_ns = uploads_large(k) ? i->writeback_since_ns : 0;
     if (!(i->writeback_flags & MARK_ATTRIBUTES) && k->u->m->level >= META_LEVEL_MARKS)
         i->writeback_flags |= MARK_CHANGES;
-    bool same =
-        writeback_goes_first(k->u, i->attachment) && !k->plan.unsaved && !(i->writeback_flags & MARK_ATTRIBUTES);
+    const bool copies_original = k->plan.has_successor && !writeback_has_name(i);
+    const bool same = (writeback_goes_first(k->u, i->attachment) || copies_original) && !k->plan.unsaved &&
+                      !(i->writeback_flags & MARK_ATTRIBUTES);
     if (i->writeback_flags & MARK_ATTRIBUTES || !text_equal(t->row.key, t->at.key))
         i->writeback_flags &= ~(uint32_t)MARK_EMPTIED; /* this step has more to write */
     if (k->plan.step != WRITEBACK_DELETE)

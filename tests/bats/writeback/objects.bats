@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A change takes from an object only what the user asked for, and services are taken as they are. The bucket is tests/s3/picky.
-# run-bats: 60 s, long
+# run-bats: 80 s, long
 
 load ../lib
 load ../s3
@@ -284,6 +284,63 @@ check_overwrites() { # ORDER...
 
 @test "a published overwrite keeps them through renames and a second overwrite before its upload" {
     check_overwrites twice then-rename then-take-directory after-rename then-rename-directory then-there-and-back after-there-and-back
+}
+
+attach_paused() {
+    up
+    c mount --mode fs s3://data :/bucket "${s3_params[@]}"
+    c fs find :/ >imported
+    c sync pause :/bucket
+}
+
+@test "a renamed file inherits nothing from another program's object under its old name" {
+    picky s3
+    echo old >old
+    echo theirs >theirs
+    plant f old
+    attach_paused
+    overwrite /bucket/f
+    c fs mv :/bucket/f :/bucket/g
+    plant f theirs 'x-amz-meta-team: strangers'
+    c sync resume :/bucket
+    c sync flush --timeout 60s
+    [ "$(curl -sSf "$bucket/g" "$bucket/f" | xargs)" = "new theirs" ]
+    [ -z "$(header g x-amz-meta-team)" ]
+}
+
+has_new() { [ "$(curl -sf "$bucket/$1" | head -c 3)" = new ]; }
+is_archived() { [ "$(header "$1" x-amz-storage-class)" = GLACIER ]; }
+
+@test "a large overwrite of an archived object arrives in a renamed directory" {
+    picky s3
+    echo old >old
+    plant d/f old 'x-amz-storage-class: GLACIER'
+    attach_paused
+    overwrite /bucket/d/f "$(seq 3000000)"
+    c fs mv :/bucket/d :/bucket/e
+    c sync resume :/bucket
+    until_ok 60 is_archived e/f
+    c sync flush --timeout 60s
+    [ "$(header e/f content-length)" = "$(seq 3000000 | wc -c)" ]
+}
+
+@test "an overwrite arrives although the bucket refuses to stage the old object" {
+    picky s3
+    echo old >old
+    plant f old 'x-amz-meta-team: web'
+    s3_proxy --method PUT --path curvine-staging --count 1000000 --status 403 --code AccessDenied
+    s3_params=("${s3_params[@]:2}" --param endpoint="$s3_proxy_endpoint")
+    attach_paused
+    overwrite /bucket/f
+    c fs mv :/bucket/f :/bucket/g
+    overwrite /bucket/f
+    plant g old # holds the upload back
+    c sync resume :/bucket
+    until_ok 30 grep -q 'PUT.*curvine-staging' proxy.log
+    curl -sSf -X DELETE "$bucket/g"
+    until_ok 90 has_new g
+    until_ok 90 has_new f
+    [ "$(header g x-amz-meta-team)" = web ]
 }
 
 # The user 1234 may read, the group may not.

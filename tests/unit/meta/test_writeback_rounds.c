@@ -651,6 +651,80 @@ SCHEDULE(what_is_removed_or_renamed_while_the_queue_is_searched_still_joins, pas
     drain(w);
 }
 
+SCHEDULE(a_spilled_draft_that_gets_a_name_after_the_cut_is_no_member, draft_joins)
+{
+    bounds_lower("writeback_page=2");
+    rotate(w, 1);
+    rotate(w, 2);
+    struct thing *draft = draft_with(w, LARGE);
+    DO(w, writeback_room, .inode = draft->inode, .handle = draft->handle, .asker = ASKER_IDLE);
+    pass_time(w, 1500);
+    worker_take(w, TASKS);
+    EXPECT(w, tally(w).round_state == ROUND_CUTTING, "the search has ended");
+    user_close(w, user_publishes(w, draft, "2/b", false));
+    while (tally(w).round_state == ROUND_CUTTING)
+        worker_take(w, 0);
+    EXPECT(w, !writeback_is_member(&item_at(w, "2/b")->inode), "two members have one key");
+    drain(w);
+}
+
+SCHEDULE(a_staged_file_that_spills_is_no_member, staged_joins)
+{
+    rotate(w, 1);
+    DO(w, mkdir, .parent = w->root, .name = TEXT(STAGING_NAME), .mode = 0700);
+    const uint64_t dir = ANSWER(w, mkdir).attr.inode;
+    DO(w, create, .parent = dir, .name = TEXT("part"), .mode = 0600, .flags = O_RDWR);
+    struct thing part = {.mode = S_IFREG, .inode = ANSWER(w, create).attr.inode, .handle = ANSWER(w, create).handle};
+    user_write(w, &part, 0);
+    user_write(w, &part, 1);
+    DO(w, writeback_room, .inode = part.inode, .handle = part.handle, .asker = ASKER_IDLE);
+    user_close(w, &part);
+    rotate(w, 2);
+    pass_time(w, 1500);
+    for (int n = 0; n < 20 && tally(w).round_state != ROUND_SENDING; n++)
+        worker_take(w, 0);
+    EXPECT(w, tally(w).round_state == ROUND_SENDING, "no round has begun");
+    EXPECT(w, !writeback_is_member(&item_at(w, STAGING_NAME "/part")->inode), "it is to be stored under a path");
+}
+
+SCHEDULE(the_key_of_a_replaced_file_with_a_reader_is_never_missing, heir_not_awaited)
+{
+    preload(w, "f");
+    label_objects(w);
+    struct thing *open = user_publishes(w, draft_with(w, SMALL), "f", true);
+    run_for(w, 20);
+    DO(w, writeback_wait, .inode = open->inode, .flags = WRITEBACK_HURRY);
+    run_for(w, 20);
+    user_close(w, open);
+    run_for(w, 20);
+}
+
+SCHEDULE_IN("file:///b", a_marker_that_leaves_the_trash_under_another_name_does_not_stop_the_round, restored_awaited)
+{
+    uint64_t removed_ns = 0;
+    DO(w, trash_keep, .attachment = w->attachment, .keep_ms = 100000);
+    user_mkdir(w, "d/");
+    echo(w, "d/latest", 1);
+    drain(w);
+    struct thing marker = *find(w->names, "d/latest");
+    user_save(w, "huge", 2);
+    slow = "huge";
+    rm(w, "d/latest");
+    run_for(w, 3);
+    DO(w, trash_list, .attachment = w->attachment);
+    rec_for_each (trash_entry, e, &ANSWER(w, trash_list).entries)
+        removed_ns = e.removed_ns;
+    strcpy(marker.key, "d/_SUCCESS");
+    const uint64_t parent = parent_of(w, marker.key);
+    DO(w, trash_restore, .attachment = w->attachment, .removed_ns = removed_ns, .parent = parent,
+       .name = last_name(marker.key));
+    add(w->names, &marker);
+    DO(w, trash_keep, .attachment = w->attachment, .keep_ms = 0);
+    user_save(w, "d/unsaved", 1);
+    rm(w, "d/unsaved"); /* the marker is doubtful now, and waits for the next round */
+    drain(w);
+}
+
 static void moved_aside(struct world *w)
 {
     w->renames = true;

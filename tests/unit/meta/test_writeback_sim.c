@@ -270,13 +270,6 @@ TEST_TIMEOUT(files_from_the_trash_have_all_their_bytes_and_the_bucket_keeps_none
     play_seeds(life_with_trash, ATTACHMENT_FS);
 }
 
-TEST_TIMEOUT(a_marker_that_leaves_the_trash_under_another_name_does_not_stop_the_round, 120)
-{
-    ck_assert_str_eq(play(life_with_trash, 19, ATTACHMENT_FS), "");
-    mutant = restored_awaited;
-    ck_assert_str_eq(play(life_with_trash, 19, ATTACHMENT_FS), "the queue does not drain");
-}
-
 TEST_TIMEOUT(a_rename_without_an_answer_is_found_although_the_next_attempt_would_copy, 120)
 {
     world_uri = "file:///b";

@@ -9,17 +9,23 @@
 
 static bool overwrites; /* random lives have them */
 
-static bool rests_at_its_key(struct world *w, const struct thing *t)
+static const struct writeback_item *item_at(struct world *w, const char *key)
 {
     static struct writeback_item item;
-    const uint64_t inode = inode_at(w, text_of(t->key));
+    const uint64_t inode = inode_at(w, text_of(key));
     struct run u = {.m = w->rig.m, .q = &w->rig.q, .dry = true};
     int r;
     meta_request_reset(u.q);
     need_check(u.m, u.q);
     while ((r = writeback_item_see_any(&item, &u, inode)) == -CV_NOT_PREPARED)
         ck_ok(meta_fetch(&w->rig.base, u.q, false));
-    return r == 0 && !item.inode.writeback_due_ns && !item.below_spreading && text_equal(item.at.key, text_of(t->key));
+    return r == 0 ? &item : NULL;
+}
+
+static bool rests_at_its_key(struct world *w, const struct thing *t)
+{
+    const struct writeback_item *item = item_at(w, t->key);
+    return item && !item->inode.writeback_due_ns && !item->below_spreading && text_equal(item->at.key, text_of(t->key));
 }
 
 static bool has_calls(const struct world *w)
