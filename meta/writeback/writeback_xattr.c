@@ -10,7 +10,8 @@
 #define USER          TEXT("user.") /* the others mean something to this cluster alone */
 #define ANY_NAME      TEXT("")
 #define SCAN_PAGE     64u
-#define SCAN_BYTES    (1u << 20)
+#define SCAN_PAGE_MAX 512u
+#define SCAN_BYTES    (4u << 20)   /* more than an inode can import from a store */
 #define CHANGED_BYTES (256u << 10) /* in a task, and so the limit for all attributes of an inode */
 #define FRAME_BYTES   16u          /* more than a task needs for an attribute, besides its name and value */
 #define OTHER_BYTES   8192u        /* in a task, in case that the previous object is gone: more than any bucket takes */
@@ -111,7 +112,7 @@ void writeback_xattr_change_fini(struct writeback_xattr_change *c)
 /* Those of users, as far as SCAN_BYTES reach. */
 struct xattrs {
     struct buf found; /* struct rec_writeback_xattr, sorted by name */
-    uint64_t digest;  /* 0: there are more */
+    bool has_more;
     struct text last; /* name */
     uint32_t bytes;   /* that they need in a task */
 };
@@ -133,7 +134,28 @@ static uint32_t bytes_of(struct text name, const struct text *value)
 
 static bool xattrs_reach(const struct xattrs *all, struct text name)
 {
-    return all->digest || text_compare(name, all->last) <= 0;
+    return !all->has_more || text_compare(name, all->last) <= 0;
+}
+
+/* 0: not known. */
+static uint64_t xattrs_digest(const struct xattrs *all)
+{
+    const struct rec_writeback_xattr *x = (void *)all->found.p;
+    uint64_t digest = !all->has_more;
+    for (size_t n = 0; digest && n < all->found.n / sizeof(*x); n++)
+        digest ^= digest_of(x[n].name, &x[n].value);
+    return digest;
+}
+
+static int compare_name(const void *name, const void *x)
+{
+    return text_compare(*(const struct text *)name, ((const struct rec_writeback_xattr *)x)->name);
+}
+
+static struct rec_writeback_xattr *xattrs_find(const struct xattrs *all, struct text name)
+{
+    const size_t size = sizeof(struct rec_writeback_xattr);
+    return all->found.n ? bsearch(&name, all->found.p, all->found.n / size, size, compare_name) : NULL;
 }
 
 static int xattrs_see(struct run *u, const struct meta_inode *i, struct xattrs *all)
@@ -141,7 +163,6 @@ static int xattrs_see(struct run *u, const struct meta_inode *i, struct xattrs *
     struct scan s;
     uint8_t key[META_KEY_MAX];
     struct text k, row;
-    all->digest = 1;
     if (!i->xattr_count)
         return 0;
     const uint32_t name_at = meta_key_xattr(i->id, TEXT(""), key), n = meta_key_xattr(i->id, USER, key);
@@ -150,13 +171,14 @@ static int xattrs_see(struct run *u, const struct meta_inode *i, struct xattrs *
         if (!row.n)
             continue;
         const struct rec_writeback_xattr x = {{k.p + name_at, k.n - name_at}, {row.p + 1, row.n - 1}};
-        all->digest ^= digest_of(x.name, &x.value);
         all->bytes += bytes_of(x.name, &x.value);
         all->last = x.name;
         r = buf_append(&all->found, &x, sizeof(x));
+        if (all->found.n / sizeof(x) >= s.page && s.page < SCAN_PAGE_MAX) /* each page runs the request again */
+            s.page *= 2;
     }
     scan_fini(&s);
-    all->digest = r == 0 ? 0 : all->digest;
+    all->has_more = r == 0;
     return r == -ENODATA ? 0 : r;
 }
 
@@ -181,15 +203,39 @@ static int see_running_step(struct run *u, const struct meta_inode *i, struct ch
 /* c->names then borrows from `names`. */
 static int move_to_end(struct changes *c, struct text name, struct buf *names)
 {
-    int r = 0;
-    for (struct text next; r == 0 && xattr_changes_next(&c->names, &next);)
-        if (!text_equal(next, name))
-            r = add_name(names, next);
-        else if (names->n < c->sent_bytes)
-            c->sent_bytes -= name.n + 1;
-    r = r ? r : add_name(names, name);
+    struct text before = {c->names.p, 0}, after = c->names;
+    for (struct text next; xattr_changes_next(&after, &next) && !text_equal(next, name);)
+        before.n += next.n + 1;
+    if (before.n < c->sent_bytes)
+        c->sent_bytes -= name.n + 1;
+    int r = buf_append(names, before.p, before.n) ?: buf_append(names, after.p, after.n) ?: add_name(names, name);
     c->names = key_of(names->p, (uint32_t)names->n);
     return r;
+}
+
+/* A store or an older master may have left the inode above the limit. Its values can still shrink, and be set to what 0.3 uploaded,
+ * as long as a task has room for all that wait. */
+static bool has_room(const struct xattrs *all, struct text waiting, struct text name, const struct text *old,
+                     const struct text *value)
+{
+    if (!xattrs_reach(all, name))
+        return false;
+    uint32_t in_task = bytes_of(name, value);
+    const uint32_t total = all->bytes - bytes_of(name, old) + in_task;
+    if (!value || total <= CHANGED_BYTES)
+        return true;
+    if (total > all->bytes && (all->bytes <= CHANGED_BYTES || value->n > OTHER_BYTES || total > SCAN_BYTES))
+        return false;
+    for (struct text next; xattr_changes_next(&waiting, &next);) {
+        const struct rec_writeback_xattr *x = text_equal(next, name) ? NULL : xattrs_find(all, next);
+        in_task += x ? bytes_of(next, &x->value) : 0;
+    }
+    return in_task <= CHANGED_BYTES;
+}
+
+static bool enlarges_task(struct text waiting, struct text name, const struct text *old, const struct text *value)
+{
+    return value && (!old || value->n > old->n || !xattr_changes_have(waiting, name));
 }
 
 int writeback_xattr_change_see(struct run *u, const struct meta_inode *i, struct text name, const struct text *old,
@@ -201,20 +247,21 @@ int writeback_xattr_change_see(struct run *u, const struct meta_inode *i, struct
     if (!writeback_has_place(u, i))
         return 0;
     const bool of_user = name.n > USER.n && memcmp(name.p, USER.p, USER.n) == 0;
-    int r = xattrs_see(u, i, &all);
-    if (r == 0 && of_user &&
-        (value ? all.bytes - bytes_of(name, old) + bytes_of(name, value) > CHANGED_BYTES : !xattrs_reach(&all, name)))
-        return -ENOSPC;
+    int r = changes_see(u, i, &c);
+    if (r == 0 && (!c.digest || (of_user && enlarges_task(c.names, name, old, value)))) {
+        r = xattrs_see(u, i, &all);
+        if (r == 0 && of_user && !has_room(&all, c.names, name, old, value))
+            return -ENOSPC;
+    }
     if (r < 0 || !i->nlink)
         return r;
     const bool is_new_file =
         S_ISREG(i->mode) && i->writeback_due_ns && !i->ufs_at.n && !(i->writeback_flags & MARK_BUSY);
-    r = changes_see(u, i, &c);
-    if (r < 0 || (is_new_file && !c.has_row && value)) /* its first upload sets all */
-        return r;
+    if (is_new_file && !c.has_row && value && all.bytes <= CHANGED_BYTES) /* its first upload sets all */
+        return 0;
     if ((r = see_running_step(u, i, &c)) < 0)
         return r;
-    c.digest = c.counts ? c.digest : all.digest;
+    c.digest = c.counts ? c.digest : xattrs_digest(&all);
     if (of_user) {
         c.digest ^= c.digest ? digest_of(name, old) ^ digest_of(name, value) : 0;
         r = move_to_end(&c, name, &names);
@@ -301,16 +348,10 @@ static int pack(struct packing *p, struct rec_writeback_xattr *x, size_t limit)
     return r < 0 ? r : fits;
 }
 
-static int compare_name(const void *name, const void *x)
-{
-    return text_compare(*(const struct text *)name, ((const struct rec_writeback_xattr *)x)->name);
-}
-
 static int pack_changed(struct packing *p, const struct xattrs *all, struct text names)
 {
     for (struct text name; xattr_changes_next(&names, &name);) {
-        struct rec_writeback_xattr *x =
-            all->found.n ? bsearch(&name, all->found.p, all->found.n / sizeof(*x), sizeof(*x), compare_name) : NULL;
+        struct rec_writeback_xattr *x = xattrs_find(all, name);
         if (!name.n || (x && !x->value.p))
             continue;
         int r = x ? pack(p, x, CHANGED_BYTES) : xattrs_reach(all, name) && p->knows_names;
@@ -365,7 +406,7 @@ int writeback_xattr_task_see(const struct writeback_item *t, struct rec_writebac
         return r;
     const bool removes = task->changed & WRITEBACK_REMOVED_XATTR;
     const bool is_put = removes && !task->record.n && !text_equal(task->previous.key, t->at.key);
-    const bool is_outdated = c.digest && all.digest && c.digest != all.digest;
+    const bool is_outdated = c.digest && !all.has_more && c.digest != xattrs_digest(&all);
     p.sets_all = is_put || is_outdated || xattr_changes_have(c.names, ANY_NAME) || !builds_on_previous(t, task, &c);
     p.left_out = removes && !is_put && (is_outdated || !c.counts); /* an older master has not said which */
     r = pack_changed(&p, &all, c.names);

@@ -69,6 +69,71 @@ static void end_task(struct world *w)
         task_advance(w, w->tasks);
 }
 
+static const char large[60000] = {META_ROW_VERSION};
+
+/* From user.c on, as an older master allows. */
+static void set_large(struct world *w, uint8_t last)
+{
+    uint8_t key[META_KEY_MAX];
+    for (char name[] = "user.c"; (uint8_t)name[5] <= last; name[5]++)
+        set(w, name);
+    rig_flush(&w->rig);
+    for (char name[] = "user.c"; (uint8_t)name[5] <= last; name[5]++)
+        store_put(&w->rig.store, META_TABLE_xattr, key_of(key, meta_key_xattr(file, text_of(name), key)),
+                  (struct text){large, sizeof(large)});
+    rig_crash(&w->rig, w->rig.committed);
+}
+
+static int set_bytes(struct world *w, const char *name, uint32_t n)
+{
+    return ASK(w, setxattr, .inode = file, .name = text_of(name), .value = {large, n});
+}
+
+STORY(a_file_above_the_limit_can_shrink_and_takes_small_values)
+{
+    begin(w);
+    set_large(w, 'y');
+    settle(w);
+    ck_error(set_bytes(w, "user.a", 8193), -ENOSPC);
+    ck_ok(set_bytes(w, "user.x", 50000));
+    unset(w, "user.y");
+    ck_ok(set_bytes(w, "user.z", 8192));
+    expect_task(w, "+x-y+z");
+}
+
+STORY(above_the_limit_no_more_changes_wait_than_a_task_carries)
+{
+    begin(w);
+    set_large(w, 'k');
+    settle(w);
+    for (char name[] = "user.c"; name[5] <= 'g'; name[5]++)
+        ck_assert_int_eq(set_bytes(w, name, 59000), name[5] == 'g' ? -ENOSPC : 0);
+    expect_task(w, "+c+d+e+f");
+    end_task(w);
+    ck_ok(set_bytes(w, "user.g", 59000));
+    expect_task(w, "+g");
+}
+
+STORY(many_attributes_are_read_in_few_rounds_and_only_if_the_task_grows)
+{
+    char name[16];
+    begin(w);
+    for (int n = 0; n < 1000; n++) {
+        snprintf(name, sizeof(name), "user.%d", n);
+        set(w, name);
+    }
+    rig_flush(&w->rig);
+    w->rig.store.scanned = w->rig.store.scans = 0;
+    set(w, "user.1");
+    unset(w, "user.a");
+    set(w, "trusted.a");
+    ck_assert_uint_eq(w->rig.store.scanned, 0);
+    set(w, "user.c");
+    ck_assert_uint_le(w->rig.store.scanned, 1010);
+    ck_assert_uint_le(w->rig.store.scans, 5);
+    expect_task(w, "-a+c");
+}
+
 STORY(what_has_arrived_is_not_repeated_while_the_file_stays_queued)
 {
     begin(w);
@@ -100,8 +165,6 @@ STORY(a_step_that_was_not_done_keeps_its_names)
     expect_task(w, "-a+c");
 }
 
-static const char large[60000] = {META_ROW_VERSION};
-
 STORY(a_value_that_would_not_fit_the_task_is_refused)
 {
     begin(w);
@@ -111,19 +174,6 @@ STORY(a_value_that_would_not_fit_the_task_is_refused)
                          name[5] == 'g' ? -ENOSPC : 0);
     DO(w, setxattr, .inode = file, .name = TEXT("user.c"), .value = {large, sizeof(large)});
     expect_task(w, "-a+c+d+e+f");
-}
-
-/* From user.c on, as an older master allows. */
-static void set_large(struct world *w, char last)
-{
-    uint8_t key[META_KEY_MAX];
-    for (char name[] = "user.c"; name[5] <= last; name[5]++)
-        set(w, name);
-    rig_flush(&w->rig);
-    for (char name[] = "user.c"; name[5] <= last; name[5]++)
-        store_put(&w->rig.store, META_TABLE_xattr, key_of(key, meta_key_xattr(file, text_of(name), key)),
-                  (struct text){large, sizeof(large)});
-    rig_crash(&w->rig, w->rig.committed);
 }
 
 STORY(a_value_that_does_not_fit_the_task_is_no_removal)
@@ -137,9 +187,9 @@ STORY(a_value_that_does_not_fit_the_task_is_no_removal)
 STORY(with_too_many_attributes_a_removal_arrives_or_is_refused)
 {
     begin(w);
-    set_large(w, 'z');
+    set_large(w, 0xc0);
     settle(w);
-    ck_assert_int_eq(ASK(w, removexattr, .inode = file, .name = TEXT("user.z")), -ENOSPC);
+    ck_assert_int_eq(ASK(w, removexattr, .inode = file, .name = TEXT("user.\xc0")), -ENOSPC);
     unset(w, "user.c");
     expect_task(w, "-c");
 }
