@@ -8,11 +8,11 @@
  * An append ends only for a kill: its bytes may be in the file, and programs repeat it after EINTR.
  */
 #include <errno.h>
-#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "base/file.h"
 #include "base/thread.h"
 #include "fuse/core/cvfs_internal.h"
 
@@ -22,16 +22,15 @@
 /* Is SIGKILL pending for this thread or its process? */
 static bool is_killed(uint32_t tid)
 {
-    char path[32], status[4096 + CVFS_GROUPS_EACH * sizeof("4294967295")];
+    char path[32];
+    struct buf status cleanup(buf_fini) = {0};
     snprintf(path, sizeof(path), "/proc/%u/status", tid);
-    int fd cleanup(closep) = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t n = fd < 0 ? -1 : read(fd, status, sizeof(status) - 1);
-    if (n <= 0)
-        return fd < 0; /* it is gone already */
-    status[n] = '\0';
+    int r = file_read_whole(path, 1 << 20, &status);
+    if (r < 0)
+        return r != -ENOMEM; /* it is gone already */
     static const char *const fields[] = {"\nSigPnd:", "\nShdPnd:"};
     for (size_t i = 0; i < array_size(fields); i++) {
-        const char *p = strstr(status, fields[i]);
+        const char *p = strstr((const char *)status.p, fields[i]);
         if (p && strtoull(p + strlen(fields[i]), NULL, 16) & 1ull << (SIGKILL - 1))
             return true;
     }

@@ -2,6 +2,7 @@
 /* Requests of cv-fuse that wait: their slots and memory, interrupts, and stopping. */
 #include "tests/unit/unit.h"
 
+#include <grp.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
 
@@ -184,7 +185,24 @@ static bool overtakes(pid_t pid)
     return first;
 }
 
-/* A process that has SIGKILL pending cannot be seen from here; one that is gone counts like it. */
+/* SIGKILL stays pending until the process is reaped. In its status, the groups come before the signals. Only root gets them. */
+TEST(a_request_of_a_killed_process_with_many_groups_ends_at_once)
+{
+    static gid_t groups[4000];
+    for (gid_t i = 0; i < array_size(groups); i++)
+        groups[i] = 10000 + i;
+    start_rig();
+    pid_t pid = fork();
+    if (pid == 0) {
+        (void)setgroups(array_size(groups), groups);
+        kill(getpid(), SIGKILL);
+    }
+    ck_assert_int_eq(waitid(P_PID, (id_t)pid, &(siginfo_t){0}, WEXITED | WNOWAIT), 0);
+    until(overtakes(pid));
+    waitpid(pid, NULL, 0);
+    stop_rig();
+}
+
 TEST(a_request_of_a_process_that_is_gone_ends_at_once)
 {
     start_rig();
