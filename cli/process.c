@@ -19,10 +19,11 @@
 #include "base/cleanup.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/file.h"
 #include "conf/program.h"
 
 #define LOG_TAIL_LINES 12
-#define ARGUMENTS_MAX  64
+#define CMDLINE_BYTES  (8u << 20) /* more than execve(2) takes */
 
 int process_run(const char *const *argv)
 {
@@ -204,19 +205,15 @@ uint64_t process_started(pid_t pid)
 
 static int each_of (pid_t pid, int (*each)(pid_t, const char *const *, void *), void *arg)
 {
-    char path[64], text[16384];
-    const char *argv[ARGUMENTS_MAX + 1];
+    char path[64];
+    struct buf text cleanup(buf_fini) = {0};
     snprintf(path, sizeof(path), "/proc/%d/cmdline", (int)pid);
-    int fd cleanup(closep) = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t n = fd < 0 ? -1 : read(fd, text, sizeof(text) - 1);
-    if (n <= 0)
+    if (file_read_whole(path, CMDLINE_BYTES, &text) < 0 || !text.n)
         return true; /* gone, or a thread of the kernel */
-    text[n] = '\0';
-    size_t count = 0;
-    for (const char *p = text; p < text + n && count < ARGUMENTS_MAX; p += strlen(p) + 1)
-        argv[count++] = p;
-    argv[count] = NULL;
-    return each(pid, argv, arg);
+    const char **argv cleanup(freep) = calloc(text.n + 1, sizeof(*argv));
+    for (size_t at = 0, n = 0; argv && at < text.n; at += strlen(argv[n++]) + 1)
+        argv[n] = (const char *)text.p + at;
+    return !argv || each(pid, argv, arg);
 }
 
 void process_each(int (*each)(pid_t pid, const char *const *argv, void *arg), void *arg)
