@@ -5,6 +5,8 @@
 #include <string.h>
 #include <sys/resource.h>
 
+#include "base/cleanup.h"
+#include "base/file.h"
 #include "cli/doctor/doctor_host.h"
 
 /* A try-out on one host needs few files; a service needs one for each client and each data file in use. */
@@ -46,15 +48,14 @@ static uint64_t read_limit(const char *text, const char *name)
 
 static void check(struct doctor *d, const struct doctor_dir *dir)
 {
-    char path[64], text[4096];
+    char path[64];
+    struct buf limits cleanup(buf_fini) = {0};
     if (!dir->first || !dir->pid)
         return;
     snprintf(path, sizeof(path), "/proc/%d/limits", (int)dir->pid);
-    FILE *f = fopen(path, "re");
-    if (!f)
+    if (file_read_whole(path, 1 << 20, &limits) < 0)
         return;
-    text[fread(text, 1, sizeof(text) - 1, f)] = '\0';
-    fclose(f);
+    const char *text = (const char *)limits.p;
     d->seen++;
     judge(d, dir->program, read_limit(text, "Max open files"), read_limit(text, "Max locked memory"));
 }

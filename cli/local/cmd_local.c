@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/file.h"
 #include "client/cluster_map.h"
 #include "cli/connect.h"
 #include "cli/local.h"
@@ -252,15 +253,11 @@ int cmd_local_down(struct cli *cli, int argc, char **argv)
 /* From /proc: resident bytes and when the process began. */
 static bool process_facts(pid_t pid, uint64_t *rss, uint64_t *uptime_ms)
 {
-    char path[64], line[1024];
+    char path[64];
+    struct buf text cleanup(buf_fini) = {0};
     unsigned long long pages = 0, start = 0;
     snprintf(path, sizeof(path), "/proc/%d/stat", (int)pid);
-    FILE *f = fopen(path, "re");
-    if (!f)
-        return false;
-    char *got = fgets(line, sizeof(line), f);
-    fclose(f);
-    char *p = got ? strrchr(line, ')') : NULL;
+    const char *p = file_read_whole(path, 4096, &text) == 0 ? strrchr((const char *)text.p, ')') : NULL;
     /* Fields behind the name: 3 state ... 22 start, 23 size, 24 resident pages. */
     if (!p ||
         sscanf(p + 1, " %*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %*u %*u %*d %*d %*d %*d %*d %*d %llu %*u %llu",

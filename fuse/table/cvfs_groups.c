@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fuse/table/cvfs_groups.h"
 
-#include <fcntl.h>
 #include <stdio.h>
 
 #include "base/bound.h"
 #include "base/cleanup.h"
 #include "base/clock.h"
+#include "base/file.h"
 #include "base/hash.h"
 
 void cvfs_groups_init(struct cvfs_groups *g)
@@ -41,14 +41,12 @@ uint32_t cvfs_groups_parse(const char *status, uint32_t *out, uint32_t most)
 
 static uint32_t read_groups(uint32_t pid, uint32_t *out)
 {
-    char path[32], status[4096 + CVFS_GROUPS_EACH * sizeof("4294967295")];
+    char path[32];
+    struct buf status cleanup(buf_fini) = {0};
     snprintf(path, sizeof(path), "/proc/%u/status", pid);
-    int fd cleanup(closep) = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t n = fd < 0 ? 0 : read(fd, status, sizeof(status) - 1);
-    if (n <= 0)
+    if (file_read_whole(path, 1 << 20, &status) < 0)
         return 0;
-    status[n] = '\0';
-    return cvfs_groups_parse(status, out, CVFS_GROUPS_EACH);
+    return cvfs_groups_parse((const char *)status.p, out, CVFS_GROUPS_EACH);
 }
 
 uint32_t cvfs_groups_of(struct cvfs_groups *g, uint32_t pid, uint32_t uid, uint32_t gid, uint32_t *out)

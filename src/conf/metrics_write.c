@@ -5,7 +5,9 @@
 #include <stdio.h>
 #include <sys/resource.h>
 
+#include "base/cleanup.h"
 #include "base/clock.h"
+#include "base/file.h"
 #include "conf/json.h"
 #include "conf/metrics_internal.h"
 #include "io/loop_health.h"
@@ -170,12 +172,9 @@ static int text_set(struct buf *out, const struct metric_set *set, bool first, b
 static uint64_t resident_bytes(void)
 {
     unsigned long pages = 0;
-    FILE *f = fopen("/proc/self/statm", "re");
-    if (f) {
-        if (fscanf(f, "%*s %lu", &pages) != 1)
-            pages = 0;
-        fclose(f);
-    }
+    struct buf text cleanup(buf_fini) = {0};
+    if (file_read_whole("/proc/self/statm", 4096, &text) < 0 || sscanf((const char *)text.p, "%*s %lu", &pages) != 1)
+        return 0;
     return (uint64_t)pages * (uint64_t)sysconf(_SC_PAGESIZE);
 }
 

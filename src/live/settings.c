@@ -99,12 +99,12 @@ static int write_copy(const char *path, struct text encoded)
 
 void settings_load(struct settings *s)
 {
-    char dir[PATH_MAX - sizeof(COPY_NAME)], path[PATH_MAX], content[RECORD_VALUE_MAX];
+    char dir[PATH_MAX - sizeof(COPY_NAME)], path[PATH_MAX];
+    struct buf content cleanup(buf_fini) = {0};
     s->dir(s->arg, dir, sizeof(dir));
     snprintf(path, sizeof(path), "%s/" COPY_NAME, dir);
-    int fd cleanup(closep) = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t n = fd < 0 ? -1 : read(fd, content, sizeof(content));
-    int r = n < 0 ? -errno : take_over(s, (struct text){content, (uint32_t)n});
+    int r = file_read_whole(path, RECORD_VALUE_MAX, &content);
+    r = r < 0 ? r : take_over(s, (struct text){(const char *)content.p, (uint32_t)content.n});
     if (r < 0 && r != -ENOENT)
         log_warn(r, "read '%s', ignoring it: the leader has the settings too", path);
 }
