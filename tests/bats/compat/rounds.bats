@@ -63,3 +63,18 @@ only_named_xattrs_change() { # ARCHIVE of tests/compat/make-xattr-changes
 @test "also in format 2" {
     only_named_xattrs_change xattr-changes-2
 }
+
+@test "a chain of overwrites: the renamed file gets a foreign extended attribute of the old one" { # tests/compat/make-overwrite
+    needs_root "the stored files are root's"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/overwrite.tar.xz"
+    mkdir bucket
+    [ "$(ls -A mirrored)" = old ]
+    setfattr -n user.foreign -v kept mirrored/old
+    config
+    up
+    c sync flush --timeout 60s
+    [ "$(cat mirrored/new)" = third ]
+    [ "$(getfattr --only-values -n user.foreign mirrored/new)" = kept ]
+    [ -z "$(find mirrored -name '.curvine-*')" ]
+    c fsck
+}
