@@ -64,7 +64,8 @@ only_named_xattrs_change() { # ARCHIVE of tests/compat/make-xattr-changes
     only_named_xattrs_change xattr-changes-2
 }
 
-@test "a chain of overwrites: the renamed file gets a foreign extended attribute of the old one" { # tests/compat/make-overwrite
+# The unpacked old file is another file than the recorded one. So it stays, and the new one inherits nothing from it.
+@test "a chain of overwrites: the last content arrives under the new name" { # tests/compat/make-overwrite
     needs_root "the stored files are root's"
     tar --no-same-owner -xf "$CV_ROOT/tests/compat/overwrite.tar.xz"
     mkdir bucket
@@ -74,7 +75,8 @@ only_named_xattrs_change() { # ARCHIVE of tests/compat/make-xattr-changes
     up
     c sync flush --timeout 60s
     [ "$(cat mirrored/new)" = third ]
-    [ "$(getfattr --only-values -n user.foreign mirrored/new)" = kept ]
+    [ -z "$(getfattr -d -m user.foreign mirrored/new)" ]
+    [ "$(getfattr --only-values -n user.foreign mirrored/old)" = kept ]
     [ -z "$(find mirrored -name '.curvine-*')" ]
     c fsck
 }
