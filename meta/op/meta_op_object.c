@@ -100,8 +100,8 @@ static int inherits_headers(struct run *u, const struct meta_inode *i)
     struct meta_writeback_row row = {0};
     if (!S_ISREG(i->mode) || !i->nlink || !writeback_has_place(u, i) || !origin_is_bucket(u, i->attachment))
         return 0;
-    int r = !i->ufs_at.n && i->writeback_due_ns ? writeback_row_see(u, i, &row) : 0;
-    return r < 0 ? r : i->ufs_at.n || row.predecessor;
+    int r = i->writeback_due_ns ? writeback_row_see(u, i, &row) : 0;
+    return r < 0 ? r : i->ufs_at.n || row.predecessor || row.headers;
 }
 
 static bool has_tag(struct text record)

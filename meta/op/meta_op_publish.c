@@ -13,6 +13,7 @@
 #include "meta/step/meta_step.h"
 #include "meta/writeback/task/writeback_first.h"
 #include "meta/writeback/writeback_overwrite.h"
+#include "meta/writeback/writeback_record.h"
 #include "meta/writeback/writeback_xattr.h"
 
 #define XATTRS_PAGE    64u
@@ -27,7 +28,7 @@ struct publishing {
     struct meta_inode dir;                              /* the deepest on the way that exists */
     struct text rest;                                   /* the path from there */
     uint32_t missing;                                   /* directories in that */
-    bool inherits_later;                                /* in mode fs */
+    bool inherits_later, owes_headers;                  /* in mode fs */
     char replaced_at[META_ORIGIN_KEY_MAX], key[META_UFS_AT_MAX];
 };
 
@@ -283,8 +284,8 @@ static void put_published(struct publishing *p)
     struct run *u = p->u;
     struct meta_inode *i = &p->draft;
     put_directories(p);
-    put_reserve_surely(u, 10 + DROP_LINK_ROWS + TRASH_ROWS,
-                       TRASH_BYTES + 2 * META_WRITEBACK_MAX + 5 * PUT_INODE_BYTES + 4 * PUT_NAME_BYTES);
+    put_reserve_surely(u, 11 + DROP_LINK_ROWS + TRASH_ROWS,
+                       TRASH_BYTES + 3 * META_WRITEBACK_MAX + 5 * PUT_INODE_BYTES + 4 * PUT_NAME_BYTES);
     if (p->replaced.id) {
         writeback_left(u, &p->replaced, TEXT(""));
         const int left = trash_drop_replaced(u, &p->replaced, p->dir.id, p->rest);
@@ -294,6 +295,8 @@ static void put_published(struct publishing *p)
     i->nlink = 1;
     i->ctime_ns = inode_time(u);
     writeback_made(u, i, component_of(p, p->rest));
+    if (p->owes_headers)
+        writeback_record_owe(u, i);
     if (p->inherits_later)
         writeback_overwrite_put(u, &p->replaced, i);
     directory_changed(u, &p->dir, !p->replaced.id, 0);
@@ -388,6 +391,8 @@ static int name_draft(struct publishing *p)
     if (r == 0 && p->msg->flags & PUBLISH_KEEPS)
         r = writeback_overwrite_see(u, &p->replaced, &p->draft);
     p->inherits_later = r > 0;
+    r = r < 0 ? r : writeback_record_draft_see(u, &p->draft);
+    p->owes_headers = r > 0;
     r = min(r, 0);
     const int xattrs = r < 0 ? r : copy_xattrs(p, model_of(p), &bytes, false);
     if (xattrs < 0)

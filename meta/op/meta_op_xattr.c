@@ -252,7 +252,9 @@ int op_setxattr(struct run *u)
                : change_see(u, &i, msg->name, has ? &old : NULL, &msg->value, &change);
     if (r < 0 || u->dry)
         return r;
-    r = put_reserve(u, 4, PUT_INODE_BYTES + PUT_RECORD_BYTES(msg->value) + PUT_NAME_BYTES + change_bytes(&change));
+    r = put_reserve(u, 4,
+                    PUT_INODE_BYTES + PUT_RECORD_BYTES(msg->value) + PUT_NAME_BYTES +
+                        (object ? META_WRITEBACK_MAX : change_bytes(&change)));
     if (r == 0)
         r = buf_reserve(&u->q->data, msg->value.n + 1);
     if (r < 0)

@@ -3,6 +3,7 @@
 #include <fcntl.h>
 
 #include "meta/writeback/writeback_index.h"
+#include "meta/writeback/writeback_record.h"
 #include "meta/writeback/writeback_round.h"
 #include "wire/meta_flags.h"
 
@@ -294,6 +295,7 @@ void writeback_described(struct run *u, struct meta_inode *i, struct text record
         return;
     writeback_attributes(u, i, 0);
     i->writeback_flags |= MARK_DESCRIBED;
+    writeback_record_owe(u, i);
 }
 
 bool writeback_record_is_unsaved(const struct meta_inode *i)

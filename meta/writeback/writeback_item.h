@@ -17,6 +17,7 @@
  *      writeback_overwrite.c  a file inherits from the one that it has replaced
  *      writeback_hold.c     an upload sends one state of its file
  *      writeback_hooks.c    writeback.h                 writeback_fsck.c    what cv fsck asks
+ *      writeback_record.c   headers that the store has not got yet
  *      writeback_item.c     a queued inode with its keys
  *      writeback_member.c   a member of a round         writeback_past.c    names that are gone
  *      writeback_inode.c    what an inode row tells
@@ -367,7 +368,7 @@ enum writeback_action {
     ACTION_CLEAN,    /* it waits to lose a key, and its written blocks become cache meanwhile */
     ACTION_SHED,     /* it needs a second spare: a new inode without a name takes the first one */
     ACTION_DISCARD,  /* such an inode takes its object, whose content nobody needs */
-    ACTION_UNCHAIN,  /* it or its predecessor leaves a chain of overwrites */
+    ACTION_UNCHAIN,  /* it or its predecessor passes its headers on, or leaves a chain of overwrites */
     ACTION_INDEX,    /* it needs the index, which is not complete yet */
     ACTION_UNINDEX,  /* it has found a row there that has no claim */
     ACTION_FINISH,

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "meta/writeback/writeback_overwrite.h"
 
+#include "meta/writeback/writeback_record.h"
 #include "meta/writeback/writeback_round.h"
 
 /* --- links --- */
@@ -51,7 +52,8 @@ int writeback_overwrite_see(struct run *u, const struct meta_inode *replaced, co
     if (r < 0 || (r = see_links(u, replaced, &row)) < 0 ||
         (r = writeback_successor_see(u, replaced->id, row.successor, &earlier)) < 0)
         return r;
-    return !earlier.id && (replaced->ufs_at.n || row.predecessor || row.step || writeback_is_member(replaced));
+    return !earlier.id &&
+           (replaced->ufs_at.n || row.predecessor || row.step || row.headers || writeback_is_member(replaced));
 }
 
 void writeback_overwrite_put(struct run *u, const struct meta_inode *replaced, const struct meta_inode *draft)
@@ -89,6 +91,12 @@ bool writeback_step_inherits(const struct meta_inode *i, uint8_t step, struct te
            !(writeback_is_staging_key(key) && (i->ufs_at.n || i->writeback_flags & MARK_SPILLS));
 }
 
+bool writeback_step_lasts(const struct writeback_item *t)
+{
+    return writeback_step_inherits(&t->inode, t->row.step, t->row.key) ||
+           (t->row.step == WRITEBACK_UPLOAD && !t->row.predecessor && !(t->inode.writeback_flags & MARK_SPILLS));
+}
+
 /* --- leaving --- */
 
 /* Two members had names at the same time. */
@@ -110,6 +118,8 @@ int writeback_leave_chain(struct run *u, uint64_t inode, bool put)
     int r = writeback_item_see(&t, u, inode);
     const int has_predecessor = r < 0 ? r : writeback_predecessor_see(&t, &before);
     r = has_predecessor < 0 ? has_predecessor : writeback_item_see(&after, u, t.row.successor);
+    if (r == 0 && writeback_record_must_pass(&t, &after))
+        return writeback_record_pass(&t, &after, put);
     if (r < 0 || !put || (r = writeback_item_reserve_bytes(u, 1, META_WRITEBACK_MAX)) < 0)
         return r;
     assert(after.row.predecessor == inode);

@@ -11,6 +11,7 @@
  *      4. An inode that overwrites the original has it as its spare, and is its own predecessor. If it cannot keep that spare, a new inode
  *         takes it and becomes the first of the chain.
  *      5. An inode that returns from the trash leaves the original to its successor in the same way.
+ *      6. An inode that owes headers (writeback_record.h) passes them on before it leaves, and before its successor inherits.
  */
 #pragma once
 
@@ -40,10 +41,12 @@ struct rec_writeback_object writeback_original_of(const struct writeback_item *t
 bool writeback_is_original(const struct writeback_item *t, struct text key);
 /* Does this step of an inode with a predecessor inherit? A spill does not. */
 bool writeback_step_inherits(const struct meta_inode *i, uint8_t step, struct text key);
+/* Will the file's later objects inherit from the one that the item's step writes? After a copy to a staging key, the source may count. */
+bool writeback_step_lasts(const struct writeback_item *t);
 
 /* Rule 5. */
 bool writeback_is_restored(const struct writeback_item *t, bool successor_is_member);
 /* Rule 3. */
 bool writeback_may_leave_chain(const struct writeback_item *t, bool successor_is_member);
-/* Without `put`, this only has the rows fetched. */
+/* If rule 6 applies, it only passes its headers on, and stays. Without `put`, this only has the rows fetched. */
 int writeback_leave_chain(struct run *u, uint64_t inode, bool put);

@@ -388,7 +388,7 @@ static int pack_names(struct packing *p, bool replaces_all)
 static bool builds_on_previous(const struct writeback_item *t, const struct rec_writeback_task *task,
                                const struct changes *c)
 {
-    if (!task->previous.key.n || (task->record.n && !is_stored(&t->inode)) ||
+    if (!task->previous.key.n || (task->record.n && !is_stored(&t->inode) && !c->inherited) ||
         (task->flags & WRITEBACK_OVERWRITE && text_equal(task->key, task->previous.key)))
         return false;
     return c->inherited || text_equal(task->previous.key, t->at.key);

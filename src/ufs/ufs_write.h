@@ -56,6 +56,7 @@ struct ufs_attributes {
     bool removes_xattrs;       /* the previous object's "user.*" attributes that xattrs lacks do not stay */
     struct text xattr_changes; /* unless empty, only these are set or removed there (base/xattr_changes.h). Borrowed */
     struct text description;   /* of the new object, which then inherits only a file's rights. Borrowed until done */
+    bool new_content;          /* the description was given for other bytes, so its encoding may not hold */
     bool foreign; /* the description is from another service, whose classes, KMS keys and ACLs mean nothing here */
 };
 

@@ -112,6 +112,8 @@ static uint64_t number_of(struct text digits)
 
 uint64_t object_record_part_bytes(struct text record, uint64_t size)
 {
+    if (object_record_has(record, FIELD_INHERITED))
+        return 0;
     const struct text parts = field_of(record, FIELD_PARTS);
     const uint64_t bytes = parts.n ? number_of(parts) : size;
     return record.n && bytes >= PART_MIN && bytes <= OBJECT_PUT_MAX && size <= bytes * PARTS_MAX ? bytes : 0;
@@ -189,6 +191,19 @@ int object_record_of_description(struct text description, struct text etag, stru
             r = add_line(out, TEXT(FIELD_TAGS), ":", value);
         else if (object_header_is_kept(name))
             r = add_line(out, name, ":", value);
+    return r;
+}
+
+int object_record_inherit(struct text record, bool with_encoding, struct buf *out)
+{
+    cut(&record, '\n');
+    int r = min(buf_printf(out, "\n" FIELD_INHERITED ":1\n"), 0);
+    for (struct text name, value; r == 0 && next_field(&record, &name, &value);) {
+        const bool of_old_content = text_equal(name, TEXT("x-amz-meta-md5chksum")) || /* rclone's */
+                                    (!with_encoding && text_equal(name, TEXT("content-encoding")));
+        if (text_equal(name, TEXT(FIELD_TAGS)) || (object_header_is_kept(name) && !of_old_content))
+            r = add_line(out, name, ":", value);
+    }
     return r;
 }
 

@@ -18,6 +18,7 @@
 #define FIELD_COPIES_TAGS ".copies-tags" /* the copy that makes it takes the tags that its source has then */
 #define FIELD_XATTRS      "x-amz-meta-xattr"
 #define FIELD_OLD_XATTRS  ".old-xattrs" /* FIELD_XATTRS lacks a change of the file's extended attributes */
+#define FIELD_INHERITED   ".inherited"  /* only in a task: the headers were given for earlier content */
 #define FIELD_CHECKSUM    ".checksum"
 #define FIELD_PARTS       ".parts"     /* "8388608*12,100*1": their sizes */
 #define FIELD_PART_SUMS   ".part-sums" /* of equal parts: their checksums, each with a comma after it */
@@ -53,6 +54,8 @@ static inline struct text object_part_sum(const struct object_part_sums *s, uint
 /* These append to out. Errors: -ENOMEM. whole: the bytes go in one request, so the store can check their checksum. */
 int object_record_to_description(struct text record, bool whole, struct buf *out);
 int object_record_of_description(struct text description, struct text etag, struct buf *out);
+/* The headers and tags of a record, for new content. */
+int object_record_inherit(struct text record, bool with_encoding, struct buf *out);
 /* The same record with the tags of another. */
 int object_record_with_tags(struct text record, struct text other, struct buf *out);
 /* The same record with the extended attributes of another. are_old: it gets FIELD_OLD_XATTRS. */

@@ -167,6 +167,7 @@ static struct ufs_attributes attributes_of(struct task *t)
 static void describe(const struct task *t, struct ufs_attributes *a)
 {
     a->description = (struct text){(const char *)t->description.p, (uint32_t)t->description.n};
+    a->new_content = object_record_has(t->what.record, FIELD_INHERITED);
     a->unchanged = 0;
     if (!(t->what.changed & WRITEBACK_SET_TIME))
         a->mtime_ns = 0;

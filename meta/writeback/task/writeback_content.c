@@ -10,6 +10,7 @@
 #include "meta/step/meta_content.h"
 #include "meta/writeback/task/writeback_task.h"
 #include "meta/writeback/writeback_overwrite.h"
+#include "meta/writeback/writeback_record.h"
 #include "meta/writeback/writeback_round.h"
 #include "meta/writeback/writeback_xattr.h"
 
@@ -136,26 +137,30 @@ static int see_replaced(struct writeback_item *t, struct rec_writeback_task *tas
     return r;
 }
 
-/* A copy that only moves the object or changes its owner keeps what the store has. */
-static int see_record(struct writeback_item *t, struct rec_writeback_task *task)
+/* A copy that only moves the object or changes its owner keeps what the store has. The task may borrow from `headers`. */
+static int see_record(struct writeback_item *t, struct rec_writeback_task *task, struct buf *headers)
 {
     const struct meta_inode *i = &t->inode;
     const bool stepped_aside = (writeback_has_name(i) || i->trashed_ns) && !t->row.publishes;
     const bool is_news =
         writeback_is_unsaved(t) ||
         (writeback_is_staging_key(t->at.key) && (!stepped_aside || i->writeback_flags & MARK_SPILLS)) ||
-        i->writeback_flags & MARK_DESCRIBED;
+        i->writeback_flags & MARK_DESCRIBED || t->row.headers;
     const bool applies = S_ISREG(i->mode) && origin_is_bucket(t->u, i->attachment) && !writeback_member_is_outdated(t);
     int r = is_news && applies ? origin_record_see(t->u, i, &task->record) : 0;
-    if (task->record.n)
+    if (task->record.n) {
         task->changed = writeback_changes(i); /* a PUT's content brings no time with it */
+    } else if (r == 0 && (r = writeback_record_headers_see(t, headers)) == 0 && headers->n) {
+        task->record = key_of(headers->p, (uint32_t)headers->n);
+        task->changed |= WRITEBACK_SET_TIME;
+    }
     return r;
 }
 
 int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *task, struct buf *list)
 {
     const struct meta_inode *i = &t->inode;
-    struct buf xattrs cleanup(buf_fini) = {0}, written cleanup(buf_fini) = {0};
+    struct buf xattrs cleanup(buf_fini) = {0}, written cleanup(buf_fini) = {0}, headers cleanup(buf_fini) = {0};
     struct writeback_item predecessor;
     char content[INLINE_MAX];
     bool writes = task->step != WRITEBACK_DELETE && !(task->flags & WRITEBACK_CHECK);
@@ -172,7 +177,7 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
         see_previous(t, task);
     if (S_ISDIR(i->mode) && writeback_keeps_parents(t->u, i->attachment))
         task->expect.etag = task->previous.etag = TEXT(""); /* it is more than a prefix, also if we only implied it */
-    int r = writes ? see_record(t, task) : 0;
+    int r = writes ? see_record(t, task, &headers) : 0;
     if (r == 0 && writes)
         r = see_replaced(t, task, &predecessor);
     const int left_out = r == 0 && task->step != WRITEBACK_DELETE ? writeback_xattr_task_see(t, task, &xattrs) : r;

@@ -4,6 +4,7 @@
 #include "meta/writeback/task/writeback_task.h"
 #include "meta/writeback/writeback_index.h"
 #include "meta/writeback/writeback_overwrite.h"
+#include "meta/writeback/writeback_record.h"
 #include "meta/writeback/writeback_round.h"
 #include "meta/writeback/writeback_xattr.h"
 
@@ -49,6 +50,7 @@ static void object_written(struct writeback_item *t, struct rec_writeback_object
     struct meta_inode *i = &t->inode;
     const bool of_cut = writeback_member_sends_staged(t);
     object.key = t->row.key;
+    writeback_record_step_done(t);
     if (writeback_step_inherits(i, t->row.step, t->row.key))
         t->row.predecessor = 0;
     if (!text_equal(t->at.key, object.key)) {
@@ -151,7 +153,8 @@ static uint64_t not_written(struct writeback_item *t, const struct msg_writeback
     const bool makes_way = t->row.step == WRITEBACK_COPY && writeback_is_staging_key(t->row.key);
     if (conflict && makes_way)
         t->row.successor = 0; /* another program has replaced or deleted the original */
-    bool only_moved = t->row.step == WRITEBACK_COPY && !writeback_changes(&t->inode);
+    bool only_moved =
+        t->row.step == WRITEBACK_COPY && !writeback_changes(&t->inode) && !(t->inode.writeback_flags & MARK_DESCRIBED);
     t->inode.writeback_flags |= only_moved || t->inode.writeback_flags & MARK_SAME ? 0 : MARK_ATTRIBUTES;
     step_end(t);
     if (makes_way && t->row.successor && t->row.attempts && !msg->error)

@@ -24,6 +24,7 @@
 #include "meta/writeback/task/writeback_task.h"
 #include "meta/writeback/writeback_index.h"
 #include "meta/writeback/writeback_overwrite.h"
+#include "meta/writeback/writeback_record.h"
 #include "meta/writeback/writeback_round.h"
 
 #define WAIT_MIN_NS (50 * WRITEBACK_MS)
@@ -695,7 +696,7 @@ static int wait_instead(struct writeback_plan *p, uint64_t awaited)
     return 0;
 }
 
-/* Sets p->unchained, or *ret to the predecessor if the item cannot inherit from it yet. */
+/* Sets p->unchained, or *ret to the predecessor if the item cannot inherit from it yet. Returns 1 if that has headers to pass on. */
 static int look_at_predecessor(const struct writeback_item *t, struct writeback_plan *p, uint64_t *ret)
 {
     struct writeback_item before;
@@ -707,7 +708,7 @@ static int look_at_predecessor(const struct writeback_item *t, struct writeback_
              (!writeback_original_of(&before).key.n || (before.row.step && before.row.step != WRITEBACK_DELETE)))
         *ret = before.inode.id;
     see_release(t->u, mark);
-    return min(r, 0);
+    return r > 0 ? writeback_record_must_pass(&before, t) : r;
 }
 
 /* Rule 9. */
@@ -718,6 +719,7 @@ static int decide_in_chain(struct writeback_item *t, const struct writeback_orde
     int r = writeback_successor_see(t->u, t->inode.id, t->row.successor, &next) ?: look_at_predecessor(t, p, &unready);
     if (r < 0)
         return r;
+    const bool lacks_headers = r > 0;
     p->has_successor = next.id;
     if (next.id && writeback_may_leave_chain(t, next.is_member))
         p->unchained = t->inode.id;
@@ -732,6 +734,10 @@ static int decide_in_chain(struct writeback_item *t, const struct writeback_orde
     if (next.inherits_now && moves)
         return wait_instead(p, next.id);
     const bool inherits = p->action != ACTION_CHECK && writeback_step_inherits(&t->inode, p->step, p->key);
+    if (inherits && lacks_headers && !unready) {
+        *p = (struct writeback_plan){.due_ns = p->due_ns, .has_successor = next.id, .unchained = t->row.predecessor};
+        return act(p, ACTION_UNCHAIN);
+    }
     return unready && (inherits || p->holder.id) ? wait_instead(p, unready) : 0;
 }
 

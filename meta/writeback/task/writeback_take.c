@@ -13,6 +13,7 @@
 #include "meta/step/meta_trash.h"
 #include "meta/writeback/task/writeback_task.h"
 #include "meta/writeback/writeback_overwrite.h"
+#include "meta/writeback/writeback_record.h"
 #include "meta/writeback/writeback_round.h"
 
 #define GIVE_BACK_MS 50u   /* between looks at an inode that a mount still has as its own */
@@ -130,6 +131,7 @@ static void step_begin(struct take *k)
     }
     t->row.step = k->plan.step;
     t->row.key = k->plan.key;
+    writeback_record_step_begin(t, writeback_step_lasts(t));
     t->row.begun_ns = k->u->now_ns;
     t->row.unchecked = writeback_member_sends_copy(t);
     t->row.stamp = k->plan.early ? 0 : t->row.unchecked ? t->row.round_stamp : writeback_stamp(i);

@@ -275,7 +275,8 @@ static void write_xattrs(struct draft *d)
 
 static bool has_same_content(const struct ufs_write *w)
 {
-    return w->kind == UFS_WRITE_COPY || w->attributes.unchanged & UFS_TIME || w->attributes.description.n;
+    return w->kind == UFS_WRITE_COPY || w->attributes.unchanged & UFS_TIME ||
+           (w->attributes.description.n && !w->attributes.new_content);
 }
 
 /* A new content loses set-id bits, as on a disk. A symlink stays one, also where it is shown as a file. */

@@ -24,6 +24,13 @@ check() { # CASE OPTION...
     check unsaved_source --mode fs
 }
 
+@test "new content keeps the headers of a PUT or copy that the bucket has not got yet" {
+    s3_start data
+    attach --mode fs
+    mount_data
+    CV_TOOLS=$CV_TOOLS CURVINE_CONFIG=$CLUSTER/curvine.yaml attached unsent_headers
+}
+
 @test "while the bucket cannot tell the headers, cached bytes are served but not copied" {
     s3_start data
     echo old | s3_put data f -

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * In mode fs, a gateway answers before the store has the record (wire/objects.h). If the content changes meanwhile, the record lapses,
+ * but the upload still *owes* its headers to the store. Once the store has them, later uploads inherit from the object, since other
+ * programs may change that. The writeback row tells these two cases apart.
+ */
+#pragma once
+
+#include "meta/writeback/writeback_item.h"
+
+/* `headers` of a writeback row. 0: none are owed. */
+enum writeback_headers {
+    HEADERS_OWED = 1,
+    HEADERS_IN_STEP, /* owed until the step that began last is done */
+};
+
+/* Will this draft owe headers once it has a name? 1 or 0. */
+int writeback_record_draft_see(struct run *u, const struct meta_inode *draft);
+/* A queued file has got a record. See its writeback row first, and reserve one. */
+void writeback_record_owe(struct run *u, const struct meta_inode *i);
+
+/* What a task carries in place of a record that describes other content. Appends nothing if no headers are owed. */
+int writeback_record_headers_see(const struct writeback_item *t, struct buf *out);
+/* In the item only. lasts: the file's later objects will inherit from the one that this step writes. */
+void writeback_record_step_begin(struct writeback_item *t, bool lasts);
+void writeback_record_step_done(struct writeback_item *t);
+
+/* For a predecessor and its successor (writeback_overwrite.h). Headers that the successor owes itself are newer. */
+static inline bool writeback_record_must_pass(const struct writeback_item *from, const struct writeback_item *to)
+{
+    return from->row.headers && !to->row.headers;
+}
+/* The successor gets the record as one that has lapsed. Without `put`, this only has the rows fetched. */
+int writeback_record_pass(const struct writeback_item *from, struct writeback_item *to, bool put);
