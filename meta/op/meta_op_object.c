@@ -9,6 +9,7 @@
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/task/writeback_first.h"
+#include "meta/writeback/writeback_overwrite.h"
 #include "meta/writeback/writeback_xattr.h"
 #include "wire/object_record.h"
 
@@ -112,7 +113,7 @@ static bool has_tag(struct text record)
 int object_record_check(struct run *u, const struct meta_inode *i, struct text record)
 {
     struct text old;
-    int r = inherits_headers(u, i);
+    int r = writeback_overwrite_check_record(u, i) ?: inherits_headers(u, i);
     if (r <= 0 || (r = origin_record_see(u, i, &old)) < 0)
         return r;
     if (!old.n || (has_tag(old) && !has_tag(record)) || has_old_xattrs(old) != has_old_xattrs(record))

@@ -70,6 +70,18 @@ void writeback_overwrite_put(struct run *u, const struct meta_inode *replaced, c
     }
 }
 
+int writeback_overwrite_check_record(struct run *u, const struct meta_inode *i)
+{
+    struct meta_writeback_row row;
+    struct writeback_successor next;
+    if (!i->nlink || !origin_is_bucket(u, i->attachment))
+        return 0;
+    int r = see_links(u, i, &row);
+    if (r < 0 || (r = writeback_successor_see(u, i->id, row.successor, &next)) < 0)
+        return r;
+    return next.id ? -CV_DIRTY : 0;
+}
+
 /* --- the original --- */
 
 struct rec_writeback_object writeback_original_of(const struct writeback_item *t)

@@ -21,6 +21,8 @@
 int writeback_overwrite_see(struct run *u, const struct meta_inode *replaced, const struct meta_inode *draft);
 /* If so, once both are queued. Reserve two writeback rows. */
 void writeback_overwrite_put(struct run *u, const struct meta_inode *replaced, const struct meta_inode *draft);
+/* -CV_DIRTY: the file has returned from the trash, and its successor would inherit a new record. */
+int writeback_overwrite_check_record(struct run *u, const struct meta_inode *i);
 
 struct writeback_successor {
     uint64_t id; /* 0: nobody is going to inherit */

@@ -218,3 +218,21 @@ FS_STORY(a_refused_copy_with_new_headers_is_tried_again)
     task_answered(w->tasks, WRITEBACK_NOT_DONE, EACCES);
     expect_record(w, RECORD);
 }
+
+FS_STORY(a_file_from_the_trash_gets_no_record_that_its_successor_would_inherit)
+{
+    uint64_t removed_ns = 0;
+    DO(w, trash_keep, .attachment = w->attachment, .keep_ms = 100000);
+    put_new(w);
+    expect_record(w, RECORD);
+    const uint64_t restored = file;
+    overwrite(w);
+    DO(w, trash_list, .attachment = w->attachment);
+    rec_for_each (trash_entry, e, &ANSWER(w, trash_list).entries)
+        removed_ns = e.removed_ns;
+    DO(w, trash_restore, .attachment = w->attachment, .removed_ns = removed_ns, .parent = w->root, .name = TEXT("g"));
+    file = restored;
+    ck_assert_int_eq(describe(w, RECORD), -CV_DIRTY);
+    work_for(w, 20000);
+    ck_assert_int_eq(describe(w, RECORD), 0);
+}
