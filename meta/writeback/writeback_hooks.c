@@ -182,7 +182,10 @@ void writeback_displace(struct run *u, struct meta_inode *i, uint64_t moved_ns)
 
 int writeback_see_leaving(struct run *u, struct meta_inode *i, char key[META_ORIGIN_KEY_MAX])
 {
-    return writeback_has_place(u, i) ? origin_pin(u, i, key) : 0;
+    if (!writeback_has_place(u, i))
+        return 0;
+    int r = writeback_has_rounds(u, i->attachment) ? writeback_past_prepare(u, i) : 0;
+    return r < 0 ? r : origin_pin(u, i, key);
 }
 
 /* A job that removes its files before they arrive needs rounds, too, or the store would never get any. */

@@ -127,6 +127,7 @@ static int see_item(struct writeback_item *t, struct run *u, uint64_t inode, boo
     t->before = t->inode;
     r = t->inode.writeback_due_ns ? see_item_row(t) : 0;
     t->stage_before = t->row.round_stage;
+    t->doubtful_before = t->row.round_doubtful;
     if (r == 0)
         r = origin_pin(u, &t->inode, t->at_bytes);
     if (r < 0)

@@ -120,6 +120,7 @@ struct writeback_item {
     struct text path;     /* the key that its path stands for; empty: it has no name, or the path is too long */
     struct text wanted;   /* path, the new_key of its intent, or a member's key of the cut */
     uint8_t stage_before; /* its place in LANE_MEMBER */
+    bool doubtful_before; /* the same */
     bool below_intent;    /* a directory above it has one */
     bool below_exclusive; /* and that is an exclusive rename */
     bool below_spreading; /* a directory above it has not queued all its names */
@@ -397,6 +398,7 @@ struct writeback_plan {
     bool has_successor; /* writeback_overwrite.h */
     uint64_t unchained; /* the inode of ACTION_UNCHAIN */
     uint8_t stage;      /* enum round_stage: a member that waits moves there; 0: it stays */
+    bool doubtful;      /* and to the end of that stage */
     uint64_t awaited;   /* an older inode that has to arrive first; 0: none is known */
     uint64_t searched;  /* of a marker: it waits for no inode with a lower number */
     struct writeback_below below;

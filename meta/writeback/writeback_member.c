@@ -32,6 +32,12 @@ bool writeback_round_has_reached(const struct writeback_item *t, enum round_stag
     return t->row.round_stage && tally.round_state == ROUND_SENDING && tally.round_from >> STAGE_SHIFT >= stage;
 }
 
+bool writeback_round_admits_late(const struct writeback_item *t)
+{
+    const uint64_t from = (uint64_t)STAGE_LATE << STAGE_SHIFT | (uint64_t)t->row.round_doubtful << DOUBTFUL_SHIFT;
+    return writeback_round_has_reached(t, STAGE_LATE) && writeback_tally(t->u, t->inode.attachment).round_from >= from;
+}
+
 /* --- its state ------------------------------------------------------------------------------------------------------ */
 
 bool writeback_is_stuck(const struct meta_writeback_row *row)
@@ -212,9 +218,10 @@ int writeback_member_see_rival(const struct writeback_item *t, uint64_t *ret)
     return failure ? failure : r;
 }
 
-static struct writeback_place place_at(const struct writeback_item *t, uint64_t stage)
+static struct writeback_place place_at(const struct writeback_item *t, uint64_t stage, uint64_t doubtful)
 {
-    return (struct writeback_place){stage << STAGE_SHIFT | t->row.round_changed_ns >> (64 - STAGE_SHIFT), t->inode.id};
+    return (struct writeback_place){
+        stage << STAGE_SHIFT | doubtful << DOUBTFUL_SHIFT | t->row.round_changed_ns >> (64 - STAGE_SHIFT), t->inode.id};
 }
 
 /* It has nothing more to write for the round. */
@@ -260,15 +267,18 @@ void writeback_member_put(struct writeback_item *t)
                              writeback_claim_place(t->row.round_key, S_ISDIR(i->mode)), i->id);
     if (stage == STAGE_LATE || stage == STAGE_STUCK)
         note_late_marker(t);
-    if (stage != t->stage_before && t->stage_before)
-        writeback_lane_remove(t->u, i->attachment, LANE_MEMBER, place_at(t, t->stage_before));
-    if (stage != t->stage_before && stage)
-        writeback_number_put(t->u, i->attachment, LANE_MEMBER, place_at(t, stage), 0);
+    t->row.round_doubtful &= stage == STAGE_LATE;
+    const bool moves = stage != t->stage_before || t->row.round_doubtful != t->doubtful_before;
+    if (moves && t->stage_before)
+        writeback_lane_remove(t->u, i->attachment, LANE_MEMBER, place_at(t, t->stage_before, t->doubtful_before));
+    if (moves && stage)
+        writeback_number_put(t->u, i->attachment, LANE_MEMBER, place_at(t, stage, t->row.round_doubtful), 0);
     if (stage && stage < t->stage_before) { /* the round may have passed that place */
         assert(stage == STAGE_STUCK && t->row.round_removes);
         writeback_round_spoil(t->u, i->attachment);
     }
     t->row.round_stage = t->stage_before = (uint8_t)stage;
+    t->doubtful_before = t->row.round_doubtful;
     i->writeback_flags &= ~(uint32_t)MARK_PLACED;
     if (text_equal(t->at.key, t->path) && !writeback_is_unsaved(t) && !t->row.step && t->row.spare_key.n &&
         !(i->writeback_flags & MARK_ATTRIBUTES))

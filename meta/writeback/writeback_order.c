@@ -82,7 +82,14 @@ static int see_unbegun(struct run *u, uint64_t inode, struct writeback_order *o)
     if (r < 0 || i.writeback_bytes < WRITEBACK_LARGE_BYTES || !i.nlink || i.writeback_flags & MARK_BLOCKED ||
         writeback_has_writers(u, &i))
         return r;
+    struct meta_writeback_row row;
     uint64_t scope;
+    if (writeback_is_member(&i)) { /* its name of the cut counts */
+        r = writeback_row_see(u, &i, &row);
+        if (r < 0 ||
+            attachment_key_is_marker(&registry_find(&u->m->attachments, i.attachment)->writeback, row.round_key, NULL))
+            return r;
+    }
     r = writeback_scope_see(u, &i, &scope);
     return r < 0 || scope ? r : hold_above(u, o, &i, i.writeback_since_ns);
 }

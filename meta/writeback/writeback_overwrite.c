@@ -111,10 +111,10 @@ bool writeback_step_lasts(const struct writeback_item *t)
 
 /* --- leaving --- */
 
-/* Two members had names at the same time. */
+/* A member first brings the original to its key of the cut, unless it had returned by then. */
 bool writeback_is_restored(const struct writeback_item *t, bool successor_is_member)
 {
-    return t->inode.nlink || (writeback_is_member(&t->inode) && successor_is_member);
+    return writeback_is_member(&t->inode) ? successor_is_member || !writeback_member_has_moved(t) : t->inode.nlink;
 }
 
 bool writeback_may_leave_chain(const struct writeback_item *t, bool successor_is_member)

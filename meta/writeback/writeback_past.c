@@ -50,6 +50,23 @@ static void doubt(struct run *u, uint32_t attachment, uint64_t directory, uint32
     writeback_round_want(u, attachment, u->now_ns + WRITEBACK_DELAY_NS);
 }
 
+static bool casts_doubt(const struct run *u, const struct meta_inode *i)
+{
+    return writeback_is_lacking(i) || writeback_tally(u, i->attachment).spreading;
+}
+
+int writeback_past_prepare(struct run *u, const struct meta_inode *i)
+{
+    const uint64_t top = registry_find(&u->m->attachments, i->attachment)->attachment.inode;
+    struct meta_inode dir = *i;
+    int r = 0;
+    if (S_ISDIR(i->mode) || !casts_doubt(u, i) || WRITEBACK_MUTANT(above_not_fetched))
+        return 0;
+    for (uint32_t mark = see_mark(u); r == 0 && dir.id != top && dir.id != META_ROOT; see_release(u, mark))
+        r = see_inode(u, dir.parent, &dir);
+    return r == -CV_NOT_PREPARED ? r : 0;
+}
+
 /* The removal cannot fail any more, so a directory that is not in memory stands for all. */
 static void note_removal(struct run *u, const struct meta_inode *i)
 {
@@ -59,7 +76,7 @@ static void note_removal(struct run *u, const struct meta_inode *i)
     int r = writeback_scope_see(u, i, &scope);
     if (r == 0 && scope)
         *slot_of(u, i->parent, writeback_name_of(i)) = u->now_ns;
-    const bool lacking = writeback_is_lacking(i) || writeback_tally(u, i->attachment).spreading;
+    const bool lacking = casts_doubt(u, i);
     for (uint32_t mark = see_mark(u), depth = 0; r == 0 && lacking && dir.id != top && dir.id != META_ROOT;
          see_release(u, mark)) {
         doubt(u, i->attachment, dir.parent, depth++);
@@ -88,11 +105,11 @@ static void put_past(struct run *u, const struct meta_inode *i)
 
 void writeback_past_note(struct run *u, const struct meta_inode *i, bool removed)
 {
+    if (removed && i->nlink && !S_ISDIR(i->mode))
+        note_removal(u, i);
     struct meta_writeback_tally tally = writeback_tally(u, i->attachment);
     const bool cutting = tally.round_state == ROUND_CUTTING;
     const bool matters = S_ISDIR(i->mode) || (i->writeback_due_ns && i->writeback_since_ns <= tally.round_cut_ns);
-    if (removed && i->nlink && !S_ISDIR(i->mode))
-        note_removal(u, i);
     if (cutting && matters && i->writeback_moved_ns <= tally.round_cut_ns && !WRITEBACK_MUTANT(past_forgotten))
         put_past(u, i);
     if (tally.round_state && (matters || writeback_is_member(i)) && !tally.round_moved) {

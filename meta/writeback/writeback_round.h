@@ -15,7 +15,7 @@
  *      7. Later changes need no round, but they leave a member's key alone until it has arrived.
  *      8. A marker is *doubtful* if an unsaved file was removed from its scope after it was written. It may describe a checkpoint that
  *         the job is deleting. So it goes only in a round, after the other markers. So does a rename in a store that really renames,
- *         which loses the old key at once.
+ *         which loses the old key at once. Such renames, and the markers that wait for them, go before the doubtful markers.
  *      9. Such a store copies instead, if the old key is a marker's, or may be named by a marker that a late one is to replace.
  *
  *      IDLE --> CUTTING --> SENDING --> ENDING --> IDLE
@@ -37,7 +37,8 @@ enum round_stage {
     STAGE_STUCK,  /* rule 4: the round ends when it gets here */
     STAGE_UNMARK, /* removed markers */
 };
-#define STAGE_SHIFT 60 /* in a place of LANE_MEMBER */
+#define STAGE_SHIFT    60 /* in a place of LANE_MEMBER */
+#define DOUBTFUL_SHIFT 59 /* this bit puts a member at the end of its stage */
 
 /* --- writeback_member.c --- */
 bool writeback_has_rounds(const struct run *u, uint32_t attachment);
@@ -46,6 +47,8 @@ void writeback_round_want(struct run *u, uint32_t attachment, uint64_t at_ns);
 /* Rule 4: the running round allows no removal. Puts the tally. */
 void writeback_round_spoil(struct run *u, uint32_t attachment);
 bool writeback_round_has_reached(const struct writeback_item *t, enum round_stage stage);
+/* May this member do what rule 8 puts off? */
+bool writeback_round_admits_late(const struct writeback_item *t);
 
 /* The stage that the item's state calls for. writeback_item_put() moves it there. */
 enum round_stage writeback_member_stage(const struct writeback_item *t);
@@ -73,6 +76,8 @@ bool writeback_keeps_old_key(const struct writeback_item *t);
 bool writeback_moves_object(const struct writeback_item *t);
 
 /* --- writeback_past.c --- */
+/* Have the directories above it fetched, for the next call. */
+int writeback_past_prepare(struct run *u, const struct meta_inode *i);
 /* The inode is about to lose its name. removed: it gets no other one. */
 void writeback_past_note(struct run *u, const struct meta_inode *i, bool removed);
 /* During CUTTING: give the inode its name, directory and times of the cut. The name lasts until the next see_*. */

@@ -165,6 +165,7 @@ static int join_as_marker(struct page *p, struct writeback_item *t, const struct
         return min(r, 0);
     if (r)
         t->row.round_stage = STAGE_LATE;
+    t->row.round_doubtful = r && p->u->m->level >= META_LEVEL_PUBLISH && !WRITEBACK_MUTANT(doubtful_with_renames);
     t->row.round_open = writeback_waits_for_close(t);
     const bool written_since =
         i->flags & INODE_DIRTY && (uint64_t)i->mtime_ns > cut_ns && (uint64_t)i->mtime_ns < p->u->now_ns;
@@ -250,9 +251,10 @@ static int follow_members(struct page *p)
         return r;
     const uint64_t stage = first.a >> STAGE_SHIFT, stage_before = tally.round_from >> STAGE_SHIFT;
     const bool fails = r || stage == STAGE_STUCK || (tally.round_spoiled && (!stage || stage == STAGE_UNMARK));
-    if (!fails && stage && stage == stage_before && first.b == tally.round_first)
+    const bool same = first.a >> DOUBTFUL_SHIFT == tally.round_from >> DOUBTFUL_SHIFT;
+    if (!fails && stage && same && first.b == tally.round_first)
         return 0;
-    if (stage == stage_before || stage == STAGE_FILES)
+    if (same || stage == STAGE_FILES)
         p->count = min(p->count, 1);
     r = page_visit(p, fails || (!stage_before && stage == STAGE_FILES) ? NULL : wake);
     if (r < 0)

@@ -168,7 +168,7 @@ static int is_late(const struct writeback_item *t, struct writeback_plan *p)
     const bool marker =
         writeback_is_member(&t->inode) && t->row.round_stage == STAGE_LATE && writeback_item_is_marker(t, t->wanted);
     const bool moves = writeback_has_rounds(t->u, t->inode.attachment) && writeback_moves_object(t);
-    if (!(marker || moves) || (writeback_is_member(&t->inode) && writeback_round_has_reached(t, STAGE_LATE)))
+    if (!(marker || moves) || (writeback_is_member(&t->inode) && writeback_round_admits_late(t)))
         return 0;
     p->stage = t->row.round_stage == STAGE_FILES ? STAGE_LATE : 0;
     return await_round(t, p);
@@ -754,6 +754,7 @@ static int follow_awaited(const struct writeback_item *t, struct writeback_plan 
     const uint8_t stage = stays || writeback_is_stuck(&other.row) ? STAGE_STUCK : member ? other.row.round_stage : 0;
     if (stage > t->row.round_stage && stage > p->stage)
         p->stage = stage;
+    p->doubtful = member && other.row.round_doubtful && writeback_round_has_reached(t, STAGE_LATE);
     return 0;
 }
 

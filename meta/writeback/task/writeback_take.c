@@ -435,6 +435,7 @@ static void postpone(struct take *k)
             t->row.error = 0; /* or it would be stuck in each round, and never get its next attempt */
         if (k->plan.stage)
             t->row.round_stage = k->plan.stage;
+        t->row.round_doubtful |= k->plan.doubtful;
         if (k->plan.steps_aside &&
             !writeback_member_has_moved(t)) /* it has left its old key, so no directory has to wait for it */
             t->inode.writeback_moved_ns = 0;

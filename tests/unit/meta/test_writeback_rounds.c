@@ -725,6 +725,56 @@ SCHEDULE_IN("file:///b", a_marker_that_leaves_the_trash_under_another_name_does_
     drain(w);
 }
 
+static void large_marker_is_renamed(struct world *w)
+{
+    preload(w, "old");
+    struct thing *marker = user_open(w, "_SUCCESS");
+    user_save(w, "small", 0);
+    user_write(w, marker, 0);
+    user_write(w, marker, 1);
+    user_close(w, marker);
+    rm(w, "old");
+    pass_time(w, 1500);
+    for (int n = 0; n < 20 && tally(w).round_state != ROUND_SENDING; n++)
+        worker_take(w, 0);
+    mv(w, "_SUCCESS", "other");
+    drain(w);
+}
+
+TEST(a_large_marker_that_is_renamed_after_the_cut_holds_no_small_file_back)
+{
+    ck_assert_str_eq(play_anew(large_marker_is_renamed, 1), "");
+}
+
+SCHEDULE_IN("file:///b", a_marker_that_waits_for_a_rename_goes_before_a_doubtful_one, doubtful_with_renames)
+{
+    user_save(w, "state", 1);
+    drain(w);
+    shards(w, 1);
+    echo(w, "1/.metadata", 1);
+    shards(w, 2);
+    mv(w, "state", "2/state");
+    echo(w, "2/.metadata", 2);
+    rm(w, "1/a");
+    slow = "2/state";
+    run_for(w, 8);
+    drain(w);
+}
+
+SCHEDULE(a_removal_under_a_new_leader_casts_no_doubt_on_other_directories, above_not_fetched)
+{
+    user_mkdir(w, "x/");
+    user_mkdir(w, "x/y/");
+    drain(w);
+    user_save(w, "x/y/a", 1);
+    const uint64_t parent = parent_of(w, "x/y/a");
+    rig_commit(&w->rig);
+    rig_flush(&w->rig);
+    rig_crash(&w->rig, w->rig.committed);
+    DO(w, unlink, .parent = parent, .name = TEXT("a"));
+    EXPECT(w, !w->rig.m->writeback_removed_anywhere_ns, "all markers are doubtful");
+}
+
 static void moved_aside(struct world *w)
 {
     w->renames = true;

@@ -273,9 +273,9 @@ TEST_TIMEOUT(files_from_the_trash_have_all_their_bytes_and_the_bucket_keeps_none
 TEST_TIMEOUT(a_rename_without_an_answer_is_found_although_the_next_attempt_would_copy, 120)
 {
     world_uri = "file:///b";
-    ck_assert_str_eq(play(life_with_renames, 14, ATTACHMENT_FS), "");
+    ck_assert_str_eq(play(life_with_renames, 96, ATTACHMENT_FS), "");
     mutant = move_forgotten;
-    ck_assert_str_ne(play(life_with_renames, 14, ATTACHMENT_FS), "");
+    ck_assert_str_ne(play(life_with_renames, 96, ATTACHMENT_FS), "");
 }
 
 static void (*overwritten_life)(struct world *) = random_life;
@@ -305,6 +305,26 @@ TEST_TIMEOUT(overwrites_keep_the_lineage_with_a_trash, 600)
 {
     overwritten_life = life_with_trash;
     play_overwrites(live_with_overwrites, "4");
+}
+
+TEST_TIMEOUT(overwrites_keep_the_lineage_of_a_gateway, 600)
+{
+    gateway_records = true;
+    overwritten_life = life_with_trash;
+    play_overwrites(live_with_overwrites, "5");
+}
+
+TEST_TIMEOUT(a_removal_while_a_round_ends_asks_for_the_next, 120)
+{
+    overwrites = true;
+    ck_assert_str_eq(live_with_overwrites(492), "");
+}
+
+TEST_TIMEOUT(an_overwritten_member_that_leaves_the_trash_does_not_take_the_key_along, 120)
+{
+    overwrites = true;
+    overwritten_life = life_with_trash;
+    ck_assert_str_eq(live_with_overwrites(752), "");
 }
 
 TEST_TIMEOUT(overwrites_keep_the_lineage_if_the_store_goes_first, 600)

@@ -6,8 +6,9 @@
 #pragma once
 
 #include "tests/unit/meta/writeback_world.h"
+#include "wire/objects.h"
 
-static bool overwrites; /* random lives have them */
+static bool overwrites, gateway_records; /* random lives have them */
 
 static const struct writeback_item *item_at(struct world *w, const char *key)
 {
@@ -112,6 +113,20 @@ static struct thing *write_in_place(struct world *w, struct thing *draft, const 
     return t;
 }
 
+/* Sometimes a gateway gives the file a new lineage, in a record. Returns whether it has. */
+static bool gateway_describes(struct world *w, struct thing *t)
+{
+    char record[48];
+    if (!gateway_records || goes_first(w) || !begins(world_uri, "s3:") || roll(w, 3))
+        return false;
+    snprintf(record, sizeof(record), "etag\n.tags:lineage=%u\n", ++w->next_lineage);
+    int r = ASK(w, setxattr, .inode = t->inode, .name = TEXT(OBJECT_XATTR), .value = text_of(record));
+    EXPECT(w, r == 0 || r == -CV_DIRTY, "a record: %s", cv_error_name(r));
+    t->lineage = r == 0 ? w->next_lineage : t->lineage;
+    TRACE("describe %" PRIu64 ": %d, lineage %u", t->inode, r, t->lineage);
+    return r == 0;
+}
+
 /* Returns the file, which is still open. It stays a draft if a bucket that goes first refuses it. */
 static struct thing *user_publishes(struct world *w, struct thing *draft, const char *key, bool with_reader)
 {
@@ -126,6 +141,7 @@ static struct thing *user_publishes(struct world *w, struct thing *draft, const 
         old->handle = ANSWER(w, open).handle;
         old->only_reads = true;
     }
+    const bool is_put = gateway_describes(w, draft);
     TRACE("publish %" PRIu64 " as '%s' over %" PRIu64 "%s", draft->inode, key, old ? old->inode : 0,
           old && old->handle ? ", which is open" : "");
     int r;
@@ -147,7 +163,7 @@ static struct thing *user_publishes(struct world *w, struct thing *draft, const 
     draft->is_draft = false;
     if (old) {
         draft->mode = old->mode;
-        draft->lineage = old->lineage;
+        draft->lineage = is_put ? draft->lineage : old->lineage;
         draft->keeps_key = old->keeps_key;
         draft->was_trashed = old->was_trashed;
         forget_name(w, old);
@@ -169,6 +185,9 @@ static inline void user_overwrites(struct world *w, const char *key)
         t = n->handle && n->is_draft ? n : t;
     }
     t = user_publishes(w, t ?: draft_with(w, roll(w, CONTENTS)), key, roll(w, 4) == 0);
+    each_of (n, w->names)
+        if (n->key[0] && S_ISREG(n->mode) && n->inode)
+            gateway_describes(w, n);
     if (t->is_draft || roll(w, 4))
         user_close(w, t);
     if (roll(w, 4) == 0)

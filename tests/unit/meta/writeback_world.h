@@ -44,6 +44,7 @@ struct task {
     char expect[24], base_key[KEY], base_etag[24], previous_key[KEY], previous_etag[24];
     char upload_id[32]; /* of an early upload: it ends with 1 + the lineage that it began with */
     uint32_t flags;
+    uint32_t lineage; /* in its record */
     uint64_t lease_ns;
     bool orphaned; /* its worker is dead, and its request is still on the way */
 };
@@ -467,6 +468,8 @@ static void worker_take(struct world *w, uint32_t slots)
         string(t->base_key, given.base.key);
         string(t->base_etag, given.base.etag);
         string(t->upload_id, given.upload_id);
+        const char *tag = given.record.n ? memmem(given.record.p, given.record.n, "lineage=", 8) : NULL;
+        t->lineage = tag ? (uint32_t)strtoul(tag + 8, NULL, 10) : 0;
         TRACE("%" PRIu64 " step %d given: '%s'", given.inode, given.step, t->object.key);
         each_of (n, w->removed)
             if (n->inode == given.inode) {
@@ -527,6 +530,8 @@ static void task_inherits(struct world *w, struct task *t)
     if (t->object.in_segments && base && base == there && base->blocks[0] == t->object.blocks[0])
         from = base;
     t->object.lineage = from && S_ISREG(t->object.mode) ? from->lineage : 0;
+    if (t->lineage && !t->object.in_segments)
+        t->object.lineage = t->lineage;
     if (begins(t->upload_id, WRITEBACK_EARLY_ID) && !w->renames && !t->object.in_segments)
         t->object.lineage = (uint32_t)strtoul(t->upload_id + strlen(WRITEBACK_EARLY_ID), NULL, 10) - 1;
 }
