@@ -1,4 +1,4 @@
-# What make-old-xattrs shares with its test in tests/bats/compat/gateway.bats.
+# What make-old-xattrs and make-headers share with their tests in tests/bats/compat/gateway.bats.
 
 # A bucket at $endpoint. Its object "f" has the extended attributes user.gone and user.kept.
 start_bucket() {

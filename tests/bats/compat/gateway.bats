@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# What tests/compat/make-level8-gateway and make-old-xattrs stored opens with the programs of today.
+# What tests/compat/make-level8-gateway, make-old-xattrs and make-headers stored opens with the programs of today.
 # run-bats: 10 s, once
 load ../lib
 load ../../compat/cluster
@@ -38,5 +38,26 @@ load ../../compat/old-xattrs
         has "x-amz-meta-team: web"
         [ "$(grep -o 'user\.[a-z]*' <<<"$output")" = user.kept ]
     done
+    c fsck
+}
+
+@test "owed headers and tags reach the bucket with the newer content" {
+    needs_root "its files are root's"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/headers.tar.xz"
+    run -0 "$CV_TOOLS/cv-rows" master/rows $CLUSTER
+    has " headers 1"
+    mv mirrored/cluster.key .
+    config
+    start_bucket
+    up
+    c mount update :/data --param endpoint="$endpoint" --param access_key=K --param secret_key=S
+    c sync resume :/data
+    c sync flush --timeout 60s
+    run -0 curl -fsSi --noproxy '*' "$endpoint/data/new"
+    [ "${lines[-1]}" = second ]
+    has "text/csv"
+    has "x-amz-meta-team: data"
+    run -0 curl -fsS --noproxy '*' "$endpoint/data/new?tagging"
+    has "<Key>given</Key>"
     c fsck
 }

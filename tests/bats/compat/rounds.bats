@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A stored cluster of feature level 10 to 12 opens, and its round of write-back goes on: tests/compat/make-round made it.
-# run-bats: 45 s, once, disk
+# run-bats: 50 s, once, disk
 load ../lib
 load ../../compat/cluster
 
@@ -78,5 +78,24 @@ only_named_xattrs_change() { # ARCHIVE of tests/compat/make-xattr-changes
     [ -z "$(getfattr -d -m user.foreign mirrored/new)" ]
     [ "$(getfattr --only-values -n user.foreign mirrored/old)" = kept ]
     [ -z "$(find mirrored -name '.curvine-*')" ]
+    c fsck
+}
+
+@test "a round with a doubtful marker ends, and that marker arrives last" { # tests/compat/make-doubtful
+    needs_root "the stored files are root's"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/doubtful.tar.xz"
+    run -0 "$CV_TOOLS/cv-rows" master/rows $CLUSTER
+    has " round_doubtful 1"
+    mkdir bucket
+    [ -z "$(find mirrored -name _SUCCESS)" ]
+    config
+    sed -i 's/^master:$/&\n  session_timeout_ms: 5s/' curvine.yaml # the uploader is gone
+    up
+    c config set worker.upload_rate=0
+    c sync flush --timeout 60s
+    head -c 20M <(yes shard2) | cmp - mirrored/2/shard
+    [ "$(cat mirrored/{1,2}/_SUCCESS | xargs)" = "1 2" ]
+    stat -c %.9Z mirrored/2/shard mirrored/{2,1}/_SUCCESS | sort -nc
+    [ ! -e mirrored/1/shard ]
     c fsck
 }
