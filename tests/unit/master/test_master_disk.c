@@ -141,10 +141,10 @@ TEST_TIMEOUT(disk_full_in_the_middle_of_a_write_hands_over_and_comes_back_with_a
         open_session(k.c);
         snprintf(name, sizeof(name), "before%d", round);
         ck_ok(create(k.c, name));
-        ballast(&k, 0);
         int r = 0, made = 0;
         while (r == 0) { /* acknowledged is what the journal has, whatever the disk takes */
             snprintf(name, sizeof(name), "r%d.%d", round, made);
+            ballast(&k, 0); /* each time: the database deletes old files in the background */
             r = create(k.c, name);
             made += r == 0;
         }
