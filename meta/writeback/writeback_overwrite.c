@@ -111,7 +111,7 @@ bool writeback_step_lasts(const struct writeback_item *t)
 
 /* --- leaving --- */
 
-/* A member first brings the original to its key of the cut, unless it had returned by then. */
+/* A member that was overwritten after the cut counts only once it has arrived. If its successor is a member too, both had names. */
 bool writeback_is_restored(const struct writeback_item *t, bool successor_is_member)
 {
     return writeback_is_member(&t->inode) ? successor_is_member || !writeback_member_has_moved(t) : t->inode.nlink;

@@ -360,7 +360,7 @@ static int reindex(struct take *k)
     return r < 0 ? r : PASSED;
 }
 
-/* The same. */
+/* The item stays due, and gets its next plan with the next request. */
 static int unchain(struct take *k)
 {
     k->upload_passed |= k->item.inode.writeback_bytes >= WRITEBACK_LARGE_BYTES;
