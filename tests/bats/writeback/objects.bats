@@ -324,6 +324,25 @@ is_archived() { [ "$(header "$1" x-amz-storage-class)" = GLACIER ]; }
     [ "$(header e/f content-length)" = "$(seq 3000000 | wc -c)" ]
 }
 
+shows_archived() { c sync errors | grep -qi archived; }
+
+@test "swapped overwrites of archived objects show the error, and a new file frees them" {
+    picky s3
+    echo old >old
+    for key in f g; do plant $key old 'x-amz-storage-class: GLACIER'; done
+    attach_paused
+    for key in f g; do overwrite /bucket/$key newer; done
+    c fs mv :/bucket/f :/bucket/t
+    c fs mv :/bucket/g :/bucket/f
+    c fs mv :/bucket/t :/bucket/g
+    c sync resume :/bucket
+    until_ok 30 shows_archived
+    overwrite /bucket/f.new
+    c fs mv :/bucket/f.new :/bucket/f
+    until_ok 60 has_new f
+    [ "$(header g content-length)" = 6 ]
+}
+
 @test "an overwrite arrives although the bucket refuses to stage the old object" {
     picky s3
     echo old >old
