@@ -44,7 +44,7 @@
  *   4..   what the META_LEVEL_* names below say
  * A row that needs nothing of a later level looks as it always did, so a program of version 0.1 reads whatever a
  * cluster holds whose level was not raised. */
-#define META_FEATURE_LEVEL 12 /* the highest this program knows */
+#define META_FEATURE_LEVEL 13 /* the highest this program knows */
 #define META_LEVEL_ACKS    2
 #define META_LEVEL_STORES  4 /* schemes besides file and s3, and parameters for writing and costs */
 #define META_LEVEL_INTENTS                                                                                             \
