@@ -66,6 +66,26 @@ def test_listing_of_several_pages(home, cvfs):
     assert cvfs.ls(home, detail=False) == names
 
 
+@pytest.mark.parametrize("options", [{"anon": False}, {"auto_mkdir": False}, {"client_kwargs": {}, "config_kwargs": {}},
+                                     {"key": "hidden", "secret": "hidden"}])
+def test_options_of_other_file_systems_cause_a_warning(home, options):
+    with pytest.warns(UserWarning, match=f"ignores {', '.join(options)}") as warnings:
+        fs = fsspec.filesystem("cv", skip_instance_cache=True, **options)
+    assert "hidden" not in str(warnings[0].message)
+    assert fs.isdir(home)
+
+
+def test_options_that_choose_a_cluster_are_never_ignored(home, cvfs):
+    with pytest.raises(TypeError, match="write masters"):
+        fsspec.filesystem("cv", master="unix:/elsewhere")
+    with pytest.raises(TypeError, match="give that to the file system"):
+        cvfs.open(f"{home}/f", "wb", masters="unix:/elsewhere")
+    same = {"config": os.environ["CURVINE_CONFIG"]}
+    with pytest.warns(UserWarning, match="ignores timeout"):
+        fsspec.filesystem("cv", **same).open(f"{home}/f", "wb", timeout=5, **same).close()
+    assert cvfs.isfile(f"{home}/f")
+
+
 def test_mv_renames(home, cvfs):
     cvfs.pipe(f"{home}/d/f", b"x")
     inode = cvfs.info(f"{home}/d/f")["ino"]

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The fsspec file system for curvine:// and cv://."""
 import asyncio
+import difflib
 import errno
 import os
 import sys
@@ -24,11 +25,28 @@ from ._operations import Info
 BATCH_SIZE = 64
 SETTINGS = _client.Settings._fields
 OPTIONS_OF_FSSPEC = ("loop", "use_listings_cache", "listings_expiry_time", "max_paths")
+# These choose the cluster and the key. Ignoring one would reach other data, or use other rights.
+ACCESS_OPTIONS = ("client", "masters", "config", "key", "key_file")
 
 
 def _raise_unless_missing(error: OSError) -> None:
     if not isinstance(error, (FileNotFoundError, NotADirectoryError)):
         raise error
+
+
+def _drop_foreign_options(options: dict[str, Any]) -> None:
+    """Programs give the same options to every file system, so those of others cause only a warning."""
+    foreign = options.keys() - {*SETTINGS, *OPTIONS_OF_FSSPEC}
+    for name in foreign:
+        if meant := difflib.get_close_matches(name.lower(), ACCESS_OPTIONS, 1, cutoff=0.9):
+            raise TypeError(f"cv:// has no option {name}: write {meant[0]}")
+    if {"key", "secret"} <= options.keys() and ":" not in str(options["key"]):  # the pair of s3fs; ours is ID:SECRET
+        foreign.add("key")
+    for name in foreign:
+        del options[name]
+    if foreign:
+        warn(f"cv:// ignores {', '.join(sorted(foreign))}: its options are client, batch_size, {', '.join(SETTINGS)}",
+             stacklevel=4)
 
 
 def _with_block_has_failed() -> bool:
@@ -77,11 +95,10 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
 
     def __init__(self, config_path: str | None = None, write_chunk_size: int | None = None, write_chunk_num: int | None = None, *,
                  client: Client | None = None, asynchronous: bool = False, batch_size: int | None = None, **options: Any) -> None:
-        settings = {name: options.pop(name) for name in SETTINGS if name in options}
         if not options.pop("auto_mkdir", True):
-            raise ValueError("auto_mkdir cannot be turned off: writing makes missing directories")
-        if unknown := sorted(options.keys() - set(OPTIONS_OF_FSSPEC)):
-            raise TypeError(f"cv:// has no option {', '.join(unknown)}: it has client, batch_size, {', '.join(SETTINGS)}")
+            warn("cv:// ignores auto_mkdir=False: writing makes missing directories", stacklevel=3)
+        _drop_foreign_options(options)
+        settings = {name: options.pop(name) for name in SETTINGS if name in options}
         if (write_chunk_size, write_chunk_num) != (None, None):
             warn("write_chunk_size and write_chunk_num have no effect: memory_bytes limits writes", stacklevel=3)
         if config_path is not None:
@@ -236,8 +253,12 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
     # ---- content
 
     def _open(self, path: str, mode: str = "rb", block_size: int | None = None, autocommit: bool = True, **kwargs: Any) -> Any:
-        if misplaced := sorted(kwargs.keys() & {"client", *SETTINGS}):
-            raise TypeError(f"{', '.join(misplaced)}: give that to the file system, not to open()")
+        for name in kwargs.keys() & {"client", *SETTINGS}:
+            if kwargs[name] in (None, self.client, self.storage_options.get(name)):
+                continue
+            if name in ACCESS_OPTIONS:
+                raise TypeError(f"{name}: give that to the file system, not to open()")
+            warn(f"open() ignores {name}: give that to the file system", stacklevel=3)
         if not autocommit and "r" not in mode:
             return _TransactionFile(path, mode, client=self.client, publish=True, parents=True)
         if "x" in mode or ("w" in mode and wait(operations.kind(*self._at(path), follow=False)) != "link"):
