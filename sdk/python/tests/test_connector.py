@@ -2,11 +2,16 @@
 """The connector for LMCache by itself. long/test_lmcache.py runs it in LMCache."""
 import contextlib
 import json
+import re
 import select
+import tempfile
+from pathlib import Path
 
 import pytest
 
 from curvine.lmcache import Connector
+
+GUIDE = Path(__file__).resolve().parents[3] / "docs/guides/python.md"
 
 
 def ended(connector, number):
@@ -41,3 +46,30 @@ def test_trouble_ends_a_batch_with_its_cause(home, cvfs, tmp_path, caplog):
         cvfs.touch(f"{home}/kv")
         assert "not a directory" in ended(connector, connector.submit_batch_set(["a"], [memoryview(b"x")])).lower()
     assert "1 of 1 keys failed" in caplog.text
+
+
+@pytest.fixture
+def small_cluster(cluster):
+    with tempfile.TemporaryDirectory(prefix="cvpy") as top:
+        cluster = type(cluster)(f"{top}/c")
+        try:
+            cluster.cv("local", "up", "--capacity", "256MiB")
+            yield cluster
+        finally:
+            cluster.cv("local", "down", "--force")
+
+
+def test_a_kv_cache_that_follows_the_guide_leaves_room_for_others(small_cluster, tmp_path):
+    cv = small_cluster.cv
+    (tmp_path / "model").write_bytes(b"m" * (32 << 20))
+    cv("mount", f"file://{tmp_path}", ":/models")
+    cv("load", "-r", ":/models")
+    for command in re.findall(r"^    cv (.* :/kv.*)", GUIDE.read_text(), re.MULTILINE):
+        cv(*command.replace("1TiB", "64MiB").split())
+    keys, values = [str(n) for n in range(320)], [memoryview(b"v" * (1 << 20))] * 320
+    with contextlib.closing(Connector("/kv", config=f"{small_cluster.directory}/curvine.yaml")) as connector:
+        assert "quota" in ended(connector, connector.submit_batch_set(keys, values))
+        cv("fs", "put", tmp_path / "model", ":/checkpoint")
+        assert "100%" in cv("load", "-r", "--check", ":/models")
+        assert 48 <= sum(ended(connector, connector.submit_batch_delete(keys))) <= 128
+        assert ended(connector, connector.submit_batch_set(keys[:1], values[:1])) == [True]
