@@ -1,6 +1,6 @@
 ##@ Checking
 # CONTRIBUTING.md says what to run after which kind of change.
-long_parts := bats-long accept accept-failover accept-faults accept-mounts accept-history accept-bucket upgrade power lab lab-packages lab-one-host lab-services lab-ansible lab-second-day lab-rpm kernels processors kubernetes kubernetes-nodes hdfs clouds clouds-model gateway tables python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads
+long_parts := bats-long accept accept-failover accept-faults accept-mounts accept-history accept-bucket upgrade released-tests power lab lab-packages lab-one-host lab-services lab-ansible lab-second-day lab-rpm kernels processors kubernetes kubernetes-nodes hdfs clouds clouds-model gateway tables python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads
 .PHONY: check programs-build check-build check-long long-status servers
 check: deps servers ## what a change must pass: layers, unit tests, simulator, most bats files (about 10 minutes on two cores, after the build)
 	@tests/run-steps check check-build layers circles unit sim-check bats-quick
@@ -134,6 +134,10 @@ accept-short: all tools ## a few minutes of them
 .PHONY: upgrade
 upgrade: all tools servers ## a rolling upgrade from the last release under load, and the way back; as root (SEED=n)
 	@$(run_alone) tests/compat/rolling.bats
+
+.PHONY: released-tests
+released-tests: all tools servers python-install java-deps rust-deps ## the tests of the last two releases (T=cli)
+	@CV_BIN=$(O)/bin tests/compat/released-tests $(T)
 
 soak: all ## a snapshot of 5 GB under load
 	@SNAPSHOT_MB=$(or $(SNAPSHOT_MB),5000) $(run_alone) tests/accept/snapshot.bats
