@@ -1,4 +1,4 @@
-# Curvine. "make help" lists the targets. Objects go to build/, programs to build/bin.
+# Curvine. "make help" lists the main targets. Objects go to build/, programs to build/bin.
 # Variants build beside each other: make SAN=address,undefined | SAN=thread | CC=clang.
 
 SHELL := /bin/bash
@@ -60,7 +60,7 @@ pkgs       := $(sort $(filter-out $(if $(rocks),rocksdb),$(foreach m,$(modules),
 pkg_cflags = $(if $(1),$(shell pkg-config --cflags $(1) | sed 's/-I/-isystem /g'))
 pkg_libs   = $(if $(1),$(shell pkg-config --libs $(1)))
 # Asked for once, when something is built: "make help" and "make deps" work on a machine that has nothing yet.
-needs_pkgs := $(if $(filter-out help deps quickstart check check-long long-status servers format clean deb rpm lab lab-deps lab-smoke fresh python-check lint-python java-check java-deps rust-check rust-deps go-deps cv-kube image kubernetes kubernetes-check lint-kubernetes,$(or $(MAKECMDGOALS),all)),yes)
+needs_pkgs := $(if $(filter-out help help-all affected deps quickstart check check-long long-status servers format clean deb rpm lab lab-deps lab-smoke fresh python-check lint-python java-check java-deps rust-check rust-deps go-deps cv-kube image kubernetes kubernetes-check lint-kubernetes,$(or $(MAKECMDGOALS),all)),yes)
 # (the Check library: for unit tests only. libmicrohttpd has the flags of GnuTLS)
 all_cflags := $(if $(needs_pkgs),$(if $(ROCKSDB),-isystem $(ROCKSDB)/include) $(call pkg_cflags,$(filter-out gnutls,$(pkgs)) $(shell pkg-config --exists check && echo check)))
 all_libs   := $(if $(needs_pkgs),$(if $(ROCKSDB),-L$(ROCKSDB)/lib -Wl$(comma)-rpath$(comma)$(ROCKSDB)/lib) $(if $(rocks),-lrocksdb) $(call pkg_libs,$(pkgs)) -lstdc++)
@@ -85,9 +85,33 @@ programs := $(patsubst bin/%.c,$(O)/bin/%,$(wildcard bin/*.c))
 programs := $(subst cv_,cv-,$(programs))
 
 ##@ Building
-.PHONY: help all deps quickstart
-help: ## this list
-	@awk 'BEGIN {FS = ":.*## "} /^##@/ {printf "\n%s\n", substr($$0, 5)} /^[a-z-]+:.*## / {printf "  %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+define help_text
+Building
+  deps        install what building and testing need
+  all         the programs and libcurvine, into build/ (the default)
+  quickstart  build, start a cluster and mount a sample
+  install     install below PREFIX (/usr/local)
+  deb, rpm    packages, into build/deb or build/rpm
+  clean       remove build/
+
+Testing (see tests/README.md)
+  affected    the tests that your change can affect (LIST=1: only list them)
+  check       what every change must pass
+  unit        unit tests (T=wire: one file; SAN=address,undefined)
+  bats        the programs from outside (T=cli/config: one file)
+  check-long  all other tests, for hours and as root (T=accept: one part)
+  lint        linters and type checkers
+  format      format the C sources
+  bench       benchmarks (T=distant: one)
+
+"make help-all" adds the SDKs, the image, and each long test.
+endef
+
+.PHONY: help help-all all deps quickstart
+help: ## the main targets
+	@:$(info $(help_text))
+help-all: ## this list
+	@awk 'BEGIN {FS = ":.*## "} /^##@/ {printf "\n%s\n", substr($$0, 5)} /^[a-z-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 all: $(programs) libcurvine ## the programs, into build/bin, and libcurvine, into build/lib
 

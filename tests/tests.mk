@@ -5,6 +5,10 @@ long_parts := bats-long accept accept-failover accept-faults accept-mounts accep
 check: deps servers ## what a change must pass: layers, unit tests, simulator, most bats files (about 10 minutes on two cores, after the build)
 	@tests/run-steps check check-build layers circles unit sim-check bats-quick
 
+.PHONY: affected
+affected: ## the quick tests that a change can affect (LIST=1: only list them; SINCE=main; T="FILE...": for these files)
+	@tests/affected $(if $(LIST),--list) $(SINCE:%=--since %) $(T)
+
 programs-build: all tools
 check-build: programs-build bench-build unit-build sim-build
 
@@ -69,7 +73,7 @@ run_bats = CV_BIN=$(abspath $(O))/bin tests/run-bats
 bats: all tools bench-build servers ## the programs from outside, a few files at a time (T=cli/config: one file; T="cli/config mount/*": several)
 	@$(run_bats) $(T:%=tests/bats/%.bats)
 bats-quick bats-long: all tools bench-build servers
-	@$(run_bats) --again --$(@:bats-%=%)
+	@$(run_bats) --again --$(@:bats-%=%) $(T:%=tests/bats/%.bats)
 
 # Beside seven other files and a build, the longest ones take four times as long as alone.
 bats-long: export FILE_SECONDS ?= 1800
@@ -276,6 +280,7 @@ lint-scripts:
 	@shellcheck --external-sources --severity=warning $(call scripts,bash|bats|/bin/sh) $(shell git ls-files '*.bash')
 	@flake8 $(call scripts,python3) tests/bats/*.py tests/posix/*.py tests/gateway/*.py tests/clouds/mocks tests/load/campaign
 	@mypy --strict --scripts-are-modules --no-error-summary --cache-dir $(O)/lint/mypy tests/run-bats tests/check-assertions \
+	    tests/affected tests/bench/update-page \
 	    tests/bench/beside-refused tests/check-links tests/check-commands tests/gateway/gateway_client.py tests/gateway/cases tests/gateway/attached tests/gateway/differential
 	@tests/check-assertions
 
