@@ -105,6 +105,8 @@ static void end_request(struct ufs_http_request *q)
     q->ending = true;
     q->result = q->result ?: result_of(q, t);
     q->sent = t->sent;
+    q->unanswered =
+        t->sendings > 1 || (t->sendings && t->code != CURLE_OK && t->sent == t->send_bytes && t->status < 300);
     q->location = take(t->location);
     q->text = t->text;
     t->text = (struct buf){0};
@@ -288,6 +290,12 @@ static void reuse_certificates(struct ufs_transfer *t, const struct ufs_http *h)
 #endif
 }
 
+static void set_up_change(struct ufs_transfer *t, const struct ufs_http_request *q)
+{
+    curl_easy_setopt(t->easy, CURLOPT_CUSTOMREQUEST, q->method);
+    ufs_transfer_count_sendings(t, q->method);
+}
+
 static bool set_up(struct ufs_transfer *t, struct ufs_http_request *q)
 {
     const struct ufs_http *h = q->http;
@@ -317,7 +325,7 @@ static bool set_up(struct ufs_transfer *t, struct ufs_http_request *q)
     else if (strcmp(q->method, "HEAD") == 0)
         curl_easy_setopt(e, CURLOPT_NOBODY, 1L);
     else
-        curl_easy_setopt(e, CURLOPT_CUSTOMREQUEST, q->method);
+        set_up_change(t, q);
     return true;
 }
 

@@ -66,6 +66,7 @@ struct ufs_http_request {
     int status;        /* HTTP status */
     bool connected;    /* the server was reached */
     bool resent;       /* it was sent twice */
+    bool unanswered;   /* the server may have got all of a request other than GET or HEAD, and gave no whole answer */
     char error[160];   /* result != 0: what went wrong */
     char etag[72];     /* without quotes */
     bool weak_etag;    /* the body may be another form of the content, such as an unpacked one */

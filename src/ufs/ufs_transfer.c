@@ -155,8 +155,18 @@ static int on_rewind(void *user, curl_off_t offset, int origin)
     struct ufs_transfer *t = user;
     if (offset != 0 || origin != SEEK_SET)
         return CURL_SEEKFUNC_FAIL;
+    t->sendings -= t->sendings && t->sent && t->sent < t->send_bytes; /* no server executes half a request */
     t->sent = 0;
     return CURL_SEEKFUNC_OK;
+}
+
+/* CURLOPT_PREREQFUNCTION would tell the same, but needs libcurl 7.80. */
+static int on_trace(CURL *easy, curl_infotype type, const char *p, size_t n, void *user)
+{
+    struct ufs_transfer *t = user;
+    if (type == CURLINFO_HEADER_OUT && n > strlen(t->method) && memcmp(p, t->method, strlen(t->method)) == 0)
+        t->sendings++;
+    return 0;
 }
 
 /* The home loop holds the transfer until it has heard of this, or an order does. */
@@ -269,6 +279,14 @@ struct ufs_transfer *ufs_transfer_new(void)
     curl_easy_setopt(e, CURLOPT_SEEKFUNCTION, on_rewind);
     curl_easy_setopt(e, CURLOPT_SEEKDATA, t);
     return take(t);
+}
+
+void ufs_transfer_count_sendings(struct ufs_transfer *t, const char *method)
+{
+    t->method = method;
+    curl_easy_setopt(t->easy, CURLOPT_DEBUGFUNCTION, on_trace);
+    curl_easy_setopt(t->easy, CURLOPT_DEBUGDATA, t);
+    curl_easy_setopt(t->easy, CURLOPT_VERBOSE, 1L);
 }
 
 int ufs_transfer_start(struct ufs_transfer *t, struct ufs_connections *c)

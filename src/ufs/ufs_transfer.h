@@ -49,11 +49,13 @@ struct ufs_transfer {
     /* Valid at the end. */
     CURLcode code;
     uint64_t sent;
-    struct buf text; /* start of the body of an answer that is no success */
+    unsigned sendings; /* how often libcurl has sent the request: ufs_transfer_count_sendings() */
+    struct buf text;   /* start of the body of an answer that is no success */
     char *location;
     char detail[CURL_ERROR_SIZE];
 
     /* Private. */
+    const char *method;
     struct loop *home;
     struct ufs_curl *curl;
     uint32_t loop_index;
@@ -95,3 +97,6 @@ void ufs_transfer_feed(struct ufs_transfer *t, struct transfer_window window);
 void ufs_transfer_cancel(struct ufs_transfer *t);
 /* Cancel it and hear no more of it. One that was started and fed must have ended. NULL is fine. */
 void ufs_transfer_drop(struct ufs_transfer *t);
+
+/* Before the start. libcurl repeats a request by itself if a reused connection breaks. method: a constant. */
+void ufs_transfer_count_sendings(struct ufs_transfer *t, const char *method);

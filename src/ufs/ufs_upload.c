@@ -102,6 +102,8 @@ static void lane_send(struct lane *l, enum ufs_write_kind kind, void (*done)(str
         .sums = up->sums,
         .each_part = take_part,
     };
+    if (kind == UFS_WRITE_PUT || kind == UFS_WRITE_COPY || kind == UFS_WRITE_COMPLETE)
+        w.in_doubt = &up->in_doubt;
     if (run->inherits)
         w.from = (struct ufs_from){run->base.ufs, run->base.key, &run->base.identity};
     if (kind == UFS_WRITE_PART_COPY)

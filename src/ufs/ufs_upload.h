@@ -59,6 +59,7 @@ struct ufs_upload {
     int result;
     char message[400];
     struct ufs_identity identity;
+    bool in_doubt; /* see ufs_write.h; parts do not count. Never reset */
 
     struct ufs_upload_run *run; /* private */
 };

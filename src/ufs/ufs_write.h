@@ -119,6 +119,7 @@ struct ufs_write {
     struct ufs_from from;
     struct text previous; /* PUT, MKDIR, BEGIN, COMPLETE: a key, which may be `key`; empty: the object is new */
     struct buf *ret_description;
+    bool *in_doubt; /* becomes true if the store may execute a request later, also after a success. May be NULL */
     struct text upload_id;
     char *ret_upload_id; /* UFS_UPLOAD_ID_MAX bytes */
     uint32_t number;

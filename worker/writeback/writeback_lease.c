@@ -38,6 +38,13 @@ void task_with_store(struct task *t, void (*next)(struct task *, struct ufs *))
     worker_attachments_get(t->tasks->o->attachments, t->tasks->attachment, &t->attachment_wait);
 }
 
+void task_change(struct task *t, struct ufs *u, const struct ufs_write *w, void (*done)(struct ufs_op *))
+{
+    struct ufs_write watched = *w;
+    watched.in_doubt = &t->upload.in_doubt;
+    ufs_write(u, &t->op, &watched, done);
+}
+
 struct task *task_op_ended(struct ufs_op *op)
 {
     struct task *t = container_of(op, struct task, op);
@@ -92,6 +99,7 @@ static void tell(struct task *t, struct worker_call *call, uint8_t outcome)
         .read_bytes = t->shadow.read_bytes,
         .copied_first = t->shadow.copied_first,
         .copied_end = t->shadow.copied_end,
+        .in_doubt = up->in_doubt,
     };
     call->patient = true; /* a lost report would fail a close, or hold the object for a fence */
     worker_master_call(t->tasks->o->master, call, MSG_writeback_report, msg_writeback_report_desc(), &m,

@@ -65,6 +65,8 @@ struct task {
 /* next() starts one operation, whose done function calls task_op_ended(). */
 void task_with_store(struct task *t, void (*next)(struct task *, struct ufs *));
 struct task *task_op_ended(struct ufs_op *op);
+/* ufs_write() of something that changes a key. The report says if the store may still execute it. */
+void task_change(struct task *t, struct ufs *u, const struct ufs_write *w, void (*done)(struct ufs_op *));
 
 /* Set up t->source, which reads t->file. */
 void task_source_start(struct task *t);

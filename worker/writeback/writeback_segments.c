@@ -85,10 +85,10 @@ static void delete_listed(struct task *t, struct ufs *u)
 {
     char *key = t->segments.key;
     if (*key)
-        ufs_write(u, &t->op, &(struct ufs_write){UFS_WRITE_DELETE, text_of(key)}, segment_deleted);
+        task_change(t, u, &(struct ufs_write){UFS_WRITE_DELETE, text_of(key)}, segment_deleted);
     else
-        ufs_write(u, &t->op, &(struct ufs_write){UFS_WRITE_DELETE, ufs_segments_prefix(t->what.key, key)},
-                  directory_deleted);
+        task_change(t, u, &(struct ufs_write){UFS_WRITE_DELETE, ufs_segments_prefix(t->what.key, key)},
+                    directory_deleted);
 }
 
 static bool take_key(struct task *t, struct text key)

@@ -215,7 +215,7 @@ static void write_other(struct task *t, struct ufs *u)
         .attributes = attributes_of(t),
         .previous = t->what.previous.key,
     };
-    ufs_write(u, &t->op, &w, op_written);
+    task_change(t, u, &w, op_written);
 }
 
 static void opened(struct writeback_request *q)
@@ -276,7 +276,7 @@ static void attributes_set(struct ufs_op *op)
 static void set_attributes(struct task *t, struct ufs *u)
 {
     struct ufs_write w = {UFS_WRITE_ATTRIBUTES, text_of(t->key), &t->previous, .attributes = attributes_of(t)};
-    ufs_write(u, &t->op, &w, attributes_set);
+    task_change(t, u, &w, attributes_set);
 }
 
 /* The key holds the previous object. It keeps its recorded identity, so that readers notice what others have written to it. */
@@ -308,7 +308,7 @@ static void rename_previous(struct task *t, struct ufs *u)
     const struct ufs_write w = {
         UFS_WRITE_RENAME, text_of(t->key), &t->expect, .atomic = t->upload.atomic,
         .from = {.key = t->what.previous.key, .identity = &t->previous, .may_be_written = !stages}};
-    ufs_write(u, &t->op, &w, renamed);
+    task_change(t, u, &w, renamed);
 }
 
 /* Has an earlier attempt renamed the previous object to the key, or perhaps given it a new time there? That leaves no tag. */
@@ -430,7 +430,7 @@ static void finished(struct ufs_op *op)
 static void finish(struct task *t, struct ufs *u)
 {
     const struct ufs_write w = {UFS_WRITE_FINISH, text_of(t->key), .tag = t->what.tag, .size = t->upload.identity.size};
-    ufs_write(u, &t->op, &w, finished);
+    task_change(t, u, &w, finished);
 }
 
 static void key_seen(struct ufs_op *op)

@@ -66,7 +66,8 @@ static void object_written(struct writeback_item *t, struct rec_writeback_object
     if (t->row.step != WRITEBACK_UPLOAD)
         return;
     t->row.saved_stamp = WRITEBACK_MUTANT(clean_too_soon) ? writeback_stamp(i) : t->row.stamp;
-    i->writeback_flags &= ~(uint32_t)(t->row.stamp == writeback_stamp(i) || writeback_is_member(i) ? MARK_REOPENED : 0);
+    if (!is_cached(t->u, i->attachment) && (t->row.stamp == writeback_stamp(i) || writeback_is_member(i)))
+        i->writeback_flags &= ~(uint32_t)MARK_REOPENED;
     if (t->row.stamp == writeback_stamp(i)) {
         i->writeback_bytes = 0;
     } else if (!t->row.spare_key.n && text_equal(object.key, t->wanted) && !writeback_member_has_moved(t)) {
@@ -205,6 +206,27 @@ static void record(struct writeback_item *t, const struct msg_writeback_report *
     writeback_item_put(t, due_ns, msg->outcome != WRITEBACK_RUNNING);
 }
 
+/* Rule 4 of writeback_rules.c. An upload that has succeeded counts at once, since a close and readers wait for it. Any other
+ * step stays in the row, and is repeated after the fence. */
+static bool counts_as_done(const struct writeback_item *t, const struct msg_writeback_report *msg)
+{
+    return msg->outcome == WRITEBACK_DONE &&
+           (!msg->in_doubt || (t->row.step == WRITEBACK_UPLOAD && t->u->m->level >= META_LEVEL_OLD_KEYS));
+}
+
+static void record_in_doubt(struct writeback_item *t, const struct msg_writeback_report *msg)
+{
+    struct msg_writeback_report fenced = *msg;
+    if (counts_as_done(t, msg)) {
+        const uint64_t until_ns = t->u->now_ns + t->attachment->writeback.fence_ms * WRITEBACK_MS;
+        t->row.late_until_ns = max(t->row.late_until_ns, until_ns);
+    } else {
+        fenced.error = msg->outcome >= WRITEBACK_FAILED ? msg->error : 0;
+        fenced.outcome = WRITEBACK_IN_DOUBT;
+    }
+    record(t, &fenced);
+}
+
 /* Does the directory above the deleted key wait to be empty, for a clash? 1 or 0. */
 static int see_emptied(const struct writeback_item *t, struct meta_inode *ret)
 {
@@ -240,7 +262,7 @@ int op_writeback_report(struct run *u)
     if (wakes < 0)
         return wakes;
     struct writeback_xattr_change xattrs cleanup(writeback_xattr_change_fini) = {0};
-    if (msg->outcome == WRITEBACK_DONE && (r = writeback_xattr_saved_see(&t, &xattrs)) < 0)
+    if (counts_as_done(&t, msg) && (r = writeback_xattr_saved_see(&t, &xattrs)) < 0)
         return r;
     u->q->answer.writeback_report.changed = content_moved(&t);
     writeback_hold_report(&t);
@@ -250,7 +272,12 @@ int op_writeback_report(struct run *u)
     if (r < 0)
         return r;
     writeback_xattr_change_put(u, &t.inode, &xattrs);
-    record(&t, msg);
+    const bool has_lost =
+        msg->outcome == WRITEBACK_NOT_DONE && (msg->error == CV_SYNC_CONFLICT || msg->error == CV_CONFLICT);
+    if (msg->in_doubt && msg->outcome != WRITEBACK_RUNNING && !has_lost) /* else the late request fails its condition */
+        record_in_doubt(&t, msg);
+    else
+        record(&t, msg);
     if (wakes)
         writeback_wake(u, &above, 0);
     return r;

@@ -8,6 +8,7 @@
  *         A file and a directory of one name also wait for each other (writeback_clash.c).
  *      4. After a worker has gone silent, nothing else happens to the inode's keys until the attachment's `fence` is over. If a
  *         close waits, the same upload is repeated meanwhile: whichever request comes second finds the key changed.
+ *         The same fence follows an attempt in doubt, even if the worker's retry has succeeded.
  *      5. A rename waits for large uploads of older content, so a checkpoint arrives before its name does. In mode fs a removal
  *         waits for a round (writeback_round.h).
  *      6. With an intent, the inode wants the keys that it would want after that change of its name. Unlike rule 2, this may cost
@@ -190,6 +191,13 @@ static int is_anothers_original(const struct writeback_item *t, const struct met
     return r < 0 ? r : next.id && next.id != t->inode.id;
 }
 
+/* Rule 4: may a request of the holder still arrive? 1 or 0. */
+static int expects_late_request(struct run *u, const struct meta_inode *h)
+{
+    struct meta_writeback_row row;
+    return h->writeback_due_ns ? writeback_row_see(u, h, &row) ?: u->now_ns < row.late_until_ns : 0;
+}
+
 /* Rule 3: does another inode need the wanted key? Returns 1 or 0. */
 static int is_taken(const struct writeback_item *t, struct writeback_plan *p)
 {
@@ -206,7 +214,7 @@ static int is_taken(const struct writeback_item *t, struct writeback_plan *p)
     r = see_inode(t->u, holder, &p->holder);
     if (r < 0)
         return r == -ENOENT ? 0 : r;
-    if ((r = is_anothers_original(t, h)) != 0)
+    if ((r = is_anothers_original(t, h) ?: expects_late_request(t->u, h)) != 0)
         return r;
     bool needed = directory ? h->writeback_flags & MARK_TOO_DEEP
                             : writeback_has_name(h) || is_read(t->u, h) || (h->base_bytes && handles_unknown(t));
@@ -534,6 +542,8 @@ bool writeback_intent_is_met(struct writeback_item *t)
         return false;
     if (row->intent == INTENT_MOVE)
         return text_equal(t->at.key, t->wanted);
+    if (t->u->now_ns < row->late_until_ns && !WRITEBACK_MUTANT(late_request_ignored))
+        return false;
     return !t->at.key.n || row->gone || is_staged(t) || (row->intent == INTENT_YIELD && !needs_staging(t));
 }
 

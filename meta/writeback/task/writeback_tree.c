@@ -54,7 +54,8 @@ static int see_lagging(void *arg, uint64_t inode)
         l->count++;
         l->tree->lags = true;
         l->tree->error = l->tree->error ?: row.error;
-        l->tree->progress += row.done_bytes + (u->now_ns < row.fence_until_ns || row.running ? u->now_ns : 0);
+        l->tree->progress +=
+            row.done_bytes + (u->now_ns < max(row.fence_until_ns, row.late_until_ns) || row.running ? u->now_ns : 0);
     }
     see_release(u, mark);
     return go_on(l, r);

@@ -426,6 +426,7 @@ static void on_answer(struct ufs_http_request *q)
     struct bucket_job *j = container_of(q, struct bucket_job, http);
     j->in_flight = false;
     web_count(j->op->ufs, bucket_kind_of(j)->verb, j->key + strnlen(j->key, strlen(j->op->ufs->prefix)), q);
+    web_note_doubt(j->op, q);
     if (j->cancelled)
         return bucket_job_end(j, -ECANCELED);
     if (j->dialect->answered(j))
@@ -433,6 +434,7 @@ static void on_answer(struct ufs_http_request *q)
     q->text = (struct buf){0};
     identify(j);
     check_whole(j);
+    web_note_doubt(j->op, q); /* the body of a "200 OK" may have changed its meaning */
     if (ask_as_stored(j))
         return;
     if (j->kind == BUCKET_GET && q->etag[0] && !j->if_match[0]) /* what is left must be of the same object */

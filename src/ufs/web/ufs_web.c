@@ -62,6 +62,21 @@ void web_count(struct ufs *u, enum ufs_verb verb, const char *key, const struct 
             u->uri, &(struct ufs_metered){verb, store_outcome_of(q->status), q->received, q->sent, q->began_ns, key});
 }
 
+/* HttpFS says 500 for every exception, but then it has finished. */
+static bool is_vague(const struct ufs_http_request *q)
+{
+    static const char exception[] = "RemoteException";
+    if (q->status == 500)
+        return !q->text.n || !memmem(q->text.p, q->text.n, exception, strlen(exception));
+    return q->status == 502 || q->status == 504 || (q->status / 100 == 2 && q->result == -CV_UNREACHABLE);
+}
+
+void web_note_doubt(const struct ufs_op *op, const struct ufs_http_request *q)
+{
+    if (op->change && op->change->w.in_doubt && strcmp(q->method, "GET") != 0 && strcmp(q->method, "HEAD") != 0)
+        *op->change->w.in_doubt |= q->unanswered || is_vague(q);
+}
+
 bool web_is_passing(const struct ufs_http_request *q)
 {
     if (q->result < 0)
@@ -157,6 +172,7 @@ static void on_answer(struct ufs_http_request *q)
     struct web_job *j = container_of(q, struct web_job, http);
     j->in_flight = false;
     web_count(j->op->ufs, j->verb, j->key, q);
+    web_note_doubt(j->op, q);
     if (j->cancelled) {
         web_job_end(j, -ECANCELED);
     } else if (may_follow(j)) {

@@ -13,6 +13,9 @@ int web_open(struct ufs *u, struct ufs_http **ret, char *message, size_t size);
 /* Count a request that has ended. */
 void web_count(struct ufs *u, enum ufs_verb verb, const char *key, const struct ufs_http_request *q);
 
+/* A request of op has ended. Tell the caller of a write if the store may still execute it (ufs_write.in_doubt). */
+void web_note_doubt(const struct ufs_op *op, const struct ufs_http_request *q);
+
 /* Did the request fail in a way that may pass? */
 bool web_is_passing(const struct ufs_http_request *q);
 
