@@ -151,19 +151,26 @@ static bool call_if_owner(void *arg, struct session *s)
     return true;
 }
 
-bool own_must_wait_for_all(struct run *u)
+static bool is_about_all(const struct meta_request *q)
 {
-    struct owners_walk w = {.u = u};
-    switch (u->q->type) {
+    switch (q->type) {
     case MSG_attachment_remove:
     case MSG_attachment_set:
     case MSG_worker_duty:
     case MSG_evict:
     case MSG_fsck_repair:
     case MSG_trash_keep:
-    case MSG_trash_list: break;
+    case MSG_trash_list: return true;
+    case MSG_writeback_status: return q->message.writeback_status.calls_in;
     default: return false;
     }
+}
+
+bool own_must_wait_for_all(struct run *u)
+{
+    struct owners_walk w = {.u = u};
+    if (!is_about_all(u->q))
+        return false;
     session_each(&u->m->sessions, call_if_owner, &w);
     if (w.result)
         u->m->no_claims_until_ns = u->m->time_ns + NO_CLAIMS_NS;

@@ -14,6 +14,7 @@ struct sync_view {
     struct buf list;
     struct wire_list attachments; /* rec_writeback_attachment: those that path touches */
     uint64_t now_ns;              /* the leader's */
+    bool calls_in;                /* mounts send their changes before the leader answers */
     bool reasons;                 /* also ask what each object waits for */
 };
 void sync_view_fini(struct sync_view *v);

@@ -103,10 +103,11 @@ static int wait_for_all(struct flush *f)
 
 int sync_flush(struct cli *cli, const char *argument, bool open_files)
 {
-    struct sync_view v cleanup(sync_view_fini) = {0};
+    struct sync_view v cleanup(sync_view_fini) = {.calls_in = true};
     int r = 0, status = sync_view_open(&v, cli, argument);
     if (status != CLI_OK)
         return status;
+    v.calls_in = false;
     struct flush f = {.view = &v, .before_ns = v.now_ns, .open_files = open_files, .first = true};
     rec_for_each (writeback_attachment, m, &v.attachments)
         if (r == 0 && open_files)

@@ -24,7 +24,7 @@ int sync_view_renew(struct sync_view *v)
     struct msg_writeback_status_answer a = {0};
     uint32_t count = 0;
     int r = client_ask(v->cv, MSG_writeback_status, msg_writeback_status_desc(),
-                       &(struct msg_writeback_status){cli_head()}, 0, &body);
+                       &(struct msg_writeback_status){cli_head(), v->calls_in}, 0, &body);
     if (r == 0)
         r = msg_writeback_status_answer_decode(body.p, body.n, &a);
     v->list.n = 0;
