@@ -41,19 +41,22 @@ bool overwrite_by_inline(const struct meta_inode *i, struct text before, struct 
 }
 
 /* Workers refuse the overwrites of a writer whose lease has ended, and it announces them again. */
+bool overwrite_renew(const struct run *u, const struct meta_inode *i, uint64_t but_session)
+{
+    bool any = false;
+    handle_for_each (h, &u->m->sessions, i->id) {
+        const uint64_t session = h->session->link.key;
+        if (!h->overwrites || h->yielded || session == but_session || notice_hearing(u, session) != HEARS_NOW)
+            continue;
+        notice_turn(u, i->id, session, false);
+        any = true;
+    }
+    return any;
+}
+
 int overwrite_stop(const struct run *u, const struct meta_inode *i)
 {
-    int r = 0;
     if (!is_counted(u) || !(i->flags & INODE_HAS_EXTENTS))
         return 0;
-    if (notice_inheriting(u))
-        return -CV_BUSY;
-    for (struct link *l = link_table_find(&u->m->sessions.inodes, i->id); l; l = link_table_next(l)) {
-        const struct handle *h = container_of(l, struct handle, by_inode);
-        if (!h->overwrites || h->yielded || notice_hearing(u, h->session->link.key) != HEARS_NOW)
-            continue;
-        notice_turn(u, i->id, h->session->link.key, false);
-        r = -CV_FILE_CHANGED;
-    }
-    return r;
+    return notice_inheriting(u) ? -CV_BUSY : overwrite_renew(u, i, 0) ? -CV_FILE_CHANGED : 0;
 }

@@ -21,5 +21,7 @@ bool overwrite_by_grant(const struct run *u, const struct meta_inode *i, const s
 /* Does new inline content change a byte below the size? */
 bool overwrite_by_inline(const struct meta_inode *i, struct text before, struct text after);
 
+/* Tell the writers of all other sessions to yield, so that they announce their next overwrite. Returns whether there are any. */
+bool overwrite_renew(const struct run *u, const struct meta_inode *i, uint64_t but_session);
 /* Before an open with OPEN_ONE_STATE. Errors: -CV_FILE_CHANGED writers were told to yield; -CV_BUSY we do not know the writers yet. */
 int overwrite_stop(const struct run *u, const struct meta_inode *i);

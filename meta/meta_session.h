@@ -29,6 +29,7 @@ struct session {
     bool uses_locks;   /* as committed */
     bool replays;      /* it may have provisional changes that were undone, and has not sent them again yet */
     bool told;         /* this leader knows all its handles */
+    bool seals;        /* OP_SEALS, as of its last open or reassert */
     bool keeps_grants; /* an older client, which uses its grants again after it has yielded */
     uint32_t batch;    /* low bits; of the last opening or closing */
     uint32_t slot_count, handle_count;
@@ -61,6 +62,8 @@ struct handle {
     uint64_t reopened_ns; /* when it opened a closed file with content for writing; 0: it did not */
     uint64_t credit;      /* bytes of the file that this unnamed one will replace (meta_quota.h) */
     uint32_t flags;       /* of open(2) */
+    bool wrote;           /* its session has changed the content while it was open */
+    bool rewrites;        /* it has emptied the file, and has not sealed it since */
     bool joined;          /* another session has written since emptied_ns */
     bool inherited;       /* an earlier leader opened it */
     bool yielded;         /* it must not write before it gets the turn */

@@ -149,6 +149,7 @@ static void release_all(struct cvfs *fs)
                 .op = CURVINE_RELEASE,
                 .inode = h->inode,
                 .file = h->file,
+                .flags = cvfs_closer_has_finished(&h->closer) ? 0 : CLIENT_RELEASE_UNFINISHED,
                 .timeout_ms = (uint32_t)fs->options->deadline_ms,
             };
             int r = curvine_run(fs->client, &q);

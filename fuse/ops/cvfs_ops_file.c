@@ -118,6 +118,7 @@ static int handle_for(struct cvfs_request *r, uint32_t flags, int whole_fd, stru
         return error;
     h->inode = r->q.attr.inode;
     h->flags = flags;
+    h->closer = (struct cvfs_closer){.opener = r->in->pid, .follows_writers = r->q.attr.flags & ATTR_CLOSE_SAVES};
     h->read_only = r->q.attr.flags & CURVINE_READ_ONLY;
     error = cvfs_node_open(&fs->nodes, &r->q.attr, flags, &keep);
     if (error == 0 && fs->features & CVFS_PASSTHROUGH)
@@ -369,6 +370,7 @@ void cvfs_op_release(struct cvfs_request *r)
         return;
     IO_RECEIVED(); /* the kernel sends it after the last answer to a READ */
     begin(r, CURVINE_RELEASE);
+    r->q.flags = CLIENT_RELEASE_UNAWAITED;
     r->q.file = atomic_exchange(&h->file, NULL);
     cvfs_row_forget_backing(r->fs, in->fh);
     close_backing(r->fs, cvfs_node_close(&r->fs->nodes, h->inode, h->flags));
@@ -385,6 +387,7 @@ void cvfs_op_flush(struct cvfs_request *r)
         return;
     }
     begin(r, CURVINE_FLUSH);
+    r->q.flags = cvfs_closer_flush(&h->closer, r->in->pid);
     r->q.inode2 = ((const struct fuse_flush_in *)r->arg)->lock_owner;
     r->q.file = h->file;
     cvfs_submit(r, answer_error);
@@ -398,7 +401,9 @@ void cvfs_op_fsync(struct cvfs_request *r)
         return;
     begin(r, CURVINE_FSYNC);
     r->q.file = h->file;
-    r->q.flags = in->fsync_flags & FUSE_FSYNC_FDATASYNC ? 1 : 0;
+    r->q.flags = cvfs_closer_sync(&h->closer)             ? CLIENT_FSYNC_OF_MAPPING
+                 : in->fsync_flags & FUSE_FSYNC_FDATASYNC ? 1
+                                                          : 0;
     cvfs_submit(r, answer_error);
 }
 
@@ -562,6 +567,7 @@ void cvfs_op_write(struct cvfs_request *r)
         return;
     }
     begin(r, CURVINE_WRITE);
+    cvfs_closer_write(&h->closer, r->in->pid, in->write_flags & CVFS_WRITE_CACHE);
     const int earlier = cvfs_is_append(r) ? cvfs_row_swap_append_error(r->fs, in->fh, 0) : 0;
     if (earlier)
         return cvfs_reply_error(r, earlier);

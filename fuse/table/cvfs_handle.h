@@ -10,6 +10,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "fuse/table/cvfs_closer.h"
+
 #define CVFS_HANDLE_CHUNK  256u
 #define CVFS_HANDLE_CHUNKS 4096u /* 1 Mi handles */
 
@@ -29,6 +31,7 @@ struct cvfs_handle {
     _Atomic bool moves_atime;          /* the next read does */
     struct curvine_file *_Atomic file; /* of a file; NULL from its RELEASE on */
     struct cvfs_dir *dir;              /* of a directory */
+    struct cvfs_closer closer;
 };
 
 struct cvfs_handles {

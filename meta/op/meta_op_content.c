@@ -238,7 +238,8 @@ static void grant_put(struct grant *g)
 {
     struct run *u = g->u;
     struct meta_inode *i = &g->inode;
-    if (overwrite_by_grant(u, i, &u->q->message.write_grant))
+    const bool overwrites = overwrite_by_grant(u, i, &u->q->message.write_grant);
+    if (overwrites)
         overwrite_count(u, i);
     if (g->fresh && !was_answered(u) && !u->provisional) /* such a file has its epoch from birth */
         i->epoch = next_epoch(u, i);
@@ -250,6 +251,7 @@ static void grant_put(struct grant *g)
     if (i->attachment)
         attachment_written(u, i->attachment);
     writeback_written(u, i);
+    writeback_unsealed(u, i, u->q->message.write_grant.handle, overwrites);
     put_inode(u, i);
     put_op(u, REDO_write_grant, i->id, u->q->message.write_grant.first_block, i->epoch);
     handle_end_grants(&u->m->sessions, i->id, u->q->caller.session);
@@ -506,7 +508,21 @@ static void commit_times(const struct run *u, const struct meta_inode *before, c
     i->ctime_ns = t.ctime_ns;
 }
 
-static void commit_put(struct run *u, struct meta_inode *i, const struct msg_write_commit *msg, bool capability)
+/* Returns whether it has changed *i. */
+static bool commit_seal(struct run *u, struct meta_inode *i, const struct msg_write_commit *msg)
+{
+    const struct handle *h = write_handle(u, msg->handle, i->id);
+    if (msg->seal == COMMIT_LOST)
+        return writeback_lost(u, i);
+    if (msg->seal != COMMIT_SEALS)
+        return h && msg->valid & COMMIT_CLOSE && release_seals(u, h) &&
+               writeback_sealed(u, i, SEALER_RELEASE, msg->handle);
+    overwrite_renew(u, i, u->q->caller.session);
+    return writeback_sealed(u, i, SEALER_HANDLE, msg->handle);
+}
+
+static void commit_put(struct run *u, struct meta_inode *i, const struct msg_write_commit *msg, bool capability,
+                       bool overwrites)
 {
     uint32_t v = msg->valid;
     struct meta_inode before = *i;
@@ -526,8 +542,10 @@ static void commit_put(struct run *u, struct meta_inode *i, const struct msg_wri
     i->size = size;
     writeback_written(u, i);
     writeback_committed(u, i);
+    writeback_unsealed(u, i, msg->handle, overwrites);
     if (msg->failure)
         writeback_failed(u, i, msg->failure == COMMIT_FAILED);
+    commit_seal(u, i, msg);
     put_inode(u, i);
     put_op(u, REDO_write_commit, i->id, size, v);
 }
@@ -544,7 +562,7 @@ int op_write_commit(struct run *u)
     if (r < 0)
         return r;
     struct handle *h = write_handle(u, msg->handle, i.id);
-    if (!h && msg->valid != COMMIT_CLOSE && !was_answered(u))
+    if (!h && (msg->valid != COMMIT_CLOSE || msg->seal) && !was_answered(u))
         return -EBADF;
     if (msg->valid & all && h && h->yielded)
         return -CV_STALE_EPOCH;
@@ -572,7 +590,11 @@ int op_write_commit(struct run *u)
             return r;
         if (overwrites)
             overwrite_count(u, &i);
-        commit_put(u, &i, msg, capability == 0);
+        commit_put(u, &i, msg, capability == 0, overwrites);
+    } else if (i.writeback_due_ns && (r = put_reserve(u, 1, PUT_INODE_BYTES)) < 0) {
+        return r;
+    } else if (commit_seal(u, &i, msg)) {
+        seal_put(u, &i);
     }
     if (h && msg->valid & COMMIT_CLOSE)
         close_handle(u, h);

@@ -79,6 +79,7 @@ static int handle_new(struct run *u, const struct meta_inode *i, uint32_t flags,
     int r = handle_add(t, s, number, i->id, flags, &h);
     if (r < 0)
         return u->logged && r == -ENFILE ? 0 : r;
+    s->seals |= (u->q->message.head.flags & OP_SEALS) != 0;
     h->orphan = i->flags & INODE_ORPHAN;
     h->overwrites = u->logged && handle_writes(h); /* nothing is announced in an own directory */
     h->made = u->may_provide;
@@ -100,7 +101,7 @@ static int open_existing(struct run *u, struct meta_inode *i, uint32_t flags, st
         writeback_reopened(u, i);
     if (r < 0 || !truncate)
         return r;
-    cut_put(u, i, cut, *handle);
+    cut_put(u, i, cut, mask_of(flags) & MAY_WRITE ? *handle : 0);
     put_inode(u, i);
     layout_head(u, i, (flags & O_ACCMODE) != O_RDONLY, layout);
     return 0;
@@ -135,8 +136,10 @@ int op_open(struct run *u)
 static int create_new(struct run *u, const struct msg_create *msg, struct meta_inode *dir, uint64_t credit)
 {
     struct msg_create_answer *a = &u->q->answer.create;
-    const struct new_node n = {
-        .name = msg->name, .mode = S_IFREG | (msg->mode & ~msg->umask & 07777), .masked = msg->mode & msg->umask};
+    const struct new_node n = {.name = msg->name,
+                               .mode = S_IFREG | (msg->mode & ~msg->umask & 07777),
+                               .masked = msg->mode & msg->umask,
+                               .opened = mask_of(msg->flags) & MAY_WRITE};
     struct meta_inode i = {.id = id_next(u)};
     int r = ids_left(u, 1);
     if (r == 0)
@@ -216,17 +219,28 @@ int op_create(struct run *u)
     return r;
 }
 
+static int seal_released(struct run *u, const struct handle *h)
+{
+    struct meta_inode i;
+    int r = see_inode(u, h->by_inode.key, &i);
+    if (r < 0 || u->dry || !i.writeback_due_ns || put_reserve(u, 1, PUT_INODE_BYTES) < 0)
+        return r == -CV_NOT_PREPARED ? r : 0;
+    if (writeback_sealed(u, &i, SEALER_RELEASE, h->by_id.key))
+        seal_put(u, &i);
+    return 0;
+}
+
 /* Closing what is not open is no error: the first closing may have been answered to nobody. */
 int op_close(struct run *u)
 {
     const struct msg_close *msg = &u->q->message.close;
-    if (u->dry)
-        return 0;
     struct handle *h = handle_find(&u->m->sessions, msg->handle);
     if (!h || h->session->link.key != u->q->caller.session || h->by_inode.key != msg->inode)
         return 0;
-    close_handle(u, h);
-    return 0;
+    int r = release_seals(u, h) ? seal_released(u, h) : 0;
+    if (r == 0 && !u->dry)
+        close_handle(u, h);
+    return r;
 }
 
 /* --- handles of the leader before ----------------------------------------------------------------------------------------- */
@@ -307,6 +321,8 @@ int op_reassert(struct run *u)
         if ((r = buf_append(results, code, sizeof(code))) < 0)
             return r;
     }
+    if (msg->handles.count && !u->dry) /* the next daemon of a mount may be of another version */
+        session_find(&u->m->sessions, u->q->caller.session)->seals = msg->head.flags & OP_SEALS;
     if (msg->done && !missing && !u->dry) {
         struct session *s = session_find(&u->m->sessions, u->q->caller.session);
         close_unclaimed(u, s);

@@ -295,6 +295,7 @@ static void put_published(struct publishing *p)
     i->nlink = 1;
     i->ctime_ns = inode_time(u);
     writeback_made(u, i, component_of(p, p->rest));
+    writeback_sealed(u, i, SEALER_PUBLISH, 0);
     if (p->owes_headers)
         writeback_record_owe(u, i);
     if (p->inherits_later)

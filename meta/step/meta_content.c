@@ -301,11 +301,19 @@ static void cut_inline(struct run *u, struct meta_inode *i, const struct cut *c)
             key_of(value, (uint32_t)c->size + 1));
 }
 
+/* Programs truncate a lock file at each try. That must not cost an upload. A mount has counted a logged change already. */
+static bool changes_only_times(const struct run *u, const struct meta_inode *i, const struct cut *c)
+{
+    return !c->size && !i->size && !(i->flags & INODE_HAS_EXTENTS) && !u->logged && !c->capability &&
+           i->mode == mode_after_write(&u->q->caller, i) && writeback_is_on(u, i->attachment);
+}
+
 void cut_put(struct run *u, struct meta_inode *i, struct cut *c, uint64_t handle)
 {
     uint32_t inside = (uint32_t)(c->size & ((1ull << block_shift_of(i)) - 1));
     /* Workers cut the blocks up to the epoch in the log. An own file without blocks will still write under its present one. */
     bool epoch_unused = u->logged && !(i->flags & INODE_HAS_EXTENTS);
+    const bool same = changes_only_times(u, i, c), shrinks = c->size < i->size;
     cut_inline(u, i, c);
     if (i->flags & INODE_HAS_EXTENTS) {
         i->epoch = next_epoch(u, i);
@@ -326,16 +334,24 @@ void cut_put(struct run *u, struct meta_inode *i, struct cut *c, uint64_t handle
             i->flags &= ~(uint32_t)(INODE_HAS_EXTENTS | INODE_COUNTED);
         handle_end_grants(&u->m->sessions, i->id, 0);
     }
-    if (c->size < i->size)
+    if (shrinks)
         overwrite_count(u, i);
     u->m->now.bytes += c->size - i->size;
     i->size = c->size;
     i->base_bytes = min(i->base_bytes, c->size);
-    content_changed(u, i);
-    writeback_written(u, i);
+    if (same) {
+        i->mtime_ns = i->ctime_ns = inode_time(u);
+        i->flags |= INODE_LOCAL_ATTRS;
+    } else {
+        content_changed(u, i);
+        writeback_written(u, i);
+        writeback_unsealed(u, i, handle, shrinks);
+    }
     if (!c->size)
         writeback_truncated(u, i, write_handle(u, handle, i->id));
     writeback_failed(u, i, false); /* whoever sets the size knows what the file has */
+    if (!handle)
+        writeback_sealed(u, i, SEALER_PATH, 0);
     if (c->capability)
         put_no_capability(u, i);
     put_op(u, REDO_truncate, i->id, c->size, epoch_unused ? 0 : i->epoch);
@@ -378,4 +394,20 @@ void close_handle(struct run *u, struct handle *h)
     handle_remove(t, h);
     if (orphan && !handle_any(t, inode))
         purge_wanted(u->m, inode);
+}
+
+bool release_seals(const struct run *u, const struct handle *h)
+{
+    if (h->session->seals || !handle_writes(h) || !u->m->tallies.count)
+        return false;
+    handle_for_each (other, &u->m->sessions, h->by_inode.key)
+        if (other != h && handle_writes(other))
+            return false;
+    return true;
+}
+
+void seal_put(struct run *u, struct meta_inode *i)
+{
+    put_inode_unseen(u, i);
+    put_op(u, REDO_writeback, i->id, 0, true);
 }

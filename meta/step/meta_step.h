@@ -35,6 +35,7 @@ struct new_node {
     uint32_t masked; /* the bits that the umask took */
     uint64_t rdev;
     struct text prefix; /* a directory that gets no object: its ufs_at, as if a listing had shown it */
+    bool opened;        /* a handle comes with it */
 };
 #define NEW_NODE_ROWS 3
 int put_new_node(struct run *u, struct meta_inode *parent, const struct new_node *n, struct meta_inode *ret);

@@ -63,6 +63,8 @@ static bool may_wait(const struct run *u, const struct meta_inode *i)
 
 void writeback_truncated(struct run *u, struct meta_inode *i, struct handle *emptier)
 {
+    handle_for_each (h, &u->m->sessions, i->id)
+        h->rewrites = h == emptier && h->session->seals;
     if (!emptier || !i->writeback_due_ns)
         return;
     handle_for_each (h, &u->m->sessions, i->id)
@@ -123,6 +125,14 @@ static bool takes_part(const struct run *u, const struct meta_inode *i, uint64_t
         rewritten |= emptied_at(u, h) != 0;
     }
     return !rewritten && i->size;
+}
+
+bool writeback_may_seal(const struct run *u, const struct meta_inode *i, uint64_t handle)
+{
+    handle_for_each (h, &u->m->sessions, i->id)
+        if (h->rewrites && h->by_id.key != handle)
+            return takes_part(u, i, handle);
+    return true;
 }
 
 /* If another program has just emptied the file, the caller waits for that program's close. But not for ever: it may keep the file open. */

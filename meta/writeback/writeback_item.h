@@ -15,6 +15,7 @@
  *      writeback_intent.c   begins and ends intents
  *      writeback_clash.c    files and directories in each other's way     writeback_order.c   small files and markers wait
  *      writeback_overwrite.c  a file inherits from the one that it has replaced
+ *      writeback_seal.c     which content is finished
  *      writeback_hold.c     an upload sends one state of its file
  *      writeback_hooks.c    writeback.h                 writeback_fsck.c    what cv fsck asks
  *      writeback_record.c   headers that the store has not got yet
@@ -328,6 +329,17 @@ void writeback_wake(struct run *u, struct meta_inode *i, uint32_t marks);
 /* Its path has changed at this time. Its ufs_at is a whole key, or empty. */
 void writeback_displace(struct run *u, struct meta_inode *i, uint64_t moved_ns);
 
+/* --- writeback_seal.c --- */
+/* The mark of unsealed changes. No bit is free, so each mode uses one that only the other mode needs. Older masters ignore it. */
+static inline uint32_t writeback_unsealed_mark(const struct run *u, const struct meta_inode *i)
+{
+    return is_cached(u, i->attachment) ? MARK_REOPENED : MARK_DOUBTED;
+}
+/* Has it unsealed changes, and no writer that could seal them? */
+bool writeback_is_abandoned(const struct run *u, const struct meta_inode *i);
+/* That, or a write has failed: the store must not get this content. */
+bool writeback_is_incomplete(const struct run *u, const struct meta_inode *i);
+
 /* --- writeback_hold.c --- */
 enum writeback_writers {
     WRITERS_STILL,  /* an upload may begin */
@@ -348,6 +360,8 @@ bool writeback_upload_is_spoiled(const struct writeback_item *t);
 bool writeback_is_rewritten(const struct writeback_item *t);
 /* The item is postponed. If a rewrite is the reason, the next one waits for the upload. */
 void writeback_await_rewrite(const struct writeback_item *t);
+/* Has the handle a share in the content, or is another one still rewriting the file? */
+bool writeback_may_seal(const struct run *u, const struct meta_inode *i, uint64_t handle);
 /* A close or fsync asks for the upload. Does it get the file as it is now? */
 bool writeback_ends_rewrite(const struct writeback_item *t, const struct msg_writeback_wait *msg);
 

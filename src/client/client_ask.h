@@ -41,6 +41,16 @@ void client_submit_parent(struct curvine *cv, struct curvine_request *q);
 #define CLIENT_WHOLE_BYTES_MIN (1u << 20) /* for less it does not pay */
 int client_file_whole(const struct curvine_file *file);
 
+/* Flags of a mount's FLUSH, FSYNC and RELEASE, which decide whether it seals (client/core/client_seal.h). */
+enum client_closer {
+    CLIENT_FLUSH_BY_OPENER = 0x5ea10, /* the process that opened the file */
+    CLIENT_FLUSH_BY_WRITER,           /* another one, which has written last */
+    CLIENT_FLUSH_BY_OTHER,
+    CLIENT_FSYNC_OF_MAPPING, /* which has outlived the opener's descriptor */
+    CLIENT_RELEASE_UNAWAITED,
+    CLIENT_RELEASE_UNFINISHED, /* the mount ends while a program writes the file */
+};
+
 /* Has anybody here asked for a lock on this inode since it is open? Only then can a close have locks to release. Any thread. */
 bool client_file_had_locks(const struct curvine_file *file);
 

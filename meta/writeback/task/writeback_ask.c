@@ -121,6 +121,8 @@ int op_writeback_wait(struct run *u)
     bool as_it_is = (first || !paused) && writeback_ends_rewrite(&t, msg);
     if (as_it_is)
         t.inode.writeback_flags &= ~(uint32_t)MARK_TRUNCATED;
+    if (as_it_is && !writeback_is_abandoned(u, &t.inode))
+        writeback_sealed(u, &t.inode, SEALER_HURRY, msg->handle);
     if (as_it_is && !paused)
         call_writer(&t);
     if (first || as_it_is || (!paused && (needs_another_upload(&t) || take_over(&t))))
@@ -286,7 +288,7 @@ static int retry(struct run *u, const struct msg_writeback_control *msg)
     if (!is_callers(&t))
         return -EPERM;
     if (msg->command == WRITEBACK_RETRY_OVERWRITE && t.row.error == CV_WRITE_FAILED)
-        t.inode.writeback_flags &= ~(uint32_t)MARK_FAILED;
+        writeback_sealed(u, &t.inode, SEALER_USER, 0);
     return hurry(&t, msg->command == WRITEBACK_RETRY_OVERWRITE && t.row.conflict ? MARK_OVERWRITE : 0);
 }
 

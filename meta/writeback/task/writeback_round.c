@@ -172,8 +172,7 @@ static int join_as_marker(struct page *p, struct writeback_item *t, const struct
     if (written_since || (t->row.round_changed_ns > cut_ns && p->u->now_ns > cut_ns)) {
         t->row.round_stage = STAGE_STUCK;
         t->row.round_stamp = UINT64_MAX; /* its state of the cut is lost */
-    } else if (S_ISREG(i->mode) && writeback_fits_task(i) && bytes.n == i->size &&
-               !(i->writeback_flags & MARK_FAILED)) {
+    } else if (S_ISREG(i->mode) && writeback_fits_task(i) && bytes.n == i->size && !writeback_is_incomplete(p->u, i)) {
         writeback_member_copy_put(t, bytes);
     }
     return 0;

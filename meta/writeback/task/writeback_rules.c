@@ -495,8 +495,10 @@ static int decide_named(struct writeback_item *t, const struct writeback_order *
         p->due_ns = t->u->now_ns + WRITEBACK_DELAY_NS;
         return wait_or_make_way(t, p, ACTION_WAIT);
     }
-    if ((unsaved || spilled) && i->writeback_flags & MARK_FAILED)
-        return wait_or_make_way(t, p, ACTION_REFUSE);
+    if ((unsaved || spilled) && writeback_is_incomplete(t->u, i)) {
+        const bool may_return = !(i->writeback_flags & MARK_FAILED) && handles_unknown(t);
+        return wait_or_make_way(t, p, may_return ? ACTION_WAIT : ACTION_REFUSE);
+    }
     bool large = unsaved && i->size >= WRITEBACK_LARGE_BYTES, owns = placed || t->row.spare_key.n || t->row.partner;
     if (large && !owns && i->writeback_flags & MARK_CARRIED && !is_staged(t) && !is_cached(t->u, i->attachment))
         return begin(p, WRITEBACK_UPLOAD, writeback_item_staging(t)); /* the directory's files appear together */
@@ -607,7 +609,7 @@ static int decide_unfinished(struct writeback_item *t, struct writeback_plan *p)
 static bool needs_spare(struct writeback_item *t)
 {
     uint32_t marks = t->inode.writeback_flags;
-    bool refused = marks & MARK_FAILED && (marks & MARK_SPILLS || writeback_is_unsaved(t));
+    bool refused = writeback_is_incomplete(t->u, &t->inode) && (marks & MARK_SPILLS || writeback_is_unsaved(t));
     return refused && writeback_has_name(&t->inode) && !writeback_is_leaving(t) && is_staged(t) &&
            !(marks & MARK_IN_THE_WAY);
 }

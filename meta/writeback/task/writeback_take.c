@@ -245,6 +245,8 @@ static int give_step(struct take *k)
         step_begin(k);
     if (k->plan.adopts)
         writeback_early_adopt(t);
+    if (takes_state && !writeback_is_staging_key(t->row.key) && writeback_has_writers(k->u, &t->inode))
+        writeback_sealed(k->u, &t->inode, SEALER_LEADER, 0);
     if (takes_state)
         writeback_hold_begin(t, needed);
     else
@@ -409,7 +411,9 @@ static void postpone(struct take *k)
         return writeback_item_put(t, now, false);
     case ACTION_REFUSE:
         t->row.error = CV_WRITE_FAILED;
-        t->row.message = TEXT("a write to this file failed, so it may be incomplete");
+        t->row.message = t->inode.writeback_flags & MARK_FAILED
+                             ? TEXT("a write to this file failed, so it may be incomplete")
+                             : TEXT("its writer's mount or session ended before the close, so it may be incomplete");
         return writeback_item_put(t, max(k->plan.due_ns, now + WRITEBACK_DELAY_NS),
                                   !(t->before.writeback_flags & MARK_BLOCKED));
     case ACTION_DROP: t->row.step = 0; return writeback_item_hurry(t);

@@ -68,9 +68,12 @@ static void on_submitted(struct loop_job *job)
     bool durable = call->request->op == CURVINE_FSYNC && !client_acks_early(call->cv);
     if (call->request->op == CURVINE_SETATTR && call->request->valid & CURVINE_SET_MTIME)
         client_gather_expect_close(client_inode_find(call->cv, call->request->inode));
+    if (call->request->op == CURVINE_SETATTR && call->request->valid & CURVINE_SET_SIZE && call->request->file)
+        client_seal_change(call->request->file, false);
     if (call->result < 0 || durable || client_attr_answer(call))
         client_call_finish(call, call->result);
-    else if (!client_barrier_hold(call) && !(call->request->op == CURVINE_OPEN && client_open_cache_take(call)))
+    else if (!client_barrier_hold(call) && !client_seal_holds(call) &&
+             !(call->request->op == CURVINE_OPEN && client_open_cache_take(call)))
         client_call_go(&call->lead);
 }
 
@@ -97,7 +100,7 @@ static int encode(struct client_call *call, const struct curvine_request *q, uin
     } else {
         head = (struct rec_op_head){.uid = geteuid(), .gid = getegid(), .pid = call->cv->pid};
     }
-    head.flags = call->cv->head_flags | head_flags | OP_PATIENT;
+    head.flags = call->cv->head_flags | head_flags | OP_PATIENT | OP_SEALS;
     call->uid = head.uid;
     call->gid = head.gid;
     call->groups = head.groups.n ? hash_bytes(0, head.groups.p, head.groups.n) : 0;

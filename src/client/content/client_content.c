@@ -102,7 +102,9 @@ static void on_io(struct loop_job *job)
         return client_io_finish(io, -CV_DAEMON_CRASHED);
     if (writes_without_lock(io->request))
         return client_io_finish(io, -CV_LOCK_LOST);
-    if (client_saves_note(&f->saves, io->request->op))
+    if (io->request->op == CURVINE_WRITE || io->request->op == CURVINE_ALLOCATE)
+        client_seal_change(f, true);
+    if (client_saves_note(&f->saves, io->request))
         io->error = client_save_after(io->cv, io->request, f->inode->inode);
     io->sequence = client_writer_sequence(f->inode);
     switch (io->request->op) {
@@ -286,7 +288,7 @@ int client_content_init(struct curvine *cv)
         cv->options.memory_bytes = DEFAULT_MEMORY;
     for (size_t i = 0; i < array_size(c->inodes); i++)
         list_init(&c->inodes[i]);
-    struct list *lists[] = {&c->blocks, &c->chunks, &c->write_waiters};
+    struct list *lists[] = {&c->blocks, &c->chunks, &c->write_waiters, &c->seal_order.held};
     for (size_t i = 0; i < array_size(lists); i++)
         list_init(lists[i]);
     return r ?: client_workers_init(cv);

@@ -101,7 +101,8 @@ struct client_content {
 
     struct list chunks;                /* client_chunk.lru, least recently used first */
     uint64_t chunk_bytes, write_bytes; /* cached; written and not acknowledged */
-    struct list write_waiters;         /* client_inode.writer.waiter: their pieces wait for write_bytes to fall */
+    struct client_seal_order seal_order;
+    struct list write_waiters; /* client_inode.writer.waiter: their pieces wait for write_bytes to fall */
 
     uint64_t gather_bytes; /* memory of all buffers */
 
@@ -177,11 +178,14 @@ struct client_io {
     void (*resume)(struct client_io *io); /* what it waited for happened */
     void (*go)(struct client_io *io);     /* WRITE, ALLOCATE: a piece of it has ended */
     uint64_t deadline_ns;
-    uint64_t position, end;  /* READ: next byte to look at, end of what is read; WRITE: of what is written */
-    uint64_t sequence;       /* order of writes and those that wait for them */
-    uint64_t ordered_size;   /* WRITE: the file's size without the writes that were submitted after it */
-    uint64_t read_ns;        /* READ, SEEK: when it had its result */
-    uint64_t reached;        /* WRITE: the highest end of its acknowledged pieces */
+    uint64_t position, end; /* READ: next byte to look at, end of what is read; WRITE: of what is written */
+    uint64_t sequence;      /* order of writes and those that wait for them */
+    uint64_t ordered_size;  /* WRITE: the file's size without the writes that were submitted after it */
+    uint64_t read_ns;       /* READ, SEEK: when it had its result */
+    union {
+        uint64_t reached; /* WRITE: the highest end of its acknowledged pieces */
+        uint64_t seals;   /* FLUSH...: client_seal_begin() */
+    };
     uint64_t generation;     /* FLUSH...: committed when the inode's is there */
     uint32_t outstanding;    /* parts in flight */
     uint32_t crc, crc_bytes; /* gathered: of all its data */

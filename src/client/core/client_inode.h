@@ -13,6 +13,7 @@
 #include "client/client_ask.h"
 #include "client/core/client_internal.h"
 #include "client/core/client_save.h"
+#include "client/core/client_seal.h"
 #include "client/core/client_holds.h"
 
 #define CLIENT_REPLICAS_MAX 4
@@ -151,6 +152,7 @@ struct client_overwrites {
     uint64_t asked_ns;         /* `told` was true at this time or later */
     uint64_t noticed_ns;
     enum { OVERWRITE_NO, OVERWRITE_WANTED, OVERWRITE_ASKED, OVERWRITE_ALLOWED } ours;
+    bool sealed;  /* in an own directory, whose layouts have no count: we announce overwrites all the same */
     bool inlined; /* we have overwritten inline content, and not committed it */
 };
 
@@ -237,6 +239,7 @@ struct curvine_file {
     int gather_error;                /* why gathered writes were lost: later ones would leave zeros in their place */
     struct client_original original; /* of a copy; zeros: it is none */
     struct client_saves saves;
+    struct client_seal seal;
     struct client_opened {
         bool checked; /* CURVINE_ONE_STATE, of a file that can change */
         uint64_t told, here, size;

@@ -94,9 +94,11 @@ static void changed(struct curvine_request *q)
     ask(s, WRITEBACK_HURRY);
 }
 
-bool client_saves_note(struct client_saves *s, enum curvine_op op)
+bool client_saves_note(struct client_saves *s, const struct curvine_request *q)
 {
+    const enum curvine_op op = q->op;
     bool closes = op == CURVINE_FLUSH ? s->written : op == CURVINE_RELEASE && (s->written || s->emptied);
+    closes = closes && client_seal_is_asked(q);
     s->written |= op == CURVINE_WRITE || op == CURVINE_ALLOCATE;
     if (closes)
         s->written = s->emptied = false;

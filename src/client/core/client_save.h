@@ -16,7 +16,7 @@ struct client_saves {
 };
 
 /* An operation on the file begins. Returns whether it has to wait. */
-bool client_saves_note(struct client_saves *s, enum curvine_op op);
+bool client_saves_note(struct client_saves *s, const struct curvine_request *q);
 
 /* Put the wait before the request's done function. Errors: -ENOMEM. */
 int client_save_after(struct curvine *cv, struct curvine_request *q, uint64_t inode);

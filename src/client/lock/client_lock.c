@@ -368,6 +368,7 @@ static void on_submitted(struct loop_job *job)
 {
     struct curvine_request *q = container_of(job, struct submission, job)->q;
     struct client_locks *k = q->file->cv->locks;
+    (void)client_seal_begin(q); /* later changes wait from now on */
     struct request *r = calloc(1, sizeof(*r));
     int result = r ? message_of(q, &r->message) : -ENOMEM;
     if (result < 0) {

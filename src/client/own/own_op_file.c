@@ -203,10 +203,12 @@ int own_op_open(struct own_run *u, const struct msg_open *m)
     uint32_t mask = access == O_WRONLY ? W_OK : access != O_RDONLY ? R_OK | W_OK : m->flags & OPEN_EXEC ? X_OK : R_OK;
     if (!S_ISREG(n->attr.mode) || m->flags & O_DIRECTORY || !own_may(u, n, mask) || n->open == UINT64_MAX)
         return OWN_CANNOT;
-    int r = m->flags & O_TRUNC ? set_attributes(u, &(struct msg_setattr){m->head, m->inode, SETATTR_SIZE}) : 0;
+    const unsigned number = (unsigned)__builtin_ctzll(~n->open);
+    const struct msg_setattr cut = {m->head, m->inode, SETATTR_SIZE,
+                                    .handle = mask & W_OK ? own_handle(m->inode, number) : 0};
+    int r = m->flags & O_TRUNC ? set_attributes(u, &cut) : 0;
     if (r)
         return r;
-    unsigned number = (unsigned)__builtin_ctzll(~n->open);
     n->open |= 1ull << number;
     if (mask & W_OK)
         n->writing |= 1ull << number;
@@ -291,9 +293,22 @@ static bool may_commit(const struct own_run *u, const struct msg_write_commit *m
     return block_0 || !n->data_bytes;
 }
 
+static int answer_commit(struct own_run *u, const struct msg_write_commit *m)
+{
+    struct own_node *n = u->node;
+    int r = OWN_ANSWER(u, write_commit, n->attr, u->lease_ms, own_size_limit(u, n->attr.size));
+    if (m->valid & COMMIT_CLOSE)
+        close_handle(u, bit_of(n, m->handle));
+    return r;
+}
+
 int own_op_write_commit(struct own_run *u, const struct msg_write_commit *m)
 {
     struct own_node *n = u->node;
+    if (m->seal && !(m->valid & ~(uint32_t)COMMIT_CLOSE) && n->writing & bit_of(n, m->handle)) {
+        own_log_request(u, (struct rec_change){0});
+        return answer_commit(u, m);
+    }
     if (!may_commit(u, m))
         return OWN_CANNOT;
     if (m->valid & (COMMIT_INLINE | COMMIT_LENGTHS) &&
@@ -311,8 +326,5 @@ int own_op_write_commit(struct own_run *u, const struct msg_write_commit *m)
     n->attr.atime_ns = (uint64_t)t.atime_ns;
     n->attr.mtime_ns = (uint64_t)t.mtime_ns;
     n->attr.ctime_ns = (uint64_t)t.ctime_ns;
-    int r = OWN_ANSWER(u, write_commit, n->attr, u->lease_ms, own_size_limit(u, n->attr.size));
-    if (m->valid & COMMIT_CLOSE)
-        close_handle(u, bit_of(n, m->handle));
-    return r;
+    return answer_commit(u, m);
 }

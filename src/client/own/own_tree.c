@@ -200,6 +200,7 @@ bool own_tell_handles(struct own *o, struct own_node *n)
     struct msg_reassert m = {.handles = wire_list_of(&o->list, count)};
     if (!o->terms.any_user)
         m.head = o->self;
+    m.head.flags = OP_SEALS;
     own_log_message(o, MSG_reassert, &m, 0);
     n->told = n->open;
     return true;

@@ -6,6 +6,8 @@
  *
  * "dirty_generation" counts writes. A commit carries the count at which it was made, so each waiting request knows when
  * all of its writes are committed.
+ *
+ * A commit also carries the seal of one open file (client_seal.h). If nothing else is left to tell, the commit is *bare*.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -14,12 +16,14 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "client/write/client_writer.h"
+#include "wire/own.h"
 
 struct commit {
     struct client_master_call call;
     struct client_inode *in;
     uint64_t closing, handle, mtime_ns;
-    bool all, inlined;
+    uint64_t sealed; /* the last change of client_writer.sealer that it seals */
+    bool all, inlined, bare;
     bool recount; /* of some blocks the holes have changed while they were counted */
     uint32_t count;
     struct rec_written_length lengths[];
@@ -86,9 +90,6 @@ static void take_commit(struct commit *c, const struct msg_write_commit_answer *
     in->layout.times.atime_ns = 0;
     in->writer->unsynced = true;
     in->layout.size_limit = a->size_limit;
-    in->writer->reopen_tries = 0;
-    if (c->closing)
-        in->writer->closed_handle = c->closing;
     if (c->all) {
         in->pending.committed_generation = in->writer->commit_generation;
         if (client_inode_dirty(in))
@@ -152,7 +153,7 @@ static void wake_committed(struct client_inode *in, int error, bool refused)
     for (struct list *e; (e = list_pop_front(&waiting));) {
         struct client_io *io = list_entry(e, struct client_io, link);
         bool failed = error < 0 && (all || io->generation <= in->writer->commit_generation);
-        if (!failed && io->generation > in->pending.committed_generation) {
+        if (!failed && (io->generation > in->pending.committed_generation || client_seal_is_due(io->request->file))) {
             list_push_back(&in->writer->commit_waiting, &io->link);
             continue;
         }
@@ -170,6 +171,20 @@ static void wake_committed(struct client_inode *in, int error, bool refused)
         client_commit_start(in, 0);
 }
 
+/* The master has to know whether the sealed version is still intact. */
+static void announce_next_overwrite(struct client_inode *in, uint64_t handle)
+{
+    in->overwrites.ours = OVERWRITE_NO;
+    in->overwrites.sealed |= is_own_handle(handle, in->inode);
+}
+
+/* The master has answered. A seal that it has refused is not repeated. */
+static void seal_ended(struct commit *c, struct curvine_file *sealer)
+{
+    sealer->seal.told = c->sealed;
+    announce_next_overwrite(c->in, c->handle); /* a grant may have overtaken the commit */
+}
+
 static void on_commit(struct client_master_call *m, int result)
 {
     struct commit *c = m->user;
@@ -178,6 +193,7 @@ static void on_commit(struct client_master_call *m, int result)
     if (result == 0)
         result = msg_write_commit_answer_decode(m->answer.p, m->answer.n, &a);
     in->pending.commit_call = NULL;
+    struct curvine_file *sealer = take(in->writer->sealer);
     bool later = client_worker_error(result);                   /* no master: again with the next tick */
     bool bad = result == -EBADF || result == -CV_SESSION_ENDED; /* a commit may happen twice */
     bool again = bad ? client_reopen_bad(in, c->handle) : result == -CV_STALE_EPOCH && overtaken_by_grant(c);
@@ -188,7 +204,15 @@ static void on_commit(struct client_master_call *m, int result)
         client_inode_unref(in);
         return;
     }
+    if (sealer && !later)
+        seal_ended(c, sealer);
     if (result == 0)
+        in->writer->reopen_tries = 0;
+    if (result == 0 && c->closing)
+        in->writer->closed_handle = c->closing;
+    if (c->bare) /* no data is at stake */
+        result = later || in->cv->state == CLIENT_CLOSING ? result : 0;
+    else if (result == 0)
         take_commit(c, &a);
     else if (!later)
         commit_refused(c, result);
@@ -207,12 +231,49 @@ static void on_commit(struct client_master_call *m, int result)
     client_inode_unref(in);
 }
 
+/* sealer: client_seal_next(), or NULL. */
+static void commit_send(struct commit *c, struct msg_write_commit *q, struct curvine_file *sealer)
+{
+    struct client_inode *in = c->in;
+    if (sealer) {
+        q->handle = in->writer->grant_handle = sealer->handle;
+        c->closing = c->closing == sealer->handle ? c->closing : 0;
+        c->sealed = sealer->seal.finished;
+        announce_next_overwrite(in, q->handle);
+    }
+    in->writer->sealer = sealer;
+    in->pending.commit_call = &c->call;
+    client_inode_ref(in);
+    c->call.user = c;
+    c->handle = q->handle;
+    q->seal = c->all ? client_seal_of_commit(in, sealer) : 0;
+    q->valid |= c->closing ? COMMIT_CLOSE : 0;
+    client_head(in, &q->head);
+    client_master_call(in->cv, &c->call, MSG_write_commit, true, false, msg_write_commit_desc(), q,
+                       clock_ns() + in->cv->options.timeout_ms * NS_PER_MS, on_commit);
+    if (sealer)
+        client_seal_sent(sealer);
+}
+
+static void commit_bare(struct client_inode *in, uint64_t closing)
+{
+    struct curvine_file *sealer = client_seal_next(in);
+    struct commit *c = sealer ? malloc(sizeof(*c)) : NULL;
+    if (!c)
+        return;
+    *c = (struct commit){.in = in, .closing = list_empty(&in->pending.writes) ? closing : 0, .all = true, .bare = true};
+    in->writer->commit_generation = in->pending.dirty_generation;
+    commit_send(c, &(struct msg_write_commit){.inode = in->inode}, sealer);
+}
+
 /* closing: with this handle, which is closed by it. */
 void client_commit_start(struct client_inode *in, uint64_t closing)
 {
     if (in->pending.commit_call || in->writer->commit_after_grant || in->writer->counting || in->pending.reopening ||
-        !client_inode_dirty(in) || in->cv->state == CLIENT_CLOSING)
+        in->cv->state == CLIENT_CLOSING)
         return;
+    if (!client_inode_dirty(in))
+        return commit_bare(in, closing);
     bool has_blocks = in->layout.extent_count || in->layout.base_bytes || in->pending.converting;
     if (in->pending.inline_dirty && has_blocks) /* the content goes to block 0 first */
         return client_convert(in, clock_ns() + in->cv->options.timeout_ms * NS_PER_MS);
@@ -225,14 +286,11 @@ void client_commit_start(struct client_inode *in, uint64_t closing)
             c->all = false;
     if (!c)
         return;
-    in->pending.commit_call = &c->call;
-    client_inode_ref(in);
     in->writer->commit_generation = in->pending.dirty_generation;
     const uint64_t size = client_size_to_commit(in);
     if (c->recount || in->writer->gather.count || size < in->layout.size)
         client_dirty(in); /* another commit follows */
     in->layout.told_bytes = in->layout.fresh_bytes;
-    c->call.user = c;
     c->closing = c->all && in->pending.writes.next == &in->pending.writes ? closing : 0;
     struct msg_write_commit q = {
         .inode = in->inode,
@@ -246,20 +304,15 @@ void client_commit_start(struct client_inode *in, uint64_t closing)
         .failure = in->writer->failure,
         .lengths = wire_list_of(&list, c->count),
     };
-    c->handle = q.handle;
     c->mtime_ns = q.mtime_ns;
     if (c->count)
         q.valid |= COMMIT_LENGTHS;
-    if (c->closing)
-        q.valid |= COMMIT_CLOSE;
     if (in->pending.inline_dirty && in->layout.inline_data) {
         c->inlined = in->pending.inline_told = true;
         q.valid |= COMMIT_INLINE;
         q.inline_data = (struct text){(const char *)in->layout.inline_data->p, in->layout.inline_data->n};
     }
-    client_head(in, &q.head);
-    client_master_call(in->cv, &c->call, MSG_write_commit, true, false, msg_write_commit_desc(), &q,
-                       clock_ns() + in->cv->options.timeout_ms * NS_PER_MS, on_commit);
+    commit_send(c, &q, c->all ? client_seal_next(in) : NULL);
     buf_fini(&list);
 }
 

@@ -501,7 +501,8 @@ static void on_synced(struct client_transfer *transfer, int result)
 static bool is_in_place(const struct client_piece *p)
 {
     const struct client_inode *in = p->in;
-    return in->overwrites.told && (p->io ? p->io->in_place : in->overwrites.inlined && in->pending.inline_dirty);
+    return (in->overwrites.told || in->overwrites.sealed) &&
+           (p->io ? p->io->in_place : in->overwrites.inlined && in->pending.inline_dirty);
 }
 
 static bool needs_lease(const struct client_piece *p)

@@ -119,13 +119,15 @@ struct client_writer {
     struct client_sync *sync; /* one at a time */
     bool noted_dirty;         /* in the rows of its files: client_track.c */
     uint64_t commit_generation, dirty_since_ns;
-    uint64_t closed_handle; /* by the commit in flight */
-    unsigned counting;      /* workers are asked for holes: a commit comes then */
-    uint32_t count_next;    /* the first block not asked about */
-    int error;              /* the newest, of what was written by whomever: see client_error() */
-    uint32_t error_count;   /* how many there were */
-    bool error_told;        /* somebody was told the newest */
-    bool unsynced, unsure;  /* commits were answered that may not be replicated; and then another master led */
+    struct curvine_file *sealer; /* the commit in flight has its seal; may be NULL */
+    bool loss_untold;            /* a restored file may have to send COMMIT_LOST */
+    uint64_t closed_handle;      /* by the commit in flight */
+    unsigned counting;           /* workers are asked for holes: a commit comes then */
+    uint32_t count_next;         /* the first block not asked about */
+    int error;                   /* the newest, of what was written by whomever: see client_error() */
+    uint32_t error_count;        /* how many there were */
+    bool error_told;             /* somebody was told the newest */
+    bool unsynced, unsure;       /* commits were answered that may not be replicated; and then another master led */
 
     unsigned reopen_tries; /* since a grant or a commit last succeeded */
 };

@@ -78,6 +78,7 @@ void client_writer_restore(struct client_inode *in, struct curvine_file *f, cons
     if ((row->flags & O_ACCMODE) != O_RDONLY) {
         w->grant_handle = row->handle;
         w->unsynced = true;
+        w->loss_untold |= row->writes_lost || row->dirty;
     }
     int error = row->dirty ? -CV_DAEMON_CRASHED : row->error;
     f->errors_told = in->writer->error_count - (error != 0);
@@ -121,6 +122,8 @@ void client_writer_tick(struct client_inode *in, uint64_t now)
     client_turn_tick(in);
     client_quota_advance(in);
     client_uploads_tick(in, now);
+    if (in->writer->loss_untold && (in->writer->loss_untold = client_seal_next(in) != NULL))
+        client_commit_start(in, 0);
     if (client_inode_dirty(in) && !in->writer->full.spilling &&
         now >= in->writer->dirty_since_ns + COMMIT_AFTER_MS * NS_PER_MS) {
         client_commit_start(in, 0);

@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Who closes a descriptor? The kernel sends a FLUSH for each, also when a child execs or exits. Only some of those finish
+ * the file (client/core/client_seal.h). Requests name threads, and /proc tells their processes. Any thread.
+ */
+#pragma once
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Of a handle. All zero: each FLUSH counts as the opener's, as for a handle of an earlier daemon. */
+struct cvfs_closer {
+    uint32_t opener;
+    bool follows_writers;    /* the last writer's close counts, too */
+    _Atomic uint32_t writer; /* the last one */
+    _Atomic bool writer_is_other;
+    _Atomic bool unflushed;
+    _Atomic bool closed, mapped; /* the opener has flushed; a mapping has written since the last seal */
+};
+
+void cvfs_closer_write(struct cvfs_closer *c, uint32_t thread, bool by_mapping);
+/* Returns enum client_closer. */
+uint32_t cvfs_closer_flush(struct cvfs_closer *c, uint32_t thread);
+/* Does this FSYNC finish what a mapping has written after the close? */
+bool cvfs_closer_sync(struct cvfs_closer *c);
+/* The mount ends without the RELEASE, which an unmount can overtake. Does it look as if the program had finished? */
+bool cvfs_closer_has_finished(const struct cvfs_closer *c);

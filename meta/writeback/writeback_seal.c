@@ -1,0 +1,80 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Which content is finished. A client seals a file when its program closes it (client/core/client_seal.h). Until then the
+ * inode has a mark. A file that has the mark and no writer is *abandoned*: its mount has crashed, or its session has ended.
+ * The store then keeps its object until the next seal.
+ *
+ * Appends leave no mark, since any beginning of a log is a good one. In mode fs a blocked file stops the rounds. So there
+ * only a change that would damage an object leaves one.
+ */
+#include <fcntl.h>
+
+#include "meta/writeback/writeback_item.h"
+#include "wire/meta_flags.h"
+
+static bool is_unsealed(const struct run *u, const struct meta_inode *i)
+{
+    return S_ISREG(i->mode) && i->writeback_due_ns && writeback_is_on(u, i->attachment) &&
+           i->writeback_flags & writeback_unsealed_mark(u, i);
+}
+
+static bool has_writer_at_work(const struct run *u, const struct meta_inode *i)
+{
+    handle_for_each (h, &u->m->sessions, i->id)
+        if (h->wrote || (h->inherited && handle_writes(h)))
+            return true;
+    return false;
+}
+
+bool writeback_is_abandoned(const struct run *u, const struct meta_inode *i)
+{
+    return is_unsealed(u, i) && !has_writer_at_work(u, i);
+}
+
+bool writeback_is_incomplete(const struct run *u, const struct meta_inode *i)
+{
+    return i->writeback_flags & MARK_FAILED || writeback_is_abandoned(u, i);
+}
+
+static bool needs_seal(const struct run *u, const struct meta_inode *i, uint64_t handle, bool replaces)
+{
+    const struct handle *h = handle_find(&u->m->sessions, handle);
+    if (is_cached(u, i->attachment))
+        return replaces || !h || !(h->flags & O_APPEND);
+    return replaces && i->ufs_at.n;
+}
+
+void writeback_unsealed(struct run *u, struct meta_inode *i, uint64_t handle, bool replaces)
+{
+    if (!i->writeback_due_ns || !i->nlink || !writeback_has_place(u, i))
+        return;
+    handle_for_each (h, &u->m->sessions, i->id) /* a client commits through any of its handles */
+        h->wrote |= handle_writes(h) && h->session->link.key == u->q->caller.session;
+    if (!(u->q->message.head.flags & OP_SEALS))
+        i->writeback_flags &= ~writeback_unsealed_mark(u, i);
+    else if (needs_seal(u, i, handle, replaces))
+        i->writeback_flags |= writeback_unsealed_mark(u, i);
+}
+
+bool writeback_sealed(struct run *u, struct meta_inode *i, enum sealer by, uint64_t handle)
+{
+    struct handle *h = by == SEALER_HANDLE ? handle_find(&u->m->sessions, handle) : NULL;
+    if (h)
+        h->rewrites = false;
+    if (by == SEALER_USER)
+        i->writeback_flags &= ~(uint32_t)MARK_FAILED;
+    if (!is_unsealed(u, i) || by == SEALER_RELEASE) /* an older client's writes have removed the mark */
+        return by == SEALER_USER;
+    if ((by == SEALER_HANDLE || by == SEALER_PATH) && !writeback_may_seal(u, i, handle))
+        return false;
+    i->writeback_flags &= ~writeback_unsealed_mark(u, i);
+    return true;
+}
+
+bool writeback_lost(struct run *u, struct meta_inode *i)
+{
+    const uint32_t before = i->writeback_flags;
+    if (is_unsealed(u, i))
+        writeback_failed(u, i, true);
+    return i->writeback_flags != before;
+}

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A *seal* tells the master that a file's content is a finished version, which a store may get. It travels with a commit. These
+ * seal what an open file has changed before them:
+ *
+ *      FLUSH     by the process that opened it, if it was written. Shells close a copy of the descriptor before they write.
+ *                With --rw also by the last writer, and by an SDK, since that promises the bucket.
+ *      FSYNC     of a mapping that has outlived its descriptor, and with --fsync bucket
+ *      RELEASE   also if it was only created or truncated
+ *
+ * A file that has lost writes with a mount's daemon reports that instead. On the loop.
+ */
+#pragma once
+
+#include "client/core/client_internal.h"
+
+struct client_inode;
+
+/* Of an open file. Its changes are numbered from 1: told <= finished <= changes. */
+struct client_seal {
+    bool wanted; /* it is open for writing, and may be in an attachment */
+    uint64_t changes, last_write;
+    uint64_t finished; /* the next commit seals these */
+    uint64_t told;
+    bool holds; /* later changes of the mount wait until its seal is sent */
+};
+
+/* Of a client. Nobody waits for a mount's RELEASE, so the program's next change could overtake its seal. */
+struct client_seal_order {
+    unsigned holders;
+    struct list held; /* client_call */
+    struct loop_job job;
+    bool posted;
+};
+
+void client_seal_change(struct curvine_file *f, bool writes);
+/* Would this FLUSH, FSYNC or RELEASE seal a written file? */
+bool client_seal_is_asked(const struct curvine_request *q);
+/* The last change that it seals; 0: none. Give that to client_seal_finish() when the workers have all earlier writes. */
+uint64_t client_seal_begin(const struct curvine_request *q);
+void client_seal_finish(struct curvine_file *f, uint64_t change);
+
+bool client_seal_is_due(const struct curvine_file *f);
+struct curvine_file *client_seal_next(const struct client_inode *in); /* NULL: none is due */
+/* enum commit_seal for the next commit, or 0. f: client_seal_next(). */
+uint8_t client_seal_of_commit(const struct client_inode *in, const struct curvine_file *f);
+void client_seal_sent(struct curvine_file *f); /* after its commit was submitted */
+void client_seal_forget(struct curvine_file *f);
+
+/* True: the change waits for earlier seals, and then goes. */
+bool client_seal_holds(struct client_call *call);

@@ -1,0 +1,155 @@
+#!/usr/bin/env bats
+# The store gets a file when its program has finished it, and not when a child exits or the mount dies.
+# run-bats: 50 s
+load ../lib
+load ../writeback
+load ../restart
+
+setup_file() { :; } # no S3 server
+
+teardown() {
+    [ -n "$BATS_TEST_COMPLETED" ] || { c sync status --files; c sync errors; tail ./*.log; } || true
+    end_started
+    fusermount3 -uzq m || true
+    c local down --force || true
+}
+
+attach_directory() { # OPTION...
+    [ -d c ] || up
+    mkdir store
+    c mount "file://$PWD/store" :/s "$@"
+    mount_it
+}
+
+up_with_short_sessions() {
+    up
+    cv local down --dir c
+    sed -i 's/^master:$/&\n  session_timeout_ms: 5s/' c/curvine.yaml
+    c local up
+}
+
+mount_it() {
+    start fuse cv-fuse -c c/curvine.yaml :/s "$PWD/m"
+    until_ok 20 mountpoint -q m
+}
+
+# It keeps writing until a write fails.
+begin_rewrite() { # MODE of open()
+    head -c 1M /dev/urandom >good
+    cp good m/model
+    saved
+    start writer python3 -c 'import os, sys, time
+with open("m/model", sys.argv[1], 0) as f:
+    f.write(b"n" * 8192)
+    os.fsync(f.fileno())
+    while f.write(b"n"):
+        print("writing", flush=True)
+        time.sleep(0.001)' "$1"
+    until_ok 20 grep -q writing writer.log
+}
+
+keeps_its_object() {
+    until_ok 40 count_is blocked 1
+    cmp good store/model
+    run -1 c sync flush
+    has "may be incomplete"
+}
+
+writer_fails() {
+    grep -q Error writer.log || { crash fuse && false; }
+}
+
+daemon_crashes() {
+    begin_rewrite wb
+    until_ok 20 writer_fails
+    keeps_its_object
+    echo again >m/model
+    saved
+    [ "$(cat store/model)" = again ]
+}
+
+lose_mount() {
+    signal_mount KILL "${started[fuse]}"
+    stop fuse KILL
+    stop writer KILL
+    fusermount3 -uz m
+}
+
+@test "in mode fs, each way to close a file brings the store its finished version only" {
+    attach_directory --mode fs
+    python3 "$BATS_TEST_DIRNAME/closers.py" fs 3>&-
+    saved
+}
+
+@test "with --rw, too, and the close of a writer waits for that" {
+    attach_directory --rw
+    python3 "$BATS_TEST_DIRNAME/closers.py" rw 3>&-
+    saved
+}
+
+@test "in mode fs, a crash of the daemon does not replace an object by half a file" {
+    attach_directory --mode fs
+    daemon_crashes
+}
+
+@test "with --rw, neither" {
+    attach_directory --rw
+    daemon_crashes
+}
+
+@test "nor does a mount that is stopped" {
+    attach_directory --rw
+    begin_rewrite wb
+    stop fuse
+    keeps_its_object
+}
+
+@test "a file whose mount has died waits for its next writer" {
+    up_with_short_sessions
+    attach_directory --mode fs
+    begin_rewrite r+b
+    lose_mount
+    keeps_its_object
+    mount_it
+    echo mended | dd of=m/model conv=notrunc
+    saved
+    cmp m/model store/model
+}
+
+@test "it also waits if the leader dies with the mount, until the user asks for it" {
+    up_with_short_sessions
+    attach_directory --rw
+    begin_rewrite wb
+    kill -KILL "$(pid_of master)"
+    lose_mount
+    c local up
+    keeps_its_object
+    c sync retry --overwrite :/s/model
+    saved
+    [ "$(head -c 3 store/model)" = nnn ]
+}
+
+@test "truncating an empty file costs no upload" {
+    attach_directory --rw
+    touch -d 2020-01-01 m/lock
+    saved
+    before=$(count uploaded)
+    for _ in {1..20}; do : >m/lock; done
+    saved
+    count_is uploaded "$before"
+    [ "$(date -r m/lock +%Y)" != 2020 ]
+}
+
+@test "a flush waits for the files that a mount has not told yet" {
+    attach_directory --mode fs
+    daemon=$(serving fuse)
+    for try in 1 2 3; do
+        mkdir m/$try
+        for n in {1..20}; do echo result >"m/$try/$n"; done
+        kill -STOP "$daemon"
+        (sleep 1 && kill -CONT "$daemon") 3>&- &
+        c sync flush :/s
+        [ "$(find store/$try -type f | wc -l)" = 20 ]
+        wait $!
+    done
+}
