@@ -77,7 +77,9 @@
 #define META_LEVEL_PREFETCH    10 /* the attachment parameter prefetch */
 #define META_LEVEL_OLD_KEYS    11 /* META_HAS_NAMED and _TAKEN_OVER of a writeback row, version 3 of a tally, LANE_DOUBT */
 #define META_LEVEL_PUBLISH     12 /* META_HAS_PUBLISH of a writeback row, ufs_flags of an inode row, drafts in the queue */
-#define META_LEVEL_OVERWRITES  10 /* META_HAS_OVERWRITES of an inode row */
+#define META_LEVEL_MARKER_PATHS                                                                                        \
+    13                           /* a directory in the parameter markers: older masters would ignore all its patterns */
+#define META_LEVEL_OVERWRITES 10 /* META_HAS_OVERWRITES of an inode row */
 
 #define META_NAME_MAX        255
 #define META_TARGET_MAX      4095

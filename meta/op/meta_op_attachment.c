@@ -138,6 +138,9 @@ static int pack_params(const struct run *u, const struct wire_list *params, uint
         r = attachment_writeback_set(&(struct attachment_writeback){0}, e.name, e.value, NULL);
         if (r < 0 || (r > 0 && !(row->flags & ATTACHMENT_WRITEBACK) && !text_equal(e.name, TEXT("attributes"))))
             return -EINVAL;
+        if (text_equal(e.name, TEXT("markers")) && e.value.n && memchr(e.value.p, '/', e.value.n) &&
+            u->m->level < META_LEVEL_MARKER_PATHS)
+            return -CV_LEVEL_TOO_LOW;
         at = meta_param_put(at, e.name, e.value);
         row->param_count++;
     }

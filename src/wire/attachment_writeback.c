@@ -23,16 +23,24 @@ static bool take_choice(const char *value, const char *off, const char *on, bool
     return *ret || strcmp(value, off) == 0;
 }
 
+static unsigned slashes_in(const char *s)
+{
+    unsigned count = 0;
+    for (; *s; s++)
+        count += *s == '/';
+    return count;
+}
+
 /* Moves the first pattern of a list to out. False: it can match no name. */
 static bool next_pattern(struct text *list, char out[NAME_MAX + 1])
 {
     const char *comma = memchr(list->p, ',', list->n), *first = list->p;
     uint32_t n = comma ? (uint32_t)(comma - first) : list->n, taken = n + (comma != NULL);
     *list = (struct text){first + taken, list->n - taken};
-    if (!n || n > NAME_MAX || memchr(first, '/', n) || memchr(first, 0, n))
+    if (!n || n > NAME_MAX || memchr(first, 0, n))
         return false;
     *(char *)mempcpy(out, first, n) = '\0';
-    return true;
+    return out[0] != '/' && out[n - 1] != '/' && !strstr(out, "//") && slashes_in(out) < MARKER_NAMES_MAX;
 }
 
 static bool take_patterns(struct text value, struct text *ret)
@@ -45,62 +53,71 @@ static bool take_patterns(struct text value, struct text *ret)
     return true;
 }
 
-/* Table formats keep their commits in a directory beside the data. The first row that matches counts. */
-static const struct {
-    const char *directory, *pattern;
-} known_markers[] = {
-    {"_delta_log", "*"},                         /* Delta Lake */
-    {"_spark_metadata", "*"},                    /* Spark's streaming file sink */
-    {"_versions", "*"},                          /* Lance */
-    {"metadata", "*.metadata.json"},             /* Iceberg */
-    {"metadata", "*.metadata.json.gz"},          /* older Iceberg */
-    {"metadata", "version-hint.text"},           /* Iceberg without a catalog */
-    {NULL, "_latest.manifest"},                  /* older Lance */
-    {NULL, "_SUCCESS"},                          /* Spark, Hadoop */
-    {NULL, "latest"},                            /* DeepSpeed */
-    {NULL, "latest_checkpointed_iteration.txt"}, /* Megatron-LM */
-    {NULL, ".metadata"},                         /* PyTorch distributed checkpoints */
-    {NULL, "__*.metadata"},                      /* the same, one for each rank */
-    {NULL, "commit_success.txt"},                /* Orbax */
-    {NULL, "_CHECKPOINT_METADATA"},              /* Orbax */
-    {NULL, "trainer_state.json"},                /* Hugging Face Trainer */
-    {NULL, "*.index.json"},                      /* sharded Hugging Face models */
+/* Table formats keep their commits in a directory beside the data. */
+static const char *const known_markers[] = {
+    "_delta_log/*",                      /* Delta Lake */
+    "_spark_metadata/*",                 /* Spark's streaming file sink */
+    "_versions/*",                       /* Lance */
+    "metadata/*.metadata.json",          /* Iceberg */
+    "metadata/*.metadata.json.gz",       /* older Iceberg */
+    "metadata/version-hint.text",        /* Iceberg without a catalog */
+    "snapshot/snapshot-[0-9]*",          /* Paimon */
+    "snapshot/LATEST",                   /* Paimon */
+    ".hoodie/*commit",                   /* Hudi: commit, deltacommit, replacecommit */
+    ".hoodie/timeline/*commit",          /* the same from Hudi 1.0 on */
+    "chk-[0-9]*/_metadata",              /* Flink's checkpoints, beside shared/ */
+    "_latest.manifest",                  /* older Lance */
+    "_SUCCESS",                          /* Spark, Hadoop */
+    "latest",                            /* DeepSpeed */
+    "latest_checkpointed_iteration.txt", /* Megatron-LM */
+    ".metadata",                         /* PyTorch distributed checkpoints */
+    "__*.metadata",                      /* the same, one for each rank */
+    "commit_success.txt",                /* Orbax */
+    "_CHECKPOINT_METADATA",              /* Orbax */
+    "trainer_state.json",                /* Hugging Face Trainer */
+    "*.index.json",                      /* sharded Hugging Face models */
 };
 
-enum marker_scope attachment_marker_scope(const struct attachment_writeback *m, struct text directory, struct text name)
+/* The last names of a key: ends[n] has n directories before the file's name, or is NULL. */
+struct key_ends {
+    const char *ends[MARKER_NAMES_MAX];
+    char text[MARKER_NAMES_MAX * (NAME_MAX + 1)];
+};
+
+static void key_ends_init(struct key_ends *k, struct text key)
 {
-    char pattern[NAME_MAX + 1], s[NAME_MAX + 1];
-    if (!name.n || name.n > NAME_MAX)
-        return MARKER_NONE;
-    *(char *)mempcpy(s, name.p, name.n) = '\0';
-    for (size_t i = 0; i < array_size(known_markers); i++) {
-        const char *in = known_markers[i].directory;
-        if ((!in || text_equal(directory, text_of(in))) && fnmatch(known_markers[i].pattern, s, 0) == 0)
-            return in ? MARKER_PARENT : MARKER_DIRECTORY;
-    }
-    for (struct text left = m->markers; left.n;)
-        if (next_pattern(&left, pattern) && fnmatch(pattern, s, 0) == 0)
-            return MARKER_DIRECTORY;
-    return MARKER_NONE;
+    const uint32_t n = min(key.n, (uint32_t)sizeof(k->text) - 1), skipped = key.n - n;
+    unsigned found = 0;
+    memset(k->ends, 0, sizeof(k->ends));
+    *(char *)mempcpy(k->text, key.p + skipped, n) = '\0';
+    for (uint32_t at = n; at-- && found < MARKER_NAMES_MAX;)
+        if (skipped + at == 0 || key.p[skipped + at - 1] == '/')
+            k->ends[found++] = k->text + at;
 }
 
-/* Takes the last name off a key, and leaves the '/' before it. */
-static struct text take_last_name(struct text *key)
+/* How many bytes at the end of the key match; 0: none. */
+static size_t match(const struct key_ends *k, const char *pattern)
 {
-    const uint32_t end = key->n;
-    while (key->n && key->p[key->n - 1] != '/')
-        key->n--;
-    return end ? (struct text){key->p + key->n, end - key->n} : TEXT("");
+    const char *end = k->ends[slashes_in(pattern)];
+    return end && fnmatch(pattern, end, FNM_PATHNAME) == 0 ? strlen(end) : 0;
 }
 
 bool attachment_key_is_marker(const struct attachment_writeback *m, struct text key, struct text *ret_scope)
 {
-    const struct text name = take_last_name(&key);
-    struct text above = {key.p, key.n ? key.n - 1 : 0};
-    const enum marker_scope scope = attachment_marker_scope(m, take_last_name(&above), name);
-    if (scope && ret_scope)
-        *ret_scope = scope == MARKER_PARENT ? above : key;
-    return scope != MARKER_NONE;
+    char pattern[NAME_MAX + 1];
+    struct key_ends k;
+    size_t longest = 0;
+    if (!key.n || key.p[key.n - 1] == '/')
+        return false;
+    key_ends_init(&k, key);
+    for (size_t i = 0; i < array_size(known_markers); i++)
+        longest = max(longest, match(&k, known_markers[i]));
+    for (struct text left = m->markers; left.n;)
+        if (next_pattern(&left, pattern))
+            longest = max(longest, match(&k, pattern));
+    if (longest && ret_scope)
+        *ret_scope = (struct text){key.p, key.n - (uint32_t)longest};
+    return longest;
 }
 
 int attachment_writeback_set(struct attachment_writeback *m, struct text name, struct text value,
@@ -123,7 +140,9 @@ int attachment_writeback_set(struct attachment_writeback *m, struct text name, s
     else if (text_equal(name, TEXT("attributes")))
         expected = take_choice(s, "metadata", "none", &m->no_attributes) ? NULL : "metadata or none";
     else if (text_equal(name, TEXT("markers")))
-        expected = take_patterns(value, &m->markers) ? NULL : "names or patterns without '/', such as DONE,*.ready";
+        expected = take_patterns(value, &m->markers)
+                       ? NULL
+                       : "names or patterns after two directories at most, such as DONE,*.ready,commits/*";
     else
         return 0;
     if (ret_expected)

@@ -22,11 +22,9 @@ bool attachment_has_unsaved(const struct rec_writeback_attachment *a, struct tex
 /* Is the store of this URI a file system? In a bucket, a directory exists as long as keys lie below it. */
 bool attachment_has_directories(struct text uri);
 
-/* A marker tells readers that the older files in its scope are complete. The scope is a directory and all below it. */
-enum marker_scope { MARKER_NONE, MARKER_DIRECTORY, MARKER_PARENT /* of its directory */ };
-/* directory: the name of the file's directory; empty at the top of the attachment. */
-enum marker_scope attachment_marker_scope(const struct attachment_writeback *m, struct text directory,
-                                          struct text name);
+/* A marker tells readers that the older files in its scope are complete. The scope is a directory and all below it:
+ * the one in which its pattern begins. If several patterns match, the widest scope counts. */
+#define MARKER_NAMES_MAX 3u /* of a pattern */
 /* Is this the key of a marker? *ret_scope (may be NULL): the prefix of the keys in its scope. */
 bool attachment_key_is_marker(const struct attachment_writeback *m, struct text key, struct text *ret_scope);
 bool attachment_is_bucket(struct text uri); /* neither that, nor a web server */

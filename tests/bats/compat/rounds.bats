@@ -99,3 +99,18 @@ only_named_xattrs_change() { # ARCHIVE of tests/compat/make-xattr-changes
     [ ! -e mirrored/1/shard ]
     c fsck
 }
+
+@test "a stored pattern with a directory makes its files markers" { # tests/compat/make-markers
+    needs_root "the stored files are root's"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/markers.tar.xz"
+    mkdir -p bucket mirrored
+    config
+    up
+    c fs mkdir :/back/commits
+    c sync flush
+    echo theirs >mirrored/data
+    echo ours | c fs put - :/back/data
+    echo 1 | c fs put - :/back/commits/1
+    until_ok 20 eval 'c sync errors | grep :/back/data'
+    until_ok 20 eval 'c sync status 2>&1 | grep "commits/1 waits for :/back/data"'
+}

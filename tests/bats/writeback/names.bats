@@ -238,7 +238,7 @@ waits_are() {
 }
 
 @test "markers wait for an older file that cannot be written, and the status says so" {
-    attach_directory --mode fs --param markers='DONE,*.ready'
+    attach_directory --mode fs --param markers='DONE,*.ready,d/*.commit'
     ls m
     echo theirs >store/part
     echo ours >m/part
@@ -249,11 +249,15 @@ waits_are() {
     until_ok 20 store_is "d/_SUCCESS:f d:d part:f plain:f"
     run c sync status
     has ":/s/a.ready waits for :/s/part"
+    touch m/d/1.commit
+    until_ok 20 eval 'c sync status 2>&1 | grep ":/s/d/1.commit waits for"'
     until_ok 20 count_is blocked 1
     c sync retry --overwrite :/s/part
-    until_ok 30 store_is "a.ready:f d/_SUCCESS:f d:d part:f plain:f"
-    run -2 c mount update :/s --param markers=d/DONE
-    has "without '/'"
+    until_ok 30 store_is "a.ready:f d/1.commit:f d/_SUCCESS:f d:d part:f plain:f"
+    for bad in /DONE d/ a//b a/b/c/d; do
+        run -2 c mount update :/s --param markers=$bad
+        has "two directories at most"
+    done
 }
 
 changes() { # COMMAND

@@ -978,6 +978,11 @@ static const char *const layouts[][5] = {
     {"data/", "metadata/", "data/0.parquet", "metadata/00001-a.metadata.json"},
     {"metadata/", "metadata/snap-1.avro", "metadata/v2.gz.metadata.json"},
     {"data/", "_versions/", "data/a.lance", "_versions/1.manifest"},
+    {"bucket-0/", "snapshot/", "bucket-0/data-1.parquet", "snapshot/snapshot-1"},
+    {"bucket-0/", "snapshot/", "bucket-0/data-1.parquet", "snapshot/LATEST"},
+    {"day=1/", ".hoodie/", "day=1/a.parquet", ".hoodie/20260101.deltacommit"},
+    {"day=1/", ".hoodie/", ".hoodie/timeline/", "day=1/a.parquet", ".hoodie/timeline/1_2.commit"},
+    {"shared/", "chk-7/", "shared/state", "chk-7/_metadata"},
 };
 static const char *const *layout;
 
