@@ -50,13 +50,27 @@ int op_readlink(struct run *u)
     return r;
 }
 
+/* statfs(2) cannot say "no limit", and programs refuse to write more than it offers. */
+static int store_statfs(struct run *u, uint64_t inode, struct msg_statfs_answer *a)
+{
+    const uint64_t unlimited_bytes = 1ull << 50;
+    struct meta_inode i;
+    uint64_t unsaved;
+    int r = inode && u->m->tallies.count ? see_inode(u, inode, &i) : -ENOENT;
+    if (r < 0 || !writeback_makes_room(u, i.attachment, &unsaved))
+        return r == -ENOENT ? 0 : r;
+    a->total_bytes = unlimited_bytes;
+    a->free_bytes = unlimited_bytes - min(unsaved, unlimited_bytes / 2);
+    return 0;
+}
+
 int op_statfs(struct run *u)
 {
     struct msg_statfs_answer *a = &u->q->answer.statfs;
     a->inodes = u->m->state.inodes;
     a->free_inodes = META_ID_LIMIT - u->m->id_limit;
     a->name_max = META_NAME_MAX;
-    return quota_statfs(u, u->q->message.statfs.inode, a);
+    return store_statfs(u, u->q->message.statfs.inode, a) ?: quota_statfs(u, u->q->message.statfs.inode, a);
 }
 
 /* --- setattr -------------------------------------------------------------------------------------------------------------- */

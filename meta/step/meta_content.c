@@ -70,6 +70,8 @@ void layout_head(const struct run *u, const struct meta_inode *i, bool writer, s
         ret->flags |= LAYOUT_SHARED;
     if (i->base_bytes >= PREFETCH_REST_BYTES && allows_prefetch(u, i->attachment))
         ret->flags |= LAYOUT_PREFETCH;
+    if (writeback_spills(i))
+        ret->flags |= LAYOUT_SPILLS;
     if (i->flags & INODE_COUNTED)
         ret->flags |= LAYOUT_COUNTED;
 }

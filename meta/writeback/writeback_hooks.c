@@ -497,6 +497,17 @@ void meta_set_cache_bytes(struct meta *m, uint64_t bytes)
     m->cache_bytes = bytes;
 }
 
+bool writeback_makes_room(const struct run *u, uint32_t attachment, uint64_t *ret_bytes)
+{
+    *ret_bytes = writeback_tally(u, attachment).pending_bytes;
+    return writeback_is_on(u, attachment) && u->m->level >= META_LEVEL_MARKS && !writeback_is_paused(u, attachment);
+}
+
+bool writeback_spills(const struct meta_inode *i)
+{
+    return i->writeback_flags & MARK_SPILLS;
+}
+
 bool writeback_is_busy(const struct meta_inode *i)
 {
     return i->writeback_flags & MARK_BUSY;

@@ -85,6 +85,8 @@ enum layout_flag {
     LAYOUT_PREFETCH = 256, /* a reader may ask for what it guesses: BLOCK_GUESS */
     LAYOUT_SHARED = 2,  /* another session may be writing too: sizes go to the master before a write is acknowledged */
     LAYOUT_COUNTED = 4, /* the holes of its extents are known */
+    LAYOUT_SPILLS =
+        1024, /* it outgrows the cache. Readers keep no descriptor, since a worker frees nothing of an open file */
 };
 
 /* write_commit.valid */

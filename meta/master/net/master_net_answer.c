@@ -134,7 +134,7 @@ static int complete_answer(struct net_request *q, struct buf *texts)
         a->sync.early = q->net->core->acks_early;
         return 0;
     case MASTER_OP_statfs:
-        if (a->statfs.total_bytes) /* of a quota */
+        if (a->statfs.total_bytes) /* of a quota or a store */
             return 0;
         master_workers_get_stats(o->workers, clock_ns(), &w);
         a->statfs.total_bytes = w.room + w.awaited_bytes + w.dirty;

@@ -215,10 +215,20 @@ static void forget_unleased(struct client_inode *in, uint64_t now)
         s->listener->changed(s->listener, &n);
 }
 
+/* A writer may need the room of this file's blocks. Without a layout we would not hear of that. */
+static bool may_spill(const struct client_inode *in, uint64_t now)
+{
+    const bool idle = now >= in->layout.until_ns && !in->layout.used && !in->layout.call;
+    return in->layout.flags & LAYOUT_SPILLS ||
+           (idle && in->layout.attachment && !(in->layout.flags & LAYOUT_READ_ONLY));
+}
+
 static void tick_inode(struct client_inode *in, uint64_t now)
 {
     forget_unleased(in, now);
     client_writer_tick(in, now);
+    if (may_spill(in, now))
+        client_blocks_let_go_of(in);
     if (in->layout.missed || !list_empty(&in->layout.waiting))
         client_layout_want(in, 0, UINT64_MAX);
     if (atomic_load_explicit(&in->layout.used, memory_order_relaxed)) {

@@ -195,6 +195,7 @@ struct client_io {
     bool started;       /* READ: its end is fixed; WRITE, ALLOCATE: it has its place, and truncations wait for it */
     bool grows;         /* WRITE: each of its pieces ends where the file ends, or beyond */
     bool in_place;      /* WRITE, ALLOCATE: it changes bytes below the size */
+    bool unreserved;    /* ALLOCATE: the file will not fit into the cache, so only its size changes */
     bool gathered;      /* WRITE: its writer has the answer already, and request is NULL */
     bool whole;         /* WRITE: it is probably all of the file */
     bool caller_copies; /* READ, WRITE: its large copies are left to whoever gets the result */

@@ -183,6 +183,8 @@ struct client_worker *client_block_local(struct client_inode *in, uint32_t index
     uint64_t owners[CLIENT_OWNERS_MAX];
     const struct client_block *b = client_block_find(in, index);
     struct client_worker *w = client_block_home(b, KEEP_NOW);
+    if (in->layout.flags & LAYOUT_SPILLS)
+        return NULL;
     if (!w && client_block_owners(in, index, owners))
         w = client_worker_find(in->cv, owners[0]);
     return !w || !client_worker_is_local(w) || (b && clock_ns() < b->remote_until_ns) ? NULL : w;

@@ -16,6 +16,8 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/write/client_writer.h"
+#include "wire/objects.h"
+#include "wire/writeback_flags.h"
 
 #define SEEK_TURNS 8
 
@@ -77,6 +79,8 @@ static bool allocate_begin(struct client_io *io)
         allocate_inline(io, how);
     else if (client_write_converts(io))
         return false;
+    if (io->unreserved)
+        io->position = io->end;
     io->started = true;
     io->in_place = how != BLOCK_ALLOCATE && io->position < in->layout.size;
     return true;
@@ -155,11 +159,17 @@ static void allocate_go(struct client_io *io)
     allocate_end(io);
 }
 
-/* More than all workers have room for together is refused before anything is evicted for it. */
+/* More than all workers have room for together is refused before anything is evicted for it. But a file that is uploaded
+ * may be larger than the cache. */
 struct space_check {
     struct client_master_call call;
     struct client_io *io;
 };
+
+static bool may_spill(const struct client_io *io)
+{
+    return io->request->file->saves.flags & ATTR_PUBLISHES && space_of(io) == BLOCK_ALLOCATE;
+}
 
 static void on_statfs(struct client_master_call *m, int result)
 {
@@ -171,7 +181,9 @@ static void on_statfs(struct client_master_call *m, int result)
     client_master_call_fini(m);
     free(x);
     io->outstanding--;
-    if (result == 0 && a.total_bytes && io->request->size > a.total_bytes)
+    io->unreserved =
+        result == 0 && io->request->size > a.free_bytes && a.free_bytes >= WRITEBACK_LARGE_BYTES && may_spill(io);
+    if (result == 0 && a.total_bytes && io->request->size > a.total_bytes && !io->unreserved)
         io->error = -CV_NO_SPACE;
     client_write_begin(io, allocate_go);
 }
@@ -192,7 +204,9 @@ void client_allocate(struct client_io *io)
         return;
     }
     struct space_check *x =
-        q->size > client_block_bytes(io->inode) && how != CURVINE_PUNCH_HOLE ? calloc(1, sizeof(*x)) : NULL;
+        q->size > client_block_bytes(io->inode) / (may_spill(io) ? 4 : 1) && how != CURVINE_PUNCH_HOLE
+            ? calloc(1, sizeof(*x))
+            : NULL;
     if (!x) {
         client_write_begin(io, allocate_go);
         return;

@@ -87,11 +87,15 @@ static void take_outlook(struct client_inode *in, const struct msg_writeback_roo
     f->hope_ns = max(f->spilled ? f->hope_ns : 0, comes               ? now + GRACE_NS
                                                   : room->progress_ns ? room->progress_ns + GRACE_NS
                                                                       : 0);
-    if (a->outlook == OUTLOOK_SPILLED) /* that room comes for certain */
-        f->hope_ns = now + in->cv->options.timeout_ms * NS_PER_MS;
+    if (a->outlook ==
+        OUTLOOK_SPILLED) { /* that room comes for certain, though a dead reader keeps it until its session ends */
+        const uint64_t released_ns = now + in->cv->session_timeout_ms * NS_PER_MS + GRACE_NS;
+        f->hope_ns = released_ns + in->cv->options.timeout_ms * NS_PER_MS;
+        extend_deadlines(in, released_ns);
+    }
     if (a->outlook == OUTLOOK_OTHERS || (f->answered_ns < f->since_ns && a->progress != f->progress))
         f->settled_ns = now + SETTLE_NS;
-    if (comes && (a->progress != f->progress || a->outlook == OUTLOOK_SPILLED))
+    if (comes && a->progress != f->progress)
         extend_deadlines(in, now);
     f->progress = a->progress;
     f->spilled |= a->outlook == OUTLOOK_SPILLED;

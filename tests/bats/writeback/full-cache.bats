@@ -206,3 +206,56 @@ is_blocked() { # NAME
     [ "$(ls -A store)" = new ]
     { echo old; cat good; echo end; } | cmp - store/new
 }
+
+@test "a file outgrows the cache beside an idle reader and a busy one" {
+    capacity=64MiB up
+    attach_store --mode fs
+    random_mib big 110
+    head -c 8M big >m/big
+    for pause in 600 0.01; do
+        mkdir m$pause
+        c mount :/s m$pause
+        start reader$pause python3 -c 'import mmap, os, sys, time
+f, page = os.open(f"m{sys.argv[1]}/big", os.O_RDONLY | os.O_DIRECT), mmap.mmap(-1, 1 << 20)
+while os.preadv(f, [page], 0) and page[:] == open("big", "rb").read(1 << 20):
+    print("read", flush=True)
+    time.sleep(float(sys.argv[1]))' $pause
+        until_ok 20 grep -q read reader$pause.log
+    done
+    dd if=big of=m/big bs=1M skip=8 seek=8 conv=notrunc
+    alive reader0.01
+    saved
+    cmp big store/big
+}
+
+@test "a file outgrows the cache although its uploader is killed" {
+    capacity=64MiB up
+    attach_store --mode fs --param fence=4s --param part_size=5MiB
+    c config set worker.upload_rate=8MiB
+    random_mib big 110
+    cp big m/big 3>&- &
+    until_ok 60 eval '(($(count sent_bytes) > 0))'
+    kill -KILL "$(pid_of worker)"
+    until_ok 20 eval '[ -z "$(pid_of worker)" ]'
+    c local up
+    c config set worker.upload_rate=0
+    wait $!
+    saved
+    cmp big store/big
+}
+
+@test "a program that asks for room first may write more than the cache has" {
+    capacity=64MiB up
+    attach_store --mode fs
+    random_mib big 100
+    (($(df -m --output=avail m | tail -1) > 1000000))
+    for how in --keep-size --posix; do
+        echo header >m/big
+        fallocate $how -l 100M m/big
+        dd if=big of=m/big bs=1M conv=notrunc
+        saved
+        cmp big store/big
+    done
+    c sync pause
+    (($(df -m --output=avail m | tail -1) <= 64))
+}
