@@ -185,6 +185,7 @@ union meta_answer {
     struct msg_unlink_same_answer unlink_same;
     struct msg_remove_check_answer remove_check;
     struct msg_object_list_answer object_list;
+    struct msg_writeback_strays_answer writeback_strays;
     struct msg_rmdir_answer rmdir;
     struct msg_remove_below_answer remove_below;
     struct msg_rename_answer rename;
@@ -265,7 +266,8 @@ struct meta_described {
     struct text etag, record; /* no record: it has not been asked */
     uint64_t mtime_ns;
     uint32_t storage_class;
-    const struct msg_object_list_answer *page; /* for MSG object_list; NULL: it has not been asked */
+    const struct msg_object_list_answer *page;        /* for MSG object_list; NULL: it has not been asked */
+    const struct msg_writeback_strays_answer *staged; /* the same for MSG writeback_strays, with the owned keys */
     /* Unless the caller is root: the directories that the page tells about, each before those below it. */
     const struct meta_page_directory {
         struct text path;        /* below the listed one, with a final '/' */

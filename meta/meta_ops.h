@@ -98,6 +98,7 @@ enum meta_once { META_FREE, META_ONCE, META_ONCE_MAYBE, META_ONCE_ADMIN, META_HE
     OP(writeback_room,    SCRIBE, FREE)           \
     OP(writeback_status,  READ,   FREE)           \
     OP(writeback_list,    READ,   FREE)           \
+    OP(writeback_strays,  READ,   FREE)           \
     OP(writeback_control, SCRIBE, ONCE_ADMIN)     \
     OP(sync,              READ,   FREE)           \
     OP(reassert,          SCRIBE, FREE)           \

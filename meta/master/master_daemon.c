@@ -158,7 +158,7 @@ static int make_threads(struct master *m)
     const struct master_import_sink sink = master_import_core_sink(m->import_core);
     r = master_import_new(m->ufs, &sink, &m->import);
     if (r == 0)
-        r = master_writeback_start(&m->core, m->dir.path, &m->writeback);
+        r = master_writeback_start(&m->core, m->ufs, m->dir.path, &m->writeback);
     if (r == 0)
         r = master_costs_new(&m->core, m->scribe, master_ufs_loop(m->ufs), &m->costs);
     if (r == 0)
@@ -247,7 +247,7 @@ struct master *master_free(struct master *m)
         metrics_set_gauges(m->config.metrics, &master_metric_set, NULL, NULL);
     top_free(m->top);
     master_server_free(m->server);
-    master_writeback_stop(m->writeback);
+    master_writeback_free(m->writeback);
     master_scribe_free(m->scribe);
     master_import_free(m->import);
     master_import_core_free(m->import_core);
@@ -315,6 +315,7 @@ void master_stop(struct master *m)
         master_import_end(m->import); /* what the scribe had has come back */
         master_server_end(m->server);
     }
+    master_writeback_stop(m->writeback);
     if (m->ufs)
         master_ufs_stop(m->ufs);
 }

@@ -554,16 +554,19 @@ static int is_target(struct run *u, uint32_t attachment, struct text key)
 int writeback_hides(struct run *u, const struct meta_inode *dir, const struct meta_import_name *n, uint64_t asked_ns)
 {
     char prefix_bytes[META_ORIGIN_KEY_MAX], bytes[META_ORIGIN_KEY_MAX + META_NAME_MAX + 1];
-    const struct text staging = TEXT(WRITEBACK_STAGING), name = n->key.n ? n->key : n->name;
+    const struct text name = n->key.n ? n->key : n->name;
     struct text prefix;
     uint64_t holder;
-    if (!writeback_is_on(u, dir->attachment) || !registry_find(&u->m->attachments, dir->attachment)->attachment.written)
+    if (!writeback_is_on(u, dir->attachment))
+        return 0;
+    const struct meta_attachment_row *attachment = &registry_find(&u->m->attachments, dir->attachment)->attachment;
+    if (dir->id == attachment->inode && name.n > strlen(WRITEBACK_STAGING) && writeback_is_staging_key(name))
+        return 1;
+    if (!attachment->written)
         return 0;
     int r = origin_key(u, dir, prefix_bytes, &prefix);
     if (r < 0)
         return r == -ENODATA || r == -ENAMETOOLONG ? 1 : r;
-    if (!prefix.n && name.n > staging.n && memcmp(name.p, staging.p, staging.n) == 0)
-        return 1;
     char *end = mempcpy(bytes, prefix.p, prefix.n);
     if (prefix.n)
         *end++ = '/';

@@ -236,6 +236,13 @@ groups:
         annotations:
           summary: a backup is overdue
           description: Run "cv health" for the action, and "cv health explain BACKUP_OVERDUE" for the cause.
+      - alert: CurvineStrayKeys
+        expr: max by (cluster) (curvine_master_stray_keys and curvine_master_leading == 1) > 0
+        for: 1h
+        labels: {severity: info, code: STRAY_KEYS}
+        annotations:
+          summary: a bucket has staging keys that no file owns
+          description: Run "cv health" for the action, and "cv health explain STRAY_KEYS" for the cause.
       - alert: CurvineInMaintenance
         expr: max by (cluster) (curvine_master_nodes_in_maintenance and curvine_master_leading == 1) > 0
         for: 12h

@@ -76,6 +76,14 @@ enum writeback_command {
     WRITEBACK_RETRY_OVERWRITE, /* inode: ours replaces the object of another program, or goes although a write failed */
 };
 
+enum strays_command {
+    STRAYS_LIST = 1,
+    STRAYS_CHECK,  /* asks no store */
+    STRAYS_DELETE, /* each only while it has its listed identity */
+};
+#define STRAYS_PAGE_KEYS   500u
+#define STRAYS_DELETE_KEYS 32u /* in one request */
+
 enum writeback_state { WRITEBACK_WAITING = 1, WRITEBACK_OPEN, WRITEBACK_ACTIVE, WRITEBACK_BLOCKED };
 
 static inline const char *writeback_state_name(uint8_t state)

@@ -209,7 +209,8 @@ static void list_names(struct net_request *q, uint64_t now)
         .job.run = listed_run,
     };
     q->wait.staleness_ns = q->base.meta.unlisted.serves_ns ?: q->wait.staleness_ns;
-    if (q->op == MASTER_OP_object_describe || q->op == MASTER_OP_object_tag || q->op == MASTER_OP_object_list) {
+    if (q->op == MASTER_OP_object_describe || q->op == MASTER_OP_object_tag || q->op == MASTER_OP_object_list ||
+        q->op == MASTER_OP_writeback_strays) {
         assert(!q->describe);
         if (master_describe_start(n->o->ufs, &q->base.meta, n->loop, &q->wait.job, &q->wait.result, &q->describe) < 0)
             net_answer(q, -ENOMEM, now);

@@ -148,7 +148,14 @@ static int complete_answer(struct net_request *q, struct buf *texts)
         return 0;
     case MASTER_OP_capability: return master_keys_end_capability(q->net, &q->base.meta, texts);
     case MASTER_OP_attachment_list: return mask_attachments(q, &a->attachment_list, texts);
-    case MASTER_OP_attachment_add: a->attachment_add.reason = text_of(q->check ? q->check->message : ""); return 0;
+    case MASTER_OP_writeback_strays:
+        if (q->base.meta.message.writeback_strays.command == STRAYS_DELETE)
+            master_writeback_recount(o->writeback);
+        return 0;
+    case MASTER_OP_attachment_add:
+        master_writeback_recount(o->writeback);
+        a->attachment_add.reason = text_of(q->check ? q->check->message : "");
+        return 0;
     case MASTER_OP_attachment_update:
         a->attachment_update.reason = text_of(q->check ? q->check->message : "");
         return 0;

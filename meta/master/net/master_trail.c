@@ -284,6 +284,7 @@ static bool is_change(const struct rpc_request *rpc)
     case MSG_quota_set:
     case MSG_attachment_update:
     case MSG_writeback_control:
+    case MSG_writeback_strays:
     case MSG_trash_purge:
     case MSG_upgrade: return true;
     case MSG_record_put:

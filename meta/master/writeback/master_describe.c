@@ -9,6 +9,7 @@
 #include "meta/master/writeback/master_describe.h"
 
 #include "base/clock.h"
+#include "meta/master/writeback/master_staged.h"
 #include "ufs/ufs_write.h"
 #include "wire/object_record.h"
 #include "wire/writeback_flags.h"
@@ -39,6 +40,7 @@ struct master_describe {
     struct marker_head *heads;
     uint32_t heads_running;
     int heads_result;
+    struct master_staged staged;
 };
 
 static struct text text_in(const struct buf *b)
@@ -235,12 +237,33 @@ static void list(struct master_describe *d)
     ufs_list(u, &d->op, text_in(&prefix), text_in(&after), PAGE_KEYS, true, take_object, listed);
 }
 
+/* ---- staging keys ---- */
+
+static void staged_done(struct master_staged *s)
+{
+    struct master_describe *d = container_of(s, struct master_describe, staged);
+    d->request->described.staged = &s->page;
+    finish(d, s->result);
+}
+
+static void ask_staged(struct master_describe *d)
+{
+    const struct msg_writeback_strays *msg = &d->request->message.writeback_strays;
+    d->staged = (struct master_staged){d->ufs, msg->attachment, staged_done};
+    if (msg->command == STRAYS_DELETE)
+        master_staged_delete(&d->staged, &d->request->answer.writeback_strays.strays);
+    else
+        master_staged_list(&d->staged, msg->directory, msg->after);
+}
+
 /* ---- life ---- */
 
 static void begin(struct loop_job *job)
 {
     struct master_describe *d = container_of(job, struct master_describe, job);
     const struct meta_request *q = d->request;
+    if (q->type == MSG_writeback_strays)
+        return ask_staged(d);
     if (q->type == MSG_object_list)
         return list(d);
     if (q->type != MSG_object_tag)
@@ -274,6 +297,7 @@ struct master_describe *master_describe_free(struct master_describe *d)
         buf_fini(&d->directories);
         buf_fini(&d->marked);
         free(d->heads);
+        master_staged_fini(&d->staged);
     }
     free(d);
     return NULL;

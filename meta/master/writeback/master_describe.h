@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Asks a bucket about objects, on the thread ufs, for MSG object_describe, object_tag and object_list (meta/op/meta_op_object.c). */
+/* Asks a bucket about objects, on the thread ufs, for MSG object_describe, object_tag, object_list
+ * and writeback_strays (meta/op/meta_op_object.c). */
 #pragma once
 
 #include "meta/master/attachments/master_ufs.h"

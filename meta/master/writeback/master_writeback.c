@@ -11,6 +11,7 @@
 #include "base/log.h"
 #include "base/thread.h"
 #include "meta/master/core/master_metrics.h"
+#include "meta/master/writeback/master_strays.h"
 #include "meta/master/writeback/sync_db.h"
 #include "wire/writeback_flags.h"
 
@@ -36,6 +37,7 @@ struct master_writeback {
     int error;          /* of sync.db, as last logged */
     bool db_current;    /* it has the summary, and nothing is pending */
     struct meta_request request;
+    struct master_strays strays;
     struct pass passes[META_ATTACHMENTS_MAX]; /* in the order of the summary */
 
     pthread_mutex_t lock;        /* guards what follows */
@@ -126,6 +128,8 @@ static void note_db(struct master_writeback *m, int r)
 static void tick(struct master_writeback *m, struct wire_list reports)
 {
     bool changed = renew_summary(m), lost = m->db && sync_db_is_lost(m->db);
+    const struct wire_list attachments = wire_list_of(&m->summary, m->attachment_count);
+    master_strays_advance(&m->strays, &attachments, &m->request);
     if (m->db_current && !changed && !lost && !reports.count)
         return;
     if (lost)
@@ -133,7 +137,6 @@ static void tick(struct master_writeback *m, struct wire_list reports)
     bool wanted =
         m->attachment_count || access(m->path, F_OK) == 0; /* a former leader's must say that it is out of date */
     int r = !m->db && wanted ? sync_db_open(m->path, sync_db_migrations, &m->db) : 0;
-    const struct wire_list attachments = wire_list_of(&m->summary, m->attachment_count);
     struct pass *p = m->passes;
     m->db_current = true;
     if (m->db)
@@ -149,7 +152,7 @@ static void *watch(void *arg)
 {
     struct master_writeback *m = arg;
     for (bool last = false; !last;) {
-        last = !thread_sleep(&m->thread, clock_ns() + NS_PER_S);
+        last = !thread_rest(&m->thread, clock_ns() + NS_PER_S);
         pthread_mutex_lock(&m->lock);
         struct buf bytes = m->reports;
         const struct wire_list reports = wire_list_of(&bytes, m->report_count);
@@ -162,12 +165,16 @@ static void *watch(void *arg)
     return NULL;
 }
 
-int master_writeback_start(struct master_core *core, const char *dir, struct master_writeback **ret)
+int master_writeback_start(struct master_core *core, struct master_ufs *ufs, const char *dir,
+                           struct master_writeback **ret)
 {
     struct master_writeback *m = calloc(1, sizeof(*m));
     if (!m)
         return -ENOMEM;
     m->core = core;
+    m->strays.core = core;
+    m->strays.ufs = ufs;
+    m->strays.thread = &m->thread;
     snprintf(m->path, sizeof(m->path), "%s/sync.db", dir);
     meta_request_init(&m->request);
     pthread_mutex_init(&m->lock, NULL);
@@ -179,17 +186,29 @@ int master_writeback_start(struct master_core *core, const char *dir, struct mas
     return r;
 }
 
-struct master_writeback *master_writeback_stop(struct master_writeback *m)
+void master_writeback_stop(struct master_writeback *m)
+{
+    if (m)
+        thread_join(&m->thread);
+}
+
+struct master_writeback *master_writeback_free(struct master_writeback *m)
 {
     if (!m)
         return NULL;
-    thread_join(&m->thread);
+    master_strays_fini(&m->strays);
     sync_db_free(m->db);
     meta_request_fini(&m->request);
     buf_fini(&m->reports);
     buf_fini(&m->summary);
     free(m);
     return NULL;
+}
+
+void master_writeback_recount(struct master_writeback *m)
+{
+    master_strays_outdate(&m->strays);
+    thread_wake(&m->thread);
 }
 
 void master_writeback_note(struct master_writeback *m, const struct msg_writeback_report *report)
@@ -233,6 +252,7 @@ struct problems {
     struct buf *list;
     uint32_t count;
     const struct pass *pass; /* of the next attachment; NULL: the asker gets no paths */
+    const struct master_strays *strays;
 };
 
 static void add_problem(struct problems *p, const struct rec_writeback_attachment *attachment, const char *code,
@@ -263,11 +283,15 @@ static void add_problems(void *arg, const struct rec_writeback_attachment *attac
              attachment->paused ? "write-back is paused: cv sync resume" : "see cv sync status");
     if (is_overdue(attachment, age_ms))
         add_problem(arg, attachment, "UNSAVED_OLD", detail);
+    const uint64_t strays = master_strays_of(p->strays, attachment->attachment);
+    snprintf(detail, sizeof(detail), "staging keys that no file owns: %" PRIu64 "; to see them: cv sync clean", strays);
+    if (strays)
+        add_problem(arg, attachment, "STRAY_KEYS", detail);
 }
 
 uint32_t master_writeback_problems(struct master_writeback *m, bool paths, struct buf *list)
 {
-    struct problems p = {list, 0, paths ? m->passes : NULL};
+    struct problems p = {list, 0, paths ? m->passes : NULL, &m->strays};
     master_writeback_each(m, add_problems, &p);
     return p.count;
 }
@@ -286,4 +310,5 @@ void master_writeback_gauges(struct master_writeback *m, struct master_gauges *g
 {
     g->unsaved_objects = g->unsaved_bytes = g->unsaved_blocked = g->unsaved_paused = g->unsaved_old = 0;
     master_writeback_each(m, add_gauges, g);
+    g->stray_keys = (int64_t)master_strays_total(&m->strays);
 }

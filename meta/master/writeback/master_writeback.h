@@ -6,12 +6,19 @@
 #pragma once
 
 #include "meta/master/core/master_core.h"
+#include "wire/writeback_flags.h"
 
+struct master_ufs;
 struct master_writeback;
 
 /* dir: where sync.db goes once an attachment writes back. Errors: -ENOMEM; those of thread_start(). */
-int master_writeback_start(struct master_core *core, const char *dir, struct master_writeback **ret);
-struct master_writeback *master_writeback_stop(struct master_writeback *m); /* and free. NULL is fine */
+int master_writeback_start(struct master_core *core, struct master_ufs *ufs, const char *dir,
+                           struct master_writeback **ret);
+void master_writeback_stop(struct master_writeback *m); /* before the thread ufs ends. NULL is fine */
+struct master_writeback *master_writeback_free(struct master_writeback *m); /* after that */
+
+/* An attachment is new, or stray staging keys were deleted. */
+void master_writeback_recount(struct master_writeback *m);
 
 /* A report was committed. */
 void master_writeback_note(struct master_writeback *m, const struct msg_writeback_report *report);

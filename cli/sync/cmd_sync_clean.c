@@ -1,0 +1,160 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* cv sync clean: lists the staging keys that no file owns, asks, and deletes those that it has shown. */
+#include <errno.h>
+#include <inttypes.h>
+#include <unistd.h>
+
+#include "base/error.h"
+#include "cli/sync/sync.h"
+#include "client/client_ask.h"
+
+/* The strays of one attachment: rec_listed_object. A directory follows its segments. */
+struct strays {
+    struct rec_writeback_attachment attachment;
+    struct buf keys;
+    uint32_t count;
+};
+
+struct clean {
+    struct sync_view view;
+    struct strays *all;
+    uint32_t count;
+    uint64_t found, deleted;
+};
+
+static void clean_fini(struct clean *c)
+{
+    for (uint32_t n = 0; n < c->count; n++)
+        buf_fini(&c->all[n].keys);
+    free(c->all);
+    sync_view_fini(&c->view);
+}
+
+static bool is_directory(const struct rec_listed_object *o)
+{
+    return o->key.n && o->key.p[o->key.n - 1] == '/';
+}
+
+/* m may borrow from the earlier answer in body. */
+static int ask(struct clean *c, const struct msg_writeback_strays *m, struct buf *body,
+               struct msg_writeback_strays_answer *ret)
+{
+    struct buf earlier cleanup(buf_fini) = *body;
+    *body = (struct buf){0};
+    int r = client_ask(c->view.cv, MSG_writeback_strays, msg_writeback_strays_desc(), m, 0, body);
+    return r ?: msg_writeback_strays_answer_decode(body->p, body->n, ret);
+}
+
+static int find(struct clean *c, struct strays *s, struct text directory)
+{
+    struct buf body cleanup(buf_fini) = {0};
+    struct msg_writeback_strays_answer page = {0};
+    do {
+        const struct msg_writeback_strays m = {cli_head(), s->attachment.attachment, STRAYS_LIST, directory, page.next};
+        int r = ask(c, &m, &body, &page);
+        if (r < 0)
+            return r;
+        rec_for_each (listed_object, o, &page.strays) {
+            r = is_directory(&o) && !directory.n ? find(c, s, o.key) : 0;
+            if (r < 0 || (r = rec_listed_object_append(&s->keys, &o)) < 0)
+                return r;
+            s->count++;
+            c->found++;
+        }
+    } while (page.next.n);
+    return 0;
+}
+
+static int print(const struct clean *c)
+{
+    static const struct out_column columns[] = {
+        {"uri", OUT_TEXT}, {"key", OUT_TEXT}, {"bytes", OUT_SIZE}, {"modified", OUT_TIME}};
+    struct out *o = cli_flow(c->view.cli, columns, array_size(columns));
+    for (const struct strays *s = c->all; s < c->all + c->count; s++) {
+        const struct wire_list keys = wire_list_of(&s->keys, s->count);
+        rec_for_each (listed_object, k, &keys) {
+            out_text_of(o, s->attachment.uri);
+            out_text_of(o, k.key);
+            out_number(o, k.size);
+            out_number(o, k.mtime_ns);
+        }
+    }
+    return cli_print(c->view.cli, o);
+}
+
+/* The keys of one request are deleted at once, so directories get requests of their own. */
+static int delete_keys(struct clean *c, const struct strays *s, bool directories)
+{
+    struct buf batch cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
+    const struct wire_list keys = wire_list_of(&s->keys, s->count);
+    uint32_t left = s->count, count = 0;
+    rec_for_each (listed_object, o, &keys) {
+        struct msg_writeback_strays_answer a;
+        if (is_directory(&o) == directories && rec_listed_object_append(&batch, &o) == 0)
+            count++;
+        if ((--left && count < STRAYS_DELETE_KEYS) || !count)
+            continue;
+        const struct msg_writeback_strays m = {cli_head(), s->attachment.attachment, STRAYS_DELETE,
+                                               .keys = wire_list_of(&batch, count)};
+        int r = ask(c, &m, &body, &a);
+        if (r < 0)
+            return r;
+        c->deleted += a.strays.count;
+        batch.n = count = 0;
+    }
+    return 0;
+}
+
+static bool user_agrees(const struct clean *c)
+{
+    fflush(stdout);
+    fprintf(stderr, "Another cluster that writes there may need these keys. After cv restore, they may be the only "
+                    "copies of files.\n");
+    if (!isatty(STDIN_FILENO))
+        return false;
+    fprintf(stderr, "Delete them (%" PRIu64 ")? [y/N] ", c->found);
+    return cli_reads_yes();
+}
+
+static int delete_all(struct clean *c)
+{
+    int r = 0;
+    for (const struct strays *s = c->all; r == 0 && s < c->all + c->count; s++)
+        r = delete_keys(c, s, false) ?: delete_keys(c, s, true);
+    if (r < 0)
+        return cli_fail(c->view.cli, r, "cv doctor buckets", "delete the stray keys");
+    cli_say(c->view.cli, "deleted %" PRIu64 " of %" PRIu64 "%s\n", c->deleted, c->found,
+            c->deleted < c->found ? "; the others have changed meanwhile" : "");
+    return CLI_OK;
+}
+
+int cmd_sync_clean(struct cli *cli, int argc, char **argv)
+{
+    static const struct option options[] = {{"yes", no_argument, NULL, 'y'}, {0}};
+    struct clean c cleanup(clean_fini) = {0};
+    bool yes = false;
+    for (int option; (option = cli_option(cli, argc, argv, "y", options)) != -1; yes = true)
+        if (option != 'y')
+            return cli_option_status();
+    int status =
+        argc - optind > 1 ? cli_usage(cli, "takes one path at most") : sync_view_open(&c.view, cli, argv[optind]);
+    if (status != CLI_OK)
+        return status;
+    if (!(c.all = calloc(c.view.attachments.count + 1, sizeof(*c.all))))
+        return cli_fail(cli, -ENOMEM, NULL, "list the staging keys");
+    rec_for_each (writeback_attachment, m, &c.view.attachments) {
+        if (strlen(c.view.path) > m.path.n)
+            return cli_usage(cli, "works on a whole attachment: name :" TEXT_FMT, TEXT_ARG(m.path));
+        c.all[c.count].attachment = m;
+        int r = find(&c, &c.all[c.count++], TEXT(""));
+        if (r < 0)
+            return cli_fail(cli, r, r == -CV_UNKNOWN_MESSAGE ? "upgrade the masters" : NULL,
+                            "list the staging keys of :" TEXT_FMT, TEXT_ARG(m.path));
+    }
+    if ((status = print(&c)) != CLI_OK || !c.found)
+        return status;
+    if (yes || user_agrees(&c))
+        return delete_all(&c);
+    cli_say(cli, "nothing was deleted; to delete them without a question, add --yes\n");
+    return CLI_OK;
+}

@@ -1,0 +1,67 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tells stray staging keys from owned ones. The daemon lists and deletes them (master/writeback/master_staged.h). */
+#include "meta/op/meta_op.h"
+#include "meta/writeback/writeback.h"
+
+/* The first name of a key that write-back hides; empty for any other key. */
+static struct text staging_name(struct text key)
+{
+    const struct text staging = TEXT(WRITEBACK_STAGING);
+    if (key.n <= staging.n || memcmp(key.p, staging.p, staging.n) != 0 || memmem(key.p, key.n, "/.", 2))
+        return TEXT("");
+    const char *slash = memchr(key.p, '/', key.n);
+    return (struct text){key.p, slash ? (uint32_t)(slash - key.p) : key.n};
+}
+
+/* A user may have made a file of such a name, and version 0.4 imported some. 1 or 0. */
+static int is_stray(struct run *u, uint64_t top, struct text key)
+{
+    const struct text name = staging_name(key);
+    struct meta_dentry d;
+    int r = name.n && name.n <= META_NAME_MAX ? see_name(u, top, name, &d) : 0;
+    if (r != -ENOENT)
+        return r;
+    r = writeback_owns_staging(u, name);
+    return r < 0 ? r : !r;
+}
+
+/* It keeps going without a row, so that all are fetched at once. */
+static int see_strays(struct run *u, uint32_t attachment, const struct wire_list *keys, struct wire_list *ret)
+{
+    const uint64_t top = registry_find(&u->m->attachments, attachment)->attachment.inode;
+    uint32_t count = 0, mark = see_mark(u);
+    int missing = 0;
+    rec_for_each (listed_object, o, keys) {
+        int r = is_stray(u, top, o.key);
+        see_release(u, mark);
+        count += r > 0;
+        r = r > 0 ? rec_listed_object_append(&u->q->data, &o) : r;
+        if (r < 0 && r != -CV_NOT_PREPARED)
+            return r;
+        missing = missing ?: r;
+    }
+    *ret = wire_list_of(&u->q->data, count);
+    return missing;
+}
+
+int op_writeback_strays(struct run *u)
+{
+    const struct msg_writeback_strays *msg = &u->q->message.writeback_strays;
+    const struct msg_writeback_strays_answer *staged = u->q->described.staged;
+    struct msg_writeback_strays_answer *a = &u->q->answer.writeback_strays;
+    if (!is_root(&u->q->caller))
+        return -EPERM;
+    if (!writeback_is_on(u, msg->attachment))
+        return -ENOENT;
+    if (msg->command < STRAYS_LIST || msg->command > STRAYS_DELETE ||
+        msg->keys.count > (msg->command == STRAYS_DELETE ? STRAYS_DELETE_KEYS : STRAYS_PAGE_KEYS) ||
+        max(msg->directory.n, msg->after.n) >= META_UFS_AT_MAX ||
+        (msg->directory.n && (!staging_name(msg->directory).n || msg->directory.p[msg->directory.n - 1] != '/')))
+        return -EINVAL;
+    int r = see_strays(u, msg->attachment, staged ? &staged->strays : &msg->keys, &a->strays);
+    a->next = staged ? staged->next : TEXT("");
+    if (r < 0 || staged || msg->command == STRAYS_CHECK)
+        return r;
+    u->q->unlisted = (struct meta_unlisted){.attachment = msg->attachment};
+    return -CV_NOT_LISTED; /* the daemon deletes those of a->strays */
+}
