@@ -99,6 +99,7 @@ int block_check_chunk(struct block_store *s, struct block *b, uint32_t chunk)
     s->stats.verified_bytes += length;
     if (r == 0) {
         b->checked |= bit & ~b->open;
+        block_note_checked(b, b->file);
         b->damaged &= ~bit;
     } else if (r == -CV_DATA_DAMAGED) {
         s->stats.damaged_chunks += !(b->damaged & bit);

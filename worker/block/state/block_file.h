@@ -7,6 +7,7 @@
 struct block_file {
     struct block_file *hash_next;
     struct list blocks;          /* resident blocks with data in it */
+    struct list trusted;         /* of a segment or bundle: at least those of them that are `checked` */
     struct list unsynced;        /* on store.unsynced: sealed since the mark */
     struct list open;            /* on store.open_files, when fd >= 0: oldest first */
     struct list of_id;           /* on store.by_id, once it has an id */

@@ -22,9 +22,17 @@ struct block *block_find(struct block_store *s, uint64_t inode, uint32_t index)
     return b;
 }
 
+void block_note_checked(struct block *b, struct block_file *f)
+{
+    list_remove(&b->of_trusted);
+    if (f && f->type != BLOCK_FILE_BACKING)
+        list_push_back(&f->trusted, &b->of_trusted);
+}
+
 void block_attach(struct block_store *s, struct block *b, struct block_file *f)
 {
     struct block_file *old = b->file;
+    block_note_checked(b, f);
     if (old == f)
         return;
     list_remove(&b->of_file);
@@ -110,6 +118,7 @@ static struct block *make(struct block_store *s, uint64_t inode, uint32_t index)
     *b = (struct block){.inode = inode, .index = index, .loading = true, .refs = 1, .recent = true};
     b->page_shift = s->dir.identity.page_shift;
     list_init(&b->of_file);
+    list_init(&b->of_trusted);
     list_init(&b->of_opened);
     list_init(&b->of_hot);
     list_push_back(&s->lru, &b->lru);

@@ -9,6 +9,7 @@ struct block {
     struct block *hash_next;
     struct list lru;
     struct list of_file;
+    struct list of_trusted;  /* file.trusted */
     struct list of_hot;      /* store.hot */
     struct list of_opened;   /* store.opened: has, or had, open chunks */
     struct block_file *file; /* NULL: no data here */
@@ -99,6 +100,9 @@ void block_unclaim(struct block_store *s, struct block *b);
 int block_take(struct block_store *s, uint64_t inode, uint32_t index, struct block **ret);
 void block_give_back(struct block_store *s, struct block *b);
 
+/* b may have verified chunks in f now. block_attach() includes this. Lock held. */
+void block_note_checked(struct block *b, struct block_file *f);
+
 /* Say that the block's data is in f from now on (NULL: nowhere). Lock held. */
 void block_attach(struct block_store *s, struct block *b, struct block_file *f);
 
@@ -123,6 +127,7 @@ static inline void block_check_state(const struct block *b)
     assert(!b->writers || (b->file && b->writers <= b->file->writers));
     assert(!b->file || (b->file->refs && !list_empty(&b->of_file)));
     assert(!b->file || b->file->type != BLOCK_FILE_BACKING || b->file->key == b->inode);
+    assert(!b->packed || !b->checked || !list_empty(&b->of_trusted));
     assert(!b->packed || (b->length <= BLOCK_PACKED_MAX && !b->index && !b->open));
     assert(!b->packed || (b->exists && b->present == 1 &&
                           b->file->type == (block_dirty(b) ? BLOCK_FILE_BUNDLE : BLOCK_FILE_SEGMENT)));

@@ -93,8 +93,13 @@ void block_trust_withdraw(struct block_store *s, struct block *b, uint64_t chunk
     b->checked &= ~chunks;
 }
 
+/* Each cold read of a small file comes here. So it visits only the entries that were verified since the last one. */
 void block_trust_withdraw_file(struct block_store *s, struct block_file *f)
 {
+    for (struct list *e; (e = list_pop_front(&f->trusted));)
+        block_trust_withdraw(s, list_entry(e, struct block, of_trusted), ~0ull);
+    if (f->type != BLOCK_FILE_BACKING)
+        return;
     list_for_each (e, &f->blocks)
         block_trust_withdraw(s, list_entry(e, struct block, of_file), ~0ull);
 }
