@@ -234,6 +234,7 @@ static void open_ordinarily(struct cvfs_request *r)
         return;
     }
     r->q.op = CURVINE_READ;
+    r->q.flags = CLIENT_READ_FIRST;
     r->q.offset = 0;
     r->q.length = 1;
     r->q.buffer = &r->first;

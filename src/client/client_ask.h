@@ -31,6 +31,8 @@ int client_ask(struct curvine *cv, uint16_t type, const struct wire_desc *desc, 
  * its name was looked up, and the first read would find out: -CV_STALE_IDENTITY. Who opened it by name reads a byte first and on
  * that looks the name up again. In done of CURVINE_OPEN. */
 bool client_file_unseen(const struct curvine_file *file);
+/* Flags of that CURVINE_READ. It brings all of a small file, so the reads that follow need no request. */
+#define CLIENT_READ_FIRST 0x1305a7c1u
 
 /* As curvine_submit() of a GETATTR, but attr becomes that of the directory above inode, without a lease. Errors: see MSG parent. */
 void client_submit_parent(struct curvine *cv, struct curvine_request *q);

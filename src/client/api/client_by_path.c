@@ -207,6 +207,7 @@ static void on_opened(struct path_call *p, int result)
         return get_opened(p);
     if ((q->flags & O_ACCMODE) != O_RDONLY || !client_file_unseen(p->file))
         return hand_over(p);
+    read.flags = CLIENT_READ_FIRST;
     read.length = 1;
     read.buffer = p->temporary;
     path_step(p, &read, on_first_byte);

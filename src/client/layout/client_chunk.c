@@ -30,13 +30,21 @@ static bool may_be_large(const struct client_inode *in, uint32_t block, uint32_t
            bound(client_chunk_bytes) > CLIENT_IO_MAX && !link_table_find(&in->chunk_table, key_of(block, offset));
 }
 
+/* A small object gets no more than it needs. If the file grows, its block gets another version. */
+static uint32_t chunk_bytes(const struct client_inode *in, uint32_t block, uint32_t offset, bool large)
+{
+    const uint64_t base_bytes = in->layout.base_bytes;
+    if (!block && !offset && base_bytes && base_bytes < CLIENT_CHUNK_BYTES && !client_extent_find(in, 0))
+        return (uint32_t)base_bytes;
+    return large && may_be_large(in, block, offset) ? CLIENT_IO_MAX : CLIENT_CHUNK_BYTES;
+}
+
 struct client_chunk *client_chunk_new(struct client_inode *in, uint32_t block, uint32_t offset, bool large)
 {
     if (!in->chunk_table.buckets && link_table_init(&in->chunk_table) < 0)
         return NULL;
     offset -= offset % CLIENT_CHUNK_BYTES;
-    const uint32_t n = min(large && may_be_large(in, block, offset) ? CLIENT_IO_MAX : CLIENT_CHUNK_BYTES,
-                           client_block_bytes(in) - offset);
+    const uint32_t n = min(chunk_bytes(in, block, offset, large), client_block_bytes(in) - offset);
     struct client_chunk *c = client_chunks_make_room(in->cv, n) ? malloc(sizeof(*c)) : NULL;
     struct client_bytes *bytes = c ? client_bytes_take(in->cv, n) : NULL;
     if (!bytes) {

@@ -188,6 +188,14 @@ static bool is_read_once(const struct curvine_file *f)
     return f->inode->layout.size <= SMALL_BYTES && f->small_reads < SMALL_READS;
 }
 
+/* NULL: this read does not bring the whole file. */
+static struct client_chunk *whole_small_file(struct client_io *io, bool is_local)
+{
+    const bool is_small = io->inode->layout.size <= (is_local ? SMALL_BYTES : CLIENT_CHUNK_BYTES);
+    const bool brings_all = is_small && io->request->flags == CLIENT_READ_FIRST && !io->exact;
+    return brings_all ? client_chunk_get(io->inode, 0, 0, 0, io->deadline_ns) : NULL;
+}
+
 /* What is not at hand. Returns true: it waits. */
 static bool read_miss(struct client_io *io, struct client_seg *s)
 {
@@ -197,6 +205,11 @@ static bool read_miss(struct client_io *io, struct client_seg *s)
     struct client_block *asked = w ? NULL : client_copy_ask(in, s->block, s->offset);
     if (asked) {
         client_io_wait(io, &asked->waiting, read_go);
+        return true;
+    }
+    struct client_chunk *whole = whole_small_file(io, w);
+    if (whole && !whole->ready) {
+        client_io_wait(io, &whole->waiting, read_go);
         return true;
     }
     io->jumped = f->began && f->earned <= JUMP_BYTES && s->n <= JUMP_BYTES;
