@@ -1,0 +1,149 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Makes a data set of small files, and reads it as a training job does.
+ *
+ *     cv-epoch write|link DIR FILES DIRECTORIES
+ *     cv-epoch read DIR FILES DIRECTORIES SEED [SECONDS]
+ *
+ * Files have 16 KiB, and a parent has up to 400 directories. "link" saves room with hard links.
+ * "read" opens, reads, checks and closes each file once, in a random order, with 8 threads. A DIR that begins with ':' is read
+ * through the library. It prints files a second, and how many files it has done.
+ */
+#include <err.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/cleanup.h"
+#include "base/clock.h"
+#include "base/hash.h"
+#include "client/curvine.h"
+
+#define FILE_BYTES 16384
+#define THREADS    8
+#define CONTENTS   251u /* different ones */
+#define SIBLINGS   400u
+
+static const char *top;
+static uint32_t files, directories, *order;
+static _Atomic uint32_t next;
+static uint64_t deadline_ns = UINT64_MAX;
+static struct curvine *cv;
+static void (*step)(uint32_t file, const char *path);
+
+static void path_of(uint32_t file, char path[PATH_MAX])
+{
+    const uint32_t directory = file % directories;
+    snprintf(path, PATH_MAX, "%s/p%03u/d%06u/f%07u", top, directory / SIBLINGS, directory, file);
+}
+
+static void write_file(uint32_t file, const char *path)
+{
+    char data[FILE_BYTES];
+    memset(data, 'x', sizeof(data));
+    snprintf(data, sizeof(data), "%u", file % CONTENTS + 1);
+    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
+    if (fd < 0 || write(fd, data, sizeof(data)) != sizeof(data) || close(fd) < 0)
+        err(1, "%s", path);
+}
+
+static void link_file(uint32_t file, const char *path)
+{
+    char original[PATH_MAX];
+    path_of(file % CONTENTS, original);
+    if (link(original, path) < 0)
+        write_file(file, path);
+}
+
+static long fetch(const char *path, char *data)
+{
+    if (cv) {
+        struct curvine_request q = {.op = CURVINE_GET, .path = path + 1, .buffer = data, .length = FILE_BYTES};
+        if (curvine_run(cv, &q) < 0)
+            errx(1, "%s: %s", path, curvine_strerror(q.result));
+        return q.result;
+    }
+    int fd cleanup(closep) = open(path, O_RDONLY | O_CLOEXEC);
+    const long n = fd < 0 ? -1 : read(fd, data, FILE_BYTES);
+    if (n < 0)
+        err(1, "%s", path);
+    return n;
+}
+
+static void read_file(uint32_t file, const char *path)
+{
+    char data[FILE_BYTES + 1];
+    data[FILE_BYTES] = 0;
+    if (fetch(path, data) != FILE_BYTES || strtoul(data, NULL, 10) != file % CONTENTS + 1)
+        errx(1, "%s: wrong content", path);
+}
+
+static void *work(void *arg)
+{
+    char path[PATH_MAX];
+    for (uint32_t at; clock_ns() < deadline_ns && (at = next++) < files;) {
+        const uint32_t file = order ? order[at] : at;
+        path_of(file, path);
+        step(file, path);
+    }
+    return NULL;
+}
+
+static void make_directories(void)
+{
+    char path[PATH_MAX];
+    for (uint32_t i = 0; i < directories; i++) {
+        path_of(i, path);
+        for (char *slash = path + strlen(top); slash; slash = strchr(slash + 1, '/')) {
+            *slash = 0;
+            (void)mkdir(path, 0755);
+            *slash = '/';
+        }
+    }
+}
+
+static void shuffle(uint64_t seed)
+{
+    if (!(order = calloc(files, sizeof(*order))))
+        err(1, "the order");
+    for (uint32_t i = 0; i < files; i++) {
+        const uint64_t other = hash_u64(seed << 32 | i) % (i + 1ull);
+        order[i] = order[other];
+        order[other] = i;
+    }
+}
+
+int main(int argc, char **argv)
+{
+    if (argc == 5)
+        step = strcmp(argv[1], "write") == 0 ? write_file : strcmp(argv[1], "link") == 0 ? link_file : NULL;
+    else if (argc > 5 && strcmp(argv[1], "read") == 0)
+        step = read_file;
+    if (!step || !(files = (uint32_t)atoi(argv[3])) || !(directories = (uint32_t)atoi(argv[4])))
+        errx(2, "usage: cv-epoch write|link|read DIR FILES DIRECTORIES [SEED [SECONDS]]");
+    top = argv[2];
+    step == read_file ? shuffle(strtoull(argv[5], NULL, 10)) : make_directories();
+    const struct curvine_options options = {.features = CURVINE_CACHE_NAMES};
+    int r = *top == ':' ? curvine_open(&options, &cv) : 0;
+    if (r < 0)
+        errx(1, "connect: %s", curvine_strerror(r));
+    pthread_t threads[THREADS];
+    const uint64_t began_ns = clock_ns();
+    if (argc > 6)
+        deadline_ns = began_ns + strtoull(argv[6], NULL, 10) * NS_PER_S;
+    for (unsigned i = 0; i < THREADS; i++)
+        if (pthread_create(&threads[i], NULL, work, NULL) != 0)
+            errx(1, "cannot start a thread");
+    for (unsigned i = 0; i < THREADS; i++)
+        pthread_join(threads[i], NULL);
+    const uint32_t done = min((uint32_t)next, files);
+    printf("%.0f %u\n", done * 1e9 / (double)(clock_ns() - began_ns), done);
+    curvine_close(cv);
+    return 0;
+}
