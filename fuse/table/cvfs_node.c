@@ -10,6 +10,7 @@
 #include "base/cleanup.h"
 #include "base/clock.h"
 #include "base/hash.h"
+#include "base/host.h"
 #include "base/thread.h"
 #include "client/curvine.h"
 
@@ -224,7 +225,7 @@ int32_t cvfs_node_close(struct cvfs_nodes *n, uint64_t inode, uint32_t flags)
         (*at)->backing = 0;
         (*at)->has_chosen = false;
         s->idle++;
-        if (s->idle > bound(cvfs_nodes) / CVFS_NODE_SHARDS)
+        if (s->idle > min(bound(cvfs_nodes), host_defaults()->fuse_nodes) / CVFS_NODE_SHARDS)
             drop(s, at);
     }
     pthread_mutex_unlock(&s->lock);

@@ -28,6 +28,8 @@ struct host_defaults host_defaults_of(struct host h)
         .malloc_arenas = (uint32_t)within(h.cores / 4, 1, 16),
         .client_data_loops = (uint32_t)within(h.cores / 2, 1, 32),
         .client_memory_bytes = within(min(h.cores * 32 * MIB, h.memory_bytes / 32), 128 * MIB, 4096 * MIB),
+        .client_catalog_bytes = within(h.memory_bytes / 128, 8 * MIB, 4096 * MIB),
+        .fuse_nodes = max(h.memory_bytes / 8192, UINT64_C(262144)),
         .fuse_threads = (uint32_t)within(max(h.cores / 2, min(h.cores, 8u)), 2, HOST_THREADS_MAX),
         .fuse_requests = (uint32_t)within(h.cores * UINT64_C(16), 256, 2048),
         .master_net_loops = (uint32_t)within(h.cores / 2, 1, HOST_THREADS_MAX),
@@ -37,6 +39,7 @@ struct host_defaults host_defaults_of(struct host h)
         .worker_net_loops = (uint32_t)within(h.cores / 2, 1, HOST_THREADS_MAX),
         .worker_store_loops = (uint32_t)within(max(h.cores / 2, min(h.cores, 2u)), 1, 32),
         .worker_file_threads = (uint32_t)within(h.cores * UINT64_C(2), 8, 256),
+        .worker_state_bytes = h.memory_bytes / 32,
         .worker_fetches = (uint32_t)within(min(h.cores * UINT64_C(8), h.memory_bytes / (64 * MIB)), 128, 1024),
     };
 }

@@ -19,8 +19,9 @@ struct host_defaults {
     struct host host;
     uint32_t malloc_arenas;
     uint32_t client_data_loops; /* at most: they start on demand */
-    uint64_t client_memory_bytes;
+    uint64_t client_memory_bytes, client_catalog_bytes;
     uint32_t fuse_threads, fuse_requests;
+    uint64_t fuse_nodes; /* closed files whose pages the kernel may keep */
     uint32_t master_net_loops;
     uint64_t master_memory_bytes;
     uint32_t gateway_threads;
@@ -28,6 +29,7 @@ struct host_defaults {
     uint32_t worker_net_loops;
     uint32_t worker_store_loops, worker_file_threads; /* at most: they start on demand */
     uint32_t worker_fetches;
+    uint64_t worker_state_bytes; /* of all directories */
 };
 
 /* Lower *h to the limits of this process's cgroup and its ancestors, of version 1 or 2. root: "", or where a test has /proc and /sys. */

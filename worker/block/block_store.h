@@ -79,6 +79,8 @@ int block_store_erase(const char *path);
  * Errors: -CV_NOT_FORMATTED; -CV_BAD_CHECKSUM; -CV_FORMAT_TOO_NEW. */
 int block_store_identity(const char *path, struct block_identity_options *ret);
 
+#define BLOCK_MEMORY_BYTES (UINT64_C(64) << 20)
+
 struct block_store_options {
     struct {
         const char *path;
@@ -88,7 +90,7 @@ struct block_store_options {
     uint8_t cluster[16];
     uint64_t worker_id;
     struct block_generations *generations; /* borrowed; NULL: a table of its own */
-    uint64_t memory_bytes;                 /* for the state of what is used; 0: 64 MiB */
+    uint64_t memory_bytes;                 /* for the state of what is used; 0: BLOCK_MEMORY_BYTES */
     uint64_t index_cache_bytes;            /* RocksDB's block cache; 0: 64 MiB */
     uint32_t files_max;                    /* descriptors kept open; 0: 32,768, within RLIMIT_NOFILE */
     uint32_t segment_bytes;                /* 0: 1/128 of the capacity, within 1 and 64 MiB */

@@ -9,6 +9,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "base/host.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "base/random.h"
@@ -57,4 +58,11 @@ static uint64_t default_capacity(const char *path, uint64_t reserve)
 uint64_t worker_dir_capacity(const struct worker_dir *d, const struct worker_options *o)
 {
     return d->capacity_bytes ?: default_capacity(d->path, o->reserve_bytes);
+}
+
+uint64_t worker_dir_state_bytes(uint64_t capacity, const struct worker_options *o)
+{
+    const uint64_t share = host_defaults()->worker_state_bytes / max(o->dirs.n, 1u);
+    const uint64_t useful = min(capacity / 32, UINT64_C(1) << 30); /* enough for files of 16 KiB */
+    return max(o->state_bytes ?: min(share, useful), UINT64_C(64) << 20);
 }

@@ -224,6 +224,7 @@ static int open_store(struct volume *vol)
         .dir_count = 1,
         .worker_id = v->identity.worker_id,
         .generations = v->generations,
+        .memory_bytes = worker_dir_state_bytes(vol->size, v->o.options),
         .index_cache_bytes = v->o.options->index_cache_bytes,
     };
     memcpy(o.cluster, v->identity.cluster, sizeof(o.cluster));

@@ -103,7 +103,7 @@ static void forget_old_losses(struct worker_volumes *v)
 {
     struct volume_loss *all = (void *)v->losses.p;
     size_t count = 0;
-    if (v->losses.n <= bound(block_memory_bytes) / 4)
+    if (v->losses.n <= min(bound(block_memory_bytes), BLOCK_MEMORY_BYTES) / 4)
         return;
     for (size_t i = 0; i < v->losses.n / sizeof(*all); i++)
         if (all[i].failure + v->count > v->failures)

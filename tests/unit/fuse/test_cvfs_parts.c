@@ -136,6 +136,7 @@ TEST(nodes_that_are_not_open_are_bounded)
 {
     static struct cvfs_nodes n;
     uint64_t cached = 0;
+    ck_assert_int_eq(bounds_lower("cvfs_nodes=262144"), 0);
     ck_assert_int_eq(cvfs_nodes_init(&n), 0);
     for (uint64_t i = 1; i <= 400000; i++) {
         opens_with(&n, i, 1);

@@ -117,6 +117,7 @@ struct block_store {
         uint64_t open, open_sealed; /* so many were open; so many of those, in order, were looked for since */
         struct block_cursor pass;   /* over the writing rows; this and the next line are block_store_maintain()'s */
         uint64_t open_at_pass, pass_until_ns; /* `open` when it began; the end of this second's part */
+        uint64_t count, since_ns;             /* of all blocks, in the present hour */
         bool inherited;                       /* an earlier process may have left bundles unsynced */
     } unloaded;
     bool has_neighbours;

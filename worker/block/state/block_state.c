@@ -4,6 +4,8 @@
 
 #include <sys/stat.h>
 
+#include "base/clock.h"
+#include "base/log.h"
 #include "base/bytes.h"
 #include "base/hash.h"
 #include "worker/block/state/block_commit.h"
@@ -83,6 +85,21 @@ static void note_unloaded(struct block_store *s, struct block *b)
     s->unloaded.round = max(s->unloaded.round, b->round);
 }
 
+/* Warn when the whole table was replaced within an hour. */
+static void count_unloaded(struct block_store *s)
+{
+    const uint64_t now_ns = clock_ns();
+    if (now_ns - s->unloaded.since_ns > 3600 * NS_PER_S) {
+        s->unloaded.since_ns = now_ns;
+        s->unloaded.count = 0;
+    }
+    if (++s->unloaded.count == max((uint64_t)s->block_count, UINT64_C(1024)))
+        log_warn(0,
+                 "more blocks of '%s' are in use than the %llu that fit into memory, so small reads are slower. "
+                 "Raise worker.state_bytes",
+                 s->options.dirs[0].path, (unsigned long long)s->block_count);
+}
+
 /* So many other blocks are looked at before this one goes. Open blocks are spared only while they are few. */
 static int looks_before(const struct block_store *s, const struct block *b)
 {
@@ -97,6 +114,7 @@ static bool unload_one(struct block_store *s)
         struct block *b = list_entry(s->lru.next, struct block, lru);
         if (idle(b) && !b->recent && i >= looks_before(s, b)) {
             note_unloaded(s, b);
+            count_unloaded(s);
             forget(s, b);
             return true;
         }

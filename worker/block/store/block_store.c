@@ -87,8 +87,7 @@ static uint32_t default_files_max(void)
 static void set_defaults(struct block_store_options *o)
 {
     uint64_t capacity = o->dirs[0].capacity_bytes;
-    if (!o->memory_bytes)
-        o->memory_bytes = bound(block_memory_bytes);
+    o->memory_bytes = min(o->memory_bytes ?: BLOCK_MEMORY_BYTES, bound(block_memory_bytes));
     if (!o->index_cache_bytes)
         o->index_cache_bytes = 64 << 20;
     if (!o->files_max)
