@@ -70,6 +70,7 @@ struct meta_options {
     uint32_t id_grant;        /* ids asked for at a time; 0: 2^20 */
     uint32_t slots;           /* of a session that asks for none or more; 0: 64; at most META_SLOTS_MAX */
     uint32_t lease_ms;        /* given in answers; 0: 1000 */
+    uint32_t session_ms;      /* silence after which the daemon ends a session */
     uint32_t level_max; /* feature level a new namespace begins with, and no later one is read; 0: META_FEATURE_LEVEL */
     uint32_t block_shift; /* of new files: blocks of 1 << block_shift bytes; 0: META_BLOCK_SHIFT; 12 to 30 */
     uint32_t replicas;    /* of written blocks, without meta_on_replicas(); 0: 1; at most META_REPLICAS_MAX */
@@ -169,6 +170,8 @@ union meta_answer {
     struct msg_parent_answer parent;
     struct msg_readlink_answer readlink;
     struct msg_readdir_answer readdir;
+    struct msg_catalog_page_answer catalog_page;
+    struct msg_catalog_renew_answer catalog_renew;
     struct msg_compare_answer compare;
     struct msg_object_answer object;
     struct msg_fsck_scan_answer fsck_scan;
@@ -283,6 +286,12 @@ struct meta_expiring {
     uint64_t listed_ns, staleness_ns;
 };
 
+/* The same for lookups that a client has answered from its catalog. */
+struct meta_catalog_use {
+    struct meta_expiring listing;
+    uint32_t count;
+};
+
 /* A row, or a range of rows, that was not in memory. Private to the core. */
 struct meta_need {
     uint8_t table;
@@ -327,6 +336,7 @@ struct meta_request {
     uint32_t prepares; /* how often it went back to be prepared; for metrics */
     struct meta_unlisted unlisted; /* after -CV_NOT_LISTED */
     struct meta_expiring expiring;
+    struct buf catalog_uses; /* struct meta_catalog_use */
     const struct meta_changes
         *changes; /* yours to set, of MSG compare: what the listing that was asked for has found */
     union meta_answer answer;
@@ -511,6 +521,9 @@ int meta_locks_woken(const struct meta *m, uint64_t session, uint64_t *seen, str
 
 /* Call it every second while leading. It lets meta_next_inner() expire the trash, and free wanted_bytes of the cache from it. [W] */
 void meta_trash_tick(struct meta *m, uint64_t wall_ns, uint64_t wanted_bytes);
+
+/* Likewise. It lets meta_next_inner() purge the files that were kept for the readers of catalogs. [W] */
+void meta_catalog_tick(struct meta *m, uint64_t wall_ns);
 
 /* We lead no longer: forget open handles and ids. Batches not committed stay until committed or undone. [W] */
 void meta_follow(struct meta *m);

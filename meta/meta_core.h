@@ -19,6 +19,7 @@
  *      meta_put.c        rows into the open batch
  *      meta_notice.c     who holds a lease, and hears      meta_leases.c   the table of leases
  *      meta_watch.c      many directories under one lease
+ *      meta_catalog.c    whole read-only attachments under one lease
  *      meta_resident.c   what rows mean for what is always in memory
  *      meta_usage.c      the sums of quotas
  *      meta_scan.c       ranges through the layers         meta_see.c      single rows through the layers
@@ -197,6 +198,7 @@ struct meta {
     uint32_t purge_first, purge_count;
     bool purge_scan; /* orphans may be there that the ring has not */
     uint64_t purge_cursor;
+    uint64_t purge_again_ns; /* meta_catalog.h keeps some orphans until then; 0: none */
     struct trash_state trash;
     struct bookmarks bookmarks;
 

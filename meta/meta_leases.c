@@ -384,6 +384,7 @@ void leases_reset(struct leases *t, uint64_t now_ns)
     list_for_each_safe (e, &t->by_age)
         lease_free(t, list_entry(e, struct lease, of_age));
     free(take(t->watches));
+    free(take(t->cataloged));
     t->inherited = 0;
     t->inherited_until_ns = now_ns + t->session_ns;
 }

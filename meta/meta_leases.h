@@ -46,6 +46,7 @@ struct lease_holder {
     uint64_t until_ns;            /* unless it renews */
     uint64_t shown_until_ns;      /* its kernel may show what notices before `number` have outdated */
     uint64_t told, awaited, seen; /* stamps of the last notice queued, waited for, and acknowledged */
+    uint64_t catalogs;            /* meta_catalog.h: a bit for each attachment of which it got pages, by id */
     uint8_t listens;              /* enum listens */
     bool inherited;               /* it may hold leases of the leader before */
     bool came_back;               /* and has told us its open files */
@@ -66,6 +67,7 @@ struct leases {
     uint32_t inherited;
     uint64_t inherited_until_ns;
     struct watches *watches; /* meta_watch.h: one allocation; may be NULL */
+    uint64_t *cataloged;     /* meta_catalog.h: a bit for each inode that was in a page, by id; may be NULL */
 };
 
 /* Errors: -ENOMEM. */

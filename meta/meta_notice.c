@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 
 #include "meta/meta_acl.h"
+#include "meta/meta_catalog.h"
 #include "meta/meta_watch.h"
 
 void meta_on_leases(struct meta *m, const struct meta_lease_lock *lock)
@@ -84,6 +85,7 @@ void notice_inode(const struct run *u, const struct meta_inode *i)
             leases_tell(t, &c, opener);
     }
     watch_inode_changed(t, &c, i);
+    catalog_inode_changed(u, t, &c, i);
     unlock(u);
 }
 

@@ -18,6 +18,8 @@ enum meta_once { META_FREE, META_ONCE, META_ONCE_MAYBE, META_ONCE_ADMIN, META_HE
     OP(parent,            READ,   FREE)           \
     OP(readlink,          READ,   FREE)           \
     OP(readdir,           READ,   FREE)           \
+    OP(catalog_page,      READ,   FREE)           \
+    OP(catalog_renew,     READ,   FREE)           \
     OP(getattr,           READ,   FREE)           \
     OP(access,            READ,   FREE)           \
     OP(remove_check,      READ,   FREE)           \

@@ -44,7 +44,7 @@ static uint64_t attachment_key(uint32_t attachment)
     return name_key(attachment, TEXT("/attachment"));
 }
 
-static uint64_t rights_of(const struct meta_inode *i)
+uint64_t rights_hash(const struct meta_inode *i)
 {
     const uint32_t numbers[] = {i->mode, i->uid, i->gid};
     return hash_bytes(hash_bytes(0, numbers, sizeof(numbers)), i->acl.p, i->acl.n);
@@ -94,7 +94,7 @@ void watch_step(const struct run *u, struct watch_path *p, const struct meta_ino
     if (p->count == WATCH_DEPTH_MAX || directory->own_session == u->q->caller.session)
         p->refused = true;
     if (!p->refused)
-        p->steps[p->count++] = (struct watch_step){directory->id, rights_of(directory), name_key(directory->id, name),
+        p->steps[p->count++] = (struct watch_step){directory->id, rights_hash(directory), name_key(directory->id, name),
                                                    staleness_ns, directory->attachment};
 }
 
@@ -175,7 +175,7 @@ static void changed(struct leases *t, const struct lease_change *cause, struct w
 void watch_inode_changed(struct leases *t, const struct lease_change *cause, const struct meta_inode *i)
 {
     struct watched *s = t->watches ? find(t, S_ISDIR(i->mode) ? rights_key(i->id) : files_key(i->parent)) : NULL;
-    if (s && !(S_ISDIR(i->mode) && s->state == rights_of(i)))
+    if (s && !(S_ISDIR(i->mode) && s->state == rights_hash(i)))
         changed(t, cause, s);
 }
 

@@ -19,6 +19,9 @@ struct watch_path {
     } steps[WATCH_DEPTH_MAX];
 };
 
+/* Of all that decides who may read or search it. */
+uint64_t rights_hash(const struct meta_inode *i);
+
 /* The walk is about to look this name up. staleness_ns: the directory's max_staleness_ns(). */
 void watch_step(const struct run *u, struct watch_path *p, const struct meta_inode *directory, struct text name,
                 uint64_t staleness_ns);

@@ -101,6 +101,7 @@ static int open_state(struct master *m)
         .slots = o->session_slots,
         .trash_ms = o->trash_ms,
         .lease_ms = (uint32_t)o->lease_ms,
+        .session_ms = (uint32_t)o->session_timeout_ms,
         .block_shift = block_shift(o->block_bytes),
         .level_max = o->feature_level_max,
         .notes_birth = true,

@@ -4,6 +4,7 @@
  */
 #include <errno.h>
 
+#include "meta/meta_catalog.h"
 #include "meta/step/meta_quota.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"
@@ -351,6 +352,8 @@ int inner_purge(struct run *u)
         return r;
     if (handle_any(&m->sessions, i.id))
         return -EBUSY;
+    if (catalog_keeps_orphan(u, &i))
+        return 0;
     r = put_reserve(u, PURGE_ROWS - left + 4, (PURGE_ROWS - left + 4ull) * META_KEY_MAX);
     if (r < 0)
         return r;

@@ -18,6 +18,7 @@ void meta_request_reset(struct meta_request *q)
     q->store = (struct buf){old.store.p, 0, old.store.capacity};
     q->data = (struct buf){old.data.p, 0, old.data.capacity};
     q->asked = (struct buf){old.asked.p, 0, old.asked.capacity};
+    q->catalog_uses = (struct buf){old.catalog_uses.p, 0, old.catalog_uses.capacity};
     q->ticket.called = (struct buf){old.ticket.called.p, 0, old.ticket.called.capacity};
     q->texts = old.texts;
 }
@@ -29,6 +30,7 @@ void meta_request_fini(struct meta_request *q)
     buf_fini(&q->store);
     buf_fini(&q->data);
     buf_fini(&q->asked);
+    buf_fini(&q->catalog_uses);
     buf_fini(&q->ticket.called);
     memset(q, 0, sizeof(*q));
 }

@@ -6,12 +6,14 @@
 #include <dirent.h>
 
 #include "meta/meta_acl.h"
+#include "meta/meta_catalog.h"
 #include "meta/meta_own.h"
 #include "meta/step/meta_quota.h"
 #include "meta/meta_subtree.h"
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
+#include "wire/catalog.h"
 #include "wire/meta_flags.h"
 #include "wire/objects.h"
 #include "wire/watch.h"
@@ -42,6 +44,9 @@ static void about(struct run *u, const struct meta_inode *i)
 static bool is_gone(const struct run *u, const struct meta_inode *i)
 {
     if (!(i->flags & INODE_ORPHAN) || i->entries || handle_any(&u->m->sessions, i->id))
+        return false;
+    const bool opens_anew = u->q->type == MSG_open && !(u->q->message.head.flags & OP_WAS_OPEN);
+    if (!opens_anew && catalog_may_be_open(u, i))
         return false;
     const struct session *s = session_find(&u->m->sessions, u->q->caller.session);
     return s && s->told && !writeback_may_open_removed(s, i);
@@ -205,10 +210,26 @@ int see_afresh(struct run *u, const struct meta_inode *dir, struct text name)
     return r == -ENOENT ? 0 : r;
 }
 
+bool is_dated(const struct run *u, const struct meta_inode *i)
+{
+    return S_ISDIR(i->mode) && i->entries < META_IMPORT_NAMES && is_listed(u, i) && is_cached(u, i->attachment);
+}
+
 int see_dated(struct run *u, const struct meta_inode *i)
 {
-    bool is_cheap = S_ISDIR(i->mode) && i->entries < META_IMPORT_NAMES && is_listed(u, i);
-    return is_cheap && is_cached(u, i->attachment) ? see_all_names(u, i, true, true) : 0;
+    return is_dated(u, i) ? see_all_names(u, i, true, true) : 0;
+}
+
+uint64_t fresh_left_ns(struct run *u, const struct meta_inode *dir, uint64_t child)
+{
+    const uint64_t allowed_ns = max_staleness_ns(u, dir->attachment), now_ns = u->q->as_of_ns;
+    uint64_t oldest;
+    if (allowed_ns == UINT64_MAX)
+        return UINT64_MAX;
+    if (!now_ns || is_old(u, dir, child, &oldest))
+        return 0;
+    const uint64_t at_ns = max(fresh_at(&u->m->listed, dir->id), child ? fresh_at(&u->m->looked, child) : 0);
+    return at_ns ? allowed_ns - min(now_ns - min(at_ns, now_ns), allowed_ns) : 0;
 }
 
 int see_compared(struct run *u, const struct meta_inode *dir, bool known_only)
@@ -374,7 +395,8 @@ int drop_link(struct run *u, struct meta_inode *i)
         put_inode(u, i);
         return LINK_LEFT;
     }
-    if (!held && !i->writeback_due_ns && !i->xattr_count && !i->entries && !(i->flags & INODE_HAS_EXTENTS)) {
+    if (!held && !i->writeback_due_ns && !i->xattr_count && !i->entries && !(i->flags & INODE_HAS_EXTENTS) &&
+        !catalog_may_be_open(u, i)) {
         if (i->flags & INODE_HAS_INLINE)
             inline_drop(u, i);
         put_no_inode(u, i);

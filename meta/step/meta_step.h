@@ -22,6 +22,9 @@ int see_listed(struct run *u, const struct meta_inode *dir, bool first);
 int see_afresh(struct run *u, const struct meta_inode *dir, struct text name);
 /* Its times are to be shown. Those of a directory follow its names, so one that was listed is listed again, if one request does it. */
 int see_dated(struct run *u, const struct meta_inode *i);
+bool is_dated(const struct run *u, const struct meta_inode *i); /* is it such a directory? */
+/* For how long the name of child in dir may be shown; child 0: all its names. It sets `expiring`, as a lookup does. */
+uint64_t fresh_left_ns(struct run *u, const struct meta_inode *dir, uint64_t child);
 /* 0 once the whole directory has been asked for, -CV_NOT_LISTED before. -ENODATA: it has no under file system; -ENOENT: it has no place
  * there, or, with known_only, was never listed. */
 int see_compared(struct run *u, const struct meta_inode *dir, bool known_only);

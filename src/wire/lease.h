@@ -24,6 +24,7 @@ enum notice_kind {
     NOTICE_ALL = 3,       /* anything may have changed: all leases have ended */
     NOTICE_TURN = 4,      /* another writer of the inode waits for our write_turn; version 1: a copy does */
     NOTICE_GIVE_BACK = 5, /* somebody waits for this own directory; inode 0: for all. The leader repeats it */
+    NOTICE_CATALOG = 6,   /* an inode that catalogs may have has changed; version 1: it has lost its name */
 };
 
 /* The lease of an answer. */

@@ -118,6 +118,15 @@ static int renew_session(struct net_request *q, uint64_t now)
     return 0;
 }
 
+static void count_catalog_uses(struct net_request *q)
+{
+    const struct buf *all = &q->base.meta.catalog_uses;
+    const struct meta_catalog_use *uses = (const void *)all->p;
+    for (size_t i = 0; i < all->n / sizeof(*uses); i++)
+        for (uint32_t k = 0; k < uses[i].count; k++)
+            master_import_used(q->net->o->import, &uses[i].listing, q->base.term);
+}
+
 /* [R] One request; the outcome says what comes next: 0 or an error: answer; EXECUTE, FETCH, LIST, OWNED. */
 enum { EXECUTE = 1, FETCH = 2, LIST = 3, OWNED = 4 };
 
@@ -136,6 +145,8 @@ static int run_one(struct net_request *q, uint64_t now)
     r = reads ? meta_read(c->meta, &q->base.meta) : meta_prepare(c->meta, &q->base.meta);
     if (r == 0 && q->base.meta.expiring.directory && !c->refuses_new)
         master_import_used(q->net->o->import, &q->base.meta.expiring, q->base.term);
+    if (r == 0 && q->op == MASTER_OP_catalog_renew && !c->refuses_new)
+        count_catalog_uses(q);
     if (q->op == MASTER_OP_compare)
         master_import_forget(q->net->o->import);
     if (q->op == MASTER_OP_writeback_report && q->base.meta.message.writeback_report.outcome != WRITEBACK_RUNNING)

@@ -22,6 +22,7 @@
 #include "meta/master/workers/master_workers.h"
 #include "meta/master/writeback/master_describe.h"
 #include "meta/master/writeback/master_writeback.h"
+#include "wire/watch.h"
 
 #define ASKERS_MS   100 /* who asks for a leader waits for us to be it */
 #define CALLS_MS    10  /* between looks at answers that wait for holders */
@@ -236,6 +237,13 @@ static void release_idle(struct master_net *n)
     n->idle_news = news;
 }
 
+/* A client must have the notices of a listing before it hears that the directory is fresh. */
+static bool follows_notices(const struct net_request *q)
+{
+    return q->base.meta.changed || q->op == MASTER_OP_catalog_page || q->op == MASTER_OP_catalog_renew ||
+           (q->op == MASTER_OP_walk && q->base.meta.message.head.flags & OP_WATCH);
+}
+
 void net_answer(struct net_request *q, int error, uint64_t now)
 {
     struct master_net *n = q->net;
@@ -260,7 +268,7 @@ void net_answer(struct net_request *q, int error, uint64_t now)
         (void)meta_answer_encode(&q->base.meta, &n->out);
     buf_fini(&texts);
     net_count_answer(q, error, now);
-    if (q->base.meta.changed)
+    if (follows_notices(q))
         lease_post_send(&n->post);
     if (error && !n->out.n)
         master_core_refuse(n->core, q->rpc, error);
@@ -281,7 +289,8 @@ void net_answer_own(struct net_request *q, uint64_t now)
                                              master_workers_version(n->o->workers, now),
                                              n->core->acks_early,
                                              n->core->generation,
-                                             q->holder};
+                                             q->holder,
+                                             .catalogs = 1};
         lease_post_send(&n->post);
         net_count_answer(q, 0, now);
         rpc_answer(q->rpc, 0, n->core->released_index, msg_session_renew_answer_desc(), &a);

@@ -159,6 +159,7 @@ static void trash_tick(struct master_scribe *s, uint64_t now)
     uint64_t wanted = w.awaited_bytes ? 0 : w.disk_capacity / FREE_SHARE;
     uint64_t for_repair = w.symptoms.nearly_full || w.disks_full ? s->core->repair_wants_bytes : 0;
     master_core_write_lock(s->core);
+    meta_catalog_tick(s->core->meta, clock_wall_ns());
     meta_trash_tick(s->core->meta, clock_wall_ns(), max(wanted - min(wanted, w.disk_room), for_repair));
     if (now > s->core->led_since_ns + 2 * s->options->lease_ms * NS_PER_MS)
         meta_trash_stop_waiting(s->core->meta);

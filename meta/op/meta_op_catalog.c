@@ -1,0 +1,191 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Pages for the catalogs of clients, and how fresh their directories are. Neither request waits for a store. */
+#include "base/clock.h"
+#include "meta/meta_catalog.h"
+#include "meta/meta_subtree.h"
+#include "meta/meta_watch.h"
+#include "meta/op/meta_op.h"
+#include "meta/step/meta_content.h"
+#include "meta/step/meta_step.h"
+#include "wire/catalog.h"
+
+#define FRESH_MAX_NS (3600 * NS_PER_S)
+#define USES_MIN     4u   /* so many uses pay for the listing of a small directory, */
+#define NAMES_A_USE  250u /* and a large one needs one more for so many names */
+
+struct directories {
+    struct buf list; /* rec_catalog_directory */
+    uint32_t count;
+};
+
+static void directories_fini(struct directories *d)
+{
+    buf_fini(&d->list);
+}
+
+/* ---- directories ---- */
+
+/* Returns 1 if the caller may have its names. */
+static int see_readable(struct run *u, uint64_t id, struct meta_inode *ret)
+{
+    int r = see_inode(u, id, ret);
+    if (r < 0)
+        return r == -ENOENT ? 0 : r;
+    if (!S_ISDIR(ret->mode) || !ret->nlink || !catalog_covers(u, ret->attachment) ||
+        may(&u->q->caller, ret, MAY_READ | MAY_EXEC) < 0)
+        return 0;
+    return subtree_holds(u, id);
+}
+
+static uint32_t use_listing(struct run *u, const struct meta_inode *dir, uint64_t child, uint64_t uses)
+{
+    const uint64_t left_ns = fresh_left_ns(u, dir, child);
+    const struct meta_catalog_use use = {u->q->expiring, (uint32_t)min(uses, USES_MIN + dir->entries / NAMES_A_USE)};
+    if (uses && use.listing.directory)
+        (void)buf_append(&u->q->catalog_uses, &use, sizeof(use)); /* or a reader waits for the listing */
+    u->q->expiring.directory = 0;
+    return (uint32_t)(min(left_ns, FRESH_MAX_NS) / NS_PER_MS);
+}
+
+static int add_if_fresh(struct run *u, struct directories *to, const struct meta_inode *dir, struct rec_catalog_use use)
+{
+    struct meta_inode parent;
+    const int has_name = see_readable(u, dir->parent, &parent);
+    if (has_name < 0)
+        return has_name;
+    const bool dated = is_dated(u, dir);
+    struct rec_catalog_directory d = {.inode = dir->id};
+    d.renew_ms = (uint32_t)(min(max_staleness_ns(u, dir->attachment), FRESH_MAX_NS) / 5 / NS_PER_MS);
+    d.files_ms = use_listing(u, dir, 0, (uint64_t)use.files_uses + (dated ? use.own_uses : 0));
+    d.own_ms = has_name ? use_listing(u, &parent, dir->id, use.own_uses) : 0;
+    if (dated)
+        d.own_ms = min(d.own_ms, d.files_ms);
+    if (!d.files_ms && !d.own_ms)
+        return 0;
+    to->count++;
+    return rec_catalog_directory_append(&to->list, &d);
+}
+
+/* Returns as see_readable(). */
+static int add_directory(struct run *u, struct directories *to, struct rec_catalog_use use)
+{
+    struct meta_inode dir;
+    const uint32_t mark = see_mark(u);
+    int r = see_readable(u, use.directory, &dir);
+    if (r > 0)
+        r = add_if_fresh(u, to, &dir, use) ?: 1;
+    see_release(u, mark);
+    return r;
+}
+
+/* Move them to the end of the answer's data. */
+static int answer_directories(struct run *u, const struct directories *d, struct wire_list *ret)
+{
+    struct buf *data = &u->q->data;
+    int r = d->count ? buf_append(data, d->list.p, d->list.n) : 0;
+    if (r == 0 && d->count)
+        *ret = wire_list_of(&(struct buf){.p = data->p + data->n - d->list.n, .n = d->list.n}, d->count);
+    return r;
+}
+
+int op_catalog_renew(struct run *u)
+{
+    const struct msg_catalog_renew *msg = &u->q->message.catalog_renew;
+    struct msg_catalog_renew_answer *a = &u->q->answer.catalog_renew;
+    struct directories fresh cleanup(directories_fini) = {0};
+    int missing = 0;
+    if (msg->directories.count > CATALOG_RENEW_MAX)
+        return -E2BIG;
+    u->q->catalog_uses.n = 0;
+    rec_for_each (catalog_use, use, &msg->directories) {
+        int r = add_directory(u, &fresh, use);
+        if (r == -CV_NOT_PREPARED)
+            missing = r;
+        else if (r < 0)
+            return r;
+    }
+    int r = missing ?: answer_directories(u, &fresh, &a->directories);
+    if (r == 0)
+        a->holder = catalog_grant(u, 0, &(struct wire_list){0}, &a->stamp);
+    return r;
+}
+
+/* ---- pages ---- */
+
+struct page {
+    struct directories *fresh;
+    uint32_t attachment, count;
+    uint64_t parent; /* of the last inode */
+    int readable;    /* as see_readable() said of it */
+};
+
+/* A directory, or a file with one name that is exactly its object. */
+static bool is_plain(const struct meta_inode *i)
+{
+    if (!i->nlink || i->flags & (INODE_ORPHAN | INODE_HAS_EXTENTS | INODE_HAS_INLINE) || check_name(i->ufs_at) < 0)
+        return false;
+    return S_ISDIR(i->mode) || (S_ISREG(i->mode) && i->nlink == 1 && i->base_bytes == i->size);
+}
+
+static int add_entry(struct run *u, struct page *p, const struct meta_inode *i)
+{
+    struct rec_layout layout = {0};
+    if (S_ISREG(i->mode))
+        layout_head(u, i, false, &layout);
+    struct rec_catalog_entry e = {.parent = i->parent,
+                                  .name = i->ufs_at,
+                                  .rights = rights_hash(i),
+                                  .base_version = layout.base_version,
+                                  .layout_flags = layout.flags,
+                                  .block_shift = layout.block_shift};
+    attr_fill(u, &e.attr, i);
+    int r = S_ISDIR(i->mode) ? add_directory(u, p->fresh, (struct rec_catalog_use){i->id}) : 0;
+    p->count++;
+    return r < 0 ? r : rec_catalog_entry_append(&u->q->data, &e);
+}
+
+/* An inode does not know its name, but its key in the store nearly always is that. */
+static int add_inode(struct run *u, struct page *p, uint64_t id)
+{
+    struct meta_inode i;
+    struct meta_dentry d;
+    see_release(u, 0);
+    int r = see_inode(u, id, &i);
+    if (r < 0 || i.attachment != p->attachment || !is_plain(&i))
+        return r;
+    if (i.parent != p->parent)
+        p->readable = add_directory(u, p->fresh, (struct rec_catalog_use){i.parent});
+    p->parent = i.parent;
+    if (p->readable <= 0)
+        return p->readable;
+    r = see_name(u, i.parent, i.ufs_at, &d);
+    return r < 0 || d.child != id ? r : add_entry(u, p, &i);
+}
+
+int op_catalog_page(struct run *u)
+{
+    struct msg_catalog_page_answer *a = &u->q->answer.catalog_page;
+    struct directories fresh cleanup(directories_fini) = {0};
+    struct meta_inode wanted;
+    int missing = 0, r = see_target(u, u->q->message.catalog_page.inode, &wanted);
+    if (r < 0 || !catalog_covers(u, wanted.attachment))
+        return r ?: -EINVAL;
+    u->q->ticket.refused = true; /* it needs no lease for each directory */
+    struct page p = {.fresh = &fresh, .attachment = wanted.attachment};
+    const uint64_t first = wanted.id - wanted.id % CATALOG_PAGE_INODES;
+    for (uint64_t id = first ?: META_ROOT; id < min(first + CATALOG_PAGE_INODES, u->m->next_id); id++) {
+        r = add_inode(u, &p, id);
+        if (r == -CV_NOT_PREPARED)
+            missing = r;
+        else if (r < 0 && r != -ENOENT)
+            return r;
+    }
+    const size_t entries_n = u->q->data.n;
+    r = missing ?: answer_directories(u, &fresh, &a->directories);
+    if (r < 0)
+        return r;
+    a->attachment = p.attachment;
+    a->entries = wire_list_of(&(struct buf){.p = u->q->data.p, .n = entries_n}, p.count);
+    a->holder = catalog_grant(u, p.attachment, &a->entries, &a->stamp);
+    return 0;
+}

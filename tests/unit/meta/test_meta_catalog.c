@@ -1,0 +1,132 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What the leader gives to catalogs, and what it owes their holders. */
+#include "base/clock.h"
+#include "tests/unit/meta/meta_rig.h"
+#include "wire/catalog.h"
+
+static struct rig g;
+static struct leases table;
+static uint64_t top;
+
+static struct leases *lock(void *arg, uint64_t *ret_now_ns)
+{
+    *ret_now_ns = g.as_of_ns;
+    return &table;
+}
+
+static void unlock(void *arg)
+{
+}
+
+static void due(struct lease_holder *h, bool urgent)
+{
+}
+
+static uint64_t renew_session(void)
+{
+    return leases_renew(&table, g.head.session, LISTENS_LEASES, &table, g.as_of_ns);
+}
+
+static void begin(void)
+{
+    rig_init(&g, &(struct meta_options){.lease_ms = 3000, .session_ms = 60000});
+    ck_assert_int_eq(SEND(&g, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .path = TEXT("/m"),
+                          .uri = TEXT("s3://b"), .mode = ATTACHMENT_CACHE),
+                     0);
+    top = g.q.answer.attachment_add.attr.inode;
+    rig_commit(&g);
+    g.as_of_ns = 1000 * NS_PER_S;
+    ck_assert_int_eq(leases_init(&table, 3000, due), 0);
+    meta_on_leases(g.m, &(struct meta_lease_lock){lock, unlock});
+}
+
+static void end(void)
+{
+    rig_fini(&g);
+    leases_fini(&table);
+}
+
+/* A listing with one name. Returns its inode. */
+static uint64_t list(uint64_t directory, struct meta_import_name name)
+{
+    struct meta_import what = {
+        .directory = directory, .asked_ns = ++g.as_of_ns, .names = &name, .count = 1, .complete = true, .total = 1};
+    meta_request_reset(&g.q);
+    meta_request_import(&g.q, &what);
+    ck_assert_int_eq(rig_run(&g, &g.q), 0);
+    rig_commit(&g);
+    ck_assert_int_eq(SEND(&g, lookup, .parent = directory, .name = name.name), 0);
+    return g.q.answer.lookup.attr.inode;
+}
+
+static uint64_t list_file(uint64_t directory, uint64_t size)
+{
+    return list(directory, (struct meta_import_name){.name = TEXT("f"), .size = size});
+}
+
+static uint32_t entries_in_page(uint64_t inode)
+{
+    const uint64_t holder = renew_session();
+    ck_assert_int_eq(SEND(&g, catalog_page, .inode = inode), 0);
+    ck_assert_uint_eq(g.q.answer.catalog_page.holder, holder);
+    return g.q.answer.catalog_page.entries.count;
+}
+
+TEST(three_thousand_holders_take_no_room_in_the_table_and_all_hear_of_a_change)
+{
+    begin();
+    const uint64_t file = list_file(top, 1);
+    for (unsigned i = 0; i < 3000; i++) {
+        rig_open_session(&g, 1);
+        ck_assert_uint_eq(entries_in_page(file), 1);
+    }
+    ck_assert_uint_eq(table.bytes, 0);
+    list_file(top, 2);
+    unsigned told = 0;
+    list_for_each (e, &table.all_holders) {
+        const struct lease_holder *h = list_entry(e, struct lease_holder, of_all);
+        const struct wire_list notices = wire_list_of(&h->queue, h->queued);
+        rec_for_each (notice, n, &notices)
+            told += n.kind == NOTICE_CATALOG && n.inode == file && n.version == 1 && !n.name.n;
+    }
+    ck_assert_uint_eq(told, 3000);
+    end();
+}
+
+TEST(a_page_from_the_database_has_only_names_that_the_caller_may_list)
+{
+    begin();
+    const uint64_t closed =
+        list(top, (struct meta_import_name){.name = TEXT("d"), .directory = true, .mode = S_IFDIR | 0711});
+    const uint64_t file = list_file(closed, 1);
+    rig_flush(&g);
+    rig_crash(&g, g.committed);
+    meta_on_leases(g.m, &(struct meta_lease_lock){lock, unlock});
+    ck_assert_uint_eq(entries_in_page(file), 2);
+    ck_assert_uint_eq(g.q.answer.catalog_page.directories.count, 0); /* a new leader has listed nothing */
+    g.head.uid = g.head.gid = 1234;
+    ck_assert_uint_eq(entries_in_page(file), 1);
+    ck_assert_int_eq(SEND(&g, catalog_page, .inode = META_ROOT), -EINVAL);
+    end();
+}
+
+TEST(a_replaced_file_stays_for_its_readers_as_long_as_a_silent_session)
+{
+    begin();
+    const uint64_t file = list_file(top, 1);
+    entries_in_page(file);
+    list_file(top, 2);
+    rig_purge_all(&g);
+    ck_assert_int_eq(SEND(&g, open, .inode = file), -ESTALE);
+    g.head.flags = OP_WAS_OPEN;
+    ck_assert_int_eq(SEND(&g, open, .inode = file), 0);
+    const uint64_t handle = g.q.answer.open.handle;
+    ck_assert_int_eq(SEND(&g, close, .inode = file, .handle = handle), 0);
+    for (unsigned minutes = 1; minutes <= 2; minutes++) {
+        g.wall_ns += 60 * NS_PER_S;
+        meta_catalog_tick(g.m, g.wall_ns);
+        rig_purge_all(&g);
+        ck_assert_int_eq(SEND(&g, layout, .inode = file), minutes == 1 ? 0 : -ESTALE);
+    }
+    end();
+}
