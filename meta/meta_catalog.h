@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The leader's side of wire/catalog.h. It remembers which inodes it has given out, and which holders have pages of which
- * attachments. It does not remember who has which page. So a lease takes one bit, and lasts while its session renews.
- * Inodes share bits, and so do attachments. That costs only a needless notice.
+ * The leader's side of wire/catalog.h. It remembers which inodes it has given out, and which holders have pages of
+ * which attachments. It does not remember who has which page. So a lease takes one bit, and lasts while its session
+ * renews. Inodes share bits, and so do attachments. That costs only a needless notice.
  *
- * The leader may not know that such a file is open. So the file outlives its name for as long as a silent session lasts.
+ * The leader may not know that such a file is open. So the file outlives its name for as long as a silent session
+ * lasts.
  */
 #pragma once
 

@@ -17,6 +17,7 @@ uint64_t client_tune(const struct config *config)
 {
     const struct client_options *o = config_options(config, client);
     client_tuning.data_threads = o->data_threads;
+    client_tuning.catalog_bytes = o->catalog_bytes;
     client_tuning.default_memory_bytes = config_is_set(config, &client_section, "memory_bytes") ? 0 : o->memory_bytes;
     return o->memory_bytes;
 }

@@ -13,6 +13,7 @@ extern const struct option_section client_section;
 /* What the configuration says beyond struct curvine_options. It holds for all handles of the process. */
 struct client_tuning {
     uint32_t data_threads;
+    uint64_t catalog_bytes;
     uint64_t default_memory_bytes; /* a handle that has this much may grow: nobody has chosen it */
 };
 extern struct client_tuning client_tuning;

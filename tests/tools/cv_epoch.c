@@ -5,9 +5,9 @@
  *     cv-epoch write|link DIR FILES DIRECTORIES
  *     cv-epoch read DIR FILES DIRECTORIES SEED [SECONDS]
  *
- * Files have 16 KiB, and a parent has up to 400 directories. "link" saves room with hard links.
- * "read" opens, reads, checks and closes each file once, in a random order, with 8 threads. A DIR that begins with ':' is read
- * through the library. It prints files a second, and how many files it has done.
+ * Files have 16 KiB, and a parent has up to 400 directories. "link" saves room with hard links. "read" opens, reads,
+ * checks and closes each file once, in a random order, with 8 threads. A DIR that begins with ':' is read through the
+ * library. It prints files a second, and how many files it has done.
  */
 #include <err.h>
 #include <fcntl.h>

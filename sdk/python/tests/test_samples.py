@@ -200,3 +200,50 @@ def test_max_staleness_holds_for_warm_samples(bucket, cluster, home):
         assert epochs.read()[0] == b"old"
     assert epochs.read() == [b"old", b"new"]
     epochs.client.close()
+
+
+def test_the_first_epoch_fills_tickets_from_the_catalog(cluster, home, tmp_path):
+    for i in range(400):
+        (tmp_path / f"{i:03}").write_bytes(b"old")
+    curvine.attach(f"file://{tmp_path}", f"{home}/b", params={"max_staleness": "1h"})
+    epochs = Epochs(_samples.Files(curvine.Client(cache_names=False), f"{home}/b", "*"))
+    assert epochs.cost() < 200  # for the 32 opens before the catalog begins
+    epochs.client.close()
+    assert epochs.cost() < 15
+    (tmp_path / "399").write_bytes(b"newer")
+    cluster.cv("refresh", f":{home}/b")
+    assert epochs.read() == [b"old"] * 399 + [b"newer"]
+    epochs.client.close()
+
+
+def test_the_catalog_opens_only_what_the_key_may_read(cluster, home, tmp_path):
+    store, names = tmp_path / "store", [f"team/{i}" for i in range(50)] + ["team/d/f", "team/later"]
+    for name in names + ["team/secret", "team/closed/f", "other/f"]:
+        (store / name).parent.mkdir(parents=True, exist_ok=True)
+        (store / name).write_bytes(b"data")
+    for name in "team/secret", "team/closed":
+        (store / name).chmod(0o700)
+    curvine.attach(f"file://{store}", f"{home}/b", params={"max_staleness": "1h"})
+    cluster.cv("load", "-r", f":{home}/b")
+    cluster.cv("auth", "add", home[1:20], "--role", "read-only", "--as", "1234:1234", "--subtree", f":{home}/b/team",
+               "--file", tmp_path / "key")
+    client = curvine.Client(key_file=tmp_path / "key")
+
+    def open_all(*names):
+        for name in names:
+            curvine.open(f"{home}/b/{name}", "rb", client=client).close()
+
+    def is_refused(name):
+        try:
+            open_all(name)
+        except PermissionError:
+            return True
+        return False
+
+    open_all(*names, *names)
+    assert all(map(is_refused, ["team/secret", "team/closed/f", "other/f"]))
+    for name in "team/later", "team/d":
+        (store / name).chmod(0o700)
+    cluster.cv("refresh", f":{home}/b/team")
+    assert is_refused("team/later") and is_refused("team/d/f") and not is_refused("team/0")
+    client.close()

@@ -227,6 +227,7 @@ static void on_renewed(struct rpc_call *call, int result, const struct rpc_frame
         result = msg_session_renew_answer_decode(f->body, f->header.body_len, &a);
     if (result == 0) {
         cv->session_heard_ns = cv->renew_sent_ns;
+        cv->notices.catalogs = a.catalogs;
         if (cv->state == CLIENT_OPEN && rpc_call_client(call) == current(cv))
             client_notices_renewed(cv, a.holder, cv->renew_sent_ns + a.lease_ms * NS_PER_MS);
         if (a.generation != cv->generation) /* it may have undone provisional changes */

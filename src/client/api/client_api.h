@@ -16,6 +16,7 @@
  *      client_resume.c     continuing a session                client_repeat.c  changes of the predecessor
  *      client_replay.c     provisional changes for a new leader
  *      client_notices.c    what other sessions change          client_learn.c   answers under leases
+ *      client_local_open.c lookups and opens from the catalog
  */
 #pragma once
 

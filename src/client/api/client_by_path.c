@@ -294,13 +294,22 @@ static void on_watched(struct path_call *p, int result)
     const struct wire_watch w = wire_watch_decode(p->step.data.p, is_whole ? p->step.data.n : 0);
     p->directory_state = w.directory_state;
     if (w.attachment_state)
-        put_ticket(ticket_in(q, q->name), client_ticket_watch(p->cv, &w, call_of(&p->step)->sent_ns, salt_of(p)));
+        put_ticket(ticket_in(q, q->name),
+                   client_ticket_watch(p->cv, ticket_in(q, q->name), &w, p->attr.flags & CURVINE_READ_ONLY,
+                                       call_of(&p->step)->sent_ns, salt_of(p)));
     memcpy(&ticket, q->value.p, sizeof(ticket));
     if (!client_ticket_renew(p->cv, &ticket, salt_of(p), &p->attr, w.directory_state))
         return file_found(p, 0);
     put_ticket(ticket_in(q, q->value), ticket);
     if (!read_by_ticket(p, &ticket))
         file_found(p, 0);
+}
+
+static void found_for_ticket(struct path_call *p, int result)
+{
+    if (p->walk.symlinks || p->attr.nlink != 1) /* the directory's watch does not cover it */
+        p->directory_state = 0;
+    file_found(p, result);
 }
 
 static void get_by_ticket(struct loop_job *job)
@@ -311,8 +320,12 @@ static void get_by_ticket(struct loop_job *job)
     struct curvine_ticket ticket;
     memcpy(&ticket, q->value.p, sizeof(ticket));
     p->may_end = true;
-    if ((!directory || client_ticket_is_watched(p->cv, &ticket, directory, salt_of(p))) && read_by_ticket(p, &ticket))
+    const enum ticket_verdict verdict =
+        directory ? client_ticket_judge(p->cv, &ticket, directory, salt_of(p), &p->directory_state) : TICKET_VALID;
+    if (verdict == TICKET_VALID && read_by_ticket(p, &ticket))
         return;
+    if (verdict == TICKET_FILL)
+        return find_file(p, found_for_ticket);
     p->head_flags |= directory ? OP_WATCH : 0;
     find_file(p, directory ? on_watched : file_found);
 }

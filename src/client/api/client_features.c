@@ -6,6 +6,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "client/api/client_api.h"
+#include "client/api/client_local_open.h"
 #include "client/api/client_own.h"
 
 #define FEATURES (CURVINE_CACHE_NAMES | CURVINE_GATHER_WRITES | CURVINE_OWN_DIRECTORIES)
@@ -17,7 +18,7 @@ int client_features_init(struct curvine *cv)
         return -E2BIG;
     if (features & (CURVINE_CACHE_NAMES | CURVINE_OWN_DIRECTORIES) && !(cv->view = client_view_new()))
         return -ENOMEM;
-    return 0;
+    return cv->view ? client_local_open_init(cv) : 0;
 }
 
 int client_features_start(struct curvine *cv)
@@ -60,5 +61,6 @@ void client_features_fini(struct curvine *cv)
     free(cv->own_log);
     free(cv->provisional.own_log);
     buf_fini(&cv->provisional.record);
+    client_local_open_fini(cv);
     client_view_free(cv->view);
 }

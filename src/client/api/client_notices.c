@@ -10,6 +10,7 @@
  */
 #include "base/clock.h"
 #include "client/api/client_api.h"
+#include "client/api/client_local_open.h"
 #include "client/core/client_open_cache.h"
 #include "client/content/client_content.h"
 
@@ -63,6 +64,12 @@ static void acknowledge_finished(struct loop_timer *timer)
     }
 }
 
+static void acknowledge_later(struct client_notices *s, uint64_t stamp, uint64_t now)
+{
+    s->newer.since_ns = s->newer.stamp ? s->newer.since_ns : now;
+    s->newer.stamp = stamp;
+}
+
 static void take_notice(struct curvine *cv, const struct rec_notice *n, uint64_t now)
 {
     struct client_notices *s = &cv->notices;
@@ -76,6 +83,8 @@ static void take_notice(struct curvine *cv, const struct rec_notice *n, uint64_t
         client_view_notice(client_view_of(cv), n, now);
     if (n->kind == NOTICE_INODE || n->kind == NOTICE_ALL)
         client_open_cache_drop(cv, n->inode);
+    if (n->kind == NOTICE_ALL)
+        client_local_open_forget(cv);
     if (n->own && n->kind != NOTICE_ALL)
         return;
     client_content_notice(cv, n);
@@ -84,8 +93,24 @@ static void take_notice(struct curvine *cv, const struct rec_notice *n, uint64_t
     uint64_t work = s->listener ? s->listener->changed(s->listener, n) : 0;
     uint64_t *awaited = &s->newer.work[n->kind == NOTICE_NAME ? LISTEN_NAMES : LISTEN_PAGES];
     *awaited = max(*awaited, work);
-    s->newer.since_ns = s->newer.stamp ? s->newer.since_ns : now;
-    s->newer.stamp = n->stamp;
+    acknowledge_later(s, n->stamp, now);
+}
+
+/* It stands for the ordinary notices about an inode and its name, which only the catalog knows. */
+static void take_catalog_notice(struct curvine *cv, const struct rec_notice *n, uint64_t now)
+{
+    struct catalog_file old;
+    const bool known = client_local_open_notice(cv, n, &old);
+    acknowledge_later(&cv->notices, n->stamp, now);
+    if (!known)
+        return;
+    const struct rec_notice name = {
+        .kind = NOTICE_NAME, .stamp = n->stamp, .inode = old.parent, .name = {old.name, old.name_n}};
+    const struct rec_notice inode = {
+        .kind = NOTICE_INODE, .stamp = n->stamp, .inode = n->inode, .version = old.attr.version, .size = old.attr.size};
+    if (n->version)
+        take_notice(cv, &name, now);
+    take_notice(cv, &inode, now);
 }
 
 void client_notices_lost(struct curvine *cv)
@@ -94,6 +119,8 @@ void client_notices_lost(struct curvine *cv)
     if (client_view_of(cv))
         client_view_reset(client_view_of(cv), clock_ns());
     client_open_cache_drop(cv, 0);
+    client_local_open_forget(cv);
+    s->catalogs &= cv->state == CLIENT_OPEN; /* the next leader may be older */
     s->missed |= s->holder != 0;
     s->heard_ns = clock_ns();
     s->holder = 0;
@@ -140,7 +167,7 @@ void client_notices_told(const struct rpc_frame *f, void *user)
     become_holder(cv, m.holder);
     uint64_t now = clock_ns();
     rec_for_each (notice, n, &m.notices)
-        take_notice(cv, &n, now);
+        (n.kind == NOTICE_CATALOG ? take_catalog_notice : take_notice)(cv, &n, now);
     acknowledge_finished(&cv->notices.timer);
 }
 

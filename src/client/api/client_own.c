@@ -39,6 +39,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "client/api/client_api.h"
+#include "client/api/client_local_open.h"
 #include "client/api/client_own.h"
 #include "client/write/client_write.h"
 
@@ -338,6 +339,8 @@ static void patch(struct curvine *cv, struct curvine_attr *attr)
 bool client_look(struct curvine *cv, struct curvine_request *q, uint64_t now_ns)
 {
     enum own_verdict own = client_own_look(cv, q, now_ns);
+    if (own == OWN_PASS && client_local_open_look(cv, q, now_ns))
+        return true;
     if (own != OWN_PASS || !cv->view || !client_view_answer(cv->view, q, now_ns))
         return own == OWN_ANSWERED;
     patch(cv, &q->attr);

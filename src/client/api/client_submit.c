@@ -9,6 +9,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "client/api/client_api.h"
+#include "client/api/client_local_open.h"
 #include "client/client_ask.h"
 #include "client/core/client_open_cache.h"
 #include "client/client_resume.h"
@@ -50,6 +51,8 @@ static int take_answer(struct client_call *call, int result, const struct rpc_fr
     uint32_t lease_ms = client_learn(call, result);
     if (result == 0 && q->op == CURVINE_OPEN && lease_ms)
         client_open_cache_add(call, f);
+    if (result == 0)
+        client_local_open_learn(call);
     if (result == 0 && call->cv->own_ops)
         call->cv->own_ops->answered(call);
     if (result == 0)
@@ -62,6 +65,11 @@ static int take_answer(struct client_call *call, int result, const struct rpc_fr
     return result;
 }
 
+static bool opens_without_leader(struct client_call *call)
+{
+    return call->request->op == CURVINE_OPEN && (client_local_open_take(call) || client_open_cache_take(call));
+}
+
 static void on_submitted(struct loop_job *job)
 {
     struct client_call *call = container_of(job, struct client_call, job);
@@ -72,8 +80,7 @@ static void on_submitted(struct loop_job *job)
         client_seal_change(call->request->file, false);
     if (call->result < 0 || durable || client_attr_answer(call))
         client_call_finish(call, call->result);
-    else if (!client_barrier_hold(call) && !client_seal_holds(call) &&
-             !(call->request->op == CURVINE_OPEN && client_open_cache_take(call)))
+    else if (!client_barrier_hold(call) && !client_seal_holds(call) && !opens_without_leader(call))
         client_call_go(&call->lead);
 }
 

@@ -21,6 +21,7 @@ struct ticket {
         };
         struct {
             uint64_t attachment_state, until_ns;
+            uint64_t read_only_ns; /* it had directory_state by then, on the leader's clock; 0: it is writable */
         };
     };
     uint64_t seal;
@@ -84,27 +85,41 @@ static struct client_watch *lease_for(struct curvine *cv, uint64_t state)
     return oldest;
 }
 
-bool client_ticket_is_watched(struct curvine *cv, const struct curvine_ticket *ticket,
-                              const struct curvine_ticket *directory, uint64_t salt)
+static bool is_watched(const struct curvine *cv, struct client_watch *w, const struct ticket *d)
 {
-    struct ticket t, d;
-    if (!unseal(cv, salt, ticket, &t) || !unseal(cv, salt, directory, &d) || t.directory_state != d.directory_state)
-        return false;
-    struct client_watch *w = lease_for(cv, d.attachment_state);
     const uint64_t now_ns = clock_ns(), age_ns = now_ns - w->asked_ns;
-    if (w->state != d.attachment_state || w->asked_ns <= cv->notices.heard_ns || now_ns >= cv->notices.until_ns)
+    if (w->state != d->attachment_state || w->asked_ns <= cv->notices.heard_ns || now_ns >= cv->notices.until_ns)
         return false;
     if (age_ns > TERM_NS / 5 * 4 && !w->renewing) { /* this read renews the lease, while the others go on */
         w->renewing = true;
         return false;
     }
-    return age_ns < TERM_NS && w->leader_ns + age_ns < d.until_ns;
+    return age_ns < TERM_NS && w->leader_ns + age_ns < d->until_ns;
 }
 
-struct curvine_ticket client_ticket_watch(struct curvine *cv, const struct wire_watch *w, uint64_t asked_ns,
-                                          uint64_t salt)
+/* Another process may have seen a state whose notices are still on their way to us. They come before the answer of our
+ * next walk. Until then our catalog must not fill tickets of that state. */
+enum ticket_verdict client_ticket_judge(struct curvine *cv, const struct curvine_ticket *ticket,
+                                        const struct curvine_ticket *directory, uint64_t salt, uint64_t *ret_state)
 {
-    struct ticket d = {.directory_state = w->directory_state};
+    struct ticket t, d;
+    struct client_watch *w = unseal(cv, salt, directory, &d) ? lease_for(cv, d.attachment_state) : NULL;
+    if (!w || !is_watched(cv, w, &d))
+        return TICKET_WALK;
+    if (unseal(cv, salt, ticket, &t) && t.directory_state == d.directory_state)
+        return TICKET_VALID;
+    if (!cv->view || !cv->notices.catalogs || !d.read_only_ns || d.read_only_ns > w->leader_ns)
+        return TICKET_WALK;
+    *ret_state = d.directory_state;
+    return TICKET_FILL;
+}
+
+struct curvine_ticket client_ticket_watch(struct curvine *cv, const struct curvine_ticket *former,
+                                          const struct wire_watch *w, bool read_only, uint64_t asked_ns, uint64_t salt)
+{
+    struct ticket old, d = {.directory_state = w->directory_state};
+    const bool goes_on = unseal(cv, salt, former, &old) && old.directory_state == d.directory_state && old.read_only_ns;
+    d.read_only_ns = !read_only ? 0 : goes_on ? old.read_only_ns : w->now_ns;
     d.attachment_state = w->attachment_state;
     d.until_ns = w->until_ns;
     *lease_for(cv, w->attachment_state) = (struct client_watch){w->attachment_state, asked_ns, w->now_ns};

@@ -229,6 +229,7 @@ static void tick_inode(struct client_inode *in, uint64_t now)
     client_writer_tick(in, now);
     if (may_spill(in, now))
         client_blocks_let_go_of(in);
+    client_reopen_tick(in, now);
     if (in->layout.missed || !list_empty(&in->layout.waiting))
         client_layout_want(in, 0, UINT64_MAX);
     if (atomic_load_explicit(&in->layout.used, memory_order_relaxed)) {

@@ -91,6 +91,7 @@ struct curvine_file *client_file_restore(struct curvine *cv, const struct resume
     f->cv = cv;
     f->inode = in;
     f->handle = row->handle;
+    f->register_ns = row->handle ? 0 : clock_ns();
     f->flags = (int)row->flags;
     f->append_only = row->attr_flags & CURVINE_APPEND_ONLY;
     f->saves = (struct client_saves){.flags = row->attr_flags, .written = writes};

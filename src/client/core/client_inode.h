@@ -212,7 +212,9 @@ struct client_inode {
 struct curvine_file {
     struct curvine *cv;
     struct client_inode *inode;
-    uint64_t handle;
+    uint64_t handle;        /* 0: the leader does not know that it is open, */
+    uint64_t register_ns;   /* and is to be told then; 0: never */
+    struct buf unsent_open; /* the message for that; may be empty */
     int flags;
     struct list link; /* inode.open_files */
     /* read-ahead: where a sequential reader began, its next byte; how far; asked for up to */

@@ -129,6 +129,7 @@ struct client_unseen {
 /* client_notices.c */
 struct client_notices {
     bool offered;              /* the leader sends them */
+    bool catalogs;             /* and gives pages of catalogs */
     bool missed;               /* we were another holder before */
     uint64_t holder;           /* 0: we hear none now */
     _Atomic uint64_t until_ns; /* changes wait for us until then. Any thread */
@@ -239,6 +240,7 @@ struct curvine {
     struct client_locks *locks;           /* lock/client_locks.h */
     struct client_small *small;           /* api/client_small.h; may be NULL */
     struct client_open_cache *open_cache; /* client_open_cache.h; may be NULL */
+    struct client_local_open *local_open; /* api/client_local_open.h; NULL without the name cache */
     struct client_report *report;
 };
 

@@ -8,10 +8,8 @@
 #include "base/link_table.h"
 #include "client/core/client_open_cache.h"
 
-#define KEEP_NS           NS_PER_S
-#define KEEP_READ_ONLY_NS (LEASE_TERM_MS * NS_PER_MS)
-#define PAUSE_NS          (3600 * NS_PER_S) /* of keeping first opens */
-#define RECENT            8191u
+#define KEEP_NS NS_PER_S
+#define RECENT  8191u
 
 struct cached_open {
     struct link link; /* key: the inode */
@@ -19,16 +17,14 @@ struct cached_open {
     uint64_t handle, version, index, asked_ns, groups;
     uint32_t uid, gid, flags, answer_bytes;
     bool idle; /* no open file has the handle */
-    bool read_only, reused;
     uint8_t answer[];
 };
 
 struct client_open_cache {
     struct curvine *cv;
     struct link_table opens;
-    struct list by_age[2]; /* by read_only */
+    struct list by_age;
     struct loop_timer timer;
-    uint64_t wasted, paused_until_ns; /* read-only ones that have expired unused, less those that were used */
     struct recent_open {
         uint64_t inode, at_ns;
     } recent[RECENT];
@@ -43,32 +39,14 @@ static void drop(struct client_open_cache *k, struct cached_open *o)
     free(o);
 }
 
-static uint64_t keep_ns(bool read_only)
-{
-    return read_only ? KEEP_READ_ONLY_NS : KEEP_NS;
-}
-
-static void note_expired(struct client_open_cache *k, const struct cached_open *o)
-{
-    if (o->reused) {
-        k->wasted -= k->wasted > 0;
-    } else if (++k->wasted >= bound(client_cached_opens)) {
-        k->wasted = 0;
-        k->paused_until_ns = clock_ns() + PAUSE_NS;
-    }
-}
-
 static void drop_older(struct client_open_cache *k, uint64_t now_ns)
 {
-    for (size_t i = 0; i < array_size(k->by_age); i++)
-        list_for_each_safe (e, &k->by_age[i]) {
-            struct cached_open *o = list_entry(e, struct cached_open, by_age);
-            if (now_ns < o->asked_ns + keep_ns(o->read_only))
-                break;
-            if (o->read_only)
-                note_expired(k, o);
-            drop(k, o);
-        }
+    list_for_each_safe (e, &k->by_age) {
+        struct cached_open *o = list_entry(e, struct cached_open, by_age);
+        if (now_ns < o->asked_ns + KEEP_NS)
+            break;
+        drop(k, o);
+    }
     loop_timer_stop(k->cv->loop, &k->timer);
     if (k->opens.count)
         loop_timer_start(k->cv->loop, &k->timer, clock_ns() + KEEP_NS / 10);
@@ -88,8 +66,7 @@ static struct client_open_cache *open_cache_of(struct curvine *cv)
     if (!k || link_table_init(&k->opens) < 0)
         return NULL;
     k->cv = cv;
-    for (size_t i = 0; i < array_size(k->by_age); i++)
-        list_init(&k->by_age[i]);
+    list_init(&k->by_age);
     loop_timer_init(&k->timer, on_timer);
     return cv->open_cache = take(k);
 }
@@ -116,8 +93,7 @@ bool client_open_cache_take(struct client_call *call)
         if (!o->idle || !same_caller || o->flags != q->flags || !is_current(call->cv, q->inode, o->version))
             continue;
         o->idle = false;
-        o->reused = true;
-        call->sent_ns = o->read_only ? clock_ns() : o->asked_ns; /* a layout that can change is that old */
+        call->sent_ns = o->asked_ns; /* its layout is that old */
         client_call_answer(
             call, 0,
             &(struct rpc_frame){.header = {.index = o->index, .body_len = o->answer_bytes}, .body = o->answer});
@@ -135,12 +111,10 @@ void client_open_cache_add(const struct client_call *call, const struct rpc_fram
     if (!k)
         return;
     struct recent_open *last = &k->recent[q->inode % RECENT];
-    const bool read_only = q->attr.flags & CURVINE_READ_ONLY;
-    const bool again = last->inode == q->inode && call->sent_ns < last->at_ns + 2 * keep_ns(read_only);
-    const bool keeps = again || (read_only && call->cv->notices.listener && call->sent_ns > k->paused_until_ns);
+    const bool again = last->inode == q->inode && call->sent_ns < last->at_ns + 2 * KEEP_NS;
     *last = (struct recent_open){q->inode, call->sent_ns};
     struct cached_open *o =
-        keeps && k->opens.count < bound(client_cached_opens) ? malloc(sizeof(*o) + f->header.body_len) : NULL;
+        again && k->opens.count < bound(client_cached_opens) ? malloc(sizeof(*o) + f->header.body_len) : NULL;
     if (!o)
         return;
     *o = (struct cached_open){.handle = q->handle,
@@ -151,11 +125,10 @@ void client_open_cache_add(const struct client_call *call, const struct rpc_fram
                               .gid = call->gid,
                               .groups = call->groups,
                               .flags = q->flags,
-                              .read_only = read_only,
                               .answer_bytes = f->header.body_len};
     memcpy(o->answer, f->body, o->answer_bytes);
     link_table_add(&k->opens, &o->link, q->inode);
-    list_push_back(&k->by_age[read_only], &o->by_age);
+    list_push_back(&k->by_age, &o->by_age);
     if (!loop_timer_running(&k->timer))
         drop_older(k, 0);
 }

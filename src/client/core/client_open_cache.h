@@ -2,9 +2,6 @@
 /*
  * Opens from leases. When a mount opens a file for reading again and again, it keeps the handle and the answer for a moment. The next
  * open by the same user takes both, as long as the view shows the file unchanged. Any notice about the file ends that. On the loop.
- *
- * Files of read-only attachments are kept for a whole lease, and by a mount from their first open on: an epoch opens each only once.
- * If a cacheful of first opens was kept in vain, the data set is too large for that, and only repeated opens count for a while.
  */
 #pragma once
 

@@ -578,6 +578,7 @@ void client_file_free(struct curvine_file *f)
         client_backing_unref(take(in->whole));
     if (list_empty(&in->open_files))
         client_direct_free(take(in->direct));
+    buf_fini(&f->unsent_open);
     free(f);
     client_inode_unref(in);
 }

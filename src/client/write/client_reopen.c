@@ -5,6 +5,8 @@
  * master does not take is opened again by its inode and gets another number; rights were checked when the file was
  * first opened. The same happens to all handles when the master does not know the message. Grants and commits of an
  * inode wait until its files are open again.
+ *
+ * A file from the catalog has no handle. It gets one in the same way, after a reconnection or when it stays open.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -17,8 +19,10 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/write/client_writer.h"
+#include "wire/catalog.h"
 
 #define REASSERT_FILES   1000 /* in a message */
+#define REGISTERS_MAX    512  /* in flight */
 #define REOPEN_TRIES_MAX 10   /* of one inode, without a grant or commit that succeeded in between */
 
 struct reopen {
@@ -67,9 +71,9 @@ static void on_reopened(struct client_master_call *m, int result)
     if (result == 0)
         result = msg_open_answer_decode(m->answer.p, m->answer.n, &a);
     if (result == 0) {
-        if (a.handle != f->handle) /* masters of 0.1.0 may give the same number again */
+        if (f->handle && a.handle != f->handle) /* masters of 0.1.0 may give the same number again */
             close_old(in, f->handle);
-        if (in->writer->grant_handle == f->handle)
+        if (f->handle && in->writer->grant_handle == f->handle)
             in->writer->grant_handle = a.handle;
         f->handle = a.handle;
         client_file_note(f);
@@ -97,7 +101,12 @@ static void reopen(struct curvine_file *f)
     const int once = O_CREAT | O_EXCL | O_TRUNC | CURVINE_ONE_STATE;
     struct msg_open q = {.inode = in->inode, .flags = (uint32_t)(f->flags & ~once)};
     client_head(in, &q.head);
-    if (!in->cv->content->as_self)
+    struct msg_open unsent;
+    if (f->unsent_open.n && msg_open_decode(f->unsent_open.p, f->unsent_open.n, &unsent) == 0 && !f->handle)
+        q.head = unsent.head;
+    if (!f->handle)
+        q.head.flags |= OP_WAS_OPEN;
+    else if (!in->cv->content->as_self)
         q.head.uid = q.head.gid = 0;
     client_master_call(in->cv, &o->call, MSG_open, false, false, msg_open_desc(), &q, UINT64_MAX, on_reopened);
 }
@@ -240,12 +249,26 @@ void client_reopen_some(struct curvine *cv)
 
 void client_reopen_one(struct curvine_file *f)
 {
-    if (f->stale || f->reopening || f->closing || !f->handle) /* none: it was opened by a ticket */
+    if (f->stale || f->reopening || f->closing || (!f->handle && !f->register_ns)) /* it was opened by a ticket */
         return;
     f->stale = true;
-    f->refused = false;
+    f->refused = !f->handle;
     f->inode->pending.reopening++;
     f->cv->content->stale_files++;
+}
+
+void client_reopen_tick(struct client_inode *in, uint64_t now)
+{
+    list_for_each (e, &in->open_files) {
+        struct curvine_file *f = list_entry(e, struct curvine_file, link);
+        if (f->handle || !f->register_ns || now < f->register_ns || f->stale || f->reopening || f->released)
+            continue;
+        if (in->cv->state != CLIENT_OPEN || in->cv->content->reopens >= REGISTERS_MAX)
+            return;
+        f->register_ns = now + LEASE_TERM_MS * NS_PER_MS; /* if this fails */
+        in->pending.reopening++;
+        reopen(f);
+    }
 }
 
 static void mark(struct client_inode *in)

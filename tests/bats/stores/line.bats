@@ -108,7 +108,7 @@ master_asked() { # OPERATION
         before=$(counts) && epoch && [ "$(counts)" = "$before" ]
     }
     epoch
-    [ "$(master_asked open)" -ge 40 ]
+    [ "$(master_asked open)" -ge 32 ] # then the catalog begins
     until_ok 20 is_free
     exec 7<mnt/set/d000/f0000
     echo new | s3_put data set/d000/f0000 -

@@ -20,7 +20,7 @@ def attached(bucket, home, max_staleness):
 def test_warm_epoch_asks_no_master_and_sees_a_refresh(bucket, home, cluster):
     fs, epoch = attached(bucket, home, "10m")
     costs = []
-    for _ in range(6):  # a handle is kept from the second open on, and a slow machine may lose a lease
+    for _ in range(6):  # the catalog begins after 32 opens, and a slow machine may lose a lease
         before = fs.client.counters()
         assert epoch() == [b"old"] * 20
         costs.append(fs.client.counters().since(before).master_requests)

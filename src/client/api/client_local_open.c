@@ -1,0 +1,327 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "client/api/client_local_open.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "base/bound.h"
+#include "base/error.h"
+#include "base/hash.h"
+#include "base/host.h"
+#include "base/log.h"
+#include "client/client_options.h"
+#include "client/content/client_content.h"
+
+#define FETCHES    16u
+#define PERMITS    256u
+#define PERMIT_NS  (LEASE_TERM_MS * NS_PER_MS)
+#define READING_NS NS_PER_S /* so long after an open, lookups fetch pages too */
+#define CALL_NS    (5 * NS_PER_S)
+#define WARN_NS    (600 * NS_PER_S)
+
+struct page_fetch {
+    struct client_master_call call;
+    uint64_t inode;      /* 0: it is free */
+    struct list waiting; /* calls: opens */
+};
+
+struct permit {
+    uint64_t key, asked_ns;
+    bool renewing;
+};
+
+struct client_local_open {
+    struct curvine *cv;
+    struct client_catalog *_Atomic catalog; /* NULL until it is needed */
+    uint64_t bytes_max;
+    uint64_t since_ns; /* what was asked for earlier does not count */
+    uint64_t opens, opened_ns, warned_ns;
+    struct buf asker; /* the last request for a read-only inode: we ask as its caller */
+    struct page_fetch fetches[FETCHES];
+    struct permit permits[PERMITS];
+    struct loop_job renew_job;
+    struct client_master_call renew_call;
+    struct buf due; /* struct rec_catalog_use: what is left of a renewal */
+};
+
+static struct client_catalog *catalog_of(const struct curvine *cv)
+{
+    return cv->local_open ? cv->local_open->catalog : NULL;
+}
+
+static bool may_ask(const struct client_local_open *o)
+{
+    return o->cv->state == CLIENT_OPEN && o->cv->notices.catalogs && o->cv->notices.holder;
+}
+
+/* Lookups and opens begin like a getattr. */
+static bool head_of_asker(const struct client_local_open *o, struct rec_op_head *ret)
+{
+    struct msg_getattr m;
+    if (!o->asker.n || msg_getattr_decode(o->asker.p, o->asker.n, &m) < 0)
+        return false;
+    *ret = (struct rec_op_head){.uid = m.head.uid, .gid = m.head.gid, .groups = m.head.groups, .pid = m.head.pid};
+    return true;
+}
+
+static bool is_leased(const struct client_local_open *o, struct client_master_call *m, uint64_t holder)
+{
+    return holder && holder == o->cv->notices.holder && call_of(&m->q)->sent_ns > o->since_ns;
+}
+
+/* ---- opening ---- */
+
+static uint64_t permit_key(const struct client_call *call, const struct catalog_file *file)
+{
+    const uint64_t facts[] = {call->uid, call->gid, call->groups, call->request->flags, file->rights};
+    return hash_bytes(0, facts, sizeof(facts));
+}
+
+/* Its own, or else the oldest of a few. */
+static struct permit *permit_for(struct client_local_open *o, uint64_t key)
+{
+    struct permit *oldest = &o->permits[key % PERMITS];
+    for (unsigned way = 0; way < 8; way++) {
+        struct permit *p = &o->permits[(key + way) % PERMITS];
+        if (p->key == key)
+            return p;
+        oldest = p->asked_ns < oldest->asked_ns ? p : oldest;
+    }
+    return oldest;
+}
+
+/* Near its end one open goes to the leader, while the others go on. */
+static bool is_permitted(struct client_local_open *o, uint64_t key, uint64_t now_ns)
+{
+    struct permit *p = permit_for(o, key);
+    if (p->key != key || p->asked_ns <= o->since_ns || now_ns >= p->asked_ns + PERMIT_NS)
+        return false;
+    if (p->renewing || now_ns < p->asked_ns + PERMIT_NS / 5 * 4)
+        return true;
+    p->renewing = true;
+    return false;
+}
+
+static void learn_permit(struct client_local_open *o, const struct client_call *call)
+{
+    const struct curvine_attr *attr = &call->request->attr;
+    struct catalog_file file;
+    if (!client_catalog_find(o->catalog, attr->inode, call->sent_ns, &file) || file.attr.ctime_ns != attr->ctime_ns)
+        return;
+    const uint64_t key = permit_key(call, &file);
+    *permit_for(o, key) = (struct permit){key, call->sent_ns};
+}
+
+/* The file keeps the message, and sends it if it stays open: write/client_reopen.c. */
+static bool open_here(struct client_local_open *o, struct client_call *call)
+{
+    struct curvine_request *q = call->request;
+    const uint64_t now_ns = clock_ns(), until_ns = o->cv->notices.until_ns;
+    struct catalog_file file;
+    if (now_ns >= until_ns || !client_catalog_find(o->catalog, q->inode, now_ns, &file) || !S_ISREG(file.attr.mode) ||
+        !is_permitted(o, permit_key(call, &file), now_ns))
+        return false;
+    o->opened_ns = now_ns;
+    q->attr = file.attr;
+    q->index = 0;
+    q->lease_ms = o->cv->lease_ms;
+    int r = client_file_new(o->cv, q, &file.layout, now_ns);
+    if (r == 0) {
+        q->file->register_ns = now_ns + CATALOG_REGISTER_MS * NS_PER_MS;
+        q->file->unsent_open = call->lead.body;
+        call->lead.body = (struct buf){0};
+    }
+    q->lease_ms = (uint32_t)((until_ns - now_ns) / NS_PER_MS);
+    client_call_finish(call, r);
+    return true;
+}
+
+/* ---- pages ---- */
+
+static struct page_fetch *fetch_of(struct client_local_open *o, uint64_t inode)
+{
+    for (struct page_fetch *f = o->fetches; f < o->fetches + FETCHES; f++)
+        if (f->inode && f->inode / CATALOG_PAGE_INODES == inode / CATALOG_PAGE_INODES)
+            return f;
+    return NULL;
+}
+
+bool client_local_open_take(struct client_call *call)
+{
+    struct client_local_open *o = call->cv->local_open;
+    if (!catalog_of(call->cv) || call->request->flags & (O_ACCMODE | O_TRUNC))
+        return false;
+    if (open_here(o, call))
+        return true;
+    struct page_fetch *f = fetch_of(o, call->request->inode);
+    if (f)
+        rpc_leader_call_wait(&call->lead, &f->waiting);
+    return f;
+}
+
+static void on_page(struct client_master_call *m, int result)
+{
+    struct page_fetch *f = container_of(m, struct page_fetch, call);
+    struct client_local_open *o = m->user;
+    struct msg_catalog_page_answer a;
+    if (result == 0 && msg_catalog_page_answer_decode(m->answer.p, m->answer.n, &a) == 0 && is_leased(o, m, a.holder))
+        client_catalog_put_page(o->catalog, f->inode, &a, call_of(&m->q)->sent_ns);
+    else
+        o->opens = 0; /* a pause */
+    client_master_call_fini(m);
+    while (!list_empty(&f->waiting)) {
+        struct client_call *call = container_of(f->waiting.next, struct client_call, lead.link);
+        rpc_leader_call_leave(&call->lead);
+        if (o->cv->state == CLIENT_CLOSING)
+            client_call_finish(call, -CV_CANCELLED);
+        else if (!open_here(o, call))
+            client_call_go(&call->lead);
+    }
+    f->inode = 0;
+}
+
+static void warn_of_bound(struct client_local_open *o, uint64_t now_ns)
+{
+    if (o->warned_ns && now_ns < o->warned_ns + WARN_NS)
+        return;
+    o->warned_ns = now_ns;
+    log_warn(0,
+             "the catalog is full at %llu KiB, so other read-only files need the master. "
+             "Raise client.catalog_bytes, or $CURVINE_CATALOG_BYTES for an SDK",
+             (unsigned long long)o->bytes_max >> 10);
+}
+
+static void fetch_page(struct client_local_open *o, uint64_t inode, uint64_t now_ns)
+{
+    struct msg_catalog_page m = {.inode = inode};
+    struct page_fetch *f = o->fetches;
+    while (f < o->fetches + FETCHES && f->inode)
+        f++;
+    int r = f == o->fetches + FETCHES || fetch_of(o, inode) ? 0 : client_catalog_missed(o->catalog, inode, now_ns);
+    if (r == -ENOSPC)
+        warn_of_bound(o, now_ns);
+    if (r <= 0 || !head_of_asker(o, &m.head))
+        return;
+    *f = (struct page_fetch){.call.user = o, .inode = inode};
+    list_init(&f->waiting);
+    client_master_call(o->cv, &f->call, MSG_catalog_page, false, false, msg_catalog_page_desc(), &m, now_ns + CALL_NS,
+                       on_page);
+}
+
+void client_local_open_learn(const struct client_call *call)
+{
+    struct client_local_open *o = call->cv->local_open;
+    const struct curvine_request *q = call->request;
+    const bool opens = q->op == CURVINE_OPEN && S_ISREG(q->attr.mode);
+    if (!o || !(opens || q->op == CURVINE_LOOKUP) || !(q->attr.flags & CURVINE_READ_ONLY) || !may_ask(o))
+        return;
+    const uint64_t now_ns = clock_ns();
+    o->opens += opens;
+    if (o->opens < bound(client_catalog_opens) || (!o->catalog && !(o->catalog = client_catalog_new(o->bytes_max))))
+        return;
+    o->asker.n = 0;
+    (void)buf_append(&o->asker, call->lead.body.p, call->lead.body.n);
+    if (opens) {
+        o->opened_ns = now_ns;
+        learn_permit(o, call);
+    }
+    if (now_ns < o->opened_ns + READING_NS)
+        fetch_page(o, q->attr.inode, now_ns);
+}
+
+/* ---- renewals ---- */
+
+static void on_renewed(struct client_master_call *m, int result);
+
+static void renew_next(struct client_local_open *o)
+{
+    struct buf list cleanup(buf_fini) = {0};
+    struct msg_catalog_renew m;
+    uint32_t count = 0;
+    for (struct rec_catalog_use use; o->due.n && count < CATALOG_RENEW_MAX;) {
+        o->due.n -= sizeof(use);
+        memcpy(&use, o->due.p + o->due.n, sizeof(use));
+        count += rec_catalog_use_append(&list, &use) == 0;
+    }
+    if (!count || !may_ask(o) || !head_of_asker(o, &m.head)) {
+        buf_fini(&o->due);
+        return client_catalog_end_renewal(o->catalog, clock_ns());
+    }
+    m.directories = wire_list_of(&list, count);
+    o->renew_call = (struct client_master_call){.user = o};
+    client_master_call(o->cv, &o->renew_call, MSG_catalog_renew, false, false, msg_catalog_renew_desc(), &m,
+                       clock_ns() + CALL_NS, on_renewed);
+}
+
+static void on_renewed(struct client_master_call *m, int result)
+{
+    struct client_local_open *o = m->user;
+    struct msg_catalog_renew_answer a;
+    if (result == 0 && msg_catalog_renew_answer_decode(m->answer.p, m->answer.n, &a) == 0 && is_leased(o, m, a.holder))
+        client_catalog_put_renewal(o->catalog, &a, call_of(&m->q)->sent_ns);
+    else
+        o->due.n = 0;
+    client_master_call_fini(m);
+    renew_next(o);
+}
+
+static void renew(struct loop_job *job)
+{
+    struct client_local_open *o = container_of(job, struct client_local_open, renew_job);
+    client_catalog_begin_renewal(o->catalog, clock_ns(), &o->due);
+    renew_next(o);
+}
+
+bool client_local_open_look(struct curvine *cv, struct curvine_request *q, uint64_t now_ns)
+{
+    struct client_catalog *c = catalog_of(cv);
+    bool renews = false;
+    const bool known = c && client_catalog_answer(c, q, now_ns, cv->notices.until_ns, &renews);
+    if (renews)
+        loop_post(cv->loop, &cv->local_open->renew_job);
+    return known;
+}
+
+/* ---- notices, and life ---- */
+
+bool client_local_open_notice(struct curvine *cv, const struct rec_notice *n, struct catalog_file *ret)
+{
+    return catalog_of(cv) && client_catalog_notice(catalog_of(cv), n, ret);
+}
+
+void client_local_open_forget(struct curvine *cv)
+{
+    if (cv->local_open)
+        cv->local_open->since_ns = clock_ns();
+    if (catalog_of(cv))
+        client_catalog_clear(catalog_of(cv));
+}
+
+int client_local_open_init(struct curvine *cv)
+{
+    const char *text = getenv("CURVINE_CATALOG_BYTES") ?: "";
+    uint64_t bytes = 0;
+    if (*text && parse_size(text, &bytes) < 0)
+        return log_error(-EINVAL, "CURVINE_CATALOG_BYTES=%s: give a size, such as 512MiB", text);
+    bytes = client_tuning.catalog_bytes ?: bytes ?: host_defaults()->client_catalog_bytes;
+    struct client_local_open *o = cv->local_open = calloc(1, sizeof(*o));
+    if (!o)
+        return -ENOMEM;
+    o->cv = cv;
+    o->bytes_max = min(bytes, bound(client_catalog_bytes));
+    o->renew_job.run = renew;
+    return 0;
+}
+
+void client_local_open_fini(struct curvine *cv)
+{
+    struct client_local_open *o = take(cv->local_open);
+    if (!o)
+        return;
+    client_catalog_free(o->catalog);
+    buf_fini(&o->asker);
+    buf_fini(&o->due);
+    free(o);
+}

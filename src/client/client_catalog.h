@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What a handle knows of the files of read-only attachments (wire/catalog.h), packed. Pages fill it, and notices
+ * outdate single entries. An entry never expires, but its name counts only while its directory is fresh. The catalog
+ * never says that a name is missing.
+ *
+ * A full catalog takes no more pages, unless some lie unused: in a shuffled epoch, one page is as good as another.
+ * Any thread. It reads no clock and sends nothing: api/client_local_open.c does.
+ */
+#pragma once
+
+#include "client/curvine.h"
+#include "wire/catalog.h"
+#include "wire/message.h"
+
+struct client_catalog;
+
+struct client_catalog *client_catalog_new(uint64_t bytes_max); /* NULL: no memory */
+struct client_catalog *client_catalog_free(struct client_catalog *c);
+void client_catalog_clear(struct client_catalog *c);
+uint64_t client_catalog_bytes(struct client_catalog *c);
+
+struct catalog_file {
+    struct curvine_attr attr;
+    struct rec_layout layout;
+    uint64_t rights, parent;
+    uint32_t name_n;
+    char name[UINT8_MAX];
+};
+
+/* Answer a LOOKUP or a GETATTR: result, attr and lease_ms. The caller has checked permissions. until_ns: the end of the
+ * session's lease. *ret_renew is set once when it is time for client_catalog_begin_renewal(). */
+bool client_catalog_answer(struct client_catalog *c, struct curvine_request *q, uint64_t now_ns, uint64_t until_ns,
+                           bool *ret_renew);
+/* However old its name is. */
+bool client_catalog_find(struct client_catalog *c, uint64_t inode, uint64_t now_ns, struct catalog_file *ret);
+/* A NOTICE_CATALOG. True: *ret is what the catalog had. */
+bool client_catalog_notice(struct client_catalog *c, const struct rec_notice *n, struct catalog_file *ret);
+
+/* The leader had to be asked for this inode. Returns 1: fetch its page; 0: do not; -ENOSPC the catalog is full. */
+int client_catalog_missed(struct client_catalog *c, uint64_t inode, uint64_t now_ns);
+void client_catalog_put_page(struct client_catalog *c, uint64_t inode, const struct msg_catalog_page_answer *a,
+                             uint64_t asked_ns);
+
+/* Append a struct rec_catalog_use, not encoded, for each directory that is old or soon will be. */
+void client_catalog_begin_renewal(struct client_catalog *c, uint64_t now_ns, struct buf *uses);
+void client_catalog_put_renewal(struct client_catalog *c, const struct msg_catalog_renew_answer *a, uint64_t asked_ns);
+void client_catalog_end_renewal(struct client_catalog *c, uint64_t now_ns);

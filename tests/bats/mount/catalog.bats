@@ -1,0 +1,160 @@
+#!/usr/bin/env bats
+# Cached files of read-only attachments are read without the master, and all promises still hold.
+# run-bats: 30 s
+load ../lib
+load ../own-cluster
+load ../restart
+
+data_set() { # FILES DIRECTORIES [MAX_STALENESS]
+    files=$1 directories=$2 seed=0 store=$CLUSTER/store set=$CLUSTER/a/set
+    [ -e "$CLUSTER/curvine.yaml" ] || up
+    "$CV_TOOLS/cv-epoch" link "$store" "$files" "$directories"
+    c mount "file://$store" :/set --param "max_staleness=${3:-1h}"
+    c load -r :/set
+}
+
+epoch() { # [TOP]
+    CURVINE_CONFIG=$CLUSTER/curvine.yaml "$CV_TOOLS/cv-epoch" read "${1:-$set}" "$files" "$directories" $((++seed))
+}
+
+asked() { # DAEMON OPERATION...
+    local op n=0
+    for op in "${@:2}"; do n=$((n + $(metric_of "$1" "curvine_$1_op_seconds_count{op=\"$op\"}") + 0)); done
+    echo $n
+}
+
+requests() {
+    asked master lookup walk getattr getxattr readdir layout open close object_describe catalog_page catalog_renew
+}
+
+opens() { asked master open; }
+reads() { asked worker block_read block_open block_fill; }
+
+costs() { # MOST COUNTER COMMAND...
+    local before spent
+    before=$($2)
+    "${@:3}" || exit 1
+    spent=$(($($2) - before))
+    echo "$spent $2, $1 are allowed"
+    [ $spent -le "$1" ]
+}
+
+# A slow machine may lose its lease, and the catalog with it.
+warm() { until_ok 60 costs 0 opens epoch; }
+master_has() { [ "$(master_metric "curvine_master_$1")" = "$2" ]; }
+
+replace() { # FILE
+    echo new >"$CLUSTER/new"
+    mv "$CLUSTER/new" "$store/$1"
+}
+
+@test "an epoch costs the master a few pages, and the worker one request for each file" {
+    data_set 2000 4
+    CV_TEST_BOUNDS=client_view_inodes=64,client_view_names=64,client_cached_opens=1 host a
+    costs 2000 reads epoch
+    until_ok 60 costs 40 requests epoch
+    warm
+    costs 0 reads epoch
+    until_ok 60 costs 300 requests epoch :/set # a new process: most are for the opens before its catalog begins
+}
+
+@test "so it does with a directory for each file, and a full table of leases" {
+    CV_TEST_BOUNDS=meta_lease_bytes=1024 up
+    data_set 500 500
+    host a
+    warm
+    until_ok 60 costs 10 requests epoch
+}
+
+@test "a refresh shows replaced, removed and new files" {
+    data_set 100 2
+    host a -s fuse.entry_timeout_ms=60s -s fuse.attr_timeout_ms=60s
+    warm
+    replace p000/d000000/f0000000
+    replace p000/d000000/added
+    rm -r "$store/p000/d000000/f0000002" "$store/p000/d000001"
+    c refresh :/set
+    until_ok 10 grep -qx new "$set/p000/d000000/f0000000"
+    until_ok 10 grep -qx new "$set/p000/d000000/added"
+    until_ok 10 test ! -e "$set/p000/d000000/f0000002"
+    until_ok 10 test ! -e "$set/p000/d000001/f0000001"
+    c umount -y :/set
+    until_ok 10 test ! -e "$set/p000/d000000/f0000004"
+}
+
+@test "max_staleness holds, and epochs that outlast it fetch no page again" {
+    data_set 200 2 2s
+    replace p000/d000000/probe
+    c refresh :/set
+    host a
+    warm
+    read_for() { # MILLISECONDS
+        local due=$((${EPOCHREALTIME/./} + $1 * 1000))
+        while [ "${EPOCHREALTIME/./}" -lt $due ]; do epoch >/dev/null || return; done
+    }
+    pages() { asked master catalog_page; }
+    cat "$set/p000/d000000/probe"
+    rm "$store/p000/d000000/probe"
+    read_for 2000
+    [ ! -e "$set/p000/d000000/probe" ]
+    until_ok 60 costs 0 pages read_for 2500
+    [ "$(asked master catalog_renew)" -gt 0 ]
+}
+
+@test "a file that was opened without the master keeps its content, and is purged after its close" {
+    up
+    set_master session_timeout_ms 5s
+    data_set 100 2
+    host a
+    warm
+    until_ok 20 master_has handles 0
+    exec 7<"$set/p000/d000000/f0000000" 8<"$set/p000/d000000/f0000002"
+    signal_mount STOP "${started[a]}"
+    cp "$store/p000/d000000/f0000000" old
+    replace p000/d000000/f0000000
+    replace p000/d000000/f0000004
+    c refresh :/set/p000/d000000
+    signal_mount CONT "${started[a]}"
+    until_ok 20 master_has handles 2
+    until_ok 40 master_has orphans 1
+    dd iflag=direct bs=16k status=none <&7 | cmp - old
+    exec 7<&- 8<&-
+    until_ok 40 master_has orphans 0
+    until_ok 20 master_has handles 0
+}
+
+@test "the successor of a crashed daemon tells the master of such a file" {
+    data_set 100 2
+    host a
+    warm
+    until_ok 20 master_has handles 0
+    exec 7<"$set/p000/d000000/f0000000"
+    crash a
+    until_ok 20 master_has handles 1
+    dd iflag=direct bs=16k status=none <&7 | cmp - "$store/p000/d000000/f0000000"
+    exec 7<&-
+    until_ok 20 master_has handles 0
+}
+
+@test "a full catalog still serves its part, and cv top names the option" {
+    data_set 2000 4
+    host a -s client.catalog_bytes=1KiB
+    until_ok 60 costs 1500 opens epoch
+    until_ok 20 eval 'c top --once --json events | grep -q client.catalog_bytes'
+    CURVINE_CATALOG_BYTES=much run ! epoch :/set
+    has "give a size"
+}
+
+@test "a gateway has a catalog too" {
+    up --gateway >exports
+    # shellcheck disable=SC1091
+    . ./exports
+    data_set 100 1
+    get_all() {
+        curl -sf --aws-sigv4 aws:amz:us-east-1:s3 -u "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" \
+            -H "x-amz-content-sha256: UNSIGNED-PAYLOAD" "$AWS_ENDPOINT_URL/set/p000/d000000/f00000[00-99]" |
+            cmp - <(cat "$store"/p000/d000000/*)
+    }
+    costs 99 opens get_all
+    until_ok 60 costs 2 requests get_all
+}

@@ -1,0 +1,153 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The catalog alone, with pages that the test makes. tests/bats/mount/catalog.bats has it in a cluster. */
+#include <errno.h>
+#include <stdio.h>
+#include <sys/stat.h>
+
+#include "base/cleanup.h"
+#include "base/clock.h"
+#include "client/client_catalog.h"
+#include "tests/unit/unit.h"
+
+#define DIRECTORY 7
+#define PAGE      ((uint64_t)CATALOG_PAGE_INODES)
+#define SECOND(n) ((n)*NS_PER_S)
+
+static struct text name_of(uint64_t inode)
+{
+    static char name[32];
+    snprintf(name, sizeof(name), "sample-%08llu.jpg", (unsigned long long)inode);
+    return text_of(name);
+}
+
+static struct wire_list fresh_for_a_minute(struct buf *b)
+{
+    ck_assert_int_eq(rec_catalog_directory_append(b, &(struct rec_catalog_directory){DIRECTORY, 60000, 0, 12000}), 0);
+    return wire_list_of(b, 1);
+}
+
+static void put_page(struct client_catalog *c, uint64_t page, uint64_t stamp, uint64_t now_ns)
+{
+    struct buf entries cleanup(buf_fini) = {0}, directories cleanup(buf_fini) = {0};
+    for (uint64_t i = page * PAGE; i < (page + 1) * PAGE; i++) {
+        const struct rec_catalog_entry e = {.attr = {.inode = i,
+                                                     .mode = S_IFREG,
+                                                     .uid = i % 3,
+                                                     .size = i * 512,
+                                                     .blocks = i,
+                                                     .atime_ns = i - 1,
+                                                     .mtime_ns = i,
+                                                     .ctime_ns = i + 1,
+                                                     .btime_ns = i},
+                                            .parent = DIRECTORY,
+                                            .name = name_of(i)};
+        if (rec_catalog_entry_append(&entries, &e) < 0)
+            ck_abort();
+    }
+    const struct msg_catalog_page_answer a = {
+        .stamp = stamp, .entries = wire_list_of(&entries, PAGE), .directories = fresh_for_a_minute(&directories)};
+    client_catalog_put_page(c, page * PAGE, &a, now_ns);
+}
+
+static unsigned renewals;
+
+static bool knows(struct client_catalog *c, uint64_t i, uint64_t now_ns)
+{
+    const struct text name = name_of(i);
+    struct curvine_request q = {.op = CURVINE_LOOKUP, .inode = DIRECTORY, .name = {name.p, name.n}};
+    bool renew;
+    const bool known = client_catalog_answer(c, &q, now_ns, UINT64_MAX, &renew);
+    renewals += renew;
+    if (known && (q.attr.inode != i || q.attr.uid != i % 3 || q.attr.size != i * 512 || q.attr.blocks != i ||
+                  q.attr.atime_ns != i - 1 || q.attr.ctime_ns != i + 1))
+        ck_abort_msg("wrong attributes of %s", name.p);
+    return known;
+}
+
+static uint64_t count_known(struct client_catalog *c, uint64_t page, uint64_t now_ns)
+{
+    uint64_t count = 0;
+    for (uint64_t i = page * PAGE; i < (page + 1) * PAGE; i++)
+        count += knows(c, i, now_ns);
+    return count;
+}
+
+static bool notice(struct client_catalog *c, uint64_t inode, uint64_t stamp)
+{
+    struct catalog_file old;
+    const bool known = client_catalog_notice(c, &(struct rec_notice){.inode = inode, .stamp = stamp}, &old);
+    ck_assert(!known || (old.parent == DIRECTORY && text_equal((struct text){old.name, old.name_n}, name_of(inode))));
+    return known;
+}
+
+TEST(a_file_takes_at_most_80_bytes)
+{
+    struct client_catalog *c = client_catalog_new(UINT64_MAX);
+    for (uint64_t page = 1; page <= 33; page++)
+        put_page(c, page, 1, 0);
+    for (uint64_t page = 1; page <= 34; page++)
+        ck_assert_uint_eq(count_known(c, page, 1), page <= 33 ? PAGE : 0);
+    ck_assert_uint_le(client_catalog_bytes(c), 33 * PAGE * 80);
+    client_catalog_free(c);
+}
+
+TEST(a_notice_outdates_one_entry_also_if_it_overtakes_the_page)
+{
+    struct client_catalog *c = client_catalog_new(UINT64_MAX);
+    ck_assert(!notice(c, PAGE + 1, 6));
+    put_page(c, 1, 5, 0);
+    ck_assert(notice(c, PAGE + 2, 7));
+    ck_assert(!knows(c, PAGE + 1, 1) && !knows(c, PAGE + 2, 1));
+    ck_assert_uint_eq(count_known(c, 1, 1), PAGE - 2);
+    notice(c, DIRECTORY, 8);
+    put_page(c, 1, 7, 0);
+    ck_assert_uint_eq(count_known(c, 1, 1), 0);
+    put_page(c, 1, 8, 0);
+    ck_assert_uint_eq(count_known(c, 1, 1), PAGE);
+    client_catalog_free(c);
+}
+
+TEST(names_end_with_their_directory_unless_one_renewal_prolongs_all)
+{
+    struct client_catalog *c = client_catalog_new(UINT64_MAX);
+    struct buf uses cleanup(buf_fini) = {0}, list cleanup(buf_fini) = {0};
+    renewals = 0;
+    put_page(c, 1, 1, 0);
+    ck_assert(count_known(c, 1, SECOND(47)) == PAGE && renewals == 0);
+    ck_assert(count_known(c, 1, SECOND(49)) == PAGE && renewals == 1);
+    ck_assert_uint_eq(count_known(c, 1, SECOND(60)), 0);
+    client_catalog_begin_renewal(c, SECOND(60), &uses);
+    ck_assert_uint_eq(uses.n, sizeof(struct rec_catalog_use));
+    client_catalog_put_renewal(c, &(struct msg_catalog_renew_answer){1, 1, fresh_for_a_minute(&list)}, SECOND(60));
+    client_catalog_end_renewal(c, SECOND(60));
+    ck_assert(count_known(c, 1, SECOND(100)) == PAGE && renewals == 1);
+    client_catalog_free(c);
+}
+
+TEST(a_full_catalog_keeps_the_pages_in_use_and_replaces_idle_ones)
+{
+    struct client_catalog *c = client_catalog_new(128 << 10);
+    for (uint64_t page = 1; page <= 3; page++) {
+        ck_assert_int_eq(client_catalog_missed(c, page * PAGE, 0), page < 3 ? 1 : -ENOSPC);
+        put_page(c, page, 1, 0);
+    }
+    ck_assert(knows(c, PAGE, SECOND(30)) && !knows(c, 3 * PAGE, SECOND(30)));
+    ck_assert_int_eq(client_catalog_missed(c, 3 * PAGE, SECOND(61)), 1);
+    put_page(c, 3, 1, SECOND(61));
+    for (uint64_t page = 1; page <= 3; page++)
+        ck_assert_uint_eq(count_known(c, page, SECOND(62)), page == 2 ? 0 : PAGE);
+    client_catalog_free(c);
+}
+
+TEST(a_page_that_brings_nothing_is_fetched_ever_more_rarely)
+{
+    struct client_catalog *c = client_catalog_new(UINT64_MAX);
+    unsigned fetches = 0;
+    for (unsigned i = 0; i < 10000; i++)
+        if (client_catalog_missed(c, PAGE, 0) == 1) {
+            client_catalog_put_page(c, PAGE, &(struct msg_catalog_page_answer){0}, 0);
+            fetches++;
+        }
+    ck_assert_uint_eq(fetches, 9);
+    client_catalog_free(c);
+}
