@@ -43,6 +43,12 @@ unsigned replica_state(const struct meta *m, uint64_t worker)
     return m->replicas.state ? m->replicas.state(m->replicas.arg, worker) : META_WORKER_IN | META_WORKER_UP;
 }
 
+bool replica_counts(const struct meta *m, uint64_t worker)
+{
+    const unsigned state = replica_state(m, worker);
+    return state & META_WORKER_IN && state & META_WORKER_UP;
+}
+
 /* --- lists of workers ------------------------------------------------------------------------------------------------------ */
 
 bool workers_have(const uint64_t *workers, uint32_t count, uint64_t worker)
@@ -155,7 +161,7 @@ bool extent_needs_repair(const struct meta *m, const struct meta_inode *i, const
     for (uint32_t k = 0; k < row->replica_count; k++) {
         unsigned state = replica_state(m, row->replicas[k]) | (row->replicas[k] == leaving ? META_WORKER_DRAINS : 0);
         bool stays = state & META_WORKER_IN && !(state & META_WORKER_DRAINS);
-        in += stays || (state & META_WORKER_IN && state & META_WORKER_UP);
+        in += stays || replica_counts(m, row->replicas[k]);
         ret->drops |= !!(state & META_WORKER_DRAINS);
         ret->awaits |= stays && !(state & META_WORKER_UP);
         if (stays)

@@ -28,6 +28,8 @@ uint32_t replicas_most(const struct meta *m, const struct meta_inode *i);
 /* Those that the hosts in service allow: at least one. */
 uint32_t replicas_possible(const struct meta *m, const struct meta_inode *i);
 unsigned replica_state(const struct meta *m, uint64_t worker); /* enum meta_worker_state */
+/* Can the replicas of this worker be read now? Only then may another replica stop, or be given up. */
+bool replica_counts(const struct meta *m, uint64_t worker);
 
 bool workers_have(const uint64_t *workers, uint32_t count, uint64_t worker);
 /* Packed u64. Unpacking returns how many there are, at most META_REPLICAS_MAX. */

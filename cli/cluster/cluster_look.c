@@ -381,6 +381,12 @@ static void add_others(struct cluster_look *l, const struct master_says *m, stru
             found_down(l, HEALTH_JOURNAL_DOWN, "cv-journal", m->address, n.node);
         else if (!well)
             found_node_down(l, &n);
+        else if (n.detail.n && !n.capacity)
+            found(l, HEALTH_WORKER_TROUBLE, n.address,
+                  "on " TEXT_FMT ": " TEXT_FMT
+                  "; no other disk is left. Repair it, or replace it and format the new one with "
+                  "cv cluster init --cluster-id ID, then there: systemctl restart cv-worker",
+                  TEXT_ARG(n.address), TEXT_ARG(n.detail));
         else if (n.detail.n)
             found(l, HEALTH_WORKER_TROUBLE, n.address,
                   "on " TEXT_FMT ": " TEXT_FMT "; repair or replace that disk, then there: systemctl restart cv-worker",

@@ -52,11 +52,12 @@ static bool mark_row(struct marking *k, const struct rec_stale_block *named, str
     const struct meta *m = k->u->m;
     const struct meta_extent before = *row;
     /* The sender has heard from the others only in what it has written. A worker that is down may never come back. */
-    unsigned needed = named && !(k->msg->flags & STALE_READ) ? META_WORKER_IN : META_WORKER_UP;
+    const bool heard = named && !(k->msg->flags & STALE_READ);
     uint32_t failed = 0, left = 0;
     for (uint32_t w = 0; w < before.replica_count; w++) {
         failed += has_failed(k, before.replicas[w]);
-        left += !has_failed(k, before.replicas[w]) && replica_state(m, before.replicas[w]) & needed;
+        left += !has_failed(k, before.replicas[w]) &&
+                (heard ? replica_state(m, before.replicas[w]) & META_WORKER_IN : replica_counts(m, before.replicas[w]));
     }
     if (named && k->msg->flags & STALE_REBOOTED && named->version != row->version)
         k->refused = true;
@@ -157,7 +158,7 @@ int op_replica_stale(struct run *u)
 static bool another_is_up(const struct meta *m, const struct meta_extent *row, uint64_t worker)
 {
     for (uint32_t k = 0; k < row->replica_count; k++)
-        if (row->replicas[k] != worker && replica_state(m, row->replicas[k]) & META_WORKER_UP)
+        if (row->replicas[k] != worker && replica_counts(m, row->replicas[k]))
             return true;
     return false;
 }

@@ -103,10 +103,13 @@ static int audit_page(struct worker_audit *a)
     if (r < 0 || (r = msg_replica_list_answer_decode(answer.p, answer.n, &page)) < 0)
         return a->running ? r : 0;
     rec_for_each (block, b, &page.blocks) {
+        const bool awaited = worker_volumes_await_disk(a->core->volumes); /* it may return during the look */
         if (r < 0 || (r = is_missing(a, &b)) <= 0)
             continue;
         missing[n] = (struct rec_lost_block){b.inode, b.index, b.version};
-        worker_lost_tell(&a->core->lost, missing[n++]); /* if it was the only one */
+        if (!awaited && !worker_volumes_await_disk(a->core->volumes))
+            worker_lost_tell(&a->core->lost, missing[n]); /* if it was the only one */
+        n++;
         a->missing++;
         r = n == REPLICA_BATCH_MAX ? report(a, REPLICA_MISSING, missing, n) : 0;
         n %= REPLICA_BATCH_MAX;

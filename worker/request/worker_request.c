@@ -79,8 +79,12 @@ void worker_request_done(struct worker_request *q, int error)
     if (slow_is(took_ns))
         slow_log(worker_op_names[q->op], error, &q->hops, "inode=%llu block=%u session=%llx",
                  (unsigned long long)q->block.inode, q->block.index, (unsigned long long)q->session);
-    if (error == -CV_DATA_DAMAGED && q->asked.epoch)
-        worker_lost_note(&n->core->lost, (struct rec_lost_block){q->asked.inode, q->asked.index, q->asked.version});
+    if (error == -CV_DATA_DAMAGED && q->asked.epoch) {
+        const struct rec_lost_block block = {q->asked.inode, q->asked.index, q->asked.version};
+        worker_lost_suspect(&n->core->lost, block);
+        if (!worker_volumes_await_disk(n->core->volumes))
+            worker_lost_tell(&n->core->lost, block);
+    }
     if (n->metrics) {
         histogram_add(&n->metrics->op_ns[q->op], took_ns);
         if (error < 0)

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A disk that was unplugged or unmounted says nothing while its files are open and nobody writes. One that hangs says nothing at all.
- * So where a worker has several volumes, a thread of each reads its file 'identity' from
- * the disk once a second, writes a page, and watches the probes of the others.
+ * So a thread of each volume reads its file 'identity' from the disk once a second, writes a page, and
+ * watches the probes of the others.
  *
  * A volume hangs if another one answers, during a single probe of its own, as often as worker.disk_timeout_ms has seconds. No clock is
  * involved, so a host that was suspended, or a controller that stalls all disks, fails none.
@@ -73,7 +73,7 @@ static int write_page(struct volume *vol, int *fd)
 static bool probe(struct volume_probe *p)
 {
     struct volume *vol = p->volume;
-    if (vol->all->lone || !volume_hold(vol))
+    if (!volume_hold(vol))
         return false;
     vol->probe_steps++;
     int unread = read_identity(vol), r = unread ?: write_page(vol, &p->fd);

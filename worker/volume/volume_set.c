@@ -203,6 +203,11 @@ uint32_t volume_last_loss(struct worker_volumes *v, uint64_t inode)
     return last;
 }
 
+bool worker_volumes_await_disk(const struct worker_volumes *v)
+{
+    return v->missing;
+}
+
 bool volume_may_have_lost(struct worker_volumes *v, const struct rec_block *b)
 {
     bool lost = v->missing && b->valid_length;

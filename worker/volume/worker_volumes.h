@@ -198,6 +198,8 @@ void worker_volumes_describe(struct worker_volumes *v, void (*visit)(void *arg, 
 
 /* Rises when a volume fails, comes or goes. Fast. */
 uint64_t worker_volumes_changes(const struct worker_volumes *v);
+/* Is a disk out of service, and not given up? Then a block that is not found may come back with it. */
+bool worker_volumes_await_disk(const struct worker_volumes *v);
 
 /* The set of tiers that are in service. */
 unsigned worker_volumes_tiers(const struct worker_volumes *v);

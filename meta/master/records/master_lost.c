@@ -15,7 +15,7 @@
 #include "wire/check.h"
 
 #define REVIEW_NS (50 * NS_PER_MS) /* of each second; the search for one name may take longer */
-#define ADVICE    "write it again from a copy, or delete it"
+#define ADVICE    "write it again from a copy, or delete it, unless its disk can come back"
 
 #define ALL_WORKERS UINT64_MAX
 

@@ -206,7 +206,10 @@ static void take_dirs(struct worker *k, const struct wire_list *dirs)
 {
     k->capacity = k->used = k->disk_capacity = k->disk_dirty = 0;
     k->trouble[0] = 0;
+    bool has_disk = false, any_works = false;
     rec_for_each (worker_dir, d, dirs) {
+        has_disk |= d.kind != TIER_MEM;
+        any_works |= !d.failed.n;
         if (d.failed.n)
             snprintf(k->trouble, sizeof(k->trouble), TEXT_FMT ": " TEXT_FMT, TEXT_ARG(d.path), TEXT_ARG(d.failed));
         else
@@ -217,6 +220,10 @@ static void take_dirs(struct worker *k, const struct wire_list *dirs)
         k->disk_capacity += d.capacity;
         k->disk_dirty += d.dirty;
     }
+    const bool failed = has_disk && !any_works;
+    if (failed && !k->failed)
+        log_warn(0, "worker %s has no working disk: its replicas no longer count", k->address);
+    k->failed = failed;
 }
 
 /* Is it a second process under the id of one that runs? A worker that has rebooted or moved looks the same, until the first process

@@ -24,6 +24,7 @@ struct worker {
     bool in, up, registered; /* registered: with us, in this term */
     bool stored;             /* what its row says is so */
     bool draining, repairs;
+    bool failed;   /* it runs, but none of its disks works */
     bool absent;   /* in maintenance */
     uint64_t rack; /* a hash of its name; 0: none, or not registered */
     struct rec_scrub_state scrub;

@@ -1,0 +1,67 @@
+#!/usr/bin/env bats
+# Replicas on a disk that has failed do not count, and data on an absent disk is not lost.
+# run-bats: 15 s
+load ../lib
+load ../replicas
+load ../advice
+
+@test "the replicas of a worker's only disk are copied when it fails, although nobody writes" {
+    cluster 3
+    make_files
+    c fs put -r in :/in
+    c mount "file://$PWD/in" :/bucket
+    repaired
+    read -r dead other < <(holders :/in/70001)
+    find "$(dir_of "$dead")" -type f -not -path '*/index/*' -exec truncate -s 0 {} +
+    rm -r "$(dir_of "$dead")"
+    raised WORKER_TROUBLE
+    grep "cv cluster init" problem.json
+    all_is_there :/bucket
+    until_ok 30 c node ok-to-stop "$(id_of "$other")"
+    kill_worker "$other"
+    all_is_there
+}
+
+@test "the last good replica may not stop until the other disk is back" {
+    cluster 2
+    make_files
+    c fs put -r in :/in
+    repaired
+    mv "$(dir_of 2)" "$CLUSTER/away"
+    raised REPLICAS_MISSING
+    run -3 c node ok-to-stop "$(id_of 1)"
+    has "files would be unreadable"
+    kill_worker 2
+    mv "$CLUSTER/away" "$(dir_of 2)"
+    c local up
+    healthy
+    until_ok 30 c node ok-to-stop "$(id_of 1)"
+}
+
+@test "files on an absent disk are lost only when it is given up" {
+    cluster 1
+    cp "$CLUSTER/curvine.yaml" one-disk.yaml
+    sed -i "s|^  dirs: \[|&\"[SSD:256MiB]$CLUSTER/disk\", |" "$CLUSTER/curvine.yaml"
+    kill -HUP "$(pid_of 1)"
+    until_ok 20 eval 'c fs df --volumes | grep "serving.*/disk"'
+    mkdir in
+    for n in {1..16}; do head -c 2M /dev/urandom >in/$n; done
+    c fs put -r in :/in
+    c local down
+    mv "$CLUSTER"/{disk,away}
+    mkdir "$CLUSTER/disk"
+    c local up
+    until_ok 20 grep "should be here and are not" "$CLUSTER/log/worker.log"
+    run ! all_is_there
+    mv -T "$CLUSTER"/{away,disk}
+    kill -HUP "$(pid_of 1)"
+    until_ok 20 all_is_there
+    healthy
+
+    mv "$CLUSTER"/{disk,away}
+    raised WORKER_TROUBLE
+    has_codes WORKER_TROUBLE
+    cp one-disk.yaml "$CLUSTER/curvine.yaml"
+    kill -HUP "$(pid_of 1)"
+    raised DATA_LOST
+}
