@@ -101,6 +101,26 @@ static bool is_at(const struct set_node *n, struct text host)
                       (colon && text_equal((struct text){n->address.p, (uint32_t)(colon - n->address.p)}, host)));
 }
 
+/* A master stops with the journal beside it. */
+static bool has_master(const struct node_set *s, const struct set_node *voter, const char *name)
+{
+    const struct raft_view_member *member = raft_view_find(&s->view.voters, voter->id);
+    char id[17];
+    for (const struct master_says *m = s->view.list; member && m < s->view.list + s->view.count; m++) {
+        bool named = strcmp(m->address, name) == 0, beside = false;
+        if (m->error)
+            continue;
+        rec_for_each (node_info, n, &m->answer.nodes) {
+            beside |= text_equal(n.role, TEXT("journal")) && n.node == voter->id;
+            named |= text_equal(n.role, TEXT("master")) &&
+                     (text_equal(n.address, text_of(name)) || strcmp(raft_node_text(n.node, id), name) == 0);
+        }
+        if (named && beside)
+            return true;
+    }
+    return member && *name && strcmp(member->client_address, name) == 0;
+}
+
 uint32_t node_set_choose(struct node_set *s, const char *name)
 {
     struct text host = {0}; /* as it calls itself: its nodes may have addresses in different networks */
@@ -110,7 +130,7 @@ uint32_t node_set_choose(struct node_set *s, const char *name)
         host = n->host.n && is_at(n, text_of(name)) ? n->host : host;
     node_set_for_each (n, s)
         if (is_at(n, text_of(name)) || is_at(n, host) || text_equal(n->address, text_of(name)) ||
-            strcmp(raft_node_text(n->id, id), name) == 0) {
+            strcmp(raft_node_text(n->id, id), name) == 0 || has_master(s, n, name)) {
             n->chosen = name;
             count++;
         }

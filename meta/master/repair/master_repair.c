@@ -387,8 +387,14 @@ uint32_t master_repair_problems(struct master_repair *r, struct buf *list)
     }
     if (a.hosts && a.replicas > a.hosts) {
         snprintf(subject, sizeof(subject), "replicas: %u, hosts: %" PRIu32, a.replicas, a.hosts);
-        n += add_problem(list, "TOO_FEW_HOSTS", subject,
-                         "add a worker on another host, or ask for fewer: master.replicas, cv mount update --replicas");
+        const uint64_t drained = master_workers_hosts(r->workers).drained;
+        snprintf(action, sizeof(action),
+                 "a worker is drained; add a worker on another host, or take it back: cv node resume %016" PRIx64,
+                 drained);
+        n += add_problem(
+            list, "TOO_FEW_HOSTS", subject,
+            drained ? action
+                    : "add a worker on another host, or ask for fewer: master.replicas, cv mount update --replicas");
     }
     return n;
 }

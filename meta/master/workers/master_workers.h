@@ -103,6 +103,7 @@ unsigned master_workers_state(struct master_workers *w, uint64_t worker);
 struct master_hosts {
     uint32_t known, serving; /* with any worker; with one that is in and does not drain */
     uint32_t workers;
+    uint64_t drained;   /* a worker that runs and drains; 0: none */
     uint64_t signature; /* another one: a worker has come, gone or begun to drain */
 };
 struct master_hosts master_workers_hosts(struct master_workers *w);

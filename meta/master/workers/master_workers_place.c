@@ -48,6 +48,7 @@ void workers_update_members(struct master_workers *w)
     for (uint32_t i = 0; i < w->count; i++)
         any_disk |= worker_disk_room(w->list[i]) > 0;
     w->hosts.signature = 1;
+    w->hosts.drained = 0;
     for (uint32_t i = 0; i < w->count; i++) {
         const struct worker *k = w->list[i];
         uint64_t host = other_map ? hash_bytes(0, k->host, strlen(k->host)) : w->members[i].host;
@@ -57,6 +58,8 @@ void workers_update_members(struct master_workers *w)
         w->roomy[i] = w->members[i];
         w->roomy[i].in &= !is_nearly_full(k) && !k->absent;
         w->hosts.signature = hash_u64(w->hosts.signature ^ k->id ^ host) + state_of(k);
+        if (k->draining && k->up && !k->failed)
+            w->hosts.drained = k->id;
     }
     if (other_map) {
         w->hosts.known = count_hosts(w, false);

@@ -65,3 +65,13 @@ load ../advice
     kill -HUP "$(pid_of 1)"
     raised DATA_LOST
 }
+
+@test "health names a forgotten drain, and ok-to-stop takes a master as it is listed" {
+    cluster 2
+    c node drain local-2
+    mend TOO_FEW_HOSTS
+    healthy
+    run -3 c node ok-to-stop "$(nodes_of master)"
+    has "the cluster would stop"
+    run -3 c node ok-to-stop "$(nodes_of master address)"
+}
