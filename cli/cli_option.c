@@ -11,6 +11,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/printable.h"
 #include "cli/cli.h"
 #include "conf/nearest.h"
 
@@ -189,10 +190,8 @@ int cli_usage(struct cli *cli, const char *format, ...)
 {
     const char *name = cli->command ? cli->command->name : NULL;
     va_list args;
-    char *text cleanup(freep) = NULL;
     va_start(args, format);
-    if (vasprintf(&text, format, args) < 0)
-        text = NULL;
+    char *text cleanup(freep) = printable_format(format, args);
     va_end(args);
     fprintf(stderr, "cv%s%s: %s", name ? " " : "", name ? name : "", text ? cli_typed(cli, text) : "wrong usage");
     if (name)
@@ -231,12 +230,12 @@ int cli_unknown(struct cli *cli, char **words)
         nearest_offer(&near, first[n]);
         n += near.word == first[n]; /* kept only when it is the suggestion */
     }
-    fprintf(stderr, "cv: unknown command '%s%s%s'", words[0], member ? " " : "", member ? words[1] : "");
+    print_text(stderr, "cv: unknown command '%s%s%s'", words[0], member ? " " : "", member ? words[1] : "");
     if (answer)
         fprintf(stderr, "\n  try: %s", cli_typed(cli, answer));
     else if (near.word)
-        fprintf(stderr, ", did you mean '%s'?", name_typed(cli, member ? words[0] : "", near.word));
-    fprintf(stderr, "\nMore: cv help %s\n", member ? words[0] : "all");
+        print_text(stderr, ", did you mean '%s'?", name_typed(cli, member ? words[0] : "", near.word));
+    print_text(stderr, "\nMore: cv help %s\n", member ? words[0] : "all");
     return CLI_USAGE;
 }
 

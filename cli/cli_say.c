@@ -9,6 +9,7 @@
 #include "auth/auth_tls.h"
 #include "base/cleanup.h"
 #include "base/error.h"
+#include "base/printable.h"
 #include "cli/cli.h"
 
 static bool nobody_answers(int r)
@@ -18,9 +19,7 @@ static bool nobody_answers(int r)
 
 static void say(struct cli *cli, const char *format, va_list args)
 {
-    char *text cleanup(freep) = NULL;
-    if (vasprintf(&text, format, args) < 0)
-        text = NULL;
+    char *text cleanup(freep) = printable_format(format, args);
     fputs(text ? cli_typed(cli, text) : "out of memory\n", stderr);
 }
 

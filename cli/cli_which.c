@@ -11,6 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/printable.h"
 #include "cli/cli.h"
 #include "cli/local.h"
 
@@ -42,18 +43,6 @@ bool cli_is_local(struct cli *cli, char *dir, size_t size)
 
 /* ---- naming it ------------------------------------------------------------------------------------------------------------ */
 
-/* As a shell wants it. */
-static int add_word(struct buf *b, const char *word)
-{
-    static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-+@%:=,~";
-    if (*word && !word[strspn(word, plain)])
-        return buf_printf(b, "%s", word);
-    int r = buf_append(b, "'", 1);
-    for (; r == 0 && *word; word++)
-        r = *word == '\'' ? buf_printf(b, "'\\''") : buf_append(b, word, 1);
-    return r ? r : buf_append(b, "'", 1);
-}
-
 /* Would cv find the same configuration without being told? */
 static bool is_usual(struct cli *cli)
 {
@@ -68,8 +57,7 @@ static bool is_usual(struct cli *cli)
 
 static int add_option(struct buf *b, const char *option, const char *value)
 {
-    int r = buf_printf(b, " %s ", option);
-    return r ? r : add_word(b, value);
+    return buf_printf(b, " %s %s", option, SHELL(value));
 }
 
 /* For cv local, which knows directories only. */
@@ -118,14 +106,23 @@ static size_t command_at(const char *p, bool *ret_local)
     return used == 2 ? n + 1 + more : n;
 }
 
+/* The length of the quoted name at p, or 1. A name stays as it is, even if it reads like a command. p[-1] exists. */
+static size_t step_at(const char *p)
+{
+    const char *end = *p == '\'' && strchr(" :=/$", p[-1]) && strncmp(p, "'cv ", 4) != 0 ? strchr(p + 1, '\'') : NULL;
+    while (end && strncmp(end, "'\\''", 4) == 0)
+        end = strchr(end + 4, '\'');
+    return end && !memchr(p, '\n', (size_t)(end - p)) ? (size_t)(end - p) + 1 : 1;
+}
+
 /* Does the rest of the command at p name a cluster by itself? */
 static bool names_one(const char *p)
 {
     static const char *const options[] = {" --dir", " --cluster ", " --config"};
-    size_t n = strcspn(p, ";,()\n");
-    for (size_t i = 0; i < array_size(options); i++)
-        if (memmem(p, n, options[i], strlen(options[i])))
-            return true;
+    for (; *p && !strchr(";,()\n", *p); p += step_at(p))
+        for (size_t i = 0; i < array_size(options); i++)
+            if (strncmp(p, options[i], strlen(options[i])) == 0)
+                return true;
     return false;
 }
 
@@ -142,7 +139,9 @@ const char *cli_typed(struct cli *cli, const char *text)
             r = r || local ? r : buf_append(&b, p + 2, n + 1);
             p += 3 + n;
         } else {
-            r = buf_append(&b, p++, 1);
+            n = p == text ? 1 : step_at(p);
+            r = buf_append(&b, p, n);
+            p += n;
         }
     }
     if (r < 0 || buf_append(&b, "", 1) < 0) {

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/error.h"
+#include "base/printable.h"
 #include "conf/data_dirs.h"
 #include "conf/dir_lock.h"
 #include "conf/program.h"
@@ -81,7 +82,7 @@ void host_advise(struct cli *cli, const struct host_daemon daemons[HOST_DAEMONS]
         enum host_state s = daemons[i].state;
         if (s == HOST_ABSENT)
             continue;
-        fprintf(stderr, "    %-10s  %s: %s\n", daemons[i].program, daemons[i].dir, host_state_name(s));
+        print_text(stderr, "    %-10s  %s: %s\n", daemons[i].program, daemons[i].dir, host_state_name(s));
         unformatted |= s == HOST_UNFORMATTED;
         stopped |= s == HOST_STOPPED;
         hidden |= s == HOST_HIDDEN;
@@ -91,11 +92,11 @@ void host_advise(struct cli *cli, const struct host_daemon daemons[HOST_DAEMONS]
         cli_say(cli,
                 "  next: cv local up                    (a cluster of your own, in ~/.curvine)\n"
                 "     or: cv cluster init --single      (the daemons of this host, with data in /var/lib/curvine)\n");
+    } else if (unformatted && (stopped || runs)) {
+        cli_say(cli, "  next: cv cluster init\n");
     } else if (unformatted) {
-        cli_say(cli, "  next: cv cluster init%s\n",
-                stopped || runs ? ""
-                                : " --single                (this host alone)\n"
-                                  "     or: cv cluster init --peers A:8996,B:8996,C:8996   (the same on each of them)");
+        cli_say(cli, "  next: cv cluster init --single                (this host alone)\n"
+                     "     or: cv cluster init --peers A:8996,B:8996,C:8996   (the same on each of them)\n");
     } else if (stopped) {
         fprintf(stderr, "  next: systemctl enable --now curvine.target");
         for (size_t i = 0; i < HOST_DAEMONS; i++)

@@ -11,6 +11,7 @@
 #include <sys/un.h>
 
 #include "base/error.h"
+#include "base/printable.h"
 #include "cli/process.h"
 #include "conf/dir_lock.h"
 
@@ -145,7 +146,7 @@ int local_start(struct cli *cli, const char *dir, const struct local_daemon *d, 
     const char *const argv[] = {d->program, "--config", config, NULL};
     int r = process_start(argv, log, true, deadline_ns, ret);
     if (r == -ECHILD) { /* why: its own last lines, which are shown */
-        fprintf(stderr, "cv local up: %s ended while it started; its log: %s\n", d->program, log);
+        print_text(stderr, "cv local up: %s ended while it started; its log: %s\n", d->program, log);
         return CLI_FAILED;
     }
     return r < 0 ? cli_fail(cli, r, NULL, "%s is not ready yet", d->program) : CLI_OK;

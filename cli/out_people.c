@@ -6,6 +6,7 @@
 #include <wchar.h>
 
 #include "base/clock.h"
+#include "base/printable.h"
 #include "cli/out_internal.h"
 #include "conf/json.h"
 
@@ -32,19 +33,11 @@ static void shown_fini(struct shown *s)
 
 char *out_printable(const char *s)
 {
-    struct buf b = {0};
-    int r = 0;
-    for (const unsigned char *p = (const unsigned char *)s; r == 0 && *p;) {
-        size_t n = utf8_length(p);
-        bool control = *p < 0x20 || *p == 0x7f || (p[0] == 0xc2 && n == 2 && p[1] < 0xa0);
-        r = n == 0 || control ? buf_printf(&b, "\\x%02x", *p) : buf_append(&b, p, n);
-        p += n && !control ? n : 1;
-    }
-    if (r < 0 || buf_append(&b, "", 1) < 0) {
-        buf_fini(&b);
-        return NULL;
-    }
-    return (char *)b.p;
+    const size_t size = 4 * strlen(s) + 1;
+    char *shown = malloc(size);
+    if (shown)
+        printable_copy(text_of(s), shown, size);
+    return shown;
 }
 
 char *out_format_duration(uint64_t ms, char *out, size_t size)

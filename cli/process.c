@@ -20,6 +20,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/file.h"
+#include "base/printable.h"
 #include "conf/program.h"
 
 #define LOG_TAIL_LINES 12
@@ -110,9 +111,9 @@ static void show_log(const char *log, off_t from)
     const char *p = text + n - 1;
     for (int lines = 0; p > text && lines < LOG_TAIL_LINES; p--)
         lines += p[-1] == '\n';
-    fprintf(stderr, "%s:\n", log);
+    print_text(stderr, "%s:\n", log);
     for (char *rest = (char *)(uintptr_t)(p > text ? p + 1 : p), *line; (line = strsep(&rest, "\n")) && *line;)
-        fprintf(stderr, "    %s\n", line);
+        print_text(stderr, "    %s\n", line);
 }
 
 void process_show_log(const char *log)

@@ -19,6 +19,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/mount_probe.h"
+#include "base/printable.h"
 #include "base/text.h"
 #include "fuse/cvfs_options.h"
 
@@ -121,7 +122,7 @@ static int check_point(const struct cvfs_mount_options *o)
                          o->point);
     /* Before anything asks the file system there, which may hang. */
     if (mounted_at(full, source, sizeof(source), type, sizeof(type)) && strcmp(type, "fuse.curvine") == 0)
-        return log_error(-EBUSY, "'%s' is a mount of %s already (cv umount '%s')", full, source, full);
+        return log_error(-EBUSY, "'%s' is a mount of %s already (cv umount %s)", full, source, SHELL(full));
     if (stat(full, &st) < 0)
         return log_error(-errno, "mount point '%s'", o->point);
     if (!S_ISDIR(st.st_mode))

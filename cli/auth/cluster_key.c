@@ -7,6 +7,7 @@
 
 #include "auth/auth_ring.h"
 #include "base/error.h"
+#include "base/printable.h"
 #include "cli/host.h"
 
 int cluster_key_path(struct cli *cli, char ret[PATH_MAX])
@@ -54,7 +55,7 @@ int cluster_key_make(struct cli *cli, const char *path, enum access_mode mode, b
                         : r == -EACCES ? "be root"
                                        : NULL,
                         "write the cluster key '%s'", path);
-    fprintf(stderr, "key         %s: made. Keep a copy with your backups\n", path);
+    print_text(stderr, "key         %s: made. Keep a copy with your backups\n", path);
     return CLI_OK;
 }
 

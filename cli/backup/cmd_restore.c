@@ -273,7 +273,9 @@ static int check_cluster_keys(const struct restore *x, const struct config *conf
     if (auth_cluster_key_path(config, cli_config_path(x->cli), file, sizeof(file)) < 0 ||
         !backup_facts_lack_keys(&x->facts, file, &why))
         return CLI_OK;
-    cli_say(x->cli, "cv restore: '%s' lacks what this backup needs:\n%s", file, words_of(&why));
+    cli_say(x->cli, "cv restore: '%s' lacks what this backup needs:\n", file);
+    for (char *rest = (char *)why.p; rest && *rest;)
+        cli_say(x->cli, "%s\n", strsep(&rest, "\n"));
     if (!x->without_keys)
         cli_say(x->cli, "  try: add the line of that key to the file; --without-keys restores all the same\n");
     return x->without_keys ? CLI_OK : CLI_FAILED;

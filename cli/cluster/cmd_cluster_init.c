@@ -13,6 +13,7 @@
 
 #include "base/error.h"
 #include "base/file.h"
+#include "base/printable.h"
 #include "base/uuid.h"
 #include "cli/auth/cluster_key.h"
 #include "cli/host.h"
@@ -74,9 +75,9 @@ static int refuse(struct cli *cli, const struct host_daemon daemons[HOST_DAEMONS
         if (found[i].error == -CV_NOT_FORMATTED)
             continue;
         foreign |= found[i].error < 0;
-        fprintf(stderr, "    %-10s  %s: %s%s\n", daemons[i].program, daemons[i].dir,
-                found[i].error < 0 ? "files that it did not make, or cannot read" : "data of cluster ",
-                found[i].error < 0 ? "" : uuid_format(found[i].cluster, id));
+        print_text(stderr, "    %-10s  %s: %s%s\n", daemons[i].program, daemons[i].dir,
+                   found[i].error < 0 ? "files that it did not make, or cannot read" : "data of cluster ",
+                   found[i].error < 0 ? "" : uuid_format(found[i].cluster, id));
     }
     cli_say(
         cli, "  try: %s\n",
@@ -172,13 +173,13 @@ static int format(struct cli *cli, const struct plan *p, const struct host_daemo
     argv[n] = NULL;
     r = process_run(argv);
     if (r == -ECHILD) { /* it said why */
-        fprintf(stderr, "cv cluster init: %s did not format '%s'; mend that, and type this again\n", d->program,
-                d->dir);
+        print_text(stderr, "cv cluster init: %s did not format '%s'; mend that, and type this again\n", d->program,
+                   d->dir);
         return CLI_FAILED;
     }
     if (r < 0)
         return cli_fail(cli, r, NULL, "format '%s' for %s", d->dir, d->program);
-    fprintf(stderr, "%-10s  %s: formatted\n", d->program, d->dir);
+    print_text(stderr, "%-10s  %s: formatted\n", d->program, d->dir);
     return CLI_OK;
 }
 
@@ -252,8 +253,8 @@ static int init(struct cli *cli, struct plan *p)
         if (daemons[i].state == HOST_UNFORMATTED)
             status = format(cli, p, &daemons[i]);
         else if (daemons[i].state != HOST_ABSENT)
-            fprintf(stderr, "%-10s  %s: %s, left alone\n", daemons[i].program, daemons[i].dir,
-                    host_state_name(daemons[i].state));
+            print_text(stderr, "%-10s  %s: %s, left alone\n", daemons[i].program, daemons[i].dir,
+                       host_state_name(daemons[i].state));
     }
     if (status != CLI_OK)
         return status;

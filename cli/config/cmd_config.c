@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/error.h"
+#include "base/printable.h"
 #include "cli/cluster_view.h"
 #include "cli/config/config_clash.h"
 #include "conf/options_doc.h"
@@ -132,7 +133,7 @@ int cmd_config_check(struct cli *cli, int argc, char **argv)
         return CLI_FAILED;
     }
     if (path)
-        printf("%s: valid\n", path);
+        print_text(stdout, "%s: valid\n", path);
     else
         printf("no configuration file: all options are at their defaults\n");
     if (notes.n)

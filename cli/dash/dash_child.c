@@ -8,11 +8,11 @@
 #include <sys/wait.h>
 
 #include "base/clock.h"
+#include "base/printable.h"
 #include "cli/dash/dash_format.h"
 
 #define OUTPUT_BYTES (256u << 10) /* the rest is dropped */
 #define TIDY_MS      1000         /* commands end half a second after an interrupt */
-#define PLAIN        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-+=:,./@%"
 
 #define for_each_word(word, words)                                                                                     \
     for (char *word = (char *)(words)->p; word && word < (char *)(words)->p + (words)->n; word += strlen(word) + 1)
@@ -62,13 +62,8 @@ int dash_command(const struct cli *cli, const char *pattern, struct row row, str
 struct text dash_command_line(const struct buf *words, struct buf *line)
 {
     line->n = 0;
-    for_each_word (word, words) {
-        const char *quote = *word && !word[strspn(word, PLAIN)] ? "" : "'";
-        (void)buf_printf(line, "%s%s", line->n ? " " : "", quote);
-        for (const char *p = word; *p; p++)
-            (void)(*p == '\'' ? buf_printf(line, "'\\''") : buf_append(line, p, 1));
-        (void)buf_printf(line, "%s", quote);
-    }
+    for_each_word (word, words)
+        (void)buf_printf(line, "%s%s", line->n ? " " : "", SHELL(word));
     return line->n ? (struct text){(const char *)line->p, (uint32_t)line->n} : TEXT("");
 }
 

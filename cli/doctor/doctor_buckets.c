@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/printable.h"
 #include "cli/connect.h"
 #include "cli/doctor/doctor.h"
 #include "wire/meta_flags.h"
@@ -87,8 +88,8 @@ static void report(struct doctor *d, const struct rec_attachment *m, struct tria
         buf_fini(&t->question.body);
     }
     d->seen++;
-    snprintf(action, sizeof(action), "mend that; other keys or another endpoint: cv mount update :" TEXT_FMT,
-             TEXT_ARG(m->path));
+    snprintf(action, sizeof(action), "mend that; other keys or another endpoint: cv mount update :%s",
+             SHELL_TEXT(m->path));
     if (bad)
         doctor_say(d, DOCTOR_WRONG,
                    directory ? "each master and worker needs this directory, and the right to use it" : action,

@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
+#include "base/printable.h"
 #include "cli/doctor/doctor_host.h"
 #include "cli/host.h"
 
@@ -79,10 +80,10 @@ static void check_owner(struct doctor *d, const struct doctor_dir *dir)
     }
     const struct passwd *owner = getpwuid(st.st_uid);
     if ((st.st_mode & S_IRWXU) != S_IRWXU) {
-        snprintf(action, sizeof(action), "chmod u+rwx %s", dir->path);
+        snprintf(action, sizeof(action), "chmod u+rwx %s", SHELL(dir->path));
         doctor_say(d, DOCTOR_WRONG, action, "%s: its owner may not write there", dir->path);
     } else if (find_foreign(dir->path, st.st_uid, name, sizeof(name))) {
-        snprintf(action, sizeof(action), "chown -R %s %s", owner ? owner->pw_name : "OWNER", dir->path);
+        snprintf(action, sizeof(action), "chown -R %s %s", owner ? owner->pw_name : "OWNER", SHELL(dir->path));
         doctor_say(d, DOCTOR_WRONG, action, "%s: '%s' in it belongs to somebody else", dir->path, name);
     }
 }

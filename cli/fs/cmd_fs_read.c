@@ -10,6 +10,7 @@
 
 #include "base/cleanup.h"
 #include "base/error.h"
+#include "base/printable.h"
 #include "cli/connect.h"
 
 #define PIECE     (1u << 20)
@@ -203,7 +204,7 @@ static int follow(struct curvine *cv, const char *path, uint64_t at)
     int r;
     while ((r = curvine_stat(cv, path, CURVINE_FOLLOW, &attr)) == 0) {
         if (attr.size < at)
-            fprintf(stderr, "%s is shorter than before: from its beginning\n", path);
+            print_text(stderr, "%s is shorter than before: from its beginning\n", path);
         at = attr.size < at ? 0 : at;
         struct curvine_file *file cleanup(file_closep) = NULL;
         if (attr.size > at && (r = curvine_file_open(cv, path, O_RDONLY, 0, &file)) == 0)
@@ -253,8 +254,9 @@ static int extract(struct cli *cli, int argc, char **argv, bool tail)
         return status;
     bool several = paths[1];
     for (char **p = paths; *p; p++) {
-        char heading[4400];
-        int n = snprintf(heading, sizeof(heading), "%s==> %s <==\n", p > paths ? "\n" : "", *p);
+        char heading[4400], name[sizeof(heading) - 16];
+        printable_copy(text_of(*p), name, sizeof(name));
+        int n = snprintf(heading, sizeof(heading), "%s==> %s <==\n", p > paths ? "\n" : "", name);
         int r = several ? write_out((const uint8_t *)heading, min((size_t)n, sizeof(heading) - 1)) : 0;
         r = r ? r : extract_one(cv, &e, *p + 1);
         if (r == -EPIPE)

@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/kernel.h"
+#include "base/printable.h"
 #include "cli/fs/block_states.h"
 #include "cli/fs/block_story.h"
 #include "cli/cluster_view.h"
@@ -384,13 +385,13 @@ static void advise(const struct why *y, enum way slowest, const struct rec_attac
         here = is_here(y, &y->map.workers[w]) ? &y->map.workers[w] : here;
     out[0] = '\0';
     if (slowest == WAY_DAMAGED || slowest == WAY_LOST)
-        snprintf(out, size, "write it again from a copy; which blocks: cv fs blocks :%s", path);
+        snprintf(out, size, "write it again from a copy; which blocks: cv fs blocks :%s", SHELL(path));
     else if (slowest >= WAY_SILENT)
         snprintf(out, size, "%s", cli_hint(y->cli, -CV_NO_WORKER));
     else if (is_store(slowest) && m && m->failed.n)
         snprintf(out, size, "cv health explain %s", health_rows[HEALTH_BUCKET_SILENT].code);
     else if (is_store(slowest))
-        snprintf(out, size, "cv load %s:%s", directory ? "-r " : "", path);
+        snprintf(out, size, "cv load %s:%s", directory ? "-r " : "", SHELL(path));
     else if (slowest >= WAY_NETWORK && !here)
         snprintf(out, size,
                  "run a worker on this host, too (docs/operating/install.md): it gets a share of the blocks, and all "
@@ -398,7 +399,7 @@ static void advise(const struct why *y, enum way slowest, const struct rec_attac
     else if (slowest >= WAY_NETWORK && !here->up)
         snprintf(out, size, "%s", cli_hint(y->cli, -CV_NO_WORKER));
     else if (slowest >= WAY_NETWORK && m && m->uri.n)
-        snprintf(out, size, "cv load --everywhere %s:%s", directory ? "-r " : "", path);
+        snprintf(out, size, "cv load --everywhere %s:%s", directory ? "-r " : "", SHELL(path));
     else if (slowest == WAY_SOCKET)
         snprintf(out, size, "let this user open " TEXT_FMT, TEXT_ARG(here->socket));
 }
@@ -601,8 +602,7 @@ static int fail_find(struct why *y, int r, const char *path)
     bool stored =
         r == -ENOENT && cli_attachment_list(y->cv, &body, &list) == 0 && find_attachment(&list, 0, path, &m) && m.uri.n;
     if (stored)
-        snprintf(hint, sizeof(hint), "cv refresh :" TEXT_FMT " if it is new in " TEXT_FMT, TEXT_ARG(m.path),
-                 TEXT_ARG(m.uri));
+        snprintf(hint, sizeof(hint), "cv refresh :%s if it is new in " TEXT_FMT, SHELL_TEXT(m.path), TEXT_ARG(m.uri));
     return cli_fail(y->cli, r, stored ? hint : NULL, "find :%s", path);
 }
 

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/file.h"
+#include "base/printable.h"
 #include "client/cluster_map.h"
 #include "cli/connect.h"
 #include "cli/local.h"
@@ -157,7 +158,7 @@ int cmd_local_up(struct cli *cli, int argc, char **argv)
     if (!there && strchr(dir, ','))
         return cli_usage(cli, "'%s': lists of masters have commas between them, so its name cannot have one", dir);
     if (!there) {
-        fprintf(stderr, "setting up a cluster in %s\n", dir);
+        print_text(stderr, "setting up a cluster in %s\n", dir);
         status = local_set_up(cli, dir, (struct local_size){max(masters, 1u), max(workers, 1u), capacity});
     }
     if (status == CLI_OK && gateway)
@@ -189,7 +190,7 @@ static int unmount_one(const struct host_mount *m, pid_t pid, void *arg)
     struct leaving *l = arg;
     l->status = unmount_here(l->cli, m->point, m, l->how);
     if (l->status == CLI_OK)
-        fprintf(stderr, "%-8s unmounted\n", m->point);
+        print_text(stderr, "%-8s unmounted\n", m->point);
     return l->status == CLI_OK ? 1 : -EBUSY; /* the list has changed: begin anew */
 }
 

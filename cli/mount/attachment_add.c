@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/error.h"
+#include "base/printable.h"
 #include "cli/connect.h"
 #include "cli/mount/mount.h"
 #include "client/client_ask.h"
@@ -100,7 +101,7 @@ static int attach_again(struct cli *cli, struct curvine *cv, const struct attach
     }
     int status = attachment_update(cli, cv, m, &p, a->flags & ATTACHMENT_CHECK, NULL);
     if (status == CLI_OK && ignored && cli->form == OUT_TABLE)
-        fprintf(stderr, "it keeps its keys; to give it those of %s: cv mount update :%s\n", ignored, a->path);
+        fprintf(stderr, "it keeps its keys; to give it those of %s: cv mount update :%s\n", ignored, SHELL(a->path));
     return status == CLI_OK && a->ack_given && !(a->flags & ATTACHMENT_CHECK)
                ? attachment_set_ack(cli, cv, a->path, a->ack_mode)
                : status;
@@ -126,7 +127,7 @@ static bool is_attached(struct cli *cli, struct curvine *cv, const struct attach
         if (!a->may_be_there)
             return false; /* the master refuses it */
         cli_say(cli, "cv mount: ':%s' is " TEXT_FMT " already, not %s\n  try: cv mount %s :/OTHER\n", a->path,
-                TEXT_ARG(m.uri), a->uri, a->uri);
+                TEXT_ARG(m.uri), a->uri, SHELL(a->uri));
         *ret = CLI_FAILED;
         return true;
     }
@@ -151,9 +152,8 @@ static bool tell_overlap(struct cli *cli, struct curvine *cv, const struct attac
             continue;
         cli_say(cli,
                 "cv mount: cannot attach %s at :%s: " TEXT_FMT " is attached at :" TEXT_FMT
-                ", and an attached path cannot contain another one\n  try: another path, or cv umount :" TEXT_FMT
-                " first\n",
-                *a->uri ? a->uri : "scratch space", a->path, TEXT_ARG(m.uri), TEXT_ARG(m.path), TEXT_ARG(m.path));
+                ", and an attached path cannot contain another one\n  try: another path, or cv umount :%s first\n",
+                *a->uri ? a->uri : "scratch space", a->path, TEXT_ARG(m.uri), TEXT_ARG(m.path), SHELL_TEXT(m.path));
         return true;
     }
     return false;
@@ -217,8 +217,8 @@ int attachment_add(struct cli *cli, struct curvine *cv, const struct attachment 
     if (r == 0 && answer.error)
         r = -(int)answer.error;
     if (r < 0 && answer.reason.n) { /* the store's words, or the master's: they name the call and the fix */
-        fprintf(stderr, "cv mount: cannot attach %s: " TEXT_FMT " (%s)\n  %s\n", a->uri, TEXT_ARG(answer.reason),
-                cv_error_name(r), attachment_refusal_outcome(answer.reason));
+        print_text(stderr, "cv mount: cannot attach %s: " TEXT_FMT " (%s)\n  %s\n", a->uri, TEXT_ARG(answer.reason),
+                   cv_error_name(r), attachment_refusal_outcome(answer.reason));
         advise_on_directory(cli, a->uri, r);
         return CLI_FAILED;
     }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/error.h"
+#include "base/printable.h"
 #include "cli/connect.h"
 #include "cli/mount/mount.h"
 #include "client/client_ask.h"
@@ -109,8 +110,8 @@ int attachment_update(struct cli *cli, struct curvine *cv, const struct rec_atta
     if (r == 0 && answer.error)
         r = -(int)answer.error;
     if (r < 0 && answer.reason.n) {
-        fprintf(stderr, "cv %s: " TEXT_FMT ": " TEXT_FMT " (%s)\n  %s\n", cli->command->name, TEXT_ARG(m->uri),
-                TEXT_ARG(answer.reason), cv_error_name(r), attachment_refusal_outcome(answer.reason));
+        print_text(stderr, "cv %s: " TEXT_FMT ": " TEXT_FMT " (%s)\n  %s\n", cli->command->name, TEXT_ARG(m->uri),
+                   TEXT_ARG(answer.reason), cv_error_name(r), attachment_refusal_outcome(answer.reason));
         return CLI_FAILED;
     }
     if (r < 0)

@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "base/error.h"
+#include "base/printable.h"
 #include "cli/connect.h"
 #include "cli/mount/left_out.h"
 #include "cli/mount/mount.h"
@@ -176,12 +177,12 @@ static int parse_arguments(struct cli *cli, int n, char **arguments, struct wish
     }
     if (n == 2 && w->point == arguments[0])
         return cli_usage(cli, "'%s' is a local directory; to attach it: cv mount file://%s %s", w->point,
-                         w->point[0] == '/' ? w->point : "/…", w->path ? w->path : ":/NAME");
+                         w->point[0] == '/' ? SHELL(w->point) : "/…", w->path ? SHELL(w->path) : ":/NAME");
     if (n == 1 && w->path && w->mode != ATTACHMENT_SCRATCH && !w->ack_given)
         return cli_usage(
             cli,
             "where should :%s be mounted? cv mount %s DIR; or make scratch space there: cv mount --mode scratch %s",
-            w->path + 1, w->path, w->path);
+            w->path + 1, SHELL(w->path), SHELL(w->path));
     if (n == 1 && w->path == NULL)
         return cli_usage(cli, "'%s' where? :/PATH attaches, DIR attaches and mounts", arguments[0]);
     return CLI_OK;
@@ -372,7 +373,8 @@ static int carry_out(struct cli *cli, struct wish *w, struct attachment *a)
     } else {
         path[0] = '/';
         if (attachment_uri_name(w->uri, path + 1, sizeof(path) - 1) < 0)
-            return cli_usage(cli, "'%s' has no name to attach under: give one: cv mount %s :/NAME", w->uri, w->uri);
+            return cli_usage(cli, "'%s' has no name to attach under: give one: cv mount %s :/NAME", w->uri,
+                             SHELL(w->uri));
         a->may_be_there = true;
     }
     tidy_path(path);

@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/printable.h"
 #include "cli/connect.h"
 #include "cli/mount/mount.h"
 #include "cli/mounts.h"
@@ -66,13 +67,13 @@ static int restart(struct restarting *t, const char *point)
         cli_say(t->cli,
                 "cv mount restart: the cv-fuse of '%s' (pid %d) has no supervisor here: it is of an earlier release,\n"
                 "or runs in a container\n  try: cv umount %s, and mount it again\n",
-                point, (int)pid, point);
+                point, (int)pid, SHELL(point));
         return CLI_FAILED;
     }
     if (r < 0)
         return cli_fail(t->cli, r, "see the mount's log; the restart may still happen", "restart '%s'", point);
     if (m.value < 0) {
-        fprintf(stderr, "cv mount restart: '%s' keeps its daemon: %s (%s)\n", point, m.text, cv_error_name(m.value));
+        print_text(stderr, "cv mount restart: '%s' keeps its daemon: %s (%s)\n", point, m.text, cv_error_name(m.value));
         return CLI_FAILED;
     }
     out_text(t->out, point);

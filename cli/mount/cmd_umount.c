@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/printable.h"
 #include "cli/connect.h"
 #include "cli/interrupt.h"
 #include "cli/mount/mount.h"
@@ -29,12 +30,12 @@ static int report_busy(struct cli *cli, const char *point)
 {
     struct buf holders cleanup(buf_fini) = {0};
     unsigned n = mounts_holders(point, &holders);
-    fprintf(stderr, "cv %s: '%s' is in use", cli->command->name, point);
+    print_text(stderr, "cv %s: '%s' is in use", cli->command->name, point);
     if (n)
         fprintf(stderr, " by\n%.*s", (int)holders.n, (char *)holders.p);
     else
         fprintf(stderr, "; only root can see by whom\n");
-    cli_say(cli, "  try: end them, or cv umount --lazy %s: hides it now, unmounts when they end\n", point);
+    cli_say(cli, "  try: end them, or cv umount --lazy %s: hides it now, unmounts when they end\n", SHELL(point));
     return CLI_FAILED;
 }
 
@@ -47,7 +48,7 @@ static int report_elsewhere(struct cli *cli, const char *point, pid_t other, pid
             "cv-fuse (pid %d) still serves it\n"
             "  try: end that process (a container? a service with mounts of its own?), or let it fail:\n"
             "       cv umount --force %s\n",
-            cli->command->name, point, (int)other, (int)pid, point);
+            cli->command->name, point, (int)other, (int)pid, SHELL(point));
     return CLI_FAILED;
 }
 
@@ -59,9 +60,10 @@ struct leaving {
 static void tell_leaving(void *arg)
 {
     const struct leaving *l = arg;
-    fprintf(stderr,
-            "interrupted: '%s' is unmounted; its cv-fuse (pid %d) goes on until what was written is in the cluster\n",
-            l->point, (int)l->pid);
+    print_text(
+        stderr,
+        "interrupted: '%s' is unmounted; its cv-fuse (pid %d) goes on until what was written is in the cluster\n",
+        l->point, (int)l->pid);
 }
 
 /* It is unmounted, and what was written is in the cluster when cv-fuse has ended. */
@@ -125,7 +127,7 @@ int unmount_elsewhere(struct cli *cli, const char *point, pid_t pid, enum unmoun
         return report_elsewhere(cli, point, other, pid);
     int status = wait_for_server(cli, point, &m, pid, UNMOUNT_FORCE, until);
     if (status == CLI_OK && cli->form < OUT_AS_JSON)
-        printf("ended the cv-fuse of %s, which was not mounted here any more\n", point);
+        print_text(stdout, "ended the cv-fuse of %s, which was not mounted here any more\n", point);
     return status;
 }
 
@@ -179,8 +181,8 @@ static int unmount_directory(struct cli *cli, const char *directory, enum unmoun
     if (r < 0)
         return cli_fail(cli, r, NULL, "read the list of mounts");
     if (!m.ours) {
-        fprintf(stderr, "cv umount: '%s' is not a Curvine mount: %s (%s)\n  try: umount %s\n", point, m.source, m.type,
-                point);
+        print_text(stderr, "cv umount: '%s' is not a Curvine mount: %s (%s)\n  try: umount %s\n", point, m.source,
+                   m.type, SHELL(point));
         return CLI_FAILED;
     }
     struct served served = {0};
@@ -190,7 +192,7 @@ static int unmount_directory(struct cli *cli, const char *directory, enum unmoun
     if (status == CLI_OK)
         status = unmount_here(cli, point, &m, how);
     if (status == CLI_OK && cli->form < OUT_AS_JSON)
-        printf("unmounted %s%s\n", point, how == UNMOUNT_LAZY ? "; it ends when nobody uses it" : "");
+        print_text(stdout, "unmounted %s%s\n", point, how == UNMOUNT_LAZY ? "; it ends when nobody uses it" : "");
     fflush(stdout);
     if (status == CLI_OK)
         say_unsaved(cli, &served);
@@ -208,17 +210,17 @@ static int tell_mounted(const struct host_mount *m, void *arg)
     if (m->ours && mounts_server(m->point, served, NULL, sizeof(served)) &&
         (strcmp(served, ":/") == 0 ||
          (strncmp(served + 1, path, n) == 0 && (served[n + 1] == '\0' || served[n + 1] == '/'))))
-        fprintf(stderr, "It is mounted here: %s shows %s.\n", m->point, served);
+        print_text(stderr, "It is mounted here: %s shows %s.\n", m->point, served);
     return 0;
 }
 
 static int ask_user(const char *path, struct text uri)
 {
     mounts_each(tell_mounted, (void *)(uintptr_t)path);
-    fprintf(stderr,
-            "Detach :%s (" TEXT_FMT ")? Its names disappear on all hosts. Nothing is deleted in the bucket or\n"
-            "directory itself. [y/N] ",
-            path, TEXT_ARG(uri));
+    print_text(stderr,
+               "Detach :%s (" TEXT_FMT ")? Its names disappear on all hosts. Nothing is deleted in the bucket or\n"
+               "directory itself. [y/N] ",
+               path, TEXT_ARG(uri));
     return cli_reads_yes();
 }
 
@@ -244,8 +246,8 @@ static int remove_attachment(struct cli *cli, struct curvine *cv, const struct r
     if (r == -CV_DIRTY)
         return cli_fail(cli, r, "--force, if that data may be lost", "detach :%s", path);
     if (r < 0 && answer.reason.n) {
-        fprintf(stderr, "cv umount: cannot detach :%s: " TEXT_FMT " (%s)\n", path, TEXT_ARG(answer.reason),
-                cv_error_name(r));
+        print_text(stderr, "cv umount: cannot detach :%s: " TEXT_FMT " (%s)\n", path, TEXT_ARG(answer.reason),
+                   cv_error_name(r));
         return CLI_FAILED;
     }
     return r < 0 ? cli_fail(cli, r, NULL, "detach :%s", path) : CLI_OK;
@@ -293,7 +295,7 @@ static int detach(struct cli *cli, const char *argument, bool force, bool yes, b
             return status;
         status = remove_attachment(cli, cv, &m, path, force);
         if (status == CLI_OK && cli->form < OUT_AS_JSON)
-            printf("detached :%.*s (" TEXT_FMT ")\n", (int)n, path, TEXT_ARG(m.uri));
+            print_text(stdout, "detached :%.*s (" TEXT_FMT ")\n", (int)n, path, TEXT_ARG(m.uri));
         return status;
     }
     cli_say(cli, "cv umount: nothing is attached at ':%s'\n  try: cv mount, which lists what is\n", path);

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/printable.h"
 #include "cli/connect.h"
 
 #define PATH_SIZE 8700 /* an attachment's path, a directory's below it, and '/' */
@@ -48,7 +49,7 @@ void left_out_say(struct cli *cli, const struct wire_list *attachments, const ch
                     "cannot be shown\n"
                     "  try: cv refresh --dry-run :%s, which names them\n",
                     m.left_out_more ? "at least " : "", (unsigned long long)count, count == 1 ? "name" : "names",
-                    TEXT_ARG(m.uri), directory, directory[1] ? "/" : "", TEXT_ARG(l.name), path);
+                    TEXT_ARG(m.uri), directory, directory[1] ? "/" : "", TEXT_ARG(l.name), SHELL(path));
             count = 0;
         }
     }

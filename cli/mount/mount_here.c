@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/mount_probe.h"
+#include "base/printable.h"
 #include "cli/connect.h"
 #include "cli/local.h"
 #include "cli/mount/mount.h"
@@ -88,12 +89,12 @@ static int check_mounted(struct cli *cli, const struct host_mount *there, const 
 {
     pid_t pid = there->ours ? mounts_server(point, NULL, NULL, 0) : 0;
     if (there->ours && is_dead(point)) {
-        fprintf(stderr, "the cv-fuse of '%s' died: mounting it again\n", point);
+        print_text(stderr, "the cv-fuse of '%s' died: mounting it again\n", point);
         return CLI_OK;
     }
-    fprintf(stderr, "cv mount: '%s' is busy: %s is mounted there (%s)", point, there->source, there->type);
+    print_text(stderr, "cv mount: '%s' is busy: %s is mounted there (%s)", point, there->source, there->type);
     fprintf(stderr, pid ? ", served by cv-fuse, pid %d\n" : "\n", (int)pid);
-    cli_say(cli, "  try: another directory, or cv umount %s\n", point);
+    cli_say(cli, "  try: another directory, or cv umount %s\n", SHELL(point));
     return CLI_FAILED;
 }
 
@@ -107,7 +108,7 @@ int mount_point_check(struct cli *cli, const struct host_mounting *m, char *out,
     int r = mounts_absolute(m->point, out, size);
     if (r == -ENOENT) {
         char hint[4200];
-        snprintf(hint, sizeof(hint), "make it first: mkdir -p %s", m->point);
+        snprintf(hint, sizeof(hint), "make it first: mkdir -p %s", SHELL(m->point));
         return cli_fail(cli, r, hint, "mount point '%s'", m->point);
     }
     if (r < 0)
@@ -232,7 +233,7 @@ int mount_here(struct cli *cli, const struct host_mounting *m, const char *point
     if (r < 0)
         return cli_fail(cli, r, NULL, "cv-fuse ended while it mounted :%s at '%s'", m->path, point);
     if (cli->form == OUT_TABLE)
-        printf("mounted :%s at %s (pid %d, log %s)\n", m->path, point, (int)pid, log);
+        print_text(stdout, "mounted :%s at %s (pid %d, log %s)\n", m->path, point, (int)pid, log);
     return CLI_OK;
 }
 

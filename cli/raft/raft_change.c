@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/printable.h"
 #include "cli/connect.h"
 #include "cli/interrupt.h"
 
@@ -108,7 +109,7 @@ static void say_progress(struct raft_change *c, const struct raft_step *s, struc
     if (now - a->said_ns < SAY_MS * NS_PER_MS)
         return;
     if (a->said_ns)
-        fprintf(stderr, "%s: %s\n", raft_node_text(m->id, node), a->last);
+        print_text(stderr, "%s: %s\n", raft_node_text(m->id, node), a->last);
     a->said_ns = now;
 }
 

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/error.h"
+#include "base/printable.h"
 #include "cli/sync/sync.h"
 
 #define PARSED         (-1)
@@ -22,7 +23,7 @@ static int parse(struct cli *cli, int argc, char **argv, const char *flag, bool 
     }
     if (optind == argc && access(argv[0], F_OK) == 0)
         cli_say(cli, "cv sync: '%s' is taken as the command; for the path of that name: cv refresh %s\n", argv[0],
-                argv[0]);
+                SHELL(argv[0]));
     return argc - optind > 1 ? cli_usage(cli, "takes one path at most") : PARSED;
 }
 

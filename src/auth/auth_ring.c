@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "base/printable.h"
 #include "conf/common_options.h"
 
 #define SOURCES_MAX 4
@@ -179,7 +180,7 @@ static int open_daemon(struct auth_ring *r, const struct auth_ring_options *o)
     if (e < 0 && r->mode > ACCESS_OPEN)
         log_error(-CV_NO_CLUSTER_KEY, "the cluster is closed, so nobody can connect by TCP until '%s' is there", path);
     if (e == 0 && stat(path, &st) == 0 && st.st_mode & S_IROTH)
-        log_warn(0, "every user of this host can read the cluster key: chmod o-r '%s'", path);
+        log_warn(0, "every user of this host can read the cluster key: chmod o-r %s", SHELL(path));
     return 0;
 }
 

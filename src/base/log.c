@@ -20,6 +20,7 @@
 
 #include "base/cleanup.h"
 #include "base/error.h"
+#include "base/printable.h"
 
 static _Atomic int current_level = LOG_LEVEL_INFO; /* any thread, atomic */
 static const char *program_name = "cv";
@@ -131,20 +132,21 @@ static int line_prefix(char *line, size_t size, enum log_level level, enum style
 
 static void emit(enum log_level level, int r, const char *format, va_list args)
 {
-    char line[2048];
+    char line[2048], raw[sizeof(line)];
     size_t size = sizeof(line) - 1; /* the newline always fits */
     int saved_errno = errno;
     enum style s = line_style();
-    size_t prefix = (size_t)line_prefix(line, size, level, s), n = prefix;
-    int m = vsnprintf(line + n, size - n, format, args);
-    n = min(n + (size_t)max(m, 0), size - 1);
+    const size_t prefix = (size_t)line_prefix(line, size, level, s);
+    int m = vsnprintf(raw, size, format, args);
+    size_t n = min((size_t)max(m, 0), size - 1);
     if (r) {
-        m = snprintf(line + n, size - n, ": %s (%s)", cv_error_text(r), cv_error_name(r));
+        m = snprintf(raw + n, size - n, ": %s (%s)", cv_error_text(r), cv_error_name(r));
         n = min(n + (size_t)max(m, 0), size - 1);
     }
     for (size_t i = 0; i < n; i++) /* one event is one line, whatever a file name holds */
-        if (line[i] == '\n')
-            line[i] = ' ';
+        if (raw[i] == '\n')
+            raw[i] = ' ';
+    n = prefix + printable_copy((struct text){raw, (uint32_t)n}, line + prefix, size - prefix);
     if (level <= LOG_LEVEL_WARN && current_tap)
         (*current_tap)(level, r, line + prefix, n - prefix);
     void (*sink)(enum log_level, const char *) = current_sink;

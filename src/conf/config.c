@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/error.h"
+#include "base/printable.h"
 #include "base/utf8.h"
 #include "conf/config_internal.h"
 #include "conf/nearest.h"
@@ -77,15 +78,13 @@ int config_refuse(struct config *c, const char *format, ...)
 {
     if (c->error_count++ >= CONFIG_ERRORS_MAX)
         return -CV_CONFIG_BAD;
-    char line[1024];
+    char line[1024], shown[sizeof(line)];
     va_list args;
     va_start(args, format);
     vsnprintf(line, sizeof(line), format, args);
     va_end(args);
-    for (char *p = line; *p; p++) /* keys and values come from the file: whatever they hold, a problem is one line */
-        if ((unsigned char)*p < 0x20 || *p == 0x7f)
-            *p = '?';
-    (void)buf_printf(&c->errors, "%s\n", line);
+    printable_copy(text_of(line), shown, sizeof(shown));
+    (void)buf_printf(&c->errors, "%s\n", shown);
     return -CV_CONFIG_BAD;
 }
 

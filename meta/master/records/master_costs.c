@@ -6,6 +6,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/printable.h"
 #include "meta/master/core/master_metrics.h"
 #include "ufs/ufs_meter.h"
 
@@ -269,9 +270,9 @@ static void add_problem(void *arg, const struct master_cost *cost)
         return;
     snprintf(path, sizeof(path), ":" TEXT_FMT, TEXT_ARG(cost->path));
     snprintf(detail, sizeof(detail),
-             "%.2f of %.2f this month; see cv cost, or raise it: cv mount update '%s' --param budget=%llu",
+             "%.2f of %.2f this month; see cv cost, or raise it: cv mount update %s --param budget=%llu",
              (double)store_cost(&cost->prices, &cost->usage) / MONEY_UNIT, (double)cost->prices.budget / MONEY_UNIT,
-             strchr(path, '\'') ? "PATH" : path, store_cost(&cost->prices, &cost->usage) / MONEY_UNIT * 3ull / 2 + 1);
+             SHELL(path), store_cost(&cost->prices, &cost->usage) / MONEY_UNIT * 3ull / 2 + 1);
     const struct rec_node_info node = {.node = cost->attachment,
                                        .role = TEXT("problem"),
                                        .state = TEXT("OVER_BUDGET"),

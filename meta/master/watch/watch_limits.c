@@ -7,6 +7,7 @@
 #include "auth/auth_ring.h"
 #include "auth/auth_tls.h"
 #include "base/bound.h"
+#include "base/printable.h"
 #include "meta/master/core/master_path.h"
 #include "meta/master/watch/watch_internal.h"
 #include "meta/meta_job.h"
@@ -94,9 +95,8 @@ static void name_quota(struct master_watch *w, const struct rec_quota *q, struct
         snprintf(more, sizeof(more), "--bytes %" PRIu64 "MiB", (q->bytes_used >> 20) * 3 / 2 + 2);
     else
         snprintf(more, sizeof(more), "--files %" PRIu64, q->files_used * 3 / 2 + 1);
-    /* Users choose the names, and an administrator pastes the command. */
-    snprintf(action, sizeof(action), "%" PRIu64 " %% are used; delete files, or raise it: cv quota set '%s' %s",
-             fullness(q), strchr(path, '\'') ? "PATH" : path, more);
+    snprintf(action, sizeof(action), "%" PRIu64 " %% are used; delete files, or raise it: cv quota set %s %s",
+             fullness(q), SHELL(path), more);
     findings_add(f, &(struct rec_node_info){.node = q->directory,
                                             .role = TEXT("problem"),
                                             .state = text_of(fullness(q) >= 100 ? "QUOTA_FULL" : "QUOTA_NEARLY_FULL"),

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/error.h"
+#include "base/printable.h"
 #include "conf/json.h"
 #include "raft/journal/driver/journal_status.h"
 #include "raft/journal/tool/journal_tool_internal.h"
@@ -91,7 +92,7 @@ static void say_best(const struct tool *t, const struct journal_copy *copies, ui
     printf("* node %s has the longest log. If a majority of the voters is among these, do nothing: start them, they "
            "elect\n"
            "  it. If quorum is gone for good: cv-journal force-new-cluster -d %s --keep %s\n",
-           journal_node_text(s->node, node), t->arguments[best], node);
+           journal_node_text(s->node, node), SHELL(t->arguments[best]), node);
     if (diverged)
         printf("DIVERGED: these logs differ in entries that both call committed. One of them was restored, damaged or\n"
                "forced; do not let both vote: keep one, rejoin the other (cv-journal rejoin)\n");
@@ -194,7 +195,7 @@ static void say_force(const struct tool *t, const struct journal_store *s)
             "  - the logs of the others are refused from now on. On each that comes back: cv-journal rejoin "
             "--incarnation %u\n"
             "  - sessions of clients end; new ids begin far above all that may have been given out\n",
-            journal_next_incarnation(s), st->term + JOURNAL_FORCE_TERMS, st->last, st->commit, st->last, t->dir,
+            journal_next_incarnation(s), st->term + JOURNAL_FORCE_TERMS, st->last, st->commit, st->last, SHELL(t->dir),
             journal_next_incarnation(s));
 }
 
