@@ -114,6 +114,17 @@ static int check_serves(struct cli *cli, const char *dir)
     return status;
 }
 
+/* Is this the size that the cluster was set up with? */
+static bool has_capacity(struct cli *cli, const char *dir, uint64_t capacity)
+{
+    struct config *c cleanup(config_free_p) = NULL;
+    char path[4200], dirs[OPTION_WRITTEN_MAX], size[40];
+    local_config(dir, 1, path, sizeof(path));
+    snprintf(size, sizeof(size), "[SSD:%lluMiB]", (unsigned long long)(capacity >> 20));
+    return config_new(cli->sections, &c) == 0 && config_load(c, path) == 0 &&
+           config_text(c, "worker", "dirs", dirs, sizeof(dirs)) >= 0 && strstr(dirs, size);
+}
+
 int cmd_local_up(struct cli *cli, int argc, char **argv)
 {
     static const struct option options[] = {{"capacity", required_argument, NULL, 'C'},
@@ -149,7 +160,7 @@ int cmd_local_up(struct cli *cli, int argc, char **argv)
     if (status != CLI_OK)
         return status;
     bool there = config_local_is_set_up(dir);
-    if (there && capacity)
+    if (there && capacity && !has_capacity(cli, dir, capacity))
         return cli_usage(cli, "the cluster in '%s' is there: its capacity is worker.dirs in %s/curvine.yaml", dir, dir);
     if (there && masters && masters != local_masters(dir))
         return cli_usage(cli, "the cluster in '%s' is there, with %u: choose another --dir", dir, local_masters(dir));

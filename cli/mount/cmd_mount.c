@@ -17,6 +17,7 @@
 #include "cli/connect.h"
 #include "cli/mount/left_out.h"
 #include "cli/mount/mount.h"
+#include "cli/mount/mount_state.h"
 #include "cli/mount/store_keys.h"
 #include "cli/mounts.h"
 #include "wire/meta_flags.h"
@@ -71,21 +72,30 @@ static int list_attached(struct cli *cli, struct out *o)
     return CLI_OK;
 }
 
+struct listing {
+    struct cli *cli;
+    struct out *table;
+};
+
 static int add_mounted(const struct host_mount *m, void *arg)
 {
-    struct out *o = arg;
-    char path[4096];
+    const struct listing *l = arg;
+    struct out *o = l->table;
+    char path[4096], config[sizeof(path)];
     if (!m->ours)
         return 0;
-    pid_t pid = mounts_server(m->point, path, NULL, sizeof(path));
+    pid_t pid = mounts_server(m->point, path, config, sizeof(path));
+    const char *trouble = !pid ? "dead: cv-fuse ended; the same cv mount brings it back"
+                          : mount_shares_config(l->cli, config) ? mount_trouble(m->point)
+                                                                : NULL;
     const char *colon = strchr(m->source, ':');
     out_text(o, "mounted");
     out_text(o, path[0] ? path : colon ? colon : "?");
     out_text(o, m->point);
     out_text(o, m->options);
     out_text(o, NULL);
-    out_text(o, pid ? "ok" : "dead: cv-fuse ended; the same cv mount brings it back");
-    out_colour(o, pid ? OUT_GOOD : OUT_BAD);
+    out_text(o, trouble ?: "ok");
+    out_colour(o, trouble ? OUT_BAD : OUT_GOOD);
     if (pid)
         out_number(o, (uint64_t)pid);
     else
@@ -114,7 +124,7 @@ static int list_attachments(struct cli *cli)
         out_free(o);
         return attached;
     }
-    mounts_each(add_mounted, o);
+    mounts_each(add_mounted, &(struct listing){cli, o});
     int status = cli_print(cli, o);
     return status != CLI_OK ? status : attached;
 }

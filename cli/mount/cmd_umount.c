@@ -11,6 +11,7 @@
 #include "cli/connect.h"
 #include "cli/interrupt.h"
 #include "cli/mount/mount.h"
+#include "cli/mount/mount_state.h"
 #include "cli/mounts.h"
 #include "cli/process.h"
 #include "cli/sync/sync.h"
@@ -201,22 +202,31 @@ static int unmount_directory(struct cli *cli, const char *directory, enum unmoun
 
 /* ---- detach ---------------------------------------------------------------------------------------------------------------- */
 
-/* Those of other hosts are known to the master only. */
+struct detaching {
+    struct cli *cli;
+    struct text path;
+    bool asks;
+};
+
+/* It sees only the mounts of this host. */
 static int tell_mounted(const struct host_mount *m, void *arg)
 {
-    const char *path = arg;
-    size_t n = strlen(path);
-    char served[4096];
-    if (m->ours && mounts_server(m->point, served, NULL, sizeof(served)) &&
-        (strcmp(served, ":/") == 0 ||
-         (strncmp(served + 1, path, n) == 0 && (served[n + 1] == '\0' || served[n + 1] == '/'))))
+    const struct detaching *d = arg;
+    const size_t n = d->path.n;
+    char served[4096], config[sizeof(served)];
+    if (!m->ours || !mounts_server(m->point, served, config, sizeof(served)) || !*served)
+        return 0;
+    const bool inside = strncmp(served + 1, d->path.p, n) == 0 && (served[n + 1] == '\0' || served[n + 1] == '/');
+    if (inside && mount_shares_config(d->cli, config))
+        cli_say(d->cli, "warning: detaching ends the mount of %s at %s\n  afterwards: cv umount %s\n", served, m->point,
+                SHELL(m->point));
+    else if (d->asks && (inside || strcmp(served, ":/") == 0))
         print_text(stderr, "It is mounted here: %s shows %s.\n", m->point, served);
     return 0;
 }
 
 static int ask_user(const char *path, struct text uri)
 {
-    mounts_each(tell_mounted, (void *)(uintptr_t)path);
     print_text(stderr,
                "Detach :%s (" TEXT_FMT ")? Its names disappear on all hosts. Nothing is deleted in the bucket or\n"
                "directory itself. [y/N] ",
@@ -287,7 +297,9 @@ static int detach(struct cli *cli, const char *argument, bool force, bool yes, b
     rec_for_each (attachment, m, &list.attachments) {
         if (!text_equal(m.path, (struct text){path, (uint32_t)n}))
             continue;
-        if (!yes && isatty(STDIN_FILENO) && !ask_user(path, m.uri)) {
+        const bool asks = !yes && isatty(STDIN_FILENO);
+        mounts_each(tell_mounted, &(struct detaching){cli, m.path, asks});
+        if (asks && !ask_user(path, m.uri)) {
             fprintf(stderr, "nothing was changed\n");
             return CLI_FAILED;
         }

@@ -5,31 +5,46 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
+#include <sys/stat.h>
 #include <sys/vfs.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/cleanup.h"
 
-/* In the child, which may call async-signal-safe functions only. */
-static void ask(const char *point, int answer_fd)
+static int ask_figures(const char *point)
 {
     struct statfs st;
-    int error = statfs(point, &st) < 0 ? errno : 0;
+    return statfs(point, &st);
+}
+
+static int ask_root(const char *point)
+{
+    struct statx st;
+    return statx(AT_FDCWD, point, AT_STATX_FORCE_SYNC, STATX_BASIC_STATS, &st);
+}
+
+/* In the child, which may call async-signal-safe functions only. If it hangs, it must not hold our output open. */
+static void ask(int (*question)(const char *), const char *point, int answer_fd)
+{
+    for (int fd = STDOUT_FILENO; fd <= STDERR_FILENO; fd++)
+        if (fd != answer_fd)
+            close(fd);
+    int error = question(point) < 0 ? errno : 0;
     if (error == ECONNABORTED) /* the server died while we waited for it */
         error = ENOTCONN;
     ssize_t n = write(answer_fd, &error, sizeof(error));
     _exit(n == sizeof(error) ? 0 : 1);
 }
 
-int mount_probe(const char *point, uint32_t wait_ms)
+static int probe(int (*question)(const char *), const char *point, uint32_t wait_ms)
 {
     int pair[2], error = ETIMEDOUT;
     if (pipe2(pair, O_CLOEXEC) < 0)
         return -errno;
     pid_t pid = fork();
     if (pid == 0)
-        ask(point, pair[1]);
+        ask(question, point, pair[1]);
     close(pair[1]);
     struct pollfd p = {.fd = pair[0], .events = POLLIN};
     if (pid < 0)
@@ -43,4 +58,14 @@ int mount_probe(const char *point, uint32_t wait_ms)
         waitpid(pid, NULL, error == ETIMEDOUT ? WNOHANG : 0);
     }
     return -error;
+}
+
+int mount_probe(const char *point, uint32_t wait_ms)
+{
+    return probe(ask_figures, point, wait_ms);
+}
+
+int mount_probe_root(const char *point, uint32_t wait_ms)
+{
+    return probe(ask_root, point, wait_ms);
 }
