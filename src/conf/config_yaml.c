@@ -18,6 +18,8 @@
 
 /* A list longer than this is refused whatever the table says. */
 #define LIST_ITEMS_MAX 1024
+/* A configuration needs three levels. The time that libyaml takes grows with the square of the depth. */
+#define DEPTH_MAX 32
 
 struct reader {
     struct config *c;
@@ -130,6 +132,10 @@ static void skip(struct reader *r)
         case YAML_MAPPING_END_EVENT:
         case YAML_SEQUENCE_END_EVENT: depth--; break;
         default: break;
+        }
+        if (depth > DEPTH_MAX) {
+            refuse(r, line_of(r), "a value is nested more than %d levels deep", DEPTH_MAX);
+            r->ended = true;
         }
     } while (depth && next(r));
 }

@@ -104,6 +104,12 @@ static bool gather(struct ufs_transfer *t, const char *p, size_t n)
     return true;
 }
 
+/* Then the rest is not read, since it may have no end. The status still counts. */
+static bool is_error_text_full(const struct ufs_transfer *t)
+{
+    return t->status / 100 != 2 && t->text.n == HTTP_ERROR_TEXT_MAX;
+}
+
 static size_t on_body(char *p, size_t size, size_t count, void *user)
 {
     struct ufs_transfer *t = user;
@@ -116,7 +122,7 @@ static size_t on_body(char *p, size_t size, size_t count, void *user)
     }
     if (t->status / 100 != 2) {
         (void)buf_append(&t->text, p, min(n, HTTP_ERROR_TEXT_MAX - t->text.n));
-        return n;
+        return is_error_text_full(t) ? 0 : n;
     }
     const bool begins_piece = !piece || n > piece->capacity - piece->n;
     if (begins_piece && t->there.left != (curl_off_t)n && is_receiver_full(t))
@@ -173,6 +179,8 @@ static int on_trace(CURL *easy, curl_infotype type, const char *p, size_t n, voi
 static void end(struct ufs_transfer *t, CURLcode code)
 {
     char *to = NULL;
+    if (code == CURLE_WRITE_ERROR && is_error_text_full(t))
+        code = CURLE_OK;
     if (!t->there.has_body)
         curl_easy_getinfo(t->easy, CURLINFO_RESPONSE_CODE, &t->status);
     if (t->status / 100 == 3)

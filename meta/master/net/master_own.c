@@ -2,6 +2,7 @@
 #include "meta/master/net/master_own.h"
 
 #include <errno.h>
+#include <stdio.h>
 
 #include "base/bytes.h"
 #include "base/clock.h"
@@ -44,15 +45,27 @@ struct own {
     } answer;
 };
 
-/* Problems name paths and stores of others. */
-static int drop_problems(struct own *o, struct wire_list *nodes)
+/* A quota may lie in a directory that the asker cannot enter. */
+static void hide_path(struct rec_node_info *n, char *subject, size_t size)
 {
+    if (!text_equal(n->state, TEXT("QUOTA_FULL")) && !text_equal(n->state, TEXT("QUOTA_NEARLY_FULL")))
+        return;
+    snprintf(subject, size, "inode %llu", (unsigned long long)n->node);
+    n->address = text_of(subject);
+    n->detail = TEXT("for the quotas that you may see: cv quota list");
+}
+
+/* Problems name paths and stores of others. A key for a subtree gets none of them. */
+static int hide_problems(struct own *o, bool subtree, struct wire_list *nodes)
+{
+    char subject[32];
     struct buf all = o->texts; /* nodes lie in it */
     uint32_t count = 0;
     int r = 0;
     o->texts = (struct buf){0};
     rec_for_each (node_info, n, nodes)
-        if (r == 0 && !text_equal(n.role, TEXT("problem")) && !text_equal(n.role, TEXT("bucket"))) {
+        if (r == 0 && !(subtree && (text_equal(n.role, TEXT("problem")) || text_equal(n.role, TEXT("bucket"))))) {
+            hide_path(&n, subject, sizeof(subject));
             r = rec_node_info_append(&o->texts, &n);
             count++;
         }
@@ -77,7 +90,8 @@ static int own_cluster_status(struct own *o)
     due += master_roster_certificates(o->n->o->roster, true, &o->texts);
     *nodes = wire_list_of(&o->texts, nodes->count + unsaved + lost + due);
     o->answer.status.access = (uint8_t)auth_ring_mode(auth_process_ring());
-    return rpc_peer_principal(o->rpc->peer)->subtree ? drop_problems(o, nodes) : 0;
+    const bool subtree = rpc_peer_principal(o->rpc->peer)->subtree;
+    return subtree || !paths ? hide_problems(o, subtree, nodes) : 0;
 }
 
 static int own_key_secret(struct own *o)

@@ -301,6 +301,8 @@ static int read_names(struct http_job *j)
     int r = http_manifest_names(document, j->key, &out);
     if (r == -EILSEQ)
         return complain(j, r, "save the manifest as UTF-8");
+    if (r == -ENAMETOOLONG)
+        return complain(j, r, "the manifest has a line of more than 16 KiB: expected one path a line");
     return r == 0 && !j->names && *j->key ? -ENOENT : r;
 }
 

@@ -8,6 +8,7 @@
 
 #define BLANKS         " \t\r\n"
 #define SUM_DIGITS_MIN 32
+#define LINE_BYTES_MAX 16384 /* of a manifest, and of a link */
 
 static bool skip(char **p, const char *prefix)
 {
@@ -44,7 +45,7 @@ static int give_link(char *link, const char *url, const struct http_names *out)
 {
     resolve_references(link);
     link[strcspn(link, "#")] = '\0';
-    if (strchr(link, '?'))
+    if (strchr(link, '?') || strlen(link) > LINE_BYTES_MAX)
         return 0;
     bool has_scheme = link[strcspn(link, ":/")] == ':';
     size_t n = url_decode(link, strlen(link));
@@ -94,6 +95,8 @@ int http_manifest_names(char *manifest, const char *directory, const struct http
     int r = 0;
     while (r >= 0 && manifest) {
         char *line = strsep(&manifest, "\r\n"), *after_sum = line + strspn(line, "0123456789abcdef");
+        if (strlen(line) > LINE_BYTES_MAX)
+            return -ENAMETOOLONG;
         if (after_sum - line >= SUM_DIGITS_MIN && (skip(&after_sum, "  ") || skip(&after_sum, " *")))
             line = after_sum;
         skip(&line, "./");

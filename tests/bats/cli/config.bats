@@ -159,3 +159,9 @@ load ../lib
     echo "nobody reads:$unread"
     [ -z "$unread" ]
 }
+
+@test "a value that is nested too deeply is refused" {
+    python3 -c 'print("worker:\n  dirs: " + "[" * 400000 + "]" * 400000)' >"$BATS_TEST_TMPDIR/deep.yaml"
+    run -1 cv config check "$BATS_TEST_TMPDIR/deep.yaml"
+    has "more than 32 levels"
+}
