@@ -140,6 +140,16 @@ static int found_node(const struct restore *x)
     return r < 0 ? r : give_away(d->journal);
 }
 
+static int refuse_mixed(const struct restore *x, const struct backup_series *series)
+{
+    char path[BACKUP_PATH_SIZE];
+    const char *newest;
+    for (const struct backup_entry *e = series->all; e < series->all + series->count; e++)
+        if (backup_series_newest(series, e->name, &newest) == 0 && strcmp(newest, e->name) == 0)
+            cli_say(x->cli, "the newest of its cluster: %s\n", backup_place_path(&x->place, newest, path));
+    return cli_usage(x->cli, "'%s' has backups of several clusters: name one of them", x->place.where);
+}
+
 /* The argument is a backup, one of a series, or a series, of which the newest counts. */
 static int find_backup(struct restore *x)
 {
@@ -155,7 +165,7 @@ static int find_backup(struct restore *x)
     }
     int r = backup_place_list(&x->place, &series);
     if (r == 0 && backup_series_newest(&series, *x->name ? x->name : NULL, &newest) == -ENOTUNIQ)
-        return cli_usage(x->cli, "'%s' has backups of several clusters: name one of them", x->place.where);
+        return refuse_mixed(x, &series);
     snprintf(x->newest, sizeof(x->newest), "%s", newest);
     if (!*x->name)
         memcpy(x->name, x->newest, sizeof(x->name));
@@ -431,6 +441,8 @@ int cmd_restore(struct cli *cli, int argc, char **argv)
         return status;
     if (cli->form < OUT_AS_JSON)
         say_what_is_undone(&x);
+    if (cli->form < OUT_AS_JSON && !x.id.same)
+        cli_say(cli, "A new cluster makes no backups until it gets its own schedule: cv backup --every 1h PLACE\n");
     if ((cli->form < OUT_AS_JSON || !x.dry_run) && !say_who_gets_in(&x))
         return cli_fail(cli, -ECANCELED, "--revoke NAMES leaves keys out; nothing was changed", "restore");
     int r = x.dry_run ? 0 : found_node(&x);

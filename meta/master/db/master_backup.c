@@ -92,13 +92,13 @@ int master_backup_describe(const char *dir, json_t **ret)
     return r;
 }
 
-int master_backup_exclude(const char *path, struct uuid cluster, const struct master_exclusion *e)
+int master_backup_exclude(const char *path, struct uuid cluster, bool is_copy, const struct master_exclusion *e)
 {
     struct master_store *s cleanup(master_store_free_p) = NULL;
     struct master_batch *b cleanup(master_batch_free_p) = NULL;
     uint8_t key[META_KEY_MAX], value[META_RECORD_HEAD + 1];
     char holder[HOLDER_TEXT_SIZE], mode = (char)e->access;
-    if (!*e->keys && !e->access)
+    if (!*e->keys && !e->access && !is_copy)
         return 0;
     int r = master_store_open(&(struct master_store_options){path, CACHE_BYTES}, cluster, &s) ?: master_batch_new(&b);
     if (r < 0)
@@ -109,6 +109,10 @@ int master_backup_exclude(const char *path, struct uuid cluster, const struct ma
         master_batch_remove(s, b, META_FAMILY_small,
                             (struct text){(char *)key, meta_key_record(RECORD_KEY, text_of(holder), key)});
     }
+    const struct text schedule[] = {TEXT(BACKUP_PLAN_KEY), TEXT(BACKUP_MADE_KEY)};
+    for (size_t i = 0; is_copy && i < array_size(schedule); i++)
+        master_batch_remove(s, b, META_FAMILY_small,
+                            (struct text){(char *)key, meta_key_record(RECORD_BACKUP, schedule[i], key)});
     const struct meta_record_row row = {.revision = clock_wall_ns(), .content = {&mode, 1}};
     if (e->access)
         master_batch_put(s, b, META_FAMILY_small,

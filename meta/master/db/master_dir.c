@@ -176,7 +176,7 @@ int master_dir_restore(const char *path, struct uuid cluster, const char *backup
     if (r == 0)
         r = master_store_refound(f.rows, m.cluster, cluster, RESTORE_JUMP, ret_index);
     if (r == 0)
-        r = master_backup_exclude(f.rows, cluster, exclusion);
+        r = master_backup_exclude(f.rows, cluster, !uuid_equal(cluster, m.cluster), exclusion);
     if (r == 0 && unlinkat(f.dir_fd, MASTER_FILE_ROWS NEW "/" MANIFEST_FILE, 0) < 0)
         r = -errno;
     return r == 0 ? put_in_place(f.dir_fd, cluster) : r;

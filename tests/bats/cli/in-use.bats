@@ -26,3 +26,22 @@ load ../advice
     c local up --capacity 256M --workers 2
     run -2 c local up --capacity 512MiB
 }
+
+@test "a restored copy does not inherit the schedule of backups, and the same cluster does" {
+    local_cluster
+    mkdir saved
+    c backup --every 1h "$PWD/saved"
+    c local down
+    rm -r "$CLUSTER"/{master,journal}
+    c restore --keep-id saved
+    c local up
+    [ "$(c backup --status --json | jq -r .destination)" = "$PWD/saved" ]
+    c local down
+    rm -r "$CLUSTER"/{master,journal,worker}
+    c restore saved --json | jq -r .cluster >"$CLUSTER/cluster-id"
+    cv-worker format --config "$CLUSTER/curvine.yaml" --cluster "$(cat "$CLUSTER/cluster-id")"
+    c local up
+    [ "$(c backup --status --json | jq .every)" = null ]
+    run -0 c backup --status
+    [[ $output != *saved* ]]
+}
