@@ -20,6 +20,11 @@
 #define PATIENCE_MS 3000 /* a waiting request asks again unwoken: the one before it may have died */
 #define LATER_MS    50
 
+/* See awaits_close(). The pauses are 1, 4, 16, 64 and 256 ms. */
+#define CLOSE_PAUSES     5
+#define VAIN_WAITS       3              /* in a row */
+#define VAIN_INTERVAL_NS (5 * NS_PER_S) /* between further ones */
+
 enum request_state { BEHIND, PUBLISHING, UNTOLD, ASKING, SLEEPING };
 
 struct request {
@@ -31,6 +36,7 @@ struct request {
     enum request_state state;
     struct msg_lock message;
     bool queued, woken, cancelled;
+    uint8_t close_pauses;
     uint64_t timeout_ns, deadline_ns;
     struct loop_timer timer;
     struct client_master_call call; /* its request also serves for publishing */
@@ -155,6 +161,21 @@ static bool close_follows(const struct request *r)
     return false;
 }
 
+/* The RELEASE of another mount can be overtaken too. Its FLUSH cannot end a flock, since a duplicate of the descriptor
+ * may remain. So a refused flock asks again. Waits in vain are rationed, for programs that try many held locks. */
+static bool awaits_close(const struct request *r, const struct msg_lock_answer *a)
+{
+    struct client_locks *k = r->locks;
+    const uint64_t now_ns = clock_ns();
+    if (a->outcome != LOCK_REFUSED || r->message.action != LOCK_TRY || !r->message.lock.flock || k->alone ||
+        a->session == k->cv->session || now_ns + NS_PER_S > r->deadline_ns ||
+        k->vain_until_ns > now_ns + (VAIN_WAITS - 1) * VAIN_INTERVAL_NS)
+        return false;
+    if (r->close_pauses == CLOSE_PAUSES)
+        k->vain_until_ns = max(k->vain_until_ns, now_ns) + VAIN_INTERVAL_NS;
+    return r->close_pauses < CLOSE_PAUSES;
+}
+
 static void decided(struct request *r, const struct msg_lock_answer *a)
 {
     uint8_t action = r->message.action;
@@ -172,6 +193,8 @@ static void decided(struct request *r, const struct msg_lock_answer *a)
         sleep_for(r, PATIENCE_MS);
     } else if (in_time && (a->outcome == LOCK_LATER || (a->outcome == LOCK_REFUSED && close_follows(r)))) {
         sleep_for(r, a->outcome == LOCK_LATER ? LATER_MS : 0);
+    } else if (awaits_close(r, a)) {
+        sleep_for(r, 1ull << 2 * r->close_pauses++);
     } else if (action == LOCK_TEST && a->outcome != LOCK_LATER && r->q) {
         tested(r, a);
     } else {

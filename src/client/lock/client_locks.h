@@ -24,6 +24,7 @@ struct client_locks {
     bool listed; /* our session's row may say that it uses locks */
     bool alone;  /* the cluster's feature level has no locks: the copy decides */
     uint64_t generation, used_ns;
+    uint64_t vain_until_ns; /* each vain wait for a close on another mount moves it on */
     struct loop_timer tick;
 
     struct client_locks_call {

@@ -97,3 +97,16 @@ holder_and_waiter() {
     [ "$stopped" = 0 ]
     locks_are "holds ${started[waiter]}"
 }
+
+@test "two mounts take turns with flock and close" {
+    up
+    host a
+    host b
+    python3 -c '
+import fcntl, os, sys
+for _ in range(300):
+    for mount, flags, kind in ("a", os.O_RDWR | os.O_CREAT, fcntl.LOCK_EX), ("b", os.O_RDONLY, fcntl.LOCK_SH):
+        fd = os.open(f"{sys.argv[1]}/{mount}/f", flags)
+        fcntl.flock(fd, kind | fcntl.LOCK_NB)
+        os.close(fd)' "$CLUSTER"
+}
