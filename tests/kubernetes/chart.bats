@@ -82,3 +82,8 @@ ask() { jq -cr "$1" "$BATS_TEST_TMPDIR/all.json"; }
     [ "$(ask '.[].spec.fuse.imagePullSecrets[]?.name')" = pull ]
     run -1 helm template curvine "$CHART" --set tls.secret=own
 }
+
+@test "the guard does not tolerate the taint of Karpenter" {
+    render
+    [ "$(ask '.. | strings | fromjson? | objects | .Guard // empty | .spec.tolerations')" = '[{"effect":"NoExecute","operator":"Exists"}]' ]
+}

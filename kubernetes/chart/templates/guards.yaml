@@ -1,9 +1,10 @@
-{{/* The controller puts this pod on each node with a worker, and deletes it when the node may go. */}}
+{{/* The controller puts this pod on each node with a worker, and deletes it when the node may go.
+Karpenter ignores a pod that tolerates its NoSchedule taint. This one has a nodeName, so such taints do not stop it. */}}
 {{- define "curvine.guard" -}}
 metadata:
   labels: {{- include "curvine.selector" (list $ "guard") | nindent 4 }}
 spec:
-  {{- include "curvine.pod" (list $ (dict "tolerations" (list (dict "operator" "Exists")) "priorityClassName" .Values.workers.priorityClassName)) | nindent 2 }}
+  {{- include "curvine.pod" (list $ (dict "tolerations" (list (dict "operator" "Exists" "effect" "NoExecute")) "priorityClassName" .Values.workers.priorityClassName)) | nindent 2 }}
   {{- include "curvine.asUser" . | nindent 2 }}
   automountServiceAccountToken: false
   terminationGracePeriodSeconds: 0

@@ -33,14 +33,17 @@ type condition struct{ Type, Status string }
 type pod struct {
 	Metadata api.Meta
 	Spec     struct {
-		NodeName   string
-		Containers []api.Object
+		NodeName    string
+		Containers  []api.Object
+		Tolerations []toleration
 	}
 	Status struct {
 		Phase      string
 		Conditions []condition
 	}
 }
+
+type toleration struct{ Key, Effect string }
 
 func (p *pod) ready() bool {
 	return p.Metadata.DeletionTimestamp == "" && slices.Contains(p.Status.Conditions, condition{"Ready", "True"})
