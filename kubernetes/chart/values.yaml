@@ -74,6 +74,7 @@ workers:
   enabled: true
   # Directories of each node; the release makes its own below each. Without a size, a tier fills its file system.
   # To take one away, set "leaving: true" until it is gone from "cv fs df --volumes".
+  # Add its replacement in an earlier upgrade.
   tiers:
     - {tier: SSD, path: /var/lib/curvine-kubernetes, size: 20GiB}
   # A drain waits until the node's written data is elsewhere. Autoscalers do not remove such nodes by themselves.

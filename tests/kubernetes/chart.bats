@@ -87,3 +87,10 @@ ask() { jq -cr "$1" "$BATS_TEST_TMPDIR/all.json"; }
     render
     [ "$(ask '.. | strings | fromjson? | objects | .Guard // empty | .spec.tolerations')" = '[{"effect":"NoExecute","operator":"Exists"}]' ]
 }
+
+@test "the hook is told where workers will keep data, and may see the nodes" {
+    render --set-json 'workers.tiers=[{"tier":"SSD","path":"/a"}]' --set workers.nodeSelector.pool=x
+    [ "$(ask '[.. | strings | fromjson? | objects | select(.Wiper).Workers][0]')" = \
+        '{"enabled":true,"nodeSelector":{"pool":"x"},"tiers":[{"path":"/a","tier":"SSD"}]}' ]
+    [ "$(ask '.[] | select(.kind == "ClusterRole" and .metadata.name == "ns.curvine-before-rollout").rules[].resources[]')" = nodes ]
+}

@@ -49,6 +49,7 @@ annotations:
   "OwnSecret" (not .Values.key.existingSecret)
   "Access" .Values.key.access
   "Masters" (ternary (int .Values.masters.count) 0 (empty .Values.externalMasters))
+  "Workers" (pick .Values.workers "enabled" "tiers" "nodeSelector")
   "Wiper" (include "curvine.wiper" . | fromYaml) }}
 {{- range $command, $events := dict "before-rollout" "pre-install,pre-upgrade" "uninstall" "pre-delete" }}
 {{- $me := list $ $command }}
@@ -104,6 +105,7 @@ rules:
   - {apiGroups: [""], resources: [secrets], verbs: [get], resourceNames: [{{ quote $release.Secret }}]}
   - {apiGroups: [""], resources: [configmaps], verbs: [get], resourceNames: [{{ $name }}-state]}
   - {apiGroups: [apps], resources: [statefulsets], verbs: [get, patch], resourceNames: [{{ $name }}-master]}
+  - {apiGroups: [apps], resources: [daemonsets], verbs: [get], resourceNames: [{{ $name }}-worker]}
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -113,20 +115,24 @@ metadata:
   {{- include "curvine.hook" (list $events 0) | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-{{ $command }}}
 subjects: [{kind: ServiceAccount, name: {{ $name }}-{{ $command }}, namespace: {{ quote $.Release.Namespace }}}]
-{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
-  name: {{ include "curvine.instance" . }}-uninstall
-  {{- include "curvine.hook" (list "pre-delete" 0) | nindent 2 }}
+  name: {{ include "curvine.instance" $ }}-{{ $command }}
+  {{- include "curvine.hook" (list $events 0) | nindent 2 }}
 rules:
+  {{- if eq $command "uninstall" }}
   - {apiGroups: [""], resources: [persistentvolumes], verbs: [list, patch, delete]}
+  {{- else }}
+  - {apiGroups: [""], resources: [nodes], verbs: [list]}
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
-  name: {{ include "curvine.instance" . }}-uninstall
-  {{- include "curvine.hook" (list "pre-delete" 0) | nindent 2 }}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ include "curvine.instance" . }}-uninstall}
-subjects: [{kind: ServiceAccount, name: {{ $name }}-uninstall, namespace: {{ quote .Release.Namespace }}}]
+  name: {{ include "curvine.instance" $ }}-{{ $command }}
+  {{- include "curvine.hook" (list $events 0) | nindent 2 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ include "curvine.instance" $ }}-{{ $command }}}
+subjects: [{kind: ServiceAccount, name: {{ $name }}-{{ $command }}, namespace: {{ quote $.Release.Namespace }}}]
+{{- end }}

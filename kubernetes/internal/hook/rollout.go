@@ -28,6 +28,7 @@ type Release struct {
 	Access    string // closed or tls
 	Masters   int    // 0: the cluster runs elsewhere
 	Upgrade   bool   // by Helm itself. Argo CD only renders the chart
+	Workers   Workers
 	Wiper     api.Object
 
 	api *api.Client
@@ -79,6 +80,7 @@ func (r *Release) makeKey(ctx context.Context, dir string) error {
 }
 
 // BeforeRollout checks the configuration, sees to the key, and refuses to restart a master while another one is not well.
+// It also refuses values that would leave written data behind.
 func (r *Release) BeforeRollout(ctx context.Context, client *api.Client) error {
 	dir, err := r.configure(client)
 	if err != nil {
@@ -91,6 +93,9 @@ func (r *Release) BeforeRollout(ctx context.Context, client *api.Client) error {
 		err = r.makeKey(ctx, dir)
 	}
 	if err != nil {
+		return err
+	}
+	if err := r.checkWrittenData(ctx); err != nil {
 		return err
 	}
 	var set struct{ Spec struct{ Replicas int } }
