@@ -612,6 +612,7 @@ enum meta_worker_state {
     META_WORKER_UP = 2,
     META_WORKER_DRAINS = 4,
     META_WORKER_REPAIRS = 8, /* it is up, and runs copies */
+    META_WORKER_FAILED = 16, /* it runs without a working disk, and may still serve some reads */
 };
 struct meta_spread {
     uint64_t inode;

@@ -167,7 +167,8 @@ static int drain(struct node *n)
             "cv %s: worker %s still keeps written data\n"
             "  try: close or delete the files above (find MOUNT -inum INODE), then repeat the command; or cv node "
             "resume %s\n"
-            "       a file that is not found may be in the trash: cv trash list, cv trash purge\n",
+            "       a file that is not found may be in the trash: cv trash list, cv trash purge\n"
+            "       if its disk has failed, first repair that and restart the worker\n",
             n->cli->command->name, n->name, n->name);
     return CLI_FAILED;
 }

@@ -117,9 +117,11 @@ static int check_stop(struct run *u, uint64_t inode, uint32_t index, const struc
     uint32_t up = 0, left = 0, down = 0;
     for (uint32_t k = 0; k < row->replica_count; k++) {
         const bool counts = replica_counts(u->m, row->replicas[k]);
-        up += counts;
-        left += counts && !is_stopped(u->q->message.stop_check.stopped, row->replicas[k]);
-        down += !counts && replica_state(u->m, row->replicas[k]) & META_WORKER_IN;
+        const bool stops = is_stopped(u->q->message.stop_check.stopped, row->replicas[k]);
+        const unsigned state = replica_state(u->m, row->replicas[k]);
+        up += counts || (stops && state & META_WORKER_FAILED); /* a failed disk may still serve the last replica */
+        left += counts && !stops;
+        down += !counts && state & META_WORKER_IN;
     }
     if (!up || (left && !down) || (!row->valid_length && !handle_writer(&u->m->sessions, inode, 0)))
         return 0;

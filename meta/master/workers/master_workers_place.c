@@ -12,12 +12,12 @@ static bool is_nearly_full(const struct worker *k)
     return worker_disk_room(k) < min((k->disk_capacity ?: k->capacity) / 10, (uint64_t)4 << 30);
 }
 
-/* A worker without a working disk is out at once. A drain still copies from it what can be read. */
+/* A worker without a working disk is out at once. */
 static unsigned state_of(const struct worker *k)
 {
     bool up = k->in && k->up;
     if (k->failed)
-        return k->draining ? META_WORKER_DRAINS | (up ? META_WORKER_UP : 0) : 0;
+        return (up ? META_WORKER_FAILED : 0) | (k->draining ? META_WORKER_DRAINS : 0);
     return (k->in ? META_WORKER_IN : 0) | (up ? META_WORKER_UP : 0) | (k->draining ? META_WORKER_DRAINS : 0) |
            (up && k->registered && k->repairs ? META_WORKER_REPAIRS : 0);
 }

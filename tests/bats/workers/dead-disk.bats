@@ -31,6 +31,11 @@ load ../advice
     raised REPLICAS_MISSING
     run -3 c node ok-to-stop "$(id_of 1)"
     has "files would be unreadable"
+    c node ok-to-stop "$(id_of 2)"
+    mv "$(dir_of 1)" "$CLUSTER/away-too"
+    until_ok 20 eval 'c node ok-to-stop "$(id_of 2)" 2>&1 | grep "files would be unreadable"'
+    kill_worker 1
+    mv "$CLUSTER/away-too" "$(dir_of 1)"
     kill_worker 2
     mv "$CLUSTER/away" "$(dir_of 2)"
     c local up
