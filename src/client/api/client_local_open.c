@@ -219,7 +219,11 @@ void client_local_open_learn(const struct client_call *call)
         return;
     const uint64_t now_ns = clock_ns();
     o->opens += opens;
-    if (o->opens < bound(client_catalog_opens) || (!o->catalog && !(o->catalog = client_catalog_new(o->bytes_max))))
+    if (o->opens < bound(client_catalog_opens))
+        return;
+    if (!catalog_of(o->cv))
+        o->catalog = client_catalog_new(o->bytes_max);
+    if (!catalog_of(o->cv))
         return;
     o->asker.n = 0;
     (void)buf_append(&o->asker, call->lead.body.p, call->lead.body.n);
