@@ -187,7 +187,10 @@ static int path_of_url(struct cli *cli, const char *url, char *out, size_t size)
     const int r = cv ? cli_attachment_list(cv, &body, &list) : 0;
     if (r < 0)
         return cli_fail(cli, r, NULL, "list what is attached");
-    if (url_route(&list.attachments, url, &place) <= CURVINE_ROUTE_STORE)
+    const int route = url_route(&list.attachments, NULL, url, &place);
+    if (route == -CV_WHICH_STORE)
+        return cli_usage(cli, "'%s' may mean several stores: give its path, as cv mount lists it", url);
+    if (route <= CURVINE_ROUTE_STORE)
         return cli_usage(cli, "no attachment has '%s' (cv mount lists them); attach it first: cv mount URL :/PATH",
                          url);
     return snprintf(out, size, "%s", place.path) < (int)size ? CLI_OK : cli_fail(cli, -ENAMETOOLONG, NULL, "%s", url);

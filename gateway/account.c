@@ -7,6 +7,7 @@
 #include "auth/auth_rights.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/own_cluster.h"
 #include "base/thread.h"
 #include "client/client_ask.h"
 #include "client/client_key.h"
@@ -98,6 +99,7 @@ int accounts_reach(struct accounts *all)
     int r = cv ? 0 : curvine_open(&o, &cv);
     if (r < 0)
         return r;
+    own_cluster_set(client_cluster(cv));
     if (!all->own)
         client_timeout_set(cv, FETCH_MS);
     all->own = cv;

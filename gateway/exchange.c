@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
+#include "base/own_cluster.h"
 #include "client/client_ask.h"
 
 #define PARAM_BYTES 16u    /* that a parameter counts beside its text: it takes memory, also if it is empty */
@@ -111,12 +112,26 @@ void exchange_reset(struct exchange *x)
     x->produce = NULL;
     x->head_length = 0;
     download_fini(&x->download);
+    if (x->of_peer)
+        exchange_reply(x, CLUSTER_HEADER, "other");
     if (x->gateway->options->cors_origins.n)
         exchange_reply(x, "Vary", "Origin");
     if (x->origin) {
         exchange_reply(x, "Access-Control-Allow-Origin", x->origin);
         exchange_reply(x, "Access-Control-Expose-Headers", "*, ETag");
     }
+}
+
+/* Clusters of 0.4 and before do not name themselves. */
+void exchange_begin(struct exchange *x)
+{
+    const char *named = header_of(x, CLUSTER_HEADER);
+    struct uuid id;
+    x->of_peer = named || equals(header_of(x, "user-agent"), CLUSTER_USER_AGENT);
+    if (!named || uuid_parse(named, &id) < 0 || !uuid_equal(id, own_cluster()))
+        return x->gateway->config.begin(x);
+    exchange_reply(x, CLUSTER_HEADER, "same");
+    x->status = CLUSTER_LOOP_STATUS;
 }
 
 const char *exchange_date(struct exchange *x, uint64_t ns)

@@ -30,6 +30,7 @@ struct exchange {
     uint64_t length;    /* of the body; LENGTH_UNKNOWN: it is chunked */
     const char *origin; /* of a web page that may read the answer, or NULL */
     bool secure;
+    bool of_peer; /* another cluster sends it, whose store we are */
 
     enum gateway_op op;
     struct account *account; /* a reference, or NULL */
@@ -51,6 +52,8 @@ struct exchange {
 /* target: as in the first line of the request. */
 void exchange_init(struct exchange *x, struct gateway *g, const char *target);
 void exchange_add_header(struct exchange *x, const char *name, const char *value);
+/* Hand it to its protocol, unless it comes from our own cluster. */
+void exchange_begin(struct exchange *x);
 /* Waits if it has fini() or a download. */
 void exchange_fini(struct exchange *x);
 

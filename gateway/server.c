@@ -125,7 +125,7 @@ static void resume(struct visit *v)
 static void run_begin(struct helper_job *job)
 {
     struct visit *v = visit_of(job);
-    v->x.gateway->config.begin(&v->x);
+    exchange_begin(&v->x);
     resume(v);
 }
 
@@ -146,7 +146,7 @@ static void run_end(struct helper_job *job)
 {
     struct visit *v = visit_of(job);
     if (!v->has_body)
-        v->x.gateway->config.begin(&v->x);
+        exchange_begin(&v->x);
     hand_over(v);
     free(take(v->buffer));
     if (!v->x.status)

@@ -75,6 +75,7 @@
 #define META_LEVEL_ID_MAPS     9  /* keys with SQUASH_UNMAPPED and an id map */
 #define META_LEVEL_TRASH_OPEN  9  /* an orphan row for a file in the trash, while that counts in a quota */
 #define META_LEVEL_PREFETCH    10 /* the attachment parameter prefetch */
+#define META_LEVEL_ADDRESSES   13 /* the attachment parameters aliases, proxy and no_proxy */
 #define META_LEVEL_OLD_KEYS    11 /* META_HAS_NAMED and _TAKEN_OVER of a writeback row, version 3 of a tally, LANE_DOUBT */
 #define META_LEVEL_PUBLISH     12 /* META_HAS_PUBLISH of a writeback row, ufs_flags of an inode row, drafts in the queue */
 #define META_LEVEL_MARKER_PATHS                                                                                        \

@@ -59,6 +59,8 @@ static int read_params(struct cli *cli, struct backup_place *p)
         r = rec_attachment_param_append(&p->texts,
                                         &(struct rec_attachment_param){text_of(all.name[i]), text_of(all.value[i])});
     p->params = wire_list_of(&p->texts, all.n);
+    if (r == 0 && cli->form == OUT_TABLE)
+        attachment_params_tell(&all);
     return r < 0 ? cli_usage(cli, "%s", why) : CLI_OK;
 }
 

@@ -7,6 +7,7 @@
 #include "base/error.h"
 #include "cli/backup_plan.h"
 #include "wire/operate.h"
+#include "wire/store_name.h"
 
 #define AGAIN_US 200000
 
@@ -35,11 +36,9 @@ static int look(struct curvine *cv, struct standing *s)
 
 static int print(struct cli *cli, struct curvine *cv, const struct standing *s)
 {
-    static const struct out_column columns[] = {{"destination", OUT_TEXT},
-                                                {"every", OUT_DURATION},
-                                                {"keep", OUT_NUMBER},
-                                                {"last_good", OUT_TIME},
-                                                {"problem", OUT_TEXT}};
+    static const struct out_column columns[] = {{"destination", OUT_TEXT}, {"every", OUT_DURATION},
+                                                {"keep", OUT_NUMBER},      {"last_good", OUT_TIME},
+                                                {"problem", OUT_TEXT},     {"endpoint", OUT_TEXT}};
     struct buf body cleanup(buf_fini) = {0};
     struct rec_backup_plan plan = {0};
     int r = backup_plan_get(cv, &body, &plan, NULL);
@@ -51,6 +50,8 @@ static int print(struct cli *cli, struct curvine *cv, const struct standing *s)
     out_number_if(o, r == 0, plan.keep);
     out_number_if(o, r == 0 && s->backup.started_ns, s->backup.started_ns);
     out_text_of(o, r == 0 ? s->problem.detail : TEXT(""));
+    struct store_name store;
+    out_text_of(o, store_name_of(plan.place, &plan.params, &store) ? store.endpoint : TEXT(""));
     return cli_print(cli, o) ?: r == 0 && s->problem.detail.n ? CLI_DEGRADED : CLI_OK;
 }
 

@@ -9,6 +9,7 @@
 #include "cli/connect.h"
 #include "cli/jobs/job_order.h"
 #include "cli/mount/store_keys.h"
+#include "wire/store_name.h"
 
 #define LIST_BYTES_MAX (256u << 20)
 
@@ -172,7 +173,7 @@ static int read_store(struct job_order *o, struct job_order_end *e, const char *
         r = store_keys_find(&p, scheme, uri, why, sizeof(why));
     if (r < 0)
         return cli_usage(o->cli, "%s", why);
-    attachment_params_tell_twice(&p);
+    o->cli->form == OUT_TABLE ? attachment_params_tell(&p) : attachment_params_tell_twice(&p);
     for (uint32_t i = 0; r == 0 && i < p.n; i++)
         r = rec_attachment_param_append(&e->params,
                                         &(struct rec_attachment_param){text_of(p.name[i]), text_of(p.value[i])});
@@ -218,19 +219,19 @@ static bool is_inside(struct text inner, struct text outer)
            (inner.n == outer.n || inner.p[outer.n] == '/');
 }
 
-static struct text endpoint_of(const struct rec_job_end *e)
+/* Equal names at two addresses are the usual case of a migration, so only a certain match counts. */
+static bool lies_in(const struct rec_job_end *inner, const struct rec_job_end *outer)
 {
-    rec_for_each (attachment_param, p, &e->params)
-        if (text_equal(p.name, TEXT("endpoint")))
-            return p.value;
-    return TEXT("");
+    struct store_name a, b;
+    if (!store_name_of(inner->place, &inner->params, &a) || !store_name_of(outer->place, &outer->params, &b))
+        return is_inside(inner->place, outer->place);
+    return store_compare(&a, &b) == STORE_SAME && store_name_is_within(&a, &b);
 }
 
 /* The source may lie inside the destination unless --delete would remove it there. */
 static bool overlap(const struct job_order *o, const struct rec_job_end *from, const struct rec_job_end *to)
 {
-    return text_equal(endpoint_of(from), endpoint_of(to)) &&
-           (is_inside(to->place, from->place) || (o->job.flags & JOB_DELETE && is_inside(from->place, to->place)));
+    return lies_in(to, from) || (o->job.flags & JOB_DELETE && lies_in(from, to));
 }
 
 /* Where a path below an attachment is in its store. */

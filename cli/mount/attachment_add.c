@@ -7,9 +7,11 @@
 #include "base/printable.h"
 #include "cli/connect.h"
 #include "cli/mount/mount.h"
+#include "cli/mount/store_keys.h"
 #include "client/client_ask.h"
 #include "wire/meta_flags.h"
 
+#define IS_ROOT   1
 #define SET_MS    10000
 #define ATTACH_MS 60000 /* the store is asked, perhaps more than once */
 
@@ -90,17 +92,16 @@ static int attach_again(struct cli *cli, struct curvine *cv, const struct attach
                 "bucket at another path, and copy your changes there\n",
                 a->path);
     for (uint32_t i = 0; i < a->params.n; i++) {
-        if (a->params.found[i] && a->may_be_there) {
+        if (a->params.found[i] && a->may_be_there)
             ignored = a->params.from[i];
-            continue;
-        }
-        p.name[p.n] = a->params.name[i]; /* borrowed */
-        p.value[p.n] = a->params.value[i];
-        p.from[p.n] = a->params.from[i];
-        p.found[p.n++] = a->params.found[i];
+        else
+            attachment_params_borrow(&p, &a->params, i);
     }
     int status = attachment_update(cli, cv, m, &p, a->flags & ATTACHMENT_CHECK, NULL);
-    if (status == CLI_OK && ignored && cli->form == OUT_TABLE)
+    const char *elsewhere = attachment_moved_by(m, &a->params);
+    if (status == CLI_OK && elsewhere)
+        cli_say(cli, "':%s' is a bucket of another service or account than %s names\n", a->path, elsewhere);
+    else if (status == CLI_OK && ignored && cli->form == OUT_TABLE)
         fprintf(stderr, "it keeps its keys; to give it those of %s: cv mount update :%s\n", ignored, SHELL(a->path));
     return status == CLI_OK && a->ack_given && !(a->flags & ATTACHMENT_CHECK)
                ? attachment_set_ack(cli, cv, a->path, a->ack_mode)
@@ -175,14 +176,11 @@ static void advise_on_directory(struct cli *cli, const char *uri, int r)
             "  try: a directory that all masters and workers have; the services have their own /tmp and /var/tmp\n");
 }
 
-int attachment_add(struct cli *cli, struct curvine *cv, const struct attachment *a)
+/* *ret borrows from body, and also has the reason of a refusal. */
+static int ask_leader(struct cli *cli, struct curvine *cv, const struct attachment *a, struct buf *body,
+                      struct msg_attachment_add_answer *ret)
 {
-    int status;
-    if (is_attached(cli, cv, a, &status))
-        return status;
-    if ((status = attachment_check_writeback_params(cli, &a->params, a->flags)) != CLI_OK)
-        return status;
-    struct buf params cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
+    struct buf params cleanup(buf_fini) = {0};
     struct msg_attachment_add m = {
         .head = cli_head(),
         .path = text_of(a->path),
@@ -193,8 +191,10 @@ int attachment_add(struct cli *cli, struct curvine *cv, const struct attachment 
     };
     struct curvine_text name = {0};
     int r = curvine_resolve_parent(cv, a->path, &m.parent, &name);
+    *ret = (struct msg_attachment_add_answer){0};
+    body->n = 0;
     if (r == -EBUSY)
-        return cli_usage(cli, "':/' itself cannot be an attachment: choose a directory of it, such as :/data");
+        return IS_ROOT;
     m.name = (struct text){name.p, name.n};
     uint32_t n = 0;
     for (uint32_t i = 0; r == 0 && i < a->params.n; i++) {
@@ -205,17 +205,30 @@ int attachment_add(struct cli *cli, struct curvine *cv, const struct attachment 
         n++;
     }
     m.params = wire_list_of(&params, n);
-    if (cli->form == OUT_TABLE)
-        attachment_params_tell(&a->params);
     if (r == 0)
-        r = client_ask(cv, MSG_attachment_add, msg_attachment_add_desc(), &m, cli_timeout_ms(cli, ATTACH_MS), &body);
+        r = client_ask(cv, MSG_attachment_add, msg_attachment_add_desc(), &m, cli_timeout_ms(cli, ATTACH_MS), body);
     if (params.n)
         explicit_bzero(params.p, params.n);
-    struct msg_attachment_add_answer answer = {0};
-    if (r == 0)
-        r = msg_attachment_add_answer_decode(body.p, body.n, &answer);
-    if (r == 0 && answer.error)
-        r = -(int)answer.error;
+    r = r ?: msg_attachment_add_answer_decode(body->p, body->n, ret);
+    return r ?: -(int)ret->error;
+}
+
+int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a)
+{
+    struct buf body cleanup(buf_fini) = {0};
+    struct msg_attachment_add_answer answer;
+    int status, r;
+    if (is_attached(cli, cv, a, &status))
+        return status;
+    if ((status = attachment_check_writeback_params(cli, &a->params, a->flags)) != CLI_OK)
+        return status;
+    while ((r = ask_leader(cli, cv, a, &body, &answer)) < 0 &&
+           store_keys_find_way(&a->params, a->uri, r, answer.reason))
+        cli_say(cli, TEXT_FMT "\nretrying with this shell's settings\n", TEXT_ARG(answer.reason));
+    if (r == IS_ROOT)
+        return cli_usage(cli, "':/' itself cannot be an attachment: choose a directory of it, such as :/data");
+    if (cli->form == OUT_TABLE)
+        attachment_params_tell(&a->params);
     if (r < 0 && answer.reason.n) { /* the store's words, or the master's: they name the call and the fix */
         print_text(stderr, "cv mount: cannot attach %s: " TEXT_FMT " (%s)\n  %s\n", a->uri, TEXT_ARG(answer.reason),
                    cv_error_name(r), attachment_refusal_outcome(answer.reason));

@@ -110,6 +110,7 @@ static int look_into_profile(struct attachment_params *p, const char *named, boo
         return -EINVAL;
     }
     snprintf(p->profile, sizeof(p->profile), "the profile '%s'%s%s", a.name, *a.keys_file ? " of " : "", a.keys_file);
+    snprintf(p->ca_file, sizeof(p->ca_file), "%s", a.value[AWS_SETTING_CA_FILE] ?: "");
     if (!has_keys(p))
         r = take_keys(p, &a, named, why, size);
     return r < 0 ? r : take_place(p, &a, keys_given, why, size);

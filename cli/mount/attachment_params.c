@@ -8,15 +8,14 @@
 #include <string.h>
 
 #include "base/cleanup.h"
-#include "cli/mount/param_file.h"
 #include "conf/nearest.h"
-#include "ufs/google/google_keys.h"
 #include "ufs/ufs_write.h"
 #include "wire/attachment_writeback.h"
 #include "wire/attachment_owner.h"
 #include "wire/attachment_prefetch.h"
 #include "wire/attachment_staleness.h"
 #include "wire/replica.h"
+#include "wire/store_name.h"
 #include "wire/store_usage.h"
 #include "wire/tier.h"
 
@@ -107,7 +106,9 @@ static int add(struct attachment_params *p, struct text name, const char *value,
 {
     if (p->n == ATTACHMENT_PARAMS_MAX)
         return -E2BIG;
-    char *n = strndup(name.p, name.n), *v = strdup(value);
+    /* The daemons have another working directory. */
+    char *whole = text_equal(name, TEXT("ca_file")) && *value != '/' ? realpath(value, NULL) : NULL;
+    char *n = strndup(name.p, name.n), *v = whole ?: strdup(value);
     if (!n || !v) {
         free(n);
         free(v);
@@ -151,6 +152,10 @@ int attachment_params_add(struct attachment_params *p, const char *scheme, const
     }
     if (attachment_prefetch_is_bad(name, text_of(equals + 1))) {
         snprintf(why, size, "%s: expected yes or no", setting);
+        return -EINVAL;
+    }
+    if (text_equal(name, TEXT("aliases")) && !store_aliases_are_valid(text_of(equals + 1))) {
+        snprintf(why, size, "%s: expected none, or the like of http://minio:9000,https://s3.example.org", setting);
         return -EINVAL;
     }
     const char *expected;
@@ -199,71 +204,17 @@ int attachment_params_add_scratch(struct attachment_params *p, const char *setti
     return -EINVAL;
 }
 
-static int add_unless_given(struct attachment_params *p, const char *name, const char *value, const char *from)
+int attachment_params_offer(struct attachment_params *p, const char *name, const char *value, const char *from)
 {
     return has(p, text_of(name)) ? 0 : add(p, text_of(name), value, from);
 }
 
-/* What "az ad sp create-for-rbac" prints, with or without --json-auth. */
-static int add_principal(struct attachment_params *p, const json_t *json, const char *file, char *why, size_t size)
+void attachment_params_borrow(struct attachment_params *to, const struct attachment_params *p, uint32_t i)
 {
-    static const char *const names[][3] = {{"tenant_id", "tenant", "tenantId"},
-                                           {"client_id", "appId", "clientId"},
-                                           {"client_secret", "password", "clientSecret"}};
-    int r = 0;
-    for (size_t i = 0; r == 0 && i < array_size(names); i++) {
-        const char *value = keys_member(json, names[i][json_object_get(json, names[i][1]) ? 1 : 2]);
-        snprintf(why, size, "expected a service principal with tenant, appId and password");
-        r = *value ? add_unless_given(p, names[i][0], value, file) : -EINVAL;
-    }
-    return r;
-}
-
-static int add_json(struct attachment_params *p, const char *scheme, const char *text, const char *file, char *why,
-                    size_t size)
-{
-    json_t *json cleanup(json_decrefp) = NULL;
-    int r = keys_parse_json(text_of(text), &json, why, size);
-    if (r < 0)
-        return r;
-    if (strcmp(attachment_store_of(scheme), "azure") == 0)
-        return add_principal(p, json, file, why, size);
-    snprintf(why, size, "%s:// takes no JSON: expected lines of NAME=VALUE", scheme);
-    if (strcmp(scheme, "gs") != 0 || google_check_credentials(json, why, size) < 0)
-        return -EINVAL;
-    char *compact cleanup(freep) = json_dumps(json, JSON_COMPACT | JSON_SORT_KEYS);
-    snprintf(why, size, "too many parameters");
-    return compact ? add_unless_given(p, "credentials_json", compact, file) : -ENOMEM;
-}
-
-static bool is_connection_string(const char *scheme, const char *line)
-{
-    return strcmp(attachment_store_of(scheme), "azure") == 0 &&
-           (ufs_begins(line, "DefaultEndpointsProtocol=") || ufs_begins(line, "BlobEndpoint=") ||
-            ufs_begins(line, "AccountName="));
-}
-
-int attachment_params_read(struct attachment_params *p, const char *scheme, const char *file, char *why, size_t size)
-{
-    struct buf text cleanup(ufs_wipe) = {0};
-    char reason[256];
-    const char *setting, *mistake = "";
-    int r = param_file_read(file, &text, why, size);
-    char *left = (char *)text.p;
-    if (r == 0 && left[strspn(left, " \t\r\n")] == '{')
-        return keys_of_whom(add_json(p, scheme, left, file, why, size), file, why, size);
-    for (unsigned number = 1; r == 0 && param_file_line(&left, &setting, &mistake); number++) {
-        if (setting && !*setting)
-            continue;
-        snprintf(reason, sizeof(reason), "%s", mistake);
-        if (setting && is_connection_string(scheme, setting))
-            r = add_unless_given(p, "connection_string", setting, file);
-        else
-            r = setting ? attachment_params_add(p, scheme, setting, file, reason, sizeof(reason)) : -EINVAL;
-        if (r < 0)
-            snprintf(why, size, "%s:%u: %s", file, number, reason);
-    }
-    return r;
+    to->name[to->n] = p->name[i];
+    to->value[to->n] = p->value[i];
+    to->from[to->n] = p->from[i];
+    to->found[to->n++] = p->found[i];
 }
 
 const char *attachment_params_value(const struct attachment_params *p, const char *name)
@@ -292,7 +243,10 @@ void attachment_params_tell(const struct attachment_params *p)
 {
     attachment_params_tell_twice(p);
     for (uint32_t i = 0; i < p->n; i++)
-        if (p->found[i])
+        if (p->found[i] && (strcmp(p->name[i], "endpoint") == 0 || strcmp(p->name[i], "ca_file") == 0) &&
+            !strpbrk(p->value[i], "@?"))
+            fprintf(stderr, "%s taken from %s: %s\n", p->name[i], p->from[i], p->value[i]);
+        else if (p->found[i])
             fprintf(stderr, "%s taken from %s\n", p->name[i], p->from[i]);
 }
 

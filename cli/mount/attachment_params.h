@@ -17,6 +17,7 @@ struct attachment_params {
     const char *from[ATTACHMENT_PARAMS_MAX]; /* "--param", a file's name, "AWS_REGION": borrowed */
     bool found[ATTACHMENT_PARAMS_MAX];       /* not given for this attachment: said when it is used */
     uint32_t n;
+    char ca_file[4096]; /* that the profile names; "": none */
     char twice[64];     /* a name that was given again with another value, which does not count; "": none */
     char profile[4300]; /* what from points to for settings of a profile */
 };
@@ -29,6 +30,10 @@ int attachment_params_add(struct attachment_params *p, const char *scheme, const
 
 /* As attachment_params_add(), for an attachment without a store. */
 int attachment_params_add_scratch(struct attachment_params *p, const char *setting, char *why, size_t size);
+/* Add one of ufs/ufs_params.def, unless it is there. Errors: -E2BIG, -ENOMEM. */
+int attachment_params_offer(struct attachment_params *p, const char *name, const char *value, const char *from);
+
+/* param_formats.c: add those of a --param-file. */
 int attachment_params_read(struct attachment_params *p, const char *scheme, const char *file, char *why, size_t size);
 
 /* The value of a name; NULL: not given. */
@@ -47,6 +52,9 @@ void attachment_params_tell_twice(const struct attachment_params *p); /* only th
 /* Add what was found for a name of ufs/ufs_params.def, or take one back. Errors: -E2BIG, -ENOMEM. */
 int attachment_params_find(struct attachment_params *p, const char *name, const char *value, const char *from);
 void attachment_params_drop(struct attachment_params *p, const char *name);
+
+/* Append one of another set, which keeps owning it. */
+void attachment_params_borrow(struct attachment_params *to, const struct attachment_params *p, uint32_t i);
 
 /* Check a URI: this version knows the scheme, and something follows it. "s3" goes to scheme. */
 int attachment_uri_check(const char *uri, char *scheme, size_t scheme_size, char *why, size_t size);

@@ -11,6 +11,7 @@
 #include "client/client_ask.h"
 #include "wire/meta_flags.h"
 #include "wire/attachment_writeback.h"
+#include "wire/store_name.h"
 
 #define UPDATE_MS 60000 /* the store is asked, perhaps more than once */
 
@@ -77,6 +78,22 @@ static int changes_of(const struct rec_attachment *m, const struct attachment_pa
     return r;
 }
 
+const char *attachment_moved_by(const struct rec_attachment *m, const struct attachment_params *p)
+{
+    struct store_name now, found;
+    const char *from = NULL;
+    if (!store_name_of(m->uri, &m->params, &now) || !store_name_parse(m->uri, &found))
+        return NULL;
+    for (uint32_t i = 0; i < p->n; i++) {
+        const struct store_name before = found;
+        store_name_set(p->found[i] ? &found : &now, text_of(p->name[i]), text_of(p->value[i]));
+        if (found.endpoint.p != before.endpoint.p || found.account.p != before.account.p)
+            from = p->from[i];
+    }
+    found.any_service = true;
+    return store_compare(&now, &found) == STORE_SAME ? NULL : from;
+}
+
 static void tell(const struct rec_attachment *m, const struct attachment_params *p, uint32_t flags)
 {
     if (p->n == 0) {
@@ -89,8 +106,8 @@ static void tell(const struct rec_attachment *m, const struct attachment_params 
     printf("%s\n", flags & ATTACHMENT_CHECK ? "; nothing was changed" : "; what is cached stays");
 }
 
-int attachment_update(struct cli *cli, struct curvine *cv, const struct rec_attachment *m,
-                      const struct attachment_params *p, uint32_t flags, bool *ret_changed)
+static int send_update(struct cli *cli, struct curvine *cv, const struct rec_attachment *m,
+                       const struct attachment_params *p, uint32_t flags, bool *ret_changed)
 {
     if (attachment_check_writeback_params(cli, p, m->flags) != CLI_OK)
         return CLI_USAGE;
@@ -121,6 +138,25 @@ int attachment_update(struct cli *cli, struct curvine *cv, const struct rec_atta
     if (cli->form == OUT_TABLE)
         tell(m, p, flags);
     if (ret_changed)
-        *ret_changed = !answer.same;
+        *ret_changed = q.params.count && !answer.same;
     return CLI_OK;
+}
+
+int attachment_update(struct cli *cli, struct curvine *cv, const struct rec_attachment *m,
+                      const struct attachment_params *p, uint32_t flags, bool *ret_changed)
+{
+    const char *from = attachment_moved_by(m, p);
+    struct attachment_params sent = {0};
+    if (from) {
+        cli_say(cli,
+                "cv %s: %s names another service or account than :" TEXT_FMT " has; nothing was changed\n"
+                "  try: without that setting; or, if the store has moved, give --param endpoint=URL\n",
+                cli->command->name, from, TEXT_ARG(m->path));
+        return CLI_FAILED;
+    }
+    memcpy(sent.twice, p->twice, sizeof(sent.twice));
+    for (uint32_t i = 0; i < p->n; i++)
+        if (!p->found[i] || strcmp(p->name[i], "endpoint") != 0) /* the daemons may need their own address of it */
+            attachment_params_borrow(&sent, p, i);
+    return send_update(cli, cv, m, &sent, flags, ret_changed);
 }

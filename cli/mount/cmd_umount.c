@@ -260,6 +260,11 @@ static int remove_attachment(struct cli *cli, struct curvine *cv, const struct r
                    cv_error_name(r));
         return CLI_FAILED;
     }
+    if (r == 0 && force && attachment->flags & ATTACHMENT_WRITEBACK && attachment->uri.n > strlen("gs:") &&
+        memcmp(attachment->uri.p, "gs:", strlen("gs:")) == 0)
+        cli_say(cli,
+                "if an upload was running, its parts stay and are billed: delete .curvine-upload-* in " TEXT_FMT "\n",
+                TEXT_ARG(attachment->uri));
     return r < 0 ? cli_fail(cli, r, NULL, "detach :%s", path) : CLI_OK;
 }
 

@@ -23,7 +23,7 @@ struct attachment {
 };
 
 /* Attach; with ATTACHMENT_CHECK in flags only try. Tells what was done (not in json), reports why not. Returns a status. */
-int attachment_add(struct cli *cli, struct curvine *cv, const struct attachment *a);
+int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a);
 
 const char *attachment_mode_name(uint8_t mode);
 const char *attachment_ack_name(uint8_t ack); /* enum attachment_ack: "cluster", "quorum", ... */
@@ -35,6 +35,9 @@ const char *attachment_hint_for(int r);
 
 /* Parameters of write-back need an attachment with ATTACHMENT_WRITEBACK. Returns a status. */
 int attachment_check_writeback_params(struct cli *cli, const struct attachment_params *p, uint32_t flags);
+
+/* Where was a parameter found that would lead the attachment to another store? NULL: there is none. */
+const char *attachment_moved_by(const struct rec_attachment *m, const struct attachment_params *p);
 
 /* Give what is attached other parameters; with ATTACHMENT_CHECK in flags only try. Tells and reports as attachment_add(). */
 int attachment_update(struct cli *cli, struct curvine *cv, const struct rec_attachment *m,

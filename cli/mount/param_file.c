@@ -153,8 +153,10 @@ bool param_file_line(char **text, const char **ret, const char **why)
     *ret = "";
     if (!*line || *line == '#')
         return true;
-    if (strncmp(line, "export", 6) == 0 && (line[6] == ' ' || line[6] == '\t'))
-        line = skip_blanks(line + 6);
+    static const char *const commands[] = {"export ", "export\t", "declare -x ", "set ", "$env:"};
+    for (size_t i = 0; i < array_size(commands); i++)
+        if (strncasecmp(line, commands[i], strlen(commands[i])) == 0)
+            line = skip_blanks(line + strlen(commands[i]));
     char *equals = strchr(line, '='), *value;
     *ret = line;
     if (!equals)

@@ -5,8 +5,10 @@
 #include <stdio.h>
 
 #include "base/cleanup.h"
+#include "base/error.h"
 #include "cli/mount/attachment_keys.h"
 #include "ufs/google/google_keys.h"
+#include "ufs/ufs_http.h"
 
 /* A way counts if its first variable is set. The parameter gets the variable's value, or a fixed one. */
 struct way {
@@ -108,4 +110,28 @@ int store_keys_find(struct attachment_params *p, const char *scheme, const char 
     if (strcmp(scheme, "oss") == 0)
         return find_for_oss(p);
     return strcmp(attachment_store_of(scheme), "azure") == 0 ? find_for_azure(p, uri) : 0;
+}
+
+static bool find_ca(struct attachment_params *p, const char *uri)
+{
+    const char *bundle = keys_environment("AWS_CA_BUNDLE"), *file = *bundle ? bundle : p->ca_file;
+    return strncasecmp(uri, "s3:", strlen("s3:")) == 0 && *file && !attachment_params_value(p, "ca_file") &&
+           attachment_params_find(p, "ca_file", file, *bundle ? "AWS_CA_BUNDLE" : p->profile) == 0;
+}
+
+static bool find_proxy(struct attachment_params *p, const char *uri)
+{
+    const char *variable = ufs_http_proxy_variable(attachment_params_value(p, "endpoint") ?: uri);
+    const struct way way = {{{variable, "proxy"}, {"no_proxy", "no_proxy"}, {"NO_PROXY", "no_proxy"}}};
+    return variable && strncasecmp(uri, "file:", strlen("file:")) != 0 && !attachment_params_value(p, "proxy") &&
+           take_way(p, &way) == 0;
+}
+
+bool store_keys_find_way(struct attachment_params *p, const char *uri, int error, struct text reason)
+{
+    if (!reason.n)
+        return false;
+    if (memmem(reason.p, reason.n, "certificate", strlen("certificate")))
+        return find_ca(p, uri);
+    return (error == -CV_UNREACHABLE || error == -CV_DEADLINE) && find_proxy(p, uri);
 }

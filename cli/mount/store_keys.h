@@ -6,3 +6,7 @@
 
 /* Errors: -EINVAL with the reason in why; -ENOMEM. */
 int store_keys_find(struct attachment_params *p, const char *scheme, const char *uri, char *why, size_t size);
+
+/* The leader has not reached the store. Add this shell's proxy or CA if that may help, and return whether it was added. They come
+ * only second, since the daemons' hosts may lack the file, or have a faster way. */
+bool store_keys_find_way(struct attachment_params *p, const char *uri, int error, struct text reason);

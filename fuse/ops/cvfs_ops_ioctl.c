@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* ioctl(2): the two flags of chattr(1) that we keep. The kernel checks who may change them; the master enforces them. */
+/* ioctl(2): the two flags of chattr(1) that we keep. The kernel checks who may change them; the master enforces them.
+ * One more call tells whose mount this is. */
 #include <errno.h>
 #include <linux/fs.h>
 
+#include "base/own_cluster.h"
+#include "client/client_ask.h"
 #include "fuse/ops/cvfs_ops.h"
 
 /* There are two pairs of calls. The argument of each begins with 32 bits of flags, in a numbering of its own. */
@@ -46,9 +49,20 @@ static void set_flags(struct cvfs_request *r, const struct dialect *d)
     cvfs_submit(r, answer);
 }
 
+static void tell_cluster(struct cvfs_request *r)
+{
+    const struct {
+        struct fuse_ioctl_out head;
+        struct uuid id;
+    } out = {.id = client_cluster(r->fs->config.client)};
+    cvfs_reply_data(r, &out, sizeof(out));
+}
+
 void cvfs_op_ioctl(struct cvfs_request *r)
 {
     const struct fuse_ioctl_in *in = r->arg;
+    if (in->cmd == CLUSTER_IOCTL)
+        return tell_cluster(r);
     r->q.op = CURVINE_GETATTR;
     r->q.inode = cvfs_inode_of(r->fs, r->in->nodeid);
     for (r->scratch = 0; r->scratch < array_size(dialects); r->scratch++) {

@@ -8,8 +8,12 @@
 #include <stdbool.h>
 
 #include "base/text.h"
+#include "base/uuid.h"
 #include "client/curvine.h"
 #include "wire/message.h"
+
+/* The id of the cluster that has answered. Any thread. */
+struct uuid client_cluster(const struct curvine *cv);
 
 /* Change the deadline of calls that name none, from the next one on (curvine_options.timeout_ms). */
 void client_timeout_set(struct curvine *cv, uint32_t timeout_ms);

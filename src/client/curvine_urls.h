@@ -51,6 +51,12 @@ int curvine_urls_route(struct curvine_urls *urls, const char *url, struct curvin
  * Errors: -ENOMEM. */
 int curvine_urls_below(struct curvine_urls *urls, const char *url, char **ret);
 
+/* These two for a connector that was given the address of its service, such as "http://minio:9000". NULL or "": it was given none.
+ * A bucket of the same name at another service is not attached. Errors: -CV_WHICH_STORE one is attached in mode fs, and nothing
+ * tells whether it is this one. */
+int curvine_urls_route_at(struct curvine_urls *urls, const char *endpoint, const char *url, struct curvine_place *ret);
+int curvine_urls_below_at(struct curvine_urls *urls, const char *endpoint, const char *url, char **ret);
+
 /* An object as the connector has seen it. */
 struct curvine_identity {
     const char *tags; /* its ETag or generation, or both with a space between; NULL or "": the time decides */

@@ -7,6 +7,8 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/own_cluster.h"
+#include "client/client_ask.h"
 #include "client/client_thread.h"
 
 #define STORE_MS     120000 /* for one call with its retries */
@@ -285,6 +287,8 @@ int job_ends_open(struct job_ends *e, struct curvine *cv, const struct rec_job *
         return -EPERM;
     if (!spec->from.place.n || !spec->to.place.n)
         return -EINVAL;
+    if (cv && uuid_is_none(own_cluster()))
+        own_cluster_set(client_cluster(cv));
     int r = start_loop(e);
     if (r < 0)
         return r;

@@ -22,6 +22,16 @@ const struct ufs_line *ufs_line_of(const struct ufs *u)
     return u->pool ? ufs_http_line(u->pool) : NULL;
 }
 
+const char *ufs_variables(const struct ufs *u)
+{
+    return u->variables;
+}
+
+bool ufs_is_cluster(const struct ufs *u)
+{
+    return u->pool && ufs_http_is_cluster(u->pool);
+}
+
 void ufs_check(struct ufs *u, struct ufs_op *op, void (*done)(struct ufs_op *))
 {
     ufs_begin(u, op, done);

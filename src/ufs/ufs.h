@@ -126,6 +126,11 @@ void ufs_no_news(struct ufs *u);
 /* Is the store there, may we list and read? The first request of an attachment; errors name the failing call and the fix. */
 void ufs_check(struct ufs *u, struct ufs_op *op, void (*done)(struct ufs_op *));
 
+/* The variables of this process's environment that it uses in place of parameters, with commas between. */
+const char *ufs_variables(const struct ufs *u);
+/* Has it answered as the gateway of another cluster? */
+bool ufs_is_cluster(const struct ufs *u);
+
 /* What a key stands for. A key that only is a prefix of others is a directory. Errors: -ENOENT. */
 void ufs_stat(struct ufs *u, struct ufs_op *op, struct text key, void (*done)(struct ufs_op *));
 

@@ -9,7 +9,9 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/own_cluster.h"
 #include "ufs/ufs_http_head.h"
+#include "ufs/ufs_text.h"
 #include "ufs/ufs_transfer.h"
 
 #define RECEIVE_BYTES   (128L << 10)
@@ -17,6 +19,7 @@
 #define ASK_FIRST_BYTES (1u << 20) /* a larger body waits for "100 Continue" */
 #define SILENCE_S       30L
 #define SLOW_SILENCE_S  300L
+#define NAME_PAUSE_MS   1000u
 #define TRUST_S         600L /* for so long the parsed certificates are reused */
 #define LARGE_TRANSFERS 16u  /* of one loop; with more, small pieces save memory */
 
@@ -28,7 +31,8 @@ struct ufs_http {
     unsigned transfers, urgent; /* under way; requests among them that were urgent */
     unsigned turns;
     char *ca_file; /* NULL: the system's */
-    bool insecure;
+    bool insecure, is_cluster;
+    char proxy[1024];       /* "": that of the environment */
     uint64_t distrusted_ns; /* when a certificate was last refused; 0: never */
     char no_proxy[4096];
     void (*closed)(void *arg);
@@ -81,6 +85,11 @@ static void fail(struct ufs_http_request *q, int error)
 
 static int result_of(struct ufs_http_request *q, const struct ufs_transfer *t)
 {
+    if (q->status == CLUSTER_LOOP_STATUS && q->of_gateway) {
+        snprintf(q->error, sizeof(q->error),
+                 "that is this cluster's own gateway: check AWS_ENDPOINT_URL, or give --param endpoint=URL");
+        return -CV_OWN_STORE;
+    }
     if (t->code == CURLE_OK)
         return 0;
     snprintf(q->error, sizeof(q->error), "%s", curl_easy_strerror(t->code));
@@ -111,7 +120,10 @@ static void end_request(struct ufs_http_request *q)
     q->text = t->text;
     t->text = (struct buf){0};
     loop_timer_stop(h->loop, &q->timer);
-    if (store_outcome_of(q->status) == OUTCOME_THROTTLED)
+    const bool throttled = store_outcome_of(q->status) == OUTCOME_THROTTLED;
+    if (throttled && q->limits_one_name && q->limits_one_name(ufs_text(&q->text)))
+        q->retry_after_ms = max(q->retry_after_ms, NAME_PAUSE_MS);
+    else if (throttled)
         ufs_line_slow_down(&h->line, t->began_ns, h->transfers, clock_ns());
     else if (q->result == 0 && q->status < 500)
         ufs_line_done(&h->line, t->began_ns, q->sent + q->received, !list_empty(&h->waiting), clock_ns());
@@ -185,6 +197,7 @@ static void take_head(struct ufs_http_request *q, const struct ufs_transfer *t)
     q->status = (int)t->status;
     ufs_line_answered(&q->http->line, q->kind, t->answered_ns - t->began_ns);
     ufs_http_head_read(q, &t->head);
+    q->http->is_cluster |= q->of_gateway;
 }
 
 static void give_piece(struct ufs_http_request *q, struct ufs_piece *piece)
@@ -250,6 +263,13 @@ static bool add_header(struct ufs_transfer *t, const char *line)
     return longer;
 }
 
+static bool name_cluster(struct ufs_transfer *t)
+{
+    char line[sizeof(CLUSTER_HEADER ": ") + UUID_STRING];
+    uuid_format(own_cluster(), stpcpy(line, CLUSTER_HEADER ": "));
+    return uuid_is_none(own_cluster()) || add_header(t, line);
+}
+
 static bool set_up_body(struct ufs_transfer *t, const struct ufs_http_request *q)
 {
     t->send_bytes = body_end(q) + q->after.n;
@@ -266,11 +286,13 @@ static bool set_up_body(struct ufs_transfer *t, const struct ufs_http_request *q
 static void set_up_connection(CURL *e, const struct ufs_http *h)
 {
     curl_easy_setopt(e, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
-    curl_easy_setopt(e, CURLOPT_USERAGENT, "curvine");
+    curl_easy_setopt(e, CURLOPT_USERAGENT, CLUSTER_USER_AGENT);
     curl_easy_setopt(e, CURLOPT_NOSIGNAL, 1L);
     curl_easy_setopt(e, CURLOPT_NOPROXY, h->no_proxy);
     curl_easy_setopt(e, CURLOPT_TCP_KEEPALIVE, 1L);
     curl_easy_setopt(e, CURLOPT_CONNECTTIMEOUT_MS, 10000L);
+    if (*h->proxy)
+        curl_easy_setopt(e, CURLOPT_PROXY, h->proxy);
     if (h->ca_file)
         curl_easy_setopt(e, CURLOPT_CAINFO, h->ca_file);
     if (h->insecure) {
@@ -307,8 +329,8 @@ static bool set_up(struct ufs_transfer *t, struct ufs_http_request *q)
     for (unsigned i = 0; i < q->header_count; i++)
         if (!add_header(t, q->headers[i]))
             return false;
-    const bool sends = q->body || strcmp(q->method, "PUT") == 0 || strcmp(q->method, "POST") == 0;
-    if (sends && !set_up_body(t, q))
+    const bool sends = q->body || q->before.n || strcmp(q->method, "PUT") == 0 || strcmp(q->method, "POST") == 0;
+    if (!name_cluster(t) || (sends && !set_up_body(t, q)))
         return false;
     set_up_connection(e, h);
     reuse_certificates(t, h);
@@ -447,9 +469,22 @@ static void global_init(void)
     curl_global_init(CURL_GLOBAL_DEFAULT);
 }
 
-void ufs_http_no_proxy(char *out, size_t size)
+const char *ufs_http_proxy_variable(const char *url)
+{
+    static const char *const plain[] = {"http_proxy", "all_proxy", "ALL_PROXY", NULL};
+    static const char *const secure[] = {"https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY", NULL};
+    const char *const *name =
+        ufs_begins(url, "http:") || ufs_begins(url, "webhdfs:") || ufs_begins(url, "hdfs:") ? plain : secure;
+    while (*name && !*(getenv(*name) ?: ""))
+        name++;
+    return *name;
+}
+
+void ufs_http_no_proxy(struct ufs_proxy proxy, char *out, size_t size)
 {
     const char *lower = getenv("no_proxy"), *given = lower && *lower ? lower : getenv("NO_PROXY");
+    if (proxy.url && *proxy.url)
+        given = proxy.except;
     if (given && strcmp(given, "*") == 0) /* only alone */
         snprintf(out, size, "*");
     else
@@ -467,10 +502,16 @@ int ufs_http_new(struct loop *loop, const struct ufs_http_options *o, struct ufs
     ufs_line_init(&h->line, o->connections);
     h->connections = (struct ufs_connections){loop, h->line.most};
     h->insecure = o->insecure;
-    ufs_http_no_proxy(h->no_proxy, sizeof(h->no_proxy));
+    snprintf(h->proxy, sizeof(h->proxy), "%s", o->proxy.url ?: "");
+    ufs_http_no_proxy(o->proxy, h->no_proxy, sizeof(h->no_proxy));
     list_init(&h->waiting);
     *ret = take(h);
     return 0;
+}
+
+bool ufs_http_is_cluster(const struct ufs_http *h)
+{
+    return h->is_cluster;
 }
 
 unsigned ufs_http_limit(const struct ufs_http *h)

@@ -14,20 +14,30 @@
 
 struct ufs_http; /* a pool of connections */
 
+/* As the parameters proxy and no_proxy. With a url that is NULL or "", the environment decides. */
+struct ufs_proxy {
+    const char *url, *except;
+};
+
 struct ufs_http_options {
     /* At most so many requests travel at once, each on a connection; 0: as many as the line rewards (ufs_line.h). Others wait here, by
      * priority, and not in libcurl: there the time for connecting runs while a request waits (since 8.8). */
     unsigned connections;
     const char *ca_file; /* certificates to trust instead of the system's; "": those */
     bool insecure;       /* do not verify the server's certificate */
+    struct ufs_proxy proxy;
 };
 
 /* Errors: -ENOMEM. */
 int ufs_http_new(struct loop *loop, const struct ufs_http_options *o, struct ufs_http **ret);
 
-/* Hosts that are reached without a proxy, as libcurl takes them: those of the environment (no_proxy, else NO_PROXY), and this one.
+/* Hosts that are reached without a proxy, as libcurl takes them: those of proxy or of the environment, and this one.
  * out: large enough for all of it; what does not fit is left out. */
-void ufs_http_no_proxy(char *out, size_t size);
+void ufs_http_no_proxy(struct ufs_proxy proxy, char *out, size_t size);
+/* The variable of the environment that names a proxy for this URL ("": one with https://), or NULL. */
+const char *ufs_http_proxy_variable(const char *url);
+
+bool ufs_http_is_cluster(const struct ufs_http *h); /* see ufs_is_cluster() */
 
 unsigned ufs_http_limit(const struct ufs_http *h); /* of requests in flight, now */
 const struct ufs_line *ufs_http_line(const struct ufs_http *h);
@@ -55,6 +65,8 @@ struct ufs_http_request {
     const enum ufs_priority *priority; /* it may change while the request waits. NULL: urgent */
     struct ufs_body *body;             /* of PUT and POST; NULL: an empty one */
     struct text before, after;         /* sent around the body */
+    /* Does this text of a throttling answer concern one name, and not the store's load? May be NULL. */
+    bool (*limits_one_name)(struct text refusal);
     /* Each header of the answer; may be NULL. */
     void (*header)(struct ufs_http_request *q, struct text name, struct text value);
     /* A piece of the body of a successful (2xx) answer; a negative result ends the request with it. */
@@ -65,6 +77,7 @@ struct ufs_http_request {
     int result;        /* 0: there was an answer (any status); -ECANCELED; what piece() returned; -CV_UNREACHABLE */
     int status;        /* HTTP status */
     bool connected;    /* the server was reached */
+    bool of_gateway;   /* it is a gateway of Curvine */
     bool resent;       /* it was sent twice */
     bool unanswered;   /* the server may have got all of a request other than GET or HEAD, and gave no whole answer */
     char error[160];   /* result != 0: what went wrong */

@@ -6,6 +6,7 @@
 #include <strings.h>
 
 #include "base/clock.h"
+#include "base/own_cluster.h"
 
 static bool header_value(const char *line, size_t n, const char *name, struct text *ret)
 {
@@ -69,6 +70,8 @@ static void read_line(struct ufs_http_request *q, const char *line, size_t n)
         q->retry_after_ms = (uint32_t)min(strtoul(number, NULL, 10), 3600ul) * 1000;
     } else if (header_value(line, n, "x-amz-bucket-region", &v)) {
         copy_text(q->region, sizeof(q->region), v);
+    } else if (header_value(line, n, CLUSTER_HEADER, &v)) {
+        q->of_gateway = true;
     } else if (header_value(line, n, "date", &v)) {
         copy_text(number, sizeof(number), v);
         q->date_s = max((int64_t)curl_getdate(number, NULL), (int64_t)0);

@@ -43,6 +43,20 @@ const char *ufs_param(const struct ufs *u, const char *name)
     return usual;
 }
 
+struct ufs_proxy ufs_proxy_of(const struct ufs *u)
+{
+    return (struct ufs_proxy){ufs_param(u, "proxy"), ufs_param(u, "no_proxy")};
+}
+
+const char *ufs_take_variable(struct ufs *u, const char *name)
+{
+    const char *value = getenv(name) ?: "";
+    const size_t n = strlen(u->variables);
+    if (*value)
+        snprintf(u->variables + n, sizeof(u->variables) - n, "%s%s", n ? ", " : "", name);
+    return value;
+}
+
 int ufs_refuse(char *message, size_t size, const char *format, ...)
 {
     va_list args;

@@ -2,6 +2,7 @@
 /* The functions that an under file system implements, and those it may use (ufs_impl.c). Only for src/ufs. */
 #pragma once
 
+#include "ufs/ufs_http.h"
 #include "ufs/ufs_write.h"
 
 /* Our unfinished files and probes have names that begin like this. Listings leave them out. */
@@ -62,6 +63,7 @@ struct ufs {
         char *value;
     } params[UFS_PARAMS_MAX];
     unsigned param_count;
+    char variables[96];                      /* see ufs_variables() */
     char *root;                              /* the URI without "scheme://", with a final '/' */
     unsigned abilities;                      /* enum ufs_ability; open sets it */
     unsigned enforced;                       /* UFS_ENFORCES_ */
@@ -91,6 +93,11 @@ const char *ufs_param_row(const char *scheme, const char *name, const char **ret
 
 /* The value of a parameter of ufs_params.def: given, or its default. */
 const char *ufs_param(const struct ufs *u, const char *name);
+
+struct ufs_proxy ufs_proxy_of(const struct ufs *u);
+
+/* The value of a variable of the environment, or "". ufs_variables() then names it. */
+const char *ufs_take_variable(struct ufs *u, const char *name);
 
 /* Write why a store cannot be opened. Returns -EINVAL. */
 int ufs_refuse(char *message, size_t size, const char *format, ...) __attribute__((format(printf, 3, 4)));

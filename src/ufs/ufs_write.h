@@ -87,7 +87,8 @@ enum ufs_write_kind {
     UFS_WRITE_APPEND, /* key, expect (needed), source, size -> ; the source's bytes from expect->size on. Not atomic */
     UFS_WRITE_PROBE, /* may we write and delete? Makes and removes an object that listings hide; op->message may remark.
                       * With expect: does the store judge such a condition at COMPLETE? Else -CV_NO_CONDITIONS */
-    /* Uploads in parts. -CV_UPLOAD_GONE: the store does not know upload_id. */
+    /* Uploads in parts. -CV_UPLOAD_GONE: the store does not know upload_id.
+     * -CV_NO_PARTS: it takes this key only in one request. */
     UFS_WRITE_BEGIN,        /* key, tag, attributes, ret_upload_id */
     UFS_WRITE_PART,         /* key, upload_id, number, source, offset, size; op->entry.identity.etag is the part's */
     UFS_WRITE_PART_COPY,    /* the same with from for source: the bytes at the same offset there */
@@ -113,6 +114,8 @@ struct ufs_write {
     const struct ufs_identity *expect;
     uint64_t tag; /* names this content with these attributes, and no other; 0: a random one */
     bool atomic;
+    bool same_content; /* the new object has exactly the bytes of `from` */
+    bool of_anybody;   /* ABORT, after -CV_NO_PARTS: also drop the parts that other programs have left at the key */
     struct ufs_attributes attributes;
     struct ufs_source *source;
     uint64_t offset, size; /* offset: in the object and in the source */
@@ -146,7 +149,9 @@ enum ufs_ability {
     UFS_GUARDS_MATCH = 512,  /* or if it expects another one */
     UFS_GUARDS_COPY = 1024,  /* both, also if the write is a copy */
     UFS_CAN_TAG = 2048,
-    UFS_MAY_LOOK = 1 << 15, /* exclusive=look: a look at the key is a substitute for UFS_GUARDS_ABSENT */
+    UFS_SETS_METADATA = 1 << 24,     /* a COPY onto itself without a description moves no bytes, whatever the size */
+    UFS_PARTS_ARE_OBJECTS = 1 << 25, /* the store does not know them as an upload, so it never drops them */
+    UFS_MAY_LOOK = 1 << 15,          /* exclusive=look: a look at the key is a substitute for UFS_GUARDS_ABSENT */
     UFS_GUARDS_DELETE = 1 << 16,
     UFS_GUARDS_PARTS_ABSENT = 1 << 17, /* known to hold at COMPLETE, too */
     UFS_GUARDS_PARTS_MATCH = 1 << 18,

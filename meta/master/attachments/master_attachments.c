@@ -3,8 +3,10 @@
 
 #include <errno.h>
 
+#include "auth/auth_ring.h"
 #include "wire/attachment_prefetch.h"
 #include "wire/meta_flags.h"
+#include "wire/store_name.h"
 #include "wire/tier.h"
 
 static const struct {
@@ -136,12 +138,37 @@ int master_attachments_describe(void *arg, uint32_t attachment, struct rec_attac
     return r;
 }
 
+/* Clients must know which store this is, also where only a secret says it. Returns how many parameters it has added. */
+static int add_place_in_secret(const struct rec_attachment *m, const struct rec_attachment_param *p, struct buf *list)
+{
+    struct buf clear cleanup(auth_buf_wipe) = {0};
+    struct store_name shown = {0}, hidden = {0};
+    if (!text_equal(p->name, TEXT("connection_string")) ||
+        (auth_sealed_issuer(p->value).n && auth_ring_unseal(auth_process_ring(), p->name, p->value, &clear) < 0))
+        return 0;
+    store_name_set(&hidden, p->name, clear.n ? (struct text){(const char *)clear.p, (uint32_t)clear.n} : p->value);
+    rec_for_each (attachment_param, other, &m->params)
+        if (!text_equal(other.name, p->name))
+            store_name_set(&shown, other.name, other.value);
+    const bool account = hidden.account.n && !shown.account.n, endpoint = hidden.endpoint.n && !shown.endpoint.n;
+    int r = account ? rec_attachment_param_append(list, &(struct rec_attachment_param){TEXT("account"), hidden.account})
+                    : 0;
+    if (r == 0 && endpoint)
+        r = rec_attachment_param_append(list, &(struct rec_attachment_param){TEXT("endpoint"), hidden.endpoint});
+    return r < 0 ? r : account + endpoint;
+}
+
 static int mask_one(struct master_ufs *ufs, struct rec_attachment *m, struct buf *list, struct buf *failed,
                     struct buf *left_out)
 {
     int r = 0;
     list->n = failed->n = left_out->n = 0;
+    uint32_t count = m->params.count;
     rec_for_each (attachment_param, p, &m->params) {
+        const int added = add_place_in_secret(m, &p, list);
+        if (added < 0)
+            return added;
+        count += (uint32_t)added;
         if (master_attachments_is_secret(p.name))
             p.value = TEXT("***");
         if (r == 0)
@@ -151,7 +178,7 @@ static int mask_one(struct master_ufs *ufs, struct rec_attachment *m, struct buf
         r = master_ufs_failing(ufs, m->attachment, failed);
     if (r == 0)
         r = master_ufs_left_out(ufs, m, left_out);
-    m->params = wire_list_of(list, m->params.count);
+    m->params = wire_list_of(list, count);
     m->failed = (struct text){(const char *)failed->p, (uint32_t)failed->n};
     return r;
 }

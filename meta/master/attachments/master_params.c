@@ -12,7 +12,7 @@
 /* These say who gets a token, or whose it is. */
 static const char *const directing[] = {"endpoint",          "region",   "account", "authority_host", "namenodes",
                                         "metadata_endpoint", "insecure", "ca_file", "credentials",    "client_id",
-                                        "tenant_id",         "user",     "api"};
+                                        "tenant_id",         "user",     "api",     "proxy",          "no_proxy"};
 /* Unlike keys that sign, these travel as they are. */
 static const char *const tokens[] = {"sas_token",        "connection_string", "client_secret",
                                      "credentials_json", "delegation_token",  "authorization"};
@@ -48,7 +48,7 @@ static bool sends_token_of_host(const struct master_ufs_check *c)
     if (region[strspn(region, UFS_ALPHANUMERIC "-_")])
         return true;
     if (has_scheme(c, "s3:") || has_scheme(c, "oss:") || has_scheme(c, "cos:") || has_scheme(c, "r2:"))
-        return strcmp(source, "web-identity") == 0 && *value_of(c, "endpoint");
+        return strcmp(source, "web-identity") == 0 && (*value_of(c, "endpoint") || *value_of(c, "proxy"));
     return strcmp(source, "profile") != 0;
 }
 

@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <pthread.h>
+#include <stdarg.h>
 #include <stdatomic.h>
 #include <stdio.h>
 
@@ -256,16 +257,50 @@ struct master_ufs_check *master_ufs_check_free(struct master_ufs_check *c)
     return NULL;
 }
 
+__attribute__((format(printf, 2, 3))) static void add_remark(struct master_ufs_check *c, const char *format, ...)
+{
+    size_t n = strlen(c->message);
+    va_list args;
+    if (n && n + strlen("; ") < sizeof(c->message))
+        n = (size_t)(stpcpy(c->message + n, "; ") - c->message);
+    va_start(args, format);
+    vsnprintf(c->message + n, sizeof(c->message) - n, format, args);
+    va_end(args);
+}
+
 static void check_end(struct master_ufs_check *c, int result)
 {
     struct master_ufs *u = c->u;
     c->result = result;
+    c->is_cluster = c->ufs && ufs_is_cluster(c->ufs);
+    if (result == 0 && *ufs_variables(c->ufs))
+        add_remark(c, "it relies on %s in the leader's environment: each master and worker needs that at every start",
+                   ufs_variables(c->ufs));
     list_remove(&c->link);
     if (c->ufs)
         close_ufs(u, c->ufs);
     c->ufs = NULL;
     c->done(c);
     stop_if_done(u);
+}
+
+static int count_upload(struct ufs_op *op, const struct ufs_open_upload *upload)
+{
+    container_of(op, struct master_ufs_check, op)->open_uploads++;
+    return 0;
+}
+
+/* They may be those of another cluster, so they stay. */
+static void uploads_counted(struct ufs_op *op)
+{
+    struct master_ufs_check *c = container_of(op, struct master_ufs_check, op);
+    if (c->open_uploads)
+        add_remark(c,
+                   "unfinished uploads: %u. Their parts are billed. Unless another cluster or a copy writes here, "
+                   "delete them: "
+                   "gcloud storage rm '%s%s.curvine-upload-*'",
+                   c->open_uploads, c->uri, c->uri[strlen(c->uri) - 1] == '/' ? "" : "/");
+    check_end(c, op->result == -ECANCELED ? op->result : 0);
 }
 
 static void probe_done(struct ufs_op *op)
@@ -275,12 +310,18 @@ static void probe_done(struct ufs_op *op)
         snprintf(c->message, sizeof(c->message), "%s", op->message);
     if (op->result == 0 && ufs_conditions(c->ufs))
         snprintf(c->conditions, sizeof(c->conditions), "%s", ufs_conditions(c->ufs));
-    check_end(c, op->result);
+    if (op->result < 0 || !c->is_new || !(ufs_abilities(c->ufs) & UFS_PARTS_ARE_OBJECTS))
+        return check_end(c, op->result);
+    *op = (struct ufs_op){.deadline_ns = clock_ns() + CHECK_NS};
+    ufs_write(c->ufs, op, &(struct ufs_write){UFS_WRITE_LIST_UPLOADS, TEXT(""), .each_upload = count_upload},
+              uploads_counted);
 }
 
 void master_ufs_check_amend(struct master_ufs_check *c, struct wire_list *params)
 {
-    const struct rec_attachment_param found = {TEXT("conditions"), text_of(c->conditions)};
+    struct rec_attachment_param found = {TEXT("conditions"), text_of(c->conditions)};
+    if (c->is_new && c->is_cluster && !c->writes) /* else its private files would be public here */
+        found = (struct rec_attachment_param){TEXT("attributes"), TEXT("metadata")};
     rec_for_each (attachment_param, given, params)
         if (text_equal(given.name, found.name))
             return;

@@ -38,7 +38,8 @@ struct loop *master_ufs_loop(struct master_ufs *u);
 struct master_ufs_check {
     /* Results; message: what failed, and what to do; or a remark, or "". */
     int result;
-    char message[400];
+    char message[800];
+    bool is_new;                              /* input: nothing is attached yet */
     void (*done)(struct master_ufs_check *c); /* on the thread ufs; c is the caller's again, free with _free */
     void *arg;
 
@@ -51,7 +52,8 @@ struct master_ufs_check {
     char *uri;
     struct ufs_param *params;
     unsigned count;
-    bool writes;
+    bool writes, is_cluster;
+    unsigned open_uploads;
     char conditions[64];
     struct buf amended;
 };

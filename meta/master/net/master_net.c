@@ -434,6 +434,7 @@ static int preflight(struct net_request *q)
     q->back.run = checked_run;
     q->check->done = check_done;
     q->check->arg = q;
+    q->check->is_new = q->op == MASTER_OP_attachment_add;
     master_ufs_check(q->net->o->ufs, q->check);
     return 0;
 }

@@ -248,9 +248,9 @@ void curvine_urls_close(struct curvine_urls *u)
 }
 
 /* Under the lock. The store is used only where something says that the mode is not fs. */
-static int find_route(struct curvine_urls *u, const char *url, struct curvine_place *ret)
+static int find_route(struct curvine_urls *u, const char *endpoint, const char *url, struct curvine_place *ret)
 {
-    const int route = u->knowledge ? url_route(&u->list.attachments, url, ret) : CURVINE_ROUTE_STORE;
+    const int route = u->knowledge ? url_route(&u->list.attachments, endpoint, url, ret) : CURVINE_ROUTE_STORE;
     const int trouble = u->trouble;
     if (u->knowledge == URLS_ALL || route < 0 || route == CURVINE_ROUTE_PATH)
         return route;
@@ -266,6 +266,11 @@ static int find_route(struct curvine_urls *u, const char *url, struct curvine_pl
 
 int curvine_urls_route(struct curvine_urls *u, const char *url, struct curvine_place *ret)
 {
+    return curvine_urls_route_at(u, NULL, url, ret);
+}
+
+int curvine_urls_route_at(struct curvine_urls *u, const char *endpoint, const char *url, struct curvine_place *ret)
+{
     const uint64_t patience_ns = u->options.timeout_ms * NS_PER_MS;
     if (u->pid != getpid())
         return -CV_FORKED;
@@ -279,18 +284,23 @@ int curvine_urls_route(struct curvine_urls *u, const char *url, struct curvine_p
     else if (is_doubtful(u))
         (void)refresh_list(u, false);
     pthread_mutex_lock(&u->lock);
-    const int r = find_route(u, url, ret);
+    const int r = find_route(u, endpoint, url, ret);
     pthread_mutex_unlock(&u->lock);
     return r;
 }
 
 int curvine_urls_below(struct curvine_urls *u, const char *url, char **ret)
 {
+    return curvine_urls_below_at(u, NULL, url, ret);
+}
+
+int curvine_urls_below_at(struct curvine_urls *u, const char *endpoint, const char *url, char **ret)
+{
     struct buf names cleanup(buf_fini) = {0};
     if (u->pid != getpid())
         return -CV_FORKED;
     pthread_mutex_lock(&u->lock);
-    int r = u->knowledge ? url_below(&u->list.attachments, url, &names) : 0;
+    int r = u->knowledge ? url_below(&u->list.attachments, endpoint, url, &names) : 0;
     pthread_mutex_unlock(&u->lock);
     if (r < 0 || (r = buf_append(&names, "", 1)) < 0)
         return r;

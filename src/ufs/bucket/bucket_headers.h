@@ -12,7 +12,8 @@
 #define BUCKET_ACL        "x-amz-acl"
 #define BUCKET_GRANT      "x-amz-grant-"
 #define BUCKET_CHECKSUM   "x-amz-checksum-"
-#define BUCKET_UNFINISHED "cv-unfinished" /* what the object's write still has to do, in the words of its dialect */
+#define BUCKET_MD5        "cv-content-md5" /* of a whole object, where its writer has to set that */
+#define BUCKET_UNFINISHED "cv-unfinished"  /* what the object's write still has to do, in the words of its dialect */
 
 /* Lines "name: value", a zero after each. */
 struct bucket_headers {

@@ -34,7 +34,9 @@ static const char *advice_of(const struct bucket_job *j, char *buffer, size_t si
         return j->dialect->permission(j);
     if (q->status == 301)
         return "check region and endpoint: the bucket lives elsewhere";
-    return q->result == -CV_UNREACHABLE && !q->connected ? "check endpoint and that the service runs" : "";
+    return q->result == -CV_UNREACHABLE && !q->connected
+               ? "check endpoint and that the service runs, and the parameter proxy if you need one"
+               : "";
 }
 
 void bucket_keep_refusal(struct bucket_job *j)

@@ -16,6 +16,7 @@ struct bucket_write {
     struct ufs_write *w;
     char *from_bucket, *from_key;          /* of the source or the previous object; one allocation */
     struct bucket_headers description;     /* of the new object */
+    struct bucket_headers inherited;       /* of the source or the previous object */
     char md5[BASE64_BYTES(UFS_MD5_BYTES)]; /* of the body; "": not known yet */
     bool sends_condition;                  /* w->expect goes with the request */
     bool tries_bare_etag;
@@ -29,7 +30,6 @@ struct bucket_write {
     unsigned has;
     struct ufs_body body;
     struct ufs_memory_source memory;
-    struct bucket_headers inherited;
     struct bucket_headers replaced; /* the previous object of one that its writer has described */
     char start[2];                  /* of the body */
     unsigned damaged, follow_ups;
@@ -44,3 +44,5 @@ static inline struct bucket_write *bucket_write_of(const struct bucket_job *j)
 }
 
 bool bucket_write_is_of_upload(const struct bucket_write *x); /* it needs w->upload_id */
+/* Is it a copy of an object onto itself, which changes only its metadata? */
+bool bucket_write_sets_only_metadata(const struct bucket_write *x);

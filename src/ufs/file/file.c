@@ -8,6 +8,7 @@
 
 #include "base/error.h"
 #include "base/log.h"
+#include "base/own_cluster.h"
 #include "base/xattr_list.h"
 #include "ufs/file/file_job.h"
 
@@ -328,10 +329,15 @@ static int file_open(struct ufs *u, struct text authority, char *message, size_t
         snprintf(message, size, "'%s': a file URI has no host: write file:///%.*s...", u->uri, TEXT_ARG(authority));
         return -EINVAL;
     }
+    const char *path = u->uri + strlen("file://");
+    if (own_cluster_has_path(path)) {
+        snprintf(message, size, "directory '%s' is in a mount of this cluster: name one outside, or use its :/PATH",
+                 path);
+        return -CV_OWN_STORE;
+    }
     struct file_ufs *f = calloc(1, sizeof(*f));
     if (!f)
         return -ENOMEM;
-    const char *path = u->uri + strlen("file://");
     f->dir_fd = open(*path ? path : "/", O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (f->dir_fd < 0) {
         int r = -errno;

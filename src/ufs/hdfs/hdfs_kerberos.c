@@ -16,6 +16,7 @@ static int call(struct keys_fetch *f, const char *method, const struct buf *url,
     struct keys_ask q = {method,
                          ufs_string(url),
                          {"x-xsrf-header: curvine", "content-length: 0"},
+                         .proxy = ufs_proxy_of(f->u),
                          .ca_file = ufs_param(f->u, "ca_file"),
                          .negotiates = true,
                          .stop = &f->stop};

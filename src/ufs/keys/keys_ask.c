@@ -60,10 +60,12 @@ static void set_up(CURL *e, const struct keys_ask *q, struct curl_slist *headers
     curl_easy_setopt(e, CURLOPT_XFERINFOFUNCTION, on_progress);
     curl_easy_setopt(e, CURLOPT_XFERINFODATA, q->stop);
     char no_proxy[4096]; /* libcurl copies it */
-    ufs_http_no_proxy(no_proxy, sizeof(no_proxy));
+    ufs_http_no_proxy(q->proxy, no_proxy, sizeof(no_proxy));
     curl_easy_setopt(e, CURLOPT_NOPROXY, no_proxy);
     if (q->direct)
         curl_easy_setopt(e, CURLOPT_PROXY, "");
+    else if (q->proxy.url && *q->proxy.url)
+        curl_easy_setopt(e, CURLOPT_PROXY, q->proxy.url);
     if (q->ca_file && *q->ca_file)
         curl_easy_setopt(e, CURLOPT_CAINFO, q->ca_file);
     curl_easy_setopt(e, CURLOPT_SSL_VERIFYPEER, q->insecure ? 0L : 1L);

@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 #include "base/text.h"
+#include "ufs/ufs_http.h"
 
 #define KEYS_ASK_HEADERS 6
 
@@ -14,10 +15,11 @@ struct keys_ask {
     const char *headers[KEYS_ASK_HEADERS]; /* "name: value"; NULL: none */
     const char *form;                      /* POST: the body */
     const char *ca_file;                   /* NULL, "": the system's */
-    bool direct;                           /* never by a proxy: what answers is on this host or its next neighbour */
-    bool insecure;                         /* do not verify the server's certificate */
-    bool negotiates;                       /* prove who we are by SPNEGO, with this process's Kerberos credentials */
-    const _Atomic bool *stop;              /* may be NULL: ends it early */
+    struct ufs_proxy proxy;
+    bool direct;              /* never by a proxy: what answers is on this host or its next neighbour */
+    bool insecure;            /* do not verify the server's certificate */
+    bool negotiates;          /* prove who we are by SPNEGO, with this process's Kerberos credentials */
+    const _Atomic bool *stop; /* may be NULL: ends it early */
 };
 
 /* Answers of any status are a success. Errors: -CV_UNREACHABLE, -ENOKEY of Kerberos, -EINVAL, -ECANCELED, -ENOMEM, with the reason in why. */

@@ -126,6 +126,7 @@ int keys_fetch_ask(struct keys_fetch *f, struct keys_ask q, int *ret_status, str
 {
     if (q.form && !keys_is_private(q.url))
         return keys_refuse(f, "'%.200s' is neither https nor on this host", q.url);
+    q.proxy = ufs_proxy_of(f->u);
     q.ca_file = ufs_param(f->u, "ca_file");
     q.stop = &f->stop;
     for (unsigned attempt = 1;; attempt++) {

@@ -82,6 +82,7 @@ static int ask_for_role(const struct aws_source *s, const struct role *role, str
                          .url = url,
                          .headers = {"content-type: application/x-www-form-urlencoded"},
                          .form = (const char *)form.p,
+                         .proxy = s->proxy,
                          .ca_file = s->ca_file,
                          .stop = s->stop};
     if (r == 0 && role->keys)

@@ -11,6 +11,7 @@
 #include <stdatomic.h>
 
 #include "ufs/keys/keys.h"
+#include "ufs/ufs_http.h"
 
 enum aws_source_kind {
     AWS_SOURCE_PROFILE = 1,  /* its keys, its credential_process, or its role */
@@ -20,10 +21,11 @@ enum aws_source_kind {
 
 struct aws_source {
     enum aws_source_kind kind;
-    const char *profile;      /* "": the usual one */
-    const char *metadata;     /* URL of what answers for the instance; "": the environment says */
-    const char *region;       /* whose token service is asked, unless endpoint has one */
-    const char *endpoint;     /* of the store; "": AWS */
+    const char *profile;  /* "": the usual one */
+    const char *metadata; /* URL of what answers for the instance; "": the environment says */
+    const char *region;   /* whose token service is asked, unless endpoint has one */
+    const char *endpoint; /* of the store; "": AWS */
+    struct ufs_proxy proxy;
     const char *ca_file;      /* "": the system's */
     const _Atomic bool *stop; /* ends it early; may be NULL */
 };

@@ -47,7 +47,7 @@ const struct bucket_code s3_codes[] = {
     {"FileAlreadyExists", -CV_STALE_IDENTITY},
     {"DownloadTrafficRateLimitExceeded", 0, BUCKET_PASSES, "the account is at its limit of bandwidth"},
     {"UploadTrafficRateLimitExceeded", 0, BUCKET_PASSES, "the account is at its limit of bandwidth"},
-    {"FileImmutable", -EACCES, 0, "the bucket's retention policy protects the object"},
+    {"FileImmutable", -EPERM, 0, "the bucket's retention policy protects the object"},
     {"InvalidObjectName", -EINVAL, 0, "a key has 1023 bytes at most, and does not begin with a slash or backslash"},
     {"InvalidSecurityToken", 0, BUCKET_BAD_KEYS, "check session_token"},
     {"SecurityTokenExpired", -EACCES, BUCKET_BAD_KEYS, "the session_token has expired: get new credentials"},
@@ -160,6 +160,7 @@ static int fetch_from_amazon(struct keys_fetch *f, struct ufs_keys *ret)
         .metadata = ufs_param(f->u, "metadata_endpoint"),
         .region = ufs_param(f->u, "region"),
         .endpoint = ufs_param(f->u, "endpoint"),
+        .proxy = ufs_proxy_of(f->u),
         .ca_file = ufs_param(f->u, "ca_file"),
         .stop = &f->stop,
     };
@@ -184,7 +185,7 @@ int s3_open_keys(struct ufs *u, struct s3 *s, keys_fetch_fn *fetch, char *messag
                    : ufs_refuse(message, size, "credentials '%s': expected profile, web-identity, instance or none",
                                 source);
     if (!*access && !*secret) { /* a token belongs to its pair: never one of the environment to a pair that is given */
-        access = keys_environment("AWS_ACCESS_KEY_ID");
+        access = ufs_take_variable(u, "AWS_ACCESS_KEY_ID");
         secret = keys_environment("AWS_SECRET_ACCESS_KEY");
         token = *token ? token : keys_environment("AWS_SESSION_TOKEN");
     }
@@ -241,6 +242,9 @@ static int s3_open(struct ufs *u, struct bucket *b, char *message, size_t size)
 {
     struct s3 *s = container_of(b, struct s3, bucket);
     int r = s3_open_place(u, s, message, size);
+    if (r == 0 && strcmp(u->scheme, "s3") == 0 && ufs_begins(b->place.base, "https:") && !*ufs_param(u, "ca_file") &&
+        access(keys_environment("AWS_CA_BUNDLE"), R_OK) == 0)
+        r = ufs_param_preset(u, "ca_file", ufs_take_variable(u, "AWS_CA_BUNDLE"));
     return r < 0 ? r : s3_open_keys(u, s, fetch_from_amazon, message, size);
 }
 

@@ -9,11 +9,13 @@
 #include "base/log.h"
 #include "base/random.h"
 #include "ufs/ufs_meter.h"
+#include "ufs/ufs_text.h"
 
 #define ATTEMPTS_MAX   8  /* of an operation without a deadline */
 #define BACKOFF_MS     50 /* doubled each time, with full jitter */
 #define BACKOFF_MAX_MS 10000
 #define RETRY_NEEDS_MS 100 /* with less time left a retry only turns the cause into a timeout */
+#define PROXY_MAX      1000
 #define REDIRECTS_MAX  8
 #define ANSWER_MAX     (64u << 20)
 
@@ -30,10 +32,24 @@ int web_parse_flag(const struct ufs *u, const char *name, bool *ret, char *messa
     return -EINVAL;
 }
 
+/* With a path, libcurl would take it for a unix socket of the daemon's host. */
+static int check_proxy(struct ufs *u, char *message, size_t size)
+{
+    const char *url = ufs_param(u, "proxy"), *usual, *slashes = strstr(url, "://");
+    const char *path = strchrnul(slashes ? slashes + strlen("://") : url, '/');
+    const char *target = ufs_param_row(u->ops->scheme, "endpoint", &usual) ? ufs_param(u, "endpoint") : u->uri;
+    if (*url && (!ufs_is_word(url) || strlen(path) > 1 || strlen(url) > PROXY_MAX))
+        return ufs_refuse(message, size, "proxy: expected http://[USER:PASSWORD@]HOST:PORT");
+    if (!*url && ufs_http_proxy_variable(target))
+        ufs_take_variable(u, ufs_http_proxy_variable(target));
+    return 0;
+}
+
 int web_open(struct ufs *u, struct ufs_http **ret, char *message, size_t size)
 {
     struct ufs_http_options o = {.connections = (unsigned)strtoul(ufs_param(u, "connections"), NULL, 10),
-                                 .ca_file = ufs_param(u, "ca_file")};
+                                 .ca_file = ufs_param(u, "ca_file"),
+                                 .proxy = ufs_proxy_of(u)};
     if ((o.connections < 1 && *ufs_param(u, "connections")) || o.connections > 512) {
         snprintf(message, size, "connections '%s': expected 1 to 512", ufs_param(u, "connections"));
         return -EINVAL;
@@ -44,6 +60,7 @@ int web_open(struct ufs *u, struct ufs_http **ret, char *message, size_t size)
         return -EINVAL;
     }
     int r = web_parse_flag(u, "insecure", &o.insecure, message, size);
+    r = r < 0 ? r : check_proxy(u, message, size);
     r = r < 0 ? r : ufs_http_new(u->loop, &o, ret);
     if (r == 0)
         u->pool = *ret;

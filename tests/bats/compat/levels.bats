@@ -15,6 +15,17 @@ load ../../compat/cluster
     c fsck
 }
 
+@test "stored aliases and proxies are there" {
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/aliases.tar.xz"
+    config
+    up
+    "$CV_ROOT/tests/compat/route-urls" "$CV_ROOT/build/lib/libcurvine.so" 60000 s3://any
+    run -0 grep -aoh '[[:print:]]*' sdk/curvine-attachments-*
+    has http://second.invalid
+    has no_proxy
+    lacks proxy.invalid
+}
+
 @test "at level 6 every change waits for the journal, and cv why promises no passthrough" {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     config
@@ -27,6 +38,8 @@ load ../../compat/cluster
     own_root "unix:$PWD/run/master.sock"
     seq 300000 >bucket/file
     c mount "file://$PWD/bucket" :/b
+    run -1 c mount update :/b --param aliases=none
+    has CV_LEVEL_TOO_LOW
     c load :/b/file
     run c why :/b/file
     has "needs feature level 7"

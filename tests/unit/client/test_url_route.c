@@ -67,7 +67,7 @@ TEST(a_url_finds_the_attachment_that_covers_it)
     const struct wire_list list = wire_list_of(&rows, array_size(attached));
     for (size_t i = 0; i < array_size(cases); i++) {
         struct curvine_place place = {0};
-        ck_assert_msg(url_route(&list, cases[i].url, &place) == cases[i].route, "%s", cases[i].url);
+        ck_assert_msg(url_route(&list, NULL, cases[i].url, &place) == cases[i].route, "%s", cases[i].url);
         ck_assert_str_eq(place.path, cases[i].path ?: "");
     }
     buf_fini(&rows);
@@ -119,8 +119,85 @@ TEST(mode_fs_is_found_from_above_and_beyond_the_subtree)
     for (size_t i = 0; i < array_size(cases); i++) {
         struct curvine_place place;
         struct buf names cleanup(buf_fini) = {0};
-        ck_assert_msg(url_route(&list, cases[i].url, &place) == cases[i].route, "%s", cases[i].url);
-        ck_assert_int_eq(url_below(&list, cases[i].url, &names) ?: buf_append(&names, "", 1), 0);
+        ck_assert_msg(url_route(&list, NULL, cases[i].url, &place) == cases[i].route, "%s", cases[i].url);
+        ck_assert_int_eq(url_below(&list, NULL, cases[i].url, &names) ?: buf_append(&names, "", 1), 0);
         ck_assert_str_eq((const char *)names.p, cases[i].below);
     }
+}
+
+/* A name and its value, twice. */
+static void attach(struct buf *rows, const char *uri, uint8_t mode, const char *const params[4])
+{
+    struct buf list cleanup(buf_fini) = {0};
+    uint32_t n = 0;
+    for (const char *const *p = params; n < 2 && *p; p += 2, n++)
+        ck_assert_int_eq(
+            rec_attachment_param_append(&list, &(struct rec_attachment_param){text_of(p[0]), text_of(p[1])}), 0);
+    const struct rec_attachment a = {.path = TEXT("/a"),
+                                     .uri = text_of(uri),
+                                     .mode = mode,
+                                     .flags = ATTACHMENT_WRITEBACK,
+                                     .params = wire_list_of(&list, n)};
+    ck_assert_int_eq(rec_attachment_append(rows, &a), 0);
+}
+
+TEST(a_bucket_is_known_by_service_account_and_name)
+{
+    enum { OTHER = CURVINE_ROUTE_STORE, SAME = CURVINE_ROUTE_PATH, UNSURE = -CV_WHICH_STORE };
+    static const struct {
+        int route;
+        const char *url, *endpoint, *attached, *params[4];
+    } cases[] = {
+        {SAME, "s3://b", "", "s3://b", {"endpoint", "http://one:9000"}},
+        {SAME, "s3://b", "ONE:9000/", "s3://b", {"endpoint", "http://one:9000"}},
+        {SAME, "s3://b", "https://localhost:443", "s3://b", {"endpoint", "http://127.0.0.1"}},
+        {UNSURE, "s3://b", "http://one:9001", "s3://b", {"endpoint", "http://one:9000"}},
+        {UNSURE, "s3://b", "http://[::1]:1", "s3://b", {"endpoint", "http://[::1]:2"}},
+        {UNSURE, "s3://b", "http://one", "s3://b"},
+        {OTHER, "s3://b", "http://one", "s3://b", {"aliases", "none"}},
+        {SAME, "s3://b", "http://three", "s3://b", {"aliases", "http://two, http://three/"}},
+        {OTHER, "s3://b", "http://four", "s3://b", {"aliases", "http://two,http://three"}},
+        {SAME, "s3://b", "s3.eu-west-1.amazonaws.com", "s3://b"},
+        {SAME, "s3://b", "bucket.vpce-1.s3.us-east-1.vpce.amazonaws.com", "s3://b"},
+        {SAME,
+         "s3://b",
+         "s3-fips.us-east-1.amazonaws.com",
+         "s3://b",
+         {"endpoint", "http://proxy", "aliases", "https://s3.amazonaws.com"}},
+        {UNSURE, "s3://b", "s3-test-1.us-east-1.elb.amazonaws.com", "s3://b"},
+        {OTHER, "s3://b", "storage.googleapis.com", "s3://b"},
+        {SAME, "s3://b", "storage.googleapis.com", "gs://b"},
+        {SAME, "oss://b", "oss-cn-hangzhou-internal.aliyuncs.com", "oss://b"},
+        {SAME, "s3://b", "id.r2.cloudflarestorage.com", "r2://b", {"account", "id"}},
+        {OTHER, "s3://b", "id2.r2.cloudflarestorage.com", "r2://b", {"account", "id"}},
+        {OTHER, "az://b@test", "", "az://b", {"connection_string", "AccountName=prod;AccountKey=k=="}},
+        {SAME, "az://b@prod", "", "az://b", {"connection_string", "BlobEndpoint=https://prod.blob.core.windows.net/"}},
+        {UNSURE, "az://b@test", "", "az://b", {"connection_string", "***"}},
+        {OTHER, "az://b", "test.blob.core.windows.net", "az://b", {"account", "prod"}},
+        {SAME, "az://b", "prod.privatelink.dfs.core.windows.net", "az://b", {"account", "prod"}},
+        {UNSURE, "az://b@prod", "127.0.0.1:10000/prod", "az://b", {"account", "prod"}},
+        {UNSURE, "webhdfs://h:9900", "", "webhdfs://h:9870"},
+        {SAME, "webhdfs://fs:14000", "", "hdfs://service", {"namenodes", "http://fs:14000"}},
+    };
+    for (size_t i = 0; i < array_size(cases); i++)
+        for (int fs = 0; fs < 2; fs++) {
+            struct buf rows cleanup(buf_fini) = {0};
+            attach(&rows, cases[i].attached, fs ? ATTACHMENT_FS : ATTACHMENT_CACHE, cases[i].params);
+            const struct wire_list list = wire_list_of(&rows, 1);
+            const int wanted = fs ? cases[i].route : cases[i].route == SAME ? CURVINE_ROUTE_CACHE : OTHER;
+            ck_assert_msg(url_route(&list, cases[i].endpoint, cases[i].url, &(struct curvine_place){0}) == wanted,
+                          "row %zu", i);
+        }
+}
+
+TEST(a_job_must_say_which_of_two_services_it_means)
+{
+    struct buf rows cleanup(buf_fini) = {0};
+    struct curvine_place place;
+    attach(&rows, "s3://b", ATTACHMENT_FS, (const char *[4]){"endpoint", "http://one"});
+    attach(&rows, "s3://b/d", ATTACHMENT_FS, (const char *[4]){"endpoint", "http://two"});
+    const struct wire_list list = wire_list_of(&rows, 2);
+    ck_assert_int_eq(url_route(&list, NULL, "s3://b/d/x", &place), -CV_WHICH_STORE);
+    ck_assert_int_eq(url_route(&list, "one", "s3://b/d/x", &place), CURVINE_ROUTE_PATH);
+    ck_assert_str_eq(place.path, "/a/d/x");
 }

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The cluster that this process works for. It must not take itself as a store, under whatever address or path. So each request to a
+ * store names the cluster, and a gateway refuses those of its own. A mount tells its cluster by an ioctl. Any thread.
+ */
+#pragma once
+
+#include <sys/ioctl.h>
+
+#include "base/uuid.h"
+
+#define CLUSTER_HEADER      "x-curvine-cluster" /* of such a request, and of a gateway's answer to it */
+#define CLUSTER_LOOP_STATUS 508                 /* Loop Detected */
+#define CLUSTER_USER_AGENT  "curvine"
+#define CLUSTER_IOCTL       _IOR(0xcf, 0x76, struct uuid)
+
+void own_cluster_set(struct uuid id);
+struct uuid own_cluster(void); /* none before it is set */
+
+/* Does this path lead into one of its mounts? The end of the path need not exist. */
+bool own_cluster_has_path(const char *path);
