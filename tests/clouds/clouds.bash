@@ -18,7 +18,7 @@ sdk() { "${PYTHON[@]}" mocks.client "$maker" "$endpoint" "$@"; }
 
 start_emulator() { # NAME
     if [ "$maker" = azure ]; then
-        AZURITE_ACCOUNTS=tester:$ACCOUNT_KEY start "$1" "$CLOUDS/node/node_modules/.bin/azurite-blob" --disableTelemetry \
+        AZURITE_ACCOUNTS="tester:$ACCOUNT_KEY;other:$ACCOUNT_KEY" start "$1" "$CLOUDS/node/node_modules/.bin/azurite-blob" --disableTelemetry \
             --inMemoryPersistence --blobHost 127.0.0.1 --blobPort "$port"
     else
         start "$1" "$CLOUDS/fake-gcs-server" -scheme http -host 127.0.0.1 -port "$port" -backend memory

@@ -9,7 +9,7 @@ load bucket
 VERSION=$(sed -n 's/^VERSION := //p' "$CV_ROOT/Makefile")
 
 cached_test() {
-    cargo test -q --manifest-path "$CV_ROOT/sdk/rust/Cargo.toml" -p curvine-object-store --features test-s3 --test cached "$@" 3>&-
+    cargo test -q --manifest-path "$CV_ROOT/sdk/rust/Cargo.toml" -p curvine-object-store --features test-s3,test-clouds --lib --test cached "$@" 3>&-
 }
 
 setup_file() {

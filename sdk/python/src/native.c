@@ -584,21 +584,21 @@ static void urls_free(struct urls *u)
 static PyObject *urls_route(PyObject *self, PyObject *args)
 {
     struct curvine_place place;
-    const char *url;
+    const char *url, *endpoint = NULL;
     int r;
-    if (!PyArg_ParseTuple(args, "s", &url))
+    if (!PyArg_ParseTuple(args, "s|s", &url, &endpoint))
         return NULL;
-    WITHOUT_LOCK(r = curvine_urls_route(((struct urls *)self)->urls, url, &place));
+    WITHOUT_LOCK(r = curvine_urls_route_at(((struct urls *)self)->urls, endpoint, url, &place));
     return r < 0 ? fail(r) : Py_BuildValue("is", r, r == CURVINE_ROUTE_STORE ? "" : place.path);
 }
 
 static PyObject *urls_below(PyObject *self, PyObject *args)
 {
-    const char *url;
+    const char *url, *endpoint = NULL;
     char *names = NULL;
-    if (!PyArg_ParseTuple(args, "s", &url))
+    if (!PyArg_ParseTuple(args, "s|s", &url, &endpoint))
         return NULL;
-    const int r = curvine_urls_below(((struct urls *)self)->urls, url, &names);
+    const int r = curvine_urls_below_at(((struct urls *)self)->urls, endpoint, url, &names);
     PyObject *text = r < 0 ? fail(r) : PyUnicode_DecodeFSDefault(names);
     free(names);
     return text;

@@ -5,12 +5,14 @@ import os
 import pickle
 import random
 import time
+from contextlib import closing
 
 import fsspec
 import pytest
 import s3fs
 
 import curvine
+from connector_methods import unrouted
 from curvine import urls
 from curvine._url_samples import Objects
 
@@ -223,3 +225,40 @@ def test_samples_of_a_listing_cost_the_store_nothing(attached, bucket):
     assert list(objects.read(fs._curvine, range(20), 4)) == samples
     fs.rm(f"{bucket.url}/in/s", recursive=True)
     assert list(objects.read(fs._curvine, range(20), 4)) == samples
+
+
+@pytest.mark.parametrize("scheme", ["s3", "webhdfs"])
+def test_each_method_with_a_path_is_routed_or_harmless(scheme):
+    assert unrouted(scheme) == []
+
+
+@pytest.mark.parametrize("way", ["argument", "client_kwargs", "environment", "profile"])
+def test_a_job_for_another_service_does_not_reach_mode_fs(bucket, home, cluster, monkeypatch, tmp_path, way):
+    other = bucket.params["endpoint"] + "/other"
+    curvine.attach(bucket.url, f"{home}/fs", mode="fs", params=bucket.params)
+    options = {"argument": {"endpoint_url": other}, "client_kwargs": {"client_kwargs": {"endpoint_url": other}}}.get(way, {})
+    (tmp_path / "config").write_text(f"[default]\nendpoint_url = {other}\n" * (way == "profile"))
+    monkeypatch.setenv("AWS_CONFIG_FILE", str(tmp_path / "config"))
+    if way == "environment":
+        monkeypatch.setenv("AWS_ENDPOINT_URL_S3", other)
+
+    def path_of_job():
+        with closing(curvine.Client(fallback_after=60)) as client:
+            fs = urls.file_system(bucket.url, client, options | {"anon": True, "skip_instance_cache": True})
+            return fs._own_path(f"{bucket.url}/a")
+
+    with pytest.raises(OSError, match="aliases=none"):
+        path_of_job()
+    for aliases, path in ("none", None), (other, f"{home}/fs/a"):
+        cluster.cv("mount", "update", f":{home}/fs", "--param", f"aliases={aliases}")
+        assert path_of_job() == path
+
+
+def test_mode_fs_refuses_what_would_change_only_the_store(attached, bucket, home):
+    curvine.attach(f"{bucket.url}/out", f"{home}/out", mode="fs", params=bucket.params)
+    fs, ours, theirs = attached(), f"{bucket.url}/out/a", f"{bucket.url}/in/a"
+    for call in lambda: fs.merge(ours, [theirs]), lambda: fs.merge(theirs, [ours]), lambda: fs.setxattr(ours, a="b"):
+        with pytest.raises(NotImplementedError, match="mode fs"):
+            call()
+    fs.put_tags(theirs, {"a": "b"})
+    assert fs.get_tags(theirs) == {"a": "b"}

@@ -3,6 +3,7 @@
     serve.py     one server: a store, and the token services
     client.py    reads and writes with the makers' SDKs
     connector.py reads and writes with fsspec's connectors, through the cache
+    namesakes.py writes with them to buckets of one name
     sign_in.py   asks for tokens with the makers' SDKs
     blob.py      stands before Azurite: tokens, Put Blob From URL, a hierarchical namespace
     gcs.py       stands before fake-gcs-server: tokens, and the conditions and properties that it ignores

@@ -28,8 +28,10 @@ assert curvine.urls.counters().read_bytes == 2 * (2 * len(data) + 5), curvine.ur
 fs.pipe(f"{url}/out/d/a", b"unsaved")
 assert fs.cat(f"{url}/out/d/a") == fs.open(f"{url}/out/d/a").read() == b"unsaved" and not direct.exists(f"{url}/out/d/a")
 assert fs.ls(f"{url}/out/d") == fs.find(f"{url}/out") == fs.glob(f"{url}/out/*/*") == ["data/out/d/a"]
+fs.mv(f"{url}/out/d/a", f"{url}/out/d/b")
+assert fs.cat_ranges([f"{url}/out/d/b"], [2], [6]) == [b"save"]
 fs.rm(f"{url}/out/d", recursive=True)
-assert not fs.exists(f"{url}/out/d/a")
+assert not fs.exists(f"{url}/out/d/b")
 
 with fs.open(f"{url}/in/a") as file:
     start = file.read(10)

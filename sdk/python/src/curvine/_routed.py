@@ -11,12 +11,25 @@ from glob import has_magic
 from itertools import takewhile
 from typing import Any
 
+from fsspec.spec import AbstractFileSystem
+
 from ._operations import CHUNK
 from .fs import CurvineFileSystem
 
 # Where each has its path. fsspec builds its other methods from these.
 METHODS = dict.fromkeys(("info", "ls", "find", "exists", "isdir", "isfile", "modified", "created", "checksum", "mkdir", "makedirs", "rmdir",
                          "rm", "rm_file", "touch", "cat_file", "pipe_file", "get_file", "cp_file", "mv_file"), 0) | {"put_file": 1}
+# With how many of their first arguments are paths. Some connectors take a shortcut for these, past the methods above.
+SHORTCUTS = {"mv": 2, "cat_ranges": 1, "ukey": 1}
+# These would change an object in the store, in a way that the cluster has no call for.
+REFUSED = dict.fromkeys(("chmod", "chown", "put_tags", "set_replication", "setxattr", "setxattrs"), 1) | {"merge": 2}
+
+
+def names_for(connector: type) -> list[str]:
+    """The methods of this class that routed() must wrap."""
+    own = {name.lstrip("_") for kind in connector.__mro__ if kind.__module__ not in ("fsspec.spec", "fsspec.asyn")
+           for name in vars(kind)}
+    return [*METHODS, *(name for name in SHORTCUTS | REFUSED if name in own)]
 
 
 def _renamed(value: Any, ours: str, theirs: str) -> Any:
@@ -104,12 +117,33 @@ def _above(fs: Any, name: str, path: str, options: dict[str, Any]) -> Callable[[
     return find if name == "find" else lambda: directory(top) if name == "info" else True
 
 
+def _other_work(fs: Any, name: str, leading: list[Any], options: dict[str, Any]) -> Callable[[], Any] | None:
+    """For SHORTCUTS and REFUSED."""
+    paths = [path for one in leading for path in (one if isinstance(one, (list, tuple, set)) else [one])]
+    ours = [path for path in paths if fs._own_path(path)]
+    if (name == "mv" or options.get("recursive")) and paths and paths[0] not in ours:
+        _above(fs, "rm", paths[0], options)
+    if not ours:
+        return None
+    if name in REFUSED:
+        raise NotImplementedError(f"{ours[0]} is attached in mode fs, which has no {name}")
+    if fs._scheme == "webhdfs":  # it renames whole trees
+        options["recursive"] = True
+    method = getattr(AbstractFileSystem, name)
+    known = inspect.signature(method).parameters.keys() - {"kwargs"}
+    return lambda: method(_blocking(fs), *leading, **{n: v for n, v in options.items() if n in known})
+
+
 def _work(fs: Any, name: str, call: inspect.BoundArguments) -> Callable[[], Any] | None:
     """What to do in place of the connector's method; None: nothing."""
     call.apply_defaults()
     given = list(call.arguments.items())[1:]
     count = 2 if name in ("pipe_file", "put_file", "get_file", "cp_file", "mv_file") else 1
+    count = SHORTCUTS.get(name) or REFUSED.get(name) or count
     leading, options = [value for _, value in given[:count]], dict(given[count:]) | call.kwargs
+    if name not in METHODS:
+        hands_on = given[0][0] == "args"  # to fsspec's own method
+        return None if hands_on and name in SHORTCUTS else _other_work(fs, name, leading, options)
     path = leading[METHODS[name]]
     if name in ("cp_file", "mv_file"):
         return (lambda: _copy(_blocking(fs), path, leading[1], name == "mv_file")) if any(map(fs._own_path, leading)) else None

@@ -19,6 +19,7 @@ from fsspec.spec import AbstractBufferedFile, AbstractFileSystem
 from . import _client, _objects, _routed
 from ._client import Client, UrlCounters
 from ._operations import CHUNK, Info
+from ._service import Service, service_of
 from .fs import CurvineFileSystem
 
 __all__ = ["counters", "install"]
@@ -97,21 +98,26 @@ class _Cached:
     def _curvine(self) -> Client:
         return self._given_client or _reader
 
+    @functools.cached_property
+    def _store_service(self) -> Service:
+        return service_of(self)
+
     def _store_url(self: Any, path: str) -> str:
         name = self._strip_protocol(path)
         if self._scheme == "webhdfs":
             name = self.url.split("/")[2] + name
-        elif self._scheme == "az" and self.account_name:
+        elif account := self._store_service.account:
             container, _, key = name.lstrip("/").partition("/")
-            name = f"{container}@{self.account_name}/{key}"
+            name = f"{container}@{account}/{key}"
         return f"{self._scheme}://{name.lstrip('/')}"
 
     def _route(self, path: str) -> tuple[int, str]:
-        return self._curvine._urls().route(self._store_url(path))
+        return self._curvine._urls().route(self._store_url(path), self._store_service.endpoint)
 
     def _names_to_own(self, path: str) -> set[str]:
         """The names in this directory that lead to attachments in mode fs; "" for those that the key does not reach."""
-        return set(self._curvine._urls().below(self._store_url(path)).split("/")[:-1])
+        names = self._curvine._urls().below(self._store_url(path), self._store_service.endpoint)
+        return set(names.split("/")[:-1])
 
     def _ls_of_store(self: Any, path: str) -> Any:
         usual: Any = super()
@@ -196,7 +202,7 @@ def _through_cache(usual: Any, downloads: bool) -> Any:
 
 def _subclass(scheme: str, usual: Any) -> Any:
     members: dict[str, Any] = {"_scheme": scheme, "__module__": __name__}
-    for name in _routed.METHODS:
+    for name in _routed.names_for(usual):
         method, coroutine = getattr(usual, name, None), getattr(usual, "_" + name, None)
         if is_async := inspect.iscoroutinefunction(coroutine):
             inner = _through_cache(coroutine, name == "get_file") if name in ("cat_file", "get_file") else coroutine

@@ -17,6 +17,7 @@ use object_store::{
 };
 
 use crate::get::{CHUNK_BYTES, within};
+use crate::service::endpoint_of;
 use crate::{CurvineStore, IN_FLIGHT, translate};
 
 /// As many as one request to S3 deletes.
@@ -29,6 +30,8 @@ pub struct CachedStore {
     usual: Arc<dyn ObjectStore>,
     /// Without a slash at its end.
     url: String,
+    /// Of the usual store; empty if that is not known.
+    endpoint: String,
     urls: Arc<Urls>,
     options: Options,
     client: Arc<OnceLock<Client>>,
@@ -63,6 +66,7 @@ impl CachedStore {
     pub async fn new(usual: impl ObjectStore, url: &str, options: Options) -> Result<Self> {
         let urls = Urls::connect(options.clone()).await.map_err(|error| translate(url, error))?;
         Ok(Self {
+            endpoint: endpoint_of(&usual),
             usual: Arc::new(usual),
             url: url.strip_suffix('/').unwrap_or(url).into(),
             urls,
@@ -71,17 +75,23 @@ impl CachedStore {
         })
     }
 
+    /// Names the service of the usual store, so that a bucket of the same name elsewhere is not taken for it.
+    /// The stores of `object_store` for S3, Azure and Google need no such call.
+    pub fn with_endpoint(self, endpoint: &str) -> Self {
+        Self { endpoint: endpoint.into(), ..self }
+    }
+
     /// What it has read from the cache, and how often it could not.
     pub fn counters(&self) -> Counters {
         self.urls.counters()
     }
 
     fn route(&self, key: &Path) -> Result<Route> {
-        self.urls.route(&format!("{}/{key}", self.url)).map_err(|error| translate(key, error))
+        self.urls.route_at(&self.endpoint, &format!("{}/{key}", self.url)).map_err(|error| translate(key, error))
     }
 
     fn below(&self, key: &Path) -> Result<Vec<String>> {
-        self.urls.below(&format!("{}/{key}", self.url)).map_err(|error| translate(key, error))
+        self.urls.below_at(&self.endpoint, &format!("{}/{key}", self.url)).map_err(|error| translate(key, error))
     }
 
     fn top_in_mode_fs(&self, key: &Path) -> Result<Option<String>> {
@@ -158,6 +168,8 @@ impl fmt::Display for CachedStore {
     }
 }
 
+// A method that the trait gains must be routed, too.
+#[deny(clippy::missing_trait_methods)]
 #[async_trait]
 impl ObjectStore for CachedStore {
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {

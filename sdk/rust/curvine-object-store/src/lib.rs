@@ -19,6 +19,7 @@ mod attributes;
 mod cached;
 mod get;
 mod list;
+mod service;
 mod settings;
 mod upload;
 

@@ -69,6 +69,8 @@ async fn reads_come_from_the_cache_or_else_from_the_same_object() {
     assert_eq!(store.get_ranges(&"cache/a".into(), &[1..3, 9..10]).await.unwrap(), [&data[1..3], &data[9..10]]);
     assert_eq!(store.counters().read_bytes, data.len() as u64 + 3);
 
+    let elsewhere = store.clone().with_endpoint("http://other.invalid");
+    assert!(elsewhere.delete(&"fs/d/a".into()).await.unwrap_err().to_string().contains("aliases=none"));
     store.rename(&"other".into(), &"fs/e".into()).await.unwrap();
     let keys: Vec<_> = store.list(Some(&"fs".into())).map_ok(|meta| meta.location.to_string()).try_collect().await.unwrap();
     assert_eq!(keys, ["fs/d/a", "fs/e"]);

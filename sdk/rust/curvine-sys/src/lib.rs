@@ -352,6 +352,18 @@ unsafe extern "C" {
     pub fn curvine_urls_close(urls: *mut curvine_urls);
     pub fn curvine_urls_route(urls: *mut curvine_urls, url: *const c_char, ret: *mut curvine_place) -> c_int;
     pub fn curvine_urls_below(urls: *mut curvine_urls, url: *const c_char, ret: *mut *mut c_char) -> c_int;
+    pub fn curvine_urls_route_at(
+        urls: *mut curvine_urls,
+        endpoint: *const c_char,
+        url: *const c_char,
+        ret: *mut curvine_place,
+    ) -> c_int;
+    pub fn curvine_urls_below_at(
+        urls: *mut curvine_urls,
+        endpoint: *const c_char,
+        url: *const c_char,
+        ret: *mut *mut c_char,
+    ) -> c_int;
     pub fn curvine_urls_get_counters(urls: *mut curvine_urls, ret: *mut curvine_url_counters, size: usize) -> c_int;
     pub fn curvine_object_open(
         urls: *mut curvine_urls,

@@ -68,10 +68,18 @@ impl Urls {
 
     /// The URL is not percent-encoded. This blocks only if the attachments may just have changed, or an outage begins.
     pub fn route(&self, url: &str) -> io::Result<Route> {
+        self.route_at("", url)
+    }
+
+    /// As [`Urls::route`], for a connector that was given the address of its service.
+    pub fn route_at(&self, endpoint: &str, url: &str) -> io::Result<Route> {
         let mut place = sys::curvine_place::default();
         // SAFETY: the handle is open. The path has a zero at its end, before and after the call.
         let (route, path) = unsafe {
-            (sys::curvine_urls_route(self.raw, c_string(url)?.as_ptr(), &mut place), CStr::from_ptr(place.path.as_ptr()))
+            (
+                sys::curvine_urls_route_at(self.raw, c_string(endpoint)?.as_ptr(), c_string(url)?.as_ptr(), &mut place),
+                CStr::from_ptr(place.path.as_ptr()),
+            )
         };
         let path = path.to_str().map_err(io::Error::other)?;
         let (top, rest) = path.split_at(place.top_length as usize);
@@ -85,10 +93,15 @@ impl Urls {
 
     /// For each attachment in mode `fs` below the URL, the next name on the way to it. It is empty if the key does not reach there.
     pub fn below(&self, url: &str) -> io::Result<Vec<String>> {
+        self.below_at("", url)
+    }
+
+    /// As [`Urls::below`], for a connector that was given the address of its service.
+    pub fn below_at(&self, endpoint: &str, url: &str) -> io::Result<Vec<String>> {
         let mut text = ptr::null_mut();
         // SAFETY: the handle is open. After a success the text is ours, and has a zero at its end.
         unsafe {
-            let code = sys::curvine_urls_below(self.raw, c_string(url)?.as_ptr(), &mut text);
+            let code = sys::curvine_urls_below_at(self.raw, c_string(endpoint)?.as_ptr(), c_string(url)?.as_ptr(), &mut text);
             if code < 0 {
                 return Err(Error::new(code, "ask the cache for", url).into());
             }

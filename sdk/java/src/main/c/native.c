@@ -459,12 +459,12 @@ NATIVE(jint, urlCounters, jlong urls, jlongArray ret)
     return r;
 }
 
-NATIVE(jint, route, jlong urls, jbyteArray url, jobjectArray ret)
+NATIVE(jint, route, jlong urls, jbyteArray endpoint, jbyteArray url, jobjectArray ret)
 {
     struct copies c = {.count = 0};
     struct curvine_place place;
-    const char *text = copy_bytes(env, &c, url).p;
-    int r = c.failed ? -ENOMEM : curvine_urls_route(POINTER(urls), text, &place);
+    const char *text = copy_bytes(env, &c, url).p, *service = copy_bytes(env, &c, endpoint).p;
+    int r = c.failed ? -ENOMEM : curvine_urls_route_at(POINTER(urls), service, text, &place);
     copies_fini(&c);
     for (int i = 0; r > 0 && i < 2; i++) {
         const char *rest = place.path + place.top_length;
@@ -476,12 +476,12 @@ NATIVE(jint, route, jlong urls, jbyteArray url, jobjectArray ret)
     return r;
 }
 
-NATIVE(jint, below, jlong urls, jbyteArray url, jobjectArray ret)
+NATIVE(jint, below, jlong urls, jbyteArray endpoint, jbyteArray url, jobjectArray ret)
 {
     struct copies c = {.count = 0};
-    const char *text = copy_bytes(env, &c, url).p;
+    const char *text = copy_bytes(env, &c, url).p, *service = copy_bytes(env, &c, endpoint).p;
     char *names = NULL;
-    int r = c.failed ? -ENOMEM : curvine_urls_below(POINTER(urls), text, &names);
+    int r = c.failed ? -ENOMEM : curvine_urls_below_at(POINTER(urls), service, text, &names);
     copies_fini(&c);
     jbyteArray array = r < 0 ? NULL : new_bytes(env, names, strlen(names));
     if (array)

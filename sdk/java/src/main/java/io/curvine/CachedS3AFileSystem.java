@@ -4,6 +4,7 @@ package io.curvine;
 import java.io.IOException;
 import java.net.URI;
 import java.util.EnumSet;
+import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 
@@ -21,8 +22,11 @@ import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.fs.PathFilter;
 import org.apache.hadoop.fs.RemoteIterator;
 import org.apache.hadoop.fs.impl.OpenFileParameters;
+import org.apache.hadoop.fs.permission.FsAction;
 import org.apache.hadoop.fs.permission.FsPermission;
 import org.apache.hadoop.fs.s3a.S3AFileSystem;
+import org.apache.hadoop.fs.s3a.impl.S3AMultipartUploaderBuilder;
+import org.apache.hadoop.fs.store.EtagChecksum;
 import org.apache.hadoop.util.LambdaUtils;
 import org.apache.hadoop.util.Progressable;
 
@@ -173,5 +177,51 @@ public class CachedS3AFileSystem extends S3AFileSystem {
     @SuppressWarnings("deprecation")
     public boolean isDirectory(Path path) throws IOException {
         return urls.route(path, own -> own.isDirectory(path), () -> urls.leadsToOwn(path) || super.isDirectory(path));
+    }
+
+    @Override
+    public byte[] getXAttr(Path path, String name) throws IOException {
+        return urls.route(path, own -> own.getXAttr(path, name), () -> super.getXAttr(path, name));
+    }
+
+    @Override
+    public Map<String, byte[]> getXAttrs(Path path) throws IOException {
+        return urls.route(path, own -> own.getXAttrs(path), () -> super.getXAttrs(path));
+    }
+
+    @Override
+    public Map<String, byte[]> getXAttrs(Path path, List<String> names) throws IOException {
+        return urls.route(path, own -> own.getXAttrs(path, names), () -> super.getXAttrs(path, names));
+    }
+
+    @Override
+    public List<String> listXAttrs(Path path) throws IOException {
+        return urls.route(path, own -> own.listXAttrs(path), () -> super.listXAttrs(path));
+    }
+
+    @Override
+    public EtagChecksum getFileChecksum(Path path, long length) throws IOException {
+        return urls.route(path, own -> null, () -> super.getFileChecksum(path, length));
+    }
+
+    @Override
+    public S3AMultipartUploaderBuilder createMultipartUploader(Path path) throws IOException {
+        urls.refuseOwn("multipart uploader", path);
+        return super.createMultipartUploader(path);
+    }
+
+    @Override
+    public void access(Path path, FsAction action) throws IOException {
+        if (urls.own(path) == null) {
+            super.access(path, action);
+        } else {
+            urls.own(path).access(path, action);
+        }
+    }
+
+    /** S3A calls this for deleteOnExit. */
+    @Override
+    protected boolean deleteWithoutCloseCheck(Path path, boolean tree) throws IOException {
+        return urls.routeTree(path, own -> own.delete(path, tree), () -> super.deleteWithoutCloseCheck(path, tree));
     }
 }

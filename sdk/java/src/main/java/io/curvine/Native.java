@@ -88,9 +88,9 @@ final class Native {
     static native int urlCounters(long urls, long[] counters);
 
     /** Fills in the attachment's directory, and the rest of the path. */
-    static native int route(long urls, byte[] url, byte[][] parts);
+    static native int route(long urls, byte[] endpoint, byte[] url, byte[][] parts);
 
-    static native int below(long urls, byte[] url, byte[][] names);
+    static native int below(long urls, byte[] endpoint, byte[] url, byte[][] names);
 
     static native int openObject(long urls, int[] caller, byte[] path, byte[] tags, long size, long mtimeNs, long[] object);
 

@@ -36,6 +36,7 @@ final class Urls implements Closeable {
     private final Configuration conf;
     private final UrlSession session;
     private final int[] caller;
+    private final byte[] endpoint;
     /** The monitor guards it. */
     private final Map<List<String>, AttachedFileSystem> attached = new HashMap<>();
 
@@ -61,6 +62,29 @@ final class Urls implements Closeable {
         Settings settings = new Settings(CLUSTER, conf);
         session = UrlSession.of(settings);
         caller = Users.caller(settings.fallbackUser);
+        endpoint = Native.string(endpointOf(owner.getUri(), owner.getConf()));
+    }
+
+    /** The address that the job has given to the usual connector; empty if none. */
+    static String endpointOf(URI store, Configuration conf) {
+        switch (store.getScheme()) {
+            case "s3":
+            case "s3a":
+            case "s3n":
+                return conf.getTrimmed("fs.s3a.bucket." + store.getAuthority() + ".endpoint",
+                        conf.getTrimmed("fs.s3a.endpoint", ""));
+            case "gs":
+                return conf.getTrimmed("fs.gs.storage.root.url", "");
+            case "oss":
+                return conf.getTrimmed("fs.oss.endpoint", "");
+            case "cosn":
+                return conf.getTrimmed("fs.cosn.bucket.endpoint_suffix", "");
+            case "abfs":
+            case "abfss":
+                return conf.getTrimmed("fs.azure.abfs.endpoint", "");
+            default:
+                return "";
+        }
     }
 
     static String keyOf(Path qualified) {
@@ -80,7 +104,7 @@ final class Urls implements Closeable {
         byte[][] parts = new byte[2][];
         long handle = session.enter();
         try {
-            boolean found = Errors.check(Native.route(handle, url, parts), "ask the cache for", path) == route;
+            boolean found = Errors.check(Native.route(handle, endpoint, url, parts), "ask the cache for", path) == route;
             return found ? new String[] {Native.text(parts[0]), Native.text(parts[1])} : null;
         } finally {
             session.leave();
@@ -112,7 +136,7 @@ final class Urls implements Closeable {
     String below(Path path) throws IOException {
         byte[] url = urlOf(path);
         byte[][] names = new byte[1][];
-        int result = Native.below(session.enter(), url, names);
+        int result = Native.below(session.enter(), endpoint, url, names);
         session.leave();
         Errors.check(result, "ask the cache for", path);
         return Native.text(names[0]);
@@ -128,6 +152,15 @@ final class Urls implements Closeable {
         return own == null ? usual.call() : ours.call(own);
     }
 
+    /** For a call that only the store has. */
+    void refuseOwn(String call, Path... paths) throws IOException {
+        for (Path path : paths) {
+            if (own(path) != null) {
+                throw new UnsupportedOperationException(path + " is attached in mode fs, which has no " + call);
+            }
+        }
+    }
+
     /** For a call on a whole tree. The store has an old state of the attachments in it. */
     <T> T routeTree(Path path, Own<T> ours, Usual<T> usual) throws IOException {
         return route(path, ours, () -> {
@@ -139,10 +172,13 @@ final class Urls implements Closeable {
     }
 
     boolean rename(Path source, Path target, Usual<Boolean> usual) throws IOException {
+        return rename(source, target, own -> own.rename(source, target), usual);
+    }
+
+    <T> T rename(Path source, Path target, Own<T> ours, Usual<T> usual) throws IOException {
         if (own(source) != own(target)) {
             throw new IOException("cannot rename " + source + " to " + target + ": only one is in an attachment in mode fs; copy instead");
         }
-        Own<Boolean> ours = own -> own.rename(source, target);
         return routeTree(source, ours, () -> routeTree(target, ours, usual));
     }
 

@@ -9,12 +9,15 @@ import java.io.OutputStream;
 import java.io.RandomAccessFile;
 import java.net.URI;
 import java.nio.file.Files;
+import java.util.EnumSet;
 
 import org.apache.hadoop.conf.ConfigRedactor;
+import org.apache.hadoop.fs.CreateFlag;
 import org.apache.hadoop.fs.FSDataInputStream;
 import org.apache.hadoop.fs.FileContext;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.LocatedFileStatus;
+import org.apache.hadoop.fs.Options;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.fs.RawLocalFileSystem;
 import org.apache.hadoop.fs.RemoteIterator;
@@ -173,5 +176,28 @@ public class AttachmentsTest extends InDirectory {
         assertThat(new ConfigRedactor(Cluster.conf()).redact("fs.cv.secret", "hush")).doesNotContain("hush");
         assertThat(new Settings(Cluster.ROOT, Cluster.conf("fs.cv.secret", "hush")).key).isEqualTo("hush");
         Cluster.connect("hadoop.security.credential.provider.path", "jceks://cv" + home + "/s/keys.jceks").close();
+    }
+
+    @Test
+    public void fileContextCommitsInModeFs() throws Exception {
+        attach("fs");
+        Cluster.run("cv", "sync", "pause", ":" + home + "/s");
+        try (CachedFileSystem cached = cached(60_003)) {
+            cached.getConf().set("fs.AbstractFileSystem.file.impl", CachedAbstractFileSystem.class.getName());
+            FileContext context = FileContext.getFileContext(cached.getUri(), cached.getConf());
+            context.mkdir(url("d"), FileContext.DIR_DEFAULT_PERM, false);
+            context.create(url("d/.1"), EnumSet.of(CreateFlag.CREATE)).close();
+            context.rename(url("d/.1"), url("d/1"));
+            context.rename(url("d/1"), url("a"), Options.Rename.OVERWRITE);
+            cached.appendFile(url("a")).build().close();
+            cached.setXAttr(url("d"), "user.a", noise(3));
+            assertThat(cached.getXAttr(url("d"), "user.a")).isEqualTo(noise(3));
+            assertThat(context.resolvePath(url("d")).getName()).isEqualTo("d");
+            assertThat(cached.hasPathCapability(url("d"), "fs.capability.paths.append")).isTrue();
+            assertThat(cached.getTrashRoot(url("d")).toString()).startsWith(url(".Trash").toString());
+            assertThat(get(fs, at("s/a"))).isEmpty();
+        }
+        assertThat(store.getRoot().list()).containsOnly("a", "b");
+        assertThat(store.getRoot().toPath().resolve("a")).hasBinaryContent(DATA);
     }
 }

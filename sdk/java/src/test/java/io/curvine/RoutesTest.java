@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.curvine;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import java.io.BufferedReader;
+import java.io.IOException;
+import java.io.InputStreamReader;
+import java.net.URI;
+import java.nio.charset.StandardCharsets;
+import java.util.Set;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import java.util.stream.Collectors;
+
+import org.apache.hadoop.conf.Configuration;
+import org.junit.Test;
+
+/** A method of a parent class that takes a path would pass mode fs, unless we override it. */
+public class RoutesTest {
+    private static final Pattern WITH_PATH = Pattern.compile("\\w+\\(.*fs\\.(Path|FileStatus)\\b.*\\)");
+    private static final String ONLY_TEXT = "checkPath|makeQualified|setWorkingDirectory";
+
+    /** Reflection would need Amazon's whole SDK. */
+    private static Set<String> methodsOf(String name) throws IOException {
+        String classPath = System.getProperty("java.class.path");
+        Process javap = new ProcessBuilder("javap", "-protected", "-cp", classPath, name).start();
+        try (BufferedReader out = new BufferedReader(
+                new InputStreamReader(javap.getInputStream(), StandardCharsets.UTF_8))) {
+            return out.lines().map(WITH_PATH::matcher).filter(Matcher::find).map(Matcher::group)
+                    .collect(Collectors.toSet());
+        }
+    }
+
+    private static Set<String> unrouted(String parent, String ours, String... harmless) throws IOException {
+        Set<String> methods = methodsOf("org.apache.hadoop.fs." + parent);
+        assertThat(methods.size()).isGreaterThan(30);
+        methods.removeAll(methodsOf("io.curvine." + ours));
+        methods.removeIf(method -> method.matches("(" + String.join("|", harmless) + ")\\(.*"));
+        return methods;
+    }
+
+    @Test
+    public void theFilterRoutesEachCall() throws IOException {
+        String ofTheWholeStore = "getDefault(BlockSize|Replication)|getEnclosingRoot|getServerDefaults|getStatus";
+        String administerTheStore =
+                "(create|delete|rename)Snapshot|(get|set|unset|satisfy)StoragePolicy|listCorruptFileBlocks";
+        String onlyAfterAnErrorOfTheStore = "resolveLink";
+        assertThat(unrouted("FilterFileSystem", "CachedFileSystem", ONLY_TEXT, ofTheWholeStore, administerTheStore,
+                onlyAfterAnErrorOfTheStore)).isEmpty();
+    }
+
+    @Test
+    public void s3aRoutesEachCall() throws IOException {
+        String ofSettings = "allowAuthoritative|hasPathCapability|isMagicCommitPath|pathToKey|qualify";
+        String builtOnRouted = "cancelDeleteOnExit|deleteOnExit|globStatus|listLocatedStatus";
+        String internal = "createBulkDeleteCallbacks|createReadContext|entryPoint|getObjectMetadata"
+                + "|listFilesAndEmptyDirectories|maybeCreateFakeParentDirectory";
+        assertThat(unrouted("s3a.S3AFileSystem", "CachedS3AFileSystem", ONLY_TEXT, ofSettings, builtOnRouted, internal))
+                .isEmpty();
+    }
+
+    @Test
+    public void aBucketsOwnEndpointComesFirst() {
+        Configuration conf = Cluster.conf("fs.s3a.endpoint", "all:9000", "fs.s3a.bucket.b.endpoint", "own:9000");
+        assertThat(Urls.endpointOf(URI.create("s3a://a"), conf)).isEqualTo("all:9000");
+        assertThat(Urls.endpointOf(URI.create("s3a://b"), conf)).isEqualTo("own:9000");
+        assertThat(Urls.endpointOf(URI.create("gs://b"), conf)).isEmpty();
+    }
+}
