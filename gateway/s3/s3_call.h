@@ -50,6 +50,8 @@ struct call {
     struct curvine_file *source; /* of a copy */
     uint64_t source_offset;
     const char *stored_etag;      /* that the bucket gave to what this call has published, or NULL */
+    const char *peer_mtime;       /* this and the next: see s3_peer.h */
+    bool has_new_rights;          /* so what it publishes does not keep those of the replaced file */
     void *state;                  /* the operation's */
     void (*undo)(struct call *c); /* runs at the end, if it is still set */
     struct patience *patience;

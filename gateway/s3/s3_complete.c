@@ -282,18 +282,7 @@ static int fill_data_file(struct call *c, const struct completion *m, const char
     if (r == 0)
         r = curvine_fsync(file);
     int closed = curvine_file_close(file);
-    return r < 0 ? r : closed < 0 ? closed : record_put(c->cv, ret->inode, &m->record, 0);
-}
-
-static int rename_to_key(struct call *c, const struct completion *m, const char *path)
-{
-    static const uint32_t flags[] = {[CURVINE_IF_ABSENT] = RENAME_NOREPLACE, [CURVINE_IF_SAME] = RENAME_IF_SAME};
-    return object_place(c, &(struct curvine_request){.op = CURVINE_RENAME,
-                                                     .path = path,
-                                                     .path2 = c->at.path,
-                                                     .flags = flags[m->condition.when],
-                                                     .if_inode = m->condition.inode,
-                                                     .if_version = m->condition.version});
+    return r < 0 ? r : closed < 0 ? closed : record_apply(c, ret->inode, &m->record, 0);
 }
 
 /* With --rw in an older cluster, the file leaves the staging directory under a temporary name. The second rename waits for the bucket. */
@@ -314,7 +303,7 @@ static int complete_in_place(struct call *c, const struct completion *m)
         path = temporary;
     }
     if (r == 0)
-        r = rename_to_key(c, m, path);
+        r = object_rename(c, path, &m->condition);
     return r == -EXDEV ? NOT_IN_PLACE : r; /* an attachment begins between the bucket and the key */
 }
 
@@ -334,7 +323,7 @@ static int assemble(struct call *c, struct completion *m)
     int r = files_do(c->cv, .op = CURVINE_MKNOD, .path = upload_path(c, &m->upload, "sealed"), .mode = S_IFREG | 0600);
     m->has_rival = r == -EEXIST;
     if (r == -EEXIST && is_result(c, temporary, &o) && equals(o.record.tag, m->record.tag))
-        return rename_to_key(c, m, temporary);
+        return object_rename(c, temporary, &m->condition);
     if (r == 0 && (r = plan(c, m)) == 0)
         r = fits_data_file(m) ? complete_in_place(c, m) : copy_in_store(c, m);
     return r == -EEXIST || r == NOT_IN_PLACE ? copy_all(c, m) : r;

@@ -23,7 +23,7 @@ static void show(struct walk *w, const char *key, const struct curvine_attr *att
     struct buf *out = &l->entries;
     if (!attr)
         return call_put_common_prefix(w->call, &l->prefixes, key);
-    const struct tag tag = tag_of(attr, tag_text);
+    const struct tag tag = tag_for(w->call, attr, tag_text);
     put_text(out,
              l->versions ? TEXT("<Version><VersionId>null</VersionId><IsLatest>true</IsLatest>") : TEXT("<Contents>"));
     call_put_key(w->call, out, "Key", key);

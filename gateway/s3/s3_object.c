@@ -12,8 +12,10 @@
 #include "base/error.h"
 #include "client/client_ask.h"
 #include "client/client_thread.h"
+#include "gateway/s3/s3_peer.h"
 #include "ufs/s3/s3_sign.h"
 #include "ufs/ufs_escape.h"
+#include "wire/meta_flags.h"
 #include "wire/objects.h"
 
 #define UNDESCRIBED_MS 10000u
@@ -57,6 +59,12 @@ int record_put(struct curvine *cv, uint64_t inode, const struct record *record, 
     int r = files_do(cv, .op = CURVINE_SETXATTR, .inode = inode, .name = {OBJECT_XATTR, TEXT(OBJECT_XATTR).n},
                      .value = {(const char *)text.p, (uint32_t)text.n}, .flags = flags);
     return r == -EOPNOTSUPP ? -CV_LEVEL_TOO_LOW : r;
+}
+
+int record_apply(struct call *c, uint64_t inode, const struct record *record, uint32_t flags)
+{
+    struct record rest = *record;
+    return peer_give_rights(c, inode, &rest.fields) ?: record_put(c->cv, inode, &rest, flags);
 }
 
 void record_describe(struct record *record, struct arena *a, const char *etag, enum checksum_kind kind,
@@ -172,6 +180,14 @@ struct tag tag_of(const struct curvine_attr *attr, const char *text)
         memcpy(t.etag, EMPTY_MD5, sizeof(EMPTY_MD5));
     else if (!*t.etag)
         etag_of_version(attr, t.etag);
+    return t;
+}
+
+struct tag tag_for(const struct call *c, const struct curvine_attr *attr, const char *text)
+{
+    struct tag t = tag_of(attr, S_ISLNK(attr->mode) ? "" : text);
+    if (c->x->of_peer && !t.saved)
+        t.time_ns = attr->ctime_ns;
     return t;
 }
 
@@ -318,16 +334,23 @@ int directory_is_object(struct curvine *cv, uint64_t inode, const char *tag)
     return r < 0 ? r : 1;
 }
 
+static bool is_of_kind(const struct call *c, const struct place *at, uint32_t mode)
+{
+    return at->directory ? S_ISDIR(mode) : peer_is_file(c, mode);
+}
+
 static int describe(struct call *c, const struct place *at, struct object *o)
 {
-    int r = (at->directory ? S_ISDIR(o->attr.mode) : S_ISREG(o->attr.mode))
-                ? record_get(c->x->account, &o->attr, c->arena, &o->record)
-                : -ENOENT;
-    if (r == 0 && at->directory && (r = directory_is_object(c->cv, o->attr.inode, o->record.tag)) == 0)
+    if (!is_of_kind(c, at, o->attr.mode))
+        return -ENOENT;
+    o->record = (struct record){.tag = "", .shown = ""};
+    int r = S_ISLNK(o->attr.mode) ? 0 : record_get(c->x->account, &o->attr, c->arena, &o->record);
+    if (r == 0 && at->directory && !peer_sees_directory(c, &o->attr, o->record.tag) &&
+        (r = directory_is_object(c->cv, o->attr.inode, o->record.tag)) == 0)
         return -ENOENT;
     if (r < 0)
         return r;
-    o->tag = tag_of(&o->attr, o->record.shown);
+    o->tag = tag_for(c, &o->attr, o->record.shown);
     o->size = at->directory ? 0 : o->attr.size;
     return 0;
 }
@@ -379,9 +402,9 @@ static int look(struct call *c, struct place *at, enum look how, struct object *
         int r = stat_as(c, at, how == PEEK ? OP_MAY_BE_OLD : 0, &o.attr);
         if ((r == -ENOENT || r == -ENOTDIR) && how != PEEK && !tries && place_refresh(c, at))
             continue; /* another program has just written it */
-        if (r == -ENOENT || r == -ENOTDIR || (r == 0 && !(at->directory ? S_ISDIR(o.attr.mode) : S_ISREG(o.attr.mode))))
+        if (r == -ENOENT || r == -ENOTDIR || (r == 0 && !is_of_kind(c, at, o.attr.mode)))
             return -ENOENT;
-        if (r == 0 && how == OPEN && !at->directory)
+        if (r == 0 && how == OPEN && S_ISREG(o.attr.mode))
             r = files_open(c->cv, at->path, O_RDONLY | CURVINE_ONE_STATE, &o.file, &o.attr);
         if (r == 0 && (r = describe(c, at, &o)) == 0 && (how == PEEK || (r = complete_record(c, at, &o, !tries)) == 0))
             *ret = o;
@@ -428,7 +451,7 @@ int object_refuse_unsaved(struct call *c)
 /* A record that has lapsed cannot be replaced, so an old ETag never gets onto new content. */
 int object_update(struct call *c, const struct object *o, const struct record *record)
 {
-    int r = record_put(c->cv, o->attr.inode, record, *o->record.tag && S_ISREG(o->attr.mode) ? XATTR_REPLACE : 0);
+    int r = record_apply(c, o->attr.inode, record, *o->record.tag && S_ISREG(o->attr.mode) ? XATTR_REPLACE : 0);
     if (r == -CV_DIRTY)
         return object_refuse_unsaved(c);
     return r == -ENODATA ? -ESTALE : r < 0 ? r : files_sync(c->cv, o->attr.inode);
@@ -519,12 +542,23 @@ int object_place(struct call *c, struct curvine_request *q)
     return r == -EEXIST && q->op == CURVINE_MKDIR ? 0 : refuse_place(c, r);
 }
 
+int object_rename(struct call *c, const char *path, const struct condition *when)
+{
+    static const uint32_t flags[] = {[CURVINE_IF_ABSENT] = RENAME_NOREPLACE, [CURVINE_IF_SAME] = RENAME_IF_SAME};
+    return object_place(c, &(struct curvine_request){.op = CURVINE_RENAME,
+                                                     .path = path,
+                                                     .path2 = c->at.path,
+                                                     .flags = flags[when->when],
+                                                     .if_inode = when->inode,
+                                                     .if_version = when->version});
+}
+
 int object_publish_by(struct call *c, struct curvine_request *q, const struct condition *when)
 {
     struct record stored;
     q->op = CURVINE_PUBLISH;
     q->path = c->at.path;
-    q->path_flags = CURVINE_PREFIXES | CURVINE_KEEP_RIGHTS;
+    q->path_flags = CURVINE_PREFIXES | (c->has_new_rights ? 0 : CURVINE_KEEP_RIGHTS);
     q->umask = c->x->gateway->umask;
     q->flags = when->when;
     q->if_inode = when->inode;
@@ -533,6 +567,8 @@ int object_publish_by(struct call *c, struct curvine_request *q, const struct co
     if (c->fault.code == S3_PreconditionFailed && when->when == CURVINE_IF_SAME &&
         object_peek(c, &c->at, &(struct object){0}) == -ENOENT)
         return refuse_missing(c);
+    if (r == 0)
+        peer_give_time(c, &q->attr);
     if (r == 0 && q->attr.flags & CURVINE_BUCKET_FIRST && record_get(c->x->account, &q->attr, c->arena, &stored) == 0) {
         const struct tag tag = tag_of(&q->attr, stored.shown);
         c->stored_etag = arena_copy(c->arena, text_of(tag.etag));
@@ -540,10 +576,18 @@ int object_publish_by(struct call *c, struct curvine_request *q, const struct co
     return r;
 }
 
+uint32_t object_copy_mode(const struct curvine_attr *source)
+{
+    return source->mode & S_IROTH ? DEFFILEMODE : S_IRUSR | S_IWUSR;
+}
+
 int object_publish_copy(struct call *c, const struct curvine_attr *source, const struct record *record,
                         const struct condition *when)
 {
     struct buf text cleanup(buf_fini) = {0};
+    if (peer_needs_rights(c, &record->fields) || object_copy_mode(source) != DEFFILEMODE) /* these need a draft */
+        return -EXDEV;
+    c->has_new_rights = peer_mode(c, &record->fields);
     record_format(record, &text);
     struct curvine_request q = {
         .inode2 = source->inode, .size = source->version, .value = {(const char *)text.p, (uint32_t)text.n}};
@@ -557,7 +601,7 @@ int object_publish(struct call *c, struct curvine_file **file, const struct reco
     struct curvine_request q = {.file = *file};
     int r = curvine_fsync(*file);
     if (r == 0)
-        r = record_put(c->cv, curvine_file_inode(*file), record, 0);
+        r = record_apply(c, curvine_file_inode(*file), record, 0);
     if (r == 0)
         r = object_publish_by(c, &q, when);
     int closed = curvine_file_close(take(*file)); /* with --rw in an older cluster, this waits for the bucket */

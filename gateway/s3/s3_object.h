@@ -32,6 +32,8 @@ int record_get(struct account *account, const struct curvine_attr *attr, struct 
 void record_format(const struct record *record, struct buf *out);
 /* flags: those of setxattr(2). */
 int record_put(struct curvine *cv, uint64_t inode, const struct record *record, uint32_t flags);
+/* The same for the object of this call, with the rights that a peer asks for (s3_peer.h). */
+int record_apply(struct call *c, uint64_t inode, const struct record *record, uint32_t flags);
 /* Set tag and checksum. kind may be CHECKSUM_NONE. */
 void record_describe(struct record *record, struct arena *a, const char *etag, enum checksum_kind kind,
                      const char *checksum);
@@ -51,6 +53,8 @@ struct tag {
 };
 
 struct tag tag_of(const struct curvine_attr *attr, const char *text);
+/* As this client sees it. A peer reads the rights again when the time changes, so it gets that of the last change. */
+struct tag tag_for(const struct call *c, const struct curvine_attr *attr, const char *text);
 /* Is the ETag in this header's list, or is that "*"? */
 bool etag_matches(const char *header, const char *etag);
 
@@ -72,7 +76,7 @@ struct object {
     struct record record;
     struct tag tag;
     uint64_t size;
-    struct curvine_file *file; /* after object_open(); NULL for a directory */
+    struct curvine_file *file; /* after object_open(); NULL for a directory or symlink */
 };
 
 /* Is a directory with this tag an object? 1 or 0. */
@@ -104,8 +108,12 @@ struct condition {
 int object_condition(struct call *c, struct condition *ret);
 /* Run a request that gives something the name at.path. Missing directories are made, as implicit ones. */
 int object_place(struct call *c, struct curvine_request *q);
+/* That for a rename of this path. */
+int object_rename(struct call *c, const char *path, const struct condition *when);
 /* That for a CURVINE_PUBLISH, of which q has only what is published. */
 int object_publish_by(struct call *c, struct curvine_request *q, const struct condition *when);
+/* Of a new copy, before the umask. Clients rename by a copy, which must not make a private file public. */
+uint32_t object_copy_mode(const struct curvine_attr *source);
 /* That for a copy which the bucket makes. Errors: -EXDEV it cannot; -CV_SOURCE_CHANGED. */
 int object_publish_copy(struct call *c, const struct curvine_attr *source, const struct record *record,
                         const struct condition *when);

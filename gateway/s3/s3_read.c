@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "gateway/s3/s3_operations.h"
+#include "gateway/s3/s3_peer.h"
 #include "ufs/ufs_content_type.h"
 
 #define SMALL_BYTES (16u << 10) /* up to here one request of libcurvine opens, reads and closes */
@@ -109,6 +110,7 @@ static void reply_description(struct call *c, const struct object *o, bool whole
     fields_for_each (f, &o->record.fields) /* anybody who may write the file can have set these */
         if (object_header_is_kept(text_of(f->name)) && !(o->tag.saved && equals(f->name, FIELD_CLASS)))
             exchange_reply(x, f->name, f->value);
+    peer_reply(c, &o->attr, &o->record.fields);
     static const char *const overridden[] = {"cache-control",    "content-disposition", "content-encoding",
                                              "content-language", "content-type",        "expires"};
     fields_for_each (p, &x->params)
@@ -166,6 +168,15 @@ static bool read_small(struct call *c, const struct object *o, struct range rang
            q.attr.version == o->attr.version;
 }
 
+static int read_link(struct call *c, const struct object *o, struct range range)
+{
+    struct buf target cleanup(buf_fini) = {0};
+    int r = peer_read_link(c, o->attr.inode, &target);
+    if (r < 0 || target.n != o->size)
+        return r ?: -ESTALE;
+    return buf_append(&c->x->body, target.p + range.offset, range.length);
+}
+
 int s3_get_object(struct call *c)
 {
     struct object o;
@@ -175,13 +186,15 @@ int s3_get_object(struct call *c)
         return r;
     if (equals(c->x->method, "HEAD"))
         c->x->head_length = range.length;
-    if (c->x->head_length || !range.length || (range.length <= SMALL_BYTES && read_small(c, &o, range)))
+    if (c->x->head_length || !range.length ||
+        (range.length <= SMALL_BYTES && S_ISREG(o.attr.mode) && read_small(c, &o, range)))
         return 0;
     exchange_reset(c->x);
     if ((r = s3_need_object(c, object_open(c, &c->at, &o))) < 0)
         return r;
     if ((r = answer_head(c, &o, &range)) == 0)
-        return download_init(&c->x->download, o.file, range.offset, range.length, !c->x->secure);
+        return S_ISLNK(o.attr.mode) ? read_link(c, &o, range)
+                                    : download_init(&c->x->download, o.file, range.offset, range.length, !c->x->secure);
     files_close_p(&o.file);
     return r;
 }

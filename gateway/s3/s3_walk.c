@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "gateway/s3/s3_walk.h"
 
+#include "gateway/s3/s3_peer.h"
 #include "ufs/ufs_escape.h"
 
 #define ENOUGH 1
@@ -78,15 +79,16 @@ static bool is_odd(const struct walk *w, const char *name, struct buf *key)
     return place_escapes(&w->call->at) && begins(name, ODD) && ufs_path_to_key(text_of(name), key) == 0;
 }
 
-static bool is_key(const char *name, const struct curvine_attr *attr)
+static bool is_key(const struct walk *w, const char *name, const struct curvine_attr *attr)
 {
-    return (S_ISREG(attr->mode) || S_ISDIR(attr->mode)) && !files_name_is_reserved(text_of(name)) && is_utf8(name);
+    return (peer_is_file(w->call, attr->mode) || S_ISDIR(attr->mode)) && !files_name_is_reserved(text_of(name)) &&
+           is_utf8(name);
 }
 
 static bool is_listed(const struct walk *w, const char *name, const struct curvine_attr *attr)
 {
     struct buf key cleanup(buf_fini) = {0};
-    return is_key(name, attr) && !is_odd(w, name, &key);
+    return is_key(w, name, attr) && !is_odd(w, name, &key);
 }
 
 static void hold(struct buf *all, const char *name, const struct curvine_attr *attr, const char *tag)
@@ -202,7 +204,7 @@ static int gather_odd(struct level *l, uint64_t directory, const char *start)
     name_before(ODD, strlen(ODD), d.name);
     while ((r = client_listing_next(&d)) > 0 && begins(d.name, ODD)) {
         struct buf key cleanup(buf_fini) = {0};
-        if (!is_key(d.name, d.attr) || !is_odd(l->w, d.name, &key))
+        if (!is_key(l->w, d.name, d.attr) || !is_odd(l->w, d.name, &key))
             continue;
         must(buf_append(&key, "", 1));
         if (begins((const char *)key.p, start))
@@ -223,7 +225,8 @@ static int walk_names(struct walk *w, const struct curvine_attr *attr, const cha
                                                             .page_max = max(w->limit - w->count + 2, 16u)};
     const char *start = strlen(w->prefix) > at ? w->prefix + at : "";
     bool may_be_object = at && !*start && strcmp(w->key, w->after) > 0;
-    int r = may_be_object && *tag && !equals(tag, TAG_IMPLICIT) ? show(w, attr, tag) : 0, more = 0;
+    const bool is_object = (*tag && !equals(tag, TAG_IMPLICIT)) || peer_sees_directory(w->call, attr, tag);
+    int r = may_be_object && is_object ? show(w, attr, tag) : 0, more = 0;
     if (r == 0 && (r = find_start(&l, start, d.name)) == ENOUGH)
         return 0;
     const bool resumes = *d.name;
@@ -289,7 +292,7 @@ static int walk_unlisted(struct walk *w, const struct curvine_attr *attr, const 
 static int walk_directory(struct walk *w, const struct curvine_attr *attr, const char *tag, size_t at)
 {
     const uint32_t needed = CURVINE_BUCKET_FIRST | ATTR_PUBLISHES | ATTR_IN_BUCKET;
-    if (*w->delimiter || w->flat_failed || (attr->flags & needed) != needed)
+    if (*w->delimiter || w->flat_failed || w->call->x->of_peer || (attr->flags & needed) != needed)
         return walk_names(w, attr, tag, at);
     const bool is_top = !w->flat.directory;
     if (is_top) {

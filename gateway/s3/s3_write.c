@@ -1,11 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* PUT, copy and delete. Content goes to a file without a name, which is published whole or vanishes with its session. */
+#include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/random.h"
 #include "gateway/s3/s3_operations.h"
 #include "gateway/s3/s3_payload.h"
+#include "gateway/s3/s3_peer.h"
 
 #define DELETES_MAX 1000u
 #define QUICK_BYTES (1u << 20) /* a copy of so much needs no thread of its own */
@@ -33,9 +37,10 @@ static void give_room_back(struct call *c)
 static int open_target(struct call *c)
 {
     const struct writing *w = c->state;
+    const uint32_t mode = w->source ? object_copy_mode(&w->source->attr) : DEFFILEMODE;
     c->undo = give_room_back;
     return c->at.directory ? 0
-                           : files_open_replacement(c->cv, c->at.path, w->condition.inode, 0666, c->x->gateway->umask,
+                           : files_open_replacement(c->cv, c->at.path, w->condition.inode, mode, c->x->gateway->umask,
                                                     &c->payload.file);
 }
 
@@ -46,7 +51,7 @@ static int mark_directory(struct call *c, const struct record *record)
     int r = files_stat(c->cv, c->at.path, &attr);
     if (r == 0 && !S_ISDIR(attr.mode))
         return refuse(c, ObjectParentIsFile, "a file or symlink has the name of this directory");
-    if (r < 0 || (r = record_put(c->cv, attr.inode, record, 0)) < 0 || (r = files_stat(c->cv, c->at.path, &after)) < 0)
+    if (r < 0 || (r = record_apply(c, attr.inode, record, 0)) < 0 || (r = files_stat(c->cv, c->at.path, &after)) < 0)
         return files_is_missing(r) ? -ESTALE : r;
     return after.inode == attr.inode ? files_sync(c->cv, attr.inode) : -ESTALE;
 }
@@ -62,6 +67,32 @@ static int put_directory(struct call *c, const struct record *record)
     return r;
 }
 
+/* It replaces something by way of a temporary name. */
+static int put_link(struct call *c, struct writing *w)
+{
+    char target[PATH_MAX];
+    const char *path = c->at.path;
+    const int64_t n = curvine_pread(c->payload.file, target, sizeof(target), 0);
+    if (n < 0)
+        return (int)n;
+    if (!n || n == sizeof(target) || memchr(target, 0, (size_t)n))
+        return refuse(c, InvalidArgument, "the target of a symlink has 1 to 4095 bytes, and no zero");
+    if (w->condition.inode)
+        path = arena_printf(c->arena, "%.*s/" FILES_TEMPORARY "%016" PRIx64, (int)(strrchr(path, '/') - path), path,
+                            random_u64());
+    struct curvine_request q = {.op = CURVINE_SYMLINK, .path = path, .value = {target, (uint32_t)n}};
+    int r = object_place(c, &q);
+    if (r < 0)
+        return r;
+    r = peer_give_rights(c, q.attr.inode, &w->record.fields);
+    peer_give_time(c, &q.attr);
+    if (w->condition.inode && (r = r ?: object_rename(c, path, &w->condition)) < 0)
+        (void)files_do(c->cv, .op = CURVINE_UNLINK, .path = path);
+    const struct tag tag = tag_of(&q.attr, "");
+    c->stored_etag = arena_copy(c->arena, text_of(tag.etag));
+    return r ?: files_sync(c->cv, 0);
+}
+
 static int publish(struct call *c, struct writing *w)
 {
     struct payload *p = &c->payload;
@@ -71,7 +102,9 @@ static int publish(struct call *c, struct writing *w)
     if (c->at.directory)
         memcpy(p->etag, EMPTY_MD5, sizeof(EMPTY_MD5));
     record_describe(&w->record, c->arena, p->etag, p->kind, p->checksum);
-    int r = c->at.directory ? put_directory(c, &w->record) : object_publish(c, &p->file, &w->record, &w->condition);
+    int r = c->at.directory                            ? put_directory(c, &w->record)
+            : S_ISLNK(peer_mode(c, &w->record.fields)) ? put_link(c, w)
+                                                       : object_publish(c, &p->file, &w->record, &w->condition);
     if (c->stored_etag)
         snprintf(p->etag, sizeof(p->etag), "%s", c->stored_etag);
     return r;
@@ -126,6 +159,8 @@ int s3_find_source(struct call *c, bool opens, struct place *ret_at, struct obje
         return refuse(c, InvalidArgument, "the key in x-amz-copy-source cannot be a path");
     if (r < 0 || (r = s3_need_object(c, (opens ? object_open : object_find)(c, ret_at, o))) < 0)
         return r;
+    if (c->part_number && S_ISLNK(o->attr.mode))
+        return refuse(c, InvalidRequest, "a symlink cannot be the source of a part");
     c->source = o->file;
     if (s3_judge_conditions(c, "x-amz-copy-source-", o) != 200)
         return refuse(c, PreconditionFailed, "the source is not as the condition says");
@@ -212,6 +247,14 @@ static int copy_in_store(struct call *c, struct writing *w, struct buf *out)
     return 0;
 }
 
+static int copy_content(struct call *c, const struct object *o)
+{
+    struct buf target cleanup(buf_fini) = {0};
+    if (!S_ISLNK(o->attr.mode))
+        return payload_copy(c, c->source, 0);
+    return peer_read_link(c, o->attr.inode, &target) ?: payload_take(c, target.p, target.n) ?: payload_end(c);
+}
+
 static int copy(struct call *c, struct buf *out)
 {
     struct writing *w = c->state;
@@ -222,7 +265,7 @@ static int copy(struct call *c, struct buf *out)
     if ((r != -EXDEV && r != -CV_SOURCE_CHANGED) || (r = plan_copy(c, w, true)) < 0)
         return r;
     payload_expect_copy(c, w->source->size, w->kind);
-    if ((r = open_target(c)) < 0 || (r = payload_copy(c, c->source, 0)) < 0 || (r = publish(c, w)) < 0)
+    if ((r = open_target(c)) < 0 || (r = copy_content(c, w->source)) < 0 || (r = publish(c, w)) < 0)
         return r;
     s3_put_copied(out, p->etag, p->kind, p->checksum);
     xml_put(out, "ChecksumType", p->kind ? "FULL_OBJECT" : NULL);
@@ -239,7 +282,9 @@ static int describe_anew(struct call *c, struct buf *out)
         if (f->name[0] == '.' && !equals(f->name, FIELD_TAGS))
             fields_set(&w->record.fields, c->arena, f->name, f->value);
     int r = object_update(c, o, &w->record);
-    if (r == 0) /* only the owner may */
+    if (r == 0 && c->peer_mtime)
+        peer_give_time(c, &o->attr);
+    else if (r == 0) /* only the owner may */
         (void)files_do(c->cv, .op = CURVINE_SETATTR, .inode = o->attr.inode,
                        .valid = CURVINE_SET_MTIME | CURVINE_SET_MTIME_NOW);
     s3_put_copied(out, o->tag.etag, o->tag.kind, fields_get(&o->record.fields, FIELD_CHECKSUM));
@@ -278,7 +323,7 @@ int s3_copy_object(struct call *c)
     if (same && !new_metadata && !algorithm && !fields_get(&w->record.fields, FIELD_CLASS) &&
         !fields_get(&w->record.fields, FIELD_ENCRYPTION))
         return refuse(c, InvalidRequest, "a copy onto itself needs x-amz-metadata-directive: REPLACE");
-    if (same && w->kind == o->tag.kind && !bucket_decides)
+    if (same && w->kind == o->tag.kind && !bucket_decides && !S_ISLNK(o->attr.mode))
         return call_answer_patiently(c, "CopyObjectResult", false, describe_anew);
     if (c->at.directory && o->size)
         return refuse(c, DirectoryObjectContainsData,
@@ -327,7 +372,7 @@ static int delete_key(struct call *c, struct place *at, const char *match)
         (void)directory_prune(c->cv, at->path); /* an implicit one that a mount has emptied */
     if (r == 0 && at->directory)
         r = delete_directory(c, at, &o);
-    else if (r == 0 && S_ISREG(o.attr.mode))
+    else if (r == 0 && peer_is_file(c, o.attr.mode))
         r = delete_file(c, at, &o, match);
     if (r == -CV_CONFLICT)
         return refuse(c, PreconditionFailed, "the object is not as the condition says");

@@ -13,6 +13,7 @@
 #include "ufs/bucket/bucket_job.h"
 
 #define HEADS_MAX 32 /* at a time */
+#define SETTLE_S  5
 #define WAYS      4
 
 /* What is known of one version of an object. A set of WAYS follows one another; the last goes when another comes. */
@@ -154,7 +155,9 @@ static void answered(struct ufs_op *op)
         return ufs_get(u, op, key_of(u, e), &e->entry.identity, 0, size, take_target, target_read);
     if (xattrs.n && (r = buf_append(&e->extra, xattrs.p, xattrs.n)) == 0)
         e->entry.xattrs = (struct text){(const char *)e->extra.p, xattrs.n};
-    if (!xattrs.n && e->entry.type == UFS_FILE) /* a listing does not tell whether a directory's marker has changed */
+    /* A listing tells neither that a directory's marker has changed, nor a cluster's second chmod within a second. */
+    const bool unsettled = ufs_is_cluster(u) && e->entry.identity.mtime_ns + SETTLE_S * NS_PER_S > clock_wall_ns();
+    if (!xattrs.n && e->entry.type == UFS_FILE && !unsettled)
         note(&bucket_of(h->run->job)->times, hash_of(e), op->entry.metadata);
     head_end(h, r);
 }
