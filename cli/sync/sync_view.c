@@ -132,8 +132,10 @@ const char *sync_hint(uint32_t error)
     case CV_SYNC_CONFLICT:
         return "rename or remove your file; only if theirs is no commit and may be lost: cv sync retry --overwrite "
                "PATH";
+    case EPERM: return "the store protects the object: lift that as the error says, then cv sync retry";
+    case CV_NO_PARTS:
+        return "rename the file; or delete the old object in the store, then cv sync retry --overwrite PATH";
     case EACCES:
-    case EPERM:
     case CV_AUTH_FAILED: return "give keys that may write: cv mount update PATH --param-file FILE, then cv sync retry";
     case CV_WRITE_FAILED:
         return "write the file again or remove it; upload it as it is: cv sync retry --overwrite PATH";

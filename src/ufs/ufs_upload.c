@@ -6,7 +6,8 @@
  *      resumed:      +--- gone --- LIST_PARTS
  *
  * The first stat saves sending what the condition would refuse, or what an earlier run has completed. The second one is for
- * stores that copy parts without checking their source.
+ * stores that copy parts without checking their source. If the key takes no parts, the uploader drops
+ * those that other programs have left there. If that does not help, the object goes like a small one.
  */
 #include "ufs/ufs_upload.h"
 
@@ -53,6 +54,8 @@ struct ufs_upload_run {
     struct buf doubted;     /* uint32_t: indexes of parts that wait to be compared */
     uint32_t next, restarts;
     bool may_copy, stays_open;
+    bool in_one_request, clears_key; /* after -CV_NO_PARTS */
+    bool cancelled;
     bool inherits; /* from the base, also if the store will not copy its bytes */
     int result;    /* the first failure */
     unsigned lane_count, busy;
@@ -74,7 +77,8 @@ static uint64_t deadline_of(const struct ufs_upload_run *run)
 {
     if (run->result < 0)
         return clock_ns() + ABORT_MS * NS_PER_MS;
-    return run->up->patience_ms ? clock_ns() + run->up->patience_ms * NS_PER_MS : 0;
+    const uint64_t parts = run->in_one_request ? run->up->size / run->part_bytes + 1 : 1;
+    return run->up->patience_ms ? clock_ns() + parts * run->up->patience_ms * NS_PER_MS : 0;
 }
 
 static int take_part(struct ufs_op *op, const struct ufs_part *part);
@@ -88,6 +92,8 @@ static void lane_send(struct lane *l, enum ufs_write_kind kind, void (*done)(str
         .key = up->key,
         .expect = up->expect,
         .atomic = up->atomic,
+        .same_content = run->inherits && !up->source && up->size == run->base.identity.size,
+        .of_anybody = run->clears_key && run->result == 0,
         .tag = run->tag,
         .attributes = up->attributes,
         .previous = up->previous,
@@ -157,12 +163,16 @@ static void note_failure(struct ufs_upload_run *run, int result, const char *mes
     }
 }
 
-/* After a step, when nothing travels. true: it or an earlier one has failed, and the upload ends. */
+static bool goes_without_parts(struct ufs_upload_run *run);
+
+/* After a step, when nothing travels. true: it or an earlier one has failed, and the upload ends or begins again. */
 static bool gives_up(struct ufs_upload_run *run, int result, const char *message)
 {
     note_failure(run, result, message);
     if (run->result == 0)
         return false;
+    if (goes_without_parts(run))
+        return true;
     if (*run->up->upload_id && !run->stays_open && !ufs_newest(run->op.ufs)->closing)
         lane_send(run->lanes, UFS_WRITE_ABORT, on_aborted);
     else
@@ -502,7 +512,8 @@ static void on_probed(struct ufs_op *op)
 static void send_bytes(struct ufs_upload_run *run)
 {
     struct ufs_upload *up = run->up;
-    if (up->size <= run->part_bytes && !up->in_parts && !*up->upload_id && !(up->compare && up->share_bytes)) {
+    if (run->in_one_request ||
+        (up->size <= run->part_bytes && !up->in_parts && !*up->upload_id && !(up->compare && up->share_bytes))) {
         lane_send(run->lanes, UFS_WRITE_PUT, on_whole);
         return;
     }
@@ -521,6 +532,45 @@ static void send_bytes(struct ufs_upload_run *run)
         begin(run);
 }
 
+static void send_or_copy(struct ufs_upload_run *run, bool may_copy_whole)
+{
+    const uint64_t size = run->up->size;
+    run->lanes->copies = may_copy_whole && size == run->base.identity.size && store_has(run, 0, size);
+    if (run->lanes->copies)
+        lane_send(run->lanes, UFS_WRITE_COPY, on_whole);
+    else
+        send_bytes(run);
+}
+
+static bool goes_without_parts(struct ufs_upload_run *run)
+{
+    struct ufs_upload *up = run->up;
+    const bool may_clear = !run->clears_key && (!up->expect || ufs_is_absent(up->expect));
+    if (run->result != -CV_NO_PARTS || up->share_bytes || run->in_one_request || run->cancelled ||
+        (!may_clear && up->size > bound(ufs_whole_mib) * PART_UNIT))
+        return false;
+    run->result = 0;
+    run->op.message[0] = '\0';
+    if (may_clear) {
+        run->clears_key = true;
+        lane_send(run->lanes, UFS_WRITE_ABORT, on_spoiled_aborted);
+        return true;
+    }
+    run->in_one_request = true;
+    free(take(run->parts));
+    up->sent_bytes = up->copied_bytes = up->resumed_bytes = up->parts_done = 0;
+    up->parts = 1;
+    send_or_copy(run, true);
+    return true;
+}
+
+static bool sets_only_metadata(const struct ufs_upload_run *run)
+{
+    const struct ufs_upload *up = run->up;
+    return run->op.ufs->abilities & UFS_SETS_METADATA && run->inherits && !up->attributes.description.n &&
+           text_equal(up->key, run->base.key) && strcmp(run->base.ufs->root, run->op.ufs->root) == 0;
+}
+
 static void start(struct loop_job *job)
 {
     struct ufs_upload_run *run = container_of(job, struct ufs_upload_run, start);
@@ -528,17 +578,15 @@ static void start(struct loop_job *job)
     uint64_t copy_max = run->op.ufs->abilities & UFS_CAN_COPY_PARTS ? WHOLE_COPY_MAX : COPY_MAX;
     if (gives_up(run, up->size > UFS_OBJECT_MAX ? -EFBIG : 0, "an object holds 5 TiB at most"))
         return;
-    run->lanes->copies = !up->in_parts && !*up->upload_id && !up->share_bytes && up->size == run->base.identity.size &&
-                         up->size <= (up->part_bytes ?: copy_max) && store_has(run, 0, up->size);
-    if (run->lanes->copies)
-        lane_send(run->lanes, UFS_WRITE_COPY, on_whole);
-    else
-        send_bytes(run);
+    send_or_copy(run, !up->in_parts && !*up->upload_id && !up->share_bytes &&
+                          (up->size <= (up->part_bytes ?: copy_max) || sets_only_metadata(run)));
 }
 
 static void cancel(struct ufs_op *op)
 {
-    note_failure(op->state, -ECANCELED, "");
+    struct ufs_upload_run *run = op->state;
+    run->cancelled = true;
+    note_failure(run, -ECANCELED, "");
 }
 
 void ufs_upload_start(struct ufs *u, struct ufs_upload *up, void (*done)(struct ufs_upload *up))

@@ -41,6 +41,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "ufs/ufs_line.h"
 #include "ufs/ufs_upload.h"
 
 #define PIECES_MAX 64
@@ -88,8 +89,11 @@ static void finish(void)
         fprintf(stderr, "counters");
         for (int v = 0; v < UFS_VERBS; v++)
             fprintf(stderr, " %s %" PRIu64, ufs_verb_name((enum ufs_verb)v), c->requests[v]);
-        fprintf(stderr, " retries %" PRIu64 " failures %" PRIu64 " in %" PRIu64 " out %" PRIu64 "\n", c->retries,
+        fprintf(stderr, " retries %" PRIu64 " failures %" PRIu64 " in %" PRIu64 " out %" PRIu64, c->retries,
                 c->failures, c->bytes_in, c->bytes_out);
+        if (ufs_line_of(ufs))
+            fprintf(stderr, " connections %u", ufs_line_of(ufs)->limit);
+        fputc('\n', stderr);
     }
     ufs_close(ufs, on_closed, NULL);
 }

@@ -68,7 +68,7 @@ static void written(struct task *t, int r, const char *message)
 {
     bool unsent = t->read_failed && (!t->read_some || t->upload.parts > 1);
     bool refused = is_impossible(r) || r == -EACCES || r == -EPERM || r == -EROFS || r == -ENOSPC || r == -EFBIG ||
-                   r == -EEXIST || r == -ENOENT;
+                   r == -EEXIST || r == -ENOENT || r == -CV_NO_PARTS;
     if (r == 0 && *message)
         log_warn(0, "write back inode %llu: %s", (unsigned long long)t->what.inode, message);
     if (r == 0 ||

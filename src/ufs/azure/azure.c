@@ -6,6 +6,7 @@
 #include "base/error.h"
 
 #define BLOCK_BYTES_MAX (4000ull << 20)
+#define DELETE_FIRST    "delete it, or use another name"
 #define SOURCE_ERROR    "x-ms-copy-source-error-code"
 #define INFERRED        "x-ms-access-tier-inferred"
 
@@ -29,20 +30,21 @@ static const struct bucket_code codes[] = {
     {"ContainerDisabled", -EACCES, 0, "an administrator has disabled the container"},
     {"UnauthorizedBlobOverwrite", -EACCES, 0, "the sas_token may only create blobs: it needs the permission w"},
     {"BlobAccessTierNotSupportedForAccountType", 0, 0, "this account has no tiers: leave out storage_class"},
-    {"BlockCountExceedsLimit", -EFBIG, 0, "the blob has too many uncommitted blocks: they go after a week"},
+    {"BlockCountExceedsLimit", -CV_NO_PARTS, 0, "the blob has too many uncommitted blocks: they go after a week"},
     {"PendingCopyOperation", 0, BUCKET_PASSES, "another program is copying to the blob"},
     {"OutOfRangeInput", 0, 0, "a name has 1,024 characters at most"},
     {"ContainerBeingDeleted", -CV_UFS_FAILED},
     {"BlobAlreadyExists", -CV_STALE_IDENTITY},
     {"BlobArchived", -CV_ARCHIVED, 0, "the blob is archived: rehydrate it first"},
     {"BlobBeingRehydrated", -CV_ARCHIVED, 0, "the blob is archived: wait until it is rehydrated"},
-    {"BlobImmutableDueToPolicy", -EACCES, 0, "an immutability policy protects the blob"},
-    {"BlobImmutableDueToLegalHold", -EACCES, 0, "a legal hold protects the blob"},
+    {"BlobImmutableDueToPolicy", -EPERM, 0, "an immutability policy protects the blob"},
+    {"BlobImmutableDueToLegalHold", -EPERM, 0, "a legal hold protects the blob"},
     {"BlobUsesCustomerSpecifiedEncryption", -EACCES, 0, "the blob has a key of its owner, or another encryption scope"},
-    {"LeaseIdMissing", -EACCES, 0, "another program holds a lease on the blob"},
-    {"SnapshotsPresent", -EACCES, 0, "delete the blob's snapshots first"},
-    {"InvalidBlobType", -EACCES, 0, "append blobs and page blobs can be read and deleted, but not changed"},
-    {"InvalidBlobOrBlock", 0, 0, "another program has left uncommitted blocks there"},
+    {"LeaseIdMissing", -EPERM, 0, "another program holds a lease on the blob"},
+    {"SnapshotsPresent", -EPERM, 0, "delete the blob's snapshots first"},
+    {"InvalidBlobType", -EPERM, 0, "append blobs and page blobs can be read and deleted, but not changed"},
+    {"InvalidBlobOrBlock", -CV_NO_PARTS, 0, "the old blob has another program's uncommitted blocks: " DELETE_FIRST},
+    {"BlobOperationNotSupported", -CV_NO_PARTS, 0, "Data Lake's API has made the old blob: " DELETE_FIRST},
     {"InvalidBlockList", -CV_UPLOAD_GONE},
     {"Md5Mismatch", -CV_BAD_CHECKSUM},
     {"MetadataTooLarge", -EFBIG, 0, "the blob has no room for more metadata"},
@@ -95,6 +97,8 @@ static void header(struct bucket_job *j, struct text name, struct text value)
         bucket_meta_note_entry(&j->seen, (struct text){name.p + meta_n, name.n - meta_n}, value);
     } else if (strcmp(lower, "x-ms-access-tier") == 0) {
         bucket_meta_note(&j->seen, TEXT(BUCKET_CLASS), value);
+    } else if (strcmp(lower, "content-md5") == 0 && j->call && bucket_kind_of(j)->verb == UFS_HEAD) {
+        bucket_headers_add(&j->seen, BUCKET_MD5 ": " TEXT_FMT, TEXT_ARG(value));
     } else if (strcmp(lower, "x-ms-tag-count") == 0) {
         bucket_meta_note(&j->seen, TEXT(BUCKET_TAGS "-count"), value);
     } else if (strcmp(lower, "x-ms-encryption-scope") == 0 && value.n && *value.p != '$') {
@@ -196,6 +200,7 @@ static int azure_open(struct ufs *u, struct bucket *b, char *message, size_t siz
 {
     struct azure *a = container_of(b, struct azure, bucket);
     const char *directories = ufs_param(u, "directories");
+    u->abilities |= UFS_SETS_METADATA;
     b->opaque_etags = b->no_tags = b->no_acls = true;
     b->has_folders = *directories ? strcmp(directories, "folders") == 0 : strcmp(u->scheme, "az") != 0;
     a->knows_folders = b->has_folders || *directories;

@@ -3,7 +3,8 @@
  * The requests of writes to Azure.
  *
  * An upload in parts is a set of uncommitted blocks whose ids begin with its own: "HEX:SCOPE", since each block must name the encryption
- * scope. Nothing begins or aborts it. The service drops such blocks at the blob's next write, or after a week.
+ * scope. Nothing begins it. The service drops such blocks at the blob's next write or delete, or after a week.
+ * Until then it refuses blocks whose ids have another length, and each tool has its own.
  * It lists only the ids and sizes of blocks. So an id also has the block's MD5, which serves as the part's ETag, and its number.
  *
  * Copies use Put Blob From URL, which is atomic. Copy Blob would show an empty blob while it runs.
@@ -17,10 +18,10 @@
 #include "ufs/azure/azure.h"
 
 #define ID_DIGITS      16
-#define BLOCK_ID_BYTES 65 /* all blocks of a blob need ids of one length, and Azure's own tools use this one */
+#define BLOCK_ID_BYTES 65
 #define NUMBER_DIGITS  (BLOCK_ID_BYTES - 1 - ID_DIGITS - UFS_MD5_DIGITS)
 
-enum step { FIRST, LOOK_AT_FOLDER, CHANGE_FOLDER };
+enum step { FIRST, LOOK_AT_FOLDER, CHANGE_FOLDER, LOOK_AT_BLOCKS, DROP_BLOCKS };
 
 /* ---- the description ---- */
 
@@ -89,6 +90,8 @@ static void add_description(struct bucket_write *x, bool only_metadata)
     for (const char *line = NULL; (line = bucket_headers_next(&x->description, line));)
         if (!add_line(x, line, only_metadata))
             ufs_change_drop(x->job->op->change, line);
+    if (!only_metadata) /* the service computes none for a list of blocks */
+        bucket_headers_set(&x->call.headers, "x-ms-blob-content-md5", bucket_headers_value(&x->inherited, BUCKET_MD5));
 }
 
 /* ---- blocks ---- */
@@ -182,6 +185,45 @@ static int give_blocks(struct bucket_write *x)
     return min(r, 0);
 }
 
+/* ---- aborts ---- */
+
+/* Delete Blob also takes a blob that has only uncommitted blocks. Only a write drops those of a committed one. */
+static int request_abort(struct bucket_write *x)
+{
+    struct bucket_call *c = &x->call;
+    if (!is_upload_id(x->w->upload_id.p) || !(x->job->op->ufs->enforced & UFS_ENFORCES_DELETE))
+        return BUCKET_DONE;
+    if (x->step == FIRST) {
+        c->kind = (struct bucket_kind_row){"HEAD", UFS_HEAD};
+    } else if (x->step == LOOK_AT_BLOCKS) {
+        c->kind = (struct bucket_kind_row){"GET", UFS_LIST};
+        ufs_print(&c->query, "blocklisttype=all&comp=blocklist");
+    } else { /* a blob that somebody has committed meanwhile fails this condition */
+        c->kind = (struct bucket_kind_row){"DELETE", UFS_DELETE};
+        bucket_headers_add(&c->headers, "if-unmodified-since: Sat, 01 Jan 2000 00:00:00 GMT");
+    }
+    return BUCKET_SEND;
+}
+
+static int refuse_foreign_block(void *arg, const struct xml_end *e)
+{
+    const struct ufs_write *w = arg;
+    const bool foreign = strstr(e->path, "/Block/Name") && strncmp(e->value, w->upload_id.p, ID_DIGITS) != 0;
+    return foreign && !w->of_anybody ? -EBUSY : 0;
+}
+
+static int abort_written(struct bucket_write *x, int result)
+{
+    if (x->step == FIRST && result == -ENOENT)
+        x->step = LOOK_AT_BLOCKS;
+    else if (x->step == LOOK_AT_BLOCKS && result == 0 &&
+             xml_walk(ufs_text(&x->job->answer), "BlockList", refuse_foreign_block, x->w) >= 0)
+        x->step = DROP_BLOCKS;
+    else
+        return result == -CV_STALE_IDENTITY ? BUCKET_DONE : result;
+    return BUCKET_SEND;
+}
+
 /* ---- folders: the blob of that name may be a file, which must stay ---- */
 
 static bool is_of_folder(const struct bucket_write *x)
@@ -233,17 +275,11 @@ static int folder_written(struct bucket_write *x, int result)
 
 /* ---- blobs ---- */
 
-static bool sets_only_metadata(const struct bucket_write *x)
-{
-    return x->w->kind == UFS_WRITE_COPY && x->origin == BUCKET_SAME_PLACE && strcmp(x->from_key, x->job->key) == 0 &&
-           x->w->from.identity && ufs_expected(x->w->expect, x->w->from.identity);
-}
-
 static void request_blob(struct bucket_write *x)
 {
     struct bucket_call *c = &x->call;
-    add_description(x, sets_only_metadata(x));
-    if (sets_only_metadata(x)) {
+    add_description(x, bucket_write_sets_only_metadata(x));
+    if (bucket_write_sets_only_metadata(x)) {
         ufs_print(&c->query, "comp=metadata");
         if (!x->sends_condition)
             bucket_headers_add(&c->headers, "if-match: \"%s\"", x->w->from.identity->etag);
@@ -294,8 +330,10 @@ int azure_request(struct bucket_write *x)
 {
     const struct ufs_write *w = x->w;
     struct ufs_op *op = x->job->op;
-    if (w->kind == UFS_WRITE_ABORT || w->kind == UFS_WRITE_LIST_UPLOADS)
+    if (w->kind == UFS_WRITE_LIST_UPLOADS)
         return BUCKET_DONE;
+    if (w->kind == UFS_WRITE_ABORT)
+        return request_abort(x);
     if (is_rewritten(x->job))
         return ufs_refuse(op->message, sizeof(op->message),
                           "'%.200s': in Azure no name has a backslash or ends with a dot", x->job->key);
@@ -364,6 +402,8 @@ static int finish_written(struct bucket_write *x, int result)
 int azure_written(struct bucket_write *x, int result)
 {
     struct bucket_job *j = x->job;
+    if (x->w->kind == UFS_WRITE_ABORT)
+        return abort_written(x, result);
     if (x->is_written)
         return finish_written(x, result);
     if (is_of_folder(x) && (x->step == LOOK_AT_FOLDER || result < 0))

@@ -39,6 +39,12 @@ bool bucket_write_is_of_upload(const struct bucket_write *x)
     return x->has & OF_UPLOAD;
 }
 
+bool bucket_write_sets_only_metadata(const struct bucket_write *x)
+{
+    return x->w->kind == UFS_WRITE_COPY && x->origin == BUCKET_SAME_PLACE && strcmp(x->from_key, x->job->key) == 0 &&
+           x->w->from.identity && ufs_expected(x->w->expect, x->w->from.identity);
+}
+
 static void call_fini(struct bucket_call *call)
 {
     buf_fini(&call->path);
@@ -489,6 +495,8 @@ static void on_previous_seen(struct bucket_job *j)
         x->w->size = found(j, x->w->size).identity.size;
     x->origin =
         x->w->from.key.n && strcmp(c->from_root, j->op->ufs->root) != 0 ? BUCKET_SAME_SERVICE : BUCKET_SAME_PLACE;
+    if (!(copies || x->w->same_content) || !found_is(j, x->w->from.identity))
+        bucket_headers_remove(&j->seen, BUCKET_MD5);
     x->inherited = j->seen;
     j->seen = (struct bucket_headers){0};
     if (!(copies && j->dialect->copies_tags) &&

@@ -21,6 +21,12 @@ static void list_query(const struct bucket_job *j, struct buf *query)
     ufs_print(query, "&maxResults=%u&prettyPrint=false", bucket_page_keys(j));
 }
 
+/* "Quotas & limits": one write a second to each name. Only the message tells it from the limits of a bucket. */
+static bool limits_one_name(struct text refusal)
+{
+    return xml_has(refusal, "object mutation") || xml_has(refusal, "change requests to the object");
+}
+
 static int build(struct bucket_job *j)
 {
     const struct bucket *b = bucket_of(j);
@@ -46,6 +52,7 @@ static int build(struct bucket_job *j)
     }
     ufs_print_field(&query, "userProject", ufs_param(j->op->ufs, "project"));
     ufs_print(&j->url, "%s%s", query.n ? "?" : "", ufs_string(&query));
+    j->http.limits_one_name = limits_one_name;
     bucket_request_headers(j, "range");
     if (*b->keys.now.session_token)
         bucket_headers_add(&j->headers, "authorization: Bearer %s", b->keys.now.session_token);
@@ -60,8 +67,8 @@ static const struct bucket_code codes[] = {
      "the service limits the rate of requests: it was tried again until the deadline"},
     {"userRateLimitExceeded", 0, BUCKET_PASSES},
     {"insufficientPermissions", 0, 0, "the instance's access scopes must include storage-full or cloud-platform"},
-    {"retentionPolicyNotMet", -EACCES, 0, "the bucket's retention policy protects the object"},
-    {"objectUnderActiveHold", -EACCES, 0, "a hold protects the object"},
+    {"retentionPolicyNotMet", -EPERM, 0, "the bucket's retention policy protects the object"},
+    {"objectUnderActiveHold", -EPERM, 0, "a hold protects the object"},
     {"orgPolicyConstraintFailed", -EACCES, 0, "a policy of the organization forbids it: check acl and encryption_key"},
     {"resourceIsEncryptedWithCustomerEncryptionKey", -EACCES, 0, "the object is encrypted with a key of its owner"},
     {"userProjectMissing", -EACCES, 0, "the bucket bills its readers: give project=ID"},
@@ -172,6 +179,7 @@ static int google_open(struct ufs *u, struct bucket *b, char *message, size_t si
     if (r == 0 && pays && !*ufs_param(u, "project"))
         return ufs_refuse(message, size, "requester_pays needs the project that pays: --param project=ID");
     u->abilities &= ~(unsigned)UFS_CAN_COPY_PARTS;
+    u->abilities |= UFS_SETS_METADATA | UFS_PARTS_ARE_OBJECTS;
     b->opaque_etags = b->unpacks = b->no_tags = b->no_acls = true;
     if (r == 0 && !*ufs_param(u, "endpoint"))
         r = ufs_param_preset(u, "conditions", "put+delete");

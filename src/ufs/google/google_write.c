@@ -24,7 +24,7 @@
 #define COMPOSE_MAX   32u
 
 /* Lower steps count the Composes or pages that are done. */
-enum { FIND_LEFTOVERS = 1 << 20, DELETE_LEFTOVER };
+enum { MUST_REWRITE = 1 << 19, FIND_LEFTOVERS = 1 << 20, DELETE_LEFTOVER };
 
 struct protection {
     char text[UFS_UPLOAD_ID_MAX];
@@ -167,6 +167,26 @@ static void rewrite(struct bucket_write *x)
     ufs_print_field(&c->query, "rewriteToken", ufs_string(&x->token));
 }
 
+static bool patches(const struct bucket_write *x)
+{
+    return bucket_write_sets_only_metadata(x) && x->step != MUST_REWRITE;
+}
+
+/* A rewrite would make a new generation, and the old one is billed on: by soft delete, and in the cold classes. */
+static void patch(struct bucket_write *x)
+{
+    json_t *old cleanup(json_decrefp) = google_resource(&x->inherited, &(struct ufs_change){0});
+    json_t *new cleanup(json_decrefp) = google_resource(&x->description, x->job->op->change);
+    json_t *metadata = json_object_get(new, "metadata"), *value;
+    const char *name;
+    json_object_foreach (json_object_get(old, "metadata"), name, value)
+        if (!json_object_get(metadata, name))
+            json_object_set_new(metadata, name, json_null());
+    post_json(x, json_pack("{sO}", "metadata", metadata));
+    x->call.kind.method = "PATCH";
+    ufs_print_field(&x->call.query, "ifGenerationMatch", google_generation(x->w->from.identity->etag));
+}
+
 /* The sources of one Compose. */
 struct group {
     unsigned level;
@@ -260,7 +280,7 @@ int google_request(struct bucket_write *x)
         x->call.kind = (struct bucket_kind_row){"DELETE", UFS_DELETE};
         add_condition(x);
     } else if (kind == UFS_WRITE_COPY) {
-        rewrite(x);
+        patches(x) ? patch(x) : rewrite(x);
     } else if (kind == UFS_WRITE_COMPLETE) {
         compose(x);
     } else if (kind == UFS_WRITE_BEGIN || kind == UFS_WRITE_PART) {
@@ -378,6 +398,10 @@ int google_written(struct bucket_write *x, int result)
         return clean_up(x, result);
     if (x->w->kind == UFS_WRITE_COMPLETE)
         return composed(x, result);
+    if (result == -EACCES && patches(x)) { /* it needs storage.objects.update, and a wider scope */
+        x->step = MUST_REWRITE;
+        return BUCKET_SEND;
+    }
     if (result < 0)
         return result;
     switch (x->w->kind) {

@@ -1,5 +1,6 @@
 """Stands before Azurite. Azure's SDK checks each signature, and signs anew what goes on."""
 import os
+import pathlib
 import types
 import urllib.parse
 import xml.etree.ElementTree as XML
@@ -56,10 +57,20 @@ class Blob:
             raise refusal(got.status, "CannotVerifyCopySource")
         return got.body
 
+    def check_data_lake(self, q):
+        """A blob that Data Lake's API has made takes no blocks, until Put Blob replaces it."""
+        made = pathlib.Path("of-data-lake")
+        if q.method == "PUT" and made.exists() and q.path.endswith("/" + made.read_text().strip()):
+            if q.query.get("comp") in ("block", "blocklist"):
+                raise refusal(409, "BlobOperationNotSupported")
+            if "comp" not in q.query:
+                made.unlink()
+
     def answer(self, q):
         self.check(q)
         if q.query.get("comp") == "list" and q.gets_empty_page("marker"):
             return Answer(200, b"<EnumerationResults><Blobs/><NextMarker>empty</NextMarker></EnumerationResults>")
+        self.check_data_lake(q)
         if "x-ms-copy-source" in q.headers:
             q.body = self.fetch_source(q)
         return self.serve(q)

@@ -1,5 +1,6 @@
 """Stands before fake-gcs-server, and adds what Google's reference of the JSON API has and that server lacks."""
 import json
+import os
 import re
 import urllib.parse
 
@@ -8,8 +9,8 @@ from .web import Request, json_answer
 PROPERTIES = "storageClass", "acl", "customTime"
 
 
-def refusal(status, reason):
-    return json_answer({"error": {"code": status, "message": "Refused.", "errors": [{"reason": reason}]}}, status)
+def refusal(status, reason, message="Refused."):
+    return json_answer({"error": {"code": status, "message": message, "errors": [{"reason": reason}]}}, status)
 
 
 class Gcs:
@@ -50,6 +51,11 @@ class Gcs:
             return refusal(401, "authError")
         if "maxResults" in q.query and q.gets_empty_page("pageToken"):
             return json_answer({"kind": "storage#objects", "nextPageToken": "empty"})
+        if q.method == "POST" and os.path.exists("hot"):
+            os.remove("hot")
+            return refusal(429, "rateLimitExceeded", "The object exceeded the rate limit for object mutation operations.")
+        if q.method == "PATCH" and os.path.exists("humble"):
+            return refusal(403, "insufficientPermissions")
         objects = re.findall(r"/b/[^/]+/o/[^/]+", q.path)
         if objects:
             self.check_conditions(q, objects)

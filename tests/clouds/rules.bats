@@ -1,0 +1,91 @@
+#!/usr/bin/env bats
+# Rules that only Azure or Google has, and that would block a name or cost money.
+# run-bats: 60 s
+
+load ../bats/lib
+load ../bats/stores
+load clouds
+
+teardown() { end_cloud_test; }
+
+blob() { curl -sf "${@:2}" "$endpoint/data/$1&$sas"; }
+foreign_block() { blob "$1?comp=block&blockid=AAAA" -T small; }
+
+azure() {
+    cloud az
+    samples
+    sas=$(sdk sas rwd)
+}
+
+@test "Azure: uncommitted blocks and Data Lake's files block no name" {
+    azure
+    store put old small
+    for key in new old; do
+        foreign_block $key
+        store put $key large
+        holds $key large
+    done
+    foreign_block huge
+    CV_TEST_BOUNDS=ufs_whole_mib=1 store --identity=none put huge large
+    holds huge large
+
+    store put spark small
+    echo spark >of-data-lake
+    CV_TEST_BOUNDS=ufs_whole_mib=1 refused "Data Lake's API has made the old blob" put spark large
+    holds spark small
+    store --identity="$(identity spark)" put spark large
+    holds spark large
+
+    id=$(store begin left)
+    store --upload="$id" --share --offset=0 --length=$PART put left large
+    run ! foreign_block left
+    store --upload="$id" abort left
+    foreign_block left
+    store --upload="$id" abort left
+    blob 'left?comp=blocklist&blocklisttype=all' | grep AAAA
+}
+
+@test "Azure: a large blob keeps its MD5 and is not copied for a chmod; a snapshot is no fault of the keys" {
+    azure
+    truncate -s 257M huge
+    md5=$(openssl md5 -binary huge | base64)
+    blob 'a?' -T huge -H 'x-ms-blob-type: BlockBlob' -H "x-ms-blob-content-md5: $md5"
+    run -0 store --counters --base="$(identity a):a" --attributes=600:1:2:0 copy a
+    has "PUT 1 "
+    store --param=part_size=128MiB --base="$(identity a):a" copy b
+    [[ $(blob 'b?' -I) = *"$md5"* ]]
+    store --previous=b put b large
+    [[ $(blob 'b?' -I) != *"$md5"* ]]
+    blob 'b?comp=snapshot' -X PUT
+    refused EPERM delete b
+    has "snapshots first"
+}
+
+@test "Google: metadata changes in place, if the account may do that" {
+    cloud gs
+    samples
+    store put a small
+    before=$(identity a)
+    store --base="$before:a" --attributes=600:1:2:0 copy a
+    [ "$(identity a)" = "$before" ]
+    [[ $(store attributes a) = "600 1 2 "* ]]
+    touch humble
+    store --base="$before:a" --attributes=640:1:2:0 copy a
+    [[ $(store attributes a) = "640 1 2 "* ]]
+}
+
+@test "Google: attaching names parts that were left, and one busy name costs no connections" {
+    cloud gs
+    samples
+    store begin left
+    cv local up --dir c --capacity 256MiB 3>&-
+    run -0 c mount --rw "$uri" :/d "${params[@]}"
+    has "unfinished uploads: 1."
+    touch hot
+    run -0 store --counters put status small
+    has "retries 1"
+    has "connections 32"
+    echo 1 429 rateLimitExceeded >refuse
+    run -0 store --counters put status small
+    has "connections 4"
+}
