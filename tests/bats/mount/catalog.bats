@@ -158,3 +158,21 @@ replace() { # FILE
     costs 99 opens get_all
     until_ok 60 costs 2 requests get_all
 }
+
+@test "a new leader hears of such a file, and what it changes shows" {
+    data_set 100 2
+    host a
+    warm
+    cp "$store/p000/d000000/f0000000" old
+    master=$(pid_of master)
+    exec 7<"$set/p000/d000000/f0000000"
+    kill -KILL "$master"
+    until_ok 20 eval '[ -z "$(pid_of master)" ]'
+    up 7<&-
+    replace p000/d000000/f0000000
+    c refresh :/set
+    until_ok 20 grep -qx new "$set/p000/d000000/f0000000"
+    until_ok 20 master_has handles 1
+    dd iflag=direct bs=16k status=none <&7 | cmp - old
+    exec 7<&-
+}
