@@ -78,6 +78,7 @@
 #define META_LEVEL_ADDRESSES   13 /* the attachment parameters aliases, proxy and no_proxy */
 #define META_LEVEL_OLD_KEYS    11 /* META_HAS_NAMED and _TAKEN_OVER of a writeback row, version 3 of a tally, LANE_DOUBT */
 #define META_LEVEL_PUBLISH     12 /* META_HAS_PUBLISH of a writeback row, ufs_flags of an inode row, drafts in the queue */
+#define META_LEVEL_NAMES       13 /* the parameters order, file_mode, dir_mode and append_only */
 #define META_LEVEL_MARKER_PATHS                                                                                        \
     13                           /* a directory in the parameter markers: older masters would ignore all its patterns */
 #define META_LEVEL_OVERWRITES 10 /* META_HAS_OVERWRITES of an inode row */

@@ -107,7 +107,7 @@ static int open_store(struct backup_place *p)
 static int list_store(struct backup_place *p, const char *prefix, int (*each)(const struct ufs_entry *e, void *arg),
                       void *arg)
 {
-    int r = open_store(p) ?: job_end_list(&p->store.to, prefix, "", 0, each, arg, p->why);
+    int r = open_store(p) ?: job_end_list(&p->store.to, prefix, "", NULL, 0, each, arg, p->why);
     return r == -ENOENT && p->store.to.ufs ? 0 : min(r, 0);
 }
 

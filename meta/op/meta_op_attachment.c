@@ -110,6 +110,8 @@ static int check_param(const struct run *u, struct text name, bool with_writebac
         needed = META_LEVEL_PUBLISH;
     if (text_equal(name, TEXT("aliases")) || text_equal(name, TEXT("proxy")) || text_equal(name, TEXT("no_proxy")))
         needed = META_LEVEL_ADDRESSES;
+    if (text_equal(name, TEXT("order")))
+        needed = META_LEVEL_NAMES;
     return u->m->level < needed ? -CV_LEVEL_TOO_LOW : 0;
 }
 

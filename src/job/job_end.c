@@ -121,10 +121,10 @@ int job_end_write(const struct job_end *e, const struct ufs_write *w, char *why)
     return call(e, &(struct call){.write = w}, why);
 }
 
-int job_end_list(const struct job_end *e, const char *prefix, const char *after, uint32_t max,
-                 int (*each)(const struct ufs_entry *entry, void *arg), void *arg, char *why)
+int job_end_list(const struct job_end *e, const char *prefix, const char *after, struct ufs_cursor *cursor,
+                 uint32_t max, int (*each)(const struct ufs_entry *entry, void *arg), void *arg, char *why)
 {
-    struct call c = {.key = prefix, .after = after, .max = max, .each = each, .arg = arg};
+    struct call c = {.key = prefix, .after = after, .max = max, .each = each, .arg = arg, .op.cursor = cursor};
     int r = call(e, &c, why);
     return r < 0 ? r : c.op.more;
 }
@@ -235,7 +235,7 @@ static int is_directory(const struct job_end *e, char *why)
 {
     struct job_entry entry = {0};
     bool any = false;
-    int r = e->ufs ? job_end_list(e, "", "", 1, note_entry, &any, why) : job_end_stat(e, "", &entry, why);
+    int r = e->ufs ? job_end_list(e, "", "", NULL, 1, note_entry, &any, why) : job_end_stat(e, "", &entry, why);
     return r < 0 ? r : any || entry.type == UFS_DIRECTORY;
 }
 

@@ -61,8 +61,8 @@ int job_end_xattrs(const struct job_end *e, const char *name, struct buf *list, 
 
 /* Stores only: ufs_write(), and a page of a recursive ufs_list(), which returns 1 if more follows. each() runs on the loop. */
 int job_end_write(const struct job_end *e, const struct ufs_write *w, char *why);
-int job_end_list(const struct job_end *e, const char *prefix, const char *after, uint32_t max,
-                 int (*each)(const struct ufs_entry *entry, void *arg), void *arg, char *why);
+int job_end_list(const struct job_end *e, const char *prefix, const char *after, struct ufs_cursor *cursor,
+                 uint32_t max, int (*each)(const struct ufs_entry *entry, void *arg), void *arg, char *why);
 
 /* Stores only: a whole object from a local file, and to one. */
 int job_end_upload(const struct job_end *e, const char *key, int fd, uint64_t size, char *why);

@@ -9,6 +9,7 @@
 #include "base/error.h"
 #include "client/client_thread.h"
 
+#define KEPT_PAGES 64 /* of a listing whose order is being checked; later ones are listed twice */
 #define LIST_TRIES 20 /* the master goes on listing a huge directory of a bucket after our deadline */
 
 /* ---- the namespace ------------------------------------------------------------------------------------------------------------ */
@@ -74,20 +75,51 @@ static int keep_object(const struct ufs_entry *e, void *arg)
     const size_t prefix_n = strlen(w->prefix);
     if (e->key.n >= JOB_PATH_SIZE)
         return -ENAMETOOLONG;
-    if (e->key.n <= prefix_n)
+    if (e->key.n <= prefix_n || entry.type == UFS_DIRECTORY)
         return 0;
-    if (text_compare(e->key, text_of(w->last_key)) <= 0)
-        return entry.type == UFS_DIRECTORY ? 0 : -EILSEQ;
-    snprintf(w->last_key, sizeof(w->last_key), TEXT_FMT, TEXT_ARG(e->key));
-    if (entry.type == UFS_DIRECTORY)
-        return 0;
-    int r = buf_append(&w->page, &entry, sizeof(entry));
-    return r ? r : buf_append(&w->page, w->last_key + prefix_n, strlen(w->last_key + prefix_n) + 1);
+    const char *name = e->key.p + prefix_n;
+    return buf_append(&w->page, &entry, sizeof(entry))
+               ?: buf_append(&w->page, name, strnlen(name, e->key.n - prefix_n)) ?: buf_append(&w->page, "", 1);
+}
+
+static int skip_object(const struct ufs_entry *e, void *arg)
+{
+    return 0;
+}
+
+/* Returns 1 if more follows. */
+static int list_page(struct job_walk *w, struct ufs_cursor *c, int (*each)(const struct ufs_entry *, void *))
+{
+    if (client_thread.give_up && *client_thread.give_up)
+        return -ECANCELED;
+    return job_end_list(w->end, w->prefix, w->start, c, (uint32_t)bound(job_page), each, w, w->why);
+}
+
+/* A copy deletes what its source has passed over. So the order must be known before the first name is used. */
+static int list_and_check(struct job_walk *w)
+{
+    struct ufs_cursor rest cleanup(ufs_cursor_fini) = {0};
+    int r = 1;
+    for (unsigned i = 0; r > 0 && i < KEPT_PAGES && !w->cursor.by_levels; i++)
+        r = list_page(w, &w->cursor, keep_object);
+    const bool more = r > 0;
+    if (more && !w->cursor.by_levels) {
+        r = buf_append(&rest.last, w->cursor.last.p, w->cursor.last.n)
+                ?: buf_append(&rest.token, w->cursor.token.p, w->cursor.token.n) ?: 1;
+        while (r > 0)
+            r = list_page(w, &rest, skip_object);
+    }
+    w->sorted = true;
+    if (r != -ERESTART)
+        return r < 0 ? r : more;
+    ufs_cursor_fini(&w->cursor);
+    w->cursor.by_levels = true;
+    w->page.n = 0;
+    return 1;
 }
 
 static int store_step(struct job_walk *w)
 {
-    char after[JOB_PATH_SIZE];
     if (w->page_at < w->page.n) {
         assert(w->page.n - w->page_at > sizeof(w->entry));
         memcpy(&w->entry, w->page.p + w->page_at, sizeof(w->entry));
@@ -97,14 +129,9 @@ static int store_step(struct job_walk *w)
     }
     w->page.n = w->page_at = 0;
     w->name[0] = '\0';
-    memcpy(after, w->last_key, sizeof(after));
-    int r = job_end_list(w->end, w->prefix, after, (uint32_t)bound(job_page), keep_object, w, w->why);
-    if (r == -EILSEQ || (r > 0 && strcmp(after, w->last_key) == 0)) { /* a copy would delete what it has not seen yet */
-        snprintf(w->why, sizeof(w->why), "the store does not list its keys in order, after '%.300s'", w->last_key);
-        r = -CV_UFS_FAILED;
-    }
+    const int r = w->sorted ? list_page(w, &w->cursor, keep_object) : list_and_check(w);
     w->more = r > 0;
-    return min(r, 0);
+    return r == -ERESTART ? -CV_UFS_FAILED : min(r, 0);
 }
 
 /* ---- either ----------------------------------------------------------------------------------------------------------------------- */
@@ -119,14 +146,16 @@ int job_walk_init(struct job_walk *w, const struct job_end *end, const struct re
     if (strlen(name) + 1 + strlen(after) >= JOB_PATH_SIZE)
         return -ENAMETOOLONG;
     snprintf(w->prefix, sizeof(w->prefix), "%s%s", name, slash);
-    if (*after)
-        snprintf(w->last_key, sizeof(w->last_key), "%s%s%s", name, slash, after);
+    w->sorted = ufs_abilities(end->ufs) & UFS_LISTS_SORTED;
+    if (*after && w->sorted)
+        snprintf(w->start, sizeof(w->start), "%s%s%s", name, slash, after);
     return 0;
 }
 
 void job_walk_fini(struct job_walk *w)
 {
     tree_walker_fini(&w->tree);
+    ufs_cursor_fini(&w->cursor);
     buf_fini(&w->page);
 }
 

@@ -2,7 +2,8 @@
 /*
  * Everything below a directory that is no directory itself, in the bytewise order of its path, as a bucket lists its keys. One
  * order for the namespace and for stores lets a cursor be a name, and lets a copy merge the walks of its two ends.
- * Memory grows with the depth only. One thread.
+ * A bucket whose order is not known is listed to its end before the first name is given. Memory is bounded, unless its
+ * directories have to be sorted. One thread.
  */
 #pragma once
 
@@ -19,12 +20,13 @@ struct job_walk {
     const struct job_end *end;
     const struct rec_job_spec *spec;
     const char *after;
-    struct tree_walker tree;                             /* namespace */
-    int found;                                           /* what its last step gives job_walk_next() */
-    char prefix[JOB_PATH_SIZE], last_key[JOB_PATH_SIZE]; /* store */
+    struct tree_walker tree;                          /* namespace */
+    int found;                                        /* what its last step gives job_walk_next() */
+    char prefix[JOB_PATH_SIZE], start[JOB_PATH_SIZE]; /* store */
+    struct ufs_cursor cursor;
     struct buf page;
     size_t page_at;
-    bool more;
+    bool more, sorted;
 };
 
 /* Walk the directory `name` of the end, which has this inode in the namespace. Leaves out names up to `after`, and those that the

@@ -74,6 +74,15 @@ enum ufs_seek { UFS_SEEK_ANY, UFS_SEEK_OBJECT, UFS_SEEK_DIRECTORY };
 /* Who gets a connection first. */
 enum ufs_priority { UFS_URGENT, UFS_AHEAD, UFS_BULK, UFS_PRIORITIES };
 
+/* Where a listing of several calls stands. All zero is its beginning. */
+struct ufs_cursor {
+    struct buf last;    /* the greatest key of the pages that were given. It alone resumes a listing, too */
+    struct buf token;   /* the store's own, for its next page */
+    bool by_levels;     /* the bucket has an order of its own: each directory is read whole, and sorted in memory */
+    uint64_t level_max; /* the caller's: fail with -E2BIG rather than read more names for that; 0: no limit */
+};
+void ufs_cursor_fini(struct ufs_cursor *c);
+
 struct ufs_op {
     struct ufs *ufs;
     void (*done)(struct ufs_op *op);
@@ -83,10 +92,11 @@ struct ufs_op {
     bool attributes; /* a listing also gives xattrs, and in a bucket modes, owners, times and symlinks: a HEAD each */
     bool describes;  /* a stat in a bucket also gives entry.description */
     bool one_page;   /* a listing of a bucket ends after the first answer that has entries */
+    struct ufs_cursor *cursor;  /* of a listing; may be NULL */
     enum ufs_seek seek;         /* stat in a bucket */
     enum ufs_priority priority; /* the caller may change it while the operation runs */
     /* Results. */
-    bool unordered; /* flat list: the store did not sort a page, so a later page may have earlier keys */
+    bool unordered; /* list: the keys may not be sorted, and other pages may have keys that belong between them */
     int result;
     char message[400];      /* why, when result < 0; ufs_check: a remark for who attaches it, or "" */
     struct ufs_entry entry; /* stat, get, put: of the object; key unset */
@@ -95,7 +105,7 @@ struct ufs_op {
      * result ends the operation with that code. */
     int (*each)(struct ufs_op *op, const struct ufs_entry *entry);
     int (*piece)(struct ufs_op *op, const void *p, size_t n);
-    bool more;                         /* list: the page ended before the listing did: continue after the last key */
+    bool more;                         /* list: the page ended before the listing did: call again with the cursor */
     void *state;                       /* the implementation's, while it runs */
     char *target;                      /* what entry.target borrows; freed when done has returned */
     struct ufs_change *change;         /* what a write is to do; freed likewise */
@@ -137,7 +147,12 @@ void ufs_stat(struct ufs *u, struct ufs_op *op, struct text key, void (*done)(st
 /* Entries of a directory (prefix: "" or with a final '/'), or of everything below it when recursive, in the order of
  * keys, beginning after the key `after` (empty: from the start). max 0: to the end; otherwise about as many, then op->more.
  * An object that is named like the prefix itself ("a/") is listed when it has content; an empty one is only a marker.
- * Streamed page by page: memory does not grow with the listing. A recursive listing of a bucket without folders takes any prefix. */
+ * Streamed page by page: memory does not grow with the listing. A recursive listing of a bucket without folders takes any prefix.
+ *
+ * A listing continues by repeating the call with the same op->cursor, also after an error. Only with UFS_LISTS_SORTED
+ * is a key that was passed over known to be absent before the end, and only then does `after` lose no key.
+ * Errors: -ERESTART, with a cursor: the store has another order. Forget what was given, and call again: the cursor is
+ * at the beginning, and by_levels. */
 void ufs_list(struct ufs *u, struct ufs_op *op, struct text prefix, struct text after, uint32_t max, bool recursive,
               int (*each)(struct ufs_op *, const struct ufs_entry *), void (*done)(struct ufs_op *));
 

@@ -84,6 +84,13 @@ int ufs_param_preset(struct ufs *u, const char *name, const char *value)
     return 0;
 }
 
+void ufs_cursor_fini(struct ufs_cursor *c)
+{
+    buf_fini(&c->last);
+    buf_fini(&c->token);
+    *c = (struct ufs_cursor){0};
+}
+
 bool ufs_identity_equal(const struct ufs_identity *a, const struct ufs_identity *b)
 {
     if (a->etag[0] && b->etag[0])

@@ -149,6 +149,8 @@ int ufs_open(struct loop *loop, const char *uri, const struct ufs_param *params,
     r = u->ops->open(u, (struct text){authority, (uint32_t)(path - authority)}, message, message_size);
     if (r < 0)
         return r;
+    if (u->abilities & UFS_HAS_TREE) /* ufs_tree.h sorts them */
+        u->abilities |= UFS_LISTS_SORTED;
     *ret = take(u);
     return 0;
 }

@@ -6,6 +6,7 @@
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "ufs/ufs_text.h"
 
 #define PAUSED_MAX 4 /* listings that may go on */
 #define PAUSED_MS  60000
@@ -23,6 +24,8 @@ struct walk {
     struct io_op io;
     struct ufs_paused place;
     uint32_t max, given;
+    uint64_t patience_ns; /* for each directory; 0: no limit */
+    bool flat;            /* it stands in for a bucket's recursive listing, which has markers and no directories */
     bool cancelled;
 };
 
@@ -175,7 +178,9 @@ static void enter(struct walk *w, struct text directory)
         log_fatal(-ENOMEM, "list a directory");
     *l = (struct ufs_level){.up = w->place.level, .directory = copy_of(directory)};
     w->place.level = l;
-    w->read.deadline_ns = w->op->deadline_ns;
+    l->keeps_marker = w->flat && l->up;
+    l->count_max = w->op->cursor && w->op->cursor->by_levels ? w->op->cursor->level_max : 0;
+    w->read.deadline_ns = w->patience_ns ? clock_ns() + w->patience_ns : w->op->deadline_ns;
     w->read.attributes = w->op->attributes;
     ufs_catch_up(w->op);
     ufs_begin(w->op->ufs, &w->read, on_read);
@@ -195,6 +200,10 @@ static int give(struct walk *w, const struct ufs_entry *e)
         w->place.after = copy_of(e->key);
     }
     int r = w->op->each(w->op, e);
+    if (r >= 0 && w->op->cursor) {
+        w->op->cursor->last.n = 0;
+        ufs_print(&w->op->cursor->last, "%s", e->key.p);
+    }
     return w->cancelled ? -ECANCELED : r;
 }
 
@@ -207,7 +216,7 @@ static int walk_on(struct walk *w)
             continue;
         }
         const struct ufs_entry *e = &l->entries[l->at];
-        bool wanted = e->type && strcmp(e->key.p, w->place.after) > 0;
+        bool wanted = e->type && !(w->flat && e->type == UFS_DIRECTORY) && strcmp(e->key.p, w->place.after) > 0;
         if (wanted && w->max && w->given >= w->max) {
             w->op->more = true;
             pause_walk(w);
@@ -265,8 +274,12 @@ void ufs_tree_list(struct ufs *u, struct ufs_op *op, struct text prefix, struct 
     struct walk *w = malloc(sizeof(*w));
     if (!w)
         log_fatal(-ENOMEM, "list %s", u->uri);
+    if (op->cursor && op->cursor->last.n)
+        after = ufs_text(&op->cursor->last);
     *w = (struct walk){
         .op = op, .max = max, .place = {.prefix = copy_of(prefix), .after = copy_of(after), .recursive = recursive}};
+    w->flat = recursive && op->cursor && op->cursor->by_levels;
+    w->patience_ns = op->deadline_ns - min(op->deadline_ns, clock_ns());
     op->state = w;
     op->cancel = cancel;
     take_paused(u, &w->place);

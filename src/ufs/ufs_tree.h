@@ -14,6 +14,8 @@ struct ufs_level {
     char *directory;           /* key: "" or with a final '/' */
     struct ufs_entry *entries; /* they own their texts. Type 0: left out */
     size_t count, capacity, at;
+    uint64_t count_max; /* see ufs_cursor.level_max */
+    bool keeps_marker;  /* the directory's own empty object is an entry, as in a flat listing */
 };
 
 /* Copies name, entry->target and entry->xattrs. Errors: -ENOMEM. */

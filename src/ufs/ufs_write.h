@@ -156,6 +156,7 @@ enum ufs_ability {
     UFS_GUARDS_PARTS_ABSENT = 1 << 17, /* known to hold at COMPLETE, too */
     UFS_GUARDS_PARTS_MATCH = 1 << 18,
     UFS_LISTS_METADATA = 1 << 19, /* a listing with op->attributes needs no HEAD for an object */
+    UFS_LISTS_SORTED = 1 << 26,   /* listings are known to be in the bytewise order of keys */
 };
 unsigned ufs_abilities(const struct ufs *u);
 /* Is the store known to judge this condition at COMPLETE? UFS_WRITE_PROBE finds out. */

@@ -22,27 +22,27 @@ void import_bookmark_resume(struct listing *l)
     const struct master_import_sink *sink = &l->of->import->sink;
     struct rec_bookmark b;
     if (!sink->recall || l->of->look_only || l->guess || l->flat || l->from_flat ||
-        !sink->recall(sink->arg, l->of->inode, &b, &l->after))
+        !sink->recall(sink->arg, l->of->inode, &b, &l->cursor.last))
         return;
     uint64_t age_ns = clock_wall_ns() - b.began_ns;
     if (may_resume(l, age_ns)) {
         l->asked_ns -= age_ns;
         l->names_before = b.names;
     } else {
-        l->after.n = 0;
+        l->cursor.last.n = 0;
         sink->mark(sink->arg, &(struct rec_bookmark){.directory = l->of->inode});
     }
 }
 
-/* A bookmark would forget the names that were left out. */
-void import_bookmark_offer(struct listing *l)
+/* A bookmark would forget the names that were left out. Only the key of a cursor resumes a listing in any store. */
+void import_bookmark_offer(struct listing *l, uint64_t names)
 {
-    if (l->seen.count < l->mark_names + bound(master_bookmark_names) || l->mark_key.n ||
-        l->left_out.counts[STORE_LEFT_OUT])
+    if (names < l->mark_names + bound(master_bookmark_names) || l->mark_key.n || l->cursor.by_levels ||
+        !text_equal(import_text(&l->after), import_text(&l->cursor.last)) || l->left_out.counts[STORE_LEFT_OUT])
         return;
     if (l->of->import->sink.mark && !l->of->look_only && !l->guess &&
         buf_append(&l->mark_key, l->after.p, l->after.n) == 0)
-        l->mark_names = l->seen.count;
+        l->mark_names = names;
 }
 
 void import_bookmark_save(struct listing *l, bool complete)

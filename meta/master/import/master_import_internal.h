@@ -43,6 +43,8 @@ struct listing {
     uint64_t oldest_ns;                  /* such a page must not be older */
     bool failed;
     int error;
+    struct ufs_cursor cursor;
+    bool restarts;       /* when the sink has answered */
     struct buf after;    /* last key seen */
     struct buf children; /* as in struct import_walk */
     uint32_t child_count;
@@ -147,8 +149,8 @@ struct import_plan import_plan(struct import_directory *d, const struct master_i
 /* --- master_import_bookmark.c */
 /* Before the first page: go on where an earlier listing stopped, if that one is recent enough for all who wait. */
 void import_bookmark_resume(struct listing *l);
-/* All keys up to l->after have become names, and no later one has. */
-void import_bookmark_offer(struct listing *l);
+/* All keys up to l->after have become so many names. */
+void import_bookmark_offer(struct listing *l, uint64_t names);
 /* A batch has been imported. */
 void import_bookmark_save(struct listing *l, bool complete);
 

@@ -24,14 +24,21 @@
 
 static void listing_pump(struct listing *l);
 
-static void listing_free(struct listing *l)
+static void drop_names(struct listing *l)
 {
     import_names_fini(&l->names);
-    flat_page_free(l->flat);
     import_seen_fini(&l->seen);
-    import_batch_free(l->filling);
+    import_batch_free(take(l->filling));
     for (struct list *e; (e = list_pop_front(&l->ready));)
         import_batch_free(list_entry(e, struct master_import_batch, link));
+    l->ready_names = 0;
+}
+
+static void listing_free(struct listing *l)
+{
+    drop_names(l);
+    flat_page_free(l->flat);
+    ufs_cursor_fini(&l->cursor);
     buf_fini(&l->after);
     buf_fini(&l->children);
     buf_fini(&l->mark_key);
@@ -189,14 +196,10 @@ static int listing_each(struct ufs_op *op, const struct ufs_entry *e)
     if (!l->in_flat_tree)
         import_walk_note(l, e);
     int r = import_names_add(&l->names, (struct text){e->key.p + prefix, e->key.n - prefix}, e, &out);
-    bool settled = r == 0 && !import_names_holds_earlier(&l->names, e);
-    if (settled && e->type != UFS_DIRECTORY) /* an object is no name yet, a directory is */
-        import_bookmark_offer(l);
+    if (r == 0 && !import_names_holds_earlier(&l->names, e) && l->seen.count) /* an object is no name yet */
+        import_bookmark_offer(l, l->seen.count - (e->type == UFS_DIRECTORY));
     l->after.n = 0;
-    r = r < 0 ? r : buf_append(&l->after, e->key.p, e->key.n);
-    if (r == 0 && settled && e->type == UFS_DIRECTORY)
-        import_bookmark_offer(l);
-    return r;
+    return r < 0 ? r : buf_append(&l->after, e->key.p, e->key.n);
 }
 
 /* The last batch, empty or not, says that there are no more names. */
@@ -215,15 +218,44 @@ static int listing_last(struct listing *l)
     return 0;
 }
 
+/* The names that it has imported stay. */
+static void listing_start_over(struct listing *l)
+{
+    l->restarts = l->importing;
+    if (l->restarts)
+        return;
+    import_bookmark_save(l, true);
+    drop_names(l);
+    meta_changes_fini(&l->left_out);
+    l->left_out = (struct meta_changes){0};
+    if (l->of->look_only) { /* it will find the same changes again */
+        meta_changes_fini(&l->changes);
+        l->changes = (struct meta_changes){0};
+    }
+    l->cursor.last.n = l->cursor.token.n = l->after.n = l->children.n = l->child_count = 0;
+    l->mark_key.n = l->names_before = l->mark_names = 0;
+    l->asked_ns = clock_ns();
+    l->more = true;
+    listing_pump(l);
+}
+
 static void listing_page_done(struct ufs_op *op)
 {
     struct listing *l = container_of(op, struct listing, op);
     struct import_directory *d = l->of;
+    l->asking = false;
+    if (op->result == -E2BIG) { /* a guess has spent its credit */
+        d->names = max(d->names, l->cursor.level_max);
+        d->credit = 0;
+    }
+    if ((op->result == -ERESTART || op->result == -E2BIG) && !l->failed) {
+        d->credit += op->result == -ERESTART && l->guess;
+        return listing_start_over(l);
+    }
     bool again = op->result < 0 && op->result != -ECANCELED && op->result != -ENOMEM && l->progress;
     int r = again ? 0 : import_said(op->result);
     if (r == -ENOENT && d->prefix.n) /* all its names are gone, as in a bucket */
         r = op->more = 0;
-    l->asking = false;
     l->more = again || (r == 0 && op->more);
     master_ufs_note(d->import->ufs, d->attachment, r, op->message);
     if (r == 0 && !l->more)
@@ -293,14 +325,15 @@ static int listing_ask(struct listing *l)
         flat_ask(l, u);
         return 0;
     }
+    l->op.cursor = &l->cursor;
+    l->cursor.level_max = l->guess ? d->credit * IMPORT_PAGE_KEYS : 0;
     d->credit -= l->guess;
     l->op.one_page = l->guess;
     l->more = l->progress = false;
     l->page_ns = clock_ns();
     l->op.deadline_ns = l->page_ns + LIST_NS;
     l->op.attributes = master_ufs_restores(d->import->ufs, d->attachment);
-    ufs_list(u, &l->op, import_prefix_of(d), (struct text){(const char *)l->after.p, (uint32_t)l->after.n}, PAGE_KEYS,
-             false, listing_each, listing_page_done);
+    ufs_list(u, &l->op, import_prefix_of(d), TEXT(""), PAGE_KEYS, false, listing_each, listing_page_done);
     return 0;
 }
 
@@ -367,19 +400,6 @@ void import_listing_swept(struct listing *l, int error)
     listing_end(l);
 }
 
-/* Some names here are gone there. Only a listing that has seen all keys knows which. */
-static void listing_start_over(struct listing *l)
-{
-    import_seen_fini(&l->seen);
-    meta_changes_fini(&l->left_out);
-    l->seen = (struct import_seen){0};
-    l->left_out = (struct meta_changes){0};
-    l->after.n = l->mark_key.n = l->names_before = l->mark_names = 0;
-    l->asked_ns = clock_ns();
-    l->more = true;
-    listing_pump(l);
-}
-
 void import_listing_imported(struct listing *l, const struct master_import_batch *b, int error)
 {
     uint64_t now = clock_ns();
@@ -388,7 +408,8 @@ void import_listing_imported(struct listing *l, const struct master_import_batch
     if (error < 0 || l->failed)
         return import_listing_fail(l, error);
     import_bookmark_save(l, b->complete);
-    if (b->complete && b->more_here && l->names_before)
+    /* Only a listing that has seen all keys knows which names are gone. */
+    if (l->restarts || (b->complete && b->more_here && l->names_before))
         return listing_start_over(l);
     if (b->complete)
         return b->more_here ? listing_sweep(l) : listing_end(l);

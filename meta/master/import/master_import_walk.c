@@ -32,6 +32,7 @@ struct span {
     struct list link;
     struct master_import *import;
     struct ufs_op op;
+    struct ufs_cursor cursor;
     struct flat_page *page;
     struct buf last, key; /* its last directory; the last key that has come */
     uint32_t pages_left, keys, children;
@@ -68,6 +69,7 @@ static bool is_past(const struct span *s, struct text key)
 static void span_free(struct span *s)
 {
     flat_page_free(s->page);
+    ufs_cursor_fini(&s->cursor);
     buf_fini(&s->last);
     buf_fini(&s->key);
     free(s);
@@ -98,11 +100,12 @@ static int span_ask(struct span *s)
     if (!s->key.n)
         s->page->restores = master_ufs_restores(s->import->ufs, s->page->attachment);
     s->op.attributes = s->page->restores;
+    s->op.cursor = s->page->described ? NULL : &s->cursor;
     if (s->page->described)
         ufs_list(u, &s->op, import_text(&s->last), TEXT(""), DESCRIBED_KEYS_MAX, false, span_each, span_answered);
     else
-        ufs_list(u, &s->op, parent_of(import_text(&s->last)), import_text(s->key.n ? &s->key : &s->page->after),
-                 IMPORT_PAGE_KEYS, true, span_each, span_answered);
+        ufs_list(u, &s->op, parent_of(import_text(&s->last)), import_text(&s->page->after), IMPORT_PAGE_KEYS, true,
+                 span_each, span_answered);
     return 0;
 }
 

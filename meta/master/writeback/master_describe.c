@@ -218,7 +218,8 @@ static void listed(struct ufs_op *op)
     struct master_describe *d = container_of(op, struct master_describe, op);
     d->page = (struct msg_object_list_answer){wire_list_of(&d->record, d->page.objects.count), op->more};
     d->request->described.page = &d->page;
-    int r = op->result ?: op->unordered ? -EOPNOTSUPP : 0;
+    const bool may_lack_keys = op->unordered || (op->more && !(ufs_abilities(op->ufs) & UFS_LISTS_SORTED));
+    int r = op->result ?: may_lack_keys ? -EOPNOTSUPP : 0;
     r < 0 || d->request->caller.uid == 0 ? finish(d, r) : ask_markers(d);
 }
 
@@ -232,6 +233,8 @@ static void list(struct master_describe *d)
     if (!u)
         return;
     if (!master_ufs_restores(d->ufs, q->unlisted.attachment) || ufs_abilities(u) & UFS_LISTS_METADATA)
+        return finish(d, -EOPNOTSUPP);
+    if (q->message.object_list.after.n && !(ufs_abilities(u) & UFS_LISTS_SORTED)) /* clients continue by key */
         return finish(d, -EOPNOTSUPP);
     d->op.one_page = true;
     ufs_list(u, &d->op, text_in(&prefix), text_in(&after), PAGE_KEYS, true, take_object, listed);

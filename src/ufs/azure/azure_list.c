@@ -17,13 +17,16 @@ void azure_list_query(const struct bucket_job *j, struct buf *query)
     ufs_print(query, "&maxresults=%u", bucket_page_keys(j));
     ufs_print_field(query, "prefix", j->key);
     ufs_print_field(query, "restype", "container");
-    ufs_print_field(query, "startFrom", j->token ? NULL : j->from);
+    struct buf start cleanup(buf_fini) = {0};
+    if (j->after && !j->token) /* "a/" may stand for the folder "a", and "a.txt" lies between the two */
+        ufs_print(&start, "%.*s", (int)strlen(j->after) - (j->after[strlen(j->after) - 1] == '/'), j->after);
+    ufs_print_field(query, "startFrom", ufs_string(&start));
 }
 
 struct reader {
     struct bucket_page *page;
     struct ufs_entry entry;
-    struct buf name, greatest; /* of this entry, and of all */
+    struct buf name;
     struct bucket_headers metadata;
     bool recursive, folder, hierarchical, any_folder;
 };
@@ -58,10 +61,6 @@ static int take_entry(struct reader *rd, bool prefix)
     if (!rd->name.n)
         return -CV_BAD_MESSAGE;
     const bool folder = rd->folder && !rd->entry.identity.size && rd->name.p[rd->name.n - 1] != '/';
-    if (text_compare(ufs_text(&rd->name), ufs_text(&rd->greatest)) > 0) {
-        rd->greatest.n = 0;
-        ufs_print(&rd->greatest, "%s", ufs_string(&rd->name));
-    }
     rd->any_folder |= folder;
     if (folder)
         ufs_print(&rd->name, "/");
@@ -90,13 +89,13 @@ static int take_element(void *arg, const struct xml_end *e)
     return 0;
 }
 
-/* A folder with content is also a prefix. And with its '/', a folder may sort after keys of the next page, which would then be skipped. */
-static void drop_folders(struct bucket_page *p, struct text beyond)
+/* A folder with content is also a prefix. */
+static void drop_folders(struct bucket_page *p)
 {
     size_t n = 0;
     for (size_t i = 0; i < p->count; i++) {
         const struct text key = p->entries[i].entry.key;
-        if ((n && text_equal(key, p->entries[n - 1].entry.key)) || (beyond.n && text_compare(key, beyond) > 0))
+        if (n && text_equal(key, p->entries[n - 1].entry.key))
             bucket_page_entry_fini(&p->entries[i]);
         else
             p->entries[n++] = p->entries[i];
@@ -113,11 +112,10 @@ int azure_read_page(struct bucket_job *j, struct text document, struct bucket_pa
     a->bucket.saw_folders |= rd.any_folder;
     p->more = p->token.n;
     bucket_page_sort(p);
-    drop_folders(p, in_order && p->more ? ufs_text(&rd.greatest) : TEXT(""));
+    drop_folders(p);
     buf_fini(&rd.metadata.lines);
     buf_fini(&rd.name);
-    buf_fini(&rd.greatest);
-    const bool partial = p->more || j->from;
+    const bool partial = p->more || j->after;
     if (rd.hierarchical && !a->bucket.has_folders) {
         a->bucket.has_folders = a->knows_folders = true;
         if (in_order && partial) {

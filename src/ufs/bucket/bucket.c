@@ -32,12 +32,32 @@ void bucket_stat(struct ufs *u, struct ufs_op *op, struct text key)
         op->entry.type = UFS_DIRECTORY;
 }
 
+static char *whole_key(const struct ufs *u, struct text key)
+{
+    struct buf whole = {0};
+    if (key.n)
+        ufs_print(&whole, "%s" TEXT_FMT, u->prefix, TEXT_ARG(key));
+    return (char *)whole.p;
+}
+
 void bucket_list(struct ufs *u, struct ufs_op *op, struct text prefix, struct text after, uint32_t max, bool recursive)
 {
+    const struct bucket *b = u->impl;
+    const bool flat_page = recursive && op->one_page;
+    struct ufs_cursor *c = op->cursor;
+    if (c && !flat_page && (c->by_levels || b->any_order)) {
+        c->by_levels = true;
+        return ufs_tree_list(u, op, prefix, after, max, recursive);
+    }
     struct bucket_job *j = bucket_job_new(op, BUCKET_LIST, prefix);
+    if (flat_page && b->any_order)
+        return bucket_job_end_later(j, -EOPNOTSUPP);
     j->max = max;
     j->recursive = recursive;
-    if (after.n && (asprintf(&j->from, "%s" TEXT_FMT, u->prefix, TEXT_ARG(after)) < 0 || !(j->after = strdup(j->from))))
+    j->from = whole_key(u, after);
+    j->after = whole_key(u, c && c->last.n ? ufs_text(&c->last) : after);
+    j->old_token = c && c->token.n;
+    if (j->old_token && !(j->token = strndup((const char *)c->token.p, c->token.n)))
         log_fatal(-ENOMEM, "list %s", u->uri);
     bucket_job_send(j);
 }
@@ -107,6 +127,21 @@ static int take_exclusive(struct ufs *u, char *message, size_t size)
     return 0;
 }
 
+/* Amazon's directory buckets have this suffix. They neither sort their keys nor take start-after. */
+static int take_order(struct ufs *u, struct bucket *b, char *message, size_t size)
+{
+    const char *order = ufs_param(u, "order"), *suffix = strstr(b->name, "--x-s3");
+    if (!*order)
+        order = suffix && strcmp(suffix, "--x-s3") == 0 ? "any" : b->place.aws ? "sorted" : "";
+    b->any_order = strcmp(order, "any") == 0;
+    b->saw_order = strcmp(order, "sorted") == 0;
+    if (*order && !b->any_order && !b->saw_order)
+        return ufs_refuse(message, size, "order '%s': expected sorted or any", order);
+    if (b->saw_order || b->has_folders)
+        u->abilities |= UFS_LISTS_SORTED;
+    return 0;
+}
+
 static void bucket_free(struct bucket *s)
 {
     free(s->name);
@@ -135,6 +170,7 @@ int bucket_open(struct ufs *u, const struct bucket_dialect *dialect, struct text
     int r = dialect->open(u, b, message, size);
     r = r < 0 ? r : take_conditions(u, message, size);
     r = r < 0 ? r : take_exclusive(u, message, size);
+    r = r < 0 ? r : take_order(u, b, message, size);
     r = r < 0 ? r : bucket_protection_check(u, &dialect->names, message, size);
     r = r < 0 ? r : web_open(u, &b->http, message, size);
     if (r < 0)

@@ -84,7 +84,9 @@ struct bucket_job {
     char *from;                     /* the listing begins after this key; NULL: at the start */
     char *after, *token; /* the next page begins after this key; or what the last one gave to ask for it with */
     uint32_t max, given;
-    uint32_t idle_pages; /* in a row, that brought no later key */
+    uint32_t idle_pages;      /* in a row, that brought no key */
+    uint64_t pages, landmark; /* that had keys; the hash of an earlier one, to notice a circle */
+    bool old_token;           /* an earlier call got it: it may have expired */
     bool recursive;
     bool first_version; /* asked for in the first version of the API */
 };
@@ -117,7 +119,8 @@ bool bucket_job_retry(struct bucket_job *j);
 struct ufs_entry bucket_job_entry(const struct bucket_job *j, int64_t size);
 
 /* A page of a listing has come in whole. Returns 1 when the next one is to be asked for. Errors: -CV_BAD_MESSAGE the
- * listing does not get on; those of op->each; -ENOENT BUCKET_STAT_LIST: there is nothing. */
+ * listing does not get on; -ERESTART, -E2BIG see ufs_cursor;
+ * those of op->each; -ENOENT BUCKET_STAT_LIST: there is nothing. */
 int bucket_take_page(struct bucket_job *j);
 /* The service refuses to list like this; there is another way, and j takes it. */
 bool bucket_list_otherwise(struct bucket_job *j);

@@ -65,12 +65,18 @@ static int by_key(const void *a, const void *b)
 
 void bucket_page_sort(struct bucket_page *p)
 {
+    const struct bucket_page_entry *previous[2] = {0};
+    size_t runs[2] = {0};
     for (size_t i = 0; i < p->count; i++) {
         struct bucket_page_entry *e = &p->entries[i];
+        const bool kind = e->entry.type == UFS_DIRECTORY, back = previous[kind] && by_key(previous[kind], e) > 0;
         e->entry.key = (struct text){e->key, (uint32_t)e->key_n};
-        p->unordered |= i && by_key(e - 1, e) > 0;
+        previous[kind] = e;
+        runs[kind] = back ? 1 : runs[kind] + 1;
+        p->unordered |= back;
+        p->longest_run = max(p->longest_run, runs[kind]);
     }
-    if (p->unordered)
+    if (p->longest_run < p->count)
         qsort(p->entries, p->count, sizeof(*p->entries), by_key);
 }
 

@@ -21,7 +21,8 @@ struct bucket_page {
     struct buf token;   /* asks for the next one; a zero follows it */
     struct buf marker;  /* or: they begin after this key */
     bool first_version; /* this is an answer of the first version of S3's API */
-    bool unordered;     /* its entries had to be sorted */
+    bool unordered;     /* its objects, or its prefixes, had to be sorted */
+    size_t longest_run; /* of objects or prefixes that came in ascending order */
     int error;          /* the metadata of an entry could not be read */
 };
 

@@ -9,14 +9,19 @@
  * A service that knows only the first version ignores what it does not know ("list-type=2") and shows it in its answer, or
  * refuses it. It is remembered, so that this costs one request. Pages without keys may come between others. What never gets
  * on ends with an error.
+ *
+ * Services differ in their order. A listing with a cursor stops only between two pages. Going on after any key of those
+ * pages can repeat keys, but cannot skip one. So a key that is not above all earlier ones shows any other order.
  */
 #include <errno.h>
 #include <stdio.h>
 
 #include "base/error.h"
+#include "base/hash.h"
 #include "ufs/bucket/bucket_job.h"
 
 #define IDLE_PAGES_MAX 1000
+#define ORDERED_RUN    12 /* shuffled keys are sorted once in 12! = 479 million times */
 
 static bool asks_first_version(const struct bucket_job *j)
 {
@@ -26,6 +31,11 @@ static bool asks_first_version(const struct bucket_job *j)
 bool bucket_list_otherwise(struct bucket_job *j)
 {
     int status = j->http.status;
+    if (j->old_token && status == 400) {
+        j->old_token = false;
+        free(take(j->token));
+        return true;
+    }
     bool refused =
         status == 501 || status == 405 ||
         (status == 400 && (strcmp(j->code, "InvalidArgument") == 0 || strcmp(j->code, "InvalidRequest") == 0 ||
@@ -45,18 +55,39 @@ static int gets_nowhere(struct bucket_job *j)
     return -CV_BAD_MESSAGE;
 }
 
+/* Tokens may differ while the pages repeat. This is Brent's way to find a cycle. */
+static bool goes_in_circles(struct bucket_job *j, struct text last)
+{
+    const uint64_t hash = hash_bytes(0, last.p, last.n);
+    if (++j->pages > IDLE_PAGES_MAX && hash == j->landmark)
+        return true;
+    if (!(j->pages & (j->pages - 1)))
+        j->landmark = hash;
+    return false;
+}
+
+static bool is_later(const struct bucket_job *j, struct text key)
+{
+    return key.n && (!j->after || text_compare(key, text_of(j->after)) > 0);
+}
+
+static bool repeats_token(const struct bucket_job *j)
+{
+    return j->page.token.n && j->token && strcmp(ufs_string(&j->page.token), j->token) == 0;
+}
+
 /* Where the next page begins. last: the greatest key of this one, or empty. Returns 1. */
 static int go_behind(struct bucket_job *j, const char *token, struct text last)
 {
     struct text next = *token || !j->page.marker.n ? last : ufs_text(&j->page.marker);
-    bool later = next.n && (!j->after || text_compare(next, text_of(j->after)) > 0);
-    bool same_token = *token && j->token && strcmp(token, j->token) == 0;
-    j->idle_pages = later ? 0 : j->idle_pages + 1;
+    const bool later = is_later(j, next);
+    j->idle_pages = next.n ? 0 : j->idle_pages + 1;
     if (!*token && !later && !asks_first_version(j)) {
         j->first_version = true; /* it did not heed start-after */
         return 1;
     }
-    if (same_token || (!*token && !later) || j->idle_pages > IDLE_PAGES_MAX)
+    if (repeats_token(j) || (!*token && !later) || j->idle_pages > IDLE_PAGES_MAX ||
+        (next.n && goes_in_circles(j, next)))
         return gets_nowhere(j);
     char *after = later ? strndup(next.p, next.n) : NULL, *copy = strdup(token);
     if (!copy || (later && !after)) {
@@ -80,23 +111,64 @@ static int add_to_level(struct ufs_level *l, const struct ufs_entry *e)
                                     : ufs_level_add(l, (struct text){e->key.p + above, e->key.n - above - slash}, e);
 }
 
+/* The service has not heeded where to begin; or it repeats the last key, such as a directory with further keys. */
+static bool is_passed(const struct bucket_job *j, struct text key)
+{
+    return (j->from && text_compare(key, text_of(j->from)) <= 0) || (j->after && text_equal(key, text_of(j->after)));
+}
+
+static bool goes_back(const struct bucket_job *j)
+{
+    for (size_t i = 0; i < j->page.count; i++)
+        if (!is_passed(j, j->page.entries[i].entry.key))
+            return !is_later(j, j->page.entries[i].entry.key);
+    return false;
+}
+
+/* A directory's listing turns to levels at the first sign, since the name of an object depends on its neighbours. */
+static int check_order(struct bucket_job *j)
+{
+    struct bucket *b = bucket_of(j);
+    struct ufs_cursor *c = j->op->cursor;
+    const bool back = goes_back(j), partial = j->page.more || j->after;
+    b->saw_order |= j->page.longest_run >= ORDERED_RUN && !j->page.unordered;
+    j->op->unordered |= back || (partial && j->recursive && (j->page.unordered || !b->saw_order));
+    if (!c || !(back || (j->page.more && j->page.unordered && !j->recursive)))
+        return 0;
+    c->last.n = c->token.n = 0;
+    c->by_levels = true;
+    snprintf(j->op->message, sizeof(j->op->message), "%.200s does not list its keys in order: give order=any",
+             j->op->ufs->uri);
+    return -ERESTART;
+}
+
+static void move_cursor(const struct bucket_job *j, struct text last)
+{
+    struct ufs_cursor *c = j->op->cursor;
+    const size_t prefix_n = strlen(j->op->ufs->prefix);
+    c->token.n = 0;
+    ufs_print(&c->token, "%s", ufs_string(&j->page.token));
+    if (is_later(j, last) && last.n > prefix_n) {
+        c->last.n = 0;
+        ufs_print(&c->last, "%.*s", (int)(last.n - prefix_n), last.p + prefix_n);
+    }
+}
+
 /* Returns 1 when that is enough. */
 static int give(struct bucket_job *j, const struct bucket_page_entry *entries, size_t count)
 {
     struct ufs_op *op = j->op;
     size_t prefix_n = strlen(op->ufs->prefix);
-    const char *behind = j->token && *j->token ? j->from : j->after;
+    const bool keeps_marker = j->level && j->level->keeps_marker;
     for (size_t i = 0; i < count; i++) {
         struct ufs_entry e = entries[i].entry;
         bool itself =
             e.key.n == j->key_n && memcmp(e.key.p, j->key, j->key_n) == 0 && (!j->key_n || j->key[j->key_n - 1] == '/');
-        if (e.key.n < prefix_n || (itself && (e.identity.size == 0 || e.key.n == prefix_n)))
+        if (e.key.n < prefix_n || (itself && ((e.identity.size == 0 && !keeps_marker) || e.key.n == prefix_n)))
             continue; /* the marker of the directory itself, or the root */
-        if (ufs_is_hidden(e.key))
+        if (ufs_is_hidden(e.key) || is_passed(j, e.key))
             continue;
-        if (behind && text_compare(e.key, text_of(behind)) <= 0)
-            continue; /* a directory we have had, with keys that come later; or it was not heeded where to begin */
-        if (j->max && j->given >= j->max) {
+        if (j->max && j->given >= j->max && !op->cursor) {
             op->more = true;
             return 1;
         }
@@ -135,6 +207,8 @@ int bucket_take_page(struct bucket_job *j)
     const struct bucket_page *page = &j->page;
     const struct bucket_page_entry *entries = page->entries;
     const size_t count = page->count;
+    const struct text last = count ? entries[count - 1].entry.key : (struct text){0};
+    j->old_token = false;
     if (page->error < 0) /* a HEAD has failed, and has said why */
         return page->error;
     bool knew = asks_first_version(j), by_key = j->after && !(j->token && *j->token);
@@ -147,17 +221,22 @@ int bucket_take_page(struct bucket_job *j)
         j->op->entry = (struct ufs_entry){.type = UFS_DIRECTORY};
         return 0;
     }
-    j->op->unordered |= j->recursive && page->unordered;
-    int r = j->kind == BUCKET_LIST ? give(j, entries, count) : 0;
+    if (page->more && (page->token.n ? repeats_token(j) : !is_later(j, last) && !is_later(j, ufs_text(&page->marker))))
+        return go_behind(j, ufs_string(&page->token), last); /* the same page again */
+    int r = j->kind == BUCKET_LIST ? check_order(j) ?: give(j, entries, count) : 0;
     if (r)
         return r < 0 ? r : 0;
+    if (j->kind == BUCKET_LIST && j->op->cursor)
+        move_cursor(j, last);
     if (!page->more)
         return after_last_page(j);
+    if (j->level && j->level->count_max && j->level->count >= j->level->count_max)
+        return -E2BIG;
     if (j->level) /* it gives no name before it has all */
         bucket_job_progress(j);
     const bool full = j->max && j->given + bucket_of(j)->dialect->lists_start_key >= j->max;
     j->op->more = j->given && (j->op->one_page || full);
     if (j->op->more)
         return 0;
-    return go_behind(j, ufs_string(&page->token), count ? entries[count - 1].entry.key : (struct text){0});
+    return go_behind(j, ufs_string(&page->token), last);
 }

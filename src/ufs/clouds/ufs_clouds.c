@@ -59,6 +59,7 @@ const struct ufs_ops ufs_s3_ops = {
     .check = bucket_check,
     .stat = bucket_stat,
     .list = bucket_list,
+    .read_level = bucket_read_level,
     .get = bucket_get,
     .write = bucket_write,
     .cancel = bucket_cancel,

@@ -15,7 +15,7 @@ static void list_query(const struct bucket_job *j, struct buf *query)
 {
     ufs_print_field(query, "prefix", j->key);
     ufs_print_field(query, "delimiter", j->recursive ? NULL : "/");
-    ufs_print_field(query, "startOffset", j->from);
+    ufs_print_field(query, "startOffset", j->token ? j->from : j->after);
     ufs_print_field(query, "pageToken", j->token);
     ufs_print_field(query, "fields", bucket_times_are_wanted(j) ? LISTED ",metadata)" : LISTED ")");
     ufs_print(query, "&maxResults=%u&prettyPrint=false", bucket_page_keys(j));

@@ -250,9 +250,11 @@ static void on_head(struct ufs_op *op)
     struct ufs_entry *e = take(h->entry);
     j->running--;
     e->identity = op->entry.identity;
-    if (op->result == -ENOENT) {
+    /* A manifest's missing file counts as left out. A name with blanks around it was only a second reading of its line. */
+    const bool padded = strchr(" \t", e->key.p[0]) || strchr(" \t", e->key.p[e->key.n - 1]);
+    if (op->result == -ENOENT && (padded || !*manifest_of(j))) {
         e->type = 0;
-    } else if (op->result == -EACCES || op->result == -ENODATA) {
+    } else if (op->result == -ENOENT || op->result == -EACCES || op->result == -ENODATA) {
         e->type = UFS_OTHER;
     } else if (op->result == 0 && op->entry.type == UFS_DIRECTORY) {
         ufs_entry_make_directory(e);

@@ -87,6 +87,29 @@ int http_index_names(char *page, const char *url, const struct http_names *out)
     return r;
 }
 
+static char *path_of(char *line)
+{
+    char *after_sum = line + strspn(line, "0123456789abcdefABCDEF");
+    if (after_sum - line >= SUM_DIGITS_MIN && (skip(&after_sum, "  ") || skip(&after_sum, " *")))
+        line = after_sum;
+    if (!skip(&line, "./"))
+        skip(&line, "/");
+    return line;
+}
+
+/* Blanks around a line may be an editor's, or belong to a file's name. Both names are given, and the server tells. */
+static int give_line(char *line, const char *directory, const struct http_names *out)
+{
+    char *exact = path_of(line), *start = line + strspn(line, BLANKS), *end = start + strlen(start);
+    while (end > start && strchr(BLANKS, end[-1]))
+        end--;
+    const bool padded = end > start && (start > line || *end);
+    int r = padded && skip(&exact, directory) && !strchr(exact, '/') ? give_first_name(exact, out) : 0;
+    *end = '\0';
+    start = path_of(start);
+    return r >= 0 && skip(&start, directory) ? give_first_name(start, out) : r;
+}
+
 int http_manifest_names(char *manifest, const char *directory, const struct http_names *out)
 {
     if (skip(&manifest, "\xff\xfe") || skip(&manifest, "\xfe\xff"))
@@ -94,13 +117,8 @@ int http_manifest_names(char *manifest, const char *directory, const struct http
     skip(&manifest, "\xef\xbb\xbf");
     int r = 0;
     while (r >= 0 && manifest) {
-        char *line = strsep(&manifest, "\r\n"), *after_sum = line + strspn(line, "0123456789abcdef");
-        if (strlen(line) > LINE_BYTES_MAX)
-            return -ENAMETOOLONG;
-        if (after_sum - line >= SUM_DIGITS_MIN && (skip(&after_sum, "  ") || skip(&after_sum, " *")))
-            line = after_sum;
-        skip(&line, "./");
-        r = skip(&line, directory) ? give_first_name(line, out) : 0;
+        char *line = strsep(&manifest, "\r\n");
+        r = strlen(line) > LINE_BYTES_MAX ? -ENAMETOOLONG : give_line(line, directory, out);
     }
     return r;
 }

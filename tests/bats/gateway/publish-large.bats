@@ -129,7 +129,7 @@ each_file_is_somewhere() {
     s3_fill data many/ 1000
     for key in t/{1..12}/f t/1-x t/5/d/e; do s3_put data "$key" /dev/null; done
     s3_proxy --count 0 --status 503
-    attach --rw --param prefetch=no --param max_staleness=1h
+    attach --rw --param prefetch=no --param max_staleness=1h --param order=sorted
     attached flat
 }
 
@@ -138,14 +138,14 @@ each_file_is_somewhere() {
     start s3 "$CV_ROOT/tests/s3/picky" --listen "$s3_port"
     until_ok 20 grep -q ready s3.log
     s3_proxy --count 0 --status 503
-    attach --rw --param prefetch=no --param max_staleness=1h
+    attach --rw --param prefetch=no --param max_staleness=1h --param order=sorted
     attached flat_classes
 }
 
 @test "with --rw, a user's flat listing looks only at markers, and shows no private directory" {
     s3_xattrs=1 s3_start data
     s3_proxy --count 0 --status 503
-    attach --rw --param prefetch=no --param max_staleness=1h
+    attach --rw --param prefetch=no --param max_staleness=1h --param order=sorted
     attached flat_as_user "$(c auth add user --as 4321:4321)"
 }
 

@@ -81,7 +81,7 @@ teardown() {
     printf '\xef\xbb\xbfsmall\r\n\r\n%064d  ./d/large\r\ngone\r\n../out\r\nsmall' 0 | s3_put data SUMS -
     s3_proxy --headers --method GET --path large --cut 1000000 --count 2
     uri=$s3_proxy_endpoint/data params=(--param manifest=SUMS --param 'authorization=Bearer hush')
-    [ "$(keys)" = "d/ d/large small" ]
+    [ "$(keys)" = "d/ d/large gone small" ]
     [[ $(store stat d) = dir* ]]
     refused ENOENT stat e
     holds d/large large

@@ -103,7 +103,7 @@ static const char *listed(const struct bucket_dialect *dialect, const char *docu
 
 #define FOLDER(name) "<Blob><Name>" name "</Name><Metadata><hdi_isfolder>true</hdi_isfolder></Metadata></Blob>"
 
-TEST(folders_are_directories_once_and_never_overtake_the_next_page)
+TEST(folders_are_directories_once_also_at_the_end_of_a_page)
 {
     ck_assert_str_eq(listed(&azure_dialect,
                             "<EnumerationResults><Blobs>" FOLDER(
@@ -112,7 +112,7 @@ TEST(folders_are_directories_once_and_never_overtake_the_next_page)
                                      "Content-Length></Properties><Metadata><Name>x</Name></Metadata></"
                                      "Blob><BlobPrefix><Name>a/</Name></BlobPrefix>" FOLDER("b")
                                          FOLDER("c") "</Blobs><NextMarker>m</NextMarker></EnumerationResults>"),
-                     "m|a.b 7 0x1|a/ 0 |b/ 0 ");
+                     "m|a.b 7 0x1|a/ 0 |b/ 0 |c/ 0 ");
 }
 
 TEST(only_listings_are_listings)

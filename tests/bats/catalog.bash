@@ -1,0 +1,30 @@
+# A bucket whose objects are the lines of the file "keys" (tests/s3/catalog): `load catalog` after `load gateway`.
+
+catalog() { # [ORDER [SEED]]
+    local port
+    port=$(free_port)
+    [ -z "${started[catalog]:-}" ] || stop catalog
+    rm -f catalog.log
+    start catalog "$CV_ROOT/tests/s3/catalog" "$port" keys "$@"
+    until_ok 20 grep -q ready catalog.log
+    # shellcheck disable=SC2034
+    s3_params=(--param endpoint="http://127.0.0.1:$port" --param credentials=none)
+    count_anew
+}
+
+count_anew() {
+    wc -l <catalog.log >counted
+}
+
+counted() {
+    tail -n +$(($(<counted) + 1)) catalog.log
+}
+
+requests() { # KIND
+    counted | grep -c "^$1 " || true
+}
+
+through_gateway() { # PATH
+    curl -sSf --aws-sigv4 aws:amz:us-east-1:s3 --user "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" \
+        -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "$AWS_ENDPOINT_URL/$1"
+}
