@@ -262,6 +262,7 @@ struct meta_unlisted {
     uint64_t oldest_ns; /* an answer will do that was asked for at this time, or later */
     bool known;         /* what is here is only old: it can be shown when the under file system does not answer */
     uint64_t serves_ns; /* how long the answer serves later requests; 0: as long as oldest_ns is past */
+    uint64_t question;  /* private: stands for the directory in meta_unlisted_asked() */
 };
 
 /* What the store has said of the object at unlisted.key, for MSG object_describe and object_tag. The daemon owns the texts. */
@@ -424,7 +425,8 @@ struct meta_import {
     /* Names that are otherwise here are noted in changes (NULL: nobody wants to know); with look_only nothing else happens to them. */
     struct meta_changes *changes;
     bool look_only;
-    bool guess; /* nobody has asked for this listing */
+    bool guess;   /* nobody has asked for this listing */
+    bool forgets; /* sweep: the store still has the names. Directories and open files stay */
 
     uint32_t created, replaced, removed; /* results */
     bool more_here;                      /* with complete: names are here that the listing did not have: sweep */

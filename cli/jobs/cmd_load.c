@@ -63,8 +63,12 @@ static int run(struct job_order *o, struct curvine *cv)
     int status = check_tiers(o, cv, &map) ?: job_places_check(o, cv);
     if (status == CLI_OK && o->detach && !o->list_file)
         status = check_arguments(o, cv);
+    if (status == CLI_OK && o->names)
+        status = free_names_check(o, cv);
     if (status == CLI_OK)
         status = job_start(o, cv, &map);
+    if (status == CLI_OK && o->names)
+        status = free_names(o, cv);
     if (o->job.kind == JOB_LOAD && !o->detach && status <= CLI_FAILED)
         say_left_out(o, cv);
     return status;

@@ -343,9 +343,10 @@ int job_start(struct job_order *o, struct curvine *cv, const struct cluster_map 
     if (o->detach)
         return say_detached(o);
     if (here)
-        r = job_drive(&(struct job_driver){cv, true, on_tick, show_note, &f}, &record, &o->spec);
+        r = job_drive(&(struct job_driver){cv, true, on_tick, show_note, &f, o->names}, &record, &o->spec);
     f.notes = record.job.notes;
     if (record.job.id && !job_has_ended(&record.job))
         r = follow(&f);
+    o->pinned_bytes = record.job.now.pinned_bytes;
     return follower_end(&f, r, room_of(map));
 }

@@ -6,6 +6,7 @@
 
 enum {
     CHECK = 1,
+    NAMES,
     DETACH,
     FILES_FROM,
     INCLUDE,
@@ -39,6 +40,7 @@ static const struct {
 } rows[] = {
     {"recursive", no_argument, 'r', ALL, "rR"},
     {"check", no_argument, CHECK, KIND(LOAD)},
+    {"names", no_argument, NAMES, KIND(FREE)},
     {"threads", required_argument, 'T', MOVING, "T:"},
     {"detach", no_argument, DETACH, ALL},
     {"files-from", required_argument, FILES_FROM, ALL},
@@ -181,6 +183,7 @@ static int take_option(struct job_order *o, int code)
     case QUICK: o->job.flags |= JOB_QUICK; break;
     case EVERYWHERE: o->job.flags |= JOB_EVERYWHERE; break;
     case CHECK: o->check = true; break;
+    case NAMES: o->names = true; break;
     case DETACH: o->detach = true; break;
     case '0': o->null = true; break;
     case 'T': return take_threads(o);
@@ -210,6 +213,8 @@ static int check_together(struct job_order *o)
         return cli_usage(o->cli, "no file matches: --min-size is above --max-size");
     if (s->older_ns && s->newer_ns && (int64_t)s->newer_ns >= (int64_t)s->older_ns)
         return cli_usage(o->cli, "no file matches both --newer and --older");
+    if (o->names && (o->detach || s->patterns.count || s->size_min || s->size_below || s->newer_ns || s->older_ns))
+        return cli_usage(o->cli, "--names forgets whole directories: leave out filters and --detach");
     if (o->check && (o->detach || ranged || o->list_file))
         return cli_usage(o->cli, "--check takes no list, range or --detach; cv verify --quick does");
     if (o->check && o->job.flags >> JOB_TIERS_SHIFT)

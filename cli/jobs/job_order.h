@@ -21,7 +21,8 @@ struct job_order {
     struct cli *cli;
     struct rec_job job; /* these two borrow from what follows */
     struct rec_job_spec spec;
-    bool detach, check, null;
+    bool detach, check, null, names;
+    uint64_t pinned_bytes; /* that the job has met */
     const char *list_file, *other_end;
     char **arguments;
     struct job_paths paths;
@@ -48,6 +49,10 @@ int job_places_read(struct job_order *o);
 
 /* Refuse a copy into itself, also through an attachment. */
 int job_places_check(struct job_order *o, struct curvine *cv);
+
+/* cv free --names: may the names below the paths be forgotten? And after the job: forget them. */
+int free_names_check(struct job_order *o, struct curvine *cv);
+int free_names(struct job_order *o, struct curvine *cv);
 
 void job_order_fini(struct job_order *o);
 

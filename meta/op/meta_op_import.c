@@ -486,6 +486,14 @@ int inner_import(struct run *u)
 
 /* --- what is gone there ----------------------------------------------------------------------------------------------------- */
 
+static bool may_sweep(const struct import *m, const struct meta_inode *i)
+{
+    const struct meta *meta = m->u->m;
+    if (m->what->forgets && (S_ISDIR(i->mode) || handle_any(&meta->sessions, i->id) || !read_only(m->u, i->attachment)))
+        return false;
+    return may_go(m, i) && !seen_later(m, i->id);
+}
+
 /* One page of names: those the listing did not have and that may go. */
 static int sweep_see(struct import *m, uint8_t (*names)[META_NAME_MAX], uint8_t *lengths)
 {
@@ -510,7 +518,7 @@ static int sweep_see(struct import *m, uint8_t (*names)[META_NAME_MAX], uint8_t 
         if (r < 0 || w->listed(w->arg, key_of(w->next, w->next_n)))
             continue;
         r = see_inode(u, d.child, &i);
-        if (r == 0 && may_go(m, &i) && !seen_later(m, d.child) && (r = reserved_see(u, &i)) == 0) {
+        if (r == 0 && may_sweep(m, &i) && (r = reserved_see(u, &i)) == 0) {
             lengths[m->made] = w->next_n;
             memcpy(names[m->made], w->next, w->next_n);
             m->actions[m->made] = d.type == DT_DIR;
@@ -530,7 +538,7 @@ static int sweep_see(struct import *m, uint8_t (*names)[META_NAME_MAX], uint8_t 
 static void sweep_note(const struct run *u)
 {
     const struct meta_import *w = u->q->import;
-    if (w->end)
+    if (w->end && !w->forgets)
         fresh_note(&u->m->listed, w->directory, w->asked_ns);
 }
 
@@ -576,6 +584,11 @@ int inner_sweep(struct run *u)
     for (uint32_t k = 0; k < m.made; k++)
         import_drop(&m, key_of(names[k], lengths[k]), m.children[k]);
     w->removed = m.made;
+    if (w->forgets) {
+        m.dir.flags |= INODE_LISTING_PARTIAL;
+        fresh_forget(&u->m->listed, m.dir.id);
+        u->m->forgettings[m.dir.id % array_size(u->m->forgettings)]++;
+    }
     m.dir.change++;
     date_directory(&m);
     put_inode(u, &m.dir);

@@ -191,11 +191,13 @@ int op_compare(struct run *u)
     int r = see_directory(u, msg->inode, &dir);
     if (r == 0)
         r = may(&u->q->caller, &dir, MAY_READ);
+    if (r == 0 && msg->flags & COMPARE_FORGET)
+        r = u->q->rights.read_only ? -CV_KEY_TOO_WEAK : read_only(u, dir.attachment) ? 0 : -EOPNOTSUPP;
     if (r == 0 && writes_back(u, dir.attachment) && !writeback_is_on(u, dir.attachment))
         r = -EOPNOTSUPP; /* of version 0.1: nothing tells its own changes from those of others */
     if (r == 0)
         r = see_compared(u, &dir, msg->flags & COMPARE_KNOWN);
-    *a = (struct msg_compare_answer){.listed = r != -ENOENT};
+    *a = (struct msg_compare_answer){.listed = r != -ENOENT && !(msg->flags & COMPARE_FORGET)};
     if (r == -ENOENT)
         return 0;
     if (r < 0 || !c)

@@ -95,7 +95,7 @@ void meta_request_sweep(struct meta_request *q, struct meta_import *what)
 
 void meta_unlisted_asked(struct meta_request *q)
 {
-    uint64_t hash = hash_bytes(q->unlisted.directory, q->unlisted.name.p, q->unlisted.name.n);
+    uint64_t hash = hash_bytes(q->unlisted.question, q->unlisted.name.p, q->unlisted.name.n);
     buf_append(&q->asked, &hash, sizeof(hash)); /* without memory it is asked for once more */
 }
 

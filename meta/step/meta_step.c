@@ -72,9 +72,18 @@ int see_directory(struct run *u, uint64_t id, struct meta_inode *ret)
 
 /* --- names that an under file system may have, or have otherwise -------------------------------------------------------- */
 
-static bool was_asked(const struct meta_request *q, uint64_t directory, struct text name)
+/* An answer no longer counts when its names were forgotten before the request could use them. */
+static uint64_t question_of(const struct run *u, uint64_t directory)
 {
-    uint64_t one = hash_bytes(directory, name.p, name.n), all = hash_bytes(directory, NULL, 0), hash;
+    const uint64_t count = u->m->forgettings[directory % array_size(u->m->forgettings)];
+    return u->q->type == MSG_compare ? directory : directory ^ count << 48;
+}
+
+static bool was_asked(const struct run *u, uint64_t directory, struct text name)
+{
+    const struct meta_request *q = u->q;
+    const uint64_t question = question_of(u, directory);
+    uint64_t one = hash_bytes(question, name.p, name.n), all = hash_bytes(question, NULL, 0), hash;
     for (size_t at = 0; at < q->asked.n; at += sizeof(hash)) {
         memcpy(&hash, q->asked.p + at, sizeof(hash));
         if (hash == one || hash == all)
@@ -142,6 +151,7 @@ static int ask(struct run *u, const struct meta_inode *dir, struct text name, ui
         return r == -CV_NOT_PREPARED || r == -ENOMEM ? r : -ENOENT; /* it is not there */
     q->unlisted =
         (struct meta_unlisted){dir->id, dir->attachment, key_of(q->data.p, (uint32_t)q->data.n), name, oldest, known};
+    q->unlisted.question = question_of(u, dir->id);
     if (job_age_ns(u) && oldest < q->as_of_ns)
         q->unlisted.serves_ns = max_staleness_ns(u, dir->attachment);
     return -CV_NOT_LISTED;
@@ -170,14 +180,14 @@ static int not_here(struct run *u, const struct meta_inode *dir, struct text nam
         oldest = u->q->as_of_ns;
         u->lease_cut_ms = u->m->options.lease_ms;
     }
-    return was_asked(u->q, dir->id, name) ? -ENOENT : ask(u, dir, name, oldest, is_listed(u, dir));
+    return was_asked(u, dir->id, name) ? -ENOENT : ask(u, dir, name, oldest, is_listed(u, dir));
 }
 
 /* A name is among our rows: 0, or -CV_NOT_LISTED if it may be gone by now, or another object. */
 static int still_here(struct run *u, const struct meta_inode *dir, struct text name, uint64_t child)
 {
     uint64_t oldest;
-    if (!dir->attachment || !is_old(u, dir, child, &oldest) || was_asked(u->q, dir->id, name))
+    if (!dir->attachment || !is_old(u, dir, child, &oldest) || was_asked(u, dir->id, name))
         return 0;
     int r = ask(u, dir, name, oldest, true);
     return r == -ENOENT ? 0 : r;
@@ -189,7 +199,7 @@ static int see_all_names(struct run *u, const struct meta_inode *dir, bool first
     if (!dir->nlink || !has_ufs(u, dir->attachment))
         return 0;
     const bool doubtful = is_old(u, dir, 0, &oldest) || (!guess_will_do && is_guessed(u, dir));
-    if ((!(doubtful && first) && is_listed(u, dir)) || was_asked(u->q, dir->id, (struct text){NULL, 0}))
+    if ((!(doubtful && first) && is_listed(u, dir)) || was_asked(u, dir->id, (struct text){NULL, 0}))
         return 0;
     int r = ask(u, dir, (struct text){NULL, 0}, oldest, is_listed(u, dir));
     return r == -ENOENT ? 0 : r;
@@ -202,7 +212,7 @@ int see_listed(struct run *u, const struct meta_inode *dir, bool first)
 
 int see_afresh(struct run *u, const struct meta_inode *dir, struct text name)
 {
-    if (!u->q->as_of_ns || !dir->nlink || !writeback_goes_first(u, dir->attachment) || was_asked(u->q, dir->id, name))
+    if (!u->q->as_of_ns || !dir->nlink || !writeback_goes_first(u, dir->attachment) || was_asked(u, dir->id, name))
         return 0;
     int r = ask(u, dir, name, u->q->as_of_ns, is_listed(u, dir));
     if (r == -CV_NOT_LISTED && is_listed(u, dir)) /* writeback_hides() knows what we are removing */
@@ -238,9 +248,8 @@ int see_compared(struct run *u, const struct meta_inode *dir, bool known_only)
         return -ENODATA;
     if (known_only && dir->flags & INODE_LISTING_UNKNOWN)
         return -ENOENT;
-    return was_asked(u->q, dir->id, (struct text){NULL, 0})
-               ? 0
-               : ask(u, dir, (struct text){NULL, 0}, u->q->as_of_ns, false);
+    return was_asked(u, dir->id, (struct text){NULL, 0}) ? 0
+                                                         : ask(u, dir, (struct text){NULL, 0}, u->q->as_of_ns, false);
 }
 
 /* --- names that are there, and that are to be made --------------------------------------------------------------------------- */

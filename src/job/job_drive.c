@@ -175,16 +175,18 @@ static int pass_start(struct drive *d, struct job_pass *p)
         if (p->began.job.flags & JOB_EVERYWHERE && m->in && m->up &&
             buf_append(&p->everyone, &m->worker, sizeof(m->worker)) < 0)
             return -ENOMEM;
+    /* What is new in a bucket is loaded too. Mounts keep bytes of their own, so cv free has to replace the names of
+     * changed objects. Later passes are about the names that the first one saw. */
+    const bool fresh = !steps->batch || p->began.job.kind == JOB_FREE;
     const struct job_run_options o = {
         .steps = steps,
         .arg = p,
         .threads = steps->batch ? BATCH_THREADS : p->threads,
-        /* What is new in a bucket is loaded too. Later passes are about the names that the first one saw. */
         .as = {.caller = &d->caller,
-               .fresh_ms = first && !steps->batch ? clock_ms() : 0,
-               .head_flags = !first         ? OP_KNOWN
-                             : steps->batch ? 0
-                                            : OP_FRESH},
+               .fresh_ms = first && fresh ? clock_ms() : 0,
+               .head_flags = !first || d->driver->known_only ? OP_KNOWN
+                             : fresh                         ? OP_FRESH
+                                                             : 0},
         .from = &p->began.job,
         .failed = first ? d->driver->failed : NULL,
         .failed_arg = d->driver->arg,

@@ -24,6 +24,7 @@ struct job_driver {
     /* As soon as a file fails, on any thread; may be NULL. */
     void (*failed)(void *arg, const struct rec_job_note *note);
     void *arg;
+    bool known_only; /* ask no store for names */
 };
 
 /* Make the job this process's, in memory: the caller stores it. name is borrowed. */

@@ -45,6 +45,8 @@ enum setattr_valid {
     SETATTR_ALL = 16 + 32 + 8 + 4 + 2 + 1 + 128 + 256 + SETATTR_FLAGS,
 };
 
+/* attr.flags: a store may have more names in this directory. INODE_LISTING_PARTIAL, INODE_LISTING_UNKNOWN. */
+#define ATTR_INCOMPLETE (32u | 64u)
 /* attr.flags, beside enum inode_flag: it belongs to an attachment that takes no writes. */
 #define ATTR_READ_ONLY 0x80000000u
 /* Changes of names, and closing a written file, wait for the store (writeback_wait). So does fsync. */
@@ -71,6 +73,8 @@ enum readdir_flag {
 enum compare_flag {
     COMPARE_TAKE = 1,  /* what is otherwise there is so here afterwards */
     COMPARE_KNOWN = 2, /* only if the directory was listed before */
+    COMPARE_FORGET =
+        4, /* ask no store: forget the directory's files that are not open. They count as gone; listed is 0 */
 };
 
 /* store_change.what */

@@ -154,11 +154,26 @@ static void import_ahead(const struct import_directory *d, const struct master_i
         suggest(d->import, next[i], w->oldest_ns, w->staleness_ns, w->term, IMPORT_USES_AHEAD);
 }
 
+/* It takes the place of a listing, so that none can call the directory whole meanwhile. */
+static void forget_files(struct import_directory *d, struct master_import_wait *w)
+{
+    const int r = d->listing ? -CV_BUSY : import_listing_start(d);
+    if (r < 0) {
+        import_wait_end(w, r);
+        return import_idle(d);
+    }
+    d->listing->forgets = true;
+    list_push_back(&d->waits, &w->link);
+    import_listing_next(d->import);
+}
+
 /* The directory's place is known: let w wait for what it wants. */
 static void admit(struct import_directory *d, struct master_import_wait *w, uint64_t now)
 {
     w->began_ns = now;
     w->of_listing = false;
+    if (w->forgets)
+        return forget_files(d, w);
     if (w->known && is_slow(d, w, now)) {
         import_wait_end(w, -CV_UFS_FAILED);
         return import_idle(d);

@@ -79,6 +79,7 @@ struct master_import_sweep {
     void *arg;
     struct meta_changes *changes; /* as in a batch */
     bool look_only;
+    bool forgets;        /* as in a wait */
     struct loop_job job; /* the sink's, as the next */
     void *sink;
 
@@ -129,6 +130,7 @@ struct master_import_wait {
     bool known;                   /* there is an old answer */
     struct meta_changes *changes; /* of a directory: what is otherwise there is added; NULL: nobody wants to know */
     bool look_only;               /* with changes: leave what is here as it is */
+    bool forgets; /* with changes: ask nobody, and forget the directory's files. -CV_BUSY while it is being listed */
     uint64_t deadline_ns;
     const _Atomic bool *cancelled; /* may be NULL */
     struct loop *loop;             /* job is posted there when it is over */

@@ -201,7 +201,8 @@ static void sweep_run(struct loop_job *job)
                                    .listed = s->listed,
                                    .arg = s->arg,
                                    .changes = s->changes,
-                                   .look_only = s->look_only};
+                                   .look_only = s->look_only,
+                                   .forgets = s->forgets};
     meta_request_sweep(&x->base.meta, &x->what);
     import_prepare(x);
 }

@@ -41,6 +41,7 @@ struct listing {
     bool from_flat;                      /* a flat page may have its keys */
     bool in_flat_tree;                   /* one had them, and those of its subdirectories */
     uint64_t oldest_ns;                  /* such a page must not be older */
+    bool forgets;                        /* it has no pages, and only sweeps */
     bool failed;
     int error;
     struct ufs_cursor cursor;

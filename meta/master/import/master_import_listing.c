@@ -23,6 +23,7 @@
 #define FLAT_NS      (2 * NS_PER_S)  /* for a flat page; then the directory is listed alone */
 
 static void listing_pump(struct listing *l);
+static void listing_sweep(struct listing *l);
 
 static void drop_names(struct listing *l)
 {
@@ -58,7 +59,7 @@ void import_listing_next(struct master_import *m)
             l->tells |= list_entry(e, struct master_import_wait, link)->changes != NULL;
         import_bookmark_resume(l);
         m->running++;
-        listing_pump(l);
+        l->forgets ? listing_sweep(l) : listing_pump(l);
     }
 }
 
@@ -67,7 +68,7 @@ static void answer_waits(const struct listing *l, int error)
 {
     list_for_each_safe (e, &l->of->waits) {
         struct master_import_wait *w = list_entry(e, struct master_import_wait, link);
-        if (error == 0 && (w->oldest_ns > l->asked_ns || (w->changes && !l->tells)))
+        if (error == 0 && (w->oldest_ns > l->asked_ns || (w->changes && !l->tells) || w->forgets != l->forgets))
             continue;
         if (w->changes) {
             meta_changes_append(w->changes, &l->changes);
@@ -388,6 +389,7 @@ static void listing_sweep(struct listing *l)
                                             .arg = &l->seen,
                                             .changes = l->tells ? &l->changes : NULL,
                                             .look_only = d->look_only,
+                                            .forgets = l->forgets,
                                             .of = d};
     d->import->sink.sweep(d->import->sink.arg, &l->sweep);
 }

@@ -229,7 +229,8 @@ static void list_names(struct net_request *q, uint64_t now)
     }
     if (q->op == MASTER_OP_compare) {
         q->base.meta.changes = q->wait.changes = &q->changes;
-        q->wait.look_only = !(q->base.meta.message.compare.flags & COMPARE_TAKE);
+        q->wait.look_only = !(q->base.meta.message.compare.flags & (COMPARE_TAKE | COMPARE_FORGET));
+        q->wait.forgets = q->base.meta.message.compare.flags & COMPARE_FORGET;
     }
     master_import_want(n->o->import, &q->wait);
 }
