@@ -182,7 +182,9 @@ int attachment_params_add(struct attachment_params *p, const char *scheme, const
     struct attachment_owner owner = {0};
     if (equals[1] && attachment_owner_set(&owner, name, text_of(equals + 1)) < 0) {
         snprintf(why, size, "%s: expected %s", setting,
-                 text_equal(name, TEXT("umask")) ? "permissions in octal, such as 027" : "a number, as id prints it");
+                 text_equal(name, TEXT("umask")) ? "permissions in octal, such as 027"
+                 : name.n > strlen("uid")        ? "permissions in octal, such as 755"
+                                                 : "a number, as id prints it");
         return -EINVAL;
     }
     if (has(p, name)) {

@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "client/client_stamp.h"
 #include "fuse/core/cvfs_internal.h"
+#include "wire/meta_flags.h"
 
 /* ---- counting -------------------------------------------------------------------------------------------------------- */
 
@@ -143,6 +144,12 @@ void cvfs_reply_none(struct cvfs_request *r)
 
 /* ---- attributes ------------------------------------------------------------------------------------------------------------ */
 
+/* Tree walkers take 2 for a directory without subdirectories, and 1 for "unknown". */
+static uint32_t links_of(const struct curvine_attr *attr)
+{
+    return attr->flags & ATTR_INCOMPLETE ? min(attr->nlink, 1u) : attr->nlink;
+}
+
 void cvfs_fill_attr(struct cvfs *fs, const struct curvine_attr *attr, struct fuse_attr *out)
 {
     struct timespec atime = ns_to_timespec(cvfs_atime_of(&fs->atimes, attr)), mtime = ns_to_timespec(attr->mtime_ns),
@@ -159,7 +166,7 @@ void cvfs_fill_attr(struct cvfs *fs, const struct curvine_attr *attr, struct fus
         .mtimensec = (uint32_t)mtime.tv_nsec,
         .ctimensec = (uint32_t)ctime.tv_nsec,
         .mode = attr->mode,
-        .nlink = attr->nlink,
+        .nlink = links_of(attr),
         .uid = attr->uid,
         .gid = attr->gid,
         .rdev = (uint32_t)attr->rdev,
@@ -179,7 +186,7 @@ static void fill_statx(struct cvfs *fs, const struct curvine_attr *attr, struct 
     *out = (struct statx){
         .stx_mask = STATX_BASIC_STATS | STATX_BTIME,
         .stx_blksize = 4096,
-        .stx_nlink = attr->nlink,
+        .stx_nlink = links_of(attr),
         .stx_uid = attr->uid,
         .stx_gid = attr->gid,
         .stx_mode = (uint16_t)attr->mode,

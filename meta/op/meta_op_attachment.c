@@ -111,6 +111,7 @@ static int check_param(const struct run *u, struct text name, bool with_writebac
     if (text_equal(name, TEXT("aliases")) || text_equal(name, TEXT("proxy")) || text_equal(name, TEXT("no_proxy")))
         needed = META_LEVEL_ADDRESSES;
     if (text_equal(name, TEXT("order")))
+    if (text_equal(name, TEXT("order")) || text_equal(name, TEXT("file_mode")) || text_equal(name, TEXT("dir_mode")))
         needed = META_LEVEL_NAMES;
     return u->m->level < needed ? -CV_LEVEL_TOO_LOW : 0;
 }
@@ -162,7 +163,7 @@ static bool take_owner(const struct meta_attachment_row *row, struct meta_inode 
         attachment_owner_set(&o, name, value);
     dir->uid = o.has_uid ? o.uid : dir->uid;
     dir->gid = o.has_gid ? o.gid : dir->gid;
-    if (o.has_umask)
+    if (o.has_umask || o.dir_mode)
         dir->mode = S_IFDIR | attachment_owner_mode(&o, 0, true);
     return dir->uid != old.uid || dir->gid != old.gid || dir->mode != old.mode;
 }

@@ -142,7 +142,7 @@ static bool take_owner(const struct import *m, const struct meta_import_name *n,
         i->uid = o->has_uid ? o->uid : n->uid;
     if (n->mode || o->has_gid)
         i->gid = o->has_gid ? o->gid : n->gid;
-    if ((n->mode || o->has_umask) && !S_ISLNK(i->mode))
+    if ((n->mode || o->has_umask || o->file_mode || o->dir_mode) && !S_ISLNK(i->mode))
         i->mode = (i->mode & S_IFMT) | attachment_owner_mode(o, n->mode, S_ISDIR(i->mode));
     return i->uid != uid || i->gid != gid || i->mode != mode || i->mtime_ns != time;
 }

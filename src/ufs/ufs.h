@@ -58,7 +58,7 @@ struct ufs_entry {
     struct ufs_metadata {
         uint32_t mode, uid, gid; /* st_mode with its type; 0: none of the three */
         uint64_t mtime_ns;
-    } metadata; /* what we, rclone or s3fs wrote into an object's metadata */
+    } metadata; /* what we or other tools wrote into an object's metadata */
 };
 
 /* Show what an object's metadata records as its time, mode and owners. */

@@ -28,12 +28,17 @@ int attachment_owner_set(struct attachment_owner *o, struct text name, struct te
     } else if (text_equal(name, TEXT("umask"))) {
         r = parse_number(value, 8, 0777, &o->umask);
         o->has_umask = r == 1;
+    } else if (text_equal(name, TEXT("file_mode")) || text_equal(name, TEXT("dir_mode"))) {
+        uint32_t *mode = *name.p == 'f' ? &o->file_mode : &o->dir_mode;
+        r = parse_number(value, 8, 0777, mode) == 1 && *mode ? 1 : -EINVAL;
     }
     return r;
 }
 
 uint32_t attachment_owner_mode(const struct attachment_owner *o, uint32_t mode, bool directory)
 {
+    if (!mode)
+        mode = directory ? o->dir_mode : o->file_mode;
     if (!mode)
         mode = directory ? (o->has_umask ? 0777 : 0755) : (o->has_umask ? 0666 : 0644);
     return mode & 07777 & ~(o->has_umask ? o->umask : 0);

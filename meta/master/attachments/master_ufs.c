@@ -587,6 +587,12 @@ int master_ufs_of(struct master_ufs *u, uint32_t id, struct ufs **ret)
     return r;
 }
 
+bool master_ufs_is_bucket(struct master_ufs *u, uint32_t id)
+{
+    const struct attachment *m = find(u, id);
+    return m && m->ufs && !(ufs_abilities(m->ufs) & UFS_HAS_TREE);
+}
+
 bool master_ufs_restores(struct master_ufs *u, uint32_t id)
 {
     const struct attachment *m = find(u, id);

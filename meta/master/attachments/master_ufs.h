@@ -91,6 +91,7 @@ enum master_ufs_guess {
     GUESS_ALL,
 };
 enum master_ufs_guess master_ufs_guess(struct master_ufs *u, uint32_t attachment);
+bool master_ufs_is_bucket(struct master_ufs *u, uint32_t attachment); /* false until it is open */
 
 /* Any thread: an attachment may be gone, or have other parameters: that is looked at at the next use. What runs on one that is gone is
  * cancelled. */

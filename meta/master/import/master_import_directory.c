@@ -108,6 +108,20 @@ struct text import_prefix_of(const struct import_directory *d)
     return (struct text){(const char *)d->prefix.p, (uint32_t)d->prefix.n};
 }
 
+bool import_reads_markers(const struct import_directory *d)
+{
+    return master_ufs_is_bucket(d->import->ufs, d->attachment) &&
+           !master_ufs_is_writable(d->import->ufs, d->attachment);
+}
+
+struct text import_marked_folder(const struct import_directory *d, struct text name, const struct ufs_entry *e)
+{
+    const struct text suffix = TEXT(IMPORT_FOLDER_SUFFIX);
+    const bool marks = e->type == UFS_FILE && !e->identity.size && name.n > suffix.n &&
+                       memcmp(name.p + name.n - suffix.n, suffix.p, suffix.n) == 0 && import_reads_markers(d);
+    return (struct text){name.p, marks ? name.n - suffix.n : 0};
+}
+
 /* In mode fs a directory is listed only once, so what its page lacks stays hidden. */
 uint64_t import_flat_oldest_ns(struct master_import *m, uint32_t attachment)
 {

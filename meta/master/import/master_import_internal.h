@@ -164,6 +164,12 @@ void import_idle(struct import_directory *d);
 void import_directory_free(struct import_directory *d);
 /* What keys of its names begin with, below the attachment's URI. */
 struct text import_prefix_of(const struct import_directory *d);
+/* Hadoop's older connectors and EMR mark a directory with an empty object of this suffix. Write-back would not move or
+ * delete it with its directory, so it stays a file in writable attachments. */
+#define IMPORT_FOLDER_SUFFIX "_$folder$"
+bool import_reads_markers(const struct import_directory *d);
+/* The directory that this object marks; empty: none. */
+struct text import_marked_folder(const struct import_directory *d, struct text name, const struct ufs_entry *e);
 /* Flat pages of the attachment that were asked for before this time do not count. */
 uint64_t import_flat_oldest_ns(struct master_import *m, uint32_t attachment);
 const struct flat_page *import_flat_page_of(const struct import_directory *d, uint64_t oldest_ns); /* NULL: none */

@@ -166,7 +166,15 @@ static int listing_batch(struct listing *l)
 
 static int listing_name(void *arg, struct text name, struct text component, const struct ufs_entry *e)
 {
+    static const struct ufs_entry directory = {.type = UFS_DIRECTORY};
     struct listing *l = arg;
+    const struct text folder = import_marked_folder(l->of, name, e);
+    if (folder.n && text_equal(name, component)) {
+        if (import_seen_has(&l->seen, folder)) /* "a/" sorts before its marker */
+            return 0;
+        name = component = folder;
+        e = &directory;
+    }
     int r = listing_batch(l);
     if (r == 0)
         r = import_seen_add(&l->seen, name);

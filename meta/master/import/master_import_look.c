@@ -172,6 +172,10 @@ static void look_described(struct ufs_op *op)
     ufs_entry_restore(&k->found, &op->entry.metadata);
     if (k->found.type == UFS_DIRECTORY && !op->entry.identity.size) /* it has a marker */
         memcpy(k->found.identity.etag, op->entry.identity.etag, sizeof(k->found.identity.etag));
+    if (op->entry.target.n && k->found.type == UFS_FILE) {
+        op->result = look_take_target(op, op->entry.target.p, op->entry.target.n);
+        return look_target_read(op);
+    }
     if (S_ISLNK(k->found.mode) && size && size < PATH_MAX) {
         r = master_ufs_of(k->of->import->ufs, k->of->attachment, &u);
         if (r == 0)
@@ -211,6 +215,25 @@ static int look_join(struct import_look *k)
     return object < 0 || directory == -ENOENT ? object : directory;
 }
 
+static void look_marker_statted(struct ufs_op *op)
+{
+    struct import_look *k = container_of(op, struct import_look, op);
+    k->found = (struct ufs_entry){.type = UFS_DIRECTORY};
+    look_go_on(k, op->result == 0 && op->entry.identity.size ? -ENOENT : import_said(op->result));
+}
+
+/* Before a directory is removed here: it may be an empty one that Hadoop has marked. */
+static int look_for_marker(struct import_look *k)
+{
+    struct buf key cleanup(buf_fini) = {0};
+    struct ufs *u;
+    int r = buf_printf(&key, TEXT_FMT IMPORT_FOLDER_SUFFIX, TEXT_ARG(import_text(&k->key)));
+    r = r ?: master_ufs_of(k->of->import->ufs, k->of->attachment, &u);
+    if (r == 0)
+        ufs_stat(u, &k->op, import_text(&key), look_marker_statted);
+    return r;
+}
+
 static void look_answered(struct import_look *k)
 {
     struct import_directory *d = k->of;
@@ -221,6 +244,10 @@ static void look_answered(struct import_look *k)
     master_ufs_note(d->import->ufs, d->attachment, telling->result, telling->message);
     k->found = k->op.entry;
     int r = in_bucket ? look_join(k) : import_said(k->op.result);
+    if (r == 0 && !k->beside && import_marked_folder(d, name_of(k), &k->found).n)
+        r = -ENOENT;
+    else if (r == -ENOENT && k->known && import_reads_markers(d) && (r = look_for_marker(k)) == 0)
+        return;
     bool recorded = k->found.type == UFS_DIRECTORY || k->found.metadata.mode || k->found.metadata.mtime_ns;
     if (r < 0 || !in_bucket || !recorded || !master_ufs_restores(d->import->ufs, d->attachment))
         look_go_on(k, r);

@@ -263,9 +263,13 @@ static void take_texts(struct bucket_job *j)
     const uint32_t xattrs_n = (uint32_t)texts.n;
     if (op->describes)
         bucket_meta_describe(&j->seen, &texts);
+    const uint32_t target_at = (uint32_t)texts.n;
+    if (op->attributes && !op->entry.identity.size && *bucket_meta_target(&j->seen))
+        ufs_print(&texts, "%s", bucket_meta_target(&j->seen));
+    op->entry.target = (struct text){ufs_string(&texts) + target_at, (uint32_t)texts.n - target_at};
     op->target = (char *)texts.p;
     op->entry.xattrs = (struct text){op->target, xattrs_n};
-    op->entry.description = (struct text){ufs_string(&texts) + xattrs_n, (uint32_t)texts.n - xattrs_n};
+    op->entry.description = (struct text){ufs_string(&texts) + xattrs_n, target_at - xattrs_n};
 }
 
 static int found_nothing(struct bucket_job *j)

@@ -24,7 +24,58 @@
 #define S3FS_SYMLINK     (S_IFLNK | ACCESSPERMS)
 #define UNKNOWN_TYPE     "application/octet-stream"
 
+enum meaning { NO_MEANING, TIME, MODE, UID, GID, IS_SYMLINK, TARGET };
+
+/* What tools record in an object's metadata. Of two entries with one meaning, the first row counts. */
+static const struct convention {
+    const char *name;
+    enum meaning meaning;
+} conventions[] = {
+    /* Curvine, rclone, s3fs */
+    {"mtime", TIME},
+    {"mode", MODE},
+    {"uid", UID},
+    {"gid", GID},
+    /* gcsfuse */
+    {"gcsfuse_mtime", TIME},
+    {"gcsfuse_symlink_target", TARGET},
+    /* gsutil, gcloud storage */
+    {"goog-reserved-file-mtime", TIME},
+    {"goog-reserved-posix-mode", MODE},
+    {"goog-reserved-posix-uid", UID},
+    {"goog-reserved-posix-gid", GID},
+    {"goog-reserved-file-is-symlink", IS_SYMLINK},
+    /* blobfuse */
+    {"is_symlink", IS_SYMLINK},
+};
+
 /* ---- reading ---- */
+
+static const struct convention *convention_of(const char *line)
+{
+    if (!ufs_begins(line, BUCKET_META))
+        return NULL;
+    line += strlen(BUCKET_META);
+    for (const struct convention *c = conventions; c < conventions + array_size(conventions); c++)
+        if (strncasecmp(line, c->name, strlen(c->name)) == 0 && line[strlen(c->name)] == ':')
+            return c;
+    return NULL;
+}
+
+/* "": nothing has that meaning. */
+static const char *recorded(const struct bucket_headers *seen, enum meaning meaning)
+{
+    const struct convention *best = conventions + array_size(conventions);
+    const char *value = "";
+    for (const char *line = NULL; (line = bucket_headers_next(seen, line));) {
+        const struct convention *c = convention_of(line);
+        if (c && c->meaning == meaning && c < best) {
+            best = c;
+            value = bucket_line_value(line);
+        }
+    }
+    return value;
+}
 
 static bool describes_content(const char *name)
 {
@@ -147,11 +198,18 @@ void bucket_meta_read(const struct bucket_headers *seen, struct ufs_entry *entry
     entry->tag = strtoull(bucket_headers_value(seen, BUCKET_META "cv-write"), NULL, 16);
     entry->unfinished = *bucket_headers_value(seen, BUCKET_UNFINISHED);
     entry->metadata = (struct ufs_metadata){
-        .mode = mode_parse(bucket_headers_value(seen, BUCKET_META "mode")),
-        .uid = (uint32_t)strtoul(bucket_headers_value(seen, BUCKET_META "uid"), NULL, 10),
-        .gid = (uint32_t)strtoul(bucket_headers_value(seen, BUCKET_META "gid"), NULL, 10),
-        .mtime_ns = bucket_time_parse(text_of(bucket_headers_value(seen, BUCKET_META "mtime"))),
+        .mode = mode_parse(recorded(seen, MODE)),
+        .uid = (uint32_t)strtoul(recorded(seen, UID), NULL, 10),
+        .gid = (uint32_t)strtoul(recorded(seen, GID), NULL, 10),
+        .mtime_ns = bucket_time_parse(text_of(recorded(seen, TIME))),
     };
+    if (*bucket_meta_target(seen) || strcasecmp(recorded(seen, IS_SYMLINK), "true") == 0)
+        entry->metadata.mode = S_IFLNK | ACCESSPERMS;
+}
+
+const char *bucket_meta_target(const struct bucket_headers *seen)
+{
+    return recorded(seen, TARGET);
 }
 
 /* The next text between quotes, without its escapes \u00XX. It is overwritten. NULL at the end. */
@@ -296,12 +354,16 @@ static bool is_inherited(const char *line, const struct ufs_write *w, struct tex
         return false;
     if (ufs_begins(line, BUCKET_META "md5chksum:")) /* rclone's, of the old content */
         return has_same_content(w);
-    if (ufs_begins(line, BUCKET_META "mode:"))
-        return keeps_mode(w, mode_parse(value));
-    if (ufs_begins(line, BUCKET_META "uid:") || ufs_begins(line, BUCKET_META "gid:"))
-        return !a->mode || a->unchanged & (ufs_begins(line, BUCKET_META "uid:") ? UFS_UID : UFS_GID);
-    if (ufs_begins(line, BUCKET_META "mtime:"))
-        return !a->mtime_ns || a->unchanged & UFS_TIME;
+    const struct convention *c = convention_of(line);
+    switch (c ? c->meaning : NO_MEANING) {
+    case MODE: return keeps_mode(w, mode_parse(value));
+    case UID: return !a->mode || a->unchanged & UFS_UID;
+    case GID: return !a->mode || a->unchanged & UFS_GID;
+    case TIME: return !a->mtime_ns || a->unchanged & UFS_TIME;
+    case IS_SYMLINK: return a->target.n || has_same_content(w);
+    case TARGET: return a->target.n ? text_equal(a->target, text_of(value)) : has_same_content(w);
+    case NO_MEANING: break;
+    }
     if (ufs_begins(line, BUCKET_META "xattr:"))
         return a->unchanged & UFS_XATTRS || (!a->xattr_count && !a->removes_xattrs);
     if (ufs_begins(line, "content-encoding:") && !has_same_content(w) && !w->from.key.n) /* all bytes are new */

@@ -7,6 +7,8 @@
  *      x-amz-meta-uid, -gid
  *      x-amz-meta-xattr        {"name":"base64"}, percent-encoded, as s3fs has it
  *      x-amz-meta-cv-write     the write's tag
+ *
+ * A table in bucket_meta.c has the names that other tools use.
  */
 #pragma once
 
@@ -26,6 +28,9 @@ int bucket_meta_parse(struct text description, struct bucket_headers *ret);
 
 /* Set entry->storage_class, entry->tag, entry->unfinished and entry->metadata. */
 void bucket_meta_read(const struct bucket_headers *seen, struct ufs_entry *entry);
+
+/* Of a symlink whose object is empty; "": the content is the target. */
+const char *bucket_meta_target(const struct bucket_headers *seen);
 
 /* Append the attributes "user.*" to a list of base/xattr_list.h. Malformed ones are left out. */
 void bucket_meta_read_xattrs(const struct bucket_headers *seen, struct buf *list);

@@ -11,6 +11,7 @@ struct bucket_page_entry {
     struct buf extra;       /* target or xattrs */
     struct ufs_entry entry; /* borrows from above, once the page is sorted */
     bool described;         /* the listing gave entry.metadata and the xattrs */
+    bool indirect;          /* a symlink of OSS: it reads as its target, whose identity only a HEAD gives */
 };
 
 /* All zero is an empty one. */
@@ -23,6 +24,7 @@ struct bucket_page {
     bool first_version; /* this is an answer of the first version of S3's API */
     bool unordered;     /* its objects, or its prefixes, had to be sorted */
     size_t longest_run; /* of objects or prefixes that came in ascending order */
+    bool indirect;      /* one of its entries is */
     int error;          /* the metadata of an entry could not be read */
 };
 

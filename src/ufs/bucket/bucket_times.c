@@ -113,7 +113,7 @@ static void head_end(struct bucket_times_head *h, int r)
 {
     struct bucket_times_run *run = h->run;
     bool unreadable = r == -ENOENT || r == -EACCES || r == -CV_ARCHIVED || r == -CV_STALE_IDENTITY;
-    if (r < 0 && !unreadable && h->op.attributes) {
+    if (r < 0 && !unreadable && (h->op.attributes || entry_of(&h->op)->indirect)) {
         run->job->page.error = r;
         memcpy(run->job->op->message, h->op.message, sizeof(h->op.message));
         run->next = run->count;
@@ -148,7 +148,15 @@ static void answered(struct ufs_op *op)
     int r = u->closing || h->run->job->cancelled ? -ECANCELED : op->result;
     if (r < 0)
         return head_end(h, r);
+    if (e->indirect)
+        e->entry.identity = op->entry.identity;
+    if (!bucket_times_are_wanted(h->run->job))
+        return head_end(h, 0);
     show(h->run, h->entry, op->entry.metadata);
+    if (op->entry.target.n && e->entry.type == UFS_FILE) {
+        op->result = take_target(op, op->entry.target.p, op->entry.target.n);
+        return target_read(op);
+    }
     if (e->entry.type == UFS_DIRECTORY && !op->entry.identity.size) /* it has a marker */
         memcpy(e->entry.identity.etag, op->entry.identity.etag, sizeof(e->entry.identity.etag));
     if (op->attributes && S_ISLNK(op->entry.metadata.mode) && size && size < PATH_MAX)
@@ -171,6 +179,7 @@ static void ask(struct bucket_times_run *run, struct ufs *u, size_t entry)
     *h = (struct bucket_times_head){.run = run, .entry = entry, .busy = true};
     h->op.deadline_ns = run->job->op->deadline_ns;
     h->op.attributes = run->job->op->attributes;
+    h->op.seek = UFS_SEEK_OBJECT;
     run->running++;
     ufs_begin(u, &h->op, answered);
     u->ops->stat(u, &h->op, key_of(u, e));
@@ -183,9 +192,11 @@ static bool ask_some(struct bucket_times_run *run)
     for (; run->next < run->count && run->running < HEADS_MAX && !u->closing; run->next++) {
         const struct bucket_page_entry *e = &run->entries[run->next];
         const struct bucket_time *t = find(&bucket_of(run->job)->times, hash_of(e));
+        if (!e->indirect && !bucket_times_are_wanted(run->job))
+            continue;
         if (e->described)
             show(run, run->next, e->entry.metadata);
-        else if (t)
+        else if (t && !e->indirect)
             show(run, run->next, t->metadata);
         else if ((e->entry.type == UFS_FILE || run->job->op->attributes) && e->key_n > strlen(u->prefix))
             ask(run, u, run->next);
@@ -213,7 +224,7 @@ bool bucket_times_are_wanted(const struct bucket_job *j)
 
 bool bucket_times_ask(struct bucket_job *j, void (*done)(struct bucket_job *j))
 {
-    if (!bucket_times_are_wanted(j) || j->timed)
+    if (!(bucket_times_are_wanted(j) || j->page.indirect) || j->timed)
         return false;
     struct bucket_times_run *run = calloc(1, sizeof(*run));
     if (!run) {

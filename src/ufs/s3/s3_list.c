@@ -23,7 +23,7 @@ struct reader {
     struct bucket_page *page;
     struct ufs_entry entry;
     struct buf key;
-    bool url_encoded;
+    bool url_encoded, indirect;
     bool truncated, whole;      /* more keys follow this page, or it says that none do */
     bool has_marker, has_count; /* elements of the first, and of the second version only */
 };
@@ -38,6 +38,8 @@ static void take_property(struct reader *rd, const char *name, const char *value
         rd->entry.identity.size = strtoull(value, NULL, 10);
     else if (strcmp(name, "ETag") == 0)
         bucket_page_set_etag(&rd->entry, value);
+    else if (strcmp(name, "Type") == 0)
+        rd->indirect = strcmp(value, "Symlink") == 0;
     else if (strcmp(name, "StorageClass") == 0)
         snprintf(rd->entry.storage_class, sizeof(rd->entry.storage_class), "%s", value);
 }
@@ -46,6 +48,9 @@ static int take_entry(struct reader *rd, enum ufs_type type)
 {
     rd->entry.type = type;
     int r = rd->key.n ? bucket_page_add(rd->page, ufs_string(&rd->key), &rd->entry) : 0;
+    if (r == 0 && rd->key.n && rd->indirect)
+        rd->page->indirect = rd->page->entries[rd->page->count - 1].indirect = true;
+    rd->indirect = false;
     rd->entry = (struct ufs_entry){0};
     rd->key.n = 0;
     return r;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Extended attributes in the metadata of objects, as anybody may have written them. */
+/* The metadata of objects, as anybody may have written it. */
 #include "tests/unit/unit.h"
 
 #include <stdio.h>
@@ -38,4 +38,32 @@ TEST(long_names_and_long_lists_are_bounded)
     for (int n = 0; n < 1000; n++)
         end += sprintf(end, ",\"user.%03d\":\"\"", n);
     ck_assert_uint_eq(strlen(xattrs_of(header)), XATTR_LIST_COUNT * strlen("user.000=;"));
+}
+
+static bool survives(const char *name, const char *value, struct ufs_write w)
+{
+    struct bucket_headers old = {0}, new = {0};
+    struct ufs_change c = {.w = w};
+    c.w.key = TEXT("f");
+    bucket_meta_note(&old, text_of(name), text_of(value));
+    bucket_meta_write(&new, &c, &old, &(struct bucket_meta_rules){.bytes = 2048});
+    const bool kept = *bucket_headers_value(&new, name);
+    buf_fini(&old.lines);
+    buf_fini(&new.lines);
+    return kept;
+}
+
+TEST(a_change_drops_only_the_entries_of_other_tools_that_it_outdates)
+{
+    const struct ufs_write content = {UFS_WRITE_PUT,
+                                      .attributes = {.mode = 0100600, .mtime_ns = 5, .unchanged = UFS_MODE}};
+    const struct ufs_write mode = {UFS_WRITE_COPY,
+                                   .attributes = {.mode = 0100600, .mtime_ns = 5, .unchanged = UFS_TIME}};
+    ck_assert(survives(BUCKET_META "goog-reserved-posix-mode", "644", content));
+    ck_assert(!survives(BUCKET_META "goog-reserved-posix-mode", "644", mode));
+    ck_assert(!survives(BUCKET_META "goog-reserved-file-mtime", "7", content));
+    ck_assert(survives(BUCKET_META "goog-reserved-file-mtime", "7", mode));
+    ck_assert(!survives(BUCKET_META "is_symlink", "true", content));
+    ck_assert(!survives(BUCKET_META "gcsfuse_symlink_target", "g", content));
+    ck_assert(survives(BUCKET_META "gcsfuse_symlink_target", "g", mode));
 }
