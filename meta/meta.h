@@ -75,7 +75,8 @@ struct meta_options {
     uint32_t block_shift; /* of new files: blocks of 1 << block_shift bytes; 0: META_BLOCK_SHIFT; 12 to 30 */
     uint32_t replicas;    /* of written blocks, without meta_on_replicas(); 0: 1; at most META_REPLICAS_MAX */
     bool notes_birth;     /* a new namespace gets the record DEFAULT_KEY, if its level allows replicas */
-    uint32_t fresh_slots; /* inodes whose last comparison with their under file system is remembered; 0: 65536 */
+    uint32_t
+        fresh_slots; /* inodes whose last comparison with their under file system is remembered; 0: one for each KiB of memory_bytes */
     uint32_t
         first_handle; /* above it numbers of open handles begin: another one for each process, which may lead in the
                               term of the one before */
@@ -262,6 +263,8 @@ struct meta_unlisted {
     uint64_t oldest_ns; /* an answer will do that was asked for at this time, or later */
     bool known;         /* what is here is only old: it can be shown when the under file system does not answer */
     uint64_t serves_ns; /* how long the answer serves later requests; 0: as long as oldest_ns is past */
+    bool was_object;    /* the name is a file here: if its object is still there, that is answer enough */
+    bool in_tree;       /* as in meta_expiring */
     uint64_t question;  /* private: stands for the directory in meta_unlisted_asked() */
 };
 
@@ -285,6 +288,8 @@ struct meta_described {
 struct meta_expiring {
     uint64_t directory; /* 0: none */
     uint64_t listed_ns, staleness_ns;
+    uint64_t entries;
+    bool in_tree; /* it mostly has files, and a flat listing of a tree around it could renew it */
 };
 
 /* The same for lookups that a client has answered from its catalog. */

@@ -185,7 +185,7 @@ struct meta {
     uint64_t writeback_removed_ns[WRITEBACK_CHANGED_SLOTS], writeback_removed_anywhere_ns; /* writeback_past.c */
     struct record_set records[RECORD_KINDS_MAX];
     struct fresh listed, looked; /* directories that were listed whole; names that were seen there */
-    struct fresh guessed;        /* directories whose listing nobody had asked for */
+    struct fresh guessed;        /* directories whose listing nobody had asked for; UINT64_MAX: nor any before */
     uint16_t forgettings[1024];  /* by directory: how often names were forgotten */
     struct fresh markers;        /* how far in the queue a marker has found no older file: see writeback_order.c */
     uint32_t attachment_next, attachment_limit; /* the next attachment's id; as it is committed */
@@ -483,6 +483,8 @@ static inline uint32_t lease_ms(const struct run *u)
 int origin_key(struct run *u, const struct meta_inode *i, char key[META_ORIGIN_KEY_MAX], struct text *ret);
 /* Has its attachment a store whose objects have headers, and the feature level to use them? */
 bool origin_is_bucket(const struct run *u, uint32_t attachment);
+/* A read-only bucket whose directories have no attributes. Any key below a directory proves all there is to know of it. */
+bool origin_is_plain(const struct run *u, uint32_t attachment);
 /* The stored record of a file or directory (wire/object_record.h); empty if it has none, or one that has lapsed. */
 int origin_record_see(struct run *u, const struct meta_inode *i, struct text *ret);
 /* It will have another place here: ufs_at becomes its whole key (in `key`, which must stay). */

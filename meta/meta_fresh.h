@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * When an inode was last compared with what its under file system has: a directory by a whole listing, anything by a look at
- * its own name. A table of fixed size in memory only: an inode that is not in it counts as never compared, and the under file
+ * its own name. A table in memory only, which grows up to a limit: an inode that is not in it counts as never compared, and the under file
  * system is asked again. Times are the daemon's clock_ns(); the core has no clock.
  *
  * An inode has its place in one of FRESH_WAYS neighbouring slots; the one compared longest ago makes room.
@@ -12,7 +12,7 @@
 
 #include <stdint.h>
 
-#define FRESH_WAYS 4u
+#define FRESH_WAYS 8u
 
 struct fresh_slot {
     uint64_t inode, asked_ns;
@@ -20,10 +20,11 @@ struct fresh_slot {
 
 struct fresh {
     struct fresh_slot *slots;
-    uint32_t sets; /* a power of two */
+    uint32_t sets, sets_max; /* powers of two */
+    uint32_t count;
 };
 
-/* slots: rounded up to a power of two. Errors: -ENOMEM. */
+/* slots: the limit, rounded up to a power of two. Errors: -ENOMEM. */
 int fresh_init(struct fresh *f, uint32_t slots);
 void fresh_fini(struct fresh *f);
 

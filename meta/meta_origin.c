@@ -77,6 +77,12 @@ bool origin_is_bucket(const struct run *u, uint32_t attachment)
            attachment_is_bucket(registry_find(&u->m->attachments, attachment)->attachment.uri);
 }
 
+bool origin_is_plain(const struct run *u, uint32_t attachment)
+{
+    return read_only(u, attachment) && origin_is_bucket(u, attachment) &&
+           !registry_find(&u->m->attachments, attachment)->shows_metadata;
+}
+
 /* The row has a version, and the inode's `change` at the time. */
 int origin_record_see(struct run *u, const struct meta_inode *i, struct text *ret)
 {

@@ -68,3 +68,41 @@ uint64_t meta_path_unlisted(const struct meta *m, uint64_t parent, struct text n
     const struct name *n = tree_name(&m->tree, parent, name, (uint32_t)hash_bytes(parent, name.p, name.n));
     return n && name_child(n) && resident(&m->tree, name_child(n), &i) && i.flags & INODE_LISTING_UNKNOWN ? i.id : 0;
 }
+
+bool meta_path_inode(const struct meta *m, uint64_t id, struct meta_inode *ret)
+{
+    return id && resident(&m->tree, id, ret);
+}
+
+bool meta_path_find(const struct meta *m, uint32_t attachment, struct text path, struct meta_inode *ret)
+{
+    const struct registry_row *row = registry_find(&m->attachments, attachment);
+    bool found = row && row->now && meta_path_inode(m, row->attachment.inode, ret);
+    for (uint32_t at = 0; found && at < path.n;) {
+        const char *slash = memchr(path.p + at, '/', path.n - at);
+        const struct text name = {path.p + at, (slash ? (uint32_t)(slash - path.p) : path.n) - at};
+        const struct name *n = tree_name(&m->tree, ret->id, name, (uint32_t)hash_bytes(ret->id, name.p, name.n));
+        found = n && meta_path_inode(m, name_child(n), ret) && ret->attachment == attachment;
+        at += name.n + 1;
+    }
+    return found;
+}
+
+struct text meta_path_any_file(const struct meta *m, struct meta_inode *dir)
+{
+    const struct node *top = tree_node(&m->tree, dir->id);
+    const struct name *n = top && top->object.kind == TREE_DIRECTORY ? tree_first(&m->tree, top) : NULL;
+    for (uint32_t seen = 0; n && seen < FREE_NAMES; seen++) {
+        struct meta_inode i;
+        const bool ours = meta_path_inode(m, name_child(n), &i) && i.attachment == dir->attachment;
+        if (ours && S_ISREG(i.mode))
+            return name_text(n);
+        if (ours && S_ISDIR(i.mode) && i.entries) {
+            *dir = i;
+            n = tree_first(&m->tree, tree_node(&m->tree, i.id));
+        } else {
+            n = tree_next(&m->tree, n);
+        }
+    }
+    return TEXT("");
+}

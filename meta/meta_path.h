@@ -14,3 +14,10 @@ struct text meta_path(const struct meta *m, uint64_t inode, char *buffer, uint32
 
 /* The subdirectory of this name, if it is in memory and none of its names were imported yet; or 0. [R] */
 uint64_t meta_path_unlisted(const struct meta *m, uint64_t parent, struct text name);
+
+/* These see only what is in memory, too. Texts are borrowed until the next change. [R] */
+bool meta_path_inode(const struct meta *m, uint64_t id, struct meta_inode *ret);
+/* The inode at a path below the root of an attachment. */
+bool meta_path_find(const struct meta *m, uint32_t attachment, struct text path, struct meta_inode *ret);
+/* The name of any file below *dir, which becomes that file's directory. Empty: none was found. */
+struct text meta_path_any_file(const struct meta *m, struct meta_inode *dir);

@@ -115,6 +115,9 @@ static void decode(struct registry_row *r)
     r->writeback = ATTACHMENT_WRITEBACK_DEFAULTS;
     for (struct text left = r->attachment.params, name, value; meta_param_next(&left, &name, &value);)
         attachment_writeback_set(&r->writeback, name, value, NULL);
+    r->shows_metadata = false;
+    for (struct text left = r->attachment.params, name, value; meta_param_next(&left, &name, &value);)
+        r->shows_metadata |= text_equal(name, TEXT("attributes")) && !r->writeback.no_attributes;
     r->replicas = (struct attachment_replicas){0};
     for (struct text left = r->attachment.params, name, value; meta_param_next(&left, &name, &value);)
         attachment_replicas_set(&r->replicas, name, value);

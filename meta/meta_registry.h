@@ -21,6 +21,7 @@ struct registry_row {
     struct meta_attachment_row attachment; /* now, decoded, of an attachment */
     struct attachment_owner owner;         /* its uid, gid and umask */
     uint64_t staleness_ns;                 /* its max_staleness; UINT64_MAX: never asked again */
+    bool shows_metadata;                   /* attributes=metadata was given */
     struct attachment_writeback writeback;
     struct attachment_replicas replicas;
     /* The leader's note. Of a tally: no queued inode is due before it. Of a worker: when it last asked for write-back work.

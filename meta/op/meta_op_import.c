@@ -19,6 +19,7 @@
 
 #include "base/xattr_list.h"
 #include "meta/meta_changes.h"
+#include "meta/meta_path.h"
 #include "meta/step/meta_quota.h"
 #include "meta/meta_reserved.h"
 #include "meta/op/meta_op.h"
@@ -38,6 +39,7 @@ struct import {
     bool written; /* the attachment was ever written to */
     const struct attachment_owner *owner;
     bool truth; /* its mode is fs: once a directory is known, what is here counts, unless a user compares */
+    bool was_unlisted;
     uint64_t bytes;
     uint32_t made; /* names to be made */
     uint32_t unsaved, skipped, xattrs;
@@ -91,6 +93,7 @@ static int import_see_dir(struct import *m, uint64_t id)
     m->truth = writes_back(m->u, m->dir.attachment) && !(m->what->changes && writeback_is_on(m->u, m->dir.attachment));
     if (m->dir.nlink == 0 || !has_ufs(m->u, m->dir.attachment))
         return -ESTALE;
+    m->was_unlisted = m->dir.flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN);
     m->written = k->attachment.written;
     m->owner = &k->owner;
     return 0;
@@ -370,7 +373,21 @@ static void note_guess(const struct import *m)
     if (!w->guess)
         fresh_forget(&m->u->m->guessed, w->directory);
     else if (!before_ns || w->asked_ns - before_ns > max_staleness_ns(m->u, m->dir.attachment))
-        fresh_note(&m->u->m->guessed, w->directory, w->asked_ns);
+        fresh_note(&m->u->m->guessed, w->directory, m->was_unlisted ? UINT64_MAX : w->asked_ns);
+}
+
+/* A key proves the directories above it. */
+static void note_parents(const struct import *m)
+{
+    const struct meta_import *w = m->what;
+    struct meta *meta = m->u->m;
+    if (!w->count || w->names[0].gone || !origin_is_plain(m->u, m->dir.attachment))
+        return;
+    for (struct meta_inode i = m->dir; i.attachment == m->dir.attachment;) {
+        fresh_note(&meta->looked, i.id, w->asked_ns);
+        if (i.id == META_ROOT || !meta_path_inode(meta, i.parent, &i))
+            return;
+    }
 }
 
 /* What was found there as it is here needs no row, but is known to be so. */
@@ -380,6 +397,7 @@ static void import_note(const struct import *m)
     for (uint32_t k = 0; k < w->count; k++)
         if (m->children[k] && (m->actions[k] <= KEEP || m->actions[k] == OWN) && !w->names[k].gone)
             fresh_note(&m->u->m->looked, m->children[k], w->asked_ns);
+    note_parents(m);
     if (w->complete)
         note_guess(m);
     if (w->complete && !w->more_here)

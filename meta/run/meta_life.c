@@ -20,7 +20,8 @@ static struct meta_options options_of(const struct meta_options *o)
     r.lease_ms = r.lease_ms ? r.lease_ms : 1000;
     r.level_max = r.level_max ? min(r.level_max, (uint32_t)META_FEATURE_LEVEL) : META_FEATURE_LEVEL;
     r.block_shift = r.block_shift ? max(12u, min(r.block_shift, 30u)) : META_BLOCK_SHIFT;
-    r.fresh_slots = r.fresh_slots ? r.fresh_slots : (uint32_t)bound(meta_fresh);
+    r.fresh_slots =
+        r.fresh_slots ?: (uint32_t)(bound(meta_fresh) * min(max(r.memory_bytes >> 26, UINT64_C(1)), UINT64_C(128)));
     r.replicas = r.replicas ? min(r.replicas, (uint32_t)META_REPLICAS_MAX) : 1;
     return r;
 }

@@ -8,6 +8,7 @@
 #include "meta/meta_acl.h"
 #include "meta/meta_catalog.h"
 #include "meta/meta_own.h"
+#include "meta/meta_path.h"
 #include "meta/step/meta_quota.h"
 #include "meta/meta_subtree.h"
 #include "meta/step/meta_content.h"
@@ -17,6 +18,8 @@
 #include "wire/meta_flags.h"
 #include "wire/objects.h"
 #include "wire/watch.h"
+
+#define WITNESSES_MAX 8u /* that one request tries: a whole tree may be gone */
 
 /* --- seeing ------------------------------------------------------------------------------------------------------------- */
 
@@ -111,6 +114,24 @@ static bool may_be_old(const struct run *u, const struct meta_inode *dir)
            writeback_attr_flags(u, dir->attachment) & ATTR_IN_BUCKET;
 }
 
+static bool has_mostly_files(const struct meta_inode *dir)
+{
+    return (dir->nlink - 2ull) * 8 < dir->entries;
+}
+
+static bool is_in_tree(const struct run *u, const struct meta_inode *dir)
+{
+    return has_mostly_files(dir) && !(dir->flags & ATTR_INCOMPLETE) && origin_is_plain(u, dir->attachment) &&
+           !(u->q->op->has_head && u->q->message.head.flags & OP_FRESH);
+}
+
+/* What renews a subdirectory also proves its name. So a path through this directory does not need its listing. */
+static bool only_passes(const struct run *u, const struct meta_inode *dir, uint64_t child)
+{
+    return child && !has_mostly_files(dir) && origin_is_plain(u, dir->attachment) &&
+           (dir->entries >= META_IMPORT_NAMES || fresh_at(&u->m->listed, child));
+}
+
 /* Is what we know of this directory (and of child in it, unless 0) too old to be shown? Says for how long it may be believed,
  * too. oldest: when it must have been asked for. */
 static bool is_old(struct run *u, const struct meta_inode *dir, uint64_t child, uint64_t *oldest)
@@ -122,8 +143,9 @@ static bool is_old(struct run *u, const struct meta_inode *dir, uint64_t child, 
     if (!as_of || allowed == UINT64_MAX || shows_known(u))
         return false;
     uint64_t at = fresh_at(&u->m->listed, dir->id);
-    if (at && at + allowed >= as_of && at + allowed - as_of < allowed / 5 && !job_age_ns(u))
-        u->q->expiring = (struct meta_expiring){dir->id, at, allowed};
+    if (at && at + allowed >= as_of && at + allowed - as_of < allowed / 5 && !job_age_ns(u) &&
+        !only_passes(u, dir, child))
+        u->q->expiring = (struct meta_expiring){dir->id, at, allowed, dir->entries, is_in_tree(u, dir)};
     if (child)
         at = max(at, fresh_at(&u->m->looked, child));
     bool old = !at || at + allowed < as_of;
@@ -151,6 +173,7 @@ static int ask(struct run *u, const struct meta_inode *dir, struct text name, ui
         return r == -CV_NOT_PREPARED || r == -ENOMEM ? r : -ENOENT; /* it is not there */
     q->unlisted =
         (struct meta_unlisted){dir->id, dir->attachment, key_of(q->data.p, (uint32_t)q->data.n), name, oldest, known};
+    q->unlisted.in_tree = known && oldest < q->as_of_ns && is_in_tree(u, dir);
     q->unlisted.question = question_of(u, dir->id);
     if (job_age_ns(u) && oldest < q->as_of_ns)
         q->unlisted.serves_ns = max_staleness_ns(u, dir->attachment);
@@ -183,13 +206,67 @@ static int not_here(struct run *u, const struct meta_inode *dir, struct text nam
     return was_asked(u, dir->id, name) ? -ENOENT : ask(u, dir, name, oldest, is_listed(u, dir));
 }
 
+/* Programs poll the time of a directory that they have listed. */
+bool is_dated(const struct run *u, const struct meta_inode *i)
+{
+    return S_ISDIR(i->mode) && i->entries < META_IMPORT_NAMES && is_listed(u, i) && is_cached(u, i->attachment) &&
+           !(fresh_at(&u->m->guessed, i->id) == UINT64_MAX && origin_is_plain(u, i->attachment));
+}
+
+/* The directory is read again: a walk has released its texts, and seeing a child has overwritten them. */
+static int ask_again(struct run *u, uint64_t directory, struct text name, uint64_t oldest)
+{
+    struct meta_inode dir;
+    return was_asked(u, directory, name) ? -ENOENT : see_inode(u, directory, &dir) ?: ask(u, &dir, name, oldest, true);
+}
+
+static int ask_for_object(struct run *u, uint64_t directory, struct text name, uint64_t oldest)
+{
+    struct meta_request *q = u->q;
+    char copy[META_NAME_MAX]; /* a witness lies in the tree, which seeing may change */
+    name.p = memcpy(copy, name.p, name.n);
+    const int r = ask_again(u, directory, name, oldest);
+    if (r != -CV_NOT_LISTED)
+        return r;
+    if (buf_append(&q->data, name.p, name.n) < 0)
+        return -ENOMEM;
+    q->unlisted.key.p = (const char *)q->data.p;
+    q->unlisted.name.p = q->unlisted.key.p + q->unlisted.key.n;
+    q->unlisted.was_object = true;
+    return r;
+}
+
+/* A LIST costs as much as 12 HEADs. So a HEAD confirms a file, and a directory by a file below it, its witness.
+ * Errors: -ENOENT it takes a whole look-up. */
+static int ask_cheaply(struct run *u, const struct meta_inode *dir, struct text name, uint64_t child, uint64_t oldest)
+{
+    struct meta_inode i;
+    if (job_age_ns(u) || !origin_is_plain(u, dir->attachment))
+        return -ENOENT;
+    const int r = see_inode(u, child, &i);
+    if (r < 0 || i.attachment != dir->attachment)
+        return r ?: -ENOENT;
+    if (!S_ISDIR(i.mode)) {
+        const struct text *path = &u->q->message.walk.path;
+        const bool wants_directory = u->q->type == MSG_walk && name.p + name.n != path->p + path->n;
+        return wants_directory ? -ENOENT : ask_for_object(u, dir->id, name, oldest);
+    }
+    if (u->q->type == MSG_lookup && is_dated(u, &i)) /* it is listed next anyway */
+        return ask_again(u, i.id, TEXT(""), oldest);
+    const struct text witness =
+        u->q->asked.n < WITNESSES_MAX * sizeof(uint64_t) ? meta_path_any_file(u->m, &i) : TEXT("");
+    return witness.n ? ask_for_object(u, i.id, witness, oldest) : -ENOENT;
+}
+
 /* A name is among our rows: 0, or -CV_NOT_LISTED if it may be gone by now, or another object. */
 static int still_here(struct run *u, const struct meta_inode *dir, struct text name, uint64_t child)
 {
     uint64_t oldest;
     if (!dir->attachment || !is_old(u, dir, child, &oldest) || was_asked(u, dir->id, name))
         return 0;
-    int r = ask(u, dir, name, oldest, true);
+    int r = ask_cheaply(u, dir, name, child, oldest);
+    if (r == -ENOENT)
+        r = ask_again(u, dir->id, name, oldest);
     return r == -ENOENT ? 0 : r;
 }
 
@@ -218,11 +295,6 @@ int see_afresh(struct run *u, const struct meta_inode *dir, struct text name)
     if (r == -CV_NOT_LISTED && is_listed(u, dir)) /* writeback_hides() knows what we are removing */
         u->q->unlisted.name = name;
     return r == -ENOENT ? 0 : r;
-}
-
-bool is_dated(const struct run *u, const struct meta_inode *i)
-{
-    return S_ISDIR(i->mode) && i->entries < META_IMPORT_NAMES && is_listed(u, i) && is_cached(u, i->attachment);
 }
 
 int see_dated(struct run *u, const struct meta_inode *i)

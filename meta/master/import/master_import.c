@@ -16,9 +16,8 @@
 #include "base/hash.h"
 #include "meta/meta.h"
 
-#define RENEW_USES 4u /* of an expiring listing: fewer may be one command */
-#define TICK_NS    (50 * NS_PER_MS)
-#define KNOWN_NS   (5 * NS_PER_S) /* who has an old answer waits so long for a new one */
+#define TICK_NS  (50 * NS_PER_MS)
+#define KNOWN_NS (5 * NS_PER_S) /* who has an old answer waits so long for a new one */
 
 static void tick_fired(struct loop_timer *timer);
 
@@ -39,6 +38,7 @@ int master_import_new(struct master_ufs *ufs, const struct master_import_sink *s
     list_init(&m->awaiting);
     m->span_ended = import_listing_resume;
     import_flat_init(&m->flat);
+    import_tree_init(m);
     loop_timer_init(&m->tick, tick_fired);
     *ret = m;
     return 0;
@@ -54,6 +54,7 @@ struct master_import *master_import_free(struct master_import *m)
     for (size_t i = 0; i < array_size(m->walks); i++)
         buf_fini(&m->walks[i].children);
     import_flat_fini(&m->flat);
+    import_tree_fini(m);
     free(m);
     return NULL;
 }
@@ -125,8 +126,8 @@ static void suggestion_over(struct loop_job *job)
 }
 
 /* Offers a listing that nobody waits for to the plan. Any thread. */
-static void suggest(struct master_import *m, uint64_t directory, uint64_t oldest_ns, uint64_t staleness_ns,
-                    uint64_t term, uint32_t uses)
+static void suggest(struct master_import *m, const struct meta_expiring *listing, uint64_t oldest_ns, uint64_t term,
+                    uint32_t uses)
 {
     atomic_fetch_add(&m->active, 1);
     struct master_import_wait *w = m->stopping ? NULL : malloc(sizeof(*w));
@@ -135,14 +136,17 @@ static void suggest(struct master_import *m, uint64_t directory, uint64_t oldest
         return;
     }
     *w = (struct master_import_wait){
-        .directory = directory,
+        .directory = listing->directory,
         .oldest_ns = oldest_ns,
-        .staleness_ns = staleness_ns,
+        .staleness_ns = listing->staleness_ns,
+        .in_tree = listing->in_tree,
         .term = term,
         .deadline_ns = UINT64_MAX,
         .loop = m->loop,
         .job.run = suggestion_over,
         .uses = uses,
+        .listed_ns = listing->listed_ns,
+        .entries = listing->entries,
     };
     master_import_want(m, w);
 }
@@ -151,7 +155,8 @@ static void import_ahead(const struct import_directory *d, const struct master_i
 {
     uint64_t next[IMPORT_AHEAD_MAX];
     for (unsigned i = 0, count = import_walk_next(d, w->oldest_ns, next); i < count; i++)
-        suggest(d->import, next[i], w->oldest_ns, w->staleness_ns, w->term, IMPORT_USES_AHEAD);
+        suggest(d->import, &(struct meta_expiring){next[i], .staleness_ns = w->staleness_ns}, w->oldest_ns, w->term,
+                IMPORT_USES_AHEAD);
 }
 
 /* It takes the place of a listing, so that none can call the directory whole meanwhile. */
@@ -285,9 +290,10 @@ static uint32_t count_use(struct master_import *m, const struct meta_expiring *l
 void master_import_used(struct master_import *m, const struct meta_expiring *listing, uint64_t term)
 {
     const uint32_t uses = count_use(m, listing);
-    if (uses < RENEW_USES || uses & (uses - 1)) /* the thread ufs hears when the count has doubled */
+    if ((uses < IMPORT_RENEW_USES && !listing->in_tree) ||
+        uses & (uses - 1)) /* the thread ufs hears when the count has doubled */
         return;
-    suggest(m, listing->directory, listing->listed_ns + listing->staleness_ns / 2, listing->staleness_ns, term, uses);
+    suggest(m, listing, listing->listed_ns + listing->staleness_ns / 2, term, uses);
 }
 
 void master_import_forget(struct master_import *m)
@@ -340,6 +346,7 @@ static int stop_on_loop(void *arg)
         }
     }
     import_walk_stop(m);
+    import_tree_stop(m);
     loop_timer_stop(m->loop, &m->tick);
     return 0;
 }

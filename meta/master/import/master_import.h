@@ -114,6 +114,8 @@ struct master_import_sink {
     bool (*recall)(void *arg, uint64_t directory, struct rec_bookmark *ret, struct buf *key);
     /* The inode of a subdirectory that has no names yet, or 0. It answers at once. May be NULL. */
     uint64_t (*unlisted)(void *arg, uint64_t parent, struct text name);
+    /* The directory at this path, if it has names, or 0; and whether it has all. It answers at once. May be NULL. */
+    uint64_t (*visited)(void *arg, uint32_t attachment, struct text path, bool *ret_listed);
 };
 void master_import_done(struct master_import_batch *b, int error);
 void master_import_swept(struct master_import_sweep *s, int error);
@@ -128,6 +130,7 @@ struct master_import_wait {
     uint64_t staleness_ns;        /* how long an answer serves later requests, too */
     uint64_t term;                /* of our leadership; 0: not said */
     bool known;                   /* there is an old answer */
+    bool was_object, in_tree;     /* as in struct meta_unlisted */
     struct meta_changes *changes; /* of a directory: what is otherwise there is added; NULL: nobody wants to know */
     bool look_only;               /* with changes: leave what is here as it is */
     bool forgets; /* with changes: ask nobody, and forget the directory's files. -CV_BUSY while it is being listed */
@@ -146,7 +149,8 @@ struct master_import_wait {
     struct loop_job ask;
     uint64_t began_ns;
     bool of_listing;
-    uint32_t uses; /* not 0: nobody waits. So many requests have used a listing that expires soon */
+    uint32_t uses;               /* not 0: nobody waits. So many requests have used a listing that expires soon */
+    uint64_t listed_ns, entries; /* of that listing */
 };
 
 int master_import_new(struct master_ufs *ufs, const struct master_import_sink *sink, struct master_import **ret);

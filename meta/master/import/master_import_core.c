@@ -346,6 +346,17 @@ static uint64_t core_unlisted(void *arg, uint64_t parent, struct text name)
     return inode;
 }
 
+static uint64_t core_visited(void *arg, uint32_t attachment, struct text path, bool *ret_listed)
+{
+    struct master_import_core *c = arg;
+    struct meta_inode i;
+    master_core_read_lock(c->core);
+    const bool found = meta_path_find(c->core->meta, attachment, path, &i) && i.entries;
+    master_core_unlock(c->core);
+    *ret_listed = found && !(i.flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN));
+    return found ? i.id : 0;
+}
+
 /* ---- life ------------------------------------------------------------------------------------------------------------------- */
 
 int master_import_core_new(struct master_core *core, struct master_scribe *scribe, struct loop *loop,
@@ -375,5 +386,6 @@ struct master_import_core *master_import_core_free(struct master_import_core *c)
 
 struct master_import_sink master_import_core_sink(struct master_import_core *c)
 {
-    return (struct master_import_sink){c, core_import, core_place, core_sweep, core_mark, core_recall, core_unlisted};
+    return (struct master_import_sink){c,         core_import, core_place,    core_sweep,
+                                       core_mark, core_recall, core_unlisted, core_visited};
 }

@@ -59,11 +59,6 @@ static struct ufs_entry entry_at(const struct flat_page *p, size_t i)
     return e;
 }
 
-static bool is_below(struct text key, struct text prefix)
-{
-    return key.n >= prefix.n && (!prefix.n || memcmp(key.p, prefix.p, prefix.n) == 0);
-}
-
 static size_t first_from(const struct flat_page *p, struct text key)
 {
     size_t low = 0, high = count_of(p);
@@ -85,8 +80,8 @@ static bool has_directory(const struct flat_page *p, struct text prefix)
     if (p->described)
         return p->last && prefix.n + 1 == p->after.n && memcmp(prefix.p, p->after.p, prefix.n - 1) == 0;
     size_t first = first_from(p, prefix);
-    return first < count_of(p) && is_below(key_at(p, first), prefix) &&
-           (p->last || !is_below(key_at(p, count_of(p) - 1), prefix));
+    return first < count_of(p) && import_is_below(key_at(p, first), prefix) &&
+           (p->last || !import_is_below(key_at(p, count_of(p) - 1), prefix));
 }
 
 /* '.' comes just before '/', so the page begins with the directory's first key, or very few keys earlier. */
@@ -147,7 +142,7 @@ int flat_page_list(const struct flat_page *p, struct text prefix, struct ufs_op 
 {
     struct text given = TEXT("");
     int r = 0;
-    for (size_t i = first_from(p, prefix); r == 0 && i < count_of(p) && is_below(key_at(p, i), prefix); i++) {
+    for (size_t i = first_from(p, prefix); r == 0 && i < count_of(p) && import_is_below(key_at(p, i), prefix); i++) {
         struct ufs_entry e = entry_at(p, i);
         const char *slash = memchr(e.key.p + prefix.n, '/', e.key.n - prefix.n);
         if (slash && !p->described)
@@ -222,8 +217,7 @@ static struct flat_account *account_of(struct import_flat *f, uint32_t attachmen
     return a;
 }
 
-/* The length of the nearest directory above prefix that holds other, too. */
-static uint32_t common_tree(struct text prefix, struct text other)
+uint32_t import_common_tree(struct text prefix, struct text other)
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i + 1 < prefix.n && i < other.n && prefix.p[i] == other.p[i]; i++)
@@ -236,11 +230,12 @@ struct flat_page *import_flat_visit(struct import_flat *f, uint32_t attachment, 
                                     uint64_t now)
 {
     struct flat_account *a = account_of(f, attachment, now);
-    const bool descends = is_below(prefix, import_text(&a->previous)); /* one path is no walk, however deep it is */
+    const bool descends =
+        import_is_below(prefix, import_text(&a->previous)); /* one path is no walk, however deep it is */
     a->credit = min(a->credit + (found ? FOUND_CREDIT : !descends), CREDIT_MAX);
     if (found || !prefix.n)
         return NULL;
-    const uint32_t tree_n = common_tree(prefix, import_text(&a->previous));
+    const uint32_t tree_n = import_common_tree(prefix, import_text(&a->previous));
     a->steps_back += a->previous.n && text_compare(prefix, import_text(&a->previous)) < 0;
     a->previous.n = 0;
     if (buf_append(&a->previous, prefix.p, prefix.n) < 0 || a->credit < PAGE_PRICE ||

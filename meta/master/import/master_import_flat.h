@@ -20,6 +20,14 @@ static inline struct text import_text(const struct buf *b)
     return (struct text){(const char *)b->p, (uint32_t)b->n};
 }
 
+static inline bool import_is_below(struct text key, struct text prefix)
+{
+    return key.n >= prefix.n && (!prefix.n || memcmp(key.p, prefix.p, prefix.n) == 0);
+}
+
+/* The length of the nearest directory above prefix that holds other, too. */
+uint32_t import_common_tree(struct text prefix, struct text other);
+
 struct flat_page {
     struct list link;
     uint32_t attachment;

@@ -7,6 +7,7 @@
  *
  *      master_import.c            where requests arrive, and what is done for each
  *      master_import_plan.c       a look-up or a listing?
+ *      master_import_tree.c       renews all directories of a tree by one flat listing
  *      master_import_listing.c    all names of a directory
  *      master_import_walk.c       flat listings ahead of a program that walks a tree
  *      master_import_look.c       single names
@@ -27,6 +28,8 @@
 #define IMPORT_BUCKETS    4096u
 #define IMPORT_USES_AHEAD 1u    /* of a directory that a walker will come to: that pays for no request */
 #define IMPORT_PAGE_KEYS  1000u /* that a bucket lists for one request */
+#define IMPORT_PAGE_HEADS 13u   /* cost as much as one page, at the prices of S3 */
+#define IMPORT_RENEW_USES 4u    /* of an expiring listing: fewer may be one command */
 
 struct listing {
     struct import_directory *of;
@@ -38,6 +41,7 @@ struct listing {
     bool guess;                          /* nobody needs all names: it goes on while its directory has credit */
     uint64_t needed_ns;                  /* since when it runs, and is no guess; or 0 */
     struct flat_page *flat;              /* to be asked for first */
+    bool given;                          /* its keys came with it: see import_listing_give() */
     bool from_flat;                      /* a flat page may have its keys */
     bool in_flat_tree;                   /* one had them, and those of its subdirectories */
     uint64_t oldest_ns;                  /* such a page must not be older */
@@ -73,9 +77,10 @@ struct import_look {
     uint32_t questions;   /* of these two: still running */
     struct buf name, key; /* key: below the attachment's URI */
     uint64_t asked_ns;
-    bool known;  /* somebody has an old answer: if it is gone there, it goes here */
-    bool beside; /* there is a directory of that name too */
-    bool other;  /* what was found has another name */
+    bool known;     /* somebody has an old answer: if it is gone there, it goes here */
+    bool head_only; /* nobody asks for keys below the name, unless its object is gone */
+    bool beside;    /* there is a directory of that name too */
+    bool other;     /* what was found has another name */
     struct ufs_entry found;
     struct buf extra; /* what found borrows: a symlink's target, or xattrs */
 };
@@ -100,6 +105,7 @@ struct import_directory {
     uint64_t last_name;         /* hash of the last one that was looked up */
     uint64_t window_ns;         /* when counting began */
     uint32_t window_looks;
+    uint32_t heads; /* look-ups that took only a HEAD, and are no credit yet */
 };
 
 /* A listed directory with many subdirectories. */
@@ -130,6 +136,9 @@ struct master_import {
     struct list spans, awaiting; /* that run; listings that wait for one */
     uint32_t span_count;
     void (*span_ended)(struct master_import *m);
+    struct list renewals;             /* of trees, the oldest first */
+    struct loop_timer renewals_timer; /* lets them go on */
+    uint32_t given_count;             /* listings */
     uint64_t term;
     _Atomic uint64_t forgotten_ns;         /* older flat pages do not count */
     _Atomic uint64_t written_ns;           /* nor those of writable attachments */
@@ -146,6 +155,14 @@ struct import_plan {
     struct flat_page *flat;
 };
 struct import_plan import_plan(struct import_directory *d, const struct master_import_wait *w, uint64_t now);
+
+/* --- master_import_tree.c */
+void import_tree_init(struct master_import *m);
+void import_tree_stop(struct master_import *m);
+void import_tree_fini(struct master_import *m);
+/* A directory that is old, or will be soon, was used. Renewing it alone would cost so many HEADs. Returns whether the
+ * renewal of a tree around it is under way. */
+bool import_tree_pay(struct import_directory *d, const struct master_import_wait *w, uint32_t heads, uint64_t now);
 
 /* --- master_import_bookmark.c */
 /* Before the first page: go on where an earlier listing stopped, if that one is recent enough for all who wait. */
@@ -193,6 +210,8 @@ void import_batch_give(struct master_import_batch *b);
 /* --- master_import_listing.c */
 /* Queue one. Errors: -ENOMEM. */
 int import_listing_start(struct import_directory *d);
+/* Import a page that has all of the directory, as a guess. Its end starts renewals_timer. */
+void import_listing_give(struct import_directory *d, const struct flat_page *p);
 /* Begin those that may run by now. */
 void import_listing_next(struct master_import *m);
 /* A span has ended: those that wait for one look again. */

@@ -126,6 +126,9 @@ static void listing_end(struct listing *l)
     loop_timer_stop(m->loop, &l->pause);
     list_remove(&l->link);
     m->running -= l->begun;
+    m->given_count -= l->given;
+    if (l->given && !m->stopping)
+        loop_timer_start(m->loop, &m->renewals_timer, clock_ns());
     listing_free(l);
     d->listing = NULL;
     if (error < 0)
@@ -309,9 +312,8 @@ static void flat_ask(struct listing *l, struct ufs *u)
 }
 
 /* If a flat page has the directory, the listing is as old as that page. */
-static int flat_take(struct listing *l)
+static int flat_take(struct listing *l, const struct flat_page *p)
 {
-    const struct flat_page *p = import_flat_page_of(l->of, l->oldest_ns);
     l->from_flat = false;
     if (!p || l->names_before)
         return 0;
@@ -353,7 +355,7 @@ static void listing_pump(struct listing *l)
     const bool may_ask = !l->guess || l->flat || l->of->credit;
     if (l->from_flat && !import_flat_page_of(l->of, l->oldest_ns) && import_walk_brings(l->of, l->oldest_ns))
         return list_push_back(&l->of->import->awaiting, &l->link);
-    int r = l->from_flat ? flat_take(l) : 0;
+    int r = l->from_flat ? flat_take(l, import_flat_page_of(l->of, l->oldest_ns)) : 0;
     if (r == 0 && may_ask && l->more && !l->asking && l->ready_names <= READY_LOW)
         r = listing_ask(l);
     if (r < 0)
@@ -444,4 +446,16 @@ int import_listing_start(struct import_directory *d)
     atomic_fetch_add(&m->active, 1);
     atomic_fetch_add(&m->listings, 1);
     return 0;
+}
+
+void import_listing_give(struct import_directory *d, const struct flat_page *p)
+{
+    if (import_listing_start(d) < 0)
+        return import_idle(d);
+    struct listing *l = d->listing;
+    list_remove(&l->link);
+    l->guess = l->given = true;
+    d->import->given_count++;
+    const int r = flat_take(l, p);
+    r < 0 ? import_listing_fail(l, r) : listing_pump(l);
 }

@@ -234,11 +234,26 @@ static int look_for_marker(struct import_look *k)
     return r;
 }
 
+static void look_below_statted(struct ufs_op *op);
+
+static void look_below(struct import_look *k)
+{
+    struct ufs *u;
+    const int r = master_ufs_of(k->of->import->ufs, k->of->attachment, &u);
+    if (r < 0)
+        return look_end(k, r);
+    k->head_only = false;
+    k->questions = 1;
+    ufs_stat(u, &k->below, import_text(&k->key), look_below_statted);
+}
+
 static void look_answered(struct import_look *k)
 {
     struct import_directory *d = k->of;
     if (--k->questions)
         return;
+    if (k->head_only && k->op.result == -ENOENT)
+        return look_below(k);
     const bool in_bucket = k->op.seek == UFS_SEEK_OBJECT;
     const struct ufs_op *telling = in_bucket && k->op.result == -ENOENT ? &k->below : &k->op;
     master_ufs_note(d->import->ufs, d->attachment, telling->result, telling->message);
@@ -290,10 +305,11 @@ static int look_ask(struct import_look *k)
     const bool in_bucket = !(ufs_abilities(u) & UFS_HAS_TREE);
     k->op.attributes = !in_bucket && master_ufs_restores(d->import->ufs, d->attachment);
     k->op.seek = in_bucket ? UFS_SEEK_OBJECT : UFS_SEEK_ANY;
-    k->below = (struct ufs_op){.deadline_ns = k->op.deadline_ns, .seek = UFS_SEEK_DIRECTORY};
-    k->questions = 1 + in_bucket;
+    k->below = (struct ufs_op){.deadline_ns = k->op.deadline_ns, .seek = UFS_SEEK_DIRECTORY, .result = -ENOENT};
+    k->head_only &= in_bucket && k->key.n == d->prefix.n + k->name.n; /* an escaped name may depend on a directory */
+    k->questions = 1 + (in_bucket && !k->head_only);
     ufs_stat(u, &k->op, import_text(&k->key), look_statted);
-    if (in_bucket)
+    if (k->questions == 2)
         ufs_stat(u, &k->below, import_text(&k->key), look_below_statted);
     return 0;
 }
@@ -318,7 +334,7 @@ void import_look_for(struct import_directory *d, struct master_import_wait *w)
 {
     struct master_import *m = d->import;
     struct import_look *k = look_find(d, w->name, w->oldest_ns);
-    if (k) {
+    if (k && (w->was_object || !k->head_only)) {
         k->known |= w->known;
         list_push_back(&k->waits, &w->link);
         return;
@@ -332,6 +348,7 @@ void import_look_for(struct import_directory *d, struct master_import_wait *w)
     k->of = d;
     k->asked_ns = clock_ns();
     k->known = w->known;
+    k->head_only = w->was_object;
     list_init(&k->waits);
     list_push_back(&k->waits, &w->link);
     list_push_back(&d->looks, &k->link);

@@ -7,6 +7,8 @@
  * So guesses at most double the requests (the ski rental rule: Karlin et al., "Competitive snoopy caching", 1988). A request for one name
  * waits for one page at most.
  *
+ * A known file takes only a HEAD, so 13 of those earn one page.
+ *
  * Where the price of a page is not known, or its answer serves only one request, a burst of look-ups begins a whole listing.
  */
 #include "base/bound.h"
@@ -46,7 +48,7 @@ static bool open_period(struct import_directory *d, const struct master_import_w
     if (d->period_ns && (now - d->period_ns <= w->staleness_ns || d->listing))
         return false;
     d->period_ns = now;
-    d->credit = d->last_name = 0;
+    d->credit = d->last_name = d->heads = 0;
     return true;
 }
 
@@ -55,7 +57,7 @@ static void add_credit(struct import_directory *d, const struct master_import_wa
 {
     uint64_t name = w->name.n ? hash_bytes(0, w->name.p, w->name.n) : 0;
     if (name && (name != d->last_name || burst))
-        d->credit += LOOK_CREDIT;
+        d->credit += w->was_object ? ++d->heads % IMPORT_PAGE_HEADS == 0 : LOOK_CREDIT;
     d->last_name = name;
     d->credit = max(d->credit, (uint64_t)w->uses * LOOK_CREDIT);
 }
@@ -66,6 +68,21 @@ static bool has_room(const struct master_import *m)
     return m->running < bound(master_listings) - bound(master_listings) / 4;
 }
 
+/* Uses are reported when their count has doubled. They are worth no more than the directory's own pages. */
+static uint32_t worth_in_heads(const struct master_import_wait *w)
+{
+    if (w->uses == IMPORT_RENEW_USES)
+        return IMPORT_PAGE_HEADS;
+    return w->uses <= (w->entries / IMPORT_PAGE_KEYS + 1) * IMPORT_PAGE_HEADS ? (w->uses + 1) / 2 : 0;
+}
+
+/* In the last tenth of its time, a directory no longer waits for its tree. */
+static bool is_left_to_tree(struct import_directory *d, const struct master_import_wait *w, uint64_t now)
+{
+    const bool under_way = import_tree_pay(d, w, worth_in_heads(w), now);
+    return w->uses < IMPORT_RENEW_USES || (under_way && now < w->listed_ns + w->staleness_ns / 10 * 9);
+}
+
 struct import_plan import_plan(struct import_directory *d, const struct master_import_wait *w, uint64_t now)
 {
     struct master_import *m = d->import;
@@ -73,6 +90,8 @@ struct import_plan import_plan(struct import_directory *d, const struct master_i
     const enum master_ufs_guess guess = guess_of(d, w);
     if (guess == GUESS_NOTHING)
         return (struct import_plan){.lists = needs_all || burst, .waits = needs_all || burst};
+    if (w->listed_ns && is_left_to_tree(d, w, now))
+        return (struct import_plan){0};
 
     const bool arrives = open_period(d, w, now) || !w->name.n, is_small = d->names < IMPORT_PAGE_KEYS;
     struct import_plan plan = {.lists = needs_all, .waits = needs_all, .guess = !needs_all};
@@ -87,9 +106,11 @@ struct import_plan import_plan(struct import_directory *d, const struct master_i
         import_walk_visit(d, w->oldest_ns, now);
     if (is_small || needs_all) {
         plan.from_flat = import_flat_page_of(d, w->oldest_ns) || (needs_all && import_walk_brings(d, w->oldest_ns));
-        if (guess == GUESS_ALL && arrives && is_small && w->uses != IMPORT_USES_AHEAD)
+        if (guess == GUESS_ALL && arrives && is_small && w->uses != IMPORT_USES_AHEAD && !w->was_object)
             plan.flat = import_flat_visit(&m->flat, d->attachment, import_prefix_of(d), plan.from_flat, now);
     }
+    if (w->in_tree && !w->uses && !plan.from_flat)
+        import_tree_pay(d, w, w->was_object ? 1 : IMPORT_PAGE_HEADS / 3, now);
     plan.lists |= plan.from_flat || plan.flat || d->credit >= price_of(d);
     plan.waits |= plan.lists && w->name.n && is_small;
     return plan;

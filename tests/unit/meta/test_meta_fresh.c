@@ -5,6 +5,8 @@
  */
 #include "tests/unit/meta/meta_rig.h"
 
+#include "meta/meta_fresh.h"
+
 #define MS 1000000ull
 
 /* --- the store, and what it had when ------------------------------------------------------------------------------------------ */
@@ -362,4 +364,20 @@ TEST(meta_fresh_refuses_a_staleness_that_is_none)
         ck_assert_int_eq(g.q.error, -EINVAL);
         rig_fini(&g);
     }
+}
+
+TEST(the_table_of_times_grows_with_its_inodes_up_to_its_limit)
+{
+    struct fresh f;
+    uint32_t lost = 0;
+    ck_assert_int_eq(fresh_init(&f, 1 << 19), 0);
+    for (uint64_t inode = 1; inode <= 100000; inode++)
+        fresh_note(&f, inode, inode);
+    for (uint64_t inode = 1; inode <= 100000; inode++)
+        lost += fresh_at(&f, inode) != inode;
+    ck_assert_uint_lt(lost, 100);
+    for (uint64_t inode = 100001; inode <= 200000; inode++)
+        fresh_note(&f, inode, inode);
+    ck_assert_uint_eq(f.sets, (1 << 19) / FRESH_WAYS);
+    fresh_fini(&f);
 }
