@@ -67,6 +67,15 @@ def test_what_is_attached_comes_from_the_cache(attached, bucket, tmp_path):
         fs.cat(url + "b")
 
 
+def test_reads_see_a_new_object_and_leave_the_listing(attached, bucket):
+    fs, url = attached(), f"{bucket.url}/in/a"
+    fs.ls(f"{bucket.url}/in")
+    for text, read in (b"new", fs.cat_file), (b"newer", lambda url: fs.open(url).read()):
+        direct(bucket).pipe(url, text)
+        assert read(url) == text
+        assert f"{bucket.name}/in" in fs.dircache
+
+
 def test_cv_takes_the_urls(attached, bucket, cluster):
     url = f"s3a://{bucket.name}/in/a"
     cluster.cv("load", url)

@@ -109,21 +109,38 @@ static bool is_mismatch(int error)
 }
 
 /* A walk passes by the names that this process has cached. */
-static int find_fresh(struct curvine_object *o, struct curvine_attr *ret)
+static int walk(struct curvine_object *o, uint64_t from, struct text path, uint32_t flags, struct curvine_attr *ret)
 {
     struct curvine_request q cleanup(curvine_request_free) = {
-        .op = CURVINE_WALK, .inode = CURVINE_ROOT, .name = {o->path + 1, (uint32_t)strlen(o->path + 1)}};
-    client_thread.head_flags = OP_FRESH;
+        .op = CURVINE_WALK, .inode = from, .name = {path.p, path.n}};
+    client_thread.head_flags = flags;
     const int r = curvine_run(o->urls->cv, &q);
     client_thread.head_flags = OP_KNOWN;
     *ret = q.attr;
     return r;
 }
 
-static int open_if_same(struct curvine_object *o, bool fresh)
+/* The connector has seen the object, so the known directories above it are still there. Only the rest is asked for. */
+static int find_in_store(struct curvine_object *o, uint32_t flags, struct curvine_attr *ret)
+{
+    const char *path = o->path + 1;
+    for (const char *end = strrchr(path, '/'); end; end = memrchr(path, '/', (size_t)(end - path))) {
+        const int r = walk(o, CURVINE_ROOT, (struct text){path, (uint32_t)(end - path)}, OP_KNOWN, ret);
+        if (r == 0 && S_ISDIR(ret->mode))
+            return walk(o, ret->inode, text_of(end + 1), flags, ret);
+        if (r < 0 && !is_mismatch(r))
+            return r;
+    }
+    return walk(o, CURVINE_ROOT, text_of(path), flags, ret);
+}
+
+/* flags: how old a name may be. OP_KNOWN, 0 for max_staleness, or OP_FRESH. */
+static int open_if_same(struct curvine_object *o, uint32_t flags)
 {
     struct curvine_attr attr;
-    int r = fresh ? find_fresh(o, &attr) : curvine_stat(o->urls->cv, o->path, CURVINE_NO_SYMLINKS, &attr);
+    const bool fresh = flags == OP_FRESH;
+    int r = flags == OP_KNOWN ? curvine_stat(o->urls->cv, o->path, CURVINE_NO_SYMLINKS, &attr)
+                              : find_in_store(o, flags, &attr);
     if (r < 0 || (r = compare(o, &attr, fresh)) < 0)
         return r;
     struct curvine_request q cleanup(curvine_request_free) = {
@@ -179,9 +196,11 @@ static int open_file(struct curvine_object *o)
     if (o->identity.ticket && loop_call(cv->loop, open_by_ticket, o) == 0)
         return 0;
     client_thread = (struct client_thread){.caller = &o->caller, .head_flags = OP_KNOWN};
-    int r = open_if_same(o, false);
+    int r = open_if_same(o, OP_KNOWN);
+    if (r == -ENOENT) /* the master may then list the directory once for all its new files */
+        r = open_if_same(o, 0);
     if (is_mismatch(r))
-        r = open_if_same(o, true);
+        r = open_if_same(o, OP_FRESH);
     client_thread = before;
     return r == 0 && o->identity.ticket ? loop_call(cv->loop, fill_ticket, o) : r;
 }

@@ -9,7 +9,9 @@ import inspect
 import os
 import sys
 import threading
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from typing import Any
 
 import fsspec.asyn
@@ -31,6 +33,7 @@ _installed: set[tuple[str, ...]] = set()
 _making = threading.RLock()
 _reader = _client.default
 _trusts_listings = False
+_own_listings: ContextVar[Any] = ContextVar("listings", default=None)
 
 if not hasattr(fsspec.asyn, "reset_after_fork"):  # with an older fsspec, a forked loader would wait for its parent's event loop
     os.register_at_fork(after_in_child=fsspec.asyn.reset_lock)
@@ -85,6 +88,16 @@ def _is_plain(info: Info) -> bool:
     return bool(info["type"] == "file" and info.get("contentEncoding") != "gzip")
 
 
+@contextmanager
+def _asking_store(wanted: bool = True) -> Iterator[None]:
+    """Meanwhile the connector sees none of its listings. Other threads and later calls still have them."""
+    token = _own_listings.set({} if wanted else None)
+    try:
+        yield
+    finally:
+        _own_listings.reset(token)
+
+
 class _Cached:
     """Comes before the connector's class."""
 
@@ -93,6 +106,14 @@ class _Cached:
     def __init__(self, *args: Any, curvine_client: Client | None = None, **options: Any) -> None:
         self._given_client = curvine_client
         super().__init__(*args, **options)
+
+    @property
+    def dircache(self) -> Any:
+        return self._listings if (own := _own_listings.get()) is None else own
+
+    @dircache.setter
+    def dircache(self, listings: Any) -> None:
+        self._listings = listings
 
     @property
     def _curvine(self) -> Client:
@@ -136,16 +157,11 @@ class _Cached:
         route, ours = self._route(path)
         if route != _objects.CACHE or options.get("version_id") or options.get("generation") or "?versionid=" in ours.lower():
             return None
-        if not _trusts_listings:
-            self._forget(path)
         return str(ours)
 
-    def _forget(self: Any, path: str) -> None:
+    def _look(self: Any, path: str) -> Info:
         self.invalidate_cache(path)
         self.invalidate_cache(self._parent(path))
-
-    def _look(self: Any, path: str) -> Info:
-        self._forget(path)
         return dict(self.info(path))
 
     def _open(self, path: str, mode: str = "rb", *args: Any, **options: Any) -> Any:
@@ -153,8 +169,10 @@ class _Cached:
             _routed.refuse_conditions(path, options)
             return self._own_files()._open(ours, mode, autocommit=options.get("autocommit", True))
         cached = mode == "rb" and self._cached_path(path, options)
-        file = super()._open(path, mode, *args, **options)  # type: ignore[misc]
-        if cached and isinstance(file, AbstractBufferedFile) and _is_plain(file.details):
+        with _asking_store(bool(cached) and not _trusts_listings):
+            file = super()._open(path, mode, *args, **options)  # type: ignore[misc]
+            plain = cached and isinstance(file, AbstractBufferedFile) and _is_plain(file.details)
+        if cached and plain:
             file.cache = _objects.FileCache(self._curvine, cached, _objects.identity_of(file.details), file.cache, lambda: self._look(path))
             file.blocksize = LINE_BYTES
         return file
@@ -179,6 +197,11 @@ def _download(client: Client, path: str, info: Info, local: str, callback: Any) 
     return True
 
 
+async def _info_now(fs: Any, path: str) -> Any:
+    with _asking_store(not _trusts_listings):
+        return await fs._info(path)
+
+
 def _through_cache(usual: Any, downloads: bool) -> Any:
     """_cat_file() or _get_file(), which open no file. The connector repeats all of a call that the cache could not finish."""
     signature = inspect.signature(usual)
@@ -187,7 +210,7 @@ def _through_cache(usual: Any, downloads: bool) -> Any:
     async def method(fs: Any, *args: Any, **kwargs: Any) -> Any:
         given = signature.bind(fs, *args, **kwargs).arguments | kwargs
         _, path, *rest = given.values()
-        if (cached := fs._cached_path(path, given)) and _is_plain(info := await fs._info(path)):
+        if (cached := fs._cached_path(path, given)) and _is_plain(info := await _info_now(fs, path)):
             if not downloads:
                 identity = _objects.identity_of(info)
                 data = await asyncio.to_thread(_objects.read, fs._curvine, cached, identity, given.get("start"), given.get("end"))
