@@ -4,6 +4,7 @@
 #include "base/error.h"
 #include "ufs/ufs_impl.h"
 #include "ufs/ufs_segments.h"
+#include "wire/attachment_prefetch.h"
 
 static const char *const verb_names[UFS_VERBS] = {"GET", "HEAD", "PUT", "DELETE", "LIST", "POST"};
 
@@ -30,6 +31,11 @@ const char *ufs_variables(const struct ufs *u)
 bool ufs_is_cluster(const struct ufs *u)
 {
     return u->pool && ufs_http_is_cluster(u->pool);
+}
+
+bool ufs_may_prefetch(const struct ufs *u)
+{
+    return !attachment_prefetch_is_off(TEXT(ATTACHMENT_PREFETCH), text_of(ufs_param(u, ATTACHMENT_PREFETCH)));
 }
 
 void ufs_check(struct ufs *u, struct ufs_op *op, void (*done)(struct ufs_op *))

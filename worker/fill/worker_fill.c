@@ -108,11 +108,38 @@ static void free_wait(struct fill_wait *w)
     free(w);
 }
 
-/* The chunks are still cached, as read-ahead. */
+struct scattered {
+    struct recent_block recent;
+    uint32_t bytes[64]; /* by chunk */
+};
+
+/* NULL: the attachment may prefetch. */
+static struct scattered *scattered_of(struct worker_fill *f, const struct rec_block *b)
+{
+    const struct ufs *u = worker_attachments_peek(f->o.attachments, b->attachment);
+    if (!u || !ufs_line_of(u) || ufs_may_prefetch(u) || b->base_length < BLOCK_CHUNK_BYTES)
+        return NULL;
+    const struct block_key key = {b->inode, b->base_version, b->index};
+    return recent_blocks_get(&f->scattered, &key, sizeof(struct scattered), bound(worker_flights));
+}
+
+/* With prefetch=no a chunk is cached when readers have fetched a third of it. So they pay at most four times their bytes. */
+static bool is_too_dear(struct flight *f, const struct fill_wait *w)
+{
+    const uint64_t unasked = w->left & ~f->taken & ~block_sources_chunks(&f->sources);
+    const struct scattered *s = unasked ? scattered_of(f->fill, &w->block) : NULL;
+    return s && s->bytes[__builtin_ctzll(unasked)] <= BLOCK_CHUNK_BYTES / 3;
+}
+
+/* The chunks are still cached, as read-ahead, unless they are too dear. */
 static void let_readers_pass(struct flight *f)
 {
     list_for_each_safe (e, &f->waits) {
         struct fill_wait *w = list_entry(e, struct fill_wait, link);
+        if (w->random && is_too_dear(f, w)) {
+            fill_wait_end(w, -EAGAIN);
+            continue;
+        }
         struct fill_wait *ahead = w->random && may_pass(f, w) ? malloc(sizeof(*ahead)) : NULL;
         w->random = false;
         if (!ahead)
@@ -277,6 +304,9 @@ static void want(struct loop_job *job)
         fill_wait_end(w, -CV_STOPPING);
         return;
     }
+    struct scattered *s = w->into && w->random ? scattered_of(f, &w->block) : NULL;
+    if (s)
+        s->bytes[w->offset / BLOCK_CHUNK_BYTES % array_size(s->bytes)] += w->n;
     if (w->into)
         return direct_add(f, w);
     if (w->guess && *place(f, &w->block))
@@ -328,7 +358,7 @@ int worker_fill_new(struct loop *loop, const struct worker_fill_options *o, stru
     f->loop = loop;
     f->o = *o;
     fetch_queue_init(&f->queue, loop, o->core, o->attachments);
-    int r = worker_origins_new(o->master, o->metrics, &f->origins);
+    int r = recent_blocks_init(&f->scattered) ?: worker_origins_new(o->master, o->metrics, &f->origins);
     if (r == 0)
         r = fill_prefetch_new(&(struct fill_prefetch_options){loop, *o, f, worker_fill_want, fill_stopped_when_quiet},
                               &f->prefetch);
@@ -357,6 +387,7 @@ struct worker_fill *worker_fill_free(struct worker_fill *f)
         return NULL;
     fill_prefetch_free(f->prefetch);
     worker_origins_free(f->origins);
+    recent_blocks_fini(&f->scattered);
     free(f);
     return NULL;
 }

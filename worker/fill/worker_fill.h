@@ -38,7 +38,7 @@ struct fill_wait {
 
     struct loop *home;
     /* Once, on home. result: 0 they were readable; -CV_NO_SPACE they cannot be cached: ask again with into;
-     * -EAGAIN (random) they are on their way, and asking again with into is faster;
+     * -EAGAIN (random) asking again with into is faster, or cheaper;
      * -CV_STALE_IDENTITY the object is another one; -CV_STALE_EPOCH the layout is out of date; what the under file system
      * or the master answered. */
     void (*done)(struct fill_wait *w);

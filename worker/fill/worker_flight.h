@@ -21,6 +21,7 @@
 
 #include "worker/fill/block_pull.h"
 #include "worker/fill/fetch_queue.h"
+#include "worker/fill/recent_blocks.h"
 #include "worker/fill/worker_fill.h"
 #include "worker/fill/worker_origin.h"
 #include "worker/volume/volume_queue.h"
@@ -104,6 +105,7 @@ struct worker_fill {
     struct flight *flights[FLIGHT_BUCKETS];
     uint32_t flight_count, fetch_count; /* the second: runs and directs */
     struct fetch_queue queue;
+    struct recent_blocks scattered; /* that random readers have fetched bytes of */
     bool stopping;
     void (*stopped)(void *arg);
     void *stopped_arg;

@@ -48,7 +48,9 @@ static int copy(struct buf *texts, struct text *t)
  * attachment that has them. */
 static bool is_needed(struct text param, bool for_worker)
 {
-    if (text_equal(param, TEXT("attributes")) || text_equal(param, TEXT(ATTACHMENT_PREFETCH))) /* for listings */
+    if (text_equal(param, TEXT(ATTACHMENT_PREFETCH))) /* every worker of its feature level knows it */
+        return true;
+    if (text_equal(param, TEXT("attributes"))) /* for listings */
         return !for_worker;
     if (attachment_is_cache_param(param)) /* only the volumes follow these */
         return for_worker;

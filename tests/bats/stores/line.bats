@@ -64,7 +64,7 @@ mount_large() {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     far_start --ms 15
     head -c 16M /dev/urandom >"$s3_data/data/large"
-    attach --param prefetch=no
+    attach
     mkdir mnt
     c mount :/s "$PWD/mnt" 3>&-
     : <mnt/large # it reads the first chunk, and the worker learns the distance
