@@ -1,0 +1,129 @@
+#!/usr/bin/env bats
+# What loads cost, in GETs. At the prices of S3 a HEAD costs one, and a LIST 12.5.
+# run-bats: 35 s
+load ../lib
+load ../gateway
+load ../catalog
+
+price() {
+    echo $(($(requests LIST) * 25 / 2 + $(requests HEAD) + $(requests GET)))
+}
+
+expire() {
+    c mount update :/data --param max_staleness=3s
+    sleep 3.1 # the promise itself
+    count_anew
+    began=$SECONDS
+}
+
+periods() { # that have begun since then, on a slow machine
+    echo $(((SECONDS - began) * 10 / 24 + 1))
+}
+
+# DIRECT is a HEAD and a GET for each file, or a LIST for each directory.
+costs() { # DIRECT LOOK-UPS COMMAND...
+    local cold warm
+    count_anew
+    "${@:3}" >/dev/null
+    cold=$(price)
+    count_anew
+    "${@:3}" >/dev/null
+    warm=$(price)
+    expire
+    "${@:3}" >/dev/null
+    echo "# $3: direct $1, cold $cold, warm $warm, after max_staleness $(price)" >&3
+    [ "$cold" -le $(($1 * 2 + $2 * 14)) ]
+    [ "$warm" = 0 ]
+    [ "$(price)" -le $(($1 * $(periods))) ]
+}
+
+data_set() {
+    printf '%s\n' a/b/d{1..8}/f{10..49} >keys
+    catalog
+    attach --param max_staleness=1h
+    mount_data
+}
+
+some_keys() { # COUNT
+    cut -f1 keys | shuf -n "$1" --random-source=<(yes "${SEED:-1}")
+}
+
+epoch() {
+    some_keys 320 | (cd m && xargs cat)
+}
+
+@test "the price of one file through the mount" {
+    data_set
+    costs 2 4 cat m/a/b/d3/f20
+}
+
+@test "the price of one file through the gateway" {
+    data_set
+    costs 2 4 through_gateway data/a/b/d3/f20
+}
+
+@test "the price of ls" {
+    data_set
+    costs 13 3 ls -l m/a/b/d3
+}
+
+@test "the price of find" {
+    data_set
+    costs 138 11 find m
+}
+
+@test "the price of an epoch" {
+    data_set
+    costs 640 10 epoch
+}
+
+@test "a directory stays when the file that vouched for it has gone, and goes with its last key" {
+    printf '%s\n' a/b/{f,g} x >keys
+    catalog
+    attach --param max_staleness=0
+    c fs stat :/data/a/b/f :/data/x
+    sed -i '/f/d; s|x|x/y|' keys
+    c fs stat :/data/a/b
+    run -1 c fs stat :/data/a/b/f
+    [ "$(c fs ls -1 :/data/x)" = y ]
+    c fs stat :/data/a/b/g
+    sed -i /g/d keys
+    run -1 c fs stat :/data/a
+}
+
+@test "one flat listing renews a tree, and skips what nobody has visited" {
+    printf '%s\n' set/a{100..199}/{x,y}/f{1..6} set/unvisited/{1000..9999} set/z/{changed,gone} >keys
+    catalog
+    attach --param max_staleness=1h
+    c fs ls -R :/data/set/a{100..199} :/data/set/z >/dev/null
+    sed -i 's/gone/new/; s/changed/&\t{"size": 77}/' keys
+    expire
+    reads_on() {
+        c fs stat :/data/set/a{199..100}/{x,y}/f1 >/dev/null
+        counted | grep -q 'start-after=set%2Funvisited'
+    }
+    until_ok 60 reads_on
+    [ "$(requests LIST)" -le $((3 * $(periods))) ]
+    c mount update :/data --param max_staleness=never
+    until_ok 10 eval '[ "$(c fs ls -1 :/data/set/z | xargs)" = "changed new" ]'
+}
+
+@test "with prefetch=no scattered reads fetch their own bytes, and a busy chunk is cached" {
+    printf 'index\t{"size": 10000000000}\n' >keys
+    catalog
+    attach --param prefetch=no --param max_staleness=never
+    mount_data
+    read_pages() { # COUNT STEP
+        python3 -c 'import os, sys
+fd = os.open("m/index", os.O_RDONLY)
+os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_RANDOM)
+os.pread(fd, 4096, 1 << 33)
+for n in range(int(sys.argv[1])):
+    assert len(os.pread(fd, 4096, n * 101 % 256 * int(sys.argv[2]))) == 4096' "$@"
+    }
+    read_pages 100 $((8 << 20))
+    [ "$(counted | awk '$1 == "GET" { n += $2 } END { print n }')" -le $((4 * 100 * 4096)) ]
+    count_anew
+    read_pages 256 4096
+    [ "$(requests GET)" -le 90 ]
+}
