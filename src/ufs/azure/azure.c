@@ -95,6 +95,11 @@ static void header(struct bucket_job *j, struct text name, struct text value)
         bucket_headers_add(&j->seen, BUCKET_UNFINISHED ": " TEXT_FMT, TEXT_ARG(value));
     } else if (ufs_begins(lower, AZURE_META)) {
         bucket_meta_note_entry(&j->seen, (struct text){name.p + meta_n, name.n - meta_n}, value);
+    } else if (strcmp(lower, "x-ms-blob-type") == 0) {
+        j->appendable = text_equal(value, TEXT("AppendBlob"));
+    } else if (strcmp(lower, "x-ms-creation-time") == 0) {
+        snprintf(lower, sizeof(lower), TEXT_FMT, TEXT_ARG(value));
+        j->created_ns = azure_time_ns(lower);
     } else if (strcmp(lower, "x-ms-access-tier") == 0) {
         bucket_meta_note(&j->seen, TEXT(BUCKET_CLASS), value);
     } else if (strcmp(lower, "content-md5") == 0 && j->call && bucket_kind_of(j)->verb == UFS_HEAD) {
@@ -208,7 +213,7 @@ static int azure_open(struct ufs *u, struct bucket *b, char *message, size_t siz
         return ufs_refuse(message, size, "directories '%s': expected markers or folders", directories);
     if (u->part_bytes > BLOCK_BYTES_MAX)
         return ufs_refuse(message, size, "part_size '%s': expected 5MiB to 4000MiB", ufs_param(u, "part_size"));
-    int r = take_place(u, b, message, size);
+    int r = web_parse_flag(u, "append_only", &b->append_only, message, size) ?: take_place(u, b, message, size);
     return r < 0 ? r : azure_open_keys(u, a, message, size);
 }
 

@@ -68,6 +68,7 @@ void azure_rights_request(struct bucket_write *x);
 int azure_rights_written(struct bucket_write *x, int result);
 
 int azure_build(struct bucket_job *j);
+uint64_t azure_time_ns(const char *date); /* as in HTTP; 0: it is none */
 void azure_list_query(const struct bucket_job *j, struct buf *query);
 int azure_read_page(struct bucket_job *j, struct text document, struct bucket_page *p);
 

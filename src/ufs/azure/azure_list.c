@@ -23,6 +23,12 @@ void azure_list_query(const struct bucket_job *j, struct buf *query)
     ufs_print_field(query, "startFrom", ufs_string(&start));
 }
 
+uint64_t azure_time_ns(const char *date)
+{
+    struct tm tm = {0};
+    return strptime(date, "%a, %d %b %Y %H:%M:%S", &tm) ? (uint64_t)max(timegm(&tm), (time_t)0) * NS_PER_S : 0;
+}
+
 struct reader {
     struct bucket_page *page;
     struct ufs_entry entry;
@@ -33,12 +39,11 @@ struct reader {
 
 static void take_property(struct reader *rd, const char *name, const struct xml_end *e)
 {
-    struct tm tm = {0};
     if (strcmp(name, "Name") == 0) {
         ufs_print(&rd->name, "%.*s", (int)(e->encoded ? url_decode(e->value, strlen(e->value)) : strlen(e->value)),
                   e->value);
-    } else if (strcmp(name, "Properties/Last-Modified") == 0 && strptime(e->value, "%a, %d %b %Y %H:%M:%S", &tm)) {
-        rd->entry.identity.mtime_ns = (uint64_t)max(timegm(&tm), (time_t)0) * NS_PER_S;
+    } else if (strcmp(name, "Properties/Last-Modified") == 0) {
+        rd->entry.identity.mtime_ns = azure_time_ns(e->value);
     } else if (strcmp(name, "Properties/Content-Length") == 0) {
         rd->entry.identity.size = strtoull(e->value, NULL, 10);
     } else if (strcmp(name, "Properties/Etag") == 0) {

@@ -38,6 +38,7 @@ struct bucket {
     struct bucket_times times;
     char remark[80]; /* for whoever attaches it */
     bool opaque_etags;
+    bool append_only; /* its parameter */
     bool unpacks; /* objects that are stored with gzip, unless a request accepts it; and a HEAD need not show that */
     bool canned_acls; /* see bucket_protection_note_canned_acl() */
     /* Known, or learned from its answers. */

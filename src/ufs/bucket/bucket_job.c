@@ -119,10 +119,12 @@ static int check_fit(struct bucket_job *j)
 {
     struct ufs_http_request *q = &j->http;
     int64_t size = q->status == 206 ? q->range_total : q->length;
-    bool other_size = j->object_size >= 0 && size >= 0 && size != j->object_size;
+    const bool grown = j->appendable && j->created_ns && j->created_ns <= j->known_ns && size > j->object_size;
+    bool other_size = !grown && j->object_size >= 0 && size >= 0 && size != j->object_size;
     identify(j);
-    if (*j->if_match && *q->etag && strcmp(j->if_match, q->etag) != 0) {
-        snprintf(q->error, sizeof(q->error), "the object has changed, and the service does not heed If-Match");
+    if (!grown && *j->if_match && *q->etag && strcmp(j->if_match, q->etag) != 0) {
+        snprintf(q->error, sizeof(q->error), "the object has changed%s",
+                 j->known_ns ? "" : ", and the service does not heed If-Match");
         return -CV_STALE_IDENTITY;
     }
     j->misfit = true;
@@ -196,7 +198,7 @@ static int build(struct bucket_job *j)
         q->after = ufs_text(&j->call->after);
         q->slow = j->call->slow;
     }
-    if (!bucket_is_listing(j) && (j->kind != BUCKET_GET || j->dialect->has_generations))
+    if (!bucket_is_listing(j) && (j->kind != BUCKET_GET || j->dialect->has_generations || j->known_ns))
         q->header = on_header;
     j->url.n = j->secret_url.n = 0;
     bucket_headers_clear(&j->headers);
@@ -213,7 +215,7 @@ static void forget_answer(struct bucket_job *j)
     bucket_headers_clear(&j->seen);
     j->answer.n = 0;
     j->code[0] = j->said[0] = j->generation[0] = '\0';
-    j->timed = j->is_folder = j->range_seen = j->misfit = false;
+    j->appendable = j->timed = j->is_folder = j->range_seen = j->misfit = false;
 }
 
 void bucket_job_send(struct bucket_job *j)

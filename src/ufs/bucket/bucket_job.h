@@ -76,6 +76,9 @@ struct bucket_job {
     /* get */
     char if_match[80];     /* etag the object must have; "" any */
     uint64_t offset, left; /* what is still wanted */
+    uint64_t known_ns;     /* not 0: the object may have grown since this modification time. No If-Match is sent then */
+    uint64_t created_ns;   /* these two: as the answer says */
+    bool appendable;
     /* list */
     struct bucket_page page;
     struct ufs_level *level;        /* takes the entries in place of op->each; may be NULL */

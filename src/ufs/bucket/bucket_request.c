@@ -45,7 +45,7 @@ const char *bucket_request_key(const struct bucket_job *j)
 void bucket_request_headers(struct bucket_job *j, const char *range)
 {
     struct bucket_headers *h = &j->headers;
-    if (j->kind == BUCKET_GET && *j->if_match && !j->dialect->has_generations)
+    if (j->kind == BUCKET_GET && *j->if_match && !j->dialect->has_generations && !j->known_ns)
         bucket_headers_add(h, "if-match: \"%s\"", j->if_match);
     if (j->kind == BUCKET_GET)
         bucket_headers_add(h, "%s: bytes=%" PRIu64 "-%" PRIu64, range, j->offset, j->offset + j->left - 1);
