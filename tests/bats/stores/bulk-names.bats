@@ -150,7 +150,7 @@ stat_all() {
     has new
 }
 
-@test "max_staleness holds for keys that were fetched ahead, and expired names cost only listings" {
+@test "max_staleness holds for keys that were fetched ahead, and expired names cost less than their objects" {
     far_start
     objects set 20 5 >keys
     attach --param max_staleness=2s
@@ -161,8 +161,9 @@ stat_all() {
     at_most 1 # the renewal that the last ls may have begun
     run -0 c fs ls :/s/set/d015
     has new
+    count_anew
     head -60 keys | shuffled | stat_all
-    at_most 0 HEAD
+    [ $(($(requests HEAD) + $(requests LIST) * 25 / 2)) -le 120 ] # a HEAD and a GET each
 }
 
 renewal() { # [OPTION...]

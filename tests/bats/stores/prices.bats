@@ -119,7 +119,7 @@ fd = os.open("m/index", os.O_RDONLY)
 os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_RANDOM)
 os.pread(fd, 4096, 1 << 33)
 for n in range(int(sys.argv[1])):
-    assert len(os.pread(fd, 4096, n * 101 % 256 * int(sys.argv[2]))) == 4096' "$@"
+    assert len(os.pread(fd, 4096, (1 << 20) + n * 101 % 256 * int(sys.argv[2]))) == 4096' "$@"
     }
     read_pages 100 $((8 << 20))
     [ "$(counted | awk '$1 == "GET" { n += $2 } END { print n }')" -le $((4 * 100 * 4096)) ]
