@@ -75,8 +75,7 @@ struct meta_options {
     uint32_t block_shift; /* of new files: blocks of 1 << block_shift bytes; 0: META_BLOCK_SHIFT; 12 to 30 */
     uint32_t replicas;    /* of written blocks, without meta_on_replicas(); 0: 1; at most META_REPLICAS_MAX */
     bool notes_birth;     /* a new namespace gets the record DEFAULT_KEY, if its level allows replicas */
-    uint32_t
-        fresh_slots; /* inodes whose last comparison with their under file system is remembered; 0: one for each KiB of memory_bytes */
+    uint32_t fresh_slots; /* inodes whose last comparison with their store is remembered; 0: by memory_bytes */
     uint32_t
         first_handle; /* above it numbers of open handles begin: another one for each process, which may lead in the
                               term of the one before */

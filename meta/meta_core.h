@@ -483,7 +483,7 @@ static inline uint32_t lease_ms(const struct run *u)
 int origin_key(struct run *u, const struct meta_inode *i, char key[META_ORIGIN_KEY_MAX], struct text *ret);
 /* Has its attachment a store whose objects have headers, and the feature level to use them? */
 bool origin_is_bucket(const struct run *u, uint32_t attachment);
-/* A read-only bucket whose directories have no attributes. Any key below a directory proves all there is to know of it. */
+/* A read-only bucket whose directories have no attributes. Any key below a directory confirms it. */
 bool origin_is_plain(const struct run *u, uint32_t attachment);
 /* The stored record of a file or directory (wire/object_record.h); empty if it has none, or one that has lapsed. */
 int origin_record_see(struct run *u, const struct meta_inode *i, struct text *ret);

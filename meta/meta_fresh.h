@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * When an inode was last compared with what its under file system has: a directory by a whole listing, anything by a look at
- * its own name. A table in memory only, which grows up to a limit: an inode that is not in it counts as never compared, and the under file
- * system is asked again. Times are the daemon's clock_ns(); the core has no clock.
+ * its own name. A table in memory only, which grows up to a limit: an inode that is not in it counts as never
+ * compared, and the under file system is asked again.
+ * Times are the daemon's clock_ns(); the core has no clock.
  *
  * An inode has its place in one of FRESH_WAYS neighbouring slots; the one compared longest ago makes room.
  *

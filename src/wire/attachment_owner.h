@@ -13,7 +13,8 @@ struct attachment_owner {
     uint32_t file_mode, dir_mode; /* where the store has none; 0: not given */
 };
 
-/* Take a parameter. Returns 1 if it is one of these, 0 if not. Errors: -EINVAL: uid, gid: no number; others: not octal up to 777. */
+/* Take a parameter. Returns 1 if it is one of these, 0 if not.
+ * Errors: -EINVAL: uid, gid: no number; others: not octal up to 777. */
 int attachment_owner_set(struct attachment_owner *o, struct text name, struct text value);
 
 /* Permission bits of a name. mode: in the store; 0: it has none. */

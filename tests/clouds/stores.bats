@@ -162,7 +162,8 @@ outlasts() { # STATUS CODE
     cloud azurite
     blob() {
         "$CLOUDS/sdks/bin/python" -c "import time; from azure.storage.blob import BlobClient
-b = BlobClient('$endpoint', 'data', 'log', None, {'account_name': 'tester', 'account_key': '$ACCOUNT_KEY'}, api_version='2023-11-03')
+b = BlobClient('$endpoint', 'data', 'log', None, {'account_name': 'tester', 'account_key': '$ACCOUNT_KEY'},
+               api_version='2023-11-03')
 $1"
     }
     c local up --capacity 1GiB

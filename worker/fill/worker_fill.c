@@ -123,7 +123,7 @@ static struct scattered *scattered_of(struct worker_fill *f, const struct rec_bl
     return recent_blocks_get(&f->scattered, &key, sizeof(struct scattered), bound(worker_flights));
 }
 
-/* With prefetch=no a chunk is cached when readers have fetched a third of it. So they pay at most four times their bytes. */
+/* With prefetch=no a chunk is cached when a third of it was read. So readers pay at most four times their bytes. */
 static bool is_too_dear(struct flight *f, const struct fill_wait *w)
 {
     const uint64_t unasked = w->left & ~f->taken & ~block_sources_chunks(&f->sources);

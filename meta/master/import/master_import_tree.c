@@ -7,7 +7,7 @@
  * a large tree. If it takes longer than max_staleness, the next one begins behind it.
  *
  * Keys arrive in order, so the directories around the current key form a stack. Each collects its own entries, and is
- * imported when a key outside it arrives. A directory that nobody has visited is skipped. Any disorder ends the renewal.
+ * imported when a key outside it arrives. A directory that nobody has visited is skipped. Any disorder ends it.
  */
 #include <errno.h>
 #include <stdlib.h>

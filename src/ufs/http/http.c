@@ -250,7 +250,7 @@ static void on_head(struct ufs_op *op)
     struct ufs_entry *e = take(h->entry);
     j->running--;
     e->identity = op->entry.identity;
-    /* A manifest's missing file counts as left out. A name with blanks around it was only a second reading of its line. */
+    /* A manifest's missing file counts as left out. A name with blanks around it was only a guess. */
     const bool padded = strchr(" \t", e->key.p[0]) || strchr(" \t", e->key.p[e->key.n - 1]);
     if (op->result == -ENOENT && (padded || !*manifest_of(j))) {
         e->type = 0;
