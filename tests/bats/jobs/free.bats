@@ -3,11 +3,11 @@
 # run-bats: 8 s
 load ../lib
 load ../gateway
-load ../catalog
+load ../inventory
 
 @test "after cv free a mount reads what the bucket has now" {
     printf 'd/f\t{"body": "old"}\n' >keys
-    catalog
+    inventory
     attach --param max_staleness=never
     mount_data
     ls -l m/d
@@ -19,7 +19,7 @@ load ../catalog
 
 @test "cv free --names asks no store, spares open and pinned files, and hides nothing" {
     { seq -f d/%04g 1200; echo d/e/f; echo unseen/f; } >keys
-    catalog
+    inventory
     attach --param max_staleness=never
     mount_data
     find m/d | sort >before

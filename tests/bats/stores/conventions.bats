@@ -3,7 +3,7 @@
 # run-bats: 8 s
 load ../lib
 load ../gateway
-load ../catalog
+load ../inventory
 
 @test "symlinks, times and modes of other tools show in look-ups and in listings" {
     sed 's/ /\t/' >keys <<'END'
@@ -13,7 +13,7 @@ gcsfuse {"body": "", "meta": {"gcsfuse_symlink_target": "f"}}
 gcloud {"body": "f", "meta": {"goog-reserved-file-is-symlink": "true"}}
 blobfuse {"body": "f", "meta": {"Is_symlink": "true"}}
 END
-    catalog
+    inventory
     attach --param attributes=metadata
     mount_data
     for first in true ls; do
@@ -28,7 +28,7 @@ END
 @test "Hadoop's markers are directories" {
     printf '%s_$folder$\t{"body": ""}\n' t t/empty t/year >keys
     printf '%s\n' t/year/part 't/text_$folder$' >>keys
-    catalog
+    inventory
     attach --param max_staleness=0
     [ "$(c fs ls -1 :/data/t | xargs)" = 'empty text_$folder$ year' ]
     run -0 c fs ls -1 :/data/t/empty
@@ -40,7 +40,7 @@ END
 
 @test "a symlink of OSS is listed and copied as its target" {
     printf 'latest\t{"link": "model"}\nmodel\t{"size": 8000}\n' >keys
-    catalog
+    inventory
     attach
     [ "$(c fs ls :/data --json | jq -c 'map(.size)')" = '[8000,8000]' ]
     [ "$(requests HEAD)" = 1 ]
@@ -50,7 +50,7 @@ END
 
 @test "a program in a bucket runs, and a directory claims only a link count that is known" {
     printf '%s\n' 'bin/train	{"body": "#!/bin/sh\necho ran"}' set/{a,b}/f >keys
-    catalog
+    inventory
     attach --param file_mode=755 --param dir_mode=555
     mount_data
     [ "$(m/bin/train)" = ran ]

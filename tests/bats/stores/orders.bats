@@ -3,7 +3,7 @@
 # run-bats: 30 s
 load ../lib
 load ../gateway
-load ../catalog
+load ../inventory
 
 # The letters sort differently in each order. Names of files have an even length, and those of directories an odd one.
 random_keys() {
@@ -31,7 +31,7 @@ all_see_all_keys() { # ORDER [BUCKET]
     local uri=s3://${2:-data} leader
     echo "SEED=${SEED:-1}"
     random_keys >keys
-    catalog "$1" "${SEED:-1}"
+    inventory "$1" "${SEED:-1}"
     CV_TEST_BOUNDS=master_bookmark_names=100,job_page=2 up --masters 3
     c mount "$uri" :/data "${s3_params[@]}"
     c mount "$uri" :/second "${s3_params[@]}"
@@ -40,7 +40,7 @@ all_see_all_keys() { # ORDER [BUCKET]
     c fs stat :/data/wide >/dev/null
     touch hold
     files_in m >found 3>&- &
-    until_ok 20 grep -q holding catalog.log
+    until_ok 20 grep -q holding inventory.log
     leader=$(answer_of 20 leading_master)
     kill -KILL "$(pid_of master | sed -n "${leader}p")"
     rm hold
@@ -87,7 +87,7 @@ all_see_all_keys() { # ORDER [BUCKET]
 
 @test "a listing whose order turns between two pages is whole, and a copy deletes nothing before it knows" {
     { seq -f 'd/😀%04g' 1000; echo d/（; } | LC_ALL=C sort >keys
-    catalog utf16
+    inventory utf16
     CV_TEST_BOUNDS=job_page=2 attach
     c fs ls -1 :/data/d | sed 's|^|d/|' | is_all_keys
     mkdir -p out/d
@@ -101,7 +101,7 @@ all_see_all_keys() { # ORDER [BUCKET]
 
 @test "blanks around a manifest's lines lose no file, and a missing file is named" {
     printf '%s\n' a b d/c 'e ' f 'LIST	{"body": "a \r\n\tb\n d/c\t\ne \n/f\n  \ngone"}' >keys
-    catalog
+    inventory
     up
     c mount "${s3_params[1]#*=}/data" :/web --param manifest=LIST
     [ "$(c fs ls :/web --json | jq -c 'map(.name)')" = '["a","b","d","e ","f"]' ]

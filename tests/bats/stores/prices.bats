@@ -3,7 +3,7 @@
 # run-bats: 35 s
 load ../lib
 load ../gateway
-load ../catalog
+load ../inventory
 
 price() {
     echo $(($(requests LIST) * 25 / 2 + $(requests HEAD) + $(requests GET)))
@@ -39,7 +39,7 @@ costs() { # DIRECT LOOK-UPS COMMAND...
 
 data_set() {
     printf '%s\n' a/b/d{1..8}/f{10..49} >keys
-    catalog
+    inventory
     attach --param max_staleness=1h
     mount_data
 }
@@ -79,7 +79,7 @@ epoch() {
 
 @test "a directory stays when the file that vouched for it has gone, and goes with its last key" {
     printf '%s\n' a/b/{f,g} x >keys
-    catalog
+    inventory
     attach --param max_staleness=0
     c fs stat :/data/a/b/f :/data/x
     sed -i '/f/d; s|x|x/y|' keys
@@ -93,7 +93,7 @@ epoch() {
 
 @test "one flat listing renews a tree, and skips what nobody has visited" {
     printf '%s\n' set/a{100..199}/{x,y}/f{1..6} set/unvisited/{1000..9999} set/z/{changed,gone} >keys
-    catalog
+    inventory
     attach --param max_staleness=1h
     c fs ls -R :/data/set/a{100..199} :/data/set/z >/dev/null
     sed -i 's/gone/new/; s/changed/&\t{"size": 77}/' keys
@@ -110,7 +110,7 @@ epoch() {
 
 @test "with prefetch=no scattered reads fetch their own bytes, and a busy chunk is cached" {
     printf 'index\t{"size": 10000000000}\n' >keys
-    catalog
+    inventory
     attach --param prefetch=no --param max_staleness=never
     mount_data
     read_pages() { # COUNT STEP

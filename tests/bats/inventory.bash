@@ -1,23 +1,23 @@
-# A bucket whose objects are the lines of the file "keys" (tests/s3/catalog): `load catalog` after `load gateway`.
+# A bucket whose objects are the lines of the file "keys" (tests/s3/inventory): `load inventory` after `load gateway`.
 
-catalog() { # [ORDER [SEED]]
+inventory() { # [ORDER [SEED]]
     local port
     port=$(free_port)
-    [ -z "${started[catalog]:-}" ] || stop catalog
-    rm -f catalog.log
-    start catalog "$CV_ROOT/tests/s3/catalog" "$port" keys "$@"
-    until_ok 20 grep -q ready catalog.log
+    [ -z "${started[inventory]:-}" ] || stop inventory
+    rm -f inventory.log
+    start inventory "$CV_ROOT/tests/s3/inventory" "$port" keys "$@"
+    until_ok 20 grep -q ready inventory.log
     # shellcheck disable=SC2034
     s3_params=(--param endpoint="http://127.0.0.1:$port" --param credentials=none)
     count_anew
 }
 
 count_anew() {
-    wc -l <catalog.log >counted
+    wc -l <inventory.log >counted
 }
 
 counted() {
-    tail -n +$(($(<counted) + 1)) catalog.log
+    tail -n +$(($(<counted) + 1)) inventory.log
 }
 
 requests() { # KIND
