@@ -130,7 +130,7 @@ each_file_is_somewhere() {
     for key in t/{1..12}/f t/1-x t/5/d/e; do s3_put data "$key" /dev/null; done
     s3_proxy --count 0 --status 503
     attach --rw --param prefetch=no --param max_staleness=1h --param order=sorted
-    attached flat
+    CV="$CV --timeout 2m" attached flat # ls waits for 1,000 HEADs
 }
 
 @test "with --rw, a flat listing shows storage classes" {
