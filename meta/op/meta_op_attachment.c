@@ -110,8 +110,6 @@ static int check_param(const struct run *u, struct text name, bool with_writebac
         needed = META_LEVEL_PUBLISH;
     if (text_equal(name, TEXT("aliases")) || text_equal(name, TEXT("proxy")) || text_equal(name, TEXT("no_proxy")))
         needed = META_LEVEL_ADDRESSES;
-    if (text_equal(name, TEXT("order")))
-    if (text_equal(name, TEXT("order")) || text_equal(name, TEXT("file_mode")) || text_equal(name, TEXT("dir_mode")))
     if (text_equal(name, TEXT("order")) || text_equal(name, TEXT("append_only")) ||
         text_equal(name, TEXT("file_mode")) || text_equal(name, TEXT("dir_mode")))
         needed = META_LEVEL_NAMES;
