@@ -10,6 +10,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/object_header.h"
 #include "client/client_ask.h"
 #include "client/client_thread.h"
 #include "gateway/s3/s3_peer.h"
@@ -97,7 +98,8 @@ int record_of_request(struct call *c, struct record *record)
 {
     const struct text meta = TEXT("x-amz-meta-");
     struct fields given = {0};
-    size_t metadata = 0, all = 0;
+    size_t metadata = 0, all = 0, count = 0;
+    const bool uploads = c->at.bucket_attr.flags & ATTR_IN_BUCKET;
     fields_for_each (h, &c->x->headers)
         if (object_header_is_kept(text_of(h->name)))
             fields_add(&given, c->arena, h->name, h->value);
@@ -109,16 +111,20 @@ int record_of_request(struct call *c, struct record *record)
             fields_add(&given, c->arena, name, p->value);
     }
     fields_for_each (f, &given) {
-        const bool ignored =
-            field_is_of_storage(f->name) && (!*f->value || !(c->at.bucket_attr.flags & ATTR_IN_BUCKET));
+        const bool ignored = field_is_of_storage(f->name) && (!*f->value || !uploads);
         if (ignored && *f->value && begins(f->name, FIELD_ENCRYPTION))
             return refuse(c, NotImplemented, "only an attached bucket can do what %s asks for", f->name);
         if (ignored)
             continue;
         if (equals(f->name, FIELD_CLASS) && !equals(f->value, object_class_name(object_class_number(f->value))))
             return refuse(c, InvalidStorageClass, "S3 has no such storage class");
-        if (strpbrk(f->name, ": \t\r\n") || strpbrk(f->value, "\r\n"))
+        if (strpbrk(f->name, ": \t\r\n") || strpbrk(f->value, "\r\n") ||
+            (uploads && !object_header_is_valid(text_of(f->name), text_of(f->value))))
             return refuse(c, InvalidArgument, "the metadata cannot be a header");
+        if (uploads && (++count > OBJECT_HEADERS_MAX || strlen(f->name) >= OBJECT_HEADER_NAME_BYTES))
+            return refuse(c, MetadataTooLarge,
+                          "an object of an attached bucket can have %d headers, with names below %d bytes",
+                          OBJECT_HEADERS_MAX, OBJECT_HEADER_NAME_BYTES);
         all += strlen(f->name) + strlen(f->value);
         metadata += begins(f->name, meta.p) ? strlen(f->name) - meta.n + strlen(f->value) : 0;
         if (metadata > METADATA_MAX || all > HEADERS_MAX)

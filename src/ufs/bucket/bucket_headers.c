@@ -66,17 +66,6 @@ void bucket_headers_set(struct bucket_headers *h, const char *name, const char *
         bucket_headers_add(h, "%s: %s", name, value);
 }
 
-bool bucket_is_header(struct text name, struct text value)
-{
-    for (uint32_t i = 0; i < name.n; i++)
-        if (name.p[i] <= ' ' || name.p[i] > '~' || strchr("\"(),/:;<=>?@[\\]{}", name.p[i]))
-            return false;
-    for (uint32_t i = 0; i < value.n; i++)
-        if ((unsigned char)value.p[i] < ' ' && value.p[i] != '\t')
-            return false;
-    return name.n;
-}
-
 void bucket_lower(struct text name, char *out, size_t size)
 {
     const size_t n = min((size_t)name.n, size - 1);

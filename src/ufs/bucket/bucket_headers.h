@@ -38,7 +38,5 @@ static inline const char *bucket_line_value(const char *line)
     return *colon ? colon + strlen(": ") : colon;
 }
 
-/* May a header have this name and value? */
-bool bucket_is_header(struct text name, struct text value);
 /* Copy a name in lower case. What does not fit is cut. */
 void bucket_lower(struct text name, char *out, size_t size);

@@ -12,13 +12,13 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/xattr_list.h"
+#include "base/object_header.h"
 #include "ufs/ufs_content_type.h"
 #include "ufs/ufs_url.h"
 
 #define GOOGLE_META      "x-goog-meta-"
 #define SEEN_MAX         120
-#define PROTECTION_LINES 8 /* that a description may have besides */
-#define NAME_BYTES       250
+#define NAME_BYTES       OBJECT_HEADER_NAME_BYTES
 #define XATTR_READ_BYTES 8192
 #define XATTR_BYTES      1700
 #define S3FS_SYMLINK     (S_IFLNK | ACCESSPERMS)
@@ -133,9 +133,10 @@ int bucket_meta_parse(struct text description, struct bucket_headers *ret)
     for (const char *p = description.p, *end = p + description.n, *next; p < end; p = next + 1) {
         next = memchr(p, '\n', (size_t)(end - p));
         const char *colon = next ? memchr(p, ':', (size_t)(next - p)) : NULL;
-        if (!colon || colon[1] != ' ' || colon - p >= NAME_BYTES || ret->count > SEEN_MAX + PROTECTION_LINES ||
-            !bucket_is_header((struct text){p, (uint32_t)(colon - p)},
-                              (struct text){colon + 2, (uint32_t)(next - colon - 2)}))
+        if (!colon || colon[1] != ' ' || colon - p >= NAME_BYTES ||
+            ret->count >= OBJECT_HEADERS_MAX + OBJECT_HEADERS_ADDED ||
+            !object_header_is_valid((struct text){p, (uint32_t)(colon - p)},
+                                    (struct text){colon + 2, (uint32_t)(next - colon - 2)}))
             return -EINVAL;
         bucket_headers_add(ret, "%.*s", (int)(next - p), p);
     }

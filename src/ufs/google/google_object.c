@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "base/error.h"
+#include "base/object_header.h"
 #include "ufs/google/google.h"
 
 #define ODD_METADATA "x-goog-metadata" /* as JSON: the entries that no header can hold */
@@ -55,7 +56,7 @@ static void describe_metadata(json_t *metadata, struct bucket_headers *ret)
     const char *name;
     json_object_foreach (metadata, name, value) {
         const struct text text = text_of(json_string_value(value) ?: "");
-        if (bucket_is_header(text_of(name), text) && !(text.n && (text.p[0] == ' ' || text.p[text.n - 1] == ' ')))
+        if (object_header_is_valid(text_of(name), text) && !(text.n && (text.p[0] == ' ' || text.p[text.n - 1] == ' ')))
             bucket_meta_note_entry(ret, text_of(name), text);
         else
             ret->incomplete |= json_object_set(odd, name, value) < 0;
@@ -82,7 +83,7 @@ void google_describe(const json_t *object, struct bucket_headers *ret)
     const char *key = keys_member(object, "kmsKeyName"), *version = strstr(key, "/cryptoKeyVersions/");
     for (size_t i = 0; i < array_size(properties); i++) {
         const char *value = keys_member(object, properties[i].own);
-        if (!bucket_is_header(text_of(properties[i].own), text_of(value)))
+        if (!object_header_is_valid(text_of(properties[i].own), text_of(value)))
             ret->incomplete = true;
         else if (*value)
             bucket_headers_add(ret, "%s %s", properties[i].s3, value);

@@ -26,6 +26,12 @@ setup_file() {
     until_ok 30 nothing_is_pending
 }
 
+@test "in mode fs, a PUT is refused if its metadata could not be uploaded" {
+    s3_start data
+    attach --mode fs
+    attached much_metadata
+}
+
 @test "a commit whose answer is lost succeeds" {
     s3_start data
     s3_proxy --method PUT --path commit --lose

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Which headers an upload can give an object. The gateway refuses others, before it acknowledges a write. */
+#pragma once
+
+#include <string.h>
+
+#include "base/text.h"
+
+#define OBJECT_HEADERS_MAX       125 /* of a client */
+#define OBJECT_HEADERS_ADDED     4   /* by us: content type, checksum, tags and their directive */
+#define OBJECT_HEADER_NAME_BYTES 250 /* a name is shorter */
+
+static inline bool object_header_is_valid(struct text name, struct text value)
+{
+    for (uint32_t i = 0; i < name.n; i++)
+        if (name.p[i] <= ' ' || name.p[i] > '~' || strchr("\"(),/:;<=>?@[\\]{}", name.p[i]))
+            return false;
+    for (uint32_t i = 0; i < value.n; i++)
+        if ((unsigned char)value.p[i] < ' ' && value.p[i] != '\t')
+            return false;
+    return name.n;
+}
