@@ -6,6 +6,7 @@ tests/load/campaign.bats runs it. From the top down:
     faults.py     the faults, and what each may cost
     cluster.py    hosts and daemons
     load.py       the process that uses the files: its threads, readers and the check of the bucket
+    programs.py   a process whose programs fork and map, and which compares bucket and mount when a flush returns
     writers.py    the kinds of writers
     ways.py       the ways to a file: mounts, Python, the gateway, and the bucket itself
     history.py    what a file may contain

@@ -10,26 +10,35 @@ import threading
 import time
 import traceback
 from multiprocessing.connection import Connection
-from typing import Any
+from typing import Any, Callable
 
 from . import faults
 from .cluster import Cluster, ask, cv, until
 from .history import Wrong, clock
 from .load import Load
+from .programs import Programs
 from .ways import Event
 
 GROWTH_SECONDS = 600  # a shorter run is still filling its caches at half time
 GROWTH_SLACK = {"MiB": 32, "descriptors": 64}  # beyond a quarter
 
 
-def serve(seed: int, orders: Connection, events: multiprocessing.SimpleQueue[Event | None]) -> None:
-    load = Load(seed, events.put)
+def serve(make: Callable[[], object], orders: Connection) -> None:
+    load = make()
     while True:
         order = orders.recv()
         try:
-            orders.send(getattr(load, order)())
+            orders.send(getattr(load, order)() if hasattr(load, order) else None)
         except Exception:
             orders.send(Wrong(traceback.format_exc()))
+
+
+def start(make: Callable[[], object]) -> tuple[multiprocessing.process.BaseProcess, Connection]:
+    ours, theirs = multiprocessing.Pipe()
+    process = multiprocessing.get_context("fork").Process(target=serve, args=(make, theirs))
+    process.start()
+    theirs.close()
+    return process, ours
 
 
 class Campaign:
@@ -37,19 +46,21 @@ class Campaign:
         self.options, self.rng = options, random.Random(options.seed)
         self.findings, self.longest_pause = 0, 0.0
         self.events: multiprocessing.SimpleQueue[Event | None] = multiprocessing.SimpleQueue()
-        self.orders, theirs = multiprocessing.Pipe()
-        self.load = multiprocessing.get_context("fork").Process(target=serve, args=(options.seed, theirs, self.events))
-        self.load.start()
-        theirs.close()
+        self.loads = [start(lambda: Load(options.seed, self.events.put)),
+                      start(lambda: Programs(options.seed, options.ledger, self.events.put))]
         self.cluster = Cluster(block_mib=(64, 1, 2)[options.seed % 3])
         self.faults = faults.Faults(self.cluster, self.order, self.rng, longest=min(options.seconds / 12, 15))
 
     def order(self, what: str) -> Any:
-        self.orders.send(what)
-        answer = self.orders.recv()
-        if isinstance(answer, Wrong):
-            raise answer
-        return answer
+        counts: dict[str, int] = {}
+        for _, orders in self.loads:
+            orders.send(what)
+        for _, orders in self.loads:
+            answer = orders.recv()
+            if isinstance(answer, Wrong):
+                raise answer
+            counts.update(answer or {})
+        return counts
 
     def find(self, text: str) -> None:
         self.findings += 1
@@ -82,7 +93,7 @@ class Campaign:
         cv("sync", "flush", "--timeout", "120s")
 
     def usage(self) -> dict[str, dict[str, int]]:
-        return {name: daemon.usage() for name, daemon in self.cluster.daemons.items() if daemon.kind != "store"}
+        return {name: daemon.usage() for name, daemon in self.cluster.daemons.items() if daemon.kind not in ("store", "relay")}
 
     def suffer_and_watch_growth(self) -> None:
         """A process is watched in the second half, if it has had the quarter before that to warm up."""
@@ -103,6 +114,8 @@ class Campaign:
         print(", ".join(f"{n} {what}" for what, n in sorted(counts.items())))
         if counts.get("checkpoints seen", 0) < max(self.options.seconds // 60, 2):
             self.find("the bucket's checkpoint did not advance")
+        if counts.get("flushes compared", 0) < max(self.options.seconds // 60, 1):
+            self.find("too few flushes succeeded")
         cv("fsck", ":/plain")
         cv("fs", "rm", "-r", ":/plain")
         if ask("trash", "list", ":/"):
@@ -115,7 +128,7 @@ class Campaign:
         try:
             self.cluster.start_store()
             self.order("fill_store")
-            self.cluster.start()
+            self.cluster.start(self.options.directory)
             self.order("connect")
             self.suffer_and_watch_growth() if self.options.seconds >= GROWTH_SECONDS else self.suffer(self.options.seconds, [])
             self.check_end()
@@ -125,7 +138,8 @@ class Campaign:
         finally:
             self.events.put(None)
             judge.join()
-            self.load.kill()
+            for process, _ in self.loads:
+                process.kill()
             self.cluster.stop()
         print(f"seed {self.options.seed}: {len(self.faults.past)} faults, {self.findings} findings, longest pause {self.longest_pause:.1f} s")
 
@@ -135,8 +149,13 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--seconds", type=int, default=60)
     parser.add_argument("--pause", type=float, default=10, help="the seconds that a call may take")
-    parser.add_argument("--faults", nargs="*", choices=faults.ALL, default=faults.ALL)
-    campaign = Campaign(parser.parse_args())
+    parser.add_argument("--faults", nargs="*", choices=faults.ALL + faults.OF_LEDGER)
+    parser.add_argument("--ledger", action="store_true", help="also what write-back by rounds gets wrong")
+    parser.add_argument("--directory", action="store_true", help="write back to directories")
+    options = parser.parse_args()
+    if options.faults is None:
+        options.faults = faults.ALL + faults.OF_LEDGER * options.ledger
+    campaign = Campaign(options)
     campaign.run()
     return min(campaign.findings, 1)
 

@@ -20,6 +20,7 @@ MOUNTS = {"mount4": 4, "mount5": 5, "mount8": HERE}
 DIRECT_MOUNT = "mount5"  # has fuse.direct_io
 ID = "0f8fad5b-d9cb-469f-a165-70867728950e"
 STORE_URL, STORE_KEY, GATEWAY_URL = f"http://10.77.0.{HERE}:7070", "access:secret", "http://127.0.0.1:7071"
+RELAY_PORT, RELAY_RULES = 7072, "relay.rules"  # writable attachments reach the store through tests/s3/fault-proxy
 FENCE = "--param=fence=3s"  # the objects of a dead uploader wait twice as long
 SSD_MIB, MEM_MIB = 128, 32
 CACHE_MIB = len(WORKERS) * (SSD_MIB + MEM_MIB)
@@ -121,6 +122,9 @@ class Cluster:
         daemons += [Daemon("store", HERE, ["versitygw", "--port", STORE_URL.removeprefix("http://"), "--access", "access", "--secret", "secret",
                                            "--region", "any-region", "--keep-alive",
                                            "posix", "--sidecar", os.path.abspath("store/meta"), "store/data"])]
+        proxy = pathlib.Path(__file__).parents[2] / "s3/fault-proxy"
+        daemons += [Daemon("relay", HERE, [str(proxy), f"--address=10.77.0.{HERE}", f"--listen={RELAY_PORT}",
+                                           "--to", STORE_URL.split(":")[-1], "--rules", RELAY_RULES])]
         self.daemons = {daemon.name: daemon for daemon in daemons}
         for host in (*MASTERS, *WORKERS, HERE):
             self.configure(host, block_mib)
@@ -165,7 +169,8 @@ class Cluster:
         self.daemons[f"store{HERE}"].start()
         until("the store answers", lambda: run("curl", "-s", STORE_URL))
 
-    def start(self) -> None:
+    def start(self, directory: bool) -> None:
+        self.daemons[f"relay{HERE}"].start()
         cv("auth", "init", "--closed")
         for host in MASTERS + WORKERS:
             shutil.copy(f"h{HERE}/cluster.key", f"h{host}")
@@ -176,9 +181,13 @@ class Cluster:
         until("a master leads", self.leader)
         cv("auth", "add", "load", "--role", "read-write", "--file", "load.key")
         cv("fs", "mkdir", ":/plain")
-        keys = [f"--param={p}" for p in (f"endpoint={STORE_URL}", "region=any-region", "access_key=access", "secret_key=secret")]
+        keys = [f"--param={p}" for p in ("region=any-region", "access_key=access", "secret_key=secret")]
         for name, mode in (("behind", ["--mode", "fs", FENCE]), ("through", ["--rw", FENCE]), ("cold", [])):
-            cv("mount", f"s3://{name}", f":/{name}", *mode, *keys)
+            endpoint = f"http://10.77.0.{HERE}:{RELAY_PORT}" if mode else STORE_URL
+            if mode and directory:
+                cv("mount", "file://" + os.path.abspath(f"store/data/{name}"), f":/{name}", *mode)
+            else:
+                cv("mount", f"s3://{name}", f":/{name}", *mode, *keys, f"--param=endpoint={endpoint}")
         self.start_clients()
 
     def start_clients(self) -> None:

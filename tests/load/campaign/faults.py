@@ -4,19 +4,24 @@ from __future__ import annotations
 import dataclasses
 import math
 import os
+import pathlib
 import random
 import shutil
 import signal
 import time
 from typing import Any, Callable
 
-from .cluster import DIRECT_MOUNT, HERE, MASTERS, MOUNTS, WORKERS, Cluster, Daemon, ask, cv, peer_of, run, until, wire
+from .cluster import DIRECT_MOUNT, HERE, MASTERS, MOUNTS, RELAY_RULES, WORKERS, Cluster, Daemon, ask, cv, peer_of, run, until, wire
 from .history import clock
 from .ways import Event
 
 DAEMONS = ("journal", "master", "worker", "mount", "gateway", "store")
 ALL = [*(f"{how}-{kind}" for how in ("kill", "freeze", "slow") for kind in DAEMONS),
-       "wipe-master", "wipe-worker", "cut-master", "cut-worker", "restart-mount", "transfer-journal", "drain-worker", "restore-master"]
+       "wipe-master", "wipe-worker", "cut-master", "cut-worker", "restart-mount", "transfer-journal", "drain-worker", "restore-master",
+       "late-store"]
+OF_LEDGER = ["refuse-store"]
+OUTAGE_SECONDS = 45  # longer than five attempts
+FENCED_SECONDS = 7  # a call may wait for the fences of two steps
 RECOVERY_SECONDS = 1
 REPLACE_A_PROCESS = ("kill", "wipe", "restart")
 SPARE_NOBODY = ("restore-master", "kill-gateway", "kill-store")  # they cannot run once some hosts are spared
@@ -26,6 +31,12 @@ def stop_for(pid: int, seconds: float) -> None:
     os.kill(pid, signal.SIGSTOP)
     time.sleep(seconds)
     os.kill(pid, signal.SIGCONT)
+
+
+def relay_for(seconds: float, rule: str) -> None:
+    pathlib.Path(RELAY_RULES).write_text(rule)
+    time.sleep(seconds)
+    os.unlink(RELAY_RULES)
 
 
 @dataclasses.dataclass
@@ -66,7 +77,7 @@ class Faults:
         getattr(self, how)(daemon, self.rng.uniform(0.5, self.longest))
         print(clock(time.time()), "  undone")
         self.cluster.wait_until_whole()
-        fault.ended = time.time() + RECOVERY_SECONDS
+        fault.ended = time.time() + (FENCED_SECONDS if kind == "store" else RECOVERY_SECONDS)
 
     def kill(self, daemon: Daemon, seconds: float) -> None:
         if daemon.kind == "mount":
@@ -86,6 +97,17 @@ class Faults:
         for _ in range(int(seconds * 4)):
             stop_for(pid, 0.2)
             time.sleep(0.05)
+
+    def late(self, store: Daemon, seconds: float) -> None:
+        """Some changes get an error, and happen within the fence. Their retries succeed before that."""
+        for _ in range(int(seconds * 2) + 4):
+            error = self.rng.choice(["--status 500", "--status 504", "--reset"])
+            relay_for(0.2, f"--method PUT,POST,DELETE {error} --executes-after {self.rng.uniform(0.5, 2)}")
+            time.sleep(0.3)
+
+    def refuse(self, store: Daemon, seconds: float) -> None:
+        relay_for(OUTAGE_SECONDS, f"--method PUT,POST,DELETE --status {self.rng.choice([403, 507])}")
+        cv("sync", "retry")
 
     def cut(self, daemon: Daemon, seconds: float) -> None:
         wire("cut", daemon.host, "all")

@@ -89,8 +89,26 @@ class Load:
             self.counts[f"writes by {way.name}"] += 1
             if attachment == "through":
                 history.saved = history.acknowledged
-        if history.failed or history.begun > WRITES_MAX or len(history.states[-1]) > RECORDS_MAX:
+        if history.failed and attachment != "plain":
+            self.check_object(self.active.pop(stem))
+            history.removed = True
+            self.discard(history.path, rng)
+        elif history.failed or history.begun > WRITES_MAX or len(history.states[-1]) > RECORDS_MAX:
             self.kept.append(self.active.pop(stem))
+
+    def discard(self, path: str, rng: random.Random) -> None:
+        """A half-written file is blocked until its user removes it."""
+        def remove() -> bool:
+            pathlib.Path(rng.choice(self.mounts).at(path)).unlink(missing_ok=True)
+            return True
+        cluster.until(f"{path} is removed", remove)
+
+    def name_step(self, mount: Mount, step: int, rng: random.Random) -> bool:
+        with self.attempt(mount, "behind/job/latest"):
+            rng.choice([mount.put, mount.replace])("behind/job/latest", b"%d" % step)
+            return True
+        self.discard("behind/job/latest.tmp", rng)
+        return False
 
     def remove_oldest(self, rng: random.Random) -> None:
         while len(self.kept) > KEPT_MAX:
@@ -108,10 +126,12 @@ class Load:
                 os.makedirs(host.at(f"behind/job/{step}"), exist_ok=True)
                 copy(host, shard, rng)
         if not all(shard.acknowledged for shard in shards):
+            for shard in shards:
+                self.discard(shard.path, rng)
             return
         self.checkpoints[step] = shards
-        with self.attempt(mount, "behind/job/latest"):
-            rng.choice([mount.put, mount.replace])("behind/job/latest", b"%d" % step)
+        cluster.until("the marker is written", lambda: self.name_step(mount, step, rng))
+        with self.attempt(mount, "behind/job"):
             with mount.call("remove", "behind/job"):
                 for name in os.listdir(mount.at("behind/job")):
                     if name.isdigit() and int(name) < step:
