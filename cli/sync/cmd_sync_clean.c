@@ -39,9 +39,10 @@ static bool is_directory(const struct rec_listed_object *o)
 static int ask(struct clean *c, const struct msg_writeback_strays *m, struct buf *body,
                struct msg_writeback_strays_answer *ret)
 {
-    struct buf earlier cleanup(buf_fini) = *body;
+    struct buf earlier = *body;
     *body = (struct buf){0};
     int r = client_ask(c->view.cv, MSG_writeback_strays, msg_writeback_strays_desc(), m, 0, body);
+    buf_fini(&earlier);
     return r ?: msg_writeback_strays_answer_decode(body->p, body->n, ret);
 }
 
