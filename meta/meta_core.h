@@ -187,7 +187,7 @@ struct meta {
     struct fresh listed, looked; /* directories that were listed whole; names that were seen there */
     struct fresh guessed;        /* directories whose listing nobody had asked for; UINT64_MAX: nor any before */
     uint16_t forgettings[1024];  /* by directory: how often names were forgotten */
-    struct fresh markers;        /* how far in the queue a marker has found no older file: see writeback_order.c */
+    struct fresh markers;        /* how far in the queue a marker has found no older file: see rounds_order.c */
     uint32_t attachment_next, attachment_limit; /* the next attachment's id; as it is committed */
 
     bool leading, purge_allowed;

@@ -149,10 +149,7 @@ bool writeback_ends_rewrite(const struct writeback_item *t, const struct msg_wri
 
 void writeback_await_rewrite(const struct writeback_item *t)
 {
-    struct hold_wait *w = !t->row.step && writeback_is_rewritten(t) &&
-                                  (writeback_is_overdue(t) || (writeback_is_member(&t->inode) && !t->row.round_copied))
-                              ? wait_get(t->u, t->inode.id, 0)
-                              : NULL;
+    struct hold_wait *w = !t->row.step && writeback_is_rewritten(t) ? wait_get(t->u, t->inode.id, 0) : NULL;
     if (w)
         w->since_ns = 0;
 }
@@ -330,4 +327,11 @@ void writeback_hold_report(const struct writeback_item *t)
     w->copied = (struct block_range){msg->copied_first, msg->copied_end};
     u->q->answer.writeback_report.wanted_first = w->wanted.first;
     u->q->answer.writeback_report.wanted_end = w->wanted.end;
+}
+
+bool writeback_waits_for_close(const struct writeback_item *t)
+{
+    /* An early upload loses nothing, so it waits only for the clients that live. */
+    bool open = writeback_has_writers(t->u, &t->inode) || (writeback_handles_unknown(t) && notice_inheriting(t->u));
+    return (open && !(t->inode.writeback_flags & MARK_URGENT) && !writeback_is_overdue(t)) || writeback_is_rewritten(t);
 }

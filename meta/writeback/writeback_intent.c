@@ -91,3 +91,26 @@ void writeback_intent_withdraw(struct writeback_item *t, struct writeback_item *
     intent_end(t);
     put_displaced(t);
 }
+
+/* After a conflict there is nothing to copy. */
+bool writeback_intent_needs_staging(struct writeback_item *t)
+{
+    bool read = writeback_is_read(t->u, &t->inode) || (t->inode.base_bytes && writeback_handles_unknown(t));
+    return read && !t->row.doomed && !t->row.conflict && !writeback_is_staged(t) && !t->row.spare_key.n &&
+           !WRITEBACK_MUTANT(no_staging);
+}
+
+bool writeback_intent_is_met(struct writeback_item *t)
+{
+    const struct meta_writeback_row *row = &t->row;
+    const bool keeps_spare =
+        row->intent == INTENT_MOVE && row->publishes; /* a withdrawn draft needs what it has spilled */
+    if (row->step || (row->spare_key.n && !keeps_spare && !text_equal(row->spare_key, t->wanted)))
+        return false;
+    if (row->intent == INTENT_MOVE)
+        return text_equal(t->at.key, t->wanted);
+    if (t->u->now_ns < row->late_until_ns && !WRITEBACK_MUTANT(late_request_ignored))
+        return false;
+    return !t->at.key.n || row->gone || writeback_is_staged(t) ||
+           (row->intent == INTENT_YIELD && !writeback_intent_needs_staging(t));
+}

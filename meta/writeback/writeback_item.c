@@ -275,3 +275,25 @@ void writeback_item_put_gate(struct writeback_item *t)
     else if (t->row.gate_ns)
         writeback_lane_remove(t->u, t->inode.attachment, LANE_GATE, p);
 }
+
+/* A new leader does not know the open files yet. After a client has died, that lasts until its session ends. */
+bool writeback_handles_unknown(const struct writeback_item *t)
+{
+    return !S_ISDIR(t->inode.mode) && may_be_open_unseen(t->u->m, t->inode.id);
+}
+
+/* Can somebody still read the object of this inode without a name? */
+bool writeback_is_read(const struct run *u, const struct meta_inode *i)
+{
+    return i->base_bytes && (i->trashed_ns || writeback_is_draft(u, i) || handle_any(&u->m->sessions, i->id));
+}
+
+bool writeback_is_staged(struct writeback_item *t)
+{
+    return text_equal(t->at.key, writeback_item_staging(t));
+}
+
+bool writeback_may_stage(struct writeback_item *t)
+{
+    return !t->row.intent && (!t->row.spare_key.n || writeback_is_staged(t));
+}

@@ -2,18 +2,15 @@
 /*
  * Inside write-back. Each line calls those below it:
  *
+ *    the planners, which choose the next request: rounds/
  *    in task/:
  *      writeback_first.c    changes of names that go to the store first                 writeback_room.c    writers in a full cache
- *      writeback_take.c     gives steps to workers      writeback_report.c  records their outcomes      writeback_ask.c  users' questions
- *      writeback_round.c    begins and ends rounds (writeback_round.h)
- *      writeback_spread.c   renamed directories         writeback_reindex.c  completes the index of claims
- *      writeback_tree.c     looks below a directory with an intent
- *      writeback_early.c    uploads that begin before the close
- *      writeback_rules.c    which step is next
+ *      writeback_offer.c    the answer to a worker      writeback_ask.c     users' questions
+ *      writeback_step.c     a step and its report       writeback_early.c   uploads that begin before the close
+ *      writeback_spread.c   renamed directories         writeback_tree.c    looks below a directory with an intent
  *      writeback_content.c  what a task reads; written blocks become clean
  *    here, below meta/step:
  *      writeback_intent.c   begins and ends intents
- *      writeback_clash.c    files and directories in each other's way     writeback_order.c   small files and markers wait
  *      writeback_overwrite.c  a file inherits from the one that it has replaced
  *      writeback_seal.c     which content is finished
  *      writeback_hold.c     an upload sends one state of its file
@@ -23,9 +20,6 @@
  *      writeback_member.c   a member of a round         writeback_past.c    names that are gone
  *      writeback_inode.c    what an inode row tells
  *      writeback_lanes.c    rows
- *
- * An inode owns up to three keys of the store: that of its object (ufs_at), a *spare* whose content nobody needs, and the key of its
- * running step. It *claims* each of them unless the key simply is its path. Nobody else writes or deletes a claimed key.
  */
 #pragma once
 
@@ -163,6 +157,11 @@ bool writeback_is_fenced(const struct writeback_item *t);
 uint64_t writeback_silence_ns(const struct writeback_item *t);
 /* Has it reached max_dirty_age, or has `cv sync flush --open` asked for it? Then writers no longer hold it back. */
 bool writeback_is_overdue(const struct writeback_item *t);
+bool writeback_handles_unknown(const struct writeback_item *t);
+bool writeback_is_read(const struct run *u, const struct meta_inode *i);
+bool writeback_is_staged(struct writeback_item *t);
+/* Can it be uploaded to its staging key now? Its object would become its spare. */
+bool writeback_may_stage(struct writeback_item *t);
 
 /* Does its content go to the worker within the task? */
 static inline bool writeback_fits_task(const struct meta_inode *i)
@@ -358,98 +357,18 @@ bool writeback_upload_is_current(const struct writeback_item *t);
 bool writeback_upload_is_spoiled(const struct writeback_item *t);
 /* Has a program emptied it, and not closed it yet? */
 bool writeback_is_rewritten(const struct writeback_item *t);
-/* The item is postponed. If a rewrite is the reason, the next one waits for the upload. */
+bool writeback_waits_for_close(const struct writeback_item *t);
+/* An upload of the item is needed, and postponed. If a rewrite is the reason, the next one waits for the upload. */
 void writeback_await_rewrite(const struct writeback_item *t);
 /* Has the handle a share in the content, or is another one still rewriting the file? */
 bool writeback_may_seal(const struct run *u, const struct meta_inode *i, uint64_t handle);
 /* A close or fsync asks for the upload. Does it get the file as it is now? */
 bool writeback_ends_rewrite(const struct writeback_item *t, const struct msg_writeback_wait *msg);
 
-/* --- what is next for an item --- */
-enum writeback_action {
-    ACTION_WAIT,     /* until due_ns */
-    ACTION_FENCE,    /* the worker's lease is over: wait until its requests have died out */
-    ACTION_BEGIN,    /* step, key */
-    ACTION_REPEAT,   /* the step in the row */
-    ACTION_CHECK,    /* find out whether that step happened */
-    ACTION_SAVED,    /* wait for the last close */
-    ACTION_BLOCK,    /* the path is too long */
-    ACTION_OUTLAST,  /* the store keeps this directory, since an inode below it is blocked */
-    ACTION_REFUSE,   /* a write to it failed */
-    ACTION_KEEP,     /* it has no name, but somebody reads its object: it leaves the queue and keeps its claim */
-    ACTION_DROP,     /* forget the unfinished delete in the row */
-    ACTION_WITHDRAW, /* its intent is over */
-    ACTION_UNTRASH,  /* the trash cannot hold its object */
-    ACTION_CLEAN,    /* it waits to lose a key, and its written blocks become cache meanwhile */
-    ACTION_SHED,     /* it needs a second spare: a new inode without a name takes the first one */
-    ACTION_DISCARD,  /* such an inode takes its object, whose content nobody needs */
-    ACTION_UNCHAIN,  /* it or its predecessor passes its headers on, or leaves a chain of overwrites */
-    ACTION_INDEX,    /* it needs the index, which is not complete yet */
-    ACTION_UNINDEX,  /* it has found a row there that has no claim */
-    ACTION_FINISH,
-};
-#define WRITEBACK_BELOW_MAX 64u
-/* What the first claims below a key have shown. */
-struct writeback_below {
-    uint64_t unasked[WRITEBACK_BELOW_MAX]; /* inodes that do not know yet that they are in the way */
-    uint32_t unasked_count, stale_n;
-    uint8_t stale[META_KEY_MAX]; /* the row for ACTION_UNINDEX */
-    bool blocked;                /* an inode there has an error */
-};
-struct writeback_plan {
-    enum writeback_action action;
-    uint8_t step; /* enum writeback_step */
-    struct text key;
-    bool unsaved; /* the step uploads new content */
-    uint64_t due_ns;
-    struct meta_inode holder; /* claims the wanted key; id 0: nobody */
-    bool inherit;             /* the holder's object becomes our spare. Otherwise the holder is asked to make way */
-    bool clashes;             /* with the holder, or with its own object: see writeback_clash.c */
-    bool steps_aside;         /* it makes way unasked while it waits */
-    bool yields;              /* its path is the key of a member */
-    bool early, adopts;       /* an attempt of an early step; that step becomes an ordinary upload */
-    bool wants_round;
-    bool has_successor; /* writeback_overwrite.h */
-    uint64_t unchained; /* the inode of ACTION_UNCHAIN */
-    uint8_t stage;      /* enum round_stage: a member that waits moves there; 0: it stays */
-    bool doubtful;      /* and to the end of that stage */
-    uint64_t awaited;   /* an older inode that has to arrive first; 0: none is known */
-    uint64_t searched;  /* of a marker: it waits for no inode with a lower number */
-    struct writeback_below below;
-};
-
-/* --- writeback_order.c --- */
-#define WRITEBACK_HOLDS_MAX 256u
-/* For each directory, the oldest large file in or below it that is on its way. */
-struct writeback_order {
-    struct writeback_hold {
-        uint64_t directory, since_ns, inode;
-    } holds[WRITEBACK_HOLDS_MAX], everywhere; /* the oldest that did not fit */
-    uint32_t count;
-    uint64_t end_ns; /* of the window */
-};
-int writeback_order_see(struct run *u, uint32_t attachment, const struct writeback_window *w,
-                        struct writeback_order *ret);
-/* Does a small file or a marker wait for older files? 1 or 0. Sets awaited, searched, and perhaps an earlier due_ns. */
-int writeback_order_holds(const struct writeback_item *t, const struct writeback_order *order, bool unsaved,
-                          struct writeback_plan *p);
-/* Remember how far a marker has searched. */
-void writeback_order_note(const struct writeback_item *t, const struct writeback_plan *p);
-
-/* --- writeback_clash.c: each returns 1 and fills the plan if the item has to wait, or 0 --- */
-/* Is the wanted key a directory's, if the item is a file? Is it, or a key above it, a file's, if a directory is needed there? */
-int writeback_clash_see(struct writeback_item *t, struct writeback_plan *p);
-/* Does another inode, which is not blocked, still claim a key below this one? Sets the action, too. asks: those keys have to go now.
- * Otherwise only those count that will go by themselves, without a close. */
-int writeback_clash_see_below(const struct writeback_item *t, struct text key, bool asks, struct writeback_plan *p);
-
-/* A directory that is in the way of another one may stay in the store. One that clashes may not. */
-static inline uint32_t writeback_clash_marks(const struct meta_inode *i)
-{
-    return S_ISDIR(i->mode) ? MARK_CLASHES : MARK_CLASHES | MARK_IN_THE_WAY;
-}
-
 /* --- writeback_intent.c: each puts the item --- */
 void writeback_intent_begin(struct writeback_item *t);  /* the row has it */
 void writeback_intent_fulfil(struct writeback_item *t); /* the name changes in the same request */
 void writeback_intent_withdraw(struct writeback_item *t, struct writeback_item *partner);
+/* Has the store done all that its intent asks for? This does not look below a directory. These two put nothing. */
+bool writeback_intent_is_met(struct writeback_item *t);
+bool writeback_intent_needs_staging(struct writeback_item *t);

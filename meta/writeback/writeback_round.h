@@ -32,7 +32,7 @@ enum round_state { ROUND_IDLE, ROUND_CUTTING, ROUND_SENDING, ROUND_ENDING };
 /* The round is at the lowest stage that has a member. A member that waits for one of a later stage joins that stage. */
 enum round_stage {
     STAGE_NONE,   /* no member */
-    STAGE_FILES,  /* data and markers, in the order of writeback_order.c */
+    STAGE_FILES,  /* data and markers, in the order of rounds_order.c */
     STAGE_LATE,   /* rule 8 */
     STAGE_STUCK,  /* rule 4: the round ends when it gets here */
     STAGE_UNMARK, /* removed markers */

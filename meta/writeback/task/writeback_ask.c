@@ -9,12 +9,9 @@
 #include "meta/writeback/task/writeback_task.h"
 #include "meta/writeback/writeback_item.h"
 
-#include "base/bound.h"
+#define DEAD_NS (8000 * WRITEBACK_MS) /* a worker has missed several renewals */
 
-#define PAGE_MAX 128u
-#define DEAD_NS  (8000 * WRITEBACK_MS) /* a worker has missed several renewals */
-
-static bool is_callers(const struct writeback_item *t)
+bool writeback_is_callers(const struct writeback_item *t)
 {
     return is_root(&t->u->q->caller) || t->u->q->caller.uid == t->inode.uid;
 }
@@ -52,7 +49,7 @@ static bool is_moot(const struct run *u, const struct meta_inode *i)
     return i->flags & INODE_STAGED || (!i->nlink && (closes || !is_cached(u, i->attachment)));
 }
 
-/* Rule 4 of writeback_rules.c. Workers need a moment to find a new leader. */
+/* Rule 4 of rounds_rules.c. Workers need a moment to find a new leader. */
 static bool take_over(struct writeback_item *t)
 {
     const struct run *u = t->u;
@@ -129,8 +126,9 @@ int op_writeback_wait(struct run *u)
         return hurry(&t, MARK_URGENT);
     a->error = paused ? CV_SYNC_PAUSED : t.row.error;
     u->q->hold_ms = a->error ? 0 : META_HOLD_MS;
-    r = t.row.error && t.row.message.n && is_callers(&t) ? buf_append(&u->q->data, t.row.message.p, t.row.message.n)
-                                                         : 0;
+    r = t.row.error && t.row.message.n && writeback_is_callers(&t)
+            ? buf_append(&u->q->data, t.row.message.p, t.row.message.n)
+            : 0;
     a->message = key_of(u->q->data.p, (uint32_t)u->q->data.n);
     return r;
 }
@@ -182,7 +180,7 @@ static enum writeback_state state_of(const struct writeback_item *t, bool open)
     return open ? WRITEBACK_OPEN : WRITEBACK_WAITING;
 }
 
-static struct text key_to_show(const struct writeback_item *t)
+struct text writeback_key_to_show(const struct writeback_item *t)
 {
     const struct text keys[] = {t->wanted, t->at.key, t->row.spare_key, t->row.key};
     for (size_t n = 0; n < array_size(keys); n++)
@@ -191,92 +189,25 @@ static struct text key_to_show(const struct writeback_item *t)
     return t->inode.writeback_name;
 }
 
-/* The older inode that it waits for. The key is borrowed from `awaited`. */
-static int see_awaited(struct writeback_item *t, const struct writeback_order *order, struct writeback_item *awaited,
-                       struct rec_writeback_entry *e)
+struct rec_writeback_entry writeback_item_shown(const struct writeback_item *t, bool open)
 {
-    struct writeback_plan plan;
-    if (e->state != WRITEBACK_WAITING || t->row.step || is_cached(t->u, t->inode.attachment))
-        return 0;
-    int r = writeback_decide(t, order, &plan);
-    if (r < 0 || !plan.awaited)
-        return r == -CV_NOT_PREPARED ? r : 0;
-    r = writeback_item_see(awaited, t->u, plan.awaited);
-    e->awaited = plan.awaited;
-    r = r ?: subtree_check_inode(t->u, plan.awaited);
-    e->awaited_key = r == 0 && is_callers(awaited) ? key_to_show(awaited) : TEXT("");
-    return r == -CV_NOT_PREPARED ? r : 0;
-}
-
-/* Returns how many entries it appended: 1 or 0. */
-static int list_one(struct run *u, uint64_t inode, const struct writeback_order *order)
-{
-    struct writeback_item t, awaited;
-    see_release(u, 0);
-    int r = writeback_item_see(&t, u, inode);
-    if (r < 0 || t.inode.writeback_flags & MARK_SAVED)
-        return r;
-    /* One whose directory was removed may have been the caller's: a flush must wait for it, but gets no name. */
-    const int own = subtree_check_inode(u, inode);
-    if (own < 0 && (own != -ESTALE || t.inode.nlink == 1 || (t.inode.nlink && S_ISDIR(t.inode.mode))))
-        return own == -ESTALE ? 0 : own;
-    int open = writeback_is_open(&t);
-    if (open < 0)
-        return open;
-    struct rec_writeback_entry e = {
-        .inode = inode,
-        .state = state_of(&t, open),
-        .removed = !writeback_content_is_wanted(&t) && !t.row.intent,
-        .bytes = t.inode.writeback_bytes,
-        .done_bytes = min(t.row.done_bytes, t.inode.writeback_bytes),
-        .since_ns = t.inode.writeback_since_ns,
-        .due_ns = t.inode.writeback_due_ns,
-        .attempts = t.row.attempts,
-        .error = t.row.error,
-        .worker = t.row.worker,
-        .parts = t.row.parts,
-        .parts_done = t.row.parts_done,
+    return (struct rec_writeback_entry){
+        .inode = t->inode.id,
+        .key = t->path.n ? t->path : writeback_key_to_show(t),
+        .message = t->row.message,
+        .upload_id = t->row.upload_id,
+        .state = state_of(t, open),
+        .removed = !writeback_content_is_wanted(t) && !t->row.intent,
+        .bytes = t->inode.writeback_bytes,
+        .done_bytes = min(t->row.done_bytes, t->inode.writeback_bytes),
+        .since_ns = t->inode.writeback_since_ns,
+        .due_ns = t->inode.writeback_due_ns,
+        .attempts = t->row.attempts,
+        .error = t->row.error,
+        .worker = t->row.worker,
+        .parts = t->row.parts,
+        .parts_done = t->row.parts_done,
     };
-    if (own == 0 && is_callers(&t)) {
-        e.key = t.path.n ? t.path : key_to_show(&t);
-        e.message = t.row.message;
-        e.upload_id = t.row.upload_id;
-    }
-    r = order ? see_awaited(&t, order, &awaited, &e) : 0;
-    if (r == 0)
-        r = rec_writeback_entry_append(&u->q->data, &e);
-    return r < 0 ? r : 1;
-}
-
-int op_writeback_list(struct run *u)
-{
-    const struct msg_writeback_list *msg = &u->q->message.writeback_list;
-    struct msg_writeback_list_answer *a = &u->q->answer.writeback_list;
-    struct writeback_place page[PAGE_MAX];
-    uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)PAGE_MAX), listed = 0;
-    if (!writeback_is_on(u, msg->attachment))
-        return -ENOENT;
-    struct writeback_window window;
-    struct writeback_order order;
-    struct run timed = *u; /* the rules need a time, which only the scribe has */
-    timed.now_ns = max(u->now_ns, u->m->time_ns);
-    int r = msg->reasons ? writeback_window_see(u, msg->attachment, &window) : 0;
-    if (r == 0 && msg->reasons)
-        r = writeback_order_see(u, msg->attachment, &window, &order);
-    if (r < 0)
-        return r;
-    int count = writeback_lane_see(u, msg->attachment, LANE_ITEM, (struct writeback_place){0, msg->from}, most, page);
-    int missing = min(count, 0);
-    for (int n = 0; n < count; n++) {
-        r = list_one(&timed, page[n].b, msg->reasons ? &order : NULL);
-        if (r < 0 && r != -CV_NOT_PREPARED)
-            return r;
-        missing = r < 0 ? r : missing;
-        listed += r > 0;
-    }
-    a->entries = wire_list_of(&u->q->data, listed);
-    a->next = count == (int)most ? page[count - 1].b + 1 : 0;
-    return missing;
 }
 
 static int retry(struct run *u, const struct msg_writeback_control *msg)
@@ -285,14 +216,14 @@ static int retry(struct run *u, const struct msg_writeback_control *msg)
     int r = writeback_item_see(&t, u, msg->inode);
     if (r < 0)
         return r == -ENOENT ? 0 : r;
-    if (!is_callers(&t))
+    if (!writeback_is_callers(&t))
         return -EPERM;
     if (msg->command == WRITEBACK_RETRY_OVERWRITE && t.row.error == CV_WRITE_FAILED)
         writeback_sealed(u, &t.inode, SEALER_USER, 0);
     return hurry(&t, msg->command == WRITEBACK_RETRY_OVERWRITE && t.row.conflict ? MARK_OVERWRITE : 0);
 }
 
-int op_writeback_control(struct run *u)
+int writeback_control(struct run *u)
 {
     const struct msg_writeback_control *msg = &u->q->message.writeback_control;
     struct meta_writeback_tally tally = writeback_tally(u, msg->attachment);

@@ -11,7 +11,6 @@
 #include "meta/writeback/task/writeback_task.h"
 #include "meta/writeback/writeback_overwrite.h"
 #include "meta/writeback/writeback_record.h"
-#include "meta/writeback/writeback_round.h"
 #include "meta/writeback/writeback_xattr.h"
 
 #define FIRST_GROWTHS      4u
@@ -63,7 +62,7 @@ static int see_whole_content(struct writeback_item *t, struct rec_writeback_task
     memset(bytes, 0, t->inode.size);
     if (inlined.n)
         memcpy(bytes, inlined.p, inlined.n);
-    task->data = (struct text){bytes, (uint32_t)t->inode.size};
+    task->data = (struct text){bytes, (uint32_t)task->size};
     task->flags |= WRITEBACK_INLINE;
     return 0;
 }
@@ -77,7 +76,8 @@ static int see_blocks(struct writeback_item *t, struct rec_writeback_task *task,
         return 0;
     int r = each_extent(t, written, set_written);
     task->base = t->at;
-    task->base_bytes = min(i->base_bytes, (uint64_t)WRITTEN_BLOCKS_MAX << task->block_shift);
+    task->base_bytes = min(i->base_bytes, task->size);
+    task->base_bytes = min(task->base_bytes, (uint64_t)WRITTEN_BLOCKS_MAX << task->block_shift);
     task->written = key_of(written->p, (uint32_t)written->n);
     return min(r, 0);
 }
@@ -91,13 +91,6 @@ static void see_previous(const struct writeback_item *t, struct rec_writeback_ta
     const struct meta_inode *i = &t->inode;
     if (S_ISDIR(i->mode) && !(i->entries && i->writeback_flags & MARK_SAME && !text_equal(task->key, t->at.key)))
         task->previous.etag = TEXT(""); /* it needs an object now, also if it had none */
-    /* Its key stays until the file that has replaced it overwrites that. */
-    const bool replaced = !writeback_has_name(i) && !i->trashed_ns &&
-                          (i->writeback_flags & (MARK_IN_THE_WAY | MARK_CLASHES)) == MARK_IN_THE_WAY;
-    const bool overwritten = t->row.successor && (!writeback_has_name(i) || i->writeback_flags & MARK_SAME);
-    if (!new_content && t->row.intent != INTENT_YIELD && !t->row.publishes && !replaced && !overwritten &&
-        t->u->m->level >= META_LEVEL_MARKS && !writeback_keeps_old_key(t))
-        task->flags |= WRITEBACK_MAY_MOVE;
 }
 
 /* Up to where an early attempt sends. The first is short: it may show that the store's ETags prove nothing. */
@@ -138,7 +131,7 @@ static int see_replaced(struct writeback_item *t, struct rec_writeback_task *tas
 }
 
 /* A copy that only moves the object or changes its owner keeps what the store has. The task may borrow from `headers`. */
-static int see_record(struct writeback_item *t, struct rec_writeback_task *task, struct buf *headers)
+static int see_record(struct writeback_item *t, struct rec_writeback_task *task, bool is_outdated, struct buf *headers)
 {
     const struct meta_inode *i = &t->inode;
     const bool stepped_aside = (writeback_has_name(i) || i->trashed_ns) && !t->row.publishes;
@@ -146,7 +139,7 @@ static int see_record(struct writeback_item *t, struct rec_writeback_task *task,
         writeback_is_unsaved(t) ||
         (writeback_is_staging_key(t->at.key) && (!stepped_aside || i->writeback_flags & MARK_SPILLS)) ||
         i->writeback_flags & MARK_DESCRIBED || t->row.headers;
-    const bool applies = S_ISREG(i->mode) && origin_is_bucket(t->u, i->attachment) && !writeback_member_is_outdated(t);
+    const bool applies = S_ISREG(i->mode) && origin_is_bucket(t->u, i->attachment) && !is_outdated;
     int r = is_news && applies ? origin_record_see(t->u, i, &task->record) : 0;
     if (task->record.n) {
         task->changed = writeback_changes(i); /* a PUT's content brings no time with it */
@@ -157,7 +150,8 @@ static int see_record(struct writeback_item *t, struct rec_writeback_task *task,
     return r;
 }
 
-int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *task, struct buf *list)
+int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *task,
+                          const struct writeback_version *version, struct buf *list)
 {
     const struct meta_inode *i = &t->inode;
     struct buf xattrs cleanup(buf_fini) = {0}, written cleanup(buf_fini) = {0}, headers cleanup(buf_fini) = {0};
@@ -175,9 +169,10 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
         task->flags |= WRITEBACK_SEGMENTS;
     if (task->step != WRITEBACK_DELETE)
         see_previous(t, task);
+    task->flags |= version->may_move ? WRITEBACK_MAY_MOVE : 0;
     if (S_ISDIR(i->mode) && writeback_keeps_parents(t->u, i->attachment))
         task->expect.etag = task->previous.etag = TEXT(""); /* it is more than a prefix, also if we only implied it */
-    int r = writes ? see_record(t, task, &headers) : 0;
+    int r = writes ? see_record(t, task, version->is_outdated, &headers) : 0;
     if (r == 0 && writes)
         r = see_replaced(t, task, &predecessor);
     const int left_out = r == 0 && task->step != WRITEBACK_DELETE ? writeback_xattr_task_see(t, task, &xattrs) : r;
@@ -186,12 +181,12 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
         task->base =
             t->row.source_key.n ? (struct rec_writeback_object){t->row.source_key, t->row.source_etag, i->size} : t->at;
         task->size = task->base.size;
-    } else if (r == 0 && writes && writeback_member_sends_copy(t)) {
-        r = writeback_member_copy_see(t, &task->data);
+    } else if (r == 0 && writes && version->bytes) {
+        task->data = *version->bytes;
         task->size = task->data.n;
         task->flags |= WRITEBACK_INLINE;
     } else if (r == 0 && writes && S_ISREG(i->mode)) {
-        task->size = task->flags & WRITEBACK_EARLY ? early_size(t) : i->size;
+        task->size = task->flags & WRITEBACK_EARLY ? early_size(t) : version->size;
         r = writeback_fits_task(i) ? see_whole_content(t, task, content) : see_blocks(t, task, &written);
     }
     return r < 0 ? r : rec_writeback_task_append(list, task) ?: left_out;

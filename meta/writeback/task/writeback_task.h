@@ -1,12 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Turns the queue of write-back into tasks for workers. writeback_item.h lists the files. */
+/* What all planners share. writeback_item.h lists the files. */
 #pragma once
 
 #include "meta/writeback/writeback_item.h"
-
-/* --- writeback_round.c --- */
-/* Begin, continue or end the round. Returns 1 if no step may begin now, or 0. */
-int writeback_round_advance(struct run *u, uint32_t attachment);
 
 /* --- writeback_spread.c --- */
 int writeback_spread(struct run *u, uint32_t attachment);
@@ -21,27 +17,75 @@ struct writeback_tree {
 int writeback_tree_see(const struct writeback_item *directory, struct writeback_tree *ret);
 
 /* --- writeback_early.c --- */
-/* In place of writeback_decide(), for a worker that knows early steps. may_send: it has a slot for one. */
-int writeback_early_decide(struct writeback_item *t, const struct writeback_order *order, bool may_send,
-                           struct writeback_plan *ret);
+bool writeback_looks_temporary(struct text name);
+bool writeback_early_only_grows(const struct writeback_item *t);
+int writeback_early_may_begin(const struct writeback_item *t);  /* 1 or 0 */
+bool writeback_early_has_grown(const struct writeback_item *t); /* enough for another attempt */
 bool writeback_early_is_wasted(const struct writeback_item *t);
 void writeback_early_adopt(struct writeback_item *t); /* puts no row */
 
-/* --- writeback_rules.c --- */
-/* Changes nothing. */
-int writeback_decide(struct writeback_item *t, const struct writeback_order *order, struct writeback_plan *ret);
-bool writeback_waits_for_close(const struct writeback_item *t);
-/* Can it be uploaded to its staging key now? Its object would become its spare. */
-bool writeback_may_stage(struct writeback_item *t);
-/* Is it open for writing, or the file that has replaced it? 1 or 0. */
-int writeback_is_open(const struct writeback_item *t);
-/* Has the store done all that its intent asks for? This does not look below a directory. */
-bool writeback_intent_is_met(struct writeback_item *t);
+/* --- writeback_ask.c --- */
+/* With all its texts, whoever asks. */
+struct rec_writeback_entry writeback_item_shown(const struct writeback_item *t, bool open);
+struct text writeback_key_to_show(const struct writeback_item *t);
+bool writeback_is_callers(const struct writeback_item *t);
+int writeback_control(struct run *u);
+
+/* --- writeback_step.c: these change the item, and put nothing --- */
+/* same: it writes nothing that the inode's object lacks. */
+void writeback_step_begin(struct writeback_item *t, enum writeback_step step, struct text key, bool same);
+void writeback_step_undo(struct writeback_item *t); /* an upload or copy has not happened */
+struct rec_writeback_task writeback_task_of(const struct writeback_item *t);
+uint64_t writeback_retry_ns(const struct run *u, uint32_t attempts);
+/* For the report that is being run. Those with a time return when the inode is due. */
+void writeback_report_progress(struct writeback_item *t, struct meta_writeback_tally *tally);
+void writeback_report_count(const struct writeback_item *t, struct meta_writeback_tally *tally); /* it is done */
+uint64_t writeback_report_error(struct writeback_item *t);
+/* The step stays in the row: the next attempt finds out what happened. late_until_ns 0: no request can still land. */
+uint64_t writeback_report_failure(struct writeback_item *t, uint64_t late_until_ns);
+
+/* What a step writes. */
+struct writeback_version {
+    uint64_t size;
+    const struct text *bytes; /* NULL: those of the file */
+    bool is_outdated;         /* the file's record describes newer content */
+    bool may_move;
+};
+
+/* --- writeback_offer.c --- */
+/* The answer to a worker that asks for tasks. They lie in the request's data. */
+struct writeback_offer {
+    struct run *u;
+    const struct msg_writeback_take *msg;
+    bool put; /* false: this pass only has rows fetched */
+    uint32_t tasks, large, saved_count;
+    uint32_t kept, kept_large; /* slots for uploads whose writers are about to yield */
+    struct buf saved;
+};
+bool writeback_offer_is_full(const struct writeback_offer *o); /* by its bytes */
+/* Is the item better left to the worker that has the data? 1 or 0. */
+int writeback_offer_is_anothers(const struct writeback_offer *o, struct writeback_item *t);
+int writeback_offer_passes_large(const struct writeback_offer *o, struct writeback_item *t); /* that, or no slot */
+/* Pause the writers. False: they will not yield soon, so the caller postpones the item. */
+bool writeback_offer_awaits_writers(struct writeback_offer *o, const struct writeback_item *t,
+                                    enum writeback_writers writers, bool large);
+/* An attempt of the item's step, in this order. takes_state: it reads the file. */
+void writeback_offer_lease(const struct writeback_offer *o, struct writeback_item *t);
+int writeback_offer_append(const struct writeback_offer *o, struct writeback_item *t, struct rec_writeback_task *task,
+                           const struct writeback_version *version);
+void writeback_offer_given(struct writeback_offer *o, const struct writeback_item *t, bool large, bool takes_state);
+/* writeback_clean_put(), and the worker hears of it. */
+void writeback_offer_clean(struct writeback_offer *o, struct writeback_item *t, const struct buf *blocks,
+                           uint32_t count);
+void writeback_offer_answer(struct writeback_offer *o);
+int writeback_release_lost(struct run *u);
+bool writeback_has_open_needs(const struct run *u); /* rows that the scribe has asked for */
 
 /* --- writeback_content.c --- */
 /* Complete a task with content and attributes, and append it to the list. Changes nothing.
  * Returns how many changes of extended attributes it leaves out. */
-int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *task, struct buf *list);
+int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *task,
+                          const struct writeback_version *version, struct buf *list);
 /* The worker that has the start of a large file; 0: anybody will do. */
 int writeback_content_home(struct writeback_item *t, uint64_t *ret);
 /* May a session that has not told this leader its open files be writing it? 1 or 0. */
@@ -55,7 +99,3 @@ static inline bool writeback_may_read_ahead(const struct run *u)
 {
     return u->q->need_count < META_NEEDS_MAX / 2;
 }
-
-/* --- writeback_reindex.c --- */
-/* See the rows of the next page. With `put`, enter its claims into the index. */
-int writeback_reindex(struct run *u, uint32_t attachment, bool put);

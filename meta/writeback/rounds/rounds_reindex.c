@@ -4,7 +4,7 @@
  * since a file that was removed while it is open leaves the queue and keeps its claim. A page that stops halfway is done again.
  */
 #include "base/bound.h"
-#include "meta/writeback/task/writeback_task.h"
+#include "meta/writeback/rounds/rounds_plan.h"
 #include "meta/writeback/writeback_index.h"
 
 #define PAGE_MAX 128u

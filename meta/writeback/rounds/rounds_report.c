@@ -1,15 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Records what a worker says about its step. The inode then returns to the head of the queue, or waits to be tried again. */
-#include "meta/meta_handlers.h"
-#include "meta/writeback/task/writeback_task.h"
+#include "meta/writeback/rounds/rounds_plan.h"
 #include "meta/writeback/writeback_index.h"
 #include "meta/writeback/writeback_overwrite.h"
 #include "meta/writeback/writeback_record.h"
 #include "meta/writeback/writeback_round.h"
 #include "meta/writeback/writeback_xattr.h"
 
-#define RETRY_FIRST_NS     (1000 * WRITEBACK_MS)
-#define RETRY_DOUBLINGS    6u
 #define NOT_EMPTY_NS       (200 * WRITEBACK_MS)
 #define NOT_EMPTY_ATTEMPTS 25u /* then the directory holds files of another program, and stays */
 
@@ -91,28 +88,10 @@ static uint64_t done(struct writeback_item *t, const struct msg_writeback_report
         object_written(t, msg->object);
     tally->deleted += t->row.step == WRITEBACK_DELETE && !msg->error;
     tally->spared += t->row.step == WRITEBACK_DELETE && msg->error && !handed_over;
-    tally->copied += t->row.step == WRITEBACK_COPY;
-    tally->uploaded += t->row.step == WRITEBACK_UPLOAD;
-    tally->uploaded_bytes += t->row.step == WRITEBACK_UPLOAD && S_ISREG(t->inode.mode) ? msg->object.size : 0;
+    writeback_report_count(t, tally);
     writeback_item_forget_errors(t);
     step_end(t);
     return writeback_item_front(t);
-}
-
-static uint64_t retry_time(const struct writeback_item *t)
-{
-    return t->u->now_ns + (RETRY_FIRST_NS << min(t->row.attempts - 1, RETRY_DOUBLINGS));
-}
-
-/* Returns when to try again. */
-static uint64_t note_error(struct writeback_item *t, const struct msg_writeback_report *msg)
-{
-    if (!msg->error)
-        return writeback_item_front(t);
-    t->row.error = msg->error;
-    t->row.message = (struct text){msg->message.p, min(msg->message.n, (uint32_t)META_MESSAGE_MAX)};
-    t->row.attempts++;
-    return retry_time(t);
 }
 
 static uint64_t not_deleted(struct writeback_item *t, const struct msg_writeback_report *msg,
@@ -121,7 +100,7 @@ static uint64_t not_deleted(struct writeback_item *t, const struct msg_writeback
     bool may_empty = t->row.attempts < NOT_EMPTY_ATTEMPTS && !(t->inode.writeback_flags & MARK_IN_THE_WAY);
     if ((msg->error == ENOTEMPTY || t->row.condition == KEY_SAME) && deletes_for_intent(t)) {
         step_end(t);
-        return note_error(t, msg);
+        return writeback_report_error(t);
     }
     if (msg->error == ENOTEMPTY && t->inode.writeback_flags & MARK_IN_THE_WAY &&
         writeback_has_rounds(t->u, t->inode.attachment)) {
@@ -154,43 +133,26 @@ static uint64_t not_written(struct writeback_item *t, const struct msg_writeback
     const bool makes_way = t->row.step == WRITEBACK_COPY && writeback_is_staging_key(t->row.key);
     if (conflict && makes_way)
         t->row.successor = 0; /* another program has replaced or deleted the original */
-    bool only_moved =
-        t->row.step == WRITEBACK_COPY && !writeback_changes(&t->inode) && !(t->inode.writeback_flags & MARK_DESCRIBED);
-    t->inode.writeback_flags |= only_moved || t->inode.writeback_flags & MARK_SAME ? 0 : MARK_ATTRIBUTES;
+    writeback_step_undo(t);
     step_end(t);
     if (makes_way && t->row.successor && t->row.attempts && !msg->error)
-        return retry_time(t); /* the successor can inherit only between two steps */
-    return at_once ? writeback_item_front(t) : note_error(t, msg);
+        return writeback_retry_ns(t->u, t->row.attempts); /* the successor can inherit only between two steps */
+    return at_once ? writeback_item_front(t) : writeback_report_error(t);
 }
 
-/* The step stays in the row: the next attempt finds out what happened. */
 static uint64_t failed(struct writeback_item *t, const struct msg_writeback_report *msg)
 {
-    uint64_t due_ns = note_error(t, msg);
-    t->row.running = false;
-    t->row.ticket = 0;
-    if (writeback_is_early(&t->row) && writeback_waits_for_close(t))
-        due_ns = max(due_ns, t->u->now_ns + WRITEBACK_EARLY_NS);
-    if (msg->outcome == WRITEBACK_IN_DOUBT)
-        t->row.fence_until_ns = t->u->now_ns + t->attachment->writeback.fence_ms * WRITEBACK_MS;
+    const uint64_t late_ns = t->u->now_ns + t->attachment->writeback.fence_ms * WRITEBACK_MS;
+    const uint64_t due_ns = writeback_report_failure(t, msg->outcome == WRITEBACK_IN_DOUBT ? late_ns : 0);
     writeback_item_put_gate(t);
-    return max(due_ns, t->row.fence_until_ns);
+    return due_ns;
 }
 
 static void record(struct writeback_item *t, const struct msg_writeback_report *msg)
 {
     struct meta_writeback_tally tally = writeback_tally(t->u, t->inode.attachment);
     uint64_t due_ns;
-    t->u->m->writeback_heard_ns = max(t->u->m->writeback_heard_ns, t->u->q->as_of_ns);
-    if (msg->sent_bytes > t->row.sent_bytes)
-        registry_find(&t->u->m->attachments, t->inode.attachment)->hint_ns = t->u->now_ns;
-    tally.sent_bytes += msg->sent_bytes - min(msg->sent_bytes, t->row.sent_bytes);
-    t->row.sent_bytes = max(msg->sent_bytes, t->row.sent_bytes);
-    t->row.done_bytes = msg->done_bytes;
-    t->row.parts = msg->parts;
-    t->row.parts_done = msg->parts_done;
-    t->row.upload_id = msg->upload_id;
-    t->row.running = true;
+    writeback_report_progress(t, &tally);
     switch (msg->outcome) {
     case WRITEBACK_RUNNING: due_ns = t->u->now_ns + t->attachment->writeback.fence_ms * WRITEBACK_MS; break;
     case WRITEBACK_DONE: due_ns = done(t, msg, &tally); break;
@@ -206,7 +168,7 @@ static void record(struct writeback_item *t, const struct msg_writeback_report *
     writeback_item_put(t, due_ns, msg->outcome != WRITEBACK_RUNNING);
 }
 
-/* Rule 4 of writeback_rules.c. An upload that has succeeded counts at once, since a close and readers wait for it. Any other
+/* Rule 4 of rounds_rules.c. An upload that has succeeded counts at once, since a close and readers wait for it. Any other
  * step stays in the row, and is repeated after the fence. */
 static bool counts_as_done(const struct writeback_item *t, const struct msg_writeback_report *msg)
 {
@@ -221,7 +183,6 @@ static void record_in_doubt(struct writeback_item *t, const struct msg_writeback
         const uint64_t until_ns = t->u->now_ns + t->attachment->writeback.fence_ms * WRITEBACK_MS;
         t->row.late_until_ns = max(t->row.late_until_ns, until_ns);
     } else {
-        fenced.error = msg->outcome >= WRITEBACK_FAILED ? msg->error : 0;
         fenced.outcome = WRITEBACK_IN_DOUBT;
     }
     record(t, &fenced);
@@ -245,13 +206,10 @@ static int see_emptied(const struct writeback_item *t, struct meta_inode *ret)
     return ret->writeback_flags & MARK_CLASHES && ret->writeback_due_ns > t->u->now_ns;
 }
 
-int op_writeback_report(struct run *u)
+int rounds_report(struct run *u)
 {
     const struct msg_writeback_report *msg = &u->q->message.writeback_report;
     struct writeback_item t;
-    if (!msg->ticket || msg->outcome < WRITEBACK_RUNNING || msg->outcome > WRITEBACK_IN_DOUBT ||
-        msg->object.etag.n > META_ETAG_MAX || msg->upload_id.n > META_UPLOAD_ID_MAX)
-        return -EINVAL;
     int r = writeback_item_see(&t, u, msg->inode);
     if (r < 0)
         return r == -ENOENT ? -ESTALE : r;

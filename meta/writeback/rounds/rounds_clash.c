@@ -9,6 +9,7 @@
  * Changes of names that go to the store first cannot clash: each is complete before the next one begins.
  */
 #include "base/bound.h"
+#include "meta/writeback/rounds/rounds_plan.h"
 #include "meta/writeback/writeback_index.h"
 
 static int see_claim(const struct writeback_item *t, struct text key, bool directory, uint64_t *ret)

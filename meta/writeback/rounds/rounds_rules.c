@@ -5,7 +5,7 @@
  *      1. A step ends, and its outcome is committed, before the inode's next one begins. An unknown outcome is looked up.
  *      2. Only a spare is deleted. An object becomes a spare when its content is elsewhere, or when nobody can read it any more.
  *      3. A step writes only a key that the inode owns or that nobody claims. Inodes that wait for each other use a staging key.
- *         A file and a directory of one name also wait for each other (writeback_clash.c).
+ *         A file and a directory of one name also wait for each other (rounds_clash.c).
  *      4. After a worker has gone silent, nothing else happens to the inode's keys until the attachment's `fence` is over. If a
  *         close waits, the same upload is repeated meanwhile: whichever request comes second finds the key changed.
  *         The same fence follows an attempt in doubt, even if the worker's retry has succeeded.
@@ -14,7 +14,7 @@
  *      6. With an intent, the inode wants the keys that it would want after that change of its name. Unlike rule 2, this may cost
  *         its object. So an open file first gets a copy under a staging key, and nobody opens a doomed one.
  *      7. A small file waits for the older large files in and below its directory, and a marker for all older files there
- *         (writeback_order.c).
+ *         (rounds_order.c).
  *      8. In a store that has real directories, a name waits for its directory. Otherwise the store would make one that no inode
  *         owns: open to everybody, and never deleted.
  *      9. The object of an overwritten file stays until the new one has inherited from it (writeback_overwrite.h).
@@ -22,7 +22,7 @@
  * Workers ask the leader for work, and get one step (upload, copy or delete) under a lease. Each step is conditional on the recorded identity
  * of the object. It leaves a tag in the object's metadata, which tells a later attempt whether the step happened.
  */
-#include "meta/writeback/task/writeback_task.h"
+#include "meta/writeback/rounds/rounds_plan.h"
 #include "meta/writeback/writeback_index.h"
 #include "meta/writeback/writeback_overwrite.h"
 #include "meta/writeback/writeback_record.h"
@@ -47,27 +47,10 @@ static int begin(struct writeback_plan *p, enum writeback_step step, struct text
     return act(p, ACTION_BEGIN);
 }
 
-/* A new leader does not know the open files yet. After a client has died, that lasts until its session ends. */
-static bool handles_unknown(const struct writeback_item *t)
-{
-    return !S_ISDIR(t->inode.mode) && may_be_open_unseen(t->u->m, t->inode.id);
-}
-
 /* 1 or 0. */
 static int may_be_written(struct writeback_item *t)
 {
     return writeback_has_writers(t->u, &t->inode) ? 1 : writeback_content_has_unseen_writer(t);
-}
-
-/* Can somebody still read the object of this inode without a name? */
-static bool is_read(const struct run *u, const struct meta_inode *i)
-{
-    return i->base_bytes && (i->trashed_ns || writeback_is_draft(u, i) || handle_any(&u->m->sessions, i->id));
-}
-
-static bool is_staged(struct writeback_item *t)
-{
-    return text_equal(t->at.key, writeback_item_staging(t));
 }
 
 /* Rule 5. Returns 1 or 0. */
@@ -147,7 +130,7 @@ static bool must_keep(const struct writeback_item *t, struct text key)
 static bool sheds_spare(struct writeback_item *t)
 {
     const struct text key = t->row.spare_key;
-    const bool has_two = t->at.key.n && !is_staged(t) && !text_equal(t->at.key, t->wanted);
+    const bool has_two = t->at.key.n && !writeback_is_staged(t) && !text_equal(t->at.key, t->wanted);
     /* A directory's spare waits for the keys below it. Those may wait for its next step, or include its other key. */
     const bool splits =
         S_ISDIR(t->inode.mode) && !text_equal(t->at.key, t->wanted) && writeback_has_rounds(t->u, t->inode.attachment);
@@ -217,7 +200,8 @@ static int is_taken(const struct writeback_item *t, struct writeback_plan *p)
     if ((r = is_anothers_original(t, h) ?: expects_late_request(t->u, h)) != 0)
         return r;
     bool needed = directory ? h->writeback_flags & MARK_TOO_DEEP
-                            : writeback_has_name(h) || is_read(t->u, h) || (h->base_bytes && handles_unknown(t));
+                            : writeback_has_name(h) || writeback_is_read(t->u, h) ||
+                                  (h->base_bytes && writeback_handles_unknown(t));
     needed |= (h->writeback_flags & MARK_INTENT) != 0;
     p->inherit = (!needed || WRITEBACK_MUTANT(key_in_use)) && !writeback_is_busy(h) &&
                  text_equal(writeback_object_of(h).key, t->wanted);
@@ -270,7 +254,7 @@ static int wait_or_make_way(struct writeback_item *t, struct writeback_plan *p, 
     if (abandons_key(t, p))
         return act(p, t->row.spare_key.n ? ACTION_SHED : ACTION_DISCARD);
     bool asked = (t->inode.writeback_flags & MARK_IN_THE_WAY || p->steps_aside) && !S_ISDIR(t->inode.mode);
-    if (!asked || !t->at.key.n || (text_equal(t->at.key, t->wanted) && !p->yields) || is_staged(t))
+    if (!asked || !t->at.key.n || (text_equal(t->at.key, t->wanted) && !p->yields) || writeback_is_staged(t))
         return act(p, waiting);
     if (t->row.spare_key.n) { /* it can have only one */
         const bool needed = text_equal(t->row.spare_key, t->wanted) && !p->yields;
@@ -377,7 +361,7 @@ int writeback_is_open(const struct writeback_item *t)
     int r = writeback_successor_see(t->u, t->inode.id, t->row.successor, &next);
     if (r < 0 || next.id)
         return r < 0 ? r : next.is_open;
-    r = t->at.key.n && !is_read(t->u, &t->inode) && !t->row.intent ? see_heir(t, t->at.key, &heir) : 0;
+    r = t->at.key.n && !writeback_is_read(t->u, &t->inode) && !t->row.intent ? see_heir(t, t->at.key, &heir) : 0;
     r = r ?: see_heir_of_spare(t, &heir);
     return r <= 0 ? r : writeback_has_writers(t->u, &heir);
 }
@@ -386,9 +370,10 @@ int writeback_is_open(const struct writeback_item *t)
  * again, it stays where it is. An archived object can never move, so it is deleted as without a trash. */
 static int decide_trashed(struct writeback_item *t, struct writeback_plan *p)
 {
-    if (t->row.error == CV_ARCHIVED && t->inode.trashed_ns && !is_staged(t) && !(t->inode.flags & INODE_DIRTY))
+    if (t->row.error == CV_ARCHIVED && t->inode.trashed_ns && !writeback_is_staged(t) &&
+        !(t->inode.flags & INODE_DIRTY))
         return act(p, ACTION_UNTRASH);
-    if (is_staged(t) || t->row.conflict || t->row.attempts >= WRITEBACK_GATE_ATTEMPTS)
+    if (writeback_is_staged(t) || t->row.conflict || t->row.attempts >= WRITEBACK_GATE_ATTEMPTS)
         return wait_or_make_way(t, p, ACTION_KEEP);
     int r = removal_waits(t, p);
     return r < 0 ? r : r ? wait_or_make_way(t, p, ACTION_WAIT) : begin(p, WRITEBACK_COPY, writeback_item_staging(t));
@@ -408,7 +393,8 @@ static int decide_overwritten(struct writeback_item *t, struct writeback_plan *p
 static int decide_removed(struct writeback_item *t, struct writeback_plan *p)
 {
     const uint32_t marks = t->inode.writeback_flags;
-    const bool began = marks & MARK_SPILLS && writeback_is_draft(t->u, &t->inode) && (!t->at.key.n || is_staged(t));
+    const bool began =
+        marks & MARK_SPILLS && writeback_is_draft(t->u, &t->inode) && (!t->at.key.n || writeback_is_staged(t));
     const bool spills = began && writeback_has_writers(t->u, &t->inode);
     const bool is_closed = began && !spills && t->inode.nlink && t->inode.flags & INODE_HAS_EXTENTS;
     if ((spills || is_closed) && marks & MARK_FULL && writeback_is_unsaved(t))
@@ -419,7 +405,8 @@ static int decide_removed(struct writeback_item *t, struct writeback_plan *p)
     }
     const bool keeps_mark =
         spills || (marks & MARK_FAILED && (marks & MARK_SAVED || writeback_is_draft(t->u, &t->inode)));
-    if (keeps_mark && (handles_unknown(t) || handle_any(&t->u->m->sessions, t->inode.id))) { /* it may get a name */
+    if (keeps_mark &&
+        (writeback_handles_unknown(t) || handle_any(&t->u->m->sessions, t->inode.id))) { /* it may get a name */
         p->due_ns = t->u->now_ns + WRITEBACK_DELAY_NS;
         return act(p, ACTION_WAIT);
     }
@@ -427,12 +414,13 @@ static int decide_removed(struct writeback_item *t, struct writeback_plan *p)
         return act(p, ACTION_FINISH);
     if (p->has_successor)
         return decide_overwritten(t, p);
-    const bool read = is_read(t->u, &t->inode), maybe_read = t->inode.base_bytes && handles_unknown(t);
+    const bool read = writeback_is_read(t->u, &t->inode),
+               maybe_read = t->inode.base_bytes && writeback_handles_unknown(t);
     if ((read && t->inode.trashed_ns) || ((read || maybe_read) && writeback_has_rounds(t->u, t->inode.attachment) &&
                                           writeback_item_is_marker(t, t->at.key)))
         return decide_trashed(t, p);
     if (read || maybe_read) /* nobody waits for a staged object: the purge queues it again */
-        return wait_or_make_way(t, p, read || is_staged(t) ? ACTION_KEEP : ACTION_WAIT);
+        return wait_or_make_way(t, p, read || writeback_is_staged(t) ? ACTION_KEEP : ACTION_WAIT);
     struct meta_inode heir;
     int r = see_heir(t, t->at.key, &heir);
     if (r == 0)
@@ -440,23 +428,11 @@ static int decide_removed(struct writeback_item *t, struct writeback_plan *p)
     return r < 0 ? r : r ? act(p, ACTION_WAIT) : delete_spare(t, p, t->at.key);
 }
 
-bool writeback_waits_for_close(const struct writeback_item *t)
-{
-    /* An early upload loses nothing, so it waits only for the clients that live. */
-    bool open = writeback_has_writers(t->u, &t->inode) || (handles_unknown(t) && notice_inheriting(t->u));
-    return (open && !(t->inode.writeback_flags & MARK_URGENT) && !writeback_is_overdue(t)) || writeback_is_rewritten(t);
-}
-
 /* A member was closed once, and the round needs it. */
 static bool goes_while_open(const struct writeback_item *t)
 {
     return writeback_is_member(&t->inode) && !t->row.round_open &&
            (writeback_member_sends_copy(t) || !writeback_is_rewritten(t));
-}
-
-bool writeback_may_stage(struct writeback_item *t)
-{
-    return !t->row.intent && (!t->row.spare_key.n || is_staged(t));
 }
 
 /* A directory that has left its key since the cut may still get members there. */
@@ -489,18 +465,19 @@ static int decide_named(struct writeback_item *t, const struct writeback_order *
     bool full = unsaved && i->writeback_flags & MARK_FULL && writeback_has_writers(t->u, i);
     if (full && writeback_may_stage(t))
         return begin(p, WRITEBACK_UPLOAD, writeback_item_staging(t));
-    bool spilled = i->writeback_flags & MARK_SPILLS && is_staged(t); /* that object is only its beginning */
+    bool spilled = i->writeback_flags & MARK_SPILLS && writeback_is_staged(t); /* that object is only its beginning */
     awaited &= !spilled || t->row.intent || t->below_intent;
     if ((unsaved || spilled) && !awaited && !full && !goes_while_open(t) && writeback_waits_for_close(t)) {
         p->due_ns = t->u->now_ns + WRITEBACK_DELAY_NS;
         return wait_or_make_way(t, p, ACTION_WAIT);
     }
     if ((unsaved || spilled) && writeback_is_incomplete(t->u, i)) {
-        const bool may_return = !(i->writeback_flags & MARK_FAILED) && handles_unknown(t);
+        const bool may_return = !(i->writeback_flags & MARK_FAILED) && writeback_handles_unknown(t);
         return wait_or_make_way(t, p, may_return ? ACTION_WAIT : ACTION_REFUSE);
     }
     bool large = unsaved && i->size >= WRITEBACK_LARGE_BYTES, owns = placed || t->row.spare_key.n || t->row.partner;
-    if (large && !owns && i->writeback_flags & MARK_CARRIED && !is_staged(t) && !is_cached(t->u, i->attachment))
+    if (large && !owns && i->writeback_flags & MARK_CARRIED && !writeback_is_staged(t) &&
+        !is_cached(t->u, i->attachment))
         return begin(p, WRITEBACK_UPLOAD, writeback_item_staging(t)); /* the directory's files appear together */
     int r = is_late(t, p);
     if (r == 0 && !large && !placed)
@@ -527,32 +504,11 @@ static int decide_named(struct writeback_item *t, const struct writeback_order *
                  t->wanted);
 }
 
-/* After a conflict there is nothing to copy. */
-static bool needs_staging(struct writeback_item *t)
-{
-    bool read = is_read(t->u, &t->inode) || (t->inode.base_bytes && handles_unknown(t));
-    return read && !t->row.doomed && !t->row.conflict && !is_staged(t) && !t->row.spare_key.n &&
-           !WRITEBACK_MUTANT(no_staging);
-}
-
-bool writeback_intent_is_met(struct writeback_item *t)
-{
-    const struct meta_writeback_row *row = &t->row;
-    const bool keeps_spare =
-        row->intent == INTENT_MOVE && row->publishes; /* a withdrawn draft needs what it has spilled */
-    if (row->step || (row->spare_key.n && !keeps_spare && !text_equal(row->spare_key, t->wanted)))
-        return false;
-    if (row->intent == INTENT_MOVE)
-        return text_equal(t->at.key, t->wanted);
-    if (t->u->now_ns < row->late_until_ns && !WRITEBACK_MUTANT(late_request_ignored))
-        return false;
-    return !t->at.key.n || row->gone || is_staged(t) || (row->intent == INTENT_YIELD && !needs_staging(t));
-}
-
 /* Rule 6. */
 static int decide_leaving(struct writeback_item *t, struct writeback_plan *p)
 {
-    return needs_staging(t) ? begin(p, WRITEBACK_COPY, writeback_item_staging(t)) : delete_spare(t, p, t->at.key);
+    return writeback_intent_needs_staging(t) ? begin(p, WRITEBACK_COPY, writeback_item_staging(t))
+                                             : delete_spare(t, p, t->at.key);
 }
 
 /* An inode yields its key until its partner knows what has become of it. */
@@ -610,7 +566,7 @@ static bool needs_spare(struct writeback_item *t)
 {
     uint32_t marks = t->inode.writeback_flags;
     bool refused = writeback_is_incomplete(t->u, &t->inode) && (marks & MARK_SPILLS || writeback_is_unsaved(t));
-    return refused && writeback_has_name(&t->inode) && !writeback_is_leaving(t) && is_staged(t) &&
+    return refused && writeback_has_name(&t->inode) && !writeback_is_leaving(t) && writeback_is_staged(t) &&
            !(marks & MARK_IN_THE_WAY);
 }
 
@@ -646,7 +602,8 @@ static int decide_yielding(struct writeback_item *t, struct writeback_plan *p)
 /* Its keys may wait long for a round, or for the store. Blocks that the object has become cache instead: has_needless_blocks(). */
 static bool discards_blocks(const struct writeback_item *t)
 {
-    const bool has_keys = t->at.key.n || t->row.spare_key.n, maybe_read = t->inode.base_bytes && handles_unknown(t);
+    const bool has_keys = t->at.key.n || t->row.spare_key.n,
+               maybe_read = t->inode.base_bytes && writeback_handles_unknown(t);
     return has_keys && !maybe_read && writeback_is_unsaved(t) && writeback_is_waste(t->u, &t->inode) &&
            !WRITEBACK_MUTANT(waste_kept);
 }
@@ -803,7 +760,7 @@ static void assert_rules(struct writeback_item *t, const struct writeback_plan *
         assert(text_equal(p->key, t->row.spare_key));
     } else {
         assert(text_equal(p->key, t->at.key) && !p->has_successor);
-        assert(t->row.intent || (!writeback_has_name(i) && !is_read(t->u, i) && !must_keep(t, p->key)));
+        assert(t->row.intent || (!writeback_has_name(i) && !writeback_is_read(t->u, i) && !must_keep(t, p->key)));
     }
 }
 

@@ -5,31 +5,23 @@
  * Plans depend on the time, which only the scribe has. So the scribe goes through the inodes twice: first to find all rows that are
  * not in memory, then to change them. Each inode is changed whole or not at all.
  */
-#include "base/log.h"
-#include "meta/meta_handlers.h"
 #include "meta/meta_own.h"
 #include "meta/meta_pause.h"
 #include "meta/step/meta_step.h"
 #include "meta/step/meta_trash.h"
-#include "meta/writeback/task/writeback_task.h"
+#include "meta/writeback/rounds/rounds_plan.h"
 #include "meta/writeback/writeback_overwrite.h"
 #include "meta/writeback/writeback_record.h"
 #include "meta/writeback/writeback_round.h"
 
-#define GIVE_BACK_MS 50u   /* between looks at an inode that a mount still has as its own */
-#define YIELD_MS     100u  /* at most between looks at writers that have not yielded */
-#define SHED_ROWS    2048u /* their bytes are enough for a second item */
-#define ANSWER_BYTES (256u << 10)
-#define ASKING_NS    (3000 * WRITEBACK_MS)  /* a worker that asked since then will take its own files */
+#define GIVE_BACK_MS 50u                    /* between looks at an inode that a mount still has as its own */
+#define SHED_ROWS    2048u                  /* their bytes are enough for a second item */
 #define TOO_LONG_NS  (60000 * WRITEBACK_MS) /* between looks at a path that is too long */
 
 struct take {
     struct run *u;
-    const struct msg_writeback_take *msg;
-    bool put, indexed;                  /* indexed: this pass has had its page of writeback_reindex() */
-    uint32_t tasks, large, saved_count; /* tasks lie in the request's data */
-    uint32_t kept, kept_large;          /* slots for uploads whose writers are about to yield */
-    struct buf saved;
+    struct writeback_offer offer;
+    bool indexed;       /* this pass has had its page of writeback_reindex() */
     uint64_t left_ns;   /* no inode that stays in the queue is due before this */
     bool upload_passed; /* a large one stays, and has no gate yet */
     struct writeback_item item, partner;
@@ -58,15 +50,6 @@ static bool uploads_content(const struct take *k)
 static bool uploads_large(const struct take *k)
 {
     return uploads_content(k) && k->item.inode.size >= WRITEBACK_LARGE_BYTES;
-}
-
-/* Is it better left to the worker that has the data? 1 or 0. */
-static int is_anothers(struct take *k)
-{
-    uint64_t home;
-    int r = writeback_content_home(&k->item, &home);
-    const struct registry_row *w = r == 0 && home != k->msg->worker ? registry_find(&k->u->m->workers, home) : NULL;
-    return r < 0 ? r : w && w->hint_ns + ASKING_NS > k->u->now_ns;
 }
 
 /* With rounds, the holder's row changes, too. No intent needs k->partner then. */
@@ -129,26 +112,13 @@ static void step_begin(struct take *k)
         writeback_item_set_spare(t, t->at);
         writeback_forget_object(i);
     }
-    t->row.step = k->plan.step;
-    t->row.key = k->plan.key;
-    writeback_record_step_begin(t, writeback_step_lasts(t));
-    t->row.begun_ns = k->u->now_ns;
-    t->row.unchecked = writeback_member_sends_copy(t);
-    t->row.stamp = k->plan.early ? 0 : t->row.unchecked ? t->row.round_stamp : writeback_stamp(i);
-    t->row.gate_ns = uploads_large(k) ? i->writeback_since_ns : 0;
-    if (!(i->writeback_flags & MARK_ATTRIBUTES) && k->u->m->level >= META_LEVEL_MARKS)
-        i->writeback_flags |= MARK_CHANGES;
     const bool copies_original = k->plan.has_successor && !writeback_has_name(i);
     const bool same = (writeback_goes_first(k->u, i->attachment) || copies_original) && !k->plan.unsaved &&
                       !(i->writeback_flags & MARK_ATTRIBUTES);
-    if (i->writeback_flags & MARK_ATTRIBUTES || !text_equal(t->row.key, t->at.key))
-        i->writeback_flags &= ~(uint32_t)MARK_EMPTIED; /* this step has more to write */
-    if (k->plan.step != WRITEBACK_DELETE)
-        i->writeback_flags = (i->writeback_flags & ~(uint32_t)(MARK_ATTRIBUTES | MARK_SAME)) | (same ? MARK_SAME : 0);
-    if (k->plan.step == WRITEBACK_UPLOAD && !writeback_is_rewritten(t))
-        i->writeback_flags &= ~(uint32_t)MARK_TRUNCATED;
-    if (k->plan.step == WRITEBACK_UPLOAD)
-        i->writeback_flags &= ~(uint32_t)(MARK_URGENT | MARK_FULL);
+    t->row.unchecked = writeback_member_sends_copy(t);
+    t->row.stamp = k->plan.early ? 0 : t->row.unchecked ? t->row.round_stamp : writeback_stamp(i);
+    t->row.gate_ns = uploads_large(k) ? i->writeback_since_ns : 0;
+    writeback_step_begin(t, k->plan.step, k->plan.key, same);
 }
 
 /* Does the step bring a file to a free key, because a directory above it moves there or back? */
@@ -168,24 +138,26 @@ static enum key_condition step_condition(const struct writeback_item *t)
     return text_equal(t->row.key, t->row.new_key) && !S_ISDIR(t->inode.mode) ? t->row.condition : KEY_AS_KNOWN;
 }
 
+static bool may_move(const struct writeback_item *t)
+{
+    const struct meta_inode *i = &t->inode;
+    const bool new_content = t->row.step == WRITEBACK_UPLOAD && writeback_is_unsaved(t);
+    /* Its key stays until the file that has replaced it overwrites that. */
+    const bool replaced = !writeback_has_name(i) && !i->trashed_ns &&
+                          (i->writeback_flags & (MARK_IN_THE_WAY | MARK_CLASHES)) == MARK_IN_THE_WAY;
+    const bool overwritten = t->row.successor && (!writeback_has_name(i) || i->writeback_flags & MARK_SAME);
+    return t->row.step != WRITEBACK_DELETE && !new_content && t->row.intent != INTENT_YIELD && !t->row.publishes &&
+           !replaced && !overwritten && t->u->m->level >= META_LEVEL_MARKS && !writeback_keeps_old_key(t);
+}
+
 static int step_describe(struct take *k)
 {
     struct writeback_item *t = &k->item;
     t->row.overwrites = writeback_may_overwrite(t) && (t->inode.writeback_flags & MARK_OVERWRITE ||
                                                        (t->attachment->writeback.last_wins && t->row.conflict));
-    struct rec_writeback_task task = {
-        .inode = t->inode.id,
-        .ticket = t->row.ticket,
-        .tag = hash_u64(t->row.begun_ns ^ hash_u64(t->inode.id)) | 1,
-        .step = t->row.step,
-        .flags = (k->plan.action != ACTION_BEGIN ? WRITEBACK_AGAIN : 0) |
-                 (k->plan.action == ACTION_CHECK ? WRITEBACK_CHECK : 0) | (k->plan.early ? WRITEBACK_EARLY : 0) |
-                 (t->row.overwrites && t->row.step != WRITEBACK_DELETE ? WRITEBACK_OVERWRITE : 0),
-        .lease_ms = (uint32_t)t->attachment->writeback.fence_ms,
-        .key = t->row.key,
-        .upload_id = t->row.upload_id,
-        .begun_ns = t->row.begun_ns,
-    };
+    struct rec_writeback_task task = writeback_task_of(t);
+    task.flags |= (k->plan.action != ACTION_BEGIN ? WRITEBACK_AGAIN : 0) |
+                  (k->plan.action == ACTION_CHECK ? WRITEBACK_CHECK : 0) | (k->plan.early ? WRITEBACK_EARLY : 0);
     task.expect = writeback_item_object_at(t, task.key);
     if (!task.expect.key.n && overwrites_partner(t))
         task.expect = writeback_item_object_at(&k->partner, task.key);
@@ -196,32 +168,22 @@ static int step_describe(struct take *k)
     bool has_twin = t->inode.writeback_flags & MARK_TWIN && t->inode.writeback_flags & MARK_SAME;
     if (task.step != WRITEBACK_DELETE && (has_twin || t->inode.writeback_flags & MARK_EMPTIED))
         task.flags |= WRITEBACK_IF_MISSING;
-    const int left_out = writeback_task_append(t, &task, &k->u->q->data);
-    if (left_out > 0 && k->put)
-        log_warn(0,
-                 "write back inode %llu: the store does not get %d of the changes of extended attributes: "
-                 "they are too large, or a master or worker of 0.3 has handled a removal",
-                 (unsigned long long)task.inode, left_out);
-    return min(left_out, 0);
+    struct text copy = {0};
+    const bool sends_copy =
+        task.step == WRITEBACK_UPLOAD && k->plan.action != ACTION_CHECK && writeback_member_sends_copy(t);
+    const struct writeback_version version = {t->inode.size, sends_copy ? &copy : NULL, writeback_member_is_outdated(t),
+                                              may_move(t)};
+    int r = sends_copy ? writeback_member_copy_see(t, &copy) : 0;
+    return r < 0 ? r : writeback_offer_append(&k->offer, t, &task, &version);
 }
 
-/* Most writers yield within a millisecond, so the worker asks again soon at first. */
 static int await_writers(struct take *k, enum writeback_writers writers)
 {
-    struct run *u = k->u;
-    const uint64_t inode = k->item.inode.id;
-    if (k->put && writers == WRITERS_SILENT && !notice_inheriting(u)) {
-        writeback_item_put(&k->item, u->now_ns + WRITEBACK_DELAY_NS, false);
+    if (!writeback_offer_awaits_writers(&k->offer, &k->item, writers, uploads_large(k))) {
+        writeback_item_put(&k->item, k->u->now_ns + WRITEBACK_DELAY_NS, false);
         return HANDLED;
     }
-    uint64_t again_ms = YIELD_MS;
-    if (k->put && writers == WRITERS_ACTIVE && pause_begin(u, inode, PAUSE_UPLOAD)) {
-        again_ms = min(again_ms, 1 + pause_age_ns(u, inode) / WRITEBACK_MS / 2);
-        k->kept++;
-        k->kept_large += uploads_large(k);
-    }
-    u->q->hold_ms = min(u->q->hold_ms, (uint32_t)again_ms);
-    k->upload_passed |= uploads_large(k) && notice_inheriting(u);
+    k->upload_passed |= uploads_large(k) && notice_inheriting(k->u);
     return PASSED;
 }
 
@@ -229,11 +191,9 @@ static int give_step(struct take *k)
 {
     struct writeback_item *t = &k->item;
     const bool large = uploads_large(k), takes_state = uploads_content(k) && !k->plan.early;
-    if (k->tasks + k->kept >= k->msg->slots)
+    if (k->offer.tasks + k->offer.kept >= k->offer.msg->slots)
         return FULL;
-    int r = !large                                            ? k->upload_passed && t->inode.writeback_moved_ns
-            : k->large + k->kept_large >= k->msg->slots_large ? 1
-                                                              : is_anothers(k);
+    int r = large ? writeback_offer_passes_large(&k->offer, t) : k->upload_passed && t->inode.writeback_moved_ns;
     k->upload_passed |= large && takes_state && r > 0;
     if (r != 0)
         return r < 0 ? r : PASSED;
@@ -251,20 +211,13 @@ static int give_step(struct take *k)
         writeback_hold_begin(t, needed);
     else
         writeback_hold_drop(&t->inode);
-    t->row.ticket = k->u->now_ns;
-    t->row.worker = k->msg->worker;
-    t->row.running = true;
-    t->row.sent_bytes = 0;
+    writeback_offer_lease(&k->offer, t);
     r = step_describe(k);
     if (r < 0)
         return r;
-    k->tasks++;
-    k->large += large;
-    if (!k->put)
+    writeback_offer_given(&k->offer, t, large, takes_state);
+    if (!k->offer.put)
         return HANDLED;
-    if (takes_state && !t->row.unchecked)
-        handle_end_grants(&k->u->m->sessions, t->inode.id, 0);
-    pause_end(k->u, t->inode.id, PAUSE_UPLOAD);
     put_holder(k);
     writeback_claim(k->u, &t->inode, t->row.key);
     if (t->at.key.n && text_equal(t->at.key, t->wanted) && writeback_is_staging_key(t->row.key))
@@ -280,18 +233,17 @@ static int finish(struct take *k)
 {
     struct writeback_item *t = &k->item;
     struct buf blocks cleanup(buf_fini) = {0};
-    int r = t->inode.nlink ? is_anothers(k) : 0; /* the worker that hears of it keeps its blocks as cache */
+    int r = t->inode.nlink ? writeback_offer_is_anothers(&k->offer, t)
+                           : 0; /* the worker that hears of it keeps its blocks as cache */
     if (r != 0)
         return r < 0 ? r : PASSED;
     int n = writeback_clean_see(t, &blocks);
-    if (n < 0 || !k->put)
+    if (n < 0 || !k->offer.put)
         return min(n, 0);
     r = writeback_item_reserve(k->u, (uint32_t)n);
     if (r < 0)
         return r;
-    if (n && blocks.n < ANSWER_BYTES && buf_append(&k->saved, blocks.p, blocks.n) == 0)
-        k->saved_count += (uint32_t)n;
-    writeback_clean_put(t, wire_list_of(&blocks, (uint32_t)n));
+    writeback_offer_clean(&k->offer, t, &blocks, (uint32_t)n);
     if (k->plan.action == ACTION_CLEAN) {
         writeback_item_put(t, k->u->now_ns + 1, true);
         return HANDLED;
@@ -356,7 +308,7 @@ static void shed_spare(struct writeback_item *t, struct writeback_item *heir)
 /* The item keeps its place in the queue, and the worker asks again at once. */
 static int reindex(struct take *k)
 {
-    int r = k->indexed ? 0 : writeback_reindex(k->u, k->item.inode.attachment, k->put);
+    int r = k->indexed ? 0 : writeback_reindex(k->u, k->item.inode.attachment, k->offer.put);
     k->indexed = true;
     k->u->q->hold_ms = 0;
     return r < 0 ? r : PASSED;
@@ -367,7 +319,7 @@ static int unchain(struct take *k)
 {
     k->upload_passed |= k->item.inode.writeback_bytes >= WRITEBACK_LARGE_BYTES;
     see_release(k->u, 0);
-    int r = writeback_leave_chain(k->u, k->plan.unchained, k->put);
+    int r = writeback_leave_chain(k->u, k->plan.unchained, k->offer.put);
     return r < 0 && r != -ENOENT && r != -CV_BAD_FORMAT ? r : PASSED;
 }
 
@@ -443,7 +395,8 @@ static void postpone(struct take *k)
         if (k->plan.steps_aside &&
             !writeback_member_has_moved(t)) /* it has left its old key, so no directory has to wait for it */
             t->inode.writeback_moved_ns = 0;
-        writeback_await_rewrite(t);
+        if (writeback_is_overdue(t) || (writeback_is_member(&t->inode) && !t->row.round_copied))
+            writeback_await_rewrite(t);
         writeback_order_note(t, &k->plan);
         put_holder(k);
         return writeback_item_put(t, k->plan.due_ns, false);
@@ -455,9 +408,10 @@ static void postpone(struct take *k)
 /* Early uploads leave a slot to the files that are closed. */
 static int make_plan(struct take *k)
 {
-    return k->msg->early ? writeback_early_decide(&k->item, &k->order,
-                                                  k->large + k->kept_large + 1 < k->msg->slots_large, &k->plan)
-                         : writeback_decide(&k->item, &k->order, &k->plan);
+    return k->offer.msg->early
+               ? writeback_early_decide(&k->item, &k->order,
+                                        k->offer.large + k->offer.kept_large + 1 < k->offer.msg->slots_large, &k->plan)
+               : writeback_decide(&k->item, &k->order, &k->plan);
 }
 
 static bool waits_for_spreading(const struct writeback_item *t)
@@ -469,7 +423,7 @@ static bool waits_for_spreading(const struct writeback_item *t)
 
 static int take_one(struct take *k, uint64_t inode)
 {
-    if (k->u->q->data.n + k->saved.n > ANSWER_BYTES)
+    if (writeback_offer_is_full(&k->offer))
         return FULL;
     see_release(k->u, 0);
     int r = writeback_item_see(&k->item, k->u, inode);
@@ -489,7 +443,7 @@ static int take_one(struct take *k, uint64_t inode)
     const bool sheds = r == 0 && (k->plan.action == ACTION_SHED || k->plan.action == ACTION_DISCARD);
     if (sheds && ids_left(k->u, 1) < 0)
         return PASSED;
-    if (r == 0 && k->put)
+    if (r == 0 && k->offer.put)
         r = writeback_item_reserve(k->u, sheds ? SHED_ROWS : 0);
     if (r < 0)
         return r == -ENOENT || r == -CV_BAD_FORMAT ? PASSED : r; /* one damaged inode does not stop the others */
@@ -503,11 +457,11 @@ static int take_one(struct take *k, uint64_t inode)
         return unchain(k);
     if (k->plan.step)
         return give_step(k);
-    if (k->put)
+    if (k->offer.put)
         pause_end(k->u, inode, PAUSE_UPLOAD);
     if (k->plan.action == ACTION_FINISH || k->plan.action == ACTION_CLEAN)
         return finish(k);
-    if (!k->put)
+    if (!k->offer.put)
         return HANDLED;
     postpone(k);
     ask_below(k);
@@ -520,8 +474,8 @@ static int take_all(struct take *k, const struct writeback_place *due, int count
 {
     int missing = 0;
     bool handled = false;
-    k->put = put;
-    k->tasks = k->large = 0;
+    k->offer.put = put;
+    k->offer.tasks = k->offer.large = 0;
     k->upload_passed = k->indexed = false;
     k->u->q->data.n = 0;
     for (int n = 0; n < count && due[n].a <= k->u->now_ns; n++) {
@@ -539,34 +493,15 @@ static int take_all(struct take *k, const struct writeback_place *due, int count
     return missing;
 }
 
-static void answer(struct take *k)
-{
-    struct msg_writeback_take_answer *a = &k->u->q->answer.writeback_take;
-    struct buf *data = &k->u->q->data;
-    size_t at = data->n;
-    if (k->saved.n && buf_append(data, k->saved.p, k->saved.n) == 0)
-        a->saved = (struct wire_list){data->p + at, (uint32_t)k->saved.n, k->saved_count};
-    a->tasks = (struct wire_list){data->p, (uint32_t)at, k->tasks};
-    buf_fini(&k->saved);
-}
-
-static bool has_open_needs(const struct meta_request *q)
-{
-    for (uint32_t n = 0; n < q->need_count; n++)
-        if (!q->needs[n].done)
-            return true;
-    return false;
-}
-
 static int take_due(struct run *u, const struct msg_writeback_take *msg)
 {
     struct registry_row *tally = registry_find(&u->m->tallies, msg->attachment);
     struct writeback_window w;
     int r = writeback_window_see(u, msg->attachment, &w), count = w.count;
     if (r < 0 || u->dry)
-        return r < 0 ? r : has_open_needs(u->q) ? -CV_NOT_PREPARED : 0;
+        return r < 0 ? r : writeback_has_open_needs(u) ? -CV_NOT_PREPARED : 0;
     const struct writeback_place *due = w.due;
-    struct take k = {.u = u, .msg = msg, .left_ns = min(w.end_ns, u->now_ns)};
+    struct take k = {.u = u, .offer = {u, msg}, .left_ns = min(w.end_ns, u->now_ns)};
     if (count && due[0].a <= u->now_ns)
         r = writeback_order_see(u, msg->attachment, &w, &k.order);
     if (r == 0)
@@ -575,62 +510,18 @@ static int take_due(struct run *u, const struct msg_writeback_take *msg)
         return r;
     r = take_all(&k, due, count, true);
     tally->hint_ns = k.left_ns;
-    answer(&k);
+    writeback_offer_answer(&k.offer);
     for (int n = 0; n < count && !u->q->changed; n++)
         if (due[n].a > u->now_ns)
             u->q->hold_ms = (uint32_t)min((uint64_t)u->q->hold_ms, (due[n].a - u->now_ns) / WRITEBACK_MS + 1);
     return r;
 }
 
-/* --- steps that never reached the worker ---------------------------------------------------------------------------- */
-
-static int release_if_lost(struct writeback_item *t, struct run *u, uint64_t inode, bool put)
+int rounds_take(struct run *u)
 {
     const struct msg_writeback_take *msg = &u->q->message.writeback_take;
-    see_release(u, 0);
-    int r = writeback_item_see(t, u, inode);
-    if (r < 0 || !put)
-        return r == -ENOENT || r == -CV_BAD_FORMAT ? 0 : r;
-    bool unanswered = t->row.ticket > msg->answered_ns || WRITEBACK_MUTANT(taken_for_lost);
-    if (!t->row.step || !t->row.running || t->row.worker != msg->worker || !unanswered ||
-        t->row.ticket > u->m->inherited_ns)
-        return 0;
-    r = writeback_item_reserve(u, 0);
-    if (r < 0)
-        return r;
-    t->row.running = false;
-    t->row.ticket = 0;
-    writeback_item_hurry(t);
-    return 0;
-}
-
-/*
- * An earlier leader may have committed steps and died before it answered. The worker says which answer it got last, so it has never begun
- * a step with a later ticket. Such steps need no fence. Our own tickets are left alone: a delayed question could name an old answer.
- */
-static int release_lost(struct run *u, const struct msg_writeback_take *msg)
-{
-    const struct meta *m = u->m;
-    uint64_t fence = registry_find(&m->attachments, msg->attachment)->writeback.fence_ms * WRITEBACK_MS;
-    if (!msg->answered_ns || msg->answered_ns >= m->inherited_ns)
-        return 0;
-    struct writeback_item t;
-    struct writeback_place due[WRITEBACK_WINDOW], from = {msg->answered_ns + fence, 0};
-    int count = writeback_lane_see(u, msg->attachment, LANE_DUE, from, WRITEBACK_WINDOW, due), missing = min(count, 0);
-    for (int put = 0; put <= !u->dry && !missing; put++)
-        for (int n = 0; n < count && due[n].a <= m->inherited_ns + fence; n++) {
-            int r = release_if_lost(&t, u, due[n].b, put);
-            if (r < 0 && (put || r != -CV_NOT_PREPARED))
-                return r;
-            missing = r < 0 ? r : missing;
-        }
-    return missing;
-}
-
-static int advance(struct run *u, const struct msg_writeback_take *msg)
-{
     int r = writeback_round_advance(u, msg->attachment);
-    if (r >= 0 && u->dry && has_open_needs(u->q)) /* that the scribe has found */
+    if (r >= 0 && u->dry && writeback_has_open_needs(u)) /* that the scribe has found */
         return -CV_NOT_PREPARED;
     if (r != 0)
         return min(r, 0);
@@ -641,25 +532,4 @@ static int advance(struct run *u, const struct msg_writeback_take *msg)
     r = take_due(u, msg); /* every other request serves the rest of the attachment */
     u->q->hold_ms = 0;
     return r;
-}
-
-int op_writeback_take(struct run *u)
-{
-    const struct msg_writeback_take *msg = &u->q->message.writeback_take;
-    const struct meta_writeback_tally tally = writeback_tally(u, msg->attachment);
-    struct registry_row *worker = registry_find(&u->m->workers, msg->worker);
-    if (!writeback_is_on(u, msg->attachment))
-        return -ENOENT;
-    if (worker && !u->dry)
-        worker->hint_ns = u->now_ns;
-    u->q->hold_ms = META_HOLD_MS;
-    u->q->answer.writeback_take.time_ns = u->now_ns;
-    if ((!tally.queued && !tally.round_state && !tally.round_wanted_ns) || writeback_paused(u, &tally))
-        return 0;
-    int r = release_lost(u, msg);
-    if (r == 0 && !u->q->changed)
-        r = advance(u, msg);
-    if (u->q->changed)
-        u->q->hold_ms = 0;
-    return u->q->changed ? 0 : r;
 }

@@ -11,6 +11,7 @@
  * Small files are many, so they share one table of the large ones. Markers are few, and each searches the queue a page at a time.
  * Neither needs a row: a new leader begins these searches again.
  */
+#include "meta/writeback/rounds/rounds_plan.h"
 #include "meta/writeback/writeback_round.h"
 
 #include "base/bound.h"

@@ -8,7 +8,7 @@
 #include "base/bound.h"
 #include "meta/meta_own.h"
 #include "meta/step/meta_content.h"
-#include "meta/writeback/task/writeback_task.h"
+#include "meta/writeback/rounds/rounds_plan.h"
 
 #define PAGE_MAX 128u
 #define INODE_REST_NS                                                                                                  \

@@ -1,0 +1,147 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The answer to a worker that asks for tasks, whichever planner chooses them. */
+#include "base/log.h"
+#include "meta/meta_pause.h"
+#include "meta/writeback/task/writeback_task.h"
+
+#define YIELD_MS     100u /* at most between looks at writers that have not yielded */
+#define ANSWER_BYTES (256u << 10)
+#define ASKING_NS    (3000 * WRITEBACK_MS) /* a worker that asked since then will take its own files */
+
+bool writeback_offer_is_full(const struct writeback_offer *o)
+{
+    return o->u->q->data.n + o->saved.n > ANSWER_BYTES;
+}
+
+int writeback_offer_is_anothers(const struct writeback_offer *o, struct writeback_item *t)
+{
+    uint64_t home;
+    int r = writeback_content_home(t, &home);
+    const struct registry_row *w = r == 0 && home != o->msg->worker ? registry_find(&o->u->m->workers, home) : NULL;
+    return r < 0 ? r : w && w->hint_ns + ASKING_NS > o->u->now_ns && !o->u->dry;
+}
+
+int writeback_offer_passes_large(const struct writeback_offer *o, struct writeback_item *t)
+{
+    return o->large + o->kept_large >= o->msg->slots_large ? 1 : writeback_offer_is_anothers(o, t);
+}
+
+/* Most writers yield within a millisecond, so the worker asks again soon at first. */
+bool writeback_offer_awaits_writers(struct writeback_offer *o, const struct writeback_item *t,
+                                    enum writeback_writers writers, bool large)
+{
+    struct run *u = o->u;
+    uint64_t again_ms = YIELD_MS;
+    if (o->put && writers == WRITERS_SILENT && !notice_inheriting(u))
+        return false;
+    if (o->put && writers == WRITERS_ACTIVE && pause_begin(u, t->inode.id, PAUSE_UPLOAD)) {
+        again_ms = min(again_ms, 1 + pause_age_ns(u, t->inode.id) / WRITEBACK_MS / 2);
+        o->kept++;
+        o->kept_large += large;
+    }
+    u->q->hold_ms = min(u->q->hold_ms, (uint32_t)again_ms);
+    return true;
+}
+
+void writeback_offer_lease(const struct writeback_offer *o, struct writeback_item *t)
+{
+    t->row.ticket = o->u->now_ns;
+    t->row.worker = o->msg->worker;
+    t->row.running = true;
+    t->row.sent_bytes = 0;
+}
+
+int writeback_offer_append(const struct writeback_offer *o, struct writeback_item *t, struct rec_writeback_task *task,
+                           const struct writeback_version *version)
+{
+    const int left_out = writeback_task_append(t, task, version, &o->u->q->data);
+    if (left_out > 0 && o->put)
+        log_warn(0,
+                 "write back inode %llu: the store does not get %d of the changes of extended attributes: "
+                 "they are too large, or a master or worker of 0.3 has handled a removal",
+                 (unsigned long long)task->inode, left_out);
+    return min(left_out, 0);
+}
+
+void writeback_offer_given(struct writeback_offer *o, const struct writeback_item *t, bool large, bool takes_state)
+{
+    o->tasks++;
+    o->large += large;
+    if (o->put && takes_state && !t->row.unchecked)
+        handle_end_grants(&o->u->m->sessions, t->inode.id, 0);
+    if (o->put)
+        pause_end(o->u, t->inode.id, PAUSE_UPLOAD);
+}
+
+void writeback_offer_clean(struct writeback_offer *o, struct writeback_item *t, const struct buf *blocks,
+                           uint32_t count)
+{
+    if (count && blocks->n < ANSWER_BYTES && buf_append(&o->saved, blocks->p, blocks->n) == 0)
+        o->saved_count += count;
+    writeback_clean_put(t, wire_list_of(blocks, count));
+}
+
+void writeback_offer_answer(struct writeback_offer *o)
+{
+    struct msg_writeback_take_answer *a = &o->u->q->answer.writeback_take;
+    struct buf *data = &o->u->q->data;
+    size_t at = data->n;
+    if (o->saved.n && buf_append(data, o->saved.p, o->saved.n) == 0)
+        a->saved = (struct wire_list){data->p + at, (uint32_t)o->saved.n, o->saved_count};
+    a->tasks = (struct wire_list){data->p, (uint32_t)at, o->tasks};
+    buf_fini(&o->saved);
+}
+
+bool writeback_has_open_needs(const struct run *u)
+{
+    for (uint32_t n = 0; n < u->q->need_count; n++)
+        if (!u->q->needs[n].done)
+            return true;
+    return false;
+}
+
+/* --- steps that never reached the worker ---------------------------------------------------------------------------- */
+
+static int release_if_lost(struct writeback_item *t, struct run *u, uint64_t inode, bool put)
+{
+    const struct msg_writeback_take *msg = &u->q->message.writeback_take;
+    see_release(u, 0);
+    int r = writeback_item_see(t, u, inode);
+    if (r < 0 || !put)
+        return r == -ENOENT || r == -CV_BAD_FORMAT ? 0 : r;
+    bool unanswered = t->row.ticket > msg->answered_ns || WRITEBACK_MUTANT(taken_for_lost);
+    if (!t->row.step || !t->row.running || t->row.worker != msg->worker || !unanswered ||
+        t->row.ticket > u->m->inherited_ns)
+        return 0;
+    r = writeback_item_reserve(u, 0);
+    if (r < 0)
+        return r;
+    t->row.running = false;
+    t->row.ticket = 0;
+    writeback_item_hurry(t);
+    return 0;
+}
+
+/*
+ * An earlier leader may have committed steps and died before it answered. The worker says which answer it got last, so it has never begun
+ * a step with a later ticket. Such steps need no fence. Our own tickets are left alone: a delayed question could name an old answer.
+ */
+int writeback_release_lost(struct run *u)
+{
+    const struct msg_writeback_take *msg = &u->q->message.writeback_take;
+    const struct meta *m = u->m;
+    uint64_t fence = registry_find(&m->attachments, msg->attachment)->writeback.fence_ms * WRITEBACK_MS;
+    if (!msg->answered_ns || msg->answered_ns >= m->inherited_ns)
+        return 0;
+    struct writeback_item t;
+    struct writeback_place due[WRITEBACK_WINDOW], from = {msg->answered_ns + fence, 0};
+    int count = writeback_lane_see(u, msg->attachment, LANE_DUE, from, WRITEBACK_WINDOW, due), missing = min(count, 0);
+    for (int put = 0; put <= !u->dry && !missing; put++)
+        for (int n = 0; n < count && due[n].a <= m->inherited_ns + fence; n++) {
+            int r = release_if_lost(&t, u, due[n].b, put);
+            if (r < 0 && (put || r != -CV_NOT_PREPARED))
+                return r;
+            missing = r < 0 ? r : missing;
+        }
+    return missing;
+}

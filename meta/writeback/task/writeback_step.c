@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The step in an inode's row, from its start to its report, whichever planner has chosen it. */
+#include "meta/writeback/task/writeback_task.h"
+#include "meta/writeback/writeback_overwrite.h"
+#include "meta/writeback/writeback_record.h"
+
+#define RETRY_FIRST_NS  (1000 * WRITEBACK_MS)
+#define RETRY_DOUBLINGS 6u
+
+void writeback_step_begin(struct writeback_item *t, enum writeback_step step, struct text key, bool same)
+{
+    struct meta_inode *i = &t->inode;
+    assert(!t->row.step && key.n);
+    t->row.step = (uint8_t)step;
+    t->row.key = key;
+    t->row.begun_ns = t->u->now_ns;
+    writeback_record_step_begin(t, writeback_step_lasts(t));
+    if (!(i->writeback_flags & MARK_ATTRIBUTES) && t->u->m->level >= META_LEVEL_MARKS)
+        i->writeback_flags |= MARK_CHANGES;
+    if (i->writeback_flags & MARK_ATTRIBUTES || !text_equal(t->row.key, t->at.key))
+        i->writeback_flags &= ~(uint32_t)MARK_EMPTIED; /* this step has more to write */
+    if (step != WRITEBACK_DELETE)
+        i->writeback_flags = (i->writeback_flags & ~(uint32_t)(MARK_ATTRIBUTES | MARK_SAME)) | (same ? MARK_SAME : 0);
+    if (step == WRITEBACK_UPLOAD && !writeback_is_rewritten(t))
+        i->writeback_flags &= ~(uint32_t)MARK_TRUNCATED;
+    if (step == WRITEBACK_UPLOAD)
+        i->writeback_flags &= ~(uint32_t)(MARK_URGENT | MARK_FULL);
+}
+
+void writeback_step_undo(struct writeback_item *t)
+{
+    bool only_moved =
+        t->row.step == WRITEBACK_COPY && !writeback_changes(&t->inode) && !(t->inode.writeback_flags & MARK_DESCRIBED);
+    t->inode.writeback_flags |= only_moved || t->inode.writeback_flags & MARK_SAME ? 0 : MARK_ATTRIBUTES;
+    t->row.step = 0;
+}
+
+struct rec_writeback_task writeback_task_of(const struct writeback_item *t)
+{
+    return (struct rec_writeback_task){
+        .inode = t->inode.id,
+        .ticket = t->row.ticket,
+        .tag = hash_u64(t->row.begun_ns ^ hash_u64(t->inode.id)) | 1,
+        .step = t->row.step,
+        .flags = t->row.overwrites && t->row.step != WRITEBACK_DELETE ? WRITEBACK_OVERWRITE : 0,
+        .lease_ms = (uint32_t)t->attachment->writeback.fence_ms,
+        .key = t->row.key,
+        .upload_id = t->row.upload_id,
+        .begun_ns = t->row.begun_ns,
+    };
+}
+
+/* --- reports -------------------------------------------------------------------------------------------------------- */
+
+void writeback_report_progress(struct writeback_item *t, struct meta_writeback_tally *tally)
+{
+    const struct msg_writeback_report *msg = &t->u->q->message.writeback_report;
+    if (msg->sent_bytes > t->row.sent_bytes && !t->u->dry)
+        registry_find(&t->u->m->attachments, t->inode.attachment)->hint_ns = t->u->now_ns;
+    tally->sent_bytes += msg->sent_bytes - min(msg->sent_bytes, t->row.sent_bytes);
+    t->row.sent_bytes = max(msg->sent_bytes, t->row.sent_bytes);
+    t->row.done_bytes = msg->done_bytes;
+    t->row.parts = msg->parts;
+    t->row.parts_done = msg->parts_done;
+    t->row.upload_id = msg->upload_id;
+    t->row.running = true;
+}
+
+void writeback_report_count(const struct writeback_item *t, struct meta_writeback_tally *tally)
+{
+    const struct msg_writeback_report *msg = &t->u->q->message.writeback_report;
+    tally->copied += t->row.step == WRITEBACK_COPY;
+    tally->uploaded += t->row.step == WRITEBACK_UPLOAD;
+    tally->uploaded_bytes += t->row.step == WRITEBACK_UPLOAD && S_ISREG(t->inode.mode) ? msg->object.size : 0;
+}
+
+uint64_t writeback_retry_ns(const struct run *u, uint32_t attempts)
+{
+    return u->now_ns + (RETRY_FIRST_NS << min(attempts - 1, RETRY_DOUBLINGS));
+}
+
+uint64_t writeback_report_error(struct writeback_item *t)
+{
+    const struct msg_writeback_report *msg = &t->u->q->message.writeback_report;
+    if (!msg->error)
+        return writeback_item_front(t);
+    t->row.error = msg->error;
+    t->row.message = (struct text){msg->message.p, min(msg->message.n, (uint32_t)META_MESSAGE_MAX)};
+    return writeback_retry_ns(t->u, ++t->row.attempts);
+}
+
+/* An outcome that is only in doubt is no error. */
+uint64_t writeback_report_failure(struct writeback_item *t, uint64_t late_until_ns)
+{
+    const bool has_failed = !late_until_ns || t->u->q->message.writeback_report.outcome >= WRITEBACK_FAILED;
+    uint64_t due_ns = has_failed ? writeback_report_error(t) : 0;
+    t->row.running = false;
+    t->row.ticket = 0;
+    t->row.fence_until_ns = late_until_ns ?: t->row.fence_until_ns;
+    if (writeback_is_early(&t->row) && writeback_waits_for_close(t))
+        due_ns = max(due_ns, t->u->now_ns + WRITEBACK_EARLY_NS);
+    return max(due_ns, t->row.fence_until_ns);
+}
