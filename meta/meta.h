@@ -337,6 +337,8 @@ struct meta_request {
     uint32_t attachment; /* that it was about, 0: none */
     uint8_t acks;        /* bit 1 << enum attachment_ack of each inode it was about */
     struct meta_described described;
+    uint64_t to_list[8]; /* directories that write-back needs listed. The answer does not wait for that */
+    uint32_t to_list_count;
     uint32_t hold_ms;  /* the answer says "nothing yet": hold it back so long, or until META_EFFECT_WRITEBACK */
     uint32_t prepares; /* how often it went back to be prepared; for metrics */
     struct meta_unlisted unlisted; /* after -CV_NOT_LISTED */

@@ -6,6 +6,7 @@
  *
  *      run/              the life of the namespace; requests are made, decoded, fetched and run
  *      op/meta_op.c      the table of operations           op/meta_op_*.c  what they do
+ *      writeback/ledger/ and writeback/rounds/             choose the next request to a store
  *      writeback/task/   the queue of write-back becomes tasks for workers
  *      step/             what operations share: names, content, quotas, the trash, provisional changes, checks of rows
  *      writeback/        the queue of changes for an attachment's store (writeback/writeback.h)
@@ -306,7 +307,8 @@ static inline void see_release(struct run *u, uint32_t mark)
 int need_row(struct run *u, enum meta_table table, struct text key);
 int need_scan(struct run *u, enum meta_table table, struct text from, uint32_t prefix_n, uint32_t limit,
               bool keys_only);
-struct meta_need *need_find(struct meta_request *q, bool scan, enum meta_table table, struct text key);
+struct meta_need *need_find(struct meta_request *q, bool scan, enum meta_table table, struct text key,
+                            uint32_t prefix_n);
 /* Forget what was fetched from a base that has moved on. */
 void need_check(const struct meta *m, struct meta_request *q);
 

@@ -77,6 +77,7 @@
 #define META_LEVEL_PREFETCH    10 /* the attachment parameter prefetch */
 #define META_LEVEL_ADDRESSES   13 /* the attachment parameters aliases, proxy and no_proxy */
 #define META_LEVEL_OLD_KEYS    11 /* META_HAS_NAMED and _TAKEN_OVER of a writeback row, version 3 of a tally, LANE_DOUBT */
+#define META_LEVEL_LEDGER      13 /* META_HAS_SEAL and _LEDGER, version 4 of a tally, the lanes from LANE_INBOX on */
 #define META_LEVEL_PUBLISH     12 /* META_HAS_PUBLISH of a writeback row, ufs_flags of an inode row, drafts in the queue */
 #define META_LEVEL_NAMES       13 /* the parameters order, file_mode, dir_mode and append_only */
 #define META_LEVEL_MARKER_PATHS                                                                                        \
@@ -202,7 +203,13 @@ struct meta_charge {
 #define META_QUOTA_WALK_MAX 272
 
 #define META_WRITEBACK_MAX      11200 /* bytes of an encoded writeback row */
-#define META_TALLY_MAX          288
+#define META_TALLY_MAX          480
+#define META_LEDGER_KEY_MAX     384
+#define META_LEDGER_DATA_MAX    4096
+#define META_LEDGER_ENTRY_MAX   6784
+#define META_GENERATION_WORDS   18
+#define META_LEDGER_WORDS       (18 * META_GENERATION_WORDS)
+#define META_LEDGER_COUNTS_MAX  (8 + 8 * META_LEDGER_WORDS)
 #define META_WRITEBACK_PAST_MAX 288
 #define META_UPLOAD_ID_MAX      1023
 #define META_MESSAGE_MAX        400

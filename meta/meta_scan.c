@@ -101,7 +101,7 @@ static int base_at(struct scan *s, bool *more, struct text *key, struct text *va
     for (;;) {
         if (!s->need) {
             struct text from = {(const char *)s->from, s->from_n};
-            const struct meta_need *n = need_find(q, true, s->table, from);
+            const struct meta_need *n = need_find(q, true, s->table, from, s->prefix_n);
             if (!n)
                 return need_scan(s->u, s->table, from, s->prefix_n, s->page, s->keys_only);
             if (!n->done)

@@ -32,12 +32,13 @@ static uint16_t need_bucket(const struct meta_request *q, uint16_t hash)
     return at && at <= q->need_count && !((q->needs[at - 1].hash ^ hash) & mask) ? at : 0;
 }
 
-struct meta_need *need_find(struct meta_request *q, bool scan, enum meta_table table, struct text key)
+struct meta_need *need_find(struct meta_request *q, bool scan, enum meta_table table, struct text key,
+                            uint32_t prefix_n)
 {
     const uint16_t hash = need_hash(table, key);
     for (uint16_t at = need_bucket(q, hash); at; at = q->needs[at - 1].next) {
         struct meta_need *n = &q->needs[at - 1];
-        if (n->hash == hash && n->table == table && n->scan == scan && n->key_n == key.n &&
+        if (n->hash == hash && n->table == table && n->scan == scan && n->prefix_n == prefix_n && n->key_n == key.n &&
             memcmp(q->store.p + n->key_at, key.p, key.n) == 0)
             return n;
     }
@@ -91,14 +92,14 @@ static int need_add(struct run *u, const struct meta_need *need, struct text key
 int need_row(struct run *u, enum meta_table table, struct text key)
 {
     const struct meta_need n = {.table = (uint8_t)table};
-    return need_find(u->q, false, table, key) ? -CV_NOT_PREPARED : need_add(u, &n, key);
+    return need_find(u->q, false, table, key, 0) ? -CV_NOT_PREPARED : need_add(u, &n, key);
 }
 
 int need_scan(struct run *u, enum meta_table table, struct text from, uint32_t prefix_n, uint32_t limit, bool keys_only)
 {
     const struct meta_need n = {
         .table = (uint8_t)table, .scan = true, .keys_only = keys_only, .prefix_n = (uint16_t)prefix_n, .limit = limit};
-    return need_find(u->q, true, table, from) ? -CV_NOT_PREPARED : need_add(u, &n, from);
+    return need_find(u->q, true, table, from, prefix_n) ? -CV_NOT_PREPARED : need_add(u, &n, from);
 }
 
 /* --- layers ---------------------------------------------------------------------------------------------------------- */
@@ -138,7 +139,7 @@ static int see_below(struct run *u, enum meta_table table, struct text key, uint
         return r->deleted ? -ENOENT : 0;
     }
     *batch = 0;
-    const struct meta_need *n = need_find(u->q, false, table, key);
+    const struct meta_need *n = need_find(u->q, false, table, key, 0);
     if (!n)
         return need_row(u, table, key);
     if (!n->done)

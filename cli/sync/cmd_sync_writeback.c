@@ -88,6 +88,7 @@ static int add_file(void *arg, const struct sync_object *x)
     out_number(o, x->entry.since_ns);
     out_id(o, x->entry.worker);
     out_text(o, x->awaited);
+    out_text(o, writeback_reason_text(x->entry.reason));
     return out_error(o);
 }
 
@@ -102,6 +103,7 @@ static int print_files(struct sync_view *v)
         {"since", OUT_TIME},
         {"worker", OUT_TEXT, .wide = true},
         {"waits_for", OUT_TEXT},
+        {"reason", OUT_TEXT},
     };
     struct out *o = cli_flow(v->cli, columns, array_size(columns));
     return print_objects(v, o, add_file, o);
@@ -115,8 +117,9 @@ struct waits {
 static int say_wait(void *arg, const struct sync_object *x)
 {
     struct waits *w = arg;
-    if (x->awaited && w->count++ < WAITS_SHOWN)
-        cli_say(w->cli, "%s waits for %s\n", x->path, x->awaited);
+    const char *what = x->awaited ?: x->entry.reason > REASON_DELAY ? writeback_reason_text(x->entry.reason) : NULL;
+    if (what && w->count++ < WAITS_SHOWN)
+        cli_say(w->cli, "%s waits for %s\n", x->path, what);
     return 0;
 }
 

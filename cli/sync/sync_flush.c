@@ -114,6 +114,10 @@ int sync_flush(struct cli *cli, const char *argument, bool open_files)
             r = sync_control(&v, m.attachment, WRITEBACK_SAVE_OPEN, 0);
     if (r < 0)
         return cli_fail(cli, r, NULL, "save the open files");
+    rec_for_each (writeback_attachment, m, &v.attachments)
+        if (m.pending &&
+            !m.paused) /* an older master refuses this, and a key for reading may not ask. Then it only takes longer */
+            (void)sync_control(&v, m.attachment, WRITEBACK_FLUSH, 0);
     progress_start(&f.progress, cli, "save", NULL);
     r = wait_for_all(&f);
     if (r == -CV_DIRTY)

@@ -92,7 +92,8 @@ static int each_of_page(const struct sync_view *v, const struct rec_writeback_at
                                       e.awaited ? path_of(m, e.awaited_key, e.awaited, awaited) : NULL};
         struct text why = e.message.n ? e.message : text_of(cv_error_text(-(int)e.error));
         snprintf(reason, sizeof(reason), TEXT_FMT, TEXT_ARG(why));
-        bool meant = !e.key.n || is_within(text_of(path + 1), text_of(v->path));
+        bool meant = !e.key.n || is_within(text_of(path + 1), text_of(v->path)) ||
+                     (e.reason == REASON_RENAME && is_within(text_of(v->path), text_of(path + 1)));
         int r = meant ? each(arg, &o) : 0;
         if (r != 0)
             return r;

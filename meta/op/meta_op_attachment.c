@@ -258,6 +258,8 @@ int op_attachment_remove(struct run *u)
         writeback_is_on(u, msg->attachment) ? writeback_has_pending(u, msg->attachment) : k->attachment.written;
     if (unsaved && !(msg->flags & ATTACHMENT_FORCE))
         return -CV_DIRTY;
+    if (writeback_has_fences(u, msg->attachment) && !(msg->flags & ATTACHMENT_FORCE))
+        return -CV_STORE_WORKS; /* the next attachment would not know of them */
     int r =
         writeback_is_on(u, msg->attachment) && !(msg->flags & ATTACHMENT_FORCE) ? trash_see_any(u, msg->attachment) : 0;
     if (r != 0) /* the bucket would keep the objects of removed files for ever */

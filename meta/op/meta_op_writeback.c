@@ -1,8 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Passes the messages of write-back to the planner of their attachment. */
 #include "meta/meta_handlers.h"
+#include "meta/writeback/ledger/ledger.h"
 #include "meta/writeback/rounds/rounds.h"
 #include "meta/writeback/task/writeback_task.h"
+
+static int plan(struct run *u, uint32_t attachment, const struct meta_writeback_tally *tally)
+{
+    if (tally->generation)
+        return tally->queued || tally->entries || tally->cut_wanted_ns || tally->converting ? ledger_take(u) : 0;
+    if (writeback_gets_ledger(u, attachment) && !notice_inheriting(u)) /* it has to know the open files */
+        return ledger_begin_conversion(u, attachment);
+    return !u->q->changed && (tally->queued || tally->round_state || tally->round_wanted_ns) ? rounds_take(u) : 0;
+}
 
 int op_writeback_take(struct run *u)
 {
@@ -15,11 +25,10 @@ int op_writeback_take(struct run *u)
         worker->hint_ns = u->now_ns;
     u->q->hold_ms = META_HOLD_MS;
     u->q->answer.writeback_take.time_ns = u->now_ns;
-    if ((!tally.queued && !tally.round_state && !tally.round_wanted_ns) || writeback_paused(u, &tally))
+    u->q->to_list_count = 0;
+    if (writeback_paused(u, &tally))
         return 0;
-    int r = writeback_release_lost(u);
-    if (r == 0 && !u->q->changed)
-        r = rounds_take(u);
+    int r = (tally.queued ? writeback_release_lost(u) : 0) ?: plan(u, msg->attachment, &tally);
     if (u->q->changed)
         u->q->hold_ms = 0;
     return u->q->changed ? 0 : r;
@@ -33,16 +42,23 @@ int op_writeback_report(struct run *u)
         return -EINVAL;
     if (!u->dry)
         u->m->writeback_heard_ns = max(u->m->writeback_heard_ns, u->q->as_of_ns);
-    return rounds_report(u);
+    return writeback_has_ledger(u, msg->attachment) ? ledger_report(u) : rounds_report(u);
 }
 
 int op_writeback_list(struct run *u)
 {
     const uint32_t attachment = u->q->message.writeback_list.attachment;
-    return !writeback_is_on(u, attachment) ? -ENOENT : rounds_list(u);
+    return !writeback_is_on(u, attachment)       ? -ENOENT
+           : writeback_has_ledger(u, attachment) ? ledger_list(u)
+                                                 : rounds_list(u);
 }
 
 int op_writeback_control(struct run *u)
 {
-    return writeback_control(u);
+    const struct msg_writeback_control *msg = &u->q->message.writeback_control;
+    const bool retries = msg->command == WRITEBACK_RETRY || msg->command == WRITEBACK_RETRY_OVERWRITE;
+    int r = writeback_control(u);
+    if (r == 0 && retries && writeback_has_ledger(u, msg->attachment))
+        r = ledger_retry(u, msg->attachment, msg->inode);
+    return u->q->changed ? 0 : r;
 }

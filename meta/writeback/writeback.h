@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Write-back makes an attachment's store equal to its names and contents here (docs/guides/write-back.md). It works by state: operations only
- * mark the inode and queue it. Later the rules compare the inode with its object and choose one step.
+ * mark the inode and queue it. Later a planner chooses the requests to the store.
  *
  * All of it is rows, so a new leader has nothing to rebuild. A worker gets a step only after the step is committed, so a deposed
  * leader starts nothing.
@@ -28,6 +28,7 @@ void writeback_emptied(struct run *u, struct meta_inode *dir); /* a name has lef
 /* It loses its name, and gets new_name unless that is empty. See first; key must stay until the inode is put. */
 int writeback_see_leaving(struct run *u, struct meta_inode *i, char key[META_ORIGIN_KEY_MAX]);
 void writeback_left(struct run *u, struct meta_inode *i, struct text new_name);
+void writeback_replaces(struct meta_inode *i); /* after that: its new name was another file's */
 
 /* Do changes of names go to the attachment's store first (task/writeback_first.h)? */
 bool writeback_goes_first(const struct run *u, uint32_t attachment);
@@ -86,9 +87,9 @@ void writeback_reopened(struct run *u, struct meta_inode *i);
 
 /* An orphan is due to be purged. Returns 1 if its object has to be deleted first: then write-back asks for the purge again. */
 int writeback_keeps_orphan(struct run *u, struct meta_inode *i);
-/* May this session open a removed file that nobody has open? Only a worker may, while a round has to upload the file. */
+/* May this session open a removed file that nobody has open? Only a worker may, while the store is still to get the file. */
 bool writeback_may_open_removed(const struct session *s, const struct meta_inode *i);
-/* Is a round about to begin? Then no mount may claim a directory. */
+/* Is a cut about to happen? Then no mount may claim a directory. */
 bool writeback_is_cutting(const struct run *u, uint32_t attachment);
 /* The prefix of the rows that a detached attachment has left, to be purged with this orphan. 0: there are none. */
 uint32_t writeback_leftovers(const struct run *u, const struct meta_inode *i, uint8_t key[META_KEY_MAX]);
@@ -111,6 +112,7 @@ void writeback_restamp(struct run *u, const struct meta_inode *before, const str
 void writeback_attached(struct run *u, uint32_t attachment);
 void writeback_detached(struct run *u, uint32_t attachment);
 bool writeback_has_pending(const struct run *u, uint32_t attachment);
+bool writeback_has_fences(const struct run *u, uint32_t attachment); /* a request of ours may still land */
 
 /* Listings of the store, asked for at asked_ns, may be behind us. May such a listing replace or remove this inode, or change the names
  * of this directory? */

@@ -78,7 +78,7 @@ int writeback_fsck_is_stray(struct run *u, struct text key, struct text value, u
     const uint32_t attachment = get_be32(key.p + 1);
     const uint8_t lane = (uint8_t)key.p[WRITEBACK_ATTACHMENT_PREFIX];
     struct meta_inode i;
-    if (!writeback_is_on(u, attachment) || lane > LANE_TARGET)
+    if (!writeback_is_on(u, attachment) || lane > LANE_TARGET || writeback_tally(u, attachment).converting)
         return 0;
     *ret_inode = get_be64(key.p + WRITEBACK_LANE_PREFIX + 8);
     if ((lane == LANE_CLAIM || lane >= LANE_BELOW) && meta_limit_decode(value, ret_inode) < 0)
@@ -112,7 +112,7 @@ static int see_counts(struct run *u, uint32_t attachment, struct meta_writeback_
     *ret = writeback_tally(u, attachment);
     if (count < 0 || count > COUNTED_MAX)
         return min(count, 0);
-    ret->queued = ret->pending = ret->pending_bytes = ret->blocked = ret->moving = ret->spreading = 0;
+    ret->queued = ret->pending = ret->pending_bytes = ret->blocked = ret->moving = ret->spreading = ret->unrecorded = 0;
     for (int k = 0; k < count; k++) {
         struct meta_inode i;
         int r = see_owner(u, items[k].b, &i);

@@ -223,7 +223,7 @@ bool writeback_upload_is_current(const struct writeback_item *t)
 
 bool writeback_upload_is_spoiled(const struct writeback_item *t)
 {
-    return !writeback_upload_is_current(t) && !is_held(t->u, &t->inode, &t->row);
+    return !writeback_upload_is_current(t) && !writeback_upload_is_intact(t) && !is_held(t->u, &t->inode, &t->row);
 }
 
 /* --- rules 3 and 4 -------------------------------------------------------------------------------------------------- */

@@ -2,6 +2,7 @@
 /* What other operations tell write-back and ask of it (writeback.h). */
 #include <fcntl.h>
 
+#include "meta/writeback/writeback_inbox.h"
 #include "meta/writeback/writeback_index.h"
 #include "meta/writeback/writeback_record.h"
 #include "meta/writeback/writeback_round.h"
@@ -22,10 +23,12 @@ uint32_t writeback_attr_flags(const struct run *u, uint32_t attachment)
            (registry_find(&u->m->attachments, attachment)->writeback.fsync_bucket ? ATTR_FSYNC_SAVES : 0);
 }
 
-/* Pipes, sockets, devices and what is staged stay here, and the attachment's own directory has no object. */
+/* Pipes, sockets, devices and what is staged stay here, and the attachment's own directory has no object. A ledger queues a
+ * whiteout, to report it. */
 bool writeback_has_place(const struct run *u, const struct meta_inode *i)
 {
-    return writeback_is_on(u, i->attachment) && (S_ISREG(i->mode) || S_ISDIR(i->mode) || S_ISLNK(i->mode)) &&
+    return writeback_is_on(u, i->attachment) &&
+           (S_ISREG(i->mode) || S_ISDIR(i->mode) || S_ISLNK(i->mode) || i->ledger_flags) &&
            !(i->flags & INODE_STAGED) && i->id != registry_find(&u->m->attachments, i->attachment)->attachment.inode;
 }
 
@@ -36,6 +39,8 @@ static void queue(struct run *u, struct meta_inode *i, uint32_t marks)
 {
     if (!i->writeback_due_ns || i->writeback_flags & MARK_SAVED)
         i->writeback_since_ns = u->now_ns;
+    if (!i->ledger_flags && writeback_has_ledger(u, i->attachment))
+        writeback_inbox_adopt(u, i);
     if (!i->writeback_due_ns)
         i->writeback_due_ns =
             marks & MARK_CARRIED && is_cached(u, i->attachment) ? u->now_ns | 1 : u->now_ns + WRITEBACK_DELAY_NS;
@@ -50,6 +55,18 @@ void writeback_mark(struct run *u, struct meta_inode *i, uint32_t marks)
     const struct meta_inode before = *i;
     queue(u, i, marks);
     writeback_account(u, &before, i);
+}
+
+/* New data leaves at once, so the workers hear of it. */
+void writeback_tell_ledger(struct run *u, struct meta_inode *i, bool reorders)
+{
+    const struct meta_inode before = *i;
+    if (!i->ledger_flags)
+        return;
+    writeback_inbox_add(u, i, reorders);
+    writeback_account(u, &before, i);
+    if (!before.unrecorded_ns && writeback_tally(u, i->attachment).unrecorded == 1 && put_reserve_ops(u, 1) == 0)
+        put_op(u, REDO_writeback, i->id, 0, true);
 }
 
 void writeback_wake(struct run *u, struct meta_inode *i, uint32_t marks)
@@ -79,21 +96,33 @@ void writeback_note_staged(struct run *u, const struct meta_inode *i, bool has_b
         writeback_lane_remove(u, i->attachment, LANE_STAGED, place);
 }
 
+/* A ledger counts no holes. */
+static uint64_t bytes_to_send(const struct meta_inode *i)
+{
+    return i->ledger_flags ? min(i->size, content_allocated(i)) : i->size;
+}
+
 void writeback_made(struct run *u, struct meta_inode *i, struct text name)
 {
     writeback_note_staged(u, i, true);
-    if (!name.n || !writeback_has_place(u, i))
+    const bool is_reported = writeback_is_whiteout(i) && writeback_has_ledger(u, i->attachment);
+    if (!name.n || !(writeback_has_place(u, i) || is_reported))
         return;
     const struct meta_inode before = *i;
     i->writeback_name = name;
-    i->writeback_bytes = S_ISREG(i->mode) ? i->size : 0;
     i->flags |= INODE_LOCAL_ATTRS;
     /* What a draft has spilled lacks its record. */
     const bool spilled = writeback_is_staging_key(writeback_object_of(i).key) || writeback_is_busy(i);
     queue(u, i, spilled && i->xattr_count && origin_is_bucket(u, i->attachment) ? MARK_DESCRIBED : 0);
-    if (writeback_has_rounds(u, i->attachment) && !WRITEBACK_MUTANT(draft_joins))
+    i->writeback_bytes = S_ISREG(i->mode) ? bytes_to_send(i) : 0;
+    if (writeback_is_ordered(u, i->attachment) && !WRITEBACK_MUTANT(draft_joins))
         i->writeback_since_ns = u->now_ns; /* a draft may have been queued at a cut, when another file had this name */
     writeback_account(u, &before, i);
+    if (!S_ISREG(i->mode))
+        writeback_tell_ledger(u, i, true);
+    else if (i->ledger_flags)
+        i->ledger_flags |= LEDGER_UNSEALED | LEDGER_NEW |
+                           (u->q->type == MSG_create && !(u->q->message.head.flags & OP_SEALS) ? LEDGER_OLD_WRITER : 0);
 }
 
 void writeback_written(struct run *u, struct meta_inode *i)
@@ -105,7 +134,7 @@ void writeback_written(struct run *u, struct meta_inode *i)
         return;
     const struct meta_inode before = *i;
     queue(u, i, 0);
-    i->writeback_bytes = i->size;
+    i->writeback_bytes = bytes_to_send(i);
     writeback_account(u, &before, i);
 }
 
@@ -146,11 +175,19 @@ void writeback_attributes(struct run *u, struct meta_inode *i, uint32_t changed)
         changed |= writeback_changes(i);
     uint32_t which = u->m->level >= META_LEVEL_MARKS ? MARK_CHANGES | changed << MARK_CHANGES_SHIFT : 0;
     writeback_mark(u, i, MARK_ATTRIBUTES | which);
+    if (!(i->ledger_flags & LEDGER_UNSEALED)) /* or they go with the next seal */
+        writeback_tell_ledger(u, i, false);
 }
 
 static bool has_no_object(const struct meta_inode *dir)
 {
     return text_equal(dir->ufs_etag, TEXT(TAG_IMPLICIT));
+}
+
+static void needs_object(struct run *u, struct meta_inode *dir)
+{
+    writeback_mark(u, dir, MARK_EMPTIED);
+    writeback_tell_ledger(u, dir, false);
 }
 
 /* A directory that is queued gets its marker object anyway. One that was queued before has it, and records its whole key since. */
@@ -159,7 +196,7 @@ void writeback_emptied(struct run *u, struct meta_inode *dir)
     bool as_listed = dir->ufs_at.n && dir->ufs_at.p[0] != '/';
     if (u->m->level >= META_LEVEL_MARKS && !dir->entries &&
         (has_no_object(dir) || (as_listed && !dir->writeback_due_ns)) && writeback_has_place(u, dir))
-        writeback_mark(u, dir, MARK_EMPTIED);
+        needs_object(u, dir);
 }
 
 void writeback_displace(struct run *u, struct meta_inode *i, uint64_t moved_ns)
@@ -172,6 +209,9 @@ void writeback_displace(struct run *u, struct meta_inode *i, uint64_t moved_ns)
     i->writeback_flags &= ~(uint32_t)MARK_OVERWRITE; /* that was allowed for the old key */
     i->writeback_moved_ns = max(i->writeback_moved_ns, moved_ns);
     writeback_account(u, &before, i);
+    writeback_tell_ledger(u, i, true);
+    if (i->ledger_flags)
+        i->ledger_flags |= LEDGER_MOVED | (i->ufs_at.n ? LEDGER_CLAIMS : 0);
     if (i->ufs_at.n)
         writeback_claim(u, i, writeback_object_of(i).key);
     if (spreads)
@@ -195,6 +235,24 @@ static bool leaving_needs_round(const struct run *u, const struct meta_inode *i,
     return i->nlink && (i->ufs_at.n || (removed && (was_due || i->writeback_bytes >= WRITEBACK_LARGE_BYTES)));
 }
 
+/* The ledger waits for quiet after this. If the file was new, the next ones may be temporary, too. */
+static void note_departure(struct run *u, struct meta_inode *i)
+{
+    struct meta_writeback_tally tally = writeback_tally(u, i->attachment);
+    tally.removed_ns = max(tally.removed_ns, u->now_ns);
+    if (i->flags & INODE_LOCAL_ATTRS && inode_time(u) < i->mtime_ns + (int64_t)WRITEBACK_DELAY_NS)
+        tally.short_lived_ns = u->now_ns;
+    writeback_tally_put(u, i->attachment, &tally);
+    i->writeback_flags &= ~(uint32_t)MARK_CARRIED;
+}
+
+/* Otherwise the key would be deleted until its writer seals it. */
+void writeback_replaces(struct meta_inode *i)
+{
+    if (i->ledger_flags & LEDGER_NEW)
+        i->ledger_flags |= LEDGER_AWAITS_SEAL;
+}
+
 void writeback_left(struct run *u, struct meta_inode *i, struct text new_name)
 {
     writeback_note_staged(u, i, new_name.n);
@@ -211,9 +269,11 @@ void writeback_left(struct run *u, struct meta_inode *i, struct text new_name)
         writeback_round_want(u, i->attachment, u->now_ns + WRITEBACK_DELAY_NS);
     if (writeback_has_rounds(u, i->attachment))
         writeback_past_note(u, i, !new_name.n);
+    else if (i->nlink && writeback_has_ledger(u, i->attachment))
+        note_departure(u, i);
     if (new_name.n) {
         i->writeback_name = new_name;
-    } else if (!writeback_is_member(i) || WRITEBACK_MUTANT(kept_not_counted)) {
+    } else if (!writeback_keeps_name(i) || WRITEBACK_MUTANT(kept_not_counted)) {
         i->writeback_bytes = 0;
         writeback_account(u, &before, i);
     }
@@ -293,7 +353,7 @@ void writeback_described(struct run *u, struct meta_inode *i, struct text record
 {
     if (S_ISDIR(i->mode) && writeback_is_implied(u, i) && record.n && record.p[0] != '\n' &&
         record.p[0] != TAG_IMPLICIT[0])
-        writeback_mark(u, i, MARK_EMPTIED); /* it is an object now */
+        needs_object(u, i); /* it is an object now */
     if (!S_ISREG(i->mode) || !i->nlink || !writeback_has_place(u, i) || !origin_is_bucket(u, i->attachment))
         return;
     writeback_attributes(u, i, 0);
@@ -311,7 +371,7 @@ bool writeback_record_is_unsaved(const struct meta_inode *i)
 bool writeback_may_open_removed(const struct session *s, const struct meta_inode *i)
 {
     struct meta_session_row who;
-    return writeback_is_member(i) && meta_session_decode(key_of(s->row, s->row_n), &who) == 0 &&
+    return writeback_keeps_name(i) && meta_session_decode(key_of(s->row, s->row_n), &who) == 0 &&
            text_equal(who.program, TEXT(WRITEBACK_PROGRAM));
 }
 
@@ -321,13 +381,14 @@ bool writeback_is_cutting(const struct run *u, uint32_t attachment)
     const bool due =
         tally.round_wanted_ns && max(tally.round_wanted_ns, tally.round_rest_ns) <= u->now_ns + WRITEBACK_DELAY_NS / 4;
     return !writeback_paused(u, &tally) &&
-           (tally.round_state == ROUND_CUTTING || (due && tally.round_state != ROUND_SENDING));
+           ((tally.cut_wanted_ns && !tally.outdated) || tally.round_state == ROUND_CUTTING ||
+            (due && tally.round_state != ROUND_SENDING));
 }
 
 bool writeback_is_waste(const struct run *u, const struct meta_inode *i)
 {
-    return !i->nlink && !i->trashed_ns && i->flags & INODE_HAS_EXTENTS && writeback_has_rounds(u, i->attachment) &&
-           !writeback_is_member(i) && !handle_any(&u->m->sessions, i->id) && !is_kept_for_silent(u->m, i->id);
+    return !i->nlink && !i->trashed_ns && i->flags & INODE_HAS_EXTENTS && writeback_is_ordered(u, i->attachment) &&
+           !writeback_keeps_name(i) && !handle_any(&u->m->sessions, i->id) && !is_kept_for_silent(u->m, i->id);
 }
 
 /* An inode that has waited for long is looked at rarely, and a writer may need the room of its blocks. Returns 1. */
@@ -354,7 +415,9 @@ int writeback_keeps_orphan(struct run *u, struct meta_inode *i)
     /* Only what a user removed has a claim. A listing drops inodes, too, and must not delete anything by that. */
     struct writeback_place claim = writeback_claim_place(writeback_object_of(i).key, S_ISDIR(i->mode));
     int r = writeback_number_see(u, i->attachment, LANE_CLAIM, claim, &holder);
-    if (r < 0 || holder != i->id)
+    const bool is_staged =
+        writeback_is_staging_key(writeback_object_of(i).key) && writeback_has_ledger(u, i->attachment);
+    if (r < 0 || (holder != i->id && !is_staged))
         return r;
     if (u->dry || handle_any(&u->m->sessions, i->id))
         return 1;
@@ -369,7 +432,9 @@ int writeback_keeps_orphan(struct run *u, struct meta_inode *i)
 
 uint32_t writeback_leftovers(const struct run *u, const struct meta_inode *i, uint8_t key[META_KEY_MAX])
 {
-    bool may_have_rows = i->writeback_due_ns || (i->ufs_at.n && i->ufs_at.p[0] == '/') || is_large_and_staged(u, i);
+    bool may_have_rows = i->writeback_due_ns || (i->ufs_at.n && i->ufs_at.p[0] == '/') || is_large_and_staged(u, i) ||
+                         (S_ISDIR(i->mode) && i->attachment && u->m->level >= META_LEVEL_LEDGER &&
+                          !registry_find(&u->m->attachments, i->attachment));
     if (!may_have_rows || has_ufs(u, i->attachment))
         return 0;
     writeback_key(i->attachment, LANE_ITEM, (struct writeback_place){0}, key);
@@ -380,7 +445,9 @@ void writeback_attached(struct run *u, uint32_t attachment)
 {
     if (!writeback_is_on(u, attachment))
         return;
-    writeback_tally_put(u, attachment, &(struct meta_writeback_tally){.incarnation = u->m->incarnation});
+    writeback_tally_put(u, attachment,
+                        &(struct meta_writeback_tally){.incarnation = u->m->incarnation,
+                                                       .generation = writeback_gets_ledger(u, attachment)});
     if (writeback_has_index(u, attachment))
         registry_find(&u->m->tallies, attachment)->indexed = INDEXED_ALL;
 }
@@ -397,7 +464,13 @@ void writeback_detached(struct run *u, uint32_t attachment)
 
 bool writeback_has_pending(const struct run *u, uint32_t attachment)
 {
-    return writeback_tally(u, attachment).pending > 0;
+    const struct meta_writeback_tally tally = writeback_tally(u, attachment);
+    return tally.pending || tally.entries_pending || tally.converting;
+}
+
+bool writeback_has_fences(const struct run *u, uint32_t attachment)
+{
+    return !u->dry && u->now_ns < writeback_tally(u, attachment).fence_until_ns;
 }
 
 static bool is_uploading(const struct run *u, const struct registry_row *attachment)
@@ -435,7 +508,7 @@ int writeback_backlog_see(struct run *u, uint32_t attachment, uint64_t but, stru
     int r = but ? see_inode(u, but, &i) : 0;
     if (r == 0 && i.attachment == attachment && !(i.writeback_flags & MARK_SAVED))
         b.coming -= min(b.coming, i.writeback_bytes);
-    const struct writeback_place from = {registry_find(&u->m->tallies, attachment)->hint_ns >> 24 << 24, 0};
+    const struct writeback_place from = {writeback_scan_start(registry_find(&u->m->tallies, attachment)->hint_ns), 0};
     int count = writeback_lane_see(u, attachment, LANE_DUE, from, BACKLOG_MAX, due);
     int missing = count < 0 ? count : r == -CV_NOT_PREPARED ? r : 0;
     for (int n = 0; n < count; n++) { /* a damaged inode counts as coming */
@@ -525,7 +598,7 @@ bool writeback_is_settled(const struct run *u, const struct meta_inode *i, uint6
 bool writeback_is_idle(const struct run *u, uint32_t attachment, uint64_t asked_ns)
 {
     return writeback_is_on(u, attachment) && !writeback_tally(u, attachment).queued &&
-           u->m->writeback_heard_ns <= asked_ns;
+           !writeback_has_pending(u, attachment) && u->m->writeback_heard_ns <= asked_ns;
 }
 
 /* A bucket shows a directory as long as any key lies below it. Is one of ours there, or was it when the listing began? 1 or 0. */
@@ -577,6 +650,10 @@ int writeback_hides(struct run *u, const struct meta_inode *dir, const struct me
     if (listed_before && (claims_missing || *writeback_changed_at(u, key) > asked_ns))
         return 1;
     if (listed_before && n->directory && (r = has_ours_below(u, dir->attachment, key, asked_ns)) != 0)
+        return r;
+    struct meta_ledger_key row = {0};
+    r = writeback_key_row_see(u, dir->attachment, key, n->directory, &row);
+    if (r < 0 || (r > 0 && (listed_before || row.has_object))) /* a renamed directory still lists its old prefix */
         return r;
     if (!n->directory && (r = is_target(u, dir->attachment, key)) != 0)
         return r;

@@ -171,12 +171,14 @@ void writeback_item_put(struct writeback_item *t, uint64_t due_ns, bool news)
     if (due_ns) {
         i->writeback_flags |=
             (t->row.step ? MARK_BUSY : 0) | (t->row.error ? MARK_BLOCKED : 0) | (t->row.intent ? MARK_INTENT : 0);
-        writeback_row_put(t->u, i, &t->row);
     } else {
         i->writeback_since_ns = i->writeback_moved_ns = i->writeback_bytes = i->writeback_flags = 0;
         i->writeback_name = (struct text){0};
+        i->sealed_ns = i->changed_ns = i->ledger_flags = 0;
     }
     writeback_account(t->u, &t->before, i);
+    if (due_ns)
+        writeback_row_put(t->u, i, &t->row);
     t->before = *i;
     put_inode_unseen(t->u, i);
     put_op(t->u, REDO_writeback, i->id, t->row.step, news);

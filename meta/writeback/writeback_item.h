@@ -2,7 +2,7 @@
 /*
  * Inside write-back. Each line calls those below it:
  *
- *    the planners, which choose the next request: rounds/
+ *    the planners, which choose the next request: ledger/ and rounds/
  *    in task/:
  *      writeback_first.c    changes of names that go to the store first                 writeback_room.c    writers in a full cache
  *      writeback_offer.c    the answer to a worker      writeback_ask.c     users' questions
@@ -15,6 +15,7 @@
  *      writeback_seal.c     which content is finished
  *      writeback_hold.c     an upload sends one state of its file
  *      writeback_hooks.c    writeback.h                 writeback_fsck.c    what cv fsck asks
+ *      writeback_inbox.c    what operations tell the ledger
  *      writeback_record.c   headers that the store has not got yet
  *      writeback_item.c     a queued inode with its keys
  *      writeback_member.c   a member of a round         writeback_past.c    names that are gone
@@ -59,6 +60,13 @@ enum writeback_lane {
     LANE_COPY,        /* 0, inode: a marker's bytes of the cut */
     LANE_PAST,        /* 0, inode: its name of the cut */
     LANE_DOUBT, /* 0, directory: when an unsaved file below it was last removed. It stays until a later round is whole */
+    /* With writeback_has_ledger() only. */
+    LANE_INBOX = 32, /* unrecorded_ns, inode */
+    LANE_KEY,        /* two hashes of a key: its row ledger_key */
+    LANE_ENTRY,      /* inode, number: a row ledger_entry */
+    LANE_ORDER,      /* the entries by rank and directory: ledger/ledger_rows.c */
+    LANE_ENTRY_DUE,  /* the queue of those that are no writes */
+    LANE_COUNTS,     /* 0, 0: the row ledger_counts */
 };
 #define WRITEBACK_ATTACHMENT_PREFIX 5u
 #define WRITEBACK_LANE_PREFIX       6u
@@ -97,6 +105,21 @@ enum writeback_mark {
 };
 #define MARK_CHANGES_SHIFT 18
 #define MARK_DESCRIBED     (1u << 31) /* its record has changed since it was queued. Only from level 12 on */
+
+/* ledger_flags of an inode row */
+enum ledger_flag {
+    LEDGER_KNOWN = 1,        /* the ledger's fields are valid */
+    LEDGER_UNSEALED = 2,     /* its content has changed since the last seal */
+    LEDGER_NEW = 4,          /* it was never sealed */
+    LEDGER_REPLACED = 8,     /* it no longer begins with the bytes of its object */
+    LEDGER_AWAITS_SEAL = 16, /* others must wait for it, although it has no version to send */
+    LEDGER_OLD_WRITER = 32,  /* its last writer sends no seal */
+    LEDGER_HAS_ENTRY = 64,   /* a write */
+    LEDGER_MOVED = 128,      /* since it was last recorded */
+    LEDGER_CLAIMS = 256,     /* its object, until it is recorded */
+    LEDGER_EXPANDED = 512,   /* a directory whose children all have their whole key */
+    LEDGER_OWNED = 1024,     /* a directory that has got its entry of KIND_OWNED */
+};
 
 /* What the store has to do before the inode's name changes here. */
 enum writeback_intent {
@@ -209,11 +232,26 @@ static inline bool writeback_is_member(const struct meta_inode *i)
 {
     return i->writeback_flags & MARK_ROUND;
 }
-/* A removed member keeps its name as far as the store is concerned. */
+/* Is the store to get it under a name that it may have lost here? */
+static inline bool writeback_keeps_name(const struct meta_inode *i)
+{
+    return writeback_is_member(i) || i->ledger_flags & LEDGER_HAS_ENTRY;
+}
 static inline bool writeback_has_name(const struct meta_inode *i)
 {
-    return (i->nlink && !(i->flags & INODE_STAGED)) || writeback_is_member(i);
+    return (i->nlink && !(i->flags & INODE_STAGED)) || writeback_keeps_name(i);
 }
+/* overlayfs hides a name of a lower layer with the character device 0, 0. */
+static inline bool writeback_is_whiteout(const struct meta_inode *i)
+{
+    return S_ISCHR(i->mode) && !i->rdev;
+}
+/* In a ledger: has the file only grown since its upload began? */
+static inline bool writeback_upload_is_intact(const struct writeback_item *t)
+{
+    return t->row.step_overwrites == t->inode.overwrites + 1;
+}
+
 /* A file that may yet be published. It is queued only to spill, or with an intent. */
 static inline bool writeback_is_draft(const struct run *u, const struct meta_inode *i)
 {
@@ -261,6 +299,14 @@ uint64_t writeback_changed_ns(const struct meta_inode *i);
 int writeback_scope_see(struct run *u, const struct meta_inode *i, uint64_t *ret);
 
 /* --- writeback_lanes.c --- */
+bool writeback_has_ledger(const struct run *u, uint32_t attachment);
+bool writeback_gets_ledger(const struct run *u, uint32_t attachment); /* by its mode and the feature level */
+bool writeback_is_ordered(const struct run *u, uint32_t attachment);  /* by a ledger or by rounds */
+/* Where a scan by time begins. Requests that overtake each other still ask for the same rows. */
+static inline uint64_t writeback_scan_start(uint64_t ns)
+{
+    return ns >> 24 << 24;
+}
 struct writeback_place {
     uint64_t a, b;
 };
@@ -298,6 +344,10 @@ int writeback_any_below(struct run *u, uint32_t attachment, enum writeback_lane 
 /* When a step last changed this key, or one with a similar hash: by the daemon's clock_ns(). */
 uint64_t *writeback_changed_at(const struct run *u, struct text key);
 uint64_t *writeback_changed_below(const struct run *u, struct text key);
+void writeback_note_changed(const struct run *u, struct text key); /* sets both */
+/* The row of a key in the ledger. Returns 1, or 0 if it has none. */
+int writeback_key_row_see(struct run *u, uint32_t attachment, struct text key, bool directory,
+                          struct meta_ledger_key *ret);
 
 struct meta_writeback_tally writeback_tally(const struct run *u, uint32_t attachment);
 void writeback_tally_put(struct run *u, uint32_t attachment, const struct meta_writeback_tally *tally);
@@ -323,6 +373,8 @@ bool writeback_is_waste(const struct run *u, const struct meta_inode *i);
 void writeback_note_staged(struct run *u, const struct meta_inode *i, bool has_blocks);
 bool writeback_has_place(const struct run *u, const struct meta_inode *i);
 void writeback_mark(struct run *u, struct meta_inode *i, uint32_t marks);
+/* In a ledger, after writeback_mark(): the inode enters the inbox. */
+void writeback_tell_ledger(struct run *u, struct meta_inode *i, bool reorders);
 /* Mark and put an inode. It is due at once, unless it has a step or an error. */
 void writeback_wake(struct run *u, struct meta_inode *i, uint32_t marks);
 /* Its path has changed at this time. Its ufs_at is a whole key, or empty. */

@@ -6,9 +6,8 @@
 #include "meta/writeback/writeback_index.h"
 #include "wire/meta_flags.h"
 
-#define SCAN_PAGE      1024u /* the base still has the rows that were removed lately */
-#define PATH_HASHES    60u   /* deeper directories count as one */
-#define HINT_STEP_BITS 24    /* requests that overtake each other still begin their scans at the same key */
+#define SCAN_PAGE   1024u /* the base still has the rows that were removed lately */
+#define PATH_HASHES 60u   /* deeper directories count as one */
 
 bool writeback_is_on(const struct run *u, uint32_t attachment)
 {
@@ -24,6 +23,21 @@ bool writeback_goes_first(const struct run *u, uint32_t attachment)
 bool writeback_judges(const struct run *u, uint32_t attachment)
 {
     return writeback_goes_first(u, attachment) && u->m->level >= META_LEVEL_PUBLISH;
+}
+
+bool writeback_is_ordered(const struct run *u, uint32_t attachment)
+{
+    return writeback_is_on(u, attachment) && !is_cached(u, attachment) && u->m->level >= META_LEVEL_ROUNDS;
+}
+
+bool writeback_gets_ledger(const struct run *u, uint32_t attachment)
+{
+    return u->m->level >= META_LEVEL_LEDGER && writeback_is_ordered(u, attachment);
+}
+
+bool writeback_has_ledger(const struct run *u, uint32_t attachment)
+{
+    return writeback_gets_ledger(u, attachment) && writeback_tally(u, attachment).generation;
 }
 
 /* --- lanes ---------------------------------------------------------------------------------------------------------- */
@@ -59,7 +73,7 @@ int writeback_lane_see(struct run *u, uint32_t attachment, enum writeback_lane l
 int writeback_window_see(struct run *u, uint32_t attachment, struct writeback_window *ret)
 {
     uint64_t hint_ns = registry_find(&u->m->tallies, attachment)->hint_ns;
-    const struct writeback_place from = {hint_ns >> HINT_STEP_BITS << HINT_STEP_BITS, 0};
+    const struct writeback_place from = {writeback_scan_start(hint_ns), 0};
     uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)WRITEBACK_WINDOW);
     ret->count = writeback_lane_see(u, attachment, LANE_DUE, from, most, ret->due);
     ret->end_ns = ret->count == (int)most ? ret->due[most - 1].a : UINT64_MAX;
@@ -111,7 +125,7 @@ static_assert(WRITEBACK_INDEX_ROWS * PIECE_BYTES >= META_UFS_AT_MAX, "put_reserv
 /* Below that level, daemons refuse long keys in the table. */
 bool writeback_has_index(const struct run *u, uint32_t attachment)
 {
-    return !is_cached(u, attachment) && u->m->level >= META_LEVEL_INTENTS;
+    return !is_cached(u, attachment) && u->m->level >= META_LEVEL_INTENTS && !writeback_has_ledger(u, attachment);
 }
 
 /* The start of a row's key, with the piece that begins at `from`. Returns its length. */
@@ -257,12 +271,29 @@ uint64_t *writeback_changed_below(const struct run *u, struct text key)
     return &u->m->writeback_changed_ns[hash_bytes('/', key.p, key.n) % array_size(u->m->writeback_changed_ns)];
 }
 
-void writeback_unclaim(struct run *u, const struct meta_inode *i, struct text key)
+int writeback_key_row_see(struct run *u, uint32_t attachment, struct text key, bool directory,
+                          struct meta_ledger_key *ret)
+{
+    uint8_t bytes[META_KEY_MAX];
+    struct text value;
+    if (!writeback_has_ledger(u, attachment))
+        return 0;
+    int r = see_row(u, META_TABLE_writeback,
+                    writeback_key(attachment, LANE_KEY, writeback_claim_place(key, directory), bytes), &value);
+    return r == -ENOENT ? 0 : r ?: meta_ledger_key_decode(value, ret) ?: 1;
+}
+
+void writeback_note_changed(const struct run *u, struct text key)
 {
     *writeback_changed_at(u, key) = u->m->writeback_heard_ns;
     for (uint32_t at = 0; at < key.n; at++)
         if (key.p[at] == '/')
             *writeback_changed_below(u, (struct text){key.p, at}) = u->m->writeback_heard_ns;
+}
+
+void writeback_unclaim(struct run *u, const struct meta_inode *i, struct text key)
+{
+    writeback_note_changed(u, key);
     path_put(u, i->attachment, LANE_BELOW, key, S_ISDIR(i->mode), 0);
     writeback_index_put(u, i, key, false);
     writeback_lane_remove(u, i->attachment, LANE_CLAIM, writeback_claim_place(key, S_ISDIR(i->mode)));
@@ -303,6 +334,7 @@ void writeback_tally_count(struct meta_writeback_tally *tally, const struct meta
     if (!i->writeback_due_ns)
         return;
     tally->queued += one;
+    tally->unrecorded += i->unrecorded_ns ? one : 0;
     tally->spreading += i->writeback_flags & MARK_SPREADING ? one : 0;
     if (i->writeback_flags & MARK_SAVED)
         return;
@@ -320,6 +352,12 @@ void writeback_account(struct run *u, const struct meta_inode *before, const str
     writeback_tally_count(&tally, before, -1);
     writeback_tally_count(&tally, after, 1);
     writeback_tally_put(u, after->attachment, &tally);
+    if (before->unrecorded_ns && before->unrecorded_ns != after->unrecorded_ns)
+        writeback_lane_remove(u, after->attachment, LANE_INBOX,
+                              (struct writeback_place){before->unrecorded_ns, after->id});
+    if (after->unrecorded_ns && before->unrecorded_ns != after->unrecorded_ns)
+        writeback_number_put(u, after->attachment, LANE_INBOX,
+                             (struct writeback_place){after->unrecorded_ns, after->id}, 0);
     if (before->writeback_due_ns == after->writeback_due_ns)
         return;
     if (before->writeback_due_ns)

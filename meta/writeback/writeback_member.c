@@ -6,7 +6,7 @@
 
 bool writeback_has_rounds(const struct run *u, uint32_t attachment)
 {
-    return writeback_is_on(u, attachment) && !is_cached(u, attachment) && u->m->level >= META_LEVEL_ROUNDS;
+    return writeback_is_ordered(u, attachment) && !writeback_has_ledger(u, attachment);
 }
 
 void writeback_round_want(struct run *u, uint32_t attachment, uint64_t at_ns)

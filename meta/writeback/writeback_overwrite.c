@@ -2,7 +2,6 @@
 #include "meta/writeback/writeback_overwrite.h"
 
 #include "meta/writeback/writeback_record.h"
-#include "meta/writeback/writeback_round.h"
 
 /* --- links --- */
 
@@ -46,14 +45,14 @@ int writeback_overwrite_see(struct run *u, const struct meta_inode *replaced, co
 {
     struct meta_writeback_row row;
     struct writeback_successor earlier;
-    if (!S_ISREG(replaced->mode) || !writeback_has_rounds(u, replaced->attachment) || !writeback_has_place(u, replaced))
+    if (!S_ISREG(replaced->mode) || !writeback_is_ordered(u, replaced->attachment) || !writeback_has_place(u, replaced))
         return 0;
     int r = see_links(u, draft, &row);
     if (r < 0 || (r = see_links(u, replaced, &row)) < 0 ||
         (r = writeback_successor_see(u, replaced->id, row.successor, &earlier)) < 0)
         return r;
     return !earlier.id &&
-           (replaced->ufs_at.n || row.predecessor || row.step || row.headers || writeback_is_member(replaced));
+           (replaced->ufs_at.n || row.predecessor || row.step || row.headers || writeback_keeps_name(replaced));
 }
 
 void writeback_overwrite_put(struct run *u, const struct meta_inode *replaced, const struct meta_inode *draft)
@@ -110,19 +109,6 @@ bool writeback_step_lasts(const struct writeback_item *t)
 }
 
 /* --- leaving --- */
-
-/* A member that was overwritten after the cut counts only once it has arrived. If its successor is a member too, both had names. */
-bool writeback_is_restored(const struct writeback_item *t, bool successor_is_member)
-{
-    return writeback_is_member(&t->inode) ? successor_is_member || !writeback_member_has_moved(t) : t->inode.nlink;
-}
-
-bool writeback_may_leave_chain(const struct writeback_item *t, bool successor_is_member)
-{
-    if (writeback_original_of(t).key.n || (t->row.step && t->row.step != WRITEBACK_DELETE))
-        return false;
-    return !writeback_is_member(&t->inode) || writeback_is_restored(t, successor_is_member);
-}
 
 int writeback_leave_chain(struct run *u, uint64_t inode, bool put)
 {

@@ -7,10 +7,10 @@
  *      1. The first inode of a chain holds the *original*: the object to inherit from. That is not deleted, and only the successor may
  *         overwrite it. It makes way for others under a staging key.
  *      2. A step that inherits and a step that may move the original never run at the same time.
- *      3. An inode leaves the chain if it has no original and will write no object for a round.
- *      4. An inode that overwrites the original has it as its spare, and is its own predecessor. If it cannot keep that spare, a new inode
+ *      3. An inode leaves the chain if it has no original and will write no object before its successor.
+ *      4. With rounds, an inode that overwrites the original has it as its spare, and is its own predecessor. If it cannot keep that spare, a new inode
  *         takes it and becomes the first of the chain.
- *      5. An inode that returns from the trash leaves the original to its successor in the same way.
+ *      5. With rounds, an inode that returns from the trash leaves the original to its successor in the same way.
  *      6. An inode that owes headers (writeback_record.h) passes them on before it leaves, and before its successor inherits.
  */
 #pragma once
@@ -46,9 +46,5 @@ bool writeback_step_inherits(const struct meta_inode *i, uint8_t step, struct te
 /* Will the file's later objects inherit from the one that the item's step writes? After a copy to a staging key, the source may count. */
 bool writeback_step_lasts(const struct writeback_item *t);
 
-/* Rule 5. */
-bool writeback_is_restored(const struct writeback_item *t, bool successor_is_member);
-/* Rule 3. */
-bool writeback_may_leave_chain(const struct writeback_item *t, bool successor_is_member);
 /* If rule 6 applies, it only passes its headers on, and stays. Without `put`, this only has the rows fetched. */
 int writeback_leave_chain(struct run *u, uint64_t inode, bool put);

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "meta/writeback/writeback_record.h"
 
-#include "meta/writeback/writeback_round.h"
 #include "wire/object_record.h"
 
 /* A record's row begins with a version and the inode's `change`, which is never 0. */
@@ -29,7 +28,7 @@ static int see_any_record(struct run *u, const struct meta_inode *i, struct text
 
 static bool may_owe(const struct run *u, const struct meta_inode *i)
 {
-    return origin_is_bucket(u, i->attachment) && writeback_has_rounds(u, i->attachment);
+    return origin_is_bucket(u, i->attachment) && writeback_is_ordered(u, i->attachment);
 }
 
 int writeback_record_draft_see(struct run *u, const struct meta_inode *draft)

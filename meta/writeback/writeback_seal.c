@@ -4,30 +4,32 @@
  * inode has a mark. A file that has the mark and no writer is *abandoned*: its mount has crashed, or its session has ended.
  * The store then keeps its object until the next seal.
  *
- * Appends leave no mark, since any beginning of a log is a good one. In mode fs a blocked file stops the rounds. So there
- * only a change that would damage an object leaves one.
+ * A ledger also records the sealed version (writeback_inbox.h). Without one, appends leave no mark, since any beginning of a
+ * log is a good one. And a blocked file stops rounds, so there only a change that would damage an object leaves one.
  */
 #include <fcntl.h>
 
-#include "meta/writeback/writeback_item.h"
+#include "meta/writeback/writeback_inbox.h"
 #include "wire/meta_flags.h"
 
 static bool is_unsealed(const struct run *u, const struct meta_inode *i)
 {
     return S_ISREG(i->mode) && i->writeback_due_ns && writeback_is_on(u, i->attachment) &&
-           i->writeback_flags & writeback_unsealed_mark(u, i);
+           (i->writeback_flags & writeback_unsealed_mark(u, i) || i->ledger_flags & LEDGER_UNSEALED);
 }
 
 static bool has_writer_at_work(const struct run *u, const struct meta_inode *i)
 {
     handle_for_each (h, &u->m->sessions, i->id)
-        if (h->wrote || (h->inherited && handle_writes(h)))
+        if (h->wrote || ((h->inherited || (i->ledger_flags & LEDGER_NEW && !i->size)) && handle_writes(h)))
             return true;
     return false;
 }
 
 bool writeback_is_abandoned(const struct run *u, const struct meta_inode *i)
 {
+    if (i->ledger_flags & LEDGER_OLD_WRITER || (i->ledger_flags && may_be_open_unseen(u->m, i->id)))
+        return false;
     return is_unsealed(u, i) && !has_writer_at_work(u, i);
 }
 
@@ -46,14 +48,42 @@ static bool needs_seal(const struct run *u, const struct meta_inode *i, uint64_t
 
 void writeback_unsealed(struct run *u, struct meta_inode *i, uint64_t handle, bool replaces)
 {
-    if (!i->writeback_due_ns || !i->nlink || !writeback_has_place(u, i))
+    if (!i->writeback_due_ns || !(i->nlink || i->ledger_flags) || !writeback_has_place(u, i))
         return;
     handle_for_each (h, &u->m->sessions, i->id) /* a client commits through any of its handles */
         h->wrote |= handle_writes(h) && h->session->link.key == u->q->caller.session;
-    if (!(u->q->message.head.flags & OP_SEALS))
+    const bool seals = u->q->message.head.flags & OP_SEALS;
+    if (i->ledger_flags)
+        i->ledger_flags = (i->ledger_flags & ~(uint32_t)LEDGER_OLD_WRITER) | LEDGER_UNSEALED |
+                          (replaces ? LEDGER_REPLACED : 0) | (seals ? 0 : LEDGER_OLD_WRITER);
+    else if (!seals)
         i->writeback_flags &= ~writeback_unsealed_mark(u, i);
     else if (needs_seal(u, i, handle, replaces))
         i->writeback_flags |= writeback_unsealed_mark(u, i);
+}
+
+/* S3 of docs/internals/ledger.md: a marker may name a file whose write has failed, unless that is a log or has an older version. */
+static bool failure_holds_back(const struct run *u, const struct meta_inode *i, uint64_t handle)
+{
+    const struct handle *h = handle_find(&u->m->sessions, handle);
+    if (LEDGER_MUTANT(failed_append_blocks) || LEDGER_MUTANT(failed_close_ignored))
+        return LEDGER_MUTANT(failed_append_blocks);
+    return !(h && h->flags & O_APPEND) && (i->ledger_flags & LEDGER_NEW || writeback_seal_is_broken(i));
+}
+
+/* For SEALER_HURRY the planner seals, when the upload begins. For SEALER_USER the caller puts an item. */
+static bool seal_in_ledger(struct run *u, struct meta_inode *i, enum sealer by, uint64_t handle)
+{
+    if (by == SEALER_HURRY || (by == SEALER_RELEASE && !(i->ledger_flags & LEDGER_OLD_WRITER)))
+        return false;
+    if (!(i->writeback_flags & MARK_FAILED))
+        writeback_seal_now(u, i);
+    else if (failure_holds_back(u, i, handle))
+        i->ledger_flags |= LEDGER_AWAITS_SEAL;
+    else
+        return false;
+    by == SEALER_USER ? writeback_inbox_add(u, i, true) : writeback_tell_ledger(u, i, true);
+    return true;
 }
 
 bool writeback_sealed(struct run *u, struct meta_inode *i, enum sealer by, uint64_t handle)
@@ -63,10 +93,13 @@ bool writeback_sealed(struct run *u, struct meta_inode *i, enum sealer by, uint6
         h->rewrites = false;
     if (by == SEALER_USER)
         i->writeback_flags &= ~(uint32_t)MARK_FAILED;
-    if (!is_unsealed(u, i) || by == SEALER_RELEASE) /* an older client's writes have removed the mark */
+    if (!is_unsealed(u, i) ||
+        (by == SEALER_RELEASE && !i->ledger_flags)) /* an older client's writes have removed the mark */
         return by == SEALER_USER;
     if ((by == SEALER_HANDLE || by == SEALER_PATH) && !writeback_may_seal(u, i, handle))
         return false;
+    if (i->ledger_flags)
+        return seal_in_ledger(u, i, by, handle);
     i->writeback_flags &= ~writeback_unsealed_mark(u, i);
     return true;
 }

@@ -74,6 +74,7 @@ enum writeback_command {
     WRITEBACK_SAVE_OPEN,       /* upload the files that are open for writing, as they are now */
     WRITEBACK_RETRY,           /* inode */
     WRITEBACK_RETRY_OVERWRITE, /* inode: ours replaces the object of another program, or goes although a write failed */
+    WRITEBACK_FLUSH,           /* somebody waits for all that is sealed, so delay none of it */
 };
 
 enum strays_command {
@@ -90,4 +91,36 @@ static inline const char *writeback_state_name(uint8_t state)
 {
     static const char *const names[] = {"?", "waiting", "open", "running", "blocked"};
     return names[state <= WRITEBACK_BLOCKED ? state : 0];
+}
+
+/* What an entry waits for. Only a ledger tells. */
+enum writeback_reason {
+    REASON_TURN = 1,
+    REASON_DELAY,
+    REASON_ENTRY,
+    REASON_QUIET,
+    REASON_WRITER,
+    REASON_KEY,
+    REASON_BLOCKED_KEY,
+    REASON_CLASH,
+    REASON_FENCE,
+    REASON_RENAME, /* the entry stands for all keys below it */
+};
+
+/* It follows "waits for". NULL: not known. */
+static inline const char *writeback_reason_text(uint8_t reason)
+{
+    static const char *const texts[] = {
+        [REASON_TURN] = "a free worker",
+        [REASON_DELAY] = "further changes",
+        [REASON_ENTRY] = "an earlier change",
+        [REASON_QUIET] = "a pause in removals, and the changes that mounts still hold",
+        [REASON_WRITER] = "its writer to close it",
+        [REASON_KEY] = "another request on its key",
+        [REASON_BLOCKED_KEY] = "a blocked file to leave its key",
+        [REASON_CLASH] = "the deletion of a file or directory of the same name",
+        [REASON_FENCE] = "the fence after a request in doubt",
+        [REASON_RENAME] = "the listing of this renamed directory",
+    };
+    return reason <= REASON_RENAME ? texts[reason] : texts[0];
 }

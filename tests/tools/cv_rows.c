@@ -86,6 +86,18 @@ static int show_number(struct text value, int (*decode)(struct text, uint64_t *)
     return r < 0 ? r : same(value, encode(n, again));
 }
 
+static int show_lane(int lane, struct text value)
+{
+    switch (lane) {
+    case LANE_ITEM: return show_writeback(value);
+    case LANE_PAST: return show_writeback_past(value);
+    case LANE_KEY: return show_ledger_key(value);
+    case LANE_ENTRY: return show_ledger_entry(value);
+    case LANE_COUNTS: return show_ledger_counts(value);
+    default: return 0;
+    }
+}
+
 static int show_row(enum meta_table table, struct text key, struct text value)
 {
     switch (table) {
@@ -101,10 +113,7 @@ static int show_row(enum meta_table table, struct text key, struct text value)
     case META_TABLE_worker: return show_worker(value);
     case META_TABLE_record: return show_record(value);
     case META_TABLE_tally: return show_writeback_tally(value);
-    case META_TABLE_writeback:
-        if (key.p[WRITEBACK_ATTACHMENT_PREFIX] == LANE_PAST)
-            return show_writeback_past(value);
-        return key.p[WRITEBACK_ATTACHMENT_PREFIX] == LANE_ITEM ? show_writeback(value) : 0;
+    case META_TABLE_writeback: return show_lane(key.p[WRITEBACK_ATTACHMENT_PREFIX], value);
     case META_TABLE_state: return show_state(value);
     case META_TABLE_orphan: return show_number(value, meta_u64_decode, meta_u64_encode);
     case META_TABLE_grant: return show_number(value, meta_limit_decode, meta_limit_encode);

@@ -296,6 +296,11 @@ void master_import_used(struct master_import *m, const struct meta_expiring *lis
     suggest(m, listing, listing->listed_ns + listing->staleness_ns / 2, term, uses);
 }
 
+void master_import_list(struct master_import *m, uint64_t directory, uint64_t term)
+{
+    suggest(m, directory, 0, 0, term, 0);
+}
+
 void master_import_forget(struct master_import *m)
 {
     m->forgotten_ns = clock_ns();

@@ -164,6 +164,9 @@ void master_import_want(struct master_import *m, struct master_import_wait *w);
 struct meta_expiring;
 void master_import_used(struct master_import *m, const struct meta_expiring *listing, uint64_t term);
 
+/* Any thread: list a directory, although no request waits for that. */
+void master_import_list(struct master_import *m, uint64_t directory, uint64_t term);
+
 /* Any thread: a store may have changed. Use no keys that were fetched ahead until now. */
 void master_import_forget(struct master_import *m);
 /* The same for writable attachments only, before the namespace records a step of write-back. */

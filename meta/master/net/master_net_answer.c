@@ -144,6 +144,10 @@ static int complete_answer(struct net_request *q, struct buf *texts)
         a->statfs.total_bytes /= copies;
         a->statfs.free_bytes /= copies;
         return 0;
+    case MASTER_OP_writeback_take:
+        for (uint32_t n = 0; n < q->base.meta.to_list_count; n++)
+            master_import_list(o->import, q->base.meta.to_list[n], q->base.term);
+        return 0;
     case MASTER_OP_writeback_report:
         master_writeback_note(o->writeback, &q->base.meta.message.writeback_report);
         return 0;

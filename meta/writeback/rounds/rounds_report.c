@@ -213,7 +213,7 @@ int rounds_report(struct run *u)
     int r = writeback_item_see(&t, u, msg->inode);
     if (r < 0)
         return r == -ENOENT ? -ESTALE : r;
-    if (!t.row.step || (t.row.ticket != msg->ticket && !WRITEBACK_MUTANT(old_step)))
+    if (t.row.in_ledger || !t.row.step || (t.row.ticket != msg->ticket && !WRITEBACK_MUTANT(old_step)))
         return -ESTALE;
     struct meta_inode above;
     const int wakes = msg->outcome == WRITEBACK_DONE ? see_emptied(&t, &above) : 0;

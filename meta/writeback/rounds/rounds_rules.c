@@ -645,6 +645,19 @@ static int decide(struct writeback_item *t, const struct writeback_order *order,
     return !t->wanted.n || stuck ? act(p, ACTION_BLOCK) : decide_named(t, order, p);
 }
 
+/* A member that was overwritten after the cut counts only once it has arrived. If its successor is a member too, both had names. */
+static bool writeback_is_restored(const struct writeback_item *t, bool successor_is_member)
+{
+    return writeback_is_member(&t->inode) ? successor_is_member || !writeback_member_has_moved(t) : t->inode.nlink;
+}
+
+static bool writeback_may_leave_chain(const struct writeback_item *t, bool successor_is_member)
+{
+    if (writeback_original_of(t).key.n || (t->row.step && t->row.step != WRITEBACK_DELETE))
+        return false;
+    return !writeback_is_member(&t->inode) || writeback_is_restored(t, successor_is_member);
+}
+
 /* Rules 4 and 5 of writeback_overwrite.h. A staging key belongs to one inode for good. */
 static bool gives_original_away(const struct writeback_item *t, const struct writeback_successor *next)
 {

@@ -150,9 +150,9 @@ int op_writeback_status(struct run *u)
             .path = k->attachment.path,
             .uri = k->attachment.uri,
             .paused = writeback_paused(u, &t),
-            .pending = t.pending,
+            .pending = t.pending + t.entries_pending,
             .pending_bytes = t.pending_bytes,
-            .blocked = t.blocked,
+            .blocked = t.blocked + t.entries_blocked,
             .uploaded = t.uploaded,
             .uploaded_bytes = t.uploaded_bytes,
             .sent_bytes = t.sent_bytes,
@@ -161,6 +161,7 @@ int op_writeback_status(struct run *u)
             .spared = t.spared,
             .max_dirty_bytes = k->writeback.max_dirty_bytes,
             .max_dirty_age_ms = k->writeback.max_dirty_age_ms,
+            .lacks_ledger = k->attachment.mode == ATTACHMENT_FS && u->m->level < META_LEVEL_LEDGER && u->m->options.level_max >= META_LEVEL_LEDGER,
         };
         depend_on_tally(u, m.attachment);
         r = rec_writeback_attachment_append(&u->q->data, &m);
@@ -235,9 +236,12 @@ int writeback_control(struct run *u)
     case WRITEBACK_PAUSE: tally.paused = true; break;
     case WRITEBACK_RESUME: tally.paused = false, tally.incarnation = u->m->incarnation; break;
     case WRITEBACK_SAVE_OPEN: tally.save_open_ns = u->now_ns; break;
+    case WRITEBACK_FLUSH: tally.flush_ns = u->now_ns; break;
     default: return -EINVAL;
     }
-    int r = !is_root(&u->q->caller) ? -EPERM : u->dry ? 0 : put_reserve(u, 1, META_TALLY_MAX);
+    int r = !is_root(&u->q->caller) && msg->command != WRITEBACK_FLUSH ? -EPERM
+            : u->dry                                                   ? 0
+                                                                       : put_reserve(u, 1, META_TALLY_MAX);
     if (r < 0 || u->dry)
         return r;
     writeback_tally_put(u, msg->attachment, &tally);

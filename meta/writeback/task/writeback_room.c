@@ -71,7 +71,7 @@ static int ask_for_upload(struct writeback_item *t)
     t->before = t->inode;
     t->inode.writeback_bytes = t->inode.size;
     attachment_written(t->u, t->inode.attachment);
-    if (t->at.key.n && text_equal(t->at.key, t->path)) /* it is going to be a spare */
+    if (t->at.key.n && text_equal(t->at.key, t->path) && !t->inode.ledger_flags) /* it is going to be a spare */
         writeback_claim(t->u, &t->inode, t->at.key);
     writeback_item_hurry(t);
     return 0;

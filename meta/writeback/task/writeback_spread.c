@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The rename of a directory is one row. Here it spreads to everything below, a page at a time: each inode records its whole old key,
- * claims it and is queued. The claims are not complete meanwhile. So in mode fs no step begins, and with --rw none of a
- * renamed inode.
+ * claims it and is queued. The claims are not complete meanwhile. So with rounds no step begins, and with --rw none of a
+ * renamed inode. In a ledger, only keys below the old prefix wait.
  */
 #include "meta/step/meta_step.h"
 #include "meta/writeback/task/writeback_task.h"
@@ -107,13 +107,20 @@ static int carry_all(struct run *u, struct page *p, bool put)
     return missing;
 }
 
-static int spread_page(struct run *u, uint32_t attachment, struct writeback_place place)
+int writeback_carry(struct run *u, uint64_t inode)
 {
+    struct meta_inode i;
+    return see_inode(u, inode, &i) ?: see_inode(u, i.parent, &i) ?: carry(u, &i, inode, !u->dry);
+}
+
+int writeback_spread_page(struct run *u, uint32_t attachment, uint64_t directory)
+{
+    const struct writeback_place place = {0, directory};
     struct page p = {.cursor = {META_ROW_VERSION}};
     uint8_t key[META_KEY_MAX];
     struct text row_key = writeback_key(attachment, LANE_MOVE, place, key);
     int r = see_inode(u, place.b, &p.dir);
-    if (r == 0)
+    if (r == 0 && !p.dir.ledger_flags)
         r = see_listed(u, &p.dir, false);
     if (r == 0)
         r = see_page(u, &p, row_key);
@@ -129,6 +136,8 @@ static int spread_page(struct run *u, uint32_t attachment, struct writeback_plac
     const struct meta_inode before = p.dir;
     if (p.last) {
         p.dir.writeback_flags &= ~(uint32_t)MARK_SPREADING;
+        if (p.dir.ledger_flags && !(p.dir.flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN)))
+            p.dir.ledger_flags |= LEDGER_EXPANDED;
         put_no_row(u, META_TABLE_writeback, row_key);
     } else {
         put_row(u, META_TABLE_writeback, row_key, key_of(p.cursor, p.cursor_n));
@@ -145,7 +154,7 @@ int writeback_spread(struct run *u, uint32_t attachment)
     int n = writeback_lane_see(u, attachment, LANE_MOVE, (struct writeback_place){0}, DIRECTORIES_MAX, places),
         r = min(n, 0);
     for (int k = 0; k < n && r == 0; k++) {
-        r = spread_page(u, attachment, places[k]);
+        r = writeback_spread_page(u, attachment, places[k].b);
         see_release(u, 0);
     }
     return r;

@@ -6,6 +6,9 @@
 
 /* --- writeback_spread.c --- */
 int writeback_spread(struct run *u, uint32_t attachment);
+/* For one directory. A ledger has it listed before. */
+int writeback_spread_page(struct run *u, uint32_t attachment, uint64_t directory);
+int writeback_carry(struct run *u, uint64_t inode); /* for one name of it */
 
 /* --- writeback_tree.c --- */
 struct writeback_tree {

@@ -4,7 +4,7 @@
 load ../lib
 load ../../compat/cluster
 
-round_ends() {
+round_ends() { # LEVEL [COMMAND, before the round goes on]
     needs_root "the stored files are root's"
     tar --no-same-owner -xf "$CV_ROOT/tests/compat/level$1.tar.xz"
     mkdir bucket
@@ -13,6 +13,7 @@ round_ends() {
     sed -i 's/^master:$/&\n  session_timeout_ms: 5s/' curvine.yaml # the uploader is gone
     up
     c fs cat :/moved | cmp - <(seq 30000)
+    [ $# = 1 ] || "${@:2}"
     c config set worker.upload_rate=0
     c sync flush --timeout 60s
     [ "$(cat mirrored/latest)" = step2 ]
@@ -30,6 +31,35 @@ round_ends() {
 
 @test "level 12: a round with a held upload ends, and a drained file is whole" {
     round_ends 12
+}
+
+finish_upgrade() {
+    until_ok 20 health_asks_for_it
+    until_ok 20 c upgrade finish
+}
+
+health_asks_for_it() {
+    [[ $(c health) == *"without a checkpoint"* ]]
+}
+
+@test "level 12: a ledger takes that round over" {
+    round_ends 12 finish_upgrade
+    c fsck
+}
+
+@test "level 13: a ledger with a closed generation drains" { # tests/compat/make-ledger
+    needs_root "the stored files are root's"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/ledger.tar.xz"
+    mkdir bucket
+    [ "$(cat mirrored/latest)" = step1 ]
+    config
+    sed -i 's/^master:$/&\n  session_timeout_ms: 5s/' curvine.yaml # the uploader is gone
+    up
+    c config set worker.upload_rate=0
+    c sync flush --timeout 60s
+    [ "$(cat mirrored/latest mirrored/step3/shard | xargs)" = "step3 shard3" ]
+    head -c 20M <(yes shard2) | cmp - mirrored/step2
+    c fsck
 }
 
 @test "the index of claims: a removed directory makes way for a file" { # tests/compat/make-claims

@@ -31,11 +31,16 @@ static uint32_t clash(struct world *w, const struct task *t)
     return error;
 }
 
+static void forget_refusals(void)
+{
+    refusals = 0;
+}
+
 static void play_in_both(void (*story)(struct world *), uint64_t seed)
 {
     for (int kind = 0; kind < 2; kind++) {
         deletes_full_directories = kind;
-        refusals = 0;
+        world_reset = forget_refusals;
         const char *why = play(story, seed, ATTACHMENT_FS);
         ck_assert_msg(!*why, "WRITEBACK_SEED=%" PRIu64 ", store %d: %s", seed, kind, why);
     }
@@ -146,7 +151,7 @@ CLASH(many_removed_files_that_are_open_hide_no_key)
     work_for(w, 10000);
     user_save(w, "x", 1);
     await_key(w, "x");
-    EXPECT(w, refusals == 1 && tally(w).copied == 2, "%u refusals", refusals);
+    EXPECT(w, tally(w).generation ? !refusals : refusals == 1 && tally(w).copied == 2, "%u refusals", refusals);
     drain(w);
 }
 
@@ -320,7 +325,9 @@ static void replace_tree(struct world *w)
 
 TEST_TIMEOUT(four_times_the_keys_cost_at_most_five_times_as_much, 120)
 {
-    for (int deep = 0; deep < 2; deep++) {
+    for (int n = 0; n < 4; n++) {
+        const bool deep = n % 2;
+        world_level = n < 2 ? WITH_ROUNDS : META_LEVEL_LEDGER;
         job_is_deep = deep;
         job_keys = deep ? 70 : 150;
         ck_assert_str_eq(play(replace_tree, 1, ATTACHMENT_FS), "");

@@ -40,6 +40,7 @@ static void checkpoint(struct world *w)
 
 TEST(a_checkpoint_gets_its_name_and_the_previous_one_goes_only_after_all_content)
 {
+    world_level = WITH_ROUNDS;
     ck_assert_str_eq(play(checkpoint, 1, ATTACHMENT_FS), "");
     mutant = name_first;
     ck_assert_str_eq(play(checkpoint, 1, ATTACHMENT_FS), "a name came before the content");
@@ -89,6 +90,7 @@ static void small_after_large(struct world *w)
 
 TEST(a_small_file_waits_for_older_large_ones_in_and_below_its_directory_and_nothing_else_waits)
 {
+    world_level = WITH_ROUNDS;
     ck_assert_str_eq(play(small_after_large, 1, ATTACHMENT_FS), "");
     bounds_lower("writeback_page=2");
     ck_assert_str_eq(play(small_after_large, 1, ATTACHMENT_FS), "");
@@ -116,6 +118,7 @@ static void name_after_directory(struct world *w)
 
 TEST(in_a_file_system_a_name_waits_for_its_directory_and_in_a_bucket_it_does_not)
 {
+    world_level = WITH_ROUNDS;
     ck_assert_str_eq(play(name_after_directory, 1, ATTACHMENT_FS), "'x/y/' came before older data");
     world_uri = "file:///b";
     ck_assert_str_eq(play(name_after_directory, 1, ATTACHMENT_FS), "");
@@ -156,6 +159,7 @@ static void marker_after_all(struct world *w)
 
 TEST(a_marker_waits_for_all_older_files_there_except_open_ones)
 {
+    world_level = WITH_ROUNDS;
     ck_assert_str_eq(play(marker_after_all, 1, ATTACHMENT_FS), "");
     bounds_lower("writeback_page=2");
     ck_assert_str_eq(play(marker_after_all, 1, ATTACHMENT_FS), "");
@@ -193,6 +197,7 @@ static void commits_after_data(struct world *w)
 
 TEST(commit_files_wait_for_the_data_of_their_table_or_checkpoint_without_a_parameter)
 {
+    world_level = WITH_ROUNDS;
     ck_assert_str_eq(play(commits_after_data, 1, ATTACHMENT_FS), "");
     mutant = marker_first;
     ck_assert_str_eq(play(commits_after_data, 1, ATTACHMENT_FS), "'t/_delta_log/1.json' came before older data");

@@ -150,7 +150,7 @@ static void drain(struct world *w)
 {
     slow = NULL;
     w->refuses = NULL;
-    for (int n = 0; tally(w).queued || tally(w).round_state; n++) {
+    for (int n = 0; tally(w).queued || is_pending(w) || tally(w).round_state; n++) {
         EXPECT(w, n < 2000, "the queue does not drain");
         tick(w, 1);
     }
@@ -158,10 +158,15 @@ static void drain(struct world *w)
     check_no_rows(w);
 }
 
-static const char *play_anew(void (*story)(struct world *), uint64_t seed)
+static void forget_job(void)
 {
     slow = NULL;
     resumable = 0;
+}
+
+static const char *play_anew(void (*story)(struct world *), uint64_t seed)
+{
+    world_reset = forget_job;
     return play(story, seed, ATTACHMENT_FS);
 }
 
@@ -364,11 +369,15 @@ TEST_TIMEOUT(overwrites_keep_the_lineage, 600)
 /* --- schedules ------------------------------------------------------------------------------------------------------ */
 
 /* The story passes, and fails with each of the mutants. */
-#define SCHEDULE(name, ...) SCHEDULE_IN("s3://b", name, __VA_ARGS__)
-#define SCHEDULE_IN(uri, name, ...)                                                                                    \
+#define SCHEDULE(name, ...)         SCHEDULE_IN("s3://b", name, __VA_ARGS__)
+#define SCHEDULE_IN(uri, name, ...) SCHEDULE_AT(0, uri, name, __VA_ARGS__)
+/* It looks into a round, or needs an order that a ledger does not promise. */
+#define ROUND_SCHEDULE(name, ...) SCHEDULE_AT(WITH_ROUNDS, "s3://b", name, __VA_ARGS__)
+#define SCHEDULE_AT(level, uri, name, ...)                                                                             \
     static void name##_story(struct world *w);                                                                         \
     TEST(name)                                                                                                         \
     {                                                                                                                  \
+        world_level = level;                                                                                           \
         world_uri = uri;                                                                                               \
         const typeof(mutant) mutants[] = {__VA_ARGS__};                                                                \
         ck_assert_str_eq(play_anew(name##_story, 1), "");                                                              \
@@ -403,8 +412,8 @@ static void rotate(struct world *w, uint32_t step)
         drain(w);
 }
 
-SCHEDULE(a_checkpoint_that_is_removed_after_the_cut_arrives_with_its_marker, removed_left_out, newest_marker,
-         removal_first, kept_not_counted, blocks_kept)
+ROUND_SCHEDULE(a_checkpoint_that_is_removed_after_the_cut_arrives_with_its_marker, removed_left_out, newest_marker,
+               removal_first, kept_not_counted, blocks_kept)
 {
     rotate(w, 1);
     slow = "?/b";
@@ -618,7 +627,7 @@ SCHEDULE(a_directory_makes_way_for_a_file_without_a_round, clash_waits)
     drain(w);
 }
 
-SCHEDULE(the_marker_of_a_half_removed_checkpoint_is_never_the_newest, never_doubtful)
+ROUND_SCHEDULE(the_marker_of_a_half_removed_checkpoint_is_never_the_newest, never_doubtful)
 {
     for (uint32_t step = 1; step <= 2; step++) {
         shards(w, step);
@@ -630,7 +639,7 @@ SCHEDULE(the_marker_of_a_half_removed_checkpoint_is_never_the_newest, never_doub
     drain(w);
 }
 
-SCHEDULE(what_is_removed_or_renamed_while_the_queue_is_searched_still_joins, past_forgotten)
+ROUND_SCHEDULE(what_is_removed_or_renamed_while_the_queue_is_searched_still_joins, past_forgotten)
 {
     bounds_lower("writeback_page=2");
     rotate(w, 1);
@@ -651,7 +660,7 @@ SCHEDULE(what_is_removed_or_renamed_while_the_queue_is_searched_still_joins, pas
     drain(w);
 }
 
-SCHEDULE(a_spilled_draft_that_gets_a_name_after_the_cut_is_no_member, draft_joins)
+ROUND_SCHEDULE(a_spilled_draft_that_gets_a_name_after_the_cut_is_no_member, draft_joins)
 {
     bounds_lower("writeback_page=2");
     rotate(w, 1);
@@ -668,7 +677,7 @@ SCHEDULE(a_spilled_draft_that_gets_a_name_after_the_cut_is_no_member, draft_join
     drain(w);
 }
 
-SCHEDULE(a_staged_file_that_spills_is_no_member, staged_joins)
+ROUND_SCHEDULE(a_staged_file_that_spills_is_no_member, staged_joins)
 {
     rotate(w, 1);
     DO(w, mkdir, .parent = w->root, .name = TEXT(STAGING_NAME), .mode = 0700);
@@ -746,7 +755,8 @@ TEST(a_large_marker_that_is_renamed_after_the_cut_holds_no_small_file_back)
     ck_assert_str_eq(play_anew(large_marker_is_renamed, 1), "");
 }
 
-SCHEDULE_IN("file:///b", a_marker_that_waits_for_a_rename_goes_before_a_doubtful_one, doubtful_with_renames)
+SCHEDULE_AT(WITH_ROUNDS, "file:///b", a_marker_that_waits_for_a_rename_goes_before_a_doubtful_one,
+            doubtful_with_renames)
 {
     user_save(w, "state", 1);
     drain(w);
@@ -809,7 +819,8 @@ SCHEDULE_IN("file:///b", a_file_system_keeps_the_old_checkpoint_if_the_new_marke
     drain(w);
 }
 
-SCHEDULE_IN("file:///b", a_file_system_renames_the_new_checkpoint_and_keeps_the_old_one_until_then, named_moves)
+SCHEDULE_AT(WITH_ROUNDS, "file:///b", a_file_system_renames_the_new_checkpoint_and_keeps_the_old_one_until_then,
+            named_moves)
 {
     w->renames = true;
     shards(w, 1);
@@ -887,7 +898,7 @@ SCHEDULE_IN("file:///b", a_file_system_copies_a_renamed_marker, marker_moves)
     keeps_a_backup_of_its_marker(w);
 }
 
-SCHEDULE(a_new_leader_knows_which_checkpoint_is_half_removed, doubts_all)
+ROUND_SCHEDULE(a_new_leader_knows_which_checkpoint_is_half_removed, doubts_all)
 {
     for (uint32_t step = 1; step <= 2; step++) {
         shards(w, step);
@@ -913,7 +924,7 @@ SCHEDULE(a_new_leader_knows_that_an_open_shard_was_closed_before, reopening_forg
 }
 
 /* Each checkpoint takes longer to upload than the job takes for the next. */
-SCHEDULE(a_large_marker_that_is_always_overwritten_arrives_and_lets_removals_pass, large_marker_lost)
+ROUND_SCHEDULE(a_large_marker_that_is_always_overwritten_arrives_and_lets_removals_pass, large_marker_lost)
 {
     for (uint32_t step = 1; step <= 5; step++) {
         char pattern[KEY];
@@ -964,6 +975,7 @@ static void long_cut(struct world *w)
 
 TEST(uploads_go_on_during_a_cut_which_takes_one_request_for_each_page)
 {
+    world_level = WITH_ROUNDS;
     ck_assert_str_eq(play_anew(long_cut, 1), "");
 }
 

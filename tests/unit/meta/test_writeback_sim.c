@@ -648,6 +648,7 @@ static void upload_over_open_file(struct world *w)
 
 TEST(a_failed_upload_and_the_removed_file_below_its_key_do_not_wait_for_each_other)
 {
+    world_level = WITH_ROUNDS;
     ck_assert_str_eq(play(upload_over_open_file, 1, ATTACHMENT_FS), "");
 }
 

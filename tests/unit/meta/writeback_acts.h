@@ -4,7 +4,7 @@
 
 #include "tests/unit/meta/writeback_world.h"
 
-static void user_begins(struct world *w, enum call_kind kind, const char *key, const char *to)
+static inline void user_begins(struct world *w, enum call_kind kind, const char *key, const char *to)
 {
     struct call *c = &w->calls[roll(w, array_size(w->calls))];
     if (c->kind)
@@ -17,7 +17,7 @@ static void user_begins(struct world *w, enum call_kind kind, const char *key, c
 }
 
 /* The old leader has just planned steps, which nobody will commit. The new one hears of open files a little later. */
-static void fail_over(struct world *w)
+static inline void fail_over(struct world *w)
 {
     SEND(&w->rig, writeback_take, .worker = 1, .attachment = w->attachment, .slots = 8, .slots_large = 8);
     if (roll(w, 2)) /* the steps are committed, and their answer is lost */
@@ -28,11 +28,12 @@ static void fail_over(struct world *w)
     each_of (t, w->names)
         if (t->handle)
             meta_reassert(w->rig.m, w->rig.head.session, t->inode, t->handle, open_flags(t));
+    session_find(&w->rig.m->sessions, w->rig.head.session)->seals = w->rig.head.flags & OP_SEALS;
     meta_allow_purge(w->rig.m);
 }
 
 /* Everything proceeds for some seconds, but the upload to this key, which ends up in *slow. */
-static void work_except(struct world *w, const char *key, struct task *slow)
+static inline void work_except(struct world *w, const char *key, struct task *slow)
 {
     for (int round = 0; round < 200; round++) {
         pass_time(w, 30);
@@ -49,7 +50,7 @@ static void work_except(struct world *w, const char *key, struct task *slow)
     }
 }
 
-static void end_slowly(struct world *w, struct task *slow)
+static inline void end_slowly(struct world *w, struct task *slow)
 {
     while (slow->phase != FREE)
         task_advance(w, slow);

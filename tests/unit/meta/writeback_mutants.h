@@ -50,6 +50,7 @@ static enum {
     waste_kept,
 } mutant;
 #define WRITEBACK_MUTANT(name) (mutant == (name))
+#define WRITEBACK_ANY_MUTANT   (mutant != NONE)
 #include "meta/writeback/task/writeback_content.c" // NOLINT(bugprone-suspicious-include)
 #include "meta/writeback/writeback_hooks.c"        // NOLINT(bugprone-suspicious-include)
 #include "meta/writeback/writeback_intent.c"       // NOLINT(bugprone-suspicious-include)

@@ -195,7 +195,7 @@ static inline void user_overwrites(struct world *w, const char *key)
 }
 
 /* Plays all seeds, and lists those that fail. */
-static void play_overwrites(const char *(*life)(uint64_t seed), const char *seeds)
+static inline void play_overwrites(const char *(*life)(uint64_t seed), const char *seeds)
 {
     const uint64_t first = strtoull(getenv("WRITEBACK_SEED") ?: "1", NULL, 10),
                    count = strtoull(getenv("WRITEBACK_SEEDS") ?: seeds, NULL, 10);

@@ -18,6 +18,9 @@
 #define INLINED  (1u << 31) /* in a first block: the file has only these four bytes, in the master */
 #define TASKS    32
 #define FENCE_NS (2000 * WRITEBACK_MS)
+#ifndef WRITEBACK_ANY_MUTANT
+#define WRITEBACK_ANY_MUTANT false
+#endif
 #ifndef THINGS
 #define THINGS 256
 #define KEY    96
@@ -34,6 +37,8 @@ struct thing {
     bool keeps_key;   /* a name that was saved and has not moved since: the store must always have its key */
     bool was_trashed; /* the trash keeps an object only for its bytes, so the lineage may be gone */
     bool is_draft, spills, only_reads;
+    uint32_t sealed[2]; /* these four only in ledger_world.h: its last finished version */
+    bool is_sealed, is_broken, goes_open;
 };
 
 enum phase { FREE, GIVEN, SENT, ANSWERED };
@@ -67,6 +72,8 @@ struct world {
     bool renames;                                             /* the store does, like a directory */
     bool (*refuses)(struct world *w, const struct task *t);   /* the bucket; NULL: it takes everything */
     uint32_t (*clash)(struct world *w, const struct task *t); /* its error; NULL: it can have "x" and "x/" */
+    const char *unlistable;                                   /* a prefix */
+    uint32_t upgrades_in; /* so many requests for work come before the upgrade to a ledger; 0: there is none */
     jmp_buf broken;
     char why[256];
 };
@@ -212,7 +219,10 @@ static bool is_again(int r)
 }
 
 static const char *world_uri = "s3://b";
-static uint32_t world_level; /* the feature level that a world begins with; 0: the highest */
+#define WITH_ROUNDS (META_LEVEL_LEDGER - 1)
+static uint32_t world_level;      /* the feature level that a world begins with; 0: the highest */
+static void (*world_reset)(void); /* of a test's own state, before each play */
+static const char *world_dirty_age = "8s";
 
 static struct world *world_new(uint64_t seed, uint8_t mode, uint32_t flags)
 {
@@ -222,7 +232,8 @@ static struct world *world_new(uint64_t seed, uint8_t mode, uint32_t flags)
     rig_init(&w->rig, &(struct meta_options){.block_shift = SHIFT, .fresh_slots = 256, .level_max = world_level});
     w->rig.head.flags = OP_PATIENT;
     rec_attachment_param_append(&params, &(struct rec_attachment_param){TEXT("fence"), TEXT("2s")});
-    rec_attachment_param_append(&params, &(struct rec_attachment_param){TEXT("max_dirty_age"), TEXT("8s")});
+    rec_attachment_param_append(&params,
+                                &(struct rec_attachment_param){TEXT("max_dirty_age"), text_of(world_dirty_age)});
     rec_attachment_param_append(&params, &(struct rec_attachment_param){TEXT("max_staleness"), TEXT("1s")});
     ck_assert_int_eq(ASK(w, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .path = TEXT("/m"),
                          .uri = text_of(world_uri), .mode = mode, .flags = flags,
@@ -317,11 +328,12 @@ static struct thing *user_open(struct world *w, const char *key)
 /* Tasks here have their content from the start, so their worker lets any block go. In test_writeback_hold.c they read it. */
 static int user_gets_grant(struct world *w, const struct thing *t, uint32_t block)
 {
+    const uint32_t flags = w->rig.head.flags & OP_SEALS ? GRANT_ANNOUNCES | (t->blocks[block] ? GRANT_IN_PLACE : 0) : 0;
     int r;
-    while ((r = ASK(w, write_grant, .inode = t->inode, .handle = t->handle, .first_block = block, .count = 1)) ==
-           -CV_STORE_WORKS)
-        DO(w, writeback_report, .worker = 1, .inode = t->inode, .ticket = row_of(w, t->inode).ticket,
-           .outcome = WRITEBACK_READ, .copied_end = UINT64_MAX);
+    while ((r = ASK(w, write_grant, .inode = t->inode, .handle = t->handle, .first_block = block, .count = 1,
+                    .flags = flags)) == -CV_STORE_WORKS)
+        DO(w, writeback_report, .worker = 1, .attachment = w->attachment, .inode = t->inode,
+           .ticket = row_of(w, t->inode).ticket, .outcome = WRITEBACK_READ, .copied_end = UINT64_MAX);
     return r;
 }
 
@@ -443,9 +455,35 @@ static int user_calls(struct world *w, const struct call *c)
 
 /* --- workers -------------------------------------------------------------------------------------------------------- */
 
+static void upgrade(struct world *w)
+{
+    TRACE("upgrade");
+    w->rig.options.level_max = w->rig.m->options.level_max = META_LEVEL_LEDGER;
+    DO(w, upgrade, .level = META_LEVEL_LEDGER);
+}
+
+/* The answer to the worker stays as it is. */
+static void list_renamed(struct world *w)
+{
+    const struct meta_request answered = w->rig.q;
+    char prefix[KEY];
+    if (!answered.to_list_count)
+        return;
+    meta_request_init(&w->rig.q);
+    for (uint32_t n = 0; n < answered.to_list_count; n++)
+        if (ASK(w, origin, answered.to_list[n]) == 0 &&
+            strcmp(string(prefix, ANSWER(w, origin).key), w->unlistable ?: "") != 0)
+            list(w, w->bucket, answered.to_list[n], prefix, w->rig.wall_ns);
+    rig_commit(&w->rig);
+    meta_request_fini(&w->rig.q);
+    w->rig.q = answered;
+}
+
 static void worker_take(struct world *w, uint32_t slots)
 {
     uint32_t unused = 0;
+    if (w->upgrades_in && !--w->upgrades_in)
+        upgrade(w);
     each_of (t, w->tasks)
         unused += t->phase == FREE;
     DO(w, writeback_take, .worker = 1, .attachment = w->attachment, .slots = min(slots, unused), .slots_large = 2,
@@ -456,7 +494,11 @@ static void worker_take(struct world *w, uint32_t slots)
         while (t->phase != FREE)
             t++;
         *t = (struct task){GIVEN,
-                           {.worker = 1, .inode = given.inode, .ticket = given.ticket, .step = given.step},
+                           {.worker = 1,
+                            .attachment = w->attachment,
+                            .inode = given.inode,
+                            .ticket = given.ticket,
+                            .step = given.step},
                            {.mode = given.mode, .tag = given.tag},
                            .flags = given.flags,
                            .lease_ns = w->rig.wall_ns + FENCE_NS};
@@ -483,7 +525,10 @@ static void worker_take(struct world *w, uint32_t slots)
             t->object.blocks[0] = given.data.n ? get_le32(given.data.p) : 0;
             t->object.blocks[1] = 0;
         }
+        for (uint32_t b = 0; b < 2 && given.step == WRITEBACK_UPLOAD; b++) /* it may have grown since its seal */
+            t->object.blocks[b] = given.size > (uint64_t)b * BLOCK ? t->object.blocks[b] : 0;
     }
+    list_renamed(w);
 }
 
 static void task_answered(struct task *t, uint8_t outcome, uint32_t error)
@@ -561,7 +606,7 @@ static void task_send(struct world *w, struct task *t)
     } else if (w->refuses && w->refuses(w, t)) {
         task_answered(t, WRITEBACK_FAILED, EACCES);
     } else if (t->flags & WRITEBACK_OVERWRITE ||
-               (!there && (goes_first(w) || w->renames) && t->report.step != WRITEBACK_DELETE)) {
+               (!there && (goes_first(w) || w->renames || tally(w).generation) && t->report.step != WRITEBACK_DELETE)) {
         etag_of(there, t->expect);
     }
 }
@@ -609,7 +654,8 @@ static void task_report(struct world *w, const struct task *t)
     struct msg_writeback_report m = t->report;
     if (t->flags & WRITEBACK_EARLY && m.parts && !m.upload_id.n)
         m.upload_id = text_of(t->upload_id);
-    m.object = (struct rec_writeback_object){.etag = text_of(etag_of(&t->object, etag)), .size = size_of(&t->object)};
+    m.object = (struct rec_writeback_object){text_of(t->object.key), .etag = text_of(etag_of(&t->object, etag)),
+                                             .size = size_of(&t->object)};
     int r = ask(w, MSG_writeback_report, &m);
     EXPECT(w, r == 0 || r == -ESTALE, "report: %s", cv_error_name(r));
 }
@@ -662,9 +708,14 @@ static inline void work_for(struct world *w, uint32_t ms)
     }
 }
 
+static inline bool is_pending(const struct world *w)
+{
+    return tally(w).pending || tally(w).entries || tally(w).converting;
+}
+
 static inline void settle(struct world *w)
 {
-    for (int round = 0; pass_time(w, 300), tally(w).pending || round < 15; round++) {
+    for (int round = 0; pass_time(w, 300), is_pending(w) || round < 15; round++) {
         EXPECT(w, round < 3000, "the queue does not drain");
         work(w);
     }
@@ -731,7 +782,9 @@ static inline void check_lineage(struct world *w, const struct thing *t, const s
 static inline void check_equal(struct world *w)
 {
     const struct meta_writeback_tally n = tally(w);
-    EXPECT(w, !n.queued && !n.pending && !n.pending_bytes && !n.blocked && !n.moving && !n.spreading,
+    EXPECT(w,
+           !n.queued && !n.pending && !n.pending_bytes && !n.blocked && !n.moving && !n.spreading && !n.unrecorded &&
+               !n.entries && !n.entries_pending && !n.entries_blocked && !n.outdated,
            "something is left");
     each_of (t, w->names) {
         const struct thing *o = t->key[0] ? find(w->bucket, t->key) : t;
@@ -761,7 +814,15 @@ static void show(struct world *w)
     struct run u = {.m = w->rig.m, .q = &w->rig.q, .dry = true};
     fprintf(stderr, "%s; round in state %d, at inode %" PRIu64 "\n", w->why, tally(w).round_state,
             tally(w).round_first);
-    for (uint64_t from = 0; ASK(w, writeback_list, .attachment = w->attachment, .from = from, .reasons = true) == 0;) {
+    for (uint64_t from = 1; tally(w).generation && from; from = ANSWER(w, writeback_list).next) {
+        ASK(w, writeback_list, .attachment = w->attachment, .from = from, .reasons = true);
+        rec_for_each (writeback_entry, e, &ANSWER(w, writeback_list).entries)
+            fprintf(stderr, "%" PRIu64 " %s '" TEXT_FMT "' %s, error %u, waits for %s '" TEXT_FMT "'\n", e.inode,
+                    e.removed ? "delete" : "write", TEXT_ARG(e.key), writeback_state_name(e.state), e.error,
+                    writeback_reason_text(e.reason) ?: "-", TEXT_ARG(e.awaited_key));
+    }
+    for (uint64_t from = 0; !tally(w).generation &&
+                            ASK(w, writeback_list, .attachment = w->attachment, .from = from, .reasons = true) == 0;) {
         struct rec_writeback_entry first = {0};
         rec_for_each (writeback_entry, e, &ANSWER(w, writeback_list).entries)
             first = first.inode ? first : e;
@@ -784,18 +845,36 @@ static void show(struct world *w)
     fputc('\n', stderr);
 }
 
-/* Returns what went wrong, or "". */
-static const char *play(void (*story)(struct world *), uint64_t seed, uint8_t mode)
+static const char *play_once(void (*story)(struct world *), uint64_t seed, uint8_t mode, uint32_t upgrades_in)
 {
     static char why[256];
     struct world *volatile w =
         world_new(seed, mode, ATTACHMENT_WRITEBACK | (mode == ATTACHMENT_CACHE ? ATTACHMENT_WRITABLE : 0));
+    w->upgrades_in = upgrades_in;
+    if (world_reset)
+        world_reset();
     if (setjmp(w->broken) == 0)
         story(w);
     strcpy(why, w->why);
     if (*why && getenv("WRITEBACK_SHOW"))
         show(w);
     world_free(w);
+    return why;
+}
+
+/* Returns what went wrong, or "". Without a level, a story in mode fs is played with rounds, and then with a ledger. For seeds
+ * that three divides, the ledger takes over from rounds at some time. */
+static const char *play(void (*story)(struct world *), uint64_t seed, uint8_t mode)
+{
+    if (world_level || mode != ATTACHMENT_FS)
+        return play_once(story, seed, mode, 0);
+    world_level = WITH_ROUNDS;
+    const char *why = getenv("WRITEBACK_LEDGER") && !WRITEBACK_ANY_MUTANT ? "" : play_once(story, seed, mode, 0);
+    world_level = seed % 3 ? META_LEVEL_LEDGER : WITH_ROUNDS;
+    if (!*why && !WRITEBACK_ANY_MUTANT &&
+        *(why = play_once(story, seed, mode, seed % 3 ? 0 : 1 + hash_u64(seed) % 200)))
+        fprintf(stderr, "seed %" PRIu64 " fails with a ledger, which WRITEBACK_LEDGER=1 plays alone\n", seed);
+    world_level = 0;
     return why;
 }
 

@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The planner of mode fs from feature level 13 on. docs/internals/ledger.md has its rules, which comments here name: S4, K3, W5, G1.
+ *
+ * These functions answer the messages of write-back for an attachment with a ledger. Inside: ledger_rows.h.
+ */
+#pragma once
+
+#include "meta/writeback/writeback_item.h"
+
+/* An attachment that was made below level 13 gets its ledger. */
+int ledger_begin_conversion(struct run *u, uint32_t attachment);
+
+int ledger_take(struct run *u);
+int ledger_report(struct run *u);
+int ledger_list(struct run *u);
+/* cv sync retry, for the deletions and renames that were recorded for an inode. */
+int ledger_retry(struct run *u, uint32_t attachment, uint64_t inode);

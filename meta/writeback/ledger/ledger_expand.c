@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Entries that stand for changes below a directory, which the ledger does not know yet: a rename, or the log of an own directory. */
+#include "meta/meta_own.h"
+#include "meta/writeback/ledger/ledger_rows.h"
+
+#define LISTING_NS (10000 * WRITEBACK_MS) /* a listing that brings no name for so long has failed */
+#define LISTED_MS  10u                    /* between looks at a directory that is being listed */
+#define NAMES_MAX  256u                   /* that one request puts into the inbox, about */
+
+static int entry_again(struct ledger *l, struct ledger_entry *e, uint64_t due_ns)
+{
+    e->row.due_ns = due_ns;
+    return ledger_commit(l);
+}
+
+static int stall_rename(struct ledger *l, struct ledger_entry *e, uint32_t error, struct text message)
+{
+    e->row.kind = KIND_RENAME_STALLED;
+    e->row.error = error;
+    e->row.message = message;
+    e->row.asked_ns = 0;
+    l->news = true;
+    return entry_again(l, e, writeback_retry_ns(l->u, ++e->row.attempts));
+}
+
+/* The master lists in the background. The entry keeps its place meanwhile, so only the first few directories are listed at a time. */
+static int await_listing(struct ledger *l, struct ledger_entry *e, const struct meta_inode *dir,
+                         struct ledger_expansion *x)
+{
+    struct meta_request *q = l->u->q;
+    const uint64_t now = l->u->now_ns;
+    const bool asked = e->row.asked_ns > l->u->m->inherited_ns, stalled = e->row.kind == KIND_RENAME_STALLED;
+    const bool is_late = asked && now >= e->row.asked_ns + LISTING_NS;
+    if (is_late && e->row.size == dir->entries)
+        return stall_rename(l, e, CV_UFS_FAILED,
+                            TEXT("the store does not list this renamed directory: allow that, or rename it back"));
+    q->hold_ms = stalled ? q->hold_ms : min(q->hold_ms, LISTED_MS);
+    if (x->listings++ >= array_size(q->to_list) || (asked && !is_late && !stalled))
+        return LEDGER_PASSED;
+    if (!asked || is_late) {
+        e->row.asked_ns = now;
+        e->row.size = dir->entries;
+        if (ledger_reserve(l, 0, 0))
+            q->to_list[q->to_list_count++] = dir->id;
+    }
+    return stalled ? entry_again(l, e, now + WRITEBACK_DELAY_NS) : ledger_commit(l) ?: LEDGER_PASSED;
+}
+
+/* Names that left the directory before the last page are in the inbox, too. So the entry ends when that has been recorded. */
+static int end_rename(struct ledger *l, struct ledger_entry *e)
+{
+    if (!(e->row.flags & ENTRY_EXPANDED)) {
+        e->row.flags |= ENTRY_EXPANDED;
+        e->row.changed_ns = l->tally.unrecorded ? l->u->now_ns : 0;
+    } else if (e->row.changed_ns >= l->horizon_ns) {
+        return LEDGER_PASSED;
+    }
+    if (e->row.changed_ns < l->horizon_ns) {
+        ledger_end(l, e);
+        ledger_wake_inode(l, e->id.inode);
+    }
+    return ledger_commit(l) ?: e->exists ? LEDGER_PASSED : LEDGER_HANDLED;
+}
+
+/* A closed rename would record open entries, which those that wait for it would overtake. So it waits for G2. */
+int ledger_rename_turn(struct ledger *l, struct ledger_entry *e, struct ledger_expansion *x)
+{
+    const struct writeback_item *t = ledger_item(l, e->id.inode);
+    const uint32_t marks = t ? t->inode.writeback_flags : 0;
+    const bool is_away = t && t->inode.nlink && t->inode.ufs_at.n && !text_equal(t->at.key, t->path);
+    if (l->error)
+        return l->error;
+    if (is_away && marks & MARK_SPREADING && t->inode.flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN))
+        return await_listing(l, e, &t->inode, x);
+    if (is_away && (marks & (MARK_SPREADING | MARK_TOO_DEEP)) == MARK_TOO_DEEP)
+        return stall_rename(l, e, ENAMETOOLONG, TEXT("a key below this directory is too long to move: rename it back"));
+    e->row.error = 0;
+    if (ledger_is_closed(l, e) && e->row.kind == KIND_RENAME_STALLED)
+        return entry_again(l, e, l->u->now_ns + WRITEBACK_DELAY_NS / 4);
+    if (e->row.kind == KIND_RENAME_STALLED || (marks & MARK_SPREADING && e->row.flags & ENTRY_EXPANDED)) {
+        e->row.kind = KIND_RENAME;
+        e->row.flags &= ~(uint32_t)ENTRY_EXPANDED;
+        return ledger_commit(l) ?: LEDGER_PASSED;
+    }
+    if (!(marks & MARK_SPREADING))
+        return end_rename(l, e);
+    if (x->inbox_is_long || x->names >= NAMES_MAX || t->inode.unrecorded_ns)
+        return LEDGER_PASSED;
+    x->names += 1 + (uint32_t)min(t->inode.entries, (uint64_t)NAMES_MAX);
+    return writeback_spread_page(l->u, l->attachment, e->id.inode) ?: LEDGER_PASSED;
+}
+
+/* The log arrives before the directory is given back, so all its changes are in the inbox by then. */
+int ledger_owned_turn(struct ledger *l, struct ledger_entry *e)
+{
+    struct meta_inode dir;
+    int r = see_inode(l->u, e->id.inode, &dir) ?: own_see(l->u, &dir);
+    if (r == -CV_OWNED)
+        return entry_again(l, e, ledger_look_again_ns(l, e->row.first_ns + WRITEBACK_DELAY_NS));
+    ledger_ok(l, r == -ENOENT ? 0 : r);
+    l->tally.newest_ns = l->u->now_ns;
+    ledger_end(l, e);
+    return ledger_commit(l);
+}

@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A cut closes the open generation, so that a busy job cannot replace its entries for ever (G1). If they cannot end, G2 reopens them. */
+#include "meta/writeback/ledger/ledger_rows.h"
+
+#define PATIENCE_NS (5000 * WRITEBACK_MS) /* a cut waits so long for quiet */
+#define REST_SHARE  10                    /* the next cut waits so many times as long as a reopening took */
+
+static uint32_t closed_count(const struct ledger *l)
+{
+    return l->generation_count - 1 - (l->generations[l->generation_count - 1].number == l->tally.generation);
+}
+
+static bool may_cut(const struct ledger *l)
+{
+    const struct meta_writeback_tally *tally = &l->tally;
+    const uint64_t now = l->u->now_ns;
+    if (tally->outdated || closed_count(l) >= (LEDGER_MUTANT(one_generation) ? 1 : LEDGER_CLOSED_MAX) ||
+        now < tally->rest_until_ns || LEDGER_MUTANT(never_cut))
+        return false;
+    if (ledger_count(l, KIND(RENAME), UINT32_MAX) && !LEDGER_MUTANT(cut_during_rename))
+        return false;
+    return ledger_is_called_in(l) && (!ledger_quiet_at(l) || now >= tally->cut_wanted_ns + PATIENCE_NS);
+}
+
+/* A waiter counts as idle until its next turn. So all must have had a turn since a closed entry last ended. */
+static bool must_reopen(const struct ledger *l)
+{
+    const uint32_t closed = closed_count(l);
+    const uint64_t settled_ns = l->tally.settled_ns + WRITEBACK_DELAY_NS;
+    if (!closed || LEDGER_MUTANT(no_reopen) || registry_find(&l->u->m->tallies, l->attachment)->served_ns < settled_ns)
+        return false;
+    for (uint32_t n = 1; n <= closed; n++)
+        if (l->generations[n].active)
+            return false;
+    return l->tally.outdated || closed == LEDGER_CLOSED_MAX || ledger_count(l, KINDS_RENAME, l->tally.generation - 1);
+}
+
+/* A flush that waited for an outdated entry now waits for its successor (G3). */
+static int reopen_entry(struct ledger *l, struct ledger_ref id)
+{
+    ledger_begin(l);
+    struct ledger_entry *e = ledger_entry(l, id), *newer = NULL;
+    if (!e)
+        return l->error;
+    if (!ledger_is(e, KINDS_RENAME))
+        newer = ledger_entry(l, ledger_key_last(ledger_key(l, e->row.key, e->row.flags & ENTRY_DIRECTORY)));
+    if (newer && newer != e) {
+        newer->row.since_ns = min(newer->row.since_ns, LEDGER_MUTANT(flush_forgets) ? UINT64_MAX : e->row.since_ns);
+        ledger_end(l, e);
+        ledger_wake_inode(l, id.inode);
+    } else {
+        e->row.generation = l->tally.generation;
+    }
+    return ledger_commit(l);
+}
+
+static int reopen_page(struct ledger *l)
+{
+    const struct ledger_generation g = l->generations[1];
+    struct ledger_ref ids[LEDGER_PAGE];
+    uint32_t count = 0;
+    for (enum ledger_kind kind = 0; kind < KIND_COUNT && count < ledger_page(); kind++)
+        if (1u << kind & KINDS_RANKED && g.counts[kind])
+            count += ledger_order_see(l, &(struct ledger_range){(uint32_t)g.number, kind}, ledger_page() - count,
+                                      ids + count);
+    int failure = l->error;
+    for (uint32_t n = 0; n < count; n++) {
+        int r = reopen_entry(l, ids[n]);
+        failure = failure ?: r;
+    }
+    return failure;
+}
+
+int ledger_generations_advance(struct ledger *l)
+{
+    struct meta_writeback_tally *tally = &l->tally;
+    const uint64_t now = l->u->now_ns;
+    if (tally->reopening_ns && closed_count(l))
+        return reopen_page(l);
+    if (tally->reopening_ns) {
+        tally->rest_until_ns = now + max(REST_SHARE * min(now - tally->reopening_ns, tally->entries * WRITEBACK_MS),
+                                         (uint64_t)WRITEBACK_DELAY_NS);
+        tally->reopening_ns = 0;
+    } else if (must_reopen(l)) {
+        tally->reopening_ns = now;
+    } else if (tally->cut_wanted_ns && (!tally->entries || may_cut(l))) {
+        tally->generation++;
+        tally->cut_wanted_ns = 0;
+        tally->settled_ns = max(tally->looked_ns, now);
+    } else {
+        return 0;
+    }
+    return ledger_commit(l);
+}

@@ -1,0 +1,242 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The turn of a queued inode. Its unfinished step comes first, then a spill, then its writes. After those it can leave the queue. */
+#include "base/bound.h"
+#include "meta/meta_own.h"
+#include "meta/meta_pause.h"
+#include "meta/step/meta_step.h"
+#include "meta/step/meta_trash.h"
+#include "meta/writeback/ledger/ledger_rows.h"
+#include "meta/writeback/writeback_overwrite.h"
+
+#define GIVE_BACK_NS (50 * WRITEBACK_MS) /* between looks at an inode that a mount still has as its own */
+
+static int look_again(struct ledger *l, struct writeback_item *t, uint64_t due_ns)
+{
+    ledger_item_put(l, t, due_ns);
+    return ledger_commit(l);
+}
+
+/* --- steps ---------------------------------------------------------------------------------------------------------- */
+
+static int check_step(struct ledger *l, struct writeback_item *t)
+{
+    return ledger_give_step(l, t, (struct ledger_step){.checks = true});
+}
+
+/* An append replaces the entry, but the parts that were sent are still of use. */
+static bool step_is_wanted(const struct writeback_item *t, const struct ledger_entry *e)
+{
+    const struct meta_writeback_row *row = &t->row;
+    if (row->step_is_done || writeback_is_early(row))
+        return false;
+    if (!row->step_entry)
+        return row->step == WRITEBACK_UPLOAD && writeback_is_staging_key(row->key) && row->step_size &&
+               writeback_content_is_wanted(t) && writeback_upload_is_current(t);
+    if (!e || !text_equal(e->row.key, row->key) || (row->step_overwrites && !writeback_upload_is_intact(t)))
+        return false;
+    if (row->step == WRITEBACK_COPY && t->inode.writeback_flags & MARK_OVERWRITE)
+        return false;
+    return e->id.number == row->step_entry || (row->upload_id.n && row->step_overwrites && e->row.kind != KIND_MARKER);
+}
+
+/* K2: nothing else happens to the step's key until we know what became of it. */
+static int continue_step(struct ledger *l, struct writeback_item *t, struct ledger_entry *e)
+{
+    if (t->row.running) { /* the worker's lease is over */
+        t->row.running = false;
+        t->row.fence_until_ns = LEDGER_MUTANT(no_fence) ? 0 : l->u->now_ns + ledger_fence_ns(l);
+    }
+    if (l->u->now_ns < t->row.fence_until_ns)
+        return look_again(l, t, t->row.fence_until_ns);
+    t->row.step_checked = false;
+    e = t->row.step_entry ? e : NULL;
+    return step_is_wanted(t, e) ? ledger_try_step(l, t, e, (struct ledger_step){.entry = e}) : check_step(l, t);
+}
+
+/* writeback_room.c */
+static bool must_spill(const struct ledger *l, const struct writeback_item *t)
+{
+    const struct meta_inode *i = &t->inode;
+    const bool is_closed_draft = i->flags & INODE_STAGED && i->nlink && i->flags & INODE_HAS_EXTENTS;
+    return i->writeback_flags & MARK_FULL && writeback_is_unsaved(t) && writeback_content_is_wanted(t) &&
+           (writeback_has_writers(l->u, i) || is_closed_draft);
+}
+
+/* writeback_early.c. Early uploads leave a slot to the files that are sealed. */
+static int grow(struct ledger *l, struct writeback_item *t)
+{
+    const struct writeback_offer *o = l->offer;
+    const uint64_t now = l->u->now_ns;
+    const bool has_slot = o->msg->early && o->large + o->kept_large + 1 < o->msg->slots_large;
+    if (has_slot && t->row.step && writeback_early_has_grown(t))
+        return ledger_give_step(l, t, (struct ledger_step){.early = true});
+    const bool in_place = t->path.n && (!t->at.key.n || text_equal(t->at.key, t->path));
+    int r = has_slot && in_place && !t->row.step && !t->row.attempts ? writeback_early_may_begin(t) : 0;
+    if (r != 0)
+        return r < 0 ? r : ledger_try_step(l, t, NULL, (struct ledger_step){WRITEBACK_UPLOAD, t->path, .early = true});
+    const bool is_growing = t->row.step && (int64_t)(now - 2 * WRITEBACK_DELAY_NS) < t->inode.ctime_ns;
+    return look_again(l, t, now + (is_growing ? WRITEBACK_EARLY_NS : WRITEBACK_DELAY_NS));
+}
+
+/* --- without entries ------------------------------------------------------------------------------------------------ */
+
+static int record_again(struct ledger *l, struct writeback_item *t)
+{
+    writeback_inbox_add(l->u, &t->inode, true);
+    return look_again(l, t, l->u->now_ns);
+}
+
+static int await_seal(struct ledger *l, struct writeback_item *t)
+{
+    struct meta_inode *i = &t->inode;
+    if (ledger_may_seal(l, t)) {
+        writeback_seal_now(l->u, i);
+        return record_again(l, t);
+    }
+    if (writeback_is_abandoned(l->u, i) || (i->writeback_flags & MARK_FAILED && !writeback_waits_for_close(t)))
+        return t->row.step ? check_step(l, t) : ledger_block(l, t, CV_WRITE_FAILED); /* S2, S3 */
+    if (!l->u->dry && writeback_is_overdue(t))
+        writeback_await_rewrite(t);
+    return grow(l, t);
+}
+
+/* The store lacks nothing of it, but it cannot leave the queue yet. */
+static int linger(struct ledger *l, struct writeback_item *t)
+{
+    struct meta_inode *i = &t->inode;
+    l->news = !(i->writeback_flags & MARK_SAVED);
+    i->writeback_flags = i->nlink ? MARK_SAVED : i->writeback_flags | MARK_SAVED;
+    i->writeback_moved_ns = 0;
+    return look_again(l, t, l->u->now_ns + WRITEBACK_DELAY_NS);
+}
+
+/* Its written blocks become cache. The worker that hears of it keeps them. */
+static int make_clean(struct ledger *l, struct writeback_item *t, uint64_t due_ns)
+{
+    struct buf blocks cleanup(buf_fini) = {0};
+    int r = writeback_offer_is_anothers(l->offer, t);
+    if (r != 0)
+        return r < 0 ? r : LEDGER_PASSED;
+    const int n = writeback_clean_see(t, &blocks);
+    if (ledger_ok(l, n) && ledger_reserve(l, (uint32_t)n, 16ull * (uint32_t)n))
+        writeback_offer_clean(l->offer, t, &blocks, (uint32_t)n);
+    l->news = true;
+    return look_again(l, t, due_ns);
+}
+
+static bool may_be_written(struct ledger *l, struct writeback_item *t)
+{
+    const int r = writeback_has_writers(l->u, &t->inode) ? 1 : writeback_content_has_unseen_writer(t);
+    return ledger_ok(l, r) && r;
+}
+
+static int finish_named(struct ledger *l, struct writeback_item *t, bool has_successor)
+{
+    const struct meta_inode *i = &t->inode;
+    if (writeback_is_whiteout(i))
+        return ledger_block(l, t, EOPNOTSUPP);
+    if (i->writeback_flags & MARK_TOO_DEEP && !text_equal(t->at.key, t->row.known_key))
+        return ledger_block(l, t, ENAMETOOLONG);
+    if (writeback_is_unsaved(t) || !text_equal(t->at.key, t->row.known_key) ||
+        i->writeback_flags & (MARK_ATTRIBUTES | MARK_EMPTIED))
+        return record_again(l, t);
+    return has_successor || (i->flags & INODE_DIRTY && may_be_written(l, t)) ? linger(l, t) : make_clean(l, t, 0);
+}
+
+/* Its key has a deletion, which takes care of readers (K3). The purge queues it again if its object is at its staging key by then. */
+static int finish_removed(struct ledger *l, struct writeback_item *t, bool has_successor)
+{
+    struct run *u = l->u;
+    const struct meta_inode *i = &t->inode;
+    const bool is_draft = writeback_is_draft(u, i), is_open = handle_any(&u->m->sessions, i->id);
+    const bool has_spilled = is_draft && i->nlink && i->writeback_flags & MARK_SPILLS && !writeback_is_unsaved(t);
+    if (has_successor && !writeback_original_of(t).key.n)
+        return l->error ?: writeback_leave_chain(u, i->id, !u->dry) ?: LEDGER_PASSED;
+    /* Only its row knows that the copy for the trash has to get new headers. */
+    if (has_successor || (i->trashed_ns && t->row.headers && t->at.key.n && !writeback_is_staging_key(t->at.key)))
+        return linger(l, t);
+    if (has_spilled && (i->flags & (INODE_DIRTY | INODE_HAS_INLINE)) == INODE_DIRTY)
+        return may_be_written(l, t) ? look_again(l, t, u->now_ns + WRITEBACK_DELAY_NS) : make_clean(l, t, u->now_ns);
+    if (i->writeback_flags & (MARK_SPILLS | MARK_FAILED) && !i->trashed_ns &&
+        ((is_draft && is_open) || may_be_open_unseen(u->m, i->id))) /* it may get a name */
+        return look_again(l, t, u->now_ns + WRITEBACK_DELAY_NS);
+    if (writeback_is_staging_key(t->at.key) && !ledger_object_is_read(l, i))
+        ledger_forget_object(l, t);
+    l->news = true;
+    /* The purge of an open file fails, and then the master pauses all purges for a second. Its last close asks for one. */
+    if (ledger_reserve(l, 0, 0) && !i->nlink && (i->trashed_ns || !is_open))
+        purge_wanted(u->m, i->id);
+    return look_again(l, t, 0);
+}
+
+/* The entry that needs the copy begins the next attempt. An archived object cannot be copied, so it leaves the trash. */
+static int retry_staging(struct ledger *l, struct writeback_item *t)
+{
+    struct meta_inode *i = &t->inode;
+    const bool leaves_trash = t->row.error == CV_ARCHIVED && i->trashed_ns && !(i->flags & INODE_DIRTY);
+    struct ledger_key *k = ledger_item_key(l, t, t->at.key);
+    const struct ledger_entry *e = ledger_entry(l, ledger_key_first(k));
+    const bool is_needed = e && !(ledger_is(e, KINDS_WRITE) && e->id.inode == i->id);
+    ledger_key_wake(l, k);
+    t->row.staging_failed = false;
+    if (!is_needed || leaves_trash)
+        writeback_item_forget_errors(t);
+    if (leaves_trash && ledger_reserve(l, TRASH_ROWS + DROP_LINK_ROWS, TRASH_BYTES + PUT_INODE_BYTES)) {
+        trash_take_out(l->u, i, true);
+        put_orphan(l->u, i, handle_any(&l->u->m->sessions, i->id));
+    }
+    return look_again(l, t, l->u->now_ns + (is_needed ? WRITEBACK_DELAY_NS : 0));
+}
+
+static int finish(struct ledger *l, struct writeback_item *t)
+{
+    const struct meta_inode *i = &t->inode;
+    const bool named = i->nlink && !(i->flags & INODE_STAGED);
+    struct writeback_successor next;
+    if (named && i->ledger_flags & LEDGER_UNSEALED)
+        return await_seal(l, t);
+    if (t->row.step)
+        return check_step(l, t);
+    if (i->writeback_flags & MARK_SPREADING)
+        return look_again(l, t, ledger_look_again_ns(l, i->writeback_since_ns));
+    writeback_item_forget_errors(t);
+    ledger_ok(l, writeback_successor_see(l->u, i->id, t->row.successor, &next));
+    return named ? finish_named(l, t, next.id) : finish_removed(l, t, next.id);
+}
+
+/* --- the turn ------------------------------------------------------------------------------------------------------- */
+
+/* A mount keeps its own directory for a second. Returns when to look again, or 0. */
+static uint64_t owned_until(struct ledger *l, const struct meta_inode *i)
+{
+    const uint64_t now = l->u->now_ns, until_ns = i->writeback_since_ns + WRITEBACK_DELAY_NS;
+    if (now < until_ns && own_may_be_owned(l->u, i) && !(i->writeback_flags & (MARK_URGENT | MARK_FULL)))
+        return until_ns;
+    int r = own_see(l->u, i);
+    return r == -CV_OWNED || !ledger_ok(l, r) ? max(now + GIVE_BACK_NS, ledger_look_again_ns(l, until_ns)) : 0;
+}
+
+int ledger_inode_turn(struct ledger *l, uint64_t inode)
+{
+    struct writeback_item *t = ledger_item(l, inode);
+    if (!t || !t->inode.writeback_due_ns || t->inode.writeback_due_ns > l->u->now_ns)
+        return l->error; /* another turn has dealt with it */
+    struct ledger_entry *e = ledger_item_entry(l, t);
+    const struct meta_writeback_row *row = &t->row;
+    const uint64_t owned_ns = row->step ? 0 : owned_until(l, &t->inode);
+    if (owned_ns)
+        return look_again(l, t, owned_ns);
+    if (row->error && (row->error == CV_WRITE_FAILED || !row->attempts)) /* the turn shows whether that still holds */
+        writeback_item_forget_errors(t);
+    if (t->inode.unrecorded_ns && !row->running)
+        return look_again(l, t, l->u->now_ns + WRITEBACK_DELAY_NS);
+    if (row->step && (!writeback_is_early(row) || row->running || row->error || writeback_early_is_wasted(t)))
+        return continue_step(l, t, e);
+    if (row->staging_failed && t->at.key.n)
+        return retry_staging(l, t);
+    if (must_spill(l, t))
+        return ledger_try_step(l, t, NULL,
+                               (struct ledger_step){WRITEBACK_UPLOAD, writeback_item_staging(t), .seal = LEDGER_NO_SEAL,
+                                                    .size = t->inode.size});
+    return e ? ledger_write_turn(l, t, e) : finish(l, t);
+}

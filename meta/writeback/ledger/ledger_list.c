@@ -1,0 +1,177 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What is unsaved, for cv sync status and cv sync flush. A flush waits until the list has nothing from before its start (G3). So each key
+ * that differs is in the list, with the time of the oldest change that the store lacks there.
+ */
+#include "meta/meta_subtree.h"
+#include "meta/writeback/ledger/ledger.h"
+#include "meta/writeback/ledger/ledger_rows.h"
+
+struct listing {
+    struct ledger *l;
+    bool reasons;
+    uint32_t count;
+};
+
+/* Returns 1 if the caller may know its key, 0 if only that it exists, or -ESTALE. A removed inode may have been in the caller's subtree. */
+static int visibility(struct ledger *l, uint64_t inode, uint32_t uid)
+{
+    struct meta_inode i;
+    const uint32_t mark = see_mark(l->u);
+    int r = subtree_check_inode(l->u, inode);
+    if (r == 0)
+        return is_root(&l->u->q->caller) || l->u->q->caller.uid == uid;
+    r = r == -ESTALE ? see_inode(l->u, inode, &i) : r;
+    see_release(l->u, mark);
+    return r != -ENOENT && ledger_ok(l, r) && i.nlink ? -ESTALE : 0;
+}
+
+static void append(struct listing *s, struct rec_writeback_entry shown, uint32_t uid, const struct ledger_entry *e)
+{
+    struct ledger *l = s->l;
+    struct ledger_entry awaited;
+    const int visible = visibility(l, shown.inode, uid);
+    if (visible < 0)
+        return;
+    if (!visible)
+        shown.key = shown.message = shown.upload_id = TEXT("");
+    if (shown.state == WRITEBACK_WAITING && !shown.reason)
+        shown.reason = e && e->row.reason != REASON_ENTRY && e->row.reason ? e->row.reason : REASON_TURN;
+    if (shown.state == WRITEBACK_WAITING && s->reasons && e && ledger_waits(l, e, &awaited)) {
+        shown.reason = REASON_ENTRY;
+        shown.awaited = awaited.id.inode;
+        shown.awaited_key = visibility(l, awaited.id.inode, awaited.row.uid) > 0 ? awaited.row.key : TEXT("");
+    }
+    ledger_ok(l, rec_writeback_entry_append(&l->u->q->data, &shown));
+    s->count++;
+}
+
+static void list_entry_row(struct listing *s, const struct ledger_entry *e)
+{
+    struct ledger_key k;
+    struct rec_writeback_entry shown = {.inode = e->id.inode,
+                                        .key = e->row.key,
+                                        .state = e->row.error ? WRITEBACK_BLOCKED : WRITEBACK_WAITING,
+                                        .since_ns = e->row.since_ns,
+                                        .due_ns = e->row.due_ns,
+                                        .attempts = e->row.attempts,
+                                        .error = e->row.error,
+                                        .message = e->row.message};
+    if (ledger_is(e, KINDS_RENAME)) {
+        shown.reason = REASON_RENAME;
+        append(s, shown, e->row.uid, NULL);
+        shown.key = e->row.data;
+    } else if (ledger_key_peek(s->l, e->row.key, e->row.flags & ENTRY_DIRECTORY, &k) && k.row.ticket && !e->row.error) {
+        shown.state = WRITEBACK_ACTIVE;
+        shown.worker = k.row.worker;
+    } else if (!e->row.reason && e->row.generation == s->l->tally.generation && ledger_quiet_at(s->l)) {
+        shown.reason = REASON_QUIET;
+    }
+    shown.removed = true;
+    append(s, shown, e->row.uid, e);
+}
+
+static bool is_open(struct ledger *l, struct writeback_item *t, const struct ledger_entry *e)
+{
+    const struct meta_inode *i = &t->inode;
+    if (i->unrecorded_ns)
+        return false;
+    if (e)
+        return !t->row.second_entry && ledger_waits_for_writer(l, t, e);
+    return writeback_has_writers(l->u, i) && (i->ledger_flags & LEDGER_UNSEALED || writeback_is_draft(l->u, i));
+}
+
+/* Before its record, the inode also stands for the key that it has left, and for all below it. */
+static void list_item(struct listing *s, struct writeback_item *t)
+{
+    struct ledger *l = s->l;
+    const struct meta_inode *i = &t->inode;
+    const struct ledger_entry *e = ledger_item_entry(l, t);
+    const struct ledger_entry *second = ledger_entry(l, (struct ledger_ref){i->id, t->row.second_entry});
+    struct rec_writeback_entry shown = writeback_item_shown(t, is_open(l, t, e));
+    if (!t->path.n && (e || t->row.known_key.n))
+        shown.key = e ? e->row.key : t->row.known_key;
+    shown.since_ns = min(shown.since_ns, e ? e->row.since_ns : UINT64_MAX);
+    shown.since_ns = min(shown.since_ns, second ? second->row.since_ns : UINT64_MAX);
+    shown.reason = i->writeback_flags & MARK_SPREADING && i->unrecorded_ns ? REASON_RENAME
+                   : l->u->now_ns < t->row.fence_until_ns                  ? REASON_FENCE
+                                                                           : 0;
+    append(s, shown, i->uid, t->row.step ? NULL : e);
+    const struct text left = e && !text_equal(e->row.key, shown.key) ? e->row.key : t->row.known_key;
+    if (left.n && !text_equal(left, shown.key) && !writeback_is_paused(l->u, l->attachment))
+        append(s,
+               (struct rec_writeback_entry){i->id, left, WRITEBACK_WAITING, .removed = true, .since_ns = shown.since_ns,
+                                            .reason = shown.reason},
+               i->uid, NULL);
+}
+
+/* Call each() for the entries of the inodes [from, *end). It lowers *end after about a page, but never within an inode. */
+static int each_entry(struct ledger *l, uint64_t from, uint64_t *end, void (*each)(void *, struct ledger_entry *),
+                      void *arg)
+{
+    struct writeback_place page[LEDGER_PAGE], next = {from, 0};
+    int failure = 0;
+    for (uint32_t count = ledger_page(); count == ledger_page() && next.a < *end && l->tally.entries;) {
+        ledger_begin(l);
+        count = ledger_lane_see(l, LANE_ENTRY, next, page);
+        failure = failure ?: l->error;
+        for (uint32_t n = 0; n < count && page[n].a < *end; n++) {
+            ledger_begin(l);
+            struct ledger_entry *e = ledger_entry(l, (struct ledger_ref){page[n].a, page[n].b});
+            if (e && ledger_is(e, KINDS_NO_INODE))
+                each(arg, e);
+            failure = failure ?: l->error;
+        }
+        if (count == ledger_page()) {
+            next = (struct writeback_place){page[count - 1].a, page[count - 1].b + 1};
+            *end = min(*end, next.a + 1);
+        }
+    }
+    return failure;
+}
+
+static void list_one(void *listing, struct ledger_entry *e)
+{
+    list_entry_row(listing, e);
+}
+
+int ledger_list(struct run *u)
+{
+    const struct msg_writeback_list *msg = &u->q->message.writeback_list;
+    struct ledger *l cleanup(ledger_free_p) = ledger_new(u, msg->attachment);
+    struct listing s = {l, msg->reasons};
+    struct writeback_place page[LEDGER_PAGE];
+    if (!l)
+        return -ENOMEM;
+    l->horizon_ns = UINT64_MAX;
+    const uint32_t count = ledger_lane_see(l, LANE_ITEM, (struct writeback_place){0, msg->from}, page);
+    uint64_t end = count == ledger_page() ? page[count - 1].b + 1 : UINT64_MAX;
+    int failure = l->error ?: each_entry(l, max(msg->from, (uint64_t)1), &end, list_one, &s);
+    for (uint32_t n = 0; n < count && page[n].b < end; n++) {
+        ledger_begin(l);
+        struct writeback_item *t = ledger_item(l, page[n].b);
+        if (t && t->inode.writeback_due_ns && !(t->inode.writeback_flags & MARK_SAVED))
+            list_item(&s, t);
+        failure = failure ?: l->error;
+    }
+    u->q->answer.writeback_list =
+        (struct msg_writeback_list_answer){wire_list_of(&u->q->data, s.count), end == UINT64_MAX ? 0 : end};
+    return failure;
+}
+
+static void retry_entry(void *ledger, struct ledger_entry *e)
+{
+    struct ledger *l = ledger;
+    if (!e->row.error || !ledger_ok(l, is_root(&l->u->q->caller) || l->u->q->caller.uid == e->row.uid ? 0 : -EPERM))
+        return;
+    e->row.error = 0;
+    e->row.due_ns = l->u->now_ns;
+    l->news = true;
+    ledger_commit(l);
+}
+
+int ledger_retry(struct run *u, uint32_t attachment, uint64_t inode)
+{
+    struct ledger *l cleanup(ledger_free_p) = ledger_new(u, attachment);
+    return l ? each_entry(l, inode, &(uint64_t){inode + 1}, retry_entry, l) : -ENOMEM;
+}

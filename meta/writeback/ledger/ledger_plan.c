@@ -1,0 +1,377 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The next request of an entry: S4 and K1 to K7.
+ *
+ * An entry that cannot go on is looked at again after an eighth of its age, so no lost wake-up can hang it. It also leaves its name with
+ * the entry that it waits for, which wakes the last such waiter when it ends.
+ */
+#include "meta/meta_pause.h"
+#include "meta/writeback/ledger/ledger_rows.h"
+#include "meta/writeback/writeback_overwrite.h"
+#include "meta/writeback/writeback_record.h"
+
+#define LOOK_MIN_NS (20 * WRITEBACK_MS)
+#define LOOK_MAX_NS (10000 * WRITEBACK_MS)
+#define LOOK_SHARE  8
+#define CLASHES_MAX 32u                 /* that one turn notes */
+#define GOES_ON     (LEDGER_PASSED + 1) /* a part of a turn has found nothing to do */
+
+/* On whose behalf a turn runs: a deletion, a write with its inode, or an inode alone. */
+struct turn {
+    struct ledger *l;
+    struct ledger_entry *e;
+    struct writeback_item *t;
+};
+
+/* --- waiting -------------------------------------------------------------------------------------------------------- */
+
+uint64_t ledger_look_again_ns(const struct ledger *l, uint64_t since_ns)
+{
+    const uint64_t now = l->u->now_ns, pause = (now - min(now, since_ns)) / LOOK_SHARE;
+    return now + (pause < LOOK_MIN_NS ? LOOK_MIN_NS : min(pause, (uint64_t)LOOK_MAX_NS));
+}
+
+/* until_ns 0: not known. */
+static void note_wait(struct turn n, enum writeback_reason reason, uint64_t until_ns)
+{
+    struct ledger *l = n.l;
+    until_ns = until_ns ?: ledger_look_again_ns(l, n.e ? n.e->row.first_ns : n.t->inode.writeback_since_ns);
+    if (n.t)
+        ledger_item_put(l, n.t, until_ns);
+    else
+        n.e->row.due_ns = until_ns;
+    if (!n.e)
+        return;
+    n.e->row.reason = (uint8_t)reason;
+    if (reason == REASON_ENTRY || reason == REASON_WRITER || reason == REASON_BLOCKED_KEY || reason == REASON_CLASH)
+        n.e->row.flags |= ENTRY_IDLE;
+    if (reason == REASON_ENTRY)
+        l->tally.looked_ns = max(l->tally.looked_ns, until_ns);
+    const bool has_waited =
+        (reason == REASON_ENTRY || reason == REASON_QUIET) && l->u->now_ns >= n.e->row.first_ns + WRITEBACK_DELAY_NS;
+    if (has_waited && !ledger_is_closed(l, n.e))
+        ledger_want_cut(l);
+}
+
+static int postpone(struct turn n, enum writeback_reason reason, uint64_t until_ns)
+{
+    note_wait(n, reason, until_ns);
+    return ledger_commit(n.l);
+}
+
+static int wait_for_entry(struct turn n, const struct ledger_entry *found)
+{
+    struct ledger_entry *awaited = ledger_entry(n.l, found->id);
+    ledger_assert(n.l, awaited && ledger_ranks_lower(awaited, n.e));
+    if (!awaited)
+        return n.l->error;
+    if (!(awaited->row.flags & ENTRY_AWAITED))
+        ledger_wake(n.l, awaited->id);
+    awaited->row.flags |= ENTRY_AWAITED;
+    awaited->row.waiter_inode = n.e->id.inode;
+    awaited->row.waiter_entry = n.e->id.number;
+    return postpone(n, REASON_ENTRY, 0);
+}
+
+/* W1 to W6. A change that is older than the entry and still in the inbox may be one that it has to wait for. */
+static int await_order(struct turn n)
+{
+    struct ledger_entry found;
+    if (n.e->row.changed_ns >= n.l->horizon_ns && !LEDGER_MUTANT(runs_ahead))
+        return postpone(n, REASON_DELAY, 0);
+    if (ledger_waits(n.l, n.e, &found))
+        return wait_for_entry(n, &found);
+    const bool needs_quiet = ledger_is(n.e, KIND(MARKER) | KINDS_DELETION) && !ledger_is_closed(n.l, n.e) &&
+                             !(n.e->row.flags & ENTRY_CLASHES);
+    return needs_quiet && ledger_quiet_at(n.l) ? postpone(n, REASON_QUIET, ledger_quiet_at(n.l)) : GOES_ON;
+}
+
+static bool is_fenced(const struct ledger *l, const struct ledger_key *k)
+{
+    return l->u->now_ns < k->row.fence_until_ns && (k->row.ticket || !LEDGER_MUTANT(no_fence));
+}
+
+/* K2 and K7. */
+static int await_key(struct turn n, const struct ledger_key *k)
+{
+    if (k->row.writer)
+        return postpone(n, REASON_KEY, 0);
+    return is_fenced(n.l, k) ? postpone(n, k->row.ticket ? REASON_KEY : REASON_FENCE, n.t ? 0 : k->row.fence_until_ns)
+                             : GOES_ON;
+}
+
+/* K7. A step that only waits for its next attempt is ended for us, unless it is the copy that we need. */
+static int await_step(struct turn n, struct writeback_item *other)
+{
+    const struct meta_writeback_row *row = &other->row;
+    const bool rests = !row->running && n.l->u->now_ns >= row->fence_until_ns && !writeback_is_staging_key(row->key);
+    note_wait(n, row->error ? REASON_BLOCKED_KEY : REASON_KEY, 0);
+    if (!rests || other == n.t || row->step_checked)
+        return ledger_commit(n.l);
+    other->row.step_checked = true;
+    return ledger_give_step(n.l, other, (struct ledger_step){.checks = true});
+}
+
+int ledger_block(struct ledger *l, struct writeback_item *t, uint32_t error)
+{
+    t->row.error = error;
+    t->row.message =
+        error == CV_WRITE_FAILED ? TEXT("a write to this file failed or its writer was lost, so it may be incomplete")
+        : error == ENAMETOOLONG  ? TEXT("the path is too long for a key: rename it, or a directory above it")
+                                 : TEXT("a store cannot keep the whiteout of an overlay, so the deleted file "
+                                         "would come back");
+    l->news |= !(t->before.writeback_flags & MARK_BLOCKED);
+    ledger_item_put(l, t, max(ledger_look_again_ns(l, t->inode.writeback_since_ns), l->u->now_ns + WRITEBACK_DELAY_NS));
+    return ledger_commit(l);
+}
+
+/* --- steps ---------------------------------------------------------------------------------------------------------- */
+
+static struct writeback_successor successor_of(struct ledger *l, const struct writeback_item *t)
+{
+    struct writeback_successor next;
+    ledger_ok(l, writeback_successor_see(l->u, t->inode.id, t->row.successor, &next));
+    return next;
+}
+
+/* The file has replaced another one, and its upload inherits from that one's object (writeback_overwrite.h). */
+static int await_predecessor(struct turn n)
+{
+    struct ledger *l = n.l;
+    const bool inherits = n.t->row.predecessor && !writeback_spare_is_original(n.t);
+    struct writeback_item *before = inherits ? ledger_item(l, n.t->row.predecessor) : NULL;
+    if (!before || before->row.successor != n.t->inode.id)
+        return GOES_ON;
+    if (before->row.step)
+        return await_step(n, before);
+    const bool has_original = writeback_original_of(before).key.n;
+    const struct ledger_entry *first = has_original ? NULL : ledger_item_entry(l, before);
+    if (first && first->row.generation < n.e->row.generation)
+        return wait_for_entry(n, first);
+    if (has_original && !writeback_record_must_pass(before, n.t))
+        return GOES_ON;
+    see_release(l->u, 0);
+    return l->error ?: writeback_leave_chain(l->u, before->inode.id, !l->u->dry) ?: LEDGER_PASSED;
+}
+
+/* `t` is the turn's own inode, or one that has to make way for it. */
+static int try_step(struct turn n, struct writeback_item *t, struct ledger_step s)
+{
+    struct ledger *l = n.l;
+    int r = GOES_ON;
+    if (successor_of(l, t).inherits_now)
+        return postpone(n, REASON_KEY, 0);
+    if (s.step && !s.early) {
+        const struct ledger_key *k = ledger_item_key(l, t, s.key);
+        const struct ledger_key *source = t->at.key.n ? ledger_item_key(l, t, t->at.key) : k;
+        if (!s.entry && k->row.first_entry) /* its staging key is being swept */
+            return postpone(n, REASON_KEY, 0);
+        r = await_key(n, k);
+        r = r == GOES_ON && (s.moves || source->row.writer) ? await_key(n, source) : r;
+    }
+    if (r == GOES_ON && t != n.t)
+        note_wait(n, REASON_KEY, 0);
+    return r == GOES_ON ? ledger_give_step(l, t, s) : r;
+}
+
+int ledger_try_step(struct ledger *l, struct writeback_item *t, struct ledger_entry *e, struct ledger_step s)
+{
+    const struct turn n = {l, e, t};
+    int r = e ? await_predecessor(n) : GOES_ON;
+    return r == GOES_ON ? try_step(n, t, s) : r;
+}
+
+bool ledger_object_is_read(const struct ledger *l, const struct meta_inode *i)
+{
+    return writeback_is_read(l->u, i) || (i->base_bytes && may_be_open_unseen(l->u->m, i->id));
+}
+
+/* K3: the object at the key is about to be replaced by one of `writer`, or deleted (NULL). */
+static int make_way(struct turn n, struct ledger_key *k, const struct writeback_item *writer)
+{
+    struct ledger *l = n.l;
+    struct writeback_item *user = ledger_key_user(l, k);
+    if (!user || user == writer)
+        return GOES_ON;
+    if (user->row.step && !LEDGER_MUTANT(no_inode_lock))
+        return await_step(n, user);
+    const struct meta_inode *i = &user->inode;
+    const uint64_t heir = LEDGER_MUTANT(heir_forgotten) ? 0 : successor_of(l, user).id;
+    const bool inherited = writer && heir == writer->inode.id;
+    const bool needed = i->nlink || ledger_item_entry(l, user) || ledger_object_is_read(l, i) || (heir && !inherited);
+    if (!needed || !S_ISREG(i->mode) || user->row.step || LEDGER_MUTANT(no_staging)) {
+        if (!inherited)
+            ledger_forget_object(l, user);
+        return GOES_ON;
+    }
+    if (user->row.staging_failed && user->row.error)
+        return postpone(n, REASON_BLOCKED_KEY, 0);
+    if (!i->nlink && !i->trashed_ns && notice_inheriting(l->u)) /* in a moment we know whether anybody reads it */
+        return postpone(n, REASON_DELAY, 0);
+    user->inode.writeback_since_ns = i->nlink ? i->writeback_since_ns : min(i->writeback_since_ns, n.e->row.since_ns);
+    const struct ledger_step s = {WRITEBACK_COPY, writeback_item_staging(user), .seal = user->row.saved_seal,
+                                  .is_stored = true, .moves = l->real && !writer};
+    return try_step(n, user, s);
+}
+
+/* --- deletions ------------------------------------------------------------------------------------------------------ */
+
+static void note_clash(struct ledger *l, struct ledger_entry *e)
+{
+    if (!(e->row.flags & ENTRY_CLASHES) && !e->row.error)
+        e->row.due_ns = min(e->row.due_ns, l->u->now_ns);
+    e->row.flags |= ENTRY_CLASHES;
+}
+
+/* Returns whether it has found new ones. */
+static bool note_clashes_in(struct ledger *l, const struct ledger_entry *dir, const struct ledger_range *range)
+{
+    struct ledger_ref ids[LEDGER_PAGE];
+    struct ledger_entry found;
+    uint32_t noted = 0;
+    for (uint32_t n = 0, count = ledger_order_see(l, range, LEDGER_PAGE, ids); n < count && noted < CLASHES_MAX; n++) {
+        if (!ledger_entry_peek(l, ids[n], &found))
+            noted++; /* it is being fetched */
+        else if (found.row.flags & ENTRY_CLASHES)
+            break;
+        else if (ledger_is_below(found.row.key, dir->row.key))
+            note_clash(l, ledger_entry(l, ids[n])), noted++;
+    }
+    return noted;
+}
+
+/* K5: the names in a directory that clashes do so, too. A marker may be found by a directory above. */
+static bool note_clashes_below(struct ledger *l, const struct ledger_entry *dir)
+{
+    for (enum ledger_kind kind = KIND_UNMARK; kind <= KIND_RMDIR; kind++)
+        for (const struct ledger_generation *g = l->generations; g < l->generations + l->generation_count; g++) {
+            struct ledger_range range = {(uint32_t)g->number, kind, ledger_path_of(dir->row.key), .only_here = true};
+            for (bool more = g->counts[kind] && g->number <= dir->row.generation; more;
+                 more = kind == KIND_UNMARK && range.path.depth-- > 0)
+                if (note_clashes_in(l, dir, &range))
+                    return true;
+        }
+    return false;
+}
+
+/* A cut can fall between `rm latest` and the next `latest`. Then the store keeps the old marker and its data, and G2 reopens. */
+static bool marker_is_back(struct ledger *l, const struct ledger_entry *e, const struct ledger_key *k)
+{
+    struct ledger_entry other;
+    struct ledger_key directory;
+    if (e->row.kind != KIND_UNMARK || e->row.flags & ENTRY_CLASHES ||
+        !ledger_entry_peek(l, ledger_key_last(k), &other) || !ledger_is(&other, KINDS_WRITE))
+        return false;
+    return !ledger_key_peek(l, ledger_parent(k->key), true, &directory) ||
+           !ledger_entry_peek(l, ledger_key_first(&directory), &other) || other.row.kind != KIND_RMDIR;
+}
+
+int ledger_deletion_turn(struct ledger *l, struct ledger_entry *e)
+{
+    const struct turn n = {l, e};
+    if (e->row.kind == KIND_RMDIR && e->row.flags & ENTRY_CLASHES && note_clashes_below(l, e))
+        return ledger_commit(l) ?: LEDGER_PASSED;
+    int r = await_order(n);
+    if (r != GOES_ON)
+        return r;
+    struct ledger_key *k = ledger_key(l, e->row.key, e->row.flags & ENTRY_DIRECTORY);
+    if (!k->row.has_object && !k->row.writer) {
+        ledger_end(l, e);
+        return ledger_commit(l);
+    }
+    r = marker_is_back(l, e, k) ? postpone(n, REASON_DELAY, 0) : await_key(n, k);
+    r = r == GOES_ON ? make_way(n, k, NULL) : r;
+    return r == GOES_ON ? ledger_give_deletion(l, e, k) : r;
+}
+
+/* K5. The deletion has a higher rank, but from now on it waits for no write. So this closes no circle. */
+static int clear_clashes(struct turn n)
+{
+    struct ledger_key k;
+    struct ledger_entry found;
+    for (struct text rest = n.e->row.key; !LEDGER_MUTANT(no_clearing) && ledger_next_clash(n.l, n.e, &rest, &k);) {
+        if (!ledger_entry_peek(n.l, ledger_key_first(&k), &found) || !ledger_is(&found, KINDS_DELETION) ||
+            found.row.generation > n.e->row.generation)
+            continue;
+        struct ledger_entry *e = ledger_entry(n.l, found.id);
+        note_clash(n.l, e);
+        e->row.waiter_inode = n.e->id.inode;
+        e->row.waiter_entry = n.e->id.number;
+        return postpone(n, REASON_CLASH, 0);
+    }
+    return GOES_ON;
+}
+
+/* --- writes --------------------------------------------------------------------------------------------------------- */
+
+/* A newer entry or a living writer will bring a version. If the entry is outdated by then, G2 drops it. */
+static int lack_version(struct turn n)
+{
+    struct meta_inode *i = &n.t->inode;
+    const bool is_last = !n.t->row.second_entry && text_equal(n.t->row.known_key, n.e->row.key);
+    if (is_last && (ledger_may_seal(n.l, n.t) || !(i->ledger_flags & LEDGER_UNSEALED))) {
+        writeback_seal_now(n.l->u, i);
+        writeback_inbox_add(n.l->u, i, true);
+        return postpone(n, REASON_DELAY, 0);
+    }
+    if (!ledger_is_exact(n.t, n.e) && ledger_has_living_writer(n.l, i)) {
+        if (!n.l->u->dry && (ledger_is_awaited(n.l, n.e) || writeback_is_overdue(n.t)))
+            writeback_await_rewrite(n.t);
+        return postpone(n, REASON_WRITER, n.l->u->now_ns + WRITEBACK_DELAY_NS);
+    }
+    ledger_stall(n.e);
+    return is_last && !ledger_has_living_writer(n.l, i) ? ledger_block(n.l, n.t, CV_WRITE_FAILED)
+                                                        : postpone(n, REASON_WRITER, 0);
+}
+
+/* A copy would cost the file its identity, so a write waits until K6 can be decided. */
+static int choose_move(struct turn n, struct ledger_step *s)
+{
+    struct ledger *l = n.l;
+    struct ledger_entry rename;
+    s->moves = l->real && s->is_stored && !S_ISDIR(n.t->inode.mode);
+    if (!s->moves || text_equal(n.t->at.key, s->key))
+        return GOES_ON;
+    if (n.e->row.flags & ENTRY_CARRIED && ledger_find_below(l, n.e, KIND(RENAME), (struct ledger_path){0}, &rename))
+        return wait_for_entry(n, &rename);
+    if (!ledger_is_closed(l, n.e) && !ledger_is_called_in(l))
+        return postpone(n, REASON_QUIET, 0);
+    s->moves = ledger_may_move(l, n.e, n.t->at.key);
+    return GOES_ON;
+}
+
+int ledger_write_turn(struct ledger *l, struct writeback_item *t, struct ledger_entry *e)
+{
+    const struct turn n = {l, e, t};
+    const struct meta_inode *i = &t->inode;
+    struct ledger_key *k = ledger_item_key(l, t, e->row.key);
+    struct ledger_step s = ledger_choose_version(l, t, e);
+    const bool has_attributes = !(i->writeback_flags & (MARK_ATTRIBUTES | MARK_EMPTIED)) ||
+                                i->ledger_flags & LEDGER_UNSEALED || t->row.second_entry || !i->nlink;
+    const bool is_there = s.is_stored && text_equal(t->at.key, k->key) && has_attributes && !k->row.writer;
+    const uint64_t due = is_there || !s.step ? 0 : ledger_due_ns(l, t, e), now = l->u->now_ns;
+    e->row.reason = 0;
+    if (!ledger_has_failed(t))
+        e->row.flags &= ~(uint32_t)ENTRY_IDLE;
+    if (e->row.flags & ENTRY_TOO_LONG) {
+        ledger_stall(e);
+        return ledger_block(l, t, ENAMETOOLONG);
+    }
+    if (due > now) /* a flush or a cut makes it due at once */
+        return postpone(
+            n, REASON_DELAY,
+            min(due == UINT64_MAX ? ledger_look_again_ns(l, e->row.first_ns) : due, now + WRITEBACK_DELAY_NS));
+    int r = s.step ? await_order(n) : lack_version(n);
+    if (r == GOES_ON && is_there) {
+        ledger_end(l, e);
+        ledger_item_entry(l, t);
+        ledger_item_put(l, t, writeback_item_front(t));
+        return ledger_commit(l);
+    }
+    r = r == GOES_ON ? clear_clashes(n) : r;
+    r = r == GOES_ON ? await_key(n, k) : r;
+    r = r == GOES_ON ? await_predecessor(n) : r;
+    r = r == GOES_ON ? choose_move(n, &s) : r;
+    r = r == GOES_ON ? make_way(n, k, t) : r;
+    return r == GOES_ON ? try_step(n, t, s) : r;
+}

@@ -1,0 +1,465 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Turns the inodes in the inbox (writeback_inbox.h) into entries, and keeps the links between inodes, keys and entries. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "meta/step/meta_content.h"
+#include "meta/writeback/ledger/ledger_rows.h"
+#include "meta/writeback/writeback_overwrite.h"
+
+#define SPARSE_BYTES   (1ull << 30) /* of holes */
+#define OPERATION_NS   16u   /* the changes of one rename or overwrite lie closer together, and count only as a whole */
+#define LONG_KEY_BYTES 2000u /* of a path that is too long */
+
+/* --- entries -------------------------------------------------------------------------------------------------------- */
+
+void ledger_want_cut(struct ledger *l)
+{
+    l->tally.cut_wanted_ns = l->tally.cut_wanted_ns ?: l->u->now_ns;
+}
+
+void ledger_wake(struct ledger *l, struct ledger_ref id)
+{
+    struct ledger_entry *e = ledger_entry(l, id);
+    if (e && ledger_is(e, KINDS_WRITE))
+        ledger_wake_inode(l, id.inode);
+    else if (e && !e->row.error && e->row.reason)
+        e->row.due_ns = min(e->row.due_ns, l->u->now_ns);
+    l->news |= e != NULL;
+}
+
+/* Its inode notices by itself: ledger_item_entry(). */
+static void remove_entry(struct ledger *l, struct ledger_key *k, struct ledger_entry *e)
+{
+    if (k && k->row.first_entry == e->id.number) {
+        k->row.first_inode = k->row.second_inode;
+        k->row.first_entry = k->row.second_entry;
+    } else {
+        ledger_assert(l, !k || k->row.second_entry == e->id.number);
+    }
+    if (k)
+        k->row.second_inode = k->row.second_entry = 0;
+    e->exists = false;
+    ledger_wake(l, (struct ledger_ref){e->row.waiter_inode, e->row.waiter_entry});
+}
+
+/* A temporary file costs nothing. The entry of a directory stays, since it stands for the keys below it. */
+static void drop_needless(struct ledger *l, struct ledger_key *k)
+{
+    for (struct ledger_entry *e; !k->directory && !k->row.has_object && !k->row.writer &&
+                                 (e = ledger_entry(l, ledger_key_first(k))) && !ledger_is(e, KINDS_WRITE);)
+        remove_entry(l, k, e);
+}
+
+void ledger_key_wake(struct ledger *l, struct ledger_key *k)
+{
+    drop_needless(l, k);
+    ledger_wake(l, ledger_key_first(k));
+}
+
+void ledger_end(struct ledger *l, struct ledger_entry *e)
+{
+    const bool has_key = ledger_is(e, KINDS_WRITE | KINDS_DELETION | KIND(SWEEP));
+    struct ledger_key *k = has_key ? ledger_key(l, e->row.key, e->row.flags & ENTRY_DIRECTORY) : NULL;
+    remove_entry(l, k, e);
+    if (k)
+        ledger_key_wake(l, k);
+    if (e->row.kind == KIND_RMDIR && ledger_parent(e->row.key).n)
+        ledger_key_wake(l, ledger_key(l, ledger_parent(e->row.key), true));
+    l->news = true;
+}
+
+static enum ledger_kind data_kind(const struct meta_inode *i)
+{
+    const uint64_t data = min(content_allocated(i), i->size), holes = i->size - data;
+    return holes > data && holes > SPARSE_BYTES ? KIND_SPARSE : data >= WRITEBACK_LARGE_BYTES ? KIND_LARGE : KIND_SMALL;
+}
+
+/* The key should hold this inode, or nothing. That replaces its open entry. */
+static struct ledger_entry *want(struct ledger *l, struct ledger_key *k, const struct meta_inode *i, bool writes)
+{
+    struct text scope = {0};
+    const bool staging = !writes && writeback_is_staging_key(k->key), carried = i->writeback_flags & MARK_CARRIED;
+    const bool marker = !k->directory && attachment_key_is_marker(l->options, k->key, &scope);
+    const enum ledger_kind kind = staging        ? KIND_SWEEP
+                                  : k->directory ? (writes ? KIND_MKDIR : KIND_RMDIR)
+                                  : marker       ? (writes ? KIND_MARKER : KIND_UNMARK)
+                                                 : (writes ? data_kind(i) : KIND_DELETE);
+    struct ledger_entry *old = ledger_entry(l, ledger_key_last(k)), *e = ledger_entry_new(l, kind, i->id, k->key);
+    e->row.flags = k->directory ? ENTRY_DIRECTORY : 0;
+    e->row.uid = i->uid;
+    e->row.scope_bytes = scope.n;
+    e->row.first_ns = i->unrecorded_ns ?: l->u->now_ns;
+    e->row.since_ns = writes || carried || staging || !i->unrecorded_ns ? i->writeback_since_ns : i->unrecorded_ns;
+    e->row.changed_ns = staging ? 0 : i->changed_ns;
+    e->row.order_ns = k->directory ? k->key.n : carried ? (uint64_t)i->ctime_ns : i->changed_ns;
+    e->row.due_ns = staging ? l->u->now_ns : i->changed_ns + WRITEBACK_DELAY_NS;
+    if (old && !ledger_is_closed(l, old)) {
+        e->row.since_ns = min(e->row.since_ns, old->row.since_ns);
+        e->row.first_ns = min(e->row.first_ns, old->row.first_ns);
+        remove_entry(l, k, old);
+    }
+    ledger_assert(l, !k->row.second_entry);
+    *(k->row.first_entry ? &k->row.second_inode : &k->row.first_inode) = i->id;
+    *(k->row.first_entry ? &k->row.second_entry : &k->row.first_entry) = e->id.number;
+    return e;
+}
+
+/* Another file may have come to the key meanwhile. */
+static void leave_key(struct ledger *l, struct writeback_item *t, struct text key)
+{
+    struct ledger_key *k = ledger_item_key(l, t, key);
+    const struct ledger_entry *last = ledger_entry(l, ledger_key_last(k));
+    if (last ? last->id.inode != t->inode.id || !ledger_is(last, KINDS_WRITE)
+             : k->row.has_object && k->row.inode != t->inode.id)
+        return;
+    want(l, k, &t->inode, false);
+    drop_needless(l, k);
+}
+
+/* --- keys and objects ----------------------------------------------------------------------------------------------- */
+
+void ledger_key_set_object(struct ledger_key *k, struct rec_writeback_object o, uint64_t inode)
+{
+    k->row.has_object = true;
+    k->row.left = false;
+    k->row.inode = inode;
+    k->row.etag = o.etag;
+    k->row.size = o.size;
+    k->row.mtime_ns = o.mtime_ns;
+}
+
+void ledger_key_fence(struct ledger *l, struct ledger_key *k, uint64_t until_ns)
+{
+    struct ledger_entry *e = ledger_entry_new(l, KIND_FENCE, 0, k->key);
+    e->row.flags = k->directory ? ENTRY_DIRECTORY : 0;
+    e->row.due_ns = k->row.fence_until_ns = max(k->row.fence_until_ns, until_ns);
+    l->tally.fence_until_ns = max(l->tally.fence_until_ns, until_ns);
+}
+
+struct ledger_key *ledger_item_key(struct ledger *l, struct writeback_item *t, struct text key)
+{
+    struct ledger_key *k = ledger_key(l, key, S_ISDIR(t->inode.mode));
+    if (text_equal(t->at.key, key))
+        ledger_key_set_object(k, t->at, t->inode.id);
+    return k;
+}
+
+struct writeback_item *ledger_key_user(struct ledger *l, const struct ledger_key *k)
+{
+    struct writeback_item *t = k->row.has_object && !k->row.left ? ledger_item(l, k->row.inode) : NULL;
+    return t && text_equal(t->at.key, k->key) ? t : NULL;
+}
+
+void ledger_leave_object(struct ledger *l, struct writeback_item *t)
+{
+    if (!t->at.key.n)
+        return;
+    struct ledger_key *k = ledger_item_key(l, t, t->at.key);
+    k->row.left = true;
+    if (writeback_is_staging_key(k->key) && !text_equal(k->key, t->row.known_key) && !LEDGER_MUTANT(no_sweep)) /* K3 */
+        want(l, k, &t->inode, false);
+}
+
+void ledger_forget_object(struct ledger *l, struct writeback_item *t)
+{
+    ledger_leave_object(l, t);
+    writeback_forget_object(&t->inode);
+    t->at = (struct rec_writeback_object){0};
+    t->row.saved_seal = LEDGER_NO_SEAL;
+    ledger_item_put(l, t, t->inode.writeback_due_ns ?: t->inode.nlink ? l->u->now_ns : 0);
+}
+
+/* --- items ---------------------------------------------------------------------------------------------------------- */
+
+/* Only the planner of levels before 13 leaves a spare or a step in a row that is not in the ledger. */
+static void take_over_keys(struct ledger *l, struct writeback_item *t)
+{
+    struct meta_writeback_row *row = &t->row;
+    const struct text keys[] = {row->spare_key, row->step && !writeback_is_early(row) ? row->key : TEXT("")};
+    struct ledger_key *k = keys[1].n ? ledger_item_key(l, t, keys[1]) : NULL;
+    if (row->spare_key.n) {
+        struct ledger_key *spare = ledger_item_key(l, t, row->spare_key);
+        ledger_key_set_object(spare, writeback_item_spare(t), t->inode.id);
+        spare->row.left = true;
+        row->known_key = row->known_key.n || !text_equal(spare->key, t->path) ? row->known_key : spare->key;
+    }
+    if (k && row->step == WRITEBACK_DELETE) {
+        ledger_key_fence(l, k, row->running ? t->inode.writeback_due_ns + ledger_fence_ns(l) : row->fence_until_ns);
+        k->row.ticket = row->ticket;
+        row->step = row->running = 0;
+        row->fence_until_ns = 0;
+        writeback_item_forget_errors(t);
+    } else if (k) {
+        k->row.writer = t->inode.id;
+        row->step_seal = LEDGER_NO_SEAL;
+        row->step_is_whole = true;
+    }
+    if (row->late_until_ns && t->at.key.n)
+        ledger_key_fence(l, ledger_item_key(l, t, t->at.key), row->late_until_ns);
+    for (size_t n = 0; n < array_size(keys); n++)
+        if (keys[n].n && !text_equal(keys[n], row->known_key) && (n == 0 || !writeback_is_staging_key(keys[n])))
+            leave_key(l, t, keys[n]);
+    if (!writeback_spare_is_original(t)) /* otherwise its next upload still inherits from that object */
+        writeback_item_set_spare(t, (struct rec_writeback_object){0});
+    row->late_until_ns = row->gate_ns = row->round_stage = 0;
+}
+
+static void enter_ledger(struct ledger *l, struct writeback_item *t)
+{
+    struct meta_inode *i = &t->inode;
+    const bool staged = text_equal(t->at.key, writeback_item_staging(t));
+    writeback_inbox_adopt(l->u, i);
+    i->writeback_name = writeback_name_of(i);
+    i->writeback_since_ns = i->writeback_since_ns ?: l->u->now_ns;
+    t->row.in_ledger = true;
+    t->row.known_key = staged ? TEXT("") : t->at.key;
+    t->row.saved_seal = staged && i->writeback_flags & MARK_SPILLS ? LEDGER_NO_SEAL : 0;
+    t->wanted = t->path;
+    if (!i->writeback_due_ns)
+        return;
+    take_over_keys(l, t);
+    ledger_item_put(l, t, i->writeback_due_ns);
+}
+
+struct writeback_item *ledger_item(struct ledger *l, uint64_t inode)
+{
+    struct writeback_item *t = l->items;
+    for (; t < l->items + l->item_count; t++)
+        if (t->inode.id == inode)
+            return t;
+    assert(l->item_count < array_size(l->items));
+    int r = writeback_item_see_any(t, l->u, inode);
+    if (r == -ENOENT || !ledger_ok(l, r) || t->inode.attachment != l->attachment)
+        return NULL;
+    l->items_changed[l->item_count++] = false;
+    if (!t->row.in_ledger)
+        enter_ledger(l, t);
+    return t;
+}
+
+struct ledger_entry *ledger_item_entry(struct ledger *l, struct writeback_item *t)
+{
+    struct ledger_entry *first = ledger_entry(l, (struct ledger_ref){t->inode.id, t->row.first_entry});
+    struct ledger_entry *second = ledger_entry(l, (struct ledger_ref){t->inode.id, t->row.second_entry});
+    t->row.second_entry = first && second ? second->id.number : 0;
+    first = first ?: second;
+    t->row.first_entry = first ? first->id.number : 0;
+    return second && LEDGER_MUTANT(no_inode_order) ? second : first; /* W1 */
+}
+
+/* --- recording one inode -------------------------------------------------------------------------------------------- */
+
+struct scratch {
+    char key[META_UFS_AT_MAX], content[INLINE_MAX];
+};
+
+/* Nothing is ever written to this key. It lies where markers and deletions look for the files that they wait for. */
+static struct text start_of_long_path(struct ledger *l, const struct writeback_item *t, char out[META_UFS_AT_MAX])
+{
+    const uint32_t mark = see_mark(l->u);
+    uint32_t n = 0;
+    for (struct meta_inode i = t->inode; i.id != t->attachment->attachment.inode;) {
+        const struct text name = writeback_name_of(&i);
+        const uint32_t length = min(name.n, (uint32_t)META_NAME_MAX);
+        n = min(n, LONG_KEY_BYTES - length - 1);
+        memmove(out + length + 1, out, n);
+        memcpy(out, length ? name.p : "", length);
+        out[length] = '/';
+        n += length + 1;
+        see_release(l->u, mark);
+        if (!ledger_ok(l, see_inode(l->u, i.parent, &i)))
+            break;
+    }
+    return (struct text){out, n + (uint32_t)snprintf(out + n, META_UFS_AT_MAX - n, "...%" PRIu64, t->inode.id)};
+}
+
+static void record_version(struct ledger *l, const struct meta_inode *i, struct ledger_entry *e, char *content)
+{
+    struct text inlined;
+    const bool intact = writeback_seal_is_intact(i);
+    e->row.seal = i->ledger_flags & LEDGER_AWAITS_SEAL ? LEDGER_NO_SEAL : i->sealed_ns;
+    e->row.size = writeback_sealed_size(i);
+    e->row.overwrites = intact ? i->overwrites + 1 : 0;
+    if (e->row.kind != KIND_MARKER || !intact || !writeback_fits_task(i) ||
+        !ledger_ok(l, inline_see(l->u, i, &inlined)))
+        return;
+    memset(content, 0, INLINE_MAX);
+    memcpy(content, inlined.n ? inlined.p : "", inlined.n);
+    e->row.data = (struct text){content, (uint32_t)e->row.size};
+    e->row.flags |= ENTRY_HAS_BYTES;
+}
+
+static void add_write(struct ledger *l, struct writeback_item *t, struct scratch *s)
+{
+    const struct meta_inode *i = &t->inode;
+    struct ledger_entry *e = want(l, ledger_item_key(l, t, t->row.known_key), i, true);
+    e->row.flags |= t->path.n ? 0 : ENTRY_TOO_LONG;
+    if (i->writeback_moved_ns && !text_equal(t->at.key, t->path))
+        e->row.flags |= i->writeback_flags & MARK_CARRIED ? ENTRY_CARRIED : ENTRY_RENAMED;
+    if (S_ISREG(i->mode))
+        record_version(l, i, e, s->content);
+    if (e->row.kind == KIND_MARKER && i->ledger_flags & LEDGER_OLD_WRITER) /* the close of its data may be on the way */
+        l->tally.removed_ns = max(l->tally.removed_ns, i->changed_ns + WRITEBACK_DELAY_NS);
+    ledger_item_entry(l, t);
+    ledger_assert(l, !t->row.second_entry);
+    *(t->row.first_entry ? &t->row.second_entry : &t->row.first_entry) = e->id.number;
+}
+
+static void record_directory(struct ledger *l, struct writeback_item *t, struct text key)
+{
+    struct meta_inode *i = &t->inode;
+    const struct text known = t->row.known_key;
+    const struct text old = known.n && !text_equal(known, key) ? known : t->at.key.n ? t->at.key : key;
+    if (i->writeback_flags & MARK_SPREADING && i->ledger_flags & LEDGER_MOVED) {
+        struct ledger_entry *e = ledger_entry_new(l, KIND_RENAME, i->id, key.n ? key : old);
+        e->row.data = old;
+        e->row.uid = i->uid;
+        e->row.since_ns = i->writeback_since_ns;
+    }
+    if (i->own_root == i->id && !(i->ledger_flags & LEDGER_OWNED)) {
+        ledger_entry_new(l, KIND_OWNED, i->id, TEXT(""))->row.due_ns = i->unrecorded_ns + WRITEBACK_DELAY_NS;
+        i->ledger_flags |= LEDGER_OWNED;
+    }
+}
+
+/* A job may pause in the middle of an rm -r. Then the marker of that checkpoint lacks data, and must not be the newest one in the store.
+ * So it takes the directory above as its scope, and waits for the next checkpoint. */
+static void doubt_marker(struct ledger *l, const struct ledger_entry *removed, uint64_t removed_ns)
+{
+    const struct ledger_range range = {l->tally.generation, KIND_MARKER, ledger_path_above(removed->row.key),
+                                       .only_here = true};
+    struct ledger_ref id;
+    struct ledger_key k;
+    if (!range.path.depth || !ledger_count(l, KIND(MARKER), UINT32_MAX) || !ledger_order_see(l, &range, 1, &id) ||
+        LEDGER_MUTANT(never_doubtful))
+        return;
+    struct ledger_entry *marker = ledger_entry(l, id);
+    if (!marker || marker->row.order_ns <= removed->row.order_ns || marker->row.changed_ns > removed_ns ||
+        marker->row.scope_bytes != ledger_parent(marker->row.key).n + 1 ||
+        !ledger_key_peek(l, marker->row.key, false, &k) || k.row.has_object)
+        return;
+    marker->row.scope_bytes--;
+}
+
+/* An error was about the old key or version, unless the store has refused the same key. */
+static uint64_t due_after_change(struct ledger *l, struct writeback_item *t, bool moved)
+{
+    if (moved || t->row.error == CV_WRITE_FAILED)
+        writeback_item_forget_errors(t);
+    if (t->row.running || t->row.error)
+        return t->inode.writeback_due_ns;
+    return max(min(t->inode.writeback_due_ns, l->u->now_ns), t->row.fence_until_ns);
+}
+
+static void record_item(struct ledger *l, struct writeback_item *t, struct scratch *s)
+{
+    struct meta_inode *i = &t->inode;
+    const bool named = i->nlink && !(i->flags & INODE_STAGED) && !writeback_is_whiteout(i);
+    const struct text key = !named ? TEXT("") : t->path.n ? t->path : start_of_long_path(l, t, s->key);
+    const bool moved = !text_equal(key, t->row.known_key);
+    const struct ledger_entry *unsent = ledger_item_entry(l, t);
+    if (!named && unsent &&
+        (unsent->row.kind == KIND_LARGE || unsent->row.since_ns + WRITEBACK_DELAY_NS < i->changed_ns))
+        ledger_want_cut(l); /* or a job that removes its files before they arrive would never get any into the store */
+    if (!named && unsent && !ledger_is_closed(l, unsent))
+        doubt_marker(l, unsent, i->changed_ns);
+    if (moved && t->row.known_key.n)
+        leave_key(l, t, t->row.known_key);
+    if (S_ISDIR(i->mode))
+        record_directory(l, t, key);
+    t->row.known_key = key;
+    if (named && (!(i->ledger_flags & LEDGER_NEW) || i->ledger_flags & LEDGER_AWAITS_SEAL))
+        add_write(l, t, s);
+    if (!ledger_item_entry(l, t) && !i->nlink && !writeback_is_draft(l->u, i))
+        i->writeback_bytes = 0;
+    l->tally.newest_ns = max(l->tally.newest_ns, i->changed_ns);
+    i->unrecorded_ns = 0;
+    i->ledger_flags &= ~(uint32_t)LEDGER_MOVED;
+    ledger_item_put(l, t, due_after_change(l, t, moved));
+}
+
+/* --- the inbox ------------------------------------------------------------------------------------------------------ */
+
+/* Has the rename of its parent yet to reach this directory? */
+static bool is_left_behind(struct ledger *l, uint64_t directory)
+{
+    struct writeback_item t;
+    return ledger_ok(l, writeback_item_see_any(&t, l->u, directory)) && !(t.inode.ledger_flags & LEDGER_MOVED) &&
+           t.path.n && !text_equal(t.row.in_ledger ? t.row.known_key : t.at.key, t.path);
+}
+
+/* The outermost directory on the item's path that the ledger does not know there, or the item itself. */
+static uint64_t first_to_record(struct ledger *l, const struct writeback_item *t, bool *ret_left_behind)
+{
+    const uint32_t mark = see_mark(l->u);
+    uint64_t first = t->inode.id;
+    *ret_left_behind = false;
+    for (struct meta_inode i = t->inode; t->path.n && t->below_queued && i.parent != t->attachment->attachment.inode;) {
+        const uint64_t child = S_ISDIR(i.mode) ? i.id : 0;
+        if (!ledger_ok(l, see_inode(l->u, i.parent, &i)))
+            break;
+        if (i.unrecorded_ns || (child && i.writeback_flags & MARK_SPREADING && is_left_behind(l, child))) {
+            first = i.unrecorded_ns ? i.id : child;
+            *ret_left_behind = !i.unrecorded_ns;
+        }
+        see_release(l->u, mark);
+    }
+    return first;
+}
+
+/* A damaged inode must not stop the others. cv fsck names it. */
+static int drop_from_inbox(struct ledger *l, struct writeback_place place)
+{
+    ledger_begin(l);
+    if (ledger_reserve(l, 1, PUT_NAME_BYTES))
+        writeback_lane_remove(l->u, l->attachment, LANE_INBOX, place);
+    return ledger_commit(l);
+}
+
+/* Directories go first. Returns 1 after such a step, which leaves the inode itself in the inbox. */
+static int record_step(struct ledger *l, struct writeback_place place, bool is_oldest)
+{
+    struct scratch s;
+    bool left_behind;
+    ledger_begin(l);
+    struct writeback_item *t = ledger_item(l, place.b);
+    if (!t || t->inode.unrecorded_ns != place.a)
+        return l->error ?: drop_from_inbox(l, place);
+    const uint64_t first = first_to_record(l, t, &left_behind);
+    if (left_behind && !l->error)
+        return writeback_carry(l->u, first) ?: !l->u->dry;
+    if (first != place.b && l->u->dry) /* the scribe will get here, too */
+        record_item(l, t, &s);
+    if (first != place.b && !l->error) {
+        ledger_begin(l);
+        t = ledger_item(l, first);
+    }
+    if (t && t->inode.unrecorded_ns)
+        record_item(l, t, &s);
+    l->tally.recorded_ns = is_oldest ? place.a : l->tally.recorded_ns;
+    return ledger_commit(l) ?: first != place.b && !l->u->dry;
+}
+
+int ledger_record(struct ledger *l)
+{
+    struct writeback_place page[LEDGER_PAGE];
+    const struct writeback_place from = {writeback_scan_start(l->tally.recorded_ns), 0};
+    const uint32_t count = l->tally.unrecorded ? ledger_lane_see(l, LANE_INBOX, from, page) : 0;
+    uint32_t recorded = 0;
+    int failure = l->error;
+    if (failure)
+        return failure;
+    for (uint32_t n = 0; n < count && (!failure || writeback_may_read_ahead(l->u)); n++) {
+        int r;
+        while ((r = record_step(l, page[n], !failure)) > 0)
+            continue;
+        r = r == -CV_BAD_FORMAT || r == -ENOENT ? drop_from_inbox(l, page[n]) : r;
+        failure = failure ?: r;
+        recorded += !failure;
+    }
+    const bool more =
+        count && (count == ledger_page() || (!l->u->dry && writeback_tally(l->u, l->attachment).unrecorded));
+    l->horizon_ns = recorded < count || more ? page[min(recorded, count - 1)].a - OPERATION_NS : ++l->u->now_ns;
+    return failure ?: more;
+}

@@ -1,0 +1,264 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Records what a worker says about its request. */
+#include "meta/writeback/ledger/ledger.h"
+#include "meta/writeback/ledger/ledger_rows.h"
+#include "meta/writeback/writeback_overwrite.h"
+#include "meta/writeback/writeback_record.h"
+#include "meta/writeback/writeback_xattr.h"
+
+/* K2: until when a request of this attempt may still land; 0: none can. */
+static uint64_t late_until_ns(const struct ledger *l, const struct msg_writeback_report *msg)
+{
+    const bool in_doubt = msg->outcome == WRITEBACK_IN_DOUBT || (msg->in_doubt && !LEDGER_MUTANT(retry_hidden));
+    return in_doubt && !LEDGER_MUTANT(no_fence) ? l->u->now_ns + ledger_fence_ns(l) : 0;
+}
+
+/* --- deletions ------------------------------------------------------------------------------------------------------ */
+
+/* A worker adds a '/' to the key of a directory. The key of a file can end with one, too. */
+static struct ledger_key *deleted_key(struct ledger *l, const struct msg_writeback_report *msg)
+{
+    const struct text key = msg->object.key;
+    struct ledger_key *k = NULL;
+    if (key.n > 1 && key.n <= META_UFS_AT_MAX && key.p[key.n - 1] == '/')
+        k = ledger_key(l, (struct text){key.p, key.n - 1}, true);
+    if ((!k || k->row.ticket != msg->ticket) && key.n && key.n < META_UFS_AT_MAX)
+        k = ledger_key(l, key, false);
+    return k && k->row.ticket == msg->ticket ? k : NULL;
+}
+
+/* K1: with WRITEBACK_NOT_DONE our object is gone, too. What is there belongs to another program. */
+static int report_deletion(struct ledger *l, const struct msg_writeback_report *msg)
+{
+    if (l->tally.converting)
+        ledger_item(l, msg->inode);
+    struct ledger_key *k = deleted_key(l, msg);
+    if (!k || msg->outcome == WRITEBACK_READ)
+        return l->error ?: -ESTALE;
+    struct ledger_entry *e = ledger_entry(l, ledger_key_first(k));
+    e = e && !ledger_is(e, KINDS_WRITE) ? e : NULL;
+    if (msg->outcome == WRITEBACK_RUNNING) {
+        k->row.fence_until_ns = l->u->now_ns + 2 * ledger_fence_ns(l);
+        return ledger_commit(l);
+    }
+    k->row.ticket = k->row.fence_until_ns = 0;
+    if (late_until_ns(l, msg))
+        ledger_key_fence(l, k, late_until_ns(l, msg));
+    if (msg->outcome == WRITEBACK_DONE || msg->outcome == WRITEBACK_NOT_DONE) {
+        k->row.has_object = false;
+        *(msg->error ? &l->tally.spared : &l->tally.deleted) += 1;
+        if (e)
+            ledger_end(l, e);
+    } else if (e) {
+        e->row.error = msg->error;
+        e->row.message = (struct text){msg->message.p, min(msg->message.n, (uint32_t)META_MESSAGE_MAX)};
+        e->row.due_ns = max(writeback_retry_ns(l->u, ++e->row.attempts), k->row.fence_until_ns);
+    }
+    ledger_key_wake(l, k);
+    l->news = true;
+    return ledger_commit(l);
+}
+
+/* --- steps ---------------------------------------------------------------------------------------------------------- */
+
+/* Should the worker give the upload up? */
+static bool is_cancelled(const struct ledger *l, const struct writeback_item *t, const struct ledger_entry *e)
+{
+    const struct meta_writeback_row *row = &t->row;
+    if (writeback_is_early(row))
+        return writeback_early_is_wasted(t);
+    if (row->step != WRITEBACK_UPLOAD || !S_ISREG(t->inode.mode) || row->unchecked)
+        return false;
+    const bool wanted = !row->step_entry
+                            ? writeback_content_is_wanted(t)
+                            : e && text_equal(e->row.key, row->key) && (t->inode.nlink || ledger_is_closed(l, e));
+    return !wanted || writeback_upload_is_spoiled(t);
+}
+
+/* K4. A directory keeps its key while those of its children are relative to it. */
+static bool keeps_object(const struct writeback_item *t, struct rec_writeback_object o)
+{
+    const struct meta_inode *i = &t->inode;
+    if (!t->at.key.n || text_equal(t->at.key, o.key) || LEDGER_MUTANT(adopts_always))
+        return false;
+    if (S_ISDIR(i->mode))
+        return i->writeback_flags & MARK_TOO_DEEP ||
+               (i->writeback_flags & MARK_SPREADING && !(i->ledger_flags & LEDGER_EXPANDED));
+    return t->row.step == WRITEBACK_UPLOAD && i->base_bytes > (t->row.step_from_entry ? 0 : o.size);
+}
+
+static void take_object(struct ledger *l, struct writeback_item *t, struct rec_writeback_object o)
+{
+    struct meta_inode *i = &t->inode;
+    if (!text_equal(t->at.key, o.key))
+        ledger_leave_object(l, t);
+    writeback_record_step_done(t);
+    if (t->row.predecessor && writeback_step_inherits(i, t->row.step, o.key)) {
+        ledger_wake_inode(l, t->row.predecessor);
+        writeback_item_set_spare(t, (struct rec_writeback_object){0});
+        t->row.predecessor = 0;
+    }
+    writeback_item_set_object(t, o);
+    t->row.saved_seal = t->row.step_seal;
+    if (t->row.step != WRITEBACK_UPLOAD || !S_ISREG(i->mode))
+        return;
+    t->row.saved_stamp = t->row.step_is_whole ? t->row.stamp : 0;
+    i->writeback_bytes = writeback_is_unsaved(t) ? i->writeback_bytes : 0;
+    if (writeback_upload_is_intact(t))
+        i->ledger_flags &= ~(uint32_t)LEDGER_REPLACED;
+}
+
+/* All changes up to the step's version have arrived, so a flush or an fsync from before then is done with this file. */
+static void note_arrival(struct ledger *l, struct writeback_item *t)
+{
+    struct meta_inode *i = &t->inode;
+    struct ledger_entry *next = ledger_item_entry(l, t);
+    if (t->row.step != WRITEBACK_UPLOAD || !S_ISREG(i->mode) || !text_equal(t->row.key, t->path) || t->row.second_entry)
+        return;
+    const uint64_t since_ns = max(t->row.step_seal + 1, t->row.step_is_whole ? t->row.begun_ns : 0);
+    if (next && ledger_item_key(l, t, t->row.key)->row.first_entry != next->id.number)
+        return;
+    i->writeback_since_ns = max(i->writeback_since_ns, since_ns);
+    if (next) {
+        next->row.since_ns = max(next->row.since_ns, since_ns);
+        next->row.first_ns = max(next->row.first_ns, since_ns);
+    }
+}
+
+static void object_written(struct ledger *l, struct writeback_item *t, struct ledger_key *k,
+                           struct rec_writeback_object o)
+{
+    struct writeback_item *replaced = ledger_key_user(l, k);
+    struct ledger_entry *e = ledger_entry(l, (struct ledger_ref){t->inode.id, t->row.step_entry});
+    if (replaced && replaced != t) /* the new object has inherited from it */
+        ledger_forget_object(l, replaced);
+    o.key = k->key;
+    const bool keeps = keeps_object(t, o);
+    if (!keeps)
+        take_object(l, t, o);
+    ledger_key_set_object(k, o, t->inode.id);
+    k->row.left = keeps;
+    t->inode.writeback_flags &= ~(uint32_t)(t->row.step_entry ? MARK_OVERWRITE | MARK_EMPTIED : 0);
+    if (e)
+        ledger_end(l, e);
+    note_arrival(l, t);
+    writeback_item_forget_errors(t);
+}
+
+/* K2: a late twin of the request may give the object another identity. So the step stays, for a look after the fence. */
+static uint64_t done(struct ledger *l, struct writeback_item *t, struct ledger_key *k,
+                     const struct msg_writeback_report *msg)
+{
+    struct meta_inode *i = &t->inode;
+    const uint64_t late_ns = late_until_ns(l, msg);
+    if (late_ns && t->at.key.n) /* many stores ignore the conditions of a copy */
+        ledger_key_fence(l, ledger_item_key(l, t, t->at.key), late_ns);
+    writeback_report_count(t, &l->tally);
+    object_written(l, t, k, msg->object);
+    if (!late_ns) {
+        t->row.step = 0;
+        return writeback_item_front(t);
+    }
+    ledger_key_fence(l, k, late_ns);
+    t->row.step_is_done = t->row.unchecked = true;
+    t->row.running = false;
+    t->row.ticket = 0;
+    t->row.upload_id = TEXT("");
+    if (!t->row.first_entry && !i->unrecorded_ns && !(i->ledger_flags & LEDGER_UNSEALED) &&
+        !(i->writeback_flags & (MARK_SPREADING | MARK_ATTRIBUTES)))
+        i->writeback_flags |= MARK_SAVED;
+    return t->row.fence_until_ns = late_ns;
+}
+
+static uint64_t looked_again(struct writeback_item *t, struct ledger_key *k, const struct msg_writeback_report *msg)
+{
+    const bool uses = text_equal(t->at.key, k->key);
+    if (msg->outcome == WRITEBACK_DONE && !k->directory) {
+        ledger_key_set_object(k, msg->object, t->inode.id);
+        k->row.left = !uses;
+    }
+    if (uses)
+        writeback_item_set_object(t, ledger_key_object(k));
+    writeback_item_forget_errors(t);
+    t->row.step = 0;
+    return writeback_item_front(t);
+}
+
+/* The first conflict of a copy to a staging key may be about that key. The second is about its source: another program has replaced it.
+ * Then the inode takes the staging key without an object, so that its readers get an error and never the other program's bytes. */
+static uint64_t not_done(struct ledger *l, struct writeback_item *t, struct ledger_key *k,
+                         const struct msg_writeback_report *msg)
+{
+    struct meta_inode *i = &t->inode;
+    const bool conflict = msg->error == CV_SYNC_CONFLICT;
+    const bool stages = t->row.step == WRITEBACK_COPY && writeback_is_staging_key(k->key);
+    const bool may_overwrite = l->options->last_wins || i->writeback_flags & MARK_OVERWRITE || stages;
+    const struct ledger_entry *e = ledger_item_entry(l, t);
+    const bool is_moot = t->row.step_entry && !(e && text_equal(e->row.key, k->key));
+    if (conflict && stages && t->row.overwrites) {
+        object_written(l, t, k, t->at);
+        t->row.successor = t->row.step = 0;
+        return writeback_item_front(t);
+    }
+    writeback_step_undo(t);
+    t->row.conflict |= conflict && !is_moot;
+    t->row.staging_failed = stages;
+    if (!msg->error && t->row.step_checked) /* the entry that has ended the step goes first */
+        return l->u->now_ns + WRITEBACK_DELAY_NS;
+    return is_moot || (conflict && may_overwrite && !t->row.overwrites) ? writeback_item_front(t)
+                                                                        : writeback_report_error(t);
+}
+
+/* Returns when the inode is due. */
+static uint64_t step_ended(struct ledger *l, struct writeback_item *t, const struct msg_writeback_report *msg)
+{
+    const uint64_t late_ns = late_until_ns(l, msg);
+    const bool is_known = msg->outcome == WRITEBACK_DONE ? !(late_ns && t->row.step_is_done)
+                                                         : msg->outcome == WRITEBACK_NOT_DONE && !late_ns;
+    if (!is_known && !LEDGER_MUTANT(no_look))
+        return writeback_report_failure(t, late_ns);
+    struct ledger_key *k = ledger_item_key(l, t, t->row.key);
+    struct ledger_key *source = t->at.key.n ? ledger_item_key(l, t, t->at.key) : k;
+    const uint64_t due_ns = t->row.step_is_done              ? looked_again(t, k, msg)
+                            : msg->outcome == WRITEBACK_DONE ? done(l, t, k, msg)
+                                                             : not_done(l, t, k, msg);
+    if (!t->row.step && k->row.writer == t->inode.id)
+        k->row.writer = 0;
+    if (k->row.first_inode != t->inode.id || !t->row.step_checked)
+        ledger_key_wake(l, k);
+    if (source != k)
+        ledger_key_wake(l, source);
+    return due_ns;
+}
+
+static int report_step(struct ledger *l, const struct msg_writeback_report *msg)
+{
+    struct writeback_xattr_change xattrs cleanup(writeback_xattr_change_fini) = {0};
+    struct writeback_item *t = ledger_item(l, msg->inode);
+    if (!t || !t->row.step || t->row.ticket != msg->ticket)
+        return l->error ?: -ESTALE;
+    struct ledger_entry *e = ledger_item_entry(l, t);
+    l->u->q->answer.writeback_report.changed = is_cancelled(l, t, e);
+    writeback_hold_report(t);
+    if (msg->outcome == WRITEBACK_READ)
+        return l->error;
+    if (msg->outcome == WRITEBACK_DONE && !t->row.step_is_done)
+        ledger_ok(l, writeback_xattr_saved_see(t, &xattrs));
+    writeback_report_progress(t, &l->tally);
+    l->news = msg->outcome != WRITEBACK_RUNNING;
+    ledger_item_put(l, t, l->news ? step_ended(l, t, msg) : l->u->now_ns + ledger_fence_ns(l));
+    if (e && e->exists && ledger_has_failed(t))
+        ledger_stall(e);
+    if (ledger_reserve(l, 1, PUT_NAME_BYTES + xattrs.row.n))
+        writeback_xattr_change_put(l->u, &t->inode, &xattrs);
+    return ledger_commit(l);
+}
+
+int ledger_report(struct run *u)
+{
+    const struct msg_writeback_report *msg = &u->q->message.writeback_report;
+    struct ledger *l cleanup(ledger_free_p) = ledger_new(u, msg->attachment);
+    if (!l)
+        return -ENOMEM;
+    return msg->step == WRITEBACK_DELETE ? report_deletion(l, msg) : report_step(l, msg);
+}

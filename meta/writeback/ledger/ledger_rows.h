@@ -1,0 +1,316 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Inside the ledger. Each line calls those below it:
+ *
+ *      ledger_take.c        goes through what is due          ledger_report.c  outcomes of requests     ledger_list.c  status
+ *      ledger_convert.c     takes over an older queue         ledger_expand.c  renamed and own directories
+ *      ledger_generation.c  cuts and reopens                  ledger_inode.c   seals, spills and the end of a queued inode
+ *      ledger_plan.c        the next request of an entry
+ *      ledger_version.c     which version a write sends, and when
+ *      ledger_request.c     gives a request to a worker
+ *      ledger_record.c      changed inodes become entries
+ *      ledger_wait.c        who waits for whom
+ *      ledger_rows.c        transactions
+ *
+ * All of them work in small transactions. A transaction loads rows, changes its copies, and commits them with their indexes and counts.
+ * A row that is not in memory reads as absent and sets `error`, so the rules need no error handling. Such a transaction commits
+ * nothing, and neither does a dry run. Scans and counts do not show a transaction's own changes.
+ */
+#pragma once
+
+#include "meta/writeback/task/writeback_task.h"
+#include "meta/writeback/writeback_inbox.h"
+
+#define ledger_assert(l, condition) assert((l)->error || (condition))
+
+/* Stored in rows. Up to KIND_RMDIR they are in the order of their rank. */
+enum ledger_kind {
+    KIND_RENAME, /* of a directory, found by its old prefix */
+    KIND_RENAME_STALLED,
+    KIND_ARRIVAL, /* only in LANE_ORDER: the same two, found by their new prefix */
+    KIND_ARRIVAL_STALLED,
+    KIND_MKDIR,
+    KIND_LARGE,
+    KIND_SMALL, /* or large and stalled */
+    KIND_SPARSE,
+    KIND_MARKER,
+    KIND_UNMARK, /* the deletion of a marker */
+    KIND_DELETE,
+    KIND_RMDIR,
+    /* These have the generation 0, and no rank. */
+    KIND_SWEEP, /* the deletion of a staging key */
+    KIND_FENCE, /* removes a key's row after its fence */
+    KIND_OWNED, /* a mount may have unsent changes below this directory */
+    KIND_COUNT,
+};
+#define KIND(name)     (1u << KIND_##name)
+#define KINDS_WRITE    (KIND(MKDIR) | KIND(LARGE) | KIND(SMALL) | KIND(SPARSE) | KIND(MARKER))
+#define KINDS_DELETION (KIND(UNMARK) | KIND(DELETE) | KIND(RMDIR))
+#define KINDS_RENAME   (KIND(RENAME) | KIND(RENAME_STALLED))
+#define KINDS_ARRIVAL  (KIND(ARRIVAL) | KIND(ARRIVAL_STALLED))
+#define KINDS_RANKED   (KINDS_RENAME | KINDS_WRITE | KINDS_DELETION)
+#define KINDS_NO_INODE                                                                                                 \
+    (KINDS_RENAME | KINDS_DELETION | KIND(SWEEP)) /* unsaved, though no queued inode stands for them */
+
+enum ledger_entry_flag {
+    ENTRY_DIRECTORY = 1,
+    ENTRY_HAS_BYTES = 2, /* `data` is the content of a small marker */
+    ENTRY_RENAMED = 4,   /* a rename of the file itself gave it this key */
+    ENTRY_AWAITED = 8,   /* by another entry */
+    ENTRY_IDLE = 16,     /* a write that has failed or waits (G2) */
+    ENTRY_TOO_LONG = 32, /* its key is only the start of its path */
+    ENTRY_EXPANDED = 64, /* a rename whose names were all in the inbox at changed_ns */
+    ENTRY_CARRIED = 128, /* the rename of a directory gave it this key */
+    ENTRY_CLASHES = 256, /* a deletion that a write needs (K5). It is due in the generation 0 */
+};
+
+#define LEDGER_NO_SEAL    1u  /* in place of a seal's time: content that was never sealed */
+#define LEDGER_CLOSED_MAX 16u /* generations */
+#define LEDGER_DEPTH_MAX  56u /* deeper directories count as one, which only adds waits */
+#define LEDGER_PAGE       128u
+#define LEDGER_ATTEMPTS   5u /* then a write is stalled */
+
+struct ledger_ref {
+    uint64_t inode, number; /* number 0: none */
+};
+
+/* Texts of the rows below borrow from the transaction. */
+struct ledger_entry {
+    struct ledger_ref id;
+    struct meta_ledger_entry row;
+    bool exists;
+    uint32_t stored_n; /* 0: it is new */
+    uint8_t stored[META_LEDGER_ENTRY_MAX];
+};
+
+struct ledger_key {
+    struct text key;
+    bool directory;
+    struct meta_ledger_key row;
+    uint32_t stored_n;
+    uint8_t stored[META_LEDGER_KEY_MAX];
+    char key_bytes[META_UFS_AT_MAX];
+};
+
+struct ledger_generation {
+    uint64_t number;
+    uint64_t due_from_ns; /* none of its rows in LANE_ENTRY_DUE is earlier */
+    uint64_t active;      /* writes that are neither idle nor sparse */
+    uint64_t counts[KIND_COUNT];
+};
+
+struct ledger {
+    struct run *u;
+    uint32_t attachment;
+    const struct attachment_writeback *options;
+    bool real;                     /* the store may have real directories, and may move a file */
+    uint64_t horizon_ns;           /* all changes before this are recorded */
+    struct writeback_offer *offer; /* while a worker asks for tasks */
+
+    /* The transaction. */
+    int error;
+    bool reserved;
+    bool news; /* workers or callers may wait for it */
+    struct meta_writeback_tally tally;
+    uint32_t generation_count, key_count, entry_count, item_count, wake_count;
+    struct ledger_generation generations[LEDGER_CLOSED_MAX + 2]; /* 0, the closed ones, the open one */
+    uint64_t wakes[32];                                          /* inodes */
+    struct ledger_key keys[12];
+    struct ledger_entry entries[48];
+    struct writeback_item items[3];
+    bool items_changed[3];
+};
+
+/* The hashes of the directories that lead to a key. */
+struct ledger_path {
+    uint32_t depth;
+    uint8_t hashes[LEDGER_DEPTH_MAX][4];
+};
+
+static inline bool ledger_is(const struct ledger_entry *e, uint32_t kinds)
+{
+    return 1u << e->row.kind & kinds;
+}
+static inline bool ledger_is_closed(const struct ledger *l, const struct ledger_entry *e)
+{
+    return e->row.generation && e->row.generation != l->tally.generation;
+}
+static inline struct ledger_ref ledger_key_first(const struct ledger_key *k)
+{
+    return (struct ledger_ref){k->row.first_inode, k->row.first_entry};
+}
+static inline struct ledger_ref ledger_key_last(const struct ledger_key *k)
+{
+    return k->row.second_entry ? (struct ledger_ref){k->row.second_inode, k->row.second_entry} : ledger_key_first(k);
+}
+static inline struct rec_writeback_object ledger_key_object(const struct ledger_key *k)
+{
+    return k->row.has_object ? (struct rec_writeback_object){k->key, k->row.etag, k->row.size, k->row.mtime_ns}
+                             : (struct rec_writeback_object){0};
+}
+static inline uint64_t ledger_fence_ns(const struct ledger *l)
+{
+    return l->options->fence_ms * WRITEBACK_MS;
+}
+/* The key of the directory above; empty at the top. */
+static inline struct text ledger_parent(struct text key)
+{
+    const char *slash = key.n ? memrchr(key.p, '/', key.n) : NULL;
+    return (struct text){key.p, slash ? (uint32_t)(slash - key.p) : 0};
+}
+static inline bool ledger_is_below(struct text key, struct text directory)
+{
+    return key.n > directory.n && key.p[directory.n] == '/' && writeback_key_begins(key, directory);
+}
+static inline bool ledger_has_failed(const struct writeback_item *t)
+{
+    return t->row.attempts >= LEDGER_ATTEMPTS || (t->row.conflict && t->row.attempts);
+}
+/* Small files no longer wait for this write (W4), and G2 does not expect it to end. */
+static inline void ledger_stall(struct ledger_entry *e)
+{
+    e->row.kind = e->row.kind == KIND_LARGE ? KIND_SMALL : e->row.kind;
+    e->row.flags |= ENTRY_IDLE;
+}
+/* Among those of its kind. In LANE_ORDER, deletions that clash come last. */
+static inline uint64_t ledger_entry_order(const struct meta_ledger_entry *e)
+{
+    return e->order_ns | (e->flags & ENTRY_CLASHES ? 0 : 1ull << 63);
+}
+/* Notes an error, and returns whether r is none. */
+static inline bool ledger_ok(struct ledger *l, int r)
+{
+    l->error = l->error ?: min(r, 0);
+    return r >= 0;
+}
+
+/* --- ledger_rows.c --- */
+struct ledger *ledger_new(struct run *u, uint32_t attachment); /* with a first transaction. NULL: no memory */
+struct ledger *ledger_free(struct ledger *l);
+DEFINE_CLEANUP(struct ledger *, ledger_free)
+
+void ledger_begin(struct ledger *l);
+/* Will the transaction be committed? Then the caller may put so many other rows before that, but not the tally. */
+bool ledger_reserve(struct ledger *l, uint32_t rows, uint64_t bytes);
+int ledger_commit(struct ledger *l); /* returns `error` */
+
+/* A peek is only for reading, and takes no place in the transaction. */
+struct ledger_key *ledger_key(struct ledger *l, struct text key, bool directory);
+bool ledger_key_peek(struct ledger *l, struct text key, bool directory, struct ledger_key *ret);
+struct ledger_entry *ledger_entry(struct ledger *l, struct ledger_ref id); /* NULL: there is none */
+bool ledger_entry_peek(struct ledger *l, struct ledger_ref id, struct ledger_entry *ret);
+struct ledger_entry *ledger_entry_new(struct ledger *l, enum ledger_kind kind, uint64_t inode, struct text key);
+/* Commit this item, to be looked at again at due_ns; 0: it leaves the queue. */
+void ledger_item_put(struct ledger *l, struct writeback_item *t, uint64_t due_ns);
+void ledger_wake_inode(struct ledger *l, uint64_t inode);
+
+struct ledger_path ledger_path_above(struct text key);
+struct ledger_path ledger_path_of(struct text directory);
+struct ledger_path ledger_entry_path(const struct meta_ledger_entry *e, enum ledger_kind kind);
+
+/* How many entries of these kinds have this generation or an earlier one. */
+uint64_t ledger_count(const struct ledger *l, uint32_t kinds, uint32_t generation);
+struct ledger_range {
+    uint32_t generation;
+    enum ledger_kind kind;
+    struct ledger_path path;
+    bool only_here;                   /* leave out the subdirectories */
+    bool only_clashes; /* with only_here: begin at the deletions that clash */
+    const struct ledger_entry *after; /* one in the directory itself; NULL: from the start */
+};
+/* The entries in the directory come first, the latest first. These three return how many they found. */
+uint32_t ledger_order_see(struct ledger *l, const struct ledger_range *range, uint32_t most, struct ledger_ref *ret);
+/* The deletions of a generation, by their due time. Generation 0 has all other entries but writes. */
+uint32_t ledger_due_see(struct ledger *l, uint32_t generation, uint64_t from_ns, struct ledger_ref ret[LEDGER_PAGE],
+                        uint64_t ret_due_ns[LEDGER_PAGE]);
+uint32_t ledger_lane_see(struct ledger *l, enum writeback_lane lane, struct writeback_place from,
+                         struct writeback_place ret[LEDGER_PAGE]);
+uint32_t ledger_page(void);
+
+/* --- ledger_wait.c --- */
+bool ledger_ranks_lower(const struct ledger_entry *a, const struct ledger_entry *b);
+/* Is there an entry of these kinds in or below the directory, with a lower rank than e? e NULL: with any rank. */
+bool ledger_find_below(struct ledger *l, const struct ledger_entry *e, uint32_t kinds, struct ledger_path path,
+                       struct ledger_entry *ret);
+/* The next row of a key that clashes with e's. *rest begins as e's key. */
+bool ledger_next_clash(struct ledger *l, const struct ledger_entry *e, struct text *rest, struct ledger_key *ret);
+/* W1 to W5: does e wait, and for which entry? */
+bool ledger_waits(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret);
+/* The part of W5 that is the same for all deletions of a generation. */
+bool ledger_deletions_wait(const struct ledger *l, uint32_t generation);
+/* Do the entries describe a state that the attachment really had? */
+bool ledger_is_called_in(const struct ledger *l);
+/* W6: when to look again; 0: it is quiet. */
+uint64_t ledger_quiet_at(const struct ledger *l);
+bool ledger_may_move(struct ledger *l, const struct ledger_entry *e, struct text source); /* K6 */
+
+/* --- ledger_record.c --- */
+struct writeback_item *ledger_item(struct ledger *l, uint64_t inode); /* queued or not. NULL: there is none */
+/* The write that is next for it; NULL: it has none. */
+struct ledger_entry *ledger_item_entry(struct ledger *l, struct writeback_item *t);
+/* The row of a key of the item's type. It knows of the item's object, if that is there. */
+struct ledger_key *ledger_item_key(struct ledger *l, struct writeback_item *t, struct text key);
+/* The item is about to take another object, or none. Its present one stays in the key's row. */
+void ledger_leave_object(struct ledger *l, struct writeback_item *t);
+void ledger_forget_object(struct ledger *l, struct writeback_item *t);
+struct writeback_item *ledger_key_user(struct ledger *l, const struct ledger_key *k); /* NULL: it has none */
+void ledger_key_set_object(struct ledger_key *k, struct rec_writeback_object o, uint64_t inode);
+void ledger_key_fence(struct ledger *l, struct ledger_key *k, uint64_t until_ns);
+void ledger_key_wake(struct ledger *l, struct ledger_key *k); /* its next entry may be able to go on */
+void ledger_wake(struct ledger *l, struct ledger_ref id);
+void ledger_end(struct ledger *l, struct ledger_entry *e);
+void ledger_want_cut(struct ledger *l);
+/* Record a page of the inbox, in transactions of its own. Sets the horizon. Returns 1 if more is left. */
+int ledger_record(struct ledger *l);
+
+/* --- ledger_request.c: each of these commits, unless it returns LEDGER_PASSED --- */
+enum { LEDGER_HANDLED, LEDGER_PASSED }; /* PASSED: it keeps its place in the queue */
+
+struct ledger_step {
+    uint8_t step; /* enum writeback_step; 0: the one in the item's row */
+    struct text key;
+    const struct ledger_entry *entry; /* that it fulfils; NULL: none */
+    uint64_t seal, size;              /* the version that it writes */
+    bool seals;                       /* that is the file as it is when the step begins */
+    bool from_entry;                  /* the entry has its bytes */
+    bool is_stored;                   /* the inode's object has them */
+    bool moves, early;
+    bool checks; /* only find out whether the step in the row happened */
+};
+int ledger_give_step(struct ledger *l, struct writeback_item *t, struct ledger_step s);
+int ledger_give_deletion(struct ledger *l, struct ledger_entry *e, struct ledger_key *k);
+
+/* --- ledger_version.c --- */
+struct ledger_step ledger_choose_version(const struct ledger *l, const struct writeback_item *t,
+                                         const struct ledger_entry *e);
+uint64_t ledger_due_ns(struct ledger *l, struct writeback_item *t, const struct ledger_entry *e);
+bool ledger_is_exact(const struct writeback_item *t, const struct ledger_entry *e);
+bool ledger_is_awaited(const struct ledger *l, const struct ledger_entry *e);
+bool ledger_has_living_writer(const struct ledger *l, const struct meta_inode *i); /* that can still seal it */
+/* Does this write wait for a program that has the file open? A flush leaves it out. */
+bool ledger_waits_for_writer(struct ledger *l, struct writeback_item *t, const struct ledger_entry *e);
+bool ledger_may_seal(const struct ledger *l, const struct writeback_item *t); /* although nobody has closed it */
+
+/* --- ledger_plan.c. A turn does what is next for an entry or inode, commits, and returns as the above --- */
+int ledger_write_turn(struct ledger *l, struct writeback_item *t, struct ledger_entry *e);
+int ledger_deletion_turn(struct ledger *l, struct ledger_entry *e);
+/* Begin or repeat a step, unless its keys or the inodes of an overwrite are busy. */
+int ledger_try_step(struct ledger *l, struct writeback_item *t, struct ledger_entry *e, struct ledger_step s);
+bool ledger_object_is_read(const struct ledger *l, const struct meta_inode *i); /* of an inode without a name */
+int ledger_block(struct ledger *l, struct writeback_item *t, uint32_t error);
+uint64_t ledger_look_again_ns(const struct ledger *l, uint64_t since_ns);
+
+/* --- ledger_inode.c --- */
+int ledger_inode_turn(struct ledger *l, uint64_t inode);
+
+/* --- ledger_expand.c --- */
+struct ledger_expansion {
+    bool inbox_is_long;
+    uint32_t names, listings; /* of this request so far */
+};
+int ledger_rename_turn(struct ledger *l, struct ledger_entry *e, struct ledger_expansion *x);
+int ledger_owned_turn(struct ledger *l, struct ledger_entry *e);
+
+/* --- ledger_generation.c and ledger_convert.c: in transactions of their own --- */
+int ledger_generations_advance(struct ledger *l);
+int ledger_convert(struct ledger *l);

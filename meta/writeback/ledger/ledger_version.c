@@ -1,0 +1,106 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Which version of its file a write sends (S4), and when it is due. Nothing here changes a row. */
+#include "meta/writeback/ledger/ledger_rows.h"
+
+#define APPEND_MIB_NS  (2000 * WRITEBACK_MS)  /* for each MiB that an append sends again */
+#define APPEND_MAX_NS  (60000 * WRITEBACK_MS) /* a flush of 0.4 gives up after 90 s */
+#define SHORT_LIVED_NS (60000 * WRITEBACK_MS) /* after a new file was renamed or removed, others may be, too */
+
+bool ledger_has_living_writer(const struct ledger *l, const struct meta_inode *i)
+{
+    return i->ledger_flags & LEDGER_UNSEALED && !(i->writeback_flags & MARK_FAILED) && !writeback_is_abandoned(l->u, i);
+}
+
+/* A new leader waits until it knows the writers. */
+bool ledger_may_seal(const struct ledger *l, const struct writeback_item *t)
+{
+    const struct meta_inode *i = &t->inode;
+    if (!(i->ledger_flags & LEDGER_UNSEALED) || i->writeback_flags & MARK_FAILED || notice_inheriting(l->u) ||
+        writeback_is_rewritten(t))
+        return false;
+    if (i->ledger_flags & LEDGER_OLD_WRITER && !writeback_has_writers(l->u, i))
+        return true;
+    if (ledger_has_living_writer(l, i))
+        return i->writeback_flags & MARK_URGENT || writeback_is_overdue(t);
+    return LEDGER_MUTANT(crash_seals) || /* S2 */
+           (!writeback_seal_is_broken(i) &&
+            l->u->now_ns >= i->writeback_since_ns + l->options->max_dirty_age_ms * WRITEBACK_MS);
+}
+
+bool ledger_is_awaited(const struct ledger *l, const struct ledger_entry *e)
+{
+    return ledger_is_closed(l, e) || e->row.flags & ENTRY_AWAITED;
+}
+
+/* Does the entry stand for one version, and not for the newest one? */
+bool ledger_is_exact(const struct writeback_item *t, const struct ledger_entry *e)
+{
+    return (e->row.kind == KIND_MARKER && !LEDGER_MUTANT(newest_marker)) ||
+           (!text_equal(t->row.known_key, e->row.key) && !LEDGER_MUTANT(recycled_file));
+}
+
+/* S4: the step that would send the right version. Step 0: there is no such version. */
+struct ledger_step ledger_choose_version(const struct ledger *l, const struct writeback_item *t,
+                                         const struct ledger_entry *e)
+{
+    const struct meta_inode *i = &t->inode;
+    const bool exact = ledger_is_exact(t, e), unsealed = i->ledger_flags & LEDGER_UNSEALED;
+    const struct ledger_step as_it_is = {WRITEBACK_UPLOAD, e->row.key, e, .size = i->size, .seals = true};
+    struct ledger_step s = {WRITEBACK_UPLOAD, e->row.key, e, exact ? e->row.seal : i->sealed_ns,
+                            exact ? e->row.size : writeback_sealed_size(i)};
+    if (!S_ISREG(i->mode)) {
+        s.is_stored = t->at.key.n;
+        return s;
+    }
+    if (!exact && (ledger_may_seal(l, t) || (unsealed && LEDGER_MUTANT(sends_unsealed))))
+        return as_it_is;
+    const bool exists = exact ? s.seal != LEDGER_NO_SEAL : !(i->ledger_flags & LEDGER_AWAITS_SEAL);
+    const bool intact = exists && (exact ? e->row.overwrites == i->overwrites + 1 : writeback_seal_is_intact(i));
+    const bool current = intact && s.size == i->size;
+    s.is_stored =
+        exists && t->at.key.n && (current && !unsealed ? !writeback_is_unsaved(t) : t->row.saved_seal == s.seal);
+    const bool at_hand = !i->base_bytes && (!(i->flags & INODE_HAS_EXTENTS) || t->row.error == CV_ARCHIVED);
+    if (s.is_stored && !(current && (at_hand || i->writeback_flags & MARK_OVERWRITE)))
+        s.step = WRITEBACK_COPY;
+    s.from_entry = exact && !s.is_stored && !current && e->row.flags & ENTRY_HAS_BYTES;
+    if (s.is_stored || intact || s.from_entry)
+        return s;
+    const bool seals = !exact && ledger_is_awaited(l, e) && ledger_has_living_writer(l, i) &&
+                       writeback_has_writers(l->u, i) && !writeback_is_rewritten(t);
+    return seals ? as_it_is : (struct ledger_step){0};
+}
+
+static bool path_looks_temporary(struct text key)
+{
+    for (struct text above; key.n; key = above) {
+        above = ledger_parent(key);
+        const uint32_t at = above.n ? above.n + 1 : 0;
+        if (writeback_looks_temporary((struct text){key.p + at, key.n - at}))
+            return true;
+    }
+    return false;
+}
+
+/* Timing saves requests, and cannot break the order. UINT64_MAX: after the last close. */
+uint64_t ledger_due_ns(struct ledger *l, struct writeback_item *t, const struct ledger_entry *e)
+{
+    const struct meta_inode *i = &t->inode;
+    if (ledger_is_awaited(l, e) || e->row.since_ns <= l->tally.flush_ns || i->writeback_flags & MARK_URGENT ||
+        t->row.attempts || writeback_is_overdue(t))
+        return 0;
+    if (writeback_has_writers(l->u, i))
+        return UINT64_MAX;
+    if (S_ISREG(i->mode) && text_equal(t->at.key, e->row.key) && i->size > t->at.size && t->at.size >> 20 &&
+        !(i->ledger_flags & LEDGER_REPLACED))
+        return e->row.first_ns + min((t->at.size >> 20) * APPEND_MIB_NS, (uint64_t)APPEND_MAX_NS);
+    const bool may_change = t->at.key.n || ledger_item_key(l, t, e->row.key)->row.has_object ||
+                            (l->tally.short_lived_ns && l->u->now_ns < l->tally.short_lived_ns + SHORT_LIVED_NS) ||
+                            path_looks_temporary(e->row.key);
+    return may_change && !t->row.step ? e->row.first_ns + WRITEBACK_DELAY_NS : 0;
+}
+
+bool ledger_waits_for_writer(struct ledger *l, struct writeback_item *t, const struct ledger_entry *e)
+{
+    return ledger_due_ns(l, t, e) == UINT64_MAX ||
+           (ledger_has_living_writer(l, &t->inode) && !ledger_choose_version(l, t, e).step);
+}

@@ -1,0 +1,269 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Who waits for whom: W1 to W6. An entry waits only for one of lower rank, so waits form no circle. Nothing here changes a row. */
+#include "meta/writeback/ledger/ledger_rows.h"
+
+#define QUIET_NS    (250 * WRITEBACK_MS)
+#define CALLING_NS  (50 * WRITEBACK_MS) /* between looks while the leader calls in */
+#define MARKERS_MAX 16u                 /* of one scope. If there are more, one of them may need the old key */
+
+/* --- ranks ---------------------------------------------------------------------------------------------------------- */
+
+static int inner_order(const struct ledger_entry *e)
+{
+    if (e->row.flags & ENTRY_DIRECTORY)
+        return e->row.kind == KIND_MKDIR ? (int)e->row.key.n : -(int)e->row.key.n;
+    if (!ledger_is(e, KIND(MARKER) | KIND(UNMARK)))
+        return 0;
+    const int depth = (int)ledger_entry_path(&e->row, e->row.kind).depth;
+    return e->row.kind == KIND_MARKER && !LEDGER_MUTANT(outer_marker_first) ? -depth : depth;
+}
+
+bool ledger_ranks_lower(const struct ledger_entry *a, const struct ledger_entry *b)
+{
+    if (a->row.generation != b->row.generation)
+        return a->row.generation < b->row.generation;
+    if (a->row.kind != b->row.kind)
+        return a->row.kind < b->row.kind;
+    if (inner_order(a) != inner_order(b))
+        return inner_order(a) < inner_order(b);
+    if (ledger_entry_order(&a->row) != ledger_entry_order(&b->row))
+        return ledger_entry_order(&a->row) < ledger_entry_order(&b->row);
+    return a->id.number < b->id.number;
+}
+
+/* --- searches ------------------------------------------------------------------------------------------------------- */
+
+static bool is_lower(struct ledger *l, const struct ledger_entry *e, struct ledger_ref id, struct ledger_entry *ret)
+{
+    return ledger_entry_peek(l, id, ret) && (!e || ledger_ranks_lower(ret, e));
+}
+
+/* One seek for each generation and kind that has entries. It prefers the highest rank, which is likely to end last. */
+static bool search(struct ledger *l, const struct ledger_entry *e, uint32_t kinds, struct ledger_range range,
+                   struct ledger_entry *ret)
+{
+    for (const struct ledger_generation *g = l->generations + l->generation_count; --g > l->generations;)
+        for (int kind = KIND_RMDIR; kind >= 0 && (!e || g->number <= e->row.generation); kind--) {
+            const bool same_generation = e && g->number == e->row.generation;
+            struct ledger_ref id;
+            if (!(1u << kind & kinds) || !g->counts[kind] || (same_generation && kind > e->row.kind))
+                continue;
+            const bool among_peers = same_generation && kind == e->row.kind &&
+                                     ledger_entry_path(&e->row, kind).depth == range.path.depth;
+            range.generation = (uint32_t)g->number;
+            range.kind = kind;
+            range.after = among_peers ? e : NULL;
+            if (ledger_order_see(l, &range, 1, &id) && is_lower(l, e, id, ret))
+                return true;
+        }
+    return false;
+}
+
+bool ledger_find_below(struct ledger *l, const struct ledger_entry *e, uint32_t kinds, struct ledger_path path,
+                       struct ledger_entry *ret)
+{
+    return search(l, e, kinds, (struct ledger_range){.path = path}, ret);
+}
+
+/* A marker or a rename that covers the directory. */
+static bool find_above(struct ledger *l, const struct ledger_entry *e, uint32_t kinds, struct ledger_path path,
+                       struct ledger_entry *ret)
+{
+    for (bool more = ledger_count(l, kinds, UINT32_MAX); more; more = path.depth-- > 0)
+        if (search(l, e, kinds, (struct ledger_range){.path = path, .only_here = true}, ret))
+            return true;
+    return false;
+}
+
+static bool find_at_key(struct ledger *l, const struct ledger_entry *e, uint32_t kinds, const struct ledger_key *k,
+                        struct ledger_entry *ret)
+{
+    return (is_lower(l, e, ledger_key_last(k), ret) && ledger_is(ret, kinds)) ||
+           (is_lower(l, e, ledger_key_first(k), ret) && ledger_is(ret, kinds));
+}
+
+/* Two keys that clash never exist together, so one of them has a deletion. */
+bool ledger_next_clash(struct ledger *l, const struct ledger_entry *e, struct text *rest, struct ledger_key *ret)
+{
+    while (rest->n && ledger_count(l, KINDS_DELETION, UINT32_MAX)) {
+        const struct text key = *rest;
+        *rest = ledger_parent(key);
+        if (ledger_key_peek(l, key, key.n == e->row.key.n && !(e->row.flags & ENTRY_DIRECTORY), ret))
+            return true;
+    }
+    return false;
+}
+
+/* --- writes --------------------------------------------------------------------------------------------------------- */
+
+/* W1 */
+static bool waits_for_clash(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
+{
+    struct ledger_key k;
+    for (struct text rest = e->row.key; !LEDGER_MUTANT(no_clash_order) && ledger_next_clash(l, e, &rest, &k);)
+        if (find_at_key(l, e, KINDS_WRITE, &k, ret) ||
+            (k.directory && ledger_find_below(l, e, KINDS_WRITE, ledger_path_of(k.key), ret)))
+            return true;
+    return false;
+}
+
+/* W3. The parent waits for its own parent. */
+static bool waits_for_parent(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
+{
+    const uint32_t kinds = KIND(MKDIR) | KIND(RMDIR);
+    struct ledger_key k;
+    return l->real && !LEDGER_MUTANT(no_parent_wait) && ledger_count(l, kinds, e->row.generation) &&
+           ledger_key_peek(l, ledger_parent(e->row.key), true, &k) &&
+           find_at_key(l, e, k.row.has_object ? KIND(RMDIR) : kinds, &k, ret);
+}
+
+/* W4. A rename that is not expanded yet may bring large files. */
+static bool waits_for_data(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
+{
+    const struct ledger_path here = ledger_entry_path(&e->row, e->row.kind), all = {0};
+    if (e->row.kind == KIND_MARKER)
+        return !LEDGER_MUTANT(marker_first) && ledger_find_below(l, e, KINDS_WRITE | KINDS_ARRIVAL,
+                                                                 LEDGER_MUTANT(marker_waits_for_all) ? all : here, ret);
+    if (e->row.kind != KIND_SMALL || LEDGER_MUTANT(small_first))
+        return false;
+    return ledger_find_below(l, e, KIND(LARGE), e->row.flags & ENTRY_RENAMED ? all : here, ret) ||
+           (e->row.flags & ENTRY_CARRIED && ledger_find_below(l, e, KIND(ARRIVAL), here, ret));
+}
+
+/* --- deletions ------------------------------------------------------------------------------------------------------ */
+
+#define KINDS_STALLED (KIND(SPARSE) | KIND(ARRIVAL_STALLED))
+
+static uint32_t kinds_before_deletions(void)
+{
+    return (LEDGER_MUTANT(before_data) ? 0 : KIND(ARRIVAL) | KIND(MKDIR) | KIND(LARGE) | KIND(SMALL)) |
+           (LEDGER_MUTANT(before_marker) ? 0 : KIND(MARKER)) | (LEDGER_MUTANT(stalled_holds_all) ? KINDS_STALLED : 0);
+}
+
+bool ledger_deletions_wait(const struct ledger *l, uint32_t generation)
+{
+    return ledger_count(l, kinds_before_deletions(), generation);
+}
+
+/* W5: a stalled write counts in and below the nearest directory that remains. */
+static bool waits_for_stalled(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
+{
+    struct ledger_key k;
+    struct text remains = ledger_parent(e->row.key);
+    if (!ledger_count(l, KINDS_STALLED, e->row.generation) || LEDGER_MUTANT(before_stalled))
+        return false;
+    while (remains.n && ledger_key_peek(l, remains, true, &k) && find_at_key(l, NULL, KIND(RMDIR), &k, ret))
+        remains = ledger_parent(remains);
+    return ledger_find_below(l, e, KINDS_STALLED, ledger_path_of(remains), ret);
+}
+
+/* W5: and it counts if it is the new name of the object's file. */
+static bool waits_for_new_name(struct ledger *l, const struct ledger_entry *e, uint64_t inode, struct ledger_entry *ret)
+{
+    struct meta_writeback_row row;
+    if (!inode || !ledger_count(l, KIND(SPARSE), e->row.generation) || LEDGER_MUTANT(before_rename))
+        return false;
+    int r = writeback_row_see(l->u, &(struct meta_inode){.id = inode, .attachment = l->attachment}, &row);
+    return r != -CV_BAD_FORMAT && ledger_ok(l, r) && is_lower(l, e, (struct ledger_ref){inode, row.first_entry}, ret);
+}
+
+/* W3. The index does not tell very deep directories apart, and a deletion that clashes must not wait for a mere neighbour. */
+static bool waits_for_contents(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
+{
+    struct ledger_range range = {.path = ledger_path_of(e->row.key)};
+    if (!(e->row.flags & ENTRY_CLASHES))
+        return search(l, e, KINDS_RANKED, range, ret);
+    range.only_here = range.only_clashes = range.path.depth == LEDGER_DEPTH_MAX;
+    return search(l, e, KINDS_DELETION, range, ret) &&
+           (ledger_is_below(ret->row.key, e->row.key) || ret->row.flags & ENTRY_CLASHES);
+}
+
+/* One that clashes with a write waits only for those that clash, too (K5). */
+static bool deletion_waits(struct ledger *l, const struct ledger_entry *e, const struct ledger_key *k,
+                           struct ledger_entry *ret)
+{
+    const bool clashes = e->row.flags & ENTRY_CLASHES;
+    if (!clashes && ledger_find_below(l, e, kinds_before_deletions(), (struct ledger_path){0}, ret))
+        return true;
+    if (e->row.kind == KIND_RMDIR && !LEDGER_MUTANT(rmdir_first) && waits_for_contents(l, e, ret))
+        return true;
+    if (!LEDGER_MUTANT(unmark_last) && find_above(l, e, KIND(UNMARK), ledger_path_above(e->row.key), ret))
+        return !clashes || ret->row.flags & ENTRY_CLASHES;
+    return !clashes &&
+           (waits_for_stalled(l, e, ret) || waits_for_new_name(l, e, k->row.has_object ? k->row.inode : 0, ret));
+}
+
+/* --- all entries ---------------------------------------------------------------------------------------------------- */
+
+/* W2 */
+static bool waits_for_rename(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
+{
+    const struct ledger_path path = ledger_path_of(LEDGER_MUTANT(rename_holds_all) ? TEXT("") : e->row.key);
+    return !LEDGER_MUTANT(rename_holds_nothing) &&
+           (find_above(l, e, KINDS_RENAME, path, ret) || ledger_find_below(l, e, KINDS_RENAME, path, ret));
+}
+
+bool ledger_waits(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
+{
+    struct ledger_key k;
+    if (!ledger_is(e, KINDS_WRITE | KINDS_DELETION))
+        return false;
+    ledger_key_peek(l, e->row.key, e->row.flags & ENTRY_DIRECTORY, &k);
+    if (k.row.first_entry != e->id.number && !LEDGER_MUTANT(no_key_order)) /* W1 */
+        return ledger_entry_peek(l, ledger_key_first(&k), ret);
+    if (waits_for_rename(l, e, ret))
+        return true;
+    if (ledger_is(e, KINDS_DELETION))
+        return deletion_waits(l, e, &k, ret);
+    return waits_for_clash(l, e, ret) || waits_for_parent(l, e, ret) || waits_for_data(l, e, ret);
+}
+
+bool ledger_is_called_in(const struct ledger *l)
+{
+    return (l->tally.newest_ns < l->horizon_ns || LEDGER_MUTANT(inbox_ignored)) &&
+           (!ledger_count(l, KIND(OWNED), 0) || LEDGER_MUTANT(not_called_in));
+}
+
+uint64_t ledger_quiet_at(const struct ledger *l)
+{
+    if (l->u->now_ns < l->tally.removed_ns + QUIET_NS && !LEDGER_MUTANT(no_pause))
+        return l->tally.removed_ns + QUIET_NS;
+    return ledger_is_called_in(l) ? 0 : l->u->now_ns + CALLING_NS;
+}
+
+/* --- moves ---------------------------------------------------------------------------------------------------------- */
+
+/* Has the store one of these markers, or will it get one that is older than the move? */
+static bool marker_may_name(struct ledger *l, const struct ledger_entry *e, const struct ledger_range *range)
+{
+    struct ledger_ref ids[MARKERS_MAX];
+    struct ledger_entry marker;
+    struct ledger_key k;
+    const uint32_t count = ledger_order_see(l, range, MARKERS_MAX, ids);
+    for (uint32_t n = 0; n < count; n++)
+        if (ledger_entry_peek(l, ids[n], &marker) && ledger_key_peek(l, marker.row.key, false, &k) &&
+            (k.row.has_object || k.row.writer || marker.row.generation < e->row.generation))
+            return true;
+    return count == MARKERS_MAX;
+}
+
+bool ledger_may_move(struct ledger *l, const struct ledger_entry *e, struct text source)
+{
+    struct ledger_entry other;
+    struct ledger_key k;
+    if (writeback_is_staging_key(source))
+        return true;
+    if (!ledger_key_peek(l, source, false, &k) || !ledger_entry_peek(l, ledger_key_first(&k), &other) ||
+        !ledger_is(&other, KINDS_DELETION))
+        return false;
+    if (LEDGER_MUTANT(always_moves))
+        return true;
+    for (const struct ledger_generation *g = l->generations; g < l->generations + l->generation_count; g++)
+        for (enum ledger_kind kind = KIND_MARKER; kind <= KIND_UNMARK; kind++) {
+            struct ledger_range range = {(uint32_t)g->number, kind, ledger_path_above(source), .only_here = true};
+            for (bool more = g->counts[kind]; more; more = range.path.depth-- > 0)
+                if (marker_may_name(l, e, &range))
+                    return false;
+        }
+    return !find_above(l, NULL, KINDS_RENAME, ledger_path_above(source), &other);
+}

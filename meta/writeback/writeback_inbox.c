@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "meta/writeback/writeback_inbox.h"
+
+/* Times order the changes, and one request may make several. */
+void writeback_inbox_add(struct run *u, struct meta_inode *i, bool reorders)
+{
+    assert(i->ledger_flags & LEDGER_KNOWN);
+    const uint64_t now = ++u->now_ns;
+    i->unrecorded_ns = i->unrecorded_ns ?: now;
+    i->changed_ns = reorders || !i->changed_ns ? now : i->changed_ns;
+    i->writeback_flags &= ~(uint32_t)MARK_SAVED;
+}
+
+void writeback_seal_now(struct run *u, struct meta_inode *i)
+{
+    assert(S_ISREG(i->mode) && i->ledger_flags & LEDGER_KNOWN);
+    i->sealed_ns = ++u->now_ns;
+    i->sealed_size = i->size;
+    i->sealed_overwrites = i->overwrites;
+    i->ledger_flags &= ~(uint32_t)(LEDGER_UNSEALED | LEDGER_NEW | LEDGER_AWAITS_SEAL);
+}
+
+/* Its program may have closed an open file already, and nothing has recorded that. So the last release seals it. */
+static void convert_file(struct run *u, struct meta_inode *i)
+{
+    const uint32_t marks = i->writeback_flags;
+    const bool incomplete = marks & (MARK_FAILED | writeback_unsealed_mark(u, i));
+    bool was_closed = marks & (MARK_REOPENED | MARK_FAILED);
+    handle_for_each (h, &u->m->sessions, i->id)
+        was_closed |= h->reopened_ns > i->writeback_since_ns;
+    if (!incomplete && (marks & MARK_SAVED || !writeback_has_writers(u, i)))
+        return writeback_seal_now(u, i);
+    i->ledger_flags |= LEDGER_UNSEALED | LEDGER_REPLACED | (incomplete ? 0 : LEDGER_OLD_WRITER) |
+                       (was_closed ? LEDGER_AWAITS_SEAL : 0) | (!i->ufs_at.n || marks & MARK_SPILLS ? LEDGER_NEW : 0);
+}
+
+void writeback_inbox_adopt(struct run *u, struct meta_inode *i)
+{
+    const uint32_t of_rounds =
+        MARK_IN_THE_WAY | MARK_DOUBTED | MARK_TWIN | MARK_CLASHES | MARK_PLACED | MARK_ROUND | MARK_REOPENED;
+    if (i->ledger_flags & LEDGER_KNOWN)
+        return;
+    i->ledger_flags = LEDGER_KNOWN;
+    if (!i->writeback_due_ns)
+        return;
+    if (S_ISREG(i->mode) && (i->flags & INODE_DIRTY || !i->ufs_at.n || i->writeback_flags & MARK_SPILLS))
+        convert_file(u, i);
+    i->ledger_flags |= LEDGER_MOVED | (i->ufs_at.n > 1 && i->ufs_at.p[0] == '/' ? LEDGER_CLAIMS : 0);
+    i->writeback_flags &= ~of_rounds;
+    writeback_inbox_add(u, i, true);
+    i->changed_ns = min(i->changed_ns, writeback_changed_ns(i));
+}

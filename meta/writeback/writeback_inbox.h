@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What operations tell the ledger (ledger/ledger.h). They only change the inode: a seal, a new name or new attributes put it into the
+ * *inbox*. So they read no row of the ledger, and own directories and provisional changes work as without one. The leader turns the
+ * inbox into entries when a worker asks for work.
+ *
+ * These functions put no row. writeback_account() keeps LANE_INBOX.
+ */
+#pragma once
+
+#include "meta/writeback/writeback_item.h"
+
+/* Deliberate bugs, which only tests/unit/meta/test_ledger.c switches on. */
+#ifndef LEDGER_MUTANT
+#define LEDGER_MUTANT(name) false
+#endif
+
+/* Call it before any other change of the ledger's fields. An inode that was queued below level 13 gets its seal, and enters the inbox. */
+void writeback_inbox_adopt(struct run *u, struct meta_inode *i);
+/* reorders: its key or version is new, so it goes after all earlier changes. */
+void writeback_inbox_add(struct run *u, struct meta_inode *i, bool reorders);
+void writeback_seal_now(struct run *u, struct meta_inode *i);
+
+/* Can the last seal be read from the file? Without a seal of its own, a file's version is its object. */
+static inline bool writeback_seal_is_intact(const struct meta_inode *i)
+{
+    return !(i->ledger_flags & LEDGER_UNSEALED) || (i->sealed_ns && i->sealed_overwrites == i->overwrites);
+}
+/* Has a writer replaced bytes of that version? */
+static inline bool writeback_seal_is_broken(const struct meta_inode *i)
+{
+    return i->sealed_ns ? !writeback_seal_is_intact(i)
+                        : (i->ledger_flags & (LEDGER_NEW | LEDGER_REPLACED)) == LEDGER_REPLACED;
+}
+static inline uint64_t writeback_sealed_size(const struct meta_inode *i)
+{
+    return i->ledger_flags & LEDGER_UNSEALED ? i->sealed_size : i->size;
+}
