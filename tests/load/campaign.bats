@@ -5,7 +5,6 @@
 #   SEED               also chooses the size of blocks; with an odd one, clients spread even small transfers over eight data loops
 #   CAMPAIGN_SECONDS   from 600 on, it also watches memory and descriptors
 #   FAULTS             only these, such as "kill-worker restart-mount", or "none"
-#   LEDGER=1           also children and mappings that outlast a flush, removed open files, and long outages of the store
 #   DIRECTORY=1        write back to directories instead of buckets
 #   PAUSE              the seconds that a call may take: an election, a lease and a failed replica, on a busy machine
 #   SANITIZED          programs, built with the thread sanitizer, that replace those of the same names
@@ -39,7 +38,7 @@ teardown() {
     mkdir sanitized
     for program in ${SANITIZED:-}; do ln -s "$program" sanitized; done
     export PATH=$home/sanitized:$PATH TSAN_OPTIONS=suppressions=$BATS_TEST_DIRNAME/rocksdb.suppress
-    local options=(--seed "$SEED" --seconds "$CAMPAIGN_SECONDS" --pause "$PAUSE" ${LEDGER:+--ledger} ${DIRECTORY:+--directory}) faults status=0
+    local options=(--seed "$SEED" --seconds "$CAMPAIGN_SECONDS" --pause "$PAUSE" ${DIRECTORY:+--directory}) faults status=0
     read -ra faults <<<"${FAULTS:+--faults ${FAULTS#none}}"
     PATH=$CV_TOOLS:$(s3_bin):$PATH PYTHONPATH=$CV_ROOT/tests/load:$CV_ROOT/tests/gateway WIRE=$WIRE \
         at_node 8 "$CV_PYTHON" -Bu -m campaign "${options[@]}" "${faults[@]}" >"$logs/campaign.txt" 2>&1 3>&- || status=$?

@@ -47,7 +47,7 @@ class Campaign:
         self.findings, self.longest_pause = 0, 0.0
         self.events: multiprocessing.SimpleQueue[Event | None] = multiprocessing.SimpleQueue()
         self.loads = [start(lambda: Load(options.seed, self.events.put)),
-                      start(lambda: Programs(options.seed, options.ledger, self.events.put))]
+                      start(lambda: Programs(options.seed, self.events.put))]
         self.cluster = Cluster(block_mib=(64, 1, 2)[options.seed % 3])
         self.faults = faults.Faults(self.cluster, self.order, self.rng, longest=min(options.seconds / 12, 15))
 
@@ -149,13 +149,9 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--seconds", type=int, default=60)
     parser.add_argument("--pause", type=float, default=10, help="the seconds that a call may take")
-    parser.add_argument("--faults", nargs="*", choices=faults.ALL + faults.OF_LEDGER)
-    parser.add_argument("--ledger", action="store_true", help="also what write-back by rounds gets wrong")
+    parser.add_argument("--faults", nargs="*", choices=faults.ALL, default=faults.ALL)
     parser.add_argument("--directory", action="store_true", help="write back to directories")
-    options = parser.parse_args()
-    if options.faults is None:
-        options.faults = faults.ALL + faults.OF_LEDGER * options.ledger
-    campaign = Campaign(options)
+    campaign = Campaign(parser.parse_args())
     campaign.run()
     return min(campaign.findings, 1)
 

@@ -18,8 +18,7 @@ from .ways import Event
 DAEMONS = ("journal", "master", "worker", "mount", "gateway", "store")
 ALL = [*(f"{how}-{kind}" for how in ("kill", "freeze", "slow") for kind in DAEMONS),
        "wipe-master", "wipe-worker", "cut-master", "cut-worker", "restart-mount", "transfer-journal", "drain-worker", "restore-master",
-       "late-store"]
-OF_LEDGER = ["refuse-store"]
+       "late-store", "refuse-store"]
 OUTAGE_SECONDS = 45  # longer than five attempts
 FENCED_SECONDS = 7  # a call may wait for the fences of two steps
 RECOVERY_SECONDS = 1

@@ -100,23 +100,23 @@ class Turn:
 
 
 class Programs:
-    def __init__(self, seed: int, ledger: bool, report: Callable[[Event], None]) -> None:
-        self.rng, self.ledger, self.report = random.Random(f"{seed} programs"), ledger, report
+    def __init__(self, seed: int, report: Callable[[Event], None]) -> None:
+        self.rng, self.report = random.Random(f"{seed} programs"), report
         self.counts: collections.Counter[str] = collections.Counter()
         self.resting = threading.Event()
         self.thread = threading.Thread()
 
     def flush(self, path: str) -> bool:
-        """It may fail during a fault. Without the ledger it leaves out a file whose mount has not told of the close yet."""
+        """It may fail during a fault. With --rw it leaves out a file whose mount has not told of the close yet."""
         done = subprocess.run(["cv", "-c", cluster.config_of(cluster.HERE), "--timeout", "30s", "sync", "flush", f":/{path}"],
                               stdin=subprocess.DEVNULL, capture_output=True, text=True)
-        return done.returncode == 0 and ((self.ledger and path.startswith("behind")) or "left out" not in done.stderr)
+        return done.returncode == 0 and (path.startswith("behind") or "left out" not in done.stderr)
 
     def take_turn(self, attachment: str) -> None:
         mount, path, began = self.rng.choice(list(cluster.MOUNTS)), f"{attachment}/programs", time.time()
         try:
             with contextlib.ExitStack() as lasting:
-                turn = Turn(mount, path, self.rng, lasting if self.ledger and attachment == "behind" else None)
+                turn = Turn(mount, path, self.rng, lasting if attachment == "behind" else None)
                 turn.run()
                 if self.flush(path):
                     turn.compare()
