@@ -298,7 +298,7 @@ void master_import_used(struct master_import *m, const struct meta_expiring *lis
 
 void master_import_list(struct master_import *m, uint64_t directory, uint64_t term)
 {
-    suggest(m, directory, 0, 0, term, 0);
+    suggest(m, &(struct meta_expiring){.directory = directory}, 0, term, 0);
 }
 
 void master_import_forget(struct master_import *m)
