@@ -12,6 +12,7 @@
 
 #include "base/error.h"
 #include "client/client_ask.h"
+#include "client/client_ask.h"
 #include "client/client_listen.h"
 #include "client/api/client_own.h"
 #include "client/client_provisional.h"
@@ -107,6 +108,11 @@ void curvine_cancel(struct curvine *cv, struct curvine_request *q)
     fake.cancelled++;
     q->result = -CV_CANCELLED;
     q->done(q);
+}
+
+struct uuid client_cluster(const struct curvine *cv)
+{
+    return (struct uuid){0};
 }
 
 bool client_file_had_locks(const struct curvine_file *file)
