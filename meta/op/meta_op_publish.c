@@ -286,8 +286,10 @@ static void put_published(struct publishing *p)
     put_directories(p);
     put_reserve_surely(u, 11 + DROP_LINK_ROWS + TRASH_ROWS,
                        TRASH_BYTES + 3 * META_WRITEBACK_MAX + 5 * PUT_INODE_BYTES + 4 * PUT_NAME_BYTES);
+    const struct meta_inode replaced = p->replaced; /* as it was */
     if (p->replaced.id) {
         writeback_left(u, &p->replaced, TEXT(""));
+        writeback_name_taken(&p->replaced);
         const int left = trash_drop_replaced(u, &p->replaced, p->dir.id, p->rest);
         put_op(u, REDO_unlink, p->replaced.id, p->dir.id, (uint64_t)left);
     }
@@ -296,6 +298,8 @@ static void put_published(struct publishing *p)
     i->ctime_ns = inode_time(u);
     writeback_made(u, i, component_of(p, p->rest));
     writeback_sealed(u, i, SEALER_PUBLISH, 0);
+    if (replaced.id)
+        writeback_replaces(i, &replaced);
     if (p->owes_headers)
         writeback_record_owe(u, i);
     if (p->inherits_later)

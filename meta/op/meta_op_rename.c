@@ -206,16 +206,17 @@ static int rename_put(struct rename *n)
         n->moved.flags &= ~(uint32_t)INODE_STAGED;
         writeback_made(u, &n->moved, msg->new_name);
         writeback_sealed(u, &n->moved, SEALER_PUBLISH, 0);
-        writeback_sealed(u, &n->moved, SEALER_PUBLISH, 0);
     }
     writeback_left(u, &n->moved, msg->new_name);
-    if (n->has_other)
-        writeback_replaces(&n->moved);
-    if (n->has_other)
+    if (n->has_other) {
+        writeback_replaces(&n->moved, &n->other);
         writeback_left(u, &n->other, n->exchange ? msg->name : TEXT(""));
+        writeback_name_taken(&n->other);
+    }
     move_to(u, &n->moved, &n->parent, n->new_parent);
     if (n->exchange) {
-        writeback_replaces(&n->other);
+        writeback_replaces(&n->other, &n->moved);
+        writeback_name_taken(&n->moved);
         move_to(u, &n->other, n->new_parent, &n->parent);
         directory_changed(u, &n->parent, 0, other_dir - is_dir);
         directory_changed(u, n->new_parent, 0, is_dir - other_dir);

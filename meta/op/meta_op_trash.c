@@ -135,7 +135,7 @@ static void put_restored(struct run *u, struct meta_inode *i, struct meta_inode 
     i->ctime_ns = (int64_t)u->now_ns;
     writeback_left(u, i, name);
     if (i->flags & INODE_DIRTY)
-        writeback_written(u, i);
+        writeback_restored(u, i);
     directory_changed(u, dir, 1, S_ISDIR(i->mode));
     put_inode(u, i);
     put_inode(u, dir);

@@ -28,7 +28,10 @@ void writeback_emptied(struct run *u, struct meta_inode *dir); /* a name has lef
 /* It loses its name, and gets new_name unless that is empty. See first; key must stay until the inode is put. */
 int writeback_see_leaving(struct run *u, struct meta_inode *i, char key[META_ORIGIN_KEY_MAX]);
 void writeback_left(struct run *u, struct meta_inode *i, struct text new_name);
-void writeback_replaces(struct meta_inode *i); /* after that: its new name was another file's */
+/* `i` has the name of `other` now. `other` is as it was before it left. */
+void writeback_replaces(struct meta_inode *i, const struct meta_inode *other);
+void writeback_name_taken(struct meta_inode *i);              /* another file has its name now */
+void writeback_restored(struct run *u, struct meta_inode *i); /* from the trash, with unsaved content */
 
 /* Do changes of names go to the attachment's store first (task/writeback_first.h)? */
 bool writeback_goes_first(const struct run *u, uint32_t attachment);

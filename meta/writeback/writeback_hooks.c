@@ -246,11 +246,27 @@ static void note_departure(struct run *u, struct meta_inode *i)
     i->writeback_flags &= ~(uint32_t)MARK_CARRIED;
 }
 
-/* Otherwise the key would be deleted until its writer seals it. */
-void writeback_replaces(struct meta_inode *i)
+/* The key is not deleted until the writer of `i` seals it. And whoever waits for `other` at that key now waits for `i` (G3). */
+void writeback_replaces(struct meta_inode *i, const struct meta_inode *other)
 {
     if (i->ledger_flags & LEDGER_NEW)
         i->ledger_flags |= LEDGER_AWAITS_SEAL;
+    if (i->ledger_flags && other->unrecorded_ns)
+        i->writeback_since_ns = min(i->writeback_since_ns, other->writeback_since_ns);
+}
+
+void writeback_name_taken(struct meta_inode *i)
+{
+    if (i->ledger_flags)
+        i->ledger_flags |= LEDGER_NAME_TAKEN;
+}
+
+/* It has lost its seal if it has left the queue. Then its old object would count as its last version. */
+void writeback_restored(struct run *u, struct meta_inode *i)
+{
+    writeback_written(u, i);
+    if (S_ISREG(i->mode) && i->ledger_flags && !(i->ledger_flags & LEDGER_UNSEALED) && !i->sealed_ns)
+        writeback_seal_now(u, i);
 }
 
 void writeback_left(struct run *u, struct meta_inode *i, struct text new_name)

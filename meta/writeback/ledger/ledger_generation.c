@@ -36,39 +36,34 @@ static bool must_reopen(const struct ledger *l)
 }
 
 /* A flush that waited for an outdated entry now waits for its successor (G3). */
-static int reopen_entry(struct ledger *l, struct ledger_ref id)
+static void reopen_entry(void *ledger, struct ledger_entry *e)
 {
-    ledger_begin(l);
-    struct ledger_entry *e = ledger_entry(l, id), *newer = NULL;
-    if (!e)
-        return l->error;
+    struct ledger *l = ledger;
+    struct ledger_entry *newer = NULL;
+    if (!ledger_is_closed(l, e))
+        return;
     if (!ledger_is(e, KINDS_RENAME))
         newer = ledger_entry(l, ledger_key_last(ledger_key(l, e->row.key, e->row.flags & ENTRY_DIRECTORY)));
     if (newer && newer != e) {
         newer->row.since_ns = min(newer->row.since_ns, LEDGER_MUTANT(flush_forgets) ? UINT64_MAX : e->row.since_ns);
         ledger_end(l, e);
-        ledger_wake_inode(l, id.inode);
+        ledger_wake_inode(l, e->id.inode);
     } else {
         e->row.generation = l->tally.generation;
     }
-    return ledger_commit(l);
+    ledger_commit(l);
 }
 
+/* It goes by inode: a scan of a generation would cross the removed rows of all earlier pages. */
 static int reopen_page(struct ledger *l)
 {
-    const struct ledger_generation g = l->generations[1];
-    struct ledger_ref ids[LEDGER_PAGE];
-    uint32_t count = 0;
-    for (enum ledger_kind kind = 0; kind < KIND_COUNT && count < ledger_page(); kind++)
-        if (1u << kind & KINDS_RANKED && g.counts[kind])
-            count += ledger_order_see(l, &(struct ledger_range){(uint32_t)g.number, kind}, ledger_page() - count,
-                                      ids + count);
-    int failure = l->error;
-    for (uint32_t n = 0; n < count; n++) {
-        int r = reopen_entry(l, ids[n]);
-        failure = failure ?: r;
-    }
-    return failure;
+    uint64_t end = UINT64_MAX;
+    int r = ledger_each_entry(l, KINDS_RANKED, max(l->tally.convert_from, (uint64_t)1), &end, reopen_entry, l);
+    if (r < 0)
+        return r;
+    ledger_begin(l);
+    l->tally.convert_from = end == UINT64_MAX ? 0 : end;
+    return ledger_commit(l);
 }
 
 int ledger_generations_advance(struct ledger *l)
@@ -80,7 +75,7 @@ int ledger_generations_advance(struct ledger *l)
     if (tally->reopening_ns) {
         tally->rest_until_ns = now + max(REST_SHARE * min(now - tally->reopening_ns, tally->entries * WRITEBACK_MS),
                                          (uint64_t)WRITEBACK_DELAY_NS);
-        tally->reopening_ns = 0;
+        tally->reopening_ns = tally->convert_from = 0;
     } else if (must_reopen(l)) {
         tally->reopening_ns = now;
     } else if (tally->cut_wanted_ns && (!tally->entries || may_cut(l))) {

@@ -228,6 +228,10 @@ int ledger_inode_turn(struct ledger *l, uint64_t inode)
         return look_again(l, t, owned_ns);
     if (row->error && (row->error == CV_WRITE_FAILED || !row->attempts)) /* the turn shows whether that still holds */
         writeback_item_forget_errors(t);
+    if (t->inode.unrecorded_ns && t->inode.unrecorded_ns < l->horizon_ns && !row->running && !l->u->dry) {
+        t->inode.unrecorded_ns = 0; /* a damaged row has cost it its place in the inbox */
+        writeback_inbox_add(l->u, &t->inode, false);
+    }
     if (t->inode.unrecorded_ns && !row->running)
         return look_again(l, t, l->u->now_ns + WRITEBACK_DELAY_NS);
     if (row->step && (!writeback_is_early(row) || row->running || row->error || writeback_early_is_wasted(t)))

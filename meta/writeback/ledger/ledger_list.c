@@ -105,31 +105,6 @@ static void list_item(struct listing *s, struct writeback_item *t)
                i->uid, NULL);
 }
 
-/* Call each() for the entries of the inodes [from, *end). It lowers *end after about a page, but never within an inode. */
-static int each_entry(struct ledger *l, uint64_t from, uint64_t *end, void (*each)(void *, struct ledger_entry *),
-                      void *arg)
-{
-    struct writeback_place page[LEDGER_PAGE], next = {from, 0};
-    int failure = 0;
-    for (uint32_t count = ledger_page(); count == ledger_page() && next.a < *end && l->tally.entries;) {
-        ledger_begin(l);
-        count = ledger_lane_see(l, LANE_ENTRY, next, page);
-        failure = failure ?: l->error;
-        for (uint32_t n = 0; n < count && page[n].a < *end; n++) {
-            ledger_begin(l);
-            struct ledger_entry *e = ledger_entry(l, (struct ledger_ref){page[n].a, page[n].b});
-            if (e && ledger_is(e, KINDS_NO_INODE))
-                each(arg, e);
-            failure = failure ?: l->error;
-        }
-        if (count == ledger_page()) {
-            next = (struct writeback_place){page[count - 1].a, page[count - 1].b + 1};
-            *end = min(*end, next.a + 1);
-        }
-    }
-    return failure;
-}
-
 static void list_one(void *listing, struct ledger_entry *e)
 {
     list_entry_row(listing, e);
@@ -146,7 +121,7 @@ int ledger_list(struct run *u)
     l->horizon_ns = UINT64_MAX;
     const uint32_t count = ledger_lane_see(l, LANE_ITEM, (struct writeback_place){0, msg->from}, page);
     uint64_t end = count == ledger_page() ? page[count - 1].b + 1 : UINT64_MAX;
-    int failure = l->error ?: each_entry(l, max(msg->from, (uint64_t)1), &end, list_one, &s);
+    int failure = l->error ?: ledger_each_entry(l, KINDS_NO_INODE, max(msg->from, (uint64_t)1), &end, list_one, &s);
     for (uint32_t n = 0; n < count && page[n].b < end; n++) {
         ledger_begin(l);
         struct writeback_item *t = ledger_item(l, page[n].b);
@@ -173,5 +148,5 @@ static void retry_entry(void *ledger, struct ledger_entry *e)
 int ledger_retry(struct run *u, uint32_t attachment, uint64_t inode)
 {
     struct ledger *l cleanup(ledger_free_p) = ledger_new(u, attachment);
-    return l ? each_entry(l, inode, &(uint64_t){inode + 1}, retry_entry, l) : -ENOMEM;
+    return l ? ledger_each_entry(l, KINDS_NO_INODE, inode, &(uint64_t){inode + 1}, retry_entry, l) : -ENOMEM;
 }

@@ -12,6 +12,7 @@
 
 #define LOOK_MIN_NS (20 * WRITEBACK_MS)
 #define LOOK_MAX_NS (10000 * WRITEBACK_MS)
+#define LOOK_GAP_NS (WRITEBACK_MS / 2) /* between any two looks at old entries, however many wait */
 #define LOOK_SHARE  8
 #define CLASHES_MAX 32u                 /* that one turn notes */
 #define GOES_ON     (LEDGER_PASSED + 1) /* a part of a turn has found nothing to do */
@@ -28,7 +29,8 @@ struct turn {
 uint64_t ledger_look_again_ns(const struct ledger *l, uint64_t since_ns)
 {
     const uint64_t now = l->u->now_ns, pause = (now - min(now, since_ns)) / LOOK_SHARE;
-    return now + (pause < LOOK_MIN_NS ? LOOK_MIN_NS : min(pause, (uint64_t)LOOK_MAX_NS));
+    const uint64_t longest = max((uint64_t)LOOK_MAX_NS, (uint64_t)(l->tally.entries * LOOK_GAP_NS));
+    return now + (pause < LOOK_MIN_NS ? LOOK_MIN_NS : min(pause, longest));
 }
 
 /* until_ns 0: not known. */

@@ -79,18 +79,23 @@ static enum ledger_kind data_kind(const struct meta_inode *i)
 static struct ledger_entry *want(struct ledger *l, struct ledger_key *k, const struct meta_inode *i, bool writes)
 {
     struct text scope = {0};
-    const bool staging = !writes && writeback_is_staging_key(k->key), carried = i->writeback_flags & MARK_CARRIED;
+    struct ledger_entry *old = ledger_entry(l, ledger_key_last(k));
+    const bool is_users =
+        old && old->row.kind != KIND_SWEEP && !LEDGER_MUTANT(sweeps_any); /* a user may choose such a name */
+    const bool staging = !writes && !is_users && writeback_is_staging_key(k->key),
+               carried = i->writeback_flags & MARK_CARRIED;
     const bool marker = !k->directory && attachment_key_is_marker(l->options, k->key, &scope);
     const enum ledger_kind kind = staging        ? KIND_SWEEP
                                   : k->directory ? (writes ? KIND_MKDIR : KIND_RMDIR)
                                   : marker       ? (writes ? KIND_MARKER : KIND_UNMARK)
                                                  : (writes ? data_kind(i) : KIND_DELETE);
-    struct ledger_entry *old = ledger_entry(l, ledger_key_last(k)), *e = ledger_entry_new(l, kind, i->id, k->key);
+    struct ledger_entry *e = ledger_entry_new(l, kind, i->id, k->key);
     e->row.flags = k->directory ? ENTRY_DIRECTORY : 0;
     e->row.uid = i->uid;
     e->row.scope_bytes = scope.n;
     e->row.first_ns = i->unrecorded_ns ?: l->u->now_ns;
-    e->row.since_ns = writes || carried || staging || !i->unrecorded_ns ? i->writeback_since_ns : i->unrecorded_ns;
+    e->row.since_ns = writes || carried || staging || !i->unrecorded_ns ? i->writeback_since_ns
+                                                                        : min(i->unrecorded_ns, i->changed_ns);
     e->row.changed_ns = staging ? 0 : i->changed_ns;
     e->row.order_ns = k->directory ? k->key.n : carried ? (uint64_t)i->ctime_ns : i->changed_ns;
     e->row.due_ns = staging ? l->u->now_ns : i->changed_ns + WRITEBACK_DELAY_NS;
@@ -114,7 +119,9 @@ static void leave_key(struct ledger *l, struct writeback_item *t, struct text ke
              : k->row.has_object && k->row.inode != t->inode.id)
         return;
     want(l, k, &t->inode, false);
-    drop_needless(l, k);
+    if (!(t->inode.ledger_flags & LEDGER_NAME_TAKEN) ||
+        LEDGER_MUTANT(times_not_passed)) /* or the next write takes its times */
+        drop_needless(l, k);
 }
 
 /* --- keys and objects ----------------------------------------------------------------------------------------------- */
@@ -375,7 +382,7 @@ static void record_item(struct ledger *l, struct writeback_item *t, struct scrat
         i->writeback_bytes = 0;
     l->tally.newest_ns = max(l->tally.newest_ns, i->changed_ns);
     i->unrecorded_ns = 0;
-    i->ledger_flags &= ~(uint32_t)LEDGER_MOVED;
+    i->ledger_flags &= ~(uint32_t)(LEDGER_MOVED | LEDGER_NAME_TAKEN);
     ledger_item_put(l, t, due_after_change(l, t, moved));
 }
 

@@ -58,8 +58,11 @@ static void step_begin(struct ledger *l, struct writeback_item *t, const struct 
     row->step_is_done = false;
     row->unchecked = s->from_entry;
     i->writeback_flags &= ~(uint32_t)MARK_SAVED;
-    if (!s->early) /* its parts change no key */
-        ledger_item_key(l, t, s->key)->row.writer = i->id;
+    if (s->early) /* its parts change no key */
+        return;
+    struct ledger_key *k = ledger_item_key(l, t, s->key);
+    k->row.writer = i->id;
+    k->row.ticket = 0; /* a late report of an earlier deletion is not about this object */
 }
 
 static void step_describe(struct ledger *l, struct writeback_item *t, const struct ledger_step *s, bool again)

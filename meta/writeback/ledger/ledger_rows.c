@@ -462,3 +462,27 @@ int ledger_commit(struct ledger *l)
     put_op(l->u, REDO_writeback, 0, 0, l->news || l->wake_count);
     return 0;
 }
+
+int ledger_each_entry(struct ledger *l, uint32_t kinds, uint64_t from, uint64_t *end,
+                      void (*each)(void *, struct ledger_entry *), void *arg)
+{
+    struct writeback_place page[LEDGER_PAGE], next = {from, 0};
+    int failure = 0;
+    for (uint32_t count = ledger_page(); count == ledger_page() && next.a < *end && l->tally.entries;) {
+        ledger_begin(l);
+        count = ledger_lane_see(l, LANE_ENTRY, next, page);
+        failure = failure ?: l->error;
+        for (uint32_t n = 0; n < count && page[n].a < *end; n++) {
+            ledger_begin(l);
+            struct ledger_entry *e = ledger_entry(l, (struct ledger_ref){page[n].a, page[n].b});
+            if (e && ledger_is(e, kinds))
+                each(arg, e);
+            failure = failure ?: l->error;
+        }
+        if (count == ledger_page()) {
+            next = (struct writeback_place){page[count - 1].a, page[count - 1].b + 1};
+            *end = min(*end, next.a + 1);
+        }
+    }
+    return failure;
+}

@@ -210,12 +210,16 @@ struct ledger_path ledger_entry_path(const struct meta_ledger_entry *e, enum led
 
 /* How many entries of these kinds have this generation or an earlier one. */
 uint64_t ledger_count(const struct ledger *l, uint32_t kinds, uint32_t generation);
+/* Call each() for the entries of the inodes [from, *end), each in a transaction of its own. It lowers *end after about a page, but never
+ * within an inode. */
+int ledger_each_entry(struct ledger *l, uint32_t kinds, uint64_t from, uint64_t *end,
+                      void (*each)(void *, struct ledger_entry *), void *arg);
 struct ledger_range {
     uint32_t generation;
     enum ledger_kind kind;
     struct ledger_path path;
     bool only_here;                   /* leave out the subdirectories */
-    bool only_clashes; /* with only_here: begin at the deletions that clash */
+    bool only_clashes;                /* with only_here: begin at the deletions that clash */
     const struct ledger_entry *after; /* one in the directory itself; NULL: from the start */
 };
 /* The entries in the directory come first, the latest first. These three return how many they found. */

@@ -46,6 +46,8 @@ static enum mutant {
     sends_unsealed,
     small_first,
     stalled_holds_all,
+    sweeps_any,
+    times_not_passed,
     unconditional,
     unmark_last,
     MUTANTS,

@@ -60,7 +60,7 @@ static bool has_named(struct thing *all, const struct thing *marker, const struc
 {
     char key[2 * KEY];
     each_of (n, m->named) {
-        snprintf(key, sizeof(key), "%.*s%s", (int)(last_name(marker->key).p - marker->key), marker->key, n->key);
+        snprintf(key, sizeof(key), "%.*s%.95s", (int)(last_name(marker->key).p - marker->key), marker->key, n->key);
         if (n->content && (!find(all, key) || content_of(find(all, key)->blocks) != n->content))
             return false;
     }

@@ -647,6 +647,68 @@ SCHEDULE(a_detach_waits_for_the_fence)
     EXPECT(w, ASK(w, attachment_remove, .attachment = w->attachment) == -CV_STORE_WORKS, "a DELETE may still land");
 }
 
+SCHEDULE(a_refused_shard_holds_back_its_marker_and_later_deletions_but_no_other_write)
+{
+    stored(w, "c/"), stored(w, "c/1"), stored(w, "o/"), stored(w, "o/old");
+    saves(w, strcpy(promised.refused, "c/2"), 2), saves(w, "c/latest", 0), removes(w, "c/1", false);
+    saves(w, "o/f", 0), removes(w, "o/old", false);
+    run_for(w, 60);
+    EXPECT(w, has(w, "c/1") && !has(w, "c/latest") && has(w, "o/f") && has(w, "o/old"), "the store has other keys");
+}
+
+SCHEDULE(a_removed_directory_makes_way_only_when_the_file_of_its_name_can_go)
+{
+    stored(w, "d/"), stored(w, "d/1"), makes(w, "big/");
+    saves(w, strcpy(promised.endless, "big/f"), 2);
+    removes(w, "d/1", false), removes(w, "d/", false), saves(w, "d", 0);
+    run_for(w, 20);
+    EXPECT(w, has(w, "d/1") && !has(w, "d"), "the store has other keys");
+}
+
+SCHEDULE(a_failed_rename_holds_back_only_the_deletions_near_it)
+{
+    stored(w, "x/"), stored(w, "x/old/"), stored(w, "x/old/f"), stored(w, "x/g"), stored(w, "j/"), stored(w, "j/1");
+    w->unlistable = "x/old/";
+    renames(w, "x/old/", "x/new/"), saves(w, "j/2", 1), removes(w, "j/1", false), removes(w, "x/g", false);
+    run_for(w, 60);
+    EXPECT(w, has(w, "x/old/f") && has(w, "x/g") && has(w, "j/2") && !has(w, "j/1"), "the store has other keys");
+}
+
+SCHEDULE(a_sparse_file_holds_back_only_the_deletions_near_it)
+{
+    stored(w, "db/"), stored(w, "db/old"), stored(w, "l/"), stored(w, "l/old");
+    saves_sparse(w, strcpy(promised.endless, "db/data")), saves(w, "db/small", 0);
+    removes(w, "db/old", false), removes(w, "l/old", false);
+    run_for(w, 20);
+    EXPECT(w, has(w, "db/small") && has(w, "db/old") && !has(w, "l/old"), "the store has other keys");
+}
+
+SCHEDULE(a_flush_waits_for_the_file_that_replaces_an_unsent_one)
+{
+    saves(w, strcpy(promised.endless, "large"), 2), saves(w, "recorded", 0);
+    worker_take(w, 16);
+    saves(w, "new", 0), flushes(w);
+    publishes(w, "recorded"), publishes(w, "new");
+    works_without_time(w);
+    uint32_t awaited = has(w, "recorded") + has(w, "new"); /* a large one does not wait */
+    for (uint64_t from = 1; from; from = ANSWER(w, writeback_list).next) {
+        DO(w, writeback_list, .attachment = w->attachment, .from = from);
+        rec_for_each (writeback_entry, e, &ANSWER(w, writeback_list).entries)
+            awaited += e.key.n && !e.removed && e.since_ns <= promised.flush_ns;
+    }
+    EXPECT(w, awaited == 3, "the flush waits for %u files", awaited);
+}
+
+SCHEDULE(a_name_that_looks_like_a_staging_key_keeps_the_order_of_its_entries)
+{
+    saves(w, strcpy(promised.endless, "large"), 2), saves(w, WRITEBACK_STAGING "x", 0);
+    run_for(w, 3);
+    renames(w, WRITEBACK_STAGING "x", "b"), saves(w, "c", 0);
+    run_for(w, 4);
+    saves(w, "b", 0);
+    run_for(w, 3);
+}
+
 /* --- mutants -------------------------------------------------------------------------------------------------------- */
 
 static const struct catcher {
@@ -695,6 +757,8 @@ static const struct catcher {
     [sends_unsealed] = {anything, 2},
     [small_first] = {ending, 6},
     [stalled_holds_all] = {beside},
+    [sweeps_any] = {a_name_that_looks_like_a_staging_key_keeps_the_order_of_its_entries_job},
+    [times_not_passed] = {a_flush_waits_for_the_file_that_replaces_an_unsent_one_job},
     [unconditional] = {direct_writer},
     [unmark_last] = {rotation},
 };
