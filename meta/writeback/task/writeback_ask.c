@@ -161,7 +161,8 @@ int op_writeback_status(struct run *u)
             .spared = t.spared,
             .max_dirty_bytes = k->writeback.max_dirty_bytes,
             .max_dirty_age_ms = k->writeback.max_dirty_age_ms,
-            .lacks_ledger = k->attachment.mode == ATTACHMENT_FS && u->m->level < META_LEVEL_LEDGER && u->m->options.level_max >= META_LEVEL_LEDGER,
+            .lacks_ledger = k->attachment.mode == ATTACHMENT_FS && u->m->level < META_LEVEL_LEDGER &&
+                            u->m->options.level_max >= META_LEVEL_LEDGER,
         };
         depend_on_tally(u, m.attachment);
         r = rec_writeback_attachment_append(&u->q->data, &m);
