@@ -127,7 +127,7 @@ int sync_flush(struct cli *cli, const char *argument, bool open_files)
         cli_say(cli, "files left out because they are open for writing: %" PRIu64 "\n  try: cv sync flush --open\n",
                 f.left.open);
     if (r == -ETIME)
-        return cli_fail(cli, r, "is a worker up? cv health", "nothing was saved for %d s", (int)(STALL_NS / NS_PER_S));
+        return cli_fail(cli, r, "cv sync status, cv health", "nothing was saved for %d s", (int)(STALL_NS / NS_PER_S));
     if (r < 0 && r != -ECANCELED)
         return cli_fail(cli, r, r == -CV_DIRTY ? "cv sync errors" : NULL, "save :%s", v.path[0] ? v.path : "/");
     return r < 0 ? CLI_FAILED : status;

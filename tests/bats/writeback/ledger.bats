@@ -58,7 +58,7 @@ signal.pause()'
 }
 
 @test "a renamed directory that cannot be listed stops no other upload or removal" {
-    attach_with_rules private
+    attach_with_rules old%2Fprivate
     for key in x/old/private/f x/old/g job/1; do echo $key | remote rcat b:data/$key; done
     c umount m
     c umount :/s
