@@ -96,7 +96,7 @@ static void show(struct follower *f, const struct rec_job *job)
     pthread_mutex_unlock(&p->mutex);
     if (job->state == JOB_PAUSED && f->state != JOB_PAUSED)
         say(f, "is paused; to continue it", "resume");
-    if (job->pass == JOB_PASS_MEND && f->pass != JOB_PASS_MEND)
+    if (job->pass == JOB_PASS_MEND && f->pass != JOB_PASS_MEND && job->kind != JOB_FREE)
         progress_note(p, "the workers have changed: loading what is missing since");
     f->state = job->state;
     f->pass = job->pass;

@@ -33,7 +33,7 @@ struct drive {
     struct curvine_caller caller;
     struct buf notes; /* from the beginning of the last stored page on */
     uint32_t first_note, note_count;
-    uint64_t stored_ms;
+    uint64_t began_ms, stored_ms;
 };
 
 void job_claim(struct rec_job *job, const char *name)
@@ -175,18 +175,20 @@ static int pass_start(struct drive *d, struct job_pass *p)
         if (p->began.job.flags & JOB_EVERYWHERE && m->in && m->up &&
             buf_append(&p->everyone, &m->worker, sizeof(m->worker)) < 0)
             return -ENOMEM;
-    /* What is new in a bucket is loaded too. Mounts keep bytes of their own, so cv free has to replace the names of
-     * changed objects. Later passes are about the names that the first one saw. */
-    const bool fresh = !steps->batch || p->began.job.kind == JOB_FREE;
+    /* What is new in a bucket is loaded too. Later passes are about the names that the first one saw. But mounts keep bytes of
+     * their own, so a second pass of cv free replaces the names of changed objects. The first one needs them to find their blocks. */
+    const bool frees = p->began.job.kind == JOB_FREE, fresh = frees ? !first : first && !steps->batch;
+    if (frees && first && !d->driver->known_only)
+        p->next = JOB_PASS_MEND;
     const struct job_run_options o = {
         .steps = steps,
         .arg = p,
         .threads = steps->batch ? BATCH_THREADS : p->threads,
         .as = {.caller = &d->caller,
-               .fresh_ms = first && fresh ? clock_ms() : 0,
-               .head_flags = !first || d->driver->known_only ? OP_KNOWN
-                             : fresh                         ? OP_FRESH
-                                                             : 0},
+               .fresh_ms = fresh ? d->began_ms : 0,
+               .head_flags = fresh                             ? OP_FRESH
+                             : !first || d->driver->known_only ? OP_KNOWN
+                                                               : 0},
         .from = &p->began.job,
         .failed = first ? d->driver->failed : NULL,
         .failed_arg = d->driver->arg,
@@ -202,7 +204,7 @@ static void pass_ended(struct rec_job *job, enum job_pass_kind next)
         job->missing = job->settled.failed - min(job->settled.failed, job->now.failed);
         job->now.moved_bytes += job->settled.moved_bytes;
     }
-    if (job->error || next == JOB_PASS_WORK || !job->id) {
+    if (job->error || next == JOB_PASS_WORK || (!job->id && job->kind != JOB_FREE)) {
         job->state = job->error || job->now.failed ? JOB_FAILED : job->missing ? JOB_PARTIAL : JOB_DONE;
         return;
     }
@@ -289,6 +291,7 @@ int job_drive(const struct job_driver *driver, struct job_record *record, const 
                       .spec = spec ? spec : &stored_spec,
                       .record = record,
                       .caller = {.uid = record->job.uid, .gid = record->job.gid, .pid = (uint32_t)getpid()},
+                      .began_ms = clock_ms(),
                       .stored_ms = clock_ms()};
     struct rec_job *now = &d.now.job;
     int r = job_record_set(&d.now, &record->job);
