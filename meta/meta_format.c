@@ -292,12 +292,21 @@ static uint32_t take_bits(struct cursor *c, uint32_t known)
     return c->error ? 0 : (uint32_t)v;
 }
 
+/* The known parts need not be the lowest bits. */
+static uint32_t take_parts(struct cursor *c, uint32_t known)
+{
+    const uint32_t which = take_bits(c, known);
+    if (which & ~known)
+        cursor_fail(c, -CV_FORMAT_TOO_NEW);
+    return c->error ? 0 : which;
+}
+
 #define VERSION              version = version_known(&c, take_u8(&c), newest);
 #define VERSION_AND(name)                                                                                              \
     version = take_u8(&c);                                                                                             \
     row->name = version & 15;                                                                                          \
     version_known(&c, version >> 4, newest);
-#define WHICH                which = take_bits(&c, known);
+#define WHICH                which = take_parts(&c, known);
 #define V64(name)            row->name = take_varint(&c);
 #define V32(name)            row->name = take_u32(&c);
 #define BELOW(name, limit)   row->name = (uint32_t)take_below(&c, limit);
