@@ -72,7 +72,10 @@ static int wait_for_entry(struct turn n, const struct ledger_entry *found)
     awaited->row.flags |= ENTRY_AWAITED;
     awaited->row.waiter_inode = n.e->id.inode;
     awaited->row.waiter_entry = n.e->id.number;
-    return postpone(n, REASON_ENTRY, 0);
+    if (n.e->row.kind != KIND_RMDIR || found->row.kind != KIND_RMDIR)
+        return postpone(n, REASON_ENTRY, 0);
+    /* The end of a directory wakes its parent, too. So the levels of a deep tree need few looks. */
+    return postpone(n, REASON_ENTRY, ledger_look_again_ns(n.l, n.e->row.first_ns) + WRITEBACK_DELAY_NS);
 }
 
 /* W1 to W6. A change that is older than the entry and still in the inbox may be one that it has to wait for. */

@@ -48,8 +48,8 @@ static bool search(struct ledger *l, const struct ledger_entry *e, uint32_t kind
             struct ledger_ref id;
             if (!(1u << kind & kinds) || !g->counts[kind] || (same_generation && kind > e->row.kind))
                 continue;
-            const bool among_peers =
-                same_generation && kind == e->row.kind && ledger_entry_path(&e->row, kind).depth == range.path.depth;
+            const bool among_peers = same_generation && kind == e->row.kind && kind != KIND_RMDIR &&
+                                     ledger_entry_path(&e->row, kind).depth == range.path.depth;
             range.generation = (uint32_t)g->number;
             range.kind = kind;
             range.after = among_peers ? e : NULL;
