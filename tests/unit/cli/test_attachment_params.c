@@ -33,7 +33,7 @@ TEST(unknown_names_are_refused_with_what_is_near_and_without_their_values)
     ck_assert_str_eq(
         why, "file:// has no parameter 'region'; it has max_staleness tier cache_share ttl max_dirty "
              "max_dirty_age conflict fsync attributes fence markers replicas copy prices budget aliases uid gid "
-             "umask prefetch part_size");
+             "umask file_mode dir_mode prefetch part_size");
     ck_assert_uint_eq(p.n, 0);
 }
 
