@@ -106,11 +106,14 @@ static int await_key(struct turn n, const struct ledger_key *k)
 }
 
 /* K7. A step that only waits for its next attempt is ended for us, unless it is the copy that we need. */
-static int await_step(struct turn n, struct writeback_item *other)
+static int await_step(struct turn n, struct writeback_item *other, bool needs_copy)
 {
     const struct meta_writeback_row *row = &other->row;
-    const bool rests = !row->running && n.l->u->now_ns >= row->fence_until_ns && !writeback_is_staging_key(row->key);
-    note_wait(n, row->error ? REASON_BLOCKED_KEY : REASON_KEY, 0);
+    const bool rests =
+        !row->running && n.l->u->now_ns >= row->fence_until_ns && !(needs_copy && writeback_is_staging_key(row->key));
+    const bool ends =
+        other != n.t && (row->step_checked ? row->running : rests); /* then we have a second to go first */
+    note_wait(n, row->error ? REASON_BLOCKED_KEY : REASON_KEY, ends ? n.l->u->now_ns + WRITEBACK_DELAY_NS / 4 : 0);
     if (!rests || other == n.t || row->step_checked)
         return ledger_commit(n.l);
     other->row.step_checked = true;
@@ -148,7 +151,7 @@ static int await_predecessor(struct turn n)
     if (!before || before->row.successor != n.t->inode.id)
         return GOES_ON;
     if (before->row.step)
-        return await_step(n, before);
+        return await_step(n, before, false);
     const bool has_original = writeback_original_of(before).key.n;
     const struct ledger_entry *first = has_original ? NULL : ledger_item_entry(l, before);
     if (first && first->row.generation < n.e->row.generation)
@@ -199,7 +202,7 @@ static int make_way(struct turn n, struct ledger_key *k, const struct writeback_
     if (!user || user == writer)
         return GOES_ON;
     if (user->row.step && !LEDGER_MUTANT(no_inode_lock))
-        return await_step(n, user);
+        return await_step(n, user, true);
     const struct meta_inode *i = &user->inode;
     const uint64_t heir = LEDGER_MUTANT(heir_forgotten) ? 0 : successor_of(l, user).id;
     const bool inherited = writer && heir == writer->inode.id;

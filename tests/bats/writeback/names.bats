@@ -161,8 +161,9 @@ has_object() { # KEY CONTENT
     mkdir store
     echo old >store/f
     attach_directory --mode fs
-    exec 5>m/new
+    exec 5> >(exec tee m/new >/dev/null 3>&-) # "echo >&5" into the file itself would close a descriptor, and so finish it
     echo new >&5
+    until_ok 20 test -s m/new
     mv m/new m/f
     c --timeout 30s sync flush
     [ "$(cat store/f)" = old ]
