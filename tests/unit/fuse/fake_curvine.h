@@ -12,7 +12,6 @@
 
 #include "base/error.h"
 #include "client/client_ask.h"
-#include "client/client_ask.h"
 #include "client/client_listen.h"
 #include "client/api/client_own.h"
 #include "client/client_provisional.h"
