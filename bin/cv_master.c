@@ -32,6 +32,7 @@
 #include "meta/meta_format.h"
 #include "conf/data_dirs.h"
 #include "conf/dir_lock.h"
+#include "meta/master/db/master_check.h"
 #include "meta/master/db/master_dir.h"
 #include "meta/master/master_supervisor.h"
 #include "rocks/rocks_abort.h"
@@ -66,6 +67,8 @@ static const char *commands(void)
            "      the same, with the names of a backup (cv restore does this for master and journal)\n"
            "  cv-master describe BACKUP\n"
            "      print its keys as JSON, and the cluster keys that it needs\n"
+           "  cv-master check [--dir DIR]\n"
+           "      read and decode every row; the master must not run\n"
            "  cv-master rejoin [--yes UUID] [--dir DIR]\n"
            "      delete its state; the journal on this host, a new member, brings another\n";
 }
@@ -133,6 +136,25 @@ static int describe(const struct config *config, int count, char **arguments)
     else if ((r = json_dumpf(all, stdout, 0)) == 0)
         putchar('\n');
     json_decref(all);
+    return r < 0 ? DAEMON_FAILED : DAEMON_OK;
+}
+
+static int check(const struct config *config, int count, char **arguments)
+{
+    static const struct option names[] = {{"dir", required_argument, NULL, 'd'}, {0}};
+    const char *dir = config_options(config, master)->dir;
+    uint64_t rows = 0;
+    optind = 0;
+    for (int c; (c = getopt_long(count, arguments, "d:", names, NULL)) != -1; dir = optarg)
+        if (c == '?')
+            return usage();
+    if (arguments[optind])
+        return usage();
+    int r = master_check(dir, &rows);
+    if (r < 0)
+        fprintf(stderr, "cv-master: cannot read '%s': %s (%s)\n", dir, cv_error_text(r), cv_error_name(r));
+    else
+        printf("%llu rows are sound\n", (unsigned long long)rows);
     return r < 0 ? DAEMON_FAILED : DAEMON_OK;
 }
 
@@ -247,6 +269,7 @@ int main(int argc, char **argv)
     if (arguments[0])
         return (strcmp(arguments[0], "restore") == 0    ? restore
                 : strcmp(arguments[0], "describe") == 0 ? describe
+                : strcmp(arguments[0], "check") == 0    ? check
                 : strcmp(arguments[0], "rejoin") == 0
                     ? rejoin
                     : format)(daemon_config(d), (int)(argv + argc - arguments), arguments);

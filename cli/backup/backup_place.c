@@ -5,7 +5,6 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,19 +14,14 @@
 
 #include "auth/auth_key.h"
 #include "base/error.h"
+#include "cli/backup_plan.h"
 #include "cli/mount/store_keys.h"
-
-static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *at)
-{
-    return remove(path);
-}
 
 void backup_place_fini(struct backup_place *p)
 {
     job_ends_close(&p->store);
     auth_buf_wipe(&p->texts);
-    if (*p->temporary)
-        (void)nftw(p->temporary, remove_entry, 4, FTW_DEPTH | FTW_PHYS);
+    backup_scratch_fini(&p->scratch);
 }
 
 /* ---- the command line ---- */
@@ -77,6 +71,22 @@ int backup_place_read(struct cli *cli, struct backup_place *p, const char *argum
     return p->setting_count || p->param_file ? cli_usage(cli, "parameters belong to a URI") : CLI_OK;
 }
 
+int backup_place_of_schedule(struct cli *cli, struct curvine *cv, struct backup_place *p, uint32_t *ret_keep,
+                             uint64_t *ret_revision)
+{
+    struct rec_backup_plan plan = {0};
+    if (p->setting_count || p->param_file)
+        return cli_usage(cli, "parameters belong to a URI");
+    int r = backup_plan_get(cv, &p->texts, &plan, ret_revision);
+    if (r < 0)
+        return cli_fail(cli, r, r == -ENOENT ? "cv backup --every 1h DEST" : NULL, "read the schedule");
+    snprintf(p->where, sizeof(p->where), TEXT_FMT, TEXT_ARG(plan.place));
+    p->params = plan.params;
+    if (ret_keep)
+        *ret_keep = max(plan.keep, 1u);
+    return CLI_OK;
+}
+
 int backup_place_fail(struct cli *cli, const struct backup_place *p, int r, const char *verb)
 {
     return cli_fail(cli, r, r == -ENOTEMPTY ? "choose a directory that is empty or not there yet" : NULL, "%s '%s'%s%s",
@@ -87,7 +97,7 @@ int backup_place_fail(struct cli *cli, const struct backup_place *p, int r, cons
 
 static char *join(const char *first, const char *second, char out[BACKUP_PATH_SIZE])
 {
-    snprintf(out, BACKUP_PATH_SIZE, "%.*s%s%.100s", PATH_MAX, first, *first && *second ? "/" : "", second);
+    snprintf(out, BACKUP_PATH_SIZE, "%.*s%s%.255s", PATH_MAX, first, *first && *second ? "/" : "", second);
     return out;
 }
 
@@ -131,29 +141,47 @@ int backup_place_check_empty(struct backup_place *p)
     return r;
 }
 
-static int add_to_series(const struct ufs_entry *e, void *series)
+struct visit {
+    int (*each)(void *arg, struct text name, bool whole);
+    void *arg;
+};
+
+static int visit_object(const struct ufs_entry *e, void *arg)
 {
+    const struct visit *v = arg;
     const char *slash = memchr(e->key.p, '/', e->key.n);
-    const uint32_t n = slash ? (uint32_t)(slash - e->key.p) : 0;
-    return backup_series_add(series, (struct text){e->key.p, n},
-                             text_equal((struct text){e->key.p + n, e->key.n - n}, TEXT("/" MANIFEST_FILE)));
+    const uint32_t n = slash ? (uint32_t)(slash - e->key.p) : 0, rest = slash ? n + 1 : 0;
+    return v->each(v->arg, (struct text){e->key.p, n},
+                   text_equal((struct text){e->key.p + rest, e->key.n - rest}, TEXT(MANIFEST_FILE)));
 }
 
-int backup_place_list(struct backup_place *p, struct backup_series *ret)
+int backup_place_each(struct backup_place *p, int (*each)(void *arg, struct text name, bool whole), void *arg)
 {
     char manifest[BACKUP_PATH_SIZE];
     if (backup_place_is_store(p))
-        return list_store(p, "", add_to_series, ret);
+        return list_store(p, "", visit_object, &(struct visit){each, arg});
     DIR *d = opendir(p->where);
     if (!d)
         return errno == ENOENT || errno == ENOTDIR ? 0 : -errno;
     int r = 0;
-    for (struct dirent *e; r == 0 && (e = readdir(d));)
-        r = backup_series_add(ret, text_of(e->d_name),
-                              faccessat(dirfd(d), join(e->d_name, MANIFEST_FILE, manifest), F_OK, 0) == 0 ||
-                                  errno != ENOENT);
+    for (struct dirent *e; r == 0 && (e = readdir(d));) {
+        const char *name = strcmp(e->d_name, ".") == 0 ? "" : e->d_name;
+        if (strcmp(name, "..") != 0 && strcmp(name, "lost+found") != 0)
+            r = each(arg, text_of(name),
+                     faccessat(dirfd(d), join(name, MANIFEST_FILE, manifest), F_OK, 0) == 0 || errno != ENOENT);
+    }
     closedir(d);
     return r;
+}
+
+static int add_to_series(void *series, struct text name, bool whole)
+{
+    return backup_series_add(series, name, whole);
+}
+
+int backup_place_list(struct backup_place *p, struct backup_series *ret)
+{
+    return backup_place_each(p, add_to_series, ret);
 }
 
 static int add_key(const struct ufs_entry *e, void *keys)
@@ -213,14 +241,17 @@ static int download(struct backup_place *p, const char *name, const char *to, co
     return fd < 0 ? -errno : job_end_download(&p->store.to, join(name, file, path), fd, p->why);
 }
 
-static int make_temporary(struct backup_place *p)
+int backup_place_manifest(struct backup_place *p, const char *name, struct manifest *ret)
 {
-    char path[PATH_MAX];
-    snprintf(path, sizeof(path), "%s/cv-restore-XXXXXX", getenv("TMPDIR") ?: "/var/tmp");
-    if (!mkdtemp(path))
-        return -errno;
-    memcpy(p->temporary, path, sizeof(path));
-    return 0;
+    char path[BACKUP_PATH_SIZE];
+    if (!backup_place_is_store(p))
+        return manifest_read(backup_place_path(p, name, path), ret);
+    int r = open_store(p) ?: backup_scratch_init(&p->scratch);
+    if (r < 0)
+        return r;
+    r = download(p, name, p->scratch.path, MANIFEST_FILE) ?: manifest_read(p->scratch.path, ret);
+    (void)unlink(join(p->scratch.path, MANIFEST_FILE, path));
+    return r;
 }
 
 int backup_place_fetch(struct backup_place *p, const char *name, char out[BACKUP_PATH_SIZE])
@@ -229,8 +260,8 @@ int backup_place_fetch(struct backup_place *p, const char *name, char out[BACKUP
     backup_place_path(p, name, out);
     if (!backup_place_is_store(p))
         return 0;
-    int r = open_store(p) ?: *p->temporary ? 0 : make_temporary(p);
-    if (r == 0 && mkdir(join(p->temporary, name, out), 0700) < 0 && *name)
+    int r = open_store(p) ?: backup_scratch_init(&p->scratch);
+    if (r == 0 && mkdir(join(p->scratch.path, *name ? name : "backup", out), 0700) < 0)
         r = -errno;
     r = r ?: download(p, name, out, MANIFEST_FILE);
     r = r ?: manifest_read(out, &m);

@@ -4,6 +4,7 @@
 
 #include <limits.h>
 
+#include "cli/backup/backup_scratch.h"
 #include "cli/backup/backup_series.h"
 #include "cli/connect.h"
 #include "cli/mount/attachment_params.h"
@@ -15,7 +16,7 @@
     {                                                                                                                  \
         "param-file", required_argument, NULL, 'P'                                                                     \
     }
-#define BACKUP_PATH_SIZE (PATH_MAX + 128)
+#define BACKUP_PATH_SIZE (PATH_MAX + 320)
 
 /* All zero at first. */
 struct backup_place {
@@ -23,14 +24,16 @@ struct backup_place {
     const char *settings[ATTACHMENT_PARAMS_MAX], *param_file; /* as typed */
     uint32_t setting_count;
     struct buf texts;
-    struct wire_list params;  /* REC attachment_param */
-    struct job_ends store;    /* opened at the first use */
-    char why[JOB_WHY_SIZE];   /* the store's words for the last error */
-    char temporary[PATH_MAX]; /* holds what was downloaded */
+    struct wire_list params;       /* REC attachment_param */
+    struct job_ends store;         /* opened at the first use */
+    char why[JOB_WHY_SIZE];        /* the store's words for the last error */
+    struct backup_scratch scratch; /* holds what was downloaded */
 };
 void backup_place_fini(struct backup_place *p);
 
-/* These three return a status. */
+/* These four return a status. */
+int backup_place_of_schedule(struct cli *cli, struct curvine *cv, struct backup_place *p, uint32_t *ret_keep,
+                             uint64_t *ret_revision);
 int backup_place_option(struct cli *cli, struct backup_place *p, int letter);
 int backup_place_read(struct cli *cli, struct backup_place *p, const char *argument);
 int backup_place_fail(struct cli *cli, const struct backup_place *p, int r, const char *verb);
@@ -40,11 +43,15 @@ char *backup_place_path(const struct backup_place *p, const char *name, char out
 
 /* Errors: -ENOTEMPTY. */
 int backup_place_check_empty(struct backup_place *p);
+/* Call each() for the place and the directories in it. whole: it has a manifest. A name may come again, also without. */
+int backup_place_each(struct backup_place *p, int (*each)(void *arg, struct text name, bool whole), void *arg);
 int backup_place_list(struct backup_place *p, struct backup_series *ret);
 int backup_place_remove(struct backup_place *p, const char *name);
 
 /* As manifest_copy(), into a store. */
 int backup_place_upload(struct backup_place *p, const char *name, const char *from, const struct manifest *m,
                         int (*copied)(void *arg, uint64_t bytes), void *arg);
+/* Errors: of manifest_read(), and the store's. */
+int backup_place_manifest(struct backup_place *p, const char *name, struct manifest *ret);
 /* A local directory with the backup, which lasts as long as *p. */
 int backup_place_fetch(struct backup_place *p, const char *name, char out[BACKUP_PATH_SIZE]);

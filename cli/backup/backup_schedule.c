@@ -14,7 +14,7 @@
 struct standing {
     struct buf body;
     struct msg_cluster_status_answer status;
-    struct rec_node_info backup, problem; /* meta/master/watch/master_watch.h */
+    struct rec_node_info backup, drill, problem; /* meta/master/watch/master_watch.h */
 };
 
 static void standing_fini(struct standing *s)
@@ -29,16 +29,19 @@ static int look(struct curvine *cv, struct standing *s)
     rec_for_each (node_info, n, &s->status.nodes)
         if (text_equal(n.role, TEXT("backup")))
             s->backup = n;
-        else if (text_equal(n.state, TEXT("BACKUP_OVERDUE")))
+        else if (text_equal(n.role, TEXT("drill")))
+            s->drill = n;
+        else if (text_equal(n.state, TEXT("BACKUP_OVERDUE")) ||
+                 (text_equal(n.state, TEXT("DRILL_FAILED")) && !s->problem.detail.n))
             s->problem = n;
     return r;
 }
 
 static int print(struct cli *cli, struct curvine *cv, const struct standing *s)
 {
-    static const struct out_column columns[] = {{"destination", OUT_TEXT}, {"every", OUT_DURATION},
-                                                {"keep", OUT_NUMBER},      {"last_good", OUT_TIME},
-                                                {"problem", OUT_TEXT},     {"endpoint", OUT_TEXT}};
+    static const struct out_column columns[] = {
+        {"destination", OUT_TEXT}, {"every", OUT_DURATION}, {"keep", OUT_NUMBER},    {"last_good", OUT_TIME},
+        {"problem", OUT_TEXT},     {"endpoint", OUT_TEXT},  {"last_drill", OUT_TIME}};
     struct buf body cleanup(buf_fini) = {0};
     struct rec_backup_plan plan = {0};
     int r = backup_plan_get(cv, &body, &plan, NULL);
@@ -52,6 +55,7 @@ static int print(struct cli *cli, struct curvine *cv, const struct standing *s)
     out_text_of(o, r == 0 ? s->problem.detail : TEXT(""));
     struct store_name store;
     out_text_of(o, store_name_of(plan.place, &plan.params, &store) ? store.endpoint : TEXT(""));
+    out_number_if(o, r == 0 && s->drill.started_ns, s->drill.started_ns);
     return cli_print(cli, o) ?: r == 0 && s->problem.detail.n ? CLI_DEGRADED : CLI_OK;
 }
 

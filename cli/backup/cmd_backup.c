@@ -12,8 +12,8 @@
 #include "base/file.h"
 #include "base/own_cluster.h"
 #include "base/random.h"
+#include "cli/backup/backup_list.h"
 #include "cli/backup/backup_schedule.h"
-#include "cli/backup_plan.h"
 #include "cli/cluster_view.h"
 #include "cli/interrupt.h"
 #include "cli/progress.h"
@@ -213,20 +213,11 @@ static int back_up(struct cli *cli, struct backup_place *place, uint32_t keep, b
     return cli_print(cli, describe(to, &m, c.view.list[c.master].address));
 }
 
-static int back_up_as_planned(struct cli *cli, struct backup_place *place, bool dry_run)
+/* It closes its session, or a backup would have that. */
+static int read_schedule(struct cli *cli, struct backup_place *place, uint32_t *ret_keep)
 {
-    struct curvine *cv = NULL;
-    struct rec_backup_plan plan = {0};
-    int status = cli_connect(cli, &cv);
-    if (status != CLI_OK)
-        return status;
-    int r = backup_plan_get(cv, &place->texts, &plan, NULL);
-    curvine_close(cv); /* or the backup would have this session */
-    if (r < 0)
-        return cli_fail(cli, r, "cv backup --every 1h DEST", "read the schedule");
-    snprintf(place->where, sizeof(place->where), TEXT_FMT, TEXT_ARG(plan.place));
-    place->params = plan.params;
-    return back_up(cli, place, max(plan.keep, 1u), dry_run);
+    struct curvine *cv cleanup(curvine_closep) = NULL;
+    return cli_connect(cli, &cv) ?: backup_place_of_schedule(cli, cv, place, ret_keep, NULL);
 }
 
 int cmd_backup(struct cli *cli, int argc, char **argv)
@@ -234,6 +225,7 @@ int cmd_backup(struct cli *cli, int argc, char **argv)
     static const struct option options[] = {{"dry-run", no_argument, NULL, 'n'},
                                             {"every", required_argument, NULL, 'E'},
                                             {"keep", required_argument, NULL, 'K'},
+                                            {"list", no_argument, NULL, 'L'},
                                             {"scheduled", no_argument, NULL, 'S'},
                                             {"status", no_argument, NULL, 'T'},
                                             BACKUP_PLACE_OPTIONS,
@@ -243,7 +235,7 @@ int cmd_backup(struct cli *cli, int argc, char **argv)
     bool dry_run = false;
     int status = CLI_OK, mode = 0;
     for (int o; status == CLI_OK && (o = cli_option(cli, argc, argv, "np:", options)) != -1;) {
-        mode = o == 'E' || o == 'S' || o == 'T' ? o : mode;
+        mode = o == 'E' || o == 'L' || o == 'S' || o == 'T' ? o : mode;
         dry_run |= o == 'n';
         if (o == '?')
             return cli_option_status();
@@ -256,7 +248,7 @@ int cmd_backup(struct cli *cli, int argc, char **argv)
              every_ms > EVERY_MAX_MS))
             status = cli_usage(cli, "--every %s: expected a duration such as 1h, or never", optarg);
     }
-    const bool takes_place = !mode || every_ms;
+    const bool takes_place = !mode || every_ms || (mode == 'L' && optind < argc);
     if (status == CLI_OK && ((keep && !every_ms) || (dry_run && mode == 'E')))
         status = cli_usage(cli, "--keep needs --every, and --dry-run does not go with that");
     if (status == CLI_OK && argc - optind != takes_place)
@@ -264,9 +256,14 @@ int cmd_backup(struct cli *cli, int argc, char **argv)
                                             : "this takes no destination");
     if (status != CLI_OK || (takes_place && (status = backup_place_read(cli, &place, argv[optind])) != CLI_OK))
         return status;
+    uint32_t planned_keep = 0;
+    if ((mode == 'S' || (mode == 'L' && !takes_place)) &&
+        (status = read_schedule(cli, &place, &planned_keep)) != CLI_OK)
+        return status;
     switch (mode) {
+    case 'L': return backup_list(cli, &place);
     case 'E': return backup_schedule_set(cli, &place, every_ms, (uint32_t)keep ?: KEEP_DEFAULT);
-    case 'S': return back_up_as_planned(cli, &place, dry_run);
+    case 'S': return back_up(cli, &place, planned_keep, dry_run);
     case 'T': return backup_schedule_show(cli);
     default: return back_up(cli, &place, 0, dry_run);
     }

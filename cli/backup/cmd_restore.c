@@ -10,7 +10,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "cli/backup/restore.h"
+#include "cli/backup/restore_drill.h"
 #include "cli/cluster_view.h"
 #include "cli/connect.h"
 #include "conf/common_options.h"
@@ -206,7 +206,7 @@ static int prepare(struct restore *x)
     const struct config *config;
     if (cli_config(x->cli, &config) < 0)
         return CLI_USAGE;
-    int status = restore_read(x);
+    int status = restore_find(x) ?: restore_read(x);
     status = status ?: check_dirs(x, config);
     status = status ?: choose_identity(x->cli, &x->dirs, &x->manifest, &x->id);
     if (status != CLI_OK || (status = look_for_survivors(x)) != CLI_OK)
@@ -218,6 +218,7 @@ static int prepare(struct restore *x)
 int cmd_restore(struct cli *cli, int argc, char **argv)
 {
     static const struct option options[] = {{"dry-run", no_argument, NULL, 'n'},
+                                            {"drill", no_argument, NULL, 'D'},
                                             {"self", required_argument, NULL, 'S'},
                                             {"keep-id", no_argument, NULL, 'K'},
                                             {"incarnation", required_argument, NULL, 'I'},
@@ -232,6 +233,7 @@ int cmd_restore(struct cli *cli, int argc, char **argv)
         case 'n': x.dry_run = true; break;
         case 'S': x.self = optarg; break;
         case 'K': x.id.same = true; break;
+        case 'D': x.drill = true; break;
         case 'W': x.without_keys = true; break;
         case 'R':
             if (x.revoke)
@@ -250,6 +252,10 @@ int cmd_restore(struct cli *cli, int argc, char **argv)
             break;
         default: return cli_option_status();
         }
+    if (x.drill && (x.dry_run || x.self || x.id.same || x.revoke))
+        return cli_usage(cli, "--drill goes only with --param, --param-file and --without-keys");
+    if (x.drill && argc - optind <= 1)
+        return restore_drill(&x, argv[optind]);
     if (argc - optind != 1)
         return cli_usage(cli, "name the directory of a backup");
     const char *self = x.self, *colon = self ? strrchr(self, ':') : NULL;

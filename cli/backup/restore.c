@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "auth/auth_ring.h"
+#include "base/printable.h"
 #include "cli/host.h"
 #include "cli/process.h"
 #include "conf/program.h"
@@ -56,7 +57,7 @@ int restore_found_node(const struct restore *x)
     program_path("cv-journal", journal, sizeof(journal));
     snprintf(behind, sizeof(behind), "%" PRIu64, x->manifest.index);
     snprintf(incarnation, sizeof(incarnation), "%u", id->incarnation);
-    const char *config = cli_config_path(cli);
+    const char *config = x->drill ? NULL : cli_config_path(cli);
     const char *restore[] = {master,
                              "--set",
                              "log.level=warn",
@@ -83,11 +84,13 @@ int restore_found_node(const struct restore *x)
         format[n++] = "--self";
         format[n++] = x->self;
     }
-    for (uint32_t i = 0; i < min(cli->n_sets, (uint32_t)SETS_MAX); i++) {
+    for (uint32_t i = 0; !x->drill && i < min(cli->n_sets, (uint32_t)SETS_MAX); i++) {
         format[n++] = "--set";
         format[n++] = cli->sets[i];
     }
     int r = process_run(restore);
+    if (x->drill)
+        return r ?: process_run(format);
     r = r < 0 ? r : give_away(d->master); /* first: the format asks whose it is, as its owner */
     r = r < 0 ? r : process_run(format);
     return r < 0 ? r : give_away(d->journal);
@@ -104,7 +107,7 @@ static int refuse_mixed(const struct restore *x, const struct backup_series *ser
 }
 
 /* The argument is a backup, one of a series, or a series, of which the newest counts. */
-static int find_backup(struct restore *x)
+int restore_find(struct restore *x)
 {
     struct backup_series series cleanup(backup_series_fini) = {0};
     char *slash = strrchr(x->place.where, '/'), *last = slash ? slash + 1 : x->place.where;
@@ -117,28 +120,29 @@ static int find_backup(struct restore *x)
             memcpy(last, ".", sizeof("."));
     }
     int r = backup_place_list(&x->place, &series);
-    if (r == 0 && backup_series_newest(&series, *x->name ? x->name : NULL, &newest) == -ENOTUNIQ)
+    if (r == 0 && backup_series_newest(&series, *x->name ? x->name : x->like, &newest) == -ENOTUNIQ)
         return refuse_mixed(x, &series);
     snprintf(x->newest, sizeof(x->newest), "%s", newest);
     if (!*x->name)
         memcpy(x->name, x->newest, sizeof(x->name));
-    r = r ?: backup_place_fetch(&x->place, x->name, x->from);
+    if (r == 0 && x->like && !*x->name)
+        r = -ENOENT;
     return r < 0 ? backup_place_fail(x->cli, &x->place, r, "read the backup in") : CLI_OK;
-}
-
-static int verify(struct restore *x)
-{
-    const char *bad = MANIFEST_FILE;
-    int r = manifest_read(x->from, &x->manifest) ?: manifest_verify(x->from, &x->manifest, &bad);
-    if (r < 0)
-        return cli_fail(x->cli, r, "take another backup; nothing was changed", "read the backup: %s/%s", x->from, bad);
-    r = backup_facts_read(x->from, &x->facts);
-    return r < 0 ? cli_fail(x->cli, r, NULL, "run cv-master describe %s", x->from) : CLI_OK;
 }
 
 int restore_read(struct restore *x)
 {
-    return find_backup(x) ?: verify(x);
+    char path[BACKUP_PATH_SIZE];
+    const char *bad = MANIFEST_FILE;
+    int r = backup_place_fetch(&x->place, x->name, x->from);
+    if (r < 0)
+        return backup_place_fail(x->cli, &x->place, r, "read the backup in");
+    backup_place_path(&x->place, x->name, path);
+    r = manifest_read(x->from, &x->manifest) ?: manifest_verify(x->from, &x->manifest, &bad);
+    if (r < 0)
+        return cli_fail(x->cli, r, "take another backup; nothing was changed", "read the backup: %s/%s", path, bad);
+    r = backup_facts_read(x->from, &x->facts);
+    return r < 0 ? cli_fail(x->cli, r, NULL, "run cv-master describe %s", SHELL(path)) : CLI_OK;
 }
 
 int restore_check_cluster_keys(const struct restore *x, const struct config *config)

@@ -19,11 +19,12 @@ struct identity {
 
 struct restore {
     struct cli *cli;
-    bool dry_run, without_keys;
+    bool dry_run, without_keys, drill;
     const char *self, *revoke; /* names with commas, "all" or "none" */
     struct backup_place place;
     char name[BACKUP_NAME_SIZE], newest[BACKUP_NAME_SIZE]; /* in a series */
-    char from[BACKUP_PATH_SIZE];                           /* a local directory */
+    const char *like;            /* only backups of this one's cluster count; NULL: the series must have one cluster */
+    char from[BACKUP_PATH_SIZE]; /* a local directory */
     struct manifest manifest;
     struct backup_facts facts, later;
     const char *later_name;  /* NULL: no later state is known */
@@ -40,8 +41,9 @@ static inline const char *words_of(const struct buf *b)
     return b->n ? (const char *)b->p : NULL;
 }
 
-/* These two return a status. The first finds the backup in x->place, fetches it and verifies it. */
-int restore_read(struct restore *x);
+/* These three return a status. */
+int restore_find(struct restore *x); /* which backup of x->place is meant */
+int restore_read(struct restore *x); /* fetch it, and verify it */
 int restore_check_cluster_keys(const struct restore *x, const struct config *config);
 
 /* Fill x->dirs. Errors: -ECHILD a tool has failed, and has said why; errno. */

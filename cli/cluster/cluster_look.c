@@ -40,11 +40,11 @@ bool cluster_look_find(const struct cluster_look *l, const char *role, uint64_t 
     return false;
 }
 
-const char *cluster_look_backup(const struct cluster_look *l, char out[64])
+const char *cluster_look_age(const struct cluster_look *l, const char *role, char out[64])
 {
     struct rec_node_info n;
     char age[32];
-    if (!cluster_look_find(l, "backup", 0, &n))
+    if (!cluster_look_find(l, role, 0, &n))
         return NULL;
     const uint64_t now_ns = max(l->view.leader->answer.wall_ns, n.started_ns);
     snprintf(out, 64, "%s ago", out_format_duration((now_ns - n.started_ns) / NS_PER_MS, age, sizeof(age)));

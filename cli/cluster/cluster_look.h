@@ -53,5 +53,5 @@ struct text cluster_look_address(const struct cluster_look *l, const struct mast
 
 /* What the leader lists with this role and id (0: any). ret may be NULL. */
 bool cluster_look_find(const struct cluster_look *l, const char *role, uint64_t node, struct rec_node_info *ret);
-/* "3h2m ago", of the last good backup on the schedule. NULL: there is no schedule. */
-const char *cluster_look_backup(const struct cluster_look *l, char out[64]);
+/* "3h2m ago", of the last good "backup" or "drill" on the schedule. NULL: the leader makes none. */
+const char *cluster_look_age(const struct cluster_look *l, const char *role, char out[64]);

@@ -103,9 +103,12 @@ static void print_services(struct screen *s, const struct msg_cluster_status_ans
              cluster_view_serves(&l->view) ? "none: files above 4 KiB need one" : "only a leader knows them");
     if (l->gateway_count.all)
         print_service(s, "gateways:", l->gateway_count, "");
-    const char *backup = cluster_look_backup(l, text);
+    const char *backup = cluster_look_age(l, "backup", text);
     if (backup)
         line(s, "backup:", PLAIN, "%s", backup);
+    const char *drill = cluster_look_age(l, "drill", text);
+    if (drill)
+        line(s, "drill:", PLAIN, "%s", drill);
     line(s, "sessions:", PLAIN, "%" PRIu64, a->sessions);
     json_decref(open_ports_find(l->cli, &l->view, &l->view.voters, text));
     if (a->access > ACCESS_OPEN)

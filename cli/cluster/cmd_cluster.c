@@ -77,6 +77,7 @@ static struct out *status_record(struct cluster_look *l, const struct msg_cluste
         {"used", OUT_SIZE},
         {"unsaved", OUT_SIZE},
         {"last_backup", OUT_TIME},
+        {"last_drill", OUT_TIME},
     };
     const struct cluster_problem *worst = cluster_look_worst(l);
     struct cluster_space space = cluster_space_of(l);
@@ -104,9 +105,11 @@ static struct out *status_record(struct cluster_look *l, const struct msg_cluste
     out_number_if(o, space.known, space.capacity);
     out_number_if(o, space.known, space.used);
     out_number_if(o, space.known && !space.uncounted, space.unsaved);
-    struct rec_node_info backup = {0};
+    struct rec_node_info backup = {0}, drill = {0};
     (void)cluster_look_find(l, "backup", 0, &backup);
     out_number_if(o, backup.started_ns, backup.started_ns);
+    (void)cluster_look_find(l, "drill", 0, &drill);
+    out_number_if(o, drill.started_ns, drill.started_ns);
     if (l->problem_count || l->cli->form != OUT_WIDE)
         out_nest(o, "problems", problems_table(l));
     out_nest(o, "nodes", unhealthy ? take(l->unhealthy) : take(l->table));
@@ -146,13 +149,15 @@ int cmd_health(struct cli *cli, int argc, char **argv)
     if (status != CLI_OK)
         return status;
     out_free(l.table);
-    char text[64];
-    const char *backup = cluster_look_backup(&l, text);
+    char texts[2][64];
+    const char *backup = cluster_look_age(&l, "backup", texts[0]), *drill = cluster_look_age(&l, "drill", texts[1]);
     if (!l.problem_count && cli->form == OUT_TABLE)
         printf("OK\n");
     else
         status = cli_print(cli, problems_table(&l));
     if (backup && cli->form < OUT_AS_JSON)
         printf("last good backup: %s\n", backup);
+    if (drill && cli->form < OUT_AS_JSON)
+        printf("last good restore drill: %s\n", drill);
     return status != CLI_OK ? status : status_of(&l);
 }

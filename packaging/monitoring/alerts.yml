@@ -236,6 +236,13 @@ groups:
         annotations:
           summary: a backup is overdue
           description: Run "cv health" for the action, and "cv health explain BACKUP_OVERDUE" for the cause.
+      - alert: CurvineDrillFailed
+        expr: max by (cluster) (curvine_master_drill_failed and curvine_master_leading == 1) > 0
+        for: 15m
+        labels: {severity: warning, code: DRILL_FAILED}
+        annotations:
+          summary: a backup could not be restored
+          description: Run "cv health" for the action, and "cv health explain DRILL_FAILED" for the cause.
       - alert: CurvineStrayKeys
         expr: max by (cluster) (curvine_master_stray_keys and curvine_master_leading == 1) > 0
         for: 1h

@@ -7,6 +7,7 @@
  *      NODE      a gateway's id, big-endian      its address
  *      BACKUP    BACKUP_PLAN_KEY                 REC backup_plan
  *      BACKUP    BACKUP_MADE_KEY                 REC backup_made
+ *      BACKUP    BACKUP_DRILL_KEY                REC backup_made: of the last drill that succeeded, without a stamp
  *      TRAFFIC   a subtree's inode, big-endian   REC traffic
  */
 #pragma once
@@ -15,10 +16,12 @@
 #include "base/text.h"
 
 #define OPERATE_LEVEL 12 /* the feature level that they need */
+#define DRILL_LEVEL   13 /* BACKUP_DRILL_KEY */
 
-#define MAINTENANCE_KEY "maintenance"
-#define BACKUP_PLAN_KEY "plan"
-#define BACKUP_MADE_KEY "made"
+#define MAINTENANCE_KEY  "maintenance"
+#define BACKUP_PLAN_KEY  "plan"
+#define BACKUP_MADE_KEY  "made"
+#define BACKUP_DRILL_KEY "drill"
 
 static inline struct text record_key_of_id(uint64_t id, uint8_t key[sizeof(uint64_t)])
 {

@@ -109,7 +109,7 @@ int master_backup_exclude(const char *path, struct uuid cluster, bool is_copy, c
         master_batch_remove(s, b, META_FAMILY_small,
                             (struct text){(char *)key, meta_key_record(RECORD_KEY, text_of(holder), key)});
     }
-    const struct text schedule[] = {TEXT(BACKUP_PLAN_KEY), TEXT(BACKUP_MADE_KEY)};
+    const struct text schedule[] = {TEXT(BACKUP_PLAN_KEY), TEXT(BACKUP_MADE_KEY), TEXT(BACKUP_DRILL_KEY)};
     for (size_t i = 0; is_copy && i < array_size(schedule); i++)
         master_batch_remove(s, b, META_FAMILY_small,
                             (struct text){(char *)key, meta_key_record(RECORD_BACKUP, schedule[i], key)});

@@ -26,9 +26,10 @@ int master_watch_start(const struct master_watch_options *o, struct master_scrib
 void master_watch_stop(struct master_watch *w);
 struct master_watch *master_watch_free(struct master_watch *w);
 
-/* Append nodes (MSG cluster_status) of the roles "problem" and "gateway", and of these two. Returns how many.
+/* Append nodes (MSG cluster_status) of the roles "problem" and "gateway", and of these three. Returns how many.
  *      "maintenance"   `node` is in maintenance until started_ns
- *      "backup"        there is a schedule; the last good backup began at started_ns, or 0 */
+ *      "backup"        there is a schedule; the last good backup began at started_ns, or 0
+ *      "drill"         the same for the last drill that succeeded */
 uint32_t master_watch_nodes(struct master_watch *w, struct buf *list);
 void master_watch_gauges(struct master_watch *w, struct master_gauges *g);
 uint64_t master_watch_down_blocks(struct master_watch *w);

@@ -3,7 +3,8 @@
  *      master_watch.c     the thread, and what others ask
  *      watch_nodes.c      maintenance, gateways, replicas that are down
  *      watch_limits.c     keys, quotas and tables
- *      watch_backup.c     the schedule of backups
+ *      watch_backup.c     the schedule of backups, and their drills
+ *      watch_run.c        a run of cv for them
  *      watch_traffic.c    what teams read and write
  *      watch_requests.c   what stores are asked for them
  *      watch_findings.c   the result of one look
@@ -23,7 +24,8 @@
 // clang-format off
 #define WATCH_COUNTS_(X) \
     X(nodes_in_maintenance) X(down_blocks) X(gateways_up) X(gateways_down) X(keys_expiring) X(keys_unusable) \
-    X(quotas_nearly_full) X(quotas_full) X(tables_nearly_full) X(backup_age_seconds) X(backup_overdue)
+    X(quotas_nearly_full) X(quotas_full) X(tables_nearly_full) X(backup_age_seconds) X(backup_overdue) \
+    X(drill_age_seconds) X(drill_failed)
 // clang-format on
 
 struct findings {
@@ -46,13 +48,33 @@ struct down_count {
     struct rec_block_id at;
 };
 
-struct backup_run {
-    pid_t pid; /* 0: none runs */
+/* A command of cv that the leader repeats. All zero at first. */
+struct watch_run {
+    pid_t pid; /* 0: it does not run */
     int output_fd;
-    struct rec_backup_made made; /* if it succeeds */
     uint64_t began_ns, again_ns;
     uint32_t failures; /* in a row */
     char failure[400];
+};
+
+struct watch_command {
+    const char *name, *option;
+    const char *noun; /* for the log */
+    uint64_t hung_ns, retry_max_ns;
+};
+
+void watch_run_start(struct watch_run *run, const struct watch_command *command, const char *socket);
+/* While it has a pid. Returns whether it has just succeeded. */
+bool watch_run_follow(struct watch_run *run, const struct watch_command *command);
+/* That is no failure. */
+void watch_run_stop(struct watch_run *run);
+
+struct backup_runs {
+    uint64_t plan_revision;
+    struct watch_run backup, drill;
+    struct rec_backup_made made; /* if the backup succeeds */
+    bool made_here;              /* in this term */
+    uint64_t drill_seen_ns;      /* the record, when the last drill began */
 };
 
 struct master_watch {
@@ -64,7 +86,7 @@ struct master_watch {
     struct meta_request request;
     uint64_t term, due_ns[WATCH_PARTS];
     struct down_count down;
-    struct backup_run backup;
+    struct backup_runs backup;
 
     pthread_mutex_t lock; /* guards all below; taken under the core's */
     struct findings found[WATCH_PARTS];

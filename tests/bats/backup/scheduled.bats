@@ -89,6 +89,10 @@ lose_masters() {
     c backup --every 1d --keep 1 s3://safe/series "${params[@]}"
     for _ in 1 2 3; do c backup --scheduled; done
     [ "$(find s3/safe/series -name CURRENT | wc -l)" -le 3 ] # two, unless a day has just begun
+    c backup --list --json | jq -e 'length > 0 and all(.state == "complete")'
+    c backup --list s3://safe "${params[@]}" --json | jq -e 'map(.backup) == ["s3://safe/once"]'
+    c restore --drill s3://safe/once "${params[@]}"
+    until_ok 60 eval 'c backup --status --json | jq -e .last_drill'
     run -1 grep -r very-secret s3 "$CLUSTER/journal"
     lose_masters
     c restore s3://safe/series "${params[@]}"

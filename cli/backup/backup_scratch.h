@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A private directory below $TMPDIR or /var/tmp, for a download or a drill. It is locked while its process lives. */
+#pragma once
+
+#include <limits.h>
+#include <stdint.h>
+
+/* All zero at first. */
+struct backup_scratch {
+    char path[PATH_MAX];
+    int lock_fd;
+};
+
+/* It first deletes those that this user's killed processes have left. A second call does nothing. Errors: errno. */
+int backup_scratch_init(struct backup_scratch *s);
+void backup_scratch_fini(struct backup_scratch *s);
+
+const char *backup_scratch_parent(void);

@@ -1,0 +1,127 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/backup/restore_drill.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/statvfs.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "cli/process.h"
+#include "cli/records.h"
+#include "wire/operate.h"
+
+#define SPARE_BYTES (1ull << 30) /* a master or a worker may share the disk */
+
+/* The schedule whose backup is tried. All zero: none. */
+struct schedule {
+    struct curvine *cv;
+    uint64_t revision;
+    bool takes_record;
+    char like[BACKUP_NAME_SIZE];
+};
+
+static void schedule_fini(struct schedule *s)
+{
+    curvine_closep(&s->cv);
+}
+
+static int ask_schedule(struct restore *x, struct schedule *s)
+{
+    struct buf body cleanup(buf_fini) = {0};
+    struct msg_cluster_status_answer a = {0};
+    int status = cli_connect(x->cli, &s->cv) ?: backup_place_of_schedule(x->cli, s->cv, &x->place, NULL, &s->revision);
+    if (status != CLI_OK)
+        return status;
+    int r = cli_ask(s->cv, MSG_cluster_status, &(struct msg_cluster_status){0}, &body, &a);
+    if (r < 0 || a.cluster.n != UUID_SIZE)
+        return cli_fail(x->cli, r ?: -CV_BAD_MESSAGE, NULL, "ask the leader");
+    s->takes_record = a.feature_level >= DRILL_LEVEL;
+    backup_name(uuid_from_bytes(a.cluster), 0, s->like);
+    x->like = s->like;
+    return CLI_OK;
+}
+
+static int record_success(struct cli *cli, const struct schedule *s, uint64_t began_ns)
+{
+    struct buf value cleanup(buf_fini) = {0};
+    int r =
+        rec_backup_made_encode(&(struct rec_backup_made){.began_ns = began_ns, .plan_revision = s->revision}, &value);
+    r = r
+            ?: cli_record_put(s->cv,
+                              (struct msg_record_put){.kind = RECORD_BACKUP,
+                                                      .key = TEXT(BACKUP_DRILL_KEY),
+                                                      .value = {(const char *)value.p, (uint32_t)value.n}},
+                              NULL);
+    return r < 0 ? cli_fail(cli, r, NULL, "tell the leader that the drill has succeeded") : CLI_OK;
+}
+
+/* Before the download. A manifest that cannot be read is reported by the next step. */
+static int make_room(struct restore *x)
+{
+    struct manifest m cleanup(manifest_fini) = {0};
+    struct statvfs fs;
+    int r = backup_scratch_init(&x->place.scratch);
+    if (r < 0)
+        return cli_fail(x->cli, r, "name another one in TMPDIR", "make a directory in '%s'", backup_scratch_parent());
+    if (backup_place_manifest(&x->place, x->name, &m) < 0 || statvfs(x->place.scratch.path, &fs) < 0)
+        return CLI_OK;
+    const uint64_t needed = manifest_bytes(&m) * (backup_place_is_store(&x->place) ? 2 : 1) + SPARE_BYTES;
+    if ((uint64_t)fs.f_bavail * fs.f_frsize >= needed)
+        return CLI_OK;
+    return cli_fail(x->cli, -ENOSPC, "make room there, or name another directory in TMPDIR",
+                    "a drill needs %llu MiB in '%s'", (unsigned long long)(needed >> 20), backup_scratch_parent());
+}
+
+static int restore_and_check(struct restore *x, const char *backup)
+{
+    const char *scratch = x->place.scratch.path;
+    snprintf(x->dirs.master, sizeof(x->dirs.master), "%.4080s/master", scratch);
+    snprintf(x->dirs.journal, sizeof(x->dirs.journal), "%.4080s/journal", scratch);
+    x->id = (struct identity){.incarnation = max(x->manifest.incarnation, 1u), .cluster = uuid_new()};
+    if (setenv("CURVINE_CONFIG", "/dev/null", 1) < 0) /* the tools must not look at this host's directories */
+        return cli_fail(x->cli, -errno, NULL, "restore '%s'", backup);
+    int r = restore_found_node(x) ?: process_run((const char *[]){"cv-master", "check", "--dir", x->dirs.master, NULL});
+    if (r < 0)
+        cli_say(x->cli, "cv restore: the tool above cannot restore '%s'\n  try: another one of cv backup --list\n",
+                backup);
+    return r < 0 ? CLI_FAILED : CLI_OK;
+}
+
+static struct out *describe(const struct restore *x, const char *backup, uint64_t took_ms)
+{
+    static const struct out_column columns[] = {{"backup", OUT_TEXT}, {"of_cluster", OUT_TEXT}, {"made", OUT_TIME},
+                                                {"bytes", OUT_SIZE},  {"inodes", OUT_NUMBER},   {"took", OUT_DURATION},
+                                                {"result", OUT_TEXT}};
+    char cluster[UUID_STRING];
+    struct out *o = out_record(columns, array_size(columns));
+    out_text(o, backup);
+    out_text(o, uuid_format(x->manifest.cluster, cluster));
+    out_number(o, x->manifest.created_ns);
+    out_number(o, manifest_bytes(&x->manifest));
+    out_number(o, x->facts.inodes);
+    out_number(o, took_ms);
+    out_text(o, "it can be restored");
+    return o;
+}
+
+int restore_drill(struct restore *x, const char *argument)
+{
+    struct schedule s cleanup(schedule_fini) = {0};
+    const uint64_t began_ns = clock_wall_ns(), began_ms = clock_ms();
+    const struct config *config;
+    char backup[BACKUP_PATH_SIZE];
+    if (cli_config(x->cli, &config) < 0)
+        return CLI_USAGE;
+    int status = argument ? backup_place_read(x->cli, &x->place, argument) : ask_schedule(x, &s);
+    status = status ?: restore_find(x);
+    x->like = NULL;
+    status = status ?: make_room(x);
+    status = status ?: restore_read(x);
+    status = status ?: restore_check_cluster_keys(x, config);
+    status = status ?: restore_and_check(x, backup_place_path(&x->place, x->name, backup));
+    if (status == CLI_OK && s.takes_record && !x->without_keys)
+        status = record_success(x->cli, &s, began_ns);
+    return status ?: cli_print(x->cli, describe(x, backup, clock_ms() - began_ms));
+}

@@ -1,0 +1,8 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* cv-master check reads and decodes every row of a stopped master. It blocks. */
+#pragma once
+
+#include <stdint.h>
+
+/* It does not compare rows with each other, as cv fsck does. Errors: of master_dir_open() and master_store_open(); -CV_BAD_FORMAT. */
+int master_check(const char *path, uint64_t *ret_rows);
