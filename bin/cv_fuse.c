@@ -30,6 +30,7 @@
 #include "base/heap.h"
 #include "base/log.h"
 #include "base/page_cache.h"
+#include "base/printable.h"
 #include "bin/healthy.h"
 #include "bin/sections.h"
 #include "client/client_ask.h"
@@ -84,12 +85,12 @@ static int check_arguments(char **arguments)
         return DAEMON_USAGE;
     }
     if (strncmp(arguments[0], ":/", 2) != 0) {
-        fprintf(stderr, "cv-fuse: paths of the namespace begin with a colon and a slash: ':/data', not '%s'\n",
-                arguments[0]);
+        print_text(stderr, "cv-fuse: paths of the namespace begin with a colon and a slash: ':/data', not '%s'\n",
+                   arguments[0]);
         return DAEMON_USAGE;
     }
     if (arguments[1][0] == ':') {
-        fprintf(stderr, "cv-fuse: the mount point is a local directory, without a colon: '%s'\n", arguments[1]);
+        print_text(stderr, "cv-fuse: the mount point is a local directory, without a colon: '%s'\n", arguments[1]);
         return DAEMON_USAGE;
     }
     return DAEMON_OK;

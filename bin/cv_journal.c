@@ -13,6 +13,7 @@
  * cv-journal format, join, check, dump, compare, rejoin, force-new-cluster are tools for its directory: raft/journal/tool/journal_tool.h.
  */
 #include "base/crash.h"
+#include "base/printable.h"
 #include "bin/healthy.h"
 #include <libgen.h>
 #include <stdio.h>
@@ -80,7 +81,7 @@ int main(int argc, char **argv)
     if (!d)
         return status;
     if (daemon_arguments(d)[0]) {
-        fprintf(stderr, "cv-journal: unknown command '%s'\nTry: cv-journal --help\n", daemon_arguments(d)[0]);
+        print_text(stderr, "cv-journal: unknown command '%s'\nTry: cv-journal --help\n", daemon_arguments(d)[0]);
         return DAEMON_USAGE;
     }
     const struct journal_options *o = config_options(daemon_config(d), journal);

@@ -23,6 +23,7 @@
 #include "base/crash.h"
 #include "base/error.h"
 #include "base/heap.h"
+#include "base/printable.h"
 #include "base/uuid.h"
 #include "bin/healthy.h"
 #include "bin/keys.h"
@@ -117,8 +118,8 @@ static int restore(const struct config *config, int count, char **arguments)
         r = master_dir_restore(dir, cluster, from, &(struct master_exclusion){keys, access_mode_of(text_of(mode))},
                                &why, &index);
     if (r < 0) {
-        fprintf(stderr, "cv-master: cannot restore '%s' from '%s': %.*s%s (%s)\n", dir, from, (int)why.n,
-                why.n ? (const char *)why.p : "", cv_error_text(r), cv_error_name(r));
+        print_text(stderr, "cv-master: cannot restore '%s' from '%s': %.*s%s (%s)\n", dir, from, (int)why.n,
+                   why.n ? (const char *)why.p : "", cv_error_text(r), cv_error_name(r));
         return DAEMON_FAILED;
     }
     printf("%llu\n", (unsigned long long)index);
@@ -132,7 +133,7 @@ static int describe(const struct config *config, int count, char **arguments)
         return usage();
     int r = master_backup_describe(arguments[1], &all);
     if (r < 0)
-        fprintf(stderr, "cv-master: cannot read '%s': %s (%s)\n", arguments[1], cv_error_text(r), cv_error_name(r));
+        print_text(stderr, "cv-master: cannot read '%s': %s (%s)\n", arguments[1], cv_error_text(r), cv_error_name(r));
     else if ((r = json_dumpf(all, stdout, 0)) == 0)
         putchar('\n');
     json_decref(all);
@@ -152,7 +153,7 @@ static int check(const struct config *config, int count, char **arguments)
         return usage();
     int r = master_check(dir, &rows);
     if (r < 0)
-        fprintf(stderr, "cv-master: cannot read '%s': %s (%s)\n", dir, cv_error_text(r), cv_error_name(r));
+        print_text(stderr, "cv-master: cannot read '%s': %s (%s)\n", dir, cv_error_text(r), cv_error_name(r));
     else
         printf("%llu rows are sound\n", (unsigned long long)rows);
     return r < 0 ? DAEMON_FAILED : DAEMON_OK;
@@ -171,7 +172,7 @@ static int format(const struct config *config, int count, char **arguments)
     if (!id)
         return data_dir_whose(master_dir_cluster(dir, &there), there);
     if (strcmp(id, "new") != 0 && uuid_parse(id, &cluster) < 0) {
-        fprintf(stderr, "cv-master: '%s' is not a cluster id such as %s\n", id, uuid_format(cluster, text));
+        print_text(stderr, "cv-master: '%s' is not a cluster id such as %s\n", id, uuid_format(cluster, text));
         return DAEMON_USAGE;
     }
     int r = data_dirs_check(config, dir, cluster, &why);
@@ -182,11 +183,11 @@ static int format(const struct config *config, int count, char **arguments)
     if (r == -CV_ALREADY_FORMATTED && master_dir_cluster(dir, &there) == 0)
         (void)buf_printf(&why, "it belongs to cluster %s", uuid_format(there, text));
     if (r < 0) {
-        fprintf(stderr, "cv-master: cannot format '%s': %s (%s)%s%.*s\n", dir, cv_error_text(r), cv_error_name(r),
-                r == -CV_LOCKED ? ": stop it first (systemctl stop cv-master)"
-                : why.n         ? ": "
-                                : "",
-                (int)why.n, why.n ? (const char *)why.p : "");
+        print_text(stderr, "cv-master: cannot format '%s': %s (%s)%s%.*s\n", dir, cv_error_text(r), cv_error_name(r),
+                   r == -CV_LOCKED ? ": stop it first (systemctl stop cv-master)"
+                   : why.n         ? ": "
+                                   : "",
+                   (int)why.n, why.n ? (const char *)why.p : "");
         return DAEMON_FAILED;
     }
     printf("%s\n", uuid_format(cluster, text));
@@ -199,13 +200,13 @@ static bool confirmed(struct uuid cluster, const char *yes)
     struct uuid u;
     uuid_format(cluster, id);
     if (!yes) {
-        fprintf(stderr, "Type the id of the cluster to continue (%s): ", id);
+        print_text(stderr, "Type the id of the cluster to continue (%s): ", id);
         yes = fgets(typed, sizeof(typed), stdin) ? typed : "";
         typed[strcspn(typed, "\r\n")] = '\0';
     }
     if (uuid_parse(yes, &u) == 0 && uuid_equal(u, cluster))
         return true;
-    fprintf(stderr, "\ncv-master: not confirmed, nothing was changed. Without a terminal: --yes %s\n", id);
+    print_text(stderr, "\ncv-master: not confirmed, nothing was changed. Without a terminal: --yes %s\n", id);
     return false;
 }
 
@@ -228,28 +229,30 @@ static int rejoin(const struct config *config, int count, char **arguments)
     if (arguments[optind])
         return usage();
     if (dir_lock(dir, &lock_fd, &holder) == -CV_LOCKED) {
-        fprintf(stderr, "cv-master: process %d works in %s: stop it first (systemctl stop cv-master)\n", (int)holder,
-                dir);
+        print_text(stderr, "cv-master: process %d works in %s: stop it first (systemctl stop cv-master)\n", (int)holder,
+                   dir);
         return DAEMON_FAILED;
     }
     closep(&lock_fd); /* for whom does it */
     int r = master_dir_cluster(dir, &cluster);
     if (r == 0) {
-        fprintf(stderr,
-                "%s: this deletes the namespace in it. The other masters have all of it if a majority of them runs (cv "
-                "raft "
-                "status shows it);\notherwise it is LOST.\n",
-                dir);
+        print_text(
+            stderr,
+            "%s: this deletes the namespace in it. The other masters have all of it if a majority of them runs (cv "
+            "raft "
+            "status shows it);\notherwise it is LOST.\n",
+            dir);
         if (!confirmed(cluster, yes))
             return DAEMON_FAILED;
         r = master_dir_rejoin(dir);
     }
     if (r < 0) {
-        fprintf(stderr, "cv-master: cannot rejoin with '%s': %s (%s)%s\n", dir, cv_error_text(r), cv_error_name(r),
-                r == -CV_LOCKED ? ": stop it first (systemctl stop cv-master)" : "");
+        print_text(stderr, "cv-master: cannot rejoin with '%s': %s (%s)%s\n", dir, cv_error_text(r), cv_error_name(r),
+                   r == -CV_LOCKED ? ": stop it first (systemctl stop cv-master)" : "");
         return DAEMON_FAILED;
     }
-    printf("%s: empty; the journal beside it fills it when that journal is a member (cv raft add, replace)\n", dir);
+    print_text(stdout,
+               "%s: empty; the journal beside it fills it when that journal is a member (cv raft add, replace)\n", dir);
     return DAEMON_OK;
 }
 

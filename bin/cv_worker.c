@@ -18,6 +18,7 @@
 
 #include "base/crash.h"
 #include "base/error.h"
+#include "base/printable.h"
 #include "base/uuid.h"
 #include "bin/healthy.h"
 #include "bin/keys.h"
@@ -123,7 +124,7 @@ static int format(const struct config *config, int count, char **arguments)
     if (!id)
         return worker_dir_choose(o, dir, &d) < 0 ? DAEMON_FAILED : data_dir_whose(whose(d.path, &there), there);
     if (uuid_parse(id, &cluster) < 0) {
-        fprintf(stderr, "cv-worker: '%s' is not a cluster id\n", id);
+        print_text(stderr, "cv-worker: '%s' is not a cluster id\n", id);
         return DAEMON_USAGE;
     }
     if (worker_dir_choose(o, dir, &d) < 0)
@@ -136,8 +137,8 @@ static int format(const struct config *config, int count, char **arguments)
     if (r == -CV_ALREADY_FORMATTED && whose(d.path, &there) == 0)
         (void)buf_printf(&why, "it belongs to cluster %s", uuid_format(there, text));
     if (r < 0) {
-        fprintf(stderr, "cv-worker: cannot format '%s': %s (%s)%s%.*s\n", d.path, cv_error_text(r), cv_error_name(r),
-                why.n ? ": " : "", (int)why.n, why.n ? (const char *)why.p : "");
+        print_text(stderr, "cv-worker: cannot format '%s': %s (%s)%s%.*s\n", d.path, cv_error_text(r), cv_error_name(r),
+                   why.n ? ": " : "", (int)why.n, why.n ? (const char *)why.p : "");
         return DAEMON_FAILED;
     }
     printf("%016llx\n", (unsigned long long)worker);
@@ -156,12 +157,13 @@ static int settle_identity(const struct worker_options *o, char **arguments)
     if (r == 0)
         printf("%016llx\n", (unsigned long long)worker);
     else
-        fprintf(stderr, "cv-worker: cannot %s: %s\n", arguments[0],
-                r == -EPERM ? "no leader has heard another worker with this id, so its data may be the only copy"
-                : r == -CV_CONFLICT ? "these disks have served on a host with this name, so they may be the original; "
-                                      "if they are, stop the copy and run cv-worker adopt here; if not, add --force"
-                : r == -CV_LOCKED   ? "it runs; stop it first (systemctl stop cv-worker)"
-                                    : cv_error_text(r));
+        print_text(stderr, "cv-worker: cannot %s: %s\n", arguments[0],
+                   r == -EPERM ? "no leader has heard another worker with this id, so its data may be the only copy"
+                   : r == -CV_CONFLICT
+                       ? "these disks have served on a host with this name, so they may be the original; "
+                         "if they are, stop the copy and run cv-worker adopt here; if not, add --force"
+                   : r == -CV_LOCKED ? "it runs; stop it first (systemctl stop cv-worker)"
+                                     : cv_error_text(r));
     return r < 0 ? DAEMON_FAILED : DAEMON_OK;
 }
 

@@ -193,10 +193,11 @@ int cli_usage(struct cli *cli, const char *format, ...)
     va_start(args, format);
     char *text cleanup(freep) = printable_format(format, args);
     va_end(args);
+    /* raw: it is escaped already */
     fprintf(stderr, "cv%s%s: %s", name ? " " : "", name ? name : "", text ? cli_typed(cli, text) : "wrong usage");
     if (name)
-        fprintf(stderr, "\nUsage: cv %s%s%s\nMore: cv help %s\n", name, *cli->command->args ? " " : "",
-                cli->command->args, name);
+        print_text(stderr, "\nUsage: cv %s%s%s\nMore: cv help %s\n", name, *cli->command->args ? " " : "",
+                   cli->command->args, name);
     else
         fprintf(stderr, "\nMore: cv help all\n");
     return CLI_USAGE;
@@ -232,7 +233,7 @@ int cli_unknown(struct cli *cli, char **words)
     }
     print_text(stderr, "cv: unknown command '%s%s%s'", words[0], member ? " " : "", member ? words[1] : "");
     if (answer)
-        fprintf(stderr, "\n  try: %s", cli_typed(cli, answer));
+        fprintf(stderr, "\n  try: %s", cli_typed(cli, answer)); /* raw: from habits.def */
     else if (near.word)
         print_text(stderr, ", did you mean '%s'?", name_typed(cli, member ? words[0] : "", near.word));
     print_text(stderr, "\nMore: cv help %s\n", member ? words[0] : "all");

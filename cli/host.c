@@ -101,8 +101,8 @@ void host_advise(struct cli *cli, const struct host_daemon daemons[HOST_DAEMONS]
         fprintf(stderr, "  next: systemctl enable --now curvine.target");
         for (size_t i = 0; i < HOST_DAEMONS; i++)
             if (daemons[i].state == HOST_STOPPED)
-                fprintf(stderr, " %s", daemons[i].program);
-        fprintf(stderr, "\n  if one ends again: journalctl -u %s -n 20\n", daemons[0].program);
+                print_text(stderr, " %s", daemons[i].program);
+        print_text(stderr, "\n  if one ends again: journalctl -u %s -n 20\n", daemons[0].program);
     } else if (hidden) {
         cli_say(cli, "  next: sudo cv cluster status\n");
     } else {

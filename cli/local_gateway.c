@@ -4,6 +4,7 @@
 
 #include "auth/auth_file.h"
 #include "base/error.h"
+#include "base/printable.h"
 #include "cli/local.h"
 #include "cli/process.h"
 
@@ -33,8 +34,9 @@ int local_show_gateway(struct cli *cli, const char *dir)
         (r = config_text(c, "gateway", "listen", listen, sizeof(listen))) < 0)
         return cli_fail(cli, r, NULL, "read '%s'", path);
     if (cli->form == OUT_TABLE)
-        printf("export AWS_ENDPOINT_URL=http://%s\nexport AWS_ACCESS_KEY_ID=%s\nexport AWS_SECRET_ACCESS_KEY=%s\n"
-               "export AWS_DEFAULT_REGION=us-east-1\n",
-               listen, f.keys[0].id, auth_key_format(f.keys, key) + AUTH_ID_SIZE + 1);
+        print_text(stdout,
+                   "export AWS_ENDPOINT_URL=http://%s\nexport AWS_ACCESS_KEY_ID=%s\nexport AWS_SECRET_ACCESS_KEY=%s\n"
+                   "export AWS_DEFAULT_REGION=us-east-1\n",
+                   listen, f.keys[0].id, auth_key_format(f.keys, key) + AUTH_ID_SIZE + 1);
     return cli_printed(cli, 0);
 }

@@ -142,7 +142,7 @@ static void write_node(FILE *f, const char *dir, unsigned node, unsigned masters
     char name[24];
     write_cluster(f, dir, node, masters);
     for (size_t i = 0; i < array_size(daemons); i++) {
-        fprintf(f, "\n%s:\n  dir: ", daemons[i]);
+        fprintf(f, "\n%s:\n  dir: ", daemons[i]); /* raw: a file */
         put_quoted(f, "%s/%s", dir, of_node(daemons[i], node, name));
         fprintf(f,
                 "\n"

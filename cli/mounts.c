@@ -14,6 +14,7 @@
 #include <sys/wait.h>
 
 #include "base/cleanup.h"
+#include "base/printable.h"
 #include "cli/process.h"
 
 #define TYPE "fuse.curvine"
@@ -329,8 +330,9 @@ unsigned mounts_holders(const char *point, struct buf *ret)
         int comm cleanup(closep) = openat(fd, "comm", O_RDONLY | O_CLOEXEC);
         ssize_t n = comm < 0 ? 0 : read(comm, name, sizeof(name) - 1);
         name[max(n, (ssize_t)0)] = '\0';
-        name[strcspn(name, "\n")] = '\0';
-        buf_printf(ret, "    %7s %s (%s)\n", e->d_name, name, why);
+        char shown[4 * sizeof(name)];
+        printable_copy((struct text){name, (uint32_t)strcspn(name, "\n")}, shown, sizeof(shown));
+        buf_printf(ret, "    %7s %s (%s)\n", e->d_name, shown, why);
         count++;
     }
     if (d)

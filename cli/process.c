@@ -38,7 +38,7 @@ int process_run(const char *const *argv)
         dup2(out[1], STDOUT_FILENO);
         dup2(out[1], STDERR_FILENO);
         execvp(path, (char *const *)(uintptr_t)argv);
-        dprintf(STDERR_FILENO, "%s: %s\n", path, strerror(errno));
+        print_text(stderr, "%s: %s\n", path, strerror(errno));
         _exit(127);
     }
     close(out[1]);
@@ -51,7 +51,7 @@ int process_run(const char *const *argv)
         return -ECHILD;
     if (WIFEXITED(status) && WEXITSTATUS(status) == 0)
         return 0;
-    fwrite(output, 1, n, stderr); /* its own words say why */
+    fwrite(output, 1, n, stderr); /* raw: its own words say why, and it has escaped them */
     return -ECHILD;
 }
 
@@ -86,7 +86,7 @@ static pid_t launch(const char *const *argv, const char *log, bool own_session, 
     signal(SIGPIPE, SIG_DFL);
     if (chdir("/") == 0)
         execvp(path, (char *const *)(uintptr_t)argv);
-    dprintf(STDERR_FILENO, "%s: %s\n", path, strerror(errno));
+    print_text(stderr, "%s: %s\n", path, strerror(errno));
     _exit(127);
 }
 

@@ -229,8 +229,9 @@ fresh: ## type the README on a fresh machine that has git, make and a clone; as 
 	tests/lab/fresh $(or $(RELEASE),bookworm) $(T)
 
 .PHONY: layers circles fuzz
-layers: ## compare the includes with tests/layers.txt
+layers: ## compare the includes with tests/layers.txt, and refuse output that does not escape or quote
 	@tests/check-layers
+	@tests/check-text
 	@! grep -rnE --include='*.[ch]' --exclude=thread.c --exclude=old_glibc.h 'pthread_create\(|_(timed|clock)(wait|lock)\(' src raft meta worker fuse gateway cli bin || \
 	    { echo "start threads and wait for a time with src/base/thread.h"; false; }
 
@@ -280,7 +281,7 @@ lint-scripts:
 	@shellcheck --external-sources --severity=warning $(call scripts,bash|bats|/bin/sh) $(shell git ls-files '*.bash')
 	@flake8 $(call scripts,python3) tests/bats/*.py tests/posix/*.py tests/gateway/*.py tests/clouds/mocks tests/load/campaign
 	@mypy --strict --scripts-are-modules --no-error-summary --cache-dir $(O)/lint/mypy tests/run-bats tests/check-assertions \
-	    tests/affected tests/bench/update-page \
+	    tests/affected tests/check-text tests/bench/update-page \
 	    tests/bench/beside-refused tests/check-links tests/check-commands tests/gateway/gateway_client.py tests/gateway/cases tests/gateway/attached tests/gateway/differential
 	@tests/check-assertions
 

@@ -11,6 +11,7 @@
 #include "base/address.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/printable.h"
 #include "cli/auth/auth_leader.h"
 #include "cli/records.h"
 #include "client/client_key.h"
@@ -262,7 +263,7 @@ static int hand_out(struct cli *cli, const struct auth_leader *l, const struct r
     auth_key_format(&secret, text);
     if (cli->form == OUT_TABLE) {
         if (!file)
-            printf("%s\n", text);
+            print_text(stdout, "%s\n", text);
         return cli_printed(cli, 0);
     }
     struct out *o = out_record(columns, array_size(columns));
@@ -388,7 +389,7 @@ int cmd_auth_rotate(struct cli *cli, int argc, char **argv)
     if ((status = issue(cli, &l, k, id, revision)) != CLI_OK)
         return status;
     if (ends_now.n)
-        fprintf(stderr, "The key before the last, " TEXT_FMT ", ends now.\n", TEXT_ARG(ends_now));
+        print_text(stderr, "The key before the last, " TEXT_FMT ", ends now.\n", TEXT_ARG(ends_now));
     return hand_out(cli, &l, k, o.file);
 }
 
@@ -436,7 +437,7 @@ int cmd_auth_token(struct cli *cli, int argc, char **argv)
         min(l.status.wall_ns + o.expires_ms * NS_PER_MS, o.key.ends_ns ? o.key.ends_ns : UINT64_MAX);
     auth_token_make(&secret, ends_ns / NS_PER_S, service, o.tls, token);
     if (cli->form == OUT_TABLE) {
-        printf("%s\n", token);
+        print_text(stdout, "%s\n", token);
         return cli_printed(cli, 0);
     }
     struct out *out = out_record(columns, array_size(columns));

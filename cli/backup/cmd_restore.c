@@ -10,6 +10,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/printable.h"
 #include "cli/backup/restore_drill.h"
 #include "cli/cluster_view.h"
 #include "cli/connect.h"
@@ -273,10 +274,10 @@ int cmd_restore(struct cli *cli, int argc, char **argv)
         return cli_fail(cli, -ECANCELED, "--revoke NAMES leaves keys out; nothing was changed", "restore");
     int r = x.dry_run ? 0 : restore_found_node(&x);
     if (r == -ECHILD) {
-        fprintf(stderr,
-                "cv restore: the tool above failed, and '%s' and '%s' hold no complete cluster\n"
-                "  try: fix the cause, remove both directories, and repeat this command\n",
-                x.dirs.master, x.dirs.journal);
+        print_text(stderr,
+                   "cv restore: the tool above failed, and '%s' and '%s' hold no complete cluster\n"
+                   "  try: fix the cause, remove both directories, and repeat this command\n",
+                   x.dirs.master, x.dirs.journal);
         return CLI_FAILED;
     }
     if (r < 0)

@@ -8,6 +8,7 @@
 #include <stdatomic.h>
 
 #include "base/clock.h"
+#include "base/printable.h"
 #include "base/thread.h"
 #include "cli/bench/bench.h"
 #include "cli/interrupt.h"
@@ -34,6 +35,7 @@ static void show(void)
     const char *test = watch.stopped ? "stopping" : watch.test;
     uint64_t ops = watch.ops, done = watch.done;
     if (test && ops)
+        /* raw: the name of a test, between the terminal's codes */
         fprintf(stderr, "%sbench: %s, %" PRIu64 " of %" PRIu64 "%s", watch.live ? CLEAR_LINE : "", test, min(done, ops),
                 ops, watch.live ? "" : "\n");
 }
@@ -47,8 +49,8 @@ static void *run(void *arg)
             watch.stopped = true;
         }
         if (now > watch.moved_ns + (watch.stopped ? STALL_STOPPED_MS : STALL_MS) * NS_PER_MS) {
-            fprintf(stderr, "%scv bench: the target does not answer; when it does, remove %s\n",
-                    watch.live ? CLEAR_LINE : "", watch.leftovers);
+            fputs(watch.live ? CLEAR_LINE : "", stderr);
+            print_text(stderr, "cv bench: the target does not answer; when it does, remove %s\n", watch.leftovers);
             _exit(CLI_FAILED);
         }
         if (now >= shown_ns + (watch.live ? LIVE_MS : LINE_MS) * NS_PER_MS) {

@@ -9,6 +9,7 @@
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/printable.h"
 #include "cli/cluster/cluster_problems.h"
 #include "cli/connect.h"
 #include "cli/host.h"
@@ -173,7 +174,7 @@ static void found_two(struct cluster_look *l)
         l, HEALTH_TWO_CLUSTERS, text_of(other->address), detail,
         "on each host of the one given up: systemctl stop cv-master cv-journal; cv-journal rejoin --incarnation "
         "%" PRIu32 "; cv-master rejoin; systemctl start cv-journal cv-master; then here: cv raft add %s",
-        leader->answer.incarnation, journal_address(other, journal));
+        leader->answer.incarnation, SHELL(journal_address(other, journal)));
 }
 
 static void found_left(struct cluster_look *l, const struct master_says *m)
@@ -183,7 +184,7 @@ static void found_left(struct cluster_look *l, const struct master_says *m)
         l, HEALTH_MASTER_LEFT_BEHIND, text_of(m->address),
         "on the host of %s: systemctl stop cv-master cv-journal; cv-journal rejoin; cv-master rejoin; systemctl start "
         "cv-journal cv-master; then here: cv raft add %s",
-        m->address, journal_address(m, journal));
+        m->address, SHELL(journal_address(m, journal)));
 }
 
 static void found_outside(struct cluster_look *l, const struct master_says *m)
@@ -194,7 +195,7 @@ static void found_outside(struct cluster_look *l, const struct master_says *m)
     found(l, HEALTH_MASTER_NOT_MEMBER, text_of(m->address),
           "take %s out of cluster.masters, or add it: cv raft add %s; if it was a member before, first stop it and run "
           "cv-journal rejoin%s and cv-master rejoin there",
-          m->address, journal_address(m, journal), incarnation);
+          m->address, SHELL(journal_address(m, journal)), incarnation);
 }
 
 /* Without it, the others must still have a majority and a master. */
@@ -208,7 +209,7 @@ static void found_damaged(struct cluster_look *l, const struct master_says *m, s
               " (dmesg); if all other masters are healthy, there: systemctl stop cv-master cv-journal; cv-journal "
               "rejoin; cv-master rejoin; "
               "systemctl start cv-journal cv-master; then here: cv raft replace %016" PRIx64 " %s",
-              TEXT_ARG(address), k->id, k->address);
+              TEXT_ARG(address), k->id, SHELL(k->address));
     else
         found(l, HEALTH_MASTER_DAMAGED, text_of(m->address), "look at the disk on the host of " TEXT_FMT " (dmesg); %s",
               TEXT_ARG(address),
@@ -231,7 +232,8 @@ static void found_master_down(struct cluster_look *l, const struct master_says *
           "cv-journal join --cluster %s --incarnation %" PRIu32
           "; runuser -u curvine -- cv-master format --cluster %s; systemctl enable --now curvine.target cv-journal "
           "cv-master; then here: cv raft add %s",
-          m->address, v->cluster, max(v->incarnation, 1u), v->cluster, journal_address(m, journal));
+          m->address, SHELL(v->cluster), max(v->incarnation, 1u), SHELL(v->cluster),
+          SHELL(journal_address(m, journal)));
 }
 
 static void add_master(struct cluster_look *l, const struct master_says *m)
@@ -366,7 +368,7 @@ static void check_client_addresses(struct cluster_look *l)
                      (int)(self.address.p + self.address.n - port), port);
         found(l, HEALTH_MASTER_ADDRESS_WRONG, text_of(wrong[i]->address),
               "it does not answer at %s: cv raft set-addr %016" PRIx64 " %s --clients %s", k->client_address, k->id,
-              k->address, right);
+              SHELL(k->address), SHELL(right));
     }
 }
 

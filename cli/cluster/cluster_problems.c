@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "base/printable.h"
 #include "wire/check.h"
 
 #define GROW_BY 64
@@ -84,7 +85,7 @@ static void add_maintenance(struct cluster_look *l, const struct rec_node_info *
     out_format_duration((n->started_ns - min(n->started_ns, l->view.leader->answer.wall_ns)) / NS_PER_MS, left,
                         sizeof(left));
     cluster_problem_add(l, HEALTH_IN_MAINTENANCE, n->address, detail,
-                        "it ends in %s; when the host is back: cv node resume " TEXT_FMT, left, TEXT_ARG(n->address));
+                        "it ends in %s; when the host is back: cv node resume %s", left, SHELL_TEXT(n->address));
 }
 
 static void add_reported(struct cluster_look *l, const struct rec_node_info *n)

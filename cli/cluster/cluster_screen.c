@@ -5,6 +5,7 @@
 #include <stdarg.h>
 
 #include "base/clock.h"
+#include "base/printable.h"
 #include "base/uuid.h"
 #include "cli/cluster/open_ports.h"
 #include "wire/access.h"
@@ -27,7 +28,9 @@ struct screen {
 static void put(struct screen *s, const char *colour, const char *text)
 {
     bool on = s->look->cli->colour && *colour;
-    printf("%s%s%s\n", on ? colour : "", text, on ? "\033[0m" : "");
+    fputs(on ? colour : "", stdout); /* raw: the terminal's code */
+    print_text(stdout, "%s", text);
+    puts(on ? "\033[0m" : "");
     s->lines++;
 }
 
@@ -40,7 +43,7 @@ static __attribute__((format(printf, 4, 5))) void line(struct screen *s, const c
     vsnprintf(text, sizeof(text), format, args);
     va_end(args);
     char *safe cleanup(freep) = out_printable(text);
-    printf("  %-9s ", label);
+    print_text(stdout, "  %-9s ", label);
     put(s, colour, safe ? safe : "");
 }
 

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "auth/auth_file.h"
+#include "base/printable.h"
 #include "base/uuid.h"
 #include "cli/cluster/cluster_screen.h"
 #include "cli/cluster/open_ports.h"
@@ -156,8 +157,8 @@ int cmd_health(struct cli *cli, int argc, char **argv)
     else
         status = cli_print(cli, problems_table(&l));
     if (backup && cli->form < OUT_AS_JSON)
-        printf("last good backup: %s\n", backup);
+        print_text(stdout, "last good backup: %s\n", backup);
     if (drill && cli->form < OUT_AS_JSON)
-        printf("last good restore drill: %s\n", drill);
+        print_text(stdout, "last good restore drill: %s\n", drill);
     return status != CLI_OK ? status : status_of(&l);
 }

@@ -197,7 +197,7 @@ static void say_next(const struct host_daemon daemons[HOST_DAEMONS], bool restar
         bool any = false;
         for (size_t i = 0; i < HOST_DAEMONS; i++)
             if (steps[s].states & 1u << daemons[i].state) {
-                fprintf(stderr, "%s%s %s", any ? "" : "next: ", any ? "" : steps[s].command, daemons[i].program);
+                print_text(stderr, "%s%s %s", any ? "" : "next: ", any ? "" : steps[s].command, daemons[i].program);
                 any = true;
             }
         if (any)
@@ -258,9 +258,9 @@ static int init(struct cli *cli, struct plan *p)
     }
     if (status != CLI_OK)
         return status;
-    printf("cluster %s\n", p->id);
+    print_text(stdout, "cluster %s\n", p->id);
     if (p->peers)
-        cli_say(cli, "on the other hosts: cv cluster init --cluster-id %s --peers %s\n", p->id, p->peers);
+        cli_say(cli, "on the other hosts: cv cluster init --cluster-id %s --peers %s\n", SHELL(p->id), SHELL(p->peers));
     say_next(daemons, p->listen);
     return CLI_OK;
 }

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/cleanup.h"
+#include "base/printable.h"
 #include "cli/cli.h"
 
 #define WIDTH 80
@@ -26,7 +27,7 @@ static void print_wrapped(const char *text)
             putchar('\n');
             column = 0;
         }
-        column += (size_t)printf("%s%.*s", column ? " " : "  ", (int)n, text);
+        column += (size_t)print_text(stdout, "%s%.*s", column ? " " : "  ", (int)n, text);
         text += n;
         if (*text == '\n') {
             putchar('\n');
@@ -76,7 +77,8 @@ int cmd_health_explain(struct cli *cli, int argc, char **argv)
         return print_all(cli, argc - optind, argv + optind);
     for (int i = optind; i < argc; i++) {
         const struct health_row *h = &health_rows[health_find(text_of(argv[i]))];
-        printf("%s%s (%s)\n", i > optind ? "\n" : "", h->code, h->state);
+        fputs(i > optind ? "\n" : "", stdout);
+        print_text(stdout, "%s (%s)\n", h->code, h->state);
         print_wrapped(h->summary);
         putchar('\n');
         print_wrapped(h->explanation);

@@ -129,7 +129,7 @@ int cmd_config_check(struct cli *cli, int argc, char **argv)
         return status == CLI_OK && !valid ? CLI_FAILED : status;
     }
     if (!valid) {
-        fprintf(stderr, "%s", (char *)problems.p);
+        fprintf(stderr, "%s", (char *)problems.p); /* raw: lines that config.c has escaped */
         return CLI_FAILED;
     }
     if (path)
@@ -137,7 +137,7 @@ int cmd_config_check(struct cli *cli, int argc, char **argv)
     else
         printf("no configuration file: all options are at their defaults\n");
     if (notes.n)
-        fprintf(stderr, "Not for daemons on the same host:\n%s", (char *)notes.p);
+        fprintf(stderr, "Not for daemons on the same host:\n%s", (char *)notes.p); /* raw: likewise */
     return CLI_OK;
 }
 

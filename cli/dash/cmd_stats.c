@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/printable.h"
 #include "cli/dash/dash.h"
 #include "cli/mounts.h"
 #include "io/net.h"
@@ -222,15 +223,16 @@ static int print_profile(struct watch *w)
     if (for_scripts(w))
         return print_profile_json(w);
     out_format_duration(w->total ? growth(w, F_span) / NS_PER_MS : w->interval_ms, span, sizeof(span));
-    printf("%s%s  %s %s\n", w->printed ? "\n" : "", dash_format(UNIT_CLOCK, clock_wall_ns() / NS_PER_MS).s,
-           w->total ? "since it was mounted:" : "the last", span);
+    fputs(w->printed ? "\n" : "", stdout);
+    print_text(stdout, "%s  %s %s\n", dash_format(UNIT_CLOCK, clock_wall_ns() / NS_PER_MS).s,
+               w->total ? "since it was mounted:" : "the last", span);
     w->table.widest[0] = max(w->table.widest[0], (int)strlen("write_commit")); /* the tables line up */
     for (size_t l = 0; r == 0 && l < array_size(layers); l++) {
         fill_layer(w, layers[l].name);
         if (!w->table.count)
             continue;
         any = true;
-        puts(layers[l].title);
+        print_text(stdout, "%s\n", layers[l].title);
         r = dash_table_print(&w->table, &w->canvas, dash_print_width(w->cli), w->cli->colour);
     }
     if (!any)

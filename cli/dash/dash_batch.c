@@ -5,6 +5,7 @@
 #include "auth/auth_rights.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/printable.h"
 #include "cli/connect.h"
 #include "cli/dash/dash.h"
 
@@ -23,7 +24,7 @@ static int print_text(struct dash *d, int width)
         dash_table_fill(t, dash_frame(d));
         if (!t->count)
             continue;
-        printf("\n%s\n", t->view->title);
+        print_text(stdout, "\n%s\n", t->view->title);
         r = dash_table_print(t, &c, width, d->cli->colour);
     }
     return r;

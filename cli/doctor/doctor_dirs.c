@@ -73,7 +73,7 @@ static void check_owner(struct doctor *d, const struct doctor_dir *dir)
         return;
     const struct passwd *service = find_service_user(d);
     if (service && st.st_uid != service->pw_uid) {
-        snprintf(action, sizeof(action), "chown -R " HOST_USER ": %s", dir->path);
+        snprintf(action, sizeof(action), "chown -R " HOST_USER ": %s", SHELL(dir->path));
         doctor_say(d, DOCTOR_WRONG, action, "%s does not belong to " HOST_USER ", whom %s runs as", dir->path,
                    dir->program);
         return;
@@ -83,7 +83,7 @@ static void check_owner(struct doctor *d, const struct doctor_dir *dir)
         snprintf(action, sizeof(action), "chmod u+rwx %s", SHELL(dir->path));
         doctor_say(d, DOCTOR_WRONG, action, "%s: its owner may not write there", dir->path);
     } else if (find_foreign(dir->path, st.st_uid, name, sizeof(name))) {
-        snprintf(action, sizeof(action), "chown -R %s %s", owner ? owner->pw_name : "OWNER", SHELL(dir->path));
+        snprintf(action, sizeof(action), "chown -R %s %s", owner ? SHELL(owner->pw_name) : "OWNER", SHELL(dir->path));
         doctor_say(d, DOCTOR_WRONG, action, "%s: '%s' in it belongs to somebody else", dir->path, name);
     }
 }
@@ -114,7 +114,7 @@ static void check_room(struct doctor *d, const struct doctor_dir *dir, const str
     uint64_t room = (uint64_t)fs->f_bavail * fs->f_frsize;
     char action[4400];
     if (fs->f_flag & ST_RDONLY) {
-        snprintf(action, sizeof(action), "see dmesg, then mount -o remount,rw %s", dir->mount.point);
+        snprintf(action, sizeof(action), "see dmesg, then mount -o remount,rw %s", SHELL(dir->mount.point));
         doctor_say(d, DOCTOR_WRONG, action, "%s is on a read-only file system", dir->path);
     } else if (reserve && room < *reserve) {
         snprintf(action, sizeof(action), "make room on %s, or lower %s.%s", dir->mount.point, dir->section, key);

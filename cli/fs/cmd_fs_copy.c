@@ -10,6 +10,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/printable.h"
 #include "client/client_provisional.h"
 #include "client/cluster_map.h"
 #include "cli/connect.h"
@@ -304,7 +305,7 @@ static int copy_all(struct copying *c, const char *verb, char **sources, int n, 
         progress_fail(&c->progress, r, verb, NULL);
     int status = progress_end(&c->progress);
     if (r == -ECANCELED || ended == -ECANCELED) {
-        fprintf(stderr, "cv fs %s: interrupted; incomplete copies were removed\n", verb);
+        print_text(stderr, "cv fs %s: interrupted; incomplete copies were removed\n", verb);
         return CLI_FAILED;
     }
     return status;

@@ -60,7 +60,7 @@ static int print_line(struct lines *l, const char *before, const char *name)
     if (l->terminal && !shown)
         return -ENOMEM;
     errno = 0;
-    if (printf("%s%s\n", before, shown ? shown : name) < 0)
+    if (printf("%s%s\n", before, shown ? shown : name) < 0) /* raw: escaped for a terminal; a script needs the name */
         l->error = errno ? -errno : -EIO;
     return l->error;
 }

@@ -14,6 +14,7 @@
 
 #include "base/bound.h"
 #include "base/clock.h"
+#include "base/printable.h"
 #include "cli/connect.h"
 #include "cli/fs/watch.h"
 #include "client/client_listen.h"
@@ -70,7 +71,7 @@ static int print_event(struct watch *w, enum watch_event event, const char *belo
         json_decref(line);
         putchar('\n');
     } else {
-        printf("%-10s %s\n", names[event], printable);
+        print_text(stdout, "%-10s %s\n", names[event], printable);
     }
     if (f->once)
         w->report = NULL;

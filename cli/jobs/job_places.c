@@ -5,6 +5,7 @@
 
 #include "base/error.h"
 #include "base/file.h"
+#include "base/printable.h"
 #include "base/utf8.h"
 #include "cli/connect.h"
 #include "cli/jobs/job_order.h"
@@ -129,10 +130,9 @@ static int add_list(struct job_order *o, const char *base)
         cut_slashes(entry + (*entry == ':'));
         char **first = *entry ? tsearch(entry, &seen, compare_entries) : NULL;
         if (*entry && (!first || *first == entry) && (status = add_entry(o, &l, entry)) != CLI_OK)
-            fprintf(stderr, "  that is line %zu of the list '%s'; nothing was started\n%s", line, o->list_file,
-                    base || o->job.flags & JOB_TWO_ENDS
-                        ? ""
-                        : "  for relative paths name their directory: --files-from LIST :/DIR\n");
+            print_text(stderr, "  that is line %zu of the list '%s'; nothing was started\n", line, o->list_file);
+        if (status != CLI_OK && !base && !(o->job.flags & JOB_TWO_ENDS))
+            fputs("  for relative paths name their directory: --files-from LIST :/DIR\n", stderr);
     }
     tdestroy(seen, keep_entry);
     return status == CLI_OK && !o->paths.count ? cli_usage(o->cli, "the list '%s' has no paths", o->list_file) : status;

@@ -49,14 +49,14 @@ static int start_all(struct cli *cli, const char *dir)
         pid_t pid = local_pid(dir, d);
         uint64_t start = clock_ns();
         if (pid) {
-            fprintf(stderr, "%-10s runs already (pid %d)\n", d->name, (int)pid);
+            print_text(stderr, "%-10s runs already (pid %d)\n", d->name, (int)pid);
             continue;
         }
         int status = local_start(cli, dir, d, until, &pid);
         if (status != CLI_OK)
             return status;
-        fprintf(stderr, "%-10s ready after %llu ms (pid %d)\n", d->name,
-                (unsigned long long)((clock_ns() - start) / NS_PER_MS), (int)pid);
+        print_text(stderr, "%-10s ready after %llu ms (pid %d)\n", d->name,
+                   (unsigned long long)((clock_ns() - start) / NS_PER_MS), (int)pid);
     }
     return CLI_OK;
 }

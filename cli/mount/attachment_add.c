@@ -56,8 +56,8 @@ int attachment_set_ack(struct cli *cli, struct curvine *cv, const char *path, ui
         if (r < 0)
             return cli_fail(cli, r, attachment_hint_for(r), "set the ack mode of :%s", path);
         if (cli->form == OUT_TABLE)
-            printf("changes below :%s are answered by mode %s%s\n", path, attachment_ack_name(ack),
-                   ack == m.ack_mode ? " already" : "");
+            print_text(stdout, "changes below :%s are answered by mode %s%s\n", path, attachment_ack_name(ack),
+                       ack == m.ack_mode ? " already" : "");
         return CLI_OK;
     }
     cli_say(cli, "cv mount: nothing is attached at ':%s'\n  try: cv mount, which lists what is\n", path);
@@ -102,7 +102,7 @@ static int attach_again(struct cli *cli, struct curvine *cv, const struct attach
     if (status == CLI_OK && elsewhere)
         cli_say(cli, "':%s' is a bucket of another service or account than %s names\n", a->path, elsewhere);
     else if (status == CLI_OK && ignored && cli->form == OUT_TABLE)
-        fprintf(stderr, "it keeps its keys; to give it those of %s: cv mount update :%s\n", ignored, SHELL(a->path));
+        print_text(stderr, "it keeps its keys; to give it those of %s: cv mount update :%s\n", ignored, SHELL(a->path));
     return status == CLI_OK && a->ack_given && !(a->flags & ATTACHMENT_CHECK)
                ? attachment_set_ack(cli, cv, a->path, a->ack_mode)
                : status;
@@ -242,13 +242,13 @@ int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a)
     if (answer.reason.n) /* a remark */
         cli_say(cli, TEXT_FMT "\n", TEXT_ARG(answer.reason));
     if (cli->form == OUT_TABLE && (a->flags & ATTACHMENT_CHECK))
-        printf("%s can be attached at :%s; nothing was changed\n", a->uri, a->path);
+        print_text(stdout, "%s can be attached at :%s; nothing was changed\n", a->uri, a->path);
     else if (cli->form == OUT_TABLE)
-        printf("attached %s at :%s (%s%s)\n", *a->uri ? a->uri : "scratch space", a->path,
-               attachment_mode_name(a->mode),
-               a->mode == ATTACHMENT_CACHE && !(a->flags & ATTACHMENT_WRITABLE) ? ", read-only"
-               : a->mode == ATTACHMENT_FS    ? ": changes, removals too, reach it in the background"
-               : a->mode == ATTACHMENT_CACHE ? ", writable"
-                                             : "");
+        print_text(stdout, "attached %s at :%s (%s%s)\n", *a->uri ? a->uri : "scratch space", a->path,
+                   attachment_mode_name(a->mode),
+                   a->mode == ATTACHMENT_CACHE && !(a->flags & ATTACHMENT_WRITABLE) ? ", read-only"
+                   : a->mode == ATTACHMENT_FS    ? ": changes, removals too, reach it in the background"
+                   : a->mode == ATTACHMENT_CACHE ? ", writable"
+                                                 : "");
     return CLI_OK;
 }

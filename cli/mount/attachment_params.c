@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/cleanup.h"
+#include "base/printable.h"
 #include "conf/nearest.h"
 #include "ufs/ufs_write.h"
 #include "wire/attachment_writeback.h"
@@ -238,7 +239,7 @@ int attachment_params_find(struct attachment_params *p, const char *name, const 
 void attachment_params_tell_twice(const struct attachment_params *p)
 {
     if (*p->twice)
-        fprintf(stderr, "%s is given twice: the first value counts\n", p->twice);
+        print_text(stderr, "%s is given twice: the first value counts\n", p->twice);
 }
 
 void attachment_params_tell(const struct attachment_params *p)
@@ -247,9 +248,9 @@ void attachment_params_tell(const struct attachment_params *p)
     for (uint32_t i = 0; i < p->n; i++)
         if (p->found[i] && (strcmp(p->name[i], "endpoint") == 0 || strcmp(p->name[i], "ca_file") == 0) &&
             !strpbrk(p->value[i], "@?"))
-            fprintf(stderr, "%s taken from %s: %s\n", p->name[i], p->from[i], p->value[i]);
+            print_text(stderr, "%s taken from %s: %s\n", p->name[i], p->from[i], p->value[i]);
         else if (p->found[i])
-            fprintf(stderr, "%s taken from %s\n", p->name[i], p->from[i]);
+            print_text(stderr, "%s taken from %s\n", p->name[i], p->from[i]);
 }
 
 void attachment_params_drop(struct attachment_params *p, const char *name)

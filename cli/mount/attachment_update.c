@@ -97,12 +97,12 @@ const char *attachment_moved_by(const struct rec_attachment *m, const struct att
 static void tell(const struct rec_attachment *m, const struct attachment_params *p, uint32_t flags)
 {
     if (p->n == 0) {
-        printf(":" TEXT_FMT " is attached already\n", TEXT_ARG(m->path));
+        print_text(stdout, ":" TEXT_FMT " is attached already\n", TEXT_ARG(m->path));
         return;
     }
-    printf(":" TEXT_FMT " %s", TEXT_ARG(m->path), flags & ATTACHMENT_CHECK ? "could have" : "has");
+    print_text(stdout, ":" TEXT_FMT " %s", TEXT_ARG(m->path), flags & ATTACHMENT_CHECK ? "could have" : "has");
     for (uint32_t i = 0; i < p->n; i++)
-        printf("%s %s", i ? "," : " a new", p->name[i]);
+        print_text(stdout, "%s %s", i ? "," : " a new", p->name[i]);
     printf("%s\n", flags & ATTACHMENT_CHECK ? "; nothing was changed" : "; what is cached stays");
 }
 

@@ -33,7 +33,7 @@ static int report_busy(struct cli *cli, const char *point)
     unsigned n = mounts_holders(point, &holders);
     print_text(stderr, "cv %s: '%s' is in use", cli->command->name, point);
     if (n)
-        fprintf(stderr, " by\n%.*s", (int)holders.n, (char *)holders.p);
+        fprintf(stderr, " by\n%.*s", (int)holders.n, (char *)holders.p); /* raw: escaped lines */
     else
         fprintf(stderr, "; only root can see by whom\n");
     cli_say(cli, "  try: end them, or cv umount --lazy %s: hides it now, unmounts when they end\n", SHELL(point));

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/error.h"
+#include "base/printable.h"
 #include "cli/node/node_set.h"
 #include "cli/records.h"
 #include "client/cluster_map.h"
@@ -169,7 +170,7 @@ static int drain(struct node *n)
             "resume %s\n"
             "       a file that is not found may be in the trash: cv trash list, cv trash purge\n"
             "       if its disk has failed, first repair that and restart the worker\n",
-            n->cli->command->name, n->name, n->name);
+            n->cli->command->name, n->name, SHELL(n->name));
     return CLI_FAILED;
 }
 

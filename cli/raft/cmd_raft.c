@@ -11,6 +11,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/printable.h"
 #include "cli/connect.h"
 #include "cli/raft/raft_change.h"
 
@@ -89,7 +90,7 @@ static void judge_member(struct findings *f, const struct raft_view *v, const st
 {
     char node[17], action[300];
     raft_node_text(m->id, node);
-    snprintf(action, sizeof(action), "wait: cv raft wait-caught-up %s", node);
+    snprintf(action, sizeof(action), "wait: cv raft wait-caught-up %s", SHELL(node));
     if (!m->followed || m->id == v->leader)
         return;
     if (raft_view_silent(v, m)) {
@@ -99,7 +100,7 @@ static void judge_member(struct findings *f, const struct raft_view *v, const st
     } else if (!m->caught_up && m->lag) {
         found(f, action, "%s, a %s, is %" PRIu64 " entries behind", node, m->voter ? "voter" : "learner", m->lag);
     } else if (!m->voter && m->caught_up && (m->can_lead || m->journal_only)) {
-        snprintf(action, sizeof(action), "cv raft promote %s", node);
+        snprintf(action, sizeof(action), "cv raft promote %s", SHELL(node));
         found(f, action, "%s is a learner and has caught up", node);
     } else if (!m->journal_only && !m->can_lead) {
         found(f, "start cv-master there; if it runs, it still applies the log: cv raft wait-caught-up",

@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/printable.h"
 #include "cli/connect.h"
 #include "cli/host.h"
 #include "cli/cluster_view.h"
@@ -171,7 +172,7 @@ static int plan_add(struct wanted *w, const char *address)
     if (!w->learner)
         raft_change_step(c, STEP_PROMOTE, node);
     snprintf(w->on_timeout, sizeof(w->on_timeout),
-             "it stays a learner; later: cv raft promote %s; or undo: cv raft remove %s", text,
+             "it stays a learner; later: cv raft promote %s; or undo: cv raft remove %s", SHELL(text),
              raft_node_text(node, old));
     c->on_timeout = w->on_timeout;
     return CLI_OK;
@@ -225,7 +226,7 @@ static int run_and_check(struct wanted *w, const struct raft_step *s)
             "cv %s: clients will look for the master beside %s at %s, and %s\n"
             "  try: start cv-master there; if it serves elsewhere: cv raft set-addr %s %s --clients HOST:PORT\n",
             c->cli->command->name, node, s->client_address, r == 0 ? "another one is there" : "none answers there now",
-            node, s->address);
+            SHELL(node), SHELL(s->address));
     return status;
 }
 
@@ -252,7 +253,7 @@ int cmd_raft_add(struct cli *cli, int argc, char **argv)
         char old[17], now[17], hint[100];
         if (strcmp(m->address, address) != 0 || m->id == w.change.steps[0].node)
             continue;
-        snprintf(hint, sizeof(hint), "cv raft replace %s %s", raft_node_text(m->id, old), address);
+        snprintf(hint, sizeof(hint), "cv raft replace %s %s", raft_node_text(m->id, old), SHELL(address));
         return cli_fail(cli, -EEXIST, hint, "%s is the address of member %s, but node %s answers there", address, old,
                         raft_node_text(w.change.steps[0].node, now));
     }

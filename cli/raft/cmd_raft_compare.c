@@ -13,6 +13,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/printable.h"
 #include "base/search.h"
 #include "cli/connect.h"
 #include "cli/cluster_view.h"
@@ -268,7 +269,7 @@ static void advise(const struct compare *c, char *out, size_t size)
         snprintf(out, size,
                  "%s (%s) must not vote on: stop cv-journal there, keep a copy of its directory, cv-journal rejoin, "
                  "then cv raft replace %s %s",
-                 raft_node_text(odd->member->id, node), odd->member->address, node, odd->member->address);
+                 raft_node_text(odd->member->id, node), odd->member->address, SHELL(node), SHELL(odd->member->address));
     else
         snprintf(out, size,
                  "no majority agrees: stop them all, copy their directories, then cv-journal compare DIR DIR");

@@ -105,7 +105,7 @@ static int save(const char *path, const struct buf *archive)
     sigprocmask(SIG_BLOCK, &all, &before);
     umask(S_IRWXG | S_IRWXO);
     FILE *f = fopen(path, "wxe");
-    int r = f && fwrite(archive->p, archive->n, 1, f) == 1 ? 0 : -errno;
+    int r = f && fwrite(archive->p, archive->n, 1, f) == 1 ? 0 : -errno; /* raw: a file */
     if (f && fclose(f) != 0 && r == 0)
         r = -errno;
     if (f && r < 0)

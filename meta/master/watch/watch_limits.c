@@ -48,8 +48,8 @@ static void judge_key(struct master_watch *w, const struct rec_key *k, struct fi
     if (!cause && k->ends_ns && now_ns >= auth_tls_warn_ns(k->created_ns, k->ends_ns) &&
         f->keys_expiring++ < WATCH_NAMED_MAX)
         findings_problem(f, "KEY_EXPIRES", k->name,
-                         "it ends at %s; give its clients a new one: cv auth rotate " TEXT_FMT " --expires 90d", when,
-                         TEXT_ARG(k->name));
+                         "it ends at %s; give its clients a new one: cv auth rotate %s --expires 90d", when,
+                         SHELL_TEXT(k->name));
 }
 
 /* These two return how many there are. */
@@ -86,17 +86,16 @@ static void keep_if_fuller(struct rec_quota fullest[WATCH_NAMED_MAX], const stru
 
 static void name_quota(struct master_watch *w, const struct rec_quota *q, struct findings *f)
 {
-    char path[MASTER_PATH_SIZE + 1] = ":", action[MASTER_PATH_SIZE + 128], more[40];
+    char path[MASTER_PATH_SIZE + 1] = ":", action[MASTER_PATH_SIZE + 128];
     if (master_path_find(w->o.core, &w->request, q->directory, &w->thread.stopping, path + 1) < 0)
         return;
     if (!path[1])
         strcpy(path, ":/");
-    if (percent_of(q->bytes_used, q->bytes_limit) == fullness(q))
-        snprintf(more, sizeof(more), "--bytes %" PRIu64 "MiB", (q->bytes_used >> 20) * 3 / 2 + 2);
-    else
-        snprintf(more, sizeof(more), "--files %" PRIu64, q->files_used * 3 / 2 + 1);
-    snprintf(action, sizeof(action), "%" PRIu64 " %% are used; delete files, or raise it: cv quota set %s %s",
-             fullness(q), SHELL(path), more);
+    const bool of_bytes = percent_of(q->bytes_used, q->bytes_limit) == fullness(q);
+    const uint64_t more = of_bytes ? (q->bytes_used >> 20) * 3 / 2 + 2 : q->files_used * 3 / 2 + 1;
+    snprintf(action, sizeof(action),
+             "%" PRIu64 " %% are used; delete files, or raise it: cv quota set %s %s %" PRIu64 "%s", fullness(q),
+             SHELL(path), of_bytes ? "--bytes" : "--files", more, of_bytes ? "MiB" : "");
     findings_add(f, &(struct rec_node_info){.node = q->directory,
                                             .role = TEXT("problem"),
                                             .state = text_of(fullness(q) >= 100 ? "QUOTA_FULL" : "QUOTA_NEARLY_FULL"),

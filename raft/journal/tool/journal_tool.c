@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "base/error.h"
+#include "base/printable.h"
 #include "conf/config.h"
 #include "raft/journal/driver/journal_options.h"
 #include "raft/journal/tool/journal_tool_internal.h"
@@ -105,7 +106,7 @@ static int parse(struct tool *t, int argc, char **argv)
         case 'r': t->repair_tail = true; break;
         case 'J': t->journal_only = optarg; break;
         case 'h': print_help(); return TOOL_OK;
-        default: fprintf(stderr, "Try 'cv-journal %s --help'.\n", t->command); return TOOL_USAGE;
+        default: print_text(stderr, "Try 'cv-journal %s --help'.\n", t->command); return TOOL_USAGE;
         }
         if (!good) {
             tool_complain(t, "'%s' is not a number", optarg);

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/error.h"
+#include "base/printable.h"
 #include "raft/journal/driver/journal_status.h"
 #include "raft/journal/tool/journal_tool_internal.h"
 
@@ -41,7 +42,7 @@ static void print_state(const struct journal_state *s, const struct journal_mark
         printf("  forced         incarnation %u began after entry %" PRIu64 "\n", s->forced_incarnation,
                s->forced_index);
     if (s->snap_index)
-        printf("  snapshot       at %" PRIu64 " in %s\n", s->snap_index, s->snap_directory);
+        print_text(stdout, "  snapshot       at %" PRIu64 " in %s\n", s->snap_index, s->snap_directory);
     printf("  durable.mark   entry %" PRIu64 " of term %" PRIu64 ", term %" PRIu64 "\n", m->index, m->index_term,
            m->term);
 }
@@ -56,6 +57,7 @@ static void print_json(const struct tool *t, const struct journal_state *s, cons
     printf("\"first\":%" PRIu64 ",\"last\":%" PRIu64 ",\"last_term\":%" PRIu64 ",\"chain\":\"%016" PRIx64
            "\",\"commit\":%" PRIu64 ",\"mark\":%" PRIu64 ",",
            s->first, s->last, s->last_term, s->last_chain, s->commit, m->index);
+    /* raw: JSON */
     printf("\"checked\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"operations\":%" PRIu64 ",\"problems\":[%.*s]}\n",
            c->entries, c->bytes, c->operations, (int)p->json.n, (const char *)p->json.p);
 }
@@ -82,7 +84,7 @@ int tool_check(struct tool *t)
     struct tool_problems problems = {.tool = t};
     struct journal_check check = {.problem = tool_problem, .arg = &problems};
     if (!t->json) {
-        printf("%s\n", t->dir);
+        print_text(stdout, "%s\n", t->dir);
         print_state(state, journal_store_mark(s));
     }
     if (journal_store_check_mark(s, &why) < 0 && buf_append(&why, "", 1) == 0)
@@ -111,14 +113,16 @@ static void dump_entry(const struct tool *t, const struct journal_entry *e)
     if (e->type == RAFT_CONF && raft_conf_decode(e->data, e->size, &conf) == 0)
         (void)journal_conf_write(&conf, &members);
     if (t->json)
-        printf("{\"index\":%" PRIu64 ",\"term\":%" PRIu64 ",\"type\":\"%s\",\"operations\":%u,\"size\":%u,\"crc\":%u,"
-               "\"chain\":\"%016" PRIx64 "\"%s%.*s}\n",
-               e->index, e->term, journal_entry_type_name(e->type), e->op_count, e->size, e->data_crc, e->chain,
-               members.n ? ",\"members\":" : "", (int)members.n, (const char *)members.p);
+        print_text(stdout,
+                   "{\"index\":%" PRIu64 ",\"term\":%" PRIu64
+                   ",\"type\":\"%s\",\"operations\":%u,\"size\":%u,\"crc\":%u,"
+                   "\"chain\":\"%016" PRIx64 "\"%s%.*s}\n",
+                   e->index, e->term, journal_entry_type_name(e->type), e->op_count, e->size, e->data_crc, e->chain,
+                   members.n ? ",\"members\":" : "", (int)members.n, (const char *)members.p);
     else
-        printf("%10" PRIu64 " %8" PRIu64 "  %-8s %6u %9u  %016" PRIx64 "  %.*s\n", e->index, e->term,
-               journal_entry_type_name(e->type), e->op_count, e->size, e->chain, (int)members.n,
-               (const char *)members.p);
+        print_text(stdout, "%10" PRIu64 " %8" PRIu64 "  %-8s %6u %9u  %016" PRIx64 "  %.*s\n", e->index, e->term,
+                   journal_entry_type_name(e->type), e->op_count, e->size, e->chain, (int)members.n,
+                   (const char *)members.p);
 }
 
 int tool_dump(struct tool *t)

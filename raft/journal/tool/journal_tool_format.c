@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
+#include "base/printable.h"
 #include "base/random.h"
 #include "conf/data_dirs.h"
 #include "raft/journal/driver/journal_status.h"
@@ -123,8 +124,8 @@ static bool joined_already(const struct tool *t, struct uuid cluster)
     char node[17], id[UUID_STRING];
     if (journal_store_open(t->dir, &options, NULL, &s) < 0 || !tool_waits(t, journal_store_state(s), cluster))
         return false;
-    printf("%s: node %s of cluster %s, waiting to be added already: nothing was changed\n", t->dir,
-           journal_node_text(journal_store_state(s)->node, node), uuid_format(cluster, id));
+    print_text(stdout, "%s: node %s of cluster %s, waiting to be added already: nothing was changed\n", t->dir,
+               journal_node_text(journal_store_state(s)->node, node), uuid_format(cluster, id));
     return true;
 }
 
@@ -179,10 +180,10 @@ int tool_format(struct tool *t)
     if (r < 0)
         return tool_failed(t, r, &why);
     char node[17], cluster[UUID_STRING];
-    printf("formatted %s: node %s of cluster %s, %s\n", t->dir, journal_node_text(format.node, node),
-           uuid_format(format.cluster, cluster),
-           join              ? "waiting to be added (cv raft add)"
-           : conf.count == 1 ? "the only voter"
-                             : "one of several voters");
+    print_text(stdout, "formatted %s: node %s of cluster %s, %s\n", t->dir, journal_node_text(format.node, node),
+               uuid_format(format.cluster, cluster),
+               join              ? "waiting to be added (cv raft add)"
+               : conf.count == 1 ? "the only voter"
+                                 : "one of several voters");
     return TOOL_OK;
 }

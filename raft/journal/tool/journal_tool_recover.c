@@ -30,7 +30,7 @@ static int confirm(const struct tool *t, struct uuid cluster)
         tool_complain(t, "--yes %s: this is cluster %s. Nothing was changed", t->yes, expected);
         return TOOL_USAGE;
     }
-    fprintf(stderr, "Type the id of the cluster to continue (%s): ", expected);
+    print_text(stderr, "Type the id of the cluster to continue (%s): ", expected);
     bool got = fgets(typed, sizeof(typed), stdin) != NULL;
     typed[strcspn(typed, "\r\n")] = '\0';
     if (got && uuid_parse(typed, &u) == 0 && uuid_equal(u, cluster))
@@ -63,9 +63,9 @@ static void print_copy(const char *dir, const struct journal_copy *c, bool best)
     char node[17], same[32] = "-";
     if (c->compared)
         snprintf(same, sizeof(same), "%" PRIu64, c->same_to);
-    printf("%c %-16s %5u %8" PRIu64 " %10" PRIu64 " %10" PRIu64 " %10" PRIu64 " %10s  %s%s\n", best ? '*' : ' ',
-           journal_node_text(s->node, node), s->incarnation, s->last_term, s->first, s->last, s->commit, same, dir,
-           c->diverged ? "  DIVERGED" : "");
+    print_text(stdout, "%c %-16s %5u %8" PRIu64 " %10" PRIu64 " %10" PRIu64 " %10" PRIu64 " %10s  %s%s\n",
+               best ? '*' : ' ', journal_node_text(s->node, node), s->incarnation, s->last_term, s->first, s->last,
+               s->commit, same, dir, c->diverged ? "  DIVERGED" : "");
 }
 
 static void print_copy_json(const char *dir, const struct journal_copy *c, bool best, bool first)
@@ -74,6 +74,7 @@ static void print_copy_json(const char *dir, const struct journal_copy *c, bool 
     char node[17];
     struct buf name cleanup(buf_fini) = {0};
     (void)json_write_text(&name, dir);
+    /* raw: JSON */
     printf("%s{\"dir\":%.*s,\"node\":\"%s\",\"incarnation\":%u,\"last_term\":%" PRIu64 ",\"first\":%" PRIu64
            ",\"last\":%" PRIu64 ",\"commit\":%" PRIu64 ",\"best\":%s,\"same_to\":",
            first ? "" : ",", (int)name.n, (const char *)name.p, journal_node_text(s->node, node), s->incarnation,
@@ -92,7 +93,7 @@ static void say_best(const struct tool *t, const struct journal_copy *copies, ui
     printf("* node %s has the longest log. If a majority of the voters is among these, do nothing: start them, they "
            "elect\n"
            "  it. If quorum is gone for good: cv-journal force-new-cluster -d %s --keep %s\n",
-           journal_node_text(s->node, node), SHELL(t->arguments[best]), node);
+           journal_node_text(s->node, node), SHELL(t->arguments[best]), SHELL(node));
     if (diverged)
         printf("DIVERGED: these logs differ in entries that both call committed. One of them was restored, damaged or\n"
                "forced; do not let both vote: keep one, rejoin the other (cv-journal rejoin)\n");
@@ -169,8 +170,8 @@ static void say_force(const struct tool *t, const struct journal_store *s)
     char node[17], cluster[UUID_STRING];
     struct raft_conf conf;
     uint64_t at;
-    fprintf(stderr, "%s: node %s of cluster %s, incarnation %u\n", t->dir, journal_node_text(st->node, node),
-            uuid_format(st->cluster, cluster), st->incarnation);
+    print_text(stderr, "%s: node %s of cluster %s, incarnation %u\n", t->dir, journal_node_text(st->node, node),
+               uuid_format(st->cluster, cluster), st->incarnation);
     fprintf(stderr, "  log            entries %" PRIu64 " to %" PRIu64 ", last of term %" PRIu64 "\n", st->first,
             st->last, st->last_term);
     fprintf(stderr, "  known commit   at least %" PRIu64 "\n", st->commit);
@@ -178,9 +179,9 @@ static void say_force(const struct tool *t, const struct journal_store *s)
         fprintf(stderr, "  configuration  at %" PRIu64 ":\n", at);
         for (uint32_t i = 0; i < conf.count; i++) {
             const struct raft_member *m = &conf.members[i];
-            fprintf(stderr, "                 %s %s%s %s%s\n", journal_node_text(m->id, node),
-                    m->role == RAFT_VOTER ? "voter" : "learner", m->journal_only ? ", journal-only" : "",
-                    m->raft_address, m->id == st->node ? "  (this one)" : "");
+            print_text(stderr, "                 %s %s%s %s%s\n", journal_node_text(m->id, node),
+                       m->role == RAFT_VOTER ? "voter" : "learner", m->journal_only ? ", journal-only" : "",
+                       m->raft_address, m->id == st->node ? "  (this one)" : "");
         }
     }
     fprintf(stderr,
@@ -277,12 +278,13 @@ static void say_waits(const struct tool *t, uint64_t node, struct uuid cluster)
     journal_node_text(node, text);
     uuid_format(cluster, id);
     if (t->json)
-        printf("{\"cluster\":\"%s\",\"node\":\"%s\",\"old\":\"\",\"changed\":false}\n", id, text);
+        print_text(stdout, "{\"cluster\":\"%s\",\"node\":\"%s\",\"old\":\"\",\"changed\":false}\n", id, text);
     else
-        printf("%s: node %s of cluster %s, waiting to be added already: nothing was changed\n"
-               "next: delete the namespace beside it, too (cv-master rejoin --yes %s), start both,\n"
-               "and: cv raft add HOST:PORT, or cv raft replace OLD HOST:PORT (cv raft status names OLD)\n",
-               t->dir, text, id, id);
+        print_text(stdout,
+                   "%s: node %s of cluster %s, waiting to be added already: nothing was changed\n"
+                   "next: delete the namespace beside it, too (cv-master rejoin --yes %s), start both,\n"
+                   "and: cv raft add HOST:PORT, or cv raft replace OLD HOST:PORT (cv raft status names OLD)\n",
+                   t->dir, text, id, SHELL(id));
 }
 
 /* What is known of the log that goes: not much, if it is damaged. *ret_waits: the node that waits already, nothing goes; or 0. */
@@ -296,7 +298,7 @@ static int say_rejoin(const struct tool *t, struct uuid *cluster, uint64_t *ret_
         return tool_failed(t, r, &why);
     char node[17];
     if (r < 0) {
-        fprintf(stderr, "%s: the log cannot be read: %.*s\n", t->dir, (int)why.n, (const char *)why.p);
+        print_text(stderr, "%s: the log cannot be read: %.*s\n", t->dir, (int)why.n, (const char *)why.p);
     } else {
         const struct journal_state *st = journal_store_state(s);
         if (uuid_is_none(*cluster))
@@ -304,11 +306,11 @@ static int say_rejoin(const struct tool *t, struct uuid *cluster, uint64_t *ret_
         *ret_waits = tool_waits(t, st, *cluster) ? st->node : 0;
         if (*ret_waits)
             return TOOL_OK;
-        fprintf(stderr,
-                "%s: node %s, incarnation %u: entries %" PRIu64 " to %" PRIu64 ", last of term %" PRIu64
-                ", known commit at least %" PRIu64 "\n",
-                t->dir, journal_node_text(st->node, node), st->incarnation, st->first, st->last, st->last_term,
-                st->commit);
+        print_text(stderr,
+                   "%s: node %s, incarnation %u: entries %" PRIu64 " to %" PRIu64 ", last of term %" PRIu64
+                   ", known commit at least %" PRIu64 "\n",
+                   t->dir, journal_node_text(st->node, node), st->incarnation, st->first, st->last, st->last_term,
+                   st->commit);
     }
     if (uuid_is_none(*cluster)) {
         tool_complain(t, "the old log does not say which cluster it belongs to: add --cluster UUID");
@@ -346,12 +348,12 @@ int tool_rejoin(struct tool *t)
     uuid_format(cluster, id);
     if (t->json) {
         char old_text[17];
-        printf("{\"cluster\":\"%s\",\"node\":\"%s\",\"old\":\"%s\",\"changed\":true}\n", id, text,
-               old ? journal_node_text(old, old_text) : "");
+        print_text(stdout, "{\"cluster\":\"%s\",\"node\":\"%s\",\"old\":\"%s\",\"changed\":true}\n", id, text,
+                   old ? journal_node_text(old, old_text) : "");
         return TOOL_OK;
     }
-    printf("%s: node %s of cluster %s, waiting to be added\n", t->dir, text, id);
-    printf("next: delete the namespace beside it, too (cv-master rejoin --yes %s), start both,\n", id);
+    print_text(stdout, "%s: node %s of cluster %s, waiting to be added\n", t->dir, text, id);
+    printf("next: delete the namespace beside it, too (cv-master rejoin --yes %s), start both,\n", SHELL(id));
     if (old)
         printf("and: cv raft replace %s HOST:PORT\n", journal_node_text(old, text));
     else
@@ -386,7 +388,7 @@ int tool_repair_tail(struct tool *t)
     if (status != TOOL_OK)
         return status;
     const struct journal_state *st = journal_store_state(s);
-    printf("%s\n", t->dir);
+    print_text(stdout, "%s\n", t->dir);
     int r = journal_tail_check(s, &check, &why, &from);
     buf_fini(&problems.json);
     if (r < 0)

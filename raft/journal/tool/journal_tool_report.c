@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/error.h"
+#include "base/printable.h"
 #include "conf/json.h"
 #include "raft/journal/tool/journal_tool_internal.h"
 
@@ -13,9 +14,8 @@ void tool_complain(const struct tool *t, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
-    fprintf(stderr, "cv-journal %s: ", t->command);
-    vfprintf(stderr, format, args);
-    fputc('\n', stderr);
+    char *text cleanup(freep) = printable_format(format, args);
+    fprintf(stderr, "cv-journal %s: %s\n", t->command, text ?: "out of memory"); /* raw: it is escaped already */
     va_end(args);
 }
 
@@ -34,7 +34,7 @@ void tool_problem(void *arg, const char *text)
     if (p->n++ >= 100)
         return;
     if (!p->tool->json) {
-        printf("  problem        %s\n", text);
+        print_text(stdout, "  problem        %s\n", text);
         return;
     }
     (void)buf_printf(&p->json, p->n > 1 ? "," : "");
