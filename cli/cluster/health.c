@@ -27,7 +27,7 @@ static void print_wrapped(const char *text)
             putchar('\n');
             column = 0;
         }
-        column += (size_t)print_text(stdout, "%s%.*s", column ? " " : "  ", (int)n, text);
+        column += (size_t)printf("%s%.*s", column ? " " : "  ", (int)n, text); /* raw: from health.def */
         text += n;
         if (*text == '\n') {
             putchar('\n');

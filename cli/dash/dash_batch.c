@@ -12,7 +12,7 @@
 #define FIRST_ANSWER_MS 10000
 #define HEADER_WIDTH    120
 
-static int print_text(struct dash *d, int width)
+static int print_tables(struct dash *d, int width)
 {
     struct canvas c cleanup(canvas_fini) = {.ascii = d->ascii};
     if (!d->all_views) /* only the table, for awk and its like */
@@ -35,7 +35,7 @@ static int print_frame(struct dash *d, int width, bool first)
     bool text = d->cli->form == OUT_TABLE || d->cli->form == OUT_WIDE;
     if (text && !first)
         putchar('\n');
-    int r = text ? print_text(d, width) : dash_json_print(dash_json(d, d->all_views), d->cli->form, stdout);
+    int r = text ? print_tables(d, width) : dash_json_print(dash_json(d, d->all_views), d->cli->form, stdout);
     return r == 0 && (fflush(stdout) != 0 || ferror(stdout)) ? -errno : r;
 }
 
