@@ -2,6 +2,7 @@
 #include "cli/backup/restore_drill.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/statvfs.h>
@@ -80,8 +81,12 @@ static int restore_and_check(struct restore *x, const char *backup)
     snprintf(x->dirs.master, sizeof(x->dirs.master), "%.4080s/master", scratch);
     snprintf(x->dirs.journal, sizeof(x->dirs.journal), "%.4080s/journal", scratch);
     x->id = (struct identity){.incarnation = max(x->manifest.incarnation, 1u), .cluster = uuid_new()};
-    if (setenv("CURVINE_CONFIG", "/dev/null", 1) < 0) /* the tools must not look at this host's directories */
-        return cli_fail(x->cli, -errno, NULL, "restore '%s'", backup);
+    /* With an empty configuration the tools do not look at this host's directories. */
+    char config[PATH_MAX + 16];
+    snprintf(config, sizeof(config), "%s/empty.yaml", scratch);
+    int fd cleanup(closep) = open(config, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    if (fd < 0 || setenv("CURVINE_CONFIG", config, 1) < 0)
+        return cli_fail(x->cli, -errno, NULL, "make '%s'", config);
     int r = restore_found_node(x) ?: process_run((const char *[]){"cv-master", "check", "--dir", x->dirs.master, NULL});
     if (r < 0)
         cli_say(x->cli, "cv restore: the tool above cannot restore '%s'\n  try: another one of cv backup --list\n",
