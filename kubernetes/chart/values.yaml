@@ -60,6 +60,14 @@ masters:
   size: 20Gi
   # The pause between two masters in an upgrade: as long as the cluster's DNS caches an address.
   minReadySeconds: 30
+  # When most masters have lost their volumes: see "Lost masters" in docs/operating/kubernetes.md.
+  recover:
+    # 2 the first time, and higher each later time. A number that the cluster has reached does nothing.
+    incarnation: 0
+    # The pod that has survived, or the URI of a backup.
+    from: ""
+    # A Secret whose item "params" is a file for "cv restore --param-file".
+    secret: ""
   # With a memory limit, the namespace takes half of it.
   resources: {requests: {cpu: 100m, memory: 512Mi}}
   journalResources: {requests: {cpu: 100m, memory: 256Mi}}

@@ -91,6 +91,33 @@ ask() { jq -cr "$1" "$BATS_TEST_TMPDIR/all.json"; }
 @test "the hook is told where workers will keep data, and may see the nodes" {
     render --set-json 'workers.tiers=[{"tier":"SSD","path":"/a"}]' --set workers.nodeSelector.pool=x
     [ "$(ask '[.. | strings | fromjson? | objects | select(.Wiper).Workers][0]')" = \
-        '{"enabled":true,"nodeSelector":{"pool":"x"},"tiers":[{"path":"/a","tier":"SSD"}]}' ]
+        '{"affinity":{},"enabled":true,"nodeSelector":{"pool":"x"},"tiers":[{"path":"/a","tier":"SSD"}],"tolerations":[]}' ]
     [ "$(ask '.[] | select(.kind == "ClusterRole" and .metadata.name == "ns.curvine-before-rollout").rules[].resources[]')" = nodes ]
+}
+
+@test "a recovery reaches the hook, brings the rights that it needs, and restarts no pod by itself" {
+    may() { ask "[.[] | select(.kind == \"Role\" and .metadata.name == \"curvine-$1\").rules[] | \"\\(.verbs[]) \\(.resources[]) \\(.resourceNames[]? // \"any\")\"][]"; }
+    pods() { ask '[.[] | select(.kind | test("Set$|Deployment")).spec.template]'; }
+    render --set 'stores.envFrom[0].secretRef.name=keys'
+    before=$(pods)
+    [[ $(may before-rollout) != *deletecollection* ]]
+    [ "$(ask '.[] | select(.kind == "StatefulSet").spec.template.spec.initContainers[0].envFrom[0].secretRef.name')" = keys ]
+    render --set 'stores.envFrom[0].secretRef.name=keys' --set masters.recover.incarnation=2,masters.recover.from=s3://b/c,masters.recover.secret=store
+    [ "$(pods)" = "$before" ]
+    [ "$(ask '[.. | strings | fromjson? | objects | select(.Wiper).Recover][0]')" = '{"from":"s3://b/c","incarnation":2,"secret":"store"}' ]
+    may master | grep -x 'get secrets store'
+    for right in 'create configmaps any' 'patch configmaps curvine-state' 'deletecollection pods any' 'patch statefulsets curvine-master'; do
+        may before-rollout | grep -x "$right"
+    done
+    run -1 helm template curvine "$CHART" --set masters.recover.incarnation=2
+    run -1 helm template curvine "$CHART" --set masters.recover.incarnation=1,masters.recover.from=/b
+    render --set masters.recover=null # values of an earlier release
+}
+
+@test "cv learns its release, the controller may read logs, and the driver may see pods" {
+    render
+    [ "$(ask '.[] | select(.metadata.name == "curvine-config").data.kubernetes')" = "ns curvine 3" ]
+    ask '.[] | select(.kind == "Role" and .metadata.name == "curvine-controller").rules[].resources[]' | grep -x pods/log
+    [ "$(ask '.[] | select(.kind == "DaemonSet" and .metadata.name == "curvine-driver").spec.template.spec.serviceAccountName')" = \
+        "$(ask '.[] | select(.kind == "ClusterRoleBinding" and .metadata.name == "ns.curvine-driver").subjects[].name')" ]
 }

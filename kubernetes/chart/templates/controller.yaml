@@ -79,6 +79,7 @@ metadata: {{- include "curvine.metadata" $me | nindent 2 }}
 rules:
   - {apiGroups: [""], resources: [secrets], verbs: [get]}
   - {apiGroups: [""], resources: [pods], verbs: [list, delete{{ if $release.Guard }}, create, patch{{ end }}]}
+  - {apiGroups: [""], resources: [pods/log], verbs: [get]}
   - {apiGroups: [""], resources: [configmaps], verbs: [get, patch], resourceNames: [{{ $name }}-drains]}
   - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get], resourceNames: [{{ $name }}-guard]}
   - {apiGroups: [apps], resources: [statefulsets], verbs: [get, patch], resourceNames: [{{ $name }}-master]}

@@ -49,7 +49,8 @@ annotations:
   "OwnSecret" (not .Values.key.existingSecret)
   "Access" .Values.key.access
   "Masters" (ternary (int .Values.masters.count) 0 (empty .Values.externalMasters))
-  "Workers" (pick .Values.workers "enabled" "tiers" "nodeSelector")
+  "Workers" (pick .Values.workers "enabled" "tiers" "nodeSelector" "tolerations" "affinity")
+  "Recover" (.Values.masters.recover | default dict)
   "Wiper" (include "curvine.wiper" . | fromYaml) }}
 {{- range $command, $events := dict "before-rollout" "pre-install,pre-upgrade" "uninstall" "pre-delete" }}
 {{- $me := list $ $command }}
@@ -103,7 +104,11 @@ rules:
   {{- else }}
   - {apiGroups: [""], resources: [secrets], verbs: [create]}
   - {apiGroups: [""], resources: [secrets], verbs: [get], resourceNames: [{{ quote $release.Secret }}]}
-  - {apiGroups: [""], resources: [configmaps], verbs: [get], resourceNames: [{{ $name }}-state]}
+  - {apiGroups: [""], resources: [configmaps], verbs: [get, patch], resourceNames: [{{ $name }}-state]}
+  {{- if $release.Recover.incarnation }}
+  - {apiGroups: [""], resources: [configmaps], verbs: [create]}
+  - {apiGroups: [""], resources: [pods], verbs: [deletecollection]}
+  {{- end }}
   - {apiGroups: [apps], resources: [statefulsets], verbs: [get, patch], resourceNames: [{{ $name }}-master]}
   - {apiGroups: [apps], resources: [daemonsets], verbs: [get], resourceNames: [{{ $name }}-worker]}
   {{- end }}

@@ -4,6 +4,10 @@
 {{- if and .Values.storageClass.create (eq .Values.masters.storageClass .Values.storageClass.name) }}
 {{- fail "masters.storageClass: the masters cannot keep their data in Curvine" }}
 {{- end }}
+{{- $recover := .Values.masters.recover | default dict }}
+{{- if and $recover.incarnation (not $recover.from) }}
+{{- fail "masters.recover.incarnation needs masters.recover.from" }}
+{{- end }}
 {{- $mounts := "[{name: config, mountPath: /etc/curvine}, {name: data, mountPath: /var/lib/curvine}, {name: run, mountPath: /run/curvine}]" }}
 apiVersion: v1
 kind: Service
@@ -53,8 +57,16 @@ spec:
         - name: prepare
           {{- include "curvine.container" . | nindent 10 }}
           command: [cv-kube, prepare-master, --pod=$(POD), --domain={{ include "curvine.domain" . }}, --state={{ $name }}-state, --count={{ .Values.masters.count }}]
-          env: [{name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}]
-          volumeMounts: {{ $mounts }}
+          # A restore reaches the store of the backups as the master does.
+          env:
+            {{- range (.Values.stores).env }}
+            - {{ toJson . }}
+            {{- end }}
+            - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+          {{- with (.Values.stores).envFrom }}
+          envFrom: {{ toJson . }}
+          {{- end }}
+          volumeMounts: {{ concat (fromYamlArray $mounts) ((.Values.stores).volumeMounts | default list) | toJson }}
         - name: journal
           {{- include "curvine.container" . | nindent 10 }}
           restartPolicy: Always
@@ -116,6 +128,9 @@ metadata: {{- include "curvine.metadata" $me | nindent 2 }}
 rules:
   - {apiGroups: [""], resources: [configmaps], verbs: [create]}
   - {apiGroups: [""], resources: [configmaps], verbs: [get, patch], resourceNames: [{{ $name }}-state]}
+  {{- with $recover.secret }}
+  - {apiGroups: [""], resources: [secrets], verbs: [get], resourceNames: [{{ quote . }}]}
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

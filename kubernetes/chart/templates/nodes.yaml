@@ -96,7 +96,7 @@ spec:
     metadata: {{- include "curvine.podMetadata" $me | nindent 6 }}
     spec:
       {{- include "curvine.pod" (list $ .Values.nodes) | nindent 6 }}
-      automountServiceAccountToken: false
+      serviceAccountName: {{ include "curvine.name" . }}-driver
       containers:
         - name: driver
           {{- include "curvine.privilegedContainer" . | nindent 10 }}
@@ -114,3 +114,23 @@ spec:
         - {{ $mountVolume }}
         - {name: registry, hostPath: {path: {{ .Values.nodes.kubeletDir }}/plugins_registry, type: Directory}}
         - {name: pods, hostPath: {path: {{ .Values.nodes.kubeletDir }}/pods, type: Directory}}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata: {{- include "curvine.metadata" $me | nindent 2 }}
+---
+# Before it applies an fsGroup, the driver asks whether the pod writes to the volume.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ include "curvine.instance" . }}-driver
+rules:
+  - {apiGroups: [""], resources: [pods], verbs: [list]}
+  - {apiGroups: [""], resources: [persistentvolumes], verbs: [get]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ include "curvine.instance" . }}-driver
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ include "curvine.instance" . }}-driver}
+subjects: [{kind: ServiceAccount, name: {{ include "curvine.name" . }}-driver, namespace: {{ quote .Release.Namespace }}}]

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"log"
 	"net"
 	"net/http"
@@ -25,6 +26,7 @@ import (
 	"curvine/kubernetes/internal/keeper"
 	"curvine/kubernetes/internal/pod"
 	"curvine/kubernetes/internal/provisioner"
+	"curvine/kubernetes/internal/support"
 )
 
 var version = "unknown" // set by the linker
@@ -38,7 +40,7 @@ var (
 	dir     = flags.String("dir", "", "the node's directory for its mount")
 	health  = flags.String("health", "", "the address of /healthz and /readyz")
 	masters = flags.String("masters", "", "the default of the option master-endpoints")
-	master  pod.Master
+	master  = pod.Master{Volume: "/var/lib/curvine"}
 )
 
 var commands = []struct {
@@ -72,6 +74,8 @@ var commands = []struct {
 	}},
 	{"before-rollout", "Helm's hook before an installation or an upgrade", runHook((*hook.Release).BeforeRollout)},
 	{"uninstall", "Helm's hook before a removal", runHook((*hook.Release).Uninstall)},
+	{"logs", "print the logs of this component's pods, for cv support", runSupport((*support.Release).Logs)},
+	{"metrics", "the same for their metrics", runSupport((*support.Release).Metrics)},
 	{"wipe", "unmount --root, and delete these directories", func(context.Context) error { return hook.Wipe(*root, flags.Args()) }},
 	{"fluid", "mount the Dataset that Fluid, or this file, describes", func(context.Context) error {
 		if flags.NArg() != 0 {
@@ -115,6 +119,10 @@ func runDriver(ctx context.Context) error {
 		return errors.New("needs --socket, --root and --node")
 	}
 	d := &driver.Driver{Name: *name, Version: version, Node: *node, Root: *root}
+	var err error
+	if d.API, err = api.New(); err != nil {
+		log.Printf("fsGroup is applied also for pods that only read: %v", err)
+	}
 	if err := serveHealth(d.Registered.Load); err != nil {
 		return err
 	}
@@ -160,6 +168,19 @@ func runHook(run func(*hook.Release, context.Context, *api.Client) error) func(c
 			return fmt.Errorf("read $RELEASE: %w", err)
 		}
 		return withAPI(ctx, func(ctx context.Context, client *api.Client) error { return run(&release, ctx, client) })
+	}
+}
+
+func runSupport(run func(*support.Release, context.Context, string, io.Writer) error) func(context.Context) error {
+	return func(ctx context.Context) (err error) {
+		var release support.Release
+		if json.Unmarshal([]byte(os.Getenv("RELEASE")), &release) != nil {
+			return errors.New("run cv support in the controller's pod")
+		}
+		if release.API, err = api.New(); err != nil {
+			return err
+		}
+		return run(&release, ctx, flags.Arg(0), os.Stdout)
 	}
 }
 

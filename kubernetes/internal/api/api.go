@@ -40,6 +40,7 @@ type Meta struct {
 type Client struct {
 	Namespace string // of this pod
 	server    string
+	tokenFile string
 	http      *http.Client
 }
 
@@ -76,6 +77,7 @@ func New() (*Client, error) {
 	roots.AppendCertsFromPEM(authority)
 	return &Client{
 		Namespace: string(namespace),
+		tokenFile: account + "token",
 		server:    "https://" + net.JoinHostPort(os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT")),
 		http: &http.Client{Transport: &http.Transport{
 			TLSClientConfig:   &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
@@ -83,6 +85,11 @@ func New() (*Client, error) {
 			HTTP2:             &http.HTTP2Config{SendPingTimeout: callTime},
 		}},
 	}, nil
+}
+
+// At speaks to a server that wants no token, as in tests.
+func At(server, namespace string) *Client {
+	return &Client{Namespace: namespace, server: server, tokenFile: os.DevNull, http: http.DefaultClient}
 }
 
 // Core is the path of a resource in a namespace, such as "secrets/key".
@@ -106,7 +113,7 @@ func (c *Client) send(ctx context.Context, method, path string, body any) (io.Re
 	if err != nil {
 		return nil, err
 	}
-	token, err := os.ReadFile(account + "token") // the kubelet replaces it every hour
+	token, err := os.ReadFile(c.tokenFile) // the kubelet replaces it every hour
 	if err != nil {
 		return nil, err
 	}
@@ -138,13 +145,16 @@ func (c *Client) call(ctx context.Context, method, path string, body, answer any
 	}
 	defer stream.Close()
 	if answer == nil {
-		_, err = io.Copy(io.Discard, stream)
+		answer = io.Discard
+	}
+	if to, ok := answer.(io.Writer); ok {
+		_, err = io.Copy(to, stream)
 		return err
 	}
 	return json.NewDecoder(stream).Decode(answer)
 }
 
-// Get reads an object or a list.
+// Get reads an object or a list. An io.Writer gets the answer as it is.
 func (c *Client) Get(ctx context.Context, path string, answer any) error {
 	return c.call(ctx, http.MethodGet, path, nil, answer)
 }

@@ -119,8 +119,9 @@ type Member struct {
 
 // Raft is the answer of "cv raft status".
 type Raft struct {
-	Cluster string
-	Members []Member
+	Cluster, Leader string
+	Incarnation     int
+	Members         []Member
 }
 
 // Detach waits up to a minute until the bucket at dir has all changes, and detaches it. It deletes no object.

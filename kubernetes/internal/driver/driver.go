@@ -7,6 +7,7 @@
 //	node.go        binds directories of the node's one mount into pods
 //	bind.go        its system calls
 //	group.go       fsGroup
+//	reader.go      whether a pod only reads
 //	heal.go        binds again after the node's mount has died
 package driver
 
@@ -26,6 +27,7 @@ import (
 	"google.golang.org/grpc/status"
 	registration "k8s.io/kubelet/pkg/apis/pluginregistration/v1"
 
+	"curvine/kubernetes/internal/api"
 	"curvine/kubernetes/internal/cv"
 )
 
@@ -39,6 +41,7 @@ type Driver struct {
 	Name, Version string
 	Node          string      // the name of this node
 	Root          string      // where the node has mounted :/
+	API           *api.Client // nil outside of a pod
 	Registered    atomic.Bool // the kubelet has accepted it
 
 	busy sync.Map // volumes and targets with a call in progress

@@ -41,7 +41,8 @@ func setGroup(root *os.Root, name string, gid int) error {
 
 // giveToGroup applies fsGroup if the volume's top directory lacks it. It changes the top last, so a call that was cut short
 // is continued by the next. Of a static volume, which others may use, it changes only the top; of a read-only bucket nothing.
-func giveToGroup(ctx context.Context, source *os.File, dir string, gid int, dynamic bool) error {
+// A pod that only reads changes nothing either: it could lock a writer out.
+func (d *Driver) giveToGroup(ctx context.Context, source *os.File, target, dir string, gid int, dynamic bool) error {
 	if info, err := source.Stat(); err != nil || hasGroup(info, gid) {
 		return err
 	}
@@ -51,6 +52,9 @@ func giveToGroup(ctx context.Context, source *os.File, dir string, gid int, dyna
 	}
 	if slices.ContainsFunc(buckets, func(b cv.Attachment) bool { return within(dir, b.Path) && b.ReadOnly() }) {
 		return nil
+	}
+	if reads, err := d.onlyReads(ctx, target); err != nil || reads {
+		return err
 	}
 	root, err := os.OpenRoot(procPath(source))
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"log"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 
@@ -32,10 +33,16 @@ func (d *Driver) Heal(ctx context.Context, pause time.Duration) {
 			}
 		}
 		for _, m := range mounts {
-			if root != nil && m.Minor != root.Minor && d.isOurTarget(m.Mountpoint) {
-				if err := d.rebind(m); err != nil {
-					log.Printf("bind %s again: %v", m.Mountpoint, err)
-				}
+			var err error
+			switch {
+			case root == nil || m.Minor == root.Minor:
+			case d.isOurTarget(m.Mountpoint):
+				err = d.rebind(m)
+			case d.isOurTarget(targetOfSubPath(m.Mountpoint)):
+				err = release(m.Mountpoint)
+			}
+			if err != nil {
+				log.Printf("bind %s again: %v", m.Mountpoint, err)
 			}
 		}
 	}
@@ -43,6 +50,9 @@ func (d *Driver) Heal(ctx context.Context, pause time.Duration) {
 
 // The kubelet notes the driver beside each target.
 func (d *Driver) isOurTarget(target string) bool {
+	if target == "" {
+		return false
+	}
 	var note struct{ DriverName string }
 	text, err := os.ReadFile(filepath.Join(filepath.Dir(target), "vol_data.json"))
 	return err == nil && json.Unmarshal(text, &note) == nil && note.DriverName == d.Name
@@ -68,4 +78,24 @@ func (d *Driver) rebind(m *mountinfo.Info) error {
 	defer source.Close()
 	log.Printf("%s was dead: binding :%s again; its containers need a restart", m.Mountpoint, source.Name())
 	return bind(source, m.Mountpoint, flags)
+}
+
+// The kubelet binds a subPath at POD/volume-subpaths/VOLUME/CONTAINER/INDEX.
+var subPathBind = regexp.MustCompile(`^(.*)/volume-subpaths/([^/]+)/[^/]+/[0-9]+$`)
+
+func targetOfSubPath(point string) string {
+	parts := subPathBind.FindStringSubmatch(point)
+	if parts == nil {
+		return ""
+	}
+	return filepath.Join(parts[1], csiVolumes, parts[2], "mount")
+}
+
+// release unmounts the dead bind of a subPath, on which the kubelet fails. The kubelet binds it again when the container restarts.
+func release(point string) error {
+	if err := unix.Statfs(point, &unix.Statfs_t{}); !errors.Is(err, unix.ENOTCONN) {
+		return nil
+	}
+	log.Printf("the subPath %s was dead; its container needs a restart", point)
+	return Unmount(point)
 }

@@ -101,7 +101,7 @@ func (d *Driver) NodePublishVolume(ctx context.Context, r *csi.NodePublishVolume
 	}
 	defer source.Close()
 	if group != "" && flags&unix.MS_RDONLY == 0 {
-		err = giveToGroup(ctx, source, p.path, int(gid), dynamic)
+		err = d.giveToGroup(ctx, source, target, p.path, int(gid), dynamic)
 	}
 	if err == nil {
 		err = bind(source, target, flags)

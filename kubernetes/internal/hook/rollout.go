@@ -13,6 +13,7 @@ import (
 	"curvine/kubernetes/internal/api"
 	"curvine/kubernetes/internal/cv"
 	"curvine/kubernetes/internal/keeper"
+	"curvine/kubernetes/internal/state"
 )
 
 const keyFile = "cluster.key"
@@ -29,6 +30,7 @@ type Release struct {
 	Masters   int    // 0: the cluster runs elsewhere
 	Upgrade   bool   // by Helm itself. Argo CD only renders the chart
 	Workers   Workers
+	Recover   state.Recovery
 	Wiper     api.Object
 
 	api *api.Client
@@ -63,11 +65,6 @@ func (r *Release) fetchKey(ctx context.Context, dir string) error {
 
 // makeKey runs in the cluster, so the key is in no rendered manifest, and rendering again cannot change it.
 func (r *Release) makeKey(ctx context.Context, dir string) error {
-	if err := r.api.Get(ctx, r.core("configmaps/"+r.Name+"-state"), nil); err == nil {
-		return fmt.Errorf("the cluster exists, but its key does not: restore the Secret %s", r.Secret)
-	} else if !api.NotFound(err) {
-		return err
-	}
 	if err := cv.Run(ctx, "auth", "init", "--"+r.Access); err != nil {
 		return err
 	}
@@ -89,7 +86,15 @@ func (r *Release) BeforeRollout(ctx context.Context, client *api.Client) error {
 	if err := cv.Run(ctx, "config", "check"); err != nil {
 		return fmt.Errorf("mend the values below config: %w", err)
 	}
+	s, err := r.readState(ctx)
+	if err != nil {
+		return err
+	}
+	recovers := r.Masters > 0 && s.Awaits(r.Recover)
 	if err = r.fetchKey(ctx, dir); api.NotFound(err) && r.OwnSecret {
+		if s != nil || recovers {
+			return fmt.Errorf("the cluster has run before, but its key is missing: restore the Secret %s", r.Secret)
+		}
 		err = r.makeKey(ctx, dir)
 	}
 	if err != nil {
@@ -97,6 +102,9 @@ func (r *Release) BeforeRollout(ctx context.Context, client *api.Client) error {
 	}
 	if err := r.checkWrittenData(ctx); err != nil {
 		return err
+	}
+	if recovers {
+		return r.beginRecovery(ctx)
 	}
 	var set struct{ Spec struct{ Replicas int } }
 	if err := r.api.Get(ctx, r.apps("statefulsets/"+r.Name+"-master"), &set); api.NotFound(err) {
@@ -113,7 +121,8 @@ func (r *Release) BeforeRollout(ctx context.Context, client *api.Client) error {
 		return keeper.HoldRollout(ctx, client, r.apps("statefulsets/"+r.Name+"-master"))
 	}
 	if err != nil {
-		return fmt.Errorf("not all masters are well, so a restart could stop the cluster: %w. To upgrade anyway, add --no-hooks", err)
+		return fmt.Errorf("not all masters are well, so a restart could stop the cluster: %w. To upgrade anyway, add --no-hooks. "+
+			"If most are lost, see \"Lost masters\" in kubernetes.md; the next incarnation is %d", err, s.NextIncarnation())
 	}
 	if len(raft.Members) > r.Masters && set.Spec.Replicas > r.Masters {
 		return fmt.Errorf("the cluster has %d masters, and the values say %d: first take the last ones out with cv raft remove",

@@ -248,7 +248,7 @@ func (r *Release) remove(ctx context.Context, nodes []string) error {
 	if skipped != nil {
 		log.Printf("delete the release's directories by hand on these nodes: %s", strings.Join(slices.Compact(slices.Sorted(slices.Values(skipped))), ", "))
 	}
-	rest := []string{"pods" + r.selecting("wipe"), "persistentvolumeclaims" + r.selecting("master"), "configmaps/" + r.Name + "-state"}
+	rest := []string{"pods" + r.selecting("wipe"), "persistentvolumeclaims" + r.selecting("master"), "configmaps/" + r.stateName()}
 	if r.OwnSecret {
 		rest = append(rest, "secrets/"+r.Secret)
 	}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -26,9 +25,9 @@ type Tier struct {
 
 // Workers has the values that decide where written data can be.
 type Workers struct {
-	Enabled      bool
-	Tiers        []Tier
-	NodeSelector map[string]string
+	Enabled bool
+	Tiers   []Tier
+	Placement
 }
 
 // volume is a row of "cv fs df --volumes". A worker that does not answer has one row, without a path.
@@ -37,12 +36,12 @@ type volume struct {
 	Written                   *uint64 `json:"only_here"`
 }
 
-// worker is a row of "cv fs df", with its volumes and the labels of its node.
+// worker is a row of "cv fs df", with its volumes and its node.
 type worker struct {
 	Worker, Host string
 	Written      *uint64 `json:"only_here"`
 	volumes      []volume
-	labels       map[string]string
+	node         *node
 }
 
 // An amount that is not known may be any.
@@ -56,21 +55,12 @@ func (w *Workers) keeps(dir string) bool {
 	return slices.ContainsFunc(w.Tiers, func(t Tier) bool { return !t.Leaving && path.Join(tiersDir, t.Path) == path.Clean(dir) })
 }
 
-func (w *Workers) runOn(labels map[string]string) bool {
-	for name, wanted := range w.NodeSelector {
-		if value, ok := labels[name]; !ok || value != wanted {
-			return false
-		}
-	}
-	return w.Enabled
-}
-
 // check says why these values would cut a worker off from its written data. Its pod now has the directories dirs.
 func (w *Workers) check(k worker, dirs []string) error {
 	if isZero(k.Written) {
 		return nil
 	}
-	if !w.runOn(k.labels) {
+	if !w.Enabled || !w.admits(k.node) {
 		return fmt.Errorf("%s would run no worker: first run cv node remove %s", k.Host, k.Worker)
 	}
 	hasDisk := slices.ContainsFunc(k.volumes, func(v volume) bool { return v.Tier != "MEM" })
@@ -98,21 +88,14 @@ func (w *Workers) check(k worker, dirs []string) error {
 func (r *Release) workersOnNodes(ctx context.Context) ([]worker, error) {
 	var all, found []worker
 	var volumes []volume
-	var nodes struct {
-		Items []struct {
-			Metadata struct {
-				Name   string
-				Labels map[string]string
-			}
-		}
-	}
+	var nodes struct{ Items []node }
 	err := errors.Join(cv.Ask(ctx, &all, "fs", "df"), cv.Ask(ctx, &volumes, "fs", "df", "--volumes"),
 		r.api.Get(ctx, "/api/v1/nodes", &nodes))
 	for _, k := range all {
 		k.volumes = slices.DeleteFunc(slices.Clone(volumes), func(v volume) bool { return v.Worker != k.Worker })
 		for _, n := range nodes.Items {
 			if n.Metadata.Name == k.Host {
-				k.labels = n.Metadata.Labels
+				k.node = &n
 				found = append(found, k)
 			}
 		}
@@ -126,8 +109,8 @@ func (r *Release) checkWrittenData(ctx context.Context) error {
 		Spec struct {
 			Template struct {
 				Spec struct {
-					NodeSelector map[string]string
-					Containers   []struct{ VolumeMounts []struct{ MountPath string } }
+					Placement
+					Containers []struct{ VolumeMounts []struct{ MountPath string } }
 				}
 			}
 		}
@@ -138,7 +121,7 @@ func (r *Release) checkWrittenData(ctx context.Context) error {
 		return err
 	}
 	pod := set.Spec.Template.Spec
-	same := r.Workers.Enabled && maps.Equal(pod.NodeSelector, r.Workers.NodeSelector)
+	same := r.Workers.Enabled && pod.equal(&r.Workers.Placement)
 	var dirs []string
 	for _, m := range pod.Containers[0].VolumeMounts {
 		if strings.HasPrefix(m.MountPath, tiersDir+"/") {

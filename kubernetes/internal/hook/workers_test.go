@@ -3,6 +3,7 @@
 package hook
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 )
@@ -19,18 +20,18 @@ func TestValuesLeaveNoWrittenDataBehind(t *testing.T) {
 		volumes []volume
 		refusal string
 	}{
-		"a tier is added":         {Workers{true, both, nil}, []volume{old}, ""},
-		"then the old one leaves": {Workers{true, leaving, nil}, []volume{old, added}, ""},
-		"then it is dropped":      {Workers{true, both[1:], nil}, []volume{added}, ""},
-		"two steps at once":       {Workers{true, leaving, nil}, []volume{old}, "none of its disks"},
-		"only memory stays":       {Workers{true, leaving, nil}, []volume{old, memory}, "none of its disks"},
-		"dropped too early":       {Workers{true, both[1:], nil}, []volume{old, added}, "/old of a is not empty"},
-		"the worker is down":      {Workers{true, both[1:], nil}, []volume{{}}, "does not list"},
-		"no workers":              {Workers{false, both, nil}, []volume{old}, "no worker"},
-		"another pool":            {Workers{true, both, map[string]string{"pool": "y"}}, []volume{old}, "no worker"},
-		"its pool":                {Workers{true, both, map[string]string{"pool": "x"}}, []volume{old}, ""},
+		"a tier is added":         {Workers{true, both, Placement{}}, []volume{old}, ""},
+		"then the old one leaves": {Workers{true, leaving, Placement{}}, []volume{old, added}, ""},
+		"then it is dropped":      {Workers{true, both[1:], Placement{}}, []volume{added}, ""},
+		"two steps at once":       {Workers{true, leaving, Placement{}}, []volume{old}, "none of its disks"},
+		"only memory stays":       {Workers{true, leaving, Placement{}}, []volume{old, memory}, "none of its disks"},
+		"dropped too early":       {Workers{true, both[1:], Placement{}}, []volume{old, added}, "/old of a is not empty"},
+		"the worker is down":      {Workers{true, both[1:], Placement{}}, []volume{{}}, "does not list"},
+		"no workers":              {Workers{false, both, Placement{}}, []volume{old}, "no worker"},
+		"another pool":            {Workers{true, both, Placement{NodeSelector: map[string]string{"pool": "y"}}}, []volume{old}, "no worker"},
+		"its pool":                {Workers{true, both, Placement{NodeSelector: map[string]string{"pool": "x"}}}, []volume{old}, ""},
 	} {
-		k := worker{Host: "a", Written: &some, volumes: c.volumes, labels: map[string]string{"pool": "x"}}
+		k := worker{Host: "a", Written: &some, volumes: c.volumes, node: parsed[node](t, `{"metadata": {"labels": {"pool": "x"}}}`)}
 		err := c.values.check(k, []string{old.Path})
 		if (err == nil) != (c.refusal == "") || (err != nil && !strings.Contains(err.Error(), c.refusal)) {
 			t.Errorf("%s: got %v, expected %q", name, err, c.refusal)
@@ -39,5 +40,42 @@ func TestValuesLeaveNoWrittenDataBehind(t *testing.T) {
 		if err := c.values.check(k, []string{old.Path}); err != nil {
 			t.Errorf("%s, with cached data only: %v", name, err)
 		}
+	}
+}
+
+func parsed[T any](t *testing.T, text string) *T {
+	var value T
+	if err := json.Unmarshal([]byte(text), &value); err != nil {
+		t.Fatal(err)
+	}
+	return &value
+}
+
+func TestAffinitiesAndTolerationsDecideWhereWorkersRun(t *testing.T) {
+	n := parsed[node](t, `{"metadata": {"name": "a", "labels": {"pool": "x", "disks": "4"}}, "spec": {"taints": [
+		{"key": "gpu", "value": "yes", "effect": "NoSchedule"}, {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"},
+		{"key": "spot", "effect": "PreferNoSchedule"}]}}`)
+	terms := func(list string) string {
+		return `{"tolerations": [{"operator": "Exists"}], "affinity": {"nodeAffinity": {
+			"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [` + list + `]}}}}`
+	}
+	for values, admitted := range map[string]bool{
+		`{}`: false,
+		`{"tolerations": [{"key": "gpu", "value": "yes"}]}`:                              true,
+		`{"tolerations": [{"key": "gpu", "value": "no"}]}`:                               false,
+		`{"tolerations": [{"key": "gpu", "operator": "Exists", "effect": "NoExecute"}]}`: false,
+		terms(`{}`): false,
+		terms(`{"matchExpressions": [{"key": "pool", "operator": "NotIn", "values": ["x"]}]}`):                               false,
+		terms(`{}, {"matchExpressions": [{"key": "pool", "operator": "In", "values": ["x"]}]}`):                              true,
+		terms(`{"matchExpressions": [{"key": "pool", "operator": "Exists"}, {"key": "disks", "operator": "DoesNotExist"}]}`): false,
+		terms(`{"matchExpressions": [{"key": "disks", "operator": "Gt", "values": ["3"]}]}`):                                 true,
+		terms(`{"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["b"]}]}`):                              false,
+	} {
+		if parsed[Placement](t, values).admits(n) != admitted {
+			t.Errorf("expected %v for %s", admitted, values)
+		}
+	}
+	if !parsed[Placement](t, `{}`).equal(parsed[Placement](t, `{"nodeSelector": {}, "tolerations": [], "affinity": {}}`)) {
+		t.Error("empty values count as a change")
 	}
 }

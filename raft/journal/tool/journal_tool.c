@@ -21,6 +21,7 @@ static const struct {
      "make the log of a founding voter"},
     {"join", tool_format, "--cluster UUID [--incarnation N]", "make an empty log for a member that will be added"},
     {"whose", tool_whose, "", "print the id of the cluster this log belongs to; the journal may run"},
+    {"describe", tool_describe, "", "print its cluster, incarnation and node as JSON"},
     {"check", tool_check, "[--json] [--repair-tail [--yes UUID]]",
      "verify every entry and row; --repair-tail cuts off a damaged end that was never acknowledged"},
     {"compare", tool_compare, "DIR DIR... [--json]", "find the longest of several logs, and where they differ"},

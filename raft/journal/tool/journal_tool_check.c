@@ -71,6 +71,19 @@ static int open_to_look(struct tool *t, struct journal_store **ret)
     return r < 0 ? tool_failed(t, r, &why) : TOOL_OK;
 }
 
+int tool_describe(struct tool *t)
+{
+    struct journal_store *s cleanup(journal_store_free_p) = NULL;
+    char node[17], cluster[UUID_STRING];
+    int status = open_to_look(t, &s);
+    if (status != TOOL_OK)
+        return status;
+    const struct journal_state *state = journal_store_state(s);
+    printf("{\"cluster\":\"%s\",\"incarnation\":%u,\"node\":\"%s\"}\n", uuid_format(state->cluster, cluster),
+           state->incarnation, journal_node_text(state->node, node));
+    return TOOL_OK;
+}
+
 int tool_check(struct tool *t)
 {
     if (t->repair_tail)

@@ -47,6 +47,7 @@ void tool_problem(void *arg, const char *text);
 
 int tool_format(struct tool *t); /* and join */
 int tool_whose(struct tool *t);
+int tool_describe(struct tool *t);
 int tool_check(struct tool *t);
 int tool_dump(struct tool *t);
 int tool_compare(struct tool *t);
