@@ -11,6 +11,7 @@
 #include "base/error.h"
 #include "base/printable.h"
 #include "cli/cli.h"
+#include "cli/release.h"
 
 static bool nobody_answers(int r)
 {
@@ -54,7 +55,7 @@ const char *cli_hint(struct cli *cli, int r)
         return NULL;
     return cli_is_local(cli, dir, sizeof(dir))
                ? "cv local up starts what is down"
-               : "cv node list shows which are down or draining; there: systemctl start cv-worker";
+               : release_hint(cli, "worker") ?: "cv node list shows which are down or draining; there: systemctl start cv-worker";
 }
 
 int cli_fail(struct cli *cli, int r, const char *hint, const char *format, ...)

@@ -13,6 +13,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "cli/connect.h"
+#include "cli/release.h"
 
 #define ONE_MS    3000 /* for the status of one master */
 #define GRACE_MS  700  /* and for that of others when the leader's is there */
@@ -337,7 +338,7 @@ int cluster_view_fail_voters(struct cli *cli, const struct cluster_view *v, int 
         if (v->list[i].journal.there)
             return cli_fail(cli, v->list[i].journal.error,
                             local ? "cv local up starts what is down"
-                                  : "on that host: systemctl status cv-journal, journalctl -u cv-journal -n 20",
+                                  : release_hint(cli, "master") ?: "on that host: systemctl status cv-journal, journalctl -u cv-journal -n 20",
                             "no journal answers (master %s: %s)", v->list[i].address, v->list[i].journal.reason);
     return cli_fail(cli, r == -CV_DEADLINE ? -CV_UNREACHABLE : r, cli_start_hint(cli), "no master answers (%s%s%s)",
                     v->list[0].address, *m->reason ? ": " : "", m->reason);

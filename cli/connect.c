@@ -14,6 +14,7 @@
 #include "cli/local.h"
 #include "cli/cluster_view.h"
 #include "cli/mounts.h"
+#include "cli/release.h"
 #include "client/client_ask.h"
 #include "client/client_options.h"
 #include "client/cluster_map.h"
@@ -32,7 +33,8 @@ const char *cli_start_hint(struct cli *cli)
     if (!cli_config_path(cli))
         return "there is no cluster on this host: cv local up makes one; or name yours with --cluster HOST:PORT or "
                "--dir DIR";
-    return "is it running? systemctl status cv-master, or name it with --cluster HOST:PORT or --dir DIR";
+    return release_hint(cli, "master")
+               ?: "is it running? systemctl status cv-master, or name it with --cluster HOST:PORT or --dir DIR";
 }
 
 const char *cli_leaderless_hint(struct cli *cli)

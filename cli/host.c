@@ -9,6 +9,7 @@
 
 #include "base/error.h"
 #include "base/printable.h"
+#include "cli/release.h"
 #include "conf/data_dirs.h"
 #include "conf/dir_lock.h"
 #include "conf/program.h"
@@ -71,7 +72,7 @@ bool host_is_one(struct cli *cli, const struct host_daemon daemons[HOST_DAEMONS]
     char dir[4096];
     for (size_t i = 0; i < HOST_DAEMONS; i++)
         any |= daemons[i].state != HOST_ABSENT;
-    return any && !cli->masters && !cli->dir && !cli_is_local(cli, dir, sizeof(dir));
+    return any && !cli->masters && !cli->dir && !cli_is_local(cli, dir, sizeof(dir)) && !release_find(cli, NULL);
 }
 
 void host_advise(struct cli *cli, const struct host_daemon daemons[HOST_DAEMONS])

@@ -17,6 +17,7 @@
 #include "cli/cluster_view.h"
 #include "cli/interrupt.h"
 #include "cli/progress.h"
+#include "cli/release.h"
 
 #define CATCH_UP_MS  5000 /* for a master that lacks acknowledged changes */
 #define AGAIN_US     50000
@@ -190,8 +191,12 @@ static int back_up(struct cli *cli, struct backup_place *place, uint32_t keep, b
     if (status != CLI_OK)
         return status;
     if ((r = find_master(&c, &why)) < 0)
-        return cli_fail(cli, r, "run it on the host of a master, as root or the user the master runs as",
-                        "back up: no master made a checkpoint here (%.*s)", (int)why.n, (const char *)why.p);
+        return cli_fail(
+            cli, r,
+            release_find(cli, NULL)
+                ? "let the leader do it: cv backup --every 1h URI; or run it in a master's pod, with kubectl exec"
+                : "run it on the host of a master, as root or the user the master runs as",
+            "back up: no master made a checkpoint here (%.*s)", (int)why.n, (const char *)why.p);
     if ((r = manifest_read(c.directory, &m)) < 0)
         return cli_fail(cli, r, NULL, "back up '%s'", c.directory);
     own_cluster_set(m.cluster);

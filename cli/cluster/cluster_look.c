@@ -10,9 +10,11 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/printable.h"
+#include "cli/cluster/cluster_pods.h"
 #include "cli/cluster/cluster_problems.h"
 #include "cli/connect.h"
 #include "cli/host.h"
+#include "cli/release.h"
 
 #define PATIENCE_MS 2000 /* for somebody to lead: a failover takes about a second */
 #define AGAIN_MS    100
@@ -383,7 +385,7 @@ static void add_others(struct cluster_look *l, const struct master_says *m, stru
             found_down(l, HEALTH_JOURNAL_DOWN, "cv-journal", m->address, n.node);
         else if (!well)
             found_node_down(l, &n);
-        else if (n.detail.n && !n.capacity)
+        else if (n.detail.n && !n.capacity && !release_find(l->cli, NULL)) /* a pod formats its disks */
             found(l, HEALTH_WORKER_TROUBLE, n.address,
                   "on " TEXT_FMT ": " TEXT_FMT
                   "; no other disk is left. Repair it, or replace it and format the new one with "
@@ -482,6 +484,7 @@ int cluster_look(struct cli *cli, struct cluster_look *ret)
     }
     (void)cluster_view_look_voters(&ret->view, clock_ns() + cli_timeout_ms(cli, JOURNALS_MS) * NS_PER_MS);
     make_table(ret);
+    cluster_pods_advise(ret);
     cluster_problems_sort(ret);
     if (ret->error == 0)
         return CLI_OK;

@@ -7,6 +7,7 @@
 #include "base/error.h"
 #include "cli/cluster_view.h"
 #include "cli/doctor/doctor.h"
+#include "cli/release.h"
 #include "conf/program.h"
 
 #define LOOK_MS 2000
@@ -35,7 +36,7 @@ static void check_master(struct doctor *d, struct cluster_view *v, const struct 
     if (m->absent)
         doctor_say(d, DOCTOR_WRONG,
                    cli_is_local(d->cli, local, sizeof(local)) ? "cv local up"
-                                                              : "on that host: systemctl start cv-master",
+                                                              : release_hint(d->cli, "master") ?: "on that host: systemctl start cv-master",
                    "%s: nobody listens there", m->address);
     else if (!us)
         doctor_say(d, DOCTOR_WRONG, "look at the host, its firewall, and cluster.masters", "%s: %s", m->address,

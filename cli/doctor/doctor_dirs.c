@@ -13,6 +13,7 @@
 #include "base/printable.h"
 #include "cli/doctor/doctor_host.h"
 #include "cli/host.h"
+#include "cli/release.h"
 
 #define GIB (1ull << 30)
 
@@ -156,5 +157,6 @@ void doctor_check_directories(struct doctor *d)
     if (config)
         doctor_host_dirs(d, config, check);
     if (config && !d->seen)
-        doctor_say(d, DOCTOR_OK, NULL, "none: no daemon is installed here");
+        doctor_say(d, DOCTOR_OK, NULL,
+                   release_find(d->cli, NULL) ? "none in this pod" : "none: no daemon is installed here");
 }

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cli/release.h"
 #include "conf/data_dirs.h"
 #include "conf/dir_lock.h"
 #include "conf/program.h"
@@ -70,6 +71,7 @@ void doctor_host_dirs(struct doctor *d, const struct config *c,
 {
     static const char *const daemons[][3] = {
         {"journal", "cv-journal", "dir"}, {"master", "cv-master", "dir"}, {"worker", "cv-worker", "dirs"}};
+    const bool in_pod = release_find(d->cli, NULL);
     for (size_t i = 0; i < array_size(daemons); i++) {
         const char *section = daemons[i][0], *program = daemons[i][1], *key = daemons[i][2];
         char path[4096];
@@ -87,7 +89,8 @@ void doctor_host_dirs(struct doctor *d, const struct config *c,
                                      .chosen = is_chosen(c, section, key)};
             snprintf(dir.path, sizeof(dir.path), "%s", data_dir_path(items[k]));
             look_into(&dir);
-            each(d, &dir);
+            if (dir.error != -ENOENT || !in_pod) /* a pod has only its own daemons' directories */
+                each(d, &dir);
         }
     }
 }

@@ -14,6 +14,7 @@
 #include "base/kernel.h"
 #include "base/page_cache.h"
 #include "cli/doctor/doctor.h"
+#include "cli/release.h"
 #include "io/loop.h"
 #include "wire/check.h"
 
@@ -119,6 +120,8 @@ void doctor_check_fuse(struct doctor *d)
     const struct config *config;
     char allow_other[OPTION_WRITTEN_MAX] = "";
     struct stat st;
+    if (release_find(d->cli, NULL))
+        return doctor_say(d, DOCTOR_OK, NULL, "not checked in a pod: the node's mount has a privileged one");
     check_device(d);
     if (!find_helper(&st))
         doctor_say(d, DOCTOR_WARNING, "apt install fuse3, or dnf install fuse3", "no fusermount3: only root can mount");

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "cli/doctor/doctor_host.h"
+#include "cli/release.h"
 #include "io/net.h"
 
 static int try_port(const char *listen, uint32_t port)
@@ -72,6 +73,8 @@ void doctor_check_ports(struct doctor *d)
     const struct config *config = doctor_config(d);
     if (!config)
         return;
+    if (release_find(d->cli, NULL)) /* it cannot see the processes of the pod's other containers */
+        return doctor_say(d, DOCTOR_OK, NULL, "not checked in a pod");
     doctor_host_dirs(d, config, check);
     if (!d->wrong)
         doctor_say(d, DOCTOR_OK, NULL, "those of this host's daemons are free, or theirs");

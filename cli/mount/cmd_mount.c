@@ -85,7 +85,7 @@ static int add_mounted(const struct host_mount *m, void *arg)
     if (!m->ours)
         return 0;
     pid_t pid = mounts_server(m->point, path, config, sizeof(path));
-    const char *trouble = !pid ? "dead: cv-fuse ended; the same cv mount brings it back"
+    const char *trouble = !pid                                  ? mount_trouble_unseen(m->point)
                           : mount_shares_config(l->cli, config) ? mount_trouble(m->point)
                                                                 : NULL;
     const char *colon = strchr(m->source, ':');

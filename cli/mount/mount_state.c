@@ -17,6 +17,11 @@ bool mount_shares_config(struct cli *cli, const char *config)
     return realpath(mine, ours) && realpath(its, theirs) && strcmp(ours, theirs) == 0;
 }
 
+const char *mount_trouble_unseen(const char *point)
+{
+    return mount_probe_root(point, PROBE_MS) == 0 ? NULL : "dead: cv-fuse ended; the same cv mount brings it back";
+}
+
 const char *mount_trouble(const char *point)
 {
     switch (-mount_probe_root(point, PROBE_MS)) {

@@ -15,6 +15,7 @@
 #include "cli/connect.h"
 #include "cli/interrupt.h"
 #include "cli/node/drain.h"
+#include "cli/release.h"
 #include "client/client_ask.h"
 #include "wire/meta_flags.h"
 #include "wire/operate.h"
@@ -186,7 +187,7 @@ static int remove_drained(struct node *n)
         cli_say(n->cli,
                 "the blocks above cannot be read any more; if the disk comes back: cv node resume %016" PRIx64 "\n",
                 n->worker.worker);
-    else if (n->worker.up && n->cli->form == OUT_TABLE)
+    else if (n->worker.up && n->cli->form == OUT_TABLE && !release_find(n->cli, NULL))
         cli_say(n->cli, "next, on its host: systemctl disable --now cv-worker\n");
     return print(n, "removed");
 }

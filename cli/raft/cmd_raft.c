@@ -14,6 +14,7 @@
 #include "base/printable.h"
 #include "cli/connect.h"
 #include "cli/raft/raft_change.h"
+#include "cli/release.h"
 
 #define LOOK_MS     10000
 #define SETTLE_MS   1500 /* a new leader has heard from everybody by then */
@@ -136,7 +137,7 @@ static void judge_leaderless(struct findings *f, const struct raft_view *v)
         found(f,
               cli_is_local(f->cli, dir, sizeof(dir))
                   ? "cv local up starts what is down"
-                  : "on that host: systemctl status cv-journal, journalctl -u cv-journal -n 20",
+                  : release_hint(f->cli, "master") ?: "on that host: systemctl status cv-journal, journalctl -u cv-journal -n 20",
               "there is no leader and no journal answers: see below why");
 }
 

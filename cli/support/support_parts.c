@@ -11,6 +11,7 @@
 #include "base/error.h"
 #include "cli/connect.h"
 #include "cli/local.h"
+#include "cli/release.h"
 #include "cli/support/support.h"
 #include "conf/common_options.h"
 #include "io/net.h"
@@ -137,11 +138,13 @@ static int from_buckets(struct cli *cli, char *unused)
 
 /* ---- the list --------------------------------------------------------------------------------------------------------- */
 
+enum { ANYWHERE, ON_HOSTS, WITH_SERVICES, IN_PODS };
+
 static const struct {
     const char *name;
     int (*gather)(struct cli *cli, char *source);
     const char *source;
-    bool services; /* not of cv local */
+    int where;
 } fixed[] = {
     {"version.json", from_cv, "version --json"},
     {"status.json", from_cv, "cluster status --json"},
@@ -150,9 +153,9 @@ static const struct {
     {"doctor.json", from_cv, "doctor --json"},
     {"config.json", from_cv, "config show --json"},
     {"buckets.txt", from_buckets, ""},
-    {"metrics/journal.txt", from_metrics, "journal"},
-    {"metrics/master.txt", from_metrics, "master"},
-    {"metrics/worker.txt", from_metrics, "worker"},
+    {"metrics/journal.txt", from_metrics, "journal", ON_HOSTS},
+    {"metrics/master.txt", from_metrics, "master", ON_HOSTS},
+    {"metrics/worker.txt", from_metrics, "worker", ON_HOSTS},
     {"host/kernel.txt", from_file, "/proc/version"},
     {"host/system.txt", from_file, "/usr/lib/os-release"},
     {"host/load.txt", from_file, "/proc/loadavg"},
@@ -161,21 +164,35 @@ static const struct {
     {"host/network.txt", from_file, "/proc/net/dev"},
     {"host/mounts.txt", from_file, "/proc/self/mountinfo"},
     {"host/threads.txt", from_program,
-     "ps -L -C cv-journal,cv-master,cv-worker,cv-fuse,cv-mountd -o pid,tid,stat,pcpu,rss,etime,wchan:32,comm"},
-    {"host/dmesg.txt", from_program, "dmesg --ctime --level=emerg,alert,crit,err,warn"},
-    {"host/units.txt", from_program, "systemctl list-units --all --no-pager cv-*", true},
+     "ps -L -C cv-journal,cv-master,cv-worker,cv-fuse,cv-mountd -o pid,tid,stat,pcpu,rss,etime,wchan:32,comm",
+     ON_HOSTS},
+    {"host/dmesg.txt", from_program, "dmesg --ctime --level=emerg,alert,crit,err,warn", ON_HOSTS},
+    {"host/units.txt", from_program, "systemctl list-units --all --no-pager cv-*", WITH_SERVICES},
     {"logs/services.log", from_program, "journalctl --no-pager --output=short-iso-precise --lines=20000 --unit=cv-*",
-     true},
+     WITH_SERVICES},
+    {"logs/master.log", from_program, "cv-kube logs master", IN_PODS},
+    {"logs/worker.log", from_program, "cv-kube logs worker", IN_PODS},
+    {"logs/mount.log", from_program, "cv-kube logs mount", IN_PODS},
+    {"logs/supervisor.log", from_program, "cv-kube logs supervisor", IN_PODS},
+    {"logs/driver.log", from_program, "cv-kube logs driver", IN_PODS},
+    {"logs/controller.log", from_program, "cv-kube logs controller", IN_PODS},
+    {"logs/gateway.log", from_program, "cv-kube logs gateway", IN_PODS},
+    {"metrics/master.txt", from_program, "cv-kube metrics master", IN_PODS},
+    {"metrics/worker.txt", from_program, "cv-kube metrics worker", IN_PODS},
+    {"metrics/mount.txt", from_program, "cv-kube metrics mount", IN_PODS},
 };
 
 unsigned support_parts(struct cli *cli, struct support_part ret[SUPPORT_PARTS_MAX])
 {
     char dir[LOCAL_DIR_MAX + 1], logs[LOCAL_DIR_MAX + 16] = "/var/log/curvine/*.log";
     bool local = cli_is_local(cli, dir, sizeof(dir));
+    const bool in_pod = release_find(cli, NULL);
+    const bool wanted[] = {
+        [ANYWHERE] = true, [ON_HOSTS] = !in_pod, [WITH_SERVICES] = !in_pod && !local, [IN_PODS] = in_pod};
     glob_t files = {0};
     unsigned n = 0;
     for (size_t i = 0; i < array_size(fixed); i++) {
-        if (local && fixed[i].services)
+        if (!wanted[fixed[i].where])
             continue;
         snprintf(ret[n].name, sizeof(ret->name), "%s", fixed[i].name);
         snprintf(ret[n].source, sizeof(ret->source), "%s", fixed[i].source);

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The Helm release in whose pod cv runs. The chart writes the file "kubernetes" beside curvine.yaml. */
+#pragma once
+
+#include "cli/cli.h"
+
+struct release {
+    char space[64], name[64]; /* its namespace and its name. Both have only the letters of a host name */
+    unsigned masters;         /* 0: the cluster runs elsewhere */
+};
+
+/* ret may be NULL. */
+bool release_find(struct cli *cli, struct release *ret);
+
+/* The command for all pods of a component: "kubectl -n NS VERB pods -l ...". */
+#define RELEASE_WORDS_SIZE 256
+const char *release_pods(const struct release *r, const char *verb, const char *component,
+                         char out[RELEASE_WORDS_SIZE]);
+
+/* Advice to look at these pods, valid until the next call. NULL: the release does not run the cluster. */
+const char *release_hint(struct cli *cli, const char *component);
