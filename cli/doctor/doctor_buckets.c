@@ -47,7 +47,9 @@ static uint32_t start_all(const struct cluster_view *v, const struct rec_attachm
         if (text_equal(w.role, TEXT("worker")) && !text_equal(w.state, TEXT("down")) &&
             !text_equal(w.state, TEXT("out"))) {
             trials[n].message.worker =
-                (struct msg_store_check){.attachment = m->attachment, .writes = !!(m->flags & ATTACHMENT_WRITEBACK)};
+                (struct msg_store_check){.attachment = m->attachment,
+                                         .writes = m->flags & ATTACHMENT_WRITEBACK &&
+                                                   (m->mode != ATTACHMENT_CACHE || m->flags & ATTACHMENT_WRITABLE)};
             start(v->asker, &trials[n++], MSG_store_check, w.address, deadline_ns);
         }
     return n;

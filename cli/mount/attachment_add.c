@@ -85,7 +85,7 @@ static int attach_again(struct cli *cli, struct curvine *cv, const struct attach
         return cli_usage(cli, "':%s' is attached in mode %s: to change that, detach it first", a->path,
                          attachment_mode_name(m->mode));
     if (a->flags & ~m->flags & ATTACHMENT_WRITABLE)
-        return cli_usage(cli, "':%s' is attached read-only: to change that, detach it first", a->path);
+        return cli_usage(cli, "':%s' is attached read-only: cv mount update --rw :%s", a->path, SHELL(a->path));
     if (a->flags & ~m->flags & ATTACHMENT_WRITEBACK)
         cli_say(cli,
                 "':%s' was attached by version 0.1, and still never writes to its bucket\n  try: attach the "

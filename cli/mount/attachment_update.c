@@ -94,8 +94,34 @@ const char *attachment_moved_by(const struct rec_attachment *m, const struct att
     return store_compare(&now, &found) == STORE_SAME ? NULL : from;
 }
 
+static const char *access_of(uint32_t flags)
+{
+    return flags & ATTACHMENT_WRITABLE ? "writable" : "read-only";
+}
+
+static int refuse_access(struct cli *cli, const struct rec_attachment *m, uint32_t flags, int r)
+{
+    const char *why = r == -ETXTBSY    ? "a file there is open\n  try: let the programs close it, and repeat this\n"
+                      : r == -CV_DIRTY ? "changes wait for the store\n  try: cv sync flush, and repeat this\n"
+                      : r == -EOPNOTSUPP
+                          ? "version 0.1 has attached it\n  try: detach it, and attach it again\n"
+                          : "quotas do not count read-only attachments, and one covers it\n"
+                            "  try: cv quota list shows them; remove it first, and set it again afterwards\n";
+    print_text(stderr, "cv %s: :" TEXT_FMT " cannot become %s (%s): ", cli->command->name, TEXT_ARG(m->path),
+               access_of(flags), cv_error_name(r));
+    fputs(cli_typed(cli, why), stderr); /* raw: our own words */
+    return CLI_FAILED;
+}
+
 static void tell(const struct rec_attachment *m, const struct attachment_params *p, uint32_t flags)
 {
+    if (flags & ATTACHMENT_WRITEBACK) {
+        print_text(stdout, ":" TEXT_FMT " %s %s, with attributes=%s; %s\n", TEXT_ARG(m->path),
+                   flags & ATTACHMENT_CHECK ? "could be" : "is", access_of(flags),
+                   attachment_params_value(p, "attributes"),
+                   flags & ATTACHMENT_CHECK ? "nothing was changed" : "what is cached stays");
+        return;
+    }
     if (p->n == 0) {
         print_text(stdout, ":" TEXT_FMT " is attached already\n", TEXT_ARG(m->path));
         return;
@@ -109,7 +135,7 @@ static void tell(const struct rec_attachment *m, const struct attachment_params 
 static int send_update(struct cli *cli, struct curvine *cv, const struct rec_attachment *m,
                        const struct attachment_params *p, uint32_t flags, bool *ret_changed)
 {
-    if (attachment_check_writeback_params(cli, p, m->flags) != CLI_OK)
+    if (attachment_check_writeback_params(cli, p, m->flags | (flags & ATTACHMENT_WRITABLE ? flags : 0)) != CLI_OK)
         return CLI_USAGE;
     struct buf texts cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
     struct msg_attachment_update q = {.head = cli_head(), .attachment = m->attachment, .flags = flags};
@@ -131,6 +157,8 @@ static int send_update(struct cli *cli, struct curvine *cv, const struct rec_att
                    TEXT_ARG(answer.reason), cv_error_name(r), attachment_refusal_outcome(answer.reason));
         return CLI_FAILED;
     }
+    if (flags & ATTACHMENT_WRITEBACK && (r == -ETXTBSY || r == -CV_DIRTY || r == -EOPNOTSUPP || r == -EDQUOT))
+        return refuse_access(cli, m, flags, r);
     if (r < 0)
         return cli_fail(cli, r, attachment_hint_for(r), "change the parameters of :" TEXT_FMT, TEXT_ARG(m->path));
     if (answer.reason.n) /* a remark */

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/error.h"
+#include "base/printable.h"
 #include "cli/connect.h"
 #include "cli/mount/mount.h"
 #include "cli/mount/store_keys.h"
@@ -18,6 +19,7 @@ struct wish {
     char named[OPTION_COPY - OPTION_CHECK][64]; /* options that are settings */
     bool check, ack_given;
     uint8_t ack;
+    uint32_t access; /* the flags of attachment_update that make it read-only or writable; 0: it stays */
 };
 
 static const char *setting_of(struct wish *w, int option)
@@ -41,6 +43,8 @@ static int parse_options(struct cli *cli, int argc, char **argv, struct wish *w)
         {"cache-share", required_argument, NULL, OPTION_SHARE},
         {"replicas", required_argument, NULL, OPTION_REPLICAS},
         {"copy", required_argument, NULL, OPTION_COPY},
+        {"rw", no_argument, NULL, 'W'},
+        {"read-only", no_argument, NULL, 'R'},
         {"check", no_argument, NULL, OPTION_CHECK},
         {0},
     };
@@ -62,6 +66,12 @@ static int parse_options(struct cli *cli, int argc, char **argv, struct wish *w)
             w->settings[w->n_settings++] = setting_of(w, c);
             break;
         case OPTION_PARAM_FILE: w->file = optarg; break;
+        case 'W':
+        case 'R':
+            if (w->access)
+                return cli_usage(cli, "give --rw or --read-only, once");
+            w->access = ATTACHMENT_WRITEBACK | (c == 'W' ? ATTACHMENT_WRITABLE : 0);
+            break;
         case OPTION_CHECK: w->check = true; break;
         default: return cli_option_status() == CLI_OK ? -1 : cli_option_status();
         }
@@ -89,15 +99,35 @@ static int fill_params(struct cli *cli, const struct wish *w, struct text uri, s
         r = attachment_params_add(p, scheme, w->settings[i], "--param", why, sizeof(why));
     if (r == 0 && w->file)
         r = attachment_params_read(p, scheme, w->file, why, sizeof(why));
-    bool finds =
-        given ? attachment_params_value(p, "profile") && !attachment_params_value(p, "credentials") : !w->ack_given;
+    bool finds = given ? attachment_params_value(p, "profile") && !attachment_params_value(p, "credentials")
+                       : !w->ack_given && !w->access;
     if (r == 0 && finds)
         r = store_keys_find(p, scheme, whole, why, sizeof(why));
     if (r < 0)
         return cli_usage(cli, "%s", why);
-    if (p->n == 0 && !w->ack_given)
+    if (p->n == 0 && !w->ack_given && !w->access)
         return cli_usage(cli, "nothing to change: give --param NAME=VALUE, or new keys in the environment");
     return CLI_OK;
+}
+
+/* Its default follows write-back. The names that the cluster knows were listed under the old value, so that has to stay. */
+static int keep_attributes(struct cli *cli, const struct rec_attachment *m, struct attachment_params *p)
+{
+    bool has_metadata = m->flags & ATTACHMENT_WRITEBACK;
+    if (m->mode != ATTACHMENT_CACHE)
+        return cli_usage(cli, "--rw and --read-only are for mode cache, and this has mode %s",
+                         attachment_mode_name(m->mode));
+    if (attachment_params_value(p, "attributes"))
+        return cli_usage(cli, "change the parameter attributes with a command of its own");
+    rec_for_each (attachment_param, old, &m->params)
+        if (text_equal(old.name, TEXT("attributes")))
+            has_metadata = text_equal(old.value, TEXT("metadata"));
+    char why[512], scheme[16] = "", uri[4097];
+    snprintf(uri, sizeof(uri), TEXT_FMT, TEXT_ARG(m->uri));
+    int r = attachment_uri_check(uri, scheme, sizeof(scheme), why, sizeof(why))
+                ?: attachment_params_add(p, scheme, has_metadata ? "attributes=metadata" : "attributes=none", "--rw",
+                                         why, sizeof(why));
+    return r < 0 ? cli_usage(cli, "%s", why) : CLI_OK;
 }
 
 /* For scripts: whether anything differs from what the attachment had. */
@@ -129,8 +159,16 @@ static int update(struct cli *cli, const struct wish *w, struct attachment_param
             continue;
         bool changed = false;
         status = fill_params(cli, w, m.uri, p);
+        const bool changes_access =
+            w->access && (m.mode != ATTACHMENT_CACHE || (w->access ^ m.flags) & ATTACHMENT_WRITABLE);
+        if (status == CLI_OK && changes_access)
+            status = keep_attributes(cli, &m, p);
+        else if (status == CLI_OK && w->access && cli->form == OUT_TABLE)
+            print_text(stdout, ":%s is %s already\n", w->path,
+                       w->access & ATTACHMENT_WRITABLE ? "writable" : "read-only");
         if (status == CLI_OK && p->n)
-            status = attachment_update(cli, cv, &m, p, w->check ? ATTACHMENT_CHECK : 0, &changed);
+            status = attachment_update(cli, cv, &m, p,
+                                       (w->check ? ATTACHMENT_CHECK : 0) | (changes_access ? w->access : 0), &changed);
         if (status == CLI_OK && w->ack_given)
             status = attachment_set_ack(cli, cv, w->path, w->ack);
         changed |= w->ack_given && w->ack != m.ack_mode;

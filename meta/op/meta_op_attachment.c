@@ -10,6 +10,7 @@
 #include "meta/step/meta_step.h"
 #include "wire/replica.h"
 #include "meta/step/meta_trash.h"
+#include "meta/op/meta_op_access.h"
 #include "meta/writeback/writeback.h"
 #include "wire/hidden_url.h"
 #include "wire/meta_flags.h"
@@ -324,17 +325,18 @@ static int update_params(struct run *u, const struct msg_attachment_update *msg,
 {
     struct buf texts cleanup(buf_fini) = {0};
     struct wire_list all;
-    if (msg->flags & ~(uint32_t)ATTACHMENT_CHECK || (row->mode == ATTACHMENT_SCRATCH && !are_for_scratch(&msg->params)))
+    if (msg->flags & ~(uint32_t)(ATTACHMENT_CHECK | ATTACHMENT_WRITABLE | ATTACHMENT_WRITEBACK) ||
+        (row->mode == ATTACHMENT_SCRATCH && !are_for_scratch(&msg->params)))
         return -EINVAL;
     if (u->m->level < META_LEVEL_ACKS)
         return -CV_LEVEL_TOO_LOW; /* its redo kind */
-    int r = meta_params_merge(row, &msg->params, &texts, &all);
+    int r = access_change(u, msg, row) ?: meta_params_merge(row, &msg->params, &texts, &all);
     if (r == 0 && all.count > META_PARAMS_MAX)
         r = -E2BIG;
     return r < 0 ? r : pack_params(u, &all, p, capacity, row);
 }
 
-/* In any order. */
+/* And flags. The order does not matter. */
 static bool same_params(const struct meta_attachment_row *a, const struct meta_attachment_row *b)
 {
     struct rec_attachment_param p, q;
@@ -342,7 +344,7 @@ static bool same_params(const struct meta_attachment_row *a, const struct meta_a
     for (struct text of_a = a->params; meta_param_next(&of_a, &p.name, &p.value);)
         for (struct text of_b = b->params; meta_param_next(&of_b, &q.name, &q.value);)
             common += text_equal(p.name, q.name) && text_equal(p.value, q.value);
-    return common == a->param_count && common == b->param_count;
+    return common == a->param_count && common == b->param_count && a->flags == b->flags;
 }
 
 int op_attachment_update(struct run *u)
@@ -364,7 +366,7 @@ int op_attachment_update(struct run *u)
     u->q->answer.attachment_update.same = r == 0 && same_params(&row, &k->attachment);
     if (r < 0 || u->dry || msg->flags & ATTACHMENT_CHECK || u->q->answer.attachment_update.same)
         return r;
-    r = put_reserve(u, 2, META_ATTACHMENT_MAX + PUT_INODE_BYTES + 16);
+    r = put_reserve(u, 3, META_ATTACHMENT_MAX + PUT_INODE_BYTES + META_TALLY_MAX + 32);
     if (r < 0)
         return r;
     if (take_owner(&row, &dir)) {
@@ -372,7 +374,10 @@ int op_attachment_update(struct run *u)
         put_inode(u, &dir);
     }
     put_op(u, REDO_attachment_set, row.inode, row.attachment, meta_attachment_ack(&row));
+    const bool had_writeback = writeback_is_on(u, row.attachment);
     put_attachment(u, &row);
+    if (!had_writeback)
+        writeback_attached(u, row.attachment);
     return 0;
 }
 

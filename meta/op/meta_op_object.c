@@ -201,7 +201,7 @@ static int describe(struct run *u, uint64_t inode, int mask)
         return old.n && i.writeback_flags & MARK_DESCRIBED ? -ENODATA : -CV_BUSY;
     if (!saved || writeback_record_is_unsaved(&i))
         return wants_tags(u->q) && !old.n ? await_upload(u, &i) : -ENODATA;
-    if (mask & MAY_WRITE && (!writeback_is_on(u, i.attachment) || !i.nlink))
+    if (mask & MAY_WRITE && (!writeback_is_on(u, i.attachment) || read_only(u, i.attachment) || !i.nlink))
         return i.nlink ? -CV_READ_ONLY_MOUNT : -ESTALE;
     if (mask & MAY_WRITE && writeback_is_paused(u, i.attachment))
         return -CV_SYNC_PAUSED;

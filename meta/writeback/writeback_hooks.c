@@ -14,7 +14,7 @@
 
 uint32_t writeback_attr_flags(const struct run *u, uint32_t attachment)
 {
-    if (!writeback_is_on(u, attachment))
+    if (!writeback_is_on(u, attachment) || read_only(u, attachment))
         return 0;
     return (is_cached(u, attachment) ? ATTR_CLOSE_SAVES : 0) |
            (u->m->level >= META_LEVEL_PUBLISH ? ATTR_PUBLISHES : 0) |
@@ -24,10 +24,10 @@ uint32_t writeback_attr_flags(const struct run *u, uint32_t attachment)
 }
 
 /* Pipes, sockets, devices and what is staged stay here, and the attachment's own directory has no object. A ledger queues a
- * whiteout, to report it. */
+ * whiteout, to report it. An attachment that has become read-only keeps changes of attributes here, too. */
 bool writeback_has_place(const struct run *u, const struct meta_inode *i)
 {
-    return writeback_is_on(u, i->attachment) &&
+    return writeback_is_on(u, i->attachment) && !read_only(u, i->attachment) &&
            (S_ISREG(i->mode) || S_ISDIR(i->mode) || S_ISLNK(i->mode) || i->ledger_flags) &&
            !(i->flags & INODE_STAGED) && i->id != registry_find(&u->m->attachments, i->attachment)->attachment.inode;
 }

@@ -32,6 +32,7 @@
 #include "wire/meta_flags.h"
 #include "wire/writeback_flags.h"
 #include "meta/master/top/top.h"
+#include "meta/meta_access.h"
 #include "rpc/rpc_probe.h"
 
 #define GROUP_MAX  64   /* looked at under one lock: bounds how long the scribe waits */
@@ -380,7 +381,7 @@ static int check_of_update(struct net_request *q)
     master_core_read_lock(core);
     if (meta_attachment_find(core->meta, m->attachment, &row) && row.uri.n) {
         r = meta_params_merge(&row, &m->params, &texts, &params);
-        r = r < 0 ? r : master_ufs_check_new(row.uri, &params, row.flags & ATTACHMENT_WRITEBACK, &q->check);
+        r = r < 0 ? r : master_ufs_check_new(row.uri, &params, meta_access_writes(&row, m->flags), &q->check);
         texts.n = 0;
         if (r == 0 && (r = meta_params_merge(&row, &(struct wire_list){0}, &texts, &params)) == 0)
             master_params_guard_api(q->check, &params);

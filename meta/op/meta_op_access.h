@@ -1,0 +1,9 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The part of attachment_update that changes between read-only and writable (meta/meta_access.h). */
+#pragma once
+
+#include "meta/op/meta_op.h"
+
+/* Check it, and set row->flags. Errors: -EINVAL; -EOPNOTSUPP it has another mode, or is a writable one of version 0.1;
+ * -CV_LEVEL_TOO_LOW; -ETXTBSY a file is open; -CV_DIRTY changes wait for the store; -EDQUOT a quota covers a part of it. */
+int access_change(struct run *u, const struct msg_attachment_update *msg, struct meta_attachment_row *row);

@@ -1,0 +1,116 @@
+#!/usr/bin/env bats
+# cv mount update --rw and --read-only, under a mount that stays.
+# run-bats: 15 s, long
+load ../lib
+load ../replicas
+load ../advice
+
+attach() { # and mount
+    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
+    local_cluster
+    mkdir -p s3/lake/{unlisted/deep,moved} "$CLUSTER/m" tags
+    for name in file unlisted/deep/{a,b} moved/{a,b}; do head -c 100K /dev/urandom >"s3/lake/$name"; done
+    port=$(free_port)
+    start s3 "$("$CV_ROOT/tests/s3/install")/versitygw" --port "127.0.0.1:$port" --access AK --secret very-secret posix --sidecar "$PWD/tags" "$PWD/s3"
+    until_ok 20 curl -s "127.0.0.1:$port"
+    c mount s3://lake :/data -p "endpoint=http://127.0.0.1:$port" -p access_key=AK -p secret_key=very-secret "$@"
+    c mount :/data "$CLUSTER/m"
+    M=$CLUSTER/m
+}
+mode() { c mount --json | jq -r '.[] | select(.kind == "attached").mode'; }
+
+@test "a read-only attachment becomes writable, and its mount goes on" {
+    attach
+    cmp "$M/file" s3/lake/file
+    cmp "$M/unlisted/deep/a" s3/lake/unlisted/deep/a
+    cmp "$M/moved/a" s3/lake/moved/a
+    run ! touch "$M/new"
+    run -2 c mount --rw s3://lake :/data -p "endpoint=http://127.0.0.1:$port" -p access_key=AK -p secret_key=very-secret
+    has "mount update --rw :/data"
+
+    exec 5<"$M/file"
+    until_ok 20 eval '{ c mount update --check --rw :/data 2>&1 5<&- || true; } | grep "a file there is open"'
+    exec 5<&-
+    c quota set :/ --files 1000
+    run -1 c mount update --rw :/data
+    has "quotas do not count"
+    c quota remove :/
+    until_ok 20 c mount update --check --rw :/data
+    [ "$(mode)" = "cache, read-only" ]
+
+    c mount update --rw :/data --json | jq -e .changed
+    c mount update --rw :/data --json | jq -e '.changed | not'
+    echo new >"$M/new"
+    [ "$(cat s3/lake/new)" = new ]
+    cp s3/lake/file expected
+    for file in expected "$M/file"; do echo patch | dd of="$file" bs=1 seek=5000 conv=notrunc; done
+    cmp "$M/file" expected
+    cmp s3/lake/file expected
+    rm "$M/unlisted/deep/a"
+    run ! rmdir "$M/unlisted/deep"
+    cp -r s3/lake/moved before
+    mv "$M/moved" "$M/there"
+    diff -r before s3/lake/there
+    c local down --force
+    c local up
+    echo again | c fs put - :/data/again
+    [ "$(cat s3/lake/again)" = again ]
+    c fsck
+}
+
+@test "a writable attachment becomes read-only when the bucket has everything, and back" {
+    attach --rw
+    echo one >"$M/one"
+    chmod 640 "$M/one"
+    exec 5>>"$M/one"
+    run -1 c mount update --read-only :/data 5>&-
+    has "a file there is open"
+    exec 5>&-
+    c quota set :/data/moved --files 1000
+    run -1 c mount update --read-only :/data
+    has "quotas do not count"
+    c quota remove :/data/moved
+    c sync flush
+
+    exec 5<"$M/one"
+    until_ok 20 c mount update --read-only :/data 5<&-
+    [ "$(cat <&5)" = one ]
+    exec 5<&-
+    find s3 tags -printf '%p %T@\n' >before
+    for change in "touch $M/two" "rm $M/one" "mv $M/one $M/two" "mkdir $M/d" "truncate -s 0 $M/one"; do
+        # shellcheck disable=SC2086
+        run ! $change
+        has "Read-only file system"
+    done
+    chmod 600 "$M/file" # these stay in the cluster, as in any read-only attachment
+    c fs setxattr :/data/moved/a user.a b
+    c sync flush
+    c mount update :/data -p max_staleness=5m
+    c doctor buckets
+    find s3 tags -printf '%p %T@\n' | cmp - before
+    c free -r --names :/data
+    [ "$(stat -c %a "$M/one")" = 640 ]
+
+    until_ok 20 c mount update --rw :/data
+    echo two >>"$M/one"
+    [ "$(xargs <s3/lake/one)" = "one two" ]
+    c fsck
+    c umount "$M"
+    c umount -y :/data
+}
+
+@test "only mode cache changes, and only if the store takes writes" {
+    local_cluster
+    mkdir fs site
+    echo text >site/page
+    c mount --mode fs "file://$PWD/fs" :/fs
+    run -2 c mount update --read-only :/fs
+    has "for mode cache"
+    port=$(free_port)
+    start site python3 -m http.server --bind 127.0.0.1 --directory site "$port"
+    until_ok 20 curl -s "127.0.0.1:$port"
+    c mount "http://127.0.0.1:$port/" :/site
+    run ! c mount update --rw :/site
+    run ! c fs touch :/site/f
+    has "read-only"
+}
