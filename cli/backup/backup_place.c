@@ -71,8 +71,7 @@ int backup_place_read(struct cli *cli, struct backup_place *p, const char *argum
     return p->setting_count || p->param_file ? cli_usage(cli, "parameters belong to a URI") : CLI_OK;
 }
 
-int backup_place_of_schedule(struct cli *cli, struct curvine *cv, struct backup_place *p, uint32_t *ret_keep,
-                             uint64_t *ret_revision)
+int backup_place_of_schedule(struct cli *cli, struct curvine *cv, struct backup_place *p, uint64_t *ret_revision)
 {
     struct rec_backup_plan plan = {0};
     if (p->setting_count || p->param_file)
@@ -82,8 +81,8 @@ int backup_place_of_schedule(struct cli *cli, struct curvine *cv, struct backup_
         return cli_fail(cli, r, r == -ENOENT ? "cv backup --every 1h DEST" : NULL, "read the schedule");
     snprintf(p->where, sizeof(p->where), TEXT_FMT, TEXT_ARG(plan.place));
     p->params = plan.params;
-    if (ret_keep)
-        *ret_keep = max(plan.keep, 1u);
+    p->keep = max(plan.keep, 1u);
+    p->every_ms = plan.every_ms;
     return CLI_OK;
 }
 

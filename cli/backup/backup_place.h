@@ -26,14 +26,15 @@ struct backup_place {
     struct buf texts;
     struct wire_list params;       /* REC attachment_param */
     struct job_ends store;         /* opened at the first use */
+    uint32_t keep;                 /* of a schedule; 0: it is no schedule's */
+    uint64_t every_ms;             /* likewise */
     char why[JOB_WHY_SIZE];        /* the store's words for the last error */
     struct backup_scratch scratch; /* holds what was downloaded */
 };
 void backup_place_fini(struct backup_place *p);
 
 /* These four return a status. */
-int backup_place_of_schedule(struct cli *cli, struct curvine *cv, struct backup_place *p, uint32_t *ret_keep,
-                             uint64_t *ret_revision);
+int backup_place_of_schedule(struct cli *cli, struct curvine *cv, struct backup_place *p, uint64_t *ret_revision);
 int backup_place_option(struct cli *cli, struct backup_place *p, int letter);
 int backup_place_read(struct cli *cli, struct backup_place *p, const char *argument);
 int backup_place_fail(struct cli *cli, const struct backup_place *p, int r, const char *verb);

@@ -13,6 +13,7 @@
 
 #define CLUSTER_END (sizeof("curvine-01234567-") - 1)
 #define TIME_FORMAT "%Y%m%d-%H%M%S"
+#define DAY_MS      (24ull * 3600 * 1000)
 #define DAYS_KEPT   7
 #define WEEKS_KEPT  8
 
@@ -40,7 +41,7 @@ static bool parse(struct text name, struct backup_entry *ret)
     snprintf(ret->name, sizeof(ret->name), TEXT_FMT, TEXT_ARG(name));
     if (!strptime(ret->name + CLUSTER_END, TIME_FORMAT ".", &tm))
         return false;
-    ret->day = (uint64_t)timegm(&tm) / (24ul * 3600);
+    ret->made_ms = (uint64_t)timegm(&tm) * 1000;
     return true;
 }
 
@@ -98,9 +99,14 @@ static const struct backup_entry *before(const struct backup_series *s, uint32_t
     return NULL;
 }
 
-void backup_series_thin(struct backup_series *s, const char *newest, uint32_t keep)
+static bool is_first_of(uint64_t span_ms, const struct backup_entry *e, const struct backup_entry *older)
 {
-    uint32_t last = 0, days = 0, weeks = 0;
+    return !older || older->made_ms / span_ms != e->made_ms / span_ms;
+}
+
+void backup_series_thin(struct backup_series *s, const char *newest, uint32_t keep, uint64_t every_ms)
+{
+    uint32_t last = 0, intervals = 0, days = 0, weeks = 0;
     for (uint32_t i = s->count; i--;) {
         struct backup_entry *e = &s->all[i];
         e->kept = !backup_same_cluster(e->name, newest) || strcmp(e->name, newest) > 0;
@@ -108,7 +114,8 @@ void backup_series_thin(struct backup_series *s, const char *newest, uint32_t ke
             continue;
         const struct backup_entry *older = before(s, i);
         e->kept = last++ < max(keep, 1u);
-        e->kept |= (!older || older->day != e->day) && days++ < DAYS_KEPT;
-        e->kept |= (!older || older->day / 7 != e->day / 7) && weeks++ < WEEKS_KEPT;
+        e->kept |= is_first_of(max(every_ms, (uint64_t)1), e, older) && intervals++ < keep;
+        e->kept |= is_first_of(DAY_MS, e, older) && days++ < DAYS_KEPT;
+        e->kept |= is_first_of(7 * DAY_MS, e, older) && weeks++ < WEEKS_KEPT;
     }
 }

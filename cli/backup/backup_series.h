@@ -9,8 +9,8 @@
 
 struct backup_entry {
     char name[BACKUP_NAME_SIZE];
-    uint64_t day; /* since 1970 */
-    bool whole;   /* it has its manifest, which is written last */
+    uint64_t made_ms; /* since 1970, in whole seconds */
+    bool whole;       /* it has its manifest, which is written last */
     bool kept;
 };
 
@@ -30,6 +30,6 @@ int backup_series_add(struct backup_series *s, struct text name, bool whole);
 /* The newest whole one of the cluster of `like`; with NULL, of the only cluster. Errors: -ENOENT; -ENOTUNIQ. */
 int backup_series_newest(const struct backup_series *s, const char *like, const char **ret);
 
-/* Set `kept`, now that `newest` is whole: the last `keep`, and the first of each of the last 7 days and 8 weeks that have one. What is
- * later than `newest`, or of another cluster, is kept too. */
-void backup_series_thin(struct backup_series *s, const char *newest, uint32_t keep);
+/* Set `kept`, now that `newest` is whole: the last `keep`, and the first of each of the last `keep` intervals, 7 days and 8 weeks that
+ * have one. So the backups after changes of keys do not push out the regular ones. What is later than `newest`, or of another cluster, is kept too. */
+void backup_series_thin(struct backup_series *s, const char *newest, uint32_t keep, uint64_t every_ms);

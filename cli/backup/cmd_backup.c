@@ -165,25 +165,26 @@ static int copy(struct cli *cli, const char *from, struct backup_place *place, c
     return r;
 }
 
-static int thin(struct backup_place *place, const char *newest, uint32_t keep)
+static int thin(struct backup_place *place, const char *newest)
 {
     struct backup_series s cleanup(backup_series_fini) = {0};
     int r = backup_place_is_store(place) ? 0 : file_sync_dir(place->where);
     r = r ?: backup_place_list(place, &s);
-    backup_series_thin(&s, newest, keep);
+    backup_series_thin(&s, newest, place->keep, place->every_ms);
     for (uint32_t i = 0; r == 0 && i < s.count; i++)
         r = s.all[i].kept ? 0 : backup_place_remove(place, s.all[i].name);
     return r;
 }
 
-/* keep above 0: it joins the series in that place. */
-static int back_up(struct cli *cli, struct backup_place *place, uint32_t keep, bool dry_run)
+/* In the place of a schedule it joins the series. */
+static int back_up(struct cli *cli, struct backup_place *place, bool dry_run)
 {
-    struct checkpoint c cleanup(checkpoint_end) = {.id = keep ? SCHEDULED_ID : random_u64() | 1};
+    const bool scheduled = place->keep;
+    struct checkpoint c cleanup(checkpoint_end) = {.id = scheduled ? SCHEDULED_ID : random_u64() | 1};
     struct manifest m cleanup(manifest_fini) = {.id = 0};
     struct buf why cleanup(buf_fini) = {0};
     char name[BACKUP_NAME_SIZE] = "", to[BACKUP_PATH_SIZE];
-    int r = keep ? 0 : backup_place_check_empty(place);
+    int r = scheduled ? 0 : backup_place_check_empty(place);
     if (r < 0)
         return backup_place_fail(cli, place, r, "back up to");
     (void)gethostname(c.host, sizeof(c.host) - 1);
@@ -202,7 +203,7 @@ static int back_up(struct cli *cli, struct backup_place *place, uint32_t keep, b
     own_cluster_set(m.cluster);
     if (!backup_place_is_store(place) && own_cluster_has_path(place->where))
         return backup_place_fail(cli, place, -CV_OWN_STORE, "back up to");
-    if (keep)
+    if (scheduled)
         backup_name(m.cluster, m.created_ns, name);
     backup_place_path(place, name, to);
     if (dry_run)
@@ -213,16 +214,16 @@ static int back_up(struct cli *cli, struct backup_place *place, uint32_t keep, b
         return cli_fail(cli, -errno, "make its parent directory first: mkdir -p", "make '%s'", to);
     if ((r = copy(cli, c.directory, place, name, &m)) < 0)
         return backup_place_fail(cli, place, r, "back up to");
-    if (keep && (r = thin(place, name, keep)) < 0)
+    if (scheduled && (r = thin(place, name)) < 0)
         return backup_place_fail(cli, place, r, "delete old backups in");
     return cli_print(cli, describe(to, &m, c.view.list[c.master].address));
 }
 
 /* It closes its session, or a backup would have that. */
-static int read_schedule(struct cli *cli, struct backup_place *place, uint32_t *ret_keep)
+static int read_schedule(struct cli *cli, struct backup_place *place)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    return cli_connect(cli, &cv) ?: backup_place_of_schedule(cli, cv, place, ret_keep, NULL);
+    return cli_connect(cli, &cv) ?: backup_place_of_schedule(cli, cv, place, NULL);
 }
 
 int cmd_backup(struct cli *cli, int argc, char **argv)
@@ -261,15 +262,12 @@ int cmd_backup(struct cli *cli, int argc, char **argv)
                                             : "this takes no destination");
     if (status != CLI_OK || (takes_place && (status = backup_place_read(cli, &place, argv[optind])) != CLI_OK))
         return status;
-    uint32_t planned_keep = 0;
-    if ((mode == 'S' || (mode == 'L' && !takes_place)) &&
-        (status = read_schedule(cli, &place, &planned_keep)) != CLI_OK)
+    if ((mode == 'S' || (mode == 'L' && !takes_place)) && (status = read_schedule(cli, &place)) != CLI_OK)
         return status;
     switch (mode) {
     case 'L': return backup_list(cli, &place);
     case 'E': return backup_schedule_set(cli, &place, every_ms, (uint32_t)keep ?: KEEP_DEFAULT);
-    case 'S': return back_up(cli, &place, planned_keep, dry_run);
     case 'T': return backup_schedule_show(cli);
-    default: return back_up(cli, &place, 0, dry_run);
+    default: return back_up(cli, &place, dry_run);
     }
 }

@@ -53,7 +53,7 @@ sums() { find "$@" -type f -exec cksum {} + | sort; }
     c fs put -r in :/
     c local down
     cv-master -c "$CLUSTER/curvine.yaml" check | grep 'rows are sound'
-    for table in $(find "$CLUSTER/master" -name '*.sst'); do
+    for table in "$CLUSTER"/master/rows/*.sst; do
         cp "$table" whole
         printf 'damage' | dd of="$table" bs=1 seek=8 conv=notrunc
         run -1 cv-master -c "$CLUSTER/curvine.yaml" check

@@ -99,3 +99,12 @@ lose_masters() {
     c local up
     all_is_there
 }
+
+@test "backups between the regular ones do not push those out" {
+    local_cluster
+    prefix=curvine-$(c raft status --json | jq -r '.cluster[:8]')
+    mkdir -p saved/"$prefix"-20200101-{01,02,03,04}0000.000Z saved/"$prefix"-20200101-04{10,20,30,40}00.000Z
+    for dir in saved/*; do touch "$dir/MANIFEST.cv"; done
+    c backup --every 1h --keep 3 "$PWD/saved"
+    [ "$(find saved -name "$prefix-2020*" | sort | sed 's/.*-//; s/00.000Z//' | xargs)" = "0100 0300 0400 0430 0440" ]
+}
