@@ -12,11 +12,12 @@
 #include "base/file.h"
 #include "base/own_cluster.h"
 #include "base/random.h"
+#include "cli/backup/backup_list.h"
 #include "cli/backup/backup_schedule.h"
-#include "cli/backup_plan.h"
 #include "cli/cluster_view.h"
 #include "cli/interrupt.h"
 #include "cli/progress.h"
+#include "cli/release.h"
 
 #define CATCH_UP_MS  5000 /* for a master that lacks acknowledged changes */
 #define AGAIN_US     50000
@@ -164,25 +165,26 @@ static int copy(struct cli *cli, const char *from, struct backup_place *place, c
     return r;
 }
 
-static int thin(struct backup_place *place, const char *newest, uint32_t keep)
+static int thin(struct backup_place *place, const char *newest)
 {
     struct backup_series s cleanup(backup_series_fini) = {0};
     int r = backup_place_is_store(place) ? 0 : file_sync_dir(place->where);
     r = r ?: backup_place_list(place, &s);
-    backup_series_thin(&s, newest, keep);
+    backup_series_thin(&s, newest, place->keep, place->every_ms);
     for (uint32_t i = 0; r == 0 && i < s.count; i++)
         r = s.all[i].kept ? 0 : backup_place_remove(place, s.all[i].name);
     return r;
 }
 
-/* keep above 0: it joins the series in that place. */
-static int back_up(struct cli *cli, struct backup_place *place, uint32_t keep, bool dry_run)
+/* In the place of a schedule it joins the series. */
+static int back_up(struct cli *cli, struct backup_place *place, bool dry_run)
 {
-    struct checkpoint c cleanup(checkpoint_end) = {.id = keep ? SCHEDULED_ID : random_u64() | 1};
+    const bool scheduled = place->keep;
+    struct checkpoint c cleanup(checkpoint_end) = {.id = scheduled ? SCHEDULED_ID : random_u64() | 1};
     struct manifest m cleanup(manifest_fini) = {.id = 0};
     struct buf why cleanup(buf_fini) = {0};
     char name[BACKUP_NAME_SIZE] = "", to[BACKUP_PATH_SIZE];
-    int r = keep ? 0 : backup_place_check_empty(place);
+    int r = scheduled ? 0 : backup_place_check_empty(place);
     if (r < 0)
         return backup_place_fail(cli, place, r, "back up to");
     (void)gethostname(c.host, sizeof(c.host) - 1);
@@ -190,14 +192,18 @@ static int back_up(struct cli *cli, struct backup_place *place, uint32_t keep, b
     if (status != CLI_OK)
         return status;
     if ((r = find_master(&c, &why)) < 0)
-        return cli_fail(cli, r, "run it on the host of a master, as root or the user the master runs as",
-                        "back up: no master made a checkpoint here (%.*s)", (int)why.n, (const char *)why.p);
+        return cli_fail(
+            cli, r,
+            release_find(cli, NULL)
+                ? "let the leader do it: cv backup --every 1h URI; or run it in a master's pod, with kubectl exec"
+                : "run it on the host of a master, as root or the user the master runs as",
+            "back up: no master made a checkpoint here (%.*s)", (int)why.n, (const char *)why.p);
     if ((r = manifest_read(c.directory, &m)) < 0)
         return cli_fail(cli, r, NULL, "back up '%s'", c.directory);
     own_cluster_set(m.cluster);
     if (!backup_place_is_store(place) && own_cluster_has_path(place->where))
         return backup_place_fail(cli, place, -CV_OWN_STORE, "back up to");
-    if (keep)
+    if (scheduled)
         backup_name(m.cluster, m.created_ns, name);
     backup_place_path(place, name, to);
     if (dry_run)
@@ -208,25 +214,16 @@ static int back_up(struct cli *cli, struct backup_place *place, uint32_t keep, b
         return cli_fail(cli, -errno, "make its parent directory first: mkdir -p", "make '%s'", to);
     if ((r = copy(cli, c.directory, place, name, &m)) < 0)
         return backup_place_fail(cli, place, r, "back up to");
-    if (keep && (r = thin(place, name, keep)) < 0)
+    if (scheduled && (r = thin(place, name)) < 0)
         return backup_place_fail(cli, place, r, "delete old backups in");
     return cli_print(cli, describe(to, &m, c.view.list[c.master].address));
 }
 
-static int back_up_as_planned(struct cli *cli, struct backup_place *place, bool dry_run)
+/* It closes its session, or a backup would have that. */
+static int read_schedule(struct cli *cli, struct backup_place *place)
 {
-    struct curvine *cv = NULL;
-    struct rec_backup_plan plan = {0};
-    int status = cli_connect(cli, &cv);
-    if (status != CLI_OK)
-        return status;
-    int r = backup_plan_get(cv, &place->texts, &plan, NULL);
-    curvine_close(cv); /* or the backup would have this session */
-    if (r < 0)
-        return cli_fail(cli, r, "cv backup --every 1h DEST", "read the schedule");
-    snprintf(place->where, sizeof(place->where), TEXT_FMT, TEXT_ARG(plan.place));
-    place->params = plan.params;
-    return back_up(cli, place, max(plan.keep, 1u), dry_run);
+    struct curvine *cv cleanup(curvine_closep) = NULL;
+    return cli_connect(cli, &cv) ?: backup_place_of_schedule(cli, cv, place, NULL);
 }
 
 int cmd_backup(struct cli *cli, int argc, char **argv)
@@ -234,6 +231,7 @@ int cmd_backup(struct cli *cli, int argc, char **argv)
     static const struct option options[] = {{"dry-run", no_argument, NULL, 'n'},
                                             {"every", required_argument, NULL, 'E'},
                                             {"keep", required_argument, NULL, 'K'},
+                                            {"list", no_argument, NULL, 'L'},
                                             {"scheduled", no_argument, NULL, 'S'},
                                             {"status", no_argument, NULL, 'T'},
                                             BACKUP_PLACE_OPTIONS,
@@ -243,7 +241,7 @@ int cmd_backup(struct cli *cli, int argc, char **argv)
     bool dry_run = false;
     int status = CLI_OK, mode = 0;
     for (int o; status == CLI_OK && (o = cli_option(cli, argc, argv, "np:", options)) != -1;) {
-        mode = o == 'E' || o == 'S' || o == 'T' ? o : mode;
+        mode = o == 'E' || o == 'L' || o == 'S' || o == 'T' ? o : mode;
         dry_run |= o == 'n';
         if (o == '?')
             return cli_option_status();
@@ -256,7 +254,7 @@ int cmd_backup(struct cli *cli, int argc, char **argv)
              every_ms > EVERY_MAX_MS))
             status = cli_usage(cli, "--every %s: expected a duration such as 1h, or never", optarg);
     }
-    const bool takes_place = !mode || every_ms;
+    const bool takes_place = !mode || every_ms || (mode == 'L' && optind < argc);
     if (status == CLI_OK && ((keep && !every_ms) || (dry_run && mode == 'E')))
         status = cli_usage(cli, "--keep needs --every, and --dry-run does not go with that");
     if (status == CLI_OK && argc - optind != takes_place)
@@ -264,10 +262,12 @@ int cmd_backup(struct cli *cli, int argc, char **argv)
                                             : "this takes no destination");
     if (status != CLI_OK || (takes_place && (status = backup_place_read(cli, &place, argv[optind])) != CLI_OK))
         return status;
+    if ((mode == 'S' || (mode == 'L' && !takes_place)) && (status = read_schedule(cli, &place)) != CLI_OK)
+        return status;
     switch (mode) {
+    case 'L': return backup_list(cli, &place);
     case 'E': return backup_schedule_set(cli, &place, every_ms, (uint32_t)keep ?: KEEP_DEFAULT);
-    case 'S': return back_up_as_planned(cli, &place, dry_run);
     case 'T': return backup_schedule_show(cli);
-    default: return back_up(cli, &place, 0, dry_run);
+    default: return back_up(cli, &place, dry_run);
     }
 }

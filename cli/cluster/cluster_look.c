@@ -9,9 +9,12 @@
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/printable.h"
+#include "cli/cluster/cluster_pods.h"
 #include "cli/cluster/cluster_problems.h"
 #include "cli/connect.h"
 #include "cli/host.h"
+#include "cli/release.h"
 
 #define PATIENCE_MS 2000 /* for somebody to lead: a failover takes about a second */
 #define AGAIN_MS    100
@@ -40,11 +43,11 @@ bool cluster_look_find(const struct cluster_look *l, const char *role, uint64_t 
     return false;
 }
 
-const char *cluster_look_backup(const struct cluster_look *l, char out[64])
+const char *cluster_look_age(const struct cluster_look *l, const char *role, char out[64])
 {
     struct rec_node_info n;
     char age[32];
-    if (!cluster_look_find(l, "backup", 0, &n))
+    if (!cluster_look_find(l, role, 0, &n))
         return NULL;
     const uint64_t now_ns = max(l->view.leader->answer.wall_ns, n.started_ns);
     snprintf(out, 64, "%s ago", out_format_duration((now_ns - n.started_ns) / NS_PER_MS, age, sizeof(age)));
@@ -173,7 +176,7 @@ static void found_two(struct cluster_look *l)
         l, HEALTH_TWO_CLUSTERS, text_of(other->address), detail,
         "on each host of the one given up: systemctl stop cv-master cv-journal; cv-journal rejoin --incarnation "
         "%" PRIu32 "; cv-master rejoin; systemctl start cv-journal cv-master; then here: cv raft add %s",
-        leader->answer.incarnation, journal_address(other, journal));
+        leader->answer.incarnation, SHELL(journal_address(other, journal)));
 }
 
 static void found_left(struct cluster_look *l, const struct master_says *m)
@@ -183,7 +186,7 @@ static void found_left(struct cluster_look *l, const struct master_says *m)
         l, HEALTH_MASTER_LEFT_BEHIND, text_of(m->address),
         "on the host of %s: systemctl stop cv-master cv-journal; cv-journal rejoin; cv-master rejoin; systemctl start "
         "cv-journal cv-master; then here: cv raft add %s",
-        m->address, journal_address(m, journal));
+        m->address, SHELL(journal_address(m, journal)));
 }
 
 static void found_outside(struct cluster_look *l, const struct master_says *m)
@@ -194,7 +197,7 @@ static void found_outside(struct cluster_look *l, const struct master_says *m)
     found(l, HEALTH_MASTER_NOT_MEMBER, text_of(m->address),
           "take %s out of cluster.masters, or add it: cv raft add %s; if it was a member before, first stop it and run "
           "cv-journal rejoin%s and cv-master rejoin there",
-          m->address, journal_address(m, journal), incarnation);
+          m->address, SHELL(journal_address(m, journal)), incarnation);
 }
 
 /* Without it, the others must still have a majority and a master. */
@@ -208,7 +211,7 @@ static void found_damaged(struct cluster_look *l, const struct master_says *m, s
               " (dmesg); if all other masters are healthy, there: systemctl stop cv-master cv-journal; cv-journal "
               "rejoin; cv-master rejoin; "
               "systemctl start cv-journal cv-master; then here: cv raft replace %016" PRIx64 " %s",
-              TEXT_ARG(address), k->id, k->address);
+              TEXT_ARG(address), k->id, SHELL(k->address));
     else
         found(l, HEALTH_MASTER_DAMAGED, text_of(m->address), "look at the disk on the host of " TEXT_FMT " (dmesg); %s",
               TEXT_ARG(address),
@@ -231,7 +234,8 @@ static void found_master_down(struct cluster_look *l, const struct master_says *
           "cv-journal join --cluster %s --incarnation %" PRIu32
           "; runuser -u curvine -- cv-master format --cluster %s; systemctl enable --now curvine.target cv-journal "
           "cv-master; then here: cv raft add %s",
-          m->address, v->cluster, max(v->incarnation, 1u), v->cluster, journal_address(m, journal));
+          m->address, SHELL(v->cluster), max(v->incarnation, 1u), SHELL(v->cluster),
+          SHELL(journal_address(m, journal)));
 }
 
 static void add_master(struct cluster_look *l, const struct master_says *m)
@@ -366,7 +370,7 @@ static void check_client_addresses(struct cluster_look *l)
                      (int)(self.address.p + self.address.n - port), port);
         found(l, HEALTH_MASTER_ADDRESS_WRONG, text_of(wrong[i]->address),
               "it does not answer at %s: cv raft set-addr %016" PRIx64 " %s --clients %s", k->client_address, k->id,
-              k->address, right);
+              SHELL(k->address), SHELL(right));
     }
 }
 
@@ -381,7 +385,7 @@ static void add_others(struct cluster_look *l, const struct master_says *m, stru
             found_down(l, HEALTH_JOURNAL_DOWN, "cv-journal", m->address, n.node);
         else if (!well)
             found_node_down(l, &n);
-        else if (n.detail.n && !n.capacity)
+        else if (n.detail.n && !n.capacity && !release_find(l->cli, NULL)) /* a pod formats its disks */
             found(l, HEALTH_WORKER_TROUBLE, n.address,
                   "on " TEXT_FMT ": " TEXT_FMT
                   "; no other disk is left. Repair it, or replace it and format the new one with "
@@ -480,6 +484,7 @@ int cluster_look(struct cli *cli, struct cluster_look *ret)
     }
     (void)cluster_view_look_voters(&ret->view, clock_ns() + cli_timeout_ms(cli, JOURNALS_MS) * NS_PER_MS);
     make_table(ret);
+    cluster_pods_advise(ret);
     cluster_problems_sort(ret);
     if (ret->error == 0)
         return CLI_OK;

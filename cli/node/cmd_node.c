@@ -8,12 +8,14 @@
 #include <unistd.h>
 
 #include "base/error.h"
+#include "base/printable.h"
 #include "cli/node/node_set.h"
 #include "cli/records.h"
 #include "client/cluster_map.h"
 #include "cli/connect.h"
 #include "cli/interrupt.h"
 #include "cli/node/drain.h"
+#include "cli/release.h"
 #include "client/client_ask.h"
 #include "wire/meta_flags.h"
 #include "wire/operate.h"
@@ -169,7 +171,7 @@ static int drain(struct node *n)
             "resume %s\n"
             "       a file that is not found may be in the trash: cv trash list, cv trash purge\n"
             "       if its disk has failed, first repair that and restart the worker\n",
-            n->cli->command->name, n->name, n->name);
+            n->cli->command->name, n->name, SHELL(n->name));
     return CLI_FAILED;
 }
 
@@ -185,7 +187,7 @@ static int remove_drained(struct node *n)
         cli_say(n->cli,
                 "the blocks above cannot be read any more; if the disk comes back: cv node resume %016" PRIx64 "\n",
                 n->worker.worker);
-    else if (n->worker.up && n->cli->form == OUT_TABLE)
+    else if (n->worker.up && n->cli->form == OUT_TABLE && !release_find(n->cli, NULL))
         cli_say(n->cli, "next, on its host: systemctl disable --now cv-worker\n");
     return print(n, "removed");
 }

@@ -11,8 +11,10 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/printable.h"
 #include "cli/connect.h"
 #include "cli/raft/raft_change.h"
+#include "cli/release.h"
 
 #define LOOK_MS     10000
 #define SETTLE_MS   1500 /* a new leader has heard from everybody by then */
@@ -89,7 +91,7 @@ static void judge_member(struct findings *f, const struct raft_view *v, const st
 {
     char node[17], action[300];
     raft_node_text(m->id, node);
-    snprintf(action, sizeof(action), "wait: cv raft wait-caught-up %s", node);
+    snprintf(action, sizeof(action), "wait: cv raft wait-caught-up %s", SHELL(node));
     if (!m->followed || m->id == v->leader)
         return;
     if (raft_view_silent(v, m)) {
@@ -99,7 +101,7 @@ static void judge_member(struct findings *f, const struct raft_view *v, const st
     } else if (!m->caught_up && m->lag) {
         found(f, action, "%s, a %s, is %" PRIu64 " entries behind", node, m->voter ? "voter" : "learner", m->lag);
     } else if (!m->voter && m->caught_up && (m->can_lead || m->journal_only)) {
-        snprintf(action, sizeof(action), "cv raft promote %s", node);
+        snprintf(action, sizeof(action), "cv raft promote %s", SHELL(node));
         found(f, action, "%s is a learner and has caught up", node);
     } else if (!m->journal_only && !m->can_lead) {
         found(f, "start cv-master there; if it runs, it still applies the log: cv raft wait-caught-up",
@@ -135,7 +137,7 @@ static void judge_leaderless(struct findings *f, const struct raft_view *v)
         found(f,
               cli_is_local(f->cli, dir, sizeof(dir))
                   ? "cv local up starts what is down"
-                  : "on that host: systemctl status cv-journal, journalctl -u cv-journal -n 20",
+                  : release_hint(f->cli, "master") ?: "on that host: systemctl status cv-journal, journalctl -u cv-journal -n 20",
               "there is no leader and no journal answers: see below why");
 }
 

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "base/error.h"
+#include "base/printable.h"
 #include "conf/config.h"
 #include "raft/journal/driver/journal_options.h"
 #include "raft/journal/tool/journal_tool_internal.h"
@@ -20,6 +21,7 @@ static const struct {
      "make the log of a founding voter"},
     {"join", tool_format, "--cluster UUID [--incarnation N]", "make an empty log for a member that will be added"},
     {"whose", tool_whose, "", "print the id of the cluster this log belongs to; the journal may run"},
+    {"describe", tool_describe, "", "print its cluster, incarnation and node as JSON"},
     {"check", tool_check, "[--json] [--repair-tail [--yes UUID]]",
      "verify every entry and row; --repair-tail cuts off a damaged end that was never acknowledged"},
     {"compare", tool_compare, "DIR DIR... [--json]", "find the longest of several logs, and where they differ"},
@@ -105,7 +107,7 @@ static int parse(struct tool *t, int argc, char **argv)
         case 'r': t->repair_tail = true; break;
         case 'J': t->journal_only = optarg; break;
         case 'h': print_help(); return TOOL_OK;
-        default: fprintf(stderr, "Try 'cv-journal %s --help'.\n", t->command); return TOOL_USAGE;
+        default: print_text(stderr, "Try 'cv-journal %s --help'.\n", t->command); return TOOL_USAGE;
         }
         if (!good) {
             tool_complain(t, "'%s' is not a number", optarg);

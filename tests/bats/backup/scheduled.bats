@@ -89,9 +89,22 @@ lose_masters() {
     c backup --every 1d --keep 1 s3://safe/series "${params[@]}"
     for _ in 1 2 3; do c backup --scheduled; done
     [ "$(find s3/safe/series -name CURRENT | wc -l)" -le 3 ] # two, unless a day has just begun
+    c backup --list --json | jq -e 'length > 0 and all(.state == "complete")'
+    c backup --list s3://safe "${params[@]}" --json | jq -e 'map(.backup) == ["s3://safe/once"]'
+    c restore --drill s3://safe/once "${params[@]}"
+    until_ok 60 eval 'c backup --status --json | jq -e .last_drill'
     run -1 grep -r very-secret s3 "$CLUSTER/journal"
     lose_masters
     c restore s3://safe/series "${params[@]}"
     c local up
     all_is_there
+}
+
+@test "backups between the regular ones do not push those out" {
+    local_cluster
+    prefix=curvine-$(c raft status --json | jq -r '.cluster[:8]')
+    mkdir -p saved/"$prefix"-20200101-{01,02,03,04}0000.000Z saved/"$prefix"-20200101-04{10,20,30,40}00.000Z
+    for dir in saved/*; do touch "$dir/MANIFEST.cv"; done
+    c backup --every 1h --keep 3 "$PWD/saved"
+    [ "$(find saved -name "$prefix-2020*" | sort | sed 's/.*-//; s/00.000Z//' | xargs)" = "0100 0300 0400 0430 0440" ]
 }
