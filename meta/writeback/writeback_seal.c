@@ -74,9 +74,11 @@ static bool failure_holds_back(const struct run *u, const struct meta_inode *i, 
 /* For SEALER_HURRY the planner seals, when the upload begins. For SEALER_USER the caller puts an item. */
 static bool seal_in_ledger(struct run *u, struct meta_inode *i, enum sealer by, uint64_t handle)
 {
-    if (by == SEALER_HURRY || (by == SEALER_RELEASE && !(i->ledger_flags & LEDGER_OLD_WRITER)))
+    const bool release_seals = i->ledger_flags & LEDGER_OLD_WRITER || LEDGER_MUTANT(only_release_seals);
+    if (by == SEALER_HURRY || (by == SEALER_RELEASE && !release_seals) ||
+        (by == SEALER_HANDLE && LEDGER_MUTANT(only_release_seals)))
         return false;
-    if (!(i->writeback_flags & MARK_FAILED))
+    if (!(i->writeback_flags & MARK_FAILED) || LEDGER_MUTANT(failed_seals))
         writeback_seal_now(u, i);
     else if (failure_holds_back(u, i, handle))
         i->ledger_flags |= LEDGER_AWAITS_SEAL;

@@ -467,6 +467,29 @@ static void removes(struct world *w, const char *key, bool is_read)
     operation_ends(w);
 }
 
+static void restores(struct world *w, uint64_t inode, const char *key)
+{
+    uint64_t removed_ns = 0;
+    struct thing *t = w->removed;
+    if (!is_free(w, key))
+        return;
+    while (t->inode != inode)
+        t++;
+    DO(w, trash_list, .attachment = w->attachment);
+    rec_for_each (trash_entry, e, &ANSWER(w, trash_list).entries)
+        removed_ns = e.attr.inode == inode ? e.removed_ns : removed_ns;
+    DO(w, trash_restore, .attachment = w->attachment, .removed_ns = removed_ns, .parent = parent_of(w, key),
+       .name = last_name(key));
+    each_of (old, w->names)
+        old->inode = old->inode == inode ? 0 : old->inode;
+    strcpy(t->key, key);
+    t->keeps_key = false;
+    t->was_trashed = true;
+    add(w->names, t);
+    t->inode = 0;
+    operation_ends(w);
+}
+
 static void readers_leave(struct world *w)
 {
     each_of (t, w->names)

@@ -194,6 +194,10 @@ static void slow_line(struct world *w)
     check_promises(w);
     EXPECT(w, promised.checkpoint_count - newest_checkpoint(w) < 16, "the bucket gets no newer checkpoint");
     EXPECT(w, w->rig.m->now.orphans < 32, "the cache holds more than one earlier state");
+    uint32_t objects = 0;
+    each_of (o, w->bucket)
+        objects += o->key[0] != '\0';
+    EXPECT(w, objects < 48, "the bucket grows without bound");
 }
 
 static void line_is_slow(struct world *w)
@@ -276,6 +280,28 @@ static void anything(struct world *w)
     life_ends(w);
 }
 
+/* A removed file comes back at any stage of its way to a staging key, also when another file has its name. */
+static void from_trash(struct world *w)
+{
+    static const char *const names[] = {"a", "b", "c"};
+    life_begins(w);
+    DO(w, trash_keep, .attachment = w->attachment, .keep_ms = 3600000);
+    stored(w, "a");
+    for (uint32_t n = 2 + roll(w, 4); n; n--) {
+        const char *f = names[roll(w, 2)], *g = names[roll(w, 3)];
+        if (!find(w->names, f) || roll(w, 3) == 0)
+            saves(w, f, roll(w, 3));
+        const uint64_t inode = find(w->names, f)->inode = inode_at(w, text_of(f));
+        removes(w, f, false);
+        if (roll(w, 2))
+            saves(w, f, roll(w, 3));
+        if (roll(w, 3) == 0)
+            flushes(w);
+        restores(w, inode, g);
+    }
+    life_ends(w);
+}
+
 /* Another program replaces an object, whose file is then written, renamed or removed. */
 static void direct_writer(struct world *w)
 {
@@ -348,6 +374,11 @@ TEST_TIMEOUT(nothing_overtakes_data_that_cannot_arrive, 600)
 TEST_TIMEOUT(swaps_clashes_overwrites_spills_and_crashes_end_in_an_equal_bucket, 600)
 {
     live_seeds(anything, "30");
+}
+
+TEST_TIMEOUT(files_return_from_the_trash_under_any_name, 600)
+{
+    live_seeds(from_trash, "10");
 }
 
 TEST_TIMEOUT(the_object_of_a_direct_writer_stays, 600)
@@ -709,6 +740,166 @@ SCHEDULE(a_name_that_looks_like_a_staging_key_keeps_the_order_of_its_entries)
     run_for(w, 3);
 }
 
+/* The files of the store, in any order. */
+static void expect_files(struct world *w, const char *keys)
+{
+    char all[256], word[KEY + 2];
+    int missing = 1;
+    snprintf(all, sizeof(all), " %s ", keys);
+    for (const char *c = keys; *c; c++)
+        missing += *c == ' ';
+    each_of (o, w->bucket) {
+        if (!is_visible(o) || S_ISDIR(o->mode))
+            continue;
+        snprintf(word, sizeof(word), " %.95s ", o->key);
+        EXPECT(w, strstr(all, word), "the store has '%.96s' beside '%.96s'", o->key, keys);
+        missing--;
+    }
+    EXPECT(w, !missing, "the store lacks some of '%.96s'", keys);
+}
+
+static uint32_t content_in(struct thing *all, const char *key)
+{
+    return content_of(find(all, key)->blocks);
+}
+
+static void replaces_checkpoint(struct world *w, const char *old, char shard[][KEY], uint32_t blocks)
+{
+    saves(w, *shard, blocks), commits(w, "latest", 0, shard, 1), removes(w, old, false);
+}
+
+SCHEDULE(a_checkpoint_that_was_cut_arrives_although_the_job_has_removed_it)
+{
+    stored(w, "1"), stored(w, "latest");
+    strcpy(promised.endless, "2");
+    replaces_checkpoint(w, "1", (char[][KEY]){"2"}, 2);
+    const uint32_t second = content_in(w->names, "latest");
+    run_for(w, 5);
+    replaces_checkpoint(w, "2", (char[][KEY]){"3"}, 1);
+    run_for(w, 10);
+    expect_files(w, "1 latest");
+    strcpy(promised.endless, "3");
+    run_for(w, 10);
+    expect_files(w, "2 latest");
+    EXPECT(w, content_in(w->bucket, "latest") == second, "the store has another marker");
+}
+
+SCHEDULE(a_checkpoint_that_the_store_refuses_is_skipped_with_its_marker)
+{
+    stored(w, "1"), stored(w, "latest");
+    strcpy(promised.refused, "2");
+    replaces_checkpoint(w, "1", (char[][KEY]){"2"}, 2);
+    run_for(w, 60);
+    replaces_checkpoint(w, "2", (char[][KEY]){"3"}, 1);
+    run_for(w, 30);
+    expect_files(w, "3 latest");
+    EXPECT(w, tally(w).uploaded == 2, "the marker of the refused checkpoint has arrived");
+}
+
+SCHEDULE(a_deletion_waits_for_later_writes_only_until_the_cut)
+{
+    stored(w, "old"), stored(w, "p/"), stored(w, "q/");
+    removes(w, "old", false);
+    works_without_time(w);
+    pass_time(w, 100);
+    saves(w, strcpy(promised.endless, "p/f"), 2);
+    run_for(w, 5);
+    expect_files(w, "old");
+    saves(w, strcpy(promised.endless, "q/f"), 2);
+    run_for(w, 5);
+    expect_files(w, "p/f");
+}
+
+SCHEDULE(a_crash_that_destroys_an_unsent_version_holds_back_its_marker)
+{
+    stored(w, "old"), stored(w, "x/");
+    saves(w, strcpy(promised.endless, "f"), 1);
+    works_without_time(w);
+    writes(w, "f", REWRITES);
+    works_without_time(w);
+    closes(w, "f", CRASHES);
+    promised.endless[0] = '\0';
+    saves(w, "latest", 0), saves(w, "x/_SUCCESS", 0), removes(w, "old", false);
+    run_for(w, 30);
+    expect_files(w, "old x/_SUCCESS");
+    EXPECT(w, row_of(w, find(w->names, "f")->inode).error == CV_WRITE_FAILED, "it is not reported");
+}
+
+SCHEDULE(a_renamed_directory_does_not_wait_for_large_files_elsewhere)
+{
+    stored(w, "big/"), stored(w, "z/");
+    saves(w, strcpy(promised.endless, "big/f"), 2);
+    makes(w, "z/t/"), saves(w, "z/t/a", 1), saves(w, "z/t/_SUCCESS", 0), renames(w, "z/t/", "z/d/");
+    saves(w, "z/plain", 1), saves(w, "z/x", 1), renames(w, "z/x", "z/renamed");
+    run_for(w, 10);
+    expect_files(w, "z/d/a z/d/_SUCCESS z/plain");
+}
+
+SCHEDULE(a_store_moves_a_renamed_tree_at_once_unless_it_has_a_marker)
+{
+    stored(w, "big/"), stored(w, "d/"), stored(w, "d/x"), stored(w, "d/_SUCCESS"), stored(w, "e/"), stored(w, "e/y");
+    saves(w, strcpy(promised.endless, "big/f"), 2);
+    renames(w, "d/", "d2/"), renames(w, "e/", "e2/");
+    run_for(w, 10);
+    expect_files(w, w->renames ? "d/x d/_SUCCESS d2/x d2/_SUCCESS e2/y" : "d/x d/_SUCCESS d2/x d2/_SUCCESS e/y e2/y");
+}
+
+SCHEDULE(a_fence_holds_back_the_next_write_of_its_key_and_so_the_deletions)
+{
+    stored(w, "a"), stored(w, "b");
+    removes(w, strcpy(promised.endless, "a"), false);
+    run_for(w, 2);
+    promised.endless[0] = '\0';
+    w->tasks->report.in_doubt = true;
+    works_without_time(w);
+    saves(w, "a", 1), saves(w, "n", 1), removes(w, "b", false);
+    for (int n = 0; n < 6; n++)
+        pass_time(w, 300), works_without_time(w);
+    expect_files(w, "b n");
+    run_for(w, 3);
+    expect_files(w, "a n");
+}
+
+SCHEDULE(a_marker_gets_the_sealed_start_of_a_log_and_waits_for_a_file_that_was_emptied)
+{
+    stored(w, "a/"), stored(w, "b/");
+    saves(w, "a/log", 1), saves(w, "b/f", 1);
+    writes(w, "a/log", APPENDS), writes(w, "b/f", REWRITES);
+    saves(w, "a/latest", 0), saves(w, "b/latest", 0);
+    run_for(w, 10);
+    expect_files(w, "a/log a/latest");
+    EXPECT(w, !find(w->bucket, "a/log")->blocks[1], "the store has unsealed bytes");
+}
+
+SCHEDULE(a_clash_is_deleted_although_a_refused_file_holds_back_other_deletions)
+{
+    stored(w, "d/"), stored(w, "d/1"), stored(w, "d/latest"), stored(w, "o/"), stored(w, "z");
+    saves(w, strcpy(promised.refused, "o/f"), 1);
+    removes(w, "d/1", false), removes(w, "d/latest", false), removes(w, "d/", false), saves(w, "d", 0);
+    removes(w, "z", false);
+    run_for(w, 60);
+    expect_files(w, "d z");
+}
+
+static bool refuses_staging(struct world *w, const struct task *t)
+{
+    return begins(t->object.key, WRITEBACK_STAGING);
+}
+
+SCHEDULE(a_reader_whose_object_cannot_be_staged_keeps_its_key_until_it_closes)
+{
+    stored(w, "a"), stored(w, "z");
+    const uint32_t read = content_in(w->bucket, "a");
+    w->refuses = refuses_staging;
+    removes(w, "a", true), saves(w, "a", 1), saves(w, "n", 1), removes(w, "z", false);
+    run_for(w, 40);
+    expect_files(w, "a n z");
+    EXPECT(w, content_in(w->bucket, "a") == read, "the reader has lost its object");
+    readers_leave(w);
+    run_for(w, 80);
+    check_equal(w);
+}
+
 /* --- mutants -------------------------------------------------------------------------------------------------------- */
 
 static const struct catcher {
@@ -722,9 +913,13 @@ static const struct catcher {
     [before_rename] = {the_old_key_of_a_sparse_file_waits_for_its_new_one_job},
     [before_stalled] = {ending, 4},
     [crash_seals] = {a_crash_keeps_the_old_object_and_holds_nobody_back_job},
+    [cut_always] = {outrun},
     [cut_during_rename] = {rotation, 37},
+    [cut_skips_own] = {markers_and_deletions_wait_for_own_directories_job},
+    [drops_failed] = {a_checkpoint_that_the_store_refuses_is_skipped_with_its_marker_job},
     [failed_append_blocks] = {beside, 5},
     [failed_close_ignored] = {ending},
+    [failed_seals] = {ending},
     [flush_forgets] = {a_flush_waits_for_what_replaces_an_entry_that_has_failed_job},
     [heir_forgotten] = {anything, 31},
     [inbox_ignored] = {rotation, 23},
@@ -747,6 +942,7 @@ static const struct catcher {
     [no_sweep] = {anything, 2},
     [not_called_in] = {markers_and_deletions_wait_for_own_directories_job},
     [one_generation] = {outrun, 4},
+    [only_release_seals] = {a_sealed_file_that_is_still_open_goes_when_a_marker_needs_it_job},
     [outer_marker_first] = {rotation, 24},
     [recycled_file] = {a_shard_that_is_used_again_does_not_reach_its_old_key_job},
     [rename_holds_all] = {beside},
