@@ -130,6 +130,18 @@ static bool may_be_written(struct ledger *l, struct writeback_item *t)
     return ledger_ok(l, r) && r;
 }
 
+/* overlayfs hides a whole directory of a lower layer with this attribute, and a store gets only user.* ones. */
+static bool is_opaque(struct ledger *l, const struct meta_inode *i)
+{
+    uint8_t key[META_KEY_MAX];
+    struct text value;
+    if (!S_ISDIR(i->mode) || !i->xattr_count)
+        return false;
+    const uint32_t n = meta_key_xattr(i->id, TEXT("trusted.overlay.opaque"), key);
+    const int r = see_row(l->u, META_TABLE_xattr, key_of(key, n), &value);
+    return r != -ENOENT && ledger_ok(l, r);
+}
+
 static int finish_named(struct ledger *l, struct writeback_item *t, bool has_successor)
 {
     const struct meta_inode *i = &t->inode;
@@ -140,6 +152,8 @@ static int finish_named(struct ledger *l, struct writeback_item *t, bool has_suc
     if (writeback_is_unsaved(t) || !text_equal(t->at.key, t->row.known_key) ||
         i->writeback_flags & (MARK_ATTRIBUTES | MARK_EMPTIED))
         return record_again(l, t);
+    if (is_opaque(l, i))
+        return ledger_block(l, t, EOPNOTSUPP);
     return has_successor || (i->flags & INODE_DIRTY && may_be_written(l, t)) ? linger(l, t) : make_clean(l, t, 0);
 }
 

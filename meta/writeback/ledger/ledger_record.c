@@ -352,7 +352,7 @@ static void doubt_marker(struct ledger *l, const struct ledger_entry *removed, u
 /* An error was about the old key or version, unless the store has refused the same key. */
 static uint64_t due_after_change(struct ledger *l, struct writeback_item *t, bool moved)
 {
-    if (moved || t->row.error == CV_WRITE_FAILED)
+    if (moved || t->row.error == CV_WRITE_FAILED || (t->row.error && !t->row.attempts))
         writeback_item_forget_errors(t);
     if (t->row.running || t->row.error)
         return t->inode.writeback_due_ns;

@@ -585,6 +585,17 @@ SCHEDULE(a_whiteout_is_reported)
     DO(w, unlink, .parent = w->root, .name = TEXT("hidden"));
 }
 
+SCHEDULE(an_opaque_directory_is_reported_and_holds_nothing_back)
+{
+    stored(w, "old"), makes(w, "d/");
+    DO(w, setxattr, .inode = inode_at(w, TEXT("d")), .name = TEXT("trusted.overlay.opaque"), .value = TEXT("y"));
+    run_for(w, 100);
+    renames(w, "d/", "e/"), saves(w, "e/f", 1), saves(w, "latest", 0), removes(w, "old", false);
+    run_for(w, 5);
+    EXPECT(w, has(w, "latest") && !has(w, "old") && !has(w, "d/") && tally(w).blocked == 1, "it is not reported");
+    DO(w, removexattr, .inode = inode_at(w, TEXT("e")), .name = TEXT("trusted.overlay.opaque"));
+}
+
 static void mount_sends(struct world *w, struct msg_changes m)
 {
     const struct rec_op_head head = w->rig.head;
