@@ -155,11 +155,29 @@ static bool is_old(struct run *u, const struct meta_inode *dir, uint64_t child, 
     return old && !may_be_old(u, dir);
 }
 
+static bool is_listed(const struct run *u, const struct meta_inode *dir)
+{
+    return shows_known(u) || !(dir->flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN));
+}
+
+static bool only_looks(const struct run *u)
+{
+    return u->q->type == MSG_lookup || u->q->type == MSG_walk;
+}
+
+/* A removed name stays in the store for a while, and writeback_hides() is sure of it only in a directory that was listed before. So
+ * see_old_name() lists a writable directory before its first change. Leaders of level 12 do not. One page renews a small directory. */
+static bool may_ask_alone(const struct run *u, const struct meta_inode *dir)
+{
+    return !listed_whole(u, dir->attachment) || (only_looks(u) && u->m->level >= META_LEVEL_LEDGER &&
+                                                 (!is_listed(u, dir) || dir->entries >= META_IMPORT_NAMES));
+}
+
 /* The under file system has to be asked first: -CV_NOT_LISTED. -ENOENT: it cannot have the directory. */
 static int ask(struct run *u, const struct meta_inode *dir, struct text name, uint64_t oldest, bool known)
 {
     struct meta_request *q = u->q;
-    if (listed_whole(u, dir->attachment)) /* what is removed here may still be there: never ask for one name */
+    if (!may_ask_alone(u, dir))
         name.n = 0;
     char key[META_ORIGIN_KEY_MAX];
     struct text at;
@@ -180,15 +198,11 @@ static int ask(struct run *u, const struct meta_inode *dir, struct text name, ui
     return -CV_NOT_LISTED;
 }
 
-static bool is_listed(const struct run *u, const struct meta_inode *dir)
-{
-    return shows_known(u) || !(dir->flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN));
-}
-
-/* A listing that nobody had asked for confirms names, and denies none: our guess must not hide an object that was put after it. */
+/* A listing that nobody had asked for confirms names, and denies none: our guess must not hide an object that was put after it.
+ * In mode fs any listing is final. */
 static bool is_guessed(const struct run *u, const struct meta_inode *dir)
 {
-    return u->q->as_of_ns && !shows_known(u) && fresh_at(&u->m->guessed, dir->id);
+    return u->q->as_of_ns && !shows_known(u) && fresh_at(&u->m->guessed, dir->id) && !writes_back(u, dir->attachment);
 }
 
 /* A name is not among our rows: -ENOENT, or -CV_NOT_LISTED if the under file system may have it. */
@@ -332,6 +346,8 @@ int see_old_name(struct run *u, const struct meta_inode *parent, struct text nam
     int r = may(&u->q->caller, parent, MAY_EXEC);
     if (r == 0)
         r = check_name(name);
+    if (r == 0 && !only_looks(u) && !is_listed(u, parent) && listed_whole(u, parent->attachment))
+        r = see_listed(u, parent, false);
     if (r == 0)
         r = see_name(u, parent->id, name, &d);
     else

@@ -911,6 +911,34 @@ SCHEDULE(a_reader_whose_object_cannot_be_staged_keeps_its_key_until_it_closes)
     check_equal(w);
 }
 
+/* --- directories that are not listed -------------------------------------------------------------------------------- */
+
+#define ASKS_FOR(w, wanted, name_, ...)                                                                                \
+    EXPECT(w,                                                                                                          \
+           SEND(&(w)->rig, name_, __VA_ARGS__) == -CV_NOT_LISTED &&                                                    \
+               text_equal((w)->rig.q.unlisted.name, TEXT(wanted)),                                                     \
+           #name_ " asks the store for something else")
+
+/* A listing that began before the deletion would bring the name back. */
+SCHEDULE(a_name_is_looked_up_alone_and_its_directory_is_listed_before_a_change)
+{
+    char etag[24];
+    struct meta_request q;
+    stored(w, "a"), stored(w, "b");
+    ASKS_FOR(w, "a", lookup, .parent = w->root, .name = TEXT("a"));
+    struct meta_import_name a = {TEXT("a"), .etag = text_of(etag_of(w->bucket, etag)), .size = size_of(w->bucket)};
+    meta_request_init(&q);
+    meta_request_import(&q, &(struct meta_import){w->root, w->rig.wall_ns, &a, .count = 1});
+    ck_ok(rig_run(&w->rig, &q));
+    meta_request_fini(&q);
+    ck_ok(SEND(&w->rig, lookup, .parent = w->root, .name = TEXT("a")));
+    ASKS_FOR(w, "b", walk, .start = w->root, .path = TEXT("b"));
+    ASKS_FOR(w, "", unlink, .parent = w->root, .name = TEXT("a"));
+    ASKS_FOR(w, "", rename, .parent = w->root, .name = TEXT("a"), .new_parent = w->root, .new_name = TEXT("a"));
+    ASKS_FOR(w, "", mkdir, .parent = w->root, .name = TEXT("c"), .mode = 0755);
+    removes(w, "a", false);
+}
+
 /* --- mutants -------------------------------------------------------------------------------------------------------- */
 
 static const struct catcher {

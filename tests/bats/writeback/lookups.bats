@@ -1,0 +1,36 @@
+#!/usr/bin/env bats
+# A writable attachment asks the bucket for single names, and lists a directory before it changes.
+# run-bats: 15 s, long
+load ../lib
+load ../s3
+load ../writeback
+
+requests() { echo $(($(s3_requests HEAD) + $(s3_requests GET))); }
+
+one_name_is_cheap() { # OPTION...
+    s3_start data
+    s3_fill_empty data wide 200
+    s3_fill_empty data wide/sub 3
+    attach "$@"
+    before=$(requests)
+    cat m/wide/000100
+    [ ! -e m/wide/missing ]
+    echo new >m/wide/sub/new
+    saved
+    [ $(($(requests) - before)) -le 50 ]
+
+    rm m/wide/000100
+    mv m/wide/000101 m/wide/sub/000000
+    [ ! -e m/wide/000100 ]
+    [ "$(find m -type f | wc -l)" = 202 ]
+    saved
+    [ "$(keys)" = "$(cd m && find wide -type f | sort | xargs)" ]
+}
+
+@test "in mode fs, a file is read and written without listing the directories above it" {
+    one_name_is_cheap --mode fs
+}
+
+@test "with --rw, too" {
+    one_name_is_cheap --rw
+}
