@@ -169,8 +169,10 @@ static bool only_looks(const struct run *u)
  * see_old_name() lists a writable directory before its first change. Leaders of level 12 do not. One page renews a small directory. */
 static bool may_ask_alone(const struct run *u, const struct meta_inode *dir)
 {
-    return !listed_whole(u, dir->attachment) || (only_looks(u) && u->m->level >= META_LEVEL_LEDGER &&
-                                                 (!is_listed(u, dir) || dir->entries >= META_IMPORT_NAMES));
+    if (!writeback_is_on(u, dir->attachment))
+        return !listed_whole(u, dir->attachment);
+    return only_looks(u) && u->m->level >= META_LEVEL_LEDGER &&
+           (!is_listed(u, dir) || dir->entries >= META_IMPORT_NAMES);
 }
 
 /* The under file system has to be asked first: -CV_NOT_LISTED. -ENOENT: it cannot have the directory. */
@@ -346,7 +348,7 @@ int see_old_name(struct run *u, const struct meta_inode *parent, struct text nam
     int r = may(&u->q->caller, parent, MAY_EXEC);
     if (r == 0)
         r = check_name(name);
-    if (r == 0 && !only_looks(u) && !is_listed(u, parent) && listed_whole(u, parent->attachment))
+    if (r == 0 && !only_looks(u) && !is_listed(u, parent) && writeback_is_on(u, parent->attachment))
         r = see_listed(u, parent, false);
     if (r == 0)
         r = see_name(u, parent->id, name, &d);
