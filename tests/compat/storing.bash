@@ -24,7 +24,7 @@ kill_and_store() { # as store
 
 store() { # NAME [FURTHER-DIRECTORY...]
     tar --format=posix --pax-option=delete=atime,delete=ctime --sort=name --sparse --exclude='LOG*' --exclude=lock --exclude=LOCK \
-        --exclude=audit -cf - journal master worker mirrored "${@:2}" | xz -9e >"$here/$1.tar.xz"
+        --exclude=audit -cf - journal master worker mirrored "${@:2}" | xz "${compression:--9e}" >"$here/$1.tar.xz"
     ls -l "$here"
 }
 
