@@ -2,32 +2,85 @@
 """The manual's advice for resuming must keep whole checkpoints, and only those."""
 import re
 import shutil
-import time
+import subprocess
 from pathlib import Path
-from typing import Any
 
 import numpy
 import orbax.checkpoint as ocp
+import pytest
+import torch
+import torch.distributed.checkpoint as dcp
+import transformers
 
-MANUAL = Path(__file__).resolve().parents[4] / "docs/guides/checkpoints.md"
+ADVICE = (Path(__file__).resolve().parents[4] / "docs/guides/checkpoints.md").read_text().partition("## Resuming")[2]
 
 
-def files(top: Path) -> set[Path]:
-    return {path.relative_to(top) for path in top.rglob("*") if path.is_file()}
+@pytest.fixture
+def survivors(cluster, bucket, mounted, tmp_path):
+    """survivors(job, stuck, framework) runs a job whose file `stuck` cannot arrive. It returns what a user resumes from after the
+    loss of the cluster: a copy of the bucket, without the directories that the advice removes."""
+    def run(job, stuck, framework):
+        marker, = re.findall(rf"{framework}\s+has\s+`(\S+)`", ADVICE)
+        top, copy = f":/{bucket.name}", tmp_path / "resumed"
+        cluster.cv("mount", "--mode", "fs", bucket.url, top, *(f"--param={name}={value}" for name, value in bucket.params.items()))
+        directory = mounted(top[1:]) / "run"
+        directory.mkdir()
+        # The server judges conditions only on objects that came in a request.
+        keys = "{access_key}:{secret_key}".format(**bucket.params)
+        subprocess.run(["curl", "-fsS", "--noproxy", "*", "--aws-sigv4", "aws:amz:r:s3", "--user", keys,
+                        "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "-X", "PUT", "-d", "another program's",
+                        f"{bucket.params['endpoint']}/{bucket.name}/run/{stuck}"], check=True)
+        job(directory)
+        with pytest.raises(subprocess.CalledProcessError):
+            cluster.cv("sync", "flush", top)
+        shutil.copytree(bucket.directory / "run", copy)
+        (copy / stuck).unlink()
+        cluster.cv("sync", "retry", "--overwrite", f"{top}/run/{stuck}")
+        cluster.cv("sync", "flush", top)
+        for checkpoint in list(copy.iterdir()):
+            if not (checkpoint / marker).exists():
+                shutil.rmtree(checkpoint)
+        return copy
+    return run
 
 
-def test_orbax_resumes_from_what_the_advice_keeps(cluster: Any, bucket: Any, mounted: Any, tmp_path: Path) -> None:
-    marker, = re.findall(r"Orbax has\s+`(\S+)`", MANUAL.read_text())
-    params = [f"--param={name}={value}" for name, value in bucket.params.items()]
-    cluster.cv("mount", "--mode", "fs", bucket.url, f":/{bucket.name}", *params)
-    run, weights = mounted(f"/{bucket.name}") / "run", numpy.random.default_rng(1).random(1 << 20, "f4")
-    with ocp.CheckpointManager(run) as manager:
-        manager.save(1, args=ocp.args.StandardSave({"weights": weights}))
-    stored, deadline = bucket.directory / "run/1", time.time() + 60
-    while not (stored / marker).exists():
-        assert time.time() < deadline, "the advice would remove a whole checkpoint"
-        time.sleep(0.005)
-    assert files(stored) == files(run / "1")
-    shutil.copytree(stored, tmp_path / "resumed/1")
-    with ocp.CheckpointManager(tmp_path / "resumed") as manager:
-        assert (manager.restore(1, args=ocp.args.StandardRestore({"weights": weights}))["weights"] == weights).all()
+def test_orbax(survivors):
+    def job(directory):
+        with ocp.CheckpointManager(directory, options=ocp.CheckpointManagerOptions(max_to_keep=2)) as manager:
+            for step in 1, 2, 3:
+                manager.save(step, args=ocp.args.StandardSave({"weights": weights + step}))
+
+    weights = numpy.random.default_rng(1).random(1 << 20, "f4")
+    with ocp.CheckpointManager(survivors(job, "3/default/manifest.ocdbt", "Orbax")) as manager:
+        restored = manager.restore(manager.latest_step(), args=ocp.args.StandardRestore({"weights": weights}))
+    assert (restored["weights"] == weights + 2).all()
+
+
+def test_the_trainer_of_hugging_face(survivors):
+    class Steps(transformers.TrainerCallback):
+        def on_step_end(self, args, state, control, **others):
+            steps.append(state.global_step)
+
+    def train(directory, resume=None):
+        transformers.set_seed(1)
+        model = transformers.GPT2LMHeadModel(transformers.GPT2Config(vocab_size=64, n_positions=8, n_embd=16, n_layer=1, n_head=1))
+        rows = [{"input_ids": row, "labels": row} for row in torch.randint(64, (32, 8))]
+        options = transformers.TrainingArguments(directory, max_steps=3, save_steps=1, save_total_limit=2, learning_rate=0.1, use_cpu=True)
+        transformers.Trainer(model, options, train_dataset=rows, callbacks=[Steps]).train(resume)
+        ends.append(model.lm_head.weight)
+
+    steps, ends = [], []
+    train(survivors(train, "checkpoint-3/optimizer.pt", "Trainer"), resume=True)
+    assert steps == [1, 2, 3, 3]
+    assert torch.equal(*ends)
+
+
+def test_the_distributed_checkpoints_of_pytorch(survivors):
+    def job(directory):
+        for step in 1, 2, 3:
+            dcp.save({"weights": torch.full((1 << 20,), step)}, checkpoint_id=directory / str(step), no_dist=True)
+        shutil.rmtree(directory / "1")
+
+    state = {"weights": torch.full((1 << 20,), 0)}
+    dcp.load(state, checkpoint_id=max(survivors(job, "3/__0_0.distcp", "PyTorch").iterdir()), no_dist=True)
+    assert (state["weights"] == 2).all()
