@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # A cluster of the last release is upgraded host by host, with the commands of docs/operating/upgrading.md. It goes back to that release,
 # is upgraded again, and gets the new feature level. All the while, programs keep files open and compare every byte, and may see no error.
+# A job rotates checkpoints through the mount that is upgraded last, and the bucket must always have a whole one.
 # run-bats: 200 s, once
 #
 # A host has its own mounts, boot id, loopback address and directory hN, where bin holds the installed programs.
@@ -13,7 +14,7 @@ PLACES=(plain behind through)
 
 setup_file() {
     s3_install
-    OLD=$("$CV_ROOT/tests/compat/build-release" 3>&-)
+    OLD=$("$CV_ROOT/tests/compat/build-release" "${RELEASE:-44b6f37a}" 3>&-)
     export OLD
 }
 
@@ -21,7 +22,7 @@ teardown() {
     local n
     mkdir -p "$CV_ROOT/build/upgrade"
     cp ./*.log "$CV_ROOT/build/upgrade" || true
-    [ -n "$BATS_TEST_COMPLETED" ] || { head -n 20 load-*.log; c --timeout 5s health; echo "all logs are in build/upgrade"; } || true
+    [ -n "$BATS_TEST_COMPLETED" ] || { head -n 20 load-*.log job.log watcher.log; c --timeout 5s health; echo "all logs are in build/upgrade"; } || true
     for n in 1 4 5; do
         [ -n "${started[fuse$n]:-}" ] || continue
         signal_mount KILL "${started[fuse$n]}" || true
@@ -84,6 +85,7 @@ start_cluster() {
     c fs mkdir :/plain
     c mount s3://behind :/behind --mode fs "${s3_params[@]}" --param fence=3s
     c mount s3://through :/through --rw "${s3_params[@]}" --param fence=3s
+    c mount s3://run :/run --mode fs "${s3_params[@]}" --param fence=3s
     c mount s3://cold :/cold "${s3_params[@]}"
     start_daemon 4 gateway
     for n in 1 4 5; do start_mount $n; done
@@ -161,6 +163,59 @@ put_and_get() {
     echo "the gateway: $n objects"
 }
 
+shard() { seq -f "$1 %g" 100000; }
+
+rotate() { # DIRECTORY
+    local step over=
+    trap - DEBUG ERR
+    trap over=yes TERM
+    for ((step = 1; ${#over} == 0; step++)); do
+        mkdir "$1/$step" && shard "a$step" >"$1/$step/a" && shard "b$step" >"$1/$step/b" && echo $step >"$1/latest" &&
+            rm -rf "${1:?}/$((step - 1))" || exit 1
+        sleep 0.5 # the job's pace
+    done
+}
+
+stored_step() { s3_get run latest; }
+has_stored() { [ "$(stored_step)" -gt "$1" ]; }
+
+# If latest is the same afterwards, nothing may be missing from the checkpoint that it names.
+watch_bucket() {
+    local step name over=
+    trap - DEBUG ERR
+    trap over=yes TERM
+    while [ -z "$over" ]; do
+        step=$(stored_step) || exit 1
+        for name in a b; do
+            cmp "$s3_data/run/$step/$name" <(shard "$name$step") || has_stored "$step" || { echo "WRONG: checkpoint $step is not whole"; exit 1; }
+        done
+        sleep 0.1
+    done
+}
+
+start_checkpoints() {
+    start job rotate "$(mount_of 5)/run"
+    until_ok 60 has_stored 0
+    start watcher watch_bucket
+}
+
+checkpoints_advance() {
+    [ -n "${started[job]:-}" ] || return 0
+    until_ok 90 has_stored "$(stored_step)"
+    alive job
+    alive watcher
+}
+
+# With the cv that host 5 has now.
+stop_checkpoints() {
+    stop job
+    [ "$stopped" = 0 ]
+    on 5 cv sync flush --timeout 120s :/run
+    sums "$(mount_of 5)/run" | diff <(sums "$s3_data/run") -
+    stop watcher
+    [ "$stopped" = 0 ]
+}
+
 start_loads() { # NAME
     local n place bytes=("$CV_TOOLS/cv-bytes" -t 3600 -j 1) other=([1]=4 [4]=5 [5]=1)
     for n in 1 4 5; do
@@ -187,6 +242,7 @@ loads_go_on() {
         until_ok 90 has_read "$name" $((before[$name] + 500000))
         alive "$name"
     done
+    checkpoints_advance
 }
 
 sums() { (cd "$1" && find . \( -name .sgwtmp -o -name '.curvine-staging-*' \) -prune -o -type f -print0 | sort -z | xargs -0 cksum); }
@@ -221,12 +277,13 @@ todays_workers_log_no_damage() {
 
 @test "a rolling upgrade, the way back and the new feature level cost no byte and give no error" {
     needs_root "mount namespaces"
-    s3_start behind through cold
+    s3_start behind through cold run
     mkdir -p tree "${PLACES[@]/#/sent/}"
     "$CV_TOOLS/cv-bytes" make tree 20 1500000
     s3_tree cold tree
     start_cluster
     old_level=$(level)
+    start_checkpoints
     start_loads during
 
     roll "$CV_BIN" 1
@@ -238,6 +295,7 @@ todays_workers_log_no_damage() {
     run -1 c upgrade finish # a worker is left
     roll "$CV_BIN" 4
     [ "$(level)" = "$old_level" ]
+    until_ok 60 c health # Ansible goes on only then
 
     roll "$OLD" 1 2 3 4
     roll "$CV_BIN" 4 3 2 1
@@ -245,6 +303,7 @@ todays_workers_log_no_damage() {
     [ "$(level)" = "$TOP_LEVEL" ]
     loads_go_on # host 5 still has the old client
     lead 2
+    stop_checkpoints
     roll "$CV_BIN" 5
     stop_loads
 
