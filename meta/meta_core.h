@@ -505,7 +505,7 @@ bool allows_prefetch(const struct run *u, uint32_t attachment);      /* may cont
 uint64_t max_staleness_ns(const struct run *u, uint32_t attachment); /* UINT64_MAX: its store is never asked again */
 bool writes_back(const struct run *u, uint32_t attachment);          /* mode fs: what is here counts */
 bool listed_whole(const struct run *u,
-                  uint32_t attachment); /* names are made and removed here: see may_ask_alone() */
+                  uint32_t attachment); /* names are made and removed here: meta_step.c lists first */
 /* Its row. Reserve: META_ATTACHMENT_MAX. */
 void put_attachment(struct run *u, const struct meta_attachment_row *row);
 /* Something below it is written. put_reserve() counts with it. */
