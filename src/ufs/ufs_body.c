@@ -2,17 +2,18 @@
 #include "ufs/ufs_body.h"
 
 #include <errno.h>
+#include <isa-l/crc.h>
 #include <openssl/evp.h>
 
 #include "base/bound.h"
+#include "base/hash.h"
 #include "ufs/ufs_text.h"
 
 #define FREE_ON_LOOP_MAX (1u << 20)  /* the kernel takes the pages of a larger window back one by one */
 #define HASH_ON_LOOP_MAX (32u << 10) /* cheaper than the way to a file thread and back */
 
-static int hash_window(void *arg)
+static int add_to_md5(struct ufs_body *b)
 {
-    struct ufs_body *b = arg;
     bool last = b->at + b->read.n == b->size;
     if (!b->digest && !(b->digest = EVP_MD_CTX_new()))
         return -ENOMEM;
@@ -22,12 +23,27 @@ static int hash_window(void *arg)
     return ok ? 0 : -EOPNOTSUPP;
 }
 
+static int hash_window(void *arg)
+{
+    struct ufs_body *b = arg;
+    if (b->wants_crc)
+        b->crc = crc32_gzip_refl(b->at ? b->crc : 0, b->window, b->read.n);
+    if (b->wants_hash)
+        b->hash = hash_bytes(b->at ? b->hash : 0, b->window, b->read.n);
+    return b->wants_md5 ? add_to_md5(b) : 0;
+}
+
+bool ufs_body_is_at_end(const struct ufs_body *b)
+{
+    return !b->loading && b->result == 0 && b->at + b->n == b->size;
+}
+
 static void load_end(struct ufs_body *b, int result)
 {
     b->loading = false;
     b->result = result;
     b->n = result < 0 ? 0 : b->read.n;
-    b->has_md5 |= result == 0 && b->wants_md5 && b->at + b->n == b->size;
+    b->has_md5 |= b->wants_md5 && ufs_body_is_at_end(b);
     b->loaded(b->arg, result);
 }
 
@@ -39,7 +55,7 @@ static void on_hashed(struct io_op *io, int result)
 static void after_read(struct loop_job *job)
 {
     struct ufs_body *b = container_of(job, struct ufs_body, job);
-    if (b->result < 0 || !b->wants_md5)
+    if (b->result < 0 || !(b->wants_md5 || b->wants_crc || b->wants_hash))
         load_end(b, b->result);
     else if (b->read.n <= HASH_ON_LOOP_MAX)
         load_end(b, hash_window(b));

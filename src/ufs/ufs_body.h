@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The bytes of one write: a window that slides over a range of a source, and their MD5. Most bodies fit into the window, so
+ * The bytes of one write: a window that slides over a range of a source, and their sums. Most bodies fit into the window, so
  * a retry does not read them again. Owner: the loop. Only for src/ufs.
  */
 #pragma once
@@ -14,7 +14,7 @@ struct ufs_body {
     struct loop *loop;
     struct ufs_source *source;
     uint64_t offset, size;
-    bool wants_md5;
+    bool wants_md5, wants_crc, wants_hash;
 
     uint8_t *window;
     uint64_t at; /* the window holds n bytes from here, counted from offset */
@@ -22,7 +22,9 @@ struct ufs_body {
     bool loading;
     bool has_md5; /* the last byte has passed */
     uint8_t md5[UFS_MD5_BYTES];
-    int result; /* of the last load; read.message may say more */
+    uint32_t crc;  /* CRC32, up to the end of the window */
+    uint64_t hash; /* likewise. Only this process can compare it */
+    int result;    /* of the last load; read.message may say more */
     struct ufs_read read;
 
     /* Private. */
@@ -35,5 +37,6 @@ struct ufs_body {
 
 /* Move the window to 0, or to its own end. loaded runs later, on the loop. Errors: -ENOMEM; those of the source. */
 void ufs_body_load(struct ufs_body *b, uint64_t at, void (*loaded)(void *arg, int result), void *arg);
+bool ufs_body_is_at_end(const struct ufs_body *b); /* the window has the last byte */
 void ufs_body_cancel(struct ufs_body *b);
 void ufs_body_fini(struct ufs_body *b);

@@ -5,6 +5,8 @@
  *                    ^                     ^
  *      resumed:      +--- gone --- LIST_PARTS
  *
+ * Before the parts of the first large object, one byte with a wrong CRC takes the place of a part. That tests the store.
+ *
  * The first stat saves sending what the condition would refuse, or what an earlier run has completed. The second one is for
  * stores that copy parts without checking their source. If the key takes no parts, the uploader drops
  * those that other programs have left there. If that does not help, the object goes like a small one.
@@ -30,6 +32,7 @@
 #define PART_UNIT      (1ull << 20)
 #define WHOLE_COPY_MAX (256ull << 20) /* above it, parts in parallel are faster */
 #define COPY_MAX       (5ull << 30)   /* S3 copies no more in one request */
+#define CRC_BYTES_MIN  (64ull << 20)  /* the MD5 of less does not pay for the test */
 #define ABORT_MS       5000
 #define RESTARTS_MAX   2
 
@@ -39,6 +42,7 @@ struct lane {
     struct ufs_upload_run *run;
     struct ufs_part *part; /* NULL: none travels */
     bool copies;
+    uint64_t hash; /* of the part as it was sent; 0: not known */
     struct ufs_body compared;
 };
 
@@ -48,6 +52,7 @@ struct ufs_upload_run {
     void (*done)(struct ufs_upload *up);
     struct loop_job start;
     struct ufs_object_source base;
+    struct ufs_memory_source test;
     uint64_t tag, part_bytes;
     uint64_t segment_bytes; /* of the base; 0: it is one object */
     struct ufs_part *parts; /* etag "": the store does not have it yet */
@@ -83,6 +88,21 @@ static uint64_t deadline_of(const struct ufs_upload_run *run)
 
 static int take_part(struct ufs_op *op, const struct ufs_part *part);
 
+static enum ufs_part_check check_of(const struct ufs_upload_run *run)
+{
+    const bool may = ufs_newest(run->op.ufs)->abilities & UFS_MAY_CHECK_CRC && !run->restarts && !run->up->sums;
+    return may && run->up->size >= CRC_BYTES_MIN ? UFS_PART_CRC : UFS_PART_MD5;
+}
+
+static void lane_write(struct lane *l, const struct ufs_write *w, void (*done)(struct ufs_op *))
+{
+    struct ufs_upload_run *run = l->run;
+    ufs_catch_up(&run->op);
+    l->op.deadline_ns = deadline_of(run);
+    l->op.priority = l->part ? UFS_BULK : UFS_AHEAD; /* waiting readers come first */
+    ufs_write(run->op.ufs, &l->op, w, done);
+}
+
 static void lane_send(struct lane *l, enum ufs_write_kind kind, void (*done)(struct ufs_op *))
 {
     struct ufs_upload_run *run = l->run;
@@ -101,6 +121,8 @@ static void lane_send(struct lane *l, enum ufs_write_kind kind, void (*done)(str
         .size = l->part ? l->part->size : up->size,
         .offset = l->part ? (l->part->number - 1) * run->part_bytes : 0,
         .number = l->part ? l->part->number : 0,
+        .check = kind == UFS_WRITE_PART || kind == UFS_WRITE_COMPLETE ? check_of(run) : UFS_PART_MD5,
+        .ret_hash = kind == UFS_WRITE_PART && up->sent ? &l->hash : NULL,
         .upload_id = text_of(up->upload_id),
         .ret_upload_id = up->upload_id,
         .parts = run->parts,
@@ -119,10 +141,8 @@ static void lane_send(struct lane *l, enum ufs_write_kind kind, void (*done)(str
         w.from.key = ufs_segment_key(run->base.key, w.offset / run->segment_bytes, segment);
         w.offset %= run->segment_bytes; /* a bucket places a part by its number */
     }
-    ufs_catch_up(&run->op);
-    l->op.deadline_ns = deadline_of(run);
-    l->op.priority = l->part ? UFS_BULK : UFS_AHEAD; /* waiting readers come first */
-    ufs_write(run->op.ufs, &l->op, &w, done);
+    l->hash = 0;
+    lane_write(l, &w, done);
 }
 
 /* ---- the end ---- */
@@ -234,6 +254,7 @@ static void look(struct ufs_upload_run *run, struct ufs *u, struct text key, voi
 {
     u = ufs_newest(u);
     run->lanes->op.deadline_ns = deadline_of(run);
+    run->lanes->op.seek = UFS_SEEK_OBJECT; /* a directory of that name would cost a LIST, and change nothing */
     if (!gives_up(run, u->closing ? -ECANCELED : 0, ""))
         ufs_stat(u, &run->lanes->op, key, done);
 }
@@ -262,6 +283,13 @@ static bool sends_instead(struct lane *l)
     return true;
 }
 
+static bool is_ours(const struct ufs_upload_run *run, const struct ufs_part *part)
+{
+    const struct ufs_upload *up = run->up;
+    const uint64_t offset = (part->number - 1) * run->part_bytes;
+    return !up->share_bytes || (offset >= up->share_offset && offset - up->share_offset < up->share_bytes);
+}
+
 static struct ufs_part *next_doubted(struct ufs_upload_run *run)
 {
     uint32_t index;
@@ -279,10 +307,8 @@ static struct ufs_part *next_part(struct ufs_upload_run *run)
     if (up->share_bytes && run->doubted.n)
         return next_doubted(run);
     while (run->result == 0 && run->next < up->parts) {
-        uint64_t offset = run->next * run->part_bytes;
         struct ufs_part *part = &run->parts[run->next++];
-        bool ours = !up->share_bytes || (offset >= up->share_offset && offset - up->share_offset < up->share_bytes);
-        if (ours && !*part->etag)
+        if (is_ours(run, part) && !*part->etag)
             return part;
     }
     return next_doubted(run);
@@ -312,10 +338,10 @@ static void on_compared(void *arg, int result)
     struct ufs_upload_run *run = l->run;
     struct ufs_body *b = &l->compared;
     note_failure(run, result, b->read.message);
-    if (run->result == 0 && !b->has_md5)
+    if (run->result == 0 && !ufs_body_is_at_end(b))
         return ufs_body_load(b, b->at + b->n, on_compared, l);
     ufs_body_fini(b);
-    if (run->result == 0 && etag_is_md5(l->part->etag, b->md5))
+    if (run->result == 0 && (l->hash ? b->hash == l->hash : etag_is_md5(l->part->etag, b->md5)))
         keep_part(run->up, l->part);
     else if (run->result == 0 && !run->up->share_bytes)
         return lane_send(l, UFS_WRITE_PART, on_part);
@@ -328,12 +354,15 @@ static void on_compared(void *arg, int result)
 
 static void lane_compare(struct lane *l)
 {
+    const struct ufs_upload *up = l->run->up;
     l->copies = false;
+    l->hash = up->sent ? ufs_sent_find(up->sent, up->upload_id, l->part) : 0;
     l->compared = (struct ufs_body){.loop = l->run->op.ufs->loop,
-                                    .source = l->run->up->compare,
+                                    .source = up->compare,
                                     .offset = (l->part->number - 1) * l->run->part_bytes,
                                     .size = l->part->size,
-                                    .wants_md5 = true};
+                                    .wants_md5 = !l->hash,
+                                    .wants_hash = l->hash};
     ufs_body_load(&l->compared, 0, on_compared, l);
 }
 
@@ -394,6 +423,8 @@ static void on_part(struct ufs_op *op)
     note_failure(run, op->result, op->message);
     if (op->result == 0) {
         memcpy(part->etag, op->entry.identity.etag, sizeof(part->etag));
+        if (l->hash)
+            ufs_sent_put(up->sent, up->upload_id, part, l->hash);
         *(l->copies ? &up->copied_bytes : &up->sent_bytes) += part->size;
         up->parts_done++;
         if (up->has_part)
@@ -416,6 +447,38 @@ static void plan_parts(struct ufs_upload_run *run)
             (struct ufs_part){.number = i + 1, .size = min(run->part_bytes, up->size - i * run->part_bytes)};
 }
 
+static void on_crc_tested(struct ufs_op *op)
+{
+    if (!gives_up(run_of(op), op->result, op->message))
+        send_parts(run_of(op));
+}
+
+/* The test takes the number of a part that we send afterwards, since some stores demand that COMPLETE names all
+ * parts. It has another size than that part, so a resumed upload does not keep it. 0: no test. */
+static uint32_t number_for_test(const struct ufs_upload_run *run)
+{
+    if (check_of(run) != UFS_PART_CRC || run->part_bytes > bound(ufs_window) ||
+        ufs_newest(run->op.ufs)->abilities & UFS_CHECKS_CRC)
+        return 0;
+    for (const struct ufs_part *part = run->parts; part < run->parts + run->up->parts; part++)
+        if (is_ours(run, part) && !*part->etag && part->size > 1 &&
+            !store_has(run, (part->number - 1) * run->part_bytes, part->size))
+            return part->number;
+    return 0;
+}
+
+static void test_and_send_parts(struct ufs_upload_run *run)
+{
+    const struct ufs_write w = {.kind = UFS_WRITE_PART,
+                                .key = run->up->key,
+                                .source = ufs_memory_source_init(&run->test, "x"),
+                                .size = 1,
+                                .upload_id = text_of(run->up->upload_id),
+                                .number = number_for_test(run),
+                                .check = UFS_PART_WRONG_CRC};
+    w.number ? lane_write(run->lanes, &w, on_crc_tested) : send_parts(run);
+}
+
 static void on_begun(struct ufs_op *op)
 {
     struct ufs_upload_run *run = run_of(op);
@@ -424,7 +487,7 @@ static void on_begun(struct ufs_op *op)
     if (gives_up(run, op->result, op->message))
         return;
     memcpy(run->op.message, op->message, sizeof(op->message));
-    send_parts(run);
+    test_and_send_parts(run);
 }
 
 static void on_key_seen(struct ufs_op *op)
@@ -483,7 +546,7 @@ static void on_parts_listed(struct ufs_op *op)
     if (op->result == -CV_UPLOAD_GONE && run->result == 0 && !run->up->share_bytes) {
         begin_anew(run);
     } else if (!gives_up(run, op->result, op->message)) {
-        send_parts(run);
+        test_and_send_parts(run);
     }
 }
 

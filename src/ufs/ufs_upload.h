@@ -7,11 +7,13 @@
  *      copy:     .key, .size, .base                            inside the store where it can, else through this process
  *      change:   .key, .size, .source, .base, .unchanged       only parts with a changed byte travel
  *
- * Each running part holds 16 MiB at most, whatever the object's size. A bucket checks the MD5 of each part.
+ * Each running part holds 16 MiB at most, whatever the object's size. A bucket checks the MD5 of each part. That costs
+ * more than all the rest, so the parts of a large object carry a CRC32 instead, if the bucket has refused a wrong one.
  * An upload follows ufs_replace(), and ufs_close() cancels it. Owner: the loop of the ufs.
  */
 #pragma once
 
+#include "ufs/ufs_sent.h"
 #include "ufs/ufs_write.h"
 
 #define UFS_OBJECT_MAX (5ull << 40) /* above it: -EFBIG */
@@ -43,6 +45,7 @@ struct ufs_upload {
     /* If the content may have changed, too: the same bytes as source. A part is then kept only if its ETag is their MD5. With a
      * share only the last one is compared, and a difference gives -CV_SOURCE_CHANGED. */
     struct ufs_source *compare;
+    struct ufs_sent *sent; /* its parts are compared without an MD5, and new ones join it. May be NULL */
     /* upload_id is new: record it. With this function or a given id, a failed upload stays open, and the caller resumes or aborts
      * it (UFS_WRITE_ABORT) if upload_id is not "". Otherwise the uploader aborts it. */
     void (*begun)(struct ufs_upload *up);

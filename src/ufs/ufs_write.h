@@ -99,6 +99,13 @@ enum ufs_write_kind {
     UFS_WRITE_KINDS
 };
 
+/* How a bucket checks a part. All but the first need UFS_MAY_CHECK_CRC. */
+enum ufs_part_check {
+    UFS_PART_MD5,
+    UFS_PART_CRC,       /* if it is known to check it, else by MD5. At COMPLETE: parts may have had one */
+    UFS_PART_WRONG_CRC, /* the test: its answer sets UFS_CHECKS_CRC, or clears UFS_MAY_CHECK_CRC */
+};
+
 /* An object to copy or rename. -CV_SOURCE_CHANGED: it is gone or another one. */
 struct ufs_from {
     struct ufs *ufs; /* NULL: the one that is written; else one of ufs_same_store(). Used only during the call */
@@ -126,6 +133,8 @@ struct ufs_write {
     struct text upload_id;
     char *ret_upload_id; /* UFS_UPLOAD_ID_MAX bytes */
     uint32_t number;
+    enum ufs_part_check check;
+    uint64_t *ret_hash;           /* PART, in a bucket: ufs_body.hash of what was sent. May be NULL */
     const struct ufs_part *parts; /* in order */
     uint32_t part_count;
     const struct object_part_sums
@@ -155,6 +164,9 @@ enum ufs_ability {
     UFS_GUARDS_DELETE = 1 << 16,
     UFS_GUARDS_PARTS_ABSENT = 1 << 17, /* known to hold at COMPLETE, too */
     UFS_GUARDS_PARTS_MATCH = 1 << 18,
+    UFS_MAY_CHECK_CRC = 1 << 20,  /* of a part: its API has that, and it has not failed the test */
+    UFS_CHECKS_CRC = 1 << 21,     /* it has refused a wrong one */
+    UFS_DISLIKES_CRC = 1 << 22,   /* but also a right one, or the parts that had one */
     UFS_LISTS_METADATA = 1 << 19, /* a listing with op->attributes needs no HEAD for an object */
     UFS_LISTS_SORTED = 1 << 26,   /* listings are known to be in the bytewise order of keys */
 };

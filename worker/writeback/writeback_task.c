@@ -194,6 +194,7 @@ static void write_file(struct task *t, struct ufs *u)
         up->source = t->file ? &t->source : ufs_memory_source_init(&t->memory, t->what.data.p);
         up->unchanged = task_is_unchanged;
         up->compare = !t->began_early ? NULL : t->file ? &t->unpaced : up->source;
+        up->sent = t->began_early ? &t->tasks->sent : NULL;
         up->share_bytes = t->what.flags & WRITEBACK_EARLY ? up->size : 0;
     }
     assert(!t->in_upload && S_ISREG(t->what.mode) && t->what.step != WRITEBACK_DELETE);
@@ -466,6 +467,7 @@ static void key_seen(struct ufs_op *op)
 
 static void look(struct task *t, struct ufs *u)
 {
+    t->op.seek = UFS_SEEK_OBJECT;
     ufs_stat(u, &t->op, text_of(t->key), key_seen);
 }
 

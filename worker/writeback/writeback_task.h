@@ -2,6 +2,7 @@
 /* The tasks that run for one attachment. Owner: the back loop. */
 #pragma once
 
+#include "ufs/ufs_sent.h"
 #include "worker/writeback/writeback_pace.h"
 #include "worker/writeback/writeback_reader.h"
 #include "worker/writeback/worker_writeback.h"
@@ -12,6 +13,7 @@ struct writeback_tasks {
     const struct worker_writeback_options *o;
     struct writeback_reader *reader;
     struct writeback_pace *pace;
+    struct ufs_sent sent; /* the parts of early uploads */
     uint32_t attachment;
     struct list all;
     uint32_t count, large, heavy;                 /* that have not begun their last report */

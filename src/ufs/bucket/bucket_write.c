@@ -9,9 +9,11 @@
  */
 #include "ufs/bucket/bucket_write.h"
 
+#include <endian.h>
 #include <stdio.h>
 #include <strings.h>
 
+#include "base/bound.h"
 #include "base/error.h"
 #include "base/log.h"
 
@@ -75,6 +77,8 @@ static void end(struct bucket_write *x, int result)
         op->bytes = x->w->size;
         op->message[0] = '\0';
     }
+    if (result == 0 && x->w->ret_hash && ufs_body_is_at_end(&x->body))
+        *x->w->ret_hash = x->body.hash;
     bucket_job_end(x->job, result);
 }
 
@@ -131,6 +135,14 @@ static void describe(struct bucket_write *x)
             bucket_headers_add(&x->description, "%s", line);
 }
 
+static void print_sums(struct bucket_write *x)
+{
+    const uint32_t crc = htobe32(x->body.crc ^ (x->w->check == UFS_PART_WRONG_CRC));
+    if (x->body.has_md5)
+        EVP_EncodeBlock((unsigned char *)x->md5, x->body.md5, UFS_MD5_BYTES);
+    EVP_EncodeBlock((unsigned char *)x->crc, (const unsigned char *)&crc, x->body.wants_crc ? sizeof(crc) : 0);
+}
+
 static void send_write(struct bucket_write *x)
 {
     struct bucket_call *c = &x->call;
@@ -141,8 +153,7 @@ static void send_write(struct bucket_write *x)
     if (x->has & METADATA && !x->is_written)
         describe(x);
     x->sends_condition = can_send_condition(x);
-    if (x->body.has_md5)
-        EVP_EncodeBlock((unsigned char *)x->md5, x->body.md5, UFS_MD5_BYTES);
+    print_sums(x);
     int r = lacks_guard(x) ? -CV_NO_CONDITIONS : x->job->dialect->request(x);
     if (r == BUCKET_SEND)
         bucket_job_send(x->job);
@@ -282,6 +293,41 @@ static int refusal_of(const struct bucket_write *x, int r)
 
 static void on_loaded(void *arg, int result);
 
+static void send_with_md5(struct bucket_write *x)
+{
+    x->job->op->ufs->abilities |= UFS_DISLIKES_CRC;
+    x->body.wants_crc = false;
+    x->body.wants_md5 = true;
+    ufs_body_load(&x->body, 0, on_loaded, x);
+}
+
+/* Has the service answered, with a refusal that a retry would get again? */
+static bool is_firm(const struct bucket_job *j)
+{
+    return j->http.result == 0 && !web_is_passing(&j->http) && !(bucket_code_of(j)->flags & BUCKET_PASSES);
+}
+
+/* An answer that repeats a right CRC would prove nothing. */
+static void on_crc_tested(struct bucket_write *x, int r)
+{
+    struct bucket_job *j = x->job;
+    if (r < 0 && (!is_firm(j) || r == -CV_UPLOAD_GONE))
+        return end(x, r);
+    if (r == -CV_BAD_CHECKSUM)
+        j->op->ufs->abilities |= UFS_CHECKS_CRC;
+    else
+        j->op->ufs->abilities &= ~(unsigned)UFS_MAY_CHECK_CRC;
+    end(x, 0);
+}
+
+/* A service may check CRCs, and still want an MD5, or refuse parts with a CRC that BEGIN did not announce. */
+static bool may_dislike_crc(const struct bucket_write *x, int r)
+{
+    const struct bucket_job *j = x->job;
+    return x->w->check == UFS_PART_CRC && (r == -CV_UFS_FAILED || r == -CV_BAD_CHECKSUM) && j->http.status == 400 &&
+           is_firm(j);
+}
+
 static void on_refused(struct bucket_write *x, int r)
 {
     struct bucket_job *j = x->job;
@@ -290,7 +336,12 @@ static void on_refused(struct bucket_write *x, int r)
         r == -CV_STALE_IDENTITY || r == -CV_UPLOAD_GONE || (r == -CV_UFS_FAILED && x->w->kind == UFS_WRITE_COMPLETE);
     if (r == -CV_BAD_CHECKSUM && j->http.result == 0 && ++x->damaged < DAMAGED_MAX && bucket_job_retry(j))
         return;
-    if (r == -CV_UFS_FAILED && j->http.status == 400 && x->body.wants_md5 && !*x->md5) {
+    if (may_dislike_crc(x, r) && x->body.wants_crc) {
+        send_with_md5(x);
+    } else if (may_dislike_crc(x, r) && x->w->kind == UFS_WRITE_COMPLETE) {
+        j->op->ufs->abilities |= UFS_DISLIKES_CRC;
+        look_after(x, -CV_UPLOAD_GONE); /* the uploader begins again */
+    } else if (r == -CV_UFS_FAILED && j->http.status == 400 && x->body.wants_md5 && !*x->md5) {
         bucket_of(j)->needs_md5 = true; /* as a bucket with a default retention does */
         ufs_body_load(&x->body, 0, on_loaded, x);
     } else if (r == -EFBIG && x->origin == BUCKET_OTHER_SERVICE && !x->trims) {
@@ -309,6 +360,8 @@ static void on_refused(struct bucket_write *x, int r)
 static void on_bytes_taken(struct bucket_write *x)
 {
     struct bucket_job *j = x->job;
+    if (*x->crc && strcmp(bucket_headers_value(&j->seen, BUCKET_CHECKSUM "crc32"), x->crc) != 0)
+        return send_with_md5(x); /* another server of the service may have ignored it */
     if (*j->op->entry.identity.etag && !etag_differs(x)) {
         end(x, 0);
         return;
@@ -330,6 +383,8 @@ static void on_written(struct bucket_job *j)
         bucket_explain(j);
     if (r < 0 && x->body.result == r) /* the source has failed: its ENOENT says nothing of the bucket */
         return end(x, r);
+    if (x->w->check == UFS_PART_WRONG_CRC)
+        return on_crc_tested(x, r);
     if (r == 0 && !x->is_written) {
         j->op->entry = bucket_job_entry(j, (int64_t)x->w->size);
         j->op->entry.tag = x->w->tag;
@@ -580,11 +635,23 @@ static void on_loaded(void *arg, int result)
         inherit(x);
 }
 
+/* The CRC goes before the bytes, so they must fit into the window. */
+static bool sends_crc(const struct bucket_write *x)
+{
+    const struct ufs_write *w = x->w;
+    const unsigned known = x->job->op->ufs->abilities & (UFS_CHECKS_CRC | UFS_DISLIKES_CRC);
+    return w->check == UFS_PART_WRONG_CRC ||
+           (w->check == UFS_PART_CRC && known == UFS_CHECKS_CRC && w->size <= bound(ufs_window));
+}
+
 static void load_body(struct bucket_write *x)
 {
     struct ufs_write *w = x->w;
     struct ufs_body *b = x->call.body = &x->body;
-    *b = (struct ufs_body){.loop = x->job->op->ufs->loop, .wants_md5 = true};
+    *b = (struct ufs_body){.loop = x->job->op->ufs->loop,
+                           .wants_md5 = !sends_crc(x),
+                           .wants_crc = sends_crc(x),
+                           .wants_hash = w->ret_hash};
     if (w->attributes.target.n) {
         b->source = ufs_memory_source_init(&x->memory, w->attributes.target.p);
         b->size = w->size = w->attributes.target.n;

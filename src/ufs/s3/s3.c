@@ -37,6 +37,7 @@ const struct bucket_code s3_codes[] = {
     {"PreconditionFailed", -CV_STALE_IDENTITY},
     {"BadDigest", -CV_BAD_CHECKSUM},
     {"InvalidDigest", -CV_BAD_CHECKSUM},
+    {"XAmzContentChecksumMismatch", -CV_BAD_CHECKSUM}, /* MinIO */
     {"KeyTooLongError", -ENAMETOOLONG},
     {"EntityTooLarge", -EFBIG},
     {"QuotaExceeded", -ENOSPC},
@@ -205,6 +206,8 @@ static int take_habits(struct ufs *u, struct s3 *s, char *message, size_t size)
     struct bucket *b = &s->bucket;
     if (s->service->no_part_copies)
         u->abilities &= ~(unsigned)UFS_CAN_COPY_PARTS;
+    if (s->service->has_checksums)
+        u->abilities |= UFS_MAY_CHECK_CRC;
     b->unpacks = s->service->unpacks;
     b->canned_acls = s->service->canned_acls;
     b->refuses_conditions = s->service->no_if_match;

@@ -120,6 +120,8 @@ int s3_request(struct bucket_write *x)
         add_condition(x);
     if (*x->md5)
         bucket_headers_add(&c->headers, "content-md5: %s", x->md5);
+    if (*x->crc)
+        bucket_headers_add(&c->headers, BUCKET_CHECKSUM "crc32: %s", x->crc);
     if (x->w->kind != UFS_WRITE_COMPLETE)
         return BUCKET_SEND;
     bucket_headers_add(&c->headers, "content-type: application/xml");

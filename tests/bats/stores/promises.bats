@@ -104,6 +104,9 @@ put_after_page() { # OPTION...
     far_start --gate partNumber= shut
     attach --mode fs --param connections=128 --param part_size=5MiB --param prefetch=no
     head -c 160M /dev/zero | tr '\0' x >file
+    head -c 64M file >first # the first large upload begins with a test, which must pass the gate
+    c fs put first :/s/
+    c sync flush :/s
     touch shut
     c fs put file :/s/
     until_ok 60 grep -q '^PUT 32 ' far.log

@@ -1,0 +1,85 @@
+#!/usr/bin/env bats
+# The parts of large objects carry a CRC in place of an MD5, but only where the store is known to check it.
+# run-bats: 30 s, long
+load ../lib
+load ../s3
+load ../stores
+load ../writeback
+
+PARTS=13 CRC=x-amz-checksum-crc32
+
+picky() { # [OPTION...]
+    local port
+    port=$(free_port)
+    start s3 "$CV_ROOT/tests/s3/picky" --listen "$port" "$@"
+    until_ok 20 grep -q ready s3.log
+    s3_port=$port s3_params=(--param endpoint="http://127.0.0.1:$port" --param access_key=K --param secret_key=S)
+}
+
+upload() {
+    uri=s3://data params=("${params[@]:-${s3_params[@]}}")
+    head -c $((PARTS * PART)) /dev/urandom >huge
+    store put huge huge
+    holds huge huge
+}
+
+parts() { # END: of the server's line
+    grep -c "^PUT .*partNumber=.* $1\$" s3.log || true
+}
+
+@test "a store that refuses a wrong CRC gets no MD5, and a small object does not ask" {
+    picky --crc checks
+    upload
+    [ "$(parts "400 $CRC") $(parts "200 $CRC") $(parts content-md5)" = "1 $PARTS 0" ]
+    samples
+    store put large large
+    [ "$(parts "$CRC") $(parts content-md5)" = "$((PARTS + 1)) 3" ]
+}
+
+@test "a store that only repeats a CRC gets an MD5" {
+    picky --crc repeats
+    upload
+    [ "$(parts "$CRC") $(parts "200 content-md5")" = "1 $PARTS" ]
+}
+
+@test "so does one whose other servers ignore it" {
+    picky --crc fickle
+    upload
+    [ "$(parts "200 content-md5")" = $PARTS ]
+}
+
+@test "and one that refuses a right CRC" {
+    picky --crc unannounced
+    upload
+    [ "$(parts "200 content-md5")" = $PARTS ]
+}
+
+@test "parts whose CRC spoils the completion travel once more" {
+    picky --crc incomplete
+    upload
+    [ "$(parts "200 $CRC") $(parts "200 content-md5")" = "$PARTS $PARTS" ]
+}
+
+@test "versitygw refuses a damaged part, which travels again" {
+    s3_start data
+    s3_proxy --method PUT --path 'partNumber=3&' --count 1 --flip
+    params=("${s3_params[@]}" --param endpoint="$s3_proxy_endpoint")
+    upload
+    [ "$(grep -c '^PUT .*partNumber=' proxy.log)" = $((PARTS + 2)) ]
+}
+
+@test "early parts are compared without an MD5, so they travel once whatever their ETags are" {
+    picky --crc checks --opaque
+    CV_TEST_BOUNDS=writeback_early_bytes=$PART attach --mode fs --param part_size=$PART
+    head -c 27M /dev/urandom >file
+    exec 7>m/file
+    python3 -c 'import os; os.write(7, open("file", "rb").read(16 << 20))'
+    until_ok 30 eval '[ "$(parts "200 content-md5")" = 3 ]'
+    for f in file m/file; do echo header | dd of=$f bs=1 seek=6000000 conv=notrunc status=none; done
+    tail -c +$(((16 << 20) + 1)) file >&7
+    exec 7>&-
+    c sync flush :/s
+    curl -sf "http://127.0.0.1:$s3_port/data/file" | cmp - file
+    [ "$(grep -c 'partNumber=2&' s3.log) $(parts content-md5)" = "2 7" ]
+    run ! grep prefix=file%2F s3.log # no look at the key asks for a directory
+}
