@@ -31,6 +31,7 @@ struct cvfs_node {
     bool is_back;         /* the kernel has seen a later life than the first */
     uint16_t uncached;    /* of a directory: so many more answers with its attributes may not be cached */
 };
+static_assert(sizeof(struct cvfs_node) <= 88, "with its entry in the catalog, a file takes under 200 bytes");
 
 int cvfs_nodes_init(struct cvfs_nodes *n)
 {

@@ -145,6 +145,13 @@ replace() { # FILE
     has "give a size"
 }
 
+@test "a worker with more files than its table still serves them, and cv top names the option" {
+    CV_TEST_BOUNDS=block_memory_bytes=1 up
+    data_set 1200 4
+    epoch :/set
+    until_ok 20 eval 'c top --once --json events | grep -q worker.state_bytes'
+}
+
 @test "a gateway has a catalog too" {
     up --gateway >exports
     # shellcheck disable=SC1091

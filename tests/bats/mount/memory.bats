@@ -45,6 +45,13 @@ crowd() { # FILES BUDGET-IN-MIB
     "$CV_TOOLS/cv-fsx" -n 500 "$CLUSTER/a/fsx"
 }
 
+@test "far more files are open, written and read than worker and mount keep descriptors" {
+    CV_TEST_BOUNDS=block_files=8 up
+    CV_TEST_BOUNDS=client_backings=4,client_blocks=8 host a
+    "$CV_ROOT/tests/tools/open-files" "$CLUSTER/a" 100 64
+    [ "$(find "/proc/$(pid_of worker)/fd" -lname '*/files/*' | wc -l)" -le 40 ]
+}
+
 @test "a budget of 0 is none" {
     up
     host a -s fuse.memory_bytes=0

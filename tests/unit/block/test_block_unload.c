@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* More blocks than the store's table holds. On RocksDB: not for the thread sanitizer. */
 #include "tests/unit/block/block_test.h"
+#include "worker/block/state/block_trust.h"
 
 #define FILES 200 /* the smallest table has 64 */
 #define BYTES 4096
@@ -30,6 +31,34 @@ static bool is_sealed(struct block_store *s, uint64_t inode)
     struct block_row_chunk row;
     ck_ok(block_index_get(s->index, &key, false, &row, sizeof(row)));
     return row.state == BLOCK_CHUNK_SEALED;
+}
+
+static unsigned length_of(const struct list *head)
+{
+    unsigned n = 0;
+    list_for_each (e, head)
+        n++;
+    return n;
+}
+
+/* A walk over all entries would follow the null pointer. */
+TEST(a_cold_read_of_a_small_file_visits_only_the_neighbours_that_were_verified_since_the_last)
+{
+    struct block_store *s = test_new(256 * MIB);
+    for (uint64_t inode = 1; inode <= FILES; inode++)
+        ck_ok(fill(s, key_of(inode, 0, 1), place_of(100, 100)));
+    struct block_file *f = block_find(s, 1, 0)->file;
+    ck_assert_uint_eq(length_of(&f->blocks), FILES);
+    block_trust_withdraw_file(s, f);
+    for (uint64_t inode = 1; inode <= FILES; inode++) {
+        ck_ok(check(s, key_of(inode, 0, 1), 100));
+        ck_assert_uint_le(length_of(&f->trusted), 1);
+        struct list *first = take(f->blocks.next);
+        block_trust_withdraw_file(s, f);
+        f->blocks.next = first;
+        ck_assert_uint_eq(block_find(s, inode, 0)->checked, 0);
+    }
+    block_store_free(s);
 }
 
 TEST(written_blocks_that_have_left_memory_get_their_checksums)

@@ -46,17 +46,26 @@ static void end(void)
     leases_fini(&table);
 }
 
-/* A listing with one name. Returns its inode. */
-static uint64_t list(uint64_t directory, struct meta_import_name name)
+/* Returns the inode of the first name. */
+static uint64_t list_all(uint64_t directory, struct meta_import_name *names, uint32_t count)
 {
-    struct meta_import what = {
-        .directory = directory, .asked_ns = ++g.as_of_ns, .names = &name, .count = 1, .complete = true, .total = 1};
+    struct meta_import what = {.directory = directory,
+                               .asked_ns = ++g.as_of_ns,
+                               .names = names,
+                               .count = count,
+                               .complete = true,
+                               .total = count};
     meta_request_reset(&g.q);
     meta_request_import(&g.q, &what);
     ck_assert_int_eq(rig_run(&g, &g.q), 0);
     rig_commit(&g);
-    ck_assert_int_eq(SEND(&g, lookup, .parent = directory, .name = name.name), 0);
+    ck_assert_int_eq(SEND(&g, lookup, .parent = directory, .name = names->name), 0);
     return g.q.answer.lookup.attr.inode;
+}
+
+static uint64_t list(uint64_t directory, struct meta_import_name name)
+{
+    return list_all(directory, &name, 1);
 }
 
 static uint64_t list_file(uint64_t directory, uint64_t size)
@@ -72,16 +81,30 @@ static uint32_t entries_in_page(uint64_t inode)
     return g.q.answer.catalog_page.entries.count;
 }
 
-TEST(three_thousand_holders_take_no_room_in_the_table_and_all_hear_of_a_change)
+/* Returns the first. */
+static uint64_t list_directories(uint32_t count)
+{
+    static char texts[CATALOG_PAGE_INODES][8];
+    static struct meta_import_name names[CATALOG_PAGE_INODES];
+    for (uint32_t i = 0; i < count; i++) {
+        snprintf(texts[i], sizeof(texts[i]), "d%04u", i);
+        names[i] = (struct meta_import_name){.name = text_of(texts[i]), .directory = true};
+    }
+    return list_all(top, names, count);
+}
+
+/* To save time, most sessions fetch only the short second page. A lease covers all pages. */
+TEST(three_thousand_holders_of_a_thousand_directories_take_no_room_in_the_table_and_all_hear_of_a_change)
 {
     begin();
-    const uint64_t file = list_file(top, 1);
+    const uint64_t directory = list_directories(CATALOG_PAGE_INODES), file = list_file(directory, 1);
     for (unsigned i = 0; i < 3000; i++) {
         rig_open_session(&g, 1);
-        ck_assert_uint_eq(entries_in_page(file), 1);
+        ck_assert(i % 100 || entries_in_page(directory) >= 1000);
+        ck_assert_uint_ge(entries_in_page(file), 1);
     }
     ck_assert_uint_eq(table.bytes, 0);
-    list_file(top, 2);
+    list_file(directory, 2);
     unsigned told = 0;
     list_for_each (e, &table.all_holders) {
         const struct lease_holder *h = list_entry(e, struct lease_holder, of_all);
