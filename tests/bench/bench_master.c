@@ -9,7 +9,8 @@
  *
  *      mknod     a new file, no handle                  getattr   of a random file made before
  *      create    open(O_CREAT) and close: two requests  lookup    of a random name made before
- *      mkdir     a new, empty directory
+ *      mkdir     a new, empty directory                 open      and close of such a file: two requests
+ *      rename    of each file made before, once         unlink    of each of them.
  *
  * Files lie in directories of 1,000. Figures: median of the rounds; CPU by schedstat of each thread, over all rounds.
  */
@@ -34,8 +35,9 @@
 #define FILES_MAX (8u << 20)
 #define SAMPLES   (4u << 20)
 
-enum workload { MKNOD, CREATE, MKDIR, GETATTR, LOOKUP, WORKLOADS };
-static const char *const names[WORKLOADS] = {"mknod", "create", "mkdir", "getattr", "lookup"};
+enum workload { MKNOD, CREATE, MKDIR, RENAME, UNLINK, GETATTR, LOOKUP, OPEN, WORKLOADS };
+static const char *const names[WORKLOADS] = {"mknod",  "create",  "mkdir",  "rename",
+                                             "unlink", "getattr", "lookup", "open"};
 
 struct lane { /* one request in flight */
     struct rpc_call call;
@@ -60,6 +62,8 @@ static struct {
         uint32_t number;
     } * files;
     uint64_t made, files_max;
+    uint64_t first_file; /* earlier ones are renamed, removed, or directories */
+    uint64_t end_file;   /* a round may rename or remove those before it */
     uint32_t *samples, sample_count;
     struct prng prng;
     bool want_dir;
@@ -92,11 +96,25 @@ static struct text file_name(uint64_t number, char *out)
     return (struct text){out, (uint32_t)sprintf(out, "file-%d-%010llu", (int)getpid(), (unsigned long long)number)};
 }
 
+static void change_name(struct lane *l, uint64_t file)
+{
+    char name[48], new_name[48];
+    const uint64_t parent = b.files[file].dir;
+    if (b.workload == UNLINK)
+        return call(l, MSG_unlink, &(struct msg_unlink){head(l, true), parent, file_name(file, name)});
+    struct msg_rename m = {.head = head(l, true), .parent = parent, .name = file_name(file, name)};
+    m.new_parent = parent;
+    m.new_name = file_name(FILES_MAX + file, new_name);
+    call(l, MSG_rename, &m);
+}
+
 static void next_op(struct lane *l)
 {
     char name[48];
     l->began_ns = clock_ns();
-    if (b.workload < GETATTR) {
+    if (b.workload == RENAME || b.workload == UNLINK)
+        return change_name(l, b.first_file++);
+    if (b.workload < RENAME) {
         if (b.dir_files == PER_DIR && !b.want_dir) {
             b.want_dir = true; /* this lane makes the next directory */
             l->file = UINT64_MAX;
@@ -122,7 +140,9 @@ static void next_op(struct lane *l)
         m.name = file_name(l->file, name);
         return call(l, MSG_create, &m);
     }
-    uint64_t i = prng_below(&b.prng, (uint32_t)b.file_count);
+    uint64_t i = b.first_file + prng_below(&b.prng, (uint32_t)(b.file_count - b.first_file));
+    if (b.workload == OPEN)
+        return call(l, MSG_open, &(struct msg_open){.head = head(l, false), .inode = b.inodes[i], .flags = O_RDONLY});
     if (b.workload == GETATTR) {
         struct msg_getattr m = {.head = head(l, false), .inode = b.inodes[i]};
         return call(l, MSG_getattr, &m);
@@ -139,7 +159,10 @@ static void finished(struct lane *l)
     if (b.sample_count < SAMPLES)
         b.samples[b.sample_count++] = (uint32_t)min((now - l->began_ns) / 10, (uint64_t)UINT32_MAX);
     b.done++;
-    if (now < b.until_ns && b.made + SLOTS < b.files_max)
+    const bool has_more = b.workload < RENAME    ? b.made + SLOTS < b.files_max
+                          : b.workload < GETATTR ? b.first_file < b.end_file
+                                                 : true;
+    if (now < b.until_ns && has_more)
         return next_op(l);
     b.took_ns = now - b.began_ns;
     if (--b.running > 0)
@@ -162,6 +185,7 @@ static void lane_done(struct rpc_call *c, int result, const struct rpc_frame *f)
     struct msg_mknod_answer mknod;
     struct msg_mkdir_answer mkdir;
     struct msg_create_answer create;
+    struct msg_open_answer opened;
     switch (f->header.type) {
     case MSG_mkdir_answer:
         msg_mkdir_answer_decode(f->body, f->header.body_len, &mkdir);
@@ -181,6 +205,11 @@ static void lane_done(struct rpc_call *c, int result, const struct rpc_frame *f)
         msg_create_answer_decode(f->body, f->header.body_len, &create);
         keep(l->file, create.attr.inode);
         struct msg_close m = {.head = head(l, false), .inode = create.attr.inode, .handle = create.handle};
+        return call(l, MSG_close, &m);
+    }
+    case MSG_open_answer: {
+        msg_open_answer_decode(f->body, f->header.body_len, &opened);
+        struct msg_close m = {.head = head(l, false), .inode = opened.attr.inode, .handle = opened.handle};
         return call(l, MSG_close, &m);
     }
     default: break;
@@ -339,19 +368,33 @@ static double sync_us(void)
     return took[middle] / 1000.0;
 }
 
+static void make_files(const char *socket, double seconds, uint64_t least)
+{
+    do {
+        if (b.made + SLOTS >= b.files_max)
+            die(-ENOSPC, "too many files: raise -n, or lower -t or -r");
+        run_round(socket, MKNOD, SLOTS, seconds);
+    } while (b.file_count < b.first_file + least);
+}
+
 static void run(const char *socket, enum workload w, uint32_t in_flight, double seconds, int rounds)
 {
     double rates[64], syncs[64];
     uint64_t ops = 0;
-    if ((w == GETATTR || w == LOOKUP) && b.file_count == 0)
-        run_round(socket, MKNOD, 40, seconds);
+    const bool uses_up = w == RENAME || w == UNLINK;
+    if (uses_up || (w >= GETATTR && b.file_count == b.first_file))
+        make_files(socket, uses_up ? 2 * seconds * rounds : seconds, (uint64_t)rounds * SLOTS);
+    const uint64_t share = (b.file_count - b.first_file) / (uint64_t)rounds;
     b.sample_count = 0;
     before_count = read_cpu(before);
     for (int i = 0; i < rounds; i++) {
+        b.end_file = b.first_file + share;
         syncs[i] = w < GETATTR ? sync_us() : 0;
         rates[i] = run_round(socket, w, in_flight, seconds);
         ops += b.done;
     }
+    if (w == MKDIR)
+        b.first_file = b.file_count;
     qsort(syncs, (size_t)rounds, sizeof(double), by_double);
     qsort(rates, (size_t)rounds, sizeof(double), by_double);
     qsort(b.samples, b.sample_count, sizeof(uint32_t), by_number);
