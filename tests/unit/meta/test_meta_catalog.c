@@ -82,7 +82,7 @@ static uint32_t entries_in_page(uint64_t inode)
 }
 
 /* Returns the first. */
-static uint64_t list_directories(uint32_t count)
+static uint64_t list_directories(uint64_t parent, uint32_t count)
 {
     static char texts[CATALOG_PAGE_INODES][8];
     static struct meta_import_name names[CATALOG_PAGE_INODES];
@@ -90,17 +90,18 @@ static uint64_t list_directories(uint32_t count)
         snprintf(texts[i], sizeof(texts[i]), "d%04u", i);
         names[i] = (struct meta_import_name){.name = text_of(texts[i]), .directory = true};
     }
-    return list_all(top, names, count);
+    return list_all(parent, names, count);
 }
 
 /* To save time, most sessions fetch only the short second page. A lease covers all pages. */
 TEST(three_thousand_holders_of_a_thousand_directories_take_no_room_in_the_table_and_all_hear_of_a_change)
 {
     begin();
-    const uint64_t directory = list_directories(CATALOG_PAGE_INODES), file = list_file(directory, 1);
+    const uint64_t directory = list_directories(list_directories(top, 1000), CATALOG_PAGE_INODES - 1000);
+    const uint64_t file = list_file(directory, 1);
     for (unsigned i = 0; i < 3000; i++) {
         rig_open_session(&g, 1);
-        ck_assert(i % 100 || entries_in_page(directory) >= 1000);
+        ck_assert(i % 100 || entries_in_page(top) >= 1000);
         ck_assert_uint_ge(entries_in_page(file), 1);
     }
     ck_assert_uint_eq(table.bytes, 0);
