@@ -12,7 +12,9 @@
 #include "client/client_stamp.h"
 #include "client/content/client_content.h"
 
-#define DEFAULT_MEMORY (128ull << 20)
+#define DEFAULT_MEMORY  (128ull << 20)
+#define TICK_INODES     10000u      /* each so many lengthen the pause between ticks */
+#define TICK_PAUSES_MAX UINT64_C(6) /* of CLIENT_TICK_MS; leases must be renewed in time */
 
 /* Soon: what is in flight for it is called back, and ends it when the last of it has. */
 static void io_give_up(struct client_io *io, int error)
@@ -239,6 +241,12 @@ static void tick_inode(struct client_inode *in, uint64_t now)
     }
 }
 
+/* A tick visits every open file. With very many of them, frequent ticks would leave the loop no time for requests. */
+static uint64_t tick_pause_ns(const struct client_content *c)
+{
+    return min(1 + (uint64_t)c->inode_count / TICK_INODES, TICK_PAUSES_MAX) * CLIENT_TICK_MS * NS_PER_MS;
+}
+
 static void on_tick(struct loop_timer *timer)
 {
     struct client_content *c = container_of(timer, struct client_content, tick);
@@ -256,7 +264,7 @@ static void on_tick(struct loop_timer *timer)
     bool warm = client_shared_tick(cv);
     warm |= client_bytes_tick(cv, now);
     if (c->inode_count || holds || warm)
-        loop_timer_start(cv->loop, &c->tick, now + CLIENT_TICK_MS * NS_PER_MS);
+        loop_timer_start(cv->loop, &c->tick, clock_ns() + tick_pause_ns(c));
 }
 
 void client_workers_let_go(struct curvine *cv)
