@@ -3,7 +3,6 @@
  * http:// and https://: the files of a web server, read-only. Names come from index pages or a manifest, sizes from one HEAD a
  * file. A get compares ETag, time and size of its answer before the first byte, since If-Match fails on weak ETags.
  */
-#include <inttypes.h>
 #include <stdio.h>
 
 #include "base/error.h"
@@ -33,8 +32,7 @@ struct http_job {
     /* get */
     struct ufs_identity identity;
     bool identified, checked;
-    uint64_t offset, left, skip;
-    char range[64];
+    struct web_range range;
     /* a directory */
     struct ufs_level *level; /* NULL: only whether it is there */
     size_t names, next;
@@ -64,7 +62,7 @@ static void set_headers(struct web_job *web)
     q->header_count = 0;
     q->headers[q->header_count++] = "accept-encoding: identity";
     if (web->verb == UFS_GET)
-        q->headers[q->header_count++] = job_of(web)->range;
+        q->headers[q->header_count++] = job_of(web)->range.header;
     if (s->authorization.n && strncmp((char *)web->url.p, (char *)s->base.p, s->origin_n) == 0)
         q->headers[q->header_count++] = (char *)s->authorization.p;
 }
@@ -75,8 +73,7 @@ static struct ufs_http *build(struct web_job *web)
     const struct http_store *s = web->op->ufs->impl;
     web_job_url(web, (char *)s->base.p, web->verb == UFS_LIST && *manifest_of(j) ? manifest_of(j) : j->key);
     web->http.method = web->verb == UFS_HEAD ? "HEAD" : "GET";
-    snprintf(j->range, sizeof(j->range), "range: bytes=%" PRIu64 "-%" PRIu64, j->offset,
-             j->offset + max(j->left, (uint64_t)1) - 1);
+    web_range_ask(&j->range);
     j->checked = false;
     set_headers(web);
     return s->pool;
@@ -157,12 +154,10 @@ static struct ufs_identity identity_of(const struct ufs_http_request *q)
     return id;
 }
 
-/* A server that knows no ranges sends the file from its start. */
 static int check_answer(struct http_job *j)
 {
     const struct ufs_http_request *q = &j->web.http;
     struct ufs_identity now = identity_of(q);
-    uint64_t start = q->status == 206 ? (uint64_t)q->range_start : 0;
     if (now.size == UINT64_MAX && j->identified)
         now.size = j->identity.size;
     if (!now.mtime_ns)
@@ -171,30 +166,19 @@ static int check_answer(struct http_job *j)
         return -CV_STALE_IDENTITY;
     j->identity = now;
     j->identified = j->checked = true;
-    j->skip = j->offset - start;
-    return start > j->offset ? -CV_BAD_MESSAGE : 0;
+    return web_range_begin(&j->range, q);
 }
 
-/* -CV_CANCELLED stops what was not asked for. */
 static int on_piece(struct web_job *web, const void *p, size_t n)
 {
     struct http_job *j = job_of(web);
     int r = j->checked ? 0 : check_answer(j);
-    size_t skipped = min(j->skip, n), wanted = min(j->left, n - skipped);
-    if (r == 0 && wanted)
-        r = web->op->piece(web->op, (const char *)p + skipped, wanted);
-    if (r < 0)
-        return r;
-    j->skip -= skipped;
-    j->offset += wanted;
-    j->left -= wanted;
-    web->op->bytes += wanted;
-    return skipped + wanted < n ? -CV_CANCELLED : 0;
+    return r < 0 ? r : web_range_give(&j->range, web->op, p, n);
 }
 
 static void on_got(struct http_job *j, int r)
 {
-    if ((r == 0 && j->left) || (r == -ENOENT && j->identified))
+    if ((r == 0 && j->range.left) || (r == -ENOENT && j->identified))
         r = complain(j, -CV_STALE_IDENTITY, "the file is gone, or ends before what was asked for");
     web_job_end(&j->web, r);
 }
@@ -205,8 +189,7 @@ static void http_get(struct ufs *u, struct ufs_op *op, struct text key, const st
     struct http_job *j = job_new(op, key);
     j->identity = id ? *id : ufs_absent;
     j->identified = id;
-    j->offset = offset;
-    j->left = n;
+    j->range = (struct web_range){offset, n};
     ask(j, n ? UFS_GET : UFS_HEAD, on_got);
 }
 

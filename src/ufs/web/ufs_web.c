@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ufs/web/ufs_web.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <strings.h>
 
@@ -112,6 +113,35 @@ bool web_back_off(struct ufs_op *op, unsigned *attempts, uint32_t least_ms, stru
     op->ufs->counters.retries++;
     loop_timer_start(op->ufs->loop, timer, at);
     return true;
+}
+
+/* ---- a range ---- */
+
+void web_range_ask(struct web_range *range)
+{
+    snprintf(range->header, sizeof(range->header), "range: bytes=%" PRIu64 "-%" PRIu64, range->offset,
+             range->offset + max(range->left, (uint64_t)1) - 1);
+}
+
+/* A server that knows no ranges sends the file from its start. */
+int web_range_begin(struct web_range *range, const struct ufs_http_request *q)
+{
+    const uint64_t start = q->status == 206 ? (uint64_t)q->range_start : 0;
+    range->skip = range->offset - start;
+    return start > range->offset ? -CV_BAD_MESSAGE : 0;
+}
+
+int web_range_give(struct web_range *range, struct ufs_op *op, const void *p, size_t n)
+{
+    const size_t skipped = min(range->skip, n), wanted = min(range->left, n - skipped);
+    const int r = wanted ? op->piece(op, (const char *)p + skipped, wanted) : 0;
+    if (r < 0)
+        return r;
+    range->skip -= skipped;
+    range->offset += wanted;
+    range->left -= wanted;
+    op->bytes += wanted;
+    return skipped + wanted < n ? -CV_CANCELLED : 0;
 }
 
 /* ---- a job ---- */

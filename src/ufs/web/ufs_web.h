@@ -65,5 +65,18 @@ void web_job_explain(struct web_job *j, const char *said, const char *advice);
 void web_job_end(struct web_job *j, int result);
 void web_job_cancel(struct ufs_op *op);
 
+/* What a get still lacks. It lasts over retries. */
+struct web_range {
+    uint64_t offset, left, skip;
+    char header[64];
+};
+
+/* Before each request: fills header. */
+void web_range_ask(struct web_range *range);
+/* Before the first piece of an answer. Errors: -CV_BAD_MESSAGE it begins too late. */
+int web_range_begin(struct web_range *range, const struct ufs_http_request *q);
+/* Give op what it wants of a piece. Errors: those of op->piece; -CV_CANCELLED it has all, and the answer goes on. */
+int web_range_give(struct web_range *range, struct ufs_op *op, const void *p, size_t n);
+
 /* A parameter that is "yes" or "no", in the usual words. Errors: -EINVAL with a message. */
 int web_parse_flag(const struct ufs *u, const char *name, bool *ret, char *message, size_t size);
