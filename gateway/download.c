@@ -7,6 +7,28 @@
 #define PIECES_MIN   (17u << 20)  /* it costs the connection, which clients keep for their ranges of 8 or 16 MiB */
 #define PIECE_BYTES  (1u << 20)   /* no block is smaller */
 
+int download_parse_range(struct arena *arena, const char *header, uint64_t size, struct download_range *range)
+{
+    uint64_t first = 0, last = INT64_MAX;
+    if (!header || !begins(header, "bytes="))
+        return 0;
+    char *to = arena_copy(arena, text_of(header + strlen("bytes=")));
+    const char *from = strsep(&to, "-");
+    if (!to || (!*from && !*to) || (*from && !parse_number(from, &first)) || (*to && !parse_number(to, &last)) ||
+        first > last)
+        return 0;
+    if (!*from && last && !size)
+        return 0;
+    if (!*from) {
+        first = size - min(last, size);
+        last = INT64_MAX;
+    }
+    if (first >= size)
+        return -ERANGE;
+    *range = (struct download_range){first, min(last + 1, size) - first, true};
+    return 0;
+}
+
 int64_t download_read(const struct download *d, uint64_t at, void *p, size_t n, bool may_wait)
 {
     n = (size_t)min((uint64_t)n, d->length - at);

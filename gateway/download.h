@@ -24,6 +24,15 @@ struct download {
     struct client_stamp stamp;
 };
 
+struct download_range {
+    uint64_t offset, length;
+    bool partial;
+};
+
+/* The header Range, or NULL. One that is not one range of bytes asks for everything: then *range stays.
+ * Errors: -ERANGE it begins after the end. */
+int download_parse_range(struct arena *arena, const char *header, uint64_t size, struct download_range *range);
+
 /* Takes the file. It reads the first bytes, so that most errors come before the status. may_sendfile: not with TLS. Waits. */
 int download_init(struct download *d, struct curvine_file *file, uint64_t offset, uint64_t length, bool may_sendfile);
 /* Waits if it has a file. */

@@ -9,11 +9,6 @@
 
 #define SMALL_BYTES (16u << 10) /* up to here one request of libcurvine opens, reads and closes */
 
-struct range {
-    uint64_t offset, length;
-    bool partial;
-};
-
 int s3_need_object(struct call *c, int r)
 {
     return r == -ENOENT ? refuse(c, NoSuchKey, "there is no object with this key") : r;
@@ -39,35 +34,19 @@ unsigned s3_judge_conditions(struct call *c, const char *prefix, const struct ob
     return 200;
 }
 
-/* A header that is not one range of bytes asks for everything. */
-static int range_of_header(struct call *c, const struct object *o, struct range *range)
+static int range_of_header(struct call *c, const struct object *o, struct download_range *range)
 {
-    const char *header = header_of(c->x, "range"), *if_range = header_of(c->x, "if-range");
-    uint64_t first = 0, last = INT64_MAX;
-    if (!header || !begins(header, "bytes=") ||
-        (if_range && !object_etag_in(c, o, if_range) && !equals(if_range, exchange_date(c->x, o->tag.time_ns))))
+    const char *if_range = header_of(c->x, "if-range");
+    if (if_range && !object_etag_in(c, o, if_range) && !equals(if_range, exchange_date(c->x, o->tag.time_ns)))
         return 0;
-    char *to = arena_copy(c->arena, text_of(header + strlen("bytes=")));
-    const char *from = strsep(&to, "-");
-    if (!to || (!*from && !*to) || (*from && !parse_number(from, &first)) || (*to && !parse_number(to, &last)) ||
-        first > last)
+    if (download_parse_range(c->arena, header_of(c->x, "range"), o->size, range) == 0)
         return 0;
-    if (!*from && last && !o->size)
-        return 0;
-    if (!*from) {
-        first = o->size - min(last, o->size);
-        last = INT64_MAX;
-    }
-    if (first >= o->size) {
-        exchange_reply(c->x, "Content-Range", arena_printf(c->arena, "bytes */%llu", (unsigned long long)o->size));
-        return refuse(c, InvalidRange, "the range begins after the object's %llu bytes", (unsigned long long)o->size);
-    }
-    *range = (struct range){first, min(last + 1, o->size) - first, true};
-    return 0;
+    exchange_reply(c->x, "Content-Range", arena_printf(c->arena, "bytes */%llu", (unsigned long long)o->size));
+    return refuse(c, InvalidRange, "the range begins after the object's %llu bytes", (unsigned long long)o->size);
 }
 
 /* Returns how many parts there are; 0: it was not uploaded in parts. *range: of this one, if there is such. */
-static uint64_t find_part(const struct object *o, uint64_t number, struct range *range)
+static uint64_t find_part(const struct object *o, uint64_t number, struct download_range *range)
 {
     const char *sizes = fields_get(&o->record.fields, FIELD_PARTS);
     uint64_t count = 0, offset = 0;
@@ -76,14 +55,14 @@ static uint64_t find_part(const struct object *o, uint64_t number, struct range 
         if (!times || times > PARTS_MAX || size > PART_BYTES_MAX || offset + size * times > o->size)
             return 0;
         if (number > count && number <= count + times)
-            *range = (struct range){offset + (number - count - 1) * size, size, size > 0};
+            *range = (struct download_range){offset + (number - count - 1) * size, size, size > 0};
         count += times;
         offset += size * times;
     }
     return count;
 }
 
-static int range_of_part(struct call *c, const struct object *o, struct range *range)
+static int range_of_part(struct call *c, const struct object *o, struct download_range *range)
 {
     const uint64_t number = c->part_number;
     if (header_of(c->x, "range"))
@@ -128,16 +107,16 @@ static void reply_description(struct call *c, const struct object *o, bool whole
 }
 
 /* Sets status and headers. *ret: what the body is to have. */
-static int answer_head(struct call *c, const struct object *o, struct range *ret)
+static int answer_head(struct call *c, const struct object *o, struct download_range *ret)
 {
-    struct range range = {.length = o->size};
+    struct download_range range = {.length = o->size};
     const unsigned status = s3_judge_conditions(c, "", o);
     if (status == 412)
         return refuse(c, PreconditionFailed, "the object is not as the condition says");
     const char *match = header_of(c->x, "if-match"); /* clients compare the answer with that, too */
     exchange_reply(c->x, "ETag", arena_printf(c->arena, "\"%s\"", match ? object_etag_in(c, o, match) : o->tag.etag));
     exchange_reply(c->x, "Last-Modified", exchange_date(c->x, o->tag.time_ns));
-    *ret = (struct range){0};
+    *ret = (struct download_range){0};
     if (status == 304)
         return call_answer(c, 304);
     int r = c->part_number ? range_of_part(c, o, &range) : range_of_header(c, o, &range);
@@ -154,7 +133,7 @@ static int answer_head(struct call *c, const struct object *o, struct range *ret
 }
 
 /* False: it is not what was found any more. */
-static bool read_small(struct call *c, const struct object *o, struct range range)
+static bool read_small(struct call *c, const struct object *o, struct download_range range)
 {
     struct buf *body = &c->x->body;
     must(buf_reserve(body, range.length));
@@ -168,7 +147,7 @@ static bool read_small(struct call *c, const struct object *o, struct range rang
            q.attr.version == o->attr.version;
 }
 
-static int read_link(struct call *c, const struct object *o, struct range range)
+static int read_link(struct call *c, const struct object *o, struct download_range range)
 {
     struct buf target cleanup(buf_fini) = {0};
     int r = peer_read_link(c, o->attr.inode, &target);
@@ -180,7 +159,7 @@ static int read_link(struct call *c, const struct object *o, struct range range)
 int s3_get_object(struct call *c)
 {
     struct object o;
-    struct range range;
+    struct download_range range;
     int r = s3_need_object(c, object_find(c, &c->at, &o));
     if (r < 0 || (r = answer_head(c, &o, &range)) < 0)
         return r;
@@ -217,7 +196,7 @@ int s3_get_attributes(struct call *c)
     int r = s3_need_object(c, object_find(c, &c->at, &o));
     if (r < 0)
         return r;
-    const uint64_t parts = find_part(&o, 0, &(struct range){0});
+    const uint64_t parts = find_part(&o, 0, &(struct download_range){0});
     xml_put(&out, "ETag", strstr(wanted, "ETag") ? o.tag.etag : NULL);
     if (strstr(wanted, "Checksum") && o.tag.kind) {
         put(&out, "<Checksum>");
