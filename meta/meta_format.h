@@ -76,6 +76,7 @@
 #define META_LEVEL_TRASH_OPEN  9  /* an orphan row for a file in the trash, while that counts in a quota */
 #define META_LEVEL_PREFETCH    10 /* the attachment parameter prefetch */
 #define META_LEVEL_ADDRESSES   13 /* the attachment parameters aliases, proxy and no_proxy */
+#define META_LEVEL_ENGINES     13 /* attachments of hf://, UFS_FLAG_FINAL, the attachment parameter evict */
 #define META_LEVEL_OLD_KEYS    11 /* META_HAS_NAMED and _TAKEN_OVER of a writeback row, version 3 of a tally, LANE_DOUBT */
 #define META_LEVEL_LEDGER      13 /* META_HAS_SEAL and _LEDGER, version 4 of a tally, the lanes from LANE_INBOX on */
 #define META_LEVEL_PUBLISH     12 /* META_HAS_PUBLISH of a writeback row, ufs_flags of an inode row, drafts in the queue */

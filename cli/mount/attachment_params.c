@@ -287,9 +287,10 @@ int attachment_uri_check(const char *uri, char *scheme, size_t scheme_size, char
                 snprintf(why, size, "'%s': a local directory is written with its whole path: file:///srv/data", uri);
                 return -EINVAL;
             }
-            if (*rest == '\0' || (*rest == '/' && strcmp(lower, "file") != 0)) {
+            if ((*rest == '\0' && strcmp(lower, "hf") != 0) || (*rest == '/' && strcmp(lower, "file") != 0)) {
                 const char *what = strcmp(schemes[i].store, "s3") == 0      ? "bucket"
                                    : strcmp(schemes[i].store, "azure") == 0 ? "container"
+                                   : strcmp(schemes[i].store, "hub") == 0   ? "repository"
                                                                             : "host";
                 snprintf(why, size, "'%s' names no %s: expected e.g. %s://%s/prefix", uri, what, lower, what);
                 return -EINVAL;
@@ -311,14 +312,18 @@ int attachment_uri_name(const char *uri, char *out, size_t size)
 {
     const char *p = strstr(uri, "://");
     p = p ? p + 3 : uri;
+    const bool of_hub = strncasecmp(uri, "hf:", strlen("hf:")) == 0;
+    p = of_hub && !*p ? "hub" : p;
     size_t n = strlen(p);
     while (n && p[n - 1] == '/')
         n--;
-    const char *slash = n ? memrchr(p, '/', n) : NULL;
+    const char *slash = n ? memrchr(p, '/', of_hub ? min(n, strcspn(p, "@")) : n) : NULL;
     const char *name = slash ? slash + 1 : p;
-    if (!slash) /* CONTAINER@HOST */
+    if (!slash && !of_hub) /* CONTAINER@HOST */
         n = min(n, strcspn(p, "@"));
     int length = snprintf(out, size, "%.*s", (int)(p + n - name), name);
+    for (char *in_revision; (in_revision = strchr(out, '/'));)
+        *in_revision = '-';
     return length == 0 || length >= (int)min(size, (size_t)256) || strcmp(out, ".") == 0 || strcmp(out, "..") == 0
                ? -EINVAL
                : 0;

@@ -100,6 +100,17 @@ static int find_for_google(struct attachment_params *p, char *why, size_t size)
     return text ? attachment_params_find(p, "credentials_json", text, p->profile) : -ENOMEM;
 }
 
+/* HF_TOKEN is meant for the server that HF_ENDPOINT names. It may open far more than its owner wants to share with a cluster. */
+static int find_for_hub(struct attachment_params *p, const char *uri)
+{
+    static const struct way endpoint = {{{"HF_ENDPOINT", "endpoint"}}}, token = {{{"HF_TOKEN", "token"}}};
+    const char *allowed = attachment_params_value(p, "allow");
+    const bool limited = uri[strlen("hf://")] || (allowed && *allowed);
+    if (attachment_params_value(p, "endpoint"))
+        return 0;
+    return take_way(p, &endpoint) ?: limited ? take_way(p, &token) : 0;
+}
+
 int store_keys_find(struct attachment_params *p, const char *scheme, const char *uri, char *why, size_t size)
 {
     snprintf(why, size, "too many parameters");
@@ -107,6 +118,8 @@ int store_keys_find(struct attachment_params *p, const char *scheme, const char 
         return attachment_keys_find(p, why, size);
     if (strcmp(scheme, "gs") == 0)
         return find_for_google(p, why, size);
+    if (strcmp(scheme, "hf") == 0)
+        return find_for_hub(p, uri);
     if (strcmp(scheme, "oss") == 0)
         return find_for_oss(p);
     return strcmp(attachment_store_of(scheme), "azure") == 0 ? find_for_azure(p, uri) : 0;

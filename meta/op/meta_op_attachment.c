@@ -73,6 +73,8 @@ static int check_attachment(const struct run *u, const struct msg_attachment_add
     if (u->m->level < META_LEVEL_STORES && msg->uri.n && !has_scheme(msg->uri, TEXT("s3:")) &&
         !has_scheme(msg->uri, TEXT("file:")))
         return -CV_LEVEL_TOO_LOW;
+    if (u->m->level < META_LEVEL_ENGINES && has_scheme(msg->uri, TEXT("hf:")))
+        return -CV_LEVEL_TOO_LOW;
     int r = check_ack(u, msg->ack_mode);
     if (r < 0)
         return r;
@@ -200,6 +202,8 @@ static void attachment_add_put(struct run *u, struct meta_inode *parent, struct 
     dir->ctime_ns = (int64_t)u->now_ns;
     if (row->mode != ATTACHMENT_SCRATCH)
         dir->flags |= INODE_LISTING_UNKNOWN;
+    for (struct text left = row->params, name, given; meta_param_next(&left, &name, &given);)
+        dir->ufs_flags |= text_equal(name, TEXT(ATTACHMENT_COMMIT)) ? UFS_FLAG_FINAL : 0;
     put_inode(u, dir);
     put_attachment(u, row);
     writeback_attached(u, row->attachment);

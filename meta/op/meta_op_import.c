@@ -282,6 +282,7 @@ static void import_make(struct import *m, const struct meta_import_name *n)
         i.ufs_flags = u->m->level >= META_LEVEL_PUBLISH ? n->storage_class : 0;
     } else {
         i.ufs_etag = marker_of(m, n);
+        i.ufs_flags = text_equal(n->etag, TEXT(FINAL_ETAG)) ? UFS_FLAG_FINAL : 0;
     }
     put_inode(u, &i);
     fresh_note(&u->m->looked, i.id, m->what->asked_ns);

@@ -102,7 +102,7 @@ int op_walk(struct run *u)
         if (!S_ISDIR(i.mode))
             return -ENOTDIR;
         if (!watch.refused)
-            watch_step(u, &watch, &i, name, max_staleness_ns(u, i.attachment));
+            watch_step(u, &watch, &i, name, max_staleness_in(u, &i));
         see_release(u, 0);
         u->q->acks = 0; /* of the last directory, and what is there */
         r = subtree_check_step(u, i.id, name);

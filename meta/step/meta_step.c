@@ -136,7 +136,7 @@ static bool only_passes(const struct run *u, const struct meta_inode *dir, uint6
  * too. oldest: when it must have been asked for. */
 static bool is_old(struct run *u, const struct meta_inode *dir, uint64_t child, uint64_t *oldest)
 {
-    uint64_t allowed = max_staleness_ns(u, dir->attachment), as_of = u->q->as_of_ns;
+    uint64_t allowed = max_staleness_in(u, dir), as_of = u->q->as_of_ns;
     *oldest = 0;
     if (as_of && u->q->op->has_head && u->q->message.head.flags & OP_FRESH && is_cached(u, dir->attachment))
         allowed = min(allowed, job_age_ns(u));
@@ -304,7 +304,7 @@ int see_dated(struct run *u, const struct meta_inode *i)
 
 uint64_t fresh_left_ns(struct run *u, const struct meta_inode *dir, uint64_t child)
 {
-    const uint64_t allowed_ns = max_staleness_ns(u, dir->attachment), now_ns = u->q->as_of_ns;
+    const uint64_t allowed_ns = max_staleness_in(u, dir), now_ns = u->q->as_of_ns;
     uint64_t oldest;
     if (allowed_ns == UINT64_MAX)
         return UINT64_MAX;

@@ -3,6 +3,16 @@
 #pragma once
 
 #include "meta/meta_core.h"
+#include "wire/attachment_commit.h"
+
+/* In the ufs_flags of a directory: it is final. No storage class has this number. */
+#define UFS_FLAG_FINAL (1u << 30)
+
+/* As max_staleness_ns(), for the names of one directory. */
+static inline uint64_t max_staleness_in(const struct run *u, const struct meta_inode *dir)
+{
+    return dir->ufs_flags & UFS_FLAG_FINAL ? UINT64_MAX : max_staleness_ns(u, dir->attachment);
+}
 
 int check_name(struct text name); /* -ENOENT empty, -EINVAL ".", "..", '/' or zero in it, -ENAMETOOLONG */
 void lease_cover(const struct run *u, const struct meta_inode *i); /* ask for the lease on what the answer shows */

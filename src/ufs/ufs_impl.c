@@ -84,6 +84,11 @@ int ufs_param_preset(struct ufs *u, const char *name, const char *value)
     return 0;
 }
 
+enum ufs_directory ufs_directory_of(const struct ufs *u, struct text key)
+{
+    return u->ops->directory ? u->ops->directory(u, key) : UFS_CHANGING;
+}
+
 void ufs_cursor_fini(struct ufs_cursor *c)
 {
     buf_fini(&c->last);

@@ -2,6 +2,7 @@
 /* The functions that an under file system implements, and those it may use (ufs_impl.c). Only for src/ufs. */
 #pragma once
 
+#include "ufs/ufs_directory.h"
 #include "ufs/ufs_http.h"
 #include "ufs/ufs_write.h"
 
@@ -44,11 +45,12 @@ struct ufs_ops {
     void (*read_level)(struct ufs *u, struct ufs_op *op, struct ufs_level *l); /* for ufs_tree_list() */
     void (*get)(struct ufs *u, struct ufs_op *op, struct text key, const struct ufs_identity *id, uint64_t offset,
                 uint64_t n);
-    void (*write)(struct ufs *u, struct ufs_op *op); /* op->change; never a probe */
-    void (*cancel)(struct ufs_op *op);               /* op runs */
+    void (*write)(struct ufs *u, struct ufs_op *op);                       /* op->change; never a probe */
+    void (*cancel)(struct ufs_op *op);                                     /* op runs */
+    enum ufs_directory (*directory)(const struct ufs *u, struct text key); /* NULL: all are UFS_CHANGING */
 };
 
-extern const struct ufs_ops ufs_file_ops, ufs_s3_ops, ufs_azure_ops, ufs_hdfs_ops, ufs_http_ops;
+extern const struct ufs_ops ufs_file_ops, ufs_s3_ops, ufs_azure_ops, ufs_hdfs_ops, ufs_http_ops, ufs_hub_ops;
 
 #define UFS_PARAMS_MAX 64
 

@@ -170,5 +170,6 @@ bool attachment_has_directories(struct text uri)
 
 bool attachment_is_bucket(struct text uri)
 {
-    return uri.n > 4 && strncasecmp(uri.p, "http", 4) != 0 && !attachment_has_directories(uri);
+    return uri.n > 4 && strncasecmp(uri.p, "http", 4) != 0 && strncasecmp(uri.p, "hf:", 3) != 0 &&
+           !attachment_has_directories(uri);
 }

@@ -6,16 +6,18 @@
 
 #include "base/error.h"
 #include "ufs/ufs_text.h"
+#include "wire/attachment_commit.h"
 
 #define VALUE_BYTES 32 /* of the words that choose an API */
 
 /* These say who gets a token, or whose it is. */
-static const char *const directing[] = {"endpoint",          "region",   "account", "authority_host", "namenodes",
-                                        "metadata_endpoint", "insecure", "ca_file", "credentials",    "client_id",
-                                        "tenant_id",         "user",     "api",     "proxy",          "no_proxy"};
+static const char *const directing[] = {
+    "endpoint", "region",  "account",     "authority_host", "namenodes", "metadata_endpoint",
+    "insecure", "ca_file", "credentials", "client_id",      "tenant_id", "user",
+    "api",      "proxy",   "no_proxy",    "allow"};
 /* Unlike keys that sign, these travel as they are. */
-static const char *const tokens[] = {"sas_token",        "connection_string", "client_secret",
-                                     "credentials_json", "delegation_token",  "authorization"};
+static const char *const tokens[] = {"sas_token",        "connection_string", "client_secret", "credentials_json",
+                                     "delegation_token", "authorization",     "token"};
 
 static const char *value_of(const struct master_ufs_check *c, const char *name)
 {
@@ -75,9 +77,38 @@ void master_params_guard_tokens(struct master_ufs_check *c, const struct wire_li
     }
 }
 
+void master_params_fix_commit(struct master_ufs_check *c, struct wire_list *params)
+{
+    const struct rec_attachment_param found = {TEXT(ATTACHMENT_COMMIT), text_of(c->op.entry.identity.etag)};
+    if (c->result < 0 || !c->is_new || !has_scheme(c, "hf:") || !found.value.n ||
+        find(params, ATTACHMENT_COMMIT, NULL, 0))
+        return;
+    const uint32_t count = params->count + 1;
+    const size_t n = strlen(c->message);
+    c->result = c->amended.n ? 0 : buf_append(&c->amended, params->p, params->bytes);
+    c->result = c->result ?: rec_attachment_param_append(&c->amended, &found);
+    if (c->result < 0)
+        return;
+    *params = wire_list_of(&c->amended, count);
+    snprintf(c->message + n, sizeof(c->message) - n, "%sit stays at commit %s", n ? "; " : "", found.value.p);
+}
+
+static void guard_commit(struct master_ufs_check *c, const struct wire_list *before)
+{
+    char commit[sizeof(c->op.entry.identity.etag)] = "";
+    find(before, ATTACHMENT_COMMIT, commit, sizeof(commit));
+    if (strcmp(commit, value_of(c, ATTACHMENT_COMMIT)) == 0)
+        return;
+    c->result = -EINVAL;
+    snprintf(c->message, sizeof(c->message),
+             "its readers would get files of two commits: attach the other commit at another path");
+}
+
 void master_params_guard_api(struct master_ufs_check *c, const struct wire_list *before)
 {
     char api[VALUE_BYTES] = "", source[VALUE_BYTES] = "", json[VALUE_BYTES] = "";
+    if (has_scheme(c, "hf:"))
+        return guard_commit(c, before);
     if (!has_scheme(c, "gs:") || *value_of(c, "api"))
         return;
     find(before, "api", api, sizeof(api));

@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
+#include "meta/master/import/master_import_kind.h"
 #include "meta/meta.h"
 
 #define TICK_NS  (50 * NS_PER_MS)
@@ -89,7 +90,8 @@ void master_import_swept(struct master_import_sweep *s, int error)
 static bool is_slow(struct import_directory *d, const struct master_import_wait *w, uint64_t now)
 {
     uint64_t failed_ns = master_ufs_failed_ns(d->import->ufs, d->attachment), since = now - KNOWN_NS;
-    if (failed_ns && failed_ns < since && !d->listing && import_listing_start(d) == 0) {
+    if (failed_ns && failed_ns < since && !d->listing && import_kind_of(d) != UFS_UNLISTABLE &&
+        import_listing_start(d) == 0) {
         master_ufs_note_slow(d->import->ufs, d->attachment);
         import_listing_next(d->import);
     }
@@ -179,8 +181,9 @@ static void admit(struct import_directory *d, struct master_import_wait *w, uint
     w->of_listing = false;
     if (w->forgets)
         return forget_files(d, w);
-    if (w->known && is_slow(d, w, now)) {
-        import_wait_end(w, -CV_UFS_FAILED);
+    const bool has_all = !w->name.n && import_kind_of(d) == UFS_UNLISTABLE; /* it shows the names that were looked up */
+    if (has_all || (w->known && is_slow(d, w, now))) {
+        import_wait_end(w, has_all ? 0 : -CV_UFS_FAILED);
         return import_idle(d);
     }
     struct master_import *m = d->import;
@@ -325,7 +328,7 @@ static void tick_fired(struct loop_timer *timer)
         } else if (w->known && w->began_ns && now - w->began_ns > KNOWN_NS) {
             master_ufs_note_slow(m->ufs, d->attachment);
             import_wait_end(w, -CV_UFS_FAILED);
-        } else if (w->name.n && w->of_listing && now - w->began_ns > NS_PER_S) {
+        } else if (w->name.n && w->of_listing && now - w->began_ns > NS_PER_S && import_kind_of(d) != UFS_FINAL) {
             import_look_instead(d, w);
         }
     }

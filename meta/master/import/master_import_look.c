@@ -8,8 +8,10 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "meta/master/import/master_import_internal.h"
+#include "ufs/ufs_directory.h"
 #include "ufs/ufs_escape.h"
 #include "ufs/ufs_write.h"
+#include "wire/attachment_commit.h"
 
 #define LOOK_NS (10 * NS_PER_S) /* shorter than people wait: they shall hear why */
 
@@ -302,6 +304,11 @@ static int look_ask(struct import_look *k)
         r = master_ufs_of(d->import->ufs, d->attachment, &u);
     if (r < 0)
         return r;
+    if (k->known && ufs_directory_of(u, import_prefix_of(d)) == UFS_UNLISTABLE &&
+        ufs_directory_of(u, import_text(&k->key)) == UFS_FINAL) {
+        k->found = (struct ufs_entry){.type = UFS_DIRECTORY, .identity.etag = FINAL_ETAG};
+        return look_import(k);
+    }
     const bool in_bucket = !(ufs_abilities(u) & UFS_HAS_TREE);
     k->op.attributes = !in_bucket && master_ufs_restores(d->import->ufs, d->attachment);
     k->op.seek = in_bucket ? UFS_SEEK_OBJECT : UFS_SEEK_ANY;

@@ -10,11 +10,13 @@
  * A known file takes only a HEAD, so 13 of those earn one page.
  *
  * Where the price of a page is not known, or its answer serves only one request, a burst of look-ups begins a whole listing.
+ *
+ * A directory that never changes is listed at once: then it answers for missing names, too, also while its store is down.
  */
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/hash.h"
-#include "meta/master/import/master_import_internal.h"
+#include "meta/master/import/master_import_kind.h"
 
 #define BURST_LOOKS  8u /* within a second; one more for each page of the directory */
 #define LOOK_CREDIT  2u
@@ -88,6 +90,9 @@ struct import_plan import_plan(struct import_directory *d, const struct master_i
     struct master_import *m = d->import;
     const bool needs_all = !w->name.n && !w->uses, burst = w->name.n && is_burst(d, now);
     const enum master_ufs_guess guess = guess_of(d, w);
+    const enum ufs_directory kind = import_kind_of(d);
+    if (kind != UFS_CHANGING)
+        return (struct import_plan){.lists = kind == UFS_FINAL, .waits = kind == UFS_FINAL};
     if (guess == GUESS_NOTHING)
         return (struct import_plan){.lists = needs_all || burst, .waits = needs_all || burst};
     if (w->listed_ns && is_left_to_tree(d, w, now))

@@ -351,6 +351,7 @@ static void checked_run(struct loop_job *job)
     union meta_message *m = &q->base.meta.message;
     master_ufs_check_amend(q->check, q->op == MASTER_OP_attachment_add ? &m->attachment_add.params
                                                                        : &m->attachment_update.params);
+    master_params_fix_commit(q->check, &m->attachment_add.params);
     hops_note(&q->hops, HOP_bucket, loop_now(q->net->loop));
     /* cv doctor changes no parameter, and wants to hear of a directory that is gone. */
     if (c->result == 0 || (emptied && m->attachment_update.params.count))

@@ -1,0 +1,182 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The Hub answers a request for content with a redirect to a signed link, and limits such requests. So one get of a file asks, the
+ * others wait for it, and all use that link until its server refuses it. The ETag there is not the file's identity. The commit in the
+ * URL stands for it, and a get compares commit and size before the first byte.
+ */
+#include <stdio.h>
+
+#include "base/bound.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "ufs/hub/hub.h"
+#include "ufs/ufs_text.h"
+
+#define WAIT_NS NS_PER_S /* then a get that waits for a link looks at its deadline */
+
+struct link {
+    struct list link;
+    char *url;
+    char key[];
+};
+
+/* ---- links ---- */
+
+static struct link *find_link(struct hub *h, const char *key)
+{
+    for (struct list *e = h->links.prev; e != &h->links; e = e->prev)
+        if (strcmp(list_entry(e, struct link, link)->key, key) == 0)
+            return list_entry(e, struct link, link);
+    return NULL;
+}
+
+static void forget_link(struct hub *h, struct link *l)
+{
+    list_remove(&l->link);
+    h->link_count--;
+    free(l);
+}
+
+void hub_forget_links(struct hub *h)
+{
+    list_for_each_safe (e, &h->links)
+        forget_link(h, list_entry(e, struct link, link));
+}
+
+/* Without memory the Hub is asked again. */
+static void remember_link(struct hub *h, const char *key, const char *url)
+{
+    struct link *old = find_link(h, key), *l = malloc(sizeof(*l) + strlen(key) + 1 + strlen(url) + 1);
+    if (!l)
+        return;
+    if (old || h->link_count >= bound(ufs_links))
+        forget_link(h, old ?: list_entry(h->links.next, struct link, link));
+    l->url = stpcpy(l->key, key) + 1;
+    memcpy(l->url, url, strlen(url) + 1);
+    list_push_back(&h->links, &l->link);
+    h->link_count++;
+}
+
+/* ---- content ---- */
+
+static int check_answer(struct hub_job *j)
+{
+    const struct ufs_http_request *q = &j->web.http;
+    const int64_t size = q->status == 200 ? q->length : q->range_total;
+    j->other_content |= size >= 0 && j->size != UINT64_MAX && (uint64_t)size != j->size;
+    if (j->other_content)
+        return -CV_UFS_FAILED;
+    j->checked = true;
+    if (!j->by_link || j->web.redirects)
+        remember_link(hub_of(j), j->text, q->url);
+    hub_job_release_waiters(j);
+    return web_range_begin(&j->range, q);
+}
+
+static int on_piece(struct web_job *web, const void *p, size_t n)
+{
+    struct hub_job *j = container_of(web, struct hub_job, web);
+    const int r = j->checked ? 0 : check_answer(j);
+    return r < 0 ? r : web_range_give(&j->range, web->op, p, n);
+}
+
+/* Servers say in many ways that a link has expired. Returns whether the request had such a link. */
+static bool drop_bad_link(struct hub_job *j)
+{
+    const struct ufs_http_request *q = &j->web.http;
+    struct link *l = find_link(hub_of(j), j->text);
+    if (!j->by_link || q->status / 100 == 2 || q->status == 429)
+        return false;
+    if (l && strcmp(l->url, ufs_string(&j->url)) == 0) /* or another get has a new one already */
+        forget_link(hub_of(j), l);
+    return true;
+}
+
+static void on_got(struct hub_job *j, int r)
+{
+    hub_job_release_waiters(j);
+    if ((drop_bad_link(j) || web_is_passing(&j->web.http)) && web_job_retry(&j->web))
+        return;
+    if (r == -CV_UFS_FAILED && j->other_content && j->web.http.status / 100 == 2)
+        return hub_job_fail(j, r, "the server has sent a file of another commit or size");
+    if (r == 0 && j->range.left)
+        return hub_job_fail(j, -CV_UFS_FAILED, "the file ends before what was asked for");
+    web_job_end(&j->web, r == -ENOENT && j->size != UINT64_MAX ? -CV_UFS_FAILED : r);
+}
+
+/* Returns whether another get asks for the same link. */
+static bool wait_for_link(struct hub_job *j)
+{
+    const uint64_t now = clock_ns(), deadline_ns = j->web.op->deadline_ns ?: UINT64_MAX;
+    list_for_each (e, &hub_of(j)->resolving) {
+        struct hub_job *asker = list_entry(e, struct hub_job, link);
+        if (now + WAIT_NS >= deadline_ns || strcmp(asker->text, j->text) != 0)
+            continue;
+        list_push_back(&asker->waiters, &j->link);
+        hub_job_wake(j, now + WAIT_NS);
+        return true;
+    }
+    return false;
+}
+
+static void get_content(struct hub_job *j)
+{
+    struct hub *h = hub_of(j);
+    struct link *l = find_link(h, j->text);
+    if (!l && wait_for_link(j))
+        return;
+    hub_job_address(j, HUB_RESOLVERS);
+    if (l) {
+        list_remove(&l->link);
+        list_push_back(&h->links, &l->link);
+        j->url.n = 0;
+        ufs_print(&j->url, "%s", l->url);
+    } else {
+        list_push_back(&h->resolving, &j->link);
+        ufs_print(&j->url, "/resolve/" TEXT_FMT "/", TEXT_ARG(j->key.revision));
+        ufs_print_encoded(&j->url, j->key.path.p, true);
+    }
+    j->by_link = l;
+    j->checked = false;
+    j->web.piece = on_piece;
+    web_range_ask(&j->range);
+    hub_job_send(j, UFS_GET, on_got);
+}
+
+/* ---- refs ---- */
+
+static void give_commit(struct hub_job *j)
+{
+    const uint64_t at = j->range.offset, n = j->range.left;
+    const bool within = at <= HUB_COMMIT_DIGITS && n <= HUB_COMMIT_DIGITS - at;
+    web_job_end(&j->web, within ? web_range_give(&j->range, j->web.op, j->commit + at, n) : -CV_STALE_IDENTITY);
+}
+
+static void on_ref(struct hub_job *j, int r)
+{
+    if (hub_take_commit(j, r))
+        give_commit(j);
+}
+
+static void get_key(struct hub_job *j)
+{
+    if (hub_job_lacks_commit(j))
+        return;
+    if (j->key.part == HUB_REF)
+        *j->commit ? give_commit(j) : hub_ask_ref(j, on_ref);
+    else if (j->key.part != HUB_CONTENT || !j->key.path.n)
+        web_job_end(&j->web, -ENOENT);
+    else
+        j->range.left ? get_content(j) : web_job_end(&j->web, 0);
+}
+
+/* The identity of a ref is its content, so reading it needs no Hub. */
+void hub_get(struct ufs *u, struct ufs_op *op, struct text key, const struct ufs_identity *id, uint64_t offset,
+             uint64_t n)
+{
+    struct hub_job *j = hub_job_start(op, key, get_key);
+    j->range = (struct web_range){offset, n};
+    j->size = id ? id->size : UINT64_MAX;
+    if (id && j->key.part == HUB_REF && hub_is_digest(text_of(id->etag), HUB_COMMIT_DIGITS))
+        memcpy(j->commit, id->etag, HUB_COMMIT_DIGITS);
+}

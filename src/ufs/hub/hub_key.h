@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The keys of hf://. They have the layout of the cache of huggingface_hub, so a mount is a valid HF_HUB_CACHE:
+ *
+ *      models--ORG--NAME/refs/main                 a file that holds the commit. It changes when the branch moves
+ *      models--ORG--NAME/snapshots/COMMIT/PATH     the content. It never changes
+ *
+ * Data sets begin with "datasets--". In the name of a ref, "%2F" stands for a slash. Any thread.
+ */
+#pragma once
+
+#include "base/text.h"
+
+#define HUB_COMMIT_DIGITS  40u
+#define HUB_SHA256_DIGITS  64u
+#define HUB_NAME_MAX       96u /* of an organization or a repository */
+#define HUB_DATASET_PREFIX "datasets/"
+
+struct hub_repository {
+    bool dataset;
+    char name[2 * HUB_NAME_MAX + sizeof("/")]; /* "ORG/NAME", or "NAME" */
+};
+
+struct hub_key {
+    enum hub_part {
+        HUB_NOTHING, /* no hub has such a key */
+        HUB_TOP,
+        HUB_REPOSITORY,
+        HUB_REFS, /* "refs", or a directory below it */
+        HUB_REF,
+        HUB_SNAPSHOTS,
+        HUB_CONTENT,
+    } part;
+    struct hub_repository repository;
+    struct text revision; /* of a ref: its name; of content: the commit. Borrowed */
+    struct text path;     /* of content: below the commit, without a final slash. Borrowed */
+};
+
+/* Is it so many lowercase hex digits? */
+bool hub_is_digest(struct text t, uint32_t digits);
+
+/* "ORG/NAME" or "datasets/ORG/NAME". False: the Hub allows no such name. */
+bool hub_repository_parse(struct text name, struct hub_repository *ret);
+/* Appends its directory: "models--ORG--NAME". Errors: -ENOMEM. */
+int hub_repository_folder(const struct hub_repository *r, struct buf *out);
+/* patterns: names as above, with commas between, in which * and ? match no slash. "": all are allowed. */
+bool hub_repository_is_allowed(const struct hub_repository *r, const char *patterns);
+
+/* A directory's key may have its final slash. */
+struct hub_key hub_key_parse(struct text key);
