@@ -23,6 +23,7 @@
 #include "bin/healthy.h"
 #include "bin/keys.h"
 #include "bin/sections.h"
+#include "gateway/hub/hub_door.h"
 #include "gateway/s3/s3_door.h"
 #include "gateway/server.h"
 #include "gateway/webhdfs/webhdfs.h"
@@ -54,7 +55,7 @@ static const struct daemon_program program = {
 
 static void begin(struct exchange *x)
 {
-    webhdfs_is_meant(x) ? webhdfs_begin(x) : s3_begin(x);
+    webhdfs_is_meant(x) ? webhdfs_begin(x) : hub_door_is_meant(x) ? hub_door_begin(x) : s3_begin(x);
 }
 
 /* A connection takes a descriptor, and one more while it gets a file. */

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The gateway: S3 and WebHDFS in front of the namespace. It keeps no state. Its files, from the top down:
+ * The gateway: S3, WebHDFS and a model hub in front of the namespace. It keeps no state. Its files, from the top down:
  *
- *      s3/, webhdfs/   the two protocols. Their code waits, on a helper thread
+ *      s3/, webhdfs/, hub/
+ *                      the protocols. Their code waits, on a helper thread
  *      gateway.c       start and stop; once a second: reach the cluster, close idle sessions, let go of sent files
  *      server.c        libmicrohttpd. Its network threads never wait for the cluster: they suspend a connection and call a helper
  *      loan.c          the files of workers that sockets still refer to

@@ -4,7 +4,7 @@
 const char *const gateway_op_names[GATEWAY_OPS] = {
     [GATEWAY_OTHER] = "other",       [GATEWAY_GET] = "get",         [GATEWAY_HEAD] = "head", [GATEWAY_PUT] = "put",
     [GATEWAY_COPY] = "copy",         [GATEWAY_DELETE] = "delete",   [GATEWAY_LIST] = "list", [GATEWAY_PART] = "part",
-    [GATEWAY_COMPLETE] = "complete", [GATEWAY_WEBHDFS] = "webhdfs",
+    [GATEWAY_COMPLETE] = "complete", [GATEWAY_WEBHDFS] = "webhdfs", [GATEWAY_HUB] = "hub",
 };
 
 const char *const gateway_status_names[GATEWAY_STATUSES] = {"cut", "2xx", "3xx", "4xx", "5xx"};

@@ -15,6 +15,7 @@ enum gateway_op {
     GATEWAY_PART,
     GATEWAY_COMPLETE,
     GATEWAY_WEBHDFS,
+    GATEWAY_HUB,
     GATEWAY_OPS
 };
 extern const char *const gateway_op_names[GATEWAY_OPS];

@@ -98,12 +98,13 @@ var (
 	paramName   = regexp.MustCompile(`^[a-z][a-z0-9_]*$`)
 	// Parameters of a bucket that only a Secret may have, and the others that it may have.
 	secretNames = []string{"secret_key", "session_token", "delegation_token", "authorization",
-		"account_key", "sas_token", "connection_string", "client_secret", "credentials_json"}
+		"account_key", "sas_token", "connection_string", "client_secret", "credentials_json", "token"}
 	besideNames = []string{"access_key", "region", "endpoint", "account", "tenant_id", "client_id"}
 	// Other names in a Secret.
 	awsNames = map[string]string{
 		"AWS_ACCESS_KEY_ID": "access_key", "AWS_SECRET_ACCESS_KEY": "secret_key", "AWS_SESSION_TOKEN": "session_token",
 		"AWS_REGION": "region", "AWS_DEFAULT_REGION": "region", "AWS_ENDPOINT_URL": "endpoint",
+		"HF_TOKEN": "token",
 	}
 )
 

@@ -1,0 +1,142 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "gateway/hub/hub_door.h"
+
+#include "auth/auth_token.h"
+#include "base/clock.h"
+#include "gateway/hub/hub_call.h"
+
+#define BEARER    "Bearer "
+#define FORM_MAX  (1u << 20)
+#define PARTS_MAX 2 /* of a repository's name */
+
+static const struct route {
+    bool of_api, posts;
+    const char *word; /* between the repository and the revision */
+    int (*run)(struct hub_call *c);
+} routes[] = {
+    {false, false, "resolve", hub_get_content},
+    {true, false, "revision", hub_get_revision},
+    {true, false, "tree", hub_get_tree},
+    {true, true, "paths-info", hub_get_paths},
+};
+
+/* A client without a token shall learn here what it lacks. */
+bool hub_door_is_meant(const struct exchange *x)
+{
+    const char *authorization = header_of(x, "authorization");
+    if (authorization)
+        return begins(authorization, BEARER);
+    return strstr(header_of(x, "user-agent") ?: "", "hf_hub/") && !strstr(x->raw_query ?: "", "Signature=");
+}
+
+/* Clients take a 401 for a repository that does not exist. */
+static int authenticate(struct hub_call *c)
+{
+    const char *header = header_of(c->x, "authorization");
+    struct auth_token token;
+    if (!header || !auth_token_parse(header + strlen(BEARER), &token))
+        return hub_refuse(c, 403, NULL, "this is a gateway of Curvine: HF_TOKEN needs what cv auth token NAME prints");
+    int r = account_find(c->x->gateway->accounts, token.id, &c->x->account);
+    if (r < 0)
+        return r;
+    if (!auth_token_check(&token, &c->x->account->key))
+        return hub_refuse(c, 403, NULL, "the token is wrong");
+    if (token.ends_s <= clock_wall_ns() / NS_PER_S)
+        return hub_refuse(c, 403, NULL, "the token has expired; make another: cv auth token");
+    r = exchange_connect(c->x);
+    c->cv = c->x->account->cv;
+    return r;
+}
+
+/* ---- the target: /BUCKET/[api/models/ | api/datasets/ | datasets/]REPOSITORY/WORD/REVISION[/PATH] ---- */
+
+static bool skip(const char **rest, const char *start)
+{
+    const bool has = begins(*rest, start);
+    *rest += has ? strlen(start) : 0;
+    return has;
+}
+
+/* Decoded only now, since a revision may hold encoded slashes. */
+static const char *take_part(struct hub_call *c, const char **rest)
+{
+    const struct text part = {*rest, (uint32_t)strcspn(*rest, "/")};
+    *rest += part.n + (part.p[part.n] == '/');
+    return arena_decode(&c->x->arena, part, false) ?: "";
+}
+
+/* With a name of so many parts. */
+static bool take_route(struct hub_call *c, bool of_api, const char *kind, const char *rest, int parts)
+{
+    const char *name = take_part(c, &rest);
+    if (parts > 1)
+        name = arena_printf(&c->x->arena, "%s/%s", name, take_part(c, &rest));
+    const char *word = *rest ? take_part(c, &rest) : "revision";
+    c->revision = *rest ? take_part(c, &rest) : "main";
+    c->path = arena_decode(
+        &c->x->arena, (struct text){rest, (uint32_t)strlen(rest) - (*rest && rest[strlen(rest) - 1] == '/')}, false);
+    if (!c->path || !hub_repository_parse(text_of(arena_printf(&c->x->arena, "%s%s", kind, name)), &c->repository))
+        return false;
+    const bool posts = equals(c->x->method, "POST"), gets = equals(c->x->method, "GET") || equals(c->x->method, "HEAD");
+    for (const struct route *r = routes; r < routes + array_size(routes); r++)
+        if (r->of_api == of_api && equals(word, r->word) && (r->posts ? posts : gets))
+            c->run = r->run;
+    return c->run;
+}
+
+static int take_target(struct hub_call *c)
+{
+    const char *rest = c->x->raw_path + (*c->x->raw_path == '/');
+    c->bucket = take_part(c, &rest);
+    const bool of_api = skip(&rest, "api/"), dataset = skip(&rest, HUB_DATASET_PREFIX);
+    const bool known = !strchr(c->bucket, '/') && !files_path_fault(text_of(c->bucket)) &&
+                       (!of_api || dataset || skip(&rest, "models/"));
+    for (int parts = PARTS_MAX; known && parts > 0; parts--)
+        if (take_route(c, of_api, dataset ? HUB_DATASET_PREFIX : "", rest, parts))
+            return 0;
+    return hub_refuse(
+        c, 404, NULL,
+        "this gateway only serves downloads of models and data sets, with HF_ENDPOINT=http://GATEWAY/NAME "
+        "for hf:// at :/NAME");
+}
+
+/* ---- the request ---- */
+
+static void on_fini(struct exchange *x)
+{
+    buf_fini(&((struct hub_call *)x->call)->form);
+}
+
+static void on_body(struct exchange *x, const uint8_t *p, size_t n)
+{
+    struct hub_call *c = x->call;
+    if (c->form.n + n > FORM_MAX)
+        hub_refuse(c, 413, NULL, "the request has more than 1 MiB");
+    else
+        put_text(&c->form, (struct text){(const char *)p, (uint32_t)n});
+}
+
+static void on_end(struct exchange *x)
+{
+    struct hub_call *c = x->call;
+    int r = hub_find_commit(c);
+    r = r ?: c->run(c);
+    if (r < 0)
+        hub_fail(c, r);
+}
+
+void hub_door_begin(struct exchange *x)
+{
+    struct hub_call *c = x->call = arena_take(&x->arena, sizeof(*c));
+    c->x = x;
+    x->op = GATEWAY_HUB;
+    x->receive = on_body;
+    x->end = on_end;
+    x->fini = on_fini;
+    int r = x->head_bytes > EXCHANGE_HEAD_MAX || !x->path
+                ? hub_refuse(c, 400, NULL, "the request holds a zero, or its head has more than 16 KiB")
+                : authenticate(c);
+    r = r ?: take_target(c);
+    if (r < 0)
+        hub_fail(c, r);
+}

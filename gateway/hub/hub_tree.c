@@ -1,0 +1,127 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Revisions and directories. An answer has all entries, as far as gateway.document_bytes allows. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <strings.h>
+
+#include "conf/json.h"
+#include "gateway/hub/hub_call.h"
+
+#define DEPTH_MAX     64
+#define POINTER_BYTES 125 /* of the file that Git LFS keeps in place of a large one, without the digits of its size */
+
+struct walk {
+    struct hub_call *c;
+    bool recursive, only_names;
+    struct buf path; /* of the current entry */
+    uint64_t count;
+};
+
+/* We do not know git's id of a directory or of a large file. Clients only compare these, so the commit and the SHA-256 do. */
+static int put_entry(struct walk *w, const struct curvine_attr *attr, const char *tag)
+{
+    struct hub_call *c = w->c;
+    struct buf *out = &c->x->body;
+    const bool file = S_ISREG(attr->mode);
+    const char *id = c->commit;
+    const int r = file ? hub_content_id(c, attr, tag, &id) : 0;
+    if (r < 0 || (w->only_names && !file))
+        return r;
+    put(out, "%s{\"%s\":", w->count++ ? "," : "", w->only_names ? "rfilename" : "path");
+    must(json_write_text(out, text_in(&w->path).p));
+    put(out, ",\"size\":%" PRIu64, file ? attr->size : 0);
+    if (!w->only_names)
+        put(out, ",\"type\":\"%s\",\"oid\":\"%s\"", file ? "file" : "directory", id);
+    if (!w->only_names && hub_is_digest(text_of(id), HUB_SHA256_DIGITS))
+        put(out, ",\"lfs\":{\"oid\":\"%s\",\"size\":%" PRIu64 ",\"pointerSize\":%d}", id, attr->size,
+            POINTER_BYTES + snprintf(NULL, 0, "%" PRIu64, attr->size));
+    put(out, "}");
+    return exchange_hold(c->x, out->n);
+}
+
+static int put_directory(struct walk *w, uint64_t inode, unsigned depth)
+{
+    struct client_listing l cleanup(client_listing_fini) = {.cv = w->c->cv, .inode = inode, .flags = CURVINE_LIST_TAGS};
+    const size_t n = w->path.n;
+    int r = 0;
+    if (depth > DEPTH_MAX)
+        return -ELOOP;
+    while (r == 0 && (r = client_listing_next(&l)) > 0) {
+        const bool is_directory = S_ISDIR(l.attr->mode);
+        w->path.n = n;
+        put(&w->path, "%s%s", n ? "/" : "", l.name);
+        r = is_directory || S_ISREG(l.attr->mode) ? put_entry(w, l.attr, l.tag ?: "") : 0;
+        if (r == 0 && is_directory && w->recursive)
+            r = put_directory(w, l.attr->inode, depth + 1);
+    }
+    return r;
+}
+
+static int put_tree(struct hub_call *c, bool recursive, bool only_names)
+{
+    struct walk w = {c, recursive, only_names};
+    struct curvine_attr attr;
+    int r = hub_look_up(c, c->path, &attr);
+    if (r < 0 || !S_ISDIR(attr.mode))
+        return r < 0 ? r : -ENOENT;
+    put(&w.path, "%s", c->path);
+    put(&c->x->body, "[");
+    r = put_directory(&w, attr.inode, 0);
+    put(&c->x->body, "]");
+    buf_fini(&w.path);
+    return r == -ENOENT ? -ESTALE : r;
+}
+
+/* With expand, a client names the fields that it wants. */
+static bool wants_files(const struct exchange *x)
+{
+    bool chooses = false;
+    fields_for_each (p, &x->params) {
+        if (begins(p->name, "expand") && equals(p->value, "siblings"))
+            return true;
+        chooses |= begins(p->name, "expand");
+    }
+    return !chooses;
+}
+
+int hub_get_revision(struct hub_call *c)
+{
+    int r = 0;
+    put(&c->x->body, "{\"id\":\"%s\",\"sha\":\"%s\"", c->repository.name, c->commit);
+    if (wants_files(c->x)) {
+        put(&c->x->body, ",\"siblings\":");
+        r = put_tree(c, true, true);
+    }
+    put(&c->x->body, "}");
+    return r < 0 ? r : hub_answer_json(c);
+}
+
+int hub_get_tree(struct hub_call *c)
+{
+    const char *recursive = param_of(c->x, "recursive") ?: "";
+    const int r = put_tree(c, strcasecmp(recursive, "true") == 0 || equals(recursive, "1"), false);
+    return r < 0 ? r : hub_answer_json(c);
+}
+
+/* Paths that do not exist are left out. */
+int hub_get_paths(struct hub_call *c)
+{
+    struct walk w = {c};
+    struct fields form = {0};
+    struct curvine_attr attr;
+    int r = 0;
+    if (*text_in(&c->form).p == '{' || !fields_parse_query(&form, &c->x->arena, text_in(&c->form).p))
+        return hub_refuse(c, 400, NULL, "expected a form with the field paths");
+    put(&c->x->body, "[");
+    fields_for_each (f, &form) {
+        if (r < 0 || !equals(f->name, "paths") || !*f->value)
+            continue;
+        w.path.n = 0;
+        put(&w.path, "%s", f->value);
+        r = hub_look_up(c, f->value, &attr);
+        r = r == 0 ? put_entry(&w, &attr, NULL) : r == -ENOENT ? 0 : r;
+    }
+    put(&c->x->body, "]");
+    buf_fini(&w.path);
+    return r < 0 ? r : hub_answer_json(c);
+}

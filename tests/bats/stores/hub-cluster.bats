@@ -1,0 +1,39 @@
+#!/usr/bin/env bats
+# hf:// with many workers, and with a Hub that fails.
+# run-bats: 25 s, long
+load ../lib
+load ../gateway
+load ../hub
+
+@test "eight workers load one model: the Hub sends each byte once, and each worker asks for one link at most" {
+    hub_start
+    dir=$(hub_model models/org/m 1 72M)
+    up --workers 8 --capacity 256MiB
+    c mount hf://org/m :/m "${hub_params[@]}"
+    hub_model models/org/m 2 1M
+    c load -r --everywhere :/m
+    c fs get -r :/m got
+    diff -r got "$dir"
+    [ "$(hub_sent model.safetensors)" = $((72 << 20)) ]
+    [ "$(hub_count '^resolvers .*safetensors')" -le 8 ]
+}
+
+@test "a cached model loads by name while the Hub is down, also after the cluster has restarted" {
+    hub_start
+    dir=$(hub_model models/org/m 1 1M)
+    up
+    c mount hf:// :/hub "${hub_params[@]}" --param max_staleness=1s
+    loads() {
+        rm -rf got
+        c fs get -r ":/hub/models--org--m/snapshots/$(c fs cat :/hub/models--org--m/refs/main)" got
+        diff -r got "$dir"
+    }
+    loads
+    stop hub KILL
+    c local down
+    up
+    loads
+    loads
+    run -1 c fs stat :/hub/models--org--other
+    lacks "No such file"
+}

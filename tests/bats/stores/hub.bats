@@ -1,0 +1,98 @@
+#!/usr/bin/env bats
+# Attachments of hf://, and the gateway as a Hub, against a mock. tests/engines has the standard clients.
+# run-bats: 9 s
+load ../lib
+load ../gateway
+load ../hub
+
+begin() {
+    hub_start
+    dir=$(hub_model models/org/m 1 "${SIZE:-1M}")
+    snapshot=models--org--m/snapshots/$(commit_of 1)
+    up "$@"
+}
+
+@test "one repository stays at its commit while the branch moves" {
+    begin
+    touch hub/models/org/m/gated
+    run -0 c mount hf://org/m :/m "${hub_params[@]}" --param token=hf_secret --param max_staleness=0
+    has "it stays at commit $(commit_of 1)"
+    c fs cat :/m/config.json | cmp - "$dir/config.json"
+    hub_model models/org/m 2 1M
+    c mount hf://org/m :/m "${hub_params[@]}"
+    c refresh :/m
+    c fs get -r :/m got
+    diff -r got "$dir"
+    asked=$(hub_count '^api')
+    c fs ls -R :/m
+    [ "$(hub_count '^api')" = "$asked" ]
+    for commit in "$(commit_of 2)" ""; do
+        run -1 c mount update :/m --param "commit=$commit"
+        has "two commits"
+    done
+    HF_ENDPOINT=$hub_endpoint HF_TOKEN=hf_secret run -0 c mount update :/m
+    has "token taken from HF_TOKEN"
+    run -0 c mount --json
+    lacks hf_secret
+}
+
+@test "hf:// is a cache folder: only refs are asked again, and a model loads by name while the Hub is down" {
+    begin
+    for n in $(seq 12); do hub_commit "datasets/org/d$n" 1; done
+    hub_commit models/other/m 1
+    c mount hf:// :/data "${hub_params[@]}" --param max_staleness=0 --param 'allow=org/*,datasets/org/*'
+    mount_data
+    [ -z "$(ls m)" ]
+    ls -d m/datasets--org--d{1..12}
+    [ ! -e m/models--other--m ]
+    [ "$(hub_count other/m)" = 0 ]
+    [ "$(cat m/models--org--m/refs/main)" = "$(commit_of 1)" ]
+    [ -z "$(ls m/models--org--m/snapshots)" ]
+    diff -r "m/$snapshot" "$dir"
+    [ "$(ls m/models--org--m/snapshots)" = "$(commit_of 1)" ]
+
+    : >hub.log
+    hub_model models/org/m 2 1M
+    [ "$(c fs cat :/data/models--org--m/refs/main)" = "$(commit_of 2)" ]
+    diff -r "m/$snapshot" "$dir"
+    [ ! -e "m/$snapshot/adapter_config.json" ]
+    [ "$(hub_count .)" = "$(hub_count 'revision/main')" ]
+    c free -r --names :/data/models--org--m
+    diff -r "m/$snapshot" "$dir"
+
+    c mount update :/data --param max_staleness=1h
+    c fs cat :/data/models--org--m/refs/main
+    stop hub KILL
+    c fs get -r ":/data/$snapshot" got
+    diff -r got "$dir"
+    run -1 c fs stat ":/data/$snapshot/adapter_config.json"
+    has "No such file"
+}
+
+@test "the gateway answers as a Hub" {
+    begin
+    mkdir -p hub/models/org/m/refs/refs/pr
+    commit_of 1 >hub/models/org/m/refs/refs/pr/7
+    c mount hf:// :/hub "${hub_params[@]}"
+    c auth create reader --role reader >/dev/null
+    token=$(c auth token reader)
+    ask() { curl -sS -H "Authorization: Bearer $token" "${@:2}" "$AWS_ENDPOINT_URL/hub/$1"; }
+    sum=$(sha256sum <"$dir/model.safetensors" | cut -c-64)
+    [ "$(ask api/models/org/m/revision/refs%2Fpr%2F7 | jq -r '"\(.sha) \(.siblings | length)"')" = "$(commit_of 1) 5" ]
+    [ "$(ask 'api/models/org/m/tree/main?recursive=True' | jq -r '"\(length) \(.[].lfs.oid // empty)"')" = "7 $sum" ]
+    [ "$(ask api/models/org/m/tree/main/sub%20dir%2Fdeep | jq -r '.[].path')" = 'sub dir/deep/a+b%.txt' ]
+    [ "$(ask api/models/org/m/paths-info/main -d 'paths=none&paths=config.json' | jq -r '.[].oid')" = "$(git hash-object "$dir/config.json")" ]
+    run -0 ask org/m/resolve/main/model.safetensors -I
+    has "X-Repo-Commit: $(commit_of 1)"
+    has "ETag: \"$sum\""
+    has "Content-Length: 1048576"
+    ask org/m/resolve/main/model.safetensors | cmp - "$dir/model.safetensors"
+    ask org/m/resolve/main/model.safetensors -r 1000- | cmp - "$dir/model.safetensors" 0 1000
+    [ "$(hub_sent model.safetensors)" = $((1 << 20)) ]
+    for wrong in org/m/resolve/main/none:Entry org/m/resolve/main/%2E%2E/x:Entry org/m/resolve/none/x:Revision org/none/resolve/main/x:Repo; do
+        run -0 ask "${wrong%:*}" -I
+        has "X-Error-Code: ${wrong#*:}NotFound"
+    done
+    token=hf_secret run -0 ask org/m/resolve/main/config.json
+    has "cv auth token NAME"
+}
