@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ufs/hub/hub.h"
 
+#include <errno.h>
+
 #include "ufs/ufs_text.h"
 #include "wire/attachment_commit.h"
 

@@ -26,7 +26,7 @@ load ../manual
     begin --workers 3
     head -c 1M /dev/urandom >weights
     s3_put bucket models/small/model.safetensors weights
-    run -0 typed guides/models
+    run -0 typed guides/models '1,/s3:/{/s3:/!d}' # stores/hub-cluster.bats types the Hub's part
     has "$(sha256sum <weights | cut -d' ' -f1)"
     [ "$(s3_fetched | wc -l)" = 1 ]
 }

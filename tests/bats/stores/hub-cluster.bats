@@ -37,3 +37,16 @@ load ../hub
     run -1 c fs stat :/hub/models--org--other
     lacks "No such file"
 }
+
+@test "the guide for models, up to its buckets" {
+    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
+    hub_start
+    dir=$(hub_model models/org/m 1 1M)
+    up --workers 2
+    sed -n 's/^    //p' "$CV_ROOT/docs/guides/models.md" |
+        sed -E "/s3:/,\$d; s|/mnt/|$PWD/mnt/|g; s/ORG/org/g; s/MODEL/m/g; s|http://GATEWAY|$AWS_ENDPOINT_URL|; s|^cv mount hf:.*|& ${hub_params[*]}|" >typed.sh
+    CURVINE_CONFIG=$CLUSTER/curvine.yaml run -0 bash -euo pipefail -x typed.sh 3>&-
+    has "$(sha256sum <"$dir/model.safetensors" | cut -c-64)"
+    has tokenizer.json
+    has '{"version": 1}'
+}

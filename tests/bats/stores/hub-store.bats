@@ -31,11 +31,13 @@ begin() {
 
 @test "ranges share one link until it expires, and its server gets no token" {
     begin
-    store --param token=hf_secret --pieces 16 "$one" get model.safetensors | cmp - "$dir/model.safetensors"
+    store --param token=hf_secret --pieces 16 "$one" get model.safetensors >got
+    cmp got "$dir/model.safetensors"
     [ "$(hub_count '^resolvers .* token')" = 1 ]
     [ "$(hub_count '^link .* anonymous')" = 16 ]
     echo 10 >hub/link-uses
-    store --pieces 16 "$one" get model.safetensors | cmp - "$dir/model.safetensors"
+    store --pieces 16 "$one" get model.safetensors >got
+    cmp got "$dir/model.safetensors"
     [ "$(hub_count '^expired')" -ge 1 ]
     [ "$(hub_count '^resolvers .* anonymous')" = 2 ]
     [ "$(hub_sent model.safetensors)" = $((2 << 20)) ]
@@ -44,7 +46,8 @@ begin() {
 @test "nothing is asked while a rate limit lasts, and a long one is an error that says so" {
     begin
     echo 1 >hub/throttle-resolvers
-    store --pieces 8 "$one" get model.safetensors | cmp - "$dir/model.safetensors"
+    store --pieces 8 "$one" get model.safetensors >got
+    cmp got "$dir/model.safetensors"
     [ "$(hub_count '^throttled')" = 1 ]
     echo 3000 >hub/throttle-api
     run -1 store "$one" list

@@ -57,8 +57,9 @@ begin() {
     diff -r "m/$snapshot" "$dir"
     [ ! -e "m/$snapshot/adapter_config.json" ]
     [ "$(hub_count .)" = "$(hub_count 'revision/main')" ]
-    c free -r --names :/data/models--org--m
-    diff -r "m/$snapshot" "$dir"
+    c fs ls -R ":/data/${snapshot%1}2"
+    run -0 c free -r --names ":/data/${snapshot%1}2"
+    has "forgot 5 names"
 
     c mount update :/data --param max_staleness=1h
     c fs cat :/data/models--org--m/refs/main
@@ -74,7 +75,7 @@ begin() {
     mkdir -p hub/models/org/m/refs/refs/pr
     commit_of 1 >hub/models/org/m/refs/refs/pr/7
     c mount hf:// :/hub "${hub_params[@]}"
-    c auth create reader --role reader >/dev/null
+    c auth add reader --role read-only >/dev/null
     token=$(c auth token reader)
     ask() { curl -sS -H "Authorization: Bearer $token" "${@:2}" "$AWS_ENDPOINT_URL/hub/$1"; }
     sum=$(sha256sum <"$dir/model.safetensors" | cut -c-64)
