@@ -98,6 +98,7 @@ static void fill_volume_gauges(struct worker *w, struct worker_gauges *g)
     g->trimmed_bytes = (int64_t)totals.trimmed;
     g->expired_bytes = (int64_t)totals.expired;
     g->expired_files = (int64_t)worker_expiry_files(w->expiry);
+    g->evicted_files = (int64_t)worker_expiry_evicted(w->expiry);
 }
 
 static void fill_gauges(void *arg, void *gauges)

@@ -10,6 +10,7 @@
 #include "cli/mount/store_keys.h"
 #include "client/client_ask.h"
 #include "wire/meta_flags.h"
+#include "wire/tier.h"
 
 #define IS_ROOT   1
 #define SET_MS    10000
@@ -213,6 +214,20 @@ static int ask_leader(struct cli *cli, struct curvine *cv, const struct attachme
     return r ?: -(int)ret->error;
 }
 
+/* Its files may go at any time, so it need not guard them. */
+static int choose_for_eviction(struct cli *cli, struct attachment *a)
+{
+    const char *limit = attachment_params_value(&a->params, ATTACHMENT_EVICT);
+    if (!limit || !*limit)
+        return CLI_OK;
+    if (a->mode != ATTACHMENT_SCRATCH)
+        return cli_usage(cli,
+                         "--evict deletes files, and needs --mode scratch; to limit a bucket's cache: --cache-share");
+    a->ack_mode = a->ack_given ? a->ack_mode : ATTACHMENT_ACK_APPLIED;
+    const int r = attachment_params_offer(&a->params, "replicas", "1", "--evict");
+    return r < 0 ? cli_fail(cli, r, NULL, "attach :%s", a->path) : CLI_OK;
+}
+
 int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -220,7 +235,8 @@ int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a)
     int status, r;
     if (is_attached(cli, cv, a, &status))
         return status;
-    if ((status = attachment_check_writeback_params(cli, &a->params, a->flags)) != CLI_OK)
+    if ((status = attachment_check_writeback_params(cli, &a->params, a->flags) ?: choose_for_eviction(cli, a)) !=
+        CLI_OK)
         return status;
     while ((r = ask_leader(cli, cv, a, &body, &answer)) < 0 &&
            store_keys_find_way(&a->params, a->uri, r, answer.reason))
@@ -247,6 +263,8 @@ int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a)
         printf("attached %s at :%s (%s%s)\n", *a->uri ? a->uri : "scratch space", a->path,
                attachment_mode_name(a->mode),
                a->mode == ATTACHMENT_CACHE && !(a->flags & ATTACHMENT_WRITABLE) ? ", read-only"
+               : *(attachment_params_value(&a->params, ATTACHMENT_EVICT) ?: "")
+                   ? ": it deletes the least recently used files"
                : a->mode == ATTACHMENT_FS    ? ": changes, removals too, reach it in the background"
                : a->mode == ATTACHMENT_CACHE ? ", writable"
                                              : "");

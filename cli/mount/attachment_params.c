@@ -202,7 +202,7 @@ int attachment_params_add_scratch(struct attachment_params *p, const char *setti
     struct text name = {setting, (uint32_t)strcspn(setting, "=")};
     if (attachment_is_scratch_param(name))
         return attachment_params_add(p, "", setting, "--param", why, size);
-    snprintf(why, size, "scratch space takes no parameters but tier and ttl, replicas and copy");
+    snprintf(why, size, "scratch space takes no parameters but tier and ttl, replicas and copy, and evict");
     return -EINVAL;
 }
 
@@ -225,6 +225,11 @@ const char *attachment_params_value(const struct attachment_params *p, const cha
         if (strcmp(p->name[i], name) == 0)
             return p->value[i];
     return NULL;
+}
+
+bool attachment_params_begin_eviction(const struct attachment_params *p, const struct wire_list *before)
+{
+    return *(attachment_params_value(p, ATTACHMENT_EVICT) ?: "") && !attachment_cache_of(before).evict_bytes;
 }
 
 int attachment_params_find(struct attachment_params *p, const char *name, const char *value, const char *from)

@@ -64,3 +64,7 @@ int attachment_uri_name(const char *uri, char *out, size_t size);
 
 /* The last line of a refusal, which has the store's reason. */
 const char *attachment_refusal_outcome(struct text reason);
+
+/* Would they make an attachment evict that has these parameters, and does not? */
+struct wire_list;
+bool attachment_params_begin_eviction(const struct attachment_params *p, const struct wire_list *before);

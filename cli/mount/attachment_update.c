@@ -111,6 +111,8 @@ static int send_update(struct cli *cli, struct curvine *cv, const struct rec_att
 {
     if (attachment_check_writeback_params(cli, p, m->flags) != CLI_OK)
         return CLI_USAGE;
+    if (attachment_params_begin_eviction(p, &m->params))
+        return cli_usage(cli, "evict would delete files that were written to stay: give it when you attach");
     struct buf texts cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
     struct msg_attachment_update q = {.head = cli_head(), .attachment = m->attachment, .flags = flags};
     struct msg_attachment_update_answer answer = {0};

@@ -5,8 +5,11 @@
  */
 #include <errno.h>
 
+#include "base/bound.h"
 #include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
+#include "meta/step/meta_eviction.h"
+#include "meta/step/meta_quota.h"
 #include "meta/step/meta_step.h"
 #include "wire/replica.h"
 #include "meta/step/meta_trash.h"
@@ -106,6 +109,8 @@ static int check_param(const struct run *u, struct text name, bool with_writebac
             needed = META_LEVEL_PARAMS;
     if (attachment_is_cache_param(name))
         needed = META_LEVEL_TIERS;
+    if (text_equal(name, TEXT(ATTACHMENT_EVICT)))
+        needed = META_LEVEL_ENGINES;
     if (text_equal(name, TEXT(ATTACHMENT_PREFETCH)))
         needed = META_LEVEL_PREFETCH;
     if (text_equal(name, TEXT("exclusive")))
@@ -140,7 +145,8 @@ static int pack_params(const struct run *u, const struct wire_list *params, uint
             attachment_replicas_set(&(struct attachment_replicas){0}, e.name, e.value) < 0 ||
             store_prices_set(&(struct store_prices){0}, e.name, e.value) < 0)
             return -EINVAL;
-        if (attachment_cache_set(&(struct attachment_cache){0}, e.name, e.value, NULL) < 0)
+        if (attachment_cache_set(&(struct attachment_cache){0}, e.name, e.value, NULL) < 0 ||
+            (text_equal(e.name, TEXT(ATTACHMENT_EVICT)) && row->mode != ATTACHMENT_SCRATCH))
             return -EINVAL;
         r = attachment_writeback_set(&(struct attachment_writeback){0}, e.name, e.value, NULL);
         if (r < 0 || (r > 0 && !(row->flags & ATTACHMENT_WRITEBACK) && !text_equal(e.name, TEXT("attributes"))))
@@ -170,7 +176,7 @@ static bool take_owner(const struct meta_attachment_row *row, struct meta_inode 
     return dir->uid != old.uid || dir->gid != old.gid || dir->mode != old.mode;
 }
 
-/* Scratch space with a TTL, or in memory, is for what nobody wants back. */
+/* Scratch space with a TTL or a limit, or in memory, is for what nobody wants back. */
 static bool begins_with_trash(const struct meta_attachment_row *row)
 {
     struct text left = row->params, name, value;
@@ -178,7 +184,7 @@ static bool begins_with_trash(const struct meta_attachment_row *row)
     while (meta_param_next(&left, &name, &value))
         (void)attachment_cache_set(&cache, name, value, NULL);
     return row->mode == ATTACHMENT_FS ||
-           (row->mode == ATTACHMENT_SCRATCH && !cache.ttl_ms && !(cache.tiers >> TIER_MEM & 1));
+           (row->mode == ATTACHMENT_SCRATCH && !cache.ttl_ms && !cache.evict_bytes && !(cache.tiers >> TIER_MEM & 1));
 }
 
 static void attachment_add_put(struct run *u, struct meta_inode *parent, struct meta_inode *dir, bool exists,
@@ -227,14 +233,22 @@ int op_attachment_add(struct run *u)
         r = check_attachment(u, msg);
     if (r == 0)
         r = pack_params(u, &msg->params, params, sizeof(params), &row);
+    const bool evicts = r == 0 && eviction_limit_of(&row);
+    if (evicts && u->m->quotas.all.count >= subtree_share(u, bound(meta_quotas)))
+        r = -CV_TABLE_FULL;
     if (r < 0 || u->dry || msg->flags & ATTACHMENT_CHECK)
         return r;
-    r = exists ? 0 : ids_left(u, 1);
+    r = ids_left(u, !exists + evicts);
     if (r == 0)
-        r = put_reserve(u, NEW_NODE_ROWS + 2, 3 * PUT_INODE_BYTES + PUT_NAME_BYTES + META_ATTACHMENT_MAX + 64);
+        r = put_reserve(u, NEW_NODE_ROWS + 2 + evicts,
+                        (3ull + evicts) * PUT_INODE_BYTES + PUT_NAME_BYTES + META_ATTACHMENT_MAX + 64);
     if (r < 0)
         return r;
     attachment_add_put(u, &parent, &dir, exists, &row);
+    if (evicts) {
+        eviction_attach(u, dir.id);
+        quota_put_changed(u);
+    }
     u->result.inode = dir.id;
     u->result.other = row.attachment;
     a->attachment = row.attachment;
@@ -363,6 +377,8 @@ int op_attachment_update(struct run *u)
     struct meta_attachment_row row = k->attachment; /* its texts are read before the row is replaced */
     struct meta_inode dir;
     int r = update_params(u, msg, params, sizeof(params), &row);
+    if (r == 0 && eviction_limit_of(&row) && !eviction_limit_of(&k->attachment)) /* its files were written to stay */
+        r = -EINVAL;
     if (r == 0)
         r = see_inode(u, row.inode, &dir);
     u->q->answer.attachment_update.same = r == 0 && same_params(&row, &k->attachment);

@@ -18,6 +18,7 @@
 #include "meta/meta_own.h"
 #include "meta/step/meta_provisional.h"
 #include "meta/meta_replica.h"
+#include "meta/step/meta_eviction.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
@@ -156,8 +157,8 @@ static bool may_claim(const struct telling *t, const struct meta_inode *d)
     return !m->full && !u->q->rights.squash /* the mount would not answer as we do */ &&
            u->now_ns >= m->no_claims_until_ns && t->log.ids_to && is_plain_and_empty(d) &&
            attachment_allows_early(u, d->attachment) && !writeback_is_cutting(u, d->attachment) &&
-           (!u->q->one_user || d->uid == t->msg.head.uid) && (t->msg.budgets || !quota_within(u, d)) &&
-           !handle_any(&m->sessions, d->id) && !notice_others_know(u, d->id);
+           !eviction_limit(m, d->attachment) && (!u->q->one_user || d->uid == t->msg.head.uid) &&
+           (t->msg.budgets || !quota_within(u, d)) && !handle_any(&m->sessions, d->id) && !notice_others_know(u, d->id);
 }
 
 /* A claim that comes again gets the same answer, unless the directory was given back. */

@@ -20,6 +20,7 @@
 #include "meta/meta_replica.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_content.h"
+#include "meta/step/meta_eviction.h"
 #include "wire/meta_flags.h"
 
 #define EXTENT_KEY_BYTES 12
@@ -126,7 +127,8 @@ static int check_stop(struct run *u, uint64_t inode, uint32_t index, const struc
     if (!up || (left && !down) || (!row->valid_length && !handle_writer(&u->m->sessions, inode, 0)))
         return 0;
     int r = see_inode(u, inode, &i);
-    if (r < 0 || row->version < i.base_version || (!i.nlink && !handle_any(&u->m->sessions, inode)))
+    if (r < 0 || row->version < i.base_version || (!i.nlink && !handle_any(&u->m->sessions, inode)) ||
+        eviction_limit(u->m, i.attachment))
         return r == -ENOENT ? 0 : r;
     a->down_blocks += down > 0;
     a->unreadable.count += !left;

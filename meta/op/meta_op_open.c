@@ -13,6 +13,7 @@
 #include "meta/meta_own.h"
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_provisional.h"
+#include "meta/step/meta_eviction.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/task/writeback_first.h"
 #include "meta/writeback/writeback.h"
@@ -127,6 +128,8 @@ int op_open(struct run *u)
         r = open_existing(u, &i, msg->flags, &cut, &a->handle, &a->layout);
     if (r < 0)
         return r;
+    if (!(msg->flags & O_TRUNC))
+        eviction_opened(u, &i);
     u->result.inode = i.id;
     attr_fill(u, &a->attr, &i);
     a->lease_ms = u->m->options.lease_ms;

@@ -6,6 +6,7 @@
 #include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_content.h"
+#include "meta/step/meta_eviction.h"
 #include "meta/step/meta_step.h"
 
 #define WALK_NAMES_MAX 256u
@@ -68,6 +69,9 @@ int op_quota_set(struct run *u)
         return -CV_READ_ONLY_MOUNT;
     if (!q && starts_over)
         return -CV_NO_QUOTA;
+    if (msg->flags == QUOTA_REMOVE && eviction_limit(u->m, dir.attachment) &&
+        registry_find(&u->m->attachments, dir.attachment)->attachment.inode == dir.id)
+        return -EBUSY; /* eviction counts with it */
     if (!q && u->m->quotas.all.count >= subtree_share(u, bound(meta_quotas)))
         return -CV_TABLE_FULL;
     if (u->dry || (r = ids_left(u, 1)) < 0 || (r = put_reserve(u, 1, PUT_INODE_BYTES)) < 0)
@@ -136,6 +140,7 @@ int op_quota_get(struct run *u)
         return r;
     a->quota = shown(u, q, &dir);
     a->settled = !u->m->quotas.walking && !q->now.pending;
+    a->wanted = eviction_wanted(u->m, dir.attachment);
     a->whole = a->settled && !r && !q->now.unlisted;
     return 0;
 }

@@ -9,6 +9,7 @@
 #include "meta/meta_reserved.h"
 #include "meta/step/meta_trash.h"
 #include "meta/op/meta_op.h"
+#include "meta/step/meta_eviction.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/task/writeback_first.h"
 #include "meta/writeback/writeback.h"
@@ -115,6 +116,8 @@ static int removing(struct run *u, uint64_t parent, struct text name, bool is_di
     r = put_removal(u, &dir, name, &i, only_here);
     if (r < 0)
         return r;
+    if (flags & OP_IF_UNUSED)
+        eviction_deleted(u, dir.attachment);
     u->result.inode = i.id;
     u->result.other = dir.id;
     attr_fill(u, attr, &i);

@@ -5,6 +5,7 @@
 #include "meta/step/meta_quota.h"
 #include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
+#include "meta/step/meta_eviction.h"
 #include "meta/step/meta_step.h"
 #include "meta/step/meta_trash.h"
 #include "meta/writeback/writeback.h"
@@ -286,7 +287,8 @@ int op_trash_room(struct run *u)
         t->wanted_bytes = max(t->wanted_bytes, u->q->message.trash_room.bytes);
         t->room_until_ns = u->now_ns + ROOM_NS;
     }
-    u->q->answer.trash_room.comes = u->now_ns < t->room_until_ns;
+    u->q->answer.trash_room.comes =
+        u->now_ns < t->room_until_ns || eviction_want_room(u, u->q->message.trash_room.bytes);
     return 0;
 }
 

@@ -3,6 +3,7 @@
 
 #include "meta/meta_own.h"
 #include "meta/step/meta_content.h"
+#include "meta/step/meta_eviction.h"
 
 /* A client that asks before it writes gets no block only this far beyond twice the limit: its writes are answered already. */
 #define GRANT_SLACK_BYTES (1ull << 30)
@@ -36,7 +37,7 @@ static int check(struct run *u, const struct meta_inode *i, struct quota_room wa
 /* It needs a byte, too: the content of small files comes with a commit, which is never refused. */
 int quota_check_new(struct run *u, const struct meta_inode *dir)
 {
-    return check(u, dir, (struct quota_room){1, 1});
+    return check(u, dir, (struct quota_room){1, 1}) ?: eviction_check_new(u, dir);
 }
 
 int quota_check_size(struct run *u, const struct meta_inode *i, uint64_t size)

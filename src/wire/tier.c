@@ -9,8 +9,9 @@
 #include "wire/message.h"
 #include "wire/replica.h"
 
-#define TTL_MIN_MS 1000ull
-#define TTL_MAX_MS (3650 * 86400000ull)
+#define EVICT_MIN_BYTES (1u << 20)
+#define TTL_MIN_MS      1000ull
+#define TTL_MAX_MS      (3650 * 86400000ull)
 
 const char *tier_name(enum tier tier)
 {
@@ -89,6 +90,10 @@ int attachment_cache_set(struct attachment_cache *c, struct text name, struct te
         allowed = "a duration from 1s to 3650d, such as 12h or 7d";
         next.ttl_ms = 0;
         ok = !value.n || parse_ttl(word, &next.ttl_ms);
+    } else if (text_equal(name, TEXT(ATTACHMENT_EVICT))) {
+        allowed = "a size of at least 1MiB, such as 500GiB";
+        next.evict_bytes = 0;
+        ok = !value.n || (parse_size(word, &next.evict_bytes) == 0 && next.evict_bytes >= EVICT_MIN_BYTES);
     } else {
         return 0;
     }
@@ -115,5 +120,5 @@ bool attachment_is_cache_param(struct text name)
 bool attachment_is_scratch_param(struct text name)
 {
     return text_equal(name, TEXT(ATTACHMENT_TIER)) || text_equal(name, TEXT(ATTACHMENT_TTL)) ||
-           attachment_is_replica_param(name);
+           text_equal(name, TEXT(ATTACHMENT_EVICT)) || attachment_is_replica_param(name);
 }

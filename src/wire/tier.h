@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tiers, and the parameters of an attachment that say how workers cache it: tier, cache_share and ttl (docs/operating/tiers.md). */
+/* Tiers, and the parameters of an attachment that say how workers cache it: tier, cache_share, ttl and evict (docs/operating/tiers.md). */
 #pragma once
 
 #include <stdbool.h>
@@ -33,15 +33,17 @@ const char *tier_set_format(unsigned set, char out[TIER_SET_TEXT]);
 #define ATTACHMENT_TIER  "tier"
 #define ATTACHMENT_SHARE "cache_share"
 #define ATTACHMENT_TTL   "ttl"
+#define ATTACHMENT_EVICT "evict"
 
 /* All zero: no parameter is set. */
 struct attachment_cache {
     uint8_t tiers;         /* a set */
     uint8_t share_percent; /* of each volume */
     uint64_t ttl_ms;
+    uint64_t evict_bytes; /* only of scratch space */
 };
 
-/* Returns 1 if name is one of the three, and then sets its field; an empty value is the default. expected may be NULL.
+/* Returns 1 if name is one of the four, and then sets its field; an empty value is the default. expected may be NULL.
  * Errors: -EINVAL, and *expected says what is allowed. */
 int attachment_cache_set(struct attachment_cache *c, struct text name, struct text value, const char **expected);
 

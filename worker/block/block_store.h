@@ -184,6 +184,8 @@ int block_store_list(struct block_store *s, struct block_cursor *cursor, struct 
 struct block_unevictable {
     uint64_t dirty;  /* what is charged for written chunks: data that is nowhere else */
     uint64_t pinned; /* the length of pinned blocks */
+    /* Gets each part of dirty; may be NULL. */
+    int (*each_dirty)(struct block_unevictable *sum, uint32_t attachment, uint64_t bytes);
 };
 /* Look at up to max blocks after *cursor and add them to *sum. Start with a cursor of zeros; a pass over everything gives the sums,
  * as of about now. Returns the number of blocks looked at, 0 at the end. BLOCKING. */

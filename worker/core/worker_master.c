@@ -421,6 +421,7 @@ static void beat(struct worker_master *m)
         .wall_ns = clock_wall_ns(),
         .started_ns = m->started_ns,
         .misplaced_bytes = worker_volumes_misplaced_bytes(c->volumes),
+        .fullest = worker_volumes_fullest(c->volumes),
         .report = worker_report_next(c, &s, &m->reporter),
         .lost = s.failed ? (struct wire_list){0} : worker_lost_next(&c->lost, &lost), /* the disk may come back */
         .scrub = m->o.scrub ? m->o.scrub(m->o.arg) : (struct rec_scrub_state){0},

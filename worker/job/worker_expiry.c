@@ -14,6 +14,7 @@
 #include "wire/meta_flags.h"
 #include "wire/objects.h"
 #include "worker/job/job_session.h"
+#include "worker/job/worker_eviction.h"
 
 #define WALKS_PER_TTL 10
 #define REST_MAX_MS   3600000ull
@@ -29,6 +30,7 @@ struct target {
 struct worker_expiry {
     const struct worker_core *core;
     struct buf masters;
+    struct worker_eviction *eviction;
     _Atomic uint64_t files;
     _Atomic uint32_t changes; /* of the targets: a walk ends, since its TTL may be longer now */
     struct thread thread;     /* starts with the first target, under the lock */
@@ -191,6 +193,7 @@ void worker_expiry_set(struct worker_expiry *e, const struct wire_list *attachme
     if (e->targets.n && !e->thread.stopping && !e->thread.running)
         start(e);
     pthread_mutex_unlock(&e->lock);
+    worker_eviction_set(e->eviction, attachments);
 }
 
 /* ---- life ---- */
@@ -202,10 +205,8 @@ int worker_expiry_new(const struct worker_core *core, const struct cluster_optio
         return -ENOMEM;
     e->core = core;
     pthread_mutex_init(&e->lock, NULL);
-    int r = 0;
-    for (uint32_t i = 0; r == 0 && i < cluster->masters.n; i++)
-        r = buf_printf(&e->masters, "%s%s", i ? "," : "", cluster->masters.items[i]);
-    r = r ?: buf_append(&e->masters, "", 1);
+    int r = job_session_masters(cluster, &e->masters);
+    r = r ?: worker_eviction_new(core, (const char *)e->masters.p, &e->eviction);
     if (r < 0)
         worker_expiry_free(e);
     else
@@ -218,6 +219,7 @@ void worker_expiry_stop(struct worker_expiry *e)
     pthread_mutex_lock(&e->lock);
     thread_stop(&e->thread);
     pthread_mutex_unlock(&e->lock);
+    worker_eviction_stop(e->eviction);
     thread_join(&e->thread);
 }
 
@@ -225,6 +227,7 @@ struct worker_expiry *worker_expiry_free(struct worker_expiry *e)
 {
     if (!e)
         return NULL;
+    worker_eviction_free(e->eviction);
     pthread_mutex_destroy(&e->lock);
     buf_fini(&e->masters);
     buf_fini(&e->targets);
@@ -236,4 +239,9 @@ struct worker_expiry *worker_expiry_free(struct worker_expiry *e)
 uint64_t worker_expiry_files(const struct worker_expiry *e)
 {
     return e->files;
+}
+
+uint64_t worker_expiry_evicted(const struct worker_expiry *e)
+{
+    return worker_eviction_files(e->eviction);
 }

@@ -2,7 +2,7 @@
 /*
  * Deletes what is older than the TTL of its scratch attachment: files by their last change, directories when they are empty and as old.
  * The leader chooses one worker for this. It walks each attachment as an ordinary client, ten times in a TTL and at least hourly.
- * Any thread.
+ * It also owns the eviction (worker_eviction.h). Any thread.
  */
 #pragma once
 
@@ -21,4 +21,5 @@ void worker_expiry_stop(struct worker_expiry *e);
 /* All attachments (REC attachment). */
 void worker_expiry_set(struct worker_expiry *e, const struct wire_list *attachments);
 
-uint64_t worker_expiry_files(const struct worker_expiry *e); /* deleted since the start */
+uint64_t worker_expiry_files(const struct worker_expiry *e);   /* deleted since the start */
+uint64_t worker_expiry_evicted(const struct worker_expiry *e); /* the same, by eviction */

@@ -78,6 +78,9 @@ struct volume {
     /* volume_maintenance.c */
     struct volume_maintenance *maintenance;
     _Atomic uint64_t dirty_bytes;
+    _Atomic uint64_t unsaved_bytes; /* those of them that no scratch space evicts */
+    _Atomic uint64_t fullest_bytes; /* of these, one attachment has so many: */
+    _Atomic uint32_t fullest;
     _Atomic uint64_t taken_bytes;        /* written or allocated since the start */
     _Atomic uint64_t unevictable_offset; /* plus taken_bytes: about what cannot be evicted */
     _Atomic bool counted;                /* those are known */

@@ -334,9 +334,18 @@ bool worker_volumes_dirty(struct worker_volumes *v, uint64_t *ret)
     *ret = 0;
     volume_for_each (vol, v) {
         known &= vol->counted || !volume_in_service(vol); /* before the figure */
-        *ret += vol->state == VOLUME_UNUSED ? 0 : vol->dirty_bytes;
+        *ret += vol->state == VOLUME_UNUSED ? 0 : min((uint64_t)vol->dirty_bytes, (uint64_t)vol->unsaved_bytes);
     }
     return known;
+}
+
+uint32_t worker_volumes_fullest(struct worker_volumes *v)
+{
+    const struct volume *most = NULL;
+    volume_for_each (vol, v)
+        if (volume_in_service(vol) && (!most || vol->fullest_bytes > most->fullest_bytes))
+            most = vol;
+    return most ? most->fullest : 0;
 }
 
 uint64_t worker_volumes_misplaced_bytes(struct worker_volumes *v)

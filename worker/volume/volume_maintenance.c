@@ -17,10 +17,16 @@
 
 #define COUNT_PAGES 16 /* of 256 blocks, a second */
 
+struct share {
+    uint32_t attachment;
+    uint64_t dirty_bytes;
+};
+
 struct volume_maintenance {
     struct volume *volume;
     struct block_cursor cursor; /* how far this pass has got */
     struct block_unevictable unevictable;
+    struct buf counting, counted;  /* struct share: of this pass, and of the last whole one */
     uint64_t changes, taken_bytes; /* of the store and the volume, when the last pass began */
     struct thread thread, flow;
 };
@@ -31,9 +37,40 @@ static bool rest(struct volume_maintenance *k)
     return thread_sleep(&k->thread, clock_ns() + NS_PER_S);
 }
 
+static int add_to_share(struct block_unevictable *sum, uint32_t attachment, uint64_t bytes)
+{
+    struct buf *shares = &container_of(sum, struct volume_maintenance, unevictable)->counting;
+    struct share *all = (void *)shares->p;
+    for (size_t i = shares->n / sizeof(*all); i--;)
+        if (all[i].attachment == attachment) {
+            all[i].dirty_bytes += bytes;
+            return 0;
+        }
+    return buf_append(shares, &(struct share){attachment, bytes}, sizeof(*all));
+}
+
+/* Attachments may change, or become known, while the store stays as it is. */
+static void publish_shares(struct volume_maintenance *k)
+{
+    const struct share *all = (void *)k->counted.p;
+    struct share fullest = {0};
+    struct volume_policy policy;
+    uint64_t unsaved = 0;
+    for (size_t i = 0; i < k->counted.n / sizeof(*all); i++) {
+        if (volume_policy_of(k->volume->all, all[i].attachment, &policy) && policy.cache.evict_bytes)
+            continue;
+        unsaved += all[i].dirty_bytes;
+        fullest = all[i].dirty_bytes > fullest.dirty_bytes ? all[i] : fullest;
+    }
+    k->volume->unsaved_bytes = unsaved;
+    k->volume->fullest = fullest.attachment;
+    k->volume->fullest_bytes = fullest.dirty_bytes;
+}
+
 /* A part of a pass; at its end the sums are published. */
 static int count_unevictable(struct volume_maintenance *k)
 {
+    k->unevictable.each_dirty = add_to_share;
     if (!k->cursor.started) {
         uint64_t changes = block_store_changes(k->volume->store);
         if (changes == k->changes)
@@ -46,6 +83,10 @@ static int count_unevictable(struct volume_maintenance *k)
         if (n < 0)
             return n;
         if (n == 0) {
+            buf_fini(&k->counted);
+            k->counted = k->counting;
+            k->counting = (struct buf){0};
+            publish_shares(k);
             k->volume->dirty_bytes = k->unevictable.dirty;
             k->volume->unevictable_offset = k->unevictable.dirty + k->unevictable.pinned - k->taken_bytes;
             k->volume->counted = true;
@@ -64,6 +105,7 @@ static void *run(void *arg)
     while (rest(k)) {
         int r = block_store_maintain(k->volume->store);
         r = r < 0 ? r : count_unevictable(k);
+        publish_shares(k);
         if (r < 0 && r != before)
             log_error(r, "housekeeping of the block store in '%s'", k->volume->path);
         before = r;
@@ -95,6 +137,13 @@ static int start(struct volume_maintenance *k)
     return 0;
 }
 
+static void maintenance_free(struct volume_maintenance *k)
+{
+    buf_fini(&k->counting);
+    buf_fini(&k->counted);
+    free(k);
+}
+
 int volume_maintenance_start(struct volume *vol)
 {
     struct volume_maintenance *k = calloc(1, sizeof(*k));
@@ -104,7 +153,7 @@ int volume_maintenance_start(struct volume *vol)
     (void)count_unevictable(k); /* a small store has its figure when it registers; the thread reports errors */
     int r = start(k);
     if (r < 0) {
-        free(k);
+        maintenance_free(k);
         return r;
     }
     vol->maintenance = k;
@@ -114,10 +163,10 @@ int volume_maintenance_start(struct volume *vol)
 void volume_maintenance_warn_unsaved(struct volume *vol)
 {
     char size[24] = "an unknown amount";
-    if (vol->counted && !vol->dirty_bytes)
+    if (vol->counted && !vol->unsaved_bytes)
         return;
     if (vol->counted)
-        format_size(vol->dirty_bytes, size, sizeof(size));
+        format_size(vol->unsaved_bytes, size, sizeof(size));
     log_warn(0,
              "stopping with %s of written data that no bucket has: keep '%s'. To save it, start the worker, then: "
              "cv sync flush (to the buckets) or cv node drain (to other workers)",
@@ -134,5 +183,5 @@ void volume_maintenance_stop(struct volume *vol)
     thread_join(&k->thread);
     thread_join(&k->flow);
     (void)count_unevictable(k);
-    free(k);
+    maintenance_free(k);
 }

@@ -189,8 +189,11 @@ void worker_volumes_status(struct worker_volumes *v, struct block_store_status *
  * what was pinned since. Fast. */
 uint64_t worker_volumes_room(struct worker_volumes *v);
 
-/* Bytes that are written and nowhere else, by the last count. Returns false while that is not known yet. Fast. */
+/* Bytes that are written and nowhere else, by the last count, without scratch space that evicts. Returns false while that is not known
+ * yet. Fast. */
 bool worker_volumes_dirty(struct worker_volumes *v, uint64_t *ret);
+/* The attachment that has the most of them on one volume. Fast. */
+uint32_t worker_volumes_fullest(struct worker_volumes *v);
 
 /* Call visit for each volume, failed ones too. It must not call the functions of this header. Fast. */
 void worker_volumes_describe(struct worker_volumes *v, void (*visit)(void *arg, const struct rec_volume *volume),

@@ -13,6 +13,7 @@
 #include "meta/master/core/master_path.h"
 #include "meta/master/records/master_records.h"
 #include "wire/check.h"
+#include "meta/meta_evicts.h"
 
 #define REVIEW_NS (50 * NS_PER_MS) /* of each second; the search for one name may take longer */
 #define ADVICE    "write it again from a copy, or delete it, unless its disk can come back"
@@ -240,6 +241,14 @@ static uint32_t add_problem(struct buf *list, const char *subject, const char *a
     return rec_node_info_append(list, &node) == 0;
 }
 
+static bool mark_evicted(void *arg, const struct meta_attachment_row *row)
+{
+    struct file *f = arg;
+    f->removed =
+        eviction_limit_of(row) && strncmp(f->path, row->path.p, row->path.n) == 0 && f->path[row->path.n] == '/';
+    return !f->removed;
+}
+
 /* Returns how many there are. The first `most` of them go into the list, and *listed counts these. */
 static uint32_t list_files(struct master_core *core, uint32_t most, struct buf *list, uint32_t *listed)
 {
@@ -247,6 +256,8 @@ static uint32_t list_files(struct master_core *core, uint32_t most, struct buf *
     uint32_t count = 0;
     master_core_read_lock(core);
     for (struct file f = {0}; master_core_leads(core) && file_after(core->meta, f.inode, &f);) {
+        if (!f.removed) /* where scratch space evicts, a worker is about to delete it */
+            meta_attachments(core->meta, mark_evicted, &f);
         if (f.removed || count++ >= most)
             continue;
         if (f.path[0])

@@ -143,11 +143,43 @@ static struct silent find_silent(const struct master_status *s, struct buf *list
     return silent;
 }
 
+/* The attachments that fill workers. */
+static uint32_t add_fillers(const struct master_status *s, struct buf *list)
+{
+    struct buf texts cleanup(buf_fini) = {0}, words cleanup(buf_fini) = {0};
+    struct master_workers_stats workers;
+    struct wire_list all;
+    uint32_t count = 0;
+    master_workers_get_stats(s->workers, clock_ns(), &workers);
+    if (!workers.symptoms.nearly_full)
+        return 0;
+    master_core_read_lock(s->core);
+    const int r = master_attachments_all(s->core, &texts, &all);
+    master_core_unlock(s->core);
+    rec_for_each (attachment, a, &all) {
+        words.n = 0;
+        if (r < 0 || !master_workers_filled_by(s->workers, a.attachment, clock_ns()) ||
+            buf_printf(&words, ":" TEXT_FMT, TEXT_ARG(a.path)) < 0)
+            continue;
+        const struct rec_node_info problem = {
+            .role = TEXT("problem"),
+            .state = TEXT("WORKER_NEARLY_FULL"),
+            .address = {(const char *)words.p, (uint32_t)words.n},
+            .detail = a.mode == ATTACHMENT_SCRATCH
+                          ? TEXT("it has the most of that data; if it is a cache, attach it anew with --evict SIZE")
+                          : TEXT("it has the most of that data; see what waits: cv sync status")};
+        count += rec_node_info_append(list, &problem) == 0;
+    }
+    if (texts.n)
+        explicit_bzero(texts.p, texts.n); /* secrets */
+    return count;
+}
+
 static uint32_t add_nodes(const struct master_status *s, const struct master_scribe_status *scribe, struct buf *list)
 {
     return add_self(s, scribe, list) + add_journal(s, scribe, list) +
            master_workers_nodes(s->workers, clock_ns(), list) + master_attachments_silent(s->core, s->ufs, list) +
-           master_costs_problems(s->costs, list) + master_repair_problems(s->repair, list);
+           master_costs_problems(s->costs, list) + master_repair_problems(s->repair, list) + add_fillers(s, list);
 }
 
 void master_status_answer(void *arg, struct msg_cluster_status_answer *ret, struct buf *texts)

@@ -448,6 +448,7 @@ static int heartbeat_one(struct worker *k, struct master_workers *w, const struc
     w->members_old = true;
     k->counted = !m->counting;
     k->dirty = m->counting ? k->dirty : m->dirty_bytes;
+    k->fullest = m->fullest;
     k->damaged_chunks = m->damaged_chunks;
     k->lost_blocks = m->lost_blocks;
     master_symptoms_hear(&k->symptoms, m, now_ns);

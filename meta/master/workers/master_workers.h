@@ -114,6 +114,8 @@ uint32_t master_workers_scrubs(struct master_workers *w, struct buf *list);
 
 /* Workers and their problems as nodes of cluster_status, appended to list. Returns how many. */
 uint32_t master_workers_nodes(struct master_workers *w, uint64_t now_ns, struct buf *list);
+/* How many workers are nearly full, and have more unsaved data of this attachment than of any other? */
+uint32_t master_workers_filled_by(struct master_workers *w, uint32_t attachment, uint64_t now_ns);
 
 struct master_workers_stats {
     uint32_t up, down, out;            /* out ones are not counted in the others */

@@ -28,7 +28,8 @@ struct worker {
     bool absent;   /* in maintenance */
     uint64_t rack; /* a hash of its name; 0: none, or not registered */
     struct rec_scrub_state scrub;
-    bool counted; /* dirty is what it has told us */
+    bool counted;     /* dirty is what it has told us */
+    uint32_t fullest; /* the attachment with the most of it */
     uint32_t weight;
     uint32_t checked; /* incarnation in which it has asked about all it holds; 0: none */
     uint64_t heard_ns;

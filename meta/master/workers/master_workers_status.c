@@ -34,6 +34,21 @@ static struct rec_node_info patient_of(struct master_workers *w, const struct wo
     return node;
 }
 
+uint32_t master_workers_filled_by(struct master_workers *w, uint32_t attachment, uint64_t now_ns)
+{
+    struct master_symptom_counts counts = {0};
+    pthread_mutex_lock(&w->lock);
+    for (uint32_t i = 0; i < w->count; i++) {
+        const struct worker *k = w->list[i];
+        if (k->fullest != attachment)
+            continue;
+        const struct rec_node_info node = node_of(k);
+        master_symptoms_count(&k->symptoms, &node, k->up, now_ns, &counts);
+    }
+    pthread_mutex_unlock(&w->lock);
+    return counts.nearly_full;
+}
+
 uint32_t master_workers_nodes(struct master_workers *w, uint64_t now_ns, struct buf *list)
 {
     uint32_t n = 0;

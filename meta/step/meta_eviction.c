@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "meta/step/meta_eviction.h"
+
+#define PATIENCE_NS   5000000000ull /* less than clients wait: they shall hear why */
+#define ATIME_STEP_NS 60000000000ll /* atime moves by at least this, */
+#define ATIME_STEPS   16            /* or by this part of the file's age */
+
+uint64_t eviction_limit(const struct meta *m, uint32_t attachment)
+{
+    const struct registry_row *k = attachment ? registry_find(&m->attachments, attachment) : NULL;
+    return k && k->now ? eviction_limit_of(&k->attachment) : 0;
+}
+
+void eviction_attach(struct run *u, uint64_t directory)
+{
+    struct meta_inode dir;
+    const int r = see_inode(u, directory, &dir);
+    assert(r == 0);
+    if (quota_on(u->m, &dir))
+        return;
+    const struct meta_quota_row row = {.directory = dir.id, .parent = quota_id(quota_find(u->m, dir.quota))};
+    quota_assign(u->m, &dir, quota_id(quota_add(u->m, id_take(u), &row)));
+    put_inode_unseen(u, &dir);
+}
+
+/* Somebody is about to wait for the deleter. */
+static bool is_worth_waiting(const struct run *u, struct registry_row *k)
+{
+    if (u->now_ns > k->eviction.waited_ns + PATIENCE_NS)
+        k->eviction.progress_ns = u->now_ns;
+    k->eviction.waited_ns = u->now_ns;
+    return u->now_ns < k->eviction.progress_ns + PATIENCE_NS;
+}
+
+int eviction_check_new(struct run *u, const struct meta_inode *dir)
+{
+    const uint64_t limit = u->dry || u->logged || u->replayed ? 0 : eviction_limit(u->m, dir->attachment);
+    if (!limit)
+        return 0;
+    struct registry_row *k = registry_find(&u->m->attachments, dir->attachment);
+    quota_for_each_up (q, u->m, dir->quota)
+        if (q->now.directory == k->attachment.inode)
+            return q->now.bytes >= limit && is_worth_waiting(u, k) ? -CV_BUSY : 0;
+    return 0;
+}
+
+/* Clients may keep the old atime, or all readers of a file would end each other's leases. */
+void eviction_opened(struct run *u, struct meta_inode *i)
+{
+    if (u->logged || u->replayed || !S_ISREG(i->mode) || !i->nlink || !eviction_limit(u->m, i->attachment))
+        return;
+    const int64_t now_ns = (int64_t)u->now_ns,
+                  step_ns = min((now_ns - i->btime_ns) / ATIME_STEPS, (int64_t)ATIME_STEP_NS);
+    if ((i->atime_ns <= now_ns && i->atime_ns >= now_ns - step_ns) || u->m->full ||
+        put_reserve(u, 1, PUT_INODE_BYTES) < 0)
+        return;
+    i->atime_ns = now_ns;
+    put_inode_unseen(u, i);
+    put_op(u, REDO_setattr, i->id, SETATTR_ATIME, 0);
+}
+
+void eviction_deleted(struct run *u, uint32_t attachment)
+{
+    if (eviction_limit(u->m, attachment))
+        registry_find(&u->m->attachments, attachment)->eviction.progress_ns = u->now_ns;
+}
+
+bool eviction_want_room(struct run *u, uint64_t bytes)
+{
+    bool comes = false;
+    for (uint32_t n = 0; n < u->m->attachments.count; n++) {
+        struct registry_row *k = u->m->attachments.rows[n];
+        const uint64_t limit = k->now ? eviction_limit_of(&k->attachment) : 0;
+        k->eviction.wanted_bytes += min(bytes, limit);
+        comes |= limit && is_worth_waiting(u, k);
+    }
+    return comes;
+}
+
+uint64_t eviction_wanted(const struct meta *m, uint32_t attachment)
+{
+    return eviction_limit(m, attachment) ? registry_find(&m->attachments, attachment)->eviction.wanted_bytes : 0;
+}

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The namespace's part in scratch space that evicts (the parameter evict). A worker deletes the files: worker/job/worker_eviction.h.
+ *
+ *      the bytes in use    a quota without a limit, made with the attachment
+ *      the last use        atime, which each open moves
+ *      at the limit        new names wait with -CV_BUSY
+ *      a full worker       its writers wait, and the deleter hears how much they want
+ *
+ * Nobody waits for a deleter that has deleted nothing for five seconds.
+ */
+#pragma once
+
+#include "meta/meta_core.h"
+#include "meta/meta_evicts.h"
+
+/* Bytes; 0: it does not evict. */
+uint64_t eviction_limit(const struct meta *m, uint32_t attachment);
+
+/* The attachment's directory has just been put. Reserve: one id and one row. */
+void eviction_attach(struct run *u, uint64_t directory);
+
+/* A name is about to be made in dir. Errors: -CV_BUSY. */
+int eviction_check_new(struct run *u, const struct meta_inode *dir);
+/* The file has been opened. It may put its row. */
+void eviction_opened(struct run *u, struct meta_inode *i);
+/* The deleter has removed a name. */
+void eviction_deleted(struct run *u, uint32_t attachment);
+/* A worker has refused a write. Returns whether room may come. */
+bool eviction_want_room(struct run *u, uint64_t bytes);
+/* The sum of what was wanted under this leader. */
+uint64_t eviction_wanted(const struct meta *m, uint32_t attachment);

@@ -1,0 +1,95 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The namespace's part in scratch space that evicts, and the feature level of that and of hf://. */
+#include "tests/unit/meta/meta_rig.h"
+
+#include <fcntl.h>
+
+#include "wire/objects.h"
+
+#define SECOND_NS 1000000000ull
+#define LIMIT     (1u << 20)
+
+static struct rig g;
+
+static int attach(const char *name, const char *uri, const char *limit)
+{
+    struct buf params cleanup(buf_fini) = {0};
+    if (limit)
+        ck_ok(rec_attachment_param_append(&params, &(struct rec_attachment_param){TEXT("evict"), text_of(limit)}));
+    return SEND(&g, attachment_add, .parent = META_ROOT, .name = text_of(name), .path = TEXT("/m"), .uri = text_of(uri),
+                .mode = *uri ? ATTACHMENT_CACHE : ATTACHMENT_SCRATCH, .params = wire_list_of(&params, limit != NULL));
+}
+
+static uint64_t begin(void)
+{
+    rig_init(&g, NULL);
+    ck_ok(attach("kv", "", "1MiB"));
+    return g.q.answer.attachment_add.attr.inode;
+}
+
+static int make(uint64_t dir, const char *name)
+{
+    return SEND(&g, mknod, .parent = dir, .name = text_of(name), .mode = S_IFREG | 0644);
+}
+
+TEST(eviction_and_the_hub_need_their_level_and_only_new_scratch_space_evicts)
+{
+    struct buf params cleanup(buf_fini) = {0};
+    rig_init(&g, &(struct meta_options){.level_max = META_LEVEL_ENGINES - 1});
+    ck_assert_int_eq(attach("a", "", "1MiB"), -CV_LEVEL_TOO_LOW);
+    ck_assert_int_eq(attach("a", "hf://", NULL), -CV_LEVEL_TOO_LOW);
+    rig_fini(&g);
+    const uint64_t top = begin();
+    ck_assert_int_eq(SEND(&g, quota_set, .inode = top, .flags = QUOTA_REMOVE), -EBUSY);
+    ck_assert_int_eq(attach("a", "hf://", "1MiB"), -EINVAL);
+    ck_ok(attach("a", "", NULL));
+    const uint32_t kept = g.q.answer.attachment_add.attachment;
+    ck_ok(rec_attachment_param_append(&params, &(struct rec_attachment_param){TEXT("evict"), TEXT("1MiB")}));
+    ck_assert_int_eq(SEND(&g, attachment_update, .attachment = kept, .params = wire_list_of(&params, 1)), -EINVAL);
+    rig_fini(&g);
+}
+
+TEST(new_names_wait_at_the_limit_while_the_deleter_makes_progress)
+{
+    const uint64_t top = begin(), dir = make_dir(&g, top, "d");
+    make_file(&g, dir, "empty");
+    ck_ok(SEND(&g, setattr, .inode = make_file(&g, dir, "full"), .valid = SETATTR_SIZE, .size = LIMIT));
+    rig_commit(&g);
+    rig_crash(&g, g.log_count);
+    ck_assert_int_eq(make(dir, "new"), -CV_BUSY);
+    g.wall_ns += 3 * SECOND_NS;
+    ck_assert_int_eq(make(dir, "new"), -CV_BUSY);
+    g.head.flags |= OP_IF_UNUSED;
+    ck_ok(SEND(&g, unlink, .parent = dir, .name = TEXT("empty")));
+    g.wall_ns += 3 * SECOND_NS;
+    ck_assert_int_eq(make(dir, "new"), -CV_BUSY);
+    g.wall_ns += 3 * SECOND_NS;
+    ck_ok(make(dir, "new"));
+    rig_fini(&g);
+}
+
+TEST(an_open_moves_atime_only_where_files_are_evicted)
+{
+    const uint64_t top = begin(), files[] = {make_file(&g, top, "f"), make_file(&g, META_ROOT, "f")};
+    g.wall_ns += SECOND_NS;
+    for (int i = 0; i < 2; i++) {
+        ck_ok(SEND(&g, open, .inode = files[i], .flags = O_RDONLY));
+        ck_assert_int_eq(g.q.changed, i == 0);
+        ck_assert_int_eq(g.q.answer.open.attr.atime_ns >= g.q.answer.open.attr.btime_ns + SECOND_NS, i == 0);
+        ck_ok(SEND(&g, open, .inode = files[i], .flags = O_RDONLY));
+        ck_assert(!g.q.changed);
+    }
+    rig_fini(&g);
+}
+
+TEST(a_refused_writer_waits_for_room_and_the_deleter_hears_of_it)
+{
+    const uint64_t top = begin();
+    for (int i = 0; i < 3; i++, g.wall_ns += 3 * SECOND_NS) {
+        ck_ok(SEND(&g, trash_room, .bytes = 100));
+        ck_assert_int_eq(g.q.answer.trash_room.comes, i < 2);
+    }
+    ck_ok(SEND(&g, quota_get, .inode = top));
+    ck_assert_uint_eq(g.q.answer.quota_get.wanted, 300);
+    rig_fini(&g);
+}

@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The least recently used files of one tree, found by one walk. Whatever is written or read later is younger than all of them. So
+ * deleting them in order, but for those that were used meanwhile, is an exact LRU until the list is used up. One thread; it waits.
+ */
+#pragma once
+
+#include "base/thread.h"
+#include "client/cluster_map.h"
+
+struct victim {
+    uint64_t parent, inode, bytes;
+    int64_t used_ns, born_ns;
+    char *name;
+};
+
+/* All zero: none. */
+struct victims {
+    struct buf all; /* struct victim */
+    size_t next;
+};
+
+void victims_fini(struct victims *v);
+bool victims_are_left(const struct victims *v);
+
+/* Walk the tree. With a map, take only files that lack a block, or will when the workers that drain have left. It ends early when the
+ * thread is to stop. */
+int victims_find(struct victims *v, struct curvine *cv, uint64_t root, const struct cluster_map *map,
+                 const struct thread *thread);
+/* The file at this path, if it is that inode. */
+int victims_add_path(struct victims *v, struct curvine *cv, const char *path, uint64_t inode);
+
+/* Delete the next few, which have about so many bytes, unless they are open. With only_old, spare what was used after the walk, and stop
+ * at a file of the last second. */
+struct evicted {
+    uint64_t files, bytes;
+    uint32_t spared;
+    bool too_young;
+};
+int victims_delete(struct victims *v, struct curvine *cv, uint64_t bytes, bool only_old, struct evicted *ret);
