@@ -143,6 +143,7 @@ enum {
     OPTION_TTL,
     OPTION_SHARE,
     OPTION_REPLICAS,
+    OPTION_EVICT,
     OPTION_COPY,
     OPTION_NAMES
 };
@@ -201,7 +202,7 @@ static int parse_arguments(struct cli *cli, int n, char **arguments, struct wish
 /* These options are parameters. */
 static const char *setting_of(struct wish *w, int option)
 {
-    static const char *const names[] = {"fsync", "conflict", "tier", "ttl", "cache_share", "replicas", "copy"};
+    static const char *const names[] = {"fsync", "conflict", "tier", "ttl", "cache_share", "replicas", "evict", "copy"};
     if (option == 'p')
         return optarg;
     char *setting = w->named[option - OPTION_FSYNC];
@@ -223,6 +224,7 @@ static int parse_options(struct cli *cli, int argc, char **argv, struct wish *w)
         {"ttl", required_argument, NULL, OPTION_TTL},
         {"cache-share", required_argument, NULL, OPTION_SHARE},
         {"replicas", required_argument, NULL, OPTION_REPLICAS},
+        {"evict", required_argument, NULL, OPTION_EVICT},
         {"copy", required_argument, NULL, OPTION_COPY},
         {"check", no_argument, NULL, OPTION_CHECK},
         {"over", no_argument, NULL, OPTION_OVER},
@@ -254,6 +256,7 @@ static int parse_options(struct cli *cli, int argc, char **argv, struct wish *w)
         case OPTION_TTL:
         case OPTION_SHARE:
         case OPTION_REPLICAS:
+        case OPTION_EVICT:
         case OPTION_COPY:
         case 'p':
             if (w->n_settings == SETTINGS_MAX)
