@@ -1,6 +1,6 @@
 ##@ Checking
 # CONTRIBUTING.md says what to run after which kind of change.
-long_parts := bats-long accept accept-failover accept-faults accept-mounts accept-history accept-bucket upgrade released-tests power lab lab-packages lab-one-host lab-services lab-ansible lab-second-day lab-rpm kernels processors kubernetes kubernetes-nodes hdfs clouds clouds-model gateway tables python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads
+long_parts := bats-long accept accept-failover accept-faults accept-mounts accept-history accept-bucket upgrade released-tests power lab lab-packages lab-one-host lab-services lab-ansible lab-second-day lab-rpm kernels processors kubernetes kubernetes-nodes hdfs clouds clouds-model gateway tables engines python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads
 .PHONY: check programs-build check-build check-long long-status servers
 check: deps servers ## what a change must pass: layers, unit tests, simulator, most bats files (about 10 minutes on two cores, after the build)
 	@tests/run-steps check check-build layers circles unit sim-check bats-quick
@@ -175,6 +175,10 @@ gateway: all tools $(if $(filter clients,$(or $(T),clients)),java-jar) ## cv-gat
 tables: all tools java-jar python-wheel lance-commits ## Delta, Iceberg and Lance with a second committer and kills; as root
 	@$(run_alone) tests/gateway/tables.bats
 
+.PHONY: engines
+engines: all python-wheel ## Hugging Face's clients and LMCache, on hf:// and on scratch space that evicts (T=hub: one file)
+	@CV_PYTHON=$$(sdk/python/tests/long/install build/python/dist/*.whl) $(run_alone) $(patsubst %,tests/engines/%.bats,$(or $(T),hub kv))
+
 .PHONY: lance-commits
 lance-commits: rust-deps $$(rust_needs)
 	packaging/deps.sh tables
@@ -278,7 +282,7 @@ clang-all: ## clang builds the programs without a warning
 scripts = $(shell git grep -lIE '^\#!.*($(1))' -- . ':!*.md' ':!Makefile')
 lint-scripts:
 	@shellcheck --external-sources --severity=warning $(call scripts,bash|bats|/bin/sh) $(shell git ls-files '*.bash')
-	@flake8 $(call scripts,python3) tests/bats/*.py tests/posix/*.py tests/gateway/*.py tests/clouds/mocks tests/load/campaign
+	@flake8 $(call scripts,python3) tests/bats/*.py tests/posix/*.py tests/gateway/*.py tests/engines/*.py tests/clouds/mocks tests/load/campaign
 	@mypy --strict --scripts-are-modules --no-error-summary --cache-dir $(O)/lint/mypy tests/run-bats tests/check-assertions \
 	    tests/affected tests/bench/update-page \
 	    tests/bench/beside-refused tests/check-links tests/check-commands tests/gateway/gateway_client.py tests/gateway/cases tests/gateway/attached tests/gateway/differential

@@ -1,0 +1,64 @@
+#!/usr/bin/env bats
+# Hugging Face's own clients, on a mount of hf:// and through the gateway. The standard client downloads a real model by name, and the
+# mock serves that. CV_PYTHON has the packages of sdk/python/tests/long.
+# run-bats: 150 s, long
+load ../bats/lib
+load ../bats/gateway
+load ../bats/hub
+
+MODEL=sentence-transformers/all-MiniLM-L6-v2
+
+setup_file() {
+    export HF_HUB_DISABLE_TELEMETRY=1 HF_HUB_DISABLE_PROGRESS_BARS=1 HF_HUB_DISABLE_XET=1
+    REAL=$("${CV_PYTHON:?}" "$BATS_TEST_DIRNAME/hub_client.py" fetch $MODEL "${XDG_CACHE_HOME:-$HOME/.cache}/curvine-tests/hub")
+    DIRECT=$(HF_HUB_OFFLINE=1 "$CV_PYTHON" "$BATS_TEST_DIRNAME/hub_client.py" embed "$REAL")
+    export REAL DIRECT
+}
+
+client() {
+    HF_HOME=$PWD/home "$CV_PYTHON" "$BATS_TEST_DIRNAME/hub_client.py" "$@" 3>&-
+}
+
+hf() {
+    HF_HOME=$PWD/home "$CV_PYTHON" -m huggingface_hub.cli.hf "$@" 3>&-
+}
+
+begin() {
+    hub_start
+    cp -rL "$REAL/." "$(hub_commit models/$MODEL 1)"
+    rows=$(hub_commit datasets/org/rows 1)
+    client write-rows "$rows"
+    up
+    c mount hf:// :/data "${hub_params[@]}" --param max_staleness=1s
+    export HF_ENDPOINT=$AWS_ENDPOINT_URL/data
+}
+
+sent_once() {
+    [ "$(hub_sent model.safetensors)" = "$(stat -Lc %s "$REAL/model.safetensors")" ]
+}
+
+@test "a mount is the clients' cache, also while the Hub is down" {
+    begin
+    mount_data
+    export HF_HUB_CACHE=$PWD/m HF_HUB_OFFLINE=1
+    [ "$(client embed $MODEL)" = "$DIRECT" ]
+    diff -r "$(hf download --quiet $MODEL)" "$REAL"
+    [ "$(client sum-rows "m/datasets--org--rows/snapshots/$(commit_of 1)")" = 49995000 ]
+    sent_once
+    stop hub KILL
+    [ "$(client embed $MODEL)" = "$DIRECT" ]
+}
+
+@test "the gateway is the clients' Hub" {
+    begin
+    c auth add reader --role read-only >/dev/null
+    run -1 hf download $MODEL config.json
+    HF_TOKEN=$(c auth token reader)
+    export HF_TOKEN
+    [ "$(client embed $MODEL)" = "$DIRECT" ]
+    hf download $MODEL --local-dir got
+    diff -r -x .cache got "$REAL"
+    sent_once
+    [ "$(client sum-rows org/rows)" = 49995000 ]
+    [ "$(client sum-rows org/rows streaming)" = 49995000 ]
+}
