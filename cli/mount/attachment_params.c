@@ -203,7 +203,7 @@ int attachment_params_add_scratch(struct attachment_params *p, const char *setti
     struct text name = {setting, (uint32_t)strcspn(setting, "=")};
     if (attachment_is_scratch_param(name))
         return attachment_params_add(p, "", setting, "--param", why, size);
-    snprintf(why, size, "scratch space takes no parameters but tier and ttl, replicas and copy");
+    snprintf(why, size, "scratch space takes no parameters but tier and ttl, replicas and copy, and evict");
     return -EINVAL;
 }
 
@@ -226,6 +226,11 @@ const char *attachment_params_value(const struct attachment_params *p, const cha
         if (strcmp(p->name[i], name) == 0)
             return p->value[i];
     return NULL;
+}
+
+bool attachment_params_begin_eviction(const struct attachment_params *p, const struct wire_list *before)
+{
+    return *(attachment_params_value(p, ATTACHMENT_EVICT) ?: "") && !attachment_cache_of(before).evict_bytes;
 }
 
 int attachment_params_find(struct attachment_params *p, const char *name, const char *value, const char *from)
@@ -288,9 +293,10 @@ int attachment_uri_check(const char *uri, char *scheme, size_t scheme_size, char
                 snprintf(why, size, "'%s': a local directory is written with its whole path: file:///srv/data", uri);
                 return -EINVAL;
             }
-            if (*rest == '\0' || (*rest == '/' && strcmp(lower, "file") != 0)) {
+            if ((*rest == '\0' && strcmp(lower, "hf") != 0) || (*rest == '/' && strcmp(lower, "file") != 0)) {
                 const char *what = strcmp(schemes[i].store, "s3") == 0      ? "bucket"
                                    : strcmp(schemes[i].store, "azure") == 0 ? "container"
+                                   : strcmp(schemes[i].store, "hub") == 0   ? "repository"
                                                                             : "host";
                 snprintf(why, size, "'%s' names no %s: expected e.g. %s://%s/prefix", uri, what, lower, what);
                 return -EINVAL;
@@ -312,14 +318,18 @@ int attachment_uri_name(const char *uri, char *out, size_t size)
 {
     const char *p = strstr(uri, "://");
     p = p ? p + 3 : uri;
+    const bool of_hub = strncasecmp(uri, "hf:", strlen("hf:")) == 0;
+    p = of_hub && !*p ? "hub" : p;
     size_t n = strlen(p);
     while (n && p[n - 1] == '/')
         n--;
-    const char *slash = n ? memrchr(p, '/', n) : NULL;
+    const char *slash = n ? memrchr(p, '/', of_hub ? min(n, strcspn(p, "@")) : n) : NULL;
     const char *name = slash ? slash + 1 : p;
-    if (!slash) /* CONTAINER@HOST */
+    if (!slash && !of_hub) /* CONTAINER@HOST */
         n = min(n, strcspn(p, "@"));
     int length = snprintf(out, size, "%.*s", (int)(p + n - name), name);
+    for (char *in_revision; (in_revision = strchr(out, '/'));)
+        *in_revision = '-';
     return length == 0 || length >= (int)min(size, (size_t)256) || strcmp(out, ".") == 0 || strcmp(out, "..") == 0
                ? -EINVAL
                : 0;
