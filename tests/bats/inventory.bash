@@ -24,6 +24,12 @@ requests() { # KIND
     counted | grep -c "^$1 " || true
 }
 
+kill_leader() {
+    local leader
+    leader=$(answer_of 20 leading_master)
+    kill -KILL "$(pid_of "master-$leader")$([ "$leader" != 1 ] || pid_of master)"
+}
+
 through_gateway() { # PATH
     curl -sSf --aws-sigv4 aws:amz:us-east-1:s3 --user "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" \
         -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "$AWS_ENDPOINT_URL/$1"

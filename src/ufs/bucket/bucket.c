@@ -128,12 +128,12 @@ static int take_exclusive(struct ufs *u, char *message, size_t size)
     return 0;
 }
 
-/* Amazon's directory buckets have this suffix. They neither sort their keys nor take start-after. */
+/* Amazon's directory buckets neither sort their keys nor take start-after. */
 static int take_order(struct ufs *u, struct bucket *b, char *message, size_t size)
 {
-    const char *order = ufs_param(u, "order"), *suffix = strstr(b->name, "--x-s3");
+    const char *order = ufs_param(u, "order");
     if (!*order)
-        order = suffix && strcmp(suffix, "--x-s3") == 0 ? "any" : b->place.aws ? "sorted" : "";
+        order = bucket_is_directory_bucket(b->name) ? "any" : b->place.aws ? "sorted" : "";
     b->any_order = strcmp(order, "any") == 0;
     b->saw_order = strcmp(order, "sorted") == 0;
     if (*order && !b->any_order && !b->saw_order)

@@ -68,3 +68,9 @@ int bucket_place_set(struct bucket_place *p, const char *endpoint, const char *r
     *p = new;
     return 0;
 }
+
+bool bucket_is_directory_bucket(const char *name)
+{
+    const size_t n = strlen(name), suffix_n = strlen(BUCKET_DIRECTORY_SUFFIX);
+    return n > suffix_n && strcmp(name + n - suffix_n, BUCKET_DIRECTORY_SUFFIX) == 0;
+}

@@ -16,3 +16,7 @@ struct bucket_place {
 int bucket_place_set(struct bucket_place *p, const char *endpoint, const char *region, const char *bucket,
                      bool virtual_style, char *message, size_t size);
 void bucket_place_fini(struct bucket_place *p);
+
+#define BUCKET_DIRECTORY_SUFFIX "--x-s3"
+/* Of S3 Express One Zone. */
+bool bucket_is_directory_bucket(const char *name);

@@ -13,7 +13,8 @@ static void sign_for_amazon(struct bucket_job *j, const char *host, const char *
     bucket_request_point(j);
     if (!bucket_is_signed(j))
         return;
-    const struct s3_credentials credentials = {keys->access_key, keys->secret_key, keys->session_token, s->region};
+    const struct s3_credentials credentials = {keys->access_key, keys->secret_key, keys->session_token, s->region,
+                                               bucket_is_directory_bucket(s->bucket.name) ? "s3express" : NULL};
     const struct s3_to_sign request = {
         .method = q->method,
         .host = host,

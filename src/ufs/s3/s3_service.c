@@ -24,6 +24,8 @@
 #include <errno.h>
 #include <stdio.h>
 
+#include "ufs/bucket/bucket_place.h"
+
 #define LABEL_MAX 63 /* of a host's name */
 
 static const struct s3_service services[] = {
@@ -87,6 +89,19 @@ static int preset_endpoint(struct ufs *u, const struct s3_service *s, char *mess
     return r < 0 ? r : ufs_param_preset(u, "endpoint", endpoint);
 }
 
+/* Its name is BASE--ZONE--x-s3, and only the endpoint of that zone serves it. */
+static int preset_directory_bucket(struct ufs *u, const char *bucket)
+{
+    char endpoint[3 * LABEL_MAX];
+    const char *end = bucket + strlen(bucket) - strlen(BUCKET_DIRECTORY_SUFFIX), *zone = end;
+    while (zone > bucket + 2 && memcmp(zone - 2, "--", 2) != 0)
+        zone--;
+    snprintf(endpoint, sizeof(endpoint), "https://s3express-%.*s.%.60s.amazonaws.com", (int)(end - zone), zone,
+             ufs_param(u, "region"));
+    const int r = *ufs_param(u, "endpoint") ? 0 : ufs_param_preset(u, "addressing", "virtual");
+    return r ?: ufs_param_preset(u, "endpoint", endpoint) ?: ufs_param_preset(u, "etags", "opaque");
+}
+
 int s3_service_preset(struct ufs *u, const char *bucket, const struct s3_service **ret, char *message, size_t size)
 {
     const struct s3_service *s = services;
@@ -100,6 +115,8 @@ int s3_service_preset(struct ufs *u, const char *bucket, const struct s3_service
     int r = s->host_param && !*ufs_param(u, "endpoint") ? preset_endpoint(u, s, message, size) : 0;
     for (size_t i = 0; r == 0 && i < array_size(s->presets) && s->presets[i].name; i++)
         r = ufs_param_preset(u, s->presets[i].name, s->presets[i].value);
+    if (r == 0 && s == services && bucket_is_directory_bucket(bucket))
+        r = preset_directory_bucket(u, bucket);
     /* The keys of a host's environment are Amazon's. */
     if (r == 0 && s != services && !*ufs_param(u, "access_key") && !*ufs_param(u, "secret_key"))
         r = ufs_param_preset(u, "credentials", "none");

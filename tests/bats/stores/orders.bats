@@ -28,7 +28,7 @@ files_in() {
 }
 
 all_see_all_keys() { # ORDER [BUCKET]
-    local uri=s3://${2:-data} leader
+    local uri=s3://${2:-data}
     echo "SEED=${SEED:-1}"
     random_keys >keys
     inventory "$1" "${SEED:-1}"
@@ -41,8 +41,7 @@ all_see_all_keys() { # ORDER [BUCKET]
     touch hold
     files_in m >found 3>&- &
     until_ok 20 grep -q holding inventory.log
-    leader=$(answer_of 20 leading_master)
-    kill -KILL "$(pid_of master | sed -n "${leader}p")"
+    kill_leader
     rm hold
     wait $!
     is_all_keys <found
@@ -82,6 +81,7 @@ all_see_all_keys() { # ORDER [BUCKET]
 
 @test "mount, gateway and cv copy see all keys of a directory bucket" {
     all_see_all_keys shuffled data--use1-az4--x-s3
+    c mount s3://data--use1-az4--x-s3 :/signed "${s3_params[@]:0:2}" --param access_key=a --param secret_key=b
     [ "$(requests REFUSED)" = 0 ]
 }
 

@@ -64,6 +64,8 @@ TEST(each_service_has_its_endpoint_and_gets_no_keys_of_amazon)
                      "https://lake-125.cos.ap-seoul.myqcloud.com ap-seoul");
     ck_assert_str_eq(place_of("gs://lake", "endpoint", ""), "https://storage.googleapis.com/lake auto");
     ck_assert_str_eq(place_of("R2://lake", "account", "a1"), "https://a1.r2.cloudflarestorage.com/lake auto");
+    ck_assert_ptr_nonnull(strstr(place_of("s3://a--b--usw2-az1--x-s3", "region", "us-west-2"),
+                                 "https://a--b--usw2-az1--x-s3.s3express-usw2-az1.us-west-2.amazonaws.com us-west-2"));
     ck_assert_ptr_nonnull(strstr(place_of("oss://lake", NULL, NULL), "--param region="));
     ck_assert_ptr_nonnull(strstr(place_of("r2://lake", "account", "a/"), "--param account="));
     ck_assert_ptr_nonnull(strstr(place_of("cos://lake", "region", "ap-seoul"), "APPID"));
