@@ -259,12 +259,13 @@ struct meta_unlisted {
     uint64_t directory;
     uint32_t attachment;
     struct text key, name;
-    uint64_t oldest_ns; /* an answer will do that was asked for at this time, or later */
-    bool known;         /* what is here is only old: it can be shown when the under file system does not answer */
-    uint64_t serves_ns; /* how long the answer serves later requests; 0: as long as oldest_ns is past */
-    bool was_object;    /* the name is a file here: if its object is still there, that is answer enough */
-    bool in_tree;       /* as in meta_expiring */
-    uint64_t question;  /* private: stands for the directory in meta_unlisted_asked() */
+    uint64_t oldest_ns;  /* an answer will do that was asked for at this time, or later */
+    bool known;          /* what is here is only old: it can be shown when the under file system does not answer */
+    uint64_t serves_ns;  /* how long the answer serves later requests; 0: as long as oldest_ns is past */
+    bool was_object;     /* the name is a file here: if its object is still there, that is answer enough */
+    bool in_tree;        /* as in meta_expiring */
+    struct text version; /* of the object at key, as in MSG origin; valid as long as key */
+    uint64_t question;   /* private: stands for the directory in meta_unlisted_asked() */
 };
 
 /* What the store has said of the object at unlisted.key, for MSG object_describe and object_tag. The daemon owns the texts. */
@@ -402,7 +403,8 @@ struct meta_import_name {
     struct text key;    /* what it is called there, within the key of its directory; empty: the same */
     struct text target; /* of a symlink; else empty */
     struct text etag;
-    bool gone; /* there is no such name (any more): nothing else is set */
+    struct text version; /* only in the listings of a freeze */
+    bool gone;           /* there is no such name (any more): nothing else is set */
     bool directory;
     uint32_t mode, uid, gid; /* permissions and owner; mode 0: 0644, directories 0755, owner of the directory */
     uint64_t size, mtime_ns;
@@ -694,6 +696,9 @@ struct meta_delta *meta_delta_free(struct meta_delta *d);
 /* Always in memory; as committed, on any node. A row's texts are valid as long as the lock is held. [R] Versions count
  * committed changes since this node started. */
 bool meta_attachment_find(const struct meta *m, uint32_t attachment, struct meta_attachment_row *ret);
+/* Its freeze, as it is listed. The digest borrows from the row. */
+struct rec_freeze meta_freeze_of(const struct meta_attachment_row *row);
+
 /* An attachment's parameters with these changes (see attachment_update in messages_meta.def); no state. Texts go into texts.
  * Errors: -ENOMEM. */
 int meta_params_merge(const struct meta_attachment_row *row, const struct wire_list *changes, struct buf *texts,

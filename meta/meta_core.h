@@ -351,7 +351,8 @@ int put_reserve_ops(struct run *u, uint32_t ops); /* for more than four */
 /* Of one that is at hand, the bytes beyond the fields of fixed size. */
 static inline uint32_t inode_text_bytes(const struct meta_inode *i)
 {
-    return i->target.n + i->ufs_etag.n + i->ufs_at.n + i->writeback_name.n + i->acl.n + i->default_acl.n;
+    return i->target.n + i->ufs_etag.n + i->ufs_version.n + i->ufs_at.n + i->writeback_name.n + i->acl.n +
+           i->default_acl.n;
 }
 void put_inode(struct run *u, const struct meta_inode *i);
 void put_inode_unseen(struct run *u, const struct meta_inode *i); /* nothing that clients cache has changed */

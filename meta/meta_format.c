@@ -167,7 +167,8 @@ bool meta_param_next(struct text *params, struct text *name, struct text *value)
 
 uint32_t meta_attachment_bytes(const struct meta_attachment_row *m)
 {
-    return 64 + m->name.n + m->path.n + m->uri.n + m->params.n; /* 64: version, numbers and lengths */
+    const uint32_t numbers = m->freeze_state ? 104 : 64; /* with the version and the lengths */
+    return numbers + m->name.n + m->path.n + m->uri.n + m->params.n + m->freeze_digest.n;
 }
 
 // clang-format off

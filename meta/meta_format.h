@@ -33,6 +33,7 @@
 #include <stdint.h>
 
 #include "base/text.h"
+#include "wire/freeze.h"
 #include "wire/record.h"
 
 #define META_ROW_VERSION 1
@@ -80,6 +81,7 @@
 #define META_LEVEL_LEDGER      13 /* META_HAS_SEAL and _LEDGER, version 4 of a tally, the lanes from LANE_INBOX on */
 #define META_LEVEL_PUBLISH     12 /* META_HAS_PUBLISH of a writeback row, ufs_flags of an inode row, drafts in the queue */
 #define META_LEVEL_NAMES       13 /* the parameters order, file_mode, dir_mode and append_only */
+#define META_LEVEL_FREEZE      13 /* version 3 of an attachment row, META_HAS_UFS_VERSION of an inode row */
 #define META_LEVEL_MARKER_PATHS                                                                                        \
     13                           /* a directory in the parameter markers: older masters would ignore all its patterns */
 #define META_LEVEL_OVERWRITES 10 /* META_HAS_OVERWRITES of an inode row */

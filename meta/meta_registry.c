@@ -87,6 +87,8 @@ static int copy(struct text value, uint8_t **to, uint32_t *to_n)
 
 static uint64_t staleness_of(const struct meta_attachment_row *row)
 {
+    if (row->freeze_state)
+        return UINT64_MAX;
     struct text left = row->params, name, value;
     uint64_t ms = ATTACHMENT_STALENESS_DEFAULT;
     while (meta_param_next(&left, &name, &value))

@@ -181,6 +181,8 @@ static int inode_from(struct run *u, uint64_t id, struct text row, struct meta_i
     if (r == 0)
         r = keep_text(u->q, &ret->ufs_etag);
     if (r == 0)
+        r = keep_text(u->q, &ret->ufs_version);
+    if (r == 0)
         r = keep_text(u->q, &ret->acl);
     if (r == 0)
         r = keep_text(u->q, &ret->default_acl);

@@ -90,20 +90,20 @@ static int take_size(struct job_order *o, uint64_t more, uint64_t *ret)
     return CLI_OK;
 }
 
-static int take_time(struct job_order *o, uint64_t *ret_ns)
+int job_time_parse(struct cli *cli, const char *text, uint64_t *ret_ns)
 {
     static const char *const formats[] = {"%Y-%m-%d", "%Y-%m-%d %H:%M", "%Y-%m-%d %T", "%Y-%m-%dT%T"};
     uint64_t ms;
     for (size_t i = 0; i < array_size(formats); i++) {
         struct tm tm = {.tm_isdst = -1};
-        const char *end = strptime(optarg, formats[i], &tm);
+        const char *end = strptime(text, formats[i], &tm);
         if (end && (!*end || strcmp(end, "Z") == 0)) {
             *ret_ns = ns_of_timespec(*end ? timegm(&tm) : mktime(&tm), 0);
             return CLI_OK;
         }
     }
-    if (!optarg[strspn(optarg, "0123456789")] || parse_duration_ms(optarg, &ms) < 0 || ms > INT64_MAX / NS_PER_MS)
-        return cli_usage(o->cli, "time '%s': expected an age such as 12h or 7d, or a date such as 2026-01-31", optarg);
+    if (!text[strspn(text, "0123456789")] || parse_duration_ms(text, &ms) < 0 || ms > INT64_MAX / NS_PER_MS)
+        return cli_usage(cli, "time '%s': expected an age such as 12h or 7d, or a date such as 2026-01-31", text);
     *ret_ns = clock_wall_ns() - ms * NS_PER_MS;
     return CLI_OK;
 }
@@ -193,8 +193,8 @@ static int take_option(struct job_order *o, int code)
     case EXCLUDE: return take_pattern(o, code == EXCLUDE);
     case MIN_SIZE: return take_size(o, 0, &o->spec.size_min);
     case MAX_SIZE: return take_size(o, 1, &o->spec.size_below);
-    case NEWER: return take_time(o, &o->spec.newer_ns);
-    case OLDER: return take_time(o, &o->spec.older_ns);
+    case NEWER: return job_time_parse(o->cli, optarg, &o->spec.newer_ns);
+    case OLDER: return job_time_parse(o->cli, optarg, &o->spec.older_ns);
     case TIER: return take_tiers(o);
     case RANGE: return take_range(o);
     case LIMIT: return job_limit_parse(o->cli, optarg, &o->job.limit);

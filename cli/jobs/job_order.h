@@ -44,6 +44,9 @@ int job_options_parse(struct job_order *o, int argc, char **argv);
 /* "100MiB", "100MiB/s", "off". */
 int job_limit_parse(struct cli *cli, const char *text, uint64_t *ret);
 
+/* "12h" ago, "2026-01-31", "2026-01-31T12:00:00Z". */
+int job_time_parse(struct cli *cli, const char *text, uint64_t *ret_ns);
+
 /* From the arguments and the list: the paths, the ends and the title. */
 int job_places_read(struct job_order *o);
 

@@ -20,6 +20,7 @@
 #include "cli/mount/mount_state.h"
 #include "cli/mount/store_keys.h"
 #include "cli/mounts.h"
+#include "wire/freeze.h"
 #include "wire/meta_flags.h"
 #include "wire/tier.h"
 
@@ -50,7 +51,8 @@ static int list_attached(struct cli *cli, struct out *o)
     rec_for_each (attachment, m, &list.attachments) {
         char path[4096], mode[32];
         snprintf(path, sizeof(path), ":" TEXT_FMT, TEXT_ARG(m.path));
-        snprintf(mode, sizeof(mode), "%s%s", attachment_mode_name(m.mode),
+        snprintf(mode, sizeof(mode), "%s%s%s%s", attachment_mode_name(m.mode), m.freeze.state ? ", " : "",
+                 m.freeze.state ? freeze_state_name(m.freeze.state) : "",
                  m.mode == ATTACHMENT_CACHE && !(m.flags & ATTACHMENT_WRITABLE) ? ", read-only" : "");
         out_text(o, "attached");
         out_text(o, path);

@@ -5,6 +5,7 @@
  */
 #include <errno.h>
 
+#include "meta/meta_freeze.h"
 #include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"
@@ -356,6 +357,8 @@ int op_attachment_update(struct run *u)
         see_depend(u, k->batch);
     if (!k || !k->now)
         return -ENOENT;
+    if (msg->freezes)
+        return freeze_step(u, &k->attachment);
     struct meta_attachment_row row = k->attachment; /* its texts are read before the row is replaced */
     struct meta_inode dir;
     int r = update_params(u, msg, params, sizeof(params), &row);
@@ -390,6 +393,7 @@ static int list_attachment(struct buf *to, struct buf *params, const struct meta
         .mode = row->mode,
         .flags = row->flags & (ATTACHMENT_WRITABLE | ATTACHMENT_CHECK | ATTACHMENT_FORCE | ATTACHMENT_WRITEBACK),
         .created_ns = row->created_ns,
+        .freeze = meta_freeze_of(row),
         .ack_mode = meta_attachment_ack(row)};
     int r = 0;
     params->n = 0;
@@ -432,7 +436,8 @@ int op_attachment_list(struct run *u)
         const struct meta_attachment_row *row = &k->rows[i]->attachment;
         const bool hidden = !shown && k->rows[i]->now && u->q->message.head.flags & OP_WITH_HIDDEN &&
                             row->mode == ATTACHMENT_FS && row->flags & ATTACHMENT_WRITEBACK;
-        if (shown < 1 && !hidden)
+        const bool routes = u->q->message.head.flags & OP_WITH_HIDDEN; /* SDKs of 0.4 do not skip frozen ones */
+        if ((shown < 1 && !hidden) || (routes && row->freeze_state))
             continue;
         r = hidden ? list_hidden(&u->q->data, &params, row) : list_attachment(&u->q->data, &params, row);
         n++;

@@ -19,6 +19,7 @@
 
 #include "base/xattr_list.h"
 #include "meta/meta_changes.h"
+#include "meta/meta_freeze.h"
 #include "meta/meta_path.h"
 #include "meta/step/meta_quota.h"
 #include "meta/meta_reserved.h"
@@ -96,7 +97,7 @@ static int import_see_dir(struct import *m, uint64_t id)
     m->was_unlisted = m->dir.flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN);
     m->written = k->attachment.written;
     m->owner = &k->owner;
-    return 0;
+    return freeze_admits(m->u, &m->dir, m->what);
 }
 
 /* Which names are here: first all of them, then their inodes, each in one order. */
@@ -187,12 +188,14 @@ static int import_judge(struct import *m, uint32_t k)
     if (r < 0)
         return r == -ENOENT ? -CV_BAD_FORMAT : r;
     bool same = !n->gone && same_kind(&i, n) && (n->directory || (i.ufs_at.n && same_object(&i, n)));
+    const bool other_version = !text_equal(i.ufs_version, n->version);
+    same &= !other_version || !freeze_is_closed(m->u, i.attachment) || !n->version.n;
     if (!same)
         m->actions[k] = KEEP;
     else if (!(i.flags & INODE_LOCAL_ATTRS) && !m->truth && writeback_is_settled(m->u, &i, m->what->asked_ns) &&
              take_owner(m, n, &i))
         m->actions[k] = OWN;
-    if (same && m->actions[k] == LEAVE && (has_new_facts(m, n, &i) || has_new_marker(m, n, &i)))
+    if (same && m->actions[k] == LEAVE && (other_version || has_new_facts(m, n, &i) || has_new_marker(m, n, &i)))
         m->actions[k] = OWN;
     m->bytes += m->actions[k] == OWN ? inode_text_bytes(&i) : 0;
     r = !same && may_go(m, &i) ? reserved_see(m->u, &i) : 1;
@@ -223,7 +226,7 @@ static int import_see(struct import *m)
             continue;
         const struct meta_import_name *n = &m->what->names[k];
         m->made++;
-        m->bytes += 512ull + 3 * n->name.n + n->key.n + n->etag.n + n->target.n;
+        m->bytes += 512ull + 3 * n->name.n + n->key.n + n->etag.n + n->version.n + n->target.n;
         for (struct text rest = n->xattrs, name, value; xattr_list_next(&rest, &name, &value); m->xattrs++)
             m->bytes += PUT_NAME_BYTES + value.n;
     }
@@ -271,6 +274,7 @@ static void import_make(struct import *m, const struct meta_import_name *n)
         .atime_ns = time,
         .ctime_ns = time,
         .btime_ns = time,
+        .ufs_version = n->version,
         .ufs_at = n->key.n ? n->key : n->name,
     };
     import_xattrs(u, &i, n->xattrs);
@@ -319,6 +323,7 @@ static void import_own(struct import *m, const struct meta_import_name *n, uint6
     uint32_t mark = see_mark(m->u);
     int r = see_inode(m->u, child, &i);
     assert(r == 0);
+    i.ufs_version = n->version;
     if (has_new_marker(m, n, &i))
         i.ufs_etag = marker_of(m, n);
     if (has_new_facts(m, n, &i)) {

@@ -5,6 +5,7 @@
  * answered from there; any other by merging the layers and the base.
  */
 #include "meta/meta_changes.h"
+#include "meta/meta_freeze.h"
 #include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/meta_own.h"
@@ -193,6 +194,8 @@ int op_compare(struct run *u)
         r = may(&u->q->caller, &dir, MAY_READ);
     if (r == 0 && msg->flags & COMPARE_FORGET)
         r = u->q->rights.read_only ? -CV_KEY_TOO_WEAK : read_only(u, dir.attachment) ? 0 : -EOPNOTSUPP;
+    if (r == 0 && msg->flags & (COMPARE_TAKE | COMPARE_FORGET) && freeze_is_closed(u, dir.attachment))
+        r = -CV_FROZEN;
     if (r == 0 && writes_back(u, dir.attachment) && !writeback_is_on(u, dir.attachment))
         r = -EOPNOTSUPP; /* of version 0.1: nothing tells its own changes from those of others */
     if (r == 0)

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "meta/meta_freeze.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/task/writeback_first.h"
@@ -146,9 +147,12 @@ static int ask_bucket(struct run *u, const struct meta_inode *i)
     char bytes[META_ORIGIN_KEY_MAX];
     struct text key;
     int r = origin_key(u, i, bytes, &key);
-    if (r < 0 || (r = buf_append(&u->q->data, key.p, key.n)) < 0)
+    const struct text version = freeze_version_of(u, i);
+    if (r < 0 || (r = buf_append(&u->q->data, key.p, key.n) ?: buf_append(&u->q->data, version.p, version.n)) < 0)
         return r;
     u->q->unlisted = (struct meta_unlisted){.attachment = i->attachment, .key = key_of(u->q->data.p, key.n)};
+    if (version.n)
+        u->q->unlisted.version = key_of(u->q->data.p + key.n, version.n);
     return -CV_NOT_LISTED;
 }
 

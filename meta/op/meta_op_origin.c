@@ -4,6 +4,7 @@
  * first one, too.
  */
 #include "meta/op/meta_op.h"
+#include "meta/meta_freeze.h"
 #include "meta/meta_own.h"
 #include "meta/step/meta_provisional.h"
 #include "meta/meta_replica.h"
@@ -29,10 +30,11 @@ static int find_origin(struct run *u, const struct meta_inode *inode, struct msg
                                     .size = i.ufs_length,
                                     .parent = i.parent,
                                     .moving = writeback_is_busy(&i)};
+    const struct text version = freeze_version_of(u, &i);
     uint32_t etag = i.ufs_etag.n;
     int r = origin_key(u, &i, key, &at);
     if (r == 0)
-        r = buf_append(&u->q->data, i.ufs_etag.p, etag);
+        r = buf_append(&u->q->data, i.ufs_etag.p, etag) ?: buf_append(&u->q->data, version.p, version.n);
     if (r == 0)
         r = buf_append(&u->q->data, at.p, at.n);
     bool below = r == 0 && S_ISDIR(i.mode) && i.id != registry_find(&u->m->attachments, i.attachment)->attachment.inode;
@@ -43,7 +45,8 @@ static int find_origin(struct run *u, const struct meta_inode *inode, struct msg
     if (r < 0)
         return r;
     a->etag = key_of(u->q->data.p, etag);
-    a->key = key_of(u->q->data.p + etag, at.n);
+    a->object_version = key_of(u->q->data.p + etag, version.n);
+    a->key = key_of(u->q->data.p + etag + version.n, at.n);
     return 0;
 }
 

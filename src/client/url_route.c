@@ -89,8 +89,8 @@ static void consider(struct choice *c, const struct rec_attachment *a, const str
 {
     const int route = has_mode_fs(a) ? CURVINE_ROUTE_PATH : CURVINE_ROUTE_CACHE;
     struct store_name top;
-    if (!store_name_of(a->uri, &a->params, &top) || !store_name_is_within(u, &top))
-        return;
+    if (a->freeze.state || !store_name_of(a->uri, &a->params, &top) || !store_name_is_within(u, &top))
+        return; /* a URL means the present object, not a frozen one */
     const enum store_match match = store_compare(&top, u);
     c->hidden |= match != STORE_OTHER && !a->path.n;
     c->unsure |= match == STORE_UNSURE && has_mode_fs(a);

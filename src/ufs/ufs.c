@@ -44,6 +44,16 @@ void ufs_check(struct ufs *u, struct ufs_op *op, void (*done)(struct ufs_op *))
     u->ops->check(u, op);
 }
 
+void ufs_check_versions(struct ufs *u, struct ufs_op *op, void (*done)(struct ufs_op *))
+{
+    op->as_of_ns = UINT64_MAX;
+    ufs_begin(u, op, done);
+    if (u->abilities & UFS_CAN_DESCRIBE) /* a bucket */
+        u->ops->check(u, op);
+    else
+        ufs_fail(op, -EOPNOTSUPP, "%s", "");
+}
+
 void ufs_stat(struct ufs *u, struct ufs_op *op, struct text key, void (*done)(struct ufs_op *))
 {
     ufs_begin(u, op, done);

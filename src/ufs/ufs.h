@@ -41,6 +41,8 @@ bool ufs_same_file(const struct ufs_identity *a, const struct ufs_identity *b);
 /* UFS_OTHER: a pipe, socket or device. Only listings have it, so that what is left out can be counted. */
 enum ufs_type { UFS_FILE = 1, UFS_DIRECTORY = 2, UFS_SYMLINK = 3, UFS_OTHER = 4 };
 
+#define UFS_VERSION_SIZE 128
+
 struct ufs_entry {
     struct text key; /* of a listing: whole key below the prefix, a directory's with a final '/'; borrowed */
     enum ufs_type type;
@@ -50,6 +52,7 @@ struct ufs_entry {
     struct text target;      /* of a symlink; "": it leads out of the store. Borrowed, as long as the callback runs */
     struct text xattrs;      /* with op->attributes: base/xattr_list.h. Borrowed like target */
     char storage_class[24];  /* in a bucket, as its service calls it; "": it does not say */
+    char version[UFS_VERSION_SIZE]; /* in a listing with op->as_of_ns: the store's id of it; "": it has none */
     /* Only from ufs_stat(). */
     struct text description; /* with op->describes: see ufs_write.h. Tags are only counted. Borrowed like target */
     bool has_acl;            /* with op->attributes, outside buckets: it has more rights than its mode shows */
@@ -92,6 +95,10 @@ struct ufs_op {
     bool attributes; /* a listing also gives xattrs, and in a bucket modes, owners, times and symlinks: a HEAD each */
     bool describes;  /* a stat in a bucket also gives entry.description */
     bool one_page;   /* a listing of a bucket ends after the first answer that has entries */
+    bool plain;      /* a listing of a bucket sends no HEADs, whatever the parameter times says */
+    uint64_t
+        as_of_ns; /* not 0: a listing gives versions. If the bucket has a history, they are the newest before this time */
+    const char *version; /* a get or stat in a bucket is for this version; NULL or "": the current one. Borrowed */
     struct ufs_cursor *cursor;  /* of a listing; may be NULL */
     enum ufs_seek seek;         /* stat in a bucket */
     enum ufs_priority priority; /* the caller may change it while the operation runs */
@@ -135,6 +142,10 @@ void ufs_no_news(struct ufs *u);
 
 /* Is the store there, may we list and read? The first request of an attachment; errors name the failing call and the fix. */
 void ufs_check(struct ufs *u, struct ufs_op *op, void (*done)(struct ufs_op *));
+
+/* May the store keep the old versions of objects? A listing with as_of_ns then shows whether it does. op->entry.mtime_ns becomes the
+ * store's time, in whole seconds; 0: it lists no history. Errors: -EOPNOTSUPP it keeps none. */
+void ufs_check_versions(struct ufs *u, struct ufs_op *op, void (*done)(struct ufs_op *));
 
 /* The variables of this process's environment that it uses in place of parameters, with commas between. */
 const char *ufs_variables(const struct ufs *u);

@@ -182,6 +182,7 @@ static void enter(struct walk *w, struct text directory)
     l->count_max = w->op->cursor && w->op->cursor->by_levels ? w->op->cursor->level_max : 0;
     w->read.deadline_ns = w->patience_ns ? clock_ns() + w->patience_ns : w->op->deadline_ns;
     w->read.attributes = w->op->attributes;
+    w->read.as_of_ns = w->op->as_of_ns;
     ufs_catch_up(w->op);
     ufs_begin(w->op->ufs, &w->read, on_read);
     w->op->ufs->ops->read_level(w->op->ufs, &w->read, l);

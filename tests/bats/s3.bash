@@ -62,10 +62,11 @@ s3_start() {
 }
 
 # Metadata beside the data (--sidecar), because not every file system has extended attributes. But then an object
-# may keep metadata of the one that it replaces: s3_xattrs=1 avoids that.
+# may keep metadata of the one that it replaces: s3_xattrs=1 avoids that. With s3_versions=1 a bucket can turn on versioning.
 s3_restart() {
     local metadata=(--sidecar "$PWD/s3.meta")
     [ -z "${s3_xattrs:-}" ] || metadata=()
+    [ -z "${s3_versions:-}" ] || { mkdir -p s3.versions; metadata+=(--versioning-dir "$PWD/s3.versions"); }
     start s3 "$(s3_bin)/versitygw" --port "127.0.0.1:$s3_port" --access "$s3_access" --secret "$s3_secret" \
         --region "$s3_region" --keep-alive --access-log "$PWD/s3.access" --iam-dir "$PWD/s3.users" posix "${metadata[@]}" "$s3_data"
     until_ok 20 is_listening "$s3_port"

@@ -135,6 +135,7 @@ static void with_ufs(struct attachment_wait *w, int result, struct ufs *u, bool 
         return ufs_write(u, &d->op, &(struct ufs_write){.kind = UFS_WRITE_PROBE}, checked);
     if (d->wait->check)
         return ufs_check(u, &d->op, checked);
+    d->op.version = d->origin.object_version;
     ufs_get(u, &d->op, text_of(d->origin.key), &d->origin.identity,
             (uint64_t)b->index * b->block_bytes + d->wait->offset + d->first, d->fetch.bytes, on_piece, got);
 }

@@ -66,7 +66,7 @@ static int take_answer(struct entry *e, const struct rpc_frame *f)
     if (r < 0)
         return r;
     struct origin *o = &e->origin;
-    if (a.etag.n >= sizeof(o->identity.etag) || a.version == 0)
+    if (a.etag.n >= sizeof(o->identity.etag) || a.object_version.n >= sizeof(o->object_version) || a.version == 0)
         return -CV_BAD_MESSAGE;
     char *key = strndup(a.key.p ? a.key.p : "", a.key.n);
     if (!key)
@@ -82,6 +82,8 @@ static int take_answer(struct entry *e, const struct rpc_frame *f)
         .key = key,
     };
     memcpy(o->identity.etag, a.etag.p, a.etag.n);
+    if (a.object_version.n)
+        memcpy(o->object_version, a.object_version.p, a.object_version.n);
     return 0;
 }
 
@@ -161,8 +163,12 @@ void worker_origins_changed(struct worker_origins *o, const struct origin *was, 
         forget(o, e);
     t->all = o;
     t->call = (struct worker_call){.done = master_looked};
-    struct msg_origin_changed q = {was->inode, was->version, text_of(was->key), text_of(was->identity.etag),
-                                   was->identity.mtime_ns};
+    struct msg_origin_changed q = {was->inode,
+                                   was->version,
+                                   text_of(was->key),
+                                   text_of(was->identity.etag),
+                                   was->identity.mtime_ns,
+                                   text_of(was->object_version)};
     worker_master_call(o->master, &t->call, MSG_origin_changed, msg_origin_changed_desc(), &q,
                        clock_ns() + TELL_MS * NS_PER_MS);
 }

@@ -15,6 +15,7 @@ struct origin {
     uint64_t base_bytes;
     uint32_t attachment;
     struct ufs_identity identity;
+    char object_version[UFS_VERSION_SIZE]; /* for ufs_op.version */
     char *key; /* zero-terminated; borrowed by whoever is given it, for the time of the call */
 };
 

@@ -285,6 +285,7 @@ static void with_ufs(struct attachment_wait *w, int result, struct ufs *u, bool 
         fill_prefetch_charge(f->fill->prefetch, &f->block);
     WORKER_COUNT(f->fill->o.metrics, fill_gets, 1);
     r->op = (struct ufs_op){.deadline_ns = r->deadline_ns, .answer_ms = ANSWER_MS, .priority = r->fetch.priority};
+    r->op.version = f->origin.object_version;
     r->asked_ns = clock_ns();
     uint64_t from = (uint64_t)f->block.index * f->block.block_bytes + r->at;
     ufs_get(u, &r->op, text_of(f->origin.key), &f->origin.identity, from, r->until - r->at, on_piece, got);

@@ -22,6 +22,7 @@ options:
   params: {description: Parameters as for C(cv mount). An empty value restores the default., type: dict, default: {}}
   secrets: {description: Parameters that no log may show., type: dict, default: {}}
   flags: {description: More options for C(cv mount). They apply only when the bucket is attached., type: list, elements: str, default: []}
+  freeze: {description: C(true) freezes it as C(cv freeze) does. A digest demands that set. C(false) thaws it., type: raw}
   state: {description: C(absent) fails while data exists only in the cache., type: str, default: present, choices: [present, absent]}
   timeout: {description: Seconds to wait for a leader., type: int, default: 600}
 '''
@@ -53,7 +54,22 @@ def update(host: Host, found: dict, uri: str, mode: str, lines: str) -> bool:
     return not result or result['changed']  # an older cv does not say
 
 
-def ensure(host: Host, path: str, uri: str, mode: str, params: dict, secrets: dict, flags: list[str], state: str, timeout: int) -> dict:
+def set_freeze(host: Host, path: str, mode_shown: str, freeze: Any) -> dict:
+    wish = str(freeze).lower()
+    words = mode_shown.split(', ')
+    if wish == 'false':
+        changed = 'frozen' in words or 'freezing' in words
+        if changed and not host.check_mode:
+            host.cv('thaw', path)
+        return {'changed': changed}
+    if host.check_mode and 'frozen' not in words:
+        return {'changed': True}
+    result = host.cv('freeze', path, *([] if wish == 'true' else ['--digest', wish]))
+    return {name: result[name] for name in ('changed', 'digest', 'files', 'bytes', 'versions')}
+
+
+def ensure(host: Host, path: str, uri: str, mode: str, params: dict, secrets: dict, flags: list[str], freeze: Any, state: str,
+           timeout: int) -> dict:
     path = ':' + posixpath.normpath(path.lstrip(':'))
     lines = ''.join(param_line(*item) for item in {**params, **secrets}.items())
     found = next((m for m in retry(timeout, lambda: host.cv('mount')) if m['kind'] == 'attached' and m['path'] == path), None)
@@ -61,11 +77,11 @@ def ensure(host: Host, path: str, uri: str, mode: str, params: dict, secrets: di
         if found and not host.check_mode:
             host.run('cv', 'umount', '--yes', path)
         return {'changed': bool(found)}
-    if found:
-        return {'changed': update(host, found, uri, mode, lines)}
-    if not host.check_mode:
+    changed = not found or update(host, found, uri, mode, lines)
+    if not found and not host.check_mode:
         attach(host, path, uri, mode, lines, flags)
-    return {'changed': True}
+    result = {} if freeze is None else set_freeze(host, path, found['mode'] if found else mode, freeze)
+    return {**result, 'changed': changed or result.get('changed', False)}
 
 
 if __name__ == '__main__':
@@ -76,6 +92,7 @@ if __name__ == '__main__':
         'params': {'type': 'dict', 'default': {}},
         'secrets': {'type': 'dict', 'default': {}, 'no_log': True},
         'flags': {'type': 'list', 'elements': 'str', 'default': []},
+        'freeze': {'type': 'raw'},
         'state': {'default': 'present', 'choices': ['present', 'absent']},
         'timeout': {'type': 'int', 'default': 600},
     }, supports_check_mode=True), ensure)

@@ -81,7 +81,7 @@ func (p *parameters) newHandle(name string) (handle, error) {
 	if h.parent == "" && p.bucket != "" {
 		// Two services may have buckets of one name. Attaching the second at the first's path would change its endpoint.
 		service := p.bucketParams["endpoint"] + p.bucketParams["account"] + p.bucketParams["namenodes"]
-		h.parent = path.Join(bucketsDir, shortName(strings.TrimSpace(p.bucketMode+" "+p.bucket+" "+service)))
+		h.parent = path.Join(bucketsDir, shortName(strings.TrimSpace(p.bucketMode+" "+p.bucket+" "+service+" "+p.freeze)))
 	} else if h.parent == "" {
 		h.parent = volumesDir
 	}
@@ -95,7 +95,10 @@ func (p *parameters) makeParent(ctx context.Context) error {
 		if err := cv.Run(ctx, "fs", "mkdir", "-p", ":"+path.Dir(p.path)); err != nil {
 			return err
 		}
-		return p.attach(ctx)
+		if err := p.attach(ctx); err != nil {
+			return err
+		}
+		return p.freezeBucket(ctx)
 	case p.mustExist:
 		return cv.Run(ctx, "fs", "stat", ":"+p.path)
 	}

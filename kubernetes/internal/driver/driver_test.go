@@ -257,6 +257,25 @@ func TestAReadOnlyBucketStaysSoWhereAnotherVolumeWrites(t *testing.T) {
 	}
 }
 
+func TestAFrozenVolumeShowsNoLaterObject(t *testing.T) {
+	dir := t.TempDir()
+	store := "file://" + dir
+	must(t, os.WriteFile(dir+"/early", []byte("x"), 0o644))
+	_, dynamic := mounted(t, "frozen", texts{"bucket": store, "freeze": "true", "bucket.max_staleness": "0"})
+	static, err := publish(t, "frozen-static", texts{"bucket": store, "freeze": "true"}, capability(""))
+	must(t, err)
+	must(t, os.WriteFile(dir+"/late", []byte("x"), 0o644))
+	_, live := mounted(t, "live", texts{"bucket": store})
+	if !exists(dynamic+"/early") || exists(dynamic+"/late") || exists(static+"/late") || !exists(live+"/late") {
+		t.Error("only the live volume should have the later object")
+	}
+	if _, err = create(t, "other", texts{"bucket": store, "freeze": strings.Repeat("0", 64)}); err == nil {
+		t.Error("a volume was made with another digest")
+	}
+	_, err = create(t, "writable", texts{"bucket": store, "freeze": "true", "bucket-mode": "rw"})
+	refused(t, err, codes.InvalidArgument, "bucket-mode read-only")
+}
+
 func TestFsGroupChangesAllOfADynamicVolumeAndTheTopOfAStaticOne(t *testing.T) {
 	id, target := mounted(t, "group", texts{"directory-mode": "0700"})
 	must(t, os.MkdirAll(target+"/static/d", 0o700))

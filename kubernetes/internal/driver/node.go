@@ -57,6 +57,9 @@ func (d *Driver) openVolume(ctx context.Context, p *parameters) (*os.File, error
 		if err := p.attach(ctx); err != nil && !p.servesFromCache(ctx, err) {
 			return nil, err
 		}
+		if err := p.freezeBucket(ctx); err != nil {
+			return nil, err
+		}
 	}
 	return d.open(p.path, !p.mustExist && p.bucket == "", uint32(p.mode))
 }

@@ -87,13 +87,14 @@ type parameters struct {
 	bucket        string
 	bucketMode    string
 	bucketParams  map[string]string
+	freeze        string
 	readOnly      bool // a volume of a read-only bucket
 	shared        bool // a static volume whose attachment others may use
 }
 
 var (
-	classNames  = []string{"fs-path", "path-type", "directory-mode", "max-files", "bucket", "bucket-mode", "delete-objects"}
-	staticNames = []string{"curvine-path", "path-type", "directory-mode", "bucket", "bucket-mode"}
+	classNames  = []string{"fs-path", "path-type", "directory-mode", "max-files", "bucket", "bucket-mode", "freeze", "delete-objects"}
+	staticNames = []string{"curvine-path", "path-type", "directory-mode", "bucket", "bucket-mode", "freeze"}
 	bucketModes = map[string][]string{"read-only": {"--mode", "cache"}, "rw": {"--rw"}, "fs": {"--mode", "fs"}}
 	paramName   = regexp.MustCompile(`^[a-z][a-z0-9_]*$`)
 	// Parameters of a bucket that only a Secret may have, and the others that it may have.
@@ -137,6 +138,8 @@ func (p *parameters) set(name, value string) (expected string) {
 		if p.bucket = value; !strings.Contains(value, "://") || value[0] < 'a' || value[0] > 'z' {
 			return "a URI such as s3://bucket/prefix"
 		}
+	case "freeze":
+		return p.setFreeze(value)
 	case "bucket-mode":
 		if p.bucketMode = value; bucketModes[value] == nil {
 			return "read-only, rw or fs"
@@ -170,7 +173,7 @@ func (p *parameters) parse(ctx context.Context, given map[string]string, known [
 			}
 		}
 	}
-	return nil
+	return p.checkFreeze()
 }
 
 // checkMasters refuses a volume of another cluster: a node has one mount for each driver.

@@ -12,6 +12,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "meta/master/attachments/master_left_out.h"
+#include "meta/master/attachments/master_versions.h"
 #include "ufs/ufs_write.h"
 #include "wire/meta_flags.h"
 #include "wire/attachment_prefetch.h"
@@ -252,6 +253,7 @@ struct master_ufs_check *master_ufs_check_free(struct master_ufs_check *c)
     if (c->amended.p)
         explicit_bzero(c->amended.p, c->amended.n);
     buf_fini(&c->amended);
+    buf_fini(&c->first_key);
     free(c->uri);
     free(c);
     return NULL;
@@ -273,7 +275,7 @@ static void check_end(struct master_ufs_check *c, int result)
     struct master_ufs *u = c->u;
     c->result = result;
     c->is_cluster = c->ufs && ufs_is_cluster(c->ufs);
-    if (result == 0 && *ufs_variables(c->ufs))
+    if (result == 0 && !c->freeze && *ufs_variables(c->ufs))
         add_remark(c, "it relies on %s in the leader's environment: each master and worker needs that at every start",
                    ufs_variables(c->ufs));
     list_remove(&c->link);
@@ -335,6 +337,8 @@ static void check_done(struct ufs_op *op)
     struct master_ufs_check *c = container_of(op, struct master_ufs_check, op);
     snprintf(c->message, sizeof(c->message), "%s", op->message);
     bool empty = op->result == -ENOENT && !(ufs_abilities(c->ufs) & UFS_CAN_RENAME); /* a real directory must exist */
+    if (c->freeze && op->result == 0)
+        return master_versions_ask(c, check_end);
     if (!c->writes || (op->result < 0 && !empty))
         return check_end(c, op->result);
     if (empty)

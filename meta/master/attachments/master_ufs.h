@@ -40,6 +40,7 @@ struct master_ufs_check {
     int result;
     char message[800];
     bool is_new;                              /* input: nothing is attached yet */
+    struct rec_freeze *freeze;                /* that is to begin, or NULL: the check sets its versions and its time */
     void (*done)(struct master_ufs_check *c); /* on the thread ufs; c is the caller's again, free with _free */
     void *arg;
 
@@ -56,6 +57,12 @@ struct master_ufs_check {
     unsigned open_uploads;
     char conditions[64];
     struct buf amended;
+    /* master_versions.c */
+    void (*versions_done)(struct master_ufs_check *c, int result);
+    const char *versions_right; /* that the running request needs */
+    uint64_t store_ns;
+    struct buf first_key;
+    char first_version[UFS_VERSION_SIZE];
 };
 
 /* writes: the store must take writes, and may be empty. Copies what it needs. Errors: -ENOMEM; -EINVAL a text with a zero byte in it, too many parameters. */

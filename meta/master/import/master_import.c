@@ -177,6 +177,8 @@ static void admit(struct import_directory *d, struct master_import_wait *w, uint
 {
     w->began_ns = now;
     w->of_listing = false;
+    if (import_freeze_answers(d, w))
+        return;
     if (w->forgets)
         return forget_files(d, w);
     if (w->known && is_slow(d, w, now)) {

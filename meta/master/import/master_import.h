@@ -36,6 +36,7 @@ struct master_import_name {
     struct text key;    /* within the directory's key; empty: as the name; "/": it is the empty one */
     struct text target; /* of a symlink */
     struct text xattrs; /* base/xattr_list.h */
+    struct text version;
     uint32_t storage_class;
     uint64_t mtime_ns; /* of the content; 0: that of the identity */
     enum ufs_type type;
@@ -116,6 +117,8 @@ struct master_import_sink {
     uint64_t (*unlisted)(void *arg, uint64_t parent, struct text name);
     /* The directory at this path, if it has names, or 0; and whether it has all. It answers at once. May be NULL. */
     uint64_t (*visited)(void *arg, uint32_t attachment, struct text path, bool *ret_listed);
+    /* The freeze of an attachment, without its digest. It answers at once. May be NULL. */
+    struct rec_freeze (*freeze)(void *arg, uint32_t attachment);
 };
 void master_import_done(struct master_import_batch *b, int error);
 void master_import_swept(struct master_import_sweep *s, int error);

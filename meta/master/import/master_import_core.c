@@ -144,6 +144,7 @@ static void take_names(struct importing *x, const struct master_import_batch *b)
             .storage_class = n->storage_class,
             .time_ns = n->mtime_ns,
             .etag = text_of(n->identity.etag),
+            .version = n->version,
             .gone = n->gone,
             .directory = n->type == UFS_DIRECTORY,
             .mode = n->mode,
@@ -357,6 +358,19 @@ static uint64_t core_visited(void *arg, uint32_t attachment, struct text path, b
     return found ? i.id : 0;
 }
 
+static struct rec_freeze core_freeze(void *arg, uint32_t attachment)
+{
+    struct master_import_core *c = arg;
+    struct meta_attachment_row row;
+    struct rec_freeze f = {0};
+    master_core_read_lock(c->core);
+    if (meta_attachment_find(c->core->meta, attachment, &row))
+        f = meta_freeze_of(&row);
+    master_core_unlock(c->core);
+    f.digest = TEXT("");
+    return f;
+}
+
 /* ---- life ------------------------------------------------------------------------------------------------------------------- */
 
 int master_import_core_new(struct master_core *core, struct master_scribe *scribe, struct loop *loop,
@@ -386,6 +400,6 @@ struct master_import_core *master_import_core_free(struct master_import_core *c)
 
 struct master_import_sink master_import_core_sink(struct master_import_core *c)
 {
-    return (struct master_import_sink){c,         core_import, core_place,    core_sweep,
-                                       core_mark, core_recall, core_unlisted, core_visited};
+    return (struct master_import_sink){c,           core_import,   core_place,   core_sweep, core_mark,
+                                       core_recall, core_unlisted, core_visited, core_freeze};
 }

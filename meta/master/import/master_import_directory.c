@@ -108,6 +108,31 @@ struct text import_prefix_of(const struct import_directory *d)
     return (struct text){(const char *)d->prefix.p, (uint32_t)d->prefix.n};
 }
 
+struct rec_freeze import_freeze_of(const struct import_directory *d)
+{
+    const struct master_import_sink *sink = &d->import->sink;
+    return sink->freeze ? sink->freeze(sink->arg, d->attachment) : (struct rec_freeze){0};
+}
+
+uint64_t import_as_of_ns(const struct import_directory *d)
+{
+    const struct rec_freeze f = import_freeze_of(d);
+    return f.versions ? f.as_of_ns : 0;
+}
+
+/* Before it is frozen, a closed attachment may still have a directory without all its names. */
+bool import_freeze_answers(struct import_directory *d, struct master_import_wait *w)
+{
+    const struct rec_freeze f = import_freeze_of(d);
+    if (f.versions)
+        w->name.n = 0;
+    if (w->look_only || f.state < FREEZE_CLOSED)
+        return false;
+    import_wait_end(w, w->known || w->changes || f.state == FREEZE_FROZEN ? 0 : -CV_BUSY);
+    import_idle(d);
+    return true;
+}
+
 bool import_reads_markers(const struct import_directory *d)
 {
     return master_ufs_is_bucket(d->import->ufs, d->attachment) &&
@@ -166,7 +191,8 @@ int import_batch_add(struct master_import_batch *b, struct text name, struct tex
         key.n = 0;
     else if (key.n == 0)
         key = TEXT("/");
-    int r = buf_reserve(&b->texts, (size_t)name.n + key.n + e->target.n + e->xattrs.n);
+    const struct text version = text_of(e->version);
+    int r = buf_reserve(&b->texts, (size_t)name.n + key.n + e->target.n + e->xattrs.n + version.n);
     if (r < 0)
         return r;
     buf_append(&b->texts, name.p, name.n);
@@ -176,10 +202,13 @@ int import_batch_add(struct master_import_batch *b, struct text name, struct tex
         buf_append(&b->texts, e->target.p, e->target.n);
     if (e->xattrs.n)
         buf_append(&b->texts, e->xattrs.p, e->xattrs.n);
+    if (version.n)
+        buf_append(&b->texts, version.p, version.n);
     b->names[b->count++] = (struct master_import_name){.name.n = name.n,
                                                        .key.n = key.n,
                                                        .target.n = e->target.n,
                                                        .xattrs.n = e->xattrs.n,
+                                                       .version.n = version.n,
                                                        .storage_class = object_class_number(e->storage_class),
                                                        .mtime_ns = e->mtime_ns,
                                                        .type = e->type,
@@ -207,7 +236,8 @@ void import_batch_seal(struct master_import_batch *b)
         b->names[i].key.p = p += b->names[i].name.n;
         b->names[i].target.p = p += b->names[i].key.n;
         b->names[i].xattrs.p = p += b->names[i].target.n;
-        p += b->names[i].xattrs.n;
+        b->names[i].version.p = p += b->names[i].xattrs.n;
+        p += b->names[i].version.n;
     }
 }
 

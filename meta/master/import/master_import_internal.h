@@ -24,6 +24,7 @@
 #include "meta/master/import/master_import_names.h"
 #include "meta/master/import/master_import_seen.h"
 #include "meta/meta_changes.h"
+#include "wire/freeze.h"
 
 #define IMPORT_BUCKETS    4096u
 #define IMPORT_USES_AHEAD 1u    /* of a directory that a walker will come to: that pays for no request */
@@ -181,6 +182,11 @@ void import_idle(struct import_directory *d);
 void import_directory_free(struct import_directory *d);
 /* What keys of its names begin with, below the attachment's URI. */
 struct text import_prefix_of(const struct import_directory *d);
+struct rec_freeze import_freeze_of(const struct import_directory *d);
+/* For ufs_op.as_of_ns. */
+uint64_t import_as_of_ns(const struct import_directory *d);
+/* Has a freeze answered w? If not, w may now wait for all names: a look-up would show the present object. */
+bool import_freeze_answers(struct import_directory *d, struct master_import_wait *w);
 /* Hadoop's older connectors and EMR mark a directory with an empty object of this suffix. Write-back would not move or
  * delete it with its directory, so it stays a file in writable attachments. */
 #define IMPORT_FOLDER_SUFFIX "_$folder$"

@@ -340,6 +340,7 @@ static int listing_ask(struct listing *l)
     l->cursor.level_max = l->guess ? d->credit * IMPORT_PAGE_KEYS : 0;
     d->credit -= l->guess;
     l->op.one_page = l->guess;
+    l->op.as_of_ns = import_as_of_ns(d);
     l->more = l->progress = false;
     l->page_ns = clock_ns();
     l->op.deadline_ns = l->page_ns + LIST_NS;

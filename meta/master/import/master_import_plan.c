@@ -31,8 +31,9 @@ static bool is_burst(struct import_directory *d, uint64_t now)
 
 static enum master_ufs_guess guess_of(const struct import_directory *d, const struct master_import_wait *w)
 {
-    enum master_ufs_guess guess =
-        w->staleness_ns < NS_PER_S ? GUESS_NOTHING : master_ufs_guess(d->import->ufs, d->attachment);
+    enum master_ufs_guess guess = w->staleness_ns < NS_PER_S || import_freeze_of(d).state
+                                      ? GUESS_NOTHING
+                                      : master_ufs_guess(d->import->ufs, d->attachment);
     return guess == GUESS_LISTED && !d->listed && (w->name.n || w->uses) ? GUESS_NOTHING : guess;
 }
 

@@ -377,8 +377,11 @@ static int check_of_update(struct net_request *q)
     struct buf texts = {0};
     struct wire_list params;
     int r = 0;
+    if (m->freezes && m->freeze.state != FREEZE_LISTING)
+        return 0;
     master_core_read_lock(core);
-    if (meta_attachment_find(core->meta, m->attachment, &row) && row.uri.n) {
+    if (meta_attachment_find(core->meta, m->attachment, &row) && row.uri.n &&
+        !(m->freezes && row.flags & ATTACHMENT_WRITEBACK)) {
         r = meta_params_merge(&row, &m->params, &texts, &params);
         r = r < 0 ? r : master_ufs_check_new(row.uri, &params, row.flags & ATTACHMENT_WRITEBACK, &q->check);
         texts.n = 0;
@@ -438,6 +441,8 @@ static int preflight(struct net_request *q)
     q->check->done = check_done;
     q->check->arg = q;
     q->check->is_new = q->op == MASTER_OP_attachment_add;
+    if (!q->check->is_new && q->base.meta.message.attachment_update.freezes)
+        q->check->freeze = &q->base.meta.message.attachment_update.freeze;
     master_ufs_check(q->net->o->ufs, q->check);
     return 0;
 }

@@ -211,7 +211,8 @@ static bool is_moved_by_us(const struct net_request *q)
     const struct msg_origin_answer *a = &q->base.meta.answer.origin;
     struct msg_origin_changed m;
     return msg_origin_changed_decode(q->rpc->body, q->rpc->header.body_len, &m) == 0 && m.key.n &&
-           (a->moving || !text_equal(m.key, a->key) || !text_equal(m.etag, a->etag) || m.mtime_ns != a->mtime_ns);
+           (a->moving || !text_equal(m.key, a->key) || !text_equal(m.etag, a->etag) || m.mtime_ns != a->mtime_ns ||
+            !text_equal(m.object_version, a->object_version));
 }
 
 static void idle_ended(struct loop_timer *timer)

@@ -175,6 +175,8 @@ static void describe_meaning(uint16_t type, const void *message, struct buf *out
     if ((type == MSG_attachment_add && ((const struct msg_attachment_add *)message)->flags & ATTACHMENT_CHECK) ||
         (type == MSG_attachment_update && ((const struct msg_attachment_update *)message)->flags & ATTACHMENT_CHECK))
         (void)buf_printf(out, " only checked");
+    if (type == MSG_attachment_update && ((const struct msg_attachment_update *)message)->freezes)
+        (void)buf_printf(out, " %s", freeze_state_name(((const struct msg_attachment_update *)message)->freeze.state));
 }
 
 static void describe(const struct rpc_request *rpc, struct described *d)

@@ -33,6 +33,7 @@ struct master_describe {
     int *result;
     struct ufs_op op;
     struct ufs_identity identity;
+    char version[UFS_VERSION_SIZE];
     struct buf lines, record;           /* lines: what goes to the store, or comes from it */
     struct msg_object_list_answer page; /* its objects lie in record */
     struct buf directories;             /* struct meta_page_directory */
@@ -103,8 +104,11 @@ static void look(struct ufs_op *op)
 {
     struct master_describe *d = container_of(op, struct master_describe, op);
     struct ufs *u = next_step(d, op->result);
-    if (u)
-        ufs_stat(u, op, d->request->unlisted.key, seen);
+    if (!u)
+        return;
+    snprintf(d->version, sizeof(d->version), TEXT_FMT, TEXT_ARG(d->request->unlisted.version));
+    op->version = d->version;
+    ufs_stat(u, op, d->request->unlisted.key, seen);
 }
 
 /* ---- the permissions of a page's directories ---- */

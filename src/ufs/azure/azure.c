@@ -238,4 +238,5 @@ const struct bucket_dialect azure_dialect = {
     .describes_at_end = true,
     .lists_start_key = true,
     .lists_metadata = true,
+    .lists_no_history = true, /* it does not tell when a blob was deleted */
 };

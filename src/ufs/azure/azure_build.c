@@ -144,6 +144,7 @@ int azure_build(struct bucket_job *j)
     print_path(j, bucket_request_bucket(j), bucket_request_key(j), &path);
     if (bucket_is_listing(j))
         azure_list_query(j, &listing);
+    ufs_print_field(&listing, "versionid", bucket_request_version(j));
     const char *query = ufs_string(j->call ? &j->call->query : &listing);
     print_base(j);
     ufs_print(&j->url, "%s%s%s", ufs_string(&path), *query ? "?" : "", query);

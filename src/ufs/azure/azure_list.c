@@ -34,7 +34,7 @@ struct reader {
     struct ufs_entry entry;
     struct buf name;
     struct bucket_headers metadata;
-    bool recursive, folder, hierarchical, any_folder;
+    bool recursive, versions, folder, hierarchical, any_folder;
 };
 
 static void take_property(struct reader *rd, const char *name, const struct xml_end *e)
@@ -85,6 +85,8 @@ static int take_entry(struct reader *rd, bool prefix)
 static int take_element(void *arg, const struct xml_end *e)
 {
     struct reader *rd = arg;
+    if (rd->versions && strcmp(e->path, "Blobs/Blob/VersionId") == 0)
+        return bucket_page_set_version(&rd->entry, e->value);
     if (ufs_begins(e->path, "Blobs/Blob/") || ufs_begins(e->path, "Blobs/BlobPrefix/"))
         take_property(rd, strchr(e->path + strlen("Blobs/"), '/') + 1, e);
     else if (strcmp(e->path, "Blobs/Blob") == 0 || strcmp(e->path, "Blobs/BlobPrefix") == 0)
@@ -111,7 +113,7 @@ static void drop_folders(struct bucket_page *p)
 int azure_read_page(struct bucket_job *j, struct text document, struct bucket_page *p)
 {
     struct azure *a = azure_of(j);
-    struct reader rd = {p, .recursive = j->recursive};
+    struct reader rd = {p, .recursive = j->recursive, .versions = j->op->as_of_ns};
     const bool in_order = j->kind == BUCKET_LIST && !j->level;
     int r = xml_walk(document, "EnumerationResults", take_element, &rd);
     a->bucket.saw_folders |= rd.any_folder;

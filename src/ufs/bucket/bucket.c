@@ -14,7 +14,11 @@
 
 void bucket_check(struct ufs *u, struct ufs_op *op)
 {
-    struct bucket_job *j = bucket_job_new(op, BUCKET_CHECK, TEXT(""));
+    struct bucket_job *j = bucket_job_new(op, op->as_of_ns ? BUCKET_VERSIONING : BUCKET_CHECK, TEXT(""));
+    if (op->as_of_ns && j->dialect->lists_no_history)
+        return bucket_job_end_later(j, 0);
+    if (op->as_of_ns && bucket_of(j)->any_order) /* see bucket_page.needs_order */
+        return bucket_job_end_later(j, -EOPNOTSUPP);
     j->wants_names = true;
     bucket_job_send(j);
 }
@@ -24,6 +28,7 @@ void bucket_stat(struct ufs *u, struct ufs_op *op, struct text key)
     /* HEAD of the bucket's root would ask for something else. */
     bool root = key.n == 0;
     struct bucket_job *j = bucket_job_new(op, root ? BUCKET_CHECK : BUCKET_STAT, key);
+    j->recursive = op->as_of_ns; /* a prefix would prove nothing */
     if (!root && op->seek == UFS_SEEK_DIRECTORY)
         bucket_job_seek_directory(j);
     else

@@ -344,6 +344,9 @@ static int read_page(struct bucket_job *j)
 static int on_success(struct bucket_job *j)
 {
     switch (j->kind) {
+    case BUCKET_VERSIONING:
+        j->op->entry.mtime_ns = (j->http.date_s > 0 ? (uint64_t)j->http.date_s : clock_wall_ns() / NS_PER_S) * NS_PER_S;
+        return read_page(j);
     case BUCKET_LIST:
     case BUCKET_CHECK:
     case BUCKET_STAT_LIST: {
@@ -393,6 +396,8 @@ static int on_failure(struct bucket_job *j)
     const int named = bucket_code_of(j)->result;
     if (named == -CV_ARCHIVED || named == -CV_UFS_FAILED || named == -EACCES)
         return named;
+    if (j->op->as_of_ns && (q->status == 400 || q->status == 405 || q->status == 501))
+        return -EOPNOTSUPP;
     if (j->kind == BUCKET_CHECK_OBJECT && (q->status == 404 || q->status == 403))
         return found_nothing(j); /* whoever may list only does not hear that there is no object */
     if (j->kind == BUCKET_STAT && j->op->attributes && q->status == 400)
@@ -469,7 +474,7 @@ static void on_answer(struct ufs_http_request *q)
     int r = ok ? on_success(j) : on_failure(j);
     if (r == 1)
         return;
-    if (r < 0 && !j->op->message[0])
+    if (r < 0 && !j->op->message[0] && !(ok && j->kind == BUCKET_VERSIONING))
         bucket_explain(j);
     bucket_job_end(j, r < 0 ? r : 0);
 }

@@ -11,6 +11,7 @@
 enum bucket_kind {
     BUCKET_CHECK,
     BUCKET_CHECK_OBJECT,
+    BUCKET_VERSIONING, /* is it on? The dialect asks and reads as for a listing */
     BUCKET_STAT,
     BUCKET_STAT_LIST,
     BUCKET_STAT_RANGE,
@@ -148,7 +149,8 @@ void bucket_job_progress(struct bucket_job *j);
 bool bucket_is_listing(const struct bucket_job *j);
 unsigned bucket_page_keys(const struct bucket_job *j);
 const char *bucket_request_bucket(const struct bucket_job *j);
-const char *bucket_request_key(const struct bucket_job *j); /* "": it is for the bucket */
+const char *bucket_request_version(const struct bucket_job *j); /* "": the current one */
+const char *bucket_request_key(const struct bucket_job *j);     /* "": it is for the bucket */
 /* Add the range and If-Match of a read, or the headers of a call, to j->headers. range: the name of that header. */
 void bucket_request_headers(struct bucket_job *j, const char *range);
 /* Make j->http.headers those of j->headers. */

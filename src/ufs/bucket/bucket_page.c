@@ -40,7 +40,9 @@ int bucket_page_add(struct bucket_page *p, const char *key, const struct ufs_ent
     char *copy = strdup(key);
     if (!copy)
         return -ENOMEM;
-    p->entries[p->count++] = (struct bucket_page_entry){.key = copy, .key_n = strlen(key), .entry = *entry};
+    p->entries[p->count] =
+        (struct bucket_page_entry){.key = copy, .key_n = strlen(key), .entry = *entry, .number = (uint32_t)p->count};
+    p->count++;
     return 0;
 }
 
@@ -60,7 +62,8 @@ void bucket_page_describe(struct bucket_page *p, const struct bucket_headers *se
 static int by_key(const void *a, const void *b)
 {
     const struct bucket_page_entry *x = a, *y = b;
-    return text_compare((struct text){x->key, (uint32_t)x->key_n}, (struct text){y->key, (uint32_t)y->key_n});
+    return text_compare((struct text){x->key, (uint32_t)x->key_n}, (struct text){y->key, (uint32_t)y->key_n})
+               ?: (int)x->number - (int)y->number;
 }
 
 void bucket_page_sort(struct bucket_page *p)
@@ -78,6 +81,11 @@ void bucket_page_sort(struct bucket_page *p)
     }
     if (p->longest_run < p->count)
         qsort(p->entries, p->count, sizeof(*p->entries), by_key);
+}
+
+int bucket_page_set_version(struct ufs_entry *e, const char *version)
+{
+    return snprintf(e->version, sizeof(e->version), "%s", version) < (int)sizeof(e->version) ? 0 : -CV_BAD_MESSAGE;
 }
 
 void bucket_page_set_etag(struct ufs_entry *e, const char *etag)

@@ -9,9 +9,12 @@ struct bucket_page_entry {
     char *key;
     size_t key_n;
     struct buf extra;       /* target or xattrs */
-    struct ufs_entry entry; /* borrows from above, once the page is sorted */
+    struct ufs_entry entry; /* borrows from above, once the page is sorted. Type 0: the key is deleted */
     bool described;         /* the listing gave entry.metadata and the xattrs */
     bool indirect;          /* a symlink of OSS: it reads as its target, whose identity only a HEAD gives */
+    bool unproved;          /* a prefix among versions: all keys below it may be deleted */
+    bool latest;            /* of its key's versions */
+    uint32_t number;        /* in the order of the answer */
 };
 
 /* All zero is an empty one. */
@@ -24,7 +27,7 @@ struct bucket_page {
     bool first_version; /* this is an answer of the first version of S3's API */
     bool unordered;     /* its objects, or its prefixes, had to be sorted */
     size_t longest_run; /* of objects or prefixes that came in ascending order */
-    bool indirect;      /* one of its entries is */
+    bool needs_order;   /* only the order of pages tells an old version from the newest */
     int error;          /* the metadata of an entry could not be read */
 };
 
@@ -37,5 +40,7 @@ int bucket_page_add(struct bucket_page *p, const char *key, const struct ufs_ent
 void bucket_page_describe(struct bucket_page *p, const struct bucket_headers *seen);
 void bucket_page_sort(struct bucket_page *p);
 
+/* Errors: -CV_BAD_MESSAGE it is too long. */
+int bucket_page_set_version(struct ufs_entry *e, const char *version);
 /* Without its quotes. */
 void bucket_page_set_etag(struct ufs_entry *e, const char *etag);

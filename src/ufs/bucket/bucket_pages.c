@@ -41,7 +41,7 @@ bool bucket_list_otherwise(struct bucket_job *j)
         (status == 400 && (strcmp(j->code, "InvalidArgument") == 0 || strcmp(j->code, "InvalidRequest") == 0 ||
                            strcmp(j->code, "NotImplemented") == 0));
     if (bucket_kind_of(j)->verb != UFS_LIST || !refused || !bucket_of(j)->dialect->has_first_version ||
-        asks_first_version(j))
+        j->op->as_of_ns || asks_first_version(j))
         return false;
     j->first_version = true;
     return true;
@@ -133,6 +133,11 @@ static int check_order(struct bucket_job *j)
     const bool back = goes_back(j), partial = j->page.more || j->after;
     b->saw_order |= j->page.longest_run >= ORDERED_RUN && !j->page.unordered;
     j->op->unordered |= back || (partial && j->recursive && (j->page.unordered || !b->saw_order));
+    if (j->page.needs_order && (back || j->level)) {
+        snprintf(j->op->message, sizeof(j->op->message),
+                 "%.200s does not list its versions in order: freeze it with --no-versions", j->op->ufs->uri);
+        return -EOPNOTSUPP;
+    }
     if (!c || !(back || (j->page.more && j->page.unordered && !j->recursive)))
         return 0;
     c->last.n = c->token.n = 0;
@@ -166,7 +171,7 @@ static int give(struct bucket_job *j, const struct bucket_page_entry *entries, s
             e.key.n == j->key_n && memcmp(e.key.p, j->key, j->key_n) == 0 && (!j->key_n || j->key[j->key_n - 1] == '/');
         if (e.key.n < prefix_n || (itself && ((e.identity.size == 0 && !keeps_marker) || e.key.n == prefix_n)))
             continue; /* the marker of the directory itself, or the root */
-        if (ufs_is_hidden(e.key) || is_passed(j, e.key))
+        if (!e.type || ufs_is_hidden(e.key) || is_passed(j, e.key))
             continue;
         if (j->max && j->given >= j->max && !op->cursor) {
             op->more = true;
@@ -187,6 +192,14 @@ static int look_for_object(struct bucket_job *j)
     j->key[--j->key_n] = '\0'; /* its slash */
     j->kind = BUCKET_CHECK_OBJECT;
     return 1;
+}
+
+static bool has_key(const struct bucket_job *j)
+{
+    for (size_t i = 0; i < j->page.count; i++)
+        if (j->page.entries[i].entry.type && !is_passed(j, j->page.entries[i].entry.key))
+            return true;
+    return false;
 }
 
 static int after_last_page(struct bucket_job *j)
@@ -216,8 +229,8 @@ int bucket_take_page(struct bucket_job *j)
     if (j->kind == BUCKET_CHECK)
         return count || page->more || !j->wants_names || !j->key_n ? 0 : look_for_object(j);
     if (page->first_version && !knew && by_key)
-        return 1;                               /* it did not understand where to begin */
-    if (j->kind == BUCKET_STAT_LIST && count) { /* something is below "key/" */
+        return 1;                                    /* it did not understand where to begin */
+    if (j->kind == BUCKET_STAT_LIST && has_key(j)) { /* something is below "key/" */
         j->op->entry = (struct ufs_entry){.type = UFS_DIRECTORY};
         return 0;
     }
@@ -232,7 +245,7 @@ int bucket_take_page(struct bucket_job *j)
         return after_last_page(j);
     if (j->level && j->level->count_max && j->level->count >= j->level->count_max)
         return -E2BIG;
-    if (j->level) /* it gives no name before it has all */
+    if (j->level || j->op->as_of_ns) /* it gives no name before it has all, or the page had only old versions */
         bucket_job_progress(j);
     const bool full = j->max && j->given + bucket_of(j)->dialect->lists_start_key >= j->max;
     j->op->more = j->given && (j->op->one_page || full);

@@ -8,13 +8,10 @@
 #define PAGE_KEYS 1000
 
 static const struct bucket_kind_row kinds[] = {
-    [BUCKET_CHECK_OBJECT] = {"HEAD", UFS_HEAD},
-    [BUCKET_STAT_RANGE] = {"GET", UFS_GET},
-    [BUCKET_CHECK] = {"GET", UFS_LIST},
-    [BUCKET_STAT] = {"HEAD", UFS_HEAD},
-    [BUCKET_STAT_LIST] = {"GET", UFS_LIST},
-    [BUCKET_LIST] = {"GET", UFS_LIST},
-    [BUCKET_GET] = {"GET", UFS_GET},
+    [BUCKET_CHECK_OBJECT] = {"HEAD", UFS_HEAD}, [BUCKET_STAT_RANGE] = {"GET", UFS_GET},
+    [BUCKET_CHECK] = {"GET", UFS_LIST},         [BUCKET_VERSIONING] = {"GET", UFS_LIST},
+    [BUCKET_STAT] = {"HEAD", UFS_HEAD},         [BUCKET_STAT_LIST] = {"GET", UFS_LIST},
+    [BUCKET_LIST] = {"GET", UFS_LIST},          [BUCKET_GET] = {"GET", UFS_GET},
 };
 
 const struct bucket_kind_row *bucket_kind_of(const struct bucket_job *j)
@@ -29,12 +26,19 @@ bool bucket_is_listing(const struct bucket_job *j)
 
 unsigned bucket_page_keys(const struct bucket_job *j)
 {
+    if (j->kind == BUCKET_STAT_LIST && j->op->as_of_ns) /* the first keys may be deleted ones */
+        return j->token ? PAGE_KEYS : PAGE_KEYS / 50;
     return j->kind == BUCKET_LIST ? PAGE_KEYS : 1;
 }
 
 const char *bucket_request_bucket(const struct bucket_job *j)
 {
     return j->call && j->call->bucket ? j->call->bucket : bucket_of(j)->name;
+}
+
+const char *bucket_request_version(const struct bucket_job *j)
+{
+    return j->op->version && !j->call && !bucket_is_listing(j) ? j->op->version : "";
 }
 
 const char *bucket_request_key(const struct bucket_job *j)

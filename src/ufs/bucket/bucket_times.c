@@ -108,16 +108,20 @@ static void show(struct bucket_times_run *run, size_t entry, struct ufs_metadata
         e->entry.xattrs = (struct text){(const char *)e->extra.p, (uint32_t)e->extra.n};
 }
 
+static void fail_page(struct bucket_times_head *h, int r)
+{
+    h->run->job->page.error = r;
+    memcpy(h->run->job->op->message, h->op.message, sizeof(h->op.message));
+    h->run->next = h->run->count;
+}
+
 /* A time may be missing. Missing permissions would open a private file to everybody, so the listing fails. */
 static void head_end(struct bucket_times_head *h, int r)
 {
     struct bucket_times_run *run = h->run;
     bool unreadable = r == -ENOENT || r == -EACCES || r == -CV_ARCHIVED || r == -CV_STALE_IDENTITY;
-    if (r < 0 && !unreadable && (h->op.attributes || entry_of(&h->op)->indirect)) {
-        run->job->page.error = r;
-        memcpy(run->job->op->message, h->op.message, sizeof(h->op.message));
-        run->next = run->count;
-    }
+    if (r < 0 && !unreadable && (h->op.attributes || entry_of(&h->op)->indirect))
+        fail_page(h, r);
     h->busy = false;
     run->running--;
     go_on(run);
@@ -170,19 +174,59 @@ static void answered(struct ufs_op *op)
     head_end(h, r);
 }
 
+static bool needs_head(const struct bucket_job *j, const struct bucket_page_entry *e)
+{
+    return e->entry.type == UFS_FILE ? e->indirect || bucket_times_are_wanted(j) : e->entry.type && j->op->attributes;
+}
+
+static void ask_head(struct bucket_times_head *h, struct ufs *u)
+{
+    const struct bucket_page_entry *e = entry_of(&h->op);
+    const struct ufs_op *listing = h->run->job->op;
+    h->op = (struct ufs_op){.deadline_ns = listing->deadline_ns,
+                            .attributes = listing->attributes,
+                            .seek = UFS_SEEK_OBJECT,
+                            .version = e->entry.version};
+    ufs_begin(u, &h->op, answered);
+    u->ops->stat(u, &h->op, key_of(u, e));
+}
+
+static void proof_answered(struct ufs_op *op)
+{
+    struct bucket_times_head *h = container_of(op, struct bucket_times_head, op);
+    struct bucket_page_entry *e = entry_of(op);
+    struct bucket_job *j = h->run->job;
+    struct ufs *u = ufs_newest(op->ufs);
+    const int r = u->closing || j->cancelled ? -ECANCELED : op->result;
+    bucket_job_progress(j);
+    if (r == 0 && needs_head(j, e))
+        return ask_head(h, u);
+    if (r == -ENOENT)
+        e->entry.type = 0;
+    else if (r < 0)
+        fail_page(h, r);
+    head_end(h, 0);
+}
+
+/* Did the prefix have a key at the listing's time? */
+static void ask_proof(struct bucket_times_head *h, struct ufs *u)
+{
+    const struct ufs_op *listing = h->run->job->op;
+    const struct text key = key_of(u, entry_of(&h->op));
+    h->op =
+        (struct ufs_op){.deadline_ns = listing->deadline_ns, .seek = UFS_SEEK_DIRECTORY, .as_of_ns = listing->as_of_ns};
+    ufs_begin(u, &h->op, proof_answered);
+    u->ops->stat(u, &h->op, (struct text){key.p, key.n - 1});
+}
+
 static void ask(struct bucket_times_run *run, struct ufs *u, size_t entry)
 {
-    const struct bucket_page_entry *e = &run->entries[entry];
     struct bucket_times_head *h = run->heads;
     while (h->busy)
         h++;
     *h = (struct bucket_times_head){.run = run, .entry = entry, .busy = true};
-    h->op.deadline_ns = run->job->op->deadline_ns;
-    h->op.attributes = run->job->op->attributes;
-    h->op.seek = UFS_SEEK_OBJECT;
     run->running++;
-    ufs_begin(u, &h->op, answered);
-    u->ops->stat(u, &h->op, key_of(u, e));
+    run->entries[entry].unproved ? ask_proof(h, u) : ask_head(h, u);
 }
 
 /* Returns whether somebody was, or is still, asked. */
@@ -192,16 +236,16 @@ static bool ask_some(struct bucket_times_run *run)
     for (; run->next < run->count && run->running < HEADS_MAX && !u->closing; run->next++) {
         const struct bucket_page_entry *e = &run->entries[run->next];
         const struct bucket_time *t = find(&bucket_of(run->job)->times, hash_of(e));
-        if (!e->indirect && !bucket_times_are_wanted(run->job))
+        if (!e->unproved && !needs_head(run->job, e))
             continue;
         if (e->described)
             show(run, run->next, e->entry.metadata);
-        else if (t && !e->indirect)
+        else if (t && !e->indirect && !e->unproved)
             show(run, run->next, t->metadata);
-        else if ((e->entry.type == UFS_FILE || run->job->op->attributes) && e->key_n > strlen(u->prefix))
+        else if (e->key_n > strlen(u->prefix))
             ask(run, u, run->next);
     }
-    if (u->closing && run->job->op->attributes)
+    if (u->closing && (run->job->op->attributes || run->job->op->as_of_ns))
         run->job->page.error = -ECANCELED;
     return run->running > 0;
 }
@@ -219,12 +263,20 @@ static void go_on(struct bucket_times_run *run)
 
 bool bucket_times_are_wanted(const struct bucket_job *j)
 {
-    return bucket_of(j)->times.wanted || j->op->attributes;
+    return (bucket_of(j)->times.wanted && !j->op->plain) || j->op->attributes;
+}
+
+static bool has_questions(const struct bucket_page *p)
+{
+    for (size_t i = 0; i < p->count; i++)
+        if (p->entries[i].indirect || p->entries[i].unproved)
+            return true;
+    return false;
 }
 
 bool bucket_times_ask(struct bucket_job *j, void (*done)(struct bucket_job *j))
 {
-    if (!(bucket_times_are_wanted(j) || j->page.indirect) || j->timed)
+    if (!(bucket_times_are_wanted(j) || has_questions(&j->page)) || j->timed)
         return false;
     struct bucket_times_run *run = calloc(1, sizeof(*run));
     if (!run) {

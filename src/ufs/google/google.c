@@ -17,7 +17,11 @@ static void list_query(const struct bucket_job *j, struct buf *query)
     ufs_print_field(query, "delimiter", j->recursive ? NULL : "/");
     ufs_print_field(query, "startOffset", j->token ? j->from : j->after);
     ufs_print_field(query, "pageToken", j->token);
-    ufs_print_field(query, "fields", bucket_times_are_wanted(j) ? LISTED ",metadata)" : LISTED ")");
+    char fields[sizeof(LISTED) + 64];
+    snprintf(fields, sizeof(fields), LISTED "%s%s)", bucket_times_are_wanted(j) ? ",metadata" : "",
+             j->op->as_of_ns ? ",timeCreated,timeDeleted" : "");
+    ufs_print_field(query, "fields", fields);
+    ufs_print_field(query, "versions", j->op->as_of_ns ? "true" : NULL);
     ufs_print(query, "&maxResults=%u&prettyPrint=false", bucket_page_keys(j));
 }
 
@@ -34,6 +38,8 @@ static int build(struct bucket_job *j)
     ufs_print(&j->url, "%s%s%s", b->place.base, b->place.path, j->kind == BUCKET_GET ? "/download" : "");
     if (j->call && j->call->path.n) {
         ufs_print(&j->url, "%s", ufs_string(&j->call->path));
+    } else if (j->kind == BUCKET_VERSIONING) {
+        ufs_print(&j->url, GOOGLE_API "/b/%s", b->name);
     } else {
         ufs_print(&j->url, GOOGLE_API);
         google_print_object(&j->url, bucket_request_bucket(j), bucket_request_key(j));
@@ -47,9 +53,12 @@ static int build(struct bucket_job *j)
         ufs_print_field(&query, "alt", "media");
         ufs_print_field(&query, "ifGenerationMatch", google_generation(j->if_match));
         bucket_headers_add(&j->headers, "accept-encoding: gzip"); /* as it is stored */
+    } else if (j->kind == BUCKET_VERSIONING) {
+        ufs_print_field(&query, "fields", "versioning");
     } else {
         list_query(j, &query);
     }
+    ufs_print_field(&query, "generation", bucket_request_version(j));
     ufs_print_field(&query, "userProject", ufs_param(j->op->ufs, "project"));
     ufs_print(&j->url, "%s%s", query.n ? "?" : "", ufs_string(&query));
     j->http.limits_one_name = limits_one_name;

@@ -104,13 +104,33 @@ json_t *google_parse_listing(struct text document)
     return strcmp(keys_member(listing, "kind"), "storage#objects") == 0 ? take(listing) : NULL;
 }
 
+static int read_versioning(struct text document)
+{
+    json_t *bucket cleanup(json_decrefp) = json_loadb(document.p, document.n, 0, NULL);
+    return json_is_true(json_object_get(json_object_get(bucket, "versioning"), "enabled")) ? 0 : -EOPNOTSUPP;
+}
+
+/* Each generation tells from when and until when it was the live one. */
+static bool was_live(const json_t *object, uint64_t before_ns)
+{
+    const uint64_t deleted_ns = ufs_time_ns(keys_member(object, "timeDeleted"));
+    return ufs_time_ns(keys_member(object, "timeCreated")) < before_ns && (!deleted_ns || deleted_ns >= before_ns);
+}
+
 int google_read_page(struct bucket_job *j, struct text document, struct bucket_page *p)
 {
+    if (j->kind == BUCKET_VERSIONING)
+        return read_versioning(document);
+    const uint64_t as_of_ns = j->op->as_of_ns;
     json_t *listing cleanup(json_decrefp) = google_parse_listing(document);
     const json_t *items = json_object_get(listing, "items"), *prefixes = json_object_get(listing, "prefixes");
     int r = listing ? 0 : -CV_BAD_MESSAGE;
     for (size_t i = 0; r == 0 && i < json_array_size(items); i++) {
-        const struct ufs_entry e = google_entry(json_array_get(items, i));
+        if (as_of_ns && !was_live(json_array_get(items, i), as_of_ns))
+            continue;
+        struct ufs_entry e = google_entry(json_array_get(items, i));
+        if (as_of_ns)
+            memcpy(e.version, e.identity.etag, sizeof(e.identity.etag));
         const char *name = keys_member(json_array_get(items, i), "name");
         r = *name && *e.identity.etag ? bucket_page_add(p, name, &e) : -CV_BAD_MESSAGE;
         struct bucket_headers seen = {0};
@@ -122,6 +142,8 @@ int google_read_page(struct bucket_job *j, struct text document, struct bucket_p
     for (size_t i = 0; r == 0 && i < json_array_size(prefixes); i++) {
         const char *name = json_string_value(json_array_get(prefixes, i));
         r = name ? bucket_page_add(p, name, &(struct ufs_entry){.type = UFS_DIRECTORY}) : -CV_BAD_MESSAGE;
+        if (r == 0)
+            p->entries[p->count - 1].unproved = as_of_ns;
     }
     ufs_print(&p->token, "%s", keys_member(listing, "nextPageToken"));
     p->more = p->token.n;

@@ -206,7 +206,7 @@ static bool answered(struct bucket_job *j)
 static int read_page(struct bucket_job *j, struct text document, struct bucket_page *p)
 {
     int r = s3_read_page(j, document, p);
-    if (p->token.n) {
+    if (p->token.n && !j->op->as_of_ns) {
         p->token.n = url_decode((char *)p->token.p, p->token.n);
         p->token.p[p->token.n] = '\0';
     }

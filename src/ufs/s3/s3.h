@@ -5,7 +5,7 @@
  *      s3.c          opens a bucket; its keys; what answers and errors mean
  *      s3_write.c    the requests of writes; s3_parts.c: the documents of uploads in parts
  *      s3_build.c    a request: URL, headers, signature
- *      s3_list.c     listings
+ *      s3_list.c     listings; s3_versions.c: those of versions; s3_page.c: what they share
  *      s3_service.h, s3_sign.h, aws_source.h
  */
 #pragma once
@@ -38,6 +38,11 @@ int s3_request(struct bucket_write *x);
 int s3_written(struct bucket_write *x, int result);
 void s3_list_query(const struct bucket_job *j, struct buf *query);
 int s3_read_page(struct bucket_job *j, struct text document, struct bucket_page *p);
+/* What both kinds of listing share. */
+void s3_take_property(struct ufs_entry *e, bool *indirect, const char *name, const char *value);
+void s3_decode_keys(struct bucket_page *p);
+void s3_versions_query(const struct bucket_job *j, struct buf *query);
+int s3_read_versions(struct bucket_job *j, struct text document, struct bucket_page *p);
 /* sign gets the encoded path and query. */
 int s3_build_with(struct bucket_job *j,
                   void (*sign)(struct bucket_job *j, const char *host, const char *path, const char *query));

@@ -65,6 +65,7 @@ int s3_build_with(struct bucket_job *j,
     ufs_print_encoded(&path, key, true);
     if (bucket_is_listing(j))
         s3_list_query(j, &listing);
+    ufs_print_field(&listing, "versionId", bucket_request_version(j));
     const char *query = ufs_string(j->call ? &j->call->query : &listing);
     ufs_print(&j->url, "%s%s%s%s", place->base, ufs_string(&path), *query ? "?" : "", query);
     bucket_request_headers(j, "range");

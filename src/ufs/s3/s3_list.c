@@ -7,6 +7,8 @@
 /* Parameters in ascending order of name, as signing wants them. */
 void s3_list_query(const struct bucket_job *j, struct buf *query)
 {
+    if (j->op->as_of_ns)
+        return s3_versions_query(j, query);
     const bool first = j->first_version || bucket_of(j)->first_version;
     const char *after = j->token && *j->token ? NULL : j->after;
     ufs_print_field(query, "continuation-token", j->token);
@@ -32,16 +34,8 @@ static void take_property(struct reader *rd, const char *name, const char *value
 {
     if (strcmp(name, "Key") == 0 || strcmp(name, "Prefix") == 0)
         ufs_print(&rd->key, "%s", value);
-    else if (strcmp(name, "LastModified") == 0)
-        rd->entry.identity.mtime_ns = ufs_time_ns(value);
-    else if (strcmp(name, "Size") == 0)
-        rd->entry.identity.size = strtoull(value, NULL, 10);
-    else if (strcmp(name, "ETag") == 0)
-        bucket_page_set_etag(&rd->entry, value);
-    else if (strcmp(name, "Type") == 0)
-        rd->indirect = strcmp(value, "Symlink") == 0;
-    else if (strcmp(name, "StorageClass") == 0)
-        snprintf(rd->entry.storage_class, sizeof(rd->entry.storage_class), "%s", value);
+    else
+        s3_take_property(&rd->entry, &rd->indirect, name, value);
 }
 
 static int take_entry(struct reader *rd, enum ufs_type type)
@@ -49,7 +43,7 @@ static int take_entry(struct reader *rd, enum ufs_type type)
     rd->entry.type = type;
     int r = rd->key.n ? bucket_page_add(rd->page, ufs_string(&rd->key), &rd->entry) : 0;
     if (r == 0 && rd->key.n && rd->indirect)
-        rd->page->indirect = rd->page->entries[rd->page->count - 1].indirect = true;
+        rd->page->entries[rd->page->count - 1].indirect = true;
     rd->indirect = false;
     rd->entry = (struct ufs_entry){0};
     rd->key.n = 0;
@@ -85,13 +79,13 @@ static int take_element(void *arg, const struct xml_end *e)
 
 int s3_read_page(struct bucket_job *j, struct text document, struct bucket_page *p)
 {
+    if (j->op->as_of_ns)
+        return s3_read_versions(j, document, p);
     struct reader rd = {p};
     int r = xml_walk(document, "ListBucketResult", take_element, &rd);
     buf_fini(&rd.key);
-    for (size_t i = 0; rd.url_encoded && i < p->count; i++)
-        p->entries[i].key_n = url_decode_form(p->entries[i].key, p->entries[i].key_n);
-    if (rd.url_encoded && p->marker.n)
-        p->marker.n = url_decode_form((char *)p->marker.p, p->marker.n);
+    if (rd.url_encoded)
+        s3_decode_keys(p);
     p->more = rd.truncated || (p->token.n && !rd.whole);
     p->first_version = rd.has_marker && !rd.has_count && !p->token.n;
     bucket_page_sort(p);

@@ -26,6 +26,17 @@ load ../../compat/cluster
     lacks proxy.invalid
 }
 
+@test "a stored frozen set has its digest and its version" {
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/frozen.tar.xz"
+    cp -r master/rows rows
+    "$CV_TOOLS/cv-rows" rows $CLUSTER | grep ufs_version
+    config
+    up
+    digest=$(printf '%s\0' d d f d/file 6 "$(printf frozen | md5sum | cut -c-32)" | sha256sum | cut -c-64)
+    c freeze --json | jq -e --arg digest "$digest" '.[0] | .versions and .files == 1 and .digest == $digest'
+    [ "$(c fs cat :/set/d/file)" = frozen ]
+}
+
 @test "at level 6 every change waits for the journal, and cv why promises no passthrough" {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     config
@@ -39,6 +50,8 @@ load ../../compat/cluster
     seq 300000 >bucket/file
     c mount "file://$PWD/bucket" :/b
     run -1 c mount update :/b --param aliases=none
+    has CV_LEVEL_TOO_LOW
+    run -1 c freeze :/b
     has CV_LEVEL_TOO_LOW
     c load :/b/file
     run c why :/b/file

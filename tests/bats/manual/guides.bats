@@ -15,6 +15,19 @@ load ../manual
     [ "$(s3_fetched | sort | uniq -c | awk '{ print $1 }' | xargs)" = "1 1 1" ]
 }
 
+@test "a frozen data set outlives an overwrite in a bucket with versions" {
+    s3_versions=1 begin
+    s3_curl 'bucket?versioning=' -X PUT --data-binary '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>'
+    for name in 0001.jpg 'cats/a b+c.jpg' removed/0003.jpg; do echo "first $name" | s3_put bucket "images/$name" -; done
+    s3_delete bucket images/removed/0003.jpg
+    run -0 typed guides/frozen
+    lacks "no versions"
+    echo second | s3_put bucket images/0001.jpg -
+    s3_delete bucket 'images/cats/a b+c.jpg'
+    [ "$(cv fs ls -1 :/sets/again | xargs)" = "0001.jpg cats" ]
+    [ "$(cv fs cat :/sets/again/0001.jpg ':/sets/again/cats/a b+c.jpg' | xargs)" = "first 0001.jpg first cats/a b+c.jpg" ]
+}
+
 @test "a checkpoint is in the bucket at the end, though it was removed and restored" {
     begin
     run -0 typed guides/checkpoints

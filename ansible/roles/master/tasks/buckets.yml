@@ -8,6 +8,7 @@
     params: "{{ curvine_buckets[item].params | default(omit) }}"
     secrets: "{{ curvine_buckets[item].secrets | default(omit) }}"
     flags: "{{ curvine_buckets[item].flags | default(omit) }}"
+    freeze: "{{ curvine_buckets[item].freeze | default(omit) }}"
     state: "{{ curvine_buckets[item].state | default(omit) }}"
     timeout: "{{ curvine_timeout }}"
   loop: "{{ range(curvine_buckets | length) | list }}"

@@ -1,0 +1,319 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <unistd.h>
+
+#include "base/error.h"
+#include "base/printable.h"
+#include "cli/freeze/freeze.h"
+#include "cli/interrupt.h"
+#include "cli/jobs/job_order.h"
+#include "cli/mount/mount.h"
+#include "cli/mount/store_keys.h"
+#include "wire/meta_flags.h"
+#include "wire/store_name.h"
+
+struct order {
+    struct freeze_set set;
+    struct freeze_wish wish;
+    bool pins, checks;
+    const char *uri, *file, *settings[ATTACHMENT_PARAMS_MAX];
+    unsigned setting_count;
+};
+
+static const struct out_column columns[] = {
+    {"path", OUT_TEXT},     {"uri", OUT_TEXT},   {"state", OUT_TEXT},  {"files", OUT_NUMBER},       {"bytes", OUT_SIZE},
+    {"versions", OUT_BOOL}, {"as_of", OUT_TIME}, {"digest", OUT_TEXT}, {"changed", OUT_BOOL, true},
+};
+
+/* ---- printing ---- */
+
+static void add_set(struct out *o, const struct rec_attachment *m)
+{
+    char path[PATH_MAX + 1], digest[FREEZE_DIGEST_SIZE];
+    const bool frozen = m->freeze.digest.n == FREEZE_DIGEST_BYTES;
+    snprintf(path, sizeof(path), ":" TEXT_FMT, TEXT_ARG(m->path));
+    out_text(o, path);
+    out_text_of(o, m->uri);
+    out_text(o, freeze_state_name(m->freeze.state));
+    out_number_if(o, frozen, m->freeze.files);
+    out_number_if(o, frozen, m->freeze.bytes);
+    out_number(o, m->freeze.versions != FREEZE_NO_VERSIONS);
+    out_number_if(o, m->freeze.state, m->freeze.as_of_ns);
+    out_text(o, frozen ? freeze_digest_format(m->freeze.digest.p, digest) : NULL);
+}
+
+static int print_set(const struct freeze_set *s, bool changed)
+{
+    struct out *o = out_record(columns, array_size(columns));
+    add_set(o, &s->attachment);
+    out_number(o, changed);
+    return cli_print(s->cli, o);
+}
+
+static int list_sets(struct freeze_set *s)
+{
+    struct msg_attachment_list_answer list;
+    const int r = cli_attachment_list(s->cv, &s->list, &list);
+    if (r < 0)
+        return cli_fail(s->cli, r, NULL, "list what is attached");
+    struct out *o = out_table(columns, array_size(columns) - 1);
+    rec_for_each (attachment, m, &list.attachments)
+        if (m.freeze.state)
+            add_set(o, &m);
+    return cli_print(s->cli, o);
+}
+
+static void warn_of_loss(const struct freeze_set *s, bool pins)
+{
+    if (*s->reason)
+        cli_say(s->cli, "%s\n", s->reason);
+    cli_say(
+        s->cli,
+        "it has no versions: once an object is overwritten or deleted, its file can be read only while it is cached\n");
+    if (!pins)
+        cli_say(s->cli, "  to keep all of it in the cache: cv freeze --pin :%s\n", SHELL(s->path));
+}
+
+/* Other commands do a part of the work. What they print is not our result. */
+static int run_aside(struct cli *cli, int (*command)(struct cli *, int, char **), const char *name, char *option,
+                     struct text path)
+{
+    char argument[PATH_MAX + 1];
+    char *argv[] = {argument, argument, option, NULL};
+    const struct cli_command *ours = cli->command;
+    snprintf(argument, sizeof(argument), ":" TEXT_FMT, TEXT_ARG(path));
+    fflush(stdout);
+    const int saved = dup(STDOUT_FILENO);
+    if (saved < 0)
+        return cli_fail(cli, -errno, NULL, "run cv %s", name);
+    dup2(STDERR_FILENO, STDOUT_FILENO);
+    cli->command = cli_command_named(name);
+    optind = 0;
+    const int status = command(cli, option ? 3 : 2, argv);
+    cli->command = ours;
+    fflush(stdout);
+    dup2(saved, STDOUT_FILENO);
+    close(saved);
+    return status;
+}
+
+/* ---- freezing ---- */
+
+static int open_set(struct freeze_set *s, const char *argument)
+{
+    const int status = cli_any_path(s->cli, argument, s->path, sizeof(s->path));
+    char *to = s->path;
+    for (const char *from = s->path; status == CLI_OK && *from; from++) /* as attachments are listed */
+        if (*from != '/' || from == s->path || (from[1] && to[-1] != '/'))
+            *to++ = *from;
+    to -= to > s->path + 1 && to[-1] == '/';
+    *to = '\0';
+    return status ?: cli_connect(s->cli, &s->cv);
+}
+
+static int find_set(struct freeze_set *s)
+{
+    const int r = freeze_set_read(s);
+    if (r == -ENOENT)
+        return cli_fail(s->cli, r, "cv mount lists the attachments; a part of one: cv freeze URI/PREFIX :/NEW",
+                        "no attachment begins at ':%s'", s->path);
+    return r < 0 ? cli_fail(s->cli, r, NULL, "list what is attached") : CLI_OK;
+}
+
+static int read_params(const struct order *o, struct attachment_params *ret)
+{
+    char scheme[16], why[512];
+    int r = attachment_uri_check(o->uri, scheme, sizeof(scheme), why, sizeof(why));
+    for (unsigned i = 0; r >= 0 && i < o->setting_count; i++)
+        r = attachment_params_add(ret, scheme, o->settings[i], "--param", why, sizeof(why));
+    if (r >= 0 && o->file)
+        r = attachment_params_read(ret, scheme, o->file, why, sizeof(why));
+    if (r >= 0)
+        r = store_keys_find(ret, scheme, o->uri, why, sizeof(why));
+    return r < 0 ? cli_usage(o->set.cli, "%s", why) : CLI_OK;
+}
+
+static void tell_interrupted(void *arg)
+{
+    const struct freeze_set *s = arg;
+    cli_say(s->cli, "interrupted: ':%s' may be attached, and is not frozen\n", s->path);
+}
+
+static int attach(struct order *o)
+{
+    struct freeze_set *s = &o->set;
+    struct attachment a = {.uri = o->uri, .path = s->path, .mode = ATTACHMENT_CACHE};
+    char *parent cleanup(freep) = strndup(s->path, max((size_t)(strrchr(s->path, '/') - s->path), (size_t)1));
+    int status = read_params(o, &a.params);
+    o->wish.detaches = status == CLI_OK && freeze_set_read(s) == -ENOENT;
+    const int r = !parent ? -ENOMEM : o->wish.detaches ? curvine_mkdirs(s->cv, parent, 0755) : 0;
+    if (r < 0)
+        status = cli_fail(s->cli, r, NULL, "make the directory above ':%s'", s->path);
+    interrupt_catch(tell_interrupted, s); /* the freeze then fails, and detaches it */
+    interrupt_hold(true);
+    if (status == CLI_OK)
+        status = attachment_add(s->cli, s->cv, &a);
+    interrupt_told();
+    attachment_params_fini(&a.params);
+    return status;
+}
+
+/* The store lags behind its writable attachments. */
+static int flush_writers(struct freeze_set *s, const struct rec_attachment *of)
+{
+    struct store_name frozen, written;
+    if (!store_name_of(of->uri, &of->params, &frozen))
+        return CLI_OK;
+    rec_for_each (attachment, m, &s->attachments) {
+        if (!(m.flags & ATTACHMENT_WRITEBACK) || !store_name_of(m.uri, &m.params, &written) ||
+            store_compare(&frozen, &written) == STORE_OTHER ||
+            !(store_name_is_within(&frozen, &written) || store_name_is_within(&written, &frozen)))
+            continue;
+        if (run_aside(s->cli, cmd_sync_flush, "sync flush", NULL, m.path) != CLI_OK)
+            return cli_fail(s->cli, -CV_DIRTY, "cv sync status --files",
+                            "freeze ':%s', which ':" TEXT_FMT "' writes to", s->path, TEXT_ARG(m.path));
+    }
+    return CLI_OK;
+}
+
+static int check_wish(const struct freeze_set *s, const struct freeze_wish *wish)
+{
+    const struct rec_freeze *f = &s->attachment.freeze;
+    char digest[FREEZE_DIGEST_SIZE];
+    if (f->digest.n != FREEZE_DIGEST_BYTES)
+        return cli_fail(s->cli, -CV_BAD_MESSAGE, NULL, "read the digest of ':%s'", s->path);
+    if (wish->digest && strcmp(freeze_digest_format(f->digest.p, digest), wish->digest) != 0)
+        return cli_fail(s->cli, -CV_FROZEN, NULL, "':%s' has the digest %s", s->path, digest);
+    if (wish->as_of_ns && wish->as_of_ns != f->as_of_ns)
+        return cli_fail(s->cli, -CV_FROZEN, NULL, "':%s' is as of another time", s->path);
+    return CLI_OK;
+}
+
+static int freeze(struct order *o)
+{
+    struct freeze_set *s = &o->set;
+    const struct rec_attachment *m = &s->attachment;
+    const bool changes = m->freeze.state != FREEZE_FROZEN;
+    if (m->mode != ATTACHMENT_CACHE || m->flags & ATTACHMENT_WRITABLE)
+        return cli_fail(s->cli, -EOPNOTSUPP,
+                        m->uri.n ? "freeze its bucket at another path: cv freeze URI :/NEW"
+                                 : "copy it to a bucket with cv copy, and freeze that",
+                        "freeze ':%s', which is writable", s->path);
+    int status = changes ? flush_writers(s, m) : CLI_OK;
+    if (status != CLI_OK && o->wish.detaches)
+        freeze_set_detach(s);
+    if (status == CLI_OK && changes)
+        status = freeze_steps(s, &o->wish);
+    if (status != CLI_OK || (status = check_wish(s, &o->wish) ?: print_set(s, changes)) != CLI_OK)
+        return status;
+    if (!m->freeze.versions && changes)
+        warn_of_loss(s, o->pins);
+    return o->pins ? run_aside(s->cli, cmd_pin, "pin", (char[]){"-r"}, m->path) : CLI_OK;
+}
+
+/* ---- arguments ---- */
+
+enum { OPTION_PIN = 1, OPTION_DIGEST, OPTION_AS_OF, OPTION_NO_VERSIONS, OPTION_CHECK, OPTION_PARAM, OPTION_PARAM_FILE };
+
+static int take_option(struct order *o, int option)
+{
+    struct cli *cli = o->set.cli;
+    switch (option) {
+    case OPTION_PIN: o->pins = true; break;
+    case OPTION_CHECK: o->checks = true; break;
+    case OPTION_NO_VERSIONS: o->wish.no_versions = true; break;
+    case OPTION_PARAM_FILE: o->file = optarg; break;
+    case OPTION_AS_OF:
+        return job_time_parse(cli, optarg, &o->wish.as_of_ns)
+                   ?: o->wish.as_of_ns ? CLI_OK
+                                       : cli_usage(cli, "--as-of %s: expected a time after 1970", optarg);
+    case OPTION_DIGEST:
+        o->wish.digest = optarg;
+        if (strlen(optarg) != FREEZE_DIGEST_SIZE - 1 || optarg[strspn(optarg, "0123456789abcdef")])
+            return cli_usage(cli, "--digest %s: expected the 64 digits that cv freeze has printed", optarg);
+        break;
+    default:
+        if (o->setting_count == array_size(o->settings))
+            return cli_usage(cli, "too many --param");
+        o->settings[o->setting_count++] = optarg;
+    }
+    return CLI_OK;
+}
+
+static int check_arguments(struct order *o, int n, char **arguments)
+{
+    struct cli *cli = o->set.cli;
+    const bool wishes = o->pins || o->wish.no_versions || o->wish.as_of_ns || o->wish.digest;
+    if (n && strstr(arguments[0], "://") && !strchr(":/", arguments[0][0]))
+        o->uri = arguments[0];
+    if (o->uri && n == 1)
+        return cli_usage(cli, "where shall it appear? cv freeze %s :/NAME", SHELL(o->uri));
+    if (n > 1 + (o->uri != NULL))
+        return cli_usage(cli, "expected URI :/PATH, or :/PATH");
+    if (!o->uri && (o->file || o->setting_count))
+        return cli_usage(cli, "parameters belong to a URI; cv mount update changes those of an attachment");
+    if (!n && (wishes || o->checks))
+        return cli_usage(cli, "freeze what?");
+    if (o->checks && (wishes || o->uri))
+        return cli_usage(cli, "--check takes only the path of a frozen data set");
+    if (o->wish.as_of_ns && o->wish.no_versions)
+        return cli_usage(cli, "--as-of needs versions: leave out --no-versions");
+    return CLI_OK;
+}
+
+static int carry_out(struct order *o, int n, char **arguments)
+{
+    struct freeze_set *s = &o->set;
+    if (!n)
+        return cli_connect(s->cli, &s->cv) ?: list_sets(s);
+    const int status = open_set(s, arguments[n - 1]) ?: (o->uri ? attach(o) : CLI_OK) ?: find_set(s);
+    if (status != CLI_OK || !o->checks)
+        return status ?: freeze(o);
+    if (s->attachment.freeze.state != FREEZE_FROZEN)
+        return cli_fail(s->cli, -EINVAL, "cv freeze lists what is", "check ':%s', which is not frozen", s->path);
+    return freeze_check(s);
+}
+
+int cmd_freeze(struct cli *cli, int argc, char **argv)
+{
+    static const struct option options[] = {
+        {"pin", no_argument, NULL, OPTION_PIN},
+        {"digest", required_argument, NULL, OPTION_DIGEST},
+        {"as-of", required_argument, NULL, OPTION_AS_OF},
+        {"no-versions", no_argument, NULL, OPTION_NO_VERSIONS},
+        {"check", no_argument, NULL, OPTION_CHECK},
+        {"param", required_argument, NULL, OPTION_PARAM},
+        {"param-file", required_argument, NULL, OPTION_PARAM_FILE},
+        {0},
+    };
+    struct order o = {.set.cli = cli};
+    int status = CLI_OK;
+    for (int c; status == CLI_OK && (c = cli_option(cli, argc, argv, "", options)) != -1;) {
+        if (c == '?')
+            return cli_option_status();
+        status = take_option(&o, c);
+    }
+    status = status ?: check_arguments(&o, argc - optind, argv + optind) ?: carry_out(&o, argc - optind, argv + optind);
+    freeze_set_fini(&o.set);
+    return status;
+}
+
+int cmd_thaw(struct cli *cli, int argc, char **argv)
+{
+    struct freeze_set s cleanup(freeze_set_fini) = {cli};
+    if (cli_option(cli, argc, argv, "", NULL) != -1)
+        return cli_option_status();
+    if (argc - optind != 1)
+        return cli_usage(cli, "expected the path of one frozen data set");
+    const int status = open_set(&s, argv[optind]) ?: find_set(&s);
+    if (status != CLI_OK)
+        return status;
+    const bool changes = s.attachment.freeze.state;
+    const int r = changes ? freeze_set_step(&s, &(struct rec_freeze){0}) : 0;
+    if (r < 0)
+        return cli_fail(cli, r, NULL, "thaw ':%s'", s.path);
+    s.attachment.freeze = (struct rec_freeze){0};
+    if (cli->form >= OUT_AS_JSON)
+        return print_set(&s, changes);
+    print_text(stdout, changes ? "':%s' follows its store again\n" : "':%s' is not frozen\n", s.path);
+    return CLI_OK;
+}

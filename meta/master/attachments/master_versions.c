@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "meta/master/attachments/master_versions.h"
+
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "wire/freeze.h"
+
+#define ASK_NS (15 * NS_PER_S)
+
+/* A store tells whole seconds. So the freeze has the objects of this second, too, and lists after it. */
+static int take_time(struct master_ufs_check *c)
+{
+    struct rec_freeze *f = c->freeze;
+    const bool has_history = f->versions == FREEZE_HISTORY;
+    const uint64_t now_ns = has_history ? c->store_ns + NS_PER_S : clock_wall_ns();
+    if (f->as_of_ns && (!has_history || f->as_of_ns > now_ns)) {
+        snprintf(c->message, sizeof(c->message), "%s",
+                 has_history ? "that time is still to come"
+                             : "only a bucket whose old versions we may list can show an earlier time");
+        return -EINVAL;
+    }
+    f->as_of_ns = f->as_of_ns ?: now_ns;
+    return 0;
+}
+
+static void conclude(struct master_ufs_check *c, int r)
+{
+    const bool refused = r == -EOPNOTSUPP || r == -EACCES || r == -CV_BAD_MESSAGE;
+    if (r < 0) {
+        c->freeze->versions = FREEZE_NO_VERSIONS;
+        snprintf(c->message, sizeof(c->message), "%s", r == -EOPNOTSUPP ? "" : c->op.message);
+    }
+    if (r == -EACCES)
+        snprintf(c->message, sizeof(c->message), "the keys may not %s", c->versions_right);
+    c->versions_done(c, r == 0 || refused ? take_time(c) : r);
+}
+
+/* Only a refusal counts: the object may be archived, or gone by now. */
+static void version_seen(struct ufs_op *op)
+{
+    const bool counts = op->result == -EACCES || op->result == -ECANCELED;
+    conclude(container_of(op, struct master_ufs_check, op), counts ? op->result : 0);
+}
+
+static int take_first(struct ufs_op *op, const struct ufs_entry *e)
+{
+    struct master_ufs_check *c = container_of(op, struct master_ufs_check, op);
+    memcpy(c->first_version, e->version, sizeof(e->version));
+    return buf_append(&c->first_key, e->key.p, e->key.n);
+}
+
+static void listed(struct ufs_op *op)
+{
+    struct master_ufs_check *c = container_of(op, struct master_ufs_check, op);
+    if (op->result < 0 || !*c->first_version)
+        return conclude(c, op->result ?: -EOPNOTSUPP);
+    c->versions_right = "read versions (s3:GetObjectVersion)";
+    *op = (struct ufs_op){.deadline_ns = clock_ns() + ASK_NS, .seek = UFS_SEEK_OBJECT, .version = c->first_version};
+    ufs_stat(c->ufs, op, (struct text){(const char *)c->first_key.p, (uint32_t)c->first_key.n}, version_seen);
+}
+
+static void versioning_seen(struct ufs_op *op)
+{
+    struct master_ufs_check *c = container_of(op, struct master_ufs_check, op);
+    if (op->result < 0)
+        return conclude(c, op->result);
+    c->freeze->versions = op->entry.mtime_ns ? FREEZE_HISTORY : FREEZE_VERSIONS;
+    c->store_ns = op->entry.mtime_ns;
+    c->versions_right = "list versions (s3:ListBucketVersions)";
+    *op = (struct ufs_op){.deadline_ns = clock_ns() + ASK_NS, .as_of_ns = UINT64_MAX, .plain = true};
+    ufs_list(c->ufs, op, TEXT(""), TEXT(""), 1, true, take_first, listed);
+}
+
+void master_versions_ask(struct master_ufs_check *c, void (*done)(struct master_ufs_check *c, int result))
+{
+    c->versions_done = done;
+    c->message[0] = '\0';
+    if (!c->freeze->versions)
+        return conclude(c, 0);
+    c->versions_right = "ask whether the bucket keeps versions (s3:GetBucketVersioning; storage.buckets.get at Google)";
+    c->op = (struct ufs_op){.deadline_ns = clock_ns() + ASK_NS};
+    ufs_check_versions(c->ufs, &c->op, versioning_seen);
+}

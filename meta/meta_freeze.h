@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Frozen attachments (wire/freeze.h): the steps of a freeze, and what each state allows. */
+#pragma once
+
+#include "meta/meta_core.h"
+#include "wire/freeze.h"
+
+/* No import changes its rows. */
+bool freeze_is_closed(const struct run *u, uint32_t attachment);
+
+/* May an import or a sweep go on in this directory? Errors: -ECANCELED its rows stay, and are all there is; -CV_BUSY wait until
+ * the freeze lists again. */
+int freeze_admits(const struct run *u, const struct meta_inode *dir, const struct meta_import *what);
+
+/* The version of its object that a file is read from; empty: the current one. */
+struct text freeze_version_of(const struct run *u, const struct meta_inode *i);
+
+/* MSG attachment_update with `freezes`, of an administrator, for this attachment. */
+int freeze_step(struct run *u, const struct meta_attachment_row *attachment);

@@ -1,0 +1,113 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The table of prices in docs/reference/requests.md; `pytest -s` prints it. Each program runs on the bucket, and then by each way."""
+import contextlib
+import os
+import re
+import socket
+import socketserver
+import subprocess
+import sys
+import threading
+import time
+
+import pytest
+
+import curvine
+from test_unchanged import CATALOG, TABLE, gateway  # noqa: F401
+
+LIST = 12.5  # GETs, at the prices of S3. A HEAD costs one
+LOOK_UP = LIST + 1
+STALENESS_S = 10
+
+FILES = "fs.pipe({f'{URL}/a/b/d{d}/f{f}': b'sample' for d in range(4) for f in range(20)})"
+PARTS = f"""{TABLE}; import pyarrow.parquet as pq
+for n in range(12):
+    pq.write_table(table, f'{{URL}}/a/t/day={{n % 3}}/{{n}}.parquet', filesystem=fs)"""
+ICEBERG = f"""{CATALOG}{TABLE}
+catalog.create_namespace('a'); t = catalog.create_table('a.t', table.schema)
+for _ in range(4):
+    t.append(table)"""
+# A table names its files by their URLs.
+MOUNTED_URLS = """import pyiceberg.io.fsspec, fsspec.implementations.local
+class Mounted(fsspec.implementations.local.LocalFileSystem):
+    @classmethod
+    def _strip_protocol(cls, path):
+        return path.replace(URL, TOP)
+if TOP != URL:
+    pyiceberg.io.fsspec.SCHEME_TO_FS['s3'] = lambda *settings: Mounted()
+"""
+# How the objects are written, how they are read, and how many directories lie on the way to them.
+PROGRAMS = {
+    "cat": (FILES, "assert fs.open(TOP + '/a/b/d1/f7').read() == b'sample'", 4),
+    "ls": (FILES, "assert len(fs.ls(TOP + '/a/b/d1', detail=True)) == 20", 4),
+    "find": (FILES, "assert len(fs.find(TOP + '/a')) == 80", 7),
+    "epoch": (FILES, """import random
+for name in random.Random(1).sample(fs.find(TOP + '/a'), 80):
+    assert fs.open(name).read() == b'sample'""", 7),
+    "pyarrow": (PARTS, """import pyarrow.parquet as pq
+assert len(pq.read_table(TOP.removeprefix('s3://') + '/a/t', filesystem=fs)) == 60000""", 6),
+    "DuckDB": (PARTS, """import duckdb
+db = duckdb.connect(config={'autoinstall_known_extensions': False, 'autoload_known_extensions': False})
+if TOP == URL:
+    db.register_filesystem(fs)
+assert db.sql(f"select count(*), max(n) from '{TOP}/a/t/*/*.parquet'").fetchone() == (60000, 4999)""", 6),
+    "Iceberg": (ICEBERG, MOUNTED_URLS + CATALOG + "assert len(catalog.load_table('a.t').scan().to_arrow()) == 20000", 5),
+}
+
+
+class Meter(socketserver.BaseRequestHandler):
+    """Passes a connection on to the S3 server, and notes the price of each request."""
+
+    def handle(self):
+        with socket.create_connection(self.server.store) as store, contextlib.suppress(OSError):
+            threading.Thread(target=self.answer, args=[store], daemon=True).start()
+            while data := self.request.recv(1 << 16):
+                self.server.prices += [LIST if b"prefix=" in path else 1 for path in re.findall(rb"^(?:GET|HEAD) (\S+) HTTP", data)]
+                store.sendall(data)
+
+    def answer(self, store):
+        with contextlib.suppress(OSError):
+            while data := store.recv(1 << 16):
+                self.request.sendall(data)
+
+
+@pytest.fixture
+def meter(bucket):
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Meter) as server:
+        server.daemon_threads, server.prices = True, []
+        server.store = "127.0.0.1", int(bucket.params["endpoint"].rsplit(":", 1)[1])
+        server.socket.listen(256)
+        bucket.params["endpoint"] = bucket.environment["AWS_ENDPOINT_URL"] = f"http://127.0.0.1:{server.server_address[1]}"
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield server
+        server.shutdown()
+
+
+@pytest.mark.parametrize("name", PROGRAMS)
+def test_the_price_is_bounded(name, bucket, cluster, gateway, meter, mounted, tmp_path):  # noqa: F811
+    def price(code, top=bucket.url, **variables):
+        meter.prices.clear()
+        start = f"import fsspec; URL = {bucket.url!r}; TOP = {top!r}; fs = fsspec.url_to_fs(TOP)[0]\n"
+        subprocess.run([sys.executable, "-c", start + code], check=True, cwd=tmp_path,
+                       env=os.environ | bucket.environment | {"AWS_DEFAULT_REGION": "r"} | variables)
+        return sum(meter.prices)
+
+    write, read, directories = PROGRAMS[name]
+    path = f"/{bucket.name}"
+    price(write)
+    direct, faults = price(read), []
+    for way in "gateway", "kept paths", "mount":
+        curvine.attach(bucket.url, path, params=bucket.params | {"max_staleness": "1h"})
+        how = {"top": str(mounted(path))} if way == "mount" else gateway if way == "gateway" else {"CURVINE_URLS": "s3"}
+        cold, warm = price(read, **how), price(read, **how)
+        cluster.cv("mount", "update", f":{path}", "--param", f"max_staleness={STALENESS_S}s")
+        time.sleep(STALENESS_S + 0.1)  # the promise itself
+        began = time.monotonic()
+        later = price(read, **how)
+        periods = (time.monotonic() - began) // (0.8 * STALENESS_S) + 1  # on a slow machine
+        print(f"\n| {name} | {way} | {direct:g} | {cold:g} | {warm:g} | {later:g} |", end="")
+        if cold > 2 * direct + directories * LOOK_UP or warm > direct or later > direct * periods:
+            faults.append(way)
+        if way != "mount":
+            cluster.cv("umount", "--yes", f":{path}")
+    assert not faults

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Values in the record freeze (docs/guides/frozen.md). They are stored: retired, never reused.
+ *
+ *      THAWED ──► LISTING ──► CLOSED ──► FROZEN ──► THAWED
+ *                    ^──────────┘ the second listing differed
+ *
+ * The rows of a read-only attachment are its snapshot, because every fetch checks the identity that a row has. `cv freeze` imports all
+ * names while the attachment is LISTING. From CLOSED on, no import changes a row. So a second listing that finds no difference proves
+ * that the rows are whole, and that the store had them all at one time.
+ */
+#pragma once
+
+#include <stdint.h>
+
+enum freeze_state { FREEZE_THAWED, FREEZE_LISTING, FREEZE_CLOSED, FREEZE_FROZEN };
+
+static inline const char *freeze_state_name(uint8_t state)
+{
+    return state == FREEZE_THAWED ? "thawed" : state == FREEZE_FROZEN ? "frozen" : "freezing";
+}
+
+enum freeze_versions {
+    FREEZE_NO_VERSIONS,
+    FREEZE_VERSIONS, /* files have the ids of their versions */
+    FREEZE_HISTORY,  /* and listings show the bucket as of a time */
+};
+
+#define FREEZE_DIGEST_BYTES 32
