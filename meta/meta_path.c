@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "meta/meta_path.h"
 
+#include <dirent.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/stat.h>
@@ -105,4 +106,25 @@ struct text meta_path_any_file(const struct meta *m, struct meta_inode *dir)
         }
     }
     return TEXT("");
+}
+
+/* Takes its names from the budget. A level costs one, so that bounds the depth, too. */
+static bool is_listed_within(const struct meta *m, uint64_t directory, uint32_t *budget)
+{
+    struct meta_inode i;
+    const struct node *d = tree_node(&m->tree, directory);
+    if (!meta_path_inode(m, directory, &i) || !(d->flags & NODE_COMPLETE) || i.entries >= *budget ||
+        i.flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN))
+        return false;
+    *budget -= (uint32_t)i.entries;
+    for (const struct name *n = i.nlink > 2 ? tree_first(&m->tree, d) : NULL; n; n = tree_next(&m->tree, n))
+        if (name_child(n) && n->object.type == DT_DIR && !is_listed_within(m, name_child(n), budget))
+            return false;
+    return true;
+}
+
+bool meta_path_is_small_tree(const struct meta *m, uint64_t directory, uint32_t names)
+{
+    struct meta_inode i;
+    return meta_path_inode(m, directory, &i) && i.nlink > 2 && is_listed_within(m, directory, &names);
 }

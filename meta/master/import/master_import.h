@@ -117,6 +117,8 @@ struct master_import_sink {
     uint64_t (*unlisted)(void *arg, uint64_t parent, struct text name);
     /* The directory at this path, if it has names, or 0; and whether it has all. It answers at once. May be NULL. */
     uint64_t (*visited)(void *arg, uint32_t attachment, struct text path, bool *ret_listed);
+    /* As meta_path_is_small_tree(). It answers at once. May be NULL. */
+    bool (*is_small_tree)(void *arg, uint64_t directory, uint32_t names);
     /* The freeze of an attachment, without its digest. It answers at once. May be NULL. */
     struct rec_freeze (*freeze)(void *arg, uint32_t attachment);
 };

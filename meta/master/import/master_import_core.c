@@ -358,6 +358,15 @@ static uint64_t core_visited(void *arg, uint32_t attachment, struct text path, b
     return found ? i.id : 0;
 }
 
+static bool core_is_small_tree(void *arg, uint64_t directory, uint32_t names)
+{
+    struct master_import_core *c = arg;
+    master_core_read_lock(c->core);
+    const bool is = meta_path_is_small_tree(c->core->meta, directory, names);
+    master_core_unlock(c->core);
+    return is;
+}
+
 static struct rec_freeze core_freeze(void *arg, uint32_t attachment)
 {
     struct master_import_core *c = arg;
@@ -400,6 +409,6 @@ struct master_import_core *master_import_core_free(struct master_import_core *c)
 
 struct master_import_sink master_import_core_sink(struct master_import_core *c)
 {
-    return (struct master_import_sink){c,           core_import,   core_place,   core_sweep, core_mark,
-                                       core_recall, core_unlisted, core_visited, core_freeze};
+    return (struct master_import_sink){c,           core_import,   core_place,   core_sweep,         core_mark,
+                                       core_recall, core_unlisted, core_visited, core_is_small_tree, core_freeze};
 }

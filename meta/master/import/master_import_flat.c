@@ -75,7 +75,8 @@ static size_t first_from(const struct flat_page *p, struct text key)
 /* A directory without a key in the page is newer than the page. */
 static bool has_directory(const struct flat_page *p, struct text prefix)
 {
-    if (text_compare(prefix, import_text(&p->after)) <= 0)
+    const int order = text_compare(prefix, import_text(&p->after));
+    if (order < 0 || (order == 0 && !p->from_top))
         return false;
     if (p->described)
         return p->last && prefix.n + 1 == p->after.n && memcmp(prefix.p, p->after.p, prefix.n - 1) == 0;
@@ -92,6 +93,17 @@ struct flat_page *flat_page_new(uint32_t attachment, struct text prefix, uint32_
         return flat_page_free(p);
     p->attachment = attachment;
     p->tree_n = tree_n;
+    return p;
+}
+
+struct flat_page *flat_page_of_tree(uint32_t attachment, struct text prefix)
+{
+    struct flat_page *p = calloc(1, sizeof(*p));
+    if (!p || buf_printf(&p->after, TEXT_FMT, TEXT_ARG(prefix.n ? prefix : TEXT(""))) < 0)
+        return flat_page_free(p);
+    p->attachment = attachment;
+    p->tree_n = prefix.n;
+    p->from_top = true;
     return p;
 }
 

@@ -34,6 +34,7 @@ struct flat_page {
     uint64_t asked_ns;
     struct buf after; /* it has the keys after this one */
     uint32_t tree_n;  /* that share so many bytes with it */
+    bool from_top;    /* `after` is that tree, and the page begins with the tree's first key */
     bool last;        /* all of them; otherwise up to its last key */
     bool described;   /* it has only the entries of its first directory, with their metadata */
     bool restores;    /* it was listed with attributes */
@@ -69,6 +70,8 @@ void import_flat_keep(struct import_flat *f, struct flat_page *p);
 
 /* An empty page that begins at this directory. NULL: no memory. */
 struct flat_page *flat_page_new(uint32_t attachment, struct text prefix, uint32_t tree_n);
+/* One for this directory and all below it. */
+struct flat_page *flat_page_of_tree(uint32_t attachment, struct text prefix);
 struct flat_page *flat_page_free(struct flat_page *p);
 int flat_page_add(struct flat_page *p, const struct ufs_entry *e); /* in the order of keys. Errors: -ENOMEM */
 /* Gives what ufs_list() would give for the directory. Errors: those of each. */

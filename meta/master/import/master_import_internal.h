@@ -161,6 +161,8 @@ struct import_plan import_plan(struct import_directory *d, const struct master_i
 void import_tree_init(struct master_import *m);
 void import_tree_stop(struct master_import *m);
 void import_tree_fini(struct master_import *m);
+/* A program lists an old directory. If it was the top of a small walk, a page for all of its tree; or NULL. */
+struct flat_page *import_tree_page(const struct import_directory *d);
 /* A directory that is old, or will be soon, was used. Renewing it alone would cost so many HEADs. Returns whether the
  * renewal of a tree around it is under way. */
 bool import_tree_pay(struct import_directory *d, const struct master_import_wait *w, uint32_t heads, uint64_t now);

@@ -308,7 +308,8 @@ static void flat_ask(struct listing *l, struct ufs *u)
     l->flat->asked_ns = clock_ns();
     l->op = (struct ufs_op){.deadline_ns = l->flat->asked_ns + FLAT_NS, .one_page = true};
     l->op.attributes = l->flat->restores = master_ufs_restores(l->of->import->ufs, l->of->attachment);
-    ufs_list(u, &l->op, (struct text){after.p, l->flat->tree_n}, after, IMPORT_PAGE_KEYS, true, flat_each, flat_done);
+    ufs_list(u, &l->op, (struct text){after.p, l->flat->tree_n}, l->flat->from_top ? TEXT("") : after, IMPORT_PAGE_KEYS,
+             true, flat_each, flat_done);
 }
 
 /* If a flat page has the directory, the listing is as old as that page. */

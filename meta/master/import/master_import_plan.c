@@ -107,7 +107,9 @@ struct import_plan import_plan(struct import_directory *d, const struct master_i
         import_walk_visit(d, w->oldest_ns, now);
     if (is_small || needs_all) {
         plan.from_flat = import_flat_page_of(d, w->oldest_ns) || (needs_all && import_walk_brings(d, w->oldest_ns));
-        if (guess == GUESS_ALL && arrives && is_small && w->uses != IMPORT_USES_AHEAD && !w->was_object)
+        if (guess == GUESS_ALL && needs_all && w->known && !plan.from_flat)
+            plan.flat = import_tree_page(d);
+        if (!plan.flat && guess == GUESS_ALL && arrives && is_small && w->uses != IMPORT_USES_AHEAD && !w->was_object)
             plan.flat = import_flat_visit(&m->flat, d->attachment, import_prefix_of(d), plan.from_flat, now);
     }
     if (w->in_tree && !w->uses && !plan.from_flat)

@@ -285,6 +285,17 @@ bool import_tree_pay(struct import_directory *d, const struct master_import_wait
     return paid->asking || may_ask(paid);
 }
 
+/* That page costs no more than the directory's own. A tenth of it is left for new keys. */
+struct flat_page *import_tree_page(const struct import_directory *d)
+{
+    const struct master_import *m = d->import;
+    if (!m->sink.is_small_tree || master_ufs_is_writable(m->ufs, d->attachment) ||
+        master_ufs_restores(m->ufs, d->attachment) ||
+        !m->sink.is_small_tree(m->sink.arg, d->inode, IMPORT_PAGE_KEYS / 10 * 9))
+        return NULL;
+    return flat_page_of_tree(d->attachment, import_prefix_of(d));
+}
+
 /* ---- life ---- */
 
 void import_tree_init(struct master_import *m)

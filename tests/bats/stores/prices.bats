@@ -72,6 +72,16 @@ epoch() {
     costs 138 11 find m
 }
 
+@test "one LIST renews a small tree, and shows what has changed in it" {
+    data_set
+    find m >/dev/null
+    sed -i 's|d3/f20|d9/new|; /d5/d' keys
+    printf 'a/b/\t{"body": ""}\n' >>keys
+    expire
+    find m -type f -printf '%P\n' | LC_ALL=C sort | diff - <(grep -v body keys | LC_ALL=C sort)
+    [ "$(requests LIST)" -le "$(periods)" ]
+}
+
 @test "the price of an epoch" {
     data_set
     costs 640 10 epoch

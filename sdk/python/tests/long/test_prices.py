@@ -17,7 +17,7 @@ from test_unchanged import CATALOG, TABLE, gateway  # noqa: F401
 
 LIST = 12.5  # GETs, at the prices of S3. A HEAD costs one
 LOOK_UP = LIST + 1
-STALENESS_S = 10
+STALENESS_S = 6
 
 FILES = "fs.pipe({f'{URL}/a/b/d{d}/f{f}': b'sample' for d in range(4) for f in range(20)})"
 PARTS = f"""{TABLE}; import pyarrow.parquet as pq
@@ -50,9 +50,13 @@ assert len(pq.read_table(TOP.removeprefix('s3://') + '/a/t', filesystem=fs)) == 
 db = duckdb.connect(config={'autoinstall_known_extensions': False, 'autoload_known_extensions': False})
 if TOP == URL:
     db.register_filesystem(fs)
-assert db.sql(f"select count(*), max(n) from '{TOP}/a/t/*/*.parquet'").fetchone() == (60000, 4999)""", 6),
+assert db.sql(f"select count(*), max(n) from '{TOP}/a/t/*/*.parquet'").fetchall() == [(60000, 4999)]""", 6),
     "Iceberg": (ICEBERG, MOUNTED_URLS + CATALOG + "assert len(catalog.load_table('a.t').scan().to_arrow()) == 20000", 5),
 }
+# These open files in so many directories that nobody has listed. Each takes two more look-ups, and then its listing.
+UNLISTED = {("epoch", "kept paths"): 4, ("pyarrow", "kept paths"): 3, ("DuckDB", "kept paths"): 3,
+            ("Iceberg", "kept paths"): 2, ("Iceberg", "gateway"): 2, ("Iceberg", "mount"): 2}
+END = "\nimport os; os._exit(0)"  # pyarrow often aborts in Python's shutdown
 
 
 class Meter(socketserver.BaseRequestHandler):
@@ -64,6 +68,7 @@ class Meter(socketserver.BaseRequestHandler):
             while data := self.request.recv(1 << 16):
                 self.server.prices += [LIST if b"prefix=" in path else 1 for path in re.findall(rb"^(?:GET|HEAD) (\S+) HTTP", data)]
                 store.sendall(data)
+            store.shutdown(socket.SHUT_RDWR)
 
     def answer(self, store):
         with contextlib.suppress(OSError):
@@ -88,7 +93,7 @@ def test_the_price_is_bounded(name, bucket, cluster, gateway, meter, mounted, tm
     def price(code, top=bucket.url, **variables):
         meter.prices.clear()
         start = f"import fsspec; URL = {bucket.url!r}; TOP = {top!r}; fs = fsspec.url_to_fs(TOP)[0]\n"
-        subprocess.run([sys.executable, "-c", start + code], check=True, cwd=tmp_path,
+        subprocess.run([sys.executable, "-c", start + code + END], check=True, cwd=tmp_path,
                        env=os.environ | bucket.environment | {"AWS_DEFAULT_REGION": "r"} | variables)
         return sum(meter.prices)
 
@@ -106,7 +111,8 @@ def test_the_price_is_bounded(name, bucket, cluster, gateway, meter, mounted, tm
         later = price(read, **how)
         periods = (time.monotonic() - began) // (0.8 * STALENESS_S) + 1  # on a slow machine
         print(f"\n| {name} | {way} | {direct:g} | {cold:g} | {warm:g} | {later:g} |", end="")
-        if cold > 2 * direct + directories * LOOK_UP or warm > direct or later > direct * periods:
+        look_ups = directories + 3 * UNLISTED.get((name, way), 0)
+        if cold > 2 * direct + look_ups * LOOK_UP or max(warm, later / periods) > direct + 1:  # a HEAD confirms the path
             faults.append(way)
         if way != "mount":
             cluster.cv("umount", "--yes", f":{path}")
