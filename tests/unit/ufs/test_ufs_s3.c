@@ -85,7 +85,7 @@ static const char page_text[] =
 TEST(a_page_is_parsed_and_sorted)
 {
     struct bucket_page p cleanup(bucket_page_fini) = {0};
-    ck_assert_int_eq(s3_read_page(NULL, text_of(page_text), &p), 0);
+    ck_assert_int_eq(s3_read_page(&(struct bucket_job){.op = &(struct ufs_op){0}}, text_of(page_text), &p), 0);
     const struct bucket_page_entry *e = p.entries;
     ck_assert_uint_eq(p.count, 3);
     ck_assert_str_eq(ufs_string(&p.token), "tok/en==");
@@ -111,7 +111,8 @@ TEST(what_is_no_listing_is_refused)
     };
     for (size_t i = 0; i < array_size(bad); i++) {
         struct bucket_page p cleanup(bucket_page_fini) = {0};
-        ck_assert_int_eq(s3_read_page(NULL, text_of(bad[i]), &p), -CV_BAD_MESSAGE);
+        ck_assert_int_eq(s3_read_page(&(struct bucket_job){.op = &(struct ufs_op){0}}, text_of(bad[i]), &p),
+                         -CV_BAD_MESSAGE);
     }
 }
 
@@ -137,7 +138,7 @@ TEST(a_page_says_whether_more_follow_where_they_begin_and_of_which_version_it_is
         struct bucket_page p cleanup(bucket_page_fini) = {0};
         char text[300];
         snprintf(text, sizeof(text), "<ListBucketResult>%s</ListBucketResult>", pages[i].text);
-        ck_assert_int_eq(s3_read_page(NULL, text_of(text), &p), 0);
+        ck_assert_int_eq(s3_read_page(&(struct bucket_job){.op = &(struct ufs_op){0}}, text_of(text), &p), 0);
         ck_assert_int_eq(p.more, pages[i].rest.more);
         ck_assert_int_eq(p.first_version, pages[i].rest.first_version);
         ck_assert(text_equal(ufs_text(&p.marker), text_of(pages[i].rest.marker)));
