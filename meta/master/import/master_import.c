@@ -179,6 +179,8 @@ static void admit(struct import_directory *d, struct master_import_wait *w, uint
 {
     w->began_ns = now;
     w->of_listing = false;
+    if (import_freeze_answers(d, w))
+        return;
     if (w->forgets)
         return forget_files(d, w);
     const bool has_all = !w->name.n && import_kind_of(d) == UFS_UNLISTABLE; /* it shows the names that were looked up */

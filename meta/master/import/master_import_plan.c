@@ -33,8 +33,9 @@ static bool is_burst(struct import_directory *d, uint64_t now)
 
 static enum master_ufs_guess guess_of(const struct import_directory *d, const struct master_import_wait *w)
 {
-    enum master_ufs_guess guess =
-        w->staleness_ns < NS_PER_S ? GUESS_NOTHING : master_ufs_guess(d->import->ufs, d->attachment);
+    enum master_ufs_guess guess = w->staleness_ns < NS_PER_S || import_freeze_of(d).state
+                                      ? GUESS_NOTHING
+                                      : master_ufs_guess(d->import->ufs, d->attachment);
     return guess == GUESS_LISTED && !d->listed && (w->name.n || w->uses) ? GUESS_NOTHING : guess;
 }
 
@@ -111,7 +112,9 @@ struct import_plan import_plan(struct import_directory *d, const struct master_i
         import_walk_visit(d, w->oldest_ns, now);
     if (is_small || needs_all) {
         plan.from_flat = import_flat_page_of(d, w->oldest_ns) || (needs_all && import_walk_brings(d, w->oldest_ns));
-        if (guess == GUESS_ALL && arrives && is_small && w->uses != IMPORT_USES_AHEAD && !w->was_object)
+        if (guess == GUESS_ALL && needs_all && w->known && !plan.from_flat)
+            plan.flat = import_tree_page(d);
+        if (!plan.flat && guess == GUESS_ALL && arrives && is_small && w->uses != IMPORT_USES_AHEAD && !w->was_object)
             plan.flat = import_flat_visit(&m->flat, d->attachment, import_prefix_of(d), plan.from_flat, now);
     }
     if (w->in_tree && !w->uses && !plan.from_flat)

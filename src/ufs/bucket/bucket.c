@@ -14,7 +14,11 @@
 
 void bucket_check(struct ufs *u, struct ufs_op *op)
 {
-    struct bucket_job *j = bucket_job_new(op, BUCKET_CHECK, TEXT(""));
+    struct bucket_job *j = bucket_job_new(op, op->as_of_ns ? BUCKET_VERSIONING : BUCKET_CHECK, TEXT(""));
+    if (op->as_of_ns && j->dialect->lists_no_history)
+        return bucket_job_end_later(j, 0);
+    if (op->as_of_ns && bucket_of(j)->any_order) /* see bucket_page.needs_order */
+        return bucket_job_end_later(j, -EOPNOTSUPP);
     j->wants_names = true;
     bucket_job_send(j);
 }
@@ -24,6 +28,7 @@ void bucket_stat(struct ufs *u, struct ufs_op *op, struct text key)
     /* HEAD of the bucket's root would ask for something else. */
     bool root = key.n == 0;
     struct bucket_job *j = bucket_job_new(op, root ? BUCKET_CHECK : BUCKET_STAT, key);
+    j->recursive = op->as_of_ns; /* a prefix would prove nothing */
     if (!root && op->seek == UFS_SEEK_DIRECTORY)
         bucket_job_seek_directory(j);
     else
@@ -128,12 +133,12 @@ static int take_exclusive(struct ufs *u, char *message, size_t size)
     return 0;
 }
 
-/* Amazon's directory buckets have this suffix. They neither sort their keys nor take start-after. */
+/* Amazon's directory buckets neither sort their keys nor take start-after. */
 static int take_order(struct ufs *u, struct bucket *b, char *message, size_t size)
 {
-    const char *order = ufs_param(u, "order"), *suffix = strstr(b->name, "--x-s3");
+    const char *order = ufs_param(u, "order");
     if (!*order)
-        order = suffix && strcmp(suffix, "--x-s3") == 0 ? "any" : b->place.aws ? "sorted" : "";
+        order = bucket_is_directory_bucket(b->name) ? "any" : b->place.aws ? "sorted" : "";
     b->any_order = strcmp(order, "any") == 0;
     b->saw_order = strcmp(order, "sorted") == 0;
     if (*order && !b->any_order && !b->saw_order)

@@ -13,7 +13,8 @@ static void sign_for_amazon(struct bucket_job *j, const char *host, const char *
     bucket_request_point(j);
     if (!bucket_is_signed(j))
         return;
-    const struct s3_credentials credentials = {keys->access_key, keys->secret_key, keys->session_token, s->region};
+    const struct s3_credentials credentials = {keys->access_key, keys->secret_key, keys->session_token, s->region,
+                                               bucket_is_directory_bucket(s->bucket.name) ? "s3express" : NULL};
     const struct s3_to_sign request = {
         .method = q->method,
         .host = host,
@@ -64,6 +65,7 @@ int s3_build_with(struct bucket_job *j,
     ufs_print_encoded(&path, key, true);
     if (bucket_is_listing(j))
         s3_list_query(j, &listing);
+    ufs_print_field(&listing, "versionId", bucket_request_version(j));
     const char *query = ufs_string(j->call ? &j->call->query : &listing);
     ufs_print(&j->url, "%s%s%s%s", place->base, ufs_string(&path), *query ? "?" : "", query);
     bucket_request_headers(j, "range");
