@@ -62,6 +62,10 @@ struct local_size {
  * again. */
 int local_set_up(struct cli *cli, const char *dir, struct local_size size);
 
+/* Set the cluster up with this size unless it is there, and start what does not run (local_up.c). From then on the command works on
+ * this cluster, and cli keeps dir. Returns a status. */
+int local_up(struct cli *cli, const char *dir, struct local_size size, bool gateway);
+
 /* The pid of the daemon that runs on its folder; 0: none. */
 pid_t local_pid(const char *dir, const struct local_daemon *d);
 

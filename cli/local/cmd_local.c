@@ -4,22 +4,17 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/file.h"
 #include "base/printable.h"
-#include "client/cluster_map.h"
-#include "cli/connect.h"
 #include "cli/local.h"
 #include "cli/process.h"
 #include "cli/mount/unmount.h"
 #include "cli/unsaved.h"
 
-#define UP_MS       60000
-#define DOWN_MS     60000
-#define REGISTER_MS 5000 /* the next command may need the worker */
+#define DOWN_MS 60000
 
 /* Behind the options. */
 static int find_dir(struct cli *cli, int argc, char *dir, size_t size)
@@ -33,86 +28,7 @@ static int find_dir(struct cli *cli, int argc, char *dir, size_t size)
     return r < 0 ? cli_fail(cli, r, "say which: --dir DIR", "directory") : CLI_OK;
 }
 
-static uint64_t deadline(const struct cli *cli, uint64_t otherwise_ms)
-{
-    return clock_ns() + (cli->timeout_ms ? cli->timeout_ms : otherwise_ms) * NS_PER_MS;
-}
-
 /* ---- up ---------------------------------------------------------------------------------------------------------------------- */
-
-static int start_all(struct cli *cli, const char *dir)
-{
-    uint64_t until = deadline(cli, UP_MS);
-    struct local_daemon daemons[LOCAL_DAEMONS_MAX];
-    unsigned n = local_daemons(dir, daemons);
-    for (const struct local_daemon *d = daemons; d < daemons + n; d++) {
-        pid_t pid = local_pid(dir, d);
-        uint64_t start = clock_ns();
-        if (pid) {
-            fprintf(stderr, "%-10s runs already (pid %d)\n", d->name, (int)pid);
-            continue;
-        }
-        int status = local_start(cli, dir, d, until, &pid);
-        if (status != CLI_OK)
-            return status;
-        fprintf(stderr, "%-10s ready after %llu ms (pid %d)\n", d->name,
-                (unsigned long long)((clock_ns() - start) / NS_PER_MS), (int)pid);
-    }
-    return CLI_OK;
-}
-
-/* The root of a new namespace is root's. Who starts the daemons may speak for root, and gets it: it is their cluster. */
-static int own_root(struct cli *cli, struct curvine *cv)
-{
-    static const struct curvine_caller root = {0};
-    struct curvine_attr attr;
-    int r = geteuid() == 0 ? 0 : curvine_stat(cv, "/", 0, &attr);
-    /* A key that may not look was issued by this cluster, so the namespace is not new. */
-    if (geteuid() == 0 || r == -CV_KEY_TOO_WEAK || (r == 0 && attr.uid != 0))
-        return CLI_OK;
-    struct curvine_request q = {.op = CURVINE_SETATTR,
-                                .caller = &root,
-                                .inode = CURVINE_ROOT,
-                                .valid = CURVINE_SET_UID | CURVINE_SET_GID,
-                                .uid = geteuid(),
-                                .gid = getegid()};
-    if (r == 0)
-        r = curvine_run(cv, &q);
-    curvine_request_free(&q);
-    return r < 0 ? cli_fail(cli, r, NULL, "give you the root of the namespace") : CLI_OK;
-}
-
-static bool lacks_worker(struct curvine *cv, unsigned workers)
-{
-    struct cluster_map map cleanup(cluster_map_fini) = {0};
-    unsigned up = 0;
-    if (cluster_map_get(cv, &map) < 0)
-        return false;
-    for (unsigned w = 0; w < map.count; w++)
-        up += map.workers[w].up;
-    return up < workers || map.count - cluster_awaited(&map) < workers;
-}
-
-/* A daemon is ready when it listens: whether the cluster serves shows when it is asked. */
-static int check_serves(struct cli *cli, const char *dir)
-{
-    struct curvine *cv cleanup(curvine_closep) = NULL;
-    cli->dir = dir;
-    int status = cli_connect(cli, &cv);
-    for (uint64_t until_ms = clock_ms() + REGISTER_MS;
-         status == CLI_OK && clock_ms() < until_ms && lacks_worker(cv, local_workers(dir));)
-        nanosleep(&(struct timespec){.tv_nsec = 10 * NS_PER_MS}, NULL);
-    if (status == CLI_OK)
-        return own_root(cli, cv);
-    struct local_daemon daemons[LOCAL_DAEMONS_MAX];
-    unsigned n = local_daemons(dir, daemons);
-    for (const struct local_daemon *d = daemons; d < daemons + n; d++) {
-        char log[4200];
-        snprintf(log, sizeof(log), "%s/log/%.23s.log", dir, d->name);
-        process_show_log(log);
-    }
-    return status;
-}
 
 /* Is this the size that the cluster was set up with? */
 static bool has_capacity(struct cli *cli, const char *dir, uint64_t capacity)
@@ -166,18 +82,7 @@ int cmd_local_up(struct cli *cli, int argc, char **argv)
         return cli_usage(cli, "the cluster in '%s' is there, with %u: choose another --dir", dir, local_masters(dir));
     if (there && workers && workers != local_workers(dir))
         return cli_usage(cli, "the cluster in '%s' is there, with %u: choose another --dir", dir, local_workers(dir));
-    if (!there && strchr(dir, ','))
-        return cli_usage(cli, "'%s': lists of masters have commas between them, so its name cannot have one", dir);
-    if (!there) {
-        print_text(stderr, "setting up a cluster in %s\n", dir);
-        status = local_set_up(cli, dir, (struct local_size){max(masters, 1u), max(workers, 1u), capacity});
-    }
-    if (status == CLI_OK && gateway)
-        status = local_add_gateway(cli, dir);
-    if (status == CLI_OK)
-        status = start_all(cli, dir);
-    if (status == CLI_OK)
-        status = check_serves(cli, dir);
+    status = local_up(cli, dir, (struct local_size){max(masters, 1u), max(workers, 1u), capacity}, gateway);
     if (status != CLI_OK)
         return status;
     cli_say(cli, "\nTry it:    cv fs put FILE :/ && cv fs ls\n"
@@ -240,7 +145,7 @@ int cmd_local_down(struct cli *cli, int argc, char **argv)
     status = unmount_all(cli, dir, how);
     if (status != CLI_OK)
         return status;
-    uint64_t until = deadline(cli, DOWN_MS);
+    uint64_t until = clock_ns() + cli_timeout_ms(cli, DOWN_MS) * NS_PER_MS;
     struct local_daemon daemons[LOCAL_DAEMONS_MAX];
     unsigned n = local_daemons(dir, daemons), running = 0;
     for (unsigned i = 0; i < n; i++)
