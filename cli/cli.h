@@ -178,6 +178,9 @@ void cli_help_all(FILE *to);
 void cli_help_family(const char *first, FILE *to);
 void cli_help_command(const struct cli_command *command, FILE *to);
 
+/* Print the parameters of attachments with this scheme; NULL: of all. Returns a status. */
+int cli_help_parameters(struct cli *cli, const char *scheme);
+
 /* Append cv(1), for man. Errors: -ENOMEM. */
 int cli_man_page(struct buf *out);
 

@@ -111,8 +111,9 @@ const char *cli_command_answer(char **words)
 
 const char *cli_option_answer(const struct cli_command *c, const char *typed)
 {
+    const struct text option = {typed, (uint32_t)strcspn(typed, "=")};
     for (const struct habit *h = habits; c && h < habits + array_size(habits); h++)
-        if (h->kind == HABIT_OPTION && strcmp(h->command, c->name) == 0 && strcmp(h->typed, typed) == 0)
+        if (h->kind == HABIT_OPTION && strcmp(h->command, c->name) == 0 && text_equal(text_of(h->typed), option))
             return h->meaning;
     return NULL;
 }

@@ -46,6 +46,8 @@ int cmd_help(struct cli *cli, int argc, char **argv)
     if (man)
         return print_man(cli);
     char **words = argv + optind;
+    if (words[0] && strcmp(words[0], "parameters") == 0)
+        return words[1] && words[2] ? cli_usage(cli, "takes one scheme") : cli_help_parameters(cli, words[1]);
     int n;
     const struct cli_command *c = cli_find_meant(words, &n);
     const bool all = words[0] && strcmp(words[0], "all") == 0 && !words[1];

@@ -29,6 +29,9 @@ const char *cli_start_hint(struct cli *cli)
         return "is it running? systemctl status cv-master on its hosts";
     if (cli_is_local(cli, dir, sizeof(dir)))
         return "cv local up starts what is down";
+    if (!cli_config_path(cli) && cli->command && strcmp(cli->command->name, "mount") == 0)
+        return "there is no cluster on this host: add --up, or make one with cv local up; or name yours with --cluster "
+               "HOST:PORT or --dir DIR";
     if (!cli_config_path(cli))
         return "there is no cluster on this host: cv local up makes one; or name yours with --cluster HOST:PORT or "
                "--dir DIR";
@@ -210,7 +213,7 @@ int cli_any_path(struct cli *cli, const char *argument, char *out, size_t size)
         return path_of_url(cli, argument, out, size);
     int r = mounts_absolute(argument, path, sizeof(path));
     if (r < 0)
-        return cli_fail(cli, r, NULL, "'%s'", argument);
+        return cli_fail(cli, r, r == -ENOENT ? CLI_COLON_HINT : NULL, "'%s'", argument);
     struct below b = {.path = path, .out = out, .size = size, .r = -ENOENT};
     mounts_each(if_below, &b);
     return b.r == 0 ? CLI_OK

@@ -20,6 +20,9 @@ const char *cli_start_hint(struct cli *cli);
 /* Masters answer, and none of them leads: what to do about it. */
 const char *cli_leaderless_hint(struct cli *cli);
 
+/* For a local path that does not exist. */
+#define CLI_COLON_HINT "paths of the namespace begin with a colon, as in :/data"
+
 /* The namespace path of an argument ":/x". Returns CLI_OK, or reports what is wrong with it. */
 int cli_path(struct cli *cli, const char *argument, const char **ret);
 

@@ -68,6 +68,23 @@ static bool lacks_worker(struct curvine *cv, unsigned workers)
     return up < workers || map.count - cluster_awaited(&map) < workers;
 }
 
+/* A worker tells its size when it registers. */
+static void say_capacity(struct curvine *cv, unsigned workers)
+{
+    struct cluster_map map cleanup(cluster_map_fini) = {0};
+    uint64_t capacity = 0;
+    char size[32];
+    if (cluster_map_get(cv, &map) < 0)
+        return;
+    for (const struct rec_worker *w = map.workers; w < map.workers + map.count; w++)
+        if (w->up && !w->awaited && w->capacity) {
+            capacity += w->capacity;
+            workers -= workers > 0;
+        }
+    if (!workers)
+        fprintf(stderr, "the cache holds %s\n", format_size(capacity, size, sizeof(size)));
+}
+
 /* A daemon is ready when it listens: whether the cluster serves shows when it is asked. */
 static int check_serves(struct cli *cli, const char *dir)
 {
@@ -77,8 +94,10 @@ static int check_serves(struct cli *cli, const char *dir)
     for (uint64_t until_ms = clock_ms() + REGISTER_MS;
          status == CLI_OK && clock_ms() < until_ms && lacks_worker(cv, local_workers(dir));)
         nanosleep(&(struct timespec){.tv_nsec = 10 * NS_PER_MS}, NULL);
-    if (status == CLI_OK)
+    if (status == CLI_OK) {
+        say_capacity(cv, local_workers(dir));
         return own_root(cli, cv);
+    }
     struct local_daemon daemons[LOCAL_DAEMONS_MAX];
     unsigned n = local_daemons(dir, daemons);
     for (const struct local_daemon *d = daemons; d < daemons + n; d++) {

@@ -74,14 +74,16 @@ static int print_one(struct cli *cli, const struct msg_costs_answer *a, struct t
 static int print_all(struct cli *cli, const struct msg_costs_answer *a)
 {
     struct out *o = out_table(columns, array_size(columns));
-    bool unpriced = false;
+    bool unpriced = false, has_budget = false;
     rec_for_each (attachment_cost, m, &a->attachments) {
         add_attachment(o, a->month, &m);
-        unpriced |= m.budget && !m.priced;
+        unpriced |= !m.priced;
+        has_budget |= !m.priced && m.budget;
     }
     int status = cli_print(cli, o);
     if (unpriced && cli->form < OUT_AS_JSON)
-        cli_say(cli, "a budget without prices never warns; see: cv help cost\n");
+        cli_say(cli, "%s; see: cv help cost\n",
+                has_budget ? "a budget without prices never warns" : "a cost needs the parameter prices");
     return status;
 }
 

@@ -11,16 +11,19 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/error.h"
 #include "base/printable.h"
 #include "cli/connect.h"
+#include "cli/mount/first_cluster.h"
 #include "cli/mount/left_out.h"
 #include "cli/mount/mount.h"
 #include "cli/mount/mount_state.h"
 #include "cli/mount/store_keys.h"
 #include "cli/mounts.h"
 #include "wire/meta_flags.h"
+#include "wire/store_name.h"
 #include "wire/tier.h"
 
 /* ---- list ----------------------------------------------------------------------------------------------------------------- */
@@ -134,6 +137,7 @@ static int list_attachments(struct cli *cli)
 enum {
     OPTION_PARAM_FILE = 1,
     OPTION_CHECK,
+    OPTION_UP,
     OPTION_OVER,
     OPTION_ALLOW_OTHER,
     OPTION_RW,
@@ -154,7 +158,7 @@ struct wish {
     unsigned n_settings;
     struct mount_options options;
     char named[OPTION_COPY - OPTION_FSYNC + 1][64]; /* options that are settings */
-    bool rw, check, mode_given, ack_given;
+    bool rw, check, up, mode_given, ack_given;
     uint8_t mode, ack;
 };
 
@@ -225,6 +229,7 @@ static int parse_options(struct cli *cli, int argc, char **argv, struct wish *w)
         {"replicas", required_argument, NULL, OPTION_REPLICAS},
         {"copy", required_argument, NULL, OPTION_COPY},
         {"check", no_argument, NULL, OPTION_CHECK},
+        {"up", no_argument, NULL, OPTION_UP},
         {"over", no_argument, NULL, OPTION_OVER},
         {"allow-other", no_argument, NULL, OPTION_ALLOW_OTHER},
         {"names", required_argument, NULL, OPTION_NAMES},
@@ -262,6 +267,7 @@ static int parse_options(struct cli *cli, int argc, char **argv, struct wish *w)
             break;
         case OPTION_PARAM_FILE: w->file = optarg; break;
         case OPTION_CHECK: w->check = true; break;
+        case OPTION_UP: w->up = true; break;
         case OPTION_OVER: over = true; break;
         case OPTION_ALLOW_OTHER: allow_other = true; break;
         case 'o': /* as mount(8) has it; else a form of output, as everywhere */
@@ -280,6 +286,20 @@ static int parse_options(struct cli *cli, int argc, char **argv, struct wish *w)
     w->options.over |= over;
     w->options.allow_other |= allow_other;
     return CLI_OK;
+}
+
+/* Hadoop and fsspec have other names for some schemes. */
+static int refuse_uri(struct cli *cli, const char *uri, const char *why)
+{
+    struct store_name s;
+    char given[16], usual[16];
+    if (!store_name_parse(text_of(uri), &s))
+        return cli_usage(cli, "%s", why);
+    snprintf(given, sizeof(given), TEXT_FMT, TEXT_ARG(s.scheme));
+    snprintf(usual, sizeof(usual), TEXT_FMT, TEXT_ARG(s.family));
+    return !*attachment_store_of(given) && *attachment_store_of(usual)
+               ? cli_usage(cli, "unknown scheme '%s://': write %s:// instead", given, usual)
+               : cli_usage(cli, "%s", why);
 }
 
 /* Everything that can be known without asking anybody. */
@@ -305,7 +325,7 @@ static int fill_attachment(struct cli *cli, struct wish *w, struct attachment *a
                 : w->rw                  ? ATTACHMENT_WRITEBACK | ATTACHMENT_WRITABLE
                                          : 0;
     if (attachment_uri_check(w->uri, scheme, sizeof(scheme), why, sizeof(why)) < 0)
-        return cli_usage(cli, "%s", why);
+        return refuse_uri(cli, w->uri, why);
     for (unsigned i = 0; i < w->n_settings; i++)
         if (attachment_params_add(&a->params, scheme, w->settings[i], "--param", why, sizeof(why)) < 0)
             return cli_usage(cli, "%s", why);
@@ -368,6 +388,8 @@ static int change_ack(struct cli *cli, const struct wish *w)
 static int carry_out(struct cli *cli, struct wish *w, struct attachment *a)
 {
     char path[4096], point[4096] = "";
+    if (w->up && w->check)
+        return cli_usage(cli, "--check changes nothing, so it starts no cluster: leave out --up");
     bool attach = w->uri || (w->mode == ATTACHMENT_SCRATCH && w->mode_given);
     if (attach) {
         int status = fill_attachment(cli, w, a);
@@ -393,13 +415,19 @@ static int carry_out(struct cli *cli, struct wish *w, struct attachment *a)
     if (w->options.remount)
         return w->point ? mount_change(cli, &here) : cli_usage(cli, "remount which directory?");
     struct curvine *cv cleanup(curvine_closep) = NULL;
+    const bool starts = !w->check && (attach || w->up) && first_cluster_is_wanted(cli, w->up);
+    const bool made = (starts || w->up) && w->point && mkdir(w->point, ACCESSPERMS) == 0;
     int status = w->point ? mount_point_check(cli, &here, point, sizeof(point)) : CLI_OK;
+    if (status == CLI_OK && starts)
+        status = first_cluster_start(cli);
     if (status == CLI_OK)
         status = cli_connect(cli, &cv);
     if (status == CLI_OK)
         status = attach ? attachment_add(cli, cv, a) : check_directory(cli, cv, path);
     if (status == CLI_OK && w->point && !w->check)
         status = mount_here(cli, &here, point);
+    if (status != CLI_OK && made)
+        rmdir(w->point);
     return status != CLI_OK ? status : print_result(cli, w, path, w->check ? "" : point);
 }
 

@@ -170,7 +170,7 @@ static int unmount_directory(struct cli *cli, const char *directory, enum unmoun
     struct host_mount m;
     int r = mounts_absolute(directory, point, sizeof(point));
     if (r < 0)
-        return cli_fail(cli, r, "what is mounted: cv mount", "unmount '%s'", directory);
+        return cli_fail(cli, r, "what is mounted: cv mount; " CLI_COLON_HINT, "unmount '%s'", directory);
     r = mounts_find(point, &m);
     pid_t pid = r == -ENOENT ? mounts_server(point, NULL, NULL, 0) : 0;
     if (pid)

@@ -186,3 +186,9 @@ def test_a_stream_keeps_its_state_in_another_process(home, cvfs, buffering):
         child.start()
         child.join(60)
         assert child.exitcode == 0
+
+
+def test_attach_without_the_program_cv_says_so(home, tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", str(tmp_path))
+    with pytest.raises(FileNotFoundError, match="needs the program cv"):
+        curvine.attach(f"file://{tmp_path}", f"{home}/store")

@@ -25,7 +25,7 @@ keys_file() {
     export AWS_ENDPOINT_URL=$s3_endpoint AWS_REGION=$s3_region AWS_ACCESS_KEY_ID=$s3_access AWS_SECRET_ACCESS_KEY=$s3_secret
     unset CURVINE_LOCAL
     CLUSTER=$HOME/.curvine
-    run -0 typed ../README '/^alias/,/cv local down$/!d; /^alias/d'
+    run -0 typed ../README '/^PATH=/,/cv local down$/!d; /^PATH=/d'
     grep -x one <<<"$output"
     CLUSTER=$HOME/three
     run -0 typed ../README '/~\/three/!d'

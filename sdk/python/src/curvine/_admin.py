@@ -2,6 +2,7 @@
 """Attach and load. libcurvine has no calls for them, so these run cv, which must be in PATH."""
 import json
 import os
+import shutil
 import subprocess
 import tempfile
 from collections.abc import Mapping
@@ -29,6 +30,8 @@ def _cv(client: Client | None, *words: str) -> subprocess.CompletedProcess[str]:
     if not masters and not config:
         masters = os.environ.get("CURVINE_MASTERS")
     cluster = ["--cluster", masters] if masters else ["--config", config] if config else []
+    if not shutil.which("cv"):
+        raise FileNotFoundError("this call needs the program cv: install curvine-client, or add build/bin to PATH (an alias is not enough)")
     return subprocess.run(["cv", "--json", *cluster, *words], stdin=subprocess.DEVNULL, capture_output=True, text=True, errors="replace",
                           env=environment)
 

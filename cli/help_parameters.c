@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* cv help parameters: the table of the attachments' parameters. */
+#include <string.h>
+
+#include "cli/cli.h"
+
+static const struct parameter {
+    const char *store, *name, *value, *help;
+    bool secret;
+} parameters[] = {
+#define UFS_PARAM(store, name, value, secret, help) {#store, #name, value, help, secret},
+#include "ufs/ufs_params.def"
+#undef UFS_PARAM
+};
+
+static const struct {
+    const char *name, *store;
+} schemes[] = {
+#define UFS_SCHEME(name, store) {#name, #store},
+#include "ufs/ufs_schemes.def"
+#undef UFS_SCHEME
+};
+
+/* Of a scheme, or of a whole URL. NULL: there is none. */
+static const char *store_of(const char *url)
+{
+    const struct text scheme = {url, (uint32_t)strcspn(url, ":")};
+    for (size_t i = 0; i < array_size(schemes); i++)
+        if (text_equal(scheme, text_of(schemes[i].name)))
+            return schemes[i].store;
+    return NULL;
+}
+
+int cli_help_parameters(struct cli *cli, const char *scheme)
+{
+    static const struct out_column columns[] = {
+        {"store", OUT_TEXT},   {"name", OUT_TEXT}, {"default", OUT_TEXT}, {"secret", OUT_BOOL, .wide = true},
+        {"meaning", OUT_TEXT},
+    };
+    const char *store = scheme ? store_of(scheme) : NULL;
+    if (scheme && !store)
+        return cli_usage(cli, "unknown scheme '%s': cv help mount lists them", scheme);
+    struct out *o = out_table(columns, array_size(columns));
+    for (const struct parameter *p = parameters; p < parameters + array_size(parameters); p++) {
+        if (store && strcmp(p->store, store) != 0 && strcmp(p->store, "any") != 0)
+            continue;
+        out_text(o, p->store);
+        out_text(o, p->name);
+        out_text(o, *p->value ? p->value : NULL);
+        out_number(o, p->secret);
+        out_text(o, p->help);
+    }
+    return cli_print(cli, o);
+}

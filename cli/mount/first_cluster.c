@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/mount/first_cluster.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/printable.h"
+#include "cli/local.h"
+
+static char dir[PATH_MAX]; /* cli->dir keeps it */
+
+static bool names_masters(const struct cli *cli)
+{
+    for (uint32_t i = 0; i < cli->n_sets; i++)
+        if (strncmp(cli->sets[i], "cluster.masters=", strlen("cluster.masters=")) == 0)
+            return true;
+    return cli->masters || getenv("CURVINE_MASTERS");
+}
+
+/* Does the command mean a local cluster, be it there or not? Then dir is its directory. */
+static bool find_dir(struct cli *cli)
+{
+    if (names_masters(cli))
+        return false;
+    if (cli_is_local(cli, dir, sizeof(dir)))
+        return true;
+    return !cli->config_path && (cli->dir || !cli_config_path(cli)) && local_dir(cli, dir, sizeof(dir)) == 0;
+}
+
+static unsigned count_stopped(unsigned *ret_all)
+{
+    struct local_daemon daemons[LOCAL_DAEMONS_MAX];
+    unsigned stopped = 0;
+    *ret_all = local_daemons(dir, daemons);
+    for (unsigned i = 0; i < *ret_all; i++)
+        stopped += !local_pid(dir, &daemons[i]);
+    return stopped;
+}
+
+bool first_cluster_is_wanted(struct cli *cli, bool asked_for)
+{
+    unsigned all;
+    if (!asked_for && !(isatty(STDIN_FILENO) && isatty(STDERR_FILENO)))
+        return false;
+    if (!find_dir(cli))
+        return false;
+    const unsigned stopped = count_stopped(&all);
+    if (asked_for || stopped < all)
+        return asked_for && stopped;
+    if (config_local_is_set_up(dir))
+        print_text(stderr, "The cluster in %s is stopped. Start it? [y/N] ", dir);
+    else
+        print_text(stderr, "This host has no cluster. Start one of your own in %s? [y/N] ", dir);
+    return cli_reads_yes();
+}
+
+int first_cluster_start(struct cli *cli)
+{
+    const int status = local_up(cli, dir, (struct local_size){.masters = 1, .workers = 1}, false);
+    if (status == CLI_OK)
+        cli_say(cli, "it runs until you stop it: cv local down\n");
+    return status;
+}

@@ -1,0 +1,85 @@
+#!/usr/bin/env bats
+# A first user: cv mount without a cluster, and the mistakes of the first hour.
+# run-bats: 6 s
+load ../lib
+
+setup() {
+    cd "$BATS_TEST_TMPDIR" || return 1
+    [ ! -e /etc/curvine/curvine.yaml ] || skip "a cluster is installed here"
+    home=$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)
+    export CURVINE_LOCAL=$home/c
+    mkdir store
+    echo content >store/file
+}
+
+teardown() {
+    [ ! -e "$CURVINE_LOCAL/cluster-id" ] || cv local down --force 3>&-
+    rm -rf "${home:-}"
+}
+
+on_terminal() { # ANSWER COMMAND
+    script -qec "$2" /dev/null <<<"$1" 3>&-
+}
+
+@test "--up starts a cluster, makes the directory and mounts; the next time it starts nothing" {
+    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
+    run -0 cv mount --up "file://$PWD/store" "$home/m" 3>&-
+    has "the cache holds $(cv node list --json | jq '.[] | select(.role == "worker").capacity' | numfmt --to=iec-i | cut -c1)"
+    has "until you stop it: cv local down"
+    [ "$(cat "$home/m/file")" = content ]
+    run -0 cv mount --up :/store "$home/n" 3>&-
+    lacks "cv local down"
+    cv local down
+    cv mount --up :/store "$home/m" 3>&-
+    [ "$(cat "$home/m/file")" = content ]
+}
+
+@test "on a terminal it asks first, and a script is told of --up" {
+    run -4 cv --timeout 300ms mount "file://$PWD/store" :/store </dev/null
+    has "add --up"
+    run -4 on_terminal n "cv --timeout 300ms mount file://$PWD/store :/store"
+    has "This host has no cluster. Start one of your own in $CURVINE_LOCAL? [y/N]"
+    [ ! -e "$CURVINE_LOCAL" ]
+    on_terminal y "cv mount file://$PWD/store :/store"
+    [ "$(cv fs cat :/store/file)" = content ]
+    run -0 on_terminal n "cv mount file://$PWD/store :/again"
+    lacks "[y/N]"
+    run -0 cv cost
+    has "a cost needs the parameter prices"
+    cv local down
+    run -0 on_terminal y "cv mount file://$PWD/store :/store"
+    has "is stopped. Start it?"
+}
+
+@test "--up starts nothing after a mistake, or if another cluster is named" {
+    run -2 cv mount --up --param nonsense=1 "file://$PWD/store" "$home/m"
+    run -2 cv mount --up --check "file://$PWD/store" "$home/m"
+    run ! cv mount --up "file://$PWD/store" store
+    run ! cv --timeout 300ms --cluster "127.0.0.1:$(free_port)" mount --up "file://$PWD/store" "$home/m"
+    [ -z "$(ls "$home")" ]
+}
+
+@test "the mistakes of the first hour get the right command" {
+    for command in "load -r /no-photos" "why no-photos/x" "umount /no-photos"; do
+        # shellcheck disable=SC2086
+        run ! cv $command
+        has "begin with a colon"
+    done
+    for option in --endpoint --endpoint=http://h --endpoint-url; do
+        run -2 cv mount s3://b :/b "$option"
+        has "--param endpoint=URL"
+    done
+    run -2 cv mount s3a://b :/b
+    has "write s3:// instead"
+    run -2 cv mount ftp://b :/b
+    has "this version knows"
+}
+
+@test "cv help parameters shows each parameter" {
+    [ "$(cv help parameters --json | jq length)" = "$(grep -c '^UFS_PARAM' "$CV_ROOT/src/ufs/ufs_params.def")" ]
+    run -0 cv help parameters abfss://data@account
+    has sas_token
+    has max_staleness
+    lacks secret_key
+    run -2 cv help parameters ftp
+}
