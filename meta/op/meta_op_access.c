@@ -64,6 +64,8 @@ int access_change(struct run *u, const struct msg_attachment_update *msg, struct
         return -EOPNOTSUPP;
     if (flags == row->flags)
         return 0;
+    if (row->freeze_state)
+        return -CV_FROZEN;
     if (u->m->level < META_LEVEL_ACCESS)
         return -CV_LEVEL_TOO_LOW;
     if (!names_attributes(msg))

@@ -188,6 +188,8 @@ epoch_has_the_bytes() {
     [ -z "$(counted)" ]
     run -1 c refresh :/data
     has CV_FROZEN
+    run -1 c mount update --rw :/data
+    has CV_FROZEN
     c mount s3://data :/live "${s3_params[@]}"
     c load s3://data/d/new
     c unpin -r :/data
