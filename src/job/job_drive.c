@@ -176,7 +176,8 @@ static int pass_start(struct drive *d, struct job_pass *p)
             buf_append(&p->everyone, &m->worker, sizeof(m->worker)) < 0)
             return -ENOMEM;
     /* What is new in a bucket is loaded too. Later passes are about the names that the first one saw. But mounts keep bytes of
-     * their own, so a second pass of cv free replaces the names of changed objects. The first one needs them to find their blocks. */
+     * their own, so a second pass of cv free replaces the names of changed objects. The first one needs them to find their blocks,
+     * so it must not make the master list. */
     const bool frees = p->began.job.kind == JOB_FREE, fresh = frees ? !first : first && !steps->batch;
     if (frees && first && !d->driver->known_only)
         p->next = JOB_PASS_MEND;
@@ -186,9 +187,9 @@ static int pass_start(struct drive *d, struct job_pass *p)
         .threads = steps->batch ? BATCH_THREADS : p->threads,
         .as = {.caller = &d->caller,
                .fresh_ms = fresh ? d->began_ms : 0,
-               .head_flags = fresh                             ? OP_FRESH
-                             : !first || d->driver->known_only ? OP_KNOWN
-                                                               : 0},
+               .head_flags = fresh                                      ? OP_FRESH
+                             : !first || frees || d->driver->known_only ? OP_KNOWN
+                                                                        : 0},
         .from = &p->began.job,
         .failed = first ? d->driver->failed : NULL,
         .failed_arg = d->driver->arg,

@@ -13,6 +13,7 @@
 struct batch {
     const struct job_end *from, *to;
     struct client_thread as;
+    bool ask_if_unknown; /* the pass goes by known names, but a path that the user has typed may be new */
     unsigned count;
     _Atomic unsigned taken;
     struct job_listed paths[BATCH_PATHS];
@@ -25,6 +26,11 @@ static void *look_up_some(void *arg)
     for (unsigned i; !*b->as.give_up && (i = b->taken++) < b->count;) {
         struct job_listed *l = &b->paths[i];
         l->from.error = job_end_stat(b->from, l->path, &l->from.entry, l->from.why);
+        if (l->from.error == -ENOENT && b->ask_if_unknown) {
+            client_thread.head_flags = 0;
+            l->from.error = job_end_stat(b->from, l->path, &l->from.entry, l->from.why);
+            client_thread.head_flags = b->as.head_flags;
+        }
         if (b->to)
             l->to.error = job_end_stat(b->to, l->path, &l->to.entry, l->to.why);
     }
@@ -52,6 +58,7 @@ int job_listed_each(struct job_pass *p, struct text paths, const struct job_end 
     b->from = from;
     b->to = to;
     b->as = client_thread;
+    b->ask_if_unknown = job->kind == JOB_FREE && job->pass == JOB_PASS_WORK;
     snprintf(after, sizeof(after), TEXT_FMT, TEXT_ARG(job->cursor_name));
     int r = 0;
     for (uint32_t number = 0; r >= 0 && (r = job_paths_next(&paths, path)) > 0; number++) {

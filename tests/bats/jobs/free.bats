@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # What a mount sees after cv free.
-# run-bats: 8 s
+# run-bats: 10 s
 load ../lib
 load ../gateway
 load ../inventory
@@ -15,6 +15,24 @@ load ../inventory
     sed -i s/old/new/ keys
     c free -r :/data
     until_ok 10 grep -q new m/d/f
+}
+
+@test "cv free drops the blocks of a replaced object whose directory was never listed" {
+    printf 'd/f\t{"body": "old"}\nd/unseen\n' >keys
+    inventory
+    attach --param max_staleness=never --param prefetch=no
+    c load :/data/d/f
+    sed -i s/old/newer/ keys
+    c free -r :/data --json | jq -e '.bytes == 3'
+    [ "$(c fs cat :/data/d/f)" = newer ]
+}
+
+@test "cv free takes a path that only the store knows" {
+    echo d/f >keys
+    inventory
+    attach
+    c free :/data/d/f
+    run -1 c free :/data/d/none
 }
 
 @test "cv free --names asks no store, spares open and pinned files, and hides nothing" {
