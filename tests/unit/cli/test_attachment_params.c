@@ -31,7 +31,7 @@ TEST(unknown_names_are_refused_with_what_is_near_and_without_their_values)
     ck_assert_ptr_null(strstr(why, "hunter2"));
     ck_assert_int_eq(attachment_params_add(&p, "file", "region=x", "--param", why, sizeof(why)), -EINVAL);
     ck_assert_str_eq(
-        why, "file:// has no parameter 'region'; it has max_staleness tier cache_share ttl max_dirty "
+        why, "file:// has no parameter 'region'; it has max_staleness tier cache_share ttl evict max_dirty "
              "max_dirty_age conflict fsync attributes fence markers replicas copy prices budget aliases uid gid "
              "umask file_mode dir_mode prefetch part_size");
     ck_assert_uint_eq(p.n, 0);
