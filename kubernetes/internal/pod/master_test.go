@@ -111,6 +111,18 @@ func (r *release) lose(pods ...int) {
 	}
 }
 
+// A leader needs an election timeout to notice that it has lost its majority.
+func (r *release) awaitNoLeader() {
+	r.Helper()
+	r.eventually(func() error {
+		var raft cv.Raft
+		if cv.Ask(r.Context(), &raft, "raft", "status") == nil && raft.Leader != "" {
+			return fmt.Errorf("%s still leads", raft.Leader)
+		}
+		return nil
+	})
+}
+
 func (r *release) prepare(i int) error { return r.enter(i).prepareOnce(r.Context(), r.api.Client) }
 
 // run does what the kubelet does with the containers of these pods.
@@ -220,6 +232,7 @@ func TestMastersComeBackAfterEachKindOfLoss(t *testing.T) {
 
 	t.Log("all volumes but one, which is no place for a restore")
 	r.lose(1, 2)
+	r.awaitNoLeader()
 	r.refused(r.prepare(1), "the next incarnation is 2")
 	r.must(r.upgrade(restore))
 	if deleted := r.api.Deleted(); len(deleted) != 1 || !strings.Contains(deleted[0], "/pods?labelSelector=") {
@@ -248,6 +261,7 @@ func TestMastersComeBackAfterEachKindOfLoss(t *testing.T) {
 	t.Log("the majority, of which one comes back")
 	r.stop(0)
 	r.lose(2)
+	r.awaitNoLeader()
 	r.refused(r.upgrade(state.Recovery{Incarnation: 3, From: "typo"}), "r-master-1")
 	r.must(r.upgrade(state.Recovery{Incarnation: 3, From: "r-master-1"}))
 	r.refused(r.prepare(1), "still runs")
