@@ -225,7 +225,7 @@ int op_attachment_add(struct run *u)
     const struct msg_attachment_add *msg = &u->q->message.attachment_add;
     struct msg_attachment_add_answer *a = &u->q->answer.attachment_add;
     struct meta_inode parent, dir;
-    bool exists;
+    bool exists = false;
     uint8_t params[META_ATTACHMENT_MAX];
     struct meta_attachment_row row = {
         .mode = msg->mode, .flags = msg->flags, .name = msg->name, .path = msg->path, .uri = msg->uri};
