@@ -188,8 +188,6 @@ epoch_has_the_bytes() {
     [ -z "$(counted)" ]
     run -1 c refresh :/data
     has CV_FROZEN
-    run -1 c mount update --rw :/data
-    has CV_FROZEN
     c mount s3://data :/live "${s3_params[@]}"
     c load s3://data/d/new
     c unpin -r :/data
@@ -295,6 +293,8 @@ epoch_has_the_bytes() {
     has "is detached again"
     c sync resume :/back
     c freeze "file://$PWD/store" :/set --json | jq -e '.files == 1'
+    run -1 c mount update --rw :/set
+    has CV_FROZEN
     echo changed >store/f
     run -1 c fs cat :/set/f
     has CV_STALE_IDENTITY
