@@ -2,22 +2,17 @@
 /*
  * What a command of cv gets and how it answers. A command is one row of commands.def and one function:
  *
- *     int cmd_node_list(struct cli *cli, int argc, char **argv)
+ *     int cmd_node_evict(struct cli *cli, int argc, char **argv)       the arguments, without the flags
  *     {
- *         static const struct option options[] = {{"watch", no_argument, NULL, 'w'}, {0}};
- *         for (int c; (c = cli_option(cli, argc, argv, "w", options)) != -1;)
- *             switch (c) {
- *             case 'w': ...; break;
- *             default:  return CLI_USAGE;                    already reported
- *             }
- *         if (argc - optind != 0)
- *             return cli_usage(cli, "takes no arguments");
+ *         const bool dry_run = cli_flag(cli, "dry-run");
+ *         if (argc != 1)
+ *             return cli_usage(cli, "which client?");
  *         const struct config *config;
  *         if (cli_config(cli, &config) < 0)
  *             return CLI_USAGE;                              already reported
  *         ...
  *         if (r < 0)
- *             return cli_fail(cli, r, "is the master running? cv local status", "list nodes");
+ *             return cli_fail(cli, r, "is the master running? cv local status", "evict %s", argv[0]);
  *         return cli_print(cli, out);
  *     }
  *
@@ -37,8 +32,7 @@
  */
 #pragma once
 
-#include <getopt.h>
-
+#include "cli/flags.h"
 #include "cli/out.h"
 #include "conf/config.h"
 
@@ -53,11 +47,11 @@ enum cli_status {
 struct cli;
 
 struct cli_command {
-    const char *group;    /* heading it is listed under */
-    const char *name;     /* "config check": one or two words */
-    const char *args;     /* "[FILE]" */
-    const char *summary;  /* one line */
-    const char *options;  /* lines of help on its own options, or "" */
+    const char *group;   /* heading it is listed under */
+    const char *name;    /* "config check": one or two words */
+    const char *args;    /* "[FILE]" */
+    const char *summary; /* one line */
+    const struct flag_row *flags;
     const char *examples; /* lines that run as they are */
 };
 
@@ -76,6 +70,8 @@ struct cli_text {
 struct cli {
     const struct option_section *const *sections; /* of curvine.yaml */
     const struct cli_command *command;            /* that runs */
+    struct flag *flags;                           /* its own, in the order they were typed */
+    uint32_t n_flags;
 
     /* Global options. */
     enum out_form form;
@@ -94,18 +90,9 @@ struct cli {
 /* The whole program. sections: all of curvine.yaml. Returns the exit status. */
 int cli_main(int argc, char **argv, const struct option_section *const *sections);
 
-/* getopt_long() for a command's own options, beside which the global ones are taken at any place; a letter that both have is the
- * command's. Returns -1 at the
- * end, '?' after a mistake (reported, with a suggestion) and after --help (cli->command's help has been printed; the
- * status to return is then cli_option_status()). options may be NULL. */
-int cli_option(struct cli *cli, int argc, char **argv, const char *short_options, const struct option *options);
-
-/* The same for those before the command; mode "+": stop at the first argument. */
-int cli_next_option(struct cli *cli, int argc, char **argv, const char *mode, const char *short_options,
-                    const struct option *options);
-
-/* Status for cli_option() == '?': CLI_OK after --help, else CLI_USAGE. */
-int cli_option_status(void);
+/* Read the flags in the words after argv[0], and call the command's function. A command may run another one so. */
+int cli_run(struct cli *cli, const struct cli_command *command, int (*function)(struct cli *, int, char **), int argc,
+            char **argv);
 
 /* What --timeout does: calls of the command end by then, and so does the command, whatever holds it. Errors: -EINVAL. */
 int cli_set_timeout(struct cli *cli, const char *duration);
@@ -200,11 +187,13 @@ const struct cli_command *cli_find_meant(char **words, int *ret_words);
 /* What to type instead of a command that is none, or of an option ("-t", "--print") that c has not; NULL: nothing comes to mind. */
 const char *cli_command_answer(char **words);
 const char *cli_option_answer(const struct cli_command *c, const char *typed);
+/* The same for an argument of a command that takes none. */
+const char *cli_argument_answer(const struct cli_command *c);
 
 /* Report that there is no such command and what is near. Returns CLI_USAGE. */
 int cli_unknown(struct cli *cli, char **words);
 
-/* What commands do; argv[0] is the last word of the name. */
-#define CMD(group, id, name, args, summary, options, examples) int cmd_##id(struct cli *cli, int argc, char **argv);
+/* What commands do; argv ends with NULL. */
+#define CMD(group, id, name, args, summary, rows, examples) int cmd_##id(struct cli *cli, int argc, char **argv);
 #include "cli/commands.def"
 #undef CMD

@@ -3,12 +3,88 @@
  * The table of commands without their functions (those are in cv.c): finds a command, and names similar to an unknown
  * one.
  */
+#include <errno.h>
 #include <string.h>
 
 #include "cli/cli.h"
+#include "wire/job.h"
+
+/* ---- the values of flags ---- */
+
+static int parse_decimal(const char *value, uint64_t *ret)
+{
+    char *end;
+    *ret = strtoull(value, &end, 10);
+    return *end || (*ret && strchr(value, '-')) ? -EINVAL : 0;
+}
+
+static int parse_time_with_unit(const char *value, uint64_t *ret_ms)
+{
+    return value[strspn(value, "0123456789")] || strcmp(value, "0") == 0 ? parse_duration_ms(value, ret_ms) : -EINVAL;
+}
+
+static int parse_pages(const char *value, uint64_t *ret)
+{
+    return parse_size(value, ret) < 0 || *ret % BENCH_PAGE ? -EINVAL : 0;
+}
+
+static bool is_size(const char *value)
+{
+    return parse_size(value, &(uint64_t){0}) == 0;
+}
+
+static bool is_size_or_start(const char *value)
+{
+    return is_size(value + (*value == '+'));
+}
+
+static bool is_no_form(const char *value)
+{
+    return out_form_parse(value, &(enum out_form){OUT_TABLE}) < 0;
+}
+
+#define ANY                           UINT64_MAX
+#define QUOTED(word)                  #word
+#define DIGITS(macro)                 QUOTED(macro)
+#define NUMBER(least, most, expected) parse_decimal, least, most, expected
+#define COUNT(most)                   NUMBER(1, most, "a number from 1 to " DIGITS(most))
+#define SIZE(least, most, expected)   parse_size, least, most, expected
+#define PAGES(most, text)             parse_pages, 1, most, "a multiple of 4KiB, up to " text
+#define TIME(examples)                parse_duration_ms, 0, ANY, "a duration such as " examples
+#define TIME_WITH_UNIT(least_ms, most_days, examples)                                                                  \
+    parse_time_with_unit, least_ms, 86400000ull * (most_days), "a duration with its unit, such as " examples
+#define PARAMETER(name) .parameter = (name)
+
+/* ---- the tables ---- */
+
+#define FLAG(letters, name, help) {letters, name, NULL, help},
+#define VALUE(...)                {__VA_ARGS__},
+#define HIDDEN(...)               {"", __VA_ARGS__},
+#define IGNORED(letters)          {letters},
+#define NOTE(...)                 {"", NULL, NULL, __VA_ARGS__},
+#define NO_FLAGS
+
+// clang-format off
+const struct flag_row cli_global_flags[] = {
+    VALUE("c", "config", "FILE",
+        "read FILE. Default: DIR/curvine.yaml with --dir, $CURVINE_CONFIG, /etc/curvine/curvine.yaml")
+    VALUE("", "set", "SECTION.KEY=V", "set an option, whatever the file says; repeatable")
+    VALUE("", "cluster", "HOST:PORT", "use these masters, with commas between them")
+    VALUE("", "dir", "DIR", "use the cluster that cv local up made in DIR")
+    VALUE("o", "output", "FORM", "table, wide, json or yaml")
+    FLAG("", "json", "the same as -o json")
+    FLAG("", "no-color", "no colour (also if NO_COLOR is set)")
+    VALUE("", "timeout", "TIME", "give up after TIME: 500ms, 10s, 5m")
+    FLAG("v", "verbose", "say more about what is done, on standard error")
+    FLAG("h", "help", "the help of a command")
+    FLAG("", "version", "the version of cv")
+    {0},
+};
+// clang-format on
 
 const struct cli_command cli_commands[] = {
-#define CMD(group, id, name, args, summary, options, examples) {group, name, args, summary, options, examples},
+#define CMD(group, id, name, args, summary, rows, examples)                                                            \
+    {group, name, args, summary, (const struct flag_row[]){rows{0}}, examples},
 #include "cli/commands.def"
 #undef CMD
     {0},
@@ -62,7 +138,9 @@ static const struct habit {
 #define SAME(typed, command)           {HABIT_SAME, NULL, typed, command},
 #define COMMAND(typed, answer)         {HABIT_COMMAND, NULL, typed, answer},
 #define OPTION(command, typed, answer) {HABIT_OPTION, command, typed, answer},
+#define ARGUMENT(command, answer)      OPTION(command, "", answer)
 #include "cli/habits.def"
+#undef ARGUMENT
 #undef SAME
 #undef COMMAND
 #undef OPTION
@@ -116,4 +194,9 @@ const char *cli_option_answer(const struct cli_command *c, const char *typed)
         if (h->kind == HABIT_OPTION && strcmp(h->command, c->name) == 0 && text_equal(text_of(h->typed), option))
             return h->meaning;
     return NULL;
+}
+
+const char *cli_argument_answer(const struct cli_command *c)
+{
+    return cli_option_answer(c, "");
 }

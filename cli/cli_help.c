@@ -35,16 +35,57 @@ static bool group_is_done(const struct cli_command *c)
     return false;
 }
 
-static const char global_options[] = "  -c, --config FILE         read FILE. Default: DIR/curvine.yaml with --dir,\n"
-                                     "                            $CURVINE_CONFIG, /etc/curvine/curvine.yaml\n"
-                                     "      --set SECTION.KEY=V   set an option, whatever the file says; repeatable\n"
-                                     "      --cluster HOST:PORT,… use these masters\n"
-                                     "      --dir DIR             use the cluster that cv local up made in DIR\n"
-                                     "  -o, --output FORM         table, wide, json or yaml; --json is -o json\n"
-                                     "      --no-color            no colour (also if NO_COLOR is set)\n"
-                                     "      --timeout TIME        give up after TIME: 500ms, 10s, 5m\n"
-                                     "  -v, --verbose             say more about what is done, on standard error\n"
-                                     "  -h, --help                the help of a command; --version\n";
+#define WIDTH     80
+#define TERM_SIZE 64
+
+/* "-n, --lines N". Without a letter it begins with blanks. */
+static int term_of(const struct flag_row *row, char out[TERM_SIZE])
+{
+    const char letter[] = {'-', *row->letters, ',', 0};
+    return snprintf(out, TERM_SIZE, "%3s --%s%s%s", *row->letters ? letter : "", row->name, row->value ? " " : "",
+                    row->value ?: "");
+}
+
+static void print_flag(const struct flag_row *row, int term_width, FILE *to)
+{
+    char term[TERM_SIZE];
+    const size_t room = (size_t)(WIDTH - 4 - term_width);
+    term_of(row, term);
+    for (const char *p = row->help; *p; *term = 0) {
+        const char *blank = strlen(p) > room ? memrchr(p, ' ', room + 1) : NULL;
+        const int n = blank ? (int)(blank - p) : (int)strlen(p);
+        fprintf(to, "  %-*s  %.*s\n", term_width, term, n, p);
+        p += n + (blank != NULL);
+    }
+}
+
+static void print_flags(const struct flag_row *table, FILE *to)
+{
+    char term[TERM_SIZE];
+    int width = 0;
+    for_each_row (row, table)
+        if (row->name && row->help)
+            width = max(width, term_of(row, term));
+    for_each_row (row, table)
+        if (row->name && row->help)
+            print_flag(row, width, to);
+        else if (row->help)
+            print_indented(row->help, to);
+}
+
+static int man_flags(struct buf *out, const struct flag_row *table)
+{
+    char term[TERM_SIZE];
+    int r = 0;
+    for_each_row (row, table) {
+        if (r < 0 || !row->help)
+            continue;
+        if (row->name)
+            term_of(row, term);
+        r = row->name ? man_term(out, term + strspn(term, " "), row->help) : man_terms(out, row->help);
+    }
+    return r;
+}
 
 static const char exit_statuses[] = "0 ok, 1 failed, 2 wrong usage, 3 degraded, 4 unreachable.";
 
@@ -78,11 +119,9 @@ void cli_help_all(FILE *to)
             if (strcmp(member->group, c->group) == 0)
                 print_line(member, to);
     }
-    fprintf(to,
-            "\nThe word fs may be left out: cv ls, cv df\n\nGlobal options (before or after the command)\n%s\nExit "
-            "status: %s\n"
-            "More on a command, with examples: cv help COMMAND\n",
-            global_options, exit_statuses);
+    fprintf(to, "\nThe word fs may be left out: cv ls, cv df\n\nGlobal options (before or after the command)\n");
+    print_flags(cli_global_flags, to);
+    fprintf(to, "\nExit status: %s\nMore on a command, with examples: cv help COMMAND\n", exit_statuses);
 }
 
 void cli_help_family(const char *first, FILE *to)
@@ -106,8 +145,9 @@ void cli_help_command(const struct cli_command *c, FILE *to)
         fprintf(to, "\nAn older spelling:\n\n");
     }
     fprintf(to, "cv %s: %s\n\nUsage: cv %s%s%s\n", c->name, c->summary, c->name, *c->args ? " " : "", c->args);
-    if (*c->options) {
-        fprintf(to, "\nOptions\n%s", c->options);
+    if (c->flags->letters) {
+        fprintf(to, "\nOptions\n");
+        print_flags(c->flags, to);
     }
     if (*c->examples) {
         fprintf(to, "\nExamples\n");
@@ -125,9 +165,9 @@ static int man_command(struct buf *out, const struct cli_command *c)
     char usage[512];
     snprintf(usage, sizeof(usage), "cv %s%s%s", c->name, *c->args ? " " : "", c->args);
     int r = man_term(out, usage, c->summary);
-    if (r == 0 && *c->options) {
+    if (r == 0 && c->flags->letters) {
         r = buf_append(out, ".RS\n", 4);
-        r = r < 0 ? r : man_terms(out, c->options);
+        r = r < 0 ? r : man_flags(out, c->flags);
         r = r < 0 ? r : buf_append(out, ".RE\n", 4);
     }
     if (r == 0 && *c->examples) {
@@ -162,7 +202,7 @@ int cli_man_page(struct buf *out)
                 r = r < 0 ? r : man_command(out, member);
     }
     r = r < 0 ? r : man_section(out, "GLOBAL OPTIONS");
-    r = r < 0 ? r : man_terms(out, global_options);
+    r = r < 0 ? r : man_flags(out, cli_global_flags);
     r = r < 0 ? r : man_section(out, "EXIT STATUS");
     r = r < 0 ? r : man_text(out, exit_statuses);
     r = r < 0 ? r : man_section(out, "SEE ALSO");

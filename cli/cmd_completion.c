@@ -5,29 +5,25 @@
 
 #include "cli/cli.h"
 
-static const char global_words[] =
-    "--config --set --cluster --dir --output --json --no-color --timeout --verbose --help";
-
-/* The options in a list such as "--newer TIME, --older TIME", each with prefix for its dashes. It ends with its line, or at two blanks. */
-static int listed_options(const char *list, const char *prefix, struct buf *out)
+/* Each with prefix for its dashes. */
+static int long_options(const struct flag_row *table, const char *prefix, struct buf *out)
 {
-    for (const char *p = list; *p && *p != '\n' && strncmp(p, "  ", 2) != 0; p++) {
-        bool begins = strncmp(p, "--", 2) == 0 && (p == list || p[-1] == ' ');
-        if (begins && buf_printf(out, " %s%.*s", prefix, (int)strcspn(p + 2, " ,\n"), p + 2) < 0)
+    for_each_row (row, table)
+        if (row->name && row->help && buf_printf(out, " %s%s", prefix, row->name) < 0)
             return -ENOMEM;
-    }
     return 0;
 }
 
-/* The options that lines of help describe: they begin a line, after "  -x, " or as many blanks. Sentences may name those of other commands. */
-static int long_options(const char *help, const char *prefix, struct buf *out)
+/* The global flags that take the next word, each with a separator after it. */
+static int flags_with_values(const char *separator, struct buf *out)
 {
-    enum { COLUMN = 6 };
     int r = 0;
-    for (const char *line = help, *end; r == 0 && (end = strchr(line, '\n')); line = end + 1)
-        if (end - line > COLUMN && strncmp(line + COLUMN, "--", 2) == 0 &&
-            (strspn(line, " ") == COLUMN || strncmp(line, "  -", 3) == 0))
-            r = listed_options(line + COLUMN, prefix, out);
+    for_each_row (row, cli_global_flags) {
+        if (r == 0 && row->value && *row->letters)
+            r = buf_printf(out, "-%c%s", *row->letters, separator);
+        if (r == 0 && row->value)
+            r = buf_printf(out, "--%s%s", row->name, separator);
+    }
     return r;
 }
 
@@ -86,11 +82,11 @@ static int case_family(const struct cli_command *family, struct buf *out)
         if (!same_family(c, family) || c == alone)
             continue;
         r = r < 0 ? r : buf_printf(out, "    '%s') offers+='", c->name);
-        r = r < 0 ? r : long_options(c->options, "--", out);
+        r = r < 0 ? r : long_options(c->flags, "--", out);
         r = r < 0 ? r : buf_printf(out, "' ;;\n");
     }
     r = r < 0 ? r : buf_printf(out, "    '%.*s '*) offers+='", (int)first_word(family), family->name);
-    r = r < 0 || !alone ? r : long_options(alone->options, "--", out);
+    r = r < 0 || !alone ? r : long_options(alone->flags, "--", out);
     r = r < 0 ? r : buf_printf(out, "'; [ -n \"$second\" ] || offers+='");
     r = r < 0 ? r : second_words(family, out);
     return r < 0 ? r : buf_printf(out, "' ;;\n");
@@ -99,21 +95,21 @@ static int case_family(const struct cli_command *family, struct buf *out)
 /* Lines for both shells. They turn `before`, the words between cv and the current one, into `offers`. bash makes words of '=' and ':'. */
 static int find_offers(struct buf *out)
 {
-    int r =
-        buf_printf(out,
-                   "    local word value= first= second= offers='%s'\n"
-                   "    for word in \"${before[@]}\"; do\n"
-                   "        case $word in\n"
-                   "        -c | -o | --config | --set | --cluster | --dir | --output | --timeout | [=:]) value=1 ;;\n"
-                   "        -*) ;;\n"
-                   "        *)\n"
-                   "            [ -n \"$value$second\" ] || { second=${first:+$word}; first=${first:-$word}; }\n"
-                   "            value= ;;\n"
-                   "        esac\n"
-                   "    done\n"
-                   "    case \"$value$first $second\" in\n"
-                   "    ' ') offers+='",
-                   global_words);
+    int r = buf_printf(out, "    local word value= first= second= offers='");
+    r = r < 0 ? r : long_options(cli_global_flags, "--", out);
+    r = r < 0 ? r : buf_printf(out, "'\n    for word in \"${before[@]}\"; do\n        case $word in\n        ");
+    r = r < 0 ? r : flags_with_values(" | ", out);
+    static const char rest[] =
+        "[=:]) value=1 ;;\n"
+        "        -*) ;;\n"
+        "        *)\n"
+        "            [ -n \"$value$second\" ] || { second=${first:+$word}; first=${first:-$word}; }\n"
+        "            value= ;;\n"
+        "        esac\n"
+        "    done\n"
+        "    case \"$value$first $second\" in\n"
+        "    ' ') offers+='";
+    r = r < 0 ? r : buf_printf(out, "%s", rest);
     r = r < 0 ? r : first_words(out);
     r = r < 0 ? r : buf_printf(out, "' ;;\n");
     for_each_command(c)
@@ -202,7 +198,7 @@ static int fish_options(const struct cli_command *c, struct buf *out)
             r = buf_printf(out, " '%s'", other->name);
     }
     r = r < 0 ? r : buf_printf(out, "\" -l help");
-    r = r < 0 ? r : long_options(c->options, "-l ", out);
+    r = r < 0 ? r : long_options(c->flags, "-l ", out);
     return r < 0 ? r : buf_printf(out, "\n");
 }
 
@@ -214,7 +210,9 @@ static int fish(struct buf *out)
         "    set -l value\n"
         "    set -l typed\n"
         "    for word in (commandline -opc)[2..-1]\n"
-        "        if contains -- $word -c -o --config --set --cluster --dir --output --timeout\n"
+        "        if contains -- $word ";
+    static const char rest[] =
+        "\n"
         "            set value 1\n"
         "        else if not string match -q -- '-*' $word\n"
         "            set -q value[1]; or set -a typed $word\n"
@@ -231,8 +229,10 @@ static int fish(struct buf *out)
         "    timeout 2 cv fs find $dir --depth 1 --type fl 2>/dev/null\n"
         "end\n"
         "complete -c cv -n 'string match -q -- \":/*\" (commandline -ct)' -f -a '(__cv_paths)'\n";
-    int r = buf_printf(out, "%scomplete -c cv", head);
-    r = r < 0 ? r : listed_options(global_words, "-l ", out);
+    int r = buf_printf(out, "%s", head);
+    r = r < 0 ? r : flags_with_values(" ", out);
+    r = r < 0 ? r : buf_printf(out, "%scomplete -c cv", rest);
+    r = r < 0 ? r : long_options(cli_global_flags, "-l ", out);
     r = r < 0 ? r : buf_printf(out, "\n");
     for_each_command(c)
     {
@@ -244,20 +244,18 @@ static int fish(struct buf *out)
 
 int cmd_completion(struct cli *cli, int argc, char **argv)
 {
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
     static const struct {
         const char *name;
         int (*write)(struct buf *out);
     } shells[] = {{"bash", bash}, {"zsh", zsh}, {"fish", fish}};
-    if (!argv[optind] || argv[optind + 1])
+    if (!argv[0] || argv[1])
         return cli_usage(cli, "name one shell: bash, zsh or fish");
     for (size_t i = 0; i < array_size(shells); i++) {
-        if (strcmp(argv[optind], shells[i].name) != 0)
+        if (strcmp(argv[0], shells[i].name) != 0)
             continue;
         struct buf b cleanup(buf_fini) = {0};
         int r = shells[i].write(&b);
         return r < 0 ? cli_fail(cli, r, NULL, "completion") : cli_write(cli, &b);
     }
-    return cli_usage(cli, "no completions for '%s': bash, zsh or fish", argv[optind]);
+    return cli_usage(cli, "no completions for '%s': bash, zsh or fish", argv[0]);
 }

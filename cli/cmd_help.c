@@ -36,16 +36,9 @@ static int print_man(struct cli *cli)
 
 int cmd_help(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"man", no_argument, NULL, 'm'}, {0}};
-    bool man = false;
-    for (int c; (c = cli_option(cli, argc, argv, "", options)) != -1;) {
-        if (c != 'm')
-            return cli_option_status();
-        man = true;
-    }
-    if (man)
+    if (cli_flag(cli, "man"))
         return print_man(cli);
-    char **words = argv + optind;
+    char **words = argv;
     if (words[0] && strcmp(words[0], "parameters") == 0)
         return words[1] && words[2] ? cli_usage(cli, "takes one scheme") : cli_help_parameters(cli, words[1]);
     int n;

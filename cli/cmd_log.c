@@ -10,7 +10,6 @@
 #include "client/client_ask.h"
 
 #define LINES            50
-#define LINES_MAX        2000 /* so many fit an answer */
 #define ASK_MS           10000
 #define AS_ADMINISTRATOR "as root, or as the user the masters run as"
 
@@ -62,39 +61,14 @@ static int view_print(struct cli *cli, struct view *v, struct out *o,
     return cli_print(cli, v->out_of_memory ? out_free(o) : o);
 }
 
-/* Returns false when the command is to end with *ret_status. */
-static bool read_options(struct cli *cli, int argc, char **argv, bool audit, struct view *v, int *ret_status)
+static struct view view_of_flags(const struct cli *cli)
 {
-    enum { ONLY_OF_AUDIT = 2 };
-    static const struct option options[] = {{"changes", no_argument, NULL, 'C'},
-                                            {"refused", no_argument, NULL, 'R'},
-                                            {"lines", required_argument, NULL, 'n'},
-                                            {"since", required_argument, NULL, 'S'},
-                                            {0}};
-    uint64_t ms, now = clock_wall_ns();
-    *ret_status = CLI_OK;
-    for (int c; *ret_status == CLI_OK &&
-                (c = cli_option(cli, argc, argv, "n:", audit ? options : options + ONLY_OF_AUDIT)) != -1;)
-        switch (c) {
-        case 'C': v->changes = true; break;
-        case 'R': v->refused = true; break;
-        case 'n':
-            if (parse_size(optarg, &v->lines) < 0 || !v->lines || v->lines > LINES_MAX)
-                *ret_status = cli_usage(cli, "--lines %s: expected a number from 1 to %d", optarg, LINES_MAX);
-            break;
-        case 'S':
-            if (parse_duration_ms(optarg, &ms) < 0)
-                *ret_status = cli_usage(cli, "--since %s: expected a duration such as 10m or 7d", optarg);
-            else
-                v->since_ns = now - min(ms, now / NS_PER_MS) * NS_PER_MS;
-            break;
-        default: *ret_status = cli_option_status(); return false;
-        }
-    if (!v->lines)
-        v->lines = v->since_ns ? LINES_MAX : LINES;
-    if (*ret_status == CLI_OK && argv[optind])
-        *ret_status = cli_usage(cli, "takes no arguments");
-    return *ret_status == CLI_OK;
+    const uint64_t now = clock_wall_ns(), ms = cli_number(cli, "since", 0);
+    const uint64_t since_ns = cli_flag(cli, "since") ? now - min(ms, now / NS_PER_MS) * NS_PER_MS : 0;
+    return (struct view){.changes = cli_flag(cli, "changes"),
+                         .refused = cli_flag(cli, "refused"),
+                         .since_ns = since_ns,
+                         .lines = cli_number(cli, "lines", since_ns ? LOG_LINES_MAX : LINES)};
 }
 
 /* ---- audit ----------------------------------------------------------------------------------------------------------- */
@@ -166,12 +140,11 @@ int cmd_log_audit(struct cli *cli, int argc, char **argv)
                                                 {"op", OUT_TEXT},
                                                 {"result", OUT_TEXT},
                                                 {"about", OUT_TEXT}};
-    struct view v cleanup(view_fini) = {0};
+    struct view v cleanup(view_fini) = view_of_flags(cli);
     struct cluster_view masters cleanup(cluster_view_fini) = {.count = 0};
     uint32_t missing = 0;
-    int status;
-    if (!read_options(cli, argc, argv, true, &v, &status) ||
-        (status = cluster_view_look(cli, MASTERS_ABSENT_MS, &masters)) != CLI_OK)
+    int status = cluster_view_look(cli, MASTERS_ABSENT_MS, &masters);
+    if (status != CLI_OK)
         return status;
     if (!masters.answers)
         return cli_fail(cli, -CV_UNREACHABLE, cli_start_hint(cli), "no master answers");
@@ -238,12 +211,12 @@ int cmd_log_slow(struct cli *cli, int argc, char **argv)
                                                 {"took", OUT_DURATION},
                                                 {"hops", OUT_JSON},
                                                 {"about", OUT_TEXT}};
-    struct view v cleanup(view_fini) = {0};
+    struct view v cleanup(view_fini) = view_of_flags(cli);
     struct curvine *cv cleanup(curvine_closep) = NULL;
     struct buf body cleanup(buf_fini) = {0};
     struct msg_slow_log_answer a;
-    int status;
-    if (!read_options(cli, argc, argv, false, &v, &status) || (status = cli_connect(cli, &cv)) != CLI_OK)
+    int status = cli_connect(cli, &cv);
+    if (status != CLI_OK)
         return status;
     int r = client_ask(cv, MSG_slow_log, msg_slow_log_desc(), &(struct msg_slow_log){cli_head()}, 0, &body);
     if (r < 0 || (r = msg_slow_log_answer_decode(body.p, body.n, &a)) < 0)

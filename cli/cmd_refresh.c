@@ -190,24 +190,18 @@ static int refresh_all(struct refresh *s, char **arguments)
 
 static int run(struct cli *cli, int argc, char **argv, bool diff, bool *differs)
 {
-    static const struct option options[] = {{"dry-run", no_argument, NULL, 'n'}, {0}};
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    struct refresh s = {.cli = cli, .take = !diff, .lock = PTHREAD_MUTEX_INITIALIZER};
-    for (int o; (o = cli_option(cli, argc, argv, diff ? "" : "n", diff ? NULL : options)) != -1;) {
-        if (o != 'n')
-            return cli_option_status();
-        s.take = false;
-    }
-    if (optind == argc && cli_is_family(cli->command->name))
+    struct refresh s = {.cli = cli, .take = !diff && !cli_flag(cli, "dry-run"), .lock = PTHREAD_MUTEX_INITIALIZER};
+    if (argc == 0 && cli_is_family(cli->command->name))
         return cli_usage(cli, "for uploads, type cv sync status or cv sync flush; for a bucket's changes, cv refresh");
-    if (optind == argc)
+    if (argc == 0)
         return cli_usage(cli, diff ? "compare what?" : "refresh what?");
     int status = cli_connect(cli, &cv);
     if (status != CLI_OK)
         return status;
     s.cv = cv;
     interrupt_catch(tell, &s);
-    status = refresh_all(&s, argv + optind);
+    status = refresh_all(&s, argv);
     *differs = s.added || s.changed || s.gone || s.unsaved;
     return status;
 }

@@ -18,10 +18,6 @@ int cmd_version(struct cli *cli, int argc, char **argv)
         {"compiler", OUT_TEXT},
         {"checked", OUT_BOOL}, /* built with sanitizers: slow, not for production */
     };
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
-    if (argv[optind])
-        return cli_usage(cli, "takes no arguments");
 #ifdef __clang__
     const char *compiler = "clang " __clang_version__;
 #else

@@ -145,7 +145,7 @@ int cli_connect_paths(struct cli *cli, char **argv, char ***ret_paths, struct cu
     static char everything[] = ":/";
     static char *root[] = {everything, NULL};
     const char *path;
-    *ret_paths = argv[optind] ? argv + optind : root;
+    *ret_paths = argv[0] ? argv : root;
     for (char **p = *ret_paths; *p; p++) {
         int status = cli_path(cli, *p, &path);
         if (status != CLI_OK)

@@ -1,8 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * cv: find the command in the table, read the global options, run it. Global options may stand anywhere: before the
- * command they are read here, after it by cli_option(), which commands read their own options with.
- */
+/* cv: read the global flags before the command, find the command in the table, and run it. */
 #include <errno.h>
 #include <locale.h>
 #include <signal.h>
@@ -14,7 +11,7 @@
 
 /* In the order of cli_commands. */
 static int (*const functions[])(struct cli *cli, int argc, char **argv) = {
-#define CMD(group, id, name, args, summary, options, examples) cmd_##id,
+#define CMD(group, id, name, args, summary, rows, examples) cmd_##id,
 #include "cli/commands.def"
 #undef CMD
 };
@@ -25,13 +22,11 @@ static bool terminal_has_colour(void)
     return isatty(STDOUT_FILENO) && !(no_color && *no_color) && term && strcmp(term, "dumb") != 0;
 }
 
-static int run(struct cli *cli, int argc, char **argv)
+static int run(struct cli *cli, int count, char **words)
 {
-    optind = 1;
-    if (cli_next_option(cli, argc, argv, "+", "", NULL) == '?')
-        return cli_option_status();
-    char **words = argv + optind;
-    int n;
+    int status, n;
+    if (!cli_read_flags(cli, &count, &words, &status))
+        return status;
     if (!words[0]) {
         cli_help_overview(stdout);
         return CLI_OK;
@@ -46,10 +41,7 @@ static int run(struct cli *cli, int argc, char **argv)
     }
     if (!cli->command)
         return cli_unknown(cli, words);
-    argv += optind + n - 1;
-    argc -= optind + n - 1;
-    optind = 0; /* begin anew, in glibc's words */
-    return functions[cli->command - cli_commands](cli, argc, argv);
+    return cli_run(cli, cli->command, functions[cli->command - cli_commands], count - n + 1, words + n - 1);
 }
 
 int cli_main(int argc, char **argv, const struct option_section *const *sections)

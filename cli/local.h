@@ -22,8 +22,6 @@
 #include "cli/mounts.h"
 
 #define LOCAL_DIR_MAX     CONFIG_LOCAL_DIR_MAX
-#define LOCAL_MASTERS_MAX 5
-#define LOCAL_WORKERS_MAX 9
 #define LOCAL_DAEMONS_MAX (2 * LOCAL_MASTERS_MAX + LOCAL_WORKERS_MAX + 1)
 
 struct local_daemon {

@@ -236,6 +236,7 @@ fresh: ## type the README on a fresh machine that has git, make and a clone; as 
 layers: ## compare the includes with tests/layers.txt, and refuse output that does not escape or quote
 	@tests/check-layers
 	@tests/check-text
+	@tests/check-flags
 	@! grep -rnE --include='*.[ch]' --exclude=thread.c --exclude=old_glibc.h 'pthread_create\(|_(timed|clock)(wait|lock)\(' src raft meta worker fuse gateway cli bin || \
 	    { echo "start threads and wait for a time with src/base/thread.h"; false; }
 

@@ -239,24 +239,12 @@ static int refuse(struct cli *cli, enum access_mode now, struct victims *v)
 
 int cmd_auth_close(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"tls", no_argument, NULL, 'T'},
-                                            {"no-tls", no_argument, NULL, 'P'},
-                                            {"dry-run", no_argument, NULL, 'n'},
-                                            {"force", no_argument, NULL, 'f'},
-                                            {0}};
     struct auth_leader l cleanup(auth_leader_fini) = {0};
     struct victims v cleanup(victims_fini) = {0};
-    enum access_mode mode = ACCESS_UNSET;
-    bool dry_run = false, force = false;
-    for (int c; (c = cli_option(cli, argc, argv, "nf", options)) != -1;)
-        switch (c) {
-        case 'T': mode = ACCESS_TLS; break;
-        case 'P': mode = ACCESS_CLOSED; break;
-        case 'n': dry_run = true; break;
-        case 'f': force = true; break;
-        default: return cli_option_status();
-        }
-    int status = argc != optind ? cli_usage(cli, "takes no arguments") : auth_leader_look(cli, &l);
+    const struct flag *tls = cli_flag(cli, "tls no-tls");
+    enum access_mode mode = !tls ? ACCESS_UNSET : flag_is(tls, "tls") ? ACCESS_TLS : ACCESS_CLOSED;
+    const bool dry_run = cli_flag(cli, "dry-run"), force = cli_flag(cli, "force");
+    int status = auth_leader_look(cli, &l);
     if (status == CLI_OK && !dry_run)
         status = make_key_if_none(cli, &l);
     if (status != CLI_OK || (status = find_victims(cli, &l, !dry_run, &v)) != CLI_OK)
@@ -279,9 +267,7 @@ int cmd_auth_close(struct cli *cli, int argc, char **argv)
 int cmd_auth_open(struct cli *cli, int argc, char **argv)
 {
     struct auth_leader l cleanup(auth_leader_fini) = {0};
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
-    int status = argc != optind ? cli_usage(cli, "takes no arguments") : auth_leader_look(cli, &l);
+    int status = auth_leader_look(cli, &l);
     if (status == CLI_OK)
         status = set_mode(cli, l.cv, ACCESS_OPEN);
     if (status == CLI_OK || status == CLI_DEGRADED)
@@ -307,19 +293,12 @@ static const char *when_to_close(struct cli *cli)
 
 int cmd_auth_init(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"closed", no_argument, NULL, 'C'}, {"tls", no_argument, NULL, 'T'}, {"add", no_argument, NULL, 'A'}, {0}};
-    enum access_mode mode = ACCESS_UNSET;
+    const enum access_mode mode = cli_flag(cli, "tls")      ? ACCESS_TLS
+                                  : cli_flag(cli, "closed") ? ACCESS_CLOSED
+                                                            : ACCESS_UNSET;
+    const bool adds = cli_flag(cli, "add");
     char path[PATH_MAX];
-    bool adds = false;
-    for (int c; (c = cli_option(cli, argc, argv, "", options)) != -1;)
-        switch (c) {
-        case 'C': mode = max(mode, (enum access_mode)ACCESS_CLOSED); break;
-        case 'T': mode = ACCESS_TLS; break;
-        case 'A': adds = true; break;
-        default: return cli_option_status();
-        }
-    int status = argc != optind ? cli_usage(cli, "takes no arguments") : cluster_key_path(cli, path);
+    int status = cluster_key_path(cli, path);
     if (status != CLI_OK || (status = cluster_key_make(cli, path, mode, adds)) != CLI_OK)
         return status;
     const char *when = adds ? "then rotate each client key, and type:" : mode ? when_to_close(cli) : "then:";

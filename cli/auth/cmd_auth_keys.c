@@ -18,7 +18,6 @@
 #include "wire/id_map.h"
 
 #define DAY_MS       (24ull * 3600 * 1000)
-#define LONGEST_MS   (36500 * DAY_MS)
 #define NOBODY       65534
 #define NAME_LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-@"
 
@@ -32,14 +31,6 @@ struct order {
 
 /* ---- the command line ---- */
 
-static int take_time(struct cli *cli, const char *option, bool may_be_zero, uint64_t *ret)
-{
-    bool has_unit = optarg[strspn(optarg, "0123456789")] || (may_be_zero && strcmp(optarg, "0") == 0);
-    if (!has_unit || parse_duration_ms(optarg, ret) < 0 || (!*ret && !may_be_zero) || *ret > LONGEST_MS)
-        return cli_usage(cli, "%s %s: expected a duration with its unit, such as 12h or 90d", option, optarg);
-    return CLI_OK;
-}
-
 static bool parse_id(const char *text, char ends, uint32_t *ret)
 {
     char *end;
@@ -48,66 +39,51 @@ static bool parse_id(const char *text, char ends, uint32_t *ret)
     return *text >= '0' && *text <= '9' && *end == ends && id && id < UINT32_MAX;
 }
 
-static int take_ranges(struct cli *cli, const char *option, enum id_kind kind, struct buf *map)
+static int take_ranges(struct cli *cli, const struct flag *f, struct buf *map)
 {
-    int r = id_map_parse(map, kind, optarg);
+    const char *name = f->row->name;
+    int r = id_map_parse(map, flag_is(f, "map-users") ? ID_USER : ID_GROUP, f->value);
     if (r == -EEXIST)
-        return cli_usage(cli, "%s %s: two ranges overlap, at the client or in the cluster", option, optarg);
+        return cli_usage(cli, "--%s %s: two ranges overlap, at the client or in the cluster", name, f->value);
     if (r == -E2BIG)
-        return cli_usage(cli, "%s: more than %d ranges", option, ID_RANGES_MAX);
+        return cli_usage(cli, "--%s: more than %d ranges", name, ID_RANGES_MAX);
     if (r == -EINVAL)
-        return cli_usage(cli, "%s %s: expected CLIENT:CLUSTER:COUNT, such as 0:100000:65536, of ids below %u", option,
-                         optarg, UINT32_MAX);
-    return r < 0 ? cli_fail(cli, r, NULL, "%s", option) : CLI_OK;
+        return cli_expected(cli, f, "CLIENT:CLUSTER:COUNT, such as 0:100000:65536, of ids below 4294967295");
+    return r < 0 ? cli_fail(cli, r, NULL, "--%s", name) : CLI_OK;
 }
 
-static int take_option(struct cli *cli, int c, struct order *o)
+static int read_rights(struct cli *cli, struct order *o)
 {
-    switch (c) {
-    case 'R':
-        o->key.role = (uint8_t)auth_role_of(optarg);
-        return o->key.role ? CLI_OK
-                           : cli_usage(cli, "--role %s: expected read-only, read-write, admin or gateway", optarg);
-    case 'Q':
-        o->key.squash = strcmp(optarg, "root") == 0  ? SQUASH_ROOT
-                        : strcmp(optarg, "all") == 0 ? SQUASH_ALL
-                                                     : SQUASH_NONE;
-        return o->key.squash ? CLI_OK : cli_usage(cli, "--squash %s: expected root or all", optarg);
-    case 'A':
-        o->has_as = parse_id(optarg, ':', &o->key.uid) && parse_id(strchr(optarg, ':') + 1, '\0', &o->key.gid);
-        return o->has_as ? CLI_OK : cli_usage(cli, "--as %s: expected UID:GID as numbers above 0", optarg);
-    case 'U': return take_ranges(cli, "--map-users", ID_USER, o->id_map);
-    case 'M': return take_ranges(cli, "--map-groups", ID_GROUP, o->id_map);
-    case 'S': return cli_path(cli, optarg, &o->subtree);
-    case 'E': return take_time(cli, "--expires", false, &o->expires_ms);
-    case 'O': return take_time(cli, "--overlap", true, &o->overlap_ms);
-    case 'G': o->gateway = optarg; return CLI_OK;
-    case 'T': o->tls = true; return CLI_OK;
-    default: o->file = optarg; return CLI_OK;
+    int status = CLI_OK;
+    for_each_flag (f, cli, "role")
+        if (!(o->key.role = (uint8_t)auth_role_of(f->value)))
+            return cli_expected(cli, f, "read-only, read-write, admin or gateway");
+    for_each_flag (f, cli, "squash") {
+        o->key.squash = strcmp(f->value, "root") == 0 ? SQUASH_ROOT : SQUASH_ALL;
+        if (o->key.squash == SQUASH_ALL && strcmp(f->value, "all") != 0)
+            return cli_expected(cli, f, "root or all");
     }
+    for_each_flag (f, cli, "as")
+        if (!parse_id(f->value, ':', &o->key.uid) || !parse_id(strchr(f->value, ':') + 1, '\0', &o->key.gid))
+            return cli_expected(cli, f, "UID:GID as numbers above 0");
+    o->has_as = cli_flag(cli, "as");
+    for_each_flag (f, cli, "map-users map-groups")
+        status = status ?: take_ranges(cli, f, o->id_map);
+    for_each_flag (f, cli, "subtree")
+        status = status ?: cli_path(cli, f->value, &o->subtree);
+    return status;
 }
 
-/* False: the command ends with *ret_status. */
-static bool read_order(struct cli *cli, int argc, char **argv, const struct option *options, struct order *o,
-                       int *ret_status)
+static int read_order(struct cli *cli, int argc, char **argv, struct order *o)
 {
-    *ret_status = CLI_OK;
-    for (int c; *ret_status == CLI_OK && (c = cli_option(cli, argc, argv, "", options)) != -1;) {
-        if (c == '?') {
-            *ret_status = cli_option_status();
-            return false;
-        }
-        *ret_status = take_option(cli, c, o);
-    }
-    if (*ret_status != CLI_OK)
-        return false;
-    const char *name = argc - optind == 1 ? argv[optind] : "";
+    const char *name = argc == 1 ? argv[0] : "";
     o->key.name = text_of(name);
+    o->file = cli_value(cli, "file");
+    o->expires_ms = cli_number(cli, "expires", o->expires_ms);
     if (!*name || name[strspn(name, NAME_LETTERS)] || o->key.name.n > AUTH_NAME_MAX || strcmp(name, "cluster") == 0)
-        *ret_status =
-            cli_usage(cli, "expected the name of one key: up to %d letters, digits and . _ - @, and not 'cluster'",
-                      AUTH_NAME_MAX);
-    return *ret_status == CLI_OK;
+        return cli_usage(cli, "expected the name of one key: up to %d letters, digits and . _ - @, and not 'cluster'",
+                         AUTH_NAME_MAX);
+    return CLI_OK;
 }
 
 /* ---- records ---- */
@@ -317,21 +293,12 @@ static int settle_users(struct cli *cli, struct order *o)
 
 int cmd_auth_add(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"role", required_argument, NULL, 'R'},
-                                            {"subtree", required_argument, NULL, 'S'},
-                                            {"expires", required_argument, NULL, 'E'},
-                                            {"squash", required_argument, NULL, 'Q'},
-                                            {"as", required_argument, NULL, 'A'},
-                                            {"map-users", required_argument, NULL, 'U'},
-                                            {"map-groups", required_argument, NULL, 'M'},
-                                            {"file", required_argument, NULL, 'F'},
-                                            {0}};
     struct buf id_map cleanup(buf_fini) = {0};
     struct order o = {.key = {.role = AUTH_READ_WRITE, .uid = NOBODY, .gid = NOBODY}, .id_map = &id_map};
     struct auth_leader l cleanup(auth_leader_fini) = {0};
     char id[AUTH_ID_SIZE + 1];
-    int status;
-    if (!read_order(cli, argc, argv, options, &o, &status) || (status = settle_users(cli, &o)) != CLI_OK)
+    int status = read_rights(cli, &o) ?: read_order(cli, argc, argv, &o) ?: settle_users(cli, &o);
+    if (status != CLI_OK)
         return status;
     if (o.subtree && o.key.role == AUTH_GATEWAY)
         return cli_usage(cli, "a gateway has the subtrees of the keys that it acts for, and none of its own");
@@ -351,33 +318,26 @@ int cmd_auth_add(struct cli *cli, int argc, char **argv)
 
 int cmd_auth_show(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"file", required_argument, NULL, 'F'}, {0}};
     struct auth_leader l cleanup(auth_leader_fini) = {0};
     struct buf body cleanup(buf_fini) = {0};
     struct order o = {.file = NULL};
     uint64_t revision;
-    int status;
-    if (!read_order(cli, argc, argv, options, &o, &status) || (status = check_file(cli, o.file)) != CLI_OK ||
-        (status = find(cli, &l, o.key.name, &body, &o.key, &revision)) != CLI_OK)
+    int status = read_order(cli, argc, argv, &o) ?: check_file(cli, o.file);
+    if (status != CLI_OK || (status = find(cli, &l, o.key.name, &body, &o.key, &revision)) != CLI_OK)
         return status;
     return hand_out(cli, &l, &o.key, o.file);
 }
 
 int cmd_auth_rotate(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"overlap", required_argument, NULL, 'O'},
-                                            {"expires", required_argument, NULL, 'E'},
-                                            {"file", required_argument, NULL, 'F'},
-                                            {0}};
     struct auth_leader l cleanup(auth_leader_fini) = {0};
     struct buf body cleanup(buf_fini) = {0};
-    struct order o = {.overlap_ms = DAY_MS};
+    struct order o = {.overlap_ms = cli_number(cli, "overlap", DAY_MS)};
     struct rec_key *k = &o.key;
     char id[AUTH_ID_SIZE + 1];
     uint64_t revision = 0;
-    int status;
-    if (!read_order(cli, argc, argv, options, &o, &status) || (status = check_file(cli, o.file)) != CLI_OK ||
-        (status = find(cli, &l, k->name, &body, k, &revision)) != CLI_OK)
+    int status = read_order(cli, argc, argv, &o) ?: check_file(cli, o.file);
+    if (status != CLI_OK || (status = find(cli, &l, k->name, &body, k, &revision)) != CLI_OK)
         return status;
     uint64_t now = l.status.wall_ns, life_ns = o.expires_ms ? o.expires_ms * NS_PER_MS
                                                : k->ends_ns ? k->ends_ns - k->created_ns
@@ -410,19 +370,16 @@ static int service_of(const char *gateway, char out[AUTH_TOKEN_SERVICE_MAX + 1])
 
 int cmd_auth_token(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"expires", required_argument, NULL, 'E'},
-                                            {"gateway", required_argument, NULL, 'G'},
-                                            {"tls", no_argument, NULL, 'T'},
-                                            {0}};
     static const struct out_column columns[] = {{"name", OUT_TEXT}, {"expires", OUT_TIME}, {"token", OUT_TEXT}};
     struct auth_leader l cleanup(auth_leader_fini) = {0};
     struct auth_key secret cleanup(auth_key_wipe);
     struct buf body cleanup(buf_fini) = {0};
-    struct order o = {.expires_ms = 30 * DAY_MS, .gateway = "127.0.0.1"};
+    struct order o = {
+        .expires_ms = 30 * DAY_MS, .gateway = cli_value(cli, "gateway") ?: "127.0.0.1", .tls = cli_flag(cli, "tls")};
     char service[AUTH_TOKEN_SERVICE_MAX + 1], token[AUTH_TOKEN_TEXT];
     uint64_t revision;
-    int status;
-    if (!read_order(cli, argc, argv, options, &o, &status))
+    int status = read_order(cli, argc, argv, &o);
+    if (status != CLI_OK)
         return status;
     if (service_of(o.gateway, service) < 0)
         return cli_usage(cli, "--gateway %s: expected HOST:PORT", o.gateway);
@@ -454,9 +411,8 @@ int cmd_auth_revoke(struct cli *cli, int argc, char **argv)
     struct order o = {.file = NULL};
     char holder[HOLDER_TEXT_SIZE], note[AUTH_NAME_MAX + 16];
     uint64_t revision = 0;
-    int status;
-    if (!read_order(cli, argc, argv, NULL, &o, &status) ||
-        (status = find(cli, &l, o.key.name, &body, &o.key, &revision)) != CLI_OK)
+    int status = read_order(cli, argc, argv, &o);
+    if (status != CLI_OK || (status = find(cli, &l, o.key.name, &body, &o.key, &revision)) != CLI_OK)
         return status;
     snprintf(note, sizeof(note), "revoke " TEXT_FMT, TEXT_ARG(o.key.name));
     int r = cli_record_delete(
@@ -477,9 +433,7 @@ int cmd_auth_list(struct cli *cli, int argc, char **argv)
     struct buf body cleanup(buf_fini) = {0};
     struct wire_list records = {0};
     uint32_t count = 0;
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
-    int status = argc != optind ? cli_usage(cli, "takes no arguments") : auth_leader_look(cli, &l);
+    int status = auth_leader_look(cli, &l);
     if (status != CLI_OK)
         return status;
     int r = cli_record_list(l.cv, RECORD_KEY, &body, &records);

@@ -31,23 +31,12 @@ bool backup_place_is_store(const struct backup_place *p)
     return *p->where != '/' && strstr(p->where, "://");
 }
 
-int backup_place_option(struct cli *cli, struct backup_place *p, int letter)
-{
-    if (p->setting_count == ATTACHMENT_PARAMS_MAX)
-        return cli_usage(cli, "takes %d parameters at most", ATTACHMENT_PARAMS_MAX);
-    *(letter == 'P' ? &p->param_file : &p->settings[p->setting_count++]) = optarg;
-    return CLI_OK;
-}
-
 static int read_params(struct cli *cli, struct backup_place *p)
 {
     struct attachment_params all cleanup(attachment_params_fini) = {0};
     char scheme[16], why[600] = "out of memory";
     int r = attachment_uri_check(p->where, scheme, sizeof(scheme), why, sizeof(why));
-    for (uint32_t i = 0; r == 0 && i < p->setting_count; i++)
-        r = attachment_params_add(&all, scheme, p->settings[i], "--param", why, sizeof(why));
-    if (r == 0 && p->param_file)
-        r = attachment_params_read(&all, scheme, p->param_file, why, sizeof(why));
+    r = r ?: attachment_params_of_flags(&all, cli, scheme, "param param-file", why, sizeof(why));
     r = r ?: store_keys_find(&all, scheme, p->where, why, sizeof(why));
     for (uint32_t i = 0; r == 0 && i < all.n; i++)
         r = rec_attachment_param_append(&p->texts,
@@ -68,13 +57,13 @@ int backup_place_read(struct cli *cli, struct backup_place *p, const char *argum
         p->where[--n] = '\0';
     if (backup_place_is_store(p))
         return read_params(cli, p);
-    return p->setting_count || p->param_file ? cli_usage(cli, "parameters belong to a URI") : CLI_OK;
+    return cli_flag(cli, "param param-file") ? cli_usage(cli, "parameters belong to a URI") : CLI_OK;
 }
 
 int backup_place_of_schedule(struct cli *cli, struct curvine *cv, struct backup_place *p, uint64_t *ret_revision)
 {
     struct rec_backup_plan plan = {0};
-    if (p->setting_count || p->param_file)
+    if (cli_flag(cli, "param param-file"))
         return cli_usage(cli, "parameters belong to a URI");
     int r = backup_plan_get(cv, &p->texts, &plan, ret_revision);
     if (r < 0)

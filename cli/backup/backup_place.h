@@ -11,18 +11,11 @@
 #include "job/job_end.h"
 #include "wire/manifest.h"
 
-#define BACKUP_PLACE_OPTIONS                                                                                           \
-    {"param", required_argument, NULL, 'p'},                                                                           \
-    {                                                                                                                  \
-        "param-file", required_argument, NULL, 'P'                                                                     \
-    }
 #define BACKUP_PATH_SIZE (PATH_MAX + 320)
 
 /* All zero at first. */
 struct backup_place {
     char where[PATH_MAX];
-    const char *settings[ATTACHMENT_PARAMS_MAX], *param_file; /* as typed */
-    uint32_t setting_count;
     struct buf texts;
     struct wire_list params;       /* REC attachment_param */
     struct job_ends store;         /* opened at the first use */
@@ -33,9 +26,8 @@ struct backup_place {
 };
 void backup_place_fini(struct backup_place *p);
 
-/* These four return a status. */
+/* These three return a status. */
 int backup_place_of_schedule(struct cli *cli, struct curvine *cv, struct backup_place *p, uint64_t *ret_revision);
-int backup_place_option(struct cli *cli, struct backup_place *p, int letter);
 int backup_place_read(struct cli *cli, struct backup_place *p, const char *argument);
 int backup_place_fail(struct cli *cli, const struct backup_place *p, int r, const char *verb);
 

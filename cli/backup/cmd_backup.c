@@ -228,46 +228,29 @@ static int read_schedule(struct cli *cli, struct backup_place *place)
 
 int cmd_backup(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"dry-run", no_argument, NULL, 'n'},
-                                            {"every", required_argument, NULL, 'E'},
-                                            {"keep", required_argument, NULL, 'K'},
-                                            {"list", no_argument, NULL, 'L'},
-                                            {"scheduled", no_argument, NULL, 'S'},
-                                            {"status", no_argument, NULL, 'T'},
-                                            BACKUP_PLACE_OPTIONS,
-                                            {0}};
     struct backup_place place cleanup(backup_place_fini) = {0};
-    uint64_t every_ms = 0, keep = 0;
-    bool dry_run = false;
-    int status = CLI_OK, mode = 0;
-    for (int o; status == CLI_OK && (o = cli_option(cli, argc, argv, "np:", options)) != -1;) {
-        mode = o == 'E' || o == 'L' || o == 'S' || o == 'T' ? o : mode;
-        dry_run |= o == 'n';
-        if (o == '?')
-            return cli_option_status();
-        if (o == 'p' || o == 'P')
-            status = backup_place_option(cli, &place, o);
-        if (o == 'K' && (parse_size(optarg, &keep) < 0 || !keep || keep > UINT16_MAX))
-            status = cli_usage(cli, "--keep %s: expected a number above 0", optarg);
-        if (o == 'E' && strcmp(optarg, "never") != 0 &&
-            (!optarg[strspn(optarg, "0123456789")] || parse_duration_ms(optarg, &every_ms) < 0 || every_ms < 1000 ||
-             every_ms > EVERY_MAX_MS))
-            status = cli_usage(cli, "--every %s: expected a duration such as 1h, or never", optarg);
-    }
-    const bool takes_place = !mode || every_ms || (mode == 'L' && optind < argc);
-    if (status == CLI_OK && ((keep && !every_ms) || (dry_run && mode == 'E')))
-        status = cli_usage(cli, "--keep needs --every, and --dry-run does not go with that");
-    if (status == CLI_OK && argc - optind != takes_place)
-        status = cli_usage(cli, takes_place ? "name the local directory for the backup, or a URI"
-                                            : "this takes no destination");
-    if (status != CLI_OK || (takes_place && (status = backup_place_read(cli, &place, argv[optind])) != CLI_OK))
+    const struct flag *mode = cli_flag(cli, "every list scheduled status");
+    const bool dry_run = cli_flag(cli, "dry-run"), lists = flag_is(mode, "list");
+    uint64_t every_ms = 0, keep = cli_number(cli, "keep", 0);
+    for_each_flag (f, cli, "every")
+        if (strcmp(f->value, "never") != 0 &&
+            (!f->value[strspn(f->value, "0123456789")] || parse_duration_ms(f->value, &every_ms) < 0 ||
+             every_ms < 1000 || every_ms > EVERY_MAX_MS))
+            return cli_expected(cli, f, "a duration such as 1h, or never");
+    const bool takes_place = !mode || every_ms || (lists && argc);
+    if ((keep && !every_ms) || (dry_run && flag_is(mode, "every")))
+        return cli_usage(cli, "--keep needs --every, and --dry-run does not go with that");
+    if (argc != takes_place)
+        return cli_usage(cli, takes_place ? "name the local directory for the backup, or a URI"
+                                          : "this takes no destination");
+    int status = takes_place ? backup_place_read(cli, &place, argv[0]) : CLI_OK;
+    if (status == CLI_OK && (flag_is(mode, "scheduled") || (lists && !takes_place)))
+        status = read_schedule(cli, &place);
+    if (status != CLI_OK)
         return status;
-    if ((mode == 'S' || (mode == 'L' && !takes_place)) && (status = read_schedule(cli, &place)) != CLI_OK)
-        return status;
-    switch (mode) {
-    case 'L': return backup_list(cli, &place);
-    case 'E': return backup_schedule_set(cli, &place, every_ms, (uint32_t)keep ?: KEEP_DEFAULT);
-    case 'T': return backup_schedule_show(cli);
-    default: return back_up(cli, &place, dry_run);
-    }
+    if (lists)
+        return backup_list(cli, &place);
+    if (flag_is(mode, "every"))
+        return backup_schedule_set(cli, &place, every_ms, (uint32_t)keep ?: KEEP_DEFAULT);
+    return flag_is(mode, "status") ? backup_schedule_show(cli) : back_up(cli, &place, dry_run);
 }

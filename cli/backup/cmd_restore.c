@@ -218,52 +218,29 @@ static int prepare(struct restore *x)
 
 int cmd_restore(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"dry-run", no_argument, NULL, 'n'},
-                                            {"drill", no_argument, NULL, 'D'},
-                                            {"self", required_argument, NULL, 'S'},
-                                            {"keep-id", no_argument, NULL, 'K'},
-                                            {"incarnation", required_argument, NULL, 'I'},
-                                            {"revoke", required_argument, NULL, 'R'},
-                                            {"without-keys", no_argument, NULL, 'W'},
-                                            BACKUP_PLACE_OPTIONS,
-                                            {0}};
-    struct restore x cleanup(restore_fini) = {cli};
-    uint64_t number;
-    for (int o; (o = cli_option(cli, argc, argv, "np:", options)) != -1;)
-        switch (o) {
-        case 'n': x.dry_run = true; break;
-        case 'S': x.self = optarg; break;
-        case 'K': x.id.same = true; break;
-        case 'D': x.drill = true; break;
-        case 'W': x.without_keys = true; break;
-        case 'R':
-            if (x.revoke)
-                return cli_usage(cli, "give --revoke once, with commas between the names");
-            x.revoke = optarg;
-            break;
-        case 'p':
-        case 'P':
-            if (backup_place_option(cli, &x.place, o) != CLI_OK)
-                return CLI_USAGE;
-            break;
-        case 'I':
-            if (parse_size(optarg, &number) < 0 || !number || number > UINT32_MAX)
-                return cli_usage(cli, "--incarnation %s: expected a number above 0", optarg);
-            x.id = (struct identity){.same = true, .incarnation = (uint32_t)number};
-            break;
-        default: return cli_option_status();
-        }
+    struct restore x cleanup(restore_fini) = {
+        .cli = cli,
+        .dry_run = cli_flag(cli, "dry-run"),
+        .drill = cli_flag(cli, "drill"),
+        .without_keys = cli_flag(cli, "without-keys"),
+        .self = cli_value(cli, "self"),
+        .revoke = cli_value(cli, "revoke"),
+        .id = {.same = cli_flag(cli, "keep-id incarnation"),
+               .incarnation = (uint32_t)cli_number(cli, "incarnation", 0)},
+    };
+    if (cli_next_flag(cli, "revoke", NULL) != cli_flag(cli, "revoke"))
+        return cli_usage(cli, "give --revoke once, with commas between the names");
     if (x.drill && (x.dry_run || x.self || x.id.same || x.revoke))
         return cli_usage(cli, "--drill goes only with --param, --param-file and --without-keys");
-    if (x.drill && argc - optind <= 1)
-        return restore_drill(&x, argv[optind]);
-    if (argc - optind != 1)
+    if (x.drill && argc <= 1)
+        return restore_drill(&x, argv[0]);
+    if (argc != 1)
         return cli_usage(cli, "name the directory of a backup");
     const char *self = x.self, *colon = self ? strrchr(self, ':') : NULL;
     unsigned long port = colon ? strtoul(colon + 1, NULL, 10) : 0;
     if (self && (!colon || colon == self || port == 0 || port > 65535))
         return cli_usage(cli, "--self '%s': expected host:port, where others will reach this host's journal", self);
-    int status = backup_place_read(cli, &x.place, argv[optind]) ?: prepare(&x);
+    int status = backup_place_read(cli, &x.place, argv[0]) ?: prepare(&x);
     if (status != CLI_OK)
         return status;
     if (cli->form < OUT_AS_JSON)

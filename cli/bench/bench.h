@@ -18,12 +18,9 @@
 #include "base/random.h"
 #include "cli/connect.h"
 
-#define BENCH_THREADS_MAX 256
-#define BENCH_RUNS_MAX    15
-#define BENCH_TESTS_MAX   16
-#define BENCH_PAGE        4096u /* of random reads and writes; sizes are multiples of it */
-#define BENCH_RANDOM_MS   3000  /* a random test ends after this time */
-#define BENCH_NAME_SIZE   64
+#define BENCH_TESTS_MAX 16
+#define BENCH_RANDOM_MS 3000 /* a random test ends after this time */
+#define BENCH_NAME_SIZE 64
 
 /* ---- targets: where files are. Names are relative. Any thread; results as in libcurvine. ---------------------------- */
 
@@ -124,14 +121,8 @@ struct bench_test {
 };
 
 /* --- bench_options.c */
-// clang-format off
-#define BENCH_OPTIONS                                                                                                  \
-    {"threads", required_argument, NULL, 'T'}, {"size", required_argument, NULL, 's'},                                 \
-    {"only", required_argument, NULL, 'O'}, {"runs", required_argument, NULL, 'R'}, {"save", required_argument, NULL, 'W'}
-// clang-format on
-void bench_init(struct bench *b, struct cli *cli);
-/* Take what cli_option() returned, but '?'. groups: the four names for --only, ending with NULL. Returns a status. */
-int bench_option(struct bench *b, int option, const char *const *groups);
+/* Set b up from the flags. groups: the four names for --only, ending with NULL. Returns a status. */
+int bench_init(struct bench *b, struct cli *cli, const char *const *groups);
 
 /* --- bench_report.c: print what was measured, or that r or Ctrl-C ended it. Returns the status. why may be NULL. */
 int bench_report(struct bench *b, int r, const char *why);

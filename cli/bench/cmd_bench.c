@@ -109,22 +109,13 @@ static int in_directory(struct bench *b, const char *dir)
 
 int cmd_bench(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {BENCH_OPTIONS,
-                                            {"files", required_argument, NULL, 'n'},
-                                            {"small", required_argument, NULL, 'S'},
-                                            {"block", required_argument, NULL, 'b'},
-                                            {"direct", no_argument, NULL, 'D'},
-                                            {0}};
     struct bench b;
     char dir[PATH_MAX];
-    bench_init(&b, cli);
-    for (int c; (c = cli_option(cli, argc, argv, "T:s:n:b:", options)) != -1;) {
-        int status = c == '?' ? cli_option_status() : bench_option(&b, c, group_names);
-        if (c == '?' || status != CLI_OK)
-            return status;
-    }
-    b.target = argv[optind];
-    if (argc - optind != 1 || !*b.target)
+    int status = bench_init(&b, cli, group_names);
+    if (status != CLI_OK)
+        return status;
+    b.target = argv[0];
+    if (argc != 1 || !*b.target)
         return cli_usage(cli, "expected one directory: :/PATH of the namespace, or a local one");
     if (strstr(b.target, "://"))
         return cli_usage(cli, "that is a bucket: cv bench ufs URI measures it");

@@ -115,20 +115,17 @@ static int compare(struct cli *cli, const json_t *first, const json_t *second, d
 
 int cmd_bench_compare(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"at-least", required_argument, NULL, 'l'}, {0}};
     json_t *first cleanup(json_decrefp) = NULL, *second cleanup(json_decrefp) = NULL;
     double least = 0;
-    for (int c; (c = cli_option(cli, argc, argv, "", options)) != -1;) {
+    for_each_flag (f, cli, "at-least") {
         char *end;
-        if (c != 'l')
-            return cli_option_status();
-        least = strtod(optarg, &end);
+        least = strtod(f->value, &end);
         if (*end || !(least > 0))
-            return cli_usage(cli, "--at-least %s: expected a ratio such as 0.9", optarg);
+            return cli_expected(cli, f, "a ratio such as 0.9");
     }
-    if (argc - optind != 2)
+    if (argc != 2)
         return cli_usage(cli, "expected two files");
-    if (load(cli, argv[optind], &first) != CLI_OK || load(cli, argv[optind + 1], &second) != CLI_OK)
+    if (load(cli, argv[0], &first) != CLI_OK || load(cli, argv[1], &second) != CLI_OK)
         return CLI_FAILED;
     return compare(cli, first, second, least);
 }

@@ -222,16 +222,13 @@ static int measure(struct layers *l)
 
 /* ---- the command ----------------------------------------------------------------------------------------------------- */
 
-static int read_params(struct layers *l, const char *const *given, const char *file)
+static int read_params(struct layers *l)
 {
     static char scheme[16];
     struct attachment_params *p = &l->attachment.params;
     char why[512];
     int r = attachment_uri_check(l->b.target, scheme, sizeof(scheme), why, sizeof(why));
-    for (; r == 0 && *given; given++)
-        r = attachment_params_add(p, scheme, *given, "--param", why, sizeof(why));
-    if (r == 0 && file)
-        r = attachment_params_read(p, scheme, file, why, sizeof(why));
+    r = r ?: attachment_params_of_flags(p, l->b.cli, scheme, "param param-file", why, sizeof(why));
     if (r == 0)
         r = store_keys_find(p, scheme, l->b.target, why, sizeof(why));
     l->b.through = scheme;
@@ -256,31 +253,14 @@ static void name_things(struct layers *l)
 
 int cmd_bench_ufs(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {BENCH_OPTIONS,
-                                            {"param", required_argument, NULL, 'p'},
-                                            {"param-file", required_argument, NULL, 'P'},
-                                            {"object", required_argument, NULL, 'K'},
-                                            {0}};
     struct layers l cleanup(layers_fini) = {.attachment.mode = ATTACHMENT_CACHE};
-    const char *given[ATTACHMENT_PARAMS_MAX + 1] = {0}, *file = NULL;
-    int status = CLI_OK;
-    bench_init(&l.b, cli);
+    const char *key = cli_value(cli, "object");
+    int status = bench_init(&l.b, cli, layer_names);
     l.b.o.files = l.b.o.small_bytes = 0;
-    for (int c, n = 0; status == CLI_OK && (c = cli_option(cli, argc, argv, "T:s:p:", options)) != -1;)
-        switch (c) {
-        case '?': return cli_option_status();
-        case 'P': file = optarg; break;
-        case 'K': l.store.key = optarg + strspn(optarg, "/"); break;
-        case 'p':
-            if (n == ATTACHMENT_PARAMS_MAX)
-                return cli_usage(cli, "takes %d parameters at most", ATTACHMENT_PARAMS_MAX);
-            given[n++] = optarg;
-            break;
-        default: status = bench_option(&l.b, c, layer_names);
-        }
-    l.b.target = argv[optind];
+    l.store.key = key ? key + strspn(key, "/") : NULL;
+    l.b.target = argv[0];
     if (status == CLI_OK)
-        status = argc - optind == 1 ? read_params(&l, given, file) : cli_usage(cli, "expected one URI");
+        status = argc == 1 ? read_params(&l) : cli_usage(cli, "expected one URI");
     if (status == CLI_OK && l.b.o.groups & OF_CLUSTER && (status = cli_connect(cli, &l.cv)) != CLI_OK)
         cli_say(cli, "  --only store needs no cluster\n");
     if (status != CLI_OK)

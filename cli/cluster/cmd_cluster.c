@@ -44,10 +44,6 @@ static struct out *problems_table(const struct cluster_look *l)
 int cmd_node_list(struct cli *cli, int argc, char **argv)
 {
     struct cluster_look l cleanup(cluster_look_end) = {.cli = cli};
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
-    if (argc != optind)
-        return cli_usage(cli, "takes no arguments");
     int status = cluster_look(cli, &l);
     return status == CLI_OK ? cli_print(cli, l.table) : status;
 }
@@ -120,14 +116,8 @@ static struct out *status_record(struct cluster_look *l, const struct msg_cluste
 
 int cmd_cluster_status(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"unhealthy", no_argument, NULL, 'x'}, {0}};
     struct cluster_look l cleanup(cluster_look_end) = {.cli = cli};
-    bool unhealthy = false;
-    for (int c; (c = cli_option(cli, argc, argv, "x", options)) != -1; unhealthy = true)
-        if (c != 'x')
-            return cli_option_status();
-    if (argc != optind)
-        return cli_usage(cli, "takes no arguments");
+    const bool unhealthy = cli_flag(cli, "unhealthy");
     int status = cluster_look(cli, &l);
     if (status != CLI_OK)
         return status;
@@ -142,10 +132,6 @@ int cmd_cluster_status(struct cli *cli, int argc, char **argv)
 int cmd_health(struct cli *cli, int argc, char **argv)
 {
     struct cluster_look l cleanup(cluster_look_end) = {.cli = cli};
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
-    if (argc != optind)
-        return cli_usage(cli, "takes no arguments; what a code means: cv health explain CODE");
     int status = cluster_look(cli, &l);
     if (status != CLI_OK)
         return status;

@@ -267,21 +267,10 @@ static int init(struct cli *cli, struct plan *p)
 
 int cmd_cluster_init(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"single", no_argument, NULL, '1'},       {"peers", required_argument, NULL, 'p'},
-        {"self", required_argument, NULL, 'S'},   {"cluster-id", required_argument, NULL, 'I'},
-        {"listen", required_argument, NULL, 'L'}, {0}};
-    struct plan p = {0};
-    for (int c; (c = cli_option(cli, argc, argv, "", options)) != -1;)
-        switch (c) {
-        case '1': p.single = true; break;
-        case 'p': p.peers = optarg; break;
-        case 'S': p.self = optarg; break;
-        case 'I': p.cluster = optarg; break;
-        case 'L': p.listen = optarg; break;
-        default: return cli_option_status();
-        }
-    if (argc != optind)
-        return cli_usage(cli, "takes no arguments");
+    struct plan p = {.single = cli_flag(cli, "single"),
+                     .peers = cli_value(cli, "peers"),
+                     .self = cli_value(cli, "self"),
+                     .cluster = cli_value(cli, "cluster-id"),
+                     .listen = cli_value(cli, "listen")};
     return init(cli, &p);
 }

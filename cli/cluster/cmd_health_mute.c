@@ -11,7 +11,6 @@
 #include "cli/records.h"
 
 #define DEFAULT_MS (3600 * 1000ull)
-#define LONGEST_MS (365 * 24 * DEFAULT_MS)
 
 static int choose(struct cli *cli, char **words, bool wanted[HEALTH_CODES])
 {
@@ -81,19 +80,11 @@ static int change(struct cli *cli, const bool wanted[HEALTH_CODES], uint64_t ms)
 
 int cmd_health_mute(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"for", required_argument, NULL, 'F'}, {0}};
     bool wanted[HEALTH_CODES] = {0};
-    uint64_t ms = 0;
-    for (int c; (c = cli_option(cli, argc, argv, "", options)) != -1;) {
-        if (c != 'F')
-            return cli_option_status();
-        bool has_unit = optarg[strspn(optarg, "0123456789")];
-        if (!has_unit || parse_duration_ms(optarg, &ms) < 0 || !ms || ms > LONGEST_MS)
-            return cli_usage(cli, "--for: expected a duration with its unit, such as 30m or 2d, up to 365d");
-    }
-    if (optind == argc)
+    const uint64_t ms = cli_number(cli, "for", 0);
+    if (argc == 0)
         return ms ? cli_usage(cli, "expected a code; those that are raised: cv health") : print_mutes(cli);
-    int status = choose(cli, argv + optind, wanted);
+    int status = choose(cli, argv, wanted);
     if (status == CLI_OK && wanted[HEALTH_NO_LEADER])
         return cli_usage(cli, "NO_LEADER cannot be muted: only a leader says what is muted");
     return status == CLI_OK ? change(cli, wanted, ms ? ms : DEFAULT_MS) : status;
@@ -102,9 +93,7 @@ int cmd_health_mute(struct cli *cli, int argc, char **argv)
 int cmd_health_unmute(struct cli *cli, int argc, char **argv)
 {
     bool wanted[HEALTH_CODES];
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
-    memset(wanted, optind == argc, sizeof(wanted));
-    int status = choose(cli, argv + optind, wanted);
+    memset(wanted, argc == 0, sizeof(wanted));
+    int status = choose(cli, argv, wanted);
     return status == CLI_OK ? change(cli, wanted, 0) : status;
 }

@@ -283,28 +283,12 @@ static int print(const struct upgrade *u, const char *status, const char *action
     return cli_print(u->cli, o);
 }
 
-static int begin(struct cli *cli, int argc, char **argv, struct upgrade *u, bool *dry_run, bool *ret_stop)
-{
-    static const struct option options[] = {{"dry-run", no_argument, NULL, 'n'}, {0}};
-    *ret_stop = true;
-    for (int c; (c = cli_option(cli, argc, argv, dry_run ? "n" : "", dry_run ? options : NULL)) != -1;)
-        switch (c) {
-        case 'n': *dry_run = true; break;
-        default: return cli_option_status();
-        }
-    if (argc != optind)
-        return cli_usage(cli, "takes no arguments");
-    *ret_stop = false;
-    return look(cli, u);
-}
-
 int cmd_upgrade_status(struct cli *cli, int argc, char **argv)
 {
     struct upgrade u cleanup(upgrade_end) = {.cli = cli};
     char action[sizeof(u.who) + 100];
-    bool stop;
-    int status = begin(cli, argc, argv, &u, NULL, &stop);
-    if (status != CLI_OK || stop)
+    int status = look(cli, &u);
+    if (status != CLI_OK)
         return status;
     if (u.level >= u.newest && !u.left)
         return print(&u, "OK: nothing to finish", NULL);
@@ -334,10 +318,9 @@ static int raise_level(struct upgrade *u)
 int cmd_upgrade_finish(struct cli *cli, int argc, char **argv)
 {
     struct upgrade u cleanup(upgrade_end) = {.cli = cli};
-    bool stop, dry_run = false;
     char done[100];
-    int status = begin(cli, argc, argv, &u, &dry_run, &stop);
-    if (status != CLI_OK || stop)
+    int status = look(cli, &u);
+    if (status != CLI_OK)
         return status;
     if (u.behind && u.level < u.newest) {
         cli_say(cli,
@@ -351,7 +334,7 @@ int cmd_upgrade_finish(struct cli *cli, int argc, char **argv)
         snprintf(done, sizeof(done), "feature level %u already, nothing was changed", u.level);
         return print(&u, done, NULL);
     }
-    if (dry_run) {
+    if (cli_flag(cli, "dry-run")) {
         snprintf(done, sizeof(done), "would raise the feature level from %u to %u; nothing was changed", u.level,
                  u.newest);
         return print(&u, done, NULL);

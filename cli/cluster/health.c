@@ -68,16 +68,14 @@ enum health_code health_find(struct text name)
 
 int cmd_health_explain(struct cli *cli, int argc, char **argv)
 {
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
-    for (int i = optind; i < argc; i++)
+    for (int i = 0; i < argc; i++)
         if (health_find(text_of(argv[i])) == HEALTH_CODES)
             return cli_usage(cli, "there is no code '%s'; all of them: cv health explain", argv[i]);
-    if (argc == optind || cli->form != OUT_TABLE)
-        return print_all(cli, argc - optind, argv + optind);
-    for (int i = optind; i < argc; i++) {
+    if (argc == 0 || cli->form != OUT_TABLE)
+        return print_all(cli, argc, argv);
+    for (int i = 0; i < argc; i++) {
         const struct health_row *h = &health_rows[health_find(text_of(argv[i]))];
-        fputs(i > optind ? "\n" : "", stdout);
+        fputs(i > 0 ? "\n" : "", stdout);
         print_text(stdout, "%s (%s)\n", h->code, h->state);
         print_wrapped(h->summary);
         putchar('\n');

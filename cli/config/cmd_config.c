@@ -110,11 +110,9 @@ static json_t *lines_to_json(const char *lines)
 int cmd_config_check(struct cli *cli, int argc, char **argv)
 {
     static const struct out_column columns[] = {{"file", OUT_TEXT}, {"valid", OUT_BOOL}, {"problems", OUT_JSON}};
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
-    if (argc - optind > 1)
+    if (argc > 1)
         return cli_usage(cli, "takes one file at most");
-    const char *path = argv[optind] ? argv[optind] : cli_config_path(cli);
+    const char *path = argv[0] ? argv[0] : cli_config_path(cli);
     struct buf problems cleanup(buf_fini) = {0}, notes cleanup(buf_fini) = {0};
     int r = config_problems(cli, path, &problems, &notes);
     if (r < 0)
@@ -202,9 +200,7 @@ int cmd_config_show(struct cli *cli, int argc, char **argv)
         {"default", OUT_TEXT, .wide = true},
         {"help", OUT_TEXT, .wide = true},
     };
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
-    struct selection which = {argv + optind};
+    struct selection which = {argv};
     const struct config *c;
     int status = check_selection(cli, &which);
     if (status != CLI_OK)
@@ -246,17 +242,15 @@ int cmd_config_diff(struct cli *cli, int argc, char **argv)
         {"key", OUT_TEXT}, {"default", OUT_JSON}, {"value", OUT_JSON}, {"origin", OUT_TEXT}};
     static const struct out_column two_files[] = {
         {"key", OUT_TEXT}, {"first", OUT_JSON}, {"second", OUT_JSON}, {"origin", OUT_TEXT}};
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
-    int files = argc - optind;
+    int files = argc;
     if (files > 2)
         return cli_usage(cli, "takes two files at most");
 
     struct config *from cleanup(config_free_p) = NULL;
     struct config *named cleanup(config_free_p) = NULL;
-    int r = load_file(cli, files == 2 ? argv[optind] : NULL, &from);
+    int r = load_file(cli, files == 2 ? argv[0] : NULL, &from);
     if (r == 0 && files)
-        r = load_file(cli, argv[optind + files - 1], &named);
+        r = load_file(cli, argv[files - 1], &named);
     if (r < 0) {
         fprintf(stderr, "%s", named ? config_errors(named) : from ? config_errors(from) : "out of memory\n");
         return CLI_FAILED;
@@ -305,9 +299,7 @@ int cmd_config_explain(struct cli *cli, int argc, char **argv)
         {"key", OUT_TEXT},  {"type", OUT_TEXT},    {"default", OUT_TEXT},
         {"live", OUT_BOOL}, {"allowed", OUT_TEXT}, {"help", OUT_TEXT},
     };
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
-    struct selection which = {argv + optind};
+    struct selection which = {argv};
     int status = check_selection(cli, &which);
     if (status != CLI_OK)
         return status;
@@ -331,15 +323,11 @@ int cmd_config_explain(struct cli *cli, int argc, char **argv)
 
 int cmd_config_sample(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"markdown", no_argument, NULL, 'M'}, {"man", no_argument, NULL, 'm'}, {0}};
+    const struct flag *form = cli_flag(cli, "markdown man");
     int (*write)(const struct option_section *const *sections, struct buf *out) = options_sample;
-    for (int c; (c = cli_option(cli, argc, argv, "", options)) != -1;)
-        switch (c) {
-        case 'M': write = options_markdown; break;
-        case 'm': write = options_man_page; break;
-        default: return cli_option_status();
-        }
-    if (argv[optind])
+    if (form)
+        write = flag_is(form, "man") ? options_man_page : options_markdown;
+    if (argv[0])
         return cli_usage(cli, "takes no arguments");
     struct buf b cleanup(buf_fini) = {0};
     int r = write(cli->sections, &b);

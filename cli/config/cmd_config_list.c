@@ -29,16 +29,12 @@ static void add_if_unset(struct out *o, const struct roster *r, struct option_re
 
 int cmd_config_list(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"all", no_argument, NULL, 'a'}, {0}};
     static const struct out_column columns[] = {{"key", OUT_TEXT},   {"value", OUT_TEXT}, {"host", OUT_TEXT},
                                                 {"since", OUT_TIME}, {"user", OUT_JSON},  {"except", OUT_TEXT}};
     struct curvine *cv cleanup(curvine_closep) = NULL;
     struct roster roster cleanup(roster_fini) = {0};
-    bool all = false;
-    for (int c; (c = cli_option(cli, argc, argv, "a", options)) != -1; all = true)
-        if (c != 'a')
-            return cli_option_status();
-    int status = argv[optind] ? cli_usage(cli, "takes no arguments") : cli_connect(cli, &cv);
+    const bool all = cli_flag(cli, "all");
+    int status = cli_connect(cli, &cv);
     if (status != CLI_OK)
         return status;
     int r = roster_look(&roster, cv);

@@ -347,24 +347,16 @@ static int carry_out(struct change *c)
     return r < 0 ? fail(c->cli, r, "the settings are stored; ask who has them") : conclude(c);
 }
 
-static int set_or_unset(struct cli *cli, int argc, char **argv, bool unset)
+static int set_or_unset(struct cli *cli, char **argv, bool unset)
 {
-    static const struct option options[] = {{"force", no_argument, NULL, 'f'},
-                                            {"host", required_argument, NULL, 'H'},
-                                            {"dry-run", no_argument, NULL, 'n'},
-                                            {0}};
-    struct change c cleanup(change_fini) = {.cli = cli, .unset = unset};
-    for (int o; (o = cli_option(cli, argc, argv, "n", options + unset)) != -1;)
-        switch (o) {
-        case 'f': c.force = true; break;
-        case 'H': c.host = text_of(optarg); break;
-        case 'n': c.dry_run = true; break;
-        default: return cli_option_status();
-        }
+    struct change c cleanup(change_fini) = {
+        .cli = cli, .unset = unset, .force = cli_flag(cli, "force"), .dry_run = cli_flag(cli, "dry-run")};
+    for_each_flag (f, cli, "host")
+        c.host = text_of(f->value);
     if (c.host.p && !c.host.n)
         return cli_usage(cli, "--host needs a name");
     c.deadline_ns = clock_ns() + cli_timeout_ms(cli, WAIT_MS) * NS_PER_MS;
-    int status = read_items(&c, argv + optind);
+    int status = read_items(&c, argv);
     if (status == CLI_OK && !unset)
         status = check_values(&c);
     if (status == CLI_OK)
@@ -374,10 +366,10 @@ static int set_or_unset(struct cli *cli, int argc, char **argv, bool unset)
 
 int cmd_config_set(struct cli *cli, int argc, char **argv)
 {
-    return set_or_unset(cli, argc, argv, false);
+    return set_or_unset(cli, argv, false);
 }
 
 int cmd_config_unset(struct cli *cli, int argc, char **argv)
 {
-    return set_or_unset(cli, argc, argv, true);
+    return set_or_unset(cli, argv, true);
 }

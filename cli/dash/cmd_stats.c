@@ -266,29 +266,17 @@ static int repeat(struct watch *w, int (*print)(struct watch *w))
 static int run(struct cli *cli, int argc, char **argv, const struct dash_view *view, uint32_t interval_ms,
                int (*print)(struct watch *w))
 {
-    static const struct option options[] = {{"interval", required_argument, NULL, 'd'},
-                                            {"count", required_argument, NULL, 'n'},
-                                            {"once", no_argument, NULL, '1'},
-                                            {"total", no_argument, NULL, 't'},
-                                            {0}};
     struct watch w cleanup(watch_fini) = {.cli = cli, .interval_ms = interval_ms, .canvas.ascii = true};
-    int status = CLI_OK;
-    for (int c; status == CLI_OK && (c = cli_option(cli, argc, argv, "d:n:", options)) != -1;)
-        switch (c) {
-        case 'd': status = dash_option_interval(cli, optarg, INTERVAL_MAX_MS, &w.interval_ms); break;
-        case 'n': status = dash_option_count(cli, optarg, &w.count); break;
-        case '1': w.count = 1; break;
-        case 't': w.total = true; break;
-        default: return cli_option_status();
-        }
+    w.total = cli_flag(cli, "total");
+    int status = dash_read_pace(cli, INTERVAL_MAX_MS, &w.interval_ms, &w.count);
     if (status != CLI_OK)
         return status;
-    if (argc - optind != 1)
+    if (argc != 1)
         return cli_usage(cli, "takes one mount point; cv mount lists them");
     if (w.total && w.count > 1)
         return cli_usage(cli, "--total prints once: leave out --count");
     dash_table_init(&w.table, view);
-    status = find_mount(&w, argv[optind]);
+    status = find_mount(&w, argv[0]);
     return status != CLI_OK ? status : repeat(&w, print);
 }
 

@@ -17,39 +17,10 @@ struct top_args {
 
 static int read_args(struct dash *d, int argc, char **argv, struct top_args *a)
 {
-    static const struct option options[] = {{"interval", required_argument, NULL, 'd'},
-                                            {"count", required_argument, NULL, 'n'},
-                                            {"once", no_argument, NULL, '1'},
-                                            {"batch", no_argument, NULL, 'b'},
-                                            {"sort", required_argument, NULL, 's'},
-                                            {"filter", required_argument, NULL, 'f'},
-                                            {"columns", required_argument, NULL, 'C'},
-                                            {"record", required_argument, NULL, 'R'},
-                                            {"replay", required_argument, NULL, 'P'},
-                                            {"at", required_argument, NULL, 'T'},
-                                            {"ascii", no_argument, NULL, 'A'},
-                                            {"rw", no_argument, NULL, 'W'},
-                                            {0}};
-    int status = CLI_OK;
-    for (int c; status == CLI_OK && (c = cli_option(d->cli, argc, argv, "d:n:bs:f:", options)) != -1;)
-        switch (c) {
-        case 'd': status = dash_option_interval(d->cli, optarg, DASH_INTERVAL_MAX_MS, &d->interval_ms); break;
-        case 'n': status = dash_option_count(d->cli, optarg, &a->count); break;
-        case '1': a->count = 1; break;
-        case 'b': a->batch = true; break;
-        case 's': a->sort = optarg; break;
-        case 'f': a->filter = optarg; break;
-        case 'C': a->columns = optarg; break;
-        case 'R': a->record = optarg; break;
-        case 'P': a->replay = optarg; break;
-        case 'T': a->at = optarg; break;
-        case 'A': d->ascii = true; break;
-        case 'W': d->writable = true; break;
-        default: d->quit = true; return cli_option_status();
-        }
+    int status = dash_read_pace(d->cli, DASH_INTERVAL_MAX_MS, &d->interval_ms, &a->count);
     if (status != CLI_OK)
         return status;
-    if (argc - optind > 1)
+    if (argc > 1)
         return cli_usage(d->cli, "takes one view at most");
     if (a->replay && a->record)
         return cli_usage(d->cli, "--record and --replay exclude each other");
@@ -57,7 +28,7 @@ static int read_args(struct dash *d, int argc, char **argv, struct top_args *a)
         return cli_usage(d->cli, "--at needs --replay");
     if (a->filter && strlen(a->filter) >= DASH_TYPED_BYTES)
         return cli_usage(d->cli, "--filter takes %d bytes at most", DASH_TYPED_BYTES - 1);
-    a->view = argv[optind];
+    a->view = argv[0];
     if (!a->batch && !a->count && (d->cli->form == OUT_AS_JSON || d->cli->form == OUT_AS_YAML))
         a->count = 1;
     return CLI_OK;
@@ -178,9 +149,17 @@ int cmd_top(struct cli *cli, int argc, char **argv)
     struct dash_live live cleanup(dash_live_stop) = {.feed = NULL};
     struct dash d cleanup(dash_fini) = {
         .cli = cli, .ascii = dash_needs_ascii(), .interval_ms = 1000, .history = DASH_HISTORY_NONE, .record_fd = -1};
-    struct top_args a = {0};
+    struct top_args a = {.batch = cli_flag(cli, "batch"),
+                         .sort = cli_value(cli, "sort"),
+                         .filter = cli_value(cli, "filter"),
+                         .columns = cli_value(cli, "columns"),
+                         .record = cli_value(cli, "record"),
+                         .replay = cli_value(cli, "replay"),
+                         .at = cli_value(cli, "at")};
+    d.ascii = d.ascii || cli_flag(cli, "ascii");
+    d.writable = cli_flag(cli, "rw");
     int status = read_args(&d, argc, argv, &a);
-    if (status != CLI_OK || d.quit)
+    if (status != CLI_OK)
         return status;
     status = choose_view(&d, &a);
     if (status == CLI_OK)

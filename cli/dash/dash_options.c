@@ -21,22 +21,16 @@ int dash_parse_time(const char *text, uint64_t *ret_ms)
     return 0;
 }
 
-int dash_option_interval(struct cli *cli, const char *text, uint32_t max_ms, uint32_t *ret_ms)
+int dash_read_pace(struct cli *cli, uint32_t max_ms, uint32_t *interval_ms, uint64_t *count)
 {
-    uint64_t ms;
-    if (dash_parse_time(text, &ms) < 0 || ms < DASH_INTERVAL_MIN_MS || ms > max_ms)
-        return cli_usage(cli, "--interval %s: expected a time from 0.2s to %us", text, max_ms / 1000);
-    *ret_ms = (uint32_t)ms;
-    return CLI_OK;
-}
-
-int dash_option_count(struct cli *cli, const char *text, uint64_t *ret)
-{
-    char *end;
-    long long count = strtoll(text, &end, 10);
-    if (*end || count < 1)
-        return cli_usage(cli, "--count %s: expected a number from 1 on", text);
-    *ret = (uint64_t)count;
+    for_each_flag (f, cli, "interval") {
+        uint64_t ms;
+        if (dash_parse_time(f->value, &ms) < 0 || ms < DASH_INTERVAL_MIN_MS || ms > max_ms)
+            return cli_usage(cli, "--interval %s: expected a time from 0.2s to %us", f->value, max_ms / 1000);
+        *interval_ms = (uint32_t)ms;
+    }
+    for_each_flag (f, cli, "count once")
+        *count = f->value ? f->number : 1;
     return CLI_OK;
 }
 

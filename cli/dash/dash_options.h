@@ -10,9 +10,8 @@
 /* "500ms", "2s"; a bare number is seconds, as for top and vmstat. Errors: -EINVAL. */
 int dash_parse_time(const char *text, uint64_t *ret_ms);
 
-/* These return CLI_OK, or report. */
-int dash_option_interval(struct cli *cli, const char *text, uint32_t max_ms, uint32_t *ret_ms);
-int dash_option_count(struct cli *cli, const char *text, uint64_t *ret);
+/* Take --interval, --count and --once, if they were typed. Returns a status. */
+int dash_read_pace(struct cli *cli, uint32_t max_ms, uint32_t *interval_ms, uint64_t *count);
 
 /* From now on --timeout bounds each wait for an answer, and no longer the whole command. */
 void dash_run_on(void);

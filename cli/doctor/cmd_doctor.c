@@ -45,9 +45,7 @@ int cmd_doctor(struct cli *cli, int argc, char **argv)
     static const struct out_column columns[] = {
         {"check", OUT_TEXT}, {"state", OUT_TEXT}, {"found", OUT_TEXT}, {"action", OUT_TEXT}};
     bool wanted[DOCTOR_CHECKS];
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
-    int status = choose(cli, argv + optind, wanted);
+    int status = choose(cli, argv, wanted);
     if (status != CLI_OK)
         return status;
     struct answer a = {.out = out_table(columns, array_size(columns))};

@@ -15,8 +15,7 @@ struct order {
     struct freeze_set set;
     struct freeze_wish wish;
     bool pins, checks;
-    const char *uri, *file, *settings[ATTACHMENT_PARAMS_MAX];
-    unsigned setting_count;
+    const char *uri;
 };
 
 static const struct out_column columns[] = {
@@ -79,17 +78,13 @@ static int run_aside(struct cli *cli, int (*command)(struct cli *, int, char **)
 {
     char argument[PATH_MAX + 1];
     char *argv[] = {argument, argument, option, NULL};
-    const struct cli_command *ours = cli->command;
     snprintf(argument, sizeof(argument), ":" TEXT_FMT, TEXT_ARG(path));
     fflush(stdout);
     const int saved = dup(STDOUT_FILENO);
     if (saved < 0)
         return cli_fail(cli, -errno, NULL, "run cv %s", name);
     dup2(STDERR_FILENO, STDOUT_FILENO);
-    cli->command = cli_command_named(name);
-    optind = 0;
-    const int status = command(cli, option ? 3 : 2, argv);
-    cli->command = ours;
+    const int status = cli_run(cli, cli_command_named(name), command, option ? 3 : 2, argv);
     fflush(stdout);
     dup2(saved, STDOUT_FILENO);
     close(saved);
@@ -123,10 +118,7 @@ static int read_params(const struct order *o, struct attachment_params *ret)
 {
     char scheme[16], why[512];
     int r = attachment_uri_check(o->uri, scheme, sizeof(scheme), why, sizeof(why));
-    for (unsigned i = 0; r >= 0 && i < o->setting_count; i++)
-        r = attachment_params_add(ret, scheme, o->settings[i], "--param", why, sizeof(why));
-    if (r >= 0 && o->file)
-        r = attachment_params_read(ret, scheme, o->file, why, sizeof(why));
+    r = r ?: attachment_params_of_flags(ret, o->set.cli, scheme, "param param-file", why, sizeof(why));
     if (r >= 0)
         r = store_keys_find(ret, scheme, o->uri, why, sizeof(why));
     return r < 0 ? cli_usage(o->set.cli, "%s", why) : CLI_OK;
@@ -212,30 +204,19 @@ static int freeze(struct order *o)
 
 /* ---- arguments ---- */
 
-enum { OPTION_PIN = 1, OPTION_DIGEST, OPTION_AS_OF, OPTION_NO_VERSIONS, OPTION_CHECK, OPTION_PARAM, OPTION_PARAM_FILE };
-
-static int take_option(struct order *o, int option)
+static int read_wish(struct cli *cli, struct freeze_wish *wish)
 {
-    struct cli *cli = o->set.cli;
-    switch (option) {
-    case OPTION_PIN: o->pins = true; break;
-    case OPTION_CHECK: o->checks = true; break;
-    case OPTION_NO_VERSIONS: o->wish.no_versions = true; break;
-    case OPTION_PARAM_FILE: o->file = optarg; break;
-    case OPTION_AS_OF:
-        return job_time_parse(cli, optarg, &o->wish.as_of_ns)
-                   ?: o->wish.as_of_ns ? CLI_OK
-                                       : cli_usage(cli, "--as-of %s: expected a time after 1970", optarg);
-    case OPTION_DIGEST:
-        o->wish.digest = optarg;
-        if (strlen(optarg) != FREEZE_DIGEST_SIZE - 1 || optarg[strspn(optarg, "0123456789abcdef")])
-            return cli_usage(cli, "--digest %s: expected the 64 digits that cv freeze has printed", optarg);
-        break;
-    default:
-        if (o->setting_count == array_size(o->settings))
-            return cli_usage(cli, "too many --param");
-        o->settings[o->setting_count++] = optarg;
+    wish->no_versions = cli_flag(cli, "no-versions");
+    wish->digest = cli_value(cli, "digest");
+    for_each_flag (f, cli, "as-of") {
+        if (job_time_parse(cli, f->value, &wish->as_of_ns) != CLI_OK)
+            return CLI_USAGE;
+        if (!wish->as_of_ns)
+            return cli_expected(cli, f, "a time after 1970");
     }
+    for_each_flag (f, cli, "digest")
+        if (strlen(f->value) != FREEZE_DIGEST_SIZE - 1 || f->value[strspn(f->value, "0123456789abcdef")])
+            return cli_expected(cli, f, "the 64 digits that cv freeze has printed");
     return CLI_OK;
 }
 
@@ -249,7 +230,7 @@ static int check_arguments(struct order *o, int n, char **arguments)
         return cli_usage(cli, "where shall it appear? cv freeze %s :/NAME", SHELL(o->uri));
     if (n > 1 + (o->uri != NULL))
         return cli_usage(cli, "expected URI :/PATH, or :/PATH");
-    if (!o->uri && (o->file || o->setting_count))
+    if (!o->uri && cli_flag(o->set.cli, "param param-file"))
         return cli_usage(cli, "parameters belong to a URI; cv mount update changes those of an attachment");
     if (!n && (wishes || o->checks))
         return cli_usage(cli, "freeze what?");
@@ -275,24 +256,8 @@ static int carry_out(struct order *o, int n, char **arguments)
 
 int cmd_freeze(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"pin", no_argument, NULL, OPTION_PIN},
-        {"digest", required_argument, NULL, OPTION_DIGEST},
-        {"as-of", required_argument, NULL, OPTION_AS_OF},
-        {"no-versions", no_argument, NULL, OPTION_NO_VERSIONS},
-        {"check", no_argument, NULL, OPTION_CHECK},
-        {"param", required_argument, NULL, OPTION_PARAM},
-        {"param-file", required_argument, NULL, OPTION_PARAM_FILE},
-        {0},
-    };
-    struct order o = {.set.cli = cli};
-    int status = CLI_OK;
-    for (int c; status == CLI_OK && (c = cli_option(cli, argc, argv, "", options)) != -1;) {
-        if (c == '?')
-            return cli_option_status();
-        status = take_option(&o, c);
-    }
-    status = status ?: check_arguments(&o, argc - optind, argv + optind) ?: carry_out(&o, argc - optind, argv + optind);
+    struct order o = {.set.cli = cli, .pins = cli_flag(cli, "pin"), .checks = cli_flag(cli, "check")};
+    int status = read_wish(cli, &o.wish) ?: check_arguments(&o, argc, argv) ?: carry_out(&o, argc, argv);
     freeze_set_fini(&o.set);
     return status;
 }
@@ -300,11 +265,9 @@ int cmd_freeze(struct cli *cli, int argc, char **argv)
 int cmd_thaw(struct cli *cli, int argc, char **argv)
 {
     struct freeze_set s cleanup(freeze_set_fini) = {cli};
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
-    if (argc - optind != 1)
+    if (argc != 1)
         return cli_usage(cli, "expected the path of one frozen data set");
-    const int status = open_set(&s, argv[optind]) ?: find_set(&s);
+    const int status = open_set(&s, argv[0]) ?: find_set(&s);
     if (status != CLI_OK)
         return status;
     const bool changes = s.attachment.freeze.state;

@@ -55,21 +55,13 @@ static int mkdir_one(struct cli *cli, struct curvine *cv, const char *path, void
 
 int cmd_fs_mkdir(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"parents", no_argument, NULL, 'p'}, {"mode", required_argument, NULL, 'm'}, {0}};
-    struct mkdir_options o = {.mode = 0755};
-    for (int c; (c = cli_option(cli, argc, argv, "pm:", options)) != -1;)
-        switch (c) {
-        case 'p': o.parents = true; break;
-        case 'm':
-            if (mode_parse(optarg, S_IFDIR | 0777, 0, &o.mode) < 0)
-                return cli_usage(cli, "--mode %s: expected e.g. 755 or u=rwx,go=rx", optarg);
-            break;
-        default: return cli_option_status();
-        }
-    if (optind == argc)
+    struct mkdir_options o = {.mode = 0755, .parents = cli_flag(cli, "parents")};
+    for_each_flag (f, cli, "mode")
+        if (mode_parse(f->value, S_IFDIR | 0777, 0, &o.mode) < 0)
+            return cli_expected(cli, f, "e.g. 755 or u=rwx,go=rx");
+    if (argc == 0)
         return cli_usage(cli, "which directory?");
-    return each_path(cli, argv + optind, mkdir_one, &o);
+    return each_path(cli, argv, mkdir_one, &o);
 }
 
 /* ---- touch -------------------------------------------------------------------------------------------------------------- */
@@ -96,16 +88,10 @@ static int touch_one(struct cli *cli, struct curvine *cv, const char *path, void
 
 int cmd_fs_touch(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"no-create", no_argument, NULL, 'n'}, {0}};
-    bool no_create = false;
-    for (int c; (c = cli_option(cli, argc, argv, "n", options)) != -1;)
-        switch (c) {
-        case 'n': no_create = true; break;
-        default: return cli_option_status();
-        }
-    if (optind == argc)
+    bool no_create = cli_flag(cli, "no-create");
+    if (argc == 0)
         return cli_usage(cli, "which file?");
-    return each_path(cli, argv + optind, touch_one, &no_create);
+    return each_path(cli, argv, touch_one, &no_create);
 }
 
 /* ---- rm ------------------------------------------------------------------------------------------------------------------ */
@@ -242,21 +228,14 @@ static int rm_one(struct cli *cli, struct curvine *cv, const char *path, void *a
 
 int cmd_fs_rm(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"recursive", no_argument, NULL, 'r'}, {"force", no_argument, NULL, 'f'}, {0}};
     static struct rm rm;
-    for (int c; (c = cli_option(cli, argc, argv, "rRf", options)) != -1;)
-        switch (c) {
-        case 'r':
-        case 'R': rm.recursive = true; break;
-        case 'f': rm.force = true; break;
-        default: return cli_option_status();
-        }
-    if (optind == argc)
+    rm.recursive = cli_flag(cli, "recursive");
+    rm.force = cli_flag(cli, "force");
+    if (argc == 0)
         return cli_usage(cli, "remove what?");
-    rm.unchecked = argv + optind;
+    rm.unchecked = argv;
     interrupt_catch(tell_removed, &rm);
-    int status = each_path(cli, argv + optind, rm_one, &rm);
+    int status = each_path(cli, argv, rm_one, &rm);
     interrupt_told();
     return status;
 }
@@ -279,24 +258,17 @@ static int target_path(struct curvine *cv, const char *from, const char *to, cha
 
 int cmd_fs_mv(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"no-clobber", no_argument, NULL, 'n'}, {"exchange", no_argument, NULL, 'x'}, {0}};
-    uint32_t flags = 0;
-    for (int c; (c = cli_option(cli, argc, argv, "nx", options)) != -1;)
-        switch (c) {
-        case 'n': flags |= RENAME_NOREPLACE; break;
-        case 'x': flags |= RENAME_EXCHANGE; break;
-        default: return cli_option_status();
-        }
-    if (argc - optind != 2)
+    const uint32_t flags =
+        (cli_flag(cli, "no-clobber") ? RENAME_NOREPLACE : 0) | (cli_flag(cli, "exchange") ? RENAME_EXCHANGE : 0);
+    if (argc != 2)
         return cli_usage(cli, "expected what to move and where to");
     if (flags == (RENAME_NOREPLACE | RENAME_EXCHANGE))
         return cli_usage(cli, "--no-clobber and --exchange exclude each other");
     const char *from, *to;
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    int status = cli_path(cli, argv[optind], &from);
+    int status = cli_path(cli, argv[0], &from);
     if (status == CLI_OK)
-        status = cli_path(cli, argv[optind + 1], &to);
+        status = cli_path(cli, argv[1], &to);
     if (status == CLI_OK)
         status = cli_connect(cli, &cv);
     if (status != CLI_OK)
@@ -311,22 +283,16 @@ int cmd_fs_mv(struct cli *cli, int argc, char **argv)
 
 int cmd_fs_ln(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"symbolic", no_argument, NULL, 's'}, {0}};
-    bool symbolic = false;
-    for (int c; (c = cli_option(cli, argc, argv, "s", options)) != -1;)
-        switch (c) {
-        case 's': symbolic = true; break;
-        default: return cli_option_status();
-        }
-    if (argc - optind != 2)
+    const bool symbolic = cli_flag(cli, "symbolic");
+    if (argc != 2)
         return cli_usage(cli, "expected what to link to and the new name");
-    const char *existing = argv[optind], *path;
+    const char *existing = argv[0], *path;
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    int status = symbolic ? CLI_OK : cli_path(cli, argv[optind], &existing);
+    int status = symbolic ? CLI_OK : cli_path(cli, argv[0], &existing);
     if (symbolic && existing[0] == ':')
         existing++; /* absolute in the namespace */
     if (status == CLI_OK)
-        status = cli_path(cli, argv[optind + 1], &path);
+        status = cli_path(cli, argv[1], &path);
     if (status == CLI_OK)
         status = cli_connect(cli, &cv);
     if (status != CLI_OK)
@@ -399,24 +365,19 @@ static int change_one(struct cli *cli, struct curvine *cv, const char *path, voi
 
 static int change(struct cli *cli, int argc, char **argv, bool mode)
 {
-    static const struct option options[] = {{"recursive", no_argument, NULL, 'R'}, {0}};
     static struct change ch;
     ch.uid = ch.gid = UINT32_MAX;
-    for (int c; (c = cli_option(cli, argc, argv, "R", options)) != -1;)
-        switch (c) {
-        case 'R': ch.recursive = true; break;
-        default: return cli_option_status();
-        }
-    if (argc - optind < 2)
+    ch.recursive = cli_flag(cli, "recursive");
+    if (argc < 2)
         return cli_usage(cli, mode ? "expected a mode and paths" : "expected an owner and paths");
     char why[160];
     uint32_t ignored;
-    if (mode && mode_parse(argv[optind], 0, 022, &ignored) < 0)
-        return cli_usage(cli, "'%s' is not a mode: expected e.g. 644 or u+x,go-w", argv[optind]);
-    if (!mode && owner_parse(argv[optind], &ch.uid, &ch.gid, why, sizeof(why)) < 0)
+    if (mode && mode_parse(argv[0], 0, 022, &ignored) < 0)
+        return cli_usage(cli, "'%s' is not a mode: expected e.g. 644 or u+x,go-w", argv[0]);
+    if (!mode && owner_parse(argv[0], &ch.uid, &ch.gid, why, sizeof(why)) < 0)
         return cli_usage(cli, "%s", why);
-    ch.mode = mode ? argv[optind] : NULL;
-    return each_path(cli, argv + optind + 1, change_one, &ch);
+    ch.mode = mode ? argv[0] : NULL;
+    return each_path(cli, argv + 1, change_one, &ch);
 }
 
 int cmd_fs_chmod(struct cli *cli, int argc, char **argv)
@@ -463,19 +424,8 @@ static int truncate_one(struct cli *cli, struct curvine *cv, const char *path, v
 
 int cmd_fs_truncate(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"size", required_argument, NULL, 's'}, {"allocate", no_argument, NULL, 1}, {0}};
-    struct truncate t = {.size = UINT64_MAX};
-    for (int c; (c = cli_option(cli, argc, argv, "s:", options)) != -1;)
-        switch (c) {
-        case 's':
-            if (parse_size(optarg, &t.size) < 0 || t.size > INT64_MAX)
-                return cli_usage(cli, "--size %s: expected e.g. 0 or 10MiB", optarg);
-            break;
-        case 1: t.allocate = true; break;
-        default: return cli_option_status();
-        }
-    if (t.size == UINT64_MAX || optind == argc)
+    struct truncate t = {.size = cli_number(cli, "size", UINT64_MAX), .allocate = cli_flag(cli, "allocate")};
+    if (t.size == UINT64_MAX || argc == 0)
         return cli_usage(cli, "expected --size and paths");
-    return each_path(cli, argv + optind, truncate_one, &t);
+    return each_path(cli, argv, truncate_one, &t);
 }

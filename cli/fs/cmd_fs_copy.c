@@ -241,26 +241,11 @@ static int copy_source(struct copying *c, const char *argument, const char *targ
 
 /* ---- commands --------------------------------------------------------------------------------------------------------------- */
 
-static int options_of(struct cli *cli, int argc, char **argv, struct copying *c)
+static void read_flags(struct copying *c)
 {
-    static const struct option options[] = {{"recursive", no_argument, NULL, 'r'},
-                                            {"sync", no_argument, NULL, 's'},
-                                            {"threads", required_argument, NULL, 'T'},
-                                            {0}};
-    char *end;
-    for (int o; (o = cli_option(cli, argc, argv, "rRT:", options)) != -1;)
-        switch (o) {
-        case 'r':
-        case 'R': c->recursive = true; break;
-        case 's': c->sync = true; break;
-        case 'T':
-            c->threads = (unsigned)strtoul(optarg, &end, 10);
-            if (*end || c->threads == 0 || c->threads > COPY_THREADS_MAX)
-                return cli_usage(cli, "--threads %s: expected 1 to %d", optarg, COPY_THREADS_MAX);
-            break;
-        default: return cli_option_status() == CLI_OK ? -1 : cli_option_status();
-        }
-    return CLI_OK;
+    c->recursive = cli_flag(c->cli, "recursive");
+    c->sync = cli_flag(c->cli, "sync");
+    c->threads = (unsigned)cli_number(c->cli, "threads", 0);
 }
 
 /* Nobody takes data: small files go to the master, all others need not wait to hear it. */
@@ -331,27 +316,25 @@ static int put_stream(struct copying *c, const char *target)
 int cmd_fs_put(struct cli *cli, int argc, char **argv)
 {
     struct copying c = {.cli = cli, .from = COPY_HERE, .to = COPY_CLUSTER};
-    int status = options_of(cli, argc, argv, &c);
-    if (status != CLI_OK)
-        return max(status, CLI_OK);
-    int n = argc - optind - 1;
+    read_flags(&c);
+    int n = argc - 1;
     if (n < 1)
         return cli_usage(cli, "expected local files and the :/PATH to copy them to");
     const char *target;
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    status = cli_path(cli, argv[argc - 1], &target);
-    bool stream = strcmp(argv[optind], "-") == 0;
+    int status = cli_path(cli, argv[argc - 1], &target);
+    bool stream = strcmp(argv[0], "-") == 0;
     if (status == CLI_OK && stream && n > 1)
         return cli_usage(cli, "'-' must be the only source");
     for (int i = 0; status == CLI_OK && i < n; i++)
-        if (argv[optind + i][0] == ':')
-            status = cli_usage(cli, "'%s' is in the namespace already: cv fs cp", argv[optind + i]);
+        if (argv[i][0] == ':')
+            status = cli_usage(cli, "'%s' is in the namespace already: cv fs cp", argv[i]);
     if (status == CLI_OK)
         status = cli_connect(cli, &cv);
     c.cv = cv;
     if (status != CLI_OK)
         return status;
-    return stream ? put_stream(&c, target) : copy_all(&c, "put", argv + optind, n, target);
+    return stream ? put_stream(&c, target) : copy_all(&c, "put", argv, n, target);
 }
 
 /* Namespace paths of arguments, in place. */
@@ -370,10 +353,8 @@ static int namespace_paths(struct cli *cli, char **arguments, int n)
 int cmd_fs_get(struct cli *cli, int argc, char **argv)
 {
     struct copying c = {.cli = cli, .from = COPY_CLUSTER, .to = COPY_HERE};
-    int status = options_of(cli, argc, argv, &c);
-    if (status != CLI_OK)
-        return max(status, CLI_OK);
-    int n = argc - optind;
+    read_flags(&c);
+    int n = argc;
     if (n < 1)
         return cli_usage(cli, "expected :/PATHs, and a local file or directory (.)");
     const char *target = n > 1 && argv[argc - 1][0] != ':' ? argv[argc - 1] : ".";
@@ -381,29 +362,27 @@ int cmd_fs_get(struct cli *cli, int argc, char **argv)
     if (strcmp(target, "-") == 0)
         return cli_usage(cli, "to standard output: cv fs cat");
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    status = namespace_paths(cli, argv + optind, n);
+    int status = namespace_paths(cli, argv, n);
     if (status == CLI_OK)
         status = cli_connect(cli, &cv);
     c.cv = cv;
-    return status == CLI_OK ? copy_all(&c, "get", argv + optind, n, target) : status;
+    return status == CLI_OK ? copy_all(&c, "get", argv, n, target) : status;
 }
 
 int cmd_fs_cp(struct cli *cli, int argc, char **argv)
 {
     struct copying c = {.cli = cli, .from = COPY_CLUSTER, .to = COPY_CLUSTER};
-    int status = options_of(cli, argc, argv, &c);
-    if (status != CLI_OK)
-        return max(status, CLI_OK);
-    int n = argc - optind;
+    read_flags(&c);
+    int n = argc;
     if (n < 2)
         return cli_usage(cli, "expected what to copy and where to");
-    for (int i = optind; i < argc; i++)
+    for (int i = 0; i < argc; i++)
         if (argv[i][0] != ':')
             return cli_usage(cli, "'%s' is local: cv fs put copies into the namespace, cv fs get out of it", argv[i]);
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    status = namespace_paths(cli, argv + optind, n);
+    int status = namespace_paths(cli, argv, n);
     if (status == CLI_OK)
         status = cli_connect(cli, &cv);
     c.cv = cv;
-    return status == CLI_OK ? copy_all(&c, "cp", argv + optind, n - 1, argv[argc - 1]) : status;
+    return status == CLI_OK ? copy_all(&c, "cp", argv, n - 1, argv[argc - 1]) : status;
 }

@@ -128,31 +128,18 @@ static int list_path(struct listing *l, const char *path)
 
 int cmd_fs_ls(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"recursive", no_argument, NULL, 'R'},
-                                            {"directory", no_argument, NULL, 'd'},
-                                            {"names", no_argument, NULL, '1'},
-                                            {0}};
-    struct listing l = {.cli = cli, .lines = {.terminal = isatty(STDOUT_FILENO)}};
+    struct listing l = {.cli = cli,
+                        .recursive = cli_flag(cli, "recursive"),
+                        .itself = cli_flag(cli, "directory"),
+                        .lines = {.terminal = isatty(STDOUT_FILENO)}};
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    bool names = false;
-    for (int c; (c = cli_option(cli, argc, argv, "Rd1lahA", options)) != -1;)
-        switch (c) {
-        case 'R': l.recursive = true; break;
-        case 'd': l.itself = true; break;
-        case '1': names = true; break;
-        case 'l':
-        case 'a':
-        case 'A':
-        case 'h': break; /* it is always so */
-        default: return cli_option_status();
-        }
     char **paths;
     int status = cli_connect_paths(cli, argv, &paths, &cv);
     if (status != CLI_OK)
         return status;
     l.cv = cv;
     l.several = paths[1];
-    if (!names || cli->form != OUT_TABLE)
+    if (!cli_flag(cli, "names") || cli->form != OUT_TABLE)
         l.out = cli_flow(cli, entry_columns, array_size(entry_columns));
     for (char **p = paths; *p && !l.lines.error && (!l.out || out_error(l.out) == 0); p++)
         status = max(status, list_path(&l, *p + 1));
@@ -196,20 +183,14 @@ static int stat_path(struct cli *cli, struct curvine *cv, const char *typed, int
 /* One path is a record. Several are records for people, and one array for scripts. */
 int cmd_fs_stat(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"follow", no_argument, NULL, 'L'}, {0}};
     static const struct out_column columns[] = {
         {"path", OUT_TEXT},      {"type", OUT_TEXT},     {"inode", OUT_NUMBER}, {"size", OUT_SIZE},
         {"mode", OUT_TEXT},      {"links", OUT_NUMBER},  {"owner", OUT_TEXT},   {"group", OUT_TEXT},
         {"accessed", OUT_TIME},  {"modified", OUT_TIME}, {"changed", OUT_TIME}, {"born", OUT_TIME},
         {"version", OUT_NUMBER}, {"target", OUT_TEXT},
     };
-    int flags = 0;
-    for (int c; (c = cli_option(cli, argc, argv, "L", options)) != -1;)
-        switch (c) {
-        case 'L': flags = CURVINE_FOLLOW; break;
-        default: return cli_option_status();
-        }
-    if (argc == optind)
+    const int flags = cli_flag(cli, "follow") ? CURVINE_FOLLOW : 0;
+    if (argc == 0)
         return cli_usage(cli, "expected a path");
     struct curvine *cv cleanup(curvine_closep) = NULL;
     char **paths;
@@ -291,75 +272,45 @@ static int parse_age(const char *value, uint64_t *ret_ms)
     return parse_duration_ms(bare ? days : value, ret_ms);
 }
 
-/* find(1) has its words with one dash: "-name" is taken for "--name". */
-static void double_dashes(const struct cli *cli, char **argv, const struct option *options)
-{
-    static char words[32][16];
-    for (unsigned n = 0; *argv && n < array_size(words); argv++) {
-        if ((*argv)[0] != '-' || strlen(*argv) < 5 || strlen(*argv) > 13)
-            continue;
-        snprintf(words[n], sizeof(words[n]), "-%.14s", *argv);
-        bool known = cli_option_answer(cli->command, words[n]);
-        for (const struct option *o = options; o->name; o++)
-            known |= strcmp(o->name, *argv + 1) == 0;
-        if (known)
-            *argv = words[n++];
-    }
-}
-
 static char sign_of(const char **s)
 {
     return **s == '+' || **s == '-' ? *(*s)++ : '=';
 }
 
+static int read_filters(struct cli *cli, struct find *find)
+{
+    find->name = cli_value(cli, "name");
+    find->type = cli_value(cli, "type");
+    for_each_flag (f, cli, "type")
+        if (f->value[strspn(f->value, "fdl")])
+            return cli_expected(cli, f, "f, d, l or several of them");
+    for_each_flag (f, cli, "size") {
+        const char *value = f->value;
+        find->size_sign = sign_of(&value);
+        if (parse_size(value, &find->size) < 0)
+            return cli_expected(cli, f, "e.g. +1GiB, -4KiB or 0");
+    }
+    for_each_flag (f, cli, "mtime") {
+        const char *value = f->value;
+        uint64_t ms;
+        find->age_sign = sign_of(&value);
+        if (parse_age(value, &ms) < 0)
+            return cli_expected(cli, f, "an age such as -1h (younger) or +7d (older)");
+        find->age_ns = ms * NS_PER_MS;
+    }
+    return CLI_OK;
+}
+
 int cmd_fs_find(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"name", required_argument, NULL, 'n'},
-                                            {"type", required_argument, NULL, 't'},
-                                            {"size", required_argument, NULL, 's'},
-                                            {"mtime", required_argument, NULL, 'm'},
-                                            {"depth", required_argument, NULL, 'd'},
-                                            {"maxdepth", required_argument, NULL, 'd'},
-                                            {0}};
     static const struct out_column columns[] = {
         {"path", OUT_TEXT}, {"type", OUT_TEXT}, {"size", OUT_SIZE}, {"modified", OUT_TIME}, {"inode", OUT_NUMBER},
     };
     struct find f = {.now_ns = clock_wall_ns(), .lines.terminal = isatty(STDOUT_FILENO)};
-    unsigned long depth = UINT32_MAX;
-    uint64_t age_ms = 0;
-    char *end = NULL;
-    double_dashes(cli, argv, options);
-    for (int c; (c = cli_option(cli, argc, argv, "n:t:s:m:d:", options)) != -1;) {
-        const char *value = optarg;
-        switch (c) {
-        case 'n': f.name = value; break;
-        case 't':
-            f.type = value;
-            if (value[strspn(value, "fdl")])
-                return cli_usage(cli, "--type %s: expected f, d, l or several of them", value);
-            break;
-        case 's':
-            f.size_sign = sign_of(&value);
-            if (parse_size(value, &f.size) < 0)
-                return cli_usage(cli, "--size %s: expected e.g. +1GiB, -4KiB or 0", optarg);
-            break;
-        case 'm':
-            f.age_sign = sign_of(&value);
-            if (parse_age(value, &age_ms) < 0)
-                return cli_usage(cli, "--mtime %s: expected an age such as -1h (younger) or +7d (older)", optarg);
-            f.age_ns = age_ms * NS_PER_MS;
-            break;
-        case 'd':
-            depth = strtoul(value, &end, 10);
-            if (*end || depth > UINT32_MAX)
-                return cli_usage(cli, "--depth %s: expected a number", value);
-            break;
-        default: return cli_option_status();
-        }
-    }
+    const uint64_t depth = cli_number(cli, "depth", UINT32_MAX);
     char **paths;
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    int status = cli_connect_paths(cli, argv, &paths, &cv);
+    int status = read_filters(cli, &f) ?: cli_connect_paths(cli, argv, &paths, &cv);
     if (status != CLI_OK)
         return status;
     if (cli->form != OUT_TABLE)

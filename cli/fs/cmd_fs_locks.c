@@ -35,11 +35,9 @@ int cmd_fs_locks(struct cli *cli, int argc, char **argv)
     struct msg_locks_list m = {.head = cli_head()};
     struct msg_locks_list_answer a;
     char path[PATH_MAX];
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
-    if (argc - optind != 1)
+    if (argc != 1)
         return cli_usage(cli, "expected one path");
-    int status = cli_any_path(cli, argv[optind], path, sizeof(path));
+    int status = cli_any_path(cli, argv[0], path, sizeof(path));
     if (status == CLI_OK)
         status = cli_connect(cli, &cv);
     if (status != CLI_OK)

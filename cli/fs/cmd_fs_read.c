@@ -60,18 +60,16 @@ static int copy_out(struct curvine_file *file, uint64_t from, uint64_t to)
 
 int cmd_fs_cat(struct cli *cli, int argc, char **argv)
 {
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
-    if (argc == optind)
+    if (argc == 0)
         return cli_usage(cli, "which file?");
     struct curvine *cv cleanup(curvine_closep) = NULL;
     const char *path;
     int status = CLI_OK;
-    for (int i = optind; status == CLI_OK && i < argc; i++)
+    for (int i = 0; status == CLI_OK && i < argc; i++)
         status = cli_path(cli, argv[i], &path);
     if (status == CLI_OK)
         status = cli_connect(cli, &cv);
-    for (int i = optind; status == CLI_OK && i < argc; i++) {
+    for (int i = 0; status == CLI_OK && i < argc; i++) {
         struct curvine_file *file cleanup(file_closep) = NULL;
         int r = curvine_file_open(cv, argv[i] + 1, O_RDONLY | CURVINE_ONE_STATE, 0, &file);
         if (r == 0)
@@ -98,49 +96,18 @@ static int parse_count(struct extract *e, const char *value, uint64_t *ret)
     return parse_size(value + e->from, ret);
 }
 
-/* "-25" comes as '2' and '5': as many lines. */
-static void add_digit(struct extract *e, int digit, bool first)
+static int parse_extract(struct cli *cli, int argc, struct extract *e)
 {
-    e->lines = (first ? 0 : min(e->lines, UINT64_MAX / 10 - 1) * 10) + (uint64_t)(digit - '0');
-}
-
-static int parse_extract(struct cli *cli, int argc, char **argv, struct extract *e)
-{
-    static const struct option options[] = {{"lines", required_argument, NULL, 'n'},
-                                            {"bytes", required_argument, NULL, 'b'},
-                                            {"follow", no_argument, NULL, 'f'},
-                                            {0}};
-    const char *letters = e->tail ? "n:b:c:0123456789f" : "n:b:c:0123456789";
-    int digits_at = 0; /* the argument they are in */
-    e->lines = 10;
-    for (int c, at = 1; (c = cli_option(cli, argc, argv, letters, options)) != -1; at = max(optind, 1))
-        switch (c) {
-        case 'n':
-            if (parse_count(e, optarg, &e->lines) < 0)
-                return cli_usage(cli, "--lines %s: expected a number", optarg);
-            break;
-        case 'c': /* as head(1) has it; else a configuration, as everywhere */
-            if (parse_count(e, optarg, &e->bytes) < 0)
-                cli->config_path = optarg;
-            else
-                e->by_bytes = true;
-            break;
-        case 'b':
-            e->by_bytes = true;
-            if (parse_count(e, optarg, &e->bytes) < 0)
-                return cli_usage(cli, "--bytes %s: expected e.g. 100 or 4KiB", optarg);
-            break;
-        case 'f':
-            if (!e->tail)
-                return cli_usage(cli, "unknown option --follow");
-            e->follow = true;
-            break;
-        case '?': return cli_option_status() == CLI_OK ? -1 : cli_option_status();
-        default: add_digit(e, c, at != digits_at); digits_at = at;
-        }
-    if (argc == optind)
+    for_each_flag (f, cli, "lines bytes") {
+        const bool bytes = flag_is(f, "bytes");
+        if (!f->value)
+            e->lines = f->number;
+        else if (parse_count(e, f->value, bytes ? &e->bytes : &e->lines) < 0)
+            return cli_expected(cli, f, bytes ? "e.g. 100 or 4KiB" : "a number");
+    }
+    if (argc == 0)
         return cli_usage(cli, "which file?");
-    return e->follow && argc - optind > 1 ? cli_usage(cli, "-f follows one file") : CLI_OK;
+    return e->follow && argc > 1 ? cli_usage(cli, "-f follows one file") : CLI_OK;
 }
 
 /* Where the first `lines` lines end. */
@@ -243,13 +210,11 @@ static int extract_one(struct curvine *cv, const struct extract *e, const char *
 
 static int extract(struct cli *cli, int argc, char **argv, bool tail)
 {
-    struct extract e = {.tail = tail};
+    struct extract e = {
+        .lines = 10, .tail = tail, .by_bytes = cli_flag(cli, "bytes"), .follow = cli_flag(cli, "follow")};
     struct curvine *cv cleanup(curvine_closep) = NULL;
     char **paths;
-    int status = parse_extract(cli, argc, argv, &e);
-    if (status != CLI_OK)
-        return max(status, CLI_OK);
-    status = cli_connect_paths(cli, argv, &paths, &cv);
+    int status = parse_extract(cli, argc, &e) ?: cli_connect_paths(cli, argv, &paths, &cv);
     if (status != CLI_OK)
         return status;
     bool several = paths[1];

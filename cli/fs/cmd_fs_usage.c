@@ -62,15 +62,6 @@ int cmd_fs_df(struct cli *cli, int argc, char **argv)
         {"address", OUT_TEXT},
         {"host", OUT_TEXT, .wide = true},
     };
-    static const struct option options[] = {{"volumes", no_argument, NULL, 'V'}, {0}};
-    bool volumes = false;
-    for (int c; (c = cli_option(cli, argc, argv, "h", options)) != -1;)
-        if (c == 'V')
-            volumes = true;
-        else if (c != 'h') /* it is always so */
-            return cli_option_status();
-    if (argc != optind)
-        return cli_usage(cli, "takes no arguments");
     struct curvine *cv cleanup(curvine_closep) = NULL;
     struct cluster_map map cleanup(cluster_map_fini) = {0};
     int status = cli_connect(cli, &cv);
@@ -79,7 +70,7 @@ int cmd_fs_df(struct cli *cli, int argc, char **argv)
     int r = cli_worker_space(cli, cv, &map);
     if (r < 0)
         return cli_fail(cli, r, NULL, "get the list of workers");
-    if (volumes)
+    if (cli_flag(cli, "volumes"))
         return volumes_show(cli, cv, &map);
     struct out *o = out_table(columns, array_size(columns));
     struct space all = {0};
@@ -110,8 +101,6 @@ int cmd_fs_df(struct cli *cli, int argc, char **argv)
 
 /* ---- du ------------------------------------------------------------------------------------------------------------------- */
 
-#define DEPTH_MAX 64
-
 struct sums {
     uint64_t files, directories, bytes, space, cached, dirty; /* space: without holes */
 };
@@ -125,7 +114,7 @@ struct usage {
     struct cluster_map *map; /* NULL: do not ask the workers */
     struct out *out;
     unsigned depth; /* of the directories that are shown */
-    struct sums below[DEPTH_MAX + 1];
+    struct sums below[DU_DEPTH_MAX + 1];
     uint64_t inodes[PRESENCE_MAX]; /* files whose blocks were not asked for yet; all below one directory */
     unsigned n, level;
 };
@@ -231,12 +220,6 @@ static int add_up_team(void *arg, const char *path, struct team_space *ret)
 
 int cmd_fs_du(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"cached", no_argument, NULL, 1},
-                                            {"walk", no_argument, NULL, 2},
-                                            {"teams", no_argument, NULL, 3},
-                                            {"depth", required_argument, NULL, 'd'},
-                                            {"max-depth", required_argument, NULL, 'd'},
-                                            {0}};
     static const struct out_column sizes[] = {
         {"path", OUT_TEXT},  {"files", OUT_NUMBER}, {"directories", OUT_NUMBER},
         {"bytes", OUT_SIZE}, {"space", OUT_SIZE},
@@ -249,25 +232,11 @@ int cmd_fs_du(struct cli *cli, int argc, char **argv)
     static struct usage u;
     struct curvine *cv cleanup(curvine_closep) = NULL;
     struct cluster_map map cleanup(cluster_map_fini) = {0};
-    uint64_t depth = 0;
-    bool walk = false, teams = false;
-    for (int c; (c = cli_option(cli, argc, argv, "shd:", options)) != -1;)
-        switch (c) {
-        case 1: u.map = &map; break;
-        case 2: walk = true; break;
-        case 3: teams = true; break;
-        case 'd':
-            if (parse_size(optarg, &depth) < 0 || depth > DEPTH_MAX)
-                return cli_usage(cli, "--depth %s: expected a number of at most %d", optarg, DEPTH_MAX);
-            u.depth = (unsigned)depth;
-            break;
-        case 's':
-        case 'h': break; /* it is always so */
-        default: return cli_option_status();
-        }
-    if (teams && (argc != optind || depth))
+    const bool walk = cli_flag(cli, "walk"), teams = cli_flag(cli, "teams");
+    u.depth = (unsigned)cli_number(cli, "depth", 0);
+    if (teams && (argc || u.depth))
         return cli_usage(cli, "--teams takes no path and no depth");
-    u.map = teams ? &map : u.map;
+    u.map = cli_flag(cli, "cached teams") ? &map : NULL;
     char **paths;
     int status = cli_connect_paths(cli, argv, &paths, &cv);
     if (status != CLI_OK)
@@ -399,14 +368,12 @@ int cmd_fs_blocks(struct cli *cli, int argc, char **argv)
         {"version", OUT_NUMBER, .wide = true},
         {"epoch", OUT_NUMBER, .wide = true},
     };
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
-    if (argc - optind != 1)
+    if (argc != 1)
         return cli_usage(cli, "expected one file");
     const char *path;
     struct curvine *cv cleanup(curvine_closep) = NULL;
     struct curvine_attr attr;
-    int status = cli_path(cli, argv[optind], &path);
+    int status = cli_path(cli, argv[0], &path);
     if (status == CLI_OK)
         status = cli_connect(cli, &cv);
     if (status != CLI_OK)

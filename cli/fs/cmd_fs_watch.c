@@ -133,19 +133,13 @@ static int run(struct feed *f, const struct curvine_attr *root)
 
 int cmd_fs_watch(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"recursive", no_argument, NULL, 'r'}, {"once", no_argument, NULL, '1'}, {0}};
     struct feed f = {.cli = cli, .listener.changed = on_changed, .lock = PTHREAD_MUTEX_INITIALIZER};
-    for (int c; (c = cli_option(cli, argc, argv, "r", options)) != -1;)
-        switch (c) {
-        case 'r': f.watch.recursive = true; break;
-        case '1': f.once = true; break;
-        default: return cli_option_status();
-        }
-    if (argc - optind != 1)
+    f.watch.recursive = cli_flag(cli, "recursive");
+    f.once = cli_flag(cli, "once");
+    if (argc != 1)
         return cli_usage(cli, "takes one path");
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    int status = cli_any_path(cli, argv[optind], f.root, sizeof(f.root));
+    int status = cli_any_path(cli, argv[0], f.root, sizeof(f.root));
     if (status != CLI_OK || (status = cli_connect(cli, &cv)) != CLI_OK)
         return status;
     struct curvine_attr root;

@@ -19,31 +19,22 @@ static int find_inode(struct cli *cli, int argc, char **argv, struct curvine **c
     return r < 0 ? cli_fail_path(cli, r, "find", path) : CLI_OK;
 }
 
-static int no_options(struct cli *cli, int argc, char **argv, int arguments, const char *expected)
-{
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status() == CLI_OK ? -1 : cli_option_status();
-    return argc - optind != arguments ? cli_usage(cli, "%s", expected) : CLI_OK;
-}
-
 static int set_or_remove(struct cli *cli, int argc, char **argv, bool set)
 {
-    int status = no_options(cli, argc, argv, set ? 3 : 2,
-                            set ? "expected a path, a name and a value" : "expected a path and a name");
-    if (status != CLI_OK)
-        return status < 0 ? CLI_OK : status;
+    if (argc != (set ? 3 : 2))
+        return cli_usage(cli, set ? "expected a path, a name and a value" : "expected a path and a name");
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    const char *name = argv[optind + 1], *value = set ? argv[optind + 2] : "";
+    const char *name = argv[1], *value = set ? argv[2] : "";
     struct curvine_request q = {.op = set ? CURVINE_SETXATTR : CURVINE_REMOVEXATTR,
                                 .name = {name, (uint32_t)strlen(name)},
                                 .value = {value, (uint32_t)strlen(value)}};
-    status = find_inode(cli, argc, argv + optind, &cv, &q.inode);
+    int status = find_inode(cli, argc, argv, &cv, &q.inode);
     if (status != CLI_OK)
         return status;
     int r = curvine_run(cv, &q);
     curvine_request_free(&q);
     const char *hint = r == -EOPNOTSUPP ? "names begin with user., trusted. or security." : NULL;
-    return r < 0 ? cli_fail(cli, r, hint, "%s '%s' of %s", set ? "set" : "remove", name, argv[optind]) : CLI_OK;
+    return r < 0 ? cli_fail(cli, r, hint, "%s '%s' of %s", set ? "set" : "remove", name, argv[0]) : CLI_OK;
 }
 
 int cmd_fs_setxattr(struct cli *cli, int argc, char **argv)
@@ -91,12 +82,11 @@ static int add_value(struct curvine *cv, uint64_t inode, struct curvine_text nam
 int cmd_fs_xattr(struct cli *cli, int argc, char **argv)
 {
     static const struct out_column columns[] = {{"name", OUT_TEXT}, {"size", OUT_SIZE}, {"value", OUT_TEXT}};
-    int status = no_options(cli, argc, argv, 1, "expected one path");
-    if (status != CLI_OK)
-        return status < 0 ? CLI_OK : status;
+    if (argc != 1)
+        return cli_usage(cli, "expected one path");
     struct curvine *cv cleanup(curvine_closep) = NULL;
     struct curvine_request q = {.op = CURVINE_LISTXATTR};
-    status = find_inode(cli, argc, argv + optind, &cv, &q.inode);
+    int status = find_inode(cli, argc, argv, &cv, &q.inode);
     if (status != CLI_OK)
         return status;
     struct out *o = out_table(columns, array_size(columns));
@@ -109,7 +99,7 @@ int cmd_fs_xattr(struct cli *cli, int argc, char **argv)
     curvine_request_free(&q);
     if (r < 0) {
         out_free(o);
-        return cli_fail(cli, r, NULL, "list attributes of %s", argv[optind]);
+        return cli_fail(cli, r, NULL, "list attributes of %s", argv[0]);
     }
     return cli_print(cli, o);
 }

@@ -631,15 +631,11 @@ static int look(struct why *y, const char *path)
 
 int cmd_why(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"blocks", no_argument, NULL, 'B'}, {0}};
-    struct why y = {.cli = cli};
+    struct why y = {.cli = cli, .all_blocks = cli_flag(cli, "blocks")};
     char path[PATH_SIZE];
-    for (int c; (c = cli_option(cli, argc, argv, "", options)) != -1; y.all_blocks = true)
-        if (c != 'B')
-            return cli_option_status();
-    if (argc - optind != 1)
+    if (argc != 1)
         return cli_usage(cli, "expected one path");
-    int status = cli_any_path(cli, argv[optind], path, sizeof(path));
+    int status = cli_any_path(cli, argv[0], path, sizeof(path));
     if (status == CLI_OK)
         status = cli_connect(cli, &y.cv);
     if (status != CLI_OK)

@@ -15,7 +15,6 @@
 /* Into the namespace: each file waits for its names and its content to be in the journal; many share one sync of it. */
 #define COPY_THREADS_IN  32
 #define COPY_THREADS_OUT 8
-#define COPY_THREADS_MAX 64
 #define COPY_PART        (16u << 20) /* of a large file, one thread's share */
 #define COPY_BUFFER      (1u << 20)
 

@@ -10,7 +10,6 @@
 
 #define PATH_SIZE    4400
 #define JOBS_DEFAULT 8
-#define JOBS_MAX     256
 #define ROUNDS_MAX   8
 
 static void pass_fini(struct fsck_pass *p)
@@ -93,30 +92,8 @@ static int run(struct fsck *k)
     return status;
 }
 
-/* Returns -1 to go on, or the status to exit with. */
-static int take_options(struct fsck *k, int argc, char **argv)
+static int check_flags(const struct fsck *k, int argc)
 {
-    static const struct option options[] = {
-        {"quick", no_argument, NULL, 'Q'},        {"bucket", no_argument, NULL, 'B'},
-        {"repair", no_argument, NULL, 'R'},       {"delete-lost", no_argument, NULL, 'D'},
-        {"accept-stale", no_argument, NULL, 'S'}, {"yes", no_argument, NULL, 'y'},
-        {"jobs", required_argument, NULL, 'j'},   {0}};
-    unsigned long jobs = JOBS_DEFAULT;
-    char *end = NULL;
-    for (int c; (c = cli_option(k->cli, argc, argv, "yj:", options)) != -1;)
-        switch (c) {
-        case 'Q': k->inspect &= ~(uint32_t)INSPECT_CHECKSUMS; break;
-        case 'B': k->inspect |= INSPECT_STORE; break;
-        case 'R': k->repair = true; break;
-        case 'D': k->delete_lost = true; break;
-        case 'S': k->accept_stale = true; break;
-        case 'y': k->yes = true; break;
-        case 'j': jobs = strtoul(optarg, &end, 10); break;
-        default: return cli_option_status();
-        }
-    if (!jobs || jobs > JOBS_MAX || (end && *end))
-        return cli_usage(k->cli, "--jobs: expected a number from 1 to %d", JOBS_MAX);
-    k->jobs = (unsigned)jobs;
     if (k->inspect == INSPECT_STORE)
         return cli_usage(k->cli, "--quick reads no data, and --bucket compares data: choose one");
     if ((k->delete_lost || k->yes) && !k->repair)
@@ -125,17 +102,26 @@ static int take_options(struct fsck *k, int argc, char **argv)
         return cli_usage(k->cli, "--accept-stale needs --repair");
     if (k->accept_stale && k->delete_lost)
         return cli_usage(k->cli, "--accept-stale saves files that --delete-lost would delete: run it first, by itself");
-    return argc - optind > 1 ? cli_usage(k->cli, "expected one path at most") : -1;
+    return argc > 1 ? cli_usage(k->cli, "expected one path at most") : CLI_OK;
 }
 
 int cmd_fsck(struct cli *cli, int argc, char **argv)
 {
     char path[PATH_SIZE] = ":/";
-    struct fsck k = {.cli = cli, .path = path, .inspect = INSPECT_CHECKSUMS};
-    int status = take_options(&k, argc, argv);
-    if (status >= 0)
+    struct fsck k = {
+        .cli = cli,
+        .path = path,
+        .inspect = (cli_flag(cli, "quick") ? 0 : INSPECT_CHECKSUMS) | (cli_flag(cli, "bucket") ? INSPECT_STORE : 0),
+        .repair = cli_flag(cli, "repair"),
+        .delete_lost = cli_flag(cli, "delete-lost"),
+        .accept_stale = cli_flag(cli, "accept-stale"),
+        .yes = cli_flag(cli, "yes"),
+        .jobs = (unsigned)cli_number(cli, "jobs", JOBS_DEFAULT),
+    };
+    int status = check_flags(&k, argc);
+    if (status != CLI_OK)
         return status;
-    status = optind < argc ? cli_any_path(cli, argv[optind], path + 1, sizeof(path) - 1) : CLI_OK;
+    status = argc ? cli_any_path(cli, argv[0], path + 1, sizeof(path) - 1) : CLI_OK;
     if (status != CLI_OK || (status = cli_connect(cli, &k.cv)) != CLI_OK)
         return status;
     for (size_t n = strlen(path); n > strlen(":/") && path[n - 1] == '/'; n--)

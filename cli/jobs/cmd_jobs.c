@@ -99,13 +99,9 @@ static int add_note(const struct rec_job_note *note, void *arg)
 
 int cmd_jobs_list(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"active", no_argument, NULL, 1}, {0}};
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    bool active = false;
-    for (int c; (c = cli_option(cli, argc, argv, "", options)) != -1; active = true)
-        if (c != 1)
-            return cli_option_status();
-    int status = optind < argc ? cli_usage(cli, "takes no arguments; one job: cv jobs show ID") : cli_connect(cli, &cv);
+    const bool active = cli_flag(cli, "active");
+    int status = cli_connect(cli, &cv);
     if (status != CLI_OK)
         return status;
     struct out *o cleanup(out_free_p) = out_table(columns, LIST_COLUMNS);
@@ -205,12 +201,12 @@ static uint64_t id_of(const char *text)
     return text[strspn(text, "0123456789")] ? 0 : strtoull(text, NULL, 10);
 }
 
-/* argv[optind] up to argv[end - 1] are ids. */
+/* argv[0] up to argv[end - 1] are ids. */
 static int connect_for_ids(struct cli *cli, int end, char **argv, struct curvine **ret)
 {
-    if (optind >= end)
+    if (end <= 0)
         return cli_usage(cli, "expected %s; cv jobs list has the ids", cli->command->args);
-    for (int i = optind; i < end; i++)
+    for (int i = 0; i < end; i++)
         if (!id_of(argv[i]))
             return cli_usage(cli, "'%s' is not the id of a job; cv jobs list has them", argv[i]);
     return cli_connect(cli, ret);
@@ -233,13 +229,11 @@ static int with_job(struct cli *cli, int argc, char **argv,
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;
     struct job_record record cleanup(job_record_fini) = {0};
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
-    int status = argc - optind > 1 ? cli_usage(cli, "expected one id") : connect_for_ids(cli, argc, argv, &cv);
+    int status = argc > 1 ? cli_usage(cli, "expected one id") : connect_for_ids(cli, argc, argv, &cv);
     if (status != CLI_OK)
         return status;
-    int r = job_record_get(cv, id_of(argv[optind]), &record);
-    return r < 0 ? fail_job(cli, r, argv[optind], &record.job) : use(cli, cv, &record);
+    int r = job_record_get(cv, id_of(argv[0]), &record);
+    return r < 0 ? fail_job(cli, r, argv[0], &record.job) : use(cli, cv, &record);
 }
 
 static int change_jobs(struct cli *cli, int argc, char **argv, int (*change)(struct rec_job *, uint64_t))
@@ -248,12 +242,10 @@ static int change_jobs(struct cli *cli, int argc, char **argv, int (*change)(str
     struct out *o = NULL;
     const int end = argc - (change == limit_job);
     uint64_t value = 0;
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
-    int status = optind < end && end < argc ? job_limit_parse(cli, argv[end], &value) : CLI_OK;
+    int status = end > 0 && end < argc ? job_limit_parse(cli, argv[end], &value) : CLI_OK;
     if (status == CLI_OK)
         status = connect_for_ids(cli, end, argv, &cv);
-    for (int i = optind; cv && i < end; i++) {
+    for (int i = 0; cv && i < end; i++) {
         struct job_record record cleanup(job_record_fini) = {0};
         int r = job_change(cv, id_of(argv[i]), change, value, &record);
         if (r < 0) {

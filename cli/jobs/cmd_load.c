@@ -74,50 +74,46 @@ static int run(struct job_order *o, struct curvine *cv)
     return status;
 }
 
-static int order(struct cli *cli, int argc, char **argv, enum job_kind kind)
+static int order(struct cli *cli, char **argv, enum job_kind kind)
 {
     struct job_order o cleanup(job_order_fini) = {
         .cli = cli, .job = {.kind = kind, .state = JOB_WAITING, .uid = geteuid(), .gid = getegid()}};
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    int status = job_options_parse(&o, argc, argv);
-    if (status == CLI_OK)
-        status = job_places_read(&o);
-    if (status == CLI_OK)
-        status = cli_connect(cli, &cv);
-    return status == CLI_OK ? run(&o, cv) : max(status, CLI_OK);
+    o.arguments = argv;
+    return job_options_read(&o) ?: job_places_read(&o) ?: cli_connect(cli, &cv) ?: run(&o, cv);
 }
 
 int cmd_load(struct cli *cli, int argc, char **argv)
 {
-    return order(cli, argc, argv, JOB_LOAD);
+    return order(cli, argv, JOB_LOAD);
 }
 
 int cmd_free(struct cli *cli, int argc, char **argv)
 {
-    return order(cli, argc, argv, JOB_FREE);
+    return order(cli, argv, JOB_FREE);
 }
 
 int cmd_pin(struct cli *cli, int argc, char **argv)
 {
-    return order(cli, argc, argv, JOB_PIN);
+    return order(cli, argv, JOB_PIN);
 }
 
 int cmd_unpin(struct cli *cli, int argc, char **argv)
 {
-    return order(cli, argc, argv, JOB_UNPIN);
+    return order(cli, argv, JOB_UNPIN);
 }
 
 int cmd_verify(struct cli *cli, int argc, char **argv)
 {
-    return order(cli, argc, argv, JOB_VERIFY);
+    return order(cli, argv, JOB_VERIFY);
 }
 
 int cmd_export(struct cli *cli, int argc, char **argv)
 {
-    return order(cli, argc, argv, JOB_EXPORT);
+    return order(cli, argv, JOB_EXPORT);
 }
 
 int cmd_copy(struct cli *cli, int argc, char **argv)
 {
-    return order(cli, argc, argv, JOB_COPY);
+    return order(cli, argv, JOB_COPY);
 }

@@ -1,74 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The options of the commands that start jobs: one table says which kind takes which. */
+/* From the flags of a command that starts a job to the job's record. */
 #include "base/clock.h"
 #include "cli/jobs/job_order.h"
 #include "wire/tier.h"
-
-enum {
-    CHECK = 1,
-    NAMES,
-    DETACH,
-    FILES_FROM,
-    INCLUDE,
-    EXCLUDE,
-    MIN_SIZE,
-    MAX_SIZE,
-    NEWER,
-    OLDER,
-    RANGE,
-    LIMIT,
-    TIER,
-    EVERYWHERE,
-    DELETE,
-    QUICK,
-    OTHER_END,
-    PARAM, /* these two: plus JOB_FROM, JOB_TO or JOB_BOTH */
-    PARAM_FILE = PARAM + JOB_BOTH + 1,
-};
-
-#define KIND(name) (1u << JOB_##name)
-#define ALL        (~0u)
-#define MOVING     (ALL & ~(KIND(FREE) | KIND(UNPIN)))
-#define COPYING    (KIND(COPY) | KIND(EXPORT))
-#define TWO_ENDS   (COPYING | KIND(VERIFY))
-
-static const struct {
-    const char *name;
-    int has_value, code;
-    unsigned kinds;
-    const char *letters;
-} rows[] = {
-    {"recursive", no_argument, 'r', ALL, "rR"},
-    {"check", no_argument, CHECK, KIND(LOAD)},
-    {"names", no_argument, NAMES, KIND(FREE)},
-    {"threads", required_argument, 'T', MOVING, "T:"},
-    {"detach", no_argument, DETACH, ALL},
-    {"files-from", required_argument, FILES_FROM, ALL},
-    {"null", no_argument, '0', ALL, "0"},
-    {"include", required_argument, INCLUDE, ALL},
-    {"exclude", required_argument, EXCLUDE, ALL},
-    {"min-size", required_argument, MIN_SIZE, ALL},
-    {"max-size", required_argument, MAX_SIZE, ALL},
-    {"newer", required_argument, NEWER, ALL},
-    {"older", required_argument, OLDER, ALL},
-    {"range", required_argument, RANGE, KIND(LOAD) | KIND(VERIFY)},
-    {"tier", required_argument, TIER, KIND(LOAD) | KIND(PIN)},
-    {"everywhere", no_argument, EVERYWHERE, KIND(LOAD) | KIND(PIN) | KIND(VERIFY)},
-    {"limit", required_argument, LIMIT, MOVING},
-    {"dry-run", no_argument, 'n', COPYING, "n"},
-    {"delete", no_argument, DELETE, COPYING},
-    {"checksum", no_argument, 'C', COPYING},
-    {"preserve", no_argument, 'p', COPYING, "p"},
-    {"quick", no_argument, QUICK, KIND(VERIFY)},
-    {"against", required_argument, OTHER_END, KIND(VERIFY)},
-    {"to", required_argument, OTHER_END, KIND(EXPORT)},
-    {"param", required_argument, PARAM + JOB_BOTH, TWO_ENDS},
-    {"param-file", required_argument, PARAM_FILE + JOB_BOTH, TWO_ENDS},
-    {"from-param", required_argument, PARAM + JOB_FROM, TWO_ENDS},
-    {"from-param-file", required_argument, PARAM_FILE + JOB_FROM, TWO_ENDS},
-    {"to-param", required_argument, PARAM + JOB_TO, TWO_ENDS},
-    {"to-param-file", required_argument, PARAM_FILE + JOB_TO, TWO_ENDS},
-};
 
 int job_limit_parse(struct cli *cli, const char *text, uint64_t *ret)
 {
@@ -80,14 +14,6 @@ int job_limit_parse(struct cli *cli, const char *text, uint64_t *ret)
         (size && (!text[n] || strcmp(text + n, "/s") == 0) && parse_size(size, ret) == 0 && (!*ret || *ret >= least)))
         return CLI_OK;
     return cli_usage(cli, "limit '%s': expected bytes a second with a unit, such as 100MiB, or off", text);
-}
-
-static int take_size(struct job_order *o, uint64_t more, uint64_t *ret)
-{
-    if (parse_size(optarg, ret) < 0)
-        return cli_usage(o->cli, "size '%s': expected e.g. 4KiB or 1GiB", optarg);
-    *ret += more;
-    return CLI_OK;
 }
 
 int job_time_parse(struct cli *cli, const char *text, uint64_t *ret_ns)
@@ -109,99 +35,38 @@ int job_time_parse(struct cli *cli, const char *text, uint64_t *ret_ns)
 }
 
 /* BEGIN-END, BEGIN- or -LAST. */
-static int take_range(struct job_order *o)
+static int take_range(struct job_order *o, const struct flag *f)
 {
-    const char *dash = strchr(optarg, '-');
-    char *first cleanup(freep) = dash ? strndup(optarg, (size_t)(dash - optarg)) : NULL;
+    const char *dash = strchr(f->value, '-');
+    char *first cleanup(freep) = dash ? strndup(f->value, (size_t)(dash - f->value)) : NULL;
     uint64_t begin = 0, end = 0;
     if (!first || (*first && parse_size(first, &begin) < 0) ||
         (dash[1] ? parse_size(dash + 1, &end) < 0 || end <= begin : !*first))
-        return cli_usage(o->cli, "--range %s: expected e.g. 0-16MiB, 1GiB- (from there on) or -64KiB (the end)",
-                         optarg);
+        return cli_expected(o->cli, f, "e.g. 0-16MiB, 1GiB- (from there on) or -64KiB (the end)");
     o->spec.from_end = !*first;
     o->spec.offset = begin;
     o->spec.length = end ? end - begin : 0;
     return CLI_OK;
 }
 
-static int take_pattern(struct job_order *o, bool exclude)
+static int take_pattern(struct job_order *o, const char *typed, bool exclude)
 {
-    const char *pattern = optarg + (strncmp(optarg, "./", 2) == 0);
+    const char *pattern = typed + (strncmp(typed, "./", 2) == 0);
     if (!*pattern || strstr(pattern, "**") || strncmp(pattern, ":/", 2) == 0)
         return cli_usage(
             o->cli, "pattern '%s': expected a name at any depth ('*.jpg') or a path below the directory ('logs/2025*')",
-            optarg);
+            typed);
     int r = rec_job_pattern_append(&o->patterns, &(struct rec_job_pattern){exclude, text_of(pattern)});
     o->spec.patterns = wire_list_of(&o->patterns, o->spec.patterns.count + 1);
-    return r < 0 ? cli_fail(o->cli, r, NULL, "pattern '%s'", optarg) : CLI_OK;
+    return r < 0 ? cli_fail(o->cli, r, NULL, "pattern '%s'", typed) : CLI_OK;
 }
 
-static int take_tiers(struct job_order *o)
+static int take_tiers(struct job_order *o, const struct flag *f)
 {
     uint8_t tiers;
-    if (tier_set_parse(text_of(optarg), &tiers) < 0)
-        return cli_usage(o->cli, "--tier %s: expected " TIER_NAMES ", or several with commas", optarg);
+    if (tier_set_parse(text_of(f->value), &tiers) < 0)
+        return cli_expected(o->cli, f, TIER_NAMES ", or several with commas");
     o->job.flags |= (uint32_t)tiers << JOB_TIERS_SHIFT;
-    return CLI_OK;
-}
-
-static int take_threads(struct job_order *o)
-{
-    char *end;
-    const unsigned long n = strtoul(optarg, &end, 10);
-    o->spec.threads = (uint32_t)n;
-    return *end || !n || n > JOB_THREADS_MAX
-               ? cli_usage(o->cli, "--threads %s: expected 1 to %u", optarg, JOB_THREADS_MAX)
-               : CLI_OK;
-}
-
-static int take_setting(struct job_order *o, struct job_order_end *end)
-{
-    if (end->setting_count == ATTACHMENT_PARAMS_MAX)
-        return cli_usage(o->cli, "at most %d parameters", ATTACHMENT_PARAMS_MAX);
-    end->settings[end->setting_count++] = optarg;
-    return CLI_OK;
-}
-
-static int take_once(struct job_order *o, const char **value)
-{
-    if (*value)
-        return cli_usage(o->cli, "'%s' and '%s': give that option once", *value, optarg);
-    *value = optarg;
-    return CLI_OK;
-}
-
-static int take_option(struct job_order *o, int code)
-{
-    switch (code) {
-    case 'r':
-    case 'R': o->job.flags |= JOB_RECURSIVE; break;
-    case 'n': o->job.flags |= JOB_DRY_RUN; break;
-    case 'C': o->job.flags |= JOB_CHECKSUM; break;
-    case 'p': o->job.flags |= JOB_PRESERVE; break;
-    case DELETE: o->job.flags |= JOB_DELETE; break;
-    case QUICK: o->job.flags |= JOB_QUICK; break;
-    case EVERYWHERE: o->job.flags |= JOB_EVERYWHERE; break;
-    case CHECK: o->check = true; break;
-    case NAMES: o->names = true; break;
-    case DETACH: o->detach = true; break;
-    case '0': o->null = true; break;
-    case 'T': return take_threads(o);
-    case FILES_FROM: return take_once(o, &o->list_file);
-    case OTHER_END: return take_once(o, &o->other_end);
-    case INCLUDE:
-    case EXCLUDE: return take_pattern(o, code == EXCLUDE);
-    case MIN_SIZE: return take_size(o, 0, &o->spec.size_min);
-    case MAX_SIZE: return take_size(o, 1, &o->spec.size_below);
-    case NEWER: return job_time_parse(o->cli, optarg, &o->spec.newer_ns);
-    case OLDER: return job_time_parse(o->cli, optarg, &o->spec.older_ns);
-    case TIER: return take_tiers(o);
-    case RANGE: return take_range(o);
-    case LIMIT: return job_limit_parse(o->cli, optarg, &o->job.limit);
-    case PARAM ... PARAM + JOB_BOTH: return take_setting(o, &o->ends[code - PARAM]);
-    case PARAM_FILE ... PARAM_FILE + JOB_BOTH: return take_once(o, &o->ends[code - PARAM_FILE].file);
-    default: return cli_option_status() == CLI_OK ? -1 : cli_option_status();
-    }
     return CLI_OK;
 }
 
@@ -230,20 +95,34 @@ static int check_together(struct job_order *o)
     return CLI_OK;
 }
 
-int job_options_parse(struct job_order *o, int argc, char **argv)
+int job_options_read(struct job_order *o)
 {
-    struct option options[array_size(rows) + 1] = {0}, *next = options;
-    char letters[2 * array_size(rows)] = "", *end = letters;
-    for (size_t i = 0; i < array_size(rows); i++)
-        if (rows[i].kinds & 1u << o->job.kind) {
-            *next++ = (struct option){rows[i].name, rows[i].has_value, NULL, rows[i].code};
-            end = stpcpy(end, rows[i].letters ? rows[i].letters : "");
-        }
+    struct cli *cli = o->cli;
+    o->job.flags |= (cli_flag(cli, "recursive") ? JOB_RECURSIVE : 0) | (cli_flag(cli, "dry-run") ? JOB_DRY_RUN : 0) |
+                    (cli_flag(cli, "checksum") ? JOB_CHECKSUM : 0) | (cli_flag(cli, "preserve") ? JOB_PRESERVE : 0) |
+                    (cli_flag(cli, "delete") ? JOB_DELETE : 0) | (cli_flag(cli, "quick") ? JOB_QUICK : 0) |
+                    (cli_flag(cli, "everywhere") ? JOB_EVERYWHERE : 0);
+    o->check = cli_flag(cli, "check");
+    o->names = cli_flag(cli, "names");
+    o->detach = cli_flag(cli, "detach");
+    o->null = cli_flag(cli, "null");
+    o->list_file = cli_value(cli, "files-from");
+    o->other_end = cli_value(cli, "against to");
+    o->spec.threads = (uint32_t)cli_number(cli, "threads", 0);
+    o->spec.size_min = cli_number(cli, "min-size", 0);
+    o->spec.size_below = cli_flag(cli, "max-size") ? cli_number(cli, "max-size", 0) + 1 : 0;
     int status = CLI_OK;
-    for (int code; status == CLI_OK && (code = cli_option(o->cli, argc, argv, letters, options)) != -1;)
-        status = take_option(o, code);
-    o->arguments = argv + optind;
-    return status == CLI_OK ? check_together(o) : status;
+    for_each_flag (f, cli, "include exclude")
+        status = status ?: take_pattern(o, f->value, flag_is(f, "exclude"));
+    for_each_flag (f, cli, "newer older")
+        status = status ?: job_time_parse(cli, f->value, flag_is(f, "newer") ? &o->spec.newer_ns : &o->spec.older_ns);
+    for_each_flag (f, cli, "tier")
+        status = status ?: take_tiers(o, f);
+    for_each_flag (f, cli, "range")
+        status = status ?: take_range(o, f);
+    for_each_flag (f, cli, "limit")
+        status = status ?: job_limit_parse(cli, f->value, &o->job.limit);
+    return status ?: check_together(o);
 }
 
 void job_order_fini(struct job_order *o)

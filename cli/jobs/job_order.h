@@ -29,8 +29,6 @@ struct job_order {
     struct buf patterns;
     char title[JOB_TITLE_SIZE];
     struct job_order_end {
-        const char *settings[ATTACHMENT_PARAMS_MAX], *file;
-        unsigned setting_count;
         char place[JOB_PATH_SIZE];
         struct buf params;
     } ends[JOB_BOTH + 1];
@@ -38,8 +36,7 @@ struct job_order {
 
 /* Those that return int return CLI_OK, or report and return the status to exit with. */
 
-/* Returns -1 after --help. */
-int job_options_parse(struct job_order *o, int argc, char **argv);
+int job_options_read(struct job_order *o);
 
 /* "100MiB", "100MiB/s", "off". */
 int job_limit_parse(struct cli *cli, const char *text, uint64_t *ret);

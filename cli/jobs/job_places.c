@@ -145,19 +145,8 @@ static bool is_uri(const char *place)
     return place[0] != ':' && place[0] != '/' && strstr(place, "://");
 }
 
-static bool has_params(const struct job_order_end *e)
-{
-    return e->setting_count || e->file;
-}
-
-static int add_params(struct attachment_params *p, const char *scheme, const struct job_order_end *e, const char *from,
-                      char *why, size_t size)
-{
-    int r = 0;
-    for (unsigned i = 0; r == 0 && i < e->setting_count; i++)
-        r = attachment_params_add(p, scheme, e->settings[i], from, why, size);
-    return r == 0 && e->file ? attachment_params_read(p, scheme, e->file, why, size) : r;
-}
+static const char *const param_flags[] = {
+    [JOB_FROM] = "from-param from-param-file", [JOB_TO] = "to-param to-param-file", [JOB_BOTH] = "param param-file"};
 
 /* An end's own parameters count before those for both. */
 static int read_store(struct job_order *o, struct job_order_end *e, const char *uri, struct wire_list *ret_params)
@@ -166,9 +155,9 @@ static int read_store(struct job_order *o, struct job_order_end *e, const char *
     char scheme[16], why[600] = "the URI is too long";
     int r = snprintf(e->place, sizeof(e->place), "%s", uri) < (int)sizeof(e->place) ? 0 : -EINVAL;
     r = r ? r : attachment_uri_check(uri, scheme, sizeof(scheme), why, sizeof(why));
-    r = r ? r : add_params(&p, scheme, e, "the parameter of one end", why, sizeof(why));
+    r = r ? r : attachment_params_of_flags(&p, o->cli, scheme, param_flags[e - o->ends], why, sizeof(why));
     if (r == 0 && strcmp(scheme, "file") != 0)
-        r = add_params(&p, scheme, &o->ends[JOB_BOTH], "--param", why, sizeof(why));
+        r = attachment_params_of_flags(&p, o->cli, scheme, param_flags[JOB_BOTH], why, sizeof(why));
     if (r == 0)
         r = store_keys_find(&p, scheme, uri, why, sizeof(why));
     if (r < 0)
@@ -316,7 +305,7 @@ int job_places_read(struct job_order *o)
     int status = o->job.kind == JOB_COPY || o->other_end ? read_ends(o) : read_paths(o);
     o->job.title = text_of(o->title);
     for (int i = JOB_FROM; status == CLI_OK && i <= JOB_BOTH; i++)
-        if (has_params(&o->ends[i]) && !(i == JOB_BOTH ? o->job.flags & JOB_STORES : is_uri(o->ends[i].place)))
+        if (cli_flag(o->cli, param_flags[i]) && !(i == JOB_BOTH ? o->job.flags & JOB_STORES : is_uri(o->ends[i].place)))
             status = cli_usage(o->cli, "parameters belong to a URI, not to a path of the namespace");
     return status;
 }

@@ -16,11 +16,8 @@
 
 #define DOWN_MS 60000
 
-/* Behind the options. */
-static int find_dir(struct cli *cli, int argc, char *dir, size_t size)
+static int find_dir(struct cli *cli, char *dir, size_t size)
 {
-    if (argc != optind)
-        return cli_usage(cli, "takes no arguments");
     int r = local_dir(cli, dir, size);
     if (r == -ENAMETOOLONG)
         return cli_fail(cli, r, "unix sockets live in it, whose names are short: choose --dir of at most 80 bytes",
@@ -43,36 +40,11 @@ static bool has_capacity(struct cli *cli, const char *dir, uint64_t capacity)
 
 int cmd_local_up(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"capacity", required_argument, NULL, 'C'},
-                                            {"masters", required_argument, NULL, 'm'},
-                                            {"workers", required_argument, NULL, 'w'},
-                                            {"gateway", no_argument, NULL, 'g'},
-                                            {0}};
-    uint64_t capacity = 0;
-    unsigned masters = 0, workers = 0;
-    bool gateway = false;
+    const uint64_t capacity = cli_number(cli, "capacity", 0);
+    const unsigned masters = (unsigned)cli_number(cli, "masters", 0), workers = (unsigned)cli_number(cli, "workers", 0);
+    const bool gateway = cli_flag(cli, "gateway");
     static char dir[4096]; /* cli->dir keeps it */
-    for (int c; (c = cli_option(cli, argc, argv, "", options)) != -1;)
-        switch (c) {
-        case 'C':
-            if (parse_size(optarg, &capacity) < 0 || capacity < 64 << 20)
-                return cli_usage(cli, "--capacity %s: expected e.g. 8GiB, at least 64MiB", optarg);
-            break;
-        case 'm':
-            masters = strlen(optarg) == 1 && optarg[0] >= '1' ? (unsigned)(optarg[0] - '0') : 0;
-            if (masters < 1 || masters > LOCAL_MASTERS_MAX)
-                return cli_usage(cli, "--masters %s: expected 1 to %d; 3 survive the loss of one", optarg,
-                                 LOCAL_MASTERS_MAX);
-            break;
-        case 'g': gateway = true; break;
-        case 'w':
-            workers = strlen(optarg) == 1 && optarg[0] >= '1' ? (unsigned)(optarg[0] - '0') : 0;
-            if (workers < 1 || workers > LOCAL_WORKERS_MAX)
-                return cli_usage(cli, "--workers %s: expected 1 to %d", optarg, LOCAL_WORKERS_MAX);
-            break;
-        default: return cli_option_status();
-        }
-    int status = find_dir(cli, argc, dir, sizeof(dir));
+    int status = find_dir(cli, dir, sizeof(dir));
     if (status != CLI_OK)
         return status;
     bool there = config_local_is_set_up(dir);
@@ -129,15 +101,9 @@ static int unmount_all(struct cli *cli, const char *dir, enum unmount_how how)
 
 int cmd_local_down(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"force", no_argument, NULL, 'f'}, {0}};
-    enum unmount_how how = UNMOUNT_NORMAL;
+    const enum unmount_how how = cli_flag(cli, "force") ? UNMOUNT_FORCE : UNMOUNT_NORMAL;
     static char dir[4096]; /* cli->dir keeps it */
-    for (int c; (c = cli_option(cli, argc, argv, "f", options)) != -1;)
-        switch (c) {
-        case 'f': how = UNMOUNT_FORCE; break;
-        default: return cli_option_status();
-        }
-    int status = find_dir(cli, argc, dir, sizeof(dir));
+    int status = find_dir(cli, dir, sizeof(dir));
     if (status != CLI_OK)
         return status;
     if (!config_local_is_set_up(dir))
@@ -218,9 +184,7 @@ int cmd_local_status(struct cli *cli, int argc, char **argv)
         {"uptime", OUT_DURATION}, {"memory", OUT_SIZE}, {"log", OUT_TEXT},
     };
     char dir[4096], log[4200];
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
-    int status = find_dir(cli, argc, dir, sizeof(dir));
+    int status = find_dir(cli, dir, sizeof(dir));
     if (status != CLI_OK)
         return status;
     if (!config_local_is_set_up(dir))

@@ -36,6 +36,11 @@ int attachment_params_offer(struct attachment_params *p, const char *name, const
 /* param_formats.c: add those of a --param-file. */
 int attachment_params_read(struct attachment_params *p, const char *scheme, const char *file, char *why, size_t size);
 
+/* param_flags.c: add those of the flags with these names: first each NAME=VALUE, then the file. scheme NULL: scratch space. */
+struct cli;
+int attachment_params_of_flags(struct attachment_params *p, const struct cli *cli, const char *scheme,
+                               const char *names, char *why, size_t size);
+
 /* The value of a name; NULL: not given. */
 const char *attachment_params_value(const struct attachment_params *p, const char *name);
 

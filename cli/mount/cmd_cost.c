@@ -89,20 +89,14 @@ static int print_all(struct cli *cli, const struct msg_costs_answer *a)
 
 int cmd_cost(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"last-month", no_argument, NULL, 'L'}, {0}};
     struct curvine *cv cleanup(curvine_closep) = NULL;
     struct buf body cleanup(buf_fini) = {0};
-    struct msg_costs question = {0};
+    struct msg_costs question = {.previous = cli_flag(cli, "last-month") != NULL};
     struct msg_costs_answer answer;
     char path[PATH_MAX] = "";
-    for (int o; (o = cli_option(cli, argc, argv, "", options)) != -1;) {
-        if (o != 'L')
-            return cli_option_status();
-        question.previous = 1;
-    }
-    if (argc - optind > 1)
+    if (argc > 1)
         return cli_usage(cli, "expected one path at most");
-    int status = optind < argc ? cli_any_path(cli, argv[optind], path, sizeof(path)) : CLI_OK;
+    int status = argc ? cli_any_path(cli, argv[0], path, sizeof(path)) : CLI_OK;
     if (status == CLI_OK)
         status = cli_connect(cli, &cv);
     if (status != CLI_OK)

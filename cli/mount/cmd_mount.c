@@ -136,32 +136,10 @@ static int list_attachments(struct cli *cli)
 
 /* ---- attach, mount ------------------------------------------------------------------------------------------------------------ */
 
-enum {
-    OPTION_PARAM_FILE = 1,
-    OPTION_CHECK,
-    OPTION_UP,
-    OPTION_OVER,
-    OPTION_ALLOW_OTHER,
-    OPTION_RW,
-    OPTION_FSYNC,
-    OPTION_CONFLICT,
-    OPTION_TIER,
-    OPTION_TTL,
-    OPTION_SHARE,
-    OPTION_REPLICAS,
-    OPTION_EVICT,
-    OPTION_COPY,
-    OPTION_NAMES
-};
-#define SETTINGS_MAX 64
-
 struct wish {
     const char *uri, *path, *point; /* NULL: not given */
-    const char *settings[SETTINGS_MAX], *file;
-    unsigned n_settings;
     struct mount_options options;
-    char named[OPTION_COPY - OPTION_FSYNC + 1][64]; /* options that are settings */
-    bool rw, check, up, mode_given, ack_given;
+    bool rw, check, up, mode_given, ack_given, params_given;
     uint8_t mode, ack;
 };
 
@@ -205,91 +183,23 @@ static int parse_arguments(struct cli *cli, int n, char **arguments, struct wish
     return CLI_OK;
 }
 
-/* These options are parameters. */
-static const char *setting_of(struct wish *w, int option)
+static int read_flags(struct cli *cli, struct wish *w)
 {
-    static const char *const names[] = {"fsync", "conflict", "tier", "ttl", "cache_share", "replicas", "evict", "copy"};
-    if (option == 'p')
-        return optarg;
-    char *setting = w->named[option - OPTION_FSYNC];
-    snprintf(setting, sizeof(w->named[0]), "%s=%s", names[option - OPTION_FSYNC], optarg);
-    return setting;
-}
-
-static int parse_options(struct cli *cli, int argc, char **argv, struct wish *w)
-{
-    static const struct option options[] = {
-        {"mode", required_argument, NULL, 'm'},
-        {"ack-mode", required_argument, NULL, 'a'},
-        {"param", required_argument, NULL, 'p'},
-        {"param-file", required_argument, NULL, OPTION_PARAM_FILE},
-        {"rw", no_argument, NULL, OPTION_RW},
-        {"fsync", required_argument, NULL, OPTION_FSYNC},
-        {"conflict", required_argument, NULL, OPTION_CONFLICT},
-        {"tier", required_argument, NULL, OPTION_TIER},
-        {"ttl", required_argument, NULL, OPTION_TTL},
-        {"cache-share", required_argument, NULL, OPTION_SHARE},
-        {"replicas", required_argument, NULL, OPTION_REPLICAS},
-        {"evict", required_argument, NULL, OPTION_EVICT},
-        {"copy", required_argument, NULL, OPTION_COPY},
-        {"check", no_argument, NULL, OPTION_CHECK},
-        {"up", no_argument, NULL, OPTION_UP},
-        {"over", no_argument, NULL, OPTION_OVER},
-        {"allow-other", no_argument, NULL, OPTION_ALLOW_OTHER},
-        {"names", required_argument, NULL, OPTION_NAMES},
-        {"options", required_argument, NULL, 'O'},
-        {0},
-    };
-    bool over = false, allow_other = false;
     struct buf list cleanup(buf_fini) = {0};
     char why[256];
-    w->mode = ATTACHMENT_CACHE;
-    for (int c; (c = cli_option(cli, argc, argv, "a:m:p:O:o:", options)) != -1;)
-        switch (c) {
-        case 'm':
-            w->mode_given = true;
-            if (parse_mode(optarg, &w->mode) < 0)
-                return cli_usage(cli, "--mode %s: expected cache, fs or scratch", optarg);
-            break;
-        case 'a':
-            w->ack_given = true;
-            if (attachment_ack_parse(optarg, &w->ack) < 0)
-                return cli_usage(cli, "--ack-mode %s: expected quorum, local, applied or cluster", optarg);
-            break;
-        case OPTION_RW: w->rw = w->mode_given = true; break;
-        case OPTION_FSYNC:
-        case OPTION_CONFLICT:
-        case OPTION_TIER:
-        case OPTION_TTL:
-        case OPTION_SHARE:
-        case OPTION_REPLICAS:
-        case OPTION_EVICT:
-        case OPTION_COPY:
-        case 'p':
-            if (w->n_settings == SETTINGS_MAX)
-                return cli_usage(cli, "too many --param");
-            w->settings[w->n_settings++] = setting_of(w, c);
-            break;
-        case OPTION_PARAM_FILE: w->file = optarg; break;
-        case OPTION_CHECK: w->check = true; break;
-        case OPTION_UP: w->up = true; break;
-        case OPTION_OVER: over = true; break;
-        case OPTION_ALLOW_OTHER: allow_other = true; break;
-        case 'o': /* as mount(8) has it; else a form of output, as everywhere */
-            if (out_form_parse(optarg, &cli->form) == 0)
-                break;
-            __attribute__((fallthrough));
-        case 'O':
-        case OPTION_NAMES:
-            if (buf_printf(&list, "%s%s,", c == OPTION_NAMES ? "names=" : "", optarg) < 0)
-                return cli_fail(cli, -ENOMEM, NULL, "options");
-            break;
-        default: return cli_option_status() == CLI_OK ? -1 : cli_option_status();
-        }
+    for_each_flag (f, cli, "mode")
+        if (parse_mode(f->value, &w->mode) < 0)
+            return cli_expected(cli, f, "cache, fs or scratch");
+    for_each_flag (f, cli, "ack-mode")
+        if (attachment_ack_parse(f->value, &w->ack) < 0)
+            return cli_expected(cli, f, "quorum, local, applied or cluster");
+    for_each_flag (f, cli, "options names")
+        if (buf_printf(&list, "%s%s,", flag_is(f, "names") ? "names=" : "", f->value) < 0)
+            return cli_fail(cli, -ENOMEM, NULL, "options");
     if (list.n && mount_options_parse(&w->options, cli, (char *)list.p, why, sizeof(why)) < 0)
         return cli_usage(cli, "%s", why);
-    w->options.over |= over;
-    w->options.allow_other |= allow_other;
+    w->options.over = w->options.over || cli_flag(cli, "over");
+    w->options.allow_other = w->options.allow_other || cli_flag(cli, "allow-other");
     return CLI_OK;
 }
 
@@ -321,20 +231,16 @@ static int fill_attachment(struct cli *cli, struct wish *w, struct attachment *a
     if (w->mode == ATTACHMENT_SCRATCH) {
         if (w->uri)
             return cli_usage(cli, "--mode scratch has no bucket: leave out %s", w->uri);
-        for (unsigned i = 0; i < w->n_settings; i++)
-            if (attachment_params_add_scratch(&a->params, w->settings[i], why, sizeof(why)) < 0)
-                return cli_usage(cli, "%s", why);
-        return w->file ? cli_usage(cli, "--mode scratch takes no --param-file") : CLI_OK;
+        if (attachment_params_of_flags(&a->params, cli, NULL, "param", why, sizeof(why)) < 0)
+            return cli_usage(cli, "%s", why);
+        return cli_flag(cli, "param-file") ? cli_usage(cli, "--mode scratch takes no --param-file") : CLI_OK;
     }
     a->flags |= w->mode == ATTACHMENT_FS ? ATTACHMENT_WRITEBACK
                 : w->rw                  ? ATTACHMENT_WRITEBACK | ATTACHMENT_WRITABLE
                                          : 0;
     if (attachment_uri_check(w->uri, scheme, sizeof(scheme), why, sizeof(why)) < 0)
         return refuse_uri(cli, w->uri, why);
-    for (unsigned i = 0; i < w->n_settings; i++)
-        if (attachment_params_add(&a->params, scheme, w->settings[i], "--param", why, sizeof(why)) < 0)
-            return cli_usage(cli, "%s", why);
-    if (w->file && attachment_params_read(&a->params, scheme, w->file, why, sizeof(why)) < 0)
+    if (attachment_params_of_flags(&a->params, cli, scheme, "param param-file", why, sizeof(why)) < 0)
         return cli_usage(cli, "%s", why);
     if (store_keys_find(&a->params, scheme, w->uri, why, sizeof(why)) < 0)
         return cli_usage(cli, "%s", why);
@@ -400,9 +306,9 @@ static int carry_out(struct cli *cli, struct wish *w, struct attachment *a)
         int status = fill_attachment(cli, w, a);
         if (status != CLI_OK)
             return status;
-    } else if (w->ack_given && w->path && !w->point && !w->mode_given && !w->n_settings && !w->file && !w->check) {
+    } else if (w->ack_given && w->path && !w->point && !w->mode_given && !w->params_given && !w->check) {
         return change_ack(cli, w);
-    } else if (w->ack_given || w->mode_given || w->n_settings || w->file || w->check) {
+    } else if (w->ack_given || w->mode_given || w->params_given || w->check) {
         return cli_usage(cli, "--rw, --mode, --ack-mode, --param and --check belong to attaching: cv mount URI :/PATH");
     }
     if (w->path) {
@@ -438,15 +344,20 @@ static int carry_out(struct cli *cli, struct wish *w, struct attachment *a)
 
 int cmd_mount(struct cli *cli, int argc, char **argv)
 {
-    struct wish w = {0};
+    struct wish w = {.mode = ATTACHMENT_CACHE,
+                     .rw = cli_flag(cli, "rw"),
+                     .check = cli_flag(cli, "check"),
+                     .up = cli_flag(cli, "up"),
+                     .mode_given = cli_flag(cli, "mode rw"),
+                     .ack_given = cli_flag(cli, "ack-mode"),
+                     .params_given = cli_flag(cli, "param param-file")};
     struct attachment a = {0};
-    int status = parse_options(cli, argc, argv, &w);
-    if (status == CLI_OK && optind == argc)
-        status = w.mode_given || w.ack_given || w.n_settings || w.check ? cli_usage(cli, "mount what?")
-                                                                        : list_attachments(cli);
-    else if (status == CLI_OK && (status = parse_arguments(cli, argc - optind, argv + optind, &w)) == CLI_OK)
+    int status = read_flags(cli, &w);
+    if (status == CLI_OK && argc == 0)
+        status = cli_flag(cli, "mode rw ack-mode param check") ? cli_usage(cli, "mount what?") : list_attachments(cli);
+    else if (status == CLI_OK && (status = parse_arguments(cli, argc, argv, &w)) == CLI_OK)
         status = carry_out(cli, &w, &a);
     attachment_params_fini(&a.params);
     mount_options_fini(&w.options);
-    return max(status, CLI_OK);
+    return status;
 }

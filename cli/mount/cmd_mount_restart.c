@@ -106,26 +106,20 @@ static int restart_directory(struct restarting *t, const char *directory)
 
 int cmd_mount_restart(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"all", no_argument, NULL, 'A'}, {"program", required_argument, NULL, 'P'}, {0}};
     static const struct out_column columns[] = {
         {"mount_point", OUT_TEXT}, {"pid", OUT_NUMBER}, {"daemon_pid", OUT_NUMBER}};
     char program[PATH_MAX] = "";
-    bool all = false;
-    for (int c; (c = cli_option(cli, argc, argv, "", options)) != -1;) {
-        if (c != 'A' && c != 'P')
-            return cli_option_status();
-        all |= c == 'A';
-        if (c == 'P' && !realpath(optarg, program))
-            return cli_fail(cli, -errno, NULL, "--program %s", optarg);
-    }
-    if (argc - optind != !all)
+    const bool all = cli_flag(cli, "all");
+    for_each_flag (f, cli, "program")
+        if (!realpath(f->value, program))
+            return cli_fail(cli, -errno, NULL, "--program %s", f->value);
+    if (argc != !all)
         return cli_usage(cli, "expected the directory of a mount, or --all");
     struct restarting t = {.cli = cli, .program = program, .out = out_table(columns, array_size(columns))};
     if (all)
         mounts_each(restart_each, &t);
     else
-        t.status = restart_directory(&t, argv[optind]);
+        t.status = restart_directory(&t, argv[0]);
     if (t.status != CLI_OK && !all) {
         out_free(t.out);
         return t.status;

@@ -10,76 +10,28 @@
 #include "cli/mount/store_keys.h"
 #include "wire/meta_flags.h"
 
-#define SETTINGS_MAX 64
-enum { OPTION_PARAM_FILE = 1, OPTION_CHECK, OPTION_TIER, OPTION_TTL, OPTION_SHARE, OPTION_REPLICAS, OPTION_COPY };
-
 struct wish {
-    const char *path, *settings[SETTINGS_MAX], *file;
-    unsigned n_settings;
-    char named[OPTION_COPY - OPTION_CHECK][64]; /* options that are settings */
+    const char *path;
     bool check, ack_given;
     uint8_t ack;
     uint32_t access; /* the flags of attachment_update that make it read-only or writable; 0: it stays */
 };
 
-static const char *setting_of(struct wish *w, int option)
+static int read_wish(struct cli *cli, int argc, char **argv, struct wish *w)
 {
-    static const char *const names[] = {"tier", "ttl", "cache_share", "replicas", "copy"};
-    if (option == 'p')
-        return optarg;
-    char *setting = w->named[option - OPTION_CHECK - 1];
-    snprintf(setting, sizeof(w->named[0]), "%s=%s", names[option - OPTION_CHECK - 1], optarg);
-    return setting;
-}
-
-static int parse_options(struct cli *cli, int argc, char **argv, struct wish *w)
-{
-    static const struct option options[] = {
-        {"ack-mode", required_argument, NULL, 'a'},
-        {"param", required_argument, NULL, 'p'},
-        {"param-file", required_argument, NULL, OPTION_PARAM_FILE},
-        {"tier", required_argument, NULL, OPTION_TIER},
-        {"ttl", required_argument, NULL, OPTION_TTL},
-        {"cache-share", required_argument, NULL, OPTION_SHARE},
-        {"replicas", required_argument, NULL, OPTION_REPLICAS},
-        {"copy", required_argument, NULL, OPTION_COPY},
-        {"rw", no_argument, NULL, 'W'},
-        {"read-only", no_argument, NULL, 'R'},
-        {"check", no_argument, NULL, OPTION_CHECK},
-        {0},
-    };
-    for (int c; (c = cli_option(cli, argc, argv, "a:p:", options)) != -1;)
-        switch (c) {
-        case 'a':
-            w->ack_given = true;
-            if (attachment_ack_parse(optarg, &w->ack) < 0)
-                return cli_usage(cli, "--ack-mode %s: expected quorum, local, applied or cluster", optarg);
-            break;
-        case OPTION_TIER:
-        case OPTION_TTL:
-        case OPTION_SHARE:
-        case OPTION_REPLICAS:
-        case OPTION_COPY:
-        case 'p':
-            if (w->n_settings == SETTINGS_MAX)
-                return cli_usage(cli, "too many --param");
-            w->settings[w->n_settings++] = setting_of(w, c);
-            break;
-        case OPTION_PARAM_FILE: w->file = optarg; break;
-        case 'W':
-        case 'R':
-            if (w->access)
-                return cli_usage(cli, "give --rw or --read-only, once");
-            w->access = ATTACHMENT_WRITEBACK | (c == 'W' ? ATTACHMENT_WRITABLE : 0);
-            break;
-        case OPTION_CHECK: w->check = true; break;
-        default: return cli_option_status() == CLI_OK ? -1 : cli_option_status();
-        }
-    if (argc - optind != 1 || argv[optind][0] != ':' || argv[optind][1] != '/')
+    for_each_flag (f, cli, "ack-mode")
+        if (attachment_ack_parse(f->value, &w->ack) < 0)
+            return cli_expected(cli, f, "quorum, local, applied or cluster");
+    for_each_flag (f, cli, "rw read-only") {
+        if (w->access)
+            return cli_usage(cli, "give --rw or --read-only, once");
+        w->access = ATTACHMENT_WRITEBACK | (flag_is(f, "rw") ? ATTACHMENT_WRITABLE : 0);
+    }
+    if (argc != 1 || argv[0][0] != ':' || argv[0][1] != '/')
         return cli_usage(cli, "takes what is attached, as cv mount lists it: cv mount update :/data");
     if (w->check && w->ack_given)
         return cli_usage(cli, "--check is for parameters");
-    w->path = argv[optind] + 1;
+    w->path = argv[0] + 1;
     return CLI_OK;
 }
 
@@ -88,17 +40,14 @@ static int fill_params(struct cli *cli, const struct wish *w, struct text uri, s
 {
     char scheme[16] = "", why[512], whole[4097];
     snprintf(whole, sizeof(whole), TEXT_FMT, TEXT_ARG(uri));
-    bool given = w->n_settings || w->file;
-    for (unsigned i = 0; !uri.n && i < w->n_settings; i++)
-        if (attachment_params_add_scratch(p, w->settings[i], why, sizeof(why)) < 0)
-            return cli_usage(cli, "':%s': %s", w->path, why);
+    bool given = cli_flag(cli, "param param-file");
+    if (!uri.n && attachment_params_of_flags(p, cli, NULL, "param", why, sizeof(why)) < 0)
+        return cli_usage(cli, "':%s': %s", w->path, why);
     if (!uri.n)
-        return w->file ? cli_usage(cli, "':%s' is scratch space: it takes no --param-file", w->path) : CLI_OK;
+        return cli_flag(cli, "param-file") ? cli_usage(cli, "':%s' is scratch space: it takes no --param-file", w->path)
+                                           : CLI_OK;
     int r = attachment_uri_check(whole, scheme, sizeof(scheme), why, sizeof(why));
-    for (unsigned i = 0; r == 0 && i < w->n_settings; i++)
-        r = attachment_params_add(p, scheme, w->settings[i], "--param", why, sizeof(why));
-    if (r == 0 && w->file)
-        r = attachment_params_read(p, scheme, w->file, why, sizeof(why));
+    r = r ?: attachment_params_of_flags(p, cli, scheme, "param param-file", why, sizeof(why));
     bool finds = given ? attachment_params_value(p, "profile") && !attachment_params_value(p, "credentials")
                        : !w->ack_given && !w->access;
     if (r == 0 && finds)
@@ -180,12 +129,9 @@ static int update(struct cli *cli, const struct wish *w, struct attachment_param
 
 int cmd_mount_update(struct cli *cli, int argc, char **argv)
 {
-    struct wish w = {0};
+    struct wish w = {.check = cli_flag(cli, "check"), .ack_given = cli_flag(cli, "ack-mode")};
     struct attachment_params params = {0};
-    int status = parse_options(cli, argc, argv, &w);
-    if (status != CLI_OK)
-        return max(status, CLI_OK);
-    status = update(cli, &w, &params);
+    int status = read_wish(cli, argc, argv, &w) ?: update(cli, &w, &params);
     attachment_params_fini(&params);
     return status;
 }

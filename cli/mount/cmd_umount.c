@@ -321,24 +321,13 @@ static int detach(struct cli *cli, const char *argument, bool force, bool yes, b
 
 int cmd_umount(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"force", no_argument, NULL, 'f'},
-                                            {"lazy", no_argument, NULL, 'l'},
-                                            {"yes", no_argument, NULL, 'y'},
-                                            {"wait", no_argument, NULL, 'w'},
-                                            {0}};
-    enum unmount_how how = UNMOUNT_NORMAL;
-    bool yes = false, wait = false;
-    for (int c; (c = cli_option(cli, argc, argv, "flyw", options)) != -1;)
-        switch (c) {
-        case 'f': how = UNMOUNT_FORCE; break;
-        case 'l': how = how == UNMOUNT_FORCE ? how : UNMOUNT_LAZY; break;
-        case 'w': wait = true; break;
-        case 'y': yes = true; break;
-        default: return cli_option_status();
-        }
-    if (argc - optind != 1)
+    const enum unmount_how how = cli_flag(cli, "force")  ? UNMOUNT_FORCE
+                                 : cli_flag(cli, "lazy") ? UNMOUNT_LAZY
+                                                         : UNMOUNT_NORMAL;
+    const bool yes = cli_flag(cli, "yes"), wait = cli_flag(cli, "wait");
+    if (argc != 1)
         return cli_usage(cli, "expected :/PATH to detach, or DIR to unmount here");
-    const char *what = argv[optind];
+    const char *what = argv[0];
     if (strstr(what, "://"))
         return cli_usage(cli, "name the path it is attached at (cv mount shows it), not %s", what);
     return what[0] == ':' && what[1] == '/' ? detach(cli, what, how == UNMOUNT_FORCE, yes, wait)

@@ -259,22 +259,15 @@ static int end_maintenance(const struct node *n, bool *ret_done)
     }
 }
 
-static int run(struct cli *cli, int argc, char **argv, const struct option *options, enum worker_duty duty)
+static int run(struct cli *cli, int argc, char **argv, enum worker_duty duty)
 {
-    struct node n cleanup(node_fini) = {.cli = cli, .wait_ms = WAIT_MS};
-    for (int c; (c = cli_option(cli, argc, argv, options ? "n" : "", options)) != -1;)
-        switch (c) {
-        case 'n': n.dry_run = true; break;
-        case 'F': n.force = true; break;
-        case 'W':
-            if (parse_duration_ms(optarg, &n.wait_ms) < 0)
-                return cli_usage(cli, "--wait %s: expected a duration such as 30s or 1h", optarg);
-            break;
-        default: return cli_option_status();
-        }
-    if (argc - optind != 1 || !*argv[optind])
+    struct node n cleanup(node_fini) = {.cli = cli,
+                                        .dry_run = cli_flag(cli, "dry-run"),
+                                        .force = cli_flag(cli, "force"),
+                                        .wait_ms = cli_number(cli, "wait", WAIT_MS)};
+    if (argc != 1 || !*argv[0])
         return cli_usage(cli, "which worker? Give its host, address or id, as cv node list shows them");
-    n.name = argv[optind];
+    n.name = argv[0];
     struct buf body cleanup(buf_fini) = {0};
     struct rec_record record;
     bool done = false;
@@ -292,21 +285,15 @@ static int run(struct cli *cli, int argc, char **argv, const struct option *opti
 
 int cmd_node_drain(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"dry-run", no_argument, NULL, 'n'}, {"wait", required_argument, NULL, 'W'}, {0}};
-    return run(cli, argc, argv, options, WORKER_DRAINING);
+    return run(cli, argc, argv, WORKER_DRAINING);
 }
 
 int cmd_node_remove(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"dry-run", no_argument, NULL, 'n'},
-                                            {"wait", required_argument, NULL, 'W'},
-                                            {"force", no_argument, NULL, 'F'},
-                                            {0}};
-    return run(cli, argc, argv, options, WORKER_REMOVED);
+    return run(cli, argc, argv, WORKER_REMOVED);
 }
 
 int cmd_node_resume(struct cli *cli, int argc, char **argv)
 {
-    return run(cli, argc, argv, NULL, WORKER_SERVING);
+    return run(cli, argc, argv, WORKER_SERVING);
 }

@@ -22,7 +22,6 @@ static int evict(struct curvine *cv, const struct rec_client_info *c)
 
 int cmd_node_evict(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"dry-run", no_argument, NULL, 'n'}, {0}};
     static const struct out_column columns[] = {{"session", OUT_TEXT},     {"host", OUT_TEXT},
                                                 {"pid", OUT_NUMBER},       {"program", OUT_TEXT},
                                                 {"mount_point", OUT_TEXT}, {"open_files", OUT_NUMBER}};
@@ -30,14 +29,11 @@ int cmd_node_evict(struct cli *cli, int argc, char **argv)
     struct buf body cleanup(buf_fini) = {0};
     struct out *o cleanup(out_free_p) = out_table(columns, array_size(columns));
     struct msg_clients_answer a = {0};
-    bool dry_run = false, any = false;
-    for (int c; (c = cli_option(cli, argc, argv, "n", options)) != -1; dry_run = true)
-        if (c != 'n')
-            return cli_option_status();
-    int status = argc - optind == 1 ? cli_connect(cli, &cv) : cli_usage(cli, "which client? cv top mounts lists them");
+    bool dry_run = cli_flag(cli, "dry-run"), any = false;
+    int status = argc == 1 ? cli_connect(cli, &cv) : cli_usage(cli, "which client? cv top mounts lists them");
     if (status != CLI_OK)
         return status;
-    int r = cli_ask(cv, MSG_clients, &(struct msg_clients){cli_head(), text_of(argv[optind])}, &body, &a);
+    int r = cli_ask(cv, MSG_clients, &(struct msg_clients){cli_head(), text_of(argv[0])}, &body, &a);
     rec_for_each (client_info, c, &a.clients) {
         if (r < 0 || is_this_command(&c))
             continue;
@@ -51,8 +47,7 @@ int cmd_node_evict(struct cli *cli, int argc, char **argv)
         out_number(o, c.handles);
     }
     if (r < 0 || (!any && !dry_run))
-        return cli_fail(cli, r ?: -ENOENT, r ? NULL : "cv top --once mounts lists the clients", "evict %s",
-                        argv[optind]);
+        return cli_fail(cli, r ?: -ENOENT, r ? NULL : "cv top --once mounts lists the clients", "evict %s", argv[0]);
     if (a.more)
         cli_say(cli, "%u more sessions have this name: repeat the command\n", a.more);
     return cli_print(cli, take(o));

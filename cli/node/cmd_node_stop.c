@@ -13,7 +13,6 @@
 
 #define FILES_NAMED 10
 #define DEFAULT_MS  (3600 * 1000ull)
-#define LONGEST_MS  (DEFAULT_MS * 24 * 30)
 
 struct verdict {
     uint32_t voters, voters_left, masters_left, workers_left;
@@ -135,30 +134,18 @@ int cmd_node_ok_to_stop(struct cli *cli, int argc, char **argv)
 {
     struct node_set s cleanup(node_set_fini) = {cli};
     struct verdict v = {0};
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
-    return judge(&s, argv + optind, &v) ?: print_verdict(&s, &v);
+    return judge(&s, argv, &v) ?: print_verdict(&s, &v);
 }
 
 int cmd_node_maintain(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"for", required_argument, NULL, 'D'}, {"force", no_argument, NULL, 'F'}, {0}};
     struct node_set s cleanup(node_set_fini) = {cli};
     struct verdict v = {0};
-    uint64_t ms = DEFAULT_MS, until_ns = 0;
-    bool force = false;
+    uint64_t ms = cli_number(cli, "for", DEFAULT_MS), until_ns = 0;
+    const bool force = cli_flag(cli, "force");
     int r = -CV_CONFLICT;
-    for (int c; (c = cli_option(cli, argc, argv, "", options)) != -1;) {
-        if (c != 'D' && c != 'F')
-            return cli_option_status();
-        force |= c == 'F';
-        if (c == 'D' &&
-            (!optarg[strspn(optarg, "0123456789")] || parse_duration_ms(optarg, &ms) < 0 || !ms || ms > LONGEST_MS))
-            return cli_usage(cli, "--for %s: expected a duration with its unit, such as 30m, up to 30d", optarg);
-    }
     while (r == -CV_CONFLICT) {
-        int status = judge(&s, argv + optind, &v);
+        int status = judge(&s, argv, &v);
         if (status != CLI_OK || (!is_ok(&v) && !force))
             return status ?: print_verdict(&s, &v);
         until_ns = s.view.leader->answer.wall_ns + ms * NS_PER_MS;

@@ -25,47 +25,31 @@ static bool parse_limit(const char *text, uint64_t *ret)
 
 int cmd_quota_set(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"bytes", required_argument, NULL, 'B'},
-                                            {"files", required_argument, NULL, 'F'},
-                                            {"detach", no_argument, NULL, 'D'},
-                                            {0}};
     struct quota_command c cleanup(quota_fini) = {.cli = cli};
     uint64_t bytes = 0, files = 0;
-    uint32_t flags = 0;
-    bool wait = true;
-    for (int option; (option = cli_option(cli, argc, argv, "", options)) != -1;)
-        switch (option) {
-        case 'B':
-            if (!parse_limit(optarg, &bytes))
-                return cli_usage(cli, "--bytes %s: expected a size above 0 such as 10GiB, or none", optarg);
-            flags |= QUOTA_BYTES;
-            break;
-        case 'F':
-            if (optarg[strspn(optarg, "0123456789")] ? strcmp(optarg, "none") != 0 : !parse_limit(optarg, &files))
-                return cli_usage(cli, "--files %s: expected a number above 0, or none", optarg);
-            flags |= QUOTA_FILES;
-            break;
-        case 'D': wait = false; break;
-        default: return cli_option_status();
-        }
-    if (argc - optind != 1)
+    const uint32_t flags = (cli_flag(cli, "bytes") ? QUOTA_BYTES : 0) | (cli_flag(cli, "files") ? QUOTA_FILES : 0);
+    for_each_flag (f, cli, "bytes")
+        if (!parse_limit(f->value, &bytes))
+            return cli_expected(cli, f, "a size above 0 such as 10GiB, or none");
+    for_each_flag (f, cli, "files")
+        if (f->value[strspn(f->value, "0123456789")] ? strcmp(f->value, "none") != 0 : !parse_limit(f->value, &files))
+            return cli_expected(cli, f, "a number above 0, or none");
+    if (argc != 1)
         return cli_usage(cli, "expected one directory");
-    int status = quota_open(&c, argv[optind]);
+    int status = quota_open(&c, argv[0]);
     if (status == CLI_OK)
         status = quota_change(&c, flags, bytes, files);
-    return status == CLI_OK ? show(&c, wait) : status;
+    return status == CLI_OK ? show(&c, !cli_flag(cli, "detach")) : status;
 }
 
 static int open_only_argument(struct quota_command *c, int argc, char **argv)
 {
-    return argc - optind == 1 ? quota_open(c, argv[optind]) : cli_usage(c->cli, "expected one directory");
+    return argc == 1 ? quota_open(c, argv[0]) : cli_usage(c->cli, "expected one directory");
 }
 
 int cmd_quota_get(struct cli *cli, int argc, char **argv)
 {
     struct quota_command c cleanup(quota_fini) = {.cli = cli};
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
     int status = open_only_argument(&c, argc, argv);
     return status == CLI_OK ? show(&c, false) : status;
 }
@@ -73,8 +57,6 @@ int cmd_quota_get(struct cli *cli, int argc, char **argv)
 int cmd_quota_remove(struct cli *cli, int argc, char **argv)
 {
     struct quota_command c cleanup(quota_fini) = {.cli = cli};
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
     int status = open_only_argument(&c, argc, argv);
     return status == CLI_OK ? quota_change(&c, QUOTA_REMOVE, 0, 0) : status;
 }

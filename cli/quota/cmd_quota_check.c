@@ -105,7 +105,6 @@ static int check(const struct quota_command *c, bool repair, struct out *o, bool
 
 int cmd_quota_check(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"repair", no_argument, NULL, 'R'}, {0}};
     static const struct out_column columns[] = {
         {"path", OUT_TEXT},          {"bytes_counted", OUT_SIZE},
         {"bytes_found", OUT_SIZE},   {"files_counted", OUT_NUMBER},
@@ -113,10 +112,7 @@ int cmd_quota_check(struct cli *cli, int argc, char **argv)
     };
     struct quota_command c cleanup(quota_fini) = {.cli = cli};
     struct quota_list l cleanup(quota_list_fini) = {0};
-    bool repair = false, differs = false;
-    for (int option; (option = cli_option(cli, argc, argv, "", options)) != -1; repair = true)
-        if (option != 'R')
-            return cli_option_status();
+    bool repair = cli_flag(cli, "repair"), differs = false;
     int status = quota_list_open(&c, argc, argv, &l);
     if (status != CLI_OK)
         return status;

@@ -153,9 +153,9 @@ static int load(const struct quota_command *c, struct quota_list *ret)
 
 int quota_list_open(struct quota_command *c, int argc, char **argv, struct quota_list *ret)
 {
-    if (argc - optind > 1)
+    if (argc > 1)
         return cli_usage(c->cli, "expected at most one directory");
-    int status = quota_open(c, optind < argc ? argv[optind] : ":/");
+    int status = quota_open(c, argc ? argv[0] : ":/");
     return status == CLI_OK ? load(c, ret) : status;
 }
 
@@ -170,8 +170,6 @@ int cmd_quota_list(struct cli *cli, int argc, char **argv)
 {
     struct quota_command c cleanup(quota_fini) = {.cli = cli};
     struct quota_list l cleanup(quota_list_fini) = {0};
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
     int status = quota_list_open(&c, argc, argv, &l);
     if (status != CLI_OK)
         return status;

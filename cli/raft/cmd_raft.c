@@ -256,10 +256,6 @@ static struct out *status_record(const struct raft_view *v, const struct finding
 int cmd_raft_status(struct cli *cli, int argc, char **argv)
 {
     static const struct out_column columns[] = {{"what", OUT_TEXT}, {"try", OUT_TEXT}};
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
-    if (argc != optind)
-        return cli_usage(cli, "takes no arguments");
     struct cluster_view view cleanup(cluster_view_fini) = {0};
     const struct raft_view *v = &view.voters;
     int status = cluster_view_open(cli, &view);
@@ -284,22 +280,15 @@ int cmd_raft_status(struct cli *cli, int argc, char **argv)
 
 /* ---- transfer ---------------------------------------------------------------------------------------------------------------- */
 
-static const struct option change_options[] = {{"dry-run", no_argument, NULL, 'n'}, {0}};
-
 int cmd_raft_transfer(struct cli *cli, int argc, char **argv)
 {
-    struct raft_change c cleanup(raft_change_end) = {.dry_run = false};
-    for (int o; (o = cli_option(cli, argc, argv, "n", change_options)) != -1;) {
-        if (o != 'n')
-            return cli_option_status();
-        c.dry_run = true;
-    }
-    if (argc - optind > 1)
+    struct raft_change c cleanup(raft_change_end) = {.dry_run = cli_flag(cli, "dry-run")};
+    if (argc > 1)
         return cli_usage(cli, "name one node, or none for the best one");
     int status = raft_change_begin(&c, cli, CHANGE_MS);
     if (status != CLI_OK)
         return status;
-    if (argc == optind) {
+    if (argc == 0) {
         if (raft_view_voters(&c.view.voters, true) < 2)
             return cli_fail(cli, -EPERM, "cv raft add HOST:PORT", "there is no other full voter that could lead");
         raft_change_step(&c, STEP_HAND_OVER, c.view.voters.leader);
@@ -307,15 +296,15 @@ int cmd_raft_transfer(struct cli *cli, int argc, char **argv)
     }
     const struct raft_view_member *m;
     uint64_t id;
-    int r = raft_view_resolve(&c.view.voters, argv[optind], &m, &id);
+    int r = raft_view_resolve(&c.view.voters, argv[0], &m, &id);
     if (r < 0)
-        return raft_view_fail_name(c.cli, r, argv[optind]);
+        return raft_view_fail_name(c.cli, r, argv[0]);
     if (!m->voter || m->journal_only)
-        return cli_fail(cli, -EPERM, "cv raft status lists the members", "%s cannot lead: it is %s", argv[optind],
+        return cli_fail(cli, -EPERM, "cv raft status lists the members", "%s cannot lead: it is %s", argv[0],
                         m->voter ? "journal-only" : "a learner");
     if (raft_view_silent(&c.view.voters, m)) /* the attempt would cost the service a pause, for nothing */
         return cli_fail(cli, -CV_UNREACHABLE, "see why: cv raft status",
-                        "%s cannot lead: it does not answer the leader%s%s", argv[optind], *m->reason ? ": " : "",
+                        "%s cannot lead: it does not answer the leader%s%s", argv[0], *m->reason ? ": " : "",
                         m->reason);
     raft_change_step(&c, STEP_LEAD, m->id);
     return raft_change_run(&c);
@@ -326,14 +315,12 @@ int cmd_raft_transfer(struct cli *cli, int argc, char **argv)
 int cmd_raft_wait_caught_up(struct cli *cli, int argc, char **argv)
 {
     struct raft_change c cleanup(raft_change_end) = {.dry_run = false};
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
-    if (argc - optind > RAFT_STEPS_MAX)
+    if (argc > RAFT_STEPS_MAX)
         return cli_usage(cli, "at most %d nodes", RAFT_STEPS_MAX);
     int status = raft_change_begin(&c, cli, CATCH_UP_MS);
     if (status != CLI_OK)
         return status;
-    for (int i = optind; i < argc; i++) {
+    for (int i = 0; i < argc; i++) {
         const struct raft_view_member *m;
         uint64_t id;
         int r = raft_view_resolve(&c.view.voters, argv[i], &m, &id);
@@ -341,7 +328,7 @@ int cmd_raft_wait_caught_up(struct cli *cli, int argc, char **argv)
             return raft_view_fail_name(c.cli, r, argv[i]);
         raft_change_step(&c, STEP_CATCH_UP, m->id);
     }
-    for (uint32_t i = 0; argc == optind && i < c.view.voters.count && c.count < RAFT_STEPS_MAX; i++)
+    for (uint32_t i = 0; argc == 0 && i < c.view.voters.count && c.count < RAFT_STEPS_MAX; i++)
         raft_change_step(&c, STEP_CATCH_UP, c.view.voters.members[i].id);
     return raft_change_run(&c);
 }
@@ -351,10 +338,6 @@ int cmd_raft_wait_caught_up(struct cli *cli, int argc, char **argv)
 int cmd_raft_snapshot(struct cli *cli, int argc, char **argv)
 {
     static const struct out_column columns[] = {{"master", OUT_TEXT}, {"result", OUT_TEXT}};
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
-    if (argc != optind)
-        return cli_usage(cli, "takes no arguments");
     struct raft_change c cleanup(raft_change_end) = {.dry_run = false};
     int status = raft_change_begin(&c, cli, 60000), worst = CLI_OK;
     if (status != CLI_OK)

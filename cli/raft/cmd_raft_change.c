@@ -19,8 +19,6 @@
 #define CATCH_UP_MS 600000
 #define STARTING_MS 3000
 
-enum { OPT_JOURNAL_ONLY = 1, OPT_LEARNER, OPT_CLIENTS, OPT_NODE, OPT_FORCE };
-
 /* What these commands have in common on their command lines. */
 struct wanted {
     struct raft_change change;
@@ -34,34 +32,16 @@ static void wanted_end(struct wanted *w)
     raft_change_end(&w->change);
 }
 
-/* Read options; then count arguments must be left, or which is what is asked. *ret_stop: exit with what is returned. */
-static int read_options(struct cli *cli, struct wanted *w, int argc, char **argv, int count, const char *which,
-                        bool *ret_stop)
+/* The command needs count arguments; which: the question if some are missing. */
+static int read_wanted(struct cli *cli, struct wanted *w, int argc, int count, const char *which)
 {
-    static const struct option options[] = {
-        {"dry-run", no_argument, NULL, 'n'},
-        {"journal-only", no_argument, NULL, OPT_JOURNAL_ONLY},
-        {"learner", no_argument, NULL, OPT_LEARNER},
-        {"clients", required_argument, NULL, OPT_CLIENTS},
-        {"node", required_argument, NULL, OPT_NODE},
-        {"force", no_argument, NULL, OPT_FORCE},
-        {0},
-    };
-    *ret_stop = true;
-    for (int o; (o = cli_option(cli, argc, argv, "n", options)) != -1;)
-        switch (o) {
-        case 'n': w->change.dry_run = true; break;
-        case OPT_JOURNAL_ONLY: w->journal_only = true; break;
-        case OPT_LEARNER: w->learner = true; break;
-        case OPT_CLIENTS: w->clients = optarg; break;
-        case OPT_NODE: w->node = optarg; break;
-        case OPT_FORCE: w->force = true; break;
-        default: return cli_option_status();
-        }
-    if (argc - optind != count)
-        return cli_usage(cli, "%s", argc - optind > count ? "too many arguments: see below" : which);
-    *ret_stop = false;
-    return CLI_OK;
+    w->change.dry_run = cli_flag(cli, "dry-run");
+    w->journal_only = cli_flag(cli, "journal-only");
+    w->learner = cli_flag(cli, "learner");
+    w->force = cli_flag(cli, "force");
+    w->clients = cli_value(cli, "clients");
+    w->node = cli_value(cli, "node");
+    return argc == count ? CLI_OK : cli_usage(cli, "%s", argc > count ? "too many arguments: see below" : which);
 }
 
 /* ---- addresses ------------------------------------------------------------------------------------------------------------------ */
@@ -235,11 +215,10 @@ static int run_and_check(struct wanted *w, const struct raft_step *s)
 int cmd_raft_add(struct cli *cli, int argc, char **argv)
 {
     struct wanted w cleanup(wanted_end) = {.force = false};
-    bool stop;
-    int status = read_options(cli, &w, argc, argv, 1, "the address of which journal?", &stop);
-    if (stop)
+    int status = read_wanted(cli, &w, argc, 1, "the address of which journal?");
+    if (status != CLI_OK)
         return status;
-    const char *address = argv[optind];
+    const char *address = argv[0];
     status = check_address(cli, address);
     if (status == CLI_OK)
         status = raft_change_begin(&w.change, cli, CATCH_UP_MS);
@@ -263,12 +242,10 @@ int cmd_raft_add(struct cli *cli, int argc, char **argv)
 int cmd_raft_replace(struct cli *cli, int argc, char **argv)
 {
     struct wanted w cleanup(wanted_end) = {.force = false};
-    bool stop;
-    int status =
-        read_options(cli, &w, argc, argv, 2, "which member, and the address of the journal in its place?", &stop);
-    if (stop)
+    int status = read_wanted(cli, &w, argc, 2, "which member, and the address of the journal in its place?");
+    if (status != CLI_OK)
         return status;
-    char **names = argv + optind;
+    char **names = argv;
     uint64_t old = 0;
     status = check_address(cli, names[1]);
     if (status == CLI_OK)
@@ -294,14 +271,13 @@ int cmd_raft_replace(struct cli *cli, int argc, char **argv)
 static int change_one(struct cli *cli, int argc, char **argv, enum raft_step_kind kind)
 {
     struct wanted w cleanup(wanted_end) = {.force = false};
-    bool stop;
     uint64_t node = 0;
-    int status = read_options(cli, &w, argc, argv, 1, "which member?", &stop);
-    if (stop)
+    int status = read_wanted(cli, &w, argc, 1, "which member?");
+    if (status != CLI_OK)
         return status;
     status = raft_change_begin(&w.change, cli, kind == STEP_PROMOTE ? CATCH_UP_MS : CHANGE_MS);
     if (status == CLI_OK)
-        status = name_member(&w, argv[optind], kind == STEP_REMOVE, &node);
+        status = name_member(&w, argv[0], kind == STEP_REMOVE, &node);
     if (status != CLI_OK)
         return status;
     if (kind == STEP_PROMOTE) {
@@ -343,12 +319,11 @@ static void follow_journal(const struct raft_view_member *m, struct raft_step *s
 int cmd_raft_set_addr(struct cli *cli, int argc, char **argv)
 {
     struct wanted w cleanup(wanted_end) = {.force = false};
-    bool stop;
     uint64_t node = 0;
-    int status = read_options(cli, &w, argc, argv, 2, "which member, and its address?", &stop);
-    if (stop)
+    int status = read_wanted(cli, &w, argc, 2, "which member, and its address?");
+    if (status != CLI_OK)
         return status;
-    char **names = argv + optind;
+    char **names = argv;
     status = check_address(cli, names[1]);
     if (status == CLI_OK)
         status = raft_change_begin(&w.change, cli, CHANGE_MS);

@@ -335,17 +335,12 @@ static void compare_end(struct compare *c)
 
 int cmd_raft_compare(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"from", required_argument, NULL, 'f'}, {"to", required_argument, NULL, 't'}, {0}};
     struct compare c cleanup(compare_end) = {.cli = cli, .from = 1, .to = UINT64_MAX - PIECE};
-    for (int o; (o = cli_option(cli, argc, argv, "", options)) != -1;) {
-        if (o != 'f' && o != 't')
-            return cli_option_status();
-        if (!parse_index(optarg, o == 'f' ? &c.from : &c.to))
-            return cli_usage(cli, "'%s' is not the number of an entry", optarg);
-    }
-    if (argc != optind || c.from > c.to)
-        return cli_usage(cli, argc != optind ? "takes no arguments" : "--from is behind --to");
+    for_each_flag (f, cli, "from to")
+        if (!parse_index(f->value, flag_is(f, "from") ? &c.from : &c.to))
+            return cli_usage(cli, "'%s' is not the number of an entry", f->value);
+    if (c.from > c.to)
+        return cli_usage(cli, "--from is behind --to");
     c.to = min(c.to, UINT64_MAX - PIECE);
     c.deadline_ns = clock_ns() + cli_timeout_ms(cli, COMPARE_MS) * NS_PER_MS;
     int status = cluster_view_open(cli, &c.view);

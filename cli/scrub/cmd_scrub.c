@@ -117,25 +117,17 @@ static int await_end(struct scrub *s)
 
 enum verb { START, STATUS, PAUSE };
 
-static int run(struct cli *cli, int argc, char **argv, enum verb verb)
+static int run(struct cli *cli, enum verb verb)
 {
-    static const struct option options[] = {{"wait", no_argument, NULL, 'w'}, {0}};
     static const char *const verbs[] = {"start", "look at", "pause"};
     struct scrub s cleanup(scrub_fini) = {.cli = cli};
-    bool waits = false;
-    for (int c; (c = cli_option(cli, argc, argv, verb == START ? "w" : "", verb == START ? options : NULL)) != -1;
-         waits = true)
-        if (c != 'w')
-            return cli_option_status();
-    if (argc != optind)
-        return cli_usage(cli, "takes no arguments");
     int status = cli_connect(cli, &s.cv);
     if (status != CLI_OK)
         return status;
     int r = look(&s);
     if (r == 0 && verb != STATUS)
         r = give_order(&s, verb == PAUSE);
-    if (r == 0 && waits)
+    if (r == 0 && cli_flag(cli, "wait"))
         r = await_end(&s);
     const char *hint = r == -EPERM                ? "as root, or as the user the masters run as"
                        : r == -CV_UNKNOWN_MESSAGE ? "upgrade the masters first: cv upgrade status"
@@ -145,15 +137,15 @@ static int run(struct cli *cli, int argc, char **argv, enum verb verb)
 
 int cmd_scrub_start(struct cli *cli, int argc, char **argv)
 {
-    return run(cli, argc, argv, START);
+    return run(cli, START);
 }
 
 int cmd_scrub_status(struct cli *cli, int argc, char **argv)
 {
-    return run(cli, argc, argv, STATUS);
+    return run(cli, STATUS);
 }
 
 int cmd_scrub_pause(struct cli *cli, int argc, char **argv)
 {
-    return run(cli, argc, argv, PAUSE);
+    return run(cli, PAUSE);
 }

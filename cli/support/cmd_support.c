@@ -143,12 +143,10 @@ int cmd_support(struct cli *cli, int argc, char **argv)
 {
     char name[64];
     struct tm now;
-    if (cli_option(cli, argc, argv, "", NULL) != -1)
-        return cli_option_status();
-    if (argc - optind > 1)
+    if (argc > 1)
         return cli_usage(cli, "expected one file at most");
     strftime(name, sizeof(name), "curvine-support-%Y%m%d-%H%M%S.tar.gz", localtime_r(&(time_t){time(NULL)}, &now));
-    const char *path = optind < argc ? argv[optind] : name;
+    const char *path = argc ? argv[0] : name;
     struct bundle *b cleanup(freep) = calloc(1, sizeof(*b));
     int r = b ? check_place(path) : -ENOMEM;
     if (r < 0)

@@ -131,14 +131,8 @@ static int delete_all(struct clean *c)
 
 int cmd_sync_clean(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"yes", no_argument, NULL, 'y'}, {0}};
     struct clean c cleanup(clean_fini) = {0};
-    bool yes = false;
-    for (int option; (option = cli_option(cli, argc, argv, "y", options)) != -1; yes = true)
-        if (option != 'y')
-            return cli_option_status();
-    int status =
-        argc - optind > 1 ? cli_usage(cli, "takes one path at most") : sync_view_open(&c.view, cli, argv[optind]);
+    int status = argc > 1 ? cli_usage(cli, "takes one path at most") : sync_view_open(&c.view, cli, argv[0]);
     if (status != CLI_OK)
         return status;
     if (!(c.all = calloc(c.view.attachments.count + 1, sizeof(*c.all))))
@@ -154,7 +148,7 @@ int cmd_sync_clean(struct cli *cli, int argc, char **argv)
     }
     if ((status = print(&c)) != CLI_OK || !c.found)
         return status;
-    if (yes || user_agrees(&c))
+    if (cli_flag(cli, "yes") || user_agrees(&c))
         return delete_all(&c);
     cli_say(cli, "nothing was deleted; to delete them without a question, add --yes\n");
     return CLI_OK;

@@ -8,23 +8,22 @@
 #include "base/printable.h"
 #include "cli/sync/sync.h"
 
-#define PARSED         (-1)
 #define WAITS_SHOWN    5u
 #define WAITS_SEARCHED 20000u /* with more pending, a look at each would slow the status down */
 
-/* At most one path, and one option without a value (flag NULL: none). Returns PARSED or a status. */
-static int parse(struct cli *cli, int argc, char **argv, const char *flag, bool *ret_flag)
+/* "pause" of "sync pause". */
+static const char *verb_of(const struct cli *cli)
 {
-    const struct option options[] = {{flag, no_argument, NULL, 1}, {0}};
-    for (int c; (c = cli_option(cli, argc, argv, "", options)) != -1;) {
-        if (c != 1 || !ret_flag)
-            return cli_option_status();
-        *ret_flag = true;
-    }
-    if (optind == argc && access(argv[0], F_OK) == 0)
-        cli_say(cli, "cv sync: '%s' is taken as the command; for the path of that name: cv refresh %s\n", argv[0],
-                SHELL(argv[0]));
-    return argc - optind > 1 ? cli_usage(cli, "takes one path at most") : PARSED;
+    return cli->command->name + strlen("sync ");
+}
+
+static int check_arguments(struct cli *cli, int argc)
+{
+    const char *verb = verb_of(cli);
+    if (!argc && access(verb, F_OK) == 0)
+        cli_say(cli, "cv sync: '%s' is taken as the command; for the path of that name: cv refresh %s\n", verb,
+                SHELL(verb));
+    return argc > 1 ? cli_usage(cli, "takes one path at most") : CLI_OK;
 }
 
 static const char *state_of(const struct rec_writeback_attachment *m)
@@ -136,9 +135,9 @@ int cmd_sync_status(struct cli *cli, int argc, char **argv)
 {
     struct sync_view v cleanup(sync_view_fini) = {.reasons = true};
     uint64_t pending = 0;
-    bool files = false, blocked = false, restored = false, people;
-    int status = parse(cli, argc, argv, "files", &files);
-    if (status != PARSED || (status = sync_view_open(&v, cli, argv[optind])) != CLI_OK)
+    bool files = cli_flag(cli, "files"), blocked = false, restored = false, people;
+    int status = check_arguments(cli, argc) ?: sync_view_open(&v, cli, argv[0]);
+    if (status != CLI_OK)
         return status;
     status = files ? print_files(&v) : print_attachments(&v);
     people = cli->form < OUT_AS_JSON;
@@ -197,8 +196,8 @@ int cmd_sync_errors(struct cli *cli, int argc, char **argv)
         {"action", OUT_TEXT, .wide = true},
     };
     struct sync_view v cleanup(sync_view_fini) = {0};
-    int status = parse(cli, argc, argv, NULL, NULL);
-    if (status != PARSED || (status = sync_view_open(&v, cli, argv[optind])) != CLI_OK)
+    int status = check_arguments(cli, argc) ?: sync_view_open(&v, cli, argv[0]);
+    if (status != CLI_OK)
         return status;
     struct errors e = {.out = cli_flow(cli, columns, array_size(columns))};
     status = print_objects(&v, e.out, add_error, &e);
@@ -227,11 +226,11 @@ int cmd_sync_retry(struct cli *cli, int argc, char **argv)
 {
     static const struct out_column columns[] = {{"retried", OUT_NUMBER}};
     struct sync_view v cleanup(sync_view_fini) = {0};
-    struct retry t = {.view = &v};
-    int status = parse(cli, argc, argv, "overwrite", &t.overwrite);
-    if (status == PARSED && t.overwrite && !argv[optind])
+    struct retry t = {.view = &v, .overwrite = cli_flag(cli, "overwrite")};
+    int status = check_arguments(cli, argc);
+    if (t.overwrite && !argc)
         return cli_usage(cli, "--overwrite destroys what another program wrote: name the file or directory");
-    if (status != PARSED || (status = sync_view_open(&v, cli, argv[optind])) != CLI_OK)
+    if (status != CLI_OK || (status = sync_view_open(&v, cli, argv[0])) != CLI_OK)
         return status;
     int r = sync_view_each(&v, retry_one, &t);
     if (r < 0)
@@ -243,16 +242,14 @@ int cmd_sync_retry(struct cli *cli, int argc, char **argv)
 
 int cmd_sync_flush(struct cli *cli, int argc, char **argv)
 {
-    bool open_files = false;
-    int status = parse(cli, argc, argv, "open", &open_files);
-    return status == PARSED ? sync_flush(cli, argv[optind], open_files) : status;
+    return check_arguments(cli, argc) ?: sync_flush(cli, argv[0], cli_flag(cli, "open"));
 }
 
 static int control_attachments(struct cli *cli, int argc, char **argv, enum writeback_command command)
 {
     struct sync_view v cleanup(sync_view_fini) = {0};
-    int r = 0, status = parse(cli, argc, argv, NULL, NULL);
-    if (status != PARSED || (status = sync_view_open(&v, cli, argv[optind])) != CLI_OK)
+    int r = 0, status = check_arguments(cli, argc) ?: sync_view_open(&v, cli, argv[0]);
+    if (status != CLI_OK)
         return status;
     rec_for_each (writeback_attachment, m, &v.attachments) {
         if (strlen(v.path) > m.path.n)
@@ -261,7 +258,7 @@ static int control_attachments(struct cli *cli, int argc, char **argv, enum writ
     }
     if (r == 0)
         r = sync_view_renew(&v);
-    return r < 0 ? cli_fail(cli, r, NULL, "%s write-back", argv[0]) : print_attachments(&v);
+    return r < 0 ? cli_fail(cli, r, NULL, "%s write-back", verb_of(cli)) : print_attachments(&v);
 }
 
 int cmd_sync_pause(struct cli *cli, int argc, char **argv)

@@ -31,12 +31,12 @@ static int list(struct trash *t)
 int cmd_trash_list(struct cli *cli, int argc, char **argv)
 {
     struct trash t cleanup(trash_fini) = {.cli = cli};
-    int status;
-    if (!trash_options(&t, argc, argv, "SO", &status))
+    int status = trash_read_flags(&t);
+    if (status != CLI_OK)
         return status;
-    if (argc - optind > 1)
+    if (argc > 1)
         return cli_usage(cli, "expected at most one path");
-    status = trash_open(&t, optind < argc ? argv[optind] : ":/");
+    status = trash_open(&t, argc ? argv[0] : ":/");
     return status == CLI_OK ? list(&t) : status;
 }
 
@@ -91,19 +91,19 @@ int cmd_trash_purge(struct cli *cli, int argc, char **argv)
 {
     struct trash t cleanup(trash_fini) = {.cli = cli};
     struct progress p;
-    int status;
-    if (!trash_options(&t, argc, argv, "SOin", &status))
+    int status = trash_read_flags(&t);
+    if (status != CLI_OK)
         return status;
-    if (argc - optind != 1)
+    if (argc != 1)
         return cli_usage(cli, "expected one path; :/ means everything");
-    status = trash_open(&t, argv[optind]);
+    status = trash_open(&t, argv[0]);
     if (status != CLI_OK || t.dry_run)
         return status == CLI_OK ? list(&t) : status;
     progress_start(&p, cli, "purge", NULL);
     rec_for_each (attachment, m, &t.attachments.attachments) {
         int r = trash_concerns(&t, &m) && !interrupted() ? purge_attachment(&t, &m, &p) : 0;
         if (r < 0)
-            progress_fail(&p, r, argv[optind], NULL);
+            progress_fail(&p, r, argv[0], NULL);
     }
     progress_counted(&p);
     return progress_end(&p);
@@ -151,13 +151,13 @@ int cmd_trash_keep(struct cli *cli, int argc, char **argv)
 {
     struct trash t cleanup(trash_fini) = {.cli = cli};
     uint64_t keep_ms = 0;
-    int status;
-    if (!trash_options(&t, argc, argv, "", &status))
+    int status = trash_read_flags(&t);
+    if (status != CLI_OK)
         return status;
-    int given = argc - optind;
-    if (given > 2 || (given == 2 && (parse_duration_ms(argv[optind + 1], &keep_ms) < 0 || keep_ms > TRASH_KEEP_MAX_MS)))
+    int given = argc;
+    if (given > 2 || (given == 2 && (parse_duration_ms(argv[1], &keep_ms) < 0 || keep_ms > TRASH_KEEP_MAX_MS)))
         return cli_usage(cli, "expected an attachment and a duration from 0 to 3650d, such as 24h");
-    status = trash_open(&t, given ? argv[optind] : ":/");
+    status = trash_open(&t, given ? argv[0] : ":/");
     if (status == CLI_OK && given == 2)
         status = set_keep(&t, keep_ms);
     return status == CLI_OK ? show_keep(&t) : status;

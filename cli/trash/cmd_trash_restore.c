@@ -169,14 +169,14 @@ int cmd_trash_restore(struct cli *cli, int argc, char **argv)
 {
     struct trash t cleanup(trash_fini) = {.cli = cli};
     struct restore x = {.t = &t};
-    int status;
-    if (!trash_options(&t, argc, argv, "SOiTn", &status))
+    int status = trash_read_flags(&t);
+    if (status != CLI_OK)
         return status;
-    if (argc - optind != 1)
+    if (argc != 1)
         return cli_usage(cli, "expected one path");
-    status = trash_path(cli, t.to ? t.to : argv[optind], x.to);
+    status = trash_path(cli, t.to ? t.to : argv[0], x.to);
     if (status == CLI_OK)
-        status = trash_open(&t, argv[optind]);
+        status = trash_open(&t, argv[0]);
     if (status == CLI_OK)
         status = trash_attachment(&t, &x.attachment);
     return status == CLI_OK ? restore(&x) : status;

@@ -14,44 +14,23 @@
 
 #define NO_TRASH "only attachments in the modes fs and scratch have a trash; cv mount lists them"
 
-static int take_time(struct trash *t, int option)
+int trash_read_flags(struct trash *t)
 {
-    uint64_t ms, now = clock_wall_ns();
-    if (option == 'i') {
-        char *end;
-        t->first_ns = t->last_ns = strtoull(optarg, &end, 16);
-        return t->first_ns && !*end ? CLI_OK : cli_usage(t->cli, "--id: expected an ID that cv trash list shows");
-    }
-    if (parse_duration_ms(optarg, &ms) < 0)
-        return cli_usage(t->cli, "'%s': expected a duration such as 30m or 2d", optarg);
-    *(option == 'S' ? &t->first_ns : &t->last_ns) = now - min(ms, now / NS_PER_MS) * NS_PER_MS;
-    return CLI_OK;
-}
-
-bool trash_options(struct trash *t, int argc, char **argv, const char *letters, int *ret_status)
-{
-    static const struct option all[] = {
-        {"since", required_argument, NULL, 'S'}, {"older-than", required_argument, NULL, 'O'},
-        {"id", required_argument, NULL, 'i'},    {"to", required_argument, NULL, 'T'},
-        {"dry-run", no_argument, NULL, 'n'},
-    };
-    struct option options[array_size(all) + 1] = {0};
-    for (size_t i = 0, n = 0; i < array_size(all); i++)
-        if (strchr(letters, all[i].val))
-            options[n++] = all[i];
+    const uint64_t now = clock_wall_ns();
+    t->dry_run = cli_flag(t->cli, "dry-run");
+    t->to = cli_value(t->cli, "to");
     t->last_ns = UINT64_MAX;
-    for (int c; (c = cli_option(t->cli, argc, argv, strchr(letters, 'n') ? "n" : "", options)) != -1;) {
-        if (c == 'n') {
-            t->dry_run = true;
-        } else if (c == 'T') {
-            t->to = optarg;
+    for_each_flag (f, t->cli, "since older-than id") {
+        if (flag_is(f, "id")) {
+            char *end;
+            t->first_ns = t->last_ns = strtoull(f->value, &end, 16);
+            if (!t->first_ns || *end)
+                return cli_usage(t->cli, "--id: expected an ID that cv trash list shows");
         } else {
-            *ret_status = c == '?' ? cli_option_status() : take_time(t, c);
-            if (c == '?' || *ret_status != CLI_OK)
-                return false;
+            *(flag_is(f, "since") ? &t->first_ns : &t->last_ns) = now - min(f->number, now / NS_PER_MS) * NS_PER_MS;
         }
     }
-    return true;
+    return CLI_OK;
 }
 
 /* Without ".", ".." and empty names. False: too long. */

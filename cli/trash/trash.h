@@ -58,8 +58,7 @@ void trash_row(struct out *o, const struct trash_entry *e);
 
 /* ---- trash.c. Those that return a status have reported what is wrong. ---- */
 
-/* Read the options that have these letters. False: end with *ret_status. */
-bool trash_options(struct trash *t, int argc, char **argv, const char *letters, int *ret_status);
+int trash_read_flags(struct trash *t);
 /* ":/PATH", or a path below a mount of this host. It need not exist. */
 int trash_path(struct cli *cli, const char *argument, char out[PATH_MAX]);
 int trash_open(struct trash *t, const char *argument);
