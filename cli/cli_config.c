@@ -8,7 +8,6 @@
 
 #include "auth/auth_ring.h"
 #include "cli/cli.h"
-#include "cli/local.h"
 
 /* These must work on a host whose key is missing or spoiled. */
 static bool needs_keys(const struct cli *cli)

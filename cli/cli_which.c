@@ -13,12 +13,6 @@
 
 #include "base/printable.h"
 #include "cli/cli.h"
-#include "cli/local.h"
-
-int local_dir(struct cli *cli, char *out, size_t size)
-{
-    return config_local_dir(cli->dir, out, size);
-}
 
 const char *cli_config_path(struct cli *cli)
 {
@@ -38,7 +32,8 @@ bool cli_is_local(struct cli *cli, char *dir, size_t size)
     const char *path = cli->masters ? NULL : cli_config_path(cli);
     const char *slash = path && realpath(path, whole) ? strrchr(whole, '/') : NULL;
     return slash && strcmp(slash, "/curvine.yaml") == 0 &&
-           snprintf(dir, size, "%.*s", (int)(slash - whole), whole) <= LOCAL_DIR_MAX && config_local_is_set_up(dir);
+           snprintf(dir, size, "%.*s", (int)(slash - whole), whole) <= CONFIG_LOCAL_DIR_MAX &&
+           config_local_is_set_up(dir);
 }
 
 /* ---- naming it ------------------------------------------------------------------------------------------------------------ */
@@ -63,11 +58,10 @@ static int add_option(struct buf *b, const char *option, const char *value)
 /* For cv local, which knows directories only. */
 static int add_local(struct cli *cli, struct buf *b)
 {
-    struct cli bare = {0};
     char here[PATH_MAX], usual[PATH_MAX];
-    if (!cli_is_local(cli, here, sizeof(here)) && (!cli->dir || local_dir(cli, here, sizeof(here)) < 0))
+    if (!cli_is_local(cli, here, sizeof(here)) && (!cli->dir || config_local_dir(cli->dir, here, sizeof(here)) < 0))
         return 0;
-    bool same = local_dir(&bare, usual, sizeof(usual)) == 0 && strcmp(here, usual) == 0;
+    bool same = config_local_dir(NULL, usual, sizeof(usual)) == 0 && strcmp(here, usual) == 0;
     return same ? 0 : add_option(b, "--dir", here);
 }
 

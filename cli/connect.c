@@ -11,7 +11,6 @@
 
 #include "auth/auth_rights.h"
 #include "base/error.h"
-#include "cli/local.h"
 #include "cli/cluster_view.h"
 #include "cli/mounts.h"
 #include "cli/release.h"

@@ -48,9 +48,6 @@ void local_gateway_config(const char *dir, char *out, size_t size);
 int local_add_gateway(struct cli *cli, const char *dir);
 int local_show_gateway(struct cli *cli, const char *dir);
 
-/* The directory: --dir, else $CURVINE_LOCAL, else ~/.curvine. Absolute. Errors: -ENOENT no home; -ENAMETOOLONG. */
-int local_dir(struct cli *cli, char *out, size_t size);
-
 struct local_size {
     unsigned masters, workers; /* from 1 */
     uint64_t capacity;         /* bytes of each worker; 0: together a tenth of what is free there, 16 GiB at most */

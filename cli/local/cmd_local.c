@@ -18,7 +18,7 @@
 
 static int find_dir(struct cli *cli, char *dir, size_t size)
 {
-    int r = local_dir(cli, dir, size);
+    int r = config_local_dir(cli->dir, dir, size);
     if (r == -ENAMETOOLONG)
         return cli_fail(cli, r, "unix sockets live in it, whose names are short: choose --dir of at most 80 bytes",
                         "directory");

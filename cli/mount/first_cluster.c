@@ -27,7 +27,8 @@ static bool find_dir(struct cli *cli)
         return false;
     if (cli_is_local(cli, dir, sizeof(dir)))
         return true;
-    return !cli->config_path && (cli->dir || !cli_config_path(cli)) && local_dir(cli, dir, sizeof(dir)) == 0;
+    return !cli->config_path && (cli->dir || !cli_config_path(cli)) &&
+           config_local_dir(cli->dir, dir, sizeof(dir)) == 0;
 }
 
 static unsigned count_stopped(unsigned *ret_all)
