@@ -17,23 +17,24 @@
  *     }
  *
  * A command runs on one thread, unless it uses a thread pool (base/thread_pool.h). Results go to stdout, in the form asked for
- * (cli/out.h); everything else to stderr. Each line calls those below it:
+ * (cli/out/out.h); everything else to stderr. Each line calls those below it:
  *
  *      cv.c            main: which command, and its function
- *      cmd_*.c         the commands, one file each, or one for those that share much
- *      FOLDER/         a family of commands, and their helpers: auth, bench, cluster, config, dash, doctor, fs, fsck, jobs,
- *                      mount, node, quota, raft, support, sync, trash
- *      (all others)    what several families share: connect, mounts, out, progress ...
- *      cli_config.c    the configuration                 local.c  a cluster of this machine
- *      cli_option.c    options, deadlines, wrong usage
+ *      FAMILY/         the commands (cmd_*.c) and their helpers: each folder that is not named here
+ *      daemons/        the daemons of this machine: the installed ones, and a local cluster
+ *      ask/            the connection, and the questions that several families ask the cluster
+ *      host/           this host's mounts and processes  progress/  the progress line, and Ctrl-C
+ *      cli_config.c    the configuration                 flags.c    reads the flags
+ *      cli_usage.c     wrong usage, deadlines
  *      cli_help.c      help                              cli_say.c  results, what failed
  *      cli_which.c     which cluster is meant, and how messages name it
  *      cli_commands.c  the table of commands, and of habits
+ *      out/            tables and records in their four forms
  */
 #pragma once
 
 #include "cli/flags.h"
-#include "cli/out.h"
+#include "cli/out/out.h"
 #include "conf/config.h"
 
 enum cli_status {

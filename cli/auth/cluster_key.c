@@ -8,7 +8,7 @@
 #include "auth/auth_ring.h"
 #include "base/error.h"
 #include "base/printable.h"
-#include "cli/host.h"
+#include "cli/daemons/host.h"
 
 int cluster_key_path(struct cli *cli, char ret[PATH_MAX])
 {

@@ -8,11 +8,11 @@
 #include "base/error.h"
 #include "cli/auth/auth_leader.h"
 #include "cli/auth/cluster_key.h"
-#include "cli/backup_plan.h"
-#include "cli/cluster_view.h"
-#include "cli/host.h"
-#include "cli/records.h"
-#include "cli/roster.h"
+#include "cli/ask/backup_plan.h"
+#include "cli/ask/cluster_view.h"
+#include "cli/daemons/host.h"
+#include "cli/ask/records.h"
+#include "cli/ask/roster.h"
 #include "client/client_ask.h"
 
 #define NOTICE_MS 5000 /* by then a program has found a new key file, and connected again */

@@ -13,7 +13,7 @@
 #include "base/error.h"
 #include "base/printable.h"
 #include "cli/auth/auth_leader.h"
-#include "cli/records.h"
+#include "cli/ask/records.h"
 #include "client/client_key.h"
 #include "wire/id_map.h"
 

@@ -14,7 +14,7 @@
 
 #include "auth/auth_key.h"
 #include "base/error.h"
-#include "cli/backup_plan.h"
+#include "cli/ask/backup_plan.h"
 #include "cli/mount/store_keys.h"
 
 void backup_place_fini(struct backup_place *p)

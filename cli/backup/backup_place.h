@@ -6,7 +6,7 @@
 
 #include "cli/backup/backup_scratch.h"
 #include "cli/backup/backup_series.h"
-#include "cli/connect.h"
+#include "cli/ask/connect.h"
 #include "cli/mount/attachment_params.h"
 #include "job/job_end.h"
 #include "wire/manifest.h"

@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "base/error.h"
-#include "cli/backup_plan.h"
+#include "cli/ask/backup_plan.h"
 #include "wire/operate.h"
 #include "wire/store_name.h"
 

@@ -14,9 +14,9 @@
 #include "base/random.h"
 #include "cli/backup/backup_list.h"
 #include "cli/backup/backup_schedule.h"
-#include "cli/cluster_view.h"
-#include "cli/interrupt.h"
-#include "cli/progress.h"
+#include "cli/ask/cluster_view.h"
+#include "cli/progress/interrupt.h"
+#include "cli/progress/progress.h"
 #include "cli/release.h"
 
 #define CATCH_UP_MS  5000 /* for a master that lacks acknowledged changes */

@@ -12,8 +12,8 @@
 
 #include "auth/auth_ring.h"
 #include "base/printable.h"
-#include "cli/host.h"
-#include "cli/process.h"
+#include "cli/daemons/host.h"
+#include "cli/host/process.h"
 #include "conf/program.h"
 
 #define SETS_MAX 32 /* --set given on, to who formats the log */

@@ -2,7 +2,7 @@
 /* Plain block reads, each thread on a connection of its own: no read-ahead, no checksums, no copy. */
 #include "base/clock.h"
 #include "base/error.h"
-#include "cli/asker.h"
+#include "cli/ask/asker.h"
 #include "cli/bench/bench_layers.h"
 #include "client/cluster_map.h"
 

@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "cli/bench/bench.h"
-#include "cli/interrupt.h"
+#include "cli/progress/interrupt.h"
 
 #define LIMIT_PERCENT 75 /* what is less busy does not limit a test */
 

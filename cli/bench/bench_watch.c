@@ -11,7 +11,7 @@
 #include "base/printable.h"
 #include "base/thread.h"
 #include "cli/bench/bench.h"
-#include "cli/interrupt.h"
+#include "cli/progress/interrupt.h"
 
 #define TICK_US          50000
 #define STALL_MS         120000u /* an fsync of a big file may take long */
@@ -61,7 +61,7 @@ static void *run(void *arg)
     return NULL;
 }
 
-/* Keeps cli/interrupt.c from ending the process. */
+/* Keeps cli/progress/interrupt.c from ending the process. */
 static void wait_for_tidying(void *arg)
 {
     for (;;)

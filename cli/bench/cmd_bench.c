@@ -5,7 +5,7 @@
 
 #include "base/error.h"
 #include "cli/bench/bench.h"
-#include "cli/mounts.h"
+#include "cli/host/mounts.h"
 
 enum group { META = 1, SMALL = 2, BIG = 4, RANDOM = 8 };
 static const char *const group_names[] = {"meta", "small", "big", "random", NULL};

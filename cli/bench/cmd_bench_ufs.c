@@ -17,7 +17,7 @@
 #include "cli/bench/bench_layers.h"
 #include "cli/mount/mount.h"
 #include "cli/mount/store_keys.h"
-#include "cli/mounts.h"
+#include "cli/host/mounts.h"
 #include "client/client_ask.h"
 #include "wire/meta_flags.h"
 

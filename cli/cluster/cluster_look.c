@@ -12,8 +12,8 @@
 #include "base/printable.h"
 #include "cli/cluster/cluster_pods.h"
 #include "cli/cluster/cluster_problems.h"
-#include "cli/connect.h"
-#include "cli/host.h"
+#include "cli/ask/connect.h"
+#include "cli/daemons/host.h"
 #include "cli/release.h"
 
 #define PATIENCE_MS 2000 /* for somebody to lead: a failover takes about a second */

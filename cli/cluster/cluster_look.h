@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "cli/cluster_view.h"
+#include "cli/ask/cluster_view.h"
 #include "cli/cluster/health.h"
 
 struct cluster_problem {

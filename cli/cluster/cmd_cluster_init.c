@@ -16,8 +16,8 @@
 #include "base/printable.h"
 #include "base/uuid.h"
 #include "cli/auth/cluster_key.h"
-#include "cli/host.h"
-#include "cli/process.h"
+#include "cli/daemons/host.h"
+#include "cli/host/process.h"
 #include "conf/program.h"
 
 #define ID_FILE "/var/lib/curvine/cluster-id"

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cli/host.h"
+#include "cli/daemons/host.h"
 #include "conf/program.h"
 
 #define SHOWN_MAX 6 /* in the line for people; json has all */

@@ -7,7 +7,7 @@
 
 #include "base/error.h"
 #include "base/printable.h"
-#include "cli/cluster_view.h"
+#include "cli/ask/cluster_view.h"
 #include "cli/config/config_clash.h"
 #include "conf/options_doc.h"
 

@@ -8,8 +8,8 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "cli/records.h"
-#include "cli/roster.h"
+#include "cli/ask/records.h"
+#include "cli/ask/roster.h"
 #include "client/client_ask.h"
 
 #define CHANGES_MAX 64

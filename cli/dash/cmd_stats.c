@@ -11,7 +11,7 @@
 #include "base/error.h"
 #include "base/printable.h"
 #include "cli/dash/dash.h"
-#include "cli/mounts.h"
+#include "cli/host/mounts.h"
 #include "io/net.h"
 #include "report/reporter.h"
 

@@ -3,8 +3,8 @@
 #include <errno.h>
 
 #include "base/error.h"
-#include "cli/cluster_view.h"
-#include "cli/connect.h"
+#include "cli/ask/cluster_view.h"
+#include "cli/ask/connect.h"
 #include "cli/dash/dash.h"
 #include "cli/dash/dash_term.h"
 

@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/printable.h"
-#include "cli/connect.h"
+#include "cli/ask/connect.h"
 #include "cli/dash/dash.h"
 
 #define FIRST_ANSWER_MS 10000

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "cli/out.h"
+#include "cli/out/out.h"
 
 static const struct {
     int width;

@@ -5,7 +5,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "cli/cluster_view.h"
+#include "cli/ask/cluster_view.h"
 #include "cli/doctor/doctor.h"
 #include "cli/release.h"
 #include "conf/program.h"

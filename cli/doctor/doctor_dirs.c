@@ -12,7 +12,7 @@
 
 #include "base/printable.h"
 #include "cli/doctor/doctor_host.h"
-#include "cli/host.h"
+#include "cli/daemons/host.h"
 #include "cli/release.h"
 
 #define GIB (1ull << 30)

@@ -9,7 +9,7 @@
 #include <sys/types.h>
 
 #include "cli/doctor/doctor.h"
-#include "cli/mounts.h"
+#include "cli/host/mounts.h"
 
 struct doctor_dir {
     const char *section; /* "worker" */

@@ -10,7 +10,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "cli/doctor/doctor.h"
-#include "cli/host.h"
+#include "cli/daemons/host.h"
 #include "rpc/rpc_probe.h"
 
 #define SLOW_US  50000 /* a journal's heartbeat */

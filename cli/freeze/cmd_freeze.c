@@ -4,7 +4,7 @@
 #include "base/error.h"
 #include "base/printable.h"
 #include "cli/freeze/freeze.h"
-#include "cli/interrupt.h"
+#include "cli/progress/interrupt.h"
 #include "cli/jobs/job_order.h"
 #include "cli/mount/mount.h"
 #include "cli/mount/store_keys.h"

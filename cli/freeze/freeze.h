@@ -11,8 +11,8 @@
 
 #include <limits.h>
 
-#include "cli/connect.h"
-#include "cli/progress.h"
+#include "cli/ask/connect.h"
+#include "cli/progress/progress.h"
 #include "wire/freeze.h"
 
 #define FREEZE_DIGEST_SIZE (2 * FREEZE_DIGEST_BYTES + 1)

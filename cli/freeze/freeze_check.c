@@ -6,7 +6,7 @@
 #include "base/error.h"
 #include "base/printable.h"
 #include "cli/freeze/freeze.h"
-#include "cli/interrupt.h"
+#include "cli/progress/interrupt.h"
 #include "wire/meta_flags.h"
 
 #define READ_BYTES (1u << 20)

@@ -4,7 +4,7 @@
 
 #include "base/thread_pool.h"
 #include "cli/freeze/freeze.h"
-#include "cli/interrupt.h"
+#include "cli/progress/interrupt.h"
 #include "client/client_ask.h"
 #include "client/client_listing.h"
 #include "client/client_thread.h"

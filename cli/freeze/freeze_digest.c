@@ -13,7 +13,7 @@
 #include <sys/stat.h>
 
 #include "cli/freeze/freeze.h"
-#include "cli/interrupt.h"
+#include "cli/progress/interrupt.h"
 #include "client/client_listing.h"
 #include "client/client_thread.h"
 #include "wire/meta_flags.h"

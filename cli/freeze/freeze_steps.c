@@ -10,7 +10,7 @@
 #include "base/printable.h"
 #include "base/random.h"
 #include "cli/freeze/freeze.h"
-#include "cli/interrupt.h"
+#include "cli/progress/interrupt.h"
 
 #define ROUNDS_MAX 3
 

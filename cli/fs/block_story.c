@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/fs/block_story.h"
 
-#include "cli/out.h"
+#include "cli/out/out.h"
 #include "client/client_ask.h"
 #include "wire/check.h"
 #include "wire/data_flags.h"

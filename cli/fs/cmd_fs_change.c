@@ -12,10 +12,10 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "cli/connect.h"
-#include "cli/fan.h"
-#include "cli/interrupt.h"
-#include "cli/modes.h"
+#include "cli/ask/connect.h"
+#include "cli/ask/fan.h"
+#include "cli/progress/interrupt.h"
+#include "cli/fs/modes.h"
 #include "client/tree_walk.h"
 
 #define ERROR_PATH 4400

@@ -13,9 +13,9 @@
 #include "base/printable.h"
 #include "client/client_provisional.h"
 #include "client/cluster_map.h"
-#include "cli/connect.h"
+#include "cli/ask/connect.h"
 #include "cli/fs/copy.h"
-#include "cli/interrupt.h"
+#include "cli/progress/interrupt.h"
 #include "client/tree_walk.h"
 #include "wire/meta_flags.h"
 

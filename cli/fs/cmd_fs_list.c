@@ -10,8 +10,8 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "cli/connect.h"
-#include "cli/modes.h"
+#include "cli/ask/connect.h"
+#include "cli/fs/modes.h"
 #include "client/tree_walk.h"
 
 #define ERROR_PATH 4400

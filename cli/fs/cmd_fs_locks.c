@@ -2,7 +2,7 @@
 /* cv fs locks: who holds locks on a file, and who waits for one. */
 #include <limits.h>
 
-#include "cli/connect.h"
+#include "cli/ask/connect.h"
 #include "client/client_ask.h"
 #include "lock/lock_table.h"
 

@@ -15,7 +15,7 @@
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/printable.h"
-#include "cli/connect.h"
+#include "cli/ask/connect.h"
 #include "cli/fs/watch.h"
 #include "client/client_listen.h"
 

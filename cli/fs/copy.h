@@ -9,7 +9,7 @@
 #include <stdbool.h>
 #include <sys/stat.h>
 
-#include "cli/progress.h"
+#include "cli/progress/progress.h"
 #include "client/curvine.h"
 
 /* Into the namespace: each file waits for its names and its content to be in the journal; many share one sync of it. */

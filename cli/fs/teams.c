@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/error.h"
-#include "cli/records.h"
+#include "cli/ask/records.h"
 #include "wire/operate.h"
 #include "wire/store_usage.h"
 

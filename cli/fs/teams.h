@@ -2,7 +2,7 @@
 /* cv fs du --teams. A team is a directory that is the subtree of a key. */
 #pragma once
 
-#include "cli/connect.h"
+#include "cli/ask/connect.h"
 
 struct team_space {
     uint64_t files, bytes, cached;

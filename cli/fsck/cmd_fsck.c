@@ -3,9 +3,9 @@
 #include <errno.h>
 
 #include "base/error.h"
-#include "cli/connect.h"
+#include "cli/ask/connect.h"
 #include "cli/fsck/fsck.h"
-#include "cli/repair.h"
+#include "cli/ask/repair.h"
 #include "client/client_ask.h"
 
 #define PATH_SIZE    4400

@@ -6,8 +6,8 @@
 #include <stdarg.h>
 
 #include "base/bound.h"
-#include "cli/connect.h"
-#include "cli/interrupt.h"
+#include "cli/ask/connect.h"
+#include "cli/progress/interrupt.h"
 #include "client/client_ask.h"
 
 const struct fsck_kind fsck_kinds[DAMAGE_KINDS] = {

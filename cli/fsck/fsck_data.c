@@ -10,7 +10,7 @@
 #include "base/bits.h"
 #include "base/bytes.h"
 #include "base/error.h"
-#include "cli/connect.h"
+#include "cli/ask/connect.h"
 #include "cli/fsck/fsck.h"
 #include "client/client_ask.h"
 #include "wire/data_flags.h"

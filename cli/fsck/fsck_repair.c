@@ -5,7 +5,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "cli/connect.h"
+#include "cli/ask/connect.h"
 #include "cli/fsck/fsck.h"
 #include "client/client_ask.h"
 

@@ -5,7 +5,7 @@
 
 #include "base/error.h"
 #include "cli/fsck/fsck.h"
-#include "cli/interrupt.h"
+#include "cli/progress/interrupt.h"
 #include "conf/common_options.h"
 
 #define POLL_MS 100

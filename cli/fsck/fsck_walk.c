@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 
 #include "base/search.h"
-#include "cli/connect.h"
+#include "cli/ask/connect.h"
 #include "cli/fsck/fsck.h"
 #include "client/client_ask.h"
 

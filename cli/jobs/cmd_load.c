@@ -3,11 +3,11 @@
 #include <sys/stat.h>
 
 #include "base/error.h"
-#include "cli/connect.h"
-#include "cli/interrupt.h"
+#include "cli/ask/connect.h"
+#include "cli/progress/interrupt.h"
 #include "cli/jobs/job_follow.h"
 #include "cli/mount/left_out.h"
-#include "cli/volumes.h"
+#include "cli/ask/volumes.h"
 #include "wire/tier.h"
 
 /* Names that a bucket has and the namespace cannot show should be no surprise later. */

@@ -3,8 +3,8 @@
 #include <sys/stat.h>
 
 #include "base/error.h"
-#include "cli/connect.h"
-#include "cli/interrupt.h"
+#include "cli/ask/connect.h"
+#include "cli/progress/interrupt.h"
 #include "cli/jobs/job_order.h"
 #include "client/client_ask.h"
 #include "client/tree_walk.h"

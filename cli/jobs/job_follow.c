@@ -7,8 +7,8 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "cli/interrupt.h"
-#include "cli/progress.h"
+#include "cli/progress/interrupt.h"
+#include "cli/progress/progress.h"
 #include "client/client_ask.h"
 #include "conf/json.h"
 #include "job/job_drive.h"

@@ -7,7 +7,7 @@
 #include "base/file.h"
 #include "base/printable.h"
 #include "base/utf8.h"
-#include "cli/connect.h"
+#include "cli/ask/connect.h"
 #include "cli/jobs/job_order.h"
 #include "cli/mount/store_keys.h"
 #include "wire/store_name.h"

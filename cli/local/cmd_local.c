@@ -9,10 +9,10 @@
 #include "base/error.h"
 #include "base/file.h"
 #include "base/printable.h"
-#include "cli/local.h"
-#include "cli/process.h"
+#include "cli/daemons/local.h"
+#include "cli/host/process.h"
 #include "cli/mount/unmount.h"
-#include "cli/unsaved.h"
+#include "cli/ask/unsaved.h"
 
 #define DOWN_MS 60000
 

@@ -6,7 +6,7 @@
 
 #include "base/error.h"
 #include "base/printable.h"
-#include "cli/connect.h"
+#include "cli/ask/connect.h"
 #include "cli/mount/mount.h"
 #include "client/client_ask.h"
 #include "wire/meta_flags.h"

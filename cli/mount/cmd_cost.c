@@ -3,7 +3,7 @@
 #include <limits.h>
 
 #include "base/error.h"
-#include "cli/connect.h"
+#include "cli/ask/connect.h"
 #include "client/client_ask.h"
 #include "ufs/ufs.h"
 

@@ -9,9 +9,9 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/printable.h"
-#include "cli/connect.h"
+#include "cli/ask/connect.h"
 #include "cli/mount/mount.h"
-#include "cli/mounts.h"
+#include "cli/host/mounts.h"
 #include "io/net.h"
 #include "rpc/rpc_supervisor.h"
 

@@ -5,7 +5,7 @@
 
 #include "base/error.h"
 #include "base/printable.h"
-#include "cli/connect.h"
+#include "cli/ask/connect.h"
 #include "cli/mount/mount.h"
 #include "cli/mount/store_keys.h"
 #include "wire/meta_flags.h"

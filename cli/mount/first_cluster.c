@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "base/printable.h"
-#include "cli/local.h"
+#include "cli/daemons/local.h"
 
 static char dir[PATH_MAX]; /* cli->dir keeps it */
 

@@ -12,11 +12,11 @@
 #include "base/error.h"
 #include "base/mount_probe.h"
 #include "base/printable.h"
-#include "cli/connect.h"
-#include "cli/local.h"
+#include "cli/ask/connect.h"
+#include "cli/daemons/local.h"
 #include "cli/mount/mount.h"
-#include "cli/mounts.h"
-#include "cli/process.h"
+#include "cli/host/mounts.h"
+#include "cli/host/process.h"
 
 #define READY_MS      30000
 #define PROBE_MS      2000 /* a mount that takes longer to answer is not dead */

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "cli/cli.h"
-#include "cli/mounts.h"
+#include "cli/host/mounts.h"
 
 enum unmount_how {
     UNMOUNT_NORMAL, /* refused while somebody uses it; ends when everything written is in the cluster */

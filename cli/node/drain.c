@@ -9,11 +9,11 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "cli/connect.h"
-#include "cli/interrupt.h"
-#include "cli/lost.h"
-#include "cli/progress.h"
-#include "cli/repair.h"
+#include "cli/ask/connect.h"
+#include "cli/progress/interrupt.h"
+#include "cli/ask/lost.h"
+#include "cli/progress/progress.h"
+#include "cli/ask/repair.h"
 #include "client/client_ask.h"
 
 #define PAUSE_MS    250ull /* between two looks */

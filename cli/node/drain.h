@@ -24,5 +24,5 @@ struct drain_options {
 int drain_run(struct cli *cli, struct curvine *cv, const struct drain_options *o, const struct drain_count *expected,
               struct drain_count *ret_left);
 
-/* Put the files of which only this worker has blocks on the cluster's list of lost files. Errors: as drain_count(); of cli/lost.h. */
+/* Put the files of which only this worker has blocks on the cluster's list of lost files. Errors: as drain_count(); of cli/ask/lost.h. */
 int drain_give_up(struct curvine *cv, uint64_t worker);

@@ -8,7 +8,7 @@
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "cli/records.h"
+#include "cli/ask/records.h"
 #include "wire/operate.h"
 
 #define LOOK_MS 5000

@@ -9,9 +9,9 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/printable.h"
-#include "cli/connect.h"
-#include "cli/host.h"
-#include "cli/cluster_view.h"
+#include "cli/ask/connect.h"
+#include "cli/daemons/host.h"
+#include "cli/ask/cluster_view.h"
 #include "cli/raft/raft_change.h"
 #include "rpc/rpc_client.h"
 

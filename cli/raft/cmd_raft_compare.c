@@ -15,8 +15,8 @@
 #include "base/error.h"
 #include "base/printable.h"
 #include "base/search.h"
-#include "cli/connect.h"
-#include "cli/cluster_view.h"
+#include "cli/ask/connect.h"
+#include "cli/ask/cluster_view.h"
 
 #define COMPARE_MS 600000
 #define ONE_MS     15000 /* one question: a journal gives another one 8 s */

@@ -5,9 +5,9 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "cli/interrupt.h"
-#include "cli/records.h"
-#include "cli/repair.h"
+#include "cli/progress/interrupt.h"
+#include "cli/ask/records.h"
+#include "cli/ask/repair.h"
 #include "wire/replica.h"
 
 #define POLL_MS 200

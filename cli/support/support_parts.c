@@ -9,8 +9,8 @@
 
 #include "auth/auth_tls.h"
 #include "base/error.h"
-#include "cli/connect.h"
-#include "cli/local.h"
+#include "cli/ask/connect.h"
+#include "cli/daemons/local.h"
 #include "cli/release.h"
 #include "cli/support/support.h"
 #include "conf/common_options.h"

@@ -9,8 +9,8 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "cli/interrupt.h"
-#include "cli/progress.h"
+#include "cli/progress/interrupt.h"
+#include "cli/progress/progress.h"
 #include "cli/sync/sync.h"
 
 #define LOOK_NS    (100 * NS_PER_MS)

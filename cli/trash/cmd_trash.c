@@ -4,8 +4,8 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
-#include "cli/interrupt.h"
-#include "cli/progress.h"
+#include "cli/progress/interrupt.h"
+#include "cli/progress/progress.h"
 #include "cli/trash/trash.h"
 #include "client/client_ask.h"
 #include "wire/meta_flags.h"

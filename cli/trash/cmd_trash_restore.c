@@ -9,8 +9,8 @@
 #include <sys/stat.h>
 
 #include "base/thread_pool.h"
-#include "cli/interrupt.h"
-#include "cli/progress.h"
+#include "cli/progress/interrupt.h"
+#include "cli/progress/progress.h"
 #include "cli/trash/trash.h"
 #include "client/client_ask.h"
 

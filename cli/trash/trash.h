@@ -10,7 +10,7 @@
 
 #include <limits.h>
 
-#include "cli/connect.h"
+#include "cli/ask/connect.h"
 
 #define TRASH_GROUPS_MAX 1024
 

@@ -4,7 +4,7 @@
  * table does not look into. Records are part of the metadata, so they survive restarts, failovers and backups.
  *
  *      wire/messages_record.def       put, delete, get and list, for administrators
- *      cli/records.h                  the same as functions of cv
+ *      cli/ask/records.h              the same as functions of cv
  *      meta/meta_record.h             reading them inside a master
  *      meta/master/records/master_records.h   changing them inside a master
  *

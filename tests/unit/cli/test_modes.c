@@ -4,7 +4,7 @@
 #include <errno.h>
 #include <sys/stat.h>
 
-#include "cli/modes.h"
+#include "cli/fs/modes.h"
 
 static void expect(const char *text, uint32_t mode, uint32_t result)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/unit/unit.h"
 
-#include "cli/mounts.h"
+#include "cli/host/mounts.h"
 
 TEST(only_the_helpers_own_words_say_that_a_mount_is_busy)
 {

@@ -4,7 +4,7 @@
 #include <errno.h>
 #include <locale.h>
 
-#include "cli/out.h"
+#include "cli/out/out.h"
 
 static const struct out_column columns[] = {
     {"name", OUT_TEXT},

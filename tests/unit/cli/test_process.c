@@ -5,7 +5,7 @@
 #include <string.h>
 #include <sys/wait.h>
 
-#include "cli/process.h"
+#include "cli/host/process.h"
 
 enum { ARGUMENTS = 100 };
 

@@ -9,7 +9,7 @@
 #include <locale.h>
 
 #include "base/error.h"
-#include "cli/progress.h"
+#include "cli/progress/progress.h"
 
 #define GIB (1024ull * 1024 * 1024)
 

@@ -7,7 +7,7 @@
 #ifdef FAIL_MALLOC
 #include "base/error.h"
 #include "bin/sections.h"
-#include "cli/out.h"
+#include "cli/out/out.h"
 #include "conf/config.h"
 #include "conf/metrics.h"
 #include "conf/options_doc.h"

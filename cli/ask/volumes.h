@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The volumes of the workers, as each of them describes its own. */
+#pragma once
+
+#include "cli/ask/connect.h"
+#include "client/cluster_map.h"
+
+/* cv fs df --volumes. Returns the exit status. */
+int volumes_show(struct cli *cli, struct curvine *cv, const struct cluster_map *map);
+
+/* The set of tiers that the workers have in service; it stops asking at the first that is one of `enough`.
+ * *ret_all: every worker that is up has answered. */
+unsigned volumes_tiers(struct curvine *cv, const struct cluster_map *map, unsigned enough, bool *ret_all);

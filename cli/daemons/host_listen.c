@@ -1,0 +1,109 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Where the daemons of this host listen. There is no authentication yet: whoever reaches a port can do everything. So a
+ * cluster of one host listens on its loopback, and "cv cluster init --listen ADDRESS" opens it. The choice is kept in
+ * host.yaml beside curvine.yaml, which overrides it.
+ */
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/error.h"
+#include "base/file.h"
+#include "cli/daemons/host.h"
+#include "io/net.h"
+
+static bool is_wildcard(const char *address)
+{
+    return strcmp(address, "0.0.0.0") == 0 || strcmp(address, "::") == 0 || strcmp(address, "*") == 0;
+}
+
+bool host_is_loopback(const char *address)
+{
+    static const char *const begins[] = {"unix:", "127.", "localhost:", "[::1]"};
+    for (size_t i = 0; i < array_size(begins); i++)
+        if (strncmp(address, begins[i], strlen(begins[i])) == 0)
+            return true;
+    return strcmp(address, "localhost") == 0 || strcmp(address, "::1") == 0;
+}
+
+/* Whether a program of this host can listen there. */
+static int try_address(const char *address)
+{
+    char text[300];
+    struct net_address a;
+    int fd cleanup(closep) = -1;
+    snprintf(text, sizeof(text), strchr(address, ':') ? "[%.280s]:0" : "%.280s:0", address);
+    int r = net_resolve(text, 0, &a, 1);
+    return r < 0 ? r : net_listen(&a, 0, &fd);
+}
+
+/* The option that curvine.yaml itself sets to something else, as where it does; NULL: none. */
+static const char *set_elsewhere(const struct config *config, const char *host_file, const char *address)
+{
+    static const char *const sections[] = {"master", "worker"};
+    for (size_t i = 0; i < array_size(sections); i++) {
+        struct option_ref ref;
+        char why[OPTION_MESSAGE_MAX], value[OPTION_WRITTEN_MAX];
+        if (config_find(config_sections(config), text_of(sections[i]), TEXT("listen"), &ref, why) < 0 ||
+            config_text(config, sections[i], "listen", value, sizeof(value)) < 0)
+            continue;
+        const char *origin = config_origin(config, ref);
+        if (strcmp(origin, "default") != 0 && strncmp(origin, host_file, strlen(host_file)) != 0 &&
+            strcmp(value, address) != 0)
+            return origin;
+    }
+    return NULL;
+}
+
+static int write_file(const char *path, const char *address, const char *master_port)
+{
+    struct buf b cleanup(buf_fini) = {0};
+    int r = buf_printf(&b, "# Written by \"cv cluster init\", which changes it: cv cluster init --listen ADDRESS.\n"
+                           "# curvine.yaml overrides it.\n");
+    if (!is_wildcard(address) && !host_is_loopback(address)) /* then nobody listens on the loopback */
+        r = r
+                ?: buf_printf(&b, "cluster:\n  masters: [\"%s%s%s:%s\"]\n", strchr(address, ':') ? "[" : "", address,
+                              strchr(address, ':') ? "]" : "", master_port);
+    r = r ?: buf_printf(&b, "master:\n  listen: \"%s\"\nworker:\n  listen: \"%s\"\n", address, address);
+    if (!host_is_loopback(address)) /* a journal that votes alone opens no port; with others it must be reached */
+        r = r ?: buf_printf(&b, "journal:\n  listen: \"%s\"\n", address);
+    return r ?: file_replace(AT_FDCWD, path, &(struct file_content){b.p, b.n, 0644, .ignore_umask = true});
+}
+
+int host_listen(struct cli *cli, const char *address, bool asked)
+{
+    char path[4096], port[OPTION_WRITTEN_MAX];
+    const struct config *config;
+    if (cli_config(cli, &config) < 0)
+        return CLI_USAGE;
+    int r = config_host_path(cli_config_path(cli), path, sizeof(path));
+    if (r < 0)
+        return cli_fail(cli, r, NULL, "configuration");
+    const char *elsewhere = set_elsewhere(config, path, address);
+    if (elsewhere && asked)
+        return cli_usage(cli, "--listen %s: %s says where to listen and overrides this: change it there", address,
+                         elsewhere);
+    if (elsewhere)
+        return CLI_OK; /* told otherwise */
+    r = strpbrk(address, "\"\\\n") ? -EINVAL : try_address(address);
+    if (r < 0)
+        return cli_fail(cli, r, "an address of this host (ip address), or 0.0.0.0 for all of them", "--listen %s",
+                        address);
+    r = config_text(config, "master", "port", port, sizeof(port));
+    if (r == 0)
+        r = write_file(path, address, port);
+    if (r < 0)
+        return cli_fail(cli, r, "be root: sudo cv cluster init", "write '%s'", path);
+    if (host_is_loopback(address))
+        cli_say(cli, "listens on %s: only this host can reach it. For others: cv cluster init --listen 0.0.0.0\n",
+                address);
+    else
+        cli_say(cli,
+                "listens on %s: unless the cluster is closed, whoever reaches its ports can do everything; cv cluster "
+                "status says which\n",
+                address);
+    return CLI_OK;
+}

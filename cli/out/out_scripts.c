@@ -1,0 +1,298 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * JSON and YAML: exact values, indented as jansson does. Written from the cells, since a tree of a million rows takes
+ * gigabytes; only values that are JSON themselves (OUT_JSON) are trees. YAML texts are in JSON's quotes unless they are
+ * plain words.
+ */
+#include <ctype.h>
+#include <inttypes.h>
+#include <time.h>
+
+#include "base/clock.h"
+#include "cli/out/out_internal.h"
+#include "conf/json.h"
+
+#define INDENT 2
+
+/* ---- scalars -------------------------------------------------------------------------------------------------------------- */
+
+/* One character that cannot stand in a JSON string as it is. */
+static void put_escaped(struct out_sheet *s, unsigned char c)
+{
+    static const char letters[] = "\"\"\\\\\bb\ff\nn\rr\tt"; /* character, letter after the backslash */
+    char text[8];
+    const char *l = letters;
+    while (*l && (unsigned char)*l != c)
+        l += 2;
+    snprintf(text, sizeof(text), *l ? "\\%c" : "\\u%04X", *l ? l[1] : c);
+    out_puts(s, text);
+}
+
+static void put_string(struct out_sheet *s, const char *text)
+{
+    const unsigned char *p = (const unsigned char *)text, *from = p;
+    out_puts(s, "\"");
+    while (*p) {
+        bool plain = *p >= 0x20 && *p < 0x80 && *p != '"' && *p != '\\';
+        size_t n = plain || *p < 0x80 ? 1 : utf8_length(p);
+        if (plain || n > 1) {
+            p += n;
+            continue;
+        }
+        out_put(s, (const char *)from, (size_t)(p - from));
+        if (n)
+            put_escaped(s, *p);
+        else
+            out_puts(s, "\xef\xbf\xbd"); /* U+FFFD: no UTF-8 */
+        from = ++p;
+    }
+    out_put(s, (const char *)from, (size_t)(p - from));
+    out_puts(s, "\"");
+}
+
+static void put_time(struct out_sheet *s, uint64_t ns)
+{
+    char text[64];
+    struct tm tm;
+    struct timespec time = ns_to_timespec(ns);
+    gmtime_r(&time.tv_sec, &tm);
+    size_t n = strftime(text, sizeof(text), "\"%FT%T", &tm);
+    snprintf(text + n, sizeof(text) - n, ".%09ldZ\"", time.tv_nsec);
+    out_puts(s, text);
+}
+
+static void put_number(struct out_sheet *s, uint64_t value, enum out_type type)
+{
+    char text[32], *p = text + sizeof(text);
+    int64_t number = (int64_t)value; /* what a reader of JSON has */
+    if (type == OUT_TIME)
+        return put_time(s, value);
+    if (type == OUT_BOOL)
+        return out_puts(s, value ? "true" : "false");
+    uint64_t rest = number < 0 ? -value : value;
+    do
+        *--p = (char)('0' + rest % 10);
+    while (rest /= 10);
+    if (number < 0)
+        *--p = '-';
+    out_put(s, p, (size_t)(text + sizeof(text) - p));
+}
+
+/* ---- json ----------------------------------------------------------------------------------------------------------------- */
+
+static void new_line(struct out_sheet *s, int depth)
+{
+    out_puts(s, "\n");
+    out_blanks(s, depth * INDENT);
+}
+
+/* A value of its own, with what is in it this deep. */
+static void put_tree(struct out_sheet *s, const json_t *value, int depth)
+{
+    char *text = json_dumps(value, JSON_ENCODE_ANY | JSON_INDENT(INDENT));
+    if (!text)
+        out_no_memory(s);
+    for (char *rest = text, *line; rest && (line = strsep(&rest, "\n"));) { /* in strings a newline is \n */
+        out_puts(s, line);
+        if (rest)
+            new_line(s, depth);
+    }
+    free(text);
+}
+
+static void write_json_cell(const struct out *o, struct out_sheet *s, uint32_t i, int depth)
+{
+    const struct cell *c = &o->cells[i];
+    switch ((enum cell_kind)c->kind) {
+    case CELL_NOTHING: out_puts(s, "null"); break;
+    case CELL_TEXT: put_string(s, out_cell_text(o, c)); break;
+    case CELL_NUMBER: put_number(s, c->number, o->columns[i % o->n_columns].type); break;
+    case CELL_JSON: put_tree(s, c->json, depth); break;
+    }
+}
+
+static void write_json_document(const struct out *o, struct out_sheet *s, int depth);
+
+static void write_json_key(struct out_sheet *s, const char *name, bool first, int depth)
+{
+    if (!first)
+        out_puts(s, ",");
+    new_line(s, depth);
+    put_string(s, name);
+    out_puts(s, ": ");
+}
+
+/* The row that begins at cell i, and what is nested in a record. */
+static void write_json_object(const struct out *o, struct out_sheet *s, uint32_t i, int depth)
+{
+    uint32_t n = min(o->n_columns, o->n - i), members = 0;
+    out_puts(s, "{");
+    for (uint32_t k = 0; k < n; k++) {
+        write_json_key(s, o->columns[k].name, members++ == 0, depth + 1);
+        write_json_cell(o, s, i + k, depth + 1);
+    }
+    for (uint32_t k = 0; k < o->n_children; k++) {
+        write_json_key(s, o->children[k].name, members++ == 0, depth + 1);
+        write_json_document(o->children[k].out, s, depth + 1);
+    }
+    if (members)
+        new_line(s, depth);
+    out_puts(s, "}");
+}
+
+static void write_json_rows(const struct out *o, struct out_sheet *s, int depth, bool begun)
+{
+    for (uint32_t i = 0; i < o->n; i += o->n_columns) {
+        out_puts(s, begun || i ? "," : "[");
+        new_line(s, depth + 1);
+        write_json_object(o, s, i, depth + 1);
+    }
+}
+
+static void write_json_end(struct out_sheet *s, int depth, bool begun)
+{
+    if (begun)
+        new_line(s, depth);
+    out_puts(s, begun ? "]" : "[]");
+}
+
+static void write_json_document(const struct out *o, struct out_sheet *s, int depth)
+{
+    if (o->record)
+        return write_json_object(o, s, 0, depth);
+    write_json_rows(o, s, depth, false);
+    write_json_end(s, depth, o->n);
+}
+
+/* ---- yaml ----------------------------------------------------------------------------------------------------------------- */
+
+/* Texts that no YAML reader takes for anything but themselves. */
+static bool is_plain(const char *s)
+{
+    static const char *const words[] = {"true", "false", "yes", "no", "on", "off", "null", "y", "n", "nan", "inf"};
+    if (!isalpha((unsigned char)*s) && *s != '/')
+        return false;
+    size_t n = 0;
+    for (; s[n]; n++)
+        if (!isalnum((unsigned char)s[n]) && !strchr("/._-+@%", s[n]))
+            return false;
+    for (size_t i = 0; n <= 5 && i < array_size(words); i++)
+        if (strcasecmp(s, words[i]) == 0)
+            return false;
+    return true;
+}
+
+static void write_yaml_key(struct out_sheet *s, const char *name, int depth, bool beside_dash)
+{
+    out_blanks(s, beside_dash ? 1 : depth * INDENT);
+    out_puts(s, name); /* the name of a column: a plain word */
+    out_puts(s, ":");
+}
+
+/* A value of its own, after "key:" or "-", at this depth. */
+static void write_yaml_tree(struct out_sheet *s, const json_t *value, int depth, bool after_dash)
+{
+    const char *key;
+    json_t *member;
+    size_t i;
+    if (json_array_size(value) == 0 && json_object_size(value) == 0) {
+        out_puts(s, " ");
+        if (json_is_string(value) && is_plain(json_string_value(value)))
+            out_puts(s, json_string_value(value));
+        else
+            put_tree(s, value, 0); /* json's scalars and empty containers are YAML */
+        out_puts(s, "\n");
+        return;
+    }
+    if (json_is_array(value) || !after_dash)
+        out_puts(s, "\n");
+    json_array_foreach(value, i, member)
+    {
+        out_blanks(s, depth * INDENT);
+        out_puts(s, "-");
+        write_yaml_tree(s, member, depth + 1, true);
+    }
+    bool beside_dash = after_dash; /* the first key stands in the dash's line */
+    json_object_foreach ((json_t *)(uintptr_t)value, key, member) {
+        write_yaml_key(s, key, depth, beside_dash);
+        beside_dash = false;
+        write_yaml_tree(s, member, depth + 1, false);
+    }
+}
+
+static void write_yaml_cell(const struct out *o, struct out_sheet *s, uint32_t i, int depth)
+{
+    const struct cell *c = &o->cells[i];
+    if (c->kind == CELL_JSON)
+        return write_yaml_tree(s, c->json, depth, false);
+    out_puts(s, " ");
+    if (c->kind == CELL_TEXT && is_plain(out_cell_text(o, c)))
+        out_puts(s, out_cell_text(o, c));
+    else
+        write_json_cell(o, s, i, depth);
+    out_puts(s, "\n");
+}
+
+static void write_yaml_document(const struct out *o, struct out_sheet *s, int depth);
+
+static void write_yaml_object(const struct out *o, struct out_sheet *s, uint32_t i, int depth, bool beside_dash)
+{
+    uint32_t n = min(o->n_columns, o->n - i);
+    for (uint32_t k = 0; k < n; k++) {
+        write_yaml_key(s, o->columns[k].name, depth, beside_dash && k == 0);
+        write_yaml_cell(o, s, i + k, depth + 1);
+    }
+    for (uint32_t k = 0; k < o->n_children; k++) {
+        const struct out *child = o->children[k].out;
+        write_yaml_key(s, o->children[k].name, depth, beside_dash && k + n == 0);
+        out_puts(s, child->n || child->n_children ? "\n" : " ");
+        write_yaml_document(child, s, depth + 1);
+    }
+}
+
+static void write_yaml_rows(const struct out *o, struct out_sheet *s, int depth)
+{
+    for (uint32_t i = 0; i < o->n; i += o->n_columns) {
+        out_blanks(s, depth * INDENT);
+        out_puts(s, "-");
+        write_yaml_object(o, s, i, depth + 1, true);
+    }
+}
+
+static void write_yaml_document(const struct out *o, struct out_sheet *s, int depth)
+{
+    if (!o->n && !o->n_children)
+        out_puts(s, o->record ? "{}\n" : "[]\n");
+    else if (o->record)
+        write_yaml_object(o, s, 0, depth, false);
+    else
+        write_yaml_rows(o, s, depth);
+}
+
+/* ---- both ----------------------------------------------------------------------------------------------------------------- */
+
+void out_scripts(const struct out *o, struct out_sheet *s, enum out_form form)
+{
+    if (form == OUT_AS_YAML)
+        return write_yaml_document(o, s, 0);
+    write_json_document(o, s, 0);
+    out_puts(s, "\n");
+}
+
+void out_scripts_rows(const struct out *o, struct out_sheet *s, enum out_form form, bool begun)
+{
+    if (form == OUT_AS_YAML)
+        write_yaml_rows(o, s, 0);
+    else
+        write_json_rows(o, s, 0, begun);
+}
+
+void out_scripts_end(struct out_sheet *s, enum out_form form, bool begun)
+{
+    if (form == OUT_AS_JSON) {
+        write_json_end(s, 0, begun);
+        out_puts(s, "\n");
+    } else if (!begun) {
+        out_puts(s, "[]\n");
+    }
+}

@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/progress/interrupt.h"
+
+#include <pthread.h>
+#include <signal.h>
+#include <stdio.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#include "base/thread.h"
+#include "cli/cli.h"
+
+#define PATIENCE_US 500000 /* for the command to end by itself */
+#define HELD_TIMES  6
+
+static _Atomic bool held;
+static volatile sig_atomic_t caught;
+static int wake_fd = -1;
+static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER; /* guards what follows; held while something is told */
+static void (*told_by)(void *arg);
+static void *told_arg;
+
+static void on_signal(int signal_number)
+{
+    unsigned long long one = 1;
+    caught = 1;
+    ssize_t n = write(wake_fd, &one, sizeof(one));
+    (void)n; /* it can only be full, and then it is awake */
+}
+
+static void *watch(void *arg)
+{
+    unsigned long long n;
+    while (read(wake_fd, &n, sizeof(n)) != sizeof(n))
+        ;
+    usleep(PATIENCE_US);
+    for (unsigned i = 0; held && i < HELD_TIMES; i++)
+        usleep(PATIENCE_US);
+    pthread_mutex_lock(&mutex); /* for good: nobody else says anything any more */
+    if (told_by)
+        told_by(told_arg);
+    fflush(stdout);
+    _exit(CLI_FAILED);
+}
+
+void interrupt_catch(void (*tell)(void *arg), void *arg)
+{
+    pthread_mutex_lock(&mutex);
+    told_by = tell;
+    told_arg = arg;
+    pthread_mutex_unlock(&mutex);
+    if (wake_fd >= 0)
+        return;
+    wake_fd = eventfd(0, EFD_CLOEXEC);
+    if (wake_fd < 0 || thread_spawn("interrupt", 0, watch, NULL, NULL) < 0)
+        return; /* then the signals kill */
+    const struct sigaction a = {.sa_handler = on_signal, .sa_flags = (int)SA_RESETHAND | SA_RESTART};
+    sigaction(SIGINT, &a, NULL);
+    sigaction(SIGTERM, &a, NULL);
+}
+
+void interrupt_told(void)
+{
+    pthread_mutex_lock(&mutex);
+    told_by = NULL;
+    pthread_mutex_unlock(&mutex);
+}
+
+void interrupt_hold(bool hold)
+{
+    held = hold;
+}
+
+bool interrupted(void)
+{
+    return caught;
+}
