@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cli/cli.h"
+#include "cli/mount/attachment_params.h"
 
 static const struct parameter {
     const char *store, *name, *value, *help;
@@ -13,32 +14,17 @@ static const struct parameter {
 #undef UFS_PARAM
 };
 
-static const struct {
-    const char *name, *store;
-} schemes[] = {
-#define UFS_SCHEME(name, store) {#name, #store},
-#include "ufs/ufs_schemes.def"
-#undef UFS_SCHEME
-};
-
-/* Of a scheme, or of a whole URL. NULL: there is none. */
-static const char *store_of(const char *url)
-{
-    const struct text scheme = {url, (uint32_t)strcspn(url, ":")};
-    for (size_t i = 0; i < array_size(schemes); i++)
-        if (text_equal(scheme, text_of(schemes[i].name)))
-            return schemes[i].store;
-    return NULL;
-}
-
 int cli_help_parameters(struct cli *cli, const char *scheme)
 {
     static const struct out_column columns[] = {
         {"store", OUT_TEXT},   {"name", OUT_TEXT}, {"default", OUT_TEXT}, {"secret", OUT_BOOL, .wide = true},
         {"meaning", OUT_TEXT},
     };
-    const char *store = scheme ? store_of(scheme) : NULL;
-    if (scheme && !store)
+    char name[32];
+    snprintf(name, sizeof(name), "%s", scheme ?: "");
+    *strchrnul(name, ':') = 0; /* it may be a whole URL */
+    const char *store = scheme ? attachment_store_of(name) : NULL;
+    if (store && !*store)
         return cli_usage(cli, "unknown scheme '%s': cv help mount lists them", scheme);
     struct out *o = out_table(columns, array_size(columns));
     for (const struct parameter *p = parameters; p < parameters + array_size(parameters); p++) {
