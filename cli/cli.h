@@ -34,6 +34,7 @@
 #pragma once
 
 #include "cli/flags.h"
+#include "cli/out/failure.h"
 #include "cli/out/out.h"
 #include "conf/config.h"
 

@@ -58,13 +58,13 @@ int cli_config(struct cli *cli, const struct config **ret)
     for (uint32_t i = 0; i < cli->n_sets; i++)
         sets[n++] = cli->sets[i];
     r = config_read(c, cli_config_path(cli), sets, n);
-    if (r < 0) {
+    if (r < 0)
         fprintf(stderr, "%s", config_errors(c));
+    const struct auth_ring_options keys = {.config = c, .config_path = cli_config_path(cli)};
+    if (r < 0 || (needs_keys(cli) && (r = auth_process_open(&keys)) < 0)) {
+        (void)failure_name(r);
         return r;
     }
-    const struct auth_ring_options keys = {.config = c, .config_path = cli_config_path(cli)};
-    if (needs_keys(cli) && (r = auth_process_open(&keys)) < 0)
-        return r;
     *ret = cli->config = take(c);
     return 0;
 }

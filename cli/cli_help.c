@@ -88,6 +88,7 @@ static int man_flags(struct buf *out, const struct flag_row *table)
 }
 
 static const char exit_statuses[] = "0 ok, 1 failed, 2 wrong usage, 3 degraded, 4 unreachable.";
+static const char json_errors[] = "With CURVINE_ERRORS=json, a failure ends standard error with one line of JSON.";
 
 /* With the lines around them they fit a screen of 24 lines. */
 static const char *const everyday[] = {
@@ -121,7 +122,8 @@ void cli_help_all(FILE *to)
     }
     fprintf(to, "\nThe word fs may be left out: cv ls, cv df\n\nGlobal options (before or after the command)\n");
     print_flags(cli_global_flags, to);
-    fprintf(to, "\nExit status: %s\nMore on a command, with examples: cv help COMMAND\n", exit_statuses);
+    fprintf(to, "\nExit status: %s\n%s\nMore on a command, with examples: cv help COMMAND\n", exit_statuses,
+            json_errors);
 }
 
 void cli_help_family(const char *first, FILE *to)
@@ -205,6 +207,7 @@ int cli_man_page(struct buf *out)
     r = r < 0 ? r : man_flags(out, cli_global_flags);
     r = r < 0 ? r : man_section(out, "EXIT STATUS");
     r = r < 0 ? r : man_text(out, exit_statuses);
+    r = r < 0 ? r : man_text(out, json_errors);
     r = r < 0 ? r : man_section(out, "SEE ALSO");
     return r < 0 ? r : man_text(out, "curvine.yaml(5), cv-master(8), cv-journal(8), cv-worker(8), cv-fuse(8)");
 }

@@ -65,7 +65,7 @@ int cli_fail(struct cli *cli, int r, const char *hint, const char *format, ...)
     va_start(args, format);
     say(cli, format, args);
     va_end(args);
-    fprintf(stderr, ": %s (%s)\n", cv_error_text(r), cv_error_name(r));
+    fprintf(stderr, ": %s (%s)\n", cv_error_text(r), failure_name(r));
     hint = hint ? hint : cli_hint(cli, r);
     if (hint)
         cli_say(cli, "  try: %s\n", hint);

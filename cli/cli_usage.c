@@ -15,9 +15,7 @@
 
 static void on_deadline(int signal_number)
 {
-    static const char text[] = "cv: no answer within --timeout\n";
-    ssize_t written = write(STDERR_FILENO, text, sizeof(text) - 1);
-    (void)written;
+    failure_report_deadline();
     _exit(CLI_FAILED);
 }
 

@@ -48,6 +48,7 @@ int cli_main(int argc, char **argv, const struct option_section *const *sections
 {
     setlocale(LC_CTYPE, "");
     signal(SIGPIPE, SIG_IGN); /* a closed pipe is an error of print, not a death */
+    failure_init();
     log_set_name("cv");
     log_set_level(LOG_LEVEL_WARN);
     struct cli cli = {.sections = sections, .colour = terminal_has_colour()};
@@ -64,5 +65,5 @@ int cli_main(int argc, char **argv, const struct option_section *const *sections
         free(t);
     }
     free(cli.sets);
-    return status;
+    return failure_report(status);
 }

@@ -51,7 +51,7 @@ static void *run(void *arg)
         if (now > watch.moved_ns + (watch.stopped ? STALL_STOPPED_MS : STALL_MS) * NS_PER_MS) {
             fputs(watch.live ? CLEAR_LINE : "", stderr);
             print_text(stderr, "cv bench: the target does not answer; when it does, remove %s\n", watch.leftovers);
-            _exit(CLI_FAILED);
+            _exit(failure_report(CLI_FAILED));
         }
         if (now >= shown_ns + (watch.live ? LIVE_MS : LINE_MS) * NS_PER_MS) {
             shown_ns = now;

@@ -247,7 +247,7 @@ int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a)
         attachment_params_tell(&a->params);
     if (r < 0 && answer.reason.n) { /* the store's words, or the master's: they name the call and the fix */
         print_text(stderr, "cv mount: cannot attach %s: " TEXT_FMT " (%s)\n  %s\n", a->uri, TEXT_ARG(answer.reason),
-                   cv_error_name(r), attachment_refusal_outcome(answer.reason));
+                   failure_name(r), attachment_refusal_outcome(answer.reason));
         advise_on_directory(cli, a->uri, r);
         return CLI_FAILED;
     }

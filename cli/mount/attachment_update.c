@@ -108,7 +108,7 @@ static int refuse_access(struct cli *cli, const struct rec_attachment *m, uint32
                           : "quotas do not count read-only attachments, and one covers it\n"
                             "  try: cv quota list shows them; remove it first, and set it again afterwards\n";
     print_text(stderr, "cv %s: :" TEXT_FMT " cannot become %s (%s): ", cli->command->name, TEXT_ARG(m->path),
-               access_of(flags), cv_error_name(r));
+               access_of(flags), failure_name(r));
     fputs(cli_typed(cli, why), stderr); /* raw: our own words */
     return CLI_FAILED;
 }
@@ -156,7 +156,7 @@ static int send_update(struct cli *cli, struct curvine *cv, const struct rec_att
         r = -(int)answer.error;
     if (r < 0 && answer.reason.n) {
         print_text(stderr, "cv %s: " TEXT_FMT ": " TEXT_FMT " (%s)\n  %s\n", cli->command->name, TEXT_ARG(m->uri),
-                   TEXT_ARG(answer.reason), cv_error_name(r), attachment_refusal_outcome(answer.reason));
+                   TEXT_ARG(answer.reason), failure_name(r), attachment_refusal_outcome(answer.reason));
         return CLI_FAILED;
     }
     if (flags & ATTACHMENT_WRITEBACK && (r == -ETXTBSY || r == -CV_DIRTY || r == -EOPNOTSUPP || r == -EDQUOT))

@@ -73,7 +73,7 @@ static int restart(struct restarting *t, const char *point)
     if (r < 0)
         return cli_fail(t->cli, r, "see the mount's log; the restart may still happen", "restart '%s'", point);
     if (m.value < 0) {
-        print_text(stderr, "cv mount restart: '%s' keeps its daemon: %s (%s)\n", point, m.text, cv_error_name(m.value));
+        print_text(stderr, "cv mount restart: '%s' keeps its daemon: %s (%s)\n", point, m.text, failure_name(m.value));
         return CLI_FAILED;
     }
     out_text(t->out, point);

@@ -257,7 +257,7 @@ static int remove_attachment(struct cli *cli, struct curvine *cv, const struct r
         return cli_fail(cli, r, "--force, if that data may be lost", "detach :%s", path);
     if (r < 0 && answer.reason.n) {
         print_text(stderr, "cv umount: cannot detach :%s: " TEXT_FMT " (%s)\n", path, TEXT_ARG(answer.reason),
-                   cv_error_name(r));
+                   failure_name(r));
         return CLI_FAILED;
     }
     if (r == 0 && force && attachment->flags & ATTACHMENT_WRITEBACK && attachment->uri.n > strlen("gs:") &&

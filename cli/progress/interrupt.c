@@ -40,7 +40,7 @@ static void *watch(void *arg)
     if (told_by)
         told_by(told_arg);
     fflush(stdout);
-    _exit(CLI_FAILED);
+    _exit(failure_report(CLI_FAILED));
 }
 
 void interrupt_catch(void (*tell)(void *arg), void *arg)

@@ -21,7 +21,7 @@ static unsigned terminal_width(FILE *to)
 {
     struct winsize w;
     const char *columns = getenv("COLUMNS");
-    if (ioctl(fileno(to), TIOCGWINSZ, &w) == 0 && w.ws_col > 0)
+    if (ioctl(to == stderr ? STDERR_FILENO : fileno(to), TIOCGWINSZ, &w) == 0 && w.ws_col > 0)
         return w.ws_col;
     unsigned n = columns ? (unsigned)strtoul(columns, NULL, 10) : 0;
     return n ? n : 80;
@@ -117,7 +117,7 @@ static void fail_json(struct progress *p, int r, const char *path, const char *w
     struct buf line cleanup(buf_fini) = {0};
     int e = buf_printf(&line, "{\"event\": \"failed\", \"path\": ");
     e = e ? e : json_write_text(&line, path);
-    e = e ? e : buf_printf(&line, ", \"error\": \"%s\", \"reason\": ", cv_error_name(r));
+    e = e ? e : buf_printf(&line, ", \"error\": \"%s\", \"reason\": ", failure_name(r));
     e = e ? e : json_write_text(&line, why);
     e = e ? e : buf_printf(&line, "}\n");
     if (e == 0)
@@ -128,7 +128,7 @@ static void fail_line(struct progress *p, int r, const char *path, const char *w
 {
     const char *hint = p->hinted == r ? NULL : cli_hint(p->cli, r);
     char *name cleanup(freep) = out_printable(path), *reason cleanup(freep) = out_printable(why);
-    fprintf(p->to, "failed: %s: %s (%s)\n", name ? name : "", reason ? reason : "", cv_error_name(r));
+    fprintf(p->to, "failed: %s: %s (%s)\n", name ? name : "", reason ? reason : "", failure_name(r));
     if (hint)
         cli_say(p->cli, "  try: %s\n", hint);
     p->hinted = hint ? r : p->hinted;

@@ -23,6 +23,7 @@ const (
 // Error is a program that has failed, in its own words.
 type Error struct {
 	Status int
+	Name   string // such as ENOENT; empty if the program has named no error
 	Lines  []string
 }
 
@@ -39,7 +40,7 @@ func Status(err error) int {
 // Is reports whether err has this name, such as ENOENT.
 func Is(err error, name string) bool {
 	e, ok := errors.AsType[*Error](err)
-	return ok && strings.HasSuffix(e.Lines[0], "("+name+")")
+	return ok && e.Name == name
 }
 
 // Program runs a program and returns its output, also if it fails.
@@ -47,6 +48,7 @@ func Program(ctx context.Context, input, name string, args ...string) ([]byte, e
 	var said bytes.Buffer
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Stdin, cmd.Stderr = strings.NewReader(input), &said
+	cmd.Env = append(cmd.Environ(), "CURVINE_ERRORS=json")
 	out, err := cmd.Output()
 	if err == nil {
 		return out, nil
@@ -54,6 +56,11 @@ func Program(ctx context.Context, input, name string, args ...string) ([]byte, e
 	e := &Error{Status: cmd.ProcessState.ExitCode()}
 	for line := range strings.Lines(said.String()) {
 		line = strings.TrimSpace(line)
+		var report struct{ Event, Error string }
+		if json.Unmarshal([]byte(line), &report) == nil && report.Event == "error" {
+			e.Name = report.Error
+			continue
+		}
 		// Whoever reads an event has typed no command, and pods have no systemd.
 		isAdvice := strings.HasPrefix(line, "Usage:") || strings.HasPrefix(line, "More:") || strings.Contains(line, "systemctl")
 		if line != "" && !isAdvice {

@@ -249,9 +249,7 @@ func (p *parameters) attach(ctx context.Context) error {
 
 // isOutage reports whether the store gave no answer. A refusal of the keys is an answer.
 func isOutage(err error) bool {
-	return slices.ContainsFunc([]string{"CV_UNREACHABLE", "CV_DEADLINE", "CV_UFS_FAILED"}, func(name string) bool {
-		return strings.Contains(err.Error(), "("+name+")")
-	})
+	return cv.Is(err, "CV_UNREACHABLE") || cv.Is(err, "CV_DEADLINE") || cv.Is(err, "CV_UFS_FAILED")
 }
 
 // servesFromCache reports whether a pod can start although attach() has failed.
