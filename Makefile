@@ -60,7 +60,7 @@ pkgs       := $(sort $(filter-out $(if $(rocks),rocksdb),$(foreach m,$(modules),
 pkg_cflags = $(if $(1),$(shell pkg-config --cflags $(1) | sed 's/-I/-isystem /g'))
 pkg_libs   = $(if $(1),$(shell pkg-config --libs $(1)))
 # Asked for once, when something is built: "make help" and "make deps" work on a machine that has nothing yet.
-needs_pkgs := $(if $(filter-out help help-all affected deps quickstart check check-long long-status servers format clean deb rpm lab lab-deps lab-smoke fresh python-check lint-python java-check java-deps rust-check rust-deps go-deps cv-kube image kubernetes kubernetes-check lint-kubernetes,$(or $(MAKECMDGOALS),all)),yes)
+needs_pkgs := $(if $(filter-out help help-all affected deps quickstart check check-long long-status servers format clean deb rpm release lab lab-deps lab-smoke fresh python-check lint-python java-check java-deps rust-check rust-deps go-deps cv-kube image kubernetes kubernetes-check lint-kubernetes,$(or $(MAKECMDGOALS),all)),yes)
 # (the Check library: for unit tests only. libmicrohttpd has the flags of GnuTLS)
 all_cflags := $(if $(needs_pkgs),$(if $(ROCKSDB),-isystem $(ROCKSDB)/include) $(call pkg_cflags,$(filter-out gnutls,$(pkgs)) $(shell pkg-config --exists check && echo check)))
 all_libs   := $(if $(needs_pkgs),$(if $(ROCKSDB),-L$(ROCKSDB)/lib -Wl$(comma)-rpath$(comma)$(ROCKSDB)/lib) $(if $(rocks),-lrocksdb) $(call pkg_libs,$(pkgs)) -lstdc++)
@@ -92,6 +92,8 @@ Building
   quickstart  build, start a cluster and mount a sample
   install     install below PREFIX (/usr/local)
   deb, rpm    packages, into build/deb or build/rpm
+  release     all packages, in signed repositories (KEY=your key in gpg)
+  site        the manual with a search, into build/site
   clean       remove build/
 
 Testing (see tests/README.md)
@@ -226,7 +228,7 @@ $(O)/bench/%: $(O)/obj/tests/bench/%.o $(libs)
 # Made by the programs from their own tables. SHARE_FROM: taken from there, where the programs built cannot run.
 pages := $(patsubst %,$(O)/share/man/%,cv.1 curvine.yaml.5 $(patsubst $(O)/bin/%,%.8,$(filter-out %/cv,$(programs))))
 shells := $(patsubst %,$(O)/share/completion/cv.%,bash zsh fish)
-.PHONY: install deb rpm
+.PHONY: install deb rpm release site
 define made
 @mkdir -p $(@D)
 $(Q)$(if $(SHARE_FROM),cat $(SHARE_FROM)/$(patsubst $(O)/share/%,%,$@),$(1)) > $@.tmp && mv $@.tmp $@
@@ -244,6 +246,18 @@ deb: ## packages for this Debian or Ubuntu, into build/deb
 	packaging/deb/build.sh
 rpm: ## packages for RHEL and its like, into build/rpm
 	packaging/rpm/build.sh
+
+release: ## all packages, with checksums and signed repositories, into build/release; as root (KEY=your key in gpg)
+	packaging/release/build
+
+build/site-tools/ready: packaging/site/requirements.txt
+	$(Q)$(PYTHON) -m venv --clear $(@D)
+	$(Q)$(@D)/bin/pip install -q --disable-pip-version-check --no-compile -r $<
+	@touch $@
+site: build/site-tools/ready $(O)/bin/cv ## the manual as web pages with a search, into build/site
+	@rm -rf build/site-source
+	$(Q)packaging/site/gather $(O)/bin/cv build/site-source
+	$(Q)build/site-tools/bin/mkdocs build --config-file build/site-source/mkdocs.yml --site-dir ../site
 
 ##@ Cleaning
 .PHONY: clean

@@ -286,7 +286,7 @@ lint-scripts:
 	@shellcheck --external-sources --severity=warning $(call scripts,bash|bats|/bin/sh) $(shell git ls-files '*.bash')
 	@flake8 $(call scripts,python3) tests/bats/*.py tests/posix/*.py tests/gateway/*.py tests/engines/*.py tests/clouds/mocks tests/load/campaign
 	@mypy --strict --scripts-are-modules --no-error-summary --cache-dir $(O)/lint/mypy tests/run-bats tests/check-assertions \
-	    tests/affected tests/check-text tests/bench/update-page \
+	    tests/affected tests/check-text tests/check-flags packaging/site/gather tests/bench/update-page \
 	    tests/bench/beside-refused tests/check-links tests/check-commands tests/gateway/gateway_client.py tests/gateway/cases tests/gateway/attached tests/gateway/differential
 	@tests/check-assertions
 
