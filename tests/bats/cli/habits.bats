@@ -131,6 +131,7 @@ PAIRS
         $arguments "$CLUSTER/lines" > theirs
         cmp ours theirs || { echo "$arguments"; false; }
     done
+    c fs head :/b/lines.txt -12 | cmp - <(head -12 "$CLUSTER/lines")
     c fs head -n 1 :/a/lines.txt :/b/lines.txt > ours
     printf '==> :/a/lines.txt <==\n1\n\n==> :/b/lines.txt <==\n1\n' | cmp ours -
     cv fs head -c "$CLUSTER/curvine.yaml" -1 :/b/lines.txt # still a configuration

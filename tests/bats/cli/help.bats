@@ -93,6 +93,20 @@ fits_80_columns() { ! awk 'length > 80 { print "too wide: " $0 }' <<<"$output" |
     cv version -o yaml | grep -q '^version: '
 }
 
+@test "abbreviations, hidden flags and shared letters keep working" {
+    for line in "fs ls -lahA --rec" "fs du -sh --max-depth 1" "fs find -maxdepth 1" "fs rm -Rf" "mount -O ro" \
+        "raft promote --force --node 1" "auth add --e 1d --js"; do
+        # shellcheck disable=SC2086
+        run -2 cv $line -Z
+        has "unknown option -Z"
+    done
+    run -2 cv fs head -c missing.yaml :/a
+    has "missing.yaml"
+    lacks "--bytes"
+    run -2 cv version -- --json
+    has "takes no arguments"
+}
+
 @test "results go to stdout, complaints to stderr" {
     cv config chek 2>err >out || true
     [ -s err ]
