@@ -15,7 +15,7 @@
 
 static void on_deadline(int signal_number)
 {
-    failure_report_deadline();
+    failure_report_deadline(); /* NOLINT(bugprone-signal-handler): it only writes a constant */
     _exit(CLI_FAILED);
 }
 
