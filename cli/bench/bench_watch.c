@@ -11,7 +11,7 @@
 #include "base/printable.h"
 #include "base/thread.h"
 #include "cli/bench/bench.h"
-#include "cli/interrupt.h"
+#include "cli/progress/interrupt.h"
 
 #define TICK_US          50000
 #define STALL_MS         120000u /* an fsync of a big file may take long */
@@ -51,7 +51,7 @@ static void *run(void *arg)
         if (now > watch.moved_ns + (watch.stopped ? STALL_STOPPED_MS : STALL_MS) * NS_PER_MS) {
             fputs(watch.live ? CLEAR_LINE : "", stderr);
             print_text(stderr, "cv bench: the target does not answer; when it does, remove %s\n", watch.leftovers);
-            _exit(CLI_FAILED);
+            _exit(failure_report(CLI_FAILED));
         }
         if (now >= shown_ns + (watch.live ? LIVE_MS : LINE_MS) * NS_PER_MS) {
             shown_ns = now;
@@ -61,7 +61,7 @@ static void *run(void *arg)
     return NULL;
 }
 
-/* Keeps cli/interrupt.c from ending the process. */
+/* Keeps cli/progress/interrupt.c from ending the process. */
 static void wait_for_tidying(void *arg)
 {
     for (;;)

@@ -8,16 +8,16 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/printable.h"
-#include "cli/connect.h"
-#include "cli/interrupt.h"
+#include "cli/ask/connect.h"
+#include "cli/progress/interrupt.h"
 #include "cli/mount/mount.h"
 #include "cli/mount/mount_state.h"
-#include "cli/mounts.h"
-#include "cli/process.h"
+#include "cli/host/mounts.h"
+#include "cli/host/process.h"
 #include "cli/sync/sync.h"
 #include "cli/trash/trash.h"
 #include "cli/mount/unmount.h"
-#include "cli/unsaved.h"
+#include "cli/ask/unsaved.h"
 #include "client/client_ask.h"
 #include "wire/meta_flags.h"
 
@@ -257,7 +257,7 @@ static int remove_attachment(struct cli *cli, struct curvine *cv, const struct r
         return cli_fail(cli, r, "--force, if that data may be lost", "detach :%s", path);
     if (r < 0 && answer.reason.n) {
         print_text(stderr, "cv umount: cannot detach :%s: " TEXT_FMT " (%s)\n", path, TEXT_ARG(answer.reason),
-                   cv_error_name(r));
+                   failure_name(r));
         return CLI_FAILED;
     }
     if (r == 0 && force && attachment->flags & ATTACHMENT_WRITEBACK && attachment->uri.n > strlen("gs:") &&
@@ -321,24 +321,13 @@ static int detach(struct cli *cli, const char *argument, bool force, bool yes, b
 
 int cmd_umount(struct cli *cli, int argc, char **argv)
 {
-    static const struct option options[] = {{"force", no_argument, NULL, 'f'},
-                                            {"lazy", no_argument, NULL, 'l'},
-                                            {"yes", no_argument, NULL, 'y'},
-                                            {"wait", no_argument, NULL, 'w'},
-                                            {0}};
-    enum unmount_how how = UNMOUNT_NORMAL;
-    bool yes = false, wait = false;
-    for (int c; (c = cli_option(cli, argc, argv, "flyw", options)) != -1;)
-        switch (c) {
-        case 'f': how = UNMOUNT_FORCE; break;
-        case 'l': how = how == UNMOUNT_FORCE ? how : UNMOUNT_LAZY; break;
-        case 'w': wait = true; break;
-        case 'y': yes = true; break;
-        default: return cli_option_status();
-        }
-    if (argc - optind != 1)
+    const enum unmount_how how = cli_flag(cli, "force")  ? UNMOUNT_FORCE
+                                 : cli_flag(cli, "lazy") ? UNMOUNT_LAZY
+                                                         : UNMOUNT_NORMAL;
+    const bool yes = cli_flag(cli, "yes"), wait = cli_flag(cli, "wait");
+    if (argc != 1)
         return cli_usage(cli, "expected :/PATH to detach, or DIR to unmount here");
-    const char *what = argv[optind];
+    const char *what = argv[0];
     if (strstr(what, "://"))
         return cli_usage(cli, "name the path it is attached at (cv mount shows it), not %s", what);
     return what[0] == ':' && what[1] == '/' ? detach(cli, what, how == UNMOUNT_FORCE, yes, wait)

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "base/printable.h"
-#include "cli/local.h"
+#include "cli/daemons/local.h"
 
 static char dir[PATH_MAX]; /* cli->dir keeps it */
 
@@ -27,7 +27,8 @@ static bool find_dir(struct cli *cli)
         return false;
     if (cli_is_local(cli, dir, sizeof(dir)))
         return true;
-    return !cli->config_path && (cli->dir || !cli_config_path(cli)) && local_dir(cli, dir, sizeof(dir)) == 0;
+    return !cli->config_path && (cli->dir || !cli_config_path(cli)) &&
+           config_local_dir(cli->dir, dir, sizeof(dir)) == 0;
 }
 
 static unsigned count_stopped(unsigned *ret_all)
