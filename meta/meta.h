@@ -110,6 +110,7 @@ enum meta_class {
     INNER(trash)       /* release entries of the trash that are old, or in the way: meta_trash_tick() */               \
     INNER(quota_walk)  /* give some names the quota of their directory: meta_quota.h */                                \
     INNER(end_session) /* arg: session. As session_close: it did not renew in time */                                  \
+    INNER(silence)     /* record which sessions have stopped or resumed renewing: meta_silence_is_due() */             \
     INNER(import)      /* names of an under file system: meta_request_import() */                                      \
     INNER(sweep)       /* names it has no longer: meta_request_sweep() */                                              \
     INNER(worker)      /* put a worker's row: meta_request_worker(). Nothing happens when it says so already */        \
@@ -730,5 +731,10 @@ uint64_t meta_digest(const struct meta *m);
 void meta_sessions(const struct meta *m,
                    bool (*each)(void *arg, uint64_t session, const struct meta_session_row *row, uint32_t handles),
                    void *arg);
+/* Sessions that do not renew their leases (op/meta_op_silence.c). [R] */
+bool meta_silence_is_due(const struct meta *m);
+bool meta_session_is_silent(const struct meta *m, uint64_t session); /* then a renewal must wait */
+/* We begin to lead: the table waits for each session that may hold a lease. */
+void meta_inherit_leases(const struct meta *m, struct leases *t);
 /* Not one that never was, nor one whose end is committed: an end that may still be taken back is none. [R] */
 bool meta_session_exists(const struct meta *m, uint64_t session);

@@ -356,6 +356,7 @@ static inline uint32_t inode_text_bytes(const struct meta_inode *i)
 }
 void put_inode(struct run *u, const struct meta_inode *i);
 void put_inode_unseen(struct run *u, const struct meta_inode *i); /* nothing that clients cache has changed */
+void put_session(struct run *u, uint64_t id, const struct meta_session_row *row);
 void put_no_inode(struct run *u, const struct meta_inode *i);
 void put_name(struct run *u, uint64_t parent, struct text name, uint64_t child, uint8_t type); /* child 0: remove */
 void put_row(struct run *u, enum meta_table table, struct text key, struct text value);

@@ -64,7 +64,8 @@ static struct lease_holder *holder_get(struct leases *t, uint64_t session)
 
 static void holder_free(struct leases *t, struct lease_holder *h)
 {
-    t->inherited -= h->inherited;
+    if (h->inherited)
+        h->inherited->count--;
     link_table_remove(&t->holders, &h->link);
     list_remove(&h->of_all);
     buf_fini(&h->queue);
@@ -104,20 +105,22 @@ void leases_missed(struct leases *t, uint64_t session, uint64_t shown_until_ns)
         h->shown_until_ns = shown_until_ns;
 }
 
-void leases_inherit(struct leases *t, uint64_t session)
+void leases_inherit(struct leases *t, uint64_t session, uint64_t silent_ns)
 {
     struct lease_holder *h = holder_get(t, session);
-    t->inherited++; /* without memory it never comes back, and changes wait for the whole lease */
+    struct lease_absent *absent = silent_ns ? &t->silent : &t->inherited;
+    absent->count++; /* without memory it never comes back, and changes wait for the whole lease */
+    absent->until_ns = max(absent->until_ns, silent_ns + t->session_ns);
     if (h)
-        h->inherited = true;
+        h->inherited = absent;
 }
 
-static void end_inheritance(struct leases *t, struct lease_holder *h)
+static void end_inheritance(struct lease_holder *h)
 {
-    if (!h->came_back || h->seen < h->number)
+    if (!h->inherited || !h->came_back || h->seen < h->number)
         return;
-    t->inherited -= h->inherited;
-    h->inherited = false;
+    h->inherited->count--;
+    h->inherited = NULL;
 }
 
 void leases_came_back(struct leases *t, uint64_t session)
@@ -126,12 +129,22 @@ void leases_came_back(struct leases *t, uint64_t session)
     if (!h)
         return;
     h->came_back = true;
-    end_inheritance(t, h);
+    end_inheritance(h);
 }
 
 bool leases_inheriting(const struct leases *t, uint64_t now_ns)
 {
-    return t->inherited && now_ns < t->inherited_until_ns;
+    return (t->inherited.count && now_ns < t->inherited.until_ns) || (t->silent.count && now_ns < t->silent.until_ns);
+}
+
+/* A client renews three times in a lease, and at once when it finds a new leader. */
+bool leases_is_silent(const struct leases *t, uint64_t session, uint64_t now_ns)
+{
+    const struct lease_holder *h = leases_holder(t, session);
+    const uint64_t renewal_ns = t->session_ns / 3;
+    if (h && h->number)
+        return now_ns + renewal_ns > h->until_ns;
+    return h && (h->inherited == &t->silent || now_ns + 2 * renewal_ns > t->inherited.until_ns);
 }
 
 /* ---- granting ---- */
@@ -327,7 +340,7 @@ void leases_changed(struct leases *t, struct lease_change *c, uint64_t key)
         list_for_each (e, &t->all_holders)
             leases_tell(t, c, list_entry(e, struct lease_holder, of_all)->link.key);
     if (leases_inheriting(t, c->now_ns))
-        c->ticket->deadline_ns = max(c->ticket->deadline_ns, t->inherited_until_ns);
+        c->ticket->deadline_ns = max(c->ticket->deadline_ns, t->inherited.until_ns);
 }
 
 void leases_wait_for_all(struct leases *t, struct lease_change *c)
@@ -342,7 +355,7 @@ void leases_wait_for_all(struct leases *t, struct lease_change *c)
 void leases_seen(struct leases *t, struct lease_holder *h, uint64_t stamp)
 {
     h->seen = max(h->seen, min(stamp, h->told));
-    end_inheritance(t, h);
+    end_inheritance(h);
 }
 
 /* A holder without leases has nothing to show once its connection is lost: it asks for its files again. */
@@ -385,8 +398,8 @@ void leases_reset(struct leases *t, uint64_t now_ns)
         lease_free(t, list_entry(e, struct lease, of_age));
     free(take(t->watches));
     free(take(t->cataloged));
-    t->inherited = 0;
-    t->inherited_until_ns = now_ns + t->session_ns;
+    t->inherited = (struct lease_absent){.until_ns = now_ns + t->session_ns};
+    t->silent = (struct lease_absent){0};
 }
 
 void leases_fini(struct leases *t)

@@ -38,19 +38,25 @@ struct lease_ticket {
     bool blind;           /* there was no memory to note whom it called: it waits until the deadline */
 };
 
+/* Sessions that may hold leases of an earlier leader, and have not come back. */
+struct lease_absent {
+    uint32_t count;
+    uint64_t until_ns;
+};
+
 /* A session that hears notices. */
 struct lease_holder {
     struct link link; /* key: the session */
     struct list of_all;
-    uint64_t number;              /* the stamp at which its stream of notices began; 0: it has none */
-    uint64_t until_ns;            /* unless it renews */
-    uint64_t shown_until_ns;      /* its kernel may show what notices before `number` have outdated */
-    uint64_t told, awaited, seen; /* stamps of the last notice queued, waited for, and acknowledged */
-    uint64_t catalogs;            /* meta_catalog.h: a bit for each attachment of which it got pages, by id */
-    uint8_t listens;              /* enum listens */
-    bool inherited;               /* it may hold leases of the leader before */
-    bool came_back;               /* and has told us its open files */
-    struct buf queue;             /* rec_notice */
+    uint64_t number;                /* the stamp at which its stream of notices began; 0: it has none */
+    uint64_t until_ns;              /* unless it renews */
+    uint64_t shown_until_ns;        /* its kernel may show what notices before `number` have outdated */
+    uint64_t told, awaited, seen;   /* stamps of the last notice queued, waited for, and acknowledged */
+    uint64_t catalogs;              /* meta_catalog.h: a bit for each attachment of which it got pages, by id */
+    uint8_t listens;                /* enum listens */
+    struct lease_absent *inherited; /* it may hold leases of the leader before, and counts there */
+    bool came_back;                 /* and has told us its open files */
+    struct buf queue;               /* rec_notice */
     uint32_t queued;
     void *line; /* the owner's name for its connection; NULL: lost */
 };
@@ -64,10 +70,9 @@ struct leases {
     struct link_table holders, keys;
     struct list all_holders, by_age;
     uint64_t bytes;
-    uint32_t inherited;
-    uint64_t inherited_until_ns;
-    struct watches *watches; /* meta_watch.h: one allocation; may be NULL */
-    uint64_t *cataloged;     /* meta_catalog.h: a bit for each inode that was in a page, by id; may be NULL */
+    struct lease_absent inherited, silent; /* the leases of silent sessions end sooner */
+    struct watches *watches;               /* meta_watch.h: one allocation; may be NULL */
+    uint64_t *cataloged; /* meta_catalog.h: a bit for each inode that was in a page, by id; may be NULL */
 };
 
 /* Errors: -ENOMEM. */
@@ -76,9 +81,12 @@ void leases_fini(struct leases *t);
 
 /* We begin to lead: forget everything. Changes then wait until each inherited session has come back, or a lease has passed. */
 void leases_reset(struct leases *t, uint64_t now_ns);
-void leases_inherit(struct leases *t, uint64_t session);
+/* silent_ns: no leader has renewed it since then; 0: not known. */
+void leases_inherit(struct leases *t, uint64_t session, uint64_t silent_ns);
 void leases_came_back(struct leases *t, uint64_t session);
 bool leases_inheriting(const struct leases *t, uint64_t now_ns);
+/* Has it missed a renewal, or is it slow to come back? */
+bool leases_is_silent(const struct leases *t, uint64_t session, uint64_t now_ns);
 
 /* The holder of a session; NULL: it never listened. */
 struct lease_holder *leases_holder(const struct leases *t, uint64_t session);

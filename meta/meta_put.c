@@ -308,3 +308,10 @@ void put_grant(struct run *u)
             key_of(value, meta_limit_encode(m->id_asked, value)));
     put_op(u, REDO_grant, 0, 0, m->id_asked);
 }
+
+void put_session(struct run *u, uint64_t id, const struct meta_session_row *row)
+{
+    uint8_t key[META_KEY_MAX], value[SESSION_ROW_MAX];
+    put_row(u, META_TABLE_session, key_of(key, meta_key_id(META_TABLE_session, id, key)),
+            key_of(value, meta_session_encode(row, value)));
+}

@@ -37,7 +37,8 @@ struct redo_header {
     KIND(write_commit, 19) KIND(attachment_add, 20) KIND(attachment_remove, 21) KIND(worker, 22)  \
     KIND(import, 23) KIND(sweep, 24) KIND(fence, 25) KIND(level, 26) KIND(attachment_set, 27) \
     KIND(record_put, 31) KIND(record_delete, 32) KIND(writeback, 33) KIND(clean, 34) \
-    KIND(locks_tell, 40) KIND(trash_purge, 41) KIND(changes, 44) KIND(quota, 47) KIND(replicas, 50)
+    KIND(locks_tell, 40) KIND(trash_purge, 41) KIND(changes, 44) KIND(quota, 47) KIND(replicas, 50) \
+    KIND(silence, 51)
 // clang-format on
 enum redo_kind {
 #define KIND(name, code) REDO_##name = code,
@@ -78,6 +79,7 @@ const char *redo_kind_name(uint8_t kind);
  *      session_open, session_close       the session
  *      record_put, record_delete                          its kind              bytes of the value
  *      locks_tell                        the session                            1 it uses locks
+ *      silence                           the session                            1 it is silent
  *      trash_purge                       the one that leaves the trash as an orphan (one that is restored: link)
  *      format                            the root         incarnation
  *      grant                                                                    the limit

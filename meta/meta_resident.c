@@ -26,12 +26,22 @@ static struct session *key_session(const struct meta *m, const struct row *r)
     return session_find(&m->sessions, get_be64(r->key + 1));
 }
 
-static void session_now(struct meta *m, struct session *s, bool open, uint32_t batch)
+static struct meta_session_row session_decoded(const struct row *r)
 {
+    struct meta_session_row row;
+    return !r->deleted && meta_session_decode(row_value(r), &row) == 0 ? row : (struct meta_session_row){0};
+}
+
+/* top NULL: no row in the layers, so what is committed. */
+static void session_now(struct meta *m, struct session *s, const struct row *top)
+{
+    const bool open = top ? !top->deleted : s->committed_open;
     if (open != s->now_open)
         m->sessions.open_sessions += open ? 1 : (uint64_t)-1;
     s->now_open = open;
-    s->batch = batch;
+    s->now_uses_locks = top ? session_decoded(top).uses_locks : s->uses_locks;
+    s->now_silent = top ? session_decoded(top).silent : s->committed_silent;
+    s->batch = top ? top->batch : 0;
 }
 
 /* A slot's row is what was executed last; r NULL: no row in the layers, so what is committed. */
@@ -99,9 +109,12 @@ static void session_close_handles(struct meta *m, struct session *s)
 
 static void session_committed(struct meta *m, struct session *s, const struct row *r)
 {
-    struct meta_session_row row;
+    const struct meta_session_row row = session_decoded(r);
+    if (row.silent && !s->committed_silent && m->leases.lock && m->leases.lock(m->leases.arg, &s->silent_ns))
+        m->leases.unlock(m->leases.arg);
     s->committed_open = !r->deleted;
-    s->uses_locks = !r->deleted && meta_session_decode(row_value(r), &row) == 0 && row.uses_locks;
+    s->committed_silent = row.silent;
+    s->uses_locks = row.uses_locks;
     if (r->deleted)
         session_close_handles(m, s);
     session_settle(&m->sessions, s);
@@ -168,7 +181,7 @@ void row_now(struct meta *m, const struct row *r, const struct row *top)
             log_fatal(-ENOMEM, "keep a session");
         if (!s)
             break;
-        session_now(m, s, top ? !top->deleted : s->committed_open, top ? top->batch : 0);
+        session_now(m, s, top);
         if (!s->now_open && !s->committed_open)
             session_close_handles(m, s);
         session_settle(&m->sessions, s);

@@ -75,6 +75,7 @@ int session_add(struct session_table *t, uint64_t id, struct text row, struct se
     s->slot_count = decoded.slots;
     s->holder = decoded.holder;
     s->told = true;
+    s->takes_leases = decoded.mount_point.n || decoded.caches;
     list_init(&s->handles);
     link_table_add(&t->sessions, &s->link, id);
     *ret = s;
@@ -90,6 +91,16 @@ void session_settle(struct session_table *t, struct session *s)
     session_set_replays(t, s, false);
     link_table_remove(&t->sessions, &s->link);
     session_free(s);
+}
+
+struct meta_session_row session_row(const struct session *s)
+{
+    struct meta_session_row row;
+    int r = meta_session_decode((struct text){(const char *)s->row, s->row_n}, &row);
+    assert(r == 0);
+    row.uses_locks = s->now_uses_locks;
+    row.silent = s->now_silent;
+    return row;
 }
 
 void session_has_told(struct session_table *t, struct session *s)

@@ -26,7 +26,10 @@ struct slot {
 struct session {
     struct link link; /* key: id */
     bool now_open, committed_open;
+    bool now_silent, committed_silent;
+    bool now_uses_locks;
     bool uses_locks;   /* as committed */
+    bool takes_leases; /* it is a mount, or has a name cache */
     bool replays;      /* it may have provisional changes that were undone, and has not sent them again yet */
     bool told;         /* this leader knows all its handles */
     bool seals;        /* OP_SEALS, as of its last open or reassert */
@@ -37,12 +40,14 @@ struct session {
     struct slot **slots;   /* each made at first use. After slot_count of them come SESSION_EXTRA_SLOTS */
     _Atomic bool awaited;  /* somebody has waited for one of its own directories since it last sent changes */
     uint64_t gave_back_ns; /* when it last gave one back to this leader */
+    uint64_t silent_ns;    /* when this master saw committed_silent begin, by the clock of the leases; 0: not known */
     struct list handles;   /* struct handle.of_session */
-    uint8_t *row;          /* encoded */
+    uint8_t *row;          /* encoded, as it was first seen: session_row() */
     uint32_t row_n;
     _Atomic uint64_t holder; /* as in the row; if that has none, the first key that has used it with this master */
 };
 
+#define SESSION_ROW_MAX     1024u
 #define SESSION_EXTRA_SLOTS 2u /* that of its log (meta_own.h); that of its provisional changes (meta_provisional.h) */
 
 static inline uint32_t session_provisional_slot(const struct session *s)
@@ -91,6 +96,7 @@ void session_table_fini(struct session_table *t);
 struct session *session_find(const struct session_table *t, uint64_t id);
 /* Errors: -ENOMEM. */
 int session_add(struct session_table *t, uint64_t id, struct text row, struct session **ret);
+struct meta_session_row session_row(const struct session *s); /* as executed */
 /* The leader before may have given any of them handles; this one is known to have told all it has. */
 void session_forget_told(struct session_table *t);
 void session_has_told(struct session_table *t, struct session *s);

@@ -20,7 +20,6 @@ int op_session_open(struct run *u)
 {
     const struct msg_session_open *msg = &u->q->message.session_open;
     struct msg_session_open_answer *a = &u->q->answer.session_open;
-    uint8_t key[META_KEY_MAX], value[1024];
     if (msg->host.n > META_NAME_MAX || msg->program.n > META_NAME_MAX || msg->mount_point.n > META_NAME_MAX)
         return -EINVAL;
     if (!u->m->has_root)
@@ -29,7 +28,7 @@ int op_session_open(struct run *u)
         return 0;
     int r = ids_left(u, 1);
     if (r == 0)
-        r = put_reserve(u, 1, sizeof(value) + 16);
+        r = put_reserve(u, 1, SESSION_ROW_MAX + 16);
     if (r < 0)
         return r;
     uint32_t slots = msg->slots ? min(msg->slots, u->m->options.slots) : u->m->options.slots;
@@ -42,8 +41,7 @@ int op_session_open(struct run *u)
                                          .caches = msg->caches && u->m->level >= META_LEVEL_PUBLISH,
                                          .holder = u->m->level >= META_LEVEL_KEYS ? u->q->rights.holder : 0};
     uint64_t id = id_take(u);
-    put_row(u, META_TABLE_session, key_of(key, meta_key_id(META_TABLE_session, id, key)),
-            key_of(value, meta_session_encode(&row, value)));
+    put_session(u, id, &row);
     put_op(u, REDO_session_open, id, 0, 0);
     a->session = id;
     a->slots = slots;

@@ -4,8 +4,7 @@
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"
 
-#define SESSION_BYTES 1024
-#define LISTED_MAX    1000u /* entries in an answer */
+#define LISTED_MAX 1000u /* entries in an answer */
 
 int op_lock(struct run *u)
 {
@@ -30,24 +29,13 @@ int op_lock(struct run *u)
     return 0;
 }
 
-static struct meta_session_row session_row(const struct run *u, uint64_t session)
-{
-    const struct session *s = session_find(&u->m->sessions, session);
-    struct meta_session_row row;
-    int r = meta_session_decode(key_of(s->row, s->row_n), &row);
-    assert(r == 0);
-    return row;
-}
-
 /* The session's row tells the next leader whether to wait for it. */
 static void put_uses_locks(struct run *u, bool uses)
 {
-    uint8_t key[META_KEY_MAX], value[SESSION_BYTES];
     uint64_t session = u->q->caller.session;
-    struct meta_session_row row = session_row(u, session);
+    struct meta_session_row row = session_row(session_find(&u->m->sessions, session));
     row.uses_locks = uses;
-    put_row(u, META_TABLE_session, key_of(key, meta_key_id(META_TABLE_session, session, key)),
-            key_of(value, meta_session_encode(&row, value)));
+    put_session(u, session, &row);
     put_op(u, REDO_locks_tell, session, 0, uses);
 }
 
@@ -74,7 +62,7 @@ int op_locks_tell(struct run *u)
             r = 0; /* it is refused below */
     if (r < 0 || u->dry)
         return r;
-    r = put_reserve(u, 1, SESSION_BYTES + META_KEY_MAX);
+    r = put_reserve(u, 1, SESSION_ROW_MAX + META_KEY_MAX);
     if (r == 0)
         r = buf_reserve(&u->q->data, msg->locks.bytes);
     if (r < 0)
@@ -105,7 +93,7 @@ int op_locks_tell(struct run *u)
 static void list_one(struct run *u, const struct locker *k, struct rec_lock l, bool waits)
 {
     struct msg_locks_list_answer *a = &u->q->answer.locks_list;
-    const struct meta_session_row row = session_row(u, k->link.key);
+    const struct meta_session_row row = session_row(session_find(&u->m->sessions, k->link.key));
     const struct rec_lock_entry e = {l, waits, k->link.key, row.host, row.mount_point};
     if (a->entries.count < LISTED_MAX && rec_lock_entry_append(&u->q->data, &e) == 0)
         a->entries = wire_list_of(&u->q->data, a->entries.count + 1);

@@ -383,9 +383,7 @@ struct sessions_walk {
 static bool sessions_tell(void *arg, struct session *s)
 {
     struct sessions_walk *w = arg;
-    struct meta_session_row row;
-    int r = meta_session_decode(key_of(s->row, s->row_n), &row);
-    assert(r == 0);
+    const struct meta_session_row row = session_row(s);
     return !s->now_open || w->each(w->arg, s->link.key, &row, s->handle_count);
 }
 

@@ -61,19 +61,11 @@ void master_leases_fini(struct master_leases *l)
     pthread_mutex_destroy(&l->lock);
 }
 
-/* Other sessions do not answer from leases. */
-static bool inherit(void *table, uint64_t session, const struct meta_session_row *row, uint32_t handles)
-{
-    if (row->mount_point.n || row->caches)
-        leases_inherit(table, session);
-    return true;
-}
-
 void master_leases_lead(struct master_leases *l, const struct meta *m)
 {
     pthread_mutex_lock(&l->lock);
     leases_reset(&l->table, clock_ns());
-    meta_sessions(m, inherit, &l->table);
+    meta_inherit_leases(m, &l->table);
     pthread_mutex_unlock(&l->lock);
 }
 

@@ -39,8 +39,8 @@
 #define ROUNDS_MAX 16   /* a request that finds its rows in the database's memory this often goes to a thread */
 #define ASKED_MAX  4096 /* names one request asks under file systems for: a path has no more */
 
-#define OWNER_MIN_NS (NS_PER_MS / 2) /* between looks at a directory that its owner is to give back */
-#define OWNER_MAX_NS (100 * NS_PER_MS)
+#define AGAIN_MIN_NS (NS_PER_MS / 2) /* between looks at a request that is OWNED or SILENT */
+#define AGAIN_MAX_NS (100 * NS_PER_MS)
 
 /* ---- back from the scribe ----------------------------------------------------------------------------------------- */
 
@@ -102,6 +102,9 @@ static int refuse(const struct net_request *q, uint64_t now)
     return master_peer_missed_failover(rpc_peer_user(q->rpc->peer), q->net->core->led_since_ns) ? -CV_NOT_LEADER : 0;
 }
 
+/* The outcome of a request says what comes next. With 0 or an error, that is its answer. */
+enum { EXECUTE = 1, FETCH = 2, LIST = 3, OWNED = 4, SILENT = 5 };
+
 /* [R] */
 static int renew_session(struct net_request *q, uint64_t now)
 {
@@ -114,6 +117,8 @@ static int renew_session(struct net_request *q, uint64_t now)
     master_sessions_heard(q->net->o->sessions, m.session, now);
     struct rpc_peer *peer = q->rpc->peer;
     q->holder = m.listens ? lease_line_renew(master_peer_line(rpc_peer_user(peer)), &q->net->post, peer, &m) : 0;
+    if (q->holder && meta_session_is_silent(q->net->core->meta, m.session))
+        return SILENT;
     top_post(q->net->o->top, ROW_CLIENT, m.session, m.report, false);
     master_watch_traffic(q->net->o->watch, rpc_peer_principal(peer)->subtree, m.report);
     return 0;
@@ -128,9 +133,7 @@ static void count_catalog_uses(struct net_request *q)
             master_import_used(q->net->o->import, &uses[i].listing, q->base.term);
 }
 
-/* [R] One request; the outcome says what comes next: 0 or an error: answer; EXECUTE, FETCH, LIST, OWNED. */
-enum { EXECUTE = 1, FETCH = 2, LIST = 3, OWNED = 4 };
-
+/* [R] Returns its outcome. */
 static int run_one(struct net_request *q, uint64_t now)
 {
     struct master_core *c = q->net->core;
@@ -238,7 +241,7 @@ static void list_names(struct net_request *q, uint64_t now)
     master_import_want(n->o->import, &q->wait);
 }
 
-static void owner_waited(struct loop_timer *timer)
+static void look_again(struct loop_timer *timer)
 {
     struct net_request *q = container_of(timer, struct net_request, idle_timer);
     hops_note(&q->hops, HOP_leases, loop_now(q->net->loop));
@@ -249,13 +252,11 @@ static void owner_waited(struct loop_timer *timer)
 }
 
 /* Off the lock: it holds nothing meanwhile and begins anew, which repeats the call. */
-static void wait_for_owner(struct net_request *q, uint64_t now)
+static void look_again_soon(struct net_request *q, uint64_t now)
 {
-    COUNT(q->net, own_waits, !q->called);
-    q->called = true;
     rpc_request_park(q->rpc);
-    loop_timer_init(&q->idle_timer, owner_waited);
-    loop_timer_start(q->net->loop, &q->idle_timer, now + min(OWNER_MIN_NS + (now - q->received_ns) / 4, OWNER_MAX_NS));
+    loop_timer_init(&q->idle_timer, look_again);
+    loop_timer_start(q->net->loop, &q->idle_timer, now + min(AGAIN_MIN_NS + (now - q->received_ns) / 4, AGAIN_MAX_NS));
 }
 
 /* Off the lock: send each where its outcome says. */
@@ -272,7 +273,12 @@ static void dispatch(struct net_request *q, struct master_chain *to_scribe, uint
     } else if (q->outcome == FETCH) {
         fetch(q, now);
     } else if (q->outcome == OWNED) {
-        wait_for_owner(q, now);
+        COUNT(q->net, own_waits, !q->called);
+        q->called = true;
+        look_again_soon(q, now);
+    } else if (q->outcome == SILENT) {
+        master_scribe_end_silence(q->net->scribe);
+        look_again_soon(q, now);
     } else if (q->outcome == LIST) {
         list_names(q, now);
     } else if (q->outcome < 0 && q->op != MASTER_OP_session_renew) {

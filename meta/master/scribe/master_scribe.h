@@ -82,6 +82,8 @@ int master_scribe_push(struct master_scribe *s, struct master_chain *chain);
 
 /* Any thread while requests may be pushed: there is something the master has to ask of itself (a worker's row). */
 void master_scribe_poke(struct master_scribe *s);
+/* Any thread: the renewal of a silent session waits. */
+void master_scribe_end_silence(struct master_scribe *s);
 /* Any thread: a read waits for this batch, which may be open and have provisional changes only. */
 void master_scribe_hurry(struct master_scribe *s, uint64_t batch);
 

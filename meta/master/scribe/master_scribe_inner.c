@@ -53,6 +53,9 @@ static bool inner_next(struct master_scribe *s)
     } else if (s->expired_count) {
         meta_request_inner(&s->inner, META_OP_end_session, s->expired[--s->expired_count]);
         COUNT(s, sessions_expired, 1);
+    } else if (atomic_exchange(&s->checks_silence, false) && meta_silence_is_due(m)) {
+        s->checks_silence = true; /* there may be more */
+        meta_request_inner(&s->inner, META_OP_silence, 0);
     } else if (s->o.workers && master_workers_next_row(s->o.workers, &s->inner_worker)) {
         meta_request_worker(&s->inner, &s->inner_worker.row);
     } else {
@@ -99,6 +102,12 @@ void master_scribe_poke(struct master_scribe *s)
 {
     if (!atomic_exchange(&s->poked, true))
         loop_post(s->loop, &s->poke);
+}
+
+void master_scribe_end_silence(struct master_scribe *s)
+{
+    s->checks_silence = true;
+    master_scribe_poke(s);
 }
 
 void master_scribe_hurry(struct master_scribe *s, uint64_t batch)
@@ -179,6 +188,7 @@ void scribe_inner_tick(struct master_scribe *s)
     if (scribe_state(s) != SCRIBE_LEADING || s->stopping)
         return;
     trash_tick(s, now);
+    s->checks_silence = true;
     bool late = now - s->core->led_since_ns > timeout_ns;
     if (!s->purge_allowed && (late || meta_all_told(s->core->meta))) {
         s->purge_allowed = true;

@@ -118,6 +118,7 @@ struct master_scribe {
     struct loop_job poke;
     uint64_t expired[SCRIBE_EXPIRE_MAX];
     uint32_t expired_count;
+    _Atomic bool checks_silence; /* a session may have stopped or resumed renewing */
 
     struct scribe_snapshot snapshot;
     struct { /* one backup at a time: master_scribe_backup.c */

@@ -22,7 +22,6 @@ ALL = [*(f"{how}-{kind}" for how in ("kill", "freeze", "slow") for kind in DAEMO
 OUTAGE_SECONDS = 45  # longer than five attempts
 FENCED_SECONDS = 7  # a call may wait for the fences of two steps
 RECOVERY_SECONDS = 1
-LEASE_SECONDS = 3
 REPLACE_A_PROCESS = ("kill", "wipe", "restart")
 SPARE_NOBODY = ("restore-master", "kill-gateway", "kill-store")  # they cannot run once some hosts are spared
 
@@ -78,8 +77,6 @@ class Faults:
         print(clock(time.time()), "  undone")
         self.cluster.wait_until_whole()
         fault.ended = time.time() + (FENCED_SECONDS if kind == "store" else RECOVERY_SECONDS)
-        if name == "kill-gateway":  # each new leader waits for its leases again, and the limit of a pause allows for two such waits
-            time.sleep(LEASE_SECONDS)
 
     def kill(self, daemon: Daemon, seconds: float) -> None:
         if daemon.kind == "mount":

@@ -205,7 +205,7 @@ static void change_leader(void)
         forget(&w.requests[i]);
     leases_reset(&w.table, w.now_ns);
     for (unsigned i = 0; i < HOSTS && w.mutant != NEW_LEADER_AT_ONCE; i++)
-        leases_inherit(&w.table, session_of(&w.hosts[i]));
+        leases_inherit(&w.table, session_of(&w.hosts[i]), 0);
 }
 
 /* ---- the run ---- */
@@ -317,7 +317,7 @@ TEST(a_change_waits_until_a_mount_that_missed_its_notice_has_checked_its_open_fi
         ck_ok(leases_init(&t, LEASE_MS, send_nothing));
         leases_reset(&t, 1);
         if (new_leader)
-            leases_inherit(&t, 1);
+            leases_inherit(&t, 1, 0);
         else
             leases_renew(&t, 1, LISTENS_LEASES, &lines[0], 1);
         leases_changed(&t, &c, 0);

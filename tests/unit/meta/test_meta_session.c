@@ -4,6 +4,7 @@
 
 #include <fcntl.h>
 
+#include "base/clock.h"
 #include "wire/meta_flags.h"
 
 static struct rig g;
@@ -191,5 +192,90 @@ TEST(meta_session_sessions_can_be_listed)
     rig_open_session(&g, 0);
     meta_sessions(g.m, count_session, &n);
     ck_assert_int_eq(n, 3);
+    rig_fini(&g);
+}
+
+/* --- silent sessions --- */
+
+static struct leases leases;
+static uint64_t now_ms;
+
+static struct leases *lock_leases(void *arg, uint64_t *ret_now_ns)
+{
+    *ret_now_ns = now_ms * NS_PER_MS;
+    return &leases;
+}
+
+static void unlock_leases(void *arg)
+{
+}
+
+static void renews_at(uint64_t ms, uint64_t session)
+{
+    now_ms = ms;
+    ck_assert(leases_renew(&leases, session, LISTENS_LEASES, NULL, ms * NS_PER_MS));
+}
+
+static uint64_t mount_begins(void)
+{
+    rig_init(&g, NULL);
+    ck_ok(leases_init(&leases, 3000, NULL));
+    meta_on_leases(g.m, &(struct meta_lease_lock){lock_leases, unlock_leases});
+    ck_ok(SEND(&g, session_open, .mount_point = TEXT("/m")));
+    const uint64_t mount = g.q.answer.session_open.session;
+    rig_commit(&g);
+    renews_at(1000, mount);
+    return mount;
+}
+
+/* Returns when its changes no longer wait. */
+static uint64_t leader_begins_at(uint64_t ms)
+{
+    leases_reset(&leases, ms * NS_PER_MS);
+    meta_inherit_leases(g.m, &leases);
+    for (now_ms = ms; leases_inheriting(&leases, ms * NS_PER_MS);)
+        ms++;
+    return ms;
+}
+
+static bool records_at(uint64_t ms)
+{
+    now_ms = ms;
+    const bool is_due = meta_silence_is_due(g.m);
+    ck_ok(rig_inner(&g, META_OP_silence, 0));
+    return is_due;
+}
+
+TEST(meta_session_all_leaders_together_wait_one_lease_for_a_dead_client)
+{
+    mount_begins();
+    ck_assert(!records_at(3000));
+    ck_assert_uint_eq(leader_begins_at(3000), 6300);
+    ck_assert(!records_at(4000) && records_at(4200));
+    rig_commit(&g);
+    ck_assert_uint_eq(leader_begins_at(6000), 7500);
+    ck_assert(!records_at(6000));
+    ck_assert_uint_eq(leader_begins_at(9000), 9000);
+    leases_fini(&leases);
+    rig_fini(&g);
+}
+
+TEST(meta_session_a_silent_client_gets_no_lease_that_the_next_leader_would_miss)
+{
+    const uint64_t mount = g.head.session = mount_begins();
+    ck_ok(SEND(&g, locks_tell, .round = 1));
+    g.m->level = META_LEVEL_SILENCE - 1;
+    ck_assert(!records_at(3500));
+    g.m->level = META_LEVEL_SILENCE;
+    ck_assert(records_at(3500) && meta_session_is_silent(g.m, mount));
+    renews_at(3600, mount);
+    ck_assert(!records_at(3600));
+    ck_ok(SEND(&g, locks_tell, .round = 2));
+    rig_commit(&g);
+    ck_assert(records_at(3700) && meta_session_is_silent(g.m, mount));
+    rig_commit(&g);
+    ck_assert(!meta_session_is_silent(g.m, mount) && session_find(&g.m->sessions, mount)->uses_locks);
+    ck_assert_uint_eq(leader_begins_at(5000), 8300);
+    leases_fini(&leases);
     rig_fini(&g);
 }
