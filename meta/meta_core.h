@@ -183,7 +183,7 @@ struct meta {
     _Atomic uint64_t cache_bytes; /* meta_set_cache_bytes() */
     uint64_t writeback_heard_ns,
         writeback_changed_ns[WRITEBACK_CHANGED_SLOTS]; /* the last report; see writeback_changed_at() */
-    uint64_t writeback_removed_ns[WRITEBACK_CHANGED_SLOTS], writeback_removed_anywhere_ns; /* writeback_past.c */
+    uint64_t writeback_removed_ns[WRITEBACK_CHANGED_SLOTS], writeback_removed_anywhere_ns; /* rounds_past.c */
     struct record_set records[RECORD_KINDS_MAX];
     struct fresh listed, looked; /* directories that were listed whole; names that were seen there */
     struct fresh guessed;        /* directories whose listing nobody had asked for; UINT64_MAX: nor any before */

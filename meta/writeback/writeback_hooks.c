@@ -3,9 +3,8 @@
 #include <fcntl.h>
 
 #include "meta/writeback/writeback_inbox.h"
-#include "meta/writeback/writeback_index.h"
 #include "meta/writeback/writeback_record.h"
-#include "meta/writeback/writeback_round.h"
+#include "meta/writeback/writeback_rounds.h"
 #include "wire/meta_flags.h"
 
 #define UPLOADING_NS    (10000 * WRITEBACK_MS) /* since a worker last reported progress */
@@ -46,8 +45,7 @@ static void queue(struct run *u, struct meta_inode *i, uint32_t marks)
             marks & MARK_CARRIED && is_cached(u, i->attachment) ? u->now_ns | 1 : u->now_ns + WRITEBACK_DELAY_NS;
     i->writeback_name = writeback_name_of(i);
     i->writeback_flags = (i->writeback_flags & ~(uint32_t)(MARK_SAVED | MARK_PLACED)) | marks;
-    if (u->logged && writeback_tally(u, i->attachment).round_state == ROUND_CUTTING) /* it may be older than the cut */
-        writeback_round_spoil(u, i->attachment);
+    rounds_queued(u, i);
 }
 
 void writeback_mark(struct run *u, struct meta_inode *i, uint32_t marks)
@@ -138,19 +136,6 @@ void writeback_written(struct run *u, struct meta_inode *i)
     writeback_account(u, &before, i);
 }
 
-/* If this row does not fit now, write-back records the mark when it next looks at the file. */
-void writeback_reopened(struct run *u, struct meta_inode *i)
-{
-    if (!writeback_has_rounds(u, i->attachment) || !writeback_is_lacking(i) || !i->writeback_bytes ||
-        i->writeback_flags & MARK_REOPENED || was_answered(u) || u->provisional || WRITEBACK_MUTANT(reopened_left_out))
-        return;
-    if (WRITEBACK_MUTANT(reopening_forgotten) || put_reserve(u, 1, PUT_INODE_BYTES) < 0)
-        return;
-    i->writeback_flags |= MARK_REOPENED;
-    put_inode_unseen(u, i);
-    put_op(u, REDO_writeback, i->id, 0, 0);
-}
-
 /* Only a queued inode has marks. So a file that may yet get its first name (O_TMPFILE) is queued, with nothing to save. */
 void writeback_failed(struct run *u, struct meta_inode *i, bool failed)
 {
@@ -224,15 +209,7 @@ int writeback_see_leaving(struct run *u, struct meta_inode *i, char key[META_ORI
 {
     if (!writeback_has_place(u, i))
         return 0;
-    int r = writeback_has_rounds(u, i->attachment) ? writeback_past_prepare(u, i) : 0;
-    return r < 0 ? r : origin_pin(u, i, key);
-}
-
-/* A job that removes its files before they arrive needs rounds, too, or the store would never get any. */
-static bool leaving_needs_round(const struct run *u, const struct meta_inode *i, bool removed)
-{
-    const bool was_due = i->writeback_due_ns && i->writeback_since_ns + WRITEBACK_DELAY_NS < u->now_ns;
-    return i->nlink && (i->ufs_at.n || (removed && (was_due || i->writeback_bytes >= WRITEBACK_LARGE_BYTES)));
+    return rounds_see_leaving(u, i) ?: origin_pin(u, i, key);
 }
 
 /* The ledger waits for quiet after this. If the file was new, the next ones may be temporary, too. */
@@ -281,11 +258,8 @@ void writeback_left(struct run *u, struct meta_inode *i, struct text new_name)
         return;
     }
     const struct meta_inode before = *i;
-    if (leaving_needs_round(u, i, !new_name.n))
-        writeback_round_want(u, i->attachment, u->now_ns + WRITEBACK_DELAY_NS);
-    if (writeback_has_rounds(u, i->attachment))
-        writeback_past_note(u, i, !new_name.n);
-    else if (i->nlink && writeback_has_ledger(u, i->attachment))
+    rounds_left(u, i, !new_name.n);
+    if (i->nlink && writeback_has_ledger(u, i->attachment))
         note_departure(u, i);
     if (new_name.n) {
         i->writeback_name = new_name;
@@ -394,11 +368,7 @@ bool writeback_may_open_removed(const struct session *s, const struct meta_inode
 bool writeback_is_cutting(const struct run *u, uint32_t attachment)
 {
     const struct meta_writeback_tally tally = writeback_tally(u, attachment);
-    const bool due =
-        tally.round_wanted_ns && max(tally.round_wanted_ns, tally.round_rest_ns) <= u->now_ns + WRITEBACK_DELAY_NS / 4;
-    return !writeback_paused(u, &tally) &&
-           ((tally.cut_wanted_ns && !tally.outdated) || tally.round_state == ROUND_CUTTING ||
-            (due && tally.round_state != ROUND_SENDING));
+    return !writeback_paused(u, &tally) && ((tally.cut_wanted_ns && !tally.outdated) || rounds_is_cutting(u, &tally));
 }
 
 bool writeback_is_waste(const struct run *u, const struct meta_inode *i)
@@ -464,8 +434,7 @@ void writeback_attached(struct run *u, uint32_t attachment)
     writeback_tally_put(u, attachment,
                         &(struct meta_writeback_tally){.incarnation = u->m->incarnation,
                                                        .generation = writeback_gets_ledger(u, attachment)});
-    if (writeback_has_index(u, attachment))
-        registry_find(&u->m->tallies, attachment)->indexed = INDEXED_ALL;
+    rounds_attached(u, attachment);
 }
 
 void writeback_detached(struct run *u, uint32_t attachment)

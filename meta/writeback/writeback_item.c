@@ -5,7 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "meta/writeback/writeback_round.h"
+#include "meta/writeback/writeback_rounds.h"
 
 #define RENEWAL_NS (3000 * WRITEBACK_MS) /* a worker that lives renews its lease sooner */
 #define ITEM_ROWS  32u
@@ -51,14 +51,15 @@ void writeback_restamp(struct run *u, const struct meta_inode *before, const str
 }
 
 /* The key of its path, put together on the way up. A directory above it that intends to move counts as moved. */
-static int see_path(struct writeback_item *t, bool at_cut, char bytes[META_UFS_AT_MAX], struct text *ret)
+int writeback_item_path(struct writeback_item *t, int (*amend)(struct run *, struct meta_inode *),
+                        char bytes[META_UFS_AT_MAX], struct text *ret)
 {
     struct meta_inode n = t->inode;
     struct meta_writeback_row above = {0};
     uint32_t end = META_UFS_AT_MAX - 1, at = end, mark = see_mark(t->u);
     *ret = (struct text){0};
     for (bool slash = false; n.id != t->attachment->attachment.inode; slash = true) {
-        int r = at_cut ? writeback_past_see(t->u, &n) : 0;
+        int r = amend ? amend(t->u, &n) : 0;
         if (r < 0)
             return r;
         struct text name = above.intent == INTENT_MOVE ? above.new_key : writeback_name_of(&n);
@@ -85,11 +86,6 @@ static int see_path(struct writeback_item *t, bool at_cut, char bytes[META_UFS_A
     }
     *ret = (struct text){bytes + at, end - at};
     return 0;
-}
-
-int writeback_item_path_at_cut(struct writeback_item *t, char bytes[META_UFS_AT_MAX], struct text *ret)
-{
-    return see_path(t, true, bytes, ret);
 }
 
 struct text writeback_item_staging(struct writeback_item *t)
@@ -133,9 +129,9 @@ static int see_item(struct writeback_item *t, struct run *u, uint64_t inode, boo
     if (r < 0)
         return r == -ENAMETOOLONG ? 0 : r;
     t->at = writeback_object_of(&t->inode);
-    r = t->inode.nlink && !(t->inode.flags & INODE_STAGED) ? see_path(t, false, t->path_bytes, &t->path) : 0;
+    r = t->inode.nlink && !(t->inode.flags & INODE_STAGED) ? writeback_item_path(t, NULL, t->path_bytes, &t->path) : 0;
     t->wanted = t->row.intent ? t->row.new_key : writeback_is_member(&t->inode) ? t->row.round_key : t->path;
-    t->below_queued |= writeback_member_has_moved(t);
+    t->below_queued |= writeback_is_member(&t->inode) && !text_equal(t->path, t->wanted);
     return r;
 }
 
@@ -165,8 +161,7 @@ void writeback_item_put(struct writeback_item *t, uint64_t due_ns, bool news)
 {
     struct meta_inode *i = &t->inode;
     i->writeback_due_ns = due_ns;
-    if (writeback_has_rounds(t->u, i->attachment))
-        writeback_member_put(t);
+    rounds_item_put(t);
     i->writeback_flags &= ~(uint32_t)(MARK_BUSY | MARK_BLOCKED | MARK_INTENT | (t->row.step ? 0 : MARK_HELD));
     if (due_ns) {
         i->writeback_flags |=
@@ -257,15 +252,6 @@ void writeback_item_set_object(struct writeback_item *t, struct rec_writeback_ob
     t->inode.ufs_length = o.size;
     t->inode.ufs_mtime_ns = o.mtime_ns;
     t->at = o;
-}
-
-int writeback_gate_is_early(struct run *u, const struct meta_inode *i)
-{
-    struct meta_writeback_row row;
-    if (!writeback_has_writers(u, i))
-        return 0;
-    int r = writeback_row_see(u, i, &row);
-    return r == -CV_BAD_FORMAT ? 0 : r < 0 ? r : writeback_is_early(&row);
 }
 
 /* The gate of a large upload lasts as long as its step. */

@@ -18,7 +18,7 @@
  *      writeback_inbox.c    what operations tell the ledger
  *      writeback_record.c   headers that the store has not got yet
  *      writeback_item.c     a queued inode with its keys
- *      writeback_member.c   a member of a round         writeback_past.c    names that are gone
+ *      writeback_claims.c   who has a key               writeback_staging.c who owns a staging key
  *      writeback_inode.c    what an inode row tells
  *      writeback_lanes.c    rows
  */
@@ -27,12 +27,11 @@
 #include "meta/writeback/writeback.h"
 #include "wire/writeback_flags.h"
 
-#define WRITEBACK_MS       1000000ull
-#define WRITEBACK_DELAY_NS (1000 * WRITEBACK_MS) /* a change waits so long for the next one, such as a rename */
-#define WRITEBACK_EARLY_NS (100 * WRITEBACK_MS)  /* the same for the files of writeback_early.c */
-#define WRITEBACK_WINDOW   128u                  /* inodes at the head of the queue that one request looks at */
-#define WRITEBACK_GATE_ATTEMPTS                                                                                        \
-    5 /* an upload that failed so often holds back only markers, and what was renamed with it */
+#define WRITEBACK_MS        1000000ull
+#define WRITEBACK_DELAY_NS  (1000 * WRITEBACK_MS) /* a change waits so long for the next one, such as a rename */
+#define WRITEBACK_EARLY_NS  (100 * WRITEBACK_MS)  /* the same for the files of writeback_early.c */
+#define WRITEBACK_WINDOW    128u                  /* inodes at the head of the queue that one request looks at */
+#define WRITEBACK_SCAN_PAGE 1024u                 /* the base still has the rows that were removed lately */
 
 /* Deliberate bugs, which only the simulations in tests/unit/meta switch on. */
 #ifndef WRITEBACK_MUTANT
@@ -53,7 +52,7 @@ enum writeback_lane {
     LANE_BELOW,       /* the same as LANE_CLAIM */
     LANE_TARGET,      /* two hashes of a key: the inode whose INTENT_MOVE leads there */
     LANE_STAGED = 12, /* 0, inode: a staged file that may have written blocks. In all modes, from level 12 on */
-    LANE_INDEX,       /* in mode fs: writeback_index.h */
+    LANE_INDEX,       /* in mode fs: rounds_index.h */
     /* While a round runs. */
     LANE_MEMBER = 16, /* stage and time of the last change, inode */
     LANE_RESERVED,    /* two hashes of a key: the member that is to write it */
@@ -152,8 +151,9 @@ struct writeback_item {
 int writeback_item_see(struct writeback_item *t, struct run *u, uint64_t inode);
 /* The same for one that need not be queued. */
 int writeback_item_see_any(struct writeback_item *t, struct run *u, uint64_t inode);
-/* While a round is cut: the key that its path stood for at the cut. */
-int writeback_item_path_at_cut(struct writeback_item *t, char bytes[META_UFS_AT_MAX], struct text *ret);
+/* The key that its path stands for. amend (may be NULL) can give each inode on the way another name and parent. */
+int writeback_item_path(struct writeback_item *t, int (*amend)(struct run *, struct meta_inode *),
+                        char bytes[META_UFS_AT_MAX], struct text *ret);
 int writeback_row_see(struct run *u, const struct meta_inode *i,
                       struct meta_writeback_row *ret); /* texts last until the next see_* */
 /* Reserve memory for one item, its claims, one other inode, and `rows` more removals. */
@@ -173,8 +173,6 @@ struct rec_writeback_object writeback_item_spare(const struct writeback_item *t)
 void writeback_item_set_spare(struct writeback_item *t, struct rec_writeback_object o);
 void writeback_item_set_object(struct writeback_item *t, struct rec_writeback_object o);
 void writeback_item_put_gate(struct writeback_item *t);
-/* Has it a gate only because its upload has begun early, and is it still open? Then it holds nobody back. 1 or 0. */
-int writeback_gate_is_early(struct run *u, const struct meta_inode *i);
 /* Does it wait for the lease of a silent worker, or for the fence after a step? That ends by itself, so callers' deadlines do not count. */
 bool writeback_is_fenced(const struct writeback_item *t);
 /* For how long the worker of its running step has not renewed its lease. */
@@ -296,8 +294,6 @@ struct text writeback_name_of(const struct meta_inode *i);
 
 /* The last change that its next step would bring to the store. The ctime of a clean file may be the store's. */
 uint64_t writeback_changed_ns(const struct meta_inode *i);
-/* *ret: the directory that is the scope of this marker; 0 if it is no marker. */
-int writeback_scope_see(struct run *u, const struct meta_inode *i, uint64_t *ret);
 
 /* --- writeback_lanes.c --- */
 bool writeback_has_ledger(const struct run *u, uint32_t attachment);
@@ -326,14 +322,25 @@ int writeback_window_see(struct run *u, uint32_t attachment, struct writeback_wi
 /* The number in a row of LANE_CLAIM or LANE_GATE; 0 if there is no row. */
 int writeback_number_see(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
                          uint64_t *ret);
+int writeback_number_at(struct run *u, struct text key, uint64_t *ret);
 /* A directory's key has no final '/' here, and differs from a file's of the same name. */
 struct writeback_place writeback_claim_place(struct text key, bool directory);
-void writeback_claim(struct run *u, const struct meta_inode *i, struct text key);
-void writeback_unclaim(struct run *u, const struct meta_inode *i, struct text key);
 void writeback_number_put(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p,
                           uint64_t number);
 void writeback_lane_remove(struct run *u, uint32_t attachment, enum writeback_lane lane, struct writeback_place p);
 void writeback_row_put(struct run *u, const struct meta_inode *i, const struct meta_writeback_row *row);
+
+struct meta_writeback_tally writeback_tally(const struct run *u, uint32_t attachment);
+void writeback_tally_put(struct run *u, uint32_t attachment, const struct meta_writeback_tally *tally);
+void writeback_tally_count(struct meta_writeback_tally *tally, const struct meta_inode *i, int sign);
+uint8_t writeback_paused(const struct run *u,
+                         const struct meta_writeback_tally *tally); /* enum writeback_pause, or 0 */
+/* The write-back fields of an inode have changed: adjust queue and tally. */
+void writeback_account(struct run *u, const struct meta_inode *before, const struct meta_inode *after);
+
+/* --- writeback_claims.c --- */
+void writeback_claim(struct run *u, const struct meta_inode *i, struct text key);
+void writeback_unclaim(struct run *u, const struct meta_inode *i, struct text key);
 /* LANE_TARGET. Inode 0: no row. */
 int writeback_target_see(struct run *u, uint32_t attachment, struct text key, uint64_t *ret);
 void writeback_target_put(struct run *u, uint32_t attachment, struct text key, uint64_t inode);
@@ -349,14 +356,6 @@ void writeback_note_changed(const struct run *u, struct text key); /* sets both 
 /* The row of a key in the ledger. Returns 1, or 0 if it has none. */
 int writeback_key_row_see(struct run *u, uint32_t attachment, struct text key, bool directory,
                           struct meta_ledger_key *ret);
-
-struct meta_writeback_tally writeback_tally(const struct run *u, uint32_t attachment);
-void writeback_tally_put(struct run *u, uint32_t attachment, const struct meta_writeback_tally *tally);
-void writeback_tally_count(struct meta_writeback_tally *tally, const struct meta_inode *i, int sign);
-uint8_t writeback_paused(const struct run *u,
-                         const struct meta_writeback_tally *tally); /* enum writeback_pause, or 0 */
-/* The write-back fields of an inode have changed: adjust queue and tally. */
-void writeback_account(struct run *u, const struct meta_inode *before, const struct meta_inode *after);
 
 /* --- writeback_hooks.c --- */
 /* Unsaved bytes of an attachment, but for one inode. Only the head of the queue is looked at: the rest counts as coming. */

@@ -90,12 +90,6 @@ struct rec_writeback_object writeback_original_of(const struct writeback_item *t
     return t->row.predecessor ? (struct rec_writeback_object){0} : t->at;
 }
 
-bool writeback_is_original(const struct writeback_item *t, struct text key)
-{
-    return text_equal(key, writeback_original_of(t).key) ||
-           (t->inode.writeback_flags & MARK_TWIN && text_equal(key, t->row.spare_key));
-}
-
 bool writeback_step_inherits(const struct meta_inode *i, uint8_t step, struct text key)
 {
     return step && step != WRITEBACK_DELETE &&

@@ -39,8 +39,6 @@ static inline bool writeback_spare_is_original(const struct writeback_item *t)
 }
 /* What its successor would inherit from. No key: nothing, or not yet. */
 struct rec_writeback_object writeback_original_of(const struct writeback_item *t);
-/* Is the item's object at this key that one, or the source of its copy? */
-bool writeback_is_original(const struct writeback_item *t, struct text key);
 /* Does this step of an inode with a predecessor inherit? A spill does not. */
 bool writeback_step_inherits(const struct meta_inode *i, uint8_t step, struct text key);
 /* Will the file's later objects inherit from the one that the item's step writes? After a copy to a staging key, the source may count. */

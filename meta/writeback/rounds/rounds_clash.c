@@ -3,14 +3,14 @@
  * A file system, and many a bucket, cannot have "x" and "x/" at once, nor delete "x/" while keys lie below it. So a step waits for the
  * inode whose old key is in its way, and asks that inode to hurry or to move to a staging key. Changes nothing.
  *
- * The index (writeback_index.h) has the keys below a directory. A search reads only its first page: those keys go, and the next ones
+ * The index (rounds_index.h) has the keys below a directory. A search reads only its first page: those keys go, and the next ones
  * take their place. So the cost depends on neither the length of the queue nor the depth of the keys.
  *
  * Changes of names that go to the store first cannot clash: each is complete before the next one begins.
  */
 #include "base/bound.h"
 #include "meta/writeback/rounds/rounds_plan.h"
-#include "meta/writeback/writeback_index.h"
+#include "meta/writeback/rounds/rounds_index.h"
 
 static int see_claim(const struct writeback_item *t, struct text key, bool directory, uint64_t *ret)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Between the attempts of an early step (writeback_early.c), the rules are asked what they would do without it. */
 #include "meta/writeback/rounds/rounds_plan.h"
-#include "meta/writeback/writeback_round.h"
+#include "meta/writeback/rounds/rounds_round.h"
 
 #define GATES_MAX 32u /* with so many large uploads, no early one begins: the rules look at a limited number of gates */
 

@@ -12,7 +12,7 @@
  * Neither needs a row: a new leader begins these searches again.
  */
 #include "meta/writeback/rounds/rounds_plan.h"
-#include "meta/writeback/writeback_round.h"
+#include "meta/writeback/rounds/rounds_round.h"
 
 #include "base/bound.h"
 #include "meta/meta_own.h"
@@ -61,6 +61,15 @@ static int hold_above(struct run *u, struct writeback_order *o, const struct met
         see_release(u, mark);
     }
     return r;
+}
+
+int writeback_gate_is_early(struct run *u, const struct meta_inode *i)
+{
+    struct meta_writeback_row row;
+    if (!writeback_has_writers(u, i))
+        return 0;
+    int r = writeback_row_see(u, i, &row);
+    return r == -CV_BAD_FORMAT ? 0 : r < 0 ? r : writeback_is_early(&row);
 }
 
 static int see_gate(struct run *u, uint32_t attachment, struct writeback_place gate, struct writeback_order *o)

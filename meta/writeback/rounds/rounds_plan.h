@@ -7,6 +7,9 @@
  *      rounds_early.c    plans uploads that begin before the close
  *      rounds_rules.c    which step is next
  *      rounds_clash.c    files and directories in each other's way     rounds_order.c  small files and markers wait
+ *    called by the shared code (writeback_rounds.h):
+ *      rounds_hooks.c    what operations tell        rounds_past.c     names that are gone
+ *      rounds_member.c   a member of a round         rounds_index.c    the claims by directory
  *
  * An inode owns up to three keys of the store: that of its object (ufs_at), a *spare* whose content nobody needs, and the key of its
  * running step. It *claims* each of them unless the key simply is its path. Nobody else writes or deletes a claimed key.
@@ -84,6 +87,8 @@ int writeback_order_see(struct run *u, uint32_t attachment, const struct writeba
 /* Does a small file or a marker wait for older files? 1 or 0. Sets awaited, searched, and perhaps an earlier due_ns. */
 int writeback_order_holds(const struct writeback_item *t, const struct writeback_order *order, bool unsaved,
                           struct writeback_plan *p);
+/* Has it a gate only because its upload has begun early, and is it still open? Then it holds nobody back. 1 or 0. */
+int writeback_gate_is_early(struct run *u, const struct meta_inode *i);
 /* Remember how far a marker has searched. */
 void writeback_order_note(const struct writeback_item *t, const struct writeback_plan *p);
 

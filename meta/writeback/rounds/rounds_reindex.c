@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Enters the claims of earlier leaders into the index (writeback_index.h), a page at a time. The queue comes first. The orphans follow,
+ * Enters the claims of earlier leaders into the index (rounds_index.h), a page at a time. The queue comes first. The orphans follow,
  * since a file that was removed while it is open leaves the queue and keeps its claim. A page that stops halfway is done again.
  */
 #include "base/bound.h"
 #include "meta/writeback/rounds/rounds_plan.h"
-#include "meta/writeback/writeback_index.h"
+#include "meta/writeback/rounds/rounds_index.h"
 
 #define PAGE_MAX 128u
 
@@ -32,7 +32,7 @@ static int enter_key(struct run *u, const struct meta_inode *i, struct text key,
     int r = writeback_number_see(u, i->attachment, LANE_CLAIM, writeback_claim_place(key, S_ISDIR(i->mode)), &holder);
     if (r < 0 || !holder || !put || (r = writeback_item_reserve(u, 0)) < 0)
         return r;
-    writeback_index_put(u, i, key, true);
+    rounds_index_put(u, i, key, true);
     put_op(u, REDO_writeback, i->id, 0, 0);
     return 0;
 }

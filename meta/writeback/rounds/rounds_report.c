@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Records what a worker says about its step. The inode then returns to the head of the queue, or waits to be tried again. */
 #include "meta/writeback/rounds/rounds_plan.h"
-#include "meta/writeback/writeback_index.h"
+#include "meta/writeback/rounds/rounds_index.h"
 #include "meta/writeback/writeback_overwrite.h"
 #include "meta/writeback/writeback_record.h"
-#include "meta/writeback/writeback_round.h"
+#include "meta/writeback/rounds/rounds_round.h"
 #include "meta/writeback/writeback_xattr.h"
 
 #define NOT_EMPTY_NS       (200 * WRITEBACK_MS)

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Takes the round of an attachment from state to state (writeback_round.h), whenever a worker asks for work. A page that stops halfway
+ * Takes the round of an attachment from state to state (rounds_round.h), whenever a worker asks for work. A page that stops halfway
  * is done again.
  */
-#include "meta/writeback/writeback_round.h"
+#include "meta/writeback/rounds/rounds_round.h"
 
 #include "base/bound.h"
 #include "meta/meta_own.h"
@@ -192,7 +192,7 @@ static int join(struct page *p, struct writeback_item *t)
     if (r == 0)
         r = writeback_past_see(p->u, &then);
     if (r == 0 && then.nlink)
-        r = writeback_item_path_at_cut(t, key, &t->wanted);
+        r = writeback_item_path(t, writeback_past_see, key, &t->wanted);
     if (r < 0)
         return r == -CV_OWNED ? 0 : r;
     const bool leaves_key = t->row.step && t->row.step != WRITEBACK_DELETE && !text_equal(t->row.key, t->wanted);

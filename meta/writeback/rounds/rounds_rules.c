@@ -10,7 +10,7 @@
  *         close waits, the same upload is repeated meanwhile: whichever request comes second finds the key changed.
  *         The same fence follows an attempt in doubt, even if the worker's retry has succeeded.
  *      5. A rename waits for large uploads of older content, so a checkpoint arrives before its name does. In mode fs a removal
- *         waits for a round (writeback_round.h).
+ *         waits for a round (rounds_round.h).
  *      6. With an intent, the inode wants the keys that it would want after that change of its name. Unlike rule 2, this may cost
  *         its object. So an open file first gets a copy under a staging key, and nobody opens a doomed one.
  *      7. A small file waits for the older large files in and below its directory, and a marker for all older files there
@@ -23,10 +23,10 @@
  * of the object. It leaves a tag in the object's metadata, which tells a later attempt whether the step happened.
  */
 #include "meta/writeback/rounds/rounds_plan.h"
-#include "meta/writeback/writeback_index.h"
+#include "meta/writeback/rounds/rounds_index.h"
 #include "meta/writeback/writeback_overwrite.h"
 #include "meta/writeback/writeback_record.h"
-#include "meta/writeback/writeback_round.h"
+#include "meta/writeback/rounds/rounds_round.h"
 
 #define WAIT_MIN_NS (50 * WRITEBACK_MS)
 #define WAIT_MAX_NS (10000 * WRITEBACK_MS)

@@ -12,7 +12,7 @@
 #include "meta/writeback/rounds/rounds_plan.h"
 #include "meta/writeback/writeback_overwrite.h"
 #include "meta/writeback/writeback_record.h"
-#include "meta/writeback/writeback_round.h"
+#include "meta/writeback/rounds/rounds_round.h"
 
 #define GIVE_BACK_MS 50u                    /* between looks at an inode that a mount still has as its own */
 #define SHED_ROWS    2048u                  /* their bytes are enough for a second item */
@@ -94,6 +94,13 @@ static void put_holder(struct take *k)
 
 /* --- steps ---------------------------------------------------------------------------------------------------------- */
 
+/* Is the item's object at this key what its successor inherits from, or the source of its copy? */
+static bool is_original(const struct writeback_item *t, struct text key)
+{
+    return text_equal(key, writeback_original_of(t).key) ||
+           (t->inode.writeback_flags & MARK_TWIN && text_equal(key, t->row.spare_key));
+}
+
 /* In the item only. */
 static void step_begin(struct take *k)
 {
@@ -103,8 +110,7 @@ static void step_begin(struct take *k)
         writeback_item_set_spare(t, writeback_item_object_at(&k->partner, k->plan.key));
     else if (k->plan.inherit)
         writeback_item_set_spare(t, writeback_object_of(&k->plan.holder));
-    if (inherits_in_rounds(k) && k->partner.inode.id == t->row.predecessor &&
-        writeback_is_original(&k->partner, k->plan.key))
+    if (inherits_in_rounds(k) && k->partner.inode.id == t->row.predecessor && is_original(&k->partner, k->plan.key))
         t->row.predecessor = i->id;
     if (k->plan.step == WRITEBACK_DELETE && !t->row.spare_key.n && t->row.intent) {
         t->row.doomed = true;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Rounds (meta/writeback/writeback_round.h) in the world of writeback_world.h: a seeded job that outruns the line, and a schedule for
+ * Rounds (meta/writeback/rounds/rounds_round.h) in the world of writeback_world.h: a seeded job that outruns the line, and a schedule for
  * each rule. WRITEBACK_SEEDS=n runs more seeds, from WRITEBACK_SEED on.
  */
 #include "tests/unit/meta/writeback_mutants.h"

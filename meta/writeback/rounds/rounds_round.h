@@ -25,7 +25,10 @@
  */
 #pragma once
 
-#include "meta/writeback/writeback_item.h"
+#include "meta/writeback/writeback_rounds.h"
+
+#define WRITEBACK_GATE_ATTEMPTS                                                                                        \
+    5 /* an upload that failed so often holds back only markers, and what was renamed with it */
 
 enum round_state { ROUND_IDLE, ROUND_CUTTING, ROUND_SENDING, ROUND_ENDING };
 
@@ -40,7 +43,7 @@ enum round_stage {
 #define STAGE_SHIFT    60 /* in a place of LANE_MEMBER */
 #define DOUBTFUL_SHIFT 59 /* this bit puts a member at the end of its stage */
 
-/* --- writeback_member.c --- */
+/* --- rounds_member.c --- */
 bool writeback_has_rounds(const struct run *u, uint32_t attachment);
 /* Ask for a cut at this time or soon after. Puts the tally. */
 void writeback_round_want(struct run *u, uint32_t attachment, uint64_t at_ns);
@@ -52,8 +55,6 @@ bool writeback_round_admits_late(const struct writeback_item *t);
 
 /* The stage that the item's state calls for. writeback_item_put() moves it there. */
 enum round_stage writeback_member_stage(const struct writeback_item *t);
-/* Only for writeback_item_put(). */
-void writeback_member_put(struct writeback_item *t);
 /* Is it a member whose path is no longer that of the cut? */
 bool writeback_member_has_moved(const struct writeback_item *t);
 /* Is it a member that is a marker, and has changed since the cut? */
@@ -75,7 +76,9 @@ bool writeback_keeps_old_key(const struct writeback_item *t);
 /* Would its next step rename its object in the store? */
 bool writeback_moves_object(const struct writeback_item *t);
 
-/* --- writeback_past.c --- */
+/* --- rounds_past.c --- */
+/* *ret: the directory that is the scope of this marker; 0 if it is no marker. */
+int writeback_scope_see(struct run *u, const struct meta_inode *i, uint64_t *ret);
 /* Have the directories above it fetched, for the next call. */
 int writeback_past_prepare(struct run *u, const struct meta_inode *i);
 /* The inode is about to lose its name. removed: it gets no other one. */

@@ -1,10 +1,42 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What rounds must know about names that are gone (writeback_round.h). Names of the cut are rows. The times of removals lie in a hash
+ * What rounds must know about names that are gone (rounds_round.h). Names of the cut are rows. The times of removals lie in a hash
  * table in memory. A collision or a new leader only makes them seem later, and then a marker waits longer.
  * But among markers that all seem doubtful, the wrong one could go first. So once a round is wanted, doubts are rows, too.
  */
-#include "meta/writeback/writeback_round.h"
+#include "meta/writeback/rounds/rounds_round.h"
+
+int writeback_scope_see(struct run *u, const struct meta_inode *i, uint64_t *ret)
+{
+    const struct registry_row *k = registry_find(&u->m->attachments, i->attachment);
+    const uint32_t mark = see_mark(u);
+    char bytes[MARKER_NAMES_MAX * (META_NAME_MAX + 1)], *at = bytes + sizeof(bytes);
+    uint64_t parents[MARKER_NAMES_MAX] = {0};
+    struct meta_inode n = *i;
+    struct text scope;
+    uint32_t count = 0;
+    for (;;) {
+        const struct text name = writeback_name_of(&n);
+        *--at = '/';
+        if (name.n && name.n <= META_NAME_MAX && name.p[0] != '/')
+            memcpy(at -= name.n, name.p, name.n);
+        parents[count++] = n.parent;
+        see_release(u, mark);
+        if (count == MARKER_NAMES_MAX || n.parent == k->attachment.inode)
+            break;
+        int r = see_inode(u, n.parent, &n);
+        if (r == -ENOENT && count > 1)
+            break;
+        if (r < 0)
+            return r;
+    }
+    const struct text key = {at, (uint32_t)(bytes + sizeof(bytes) - 1 - at)};
+    const bool is_marker = !S_ISDIR(i->mode) && attachment_key_is_marker(&k->writeback, key, &scope);
+    for (uint32_t c = 0; is_marker && c < scope.n; c++)
+        count -= scope.p[c] == '/' && count > 1;
+    *ret = is_marker ? parents[count - 1] : 0;
+    return 0;
+}
 
 static uint64_t *slot_of(const struct run *u, uint64_t directory, struct text name)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One member of a round: its stage, which follows from its state, and its rows. The rules are those of writeback_round.h. */
-#include "meta/writeback/writeback_round.h"
+/* One member of a round: its stage, which follows from its state, and its rows. The rules are those of rounds_round.h. */
+#include "meta/writeback/rounds/rounds_round.h"
 
 /* --- its round ------------------------------------------------------------------------------------------------------ */
 
@@ -252,9 +252,11 @@ static void note_late_marker(const struct writeback_item *t)
     writeback_tally_put(t->u, t->inode.attachment, &tally);
 }
 
-void writeback_member_put(struct writeback_item *t)
+void rounds_item_put(struct writeback_item *t)
 {
     struct meta_inode *i = &t->inode;
+    if (!writeback_has_rounds(t->u, i->attachment))
+        return;
     if (is_reopened(t->u, i) && writeback_is_unsaved(t)) /* a new leader cannot tell that from the handles */
         i->writeback_flags |= MARK_REOPENED;
     const enum round_stage stage = writeback_member_stage(t);

@@ -11,12 +11,9 @@
  */
 #pragma once
 
-#include "meta/writeback/writeback_item.h"
+#include "meta/writeback/writeback_rounds.h"
 
-/* --- writeback_lanes.c --- */
 bool writeback_has_index(const struct run *u, uint32_t attachment);
-/* Puts or removes at most WRITEBACK_INDEX_ROWS rows. */
-void writeback_index_put(struct run *u, const struct meta_inode *i, struct text key, bool claimed);
 /* Like scan_init(), for the rows below this directory. */
 int writeback_index_scan(struct scan *s, struct run *u, uint32_t attachment, struct text directory);
 /* The place in LANE_CLAIM that the key of a row stands for. */
