@@ -6,7 +6,7 @@
  *
  *      run/              the life of the namespace; requests are made, decoded, fetched and run
  *      op/meta_op.c      the table of operations           op/meta_op_*.c  what they do
- *      writeback/ledger/ and writeback/rounds/             choose the next request to a store
+ *      writeback/ledger/, rw/ and rounds/                  choose the next request to a store
  *      writeback/task/   the queue of write-back becomes tasks for workers
  *      step/             what operations share: names, content, quotas, the trash, provisional changes, checks of rows
  *      writeback/        the queue of changes for an attachment's store (writeback/writeback.h)

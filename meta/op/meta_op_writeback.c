@@ -3,7 +3,8 @@
 #include "meta/meta_handlers.h"
 #include "meta/writeback/ledger/ledger.h"
 #include "meta/writeback/rounds/rounds.h"
-#include "meta/writeback/task/writeback_task.h"
+#include "meta/writeback/rw/rw.h"
+#include "meta/writeback/task/writeback_pass.h"
 
 static int plan(struct run *u, uint32_t attachment, const struct meta_writeback_tally *tally)
 {
@@ -11,7 +12,9 @@ static int plan(struct run *u, uint32_t attachment, const struct meta_writeback_
         return tally->queued || tally->entries || tally->cut_wanted_ns || tally->converting ? ledger_take(u) : 0;
     if (writeback_gets_ledger(u, attachment) && !notice_inheriting(u)) /* it has to know the open files */
         return ledger_begin_conversion(u, attachment);
-    return !u->q->changed && (tally->queued || tally->round_state || tally->round_wanted_ns) ? rounds_take(u) : 0;
+    if (u->q->changed || !(tally->queued || tally->round_state || tally->round_wanted_ns))
+        return 0;
+    return writeback_goes_first(u, attachment) ? rw_take(u) : rounds_take(u);
 }
 
 int op_writeback_take(struct run *u)
@@ -42,7 +45,11 @@ int op_writeback_report(struct run *u)
         return -EINVAL;
     if (!u->dry)
         u->m->writeback_heard_ns = max(u->m->writeback_heard_ns, u->q->as_of_ns);
-    return writeback_has_ledger(u, msg->attachment) ? ledger_report(u) : rounds_report(u);
+    if (writeback_has_ledger(u, msg->attachment))
+        return ledger_report(u);
+    struct writeback_item t;
+    int r = writeback_outcome_see(&t, u);
+    return r < 0 ? r : writeback_goes_first(u, t.inode.attachment) ? rw_report(&t) : rounds_report(&t);
 }
 
 int op_writeback_list(struct run *u)
@@ -50,6 +57,7 @@ int op_writeback_list(struct run *u)
     const uint32_t attachment = u->q->message.writeback_list.attachment;
     return !writeback_is_on(u, attachment)       ? -ENOENT
            : writeback_has_ledger(u, attachment) ? ledger_list(u)
+           : writeback_goes_first(u, attachment) ? rw_list(u)
                                                  : rounds_list(u);
 }
 

@@ -2,8 +2,9 @@
 /*
  * Inside write-back. Each line calls those below it:
  *
- *    the planners, which choose the next request: ledger/ and rounds/
+ *    the planners, which choose the next request: ledger/, rw/ and the frozen rounds/
  *    in task/:
+ *      writeback_pass.c     the queue without a ledger  writeback_outcome.c its reports
  *      writeback_first.c    changes of names that go to the store first                 writeback_room.c    writers in a full cache
  *      writeback_offer.c    the answer to a worker      writeback_ask.c     users' questions
  *      writeback_step.c     a step and its report       writeback_early.c   uploads that begin before the close

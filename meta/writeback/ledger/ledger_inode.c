@@ -62,12 +62,11 @@ static bool must_spill(const struct ledger *l, const struct writeback_item *t)
            (writeback_has_writers(l->u, i) || is_closed_draft);
 }
 
-/* writeback_early.c. Early uploads leave a slot to the files that are sealed. */
+/* writeback_early.c */
 static int grow(struct ledger *l, struct writeback_item *t)
 {
-    const struct writeback_offer *o = l->offer;
     const uint64_t now = l->u->now_ns;
-    const bool has_slot = o->msg->early && o->large + o->kept_large + 1 < o->msg->slots_large;
+    const bool has_slot = writeback_offer_takes_early(l->offer);
     if (has_slot && t->row.step && writeback_early_has_grown(t))
         return ledger_give_step(l, t, (struct ledger_step){.early = true});
     const bool in_place = t->path.n && (!t->at.key.n || text_equal(t->at.key, t->path));
@@ -126,7 +125,7 @@ static int make_clean(struct ledger *l, struct writeback_item *t, uint64_t due_n
 
 static bool may_be_written(struct ledger *l, struct writeback_item *t)
 {
-    const int r = writeback_has_writers(l->u, &t->inode) ? 1 : writeback_content_has_unseen_writer(t);
+    const int r = writeback_may_be_written(t);
     return ledger_ok(l, r) && r;
 }
 

@@ -122,12 +122,7 @@ static int await_step(struct turn n, struct writeback_item *other, bool needs_co
 
 int ledger_block(struct ledger *l, struct writeback_item *t, uint32_t error)
 {
-    t->row.error = error;
-    t->row.message =
-        error == CV_WRITE_FAILED ? TEXT("a write to this file failed or its writer was lost, so it may be incomplete")
-        : error == ENAMETOOLONG  ? TEXT("the path is too long for a key: rename it, or a directory above it")
-                                 : TEXT("a store cannot keep an overlay's whiteout or opaque directory, so deleted "
-                                         "files would come back: move the upper layer to scratch space");
+    writeback_block(t, error);
     l->news |= !(t->before.writeback_flags & MARK_BLOCKED);
     ledger_item_put(l, t, max(ledger_look_again_ns(l, t->inode.writeback_since_ns), l->u->now_ns + WRITEBACK_DELAY_NS));
     return ledger_commit(l);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The planner of --rw, and of mode fs below feature level 13. It answers the messages of write-back for those attachments. */
+/* The frozen planner: for mode fs below META_LEVEL_LEDGER, and for --rw below META_LEVEL_INTENTS. */
 #pragma once
 
-#include "meta/meta_core.h"
+#include "meta/writeback/writeback_item.h"
 
 int rounds_take(struct run *u);
-int rounds_report(struct run *u);
+int rounds_report(struct writeback_item *t);
 int rounds_list(struct run *u);

@@ -5,8 +5,6 @@
  *
  * The index (rounds_index.h) has the keys below a directory. A search reads only its first page: those keys go, and the next ones
  * take their place. So the cost depends on neither the length of the queue nor the depth of the keys.
- *
- * Changes of names that go to the store first cannot clash: each is complete before the next one begins.
  */
 #include "base/bound.h"
 #include "meta/writeback/rounds/rounds_plan.h"
@@ -50,8 +48,6 @@ static bool is_below_itself(const struct writeback_item *t)
 int writeback_clash_see(struct writeback_item *t, struct writeback_plan *p)
 {
     const struct text key = t->wanted;
-    if (writeback_goes_first(t->u, t->inode.attachment))
-        return 0;
     int missing = 0;
     for (uint32_t end = t->below_queued ? 1 : key.n; end <= key.n; end++) {
         if (end < key.n && key.p[end] != '/')

@@ -10,36 +10,31 @@
  *    called by the shared code (writeback_rounds.h):
  *      rounds_hooks.c    what operations tell        rounds_past.c     names that are gone
  *      rounds_member.c   a member of a round         rounds_index.c    the claims by directory
- *
- * An inode owns up to three keys of the store: that of its object (ufs_at), a *spare* whose content nobody needs, and the key of its
- * running step. It *claims* each of them unless the key simply is its path. Nobody else writes or deletes a claimed key.
  */
 #pragma once
 
 #include "meta/writeback/rounds/rounds.h"
-#include "meta/writeback/task/writeback_task.h"
+#include "meta/writeback/task/writeback_pass.h"
 
 /* --- what is next for an item --- */
 enum writeback_action {
-    ACTION_WAIT,     /* until due_ns */
-    ACTION_FENCE,    /* the worker's lease is over: wait until its requests have died out */
-    ACTION_BEGIN,    /* step, key */
-    ACTION_REPEAT,   /* the step in the row */
-    ACTION_CHECK,    /* find out whether that step happened */
-    ACTION_SAVED,    /* wait for the last close */
-    ACTION_BLOCK,    /* the path is too long */
-    ACTION_OUTLAST,  /* the store keeps this directory, since an inode below it is blocked */
-    ACTION_REFUSE,   /* a write to it failed */
-    ACTION_KEEP,     /* it has no name, but somebody reads its object: it leaves the queue and keeps its claim */
-    ACTION_DROP,     /* forget the unfinished delete in the row */
-    ACTION_WITHDRAW, /* its intent is over */
-    ACTION_UNTRASH,  /* the trash cannot hold its object */
-    ACTION_CLEAN,    /* it waits to lose a key, and its written blocks become cache meanwhile */
-    ACTION_SHED,     /* it needs a second spare: a new inode without a name takes the first one */
-    ACTION_DISCARD,  /* such an inode takes its object, whose content nobody needs */
-    ACTION_UNCHAIN,  /* it or its predecessor passes its headers on, or leaves a chain of overwrites */
-    ACTION_INDEX,    /* it needs the index, which is not complete yet */
-    ACTION_UNINDEX,  /* it has found a row there that has no claim */
+    ACTION_WAIT,    /* until due_ns */
+    ACTION_FENCE,   /* the worker's lease is over: wait until its requests have died out */
+    ACTION_BEGIN,   /* step, key */
+    ACTION_REPEAT,  /* the step in the row */
+    ACTION_CHECK,   /* find out whether that step happened */
+    ACTION_SAVED,   /* wait for the last close */
+    ACTION_BLOCK,   /* the path is too long */
+    ACTION_OUTLAST, /* the store keeps this directory, since an inode below it is blocked */
+    ACTION_REFUSE,  /* a write to it failed */
+    ACTION_KEEP,    /* it has no name, but somebody reads its object: it leaves the queue and keeps its claim */
+    ACTION_UNTRASH, /* the trash cannot hold its object */
+    ACTION_CLEAN,   /* it waits to lose a key, and its written blocks become cache meanwhile */
+    ACTION_SHED,    /* it needs a second spare: a new inode without a name takes the first one */
+    ACTION_DISCARD, /* such an inode takes its object, whose content nobody needs */
+    ACTION_UNCHAIN, /* it or its predecessor passes its headers on, or leaves a chain of overwrites */
+    ACTION_INDEX,   /* it needs the index, which is not complete yet */
+    ACTION_UNINDEX, /* it has found a row there that has no claim */
     ACTION_FINISH,
 };
 #define WRITEBACK_BELOW_MAX 64u

@@ -11,13 +11,11 @@
  *         The same fence follows an attempt in doubt, even if the worker's retry has succeeded.
  *      5. A rename waits for large uploads of older content, so a checkpoint arrives before its name does. In mode fs a removal
  *         waits for a round (rounds_round.h).
- *      6. With an intent, the inode wants the keys that it would want after that change of its name. Unlike rule 2, this may cost
- *         its object. So an open file first gets a copy under a staging key, and nobody opens a doomed one.
- *      7. A small file waits for the older large files in and below its directory, and a marker for all older files there
+ *      6. A small file waits for the older large files in and below its directory, and a marker for all older files there
  *         (rounds_order.c).
- *      8. In a store that has real directories, a name waits for its directory. Otherwise the store would make one that no inode
+ *      7. In a store that has real directories, a name waits for its directory. Otherwise the store would make one that no inode
  *         owns: open to everybody, and never deleted.
- *      9. The object of an overwritten file stays until the new one has inherited from it (writeback_overwrite.h).
+ *      8. The object of an overwritten file stays until the new one has inherited from it (writeback_overwrite.h).
  *
  * Workers ask the leader for work, and get one step (upload, copy or delete) under a lease. Each step is conditional on the recorded identity
  * of the object. It leaves a tag in the object's metadata, which tells a later attempt whether the step happened.
@@ -28,11 +26,7 @@
 #include "meta/writeback/writeback_record.h"
 #include "meta/writeback/rounds/rounds_round.h"
 
-#define WAIT_MIN_NS (50 * WRITEBACK_MS)
-#define WAIT_MAX_NS (10000 * WRITEBACK_MS)
-#define WAIT_SHARE  8 /* it waits this part of its age, so that long waits cost few rows */
-#define GATES_MAX   64
-#define EMPTYING_NS (60000 * WRITEBACK_MS)
+#define GATES_MAX 64
 
 static int act(struct writeback_plan *p, enum writeback_action action)
 {
@@ -45,12 +39,6 @@ static int begin(struct writeback_plan *p, enum writeback_step step, struct text
     p->step = (uint8_t)step;
     p->key = key;
     return act(p, ACTION_BEGIN);
-}
-
-/* 1 or 0. */
-static int may_be_written(struct writeback_item *t)
-{
-    return writeback_has_writers(t->u, &t->inode) ? 1 : writeback_content_has_unseen_writer(t);
 }
 
 /* Rule 5. Returns 1 or 0. */
@@ -158,7 +146,7 @@ static int is_late(const struct writeback_item *t, struct writeback_plan *p)
     return await_round(t, p);
 }
 
-/* Rule 9: is another inode going to inherit from the holder's object at the wanted key? 1 or 0. */
+/* Rule 8: is another inode going to inherit from the holder's object at the wanted key? 1 or 0. */
 static int is_anothers_original(const struct writeback_item *t, const struct meta_inode *h)
 {
     struct meta_writeback_row row;
@@ -174,35 +162,24 @@ static int is_anothers_original(const struct writeback_item *t, const struct met
     return r < 0 ? r : next.id && next.id != t->inode.id;
 }
 
-/* Rule 4: may a request of the holder still arrive? 1 or 0. */
-static int expects_late_request(struct run *u, const struct meta_inode *h)
-{
-    struct meta_writeback_row row;
-    return h->writeback_due_ns ? writeback_row_see(u, h, &row) ?: u->now_ns < row.late_until_ns : 0;
-}
-
 /* Rule 3: does another inode need the wanted key? Returns 1 or 0. */
 static int is_taken(const struct writeback_item *t, struct writeback_plan *p)
 {
     const struct meta_inode *h = &p->holder;
     bool directory = S_ISDIR(t->inode.mode);
     uint64_t holder;
-    int r = writeback_target_see(t->u, t->inode.attachment, t->wanted, &holder);
-    if (r < 0 || (holder && holder != t->inode.id))
-        return r < 0 ? r : 1;
-    r = writeback_number_see(t->u, t->inode.attachment, LANE_CLAIM, writeback_claim_place(t->wanted, directory),
-                             &holder);
+    int r = writeback_number_see(t->u, t->inode.attachment, LANE_CLAIM, writeback_claim_place(t->wanted, directory),
+                                 &holder);
     if (r < 0 || !holder || holder == t->inode.id)
         return r;
     r = see_inode(t->u, holder, &p->holder);
     if (r < 0)
         return r == -ENOENT ? 0 : r;
-    if ((r = is_anothers_original(t, h) ?: expects_late_request(t->u, h)) != 0)
+    if ((r = is_anothers_original(t, h) ?: writeback_expects_late_request(t->u, h)) != 0)
         return r;
     bool needed = directory ? h->writeback_flags & MARK_TOO_DEEP
                             : writeback_has_name(h) || writeback_is_read(t->u, h) ||
                                   (h->base_bytes && writeback_handles_unknown(t));
-    needed |= (h->writeback_flags & MARK_INTENT) != 0;
     p->inherit = (!needed || WRITEBACK_MUTANT(key_in_use)) && !writeback_is_busy(h) &&
                  text_equal(writeback_object_of(h).key, t->wanted);
     if (p->inherit || !h->writeback_due_ns || !writeback_has_rounds(t->u, h->attachment))
@@ -218,7 +195,7 @@ static int is_taken(const struct writeback_item *t, struct writeback_plan *p)
     return !p->inherit;
 }
 
-/* Rule 8. With an intent, the directory is there before the name. Returns 1 or 0. */
+/* Rule 7. Returns 1 or 0. */
 static int lacks_directory(const struct writeback_item *t, struct writeback_plan *p)
 {
     struct writeback_item above;
@@ -268,15 +245,9 @@ static int wait_or_make_way(struct writeback_item *t, struct writeback_plan *p, 
 /* Will keys below this one go soon? 1 or 0. */
 static int is_emptying(const struct writeback_item *t, struct text key, struct writeback_plan *p)
 {
-    struct meta_inode first;
-    if (!writeback_goes_first(t->u, t->inode.attachment) && !writeback_tally(t->u, t->inode.attachment).moving)
+    if (!writeback_tally(t->u, t->inode.attachment).moving)
         return 0;
-    if (!writeback_goes_first(t->u, t->inode.attachment))
-        return writeback_has_index(t->u, t->inode.attachment) ? writeback_clash_see_below(t, key, false, p) : 1;
-    int r = writeback_any_below(t->u, t->inode.attachment, LANE_BELOW, key, &first.id);
-    if (r <= 0 || (r = see_inode(t->u, first.id, &first)) < 0)
-        return r == -ENOENT ? 0 : r;
-    return !(first.writeback_flags & MARK_BLOCKED);
+    return writeback_has_index(t->u, t->inode.attachment) ? writeback_clash_see_below(t, key, false, p) : 1;
 }
 
 /* A directory's old key goes after the files below it. A closer look is needed if a file waits for it, or if it was not empty. */
@@ -290,7 +261,7 @@ static int delete_spare(struct writeback_item *t, struct writeback_plan *p, stru
     int r = 0;
     if (i->writeback_flags & MARK_CLASHES)
         r = writeback_clash_see_below(t, key, true, p);
-    else if (t->u->now_ns < i->writeback_moved_ns + EMPTYING_NS)
+    else if (t->u->now_ns < i->writeback_moved_ns + WRITEBACK_EMPTYING_NS)
         r = is_emptying(t, key, p);
     if (r != 0)
         return min(r, 0);
@@ -356,12 +327,12 @@ int writeback_is_open(const struct writeback_item *t)
 {
     struct meta_inode heir = {0};
     struct writeback_successor next;
-    if (t->inode.nlink || (writeback_is_draft(t->u, &t->inode) && !t->row.intent))
+    if (t->inode.nlink || writeback_is_draft(t->u, &t->inode))
         return writeback_has_writers(t->u, &t->inode);
     int r = writeback_successor_see(t->u, t->inode.id, t->row.successor, &next);
     if (r < 0 || next.id)
         return r < 0 ? r : next.is_open;
-    r = t->at.key.n && !writeback_is_read(t->u, &t->inode) && !t->row.intent ? see_heir(t, t->at.key, &heir) : 0;
+    r = t->at.key.n && !writeback_is_read(t->u, &t->inode) ? see_heir(t, t->at.key, &heir) : 0;
     r = r ?: see_heir_of_spare(t, &heir);
     return r <= 0 ? r : writeback_has_writers(t->u, &heir);
 }
@@ -379,7 +350,7 @@ static int decide_trashed(struct writeback_item *t, struct writeback_plan *p)
     return r < 0 ? r : r ? wait_or_make_way(t, p, ACTION_WAIT) : begin(p, WRITEBACK_COPY, writeback_item_staging(t));
 }
 
-/* Rule 9. When its key is due to go, the object moves to a staging key. */
+/* Rule 8. When its key is due to go, the object moves to a staging key. */
 static int decide_overwritten(struct writeback_item *t, struct writeback_plan *p)
 {
     struct meta_inode heir;
@@ -400,7 +371,7 @@ static int decide_removed(struct writeback_item *t, struct writeback_plan *p)
     if ((spills || is_closed) && marks & MARK_FULL && writeback_is_unsaved(t))
         return begin(p, WRITEBACK_UPLOAD, writeback_item_staging(t));
     if (is_closed && !writeback_is_unsaved(t) && (t->inode.flags & (INODE_DIRTY | INODE_HAS_INLINE)) == INODE_DIRTY) {
-        int written = may_be_written(t);
+        int written = writeback_may_be_written(t);
         return written < 0 ? written : act(p, written ? ACTION_WAIT : ACTION_CLEAN);
     }
     const bool keeps_mark =
@@ -458,16 +429,14 @@ static int decide_named(struct writeback_item *t, const struct writeback_order *
     bool placed = text_equal(t->at.key, t->wanted),
          unsaved = writeback_is_unsaved(t) && !writeback_member_sends_staged(t);
     if (placed && !unsaved && !(i->writeback_flags & (MARK_ATTRIBUTES | MARK_EMPTIED))) {
-        int written = i->flags & INODE_DIRTY ? may_be_written(t) : 0;
+        int written = i->flags & INODE_DIRTY ? writeback_may_be_written(t) : 0;
         return written < 0 ? written : act(p, written ? ACTION_SAVED : ACTION_FINISH);
     }
-    bool awaited = t->row.intent || (writeback_goes_first(t->u, i->attachment) && t->at.key.n && !placed);
     bool full = unsaved && i->writeback_flags & MARK_FULL && writeback_has_writers(t->u, i);
     if (full && writeback_may_stage(t))
         return begin(p, WRITEBACK_UPLOAD, writeback_item_staging(t));
     bool spilled = i->writeback_flags & MARK_SPILLS && writeback_is_staged(t); /* that object is only its beginning */
-    awaited &= !spilled || t->row.intent || t->below_intent;
-    if ((unsaved || spilled) && !awaited && !full && !goes_while_open(t) && writeback_waits_for_close(t)) {
+    if ((unsaved || spilled) && !full && !goes_while_open(t) && writeback_waits_for_close(t)) {
         p->due_ns = t->u->now_ns + WRITEBACK_DELAY_NS;
         return wait_or_make_way(t, p, ACTION_WAIT);
     }
@@ -475,7 +444,7 @@ static int decide_named(struct writeback_item *t, const struct writeback_order *
         const bool may_return = !(i->writeback_flags & MARK_FAILED) && writeback_handles_unknown(t);
         return wait_or_make_way(t, p, may_return ? ACTION_WAIT : ACTION_REFUSE);
     }
-    bool large = unsaved && i->size >= WRITEBACK_LARGE_BYTES, owns = placed || t->row.spare_key.n || t->row.partner;
+    bool large = unsaved && i->size >= WRITEBACK_LARGE_BYTES, owns = placed || t->row.spare_key.n;
     if (large && !owns && i->writeback_flags & MARK_CARRIED && !writeback_is_staged(t) &&
         !is_cached(t->u, i->attachment))
         return begin(p, WRITEBACK_UPLOAD, writeback_item_staging(t)); /* the directory's files appear together */
@@ -496,30 +465,12 @@ static int decide_named(struct writeback_item *t, const struct writeback_order *
         p->holder.id = 0;
     if (r != 0)
         return r < 0 ? r : wait_or_make_way(t, p, ACTION_WAIT);
-    if (writeback_member_sends_staged(t) || t->row.source_key.n)
+    if (writeback_member_sends_staged(t))
         return begin(p, WRITEBACK_COPY, t->wanted);
     p->unsaved = unsaved;
     bool at_hand = !i->base_bytes && (!(i->flags & INODE_HAS_EXTENTS) || t->row.error == CV_ARCHIVED);
     return begin(p, unsaved || at_hand || i->writeback_flags & MARK_OVERWRITE ? WRITEBACK_UPLOAD : WRITEBACK_COPY,
                  t->wanted);
-}
-
-/* Rule 6. */
-static int decide_leaving(struct writeback_item *t, struct writeback_plan *p)
-{
-    return writeback_intent_needs_staging(t) ? begin(p, WRITEBACK_COPY, writeback_item_staging(t))
-                                             : delete_spare(t, p, t->at.key);
-}
-
-/* An inode yields its key until its partner knows what has become of it. */
-static int decide_intent_over(struct writeback_item *t, struct writeback_plan *p)
-{
-    struct meta_inode partner;
-    struct meta_writeback_row row = {0};
-    int r = t->row.intent == INTENT_YIELD && t->row.partner ? see_inode(t->u, t->row.partner, &partner) : -ENOENT;
-    if (r == 0 && partner.writeback_flags & MARK_INTENT)
-        r = writeback_row_see(t->u, &partner, &row);
-    return r < 0 && r != -ENOENT ? r : act(p, row.partner == t->inode.id ? ACTION_WAIT : ACTION_WITHDRAW);
 }
 
 /* A stuck member that the user has changed or moved only waits for the end of the round. */
@@ -541,14 +492,10 @@ static int decide_unfinished(struct writeback_item *t, struct writeback_plan *p)
     const struct meta_writeback_row *row = &t->row;
     if (row->running && !WRITEBACK_MUTANT(no_fence))
         return act(p, ACTION_FENCE);
-    bool over = writeback_intent_is_over(t->u, row);
-    if (row->step == WRITEBACK_DELETE && writeback_goes_first(t->u, t->inode.attachment) &&
-        (over || text_equal(row->key, t->wanted)))
-        return act(p, ACTION_DROP);
     bool same_place = text_equal(row->key, t->wanted) || text_equal(row->key, writeback_item_staging(t));
     bool same_content = writeback_upload_is_current(t);
     bool overruled = row->step == WRITEBACK_COPY && t->inode.writeback_flags & MARK_OVERWRITE;
-    bool stays = row->intent ? !over && !writeback_is_leaving(t) : writeback_content_is_wanted(t) && !has_given_up(t);
+    bool stays = writeback_content_is_wanted(t) && !has_given_up(t);
     bool wanted =
         row->step == WRITEBACK_DELETE || (stays && same_place && same_content && !overruled && !may_have_moved(t));
     /* Some buckets delete the marker of a directory that is not empty, and then refuse a file of its name. */
@@ -566,8 +513,7 @@ static bool needs_spare(struct writeback_item *t)
 {
     uint32_t marks = t->inode.writeback_flags;
     bool refused = writeback_is_incomplete(t->u, &t->inode) && (marks & MARK_SPILLS || writeback_is_unsaved(t));
-    return refused && writeback_has_name(&t->inode) && !writeback_is_leaving(t) && writeback_is_staged(t) &&
-           !(marks & MARK_IN_THE_WAY);
+    return refused && writeback_has_name(&t->inode) && writeback_is_staged(t) && !(marks & MARK_IN_THE_WAY);
 }
 
 /* Its spare waits for a round. But it can have only one, so it sheds that if its object has to move again. */
@@ -612,10 +558,6 @@ static int decide(struct writeback_item *t, const struct writeback_order *order,
 {
     if (t->row.step)
         return decide_unfinished(t, p);
-    if (writeback_intent_is_over(t->u, &t->row))
-        return decide_intent_over(t, p);
-    if (t->row.intent && (writeback_intent_is_met(t) || (t->row.condition && t->row.error))) /* its caller takes over */
-        return act(p, ACTION_WAIT);
     if (writeback_member_stage(t) != t->row.round_stage) {
         p->due_ns = t->u->now_ns;
         return act(p, ACTION_WAIT);
@@ -637,9 +579,7 @@ static int decide(struct writeback_item *t, const struct writeback_order *order,
         return r < 0 ? r : decide_yielding(t, p);
     if (stale_spare)
         return decide_with_spare(t, order, p);
-    if (writeback_is_leaving(t))
-        return decide_leaving(t, p);
-    if (!writeback_has_name(&t->inode) && !t->row.intent)
+    if (!writeback_has_name(&t->inode))
         return decide_removed(t, p);
     bool stuck = t->inode.writeback_flags & MARK_TOO_DEEP && !text_equal(t->at.key, t->wanted);
     return !t->wanted.n || stuck ? act(p, ACTION_BLOCK) : decide_named(t, order, p);
@@ -693,7 +633,7 @@ static int look_at_predecessor(const struct writeback_item *t, struct writeback_
     return r > 0 ? writeback_record_must_pass(&before, t) : r;
 }
 
-/* Rule 9. */
+/* Rule 8. */
 static int decide_in_chain(struct writeback_item *t, const struct writeback_order *order, struct writeback_plan *p)
 {
     struct writeback_successor next;
@@ -755,7 +695,7 @@ static void assert_rules(struct writeback_item *t, const struct writeback_plan *
 {
     const struct meta_inode *i = &t->inode;
     const bool member = writeback_is_member(i);
-    assert(!member || (t->row.round_stage && !t->row.round_removes && !t->row.intent));
+    assert(!member || (t->row.round_stage && !t->row.round_removes));
     assert(!member || (p->action != ACTION_FINISH && p->action != ACTION_KEEP && p->action != ACTION_SAVED));
     if (p->action == ACTION_FINISH) {
         assert(!t->row.step && !t->row.spare_key.n);
@@ -773,21 +713,21 @@ static void assert_rules(struct writeback_item *t, const struct writeback_plan *
         assert(text_equal(p->key, t->row.spare_key));
     } else {
         assert(text_equal(p->key, t->at.key) && !p->has_successor);
-        assert(t->row.intent || (!writeback_has_name(i) && !writeback_is_read(t->u, i) && !must_keep(t, p->key)));
+        assert(!writeback_has_name(i) && !writeback_is_read(t->u, i) && !must_keep(t, p->key));
     }
 }
 
 int writeback_decide(struct writeback_item *t, const struct writeback_order *order, struct writeback_plan *ret)
 {
-    uint64_t now = t->u->now_ns, pause = (now - min(now, t->inode.writeback_since_ns)) / WAIT_SHARE;
-    pause = min(pause, (uint64_t)WAIT_MAX_NS);
-    *ret = (struct writeback_plan){.due_ns = now + max(pause, (uint64_t)WAIT_MIN_NS)};
+    const uint64_t now = t->u->now_ns;
+    *ret = (struct writeback_plan){.due_ns = writeback_look_again_ns(t)};
     int r = t->row.predecessor || t->row.successor ? decide_in_chain(t, order, ret) : decide(t, order, ret);
     if (ret->below.unasked_count && !S_ISDIR(t->inode.mode)) /* the deletes wake only a directory */
-        ret->due_ns = now + WAIT_MIN_NS;
+        ret->due_ns = now + WRITEBACK_WAIT_MIN_NS;
     if (r == 0 && ret->action == ACTION_WAIT && writeback_is_member(&t->inode))
         r = follow_awaited(t, ret);
-    else if (r == 0 && ret->action == ACTION_WAIT && has_needless_blocks(t, ret) && (r = may_be_written(t)) >= 0)
+    else if (r == 0 && ret->action == ACTION_WAIT && has_needless_blocks(t, ret) &&
+             (r = writeback_may_be_written(t)) >= 0)
         r = r ? 0 : act(ret, ACTION_CLEAN);
     if (r == 0 && now < t->row.late_until_ns && ret->action != ACTION_REPEAT && ret->action != ACTION_FENCE &&
         !WRITEBACK_MUTANT(late_request_ignored))

@@ -49,7 +49,7 @@ static bool is_moot(const struct run *u, const struct meta_inode *i)
     return i->flags & INODE_STAGED || (!i->nlink && (closes || !is_cached(u, i->attachment)));
 }
 
-/* Rule 4 of rounds_rules.c. Workers need a moment to find a new leader. */
+/* Rule 4 of rw_rules.c. Workers need a moment to find a new leader. */
 static bool take_over(struct writeback_item *t)
 {
     const struct run *u = t->u;

@@ -219,6 +219,11 @@ int writeback_content_has_unseen_writer(struct writeback_item *t)
     return n == 0 || n == -EBUSY ? 1 : min(n, 0);
 }
 
+int writeback_may_be_written(struct writeback_item *t)
+{
+    return writeback_has_writers(t->u, &t->inode) ? 1 : writeback_content_has_unseen_writer(t);
+}
+
 /* Inline content stays where it is: reading it costs no request. */
 static bool gets_base(const struct writeback_item *t)
 {

@@ -13,6 +13,12 @@ bool writeback_offer_is_full(const struct writeback_offer *o)
     return o->u->q->data.n + o->saved.n > ANSWER_BYTES;
 }
 
+/* Early uploads leave a slot to the files that are closed. */
+bool writeback_offer_takes_early(const struct writeback_offer *o)
+{
+    return o->msg->early && o->large + o->kept_large + 1 < o->msg->slots_large;
+}
+
 int writeback_offer_is_anothers(const struct writeback_offer *o, struct writeback_item *t)
 {
     uint64_t home;

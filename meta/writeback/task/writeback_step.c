@@ -50,6 +50,27 @@ struct rec_writeback_task writeback_task_of(const struct writeback_item *t)
     };
 }
 
+void writeback_block(struct writeback_item *t, uint32_t error)
+{
+    static const struct {
+        uint32_t error, marks;
+        const char *message;
+    } reasons[] = {
+        {CV_WRITE_FAILED, MARK_FAILED, "a write to this file failed, so it may be incomplete"},
+        {CV_WRITE_FAILED, 0, "its writer's mount or session ended before the close, so it may be incomplete"},
+        {ENAMETOOLONG, 0, "the path is too long for a key: rename it, or a directory above it"},
+        {ENOTEMPTY, 0, "the store keeps this directory until the blocked files in it have left"},
+        {EOPNOTSUPP, 0,
+         "a store cannot keep an overlay's whiteout or opaque directory, so deleted "
+         "files would come back: move the upper layer to scratch space"},
+    };
+    size_t n = 0;
+    for (; reasons[n].error != error || reasons[n].marks & ~t->inode.writeback_flags; n++)
+        assert(n + 1 < array_size(reasons));
+    t->row.error = error;
+    t->row.message = text_of(reasons[n].message);
+}
+
 /* --- reports -------------------------------------------------------------------------------------------------------- */
 
 void writeback_report_progress(struct writeback_item *t, struct meta_writeback_tally *tally)

@@ -39,6 +39,8 @@ int writeback_control(struct run *u);
 void writeback_step_begin(struct writeback_item *t, enum writeback_step step, struct text key, bool same);
 void writeback_step_undo(struct writeback_item *t); /* an upload or copy has not happened */
 struct rec_writeback_task writeback_task_of(const struct writeback_item *t);
+/* For an error that the leader finds itself. It adds the advice. */
+void writeback_block(struct writeback_item *t, uint32_t error);
 uint64_t writeback_retry_ns(const struct run *u, uint32_t attempts);
 /* For the report that is being run. Those with a time return when the inode is due. */
 void writeback_report_progress(struct writeback_item *t, struct meta_writeback_tally *tally);
@@ -66,6 +68,7 @@ struct writeback_offer {
     struct buf saved;
 };
 bool writeback_offer_is_full(const struct writeback_offer *o); /* by its bytes */
+bool writeback_offer_takes_early(const struct writeback_offer *o);
 /* Is the item better left to the worker that has the data? 1 or 0. */
 int writeback_offer_is_anothers(const struct writeback_offer *o, struct writeback_item *t);
 int writeback_offer_passes_large(const struct writeback_offer *o, struct writeback_item *t); /* that, or no slot */
@@ -93,6 +96,7 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
 int writeback_content_home(struct writeback_item *t, uint64_t *ret);
 /* May a session that has not told this leader its open files be writing it? 1 or 0. */
 int writeback_content_has_unseen_writer(struct writeback_item *t);
+int writeback_may_be_written(struct writeback_item *t); /* that, or it is open for writing */
 /* The store has all of the file. See appends a saved_block for each extent row and returns how many; put removes these rows. */
 int writeback_clean_see(struct writeback_item *t, struct buf *list);
 void writeback_clean_put(struct writeback_item *t, struct wire_list blocks);

@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* rw_rules.c chooses what is next for an inode, rw_take.c carries that out, and rw_report.c records the outcome. */
+#pragma once
+
+#include "meta/writeback/rw/rw.h"
+#include "meta/writeback/task/writeback_pass.h"
+
+enum rw_action {
+    RW_WAIT,     /* until due_ns */
+    RW_BEGIN,    /* step, key */
+    RW_REPEAT,   /* the step in the row */
+    RW_CHECK,    /* find out whether that step happened */
+    RW_FENCE,    /* the worker's lease is over: wait until its requests have died out */
+    RW_DROP,     /* forget the unfinished delete in the row */
+    RW_WITHDRAW, /* its intent is over */
+    RW_BLOCK,    /* error */
+    RW_SAVED,    /* wait for the last close */
+    RW_KEEP,     /* it has no name, but somebody reads its object: it leaves the queue and keeps its claim */
+    RW_CLEAN,    /* a draft has spilled, and its written blocks become cache */
+    RW_FINISH,
+};
+
+struct rw_plan {
+    enum rw_action action;
+    uint8_t step; /* enum writeback_step */
+    struct text key;
+    uint64_t due_ns;
+    uint32_t error;
+    struct meta_inode holder; /* claims the wanted key; id 0: nobody */
+    bool inherit;             /* the holder's object becomes our spare. Otherwise the holder is asked to make way */
+    bool unsaved;             /* the step uploads new content */
+    bool early, adopts;       /* an attempt of an early step; that step becomes an ordinary upload */
+};
+
+/* Changes nothing. */
+int rw_decide(struct writeback_item *t, const struct writeback_offer *o, struct rw_plan *ret);

@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What the outcome of a step means for the inode and its intent. */
+#include "meta/writeback/rw/rw_plan.h"
+
+static bool deletes_for_intent(const struct writeback_item *t)
+{
+    return t->row.step == WRITEBACK_DELETE && t->row.intent == INTENT_REMOVE && !t->row.spare_key.n;
+}
+
+static void object_written(struct writeback_item *t, struct rec_writeback_object object)
+{
+    struct meta_inode *i = &t->inode;
+    writeback_object_written(t, object);
+    if (t->row.source_key.n)
+        writeback_clean_put(t, (struct wire_list){0});
+    if (t->row.step == WRITEBACK_UPLOAD && t->row.stamp != writeback_stamp(i) && !t->row.spare_key.n &&
+        text_equal(t->row.key, t->wanted)) {
+        i->writeback_since_ns = t->row.begun_ns; /* all older changes have arrived */
+        i->writeback_moved_ns = 0;
+    }
+}
+
+static uint64_t done(struct writeback_item *t, const struct msg_writeback_report *msg,
+                     struct meta_writeback_tally *tally)
+{
+    writeback_outcome_count(t, msg, tally);
+    if (deletes_for_intent(t))
+        t->row.gone = true;
+    else if (t->row.step == WRITEBACK_DELETE)
+        writeback_spare_gone(t);
+    else
+        object_written(t, msg->object);
+    return writeback_step_done(t);
+}
+
+static uint64_t not_deleted(struct writeback_item *t, const struct msg_writeback_report *msg,
+                            struct meta_writeback_tally *tally)
+{
+    if ((msg->error == ENOTEMPTY || t->row.condition == KEY_SAME) && deletes_for_intent(t)) {
+        writeback_step_end(t);
+        return writeback_report_error(t);
+    }
+    if (msg->error != ENOTEMPTY || t->row.attempts >= WRITEBACK_NOT_EMPTY_ATTEMPTS ||
+        t->inode.writeback_flags & MARK_IN_THE_WAY)
+        return done(t, msg, tally); /* ours is gone, and what is there belongs to another program */
+    t->row.attempts += !tally->moving;
+    writeback_step_end(t);
+    return t->u->now_ns + WRITEBACK_NOT_EMPTY_NS;
+}
+
+static uint64_t step_ended(struct writeback_item *t, const struct msg_writeback_report *msg,
+                           struct meta_writeback_tally *tally)
+{
+    if (msg->outcome == WRITEBACK_DONE)
+        return done(t, msg, tally);
+    if (t->row.step == WRITEBACK_DELETE)
+        return not_deleted(t, msg, tally);
+    return writeback_not_written(t, msg) ? writeback_item_front(t) : writeback_report_error(t);
+}
+
+int rw_report(struct writeback_item *t)
+{
+    t->u->q->answer.writeback_report.changed = writeback_step_is_cancelled(t);
+    return writeback_outcome_put(t, step_ended);
+}

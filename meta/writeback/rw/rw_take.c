@@ -1,0 +1,196 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A worker asks for work. This carries out the plans of the inodes that are due. */
+#include "meta/meta_pause.h"
+#include "meta/writeback/rw/rw_plan.h"
+
+struct turn {
+    struct writeback_pass *pass;
+    struct writeback_item item, partner;
+    struct rw_plan plan;
+};
+
+static bool overwrites_partner(const struct writeback_item *t)
+{
+    return t->row.intent == INTENT_MOVE && t->row.partner;
+}
+
+static void put_holder(struct run *u, struct rw_plan *p)
+{
+    if (!p->holder.id)
+        return;
+    writeback_mark(u, &p->holder, p->inherit ? 0 : MARK_IN_THE_WAY);
+    if (p->inherit)
+        writeback_forget_object(&p->holder);
+    put_inode_unseen(u, &p->holder);
+}
+
+/* --- steps --- */
+
+/* In the item only. */
+static void step_begin(struct writeback_item *t, const struct rw_plan *p, bool large)
+{
+    struct meta_inode *i = &t->inode;
+    if (p->inherit)
+        writeback_item_set_spare(t, writeback_object_of(&p->holder));
+    if (p->step == WRITEBACK_DELETE && !t->row.spare_key.n && t->row.intent) {
+        t->row.doomed = true;
+    } else if (p->step == WRITEBACK_DELETE && !t->row.spare_key.n) {
+        writeback_item_set_spare(t, t->at);
+        writeback_forget_object(i);
+    }
+    t->row.unchecked = false;
+    t->row.stamp = p->early ? 0 : writeback_stamp(i);
+    t->row.gate_ns = large ? i->writeback_since_ns : 0;
+    writeback_step_begin(t, p->step, p->key, !p->unsaved && !(i->writeback_flags & MARK_ATTRIBUTES));
+}
+
+/* Does the step bring a file to a free key, because a directory above it moves there or back? */
+static bool is_carried(const struct writeback_item *t)
+{
+    return t->inode.writeback_flags & MARK_CARRIED && !t->row.intent && !S_ISDIR(t->inode.mode) &&
+           t->row.step != WRITEBACK_DELETE && writeback_judges(t->u, t->inode.attachment) &&
+           text_equal(t->row.key, t->path) && !writeback_item_object_at(t, t->row.key).key.n;
+}
+
+static enum key_condition step_condition(const struct writeback_item *t)
+{
+    if (t->below_exclusive && is_carried(t))
+        return KEY_NOT_FOUND;
+    if (t->row.intent != INTENT_MOVE)
+        return text_equal(t->row.key, t->path) ? t->row.condition : KEY_AS_KNOWN;
+    return text_equal(t->row.key, t->row.new_key) && !S_ISDIR(t->inode.mode) ? t->row.condition : KEY_AS_KNOWN;
+}
+
+/* A key stays until the file that has replaced its inode overwrites it. */
+static bool may_move(const struct writeback_item *t)
+{
+    const bool new_content = t->row.step == WRITEBACK_UPLOAD && writeback_is_unsaved(t);
+    const bool replaced = !writeback_has_name(&t->inode) && t->inode.writeback_flags & MARK_IN_THE_WAY;
+    return t->row.step != WRITEBACK_DELETE && !new_content && !replaced && t->row.intent != INTENT_YIELD &&
+           !t->row.publishes && t->u->m->level >= META_LEVEL_MARKS;
+}
+
+static int step_describe(struct turn *k)
+{
+    struct writeback_item *t = &k->item;
+    struct rec_writeback_task task = writeback_pass_task(t);
+    task.flags |= (k->plan.action != RW_BEGIN ? WRITEBACK_AGAIN : 0) |
+                  (k->plan.action == RW_CHECK ? WRITEBACK_CHECK : 0) | (k->plan.early ? WRITEBACK_EARLY : 0);
+    if (!task.expect.key.n && overwrites_partner(t))
+        task.expect = writeback_item_object_at(&k->partner, task.key);
+    task.condition = (uint8_t)step_condition(t);
+    task.flags |= is_carried(t) ? WRITEBACK_CARRIED : 0;
+    if (task.condition == KEY_ABSENT || task.condition == KEY_NOT_FOUND)
+        task.expect = (struct rec_writeback_object){0};
+    const struct writeback_version version = {.size = t->inode.size, .may_move = may_move(t)};
+    return writeback_offer_append(&k->pass->offer, t, &task, &version);
+}
+
+static int give_step(struct turn *k)
+{
+    struct writeback_offer *o = &k->pass->offer;
+    struct writeback_item *t = &k->item;
+    const bool reads = k->plan.step == WRITEBACK_UPLOAD && k->plan.action != RW_CHECK && S_ISREG(t->inode.mode);
+    const bool large = reads && t->inode.size >= WRITEBACK_LARGE_BYTES, takes_state = reads && !k->plan.early;
+    if (o->tasks + o->kept >= o->msg->slots)
+        return TURN_FULL;
+    int r = large ? writeback_offer_passes_large(o, t) : 0;
+    if (r != 0)
+        return r < 0 ? r : TURN_PASSED;
+    const enum writeback_writers writers = takes_state ? writeback_writers_see(t) : WRITERS_STILL;
+    if (writers != WRITERS_STILL && writeback_offer_awaits_writers(o, t, writers, large))
+        return TURN_PASSED;
+    if (writers != WRITERS_STILL) {
+        writeback_item_put(t, t->u->now_ns + WRITEBACK_DELAY_NS, false);
+        return TURN_HANDLED;
+    }
+    if (k->plan.action == RW_BEGIN)
+        step_begin(t, &k->plan, large);
+    if (k->plan.adopts)
+        writeback_early_adopt(t);
+    writeback_pass_lease(k->pass, t, takes_state, true);
+    r = step_describe(k);
+    if (r < 0)
+        return r;
+    writeback_offer_given(o, t, large, takes_state);
+    if (o->put) {
+        put_holder(t->u, &k->plan);
+        writeback_put_leased(t);
+    }
+    return TURN_HANDLED;
+}
+
+/* --- the queue --- */
+
+static void postpone(struct turn *k)
+{
+    struct writeback_item *t = &k->item;
+    switch (k->plan.action) {
+    case RW_FENCE: return writeback_put_fenced(t);
+    case RW_SAVED: return writeback_put_saved(t);
+    case RW_BLOCK: return writeback_put_blocked(t, k->plan.error);
+    case RW_DROP: t->row.step = 0; return writeback_item_hurry(t);
+    case RW_WITHDRAW: return writeback_intent_withdraw(t, overwrites_partner(t) ? &k->partner : NULL);
+    case RW_KEEP: return writeback_item_put(t, 0, true);
+    default:
+        if (writeback_is_overdue(t))
+            writeback_await_rewrite(t);
+        put_holder(t->u, &k->plan);
+        return writeback_item_put(t, k->plan.due_ns, false);
+    }
+}
+
+static bool waits_for_spreading(const struct writeback_item *t)
+{
+    const bool renamed = t->inode.writeback_flags & (MARK_CARRIED | MARK_SPREADING) || t->below_spreading ||
+                         t->below_intent || (S_ISDIR(t->inode.mode) && t->inode.nlink && t->inode.entries);
+    return renamed && writeback_tally(t->u, t->inode.attachment).spreading;
+}
+
+static int take_one(struct writeback_pass *pass, uint64_t inode)
+{
+    struct run *u = pass->offer.u;
+    struct turn k; /* large: only what is used is set */
+    struct writeback_item *t = &k.item;
+    k.pass = pass;
+    int r = writeback_item_see(t, u, inode);
+    if (r == 0 && waits_for_spreading(t))
+        return TURN_PASSED;
+    if (r == 0)
+        r = rw_decide(t, &pass->offer, &k.plan);
+    if (r == 0 && overwrites_partner(t))
+        r = writeback_item_see(&k.partner, u, t->row.partner);
+    if (r == 0 && pass->offer.put)
+        r = writeback_item_reserve(u, 0);
+    if (r != 0)
+        return r == -ENOENT || r == -CV_BAD_FORMAT ? TURN_PASSED : r; /* one damaged inode does not stop the others */
+    if (t->row.error == CV_WRITE_FAILED)                              /* the plan says whether that still holds */
+        writeback_item_forget_errors(t);
+    if (k.plan.step)
+        return give_step(&k);
+    if (pass->offer.put)
+        pause_end(u, inode, PAUSE_UPLOAD);
+    if (k.plan.action == RW_FINISH || k.plan.action == RW_CLEAN)
+        return writeback_pass_finish(pass, t, k.plan.action == RW_FINISH);
+    if (!pass->offer.put)
+        return TURN_HANDLED;
+    postpone(&k);
+    if (t->inode.writeback_due_ns) /* it may be at the head of the queue again */
+        pass->left_ns = min(pass->left_ns, t->inode.writeback_due_ns);
+    return TURN_HANDLED;
+}
+
+/* While a renamed directory spreads, every other request serves the rest of the attachment. */
+int rw_take(struct run *u)
+{
+    const struct msg_writeback_take *msg = &u->q->message.writeback_take;
+    const bool spreading = writeback_tally(u, msg->attachment).spreading;
+    if (u->dry && writeback_has_open_needs(u)) /* that the scribe has found */
+        return -CV_NOT_PREPARED;
+    if (spreading && (!msg->answered_ns || hash_u64(msg->answered_ns) & 1))
+        return writeback_spread(u, msg->attachment);
+    int r = writeback_pass_run(&(struct writeback_pass){.offer = {u, msg}, .turn = take_one});
+    if (spreading)
+        u->q->hold_ms = 0;
+    return r;
+}

@@ -1,0 +1,162 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Records what a worker says about its step. The inode then returns to the head of the queue, or waits to be tried again. */
+#include "meta/writeback/task/writeback_pass.h"
+#include "meta/writeback/writeback_xattr.h"
+
+bool writeback_step_is_cancelled(const struct writeback_item *t)
+{
+    if (writeback_is_early(&t->row))
+        return writeback_early_is_wasted(t);
+    return t->row.step == WRITEBACK_UPLOAD && S_ISREG(t->inode.mode) &&
+           (!writeback_content_is_wanted(t) || writeback_is_leaving(t) || writeback_upload_is_spoiled(t));
+}
+
+void writeback_step_end(struct writeback_item *t)
+{
+    t->row.step = 0;
+    writeback_item_put_gate(t);
+}
+
+void writeback_spare_gone(struct writeback_item *t)
+{
+    writeback_unclaim(t->u, &t->inode, t->row.spare_key);
+    writeback_item_set_spare(t, (struct rec_writeback_object){0});
+    t->inode.writeback_flags &= ~(uint32_t)(MARK_IN_THE_WAY | MARK_CLASHES);
+}
+
+/*
+ * The inode takes the new object even if it was written meanwhile. Blocks without an extent row were not written, so they are the
+ * same in both objects.
+ */
+void writeback_object_written(struct writeback_item *t, struct rec_writeback_object object)
+{
+    struct meta_inode *i = &t->inode;
+    object.key = t->row.key;
+    if (!text_equal(t->at.key, object.key)) {
+        writeback_item_set_spare(t, t->at); /* a former spare was at this key */
+        i->writeback_flags |= i->writeback_flags & MARK_SAME && t->at.key.n ? MARK_TWIN : 0;
+    }
+    writeback_item_set_object(t, object);
+    i->writeback_flags &= ~(uint32_t)(MARK_OVERWRITE | MARK_EMPTIED);
+    if (t->row.step != WRITEBACK_UPLOAD)
+        return;
+    t->row.saved_stamp = WRITEBACK_MUTANT(clean_too_soon) ? writeback_stamp(i) : t->row.stamp;
+    if (t->row.stamp == writeback_stamp(i))
+        i->writeback_bytes = 0;
+}
+
+void writeback_outcome_count(const struct writeback_item *t, const struct msg_writeback_report *msg,
+                             struct meta_writeback_tally *tally)
+{
+    const bool goes_to_our_directory = msg->error == ENOTEMPTY && t->inode.writeback_flags & MARK_IN_THE_WAY;
+    tally->deleted += t->row.step == WRITEBACK_DELETE && !msg->error;
+    tally->spared += t->row.step == WRITEBACK_DELETE && msg->error && !goes_to_our_directory;
+    writeback_report_count(t, tally);
+}
+
+uint64_t writeback_step_done(struct writeback_item *t)
+{
+    writeback_item_forget_errors(t);
+    writeback_step_end(t);
+    return writeback_item_front(t);
+}
+
+bool writeback_not_written(struct writeback_item *t, const struct msg_writeback_report *msg)
+{
+    if (!text_equal(t->row.key, t->at.key) && !text_equal(t->row.key, t->row.spare_key))
+        writeback_unclaim(t->u, &t->inode, t->row.key);
+    bool conflict = msg->error == CV_SYNC_CONFLICT;
+    bool may_overwrite = t->attachment->writeback.last_wins || t->inode.writeback_flags & MARK_OVERWRITE;
+    bool renamed = t->inode.writeback_moved_ns > t->row.begun_ns;
+    bool moot = writeback_intent_is_over(t->u, &t->row) ||
+                (conflict && (writeback_is_leaving(t) || (!t->inode.nlink && !t->row.publishes)));
+    bool at_once = !msg->error || renamed || moot ||
+                   (conflict && may_overwrite && !t->row.overwrites && writeback_may_overwrite(t));
+    t->row.conflict |= conflict;
+    writeback_step_undo(t);
+    writeback_step_end(t);
+    return at_once;
+}
+
+static uint64_t failed(struct writeback_item *t, const struct msg_writeback_report *msg)
+{
+    const uint64_t late_ns = t->u->now_ns + t->attachment->writeback.fence_ms * WRITEBACK_MS;
+    const uint64_t due_ns = writeback_report_failure(t, msg->outcome == WRITEBACK_IN_DOUBT ? late_ns : 0);
+    writeback_item_put_gate(t);
+    return due_ns;
+}
+
+static void record(struct writeback_item *t, const struct msg_writeback_report *msg, writeback_outcome_fn *ended)
+{
+    struct meta_writeback_tally tally = writeback_tally(t->u, t->inode.attachment);
+    uint64_t due_ns;
+    writeback_report_progress(t, &tally);
+    switch (msg->outcome) {
+    case WRITEBACK_RUNNING: due_ns = t->u->now_ns + t->attachment->writeback.fence_ms * WRITEBACK_MS; break;
+    case WRITEBACK_DONE: due_ns = ended(t, msg, &tally); break;
+    case WRITEBACK_NOT_DONE:
+        if (t->u->now_ns < t->row.late_until_ns) /* the silent worker may still do it */
+            due_ns = t->row.fence_until_ns = max(failed(t, msg), t->row.late_until_ns);
+        else
+            due_ns = ended(t, msg, &tally);
+        break;
+    default: due_ns = failed(t, msg);
+    }
+    writeback_tally_put(t->u, t->inode.attachment, &tally);
+    writeback_item_put(t, due_ns, msg->outcome != WRITEBACK_RUNNING);
+}
+
+/* Rule 4 of rw_rules.c. An upload that has succeeded counts at once, since a close and readers wait for it. Any other
+ * step stays in the row, and is repeated after the fence. */
+static bool counts_as_done(const struct writeback_item *t, const struct msg_writeback_report *msg)
+{
+    return msg->outcome == WRITEBACK_DONE &&
+           (!msg->in_doubt || (t->row.step == WRITEBACK_UPLOAD && t->u->m->level >= META_LEVEL_OLD_KEYS));
+}
+
+static void record_in_doubt(struct writeback_item *t, const struct msg_writeback_report *msg,
+                            writeback_outcome_fn *ended)
+{
+    struct msg_writeback_report fenced = *msg;
+    if (counts_as_done(t, msg)) {
+        const uint64_t until_ns = t->u->now_ns + t->attachment->writeback.fence_ms * WRITEBACK_MS;
+        t->row.late_until_ns = max(t->row.late_until_ns, until_ns);
+    } else {
+        fenced.outcome = WRITEBACK_IN_DOUBT;
+    }
+    record(t, &fenced, ended);
+}
+
+int writeback_outcome_see(struct writeback_item *t, struct run *u)
+{
+    const struct msg_writeback_report *msg = &u->q->message.writeback_report;
+    int r = writeback_item_see(t, u, msg->inode);
+    if (r < 0)
+        return r == -ENOENT ? -ESTALE : r;
+    return !t->row.in_ledger && t->row.step && (t->row.ticket == msg->ticket || WRITEBACK_MUTANT(old_step)) ? 0
+                                                                                                            : -ESTALE;
+}
+
+int writeback_outcome_put(struct writeback_item *t, writeback_outcome_fn *ended)
+{
+    struct run *u = t->u;
+    const struct msg_writeback_report *msg = &u->q->message.writeback_report;
+    struct writeback_xattr_change xattrs cleanup(writeback_xattr_change_fini) = {0};
+    int r = counts_as_done(t, msg) ? writeback_xattr_saved_see(t, &xattrs) : 0;
+    if (r < 0)
+        return r;
+    writeback_hold_report(t);
+    if (u->dry || msg->outcome == WRITEBACK_READ)
+        return 0;
+    r = writeback_item_reserve_bytes(u, 1, PUT_NAME_BYTES + xattrs.row.n);
+    if (r < 0)
+        return r;
+    writeback_xattr_change_put(u, &t->inode, &xattrs);
+    const bool has_lost =
+        msg->outcome == WRITEBACK_NOT_DONE && (msg->error == CV_SYNC_CONFLICT || msg->error == CV_CONFLICT);
+    if (msg->in_doubt && msg->outcome != WRITEBACK_RUNNING && !has_lost) /* else the late request fails its condition */
+        record_in_doubt(t, msg, ended);
+    else
+        record(t, msg, ended);
+    return 0;
+}

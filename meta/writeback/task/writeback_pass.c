@@ -1,0 +1,212 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A worker asks for work. This carries out the plans of the inodes that are due, oldest first, until the worker has no free slots.
+ *
+ * Plans depend on the time, which only the scribe has. So the scribe goes through the inodes twice: first to find all rows that are
+ * not in memory, then to change them. Each inode is changed whole or not at all.
+ */
+#include "meta/writeback/task/writeback_pass.h"
+
+#include "base/bound.h"
+#include "meta/meta_subtree.h"
+
+#define WAIT_MAX_NS (10000 * WRITEBACK_MS)
+#define WAIT_SHARE  8                      /* it waits this part of its age, so that long waits cost few rows */
+#define TOO_LONG_NS (60000 * WRITEBACK_MS) /* between looks at a path that is too long */
+
+/* --- the turn of one inode --- */
+
+static uint64_t fence_ns(const struct writeback_item *t)
+{
+    return t->attachment->writeback.fence_ms * WRITEBACK_MS;
+}
+
+uint64_t writeback_look_again_ns(const struct writeback_item *t)
+{
+    const uint64_t now = t->u->now_ns, age = now - min(now, t->inode.writeback_since_ns);
+    const uint64_t pause = min(age / WAIT_SHARE, (uint64_t)WAIT_MAX_NS);
+    return now + max(pause, (uint64_t)WRITEBACK_WAIT_MIN_NS);
+}
+
+int writeback_expects_late_request(struct run *u, const struct meta_inode *i)
+{
+    struct meta_writeback_row row;
+    return i->writeback_due_ns ? writeback_row_see(u, i, &row) ?: u->now_ns < row.late_until_ns : 0;
+}
+
+void writeback_pass_lease(struct writeback_pass *p, struct writeback_item *t, bool takes_state, bool needed)
+{
+    if (takes_state && !writeback_is_staging_key(t->row.key) && writeback_has_writers(t->u, &t->inode))
+        writeback_sealed(t->u, &t->inode, SEALER_LEADER, 0);
+    if (takes_state)
+        writeback_hold_begin(t, needed);
+    else
+        writeback_hold_drop(&t->inode);
+    writeback_offer_lease(&p->offer, t);
+}
+
+struct rec_writeback_task writeback_pass_task(struct writeback_item *t)
+{
+    const uint32_t marks = t->inode.writeback_flags;
+    t->row.overwrites = writeback_may_overwrite(t) &&
+                        (marks & MARK_OVERWRITE || (t->attachment->writeback.last_wins && t->row.conflict));
+    struct rec_writeback_task task = writeback_task_of(t);
+    task.expect = writeback_item_object_at(t, task.key);
+    if (task.step != WRITEBACK_DELETE && ((marks & MARK_TWIN && marks & MARK_SAME) || marks & MARK_EMPTIED))
+        task.flags |= WRITEBACK_IF_MISSING;
+    return task;
+}
+
+void writeback_put_leased(struct writeback_item *t)
+{
+    writeback_claim(t->u, &t->inode, t->row.key);
+    if (t->at.key.n && text_equal(t->at.key, t->wanted) && writeback_is_staging_key(t->row.key))
+        writeback_claim(t->u, &t->inode, t->at.key); /* it is going to be a spare */
+    writeback_item_put_gate(t);
+    writeback_item_put(t, t->u->now_ns + fence_ns(t), false);
+}
+
+void writeback_put_fenced(struct writeback_item *t)
+{
+    t->row.running = false;
+    t->row.fence_until_ns = t->u->now_ns + fence_ns(t);
+    writeback_item_put(t, t->row.fence_until_ns, false);
+}
+
+void writeback_put_saved(struct writeback_item *t)
+{
+    t->inode.writeback_flags = MARK_SAVED;
+    t->inode.writeback_moved_ns = 0;
+    t->row.error = 0;
+    writeback_item_put(t, t->u->now_ns + WRITEBACK_DELAY_NS, !(t->before.writeback_flags & MARK_SAVED));
+}
+
+void writeback_put_blocked(struct writeback_item *t, uint32_t error)
+{
+    const bool too_long = error == ENAMETOOLONG;
+    const uint64_t due_ns = t->u->now_ns + (too_long ? TOO_LONG_NS : WRITEBACK_DELAY_NS);
+    writeback_block(t, error);
+    writeback_item_put(t, max(writeback_look_again_ns(t), due_ns),
+                       too_long || !(t->before.writeback_flags & MARK_BLOCKED));
+}
+
+int writeback_pass_finish(struct writeback_pass *p, struct writeback_item *t, bool leaves)
+{
+    struct buf blocks cleanup(buf_fini) = {0};
+    /* The worker that hears of it keeps its blocks as cache. */
+    int r = t->inode.nlink ? writeback_offer_is_anothers(&p->offer, t) : 0;
+    if (r != 0)
+        return r < 0 ? r : TURN_PASSED;
+    int n = writeback_clean_see(t, &blocks);
+    if (n < 0 || !p->offer.put)
+        return min(n, 0);
+    r = writeback_item_reserve(t->u, (uint32_t)n);
+    if (r < 0)
+        return r;
+    writeback_offer_clean(&p->offer, t, &blocks, (uint32_t)n);
+    if (!leaves) {
+        writeback_item_put(t, t->u->now_ns + 1, true);
+        return TURN_HANDLED;
+    }
+    if (t->at.key.n)
+        writeback_unclaim(t->u, &t->inode, t->at.key);
+    if (t->inode.writeback_flags & MARK_DOUBTED) {
+        fresh_forget(&t->u->m->listed, t->inode.parent);
+        fresh_forget(&t->u->m->listed, t->inode.id);
+        fresh_forget(&t->u->m->looked, t->inode.id);
+    }
+    /* The purge of an open file fails, and then the master pauses all purges for a second. Its last close asks for one. */
+    if (!t->inode.nlink && (t->inode.trashed_ns || !handle_any(&t->u->m->sessions, t->inode.id)))
+        purge_wanted(t->u->m, t->inode.id);
+    writeback_item_put(t, 0, true);
+    return TURN_HANDLED;
+}
+
+/* --- the queue --- */
+
+static int give_turns(struct writeback_pass *p, const struct writeback_window *w, bool put)
+{
+    struct run *u = p->offer.u;
+    bool handled = false;
+    p->offer.put = put;
+    p->offer.tasks = p->offer.large = 0;
+    u->q->data.n = 0;
+    int missing = p->begin ? p->begin(p, w) : 0;
+    if (missing)
+        return missing;
+    for (int n = 0; n < w->count && w->due[n].a <= u->now_ns; n++) {
+        see_release(u, 0);
+        int r = writeback_offer_is_full(&p->offer) ? TURN_FULL : p->turn(p, w->due[n].b);
+        if (put && r != TURN_HANDLED)
+            p->left_ns = min(p->left_ns, w->due[n].a);
+        if (r == -CV_NOT_PREPARED && handled && !writeback_may_read_ahead(u))
+            return missing;
+        handled |= r == TURN_HANDLED;
+        if (r == -CV_NOT_PREPARED && !put && writeback_may_read_ahead(u))
+            missing = r;
+        else if (r < 0 || r == TURN_FULL)
+            return r < 0 ? r : missing;
+    }
+    return missing;
+}
+
+int writeback_pass_run(struct writeback_pass *p)
+{
+    struct run *u = p->offer.u;
+    struct writeback_window w;
+    int r = writeback_window_see(u, p->offer.msg->attachment, &w);
+    if (r < 0 || u->dry)
+        return r < 0 ? r : writeback_has_open_needs(u) ? -CV_NOT_PREPARED : 0;
+    p->left_ns = min(w.end_ns, u->now_ns);
+    r = give_turns(p, &w, false);
+    if (r < 0)
+        return r;
+    r = give_turns(p, &w, true);
+    registry_find(&u->m->tallies, p->offer.msg->attachment)->hint_ns = p->left_ns;
+    writeback_offer_answer(&p->offer);
+    for (int n = 0; n < w.count && !u->q->changed; n++)
+        if (w.due[n].a > u->now_ns)
+            u->q->hold_ms = (uint32_t)min((uint64_t)u->q->hold_ms, (w.due[n].a - u->now_ns) / WRITEBACK_MS + 1);
+    return r;
+}
+
+/* Returns how many entries it appended: 1 or 0. */
+static int list_one(struct run *u, uint64_t inode, writeback_describe_fn *describe, void *arg)
+{
+    struct writeback_item t;
+    struct rec_writeback_entry e;
+    see_release(u, 0);
+    int r = writeback_item_see(&t, u, inode);
+    if (r < 0 || t.inode.writeback_flags & MARK_SAVED)
+        return r;
+    /* One whose directory was removed may have been the caller's: a flush must wait for it, but gets no name. */
+    const int own = subtree_check_inode(u, inode);
+    if (own < 0 && (own != -ESTALE || t.inode.nlink == 1 || (t.inode.nlink && S_ISDIR(t.inode.mode))))
+        return own == -ESTALE ? 0 : own;
+    r = describe(arg, &t, &e);
+    if (own < 0 || !writeback_is_callers(&t))
+        e.key = e.message = e.upload_id = TEXT("");
+    return r ?: rec_writeback_entry_append(&u->q->data, &e) ?: 1;
+}
+
+int writeback_list_queue(struct run *u, writeback_describe_fn *describe, void *arg)
+{
+    const struct msg_writeback_list *msg = &u->q->message.writeback_list;
+    struct msg_writeback_list_answer *a = &u->q->answer.writeback_list;
+    struct writeback_place page[WRITEBACK_WINDOW];
+    uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)WRITEBACK_WINDOW), listed = 0;
+    struct run timed = *u; /* the rules need a time, which only the scribe has */
+    timed.now_ns = max(u->now_ns, u->m->time_ns);
+    int count = writeback_lane_see(u, msg->attachment, LANE_ITEM, (struct writeback_place){0, msg->from}, most, page);
+    int missing = min(count, 0);
+    for (int n = 0; n < count; n++) {
+        int r = list_one(&timed, page[n].b, describe, arg);
+        if (r < 0 && r != -CV_NOT_PREPARED)
+            return r;
+        missing = r < 0 ? r : missing;
+        listed += r > 0;
+    }
+    a->entries = wire_list_of(&u->q->data, listed);
+    a->next = count == (int)most ? page[count - 1].b + 1 : 0;
+    return missing;
+}
