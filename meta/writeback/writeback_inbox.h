@@ -10,7 +10,7 @@
 
 #include "meta/writeback/writeback_item.h"
 
-/* Deliberate bugs, which only tests/unit/meta/test_ledger.c switches on. */
+/* Deliberate bugs, which only tests/unit/meta/ledger_mutants.h switches on. */
 #ifndef LEDGER_MUTANT
 #define LEDGER_MUTANT(name) false
 #endif
