@@ -77,6 +77,16 @@ void writeback_wake(struct run *u, struct meta_inode *i, uint32_t marks)
     put_inode_unseen(u, i);
 }
 
+void writeback_bring_forward(struct run *u, struct meta_inode *i, uint64_t due_ns)
+{
+    const struct meta_inode before = *i;
+    if (i->writeback_due_ns <= due_ns || writeback_is_busy(i) || put_reserve_ops(u, 1) < 0)
+        return;
+    i->writeback_due_ns = due_ns;
+    writeback_account(u, &before, i);
+    put_op(u, REDO_writeback, i->id, 0, true);
+}
+
 static bool is_large_and_staged(const struct run *u, const struct meta_inode *i)
 {
     return i->flags & INODE_STAGED && S_ISREG(i->mode) && i->size >= WRITEBACK_LARGE_BYTES && i->attachment &&
@@ -160,6 +170,8 @@ void writeback_attributes(struct run *u, struct meta_inode *i, uint32_t changed)
         changed |= writeback_changes(i);
     uint32_t which = u->m->level >= META_LEVEL_MARKS ? MARK_CHANGES | changed << MARK_CHANGES_SHIFT : 0;
     writeback_mark(u, i, MARK_ATTRIBUTES | which);
+    if (writeback_has_new_rights(u, i) && writeback_goes_first(u, i->attachment)) /* calls below it wait for that */
+        writeback_bring_forward(u, i, u->now_ns);
     if (!(i->ledger_flags & LEDGER_UNSEALED)) /* or they go with the next seal */
         writeback_tell_ledger(u, i, false);
 }

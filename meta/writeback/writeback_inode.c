@@ -26,6 +26,19 @@ struct text writeback_name_of(const struct meta_inode *i)
     return slash + 1 == end ? TEXT("/") : (struct text){slash + 1, (uint32_t)(end - slash - 1)};
 }
 
+bool writeback_is_private(const struct meta_inode *i)
+{
+    const uint32_t open = S_IRGRP | S_IXGRP | S_IROTH | S_IXOTH;
+    return S_ISDIR(i->mode) && (i->mode & open) != open;
+}
+
+bool writeback_has_new_rights(const struct run *u, const struct meta_inode *i)
+{
+    return writeback_is_private(i) && i->writeback_flags & (MARK_ATTRIBUTES | MARK_BUSY) &&
+           writeback_changes(i) & (WRITEBACK_SET_MODE | WRITEBACK_SET_UID | WRITEBACK_SET_GID) &&
+           origin_is_bucket(u, i->attachment);
+}
+
 uint64_t writeback_changed_ns(const struct meta_inode *i)
 {
     uint64_t written_ns = i->flags & INODE_DIRTY ? (uint64_t)i->ctime_ns : 0;

@@ -50,6 +50,16 @@ void writeback_restamp(struct run *u, const struct meta_inode *before, const str
             key_of(value, meta_writeback_encode(&row, value)));
 }
 
+static void note_queued_above(struct writeback_item *t, const struct meta_inode *dir)
+{
+    const bool has_new_rights = writeback_has_new_rights(t->u, dir);
+    t->below_queued = true;
+    t->below_spreading |= (dir->writeback_flags & MARK_SPREADING) != 0;
+    t->below_new_rights |= has_new_rights;
+    if (!t->guard && writeback_is_private(dir) && (has_new_rights || dir->writeback_moved_ns || !dir->ufs_at.n))
+        t->guard = dir->id;
+}
+
 /* The key of its path, put together on the way up. A directory above it that intends to move counts as moved. */
 int writeback_item_path(struct writeback_item *t, int (*amend)(struct run *, struct meta_inode *),
                         char bytes[META_UFS_AT_MAX], struct text *ret)
@@ -81,8 +91,8 @@ int writeback_item_path(struct writeback_item *t, int (*amend)(struct run *, str
             return r == -ENOENT ? -CV_BAD_FORMAT : r;
         t->below_intent = above.intent;
         t->below_exclusive = above.intent == INTENT_MOVE && above.condition;
-        t->below_queued |= n.writeback_due_ns != 0;
-        t->below_spreading |= (n.writeback_flags & MARK_SPREADING) != 0;
+        if (n.writeback_due_ns)
+            note_queued_above(t, &n);
     }
     *ret = (struct text){bytes + at, end - at};
     return 0;
@@ -112,7 +122,8 @@ static int see_item(struct writeback_item *t, struct run *u, uint64_t inode, boo
     t->u = u;
     t->wanted = t->path = (struct text){0};
     t->row = (struct meta_writeback_row){0};
-    t->below_intent = t->below_exclusive = t->below_queued = t->below_spreading = false;
+    t->below_intent = t->below_exclusive = t->below_queued = t->below_spreading = t->below_new_rights = false;
+    t->guard = 0;
     t->at = (struct rec_writeback_object){0};
     int r = see_inode(u, inode, &t->inode);
     if (r < 0)

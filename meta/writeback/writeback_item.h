@@ -136,14 +136,16 @@ struct writeback_item {
     struct meta_inode inode, before;
     struct meta_writeback_row row;
     struct rec_writeback_object at; /* its object */
-    struct text path;     /* the key that its path stands for; empty: it has no name, or the path is too long */
-    struct text wanted;   /* path, the new_key of its intent, or a member's key of the cut */
-    uint8_t stage_before; /* its place in LANE_MEMBER */
-    bool doubtful_before; /* the same */
-    bool below_intent;    /* a directory above it has one */
-    bool below_exclusive; /* and that is an exclusive rename */
-    bool below_spreading; /* a directory above it has not queued all its names */
-    bool below_queued;    /* a directory above it may not be in the store yet */
+    struct text path;      /* the key that its path stands for; empty: it has no name, or the path is too long */
+    struct text wanted;    /* path, the new_key of its intent, or a member's key of the cut */
+    uint8_t stage_before;  /* its place in LANE_MEMBER */
+    bool doubtful_before;  /* the same */
+    bool below_intent;     /* a directory above it has one */
+    bool below_exclusive;  /* and that is an exclusive rename */
+    bool below_spreading;  /* a directory above it has not queued all its names */
+    bool below_queued;     /* a directory above it may not be in the store yet */
+    bool below_new_rights; /* writeback_has_new_rights() holds for a directory above it */
+    uint64_t guard;        /* the nearest private directory above it that the store may lack in this form; 0: none */
     uint8_t row_bytes[META_WRITEBACK_MAX];
     char at_bytes[META_ORIGIN_KEY_MAX], path_bytes[META_UFS_AT_MAX], new_at[META_UFS_AT_MAX], staging[64];
 };
@@ -292,6 +294,10 @@ struct rec_writeback_object writeback_object_of(const struct meta_inode *i);
 void writeback_forget_object(struct meta_inode *i);
 /* The last component of its key, as writeback_name keeps it. */
 struct text writeback_name_of(const struct meta_inode *i);
+/* A store may make a missing directory by itself, open to everybody. So a private one has to arrive before its files. */
+bool writeback_is_private(const struct meta_inode *i);
+/* Is it one whose new mode or owner a bucket lacks? That bucket may be another cluster, which enforces them. */
+bool writeback_has_new_rights(const struct run *u, const struct meta_inode *i);
 
 /* The last change that its next step would bring to the store. The ctime of a clean file may be the store's. */
 uint64_t writeback_changed_ns(const struct meta_inode *i);
@@ -378,6 +384,8 @@ void writeback_mark(struct run *u, struct meta_inode *i, uint32_t marks);
 void writeback_tell_ledger(struct run *u, struct meta_inode *i, bool reorders);
 /* Mark and put an inode. It is due at once, unless it has a step or an error. */
 void writeback_wake(struct run *u, struct meta_inode *i, uint32_t marks);
+/* Before put_inode(): a queued inode without a step is due by then, and the workers hear of it. */
+void writeback_bring_forward(struct run *u, struct meta_inode *i, uint64_t due_ns);
 /* Its path has changed at this time. Its ufs_at is a whole key, or empty. */
 void writeback_displace(struct run *u, struct meta_inode *i, uint64_t moved_ns);
 

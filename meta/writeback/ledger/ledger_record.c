@@ -301,7 +301,7 @@ static void add_write(struct ledger *l, struct writeback_item *t, struct scratch
 {
     const struct meta_inode *i = &t->inode;
     struct ledger_entry *e = want(l, ledger_item_key(l, t, t->row.known_key), i, true);
-    e->row.flags |= t->path.n ? 0 : ENTRY_TOO_LONG;
+    e->row.flags |= (t->path.n ? 0 : ENTRY_TOO_LONG) | (t->guard ? ENTRY_GUARDED : 0);
     if (i->writeback_moved_ns && !text_equal(t->at.key, t->path))
         e->row.flags |= i->writeback_flags & MARK_CARRIED ? ENTRY_CARRIED : ENTRY_RENAMED;
     if (S_ISREG(i->mode))

@@ -62,6 +62,7 @@ enum ledger_entry_flag {
     ENTRY_EXPANDED = 64, /* a rename whose names were all in the inbox at changed_ns */
     ENTRY_CARRIED = 128, /* the rename of a directory gave it this key */
     ENTRY_CLASHES = 256, /* a deletion that a write needs (K5). It is due in the generation 0 */
+    ENTRY_GUARDED = 512, /* a write below a private directory that the store may lack (W3) */
 };
 
 #define LEDGER_NO_SEAL    1u  /* in place of a seal's time: content that was never sealed */

@@ -117,6 +117,18 @@ static bool waits_for_parent(struct ledger *l, const struct ledger_entry *e, str
            find_at_key(l, e, k.row.has_object ? KIND(RMDIR) : kinds, &k, ret);
 }
 
+/* W3 */
+static bool waits_for_guard(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
+{
+    struct ledger_key k;
+    if (!(e->row.flags & ENTRY_GUARDED) || !ledger_count(l, KIND(MKDIR), e->row.generation) || LEDGER_MUTANT(unguarded))
+        return false;
+    for (struct text above = ledger_parent(e->row.key); above.n; above = ledger_parent(above))
+        if (ledger_key_peek(l, above, true, &k) && find_at_key(l, e, KIND(MKDIR), &k, ret))
+            return true;
+    return false;
+}
+
 /* W4. A rename that is not expanded yet may bring large files. */
 static bool waits_for_data(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
 {
@@ -215,7 +227,8 @@ bool ledger_waits(struct ledger *l, const struct ledger_entry *e, struct ledger_
         return true;
     if (ledger_is(e, KINDS_DELETION))
         return deletion_waits(l, e, &k, ret);
-    return waits_for_clash(l, e, ret) || waits_for_parent(l, e, ret) || waits_for_data(l, e, ret);
+    return waits_for_clash(l, e, ret) || waits_for_parent(l, e, ret) || waits_for_guard(l, e, ret) ||
+           waits_for_data(l, e, ret);
 }
 
 bool ledger_is_called_in(const struct ledger *l)

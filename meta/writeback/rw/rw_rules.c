@@ -9,6 +9,7 @@
  *         close waits, the same upload is repeated meanwhile: whichever request comes second finds the key changed.
  *      5. With an intent, the inode wants the keys that it would want after that change of its name. Unlike rule 2, this may cost
  *         its object. So an open file first gets a copy under a staging key, and nobody opens a doomed one.
+ *      6. A write waits until the store has the private directories above it, with their rights.
  */
 #include "meta/writeback/rw/rw_plan.h"
 
@@ -36,14 +37,21 @@ static int plan_wait(struct writeback_item *t, struct rw_plan *p, enum rw_action
     return plan_step(p, S_ISLNK(t->inode.mode) ? WRITEBACK_UPLOAD : WRITEBACK_COPY, writeback_item_staging(t));
 }
 
+/* Rule 6. */
+static bool guard_lags(const struct writeback_item *t)
+{
+    return writeback_is_private(&t->inode) && t->wanted.n &&
+           (!text_equal(t->at.key, t->wanted) || writeback_has_new_rights(t->u, &t->inode));
+}
+
 /* --- old keys --- */
 
-/* A directory's old key goes after the keys below it, unless those are blocked. */
+/* A directory's old key goes after the keys below it, unless those are blocked or wait for its next step. */
 static int plan_deletion(struct writeback_item *t, struct rw_plan *p, struct text key)
 {
     const struct meta_inode *i = &t->inode;
     struct meta_inode first;
-    const bool waits = S_ISDIR(i->mode) && !(i->writeback_flags & MARK_IN_THE_WAY) &&
+    const bool waits = S_ISDIR(i->mode) && !guard_lags(t) && !(i->writeback_flags & MARK_IN_THE_WAY) &&
                        t->u->now_ns < i->writeback_moved_ns + WRITEBACK_EMPTYING_NS;
     int r = waits ? writeback_any_below(t->u, i->attachment, LANE_BELOW, key, &first.id) : 0;
     if (r > 0 && (r = see_inode(t->u, first.id, &first)) == 0 && !(first.writeback_flags & MARK_BLOCKED))
@@ -134,13 +142,31 @@ static int key_is_taken(const struct writeback_item *t, struct rw_plan *p)
     return !p->inherit;
 }
 
+/* Rule 6. A change with an intent has waited before it began. Returns 1 or 0. */
+static int lacks_guard(const struct writeback_item *t, struct rw_plan *p)
+{
+    struct writeback_item above;
+    const uint32_t mark = see_mark(t->u);
+    for (uint64_t guard = t->row.intent ? 0 : t->guard; guard; guard = above.row.intent ? 0 : above.guard) {
+        int r = writeback_item_see(&above, t->u, guard);
+        if (r < 0)
+            return r;
+        const bool lags = guard_lags(&above);
+        see_release(t->u, mark);
+        p->error = lags && above.row.error ? CV_UFS_FAILED : 0;
+        if (lags)
+            return 1;
+    }
+    return 0;
+}
+
 static int plan_write(struct writeback_item *t, struct rw_plan *p)
 {
     const struct meta_inode *i = &t->inode;
     const bool owns_key = text_equal(t->at.key, t->wanted) || t->row.spare_key.n || t->row.partner;
-    int r = owns_key ? 0 : key_is_taken(t, p);
+    int r = lacks_guard(t, p) ?: owns_key ? 0 : key_is_taken(t, p);
     if (r != 0)
-        return r < 0 ? r : plan_wait(t, p, RW_WAIT);
+        return r < 0 ? r : plan_wait(t, p, p->error ? RW_BLOCK : RW_WAIT);
     if (t->row.source_key.n)
         return plan_step(p, WRITEBACK_COPY, t->wanted);
     p->unsaved = writeback_is_unsaved(t);

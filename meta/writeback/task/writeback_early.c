@@ -36,13 +36,8 @@ static bool is_suited(const struct run *u, const struct meta_inode *i)
 
 void writeback_committed(struct run *u, struct meta_inode *i)
 {
-    if (i->writeback_due_ns <= u->now_ns + WRITEBACK_EARLY_NS || i->writeback_flags & (MARK_BUSY | MARK_ROUND) ||
-        !is_suited(u, i) || put_reserve_ops(u, 1) < 0)
-        return;
-    const struct meta_inode before = *i;
-    i->writeback_due_ns = u->now_ns + WRITEBACK_EARLY_NS;
-    writeback_account(u, &before, i);
-    put_op(u, REDO_writeback, i->id, 0, true);
+    if (!writeback_is_member(i) && is_suited(u, i))
+        writeback_bring_forward(u, i, u->now_ns + WRITEBACK_EARLY_NS);
 }
 
 bool writeback_early_is_wasted(const struct writeback_item *t)

@@ -105,7 +105,7 @@ static int see_new_key(struct change *c, const struct meta_inode *dir, struct te
     end = mempcpy(end, name.p, name.n);
     c->key = (struct text){c->key_bytes, (uint32_t)(end - c->key_bytes)};
     c->wish = hash_bytes(what, c->key.p, c->key.n) | 1;
-    c->locked = t->below_intent || has_intent(t);
+    c->locked = t->below_intent || has_intent(t) || t->below_new_rights || writeback_has_new_rights(c->u, &t->inode);
     c->dir = dir;
     c->name = name;
     see_release(c->u, mark);

@@ -59,6 +59,7 @@ void writeback_block(struct writeback_item *t, uint32_t error)
         {CV_WRITE_FAILED, MARK_FAILED, "a write to this file failed, so it may be incomplete"},
         {CV_WRITE_FAILED, 0, "its writer's mount or session ended before the close, so it may be incomplete"},
         {ENAMETOOLONG, 0, "the path is too long for a key: rename it, or a directory above it"},
+        {CV_UFS_FAILED, 0, "it waits for a private directory above it, which is blocked"},
         {ENOTEMPTY, 0, "the store keeps this directory until the blocked files in it have left"},
         {EOPNOTSUPP, 0,
          "a store cannot keep an overlay's whiteout or opaque directory, so deleted "

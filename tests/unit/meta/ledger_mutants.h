@@ -56,6 +56,7 @@ static enum mutant {
     runs_ahead,
     sweeps_any,
     times_not_passed,
+    unguarded,
     MUTANTS,
 } mutant;
 #define LEDGER_MUTANT(name) (mutant == (name))

@@ -506,6 +506,29 @@ SCHEDULE(a_clash_is_deleted_although_a_refused_file_holds_back_other_deletions)
     expect_files(w, "d z");
 }
 
+SCHEDULE(files_wait_for_a_private_directory_that_is_new_renamed_or_just_closed)
+{
+    stored(w, "old/"), stored(w, "old/s/");
+    makes(w, strcpy(promised.endless, "d/")), makes(w, "d/s/");
+    DO(w, setattr, .inode = inode_at(w, TEXT("d")), .valid = SETATTR_MODE, .mode = 0700);
+    saves(w, "d/s/f", 1), saves(w, "beside", 1);
+    run_for(w, 5);
+    expect_files(w, "beside");
+    strcpy(promised.endless, "e/");
+    run_for(w, 5);
+    renames(w, "d/", "e/");
+    run_for(w, 5);
+    expect_files(w, "beside d/s/f");
+    strcpy(promised.endless, "old/");
+    run_for(w, 5);
+    DO(w, setattr, .inode = inode_at(w, TEXT("old")), .valid = SETATTR_MODE, .mode = 0750);
+    saves(w, "old/s/f", 1);
+    run_for(w, 5);
+    if (!w->renames)
+        expect_reason(w, "old/s/f", REASON_ENTRY, "old");
+    find(w->names, "e/")->mode = S_IFDIR | 0700, find(w->names, "old/")->mode = S_IFDIR | 0750;
+}
+
 static bool refuses_staging(struct world *w, const struct task *t)
 {
     return begins(t->object.key, WRITEBACK_STAGING);
@@ -572,6 +595,7 @@ static const struct catcher catchers[MUTANTS] = {
     [runs_ahead] = {a_write_waits_until_older_changes_are_recorded_job, 7},
     [sweeps_any] = {a_name_that_looks_like_a_staging_key_keeps_the_order_of_its_entries_job},
     [times_not_passed] = {a_flush_waits_for_the_file_that_replaces_an_unsent_one_job},
+    [unguarded] = {files_wait_for_a_private_directory_that_is_new_renamed_or_just_closed_job},
 };
 
 TEST_TIMEOUT(each_deliberate_bug_is_caught, 600)

@@ -97,6 +97,34 @@ STORY(a_directory_that_moved_halfway_returns)
     check_all(w);
 }
 
+static const char *private_key;
+
+static bool refuses_private(struct world *w, const struct task *t)
+{
+    const bool is_it = strcmp(t->object.key, private_key) == 0;
+    EXPECT(w, is_it || !begins(t->object.key, private_key), "'%.96s' is public", t->object.key);
+    return is_it && !(t->flags & WRITEBACK_CHECK);
+}
+
+STORY(nothing_arrives_before_its_private_directory)
+{
+    preload_all(w);
+    w->refuses = refuses_private;
+    private_key = "x/";
+    DO(w, setattr, .inode = inode_at(w, TEXT("x")), .valid = SETATTR_MODE, .mode = 0700);
+    find(w->names, "x/")->mode = S_IFDIR | 0700;
+    user_save(w, "x/y/new", 1);
+    EXPECT(w, is_again(user_calls(w, &(struct call){RENAME, "a", "x/y/b"})), "it did not wait");
+    work_for(w, 3000);
+    EXPECT(w, tally(w).blocked == 2, "a close would get no error");
+    private_key = "z/";
+    check_all(w);
+    EXPECT(w, user_waits(w, (struct call){RENAME, "x/", "z/"}) == -EACCES, "not refused");
+    w->refuses = NULL;
+    EXPECT(w, user_waits(w, (struct call){RENAME, "x/", "z/"}) == 0, "not renamed");
+    check_all(w);
+}
+
 STORY(a_key_that_we_cannot_delete_brings_no_directory_into_the_namespace)
 {
     preload_all(w);

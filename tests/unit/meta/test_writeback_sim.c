@@ -180,6 +180,14 @@ TEST_TIMEOUT(the_same_while_the_bucket_refuses_some_changes, 120)
     play_seeds(life_with_refusals, ATTACHMENT_CACHE);
 }
 
+TEST_TIMEOUT(the_same_with_private_directories, 120)
+{
+    world_directory_mode = 0700;
+    play_seeds(random_life, ATTACHMENT_FS);
+    play_seeds(life_with_refusals, ATTACHMENT_CACHE);
+    world_directory_mode = 0755;
+}
+
 static void life_with_renames(struct world *w)
 {
     w->renames = true;

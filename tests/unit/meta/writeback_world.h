@@ -219,6 +219,7 @@ static bool is_again(int r)
 }
 
 static const char *world_uri = "s3://b";
+static uint32_t world_directory_mode = 0755;
 #define WITH_ROUNDS (META_LEVEL_LEDGER - 1)
 static uint32_t world_level;      /* the feature level that a world begins with; 0: the highest */
 static void (*world_reset)(void); /* of a test's own state, before each play */
@@ -285,8 +286,8 @@ static inline void preload(struct world *w, const char *key)
 
 static int user_mkdir(struct world *w, const char *key)
 {
-    struct thing t = {.mode = S_IFDIR | 0755};
-    int r = ASK(w, mkdir, .parent = parent_of(w, key), .name = last_name(key), .mode = 0755);
+    struct thing t = {.mode = S_IFDIR | world_directory_mode};
+    int r = ASK(w, mkdir, .parent = parent_of(w, key), .name = last_name(key), .mode = world_directory_mode);
     EXPECT(w, r == 0 || is_again(r) || r == -EACCES, "mkdir %.96s: %s", key, cv_error_name(r));
     strcpy(t.key, key);
     if (r == 0)
