@@ -108,18 +108,19 @@ enum writeback_mark {
 
 /* ledger_flags of an inode row */
 enum ledger_flag {
-    LEDGER_KNOWN = 1,         /* the ledger's fields are valid */
-    LEDGER_UNSEALED = 2,      /* its content has changed since the last seal */
-    LEDGER_NEW = 4,           /* it was never sealed */
-    LEDGER_REPLACED = 8,      /* it no longer begins with the bytes of its object */
-    LEDGER_AWAITS_SEAL = 16,  /* others must wait for it, although it has no version to send */
-    LEDGER_OLD_WRITER = 32,   /* its last writer sends no seal */
-    LEDGER_HAS_ENTRY = 64,    /* a write */
-    LEDGER_MOVED = 128,       /* since it was last recorded */
-    LEDGER_CLAIMS = 256,      /* its object, until it is recorded */
-    LEDGER_EXPANDED = 512,    /* a directory whose children all have their whole key */
-    LEDGER_OWNED = 1024,      /* a directory that has got its entry of KIND_OWNED */
-    LEDGER_NAME_TAKEN = 2048, /* another file has taken its name since it was last recorded */
+    LEDGER_KNOWN = 1,          /* the ledger's fields are valid */
+    LEDGER_UNSEALED = 2,       /* its content has changed since the last seal */
+    LEDGER_NEW = 4,            /* it was never sealed */
+    LEDGER_REPLACED = 8,       /* it no longer begins with the bytes of its object */
+    LEDGER_AWAITS_SEAL = 16,   /* others must wait for it, although it has no version to send */
+    LEDGER_OLD_WRITER = 32,    /* its last writer sends no seal */
+    LEDGER_HAS_ENTRY = 64,     /* a write */
+    LEDGER_MOVED = 128,        /* since it was last recorded */
+    LEDGER_CLAIMS = 256,       /* its object, until it is recorded */
+    LEDGER_EXPANDED = 512,     /* a directory whose children all have their whole key */
+    LEDGER_OWNED = 1024,       /* a directory that has got its entry of KIND_OWNED */
+    LEDGER_NAME_TAKEN = 2048,  /* another file has taken its name since it was last recorded */
+    LEDGER_XATTRS_STAY = 4096, /* the user has accepted that the store lacks some of its extended attributes */
 };
 
 /* What the store has to do before the inode's name changes here. */

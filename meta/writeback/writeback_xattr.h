@@ -11,6 +11,8 @@
 #include "meta/writeback/writeback_item.h"
 
 bool writeback_xattr_is_unsaved(const struct meta_inode *i);
+/* Has it a trusted.* or security.* attribute that a reader of the store would miss? 1 or 0. */
+int writeback_xattr_any_missed(struct run *u, const struct meta_inode *i);
 
 /* What becomes of the row. The functions that see it return the errors of see_row(). */
 struct writeback_xattr_change {
@@ -21,7 +23,8 @@ void writeback_xattr_change_fini(struct writeback_xattr_change *c);
 /* Puts one row at most. The caller puts the inode. */
 void writeback_xattr_change_put(struct run *u, struct meta_inode *i, const struct writeback_xattr_change *c);
 
-/* A user changes an attribute from `old` to `value`; NULL: none. -ENOSPC: a task could not carry the change. */
+/* A user changes an attribute from `old` to `value`; NULL: none. -ENOSPC: a task could not carry the change.
+ * -EOPNOTSUPP: with --rw, an overlay would show other files without it. */
 int writeback_xattr_change_see(struct run *u, const struct meta_inode *i, struct text name, const struct text *old,
                                const struct text *value, struct writeback_xattr_change *c);
 /* For a draft that gets copies of the attributes of the file that it replaces. Until the store has those that the draft does not get:

@@ -7,6 +7,7 @@
 #include "meta/step/meta_trash.h"
 #include "meta/writeback/ledger/ledger_rows.h"
 #include "meta/writeback/writeback_overwrite.h"
+#include "meta/writeback/writeback_xattr.h"
 
 #define GIVE_BACK_NS (50 * WRITEBACK_MS) /* between looks at an inode that a mount still has as its own */
 
@@ -129,18 +130,6 @@ static bool may_be_written(struct ledger *l, struct writeback_item *t)
     return ledger_ok(l, r) && r;
 }
 
-/* overlayfs hides a whole directory of a lower layer with this attribute, and a store gets only user.* ones. */
-static bool is_opaque(struct ledger *l, const struct meta_inode *i)
-{
-    uint8_t key[META_KEY_MAX];
-    struct text value;
-    if (!S_ISDIR(i->mode) || !i->xattr_count)
-        return false;
-    const uint32_t n = meta_key_xattr(i->id, TEXT("trusted.overlay.opaque"), key);
-    const int r = see_row(l->u, META_TABLE_xattr, key_of(key, n), &value);
-    return r != -ENOENT && ledger_ok(l, r);
-}
-
 static int finish_named(struct ledger *l, struct writeback_item *t, bool has_successor)
 {
     const struct meta_inode *i = &t->inode;
@@ -151,9 +140,11 @@ static int finish_named(struct ledger *l, struct writeback_item *t, bool has_suc
     if (writeback_is_unsaved(t) || !text_equal(t->at.key, t->row.known_key) ||
         i->writeback_flags & (MARK_ATTRIBUTES | MARK_EMPTIED))
         return record_again(l, t);
-    if (is_opaque(l, i))
-        return ledger_block(l, t, EOPNOTSUPP);
-    return has_successor || (i->flags & INODE_DIRTY && may_be_written(l, t)) ? linger(l, t) : make_clean(l, t, 0);
+    const bool stays = has_successor || (i->flags & INODE_DIRTY && may_be_written(l, t));
+    const int is_missed = i->ledger_flags & LEDGER_XATTRS_STAY ? 0 : writeback_xattr_any_missed(l->u, i);
+    if (!ledger_ok(l, is_missed) || !is_missed)
+        return stays ? linger(l, t) : make_clean(l, t, 0);
+    return !stays && i->flags & INODE_DIRTY ? make_clean(l, t, l->u->now_ns) : ledger_block(l, t, ENODATA);
 }
 
 /* Its key has a deletion, which takes care of readers (K3). The purge queues it again if its object is at its staging key by then. */

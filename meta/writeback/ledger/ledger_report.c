@@ -164,8 +164,9 @@ static uint64_t done(struct ledger *l, struct writeback_item *t, struct ledger_k
     t->row.running = false;
     t->row.ticket = 0;
     t->row.upload_id = TEXT("");
+    const int is_missed = writeback_xattr_any_missed(l->u, i);
     if (!t->row.first_entry && !i->unrecorded_ns && !(i->ledger_flags & LEDGER_UNSEALED) &&
-        !(i->writeback_flags & (MARK_SPREADING | MARK_ATTRIBUTES)))
+        !(i->writeback_flags & (MARK_SPREADING | MARK_ATTRIBUTES)) && ledger_ok(l, is_missed) && !is_missed)
         i->writeback_flags |= MARK_SAVED;
     return t->row.fence_until_ns = late_ns;
 }

@@ -105,7 +105,7 @@ int op_writeback_wait(struct run *u)
     r = writeback_item_see(&t, u, msg->inode);
     if (r < 0 || leaves)
         return r < 0 ? r : hurry(&t, 0);
-    a->done = t.row.late_until_ns && is_in_store(&t);
+    a->done = (t.row.late_until_ns || t.row.error == ENODATA) && is_in_store(&t);
     if (a->done)
         return 0;
     a->progress += t.row.done_bytes;
@@ -222,6 +222,8 @@ static int retry(struct run *u, const struct msg_writeback_control *msg)
         return -EPERM;
     if (msg->command == WRITEBACK_RETRY_OVERWRITE && t.row.error == CV_WRITE_FAILED)
         writeback_sealed(u, &t.inode, SEALER_USER, 0);
+    if (msg->command == WRITEBACK_RETRY_OVERWRITE && t.row.error == ENODATA && t.row.in_ledger)
+        t.inode.ledger_flags |= LEDGER_XATTRS_STAY;
     return hurry(&t, msg->command == WRITEBACK_RETRY_OVERWRITE && t.row.conflict ? MARK_OVERWRITE : 0);
 }
 

@@ -62,8 +62,11 @@ void writeback_block(struct writeback_item *t, uint32_t error)
         {CV_UFS_FAILED, 0, "it waits for a private directory above it, which is blocked"},
         {ENOTEMPTY, 0, "the store keeps this directory until the blocked files in it have left"},
         {EOPNOTSUPP, 0,
-         "a store cannot keep an overlay's whiteout or opaque directory, so deleted "
-         "files would come back: move the upper layer to scratch space"},
+         "a store cannot keep an overlay's whiteout, so deleted files would come back: move the upper layer to scratch "
+         "space"},
+        {ENODATA, 0,
+         "the store has it without its trusted.* or security.* attributes: move it to scratch space, or accept that "
+         "with cv sync retry --overwrite"},
     };
     size_t n = 0;
     for (; reasons[n].error != error || reasons[n].marks & ~t->inode.writeback_flags; n++)

@@ -76,7 +76,7 @@ signal.pause()'
     keys_are "job/2 x/new/g x/new/private/f"
 }
 
-@test "a flush reports the whiteout of an overlay, but no pipe" {
+@test "a flush reports the whiteouts and attributes of an overlay, but no pipe" {
     needs_root "it makes a device"
     attach_with_rules none
     mkfifo m/pipe
@@ -85,5 +85,10 @@ signal.pause()'
     run -1 c sync flush
     has "whiteout"
     rm m/deleted
+    echo content >m/f
+    setfattr -n trusted.overlay.metacopy m/f
+    run -1 c sync flush
+    has "trusted.*"
+    c sync retry --overwrite :/s/f
     saved
 }

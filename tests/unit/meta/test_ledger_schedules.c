@@ -210,6 +210,29 @@ SCHEDULE(an_opaque_directory_is_reported_and_holds_nothing_back)
     DO(w, removexattr, .inode = inode_at(w, TEXT("e")), .name = TEXT("trusted.overlay.opaque"));
 }
 
+SCHEDULE(attributes_that_the_store_lacks_are_reported_until_the_user_accepts_that)
+{
+    static const char *const names[] = {"trusted.overlay.metacopy", "trusted.overlay.redirect", "security.capability"};
+    saves(w, "f", 1);
+    const uint64_t f = inode_at(w, TEXT("f"));
+    DO(w, setxattr, .inode = f, .name = TEXT("security.selinux"));
+    DO(w, setxattr, .inode = f, .name = TEXT("trusted.overlay.origin"));
+    each_of (name, names) {
+        run_for(w, 5);
+        EXPECT(w, !tally(w).pending, "a harmless attribute is reported");
+        saves(w, "f", 2);
+        DO(w, setxattr, .inode = f, .name = text_of(*name));
+        run_for(w, 5);
+        EXPECT(w, tally(w).blocked == 1 && !tally(w).pending_bytes, "%s is not reported", *name);
+        DO(w, writeback_wait, .inode = f);
+        EXPECT(w, ANSWER(w, writeback_wait).done, "an fsync fails");
+        DO(w, writeback_control, .attachment = w->attachment, .command = WRITEBACK_RETRY_OVERWRITE, .inode = f);
+        run_for(w, 2);
+        EXPECT(w, !tally(w).pending, "it stays blocked");
+        DO(w, removexattr, .inode = f, .name = text_of(*name));
+    }
+}
+
 static void mount_sends(struct world *w, struct msg_changes m)
 {
     const struct rec_op_head head = w->rig.head;

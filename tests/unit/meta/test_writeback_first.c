@@ -226,6 +226,13 @@ STORY(a_large_directory_is_renamed_while_others_work_and_leaders_and_workers_die
     check_all(w);
 }
 
+STORY(what_an_overlay_would_miss_in_the_bucket_is_refused)
+{
+    preload_all(w);
+    const int r = ASK(w, setxattr, .inode = inode_at(w, TEXT("a")), .name = TEXT("trusted.overlay.metacopy"));
+    EXPECT(w, r == (w->rig.m->level < META_LEVEL_LEDGER ? 0 : -EOPNOTSUPP), "it gives %d", r);
+}
+
 STORY(an_old_client_is_told_to_retry)
 {
     preload_all(w);
