@@ -56,6 +56,7 @@ struct ufs_entry {
     /* Only from ufs_stat(). */
     struct text description; /* with op->describes: see ufs_write.h. Tags are only counted. Borrowed like target */
     bool has_acl;            /* with op->attributes, outside buckets: it has more rights than its mode shows */
+    bool has_xattrs;         /* in a bucket: op->attributes would bring some */
     bool unfinished;         /* its write has yet to give it its ACL: see UFS_WRITE_FINISH */
     uint64_t tag;            /* of the write that made it (ufs_write.h); 0: another program did */
     struct ufs_metadata {

@@ -266,7 +266,7 @@ static void look_answered(struct import_look *k)
     else if (r == -ENOENT && k->known && import_reads_markers(d) && (r = look_for_marker(k)) == 0)
         return;
     bool recorded = k->found.type == UFS_DIRECTORY || k->found.metadata.mode || k->found.metadata.mtime_ns;
-    recorded |= !k->known && master_ufs_is_writable(d->import->ufs, d->attachment); /* it may have only xattrs */
+    recorded |= k->found.has_xattrs;
     if (r < 0 || !in_bucket || !recorded || !master_ufs_restores(d->import->ufs, d->attachment))
         look_go_on(k, r);
     else if ((r = look_describe(k)) < 0)

@@ -198,6 +198,7 @@ void bucket_meta_read(const struct bucket_headers *seen, struct ufs_entry *entry
     snprintf(entry->storage_class, sizeof(entry->storage_class), "%s", bucket_headers_value(seen, BUCKET_CLASS));
     entry->tag = strtoull(bucket_headers_value(seen, BUCKET_META "cv-write"), NULL, 16);
     entry->unfinished = *bucket_headers_value(seen, BUCKET_UNFINISHED);
+    entry->has_xattrs = *bucket_headers_value(seen, BUCKET_META "xattr");
     entry->metadata = (struct ufs_metadata){
         .mode = mode_parse(recorded(seen, MODE)),
         .uid = (uint32_t)strtoul(recorded(seen, UID), NULL, 10),

@@ -34,3 +34,14 @@ one_name_is_cheap() { # OPTION...
 @test "with --rw, too" {
     one_name_is_cheap --rw
 }
+
+@test "an object without a mode or time brings its extended attributes, also when it replaces another" {
+    s3_start data
+    attach --rw --param max_staleness=1s
+    for value in one other; do
+        s3_curl data/d/f -X PUT --data-binary $value -H "x-amz-meta-xattr: {\"user.a\":\"$(printf %s $value | base64)\"}"
+        until_ok 20 eval '[ "$(c fs cat :/s/d/f)" = $value ]'
+        run -0 c fs xattr :/s/d/f
+        has $value
+    done
+}
