@@ -430,7 +430,7 @@ static void commits(struct world *w, const char *key, uint32_t blocks, char name
     finishes(w, key, CLOSES);
 }
 
-static void note_checkpoint(struct world *w, char keys[][KEY], uint32_t count)
+static inline void note_checkpoint(struct world *w, char keys[][KEY], uint32_t count)
 {
     for (uint32_t n = 0; n < count; n++)
         promised.checkpoints[promised.checkpoint_count][n] = content_of(find(w->names, keys[n])->blocks);
@@ -467,7 +467,7 @@ static void removes(struct world *w, const char *key, bool is_read)
     operation_ends(w);
 }
 
-static void restores(struct world *w, uint64_t inode, const char *key)
+static inline void restores(struct world *w, uint64_t inode, const char *key)
 {
     uint64_t removed_ns = 0;
     struct thing *t = w->removed;
