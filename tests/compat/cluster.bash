@@ -59,3 +59,10 @@ describe() {
 comparable() {
     jq -c '{path, type, inode, size, mode, links, owner, group, modified, changed, born, version, target, xattr, bytes}'
 }
+
+has_silent_sessions() { # COUNT
+    rm -rf copy
+    c backup "$PWD/copy"
+    "$CV_TOOLS/cv-rows" "$(dirname "$(find copy -name CURRENT)")" $CLUSTER >rows.txt &&
+        [ "$(grep -c '^session .* silent 1' rows.txt)" = "$1" ]
+}
