@@ -130,6 +130,12 @@ static bool may_be_written(struct ledger *l, struct writeback_item *t)
     return ledger_ok(l, r) && r;
 }
 
+bool ledger_misses_xattrs(struct ledger *l, const struct meta_inode *i)
+{
+    const int r = i->ledger_flags & LEDGER_XATTRS_STAY ? 0 : writeback_xattr_any_missed(l->u, i);
+    return ledger_ok(l, r) && r;
+}
+
 static int finish_named(struct ledger *l, struct writeback_item *t, bool has_successor)
 {
     const struct meta_inode *i = &t->inode;
@@ -141,8 +147,7 @@ static int finish_named(struct ledger *l, struct writeback_item *t, bool has_suc
         i->writeback_flags & (MARK_ATTRIBUTES | MARK_EMPTIED))
         return record_again(l, t);
     const bool stays = has_successor || (i->flags & INODE_DIRTY && may_be_written(l, t));
-    const int is_missed = i->ledger_flags & LEDGER_XATTRS_STAY ? 0 : writeback_xattr_any_missed(l->u, i);
-    if (!ledger_ok(l, is_missed) || !is_missed)
+    if (!ledger_misses_xattrs(l, i))
         return stays ? linger(l, t) : make_clean(l, t, 0);
     return !stays && i->flags & INODE_DIRTY ? make_clean(l, t, l->u->now_ns) : ledger_block(l, t, ENODATA);
 }

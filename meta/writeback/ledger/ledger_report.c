@@ -118,6 +118,8 @@ static void note_arrival(struct ledger *l, struct writeback_item *t)
     const uint64_t since_ns = max(t->row.step_seal + 1, t->row.step_is_whole ? t->row.begun_ns : 0);
     if (next && ledger_item_key(l, t, t->row.key)->row.first_entry != next->id.number)
         return;
+    if (!next && !writeback_is_unsaved(t) && ledger_misses_xattrs(l, i)) /* that flush has to report it */
+        return;
     i->writeback_since_ns = max(i->writeback_since_ns, since_ns);
     if (next) {
         next->row.since_ns = max(next->row.since_ns, since_ns);
@@ -164,9 +166,8 @@ static uint64_t done(struct ledger *l, struct writeback_item *t, struct ledger_k
     t->row.running = false;
     t->row.ticket = 0;
     t->row.upload_id = TEXT("");
-    const int is_missed = writeback_xattr_any_missed(l->u, i);
     if (!t->row.first_entry && !i->unrecorded_ns && !(i->ledger_flags & LEDGER_UNSEALED) &&
-        !(i->writeback_flags & (MARK_SPREADING | MARK_ATTRIBUTES)) && ledger_ok(l, is_missed) && !is_missed)
+        !(i->writeback_flags & (MARK_SPREADING | MARK_ATTRIBUTES)) && !ledger_misses_xattrs(l, i))
         i->writeback_flags |= MARK_SAVED;
     return t->row.fence_until_ns = late_ns;
 }

@@ -307,6 +307,7 @@ uint64_t ledger_look_again_ns(const struct ledger *l, uint64_t since_ns);
 
 /* --- ledger_inode.c --- */
 int ledger_inode_turn(struct ledger *l, uint64_t inode);
+bool ledger_misses_xattrs(struct ledger *l, const struct meta_inode *i); /* then it is blocked after its upload */
 
 /* --- ledger_expand.c --- */
 struct ledger_expansion {
