@@ -95,6 +95,12 @@ static void told_changed(struct origin_tell *t)
     direct_end(container_of(t, struct direct, tell), t->result);
 }
 
+/* In the object. */
+static uint64_t offset_of(const struct direct *d)
+{
+    return (uint64_t)d->wait->block.index * d->wait->block.block_bytes + d->wait->offset + d->first;
+}
+
 static void got(struct ufs_op *op)
 {
     struct direct *d = container_of(op, struct direct, op);
@@ -105,6 +111,7 @@ static void got(struct ufs_op *op)
     d->wait->fetched += d->got;
     if (e == -CV_STALE_IDENTITY && !d->fill->stopping && !d->wait->look_only) {
         d->tell.told = told_changed;
+        d->tell.end = offset_of(d) + d->fetch.bytes;
         worker_origins_changed(d->fill->origins, &d->origin, &d->tell);
         return;
     }
@@ -125,7 +132,6 @@ static void checked(struct ufs_op *op)
 static void with_ufs(struct attachment_wait *w, int result, struct ufs *u, bool early)
 {
     struct direct *d = container_of(w, struct direct, attachment_wait);
-    const struct rec_block *b = &d->wait->block;
     if (result < 0) {
         direct_end(d, result);
         return;
@@ -136,8 +142,7 @@ static void with_ufs(struct attachment_wait *w, int result, struct ufs *u, bool 
     if (d->wait->check)
         return ufs_check(u, &d->op, checked);
     d->op.version = d->origin.object_version;
-    ufs_get(u, &d->op, text_of(d->origin.key), &d->origin.identity,
-            (uint64_t)b->index * b->block_bytes + d->wait->offset + d->first, d->fetch.bytes, on_piece, got);
+    ufs_get(u, &d->op, text_of(d->origin.key), &d->origin.identity, offset_of(d), d->fetch.bytes, on_piece, got);
 }
 
 static void with_origin(struct origin_wait *w, int result, const struct origin *o)

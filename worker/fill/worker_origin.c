@@ -150,7 +150,7 @@ void worker_origins_get(struct worker_origins *o, uint64_t inode, uint64_t versi
 static void master_looked(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct origin_tell *t = container_of(call, struct origin_tell, call);
-    t->result = result == -EAGAIN ? -CV_BUSY : -CV_STALE_IDENTITY;
+    t->result = result == -EAGAIN ? -CV_BUSY : t->result;
     if (result < 0 && result != -EAGAIN)
         log_warn(result, "the master could not check a changed object");
     t->told(t);
@@ -162,6 +162,7 @@ void worker_origins_changed(struct worker_origins *o, const struct origin *was, 
     if (e && !e->asking && e->origin.version == was->version)
         forget(o, e);
     t->all = o;
+    t->result = t->end > was->identity.size ? -CV_STALE_EPOCH : -CV_STALE_IDENTITY;
     t->call = (struct worker_call){.done = master_looked};
     struct msg_origin_changed q = {was->inode,
                                    was->version,

@@ -39,7 +39,10 @@ void worker_origins_get(struct worker_origins *o, uint64_t inode, uint64_t versi
  * 10 s): only then whoever reads may hear of the change, since who looks the name up next shall find what is there now. */
 struct origin_tell {
     void (*told)(struct origin_tell *t);
-    int result; /* for the reader: -CV_STALE_IDENTITY, or -CV_BUSY if write-back has only moved the content */
+    /* For the reader: -CV_STALE_IDENTITY; -CV_BUSY write-back has only moved the content; -CV_STALE_EPOCH the file was
+     * truncated and uploaded after the reader got its layout. */
+    int result;
+    uint64_t end; /* of the bytes that were asked for; the caller sets it */
     /* Private. */
     struct worker_call call;
     struct worker_origins *all;

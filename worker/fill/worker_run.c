@@ -254,6 +254,7 @@ static void got(struct ufs_op *op)
         if (!f->fill->stopping) {
             r->getting = true;
             r->tell.told = told_changed;
+            r->tell.end = (uint64_t)f->block.index * f->block.block_bytes + r->until;
             worker_origins_changed(f->fill->origins, &f->origin, &r->tell);
             return;
         }

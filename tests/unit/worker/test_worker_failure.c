@@ -31,6 +31,9 @@ TEST(worker_says_that_a_layout_is_out_of_date)
     rig_begin(&g, "256MiB", "");
     peer_begin(&p, g.address, 0);
     ufs_file(&g, 5, BASE, MIB);
+    ufs_file(&g, 6, BASE, MIB); /* truncated and uploaded, which keeps the version while the file is open */
+    struct rec_block beyond = clean_block(6, 1, 6 * MIB);
+    ck_error(get(&p, &beyond, 0, 4096, 0, NULL, NULL), -CV_STALE_EPOCH);
     g.master.truncated_base = 1; /* it has another version by now */
     struct rec_block b = clean_block(5, 0, MIB);
     ck_error(get(&p, &b, 0, 4096, 0, NULL, NULL), -CV_STALE_EPOCH);
