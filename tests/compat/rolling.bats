@@ -7,6 +7,7 @@
 # A host has its own mounts, boot id, loopback address and directory hN, where bin holds the installed programs.
 load ../bats/lib
 load ../bats/s3
+load checkpoints
 
 ID=0f8fad5b-d9cb-469f-a165-70867728950e
 RUNS=([1]="journal master worker fuse" [2]="journal master worker" [3]="journal master worker" [4]="worker gateway fuse" [5]="fuse")
@@ -163,35 +164,7 @@ put_and_get() {
     echo "the gateway: $n objects"
 }
 
-shard() { seq -f "$1 %g" 100000; }
-
-rotate() { # DIRECTORY
-    local step over=
-    trap - DEBUG ERR
-    trap over=yes TERM
-    for ((step = 1; ${#over} == 0; step++)); do
-        mkdir "$1/$step" && shard "a$step" >"$1/$step/a" && shard "b$step" >"$1/$step/b" && echo $step >"$1/latest" &&
-            rm -rf "${1:?}/$((step - 1))" || exit 1
-        sleep 0.5 # the job's pace
-    done
-}
-
 stored_step() { s3_get run latest; }
-has_stored() { [ "$(stored_step)" -gt "$1" ]; }
-
-# If latest is the same afterwards, nothing may be missing from the checkpoint that it names.
-watch_bucket() {
-    local step name over=
-    trap - DEBUG ERR
-    trap over=yes TERM
-    while [ -z "$over" ]; do
-        step=$(stored_step) || exit 1
-        for name in a b; do
-            cmp "$s3_data/run/$step/$name" <(shard "$name$step") || has_stored "$step" || { echo "WRONG: checkpoint $step is not whole"; exit 1; }
-        done
-        sleep 0.1
-    done
-}
 
 start_checkpoints() {
     start job rotate "$(mount_of 5)/run"
