@@ -6,7 +6,7 @@
  *
  *      run/              the life of the namespace; requests are made, decoded, fetched and run
  *      op/meta_op.c      the table of operations           op/meta_op_*.c  what they do
- *      writeback/ledger/ and writeback/rounds/             choose the next request to a store
+ *      writeback/ledger/, rw/ and rounds/                  choose the next request to a store
  *      writeback/task/   the queue of write-back becomes tasks for workers
  *      step/             what operations share: names, content, quotas, the trash, provisional changes, checks of rows
  *      writeback/        the queue of changes for an attachment's store (writeback/writeback.h)
@@ -183,7 +183,7 @@ struct meta {
     _Atomic uint64_t cache_bytes; /* meta_set_cache_bytes() */
     uint64_t writeback_heard_ns,
         writeback_changed_ns[WRITEBACK_CHANGED_SLOTS]; /* the last report; see writeback_changed_at() */
-    uint64_t writeback_removed_ns[WRITEBACK_CHANGED_SLOTS], writeback_removed_anywhere_ns; /* writeback_past.c */
+    uint64_t writeback_removed_ns[WRITEBACK_CHANGED_SLOTS], writeback_removed_anywhere_ns; /* rounds_past.c */
     struct record_set records[RECORD_KINDS_MAX];
     struct fresh listed, looked; /* directories that were listed whole; names that were seen there */
     struct fresh guessed;        /* directories whose listing nobody had asked for; UINT64_MAX: nor any before */
@@ -356,6 +356,7 @@ static inline uint32_t inode_text_bytes(const struct meta_inode *i)
 }
 void put_inode(struct run *u, const struct meta_inode *i);
 void put_inode_unseen(struct run *u, const struct meta_inode *i); /* nothing that clients cache has changed */
+void put_session(struct run *u, uint64_t id, const struct meta_session_row *row);
 void put_no_inode(struct run *u, const struct meta_inode *i);
 void put_name(struct run *u, uint64_t parent, struct text name, uint64_t child, uint8_t type); /* child 0: remove */
 void put_row(struct run *u, enum meta_table table, struct text key, struct text value);

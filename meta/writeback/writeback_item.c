@@ -5,7 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "meta/writeback/writeback_round.h"
+#include "meta/writeback/writeback_rounds.h"
 
 #define RENEWAL_NS (3000 * WRITEBACK_MS) /* a worker that lives renews its lease sooner */
 #define ITEM_ROWS  32u
@@ -50,15 +50,26 @@ void writeback_restamp(struct run *u, const struct meta_inode *before, const str
             key_of(value, meta_writeback_encode(&row, value)));
 }
 
+static void note_queued_above(struct writeback_item *t, const struct meta_inode *dir)
+{
+    const bool has_new_rights = writeback_has_new_rights(t->u, dir);
+    t->below_queued = true;
+    t->below_spreading |= (dir->writeback_flags & MARK_SPREADING) != 0;
+    t->below_new_rights |= has_new_rights;
+    if (!t->guard && writeback_is_private(dir) && (has_new_rights || dir->writeback_moved_ns || !dir->ufs_at.n))
+        t->guard = dir->id;
+}
+
 /* The key of its path, put together on the way up. A directory above it that intends to move counts as moved. */
-static int see_path(struct writeback_item *t, bool at_cut, char bytes[META_UFS_AT_MAX], struct text *ret)
+int writeback_item_path(struct writeback_item *t, int (*amend)(struct run *, struct meta_inode *),
+                        char bytes[META_UFS_AT_MAX], struct text *ret)
 {
     struct meta_inode n = t->inode;
     struct meta_writeback_row above = {0};
     uint32_t end = META_UFS_AT_MAX - 1, at = end, mark = see_mark(t->u);
     *ret = (struct text){0};
     for (bool slash = false; n.id != t->attachment->attachment.inode; slash = true) {
-        int r = at_cut ? writeback_past_see(t->u, &n) : 0;
+        int r = amend ? amend(t->u, &n) : 0;
         if (r < 0)
             return r;
         struct text name = above.intent == INTENT_MOVE ? above.new_key : writeback_name_of(&n);
@@ -80,16 +91,11 @@ static int see_path(struct writeback_item *t, bool at_cut, char bytes[META_UFS_A
             return r == -ENOENT ? -CV_BAD_FORMAT : r;
         t->below_intent = above.intent;
         t->below_exclusive = above.intent == INTENT_MOVE && above.condition;
-        t->below_queued |= n.writeback_due_ns != 0;
-        t->below_spreading |= (n.writeback_flags & MARK_SPREADING) != 0;
+        if (n.writeback_due_ns)
+            note_queued_above(t, &n);
     }
     *ret = (struct text){bytes + at, end - at};
     return 0;
-}
-
-int writeback_item_path_at_cut(struct writeback_item *t, char bytes[META_UFS_AT_MAX], struct text *ret)
-{
-    return see_path(t, true, bytes, ret);
 }
 
 struct text writeback_item_staging(struct writeback_item *t)
@@ -116,7 +122,8 @@ static int see_item(struct writeback_item *t, struct run *u, uint64_t inode, boo
     t->u = u;
     t->wanted = t->path = (struct text){0};
     t->row = (struct meta_writeback_row){0};
-    t->below_intent = t->below_exclusive = t->below_queued = t->below_spreading = false;
+    t->below_intent = t->below_exclusive = t->below_queued = t->below_spreading = t->below_new_rights = false;
+    t->guard = 0;
     t->at = (struct rec_writeback_object){0};
     int r = see_inode(u, inode, &t->inode);
     if (r < 0)
@@ -133,9 +140,9 @@ static int see_item(struct writeback_item *t, struct run *u, uint64_t inode, boo
     if (r < 0)
         return r == -ENAMETOOLONG ? 0 : r;
     t->at = writeback_object_of(&t->inode);
-    r = t->inode.nlink && !(t->inode.flags & INODE_STAGED) ? see_path(t, false, t->path_bytes, &t->path) : 0;
+    r = t->inode.nlink && !(t->inode.flags & INODE_STAGED) ? writeback_item_path(t, NULL, t->path_bytes, &t->path) : 0;
     t->wanted = t->row.intent ? t->row.new_key : writeback_is_member(&t->inode) ? t->row.round_key : t->path;
-    t->below_queued |= writeback_member_has_moved(t);
+    t->below_queued |= writeback_is_member(&t->inode) && !text_equal(t->path, t->wanted);
     return r;
 }
 
@@ -165,8 +172,7 @@ void writeback_item_put(struct writeback_item *t, uint64_t due_ns, bool news)
 {
     struct meta_inode *i = &t->inode;
     i->writeback_due_ns = due_ns;
-    if (writeback_has_rounds(t->u, i->attachment))
-        writeback_member_put(t);
+    rounds_item_put(t);
     i->writeback_flags &= ~(uint32_t)(MARK_BUSY | MARK_BLOCKED | MARK_INTENT | (t->row.step ? 0 : MARK_HELD));
     if (due_ns) {
         i->writeback_flags |=
@@ -257,15 +263,6 @@ void writeback_item_set_object(struct writeback_item *t, struct rec_writeback_ob
     t->inode.ufs_length = o.size;
     t->inode.ufs_mtime_ns = o.mtime_ns;
     t->at = o;
-}
-
-int writeback_gate_is_early(struct run *u, const struct meta_inode *i)
-{
-    struct meta_writeback_row row;
-    if (!writeback_has_writers(u, i))
-        return 0;
-    int r = writeback_row_see(u, i, &row);
-    return r == -CV_BAD_FORMAT ? 0 : r < 0 ? r : writeback_is_early(&row);
 }
 
 /* The gate of a large upload lasts as long as its step. */

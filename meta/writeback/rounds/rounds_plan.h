@@ -7,36 +7,34 @@
  *      rounds_early.c    plans uploads that begin before the close
  *      rounds_rules.c    which step is next
  *      rounds_clash.c    files and directories in each other's way     rounds_order.c  small files and markers wait
- *
- * An inode owns up to three keys of the store: that of its object (ufs_at), a *spare* whose content nobody needs, and the key of its
- * running step. It *claims* each of them unless the key simply is its path. Nobody else writes or deletes a claimed key.
+ *    called by the shared code (writeback_rounds.h):
+ *      rounds_hooks.c    what operations tell        rounds_past.c     names that are gone
+ *      rounds_member.c   a member of a round         rounds_index.c    the claims by directory
  */
 #pragma once
 
 #include "meta/writeback/rounds/rounds.h"
-#include "meta/writeback/task/writeback_task.h"
+#include "meta/writeback/task/writeback_pass.h"
 
 /* --- what is next for an item --- */
 enum writeback_action {
-    ACTION_WAIT,     /* until due_ns */
-    ACTION_FENCE,    /* the worker's lease is over: wait until its requests have died out */
-    ACTION_BEGIN,    /* step, key */
-    ACTION_REPEAT,   /* the step in the row */
-    ACTION_CHECK,    /* find out whether that step happened */
-    ACTION_SAVED,    /* wait for the last close */
-    ACTION_BLOCK,    /* the path is too long */
-    ACTION_OUTLAST,  /* the store keeps this directory, since an inode below it is blocked */
-    ACTION_REFUSE,   /* a write to it failed */
-    ACTION_KEEP,     /* it has no name, but somebody reads its object: it leaves the queue and keeps its claim */
-    ACTION_DROP,     /* forget the unfinished delete in the row */
-    ACTION_WITHDRAW, /* its intent is over */
-    ACTION_UNTRASH,  /* the trash cannot hold its object */
-    ACTION_CLEAN,    /* it waits to lose a key, and its written blocks become cache meanwhile */
-    ACTION_SHED,     /* it needs a second spare: a new inode without a name takes the first one */
-    ACTION_DISCARD,  /* such an inode takes its object, whose content nobody needs */
-    ACTION_UNCHAIN,  /* it or its predecessor passes its headers on, or leaves a chain of overwrites */
-    ACTION_INDEX,    /* it needs the index, which is not complete yet */
-    ACTION_UNINDEX,  /* it has found a row there that has no claim */
+    ACTION_WAIT,    /* until due_ns */
+    ACTION_FENCE,   /* the worker's lease is over: wait until its requests have died out */
+    ACTION_BEGIN,   /* step, key */
+    ACTION_REPEAT,  /* the step in the row */
+    ACTION_CHECK,   /* find out whether that step happened */
+    ACTION_SAVED,   /* wait for the last close */
+    ACTION_BLOCK,   /* the path is too long */
+    ACTION_OUTLAST, /* the store keeps this directory, since an inode below it is blocked */
+    ACTION_REFUSE,  /* a write to it failed */
+    ACTION_KEEP,    /* it has no name, but somebody reads its object: it leaves the queue and keeps its claim */
+    ACTION_UNTRASH, /* the trash cannot hold its object */
+    ACTION_CLEAN,   /* it waits to lose a key, and its written blocks become cache meanwhile */
+    ACTION_SHED,    /* it needs a second spare: a new inode without a name takes the first one */
+    ACTION_DISCARD, /* such an inode takes its object, whose content nobody needs */
+    ACTION_UNCHAIN, /* it or its predecessor passes its headers on, or leaves a chain of overwrites */
+    ACTION_INDEX,   /* it needs the index, which is not complete yet */
+    ACTION_UNINDEX, /* it has found a row there that has no claim */
     ACTION_FINISH,
 };
 #define WRITEBACK_BELOW_MAX 64u
@@ -84,6 +82,8 @@ int writeback_order_see(struct run *u, uint32_t attachment, const struct writeba
 /* Does a small file or a marker wait for older files? 1 or 0. Sets awaited, searched, and perhaps an earlier due_ns. */
 int writeback_order_holds(const struct writeback_item *t, const struct writeback_order *order, bool unsaved,
                           struct writeback_plan *p);
+/* Has it a gate only because its upload has begun early, and is it still open? Then it holds nobody back. 1 or 0. */
+int writeback_gate_is_early(struct run *u, const struct meta_inode *i);
 /* Remember how far a marker has searched. */
 void writeback_order_note(const struct writeback_item *t, const struct writeback_plan *p);
 
