@@ -108,6 +108,17 @@ struct text meta_path_any_file(const struct meta *m, struct meta_inode *dir)
     return TEXT("");
 }
 
+bool meta_path_only_directory(const struct meta *m, struct meta_inode *dir)
+{
+    const struct node *top = dir->entries == 1 ? tree_node(&m->tree, dir->id) : NULL;
+    const struct name *n = top && top->object.kind == TREE_DIRECTORY ? tree_first(&m->tree, top) : NULL;
+    struct meta_inode i;
+    if (!n || !meta_path_inode(m, name_child(n), &i) || i.attachment != dir->attachment || !S_ISDIR(i.mode) || !i.entries)
+        return false;
+    *dir = i;
+    return true;
+}
+
 /* Takes its names from the budget. A level costs one, so that bounds the depth, too. */
 static bool is_listed_within(const struct meta *m, uint64_t directory, uint32_t *budget)
 {

@@ -21,5 +21,7 @@ bool meta_path_inode(const struct meta *m, uint64_t id, struct meta_inode *ret);
 bool meta_path_find(const struct meta *m, uint32_t attachment, struct text path, struct meta_inode *ret);
 /* The name of any file below *dir, which becomes that file's directory. Empty: none was found. */
 struct text meta_path_any_file(const struct meta *m, struct meta_inode *dir);
+/* If *dir has one name here, and that is a directory with names, *dir becomes that one. */
+bool meta_path_only_directory(const struct meta *m, struct meta_inode *dir);
 /* Has this directory subdirectories, is each directory of its tree listed, and has the tree fewer names than that? */
 bool meta_path_is_small_tree(const struct meta *m, uint64_t directory, uint32_t names);

@@ -267,8 +267,9 @@ static int ask_cheaply(struct run *u, const struct meta_inode *dir, struct text 
         const bool wants_directory = u->q->type == MSG_walk && name.p + name.n != path->p + path->n;
         return wants_directory ? -ENOENT : ask_for_object(u, dir->id, name, oldest);
     }
-    if (u->q->type == MSG_lookup && is_dated(u, &i)) /* it is listed next anyway */
-        return ask_again(u, i.id, TEXT(""), oldest);
+    for (bool on_way = u->q->type == MSG_lookup; on_way; on_way = meta_path_only_directory(u->m, &i))
+        if (is_dated(u, &i)) /* all known paths lead to it, so it is listed next anyway */
+            return ask_again(u, i.id, TEXT(""), oldest);
     const struct text witness =
         u->q->asked.n < WITNESSES_MAX * sizeof(uint64_t) ? meta_path_any_file(u->m, &i) : TEXT("");
     return witness.n ? ask_for_object(u, i.id, witness, oldest) : -ENOENT;

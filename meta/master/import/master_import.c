@@ -200,7 +200,9 @@ static void admit(struct import_directory *d, struct master_import_wait *w, uint
         w->of_listing = true;
         list_push_back(&d->waits, &w->link);
     } else {
-        import_look_for(d, w);
+        if (plan.asks_preview)
+            import_look_preview(d);
+        import_look_for(d, w, plan.by_preview);
     }
     import_listing_next(m);
 }

@@ -166,6 +166,21 @@ const struct flat_page *import_flat_page_of(const struct import_directory *d, ui
     return p->described == (master_ufs_guess(d->import->ufs, d->attachment) == GUESS_LISTED) ? p : NULL;
 }
 
+bool import_is_plain(const struct import_directory *d)
+{
+    struct master_ufs *ufs = d->import->ufs;
+    return master_ufs_guess(ufs, d->attachment) == GUESS_ALL && !master_ufs_is_writable(ufs, d->attachment) &&
+           !master_ufs_restores(ufs, d->attachment);
+}
+
+const struct flat_page *import_preview_of(const struct import_directory *d, uint64_t oldest_ns)
+{
+    const uint64_t forgotten_ns = max(import_flat_oldest_ns(d->import, d->attachment), d->removed_ns);
+    const struct flat_page *p = import_flat_preview(&d->import->flat, d->attachment, import_prefix_of(d),
+                                                    max(oldest_ns, forgotten_ns), clock_ns());
+    return p && p->objects.n && import_is_plain(d) ? p : NULL;
+}
+
 /* ---- batches -------------------------------------------------------------------------------------------------- */
 
 struct master_import_batch *import_batch_new(struct import_directory *d, uint32_t capacity, uint64_t asked_ns)

@@ -76,7 +76,7 @@ static size_t first_from(const struct flat_page *p, struct text key)
 static bool has_directory(const struct flat_page *p, struct text prefix)
 {
     const int order = text_compare(prefix, import_text(&p->after));
-    if (order < 0 || (order == 0 && !p->from_top))
+    if (p->preview || order < 0 || (order == 0 && !p->from_top))
         return false;
     if (p->described)
         return p->last && prefix.n + 1 == p->after.n && memcmp(prefix.p, p->after.p, prefix.n - 1) == 0;
@@ -135,6 +135,15 @@ int flat_page_add(struct flat_page *p, const struct ufs_entry *e)
     r = r ?: buf_append(&p->keys, e->target.p, e->target.n);
     r = r ?: buf_append(&p->keys, e->xattrs.p, e->xattrs.n);
     return r < 0 ? r : buf_append(&p->objects, &o, sizeof(o));
+}
+
+bool flat_page_find(const struct flat_page *p, struct text key, struct ufs_entry *ret)
+{
+    const size_t i = first_from(p, key);
+    if (i == count_of(p) || !text_equal(key_at(p, i), key))
+        return false;
+    *ret = entry_at(p, i);
+    return true;
 }
 
 /* first: the first object below the directory. If that is its marker, it has the attributes. */
@@ -198,11 +207,16 @@ void import_flat_fini(struct import_flat *f)
 
 void import_flat_keep(struct import_flat *f, struct flat_page *p)
 {
-    f->accounts[p->attachment % array_size(f->accounts)].awaits_top = false;
+    f->accounts[p->attachment % array_size(f->accounts)].awaits_top &= p->preview;
     list_push_front(&f->pages, &p->link);
     f->page_count += weight_of(p);
     while (f->page_count > max(bound(master_flat_pages), (uint64_t)weight_of(p)))
         drop_oldest(f);
+}
+
+static bool is_usable(const struct flat_page *p, uint32_t attachment, uint64_t oldest_ns, uint64_t now)
+{
+    return p->attachment == attachment && p->asked_ns >= oldest_ns && p->asked_ns + KEEP_NS > now;
 }
 
 const struct flat_page *import_flat_find(const struct import_flat *f, uint32_t attachment, struct text prefix,
@@ -210,8 +224,18 @@ const struct flat_page *import_flat_find(const struct import_flat *f, uint32_t a
 {
     list_for_each (e, &f->pages) {
         const struct flat_page *p = list_entry(e, struct flat_page, link);
-        if (p->attachment == attachment && p->asked_ns >= oldest_ns && p->asked_ns + KEEP_NS > now &&
-            has_directory(p, prefix))
+        if (is_usable(p, attachment, oldest_ns, now) && has_directory(p, prefix))
+            return p;
+    }
+    return NULL;
+}
+
+const struct flat_page *import_flat_preview(const struct import_flat *f, uint32_t attachment, struct text prefix,
+                                            uint64_t oldest_ns, uint64_t now)
+{
+    list_for_each (e, &f->pages) {
+        const struct flat_page *p = list_entry(e, struct flat_page, link);
+        if (p->preview && is_usable(p, attachment, oldest_ns, now) && text_equal(prefix, import_text(&p->after)))
             return p;
     }
     return NULL;

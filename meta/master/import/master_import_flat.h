@@ -8,6 +8,9 @@
  *
  * An attachment pays for pages with credit: eight visited directories buy one, and so do two that a page has answered for.
  *
+ * The LIST that proves a directory costs as much as one that brings its entries. Those stay here too, as its *preview*.
+ * A preview has all entries of one directory, or none if they need a second page.
+ *
  * No I/O. Prefixes are keys of directories, with a final '/'. Owner: the thread ufs.
  */
 #pragma once
@@ -37,6 +40,7 @@ struct flat_page {
     bool from_top;    /* `after` is that tree, and the page begins with the tree's first key */
     bool last;        /* all of them; otherwise up to its last key */
     bool described;   /* it has only the entries of its first directory, with their metadata */
+    bool preview;     /* of the directory `after` */
     bool restores;    /* it was listed with attributes */
     struct buf objects, keys;
 };
@@ -62,6 +66,9 @@ void import_flat_fini(struct import_flat *f);
 /* A page that has all keys of the directory, and was asked for at oldest_ns or later; or NULL. */
 const struct flat_page *import_flat_find(const struct import_flat *f, uint32_t attachment, struct text prefix,
                                          uint64_t oldest_ns, uint64_t now);
+/* The same for its preview. */
+const struct flat_page *import_flat_preview(const struct import_flat *f, uint32_t attachment, struct text prefix,
+                                            uint64_t oldest_ns, uint64_t now);
 /* A program has come to this directory; found: a page has it. Returns an empty page to be asked for, or NULL. */
 struct flat_page *import_flat_visit(struct import_flat *f, uint32_t attachment, struct text prefix, bool found,
                                     uint64_t now);
@@ -74,6 +81,8 @@ struct flat_page *flat_page_new(uint32_t attachment, struct text prefix, uint32_
 struct flat_page *flat_page_of_tree(uint32_t attachment, struct text prefix);
 struct flat_page *flat_page_free(struct flat_page *p);
 int flat_page_add(struct flat_page *p, const struct ufs_entry *e); /* in the order of keys. Errors: -ENOMEM */
+/* Has it this key? *ret borrows from the page. */
+bool flat_page_find(const struct flat_page *p, struct text key, struct ufs_entry *ret);
 /* Gives what ufs_list() would give for the directory. Errors: those of each. */
 int flat_page_list(const struct flat_page *p, struct text prefix, struct ufs_op *op,
                    int (*each)(struct ufs_op *, const struct ufs_entry *));

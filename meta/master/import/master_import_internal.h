@@ -79,11 +79,12 @@ struct import_look {
     struct buf name, key; /* key: below the attachment's URI */
     uint64_t asked_ns;
     bool known;     /* somebody has an old answer: if it is gone there, it goes here */
-    bool head_only; /* nobody asks for keys below the name, unless its object is gone */
+    bool head_only; /* the answer for the object decides whether we ask for keys below the name */
     bool beside;    /* there is a directory of that name too */
     bool other;     /* what was found has another name */
     struct ufs_entry found;
     struct buf extra; /* what found borrows: a symlink's target, or xattrs */
+    struct flat_page *preview; /* that `below` fills; may be NULL */
 };
 
 struct import_directory {
@@ -107,6 +108,8 @@ struct import_directory {
     uint64_t window_ns;         /* when counting began */
     uint32_t window_looks;
     uint32_t heads; /* look-ups that took only a HEAD, and are no credit yet */
+    bool had_name;  /* somebody has asked for a new name in it */
+    struct import_look *previewing; /* it has no name, and only brings the preview; may be NULL */
 };
 
 /* A listed directory with many subdirectories. */
@@ -154,6 +157,8 @@ struct import_plan {
     bool lists, waits;     /* a listing is to run; the request waits for it */
     bool guess, from_flat; /* these three: as in struct listing */
     struct flat_page *flat;
+    bool by_preview;    /* a look-up may use the directory's preview, and bring that of its name */
+    bool asks_preview;  /* the directory's is to be asked for first */
 };
 struct import_plan import_plan(struct import_directory *d, const struct master_import_wait *w, uint64_t now);
 
@@ -198,6 +203,10 @@ struct text import_marked_folder(const struct import_directory *d, struct text n
 /* Flat pages of the attachment that were asked for before this time do not count. */
 uint64_t import_flat_oldest_ns(struct master_import *m, uint32_t attachment);
 const struct flat_page *import_flat_page_of(const struct import_directory *d, uint64_t oldest_ns); /* NULL: none */
+/* Is it in a read-only bucket that we may list ahead, and whose metadata we do not show? */
+bool import_is_plain(const struct import_directory *d);
+/* NULL: it has none with entries. */
+const struct flat_page *import_preview_of(const struct import_directory *d, uint64_t oldest_ns);
 
 void import_wait_end(struct master_import_wait *w, int result);
 void import_waits_end(struct list *waits, int result);
@@ -243,7 +252,9 @@ void import_walk_stop(struct master_import *m);
 
 /* --- master_import_look.c */
 /* Let w wait for its name alone. */
-void import_look_for(struct import_directory *d, struct master_import_wait *w);
+void import_look_for(struct import_directory *d, struct master_import_wait *w, bool by_preview);
+/* Ask for the directory's preview. Look-ups that may use it wait for it. */
+void import_look_preview(struct import_directory *d);
 void import_look_instead(struct import_directory *d, struct master_import_wait *w); /* of waiting for the listing */
 void import_look_cancel(struct import_look *k);
 void import_look_imported(struct import_look *k, int error);

@@ -319,7 +319,7 @@ static int flat_take(struct listing *l, const struct flat_page *p)
     if (!p || l->names_before)
         return 0;
     l->more = false;
-    l->in_flat_tree = !p->described;
+    l->in_flat_tree = !p->described && !p->preview;
     l->asked_ns = l->page_ns = p->asked_ns;
     int r = flat_page_list(p, import_prefix_of(l->of), &l->op, listing_each);
     return r < 0 ? r : listing_last(l);
@@ -350,14 +350,20 @@ static int listing_ask(struct listing *l)
     return 0;
 }
 
+/* A program that lists a directory for the first time gets a new listing, whatever it has looked up before. */
+static const struct flat_page *page_of(const struct listing *l)
+{
+    return import_flat_page_of(l->of, l->oldest_ns) ?: l->guess ? import_preview_of(l->of, l->oldest_ns) : NULL;
+}
+
 /* Whatever may begin now. */
 static void listing_pump(struct listing *l)
 {
     struct list *e;
     const bool may_ask = !l->guess || l->flat || l->of->credit;
-    if (l->from_flat && !import_flat_page_of(l->of, l->oldest_ns) && import_walk_brings(l->of, l->oldest_ns))
+    if (l->from_flat && !page_of(l) && import_walk_brings(l->of, l->oldest_ns))
         return list_push_back(&l->of->import->awaiting, &l->link);
-    int r = l->from_flat ? flat_take(l, import_flat_page_of(l->of, l->oldest_ns)) : 0;
+    int r = l->from_flat ? flat_take(l, page_of(l)) : 0;
     if (r == 0 && may_ask && l->more && !l->asking && l->ready_names <= READY_LOW)
         r = listing_ask(l);
     if (r < 0)

@@ -20,6 +20,23 @@ static struct text name_of(const struct import_look *k)
     return (struct text){(const char *)k->name.p, (uint32_t)k->name.n};
 }
 
+static struct import_look *look_new(struct import_directory *d, struct text name)
+{
+    struct import_look *k = calloc(1, sizeof(*k));
+    if (!k || buf_append(&k->name, name.p, name.n) < 0) {
+        free(k);
+        return NULL;
+    }
+    k->of = d;
+    k->asked_ns = clock_ns();
+    k->op.deadline_ns = k->asked_ns + LOOK_NS;
+    k->below = (struct ufs_op){.deadline_ns = k->op.deadline_ns, .seek = UFS_SEEK_DIRECTORY, .result = -ENOENT};
+    list_init(&k->waits);
+    list_push_back(&d->looks, &k->link);
+    atomic_fetch_add(&d->import->active, 1);
+    return k;
+}
+
 static void look_end(struct import_look *k, int result)
 {
     struct import_directory *d = k->of;
@@ -29,6 +46,7 @@ static void look_end(struct import_look *k, int result)
     buf_fini(&k->name);
     buf_fini(&k->key);
     buf_fini(&k->extra);
+    flat_page_free(k->preview);
     free(k);
     import_idle(d);
     atomic_fetch_sub(&m->active, 1);
@@ -203,6 +221,73 @@ static int look_describe(struct import_look *k)
     return 0;
 }
 
+/* ---- previews ---- */
+
+static int preview_add(struct ufs_op *op, const struct ufs_entry *e)
+{
+    return flat_page_add(container_of(op, struct import_look, below)->preview, e);
+}
+
+/* Without memory, `below` only proves the directory. */
+static void preview_begin(struct import_look *k, struct text prefix)
+{
+    k->preview = flat_page_of_tree(k->of->attachment, prefix);
+    if (!k->preview)
+        return;
+    k->preview->preview = true;
+    k->preview->asked_ns = k->asked_ns;
+    k->below.each = preview_add;
+}
+
+static void preview_keep(struct import_look *k)
+{
+    if (k->preview && k->below.result == 0)
+        import_flat_keep(&k->of->import->flat, take(k->preview));
+}
+
+/* Like a guess, a preview confirms names and denies none. as_prefix: the key with a final '/'. */
+static bool preview_answers(struct import_look *k, struct text as_prefix, uint64_t oldest_ns)
+{
+    const struct flat_page *p = import_preview_of(k->of, oldest_ns);
+    struct ufs_entry found = {.type = UFS_DIRECTORY};
+    if (!p)
+        return false;
+    const bool object = flat_page_find(p, import_text(&k->key), &found),
+               directory = flat_page_find(p, as_prefix, &(struct ufs_entry){0});
+    if ((!object && !directory) || import_marked_folder(k->of, name_of(k), &found).n)
+        return false;
+    k->found = found;
+    k->beside = object && directory;
+    k->asked_ns = p->asked_ns;
+    return true;
+}
+
+static void preview_answered(struct ufs_op *op)
+{
+    struct import_look *k = container_of(op, struct import_look, below);
+    struct import_directory *d = k->of;
+    /* A policy may allow only listings further down. */
+    const bool goes_on = op->result == 0 || op->result == -ENOENT || op->result == -EACCES;
+    preview_keep(k);
+    d->previewing = NULL;
+    if (!goes_on)
+        master_ufs_note(d->import->ufs, d->attachment, op->result, op->message);
+    for (struct list *e; goes_on && (e = list_pop_front(&k->waits));)
+        import_look_for(d, list_entry(e, struct master_import_wait, link), true);
+    look_end(k, import_said(op->result));
+}
+
+void import_look_preview(struct import_directory *d)
+{
+    const struct text prefix = import_prefix_of(d);
+    struct ufs *u;
+    assert(prefix.n > 1 && !d->previewing);
+    if (master_ufs_of(d->import->ufs, d->attachment, &u) < 0 || !(d->previewing = look_new(d, TEXT(""))))
+        return;
+    preview_begin(d->previewing, prefix);
+    ufs_stat(u, &d->previewing->below, (struct text){prefix.p, prefix.n - 1}, preview_answered);
+}
+
 /* ---- one name ---- */
 
 /* In a bucket, the questions for an object and for a directory travel at the same time. Returns what they say together. */
@@ -254,8 +339,10 @@ static void look_answered(struct import_look *k)
     struct import_directory *d = k->of;
     if (--k->questions)
         return;
-    if (k->head_only && k->op.result == -ENOENT)
+    const bool needs_both = import_name_is_beside(name_of(k));
+    if (k->head_only && k->op.result == (needs_both ? 0 : -ENOENT))
         return look_below(k);
+    preview_keep(k);
     const bool in_bucket = k->op.seek == UFS_SEEK_OBJECT;
     const struct ufs_op *telling = in_bucket && k->op.result == -ENOENT ? &k->below : &k->op;
     master_ufs_note(d->import->ufs, d->attachment, telling->result, telling->message);
@@ -263,7 +350,7 @@ static void look_answered(struct import_look *k)
     int r = in_bucket ? look_join(k) : import_said(k->op.result);
     if (r == 0 && !k->beside && import_marked_folder(d, name_of(k), &k->found).n)
         r = -ENOENT;
-    else if (r == -ENOENT && k->known && import_reads_markers(d) && (r = look_for_marker(k)) == 0)
+    else if (r == -ENOENT && k->known && !needs_both && import_reads_markers(d) && (r = look_for_marker(k)) == 0)
         return;
     bool recorded = k->found.type == UFS_DIRECTORY || k->found.metadata.mode || k->found.metadata.mtime_ns;
     recorded |= !k->known && master_ufs_is_writable(d->import->ufs, d->attachment); /* it may have only xattrs */
@@ -293,12 +380,12 @@ static int look_key(struct import_look *k)
     return r == -EINVAL ? -ENOENT : r;
 }
 
-static int look_ask(struct import_look *k)
+static int look_ask(struct import_look *k, uint64_t oldest_ns, bool by_preview)
 {
+    struct buf as_prefix cleanup(buf_fini) = {0};
     struct import_directory *d = k->of;
     struct ufs *u = NULL;
     int r = look_key(k);
-    k->op.deadline_ns = clock_ns() + LOOK_NS;
     if (r == 0 && k->key.n == 0)
         return look_for_directory(k); /* nothing has no name at all, but "/x" may be there */
     if (r == 0)
@@ -310,11 +397,16 @@ static int look_ask(struct import_look *k)
         k->found = (struct ufs_entry){.type = UFS_DIRECTORY, .identity.etag = FINAL_ETAG};
         return look_import(k);
     }
+    if (by_preview && buf_printf(&as_prefix, TEXT_FMT "/", TEXT_ARG(import_text(&k->key))) == 0) {
+        if (preview_answers(k, import_text(&as_prefix), oldest_ns))
+            return look_import(k);
+        preview_begin(k, import_text(&as_prefix));
+    }
     const bool in_bucket = !(ufs_abilities(u) & UFS_HAS_TREE);
     k->op.attributes = !in_bucket && master_ufs_restores(d->import->ufs, d->attachment);
     k->op.seek = in_bucket ? UFS_SEEK_OBJECT : UFS_SEEK_ANY;
-    k->below = (struct ufs_op){.deadline_ns = k->op.deadline_ns, .seek = UFS_SEEK_DIRECTORY, .result = -ENOENT};
     k->head_only &= in_bucket && k->key.n == d->prefix.n + k->name.n; /* an escaped name may depend on a directory */
+    k->head_only |= in_bucket && import_name_is_beside(name_of(k));
     k->questions = 1 + (in_bucket && !k->head_only);
     ufs_stat(u, &k->op, import_text(&k->key), look_statted);
     if (k->questions == 2)
@@ -338,31 +430,26 @@ bool import_looking_since(const struct import_directory *d, struct text name, ui
     return k && k->asked_ns <= since_ns;
 }
 
-void import_look_for(struct import_directory *d, struct master_import_wait *w)
+void import_look_for(struct import_directory *d, struct master_import_wait *w, bool by_preview)
 {
-    struct master_import *m = d->import;
+    if (by_preview && d->previewing)
+        return list_push_back(&d->previewing->waits, &w->link);
     struct import_look *k = look_find(d, w->name, w->oldest_ns);
-    if (k && (w->was_object || !k->head_only)) {
+    if (k && (w->was_object || !k->head_only || import_name_is_beside(w->name))) {
         k->known |= w->known;
         list_push_back(&k->waits, &w->link);
         return;
     }
-    k = calloc(1, sizeof(*k));
-    if (!k || buf_append(&k->name, w->name.p, w->name.n) < 0) {
-        free(k);
+    k = look_new(d, w->name);
+    if (!k) {
         import_wait_end(w, -ENOMEM);
         return import_idle(d);
     }
-    k->of = d;
-    k->asked_ns = clock_ns();
     k->known = w->known;
     k->head_only = w->was_object;
-    list_init(&k->waits);
     list_push_back(&k->waits, &w->link);
-    list_push_back(&d->looks, &k->link);
-    atomic_fetch_add(&m->active, 1);
-    atomic_fetch_add(&m->looks, 1);
-    int r = look_ask(k);
+    atomic_fetch_add(&d->import->looks, 1);
+    int r = look_ask(k, w->oldest_ns, by_preview);
     if (r < 0)
         look_end(k, r);
 }
@@ -372,7 +459,7 @@ void import_look_instead(struct import_directory *d, struct master_import_wait *
     assert(w->name.n && w->of_listing);
     w->of_listing = false;
     list_remove(&w->link);
-    import_look_for(d, w);
+    import_look_for(d, w, false);
 }
 
 void import_look_cancel(struct import_look *k)

@@ -35,5 +35,11 @@ bool import_names_holds_earlier(const struct import_names *n, const struct ufs_e
 /* There are no more. */
 int import_names_end(struct import_names *n, const struct import_names_out *out);
 
+/* Is it the name of an object beside a directory? */
+static inline bool import_name_is_beside(struct text name)
+{
+    return name.n > 3 && memcmp(name.p, "%~=", 3) == 0;
+}
+
 /* The name of a component (without '/'). Errors: -ENOTSUP it has none; -ENOMEM. */
 int import_name_of(struct text component, bool beside, struct buf *name);

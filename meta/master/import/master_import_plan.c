@@ -7,6 +7,9 @@
  * So guesses at most double the requests (the ski rental rule: Karlin et al., "Competitive snoopy caching", 1988). A request for one name
  * waits for one page at most.
  *
+ * The look-up of a small directory brings its preview (master_import_flat.h). A directory that has had no look-up asks
+ * for it with its first name. The preview then answers look-ups and the guess, so such a directory costs one LIST.
+ *
  * A known file takes only a HEAD, so 13 of those earn one page.
  *
  * Where the price of a page is not known, or its answer serves only one request, a burst of look-ups begins a whole listing.
@@ -59,8 +62,9 @@ static bool open_period(struct import_directory *d, const struct master_import_w
 static void add_credit(struct import_directory *d, const struct master_import_wait *w, bool burst)
 {
     uint64_t name = w->name.n ? hash_bytes(0, w->name.p, w->name.n) : 0;
+    const bool only_head = w->was_object || import_name_is_beside(w->name);
     if (name && (name != d->last_name || burst))
-        d->credit += w->was_object ? ++d->heads % IMPORT_PAGE_HEADS == 0 : LOOK_CREDIT;
+        d->credit += only_head ? ++d->heads % IMPORT_PAGE_HEADS == 0 : LOOK_CREDIT;
     d->last_name = name;
     d->credit = max(d->credit, (uint64_t)w->uses * LOOK_CREDIT);
 }
@@ -86,6 +90,13 @@ static bool is_left_to_tree(struct import_directory *d, const struct master_impo
     return w->uses < IMPORT_RENEW_USES || (under_way && now < w->listed_ns + w->staleness_ns / 10 * 9);
 }
 
+/* The root has no look-up to save: if it is large, its preview would double the price of one name. */
+static bool lacks_preview(const struct import_directory *d, uint64_t now)
+{
+    return d->prefix.n > 1 && !d->had_name && !d->names &&
+           !import_flat_preview(&d->import->flat, d->attachment, import_prefix_of(d), 0, now);
+}
+
 struct import_plan import_plan(struct import_directory *d, const struct master_import_wait *w, uint64_t now)
 {
     struct master_import *m = d->import;
@@ -101,12 +112,13 @@ struct import_plan import_plan(struct import_directory *d, const struct master_i
 
     const bool arrives = open_period(d, w, now) || !w->name.n, is_small = d->names < IMPORT_PAGE_KEYS;
     struct import_plan plan = {.lists = needs_all, .waits = needs_all, .guess = !needs_all};
+    plan.by_preview = w->name.n && !w->known && !import_name_is_beside(w->name) && import_is_plain(d);
     add_credit(d, w, burst);
     if (d->listing) {
         plan.waits |= w->name.n && is_small && (d->listed || d->listing->guess) && d->listing->asked_ns >= w->oldest_ns;
         return plan;
     }
-    if (plan.guess && !has_room(m))
+    if (plan.guess && (!has_room(m) || d->previewing))
         return plan;
     if (needs_all)
         import_walk_visit(d, w->oldest_ns, now);
@@ -121,5 +133,10 @@ struct import_plan import_plan(struct import_directory *d, const struct master_i
         import_tree_pay(d, w, w->was_object ? 1 : IMPORT_PAGE_HEADS / 3, now);
     plan.lists |= plan.from_flat || plan.flat || d->credit >= price_of(d);
     plan.waits |= plan.lists && w->name.n && is_small;
+    if (plan.by_preview) {
+        plan.from_flat |= plan.lists && !plan.flat && import_preview_of(d, w->oldest_ns);
+        plan.asks_preview = !plan.lists && lacks_preview(d, now);
+        d->had_name = true;
+    }
     return plan;
 }

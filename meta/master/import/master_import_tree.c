@@ -289,8 +289,7 @@ bool import_tree_pay(struct import_directory *d, const struct master_import_wait
 struct flat_page *import_tree_page(const struct import_directory *d)
 {
     const struct master_import *m = d->import;
-    if (!m->sink.is_small_tree || master_ufs_is_writable(m->ufs, d->attachment) ||
-        master_ufs_restores(m->ufs, d->attachment) ||
+    if (!m->sink.is_small_tree || !import_is_plain(d) ||
         !m->sink.is_small_tree(m->sink.arg, d->inode, IMPORT_PAGE_KEYS / 10 * 9))
         return NULL;
     return flat_page_of_tree(d->attachment, import_prefix_of(d));

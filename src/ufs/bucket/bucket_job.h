@@ -128,6 +128,8 @@ struct ufs_entry bucket_job_entry(const struct bucket_job *j, int64_t size);
 int bucket_take_page(struct bucket_job *j);
 /* The service refuses to list like this; there is another way, and j takes it. */
 bool bucket_list_otherwise(struct bucket_job *j);
+/* Otherwise its LIST only shows whether there is a key. */
+bool bucket_wants_entries(const struct bucket_job *j);
 
 /* Why the service refused, and what to do about it: into the operation's message. */
 void bucket_explain(struct bucket_job *j);

@@ -202,6 +202,15 @@ static bool has_key(const struct bucket_job *j)
     return false;
 }
 
+/* An indirect entry is wrong without its HEAD. */
+static bool is_whole_directory(const struct bucket_job *j)
+{
+    for (size_t i = 0; i < j->page.count; i++)
+        if (j->page.entries[i].indirect)
+            return false;
+    return !j->page.more && !j->token && !j->after;
+}
+
 static int after_last_page(struct bucket_job *j)
 {
     if (j->level)
@@ -232,7 +241,7 @@ int bucket_take_page(struct bucket_job *j)
         return 1;                                    /* it did not understand where to begin */
     if (j->kind == BUCKET_STAT_LIST && has_key(j)) { /* something is below "key/" */
         j->op->entry = (struct ufs_entry){.type = UFS_DIRECTORY};
-        return 0;
+        return bucket_wants_entries(j) && is_whole_directory(j) ? give(j, entries, count) : 0;
     }
     if (page->more && (page->token.n ? repeats_token(j) : !is_later(j, last) && !is_later(j, ufs_text(&page->marker))))
         return go_behind(j, ufs_string(&page->token), last); /* the same page again */

@@ -24,11 +24,16 @@ bool bucket_is_listing(const struct bucket_job *j)
     return !j->call && kinds[j->kind].verb == UFS_LIST;
 }
 
+bool bucket_wants_entries(const struct bucket_job *j)
+{
+    return j->kind == BUCKET_LIST || (j->op->seek == UFS_SEEK_DIRECTORY && j->op->each);
+}
+
 unsigned bucket_page_keys(const struct bucket_job *j)
 {
     if (j->kind == BUCKET_STAT_LIST && j->op->as_of_ns) /* the first keys may be deleted ones */
         return j->token ? PAGE_KEYS : PAGE_KEYS / 50;
-    return j->kind == BUCKET_LIST ? PAGE_KEYS : 1;
+    return bucket_wants_entries(j) ? PAGE_KEYS : 1;
 }
 
 const char *bucket_request_bucket(const struct bucket_job *j)
