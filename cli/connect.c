@@ -20,6 +20,7 @@
 #include "client/cluster_map.h"
 #include "client/url_route.h"
 #include "conf/common_options.h"
+#include "wire/freeze.h"
 
 #define CONNECT_MS 10000
 
@@ -241,6 +242,7 @@ struct rec_op_head cli_head(void)
 int cli_attachment_list(struct curvine *cv, struct buf *body, struct msg_attachment_list_answer *ret)
 {
     struct msg_attachment_list m = {.head = cli_head()};
+    m.head.flags |= OP_KNOWS_FROZEN;
     int r = client_ask(cv, MSG_attachment_list, msg_attachment_list_desc(), &m, 0, body);
     return r < 0 ? r : msg_attachment_list_answer_decode(body->p, body->n, ret);
 }

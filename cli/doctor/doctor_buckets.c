@@ -11,6 +11,7 @@
 #include "base/printable.h"
 #include "cli/connect.h"
 #include "cli/doctor/doctor.h"
+#include "wire/freeze.h"
 #include "wire/meta_flags.h"
 
 /* One node at one attachment. */
@@ -126,7 +127,8 @@ static void try_all(struct doctor *d, const struct cluster_look *l, const struct
 void doctor_check_buckets(struct doctor *d)
 {
     struct cluster_look l cleanup(cluster_look_end) = {0};
-    const struct msg_attachment_list ask = {.head = cli_head()};
+    struct msg_attachment_list ask = {.head = cli_head()};
+    ask.head.flags |= OP_KNOWS_FROZEN;
     struct msg_attachment_list_answer list;
     if (!doctor_config(d))
         return;

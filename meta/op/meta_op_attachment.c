@@ -428,6 +428,18 @@ static int list_attachment(struct buf *to, struct buf *params, const struct meta
     return r < 0 ? r : rec_attachment_append(to, &rec);
 }
 
+static int list_shown(struct run *u, struct buf *params, const struct meta_attachment_row *row)
+{
+    struct meta_attachment_row shown = *row;
+    struct buf uri cleanup(buf_fini) = {0};
+    if (row->freeze_state && !(u->q->message.head.flags & OP_KNOWS_FROZEN)) {
+        if (buf_printf(&uri, FROZEN_SCHEME_PREFIX TEXT_FMT, TEXT_ARG(row->uri)) < 0)
+            return -ENOMEM;
+        shown.uri = key_of(uri.p, (uint32_t)uri.n);
+    }
+    return list_attachment(&u->q->data, params, &shown);
+}
+
 static int list_hidden(struct buf *to, struct buf *params, const struct meta_attachment_row *row)
 {
     struct buf uri cleanup(buf_fini) = {0}, account cleanup(buf_fini) = {0};
@@ -461,10 +473,9 @@ int op_attachment_list(struct run *u)
         const struct meta_attachment_row *row = &k->rows[i]->attachment;
         const bool hidden = !shown && k->rows[i]->now && u->q->message.head.flags & OP_WITH_HIDDEN &&
                             row->mode == ATTACHMENT_FS && row->flags & ATTACHMENT_WRITEBACK;
-        const bool routes = u->q->message.head.flags & OP_WITH_HIDDEN; /* SDKs of 0.4 do not skip frozen ones */
-        if ((shown < 1 && !hidden) || (routes && row->freeze_state))
+        if (shown < 1 && !hidden)
             continue;
-        r = hidden ? list_hidden(&u->q->data, &params, row) : list_attachment(&u->q->data, &params, row);
+        r = hidden ? list_hidden(&u->q->data, &params, row) : list_shown(u, &params, row);
         n++;
     }
     a->attachments = wire_list_of(&u->q->data, n);

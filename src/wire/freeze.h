@@ -27,3 +27,8 @@ enum freeze_versions {
 };
 
 #define FREEZE_DIGEST_BYTES 32
+
+/* op_head.flags of attachment_list. Programs of 0.4 would resolve a store's URLs to a frozen attachment. So without this
+ * flag, its URI has a scheme that no URL matches. */
+#define OP_KNOWS_FROZEN      (1u << 24)
+#define FROZEN_SCHEME_PREFIX "frozen+"

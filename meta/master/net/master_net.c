@@ -384,8 +384,9 @@ static int check_of_update(struct net_request *q)
     master_core_read_lock(core);
     if (meta_attachment_find(core->meta, m->attachment, &row) && row.uri.n &&
         !(m->freezes && row.flags & ATTACHMENT_WRITEBACK)) {
-        r = meta_params_merge(&row, &m->params, &texts, &params);
-        r = r < 0 ? r : master_ufs_check_new(row.uri, &params, meta_access_writes(&row, m->flags), &q->check);
+        const bool writes = meta_access_writes(&row, m->flags); /* then the check writes to the store */
+        r = writes && row.freeze_state ? -CV_FROZEN : meta_params_merge(&row, &m->params, &texts, &params);
+        r = r < 0 ? r : master_ufs_check_new(row.uri, &params, writes, &q->check);
         texts.n = 0;
         if (r == 0 && (r = meta_params_merge(&row, &(struct wire_list){0}, &texts, &params)) == 0)
             master_params_guard_api(q->check, &params);

@@ -13,6 +13,7 @@
 #include "client/client_ask.h"
 #include "client/client_thread.h"
 #include "client/url_route.h"
+#include "wire/freeze.h"
 #include "wire/hidden_url.h"
 
 #define PATIENCE_MS 1800
@@ -65,7 +66,7 @@ int curvine_attachments(struct curvine *cv, int (*each)(const char *path, const 
 {
     struct buf body cleanup(buf_fini) = {0};
     struct msg_attachment_list_answer list;
-    int r = ask_list(cv, 0, &body, &list);
+    int r = ask_list(cv, OP_KNOWS_FROZEN, &body, &list);
     if (r < 0)
         return r;
     rec_for_each (attachment, a, &list.attachments) {
@@ -83,7 +84,7 @@ static int fetch_list(struct curvine_urls *u)
     struct buf body cleanup(buf_fini) = {0};
     struct msg_attachment_list_answer list;
     const uint64_t notices = u->notices;
-    int r = ask_list(u->cv, OP_WITH_HIDDEN, &body, &list);
+    int r = ask_list(u->cv, OP_WITH_HIDDEN, &body, &list); /* programs of 0.4 read the saved list, too */
     if (r < 0)
         return r;
     urls_saved_update(&u->saved, &body);

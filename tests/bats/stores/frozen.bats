@@ -293,8 +293,10 @@ epoch_has_the_bytes() {
     has "is detached again"
     c sync resume :/back
     c freeze "file://$PWD/store" :/set --json | jq -e '.files == 1'
+    touch -d @1 store
     run -1 c mount update --rw :/set
     has CV_FROZEN
+    [ "$(stat -c %Y store)" = 1 ] # no probe was written
     echo changed >store/f
     run -1 c fs cat :/set/f
     has CV_STALE_IDENTITY

@@ -58,6 +58,25 @@ static bool is_read_as(const char *etag, const char *version)
            text_equal(a->object_version, text_of(version));
 }
 
+static bool is_listed_as(uint32_t flags, const char *uri)
+{
+    g.head.flags = flags;
+    ck_assert_int_eq(SEND(&g, attachment_list), 0);
+    rec_for_each (attachment, a, &g.q.answer.attachment_list.attachments)
+        if (a.attachment == attachment)
+            return text_equal(a.uri, text_of(uri));
+    return false;
+}
+
+TEST(meta_freeze_gives_older_programs_a_uri_that_no_url_matches)
+{
+    start();
+    ck_assert(is_listed_as(0, "s3://b"));
+    ck_assert_int_eq(step(FREEZE_LISTING, 1), 0);
+    ck_assert(is_listed_as(0, "frozen+s3://b"));
+    ck_assert(is_listed_as(OP_KNOWS_FROZEN, "s3://b"));
+}
+
 TEST(meta_freeze_ends_only_the_round_that_was_closed)
 {
     start();
