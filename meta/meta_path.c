@@ -113,7 +113,8 @@ bool meta_path_only_directory(const struct meta *m, struct meta_inode *dir)
     const struct node *top = dir->entries == 1 ? tree_node(&m->tree, dir->id) : NULL;
     const struct name *n = top && top->object.kind == TREE_DIRECTORY ? tree_first(&m->tree, top) : NULL;
     struct meta_inode i;
-    if (!n || !meta_path_inode(m, name_child(n), &i) || i.attachment != dir->attachment || !S_ISDIR(i.mode) || !i.entries)
+    if (!n || !meta_path_inode(m, name_child(n), &i) || i.attachment != dir->attachment || !S_ISDIR(i.mode) ||
+        !i.entries)
         return false;
     *dir = i;
     return true;

@@ -83,7 +83,7 @@ struct import_look {
     bool beside;    /* there is a directory of that name too */
     bool other;     /* what was found has another name */
     struct ufs_entry found;
-    struct buf extra; /* what found borrows: a symlink's target, or xattrs */
+    struct buf extra;          /* what found borrows: a symlink's target, or xattrs */
     struct flat_page *preview; /* that `below` fills; may be NULL */
 };
 
@@ -107,8 +107,8 @@ struct import_directory {
     uint64_t last_name;         /* hash of the last one that was looked up */
     uint64_t window_ns;         /* when counting began */
     uint32_t window_looks;
-    uint32_t heads; /* look-ups that took only a HEAD, and are no credit yet */
-    bool had_name;  /* somebody has asked for a new name in it */
+    uint32_t heads;                 /* look-ups that took only a HEAD, and are no credit yet */
+    bool had_name;                  /* somebody has asked for a new name in it */
     struct import_look *previewing; /* it has no name, and only brings the preview; may be NULL */
 };
 
@@ -157,8 +157,8 @@ struct import_plan {
     bool lists, waits;     /* a listing is to run; the request waits for it */
     bool guess, from_flat; /* these three: as in struct listing */
     struct flat_page *flat;
-    bool by_preview;    /* a look-up may use the directory's preview, and bring that of its name */
-    bool asks_preview;  /* the directory's is to be asked for first */
+    bool by_preview;   /* a look-up may use the directory's preview, and bring that of its name */
+    bool asks_preview; /* the directory's is to be asked for first */
 };
 struct import_plan import_plan(struct import_directory *d, const struct master_import_wait *w, uint64_t now);
 

@@ -101,8 +101,8 @@ struct import_plan import_plan(struct import_directory *d, const struct master_i
 {
     struct master_import *m = d->import;
     const bool needs_all = !w->name.n && !w->uses, burst = w->name.n && is_burst(d, now);
+    const enum ufs_directory kind = import_kind_of(d); /* it opens the store, which guess_of() needs */
     const enum master_ufs_guess guess = guess_of(d, w);
-    const enum ufs_directory kind = import_kind_of(d);
     if (kind != UFS_CHANGING)
         return (struct import_plan){.lists = kind == UFS_FINAL, .waits = kind == UFS_FINAL};
     if (guess == GUESS_NOTHING)

@@ -15,7 +15,7 @@ stat_all() {
     objects 1/2/3/4/5/6/7/8/9/10 1 3 >deep
     attach
     head -1 deep | stat_all
-    [ "$(requests HEAD) $(requests LIST)" = "12 12" ]
+    [ "$(requests HEAD) $(requests LIST)" = "1 11" ]
     count_anew
     c fs ls :/s/1/2
     at_most 1

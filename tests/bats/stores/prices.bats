@@ -64,7 +64,7 @@ epoch() {
 
 @test "the price of ls" {
     data_set
-    costs 13 3 ls -l m/a/b/d3
+    costs 12 3 ls -l m/a/b/d3
 }
 
 @test "the price of find" {
@@ -85,6 +85,42 @@ epoch() {
 @test "the price of an epoch" {
     data_set
     costs 640 10 epoch
+}
+
+@test "a small directory costs one LIST, however many of its files are read" {
+    data_set
+    count_anew
+    cat m/a/b/d1/f10 m/a/b/d2/f1{0,1} m/a/b/d3/f{10..49} >/dev/null
+    [ "$(requests LIST) $(requests HEAD)" = "5 1" ]
+    count_anew
+    printf '%s\n' m/a/b/d4/f1{0..7} | xargs -P8 -n1 cat >/dev/null
+    [ "$(requests LIST) $(requests HEAD)" = "1 0" ]
+}
+
+@test "the entries that a look-up has brought hide no name, and do not outlive cv refresh" {
+    printf '%s\n' {a,b,c,d}/{both,both/f,old} wide/{1000..2100} wide/{z,z/f} >keys
+    inventory
+    attach --param max_staleness=1h
+    c fs stat :/data/{a,wide}
+    count_anew
+    c fs stat :/data/a/both :/data/a/%~=both
+    [ "$(price)" = 0 ]
+    c fs stat :/data/{a/both/f,wide/z/f,wide/%~=z} :/data/{b,c,d}/both
+    sed -i s/old/new/ keys
+    c fs stat :/data/b/new
+    [ "$(c fs ls -1 :/data/c | xargs)" = "%~=both both new" ]
+    c refresh :/data/c
+    run -1 c fs stat :/data/d/old
+}
+
+@test "a key that is only a directory costs the gateway one HEAD" {
+    data_set
+    c fs stat :/data/a/b
+    count_anew
+    run -22 through_gateway data/a/b
+    [ "$(price)" = 1 ]
+    echo a/b >>keys
+    until_ok 20 through_gateway data/a/b
 }
 
 @test "a directory stays when the file that vouched for it has gone, and goes with its last key" {
