@@ -4,8 +4,11 @@ import json
 import os
 import pickle
 import random
+import subprocess
 import time
+import venv
 from contextlib import closing
+from pathlib import Path
 
 import fsspec
 import pytest
@@ -93,6 +96,33 @@ def test_one_variable_is_enough(attached, bucket, python, monkeypatch):
     code = "import fsspec, json, sys; f = fsspec.open(sys.argv[1], **json.loads(sys.argv[2])); print(type(f.fs), len(f.open().read()))"
     assert python(code, f"{bucket.url}/in/a", json.dumps(bucket.options)).stdout == f"<class 'curvine.urls.s3'> {len(DATA)}\n"
     assert python("import s3fs; print(type(s3fs.S3FileSystem(anon=True)))").stdout == "<class 'curvine.urls.s3'>\n"
+
+
+def test_the_variable_finds_fsspec_in_a_later_directory(tmp_path):
+    venv.create(tmp_path, symlinks=True)
+    packages, ours = next(tmp_path.glob("lib/*/site-packages")), Path(curvine.__file__).parents[1]
+    for installed in ours.glob("curvine*"):
+        (packages / installed.name).symlink_to(installed)
+    (packages / "later.pth").write_text(str(Path(fsspec.__file__).parents[1]))
+    child = subprocess.run([tmp_path / "bin/python", "-c", "import curvine.urls; print(*curvine.urls._installed)"],
+                           env=os.environ | {"CURVINE_URLS": "s3"}, capture_output=True, text=True)
+    assert (child.stdout, child.stderr) == ("('s3', 's3a')\n", "")
+
+
+def test_a_listed_file_asks_the_store_at_its_first_use(attached, bucket, monkeypatch):
+    fs, url, calls = attached(), f"{bucket.url}/in/a", []
+    fs.ls(f"{bucket.url}/in")
+    usual = fs._call_s3
+    monkeypatch.setattr(fs, "_call_s3", lambda call, *args, **options: calls.append(call) or usual(call, *args, **options))
+    fs.open(url).close()
+    assert calls == []
+    direct(bucket).pipe(url, b"new\nlines")
+    with fs.open(url) as file:
+        assert (file.seek(0, 2), file.seek(0), file.readline(), file.info()["size"]) == (9, 0, b"new\n", 9)
+    assert calls == ["head_object"]
+    assert fs.open(url, "r").read() == "new\nlines"
+    with pytest.raises(FileNotFoundError):
+        fs.open(url + "-missing")
 
 
 @pytest.mark.parametrize("cache_names", [False, True])

@@ -4,6 +4,7 @@
 The file system of such a scheme is a subclass of its usual connector. That still lists, writes, and says which object a URL names.
 """
 import asyncio
+import bisect
 import functools
 import inspect
 import os
@@ -20,6 +21,7 @@ from fsspec.spec import AbstractBufferedFile, AbstractFileSystem
 
 from . import _client, _objects, _routed
 from ._client import Client, UrlCounters
+from ._late_file import LateFile
 from ._operations import CHUNK, Info
 from ._service import Service, service_of
 from .fs import CurvineFileSystem
@@ -164,11 +166,23 @@ class _Cached:
         self.invalidate_cache(self._parent(path))
         return dict(self.info(path))
 
+    def _is_listed(self: Any, path: str) -> bool:
+        """Does a listing of the connector have this file? In an unsorted one we may miss it."""
+        name, listing = self._strip_protocol(path), self.dircache.get(self._parent(path)) or []
+        at = bisect.bisect_left(listing, name, key=lambda info: info["name"])
+        return at < len(listing) and listing[at]["name"] == name and _is_plain(listing[at])
+
     def _open(self, path: str, mode: str = "rb", *args: Any, **options: Any) -> Any:
         if ours := self._own_path(path):
             _routed.refuse_conditions(path, options)
             return self._own_files()._open(ours, mode, autocommit=options.get("autocommit", True))
-        cached = mode == "rb" and self._cached_path(path, options)
+        cached = self._cached_path(path, options) if mode == "rb" else None
+        open_now = functools.partial(self._open_now, cached, path, mode, *args, **options)
+        if cached and not _trusts_listings and self._is_listed(path):
+            return LateFile(self, path, LINE_BYTES, open_now)
+        return open_now()
+
+    def _open_now(self, cached: str | None, path: str, mode: str, /, *args: Any, **options: Any) -> Any:
         with _asking_store(bool(cached) and not _trusts_listings):
             file = super()._open(path, mode, *args, **options)  # type: ignore[misc]
             plain = cached and isinstance(file, AbstractBufferedFile) and _is_plain(file.details)

@@ -48,25 +48,23 @@ for name in random.Random(1).sample(fs.find(TOP + '/a'), 80):
 assert len(pq.read_table(TOP.removeprefix('s3://') + '/a/t', filesystem=fs)) == 60000""", 6),
     "DuckDB": (PARTS, """import duckdb
 db = duckdb.connect(config={'autoinstall_known_extensions': False, 'autoload_known_extensions': False})
+db.sql('set enable_progress_bar = false')
 if TOP == URL:
     db.register_filesystem(fs)
 assert db.sql(f"select count(*), max(n) from '{TOP}/a/t/*/*.parquet'").fetchall() == [(60000, 4999)]""", 6),
     "Iceberg": (ICEBERG, MOUNTED_URLS + CATALOG + "assert len(catalog.load_table('a.t').scan().to_arrow()) == 20000", 5),
 }
-# These open files in so many directories that nobody has listed. Each takes two more look-ups, and then its listing.
-UNLISTED = {("epoch", "kept paths"): 4, ("pyarrow", "kept paths"): 3, ("DuckDB", "kept paths"): 3,
-            ("Iceberg", "kept paths"): 2, ("Iceberg", "gateway"): 2, ("Iceberg", "mount"): 2}
 END = "\nimport os; os._exit(0)"  # pyarrow often aborts in Python's shutdown
 
 
 class Meter(socketserver.BaseRequestHandler):
-    """Passes a connection on to the S3 server, and notes the price of each request."""
+    """Passes a connection on to the S3 server, and notes each request."""
 
     def handle(self):
         with socket.create_connection(self.server.store) as store, contextlib.suppress(OSError):
             threading.Thread(target=self.answer, args=[store], daemon=True).start()
             while data := self.request.recv(1 << 16):
-                self.server.prices += [LIST if b"prefix=" in path else 1 for path in re.findall(rb"^(?:GET|HEAD) (\S+) HTTP", data)]
+                self.server.requests += re.findall(rb"^((?:GET|HEAD) \S+) HTTP", data)
                 store.sendall(data)
             store.shutdown(socket.SHUT_RDWR)
 
@@ -79,7 +77,7 @@ class Meter(socketserver.BaseRequestHandler):
 @pytest.fixture
 def meter(bucket):
     with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Meter) as server:
-        server.daemon_threads, server.prices = True, []
+        server.daemon_threads, server.requests = True, []
         server.store = "127.0.0.1", int(bucket.params["endpoint"].rsplit(":", 1)[1])
         server.socket.listen(256)
         bucket.params["endpoint"] = bucket.environment["AWS_ENDPOINT_URL"] = f"http://127.0.0.1:{server.server_address[1]}"
@@ -91,11 +89,13 @@ def meter(bucket):
 @pytest.mark.parametrize("name", PROGRAMS)
 def test_the_price_is_bounded(name, bucket, cluster, gateway, meter, mounted, tmp_path):  # noqa: F811
     def price(code, top=bucket.url, **variables):
-        meter.prices.clear()
+        meter.requests.clear()
         start = f"import fsspec; URL = {bucket.url!r}; TOP = {top!r}; fs = fsspec.url_to_fs(TOP)[0]\n"
         subprocess.run([sys.executable, "-c", start + code + END], check=True, cwd=tmp_path,
                        env=os.environ | bucket.environment | {"AWS_DEFAULT_REGION": "r"} | variables)
-        return sum(meter.prices)
+        with open(tmp_path / "requests", "ab") as log:
+            log.write(b"\n".join([*meter.requests, b"----\n"]))
+        return sum(LIST if b"prefix=" in request else 1 for request in meter.requests)
 
     write, read, directories = PROGRAMS[name]
     path = f"/{bucket.name}"
@@ -111,10 +111,9 @@ def test_the_price_is_bounded(name, bucket, cluster, gateway, meter, mounted, tm
         later = price(read, **how)
         periods = (time.monotonic() - began) // (0.8 * STALENESS_S) + 1  # on a slow machine
         print(f"\n| {name} | {way} | {direct:g} | {cold:g} | {warm:g} | {later:g} |", end="")
-        slack = 14 if (name, way) == ("DuckDB", "kept paths") else 1  # its price varies from run to run; a HEAD confirms the path
-        look_ups = directories + 3 * UNLISTED.get((name, way), 0)
-        if cold > 2 * direct + look_ups * LOOK_UP or max(warm, later / periods) > direct + slack:
+        if cold > 2 * direct + directories * LOOK_UP or max(warm, later / periods) > direct:
             faults.append(way)
+        assert name in ("ls", "find") or curvine.cache_share(bucket.url).cached_bytes, f"{way} passes by the cache"
         if way != "mount":
             cluster.cv("umount", "--yes", f":{path}")
-    assert not faults
+    assert not faults, f"each run is in {tmp_path}/requests"
