@@ -16,7 +16,7 @@ class LateFile(AbstractBufferedFile):  # type: ignore[misc]
 
     def _opened(self) -> Any:
         """Of two threads, both get the first one's file."""
-        return vars(self).get("_file") or vars(self).setdefault("_file", self._open_now())
+        return self.__dict__.get("_file") or self.__dict__.setdefault("_file", self._open_now())
 
     def __getattr__(self, name: str) -> Any:
         if name.startswith("_"):
@@ -30,5 +30,5 @@ class LateFile(AbstractBufferedFile):  # type: ignore[misc]
     def close(self) -> None:
         """The inherited one would open the file, to close its cache."""
         self.closed = not getattr(self, "_unclosable", False)
-        if self.closed and "_file" in vars(self):
+        if self.closed and "_file" in self.__dict__:
             self._file.close()
