@@ -25,8 +25,8 @@ static struct client_seg plan_file(const struct client_inode *in, struct client_
             file_end = (uint64_t)st.st_size;
         atomic_store(&b->file_end, file_end);
     }
-    if (at >= file_end) /* written blocks may end in a hole */
-        return (struct client_seg){.kind = written ? SEG_ZEROS : SEG_CUT, .n = n, .block = b->index, .offset = offset};
+    if (at >= file_end)
+        return (struct client_seg){.kind = SEG_CUT, .n = n, .block = b->index, .offset = offset};
     return (struct client_seg){.kind = SEG_FILE,
                                .n = (uint32_t)min((uint64_t)n, file_end - at),
                                .block = b->index,

@@ -182,6 +182,16 @@ static int read_remote(struct client_io *io, const struct client_seg *s)
     return 0;
 }
 
+/* Returns true: it waits, and a part that ends continues. */
+static bool read_by_message(struct client_io *io, struct client_seg *s)
+{
+    if (io->outstanding >= bound(client_read_parts))
+        return true;
+    s->n = min(s->n, CLIENT_IO_MAX);
+    io->error = read_remote(io, s);
+    return false;
+}
+
 /* Most small files are read once. One message costs less than a descriptor, its mapping and its release. */
 static bool is_read_once(const struct curvine_file *f)
 {
@@ -245,15 +255,9 @@ static bool read_miss(struct client_io *io, struct client_seg *s)
         client_io_wait(io, &c->waiting, read_go);
         return true;
     }
-    if (!c && io->outstanding >= bound(client_read_parts)) {
-        s->n = 0;
-        return true; /* a part that ends continues */
-    }
-    if (!c) {
-        s->n = min(s->n, CLIENT_IO_MAX);
-        io->error = read_remote(io, s);
-    } else
-        s->n = 0; /* it is there now: look again */
+    if (!c)
+        return read_by_message(io, s);
+    s->n = 0; /* it is there now: look again */
     return false;
 }
 
@@ -310,7 +314,8 @@ static void read_go(struct client_io *io)
             break;
         }
         struct client_seg s = client_plan(in, io->position, io->end - io->position);
-        if (s.kind == SEG_CUT) {
+        /* A written block may end in a hole. Only the worker can tell that from a loss. */
+        if (s.kind == SEG_CUT && !client_extent_find(in, s.block)) {
             client_block_distrust(in, s.block);
             continue;
         }
@@ -325,7 +330,7 @@ static void read_go(struct client_io *io)
             client_delivery_add(io, p, &s, go_unless_waiting);
         else if (s.kind == SEG_FILE)
             io->error = read_file(io, &s);
-        else if (read_miss(io, &s))
+        else if (s.kind == SEG_CUT ? read_by_message(io, &s) : read_miss(io, &s))
             return;
         io->position += s.n;
     }
