@@ -436,6 +436,7 @@ struct block_whole {
 void block_write_wholes(struct block_store *s, struct block_whole *files, unsigned count);
 
 struct block_write {
+    uint64_t file_size; /* before the write, if the writer has looked */
     int fd;
     uint64_t fd_offset;
     uint32_t offset, length;

@@ -72,3 +72,12 @@ uses_bytes() { c fs df --json | jq -ne --argjson bytes "$1" 'input[0].used | deb
     c free :/bucket/file
     until_ok 20 uses_bytes 0
 }
+
+@test "a stored row shows that a file without checksums was cut" {
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/reach.tar.xz"
+    truncate -s 1M worker/written/*
+    config
+    up
+    run -1 eval 'c fs cat :/file >got'
+    has damaged
+}

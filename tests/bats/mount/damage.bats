@@ -97,6 +97,26 @@ assert not failures, failures
 PY
 }
 
+@test "a written file that is cut gives an error, and no zeros" {
+    local fd file
+    cd "$BATS_TEST_TMPDIR"
+    random_file good 8400000
+    cv --dir "$CLUSTER" fs put good :/cut
+    exec {fd}<"$MNT/cut"
+    dd if="$MNT/cut" bs=256k iflag=direct status=none | cmp - good
+    file=$(find "$CLUSTER/worker/written" -type f -size 8400000c)
+    truncate -s 4100100 "$file"
+    run -1 bash -c 'cv --dir "$0" fs cat :/cut >got' "$CLUSTER"
+    has damaged
+    cmp -n "$(stat -c %s got)" got good
+    run -1 dd if="$MNT/cut" of=got bs=4k skip=1001 count=1 iflag=direct
+    run -1 cp --sparse=always "$MNT/cut" got
+    exec {fd}<&-
+    cp good "$MNT/cut"
+    cv --dir "$CLUSTER" fs cat :/cut | cmp - good
+    rm "$MNT/cut"
+}
+
 @test "bad sectors under a cached file: it is read from the bucket" {
     needs_root "loop devices"
     needs mkfs.ext4

@@ -80,3 +80,16 @@ load ../advice
     has "the cluster would stop"
     run -3 c node ok-to-stop "$(nodes_of master address)"
 }
+
+@test "a replica whose file is cut before it has checksums is not read, and is repaired" {
+    cluster 2
+    head -c 3M /dev/urandom >good
+    c fs put --sync good :/f
+    for n in 1 2; do
+        repaired
+        truncate -s 1500000 "$(dir_of $n)"/written/*
+        c fs cat :/f | cmp - good
+        until_ok 30 c fsck --repair -y
+        until_ok 30 cmp "$(dir_of $n)"/written/* good
+    done
+}

@@ -236,8 +236,11 @@ struct block_row_block {
     uint32_t length;       /* bytes of the block that are part of the file, here; of a dirty one: that are on disk */
     uint32_t base_length;  /* below it a chunk that is absent here has content in the under file system; above, zeros */
     uint64_t file_id;      /* backing file, segment or bundle; 0: no data here */
+    union {
+        uint32_t in_file;      /* dirty, not packed: the file on disk reaches so far into the block. Before 0.5: 0 */
+        uint32_t entry_offset; /* packed: of the struct block_entry_head in a segment; of the bytes in a bundle */
+    };
     /* packed only */
-    uint32_t entry_offset; /* of the struct block_entry_head in a segment; of the bytes in a bundle */
     uint32_t unit_crc[2];
     uint64_t seal; /* as in struct block_row_chunk */
     uint32_t crc;

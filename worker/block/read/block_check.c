@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "worker/block/state/block_commit.h"
 #include "worker/block/room/block_drop.h"
+#include "worker/block/state/block_size.h"
 #include "worker/block/state/block_state.h"
 #include "worker/block/state/block_trust.h"
 
@@ -80,6 +81,8 @@ static int read_chunk(struct block_store *s, struct block *b, uint32_t chunk, bo
         if (from_disk && length)
             (void)posix_fadvise(f->fd, (off_t)at, length, POSIX_FADV_DONTNEED);
         r = compare(f->fd, at, length, open ? NULL : crc, ret_short);
+        if (*ret_short)
+            block_size_check(s, f);
         block_file_unuse(s, f);
     } else if (r == -ENOENT || block_io_lost(r)) {
         r = -CV_DATA_DAMAGED;
@@ -139,6 +142,7 @@ int block_check_before_change(struct block_store *s, struct block *b, uint64_t c
     int r = block_file_use(s, f);
     if (r < 0)
         return r == -ENOENT ? -CV_DATA_DAMAGED : r;
+    block_size_check(s, f);
     pthread_mutex_lock(&s->lock);
     block_trust_look_at_chunks(s, b, chunks);
     uint64_t doubtful = chunks & ~b->checked & ~b->damaged;
@@ -165,12 +169,12 @@ int block_inspect(struct block_store *s, const struct block_key *key, uint32_t c
         return r;
     if (b->exists && b->version == key->version && b->present & bit)
         r = read_chunk(s, b, chunk, true, &length, &cut);
-    if (r == -CV_DATA_DAMAGED) {
-        pthread_mutex_lock(&s->lock);
+    pthread_mutex_lock(&s->lock);
+    if (r == -CV_DATA_DAMAGED || (cut && block_stretches_chunks(&b->torn) & bit)) {
         block_trust_withdraw(s, b, bit);
-        r = b->written & bit ? r : -ENODATA;
-        pthread_mutex_unlock(&s->lock);
+        r = b->written & bit ? -CV_DATA_DAMAGED : -ENODATA;
     }
+    pthread_mutex_unlock(&s->lock);
     block_give_back(s, b);
     return r < 0 ? r : (int)length;
 }

@@ -11,6 +11,7 @@
 #include "worker/block/room/block_drop.h"
 #include "worker/block/room/block_room.h"
 #include "worker/block/room/block_segment.h"
+#include "worker/block/state/block_size.h"
 #include "worker/block/state/block_space.h"
 #include "worker/block/state/block_state.h"
 #include "worker/block/disk/block_units.h"
@@ -293,6 +294,8 @@ int block_fill_write(struct block_fill *f, uint32_t offset, const void *p, uint3
         return r;
     for (uint32_t c = offset / BLOCK_CHUNK_BYTES; c <= (offset + n - 1) / BLOCK_CHUNK_BYTES; c++)
         __atomic_fetch_or(&f->touched, 1ull << c, __ATOMIC_RELAXED);
+    if (f->file->least_size)
+        block_size_check(f->s, f->file);
     r = block_io_write(fd, p, n, at);
     return r < 0 ? block_space_write_error(f->s, r) : block_fill_wrote(f, offset, p, n);
 }

@@ -10,6 +10,7 @@
 #include "base/bytes.h"
 #include "worker/block/state/block_commit.h"
 #include "worker/block/room/block_retire.h"
+#include "worker/block/state/block_size.h"
 #include "worker/block/state/block_space.h"
 #include "worker/block/state/block_state.h"
 #include "worker/block/room/block_sweep.h"
@@ -44,14 +45,23 @@ int block_drop_punch(struct block_store *s, struct block_file *f, uint32_t index
     return r < 0 ? block_store_fail(s, r, "giving back space") : 0;
 }
 
+static int shorten(struct block_store *s, struct block_file *f, uint64_t size)
+{
+    pthread_mutex_lock(&s->lock);
+    f->least_size = min((uint64_t)f->least_size, size);
+    pthread_mutex_unlock(&s->lock);
+    return block_io_cut(f->fd, size);
+}
+
 int block_drop_cut_range(struct block_store *s, struct block_file *f, uint64_t from, uint64_t to)
 {
     struct stat st;
+    block_size_check(s, f);
     int r = from < to && to != UINT64_MAX ? block_io_punch(f->fd, from, to - from) : 0;
     if (r == 0)
         r = fstat(f->fd, &st) < 0 ? -errno : 0;
     if (r == 0 && (uint64_t)st.st_size > from && (uint64_t)st.st_size <= to)
-        r = block_io_cut(f->fd, from);
+        r = shorten(s, f, from);
     pthread_mutex_lock(&s->lock);
     f->changes++;
     pthread_mutex_unlock(&s->lock);
@@ -84,7 +94,7 @@ static void leave_memory(struct block *b, uint64_t chunks)
 
 static void forget_written(struct block *b)
 {
-    b->durable = 0;
+    b->durable = b->in_file = 0;
     b->cuts++;
     b->watched = false;
     b->torn = b->mended = b->filled = b->gaps = (struct block_stretches){0};

@@ -17,7 +17,8 @@
  *   room/   block_room.c, block_hand.c, block_clear.c     making room: the eviction clock, clearing segments
  *           block_drop.c, block_retire.c                  dropping chunks, and whole files
  *           block_segment.c, block_sweep.c                small clean files; garbage of bundles
- *   state/  block_trust.c, block_use.c                    how long a check holds; heat, and what was evicted lately
+ *   state/  block_size.c                                  a file that somebody else has cut
+ *           block_trust.c, block_use.c                    how long a check holds; heat, and what was evicted lately
  *           block_state.c, block_file.c, block_group.c    blocks and files in memory
  *           block_space.c, block_commit.c                 the account of space; batches, numbers, failure
  *           block_generations.c                           the table by which clients hear of changes

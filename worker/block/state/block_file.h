@@ -40,7 +40,17 @@ struct block_file {
     /* Without the lock or the claim, these only say whether a closer look is needed. */
     _Atomic bool exists; /* has its row (or will have it with the batch being made) */
     _Atomic bool lost;   /* as on disk */
+    /* block_size.h */
+    _Atomic bool has_shrunk;
+    _Atomic uint64_t least_size;
 };
+
+/* The file has had this size since our last cut. No cut comes while the caller is one of its writers, or has claimed it. Lock held. */
+static inline void block_file_reaches(struct block_file *f, uint64_t size)
+{
+    if (size > f->least_size)
+        f->least_size = size;
+}
 
 /* The backing file of an inode, or a segment, from memory or its row; exists says whether there is one. Lock not
  * held, BLOCKING. Ends with block_file_unhold(). */

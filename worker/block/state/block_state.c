@@ -43,6 +43,7 @@ void block_attach(struct block_store *s, struct block *b, struct block_file *f)
         list_push_back(&f->blocks, &b->of_file);
     }
     b->file = f;
+    b->in_file = 0;
     if (old)
         block_file_unhold_locked(s, old);
 }
@@ -252,6 +253,10 @@ static int load_data(struct block_store *s, struct block *b, const struct block_
     pthread_mutex_lock(&s->lock);
     if (r >= 0 && b->exists && f->exists)
         block_attach(s, b, f);
+    if (b->file && !b->packed && block_dirty(b) && row->in_file) {
+        b->in_file = row->in_file;
+        block_file_reaches(f, block_place_of(b, b->in_file));
+    }
     b->unsaved = b->file && block_unsaved(b);
     if (b->unsaved) /* written, and then killed */
         block_store_unsynced(s, b->file);
@@ -437,6 +442,7 @@ void block_put_row(struct block_store *s, struct block_batch *batch, const struc
         .base_length = b->base_length,
         .file_id = b->file ? b->file->id : 0,
     };
+    row.in_file = block_dirty(b) && b->file ? min(b->in_file, row.length) : 0;
     block_batch_put(batch, &key, &row, sizeof(row));
     if (block_stretches_any(&b->mended)) { /* else it may stay: it is not looked at */
         key = block_key_block(BLOCK_ROW_TORN, b->inode, b->index);
@@ -525,4 +531,10 @@ uint64_t block_place_of(const struct block *b, uint32_t offset)
     if (b->packed)
         return (uint64_t)b->entry_offset + sizeof(struct block_entry_head) + offset;
     return ((uint64_t)b->index << b->file->shift) + offset;
+}
+
+uint32_t block_bytes_below(const struct block *b, uint64_t size)
+{
+    const uint64_t start = block_place_of(b, 0);
+    return size > start ? (uint32_t)min(size - start, (uint64_t)b->length) : 0;
 }

@@ -26,7 +26,8 @@ struct block {
     uint32_t index, length, base_length, attachment;
     uint32_t allocated;            /* open chunks are charged up to here */
     uint32_t durable;              /* dirty: as the row says: bytes of it that are on disk */
-    uint32_t cuts;                 /* how often it became shorter */
+    uint32_t in_file;              /* as in its row */
+    uint32_t cuts;                 /* how often it, or its part of the file, became shorter */
     struct block_stretches torn;   /* answers -CV_DATA_DAMAGED */
     struct block_stretches mended; /* torn as its row says: what was written anew is torn until it is on disk */
     struct block_stretches gaps;   /* some of the stretches nothing was written to yet, of the newest */
@@ -187,3 +188,6 @@ static inline uint32_t block_bundled_bytes(uint32_t length)
 
 /* Where in its file byte offset of the block lies. */
 uint64_t block_place_of(const struct block *b, uint32_t offset);
+
+/* How much of the block lies in a backing file of this size. */
+uint32_t block_bytes_below(const struct block *b, uint64_t size);

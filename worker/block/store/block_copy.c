@@ -257,6 +257,7 @@ static void become(struct block *b, const struct block_copy_plan *p)
     b->epoch = p->grant.epoch;
     b->base_length = min(p->grant.base_length, b->length);
     b->durable = b->length;
+    b->in_file = min(b->length, (64 - (uint32_t)__builtin_clzll(p->chunks)) * BLOCK_CHUNK_BYTES);
     b->allocated = 0;
     b->pinned = p->pinned;
     b->present = b->checked = p->chunks;
@@ -285,6 +286,7 @@ static int commit_written(struct block_copy *c, struct block_batch *batch)
         return r;
     pthread_mutex_lock(&s->lock);
     become(b, &c->plan);
+    block_file_reaches(f, block_place_of(b, b->in_file));
     c->fill->mine = 0;
     block_space_take(s, bytes, BLOCK_SPACE_WRITTEN);
     pthread_mutex_unlock(&s->lock);

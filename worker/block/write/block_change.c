@@ -16,6 +16,8 @@ struct block_change block_change_none(const struct block *b)
         .base_length = b->base_length,
         .allocated = b->allocated,
         .durable = b->durable,
+        .in_file = b->in_file,
+        .cuts = b->cuts,
         .torn = b->torn,
         .mended = b->mended,
         .filled = b->filled,
@@ -115,6 +117,7 @@ static void put_rows(struct block_store *s, struct block_batch *batch, const str
     after.length = x->length;
     after.base_length = x->base_length;
     after.durable = x->durable;
+    after.in_file = x->in_file;
     after.mended = x->mended;
     after.filled = x->filled;
     after.attachment = x->attachment;
@@ -142,17 +145,27 @@ static void put_rows(struct block_store *s, struct block_batch *batch, const str
     block_add_charge(s, batch, x->attachment, delta);
 }
 
+/* block_size_check() does not wait for the claim, so it may have torn more since the change was planned. Lock held. */
+static struct block_stretches torn_after(const struct block *b, const struct block_change *x)
+{
+    struct block_stretches torn = x->torn;
+    for (int i = 0; b->cuts != x->cuts && i < BLOCK_STRETCHES; i++)
+        block_stretches_force(&torn, min(b->torn.at[i].from, x->length), min(b->torn.at[i].to, x->length));
+    return torn;
+}
+
 /* Lock held. What readers and fills move meanwhile is left alone. */
 static void install(struct block_store *s, struct block *b, const struct block_change *x)
 {
     assert(x->epoch >= b->epoch || !b->exists); /* a fence never moves back */
+    if (x->retorn)
+        b->torn = torn_after(b, x);
     b->cuts += x->length < b->length;
     if (x->cutting) /* a client with an old layout must not read the hole by its descriptor */
         block_trust_announce(s, b);
     b->watched |= x->watch;
     b->durable = min(x->durable, x->length);
-    if (x->retorn)
-        b->torn = x->torn;
+    b->in_file = min(x->in_file, x->length);
     b->mended = x->mended;
     b->filled = x->filled;
     block_gaps_opened(b, x->opened & ~b->present);

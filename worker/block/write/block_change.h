@@ -14,7 +14,8 @@
 struct block_change {
     uint64_t opened; /* become open */
     uint64_t gone;   /* become absent */
-    uint32_t length, base_length, allocated, durable;
+    uint32_t length, base_length, allocated, durable, in_file;
+    uint32_t cuts; /* of the block when this was planned */
     struct block_stretches torn, mended, filled;
     uint64_t version, base_version, epoch;
     uint32_t attachment;

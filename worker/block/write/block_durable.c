@@ -19,13 +19,14 @@
 #include "worker/block/room/block_drop.h"
 #include "worker/block/write/block_flow.h"
 #include "worker/block/write/block_interrupted.h"
+#include "worker/block/state/block_size.h"
 #include "worker/block/state/block_state.h"
 
 /* ---- saving ---- */
 
 struct saving {
     struct block *block; /* held */
-    uint32_t length, cuts;
+    uint32_t length, in_file, cuts;
     struct block_stretches torn, filled;
 };
 
@@ -70,6 +71,7 @@ static bool look(struct block_store *s, const struct block_file *f, bool patient
         pthread_cond_wait(&s->changed, &s->lock);
     bool some = b->unsaved && b->file == f;
     *it = (struct saving){.block = b, .length = b->length, .cuts = b->cuts, .torn = b->torn, .filled = b->filled};
+    it->in_file = some ? block_bytes_below(b, f->least_size) : 0;
     block_unclaim(s, b);
     return some;
 }
@@ -102,6 +104,7 @@ static int save(struct block_store *s, struct block_file *f, const struct saving
     struct block_change x = block_change_none(b);
     x.row = true;
     x.durable = max(x.durable, it->length);
+    x.in_file = it->in_file;
     x.mended = it->torn;
     if (memcmp(&x.filled, &it->filled, sizeof(x.filled)) == 0)
         x.filled = (struct block_stretches){0};
@@ -114,6 +117,7 @@ int block_durable_save(struct block_store *s, struct block_file *f, bool patient
 {
     struct savings list = {0};
     *ret_all = true;
+    block_size_check(s, f);
     int r = look_at_all(s, f, patient, &list, ret_all);
     if (r == 0)
         r = patient ? block_file_sync(s, f) : block_file_sync_changes(s, f);

@@ -10,6 +10,7 @@
 #include "worker/block/read/block_check.h"
 #include "worker/block/state/block_commit.h"
 #include "worker/block/room/block_drop.h"
+#include "worker/block/state/block_size.h"
 #include "worker/block/state/block_space.h"
 #include "worker/block/state/block_state.h"
 #include "worker/block/state/block_trust.h"
@@ -316,18 +317,21 @@ static int seal_chunks(struct block_store *s, struct block *b)
     struct block sealed = *b;
     pthread_mutex_unlock(&s->lock);
     sealed.open = 0;
+    const uint64_t size = b->file->least_size;
     int64_t delta = (int64_t)block_charge(&sealed, open) - (int64_t)block_charge(b, b->open);
     int r = block_file_sync_changes(s, b->file); /* before the record that says so */
     for (uint64_t left = open; r == 0 && left; left &= left - 1)
         r = seal_chunk(s, b, (uint32_t)__builtin_ctzll(left), buffer, batch);
     if (r < 0)
         return r;
+    block_size_check(s, b->file); /* or the CRCs might be those of zeros */
     for (uint64_t left = beyond; left; left &= left - 1) {
         struct block_row_key key = block_key_chunk(b->inode, b->index, (uint8_t)__builtin_ctzll(left));
         block_batch_delete(batch, &key);
     }
     pthread_mutex_lock(&s->lock);
     sealed.durable = b->length;
+    sealed.in_file = block_bytes_below(b, min(size, (uint64_t)b->file->least_size));
     sealed.mended = b->torn;
     block_put_row(s, batch, &sealed);
     pthread_mutex_unlock(&s->lock);
@@ -344,6 +348,7 @@ static int seal_chunks(struct block_store *s, struct block *b)
     block_trust_announce(s, b); /* these are to be watched */
     b->allocated = 0;
     b->durable = b->length;
+    b->in_file = sealed.in_file;
     b->mended = b->torn;
     b->filled = (struct block_stretches){0};
     b->unsaved = b->watched = false;

@@ -13,6 +13,7 @@
 #include "worker/block/write/block_change.h"
 #include "worker/block/read/block_check.h"
 #include "worker/block/state/block_commit.h"
+#include "worker/block/state/block_size.h"
 #include "worker/block/state/block_space.h"
 #include "worker/block/state/block_state.h"
 #include "worker/block/write/block_unpack.h"
@@ -90,6 +91,7 @@ static int change(struct block_store *s, struct block *b, enum block_space how, 
 {
     uint64_t fresh = x->opened & ~b->present;
     uint64_t whole = how == BLOCK_PUNCH ? whole_chunks(b, offset, end) : 0;
+    const uint64_t size = block_size_check(s, b->file);
     int r = block_change(s, b, x);
     if (r < 0)
         return r;
@@ -99,6 +101,7 @@ static int change(struct block_store *s, struct block *b, enum block_space how, 
         return r == -EOPNOTSUPP ? r : gone < 0 ? gone : block_space_write_error(s, r);
     }
     pthread_mutex_lock(&s->lock);
+    block_file_reaches(b->file, size);
     if (how != BLOCK_ALLOCATE)
         b->unsaved |= block_stretches_sub(&b->torn, offset, end);
     b->recent = true;
@@ -205,6 +208,8 @@ int block_space_find(struct block_store *s, const struct block_key *key, uint32_
         r = block_file_use(s, f);
         if (r == 0) {
             r = find(b, length, offset, ret_data, ret_hole, ret_holes);
+            block_size_check(s, f);
+            r = f->has_shrunk ? -EOPNOTSUPP : r; /* only a read can tell its holes from lost data */
             block_file_unuse(s, f);
         }
         block_file_unhold(s, f);

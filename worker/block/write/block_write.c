@@ -10,6 +10,7 @@
 #include "worker/block/write/block_durable.h"
 #include "worker/block/write/block_flow.h"
 #include "worker/block/write/block_gaps.h"
+#include "worker/block/state/block_size.h"
 #include "worker/block/state/block_space.h"
 #include "worker/block/state/block_state.h"
 #include "worker/block/write/block_unpack.h"
@@ -76,6 +77,8 @@ void block_write_end(struct block_store *s, struct block_write *w, int result)
     if (--w->file->writers == 0 || w->block->writers == 0)
         pthread_cond_broadcast(&s->changed);
     if (result >= 0) {
+        block_file_reaches(w->file, max(w->file_size, w->fd_offset + w->length));
+        w->block->unsaved |= w->block->in_file < w->offset + w->length;
         s->stats.written_bytes += w->length;
         block_flow_note(s, w->file, w->fd_offset, w->length);
     }
@@ -120,6 +123,7 @@ static int open_chunks(struct block_store *s, struct block *b, struct block_chan
         block_change_join_writers(s, f);
     r = block_file_use(s, f);
     if (r == 0) {
+        block_size_check(s, f);
         r = block_change(s, b, x);
         block_file_unuse(s, f);
     } else {
@@ -183,6 +187,7 @@ static int write_once(struct block_store *s, const struct block_key *key, uint64
     }
     if (r < 0)
         return r;
+    w.file_size = block_size_check(s, w.file);
     r = block_io_write(w.fd, p, n, w.fd_offset);
     block_write_end(s, &w, r);
     return r;

@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Notices a backing file that somebody else has cut. A written block may end in a hole, so the end of a file reads as zeros, and open
+ * chunks have no CRC to show that those are wrong. So the store knows the least size of the file, and each block's row has its part.
+ */
+#pragma once
+
+#include "worker/block/state/block_state.h"
+
+/* Returns the size of the file. If that is too small, the lost parts of open chunks become torn, and sealed chunks are verified again.
+ * Call it before the file grows, and before its end counts as zeros. In use, lock not held, BLOCKING. */
+uint64_t block_size_check(struct block_store *s, struct block_file *f);
