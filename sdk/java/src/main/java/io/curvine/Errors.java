@@ -77,7 +77,8 @@ final class Errors {
                 return new SocketTimeoutException(message);
             case EXDEV:
                 return new IOException(message + ". A rename stays within one attachment, and"
-                        + " a directory enters a quota only if it has its own: copy instead");
+                        + " a directory enters a quota only if it has its own: copy instead."
+                        + " For Trino, set hive.temporary-staging-directory-enabled=false");
             default:
                 return new IOException(message);
         }
