@@ -176,8 +176,9 @@ tables: all tools java-jar python-wheel lance-commits ## Delta, Iceberg and Lanc
 	@$(run_alone) tests/gateway/tables.bats
 
 .PHONY: engines
-engines: all python-wheel ## Hugging Face's clients and LMCache, on hf:// and on scratch space that evicts (T=hub: one file)
-	@CV_PYTHON=$$(sdk/python/tests/long/install build/python/dist/*.whl) $(run_alone) $(patsubst %,tests/engines/%.bats,$(or $(T),hub kv))
+engines: all servers python-wheel $(if $(filter trino,$(or $(T),trino)),java-jar) ## Trino, ClickHouse, programs for models, LMCache and HDF5; as root (T=hub: one file)
+	@CV_PYTHON=$$(sdk/python/tests/long/install build/python/dist/*.whl) tests/engines/run \
+	    env $(run_alone) $(patsubst %,tests/engines/%.bats,$(or $(T),*))
 
 .PHONY: lance-commits
 lance-commits: rust-deps $$(rust_needs)
@@ -283,7 +284,7 @@ clang-all: ## clang builds the programs without a warning
 scripts = $(shell git grep -lIE '^\#!.*($(1))' -- . ':!*.md' ':!Makefile')
 lint-scripts:
 	@shellcheck --external-sources --severity=warning $(call scripts,bash|bats|/bin/sh) $(shell git ls-files '*.bash')
-	@flake8 $(call scripts,python3) tests/bats/*.py tests/posix/*.py tests/gateway/*.py tests/engines/*.py tests/clouds/mocks tests/load/campaign
+	@flake8 $(call scripts,python3) tests/bats/*.py tests/posix/*.py tests/gateway/*.py tests/engines/*.py tests/bench/*.py tests/clouds/mocks tests/load/campaign
 	@mypy --strict --scripts-are-modules --no-error-summary --cache-dir $(O)/lint/mypy tests/run-bats tests/check-assertions \
 	    tests/affected tests/check-text tests/bench/update-page \
 	    tests/bench/beside-refused tests/check-links tests/check-commands tests/gateway/gateway_client.py tests/gateway/cases tests/gateway/attached tests/gateway/differential

@@ -44,7 +44,7 @@ s3_begin() {
     [ ! -e "$BATS_FILE_TMPDIR/s3.missing" ] || skip "no S3 server: $(tail -n 1 "$BATS_FILE_TMPDIR/s3.install")"
     s3_port=$(free_port)
     s3_endpoint=http://127.0.0.1:$s3_port
-    s3_access=access-$RANDOM s3_secret=secret-$RANDOM$RANDOM s3_region=eu-test-1
+    s3_access=access-$RANDOM s3_secret=secret-$RANDOM$RANDOM s3_region=${s3_in_region:-eu-test-1}
     export S3_ENDPOINT=$s3_endpoint S3_ACCESS=$s3_access S3_SECRET=$s3_secret S3_REGION=$s3_region
     s3_params=(--param endpoint="$s3_endpoint" --param region=$s3_region
         --param access_key=$s3_access --param secret_key=$s3_secret)

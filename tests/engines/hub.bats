@@ -9,8 +9,7 @@ load ../bats/hub
 MODEL=sentence-transformers/all-MiniLM-L6-v2
 
 setup_file() {
-    export HF_HUB_DISABLE_TELEMETRY=1 HF_HUB_DISABLE_PROGRESS_BARS=1 HF_HUB_DISABLE_XET=1
-    REAL=$("${CV_PYTHON:?}" "$BATS_TEST_DIRNAME/hub_client.py" fetch $MODEL "${XDG_CACHE_HOME:-$HOME/.cache}/curvine-tests/hub")
+    REAL=${CV_ENCODER:?run this by: make engines}
     DIRECT=$(HF_HUB_OFFLINE=1 "$CV_PYTHON" "$BATS_TEST_DIRNAME/hub_client.py" embed "$REAL")
     export REAL DIRECT
 }
@@ -61,4 +60,21 @@ sent_once() {
     sent_once
     [ "$(client sum-rows org/rows)" = 49995000 ]
     [ "$(client sum-rows org/rows streaming)" = 49995000 ]
+}
+
+@test "the guide's check finds a byte that a mirror has sent wrongly, and cv free mends it" {
+    begin
+    echo 50000000 >hub/damage
+    mkdir m
+    c mount hf://$MODEL@main m "${hub_params[@]}"
+    check=$(grep -o 'hf cache verify[^`]*' "$CV_ROOT/docs/guides/models.md" |
+        sed "s|ORG/MODEL|$MODEL|; s/COMMIT/$(commit_of 1)/; s|/mnt/model|m|")
+    HF_ENDPOINT=$hub_endpoint
+    run -1 eval "$check"
+    has model.safetensors
+    rm hub/damage
+    c umount m
+    c free -r ":/${MODEL#*/}@main"
+    c mount ":/${MODEL#*/}@main" m
+    eval "$check"
 }

@@ -4,12 +4,13 @@ import os
 import sys
 
 
-def fetch(name, cache):
+def fetch(name: str) -> str:
     from huggingface_hub import snapshot_download
+    cache = os.environ.get("XDG_CACHE_HOME", os.path.expanduser("~/.cache")) + "/curvine-tests/hub"
     return snapshot_download(name, cache_dir=cache, allow_patterns=["*.json", "vocab.txt", "model.safetensors"])
 
 
-def embed(name):
+def embed(name: str) -> str:
     import torch
     from transformers import AutoModel, AutoTokenizer
     torch.set_num_threads(1)
@@ -17,7 +18,17 @@ def embed(name):
     return hashlib.sha256(AutoModel.from_pretrained(name)(**tokens).last_hidden_state.detach().numpy().tobytes()).hexdigest()
 
 
-def write_rows(directory):
+def generate(name: str) -> str:
+    import torch
+    from transformers import AutoModelForCausalLM, AutoTokenizer
+    torch.set_num_threads(1)
+    tokenizer = AutoTokenizer.from_pretrained(name)
+    prompt = tokenizer("The capital of France is", return_tensors="pt")
+    [tokens] = AutoModelForCausalLM.from_pretrained(name).generate(**prompt, max_new_tokens=6, do_sample=False)
+    return tokenizer.decode(tokens)
+
+
+def write_rows(directory: str) -> str:
     import pyarrow
     import pyarrow.parquet
     os.mkdir(f"{directory}/data")
@@ -28,9 +39,9 @@ def write_rows(directory):
     return directory
 
 
-def sum_rows(name, streaming=""):
+def sum_rows(name: str, streaming: str = "") -> int:
     from datasets import load_dataset
     return sum(row["n"] for row in load_dataset(name, split="train", streaming=bool(streaming)))
 
 
-print({"fetch": fetch, "embed": embed, "write-rows": write_rows, "sum-rows": sum_rows}[sys.argv[1]](*sys.argv[2:]))
+print({"fetch": fetch, "embed": embed, "generate": generate, "write-rows": write_rows, "sum-rows": sum_rows}[sys.argv[1]](*sys.argv[2:]))
