@@ -50,3 +50,31 @@ load ../hub
     has tokenizer.json
     has '{"version": 1}'
 }
+
+@test "Ansible attaches both forms with a token, and changes nothing when the branch has moved" {
+    command -v ansible >/dev/null || skip "needs ansible"
+    mkdir -p ansible_collections/curvine
+    cp -r "$CV_ROOT/ansible" ansible_collections/curvine/cluster
+    hub_start
+    hub_model models/org/m 1 1K
+    touch hub/models/org/m/private
+    up
+    cat >play.yml <<END
+- hosts: localhost
+  gather_facts: false
+  tasks:
+    - curvine.cluster.bucket: {path: /m, uri: "hf://org/m@main", params: {endpoint: "$hub_endpoint"}, secrets: {token: hf_secret}}
+    - curvine.cluster.bucket: {path: /hub, uri: "hf://", params: {endpoint: "$hub_endpoint", allow: "org/*"}, secrets: {token: hf_secret}}
+END
+    play() {
+        CURVINE_CONFIG=$CLUSTER/curvine.yaml ANSIBLE_HOME=$PWD/home ANSIBLE_COLLECTIONS_PATH=$PWD \
+            ansible-playbook play.yml </dev/null 2>&1 3>&- | tr -s ' '
+    }
+    run play
+    has "ok=2 changed=2"
+    hub_model models/org/m 2 1K
+    run play
+    has "ok=2 changed=0"
+    [ "$(c fs cat :/m/config.json)" = '{"version": 1}' ]
+    [ "$(c fs cat :/hub/models--org--m/refs/main)" = "$(commit_of 2)" ]
+}
