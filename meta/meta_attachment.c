@@ -12,20 +12,6 @@
 #include "wire/meta_flags.h"
 #include "wire/tier.h"
 
-bool read_only(const struct run *u, uint32_t attachment)
-{
-    const struct registry_row *r = attachment ? registry_find(&u->m->attachments, attachment) : NULL;
-    if (!attachment)
-        return false;
-    return !r || !r->now || (r->attachment.mode == ATTACHMENT_CACHE && !(r->attachment.flags & ATTACHMENT_WRITABLE));
-}
-
-bool has_ufs(const struct run *u, uint32_t attachment)
-{
-    const struct registry_row *r = attachment ? registry_find(&u->m->attachments, attachment) : NULL;
-    return r && r->now && r->attachment.mode != ATTACHMENT_SCRATCH;
-}
-
 bool is_cached(const struct run *u, uint32_t attachment)
 {
     const struct registry_row *r = attachment ? registry_find(&u->m->attachments, attachment) : NULL;

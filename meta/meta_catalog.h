@@ -2,25 +2,44 @@
 /*
  * The leader's side of wire/catalog.h. It remembers which inodes it has given out, and which holders have pages of
  * which attachments. It does not remember who has which page. So a lease takes one bit, and lasts while its session
- * renews. Inodes share bits, and so do attachments. That costs only a needless notice.
+ * renews. Attachments share bits, which costs only a needless notice.
  *
- * The leader may not know that such a file is open. So the file outlives its name for as long as a silent session
- * lasts.
+ * The leader may not know that such a file is open. If a listing removes it, it outlives its name for as long as a
+ * silent session lasts. A client's change waits instead, until the holders have told their open files:
+ *
+ *      given --(a change comes)--> recalling --(all have answered)--> recalled --(no change for 30 s)--> forgotten
  */
 #pragma once
 
 #include "meta/meta_core.h"
 
-bool catalog_covers(const struct run *u, uint32_t attachment); /* it is attached, and read-only */
+bool catalog_covers(const struct run *u, uint32_t attachment);
 
-/* An answer shows these. Returns the session's number as a holder; 0: it gets no lease. attachment 0: no new one. */
-uint64_t catalog_grant(const struct run *u, uint32_t attachment, const struct wire_list *entries, uint64_t *ret_stamp);
+/* Lease the entries of this page: sets holder, stamp and recalled. Without entries, only the first two. */
+void catalog_grant(const struct run *u, struct msg_catalog_page_answer *a);
 
-/* With the table of leases locked. */
+/* The request is about this inode. Errors: -CV_OWNED it would change it, and its group is being recalled. */
+int catalog_recall(const struct run *u, const struct meta_inode *i);
+/* Must catalogs hear of its changes? */
+bool catalog_has(const struct run *u, const struct meta_inode *i);
+
+/* With the table of leases locked. cause: the ordinary notice. */
 void catalog_inode_changed(const struct run *u, struct leases *t, const struct lease_change *cause,
                            const struct meta_inode *i);
+/* Its row is deleted. */
+void catalog_inode_ended(const struct run *u, const struct meta_inode *i);
+
+/* The new access times of one request. They go to catalogs in one notice, for which nobody waits. */
+struct catalog_atimes {
+    uint64_t attachments; /* as lease_holder.catalogs */
+    struct buf times;     /* as in NOTICE_CATALOG_ATIMES */
+};
+void catalog_atimes_add(const struct run *u, struct catalog_atimes *a, const struct meta_inode *i);
+void catalog_atimes_send(const struct run *u, struct catalog_atimes *a); /* and free them */
 
 /* May a client have this file open without a handle? */
 bool catalog_may_be_open(const struct run *u, const struct meta_inode *i);
+/* The same, because a holder has not answered its recall. */
+bool catalog_recall_failed(const struct run *u, const struct meta_inode *i);
 /* Is it too early to purge this orphan? Then meta_catalog_tick() comes back to it. */
 bool catalog_keeps_orphan(struct run *u, const struct meta_inode *i);

@@ -20,7 +20,7 @@
  *      meta_put.c        rows into the open batch
  *      meta_notice.c     who holds a lease, and hears      meta_leases.c   the table of leases
  *      meta_watch.c      many directories under one lease
- *      meta_catalog.c    whole read-only attachments under one lease
+ *      meta_catalog.c    whole attachments under one lease
  *      meta_resident.c   what rows mean for what is always in memory
  *      meta_usage.c      the sums of quotas
  *      meta_scan.c       ranges through the layers         meta_see.c      single rows through the layers
@@ -499,8 +499,20 @@ int is_above(struct run *u, uint64_t ancestor, const struct meta_inode *below);
 /* --- attachments (meta_attachment.c) ------------------------------------------------------------------------------ */
 
 /* Takes no change of content or names. Also of an attachment that is gone: what was below it is on its way out. */
-bool read_only(const struct run *u, uint32_t attachment);
-bool has_ufs(const struct run *u, uint32_t attachment);
+static inline bool read_only(const struct run *u, uint32_t attachment)
+{
+    const struct registry_row *r = attachment ? registry_find(&u->m->attachments, attachment) : NULL;
+    if (!attachment)
+        return false;
+    return !r || !r->now || (r->attachment.mode == ATTACHMENT_CACHE && !(r->attachment.flags & ATTACHMENT_WRITABLE));
+}
+
+static inline bool has_ufs(const struct run *u, uint32_t attachment)
+{
+    const struct registry_row *r = attachment ? registry_find(&u->m->attachments, attachment) : NULL;
+    return r && r->now && r->attachment.mode != ATTACHMENT_SCRATCH;
+}
+
 bool is_cached(const struct run *u, uint32_t attachment);            /* mode cache: what its store has counts */
 bool allows_prefetch(const struct run *u, uint32_t attachment);      /* may content move that nobody has asked for? */
 uint64_t max_staleness_ns(const struct run *u, uint32_t attachment); /* UINT64_MAX: its store is never asked again */

@@ -287,7 +287,8 @@ void leases_tell(struct leases *t, struct lease_change *c, uint64_t session)
     c->notice.own = session == c->session && c->notice.kind != NOTICE_GIVE_BACK && c->notice.kind != NOTICE_TURN;
     if (h->line)
         enqueue(t, h, &c->notice);
-    if (!c->notice.own && c->notice.kind != NOTICE_TURN && c->notice.kind != NOTICE_GIVE_BACK)
+    if (!c->notice.own && c->notice.kind != NOTICE_TURN && c->notice.kind != NOTICE_GIVE_BACK &&
+        c->notice.kind != NOTICE_CATALOG_ATIMES)
         wait_for(c->ticket, h, c->notice.stamp);
 }
 
@@ -306,7 +307,7 @@ static void tell_grants(struct leases *t, struct lease_change *c, const struct l
 static void make_hot(struct leases *t, const struct lease_change *cause, struct lease *l)
 {
     struct lease_change last = *cause;
-    last.notice = (struct rec_notice){.kind = NOTICE_ALL};
+    last.notice = (struct rec_notice){.kind = NOTICE_ALL, .version = 1};
     take_stamp(t, &last);
     tell_grants(t, &last, l);
     l->hot_stamp = t->stamp;
@@ -373,8 +374,19 @@ int leases_init(struct leases *t, uint32_t lease_ms, void (*due)(struct lease_ho
     *t = (struct leases){.session_ns = with_drift(lease_ms), .due = due};
     list_init(&t->all_holders);
     list_init(&t->by_age);
-    int r = link_table_init(&t->holders);
-    return r < 0 ? r : link_table_init(&t->keys);
+    list_init(&t->recalls);
+    return link_table_init(&t->holders) ?: link_table_init(&t->keys) ?: link_table_init(&t->groups);
+}
+
+void leases_group_free(struct leases *t, struct catalog_group *g)
+{
+    if (g->recall) {
+        list_remove(&g->recall->of_age);
+        buf_fini(&g->recall->ticket.called);
+        free(g->recall);
+    }
+    link_table_remove(&t->groups, &g->link);
+    free(g);
 }
 
 void leases_reset(struct leases *t, uint64_t now_ns)
@@ -384,7 +396,11 @@ void leases_reset(struct leases *t, uint64_t now_ns)
     list_for_each_safe (e, &t->by_age)
         lease_free(t, list_entry(e, struct lease, of_age));
     free(take(t->watches));
-    free(take(t->cataloged));
+    for (uint32_t i = 0; t->groups.count; i++)
+        for (struct link *l = t->groups.buckets[i], *next; l; l = next) {
+            next = l->next;
+            leases_group_free(t, container_of(l, struct catalog_group, link));
+        }
     t->inherited = 0;
     t->inherited_until_ns = now_ns + t->session_ns;
 }
@@ -394,4 +410,5 @@ void leases_fini(struct leases *t)
     leases_reset(t, 0);
     link_table_fini(&t->holders);
     link_table_fini(&t->keys);
+    link_table_fini(&t->groups);
 }

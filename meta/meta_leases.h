@@ -55,6 +55,21 @@ struct lease_holder {
     void *line; /* the owner's name for its connection; NULL: lost */
 };
 
+/* meta_catalog.h: the inodes of one group and attachment that were in pages. */
+struct catalog_group {
+    struct link link; /* key: inode / CATALOG_GROUP_INODES */
+    uint64_t given;   /* a bit for each */
+    uint32_t attachment;
+    struct catalog_recall {
+        struct catalog_group *group;
+        struct list of_age;
+        struct lease_ticket ticket;
+        uint64_t changed_ns;
+        uint64_t shown_until_ns; /* holders still hear of changes until then; 0: we wait for their answers */
+        bool unanswered;         /* one was silent, and may have files open */
+    } * recall;                  /* may be NULL */
+};
+
 struct leases {
     uint64_t session_ns; /* how long one renewal keeps a holder's leases */
     /* A holder has notices to be sent. Unless they are urgent, they may leave with its next answer. */
@@ -66,8 +81,9 @@ struct leases {
     uint64_t bytes;
     uint32_t inherited;
     uint64_t inherited_until_ns;
-    struct watches *watches; /* meta_watch.h: one allocation; may be NULL */
-    uint64_t *cataloged;     /* meta_catalog.h: a bit for each inode that was in a page, by id; may be NULL */
+    struct watches *watches;  /* meta_watch.h: one allocation; may be NULL */
+    struct link_table groups; /* struct catalog_group */
+    struct list recalls;      /* by their last change */
 };
 
 /* Errors: -ENOMEM. */
@@ -79,6 +95,8 @@ void leases_reset(struct leases *t, uint64_t now_ns);
 void leases_inherit(struct leases *t, uint64_t session);
 void leases_came_back(struct leases *t, uint64_t session);
 bool leases_inheriting(const struct leases *t, uint64_t now_ns);
+
+void leases_group_free(struct leases *t, struct catalog_group *g);
 
 /* The holder of a session; NULL: it never listened. */
 struct lease_holder *leases_holder(const struct leases *t, uint64_t session);

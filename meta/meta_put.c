@@ -8,6 +8,7 @@
 
 #include "base/bound.h"
 #include "base/log.h"
+#include "meta/meta_catalog.h"
 #include "meta/meta_core.h"
 
 /* --- memory of the open batch ----------------------------------------------------------------------------------------- */
@@ -243,6 +244,7 @@ void put_no_inode(struct run *u, const struct meta_inode *i)
     put(u, META_TABLE_inode, key_of(key, meta_key_inode(i->id, key)), (uint32_t)hash_u64(i->id), NULL);
     tree_put_node(&u->m->tree, i->id, S_ISDIR(i->mode), (struct text){NULL, 0}, (uint32_t)u->m->open.number);
     notice_inode(u, i);
+    catalog_inode_ended(u, i);
 }
 
 void put_name(struct run *u, uint64_t parent, struct text name, uint64_t child, uint8_t type)

@@ -2,6 +2,7 @@
 /* Pages for the catalogs of clients, and how fresh their directories are. Neither request waits for a store. */
 #include "base/clock.h"
 #include "meta/meta_catalog.h"
+#include "meta/meta_own.h"
 #include "meta/meta_subtree.h"
 #include "meta/meta_watch.h"
 #include "meta/op/meta_op.h"
@@ -37,6 +38,12 @@ static int see_readable(struct run *u, uint64_t id, struct meta_inode *ret)
     return subtree_holds(u, id);
 }
 
+/* A directory may be moved out of the caller's subtree, and its files hear nothing of that. */
+static uint64_t fresh_max_ns(const struct run *u, const struct meta_inode *dir)
+{
+    return u->q->rights.confined && !read_only(u, dir->attachment) ? LEASE_TERM_MS * NS_PER_MS : FRESH_MAX_NS;
+}
+
 static uint32_t use_listing(struct run *u, const struct meta_inode *dir, uint64_t child, uint64_t uses)
 {
     const uint64_t left_ns = fresh_left_ns(u, dir, child);
@@ -44,7 +51,7 @@ static uint32_t use_listing(struct run *u, const struct meta_inode *dir, uint64_
     if (uses && use.listing.directory)
         (void)buf_append(&u->q->catalog_uses, &use, sizeof(use)); /* or a reader waits for the listing */
     u->q->expiring.directory = 0;
-    return (uint32_t)(min(left_ns, FRESH_MAX_NS) / NS_PER_MS);
+    return (uint32_t)(min(left_ns, fresh_max_ns(u, dir)) / NS_PER_MS);
 }
 
 static int add_if_fresh(struct run *u, struct directories *to, const struct meta_inode *dir, struct rec_catalog_use use)
@@ -55,7 +62,7 @@ static int add_if_fresh(struct run *u, struct directories *to, const struct meta
         return has_name;
     const bool dated = is_dated(u, dir);
     struct rec_catalog_directory d = {.inode = dir->id};
-    d.renew_ms = (uint32_t)(min(max_staleness_ns(u, dir->attachment), FRESH_MAX_NS) / 5 / NS_PER_MS);
+    d.renew_ms = (uint32_t)(min(max_staleness_ns(u, dir->attachment), fresh_max_ns(u, dir)) / 5 / NS_PER_MS);
     d.files_ms = use_listing(u, dir, 0, (uint64_t)use.files_uses + (dated ? use.own_uses : 0));
     d.own_ms = has_name ? use_listing(u, &parent, dir->id, use.own_uses) : 0;
     if (dated)
@@ -105,8 +112,11 @@ int op_catalog_renew(struct run *u)
             return r;
     }
     int r = missing ?: answer_directories(u, &fresh, &a->directories);
+    struct msg_catalog_page_answer lease = {0};
     if (r == 0)
-        a->holder = catalog_grant(u, 0, &(struct wire_list){0}, &a->stamp);
+        catalog_grant(u, &lease);
+    a->holder = lease.holder;
+    a->stamp = lease.stamp;
     return r;
 }
 
@@ -119,12 +129,25 @@ struct page {
     int readable;    /* as see_readable() said of it */
 };
 
+/* An inode does not know its name, but its key in the store nearly always ends with that. */
+static struct text name_by_key(const struct meta_inode *i)
+{
+    const char *slash = i->ufs_at.n ? memrchr(i->ufs_at.p, '/', i->ufs_at.n) : NULL;
+    return slash ? (struct text){slash + 1, i->ufs_at.n - (uint32_t)(slash + 1 - i->ufs_at.p)} : i->ufs_at;
+}
+
 /* A directory, or a file with one name that is exactly its object. */
 static bool is_plain(const struct meta_inode *i)
 {
-    if (!i->nlink || i->flags & (INODE_ORPHAN | INODE_HAS_EXTENTS | INODE_HAS_INLINE) || check_name(i->ufs_at) < 0)
+    if (!i->nlink || i->flags & (INODE_ORPHAN | INODE_HAS_EXTENTS | INODE_HAS_INLINE) || check_name(name_by_key(i)) < 0)
         return false;
     return S_ISDIR(i->mode) || (S_ISREG(i->mode) && i->nlink == 1 && i->base_bytes == i->size);
+}
+
+static bool is_at_rest(struct run *u, const struct meta_inode *i)
+{
+    return !i->writeback_due_ns && !(i->flags & INODE_DIRTY) && !handle_shared(&u->m->sessions, i->id, 0) &&
+           !own_may_be_owned(u, i);
 }
 
 static int add_entry(struct run *u, struct page *p, const struct meta_inode *i)
@@ -133,32 +156,32 @@ static int add_entry(struct run *u, struct page *p, const struct meta_inode *i)
     if (S_ISREG(i->mode))
         layout_head(u, i, false, &layout);
     struct rec_catalog_entry e = {.parent = i->parent,
-                                  .name = i->ufs_at,
+                                  .name = name_by_key(i),
                                   .rights = rights_hash(i),
                                   .base_version = layout.base_version,
                                   .layout_flags = layout.flags,
-                                  .block_shift = layout.block_shift};
+                                  .block_shift = layout.block_shift,
+                                  .overwrites = layout.overwrites};
     attr_fill(u, &e.attr, i);
     int r = S_ISDIR(i->mode) ? add_directory(u, p->fresh, (struct rec_catalog_use){i->id}) : 0;
     p->count++;
     return r < 0 ? r : rec_catalog_entry_append(&u->q->data, &e);
 }
 
-/* An inode does not know its name, but its key in the store nearly always is that. */
 static int add_inode(struct run *u, struct page *p, uint64_t id)
 {
     struct meta_inode i;
     struct meta_dentry d;
     see_release(u, 0);
     int r = see_inode(u, id, &i);
-    if (r < 0 || i.attachment != p->attachment || !is_plain(&i))
+    if (r < 0 || i.attachment != p->attachment || !is_plain(&i) || !is_at_rest(u, &i))
         return r;
     if (i.parent != p->parent)
         p->readable = add_directory(u, p->fresh, (struct rec_catalog_use){i.parent});
     p->parent = i.parent;
     if (p->readable <= 0)
         return p->readable;
-    r = see_name(u, i.parent, i.ufs_at, &d);
+    r = see_name(u, i.parent, name_by_key(&i), &d);
     return r < 0 || d.child != id ? r : add_entry(u, p, &i);
 }
 
@@ -170,6 +193,9 @@ int op_catalog_page(struct run *u)
     int missing = 0, r = see_target(u, u->q->message.catalog_page.inode, &wanted);
     if (r < 0 || !catalog_covers(u, wanted.attachment))
         return r ?: -EINVAL;
+    const struct session *s = session_find(&u->m->sessions, u->q->caller.session);
+    if (!read_only(u, wanted.attachment) && !(s && s->told)) /* we do not know which files it writes */
+        return 0;
     u->q->ticket.refused = true; /* it needs no lease for each directory */
     struct page p = {.fresh = &fresh, .attachment = wanted.attachment};
     const uint64_t first = wanted.id - wanted.id % CATALOG_PAGE_INODES;
@@ -186,6 +212,6 @@ int op_catalog_page(struct run *u)
         return r;
     a->attachment = p.attachment;
     a->entries = wire_list_of(&(struct buf){.p = u->q->data.p, .n = entries_n}, p.count);
-    a->holder = catalog_grant(u, p.attachment, &a->entries, &a->stamp);
+    catalog_grant(u, a);
     return 0;
 }

@@ -12,6 +12,7 @@
 #include "base/bound.h"
 #include "base/bytes.h"
 #include "base/error.h"
+#include "meta/meta_catalog.h"
 #include "meta/step/meta_quota.h"
 #include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
@@ -158,7 +159,8 @@ static bool may_claim(const struct telling *t, const struct meta_inode *d)
            u->now_ns >= m->no_claims_until_ns && t->log.ids_to && is_plain_and_empty(d) &&
            attachment_allows_early(u, d->attachment) && !writeback_is_cutting(u, d->attachment) &&
            !eviction_limit(m, d->attachment) && (!u->q->one_user || d->uid == t->msg.head.uid) &&
-           (t->msg.budgets || !quota_within(u, d)) && !handle_any(&m->sessions, d->id) && !notice_others_know(u, d->id);
+           (t->msg.budgets || !quota_within(u, d)) && !handle_any(&m->sessions, d->id) &&
+           !notice_others_know(u, d->id) && !catalog_has(u, d);
 }
 
 /* A claim that comes again gets the same answer, unless the directory was given back. */

@@ -18,6 +18,7 @@
 #include <dirent.h>
 
 #include "base/xattr_list.h"
+#include "base/log.h"
 #include "meta/meta_changes.h"
 #include "meta/meta_freeze.h"
 #include "meta/meta_path.h"
@@ -382,6 +383,18 @@ static void note_guess(const struct import *m)
         fresh_note(&m->u->m->guessed, w->directory, m->was_unlisted ? UINT64_MAX : w->asked_ns);
 }
 
+/* From three quarters on, the table displaces many. */
+static void note_listed(struct meta *m, const struct meta_import *w)
+{
+    const uint32_t crowded = m->listed.sets_max * FRESH_WAYS / 4 * 3, before = m->listed.count;
+    fresh_note(&m->listed, w->directory, w->asked_ns);
+    if (before < crowded && m->listed.count >= crowded)
+        log_warn(0,
+                 "the leader remembers the listings of about %u directories. If more are in use, it lists them more "
+                 "often than max_staleness asks. Raise master.memory_bytes",
+                 crowded);
+}
+
 /* A key proves the directories above it. */
 static void note_parents(const struct import *m)
 {
@@ -407,7 +420,7 @@ static void import_note(const struct import *m)
     if (w->complete)
         note_guess(m);
     if (w->complete && !w->more_here)
-        fresh_note(&m->u->m->listed, w->directory, w->asked_ns);
+        note_listed(m->u->m, w);
 }
 
 /* For who wants to know what is otherwise there. */
@@ -563,7 +576,7 @@ static void sweep_note(const struct run *u)
 {
     const struct meta_import *w = u->q->import;
     if (w->end && !w->forgets)
-        fresh_note(&u->m->listed, w->directory, w->asked_ns);
+        note_listed(u->m, w);
 }
 
 static void sweep_tell(const struct import *m, uint8_t (*names)[META_NAME_MAX], const uint8_t *lengths)

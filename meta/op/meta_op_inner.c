@@ -344,7 +344,7 @@ int inner_purge(struct run *u)
         return quota_release(u, &i);
     if (r == 0 && S_ISDIR(i.mode) && i.entries)
         return purge_directory(u, &i);
-    if (r == 0 && (r = writeback_keeps_orphan(u, &i)) > 0)
+    if (r == 0 && (catalog_keeps_orphan(u, &i) || (r = writeback_keeps_orphan(u, &i)) > 0))
         return quota_release(u, &i);
     if (r == 0)
         r = purge_content(u, &i, false, &left);
@@ -352,8 +352,6 @@ int inner_purge(struct run *u)
         return r;
     if (handle_any(&m->sessions, i.id))
         return -EBUSY;
-    if (catalog_keeps_orphan(u, &i))
-        return 0;
     r = put_reserve(u, PURGE_ROWS - left + 4, (PURGE_ROWS - left + 4ull) * META_KEY_MAX);
     if (r < 0)
         return r;

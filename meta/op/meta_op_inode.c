@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Inodes: attributes, access, the target of a symlink, the file system's figures. */
+#include "meta/meta_catalog.h"
 #include "meta/step/meta_quota.h"
 #include "meta/meta_subtree.h"
 #include "meta/op/meta_op.h"
@@ -222,15 +223,18 @@ int op_accessed(struct run *u)
     r = r ? r : put_reserve_ops(u, count);
     if (r < 0)
         return r;
+    struct catalog_atimes news = {0};
     rec_for_each (access_time, t, &msg->times) {
         int64_t atime_ns = (int64_t)min(t.atime_ns, u->now_ns);
         if (see_accessed(u, t.inode, &i) == 0 && atime_moves(u, &i, atime_ns, msg->strict)) {
             i.atime_ns = atime_ns;
             put_inode(u, &i);
             put_op(u, REDO_setattr, i.id, SETATTR_ATIME, 0);
+            catalog_atimes_add(u, &news, &i);
         }
         see_release(u, mark);
     }
+    catalog_atimes_send(u, &news);
     return 0;
 }
 

@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include "base/bound.h"
+#include "meta/meta_catalog.h"
 #include "meta/meta_own.h"
 #include "meta/meta_subtree.h"
 #include "meta/meta_reserved.h"
@@ -207,7 +208,7 @@ static int remove_child(struct step *s, uint64_t parent, struct text name, uint6
     if (r == 0)
         r = see_inode(u, child, &i);
     if (r == 0)
-        r = own_see(u, &i);
+        r = own_see(u, &i) ?: catalog_recall(u, &i);
     if (r == 0)
         r = may_delete(&u->q->caller, &dir, &i, S_ISDIR(i.mode));
     if (r == 0 && i.entries && !u->dry)
@@ -231,7 +232,7 @@ static int64_t see_removable_names(struct run *u, uint64_t id, uint32_t attachme
     if (r == 0 && dir.attachment != attachment)
         r = -EBUSY; /* an attachment begins there */
     if (r == 0)
-        r = own_see(u, &dir);
+        r = own_see(u, &dir) ?: catalog_recall(u, &dir);
     if (r == 0)
         r = may(&u->q->caller, &dir, MAY_READ);
     if (r == 0)

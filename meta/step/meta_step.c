@@ -61,7 +61,7 @@ int see_target(struct run *u, uint64_t id, struct meta_inode *ret)
     if (r == 0)
         about(u, ret);
     if (r == 0)
-        r = own_enter(u, ret);
+        r = own_enter(u, ret) ?: catalog_recall(u, ret);
     if (r == 0 && is_gone(u, ret))
         r = -ESTALE;
     return r == -ENOENT ? -ESTALE : r;
@@ -364,7 +364,7 @@ int see_old_name(struct run *u, const struct meta_inode *parent, struct text nam
     if (r == 0)
         subtree_reached(u, parent->id, ret);
     if (r == 0)
-        r = own_see(u, ret);
+        r = own_see(u, ret) ?: catalog_recall(u, ret);
     return r == -ENOENT ? -CV_BAD_FORMAT : r; /* a name without an inode is damage */
 }
 

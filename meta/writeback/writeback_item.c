@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A queued inode with its row, and the keys that it has and wants. */
+#include "meta/meta_catalog.h"
 #include "meta/writeback/writeback_item.h"
 
 #include <inttypes.h>
@@ -287,7 +288,8 @@ bool writeback_handles_unknown(const struct writeback_item *t)
 /* Can somebody still read the object of this inode without a name? */
 bool writeback_is_read(const struct run *u, const struct meta_inode *i)
 {
-    return i->base_bytes && (i->trashed_ns || writeback_is_draft(u, i) || handle_any(&u->m->sessions, i->id));
+    return i->base_bytes && (i->trashed_ns || writeback_is_draft(u, i) || handle_any(&u->m->sessions, i->id) ||
+                             catalog_recall_failed(u, i));
 }
 
 bool writeback_is_staged(struct writeback_item *t)

@@ -8,12 +8,14 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/bytes.h"
 #include "base/cleanup.h"
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/link_table.h"
 #include "base/list.h"
 
+#define ID_BITS       48 /* no leader gives larger ids */
 #define OUTDATED      4096u
 #define MISSED        4096u
 #define EAGER_PAGES   256u /* further pages come at their second miss: the reader may want only a sample */
@@ -28,14 +30,15 @@
 
 /* What most neighbours have in common. Times are relative to mtime, and blocks to the size. */
 struct kind {
-    uint64_t rights, version, base_version, atime_ns, ctime_ns, btime_ns, blocks;
+    uint64_t rights, version, base_version, overwrites, ctime_ns, btime_ns, blocks;
     uint32_t mode, nlink, uid, gid, flags, attachment, layout_flags, block_shift;
 };
 static_assert(sizeof(struct kind) == 88, "it has no padding, so memcmp() compares it");
 
 struct __attribute__((packed)) entry {
-    uint64_t next; /* inode with the same hash of its name; 0: none */
-    uint64_t parent, size, mtime_ns;
+    uint64_t next : ID_BITS; /* inode with the same hash of its name; 0: none */
+    uint64_t parent : ID_BITS;
+    uint64_t size, mtime_ns, atime_ns;
     uint16_t kind;
     uint8_t is_directory : 1, outdated : 1;
     uint8_t name_n;
@@ -210,7 +213,7 @@ static struct kind kind_of(const struct rec_catalog_entry *e, uint32_t attachmen
     return (struct kind){.rights = e->rights,
                          .version = a->version,
                          .base_version = e->base_version,
-                         .atime_ns = a->atime_ns - a->mtime_ns,
+                         .overwrites = e->overwrites,
                          .ctime_ns = a->ctime_ns - a->mtime_ns,
                          .btime_ns = a->btime_ns - a->mtime_ns,
                          .blocks = a->blocks - blocks_of(a->size),
@@ -230,7 +233,7 @@ static struct curvine_attr attr_of(const struct page *p, const struct entry *e, 
     return (struct curvine_attr){.inode = inode,
                                  .size = e->size,
                                  .blocks = blocks_of(e->size) + k->blocks,
-                                 .atime_ns = e->mtime_ns + k->atime_ns,
+                                 .atime_ns = e->atime_ns,
                                  .mtime_ns = e->mtime_ns,
                                  .ctime_ns = e->mtime_ns + k->ctime_ns,
                                  .btime_ns = e->mtime_ns + k->btime_ns,
@@ -248,6 +251,7 @@ static void unpack(const struct page *p, const struct entry *e, uint64_t inode, 
     ret->attr = attr_of(p, e, inode);
     ret->layout = (struct rec_layout){.base_version = k->base_version,
                                       .base_bytes = e->size,
+                                      .overwrites = k->overwrites,
                                       .block_shift = (uint8_t)k->block_shift,
                                       .attachment = k->attachment,
                                       .flags = k->layout_flags};
@@ -344,20 +348,25 @@ static struct page *page_get(struct client_catalog *c, uint64_t inode)
     return p;
 }
 
+/* Its bytes stay in the page. */
+static void entry_remove(struct client_catalog *c, struct page *p, uint64_t inode)
+{
+    const struct entry *e = entry_in(p, inode);
+    if (!e)
+        return;
+    if (c->names)
+        name_unlink(c, e, inode);
+    directory_unref(c, e->parent);
+    if (e->is_directory)
+        directory_unref(c, inode);
+    p->places[inode % CATALOG_PAGE_INODES] = 0;
+    c->entry_count--;
+}
+
 static void page_free(struct client_catalog *c, struct page *p)
 {
-    for (uint32_t i = 0; i < CATALOG_PAGE_INODES; i++) {
-        const uint64_t inode = p->link.key * CATALOG_PAGE_INODES + i;
-        const struct entry *e = entry_in(p, i);
-        if (!e)
-            continue;
-        if (c->names)
-            name_unlink(c, e, inode);
-        directory_unref(c, e->parent);
-        if (e->is_directory)
-            directory_unref(c, inode);
-        c->entry_count--;
-    }
+    for (uint32_t i = 0; i < CATALOG_PAGE_INODES; i++)
+        entry_remove(c, p, p->link.key * CATALOG_PAGE_INODES + i);
     c->bytes -= page_bytes(p);
     link_table_remove(&c->pages, &p->link);
     list_remove(&p->by_use);
@@ -413,22 +422,28 @@ static struct entry *entry_add(struct client_catalog *c, struct page *p, const s
     return e;
 }
 
-/* Returns whether it was news. Nothing is renamed in a read-only attachment, so an entry keeps its name. */
+/* Returns whether it was news. */
 static bool entry_put(struct client_catalog *c, struct page *p, const struct rec_catalog_entry *from,
                       uint32_t attachment)
 {
     const uint64_t inode = from->attr.inode;
-    if (!inode || inode / CATALOG_PAGE_INODES != p->link.key || !from->name.n || from->name.n > UINT8_MAX)
+    if (!inode || (inode | from->parent) >> ID_BITS || inode / CATALOG_PAGE_INODES != p->link.key || !from->name.n ||
+        from->name.n > UINT8_MAX)
         return false;
     struct entry *e = entry_in(p, inode);
     if (e && !e->outdated)
         return false;
+    if (e && (e->parent != from->parent || !text_equal(name_of(e), from->name))) {
+        entry_remove(c, p, inode);
+        e = NULL;
+    }
     const struct kind k = kind_of(from, attachment);
     const int kind = kind_put(p, &k);
     if (kind < 0 || (!e && !(e = entry_add(c, p, from))))
         return false;
     e->size = from->attr.size;
     e->mtime_ns = from->attr.mtime_ns;
+    e->atime_ns = from->attr.atime_ns;
     e->kind = (uint16_t)kind;
     e->outdated = false;
     return true;
@@ -450,7 +465,8 @@ void client_catalog_put_page(struct client_catalog *c, uint64_t inode, const str
     if (p) {
         c->bytes -= page_bytes(p);
         rec_for_each (catalog_entry, e, &a->entries)
-            gained += a->stamp >= c->outdated[e.attr.inode % OUTDATED] && entry_put(c, p, &e, a->attachment);
+            if (!(a->recalled & catalog_group_bit(e.attr.inode)) && a->stamp >= c->outdated[e.attr.inode % OUTDATED])
+                gained += entry_put(c, p, &e, a->attachment);
         trim(&p->entries);
         trim(&p->kinds);
         c->bytes += page_bytes(p);
@@ -559,6 +575,20 @@ bool client_catalog_notice(struct client_catalog *c, const struct rec_notice *n,
     }
     pthread_mutex_unlock(&c->lock);
     return e;
+}
+
+void client_catalog_put_atimes(struct client_catalog *c, const struct rec_notice *n)
+{
+    pthread_mutex_lock(&c->lock);
+    for (uint32_t at = 0; n->name.n - at >= CATALOG_ATIME_SIZE; at += CATALOG_ATIME_SIZE) {
+        const uint64_t inode = get_le64(n->name.p + at);
+        struct entry *e = entry_in(page_of(c, inode), inode);
+        if (e && !e->outdated)
+            e->atime_ns = get_le64(n->name.p + at + 8);
+        else
+            c->outdated[inode % OUTDATED] = n->stamp;
+    }
+    pthread_mutex_unlock(&c->lock);
 }
 
 /* ---- renewals ---- */

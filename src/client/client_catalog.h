@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a handle knows of the files of read-only attachments (wire/catalog.h), packed. Pages fill it, and notices
+ * What a handle knows of the unchanged objects of attachments (wire/catalog.h), packed. Pages fill it, and notices
  * outdate single entries. An entry never expires, but its name counts only while its directory is fresh. The catalog
  * never says that a name is missing.
  *
@@ -36,6 +36,8 @@ bool client_catalog_answer(struct client_catalog *c, struct curvine_request *q, 
 bool client_catalog_find(struct client_catalog *c, uint64_t inode, uint64_t now_ns, struct catalog_file *ret);
 /* A NOTICE_CATALOG. True: *ret is what the catalog had. */
 bool client_catalog_notice(struct client_catalog *c, const struct rec_notice *n, struct catalog_file *ret);
+/* A NOTICE_CATALOG_ATIMES. */
+void client_catalog_put_atimes(struct client_catalog *c, const struct rec_notice *n);
 
 /* The leader had to be asked for this inode. Returns 1: fetch its page; 0: do not; -ENOSPC the catalog is full. */
 int client_catalog_missed(struct client_catalog *c, uint64_t inode, uint64_t now_ns);

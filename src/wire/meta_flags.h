@@ -57,6 +57,7 @@ enum setattr_valid {
 
 /* The flags that only say how content is kept: INODE_HAS_EXTENTS, INODE_HAS_INLINE, INODE_DIRTY, INODE_LOCAL_ATTRS, INODE_COUNTED. */
 #define ATTR_OF_CONTENT (2u | 4u | 16u | 128u | 256u)
+#define ATTR_WRITTEN    (2u | 4u | 16u) /* of those: it has written blocks, inline content, or unsaved changes */
 
 #define ACCESSED_MAX 128u /* inodes one accessed may name */
 

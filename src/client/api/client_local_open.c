@@ -13,6 +13,7 @@
 #include "base/log.h"
 #include "client/client_options.h"
 #include "client/content/client_content.h"
+#include "wire/objects.h"
 
 #define FETCHES    16u
 #define PERMITS    256u
@@ -38,7 +39,7 @@ struct client_local_open {
     uint64_t bytes_max;
     uint64_t since_ns; /* what was asked for earlier does not count */
     uint64_t opens, opened_ns, warned_ns;
-    struct buf asker; /* the last request for a read-only inode: we ask as its caller */
+    struct buf asker; /* the last request for an object: we ask as its caller */
     struct page_fetch fetches[FETCHES];
     struct permit permits[PERMITS];
     struct loop_job renew_job;
@@ -188,7 +189,7 @@ static void warn_of_bound(struct client_local_open *o, uint64_t now_ns)
         return;
     o->warned_ns = now_ns;
     log_warn(0,
-             "the catalog is full at %llu KiB, so other read-only files need the master. "
+             "the catalog is full at %llu KiB, so other files need the master. "
              "Raise client.catalog_bytes, or $CURVINE_CATALOG_BYTES for an SDK",
              (unsigned long long)o->bytes_max >> 10);
 }
@@ -210,12 +211,17 @@ static void fetch_page(struct client_local_open *o, uint64_t inode, uint64_t now
                        on_page);
 }
 
+static bool may_be_in_page(const struct curvine_attr *attr)
+{
+    return attr->flags & CURVINE_READ_ONLY || (attr->flags & ATTR_PUBLISHES && !(attr->flags & ATTR_WRITTEN));
+}
+
 void client_local_open_learn(const struct client_call *call)
 {
     struct client_local_open *o = call->cv->local_open;
     const struct curvine_request *q = call->request;
-    const bool opens = q->op == CURVINE_OPEN && S_ISREG(q->attr.mode);
-    if (!o || !(opens || q->op == CURVINE_LOOKUP) || !(q->attr.flags & CURVINE_READ_ONLY) || !may_ask(o))
+    const bool opens = q->op == CURVINE_OPEN && S_ISREG(q->attr.mode) && !(q->flags & (O_ACCMODE | O_TRUNC));
+    if (!o || !(opens || q->op == CURVINE_LOOKUP) || !may_be_in_page(&q->attr) || !may_ask(o))
         return;
     const uint64_t now_ns = clock_ns();
     o->opens += opens;
@@ -293,6 +299,24 @@ bool client_local_open_look(struct curvine *cv, struct curvine_request *q, uint6
 bool client_local_open_notice(struct curvine *cv, const struct rec_notice *n, struct catalog_file *ret)
 {
     return catalog_of(cv) && client_catalog_notice(catalog_of(cv), n, ret);
+}
+
+void client_local_open_recall(struct curvine *cv, const struct rec_notice *n)
+{
+    for (uint64_t bits = n->version; bits; bits &= bits - 1) {
+        const struct rec_notice one = {.inode = n->inode + (unsigned)__builtin_ctzll(bits), .stamp = n->stamp};
+        struct client_inode *in = client_inode_find(cv, one.inode);
+        struct catalog_file old;
+        client_local_open_notice(cv, &one, &old);
+        if (in)
+            client_reopen_recalled(in);
+    }
+}
+
+void client_local_open_atimes(struct curvine *cv, const struct rec_notice *n)
+{
+    if (catalog_of(cv))
+        client_catalog_put_atimes(catalog_of(cv), n);
 }
 
 void client_local_open_forget(struct curvine *cv)

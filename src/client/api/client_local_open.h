@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Lookups and opens from the catalog, and the requests that fill it. A handle with the name cache begins one when it
- * has opened some read-only files. A miss goes to the leader as usual, and its answer starts the fetch of a page.
+ * has opened some objects. A miss goes to the leader as usual, and its answer starts the fetch of a page.
  *
  * Only the leader judges permissions. When it has let a caller open a file, that caller may open all files with the
  * same mode, owner, group and ACL, for one lease. On the loop, unless noted.
@@ -24,5 +24,8 @@ void client_local_open_learn(const struct client_call *call);
 
 /* As client_catalog_notice(). */
 bool client_local_open_notice(struct curvine *cv, const struct rec_notice *n, struct catalog_file *ret);
+/* NOTICE_CATALOG_RECALL and NOTICE_CATALOG_ATIMES. */
+void client_local_open_recall(struct curvine *cv, const struct rec_notice *n);
+void client_local_open_atimes(struct curvine *cv, const struct rec_notice *n);
 /* Anything may have changed. */
 void client_local_open_forget(struct curvine *cv);

@@ -6,7 +6,8 @@
  * The kernel may need a lock for that which one of our own requests holds. That request may wait for the acknowledgement of a host that
  * waits for ours. So while changes of ours are under way, we wait only briefly for names.
  *
- * After notices were missed, the acknowledgement also waits until the version of each open file is checked.
+ * After notices were missed, the acknowledgement also waits until the version of each open file is checked. After a recall of
+ * the catalog, it waits until the open files have handles.
  */
 #include "base/clock.h"
 #include "client/api/client_api.h"
@@ -15,9 +16,11 @@
 #include "client/content/client_content.h"
 
 #define LOOK_MIN_NS          50000ull
+#define LOOK_MAX_NS          (100 * NS_PER_MS)
 #define PATIENCE_MS          1000
 #define PATIENCE_PAGES_MS    3000 /* a lease: the leader waits no longer either */
 #define PATIENCE_CHANGING_MS 5
+#define PATIENCE_RECALL_MS   LEASE_TERM_MS /* by then the leader has counted us as silent */
 
 static void acknowledge(struct curvine *cv, uint64_t stamp)
 {
@@ -58,8 +61,9 @@ static void acknowledge_finished(struct loop_timer *timer)
             s->newer = (struct client_unseen){0};
         }
         uint64_t waited = now - s->older.since_ns;
-        if (s->listener && waits_for_listener(cv, &s->older, now))
-            return loop_timer_start(cv->loop, &s->timer, now + max(waited / 2, LOOK_MIN_NS));
+        if ((s->recalled && waited < PATIENCE_RECALL_MS * NS_PER_MS) ||
+            (s->listener && waits_for_listener(cv, &s->older, now)))
+            return loop_timer_start(cv->loop, &s->timer, now + max(min(waited / 2, LOOK_MAX_NS), LOOK_MIN_NS));
         acknowledge(cv, s->older.stamp);
     }
 }
@@ -83,7 +87,7 @@ static void take_notice(struct curvine *cv, const struct rec_notice *n, uint64_t
         client_view_notice(client_view_of(cv), n, now);
     if (n->kind == NOTICE_INODE || n->kind == NOTICE_ALL)
         client_open_cache_drop(cv, n->inode);
-    if (n->kind == NOTICE_ALL)
+    if (n->kind == NOTICE_ALL && !n->version)
         client_local_open_forget(cv);
     if (n->own && n->kind != NOTICE_ALL)
         return;
@@ -101,16 +105,28 @@ static void take_catalog_notice(struct curvine *cv, const struct rec_notice *n, 
 {
     struct catalog_file old;
     const bool known = client_local_open_notice(cv, n, &old);
-    acknowledge_later(&cv->notices, n->stamp, now);
-    if (!known)
-        return;
-    const struct rec_notice name = {
-        .kind = NOTICE_NAME, .stamp = n->stamp, .inode = old.parent, .name = {old.name, old.name_n}};
-    const struct rec_notice inode = {
-        .kind = NOTICE_INODE, .stamp = n->stamp, .inode = n->inode, .version = old.attr.version, .size = old.attr.size};
-    if (n->version)
+    struct rec_notice inode = *n;
+    inode.kind = NOTICE_INODE;
+    if (!n->own)
+        acknowledge_later(&cv->notices, n->stamp, now);
+    if (known && n->kind == NOTICE_CATALOG_NAME) {
+        const struct rec_notice name = {
+            .kind = NOTICE_NAME, .own = n->own, .stamp = n->stamp, .inode = old.parent, .name = {old.name, old.name_n}};
         take_notice(cv, &name, now);
-    take_notice(cv, &inode, now);
+    }
+    if (known || client_inode_find(cv, n->inode))
+        take_notice(cv, &inode, now);
+}
+
+static void take_any_notice(struct curvine *cv, const struct rec_notice *n, uint64_t now)
+{
+    switch (n->kind) {
+    case NOTICE_CATALOG:
+    case NOTICE_CATALOG_NAME: return take_catalog_notice(cv, n, now);
+    case NOTICE_CATALOG_ATIMES: return client_local_open_atimes(cv, n);
+    case NOTICE_CATALOG_RECALL: client_local_open_recall(cv, n); return acknowledge_later(&cv->notices, n->stamp, now);
+    default: return take_notice(cv, n, now);
+    }
 }
 
 void client_notices_lost(struct curvine *cv)
@@ -167,7 +183,7 @@ void client_notices_told(const struct rpc_frame *f, void *user)
     become_holder(cv, m.holder);
     uint64_t now = clock_ns();
     rec_for_each (notice, n, &m.notices)
-        (n.kind == NOTICE_CATALOG ? take_catalog_notice : take_notice)(cv, &n, now);
+        take_any_notice(cv, &n, now);
     acknowledge_finished(&cv->notices.timer);
 }
 

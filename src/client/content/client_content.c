@@ -180,6 +180,8 @@ static void missed_notices(struct curvine *cv)
             if (in->layout.missed)
                 client_layout_want(in, 0, UINT64_MAX);
             client_turn_end(in);
+            if (!(in->layout.flags & LAYOUT_READ_ONLY)) /* a recall may be among them */
+                client_reopen_recalled(in);
         }
 }
 

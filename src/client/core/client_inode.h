@@ -229,12 +229,12 @@ struct curvine_file {
     struct strides strides;
     uint64_t strides_end, strides_bytes; /* they were guessed up to there; so much in all */
     _Atomic bool ahead_posted;
-    _Atomic bool random;             /* by advice: no read-ahead */
-    uint8_t small_reads;             /* that went by message: client_read.c */
-    bool stale, reopening, refused;  /* client_reopen.c */
-    bool locked, lock_lost;          /* a lock was taken through it; and ended with the session */
-    bool append_only;                /* the inode was, when it was opened */
-    bool released;                   /* its RELEASE has begun */
+    _Atomic bool random;                      /* by advice: no read-ahead */
+    uint8_t small_reads;                      /* that went by message: client_read.c */
+    bool stale, reopening, refused, recalled; /* client_reopen.c */
+    bool locked, lock_lost;                   /* a lock was taken through it; and ended with the session */
+    bool append_only;                         /* the inode was, when it was opened */
+    bool released;                            /* its RELEASE has begun */
     bool closing;                    /* its handle is being closed: not opened again, the file may be freed any time */
     bool closes_later;               /* RELEASE does not wait until the master has closed its handle */
     uint32_t errors_told;            /* of inode.error_count */

@@ -136,6 +136,7 @@ struct client_notices {
     uint64_t leased_until_ns;  /* the same, but it stays when the connection is lost */
     struct client_listener *listener;
     uint32_t checks;      /* open files whose version the leader has to confirm (layout.missed) */
+    uint32_t recalled;    /* open files that need a handle before we acknowledge */
     uint64_t checks_work; /* what the listener has to finish for those that had changed */
     struct client_unseen older, newer;
     uint64_t heard_ns; /* when the last came, or some were lost */

@@ -6,7 +6,8 @@
  * first opened. The same happens to all handles when the master does not know the message. Grants and commits of an
  * inode wait until its files are open again.
  *
- * A file from the catalog has no handle. It gets one in the same way, after a reconnection or when it stays open.
+ * A file from the catalog has no handle. It gets one in the same way, after a reconnection, after a recall, or when it
+ * stays open.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -61,6 +62,12 @@ static void close_old(struct client_inode *in, uint64_t handle)
     client_master_call(in->cv, m, MSG_close, false, false, msg_close_desc(), &q, UINT64_MAX, on_old_closed);
 }
 
+static void recall_ended(struct curvine_file *f)
+{
+    f->cv->notices.recalled -= f->recalled;
+    f->recalled = false;
+}
+
 static void on_reopened(struct client_master_call *m, int result)
 {
     struct reopen *o = container_of(m, struct reopen, call);
@@ -81,6 +88,7 @@ static void on_reopened(struct client_master_call *m, int result)
     client_master_call_fini(m);
     free(o);
     f->reopening = false;
+    recall_ended(f);
     cv->content->reopens--;
     reopening_ended(in);
     client_reopen_some(cv);
@@ -92,6 +100,7 @@ static void reopen(struct curvine_file *f)
     struct reopen *o = calloc(1, sizeof(*o));
     f->stale = false;
     if (!o) {
+        recall_ended(f);
         reopening_ended(in);
         return;
     }
@@ -257,6 +266,21 @@ void client_reopen_one(struct curvine_file *f)
     f->cv->content->stale_files++;
 }
 
+void client_reopen_recalled(struct client_inode *in)
+{
+    list_for_each (e, &in->open_files) {
+        struct curvine_file *f = list_entry(e, struct curvine_file, link);
+        if (f->handle || !f->register_ns || f->recalled || f->released)
+            continue;
+        f->recalled = true;
+        in->cv->notices.recalled++;
+        if (f->stale || f->reopening)
+            continue;
+        in->pending.reopening++;
+        reopen(f);
+    }
+}
+
 void client_reopen_tick(struct client_inode *in, uint64_t now)
 {
     list_for_each (e, &in->open_files) {
@@ -305,6 +329,7 @@ void client_reopen_forget(struct curvine_file *f)
     if (!f->stale)
         return;
     f->stale = false;
+    recall_ended(f);
     f->cv->content->stale_files--;
     reopening_ended(f->inode);
 }

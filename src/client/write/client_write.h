@@ -80,7 +80,8 @@ bool client_attr_answer(struct client_call *call); /* true: its results are set,
 
 void client_reopen_all(struct curvine *cv); /* connected to a master again */
 void client_reopen_some(struct curvine *cv);
-void client_reopen_one(struct curvine_file *f);                 /* the next client_reopen_some() tells its handle */
+void client_reopen_one(struct curvine_file *f);       /* the next client_reopen_some() tells its handle */
+void client_reopen_recalled(struct client_inode *in); /* as the next one, at once: counts in notices.recalled */
 void client_reopen_tick(struct client_inode *in, uint64_t now); /* get handles for files from the catalog */
 
 /* ---- client_sync.c ---- */

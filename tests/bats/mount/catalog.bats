@@ -4,49 +4,7 @@
 load ../lib
 load ../own-cluster
 load ../restart
-
-data_set() { # FILES DIRECTORIES [MAX_STALENESS]
-    files=$1 directories=$2 seed=0 store=$CLUSTER/store set=$CLUSTER/a/set
-    [ -e "$CLUSTER/curvine.yaml" ] || up
-    "$CV_TOOLS/cv-epoch" link "$store" "$files" "$directories"
-    c mount "file://$store" :/set --param "max_staleness=${3:-1h}"
-    c load -r :/set
-}
-
-epoch() { # [TOP]
-    CURVINE_CONFIG=$CLUSTER/curvine.yaml "$CV_TOOLS/cv-epoch" read "${1:-$set}" "$files" "$directories" $((++seed))
-}
-
-asked() { # DAEMON OPERATION...
-    local op n=0
-    for op in "${@:2}"; do n=$((n + $(metric_of "$1" "curvine_$1_op_seconds_count{op=\"$op\"}") + 0)); done
-    echo $n
-}
-
-requests() {
-    asked master lookup walk getattr getxattr readdir layout open close object_describe catalog_page catalog_renew
-}
-
-opens() { asked master open; }
-reads() { asked worker block_read block_open block_fill; }
-
-costs() { # MOST COUNTER COMMAND...
-    local before spent
-    before=$($2)
-    "${@:3}" || exit 1
-    spent=$(($($2) - before))
-    echo "$spent $2, $1 are allowed"
-    [ $spent -le "$1" ]
-}
-
-# A slow machine may lose its lease, and the catalog with it.
-warm() { until_ok 60 costs 0 opens epoch; }
-master_has() { [ "$(master_metric "curvine_master_$1")" = "$2" ]; }
-
-replace() { # FILE
-    echo new >"$CLUSTER/new"
-    mv "$CLUSTER/new" "$store/$1"
-}
+load ../catalog
 
 @test "an epoch costs the master a few pages, and the worker one request for each file" {
     data_set 2000 4
@@ -152,6 +110,13 @@ replace() { # FILE
     until_ok 20 eval 'c top --once --json events | grep -q worker.state_bytes'
 }
 
+@test "so does a leader with more directories than it remembers listings" {
+    CV_TEST_BOUNDS=meta_fresh=1 up
+    data_set 200 200
+    epoch :/set
+    until_ok 20 eval 'c top --once --json events | grep -q master.memory_bytes'
+}
+
 @test "a gateway has a catalog too" {
     up --gateway >exports
     # shellcheck disable=SC1091
@@ -179,6 +144,25 @@ replace() { # FILE
     replace p000/d000000/f0000000
     c refresh :/set
     until_ok 20 grep -qx new "$set/p000/d000000/f0000000"
+    until_ok 20 master_has handles 1
+    dd iflag=direct bs=16k status=none <&7 | cmp - old
+    exec 7<&-
+}
+
+@test "so does one that removes the file before it hears from its reader" {
+    data_set 100 2
+    host a
+    warm
+    cp "$store/p000/d000000/f0000000" old
+    master=$(pid_of master)
+    exec 7<"$set/p000/d000000/f0000000"
+    signal_mount STOP "${started[a]}"
+    kill -KILL "$master"
+    until_ok 20 eval '[ -z "$(pid_of master)" ]'
+    up 7<&-
+    replace p000/d000000/f0000000
+    c refresh :/set
+    signal_mount CONT "${started[a]}"
     until_ok 20 master_has handles 1
     dd iflag=direct bs=16k status=none <&7 | cmp - old
     exec 7<&-

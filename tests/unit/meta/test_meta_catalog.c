@@ -27,17 +27,22 @@ static uint64_t renew_session(void)
     return leases_renew(&table, g.head.session, LISTENS_LEASES, &table, g.as_of_ns);
 }
 
-static void begin(void)
+static void begin_in_mode(uint8_t mode)
 {
     rig_init(&g, &(struct meta_options){.lease_ms = 3000, .session_ms = 60000});
     ck_assert_int_eq(SEND(&g, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .path = TEXT("/m"),
-                          .uri = TEXT("s3://b"), .mode = ATTACHMENT_CACHE),
+                          .uri = TEXT("s3://b"), .mode = mode),
                      0);
     top = g.q.answer.attachment_add.attr.inode;
     rig_commit(&g);
     g.as_of_ns = 1000 * NS_PER_S;
     ck_assert_int_eq(leases_init(&table, 3000, due), 0);
     meta_on_leases(g.m, &(struct meta_lease_lock){lock, unlock});
+}
+
+static void begin(void)
+{
+    begin_in_mode(ATTACHMENT_CACHE);
 }
 
 static void end(void)
@@ -111,7 +116,7 @@ TEST(three_thousand_holders_of_a_thousand_directories_take_no_room_in_the_table_
         const struct lease_holder *h = list_entry(e, struct lease_holder, of_all);
         const struct wire_list notices = wire_list_of(&h->queue, h->queued);
         rec_for_each (notice, n, &notices)
-            told += n.kind == NOTICE_CATALOG && n.inode == file && n.version == 1 && !n.name.n;
+            told += n.kind == NOTICE_CATALOG_NAME && n.inode == file && !n.name.n;
     }
     ck_assert_uint_eq(told, 3000);
     end();
@@ -152,5 +157,56 @@ TEST(a_replaced_file_stays_for_its_readers_as_long_as_a_silent_session)
         rig_purge_all(&g);
         ck_assert_int_eq(SEND(&g, layout, .inode = file), minutes == 1 ? 0 : -ESTALE);
     }
+    end();
+}
+
+/* Returns the file, which a page has given out. */
+static uint64_t begin_removal(void)
+{
+    begin_in_mode(ATTACHMENT_FS);
+    const uint64_t file = list_file(top, 1);
+    ck_assert_uint_eq(entries_in_page(file), 1);
+    ck_assert_uint_eq(g.q.answer.catalog_page.recalled, 0);
+    g.head.flags = OP_NO_TRASH;
+    ck_assert_int_eq(SEND(&g, unlink, .parent = top, .name = TEXT("f")), -CV_OWNED);
+    return file;
+}
+
+static void answer_recall(void)
+{
+    struct lease_holder *h = leases_holder(&table, g.head.session);
+    leases_seen(&table, h, h->told);
+}
+
+TEST(a_removal_waits_until_the_holders_have_answered)
+{
+    const uint64_t file = begin_removal();
+    ck_assert_int_eq(SEND(&g, unlink, .parent = top, .name = TEXT("f")), -CV_OWNED);
+    answer_recall();
+    ck_assert_int_eq(SEND(&g, unlink, .parent = top, .name = TEXT("f")), 0);
+    ck_assert_int_eq(SEND(&g, layout, .inode = file), -ESTALE);
+    end();
+}
+
+TEST(it_waits_one_lease_for_a_silent_holder_which_can_still_tell_its_open_file)
+{
+    const uint64_t file = begin_removal();
+    g.as_of_ns += table.session_ns;
+    ck_assert_int_eq(SEND(&g, unlink, .parent = top, .name = TEXT("f")), 0);
+    g.head.flags = OP_WAS_OPEN;
+    ck_assert_int_eq(SEND(&g, open, .inode = file), 0);
+    end();
+}
+
+TEST(a_recalled_group_comes_back_after_a_rest)
+{
+    const uint64_t file = begin_removal();
+    answer_recall();
+    entries_in_page(file);
+    ck_assert_uint_eq(g.q.answer.catalog_page.recalled, catalog_group_bit(file));
+    g.as_of_ns += LEASE_TERM_MS * NS_PER_MS;
+    entries_in_page(file);
+    ck_assert_uint_eq(g.q.answer.catalog_page.recalled, 0);
+    ck_assert(list_empty(&table.recalls));
     end();
 }

@@ -1,0 +1,44 @@
+# Data sets, epochs and their requests, for tests of the catalog. Load it after own-cluster.
+
+data_set() { # FILES DIRECTORIES [MAX_STALENESS [FLAG OF cv mount...]]
+    files=$1 directories=$2 seed=0 store=$CLUSTER/store set=$CLUSTER/a/set
+    [ -e "$CLUSTER/curvine.yaml" ] || up
+    "$CV_TOOLS/cv-epoch" link "$store" "$files" "$directories"
+    c mount "file://$store" :/set --param "max_staleness=${3:-1h}" "${@:4}"
+    c load -r :/set
+}
+
+epoch() { # [TOP]
+    CURVINE_CONFIG=$CLUSTER/curvine.yaml "$CV_TOOLS/cv-epoch" read "${1:-$set}" "$files" "$directories" $((++seed))
+}
+
+asked() { # DAEMON OPERATION...
+    local op n=0
+    for op in "${@:2}"; do n=$((n + $(metric_of "$1" "curvine_$1_op_seconds_count{op=\"$op\"}") + 0)); done
+    echo $n
+}
+
+requests() {
+    asked master lookup walk getattr getxattr readdir layout open close object_describe catalog_page catalog_renew
+}
+
+opens() { asked master open; }
+reads() { asked worker block_read block_open block_fill; }
+
+costs() { # MOST COUNTER COMMAND...
+    local before spent
+    before=$($2)
+    "${@:3}" || exit 1
+    spent=$(($($2) - before))
+    echo "$spent $2, $1 are allowed"
+    [ $spent -le "$1" ]
+}
+
+# A slow machine may lose its lease, and the catalog with it.
+warm() { until_ok 60 costs 0 opens epoch; }
+master_has() { [ "$(master_metric "curvine_master_$1")" = "$2" ]; }
+
+replace() { # FILE
+    echo new >"$CLUSTER/new"
+    mv "$CLUSTER/new" "$store/$1"
+}
