@@ -22,6 +22,7 @@
 #include "fuse/supervisor/cvfs_child.h"
 #include "fuse/supervisor/cvfs_expire.h"
 #include "fuse/supervisor/cvfs_relay.h"
+#include "fuse/supervisor/cvfs_sentry.h"
 #include "fuse/daemon/cvfs_report.h"
 #include "io/net.h"
 
@@ -39,6 +40,7 @@ struct supervisor {
     bool stopping, leave_sent;
     enum supervisor_end end; /* of the last daemon */
     struct cvfs_child daemon, candidate;
+    struct cvfs_sentry *sentry;
     int signal_fd, listen_fd, report_fd;
     int visitor_fd, asker_fd; /* has not said what it wants; waits for a restart */
     int program_fd;           /* of the last daemon that served */
@@ -79,6 +81,7 @@ static void end_connection(struct supervisor *s)
 {
     if (s->fds[SUPERVISOR_ABORT] >= 0 && write(s->fds[SUPERVISOR_ABORT], "1", 1) < 0)
         log_warn(-errno, "end the kernel's connection");
+    s->sentry = cvfs_sentry_free(s->sentry);
     s->fds[SUPERVISOR_ABORT] = close_fd(s->fds[SUPERVISOR_ABORT]);
     s->fds[SUPERVISOR_DEVICE] = close_fd(s->fds[SUPERVISOR_DEVICE]);
 }
@@ -210,6 +213,18 @@ static void daemon_is_ready(struct supervisor *s)
     answer_asker(s, 0, pid);
 }
 
+static void hold_mount(struct supervisor *s, struct supervisor_message *m)
+{
+    for (unsigned i = 0; i < SUPERVISOR_FDS; i++) {
+        close_fd(s->fds[i]);
+        s->fds[i] = take_fd(m->fds[i]);
+    }
+    s->sentry = cvfs_sentry_free(s->sentry);
+    int r = s->fds[SUPERVISOR_ABORT] < 0 ? 0 : cvfs_sentry_new(s->fds[SUPERVISOR_ABORT], s->o->argv, &s->sentry);
+    if (r < 0)
+        log_warn(r, "start cv-sentry, ignoring; if the mount hangs after cv-fuse was killed, use umount -f");
+}
+
 static void hear_daemon(struct supervisor *s)
 {
     struct supervisor_message m cleanup(supervisor_message_fini);
@@ -219,10 +234,8 @@ static void hear_daemon(struct supervisor *s)
     s->daemon.silent_s = s->absent_s = 0;
     switch (r < 0 ? 0 : m.type) {
     case SUPERVISOR_MOUNTED:
-        for (unsigned i = 0; i < SUPERVISOR_FDS && !s->served; i++) {
-            close_fd(s->fds[i]);
-            s->fds[i] = take_fd(m.fds[i]);
-        }
+        if (!s->served)
+            hold_mount(s, &m);
         break;
     case SUPERVISOR_RELAY:
         r = cvfs_relay_start(take_fd(m.fds[0]), s->fds[SUPERVISOR_DEVICE]);
@@ -362,6 +375,8 @@ static void tick(struct supervisor *s)
 {
     struct cvfs_child *d = &s->daemon;
     unsigned absence_s = (unsigned)(s->o->options->absence_ms / TICK_MS);
+    if (s->o->socket) /* process 1 of a container inherits the sentry of each mount */
+        (void)waitpid(-1, NULL, WNOHANG);
     if (s->visitor_fd >= 0 && ++s->visitor_s > VISITOR_S)
         s->visitor_fd = close_fd(s->visitor_fd);
     if (s->candidate.fd >= 0 && !s->candidate.approved && ++s->candidate.silent_s > CANDIDATE_S)

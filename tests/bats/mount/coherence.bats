@@ -140,6 +140,26 @@ until_relay_waits() {
     until_ok 20 gone "$load"
 }
 
+@test "programs do not hang if both are killed while the supervisor waits for a page" {
+    head -c 8M /dev/urandom >f
+    second_up
+    python3 - "$B/f" "$(daemon_of "$other")" 2>"$BATS_TEST_TMPDIR/error" 3>&- <<'EOF' &
+import os, pathlib, signal, sys, time
+f, daemon = os.open(sys.argv[1], os.O_RDONLY), int(sys.argv[2])
+os.kill(daemon, signal.SIGSTOP)
+while any(") T " not in stat.read_text() for stat in pathlib.Path(f"/proc/{daemon}/task").glob("*/stat")):
+    time.sleep(0.01)
+os.posix_fadvise(f, 6 << 20, 4096, os.POSIX_FADV_WILLNEED)  # locks the page, and asks for no attributes first
+os.pread(f, 1, 6 << 20)
+EOF
+    local reader=$!
+    until_ok 25 eval 'grep -E "(folio|page)_" /proc/"$other"/task/*/wchan'
+    signal_mount KILL "$other"
+    until_ok 10 gone "$reader" || { umount -f "$OTHER"; false; }
+    grep -E 'not connected|connection abort' "$BATS_TEST_TMPDIR/error"
+    until_ok 10 gone "$other"
+}
+
 @test "unpacking asks the master for no missing name, and times travel with the content" {
     mkdir "$BATS_TEST_TMPDIR/tree"
     (cd "$BATS_TEST_TMPDIR/tree" && seq 100 | split -l 1 && touch -d @1000 ./*)

@@ -1,0 +1,112 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fuse/supervisor/cvfs_sentry.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <pthread.h>
+#include <stdbool.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+
+#include "base/cleanup.h"
+
+#define NAME      "cv-sentry"
+#define ENDING_MS 1000 /* for the supervisor's other threads */
+
+enum { PIPE_FD, ABORT_FD, FREE_FD }; /* of the sentry */
+
+/* In memory that both processes share. */
+struct cvfs_sentry {
+    pthread_mutex_t alive;
+    int pipe_fd; /* the supervisor's end, which closes with its last thread */
+};
+
+static _Noreturn void watch(struct cvfs_sentry *s)
+{
+    struct pollfd ended = {.fd = PIPE_FD};
+    const bool hangs = pthread_mutex_lock(&s->alive) == EOWNERDEAD && poll(&ended, 1, ENDING_MS) != 1;
+    _exit(hangs && write(ABORT_FD, "1", 1) < 0);
+}
+
+/* cv and scripts find the supervisor by its command line. The kernel has put its words one after the other. */
+static void change_name(char **argv)
+{
+    size_t n = 0;
+    for (char **word = argv; *word; word++)
+        n += strlen(*word) + 1;
+    memset(program_invocation_name, 0, n);
+    memcpy(program_invocation_name, NAME, min(strlen(NAME), n - 1));
+    prctl(PR_SET_NAME, NAME);
+}
+
+/* After fork(2) in a process with threads. Exits with an errno. */
+static _Noreturn void detach(struct cvfs_sentry *s, int pipe_fd, int abort_fd, char **argv)
+{
+    change_name(argv);
+    abort_fd = fcntl(abort_fd, F_DUPFD, FREE_FD);
+    if (dup2(pipe_fd, PIPE_FD) < 0 || dup2(abort_fd, ABORT_FD) < 0 || setsid() < 0 || chdir("/") < 0)
+        _exit(errno);
+    closefrom(FREE_FD);
+    const pid_t pid = fork();
+    if (pid == 0)
+        watch(s);
+    _exit(pid < 0 ? errno : 0);
+}
+
+static int start(struct cvfs_sentry *s, int abort_fd, char **argv)
+{
+    int ends[2], status;
+    if (pipe2(ends, O_CLOEXEC) < 0)
+        return -errno;
+    int theirs cleanup(closep) = ends[0];
+    s->pipe_fd = ends[1];
+    const pid_t pid = fork();
+    if (pid == 0)
+        detach(s, theirs, abort_fd, argv);
+    if (pid < 0 || TEMP_FAILURE_RETRY(waitpid(pid, &status, 0)) < 0)
+        return -errno;
+    return WIFEXITED(status) ? -WEXITSTATUS(status) : -ECHILD;
+}
+
+static int init_and_lock(pthread_mutex_t *mutex)
+{
+    pthread_mutexattr_t kind;
+    pthread_mutexattr_init(&kind);
+    pthread_mutexattr_setpshared(&kind, PTHREAD_PROCESS_SHARED);
+    pthread_mutexattr_setrobust(&kind, PTHREAD_MUTEX_ROBUST);
+    int r = pthread_mutex_init(mutex, &kind) ?: pthread_mutex_lock(mutex);
+    pthread_mutexattr_destroy(&kind);
+    return -r;
+}
+
+int cvfs_sentry_new(int abort_fd, char **argv, struct cvfs_sentry **ret)
+{
+    struct cvfs_sentry *s = mmap(NULL, sizeof(*s), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (s == MAP_FAILED)
+        return -errno;
+    s->pipe_fd = -1;
+    int r = init_and_lock(&s->alive);
+    if (r < 0) {
+        munmap(s, sizeof(*s));
+        return r;
+    }
+    r = start(s, abort_fd, argv);
+    if (r < 0)
+        cvfs_sentry_free(s);
+    else
+        *ret = s;
+    return r;
+}
+
+struct cvfs_sentry *cvfs_sentry_free(struct cvfs_sentry *s)
+{
+    if (!s)
+        return NULL;
+    close_fd(s->pipe_fd);
+    pthread_mutex_unlock(&s->alive);
+    munmap(s, sizeof(*s));
+    return NULL;
+}
