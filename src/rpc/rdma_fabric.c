@@ -35,6 +35,7 @@ struct endpoint {
     char ip[NET_TEXT_MAX];
     bool is_open, is_retired;
     unsigned paths, taken_count, abandoned_count;
+    struct list peers;
     struct list waiting;                        /* paths */
     struct list idle, queued, posted, given_up; /* slots, the oldest first */
     struct io_op opening;
@@ -54,12 +55,20 @@ struct endpoint {
     size_t address_n;
 };
 
+/* An entry of the address vector. Paths share it, because fi_av(3) leaves a second insertion undefined. */
+struct peer {
+    struct list link;
+    unsigned refs;
+    fi_addr_t entry;
+    struct sockaddr_storage address;
+};
+
 struct rdma_path {
     struct rdma_path_options o;
     struct endpoint *endpoint;
     struct list link;
     unsigned refs;
-    fi_addr_t peer;
+    struct peer *peer;
     bool has_lost; /* the device may still need the peer's address */
 };
 
@@ -269,7 +278,7 @@ static void post(struct endpoint *e, struct slot *s)
     const struct iovec here = {s->shown.bytes, w->length};
     const struct fi_rma_iov there = {w->address, w->length, w->key};
     void *desc = fi_mr_desc(s->mr);
-    const struct fi_msg_rma m = {&here, &desc, 1, s->path->peer, &there, 1, &s->context};
+    const struct fi_msg_rma m = {&here, &desc, 1, s->path->peer->entry, &there, 1, &s->context};
     const ssize_t r = w->for_answer ? fi_writemsg(e->ep, &m, FI_COMPLETION | FI_DELIVERY_COMPLETE)
                                     : fi_readmsg(e->ep, &m, FI_COMPLETION);
     if (r == 0) {
@@ -365,6 +374,8 @@ static void endpoint_free(struct io_watch *watch)
     list_append_all(&e->idle, &e->given_up);
     list_for_each_safe (l, &e->idle)
         slot_free(e, list_entry(l, struct slot, link));
+    list_for_each_safe (l, &e->peers)
+        free(list_entry(l, struct peer, link));
     for (size_t i = 0; i < array_size(objects); i++)
         if (objects[i])
             (void)fi_close(objects[i]);
@@ -437,7 +448,7 @@ static struct endpoint *endpoint_get(const struct rdma_path_options *o, const ch
                            .budget = o->budget,
                            .wait_fd = -1,
                            .failure = "the program is stopping"};
-    struct list *lists[] = {&e->waiting, &e->idle, &e->queued, &e->posted, &e->given_up};
+    struct list *lists[] = {&e->peers, &e->waiting, &e->idle, &e->queued, &e->posted, &e->given_up};
     for (size_t i = 0; i < array_size(lists); i++)
         list_init(lists[i]);
     memcpy(e->ip, ip, NET_TEXT_MAX);
@@ -446,6 +457,38 @@ static struct endpoint *endpoint_get(const struct rdma_path_options *o, const ch
     list_push_back(&shared.endpoints, &e->link);
     io_work(e->loop, &e->opening, open_work, e, on_opened);
     return e;
+}
+
+/* ---- peers ---- */
+
+static int peer_ref(struct endpoint *e, const struct sockaddr_storage *address, struct peer **ret)
+{
+    list_for_each (l, &e->peers) {
+        struct peer *known = list_entry(l, struct peer, link);
+        if (memcmp(&known->address, address, e->address_n) == 0) {
+            known->refs++;
+            *ret = known;
+            return 0;
+        }
+    }
+    struct peer *p cleanup(freep) = malloc(sizeof(*p));
+    if (!p)
+        return -ENOMEM;
+    *p = (struct peer){.refs = 1, .address = *address};
+    if (fi_av_insert(e->av, &p->address, 1, &p->entry, 0, NULL) != 1)
+        return -EINVAL;
+    list_push_back(&e->peers, &p->link);
+    *ret = take(p);
+    return 0;
+}
+
+static void peer_unref(struct endpoint *e, struct peer *p)
+{
+    if (!p || --p->refs)
+        return;
+    (void)fi_av_remove(e->av, &p->entry, 1, 0);
+    list_remove(&p->link);
+    free(p);
 }
 
 /* ---- paths ---- */
@@ -474,7 +517,7 @@ int rdma_path_new(const struct rdma_path_options *o, struct rdma_path **ret)
     pthread_mutex_unlock(&shared.lock);
     if (!e)
         return -ENOMEM;
-    *p = (struct rdma_path){*o, e, .refs = 1, .peer = FI_ADDR_NOTAVAIL};
+    *p = (struct rdma_path){*o, e, .refs = 1};
     e->paths++;
     list_push_back(&e->waiting, &p->link);
     loop_at_turn_end(e->loop, &e->step);
@@ -497,8 +540,8 @@ struct rdma_path *rdma_path_unref(struct rdma_path *p)
     list_for_each_safe (l, &e->idle)
         if (list_entry(l, struct slot, link)->path == p)
             slot_free(e, list_entry(l, struct slot, link));
-    if (p->peer != FI_ADDR_NOTAVAIL && !p->has_lost)
-        (void)fi_av_remove(e->av, &p->peer, 1, 0);
+    if (!p->has_lost)
+        peer_unref(e, p->peer);
     if (--e->paths == 0)
         loop_at_turn_end(e->loop, &e->step);
     free(p);
@@ -522,18 +565,16 @@ static bool is_peers_host(const struct rdma_path *p, const struct net_address *o
 
 int rdma_path_connect(struct rdma_path *p, struct text address)
 {
-    const struct endpoint *e = p->endpoint;
+    struct endpoint *e = p->endpoint;
     struct net_address offered = {.n = address.n};
-    fi_addr_t peer;
+    assert(!p->peer);
     if (address.n != e->address_n || address.n > sizeof(offered.storage))
         return -EINVAL;
     memcpy(&offered.storage, address.p, address.n);
     if ((e->provider != RDMA_EFA && memcmp(address.p, e->address, sizeof(sa_family_t)) != 0) ||
-        (e->provider == RDMA_TCP && !is_peers_host(p, &offered)) ||
-        fi_av_insert(e->av, &offered.storage, 1, &peer, 0, NULL) != 1)
+        (e->provider == RDMA_TCP && !is_peers_host(p, &offered)))
         return -EINVAL;
-    p->peer = peer;
-    return 0;
+    return peer_ref(e, &offered.storage, &p->peer);
 }
 
 void rdma_path_retire(struct rdma_path *p)

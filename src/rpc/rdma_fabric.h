@@ -29,7 +29,7 @@ struct rdma_path *rdma_path_ref(struct rdma_path *p);
 struct rdma_path *rdma_path_unref(struct rdma_path *p); /* NULL is fine */
 
 struct text rdma_path_address(const struct rdma_path *p);
-int rdma_path_connect(struct rdma_path *p, struct text address); /* Errors: -EINVAL */
+int rdma_path_connect(struct rdma_path *p, struct text address); /* Once. Errors: -EINVAL, -ENOMEM */
 
 /* After a failed transfer, a provider may never reach that peer again. New paths then get a new endpoint, and the others should move. */
 void rdma_path_retire(struct rdma_path *p);

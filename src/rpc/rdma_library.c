@@ -12,6 +12,8 @@
 #include "base/cleanup.h"
 
 #define VERSION FI_VERSION(1, 11)
+/* For callers of an older API, the library only emulates RDMA on the first two generations of EFA: fi_efa(7). */
+#define EFA_VERSION FI_VERSION(1, 18)
 
 struct rdma_library rdma_library;
 static char load_failure[RDMA_REASON_MAX];
@@ -60,7 +62,7 @@ static void open_library(void)
     void *so = dlopen("libfabric.so.1", RTLD_NOW | RTLD_LOCAL);
     if (!so || !(l->getinfo = dlsym(so, "fi_getinfo")) || !(l->dupinfo = dlsym(so, "fi_dupinfo")) ||
         !(l->freeinfo = dlsym(so, "fi_freeinfo")) || !(l->fabric = dlsym(so, "fi_fabric")) ||
-        !(l->error_text = dlsym(so, "fi_strerror")))
+        !(l->error_text = dlsym(so, "fi_strerror")) || !(l->version = dlsym(so, "fi_version")))
         snprintf(load_failure, sizeof(load_failure), "cannot load libfabric: %s", dlerror());
     else if (l->getinfo(VERSION, NULL, NULL, FI_PROV_ATTR_ONLY, NULL, &providers) == 0) /* reads the settings */
         l->freeinfo(providers);
@@ -112,9 +114,10 @@ int rdma_library_find(enum rdma_provider provider, const char *ip, struct fi_inf
     hints->domain_attr->threading = FI_THREAD_DOMAIN;
     hints->domain_attr->mr_mode = FI_MR_LOCAL | FI_MR_VIRT_ADDR | FI_MR_ALLOCATED | FI_MR_PROV_KEY;
     hints->fabric_attr->prov_name = strdup(names[provider]);
-    int r = provider == RDMA_EFA ? -FI_ENODATA : rdma_library.getinfo(VERSION, ip, NULL, FI_SOURCE, hints, ret);
+    const uint32_t version = provider == RDMA_EFA && rdma_library.version() >= EFA_VERSION ? EFA_VERSION : VERSION;
+    int r = provider == RDMA_EFA ? -FI_ENODATA : rdma_library.getinfo(version, ip, NULL, FI_SOURCE, hints, ret);
     if (r < 0 && provider != RDMA_TCP)
-        r = rdma_library.getinfo(VERSION, NULL, NULL, 0, hints, ret);
+        r = rdma_library.getinfo(version, NULL, NULL, 0, hints, ret);
     rdma_library.freeinfo(hints);
     if (r < 0)
         snprintf(reason, RDMA_REASON_MAX, "libfabric finds no device for '%s'", names[provider]);

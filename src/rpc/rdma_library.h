@@ -8,6 +8,7 @@
 #include <rdma/fabric.h>
 
 struct rdma_library {
+    typeof(fi_version) *version;
     typeof(fi_getinfo) *getinfo;
     typeof(fi_dupinfo) *dupinfo;
     typeof(fi_freeinfo) *freeinfo;

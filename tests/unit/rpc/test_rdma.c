@@ -15,6 +15,8 @@
 #include "tests/unit/test_clock.h"
 #include "tests/unit/unit.h"
 
+#include <rdma/fi_domain.h>
+
 #define MIB RDMA_BYTES_MAX
 
 static struct loop *near, *far;
@@ -310,6 +312,114 @@ TEST(a_file_that_was_cut_is_answered_as_by_tcp)
     expect(0, 0);
     ck_assert_uint_eq(counter_get(&counts.rdma_failures), 0);
     end();
+}
+
+static int find(enum rdma_provider provider)
+{
+    char reason[RDMA_REASON_MAX];
+    struct fi_info *info;
+    int r = rdma_library_find(provider, "127.0.0.1", &info, reason);
+    if (r == 0)
+        rdma_library.freeinfo(info);
+    return r;
+}
+
+/* Each object of the library makes the next, down to the address vector, whose calls are counted. */
+static struct {
+    typeof(fi_fabric) *open;
+    struct fi_ops_fabric *fabric, own_fabric;
+    struct fi_ops_domain *domain, own_domain;
+    struct fi_ops_av *av, own_av;
+    _Atomic unsigned inserted, removed;
+} spy;
+
+static int spy_insert(struct fid_av *av, const void *address, size_t n, fi_addr_t *ret, uint64_t flags, void *context)
+{
+    spy.inserted++;
+    return spy.av->insert(av, address, n, ret, flags, context);
+}
+
+static int spy_remove(struct fid_av *av, fi_addr_t *entries, size_t n, uint64_t flags)
+{
+    spy.removed++;
+    return spy.av->remove(av, entries, n, flags);
+}
+
+static int spy_av(struct fid_domain *domain, struct fi_av_attr *attr, struct fid_av **ret, void *context)
+{
+    ck_ok(spy.domain->av_open(domain, attr, ret, context));
+    spy.av = (*ret)->ops;
+    spy.own_av = *spy.av;
+    spy.own_av.insert = spy_insert;
+    spy.own_av.remove = spy_remove;
+    (*ret)->ops = &spy.own_av;
+    return 0;
+}
+
+static int spy_domain(struct fid_fabric *fabric, struct fi_info *info, struct fid_domain **ret, void *context)
+{
+    ck_ok(spy.fabric->domain(fabric, info, ret, context));
+    spy.domain = (*ret)->ops;
+    spy.own_domain = *spy.domain;
+    spy.own_domain.av_open = spy_av;
+    (*ret)->ops = &spy.own_domain;
+    return 0;
+}
+
+static int spy_fabric(struct fi_fabric_attr *attr, struct fid_fabric **ret, void *context)
+{
+    ck_ok(spy.open(attr, ret, context));
+    spy.fabric = (*ret)->ops;
+    spy.own_fabric = *spy.fabric;
+    spy.own_fabric.domain = spy_domain;
+    (*ret)->ops = &spy.own_fabric;
+    return 0;
+}
+
+TEST(connections_of_one_peer_share_its_address_until_the_last_ends)
+{
+    ck_ok(find(RDMA_TCP));
+    spy.open = rdma_library.fabric;
+    rdma_library.fabric = spy_fabric;
+    begin();
+    struct rpc_client *second = join();
+    ck_assert_uint_eq(spy.inserted, 1);
+    loop_call(near, close_client, NULL);
+    client = second;
+    move_each_kind();
+    ck_assert_uint_eq(counter_get(&counts.rdma_bytes_out), 2 * MIB);
+    ck_assert_uint_eq(spy.removed, 0);
+    end();
+    ck_assert_uint_eq(spy.removed, 1);
+}
+
+static uint32_t installed_version, asked_version;
+
+static uint32_t tell_version(void)
+{
+    return installed_version;
+}
+
+static int note_version(uint32_t version, const char *node, const char *port, uint64_t flags,
+                        const struct fi_info *hints, struct fi_info **ret)
+{
+    asked_version = version;
+    return -FI_ENODATA;
+}
+
+TEST(efa_gets_the_api_with_real_rdma_if_the_library_has_it)
+{
+    static const uint32_t rows[][2] = {{FI_VERSION(1, 17), FI_VERSION(1, 11)},
+                                       {FI_VERSION(1, 18), FI_VERSION(1, 18)},
+                                       {FI_VERSION(2, 1), FI_VERSION(1, 18)}};
+    ck_ok(find(RDMA_TCP));
+    rdma_library.version = tell_version;
+    rdma_library.getinfo = note_version;
+    for (size_t i = 0; i < array_size(rows); i++) {
+        installed_version = rows[i][0];
+        ck_error(find(RDMA_EFA), -ENODEV);
+        ck_assert_uint_eq(asked_version, rows[i][1]);
+    }
 }
 
 TEST(signals_and_environment_stay_and_a_child_leaves_the_library_alone)
