@@ -24,6 +24,7 @@ version=${DEB_VERSION:-$(sed -n 's/^VERSION := //p' Makefile)}
 out=${DEB_OUT:-$PWD/build/deb${release:+-$release}${arch:+-$arch}}
 inside=${DEB_BUILD_DIR:-/build}
 case $out in /*) ;; *) out=$PWD/$out ;; esac
+export DEB_BUILD_OPTIONS="parallel=$(nproc) nocheck ${DEB_BUILD_OPTIONS:-}"
 
 install_tools() {
     local p missing=
@@ -78,7 +79,6 @@ set_version() {
 build() {
     local how=(dpkg-buildpackage -b -us -uc -ui) log=$1 at=$2
     [ -z "$arch" ] || how+=("-a$arch")
-    export DEB_BUILD_OPTIONS="parallel=$(nproc) nocheck"
     if [ -z "$release" ]; then
         (cd "$at" && env -u MAKEFLAGS "${how[@]}") > "$log" 2>&1
     else
