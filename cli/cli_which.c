@@ -13,6 +13,7 @@
 
 #include "base/printable.h"
 #include "cli/cli.h"
+#include "cli/release.h"
 #include "cli/local.h"
 
 int local_dir(struct cli *cli, char *out, size_t size)
@@ -129,12 +130,16 @@ static bool names_one(const char *p)
 const char *cli_typed(struct cli *cli, const char *text)
 {
     struct buf b = {0};
+    struct release pods;
+    const bool in_pod = release_find(cli, &pods);
     int r = 0;
     for (const char *p = text; r == 0 && *p;) {
         bool local = false, begins = p == text || !(isalnum((unsigned char)p[-1]) || strchr("-/_.", p[-1]));
         size_t n = begins && strncmp(p, "cv ", 3) == 0 ? command_at(p + 3, &local) : 0;
         if (n && p[3 + n] != ':' && !names_one(p + 3 + n)) { /* "cv mount: ..." is who speaks */
-            r = local ? buf_append(&b, p, n + 3) : buf_append(&b, "cv", 2);
+            if (in_pod && (p - text < 3 || strncmp(p - 3, "-- ", 3) != 0))
+                r = buf_printf(&b, "kubectl -n %s exec deploy/%s -- ", SHELL(pods.space), SHELL(pods.controller));
+            r = r ?: buf_append(&b, p, local ? n + 3 : 2);
             r = r ? r : add_options(cli, local, &b);
             r = r || local ? r : buf_append(&b, p + 2, n + 1);
             p += 3 + n;

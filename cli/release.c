@@ -18,7 +18,8 @@ bool release_find(struct cli *cli, struct release *ret)
         return false;
     snprintf(path, sizeof(path), "%.*skubernetes", slash ? (int)(slash + 1 - config) : 0, config);
     if (file_read_whole(path, 256, &text) < 0 ||
-        sscanf((const char *)text.p, "%63[a-z0-9-] %63[a-z0-9.-] %u", r.space, r.name, &r.masters) != 3)
+        sscanf((const char *)text.p, "%63[a-z0-9-] %63[a-z0-9.-] %u %63[a-z0-9.-]", r.space, r.name, &r.masters,
+               r.controller) != 4)
         return false;
     if (ret)
         *ret = r;

@@ -7,6 +7,7 @@
 struct release {
     char space[64], name[64]; /* its namespace and its name. Both have only the letters of a host name */
     unsigned masters;         /* 0: the cluster runs elsewhere */
+    char controller[64];      /* the Deployment in which people type cv */
 };
 
 /* ret may be NULL. */

@@ -116,7 +116,7 @@ ask() { jq -cr "$1" "$BATS_TEST_TMPDIR/all.json"; }
 
 @test "cv learns its release, the controller may read logs, and the driver may see pods" {
     render
-    [ "$(ask '.[] | select(.metadata.name == "curvine-config").data.kubernetes')" = "ns curvine 3" ]
+    [ "$(ask '.[] | select(.metadata.name == "curvine-config").data.kubernetes')" = "ns curvine 3 curvine-controller" ]
     ask '.[] | select(.kind == "Role" and .metadata.name == "curvine-controller").rules[].resources[]' | grep -x pods/log
     [ "$(ask '.[] | select(.kind == "DaemonSet" and .metadata.name == "curvine-driver").spec.template.spec.serviceAccountName')" = \
         "$(ask '.[] | select(.kind == "ClusterRoleBinding" and .metadata.name == "ns.curvine-driver").subjects[].name')" ]

@@ -10,7 +10,7 @@ become_pod() {
     mkdir pod
     cp "$CLUSTER/cluster.key" pod
     sed -E "s#$CLUSTER/(journal|master|worker)\"#/absent/\\1\"#" "$CLUSTER/curvine.yaml" >pod/curvine.yaml
-    echo 'ns mine 3' >pod/kubernetes
+    echo 'ns mine 3 mine-controller' >pod/kubernetes
 }
 in_pod() {
     if [ -e hosts ]; then
@@ -42,6 +42,8 @@ action_of() { { in_pod health --json || true; } | jq -er --arg code "$1" 'first(
     sed -i "s/^  masters: \\[/&\"mine-master-1.pods:$(free_port)\", /" pod/curvine.yaml
     [ "$(answer_of 30 action_of MASTER_DOWN)" = \
         "look at its pod: kubectl -n ns describe pod mine-master-1; kubectl -n ns logs mine-master-1 --all-containers" ]
+    run -1 in_pod node drain nobody
+    has "try: kubectl -n ns exec deploy/mine-controller -- cv --config $PWD/pod/curvine.yaml node list;"
     kill_daemon cv-worker-2
     [[ $(answer_of 60 action_of WORKER_DOWN) == *"kubectl -n ns get pods -l "*"instance=mine,"*"=worker "*" spec.nodeName=local-2" ]]
     c local down
