@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Brings a local cluster up: sets it up if it is new, starts what does not run, and waits until it serves. */
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -11,6 +12,7 @@
 #include "cli/local.h"
 #include "cli/process.h"
 #include "client/cluster_map.h"
+#include "conf/program.h"
 
 #define UP_MS       60000
 #define REGISTER_MS 5000 /* the next command may need the worker */
@@ -108,12 +110,26 @@ static int check_serves(struct cli *cli, const char *dir)
     return status;
 }
 
+static int check_installed(struct cli *cli)
+{
+    static const char *const programs[] = {"cv-journal", "cv-master", "cv-worker"};
+    char version[256];
+    for (size_t i = 0; i < array_size(programs); i++)
+        if (program_ask((const char *const[]){programs[i], "--version", NULL}, "/", version, sizeof(version)) ==
+            -ENOENT)
+            return cli_fail(cli, -ENOENT, "install the packages curvine-journal, curvine-master and curvine-worker",
+                            "run %s", programs[i]);
+    return CLI_OK;
+}
+
 int local_up(struct cli *cli, const char *dir, struct local_size size, bool gateway)
 {
     int status = CLI_OK;
     if (!config_local_is_set_up(dir)) {
         if (strchr(dir, ','))
             return cli_usage(cli, "'%s': lists of masters have commas between them, so its name cannot have one", dir);
+        if ((status = check_installed(cli)) != CLI_OK)
+            return status;
         print_text(stderr, "setting up a cluster in %s\n", dir);
         status = local_set_up(cli, dir, size);
     }

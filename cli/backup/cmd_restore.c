@@ -66,8 +66,8 @@ static int look_for_survivors(struct restore *x)
         x->in_use |= x->id.same;
         if (x->id.same && !x->dry_run)
             status = cli_fail(x->cli, -EBUSY,
-                              "a master that survived has newer names than the backup: see 'Quorum is gone' in the "
-                              "operations manual. To go back all the same, stop all masters and journals first",
+                              "a master that survived has newer names than the backup: see 'Quorum is gone' in "
+                              "operations.md. To go back all the same, stop all masters and journals first",
                               "restore under the same id while the master %s runs", s->address);
         else if (s == view.leader && cli_connect(x->cli, &cv) == CLI_OK && backup_facts_ask(cv, &x->later) == 0)
             x->later_name = "the running cluster";

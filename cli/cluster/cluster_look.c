@@ -389,8 +389,9 @@ static void add_others(struct cluster_look *l, const struct master_says *m, stru
             found(l, HEALTH_WORKER_TROUBLE, n.address,
                   "on " TEXT_FMT ": " TEXT_FMT
                   "; no other disk is left. Repair it, or replace it and format the new one with "
-                  "cv cluster init --cluster-id ID, then there: systemctl restart cv-worker",
-                  TEXT_ARG(n.address), TEXT_ARG(n.detail));
+                  "cv cluster init --cluster-id %s, then there: systemctl restart cv-worker",
+                  TEXT_ARG(n.address), TEXT_ARG(n.detail),
+                  SHELL(*l->view.voters.cluster ? l->view.voters.cluster : "ID"));
         else if (n.detail.n)
             found(l, HEALTH_WORKER_TROUBLE, n.address,
                   "on " TEXT_FMT ": " TEXT_FMT "; repair or replace that disk, then there: systemctl restart cv-worker",

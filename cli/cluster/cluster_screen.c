@@ -99,8 +99,12 @@ static void print_services(struct screen *s, const struct msg_cluster_status_ans
     snprintf(text, sizeof(text), ", term %" PRIu64 ", %" PRIu64 " committed, ack mode " TEXT_FMT, a->term, a->committed,
              TEXT_ARG(a->ack_mode));
     print_service(s, "journals:", l->journal_count, text);
+    uint32_t draining = 0;
+    rec_for_each (node_info, n, &a->nodes)
+        draining += n.draining;
+    snprintf(text, sizeof(text), ", %" PRIu32 " draining or drained", draining);
     if (l->worker_count.all)
-        print_service(s, "workers:", l->worker_count, "");
+        print_service(s, "workers:", l->worker_count, draining ? text : "");
     else
         line(s, "workers:", YELLOW, "%s",
              cluster_view_serves(&l->view) ? "none: files above 4 KiB need one" : "only a leader knows them");

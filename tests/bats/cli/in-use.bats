@@ -27,6 +27,13 @@ load ../advice
     run -2 c local up --capacity 512MiB
 }
 
+@test "cv local up names the packages that it lacks" {
+    cp "$(command -v cv)" .
+    run -1 env PATH=/nowhere ./cv local up --dir "$PWD/c"
+    has "install the packages curvine-journal"
+    [ ! -e c/curvine.yaml ]
+}
+
 @test "a restored copy does not inherit the schedule of backups, and the same cluster does" {
     local_cluster
     mkdir saved

@@ -74,6 +74,7 @@ load ../advice
 @test "health names a forgotten drain, and ok-to-stop takes a master as it is listed" {
     cluster 2
     c node drain local-2
+    until_ok 20 eval 'c cluster status | grep "workers:.*, 1 draining"'
     mend TOO_FEW_HOSTS
     healthy
     run -3 c node ok-to-stop "$(nodes_of master)"
