@@ -212,6 +212,8 @@ $(O)/nosync/bin/cv-%: $(O)/obj/bin/cv_%.o $(O)/nosync/all.a
 lab-deps: ## install what the lab needs (debootstrap, systemd-nspawn, rpm)
 	packaging/deps.sh lab-all
 lab: lab-deps ## boot real hosts, install the packages just built, and show what administrators see; as root (T=one-host: one file of tests/lab)
+	packaging/deps.sh build
+	$(MAKE) build/tools/cv-bytes
 	tests/lab/run $(T)
 lab-packages: lab-deps ## the same for the content of the deb packages, and whether they are reproducible
 	tests/lab/run packages
