@@ -36,6 +36,7 @@ kubernetes: cv-kube ## start a real Kubernetes, and type docs/operating/kubernet
 	packaging/deps.sh kubernetes
 	tests/kubernetes/run cluster $(DEBS)
 
-kubernetes-nodes: cv-kube ## the same with three nodes and TLS, each drained and replaced
+kubernetes-nodes: cv-kube ## the same with three nodes and TLS, which are replaced, change disks and lose their masters
 	packaging/deps.sh kubernetes
 	tests/kubernetes/run nodes $(DEBS)
+	tests/kubernetes/run recovery $(DEBS)
