@@ -171,6 +171,16 @@ void source_on_ready(struct journal_snapshots *s, const struct msg_link_snapshot
     start_complete(s, path);
 }
 
+/* A checkpoint records its configuration, and the core knows only the last two. So an older state may be of no use. */
+static uint64_t committed_conf_index(const struct journal_snapshots *s)
+{
+    const struct raft *raft = journal_driver_raft(s->driver);
+    struct raft_status status;
+    uint64_t index;
+    raft_status(raft, &status);
+    return raft_conf_at(raft, status.commit, &index) ? index : 0;
+}
+
 /* Ask for one at or above min_index, or answer with what there is. Everybody who waits has been noted. */
 static void provide(struct journal_snapshots *s, uint64_t min_index)
 {
@@ -183,7 +193,7 @@ static void provide(struct journal_snapshots *s, uint64_t min_index)
         answer_all(s, 0);
         return;
     }
-    int r = journal_link_checkpoint(s->link, ++source->context, min_index);
+    int r = journal_link_checkpoint(s->link, ++source->context, max(min_index, committed_conf_index(s)));
     if (r < 0) {
         failed(s, r);
         return;

@@ -83,8 +83,11 @@ restore_node() {
     cv backup "$PWD/bk"
     stop_master 1
     restore_node "$PWD/bk"
+    sed -i 's/flush_interval_ms: .*/flush_interval_ms: 1h/' n1/curvine.yaml
     run_masters 1
     until_ok 20 leading
+    # With the addition, the members change twice after the last flush, as when two join an idle cluster at once.
+    cv raft set-addr "$(journal_of 1 .id)" 127.0.0.1:"${jport[1]}" --clients localhost:"${mport[1]}"
     cluster=$(jq -r .cluster restored)
     cv-master -c n2/curvine.yaml format --cluster "$cluster"
     cv-journal join -c n2/curvine.yaml --cluster "$cluster"
