@@ -11,6 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/file.h"
 #include "base/printable.h"
 #include "cli/cli.h"
 #include "cli/release.h"
@@ -40,6 +41,24 @@ bool cli_is_local(struct cli *cli, char *dir, size_t size)
     const char *slash = path && realpath(path, whole) ? strrchr(whole, '/') : NULL;
     return slash && strcmp(slash, "/curvine.yaml") == 0 &&
            snprintf(dir, size, "%.*s", (int)(slash - whole), whole) <= LOCAL_DIR_MAX && config_local_is_set_up(dir);
+}
+
+bool release_find(struct cli *cli, struct release *ret)
+{
+    struct buf text cleanup(buf_fini) = {0};
+    struct release r;
+    char path[PATH_MAX];
+    const char *config = cli->masters ? NULL : cli_config_path(cli), *slash = config ? strrchr(config, '/') : NULL;
+    if (!config)
+        return false;
+    snprintf(path, sizeof(path), "%.*skubernetes", slash ? (int)(slash + 1 - config) : 0, config);
+    if (file_read_whole(path, 256, &text) < 0 ||
+        sscanf((const char *)text.p, "%63[a-z0-9-] %63[a-z0-9.-] %u %63[a-z0-9.-]", r.space, r.name, &r.masters,
+               r.controller) != 4)
+        return false;
+    if (ret)
+        *ret = r;
+    return true;
 }
 
 /* ---- naming it ------------------------------------------------------------------------------------------------------------ */

@@ -1,30 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/release.h"
 
-#include <limits.h>
 #include <stdio.h>
-#include <string.h>
 
-#include "base/file.h"
 #include "base/printable.h"
-
-bool release_find(struct cli *cli, struct release *ret)
-{
-    struct buf text cleanup(buf_fini) = {0};
-    struct release r;
-    char path[PATH_MAX];
-    const char *config = cli->masters ? NULL : cli_config_path(cli), *slash = config ? strrchr(config, '/') : NULL;
-    if (!config)
-        return false;
-    snprintf(path, sizeof(path), "%.*skubernetes", slash ? (int)(slash + 1 - config) : 0, config);
-    if (file_read_whole(path, 256, &text) < 0 ||
-        sscanf((const char *)text.p, "%63[a-z0-9-] %63[a-z0-9.-] %u %63[a-z0-9.-]", r.space, r.name, &r.masters,
-               r.controller) != 4)
-        return false;
-    if (ret)
-        *ret = r;
-    return true;
-}
 
 const char *release_pods(const struct release *r, const char *verb, const char *component, char out[RELEASE_WORDS_SIZE])
 {
