@@ -11,8 +11,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/file.h"
 #include "base/printable.h"
 #include "cli/cli.h"
+#include "cli/release.h"
 
 const char *cli_config_path(struct cli *cli)
 {
@@ -34,6 +36,24 @@ bool cli_is_local(struct cli *cli, char *dir, size_t size)
     return slash && strcmp(slash, "/curvine.yaml") == 0 &&
            snprintf(dir, size, "%.*s", (int)(slash - whole), whole) <= CONFIG_LOCAL_DIR_MAX &&
            config_local_is_set_up(dir);
+}
+
+bool release_find(struct cli *cli, struct release *ret)
+{
+    struct buf text cleanup(buf_fini) = {0};
+    struct release r;
+    char path[PATH_MAX];
+    const char *config = cli->masters ? NULL : cli_config_path(cli), *slash = config ? strrchr(config, '/') : NULL;
+    if (!config)
+        return false;
+    snprintf(path, sizeof(path), "%.*skubernetes", slash ? (int)(slash + 1 - config) : 0, config);
+    if (file_read_whole(path, 256, &text) < 0 ||
+        sscanf((const char *)text.p, "%63[a-z0-9-] %63[a-z0-9.-] %u %63[a-z0-9.-]", r.space, r.name, &r.masters,
+               r.controller) != 4)
+        return false;
+    if (ret)
+        *ret = r;
+    return true;
 }
 
 /* ---- naming it ------------------------------------------------------------------------------------------------------------ */
@@ -123,12 +143,16 @@ static bool names_one(const char *p)
 const char *cli_typed(struct cli *cli, const char *text)
 {
     struct buf b = {0};
+    struct release pods;
+    const bool in_pod = release_find(cli, &pods);
     int r = 0;
     for (const char *p = text; r == 0 && *p;) {
         bool local = false, begins = p == text || !(isalnum((unsigned char)p[-1]) || strchr("-/_.", p[-1]));
         size_t n = begins && strncmp(p, "cv ", 3) == 0 ? command_at(p + 3, &local) : 0;
         if (n && p[3 + n] != ':' && !names_one(p + 3 + n)) { /* "cv mount: ..." is who speaks */
-            r = local ? buf_append(&b, p, n + 3) : buf_append(&b, "cv", 2);
+            if (in_pod && (p - text < 3 || strncmp(p - 3, "-- ", 3) != 0))
+                r = buf_printf(&b, "kubectl -n %s exec deploy/%s -- ", SHELL(pods.space), SHELL(pods.controller));
+            r = r ?: buf_append(&b, p, local ? n + 3 : 2);
             r = r ? r : add_options(cli, local, &b);
             r = r || local ? r : buf_append(&b, p + 2, n + 1);
             p += 3 + n;
